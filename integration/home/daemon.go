@@ -1,0 +1,90 @@
+//go:build linux
+
+package home
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"dfs/cmd/dfsd/node"
+	"dfs/fs/drive"
+	"dfs/fs/vfs"
+)
+
+// ErrOff is the answer of a machine without a daemon.
+var ErrOff = errors.New("no daemon runs")
+
+// daemon is one life of dfsd. It lets requests in while its drive is mounted.
+type daemon struct {
+	*kernel
+	machine *Machine
+	node    *node.Node
+	mounted context.Context
+	unmount context.CancelFunc
+	killed  atomic.Bool
+
+	door     sync.Mutex // orders new requests and the unmount
+	requests sync.WaitGroup
+}
+
+var (
+	_ drive.Kernel = (*daemon)(nil)
+	_ drive.Front  = (*daemon)(nil)
+)
+
+func newDaemon(m *Machine) *daemon {
+	d := &daemon{machine: m}
+	d.mounted, d.unmount = context.WithCancel(context.Background())
+	return d
+}
+
+func (d *daemon) Mount(fs *vfs.FS) drive.Front {
+	d.kernel = newKernel(fs)
+	d.machine.daemon.Store(d)
+	return d
+}
+
+func (d *daemon) Run(ctx context.Context) error {
+	defer d.requests.Wait()
+	select {
+	case <-ctx.Done():
+	case <-d.mounted.Done():
+	}
+	return d.Unmount()
+}
+
+func (d *daemon) Unmount() error {
+	d.door.Lock()
+	defer d.door.Unlock()
+	d.unmount()
+	return nil
+}
+
+// kill keeps all further answers from programs.
+func (d *daemon) kill() { d.killed.Store(true) }
+
+// serve runs a request. d may be nil.
+func (d *daemon) serve(request func(context.Context) error) error {
+	if d == nil || !d.enter() {
+		return ErrOff
+	}
+	defer d.requests.Done()
+	ctx, cancel := context.WithTimeout(d.mounted, Patience)
+	defer cancel()
+	if err := request(ctx); !d.killed.Load() {
+		return err
+	}
+	return ErrOff
+}
+
+func (d *daemon) enter() bool {
+	d.door.Lock()
+	defer d.door.Unlock()
+	if d.mounted.Err() != nil || d.killed.Load() {
+		return false
+	}
+	d.requests.Add(1)
+	return true
+}

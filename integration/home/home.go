@@ -1,0 +1,104 @@
+//go:build linux
+
+// Package home runs the machines of a home in one process, on the fake clock of testing/synctest. Each machine runs the
+// real daemon (cmd/dfsd/node) with the shipped defaults, on real files. Only its network (net/memnet), its clock and
+// its kernel are imitated.
+//
+//	Home     the machines, their network, and the history that a failure prints
+//	Machine  starts, stops, crashes and sleeps; its disks vanish and rot
+//	Mount    the system calls of programs, through a kernel that caches names and attributes
+//
+// TestHomes plays random days in random homes. DESIGN.md says how to extend it, and what it cannot show.
+package home
+
+import (
+	"os"
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/net/memnet"
+)
+
+// Home is a set of machines with one drive. One goroutine directs the machines; any number may use their mounts.
+type Home struct {
+	history
+	t        *testing.T
+	dir      string
+	network  memnet.Network
+	machines []*Machine
+}
+
+// Run calls play with an empty home, on a fake clock. If the test fails, it prints the history.
+func Run(t *testing.T, play func(*Home)) {
+	h := &Home{dir: scratch(t)}
+	defer h.watchClock(t.Name())()
+	synctest.Test(t, func(t *testing.T) {
+		h.t = t
+		defer h.end()
+		play(h)
+	})
+}
+
+func (h *Home) end() {
+	h.Logf("the end")
+	for _, m := range h.machines {
+		m.halt()
+	}
+	if h.t.Failed() || *printHistory {
+		h.print(h.t.Output())
+	}
+	time.Sleep(time.Hour) // the last goroutines of gossip end by timers
+}
+
+// Failf fails the test, and ends the calling goroutine.
+func (h *Home) Failf(format string, args ...any) {
+	h.t.Helper()
+	h.Logf("FAILURE: "+format, args...)
+	h.t.Errorf(format, args...)
+	runtime.Goexit()
+}
+
+// Failed reports whether any goroutine has failed the test.
+func (h *Home) Failed() bool { return h.t.Failed() }
+
+// Must fails the test if there is an error.
+func (h *Home) Must(err error) {
+	if h.t.Helper(); err != nil {
+		h.Failf("%v", err)
+	}
+}
+
+// Patience is the time limit of everything that must happen. It is longer than the grace time of a vanished peer.
+const Patience = 30 * time.Minute
+
+// Await repeats try until it succeeds.
+func (h *Home) Await(what string, try func() error) {
+	h.t.Helper()
+	for began := time.Now(); ; time.Sleep(100*time.Millisecond + time.Since(began)/8) {
+		switch err := try(); {
+		case err == nil:
+			return
+		case h.Failed():
+			runtime.Goexit()
+		case time.Since(began) > Patience:
+			h.Failf("waited in vain until %s: %v", what, err)
+		}
+	}
+}
+
+// scratch returns a directory for the disks. It prefers memory, where a sync takes no real time.
+func scratch(t *testing.T) string {
+	const memory, needed = "/dev/shm", 4 << 30
+	var fs unix.Statfs_t
+	if unix.Statfs(memory, &fs) == nil && fs.Bavail*uint64(fs.Bsize) >= needed {
+		if dir, err := os.MkdirTemp(memory, "dfs-home-"); err == nil {
+			t.Cleanup(func() { os.RemoveAll(dir) })
+			return dir
+		}
+	}
+	return t.TempDir()
+}

@@ -1,0 +1,124 @@
+//go:build linux
+
+package home
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/fs/coherence"
+	"dfs/fs/meta"
+	"dfs/fs/mount"
+	"dfs/fs/vfs"
+)
+
+// kernel keeps names and attributes for as long as the daemon allows. So a missing invalidation gives a stale answer.
+type kernel struct {
+	fs    *vfs.FS
+	names cache[dirent, meta.Ino]
+	attrs cache[meta.Ino, meta.Inode]
+
+	mu   sync.Mutex
+	refs map[meta.Ino]int
+}
+
+type dirent struct {
+	dir  meta.Ino
+	name string
+}
+
+func newKernel(fs *vfs.FS) *kernel { return &kernel{fs: fs, refs: map[meta.Ino]int{meta.Root: 1}} }
+
+// lookup returns the inode of a name, or 0.
+func (k *kernel) lookup(ctx context.Context, at dirent) (meta.Ino, error) {
+	return k.names.get(at, func() (meta.Ino, time.Duration, error) {
+		e, err := k.fs.Lookup(ctx, at.dir, at.name, k)
+		return e.Inode.Ino, k.fs.Remaining(e.EntryUntil), err
+	})
+}
+
+func (k *kernel) getattr(ctx context.Context, ino meta.Ino) (meta.Inode, error) {
+	return k.attrs.get(ino, func() (meta.Inode, time.Duration, error) {
+		a, err := k.fs.Getattr(ctx, ino)
+		return a.Inode, k.fs.Remaining(a.Until), err
+	})
+}
+
+func (k *kernel) Add(ino meta.Ino)      { k.count(ino, 1) }
+func (k *kernel) Drop(ino meta.Ino)     { k.count(ino, -1) }
+func (k *kernel) Has(ino meta.Ino) bool { return k.count(ino, 0) > 0 }
+
+func (k *kernel) count(ino meta.Ino, more int) int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.refs[ino] += more; k.refs[ino] == 0 {
+		delete(k.refs, ino)
+	}
+	return k.refs[ino]
+}
+
+func (k *kernel) Remembered() []meta.Ino {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return slices.Collect(maps.Keys(k.refs))
+}
+
+func (k *kernel) InvalEntry(dir meta.Ino, name string) error {
+	k.names.drop(dirent{dir, name})
+	return nil
+}
+
+func (k *kernel) InvalAttrNow(ino meta.Ino) bool            { k.attrs.drop(ino); return true }
+func (k *kernel) InvalInode(ino meta.Ino, _, _ int64) error { k.attrs.drop(ino); return nil }
+func (k *kernel) ExpireNames() error                        { k.names.dropAll(); return nil }
+func (k *kernel) CanExpire() bool                           { return true }
+func (k *kernel) Moved(meta.Ino)                            {}
+func (k *kernel) NestedLately() bool                        { return false }
+func (k *kernel) Guard() coherence.Guard                    { return nil }
+func (k *kernel) Figures() mount.Figures                    { return mount.Figures{} }
+
+// cache keeps answers of the daemon. An answer that was on its way during a drop is not kept.
+type cache[K comparable, V any] struct {
+	mu      sync.Mutex
+	answers map[K]*answer[V]
+}
+
+type answer[V any] struct {
+	value V
+	until time.Time
+}
+
+func (c *cache[K, V]) get(key K, ask func() (V, time.Duration, error)) (V, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if a := c.answers[key]; a != nil && time.Now().Before(a.until) {
+		return a.value, nil
+	}
+	if c.answers == nil {
+		c.answers = map[K]*answer[V]{}
+	}
+	a := new(answer[V])
+	c.answers[key] = a
+	c.mu.Unlock()
+	value, valid, err := ask()
+	c.mu.Lock()
+	if err == nil {
+		*a = answer[V]{value, time.Now().Add(valid)}
+	}
+	return value, err
+}
+
+func (c *cache[K, V]) drop(key K) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.answers, key)
+}
+
+func (c *cache[K, V]) dropAll() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.answers)
+}

@@ -1,0 +1,201 @@
+//go:build linux
+
+package home
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore/disks"
+	"dfs/cluster"
+	"dfs/cluster/admin"
+	"dfs/cluster/clock"
+	"dfs/cluster/recovery"
+	"dfs/cluster/suspend"
+	"dfs/cmd/dfsd/node"
+	"dfs/fs/trash"
+	"dfs/net/memnet"
+)
+
+// Hardware describes a machine. Sizes are in bytes.
+type Hardware struct {
+	Capacity int64 // offered in its data directory; 0: it runs with --no-store
+	Disk     int64 // offered on a further disk; 0: it has none
+	Link     memnet.Link
+	Skew     time.Duration // its clock is ahead by so much
+}
+
+// Stores reports whether the machine holds replicas.
+func (w Hardware) Stores() bool { return w.Capacity > 0 }
+
+// Machine is a computer that runs dfsd up.
+type Machine struct {
+	Hardware
+	Name string
+
+	home    *Home
+	dir     string // has all its disks
+	host    *memnet.Host
+	side    int // of a partition
+	token   string
+	stop    context.CancelFunc
+	stopped chan struct{}
+	daemon  atomic.Pointer[daemon] // the last one that has mounted the drive
+	sleeper atomic.Value           // the suspend.Sleeper of the last daemon
+}
+
+// Add starts a new machine and waits until it serves. It joins with a token of sponsor, or creates the drive if that is
+// nil.
+func (h *Home) Add(w Hardware, sponsor *Machine) *Machine {
+	name := fmt.Sprint("m", len(h.machines)+1)
+	m := &Machine{Hardware: w, Name: name, home: h, dir: filepath.Join(h.dir, name), host: h.network.Add(w.Link)}
+	h.Logf("%s is new: %s, a further disk of %s, %d Mbit with %v, a clock %v ahead", m, cluster.Bytes(w.Capacity),
+		cluster.Bytes(w.Disk), w.Link.Rate/1e6, w.Link.Delay, w.Skew)
+	h.Must(os.MkdirAll(m.disk(), 0o700))
+	if sponsor != nil {
+		h.Must(sponsor.Ctl(func(ctx context.Context, n *node.Node) error {
+			token, err := n.CreateToken(ctx, admin.TokenAsk{})
+			m.token = token.Text
+			return err
+		}))
+	}
+	h.machines = append(h.machines, m)
+	m.Start()
+	h.Await(name+" serves", m.Ready)
+	return m
+}
+
+func (m *Machine) String() string { return m.Name }
+
+// Start starts the daemon, and does not wait for it. The test fails if the daemon ends with an error by itself.
+func (m *Machine) Start() {
+	m.home.Logf("%s starts", m)
+	ctx, stop := context.WithCancel(context.Background())
+	m.stop, m.stopped = stop, make(chan struct{})
+	go func() {
+		defer close(m.stopped)
+		err := m.run(ctx)
+		for errors.Is(err, recovery.ErrAgain) && clock.Sleep(ctx, 100*time.Millisecond) {
+			err = m.run(ctx)
+		}
+		if err != nil && ctx.Err() == nil {
+			m.home.Failf("the daemon of %s has ended: %v", m, err)
+		}
+	}()
+}
+
+// run runs one daemon.
+func (m *Machine) run(ctx context.Context) (err error) {
+	d := newDaemon(m)
+	cfg := node.Config{
+		Name: m.Name, Data: filepath.Join(m.dir, "data"), Mount: filepath.Join(m.dir, "drive"),
+		Listen: m.host.Addr(9001), NoBeacon: true, Token: m.token,
+		Capacity: m.Capacity, NoStore: !m.Stores(), Trash: trash.Default, Log: m.home.logger(m.Name),
+		Machine: &node.Machine{
+			ID: m.Name, Network: m.host, Now: m.Now, Kernel: d,
+			FollowAddrs: func(context.Context, func([]netip.Addr)) {},
+			WatchSleep:  func(_ context.Context, s suspend.Sleeper) error { m.sleeper.Store(s); return nil },
+			ListenLocal: func(_, _ string) (net.Listener, error) { return m.host.Listen(m.host.Addr(0)) },
+		},
+	}
+	if m.Disk > 0 {
+		cfg.Disks = []disks.Setting{{Path: m.disk(), Limit: m.Disk}}
+	}
+	if d.node, err = node.Open(ctx, cfg); err != nil {
+		return err
+	}
+	m.token = ""
+	return d.node.Run(ctx)
+}
+
+// Now returns the time on the machine's clock.
+func (m *Machine) Now() time.Time { return time.Now().Add(m.Skew) }
+
+// Stop is dfsd stop.
+func (m *Machine) Stop() {
+	m.home.Logf("%s stops", m)
+	m.halt()
+}
+
+func (m *Machine) halt() {
+	m.stop()
+	<-m.stopped
+}
+
+// Crash kills the daemon. Goroutines cannot be killed, so the daemon ends without a network, and then its files are put
+// back as they were.
+func (m *Machine) Crash() {
+	synctest.Wait()
+	m.home.Logf("%s crashes", m)
+	files := m.Backup()
+	m.daemon.Load().kill()
+	m.host.Move(memnet.Unplugged)
+	m.halt()
+	m.host.Reset()
+	m.host.Move(m.side)
+	m.Restore(files)
+}
+
+// Sleep announces a suspension, and disconnects the machine. Unlike in a real suspension, its timers go on.
+func (m *Machine) Sleep() (wake func()) {
+	m.home.Logf("%s falls asleep", m)
+	s := m.sleeper.Load().(suspend.Sleeper)
+	s.Sleep(context.Background())
+	m.host.Move(memnet.Unplugged)
+	return func() {
+		m.home.Logf("%s wakes", m)
+		m.host.Move(m.side)
+		s.Wake()
+	}
+}
+
+// Move puts the machine on a side of a partition. All begin on side 0.
+func (m *Machine) Move(side int) {
+	m.home.Logf("%s is on side %d of the network", m, side)
+	m.side = side
+	m.host.Move(side)
+}
+
+// Ctl makes a request to the daemon, as dfsctl does.
+func (m *Machine) Ctl(request func(context.Context, *node.Node) error) error {
+	d := m.daemon.Load()
+	return d.serve(func(ctx context.Context) error {
+		defer d.node.Attend(ctx)()
+		return request(ctx, d.node)
+	})
+}
+
+// Status is dfsctl status.
+func (m *Machine) Status() (s admin.Status, err error) {
+	err = m.Ctl(func(ctx context.Context, n *node.Node) error {
+		s, err = n.Status(ctx)
+		return err
+	})
+	return s, err
+}
+
+// Ready returns nil if the status says that the mount serves.
+func (m *Machine) Ready() error {
+	s, err := m.Status()
+	if err == nil && !s.Self.Ready {
+		return errors.New(s.Self.Reason)
+	}
+	return err
+}
+
+// Healthy returns nil if the status says so.
+func (m *Machine) Healthy() error {
+	s, err := m.Status()
+	if err == nil && s.Cluster.Health != admin.Healthy {
+		return fmt.Errorf("%s: %s", s.Cluster.Health, s.Cluster.Reason)
+	}
+	return err
+}

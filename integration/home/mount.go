@@ -1,0 +1,259 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"context"
+	"io/fs"
+	"math"
+	"os"
+	"path"
+	"strings"
+
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// Mount is the drive as one program sees it. Paths begin with a slash. A name that is missing gives fs.ErrNotExist;
+// other errors are those of fs/vfs.
+type Mount struct {
+	ctx context.Context
+	d   *daemon
+}
+
+// Use runs a program on the machine. If the daemon crashes meanwhile, Use returns ErrOff, and nothing that the program
+// has seen counts.
+func (m *Machine) Use(program func(Mount) error) error {
+	d := m.daemon.Load()
+	return d.serve(func(ctx context.Context) error { return program(Mount{ctx, d}) })
+}
+
+var user = vfs.Caller{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}
+
+// at calls fn with the inode of a path.
+func (m Mount) at(p string, fn func(meta.Ino) error) (err error) {
+	ino := meta.Root
+	for name := range strings.FieldsFuncSeq(p, func(r rune) bool { return r == '/' }) {
+		if ino, err = m.d.lookup(m.ctx, dirent{ino, name}); err != nil || ino == 0 {
+			return &fs.PathError{Op: "look up", Path: p, Err: cmp.Or(err, fs.ErrNotExist)}
+		}
+	}
+	return fn(ino)
+}
+
+// changeName calls fn with the directory and the last name of a path. A kernel invalidates its own changes itself.
+func (m Mount) changeName(p string, fn func(dir meta.Ino, name string) error) error {
+	return m.at(path.Dir(p), func(dir meta.Ino) error {
+		defer m.d.names.drop(dirent{dir, path.Base(p)})
+		defer m.d.attrs.drop(dir)
+		return fn(dir, path.Base(p))
+	})
+}
+
+// Stat is stat(2). The count of links may lack this mount's latest changes.
+func (m Mount) Stat(p string) (st meta.Inode, err error) {
+	err = m.at(p, func(ino meta.Ino) error {
+		st, err = m.d.getattr(m.ctx, ino)
+		return err
+	})
+	return st, err
+}
+
+// Mkdir is mkdir(2).
+func (m Mount) Mkdir(p string) error {
+	return m.changeName(p, func(dir meta.Ino, name string) error {
+		_, err := m.d.fs.Mkdir(m.ctx, user, dir, name, 0o755, m.d)
+		return err
+	})
+}
+
+// Rmdir is rmdir(2).
+func (m Mount) Rmdir(p string) error {
+	return m.changeName(p, func(dir meta.Ino, name string) error { return m.d.fs.Rmdir(m.ctx, dir, name) })
+}
+
+// Unlink is unlink(2).
+func (m Mount) Unlink(p string) error {
+	return m.at(p, func(meta.Ino) error {
+		return m.changeName(p, func(dir meta.Ino, name string) error { return m.d.fs.Unlink(m.ctx, dir, name) })
+	})
+}
+
+// Link is link(2).
+func (m Mount) Link(from, to string) error {
+	return m.at(from, func(ino meta.Ino) error {
+		return m.changeName(to, func(dir meta.Ino, name string) error {
+			_, err := m.d.fs.Link(m.ctx, ino, dir, name, m.d)
+			return err
+		})
+	})
+}
+
+// Rename is rename(2).
+func (m Mount) Rename(from, to string) error {
+	return m.changeName(from, func(oldDir meta.Ino, oldName string) error {
+		return m.changeName(to, func(dir meta.Ino, name string) error {
+			return m.d.fs.Rename(m.ctx, oldDir, oldName, dir, name, 0)
+		})
+	})
+}
+
+// Chmod is chmod(2).
+func (m Mount) Chmod(p string, mode uint32) error {
+	return m.setattr(p, meta.SetAttr{Mask: meta.SetMode, Mode: mode})
+}
+
+// Truncate is truncate(2).
+func (m Mount) Truncate(p string, size int) error {
+	return m.setattr(p, meta.SetAttr{Mask: meta.SetSize, Size: int64(size)})
+}
+
+func (m Mount) setattr(p string, s meta.SetAttr) error {
+	return m.at(p, func(ino meta.Ino) error {
+		defer m.d.attrs.drop(ino)
+		s.Time = meta.Time(m.d.machine.Now().UnixNano())
+		_, err := m.d.fs.Setattr(m.ctx, ino, s)
+		return err
+	})
+}
+
+func (m Mount) openDir(p string, use func(vfs.Handle) error) error {
+	return m.at(p, func(ino meta.Ino) error {
+		h, err := m.d.fs.Opendir(m.ctx, ino)
+		if err != nil {
+			return err
+		}
+		defer m.d.fs.Release(h)
+		return use(h)
+	})
+}
+
+// List returns the names in a directory.
+func (m Mount) List(p string) (names []string, err error) {
+	err = m.openDir(p, func(h vfs.Handle) error {
+		var after meta.Cursor
+		for {
+			page, err := m.d.fs.Readdir(m.ctx, h, after, 64, false, m.d)
+			if err != nil || len(page) == 0 {
+				return err
+			}
+			for _, e := range page {
+				names, after = append(names, e.Name), e.Cursor
+			}
+		}
+	})
+	return names, err
+}
+
+// SyncDir is fsync(2) of a directory.
+func (m Mount) SyncDir(p string) error {
+	return m.openDir(p, func(h vfs.Handle) error { return m.d.fs.Fsyncdir(m.ctx, h) })
+}
+
+// File is an open file.
+type File struct {
+	m      Mount
+	ino    meta.Ino
+	handle vfs.Handle
+}
+
+// NewMode is the mode of a file that Create has made.
+const NewMode = 0o644
+
+// Create makes a new file, lets use work with it, and closes it.
+func (m Mount) Create(p string, use func(File) error) error {
+	return m.changeName(p, func(dir meta.Ino, name string) error {
+		e, o, err := m.d.fs.Create(m.ctx, user, dir, name, NewMode, vfs.Mode{Read: true, Write: true, Excl: true}, m.d)
+		if err != nil {
+			return err
+		}
+		f := File{m, e.Inode.Ino, o.Handle}
+		return cmp.Or(use(f), f.close())
+	})
+}
+
+// Edit opens a file for reading and writing, lets use work with it, and closes it.
+func (m Mount) Edit(p string, use func(File) error) error {
+	return m.open(p, vfs.Mode{Read: true, Write: true}, use)
+}
+
+// Open is like Edit, but only for reading.
+func (m Mount) Open(p string, use func(File) error) error {
+	return m.open(p, vfs.Mode{Read: true}, use)
+}
+
+func (m Mount) open(p string, mode vfs.Mode, use func(File) error) error {
+	return m.at(p, func(ino meta.Ino) error {
+		o, err := m.d.fs.Open(m.ctx, ino, mode)
+		if err != nil {
+			return err
+		}
+		f := File{m, ino, o.Handle}
+		return cmp.Or(use(f), f.close())
+	})
+}
+
+// ReadFile returns the bytes of a file.
+func (m Mount) ReadFile(p string) (data []byte, err error) {
+	err = m.Open(p, func(f File) error {
+		data, err = f.ReadAll()
+		return err
+	})
+	return data, err
+}
+
+// SaveFile makes a new file and syncs it.
+func (m Mount) SaveFile(p string, data []byte) error {
+	return m.Create(p, func(f File) error { return cmp.Or(f.WriteAt(data, 0), f.Sync()) })
+}
+
+const requestBytes = 1 << 20 // of one read or write, at most
+
+// ReadAll reads up to the size that the kernel knows.
+func (f File) ReadAll() ([]byte, error) {
+	st, err := f.m.d.getattr(f.m.ctx, f.ino)
+	data := make([]byte, st.Size)
+	for off, n := 0, 0; off < len(data) && err == nil; off += n {
+		part := data[off:min(off+requestBytes, len(data))]
+		if n, err = f.m.d.fs.Read(f.m.ctx, f.handle, int64(off), part); n < len(part) {
+			data = data[:off+n]
+		}
+	}
+	return data, err
+}
+
+// WriteAt is pwrite(2).
+func (f File) WriteAt(data []byte, off int) (err error) {
+	defer f.m.d.attrs.drop(f.ino)
+	for n := 0; len(data) > 0 && err == nil; data, off = data[n:], off+n {
+		n, err = f.m.d.fs.Write(f.m.ctx, f.handle, int64(off), data[:min(len(data), requestBytes)], false)
+	}
+	return err
+}
+
+// CopyFrom copies all bytes of another file with copy_file_range(2).
+func (f File) CopyFrom(from File) error {
+	defer f.m.d.attrs.drop(f.ino)
+	for off := int64(0); ; {
+		n, err := f.m.d.fs.CopyRange(f.m.ctx, from.handle, off, f.handle, off, 1<<30, false)
+		if off += n; n == 0 || err != nil {
+			return err
+		}
+	}
+}
+
+// Sync is fsync(2).
+func (f File) Sync() error { return f.m.d.fs.Fsync(f.m.ctx, f.handle) }
+
+// Lock waits for an exclusive lock on all bytes, which lasts until the file is closed.
+func (f File) Lock() error {
+	all := lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, Write: true, End: math.MaxInt64}
+	return f.m.d.fs.Lock(f.m.ctx, f.handle, all, true, nil)
+}
+
+func (f File) close() error {
+	defer f.m.d.fs.Release(f.handle)
+	return cmp.Or(f.m.d.fs.Flush(f.m.ctx, f.handle), f.m.d.fs.Closed(f.m.ctx, f.handle, uint64(f.handle)))
+}

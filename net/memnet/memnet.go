@@ -1,0 +1,177 @@
+// Package memnet has sockets in memory, so that the real transport runs on the fake clock of testing/synctest. A
+// goroutine that waits for a real socket would stop that clock. (Package simnet replaces the transport itself.)
+//
+// Hosts are joined by a switch. Each has a link with a rate and a delay, which its connections share. Across a cut,
+// packets are lost, and streams and dials wait, as with TCP.
+//
+// One mutex guards a whole network. Nothing waits while it is held.
+package memnet
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"sync"
+	"syscall"
+	"time"
+
+	"dfs/cluster/clock"
+)
+
+// Network is a set of hosts. The zero value is ready.
+type Network struct {
+	mu     sync.Mutex
+	hosts  []*Host
+	routes clock.Signal // a host was moved, or a stream has ended
+}
+
+// Link connects a host to the switch.
+type Link struct {
+	Rate  int64 // bits a second, in each direction; 0: no limit
+	Delay time.Duration
+}
+
+// Host is one machine. It implements peer.Network.
+type Host struct {
+	net  *Network
+	ip   netip.Addr
+	link Link
+
+	side      int
+	up, down  time.Time // until then the link is busy
+	lastPort  uint16
+	listeners map[uint16]*listener
+	sockets   map[uint16]*socket
+	conns     map[*conn]struct{}
+}
+
+// Add returns a new host on side 0. Its address is of the range for documentation, so there are 254 at most.
+func (n *Network) Add(l Link) *Host {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	h := &Host{net: n, ip: netip.AddrFrom4([4]byte{192, 0, 2, byte(len(n.hosts) + 1)}), link: l,
+		listeners: map[uint16]*listener{}, sockets: map[uint16]*socket{}, conns: map[*conn]struct{}{}}
+	n.hosts = append(n.hosts, h)
+	return h
+}
+
+// Addr returns the address of one of the host's ports.
+func (h *Host) Addr(port uint16) string { return netip.AddrPortFrom(h.ip, port).String() }
+
+// Unplugged is the side of hosts that reach no other host.
+const Unplugged = -1
+
+// Move puts the host on a side of a partition. It then reaches only the hosts on that side.
+func (h *Host) Move(side int) {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	h.side = side
+	h.net.routes.Send()
+}
+
+// Reset ends the host's connections at both ends, and discards the bytes in transit.
+func (h *Host) Reset() {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	for c := range h.conns {
+		c.in.end(syscall.ECONNRESET)
+		c.out.end(syscall.ECONNRESET)
+	}
+}
+
+func (h *Host) reaches(to *Host) bool {
+	return to == h || to != nil && h.side == to.side && h.side != Unplugged
+}
+
+func (h *Host) delay(to *Host) time.Duration { return h.link.Delay + to.link.Delay }
+
+// transmit reserves both links for some bytes, and returns the time until they have passed.
+func (h *Host) transmit(to *Host, bytes int) time.Duration {
+	return max(h.link.reserve(&h.up, bytes), to.link.reserve(&to.down, bytes))
+}
+
+func (l Link) reserve(busy *time.Time, bytes int) time.Duration {
+	if l.Rate == 0 {
+		return 0
+	}
+	wait := max(0, time.Until(*busy)) + time.Duration(bytes)*8*time.Second/time.Duration(l.Rate)
+	*busy = time.Now().Add(wait)
+	return wait
+}
+
+// find returns the host with an address, or nil.
+func (n *Network) find(ip netip.Addr) *Host {
+	for _, h := range n.hosts {
+		if h.ip == ip {
+			return h
+		}
+	}
+	return nil
+}
+
+// bind parses an address of this host, and chooses a port for port 0.
+func (h *Host) bind(addr string) (netip.AddrPort, error) {
+	at, err := netip.ParseAddrPort(addr)
+	switch {
+	case err != nil || at.Addr() != h.ip:
+		return at, syscall.EADDRNOTAVAIL
+	case at.Port() == 0:
+		return h.ephemeral(), nil
+	}
+	return at, nil
+}
+
+func (h *Host) ephemeral() netip.AddrPort {
+	h.lastPort++
+	return netip.AddrPortFrom(h.ip, h.lastPort|1<<15)
+}
+
+// unlocked runs wait without the network's mutex.
+func (n *Network) unlocked(wait func()) {
+	n.mu.Unlock()
+	defer n.mu.Lock()
+	wait()
+}
+
+// await waits for a signal, at most until a deadline that is not zero.
+func (n *Network) await(s *clock.Signal, deadline time.Time) {
+	changed := s.C()
+	var late <-chan time.Time
+	if !deadline.IsZero() {
+		late = time.After(time.Until(deadline))
+	}
+	n.unlocked(func() {
+		select {
+		case <-changed:
+		case <-late:
+		}
+	})
+}
+
+func passed(deadline time.Time) bool { return !deadline.IsZero() && time.Until(deadline) <= 0 }
+
+// Dial connects to a listener, which takes a round trip.
+func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	at, err := netip.ParseAddrPort(addr)
+	if err != nil {
+		return nil, err
+	}
+	n := h.net
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	to := n.find(at.Addr())
+	if to != nil {
+		n.unlocked(func() { clock.Sleep(ctx, 2*h.delay(to)) })
+	}
+	for !h.reaches(to) && ctx.Err() == nil {
+		moved := n.routes.C()
+		n.unlocked(func() { clock.Await(ctx, moved) })
+	}
+	if err = ctx.Err(); err == nil && to.listeners[at.Port()] == nil {
+		err = syscall.ECONNREFUSED
+	}
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: net.TCPAddrFromAddrPort(at), Err: err}
+	}
+	return to.listeners[at.Port()].connect(h), nil
+}

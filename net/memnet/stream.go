@@ -1,0 +1,240 @@
+package memnet
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"syscall"
+	"time"
+
+	"dfs/cluster/clock"
+)
+
+const (
+	windowBytes  = 256 << 10 // written to a stream and not read yet; further writes wait
+	segmentBytes = 16 << 10  // streams take turns on a link after so many
+)
+
+type listener struct {
+	host    *Host
+	at      netip.AddrPort
+	waiting []*conn
+	closed  bool
+	changed clock.Signal
+}
+
+// Listen accepts connections at an address of this host.
+func (h *Host) Listen(addr string) (net.Listener, error) {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	at, err := h.bind(addr)
+	if err != nil {
+		return nil, err
+	}
+	if h.listeners[at.Port()] != nil {
+		return nil, syscall.EADDRINUSE
+	}
+	l := &listener{host: h, at: at}
+	h.listeners[at.Port()] = l
+	return l, nil
+}
+
+// connect queues one end of a new connection for Accept, and returns the other.
+func (l *listener) connect(from *Host) *conn {
+	there, back := &stream{from: from, to: l.host}, &stream{from: l.host, to: from}
+	near := &conn{net: from.net, local: from.ephemeral(), remote: l.at, in: back, out: there}
+	far := &conn{net: from.net, local: l.at, remote: near.local, in: there, out: back}
+	from.conns[near], l.host.conns[far] = struct{}{}, struct{}{}
+	l.waiting = append(l.waiting, far)
+	l.changed.Send()
+	return near
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	l.host.net.mu.Lock()
+	defer l.host.net.mu.Unlock()
+	for !l.closed {
+		if len(l.waiting) > 0 {
+			c := l.waiting[0]
+			l.waiting = l.waiting[1:]
+			return c, nil
+		}
+		l.host.net.await(&l.changed, time.Time{})
+	}
+	return nil, net.ErrClosed
+}
+
+func (l *listener) Close() error {
+	l.host.net.mu.Lock()
+	defer l.host.net.mu.Unlock()
+	if l.closed {
+		return net.ErrClosed
+	}
+	l.closed = true
+	delete(l.host.listeners, l.at.Port())
+	for _, c := range l.waiting {
+		c.close()
+	}
+	l.changed.Send()
+	return nil
+}
+
+func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.at) }
+
+// stream is one direction of a connection.
+type stream struct {
+	from, to *Host
+	buffer   bytes.Buffer
+	arrived  int    // so many bytes of the buffer can be read; the others are in transit
+	closing  func() // set by the writer's Close, and called when all bytes have arrived
+	err      error  // the stream has ended; the reader gets this after the bytes that have arrived
+	carrying bool   // carry runs
+
+	readable, writable clock.Signal
+}
+
+func (s *stream) end(err error) {
+	if s.err == nil {
+		s.err = err
+	}
+	s.readable.Send()
+	s.writable.Send()
+	s.from.net.routes.Send()
+}
+
+func (s *stream) send() {
+	if !s.carrying {
+		s.carrying = true
+		time.AfterFunc(s.from.delay(s.to), s.carry)
+	}
+}
+
+// carry lets the bytes in transit arrive, and ends when there are none.
+func (s *stream) carry() {
+	n := s.from.net
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for s.err == nil {
+		size := min(s.buffer.Len()-s.arrived, segmentBytes)
+		switch {
+		case size == 0 && s.closing == nil:
+			s.carrying = false
+			return
+		case !s.from.reaches(s.to):
+			n.await(&n.routes, time.Time{})
+		case size == 0:
+			s.closing()
+		default:
+			// A short wait costs more than it shows. The link stays reserved, so a later segment makes up for it.
+			if wait := s.from.transmit(s.to, size); wait >= time.Millisecond {
+				n.unlocked(func() { time.Sleep(wait) })
+			}
+			if s.err == nil {
+				s.arrived += size
+				s.readable.Send()
+			}
+		}
+	}
+}
+
+// conn is one end of a connection.
+type conn struct {
+	net             *Network
+	local, remote   netip.AddrPort
+	in, out         *stream
+	readBy, writeBy time.Time
+	closed          bool
+}
+
+func (c *conn) Read(p []byte) (int, error) {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	for s := c.in; ; c.net.await(&s.readable, c.readBy) {
+		switch {
+		case c.closed:
+			return 0, net.ErrClosed
+		case passed(c.readBy):
+			return 0, os.ErrDeadlineExceeded
+		case s.arrived > 0:
+			n := copy(p, s.buffer.Next(min(len(p), s.arrived)))
+			s.arrived -= n
+			s.writable.Send()
+			return n, nil
+		case s.err != nil:
+			return 0, s.err
+		}
+	}
+}
+
+func (c *conn) Write(p []byte) (done int, _ error) {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	for s := c.out; ; c.net.await(&s.writable, c.writeBy) {
+		switch {
+		case c.closed:
+			return done, net.ErrClosed
+		case passed(c.writeBy):
+			return done, os.ErrDeadlineExceeded
+		case s.err != nil:
+			return done, s.err
+		}
+		n := min(len(p)-done, windowBytes-s.buffer.Len())
+		s.buffer.Write(p[done : done+n])
+		s.send()
+		if done += n; done == len(p) {
+			return done, nil
+		}
+	}
+}
+
+func (c *conn) Close() error {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	if c.closed {
+		return net.ErrClosed
+	}
+	c.close()
+	return nil
+}
+
+func (c *conn) close() {
+	c.closed = true
+	c.in.readable.Send()
+	c.out.writable.Send()
+	c.out.closing = func() {
+		c.out.end(io.EOF)
+		c.in.end(syscall.EPIPE)
+		delete(c.out.from.conns, c)
+	}
+	if c.in.closing != nil || c.out.err != nil { // nobody is left to tell
+		c.out.closing()
+	} else {
+		c.out.send()
+	}
+}
+
+func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.local) }
+func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
+
+func (c *conn) SetDeadline(t time.Time) error {
+	c.SetReadDeadline(t)
+	return c.SetWriteDeadline(t)
+}
+
+func (c *conn) SetReadDeadline(t time.Time) error {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	c.readBy = t
+	c.in.readable.Send()
+	return nil
+}
+
+func (c *conn) SetWriteDeadline(t time.Time) error {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	c.writeBy = t
+	c.out.writable.Send()
+	return nil
+}
