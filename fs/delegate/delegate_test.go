@@ -14,6 +14,7 @@ import (
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/fault"
+	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/coherence"
 	"dfs/fs/coherence/coherencetest"
@@ -175,11 +176,23 @@ type rig struct {
 	stop   func()
 }
 
-func newRig(t testing.TB, dir string) *rig {
+func raise(t testing.TB, l *metatest.Local, format uint32) {
+	t.Helper()
+	if _, err := l.Propose(state.Encode(state.SetLevel{Level: format})); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func newRig(t testing.TB, dir string) *rig { return newRigAt(t, dir, level.Newest) }
+
+func newRigAt(t testing.TB, dir string, format uint32) *rig {
 	t.Helper()
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
 	if err != nil {
 		t.Fatal(err)
+	}
+	if format > level.First {
+		raise(t, local, format)
 	}
 	b := fstest.NewBlocks()
 	b.Peer = local.Peers()[0]

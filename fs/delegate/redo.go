@@ -3,12 +3,15 @@ package delegate
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/level"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
+	"dfs/fs/writeback"
 	"dfs/net/wire"
 )
 
@@ -81,7 +84,7 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 	}
 	left.Records = intoSlots(left.Records)
 	last := newestRecords(left, files)
-	changed, err := m.changedSince(left, files)
+	changed, err := m.changedSince(left, sessions, files)
 	if err != nil {
 		return err
 	}
@@ -91,7 +94,7 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 			n, op, err := readOp(rec)
 			ino, only := attrsOf(op)
 			if c, ok := op.(meta.Commit); ok && changed[ino] {
-				c.Attrs = meta.SetAttr{}
+				c.Attrs.Mask &= meta.KillPriv
 				op = c
 			}
 			switch {
@@ -148,13 +151,19 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 // margin is needed because the time of that record is the journal file's mtime, which lags a little.
 const otherChangeAfter = 100 * time.Millisecond
 
-// changedSince returns the inodes of a journal whose attributes another mount has changed since, as far as the clocks
-// of the machines agree. Call it before anything is redone.
-func (m *Manager) changedSince(left journal.Leftover, files Files) (map[meta.Ino]bool, error) {
+// changedSince returns the inodes of a journal that another mount has changed since. For a journal from before
+// level.Homes it must also compare the clocks of the machines. Call it before anything is redone.
+func (m *Manager) changedSince(left journal.Leftover, sessions []uint64, files Files) (map[meta.Ino]bool, error) {
 	ended := meta.Time(left.Ended.Add(otherChangeAfter).UnixNano())
 	r, index := m.metadata.Newest()
 	v := meta.NewView(r, index)
 	defer v.Close()
+	all, err := v.Journals()
+	if err != nil {
+		return nil, err
+	}
+	marked := slices.ContainsFunc(all, func(j meta.Journal) bool { return j.Session == left.Session && j.Marked })
+	marks := m.Level() >= level.Homes
 	changed := map[meta.Ino]bool{}
 	for _, rec := range left.Records {
 		ino, _ := files.FileOf(rec)
@@ -170,7 +179,7 @@ func (m *Manager) changedSince(left journal.Leftover, files Files) (map[meta.Ino
 		if err != nil && !errors.Is(err, fault.NotExist) {
 			return nil, err
 		}
-		changed[ino] = err == nil && st.Ctime > ended
+		changed[ino] = err == nil && (marks && st.ChangedByOthers(sessions) || !marked && st.Ctime > ended)
 	}
 	return changed, nil
 }
@@ -273,20 +282,31 @@ func readOp(rec journal.Record) (n uint64, op meta.Op, err error) {
 	return n, op, err
 }
 
-// newestRecords returns, for each file, the index of the last record with all of its uncommitted bytes: a commit or a
-// record of Files. While a file has a record, the earlier commits of a series set no mtime, and change no
-// attribute except that they may clear setuid.
+// newestRecords returns an index for each file, before which its records of Files are obsolete: a later one has all
+// uncommitted bytes, or a commit in the journal completes them. Commits from before level.Homes name no record. Of
+// these, only the last of a series sets an mtime, or attributes other than KillPriv.
 func newestRecords(left journal.Leftover, files Files) map[meta.Ino]int {
 	last := map[meta.Ino]int{}
+	completed := map[uint64]bool{}
 	for at, rec := range left.Records {
+		if rec.Kind != KindOp {
+			continue
+		}
+		_, op, _ := readOp(rec)
+		switch c, _ := op.(meta.Commit); {
+		case c.Partial:
+		case c.Record != 0:
+			completed[c.Record] = true
+		case c.Mtime != 0 || c.Attrs.Mask&^meta.KillPriv != 0:
+			last[c.Ino] = at
+		}
+	}
+	for at, rec := range left.Records { // the slot of a commit may come before its record
 		if ino, kept := files.FileOf(rec); kept {
-			last[ino] = at
-		} else if rec.Kind == KindOp {
-			if _, op, err := readOp(rec); err == nil {
-				if c, ok := op.(meta.Commit); ok && (c.Mtime != 0 || c.Attrs.Mask&^meta.KillPriv != 0) {
-					last[c.Ino] = at
-				}
+			if _, number, _ := writeback.ReadNumbers(rec.Body); completed[number] {
+				at++
 			}
+			last[ino] = max(last[ino], at)
 		}
 	}
 	return last

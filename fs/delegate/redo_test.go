@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/level"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/fstest"
@@ -336,9 +337,10 @@ func stopped(t *testing.T, dir string, at time.Time) {
 }
 
 // Redo sets the attributes that the dead daemon had set, unless another mount has changed some since.
+// Here the journal is from before level.Homes.
 func TestRedoResetsNoAttributes(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
+	r := newRigAt(t, dir, level.Safety)
 	tree := r.begun(t)
 	names := []string{"secret", "plain"}
 	for _, name := range names {
@@ -363,6 +365,7 @@ func TestRedoResetsNoAttributes(t *testing.T) {
 		t.Fatal(err)
 	}
 	stopped(t, dir, ended)
+	raise(t, two, level.Homes)
 	next := r.successor(dir)
 	redo(t, next, next.undone)
 	for name, want := range map[string]uint32{"secret": 0o600, "plain": 0o640} {

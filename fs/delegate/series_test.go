@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cluster/level"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
@@ -13,21 +14,26 @@ import (
 )
 
 // A closed file is opened again and gets so many scattered writes that its flush needs two commits. The daemon dies
-// between them. The closed bytes must stay, and so must a mode that was set before the close.
+// between them. The closed bytes must stay, and so must a mode that was set before the newest bytes.
 func TestCrashInASeriesOfCommits(t *testing.T) {
 	chmod := func(mode uint32) meta.SetAttr { return meta.SetAttr{Mask: meta.SetMode, Mode: mode} }
 	atime := meta.SetAttr{Mask: meta.SetAtime, Atime: 5}
 	for name, c := range map[string]struct {
 		beforeClose, afterOpen meta.SetAttr
 		mode                   uint32
+		format                 uint32
 	}{
-		"only times":             {atime, atime, 0o644},
-		"chmod before the close": {chmod(0o600), atime, 0o600},
-		"setuid is cleared":      {atime, meta.SetAttr{Mask: meta.KillPriv}, 0o644},
+		"only times":                  {atime, atime, 0o644, level.Homes},
+		"chmod before the close":      {chmod(0o600), atime, 0o600, level.Homes},
+		"chmod after the close":       {chmod(0o640), chmod(0o600), 0o600, level.Homes},
+		"setuid is cleared":           {atime, meta.SetAttr{Mask: meta.KillPriv}, 0o644, level.Homes},
+		"old: only times":             {atime, atime, 0o644, level.Safety},
+		"old: chmod before the close": {chmod(0o600), atime, 0o600, level.Safety},
+		"old: setuid is cleared":      {atime, meta.SetAttr{Mask: meta.KillPriv}, 0o644, level.Safety},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, ctx := t.TempDir(), t.Context()
-			r := newRig(t, dir)
+			r := newRigAt(t, dir, c.format)
 			r.begun(t)
 			fs := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j)) // without flushes in the background
 			own, err := fs.Lookup(ctx, meta.Root, "own", nil)

@@ -10,6 +10,7 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/fault"
 	"dfs/cluster/lease"
+	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
@@ -184,6 +185,9 @@ func (tell) Reset(uint64) {}
 func newTown(t *testing.T, seed uint64, mounts int) *town {
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: mounts})
 	must(t, err)
+	if seed%4 != 0 {
+		raise(t, local, level.Newest)
+	}
 	w := &town{t: t, r: rand.New(rand.NewPCG(seed, 1)), begun: time.Now(), local: local, changed: make(chan struct{})}
 	blocks := fstest.NewBlocks()
 	for i := range mounts {
@@ -204,6 +208,9 @@ func newTown(t *testing.T, seed uint64, mounts int) *town {
 			FlushClosed: func() { p.fs.FlushClosed() },
 		})
 		o := options(p.m, l.Session(), j)
+		if skew := time.Duration(l.Session()%3) * 5 * time.Second; seed%4 != 0 {
+			o.Now = func() time.Time { return time.Now().Add(skew) }
+		}
 		o.Boot, o.Recall = w.now, w.recall
 		fs := vfs.New(p.m, blocks, p.m, o)
 		p.kernel = newKernel(w, fs)

@@ -25,6 +25,10 @@ func (a *apply) acquire(op Acquire) error {
 	if a.c.Session == 0 {
 		return fault.New("acquire", fault.Invalid, "no session")
 	}
+	marks, err := a.marksReplay()
+	if err != nil {
+		return err
+	}
 	bytes := 0
 	for _, ino := range op.Inos {
 		n, err := a.node(ino)
@@ -38,6 +42,9 @@ func (a *apply) acquire(op Acquire) error {
 			return nil
 		}
 		n.DelegatedTo, n.dirty = a.c.Session, true
+		if marks {
+			n.replay.holder = a.c.Session
+		}
 		a.ch.Acquired = append(a.ch.Acquired, Acquired{n.Ino, n.Type == Dir})
 		if err := a.tx.Set(delegationKey(n.DelegatedTo, n.Ino), acquiredMark); err != nil {
 			return err

@@ -25,6 +25,11 @@ func (a *apply) setAttr(op SetAttr) error {
 
 // attrs sets the attributes in op's mask, except the size, and everything that follows from them.
 func (a *apply) attrs(n *node, op SetAttr) error {
+	if op.Mask&^ofWrites != 0 {
+		if err := a.markSetter(n, op.Mask&ofRights != 0); err != nil {
+			return err
+		}
+	}
 	was := n.Layout.Redundancy()
 	op.on(&n.Inode, a.newer(n.Ctime, op.Time)) // a change that waited for a commit may be older than a rename
 	a.touch(n)
@@ -157,6 +162,7 @@ func (a *apply) accessed(op Accessed) error {
 func (a *apply) wrote(n *node, past bool) {
 	a.ch.Data = append(a.ch.Data, Data{Ino: n.Ino, Merged: past || n.Writer != 0 && n.Writer != a.c.Session})
 	n.DataGen, n.Writer = a.c.Index, a.c.Session
+	n.replay.changedBy(a.c.Session)
 }
 
 // setWriteTimes sets the times of n after its bytes changed.

@@ -43,6 +43,8 @@ type Journal struct {
 	Session uint64
 	Peer    cluster.PeerID // the peer of the session
 	In      uint64         // the session whose journal it writes to: itself, or one that was ended before it
+	// Marked says that it has sent a batch since level.Homes, so Inode.ChangedByOthers knows all later changes.
+	Marked bool
 }
 
 // Journals returns all of them. Extents that their sessions have placed must not be swept.
@@ -54,14 +56,14 @@ func (v *Image) Journals() (js []Journal, err error) {
 	return js, err
 }
 
-const uptoLen = 8 // followed by the peer, and by In if that is another session
+const uptoLen = 8 // followed by the peer, by In if that is another session, or by In and a byte if Marked
 
 func readJournal(session uint64, b []byte) Journal {
 	j := Journal{Session: session, In: session}
 	if named := uptoLen + len(j.Peer); len(b) >= named {
 		j.Peer = cluster.PeerID(b[uptoLen:named])
 		if len(b) > named {
-			j.In = number(b, named)
+			j.In, j.Marked = number(b, named), len(b) > named+8
 		}
 	}
 	return j
@@ -130,6 +132,15 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	marks, err := a.marksReplay()
+	if err != nil {
+		return nil, nil, err
+	}
+	late := lateness{journal: b.For, proposer: c.Session, marks: marks, clocks: !readJournal(b.For, known).Marked}
+	if marks && b.For == c.Session {
+		j := readJournal(b.For, append(be(nil, b.Upto), whose...))
+		whose = append(be(j.Peer[:], j.In), 1)
+	}
 	for i, op := range b.Ops {
 		if b.Upto > 0 && first+uint64(i)+1 <= done {
 			continue
@@ -141,7 +152,7 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 		one.Op = 1<<31 | c.Op<<12 | uint32(i)
 		l.reset()
 		var ch *Change
-		err := fence(l, op, b.For, c.Session)
+		op, err := late.fence(l, op)
 		if err == nil {
 			a.begin(l, one)
 			a.late = true
@@ -174,30 +185,49 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 	return out, sum.orNil(), nil
 }
 
+// lateness says how the ops of a batch are checked against the changes of other mounts.
+type lateness struct {
+	journal  uint64 // the session that has carried out the ops
+	proposer uint64 // that session or, after a crash, a later one of the same mount
+	marks    bool   // inodes have replayMarks
+	clocks   bool   // changes from before level.Homes may matter, which only their ctime shows
+}
+
 // fence refuses an op that would undo a change that another mount has made since the op was carried out. An op that
 // writes or removes a file is refused if others have written to the file. An op on attributes is refused if others have
-// changed some, as far as the clocks agree. The op belongs to the session journal. Its proposer is that session or,
-// after a crash, a later one of the same mount. The later one checks for changed attributes itself, because the ops
-// that it repeats have other times.
-func fence(r reader, op Op, journal, proposer uint64) error {
+// changed the inode, and a write loses its attributes if they have set rights. A later session compares clocks itself,
+// because the ops that it repeats have other times.
+func (l lateness) fence(r reader, op Op) (Op, error) {
 	t := Touches(op)
 	ino, at := t.Overwrites, t.At
 	if ino == 0 || ino == Nothing {
-		return nil
+		return op, nil
 	}
 	n, ok, err := getInode(r, ino)
-	ours := []uint64{journal, proposer}
+	ours := []uint64{l.journal, l.proposer}
+	if err != nil || !ok || slices.Contains(ours, n.DelegatedTo) {
+		return op, err
+	}
+	for _, s := range [...]uint64{n.Writer, n.replay.setter, n.replay.holder} {
+		if s == 0 || slices.Contains(ours, s) {
+			continue
+		}
+		b, _, err := r.Get(uptoKey(s))
+		if err != nil {
+			return op, err
+		}
+		if readJournal(s, b).In == l.journal {
+			ours = append(ours, s)
+		}
+	}
+	changed := l.marks && n.ChangedByOthers(ours)
 	switch {
-	case err != nil || !ok || slices.Contains(ours, n.DelegatedTo):
-		return err
-	case at != 0 && journal == proposer && n.Ctime > at:
-		return fault.New("batch", fault.Conflict, "inode %d was changed by another mount since", ino)
-	case at != 0 || n.Writer == 0 || slices.Contains(ours, n.Writer):
-		return nil
+	case t.AttrsOnly && changed, at != 0 && l.clocks && l.journal == l.proposer && n.Ctime > at:
+		return op, fault.New("batch", fault.Conflict, "inode %d was changed by another mount since", ino)
+	case at == 0 && n.Writer != 0 && !slices.Contains(ours, n.Writer):
+		return op, fault.New("batch", fault.Conflict, "inode %d was written by another mount since", ino)
+	case n.rightsSetByOthers(ours...):
+		return withoutAttrs(op), nil
 	}
-	b, _, err := r.Get(uptoKey(n.Writer))
-	if err != nil || readJournal(n.Writer, b).In == journal {
-		return err
-	}
-	return fault.New("batch", fault.Conflict, "inode %d was written by another mount since", ino)
+	return op, nil
 }

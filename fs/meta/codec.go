@@ -52,6 +52,9 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.trash != (trashMarks{}) {
 		b = n.trash.append(append(b, fieldTrash))
 	}
+	if n.replay != (replayMarks{}) {
+		b = n.replay.append(append(b, fieldReplay))
+	}
 	return b
 }
 
@@ -68,6 +71,7 @@ const (
 	fieldBacklink = 7
 	fieldTree     = 8
 	fieldTrash    = 9
+	fieldReplay   = 10
 )
 
 // readFields reads fields up to the end of d.
@@ -98,6 +102,8 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.Tree = Ino(d.Uint())
 		case f == fieldTrash:
 			n.trash = readTrashMarks(d)
+		case f == fieldReplay:
+			n.replay = readReplayMarks(d)
 		default:
 			return fault.New("decode inode", fault.Invalid, "field %d", f)
 		}

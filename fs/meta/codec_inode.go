@@ -50,6 +50,7 @@ const (
 
 	hasTree
 	hasTrash
+	hasReplay // since level.Homes
 	allFields = 1<<iota - 1
 )
 
@@ -137,6 +138,9 @@ func encodeShort(n Inode) []byte {
 	if has(hasTrash, n.trash != trashMarks{}) {
 		b = n.trash.append(b)
 	}
+	if has(hasReplay, n.replay != replayMarks{}) {
+		b = n.replay.append(b)
+	}
 	if inline && format == backlinkFormat {
 		b = append(binary.BigEndian.AppendUint32(b, n.salt), n.inline...)
 	}
@@ -219,6 +223,9 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	n.Tree = Ino(number(hasTree, 0))
 	if set&hasTrash != 0 {
 		n.trash = readTrashMarks(d)
+	}
+	if set&hasReplay != 0 {
+		n.replay = readReplayMarks(d)
 	}
 	if set&hasInline != 0 && format == backlinkFormat {
 		n.salt, n.inline = binary.BigEndian.Uint32(d.Fixed(4)), string(d.Rest())

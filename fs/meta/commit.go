@@ -44,10 +44,11 @@ func (a *apply) commit(op Commit) error {
 		a.setWriteTimes(n, op.Mtime, op.Time)
 	}
 	if op.Attrs.Mask != 0 {
-		if err := a.attrs(n, op.Attrs); err != nil {
+		if err := a.commitAttrs(n, op); err != nil {
 			return err
 		}
 	}
+	a.markRecord(n, op)
 	if op.EndDelegation && n.DelegatedTo != 0 && n.DelegatedTo == a.c.Session {
 		return a.undelegate(n)
 	}

@@ -107,7 +107,8 @@ type Inode struct {
 
 	back backlink // leads to one of its names
 
-	trash trashMarks
+	trash  trashMarks
+	replay replayMarks
 
 	// A truncation of a large file deletes only some of the records beyond the new end. The others are called doomed:
 	// reads skip them, and later Trim ops delete them. This field counts their blocks.
@@ -459,6 +460,10 @@ type Commit struct {
 	// Logged, if set, has the bytes of an extent that Extents names and that no block store has yet (logged.go).
 	// Such a commit has no inline extent.
 	Logged *blockstore.Extent
+	// Record is the number of the writer's journal record that the commit makes obsolete; 0: none. If Partial is set,
+	// the bytes of the file's record are still needed, and Record makes only its attributes obsolete.
+	Record  uint64
+	Partial bool
 }
 
 // Appends reports whether c requires that the file ends at AppendAt.

@@ -188,6 +188,9 @@ var commitOp = describe(spec[Commit]{
 })
 
 func levelOfCommit(o Commit) uint32 {
+	if o.Numbered() {
+		return level.Homes
+	}
 	if o.Logged != nil {
 		return level.Safety
 	}
@@ -205,11 +208,8 @@ func commitFields(f *wire.Fields, o *Commit) {
 	wire.Field(f, &placed, appendExtents, readExtents)
 	wire.Ints(f, &o.End, &o.AppendAt)
 	wire.Ints(f, &o.Mtime, &o.Time)
-	attrs := o.Attrs.Mask != 0
-	wire.Bools(f, &o.Append, &o.EndDelegation, &o.Synced, &attrs)
-	if attrs {
-		setAttrFields(f, &o.Attrs)
-	}
+	wire.Bools(f, &o.Append, &o.EndDelegation, &o.Synced)
+	commitOptions(f, o)
 	if o.Logged != nil { // the field of the inline extent comes first, and needs a placeholder
 		inline = new(extent.InInode(0, "-"))
 	}

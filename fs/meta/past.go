@@ -123,6 +123,7 @@ func (w *withSnapshots) inode(ino Ino) (Inode, bool, error) {
 	}
 	s := w.last
 	n.Ino, n.shown, n.DelegatedTo, n.rough = ino, s.shown, 0, false
+	n.replay = replayMarks{}
 	switch {
 	case ino == s.Root():
 		n.Parent = shelves.of(s.Dir)

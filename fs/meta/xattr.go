@@ -102,6 +102,9 @@ func (a *apply) setXattr(op SetXattr) error {
 	}
 	n.Ctime = a.newer(n.Ctime, op.Time)
 	a.touch(n)
+	if err := a.markSetter(n, IsACL(op.Name)); err != nil {
+		return err
+	}
 	value := op.Value
 	if IsACL(op.Name) {
 		if value, err = a.takeACL(n, op); err != nil {
@@ -157,6 +160,9 @@ func (a *apply) removeXattr(op RemoveXattr) error {
 	}
 	n.Ctime = a.newer(n.Ctime, op.Time)
 	a.touch(n)
+	if err := a.markSetter(n, IsACL(op.Name)); err != nil {
+		return err
+	}
 	return a.dropXattr(n, op.Name, len(old), there)
 }
 

@@ -53,21 +53,25 @@ func Revoked(lefts []journal.Leftover, v meta.View) (func(journal.Record) bool, 
 	taken := map[meta.Ino]uint64{}
 	for _, left := range lefts {
 		for _, r := range left.Records {
-			if r.Kind != writeback.KindRevoke && r.Kind != writeback.KindIntent {
-				continue
-			}
 			ino, number, err := writeback.ReadNumbers(r.Body)
 			if err != nil {
 				continue
 			}
-			if r.Kind == writeback.KindIntent {
-				if there, err := intentApplied(r, v); err != nil {
-					return nil, err
-				} else if !there {
-					continue
-				}
+			obsolete := r.Kind == writeback.KindRevoke
+			switch r.Kind {
+			case writeback.KindIntent:
+				obsolete, err = intentApplied(r, v)
+			case writeback.KindChanges:
+				var st meta.Inode
+				st, err = v.Stat(ino)
+				obsolete = err == nil && writeback.Completed(st, number)
 			}
-			taken[ino] = max(taken[ino], number)
+			if err != nil && !errors.Is(err, fault.NotExist) {
+				return nil, err
+			}
+			if obsolete {
+				taken[ino] = max(taken[ino], number)
+			}
 		}
 	}
 	return func(r journal.Record) bool {
@@ -124,7 +128,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	if st.Writer != 0 && !slices.Contains(append(sessions, r.Writer, f.session.Load()), st.Writer) {
 		return fault.New("journal", fault.Conflict, "inode %d was written by another mount since", r.Ino)
 	}
-	if changed {
+	if r = r.Over(st); changed {
 		r = r.WithoutAttrs()
 	}
 	n := f.pin(r.Ino)

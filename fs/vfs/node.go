@@ -8,6 +8,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
+	"dfs/cluster/level"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
@@ -46,7 +47,12 @@ type ticket struct {
 // take as an argument. unlockNode must follow.
 func (f *FS) lockNode(n *node) writeback.EventContext {
 	n.mu.Lock()
-	return writeback.EventContext{Now: f.o.Now(), Session: f.session.Load(), Record: f.records.Add(1)}
+	at := writeback.EventContext{Now: f.o.Now(), Session: f.session.Load(), Record: f.records.Add(1)}
+	if n.file.Recorded() {
+		cluster, ok := f.store.(level.Source)
+		at.Numbered = ok && cluster.Level() >= level.Homes
+	}
+	return at
 }
 
 // unlockNode writes the pending journal records of n.file, updates the count of dirty bytes, and unlocks n.

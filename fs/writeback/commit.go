@@ -31,7 +31,7 @@ func (f *File) propose(at EventContext, fl *Flush) Action {
 	all := p.chunks == len(t.chunks)
 	p.last = all && len(fl.moved) == 0
 	p.op, p.from = f.op(at, fl, t.chunks[:p.chunks], all, p.last)
-	if k := len(p.op.Extents); p.last && fl.record > 0 && k > 0 {
+	if k := len(p.op.Extents); p.last && fl.record > 0 && k > 0 && !at.Numbered {
 		f.journal = append(f.journal, intentRecord(f.Ino, fl.record, p.op.Extents[k-1]))
 	}
 	t.proposal = p
@@ -83,8 +83,13 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		op.Mtime, op.Attrs, op.EndDelegation = fl.mtime, fl.attrs, fl.endDelegation
 	} else {
 		op.Attrs = fl.leading
-		if f.Recorded() { // the replay would take a commit with other attributes for the last one, and skip the record
+		if f.Recorded() && !at.Numbered { // the replay would take a commit with other attributes for the last one
 			op.Attrs.Mask &= meta.KillPriv
+		}
+	}
+	if at.Numbered && f.Recorded() {
+		if op.Record = fl.record; !last || fl.record == 0 {
+			op.Record, op.Partial = fl.follows, true
 		}
 	}
 	if op.Attrs.Mask != 0 {

@@ -10,9 +10,10 @@ import (
 
 // EventContext is what a File needs to know about the outside world when an event happens.
 type EventContext struct {
-	Now     time.Time
-	Session uint64 // of this mount
-	Record  uint64 // number for a journal record, larger than those of all earlier records
+	Now      time.Time
+	Session  uint64 // of this mount
+	Record   uint64 // number for a journal record, larger than those of all earlier records
+	Numbered bool   // commits may name journal records (level.Homes)
 }
 
 func (at EventContext) time() meta.Time { return meta.Time(at.Now.UnixNano()) }
@@ -61,6 +62,7 @@ type change struct {
 	mtime    meta.Time      // time of the last write; 0: none
 	attrs    meta.SetAttr   // attributes that programs on this mount have set
 	leading  meta.SetAttr   // the value of "attrs" at the last write; see takeLeadingAttrs
+	follows  uint64         // the newest journal record at the last write; "leading" supersedes its attributes
 	replaces bool           // written after a truncation, so synced before the commit; see File.Replaces
 	promised bool           // a close has reported success for some of it
 	handover *handover      // set by HandOver; otherwise nil
@@ -247,7 +249,7 @@ func (f *File) KillPriv(at EventContext) {
 func (f *File) touch(at EventContext) {
 	f.buffered.mtime = max(at.time(), f.buffered.mtime+1)
 	f.buffered.attrs.Mask &^= meta.SetMtime // this write is newer than an mtime that was set before
-	f.buffered.leading = f.buffered.attrs
+	f.buffered.leading, f.buffered.follows = f.buffered.attrs, f.lastRecord()
 	f.changed(at)
 }
 

@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"slices"
@@ -209,7 +210,7 @@ func (f *File) takeWindow(w int64) *Flush {
 // were set before the last write to c. So the first commit sets the new mode and owner, and clears setuid; File.op has
 // one exception. If attributes were also set after that write, "rest" keeps all, and sets them again.
 func (c *change) takeLeadingAttrs(rest *change) {
-	c.attrs, c.leading = rest.leading, rest.leading
+	c.attrs, c.leading, c.follows = rest.leading, rest.leading, rest.follows
 	if rest.attrs == rest.leading {
 		rest.attrs = meta.SetAttr{}
 	}
@@ -377,7 +378,7 @@ func (f *File) add(c change, from int64) {
 // addAttrs merges the attributes and the mtime of a newer change into c.
 func (c *change) addAttrs(newer *change) {
 	if newer.mtime != 0 || newer.cost() > 0 {
-		c.leading = then(c.attrs, newer.leading)
+		c.leading, c.follows = then(c.attrs, newer.leading), cmp.Or(newer.follows, c.follows)
 		c.leading.Mask &^= meta.SetMtime
 	}
 	switch {

@@ -19,9 +19,9 @@ import (
 // A KindRevoke record revokes the file's KindChanges records up to a number, after a commit or a truncation has made
 // them obsolete.
 //
-// A KindIntent record is written before the commit is proposed, and names one extent of the commit. The daemon may die
-// after the commit but before the KindRevoke record. The next daemon then looks for that extent in the file's map, and
-// so learns whether the commit was applied.
+// The daemon may die after the commit but before the KindRevoke record. So the commit names the record that it
+// completes (meta.Commit.Record). Below level.Homes, a KindIntent record is written before the commit is proposed. It
+// names one extent of the commit, for which the next daemon looks in the file's map.
 
 // Kinds of records. fs/delegate has the other kinds of the same journal.
 const (
@@ -165,13 +165,14 @@ func (f *File) Unjournaled() { f.records = nil }
 type Replay struct {
 	Ino    meta.Ino
 	Writer uint64 // session that wrote it
+	number uint64
 	change change
 }
 
 // ReadReplay reads a KindChanges record.
 func ReadReplay(body []byte) (r Replay, err error) {
 	d := wire.NewReader(body)
-	r.Ino, _, r.Writer = meta.Ino(d.Uint()), d.Uint(), d.Uint()
+	r.Ino, r.number, r.Writer = meta.Ino(d.Uint()), d.Uint(), d.Uint()
 	r.change.extend, r.change.mtime = d.Int(), meta.Time(d.Int())
 	op, err := meta.Decode(d.Bytes(1 << 16))
 	if err != nil {
@@ -200,6 +201,20 @@ func ReadReplay(body []byte) (r Replay, err error) {
 func (r Replay) WithoutAttrs() Replay {
 	r.change.attrs.Mask = 0
 	return r
+}
+
+// Over returns r for the file st. If a commit has set newer attributes before the crash, r loses its own.
+func (r Replay) Over(st meta.Inode) Replay {
+	if number, _ := st.Record(); number == r.number {
+		return r.WithoutAttrs()
+	}
+	return r
+}
+
+// Completed reports whether the file st has the commit that completes the KindChanges record with this number.
+func Completed(st meta.Inode, number uint64) bool {
+	last, partial := st.Record()
+	return last == number && !partial
 }
 
 // Replay adds the changes of a record to the File, and reports whether it has prepared a new record for them. No flush

@@ -11,7 +11,7 @@ func (r Replay) Each(fn func(off int64, data []byte)) {
 
 // Commit returns the op that gives the file st the size, the times and the attributes in the record, but no bytes.
 func (r Replay) Commit(st meta.Inode) meta.Commit {
-	c := &r.change
+	c := r.Over(st).change
 	op := meta.Commit{Ino: r.Ino, TruncGen: st.TruncGen, End: c.extend, Mtime: c.mtime, Attrs: c.attrs,
 		Time: max(c.mtime, c.attrs.Time)}
 	op.Attrs.Ino, op.Attrs.Time = r.Ino, op.Time

@@ -315,9 +315,14 @@ func (m *mount) kill() {
 	m.restart()
 	old := m.journal
 	m.journal = nil
+	v, _ := m.log.At(0)
+	st, err := v.Stat(m.ino)
+	if v.Close(); err != nil {
+		m.fail("stat: %v", err)
+	}
 	revoked := uint64(0)
 	for _, e := range old {
-		if e.kind == writeback.KindRevoke || e.kind == writeback.KindIntent && m.has(e.body) {
+		if e.kind == writeback.KindRevoke || m.o.Break != ForgetRevoke && writeback.Completed(st, e.number) {
 			revoked = max(revoked, e.number)
 		}
 	}
@@ -330,29 +335,11 @@ func (m *mount) kill() {
 			m.fail("a journal record cannot be read: %v", err)
 			return
 		}
-		m.file.Replay(m.moment(m), r)
+		m.file.Replay(m.moment(m), r.Over(st))
 		m.writeJournal()
 		m.finish()
 	}
 	m.finish()
-}
-
-// reliesOnIntent reports whether only an intent record could tell the next daemon that a commit has happened. The
-// record names an extent, so it fails if that is moved meanwhile. docs/limits.md states the result.
-func (m *mount) reliesOnIntent() bool {
-	return m.file.Recorded() && len(m.journal) > 0 && m.journal[len(m.journal)-1].kind == writeback.KindIntent
-}
-
-// has reports whether the log has the commit that an intent record names.
-func (m *mount) has(body []byte) bool {
-	p, err := writeback.ReadIntent(body)
-	if err != nil {
-		m.fail("a journal record cannot be read: %v", err)
-	}
-	v, _ := m.log.At(0)
-	defer v.Close()
-	list, _ := v.Extents(p.Ino, p.Off, blockstore.Size)
-	return blockAt(list, p.Off).Span == p.Span
 }
 
 // renew gives the mount its next session. The last one's uncommitted extents are deleted.

@@ -35,12 +35,13 @@ import (
 	"fmt"
 	"hash/fnv"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"time"
 
 	"dfs/blockstore/kv/mem"
+	"dfs/cluster/level"
 	"dfs/cluster/raft/rafttest"
+	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
@@ -178,6 +179,9 @@ func (s *sim) begin() error {
 	if err != nil {
 		return err
 	}
+	if _, err := l.Propose(state.Encode(state.SetLevel{Level: level.Newest})); err != nil {
+		return err
+	}
 	second, err := l.Join(2, 1)
 	if err != nil {
 		return err
@@ -242,7 +246,7 @@ func (s *sim) defragment() {
 		return
 	}
 	old := list[s.r.IntN(len(list))]
-	if old.Inline != "" || slices.ContainsFunc(s.mounts, (*mount).reliesOnIntent) {
+	if old.Inline != "" {
 		return
 	}
 	now := s.disk.put(s.disk.bytesOf(old), 0, true)[0]
@@ -294,7 +298,8 @@ func (s *sim) clock() time.Time { return time.Unix(1000, 0).Add(s.now) }
 
 func (s *sim) moment(m *mount) writeback.EventContext {
 	s.record++
-	at := writeback.EventContext{Now: s.clock(), Session: m.session, Record: s.record}
+	skew := time.Duration(m.n) * time.Duration(int(s.o.Seed%3)-1) * 5 * time.Second
+	at := writeback.EventContext{Now: s.clock().Add(skew), Session: m.session, Record: s.record, Numbered: true}
 	if s.o.Break == KeepPlaces {
 		at.Session = 1
 	}

@@ -1,0 +1,136 @@
+package delegate_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/delegate/journal"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// A replay and a late batch keep another mount's chmod, and lose none of their own, whatever that mount's clock says.
+func TestLateChangesIgnoreClocks(t *testing.T) {
+	for _, skew := range []time.Duration{-5 * time.Second, 5 * time.Second} {
+		for _, crash := range []bool{true, false} {
+			t.Run(fmt.Sprint(skew, ", crash ", crash), func(t *testing.T) { lateChmods(t, skew, crash) })
+		}
+	}
+}
+
+func lateChmods(t *testing.T, skew time.Duration, crash bool) {
+	dir, ctx := t.TempDir(), t.Context()
+	r := newRig(t, dir)
+	tree := r.begun(t)
+	names := []string{"secret", "written", "renamed", "plain"}
+	must(t, tree.Mkdir("dir"))
+	for _, name := range names {
+		write(t, tree, name, "old")
+	}
+	r.fs.FlushAll(ctx)
+	r.log.freeze()
+	written := inoOf(t, tree, "written")
+	now := meta.Time(time.Now().UnixNano())
+	_, err := r.m.Apply(ctx, meta.Commit{Ino: written, End: 9, Time: now,
+		Attrs: meta.SetAttr{Ino: written, Mask: meta.SetMode, Mode: 0o664, Time: now}})
+	must(t, err)
+	for _, name := range append(names, "dir") {
+		must(t, tree.Chmod(name, 0o640))
+	}
+	_, err = r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
+	must(t, err)
+	two, err := r.log.Local.Join(77, 1)
+	must(t, err)
+	other := below{fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two},
+		vfs.Options{Session: 77, Now: func() time.Time { return time.Now().Add(skew) }})), "own"}
+	for name, mode := range map[string]uint32{"secret": 0o600, "written": 0o600, "dir": 0o700} {
+		_, err := two.Apply(ctx, meta.SetAttr{Ino: inoOf(t, other, name), Mask: meta.SetMode, Mode: mode,
+			Time: meta.Time(time.Now().Add(skew).UnixNano())})
+		must(t, err)
+	}
+	must(t, other.Rename("renamed", "moved"))
+	if crash {
+		next := r.successor(dir)
+		redo(t, next, next.undone)
+	} else {
+		r.log.hold(false)
+		r.fs.LoseDelegations()
+		r.fs.FlushAll(ctx)
+		_ = r.m.WaitLogged(ctx) // it may report the refusals
+	}
+	for name, want := range map[string]uint32{
+		"dir": 0o700, "secret": 0o600, "written": 0o600, "moved": 0o640, "plain": 0o640,
+	} {
+		if st, err := other.Stat(name); err != nil || st.Perm != want {
+			t.Errorf("%s has mode %o, want %o (%v)", name, st.Perm, want, err)
+		}
+	}
+	if got := text(t, other, "written"); len(got) != 9 {
+		t.Errorf("the late write is lost: %q", got)
+	}
+}
+
+// Changes from before a mount has acquired a file do not count against it, but those of a later holder do.
+func TestLateChangesOfAcquiredFiles(t *testing.T) {
+	r := newRig(t, "")
+	one := r.log.Local
+	two, err := one.Join(77, 1)
+	must(t, err)
+	do := func(l meta.Store, ops ...meta.Op) (res meta.Result) {
+		for _, op := range ops {
+			res, err = l.Apply(t.Context(), op)
+			must(t, err)
+		}
+		return res
+	}
+	ino := do(two, meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1}).Inode.Ino
+	acquire, chmod := meta.Acquire{Inos: []meta.Ino{ino}}, meta.SetAttr{Ino: ino, Mask: meta.SetMode, Time: 1}
+	late := func(n uint64, refused int) {
+		t.Helper()
+		failures, err := two.ApplyBatch(meta.Batch{For: 77, Upto: n, Ops: []meta.Op{chmod}})
+		if err != nil || len(failures) != refused {
+			t.Errorf("%v, %v; want %d refusals", failures, err, refused)
+		}
+	}
+	do(one, chmod)
+	do(two, acquire, meta.EndDelegation{Session: 77})
+	late(1, 0)
+	do(one, acquire, chmod, meta.EndDelegation{Session: one.Session()})
+	late(2, 1)
+}
+
+// The daemon dies between a commit and the revocation of the record that it completes.
+func TestCrashAfterTheCommitOfARecord(t *testing.T) {
+	for _, format := range []uint32{level.Safety, level.Homes} {
+		dir, ctx := t.TempDir(), t.Context()
+		r := newRigAt(t, dir, format)
+		r.begun(t)
+		fs := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j)) // without flushes in the background
+		tree, later := below{fstest.Paths(fs), "own"}, strings.Repeat("later", 200)
+		write(t, tree, "f", "closed")
+		ino := inoOf(t, tree, "f")
+		o, err := fs.Open(ctx, ino, vfs.Mode{Write: true})
+		must(t, err)
+		_, err = fs.Write(ctx, o.Handle, 0, []byte(later), false)
+		must(t, err)
+		r.m.Ending(ino) // so the commit is not journaled
+		var left []journal.Leftover
+		r.log.mu.Lock()
+		r.log.after = func(op meta.Op) {
+			if c, is := op.(meta.Commit); is && c.Ino == ino {
+				left = r.left(dir)
+			}
+		}
+		r.log.mu.Unlock()
+		must(t, fs.Flush(ctx, o.Handle))
+		redo(t, r.successor(""), left)
+		if got := text(t, r.other(), "f"); left == nil || got != later {
+			t.Errorf("level %d: %.20q after the replay of %d journals", format, got, len(left))
+		}
+	}
+}

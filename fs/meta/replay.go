@@ -1,0 +1,146 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// replayMarks let a mount that sends changes late, or replays its journal, find out what has happened to an inode
+// meanwhile. They exist since level.Homes. Most inodes have none.
+type replayMarks struct {
+	setter  uint64 // session that last set attributes, unless the inode was still delegated to its creator
+	holder  uint64 // session that last acquired the inode, unless another one has changed it since
+	record  uint64 // see Inode.Record
+	partial bool
+	rights  bool // a setter has changed the mode, the owner or an ACL
+}
+
+func (m replayMarks) append(b []byte) []byte {
+	return wire.AppendBool(wire.AppendBool(appendUints(b, m.setter, m.holder, m.record), m.partial), m.rights)
+}
+
+func readReplayMarks(d *wire.Reader) replayMarks {
+	return replayMarks{d.Uint(), d.Uint(), d.Uint(), d.Bool(), d.Bool()}
+}
+
+// Record returns the fields Record and Partial of the file's last commit that named a record. Commits of batches that
+// are not partial do not count, because the journal itself has them.
+func (n *Inode) Record() (number uint64, partial bool) { return n.replay.record, n.replay.partial }
+
+// ChangedByOthers reports whether another mount has written to n or set attributes of it, since n was last delegated to
+// the mount with these sessions.
+func (n *Inode) ChangedByOthers(sessions []uint64) bool {
+	other := func(s uint64) bool { return s != 0 && !slices.Contains(sessions, s) }
+	return (other(n.replay.setter) || other(n.Writer)) && (n.replay.holder == 0 || other(n.replay.holder))
+}
+
+// ofRights has the attributes that decide who may use a file.
+const ofRights = SetMode | SetUID | SetGID
+
+// rightsSetByOthers is ChangedByOthers for the mode, the owner and ACLs.
+func (n *Inode) rightsSetByOthers(sessions ...uint64) bool {
+	return n.replay.rights && !slices.Contains(sessions, n.replay.setter) && n.ChangedByOthers(sessions)
+}
+
+// Numbered reports whether c says what it means for the journal record of its file.
+func (c Commit) Numbered() bool { return c.Record != 0 || c.Partial }
+
+// commitOptions encodes Attrs, Record and Partial. Before level.Homes their set was a boolean for Attrs.
+func commitOptions(f *wire.Fields, o *Commit) {
+	const hasAttrs, hasRecord = 1, 2
+	var set byte
+	if o.Attrs.Mask != 0 {
+		set |= hasAttrs
+	}
+	if o.Numbered() {
+		set |= hasRecord
+	}
+	wire.Checked(f, &set, func(s byte, b []byte) []byte { return append(b, s) }, func(d *wire.Reader) (byte, error) {
+		s := d.Byte()
+		if s > hasAttrs|hasRecord {
+			return 0, fault.New("decode commit", fault.Invalid, "fields %x", s)
+		}
+		return s, nil
+	})
+	if set&hasAttrs != 0 {
+		setAttrFields(f, &o.Attrs)
+	}
+	if set&hasRecord != 0 {
+		wire.Uints(f, &o.Record)
+		wire.Bools(f, &o.Partial)
+	}
+}
+
+// marksReplay reports whether inodes get replayMarks.
+func (a *apply) marksReplay() (bool, error) {
+	now, err := a.form.levelIn(a.tx)
+	return now >= level.Homes, err
+}
+
+// changedBy notes that a session has changed the inode.
+func (m *replayMarks) changedBy(session uint64) {
+	if m.holder != session {
+		m.holder = 0
+	}
+}
+
+// markSetter notes that the op sets attributes of n.
+func (a *apply) markSetter(n *node, rights bool) error {
+	marks, err := a.marksReplay()
+	if creator := n.DelegatedTo == a.c.Session && n.replay.holder == 0; marks && !creator {
+		n.replay.setter, n.replay.rights = a.c.Session, n.replay.rights || rights
+		n.replay.changedBy(a.c.Session)
+	}
+	return err
+}
+
+// markRecord notes the journal record that a commit names.
+func (a *apply) markRecord(n *node, op Commit) {
+	batched := a.late || a.tried
+	if op.Record != 0 && (op.Partial && n.replay.record != op.Record || !op.Partial && !batched) {
+		n.replay.record, n.replay.partial, n.dirty = op.Record, op.Partial, true
+	}
+}
+
+// commitAttrs sets the attributes of a commit. The delayed commit of a closed file may come long after its delegation,
+// as when its machine has slept. It leaves alone the rights that another peer has set since.
+func (a *apply) commitAttrs(n *node, op Commit) error {
+	if !op.Numbered() || !n.rightsSetByOthers(a.c.Session) {
+		return a.attrs(n, op.Attrs)
+	}
+	var peers [2]cluster.PeerID
+	for i, s := range [...]uint64{a.c.Session, n.replay.setter} {
+		b, _, err := a.tx.Get(uptoKey(s))
+		if err != nil {
+			return err
+		}
+		peers[i] = readJournal(s, b).Peer
+	}
+	if peers[0].IsZero() || peers[0] != peers[1] {
+		op.Attrs.Mask &^= ofRights
+	}
+	setter := n.replay.setter // it must also hold against further commits
+	err := a.attrs(n, op.Attrs)
+	n.replay.setter = setter
+	return err
+}
+
+// ofWrites has the attributes that follow from a write or a truncation.
+const ofWrites = SetSize | KillPriv
+
+// withoutAttrs returns an op that writes or truncates without the further attributes that it sets.
+func withoutAttrs(op Op) Op {
+	switch o := op.(type) {
+	case Commit:
+		o.Attrs.Mask &= ofWrites
+		return o
+	case SetAttr:
+		o.Mask &= ofWrites
+		return o
+	}
+	return op
+}
