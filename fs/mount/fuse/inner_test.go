@@ -1,0 +1,62 @@
+//go:build linux
+
+package fuse
+
+import (
+	"context"
+	"errors"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/fault"
+	"dfs/fs/coherence"
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// cutAtName is the coherence of a mount that is cut off just when the name "in" is looked up.
+type cutAtName struct {
+	coherencetest.SingleMount
+	cut atomic.Bool
+}
+
+func (c *cutAtName) Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+	if obj == coherence.Entry(meta.Root, "in") && c.cut.Swap(false) {
+		return 0, fault.CutOff
+	}
+	return c.SingleMount.Read(ctx, obj, fn)
+}
+
+func TestInnerMountOutlivesALateNotifyAndAFailedLookup(t *testing.T) {
+	needsFuse(t)
+	d := fstest.NewDrive(t, vfs.Options{})
+	coh := &cutAtName{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+	s, err := Mount(t.Context(), t.TempDir(), vfs.New(d.Meta, d.Blocks, coh, vfs.Options{}), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error)
+	go func() { ended <- s.Run(t.Context()) }()
+	t.Cleanup(func() { <-ended })
+	if os.Geteuid() != 0 || s.fuse.KernelSettings().Minor < 38 {
+		t.Skip("needs root and Linux 6.2")
+	}
+	in := s.Point() + "/in"
+	if err := errors.Join(os.Mkdir(in, 0o755), unix.Mount("tmpfs", in, "tmpfs", 0, "")); err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Unmount(in, unix.MNT_DETACH)
+	if err := errors.Join(os.Mkdir(in+"/mark", 0o755), s.InvalOwnEntry(meta.Root, "in")); err != nil {
+		t.Fatal(err)
+	}
+	coh.cut.Store(true)
+	if _, err := os.Stat(in + "/mark"); err != nil || coh.cut.Load() {
+		t.Errorf("the inner mount: %v; looked up again: %v", err, !coh.cut.Load())
+	}
+}
