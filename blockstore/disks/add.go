@@ -53,8 +53,8 @@ func (o *Options) examine(path string, own segment.Identity) (id segment.Identit
 		return id, unusable(path, err)
 	case id.Owner != own.Owner || id.Cluster != own.Cluster:
 		err = fault.New(opAdd, fault.Conflict, "%s has the data of another peer (%.7s)", path, id.Owner)
-		return id, fault.Advise(err, "choose another directory; or, if that data is not needed: rm -r %s",
-			filepath.Join(path, Folder))
+		return id, fault.Advise(err, "choose another directory; if that peer is lost, get its files with the saved "+
+			"copy of its identity/: dfsd salvage %s IDENTITY --to DIR", path)
 	case id.Store == own.Store:
 		return id, isCopy(path, o.Data)
 	}

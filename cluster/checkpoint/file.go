@@ -10,6 +10,9 @@
 //
 // The crc is CRC-32C over the frame's number and its payload. A new file is written under another name, synced and read
 // back from the disk before it replaces the old one. DESIGN.md gives the costs and the reasons.
+//
+// Each further disk of the peer has a recent copy for package salvage. Its head begins with "dfs checkpoint 2", and
+// ends with a time.
 package checkpoint
 
 import (
@@ -33,6 +36,7 @@ const (
 	freshName = fileName + ".new"
 
 	magic       = "dfs checkpoint 1"
+	copyMagic   = "dfs checkpoint 2"
 	frameHeader = 8
 	payloadMax  = state.ChunkBytes + crypt.LocalExtra
 	textMax     = 256
@@ -48,6 +52,16 @@ type Head struct {
 	Owner     string // names the cluster, its epoch and the peer
 	Index     uint64 // of the newest entry in it
 	Encrypted bool
+	Taken     int64 // in a copy on a further disk: when this was the newest state; otherwise 0
+}
+
+func (h Head) encode() []byte {
+	version, taken := magic, []byte(nil)
+	if h.Taken != 0 {
+		version, taken = copyMagic, wire.AppendInt(nil, h.Taken)
+	}
+	b := wire.AppendString(wire.AppendString(nil, version), h.Owner)
+	return append(wire.AppendBool(wire.AppendUint(b, h.Index), h.Encrypted), taken...)
 }
 
 // place returns the associated data of an encrypted chunk.
@@ -94,6 +108,9 @@ func (r *Reader) readHead() error {
 	d := wire.NewReader(b)
 	version := d.String(textMax)
 	r.Head = Head{Owner: d.String(textMax), Index: d.Uint(), Encrypted: d.Bool()}
+	if version == copyMagic {
+		version, r.Taken = magic, d.Int()
+	}
 	if version != magic || d.Done() != nil {
 		return fault.New("checkpoint", fault.Unsupported, "%s was written by a newer dfs", r.f.Name())
 	}
@@ -178,6 +195,11 @@ func writeFresh(dir string, h Head, cipher *crypt.Local, next func() ([]byte, er
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return disk.Error("checkpoint", err)
 	}
+	return writeFreshIn(dir, h, cipher, next, room)
+}
+
+// writeFreshIn is writeFresh for a directory that must exist, because its disk may not be mounted.
+func writeFreshIn(dir string, h Head, cipher *crypt.Local, next func() ([]byte, error), room func(int64) error) error {
 	f, err := disk.Dir(dir).Open(freshName, true)
 	if err != nil {
 		return disk.Error("checkpoint", err)
@@ -208,9 +230,7 @@ func (w *writer) all(h Head, cipher *crypt.Local, next func() ([]byte, error)) e
 	if err := w.f.Truncate(0); err != nil {
 		return err
 	}
-	b := wire.AppendString(wire.AppendString(nil, magic), h.Owner)
-	b = wire.AppendBool(wire.AppendUint(b, h.Index), h.Encrypted)
-	for len(b) > 0 {
+	for b := h.encode(); len(b) > 0; {
 		err := w.frame(b)
 		if err == nil {
 			b, err = next()

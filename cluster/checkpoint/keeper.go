@@ -24,7 +24,7 @@ const (
 	flushLooks = 30 // between two flushes of the state of a cluster's only member
 )
 
-// Options of a Keeper. All are required.
+// Options of a Keeper. All but Disks are required.
 type Options struct {
 	Dir    string
 	Owner  string // see Head
@@ -48,9 +48,11 @@ type Options struct {
 	// Parts are directories with files that disk.PutAside has moved. These go once the peer serves, and its state and a
 	// new checkpoint are synced and verified.
 	Parts []string
+	// Disks returns the further disks that get a copy of the checkpoint. It is called only while the peer serves.
+	Disks func() []Disk
 
 	OnChunk   func()          // after each chunk that Restore has installed
-	OnProblem func(err error) // when Problem begins to return an error
+	OnProblem func(err error) // when Problem or CopyProblem begins to return an error
 }
 
 // Keeper is a state machine with its checkpoint. Give it to raft.Open in place of the machine, call Open, and then Run.
@@ -64,6 +66,7 @@ type Keeper struct {
 	plain   atomic.Bool   // the file is not known to be encrypted
 	damaged atomic.Bool   // Parts have files to remove
 	problem atomic.Pointer[error]
+	copies  copies
 
 	followed uint64 // used only by Run: the index at the last look
 
@@ -78,7 +81,7 @@ var (
 // NewKeeper returns the keeper of m's checkpoint. It does not look at the disk.
 func NewKeeper(m *state.Machine, o Options) *Keeper {
 	o.Parts = append(slices.Clone(o.Parts), o.Dir)
-	return &Keeper{Machine: m, o: o, asked: make(chan struct{}, 1)}
+	return &Keeper{Machine: m, o: o, asked: make(chan struct{}, 1), copies: copies{on: map[Disk]*diskCopy{}}}
 }
 
 // Open finds the checkpoint of an earlier run. One beyond the log's last entry is from before a backup of log and state
@@ -133,6 +136,9 @@ func (k *Keeper) Encrypted() bool { return !k.plain.Load() && !k.damaged.Load() 
 // stop the peer: see Problem.
 func (k *Keeper) Run(ctx context.Context) error {
 	k.check(ctx)
+	var copier sync.WaitGroup
+	defer copier.Wait()
+	copier.Go(func() { k.runCopies(ctx) })
 	tick := clock.NewTicker(lookEvery)
 	defer tick.Stop()
 	for looks, pause, asked := 0, 0, false; ; {

@@ -43,6 +43,8 @@ type Scrubber struct {
 	// Index is called at the beginning of a pass. It verifies the peer's data outside the blocks. An error ends the
 	// pass.
 	Index func(ctx context.Context) error
+	// Finish is the last step of a pass, while the disks are still awake. It may be nil.
+	Finish func(ctx context.Context)
 
 	Load func() (ScrubState, error) // returns the last saved state, or the zero value
 	Save func(ScrubState) error
@@ -200,6 +202,9 @@ func (s *Scrubber) pass(ctx context.Context) error {
 		}
 		st := s.State()
 		if done {
+			if s.Finish != nil {
+				s.Finish(ctx)
+			}
 			s.end(st)
 			return nil
 		}

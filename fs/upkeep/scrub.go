@@ -29,6 +29,7 @@ func (u *Upkeep) newScrubber() *repair.Scrubber {
 		Suspect: u.Healer.Suspect,
 		Stored:  func() int64 { return u.Blocks.Usage().Live },
 		Index:   u.VerifyMaps,
+		Finish:  u.Checkpoints.RenewCopies,
 		Load: func() (st repair.ScrubState, err error) {
 			b, err := os.ReadFile(filepath.Join(u.Data.Path, scrubFile))
 			if errors.Is(err, os.ErrNotExist) {

@@ -143,6 +143,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 		s.Self.Next, s.Self.Advice = o.Epochs.Advice(), o.Members.AddressAdvice()
 	}
 	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.Epochs.OtherEpochProblems())
+	uncopied := o.Upkeep.Checkpoints.CopyProblem()
 	switch names := Surveying(v, hints); {
 	case s.Cluster.Health != admin.Healthy:
 	case len(names) > 0:
@@ -150,6 +151,8 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 	case o.Upkeep.Checkpoints.Problem() != nil && members == 1:
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = "the metadata has no second copy: " + datadir.Cause(o.Upkeep.Checkpoints.Problem())
+	case uncopied != nil && members == 1:
+		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, uncopied.Error()
 	case safety.Moving:
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, "moved files are getting the layouts of their directories"
 	}

@@ -10,6 +10,7 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
 )
@@ -46,6 +47,14 @@ func (n *Node) newKeeper() *checkpoint.Keeper {
 				return err
 			})
 			return alone || err != nil
+		},
+		Disks: func() (all []checkpoint.Disk) {
+			if s.Machine.Level() >= level.Homes {
+				for _, d := range u.Blocks.Further() {
+					all = append(all, d)
+				}
+			}
+			return all
 		},
 		Parts:     []string{n.data.At("state"), n.data.At("log")},
 		OnChunk:   func() { n.mounted.Driver.CatchingUp() },

@@ -1,0 +1,105 @@
+package checkpoint
+
+import (
+	"context"
+	"os"
+	"testing"
+	"time"
+
+	"dfs/blockstore/disk"
+)
+
+// furtherDisk is a directory that counts its uses.
+type furtherDisk struct {
+	dir  string
+	mark uint64
+	room int64
+	uses int
+}
+
+func (d *furtherDisk) Dir() string          { return d.dir }
+func (d *furtherDisk) Mark() uint64         { return d.mark }
+func (d *furtherDisk) Room() (int64, error) { return d.room, nil }
+
+func (d *furtherDisk) Use(_ context.Context, fn func() error) error {
+	d.uses++
+	return fn()
+}
+
+func rigWithDisk(t *testing.T, dir string) (*rig, *furtherDisk) {
+	r, d := newRig(t, t.TempDir()), &furtherDisk{dir: dir, room: 1 << 30}
+	r.o.Disks = func() []Disk { return []Disk{d} }
+	return r, d
+}
+
+func TestCopiesAreHourlyInUseAndOtherwiseDaily(t *testing.T) {
+	r, d := rigWithDisk(t, t.TempDir())
+	now := time.Now().UTC()
+	for i, step := range []struct {
+		after               time.Duration
+		apply               uint64
+		blocks, full, start bool
+		want                uint64
+		wakes               bool
+	}{
+		{apply: 1, want: 1, wakes: true},
+		{after: 59 * time.Minute, apply: 2, blocks: true, want: 1},
+		{after: time.Minute, want: 2, wakes: true},
+		{after: 23 * time.Hour, apply: 3, want: 2},
+		{after: time.Hour, want: 3, wakes: true},
+		{after: 100 * time.Hour, want: 3},
+		{apply: 4, full: true, want: 3, wakes: true},
+		{after: time.Minute, full: true, want: 3},
+		{after: copyRetry, want: 4, wakes: true},
+		{after: 30 * time.Minute, start: true, apply: 5, want: 4, wakes: true},
+		{after: 30 * time.Minute, want: 5, wakes: true},
+		{after: -1000 * time.Hour, apply: 6, want: 6, wakes: true},
+	} {
+		if step.start {
+			r, d = rigWithDisk(t, d.dir)
+		}
+		if step.apply > 0 {
+			r.apply(step.apply)
+		}
+		if step.blocks {
+			d.mark++
+		}
+		if now, d.uses, d.room = now.Add(step.after), 0, 1<<30; step.full {
+			d.room = 0
+		}
+		r.renewCopies(t.Context(), now, false)
+		head, err := Verify(Path(d.dir), r.o.Cipher)
+		if err != nil || head.Index != step.want || !head.Encrypted || (d.uses > 0) != step.wakes ||
+			(r.CopyProblem() != nil) != step.full {
+			t.Fatalf("step %d: %+v, %v; %d uses; problem: %v", i, head, err, d.uses, r.CopyProblem())
+		}
+	}
+}
+
+func TestCopyThatIsNewerThanTheStateIsKept(t *testing.T) {
+	dir := t.TempDir()
+	var r *rig
+	for _, index := range []uint64{9, 5} {
+		r, _ = rigWithDisk(t, dir)
+		r.apply(index)
+		r.RenewCopies(t.Context())
+	}
+	kept := disk.Asides(dir)
+	if len(kept) != 1 {
+		t.Fatalf("put aside: %v", kept)
+	}
+	for dir, want := range map[string]uint64{dir: 5, kept[0]: 9} {
+		if head, err := Verify(Path(dir), r.o.Cipher); err != nil || head.Index != want {
+			t.Errorf("%s: %+v, %v", dir, head, err)
+		}
+	}
+}
+
+func TestNoCopyIntoAnEmptyMountPoint(t *testing.T) {
+	r, d := rigWithDisk(t, t.TempDir()+"/dfs-blocks")
+	r.apply(1)
+	r.RenewCopies(t.Context())
+	if _, err := os.Stat(d.dir); err == nil || r.CopyProblem() == nil {
+		t.Errorf("%v; problem: %v", err, r.CopyProblem())
+	}
+}
