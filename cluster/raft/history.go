@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 
 	"dfs/cluster/fault"
@@ -47,9 +48,13 @@ func (h History) EndsAt(index uint64) bool {
 
 // Replay applies to m the entries after its state, up to the first one that no log has. It calls applied after each.
 func (h History) Replay(ctx context.Context, m Machine, applied func(index uint64)) error {
+	return h.replay(ctx, m, math.MaxUint64, applied)
+}
+
+func (h History) replay(ctx context.Context, m Machine, last uint64, applied func(index uint64)) error {
 	for index := m.Applied() + 1; ctx.Err() == nil; index++ {
 		e, ok := h.entry(index)
-		if !ok {
+		if !ok || index > last {
 			return nil
 		}
 		if _, err := m.Apply(index, e.Proposals); err != nil {

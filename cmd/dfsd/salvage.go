@@ -24,11 +24,13 @@ func salvageCommand() *cobra.Command {
 		Short: "copy the files out of the data directories of a cluster that does not start",
 		Long: `salvage copies every file that can still be had from the data directories of stopped peers into DIR. Name
 all the directories that you have, damaged ones too: each fills the gaps of the others. It writes nothing to them.
-It finds the further disks of a peer by itself; name a disk too if it is mounted elsewhere now.
+It finds the further disks of a peer by itself; name a disk too if it is mounted elsewhere now. If the data
+directory is lost, name the further disks and a saved copy of its identity/: each disk has a recent checkpoint.
 
 A file with lost bytes is saved as NAME.partial, with zeros in their place. salvage lists what is missing, and saves
 that list in DIR. The exit code is then 6.`,
 		Example: "  dfsd salvage /mnt/disk-a/dfs /mnt/disk-b/dfs --to ~/saved\n" +
+			"  dfsd salvage /mnt/disk-b /mnt/disk-c /media/stick/identity --to ~/saved\n" +
 			"  dfsd salvage /mnt/disk-a/dfs --unlock --only /photos --to ~/photos",
 		Args: cobra.MinimumNArgs(1),
 	}
@@ -78,6 +80,8 @@ func salvageText(w io.Writer, r salvage.Report, to string) {
 	const lossesShown, rangesShown = 100, 3
 	result := "nothing is missing"
 	switch n := len(r.Missing); {
+	case len(r.OtherHistories) > 0:
+		result = "the drive has another history, whose files are missing"
 	case n == 1:
 		result = "1 file is missing or partial"
 	case n > 1:

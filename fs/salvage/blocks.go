@@ -38,9 +38,6 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 		return nil, err
 	}
 	remains := segment.NewRemains(index)
-	if m.unsure {
-		remains.OnExtent = d.sawExtent
-	}
 	progress := Progress{Step: Blocks}
 	stores := r.stores()
 	for _, dir := range stores {
@@ -53,6 +50,9 @@ func (r *run) openBlocks(ctx context.Context, m *metadata, d *drive) (*blocks, e
 	}
 	r.o.Progress(progress)
 	for _, dir := range stores {
+		if remains.OnExtent = nil; m.unsure && !m.foreignStore(dir) {
+			remains.OnExtent = d.sawExtent
+		}
 		err := remains.Add(ctx, disk.ReadOnly(dir), func(name string, skipped error) {
 			if skipped != nil && !errors.Is(skipped, fs.ErrNotExist) {
 				r.report.note("%s cannot be read whole: %v", filepath.Join(dir, name), skipped)

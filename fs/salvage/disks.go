@@ -12,13 +12,12 @@ import (
 	"dfs/cluster/fault"
 )
 
-// isDisk reports whether path is the directory of a further disk, and no data directory.
-func isDisk(path string) bool {
-	has := func(name string) bool {
-		_, err := os.Stat(filepath.Join(path, name))
+// hasAny reports whether a directory has one of the names.
+func hasAny(dir string, names ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool {
+		_, err := os.Stat(filepath.Join(dir, name))
 		return err == nil
-	}
-	return has(disks.Folder) && !slices.ContainsFunc(parts, has)
+	})
 }
 
 // addDisk takes the directory of a further disk that the user has named.
@@ -31,9 +30,17 @@ func (r *run) addDisk(path string) error {
 	return l.Release()
 }
 
-// stores returns the directories with segments: those of the data directories, of the disks in their lists, and of the
-// disks that the user has named. It notes the listed disks that it does not find.
+// stores returns the directories with segments.
 func (r *run) stores() (dirs []string) {
+	for _, s := range r.peers {
+		dirs = append(dirs, s.at("blocks"))
+	}
+	return append(dirs, r.further...)
+}
+
+// furtherStores returns the folders of the disks in the lists of the data directories, and of the disks that the user
+// has named. It notes the listed disks that it does not find.
+func (r *run) furtherStores() (dirs []string) {
 	var seen []fs.FileInfo
 	found := map[string]bool{}
 	add := func(path string) {
@@ -46,7 +53,6 @@ func (r *run) stores() (dirs []string) {
 	}
 	var listed []disks.Info
 	for _, s := range r.peers {
-		dirs = append(dirs, s.at("blocks"))
 		own, err := disks.Listed(s.path)
 		if err != nil {
 			r.report.note("the list of disks in %s cannot be read; name each disk as an argument", s.path)

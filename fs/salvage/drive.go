@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"strings"
 
 	"dfs/blockstore"
@@ -22,6 +23,9 @@ type drive struct {
 
 	unsure bool                 // the cluster may have had later changes
 	later  map[meta.Ino]written // if so: the newest extent of each file that was written after its ctime
+
+	taken   int64             // Report.Checkpoint, or 0
+	unnamed map[meta.Ino]bool // unknown files with extents from after that time
 
 	gaps *gapped           // nil: the state is whole
 	seen map[meta.Ino]bool // with gaps: the inodes that the present walk has reached
@@ -128,6 +132,8 @@ func (d *drive) sawExtent(id blockstore.ID, n blockstore.Note) {
 	ino := meta.Ino(n.Ino)
 	if st, err := d.view.Stat(ino); err == nil && n.Time > max(int64(st.Ctime), d.later[ino].time) {
 		d.later[ino] = written{id, n.Time}
+	} else if errors.Is(err, fault.NotExist) && ino != 0 && d.taken != 0 && n.Time > d.taken {
+		d.unnamed[ino] = true
 	}
 }
 

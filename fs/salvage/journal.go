@@ -25,6 +25,9 @@ func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
 	layer := meta.Over(reader, meta.Writes{})
 	d := &drive{unflushed: map[meta.Ino][]writeback.Replay{}, doubtful: map[meta.Ino]string{},
 		unread: map[uint64]bool{}, gaps: m.gaps, unsure: m.unsure, later: map[meta.Ino]written{}}
+	if !r.report.Checkpoint.IsZero() {
+		d.taken, d.unnamed = r.report.Checkpoint.UnixNano(), map[meta.Ino]bool{}
+	}
 	all, err := meta.NewView(layer, index).Journals() // the replay deletes these records
 	if err != nil {
 		layer.Close()
@@ -32,6 +35,9 @@ func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
 	}
 	read := map[cluster.PeerID]bool{}
 	for _, s := range m.sources {
+		if s.copy != nil {
+			continue
+		}
 		lefts, damaged, err := journal.Remains(s.at("journal"), s.cipher())
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			r.report.note("%s is not used: %v", s.at("journal"), err)

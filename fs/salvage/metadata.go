@@ -32,7 +32,8 @@ type metadata struct {
 	dir     string
 	final   bool      // its peer has closed it cleanly, and the logs add nothing
 	unsure  bool      // a log is missing or damaged, or goes further
-	sources []*source // the peers of its epoch
+	sources []*source // those of its epoch and history
+	foreign []*source // those that are known to have another history
 }
 
 func (m *metadata) close() {
@@ -66,14 +67,14 @@ func (r *run) newestMetadata(ctx context.Context) (*metadata, error) {
 		return nil, err
 	}
 	for i, group := range groups {
-		m, err := r.metadataOf(ctx, group)
+		m, err := r.oneHistory(ctx, group)
 		if err != nil {
 			return nil, err
 		}
 		if m == nil {
 			continue
 		}
-		m.sources, r.report.Index = group, m.machine.Applied()
+		r.report.Index = m.machine.Applied()
 		if i > 0 {
 			r.report.doubt("the cluster was recovered in %s, which has no usable metadata: all changes since then are "+
 				"missing", groups[0][0].path)
@@ -89,21 +90,22 @@ func (r *run) newestMetadata(ctx context.Context) (*metadata, error) {
 		"add the data directory of another peer, or put the damaged part back from a copy")
 }
 
+const otherMetadata = "%s is from another epoch, or was put aside. Files that only it has are not copied; " +
+	"for them, run again with --metadata-from %[1]s"
+
 // noteOthers tells of metadata that was not used, and may have other files.
 func (r *run) noteOthers(m *metadata, older []*source) {
 	if r.o.MetadataFrom != "" {
 		return
 	}
-	const other = "%s is from another epoch, or was put aside. Files that only it has are not copied; " +
-		"for them, run again with --metadata-from %[1]s"
 	for _, s := range older {
-		if !slices.Contains(m.sources, s) {
-			r.report.note(other, s.path)
+		if !slices.Contains(m.sources, s) && hasAny(s.path, "log", "state", "checkpoint") {
+			r.report.note(otherMetadata, s.path)
 		}
 	}
 	for _, s := range r.peers {
 		for _, dir := range append(recovery.Aside(s.path), disk.Asides(s.at("checkpoint"))...) {
-			r.report.note(other, dir)
+			r.report.note(otherMetadata, dir)
 		}
 	}
 	reader, _ := m.machine.At(0)
@@ -123,11 +125,16 @@ func (r *run) noteOthers(m *metadata, older []*source) {
 
 func is(id cluster.PeerID) func(*source) bool { return func(s *source) bool { return s.peer == id } }
 
-// metadataOf returns the newest state that can be made from the sources of one epoch, or nil.
+// metadataOf returns the newest state that can be made from the sources of one history, or nil.
 func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata, err error) {
 	var logs []*wal.ReadOnly
-	sound := true // every peer's log is whole at its end, so no state can be newer than the logs
+	sound := true     // every peer's log is whole at its end, so no state can be newer than the logs
+	var copied uint64 // the newest entry in the checkpoint of a further disk
 	for _, s := range sources {
+		if s.copy != nil {
+			copied = max(copied, s.copy.Index)
+			continue
+		}
 		own := r.openLogs(s)
 		logs, sound = append(logs, own...), sound && !own[0].Ragged
 	}
@@ -135,8 +142,9 @@ func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata
 		defer l.Close()
 	}
 	history := raft.NewHistory(logs)
+	sound = sound && copied <= history.Last()
 	for _, b := range r.bases(sources) {
-		m, err := r.advance(ctx, b, history)
+		m, err := r.advance(ctx, b, history.Last(), history.Replay)
 		if ctx.Err() != nil || isFull(err) {
 			m.close()
 			best.close()
@@ -162,7 +170,12 @@ func (r *run) metadataOf(ctx context.Context, sources []*source) (best *metadata
 		r.report.doubt("no whole metadata was found, so the readable parts of %s are used; with several peers, "+
 			"--metadata-from another one may give the missing files", best.from)
 	}
+	onDisk := slices.IndexFunc(sources, func(s *source) bool {
+		return s.copy != nil && checkpoint.Path(s.path) == best.from && s.copy.Index == best.machine.Applied()
+	})
 	switch {
+	case onDisk >= 0 && !history.EndsAt(best.machine.Applied()):
+		r.doubtAge(sources[onDisk])
 	case best.machine.Applied() < history.Last():
 		r.report.doubt("the metadata is that of log entry %d, and the cluster had reached %d: later changes are "+
 			"missing, so files may be absent or old", best.machine.Applied(), history.Last())
@@ -179,7 +192,7 @@ func (r *run) openLogs(s *source) (logs []*wal.ReadOnly) {
 		switch {
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
 			r.report.note("%s cannot be read whole: %v", dir, err)
-		case i == 0 && l.Last().Index == 0:
+		case i == 0 && l.Last().Index == 0 && !s.keysOnly:
 			r.report.note("%s has no log; changes that only this peer knew are missing", s.path)
 		}
 		l.Ragged = l.Ragged || i > 0 || l.Last().Index == 0 // the end of an earlier log confirms nothing
@@ -195,7 +208,7 @@ func (r *run) bases(sources []*source) (all []base) {
 	}
 	for _, s := range sources {
 		if info, err := os.Stat(s.at("state")); err == nil && info.Mode().IsRegular() {
-			add(s, s.at("state"), r.restore) // s is a checkpoint that was put aside
+			add(s, s.at("state"), r.restore) // s is a checkpoint that was put aside, or is on a further disk
 		} else {
 			add(s, s.at("state"), r.copyState)
 		}
@@ -217,17 +230,19 @@ func (r *run) bases(sources []*source) (all []base) {
 	return all
 }
 
-// advance loads a base and replays the history. The result is nil if it has no drive. If the replay fails, both the
-// state so far and the error are returned.
-func (r *run) advance(ctx context.Context, b base, history raft.History) (*metadata, error) {
+// advance loads a base and replays a history that ends at last. The result is nil if it has no drive. If the replay
+// fails, both the state so far and the error are returned.
+func (r *run) advance(
+	ctx context.Context, b base, last uint64, replay func(context.Context, raft.Machine, func(uint64)) error,
+) (*metadata, error) {
 	r.o.Progress(Progress{Step: Metadata})
 	m := &metadata{from: b.name, dir: r.to.scratchPath()}
 	if err := b.load(m); err != nil {
 		m.close()
 		return nil, err
 	}
-	from, last := m.machine.Applied(), history.Last()
-	err := history.Replay(ctx, m.machine, func(index uint64) {
+	from := m.machine.Applied()
+	err := replay(ctx, m.machine, func(index uint64) {
 		m.machine.SetFloor(index)
 		r.o.Progress(Progress{Metadata, int64(index - from), int64(max(last, index) - from)})
 	})

@@ -16,6 +16,11 @@ type Report struct {
 	Index   uint64    `json:"index"`       // of the last log entry in the metadata that was used
 	Changed time.Time `json:"last_change"` // the newest ctime of any file
 
+	// Checkpoint is when the metadata was taken, if it is that of a further disk.
+	Checkpoint time.Time `json:"checkpoint,omitzero"`
+	// OtherHistories are the directories whose files need a run of their own, with Options.MetadataFrom.
+	OtherHistories []string `json:"other_histories,omitempty"`
+
 	Files       int64 `json:"files"` // names of whole files, links and other things except directories
 	Directories int64 `json:"directories"`
 	Bytes       int64 `json:"bytes"` // written, also into partial files

@@ -30,14 +30,14 @@ const op = "salvage"
 
 // Options say what to salvage. Data, To and Parts are required.
 type Options struct {
-	Data []string // data directories of one cluster
+	Data []string // data directories of one cluster, further disks, and copies of identity/
 	To   string   // a new or empty directory
 	Only string   // a directory of the drive; "": all of it
 
 	Trash bool // also copy the files that only the trash has
 
 	// MetadataFrom is the only directory whose log, state, checkpoint and journal are used: one of Data, or a directory
-	// in its aside/. "": those of all peers of the newest epoch.
+	// in its aside/. "": those of all peers of the newest epoch that have one history.
 	MetadataFrom string
 
 	Parts map[byte]state.Part // of the replicated state, as in the daemon
@@ -71,6 +71,8 @@ type run struct {
 	report  Report
 	peers   []*source
 	disks   []string           // directories of further disks that the user has named
+	further []string           // the folders with the segments of all further disks
+	copies  []*source          // checkpoints in those folders
 	cluster identity.ClusterID // zero: unknown
 	to      *target
 }
@@ -111,6 +113,7 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 	if err := r.loadKeys(); err != nil {
 		return root, err
 	}
+	r.further = r.furtherStores()
 	m, err := r.newestMetadata(ctx)
 	if err != nil {
 		return root, err
@@ -140,6 +143,10 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 		return root, err
 	}
 	defer c.blocks.close()
+	if len(d.unnamed) > 0 {
+		r.report.doubt("the disks have bytes of files that were created after the checkpoint (at least %d); they "+
+			"cannot be copied without their names and maps", len(d.unnamed))
+	}
 	// The drive's size alone would be too much if most of its blocks are lost.
 	if err := r.to.needs(min(c.total, c.blocks.stored), "the files"); err != nil {
 		return root, err

@@ -12,8 +12,10 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/dirlock"
 	"dfs/blockstore/disk"
+	"dfs/blockstore/disks"
 	"dfs/blockstore/segment"
 	"dfs/cluster"
+	"dfs/cluster/checkpoint"
 	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
@@ -31,6 +33,9 @@ type source struct {
 	locked  bool
 	damaged map[string]bool // states that have failed their checks
 
+	keysOnly bool             // path is a copy of identity/ itself
+	copy     *checkpoint.Head // not nil: path is a folder on a further disk, and has only this checkpoint
+
 	epoch      cluster.Epoch
 	knowsEpoch bool
 }
@@ -43,7 +48,11 @@ var (
 func (s *source) at(name ...string) string { return filepath.Join(s.path, filepath.Join(name...)) }
 
 func (s *source) identity() identity.Remains {
-	return identity.Remains{Path: s.at("identity"), Read: disk.ReadOnly(s.at("identity")).ReadFile}
+	dir := s.at("identity")
+	if s.keysOnly {
+		dir = s.path
+	}
+	return identity.Remains{Path: dir, Read: disk.ReadOnly(dir).ReadFile}
 }
 
 // cipher returns the cipher of the log, the checkpoint and the journal, or nil.
@@ -66,11 +75,16 @@ func (r *run) findSources() error {
 	var id identity.ClusterID
 	mixed := false
 	for _, path := range r.o.Data {
-		if isDisk(path) {
+		if filepath.Base(path) == disks.Folder && !hasAny(path, "blocks", disks.Folder) {
+			path = filepath.Dir(filepath.Clean(path))
+		}
+		if hasAny(path, disks.Folder) {
 			if err := r.addDisk(path); err != nil {
 				return err
 			}
-			continue
+			if !hasAny(path, parts...) {
+				continue
+			}
 		}
 		s, err := newSource(path)
 		if err != nil {
@@ -90,8 +104,8 @@ func (r *run) findSources() error {
 		}
 	}
 	if len(r.peers) == 0 && len(r.disks) > 0 {
-		return fault.Advise(fault.New(op, fault.NotExist, "%s is a further disk, which has no names of files",
-			r.disks[0]), "also name a directory that a peer had as --data")
+		return fault.Advise(fault.New(op, fault.NotExist, "%s is a further disk, which cannot be read without a key",
+			r.disks[0]), "also name the directory that its peer had as --data, or the saved copy of its identity/")
 	}
 	if mixed {
 		return fault.Advise(fault.New(op, fault.Conflict, "the directories belong to different clusters: %s",
@@ -115,7 +129,9 @@ func newSource(path string) (*source, error) {
 	}
 	isPart := func(e fs.DirEntry) bool { return slices.Contains(parts, e.Name()) }
 	if err == nil && !slices.ContainsFunc(entries, isPart) {
-		err = fmt.Errorf("%s has none of %s", path, strings.Join(parts, ", "))
+		if s.keysOnly = hasAny(path, "key.pem"); !s.keysOnly {
+			err = fmt.Errorf("%s has none of %s", path, strings.Join(parts, ", "))
+		}
 	}
 	if err != nil {
 		return nil, fault.Advise(fault.Because(op+": no data directory", fault.NotExist, err),
@@ -197,14 +213,16 @@ func (r *run) epochs() ([][]*source, error) {
 		s, err := r.chosenSource()
 		return [][]*source{{s}}, err
 	}
+	r.findCopies()
+	all := slices.Concat(r.peers, r.copies)
 	var known []cluster.Epoch
-	for _, s := range r.peers {
+	for _, s := range all {
 		if s.knowsEpoch && !slices.ContainsFunc(known, s.epoch.Same) {
 			known = append(known, s.epoch)
 		}
 	}
 	if len(known) == 0 {
-		return [][]*source{r.peers}, nil
+		return [][]*source{all}, nil
 	}
 	slices.SortFunc(known, func(a, b cluster.Epoch) int {
 		if a.Number != b.Number {
@@ -214,7 +232,7 @@ func (r *run) epochs() ([][]*source, error) {
 	})
 	var groups [][]*source
 	for _, e := range known {
-		groups = append(groups, slices.DeleteFunc(slices.Clone(r.peers), func(s *source) bool {
+		groups = append(groups, slices.DeleteFunc(slices.Clone(all), func(s *source) bool {
 			return s.knowsEpoch && !s.epoch.Same(e)
 		}))
 	}
@@ -223,6 +241,16 @@ func (r *run) epochs() ([][]*source, error) {
 
 // chosenSource returns Options.MetadataFrom, with the keys of the data directory that it is in.
 func (r *run) chosenSource() (*source, error) {
+	for _, dir := range r.further {
+		info, err := os.Stat(dir)
+		switch from := r.o.MetadataFrom; {
+		case err != nil:
+		case inside(from, info):
+			return r.copyIn(from)
+		case inside(filepath.Join(from, disks.Folder), info) && !hasAny(from, "log", "state", "checkpoint"):
+			return r.copyIn(dir)
+		}
+	}
 	s, err := newSource(r.o.MetadataFrom)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,57 @@
+package raft
+
+import (
+	"bytes"
+	"context"
+
+	"dfs/cluster/raft/wal"
+)
+
+// Relation says whether two stopped peers have the same history. They may not, if a voter was restored from a backup.
+type Relation int
+
+// The relations.
+const (
+	Unproven Relation = iota
+	OneHistory
+	TwoHistories
+)
+
+// Relate compares two stopped logs of one epoch.
+func Relate(a, b *wal.ReadOnly) Relation {
+	logs := NewHistory([]*wal.ReadOnly{a, b}).logs
+	winner, loser := logs[0], logs[1]
+	end, found := min(a.Last().Index, b.Last().Index), Unproven
+	for at := loser.From(1); at.Index != 0 && at.Index <= end; at = loser.From(at.Index + 1) {
+		other := winner.From(at.Index)
+		if other.Index == at.Index && other.Term != at.Term {
+			if at.Index <= loser.Commit {
+				return TwoHistories
+			}
+			return Unproven // a later leader has replaced the entry, unless the state shows that it was committed
+		}
+		x, xerr := winner.Entry(at.Index)
+		y, yerr := loser.Entry(at.Index)
+		switch {
+		case xerr != nil || yerr != nil:
+			found = Unproven
+		case !bytes.Equal(x.Data, y.Data):
+			return TwoHistories
+		case x.Kind == proposals && len(x.Data) > 0 && !isLimitEntry(x.Data): // other entries are equal by chance
+			found = OneHistory
+		}
+	}
+	if a.Ragged || b.Ragged { // a state may go further than its log
+		return Unproven
+	}
+	return found
+}
+
+// ReplayCommitted is Replay without the entries that no log knows to be committed.
+func (h History) ReplayCommitted(ctx context.Context, m Machine, applied func(index uint64)) error {
+	var commit uint64
+	for _, l := range h.logs {
+		commit = max(commit, l.Commit)
+	}
+	return h.replay(ctx, m, commit, applied)
+}

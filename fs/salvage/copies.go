@@ -1,0 +1,72 @@
+package salvage
+
+import (
+	"cmp"
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster"
+	"dfs/cluster/checkpoint"
+	"dfs/cluster/fault"
+)
+
+// findCopies finds, for each peer, the newest whole checkpoint on its further disks.
+func (r *run) findCopies() {
+	var all []*source
+	for _, dir := range r.further {
+		if s, err := r.copyIn(dir); err == nil {
+			all = append(all, s)
+		} else if !errors.Is(err, fault.NotExist) {
+			r.report.note("the checkpoint in %s is not used: %s", dir, fault.Text(err))
+		}
+		for _, aside := range disk.Asides(dir) {
+			r.report.note(otherMetadata, aside)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *source) int {
+		return cmp.Or(cmp.Compare(b.copy.Index, a.copy.Index), cmp.Compare(b.copy.Taken, a.copy.Taken))
+	})
+	for _, s := range all {
+		// A checkpoint that was taken later and has fewer entries may be of another history.
+		if slices.ContainsFunc(r.copies, func(o *source) bool {
+			return o.copy.Owner == s.copy.Owner && o.copy.Taken >= s.copy.Taken
+		}) {
+			continue
+		}
+		if _, err := checkpoint.Verify(checkpoint.Path(s.path), s.cipher()); err != nil {
+			r.report.note("the checkpoint in %s is not used: %s", s.path, fault.Text(err))
+			continue
+		}
+		r.copies = append(r.copies, s)
+	}
+}
+
+// copyIn returns the checkpoint in a folder of a further disk, with the keys of its peer.
+func (r *run) copyIn(dir string) (*source, error) {
+	file, err := checkpoint.Open(checkpoint.Path(dir), nil)
+	if err != nil {
+		return nil, err
+	}
+	file.Close()
+	_, rest, _ := strings.Cut(file.Owner, "/")
+	peer, epoch, _ := strings.Cut(rest, "/")
+	i := slices.IndexFunc(r.peers, func(s *source) bool { return s.keys != nil && s.keys.ID().String() == peer })
+	if i < 0 {
+		return nil, fault.New("checkpoint", fault.Refused, "it needs the identity/ of peer %.7s", printable(peer))
+	}
+	keys := r.peers[i].keys
+	e, err := cluster.ParseEpoch(epoch) // a saved identity may be from before a recovery
+	return &source{path: dir, peer: keys.ID(), keys: keys, copy: &file.Head, epoch: e, knowsEpoch: err == nil}, nil
+}
+
+// doubtAge tells that the metadata ends with the checkpoint on a further disk.
+func (r *run) doubtAge(s *source) {
+	r.report.Checkpoint = time.Unix(0, s.copy.Taken).UTC()
+	r.report.doubt("the metadata is the checkpoint on %s, taken %s ago (%s): all later changes are missing",
+		filepath.Dir(s.path), max(0, time.Since(r.report.Checkpoint)).Round(time.Second),
+		r.report.Checkpoint.Local().Format(time.DateTime))
+}

@@ -1,0 +1,154 @@
+package salvage
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"dfs/blockstore/disk"
+	"dfs/blockstore/segment"
+	"dfs/cluster/raft"
+	"dfs/cluster/raft/wal"
+	"dfs/cluster/state"
+)
+
+// side is a source while it is compared with the others.
+type side struct {
+	*source
+	log     *wal.ReadOnly
+	loaded  bool
+	state   *metadata // its committed entries, without those of other sources; nil: it has no whole state
+	differs []*side
+}
+
+// histories divides the sources of one epoch into groups that may fill each other's gaps. A source from before the
+// histories parted is in several groups.
+func (r *run) histories(ctx context.Context, sources []*source) (groups [][]*source, err error) {
+	if len(sources) == 1 {
+		return [][]*source{sources}, nil
+	}
+	var sides []*side
+	for _, s := range sources {
+		b := &side{source: s}
+		b.log, _ = wal.OpenReadOnly(disk.ReadOnly(s.at("log")), s.cipher()) // openLogs tells of damage
+		defer func() {
+			b.log.Close()
+			b.state.close()
+		}()
+		for _, a := range sides {
+			if two, err := r.differ(ctx, a, b); err != nil {
+				return nil, err
+			} else if two {
+				a.differs, b.differs = append(a.differs, b), append(b.differs, a)
+			}
+		}
+		sides = append(sides, b)
+	}
+	for _, first := range sides {
+		if slices.Contains(slices.Concat(groups...), first.source) {
+			continue
+		}
+		group, excluded := []*source{first.source}, slices.Clone(first.differs)
+		for _, s := range sides {
+			if s != first && !slices.Contains(excluded, s) {
+				group, excluded = append(group, s.source), append(excluded, s.differs...)
+			}
+		}
+		groups = append(groups, group)
+	}
+	return groups, nil
+}
+
+// differ reports whether two sources provably have different histories. It loads their states only if their logs do
+// not tell.
+func (r *run) differ(ctx context.Context, a, b *side) (bool, error) {
+	if found := raft.Relate(a.log, b.log); found != raft.Unproven {
+		return found == raft.TwoHistories, ctx.Err()
+	}
+	for _, s := range []*side{a, b} {
+		if err := r.loadSide(ctx, s); err != nil || s.state == nil {
+			return false, err
+		}
+	}
+	if a.state.machine.Applied() > b.state.machine.Applied() {
+		a, b = b, a
+	}
+	shorter, _ := a.state.machine.At(0)
+	defer shorter.Close()
+	longer, _ := b.state.machine.At(0)
+	defer longer.Close()
+	if tip, err := state.NewView(shorter).Tip(); err == nil && tip.First != 0 {
+		if has, err := state.NewView(longer).Contains(tip); err == nil {
+			return !has, nil
+		}
+	}
+	r.report.note("%s and %s cannot be compared, and are taken for one history; if a peer was restored from a backup, "+
+		"run again with --metadata-from for each", a.path, b.path)
+	return false, nil
+}
+
+// loadSide sets s.state, once. metadataOf tells of damage.
+func (r *run) loadSide(ctx context.Context, s *side) error {
+	if s.loaded {
+		return nil
+	}
+	s.loaded = true
+	own := raft.NewHistory([]*wal.ReadOnly{s.log})
+	for _, b := range r.bases([]*source{s.source}) {
+		m, err := r.advance(ctx, b, own.Last(), own.ReplayCommitted)
+		if m != nil && m.gaps == nil && err == nil {
+			s.state = m
+			return nil
+		}
+		if m.close(); ctx.Err() != nil || isFull(err) {
+			return errors.Join(err, ctx.Err())
+		}
+	}
+	return nil
+}
+
+// oneHistory returns the newest state of the first history in sources that has any, or nil. It reports the others.
+func (r *run) oneHistory(ctx context.Context, sources []*source) (*metadata, error) {
+	groups, err := r.histories(ctx, sources)
+	if err != nil {
+		return nil, err
+	}
+	for _, group := range groups {
+		m, err := r.metadataOf(ctx, group)
+		if err != nil {
+			return nil, err
+		}
+		if m == nil {
+			continue
+		}
+		m.sources, m.foreign = group, without(sources, group)
+		for _, s := range m.foreign {
+			r.report.OtherHistories = append(r.report.OtherHistories, s.path)
+			r.report.doubt("%s has another history of the drive, as after a restore from a backup. Its files are "+
+				"not copied; for them, run again with --metadata-from %[1]s", s.path)
+		}
+		if m.unsure && r.o.MetadataFrom != "" { // the other directories were not compared yet
+			others := slices.DeleteFunc(slices.Clone(r.peers), is(group[0].peer))
+			all, err := r.histories(ctx, slices.Concat(group, others))
+			if err != nil {
+				m.close()
+				return nil, err
+			}
+			m.foreign = without(others, all[0])
+		}
+		return m, nil
+	}
+	return nil, nil
+}
+
+func without(all, some []*source) []*source {
+	return slices.DeleteFunc(slices.Clone(all), func(s *source) bool { return slices.Contains(some, s) })
+}
+
+// foreignStore reports whether a folder with segments belongs to a peer of another history. The inode numbers in its
+// records mean other files.
+func (m *metadata) foreignStore(dir string) bool {
+	id, _ := segment.ReadIdentity(disk.ReadOnly(dir)) // without it, the store has no owner
+	return slices.ContainsFunc(m.foreign, func(s *source) bool { return s.peer.String() == id.Owner }) &&
+		!slices.ContainsFunc(m.sources, func(s *source) bool { return dir == s.path || dir == s.at("blocks") })
+}

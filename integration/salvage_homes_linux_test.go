@@ -1,0 +1,154 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/blockstore/disks"
+	"dfs/cluster/checkpoint"
+	"dfs/integration/harness"
+)
+
+// savedCopy copies a directory, and returns the copy.
+func savedCopy(t *testing.T, dir string) string {
+	to := filepath.Join(t.TempDir(), "copy")
+	harness.Shell(t, "/", `cp -a --sparse=always "$0" "$1"`, dir, to)
+	return to
+}
+
+// The system disk of a single peer dies. Two further disks and an old copy of identity/ are left.
+func TestSalvageFromFurtherDisks(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{Trash: true, Args: []string{"--plane", "off", "--capacity", "64M"}})
+	p, further := c.Peer(1), []string{t.TempDir(), t.TempDir()}
+	identity := savedCopy(t, filepath.Join(p.Data, "identity"))
+	must(t, writeSynced(p.Path("on the system disk"), content(1, 2<<20)))
+	stop(t, p)
+	p.Up("--capacity", "1M") // that is taken, so new blocks go to the further disks
+	p.WaitReady()
+	copyOn := func(dir string) string { return checkpoint.Path(filepath.Join(dir, disks.Folder)) }
+	for _, dir := range further {
+		ctlOK(t, p, "disk", "add", dir+":256M")
+		until(t, "the disk has a checkpoint", func() bool { _, err := os.Stat(copyOn(dir)); return err == nil })
+	}
+	stop(t, p)
+	backup := savedCopy(t, p.Data)
+	p.Restart()
+	files(t, p, "secret name", 12, 200_000)
+	must(t, writeSynced(p.Path("tiny"), content(2, 20)))
+	ctlOK(t, p, "wait", "durable", p.Mount)
+	before := time.Now()
+	for range 2 { // the first call may only see the end of the pass that began with the peer
+		ctlOK(t, p, "scrub", "start", "--wait", "--timeout", "3m")
+	}
+	w := wreckOf(t, c)
+	must(t, writeSynced(p.Path("too late"), content(3, 100_000)))
+	whole := wreckOf(t, c)
+	p.Kill()
+	whole.salvage(0)
+	must(t, os.RemoveAll(p.Data))
+	if raw, err := os.ReadFile(copyOn(further[0])); err != nil || strings.Contains(string(raw), "secret name") {
+		t.Errorf("the checkpoint is not encrypted: %v", err)
+	}
+
+	w.data = []string{backup} // the disks know more than an old copy of the data directory
+	w.salvage(6)
+
+	w.data = append(slices.Clone(further), identity)
+	delete(w.want, "on the system disk")
+	_, r := w.salvage(6)
+	if doubts := strings.Join(r.Doubts, "\n"); len(r.Missing) != 1 || r.Missing[0].Path != "/on the system disk" ||
+		r.Checkpoint.Before(before) || !strings.Contains(doubts, " ago ") || !strings.Contains(doubts, "at least 1") {
+		t.Errorf("%+v", r)
+	}
+	w.salvage(6, "--metadata-from", further[1])
+	w.flip(copyOn(further[0]), 300)
+	w.salvage(6)
+
+	fresh := harness.Start(t, 1, harness.Options{Trash: true, Args: []string{"--plane", "off"}}).Peer(1)
+	if out, code := fresh.Ctl("disk", "add", further[0]); code != 7 || strings.Contains(out, "rm -r") ||
+		!strings.Contains(out, "dfsd salvage "+further[0]) {
+		t.Errorf("exit code %d: %s", code, out)
+	}
+	w.data = further
+	w.refused(3, "saved copy of its identity/")
+	w.refused(1, "needs the identity/ of peer", savedCopy(t, filepath.Join(fresh.Data, "identity")))
+}
+
+// The voter of two peers is restored from a backup, and goes on alone. Both sides then use the same inode numbers.
+func TestSalvageOfTwoHistories(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--plane", "off"}})
+	voter, second := c.Peer(1), c.Peer(2)
+	write := func(name string, n int) harness.Tree {
+		for i := range n {
+			must(t, writeSynced(voter.Path(fmt.Sprint(name, i)), content(uint64(100*n+i), 50_000)))
+		}
+		return details(t, voter.Mount, false)
+	}
+	write("both", 2)
+	stop(t, voter)
+	backup := savedCopy(t, voter.Data)
+	voter.Restart()
+	c.WaitHealthy()
+	taxes := write("tax", 10)
+	ctlOK(t, voter, "wait", "durable", voter.Mount)
+	stop(t, second)
+	stop(t, voter)
+	must(t, os.RemoveAll(voter.Data))
+	must(t, os.Rename(savedCopy(t, backup), voter.Data))
+	voter.Restart()
+	photos := write("photo", 30)
+	stop(t, voter)
+
+	bothSides := func(w *wreck) {
+		data := w.data
+		for i, want := range []harness.Tree{photos, taxes} {
+			own, other := data[i], data[1-i]
+			w.want, w.data = want, []string{own}
+			w.salvage(0)
+			w.data = []string{other, own}
+			w.salvage(0, "--metadata-from", own)
+			w.data = []string{backup, own, other} // the backup is merely behind both
+			if _, r := w.salvage(6); !slices.Equal(r.OtherHistories, []string{other}) ||
+				!strings.Contains(strings.Join(r.Doubts, " "), "--metadata-from "+other) {
+				w.Errorf("%+v", r)
+			}
+		}
+	}
+	w := &wreck{T: t, data: []string{voter.Data, second.Data}}
+	w.try("whole directories", bothSides)
+	w.try("no logs to compare", func(w *wreck) {
+		w.remove(1, "log")
+		bothSides(w)
+	})
+
+	// They meet, the voter's side is chosen, and the second peer puts its own aside.
+	voter.Up()
+	second.Up()
+	until(t, "the voter has stopped because of the other history", func() bool {
+		st, err := voter.Admin.Status(t.Context())
+		return err == nil && strings.Contains(st.Self.Reason, "both are kept; run")
+	})
+	recoverAlone(t, voter)
+	until(t, "the second peer can rejoin", func() bool {
+		_, err := second.Admin.Rejoin(t.Context(), "", false)
+		return err == nil
+	})
+	ctlOK(t, second, "cluster", "rejoin", "--yes")
+	ctlOK(t, second, "wait", "durable", second.Mount, "--timeout", "3m")
+	stop(t, second)
+	stop(t, voter)
+	aside := w.files(1, "aside/*")[0]
+	w.want = photos
+	if _, r := w.salvage(0); !strings.Contains(strings.Join(r.Notes, " "), "--metadata-from "+aside) {
+		t.Errorf("%+v", r)
+	}
+	w.want, w.data = taxes, []string{second.Data}
+	w.salvage(0, "--metadata-from", aside)
+}
