@@ -30,12 +30,13 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 		perEntry, silent, cutOff time.Duration
 		term                     uint64
 		copies                   uint8
-		leaderless               bool
+		leaderless, stalled      bool
 		want                     time.Duration
 		err                      error
 	}{
 		"slow is awaited":      {perEntry: 20 * time.Second, term: 2, want: 200 * time.Second},
 		"one copy":             {perEntry: never, term: 2, copies: 1},
+		"stalled":              {perEntry: never, term: 2, stalled: true},
 		"goes away":            {perEntry: never, term: 2, silent: 5 * time.Second, want: 5 * time.Second},
 		"stands still":         {perEntry: never, term: 2, want: logStuckAfter},
 		"entries of old terms": {perEntry: time.Second, term: 1, want: 10*time.Second + logStuckAfter},
@@ -50,7 +51,8 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 				s.Leader = voter
 			}
 			members := cluster.NewView(laptop, 1, []cluster.Peer{{Member: cluster.Member{ID: voter}},
-				{Member: cluster.Member{ID: second}}, {Member: cluster.Member{ID: laptop, NoStore: true}}})
+				{Member: cluster.Member{ID: second}, Stalled: c.stalled},
+				{Member: cluster.Member{ID: laptop, NoStore: true}}})
 			l := &LogCopies{Log: laptopLog{status: s}, Stretch: latency.Unstretched,
 				Members: func() cluster.View { return members },
 				Silent:  func(cluster.PeerID) bool { return after(c.silent) },
