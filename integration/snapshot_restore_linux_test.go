@@ -111,8 +111,10 @@ func restoreATree(t *testing.T, c *harness.Cluster) {
 	mustCtl(t, p, "quota", "set", p.Path("tree", "shut"), "files=9")
 	snapshotSays(t, q, 3, "mkdir", "restore", q.Path("tree", "plain"), "s", "--to", q.Path("missing")+"/")
 	aside := q.Path("tree.before-restore")
-	snapshotSays(t, q, 0, "is now "+aside+"\nnote: a quota has moved with "+aside+"/shut;",
-		"restore", q.Path("tree"), "s")
+	snapshotSays(t, q, 0, "is now "+aside+"\n", "restore", q.Path("tree"), "s")
+	if l, err := p.Admin.Quotas(t.Context(), "/tree/shut"); err != nil || len(l.Directories) != 1 {
+		t.Errorf("the quota of an inner directory: %+v, %v", l, err)
+	}
 	harness.Same(t, "the restored tree", detailedTree(t, p.Path("tree")), want)
 	harness.Same(t, "the tree that was present", detailedTree(t, p.Path("tree.before-restore")), present)
 	if l, err := p.Admin.Layout(t.Context(), "/tree/a/b/empty"); err != nil || l.Copies != 3 {

@@ -82,6 +82,10 @@ type Version struct {
 	Type     string    `json:"type"`
 	Size     int64     `json:"size"`
 	Mtime    time.Time `json:"mtime"`
+
+	// Anchored has the sorted inode numbers of the present directories below the path that have settings or snapshots,
+	// or lie above such ones. Only FindInSnapshot sets it.
+	Anchored []uint64 `json:"anchored,omitempty"`
 }
 
 // SnapshotDiff is the output of `dfsctl snapshot diff`.

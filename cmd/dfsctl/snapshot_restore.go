@@ -36,6 +36,9 @@ type snapshotRestored struct {
 	Unreadable int            `json:"unreadable"` // files and directories that were left out
 	Skipped    []admin.Path   `json:"skipped"`    // the first of them
 	Unset      map[string]int `json:"unset"`      // attributes that could not be set, by kind
+
+	AsideToo  []admin.Path `json:"aside_too,omitempty"` // parts of the present version that stay in their quotas
+	Unchanged int          `json:"unchanged,omitempty"` // files that stayed in place, for lack of room
 }
 
 func (x *ctl) snapshotRestore() *cobra.Command {
@@ -44,7 +47,8 @@ func (x *ctl) snapshotRestore() *cobra.Command {
 		Short: "get a file or a directory back from a snapshot",
 		Long: `restore makes PATH what it was in the snapshot NAME, with owners, modes, times, extended attributes,
 links and holes. It overwrites nothing: the present version becomes PATH.before-restore. Stop the programs that use
-PATH first.
+PATH first. Directories keep their quotas, schedules and trash settings. If there is no room for both versions,
+unchanged files stay in place.
 
 It copies with your rights. If you may not read some files, it restores the others, and the exit code is 4.`,
 		Example: "  dfsctl snapshot restore ~/dfs/thesis/main.tex before-review\n" +
@@ -91,7 +95,7 @@ It copies with your rights. If you may not read some files, it restores the othe
 func restoreVersion(c *cobra.Command, p drivePath, v admin.Version, to string) (doc snapshotRestored, err error) {
 	told := time.Now()
 	o := restore.Options{InPlace: to == "", Depth: strings.Count(string(v.At[len(v.Snapshot.At):]), "/"),
-		Mount: p.point, Ino: v.Ino, Progress: func(r restore.Result) {
+		Mount: p.point, Ino: v.Ino, Anchored: v.Anchored, Progress: func(r restore.Result) {
 			if time.Since(told) >= 5*time.Second {
 				told = time.Now()
 				fmt.Fprintf(c.ErrOrStderr(), "%s, %s so far\n", cli.Count(r.Files, "file"), cluster.Bytes(r.Bytes))
@@ -108,6 +112,10 @@ func restoreVersion(c *cobra.Command, p drivePath, v admin.Version, to string) (
 	r, err := restore.Run(c.Context(), p.local(v.At), to, o)
 	doc = snapshotRestored{Schema: admin.Schema, Snapshot: v.Snapshot, To: admin.Path(to), Aside: admin.Path(r.Aside),
 		Files: r.Files, Bytes: r.Bytes, Unreadable: r.Unreadable, Skipped: []admin.Path{}, Unset: r.Unset}
+	doc.Unchanged = r.Unchanged
+	for _, path := range r.AsideToo {
+		doc.AsideToo = append(doc.AsideToo, admin.Path(path))
+	}
 	for _, path := range r.Skipped {
 		doc.Skipped = append(doc.Skipped, admin.Path(path))
 	}
@@ -132,7 +140,7 @@ func restoreError(err error, from string) error {
 	case oserr.Is(err, syscall.EROFS):
 		kind, next = fault.ReadOnly, "give --to a place where you may write"
 	case oserr.Is(err, syscall.EDQUOT):
-		kind, next = fault.Quota, "both versions must fit: make room, or raise the limit (dfsctl quota list)"
+		kind, next = fault.Quota, "give --to a place outside the quota, or raise the limit (dfsctl quota list)"
 	case oserr.Is(err, syscall.ENOSPC):
 		kind, next = fault.NoSpace, "free some space, or give --to a place on another disk"
 	case errors.Is(err, fs.ErrNotExist), oserr.Is(err, syscall.ENOTDIR):
@@ -143,7 +151,7 @@ func restoreError(err error, from string) error {
 	return cli.Hint(fault.New("snapshot restore", kind, "%s", admin.Plain(text)), "%s", next)
 }
 
-// movedSettingsText names the schedules and quotas that have moved aside with their directories.
+// movedSettingsText names the schedules and quotas that have moved aside with directories that the snapshot lacks.
 func movedSettingsText(ctx context.Context, w io.Writer, p drivePath, aside string) {
 	below, err := filepath.Rel(p.point, aside)
 	if aside == "" || err != nil {
@@ -170,6 +178,13 @@ func snapshotRestoredText(w io.Writer, doc snapshotRestored) {
 		cli.Printable(doc.Snapshot.Name), cli.Count(doc.Files, "file"), cluster.Bytes(doc.Bytes))
 	if doc.Aside != "" {
 		fmt.Fprintf(w, "the version that was there is now %s\n", cli.Printable(string(doc.Aside)))
+	}
+	for _, path := range doc.AsideToo {
+		fmt.Fprintf(w, "a part of it could not leave its quota, and is now %s\n", cli.Printable(string(path)))
+	}
+	if doc.Unchanged > 0 {
+		fmt.Fprintf(w, "note: there is no room for both versions, so %s stayed in place\n",
+			cli.Count(doc.Unchanged, "unchanged file"))
 	}
 	for _, path := range doc.Displaced {
 		fmt.Fprintf(w, "note: a file that a program created meanwhile is now %s\n", cli.Printable(string(path)))

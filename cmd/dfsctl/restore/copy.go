@@ -17,14 +17,16 @@ import (
 // copyStep limits the bytes between two looks at the context.
 const copyStep = 256 << 20
 
-// copier is one Run.
+// copier is one attempt of Run.
 type copier struct {
+	Options
 	Result
-	ctx      context.Context
-	progress func(Result)
-	stage    *dir
-	links    map[uint64]string // by inode of the source: the copy of a file with several names, as a path in the stage
-	begun    bool              // the source itself could be read
+	ctx       context.Context
+	stage     *dir              // the one that is being filled
+	links     map[uint64]entry  // by inode of the source: the restored version of a file with several names
+	spared    map[uint64]uint64 // by inode of an unchanged file with several names: that of its source
+	begun     bool              // the source itself could be read
+	committed bool              // the copies have begun to take their places
 }
 
 // attributes are those of a file or directory.
@@ -64,9 +66,14 @@ func (c *copier) copy(from, to entry, only []string) error {
 		return c.unreadable(from, err)
 	}
 	first, linked := c.links[a.ino]
+	if linked {
+		if err = os.Link(first.at(), to.at()); oserr.Is(err, syscall.EXDEV) { // a quota lies between the names
+			linked, err = c.try("hard links", err), nil
+		}
+	}
 	switch {
 	case linked:
-		err = to.failed(os.Link(entry{c.stage, first}.at(), to.at()))
+		err = to.failed(err)
 	case a.IsDir():
 		err = c.copyDir(from, to, only)
 	case a.Mode().IsRegular():
@@ -85,18 +92,24 @@ func (c *copier) copy(from, to entry, only []string) error {
 	if err != nil {
 		return err
 	}
-	if c.Files++; c.progress != nil {
-		c.progress(c.Result)
-	}
-	if linked {
+	if c.count(); linked {
 		return nil
 	}
 	if a.links > 1 && !a.IsDir() {
-		if c.links[a.ino], err = filepath.Rel(c.stage.path, to.path()); err != nil {
+		below, err := filepath.Rel(c.stage.path, to.path())
+		if err != nil {
 			return err
 		}
+		c.links[a.ino] = entry{c.stage, below}
 	}
 	return c.set(to, a)
+}
+
+// count notes a restored file.
+func (c *copier) count() {
+	if c.Files++; c.Progress != nil {
+		c.Progress(c.Result)
+	}
 }
 
 func (c *copier) copyDir(from, to entry, only []string) error {
@@ -113,21 +126,22 @@ func (c *copier) copyDir(from, to entry, only []string) error {
 		return to.failed(err)
 	}
 	defer dst.Close()
-	c.try("layouts", copyLayout(from, to))
-	return c.copyEntries(src, dst, only)
-}
-
-func (c *copier) copyEntries(src, dst *dir, only []string) error {
+	c.try("layouts", setLayout(to, layoutOf(from)))
 	if len(only) > 0 {
 		return c.copy(entry{src, only[0]}, entry{dst, only[0]}, only[1:])
 	}
+	return c.eachName(src, func(name string) error { return c.copy(entry{src, name}, entry{dst, name}, nil) })
+}
+
+// eachName calls restore for the names of a source, and counts those that are unreadable.
+func (c *copier) eachName(src *dir, restore func(name string) error) error {
 	names, err := src.names()
 	if err != nil {
 		return src.self().failed(err)
 	}
 	c.begun = true
 	for _, name := range names {
-		switch err := c.copy(entry{src, name}, entry{dst, name}, nil); {
+		switch err := restore(name); {
 		case errors.Is(err, errUnreadable):
 			if c.Unreadable++; len(c.Skipped) < skippedMax {
 				c.Skipped = append(c.Skipped, entry{src, name}.path())

@@ -17,6 +17,9 @@ import (
 
 const layoutXattr = meta.ReservedXattrs + "layout"
 
+// readOnlyThis opens a file that another user may have replaced by a link or a pipe.
+const readOnlyThis = os.O_RDONLY | unix.O_NOFOLLOW | unix.O_NONBLOCK
+
 type handle struct{ fd int }
 
 func (h *handle) Close() { unix.Close(h.fd) }
@@ -136,17 +139,23 @@ func sized(get func([]byte) (int, error)) ([]byte, error) {
 	return b[:max(n, 0)], err
 }
 
-// copyLayout gives a new directory the layout of another, if both lie in a drive.
-func copyLayout(from, to entry) error {
-	want, err := getXattr(from, layoutXattr)
-	has, noDrive := getXattr(to, layoutXattr)
-	if noDrive != nil || err == nil && bytes.Equal(want, has) {
+// layoutOf returns the layout of a directory, or nil if it lies in no drive or cannot be read.
+func layoutOf(e entry) []byte {
+	layout, err := getXattr(e, layoutXattr)
+	if err != nil {
 		return nil
 	}
-	if err != nil {
-		return err
+	return layout
+}
+
+// setLayout gives a directory a layout, if it lies in a drive.
+func setLayout(e entry, want []byte) error {
+	if has := layoutOf(e); has == nil || bytes.Equal(want, has) {
+		return nil
+	} else if want == nil {
+		return unix.ENODATA
 	}
-	return setXattr(to, xattr{layoutXattr, want})
+	return setXattr(e, xattr{layoutXattr, want})
 }
 
 // nextData returns the first range of f from an offset on that is no hole. After the last one, it begins at size.

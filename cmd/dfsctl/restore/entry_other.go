@@ -10,6 +10,8 @@ import (
 
 // Other systems get the bytes, the permission bits and the time of the last change.
 
+const readOnlyThis = os.O_RDONLY
+
 type handle struct{}
 
 func (*handle) Close() {}
@@ -53,7 +55,8 @@ func attributesOf(e entry) (a attributes, err error) {
 
 func nextData(_ *os.File, from, size int64) (begin, end int64, err error) { return from, size, nil }
 
-func copyLayout(_, _ entry) error       { return nil }
+func layoutOf(entry) []byte             { return nil }
+func setLayout(entry, []byte) error     { return nil }
 func makeNode(entry, attributes) error  { return errors.ErrUnsupported }
 func chown(entry, attributes) error     { return nil }
 func setXattr(entry, xattr) error       { return errors.ErrUnsupported }

@@ -2,11 +2,10 @@
 //
 // The copy is built in a private directory beside or inside its place, and is then moved there. So other users cannot
 // redirect it with symbolic links, and a copy that fails changes nothing. Nothing is overwritten: the present version
-// gets another name.
+// gets another name. If there is no room for both versions, a second attempt copies only the files that differ.
 package restore
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -44,7 +43,9 @@ type Options struct {
 	Depth int
 	// Ino is the inode number that the source must have, unless it is 0. Whoever may write to a directory can hide its
 	// snapshots behind an entry of the same name.
-	Ino      uint64
+	Ino uint64
+	// Anchored has the sorted inode numbers of the present directories that must stay in place, for their settings.
+	Anchored []uint64
 	Progress func(Result) // if set, it is called after each file
 }
 
@@ -53,6 +54,9 @@ type Result struct {
 	Files      int            // of all types, directories too
 	Bytes      int64          // without holes
 	Aside      string         // the path of the version that was present; "": there was none
+	AsideToo   []string       // parts of it that could not leave their quotas
+	Sparing    bool           // there was no room for both versions, so Aside lacks the unchanged files
+	Unchanged  int            // those of Files that have stayed in place
 	Displaced  []string       // the new paths of entries that programs created during the restore
 	Unreadable int            // files and directories that were left out, because this user may not read them
 	Skipped    []string       // the first of them
@@ -61,15 +65,23 @@ type Result struct {
 
 // Run copies from to the path to. Both are absolute. The error is fs.ErrExist if the target is in the way.
 func Run(ctx context.Context, from, to string, o Options) (Result, error) {
-	c := &copier{ctx: ctx, progress: o.Progress, links: map[uint64]string{}, Result: Result{Unset: map[string]int{}}}
-	err := c.run(from, to, o)
+	attempt := func(sparing bool) (*copier, error) {
+		c := &copier{Options: o, ctx: ctx, links: map[uint64]entry{}, spared: map[uint64]uint64{},
+			Result: Result{Sparing: sparing, Unset: map[string]int{}}}
+		return c, c.run(from, to)
+	}
+	c, err := attempt(false)
+	if o.InPlace && !c.committed && oserr.Is(err, syscall.EDQUOT, syscall.ENOSPC) {
+		c, err = attempt(true)
+	}
 	if err != nil && c.Aside != "" {
 		err = fmt.Errorf("%w; the version that was there is now %s", err, c.Aside)
 	}
 	return c.Result, err
 }
 
-func (c *copier) run(from, to string, o Options) error {
+func (c *copier) run(from, to string) error {
+	o := c.Options
 	source, err := os.Lstat(from)
 	if err != nil {
 		return err
@@ -99,15 +111,19 @@ func (c *copier) run(from, to string, o Options) error {
 	case err != nil:
 		return b.failed(err)
 	case present.IsDir() && source.IsDir() && only == nil:
-		return c.refill(a, b, o.InPlace)
+		return c.refill(a, b)
 	case !o.InPlace:
 		return b.failed(fs.ErrExist)
+	}
+	if then, now, ok := c.versions(a, b); ok && c.spare(a, b, then, now) {
+		return nil
 	}
 	return c.staged(dst, func() error {
 		made := entry{c.stage, b.name}
 		if err := c.copy(a, made, only); err != nil {
 			return err
 		}
+		c.committed = true
 		err := move(made, b)
 		if o.InPlace && errors.Is(err, fs.ErrExist) {
 			c.Aside, err = replace(made, b)
@@ -146,14 +162,23 @@ func missing(path string) bool {
 
 // staged calls fn with a private directory inside in, and then removes that directory.
 func (c *copier) staged(in *dir, fn func() error) (err error) {
-	e := entry{in, stagePrefix + rand.Text()[:8]}
+	e := entry{in, stageName()}
 	if c.stage, err = e.makePrivate(); err != nil {
 		return &fs.PathError{Op: "write to", Path: in.path, Err: cause(err)}
 	}
-	err = fn()
-	c.stage.empty()
-	c.stage.Close()
-	return errors.Join(err, e.failed(os.Remove(e.at())))
+	defer c.stage.Close()
+	return errors.Join(fn(), discard(e, c.stage))
+}
+
+func stageName() string { return stagePrefix + rand.Text()[:8] }
+
+// discard removes the stage e, which is open as d.
+func discard(e entry, d *dir) error {
+	if names, _ := d.names(); len(names) > 0 {
+		_ = setLayout(d.self(), []byte("trash=off")) // otherwise the copies only take room in the trash
+		d.empty()
+	}
+	return e.failed(os.Remove(e.at()))
 }
 
 // replace puts made into the place of present, and returns the new path of that one.
@@ -189,120 +214,4 @@ func moveAside(e, beside entry) (aside entry, err error) {
 		}
 	}
 	return aside, err
-}
-
-// refill gives the directory to the entries and attributes of from. The directory itself stays, because snapshots,
-// quotas and the working directories of programs belong to it.
-func (c *copier) refill(from, to entry, inPlace bool) error {
-	a, err := attributesOf(from)
-	if err != nil {
-		return from.failed(err)
-	}
-	src, err := from.open()
-	if err != nil {
-		return from.failed(err)
-	}
-	defer src.Close()
-	dst, err := to.open()
-	if err != nil {
-		return to.failed(err)
-	}
-	defer dst.Close()
-	was, err := attributesOf(dst.self())
-	if err != nil {
-		return to.failed(err)
-	}
-	if names, err := dst.names(); err != nil || len(names) > 0 && !inPlace {
-		return to.failed(errors.Join(err, fs.ErrExist))
-	}
-	err = c.staged(dst, func() error {
-		c.try("layouts", copyLayout(from, c.stage.self())) // for the files that are created in it
-		if err := c.copyEntries(src, c.stage, nil); err != nil {
-			return err
-		}
-		emptied, err := c.setAside(to, dst, was)
-		if !emptied {
-			return err
-		}
-		return errors.Join(err, c.moveIn(dst))
-	})
-	if err != nil {
-		return err
-	}
-	c.try("layouts", copyLayout(from, dst.self()))
-	for _, x := range was.xattrs {
-		if !slices.ContainsFunc(a.xattrs, func(y xattr) bool { return x.name == y.name }) {
-			c.try("extended attributes", removeXattr(dst.self(), x.name))
-		}
-	}
-	return c.set(dst.self(), a)
-}
-
-// setAside moves the present entries of d, the directory e, into a new one with the attributes a. That one lies beside
-// d if possible, and otherwise in it. They may have moved despite an error.
-func (c *copier) setAside(e entry, d *dir, a attributes) (emptied bool, _ error) {
-	names, err := d.names()
-	if err != nil || len(names) == 1 { // only the stage
-		return err == nil, e.failed(err)
-	}
-	inside := entry{d, asideSuffix[1:] + "-" + strings.ToLower(rand.Text()[:4])}
-	aside, err := inside.makePrivate()
-	if err != nil {
-		return false, inside.failed(err)
-	}
-	defer aside.Close()
-	if moved, err := moveEntries(d, aside, inside.name, filepath.Base(c.stage.path)); err != nil {
-		for _, name := range moved {
-			err = errors.Join(err, move(entry{aside, name}, entry{d, name}))
-		}
-		if os.Remove(inside.at()) != nil {
-			err = fmt.Errorf("%w; some of the present entries are in %s", err, inside.path())
-		}
-		return false, err
-	}
-	c.Aside = inside.path()
-	if beside, err := moveAside(inside, e); err == nil {
-		c.Aside = beside.path()
-	}
-	return true, c.set(aside.self(), a)
-}
-
-// moveIn moves the entries of the stage into d. It goes on after an error, because d has lost its own entries.
-func (c *copier) moveIn(d *dir) (first error) {
-	names, err := c.stage.names()
-	if err != nil {
-		return d.self().failed(err)
-	}
-	for _, name := range names {
-		made, place := entry{c.stage, name}, entry{d, name}
-		err := move(made, place)
-		if errors.Is(err, fs.ErrExist) { // a running program has created the name again
-			var aside string
-			if aside, err = replace(made, place); err == nil {
-				c.Displaced = append(c.Displaced, aside)
-			}
-		}
-		first = cmp.Or(first, place.failed(err))
-	}
-	return first
-}
-
-// moveEntries moves the entries of one directory into another, and returns the names of those that it has moved.
-func moveEntries(from, to *dir, except ...string) (moved []string, err error) {
-	names, err := from.names()
-	if err != nil {
-		return nil, from.self().failed(err)
-	}
-	for _, name := range names {
-		if slices.Contains(except, name) {
-			continue
-		}
-		switch err := move(entry{from, name}, entry{to, name}); {
-		case err == nil:
-			moved = append(moved, name)
-		case !errors.Is(err, fs.ErrNotExist): // otherwise a running program has removed it
-			return moved, entry{from, name}.failed(err)
-		}
-	}
-	return moved, nil
 }

@@ -92,7 +92,17 @@ func (c *catalog) schedules(at string) ([]admin.SnapshotSchedule, error) {
 func (s *Snapshotter) FindInSnapshot(ctx context.Context, at, name string) (doc admin.Version, err error) {
 	_, err = s.readAsCaller(ctx, "snapshot restore", func(c *catalog) error {
 		f, err := c.find(path.Clean("/"+at), name)
-		doc = f.version()
+		if doc = f.version(); err != nil || f.inode.Type != meta.Dir {
+			return err
+		}
+		now, err := c.present(path.Clean("/" + at))
+		if err != nil || now.Type != meta.Dir {
+			return nil // a restore in place finds no directory to keep either
+		}
+		dirs, err := c.v.SettingsBelow(now.Ino)
+		for _, dir := range dirs {
+			doc.Anchored = append(doc.Anchored, uint64(dir))
+		}
 		return err
 	})
 	return doc, err

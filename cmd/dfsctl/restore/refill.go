@@ -1,0 +1,354 @@
+package restore
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"dfs/cluster/fault/oserr"
+)
+
+// site is a present directory that stays in its place and gets the earlier entries. Each site has its own private
+// directories, because a directory cannot be moved across the border of a quota.
+type site struct {
+	*dir
+	at        entry
+	then, was attributes
+	layout    []byte   // of the earlier version
+	present   []string // its names at the beginning
+	stay      map[string]bool
+	inner     []*site
+	isInner   bool
+	linked    bool // copier.links has one of its files
+
+	stage *dir     // for the earlier entries; nil: none is needed
+	aside *dir     // for the present entries; likewise
+	moved []string // into aside
+}
+
+// refill gives the directory to the entries and attributes of from. The directory itself stays, because snapshots,
+// quotas and the working directories of programs belong to it. Nothing moves until all copies are made.
+func (c *copier) refill(from, to entry) error {
+	top := &site{at: to}
+	defer top.close()
+	err := c.prepare(top, from)
+	if err == nil {
+		err = top.setAside()
+	}
+	if err != nil {
+		return errors.Join(err, top.undo())
+	}
+	c.committed = true
+	return errors.Join(top.each(c.moveIn), c.finish(top, nil))
+}
+
+// each calls fn for the sites inside s, and then for s. It goes on after an error.
+func (s *site) each(fn func(*site) error) (err error) {
+	for _, in := range s.inner {
+		err = errors.Join(err, in.each(fn))
+	}
+	return errors.Join(err, fn(s))
+}
+
+func (s *site) close() {
+	for _, in := range s.inner {
+		in.close()
+	}
+	for _, d := range []*dir{s.dir, s.stage, s.aside} {
+		if d != nil {
+			d.Close()
+		}
+	}
+}
+
+// entryOf returns the name of a private directory of s.
+func (s *site) entryOf(d *dir) entry { return entry{s.dir, filepath.Base(d.path)} }
+
+func (s *site) makePrivate(name string) (*dir, error) {
+	d, err := entry{s.dir, name}.makePrivate()
+	writable := s.was
+	writable.mode |= 0o200
+	if s.isInner && errors.Is(err, fs.ErrPermission) && chmod(s.self(), writable) == nil {
+		if d, err = (entry{s.dir, name}).makePrivate(); err != nil {
+			err = errors.Join(err, chmod(s.self(), s.was))
+		}
+	}
+	if err != nil {
+		return nil, &fs.PathError{Op: "write to", Path: s.path, Err: cause(err)}
+	}
+	s.stay[name] = true
+	return d, nil
+}
+
+func (s *site) open() (err error) {
+	if s.dir, err = s.at.open(); err == nil {
+		s.was, err = attributesOf(s.self())
+	}
+	if s.stay = map[string]bool{}; err == nil {
+		s.present, err = s.names()
+	}
+	return s.at.failed(err)
+}
+
+// prepare does all work for a site that needs room.
+func (c *copier) prepare(s *site, from entry) (err error) {
+	if s.then, err = attributesOf(from); err != nil {
+		return c.unreadable(from, err)
+	}
+	src, err := from.open()
+	if err != nil {
+		return c.unreadable(from, err)
+	}
+	defer src.Close()
+	if err := s.open(); err != nil {
+		return err
+	}
+	if len(s.present) > 0 && !c.InPlace {
+		return s.at.failed(fs.ErrExist)
+	}
+	s.layout = layoutOf(from)
+	if err := c.eachName(src, func(name string) error { return c.prepareEntry(s, entry{src, name}) }); err != nil {
+		return err
+	}
+	if s.isInner && !c.Sparing || slices.ContainsFunc(s.present, func(name string) bool { return !s.stay[name] }) ||
+		slices.ContainsFunc(s.inner, func(in *site) bool { return in.aside != nil }) {
+		s.aside, err = s.makePrivate(asideSuffix[1:] + "-" + strings.ToLower(rand.Text()[:4]))
+	}
+	return err
+}
+
+func (c *copier) prepareEntry(s *site, from entry) (err error) {
+	to := entry{s.dir, from.name}
+	if then, now, ok := c.versions(from, to); ok && then.IsDir() && now.IsDir() && (c.Sparing || c.anchored(now)) {
+		in := &site{at: to, isInner: true}
+		s.stay[to.name] = true
+		err := c.prepare(in, from)
+		if err == nil {
+			c.count()
+		}
+		if in.dir == nil || err == nil && in.untouched() {
+			in.close()
+		} else {
+			s.inner = append(s.inner, in)
+		}
+		return err
+	} else if ok && c.spare(from, to, then, now) {
+		s.stay[to.name], s.linked = true, s.linked || then.links > 1
+		return nil
+	}
+	if s.stage == nil {
+		if s.stage, err = s.makePrivate(stageName()); err != nil {
+			return err
+		}
+		c.try("layouts", setLayout(s.stage.self(), s.layout)) // for the files that are created in it
+	}
+	c.stage = s.stage
+	return c.copy(from, entry{s.stage, from.name}, nil)
+}
+
+// anchored reports whether a present directory must stay. Where inode numbers are unknown, each one may be meant.
+func (c *copier) anchored(a attributes) bool {
+	_, is := slices.BinarySearch(c.Anchored, a.ino)
+	return is || a.ino == 0 && a.IsDir()
+}
+
+// untouched reports whether the restore has no further use for s.
+func (s *site) untouched() bool {
+	return s.stage == nil && s.aside == nil && s.inner == nil && !s.linked && s.then.equal(s.was) &&
+		slices.Equal(s.layout, layoutOf(s.self()))
+}
+
+// setAside moves the present entries of all sites away.
+func (s *site) setAside() error {
+	for _, in := range s.inner {
+		if err := in.setAside(); err != nil {
+			return err
+		}
+	}
+	if s.aside == nil {
+		return nil
+	}
+	names, err := s.names()
+	for _, name := range names {
+		if s.stay[name] {
+			continue
+		}
+		switch err := move(entry{s.dir, name}, entry{s.aside, name}); {
+		case err == nil:
+			s.moved = append(s.moved, name)
+		case !errors.Is(err, fs.ErrNotExist): // otherwise a running program has removed it
+			return entry{s.dir, name}.failed(err)
+		}
+	}
+	return s.at.failed(err)
+}
+
+// undo takes back prepare and setAside.
+func (s *site) undo() error {
+	return s.each(func(s *site) (err error) {
+		if s.aside == nil && s.stage == nil {
+			return nil
+		}
+		for _, name := range s.moved {
+			err = errors.Join(err, move(entry{s.aside, name}, entry{s.dir, name}))
+		}
+		if s.aside != nil && removeEmptied(s.entryOf(s.aside)) != nil {
+			err = errors.Join(err, fmt.Errorf("some of the present entries are in %s", s.aside.path))
+		}
+		if s.stage != nil {
+			err = errors.Join(err, discard(s.entryOf(s.stage), s.stage))
+		}
+		if s.was.mode&0o200 == 0 {
+			_ = chmod(s.self(), s.was) // only its owner can have changed it
+		}
+		if names, _ := s.names(); slices.Equal(names, s.present) {
+			_ = setTimes(s.self(), s.was) // only its owner can
+		}
+		return err
+	})
+}
+
+// moveIn moves the entries of the stage into s. It goes on after an error, because s has lost its own entries.
+func (c *copier) moveIn(s *site) (first error) {
+	if s.stage == nil {
+		return nil
+	}
+	names, err := s.stage.names()
+	if err != nil {
+		return s.self().failed(err)
+	}
+	for _, name := range names {
+		made, place := entry{s.stage, name}, entry{s.dir, name}
+		err := move(made, place)
+		if errors.Is(err, fs.ErrExist) { // a running program has created the name again
+			var aside string
+			if aside, err = replace(made, place); err == nil {
+				c.Displaced = append(c.Displaced, aside)
+			}
+		}
+		first = cmp.Or(first, place.failed(err))
+	}
+	return first
+}
+
+// finish joins the present entries of all sites to one tree, and gives the sites their earlier attributes. That tree
+// lies beside the top if possible, and otherwise in it.
+func (c *copier) finish(s, outer *site) (err error) {
+	for _, in := range s.inner {
+		err = errors.Join(err, c.finish(in, s))
+	}
+	if s.stage != nil {
+		err = errors.Join(err, discard(s.entryOf(s.stage), s.stage))
+	}
+	if s.aside != nil && outer != nil {
+		err = errors.Join(err, c.gather(s, entry{outer.aside, s.at.name}))
+	} else if s.aside != nil {
+		c.Aside = s.aside.path
+		if beside, err := moveAside(s.entryOf(s.aside), s.at); err == nil {
+			c.Aside = beside.path()
+		}
+		err = errors.Join(err, c.set(s.aside.self(), s.was))
+	}
+	c.try("layouts", setLayout(s.self(), s.layout))
+	for _, x := range s.was.xattrs {
+		if !slices.ContainsFunc(s.then.xattrs, func(y xattr) bool { return x.name == y.name }) {
+			c.try("extended attributes", removeXattr(s.self(), x.name))
+		}
+	}
+	return errors.Join(err, c.set(s.self(), s.then))
+}
+
+// gather moves the present entries of an inner site to those of the site around it, if they can get there.
+func (c *copier) gather(s *site, to entry) error {
+	from := s.entryOf(s.aside)
+	err := move(from, to)
+	if oserr.Is(err, syscall.EXDEV) && c.canCross(s.aside) && c.cross(s.aside, to, s.was) == nil &&
+		removeEmptied(from) == nil {
+		return nil
+	}
+	if err != nil {
+		c.AsideToo = append(c.AsideToo, from.path())
+	}
+	return c.set(s.aside.self(), s.was)
+}
+
+// within calls fn with the open directory e.
+func within(e entry, fn func(*dir) error) error {
+	d, err := e.open()
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	return fn(d)
+}
+
+// everyEntry calls fn for the entries of d until it fails.
+func everyEntry(d *dir, fn func(entry, attributes) error) error {
+	names, err := d.names()
+	for i := 0; i < len(names) && err == nil; i++ {
+		var a attributes
+		if a, err = attributesOf(entry{d, names[i]}); err == nil {
+			err = fn(entry{d, names[i]}, a)
+		}
+	}
+	return err
+}
+
+// canCross reports whether a tree can leave its quota file by file. Hard links cannot, and settings would be lost.
+func (c *copier) canCross(d *dir) bool {
+	var check func(*dir) error
+	check = func(d *dir) error {
+		return everyEntry(d, func(e entry, a attributes) error {
+			if c.anchored(a) || !a.IsDir() && a.links > 1 {
+				return errors.ErrUnsupported
+			} else if a.IsDir() {
+				return within(e, check)
+			}
+			return nil
+		})
+	}
+	return check(d) == nil
+}
+
+// cross moves the files of a tree into new directories. a are the attributes for the top one.
+func (c *copier) cross(from *dir, to entry, a attributes) error {
+	dst, err := to.makePrivate()
+	if err != nil {
+		return err
+	}
+	defer dst.Close()
+	c.try("layouts", setLayout(dst.self(), layoutOf(from.self())))
+	err = everyEntry(from, func(e entry, a attributes) error {
+		if a.IsDir() {
+			return within(e, func(d *dir) error { return c.cross(d, entry{dst, e.name}, a) })
+		}
+		return move(e, entry{dst, e.name})
+	})
+	return errors.Join(err, c.set(dst.self(), a))
+}
+
+// removeEmptied removes a tree that has only directories. It does so under the name of a stage, so that a restore from
+// the trash does not take that for a user's removal.
+func removeEmptied(e entry) error {
+	var remove func(entry, attributes) error
+	remove = func(e entry, _ attributes) error {
+		if err := within(e, func(d *dir) error { return everyEntry(d, remove) }); err != nil {
+			return err
+		}
+		return syscall.Rmdir(e.at())
+	}
+	staged := entry{e.in, stageName()}
+	if err := move(e, staged); err != nil {
+		return err
+	}
+	if err := remove(staged, attributes{}); err != nil {
+		return errors.Join(err, move(staged, e))
+	}
+	return nil
+}

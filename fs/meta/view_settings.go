@@ -1,0 +1,39 @@
+package meta
+
+import (
+	"errors"
+	"maps"
+	"slices"
+)
+
+// SettingsBelow returns the directories below top that have a quota, a schedule, snapshots or a rule for the trash, and
+// those on the way to them. It reads the settings, not the tree.
+func (v *Image) SettingsBelow(top Ino) ([]Ino, error) {
+	var dirs []Ino
+	snapshots, err := v.Snapshots()
+	for _, s := range snapshots {
+		dirs = append(dirs, s.Dir)
+	}
+	for _, kind := range []byte{'Q', 'N', 'R'} {
+		err = errors.Join(err, v.r.Scan(prefix(kind), nil, func(k, _ []byte) bool {
+			dirs = append(dirs, Ino(number(k, 2)))
+			return true
+		}))
+	}
+	slices.Sort(dirs)
+	below := map[Ino]bool{}
+	for _, at := range slices.Compact(dirs) {
+		var way []Ino
+		for err == nil && at != top && at > Root && len(way) < depthMax {
+			var n Inode
+			if n, _, err = getInode(v.r, at); n.Nlink == 0 {
+				break
+			}
+			way, at = append(way, at), n.Parent
+		}
+		for i := 0; at == top && i < len(way); i++ {
+			below[way[i]] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(below)), err
+}
