@@ -58,6 +58,13 @@ func restoreInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	done("letter.restored-")
 	has("the second", "past", "letter")
 
+	harness.Shell(t, p.Path("past"), "mkdir torn; touch torn/kept torn/lost torn/old; rm torn/old; rm -r torn")
+	mustCtl(t, p, "trash", "empty", p.Path("past", "torn", "lost"), "--yes")
+	restore("#trash", "torn")
+	b.Wait("the counts", `document.querySelector('#console .bad') &&
+		/trash: 1 name.*dropped 1 name/s.test(document.querySelector('#console pre').textContent)`)
+	has("", "past", "torn", "kept")
+
 	b.Eval("location.hash = '#/files/past/letter?file'", nil)
 	b.Wait("an earlier version", row("#versions", "monday"))
 	pictures(b, "versions")

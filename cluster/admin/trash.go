@@ -12,8 +12,8 @@ import (
 type Trasher interface {
 	// ListTrash returns the entries at Path and below it, the newest first. It uses Limit, Before and Shallow.
 	ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error)
-	// RestoreTrash brings back the entry at Path with its tree. If Path is a directory that exists, it brings back what
-	// was removed below it. It uses ID, To and Within, and returns fault.NotExist, Exist or Permission.
+	// RestoreTrash brings back the entry at Path with its tree. If Path is a directory that exists, it undoes the last
+	// removal below it. It uses ID, To, Within and All, and returns fault.NotExist, Exist or Permission.
 	RestoreTrash(ctx context.Context, ask TrashAsk) (Restored, error)
 	// EmptyTrash drops the entries at Path and below it. Without Yes it only counts them.
 	EmptyTrash(ctx context.Context, ask TrashAsk) (Emptied, error)
@@ -29,7 +29,8 @@ type TrashAsk struct {
 
 	ID     string        `json:"id,omitempty"`        // of the entry to restore; "": the newest one with the path
 	To     Path          `json:"to,omitempty"`        // the new path, or a directory that takes it; "": the old path
-	Within time.Duration `json:"within_ns,omitempty"` // restore only what was removed so recently; 0: all
+	Within time.Duration `json:"within_ns,omitempty"` // undo all removals that are so recent; 0: the last one
+	All    bool          `json:"all,omitempty"`       // also restore the names that were removed earlier
 
 	Yes bool `json:"yes,omitempty"`
 }
@@ -70,6 +71,9 @@ type Restored struct {
 	Files       int    `json:"files"`                // names of everything except directories
 	Directories int    `json:"directories"`
 	Bytes       int64  `json:"bytes"`
+
+	Earlier int `json:"earlier"` // names that are no part of the removal, and stay in the trash
+	Missing int `json:"missing"` // names of the removal that had expired or were dropped
 
 	Skipped  int           `json:"skipped"`
 	Examples []SkippedName `json:"skipped_names"` // the first SkippedMax of them

@@ -190,20 +190,21 @@ func (x *ctl) trashRestore() *cobra.Command {
 		Use:   "restore PATH",
 		Short: "bring back a file, or a directory with its tree",
 		Long: `restore brings back what was last removed at PATH, with owners, modes and attributes. A directory
-comes with everything that was removed from it. If PATH is a directory that still exists, restore brings back what was
-removed below it.
+comes back as it was just before its removal. If PATH is a directory that still exists, restore undoes the last removal
+below it. Names that were removed earlier, such as old journals and locks, stay in the trash and are counted.
 
 restore never overwrites. If PATH is taken, or nothing below it can come back because the names are taken, the exit
-code is 7.`,
+code is 7. If parts of the removal are no longer in the trash, the rest comes back and the exit code is 6.`,
 		Example: "  dfsctl trash restore ~/dfs/photos\n  dfsctl trash restore report.txt --to report-old.txt",
 		Args:    cobra.ExactArgs(1),
 	}
 	to := c.Flags().String("to", "", "restore under this path, or into this directory")
 	id := c.Flags().String("id", "", "restore this one of several entries with the same path")
-	within := c.Flags().String("within", "", "restore only what was removed so recently, such as 10m")
+	within := c.Flags().String("within", "", "undo all removals that are so recent, such as 10m, and no others")
+	all := c.Flags().Bool("all", false, "also restore the names that were removed earlier")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, path, err := x.inTrash(c, args)
-		ask := admin.TrashAsk{Path: path, ID: *id}
+		ask := admin.TrashAsk{Path: path, ID: *id, All: *all}
 		if err == nil && *within != "" {
 			ask.Within, err = cli.ParseDuration(*within)
 		}
@@ -224,7 +225,9 @@ code is 7.`,
 		if err := x.answer(c, r, func(w io.Writer) { restoredText(w, r, x.shownIn(client)) }); err != nil {
 			return err
 		}
-		if r.Files+r.Directories > 0 || len(r.Examples) == 0 {
+		if r.Missing > 0 {
+			return cli.Code(cli.Degraded)
+		} else if r.Files+r.Directories > 0 || len(r.Examples) == 0 {
 			return nil
 		} else if r.Examples[0].Cause == admin.SkippedDenied {
 			return cli.Code(cli.Refused)
@@ -275,6 +278,14 @@ func restoredText(w io.Writer, r admin.Restored, shown func(string, []byte) stri
 	}
 	if r.Skipped > examples {
 		fmt.Fprintf(w, "and %d more, which dfsctl trash list shows\n", r.Skipped-examples)
+	}
+	if r.Earlier > 0 {
+		fmt.Fprintf(w, "left in the trash: %s removed earlier or as temporary files; --all restores such names too\n",
+			cli.Count(r.Earlier, "name"))
+	}
+	if r.Missing > 0 {
+		fmt.Fprintf(w, "incomplete: the trash had already dropped %s of this removal; look in snapshots or backups\n",
+			cli.Count(r.Missing, "name"))
 	}
 }
 

@@ -285,7 +285,7 @@ func (m *Manager) tryLocally(
 		op = o
 	case meta.Unlink:
 		o.Ino = t.want
-		o.Unflushed = m.slots.of[t.want] != 0 && m.hasLevel(level.Safety)
+		o.Unflushed = m.slots.of[t.want] != 0 && o.Origin.Temporary()
 		op = o
 	case meta.Rmdir:
 		o.Ino = t.want
@@ -374,7 +374,9 @@ func (m *Manager) enqueue(q queued, writes meta.Writes, ch *meta.Change, fills b
 			}
 		}
 	}
-	m.freeSlots(ch.Orphaned...)
+	if len(ch.Trashed) == 0 { // a file that the trash keeps gets its bytes before its removal
+		m.freeSlots(ch.Orphaned...)
+	}
 	m.freeSlots(ch.Gone...)
 	if c, ok := q.op.(meta.Commit); ok && fills {
 		m.fill(c.Ino, q)

@@ -317,6 +317,7 @@ type Unlink struct {
 	// Unflushed says that the mount has not flushed the file since its close. If no bytes of it were ever committed, it
 	// bypasses the trash, so that the mount may drop them. Since level.Safety.
 	Unflushed bool
+	Origin    Origin
 }
 
 // Rmdir removes an empty directory. Ino has the same meaning as in Unlink. Errors: fault.NotExist, NotDir, NotEmpty.
@@ -325,6 +326,8 @@ type Rmdir struct {
 	Name string
 	Time Time
 	Ino  Ino
+
+	Origin Origin
 }
 
 // Rename flags, as in renameat2(2).

@@ -193,7 +193,7 @@ func (a *apply) unlink(op Unlink) error {
 	if op.Unflushed && n.DataGen == 0 && n.Nlink == 1 && n.trash.entries == 0 {
 		return a.unname(n, op.Time)
 	}
-	return a.unnameToTrash(n, dir, e.name, op.Time)
+	return a.unnameToTrash(n, dir, e.name, op.Time, op.Origin)
 }
 
 func (a *apply) rmdir(op Rmdir) error {
@@ -210,7 +210,7 @@ func (a *apply) rmdir(op Rmdir) error {
 	if err := a.leave(dir, e, op.Time); err != nil {
 		return err
 	}
-	return a.unnameToTrash(n, dir, e.name, op.Time)
+	return a.unnameToTrash(n, dir, e.name, op.Time, op.Origin)
 }
 
 // emptyDir returns fault.NotDir or NotEmpty if rmdir and rename must not remove n.
@@ -332,8 +332,8 @@ func (a *apply) stamp(dir *node, at Time) {
 }
 
 // unnameToTrash is unname for a name that the trash may keep.
-func (a *apply) unnameToTrash(n, dir *node, name string, at Time) error {
-	if err := a.putInTrash(n, dir, name, at); err != nil {
+func (a *apply) unnameToTrash(n, dir *node, name string, at Time, o Origin) error {
+	if err := a.putInTrash(n, dir, name, at, o); err != nil {
 		return err
 	}
 	return a.unname(n, at)

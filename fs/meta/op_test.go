@@ -198,6 +198,8 @@ func TestLateFieldsReadBack(t *testing.T) {
 		Create{Dir: 1, Name: "n", Type: File, Ino: 7},
 		Create{Dir: 1, Name: "n", Type: File, Umask: 0o22},
 		Create{Dir: 1, Name: "n", Type: File, Ino: 7, Umask: 0o77},
+		Unlink{Dir: 1, Name: "n", Origin: Origin{7, OwnFile}},
+		Rmdir{Dir: 1, Name: "n", Origin: Origin{7, Deliberate}},
 		loggedCommit(),
 		Commit{Ino: 1, Extents: []extent.Extent{extent.InInode(7, "tiny")}, End: 4, Time: 5},
 		Commit{Ino: 1, Extents: []extent.Extent{extent.InInode(7, strings.Repeat("x", extent.InlineMax))},

@@ -70,12 +70,13 @@ var unlinkOp = describe(spec[Unlink]{
 	fields: func(f *wire.Fields, o *Unlink) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
-		if f.More(o.Ino != 0 || o.Unflushed) {
+		if f.More(o.Ino != 0 || o.Unflushed || o.Origin.recorded()) {
 			wire.Uints(f, &o.Ino)
 		}
-		if f.More(o.Unflushed) { // since level.Safety
+		if f.More(o.Unflushed || o.Origin.recorded()) { // since level.Safety
 			wire.Bools(f, &o.Unflushed)
 		}
+		o.Origin.fields(f)
 	},
 	apply: plain((*apply).unlink),
 })
@@ -83,15 +84,17 @@ var unlinkOp = describe(spec[Unlink]{
 func (Rmdir) kind() *kind { return rmdirOp }
 
 var rmdirOp = describe(spec[Rmdir]{
-	number: 4, name: "rmdir", level: level.First, Traits: Traits{Removal, FitsAlways, Batched},
+	number: 4, name: "rmdir", Traits: Traits{Removal, FitsAlways, Batched},
+	level: level.First, levelOf: func(o Rmdir) uint32 { return o.Origin.level() },
 	sender: users, userMay: func(a *apply, o Rmdir) (bool, error) { return a.mayUnname(o.Dir, o.Name) },
 	touches: func(o Rmdir) Touched { return Touched{Old: []Entry{{o.Dir, o.Name}}} },
 	fields: func(f *wire.Fields, o *Rmdir) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
-		if f.More(o.Ino != 0) {
+		if f.More(o.Ino != 0 || o.Origin.recorded()) {
 			wire.Uints(f, &o.Ino)
 		}
+		o.Origin.fields(f)
 	},
 	apply: plain((*apply).rmdir),
 })

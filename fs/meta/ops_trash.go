@@ -137,9 +137,9 @@ func trashKeyFields(f *wire.Fields, k *TrashKey) {
 
 func levelOfUnlink(op Unlink) uint32 {
 	if op.Unflushed {
-		return level.Safety
+		return max(level.Safety, op.Origin.level())
 	}
-	return level.First
+	return op.Origin.level()
 }
 
 func (a *apply) setTrash(op SetTrash) error {
@@ -291,9 +291,9 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 	if err := a.readTrashedAhead(op.Keys); err != nil {
 		return Result{}, err
 	}
-	bytes := 0
+	bytes, lost := 0, changedLosses{}
 	for _, key := range op.Keys {
-		_, n, err := a.trashed(key)
+		e, n, err := a.trashed(key)
 		if err != nil {
 			return Result{}, err
 		}
@@ -302,7 +302,11 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 		}
 		bytes += n.storedBytes()
 		if bytes > endBytes {
-			return Result{More: true}, nil
+			return Result{More: true}, lost.write(a)
+		}
+		more, err := lost.add(a, e)
+		if bytes += more; err != nil {
+			return Result{}, err
 		}
 		t.DroppedAt = op.Time
 		switch op.Cause {
@@ -320,7 +324,7 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 			return Result{}, err
 		}
 	}
-	return Result{}, nil
+	return Result{}, lost.write(a)
 }
 
 // mayRestore permits what a rename from the old name to the new one would be permitted.

@@ -100,7 +100,7 @@ func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target
 		if err := a.dropBacklink(target, backlink{newDir.Ino, place.at}); err != nil {
 			return err
 		}
-		if err := a.unnameToTrash(target, newDir, place.name, op.Time); err != nil {
+		if err := a.supersede(target, newDir, place.name, op.Time); err != nil {
 			return err
 		}
 	} else {

@@ -92,6 +92,7 @@ type Trashed struct {
 	Type   Type
 	Time   Time          // of the removal
 	Uptime time.Duration // Trash.Uptime at the removal
+	Origin Origin
 
 	DirUID, DirGID, DirMode uint32 // of the directory, at that time
 
@@ -101,11 +102,18 @@ type Trashed struct {
 // Expires returns the time from which the entry may be dropped.
 func (e *Trashed) Expires() Time { return e.Time + Time(e.Key.Keep.Duration()) }
 
+// hasOrigin is a bit in the type of a stored entry. It says that an Origin comes before the name.
+const hasOrigin = 0x80
+
 func (e *Trashed) encode() []byte {
-	b := appendUints(append(make([]byte, 0, 40+len(e.Name)), byte(e.Type)), uint64(e.Ino), uint64(e.Dir),
+	b := appendUints(append(make([]byte, 0, 48+len(e.Name)), byte(e.Type)), uint64(e.Ino), uint64(e.Dir),
 		uint64(e.DirUID), uint64(e.DirGID), uint64(e.DirMode))
 	b = wire.AppendInt(wire.AppendInt(b, int64(e.Time)), int64(e.Uptime))
-	return append(wire.AppendBool(b, e.inherited), e.Name...)
+	if b = wire.AppendBool(b, e.inherited); e.Origin.recorded() {
+		b[0] |= hasOrigin
+		b = append(wire.AppendUint(b, uint64(e.Origin.Removal)), byte(e.Origin.Kind))
+	}
+	return append(b, e.Name...)
 }
 
 func decodeTrashed(key TrashKey, b []byte) (Trashed, error) {
@@ -113,6 +121,9 @@ func decodeTrashed(key TrashKey, b []byte) (Trashed, error) {
 	e := Trashed{Key: key, Type: Type(d.Byte()), Ino: Ino(d.Uint()), Entry: Entry{Dir: Ino(d.Uint())},
 		DirUID: d.Uint32(), DirGID: d.Uint32(), DirMode: d.Uint32(), Time: Time(d.Int()),
 		Uptime: time.Duration(d.Int()), inherited: d.Bool()}
+	if e.Type&hasOrigin != 0 {
+		e.Type, e.Origin = e.Type&^hasOrigin, Origin{d.Uint32(), OriginKind(d.Byte())}
+	}
 	e.Name = string(d.Rest())
 	return e, corrupt("trash entry", d.Err())
 }
@@ -232,7 +243,7 @@ func (a *apply) writeTrash() error {
 }
 
 // putInTrash gives a name of n that has just left dir an entry of the trash, if a rule asks for that.
-func (a *apply) putInTrash(n, dir *node, name string, at Time) error {
+func (a *apply) putInTrash(n, dir *node, name string, at Time, o Origin) error {
 	t, err := a.trashState()
 	if err != nil {
 		return err
@@ -252,7 +263,7 @@ func (a *apply) putInTrash(n, dir *node, name string, at Time) error {
 	n.trash.entries++
 	t.Entries++
 	e := Trashed{Key: TrashKey{keep, a.c.Index, a.c.Op}, Entry: Entry{dir.Ino, name}, Ino: n.Ino, Type: n.Type,
-		Time: at, Uptime: t.Uptime, DirUID: dir.UID, DirGID: dir.GID, DirMode: dir.Mode,
+		Time: at, Uptime: t.Uptime, Origin: o, DirUID: dir.UID, DirGID: dir.GID, DirMode: dir.Mode,
 		inherited: n.Layout.Redundancy() == dir.Layout.Redundancy()}
 	return a.tx.Set(e.Key.encode(), e.encode())
 }

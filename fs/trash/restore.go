@@ -18,7 +18,8 @@ type Ask struct {
 	Path  string
 	ID    string    // one of the entries with that path; "": the newest
 	To    string    // the new path, or a directory that takes it; "": the old path
-	Since meta.Time // names that were removed earlier stay in the trash
+	Since meta.Time // if it is not 0, all removals since then are undone, and no earlier one
+	All   bool      // every name that was ever removed comes back
 }
 
 // Plan is the way to restore a file or a tree.
@@ -26,6 +27,9 @@ type Plan struct {
 	Path  string // that it will have
 	Steps []Step // a directory comes before its entries
 	Left  []Left
+
+	Earlier int // names that only Ask.All would bring back
+	Missing int // names of the removal that the trash no longer has
 }
 
 // Step gives one entry a name.
@@ -44,32 +48,33 @@ type Left struct {
 type planner struct {
 	*Bin
 	Plan
-	below map[meta.Ino]map[string]Item // the newest entry of each name in each directory
+	below map[meta.Ino]map[string]Item // the chosen entry of each name in each directory
 }
 
-// Restore plans to bring back the entry at a path, with everything that was removed from it. If the path has no entry
-// and is a directory in the tree, it plans to bring back everything that was removed below. No step replaces anything.
+// Restore plans to bring back the entry at a path, with the tree that it had before its removal. If the path has no
+// entry and is a directory in the tree, it plans to undo the last removal below. No step replaces anything.
 //
 // Errors: fault.NotExist (also for an entry that the user may not see), Exist, Permission, NotDir, Invalid.
 func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 	p := planner{Bin: b, below: map[meta.Ino]map[string]Item{}}
 	var top Item
+	var items []Item
 	fromLive := false // something was removed from a directory that is still in the tree
 	err := b.Each(ctx, ask.Path, func(it Item) error {
 		switch {
 		case it.Time < ask.Since:
 		case it.Path != ask.Path && cluster.IsStaged(it.Name): // no part of the tree that the user knew
 		case it.Path != ask.Path:
-			if p.below[it.Dir] == nil {
-				p.below[it.Dir] = map[string]Item{}
-			}
-			p.below[it.Dir][it.Name] = it
+			items = append(items, it)
 			fromLive = fromLive || it.in.live
 		case ask.ID == "" || ask.ID == ID(it.Key):
 			top = it
 		}
 		return nil
 	})
+	if err == nil {
+		err = p.choose(top, ask, items)
+	}
 	switch {
 	case err != nil:
 	case top.Ino != 0:
@@ -88,7 +93,10 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 
 // planBelow plans the entries of all directories that are in the tree.
 func (p *planner) planBelow(at string) error {
-	p.Path = at
+	if p.Path = at; len(p.below) == 0 {
+		return fault.Advise(fault.New("restore", fault.NotExist,
+			"the trash has only temporary and replaced files from %q", at), "dfsctl trash list; --all restores them")
+	}
 	for _, dir := range slices.Sorted(maps.Keys(p.below)) {
 		if !p.dirs[dir].live {
 			continue
@@ -218,7 +226,7 @@ func (p *planner) step(it Item, to meta.Entry, at string) error {
 	return nil
 }
 
-// entriesOf plans everything that was removed from a directory, under the old names.
+// entriesOf plans the chosen entries of a directory, under the old names.
 func (p *planner) entriesOf(dir meta.Ino) error {
 	for _, name := range slices.Sorted(maps.Keys(p.below[dir])) {
 		it := p.below[dir][name]

@@ -46,6 +46,7 @@ func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.L
 		return d, fault.New("vfs opendir", fault.NotDir, "inode %d", ino)
 	}
 	d.Handle = f.newHandle(&handle{dir: ino})
+	f.origins.Lists(threadOf(ctx), uint64(d.Handle), ino, st.Size == 0)
 	if claim != nil && !ino.InSnapshot() { // snapshots come and go without a notify for each of their directories
 		d.UseCache, d.KeepCache = claim.Open(coherence.DirState{
 			Mtime: st.Mtime, Ctime: st.Ctime, Entries: st.Size, Parent: st.Parent, Lease: lease,
@@ -210,6 +211,7 @@ func (f *FS) Shown(ctx context.Context, ino meta.Ino) uint64 {
 // Fsyncdir returns when all earlier changes are in the synced log. If changes of the directory were refused since the
 // last Fsyncdir, it returns an error once.
 func (f *FS) Fsyncdir(ctx context.Context, id Handle) error {
+	defer f.origins.Syncs(uint64(id))
 	var err error
 	if f.delegations != nil { // otherwise every operation has waited for the log
 		err = f.delegations.WaitLogged(ctx)

@@ -8,6 +8,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
+	"dfs/fs/trash/origin"
 )
 
 // Lookup returns the inode that has the given name in dir. The kernel may cache the name and the attributes for
@@ -114,6 +115,7 @@ func (f *FS) Create(
 		})
 		if err == nil {
 			o := f.openNew(res.Inode, m, refs)
+			f.origins.Writes(threadOf(ctx), uint64(o.Handle), res.Inode.Ino, dir, true)
 			return f.made(dir, name, res.Inode), o, nil
 		}
 		f.endings.endCreate(0)
@@ -281,20 +283,25 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs
 // Unlink removes the name of a file. It may fail with fault.NotExist or IsDir.
 func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) error {
 	defer f.coh.Hold(true, dir)()
-	_, err := f.store.Apply(ctx, meta.Unlink{Dir: dir, Name: name, Time: f.now()})
+	o, done := f.removing(ctx, origin.Name{Dir: dir, Ino: func() meta.Ino { return f.inoOf(dir, name) }})
+	_, err := f.store.Apply(ctx, meta.Unlink{Dir: dir, Name: name, Time: f.now(), Origin: o})
+	done(err)
 	return err
 }
 
 // Rmdir removes an empty directory. It may fail with fault.NotExist, NotDir or NotEmpty.
 func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
-	held := []meta.Ino{dir}
-	_ = f.awaitNewest(ctx, func(v meta.View) error {
-		st, err := v.Lookup(dir, name)
-		held = alsoDir(held, st)
+	var st meta.Inode
+	_ = f.awaitNewest(ctx, func(v meta.View) (err error) {
+		st, err = v.Lookup(dir, name)
 		return err
 	})
-	defer f.coh.Hold(true, held...)()
-	_, err := f.store.Apply(ctx, meta.Rmdir{Dir: dir, Name: name, Time: f.now()})
+	defer f.coh.Hold(true, alsoDir([]meta.Ino{dir}, st)...)()
+	o, done := f.removing(ctx, origin.Name{Dir: dir, IsDir: true, Ino: func() meta.Ino { return st.Ino }})
+	_, err := f.store.Apply(ctx, meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: o})
+	if done(err); errors.Is(err, fault.NotEmpty) {
+		f.origins.NotEmpty(threadOf(ctx), st.Ino)
+	}
 	return err
 }
 

@@ -111,6 +111,9 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	bypass := !m.Write && (m.Changing || m.RecentlyChanged && a.Inode.TruncGen > 0)
 	m.Uncached = m.Uncached || bypass
 	o := f.opened(n, m)
+	if m.Write {
+		f.origins.Writes(threadOf(ctx), uint64(o.Handle), ino, a.Inode.FirstDir(), false)
+	}
 	o.Direct = o.Direct || bypass
 	// The kernel may keep its cached pages of the file if it may cache the attributes. These pages are current, because
 	// the kernel is told to drop them before a change is released, and when the lease is lost. There is one exception.
@@ -156,6 +159,9 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		return err
 	}
 	n := h.n
+	if h.mode.Write {
+		defer f.origins.Closes(threadOf(ctx), uint64(id))
+	}
 	if h.mode.Write && f.delay(n) {
 		return h.report(nil)
 	}
@@ -218,6 +224,7 @@ func (h *handle) report(err error) error {
 // Release ends a handle, as FUSE's RELEASE does. (It has nothing to do with the release of a change.) A program may
 // have written through a memory map after its last close. Release flushes such bytes in the background.
 func (f *FS) Release(id Handle) {
+	f.origins.Released(uint64(id))
 	f.mu.Lock()
 	h := f.handles[id]
 	delete(f.handles, id)

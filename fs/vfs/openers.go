@@ -1,6 +1,11 @@
 package vfs
 
-import "dfs/fs/meta"
+import (
+	"cmp"
+
+	"dfs/fs/meta"
+	"dfs/fs/trash/origin"
+)
 
 // Opener is one open of a file or directory.
 type Opener struct {
@@ -22,7 +27,7 @@ func (f *FS) Openers(ino meta.Ino) (all []Opener) {
 	f.mu.Unlock()
 	for i := range all {
 		if all[i].PID != 0 {
-			all[i].PID = processOf(all[i].PID)
+			all[i].PID = cmp.Or(origin.Describe(all[i].PID).ID, all[i].PID)
 		}
 	}
 	return all

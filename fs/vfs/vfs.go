@@ -67,6 +67,7 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/trash/origin"
 	"dfs/net/latency"
 )
 
@@ -257,6 +258,8 @@ type Options struct {
 	// must not block. nil: no calls.
 	LayoutSet func(c Caller, ino meta.Ino, text string, err error)
 
+	// Origins reports whether removals may have a meta.Origin. nil: never.
+	Origins func() bool
 	// Inline reports whether the bytes of tiny files may be stored in their inodes instead of in extents. nil: never.
 	Inline func() bool
 	// Carrier lets small synced writes travel in the log. nil: they are stored at peers first, like all others.
@@ -349,6 +352,7 @@ type FS struct {
 	locks      locks
 	reserved   reservations
 	accessed   accessed
+	origins    *origin.Tracker
 
 	mu      sync.Mutex
 	nodes   map[meta.Ino]*node
@@ -367,6 +371,7 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 		nodes:   map[meta.Ino]*node{},
 		handles: map[Handle]*handle{},
 		charges: newCharges(),
+		origins: origin.New(time.Now, origin.Describe),
 	}
 	f.locks = newLocks()
 	f.reserved = reservations{all: map[lockKind]*reservation{}, contended: map[lockKind]time.Time{}}

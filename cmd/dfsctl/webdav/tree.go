@@ -102,8 +102,10 @@ func (q *request) delete() error {
 	if err := q.unlocked(q.name, true); err != nil {
 		return err
 	}
-	if err := q.root.RemoveAll(q.name); err != nil {
-		return err
+	if q.root.Remove(q.name) != nil { // a refused rmdir tells the mount that the removal of a tree begins
+		if err := q.root.RemoveAll(q.name); err != nil {
+			return err
+		}
 	}
 	q.locks.forget(q.name)
 	if err := q.syncDir(path.Dir(q.name)); err != nil {

@@ -122,7 +122,7 @@ func (in *Inspector) describeDirectory(ctx context.Context, v *meta.Image, l *ad
 
 // RestoreTrash implements admin.Trasher.
 func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r admin.Restored, err error) {
-	what := trash.Ask{Path: cleanPath(ask.Path), ID: ask.ID}
+	what := trash.Ask{Path: cleanPath(ask.Path), ID: ask.ID, All: ask.All}
 	if ask.To != "" {
 		what.To = cleanPath(ask.To)
 	}
@@ -136,7 +136,7 @@ func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r ad
 	}); err != nil {
 		return r, err
 	}
-	r = admin.Restored{Path: plan.Path, Examples: []admin.SkippedName{}}
+	r = admin.Restored{Path: plan.Path, Earlier: plan.Earlier, Missing: plan.Missing, Examples: []admin.SkippedName{}}
 	for _, left := range plan.Left {
 		if left.Cause == fault.Exist {
 			r.Skip(left.Path, admin.SkippedExists)
@@ -234,6 +234,9 @@ func (in *Inspector) countRestored(r *admin.Restored, steps []trash.Step) error 
 			return err
 		case err != nil || st.Ino != s.Ino:
 			r.Skip(s.Path, admin.SkippedChanged)
+			if st, err := v.Stat(s.Ino); ignoreNotExist(err) == nil && st.Orphan() { // dropped since the plan
+				r.Missing++
+			}
 		case st.Type == meta.Dir:
 			r.Directories++
 		default:

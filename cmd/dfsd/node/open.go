@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/gossip"
 	"dfs/cluster/identity"
+	"dfs/cluster/level"
 	"dfs/cluster/member"
 	"dfs/cluster/recovery"
 	"dfs/cluster/roster"
@@ -184,6 +185,7 @@ func (n *Node) openFiles(blocks vfs.Blocks) (err error) {
 		Leaving:      n.LeavingErr,
 		Fragmented:   n.rewrites.Fragmented,
 		FragmentsMax: rewrite.CrowdMax,
+		Origins:      func() bool { return n.store.Machine.Level() >= level.Homes },
 		Inline:       member.Inlines(n.store.Machine, n.keys, n.state.Disk.Encrypted),
 		Carrier:      drive.Carrier{Pool: n.pool, Store: n.store},
 		SecureNames:  n.logs.SecureNames,

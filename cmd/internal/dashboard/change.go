@@ -88,6 +88,9 @@ func (s *Server) remove(w http.ResponseWriter, r *http.Request) {
 		if _, err := root.Lstat(name); err != nil || !r.URL.Query().Has("all") {
 			return root.Remove(name) // unlike RemoveAll, it reports a missing name
 		}
+		if root.Remove(name) == nil { // a refused rmdir tells the mount that the removal of a tree begins
+			return nil
+		}
 		return root.RemoveAll(name)
 	})
 }

@@ -22,7 +22,7 @@ export async function askTrash(dir) {
   return all
 }
 
-// removals leaves out the entries that come back with a removed directory, and adds their sizes to it.
+// removals leaves out the entries that were in a removed directory, and adds their sizes to it.
 function removals(entries) {
   const tops = []
   const topOf = new Map()
@@ -38,13 +38,16 @@ function removals(entries) {
 
 const partOfUpload = /\/\.upload-[A-Z2-7]{26}$/ // the name that a file has while this page sends it
 
-const conflict = 7 // exit code
+// exit codes
+const incomplete = 6
+const conflict = 7
 
 async function restore(e, options) {
   const args = ['trash', 'restore', '{}', '--id', e.id]
-  if ((await does(args, options)).code !== conflict) return
+  let answer = await does(args, options)
   const sure = 'Its name is taken. Restore it under another name?'
-  await does([...args, '--to', '{}.restored-' + e.id], { ...options, sure })
+  if (answer.code === conflict) answer = await does([...args, '--to', '{}.restored-' + e.id], { ...options, sure })
+  if (answer?.code === incomplete) options.then(answer)
 }
 
 // trash shows an answer of askTrash. Full is the path of the directory for people; then is called after a restore.

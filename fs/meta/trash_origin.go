@@ -1,0 +1,172 @@
+package meta
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// Origin says how a name came into the trash. It is zero below level.Homes.
+type Origin struct {
+	// Removal is a random number that the names of one act share, such as those of one rm -r. The mount chooses it.
+	Removal uint32
+	Kind    OriginKind
+}
+
+// OriginKind tells the removals of users from the housekeeping of programs. The numbers are stored.
+type OriginKind uint8
+
+const (
+	Unrecorded OriginKind = iota
+	Deliberate            // none of the following
+	OwnFile               // its remover had just written it, and has never listed its directory: probably a lock
+	SideFile              // its remover had just written it, and still writes to a file beside it: a journal
+	Superseded            // a rename has replaced it
+)
+
+// Temporary reports whether a program has removed a file that it had just written.
+func (o Origin) Temporary() bool { return o.Kind == OwnFile || o.Kind == SideFile }
+
+func (o Origin) recorded() bool { return o != Origin{} }
+
+func (o Origin) level() uint32 {
+	if o.recorded() {
+		return level.Homes
+	}
+	return level.First
+}
+
+// fields come last in an op.
+func (o *Origin) fields(f *wire.Fields) {
+	if f.More(o.recorded()) {
+		wire.Uint32s(f, &o.Removal)
+		wire.Byte(f, &o.Kind)
+	}
+}
+
+// supersede is unnameToTrash for the target of a rename.
+func (a *apply) supersede(n, dir *node, name string, at Time) error {
+	now, err := a.form.levelIn(a.tx)
+	if err != nil {
+		return err
+	}
+	var o Origin
+	if now >= level.Homes {
+		o.Kind = Superseded
+	}
+	return a.unnameToTrash(n, dir, name, at, o)
+}
+
+// FirstDir returns the directory of one of n's names, or 0 if none is known.
+func (n *Inode) FirstDir() Ino { return n.back.dir }
+
+// Loss counts the names of one removal that the trash has dropped from a directory, and from the dropped directories
+// below it.
+type Loss struct {
+	Removal uint32
+	Names   uint64
+	Last    TrashKey // of the name that was removed last
+	Time    Time     // of that removal
+}
+
+// A directory remembers the losses of its newest removals. The limits are part of the format.
+const (
+	lossesMax = 32
+	lossBytes = 32 // approximate size of one
+)
+
+func lossKey(dir Ino) []byte { return be(prefix('Z'), uint64(dir)) }
+
+type losses []Loss // the oldest first
+
+func (l *losses) fields(f *wire.Fields) {
+	wire.List(f, (*[]Loss)(l), lossesMax, func(x *Loss) {
+		wire.Uint32s(f, &x.Removal)
+		wire.Uints(f, &x.Names)
+		trashKeyFields(f, &x.Last)
+		wire.Ints(f, &x.Time)
+	})
+}
+
+func (l losses) with(x Loss) losses {
+	if i := slices.IndexFunc(l, func(y Loss) bool { return y.Removal == x.Removal }); i >= 0 {
+		if x.Names += l[i].Names; l[i].Last.Compare(x.Last) > 0 {
+			x.Last, x.Time = l[i].Last, l[i].Time
+		}
+		l = slices.Delete(l, i, i+1)
+	} else if len(l) == lossesMax {
+		l = l[1:]
+	}
+	i, _ := slices.BinarySearchFunc(l, x, func(a, b Loss) int { return a.Last.Compare(b.Last) })
+	return slices.Insert(l, i, x)
+}
+
+// EachLoss calls fn for the losses of all directories.
+func (v *Image) EachLoss(fn func(dir Ino, l Loss)) error {
+	return scan(v.r, prefix('Z'), nil, func(k, b []byte) (bool, error) {
+		var list losses
+		err := corrupt("losses", wire.ReadFields(b, list.fields))
+		for _, l := range list {
+			fn(Ino(number(k, 2)), l)
+		}
+		return true, err
+	})
+}
+
+// changedLosses has the losses that one op changes, by directory.
+type changedLosses map[Ino]losses
+
+func (c changedLosses) of(r reader, dir Ino) (losses, error) {
+	list, changed := c[dir]
+	if changed {
+		return list, nil
+	}
+	b, ok, err := r.Get(lossKey(dir))
+	if err == nil && ok {
+		err = corrupt("losses", wire.ReadFields(b, list.fields))
+	}
+	return list, err
+}
+
+// add counts a dropped entry, and returns about how many more bytes the op will write. A directory passes its own
+// losses on. That is also the end of their key, because a directory that had entries in the trash goes there itself.
+func (c changedLosses) add(a *apply, e Trashed) (bytes int, err error) {
+	var more losses
+	if e.Type == Dir {
+		if more, err = c.of(a.tx, e.Ino); len(more) > 0 {
+			c[e.Ino] = nil
+		}
+	}
+	if e.Origin.Kind == Deliberate {
+		more = append(more, Loss{e.Origin.Removal, 1, e.Key, e.Time})
+	}
+	if err != nil || len(more) == 0 {
+		return 0, err
+	}
+	before := len(c[e.Dir])
+	if before == 0 {
+		if dir, err := a.peek(e.Dir); err != nil || dir.Orphan() {
+			return 0, err
+		}
+	}
+	list, err := c.of(a.tx, e.Dir)
+	for _, l := range more {
+		list = list.with(l)
+	}
+	c[e.Dir] = list
+	return (len(list) - before) * lossBytes, err
+}
+
+func (c changedLosses) write(a *apply) (err error) {
+	for _, dir := range slices.Sorted(maps.Keys(c)) {
+		if list := c[dir]; list == nil {
+			err = cmp.Or(err, a.tx.Delete(lossKey(dir)))
+		} else {
+			err = cmp.Or(err, a.tx.Set(lossKey(dir), wire.AppendFields(nil, list.fields)))
+		}
+	}
+	return err
+}

@@ -1,0 +1,297 @@
+// Package origin groups the names that programs remove in one mount into removals: the acts that a restore undoes.
+//
+// No system call says where an rm -r begins, so a Tracker infers that from the processes, their listings and their
+// pauses. A wrong answer costs no data: it decides only which entries of the trash come back without a flag.
+// fs/trash/DESIGN.md gives the reasons.
+package origin
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// Pauses that end a removal.
+const (
+	shortPause = 2 * time.Second
+	longPause  = 15 * time.Second // of a series
+	walkPause  = time.Hour        // of a process that is still in its walk through the tree, like rm -ri
+)
+
+const (
+	series      = 3           // steps that are probably not single commands
+	bulk        = 16          // names from which only a pause ends a removal
+	remembered  = time.Minute // how long an idle process and a closed file are known
+	removalsMax = 32          // that further processes can join
+	dirsMax     = 1 << 14     // that a removal remembers
+)
+
+// Tracker watches the processes that use one mount. It is safe for concurrent use.
+type Tracker struct {
+	now      func() time.Time
+	describe func(thread uint32) Process
+
+	mu        sync.Mutex
+	threads   map[uint32]thread
+	processes map[uint32]*process
+	handles   map[uint64]handle
+	recent    []*removal // the newest last
+	swept     time.Time
+}
+
+// removal is one act.
+type removal struct {
+	id               uint32
+	began, last      time.Time
+	names, processes int
+	unsynced         bool // no fsync has followed its last name
+	ended            bool
+	line             []Process             // of the newest process
+	program          string                // that removes its files
+	dirs             map[meta.Ino]*reached // from which it has removed names, and those above them
+}
+
+// reached is a directory of a removal.
+type reached struct {
+	up     *reached
+	at     time.Time // when the first name below it was removed
+	names  int       // below it
+	direct bool      // one of them was its own
+}
+
+// New returns a Tracker. describe is Describe, except in tests.
+func New(now func() time.Time, describe func(thread uint32) Process) *Tracker {
+	return &Tracker{now: now, describe: describe, threads: map[uint32]thread{}, processes: map[uint32]*process{},
+		handles: map[uint64]handle{}}
+}
+
+func (t *Tracker) open(id uint64, h handle, now time.Time) {
+	h.before, h.use.last = h.use.last, now
+	h.use.open++
+	h.by.open[h.use], t.handles[id] = true, h
+}
+
+// Writes reports that a thread has opened a file of dir for writing.
+func (t *Tracker) Writes(thread uint32, id uint64, ino, dir meta.Ino, created bool) {
+	p, now := t.lock(thread)
+	defer t.mu.Unlock()
+	u := p.written.add(ino, now)
+	u.dir = dir
+	t.open(id, handle{by: p, use: u}, now)
+	if !created {
+		return
+	}
+	for _, r := range t.recent {
+		next := len(r.line) > 1 && (r.line[1].ID == p.id || r.line[1].ID == p.parent && p.first.After(r.last))
+		if (r == p.removal || next) && r.has(dir) && r.dirs[dir].direct { // the remover, its shell or its next command
+			r.interrupt(dir, now)
+		}
+	}
+}
+
+// Lists reports that a thread has opened a directory. The listing itself may come from the kernel's cache.
+func (t *Tracker) Lists(thread uint32, id uint64, dir meta.Ino, empty bool) {
+	p, now := t.lock(thread)
+	defer t.mu.Unlock()
+	u := p.listed.add(dir, now)
+	if empty && u.last.IsZero() {
+		u.first = time.Time{} // it has found nothing to begin a removal with
+	}
+	t.open(id, handle{by: p, use: u, listed: dir}, now)
+	if r := p.removal; r != nil && p.refused == dir && r.has(dir) {
+		r.interrupt(dir, now)
+	}
+}
+
+// NotEmpty reports a failed rmdir. If a listing follows, the process begins to remove the whole tree.
+func (t *Tracker) NotEmpty(thread uint32, dir meta.Ino) {
+	p, _ := t.lock(thread)
+	defer t.mu.Unlock()
+	p.refused = dir
+}
+
+// Syncs reports the end of the fsync of a directory, which was therefore not opened for a listing.
+func (t *Tracker) Syncs(id uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if h := t.handles[id]; h.listed != 0 {
+		t.end(id)
+		if r := h.by.removal; r != nil && r.unsynced && r.busy(h.use.last) { // a slow disk is no pause
+			r.last, r.unsynced = t.now(), false
+		}
+		if h.use.last = h.before; h.before.IsZero() && h.use.open == 0 {
+			delete(h.by.listed.of, h.listed)
+		}
+	}
+}
+
+// Closes reports a call of close. The end of the handle may be reported after the thread's next calls.
+func (t *Tracker) Closes(thread uint32, id uint64) {
+	p, _ := t.lock(thread)
+	defer t.mu.Unlock()
+	if t.handles[id].by == p { // a child closes its inherited descriptors too
+		t.end(id)
+	}
+}
+
+// Released reports the end of a handle.
+func (t *Tracker) Released(id uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.end(id)
+}
+
+func (t *Tracker) end(id uint64) {
+	h, ok := t.handles[id]
+	if !ok {
+		return
+	}
+	delete(t.handles, id)
+	if h.use.open--; h.use.open == 0 {
+		delete(h.by.open, h.use)
+	}
+	if h.by.last = t.now(); h.listed == 0 {
+		h.use.last = h.by.last
+	}
+}
+
+// Name is a name that is about to be removed. Its functions are called only if they are needed.
+type Name struct {
+	Dir   meta.Ino
+	IsDir bool
+	Ino   func() meta.Ino   // returns its inode
+	Way   func() []meta.Ino // returns Dir and the directories above it
+}
+
+// Removes returns the origin of a name. The caller calls done after the op, whose time does not count as a pause.
+func (t *Tracker) Removes(thread uint32, n Name) (o meta.Origin, done func(error)) {
+	p, now := t.lock(thread)
+	defer t.mu.Unlock()
+	unlocked := func(fn func()) {
+		t.mu.Unlock()
+		defer t.mu.Lock()
+		fn()
+	}
+	p.refused, o.Kind = 0, meta.Deliberate
+	var ino meta.Ino
+	if n.IsDir || len(p.written.of) > 0 {
+		unlocked(func() { ino = n.Ino() })
+		if o.Kind = p.kindOf(ino, n.Dir, now); o.Kind == meta.SideFile {
+			return o, func(error) {}
+		}
+	}
+	var way []meta.Ino
+	var line []Process
+	if r := p.removal; r == nil {
+		unlocked(func() { way, line = n.Way(), t.lineage(p.id) })
+	} else if !r.has(n.Dir) || !r.busy(now) {
+		unlocked(func() { way = n.Way() })
+	}
+	if p.removal == nil || !p.removal.lasts(p, way, p.removal.names >= series, now) {
+		p.removal = t.join(line, way, n.IsDir, now)
+	}
+	r := p.removal
+	o.Removal = r.id
+	return o, func(err error) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if p.last, t.processes[p.id] = t.now(), p; err == nil {
+			r.add(n.Dir, way, p.last)
+			delete(r.dirs, ino) // a directory may be restored while r lasts
+		}
+	}
+}
+
+// join returns the removal that a new process continues, as under find -exec, or else a new one.
+func (t *Tracker) join(line []Process, way []meta.Ino, rmdir bool, now time.Time) *removal {
+	r := &removal{id: max(rand.Uint32(), 1), began: now, last: now, dirs: map[meta.Ino]*reached{}}
+	for i, other := range slices.Backward(t.recent) {
+		if t.continues(other, line, way, rmdir, now) {
+			r, t.recent = other, slices.Delete(t.recent, i, i+1)
+			break
+		}
+	}
+	if r.line = line; len(line) > 0 && !rmdir {
+		r.program = line[0].Name
+	}
+	r.processes++
+	t.recent = append(t.recent[max(0, len(t.recent)+1-removalsMax):], r)
+	return r
+}
+
+func (t *Tracker) continues(r *removal, line []Process, way []meta.Ino, rmdir bool, now time.Time) bool {
+	up := common(line, r.line)
+	if up == 0 || !rmdir && r.program != "" && r.program != line[0].Name {
+		return false
+	}
+	driver := &process{}
+	for i, member := range line[:up+1] {
+		p := t.processes[member.ID]
+		if p == nil {
+			continue
+		}
+		for _, dir := range way {
+			if u := p.listed.of[dir]; u != nil && r.has(dir) && u.first.After(r.dirs[dir].at) {
+				return false // it works from a listing that lacks the names of r
+			}
+		}
+		if i == up {
+			driver = p
+		}
+	}
+	list := driver.listed.of[way[0]]
+	loop := list != nil && list.within(shortPause, r.began)
+	return r.lasts(driver, way, loop || r.processes >= series, now)
+}
+
+func (r *removal) has(dir meta.Ino) bool { return r.dirs[dir] != nil }
+
+func (r *removal) busy(now time.Time) bool { return !r.ended && now.Sub(r.last) <= shortPause }
+
+// lasts reports whether r goes on after its present pause. driver is the process that chooses the names.
+func (r *removal) lasts(driver *process, way []meta.Ino, isSeries bool, now time.Time) (walking bool) {
+	switch pause := now.Sub(r.last); {
+	case r.ended || pause > walkPause:
+		return false
+	case pause <= shortPause || isSeries && pause <= longPause:
+		return true
+	}
+	for _, dir := range way {
+		if u := driver.listed.of[dir]; u != nil && r.has(dir) {
+			if u.last.Sub(r.last) > shortPause { // a server has a new request
+				return false
+			}
+			walking = walking || u.open > 0 && r.began.Sub(u.last) <= remembered
+		}
+	}
+	return walking
+}
+
+// interrupt ends r because its remover has turned to something else in dir. A server may do that for another client,
+// so a large removal goes on.
+func (r *removal) interrupt(dir meta.Ino, now time.Time) {
+	r.ended = r.dirs[dir].names < bulk || !r.busy(now)
+}
+
+// add counts a name of dir. way may be nil if r has that directory.
+func (r *removal) add(dir meta.Ino, way []meta.Ino, now time.Time) {
+	r.names, r.last, r.unsynced = r.names+1, now, true
+	if len(r.dirs) >= dirsMax {
+		maps.DeleteFunc(r.dirs, func(ino meta.Ino, _ *reached) bool { return !slices.Contains(way, ino) })
+	}
+	var up *reached
+	for _, ino := range slices.Backward(way) {
+		if !r.has(ino) {
+			r.dirs[ino] = &reached{at: now, up: up}
+		}
+		up = r.dirs[ino]
+	}
+	own := r.dirs[dir]
+	for d := own; d != nil; d = d.up {
+		d.names, d.direct = d.names+1, d.direct || d == own
+	}
+}

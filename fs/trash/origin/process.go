@@ -1,0 +1,144 @@
+package origin
+
+import (
+	"maps"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// Process describes a running program. Threads that the mount cannot see all count as the zero Process.
+type Process struct {
+	ID, Parent uint32
+	Name       string
+}
+
+// process is what a Tracker remembers of a Process.
+type process struct {
+	id          uint32
+	first, last time.Time // when it was seen
+	parent      uint32
+	open        map[*use]bool
+	listed      uses // directories
+	written     uses // files
+	removal     *removal
+	refused     meta.Ino // the directory that was not empty at its last call of rmdir
+}
+
+// use describes the opens of one inode by one process.
+type use struct {
+	dir         meta.Ino  // of a file
+	first, last time.Time // its opens; for a file, last is its close
+	open        int
+}
+
+// uses forgets the closed inodes whenever it has grown by usesMax.
+type uses struct {
+	of   map[meta.Ino]*use
+	kept int
+}
+
+const usesMax = 4096
+
+func (s *uses) add(ino meta.Ino, now time.Time) *use {
+	if s.of == nil {
+		s.of = map[meta.Ino]*use{}
+	}
+	if len(s.of) >= s.kept+usesMax {
+		maps.DeleteFunc(s.of, func(_ meta.Ino, u *use) bool { return u.open == 0 })
+		s.kept = len(s.of)
+	}
+	if s.of[ino] == nil {
+		s.of[ino] = &use{first: now}
+	}
+	return s.of[ino]
+}
+
+// handle is an open directory, or a file that is open for writing.
+type handle struct {
+	by     *process
+	use    *use
+	listed meta.Ino  // 0 for a file
+	before time.Time // use.last before this open
+}
+
+// thread caches the process of a thread.
+type thread struct {
+	Process
+	read time.Time
+}
+
+func (p *process) idle(now time.Time) bool { return len(p.open) == 0 && now.Sub(p.last) > remembered }
+
+// lock locks t, and returns the process of a thread and the time.
+func (t *Tracker) lock(id uint32) (*process, time.Time) {
+	now := t.now()
+	t.mu.Lock()
+	th := t.threads[id]
+	if now.Sub(th.read) > shortPause { // numbers are used again
+		t.mu.Unlock()
+		th = thread{t.describe(id), now}
+		t.mu.Lock()
+		t.threads[id] = th
+	}
+	if now.Sub(t.swept) > longPause {
+		t.swept = now
+		maps.DeleteFunc(t.threads, func(_ uint32, th thread) bool { return now.Sub(th.read) > shortPause })
+		maps.DeleteFunc(t.processes, func(_ uint32, p *process) bool { return p.idle(now) })
+	}
+	p := t.processes[th.ID]
+	if p == nil {
+		p = &process{id: th.ID, first: now, open: map[*use]bool{}}
+		t.processes[th.ID] = p
+	}
+	p.last, p.parent = now, th.Parent
+	return p, now
+}
+
+// generations is the length of a lineage. It reaches from rm through sudo and a shell to find.
+const generations = 5
+
+// lineage returns a process and its ancestors.
+func (t *Tracker) lineage(id uint32) (line []Process) {
+	for id != 0 && len(line) < generations {
+		p := t.describe(id)
+		if p.ID == 0 {
+			break
+		}
+		line, id = append(line, p), p.Parent
+	}
+	return line
+}
+
+// common returns the position of the ancestor that has started two processes through the same programs, or 0.
+func common(a, b []Process) int {
+	for i := 1; i < min(len(a), len(b)) && a[i].Name == b[i].Name; i++ {
+		if a[i].ID == b[i].ID {
+			return i
+		}
+	}
+	return 0
+}
+
+// kindOf says whether p removes a file as its own housekeeping. A process that lists the directory after writing may
+// have found the file there like any other, as a file server does for its client.
+func (p *process) kindOf(ino, dir meta.Ino, now time.Time) meta.OriginKind {
+	file, list := p.written.of[ino], p.listed.of[dir]
+	if file == nil || !file.within(remembered, now) ||
+		list != nil && list.last.After(file.last) && list.within(longPause, now) {
+		return meta.Deliberate
+	}
+	if file.within(shortPause, now) {
+		for other := range p.open {
+			if other.dir == dir && other.first.Before(file.first) {
+				return meta.SideFile
+			}
+		}
+	}
+	if list == nil {
+		return meta.OwnFile
+	}
+	return meta.Deliberate
+}
+
+func (u *use) within(d time.Duration, now time.Time) bool { return u.open > 0 || now.Sub(u.last) <= d }

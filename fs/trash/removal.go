@@ -1,0 +1,240 @@
+package trash
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+)
+
+// sequelWithin is the longest time between the removal of a tree's files and that of its empty directories.
+const sequelWithin = meta.Time(time.Minute)
+
+// history is the past of one tree: the entries that could come back into it, and its losses. Both have the oldest
+// first. Entries without an origin form the removal 0.
+type history struct {
+	*Bin
+	items  []Item
+	losses []meta.Loss
+
+	chosen map[uint32]bool // the removals to undo
+	first  meta.Trashed    // their oldest entry
+}
+
+// historyOf returns the history of the removed directory top, or if top is empty that of the live one at ask.Path.
+// items are the entries below that path.
+func (b *Bin) historyOf(top Item, ask Ask, items []Item) (h *history, err error) {
+	h = &history{Bin: b, chosen: map[uint32]bool{}}
+	known := map[meta.Ino]bool{}
+	var inside func(meta.Ino) bool
+	inside = func(dir meta.Ino) bool {
+		is, ok := known[dir]
+		if ok {
+			return is
+		}
+		known[dir] = false
+		if e, removed := b.removed[dir]; removed {
+			is = dir == top.Ino || !cluster.IsStaged(e.Name) && inside(e.Dir)
+		} else if top.Ino == 0 {
+			d, failed := b.directory(dir)
+			is = d.live && strings.HasPrefix(d.path+"/", strings.TrimSuffix(ask.Path, "/")+"/")
+			err = cmp.Or(err, failed)
+		}
+		known[dir] = is
+		return is
+	}
+	h.items = slices.DeleteFunc(items, func(it Item) bool { return !inside(it.Dir) })
+	if top.Ino != 0 && top.Type != meta.Dir {
+		return h, err
+	}
+	left := map[uint32]bool{top.Origin.Removal: true}
+	for _, it := range h.items {
+		left[it.Origin.Removal] = true
+	}
+	byDir := map[meta.Ino][]meta.Loss{}
+	err = cmp.Or(err, b.v.EachLoss(func(dir meta.Ino, l meta.Loss) {
+		_, removed := b.removed[dir]
+		later := len(h.items) > 0 && l.Last.Compare(h.items[0].Key) > 0
+		if l.Time >= ask.Since && (removed || later || left[l.Removal] || ask.Since != 0) {
+			byDir[dir] = append(byDir[dir], l)
+		}
+	}))
+	for dir, list := range byDir {
+		if inside(dir) {
+			d, failed := b.directory(dir)
+			if err = cmp.Or(err, failed); d.reached && b.allowed(d.access, acl.MayRead) {
+				h.losses = append(h.losses, list...)
+			}
+		}
+	}
+	slices.SortFunc(h.losses, func(a, b meta.Loss) int { return a.Last.Compare(b.Last) })
+	return h, err
+}
+
+func deliberate(it Item) bool {
+	return it.Origin.Kind == meta.Deliberate || it.Origin.Kind == meta.Unrecorded
+}
+
+// doubtful reports whether a program has removed a file of its own that may still be somebody's work: unlike most
+// locks, it has bytes and no other name.
+func (b *Bin) doubtful(it Item) (bool, error) {
+	if it.Origin.Kind != meta.OwnFile {
+		return false, nil
+	}
+	st, err := b.v.Stat(it.Ino)
+	return st.Size > 0 && st.Nlink == 0, err
+}
+
+// taken reports whether the name of an entry is in use.
+func (b *Bin) taken(it Item) (bool, error) {
+	if !it.in.live {
+		return false, nil
+	}
+	_, err := b.v.Lookup(it.Dir, it.Name)
+	if errors.Is(err, fault.NotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// choose adds the removal of an entry, and all that were under way during it or came after it.
+func (h *history) choose(e meta.Trashed) {
+	h.chosen[e.Origin.Removal], h.first = true, e
+	began := map[uint32]*meta.Trashed{}
+	for i, it := range slices.Backward(h.items) {
+		if deliberate(it) || it.Origin == e.Origin && it.Origin.Kind == meta.OwnFile {
+			began[it.Origin.Removal] = &h.items[i].Trashed
+		}
+	}
+	include := func(removal uint32) {
+		h.chosen[removal] = true
+		if first := began[removal]; first != nil && first.Key.Compare(h.first.Key) < 0 {
+			h.first = *first
+		}
+	}
+	include(e.Origin.Removal)
+	for _, it := range slices.Backward(h.items) {
+		if deliberate(it) && it.Key.Compare(h.first.Key) >= 0 {
+			include(it.Origin.Removal)
+		}
+	}
+}
+
+// newest returns the newest entry that meets a condition and whose name is free, or an empty one. It prefers deliberate
+// removals to doubtful ones.
+func (h *history) newest(meets func(Item) bool) (found meta.Trashed, err error) {
+	for _, it := range slices.Backward(h.items) {
+		if !meets(it) {
+			continue
+		}
+		ok, taken := deliberate(it), false
+		if !ok && found.Ino == 0 {
+			ok, err = h.doubtful(it)
+		}
+		if ok {
+			taken, err = h.taken(it)
+		}
+		if ok && !taken {
+			found = it.Trashed
+		}
+		if err != nil || deliberate(it) && !taken {
+			break
+		}
+	}
+	return found, err
+}
+
+// chooseLast chooses the removal of top, or for a live directory the last one that can be undone.
+func (h *history) chooseLast(top Item) (err error) {
+	last := top.Trashed
+	if last.Ino == 0 {
+		last, err = h.newest(func(it Item) bool { return it.in.live })
+	}
+	if err != nil || last.Ino == 0 {
+		return err
+	}
+	h.choose(last)
+	emptied := map[meta.Ino]bool{top.Ino: true}
+	for _, it := range h.items {
+		if deliberate(it) && h.chosen[it.Origin.Removal] && it.Type != meta.Dir {
+			return nil
+		}
+		emptied[it.Ino] = it.Type == meta.Dir
+	}
+	if h.missing(false) > 0 || last.Type != meta.Dir {
+		return nil
+	}
+	// The removal took only directories, so another command has emptied them.
+	since := h.first.Time - sequelWithin
+	last, err = h.newest(func(it Item) bool { return it.Type != meta.Dir && it.Time >= since && emptied[it.Dir] })
+	if n := len(h.losses) - 1; n >= 0 && h.losses[n].Time >= since && h.losses[n].Last.Compare(last.Key) > 0 {
+		h.choose(meta.Trashed{Key: h.losses[n].Last, Origin: meta.Origin{Removal: h.losses[n].Removal}})
+	} else if last.Ino != 0 {
+		h.choose(last)
+	}
+	return err
+}
+
+// missing returns the number of names that the trash has dropped since the chosen removals began, or at all.
+func (h *history) missing(all bool) (names int) {
+	for _, l := range h.losses {
+		if all || h.chosen[l.Removal] || len(h.chosen) > 0 && l.Last.Compare(h.first.Key) > 0 {
+			names += int(l.Names)
+		}
+	}
+	return names
+}
+
+// wanted reports whether a restore tries to bring an entry back.
+func (h *history) wanted(it Item, ask Ask) (bool, error) {
+	switch {
+	case ask.All:
+		return true, nil
+	case len(h.chosen) == 0 && it.in.live && !it.Origin.Temporary(): // the answer says that the names are taken
+		return h.taken(it)
+	case ask.Since == 0 && (!h.chosen[it.Origin.Removal] || it.Key.Compare(h.first.Key) < 0):
+		return false, nil
+	case deliberate(it):
+		return true, nil
+	}
+	return h.doubtful(it)
+}
+
+// choose fills p.below with the entries that shall come back, and counts the others.
+func (p *planner) choose(top Item, ask Ask, items []Item) error {
+	h, err := p.historyOf(top, ask, items)
+	if err == nil {
+		err = h.chooseLast(top)
+	}
+	if err != nil {
+		return err
+	}
+	others := map[meta.Entry]Item{}
+	for _, it := range h.items {
+		switch wanted, err := h.wanted(it, ask); {
+		case err != nil:
+			return err
+		case !wanted:
+			others[it.Entry] = it
+		case p.below[it.Dir] == nil:
+			p.below[it.Dir] = map[string]Item{it.Name: it}
+		default:
+			p.below[it.Dir][it.Name] = it
+		}
+	}
+	for _, it := range others {
+		if taken, err := p.taken(it); err != nil {
+			return err
+		} else if !taken && p.below[it.Dir][it.Name].Ino == 0 {
+			p.Earlier++
+		}
+	}
+	p.Missing = h.missing(ask.Since != 0)
+	return nil
+}

@@ -1,0 +1,54 @@
+package vfs
+
+import (
+	"context"
+
+	"dfs/fs/meta"
+	"dfs/fs/trash/origin"
+)
+
+// Request is the context of a call whose thread is known.
+type Request interface{ Thread() uint32 }
+
+func threadOf(ctx context.Context) uint32 {
+	if r, ok := ctx.(Request); ok {
+		return r.Thread()
+	}
+	return 0
+}
+
+// removing returns the origin of a name that the caller removes; see origin.Tracker.Removes.
+func (f *FS) removing(ctx context.Context, n origin.Name) (o meta.Origin, done func(error)) {
+	if f.o.Origins == nil || !f.o.Origins() {
+		return o, func(error) {}
+	}
+	n.Way = func() []meta.Ino { return f.wayUp(n.Dir) }
+	return f.origins.Removes(threadOf(ctx), n)
+}
+
+// inoOf returns the inode of a name in the newest state, or 0.
+func (f *FS) inoOf(dir meta.Ino, name string) (ino meta.Ino) {
+	_ = f.newest(func(v meta.View) error { // the op reports errors
+		st, err := v.Lookup(dir, name)
+		ino = st.Ino
+		return err
+	})
+	return ino
+}
+
+// wayUp returns a directory and the nearest ones above it.
+func (f *FS) wayUp(dir meta.Ino) []meta.Ino {
+	const most = 32
+	way := []meta.Ino{dir}
+	_ = f.newest(func(v meta.View) error { // the op reports errors
+		for dir != meta.Root && len(way) < most {
+			st, err := v.Stat(dir)
+			if err != nil {
+				return err
+			}
+			dir, way = st.Parent, append(way, st.Parent)
+		}
+		return nil
+	})
+	return way
+}
