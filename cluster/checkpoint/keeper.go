@@ -53,6 +53,7 @@ type Options struct {
 
 	OnChunk   func()          // after each chunk that Restore has installed
 	OnProblem func(err error) // when Problem or CopyProblem begins to return an error
+	OnReplace func()          // before Restore replaces the state; may be nil
 }
 
 // Keeper is a state machine with its checkpoint. Give it to raft.Open in place of the machine, call Open, and then Run.
@@ -323,6 +324,9 @@ func (k *Keeper) Restore(index uint64, next func() ([]byte, error)) error {
 	head := k.head(index)
 	if err := writeFresh(k.o.Dir, head, k.o.Cipher, next, k.room(k.o.SpareLeast)); err != nil {
 		return err
+	}
+	if k.o.OnReplace != nil {
+		k.o.OnReplace()
 	}
 	if err := Install(filepath.Join(k.o.Dir, freshName), k.o.Cipher, k.Machine, k.o.OnChunk); err != nil {
 		return err

@@ -55,18 +55,19 @@ type Upkeep struct {
 	Mount       *drive.Mount
 	TasksMark   string // name of the file among the tasks' data which says that they are encrypted
 
-	Blocks   *disks.Store
-	Pool     *pool.Pool
-	Claims   *repair.Claims
-	Gate     *repair.Gate
-	Leading  func() bool // set before Start
-	Copying  func() bool // likewise: this peer is making missing copies
-	Healer   *repair.Healer
-	Scrubber *repair.Scrubber
-	storer   repair.Storer
-	dropper  repair.Dropper
-	sweeper  repair.Sweeper
-	tellers  *badReplicaReports
+	Blocks    *disks.Store
+	Pool      *pool.Pool
+	Claims    *repair.Claims
+	Gate      *repair.Gate
+	Leading   func() bool // set before Start
+	Copying   func() bool // likewise: this peer is making missing copies
+	Healer    *repair.Healer
+	Scrubber  *repair.Scrubber
+	Leftovers Leftovers
+	storer    repair.Storer
+	dropper   repair.Dropper
+	sweeper   repair.Sweeper
+	tellers   *badReplicaReports
 
 	Synced    atomic.Uint64 // all data stored for commits up to this index is on disk
 	Dropped   atomic.Uint64 // all blocks freed up to this index are deleted
@@ -83,6 +84,8 @@ type Upkeep struct {
 
 // Init begins to collect the claims of commits on the block store.
 func (u *Upkeep) Init() {
+	u.Leftovers.u = u
+	u.Store.Machine.Subscribe(&u.Leftovers)
 	u.tellers = newBadReplicaReports()
 	u.Claims = &repair.Claims{
 		Self:    u.ID.ID(),
@@ -115,6 +118,7 @@ func (u *Upkeep) Start(s *stage.Stage) {
 	s.Run("own replicas", u.run)
 	s.Run("sweep", u.sweep)
 	s.Run("data of leaving members", u.auditLeavers)
+	s.Run("leftovers", u.Leftovers.run)
 	s.Run("last copies", u.reclaim)
 	s.Run("plain remains", (&purger{Upkeep: u}).run)
 	s.Run("checkpoints", u.Checkpoints.Run)

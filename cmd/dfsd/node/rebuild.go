@@ -57,6 +57,7 @@ func (n *Node) newKeeper() *checkpoint.Keeper {
 			return all
 		},
 		Parts:     []string{n.data.At("state"), n.data.At("log")},
+		OnReplace: u.Leftovers.BeforeSnapshot,
 		OnChunk:   func() { n.mounted.Driver.CatchingUp() },
 		OnProblem: func(err error) { n.events.Add("no checkpoint", fault.Text(err)) },
 	})

@@ -1,0 +1,165 @@
+package upkeep
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/recovery"
+	"dfs/cluster/stage"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+)
+
+const (
+	leftoversMax   = 1 << 22 // spans in memory; further ones are left to the sweep
+	leftoversStep  = 1 << 18 // spans that one walk over all maps looks for
+	leftoversEvery = 5 * time.Second
+)
+
+// Leftovers remembers committed blocks whose deletion this peer may have missed. A data directory that was restored
+// from a backup has blocks whose deletion the peer has confirmed since, so the state lists them no more. The sweep
+// would spare them while their writer runs, because it cannot tell them from blocks that are about to be committed.
+type Leftovers struct {
+	u     *Upkeep
+	mu    sync.Mutex
+	spans []blockstore.Span
+}
+
+var _ state.Subscriber = (*Leftovers)(nil)
+
+func (l *Leftovers) add(spans ...blockstore.Span) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.spans = append(l.spans, spans[:min(len(spans), leftoversMax-len(l.spans))]...)
+}
+
+// Applied implements state.Subscriber. It notes the blocks that were freed before this peer has caught up.
+func (l *Leftovers) Applied(e state.Applied) {
+	if l.u.Started.Load() {
+		return
+	}
+	for _, c := range e.Changes {
+		if ch, ok := c.What.(*meta.Change); ok {
+			for _, f := range ch.Freed {
+				if slices.Contains(f.Peers, l.u.ID.ID()) {
+					l.add(f.Span)
+				}
+			}
+		}
+	}
+}
+
+// Reset implements state.Subscriber.
+func (*Leftovers) Reset(uint64) {}
+
+// BeforeSnapshot notes all blocks that the state places on this peer, before a snapshot replaces it during a start.
+// After an error the rest is left to the sweep.
+func (l *Leftovers) BeforeSnapshot() {
+	if l.u.Started.Load() {
+		return
+	}
+	v, err := l.u.Store.NewestImage()
+	if err != nil {
+		return
+	}
+	defer v.Close()
+	freed, err := v.FreedFor(l.u.ID.ID(), 0, leftoversMax)
+	for _, f := range freed {
+		l.add(f.Spans...)
+	}
+	for at, done := (meta.Place{}), false; !done && err == nil; {
+		var held []meta.MapEntry
+		held, at, done, err = v.Replicas(l.u.ID.ID(), at, repair.WalkStep)
+		for _, k := range held {
+			l.add(k.Extent.Span)
+		}
+	}
+}
+
+// run deletes the leftovers once this peer has started.
+func (l *Leftovers) run(ctx context.Context) error {
+	for !l.u.Started.Load() {
+		if !clock.Sleep(ctx, stage.CheckEvery) {
+			return nil
+		}
+	}
+	// The ordinary deletes come first. They usually leave nothing.
+	for at := l.u.Store.Applied.Index(); l.u.Dropped.Load() < at; {
+		if !clock.Sleep(ctx, leftoversEvery) {
+			return nil
+		}
+	}
+	l.mu.Lock()
+	spans := l.spans
+	l.spans = nil
+	l.mu.Unlock()
+	if len(recovery.Aside(l.u.Data.Path)) > 0 { // another history may name them
+		return nil
+	}
+	for part := range slices.Chunk(spans, leftoversStep) {
+		err := l.delete(ctx, part)
+		for errors.Is(err, fault.Busy) && clock.Sleep(ctx, leftoversEvery) {
+			err = l.delete(ctx, part)
+		}
+		if err != nil {
+			l.u.Log.Debug("freed blocks are left to the sweep", "err", err)
+			break
+		}
+	}
+	return nil
+}
+
+// delete deletes those blocks of the spans that no map names.
+func (l *Leftovers) delete(ctx context.Context, spans []blockstore.Span) error {
+	u := l.u
+	spans = slices.DeleteFunc(slices.Clone(spans), func(s blockstore.Span) bool {
+		live, _ := u.Blocks.Live(ctx, s.Extent)
+		return !live.Meets(blockset.Run{First: s.First, End: s.First + s.Count})
+	})
+	if len(spans) == 0 {
+		return nil
+	}
+	v, err := u.settled(ctx)
+	if err != nil {
+		return err
+	}
+	index := v.Index()
+	unnamed, _, err := repair.Unnamed(ctx, v, spans)
+	if v.Close(); err != nil || len(unnamed) == 0 {
+		return err
+	}
+	for !u.stable(index) { // replaced blocks stay until the new ones are on disk
+		if !clock.Sleep(ctx, leftoversEvery) {
+			return ctx.Err()
+		}
+	}
+	if err := u.VerifyMaps(ctx); err != nil {
+		return err
+	}
+	u.Log.Info("deleting blocks that were freed while this peer was behind", "pieces", len(unnamed))
+	for part := range slices.Chunk(unnamed, repair.WalkStep) {
+		if err := u.Blocks.Delete(ctx, part...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stable reports whether all commits up to an index are on disk.
+func (u *Upkeep) stable(index uint64) bool {
+	v, err := u.Store.NewestImage()
+	if err != nil {
+		return false
+	}
+	defer v.Close()
+	lowest, any, err := v.UnsyncedCommits()
+	return err == nil && (!any || lowest > index)
+}
