@@ -34,9 +34,9 @@ type Stripe struct {
 //
 // After an error Run deletes the written shards. The error is fault.NoSpace when fewer peers than shards can take
 // one, and fault.Unreachable when too many of those did not answer. If the caller does not commit the shards to a map,
-// it must call Forget.
+// it must call Forget. The peers in relieved are asked even if they are full; see placement.Relieved.
 func (p *Pool) WriteStripe(
-	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
+	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout, relieved ...cluster.PeerID,
 ) (s Stripe, err error) {
 	k, n := int(w.Data), int(w.Data)+int(w.Parity)
 	size := len(data) / max(k, 1)
@@ -85,13 +85,13 @@ func (p *Pool) WriteStripe(
 		extents[i] = blockstore.Extent{ID: placement.ShardOf(id, i), Data: shards[i], Note: note, Key: s.Key,
 			Sums: blockstore.SumsOf(shards[i], s.Blocks, s.Key != 0)}
 	}
-	s.Peers, err = p.putShards(ctx, s, extents, w)
+	s.Peers, err = p.putShards(ctx, s, extents, w, relieved)
 	return s, err
 }
 
 // putShards finds a peer for each shard. It replaces peers that fail, in at most Options.Tries rounds.
 func (p *Pool) putShards(
-	ctx context.Context, s Stripe, shards []blockstore.Extent, w placement.Layout,
+	ctx context.Context, s Stripe, shards []blockstore.Extent, w placement.Layout, relieved []cluster.PeerID,
 ) ([]cluster.PeerID, error) {
 	at := make([]cluster.PeerID, len(shards)) // peers that certainly have their shard
 	var tried []cluster.PeerID
@@ -110,7 +110,8 @@ func (p *Pool) putShards(
 		if missing == 0 {
 			break
 		}
-		picked, _, err := p.Policy(w, have).Pick(placement.SpareMaintenance(p.View()), missing, s.Blocks, tried)
+		v := placement.Relieved(placement.SpareMaintenance(p.View()), relieved)
+		picked, _, err := p.Policy(w, have).Pick(v, missing, s.Blocks, tried)
 		if err != nil || len(picked) < missing {
 			if last != nil && !errors.Is(last, fault.NoSpace) { // there were enough peers, but some are busy or silent
 				return giveUp(fault.Because("pool stripe", fault.Unreachable, last))

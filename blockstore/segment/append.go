@@ -76,7 +76,8 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool)
 		need += r.header.size()
 		records = append(records, r)
 	}
-	if err := s.checkRoom(need); err != nil {
+	frees := len(extents) == 1 && s.o.Frees != nil && s.o.Frees(extents[0].Note)
+	if err := s.checkRoom(need, frees); err != nil {
 		return err
 	}
 	return s.append(ctx, "segment put", records)

@@ -67,8 +67,9 @@ func (s *Store) belowCapacityLocked() int64 {
 }
 
 // checkRoom returns fault.NoSpace if a put of need bytes exceeds the capacity, or would use space that is reserved on
-// the disk for other purposes. Compaction then hurries.
-func (s *Store) checkRoom(need int64) error {
+// the disk for other purposes. Compaction then hurries. A put that frees others may use more, but compaction keeps room
+// for one segment.
+func (s *Store) checkRoom(need int64, frees bool) error {
 	if need == 0 {
 		return nil
 	}
@@ -78,10 +79,14 @@ func (s *Store) checkRoom(need int64) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	var ofCapacity, ofDisk int64
+	if frees {
+		ofCapacity, ofDisk = s.segmentBytes.Load(), s.o.Reserve/8*3
+	}
 	switch {
-	case need > s.belowCapacityLocked():
+	case need-ofCapacity > s.belowCapacityLocked():
 		err = fault.New("segment put", fault.NoSpace, "%d of %d bytes are taken", s.diskBytes, s.o.Capacity)
-	case need > left:
+	case need-ofDisk > left:
 		err = fault.New("segment put", fault.NoSpace,
 			"what is free on the disk is kept for the log, and for making more room")
 	default:

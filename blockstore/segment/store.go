@@ -139,6 +139,10 @@ type Options struct {
 	Log   *slog.Logger                         // default: discard
 	Rand  io.Reader                            // for the id of a new store; default crypto/rand
 	After func(time.Duration) <-chan time.Time // Run's clock; default time.After
+
+	// Frees reports whether an extent is written in order to free others. It may then use a part of the room that is
+	// kept for compaction. Frees may be nil.
+	Frees func(blockstore.Note) bool
 }
 
 func (o Options) filled() Options {

@@ -37,7 +37,8 @@ type Pool interface {
 	Write(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]pool.Piece, error)
 	WriteKeepingFree(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) ([]pool.Piece, error)
 	WriteTo(ctx context.Context, data []byte, note blockstore.Note, peers []cluster.PeerID) (pool.Piece, error)
-	WriteStripe(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout) (pool.Stripe, error)
+	WriteStripe(ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
+		relieved ...cluster.PeerID) (pool.Stripe, error)
 	SyncEach(ctx context.Context, peers []cluster.PeerID) []error
 	Moment() uint64
 	StartedSince(peer cluster.PeerID, moment uint64) bool // then it may have lost unsynced bytes

@@ -281,6 +281,9 @@ func (c *converting) makeStripe(ctx context.Context, load striping.Load[meta.Con
 	case err == nil:
 		c.done.Bytes += packed
 		c.done.Stripes++
+	case err == errNoRoom:
+		c.done.Left, c.done.Err = c.done.Left+len(load.Pieces), err
+		return nil
 	case errors.Is(err, fault.NoSpace), errors.Is(err, fault.Unsupported):
 		c.done.Left += len(load.Pieces)
 		return err // the next stripe would fail, too
@@ -306,7 +309,8 @@ func (c *converting) pace(ctx context.Context, began time.Time, blocks uint32) e
 // makeStripe makes one stripe and returns the number of bytes in it.
 func (rw *Rewriter) makeStripe(ctx context.Context, load striping.Load[meta.Convertible]) (int64, error) {
 	w, pieces := load.Layout, load.Pieces
-	if _, err := striping.Peers(rw.o.Pick(w, nil), rw.o.Members(), w, 1); err != nil {
+	relieved, err := rw.findRoom(load)
+	if err != nil {
 		return 0, err
 	}
 	if err := rw.recallAll(ctx, pieces); err != nil {
@@ -320,7 +324,7 @@ func (rw *Rewriter) makeStripe(ctx context.Context, load striping.Load[meta.Conv
 	}
 	session := rw.keeper.Session()
 	note := blockstore.Note{Ino: uint64(meta.Striped), Session: session, Time: time.Now().UnixNano()}
-	s, err := rw.o.Pool.WriteStripe(ctx, data, note, w)
+	s, err := rw.o.Pool.WriteStripe(ctx, data, note, w, relieved...)
 	if err != nil {
 		return 0, err
 	}

@@ -43,8 +43,15 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration) (job.Result, 
 		j.log.Info("files and directories got the new layouts of the directories above them", "directories", dirs,
 			"err", err)
 	}
-	done, err := j.rw.Convert(ctx,
-		Conversion{Before: began.Add(-calm), Rate: convertRate, Pack: j.packs(), Changes: &j.Changes})
+	var done Converted
+	var err error
+	for room, again := (roomWait{}), true; again; {
+		sum := done
+		done, err = j.rw.Convert(ctx,
+			Conversion{Before: began.Add(-calm), Rate: convertRate, Pack: j.packs(), Changes: &j.Changes})
+		again = room.again(ctx, done, errors.Join(err, done.Err))
+		done.Bytes, done.Stripes, done.Packed = done.Bytes+sum.Bytes, done.Stripes+sum.Stripes, done.Packed+sum.Packed
+	}
 	if done.Plain {
 		j.FoundPlain(ctx)
 	}
@@ -128,6 +135,7 @@ func (j *Jobs) requestsJob() job.Job {
 // convertNow converts files until none are left, or no progress is possible.
 func (j *Jobs) convertNow(ctx context.Context, r *request) {
 	before, lacking := time.Now().Add(clocksApart), 0
+	var room roomWait
 	for idle := 0; ; idle++ {
 		done, err := j.rw.Convert(ctx,
 			Conversion{Before: before, Rate: requestRate, Files: r.files, Pack: j.packs()})
@@ -137,7 +145,8 @@ func (j *Jobs) convertNow(ctx context.Context, r *request) {
 			idle = 0
 		}
 		lacking = done.Lacking
-		hopeless := errors.Is(err, fault.NoSpace) || errors.Is(err, fault.Unsupported) || idle >= convertTries
+		full := !room.again(ctx, done, err) && errors.Is(err, fault.NoSpace)
+		hopeless := full || errors.Is(err, fault.Unsupported) || idle >= convertTries
 		j.mu.Lock()
 		r.Bytes += done.Bytes
 		r.Stripes += done.Stripes

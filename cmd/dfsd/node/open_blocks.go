@@ -14,6 +14,7 @@ import (
 	"dfs/cluster/absence"
 	"dfs/cluster/datadir"
 	"dfs/cluster/roster"
+	"dfs/fs/rewrite"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )
@@ -40,6 +41,7 @@ func (n *Node) openBlocks() (err error) {
 		Free:     func() (int64, error) { return n.data.Free("blocks") },
 		Reserve:  datadir.DiskReserve,
 		Spare:    datadir.StateReserve,
+		Frees:    rewrite.FreesRoom,
 		// Called only after Run has begun, when there is a healer.
 		OnBad:   func(id blockstore.ID) { n.upkeep.Healer.Suspect(id, 0) },
 		OnIndex: func(err error) { n.upkeep.Distrust("the block index", err) },

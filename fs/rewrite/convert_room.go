@@ -1,0 +1,69 @@
+package rewrite
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/cluster/clock"
+	"dfs/cluster/fault"
+	"dfs/cluster/striping"
+	"dfs/fs/meta"
+)
+
+// errNoRoom is the error of a stripe that needs room on a full peer, and frees too little there. Others may do better.
+var errNoRoom = fault.New("convert", fault.NoSpace, "too few peers have room for a shard")
+
+// FreesRoom reports whether an extent with this note is a shard of a new stripe. Copies of shards have no session.
+func FreesRoom(n blockstore.Note) bool { return meta.Ino(n.Ino) == meta.Striped && n.Session != 0 }
+
+// findRoom checks that there are peers for the shards of a stripe. It returns those that may take one although they are
+// full, because they then lose replicas of at least that size.
+func (rw *Rewriter) findRoom(load striping.Load[meta.Convertible]) (relieved []cluster.PeerID, err error) {
+	w, members := load.Layout, rw.o.Members()
+	shard, freed := striping.Shard(load.Blocks, w), map[cluster.PeerID]uint32{}
+	for i, u := range load.Pieces {
+		if e := u.Extent; !e.Location.Striped() && (i == 0 || e.Span != load.Pieces[i-1].Extent.Span) {
+			for _, id := range e.Location.Peers {
+				freed[id] += e.Span.Count
+			}
+		}
+	}
+	var all []cluster.PeerID
+	for _, p := range members.Peers {
+		if all = append(all, p.ID); freed[p.ID] >= shard {
+			relieved = append(relieved, p.ID)
+		}
+	}
+	fits := func(peers []cluster.PeerID) error {
+		_, err := striping.Peers(rw.o.Pick(w, nil), placement.Relieved(members, peers), w, shard)
+		return err
+	}
+	if err = fits(relieved); errors.Is(err, fault.NoSpace) {
+		err = cmp.Or[error](fits(all), errNoRoom)
+	}
+	return relieved, err
+}
+
+// roomTries is how often a conversion that has freed replicas tries again in vain. Later it waits for the next walk.
+const roomTries = 7
+
+// roomWait lets a conversion wait for the room that it has freed. The peers must first delete the replicas, compact
+// their stores, and report that.
+type roomWait struct{ left int }
+
+// again takes the result of an attempt. If another one may find more room, it pauses and returns true.
+func (r *roomWait) again(ctx context.Context, done Converted, err error) bool {
+	if done.Stripes > 0 {
+		r.left = roomTries
+	}
+	if r.left == 0 || !errors.Is(err, fault.NoSpace) {
+		return false
+	}
+	pause := convertAgain << (roomTries - r.left)
+	r.left--
+	return clock.Sleep(ctx, pause)
+}

@@ -1,0 +1,186 @@
+package integration
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"dfs/blockstore/disks"
+	"dfs/integration/harness"
+)
+
+func sameFiles(t *testing.T, dir string, want map[string][]byte) {
+	t.Helper()
+	for name, data := range want {
+		if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || !bytes.Equal(got, data) {
+			t.Fatalf("%s: %d of %d bytes, %v", name, len(got), len(data), err)
+		}
+	}
+}
+
+// One of two peers has rot that nobody has noticed. The other one, which has the only vote, leaves.
+func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--plane", "off"}})
+	goer, keeper := c.Peer(1), c.Peer(2)
+	data := content(1, 1<<20)
+	for _, name := range []string{"saved", "lost"} {
+		must(t, writeSynced(goer.Path(name), data))
+	}
+	ctlOK(t, goer, "wait", "durable", goer.Mount)
+	for name, peers := range map[string][]*harness.Peer{"/saved": {keeper}, "/lost": {keeper, goer}} {
+		w, err := goer.Admin.Where(t.Context(), name)
+		must(t, err)
+		for _, p := range peers {
+			path, _, blocks := recordOf(t, p, w.Extents[0].ID)
+			flipAt(t, path, blocks+1000, 0)
+		}
+	}
+	out, code := goer.Dfsd("leave")
+	goer.Forget()
+	sameFiles(t, keeper.Mount, map[string][]byte{"saved": data})
+	if code != 0 || !strings.Contains(out, "verifying the remaining") || !strings.Contains(out, "bad in all their") {
+		t.Errorf("leave (%d):\n%s", code, out)
+	}
+}
+
+// Repair writes edited files and those of snapshots anew, and so needs the room of their old copies.
+func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Trash: true,
+		Args: []string{"--plane", "off", "--capacity", "8M", "--repair-after", "1s"}})
+	p, disk := c.Peer(1), t.TempDir()
+	ctlOK(t, p, "disk", "add", disk+":64M")
+	ctlOK(t, c.Peer(2), "disk", "add", t.TempDir()+":64M")
+	edited, removed := map[string][]byte{}, map[string][]byte{}
+	for i := range 44 {
+		name, data := fmt.Sprint("f", i), content(uint64(i), 1<<20)
+		eventually(t, "a write", func() error { return writeSynced(p.Path(name), data) })
+		if i%2 == 0 {
+			removed[name] = data
+			continue
+		}
+		edited[name] = data
+		f, err := os.OpenFile(p.Path(name), os.O_WRONLY|os.O_SYNC, 0)
+		must(t, err)
+		data[500_000]++
+		_, err = f.WriteAt(data[500_000:500_001], 500_000)
+		must(t, errors.Join(err, f.Close()))
+	}
+	ctlOK(t, p, "snapshot", "create", p.Mount, "before")
+	for name := range removed {
+		must(t, os.Truncate(p.Path(name), 0))
+	}
+	c.WaitHealthy()
+	below := func(what string, ok func(bytes int64) bool) {
+		eventually(t, what, func() error {
+			if st := p.Status(); !ok(st.Repair.BytesBelowTarget) {
+				return fmt.Errorf("%+v, %+v", st.Repair, st.Self.Disks)
+			}
+			return nil
+		})
+	}
+	store := filepath.Join(disk, disks.Folder)
+	must(t, os.Rename(store, store+".away"))
+	below("the disk's copies to be given up", func(n int64) bool { return n > 28<<20 })
+	eventually(t, "repair to use the other disk", func() error {
+		if p.Logged("made missing copies") == 0 {
+			return errors.New("it has not begun")
+		}
+		return nil
+	})
+	must(t, os.Rename(store+".away", store))
+	below("all copies", func(n int64) bool { return n == 0 })
+	eventually(t, "a write", func() error { return writeSynced(p.Path("new"), content(99, 8<<20)) })
+	c.Peer(2).Terminate()
+	p.Terminate() // empties the kernel's cache
+	p.Restart()
+	sameFiles(t, p.Mount, edited)
+	sameFiles(t, p.Path(".snapshots", "before"), removed)
+}
+
+func TestFullDriveBecomesStripes(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 3, harness.Options{Trash: true, Copies: 2,
+		Args: []string{"--plane", "off", "--capacity", "80M"}})
+	p := c.Peer(1)
+	must(t, os.Mkdir(p.Path("tree"), 0o755))
+	x := coded{t: t, c: c, plain: map[string][]byte{}}
+	for {
+		name, data := fmt.Sprint("f", len(x.plain)), content(uint64(len(x.plain)), 1<<20)
+		err := writeSynced(p.Path("tree", name), data)
+		if errors.Is(err, syscall.ENOSPC) {
+			must(t, os.Truncate(p.Path("tree", name), 0))
+			break
+		}
+		must(t, err)
+		x.plain[name] = data
+	}
+	ctlOK(t, p, "layout", "set", p.Path("tree"), "ec=2+1")
+	ctlOK(t, p, "layout", "convert", "--wait", p.Path("tree"))
+	if in, all := x.striped(1); in != all {
+		t.Errorf("%d of %d extents are in stripes", in, all)
+	}
+	x.same(2)
+	eventually(t, "a write", func() error { return writeSynced(p.Path("new"), content(99, 8<<20)) })
+}
+
+// A peer is restored from a backup that has files which were deleted since. Their writer still runs.
+func TestRestoredPeerDeletesFreedBlocks(t *testing.T) {
+	harness.Together(t)
+	t.Run("snapshot", func(t *testing.T) { restoreWithFreedBlocks(t, false) })
+	t.Run("log", func(t *testing.T) { restoreWithFreedBlocks(t, true) })
+}
+
+// A new leader does not know that the peer was set back, and sends it the log.
+func restoreWithFreedBlocks(t *testing.T, newLeader bool) {
+	harness.Together(t)
+	c := harness.Start(t, 3, harness.Options{Trash: true, Copies: 3, Args: []string{"--plane", "off"}})
+	writer, p := c.Peer(2), c.Peer(3)
+	stores := func(want int64) {
+		eventually(t, "the stored bytes", func() error {
+			if got := p.Status().Self.Disks[0].StoredBytes; got != want {
+				return fmt.Errorf("%d, want %d", got, want)
+			}
+			return nil
+		})
+	}
+	data := content(1, 1<<20)
+	for _, name := range []string{"kept", "cut", "deleted"} {
+		must(t, writeSynced(writer.Path(name), data))
+	}
+	stores(3 << 20)
+	p.Terminate()
+	backup := filepath.Join(t.TempDir(), "backup")
+	harness.Shell(t, "/", `cp -a "$0" "$1"`, p.Data, backup)
+	p.Restart()
+	must(t, errors.Join(os.Truncate(writer.Path("cut"), 1<<19), os.Remove(writer.Path("deleted"))))
+	ctlOK(t, writer, "trash", "empty", writer.Mount, "--yes")
+	stores(3 << 19)
+	for _, name := range []string{"a", "b"} { // the reports of their syncs also confirm the deletes
+		must(t, os.WriteFile(writer.Path(name), data, 0o644))
+		ctlOK(t, writer, "wait", "durable", writer.Mount)
+	}
+	p.Terminate()
+	harness.Shell(t, "/", `rm -r "$0" && cp -a "$1" "$0"`, p.Data, backup)
+	if newLeader {
+		c.Peer(1).Kill()
+		c.Peer(1).Restart()
+	}
+	p.Up()
+	eventually(t, "the restored peer", func() error { // its daemon may start twice
+		if out, code := p.Ctl("wait", "ready", "--timeout", "10s"); code != 0 {
+			return errors.New(out)
+		}
+		return nil
+	})
+	c.WaitHealthy()
+	stores(7 << 19)
+	ctlOK(t, p, "fsck")
+	stores(7 << 19)
+}
