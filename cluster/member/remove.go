@@ -249,7 +249,7 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 		if all.Less.Extents > 0 {
 			return fault.Advise(fault.New("leave", fault.Refused, "%d extents could not be copied to others in time",
 				all.Less.Extents),
-				"add a peer or space, then try again")
+				"add a peer or space, or delete the damaged files that dfsctl fsck lists; then try again")
 		}
 		if verified != nil && !verified.Done {
 			return fault.Advise(fault.New("leave", fault.Refused, "stopped while %s", verified.Text()),

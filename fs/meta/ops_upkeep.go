@@ -75,7 +75,7 @@ var replaceOp = describe(spec[Replace]{
 	sender: users, userMay: func(a *apply, o Replace) (bool, error) { return a.open(o.Ino, acl.MayWrite) },
 	readerMay: func(o Replace, c state.Context) bool { return reportsLostReplica(o, c.Peer) },
 	fields:    replaceFields,
-	apply:     plain(func(a *apply, o Replace) error { return a.replace(o, a.addNew) }),
+	apply:     plain(func(a *apply, o Replace) error { return a.replace(o, a.addNew, false) }),
 })
 
 func levelOfReplace(o Replace) uint32 { return max(levelOfExtents(o.Old), levelOfExtents(o.New)) }
@@ -239,7 +239,7 @@ var renewOp = describe(spec[Renew]{
 		replaceFields(f, &o.Replace)
 	},
 	apply: plain(func(a *apply, o Renew) error {
-		return a.replace(o.Replace, func(n *node, rec record) error { return a.addShared(n, rec, o.Again) })
+		return a.replace(o.Replace, func(n *node, rec record) error { return a.addShared(n, rec, o.Again) }, false)
 	}),
 })
 

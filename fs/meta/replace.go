@@ -13,8 +13,9 @@ import (
 	"dfs/fs/extent"
 )
 
-// replace replaces records by others with the same bytes. add adds new extents to the file's map.
-func (a *apply) replace(op Replace, add func(*node, record) error) error {
+// replace replaces records by others with the same bytes. add adds new extents to the file's map. remains is set
+// for NameRemains.
+func (a *apply) replace(op Replace, add func(*node, record) error, remains bool) error {
 	n, err := a.file(op.Ino)
 	if err != nil {
 		return err
@@ -76,7 +77,7 @@ func (a *apply) replace(op Replace, add func(*node, record) error) error {
 			switch {
 			case err != nil:
 			case old[i].Off == e.Off && old[i].Span == e.Span:
-				err = a.keep(n, next, old[i])
+				err = a.keep(n, next, old[i], remains)
 			default:
 				err = add(n, next)
 			}
@@ -91,7 +92,7 @@ func (a *apply) replace(op Replace, add func(*node, record) error) error {
 // keep adds next to n's map. It has the same span as old, and may name other peers. If the extent is shared, the new
 // replicas are counted. A peer that has, or had, only a part of the extent for other files is refused, because freed
 // blocks are about to be deleted there.
-func (a *apply) keep(n *node, next, old record) error {
+func (a *apply) keep(n *node, next, old record, remains bool) error {
 	if len(without(next.Location.Peers, old.Location.Peers)) > 0 {
 		if err := a.checkHasMember(next.Location.Peers); err != nil {
 			return err
@@ -99,7 +100,9 @@ func (a *apply) keep(n *node, next, old record) error {
 	}
 	a.ch.Added = append(a.ch.Added, MapEntry{n.Ino, next.Extent})
 	next.shared = old.shared
-	if !old.shared {
+	if !old.shared && remains {
+		return a.addRecord(n, next)
+	} else if !old.shared {
 		return cmp.Or(a.checkNoOtherPart(next, old), a.addRecord(n, next))
 	}
 	for _, p := range without(next.Location.Peers, old.Location.Peers) {
@@ -108,7 +111,7 @@ func (a *apply) keep(n *node, next, old record) error {
 			return err
 		}
 		run := blockset.Run{First: next.Span.First, End: next.Span.First + next.Span.Count}
-		if s.stored && !s.ts.blocks().Covers(run) {
+		if !remains && s.stored && !s.ts.blocks().Covers(run) {
 			return fault.New("replace", fault.Conflict, "%s has, or had, a part of %v", p.Short(), s.id)
 		}
 		if err := a.hold(next.Span, []cluster.PeerID{p}); err != nil {

@@ -16,6 +16,7 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/fs/rewrite"
 )
 
 func (r *rig) gate() *repair.Gate {
@@ -93,6 +94,47 @@ func TestOnlyCertainDamagePassesTheGate(t *testing.T) {
 		release := repair.ReleaseOf(e, r.ids[0])
 		if g.Check(ctx, release); (release.Err == nil) != c.passes {
 			t.Errorf("%s: %v", name, release.Err)
+		}
+	}
+}
+
+// Several files of a pack are damaged, and its only holder is drained.
+func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
+	for _, all := range []map[uint32]crypt.Key{nil, {1: {1}}} {
+		r := newRigWith(t, 1, crypt.NewRing(func() (map[uint32]crypt.Key, error) { return all, nil }))
+		s := withSmall(r, 64, placement.Layout{})
+		r.quiet()
+		done, err := r.Convert(ctx, rewrite.Conversion{Before: time.Now().Add(time.Hour), Rate: 1 << 40, Pack: true})
+		if err != nil || done.Packed != 64 {
+			t.Fatalf("%+v, %v", done, err)
+		}
+		pack := r.extents(s.inos()[0])[0].Span.Extent
+		r.stores[0].Rot(pack, 40)
+		r.stores[0].Rot(pack, 140)
+		readable := func() (blocks int) {
+			for _, ino := range s.inos() {
+				e, b := r.extents(ino)[0], make([]byte, blockstore.Size)
+				for i := range e.Span.Count {
+					one := blockstore.Span{Extent: e.Span.Extent, First: e.Span.First + i, Count: 1}
+					if r.pool.Read(ctx, one, e.Location, b) == nil {
+						blocks++
+					}
+				}
+			}
+			return blocks
+		}
+		before := readable()
+		r.join()
+		r.claims[1].Elsewhere = func(ctx context.Context, e extent.Extent) bool { // as the daemon asks about suspects
+			return r.pool.Verify(ctx, e.Span, e.Location, r.ids[0]) == nil
+		}
+		r.declare(r.ids[0], cluster.Draining)
+		r.quiet()
+		if _, err := r.Thin(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if r.quiet(); len(r.held(0)) > 0 || readable() != before {
+			t.Errorf("the peer still has %v; %d of %d blocks are readable", r.held(0), readable(), before)
 		}
 	}
 }

@@ -29,6 +29,7 @@ type Plan struct {
 	Session uint64
 	Err     error
 	around  bool // it lacks a replica that a dead member has
+	remains bool // the new replica has only the readable blocks
 }
 
 // BatchOf returns the number of plans in the next batch.
@@ -192,7 +193,11 @@ func (k *Keeper) Commit(ctx context.Context, p *Plan, synced map[cluster.PeerID]
 	if p.Ino == meta.Striped {
 		return k.commitShard(ctx, p)
 	}
-	return k.Replace(ctx, p, meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: p.Next})
+	op := meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: p.Next}
+	if p.remains {
+		return k.Replace(ctx, p, meta.NameRemains{Replace: op})
+	}
+	return k.Replace(ctx, p, op)
 }
 
 // Replace proposes that p.Next replaces the old extents. If the session in which they were written has ended, they may

@@ -1,11 +1,11 @@
 package repair
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 
+	"dfs/blockstore"
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
@@ -40,18 +40,17 @@ func (k *Keeper) raiseRemains(ctx context.Context, p *Plan) error {
 		return err
 	}
 	file, err := v.Stat(p.Ino)
-	shared, sharedErr := v.Shared(p.Extent.Span.Extent)
-	if v.Close(); err != nil || sharedErr != nil {
-		return cmp.Or(err, sharedErr)
+	if v.Close(); err != nil {
+		return err
 	}
 	have := p.Extent.Location.Peers
 	picked, _, err := k.o.Pick(file.Layout, have).Pick(k.room(p), 1, p.Extent.Span.Count,
-		slices.Concat(have, PeersOf(shared), p.Dropping, p.useless))
+		slices.Concat(have, p.Dropping, p.useless))
 	if err == nil {
 		err = k.copyRemains(ctx, p, picked[0])
 	}
 	if err == nil {
-		p.New = picked
+		p.New, p.remains = picked, true
 		k.nameNew(p)
 	}
 	return err
@@ -63,6 +62,9 @@ func (h *Healer) Adopt(ctx context.Context, k meta.MapEntry) error {
 	c, err := h.Store.Examine(ctx, s.id)
 	if err != nil {
 		return err
+	}
+	if l := k.Extent.Location; c.Blocks == 0 && !l.Sealed() && !l.Striped() {
+		c.Blocks = blockstore.MaxBlocks // the map does not have its length, and later pieces must fit
 	}
 	got, _, err := h.gather(ctx, pieces, lacks(pieces, c))
 	if err == nil && len(got.set) > 0 {
