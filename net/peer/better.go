@@ -76,11 +76,11 @@ func (l *link) bulks() (all []*pipe) {
 	return all
 }
 
-// leave closes the connection when no call waits for an answer, or after the limit.
+// leave closes the connection when no call waits for an answer, or when no bytes have moved for the limit.
 func (c *conn) leave(why error, limit time.Duration) {
 	tick := time.NewTicker(leaveCheck)
 	defer tick.Stop()
-	for end := time.Now().Add(limit); time.Now().Before(end) && c.busy(); {
+	for began := c.net.clock(); time.Duration(c.net.clock()-max(began, c.moved.Load())) < limit && c.busy(); {
 		if !clock.Await(c.ctx, tick.C) {
 			return
 		}

@@ -9,6 +9,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/fault"
 	"dfs/net/latency"
+	"dfs/net/progress"
 	"dfs/net/wire"
 )
 
@@ -16,9 +17,14 @@ import (
 // but few bytes do not wait for its dial.
 // A call made before Run waits for Run.
 func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
-	if _, ok := ctx.Deadline(); !ok {
+	deadline, ok := ctx.Deadline() // of the handler
+	if !ok {
+		limit, bound := latency.Stretch(n.o.CallTimeout, n.orCongested(n.Delay(to))), progress.WithPatience
+		if deadline = time.Now().Add(limit); to == n.self {
+			bound = context.WithTimeout
+		}
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, latency.Stretch(n.o.CallTimeout, n.Delay(to)))
+		ctx, cancel = bound(ctx, limit)
 		defer cancel()
 	}
 	if ctx.Err() != nil {
@@ -33,7 +39,7 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 	if to == n.self {
 		a = n.askSelf(ctx, req)
 	} else {
-		a = n.link(to).ask(ctx, req)
+		a = n.link(to).ask(ctx, req, deadline)
 	}
 	switch {
 	case a.err != nil:
@@ -47,7 +53,7 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 }
 
 // ask sends a request on one of the connections and waits for the answer.
-func (l *link) ask(ctx context.Context, req wire.Message) (a answer) {
+func (l *link) ask(ctx context.Context, req wire.Message, deadline time.Time) (a answer) {
 	bulk, began := isBulk(req), time.Now()
 	l.used.Store(true)
 	l.asking.Add(1)
@@ -60,7 +66,7 @@ func (l *link) ask(ctx context.Context, req wire.Message) (a answer) {
 		c, a.err = l.pipe(bulk).get(ctx)
 	}
 	if a.err == nil {
-		a = c.ask(ctx, req)
+		a = c.ask(ctx, req, deadline)
 	}
 	if bulk {
 		l.control.net.tallies.of(l.control.peer).asked(time.Since(began), a.err)
@@ -119,7 +125,7 @@ func isBulk(m wire.Message) bool {
 }
 
 // ask sends a request on this connection and waits for the answer.
-func (c *conn) ask(ctx context.Context, req wire.Message) answer {
+func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) answer {
 	done := make(chan answer, 1)
 	c.mu.Lock()
 	if c.calls == nil {
@@ -128,7 +134,7 @@ func (c *conn) ask(ctx context.Context, req wire.Message) answer {
 	}
 	c.lastID++
 	id := c.lastID
-	c.calls[id] = done
+	c.calls[id] = call{ctx, done}
 	c.mu.Unlock()
 	forget := func() {
 		c.mu.Lock()
@@ -136,7 +142,7 @@ func (c *conn) ask(ctx context.Context, req wire.Message) answer {
 		c.mu.Unlock()
 	}
 
-	o, err := c.net.encode(wire.Header{Type: wire.Request, Kind: req.Kind(), ID: id, Wait: waitOf(ctx)}, req)
+	o, err := c.net.encode(wire.Header{Type: wire.Request, Kind: req.Kind(), ID: id, Wait: waitUntil(deadline)}, req)
 	if err == nil {
 		err = c.send(ctx, o)
 	}
@@ -146,7 +152,9 @@ func (c *conn) ask(ctx context.Context, req wire.Message) answer {
 	}
 	select {
 	case a := <-done:
-		c.reclaim(o)
+		if c.reclaim(o); a.err == nil && c.bulk {
+			progress.Report(ctx)
+		}
 		return a
 	case <-ctx.Done():
 	}
@@ -158,12 +166,8 @@ func (c *conn) ask(ctx context.Context, req wire.Message) answer {
 	return answer{err: contextError(ctx)}
 }
 
-// waitOf returns the milliseconds left until the deadline of ctx, rounded up.
-func waitOf(ctx context.Context) uint32 {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return 0
-	}
+// waitUntil returns the milliseconds left until the deadline, rounded up.
+func waitUntil(deadline time.Time) uint32 {
 	left := (time.Until(deadline) + time.Millisecond - 1) / time.Millisecond
 	return uint32(min(max(left, 1), math.MaxUint32))
 }

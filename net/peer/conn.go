@@ -18,7 +18,7 @@ import (
 const (
 	kindPing   = wire.KindLink     // request: is the peer alive?
 	kindCancel = wire.KindLink + 1 // notice: the caller has given up the request with this frame's id
-	kindBusy   = wire.KindLink + 2 // notice: the sender is alive but reads no frames until a handler ends
+	kindBusy   = wire.KindLink + 2 // notice: the sender is alive but reads no frames for now; or a receipt
 )
 
 // conn is one connection to one peer. The side that dialled sends requests, the other side answers.
@@ -51,6 +51,7 @@ type conn struct {
 	memory      *semaphore.Weighted
 	notices     chan note
 	unhandled   atomic.Int64 // notices queued or being handled
+	pongWaits   atomic.Bool  // the answer to a ping waits for room in out
 	noticeRoom  *semaphore.Weighted
 	after       <-chan struct{} // closed when the notices of the sender's previous connection are done; may be nil
 	noticesDone chan struct{}
@@ -59,15 +60,24 @@ type conn struct {
 	reading  atomic.Int64 // start of the frame being received
 	writing  atomic.Int64 // start of the frame being sent
 	progress atomic.Int64 // when bytes of a large payload were last sent
+	moved    atomic.Int64 // when bytes last arrived at either side, see watchFlow
 	pinged   atomic.Int64 // when the unanswered ping was sent
 	lastSent atomic.Int64 // when the last ping was sent
 	lastPing atomic.Int64 // how long the last answer to a ping took
 	delay    atomic.Int64 // Net.Delay of the peer at the last tick
 
+	flow flow // used only by watch
+
 	mu      sync.Mutex
 	lastID  uint64
-	calls   map[uint64]chan answer        // dialled: calls that wait for answers; nil when closed
+	calls   map[uint64]call               // dialled: calls that wait for answers; nil when closed
 	serving map[uint64]context.CancelFunc // accepted: requests being handled
+}
+
+// call is a request that waits for its answer.
+type call struct {
+	ctx  context.Context // gets the reports of progress
+	done chan answer
 }
 
 // answer is the result of a call.
@@ -92,7 +102,7 @@ func newConn(n *Net, t *tls.Conn, w *watched, peer cluster.PeerID, bulk, dialled
 		noticesDone: make(chan struct{}),
 	}
 	if dialled {
-		c.calls = map[uint64]chan answer{}
+		c.calls = map[uint64]call{}
 		close(c.noticesDone)
 	} else {
 		c.handlers = make(chan struct{}, n.o.Handlers)
@@ -137,7 +147,7 @@ func (c *conn) run(ctx context.Context) {
 	c.calls = nil
 	c.mu.Unlock()
 	for _, call := range calls {
-		call <- answer{err: c.broken(cause)}
+		call.done <- answer{err: c.broken(cause)}
 	}
 	c.net.o.Log.Debug("link ended", "peer", c.peer.Short(), "bulk", c.bulk, "dialled", c.dialled, "err", cause)
 }

@@ -30,7 +30,7 @@ func (n *Net) Stretch(limit time.Duration) time.Duration { return latency.Stretc
 
 // stretch stretches a time limit of a connection.
 func (c *conn) stretch(limit time.Duration) time.Duration {
-	return latency.Stretch(limit, time.Duration(c.delay.Load()))
+	return latency.Stretch(limit, c.net.orCongested(time.Duration(c.delay.Load())))
 }
 
 // measureDelays is called at each tick, with the time by which the tick was late.
@@ -45,8 +45,8 @@ func (n *Net) measureDelays(now int64, late time.Duration) {
 	n.slowest.Store(int64(slowest))
 }
 
-// Slow reports whether the link to a peer is up, and its Delay is longer than usual.
+// Slow reports whether the link to a peer is up, but has an unusual Delay or may be full.
 func (n *Net) Slow(id cluster.PeerID) bool {
 	way, _ := n.Way(id)
-	return way != 0 && n.Delay(id) > latency.Usual
+	return way != 0 && n.orCongested(n.Delay(id)) > latency.Usual
 }

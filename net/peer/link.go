@@ -248,7 +248,7 @@ func (p *pipe) peek() *conn {
 
 // connect dials once, wakes the waiting calls and runs the connection.
 func (p *pipe) connect(ctx context.Context, done chan struct{}) {
-	limit := latency.Stretch(p.net.o.Handshake, p.link.delay())
+	limit := latency.Stretch(p.net.o.Handshake, p.net.orCongested(p.link.delay()))
 	hctx, cancel := context.WithTimeout(ctx, limit)
 	c, err := p.handshake(hctx)
 	cancel()

@@ -63,6 +63,8 @@ type Net struct {
 	accepted atomic.Uint64 // connections accepted so far; numbers them in order
 	looked   atomic.Int64  // when watch last checked the connections; clock
 	slowest  atomic.Int64  // see Slowest
+	crawled  atomic.Int64  // when a frame last crawled, see idCrawling; clock
+	moves    atomic.Uint64 // see Moves
 	lending  atomic.Int32  // dials in progress for peers that asked for them
 	found    atomic.Bool   // some member has dialled this peer
 	sought   atomic.Int64  // when a member last used a connection that it had not dialled; clock

@@ -22,6 +22,9 @@ type Caller interface {
 	// request then. It returns fault.Timeout or fault.Canceled when ctx ended first; the handler's context ends soon
 	// after. It returns fault.TooBig when a message exceeds the limit of its kind. Once Call has returned, the
 	// transport no longer reads req's payload. A context without a deadline gets the transport's default.
+	//
+	// While bytes of the call, or bytes in front of them, move, ctx gets reports (package progress). It also gets those
+	// of the handler. They extend the default limit of the call, but not that of the handler.
 	Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error
 }
 

@@ -74,11 +74,11 @@ func (c *conn) readAnswer(frames *wire.FrameReader, h wire.Header) error {
 		return nil
 	}
 	c.mu.Lock()
-	call := c.calls[h.ID]
+	call, ok := c.calls[h.ID]
 	delete(c.calls, h.ID)
 	c.mu.Unlock()
-	if call != nil {
-		call <- a // never blocks: it has room for one answer and gets only one
+	if ok {
+		call.done <- a // never blocks: it has room for one answer and gets only one
 	}
 	return nil
 }
@@ -108,7 +108,9 @@ func (c *conn) readNotice(frames *wire.FrameReader, h wire.Header) error {
 		c.net.lend(c, m)
 	case h.Kind == kindPacket && !c.dialled && c.net.onPacket != nil:
 		c.net.onPacket(c.peer, body.Fields)
-	case h.Kind < wire.KindJoin: // busy, or a kind of a newer version: its arrival alone shows that the peer is alive
+	case h.Kind == kindBusy:
+		c.readReceipt(h.ID)
+	case h.Kind < wire.KindJoin: // a kind of a newer version: its arrival alone shows that the peer is alive
 	case c.dialled || c.bulk:
 		return fault.New("link", fault.Invalid, "notice on the wrong connection")
 	default:
@@ -166,11 +168,7 @@ func (c *conn) readRequest(frames *wire.FrameReader, h wire.Header) error {
 		if _, err := frames.Body(h); err != nil {
 			return err
 		}
-		o, err := c.net.encode(wire.Header{Type: wire.Reply, Kind: kindPing, ID: h.ID}, nil)
-		if err != nil {
-			return err
-		}
-		return c.send(c.ctx, o)
+		return c.answerPing(h.ID)
 	}
 	bytes := int64(h.Fields + h.Payload)
 	if err := c.waitForTurn(bytes); err != nil {
@@ -185,6 +183,22 @@ func (c *conn) readRequest(frames *wire.FrameReader, h wire.Header) error {
 		c.endTurn(bytes)
 		return fault.New("link", fault.Closed, "transport stopped")
 	}
+	return nil
+}
+
+// answerPing answers a ping. One answer may wait for room without the reader, which has receipts to read meanwhile.
+func (c *conn) answerPing(id uint64) error {
+	o, err := c.net.encode(wire.Header{Type: wire.Reply, Kind: kindPing, ID: id}, nil)
+	if err != nil || c.post(o) {
+		return err
+	}
+	if c.pongWaits.Swap(true) {
+		return c.enqueue(c.ctx, o)
+	}
+	c.net.own(func() {
+		defer c.pongWaits.Store(false)
+		_ = c.enqueue(c.ctx, o) // fails only with the connection
+	})
 	return nil
 }
 
@@ -246,7 +260,7 @@ func (c *conn) serve(h wire.Header, body wire.Body, bytes int64) {
 	c.mu.Lock()
 	c.serving[h.ID] = cancel
 	c.mu.Unlock()
-	reply, err := c.net.handle(ctx, c.peer, note{kind: h.Kind, body: body})
+	reply, err := c.net.handle(c.withReceipts(ctx, h.ID), c.peer, note{kind: h.Kind, body: body})
 	c.mu.Lock()
 	delete(c.serving, h.ID)
 	c.mu.Unlock()

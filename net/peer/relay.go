@@ -120,13 +120,14 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 	slices.SortFunc(all, nearest)
 	all = all[:min(len(all), askedMax)]
 
-	ctx, cancel := context.WithTimeout(ctx, n.Stretch(askedTime))
+	deadline := time.Now().Add(n.Stretch(askedTime))
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	var asking sync.WaitGroup
 	for i := range all {
 		asking.Go(func() {
 			var m relayAnswer
-			a := all[i].conn.ask(ctx, &relayQuery{to})
+			a := all[i].conn.ask(ctx, &relayQuery{to}, deadline)
 			if a.err == nil {
 				a.err = a.body.Into(&m)
 			}

@@ -148,12 +148,12 @@ func (p *relayedConn) copy(to, from net.Conn) {
 	b := make([]byte, 32<<10)
 	var pace pace
 	for {
-		from.SetReadDeadline(time.Now().Add(relayedIdle))
+		from.SetDeadline(time.Now().Add(relayedIdle)) // bytes in one direction keep the other one open
 		n, err := from.Read(b)
 		if n > 0 {
 			p.bytes.Add(uint64(n))
 			time.Sleep(pace.after(int64(n), time.Now()))
-			to.SetWriteDeadline(time.Now().Add(relayedIdle))
+			to.SetDeadline(time.Now().Add(relayedIdle))
 			if _, werr := to.Write(b[:n]); werr != nil {
 				p.cut()
 				return

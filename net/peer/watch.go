@@ -36,6 +36,7 @@ func (n *Net) watch(ctx context.Context) {
 		lost = false
 		for _, c := range conns {
 			c.delay.Store(int64(n.Delay(c.peer)))
+			c.watchFlow()
 			if stopped {
 				c.resetSilence(now)
 			}
@@ -84,7 +85,7 @@ func (n *Net) Silent(id cluster.PeerID) bool {
 	p.mu.Lock()
 	c, fails := p.conn, p.fails
 	now := n.clock()
-	slow := p.dial != nil && time.Duration(now-p.began) > latency.Stretch(n.o.Quiet, l.delay())
+	slow := p.dial != nil && time.Duration(now-p.began) > latency.Stretch(n.o.Quiet, n.orCongested(l.delay()))
 	p.mu.Unlock()
 	stopped := time.Duration(now-n.looked.Load()) > n.o.Quiet/2+n.o.Ping // this process was stopped, not the peer
 	if c == nil || c.ctx.Err() != nil {
@@ -100,8 +101,17 @@ func (n *Net) Silent(id cluster.PeerID) bool {
 // late reports whether the other side of a connection has not answered a ping for longer than Options.Quiet.
 func (n *Net) late(c *conn) bool {
 	pinged := c.pinged.Load()
-	return pinged != 0 && time.Duration(n.clock()-max(pinged, c.wire.heard.Load(), c.progress.Load())) >
-		c.stretch(n.o.Quiet)
+	return pinged != 0 && time.Duration(n.clock()-max(pinged, c.lastAlive())) > c.stretch(n.o.Quiet)
+}
+
+// lastAlive returns the time of the last sign that the other side is there. On a full link a ping may be lost again and
+// again. So bytes on the bulk connections count too, but only for FrameTime, because this connection alone may be dead.
+func (c *conn) lastAlive() int64 {
+	own := max(c.wire.heard.Load(), c.progress.Load())
+	if !c.net.congested() {
+		return own
+	}
+	return max(own, min(c.wire.tally.moved.Load(), own+int64(c.net.o.FrameTime)))
 }
 
 // ping sends a ping unless the last one is still unanswered.
@@ -152,9 +162,9 @@ func (c *conn) judge(now int64) error {
 	switch {
 	case moving(c.reading.Load(), heard) > frameTime:
 		return fault.New("link", fault.Timeout, "a frame did not arrive in time")
-	case moving(c.writing.Load(), c.progress.Load()) > frameTime:
+	case moving(c.writing.Load(), max(c.progress.Load(), c.moved.Load())) > frameTime:
 		return fault.New("link", fault.Timeout, "a frame did not leave in time")
-	case !c.dialled && since(heard) > c.stretch(o.Idle):
+	case !c.dialled && since(max(heard, c.progress.Load())) > c.stretch(o.Idle):
 		return fault.New("link", fault.Timeout, "idle")
 	}
 	if pinged := c.pinged.Load(); c.dialled && pinged != 0 {
@@ -166,7 +176,7 @@ func (c *conn) judge(now int64) error {
 		} else if last == 0 { // otherwise the delay of a very slow link could never be measured
 			limit = max(limit, o.Handshake)
 		}
-		if since(max(pinged, heard, c.progress.Load())) > limit {
+		if since(max(pinged, c.lastAlive())) > limit {
 			return errSilent
 		}
 	}

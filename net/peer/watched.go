@@ -1,20 +1,30 @@
 package peer
 
 import (
+	"errors"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
+
+	"dfs/cluster/clock"
 )
 
 // watched is the raw connection. It records when bytes last arrived, and can write without waiting: it keeps the
-// bytes that the system does not accept at once, at most one record, for drain.
+// bytes that the system does not accept at once, at most one record or one spilled frame, for drain.
 type watched struct {
 	net.Conn
 	net   *Net
 	raw   syscall.RawConn // nil: writing without waiting is not possible
 	heard atomic.Int64    // when bytes last arrived; clock
 	hurry atomic.Bool     // write without waiting
+
+	received atomic.Uint64 // bytes
+
+	spillMu sync.Mutex  // held while spill and the write deadline change
+	spill   atomic.Bool // see spillUntil
 
 	// Set after the handshake, before others read or write.
 	tally   *tally
@@ -42,6 +52,7 @@ func (w *watched) Read(p []byte) (n int, err error) {
 	}
 	if n > 0 {
 		w.heard.Store(w.net.clock())
+		w.received.Add(uint64(n))
 		w.passed(n, true)
 	}
 	return n, err
@@ -78,10 +89,37 @@ func (w *watched) Write(p []byte) (int, error) {
 		w.rest = append(w.rest, p[n:]...)
 		return len(p), nil
 	}
-	if err := w.drainLocked(); err != nil {
-		return 0, err
+	n, err := 0, w.drainLocked()
+	if err == nil {
+		n, err = w.Conn.Write(p)
 	}
-	return w.Conn.Write(p)
+	if w.spill.Load() && errors.Is(err, os.ErrDeadlineExceeded) {
+		w.rest = append(w.rest, p[n:]...)
+		return len(p), nil
+	}
+	return n, err
+}
+
+// spillUntil interrupts a Write that waits, and makes Write keep all bytes for drain. It does nothing if done is
+// closed. The writer must call endSpill after it has closed done.
+func (w *watched) spillUntil(done <-chan struct{}) {
+	w.spillMu.Lock()
+	defer w.spillMu.Unlock()
+	if !clock.Closed(done) {
+		w.spill.Store(true)
+		_ = w.SetWriteDeadline(time.Unix(1, 0)) // fails only on a closed connection
+	}
+}
+
+// endSpill lets Write wait again, and reports whether spillUntil was in effect.
+func (w *watched) endSpill() bool {
+	w.spillMu.Lock()
+	defer w.spillMu.Unlock()
+	was := w.spill.Swap(false)
+	if was {
+		_ = w.SetWriteDeadline(time.Time{})
+	}
+	return was
 }
 
 // prompt reports whether now may be called.
@@ -110,6 +148,9 @@ func (w *watched) drainLocked() error {
 	if len(rest) == 0 {
 		return nil
 	}
-	_, err := w.Conn.Write(rest)
+	n, err := w.Conn.Write(rest)
+	if err != nil {
+		w.rest = rest[n:]
+	}
 	return err
 }

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/net/wire"
 )
 
@@ -141,7 +140,7 @@ func (c *conn) post(o *outgoing) bool {
 }
 
 // reclaim returns once o's payload is no longer read. If the writer is sending the payload, reclaim waits for
-// reclaimTime and then closes the connection, because the caller needs its memory back.
+// reclaimTime, and then makes it write the rest into memory. The connection stays, because other calls need it.
 func (c *conn) reclaim(o *outgoing) {
 	if o.done == nil || o.state.CompareAndSwap(queued, abandoned) {
 		return
@@ -153,7 +152,7 @@ func (c *conn) reclaim(o *outgoing) {
 		return
 	case <-timer.C:
 	}
-	c.close(fault.New("link", fault.Timeout, "a payload did not leave in time"))
+	c.wire.spillUntil(o.done)
 	<-o.done
 }
 
@@ -218,7 +217,9 @@ func (c *conn) writeLoop(w *bufio.Writer) error {
 		}
 		c.writing.Store(c.net.clock())
 		err := c.writeFrame(w, o)
-		c.finish(o)
+		if c.finish(o); err == nil && o.done != nil && c.wire.endSpill() {
+			err = c.wire.drain() // before the next frame, which could be spilled too
+		}
 		if err != nil {
 			return err
 		}

@@ -1,0 +1,147 @@
+package peer
+
+import (
+	"context"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"dfs/net/latency"
+	"dfs/net/progress"
+	"dfs/net/wire"
+)
+
+// A sender cannot see its bytes move, because the system and relays buffer megabytes. So the receiver sends receipts.
+// A receipt is a kindBusy with an id, which older versions ignore: one of the two below, or that of a request whose
+// handler has made progress.
+const (
+	idArriving = math.MaxUint64     // bytes have arrived since the last tick
+	idCrawling = math.MaxUint64 - 1 // and their frame has been arriving for crawlTicks
+)
+
+const (
+	arrivingBytes = 512 // in one tick; more than pings and receipts, and less than a full packet
+	crawlTicks    = 4
+
+	// A full link drops and delays pings before they can measure that. So for congestedFor after a frame has crawled,
+	// the limits of all connections are at least those for congestedDelay.
+	congestedFor   = 10 * time.Second
+	congestedDelay = 5 * latency.Usual
+)
+
+// flow is what watch knows of a connection from the last tick.
+type flow struct {
+	received uint64
+	frame    int64 // conn.reading
+	ticks    int   // in which bytes of that frame have arrived
+	moved    int64 // conn.lastMoved
+}
+
+// watchFlow is called at each tick. It sends a receipt if bytes have arrived, and reports progress to the calls. Small
+// frames do not count on a control connection, which always has some.
+func (c *conn) watchFlow() {
+	f := &c.flow
+	received, frame := c.wire.received.Load(), c.reading.Load()
+	same := frame != 0 && frame == f.frame
+	if !same {
+		f.ticks = 0
+	}
+	if received-f.received >= arrivingBytes && (c.bulk || same) {
+		id := uint64(idArriving)
+		if f.ticks++; f.ticks >= crawlTicks {
+			id = idCrawling
+		}
+		c.noteFlow(id)
+		c.sendReceipt(id)
+	}
+	f.received, f.frame = received, frame
+
+	moved := c.lastMoved()
+	if moved == f.moved {
+		return
+	}
+	f.moved = moved
+	var waiting []context.Context
+	c.mu.Lock()
+	for _, call := range c.calls {
+		waiting = append(waiting, call.ctx)
+	}
+	c.mu.Unlock()
+	for _, ctx := range waiting {
+		progress.Report(ctx)
+	}
+}
+
+// lastMoved returns when bytes last moved for which a call on c may have to wait. The bulk connections of two peers
+// count together, because one can starve the other for many seconds.
+func (c *conn) lastMoved() int64 {
+	last := max(c.moved.Load(), c.progress.Load())
+	if c.bulk {
+		return max(last, c.wire.tally.moved.Load())
+	}
+	return last
+}
+
+// noteFlow records idArriving or idCrawling, for either direction.
+func (c *conn) noteFlow(id uint64) {
+	now := c.net.clock()
+	if c.moved.Store(now); c.bulk {
+		c.wire.tally.moved.Store(now)
+		c.net.moves.Add(1)
+	}
+	if id == idCrawling {
+		c.net.crawled.Store(now)
+	}
+}
+
+// sendReceipt sends a receipt, unless the queue is so long that receipts would crowd out other frames.
+func (c *conn) sendReceipt(id uint64) {
+	if len(c.out) > outFrames/4 {
+		return
+	}
+	if o, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindBusy, ID: id}, nil); err == nil {
+		c.post(o)
+	}
+}
+
+func (c *conn) readReceipt(id uint64) {
+	if id >= idCrawling {
+		c.noteFlow(id)
+		return
+	}
+	c.mu.Lock()
+	call, ok := c.calls[id]
+	c.mu.Unlock()
+	if ok {
+		progress.Report(call.ctx)
+	}
+}
+
+// withReceipts returns a context for the handler of a request, whose progress is sent to the caller.
+func (c *conn) withReceipts(ctx context.Context, id uint64) context.Context {
+	var next atomic.Int64
+	return progress.Observe(ctx, func() {
+		if now := c.net.clock(); now >= next.Load() {
+			next.Store(now + int64(c.net.o.Quiet))
+			c.sendReceipt(id)
+		}
+	})
+}
+
+// congested reports whether a link of this peer has lately been full.
+func (n *Net) congested() bool {
+	at := n.crawled.Load()
+	return at != 0 && time.Duration(n.clock()-at) < congestedFor
+}
+
+// orCongested returns the delay by which the limits of a connection grow, given the measured one.
+func (n *Net) orCongested(delay time.Duration) time.Duration {
+	if n.congested() {
+		return max(delay, congestedDelay)
+	}
+	return delay
+}
+
+// Moves returns a counter that rises while blocks or snapshots move between this peer and any other. It is for
+// progress.Follow, where work waits for transfers that it has not started.
+func (n *Net) Moves() uint64 { return n.moves.Load() }

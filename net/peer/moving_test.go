@@ -1,0 +1,98 @@
+package peer
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/net/progress"
+	"dfs/net/wire"
+)
+
+// brake is an Options.Record that slows its peer's reading to 256 KiB/s, until it is released.
+type brake struct{ released atomic.Bool }
+
+func (b *brake) Write(p []byte) (int, error) {
+	if !b.released.Load() {
+		<-time.After(time.Duration(len(p)) * time.Second / (256 << 10))
+	}
+	return len(p), nil
+}
+
+func TestCallsLastWhileBytesMove(t *testing.T) {
+	const limit = 2 * time.Second
+	large := blob{make([]byte, 1<<20)} // takes twice the limit
+	nets := newGroup(t, 2, func(_ int, o *Options) { o.Record, o.CallTimeout = &brake{}, limit })
+	nets[1].Serve(wire.KindBlock, wire.KindBlock,
+		func(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) { return large, nil })
+	run(t, nets...)
+	if err := nets[0].Call(t.Context(), nets[1].self, large, nil); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestProgressOfAHandlerReachesItsCaller(t *testing.T) {
+	nets := newGroup(t, 2, nil)
+	nets[1].Serve(wire.KindAdmin, wire.KindAdmin,
+		func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, _ wire.Body) (wire.Message, error) {
+			progress.Report(ctx)
+			return nil, nil
+		})
+	run(t, nets...)
+	var reports atomic.Int32
+	err := nets[0].Call(progress.Observe(t.Context(), func() { reports.Add(1) }), nets[1].self, kindAsk, nil)
+	if err != nil || reports.Load() != 1 {
+		t.Errorf("%d reports, %v", reports.Load(), err)
+	}
+}
+
+// Calls are given up in the middle of their payloads, whose memory is then reused. The connections stay, and carry
+// only the original bytes.
+func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
+	const calls = 3 * bulkConns // more than the system buffers
+	b := &brake{}
+	nets := newGroup(t, 2, func(_ int, o *Options) { o.Record = b })
+	var arrived atomic.Int32
+	nets[1].Serve(wire.KindBlock, wire.KindBlock,
+		func(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+			if arrived.Add(1); bytes.IndexByte(body.Payload, 0) >= 0 {
+				t.Error("a payload was read after its call had returned")
+			}
+			return nil, nil
+		})
+	run(t, nets...)
+	var conns []*conn
+	for _, p := range nets[0].link(nets[1].self).bulks() {
+		eventually(t, "a bulk connection opens", func() bool { return p.peek() != nil })
+		conns = append(conns, p.peek())
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan error, calls)
+	for range calls {
+		go func() {
+			payload := bytes.Repeat([]byte{1}, 4<<20)
+			err := nets[0].Call(ctx, nets[1].self, blob{payload}, nil)
+			clear(payload)
+			done <- err
+		}()
+	}
+	eventually(t, "the link is full", nets[0].congested)
+	cancel()
+	for range calls {
+		if err := <-done; !errors.Is(err, fault.Canceled) {
+			t.Error(err)
+		}
+	}
+	b.released.Store(true)
+	for _, c := range conns {
+		if a := c.ask(t.Context(), blob{[]byte{1}}, time.Now().Add(patience)); a.err != nil {
+			t.Fatal(a.err)
+		}
+	}
+	eventually(t, "the begun frames arrive", func() bool { return arrived.Load() > bulkConns })
+}

@@ -1,0 +1,125 @@
+// Package progress gives work a time limit that assumes no rate: the work may take long, but must not stand still.
+//
+// The code that waits makes a context with WithPatience. The code that sees bytes move, on a link or a disk, calls
+// Report with that context or one derived from it. net/peer carries the reports of a handler to its caller.
+package progress
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	longest   = 24 * time.Hour // by which progress can extend a time limit
+	pollEvery = 200 * time.Millisecond
+)
+
+type key struct{}
+
+// observed is a context that receives reports.
+type observed struct {
+	context.Context
+	report func()
+}
+
+func (o *observed) Value(k any) any {
+	if k == (key{}) {
+		return o
+	}
+	return o.Context.Value(k)
+}
+
+// Observe returns a context whose reports call fn, which must not block and may be called concurrently.
+func Observe(ctx context.Context, fn func()) context.Context { return &observed{ctx, fn} }
+
+// Report tells ctx and its ancestors that their work has advanced.
+func Report(ctx context.Context) {
+	for o, ok := ctx.Value(key{}).(*observed); ok; o, ok = o.Context.Value(key{}).(*observed) {
+		o.report()
+	}
+}
+
+// Follow reports progress to ctx whenever a counter changes, until stop is called. Quick work never reads the counter.
+func Follow(ctx context.Context, counter func() uint64) (stop func()) {
+	if ctx.Value(key{}) == nil {
+		return func() {}
+	}
+	var last uint64
+	var known bool
+	return Repeat(pollEvery, func() time.Duration {
+		now := counter()
+		if known && now != last {
+			Report(ctx)
+		}
+		last, known = now, true
+		return pollEvery
+	})
+}
+
+// Repeat calls check after the time first, and again after each positive time that check returns, until stop is called.
+// It needs no goroutine in between. stop does not wait for a check that has begun.
+func Repeat(first time.Duration, check func() time.Duration) (stop func()) {
+	var r struct {
+		sync.Mutex
+		timer   *time.Timer
+		stopped bool
+	}
+	r.Lock()
+	defer r.Unlock()
+	r.timer = time.AfterFunc(first, func() {
+		next := check()
+		r.Lock()
+		defer r.Unlock()
+		if next > 0 && !r.stopped {
+			r.timer.Reset(next)
+		}
+	})
+	return func() {
+		r.Lock()
+		defer r.Unlock()
+		r.stopped = true
+		r.timer.Stop()
+	}
+}
+
+// WithPatience is context.WithTimeout, but each report starts the time again. The context's Deadline is a day later.
+func WithPatience(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
+	began := time.Now()
+	life, end := context.WithCancelCause(ctx)
+	p := &patient{life: life, deadline: began.Add(patience).Add(longest)}
+	p.observed = observed{ctx, func() { p.moved.Store(int64(min(time.Since(began), longest))) }}
+	if d, ok := ctx.Deadline(); ok && d.Before(p.deadline) {
+		p.deadline = d
+	}
+	stop := Repeat(patience, func() time.Duration {
+		left := patience - (time.Since(began) - time.Duration(p.moved.Load()))
+		if left <= 0 {
+			end(context.DeadlineExceeded)
+		}
+		return left
+	})
+	return p, func() { stop(); end(nil) }
+}
+
+// patient is the context of WithPatience. Value hides life, because derived contexts would attach themselves to it, and
+// end with context.Canceled. They use AfterFunc and Err instead.
+type patient struct {
+	observed
+	life     context.Context
+	deadline time.Time
+	moved    atomic.Int64 // time from the start to the last report
+}
+
+func (p *patient) Deadline() (time.Time, bool)     { return p.deadline, true }
+func (p *patient) Done() <-chan struct{}           { return p.life.Done() }
+func (p *patient) AfterFunc(fn func()) func() bool { return context.AfterFunc(p.life, fn) }
+
+func (p *patient) Err() error {
+	err := p.life.Err()
+	if err != nil && context.Cause(p.life) == context.DeadlineExceeded {
+		return context.DeadlineExceeded
+	}
+	return err
+}

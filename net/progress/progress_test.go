@@ -1,0 +1,45 @@
+package progress
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestPatienceEndsOnlyAStandstill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		outer, cancel := WithPatience(t.Context(), time.Second)
+		defer cancel()
+		inner, cancel := WithPatience(outer, time.Minute)
+		defer cancel()
+		derived, cancel := context.WithCancel(inner)
+		defer cancel()
+		began := time.Now()
+		defer Follow(derived, func() uint64 { return uint64(min(time.Since(began), time.Hour)) })()
+		<-derived.Done()
+		if took := time.Since(began); took != time.Hour+time.Second {
+			t.Errorf("it ended after %v", took)
+		}
+		for i, ctx := range []context.Context{outer, inner, derived} {
+			if ctx.Err() != context.DeadlineExceeded {
+				t.Errorf("context %d: %v", i, ctx.Err())
+			}
+		}
+	})
+}
+
+func TestProgressDoesNotExtendADeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fixed, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		ctx, cancel := WithPatience(fixed, time.Second)
+		defer cancel()
+		began := time.Now()
+		defer Follow(ctx, func() uint64 { return uint64(time.Since(began)) })()
+		<-ctx.Done()
+		if end, _ := ctx.Deadline(); time.Since(began) != time.Minute || !end.Equal(time.Now()) {
+			t.Errorf("it ended after %v, with the deadline %v", time.Since(began), end)
+		}
+	})
+}
