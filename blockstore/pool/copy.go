@@ -67,7 +67,6 @@ func (p *Pool) ask(ctx context.Context, to cluster.PeerID, o Order) (err error) 
 	p.mu.Lock()
 	g := p.gaugeLocked(to)
 	g.sending += bytes
-	queue := g.sending
 	p.mu.Unlock()
 	defer func() {
 		p.mu.Lock()
@@ -76,8 +75,7 @@ func (p *Pool) ask(ctx context.Context, to cluster.PeerID, o Order) (err error) 
 			g.sent[0] += bytes
 		}
 	}()
-	reads := queue * int64(max(1, o.From.Data))
-	ctx, cancel := context.WithTimeout(ctx, p.stretch(p.o.SyncTimeout+transferTime(slowLinkRate, reads), to))
+	ctx, cancel := p.whileMoving(ctx, to, pullPatience)
 	defer cancel()
 	ctx, letGo := p.unlessSilent(ctx, to)
 	defer letGo()
@@ -103,6 +101,6 @@ func (p *Pool) copy(ctx context.Context, o Order, to cluster.PeerID, hard bool) 
 		Key: o.From.Key}
 	ctx, letGo := p.unlessSilent(ctx, to)
 	defer letGo()
-	err = p.putExtents(ctx, to, store, s.Bytes(), []blockstore.Extent{b}, hard, false)
+	err = p.putExtents(ctx, to, store, s.Bytes(), []blockstore.Extent{b}, hard, copyPatience)
 	return fault.Wrap("pool copy", silence(ctx, err))
 }

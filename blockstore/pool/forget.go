@@ -17,6 +17,8 @@ const (
 
 	discardEvery = time.Minute // discarded spans are collected for this time, and then checked together
 
+	lateMax = 5 * time.Minute // the bytes of a bypassed put may still arrive for so long
+
 	recheckFirst = time.Minute // wait before a stray whose extent is in use is checked again; doubles
 	recheckMax   = time.Hour
 )

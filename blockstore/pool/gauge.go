@@ -32,7 +32,8 @@ type gauge struct {
 	errors      float64
 	errorsAt    time.Time
 	sending     int64     // bytes of puts in progress
-	arrived     time.Time // when a put was last acknowledged
+	sample      sample    // a recent put, a large one if possible
+	bypassed    time.Time // when a put was last given up for another peer
 	sent        [2]int64  // bytes of finished puts: since the last report, and between the two before
 	reported    int64     // stored bytes in the peer's last report
 	reportedAt  time.Time
@@ -180,23 +181,21 @@ func failure(err error) bool {
 	return true
 }
 
-// startPut counts bytes as in flight to peer. It returns the bytes queued before them, and a function to call with
-// the outcome.
-func (p *Pool) startPut(peer cluster.PeerID, bytes int64) (queue int64, done func(error)) {
+// startPut counts bytes as in flight to peer. It returns a function to call with the outcome.
+func (p *Pool) startPut(peer cluster.PeerID, bytes int64) (done func(error)) {
 	start := p.o.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	g := p.gaugeLocked(peer)
-	queue = g.sending
 	g.sending += bytes
-	return queue, func(err error) {
+	return func(err error) {
 		now := p.o.Now()
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		g.sending -= bytes
 		if err == nil {
 			g.sent[0] += bytes
-			g.arrived = now
+			g.sample.add(sample{bytes, now.Sub(start), now})
 		}
 		g.done(&g.write, now.Sub(start), bytes, err, now)
 	}

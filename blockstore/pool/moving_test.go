@@ -2,6 +2,7 @@ package pool
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -9,8 +10,74 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/net/progress"
 )
+
+// ticking is the counter of a link that moves all the time.
+func ticking() uint64 { return uint64(time.Now().UnixNano()) }
+
+// crawls makes every call take the time d, and report progress meanwhile.
+func crawls(d time.Duration) func(context.Context, string) error {
+	return func(ctx context.Context, op string) error {
+		defer progress.Follow(ctx, ticking)()
+		return takes(op, d)(ctx, op)
+	}
+}
+
+// The writer's own link is thin, so all peers are slow. No request is given up or repeated.
+func TestMovingRequestsHaveNoTimeLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(4, 1, func(o *Options) { o.Answers = func(cluster.PeerID) bool { return true } })
+		r.peers[0].NoStore = true
+		for _, s := range r.stores[1:] {
+			s.set(crawls(10 * time.Minute))
+		}
+		for i := range uint64(3) {
+			x, err := r.Write(t.Context(), blocks(64, i), blockstore.Note{}, placement.Layout{Copies: 2})
+			if err != nil || x[0].Degraded {
+				t.Fatal(x, err)
+			}
+			if err := r.Sync(t.Context(), x[0].Location.Peers); err != nil {
+				t.Error(err)
+			}
+			r.whole(t, x)
+		}
+		if n := r.stores[1].count("put") + r.stores[2].count("put") + r.stores[3].count("put"); n != 6 {
+			t.Errorf("%d puts for 6 replicas", n)
+		}
+	})
+}
+
+func TestMuchSlowerPeerIsBypassed(t *testing.T) {
+	for name, c := range map[string]struct {
+		change   func(*rig)
+		bypassed bool
+	}{
+		"a spare":                  {func(*rig) {}, true},
+		"the spare fails":          {func(r *rig) { r.stores[3].set(fails("put", fault.Other)) }, false},
+		"the spare shares a host":  {func(r *rig) { r.peers[3].Host = r.peers[2].Host }, false},
+		"the spare stores nothing": {func(r *rig) { r.peers[3].NoStore = true }, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(4, 1)
+			r.peers[0].NoStore, r.peers[3].Stored = true, 1<<29
+			r.stores[1].set(crawls(time.Minute))
+			c.change(r)
+			for i := range uint64(2) {
+				x, err := r.Write(t.Context(), blocks(64, i), blockstore.Note{},
+					placement.Layout{Copies: 2, Policy: placement.LeastStored})
+				if err != nil || x[0].Degraded || slices.Contains(x[0].Location.Peers, r.ids[1]) == c.bypassed {
+					t.Errorf("%s: %+v, %v", name, x, err)
+				}
+			}
+			if n := r.stores[1].count("put"); c.bypassed && n != 1 {
+				t.Errorf("%s: the slow peer got %d puts", name, n)
+			}
+		})
+	}
+}
 
 // Large puts to the only peers with room succeed however thin the link is, also behind each other. If nothing moves,
 // they end.
@@ -22,6 +89,7 @@ func TestPutsOverThinLink(t *testing.T) {
 		for _, s := range r.stores[1:] {
 			line := make(chan struct{}, 1)
 			s.set(func(ctx context.Context, _ string) error {
+				defer progress.Follow(ctx, ticking)()
 				select {
 				case line <- struct{}{}:
 					defer func() { <-line }()
@@ -46,7 +114,7 @@ func TestPutsOverThinLink(t *testing.T) {
 		}
 		began := time.Now()
 		_, err := r.Write(t.Context(), blocks(blockstore.MaxBlocks, 9), blockstore.Note{}, placement.Layout{})
-		if took := time.Since(began); fault.KindOf(err) != fault.Unreachable || took > 3*time.Minute {
+		if took := time.Since(began); fault.KindOf(err) != fault.Unreachable || took > 3*lastPatience {
 			t.Errorf("%v after %v", err, took)
 		}
 	})

@@ -74,12 +74,11 @@ type Options struct {
 	Keys   Keys   // nil: extents are not encrypted
 	Logged Logged // nil: no extent is logged
 
-	// PutTimeout is the basic time limit of a put, which is one request that stores extents on one peer. The pool adds
-	// the time that the bytes queued for that peer need at 16 MiB/s. If the peer is slow, or no other peer could take
-	// the extents, a slower put is allowed to continue as long as it makes progress. Default 1 s.
+	// PutTimeout is the time after which a put may be given up for another peer, if it stands still or is much slower
+	// than puts to others. A put is one request that stores extents on one peer. Default 1 s.
 	PutTimeout  time.Duration
 	GetTimeout  time.Duration // for one get from a peer that answers no pings; default 1 s, about one lease
-	SyncTimeout time.Duration // for one sync; default 10 s
+	SyncTimeout time.Duration // for a sync that stands still; default 10 s
 	ForgetAfter time.Duration // wait before deleting the extents of a failed put; default 5 s
 	Tries       int           // maximum rounds in which one write chooses peers; default 3
 	Bytes       int64         // maximum bytes in writes, copies and second read requests; default 64 MiB
@@ -173,7 +172,7 @@ func (p *Pool) Delete(ctx context.Context, peer cluster.PeerID, s ...blockstore.
 	if store == nil {
 		return unknownPeer(peer)
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.stretch(p.o.PutTimeout, peer))
+	ctx, cancel := p.whileMoving(ctx, peer, p.o.PutTimeout)
 	defer cancel()
 	return fault.Wrap("pool delete", store.Delete(ctx, s...))
 }

@@ -2,11 +2,11 @@ package pool
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/net/progress"
 )
 
 const (
@@ -27,28 +27,14 @@ func (p *Pool) unlessSilent(ctx context.Context, peer cluster.PeerID) (context.C
 		cancel(errSilent)
 		return ctx, func() {}
 	}
-	var mu sync.Mutex // guards timer, which check resets
-	var timer *time.Timer
-	check := func() {
-		mu.Lock()
-		defer mu.Unlock()
-		switch {
-		case ctx.Err() != nil:
-		case p.o.Silent(peer):
+	stop := progress.Repeat(silentFirst, func() time.Duration {
+		if p.o.Silent(peer) {
 			cancel(errSilent)
-		default:
-			timer.Reset(silentPoll)
+			return 0
 		}
-	}
-	mu.Lock()
-	timer = time.AfterFunc(silentFirst, check)
-	mu.Unlock()
-	return ctx, func() {
-		cancel(nil)
-		mu.Lock()
-		defer mu.Unlock()
-		timer.Stop()
-	}
+		return silentPoll
+	})
+	return ctx, func() { stop(); cancel(nil) }
 }
 
 // silence returns err, or a fault.Timeout that says so if the request was given up because its peer is silent.

@@ -2,11 +2,18 @@ package pool
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"dfs/cluster"
 	"dfs/net/latency"
+	"dfs/net/progress"
+)
+
+// For so long a request may stand still while its peer answers pings.
+const (
+	copyPatience = 30 * time.Second // a put whose failure would leave a replica missing
+	lastPatience = 90 * time.Second // a get, or a request whose failure would be a program's error
+	pullPatience = 10 * time.Minute // the receiver has limits of its own, and older versions report no progress
 )
 
 // slow reports whether a peer or its link is slower than the time limits assume.
@@ -17,35 +24,25 @@ func (p *Pool) stretch(limit time.Duration, peer cluster.PeerID) time.Duration {
 	return latency.Stretch(limit, p.o.Delay(peer))
 }
 
+// whileMoving returns a context for a request to peer, which ends when the request has stood still for the patience.
+func (p *Pool) whileMoving(ctx context.Context, peer cluster.PeerID, patience time.Duration) (context.Context, func()) {
+	return progress.WithPatience(ctx, p.stretch(patience, peer))
+}
+
 // whileAnswering returns a context for a get, and a function that releases it. The context ends after
 // Options.GetTimeout, unless the peer is slow or still answers pings. Giving up would then gain nothing, because a late
-// get does not keep a read from asking other replicas. Such a get may take as long as on the slowest usable link.
+// get does not keep a read from asking other replicas.
 func (p *Pool) whileAnswering(ctx context.Context, peer cluster.PeerID) (context.Context, func()) {
-	began, longest := time.Now(), p.o.GetTimeout+transferTime(slowLinkRate, arriving)
-	if peer == p.o.Self {
-		longest = p.o.GetTimeout // the other replicas are asked only afterwards
+	if peer == p.o.Self { // the other replicas are asked only afterwards
+		return context.WithTimeout(ctx, p.stretch(p.o.GetTimeout, peer))
 	}
-	ctx, cancel := context.WithTimeout(ctx, latency.StretchMax*longest)
-	var mu sync.Mutex // guards timer, which check resets
-	var timer *time.Timer
-	check := func() {
-		waits := time.Since(began) < p.stretch(longest, peer) &&
-			(p.slow(peer) || p.o.Answers(peer) && !p.o.Silent(peer))
-		mu.Lock()
-		defer mu.Unlock()
-		if waits && ctx.Err() == nil {
-			timer.Reset(p.o.GetTimeout)
-		} else {
-			cancel()
+	ctx, cancel := p.whileMoving(ctx, peer, p.o.GetTimeout+lastPatience)
+	stop := progress.Repeat(p.o.GetTimeout, func() time.Duration {
+		if p.slow(peer) || p.o.Answers(peer) && !p.o.Silent(peer) {
+			return p.o.GetTimeout
 		}
-	}
-	mu.Lock()
-	timer = time.AfterFunc(p.o.GetTimeout, check)
-	mu.Unlock()
-	return ctx, func() {
 		cancel()
-		mu.Lock()
-		defer mu.Unlock()
-		timer.Stop()
-	}
+		return 0
+	})
+	return ctx, func() { stop(); cancel() }
 }

@@ -164,7 +164,7 @@ func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.S
 	}
 	ctx, letGo := p.unlessSilent(ctx, peer)
 	defer letGo()
-	if err := p.putExtents(ctx, peer, store, s.Bytes(), []blockstore.Extent{b}, true, false); err != nil {
+	if err := p.putExtents(ctx, peer, store, s.Bytes(), []blockstore.Extent{b}, true, copyPatience); err != nil {
 		return silence(ctx, err)
 	}
 	back := make([]byte, len(b.Data))

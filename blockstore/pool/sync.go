@@ -5,10 +5,12 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/net/progress"
 )
 
 // Sync returns once everything that was put at each of peers before the call survives a crash of its machine. It asks
@@ -92,10 +94,10 @@ func (p *Pool) awaitStalled(ctx context.Context, locations []placement.Location,
 	var wg sync.WaitGroup
 	for i, id := range peers {
 		peer, store := v.Find(id), p.o.Store(id)
-		if needed[id] && errors.Is(errs[i], errSilent) && peer != nil && store != nil &&
+		if needed[id] && errors.Is(errs[i], fault.Timeout) && peer != nil && store != nil &&
 			(peer.Stalled || p.slow(id) || !p.o.Silent(id)) {
 			wg.Go(func() {
-				ctx, cancel := context.WithTimeout(ctx, p.stretch(p.o.SyncTimeout, id))
+				ctx, cancel := p.whileMoving(ctx, id, lastPatience)
 				defer cancel()
 				errs[i] = fault.Wrap("pool sync of "+id.Short(), store.Sync(ctx))
 			})
@@ -119,19 +121,23 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	p.mu.Unlock()
 	ctx, letGo := p.unlessSilent(ctx, peer)
 	defer letGo()
+	defer progress.Follow(ctx, g.moves.Load)()
 	return silence(ctx, g.do(ctx, func() error {
 		// Other callers share this sync, so it must not end when the caller that runs it gives up.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.stretch(p.o.SyncTimeout, peer))
+		shared := progress.Observe(context.WithoutCancel(ctx), func() { g.moves.Add(1) })
+		ctx, cancel := p.whileMoving(shared, peer, p.o.SyncTimeout)
 		defer cancel()
 		ctx, letGo := p.unlessSilent(ctx, peer)
 		defer letGo()
-		return silence(ctx, store.Sync(ctx))
+		return silence(ctx, classifyError(shared, ctx, store.Sync(ctx)))
 	}))
 }
 
 // syncer runs one sync at a time. All callers that arrive meanwhile share the next one. They cannot share the running
 // one, because it might not cover their bytes.
 type syncer struct {
+	moves atomic.Uint64 // counts the progress of all syncs
+
 	mu      sync.Mutex
 	running bool
 	next    *turn // has callers, but has not started

@@ -15,13 +15,6 @@ import (
 	"dfs/cluster/fault"
 )
 
-// putRate is in bytes a second. The time limit of a put assumes that a peer accepts bytes at least this fast.
-const putRate = 16 << 20
-
-// slowLinkRate is the rate of the slowest usable link, in bytes a second. It replaces putRate when the peer is slow, or
-// the only one that can take an extent, because giving up would then fail the write.
-const slowLinkRate = 64 << 10
-
 // draft is an extent that is being written. A peer is in at most one of the lists "have" and "failed".
 //
 // A peer may have stored the extent although its answer never came. So the list "tried" has every peer that was sent
@@ -33,6 +26,7 @@ type draft struct {
 	failed []cluster.PeerID // peers not to ask again
 	full   []cluster.PeerID // those of them that had no room
 	tried  []cluster.PeerID // peers that may have stored it
+	slow   []cluster.PeerID // peers that were bypassed; they may be asked again
 	next   []cluster.PeerID // peers chosen for this round
 }
 
@@ -58,9 +52,7 @@ func (p *Pool) WriteAll(
 	return p.write(ctx, data, notes, w, writeMode{strict: true})
 }
 
-// WriteSynced is like WriteStrict, but the peers also sync the extents, in the same requests. The time limit of each
-// request is longer by Options.SyncTimeout. A write to a dead peer usually fails long before that limit, because the
-// connection breaks.
+// WriteSynced is like WriteStrict, but the peers also sync the extents, in the same requests.
 func (p *Pool) WriteSynced(
 	ctx context.Context, data []byte, note blockstore.Note, w placement.Layout,
 ) ([]Piece, error) {
@@ -96,7 +88,7 @@ func (p *Pool) WriteTo(ctx context.Context, data []byte, note blockstore.Note, p
 	}
 	d := drafts[0]
 	d.next = peers
-	if failed := p.putAll(ctx, p.View(), drafts, true); len(failed) > 0 {
+	if failed := p.putAll(ctx, p.View(), drafts, nil, true); len(failed) > 0 {
 		for _, peer := range d.tried {
 			p.forgetLater(peer, span(d), note)
 		}
@@ -159,6 +151,9 @@ func (p *Pool) write(
 		for _, peer := range d.tried {
 			if err != nil || !slices.Contains(d.have, peer) {
 				p.forgetLater(peer, s, d.extent.Note)
+				if slices.Contains(d.slow, peer) {
+					p.queueDelete(pendingDelete{Stray: Stray{s, d.extent.Note}, peer: peer, due: p.o.Now().Add(lateMax)})
+				}
 			}
 		}
 	}
@@ -229,7 +224,7 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 			// This is the last round, so hide the other peers.
 			v.Peers = nil
 		}
-		failed := p.putAll(ctx, v, drafts, m.sync)
+		failed := p.putAll(ctx, v, drafts, &w, m.sync)
 		causes = append(causes, failed...)
 		if len(failed) == 0 || ctx.Err() != nil {
 			break
@@ -260,6 +255,7 @@ func (p *Pool) pick(
 	v cluster.View, drafts []*draft, w placement.Layout, m writeMode,
 ) (want int, anyChosen bool, err error) {
 	want = target(w, &v)
+	p.demoteBypassed(v)
 	first := p.Policy(w, nil)
 	for _, d := range drafts {
 		d.next = nil
@@ -301,8 +297,10 @@ func (p *Pool) pick(
 // putAll sends every draft to the peers chosen for it, one request for each peer. It records which peers have each
 // draft, and returns the failures once every request was answered or given up. If a peer stops answering pings, putAll
 // soon gives up its request. But it keeps waiting if one of the peer's drafts has no replica yet, and no other peer
-// could take that draft.
-func (p *Pool) putAll(ctx context.Context, v cluster.View, drafts []*draft, withSync bool) (failed []error) {
+// could take that draft. It bypasses a slow peer if the layout w permits another one; with nil it does not.
+func (p *Pool) putAll(
+	ctx context.Context, v cluster.View, drafts []*draft, w *placement.Layout, withSync bool,
+) (failed []error) {
 	byPeer := map[cluster.PeerID][]*draft{}
 	for _, d := range drafts {
 		for _, peer := range d.next {
@@ -316,18 +314,26 @@ func (p *Pool) putAll(ctx context.Context, v cluster.View, drafts []*draft, with
 	var mu sync.Mutex // guards the drafts and the list of failures
 	var wg sync.WaitGroup
 	one := func(peer cluster.PeerID, ds []*draft) {
-		putCtx, letGo := ctx, func() {}
-		if !onlyChoice[peer] {
-			putCtx, letGo = p.unlessSilent(ctx, peer)
+		var err error
+		if onlyChoice[peer] {
+			err = p.put(ctx, peer, ds, withSync, lastPatience)
+		} else {
+			spares := func() []cluster.PeerID {
+				mu.Lock()
+				defer mu.Unlock()
+				return p.spares(v, w, peer, ds)
+			}
+			err = p.putUnlessSlow(ctx, peer, ds, withSync, spares)
 		}
-		err := silence(putCtx, p.put(putCtx, peer, ds, withSync, onlyChoice[peer]))
-		letGo()
 		mu.Lock()
 		defer mu.Unlock()
 		for _, d := range ds {
-			if err == nil {
+			switch err {
+			case nil:
 				d.have = append(d.have, peer)
-			} else {
+			case errBypassed:
+				d.slow = append(d.slow, peer)
+			default:
 				d.failed = append(d.failed, peer)
 			}
 			if errors.Is(err, fault.NoSpace) {
@@ -350,6 +356,9 @@ func (p *Pool) putAll(ctx context.Context, v cluster.View, drafts []*draft, with
 		one(p.o.Self, ds)
 	}
 	wg.Wait()
+	mu.Lock()
+	defer mu.Unlock()
+	w = nil // a late call of spares must not read the drafts
 	return failed
 }
 
@@ -363,9 +372,8 @@ func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*draft) bool {
 	})
 }
 
-// put sends drafts to one peer. onlyChoice says that no other peer could take one of the drafts. The request may then
-// continue as long as the transfer makes progress.
-func (p *Pool) put(ctx context.Context, peer cluster.PeerID, ds []*draft, withSync, onlyChoice bool) error {
+// put sends drafts to one peer. It fails if the request stands still for the patience.
+func (p *Pool) put(ctx context.Context, peer cluster.PeerID, ds []*draft, withSync bool, patience time.Duration) error {
 	store := p.o.Store(peer)
 	if store == nil {
 		return unknownPeer(peer)
@@ -376,8 +384,8 @@ func (p *Pool) put(ctx context.Context, peer cluster.PeerID, ds []*draft, withSy
 		extents[i] = d.extent
 		bytes += int64(len(d.extent.Data))
 	}
-	err := p.putExtents(ctx, peer, store, bytes, extents, withSync, onlyChoice)
-	if err != nil {
+	err := p.putExtents(ctx, peer, store, bytes, extents, withSync, patience)
+	if err != nil && context.Cause(ctx) != errBypassed {
 		p.o.Log.Warn("put failed", "peer", peer.Short(), "extents", len(ds), "err", err)
 	}
 	return err
@@ -385,21 +393,10 @@ func (p *Pool) put(ctx context.Context, peer cluster.PeerID, ds []*draft, withSy
 
 func (p *Pool) putExtents(
 	ctx context.Context, peer cluster.PeerID, store blockstore.Store, bytes int64, b []blockstore.Extent,
-	withSync, onlyChoice bool,
+	withSync bool, patience time.Duration,
 ) error {
-	queue, done := p.startPut(peer, bytes)
-	limit := p.o.PutTimeout
-	if withSync {
-		limit += p.o.SyncTimeout
-	}
-	var putCtx context.Context
-	var cancel context.CancelFunc
-	if onlyChoice || p.slow(peer) {
-		limit += transferTime(slowLinkRate, min(queue+bytes, arriving))
-		putCtx, cancel = p.whileMoving(ctx, peer, p.stretch(limit, peer))
-	} else {
-		putCtx, cancel = context.WithTimeout(ctx, limit+transferTime(putRate, queue+bytes))
-	}
+	done := p.startPut(peer, bytes)
+	putCtx, cancel := p.whileMoving(ctx, peer, patience)
 	defer cancel()
 	var err error
 	if withSync {
@@ -413,11 +410,6 @@ func (p *Pool) putExtents(
 		return nil
 	}
 	return fault.Wrap("pool put to "+peer.Short(), err)
-}
-
-// transferTime returns how long it takes to send so many bytes. The rate is in bytes a second.
-func transferTime(rate float64, bytes int64) time.Duration {
-	return time.Duration(float64(bytes) / rate * float64(time.Second))
 }
 
 // classifyError tells why a request failed, if a context was the reason. It wraps err with the kind fault.Canceled if

@@ -214,7 +214,7 @@ func TestStraggler(t *testing.T) {
 			slices.Contains(x[0].Location.Peers, r.ids[1]) {
 			t.Error(x, err)
 		}
-		if d := time.Since(start); d < time.Second || d > 1100*time.Millisecond {
+		if d := time.Since(start); d != copyPatience {
 			t.Errorf("gave up after %v", d)
 		}
 		if r.forgetting() != 1 {

@@ -1,0 +1,139 @@
+package pool
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/net/progress"
+)
+
+const (
+	muchSlower  = 8                // a factor
+	similarSize = 4                // a put tells the time of puts that are up to so many times larger
+	sampleLife  = 30 * time.Second // and for so long
+	bypassedFor = 30 * time.Second // a bypassed peer is the last choice for so long
+	bypassPoll  = 250 * time.Millisecond
+)
+
+var errBypassed = fault.New("pool put", fault.Timeout, "given up for a faster peer")
+
+// sample is an acknowledged put.
+type sample struct {
+	bytes int64
+	took  time.Duration
+	at    time.Time
+}
+
+func (s *sample) add(next sample) {
+	if next.bytes*similarSize >= s.bytes || next.at.Sub(s.at) > sampleLife {
+		*s = next
+	}
+}
+
+// expect returns the longest time that the sample suggests for a put of so many bytes, if it suggests any.
+func (s sample) expect(bytes int64, now time.Time) (time.Duration, bool) {
+	if s.bytes*similarSize < bytes || now.Sub(s.at) > sampleLife {
+		return 0, false
+	}
+	return time.Duration(float64(s.took) * max(1, float64(bytes)/float64(s.bytes))), true
+}
+
+// putUnlessSlow is put for drafts that can do without the peer. It gives up if the peer is silent. It returns
+// errBypassed if there are spares, and the put stands still or is much slower than a put to them would be.
+func (p *Pool) putUnlessSlow(
+	ctx context.Context, peer cluster.PeerID, ds []*draft, withSync bool, spares func() []cluster.PeerID,
+) error {
+	began, patience := time.Now(), p.o.PutTimeout
+	if withSync {
+		patience += p.o.SyncTimeout
+	}
+	var bytes int64
+	for _, d := range ds {
+		bytes += int64(len(d.extent.Data))
+	}
+	var moved atomic.Int64 // since began
+	ctx, cancel := context.WithCancelCause(progress.Observe(ctx, func() { moved.Store(int64(time.Since(began))) }))
+	defer cancel(nil)
+	defer progress.Repeat(p.o.PutTimeout, func() time.Duration {
+		took := time.Since(began)
+		stands := took-time.Duration(moved.Load()) >= p.stretch(patience, peer)
+		if p.bypass(peer, spares(), bytes, took, stands) {
+			cancel(errBypassed)
+			return 0
+		}
+		return bypassPoll
+	})()
+	ctx, letGo := p.unlessSilent(ctx, peer)
+	defer letGo()
+	err := p.put(ctx, peer, ds, withSync, copyPatience)
+	if fault.KindOf(err) == fault.Canceled && context.Cause(ctx) == errBypassed {
+		return errBypassed
+	}
+	return silence(ctx, err)
+}
+
+// bypass decides whether a put is given up for one of the spares, and records that. A spare without a sample counts as
+// fast if any other peer is, because that shows that this peer's own link is not the cause.
+func (p *Pool) bypass(peer cluster.PeerID, spares []cluster.PeerID, bytes int64, took time.Duration, stands bool) bool {
+	now := p.o.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	anyFast := false
+	for id, g := range p.gauges {
+		expected, known := g.sample.expect(bytes, now)
+		anyFast = anyFast || id != peer && id != p.o.Self && known && took > muchSlower*expected
+	}
+	for _, id := range spares {
+		g := p.gaugeLocked(id)
+		expected, known := g.sample.expect(bytes, now)
+		if now.Sub(g.bypassed) >= bypassedFor && (stands || known && took > muchSlower*expected || !known && anyFast) {
+			p.gaugeLocked(peer).bypassed = now
+			return true
+		}
+	}
+	return false
+}
+
+// spares returns peers that could take over from peer without making a draft less safe, or nil unless each draft has
+// one. A peer is bypassed only once for a draft.
+func (p *Pool) spares(v cluster.View, w *placement.Layout, peer cluster.PeerID, ds []*draft) (all []cluster.PeerID) {
+	if w == nil || len(v.Peers) == 0 {
+		return nil
+	}
+	judge := placement.JudgeOf(v)
+	for _, d := range ds {
+		others := slices.DeleteFunc(slices.Concat(d.have, d.next), func(id cluster.PeerID) bool { return id == peer })
+		slices.SortFunc(others, cluster.PeerID.Compare)
+		others = slices.Compact(others)
+		picked, _, err := p.Policy(*w, others).Pick(v, 1, span(d).Count, slices.Concat(d.have, d.next, d.failed, d.slow))
+		if err != nil || slices.Contains(d.slow, peer) || !v.Find(picked[0]).Available() {
+			return nil
+		}
+		safeWith := func(id cluster.PeerID) bool { return judge.Verdict(w.Goal(), append(others, id)).Safe() }
+		if !safeWith(picked[0]) && safeWith(peer) {
+			return nil
+		}
+		if !slices.Contains(all, picked[0]) {
+			all = append(all, picked[0])
+		}
+	}
+	return all
+}
+
+// demoteBypassed gives the peers that were lately bypassed the rank of relayed ones: policies choose them only if no
+// other peer keeps the replicas as far apart.
+func (p *Pool) demoteBypassed(v cluster.View) {
+	now := p.o.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i := range v.Peers {
+		if peer := &v.Peers[i]; now.Sub(p.gaugeLocked(peer.ID).bypassed) < bypassedFor {
+			peer.Relayed = true
+		}
+	}
+}
