@@ -6,11 +6,13 @@ import (
 	"time"
 )
 
-// Watched is a Dir that helps to tell whether its disk still answers: it knows for how long writes have been waiting,
-// and it can probe the disk. Reads are not watched, because the page cache answers many of them.
+// Watched is a Dir that helps to tell whether its disk still answers: it knows for how long calls have been waiting,
+// and it can probe the disk.
 type Watched struct {
 	Dir
 	writes, syncs calls // apart, because writes to the page cache go on while a sync hangs
+	reads         calls
+	meter         meter
 
 	probe *os.File // nil before OpenProbe; its methods fail then
 	named bool     // the probe keeps its name, because the system does not remove open files
@@ -20,11 +22,20 @@ var _ Disk = (*Watched)(nil)
 
 // Open implements Disk.
 func (w *Watched) Open(name string, create bool) (File, error) {
+	w.writes.begin()
+	defer w.writes.end()
 	f, err := w.Dir.Open(name, create)
 	if err != nil {
 		return nil, err
 	}
 	return watchedFile{f.(file), w}, nil
+}
+
+// Remove implements Disk.
+func (w *Watched) Remove(name string) error {
+	w.writes.begin()
+	defer w.writes.end()
+	return w.Dir.Remove(name)
 }
 
 // Sync implements Disk.
@@ -37,6 +48,9 @@ func (w *Watched) Sync() error {
 // Waiting returns for how long writes or syncs have been in progress without one of them returning.
 func (w *Watched) Waiting() time.Duration { return max(w.writes.waiting(), w.syncs.waiting()) }
 
+// Reading is Waiting for reads. Those that the page cache answers can hide one that hangs.
+func (w *Watched) Reading() time.Duration { return w.reads.waiting() }
+
 type watchedFile struct {
 	file
 	w *Watched
@@ -46,6 +60,30 @@ func (f watchedFile) WriteAll(off int64, parts ...[]byte) error {
 	f.w.writes.begin()
 	defer f.w.writes.end()
 	return f.file.WriteAll(off, parts...)
+}
+
+func (f watchedFile) Truncate(size int64) error {
+	f.w.writes.begin()
+	defer f.w.writes.end()
+	return f.file.Truncate(size)
+}
+
+func (f watchedFile) Allocate(size int64) error {
+	f.w.writes.begin()
+	defer f.w.writes.end()
+	return f.file.Allocate(size)
+}
+
+func (f watchedFile) Begin(off, n int64) {
+	f.w.writes.begin()
+	defer f.w.writes.end()
+	f.file.Begin(off, n)
+}
+
+func (f watchedFile) ReadAt(p []byte, off int64) (int, error) {
+	f.w.reads.begin()
+	defer f.w.reads.end()
+	return f.file.ReadAt(p, off)
 }
 
 func (f watchedFile) Sync() error {
@@ -60,6 +98,7 @@ var origin = time.Now()
 // calls counts system calls in progress.
 type calls struct {
 	running  atomic.Int32
+	ended    atomic.Uint64
 	progress atomic.Int64 // when the last call returned, or the first of the running ones began
 }
 
@@ -71,6 +110,7 @@ func (c *calls) begin() {
 
 func (c *calls) end() {
 	c.progress.Store(int64(time.Since(origin)))
+	c.ended.Add(1)
 	c.running.Add(-1)
 }
 

@@ -8,3 +8,8 @@ import "os"
 func (Dir) AwaitThaw() {}
 
 func syncProbe(f *os.File) error { return f.Sync() }
+
+// The counters of devices are known only on Linux.
+
+func devicesOf(string) []string    { return nil }
+func activityOf([]string) activity { return activity{} }

@@ -338,7 +338,7 @@ func TestHungDiskIsLost(t *testing.T) {
 	d := r.openOf(r.at(r.b))
 	release := make(chan struct{})
 	defer close(release)
-	wait := r.unlessLost(d, func() error { <-release; return nil })
+	wait := r.unlessLost(t.Context(), d, func() error { <-release; return nil })
 	d.looking.Add(1)
 	var hangs map[*opened]hang
 	for range hangLooks + 1 {

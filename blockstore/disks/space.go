@@ -118,6 +118,7 @@ type Info struct {
 	First   bool // it is the data directory
 	State   State
 	Problem string // why it is out of use, or why its removal does not go on
+	Hangs   bool   // it does not answer, but is still in use
 	Shares  string // the path of an earlier disk on the same file system, or ""
 
 	Stored, Capacity int64
@@ -147,6 +148,9 @@ func (s *Store) Disks() []Info {
 			now := d.space()
 			if i.Stored, i.Capacity, i.Shares = now.live, now.capacity, fileSystems[d.fileSystem]; i.Shares == "" {
 				fileSystems[d.fileSystem] = m.Path
+			}
+			if i.Hangs = d.hangs(); i.Hangs {
+				i.Problem = noAnswer
 			}
 			if m.Removal != nil {
 				i.State, i.Removed = Removing, max(0, m.Removal.Bytes-i.Stored)

@@ -13,15 +13,24 @@ import (
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/fault/oserr"
+	"dfs/net/progress"
 )
 
 const (
 	lookEvery = time.Second
-	hangLooks = 60          // a disk that does not answer for so many looks is lost; waking up takes far less
+	// Looks for which a further disk does not answer, and makes no progress. A sleeping disk needs some to wake up.
+	avoidLooks = 2  // puts go to other disks
+	tellLooks  = 10 // it is reported
+	hangLooks  = 60 // it is lost
+
+	busyLooks = 600         // after so many without an answer, the progress of other requests is no excuse
 	retryIn   = time.Minute // after an opening has failed
 )
 
-const notThere = "its data is not there; it may not be mounted"
+const (
+	notThere = "its data is not there; it may not be mounted"
+	noAnswer = "it does not answer"
+)
 
 // Run runs the stores, watches the disks and moves data between them, until ctx ends.
 func (s *Store) Run(ctx context.Context) error {
@@ -53,11 +62,12 @@ func (s *Store) Run(ctx context.Context) error {
 
 // hang says for how long a disk has not answered.
 type hang struct {
-	looking int64 // opened.looking at the last count
-	looks   int
+	looking  int64 // opened.looking at the last count
+	looks    int
+	progress uint64 // of the disk at the last count
 }
 
-// loseHung counts another look, and loses the disks that have not answered for hangLooks. It counts instead of reading
+// loseHung counts another look, and loses the disks that have stood still for hangLooks. It counts instead of reading
 // the clock, because this process may have been stopped meanwhile.
 func (s *Store) loseHung(before map[*opened]hang) map[*opened]hang {
 	after := map[*opened]hang{}
@@ -66,14 +76,41 @@ func (s *Store) loseHung(before map[*opened]hang) map[*opened]hang {
 			continue
 		}
 		h := hang{looking: d.looking.Load()}
-		if d.watched.Waiting() >= lookEvery || h.looking%2 == 1 && h.looking == before[d].looking {
-			h.looks = before[d].looks + 1
+		var still int32
+		waiting := max(d.watched.Waiting(), d.watched.Reading())
+		if waiting >= lookEvery || h.looking%2 == 1 && h.looking == before[d].looking {
+			h.looks, h.progress = before[d].looks+1, d.watched.Progress()
+			if h.looks == 1 || h.progress == before[d].progress || h.looks > busyLooks {
+				still = d.still.Load() + 1
+			}
 		}
-		if after[d] = h; h.looks >= hangLooks {
-			s.lose(d, Missing, "it does not answer")
+		d.still.Store(still)
+		if after[d] = h; still >= hangLooks {
+			s.lose(d, Missing, noAnswer)
 		}
 	}
 	return after
+}
+
+// stalled reports whether writes should do without the disk if they can.
+func (d *opened) stalled() bool { return d.still.Load() >= avoidLooks }
+
+// hangs reports whether people should know that the disk does not answer.
+func (d *opened) hangs() bool { return d.still.Load() >= tellLooks }
+
+// Hangs reports whether a disk does not answer, and is not lost yet.
+func (s *Store) Hangs() bool { return slices.ContainsFunc(s.now.Load().usable, (*opened).hangs) }
+
+// follow reports the progress of a disk to ctx, until stop is called. A nil disk is the first one.
+func (s *Store) follow(ctx context.Context, d *opened) (stop func()) {
+	w, _ := s.o.First.Disk.(*disk.Watched)
+	if d != nil && d.watched != nil {
+		w = d.watched
+	}
+	if w == nil {
+		return func() {}
+	}
+	return progress.Follow(ctx, w.Progress)
 }
 
 // watch looks at a disk regularly, and runs its store, until ctx ends or the disk is dropped.
@@ -229,10 +266,13 @@ func (s *Store) tellLost(path string, state State, problem string) {
 	s.o.Tell(text, path)
 }
 
-// Describe returns a sentence about a missing or failed disk.
+// Describe returns a sentence about a disk that is missing, has failed or hangs.
 func Describe(path string, state State) string {
 	if state == Failed {
 		return "disk " + path + " has failed"
+	}
+	if state != Missing {
+		return "disk " + path + " does not answer"
 	}
 	return "disk " + path + " is missing"
 }

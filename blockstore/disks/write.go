@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"slices"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
@@ -23,6 +24,9 @@ var (
 // errLost is the result of a write to a disk that is not in use any more.
 var errLost = fault.New("disks", fault.ReadOnly, "the disk is not in use any more")
 
+// errStalled is the result of a put that has not waited for a stalled disk.
+var errStalled = fault.New("disks", fault.Timeout, "the disk does not answer")
+
 // putter is segment.Store.Put or PutSynced.
 type putter func(*segment.Store, context.Context, ...blockstore.Extent) error
 
@@ -38,6 +42,7 @@ func (s *Store) PutSynced(ctx context.Context, extents ...blockstore.Extent) err
 
 func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putter) error {
 	if only := s.now.Load().only; only != nil && !s.first.missed.due.Load() {
+		defer s.follow(ctx, nil)()
 		return put(only, ctx, extents...)
 	}
 	var fresh []blockstore.Extent
@@ -64,7 +69,7 @@ func (s *Store) putAgain(ctx context.Context, b blockstore.Extent, put putter) (
 			if err := d.missed.keep(b.ID, d.dropUnlessWhole(ctx, b)); err != nil {
 				return err
 			}
-			return d.put(ctx, put, b)
+			return s.putOn(ctx, d, put, true, b)
 		})
 		if !errors.Is(err, errLost) {
 			return true, err
@@ -90,14 +95,21 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 	if len(extents) == 0 {
 		return fault.Because("disks put", fault.Canceled, ctx.Err())
 	}
-	_, err := s.place(extents[0].ID, nil, func(d *opened) error {
+	var patient, skipped bool
+	store := func(d *opened) error {
 		for _, b := range extents {
 			if err := d.missed.keep(b.ID, nil); err != nil {
 				return err
 			}
 		}
-		return d.put(ctx, put, extents...)
-	})
+		err := s.putOn(ctx, d, put, patient, extents...)
+		skipped = skipped || err == errStalled
+		return err
+	}
+	_, err := s.place(extents[0].ID, nil, store)
+	if patient = err != nil && skipped; patient { // only a stalled disk is left, which may be waking up
+		_, err = s.place(extents[0].ID, nil, store)
+	}
 	if !errors.Is(err, fault.NoSpace) || len(extents) == 1 {
 		return err
 	}
@@ -109,11 +121,15 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 	return nil
 }
 
-// put returns errLost once a further disk is lost, even if the write hangs. The write gets its own copy of the bytes,
-// because the caller may then reuse them.
-func (d *opened) put(ctx context.Context, put putter, extents ...blockstore.Extent) error {
+// putOn puts extents on one disk. If a further disk hangs, it returns when ctx ends or the disk is lost, and unless it
+// is patient, when the disk is stalled. The write gets its own copy of the bytes, because the caller may reuse them.
+func (s *Store) putOn(ctx context.Context, d *opened, put putter, patient bool, extents ...blockstore.Extent) error {
+	defer s.follow(ctx, d)()
 	if d.watched == nil {
 		return put(d.Store, ctx, extents...)
+	}
+	if !patient && d.stalled() {
+		return errStalled
 	}
 	own := slices.Clone(extents)
 	for i, b := range extents {
@@ -130,11 +146,19 @@ func (d *opened) put(ctx context.Context, put putter, extents ...blockstore.Exte
 			bufpool.Put(b.Data)
 		}
 	}()
-	select {
-	case err := <-done:
-		return err
-	case <-d.lost:
-		return errLost
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-d.lost:
+			return errLost
+		case <-ctx.Done():
+			return fault.Because("disks put", fault.Canceled, ctx.Err())
+		case <-time.After(lookEvery / 4):
+			if !patient && d.stalled() {
+				return errStalled
+			}
+		}
 	}
 }
 
@@ -161,8 +185,12 @@ func (s *Store) write(d *opened, fn func() error) error {
 	s.mu.Unlock()
 	err := fn()
 	s.blame(d, err)
+	mark := d.Mark()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err == nil {
+		d.promised.Store(max(d.promised.Load(), mark))
+	}
 	if d.writers--; clock.Closed(d.lost) {
 		return errLost
 	}
@@ -265,6 +293,7 @@ func (s *Store) Keep(ctx context.Context, id blockstore.ID) error {
 // Delete implements blockstore.Store. A disk that is away deletes the blocks after its return.
 func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 	if only := s.now.Load().only; only != nil {
+		defer s.follow(ctx, nil)()
 		return only.Delete(ctx, spans...)
 	}
 	for again := true; again; { // an extent that is being moved may reach another disk meanwhile
@@ -275,7 +304,8 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 				return err
 			}
 			again = true
-			return s.unlessLost(d, func() error { return d.Delete(ctx, own...) })()
+			// A delete that is left behind could hit a later put of the same extent.
+			return s.unlessLost(context.WithoutCancel(ctx), d, func() error { return d.Delete(ctx, own...) })()
 		})
 		if err != nil {
 			return err
@@ -305,12 +335,15 @@ func (d *opened) has(ctx context.Context, spans []blockstore.Span) (own []blocks
 }
 
 // unlessLost starts fn, a call to d, and returns a function that waits for its result. That result is nil once d is
-// lost, and then fn may never return.
-func (s *Store) unlessLost(d *opened, fn func() error) (wait func() error) {
+// lost, and then fn may never return. The wait also ends with ctx.
+func (s *Store) unlessLost(ctx context.Context, d *opened, fn func() error) (wait func() error) {
 	done := make(chan error, 1)
 	go func() { done <- s.write(d, fn) }()
 	return func() error {
+		defer s.follow(ctx, d)()
 		select {
+		case <-ctx.Done():
+			return fault.Because("disks", fault.Canceled, ctx.Err())
 		case err := <-done:
 			if !errors.Is(err, errLost) {
 				return err
@@ -325,12 +358,14 @@ func (s *Store) unlessLost(d *opened, fn func() error) (wait func() error) {
 func (s *Store) Sync(ctx context.Context) error {
 	l := s.now.Load()
 	if l.only != nil {
+		defer s.follow(ctx, nil)()
 		return l.only.Sync(ctx)
 	}
 	var waits []func() error
 	for _, d := range l.usable {
-		if d.Mark() > d.SyncedThrough() {
-			waits = append(waits, s.unlessLost(d, func() error { return d.Sync(ctx) }))
+		// A stalled disk may have only puts that went on to another one.
+		if synced := d.SyncedThrough(); d.Mark() > synced && (!d.stalled() || d.promised.Load() > synced) {
+			waits = append(waits, s.unlessLost(ctx, d, func() error { return d.Sync(ctx) }))
 		}
 	}
 	for _, wait := range waits {

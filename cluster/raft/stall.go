@@ -7,7 +7,7 @@ import "dfs/cluster"
 type Stalls interface {
 	// Stalled reports that about any disk of a peer, which may be this one. Such a peer should not lead.
 	Stalled(cluster.PeerID) bool
-	// LogStalled reports that about the disk of this peer's log. The peer applies no entry then.
+	// LogStalled reports that about the disk of this peer's log, also if it is busy. The peer applies no entry then.
 	LogStalled() bool
 	// Shared reports that this peer's disk hangs, and the disks of other peers too.
 	Shared() bool
@@ -30,7 +30,7 @@ func (c *Core) watchDisk() {
 		return
 	}
 	if c.Transfer(c.now, cluster.PeerID{}) == nil {
-		c.o.Log.Warn("the disk does not answer: handing over leadership")
+		c.o.Log.Warn("the disk is far behind those of others: handing over leadership")
 	}
 }
 

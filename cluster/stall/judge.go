@@ -6,6 +6,9 @@
 // probe theirs. A disk counts as stalled only if theirs answer promptly meanwhile. So peers that share a busy disk do
 // not blame each other. An idle disk is not used; only a frozen file system is noticed then.
 //
+// A probe also waits behind the requests of other programs. While the device completes those, the disk is only busy.
+// That is no fault, and other peers are not told. But the peer gives up its lease, so that it delays no other mount.
+//
 // The peer judges itself and reports the verdict by gossip. The others follow that report.
 //
 // Times are counted in looks, not read from a clock, so that a process that was stopped does not blame its disk.
@@ -26,9 +29,10 @@ const (
 	every  = 250 * time.Millisecond // between two looks
 	prompt = every                  // a prompt disk answers a probe within this time
 
-	stalledLooks = 4  // age of a probe from which the disk may count as stalled
-	lateLooks    = 20 // age from which it counts as late, whatever the other disks do
-	calmLooks    = 8  // the disk is well again after so many looks without a probe of the age stalledLooks
+	stalledLooks = 4    // age of a probe from which the disk may count as stalled
+	lateLooks    = 20   // age from which it counts as late, whatever the other disks do
+	calmLooks    = 8    // the disk is well again after so many looks without a probe of the age stalledLooks
+	busyLooks    = 2400 // age from which the progress of other requests is no excuse
 	// Successive rounds in which the other disks must be prompt. One round may fall into the moment at which a shared
 	// disk resumes.
 	promptRounds = 2
@@ -37,25 +41,33 @@ const (
 // judge decides on the verdict. The zero value is ready to use.
 type judge struct {
 	verdict Verdict
+	busy    bool // probes are late, but the disk makes progress; the verdict is Well
+	behind  bool // it is busy, and the other disks are prompt
 	age     int  // looks for which the oldest probe has been waiting
 	rounds  int  // successive rounds during that wait in which the other disks were prompt
 	shared  bool // the other disks were not prompt in the latest round of that wait
 	calm    int  // looks since a probe had the age stalledLooks
 }
 
-// look takes the age of the oldest probe, and the age by which it is judged. It returns the verdict.
-func (j *judge) look(looks, age int) Verdict {
+// look takes the age of the oldest probe, the age by which it is judged, and the part of that since the disk's last
+// progress. It returns the verdict.
+func (j *judge) look(looks, age, still int) Verdict {
 	if looks <= j.age { // that probe has returned
 		j.rounds, j.shared = 0, false
 	}
 	if j.age = looks; age < stalledLooks {
 		if j.calm++; j.calm >= calmLooks && age == 0 {
-			j.verdict = Well
+			j.verdict, j.busy, j.behind = Well, false, false
 		}
 		return j.verdict
 	}
 	j.calm = 0
+	// Flash memory under load pauses for seconds.
+	j.busy = age < busyLooks && (still < stalledLooks || j.busy && still < lateLooks)
+	j.behind = j.busy && (j.behind || j.rounds >= promptRounds)
 	switch {
+	case j.busy:
+		j.verdict = Well
 	case j.rounds >= promptRounds:
 		j.verdict = Stalled
 	case age >= lateLooks:

@@ -25,6 +25,8 @@ const (
 type Disk interface {
 	// Waiting returns for how long ordinary writes have been waiting. It must not block.
 	Waiting() time.Duration
+	// Progress returns a counter that rises while the disk works, for any program. It must not block.
+	Progress() uint64
 	// AwaitThaw waits while the file system is frozen, and does not use the disk.
 	AwaitThaw()
 	// Probe makes one small synced write.
@@ -49,6 +51,7 @@ type Watch struct {
 	verdict atomic.Uint32
 	logLate atomic.Bool
 	shared  atomic.Bool
+	busy    atomic.Bool
 }
 
 // New returns a Watch. The caller must start Run, and pass requests of the kind Kind to Serve.
@@ -59,8 +62,12 @@ func New(o Options) *Watch {
 // Verdict returns the present condition of the disks.
 func (w *Watch) Verdict() Verdict { return Verdict(w.verdict.Load()) }
 
-// LogStalled reports whether the verdict is Stalled and the disk of the log does not answer at the moment.
-func (w *Watch) LogStalled() bool { return w.Verdict() == Stalled && w.logLate.Load() }
+// LogStalled reports whether the disk of the log does not answer at the moment, and is stalled or much busier than the
+// disks of other peers.
+func (w *Watch) LogStalled() bool { return w.logLate.Load() }
+
+// Busy reports whether a disk answers late, but makes progress.
+func (w *Watch) Busy() bool { return w.busy.Load() }
 
 // Shared reports whether a disk of this peer does not answer, and those of the peers that it asked do not either.
 func (w *Watch) Shared() bool { return w.shared.Load() }
@@ -92,10 +99,13 @@ func (w *Watch) Run(ctx context.Context) error {
 			continue
 		case <-tick.C:
 		}
-		log, blocks := w.parts[0].look(j.verdict != Well), w.parts[1].look(j.verdict != Well)
-		w.logLate.Store(log > 0)
+		doubt := j.verdict != Well || j.busy
+		log, blocks := w.parts[0].look(doubt), w.parts[1].look(doubt)
 		looks := max(log, blocks)
-		if now := j.look(looks, w.age(looks)); w.verdict.Swap(uint32(now)) != uint32(now) {
+		now := j.look(looks, w.age(looks), w.age(max(w.parts[0].still, w.parts[1].still)))
+		w.logLate.Store(log > 0 && (now == Stalled || j.behind))
+		w.busy.Store(j.busy)
+		if w.verdict.Swap(uint32(now)) != uint32(now) {
 			clock.Wake(w.changed)
 		}
 		w.shared.Store(j.shared)
@@ -203,8 +213,11 @@ type part struct {
 	jobs     chan job     // capacity 1
 	returned atomic.Int64 // number of finished jobs
 
-	seen int64 // returned at the last look; this field and age are used only by look
-	age  int
+	// Used only by Run.
+	seen     int64 // returned at the last look
+	age      int
+	still    int    // looks of age since the disk's last progress
+	progress uint64 // at the last look
 }
 
 type job struct {
@@ -239,6 +252,12 @@ func (p *part) look(doubt bool) int {
 	p.age++
 	if n := p.returned.Load(); n != p.seen {
 		p.seen, p.age = n, 0
+	}
+	if p.still = min(p.still+1, p.age); p.age > 0 {
+		before := p.progress
+		if p.progress = p.disk.Progress(); p.age > 1 && p.progress != before {
+			p.still = 0
+		}
 	}
 	select {
 	case p.jobs <- job{write: doubt || p.age > 0 || p.disk.Waiting() >= suspicious}:

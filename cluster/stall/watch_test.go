@@ -20,6 +20,7 @@ type drive struct {
 	frozen bool          // so does AwaitThaw
 	writes time.Time     // an ordinary write waits since then; zero: none
 	takes  time.Duration // for each probe
+	works  time.Time     // it completes other requests until then
 	probes atomic.Int64
 }
 
@@ -42,6 +43,11 @@ func (d *drive) Waiting() (t time.Duration) {
 		}
 	})
 	return t
+}
+
+func (d *drive) Progress() (n uint64) {
+	d.change(func() { n = uint64(min(time.Now().UnixMilli(), d.works.UnixMilli())) })
+	return n
 }
 
 func (d *drive) AwaitThaw() {
@@ -111,6 +117,25 @@ func (c *peers) verdicts(peer int, length time.Duration) (list []Verdict, at []t
 			return list, at
 		}
 	}
+}
+
+// A probe waits for two minutes. The disk works for others during the first, and then hangs.
+func TestBusyDiskIsWellUntilItStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, 3, level.Safety)
+		d, w := c.logs[0], c.watches[0]
+		d.change(func() { d.works = time.Now().Add(time.Minute) })
+		d.hang(2 * time.Minute)
+		if list, _ := c.verdicts(0, time.Minute); len(list) > 0 || !w.Busy() || !w.LogStalled() {
+			t.Errorf("while it works: %v, busy %v, without a lease %v", list, w.Busy(), w.LogStalled())
+		}
+		if c.verdicts(0, 6*time.Second); w.Verdict() != Stalled || w.Busy() {
+			t.Errorf("while it hangs: %v, busy %v", w.Verdict(), w.Busy())
+		}
+		if c.verdicts(0, time.Minute); w.Verdict() != Well || w.Busy() || w.LogStalled() {
+			t.Errorf("afterwards: %v, busy %v, without a lease %v", w.Verdict(), w.Busy(), w.LogStalled())
+		}
+	})
 }
 
 func TestVerdicts(t *testing.T) {

@@ -27,6 +27,7 @@ func (d *Mount) CutOff() bool {
 // leaseProblem describes a mount without a lease: the reason, and the effect on users.
 type leaseProblem struct {
 	long  bool // for longer than --cut-off-after
+	Busy  bool // the only known reason is a busy disk, which is no fault
 	Why   string
 	State string
 }
@@ -42,6 +43,10 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 	p.Why = d.OutOfReach(d.Roster.View())
 	if d.Data.Stalls.Verdict() != stall.Well {
 		p.Why = "this peer's " + datadir.NoAnswer
+	}
+	if p.Busy = !cut && d.Data.Stalls.Busy() && !d.Store.Group.Status().Leader.IsZero(); p.Busy {
+		p.Why, p.State = "this peer's disk is busy", "operations wait"
+		return p, false
 	}
 	switch policy := WhenCutOff(d.Config.WhenCutOff); {
 	case policy == coherence.Wait:
@@ -79,6 +84,8 @@ func (d *Mount) watchCutOff() {
 	}
 	p, ok := d.LeaseProblem()
 	switch {
+	case p.Busy:
+		d.Driver.CatchingUp()
 	case ok && d.toldCutOff:
 		d.Log.Info("the cluster is back: this mount serves again")
 		d.Events.Add("connected", "the cluster is back: this mount serves again")

@@ -169,14 +169,14 @@ func (u *Upkeep) perhapsOnLostDisk(
 // troubleMax is the length of a report's text that gossip carries.
 const troubleMax = 100
 
-// DiskTrouble names the disks that are out of use, or returns "". A peer with a single disk reports that as the stop of
-// its block store.
+// DiskTrouble names the disks that are out of use or hang, or returns "". A peer with a single disk reports that as the
+// stop of its block store.
 func (u *Upkeep) DiskTrouble() string {
-	if u.Blocks.Whole() {
+	if u.Blocks.Whole() && !u.Blocks.Hangs() {
 		return ""
 	}
 	out := slices.DeleteFunc(u.Blocks.Disks(), func(d disks.Info) bool {
-		return d.State != disks.Missing && d.State != disks.Failed
+		return d.State != disks.Missing && d.State != disks.Failed && !d.Hangs
 	})
 	if len(out) == 0 {
 		return ""

@@ -265,7 +265,7 @@ func (o *Observer) Ready() (bool, string) {
 	if o.Mounted.Unmounted.Load() {
 		return false, "the drive is not mounted any more: dfsd stop, then dfsd up"
 	}
-	if p, ok := o.Mounted.LeaseProblem(); !ok {
+	if p, ok := o.Mounted.LeaseProblem(); !ok && !p.Busy {
 		return false, p.Why + "; " + p.State
 	}
 	if o.Mounted.MarkedBriefly() {

@@ -1,0 +1,83 @@
+package disk
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// devicesOf returns the directories in sysfs of the block device that holds dir, and then of those beneath it. It
+// returns nil if there is none, as with ZFS and NFS.
+func devicesOf(dir string) []string {
+	var st unix.Stat_t
+	if unix.Stat(dir, &st) != nil {
+		return nil
+	}
+	dev := uint64(st.Dev)
+	if unix.Major(dev) == 0 { // btrfs invents device numbers
+		if unix.Stat(sourceOf(dir), &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFBLK {
+			return nil
+		}
+		dev = uint64(st.Rdev)
+	}
+	return withLower(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(dev), unix.Minor(dev)))
+}
+
+// sourceOf returns the device file that is mounted at or above dir, or "".
+func sourceOf(dir string) (source string) {
+	dir, _ = filepath.Abs(dir)
+	dir, _ = filepath.EvalSymlinks(dir)
+	table, _ := os.ReadFile("/proc/self/mounts")
+	longest := 0
+	for line := range strings.Lines(string(table)) { // later mounts cover earlier ones
+		device, rest, _ := strings.Cut(line, " ")
+		point, _, _ := strings.Cut(rest, " ")
+		point = strings.TrimSuffix(strings.ReplaceAll(point, `\040`, " "), "/") + "/"
+		if len(point) >= longest && strings.HasPrefix(dir+"/", point) {
+			source, longest = device, len(point)
+		}
+	}
+	if !strings.HasPrefix(source, "/dev/") {
+		return ""
+	}
+	return source
+}
+
+// withLower returns a device, the disk of which it is a partition, and the devices of which it consists.
+func withLower(device string) []string {
+	device, err := filepath.EvalSymlinks(device)
+	if err != nil {
+		return nil
+	}
+	all := []string{device}
+	if _, err := os.Stat(filepath.Join(device, "partition")); err == nil {
+		return append(all, withLower(filepath.Dir(device))...)
+	}
+	parts, _ := os.ReadDir(filepath.Join(device, "slaves"))
+	for _, part := range parts {
+		all = append(all, withLower(filepath.Join(device, "slaves", part.Name()))...)
+	}
+	return all
+}
+
+// activityOf reads the counters of the devices of devicesOf. The kernel's Documentation/block/stat.rst describes them.
+func activityOf(devices []string) (a activity) {
+	const readSectors, writeSectors, inFlight, discards = 2, 6, 8, 11
+	for i, device := range devices {
+		text, _ := os.ReadFile(filepath.Join(device, "stat")) // a device that is gone makes no progress
+		var n [discards + 1]uint64
+		for j, field := range strings.Fields(string(text)) {
+			if j < len(n) {
+				n[j], _ = strconv.ParseUint(field, 10, 64)
+			}
+		}
+		if a.all += n[readSectors] + n[writeSectors] + n[discards]; i == 0 {
+			a.written, a.queued = n[writeSectors]+n[discards], n[inFlight] > 0
+		}
+	}
+	return a
+}

@@ -1,0 +1,63 @@
+package disk
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const sampleEvery = 100 * time.Millisecond // at most
+
+// activity is a sample of the counters of a block device.
+type activity struct {
+	written uint64 // rises when it completes a write
+	all     uint64 // rises when it, or a device beneath it, completes any transfer
+	queued  bool   // it has requests
+}
+
+// advanced reports whether the requests of a file system have come closer to their end since an earlier sample. They
+// may wait behind reads, or behind the requests of another partition. But these also go on beside a frozen file system.
+func (a activity) advanced(before activity, frozen bool) bool {
+	return a.written > before.written || a.all > before.all && a.queued && !frozen
+}
+
+// meter counts the progress of the device beneath a Watched.
+type meter struct {
+	devices atomic.Pointer[[]string] // nil: not looked up yet
+	thawing atomic.Bool              // a goroutine waits in AwaitThaw
+
+	mu    sync.Mutex
+	at    time.Time
+	last  activity
+	count uint64
+}
+
+// Progress returns a counter that rises while the disk works, also for other programs. So it tells a busy disk from
+// one that hangs. Where the device is unknown, only finished syncs count. It never waits for the disk.
+func (w *Watched) Progress() uint64 {
+	m := &w.meter
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if time.Since(m.at) >= sampleEvery {
+		frozen := m.thawing.Swap(true)
+		if !frozen {
+			go func() { // nobody can wait for it, because the disk may never answer
+				defer m.thawing.Store(false)
+				if m.devices.Load() == nil {
+					devices := devicesOf(string(w.Dir))
+					m.devices.Store(&devices)
+				}
+				w.AwaitThaw()
+			}()
+		}
+		if devices := m.devices.Load(); devices != nil {
+			now := activityOf(*devices)
+			if m.last != (activity{}) && now.advanced(m.last, frozen) {
+				m.count++
+			}
+			m.last = now
+		}
+		m.at = time.Now()
+	}
+	return m.count + w.syncs.ended.Load()
+}
