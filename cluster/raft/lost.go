@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/raft/wal"
 
+	"dfs/net/progress"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
@@ -76,7 +77,7 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	pulling, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	pulling, cancel := progress.WithPatience(ctx, 5*time.Minute)
 	defer cancel()
 	from := append([]cluster.PeerID{at.Leader}, g.o.Members()...)
 	opened, err := g.pullFromAny(pulling, from, at.Index)

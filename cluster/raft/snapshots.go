@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/fault"
 	"dfs/cluster/raft/wal"
 	"dfs/net/latency"
+	"dfs/net/progress"
 	"dfs/net/wire"
 )
 
@@ -20,7 +21,8 @@ const (
 	// Open snapshots. When there are more, the idlest one is closed; snapshots that no peer pulls are closed first.
 	servedMax  = 4
 	servedIdle = 30 * time.Second // a snapshot without pulls is closed after this time
-	chunkTime  = 5 * time.Second  // for one request
+	pulledIdle = 10 * time.Minute // or after this, if a chunk may still be on its way
+	chunkTime  = 5 * time.Second  // for a request that stands still
 	chunkTries = 3
 	chunkMax   = 1<<20 + 64<<10
 )
@@ -98,7 +100,7 @@ func (s *servedSnapshots) expire(now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range slices.Clone(s.open) {
-		if now-e.used > servedIdle {
+		if idle := now - e.used; idle > pulledIdle || idle > servedIdle && e.puller.IsZero() {
 			s.dropLocked(e)
 		}
 	}
@@ -335,6 +337,9 @@ func (g *Group) pull(
 	g.o.Log.Info("snapshot begins", "peer", from.Short(), "index", opened.index)
 	g.pulling.begin()
 	defer g.pulling.end()
+	if g.o.OnFetched != nil {
+		ctx = progress.Observe(ctx, g.o.OnFetched)
+	}
 	var lost error
 	var n uint64
 	err = g.o.Machine.Restore(opened.index, func() ([]byte, error) {
@@ -348,9 +353,7 @@ func (g *Group) pull(
 			return nil, lost
 		}
 		g.pulling.done.Add(int64(len(chunk.data)))
-		if g.o.OnFetched != nil {
-			g.o.OnFetched()
-		}
+		progress.Report(ctx)
 		return chunk.data, nil
 	})
 	if err != nil {
@@ -370,7 +373,7 @@ func (g *Group) call(ctx context.Context, to cluster.PeerID, req, reply wire.Mes
 		if g.o.Delays != nil {
 			limit = latency.Stretch(limit, g.o.Delays.Delay(to))
 		}
-		one, cancel := context.WithTimeout(ctx, limit)
+		one, cancel := progress.WithPatience(ctx, limit)
 		err = g.o.Transport.Call(one, to, req, reply)
 		cancel()
 		if err == nil || ctx.Err() != nil {

@@ -14,6 +14,7 @@ import (
 	"dfs/cluster/state"
 	"dfs/fs/drive/message"
 	"dfs/net/peer"
+	"dfs/net/progress"
 	"dfs/net/wire"
 )
 
@@ -116,14 +117,14 @@ func (f *Flushes) askAll(ctx context.Context, peers []cluster.PeerID, m *message
 }
 
 // Each calls fn for all peers at once, and returns the results in their order. The context of a call ends when its peer
-// is silent, and at the latest after some seconds.
+// is silent, or after some seconds without progress.
 func (f *Flushes) Each(
 	ctx context.Context, peers []cluster.PeerID, fn func(context.Context, cluster.PeerID) error,
 ) []error {
 	errs := make([]error, len(peers))
 	var all sync.WaitGroup
 	for i, p := range peers {
-		ctx, cancel := context.WithTimeout(ctx, f.Net.Stretch(answerWithin))
+		ctx, cancel := progress.WithPatience(ctx, f.Net.Stretch(answerWithin))
 		all.Go(func() {
 			defer cancel()
 			errs[i] = fn(ctx, p)
@@ -162,7 +163,7 @@ func (f *Flushes) Serve(ctx context.Context, from cluster.PeerID, _ wire.Kind, b
 			return nil, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, f.Net.Stretch(answerWithin))
+	ctx, cancel := progress.WithPatience(ctx, f.Net.Stretch(answerWithin))
 	defer cancel()
 	return &message.Flushed{}, f.flushHere(ctx, m)
 }
@@ -180,6 +181,8 @@ func (f *Flushes) flushHere(ctx context.Context, m message.Flush) error {
 		if err := f.beginHold(m.Hold); err != nil {
 			return err
 		}
+	default: // a hold cannot wait for a slow link, because it slows down all mounts and ends by itself
+		defer progress.Follow(ctx, f.Net.Moves)()
 	}
 	return f.Mounted.FS.LogClosed(ctx)
 }

@@ -10,6 +10,7 @@ import (
 	"dfs/fs/drive/message"
 	"dfs/fs/meta"
 	"dfs/net/peer"
+	"dfs/net/progress"
 	"dfs/net/wire"
 )
 
@@ -81,5 +82,6 @@ func (r *Recalls) Serve(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body
 	if m.Session != r.Mounted.Session.ID.Load() || r.Mounted.FS == nil {
 		return nil, fault.New("recall", fault.Stale, "session %x is not this daemon's", m.Session)
 	}
+	defer progress.Follow(ctx, r.Net.Moves)() // the file's bytes may wait behind those of others
 	return &message.Recalled{}, r.Mounted.FS.AnswerRecall(ctx, m.Ino)
 }

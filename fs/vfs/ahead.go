@@ -11,6 +11,7 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/bufpool"
+	"dfs/net/progress"
 )
 
 const (
@@ -167,7 +168,7 @@ func (a *ahead) begin(ino meta.Ino, e extent.Extent, s step, span blockstore.Spa
 	}
 	x := &fetched{step: s, ino: ino, span: span, left: span.Bytes(), users: 2, done: make(chan struct{})}
 	started := a.tasks.start(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), aheadWait)
+		ctx, cancel := progress.WithPatience(context.Background(), aheadWait)
 		defer cancel()
 		data := bufpool.Get(int(span.Bytes()))
 		x.err = a.blocks.Read(ctx, span, e.Location, data)

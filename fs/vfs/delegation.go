@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/progress"
 )
 
 const (
@@ -80,7 +82,7 @@ type recaller struct {
 
 // recall asks the mount to which st is delegated, the holder, to flush the file and end the delegation. A nil result
 // does not prove that the delegation has ended: the caller must read the state again, and repeat the call if necessary.
-// recall returns fault.CutOff once the tries have taken Options.RecallWait, and fault.Timeout when ctx ends.
+// recall returns fault.CutOff after Options.RecallWait without progress of the holder, and fault.Timeout when ctx ends.
 func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 	now := f.o.Boot()
 	if r.tries++; r.tries == 1 {
@@ -89,9 +91,14 @@ func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 		return fault.New("vfs recall", fault.CutOff, "another mount has not given up inode %d after %v", st.Ino,
 			waited.Round(time.Second))
 	}
-	one, cancel := context.WithTimeout(ctx, recallTry)
+	var moved atomic.Bool
+	patience := max(recallTry, (now-r.since)/8) // in the end long enough for the holder's reports
+	one, cancel := progress.WithPatience(progress.Observe(ctx, func() { moved.Store(true) }), patience)
 	defer cancel()
 	err := f.o.Recall(one, st.DelegatedTo, st.Ino)
+	if moved.Load() {
+		r.since = f.o.Boot()
+	}
 	if err == nil && r.tries == 1 {
 		return nil
 	}

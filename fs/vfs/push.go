@@ -7,6 +7,7 @@ import (
 
 	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/progress"
 )
 
 // A small read that misses the kernel's cache costs a request and a disk access or a round trip, some 50 to 200 us. A
@@ -103,7 +104,7 @@ func (f *FS) pushWith(ino meta.Ino, read func(context.Context, *node) (off int64
 		return
 	}
 	defer n.endPush()
-	ctx, cancel := context.WithTimeout(wanted, aheadWait)
+	ctx, cancel := progress.WithPatience(wanted, aheadWait)
 	defer cancel()
 	err := f.o.Pusher.Push(ino, func() (int64, []byte, error) { return read(ctx, n) })
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/progress"
 )
 
 const (
@@ -49,9 +50,8 @@ func (f *FS) finish(ctx context.Context, t *flushRun) error {
 	}
 }
 
-// do carries out the next action of a flush, with the time limit FlushTimeout. Two actions have no such limit. The
-// action Place, which sends bytes to peers, may take long on a slow link; blockstore/pool aborts a transfer that
-// stalls. The action Await waits for an earlier flush of the file, which has time limits of its own.
+// do carries out the next action of a flush, which may stand still for FlushTimeout. Two actions have limits of their
+// own: Place, which sends bytes to peers, and Await, which waits for an earlier flush of the file.
 func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 	switch a := t.next.(type) {
 	case writeback.Await:
@@ -62,7 +62,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 	case writeback.Place:
 		return f.place(ctx, t.n, a)
 	}
-	ctx, cancel := context.WithTimeout(ctx, f.o.Stretch(f.o.FlushTimeout))
+	ctx, cancel := progress.WithPatience(ctx, f.o.Stretch(f.o.FlushTimeout))
 	defer cancel()
 	switch a := t.next.(type) {
 	case writeback.Ask:

@@ -81,7 +81,7 @@ func (o *outputs) routes(mux *http.ServeMux) {
 }
 
 // local returns output of an attempt that runs or ran on this peer. If there is no new output, it waits for some, but
-// for only half of outputWithin, so that the answer reaches the asking sidecar before that sidecar gives up.
+// for only half of outputWithin, so that the asking sidecar notices changes of the task.
 func (o *outputs) local(ctx context.Context, a remoteAsk) (doc remoteOutput, err error) {
 	if o.attempts == nil {
 		return doc, fault.New("task output", fault.NotExist, "this peer runs no tasks")
@@ -111,18 +111,19 @@ func (o *outputs) next(ctx context.Context, a OutputAsk) (doc Output, err error)
 	}
 	bound, cancel := context.WithTimeout(ctx, outputWithin)
 	defer cancel()
-	err = o.topics.until(bound, plane.TopicTask(t.ID), func(ctx context.Context) (bool, error) {
+	err = o.topics.until(bound, plane.TopicTask(t.ID), func(bound context.Context) (bool, error) {
 		for {
-			r, _, err := o.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: t.ID}, false)
+			r, _, err := o.log.Ask(bound, plane.Ask{What: plane.AskTask, Number: t.ID}, false)
 			if err != nil {
 				return false, err
 			}
 			t = r.Tasks[0]
 			var retryIn time.Duration
+			// The transfer may outlast bound. The daemon ends it if no bytes move.
 			if doc, retryIn, err = o.fetch(ctx, t, a); retryIn == 0 || err != nil {
 				return doc.Task != nil || len(doc.Pieces) > 0, err
 			}
-			if !clock.Sleep(ctx, retryIn) {
+			if !clock.Sleep(bound, retryIn) {
 				return false, nil
 			}
 		}

@@ -68,9 +68,9 @@ func (f *feeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) {
 	}
 	bound, cancel := context.WithTimeout(ctx, outputWithin)
 	defer cancel()
-	err = f.topics.until(bound, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
+	err = f.topics.until(bound, plane.TopicTask(id), func(bound context.Context) (bool, error) {
 		for {
-			r, _, err := f.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false)
+			r, _, err := f.log.Ask(bound, plane.Ask{What: plane.AskTask, Number: id}, false)
 			if err != nil {
 				return false, err
 			}
@@ -79,10 +79,11 @@ func (f *feeder) feed(ctx context.Context, a FeedAsk) (doc Fed, err error) {
 			if t.State != plane.TaskRunning {
 				return t.State.Ended(), nil
 			}
+			// The transfer may outlast bound. The daemon ends it if no bytes move.
 			next, err := askRemote(ctx, f.log, t.Peer, "feed", remoteFeed{t.ID, a.Food}, f.local)
 			switch fault.KindOf(err) {
 			case fault.NotExist, fault.Unreachable, fault.Timeout: // the task is starting, or its peer is not reachable
-				if !clock.Sleep(ctx, retrySoon) {
+				if !clock.Sleep(bound, retrySoon) {
 					return false, nil
 				}
 				continue
