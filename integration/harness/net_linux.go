@@ -209,6 +209,18 @@ func (c *Cluster) Heal() {
 	c.net.run(c.net.middle, "nft", "flush", "set", "bridge", "cable", "cut")
 }
 
+// Shape limits the cable of a peer to so many Mbit/s in each direction. Its queues are short, so that pings stay fast
+// and a full link loses packets.
+func (p *Peer) Shape(mbit int) {
+	p.c.t.Helper()
+	n := p.c.net
+	Need(n.t, "tc", "iproute2")
+	for device, s := range map[string]space{"eth0": n.outers[p.n-1], fmt.Sprint("p", p.n): n.middle} {
+		n.run(s, "tc", "qdisc", "replace", "dev", device, "root", "tbf", "rate", fmt.Sprint(mbit, "mbit"),
+			"burst", "75kb", "latency", "30ms")
+	}
+}
+
 // Route makes the switch a router between networks, 10.7.N.0/24 each. Broadcasts end there if the peers are also cut
 // off from each other, see Isolate.
 func (c *Cluster) Route(networks ...int) {

@@ -44,7 +44,7 @@ func layerOf(dir string) int {
 
 // only lists the directories that may import a library.
 var only = map[string][]string{
-	"github.com/hanwen/go-fuse":        {"fs/mount/fuse"},
+	"github.com/hanwen/go-fuse":        {"fs/mount/fuse", "integration/harness"},
 	"github.com/winfsp/cgofuse":        {"fs/mount/winfsp"},
 	"github.com/Microsoft/go-winio":    {"net/localrpc"},
 	"github.com/dgraph-io/badger":      {"blockstore/kv/badger"},

@@ -1,0 +1,76 @@
+package integration
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/integration/harness"
+)
+
+// Another program fills the queue of a peer's slow disk. Programs wait and get all copies, and no fault is reported.
+// When the same device stops, that is reported.
+func TestBusyDiskIsNoFault(t *testing.T) {
+	harness.Together(t)
+	card := harness.NewSlowDisk(t, 4<<30)
+	dirs := []string{t.TempDir(), card.Dir}
+	c := harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--cut-off-after", "5s"},
+		DataOf: func(n int) string { return filepath.Join(dirs[n-1], "data") }})
+	defer card.Rate.Store(0)
+	card.Rate.Store(8 << 20)
+	other := make(chan error, 1)
+	go func() {
+		other <- exec.Command("dd", "if=/dev/zero", "of="+card.Dir+"/other", "bs=1M", "count=112", "conv=fsync").Run()
+	}()
+	done := make(chan error, 2)
+	for _, p := range c.Peers() {
+		go func() {
+			var err error
+			for n := 0; err == nil && len(other) == 0; n++ {
+				err = writeSynced(p.Path(fmt.Sprint(p.Name(), "-", n)), content(uint64(n), 64<<10))
+			}
+			done <- err
+		}()
+	}
+	must(t, <-done)
+	must(t, <-done)
+	must(t, <-other)
+	mustNotLog(t, c, "disk does not answer", "put failed", "cut off from")
+	harness.Copies(t, c.Peer(1), ".", 2)
+
+	card.Rate.Store(-1)
+	must(t, writeSynced(c.Peer(1).Path("beside a hung disk"), content(1, 64<<10)))
+	until(t, "the disk is reported", func() bool {
+		return strings.Contains(c.Peer(1).Status().Cluster.Reason, "disk does not answer")
+	})
+}
+
+// A further disk hangs. Long before it is given up, fsync succeeds with all copies, and status names the disk.
+func TestHungFurtherDiskIsAvoidedAndReported(t *testing.T) {
+	harness.Together(t)
+	further := harness.NewLoopDisk(t, "ext4", 8<<30)
+	c := harness.Start(t, 1, harness.Options{Trash: true})
+	nas := c.AddWithFlags("--capacity", "200M", "--disk", further.Dir)
+	until(t, "the disk is in use", func() bool { return len(nas.Status().Self.Disks) == 2 })
+	c.WaitHealthy()
+	thaw := further.Freeze(t)
+	for n := range 6 {
+		must(t, writeSynced(c.Peer(2-n%2).Path(fmt.Sprint(n)), content(uint64(n), 1<<20)))
+	}
+	harness.Copies(t, nas, ".", 2)
+	for _, p := range c.Peers() {
+		until(t, p.Name()+" names the disk", func() bool {
+			if d := nas.Status().Self.Disks[1]; d.State != admin.DiskOK {
+				t.Fatalf("the disk was given up first: %+v", d)
+			}
+			s := p.Status().Cluster
+			return s.Health == admin.Degraded && strings.Contains(s.Reason, "/disk does not answer")
+		})
+	}
+	thaw()
+	c.WaitHealthy()
+	harness.Copies(t, nas, ".", 2)
+}

@@ -1,0 +1,96 @@
+package harness
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hanwen/go-fuse/v2/fs"
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+)
+
+// SlowDisk is a LoopDisk with ext4 whose device writes at a chosen rate. Requests queue up in the kernel, as they do
+// for an SD card.
+type SlowDisk struct {
+	*LoopDisk
+	Rate atomic.Int64 // bytes a second; 0: no limit; negative: writes hang
+}
+
+// NewSlowDisk creates and mounts a SlowDisk. The test's process serves its image through FUSE.
+func NewSlowDisk(t testing.TB, size int64) *SlowDisk {
+	t.Helper()
+	NeedFUSE(t)
+	dir := t.TempDir()
+	d := &SlowDisk{LoopDisk: NewLoopDisk(t, "ext4", size)}
+	d.Unplug(t)
+	d.letGo(t)
+	file, err := os.OpenFile(d.image, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	root := &fs.Inode{}
+	server, err := fs.Mount(dir, root, &fs.Options{
+		MountOptions: fuse.MountOptions{DirectMountStrict: true, DisableXAttrs: true},
+		OnAdd: func(ctx context.Context) {
+			image := &slowImage{file: file, size: size, rate: &d.Rate}
+			root.AddChild("image", root.NewPersistentInode(ctx, image, fs.StableAttr{}), false)
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		d.Rate.Store(0)
+		for _, point := range []string{d.Dir, dir} {
+			if err := unix.Unmount(point, unix.MNT_DETACH); err != nil {
+				t.Error(err)
+			}
+		}
+		go func() { // the sandbox of another test may keep the mounts for a while
+			server.Wait()
+			file.Close()
+		}()
+	})
+	d.image = filepath.Join(dir, "image")
+	d.Plug(t)
+	return d
+}
+
+// slowImage is the image of a SlowDisk.
+type slowImage struct {
+	fs.Inode
+	file *os.File
+	size int64
+	rate *atomic.Int64
+}
+
+func (s *slowImage) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
+	out.Mode, out.Size = 0o600, uint64(s.size)
+	return 0
+}
+
+func (s *slowImage) Open(context.Context, uint32) (fs.FileHandle, uint32, syscall.Errno) {
+	return nil, 0, 0
+}
+
+func (s *slowImage) Fsync(context.Context, fs.FileHandle, uint32) syscall.Errno { return 0 }
+
+func (s *slowImage) Read(_ context.Context, _ fs.FileHandle, p []byte, off int64) (fuse.ReadResult, syscall.Errno) {
+	return fuse.ReadResultFd(s.file.Fd(), off, len(p)), 0
+}
+
+func (s *slowImage) Write(_ context.Context, _ fs.FileHandle, p []byte, off int64) (uint32, syscall.Errno) {
+	for s.rate.Load() < 0 {
+		<-time.After(10 * time.Millisecond)
+	}
+	if rate := s.rate.Load(); rate > 0 {
+		<-time.After(time.Duration(len(p)) * time.Second / time.Duration(rate))
+	}
+	n, err := s.file.WriteAt(p, off)
+	return uint32(n), fs.ToErrno(err)
+}

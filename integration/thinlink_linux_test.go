@@ -1,0 +1,207 @@
+package integration
+
+import (
+	"bytes"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"dfs/integration/harness"
+)
+
+// mustNotLog fails if a peer has logged one of the texts.
+func mustNotLog(t *testing.T, c *harness.Cluster, texts ...string) {
+	t.Helper()
+	for _, p := range c.Peers() {
+		for _, text := range texts {
+			if n := p.Logged(text); n > 0 {
+				t.Errorf("%s has logged %q %d times", p.Name(), text, n)
+			}
+		}
+	}
+}
+
+// thinBytes is the size of a file that crosses a link of 2 Mbit/s. In long runs that takes longer than any time limit.
+func thinBytes() int {
+	if harness.Soak() {
+		return 24 << 20
+	}
+	return 2 << 20
+}
+
+func mustHaveBytes(t *testing.T, path string, want []byte) {
+	t.Helper()
+	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("%s: %d of %d bytes, %v", path, len(got), len(want), err)
+	}
+}
+
+// A laptop on 2 Mbit/s sends both copies of a file, which a server looks at meanwhile. Then it reads another file.
+func TestLaptopOnAThinLink(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Trash: true, Net: true})
+	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
+	c.WaitHealthy()
+	up, down := content(1, thinBytes()), content(2, thinBytes())
+	must(t, writeSynced(server.Path("down"), down))
+	laptop.Shape(2)
+	f, err := os.Create(laptop.Path("up"))
+	must(t, err)
+	defer f.Close()
+	_, err = f.Write(up)
+	must(t, err)
+	looked := make(chan error, 1)
+	go func() {
+		_, err := os.Stat(server.Path("up"))
+		looked <- err
+	}()
+	must(t, f.Sync())
+	must(t, <-looked)
+	harness.Copies(t, server, "up", 2)
+	mustHaveBytes(t, server.Path("up"), up)
+	mustHaveBytes(t, laptop.Path("down"), down)
+	mustNotLog(t, c, "put failed", "flush failed")
+}
+
+// One of two storing peers is on 2 Mbit/s. Its fsync makes both copies, and it hands over its only copies to leave.
+func TestStoringPeerOnAThinLink(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Trash: true, Net: true})
+	server, thin := c.Peer(1), c.Peer(2)
+	thin.Shape(2)
+	data := content(1, thinBytes())
+	must(t, put(thin.Path("both"), data))
+	harness.Shell(t, "/", `sync "$0"`, thin.Path("both"))
+	harness.Copies(t, server, "both", 2)
+
+	must(t, os.Mkdir(thin.Path("own"), 0o755))
+	if out, code := thin.Ctl("layout", "set", thin.Path("own"), "copies=1,policy=local-first"); code != 0 {
+		t.Fatal(out)
+	}
+	must(t, writeSynced(thin.Path("own", "file"), data))
+	thin.Leave()
+	mustHaveBytes(t, server.Path("own", "file"), data)
+	mustNotLog(t, c, "put failed", "flush failed")
+}
+
+// Several tasks share a link of 2 Mbit/s, so that each part of their output takes many seconds.
+func TestTasksOverAThinLink(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Trash: true, Net: true})
+	if out, code := c.Peer(1).Ctl("peer", "drain", "peer-2"); code != 0 { // it gets no tasks
+		t.Fatal(out)
+	}
+	c.Peer(2).Shape(2)
+	var all sync.WaitGroup
+	for n := range uint64(8) {
+		all.Go(func() {
+			in := content(n, 40<<10)
+			cmd := exec.Command(harness.Program("dfsctl"), "--data", c.Peer(2).Data, "run", "-i", "--",
+				"sh", "-c", "cat; head -c 300000 /dev/zero")
+			var stderr bytes.Buffer
+			cmd.Stdin, cmd.Stderr = bytes.NewReader(in), &stderr
+			if out, err := cmd.Output(); err != nil || !bytes.Equal(out, append(in, make([]byte, 300000)...)) {
+				t.Errorf("%d bytes, %v: %s", len(out), err, &stderr)
+			}
+		})
+	}
+	all.Wait()
+}
+
+// A peer on 2 Mbit/s has missed so much that it needs a snapshot of the state. Then it makes many changes at once.
+func TestMetadataOverAThinLink(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Trash: true, Net: true, Env: []string{"DFS_LOG_KEEP=50"}})
+	server, thin := c.Peer(1), c.Peer(2)
+	links := func(dir string, count int) {
+		must(t, os.Mkdir(dir, 0o755))
+		for n := range count {
+			must(t, os.Symlink(fmt.Sprintf("%x", content(uint64(n), 2000)), filepath.Join(dir, fmt.Sprint(n))))
+		}
+		harness.Shell(t, "/", `sync "$0"`, dir)
+	}
+	thin.Terminate()
+	for n := range 100 {
+		links(server.Path(fmt.Sprint(n)), thinBytes()/400_000)
+	}
+	thin.Shape(2)
+	thin.Restart()
+	if thin.Logged("snapshot begins") == 0 {
+		t.Error("no snapshot was needed")
+	}
+	began := time.Now()
+	links(thin.Path("new"), thinBytes()/8000)
+	t.Logf("the changes took %v", time.Since(began))
+	harness.Same(t, "the drive", harness.ReadTree(t, thin.Mount), harness.ReadTree(t, server.Mount))
+	mustNotLog(t, c, "snapshot not received")
+}
+
+// realTree returns directories with small files and large programs: some 30 MB, and in long runs 1 GB.
+func realTree(t *testing.T) (dirs []string) {
+	root := filepath.Dir(goSources())
+	if !harness.Soak() {
+		return []string{filepath.Join(root, "src", "net"), filepath.Join(root, "bin"), filepath.Join(root, "api")}
+	}
+	for size := int64(0); size < 1e9; dirs = append(dirs, root) {
+		must(t, filepath.Walk(root+"/", func(_ string, info fs.FileInfo, err error) error {
+			if err == nil {
+				size += info.Size()
+			}
+			return err
+		}))
+	}
+	return dirs
+}
+
+// A laptop on 100 Mbit/s copies a real tree to two servers, and one of them is lost for good. After the steps of
+// docs/recovery.md the tree is identical.
+func TestTreeFromALaptopSurvivesEitherServer(t *testing.T) {
+	harness.Together(t)
+	for _, role := range []string{"voter", "learner"} {
+		t.Run(role, func(t *testing.T) {
+			harness.Together(t)
+			c := harness.Start(t, 2, harness.Options{Trash: true, Net: true})
+			laptop := c.AddWithFlags("--no-store")
+			c.WaitHealthy()
+			laptop.Shape(100)
+			dirs := realTree(t)
+			for i, dir := range dirs {
+				began := time.Now()
+				harness.Shell(t, "/", `cp -a "$0/." "$1"`, dir, laptop.Path(fmt.Sprint(i)))
+				t.Logf("%s took %v", dir, time.Since(began))
+			}
+			if out, code := laptop.Ctl("wait", "durable", laptop.Mount, "--timeout", "5m"); code != 0 {
+				t.Fatal(out)
+			}
+			lost, left := c.Peer(1), c.Peer(2)
+			if (c.Leader(t, laptop) == lost) != (role == "voter") {
+				lost, left = left, lost
+			}
+			lost.Kill()
+			lost.Forget()
+			must(t, os.RemoveAll(lost.Data))
+			if role == "voter" {
+				recoverAlone(t, left)
+				eventually(t, "the laptop rejoins", func() error {
+					if out, code := laptop.Ctl("cluster", "rejoin", "--yes"); code != 0 {
+						return fmt.Errorf("exit code %d: %s", code, out)
+					}
+					return nil
+				})
+			}
+			remove(t, left, lost.Name())
+			c.WaitHealthy()
+			for i, dir := range dirs {
+				want := harness.ReadTree(t, dir+"/")
+				for _, p := range []*harness.Peer{left, laptop} {
+					harness.Same(t, dir+" on "+p.Name(), harness.ReadTree(t, p.Path(fmt.Sprint(i))), want)
+				}
+			}
+		})
+	}
+}
