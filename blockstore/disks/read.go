@@ -122,11 +122,9 @@ func (s *Store) union(
 // because a reader may get that one.
 func (s *Store) Examine(ctx context.Context, id blockstore.ID) (all blockstore.Condition, err error) {
 	if only := s.now.Load().only; only != nil {
-		defer s.follow(ctx, nil)()
 		return only.Examine(ctx, id)
 	}
 	err = s.each(func() { all = blockstore.Condition{} }, func(d *opened) error {
-		defer s.follow(ctx, d)()
 		c, err := d.Examine(ctx, id)
 		if len(c.Bad) > 0 {
 			d.doubted.Store(true)
