@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -113,32 +114,56 @@ func TestTasksOverAThinLink(t *testing.T) {
 	all.Wait()
 }
 
-// A peer on 2 Mbit/s has missed so much that it needs a snapshot of the state. Then it makes many changes at once.
+// longLinks makes a directory with so many bytes of metadata.
+func longLinks(t *testing.T, dir string, bytes int) {
+	t.Helper()
+	must(t, os.Mkdir(dir, 0o755))
+	for n := range bytes / 4000 {
+		must(t, os.Symlink(fmt.Sprintf("%x", content(uint64(n), 2000)), filepath.Join(dir, fmt.Sprint(n))))
+	}
+	harness.Shell(t, "/", `sync "$0"`, dir)
+}
+
+// A laptop on 2 Mbit/s falls behind a server's changes for longer than it would wait for a lease. Later it catches up
+// after a restart, without many repetitions, and makes many changes itself.
 func TestMetadataOverAThinLink(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{Trash: true, Net: true})
+	server, laptop := c.Peer(1), c.AddWithFlags("--no-store", "--cut-off-after", "8s")
+	laptop.Shape(2)
+	longLinks(t, server.Path("burst"), 3<<20)
+	harness.Same(t, "after the burst", harness.ReadTree(t, laptop.Mount), harness.ReadTree(t, server.Mount))
+
+	laptop.Terminate()
+	longLinks(t, server.Path("missed"), 1<<20)
+	laptop.Restart()
+	if got := laptop.Received(); got > 9<<20 {
+		t.Errorf("%d bytes were received for 4 MiB of changes", got)
+	}
+	longLinks(t, laptop.Path("own"), thinBytes()/4)
+	harness.Same(t, "in the end", harness.ReadTree(t, laptop.Mount), harness.ReadTree(t, server.Mount))
+}
+
+// A peer needs a snapshot of the state, and gets half of a link of 2 Mbit/s.
+func TestStateOverAThinLink(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Trash: true, Net: true, Env: []string{"DFS_LOG_KEEP=50"}})
 	server, thin := c.Peer(1), c.Peer(2)
-	links := func(dir string, count int) {
-		must(t, os.Mkdir(dir, 0o755))
-		for n := range count {
-			must(t, os.Symlink(fmt.Sprintf("%x", content(uint64(n), 2000)), filepath.Join(dir, fmt.Sprint(n))))
-		}
-		harness.Shell(t, "/", `sync "$0"`, dir)
-	}
 	thin.Terminate()
-	for n := range 100 {
-		links(server.Path(fmt.Sprint(n)), thinBytes()/400_000)
-	}
-	thin.Shape(2)
+	needed := 1 + server.Metric("dfs_raft_commit_index")
+	longLinks(t, server.Path("missed"), 1200<<10)
+	until(t, "the log is cut", func() bool {
+		for n := range uint64(20) {
+			must(t, syscall.Setxattr(server.Mount, "user.filler", content(n, 2000), 0))
+		}
+		return server.Metric("dfs_raft_first_index") > needed
+	})
+	thin.Shape(1)
 	thin.Restart()
-	if thin.Logged("snapshot begins") == 0 {
-		t.Error("no snapshot was needed")
+	if n := thin.Logged("snapshot begins"); n != 1 {
+		t.Errorf("%d snapshots", n)
 	}
-	began := time.Now()
-	links(thin.Path("new"), thinBytes()/8000)
-	t.Logf("the changes took %v", time.Since(began))
 	harness.Same(t, "the drive", harness.ReadTree(t, thin.Mount), harness.ReadTree(t, server.Mount))
-	mustNotLog(t, c, "snapshot not received")
 }
 
 // realTree returns directories with small files and large programs: some 30 MB, and in long runs 1 GB.

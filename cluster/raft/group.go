@@ -69,7 +69,7 @@ type Options struct {
 	// Hooks. All may be nil; OnPrepared and OnUnprepared go together.
 	//
 	// The goroutine that applies entries calls OnApplied (after each entry), OnReset (after each snapshot), OnPrepared
-	// (after the machine has prepared the next entry), OnUnprepared and OnFetched. OnApplied or OnUnprepared follows
+	// (after the machine has prepared the next entry) and OnUnprepared. OnApplied or OnUnprepared follows
 	// each OnPrepared. Call KernelAckedPrepared once the kernel has dropped the caches that the prepared entry affects.
 	//
 	// The other hooks run on the goroutine that passed an event to the group. They must not wait for the group, nor
@@ -78,7 +78,7 @@ type Options struct {
 	OnPrepared   func(id uint64)
 	OnUnprepared func()
 	OnReset      func(index uint64)
-	OnFetched    func() // after each received part of a snapshot
+	OnFetched    func() // whenever bytes of a snapshot have arrived; on any goroutine
 	OnReleased   func(lease.Seen)
 	OnLease      func(until time.Duration) // 0: the lease is lost; drop every cache, then call Rejoin
 	OnLeader     func(term uint64, leading bool)
@@ -105,6 +105,7 @@ type Group struct {
 	inbox   *inbox
 	writer  *jobs[writeJob]
 	applier *jobs[applyJob]
+	repeats repeats
 	served  servedSnapshots
 	durable atomic.Uint64 // the machine's checkpoint
 	size    atomic.Int64  // size of the machine's state in bytes

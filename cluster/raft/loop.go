@@ -294,10 +294,10 @@ func (g *Group) send(letters []Outgoing) {
 		var ms []wire.Message
 		var others []Outgoing
 		for _, l := range letters {
-			if l.To == to {
-				ms = append(ms, l.Message)
-			} else {
+			if l.To != to {
 				others = append(others, l)
+			} else if !g.repeats.tooSoon(l, g.o.Now) {
+				ms = append(ms, l.Message)
 			}
 		}
 		g.o.Transport.Send(to, ms...)

@@ -67,11 +67,12 @@ func (c *Core) sendDue() {
 		}
 		due, sum = nil, 0
 	}
+	queued := 0 // bytes up to p, which may still be on their way
 	for _, p := range c.window {
-		if p.next > c.now {
+		if queued += len(p.p.Body); p.next > c.now {
 			continue
 		}
-		p.next = c.now + p.retry
+		p.next = c.now + p.retry + min(time.Duration(queued/largeBytes)*time.Second, 2*retryMax)
 		p.retry = min(2*p.retry, c.stretch(retryMax))
 		p.p.Low = c.window[0].p.Seq
 		if len(due) == batchMax || sum+len(p.p.Body) > batchSum {

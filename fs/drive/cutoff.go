@@ -83,7 +83,11 @@ func (d *Mount) watchCutOff() {
 		return
 	}
 	p, ok := d.LeaseProblem()
+	before := d.watchedIndex
+	d.watchedIndex = d.Store.Applied.Index()
 	switch {
+	case !ok && !p.long && d.watchedIndex > before && d.Slow(d.Store.Group.Status().Leader):
+		d.Driver.CatchingUp() // the lease waits behind entries on a thin link
 	case p.Busy:
 		d.Driver.CatchingUp()
 	case ok && d.toldCutOff:

@@ -44,6 +44,7 @@ type Mount struct {
 	Session    *statelog.Session
 	Roster     *roster.Roster
 	OutOfReach func(cluster.View) string
+	Slow       func(cluster.PeerID) bool // see peer.Net.Slow
 	Volume     *Volume
 	Started    *atomic.Bool // set when this peer serves
 
@@ -59,7 +60,8 @@ type Mount struct {
 	labelled   atomic.Bool // the mount is marked read-only
 	toldCutOff bool        // used only by Watch: the loss of the cluster was reported
 
-	caughtUp uint64 // likewise: see watchWaking
+	caughtUp     uint64 // likewise: see watchWaking
+	watchedIndex uint64 // likewise: the applied index at its last call
 
 	mu     sync.Mutex
 	server Front // nil before the mount answers requests

@@ -1,9 +1,11 @@
 package harness
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -103,7 +105,18 @@ func (p *Peer) Logged(text string) int {
 // Metric returns the value of one of the peer's metrics.
 func (p *Peer) Metric(name string) (value float64) {
 	p.c.t.Helper()
-	resp, err := http.Get("http://" + p.Status().Self.HTTP + "/metrics")
+	dial := func(_ context.Context, network, addr string) (c net.Conn, err error) {
+		if p.c.net == nil {
+			return net.Dial(network, addr)
+		}
+		err = p.c.net.spaces[p.n-1].in(func() (err error) {
+			c, err = net.Dial(network, addr)
+			return err
+		})
+		return c, err
+	}
+	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+	resp, err := client.Get("http://" + p.Status().Self.HTTP + "/metrics")
 	if err != nil {
 		p.c.t.Fatal(err)
 	}

@@ -221,6 +221,17 @@ func (p *Peer) Shape(mbit int) {
 	}
 }
 
+// Received returns the bytes that the cable of a running peer has brought since it was plugged in.
+func (p *Peer) Received() (bytes int64) {
+	p.c.t.Helper()
+	table, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", p.Daemon()))
+	_, counters, _ := strings.Cut(string(table), "eth0:")
+	if _, serr := fmt.Sscan(counters, &bytes); serr != nil {
+		p.c.t.Fatal(err, serr)
+	}
+	return bytes
+}
+
 // Route makes the switch a router between networks, 10.7.N.0/24 each. Broadcasts end there if the peers are also cut
 // off from each other, see Isolate.
 func (c *Cluster) Route(networks ...int) {

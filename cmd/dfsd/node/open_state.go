@@ -106,7 +106,7 @@ func (n *Node) openMachine() (_ *drive.Subscriber, err error) {
 	n.store = &drive.Store{Client: facts, Leaving: n.LeavingErr, Log: n.log}
 	n.store.Applied = statelog.NewApplied(machine.Applied(),
 		func(ctx context.Context) (uint64, error) { return n.store.Group.ReadIndex(ctx) }, n.epochs.Advice)
-	n.store.Applied.Stretch = n.net.Stretch
+	n.store.Applied.Stretch, n.mounted.Slow = n.net.Stretch, n.net.Slow
 	n.keys = member.NewRing(n.id, facts)
 	n.ownLog.State = facts
 	n.recalls = &drive.Recalls{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster, Mounted: n.mounted}

@@ -1,0 +1,52 @@
+package raft
+
+import (
+	"sync"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"dfs/cluster"
+)
+
+// largeBytes may need a second on a thin link. Messages of that size are repeated less often, because the copies would
+// delay everything behind them, leases too.
+const largeBytes = 128 << 10
+
+// repeats thins out large probes. The library repeats a probe for each answer to a heartbeat, and the heartbeats that
+// have waited behind the probe are all answered before it is on the follower's disk. The zero value is ready.
+type repeats struct {
+	mu   sync.Mutex
+	last map[cluster.PeerID]largeAppend
+}
+
+type largeAppend struct {
+	term, index uint64
+	at          time.Duration
+}
+
+// tooSoon reports whether l repeats the last large append to its peer within a second.
+func (r *repeats) tooSoon(l Outgoing, now func() time.Duration) bool {
+	m, ok := l.Message.(*message)
+	if !ok || m.m.GetType() != pb.MsgApp {
+		return false
+	}
+	bytes := 0
+	for _, e := range m.m.GetEntries() {
+		bytes += len(e.GetData())
+	}
+	if bytes < largeBytes {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	this, last := largeAppend{m.m.GetTerm(), m.m.GetIndex(), now()}, r.last[l.To]
+	if this.term == last.term && this.index == last.index && this.at-last.at < time.Second {
+		return true
+	}
+	if r.last == nil {
+		r.last = map[cluster.PeerID]largeAppend{}
+	}
+	r.last[l.To] = this
+	return false
+}
