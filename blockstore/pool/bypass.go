@@ -110,7 +110,8 @@ func (p *Pool) spares(v cluster.View, w *placement.Layout, peer cluster.PeerID, 
 		others := slices.DeleteFunc(slices.Concat(d.have, d.next), func(id cluster.PeerID) bool { return id == peer })
 		slices.SortFunc(others, cluster.PeerID.Compare)
 		others = slices.Compact(others)
-		picked, _, err := p.Policy(*w, others).Pick(v, 1, span(d).Count, slices.Concat(d.have, d.next, d.failed, d.slow))
+		avoid := slices.Concat(d.have, d.next, d.failed, d.slow)
+		picked, _, err := p.Policy(*w, others).Pick(v, 1, span(d).Count, avoid)
 		if err != nil || slices.Contains(d.slow, peer) || !v.Find(picked[0]).Available() {
 			return nil
 		}

@@ -152,7 +152,8 @@ func (p *Pool) write(
 			if err != nil || !slices.Contains(d.have, peer) {
 				p.forgetLater(peer, s, d.extent.Note)
 				if slices.Contains(d.slow, peer) {
-					p.queueDelete(pendingDelete{Stray: Stray{s, d.extent.Note}, peer: peer, due: p.o.Now().Add(lateMax)})
+					due := p.o.Now().Add(lateMax)
+					p.queueDelete(pendingDelete{Stray: Stray{s, d.extent.Note}, peer: peer, due: due})
 				}
 			}
 		}
