@@ -144,6 +144,10 @@ type Peer struct {
 	// Its maintenance was announced and is not over. It works as usual, but may go at any moment, so it gets new
 	// extents only if they would otherwise be less safe.
 	InMaintenance bool
+
+	DiskAway  bool  // it goes on without one of its disks, which Capacity and Stored leave out
+	Surveying bool  // it is checking which replicas it has, after a start or a change of its disks
+	StateFree int64 // free bytes on the disk of its log and state; 0: unknown
 }
 
 // Available reports whether p can be asked to store or serve extents now.

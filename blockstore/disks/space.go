@@ -13,6 +13,7 @@ type space struct {
 	capacity int64 // its limit, or less if other files have filled its file system
 	room     int64 // for more blocks
 	live     int64 // of blocks
+	excess   int64 // of live: it must be freed before there is room
 	left     int64 // of its file system, for all stores on it
 }
 
@@ -40,10 +41,11 @@ func (s *Store) measure(d *opened) {
 		d.SetCapacity(DefaultOffer(free, d.Usage().Disk))
 	}
 	u := d.Usage()
-	now := space{capacity: u.Capacity, live: u.Live}
+	now := space{capacity: u.Capacity, live: u.Live, excess: max(0, u.Live-u.Capacity)}
 	if left, err := d.Left(); err == nil {
 		now.left = min(max(0, left), 1<<61)
 		now.capacity = min(now.capacity, u.Disk+now.left)
+		now.excess = min(u.Live, max(now.excess, u.Live-u.Disk-min(0, left)))
 	}
 	var err error
 	if now.room, err = d.Room(); err != nil || d.Failed() != nil {
@@ -74,6 +76,9 @@ func (s *Store) total(without *opened) (sum space) {
 			moving += one.live
 			continue
 		}
+		if len(shares) == 0 || one.excess < sum.excess {
+			sum.excess = one.excess
+		}
 		sh := shares[d.fileSystem]
 		shares[d.fileSystem] = share{sh.room + one.room, max(sh.most, one.room, one.left-one.left/64)}
 		sum.capacity += one.capacity
@@ -82,6 +87,7 @@ func (s *Store) total(without *opened) (sum space) {
 		sum.room += min(sh.room, sh.most)
 		sum.capacity -= sh.room - min(sh.room, sh.most)
 	}
+	sum.excess += max(0, moving-sum.room)
 	sum.room = max(0, sum.room-moving)
 	return sum
 }
@@ -99,7 +105,7 @@ func (s *Store) Measure() (stored, capacity, reserve int64) {
 	s.measure(s.first.open)
 	sum := s.total(nil)
 	capacity = max(sum.capacity, sum.live, 1) // other peers take 0 for unknown
-	return sum.live, capacity, max(0, capacity-sum.live-sum.room)
+	return sum.live, capacity, max(0, capacity-sum.live-sum.room) + sum.excess
 }
 
 // Usage implements blockstore.Sizer for the usable disks.

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"slices"
+	"strings"
 
 	"dfs/cluster"
 )
@@ -18,4 +19,98 @@ func KeepFree(v cluster.View) cluster.View {
 		p.Reserve = max(p.Reserve, p.Capacity/keptFree)
 	}
 	return v
+}
+
+// Missing is data for which repair needs room.
+type Missing struct {
+	Bytes    int64            // on each of its peers
+	From, To []cluster.PeerID // the peers that have it, and those that may take a further piece
+	Pieces   int              // how many of To must do so
+	Growth   float64          // the room that each of these needs, as a multiple of Bytes
+	Crowded  bool             // it has all pieces, but too close together
+}
+
+// Missing describes the repair of data with a goal, of which each of the peers has so many bytes.
+func (j *Judge) Missing(g Goal, peers []cluster.PeerID, bytes int64) Missing {
+	v := j.Verdict(g, peers)
+	m := Missing{Bytes: bytes, From: peers, Pieces: v.Want - v.Have, Growth: 1}
+	tooWide := g.Parity > 0 && v.Want > len(j.all) // replicas take the place of its shards
+	for _, member := range j.all {
+		if tooWide || !slices.Contains(peers, member.ID) {
+			m.To = append(m.To, member.ID)
+		}
+	}
+	if v.Crowded > 0 {
+		_, m.To = j.Relief(g, peers)
+		m.Pieces, m.Crowded = v.Crowded, true
+	} else if tooWide {
+		m.Pieces = max(1, min(int(g.Parity)+1, len(j.all)))
+		m.Growth = max(0, float64(g.Data)-float64(v.Have)/float64(m.Pieces))
+	}
+	m.Pieces = min(m.Pieces, len(m.To))
+	return m
+}
+
+// Repaired returns v as repair would leave it, and the part of the list that would not fit. Peers whose room is not
+// Known take any amount. Data that no present peer has is left out.
+func Repaired(v cluster.View, list []Missing) (_ cluster.View, left []Missing) {
+	v.Peers = slices.Clone(v.Peers)
+	choices := func(a, b Missing) int { return (len(a.To) - a.Pieces) - (len(b.To) - b.Pieces) }
+	for _, m := range slices.SortedStableFunc(slices.Values(list), choices) {
+		if !m.place(&v) {
+			left = append(left, m)
+		}
+	}
+	return v, left
+}
+
+// place adds as much of m as fits to the peers with the most room, and reports whether that was all.
+func (m *Missing) place(v *cluster.View) bool {
+	readable, aroundDead := false, false
+	for _, id := range m.From {
+		if p := v.Find(id); p != nil {
+			readable = readable || p.Seen != cluster.Dead
+			aroundDead = aroundDead || p.State == cluster.Dead && !p.NoStore
+		}
+	}
+	each := int64(float64(m.Bytes) * m.Growth)
+	if !readable || each == 0 {
+		return true
+	}
+	need, rooms, most := each*int64(m.Pieces), map[*cluster.Peer]int64{}, int64(0)
+	for _, id := range m.To {
+		p := v.Find(id)
+		if !Known(p) {
+			need -= each
+			continue
+		}
+		if rooms[p] = Room(p); aroundDead {
+			rooms[p] -= max(0, p.Capacity/keptFree-p.Reserve)
+		}
+		most = max(most, rooms[p])
+	}
+	above := func(level int64) (sum int64) {
+		for _, r := range rooms {
+			sum += min(each, max(0, r-level))
+		}
+		return sum
+	}
+	level := int64(0) // the most room that the receivers can keep
+	for level < most {
+		if mid := (level + most + 1) / 2; above(mid) >= need {
+			level = mid
+		} else {
+			most = mid - 1
+		}
+	}
+	for p, r := range rooms {
+		p.Stored += min(each, max(0, r-level))
+	}
+	return above(min(each, largestExtent)) >= need
+}
+
+// Known reports whether p's last report shows all the room that it has. It does not if p or one of its disks is away.
+func Known(p *cluster.Peer) bool {
+	return p.Available() && p.Capacity > 0 && !p.DiskAway &&
+		(p.Trouble == "" || strings.HasPrefix(p.Trouble, NearlyFull))
 }

@@ -26,21 +26,23 @@ const (
 // NearlyFull begins the Trouble of a peer whose disk has little room left.
 const NearlyFull = "its disk is nearly full"
 
-// room returns how many more bytes p takes, according to its last report.
-func room(p *cluster.Peer) int64 { return p.Capacity - p.Reserve - p.Stored }
+// Room returns how many more bytes p takes, according to its last report. It is negative if p has too many.
+func Room(p *cluster.Peer) int64 { return p.Capacity - p.Reserve - p.Stored }
 
 // Lacks reports whether p has reported that it has no room for so many bytes. A peer whose disk has failed reports no
 // room either, but it is not full: it is like a peer that is away.
 func Lacks(p *cluster.Peer, bytes int64) bool {
-	return room(p) < bytes && (p.Trouble == "" || strings.HasPrefix(p.Trouble, NearlyFull))
+	return Room(p) < bytes && (p.Trouble == "" || strings.HasPrefix(p.Trouble, NearlyFull))
 }
 
 // Full reports whether full peers alone prevent the replicas that w asks for, or the zones that it names. That is so if
 // the members could meet w better with empty disks, even if all absent members came back. isFull is called only for
-// peers that are present.
+// peers that are present with all their disks.
 func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
 	members, full := 0, 0
-	stops := func(p *cluster.Peer) bool { return p.Seen != cluster.Dead && p.State == cluster.Alive && isFull(p) }
+	stops := func(p *cluster.Peer) bool {
+		return p.Seen != cluster.Dead && p.State == cluster.Alive && !p.DiskAway && isFull(p)
+	}
 	for i := range v.Peers {
 		if p := &v.Peers[i]; p.Counts() {
 			if members++; stops(p) {
@@ -93,14 +95,14 @@ func spaceOf(v cluster.View, w Layout, grain int64) Space {
 
 // takes reports whether new extents go to p.
 func takes(p *cluster.Peer) bool {
-	return p.Available() && filter(p, 0, 1, nil) == "" && room(p) > p.InFlight
+	return p.Available() && filter(p, 0, 1, nil) == "" && Room(p) > p.InFlight
 }
 
 // roomsOf returns the room of each peer that takes new extents, without so many bytes, in ascending order.
 func roomsOf(v *cluster.View, without int64) (rooms []int64) {
 	for i := range v.Peers {
 		if p := &v.Peers[i]; takes(p) {
-			rooms = append(rooms, max(0, room(p)-p.InFlight-without))
+			rooms = append(rooms, max(0, Room(p)-p.InFlight-without))
 		}
 	}
 	slices.Sort(rooms)
@@ -185,7 +187,7 @@ func forecast(v cluster.View, w Layout, copies int, grain, most int64) (placed i
 		}
 		step := most/forecastSteps + 1
 		for _, id := range picked {
-			step = min(step, room(v.Find(id)))
+			step = min(step, Room(v.Find(id)))
 		}
 		for _, id := range picked {
 			v.Find(id).Stored += step

@@ -14,7 +14,7 @@ func (p *policy) largeRoom(v *cluster.View, left []int, n int, blocks uint32) in
 	bytes := int64(blocks) * blockstore.Size
 	var sum, most int64
 	for _, i := range left {
-		r := room(&v.Peers[i]) - v.Peers[i].InFlight
+		r := Room(&v.Peers[i]) - v.Peers[i].InFlight
 		sum, most = sum+r, max(most, r)
 	}
 	if p.Name == LowestLatency || n < 2 || n >= len(left) || most+bytes <= sum/int64(n) {
@@ -22,7 +22,7 @@ func (p *policy) largeRoom(v *cluster.View, left []int, n int, blocks uint32) in
 	}
 	rooms := make([]int64, len(left))
 	for k, i := range left {
-		rooms[k] = room(&v.Peers[i]) - v.Peers[i].InFlight
+		rooms[k] = Room(&v.Peers[i]) - v.Peers[i].InFlight
 	}
 	slices.Sort(rooms)
 	return max(1, rooms[len(rooms)-n], min(most, fitting(rooms, n)-bytes+1))
@@ -30,7 +30,7 @@ func (p *policy) largeRoom(v *cluster.View, left []int, n int, blocks uint32) in
 
 // preferLarge returns the peers of class that have at least the given room, or class itself if there are none.
 func preferLarge(v *cluster.View, class []int, least int64) []int {
-	small := func(i int) bool { return room(&v.Peers[i])-v.Peers[i].InFlight < least }
+	small := func(i int) bool { return Room(&v.Peers[i])-v.Peers[i].InFlight < least }
 	if least == 0 || !slices.ContainsFunc(class, func(i int) bool { return !small(i) }) {
 		return class
 	}

@@ -250,7 +250,8 @@ func (r *Roster) View() cluster.View {
 	for id, m := range r.members {
 		h, known := r.hints[id]
 		p := cluster.Peer{Member: m, Voter: r.voters[id], Seen: h.Seen, Stored: h.Stored, Load: h.Load,
-			Trouble: h.Trouble, Level: h.Level, Secrecy: h.Secrecy, Stalled: h.Stalled}
+			Trouble: h.Trouble, Level: h.Level, Secrecy: h.Secrecy, Stalled: h.Stalled,
+			DiskAway: h.DiskTrouble != "", Surveying: h.Surveying, StateFree: h.Free}
 		if until := r.absent[id].Until; until != 0 {
 			p.InMaintenance = until > time.Now().UnixNano()
 		}

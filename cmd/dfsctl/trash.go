@@ -337,10 +337,10 @@ func trashText(w io.Writer, t admin.TrashStatus, now time.Time) {
 	}
 	early := func(at *time.Time, why string) {
 		if at != nil && now.Sub(*at) < 7*24*time.Hour {
-			fmt.Fprintf(w, "the oldest entries of the trash went early, last at %s: %s\n",
+			fmt.Fprintf(w, "entries of the trash went early, last at %s: %s\n",
 				at.Local().Format(time.DateTime), why)
 		}
 	}
 	early(t.GaveWay, "space was short")
-	early(t.OverLimit, "the trash may take only a tenth of the drive")
+	early(t.OverLimit, "the trash was at its limit")
 }

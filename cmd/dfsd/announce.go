@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -127,6 +128,11 @@ func (s *supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 		return
 	}
 	storing := slices.DeleteFunc(st.Peers, func(p admin.PeerStatus) bool { return p.NoStore })
+	if need, room := roomForCopies(st, storing); need > room {
+		fmt.Fprintf(s.out, "warning: the further copies need %s, and there is room for %s. When that is used, "+
+			"writes to the drive fail.\nnext: dfsctl disk add DIR; or start this peer with a larger --capacity, or "+
+			"with --no-store\n", cluster.Bytes(need), cluster.Bytes(room))
+	}
 	if len(storing) == 2 {
 		for _, p := range storing {
 			if p.Voter && !slices.ContainsFunc(storing, func(p admin.PeerStatus) bool { return p.Role != "admin" }) {
@@ -137,6 +143,31 @@ func (s *supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 	if below := st.Repair.BytesBelowTarget; below > 0 && isTerminal(os.Stderr) {
 		progress(ctx, os.Stderr, client, below)
 	}
+}
+
+// roomForCopies estimates the bytes of the missing copies, and the room for them. The peers with the most data have the
+// present copies, so the room of only the others counts.
+func roomForCopies(st admin.Status, storing []admin.PeerStatus) (need, room int64) {
+	storing = slices.DeleteFunc(slices.Clone(storing), func(p admin.PeerStatus) bool {
+		if p.ID == st.Self.ID {
+			room = roomOf(p)
+		}
+		return p.ID == st.Self.ID || p.State == cluster.Dead.String()
+	})
+	slices.SortFunc(storing, func(a, b admin.PeerStatus) int { return cmp.Compare(b.StoredBytes, a.StoredBytes) })
+	var stored int64
+	for i, p := range storing {
+		if stored += p.StoredBytes; i >= st.Cluster.Copies-1 {
+			room += roomOf(p)
+		}
+	}
+	need = st.Repair.BytesBelowTarget - st.Repair.CrowdedBytes // it counts shared blocks again for each file
+	return min(need, cmp.Or(stored, need)), room
+}
+
+// roomOf returns about how many more bytes a peer takes. Its store needs a part of the capacity for itself.
+func roomOf(p admin.PeerStatus) int64 {
+	return max(0, p.CapacityBytes-p.CapacityBytes/20-p.StoredBytes)
 }
 
 // place tells where the drive is mounted and where the status page is.

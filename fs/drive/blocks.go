@@ -31,7 +31,8 @@ func (d Blocks) Write(ctx context.Context, p []byte, n blockstore.Note, w placem
 	}
 	pieces, err := write(ctx, p, n, w)
 	if errors.Is(err, fault.NoSpace) {
-		room := trash.Waiter{State: d.Store.Trash, Propose: d.Store.ApplyUnreleased, Layout: w}
+		room := trash.Waiter{View: d.Store.NewestImage, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
+			Layout: w, Bytes: len(p)}
 		for errors.Is(err, fault.NoSpace) && room.Await(ctx) {
 			pieces, err = write(ctx, p, n, w)
 		}

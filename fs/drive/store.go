@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/statelog"
 	"dfs/fs/delegate"
 	"dfs/fs/meta"
+	"dfs/fs/trash"
 	"dfs/fs/vfs"
 	"dfs/fs/watch"
 )
@@ -25,6 +26,9 @@ type Store struct {
 	Touched watch.Touched // for the pins
 	Census  meta.Census
 	History meta.HistoryChanges
+
+	TrashSize trash.Size
+	refusal   trash.Refusal
 }
 
 var (

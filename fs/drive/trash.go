@@ -6,7 +6,6 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 )
 
 // Trash returns the state of the trash; zero while it cannot be read.
@@ -24,7 +23,7 @@ func (s *Store) Trash() meta.Trash {
 func (s *Store) SpaceWithoutTrash(members cluster.View, w placement.Layout) placement.Space {
 	v := s.Image(0)
 	defer v.Close()
-	return placement.SpaceOf(trash.AsFree(members, v), w)
+	return placement.SpaceOf(s.TrashSize.AsFree(members, v), w)
 }
 
 // BeginTrash gives a new drive its rule for the trash. With keep 0 it has none, like a drive that was updated.

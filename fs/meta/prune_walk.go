@@ -188,13 +188,10 @@ func (p *Pruner) versions(r *reach, stale staleness) (list [][]byte, err error) 
 // Held returns how many bytes only the given snapshots hold, without their copies. Deleting these snapshots frees them,
 // except for those that a copy within the drive shares.
 func (v *Image) Held(of []Snapshot) (size int64, err error) {
-	all, err := readSnapshots(v.r)
+	r, err := v.reachWithout(of)
 	if err != nil || len(of) == 0 {
 		return 0, err
 	}
-	r := newReach(v.r, slices.DeleteFunc(all, func(s Snapshot) bool {
-		return slices.ContainsFunc(of, func(x Snapshot) bool { return x.Number == s.Number })
-	}))
 	err = scan(v.r, prefix('Y'), nil, func(k, b []byte) (more bool, err error) {
 		s, err := decodeShadow(k, b)
 		if err != nil {

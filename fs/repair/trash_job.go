@@ -6,6 +6,7 @@ import (
 
 	"dfs/cluster/job"
 	"dfs/cluster/level"
+	"dfs/fs/meta"
 	"dfs/fs/trash"
 )
 
@@ -13,14 +14,27 @@ import (
 func (j *Jobs) trashJob() job.Job {
 	began := time.Now()
 	k := &trash.Keeper{Running: func() time.Duration { return time.Since(began) },
-		View: j.k.o.View, Propose: j.k.o.Propose, Members: j.c.Roster, Cramped: j.c.Cramped,
+		View: j.k.o.View, Members: j.c.Roster, Cramped: j.c.Cramped, Open: j.openFiles,
+		Propose: func(ctx context.Context, op meta.Op) (meta.Result, error) {
+			ctx, cancel := context.WithTimeout(ctx, reapWithin)
+			defer cancel()
+			return j.k.o.Propose(ctx, op)
+		},
 		Stuck: func() bool { return j.stuck.Load() && j.c.Safety().Repairable.Extents > 0 },
 		Event: j.c.Event, Now: time.Now, Changes: &j.Trash}
 	return job.Job{Name: "trash", Level: level.Safety, Begin: k.Begin, Failure: "the trash is not cleared",
 		Step: func(ctx context.Context) (job.Result, error) {
-			ctx, cancel := context.WithTimeout(ctx, reapWithin)
-			defer cancel()
 			_, err := k.Step(ctx)
 			return job.More, err
 		}}
+}
+
+// openFiles returns the files without a name that mounts have reported as open.
+func (j *Jobs) openFiles() map[meta.Ino]bool {
+	sessions, _ := j.c.Sessions() // after an error all files count as closed, so less of the trash goes
+	var ids []uint64
+	for _, s := range sessions {
+		ids = append(ids, s.ID)
+	}
+	return heldIn(j.c.Reports(), ids)
 }

@@ -14,6 +14,7 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
+	"dfs/fs/trash"
 )
 
 // rig is a drive of one peer without mounts, with a scheduler whose clock the test sets.
@@ -25,6 +26,8 @@ type rig struct {
 	free    int64 // of the peer's GiB
 	events  []string
 	extents int
+	keeper  *trash.Keeper // it drops snapshots when space is short
+	waits   bool          // a write
 }
 
 // noMounts is a cluster that has nothing to flush.
@@ -52,6 +55,10 @@ func newRig(t *testing.T) *rig {
 		Taker: &Taker{Mounts: noMounts{}, Apply: r.log.Apply, Members: r.log.Peers,
 			View:    func() (*meta.Image, error) { return meta.NewView(r.log.Machine().At(0)), nil },
 			Stretch: func(d time.Duration) time.Duration { return d }}}
+	no := func() bool { return false }
+	r.keeper = &trash.Keeper{View: r.Taker.View, Propose: r.log.Apply, Members: r.Members, Stuck: no, Cramped: no,
+		Open: func() map[meta.Ino]bool { return nil }, Event: r.Event, Now: now, Changes: &trash.Changes{},
+		Running: func() time.Duration { return time.Duration(r.now.UnixNano()) }}
 	r.begin()
 	return r
 }
@@ -101,6 +108,11 @@ func (r *rig) run(d, every time.Duration) {
 			_, err := r.step(r.Context())
 			r.must(err)
 		}
+		if r.waits {
+			r.do(meta.WantRoom{Time: meta.Time(r.now.UnixNano())})
+		}
+		_, err := r.keeper.Step(r.Context())
+		r.must(err)
 	}
 }
 

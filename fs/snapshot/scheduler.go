@@ -30,7 +30,6 @@ type Scheduler struct {
 	Now     func() time.Time
 
 	failed map[meta.Ino]failure
-	room   room
 }
 
 // failure says when the snapshot of a schedule has last failed, and when an event has said so.
@@ -42,7 +41,7 @@ func (s *Scheduler) Job() job.Job {
 		Pause: time.Second, PauseMax: time.Minute, Failure: "the schedules of snapshots are not kept"}
 }
 
-func (s *Scheduler) begin() { s.failed, s.room = map[meta.Ino]failure{}, room{} }
+func (s *Scheduler) begin() { s.failed = map[meta.Ino]failure{} }
 
 func (s *Scheduler) step(ctx context.Context) (job.Result, error) {
 	var plans []plan
@@ -52,7 +51,7 @@ func (s *Scheduler) step(ctx context.Context) (job.Result, error) {
 			err = errors.Join(err, s.follow(ctx, p))
 		}
 	}
-	if err = errors.Join(err, s.makeRoom(ctx)); err != nil {
+	if err != nil {
 		return job.Retry, err
 	}
 	return job.Done, nil

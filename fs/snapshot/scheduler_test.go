@@ -156,25 +156,28 @@ func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
 	r.do(meta.Unlink{Dir: meta.Root, Name: "trashed", Time: meta.Time(r.now.UnixNano())})
 	all := strings.Join(r.names(), " ")
 
-	r.free = margin - 6<<20
+	r.free = margin - 3<<20
 	r.run(time.Hour, time.Minute)
 	r.want(all) // the trash goes first
-	r.emptyTrash(1 << 20)
-	r.run(30*time.Second, time.Second)
-	r.want(all) // its files are not freed yet
 	r.do(meta.Reap{Inos: []meta.Ino{trashed}})
 	r.prune()
+	r.free = margin + 1<<20
+	r.run(5*time.Second, time.Second)
+	r.free = margin - 6<<20
 	r.run(5*time.Second, time.Second)
 	const rest = "named 2026-03-04T00-00-00Z 2026-03-05T00-00-00Z"
 	r.want(rest)
 	r.run(time.Hour, time.Minute)
 	r.want(rest) // enough is being freed
-	if !slices.Equal(r.events, []string{"snapshots dropped"}) {
+	if !slices.Equal(r.events, []string{"trash", "snapshots dropped"}) {
 		t.Errorf("events: %q", r.events)
 	}
 
 	r.prune()
 	r.free = 0
+	r.run(time.Minute, time.Second)
+	r.want(rest) // they cannot restore the margin
+	r.waits = true
 	r.run(time.Minute, time.Second)
 	r.prune()
 	r.run(time.Hour, time.Minute)
@@ -207,7 +210,7 @@ func TestOnlySnapshotsThatHelpGiveWay(t *testing.T) {
 	r.run(time.Minute, time.Second)
 	r.want("thesis0 thesis1 thesis2 video1 video2")
 	r.prune()
-	r.free = 0
+	r.free, r.waits = 0, true
 	r.run(time.Minute, time.Second)
 	r.prune()
 	r.run(time.Minute, time.Second)
@@ -233,19 +236,18 @@ func TestSnapshotsStayForSpaceThatIsAboutToBeFreed(t *testing.T) {
 	r.want("s1 s2") // one makes up for the rest
 }
 
-func TestChoiceOfSnapshotsByTheirShare(t *testing.T) {
-	r := newRig(t)
-	r.overwritten("small", 1, 1)
-	r.overwritten("large", 5, 2)
-	for lacking, want := range map[int64]string{3: "small0", 100: "large0 large1", 1000: ""} {
-		r.must(r.Taker.read(func(v *meta.Image) error {
-			list, _, err := choose(v, r.snapshots(), lacking<<20, 0)
-			named := func(s meta.Snapshot, name string) bool { return s.Name == name }
-			if !slices.EqualFunc(list, strings.Fields(want), named) {
-				t.Errorf("for %d MiB: %v, want %q", lacking, list, want)
-			}
-			return err
-		}))
+func TestChoiceOfSnapshots(t *testing.T) {
+	for lacking, want := range map[int64]string{
+		3:  "small1 large0 large1 large2",
+		30: "small0 small1 large2",
+		50: "small0 small1 large0 large1 large2",
+	} {
+		r := newRig(t)
+		r.overwritten("small", 1, 2)
+		r.overwritten("large", 5, 3)
+		r.free = margin - lacking<<20
+		r.run(time.Minute, time.Second)
+		r.want(want)
 	}
 }
 

@@ -1,7 +1,6 @@
 package trash
 
 import (
-	"errors"
 	"fmt"
 	"path"
 	"reflect"
@@ -22,12 +21,13 @@ const mib = 1 << 20
 // kept is a rig with a Keeper, and three peers of 400 MiB. So the drive has some 600 MiB.
 type kept struct {
 	*rig
-	k       *Keeper
-	members cluster.View
-	running time.Duration
-	cramped bool
-	events  int
-	reads   int // keys that the Keeper has read
+	k              *Keeper
+	members        cluster.View
+	running        time.Duration
+	cramped, stuck bool
+	open           map[meta.Ino]bool
+	events         int
+	reads          int // keys that the Keeper has read
 }
 
 func newKept(t *testing.T) *kept {
@@ -36,10 +36,12 @@ func newKept(t *testing.T) *kept {
 		r.members.Peers = append(r.members.Peers, cluster.Peer{Seen: cluster.Alive,
 			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 400 * mib}})
 	}
+	r.members = cluster.NewView(cluster.PeerID{}, 0, r.members.Peers)
 	r.k = &Keeper{View: func() (*meta.Image, error) { return metatest.Counting(r.Machine(), &r.reads), nil },
 		Propose: r.Apply, Changes: &Changes{},
 		Members: func() cluster.View { return r.members }, Now: func() time.Time { return r.now },
-		Stuck: func() bool { return false }, Cramped: func() bool { return r.cramped },
+		Stuck: func() bool { return r.stuck }, Cramped: func() bool { return r.cramped },
+		Open:    func() map[meta.Ino]bool { return r.open },
 		Running: func() time.Duration { return r.running },
 		Event:   func(string, string, ...any) { r.events++ }}
 	r.Machine().Subscribe(r.k.Changes)
@@ -62,14 +64,31 @@ func (r *kept) after(d time.Duration, want string) {
 // leaveRoom sets the room of each peer, in MiB.
 func (r *kept) leaveRoom(rooms ...int64) {
 	for i, room := range rooms {
-		r.members.Peers[i].Stored = r.members.Peers[i].Capacity - room*mib
+		r.peer(i).Stored = r.peer(i).Capacity - room*mib
 	}
+}
+
+// peer returns a member. The first two have the files.
+func (r *kept) peer(i int) *cluster.Peer { return r.members.Find(r.Peers()[i]) }
+
+// leaves lets the Keeper look several times, and checks what is left.
+func (r *kept) leaves(want string) {
+	r.t.Helper()
+	for range 4 {
+		r.now, r.running = r.now.Add(reportedAfter), r.running+reportedAfter
+		_, err := r.k.Step(r.t.Context())
+		r.must(err)
+	}
+	r.lists(root, "/", want)
 }
 
 func (r *kept) reap() {
 	orphans, err := r.view().Orphans(0, 100)
 	r.must(err)
 	r.do(meta.Reap{Inos: orphans})
+	for _, id := range r.Peers() {
+		r.do(meta.Confirm{Peer: id, Index: r.Index()})
+	}
 }
 
 func TestExpiry(t *testing.T) {
@@ -90,114 +109,17 @@ func TestExpiry(t *testing.T) {
 	r.after(23*day, "/ahead")
 }
 
-func TestTrashTakesATenth(t *testing.T) {
-	r := newKept(t)
-	for _, name := range []string{"/1", "/2", "/3"} {
-		r.fill(name, 25)
-	}
-	r.fill("/huge", 100)
-	r.remove("/1", "/2", "/huge")
-	r.after(0, "/1 /2")
-
-	r.k.Begin()
-	r.members.Peers[0].Seen, r.members.Peers[1].Capacity = cluster.Dead, 0
-	r.remove("/3")
-	r.after(0, "/1 /2 /3") // the size of the drive is unknown
-	r.members.Peers[0].Seen, r.members.Peers[1].Capacity = cluster.Alive, 400*mib
-	r.after(0, "/2 /3")
-	if s, _ := r.view().Trash(); s.OverLimitAt == 0 || s.GaveWayAt != 0 {
-		t.Errorf("%+v", s)
-	}
-}
-
-func TestTrashGivesWay(t *testing.T) {
-	r := newKept(t)
-	for _, name := range []string{"/1", "/2", "/3", "/4", "/5"} {
-		r.fill(name, 10)
-		r.remove(name)
-	}
-	r.leaveRoom(18, 100, 100)
-	r.after(0, "/1 /2 /3 /4 /5") // two copies still fit
-	r.leaveRoom(18, 18, 100)
-	r.after(0, "/2 /3 /4 /5")
-	r.after(10*time.Second, "/2 /3 /4 /5") // the first is not freed yet
-	r.reap()
-	r.after(time.Second, "/2 /3 /4 /5") // nor is its room reported
-	r.after(reportedAfter, "/3 /4 /5")
-
-	r.reap()
-	r.leaveRoom(18, 100, 100)
-	r.after(time.Second, "/3 /4 /5")
-	r.after(time.Minute, "/3 /4 /5")
-	r.do(meta.WantRoom{Layout: placement.Layout{Copies: 3}, Time: r.time()})
-	r.after(0, "/4 /5")
-	r.reap()
-	r.after(wantedFor, "/4 /5")
-	r.cramped = true
-	r.after(reportedAfter, "/5")
-	if s, _ := r.view().Trash(); s.GaveWayAt == 0 || r.events != 1 {
-		t.Errorf("%+v, with %d events", s, r.events)
-	}
-}
-
 func TestTrashCountsAsFree(t *testing.T) {
 	r := newKept(t)
 	r.fill("/stays", 30)
 	r.fill("/goes", 30)
 	r.leaveRoom(360, 360, 360)
-	before := placement.SpaceOf(AsFree(r.members, r.view()), placement.Layout{})
+	before := placement.SpaceOf(new(Size).AsFree(r.members, r.view()), placement.Layout{})
 	r.remove("/goes")
-	after := placement.SpaceOf(AsFree(r.members, r.view()), placement.Layout{})
+	after := placement.SpaceOf(new(Size).AsFree(r.members, r.view()), placement.Layout{})
 	if gain := after.Free - before.Free; gain < 29*mib || gain > 30*mib || after.Total-after.Free != 30*mib {
 		t.Errorf("%+v became %+v", before, after)
 	}
-}
-
-func TestGrowingRemovedFileGoesFirst(t *testing.T) {
-	r := newKept(t)
-	r.fill("/thesis", 5)
-	r.now = r.now.Add(time.Hour)
-	r.remove("/thesis")
-	r.make(0, 0o600, "/scratch")
-	ino := r.stat("/scratch").Ino
-	r.remove("/scratch") // still open
-	for range 70 {
-		r.grow(ino, 1)
-		_, err := r.k.Step(t.Context())
-		r.must(err)
-	}
-	r.after(0, "/thesis")
-}
-
-func TestHugeFileGoesAloneBehindHardLinks(t *testing.T) {
-	r := newKept(t)
-	r.fill("/thesis", 5)
-	r.fill("/a", 20)
-	r.do(meta.Link{Ino: r.stat("/a").Ino, Dir: meta.Root, Name: "b"})
-	r.fill("/huge", 70)
-	r.remove("/thesis", "/a", "/b", "/huge")
-	r.after(0, "/a /b /thesis")
-}
-
-// A search has a newer view than its step. An intruder that leaves in between takes its excess with it.
-func TestIntruderRestoredDuringAStepCostsNoEntries(t *testing.T) {
-	r := newKept(t)
-	r.fill("/thesis", 1)
-	r.fill("/huge", 100)
-	r.remove("/thesis", "/huge")
-	var newest meta.TrashKey
-	r.must(oldestFirst(t.Context(), r.view(), 0, func(e meta.Trashed) (bool, error) {
-		newest = e.Key
-		return true, nil
-	}))
-	view := r.k.View
-	r.k.View = func() (*meta.Image, error) {
-		v, err := view()
-		r.k.View = view
-		r.do(meta.Restore{Names: []meta.Restored{{Key: newest, To: meta.Entry{Dir: meta.Root, Name: "huge"}}}})
-		return v, err
-	}
-	r.after(0, "/thesis")
 }
 
 // grow appends so many MiB to a file.
@@ -228,17 +150,21 @@ func TestFullTrashIsNotReadAgain(t *testing.T) {
 	for range entries {
 		add(0)
 	}
-	for i := range 5 {
+	r.leaveRoom(19, 19, 0)
+	_, err := r.k.Step(t.Context())
+	r.must(err)
+	for i := range int64(5) {
 		add(1)
-		r.reads, r.now = 0, r.now.Add(time.Second)
+		r.leaveRoom(19-i, 19-i)
+		r.reads, r.running = 0, r.running+reportedAfter
 		dropped, err := r.k.Step(t.Context())
-		if err != nil || !dropped || i > 0 && r.reads > 2*page {
+		if err != nil || !dropped || r.reads > 2*page {
 			t.Errorf("step %d has read %d keys, dropped: %v, %v", i, r.reads, dropped, err)
 		}
 	}
 }
 
-// After random changes of files, names and the limit, a Keeper knows the same intruders as a new one.
+// After random changes of files and names, a Keeper knows the same intruders as a new one.
 func TestSearchesFindAllIntruders(t *testing.T) {
 	r, rng := newKept(t), testenv.Rand(t)
 	r.make(0, 0o755, "/short/")
@@ -249,7 +175,6 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 	}
 	names := map[meta.Ino][]string{}
 	files := []meta.Ino{}
-	r.k.limit = 4 * mib
 	for i := range 1000 {
 		name := fmt.Sprint([]string{"/", "/short/"}[rng.IntN(2)], i)
 		if i%20 == 0 {
@@ -280,50 +205,21 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 			names[ino] = append(names[ino], "/"+to.Name)
 		case n == 13 && entry != nil:
 			r.do(meta.DropTrash{Keys: []meta.TrashKey{entry.Key}})
-		case n == 14:
-			r.k.limit = (2 + rng.Int64N(5)) * mib
 		}
 		if rng.IntN(3) > 0 {
 			continue
 		}
-		fresh := Keeper{View: r.k.View, Changes: &Changes{}, memory: memory{limit: r.k.limit}}
-		r.must(errors.Join(r.k.search(t.Context(), 100), fresh.search(t.Context(), 100)))
-		got, want := r.k.suspects.intruders(1<<40, r.k.limit), fresh.suspects.intruders(1<<40, r.k.limit)
+		search := func(k *Keeper) any {
+			o, err := k.openOrder(t.Context(), 100)
+			r.must(err)
+			o.v.Close()
+			return o.first
+		}
+		got, want := search(r.k), search(&Keeper{View: r.k.View, Changes: &Changes{}})
 		if !reflect.DeepEqual(got, want) {
 			t.Fatalf("step %d: the intruders are %v, want %v", i, got, want)
 		}
 	}
-}
-
-func TestHardLinksCountOnce(t *testing.T) {
-	r := newKept(t)
-	r.fill("/a", 20)
-	r.do(meta.Link{Ino: r.stat("/a").Ino, Dir: meta.Root, Name: "b"})
-	r.fill("/c", 20)
-	r.remove("/a", "/b", "/c")
-	due, freed, err := oldest(t.Context(), r.view(), 30*mib)
-	if err != nil || len(due) != 3 || freed != 40*mib+3*entryBytes {
-		t.Errorf("%d entries free %d bytes: %v", len(due), freed, err)
-	}
-}
-
-func TestOneShortageCostsOnce(t *testing.T) {
-	r := newKept(t)
-	r.do(meta.SetAttr{Ino: meta.Root, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
-	for _, name := range []string{"/1", "/2", "/3", "/4", "/5"} {
-		r.fill(name, 10)
-	}
-	r.now = r.now.Add(time.Hour)
-	r.remove("/1", "/2", "/3", "/4", "/5")
-	r.members.Peers[2].Seen = cluster.Dead // the reaper waits for it
-	r.leaveRoom(18, 100, 100)              // 2 MiB are lacking
-	for range 5 {
-		r.now = r.now.Add(time.Minute)
-		_, err := r.k.Step(t.Context())
-		r.must(err)
-	}
-	r.k.Begin()
-	r.after(time.Minute, "/2 /3 /4 /5")
 }
 
 func TestWrongClocksExpireNothing(t *testing.T) {

@@ -2,12 +2,15 @@ package trash
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/clock"
+	"dfs/cluster/job"
+	"dfs/cluster/level"
 	"dfs/fs/meta"
 )
 
@@ -19,100 +22,133 @@ const (
 	marginMax   = 4 << 30
 )
 
-// limitShare is the part of the drive that the trash may take: a tenth.
-const limitShare = 10
+func margin(p *cluster.Peer) int64 { return min(max(p.Capacity/marginShare, marginMin), marginMax) }
 
-// Limit returns how many bytes the trash may have under the root's layout. The size of the drive is unknown while a
-// member is away or in trouble.
-func Limit(v cluster.View, root placement.Layout) (bytes int64, known bool) {
-	v.Peers = slices.Clone(v.Peers)
-	for i := range v.Peers {
-		p := &v.Peers[i]
-		if p.Counts() && (!p.Available() || p.Trouble != "" || p.Capacity <= 0) {
-			return 0, false
-		}
-		p.Errors, p.InFlight = 0, 0
-	}
-	total := placement.SpaceOf(v, root).Total
-	return total / limitShare, total > 0
+// Size knows how much space the trash really takes. The state counts each file in full, also if it shares its blocks
+// with other files or with snapshots. So each peer counts the blocks in the background, and estimates the changes
+// since. The zero value is ready, and it is safe for concurrent use.
+type Size struct{ last atomic.Pointer[count] }
+
+// count is the result of reading the whole trash.
+type count struct {
+	of    totals
+	freed map[cluster.PeerID]int64 // if the whole trash gives way
+	again int64                    // bytes that several of its files have, without the first one
+
+	began time.Time
+	took  time.Duration
 }
 
-// Shortage returns how many bytes of files must go so that the peers have their margins for the copies of w.
-func Shortage(v cluster.View, w placement.Layout) int64 {
-	var lacking int64
-	if !placement.Full(&v, w, func(p *cluster.Peer) bool {
-		margin := min(max(p.Capacity/marginShare, marginMin), marginMax)
-		short := p.Capacity > 0 && placement.Lacks(p, margin) // 0 is unknown
-		if short {
-			lacking = max(lacking, margin-max(0, p.Capacity-p.Reserve-p.Stored))
-		}
-		return short
-	}) {
-		return 0
-	}
-	members := placement.JudgeOf(v).Members()
-	return lacking * int64(members) / int64(max(1, min(placement.Target(w, members), members)))
+// totals change when a count is outdated. Data that has moved is noticed only after recountAfter.
+type totals struct {
+	entries, trash, all, snapshots uint64
+	below                          meta.Amount
 }
 
-// AsFree returns the members as if the trash took no space. It assumes that the trash is spread like all data.
-func AsFree(members cluster.View, v *meta.Image) cluster.View {
+const recountAfter = 10 * time.Minute
+
+// Job returns the counting for the runner.
+func (s *Size) Job(view func() (*meta.Image, error), safety func() meta.Safety) job.Job {
+	var index uint64
+	return job.Job{Name: "size of the trash", Level: level.Safety, Every: time.Second, EveryPeer: true,
+		Failure: "the size of the trash is not known", Step: func(ctx context.Context) (job.Result, error) {
+			if last := s.last.Load(); last != nil && time.Since(last.began) < 2*restShare*last.took {
+				return job.Done, nil
+			}
+			v, err := view()
+			if err != nil {
+				return job.Done, nil // the state is being fetched
+			}
+			defer v.Close()
+			if v.Index() != index {
+				index, err = v.Index(), s.recount(ctx, v, safety().Below)
+			}
+			return job.Done, err
+		}}
+}
+
+func (s *Size) recount(ctx context.Context, v *meta.Image, below meta.Amount) error {
+	t, err := v.Trash()
+	if err != nil || t.Blocks == 0 {
+		s.last.Store(nil)
+		return err
+	}
+	u, err := v.Usage()
+	snapshots, snapshotsErr := v.Snapshots()
+	f, freeingErr := v.Freeing(nil)
+	if err = errors.Join(err, snapshotsErr, freeingErr); err != nil {
+		return err
+	}
+	c := &count{of: totals{t.Entries, t.Blocks, u.Blocks, uint64(len(snapshots)), below}, began: time.Now()}
+	if last := s.last.Load(); last != nil && last.of == c.of && time.Since(last.began) < recountAfter {
+		return nil
+	}
+	linked, shared := map[meta.Ino]bool{}, meta.SharedBlocks{}
+	err = oldestFirst(ctx, v, 0, func(e meta.Trashed) (bool, error) {
+		st, kept, err := statKept(v, e.Ino)
+		if err != nil || !kept || linked[e.Ino] {
+			return true, err
+		}
+		if st.TrashEntries() > 1 {
+			linked[e.Ino] = true
+		}
+		again, err := shared.Add(v, st)
+		c.again += again
+		return true, errors.Join(err, f.File(st))
+	})
+	if c.freed, c.took = f.Bytes, time.Since(c.began); err == nil {
+		s.last.Store(c)
+	}
+	return err
+}
+
+// counted returns the last count, and the part of it that is left in t.
+func (s *Size) counted(t meta.Trash) (c *count, part float64) {
+	if c = s.last.Load(); c == nil {
+		return &count{}, 0
+	}
+	return c, min(1, float64(t.Blocks)/float64(c.of.trash))
+}
+
+// Bytes returns the size of the files in the trash. Blocks that they share count once.
+func (s *Size) Bytes(t meta.Trash) int64 {
+	c, part := s.counted(t)
+	return max(0, t.Bytes()-int64(part*float64(c.again)))
+}
+
+// AsFree returns the members as if the trash had given way. Files that are not counted yet are assumed to be spread
+// like all data.
+func (s *Size) AsFree(members cluster.View, v *meta.Image) cluster.View {
 	t, err := v.Trash()
 	u, uerr := v.Usage()
 	if err != nil || uerr != nil || t.Blocks == 0 {
 		return members
 	}
-	share := min(1, float64(t.Blocks)/float64(u.Blocks))
+	c, part := s.counted(t)
+	uncounted := float64(t.Blocks-min(t.Blocks, c.of.trash)) / float64(u.Blocks)
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {
-		members.Peers[i].Stored -= int64(share * float64(members.Peers[i].Stored))
+		if p := &members.Peers[i]; !p.DiskAway {
+			p.Stored -= min(p.Stored, int64(part*float64(c.freed[p.ID])+uncounted*float64(p.Stored)))
+		}
 	}
 	return members
 }
 
-const (
-	awaitPoll = 250 * time.Millisecond
-	awaitIdle = 15 * time.Second // a write fails if the trash has not shrunk for this time
-	awaitMax  = 45 * time.Second // and in any case then, which is before the time limit of a flush
-	wantEvery = 2 * time.Second  // pause between two WantRoom ops
-)
-
-// Waiter lets a write that has found the drive full wait for the space of the trash.
-type Waiter struct {
-	State   func() meta.Trash
-	Propose Propose
-	Layout  placement.Layout
-
-	began, moved, asked time.Time
-	last                meta.Trash
-}
-
-// Await waits a moment, and reports whether the write should be tried again. That is so while the trash has blocks, or
-// has just dropped some.
-func (w *Waiter) Await(ctx context.Context) bool {
-	now, t := time.Now(), w.State()
-	at := meta.Time(now.UnixNano())
-	switch age := time.Duration(at - t.DroppedAt); {
-	case !w.began.IsZero():
-		if t.DroppedAt != w.last.DroppedAt {
-			w.moved = now
+// Limit returns the most bytes that removals can put into the trash: the drive without its margins, under the root's
+// layout. It returns 1 if files have used the margins, and 0 while a member or a disk is away.
+func (s *Size) Limit(members cluster.View, v *meta.Image, root placement.Layout) int64 {
+	members = s.AsFree(members, v)
+	members.Peers = slices.Clone(members.Peers)
+	for i := range members.Peers {
+		p := &members.Peers[i]
+		if p.Counts() && !placement.Known(p) {
+			return 0
 		}
-	case t.Blocks > 0:
-		w.began, w.moved = now, now
-	case age.Abs() < awaitIdle:
-		w.began, w.moved = now, now.Add(-max(age, 0))
-	default:
-		return false
+		p.Errors, p.InFlight, p.Reserve = 0, 0, p.Reserve+margin(p)
 	}
-	w.last = t
-	if now.Sub(w.moved) > awaitIdle || now.Sub(w.began) > awaitMax {
-		return false
+	if space := placement.SpaceOf(members, root); space.Free > 0 {
+		return space.Total
 	}
-	asked := t.Wanted == w.Layout && time.Duration(at-t.WantedAt).Abs() < wantEvery // by another write
-	if t.Blocks > 0 && !asked && now.Sub(w.asked) >= wantEvery {
-		w.asked = now
-		if _, err := w.Propose(ctx, meta.WantRoom{Layout: w.Layout, Time: at}); err != nil {
-			return false
-		}
-	}
-	return clock.Sleep(ctx, awaitPoll)
+	return 1
 }

@@ -329,8 +329,8 @@ func (o *Observer) trashStatus(members cluster.View) (s admin.TrashStatus) {
 	if errors.Join(err, terr, rerr) != nil {
 		return s
 	}
-	s = admin.TrashStatus{Keep: trash.KeepText(keep), Entries: t.Entries, Bytes: t.Bytes()}
-	s.LimitBytes, _ = trash.Limit(members, root.Layout)
+	s = admin.TrashStatus{Keep: trash.KeepText(keep), Entries: t.Entries, Bytes: o.Store.TrashSize.Bytes(t)}
+	s.LimitBytes = o.Store.TrashSize.Limit(members, v, root.Layout)
 	if t.OverLimitAt != 0 {
 		s.OverLimit = new(timeOf(t.OverLimitAt))
 	}
@@ -344,7 +344,7 @@ func (o *Observer) trashMetrics() []admin.Metric {
 	t := o.Store.Trash()
 	return []admin.Metric{
 		{Name: "dfs_trash_bytes", Help: "Bytes of removed files in the trash, copies not counted.",
-			Value: float64(t.Bytes())},
+			Value: float64(o.Store.TrashSize.Bytes(t))},
 		{Name: "dfs_trash_entries", Help: "Removed names in the trash.", Value: float64(t.Entries)},
 	}
 }

@@ -19,5 +19,5 @@ func (n *Node) openSnapshots() {
 func (n *Node) snapshotJobs() []job.Job {
 	s := &snapshot.Scheduler{Taker: n.Snapshotter.Taker, Members: n.roster.View, Event: n.events.Add,
 		Now: n.cfg.Machine.Now}
-	return []job.Job{s.Job(), n.Snapshotter.Counter.Job()}
+	return []job.Job{s.Job(), n.Snapshotter.Counter.Job(), n.store.TrashSize.Job(n.store.NewestImage, n.store.Safety)}
 }

@@ -1,0 +1,267 @@
+package meta
+
+import (
+	"math"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+)
+
+// Freeing predicts what the deletion of files and snapshots would free on each peer. A block counts once, with the last
+// record that names it, and a stripe with its last block. It changes nothing in the state. Its memory grows with the
+// shared extents that it has met.
+type Freeing struct {
+	Bytes map[cluster.PeerID]int64
+	// Missing has the data that repair would still have to copy, after a call of CountMissing.
+	Missing []placement.Missing
+
+	v       *Image
+	staying *reach
+	left    map[extentOn]tallies     // references that remain
+	live    map[blockstore.ID]uint32 // blocks of stripes that remain
+	missing map[string]int           // places in Missing, by the keys of the histogram
+}
+
+// extentOn is a shared extent on one peer.
+type extentOn struct {
+	id   blockstore.ID
+	peer cluster.PeerID
+}
+
+// Freeing begins a prediction in which the given snapshots are deleted.
+func (v *Image) Freeing(without []Snapshot) (*Freeing, error) {
+	r, err := v.reachWithout(without)
+	return &Freeing{v: v, staying: r, Bytes: map[cluster.PeerID]int64{}, left: map[extentOn]tallies{},
+		live: map[blockstore.ID]uint32{}, missing: map[string]int{}}, err
+}
+
+func (v *Image) reachWithout(gone []Snapshot) (*reach, error) {
+	all, err := readSnapshots(v.r)
+	return newReach(v.r, slices.DeleteFunc(all, func(s Snapshot) bool {
+		return slices.ContainsFunc(gone, func(x Snapshot) bool { return x.Number == s.Number })
+	})), err
+}
+
+// CountMissing fills Missing. It must come before all deletions.
+func (f *Freeing) CountMissing(j *placement.Judge) error {
+	byPeers := map[string][]int{}
+	add := func(key []byte, g placement.Goal, peers []cluster.PeerID, blocks uint64) {
+		if !j.Verdict(g, peers).Repairable {
+			return
+		}
+		if set := string(appendPeers(nil, peers)); g.Parity == 0 {
+			byPeers[set] = append(byPeers[set], len(f.Missing))
+		}
+		f.missing[string(key)] = len(f.Missing)
+		f.Missing = append(f.Missing, j.Missing(g, peers, int64(blocks)*blockstore.Size))
+	}
+	err := eachBucket(f.v.r, func(b bucket) { add(bucketKey(b.goal, b.peers), b.goal, b.peers, b.blocks) })
+	if err == nil {
+		err = eachStripes(f.v.r, func(b stripes) {
+			key := stripesKey(&Stripe{Data: b.data, Parity: b.parity, Peers: b.peers})
+			add(key, placement.Goal{Data: b.data, Parity: b.parity}, b.peers, b.blocks)
+		})
+	}
+	if err != nil || len(byPeers) == 0 {
+		return err
+	}
+	return eachRepeated(f.v.r, func(peers []cluster.PeerID, bytes int64) { // the histogram counts each record
+		for _, i := range byPeers[string(appendPeers(nil, peers))] {
+			less := min(bytes, f.Missing[i].Bytes)
+			f.Missing[i].Bytes -= less
+			bytes -= less
+		}
+	})
+}
+
+// eachRepeated calls fn for each extent with blocks that several records name. bytes is the size of all but the first
+// reference to each block.
+func eachRepeated(r reader, fn func(peers []cluster.PeerID, bytes int64)) error {
+	var id blockstore.ID
+	var peers []cluster.PeerID
+	var most int64
+	end := func() {
+		if most > 0 {
+			fn(peers, most*blockstore.Size)
+		}
+		peers, most = peers[:0], 0
+	}
+	defer end()
+	return scan(r, prefix('s'), nil, func(k, b []byte) (bool, error) {
+		if next := blockstore.ID(k[2:]); next != id {
+			end()
+			id = next
+		}
+		ts, err := decodeTallies(b)
+		var blocks int64
+		for _, t := range ts {
+			blocks += int64(t.refs-1) * int64(t.end-t.first)
+		}
+		if len(ts) > 0 {
+			peers, most = append(peers, cluster.PeerID(k[2+len(id):])), max(most, blocks)
+		}
+		return true, err
+	})
+}
+
+// Shadows deletes the old bytes of files that no remaining snapshot needs. Call it at most once.
+func (f *Freeing) Shadows() error {
+	return scan(f.v.r, prefix('Y'), nil, func(k, b []byte) (bool, error) {
+		s, err := decodeShadow(k, b)
+		if err != nil {
+			return false, err
+		}
+		seenBy, err := f.staying.newest(s.file, 0, s.number)
+		if err != nil || seenBy == s.number {
+			return true, err
+		}
+		n, err := f.v.Stat(s.ino)
+		if err != nil {
+			return false, err
+		}
+		return true, f.bornSince(&n, seenBy, f.release)
+	})
+}
+
+// File deletes a file. Call it at most once for each.
+func (f *Freeing) File(n Inode) error { return f.unseen(&n, f.release) }
+
+// unseen calls fn for the records of a file that no remaining snapshot needs.
+func (f *Freeing) unseen(n *Inode, fn func(record) error) error {
+	if n.Type != File || n.allInline() {
+		return nil
+	}
+	seenBy, err := f.staying.newest(n.Ino, 0, math.MaxUint64)
+	if err != nil {
+		return err
+	}
+	return f.bornSince(n, seenBy, fn)
+}
+
+func (f *Freeing) bornSince(n *Inode, snapshot uint64, fn func(record) error) (failed error) {
+	if err := scanRecords(f.v.r, n, 0, func(rec record) bool {
+		if rec.Inline == "" && rec.born >= snapshot {
+			failed = fn(rec)
+		}
+		return failed == nil
+	}); err != nil {
+		return err
+	}
+	return failed
+}
+
+func (f *Freeing) release(rec record) error {
+	var most int64
+	for _, p := range rec.holders() {
+		blocks, err := f.take(rec, p)
+		if err != nil {
+			return err
+		}
+		if rec.striped() {
+			return f.leaveShard(rec.Span.Extent, blocks)
+		}
+		bytes := int64(blocks) * blockstore.Size
+		f.Bytes[p] += bytes
+		most = max(most, bytes)
+	}
+	f.spare(bucketKey(rec.goal, rec.Location.Peers), most)
+	return nil
+}
+
+// take removes rec's references on a peer, and returns the number of blocks that have none left.
+func (f *Freeing) take(rec record, p cluster.PeerID) (uint32, error) {
+	if !rec.shared {
+		return rec.Span.Count, nil
+	}
+	at := extentOn{rec.Span.Extent, p}
+	ts, known := f.left[at]
+	if !known {
+		b, _, err := f.v.r.Get(shareKey(at.id, p))
+		if err == nil {
+			ts, err = decodeTallies(b)
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	ts, gone := ts.take(rec.Span.First, rec.Span.First+rec.Span.Count)
+	f.left[at] = ts
+	return gone.Len(), nil
+}
+
+func (f *Freeing) leaveShard(shard blockstore.ID, blocks uint32) error {
+	s, there, err := f.v.Stripe(shard)
+	if err != nil || !there {
+		return err
+	}
+	live, known := f.live[s.ID]
+	if !known {
+		live = s.Live
+	}
+	if f.live[s.ID] = live - blocks; blocks > 0 && live == blocks {
+		bytes := int64(s.Blocks) * blockstore.Size
+		for _, p := range s.Peers {
+			f.Bytes[p] += bytes
+		}
+		f.spare(stripesKey(&s), bytes)
+	}
+	return nil
+}
+
+// spare notes that repair need not copy some bytes of a bucket.
+func (f *Freeing) spare(bucket []byte, bytes int64) {
+	if i, is := f.missing[string(bucket)]; is {
+		f.Missing[i].Bytes = max(0, f.Missing[i].Bytes-bytes)
+	}
+}
+
+// Helps reports whether a file that was given to File has a part in the bytes that are freed on one of the peers, or,
+// if missing is set, in the decrease of Missing.
+func (f *Freeing) Helps(n Inode, peers []cluster.PeerID, missing bool) (helps bool, err error) {
+	freed := func(bucket []byte, p cluster.PeerID) {
+		_, lacks := f.missing[string(bucket)]
+		helps = helps || missing && lacks || slices.Contains(peers, p)
+	}
+	err = f.unseen(&n, func(rec record) error {
+		if helps {
+			return nil
+		}
+		if rec.striped() {
+			s, _, err := f.v.Stripe(rec.Span.Extent)
+			for i := 0; i < len(s.Peers) && f.live[s.ID] == 0; i++ {
+				freed(stripesKey(&s), s.Peers[i])
+			}
+			return err
+		}
+		for _, p := range rec.Location.Peers {
+			if !rec.shared || !f.left[extentOn{rec.Span.Extent, p}].blocks().Covers(rec.run()) {
+				freed(bucketKey(rec.goal, rec.Location.Peers), p)
+			}
+		}
+		return nil
+	})
+	return helps, err
+}
+
+func (rec record) run() blockset.Run {
+	return blockset.Run{First: rec.Span.First, End: rec.Span.First + rec.Span.Count}
+}
+
+// SharedBlocks is the shared blocks of some files.
+type SharedBlocks map[blockstore.ID]blockset.Set
+
+// Add adds those of another file, and returns the bytes that were there already.
+func (s SharedBlocks) Add(v *Image, n Inode) (again int64, err error) {
+	err = scanRecords(v.r, &n, 0, func(rec record) bool {
+		if id := rec.Span.Extent; rec.shared {
+			had := s[id].Len()
+			s[id] = s[id].Add(rec.run())
+			again += int64(had+rec.Span.Count-s[id].Len()) * blockstore.Size
+		}
+		return true
+	})
+	return again, err
+}

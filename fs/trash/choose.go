@@ -1,0 +1,251 @@
+package trash
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sort"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/fs/meta"
+)
+
+// spansMax limits the unconfirmed deletions of one peer that are counted.
+const spansMax = 1 << 20
+
+// chooser finds the entries and snapshots that must go for a need, in one view of the state.
+type chooser struct {
+	v       *meta.Image
+	members cluster.View
+	order   *order
+	open    map[meta.Ino]bool // files whose deletion would wait for a program
+
+	// besides is room that no map shows: deletions that peers have not confirmed, or may not have reported.
+	besides map[cluster.PeerID]int64
+	anyway  outcome         // if nothing more goes
+	utmost  map[int]outcome // if the whole trash goes, by the number of snapshots that go: none or all
+}
+
+// choice is what goes early.
+type choice struct {
+	entries   []meta.Trashed
+	snapshots []meta.Snapshot
+	freed     map[cluster.PeerID]int64 // with the bytes that are freed anyway
+}
+
+// begin counts the room that is being freed, and returns it. At least the room in earlier is assumed.
+func (c *chooser) begin(earlier map[cluster.PeerID]int64) (coming map[cluster.PeerID]int64, err error) {
+	c.besides, c.utmost = map[cluster.PeerID]int64{}, map[int]outcome{}
+	for _, p := range c.members.Peers {
+		if !placement.Known(&p) {
+			continue
+		}
+		freed, err := c.v.FreedFor(p.ID, 0, spansMax)
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range freed {
+			for _, s := range f.Spans {
+				c.besides[p.ID] += s.Bytes()
+			}
+		}
+	}
+	f, err := c.without(nil)
+	if err != nil {
+		return nil, err
+	}
+	coming = maps.Clone(f.Bytes)
+	for id, bytes := range earlier {
+		c.besides[id] += max(0, bytes-coming[id])
+		f.Bytes[id] = max(bytes, coming[id])
+	}
+	c.anyway = outcome{f.Bytes, f.Missing}
+	return coming, nil
+}
+
+// without predicts the deletion of snapshots, and of all that is being freed anyway.
+func (c *chooser) without(snapshots []meta.Snapshot) (*meta.Freeing, error) {
+	f, err := c.v.Freeing(snapshots)
+	if err == nil {
+		maps.Copy(f.Bytes, c.besides)
+		err = f.CountMissing(placement.JudgeOf(c.members))
+	}
+	if err == nil {
+		err = f.Shadows()
+	}
+	if err == nil {
+		err = eachUnreaped(c.v, c.open, f.File)
+	}
+	return f, err
+}
+
+// choose returns what must go for a need. The trash goes first. ok is false if nothing would be enough.
+func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err error) {
+	if n.goals[0](c.anyway) {
+		return choice{}, true, nil
+	}
+	goals := n.goals
+	if n.ample != nil {
+		goals = append([]goal{n.ample}, goals...)
+	}
+	t, err := c.firstOf(ctx, goals, nil)
+	if err == nil && t == nil {
+		var snapshots []meta.Snapshot
+		if snapshots, err = expendable(c.v); err == nil && len(snapshots) > 0 {
+			if t, err = c.firstOf(ctx, n.goals, snapshots); t != nil {
+				t, err = c.spareSnapshots(ctx, t)
+			}
+		}
+	}
+	if err != nil || t == nil {
+		return choice{}, false, err
+	}
+	entries, err := c.helpful(t)
+	return choice{entries, t.snapshots, t.Bytes}, true, err
+}
+
+// expendable returns the scheduled snapshots except the newest of each directory, the oldest first.
+func expendable(v *meta.Image) ([]meta.Snapshot, error) {
+	all, err := v.Snapshots()
+	newest := map[meta.Ino]uint64{}
+	for _, s := range all {
+		if s.Scheduled {
+			newest[s.Dir] = s.Number
+		}
+	}
+	return slices.DeleteFunc(all, func(s meta.Snapshot) bool { return !s.Scheduled || s.Number == newest[s.Dir] }), err
+}
+
+// trial is the prediction for some snapshots, and for as many files of the trash as a goal then needs.
+type trial struct {
+	*meta.Freeing
+	goal      goal
+	reached   bool
+	snapshots []meta.Snapshot
+	entries   []entry // those of one file are adjacent
+}
+
+// firstOf returns the trial of the first goal that can be reached, or nil.
+func (c *chooser) firstOf(ctx context.Context, goals []goal, snapshots []meta.Snapshot) (*trial, error) {
+	for _, g := range goals {
+		if o, known := c.utmost[len(snapshots)]; known && !g(o) {
+			continue
+		}
+		t, err := c.try(ctx, g, snapshots)
+		if err != nil {
+			return nil, err
+		}
+		if t.reached {
+			return t, nil
+		}
+		c.utmost[len(snapshots)] = outcome{t.Bytes, t.Missing}
+	}
+	return nil, nil
+}
+
+func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot) (*trial, error) {
+	f, err := c.without(snapshots)
+	t := &trial{Freeing: f, goal: g, snapshots: snapshots}
+	check := func() bool { t.reached = g(outcome{f.Bytes, f.Missing}); return t.reached }
+	if err != nil || check() {
+		return t, err
+	}
+	some := map[meta.Ino][]entry{} // a file goes with the last of its entries
+	unchecked := 0
+	err = c.order.each(ctx, func(e entry) (bool, error) {
+		st, kept, err := statKept(c.v, e.ino)
+		if err != nil || !kept || c.open[e.ino] {
+			return true, err
+		}
+		if some[e.ino] = append(some[e.ino], e); len(some[e.ino]) < int(st.TrashEntries()) {
+			return true, nil
+		}
+		t.entries = append(t.entries, some[e.ino]...)
+		delete(some, e.ino)
+		if err := f.File(st); err != nil {
+			return false, err
+		}
+		if unchecked += int(min(st.Blocks, 1<<20)); unchecked < len(f.Missing) { // a check takes that long
+			return true, nil
+		}
+		unchecked = 0
+		return !check(), nil
+	})
+	check()
+	return t, err
+}
+
+// spareSnapshots returns a trial with only those snapshots of t that its goal needs. It prefers to keep new ones.
+func (c *chooser) spareSnapshots(ctx context.Context, t *trial) (_ *trial, err error) {
+	enough := func(list []meta.Snapshot) bool {
+		fewer, tryErr := c.try(ctx, t.goal, list)
+		if err = cmp.Or(err, tryErr); err == nil && fewer.reached {
+			t = fewer
+		}
+		return t == fewer
+	}
+	list := t.snapshots
+	sort.Search(len(list), func(n int) bool { return enough(list[:n]) })
+	tried := map[meta.Ino]bool{}
+	for _, s := range t.snapshots {
+		if !tried[s.Dir] {
+			tried[s.Dir] = true
+			enough(slices.DeleteFunc(slices.Clone(t.snapshots), func(o meta.Snapshot) bool { return o.Dir == s.Dir }))
+		}
+	}
+	list = t.snapshots
+	sort.Search(len(list), func(n int) bool { return enough(list[len(list)-n:]) })
+	return t, err
+}
+
+// helpful returns the entries of t without the files that free nothing, or only on peers that need no room.
+func (c *chooser) helpful(t *trial) (due []meta.Trashed, err error) {
+	o := outcome{maps.Clone(t.Bytes), c.anyway.missing}
+	forMissing := !t.goal(o)
+	if forMissing {
+		o.missing = t.Missing
+	}
+	var needy []cluster.PeerID
+	for _, p := range c.members.Peers {
+		if o.freed[p.ID] = c.anyway.freed[p.ID]; !t.goal(o) {
+			o.freed[p.ID], needy = t.Bytes[p.ID], append(needy, p.ID)
+		}
+	}
+	helps := false
+	for i, e := range t.entries {
+		if i == 0 || e.ino != t.entries[i-1].ino {
+			st, err := c.v.Stat(e.ino)
+			if err == nil {
+				helps, err = t.Helps(st, needy, forMissing)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		if helps {
+			due = append(due, meta.Trashed{Key: e.key})
+		}
+	}
+	return due, nil
+}
+
+// eachUnreaped calls fn for the orphans that no program uses. They may wait long for an absent mount.
+func eachUnreaped(v *meta.Image, open map[meta.Ino]bool, fn func(meta.Inode) error) error {
+	for after := meta.Ino(0); ; {
+		orphans, err := v.Orphans(after, page)
+		if err != nil || len(orphans) == 0 {
+			return err
+		}
+		for _, after = range orphans {
+			st, err := v.Stat(after)
+			if err == nil && !open[after] && !st.NewNameless() {
+				err = fn(st)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+}

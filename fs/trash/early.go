@@ -1,0 +1,120 @@
+package trash
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"dfs/cluster"
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+const (
+	// EntriesMax bounds the metadata of the trash, which every peer stores. Beyond it, one part in entriesSlack goes.
+	EntriesMax   = 4_000_000
+	entriesSlack = 256
+	entryBytes   = 512 // of metadata, roughly
+
+	reportedAfter = 2 * time.Second // the peers have reported freed room, or a lost disk, after this time
+	restShare     = 50              // the pause after a look in vain, as a multiple of its duration
+)
+
+// giveWay drops entries and scheduled snapshots before their time if that is needed, and reports whether it has.
+func (k *Keeper) giveWay(ctx context.Context, t meta.Trash, root meta.Inode, now time.Time) (dropped bool, err error) {
+	most := cmp.Or(k.entriesMax, EntriesMax)
+	members := k.Members()
+	needs := k.needs(members, root.Layout)
+	if len(needs) == 0 && t.Entries <= most {
+		k.coming = nil
+		return false, nil
+	}
+	if k.running < k.nextLook || k.running < k.restUntil && len(k.wanted) == 0 {
+		return false, nil
+	}
+	o, err := k.openOrder(ctx, t.Entries)
+	if err != nil {
+		return false, err
+	}
+	c, cause, vain := choice{}, meta.GaveWay, false
+	if t, err = o.v.Trash(); err == nil && t.Entries > most {
+		cause = meta.OverLimit
+		c.entries, err = o.take(ctx, int(min(t.Entries-most+most/entriesSlack, 8*stepMax)))
+	} else if err == nil {
+		c, vain, err = k.look(ctx, &chooser{v: o.v, members: members, order: o, open: k.Open()}, needs, t)
+	}
+	var held int64
+	if err == nil {
+		held, err = o.v.Held(c.snapshots)
+	}
+	o.v.Close()
+	took := k.Running() - k.running
+	if k.nextLook = k.running + took + reportedAfter; vain || err != nil {
+		k.restUntil = k.running + restShare*took
+	}
+	if k.restUntil > k.nextLook && len(k.wanted) == 0 && len(c.entries)+len(c.snapshots) == 0 {
+		k.coming = nil // it will be outdated
+	}
+	if err != nil {
+		return false, err
+	}
+	if len(c.entries) > 0 && cause == meta.GaveWay && now.Sub(time.Unix(0, int64(t.GaveWayAt))).Abs() > time.Hour {
+		k.Event("trash", "space is short, so entries of the trash go early")
+	}
+	if err = k.Propose.Drop(ctx, c.entries, cause, meta.Time(now.UnixNano())); err == nil {
+		err = k.dropSnapshots(ctx, c.snapshots, held)
+	}
+	return len(c.entries)+len(c.snapshots) > 0, err
+}
+
+// look chooses for the first need that deletions can meet. The first look at a shortage only notes it, because the
+// reports of the peers may be outdated. vain says that another look will probably choose nothing either.
+func (k *Keeper) look(ctx context.Context, c *chooser, needs []need, t meta.Trash) (_ choice, vain bool, err error) {
+	earlier := k.coming
+	if snapshots, err := expendable(c.v); err != nil || t.Entries == 0 && len(snapshots) == 0 {
+		k.coming = nil
+		return choice{}, false, err
+	}
+	if k.coming, err = c.begin(earlier); err != nil || earlier == nil {
+		return choice{}, false, err
+	}
+	for _, n := range needs {
+		chosen, ok, err := c.choose(ctx, n)
+		if err == nil && !ok && n.metadata { // the entries themselves may be enough
+			if entries := lackOfState(c.members, c.anyway.freed)/entryBytes + 1; entries <= int64(t.Entries) {
+				chosen.entries, err = c.order.take(ctx, int(entries))
+			}
+		}
+		if err != nil {
+			return choice{}, false, err
+		}
+		if len(chosen.entries)+len(chosen.snapshots) == 0 {
+			continue
+		}
+		for id, bytes := range chosen.freed {
+			k.coming[id] += bytes - c.anyway.freed[id]
+		}
+		if n.metadata {
+			k.crampedUntil = k.running + crampedRest
+		}
+		return chosen, false, nil
+	}
+	return choice{}, true, nil
+}
+
+func (k *Keeper) dropSnapshots(ctx context.Context, list []meta.Snapshot, held int64) error {
+	if len(list) > 0 {
+		newest := time.Unix(0, int64(list[len(list)-1].Time)).UTC()
+		k.Event("snapshots dropped", fmt.Sprintf("the drive is nearly full, so scheduled snapshots go early: "+
+			"%d up to %s, which hold %s", len(list), newest.Format(time.RFC3339), cluster.Bytes(held)))
+	}
+	for _, s := range list {
+		_, err := k.Propose(ctx, meta.DropSnapshot{Dir: s.Dir, Name: s.Name, Number: s.Number})
+		if err != nil && !errors.Is(err, fault.NotExist) {
+			return err
+		}
+	}
+	return nil
+}

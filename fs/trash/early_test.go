@@ -1,0 +1,236 @@
+package trash
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/cluster"
+	"dfs/cluster/datadir"
+	"dfs/fs/meta"
+)
+
+const five = "/1 /2 /3 /4 /5"
+
+// withFive has five files of 10 MiB in the trash. The margin of each peer is 20 MiB.
+func withFive(t *testing.T) *kept {
+	r := newKept(t)
+	r.discard(10, "/1", "/2", "/3", "/4", "/5")
+	return r
+}
+
+func (r *kept) discard(mibs int, paths ...string) {
+	for _, p := range paths {
+		r.fill(p, mibs)
+		r.remove(p)
+	}
+}
+
+// waits says that a write of so many MiB waits.
+func (r *kept) waits(copies uint8, mibs uint32) {
+	r.do(meta.WantRoom{Layout: placement.Layout{Copies: copies, UnitBlocks: mibs * 2048}, Time: r.time()})
+}
+
+func (r *kept) clone(from string, to ...string) {
+	for _, p := range to {
+		r.make(0, 0o644, p)
+		r.do(meta.Clone{Src: r.stat(from).Ino, Dst: r.stat(p).Ino, N: r.stat(from).Size})
+	}
+}
+
+func TestTrashGivesWay(t *testing.T) {
+	r := withFive(t)
+	r.leaveRoom(18, 21, 21)
+	r.leaves(five) // two copies still fit
+	r.leaveRoom(18, 18, 100)
+	r.after(0, five) // the reports may be outdated
+	r.leaves("/2 /3 /4 /5")
+	r.k.Begin()
+	r.leaves("/2 /3 /4 /5") // the first is not freed yet
+	r.reap()
+	r.after(reportedAfter, "/2 /3 /4 /5") // nor is its room reported
+	r.leaves("/3 /4 /5")
+
+	r.reap()
+	r.leaveRoom(19, 100, 100)
+	r.leaves("/3 /4 /5")
+	r.waits(3, 1)
+	r.leaves("")
+	if s, _ := r.view().Trash(); s.GaveWayAt == 0 || r.events != 1 {
+		t.Errorf("%+v, with %d events", s, r.events)
+	}
+}
+
+func TestAbsentCapacityIsNotFullness(t *testing.T) {
+	for name, away := range map[string]func(*cluster.Peer){
+		"disk":    func(p *cluster.Peer) { p.DiskAway = true },
+		"store":   func(p *cluster.Peer) { p.Trouble = "its block store has stopped" },
+		"peer":    func(p *cluster.Peer) { p.Seen = cluster.Dead },
+		"stalled": func(p *cluster.Peer) { p.Stalled = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := withFive(t)
+			r.leaveRoom(0, 100, 0)
+			away(r.peer(0))
+			r.waits(2, 1)
+			r.leaves(five)
+			r.running += wantedFor
+			r.leaveRoom(0, 0, 0)
+			r.leaves(five)
+			r.waits(2, 1) // for a peer that is really full
+			r.leaves("/5")
+		})
+	}
+}
+
+func TestNothingGoesUnlessItIsEnough(t *testing.T) {
+	r := newKept(t)
+	r.discard(1, "/a", "/b")
+	r.leaveRoom(100, 100, 0)
+	r.waits(3, 1)
+	r.leaves("/a /b") // the full peer has no part of them
+	r.running += wantedFor
+	r.leaveRoom(0, 0, 0)
+	r.waits(2, 3)
+	r.leaves("/a /b")
+	r.waits(2, 2)
+	r.leaves("")
+}
+
+func TestTrashGivesWayToADrainThatThenFits(t *testing.T) {
+	for room, want := range map[int64]string{200: five, 125: "/4 /5", 90: five, 0: five} {
+		r := withFive(t)
+		r.fill("/film", 100)
+		r.clone("/film", "/copy")
+		r.peer(1).State, r.stuck = cluster.Draining, true
+		r.leaveRoom(200, 200, room)
+		r.waits(0, 1)
+		r.leaves(want)
+	}
+}
+
+func TestOnlyFilesThatFreeBlocksGo(t *testing.T) {
+	r := newKept(t)
+	r.make(0, 0o755, "/dir/", "/empty")
+	r.fill("/seen", 10)
+	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "named"})
+	for _, p := range []string{"/film", "/open", "/a", "/b", "/c"} {
+		r.fill(p, 10)
+	}
+	r.clone("/film", "/copy")
+	r.clone("/a", "/a2")
+	r.do(meta.Link{Ino: r.stat("/b").Ino, Dir: meta.Root, Name: "b2"})
+	r.open = map[meta.Ino]bool{r.stat("/open").Ino: true}
+	r.remove("/dir", "/empty", "/seen", "/copy", "/open", "/a", "/a2", "/b", "/b2", "/c")
+	r.leaveRoom(5, 5, 5)
+
+	var size Size
+	r.must(size.recount(t.Context(), r.view(), meta.Amount{}))
+	state, _ := r.view().Trash()
+	then := size.AsFree(r.members, r.view())
+	if bytes, room := size.Bytes(state), placement.Room(then.Find(r.Peers()[0])); bytes != 60*mib || room != 45*mib {
+		t.Errorf("%d bytes are in the trash, and %d are shown as free", bytes, room)
+	}
+	r.leaves("/c /copy /dir /empty /open /seen")
+}
+
+func TestAFileGoesWithTheScheduledSnapshotThatHasIt(t *testing.T) {
+	r := newKept(t)
+	take := func(name string) { r.do(meta.TakeSnapshot{Dir: meta.Root, Name: name, Scheduled: true}) }
+	take("before")
+	r.fill("/f", 10)
+	take("with")
+	r.remove("/f")
+	r.leaveRoom(15, 15, 15)
+	r.leaves("/f")
+	take("after")
+	r.leaves("")
+	if all, _ := r.view().Snapshots(); len(all) != 2 || all[0].Name != "before" || all[1].Name != "after" {
+		t.Errorf("%+v", all)
+	}
+}
+
+func TestAStripeIsFreedByItsLastFile(t *testing.T) {
+	r := newKept(t)
+	op := meta.MakeStripe{Stripe: meta.Stripe{ID: blockstore.ID{99}, Data: 2, Parity: 1, Blocks: 2048,
+		Peers: r.Peers()}}
+	for i, p := range []string{"/a", "/b"} {
+		r.fill(p, 1)
+		op.Pieces = append(op.Pieces, meta.Packed{Ino: r.stat(p).Ino, At: uint32(i) * 2048,
+			Span: blockstore.Span{Extent: blockstore.ID{r.extents}, Count: 2048}})
+	}
+	r.do(op)
+	r.reap()
+	r.leaveRoom(19, 19, 19)
+	r.remove("/a")
+	r.leaves("/a")
+	r.remove("/b")
+	r.leaves("")
+}
+
+func TestOrderOfGivingWay(t *testing.T) {
+	r := newKept(t)
+	r.make(0, 0o755, "/q/", "/scratch")
+	r.do(meta.SetQuota{Dir: r.stat("/q").Ino, MaxBytes: 5 * mib, MaxFiles: meta.NoLimit})
+	r.fill("/q/stays", 2)
+	r.discard(2, "/thesis", "/q/1", "/q/2", "/q/3")
+	ino := r.stat("/scratch").Ino
+	r.remove("/scratch")
+	r.grow(ino, 2)
+	for i, want := range []string{
+		"/q/1 /q/2 /q/3 /scratch /thesis", "/q/1 /q/2 /q/3 /thesis", "/q/2 /q/3 /thesis", "/q/3 /thesis", "/q/3",
+	} {
+		r.leaveRoom(20-2*int64(i), 100, 0)
+		r.leaves(want)
+	}
+}
+
+func TestEntriesAreBounded(t *testing.T) {
+	r := newKept(t)
+	r.k.entriesMax = 3
+	r.discard(0, "/1", "/2", "/3", "/4", "/5")
+	r.leaves("/3 /4 /5")
+	if s, _ := r.view().Trash(); s.OverLimitAt == 0 || s.GaveWayAt != 0 {
+		t.Errorf("%+v", s)
+	}
+}
+
+func TestTrashGivesWayToMetadata(t *testing.T) {
+	for _, c := range []struct {
+		lack, room int64
+		want       string
+	}{{15 * mib, 0, "/3 /4 /5"}, {60 * mib, 0, five}, {15 * mib, 100, five}, {100, 100, "/2 /3 /4 /5"}} {
+		t.Run(fmt.Sprint(c.lack, c.room), func(t *testing.T) {
+			r := withFive(t)
+			r.cramped, r.peer(0).Voter, r.peer(0).StateFree = true, true, datadir.GrowReserve+crampedSlack-c.lack
+			r.leaveRoom(c.room)
+			r.leaves(c.want)
+			r.reap()
+			r.leaves(c.want) // the disk shows the room later
+		})
+	}
+}
+
+func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, refusal := withFive(t), &Refusal{}
+		waits := func(bytes int) bool {
+			began, w := time.Now(), Waiter{View: r.k.View, Propose: r.Apply, Refusal: refusal, Bytes: bytes}
+			for w.Await(t.Context()) {
+			}
+			return time.Since(began) >= awaitIdle
+		}
+		if first, like, smaller := waits(4*mib), waits(5*mib), waits(600); !first || like || !smaller {
+			t.Error(first, like, smaller)
+		}
+		if s, _ := r.view().Trash(); s.Wanted.Unit() != 2 {
+			t.Errorf("%+v", s)
+		}
+		if r.discard(1, "/more"); !waits(600) {
+			t.Error("it does not wait for new trash")
+		}
+	})
+}

@@ -1,0 +1,125 @@
+package trash
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+// entry is the part of a meta.Trashed that long lists need.
+type entry struct {
+	key meta.TrashKey
+	ino meta.Ino
+}
+
+// order is the order in which entries go early: files that were written after their removal, then those beyond a quota,
+// then the oldest.
+type order struct {
+	v     *meta.Image
+	first []entry
+	early map[meta.TrashKey]bool // the keys in first; nil until those beyond quotas were added
+}
+
+// each calls fn for the entries, until it returns false.
+func (o *order) each(ctx context.Context, fn func(entry) (more bool, err error)) error {
+	if o.early == nil {
+		o.early = map[meta.TrashKey]bool{}
+		for _, e := range o.first {
+			o.early[e.key] = true
+		}
+		if err := o.addBeyondQuotas(ctx); err != nil {
+			return err
+		}
+	}
+	for _, e := range o.first {
+		if more, err := fn(e); err != nil || !more {
+			return err
+		}
+	}
+	return oldestFirst(ctx, o.v, 0, func(e meta.Trashed) (bool, error) {
+		if o.early[e.Key] {
+			return true, nil
+		}
+		return fn(entry{e.Key, e.Ino})
+	})
+}
+
+// take returns the first n entries.
+func (o *order) take(ctx context.Context, n int) (due []meta.Trashed, err error) {
+	err = o.each(ctx, func(e entry) (bool, error) {
+		due = append(due, meta.Trashed{Key: e.key})
+		return len(due) < n, nil
+	})
+	return due, err
+}
+
+func fits(q meta.Quota, bytes, files int64) bool {
+	return (q.MaxBytes == meta.NoLimit || q.Bytes+bytes <= q.MaxBytes) &&
+		(q.MaxFiles == meta.NoLimit || q.Files+files <= q.MaxFiles)
+}
+
+// addBeyondQuotas adds the files for which their quota would have no room, if all were restored, the newest first. It
+// reads all entries, unless each quota has room for the whole trash.
+func (o *order) addBeyondQuotas(ctx context.Context) error {
+	t, err := o.v.Trash()
+	all, quotasErr := o.v.Quotas()
+	if err = errors.Join(err, quotasErr); err != nil || !slices.ContainsFunc(all, func(q meta.Quota) bool {
+		return !fits(q, t.Bytes(), int64(t.Entries))
+	}) {
+		return err
+	}
+	type file struct {
+		entry
+		tree  meta.Ino
+		bytes int64 // this entry's part
+	}
+	var files []file
+	above := map[meta.Ino][]meta.Quota{}
+	err = oldestFirst(ctx, o.v, 0, func(e meta.Trashed) (bool, error) {
+		if e.Type == meta.Dir || o.early[e.Key] { // a directory must outlive its entries
+			return true, nil
+		}
+		st, err := o.v.Stat(e.Ino)
+		if err != nil || st.Tree == 0 || !st.InTrash() {
+			return true, err
+		}
+		if _, known := above[st.Tree]; !known {
+			above[st.Tree], err = o.v.QuotasOf(st)
+		}
+		files = append(files, file{entry{e.Key, e.Ino}, st.Tree, bytesOf(st) / int64(st.TrashEntries())})
+		return true, err
+	})
+	bytes, count := map[meta.Ino]int64{}, map[meta.Ino]int64{} // of the files that fit, by the quota
+	for _, f := range slices.Backward(files) {
+		if slices.ContainsFunc(above[f.tree], func(q meta.Quota) bool {
+			return !fits(q, bytes[q.Dir]+f.bytes, count[q.Dir]+1)
+		}) {
+			o.early[f.key] = true
+			continue
+		}
+		for _, q := range above[f.tree] {
+			bytes[q.Dir] += f.bytes
+			count[q.Dir]++
+		}
+	}
+	for _, f := range files {
+		if o.early[f.key] {
+			o.first = append(o.first, f.entry)
+		}
+	}
+	return err
+}
+
+func bytesOf(st meta.Inode) int64 { return int64(st.Blocks) * blockstore.Size }
+
+// statKept returns a file, and whether it has blocks that only the trash keeps.
+func statKept(v *meta.Image, ino meta.Ino) (st meta.Inode, kept bool, err error) {
+	if st, err = v.Stat(ino); errors.Is(err, fault.NotExist) {
+		return st, false, nil
+	}
+	return st, err == nil && st.Type == meta.File && st.InTrash() && st.Blocks > 0, err
+}

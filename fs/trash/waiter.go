@@ -1,0 +1,100 @@
+package trash
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/cluster/clock"
+	"dfs/fs/meta"
+)
+
+const (
+	awaitPoll  = 250 * time.Millisecond
+	awaitIdle  = 15 * time.Second // a write fails if nothing has given way for this time
+	awaitMax   = 45 * time.Second // and in any case then, which is before the time limit of a flush
+	wantEvery  = 2 * time.Second  // pause between two WantRoom ops
+	refusedFor = time.Minute      // after a wait in vain, like writes fail at once for this time
+)
+
+// Waiter lets a write that has found the drive full wait for the space of the trash and of scheduled snapshots.
+type Waiter struct {
+	View    func() (*meta.Image, error)
+	Propose Propose
+	Refusal *Refusal // of the mount
+	Layout  placement.Layout
+	Bytes   int
+
+	began, moved, asked time.Time
+	last                supply
+}
+
+// supply is what could give way.
+type supply struct {
+	blocks    uint64
+	snapshots int
+	droppedAt meta.Time
+}
+
+// Refusal remembers the last Waiter for which nothing gave way. The zero value is ready.
+type Refusal struct{ last atomic.Pointer[Waiter] }
+
+func (r *Refusal) covers(w *Waiter, s supply, now time.Time) bool {
+	o := r.last.Load()
+	return o != nil && o.last == s && o.Layout == w.Layout && o.Bytes <= w.Bytes && now.Sub(o.asked) < refusedFor
+}
+
+func (w *Waiter) read() (t meta.Trash, s supply, err error) {
+	v, err := w.View()
+	if err != nil {
+		return t, s, err
+	}
+	defer v.Close()
+	if t, err = v.Trash(); err != nil {
+		return t, s, err
+	}
+	snapshots, err := expendable(v)
+	return t, supply{t.Blocks, len(snapshots), t.DroppedAt}, err
+}
+
+// Await waits a moment, and reports whether the write should be tried again. That is so while something may give way,
+// or has just done so. After false, w must not be used again.
+func (w *Waiter) Await(ctx context.Context) bool {
+	t, s, err := w.read()
+	now, some := time.Now(), s.blocks > 0 || s.snapshots > 0
+	at := meta.Time(now.UnixNano())
+	switch age := time.Duration(at - s.droppedAt); {
+	case err != nil || w.Refusal.covers(w, s, now):
+		return false
+	case !w.began.IsZero():
+		if s.droppedAt != w.last.droppedAt || s.snapshots < w.last.snapshots {
+			w.moved = now
+		}
+	case some:
+		w.began, w.moved = now, now
+	case age.Abs() < awaitIdle:
+		w.began, w.moved = now, now.Add(-max(age, 0))
+	default:
+		return false
+	}
+	if w.last = s; now.Sub(w.moved) > awaitIdle {
+		w.Refusal.last.Store(w)
+		return false
+	}
+	if now.Sub(w.began) > awaitMax {
+		return false
+	}
+	if some && now.Sub(w.asked) >= wantEvery {
+		w.asked = now
+		want := w.Layout // its unit tells the size of the write; 0 is the largest
+		want.UnitBlocks = uint32(min((w.Bytes-1)/blockstore.Size+1, blockstore.MaxBlocks) % blockstore.MaxBlocks)
+		if t.Wanted != want || time.Duration(at-t.WantedAt).Abs() >= wantEvery { // or another write has asked
+			if _, err := w.Propose(ctx, meta.WantRoom{Layout: want, Time: at}); err != nil {
+				return false
+			}
+		}
+	}
+	return clock.Sleep(ctx, awaitPoll)
+}

@@ -1,0 +1,151 @@
+package trash
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"dfs/cluster/job"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+)
+
+// Changes remembers the files that may have become intruders since the last search: those that were written, and those
+// that only the trash keeps since then. It is safe for concurrent use.
+type Changes struct{ files job.Places[meta.Ino] }
+
+var _ state.Subscriber = (*Changes)(nil)
+
+// Applied implements state.Subscriber.
+func (c *Changes) Applied(e state.Applied) {
+	for _, change := range e.Changes {
+		if what, ok := change.What.(*meta.Change); ok {
+			for _, d := range what.Data {
+				c.files.Add(d.Ino)
+			}
+			for _, ino := range what.Trashed {
+				c.files.Add(ino)
+			}
+		}
+	}
+}
+
+// Reset implements state.Subscriber.
+func (c *Changes) Reset(uint64) { c.files.Forget() }
+
+// intruders are the files of the trash that were written after their last name was removed. They are temporary files,
+// and must not push others out of the trash.
+type intruders struct {
+	files map[meta.Ino]intruder // nil: unknown
+	index uint64                // of the state in which they were searched
+}
+
+type intruder struct {
+	bytes   int64
+	entries []meta.Trashed // the oldest first
+}
+
+// openOrder returns the order of a trash with about so many entries. The caller must close its view.
+func (k *Keeper) openOrder(ctx context.Context, entries uint64) (*order, error) {
+	s := &k.intruders
+	changed, everything := k.Changes.files.Take(cmp.Compare[meta.Ino])
+	v, err := k.View() // the view of the step may be older than these changes
+	if err != nil {
+		s.files = nil
+		return nil, err
+	}
+	if everything || s.files == nil || uint64(len(changed)) > entries {
+		s.files = map[meta.Ino]intruder{}
+		err = s.readAll(ctx, v)
+	} else {
+		err = s.readChanged(ctx, v, changed)
+	}
+	if s.index = v.Index(); err != nil {
+		s.files = nil
+		v.Close()
+		return nil, err
+	}
+	return &order{v: v, first: s.largestFirst()}, nil
+}
+
+// judge notes whether a file is an intruder. entries are its newest ones, the oldest first.
+func (s *intruders) judge(st meta.Inode, entries []meta.Trashed) bool {
+	if st.DataGen <= entries[len(entries)-1].Key.Index {
+		delete(s.files, st.Ino)
+		return false
+	}
+	s.files[st.Ino] = intruder{bytesOf(st), entries}
+	return true
+}
+
+func (s *intruders) readAll(ctx context.Context, v *meta.Image) error {
+	return oldestFirst(ctx, v, 0, func(e meta.Trashed) (bool, error) {
+		if e.Type != meta.File {
+			return true, nil
+		}
+		st, kept, err := statKept(v, e.Ino)
+		if kept {
+			s.judge(st, append(s.files[e.Ino].entries, e))
+		}
+		return true, err
+	})
+}
+
+// readChanged judges the changed files, and the intruders that have lost entries.
+func (s *intruders) readChanged(ctx context.Context, v *meta.Image, changed []meta.Ino) error {
+	for _, ino := range changed {
+		delete(s.files, ino)
+	}
+	sought := map[meta.Ino]meta.Inode{}
+	for _, ino := range slices.AppendSeq(changed, maps.Keys(s.files)) {
+		st, kept, err := statKept(v, ino)
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		if !kept || len(s.files[ino].entries) != int(st.TrashEntries()) {
+			if delete(s.files, ino); kept {
+				sought[ino] = st
+			}
+		}
+	}
+	return s.seek(ctx, v, sought)
+}
+
+// seek judges files. The trash has no index by inode, so it reads the entries since the last search, and then ever
+// longer stretches of the log before them. It ends when it has the newest entry of each file, and all of each intruder.
+func (s *intruders) seek(ctx context.Context, v *meta.Image, sought map[meta.Ino]meta.Inode) error {
+	end := v.Index() + 1
+	for n := end - min(s.index, v.Index()); len(sought) > 0 && end > 0; n *= 2 {
+		from := end - min(n, end)
+		found := map[meta.Ino][]meta.Trashed{}
+		err := oldestFirst(ctx, v, from, func(e meta.Trashed) (bool, error) {
+			if _, is := sought[e.Ino]; is && e.Key.Index < end {
+				found[e.Ino] = append(found[e.Ino], e)
+			}
+			return e.Key.Index < end, nil
+		})
+		if err != nil {
+			return err
+		}
+		for ino, entries := range found {
+			st, entries := sought[ino], append(entries, s.files[ino].entries...)
+			if !s.judge(st, entries) || len(entries) == int(st.TrashEntries()) {
+				delete(sought, ino)
+			}
+		}
+		end = from
+	}
+	return nil
+}
+
+func (s *intruders) largestFirst() (list []entry) {
+	for _, file := range slices.SortedFunc(maps.Values(s.files), func(a, b intruder) int {
+		return cmp.Or(cmp.Compare(b.bytes, a.bytes), a.entries[0].Key.Compare(b.entries[0].Key))
+	}) {
+		for _, e := range file.entries {
+			list = append(list, entry{e.Key, e.Ino})
+		}
+	}
+	return list
+}

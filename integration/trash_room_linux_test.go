@@ -1,0 +1,111 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/integration/harness"
+)
+
+// discard puts files of 1 MiB into the trash.
+func (b bin) discard(dir string, files int) {
+	b.t.Helper()
+	b.must(os.Mkdir(dir, 0o755))
+	for i := range files {
+		b.save(filepath.Join(dir, fmt.Sprint(i)), content(uint64(i), mib))
+	}
+	b.must(os.RemoveAll(dir))
+}
+
+// comesBack restores the files of discard, after the leader has had time to drop them.
+func (b bin) comesBack(dir string, files int) {
+	b.t.Helper()
+	<-time.After(6 * time.Second)
+	b.ctl(1, 0, fmt.Sprint(files, " files"), "trash", "restore", dir)
+}
+
+func TestTrashOutlastsAnAbsentDisk(t *testing.T) {
+	harness.Together(t)
+	disks := t.TempDir()
+	b := bin{harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--capacity", "8M"}}), t}
+	for i, p := range b.Peers() {
+		b.must(os.Mkdir(filepath.Join(disks, p.Name()), 0o700))
+		b.ctl(i+1, 0, "", "disk", "add", filepath.Join(disks, p.Name())+":1G")
+	}
+	p, q := b.Peer(1), b.Peer(2)
+	until(t, "the disks count", func() bool { return p.Status().Space.FreeBytes > 500*mib })
+	b.discard(p.Path("a"), 10)
+	b.discard(p.Path("b"), 10)
+	disk := filepath.Join(disks, q.Name())
+	b.must(os.Rename(disk, disk+".away"))
+	until(t, "the disk is missed", func() bool {
+		out, _ := p.Ctl("status")
+		return strings.Contains(out, "is missing")
+	})
+	b.comesBack(p.Path("a"), 10)
+	b.save(p.Path("more than the other disk takes"), content(1, 12*mib))
+
+	q.Terminate() // the disk is mounted late
+	q.Restart()
+	b.must(os.Rename(disk+".away", disk))
+	b.WaitHealthy()
+	b.comesBack(p.Path("b"), 10)
+	b.has(q.Path("b", "9"), content(9, mib))
+}
+
+func TestTrashOutlastsASmallSecondPeer(t *testing.T) {
+	harness.Together(t)
+	b := bin{harness.Start(t, 1, harness.Options{Trash: true}), t}
+	p := b.Peer(1)
+	b.discard(p.Path("removed"), 15)
+	b.save(p.Path("film"), content(1, 40*mib))
+	small := b.AddWithFlags("--capacity", "30M")
+	until(t, "the small peer is full", func() bool { return small.Logged("this peer is full") > 0 })
+	if err := writeSynced(p.Path("new"), content(2, 8*mib)); !errors.Is(err, unix.ENOSPC) {
+		t.Errorf("a write: %v", err)
+	}
+	b.ctl(1, 0, "15 files", "trash", "restore", p.Path("removed"))
+	if small.Logged("warning: the further copies need") != 1 {
+		t.Error("join has not warned")
+	}
+}
+
+func TestTrashUsesTheFreeSpace(t *testing.T) {
+	harness.Together(t)
+	b := bin{harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--capacity", "100M"}}), t}
+	p := b.Peer(1)
+	b.discard(p.Path("thesis"), 20)
+	b.must(os.Mkdir(p.Path("guest"), 0o755))
+	b.ctl(1, 0, "", "quota", "set", p.Path("guest"), "bytes=10M")
+	for i := range 10 { // with the thesis, more than the drive holds
+		b.discard(p.Path("guest", fmt.Sprint(i)), 8)
+	}
+	b.ctl(1, 0, "20 files", "trash", "restore", p.Path("thesis"))
+	if p.Status().Trash.GaveWay == nil || b.Peer(2).Logged("warning: the further") > 0 {
+		t.Errorf("%+v, or join has warned", p.Status().Trash)
+	}
+	f, err := os.Create(p.Path("film"))
+	b.must(err)
+	b.must(unix.Fallocate(int(f.Fd()), 0, 0, 40*mib), f.Close())
+	b.save(p.Path("film"), content(1, 30*mib))
+}
+
+func TestTrashGivesWayToADrain(t *testing.T) {
+	harness.Together(t)
+	b := bin{harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--capacity", "60M"}}), t}
+	p := b.Peer(1)
+	b.ctl(1, 0, "", "layout", "set", p.Mount, "copies=1,policy=least-stored")
+	b.discard(p.Path("old"), 45)
+	b.discard(p.Path("new"), 5)
+	b.save(p.Path("film"), content(1, 20*mib))
+	b.Peer(2).Leave()
+	b.ctl(1, 0, "5 files", "trash", "restore", p.Path("new"))
+	b.has(p.Path("film"), content(1, 20*mib))
+}
