@@ -46,6 +46,7 @@ import (
 //	'r' stage ino                work that is left after a move; for MovedFiles, the offset at which it continues
 //	'N' dir                      the schedule of its snapshots
 //	'Q' dir                      a quota's tree: the tree around it, its usage and its limits
+//	'G' ino                      a file without a name that counts for its quota: session, exempt blocks, tree, blocks
 //	'y' dir                      its tree number changed: how far its entries have followed
 //	'j' data parity peers        histogram: stripes of this shape on this set of peers, and blocks per shard
 //	'S'                          the numbers of the last and of the newest snapshot

@@ -93,6 +93,9 @@ func (Part) Event(tx state.Tx, c state.Context, e state.Event) (any, error) {
 		if _, err = a.endDelegation(EndDelegation{Session: e.Session}); err == nil {
 			_, err = a.endLocks(EndLocks{Session: e.Session})
 		}
+		if err == nil {
+			err = a.endNameless(e.Session)
+		}
 	case state.MembersChanged:
 		err = a.membersChanged(e.Members)
 	}
@@ -140,6 +143,7 @@ type node struct {
 
 	counted        portion // before the op
 	links          uint32  // likewise
+	nameless       bool    // likewise: it was a file without a name, below a quota
 	trashBlocksWas uint64  // before the op
 }
 
@@ -216,7 +220,7 @@ func (a *apply) loadNode(ino Ino) (*node, error) {
 	if err != nil || !ok {
 		return nil, err
 	}
-	n := &node{Inode: in, links: in.Nlink}
+	n := &node{Inode: in, links: in.Nlink, nameless: in.Type == File && in.Nlink == 0 && in.Tree != 0}
 	n.counted = n.portion()
 	n.trashBlocksWas = in.trashBlocks()
 	a.nodes = append(a.nodes, n)

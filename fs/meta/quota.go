@@ -18,7 +18,8 @@ const (
 	SameLimit = -2 // in SetQuota: the limit stays
 )
 
-// Quota is the limits of a directory, and the usage of all inodes below it that have a name.
+// Quota is the limits of a directory, and the usage of all inodes below it that have a name. Bytes includes
+// the files of CountNameless.
 type Quota struct {
 	Dir                Ino
 	Bytes, Files       int64 // Bytes counts blocks, like Inode.Blocks; Files counts inodes of all types
@@ -127,6 +128,11 @@ func (a *apply) movePortion(from, to portion) error {
 // countTrees updates the usage of the trees for all inodes that the op has changed. It runs before they are written.
 func (a *apply) countTrees() error {
 	for _, n := range a.nodes {
+		if n.nameless {
+			if err := a.followNameless(n); err != nil {
+				return err
+			}
+		}
 		if n.Tree == 0 && n.counted.tree == 0 {
 			continue
 		}
@@ -150,7 +156,7 @@ func (a *apply) countTrees() error {
 		var err error
 		switch {
 		case t.quotaTree == t.was || a.tried:
-		case t.files == 0 && !t.limited():
+		case t.files == 0 && t.blocks == 0 && !t.limited():
 			err = a.tx.Delete(treeKey(t.dir))
 		default:
 			err = a.tx.Set(treeKey(t.dir), t.encode())

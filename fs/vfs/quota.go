@@ -29,15 +29,18 @@ const (
 
 // charges is the account of this mount's writes below directories with a limit on bytes.
 type charges struct {
-	turn    chan struct{} // a lock for settling
-	settled atomic.Uint64 // how often charges were lowered; changed under mu
-	newest  atomic.Pointer[knownQuotas]
+	turn     chan struct{} // a lock for settling
+	settled  atomic.Uint64 // how often charges were lowered; changed under mu
+	unlogged atomic.Uint64 // changes of files without a name that the log index may not show
+	newest   atomic.Pointer[knownQuotas]
 
 	mu    sync.Mutex
 	files map[meta.Ino]*charge
 	dirs  map[meta.Ino]int64 // sums, by the directory with the quota
 	total int64
 	fresh int64 // since the last settling began
+
+	nameless map[meta.Ino]*nameless
 }
 
 // charge is the account of one file.
@@ -48,7 +51,8 @@ type charge struct {
 }
 
 func newCharges() charges {
-	return charges{turn: make(chan struct{}, 1), files: map[meta.Ino]*charge{}, dirs: map[meta.Ino]int64{}}
+	return charges{turn: make(chan struct{}, 1), files: map[meta.Ino]*charge{}, dirs: map[meta.Ino]int64{},
+		nameless: map[meta.Ino]*nameless{}}
 }
 
 // change adds bytes to a charge. The caller holds mu.
@@ -101,12 +105,16 @@ func (f *FS) written(ino meta.Ino, bytes int64) {
 	}
 	c.mu.Unlock()
 	if due {
-		f.tasks.run(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), logWaitMax)
-			defer cancel()
-			_ = f.settle(ctx, nil) // after an error the charges stay, and a later write settles them
-		})
+		f.settleLater()
 	}
+}
+
+func (f *FS) settleLater() {
+	f.tasks.run(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), logWaitMax)
+		defer cancel()
+		_ = f.settle(ctx, nil) // after an error the charges stay, and a later write settles them
+	})
 }
 
 // chargeWrite returns fault.Quota unless the quotas of n have room for a write; off may be AtEnd. Otherwise it returns
@@ -187,9 +195,11 @@ func (f *FS) settleCrowded(ctx context.Context, try int) error {
 // byteQuotas returns the quotas that limit the bytes of n.
 func (f *FS) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err error) {
 	var index uint64
+	unlogged := f.charges.unlogged.Load()
 	if f.o.Applied != nil {
 		index = f.o.Applied()
-		if known := n.quotas.Load(); known != nil && known.index == index {
+		known := n.quotas.Load()
+		if known != nil && known.index == index && (known.unlogged == unlogged || len(known.list) == 0) {
 			return known.list, nil
 		}
 	}
@@ -198,28 +208,33 @@ func (f *FS) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err 
 		if st, err = v.Stat(n.ino); err == nil {
 			quotas, err = v.QuotasOf(st)
 		}
+		quotas = slices.DeleteFunc(quotas, func(q meta.Quota) bool { return q.MaxBytes == meta.NoLimit })
+		if len(quotas) > 0 && st.Nlink == 0 {
+			err = f.noteNameless(v, st, quotas)
+		}
 		return err
 	})
 	if err != nil && !errors.Is(err, fault.NotExist) { // the flush reports a file that is gone
 		return nil, err
 	}
-	quotas = slices.DeleteFunc(quotas, func(q meta.Quota) bool { return q.MaxBytes == meta.NoLimit })
-	known := &knownQuotas{index, st.Tree, quotas}
+	known := &knownQuotas{index, unlogged, st.Tree, quotas}
 	n.quotas.Store(known)
-	f.charges.newest.Store(known)
+	if st.Nlink > 0 {
+		f.charges.newest.Store(known)
+	}
 	return quotas, nil
 }
 
 // knownQuotas is the result of byteQuotas at a log index.
 type knownQuotas struct {
-	index uint64
-	tree  meta.Ino
-	list  []meta.Quota
+	index, unlogged uint64
+	tree            meta.Ino
+	list            []meta.Quota
 }
 
 // inheritQuotas saves a new file the reading of its quotas, if the last file has had the same.
 func (f *FS) inheritQuotas(n *node, st meta.Inode) {
-	if known := f.charges.newest.Load(); known != nil && known.tree == st.Tree {
+	if known := f.charges.newest.Load(); known != nil && known.tree == st.Tree && st.Nlink > 0 {
 		n.quotas.Store(known)
 	}
 }
@@ -260,10 +275,14 @@ func (f *FS) settle(ctx context.Context, flush func(*charge) bool) (failed error
 		refunds[i].bytes -= min(r.bytes, f.growth(n))
 		f.unpin(n)
 	}
+	news := f.namelessNews(true)
 	if f.delegations != nil {
 		if err := f.delegations.WaitLogged(ctx); err != nil {
 			return err
 		}
+	}
+	if err := f.countNameless(ctx, news); err != nil {
+		return err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -33,6 +33,7 @@ func (f *FS) Run(ctx context.Context) error {
 		case <-idle.C:
 			f.flushIdle(f.o.Now())
 			f.checkSpace()
+			f.checkNameless()
 			if f.locks.anyUnlocks() {
 				f.tasks.run(f.sendQueuedUnlocks)
 			}

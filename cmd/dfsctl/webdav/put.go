@@ -105,12 +105,16 @@ func (q *request) put() error {
 		return err
 	}
 	defer d.discard()
+	// Finder sends chunks, and their sum in this header.
+	want, wantErr := strconv.ParseInt(h.Get("X-Expected-Entity-Length"), 10, 64)
+	if err := checkRoom(d.File, max(want, q.r.ContentLength)); err != nil {
+		return err
+	}
 	size, err := pump(d, q.r.Body)
 	if err != nil {
 		return err
 	}
-	// Finder sends chunks, and their sum in this header.
-	if want, err := strconv.ParseInt(h.Get("X-Expected-Entity-Length"), 10, 64); err == nil && size != want {
+	if wantErr == nil && size != want {
 		return badRequest("the upload is not as long as announced")
 	}
 	modified, dated := parseTime(h.Get("X-OC-Mtime")) // of ownCloud, which rclone and phone apps speak

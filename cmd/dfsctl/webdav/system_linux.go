@@ -57,6 +57,22 @@ func exclude(f *os.File) error {
 	return err
 }
 
+// checkRoom fails if so many bytes will not fit into a new file. They would push files out of the trash in vain.
+func checkRoom(f *os.File, bytes int64) error {
+	if bytes < 1<<20 {
+		return nil // not worth a request
+	}
+	if available, _, err := spaceOf(f); err != nil || bytes <= int64(available) {
+		return nil // the writes report errors
+	}
+	// Unlike statfs, this knows of the latest removals.
+	err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, bytes)
+	if err == unix.EDQUOT || err == unix.ENOSPC || err == unix.EFBIG {
+		return err
+	}
+	return nil
+}
+
 func spaceOf(dir *os.File) (available, used uint64, err error) {
 	var st unix.Statfs_t
 	err = unix.Fstatfs(int(dir.Fd()), &st)

@@ -30,6 +30,8 @@ func syncOpen(*os.File) error { return nil }
 
 func exclude(*os.File) error { return nil }
 
+func checkRoom(*os.File, int64) error { return nil }
+
 func spaceOf(*os.File) (available, used uint64, err error) { return 0, 0, errors.ErrUnsupported }
 
 func propertiesOf(*os.File) ([]byte, error) { return nil, nil }

@@ -1,0 +1,140 @@
+package meta
+
+import (
+	"dfs/cluster/level"
+	"dfs/fs/acl"
+	"dfs/net/wire"
+)
+
+// CountNameless says which files without a name count for their quotas. Only a mount knows which of a file's bytes were
+// written after its removal, and when it is closed. A file counts until then, or until it gets a name, or the session
+// ends. The op skips files that have a name or are gone.
+type CountNameless struct {
+	Open   []Growing // at most NamelessMax
+	Closed []Ino     // likewise
+}
+
+// Growing is a file without a name that a program writes to.
+type Growing struct {
+	Ino    Ino
+	Exempt uint64 // the blocks that it had when it lost its name
+}
+
+// NamelessMax is the longest list in a CountNameless. It is part of the format.
+const NamelessMax = 256
+
+func (CountNameless) kind() *kind { return countNamelessOp }
+
+var countNamelessOp = describe(spec[CountNameless]{
+	number: 91, name: "count files without a name", level: level.Homes, Traits: upkeep,
+	sender: users, userMay: (*apply).mayCountNameless,
+	fields: func(f *wire.Fields, o *CountNameless) {
+		wire.List(f, &o.Open, NamelessMax, func(g *Growing) {
+			wire.Uints(f, &g.Ino)
+			wire.Uints(f, &g.Exempt)
+		})
+		wire.List(f, &o.Closed, NamelessMax, func(ino *Ino) { wire.Uints(f, ino) })
+	},
+	apply: plain((*apply).countNameless),
+})
+
+// growth is the stored record of a Growing file.
+type growth struct {
+	session, exempt uint64
+	counted         portion
+}
+
+func growthKey(ino Ino) []byte { return be(prefix('G'), uint64(ino)) }
+
+func readGrowth(r reader, ino Ino) (g growth, there bool, err error) {
+	b, there, err := r.Get(growthKey(ino))
+	if err != nil || !there {
+		return g, false, err
+	}
+	d := wire.NewReader(b)
+	g = growth{d.Uint(), d.Uint(), portion{tree: Ino(d.Uint()), blocks: int64(d.Uint())}}
+	return g, true, corrupt("file without a name", d.Done())
+}
+
+func (a *apply) countNameless(op CountNameless) error {
+	for _, file := range op.Open {
+		n, err := a.peek(file.Ino)
+		if err != nil {
+			return err
+		}
+		_, there, err := readGrowth(a.tx, file.Ino)
+		if err == nil && !there && n.Type == File && n.Nlink == 0 && n.Tree != 0 {
+			err = a.countGrowth(&n, growth{session: a.c.Session, exempt: file.Exempt})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return a.closeNameless(a.c.Session, op.Closed)
+}
+
+// closeNameless ends the counting of those files for which a session has begun it.
+func (a *apply) closeNameless(session uint64, files []Ino) error {
+	for _, ino := range files {
+		g, there, err := readGrowth(a.tx, ino)
+		if err == nil && there && g.session == session {
+			err = a.endGrowth(ino, g)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// endNameless follows the end of a session. Files beyond NamelessMax count until they are reaped.
+func (a *apply) endNameless(session uint64) error {
+	var files []Ino
+	err := a.tx.Scan(prefix('G'), nil, func(k, b []byte) bool {
+		if wire.NewReader(b).Uint() == session {
+			files = append(files, Ino(number(k, 2)))
+		}
+		return len(files) < NamelessMax
+	})
+	if err != nil {
+		return err
+	}
+	return a.closeNameless(session, files)
+}
+
+// followNameless updates the count of a file that had no name before the op.
+func (a *apply) followNameless(n *node) error {
+	g, there, err := readGrowth(a.tx, n.Ino)
+	switch {
+	case err != nil || !there:
+		return err
+	case n.gone || n.Nlink > 0:
+		return a.endGrowth(n.Ino, g)
+	}
+	return a.countGrowth(&n.Inode, g)
+}
+
+func (a *apply) countGrowth(n *Inode, g growth) error {
+	now := portion{tree: n.Tree, blocks: int64(n.Blocks - min(n.Blocks, g.exempt))}
+	if err := a.movePortion(g.counted, now); err != nil || now == g.counted {
+		return err
+	}
+	return a.tx.Set(growthKey(n.Ino), appendUints(nil, g.session, g.exempt, uint64(now.tree), uint64(now.blocks)))
+}
+
+func (a *apply) endGrowth(ino Ino, g growth) error {
+	if err := a.movePortion(g.counted, portion{}); err != nil {
+		return err
+	}
+	return a.tx.Delete(growthKey(ino))
+}
+
+// mayCountNameless permits the counting of the files that the sender may write to.
+func (a *apply) mayCountNameless(op CountNameless) (bool, error) {
+	for _, file := range op.Open {
+		if ok, err := a.open(file.Ino, acl.MayWrite); err != nil || !ok {
+			return false, err
+		}
+	}
+	return true, nil
+}

@@ -1,0 +1,104 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+// nameless is an open file without a name that this mount has written to, below a quota. Its writes are charged like
+// all others. Before the charges are lowered, the log is asked to count the file. So a short-lived one costs no op.
+type nameless struct {
+	exempt  uint64 // see meta.Growing
+	asked   bool   // the log may count it
+	counted bool   // it does, as long as the following session lasts
+	session uint64
+	refused bool // the log cannot count it, usually because of older peers; its bytes then limit only its own writes
+}
+
+// noteNameless remembers a file without a name before its first write. It adds the bytes that the log has refused to
+// count to the quotas.
+func (f *FS) noteNameless(v meta.View, st meta.Inode, quotas []meta.Quota) (err error) {
+	file := &nameless{}
+	if st.Parent == 0 { // it had a name
+		file.exempt, err = f.blocksOf(v, st)
+	}
+	c := &f.charges
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if known := c.nameless[st.Ino]; known == nil && err == nil {
+		c.nameless[st.Ino] = file
+	} else if known != nil && known.refused {
+		for i := range quotas {
+			quotas[i].Bytes += int64(st.Blocks-min(st.Blocks, known.exempt)) * blockstore.Size
+		}
+	}
+	return err
+}
+
+// namelessNews returns what the log must learn. With again, that includes the counted files that were written since:
+// the mount that had asked first may have closed them.
+func (f *FS) namelessNews(again bool) (op meta.CountNameless) {
+	c := &f.charges
+	c.mu.Lock()
+	files := slices.Collect(maps.Keys(c.nameless))
+	c.mu.Unlock()
+	if len(files) == 0 {
+		return op
+	}
+	open := f.Opened()
+	slices.Sort(open)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, ino := range files {
+		_, isOpen := slices.BinarySearch(open, ino)
+		switch file := c.nameless[ino]; {
+		case file == nil:
+		case !isOpen && file.asked:
+			op.Closed = append(op.Closed, ino)
+		case !isOpen:
+			delete(c.nameless, ino)
+		case !file.counted || file.session != f.session.Load() || again && c.files[ino] != nil:
+			op.Open, file.asked = append(op.Open, meta.Growing{Ino: ino, Exempt: file.exempt}), true
+		}
+	}
+	return op
+}
+
+// countNameless tells the log the news. The caller has the turn to settle, and the log has all queued ops.
+func (f *FS) countNameless(ctx context.Context, news meta.CountNameless) error {
+	c, session := &f.charges, f.session.Load()
+	for len(news.Open)+len(news.Closed) > 0 {
+		op := meta.CountNameless{Open: news.Open[:min(len(news.Open), meta.NamelessMax)],
+			Closed: news.Closed[:min(len(news.Closed), meta.NamelessMax)]}
+		news.Open, news.Closed = news.Open[len(op.Open):], news.Closed[len(op.Closed):]
+		_, err := f.store.Apply(ctx, op)
+		refused := errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission)
+		if err != nil && !refused {
+			return err
+		}
+		c.mu.Lock()
+		for _, g := range op.Open {
+			file := c.nameless[g.Ino]
+			file.counted, file.session, file.refused = true, session, refused
+		}
+		for _, ino := range op.Closed {
+			delete(c.nameless, ino)
+		}
+		c.mu.Unlock()
+		c.unlogged.Add(1)
+	}
+	return nil
+}
+
+// checkNameless lets other mounts see such files, and their end.
+func (f *FS) checkNameless() {
+	if news := f.namelessNews(false); len(news.Open)+len(news.Closed) > 0 && len(f.charges.turn) == 0 {
+		f.settleLater()
+	}
+}
