@@ -269,6 +269,7 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs
 		drop(refs, ino)
 		return Entry{}, err
 	}
+	f.charges.named(ino)
 	lease := f.coh.Lease()
 	e := f.named(dir, name, res.Inode)
 	a, err := f.overlay(ctx, Attr{Inode: e.Inode}, res.Index) // may wait

@@ -209,11 +209,13 @@ func (f *FS) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err 
 			quotas, err = v.QuotasOf(st)
 		}
 		quotas = slices.DeleteFunc(quotas, func(q meta.Quota) bool { return q.MaxBytes == meta.NoLimit })
-		if len(quotas) > 0 && st.Nlink == 0 {
-			err = f.noteNameless(v, st, quotas)
-		}
 		return err
 	})
+	if len(quotas) > 0 && st.Nlink == 0 {
+		err = f.noteNameless(st, quotas)
+	} else if len(quotas) > 0 {
+		f.charges.named(n.ino)
+	}
 	if err != nil && !errors.Is(err, fault.NotExist) { // the flush reports a file that is gone
 		return nil, err
 	}

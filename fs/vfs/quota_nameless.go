@@ -23,10 +23,18 @@ type nameless struct {
 
 // noteNameless remembers a file without a name before its first write. It adds the bytes that the log has refused to
 // count to the quotas.
-func (f *FS) noteNameless(v meta.View, st meta.Inode, quotas []meta.Quota) (err error) {
+func (f *FS) noteNameless(st meta.Inode, quotas []meta.Quota) (err error) {
 	file := &nameless{}
-	if st.Parent == 0 { // it had a name
-		file.exempt, err = f.blocksOf(v, st)
+	for again := st.Parent == 0; again && err == nil; { // it had a name
+		merges := f.merged.of(st.Ino)
+		err = f.newest(func(v meta.View) error {
+			now, err := v.Stat(st.Ino)
+			if err == nil {
+				file.exempt, err = f.blocksOf(v, now)
+			}
+			return err
+		})
+		again = merges != f.merged.of(st.Ino)
 	}
 	c := &f.charges
 	c.mu.Lock()
@@ -39,6 +47,13 @@ func (f *FS) noteNameless(v meta.View, st meta.Inode, quotas []meta.Quota) (err 
 		}
 	}
 	return err
+}
+
+// named forgets a file that has a name again. The log has ended its counting.
+func (c *charges) named(ino meta.Ino) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.nameless, ino)
 }
 
 // namelessNews returns what the log must learn. With again, that includes the counted files that were written since:
@@ -84,8 +99,9 @@ func (f *FS) countNameless(ctx context.Context, news meta.CountNameless) error {
 		}
 		c.mu.Lock()
 		for _, g := range op.Open {
-			file := c.nameless[g.Ino]
-			file.counted, file.session, file.refused = true, session, refused
+			if file := c.nameless[g.Ino]; file != nil {
+				file.counted, file.session, file.refused = true, session, refused
+			}
 		}
 		for _, ino := range op.Closed {
 			delete(c.nameless, ino)
