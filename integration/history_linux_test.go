@@ -203,3 +203,20 @@ func TestDifferentHistoryOfAMinority(t *testing.T) {
 		})
 	}
 }
+
+// A restored peer that was no majority is merely behind, and its first start succeeds.
+func TestRestoredFollowerCatchesUp(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Trash: true})
+	follower, tax := c.Peer(2), series{"tax", 10}
+	restore := backUpPeers(t, c, follower)
+	tax.write(t, follower)
+	restore(func(p *harness.Peer) {
+		if p == follower {
+			p.Terminate()
+		}
+	})
+	follower.Restart()
+	c.WaitHealthy()
+	tax.aloneIn(t, follower.Mount)
+}

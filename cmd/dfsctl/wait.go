@@ -67,7 +67,8 @@ func within(ctx context.Context, timeout time.Duration) (context.Context, contex
 	return context.WithTimeout(ctx, timeout)
 }
 
-// waitFor asks the daemon to wait for a state. If no daemon answers, it tries again until the time is over.
+// waitFor asks the daemon to wait for a state. If no daemon answers, or it ends meanwhile, waitFor tries again until
+// the time is over.
 func waitFor(ctx context.Context, client *admin.Client, what, path string, timeout time.Duration) error {
 	ctx, cancel := within(ctx, timeout)
 	defer cancel()
@@ -80,7 +81,10 @@ func waitFor(ctx context.Context, client *admin.Client, what, path string, timeo
 		}
 		_, err := client.Status(ctx)
 		if err == nil {
-			if err = client.Wait(ctx, what, path, left); fault.KindOf(err) != fault.Unreachable {
+			asked := time.Now()
+			err = client.Wait(ctx, what, path, left)
+			restarts := fault.KindOf(err) == fault.Timeout && (left == 0 || time.Since(asked) < left)
+			if fault.KindOf(err) != fault.Unreachable && !restarts {
 				return err
 			}
 		}
