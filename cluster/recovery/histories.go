@@ -285,7 +285,11 @@ func (h *Histories) serving() []string {
 // "" if there is no such problem.
 func (h *Histories) problem() (why, next string) {
 	others := h.admins(h.different())
-	if len(others) == 0 || !h.stopped && !h.e.State.Group.Status().Leader.IsZero() {
+	if len(others) == 0 {
+		return "", ""
+	}
+	if st := h.e.State.Group.Status(); !h.stopped && !h.e.OwnLog.Lost.Load() &&
+		(!st.Leader.IsZero() || len(st.Voters) < 3) { // it goes on, or is about to stop
 		return "", ""
 	}
 	why = fmt.Sprintf("this peer and %s have different histories, as after the restore of a machine from a backup",

@@ -189,7 +189,8 @@ for a peer whose history differs from that of the peers that serve the drive.
 
 Without --yes it changes nothing. It shows the changes that only this peer has. With --yes it moves these changes to
 a separate directory in the data directory, and makes the peer a member of the others' cluster again. The peer's
-copies of files are used again. None of them is deleted as long as that directory exists.`,
+copies of files are used again. Those of files that the other drive never had stay as long as that directory
+exists. Those of files that it has deleted or changed are freed: to keep them, run "dfsd salvage" first.`,
 		Args: cobra.NoArgs,
 	}
 	yes := c.Flags().Bool("yes", false, "rejoin the cluster")
