@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"dfs/cluster/admin"
 	"dfs/integration/harness"
 )
 
@@ -193,6 +194,10 @@ func TestDifferentHistoryOfAMinority(t *testing.T) {
 			photos.write(t, first)
 			until(t, "the others name the way out", func() bool {
 				return strings.Contains(first.Status().Cluster.Reason, "different history; `dfsctl cluster rejoin`")
+			})
+			until(t, "they do not count on its copies", func() bool {
+				return slices.ContainsFunc(first.Status().Peers,
+					func(p admin.PeerStatus) bool { return p.State == "dead" })
 			})
 			clusterCommand(t, last, "rejoin")
 			c.WaitHealthy()

@@ -226,7 +226,7 @@ func (n *Node) openGossip() (err error) {
 	n.presence.Gossip, err = gossip.New(gossip.Options{
 		Self:     n.id.ID(),
 		Packets:  n.port.Packets,
-		Key:      identity.GossipKey(n.id.Secret, n.id.Epoch),
+		Key:      n.epochs.Histories.GossipKey(),
 		Members:  n.roster.Everyone,
 		Addrs:    n.roster.AddrsOf,
 		At:       n.net.At,
