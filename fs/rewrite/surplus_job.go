@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	surplusAfter = time.Hour       // default of Options.SurplusAfter: a member that has returned may leave again
-	surplusEvery = 2 * time.Second // a drained peer is emptied while its data is copied
+	surplusAfter = time.Hour        // default of Options.SurplusAfter: a member that has returned may leave again
+	surplusEvery = 2 * time.Second  // a drained peer is emptied while its data is copied
+	eagerFor     = 20 * time.Second // so long at least, fruitless walks follow each other without a rest
 )
 
 // surplus is the memory of surplusJob.
@@ -24,11 +25,14 @@ type surplus struct {
 	calm  time.Duration
 	since time.Time // since when everything has been well; zero: it is not
 	names aligner
+	every time.Duration // of the steps
+	idle  int           // walks in a row that have thinned nothing
 }
 
 // surplusJob deletes surplus copies, and aligns shared extents when there are none.
 func (j *Jobs) surplusJob() job.Job {
 	s := &surplus{Jobs: j, calm: cmp.Or(j.o.SurplusAfter, surplusAfter)}
+	s.every = min(max(s.calm/4, job.Often), surplusEvery)
 	s.names = aligner{
 		log: j.log, align: j.rw.Align, calm: s.calm,
 		known: func() (state.Balancing, error) { return fact(j, state.View.Balancing) },
@@ -38,7 +42,7 @@ func (j *Jobs) surplusJob() job.Job {
 		},
 	}
 	return job.Job{
-		Name: "surplus copies", Every: min(max(s.calm/4, job.Often), surplusEvery), Level: level.Absences, Early: true,
+		Name: "surplus copies", Every: s.every, Level: level.Absences, Early: true,
 		Step: func(ctx context.Context) (job.Result, error) { return s.step(ctx), nil },
 		Begin: func() {
 			s.since = time.Time{}
@@ -69,9 +73,7 @@ func (s *surplus) step(ctx context.Context) job.Result {
 		if n > 0 || err != nil && ctx.Err() == nil {
 			s.log.Info("deleted surplus copies", "extents", n, "err", err)
 		}
-		if n == 0 {
-			return job.Fruitless
-		}
+		return s.walked(n)
 	case calm:
 		s.names.pass(ctx, time.Now())
 	}
@@ -134,7 +136,16 @@ func (s *surplus) empty(ctx context.Context, drained []cluster.PeerID) job.Resul
 	if n > 0 || err != nil && ctx.Err() == nil {
 		s.log.Info("deleted the copies of drained peers", "extents", n, "err", err)
 	}
-	if n == 0 {
+	return s.walked(n)
+}
+
+// walked returns the result of a walk that has thinned so many extents. The first fruitless walks are repeated soon,
+// because the bad copies that the gate has found are being healed.
+func (s *surplus) walked(thinned int) job.Result {
+	if s.idle++; thinned > 0 {
+		s.idle = 0
+	}
+	if s.idle > int(eagerFor/s.every) {
 		return job.Fruitless
 	}
 	return job.More
