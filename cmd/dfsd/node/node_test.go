@@ -76,7 +76,7 @@ func (l *live) until(what string, ok func() bool) {
 	l.t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	late := time.After(30 * time.Second)
+	late := time.After(2 * time.Minute) // a job may rest for a minute
 	for !ok() {
 		select {
 		case <-tick.C:
