@@ -7,11 +7,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"dfs/cluster/admin"
 	"dfs/integration/harness"
 )
 
@@ -88,6 +90,32 @@ func TestStoringPeerOnAThinLink(t *testing.T) {
 	thin.Leave()
 	mustHaveBytes(t, server.Path("own", "file"), data)
 	mustNotLog(t, c, "put failed", "flush failed")
+}
+
+// One of three peers is on 2 Mbit/s. Writes do without it, unless they need three copies: then even through a relay.
+func TestThirdPeerOnAThinLink(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 3, harness.Options{Trash: true, Net: true, Copies: 2})
+	writer, thin := c.Peer(1), c.Peer(3)
+	thin.Shape(2)
+	must(t, writeSynced(writer.Path("two"), content(1, 48<<20)))
+	if got := thin.Received(); got > 12<<20 { // half of its share
+		t.Errorf("the write has waited for %d bytes on the thin link", got)
+	}
+	harness.Copies(t, writer, "two", 2)
+
+	must(t, os.Mkdir(writer.Path("three"), 0o755))
+	if out, code := writer.Ctl("layout", "set", writer.Path("three"), "copies=3"); code != 0 {
+		t.Fatal(out)
+	}
+	c.Cut(1, 3)
+	until(t, "the link is relayed", func() bool {
+		return slices.ContainsFunc(writer.Status().Peers, func(p admin.PeerStatus) bool {
+			return p.Name == thin.Name() && p.Link == "relayed" && p.State == "alive"
+		})
+	})
+	must(t, writeSynced(writer.Path("three", "file"), content(2, thinBytes())))
+	harness.Copies(t, writer, "three", 3)
 }
 
 // Several tasks share a link of 2 Mbit/s, so that each part of their output takes many seconds.
