@@ -30,7 +30,7 @@ func TestBusyDiskIsNoFault(t *testing.T) {
 		go func() {
 			var err error
 			for n := 0; err == nil && len(other) == 0; n++ {
-				err = writeSynced(p.Path(fmt.Sprint(p.Name(), "-", n)), content(uint64(n), 64<<10))
+				err = ddSynced(p.Path(fmt.Sprint(p.Name(), "-", n)), content(uint64(n), 600<<10))
 			}
 			done <- err
 		}()
@@ -42,7 +42,7 @@ func TestBusyDiskIsNoFault(t *testing.T) {
 	harness.Copies(t, c.Peer(1), ".", 2)
 
 	card.Rate.Store(-1)
-	must(t, writeSynced(c.Peer(1).Path("beside a hung disk"), content(1, 64<<10)))
+	must(t, ddSynced(c.Peer(1).Path("beside a hung disk"), content(1, 64<<10)))
 	until(t, "the disk is reported", func() bool {
 		return strings.Contains(c.Peer(1).Status().Cluster.Reason, "disk does not answer")
 	})
@@ -58,7 +58,7 @@ func TestHungFurtherDiskIsAvoidedAndReported(t *testing.T) {
 	c.WaitHealthy()
 	thaw := further.Freeze(t)
 	for n := range 6 {
-		must(t, writeSynced(c.Peer(2-n%2).Path(fmt.Sprint(n)), content(uint64(n), 1<<20)))
+		must(t, ddSynced(c.Peer(2-n%2).Path(fmt.Sprint(n)), content(uint64(n), 1<<20)))
 	}
 	harness.Copies(t, nas, ".", 2)
 	for _, p := range c.Peers() {

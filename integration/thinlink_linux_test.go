@@ -2,6 +2,7 @@ package integration
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -37,6 +38,17 @@ func thinBytes() int {
 	return 2 << 20
 }
 
+// ddSynced is writeSynced in another process. Programs that parallel tests start would inherit a file of this process,
+// and wait for its flush.
+func ddSynced(path string, data []byte) error {
+	cmd := exec.Command("dd", "of="+path, "bs=1M", "iflag=fullblock", "conv=fsync", "status=none")
+	cmd.Stdin = bytes.NewReader(data)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	return nil
+}
+
 func mustHaveBytes(t *testing.T, path string, want []byte) {
 	t.Helper()
 	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
@@ -51,20 +63,16 @@ func TestLaptopOnAThinLink(t *testing.T) {
 	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
 	c.WaitHealthy()
 	up, down := content(1, thinBytes()), content(2, thinBytes())
-	must(t, writeSynced(server.Path("down"), down))
+	must(t, ddSynced(server.Path("down"), down))
 	laptop.Shape(2)
-	f, err := os.Create(laptop.Path("up"))
-	must(t, err)
-	defer f.Close()
-	_, err = f.Write(up)
-	must(t, err)
-	looked := make(chan error, 1)
-	go func() {
-		_, err := os.Stat(server.Path("up"))
-		looked <- err
-	}()
-	must(t, f.Sync())
-	must(t, <-looked)
+	written := make(chan error, 1)
+	go func() { written <- ddSynced(laptop.Path("up"), up) }()
+	until(t, "the file is in the laptop's buffer", func() bool {
+		info, err := os.Stat(laptop.Path("up"))
+		return len(written) > 0 || err == nil && info.Size() >= int64(len(up)/2)
+	})
+	_, err := os.Stat(server.Path("up"))
+	must(t, errors.Join(err, <-written))
 	harness.Copies(t, server, "up", 2)
 	mustHaveBytes(t, server.Path("up"), up)
 	mustHaveBytes(t, laptop.Path("down"), down)
@@ -78,15 +86,14 @@ func TestStoringPeerOnAThinLink(t *testing.T) {
 	server, thin := c.Peer(1), c.Peer(2)
 	thin.Shape(2)
 	data := content(1, thinBytes())
-	must(t, put(thin.Path("both"), data))
-	harness.Shell(t, "/", `sync "$0"`, thin.Path("both"))
+	must(t, ddSynced(thin.Path("both"), data))
 	harness.Copies(t, server, "both", 2)
 
 	must(t, os.Mkdir(thin.Path("own"), 0o755))
 	if out, code := thin.Ctl("layout", "set", thin.Path("own"), "copies=1,policy=local-first"); code != 0 {
 		t.Fatal(out)
 	}
-	must(t, writeSynced(thin.Path("own", "file"), data))
+	must(t, ddSynced(thin.Path("own", "file"), data))
 	thin.Leave()
 	mustHaveBytes(t, server.Path("own", "file"), data)
 	mustNotLog(t, c, "put failed", "flush failed")
@@ -98,7 +105,7 @@ func TestThirdPeerOnAThinLink(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{Trash: true, Net: true, Copies: 2})
 	writer, thin := c.Peer(1), c.Peer(3)
 	thin.Shape(2)
-	must(t, writeSynced(writer.Path("two"), content(1, 48<<20)))
+	must(t, ddSynced(writer.Path("two"), content(1, 48<<20)))
 	if got := thin.Received(); got > 12<<20 { // half of its share
 		t.Errorf("the write has waited for %d bytes on the thin link", got)
 	}
@@ -114,11 +121,11 @@ func TestThirdPeerOnAThinLink(t *testing.T) {
 			return p.Name == thin.Name() && p.Link == "relayed" && p.State == "alive"
 		})
 	})
-	must(t, writeSynced(writer.Path("three", "file"), content(2, thinBytes())))
+	must(t, ddSynced(writer.Path("three", "file"), content(2, thinBytes())))
 	harness.Copies(t, writer, "three", 3)
 }
 
-// Several tasks share a link of 2 Mbit/s, so that each part of their output takes many seconds.
+// A task gets its input over 2 Mbit/s. Then several readers of its output share the link, so each part takes long.
 func TestTasksOverAThinLink(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Trash: true, Net: true})
@@ -126,18 +133,20 @@ func TestTasksOverAThinLink(t *testing.T) {
 		t.Fatal(out)
 	}
 	c.Peer(2).Shape(2)
+	in := content(1, 256<<10)
+	prints := func(args ...string) {
+		cmd := exec.Command(harness.Program("dfsctl"), append([]string{"--data", c.Peer(2).Data}, args...)...)
+		var stderr bytes.Buffer
+		cmd.Stdin, cmd.Stderr = bytes.NewReader(in), &stderr
+		if out, err := cmd.Output(); err != nil || !bytes.Equal(out, in) {
+			t.Errorf("%v: %d bytes, %v: %s", args, len(out), err, &stderr)
+		}
+	}
+	prints("run", "-i", "--", "cat")
+	id := newest(c.Peer(1)).ID
 	var all sync.WaitGroup
-	for n := range uint64(8) {
-		all.Go(func() {
-			in := content(n, 40<<10)
-			cmd := exec.Command(harness.Program("dfsctl"), "--data", c.Peer(2).Data, "run", "-i", "--",
-				"sh", "-c", "cat; head -c 300000 /dev/zero")
-			var stderr bytes.Buffer
-			cmd.Stdin, cmd.Stderr = bytes.NewReader(in), &stderr
-			if out, err := cmd.Output(); err != nil || !bytes.Equal(out, append(in, make([]byte, 300000)...)) {
-				t.Errorf("%d bytes, %v: %s", len(out), err, &stderr)
-			}
-		})
+	for range 9 {
+		all.Go(func() { prints("task", "logs", "--follow", id) })
 	}
 	all.Wait()
 }

@@ -34,6 +34,7 @@ func NewSlowDisk(t testing.TB, size int64) *SlowDisk {
 		t.Fatal(err)
 	}
 	root := &fs.Inode{}
+	syscall.ForkLock.RLock() // the library opens a file in the mount; a child with it would wait for this process
 	server, err := fs.Mount(dir, root, &fs.Options{
 		MountOptions: fuse.MountOptions{DirectMountStrict: true, DisableXAttrs: true},
 		OnAdd: func(ctx context.Context) {
@@ -41,6 +42,7 @@ func NewSlowDisk(t testing.TB, size int64) *SlowDisk {
 			root.AddChild("image", root.NewPersistentInode(ctx, image, fs.StableAttr{}), false)
 		},
 	})
+	syscall.ForkLock.RUnlock()
 	if err != nil {
 		t.Fatal(err)
 	}
