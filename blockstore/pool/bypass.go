@@ -43,7 +43,7 @@ func (s sample) expect(bytes int64, now time.Time) (time.Duration, bool) {
 	return time.Duration(float64(s.took) * max(1, float64(bytes)/float64(s.bytes))), true
 }
 
-// putUnlessSlow is put for drafts that can do without the peer. It gives up if the peer is silent. It returns
+// putUnlessSlow is put for drafts that can do without the peer. It gives up if the peer is gone. It returns
 // errBypassed if there are spares, and the put stands still or is much slower than a put to them would be.
 func (p *Pool) putUnlessSlow(
 	ctx context.Context, peer cluster.PeerID, ds []*draft, withSync bool, spares func() []cluster.PeerID,
@@ -59,9 +59,12 @@ func (p *Pool) putUnlessSlow(
 	var moved atomic.Int64 // since began
 	ctx, cancel := context.WithCancelCause(progress.Observe(ctx, func() { moved.Store(int64(time.Since(began))) }))
 	defer cancel(nil)
-	defer progress.Repeat(p.o.PutTimeout, func() time.Duration {
-		took := time.Since(began)
-		stands := took-time.Duration(moved.Load()) >= p.stretch(patience, peer)
+	defer progress.Repeat(silentFirst, func() time.Duration {
+		took, silent := time.Since(began), p.o.Silent(peer) && p.o.Loaded(peer)
+		if took < p.o.PutTimeout && !silent {
+			return silentPoll
+		}
+		stands := silent || took-time.Duration(moved.Load()) >= p.stretch(patience, peer)
 		if p.bypass(peer, spares(), bytes, took, stands) {
 			cancel(errBypassed)
 			return 0

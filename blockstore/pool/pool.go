@@ -48,6 +48,10 @@ type Options struct {
 	// such a peer does not wait for it. nil: no peer is silent.
 	Silent func(cluster.PeerID) bool
 
+	// Loaded reports whether a peer's silence may come from a full link. Only a request that another peer can serve is
+	// given up then. nil: always false.
+	Loaded func(cluster.PeerID) bool
+
 	// Relayed reports whether a peer is reached by way of a third one. Writes and reads prefer peers that are reached
 	// directly. nil: no peer is relayed.
 	Relayed func(cluster.PeerID) bool
@@ -131,6 +135,9 @@ func New(o Options) *Pool {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.Silent == nil {
 		o.Silent = func(cluster.PeerID) bool { return false }
+	}
+	if o.Loaded == nil {
+		o.Loaded = func(cluster.PeerID) bool { return false }
 	}
 	if o.Relayed == nil {
 		o.Relayed = func(cluster.PeerID) bool { return false }

@@ -16,19 +16,21 @@ const (
 
 var errSilent = fault.New("pool", fault.Timeout, "the peer does not answer")
 
-// unlessSilent returns a context that ends when ctx ends or peer is found to be silent, and a function that releases
-// it.
+// gone reports whether a peer is silent, and no full link explains that.
+func (p *Pool) gone(peer cluster.PeerID) bool { return p.o.Silent(peer) && !p.o.Loaded(peer) }
+
+// unlessSilent returns a context that ends when ctx ends or peer is gone, and a function that releases it.
 func (p *Pool) unlessSilent(ctx context.Context, peer cluster.PeerID) (context.Context, func()) {
 	if peer == p.o.Self {
 		return ctx, func() {}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	if p.o.Silent(peer) {
+	if p.gone(peer) {
 		cancel(errSilent)
 		return ctx, func() {}
 	}
 	stop := progress.Repeat(silentFirst, func() time.Duration {
-		if p.o.Silent(peer) {
+		if p.gone(peer) {
 			cancel(errSilent)
 			return 0
 		}

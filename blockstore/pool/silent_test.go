@@ -60,6 +60,24 @@ func TestWriteDoesNotWaitForSilentPeer(t *testing.T) {
 	}
 }
 
+// The silence of a peer behind a full link costs no copy. A spare takes over at once, or else the write waits.
+func TestSilenceOfAFullLinkCostsNoCopy(t *testing.T) {
+	for peers, want := range map[int]time.Duration{2: 3 * time.Second, 3: silentFirst} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(peers, 1, func(o *Options) { o.Loaded = func(cluster.PeerID) bool { return true } })
+			r.peers[peers-1].Stored = 1 << 29
+			r.stores[1].set(takes("put", 3*time.Second))
+			time.AfterFunc(time.Millisecond, func() { r.silent.Store(true) })
+			start := time.Now()
+			x, err := r.Write(t.Context(), blocks(8, 1), blockstore.Note{},
+				placement.Layout{Copies: 2, Policy: placement.LeastStored})
+			if err != nil || x[0].Degraded || time.Since(start) != want {
+				t.Errorf("%d peers: %+v, %v after %v", peers, x, err, time.Since(start))
+			}
+		})
+	}
+}
+
 // A write waits even for a silent peer if no other can take the bytes, because the peer may answer again.
 func TestWriteWaitsForLastPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -17,7 +17,9 @@ const (
 )
 
 // slow reports whether a peer or its link is slower than the time limits assume.
-func (p *Pool) slow(peer cluster.PeerID) bool { return p.o.Delay(peer) > latency.Usual }
+func (p *Pool) slow(peer cluster.PeerID) bool {
+	return p.o.Delay(peer) > latency.Usual || p.o.Loaded(peer)
+}
 
 // stretch stretches a time limit for a request to peer.
 func (p *Pool) stretch(limit time.Duration, peer cluster.PeerID) time.Duration {

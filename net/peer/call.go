@@ -144,6 +144,8 @@ func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) an
 
 	o, err := c.net.encode(wire.Header{Type: wire.Request, Kind: req.Kind(), ID: id, Wait: waitUntil(deadline)}, req)
 	if err == nil {
+		c.link.sending.Add(o.bytes)
+		defer c.link.sending.Add(-o.bytes)
 		err = c.send(ctx, o)
 	}
 	if err != nil {

@@ -20,15 +20,17 @@ import (
 
 // link holds the connections that this side dials to one peer: one pipe for control, and some for bulk.
 type link struct {
-	control pipe
-	bulk    [bulkConns]pipe
-	turn    atomic.Uint32 // selects the next bulk pipe
-	rtt     atomic.Int64  // smoothed round-trip time in nanoseconds
-	least   atomic.Int64  // see Net.Distance
-	pings   latency.Delay
-	at      atomic.Value // string: the address that answered last
-	used    atomic.Bool  // since the last tick
-	asking  atomic.Int32 // calls in progress
+	control  pipe
+	bulk     [bulkConns]pipe
+	turn     atomic.Uint32 // selects the next bulk pipe
+	rtt      atomic.Int64  // smoothed round-trip time in nanoseconds
+	least    atomic.Int64  // see Net.Distance
+	pings    latency.Delay
+	at       atomic.Value // string: the address that answered last
+	used     atomic.Bool  // since the last tick
+	asking   atomic.Int32 // calls in progress
+	sending  atomic.Int64 // bytes of their requests
+	fetching atomic.Int64 // bytes of their answers that have begun to arrive
 }
 
 // pipe keeps one connection to a peer. It dials when a call or notice needs the connection, and again after the
@@ -187,7 +189,7 @@ func (p *pipe) get(ctx context.Context) (*conn, error) {
 	}
 	var limit <-chan time.Time
 	if briefly {
-		timer := time.NewTimer(latency.Stretch(redialWait, p.link.delay()))
+		timer := time.NewTimer(latency.Stretch(redialWait, p.net.orCongested(p.link.delay())))
 		defer timer.Stop()
 		limit = timer.C
 	}
@@ -237,7 +239,9 @@ func (p *pipe) look() (c *conn, dial <-chan struct{}, briefly bool, err error) {
 		}
 		p.dial, p.began, p.wanted = done, p.net.clock(), by
 	}
-	return nil, p.dial, p.fails > 0 || live, nil
+	// A bulk connection falls silent with its control connection. That one is up again, so this dial will succeed.
+	revived := p.lead != nil && silent(p.failed)
+	return nil, p.dial, p.fails > 0 && !revived || live, nil
 }
 
 // peek returns the live connection or nil. Like get, it starts a dial if necessary.

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/cluster"
 	"dfs/net/latency"
 	"dfs/net/progress"
 	"dfs/net/wire"
@@ -22,6 +23,7 @@ const (
 const (
 	arrivingBytes = 512 // in one tick; more than pings and receipts, and less than a full packet
 	crawlTicks    = 4
+	loadBytes     = 512 << 10 // on their way at once may fill a link
 
 	// A full link drops and delays pings before they can measure that. So for congestedFor after a frame has crawled,
 	// the limits of all connections are at least those for congestedDelay.
@@ -132,6 +134,23 @@ func (c *conn) withReceipts(ctx context.Context, id uint64) context.Context {
 func (n *Net) congested() bool {
 	at := n.crawled.Load()
 	return at != 0 && time.Duration(n.clock()-at) < congestedFor
+}
+
+// loaded reports whether the link may be full. The first burst on a link that has become thin stops all its connections
+// for seconds, before any frame is seen to crawl.
+func (l *link) loaded() bool {
+	return l.sending.Load()+l.fetching.Load() >= loadBytes || l.control.net.congested()
+}
+
+// Loaded reports whether the link to a peer is up and may be full. Silent then proves little. If the peer is dead, the
+// link ends after five times Options.Silence.
+func (n *Net) Loaded(id cluster.PeerID) bool {
+	l := n.known(id)
+	if l == nil || !l.loaded() {
+		return false
+	}
+	way, _ := l.control.way()
+	return way != 0
 }
 
 // orCongested returns the delay by which the limits of a connection grow, given the measured one.

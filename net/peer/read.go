@@ -54,7 +54,9 @@ func (n *Net) recorded(r io.Reader) io.Reader {
 
 // readAnswer passes a reply to the call that waits for it, if there is still one.
 func (c *conn) readAnswer(frames *wire.FrameReader, h wire.Header) error {
+	c.link.fetching.Add(int64(h.Size()))
 	body, err := frames.Body(h)
+	c.link.fetching.Add(-int64(h.Size()))
 	if err != nil {
 		return err
 	}

@@ -108,7 +108,7 @@ func (n *Net) late(c *conn) bool {
 // again. So bytes on the bulk connections count too, but only for FrameTime, because this connection alone may be dead.
 func (c *conn) lastAlive() int64 {
 	own := max(c.wire.heard.Load(), c.progress.Load())
-	if !c.net.congested() {
+	if !c.dialled || !c.link.loaded() {
 		return own
 	}
 	return max(own, min(c.wire.tally.moved.Load(), own+int64(c.net.o.FrameTime)))
@@ -171,6 +171,9 @@ func (c *conn) judge(now int64) error {
 		// The last ping counts, too. Otherwise a link that has just become slow would be closed after each measurement.
 		last := time.Duration(c.lastPing.Load())
 		limit := max(c.stretch(o.Silence), latency.Stretch(o.Silence, last))
+		if c.link.loaded() {
+			limit = max(limit, latency.Stretch(o.Silence, congestedDelay))
+		}
 		if c.bulk {
 			limit = frameTime
 		} else if last == 0 { // otherwise the delay of a very slow link could never be measured

@@ -63,6 +63,7 @@ func (n *Node) openBlocks() (err error) {
 		Named:   n.upkeep.Named,
 		Ask:     n.upkeep.AskToPull,
 		Silent:  func(id cluster.PeerID) bool { return n.net.Silent(id) || n.roster.Stalled(id) },
+		Loaded:  func(id cluster.PeerID) bool { return n.net.Loaded(id) && !n.roster.Stalled(id) },
 		Relayed: n.net.Relayed,
 		Answers: func(id cluster.PeerID) bool { return roster.Answers(n.net, id) },
 		Delay:   n.net.Delay,
