@@ -240,6 +240,7 @@ func TestTreeFromALaptopSurvivesEitherServer(t *testing.T) {
 			if out, code := laptop.Ctl("wait", "durable", laptop.Mount, "--timeout", "5m"); code != 0 {
 				t.Fatal(out)
 			}
+			mustNotLog(t, c, "the peer did not answer in time")
 			lost, left := c.Peer(1), c.Peer(2)
 			if (c.Leader(t, laptop) == lost) != (role == "voter") {
 				lost, left = left, lost

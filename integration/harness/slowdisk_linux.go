@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -42,6 +43,7 @@ func NewSlowDisk(t testing.TB, size int64) *SlowDisk {
 			root.AddChild("image", root.NewPersistentInode(ctx, image, fs.StableAttr{}), false)
 		},
 	})
+	closeFUSEOnExec()
 	syscall.ForkLock.RUnlock()
 	if err != nil {
 		t.Fatal(err)
@@ -61,6 +63,17 @@ func NewSlowDisk(t testing.TB, size int64) *SlowDisk {
 	d.image = filepath.Join(dir, "image")
 	d.Plug(t)
 	return d
+}
+
+// closeFUSEOnExec keeps children from inheriting the library's device. The disk would hang if they outlive the test.
+func closeFUSEOnExec() {
+	links, _ := filepath.Glob("/proc/self/fd/*")
+	for _, link := range links {
+		if to, _ := os.Readlink(link); to == "/dev/fuse" {
+			fd, _ := strconv.Atoi(filepath.Base(link))
+			syscall.CloseOnExec(fd)
+		}
+	}
 }
 
 // slowImage is the image of a SlowDisk.
