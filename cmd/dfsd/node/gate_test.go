@@ -42,7 +42,7 @@ type parting struct {
 func newParting(t *testing.T) *parting {
 	p := &parting{t: t}
 	p.keeper = p.start("keeper", 512<<20)
-	p.goer = p.start("goer", 12<<20, p.keeper.token())
+	p.goer = p.start("goer", 16<<20, p.keeper.token())
 	p.keeper.until("all is well", p.keeper.healthy)
 	for i := range 16 {
 		p.files = append(p.files, p.keeper.write(fmt.Sprint("f", i), content(gateBlocks)))
@@ -56,7 +56,7 @@ func newParting(t *testing.T) *parting {
 
 func (p *parting) start(name string, size int64, more ...func(*Config)) *live {
 	l := up(p.t, filepath.Join(p.t.TempDir(), name), append(more, func(c *Config) {
-		c.Capacity, c.Disks = max(size/8, 8<<20), []disks.Setting{{Path: p.t.TempDir(), Limit: size}}
+		c.Capacity, c.Disks = max(size/8, 12<<20), []disks.Setting{{Path: p.t.TempDir(), Limit: size}}
 		c.Trash, c.SurplusAfter = trash.Default, time.Second
 	})...)
 	l.upkeep.Gate.Holders = muted{l.upkeep, p}
@@ -202,7 +202,11 @@ var waysToGiveUp = map[string]func(p *parting, blocks uint32){
 	},
 	"thin": func(p *parting, blocks uint32) {
 		p.setCopies(1)
-		p.await(len(p.files)/4, blocks)
+		p.await(0, blocks) // the policy chooses the holders, anew after each refusal
+		p.keeper.until("one copy of each is left", func() bool {
+			return !slices.ContainsFunc(p.extents(), func(e extent.Extent) bool { return len(e.Holders()) > 1 })
+		})
+		p.has(p.keeper, p.givenUp(), blocks)
 	},
 	"rebalance": func(p *parting, blocks uint32) {
 		p.start("new", 512<<20, p.keeper.token())
@@ -274,7 +278,7 @@ func TestNoCopyIsGivenUpUnverified(t *testing.T) {
 				p.rot(p.keeper)
 				p.rot(p.goer)
 				giveUp(p, gateBlocks-blockstore.RunBlocks)
-				p.keeper.until("it reports that", func() bool { return p.keeper.upkeep.Healer.Health().Damaged > 0 })
+				p.keeper.until("it reports that", func() bool { _, n := p.keeper.roster.Replicas(); return n > 0 })
 			})
 		})
 	}
