@@ -3,6 +3,8 @@ package admin
 import (
 	"context"
 	"time"
+
+	"dfs/cluster"
 )
 
 // MaintenanceMax is the longest maintenance: a member that is away for longer should be removed.
@@ -28,7 +30,8 @@ type Drain struct {
 	HeldBytes   int64  `json:"held_bytes"`
 	CopyBytes   int64  `json:"copy_bytes"` // part of it that still has too few copies elsewhere
 
-	Verification *Verification `json:"verification,omitempty"` // of a member that leaves, once its data is copied
+	// of a member that leaves, once its data is copied
+	Verification *cluster.Verification `json:"verification,omitempty"`
 
 	SecondsLeft *float64 `json:"seconds_left,omitempty"` // at the speed of the last half minute; absent: unknown
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"dfs/cluster"
 	"dfs/cluster/fault"
 )
 
@@ -62,7 +63,8 @@ type Disk struct {
 	LimitBytes    int64 `json:"limit_bytes"`           // the size that it was given; 0: what is free
 	MovedBytes    int64 `json:"moved_bytes,omitempty"` // by its removal so far
 
-	Verification *Verification `json:"verification,omitempty"` // while it is out of use, and about to be given up
+	// while it is out of use, and about to be given up
+	Verification *cluster.Verification `json:"verification,omitempty"`
 
 	Since    time.Time `json:"since,omitzero"`     // when it went out of use
 	RepairAt time.Time `json:"repair_at,omitzero"` // when its copies are made again, if it stays missing

@@ -31,8 +31,8 @@ type Standing struct {
 	Damaged     uint64 `json:"damaged"`
 	DiskTrouble string `json:"disk_trouble"`
 
-	Copying bool                `json:"copying"`           // it leads, and is making missing copies
-	Leaving *admin.Verification `json:"leaving,omitempty"` // of its own data on the other members
+	Copying bool                  `json:"copying"`           // it leads, and is making missing copies
+	Leaving *cluster.Verification `json:"leaving,omitempty"` // of its own data on the other members
 }
 
 // VerifiesItself reports whether a leaving member has its data verified before it tells the leader that it has
@@ -48,7 +48,7 @@ func (mb *Membership) Unverified() bool {
 func Copied(all, there RemovalEffect) bool { return released(all, there, waitForSilent) }
 
 // verification returns how far the data of a leaving member is verified, or nil if that is unknown or has not begun.
-func (mb *Membership) verification(ctx context.Context, id cluster.PeerID) *admin.Verification {
+func (mb *Membership) verification(ctx context.Context, id cluster.PeerID) *cluster.Verification {
 	s, err := mb.Verifier.Standing(ctx, id)
 	if err != nil || s.Leaving == nil {
 		return nil

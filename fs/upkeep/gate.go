@@ -10,7 +10,6 @@ import (
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
 	"dfs/cluster"
-	"dfs/cluster/admin"
 	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/member"
@@ -53,7 +52,7 @@ func (u *Upkeep) AllDisks(ctx context.Context, p cluster.PeerID) error {
 		s.DiskTrouble, err = u.Roster.AllHints()[p].DiskTrouble, nil
 	}
 	if m, _ := u.Roster.Member(p); s.DiskTrouble != "" {
-		return fault.New("verify", fault.Unreachable, "%s: %s", m.Name, admin.Plain(s.DiskTrouble))
+		return fault.New("verify", fault.Unreachable, "%s reports %q", m.Name, s.DiskTrouble)
 	}
 	return err
 }

@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"dfs/cluster"
-	"dfs/cluster/admin"
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/member"
@@ -84,13 +83,13 @@ func (u *Upkeep) Verified(id cluster.PeerID) bool {
 }
 
 // Verification returns the progress of this peer's audit of the member or the disk with an ID, or nil.
-func (u *Upkeep) Verification(id string) *admin.Verification {
+func (u *Upkeep) Verification(id string) *cluster.Verification {
 	a, ok := u.audits.Load(id)
 	if !ok {
 		return nil
 	}
 	p := a.(*repair.Audit).Progress()
-	v := &admin.Verification{DoneBytes: p.Bytes, TotalBytes: p.Total, Done: p.Done}
+	v := &cluster.Verification{DoneBytes: p.Bytes, TotalBytes: p.Total, Done: p.Done}
 	if p.Waits != nil {
 		v.Problem, v.Healing = strings.TrimPrefix(fault.Text(p.Waits), "verify: "), errors.Is(p.Waits, fault.Busy)
 	}

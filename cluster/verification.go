@@ -1,8 +1,4 @@
-package admin
-
-import (
-	"dfs/cluster"
-)
+package cluster
 
 // Verification says how far the remaining holders have read their copies of the data of a peer or a disk that is to go.
 type Verification struct {
@@ -15,7 +11,7 @@ type Verification struct {
 
 // Text returns a line of progress.
 func (v *Verification) Text() string {
-	text := "verifying the remaining copies: " + cluster.Bytes(v.DoneBytes) + " of " + cluster.Bytes(v.TotalBytes)
+	text := "verifying the remaining copies: " + Bytes(v.DoneBytes) + " of " + Bytes(v.TotalBytes)
 	if v.Problem != "" {
 		text += "; " + v.Problem
 	}
