@@ -91,6 +91,13 @@ const (
 	Safety uint32 = 18
 
 	// Homes adds rules that keep data safe on few machines, slow links and disks that come and go.
+	//   - The state keeps the chapters of its history (state.Chapter).
+	//   - The op NameRemains, and the messages upkeep.KindStanding and KindAdopt. A leaving member reports a debt until
+	//     the remaining copies of its data are verified.
+	//   - Further disks have checkpoints.
+	//   - Unlink, Rmdir and entries of the trash name their removal, and directories count its dropped names.
+	//   - The op CountNameless counts open files without a name for their quotas.
+	//   - A commit names its journal record, and inodes record the session that last set their attributes.
 	Homes uint32 = 19
 
 	Newest = Homes // the highest level that this program understands
