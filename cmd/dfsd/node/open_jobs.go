@@ -36,6 +36,7 @@ func (n *Node) openJobs() {
 		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen}
 	n.repairs = repair.NewJobs(keeper, c)
 	n.upkeep.Leading, n.upkeep.Copying = n.lead.leading.Load, n.repairs.Copying
+	n.upkeep.SpareOtherHistories(n.epochs.Histories.Confirmed)
 	n.Membership.Verifier, n.lead.members.Verifier = n.upkeep, n.upkeep
 	n.store.Machine.Subscribe(&n.repairs.Trash)
 	demand := &drive.Demand{Mount: n.mounted}

@@ -1,0 +1,41 @@
+package upkeep
+
+import (
+	"context"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/fault"
+	"dfs/fs/meta"
+)
+
+// SpareOtherHistories stops the sweep while this peer may have been restored from a backup. The extents of later files,
+// on a disk that was not restored, then look like orphans. confirmed reports whether all storing members are known to
+// have this peer's history. Call it between Open and Start.
+func (u *Upkeep) SpareOtherHistories(confirmed func() bool) {
+	latest := u.sweeper.Latest
+	u.sweeper.Latest = func(ctx context.Context) ([]uint64, *meta.Image, error) {
+		if !confirmed() {
+			return nil, nil, fault.New("sweep", fault.Busy, "a storing member has not compared its history yet")
+		}
+		if err := u.noCheckpointAside(ctx); err != nil {
+			return nil, nil, err
+		}
+		return latest(ctx)
+	}
+}
+
+// noCheckpointAside returns an error if a further disk keeps a checkpoint that was newer than the state.
+func (u *Upkeep) noCheckpointAside(ctx context.Context) error {
+	for _, d := range u.Blocks.Further() {
+		if err := d.Use(ctx, func() error {
+			if aside := disk.Asides(d.Dir()); len(aside) > 0 {
+				return fault.New("sweep", fault.Busy, "%s may name orphaned extents; remove it once nobody needs it",
+					aside[0])
+			}
+			return nil
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
