@@ -36,6 +36,7 @@ type LogCopies struct {
 	Members func() cluster.View
 	TailOf  func(context.Context, cluster.PeerID) (raft.Tail, error) // asks a peer for the synced end of its log
 	Silent  func(cluster.PeerID) bool
+	Loaded  func(cluster.PeerID) bool // its link is up and may be full, so that its silence proves nothing
 	CutOff  func() error
 	Stretch func(time.Duration) time.Duration
 
@@ -147,7 +148,7 @@ func (l *LogCopies) follow(ctx context.Context, id cluster.PeerID, index uint64,
 func (l *LogCopies) away(id cluster.PeerID) bool {
 	members := l.Members()
 	p := members.Find(id)
-	return p == nil || p.Seen == cluster.Dead || p.Stalled || l.Silent(id)
+	return p == nil || p.Stalled || (p.Seen == cluster.Dead || l.Silent(id)) && !l.Loaded(id)
 }
 
 // stuck records the last entry of a log that lacks some, or 0 if that is unknown. It reports whether the log has

@@ -31,6 +31,7 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 		term                     uint64
 		copies                   uint8
 		leaderless, stalled      bool
+		loaded                   bool
 		want                     time.Duration
 		err                      error
 	}{
@@ -38,6 +39,7 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 		"one copy":             {perEntry: never, term: 2, copies: 1},
 		"stalled":              {perEntry: never, term: 2, stalled: true},
 		"goes away":            {perEntry: never, term: 2, silent: 5 * time.Second, want: 5 * time.Second},
+		"a full link":          {perEntry: time.Second, term: 2, silent: 1, loaded: true, want: 10 * time.Second},
 		"stands still":         {perEntry: never, term: 2, want: logStuckAfter},
 		"entries of old terms": {perEntry: time.Second, term: 1, want: 10*time.Second + logStuckAfter},
 		"the voter has died": {perEntry: never, term: 2, leaderless: true, cutOff: time.Minute, want: time.Minute,
@@ -56,6 +58,7 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 			l := &LogCopies{Log: laptopLog{status: s}, Stretch: latency.Unstretched,
 				Members: func() cluster.View { return members },
 				Silent:  func(cluster.PeerID) bool { return after(c.silent) },
+				Loaded:  func(cluster.PeerID) bool { return c.loaded },
 				TailOf: func(context.Context, cluster.PeerID) (raft.Tail, error) {
 					return raft.Tail{Last: min(10, uint64(time.Since(began)/c.perEntry)), Term: c.term}, nil
 				},

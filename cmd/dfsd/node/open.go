@@ -100,7 +100,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.openJobs()
 	n.openSnapshots()
 	n.logs = &drive.LogCopies{Log: n.store.Group, Members: n.roster.View, TailOf: n.epochs.TailOf,
-		Silent: n.net.Silent, CutOff: n.store.CutOff.Err, Stretch: n.net.Stretch}
+		Silent: n.net.Silent, Loaded: n.net.Loaded, CutOff: n.store.CutOff.Err, Stretch: n.net.Stretch}
 	if err := n.openFiles(n.openCache()); err != nil {
 		return err
 	}
