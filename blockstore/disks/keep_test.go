@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"dfs/blockstore"
@@ -95,4 +96,15 @@ func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
 		t.Fatalf("%+v", r.Disks())
 	}
 	r.lacks(0)
+}
+
+func TestRemovalWithoutRoomNamesTheTrash(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.fill()
+	r.lose(r.openOf(r.at(r.c)), Missing, "a test")
+	r.lose(r.first.open, Failed, "a test")
+	if err := r.Remove(r.info(r.b).ID, false); !strings.Contains(fault.NextStep(err), "dfsctl trash empty") {
+		t.Errorf("the refusal: %v", err)
+	}
 }
