@@ -1,6 +1,7 @@
 package upkeep
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -29,12 +30,13 @@ const (
 // sweep deletes extents that were written to this peer's store and never committed. It looks soon after the start and
 // then hourly whether a pass is due, and deletes extents that two passes have found.
 func (u *Upkeep) sweep(ctx context.Context) error {
-	next := time.NewTimer(sweepFirst)
+	every := cmp.Or(u.SweepEvery, sweepEvery)
+	next := time.NewTimer(min(sweepFirst, every))
 	defer next.Stop()
 	var due sweepSchedule
 	for clock.Await(ctx, next.C) {
 		if err := u.VerifyMaps(ctx); err != nil {
-			next.Reset(sweepEvery) // after damage the daemon ends
+			next.Reset(every) // after damage the daemon ends
 			continue
 		}
 		aside := slices.Concat(recovery.Aside(u.Data.Path), disk.Asides(u.Data.At("log")),
@@ -42,13 +44,13 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 		if len(aside) > 0 {
 			u.Log.Warn("no orphaned extents are deleted while an old log is kept aside, because it may name them",
 				"remove it once nobody needs it", aside[0])
-			next.Reset(sweepEvery)
+			next.Reset(every)
 			continue
 		}
 		if sessions, v, err := u.latest(ctx); err == nil {
 			index := v.Index()
 			if v.Close(); !due.look(sessions, index) {
-				next.Reset(sweepEvery)
+				next.Reset(every)
 				continue
 			}
 		}
@@ -59,7 +61,7 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 		if swept > 0 || err != nil && ctx.Err() == nil {
 			u.Log.Info("swept extents that were never committed", "extents", swept, "err", err)
 		}
-		next.Reset(sweepEvery)
+		next.Reset(every)
 	}
 	return nil
 }

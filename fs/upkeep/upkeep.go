@@ -55,6 +55,8 @@ type Upkeep struct {
 	Mount       *drive.Mount
 	TasksMark   string // name of the file among the tasks' data which says that they are encrypted
 
+	SweepEvery time.Duration // between two looks for orphaned extents; 0: an hour
+
 	Blocks    *disks.Store
 	Pool      *pool.Pool
 	Claims    *repair.Claims

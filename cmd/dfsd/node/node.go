@@ -93,6 +93,7 @@ type Config struct {
 	LogKeep     uint64
 	Calm        time.Duration // a window is defragmented after this time without writes; default 1 min
 	StripeAfter time.Duration // data is erasure-coded after this time without writes; default 1 h
+	SweepEvery  time.Duration // between two looks for orphaned extents; default 1 h (tests)
 	Existing    bool          // a peer has lived in Data before: do not create a new one there
 	Record      io.Writer     // receives everything that other members send, decrypted (tests)
 	Machine     *Machine      // nil: the one on which this process runs

@@ -126,7 +126,7 @@ func (n *Node) openMachine() (_ *drive.Subscriber, err error) {
 	n.upkeep = &upkeep.Upkeep{
 		ID: n.id, Data: n.data, Log: n.log, Events: &n.events, Started: &n.started, Quit: n.Quit,
 		Checked: n.epochs.CountAgain, KV: n.state.Disk, Store: n.store, Roster: n.roster, Net: n.net,
-		Mount: n.mounted, TasksMark: link.EncryptedFile,
+		Mount: n.mounted, TasksMark: link.EncryptedFile, SweepEvery: n.cfg.SweepEvery,
 	}
 	n.upkeep.Init()
 	n.upkeep.Checkpoints = n.newKeeper()
