@@ -4,9 +4,11 @@ package home
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -15,6 +17,9 @@ import (
 	"testing/synctest"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
 )
 
 func (m *Machine) disk() string { return filepath.Join(m.dir, "disk") }
@@ -29,15 +34,32 @@ func (m *Machine) UnplugDisk() (plugIn func()) {
 	}
 }
 
-// Layout of a record, see blockstore/segment. A checksum for each block follows the header.
+// RemoveDisk repeats dfsctl disk remove until the machine has no further disk.
+func (m *Machine) RemoveDisk() {
+	m.home.Logf("the further disk of %s is removed", m)
+	m.Disk = 0
+	m.home.Await("the disk is removed", func() error {
+		return m.Ctl(func(ctx context.Context, n *node.Node) error {
+			if s, err := n.Status(ctx); err != nil || len(s.Self.Disks) == 1 {
+				return err
+			}
+			disk, err := n.RemoveDisk(ctx, admin.DiskAsk{Path: m.disk()})
+			return errors.Join(err, fmt.Errorf("%s %s", disk.State, disk.Problem))
+		})
+	})
+}
+
+// Layout of a record, see blockstore/segment. Its runs and a checksum for each block follow the header.
 const (
-	recordMagic = "dfs["
-	recordID    = 48
-	recordCount = 100
-	recordSums  = 128
+	recordMagic  = "dfs["
+	recordID     = 48
+	recordBlocks = 100
+	recordRuns   = 104
+	recordHeader = 128
+	recordAlign  = 64
 )
 
-// Rot inverts a bit in the first block of an extent, which is named as by dfsctl where. It reports whether the machine
+// Rot changes a byte in the first block of an extent, which is named as by dfsctl where. It reports whether the machine
 // has the extent.
 func (m *Machine) Rot(extent string) (found bool) {
 	id, err := hex.DecodeString(extent)
@@ -48,15 +70,27 @@ func (m *Machine) Rot(extent string) (found bool) {
 			return err
 		}
 		segment, err := os.ReadFile(path)
-		at := bytes.Index(segment, id) - recordID
-		if at < 0 || !bytes.HasPrefix(segment[at:], []byte(recordMagic)) {
+		if err != nil || !rot(segment, id) {
 			return err
 		}
 		m.home.Logf("extent %s rots on %s", extent, m)
 		found = true
-		segment[at+recordSums+4*int(binary.LittleEndian.Uint32(segment[at+recordCount:]))+100] ^= 1
 		return os.WriteFile(path, segment, 0)
 	}))
+	return found
+}
+
+func rot(segment, id []byte) (found bool) {
+	for record := segment; len(record) > recordHeader; record = record[recordAlign:] {
+		if !bytes.HasPrefix(record, []byte(recordMagic)) || !bytes.HasPrefix(record[recordID:], id) {
+			continue
+		}
+		runs := binary.LittleEndian.Uint32(record[recordRuns:])
+		if blocks := binary.LittleEndian.Uint32(record[recordBlocks:]); blocks > 0 {
+			record[recordHeader+8*runs+4*blocks+100]++
+			found = true
+		}
+	}
 	return found
 }
 
@@ -112,3 +146,6 @@ func copySparse(from, to string) error {
 	size, err := in.Seek(0, io.SeekEnd)
 	return errors.Join(err, out.Truncate(size))
 }
+
+// RemoveAside deletes the files that dfsctl cluster rejoin has moved aside.
+func (m *Machine) RemoveAside() { m.home.Must(os.RemoveAll(filepath.Join(m.dir, "data", "aside"))) }

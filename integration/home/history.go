@@ -14,7 +14,10 @@ import (
 	"time"
 )
 
-var printHistory = flag.Bool("history", false, "print the history of a home also if its test passes")
+var (
+	printHistory = flag.Bool("history", false, "print the history of a home also if its test passes")
+	debugLog     = flag.Bool("debug", false, "add the debug messages of daemons to the history")
+)
 
 // history has what people, programs and daemons did. A seed repeats the choices of a test but not the order of
 // goroutines, so a failure must be understood from its history.
@@ -51,7 +54,11 @@ func (h *history) logger(name string) *slog.Logger {
 		}
 		return a
 	}
-	return slog.New(slog.NewTextHandler(daemonLog{h, name}, &slog.HandlerOptions{ReplaceAttr: withoutTime}))
+	o := &slog.HandlerOptions{ReplaceAttr: withoutTime}
+	if *debugLog {
+		o.Level = slog.LevelDebug
+	}
+	return slog.New(slog.NewTextHandler(daemonLog{h, name}, o))
 }
 
 type daemonLog struct {
@@ -60,7 +67,9 @@ type daemonLog struct {
 }
 
 func (l daemonLog) Write(line []byte) (int, error) {
-	l.Logf("        %s| %s", l.name, bytes.TrimSpace(line))
+	if !bytes.Contains(line, []byte("msg=event peer=")) { // every peer repeats the events of all others
+		l.Logf("        %s| %s", l.name, bytes.TrimSpace(bytes.TrimPrefix(line, []byte("level="))))
+	}
 	return len(line), nil
 }
 

@@ -14,6 +14,7 @@ package home
 import (
 	"os"
 	"runtime"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,19 +40,23 @@ func Run(t *testing.T, play func(*Home)) {
 	synctest.Test(t, func(t *testing.T) {
 		h.t = t
 		defer h.end()
-		play(h)
+		var director sync.WaitGroup // a goroutine of its own, which Failf can end
+		director.Go(func() { play(h) })
+		director.Wait()
 	})
 }
 
 func (h *Home) end() {
 	h.Logf("the end")
+	var all sync.WaitGroup
 	for _, m := range h.machines {
-		m.halt()
+		all.Go(m.halt)
 	}
+	all.Wait()
 	if h.t.Failed() || *printHistory {
 		h.print(h.t.Output())
 	}
-	time.Sleep(time.Hour) // the last goroutines of gossip end by timers
+	time.Sleep(10 * time.Minute) // the last goroutines of gossip end by timers
 }
 
 // Failf fails the test, and ends the calling goroutine.
@@ -73,7 +78,7 @@ func (h *Home) Must(err error) {
 }
 
 // Patience is the time limit of everything that must happen. It is longer than the grace time of a vanished peer.
-const Patience = 30 * time.Minute
+const Patience = 15 * time.Minute
 
 // Await repeats try until it succeeds.
 func (h *Home) Await(what string, try func() error) {

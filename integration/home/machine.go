@@ -33,13 +33,11 @@ type Hardware struct {
 	Skew     time.Duration // its clock is ahead by so much
 }
 
-// Stores reports whether the machine holds replicas.
-func (w Hardware) Stores() bool { return w.Capacity > 0 }
-
 // Machine is a computer that runs dfsd up.
 type Machine struct {
 	Hardware
-	Name string
+	Name      string
+	Configure func(*node.Config) // changes the defaults from the next start on; may be nil
 
 	home    *Home
 	dir     string // has all its disks
@@ -75,6 +73,9 @@ func (h *Home) Add(w Hardware, sponsor *Machine) *Machine {
 
 func (m *Machine) String() string { return m.Name }
 
+// Stores reports whether the machine holds replicas.
+func (m *Machine) Stores() bool { return m.Capacity > 0 }
+
 // Start starts the daemon, and does not wait for it. The test fails if the daemon ends with an error by itself.
 func (m *Machine) Start() {
 	m.home.Logf("%s starts", m)
@@ -109,6 +110,9 @@ func (m *Machine) run(ctx context.Context) (err error) {
 	if m.Disk > 0 {
 		cfg.Disks = []disks.Setting{{Path: m.disk(), Limit: m.Disk}}
 	}
+	if m.Configure != nil {
+		m.Configure(&cfg)
+	}
 	if d.node, err = node.Open(ctx, cfg); err != nil {
 		return err
 	}
@@ -125,9 +129,16 @@ func (m *Machine) Stop() {
 	m.halt()
 }
 
+// stopWithin is the time in which a daemon must end. A request for a recovery expires after it.
+const stopWithin = time.Minute
+
 func (m *Machine) halt() {
 	m.stop()
-	<-m.stopped
+	select {
+	case <-m.stopped:
+	case <-time.After(stopWithin):
+		m.home.Failf("the daemon of %s does not end", m)
+	}
 }
 
 // Crash kills the daemon. Goroutines cannot be killed, so the daemon ends without a network, and then its files are put

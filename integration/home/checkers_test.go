@@ -1,0 +1,235 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+)
+
+// checkers run after each event, when all machines say that the drive is healthy and durable. The functions below them
+// in this file run at other moments.
+var checkers = []func(*story){
+	(*story).checkFilesStay,
+	(*story).checkMountsAgree,
+	(*story).checkAllHasItsCopies,
+	(*story).checkLocksExclude,
+	(*story).checkTrashLasts,
+	(*story).checkSnapshotsLast,
+}
+
+// checkFilesStay: every change that has succeeded is there. Where the outcome was open, the model learns it.
+func (s *story) checkFilesStay() {
+	m := s.fastest()
+	for _, f := range s.folders() {
+		seen, err := read(m, f.path)
+		s.Must(err)
+		if f.unsure {
+			err = seen.explainedBy(append(f.earlier, f.files)...)
+			f.files = seen
+		} else {
+			err = seen.explainedBy(f.files)
+		}
+		if f.synced(); err != nil {
+			s.Failf("files do not stay: %s on %s: %v", f.path, m, err)
+		}
+	}
+}
+
+// checkMountsAgree: all mounts show the same names, inodes and attributes.
+func (s *story) checkMountsAgree() {
+	for _, f := range s.folders() {
+		if f.files == nil {
+			continue
+		}
+		first := s.longListing(s.members[0], f.path)
+		for _, m := range s.members[1:] {
+			if other := s.longListing(m, f.path); other != first {
+				s.Failf("mounts disagree about %s:\n%s:\n%s%s:\n%s", f.path, s.members[0], first, m, other)
+			}
+		}
+	}
+}
+
+// checkAllHasItsCopies: "healthy" and "durable" are true, because the stores have each extent often enough.
+func (s *story) checkAllHasItsCopies() {
+	for _, f := range s.folders() {
+		for name := range f.files {
+			for _, e := range extentsOf(s.fastest(), f.at(name)) {
+				good := slices.DeleteFunc(slices.Clone(e.Replicas),
+					func(r admin.Replica) bool { return r.State != "ok" })
+				if len(e.Replicas) > 0 && len(good) < s.copies() {
+					s.Failf("the drive is called healthy and durable, but %s has %+v", f.at(name), e)
+				}
+			}
+		}
+	}
+}
+
+// checkLocksExclude: no count was lost, as it would be if two people had held the lock.
+func (s *story) checkLocksExclude() {
+	s.Must(s.fastest().Use(func(d Mount) error {
+		st, err := d.Stat(counterPath)
+		if want := s.counter.synced.Swap(st.Size); err == nil && st.Size < want {
+			return fmt.Errorf("locks do not exclude: the counter is %d after %d counts", st.Size, want)
+		}
+		return err
+	}))
+}
+
+// checkTrashLasts: removed files are listed until they expire. People restore some, which checks their bytes.
+func (s *story) checkTrashLasts() {
+	list := ask(s.fastest(), func(ctx context.Context, n *node.Node) (admin.TrashList, error) {
+		return n.ListTrash(ctx, admin.TrashAsk{Path: "/"})
+	})
+	for _, f := range s.folders() {
+		f.expireTrash()
+		for _, t := range f.trash {
+			if !slices.ContainsFunc(list.Entries, func(e admin.TrashEntry) bool { return e.Path == f.at(t.name) }) {
+				s.Failf("the trash has lost %s, although there was room", f.at(t.name))
+			}
+		}
+	}
+}
+
+// checkSnapshotsLast: snapshots keep their contents, and scheduled ones stay.
+func (s *story) checkSnapshotsLast() {
+	for _, f := range s.folders() {
+		for name, want := range f.snapshots {
+			seen, err := read(s.fastest(), f.at(".snapshots/"+name))
+			if err = cmp.Or(err, seen.explainedBy(want)); err != nil {
+				s.Failf("snapshot %s of %s does not last: %v", name, f.path, err)
+			}
+		}
+	}
+	var present []string
+	for _, snapshot := range s.snapshots().Snapshots {
+		if snapshot.Scheduled {
+			present = append(present, snapshot.ID)
+		}
+	}
+	for _, id := range s.scheduled {
+		if !slices.Contains(present, id) {
+			s.Failf("the scheduled snapshot %s is gone, although there was room", id)
+		}
+	}
+	s.scheduled = present
+}
+
+// checkNotStale runs after programs: a mount that answers shows the last change. Only during trouble may it lack
+// changes that were not synced. It returns the error of a mount that does not answer.
+func (s *story) checkNotStale(m *Machine, f *folder) error {
+	s.Logf("    %s: read %s", m, f.path)
+	seen, err := read(m, f.path)
+	states := []files{f.files}
+	if !s.certain(f) {
+		states = append(f.earlier, f.files)
+	} else if errors.Is(err, fs.ErrNotExist) {
+		s.Failf("a stale read: %s lists a name that it does not find: %v", m, err)
+	}
+	if wrong := seen.explainedBy(states...); err == nil && wrong != nil {
+		s.Failf("a stale read: %s on %s: %v", f.path, m, wrong)
+	}
+	return err
+}
+
+// checkSyncedHasCopies runs after the sync of a new file: without trouble it has its copies, however slow the links.
+func (p *person) checkSyncedHasCopies(m *Machine, path string, weather int64) {
+	if !p.weather.calmSince(weather) {
+		return
+	}
+	err := m.Ctl(func(ctx context.Context, n *node.Node) error {
+		w, err := n.Where(ctx, path)
+		for _, e := range w.Extents {
+			if len(e.Replicas) == 1 && len(p.knownServers()) > 1 {
+				return fmt.Errorf("%s is synced with one copy: %+v", path, e)
+			}
+		}
+		return err
+	})
+	if p.weather.calmSince(weather) {
+		p.Must(err)
+	}
+}
+
+// checkDurableIsTrue runs then too: the file is not durable if only one of several servers has run since its birth.
+func (p *person) checkDurableIsTrue(m *Machine, path string, born time.Time) {
+	alone := func() bool { return len(slices.DeleteFunc(p.knownServers(), p.offSince(born))) < 2 }
+	if len(p.knownServers()) > 1 && alone() && durable(m, path) && alone() {
+		p.Failf("%s calls %s durable, which only one server can have", m, path)
+	}
+}
+
+func (s *story) offSince(t time.Time) func(*Machine) bool {
+	return func(m *Machine) bool {
+		since, off := s.off.Load(m)
+		return off && since.(time.Time).Before(t)
+	}
+}
+
+// noticedWithin is the time after which every machine must know that a server or a disk is away.
+const noticedWithin = 40 * time.Second
+
+// checkStatusWarns runs when some machines have missed a server, a disk or data for noticedWithin.
+func (s *story) checkStatusWarns(machines []*Machine) {
+	for _, m := range machines {
+		if m.Healthy() == nil {
+			s.Failf("%s calls the drive healthy, although a part of it is missing", m)
+		}
+	}
+}
+
+// checkAllIsFreed runs at the end: without files, snapshots and trash, no machine stores anything.
+func (s *story) checkAllIsFreed() {
+	s.Logf("======== everything is removed")
+	m := s.fastest()
+	for _, plan := range s.snapshots().Schedules {
+		s.schedule(string(plan.Dir), "off")
+	}
+	for _, snapshot := range s.snapshots().Snapshots {
+		ask(m, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
+			return n.DeleteSnapshots(ctx, string(snapshot.Dir), []string{snapshot.Name}, false)
+		})
+	}
+	s.Must(m.Use(func(d Mount) error { return cmp.Or(removeBelow(d, "/"), d.SyncDir("/")) }))
+	emptyTrash(m, "/")
+	if s.freesAllWithin(15 * time.Second) {
+		return
+	}
+	s.Logf("left for the sweep: %v", s.disksInUse())
+	for _, m := range s.members { // an idle hour would cost more than the whole story
+		m.Configure = func(c *node.Config) { c.SweepEvery = 5 * time.Second }
+	}
+	night(s)
+	if s.awaitHealth(); !s.freesAllWithin(3 * time.Minute) {
+		s.Failf("space is not freed: %v", s.disksInUse())
+	}
+}
+
+func (s *story) freesAllWithin(limit time.Duration) bool {
+	for end := time.Now().Add(limit); len(s.disksInUse()) > 0 && time.Now().Before(end); {
+		time.Sleep(time.Second)
+	}
+	return len(s.disksInUse()) == 0
+}
+
+func (s *story) disksInUse() (used []string) {
+	for _, m := range s.servers() {
+		status, err := m.Status()
+		s.Must(err)
+		for _, disk := range status.Self.Disks {
+			if disk.StoredBytes > 0 {
+				used = append(used, fmt.Sprint(disk.StoredBytes, " bytes of ", disk.Path))
+			}
+		}
+	}
+	return used
+}

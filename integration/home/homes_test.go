@@ -1,0 +1,88 @@
+//go:build linux
+
+package home
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"testing"
+	"time"
+
+	"dfs/cluster/testenv"
+	"dfs/net/memnet"
+)
+
+var only = flag.String("events", "", "play only the events whose names match this regular expression")
+
+// TestHomes draws homes, and lets things happen to them while programs use the drive. After each event the drive must
+// become healthy by itself or as the manual says, and all checkers must be content.
+func TestHomes(t *testing.T) {
+	sizes := []int{2, 3, 1, 2, 5, 2, 3, 4}
+	wanted := regexp.MustCompile(*only)
+	for i := range testenv.ByTier(5, 12, 120) {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			dice := newDice(testenv.Seed(t))
+			Run(t, func(h *Home) {
+				size := sizes[i%len(sizes)]
+				s := newStory(h, dice, size)
+				for _, e := range opening {
+					s.play(e)
+				}
+				for range min(8, 20/size) {
+					s.play(s.drawEvent(wanted))
+				}
+				s.checkAllIsFreed()
+			})
+		})
+	}
+}
+
+const (
+	kiB  = 1 << 10
+	miB  = 1 << 20
+	mbit = 1_000_000
+
+	roomy = 40 * miB // holds all that the people of a story write
+)
+
+// hardware draws a machine.
+func (d dice) hardware(stores bool) Hardware {
+	w := Hardware{
+		Link: memnet.Link{
+			Rate:  pick[int64](d, 2*mbit, 10*mbit, 40*mbit, 100*mbit, 1000*mbit),
+			Delay: pick(d, 100*time.Microsecond, 100*time.Microsecond, 2*time.Millisecond, 10*time.Millisecond),
+		},
+		Skew: pick(d, 0, 0, 5*time.Second, -5*time.Second, 25*time.Second),
+	}
+	if stores {
+		w.Capacity = pick[int64](d, roomy, 64*miB, 1024*miB)
+		if d.oneIn(2) {
+			w.Capacity, w.Disk = pick[int64](d, 8*miB, 11*miB, roomy, roomy), w.Capacity
+		}
+	}
+	return w
+}
+
+// dice make the choices of one goroutine.
+type dice struct{ *rand.Rand }
+
+func newDice(seed uint64) dice { return dice{rand.New(rand.NewPCG(seed, 0))} }
+
+// fork returns dice whose use does not change the later choices of d.
+func (d dice) fork() dice { return newDice(d.Uint64()) }
+
+func (d dice) oneIn(n int) bool { return d.IntN(n) == 0 }
+
+func (d dice) upTo(most time.Duration) time.Duration { return time.Duration(d.Int64N(int64(most))) }
+
+func (d dice) bytes(n int) []byte {
+	var seed [32]byte
+	copy(seed[:], fmt.Sprint(d.Uint64()))
+	p := make([]byte, n)
+	rand.NewChaCha8(seed).Read(p)
+	return p
+}
+
+func pick[T any](d dice, from ...T) T { return from[d.IntN(len(from))] }

@@ -1,0 +1,161 @@
+//go:build linux
+
+package home
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/cmd/dfsd/node"
+)
+
+// story is one home, and all that its drive should contain.
+type story struct {
+	*Home
+	dice    dice
+	members []*Machine
+	played  map[string]int // events, by their names
+
+	people    []*person
+	album     *folder // belongs to none of them
+	counter   counter
+	scheduled []string     // snapshots that a schedule has taken
+	names     atomic.Int64 // given out so far
+	written   atomic.Int64 // bytes
+
+	editing chan *Machine // gets the machine on which changes begin, if somebody waits for that
+	weather weather
+	off     sync.Map // since when a Machine has been off
+}
+
+func newStory(h *Home, d dice, machines int) *story {
+	s := &story{Home: h, dice: d, played: map[string]int{}, editing: make(chan *Machine)}
+	s.members = []*Machine{h.Add(d.hardware(true), nil)}
+	for len(s.members) < machines {
+		s.add()
+	}
+	s.people = []*person{{story: s}, {story: s}}
+	s.awaitHealth()
+	s.Must(s.members[0].Use(func(d Mount) error { return d.SaveFile(counterPath, nil) }))
+	return s
+}
+
+// add lets a machine join. One in four is a laptop that stores nothing.
+func (s *story) add() {
+	s.members = append(s.members, s.Add(s.dice.hardware(!s.dice.oneIn(4)), s.members[0]))
+}
+
+// play lets an event happen, and checks the drive afterwards.
+func (s *story) play(e event) {
+	s.Logf("======== %s", e.name)
+	s.played[e.name]++
+	e.play(s)
+	s.settle()
+}
+
+// settle waits until the drive has got over all trouble, and runs the checkers.
+func (s *story) settle() {
+	s.awaitHealth()
+	s.weather.clear()
+	s.Logf("all is well")
+	for _, check := range checkers {
+		check(s)
+	}
+}
+
+func (s *story) awaitHealth() {
+	s.Await("the drive is healthy and durable", func() error {
+		for _, m := range s.members {
+			if err := m.Healthy(); err != nil {
+				return fmt.Errorf("%s: %w", m, err)
+			}
+			if status, err := m.Status(); err != nil || status.PendingBytes > 0 || !durable(m, "/") {
+				return fmt.Errorf("%s: not durable, %d bytes are pending", m, status.PendingBytes)
+			}
+		}
+		return nil
+	})
+}
+
+// busy lets the people use all machines, from a moment before meanwhile until it has returned.
+func (s *story) busy(meanwhile func()) {
+	ctx, stop := context.WithCancel(context.Background())
+	var programs sync.WaitGroup
+	defer func() {
+		stop()
+		if programs.Wait(); s.Failed() {
+			runtime.Goexit()
+		}
+	}()
+	for _, p := range s.people {
+		p.dice, p.machines = s.dice.fork(), s.members
+		programs.Go(func() { p.work(ctx) })
+	}
+	time.Sleep(s.dice.upTo(3 * time.Second))
+	meanwhile()
+}
+
+// guest returns a person whom an event directs.
+func (s *story) guest() *person { return &person{story: s, dice: s.dice.fork(), machines: s.members} }
+
+func (s *story) newName(prefix string) string { return fmt.Sprint(prefix, s.names.Add(1)) }
+
+func (s *story) folders() (all []*folder) {
+	for _, p := range s.people {
+		all = append(all, p.folders...)
+	}
+	return append(all, s.album)
+}
+
+func (s *story) those(fit func(*Machine) bool) []*Machine {
+	return slices.DeleteFunc(slices.Clone(s.members), func(m *Machine) bool { return !fit(m) })
+}
+
+func (s *story) anyone() *Machine      { return pick(s.dice, s.members...) }
+func (s *story) servers() []*Machine   { return s.those((*Machine).Stores) }
+func (s *story) withDisks() []*Machine { return s.those(func(m *Machine) bool { return m.Disk > 0 }) }
+func (s *story) allBut(x *Machine) []*Machine {
+	return s.those(func(m *Machine) bool { return m != x })
+}
+
+// copies returns the number of copies that the default layout promises.
+func (s *story) copies() int { return min(2, len(s.servers())) }
+
+// ask is Ctl for a request that must succeed.
+func ask[T any](m *Machine, request func(context.Context, *node.Node) (T, error)) (answer T) {
+	m.home.t.Helper()
+	m.home.Must(m.Ctl(func(ctx context.Context, n *node.Node) (err error) {
+		answer, err = request(ctx, n)
+		return err
+	}))
+	return answer
+}
+
+// durable reports whether dfsctl wait durable would return at once.
+func durable(m *Machine, path string) (yes bool) {
+	err := m.Ctl(func(ctx context.Context, n *node.Node) (err error) {
+		yes, err = n.Durable(ctx, path)
+		return err
+	})
+	return yes && err == nil
+}
+
+// weather says whether programs may get errors. It is safe for concurrent use.
+type weather struct {
+	spell atomic.Int64 // odd during trouble
+}
+
+// trouble allows errors until the story has settled.
+func (w *weather) trouble() { w.spell.Or(1) }
+
+func (w *weather) clear() { w.spell.Add(w.now() & 1) }
+
+func (w *weather) now() int64 { return w.spell.Load() }
+
+// calmSince reports whether there was no trouble at or after an earlier call of now.
+func (w *weather) calmSince(then int64) bool { return then&1 == 0 && then == w.now() }
