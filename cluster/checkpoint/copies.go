@@ -32,7 +32,7 @@ type Disk interface {
 
 // copies is the part of a Keeper that serves further disks.
 type copies struct {
-	mu      sync.Mutex // held for a round over the disks; taken before Keeper.mu
+	mu      clock.Mutex // held for a round over the disks; taken before Keeper.mu
 	on      map[Disk]*diskCopy
 	busy    sync.Map // the directories that are being written, perhaps by a call that Disk.Use has abandoned
 	problem atomic.Pointer[error]

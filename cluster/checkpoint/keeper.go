@@ -71,7 +71,7 @@ type Keeper struct {
 
 	followed uint64 // used only by Run: the index at the last look
 
-	mu sync.Mutex // held while files are read or written, and while the state is replaced
+	mu clock.Mutex // held while files are read or written, and while the state is replaced
 }
 
 var (

@@ -128,15 +128,30 @@ type checking struct {
 	silent  sync.Map // the errors of peers that are not asked again
 }
 
+// intact is Holders.Intact, which it calls once for each peer and extent.
+func (c *checking) intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
+	type answer struct {
+		ready chan struct{}
+		good  blockset.Set
+		err   error
+	}
+	entry, asked := c.answers.LoadOrStore([2]any{p, id}, &answer{ready: make(chan struct{})})
+	a := entry.(*answer)
+	if !asked {
+		a.good, a.err = c.Holders.Intact(ctx, p, id)
+		close(a.ready)
+	}
+	<-a.ready
+	return a.good, a.err
+}
+
 // lacking returns the blocks of e that a peer cannot read, and reports them to it.
 func (c *checking) lacking(ctx context.Context, p cluster.PeerID, e extent.Extent) (blockset.Set, error) {
 	if err, is := c.silent.Load(p); is {
 		return nil, err.(error)
 	}
 	id := e.Span.Extent
-	ask, _ := c.answers.LoadOrStore([2]any{p, id},
-		sync.OnceValues(func() (blockset.Set, error) { return c.Holders.Intact(ctx, p, id) }))
-	good, err := ask.(func() (blockset.Set, error))()
+	good, err := c.intact(ctx, p, id)
 	if err != nil {
 		err = fault.New("verify", fault.Unreachable, "%s cannot verify its copies: %v", c.name(p), fault.Text(err))
 		c.silent.Store(p, err)
