@@ -211,7 +211,7 @@ func (u *Upkeep) lookAtClaims(ctx context.Context) (done bool) {
 	for end := time.Now().Add(surveySlice); u.Healer.HasRoom(); {
 		var n int
 		n, done, err = u.Claims.Look(ctx)
-		if lost += n; err != nil || !u.Claims.Surveying() || time.Now().After(end) {
+		if lost += n; err != nil || !u.Claims.Walking() || time.Now().After(end) {
 			break
 		}
 	}
