@@ -60,8 +60,8 @@ var only = map[string][]string{
 	"github.com/landlock-lsm":          {"sched/runner"},
 	"golang.org/x/crypto":              {"blockstore/crypt", "cluster/identity/keylock"},
 	"golang.org/x/exp":                 {"integration/goapi"},
-	"golang.org/x/net":                 {"sched/runner"}, // assembles filters for system calls
-	"golang.org/x/term":                {"cmd"},          // raw mode for dfsctl run -it
+	"golang.org/x/net":                 {"sched/runner", "net/memnet"}, // filters of system calls; a contract test
+	"golang.org/x/term":                {"cmd"},                        // raw mode for dfsctl run -it
 	"github.com/prometheus":            {"cluster/admin"},
 	"google.golang.org/protobuf":       {"cluster/raft"},
 	// fs/mount starts fusermount3 and guards before the mount serves, and fs/fstest starts child processes.
