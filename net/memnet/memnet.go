@@ -58,6 +58,13 @@ func (n *Network) Add(l Link) *Host {
 // Addr returns the address of one of the host's ports.
 func (h *Host) Addr(port uint16) string { return netip.AddrPortFrom(h.ip, port).String() }
 
+// FreeAddr returns the address of a port that has not been used.
+func (h *Host) FreeAddr() string {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	return h.ephemeral().String()
+}
+
 // Unplugged is the side of hosts that reach no other host.
 const Unplugged = -1
 

@@ -14,32 +14,33 @@ import (
 // A copy of a data directory does not start while the original runs, and does not disturb it. Once the original has
 // stopped, the copy is accepted.
 func TestACloneIsRefused(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	a := up(t, filepath.Join(dir, "a"))
-	b := up(t, filepath.Join(dir, "b"), a.token())
-	b.stop()
-	clone := filepath.Join(dir, "clone")
-	must(t, os.CopyFS(clone, os.DirFS(b.data)))
-	must(t, filepath.WalkDir(clone, func(path string, _ fs.DirEntry, err error) error {
-		return errors.Join(err, os.Chmod(path, 0o700)) // an identity must be private
-	}))
-	b = up(t, b.data, func(c *Config) { c.Listen = b.cfg.Listen })
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		a := up(t, filepath.Join(dir, "a"))
+		b := up(t, filepath.Join(dir, "b"), a.token())
+		b.stop()
+		clone := filepath.Join(dir, "clone")
+		must(t, os.CopyFS(clone, os.DirFS(b.data)))
+		must(t, filepath.WalkDir(clone, func(path string, _ fs.DirEntry, err error) error {
+			return errors.Join(err, os.Chmod(path, 0o700)) // an identity must be private
+		}))
+		b = up(t, b.data, b.samePort)
 
-	cfg := Config{Data: clone, Listen: "127.0.0.1:0", Capacity: 1 << 30}
-	n, err := Open(t.Context(), cfg)
-	if err == nil {
+		cfg := config(t, clone)
+		n, err := Open(t.Context(), cfg)
+		if err == nil {
+			n.abandon()
+			t.Fatal("the clone starts")
+		}
+		if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), b.cfg.Listen+" has the same identity") ||
+			!strings.Contains(fault.NextStep(err), "rm -r "+clone) {
+			t.Errorf("%v; next: %s", err, fault.NextStep(err))
+		}
+		b.write("f", content(3))
+
+		b.stop()
+		n, err = Open(t.Context(), cfg)
+		must(t, err)
 		n.abandon()
-		t.Fatal("the clone starts")
-	}
-	if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), b.cfg.Listen+" has the same identity") ||
-		!strings.Contains(fault.NextStep(err), "rm -r "+clone) {
-		t.Errorf("%v; next: %s", err, fault.NextStep(err))
-	}
-	b.write("f", content(3))
-
-	b.stop()
-	n, err = Open(t.Context(), cfg)
-	must(t, err)
-	n.abandon()
+	})
 }

@@ -12,103 +12,108 @@ import (
 )
 
 func TestADrainedPeerIsEmptied(t *testing.T) {
-	t.Parallel()
-	a, b, c := three(t)
-	names := []string{"f", "g", "h", "i", "j", "k"}
-	for _, name := range names {
-		c.write(name, content(7))
-	}
-	d, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c"})
-	if err != nil || d.State != "draining" || d.HeldExtents == 0 {
-		t.Fatalf("%+v, %v", d, err)
-	}
-	b.until("c is empty", func() bool {
-		d, err := b.DrainPeer(t.Context(), admin.Drain{Peer: "c", Look: true})
-		return err == nil && d.HeldExtents == 0
-	})
-	for _, name := range names {
-		c.until("its disk has nothing of "+name, func() bool { return !c.holds("/"+name, content(7)) })
-		for _, x := range []*live{a, b} {
-			x.until("it has "+name, func() bool { return x.holds("/"+name, content(7)) })
+	onFakeClock(t, func(t *testing.T) {
+		a, b, c := three(t)
+		names := []string{"f", "g", "h", "i", "j", "k"}
+		for _, name := range names {
+			c.write(name, content(7))
 		}
-	}
-	a.until("all is well, and three vote", func() bool { return a.healthy() && a.voters() == 3 })
-	c.write("new", content(7))
-	if c.holds("/new", content(7)) {
-		t.Error("a peer that is drained gets new data")
-	}
-	if d, err = a.DrainPeer(t.Context(), admin.Drain{Peer: "c", Undo: true}); err != nil || d.State != "alive" {
-		t.Errorf("%+v, %v", d, err)
-	}
-	if _, err = a.DrainPeer(t.Context(), admin.Drain{Peer: "nobody"}); !errors.Is(err, fault.NotExist) {
-		t.Errorf("nobody: %v", err)
-	}
+		d, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c"})
+		if err != nil || d.State != "draining" || d.HeldExtents == 0 {
+			t.Fatalf("%+v, %v", d, err)
+		}
+		b.until("c is empty", func() bool {
+			d, err := b.DrainPeer(t.Context(), admin.Drain{Peer: "c", Look: true})
+			return err == nil && d.HeldExtents == 0
+		})
+		for _, name := range names {
+			c.until("its disk has nothing of "+name, func() bool { return !c.holds("/"+name, content(7)) })
+			for _, x := range []*live{a, b} {
+				x.until("it has "+name, func() bool { return x.holds("/"+name, content(7)) })
+			}
+		}
+		a.until("all is well, and three vote", func() bool { return a.healthy() && a.voters() == 3 })
+		c.write("new", content(7))
+		if c.holds("/new", content(7)) {
+			t.Error("a peer that is drained gets new data")
+		}
+		if d, err = a.DrainPeer(t.Context(), admin.Drain{Peer: "c", Undo: true}); err != nil || d.State != "alive" {
+			t.Errorf("%+v, %v", d, err)
+		}
+		if _, err = a.DrainPeer(t.Context(), admin.Drain{Peer: "nobody"}); !errors.Is(err, fault.NotExist) {
+			t.Errorf("nobody: %v", err)
+		}
+	})
 }
 
 // A dead member does not hold up a drain.
 func TestAPeerIsDrainedWhileAnotherIsDead(t *testing.T) {
-	t.Parallel()
-	a, _, c := three(t)
-	d := up(t, filepath.Join(t.TempDir(), "d"), a.token())
-	a.until("all is well", func() bool { return a.healthy() && a.sees(d, cluster.Alive)() })
-	d.stop()
-	must(t, a.Membership.Declare(t.Context(), d.id.ID(), cluster.Dead))
-	c.until("it knows", func() bool { return c.stateOf(d) == cluster.Dead })
-	for _, name := range []string{"f", "g", "h"} {
-		c.write(name, content(7))
-	}
-	if d, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c"}); err != nil || d.HeldExtents == 0 {
-		t.Fatalf("%+v, %v", d, err)
-	}
-	a.until("c is empty", func() bool {
-		d, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c", Look: true})
-		return err == nil && d.HeldExtents == 0
+	onFakeClock(t, func(t *testing.T) {
+		a, _, c := three(t)
+		d := up(t, filepath.Join(t.TempDir(), "d"), a.token())
+		a.until("all is well", func() bool { return a.healthy() && a.sees(d, cluster.Alive)() })
+		d.stop()
+		must(t, a.Membership.Declare(t.Context(), d.id.ID(), cluster.Dead))
+		c.until("it knows", func() bool { return c.stateOf(d) == cluster.Dead })
+		for _, name := range []string{"f", "g", "h"} {
+			c.write(name, content(7))
+		}
+		if d, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c"}); err != nil || d.HeldExtents == 0 {
+			t.Fatalf("%+v, %v", d, err)
+		}
+		a.until("c is empty", func() bool {
+			d, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c", Look: true})
+			return err == nil && d.HeldExtents == 0
+		})
 	})
 }
 
 func TestTheOnlyPeerIsNotDrained(t *testing.T) {
-	t.Parallel()
-	a := up(t, filepath.Join(t.TempDir(), "a"))
-	if _, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "a"}); !errors.Is(err, fault.Refused) ||
-		fault.NextStep(err) == "" {
-		t.Errorf("%v", err)
-	}
+	onFakeClock(t, func(t *testing.T) {
+		a := up(t, filepath.Join(t.TempDir(), "a"))
+		if _, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "a"}); !errors.Is(err, fault.Refused) ||
+			fault.NextStep(err) == "" {
+			t.Errorf("%v", err)
+		}
+	})
 }
 
 // A dead peer does not delay one that leaves, although it could take copies if it were present.
 func TestAPeerLeavesWhileAnotherIsDead(t *testing.T) {
-	t.Parallel()
-	a, b, c := three(t)
-	for _, name := range []string{"f", "g", "h", "i", "j", "k"} {
-		c.write(name, content(7))
-	}
-	b.stop()
-	a.until("it is seen as dead", a.sees(b, cluster.Dead))
-	began := time.Now()
-	if err := c.Leave(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if took := time.Since(began); took > 25*time.Second {
-		t.Errorf("it took %v", took)
-	}
-	for _, name := range []string{"/f", "/g", "/h", "/i", "/j", "/k"} {
-		if !a.holds(name, content(7)) {
-			t.Errorf("%s is not on the peer that stays", name)
+	onFakeClock(t, func(t *testing.T) {
+		a, b, c := three(t)
+		for _, name := range []string{"f", "g", "h", "i", "j", "k"} {
+			c.write(name, content(7))
 		}
-	}
+		b.stop()
+		a.until("it is seen as dead", a.sees(b, cluster.Dead))
+		began := time.Now()
+		if err := c.Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(began); took > 25*time.Second {
+			t.Errorf("it took %v", took)
+		}
+		for _, name := range []string{"/f", "/g", "/h", "/i", "/j", "/k"} {
+			if !a.holds(name, content(7)) {
+				t.Errorf("%s is not on the peer that stays", name)
+			}
+		}
+	})
 }
 
 func TestNothingIsMissingAfterAPeerHasLeft(t *testing.T) {
-	t.Parallel()
-	a, _, c := three(t)
-	c.write("f", content(7))
-	must(t, c.Leave(t.Context()))
-	a.until("c is gone", func() bool { return len(a.roster.View().Peers) == 2 })
-	w, err := a.Where(t.Context(), "/f")
-	if must(t, err); len(w.Extents[0].Replicas) != 2 {
-		t.Errorf("where lists %+v", w.Extents[0].Replicas)
-	}
-	if f, err := a.Fsck(t.Context(), "/", false); err != nil || f.Bad > 0 {
-		t.Errorf("fsck finds %+v, %v", f, err)
-	}
+	onFakeClock(t, func(t *testing.T) {
+		a, _, c := three(t)
+		c.write("f", content(7))
+		must(t, c.Leave(t.Context()))
+		a.until("c is gone", func() bool { return len(a.roster.View().Peers) == 2 })
+		w, err := a.Where(t.Context(), "/f")
+		if must(t, err); len(w.Extents[0].Replicas) != 2 {
+			t.Errorf("where lists %+v", w.Extents[0].Replicas)
+		}
+		if f, err := a.Fsck(t.Context(), "/", false); err != nil || f.Bad > 0 {
+			t.Errorf("fsck finds %+v, %v", f, err)
+		}
+	})
 }

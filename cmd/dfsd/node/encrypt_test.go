@@ -33,49 +33,50 @@ func (l *live) writePlain(name string, p []byte) {
 // A file from before the encryption is encrypted in the background, and its plain bytes disappear from the disk, also
 // if the peer is restarted meanwhile.
 func TestOlderFilesAreEncrypted(t *testing.T) {
-	t.Parallel()
-	data := filepath.Join(t.TempDir(), "a")
-	a := up(t, data)
-	secret := bytes.Repeat([]byte("plain contents! "), 64*blockstore.Size/16)
-	a.writePlain("old", secret)
-	a.write("new", content(300)) // most of the segment stays alive
-	a.until("it is on disk", a.durable)
-	onDisk := func() (found bool) {
-		files, err := filepath.Glob(filepath.Join(data, "blocks", "*"))
-		must(t, err)
-		for _, f := range files {
-			text, err := os.ReadFile(f)
-			found = found || err == nil && bytes.Contains(text, secret[:blockstore.Size])
+	onFakeClock(t, func(t *testing.T) {
+		data := filepath.Join(t.TempDir(), "a")
+		a := up(t, data)
+		secret := bytes.Repeat([]byte("plain contents! "), 64*blockstore.Size/16)
+		a.writePlain("old", secret)
+		a.write("new", content(300)) // most of the segment stays alive
+		a.until("it is on disk", a.durable)
+		onDisk := func() (found bool) {
+			files, err := filepath.Glob(filepath.Join(data, "blocks", "*"))
+			must(t, err)
+			for _, f := range files {
+				text, err := os.ReadFile(f)
+				found = found || err == nil && bytes.Contains(text, secret[:blockstore.Size])
+			}
+			return found
 		}
-		return found
-	}
-	if !onDisk() {
-		t.Fatal("the old file is not plain: this test shows nothing")
-	}
-	e, err := a.Encrypt(t.Context(), false)
-	if err != nil || !e.Running || e.DataKey != 1 {
-		t.Fatalf("%+v, %v", e, err)
-	}
-	a.stop()
-	a = up(t, data)
-	a.until("the run has ended", func() bool { return !a.Encrypter.Progress().Running })
-	if s := a.Encrypter.Progress(); s.DoneBytes != int64(len(secret)) || s.LeftBytes != 0 || s.Ended == nil {
-		t.Errorf("%+v", s)
-	}
-	a.until("its plain bytes are gone", func() bool { return !onDisk() })
-	a.until("the peer knows that", func() bool {
-		_, err := os.Stat(filepath.Join(data, upkeep.PurgedFile))
-		return err == nil && !a.secrecy().Has(cluster.PlainLeft)
+		if !onDisk() {
+			t.Fatal("the old file is not plain: this test shows nothing")
+		}
+		e, err := a.Encrypt(t.Context(), false)
+		if err != nil || !e.Running || e.DataKey != 1 {
+			t.Fatalf("%+v, %v", e, err)
+		}
+		a.stop()
+		a = up(t, data)
+		a.until("the run has ended", func() bool { return !a.Encrypter.Progress().Running })
+		if s := a.Encrypter.Progress(); s.DoneBytes != int64(len(secret)) || s.LeftBytes != 0 || s.Ended == nil {
+			t.Errorf("%+v", s)
+		}
+		a.until("its plain bytes are gone", func() bool { return !onDisk() })
+		a.until("the peer knows that", func() bool {
+			_, err := os.Stat(filepath.Join(data, upkeep.PurgedFile))
+			return err == nil && !a.secrecy().Has(cluster.PlainLeft)
+		})
+		if !a.holds("/old", secret) || !a.holds("/new", content(300)) {
+			t.Error("the files have other bytes")
+		}
+		if e, err = a.Encrypt(t.Context(), true); err != nil || e.Running || e.DataKey != 2 {
+			t.Errorf("another key: %+v, %v", e, err)
+		}
+		began := time.Now()
+		a.rewrites.FoundPlain(t.Context())
+		if e := a.Encrypter.Progress(); e.Began.Before(began.Add(-time.Second)) {
+			t.Errorf("later plain data begins no run: %+v", e)
+		}
 	})
-	if !a.holds("/old", secret) || !a.holds("/new", content(300)) {
-		t.Error("the files have other bytes")
-	}
-	if e, err = a.Encrypt(t.Context(), true); err != nil || e.Running || e.DataKey != 2 {
-		t.Errorf("another key: %+v, %v", e, err)
-	}
-	began := time.Now()
-	a.rewrites.FoundPlain(t.Context())
-	if e := a.Encrypter.Progress(); e.Began.Before(began.Add(-time.Second)) {
-		t.Errorf("later plain data begins no run: %+v", e)
-	}
 }

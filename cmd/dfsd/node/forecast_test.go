@@ -11,79 +11,81 @@ import (
 )
 
 func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
-	t.Parallel()
-	a, b, c := three(t)
-	for _, name := range []string{"f", "g", "h", "i"} {
-		c.write(name, content(7))
-	}
-	c.writeAlone("alone")
-	a.until("all is on disk", func() bool {
-		_, err := a.Where(t.Context(), "/alone")
-		return err == nil && a.durable() && a.healthy()
-	})
-	if s, err := a.Status(t.Context()); err != nil || s.Cluster.NextFailure == "" ||
-		strings.Contains(s.Cluster.NextFailure, " too") {
-		t.Errorf("before any failure: %q, %v", s.Cluster.NextFailure, err)
-	}
-	c.stop()
-	a.until("it is seen as dead", a.sees(c, cluster.Dead))
-	states := map[string]int{}
-	for _, name := range []string{"/f", "/g", "/h", "/i"} {
-		w, err := a.Where(t.Context(), name)
-		must(t, err)
-		for _, e := range w.Extents {
-			for _, r := range e.Replicas {
-				if (r.State == "unreachable") != (r.Peer == c.id.ID().String()) {
-					t.Errorf("%s: a replica on %.7s is %s", name, r.Peer, r.State)
+	onFakeClock(t, func(t *testing.T) {
+		a, b, c := three(t)
+		for _, name := range []string{"f", "g", "h", "i"} {
+			c.write(name, content(7))
+		}
+		c.writeAlone("alone")
+		a.until("all is on disk", func() bool {
+			_, err := a.Where(t.Context(), "/alone")
+			return err == nil && a.durable() && a.healthy()
+		})
+		if s, err := a.Status(t.Context()); err != nil || s.Cluster.NextFailure == "" ||
+			strings.Contains(s.Cluster.NextFailure, " too") {
+			t.Errorf("before any failure: %q, %v", s.Cluster.NextFailure, err)
+		}
+		c.stop()
+		a.until("it is seen as dead", a.sees(c, cluster.Dead))
+		states := map[string]int{}
+		for _, name := range []string{"/f", "/g", "/h", "/i"} {
+			w, err := a.Where(t.Context(), name)
+			must(t, err)
+			for _, e := range w.Extents {
+				for _, r := range e.Replicas {
+					if (r.State == "unreachable") != (r.Peer == c.id.ID().String()) {
+						t.Errorf("%s: a replica on %.7s is %s", name, r.Peer, r.State)
+					}
+					states[r.State]++
 				}
-				states[r.State]++
 			}
 		}
-	}
-	if states["unreachable"] == 0 || states["ok"] == 0 {
-		t.Errorf("%v", states)
-	}
-	for name, readable := range map[string]bool{"/f": true, "/alone": false} {
-		w, err := a.Where(t.Context(), name)
-		must(t, err)
-		if durable, err := a.Durable(t.Context(), name); err != nil || durable != readable ||
-			(w.Unsafe == "") != readable {
-			t.Errorf("%s: durable is %v, and where says %q: %v", name, durable, w.Unsafe, err)
+		if states["unreachable"] == 0 || states["ok"] == 0 {
+			t.Errorf("%v", states)
 		}
-	}
-	for _, x := range []*live{a, b} {
-		s, err := x.Status(t.Context())
-		if err != nil || s.Cluster.Health != admin.Degraded ||
-			!strings.Contains(s.Cluster.NextFailure, "the drive stops") ||
-			!strings.Contains(s.Cluster.NextFailure, "no other copy that is there") {
-			t.Errorf("%s: %q, %v", s.Cluster.Health, s.Cluster.NextFailure, err)
+		for name, readable := range map[string]bool{"/f": true, "/alone": false} {
+			w, err := a.Where(t.Context(), name)
+			must(t, err)
+			if durable, err := a.Durable(t.Context(), name); err != nil || durable != readable ||
+				(w.Unsafe == "") != readable {
+				t.Errorf("%s: durable is %v, and where says %q: %v", name, durable, w.Unsafe, err)
+			}
 		}
-	}
+		for _, x := range []*live{a, b} {
+			s, err := x.Status(t.Context())
+			if err != nil || s.Cluster.Health != admin.Degraded ||
+				!strings.Contains(s.Cluster.NextFailure, "the drive stops") ||
+				!strings.Contains(s.Cluster.NextFailure, "no other copy that is there") {
+				t.Errorf("%s: %q, %v", s.Cluster.Health, s.Cluster.NextFailure, err)
+			}
+		}
+	})
 }
 
 func TestDurableCoversBytesThatOnlySnapshotsHold(t *testing.T) {
-	t.Parallel()
-	a, _, c := three(t)
-	a.until("snapshots are possible", func() bool { return a.store.Machine.Level() >= level.Safety })
-	c.writeAlone("alone")
-	_, err := c.store.Apply(t.Context(), meta.TakeSnapshot{Dir: meta.Root, Name: "s", Path: "/"})
-	must(t, err)
-	a.until("all is on disk", a.durable)
-	must(t, a.At(t.Context(), "/alone", func(_ *meta.Image, i meta.Inode) error {
-		_, err := a.store.Apply(t.Context(), meta.SetAttr{Ino: i.Ino, Mask: meta.SetSize})
-		return err
-	}))
-	a.until("only the snapshot has the bytes", func() bool {
-		v := a.store.Image(0)
-		defer v.Close()
-		shadows, _ := v.AllShadows(0, 1)
-		return len(shadows) > 0 && a.durable()
-	})
-	c.stop()
-	a.until("it is seen as dead", a.sees(c, cluster.Dead))
-	for path, want := range map[string]bool{"/alone": true, "/": false} {
-		if got, err := a.Durable(t.Context(), path); err != nil || got != want {
-			t.Errorf("%s: durable is %v: %v", path, got, err)
+	onFakeClock(t, func(t *testing.T) {
+		a, _, c := three(t)
+		a.until("snapshots are possible", func() bool { return a.store.Machine.Level() >= level.Safety })
+		c.writeAlone("alone")
+		_, err := c.store.Apply(t.Context(), meta.TakeSnapshot{Dir: meta.Root, Name: "s", Path: "/"})
+		must(t, err)
+		a.until("all is on disk", a.durable)
+		must(t, a.At(t.Context(), "/alone", func(_ *meta.Image, i meta.Inode) error {
+			_, err := a.store.Apply(t.Context(), meta.SetAttr{Ino: i.Ino, Mask: meta.SetSize})
+			return err
+		}))
+		a.until("only the snapshot has the bytes", func() bool {
+			v := a.store.Image(0)
+			defer v.Close()
+			shadows, _ := v.AllShadows(0, 1)
+			return len(shadows) > 0 && a.durable()
+		})
+		c.stop()
+		a.until("it is seen as dead", a.sees(c, cluster.Dead))
+		for path, want := range map[string]bool{"/alone": true, "/": false} {
+			if got, err := a.Durable(t.Context(), path); err != nil || got != want {
+				t.Errorf("%s: durable is %v: %v", path, got, err)
+			}
 		}
-	}
+	})
 }

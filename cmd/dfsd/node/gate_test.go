@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -227,9 +226,11 @@ var waysToGiveUp = map[string]func(p *parting, blocks uint32){
 			p.t.Fatalf("giving up a disk that may have the last good copies: %v", err)
 		}
 		plug()
-		_, err := p.goer.RemoveDisk(p.t.Context(), ask)
+		_, err := p.goer.AddDisk(p.t.Context(), admin.DiskAsk{Path: p.t.TempDir(), Bytes: 64 << 20}) // for the room
 		must(p.t, err)
-		p.goer.until("the disk is removed", func() bool { return len(p.goer.upkeep.Blocks.Disks()) == 1 })
+		_, err = p.goer.RemoveDisk(p.t.Context(), ask)
+		must(p.t, err)
+		p.goer.until("the disk is removed", func() bool { return len(p.goer.upkeep.Blocks.Disks()) == 2 })
 		p.has(p.goer, p.extents(), blocks)
 	},
 }
@@ -259,11 +260,9 @@ func TestNoCopyIsGivenUpUnverified(t *testing.T) {
 	for way, giveUp := range waysToGiveUp {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
-			var cases sync.WaitGroup // they mostly wait, so more of them run at once than t.Parallel would allow
-			defer cases.Wait()
 			for name, spoil := range faultsOfTheOtherCopy {
-				cases.Go(func() {
-					t.Run(name, func(t *testing.T) {
+				t.Run(name, func(t *testing.T) {
+					onFakeClock(t, func(t *testing.T) {
 						p := newParting(t)
 						spoil(p)
 						giveUp(p, gateBlocks)
@@ -274,11 +273,14 @@ func TestNoCopyIsGivenUpUnverified(t *testing.T) {
 				return
 			}
 			t.Run("bad everywhere", func(t *testing.T) {
-				p := newParting(t)
-				p.rot(p.keeper)
-				p.rot(p.goer)
-				giveUp(p, gateBlocks-blockstore.RunBlocks)
-				p.keeper.until("it reports that", func() bool { _, n := p.keeper.roster.Replicas(); return n > 0 })
+				onFakeClock(t, func(t *testing.T) {
+					p := newParting(t)
+					p.rot(p.keeper)
+					p.rot(p.goer)
+					giveUp(p, gateBlocks-blockstore.RunBlocks)
+					p.keeper.until("it reports that",
+						func() bool { _, n := p.keeper.roster.Replicas(); return n > 0 })
+				})
 			})
 		})
 	}
@@ -286,44 +288,47 @@ func TestNoCopyIsGivenUpUnverified(t *testing.T) {
 
 // An extent with a block that is bad everywhere cannot be copied whole. Its other blocks must not be left behind.
 func TestLeaveHandsOverTheRemainsOfDamagedExtents(t *testing.T) {
-	t.Parallel()
-	p := newParting(t)
-	heir := p.start("heir", 512<<20, p.keeper.token())
-	heir.until("all is well", heir.healthy)
-	p.rot(p.keeper)
-	p.rot(p.goer)
-	waysToGiveUp["leave"](p, gateBlocks-blockstore.RunBlocks)
-	p.has(heir, p.extents(), gateBlocks-blockstore.RunBlocks)
+	onFakeClock(t, func(t *testing.T) {
+		p := newParting(t)
+		heir := p.start("heir", 512<<20, p.keeper.token())
+		heir.until("all is well", heir.healthy)
+		p.rot(p.keeper)
+		p.rot(p.goer)
+		waysToGiveUp["leave"](p, gateBlocks-blockstore.RunBlocks)
+		p.has(heir, p.extents(), gateBlocks-blockstore.RunBlocks)
+	})
 }
 
 // A member that is switched off while it leaves is not removed on the word of the maps, nor by an ordinary request
 // once a bad copy is known.
 func TestDeadLeaverWithTheLastGoodCopiesStays(t *testing.T) {
-	t.Parallel()
-	p := newParting(t)
-	p.rot(p.keeper)
-	p.goer.stop()
-	must(t, p.keeper.Declare(t.Context(), p.goer.id.ID(), cluster.Lost))
-	p.keeper.until("the rot is found", func() bool { return p.keeper.upkeep.Healer.Health().Waiting > 0 })
-	if _, err := p.keeper.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "goer"}); !errors.Is(err, fault.Refused) {
-		t.Fatalf("without --force-lost: %v", err)
-	}
-	_, err := p.keeper.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "goer", ForceLost: true})
-	must(t, err)
+	onFakeClock(t, func(t *testing.T) {
+		p := newParting(t)
+		p.rot(p.keeper)
+		p.goer.stop()
+		must(t, p.keeper.Declare(t.Context(), p.goer.id.ID(), cluster.Lost))
+		p.keeper.until("the rot is found", func() bool { return p.keeper.upkeep.Healer.Health().Waiting > 0 })
+		if _, err := p.keeper.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "goer"}); !errors.Is(err, fault.Refused) {
+			t.Fatalf("without --force-lost: %v", err)
+		}
+		_, err := p.keeper.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "goer", ForceLost: true})
+		must(t, err)
+	})
 }
 
 func TestRemovalOfADeadPeerAwaitsSurveysAndReadsNothing(t *testing.T) {
-	t.Parallel()
-	p := newParting(t)
-	p.goer.stop()
-	p.keeper.until("it is seen as dead", p.keeper.sees(p.goer, cluster.Dead))
-	p.silent.Store(true)
-	faultsOfTheOtherCopy["missing"](p)
-	p.keeper.upkeep.Claims.Survey()
-	if _, err := p.keeper.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "goer"}); !errors.Is(err, fault.Refused) {
-		t.Errorf("the survey will find that it has the last copies: %v", err)
-	}
-	if p.unanswered.Load() > 0 {
-		t.Error("copies were verified")
-	}
+	onFakeClock(t, func(t *testing.T) {
+		p := newParting(t)
+		p.goer.stop()
+		p.keeper.until("it is seen as dead", p.keeper.sees(p.goer, cluster.Dead))
+		p.silent.Store(true)
+		faultsOfTheOtherCopy["missing"](p)
+		p.keeper.upkeep.Claims.Survey()
+		if _, err := p.keeper.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "goer"}); !errors.Is(err, fault.Refused) {
+			t.Errorf("the survey will find that it has the last copies: %v", err)
+		}
+		if p.unanswered.Load() > 0 {
+			t.Error("copies were verified")
+		}
+	})
 }

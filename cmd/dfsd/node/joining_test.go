@@ -12,56 +12,59 @@ import (
 // Joining a drive with a long history is as fast as joining an empty one: the new peer gets the state and only the end
 // of the log.
 func TestJoiningADriveWithALongPast(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	a := up(t, filepath.Join(dir, "a"))
-	a.write("stays", content(2))
-	for i := 0; a.store.Group.Status().Last < 2500; i++ {
-		name := fmt.Sprint(i)
-		if _, err := a.store.Apply(t.Context(),
-			meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644}); err != nil {
-			t.Fatal(err)
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		a := up(t, filepath.Join(dir, "a"))
+		a.write("stays", content(2))
+		for i := 0; a.store.Group.Status().Last < 2500; i++ {
+			name := fmt.Sprint(i)
+			if _, err := a.store.Apply(t.Context(),
+				meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644}); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := a.store.Apply(t.Context(), meta.Unlink{Dir: meta.Root, Name: name}); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if _, err := a.store.Apply(t.Context(), meta.Unlink{Dir: meta.Root, Name: name}); err != nil {
-			t.Fatal(err)
+		past := a.store.Group.Status()
+		if past.First != 1 {
+			t.Fatalf("the log begins at %d: a snapshot would be needed anyway", past.First)
 		}
-	}
-	past := a.store.Group.Status()
-	if past.First != 1 {
-		t.Fatalf("the log begins at %d: a snapshot would be needed anyway", past.First)
-	}
-	b := up(t, filepath.Join(dir, "b"), a.token())
-	b.until("the file has a copy here", func() bool { return b.holds("/stays", content(2)) })
-	if s := b.store.Group.Status(); s.First <= past.Last || s.Last-past.Last > 500 {
-		t.Errorf("the newcomer's log has the entries %d to %d, and the drive's past ends at %d", s.First, s.Last,
-			past.Last)
-	}
+		b := up(t, filepath.Join(dir, "b"), a.token())
+		b.until("the file has a copy here", func() bool { return b.holds("/stays", content(2)) })
+		if s := b.store.Group.Status(); s.First <= past.Last || s.Last-past.Last > 500 {
+			t.Errorf("the newcomer's log has the entries %d to %d, and the drive's past ends at %d", s.First, s.Last,
+				past.Last)
+		}
+	})
 }
 
 // A peer that is still catching up reports its own name, although its state does not contain it yet.
 func TestStatusOfAPeerWithoutState(t *testing.T) {
-	t.Parallel()
-	n, err := Open(t.Context(), Config{Data: t.TempDir(), Listen: "127.0.0.1:0", Capacity: 1 << 30, Name: "early"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.abandon()
-	if s, err := n.Status(t.Context()); err != nil || s.Self.Name != "early" || s.Self.Ready {
-		t.Errorf("%+v, %v", s.Self, err)
-	}
+	onFakeClock(t, func(t *testing.T) {
+		n, err := Open(t.Context(), config(t, t.TempDir(), func(c *Config) { c.Name = "early" }))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.abandon()
+		if s, err := n.Status(t.Context()); err != nil || s.Self.Name != "early" || s.Self.Ready {
+			t.Errorf("%+v, %v", s.Self, err)
+		}
+	})
 }
 
 // A peer that is stopped while it waits for the others has not failed.
 func TestAStopWhileWaitingIsNoError(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	a := up(t, filepath.Join(dir, "a"))
-	b := up(t, filepath.Join(dir, "b"), a.token())
-	b.stop()
-	a.stop()
-	n, err := Open(t.Context(), Config{Data: b.data, Listen: "127.0.0.1:0", Capacity: 1 << 30})
-	must(t, err)
-	ctx, stop := context.WithCancel(t.Context())
-	stop()
-	must(t, n.Run(ctx))
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		a := up(t, filepath.Join(dir, "a"))
+		b := up(t, filepath.Join(dir, "b"), a.token())
+		b.stop()
+		a.stop()
+		n, err := Open(t.Context(), config(t, b.data))
+		must(t, err)
+		ctx, stop := context.WithCancel(t.Context())
+		stop()
+		must(t, n.Run(ctx))
+	})
 }

@@ -25,39 +25,41 @@ func (l *live) converted(path string) admin.Conversion {
 }
 
 func TestConvertTakesEachFileBelowTheDirectoryOnce(t *testing.T) {
-	t.Parallel()
-	a := up(t, filepath.Join(t.TempDir(), "a"))
-	must(t, a.change(meta.Create{Dir: meta.Root, Name: "empty", Type: meta.Dir, Mode: 0o755}))
-	const files = 20 // enough for the walk over the whole drive to pack them
-	for i := range files {
-		ino := a.write(fmt.Sprint(i), content(2))
-		must(t, a.change(meta.Link{Ino: ino, Dir: meta.Root, Name: fmt.Sprint("link", i)}))
-	}
-	a.until("the files are on disk", func() bool {
-		v := a.store.Image(0)
-		defer v.Close()
-		inos, err := v.UnsyncedInos(0, 1)
-		must(t, err)
-		return len(inos) == 0
+	onFakeClock(t, func(t *testing.T) {
+		a := up(t, filepath.Join(t.TempDir(), "a"))
+		must(t, a.change(meta.Create{Dir: meta.Root, Name: "empty", Type: meta.Dir, Mode: 0o755}))
+		const files = 20 // enough for the walk over the whole drive to pack them
+		for i := range files {
+			ino := a.write(fmt.Sprint(i), content(2))
+			must(t, a.change(meta.Link{Ino: ino, Dir: meta.Root, Name: fmt.Sprint("link", i)}))
+		}
+		a.until("the files are on disk", func() bool {
+			v := a.store.Image(0)
+			defer v.Close()
+			inos, err := v.UnsyncedInos(0, 1)
+			must(t, err)
+			return len(inos) == 0
+		})
+		if doc := a.converted("/empty"); doc.Files != 0 || doc.Packed != 0 {
+			t.Errorf("an empty directory: %+v", doc)
+		}
+		if doc := a.converted("/"); doc.Files != files || doc.Packed != files {
+			t.Errorf("%d files with two names each: %+v", files, doc)
+		}
+		if plan, err := a.PlanLayout(t.Context(), "/", "copies=2"); err != nil || plan.Files != files {
+			t.Errorf("the plan for %d files: %+v, %v", files, plan, err)
+		}
 	})
-	if doc := a.converted("/empty"); doc.Files != 0 || doc.Packed != 0 {
-		t.Errorf("an empty directory: %+v", doc)
-	}
-	if doc := a.converted("/"); doc.Files != files || doc.Packed != files {
-		t.Errorf("%d files with two names each: %+v", files, doc)
-	}
-	if plan, err := a.PlanLayout(t.Context(), "/", "copies=2"); err != nil || plan.Files != files {
-		t.Errorf("the plan for %d files: %+v, %v", files, plan, err)
-	}
 }
 
 // Another machine would write stripes and packs that it can neither commit nor delete.
 func TestOnlyAdminsConvertFiles(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	a := up(t, filepath.Join(dir, "a"))
-	b := up(t, filepath.Join(dir, "b"), a.joins("user"))
-	if doc, err := b.ConvertLayout(t.Context(), "/"); !errors.Is(err, fault.Permission) {
-		t.Errorf("%+v, %v", doc, err)
-	}
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		a := up(t, filepath.Join(dir, "a"))
+		b := up(t, filepath.Join(dir, "b"), a.joins("user"))
+		if doc, err := b.ConvertLayout(t.Context(), "/"); !errors.Is(err, fault.Permission) {
+			t.Errorf("%+v, %v", doc, err)
+		}
+	})
 }

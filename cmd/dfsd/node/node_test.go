@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -17,7 +18,6 @@ import (
 	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
-	"dfs/net/porttest"
 )
 
 // live is a Node that runs without a mount.
@@ -32,10 +32,8 @@ type live struct {
 // up starts a peer on a data directory; it is stopped at the test's end at the latest.
 func up(t testing.TB, data string, change ...func(*Config)) *live {
 	t.Helper()
-	cfg := Config{Data: data, Listen: porttest.Reserve(t), Capacity: 1 << 30, Name: filepath.Base(data)}
-	for _, f := range change {
-		f(&cfg)
-	}
+	cfg := config(t, data, change...)
+	cfg.Name = cmp.Or(cfg.Name, filepath.Base(data))
 	n, err := Open(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -165,51 +163,53 @@ func (l *live) voters() int { return len(l.store.Group.Status().Voters) }
 func content(n int) []byte { return bytes.Repeat([]byte("0123456789abcdef"), n*blockstore.Size/16) }
 
 func TestOnePeerStartsServesStopsAndStartsAgain(t *testing.T) {
-	t.Parallel()
-	data := filepath.Join(t.TempDir(), "a")
-	a := up(t, data)
-	s, err := a.Status(t.Context())
-	if err != nil || s.Cluster.Health != admin.Healthy || s.Cluster.Voters != 1 || len(s.Peers) != 1 ||
-		s.Self.Name != "a" || !s.Self.Ready {
-		t.Fatalf("%+v, %v", s, err)
-	}
-	tok, err := a.CreateToken(t.Context(), admin.TokenAsk{})
-	if err != nil || tok.Text == "" || tok.Uses != 0 {
-		t.Fatalf("%+v, %v", tok, err)
-	}
-	if all, err := a.Tokens(t.Context()); err != nil || len(all) != 1 || all[0].Text != "" || all[0].ID != tok.ID {
-		t.Fatalf("%+v, %v", all, err)
-	}
-	for _, id := range []string{"", "nothing like it"} {
-		if err := a.RevokeToken(t.Context(), id); err == nil {
-			t.Errorf("revoked %q", id)
+	onFakeClock(t, func(t *testing.T) {
+		data := filepath.Join(t.TempDir(), "a")
+		a := up(t, data)
+		s, err := a.Status(t.Context())
+		if err != nil || s.Cluster.Health != admin.Healthy || s.Cluster.Voters != 1 || len(s.Peers) != 1 ||
+			s.Self.Name != "a" || !s.Self.Ready {
+			t.Fatalf("%+v, %v", s, err)
 		}
-	}
-	if err := a.RevokeToken(t.Context(), tok.ID[:6]); err != nil {
-		t.Error(err)
-	}
-	if err := a.Leave(t.Context()); !errors.Is(err, fault.Refused) {
-		t.Errorf("the only peer leaves: %v", err)
-	}
-	a.write("f", content(5))
-	a.until("it is on disk", a.durable)
-	a.stop()
+		tok, err := a.CreateToken(t.Context(), admin.TokenAsk{})
+		if err != nil || tok.Text == "" || tok.Uses != 0 {
+			t.Fatalf("%+v, %v", tok, err)
+		}
+		if all, err := a.Tokens(t.Context()); err != nil || len(all) != 1 || all[0].Text != "" || all[0].ID != tok.ID {
+			t.Fatalf("%+v, %v", all, err)
+		}
+		for _, id := range []string{"", "nothing like it"} {
+			if err := a.RevokeToken(t.Context(), id); err == nil {
+				t.Errorf("revoked %q", id)
+			}
+		}
+		if err := a.RevokeToken(t.Context(), tok.ID[:6]); err != nil {
+			t.Error(err)
+		}
+		if err := a.Leave(t.Context()); !errors.Is(err, fault.Refused) {
+			t.Errorf("the only peer leaves: %v", err)
+		}
+		a.write("f", content(5))
+		a.until("it is on disk", a.durable)
+		a.stop()
 
-	again := up(t, data)
-	if again.id.ID() != a.id.ID() || !again.holds("/f", content(5)) {
-		t.Fatal("another peer, or without its file")
-	}
-	again.stop()
+		again := up(t, data)
+		if again.id.ID() != a.id.ID() || !again.holds("/f", content(5)) {
+			t.Fatal("another peer, or without its file")
+		}
+		again.stop()
 
-	// A peer without its state rebuilds it from the log.
-	if err := os.RemoveAll(filepath.Join(data, "state")); err != nil {
-		t.Fatal(err)
-	}
-	if again = up(t, data); !again.holds("/f", content(5)) {
-		t.Fatal("the state was not rebuilt")
-	}
+		// A peer without its state rebuilds it from the log.
+		if err := os.RemoveAll(filepath.Join(data, "state")); err != nil {
+			t.Fatal(err)
+		}
+		if again = up(t, data); !again.holds("/f", content(5)) {
+			t.Fatal("the state was not rebuilt")
+		}
+	})
 }
 
+// This test has real sockets and the real clock.
 func TestTwoPeers(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -246,7 +246,7 @@ func TestTwoPeers(t *testing.T) {
 	if err := os.Rename(filepath.Join(other.data, "blocks"), blocks); err != nil {
 		t.Fatal(err)
 	}
-	if n, err := Open(t.Context(), Config{Data: b.data, Listen: "127.0.0.1:0", Capacity: 1 << 30}); err == nil {
+	if n, err := Open(t.Context(), config(t, b.data)); err == nil {
 		t.Error(n.abandon())
 		t.Fatal("opened on the blocks of another cluster")
 	} else if !strings.Contains(err.Error(), "cluster") {
@@ -268,24 +268,25 @@ func TestTwoPeers(t *testing.T) {
 
 // The peer that made the cluster, its only voter, can leave: its data and its vote go to the other first.
 func TestFirstPeerLeaves(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	a := up(t, filepath.Join(dir, "a"))
-	a.write("f", content(4))
-	b := up(t, filepath.Join(dir, "b"), a.token())
-	a.until("the other is seen",
-		func() bool { p := a.roster.View(); q := p.Find(b.id.ID()); return q != nil && q.Available() })
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	if err := a.Leave(ctx); err != nil {
-		t.Fatal(err)
-	}
-	b.until("it goes on alone", func() bool {
-		s, err := b.Status(t.Context())
-		return err == nil && len(s.Peers) == 1 && s.Cluster.Health == admin.Healthy
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		a := up(t, filepath.Join(dir, "a"))
+		a.write("f", content(4))
+		b := up(t, filepath.Join(dir, "b"), a.token())
+		a.until("the other is seen",
+			func() bool { p := a.roster.View(); q := p.Find(b.id.ID()); return q != nil && q.Available() })
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		if err := a.Leave(ctx); err != nil {
+			t.Fatal(err)
+		}
+		b.until("it goes on alone", func() bool {
+			s, err := b.Status(t.Context())
+			return err == nil && len(s.Peers) == 1 && s.Cluster.Health == admin.Healthy
+		})
+		b.write("g", content(1))
+		if !b.holds("/f", content(4)) || b.voters() != 1 {
+			t.Fatal("a file is lost, or somebody else votes")
+		}
 	})
-	b.write("g", content(1))
-	if !b.holds("/f", content(4)) || b.voters() != 1 {
-		t.Fatal("a file is lost, or somebody else votes")
-	}
 }

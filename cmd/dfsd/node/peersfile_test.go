@@ -12,19 +12,20 @@ import (
 // The log has each peer's address at its last start, and the peers file has the address at which the others last
 // reached it.
 func TestTheBookKnowsBetterThanTheLogWhereOthersAre(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	a := up(t, filepath.Join(dir, "a"))
-	b := up(t, filepath.Join(dir, "b"), a.token())
-	b.stop()
-	a.stop()
-	moved := up(t, a.data) // neither peer knows the other's present address
-	text, err := os.ReadFile(b.Node.data.At(datadir.PeersFile))
-	must(t, err)
-	now := bytes.ReplaceAll(text, []byte(a.net.Addr()), []byte(moved.net.Addr()))
-	if bytes.Equal(now, text) {
-		t.Fatalf("%s is not in the peers file: %s", a.net.Addr(), text)
-	}
-	must(t, os.WriteFile(b.Node.data.At(datadir.PeersFile), now, 0o600))
-	up(t, b.data)
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		a := up(t, filepath.Join(dir, "a"))
+		b := up(t, filepath.Join(dir, "b"), a.token())
+		b.stop()
+		a.stop()
+		moved := up(t, a.data) // neither peer knows the other's present address
+		text, err := os.ReadFile(b.Node.data.At(datadir.PeersFile))
+		must(t, err)
+		now := bytes.ReplaceAll(text, []byte(a.net.Addr()), []byte(moved.net.Addr()))
+		if bytes.Equal(now, text) {
+			t.Fatalf("%s is not in the peers file: %s", a.net.Addr(), text)
+		}
+		must(t, os.WriteFile(b.Node.data.At(datadir.PeersFile), now, 0o600))
+		up(t, b.data)
+	})
 }

@@ -13,78 +13,79 @@ import (
 
 // A peer that joins gets its share by itself, unless somebody has stopped that; all stays readable.
 func TestANewPeerGetsItsShareByItself(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	small := func(c *Config) { c.Capacity, c.BalanceAfter = 16<<20, time.Second }
-	a := up(t, filepath.Join(dir, "a"), small)
-	b := up(t, filepath.Join(dir, "b"), a.token(), small)
-	a.until("all is well", a.healthy)
-	var names []string
-	for i := range 40 {
-		names = append(names, fmt.Sprint("f", i))
-		a.write(names[i], content(256))
-	}
-	if r, err := b.Rebalance(t.Context(), admin.RebalanceStop); err != nil || r.State != admin.BalancingStopped {
-		t.Fatalf("%+v, %v", r, err)
-	}
-	c := up(t, filepath.Join(dir, "c"), a.token(), small)
-	a.until("all is well", a.healthy)
-	var plan admin.Rebalance
-	c.until("it is to get data", func() bool {
-		r, err := c.Rebalance(t.Context(), admin.RebalancePlan)
-		must(t, err)
-		plan = r
-		stored := int64(0)
-		for _, p := range r.Peers {
-			stored += p.StoredBytes
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		small := func(c *Config) { c.Capacity, c.BalanceAfter = 16<<20, time.Second }
+		a := up(t, filepath.Join(dir, "a"), small)
+		b := up(t, filepath.Join(dir, "b"), a.token(), small)
+		a.until("all is well", a.healthy)
+		var names []string
+		for i := range 40 {
+			names = append(names, fmt.Sprint("f", i))
+			a.write(names[i], content(256))
 		}
-		return len(r.Peers) == 3 && stored == 2*40*128<<10
-	})
-	for _, p := range plan.Peers {
-		if p.ThenPercent < 19 || p.ThenPercent > 23 {
-			t.Errorf("%s would be %v %% full", p.Name, p.ThenPercent)
+		if r, err := b.Rebalance(t.Context(), admin.RebalanceStop); err != nil || r.State != admin.BalancingStopped {
+			t.Fatalf("%+v, %v", r, err)
 		}
-	}
-	if plan.State != admin.BalancingStopped || plan.ApartPercent < 30 || plan.LeftBytes < 3<<20 {
-		t.Errorf("%+v", plan)
-	}
-	r, err := c.Rebalance(t.Context(), admin.RebalanceStart)
-	if err != nil || r.State != admin.BalancingRuns {
-		t.Fatalf("%+v, %v", r, err)
-	}
-	b.until("it has ended", func() bool {
-		s, err := b.Status(t.Context())
-		must(t, err)
-		return s.Rebalance.Ended != nil && s.Rebalance.State == admin.BalancingIdle
-	})
-	b.until("the copies that were moved are freed", func() bool {
-		r, err = b.Rebalance(t.Context(), admin.RebalanceStatus)
-		return err == nil && r.ApartPercent <= 4
-	})
-	if r.MovedBytes < 3<<20 {
-		t.Errorf("%+v", r)
-	}
-	for _, name := range names {
-		b.until(name+" has two copies", func() bool { // the last ones that were moved may not be freed yet
-			copies := 0
-			for _, x := range []*live{a, b, c} {
-				if x.holds("/"+name, content(256)) {
-					copies++
-				}
+		c := up(t, filepath.Join(dir, "c"), a.token(), small)
+		a.until("all is well", a.healthy)
+		var plan admin.Rebalance
+		c.until("it is to get data", func() bool {
+			r, err := c.Rebalance(t.Context(), admin.RebalancePlan)
+			must(t, err)
+			plan = r
+			stored := int64(0)
+			for _, p := range r.Peers {
+				stored += p.StoredBytes
 			}
-			if copies < 2 {
-				t.Fatalf("%s has %d copies", name, copies)
-			}
-			return copies == 2
+			return len(r.Peers) == 3 && stored == 2*40*128<<10
 		})
-	}
-	if _, err := a.Rebalance(t.Context(), "begin"); !errors.Is(err, fault.Invalid) {
-		t.Errorf("an unknown verb: %v", err)
-	}
+		for _, p := range plan.Peers {
+			if p.ThenPercent < 19 || p.ThenPercent > 23 {
+				t.Errorf("%s would be %v %% full", p.Name, p.ThenPercent)
+			}
+		}
+		if plan.State != admin.BalancingStopped || plan.ApartPercent < 30 || plan.LeftBytes < 3<<20 {
+			t.Errorf("%+v", plan)
+		}
+		r, err := c.Rebalance(t.Context(), admin.RebalanceStart)
+		if err != nil || r.State != admin.BalancingRuns {
+			t.Fatalf("%+v, %v", r, err)
+		}
+		b.until("it has ended", func() bool {
+			s, err := b.Status(t.Context())
+			must(t, err)
+			return s.Rebalance.Ended != nil && s.Rebalance.State == admin.BalancingIdle
+		})
+		b.until("the copies that were moved are freed", func() bool {
+			r, err = b.Rebalance(t.Context(), admin.RebalanceStatus)
+			return err == nil && r.ApartPercent <= 4
+		})
+		if r.MovedBytes < 3<<20 {
+			t.Errorf("%+v", r)
+		}
+		for _, name := range names {
+			b.until(name+" has two copies", func() bool { // the last ones that were moved may not be freed yet
+				copies := 0
+				for _, x := range []*live{a, b, c} {
+					if x.holds("/"+name, content(256)) {
+						copies++
+					}
+				}
+				if copies < 2 {
+					t.Fatalf("%s has %d copies", name, copies)
+				}
+				return copies == 2
+			})
+		}
+		if _, err := a.Rebalance(t.Context(), "begin"); !errors.Is(err, fault.Invalid) {
+			t.Errorf("an unknown verb: %v", err)
+		}
 
-	d := up(t, filepath.Join(dir, "d"), a.token(), small)
-	d.until("it is not empty, and nobody has started anything", func() bool {
-		r, err := d.Rebalance(t.Context(), admin.RebalanceStatus)
-		return err == nil && r.Ended != nil && r.ApartPercent < 4
+		d := up(t, filepath.Join(dir, "d"), a.token(), small)
+		d.until("it is not empty, and nobody has started anything", func() bool {
+			r, err := d.Rebalance(t.Context(), admin.RebalanceStatus)
+			return err == nil && r.Ended != nil && r.ApartPercent < 4
+		})
 	})
 }

@@ -81,91 +81,95 @@ const tables = "state/0*/*.sst"
 // A single peer loses nothing by damage to one copy of its metadata. With damage to both it refuses to start, says what
 // to do, and leaves everything in place.
 func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
-	t.Parallel()
-	data := t.TempDir()
-	a := up(t, data, shortLog)
-	a.cutLog()
-	for i, harm := range []func(){
-		func() { flip(t, data, tables) },
-		func() { must(t, os.RemoveAll(filepath.Join(data, "state"))) },
-		func() { flip(t, data, "checkpoint/state") },
-		func() { flip(t, data, "log/*.log") },
-		func() { flip(t, data, tables) },
-	} {
-		a.write(fmt.Sprint(i), content(i+1))
-		a.stop()
-		harm()
-		a = up(t, data, shortLog)
-		for j := range i + 1 {
-			if !a.holds(fmt.Sprint("/", j), content(j+1)) {
-				t.Fatalf("after harm %d, file %d is lost", i, j)
+	onFakeClock(t, func(t *testing.T) {
+		data := t.TempDir()
+		a := up(t, data, shortLog)
+		a.cutLog()
+		for i, harm := range []func(){
+			func() { flip(t, data, tables) },
+			func() { must(t, os.RemoveAll(filepath.Join(data, "state"))) },
+			func() { flip(t, data, "checkpoint/state") },
+			func() { flip(t, data, "log/*.log") },
+			func() { flip(t, data, tables) },
+		} {
+			a.write(fmt.Sprint(i), content(i+1))
+			a.stop()
+			harm()
+			a = up(t, data, shortLog)
+			for j := range i + 1 {
+				if !a.holds(fmt.Sprint("/", j), content(j+1)) {
+					t.Fatalf("after harm %d, file %d is lost", i, j)
+				}
+			}
+			must(t, a.upkeep.VerifyMaps(t.Context()))
+			_, err := checkpoint.Verify(checkpoint.Path(a.Node.data.At(datadir.CheckpointDir)), a.Node.data.Cipher)
+			if err != nil || disk.HasDamaged(filepath.Join(data, "state")) ||
+				disk.HasDamaged(filepath.Join(data, "log")) {
+				t.Fatalf("after harm %d, damage is left: %v", i, err)
 			}
 		}
-		must(t, a.upkeep.VerifyMaps(t.Context()))
-		_, err := checkpoint.Verify(checkpoint.Path(a.Node.data.At(datadir.CheckpointDir)), a.Node.data.Cipher)
-		if err != nil || disk.HasDamaged(filepath.Join(data, "state")) || disk.HasDamaged(filepath.Join(data, "log")) {
-			t.Fatalf("after harm %d, damage is left: %v", i, err)
+		a.stop()
+		flip(t, data, tables)
+		flip(t, data, "checkpoint/state")
+		before := metadataFiles(t, data)
+		_, err := Open(t.Context(), config(t, data))
+		if !errors.Is(err, fault.Corrupt) || !strings.Contains(fault.NextStep(err), "dfsd salvage") {
+			t.Fatalf("%v, next %q", err, fault.NextStep(err))
 		}
-	}
-	a.stop()
-	flip(t, data, tables)
-	flip(t, data, "checkpoint/state")
-	before := metadataFiles(t, data)
-	_, err := Open(t.Context(), Config{Data: data, Listen: "127.0.0.1:0", Capacity: 1 << 30})
-	if !errors.Is(err, fault.Corrupt) || !strings.Contains(fault.NextStep(err), "dfsd salvage") {
-		t.Fatalf("%v, next %q", err, fault.NextStep(err))
-	}
-	if !maps.Equal(before, metadataFiles(t, data)) {
-		t.Fatal("the refusal has changed files")
-	}
-	flip(t, data, "checkpoint/state")
-	if !up(t, data).has("/4") {
-		t.Fatal("a file is lost")
-	}
+		if !maps.Equal(before, metadataFiles(t, data)) {
+			t.Fatal("the refusal has changed files")
+		}
+		flip(t, data, "checkpoint/state")
+		if !up(t, data).has("/4") {
+			t.Fatal("a file is lost")
+		}
+	})
 }
 
 // After a crash the state is behind the log. Damage to an entry that the state has does not cost the later ones.
 func TestEntriesBehindDamageAreApplied(t *testing.T) {
-	t.Parallel()
-	data, old := t.TempDir(), filepath.Join(t.TempDir(), "state")
-	up(t, data).stop()
-	must(t, os.CopyFS(old, os.DirFS(filepath.Join(data, "state"))))
-	a := up(t, data)
-	a.write("f", content(1))
-	a.stop()
-	must(t, errors.Join(os.RemoveAll(filepath.Join(data, "state")), os.Rename(old, filepath.Join(data, "state"))))
-	flip(t, data, "log/*.log")
-	if !up(t, data).holds("/f", content(1)) {
-		t.Fatal("the file is lost")
-	}
+	onFakeClock(t, func(t *testing.T) {
+		data, old := t.TempDir(), filepath.Join(t.TempDir(), "state")
+		up(t, data).stop()
+		must(t, os.CopyFS(old, os.DirFS(filepath.Join(data, "state"))))
+		a := up(t, data)
+		a.write("f", content(1))
+		a.stop()
+		must(t, errors.Join(os.RemoveAll(filepath.Join(data, "state")), os.Rename(old, filepath.Join(data, "state"))))
+		flip(t, data, "log/*.log")
+		if !up(t, data).holds("/f", content(1)) {
+			t.Fatal("the file is lost")
+		}
+	})
 }
 
 // A peer that has neither a state nor a checkpoint says what it waits for. Its damaged state stays until another peer
 // has sent a new one.
 func TestPeerWithoutStateSaysWhatItWaitsFor(t *testing.T) {
-	t.Parallel()
-	a := up(t, t.TempDir(), shortLog)
-	b := up(t, t.TempDir(), shortLog, a.token())
-	b.cutLog()
-	b.write("f", content(1))
-	b.stop()
-	a.stop()
-	flip(t, b.data, tables)
-	flip(t, b.data, "checkpoint/state")
-	n, err := Open(t.Context(), Config{Data: b.data, Listen: "127.0.0.1:0", Capacity: 1 << 30})
-	must(t, err)
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- n.Run(ctx) }()
-	defer func() {
-		cancel()
-		must(t, <-ended)
-	}()
-	state := filepath.Join(b.data, "state")
-	if _, why := n.Ready(); !strings.Contains(why, "dfsd salvage") || !disk.HasDamaged(state) {
-		t.Fatalf("it says %q, and has put %v aside", why, disk.Asides(state))
-	}
-	up(t, a.data, func(c *Config) { c.Listen = a.cfg.Listen })
-	b = &live{Node: n, t: t}
-	b.until("the state is replaced", func() bool { return b.has("/f") && !disk.HasDamaged(state) })
+	onFakeClock(t, func(t *testing.T) {
+		a := up(t, t.TempDir(), shortLog)
+		b := up(t, t.TempDir(), shortLog, a.token())
+		b.cutLog()
+		b.write("f", content(1))
+		b.stop()
+		a.stop()
+		flip(t, b.data, tables)
+		flip(t, b.data, "checkpoint/state")
+		n, err := Open(t.Context(), config(t, b.data))
+		must(t, err)
+		ctx, cancel := context.WithCancel(context.Background())
+		ended := make(chan error, 1)
+		go func() { ended <- n.Run(ctx) }()
+		defer func() {
+			cancel()
+			must(t, <-ended)
+		}()
+		state := filepath.Join(b.data, "state")
+		if _, why := n.Ready(); !strings.Contains(why, "dfsd salvage") || !disk.HasDamaged(state) {
+			t.Fatalf("it says %q, and has put %v aside", why, disk.Asides(state))
+		}
+		up(t, a.data, a.samePort)
+		b = &live{Node: n, t: t}
+		b.until("the state is replaced", func() bool { return b.has("/f") && !disk.HasDamaged(state) })
+	})
 }

@@ -14,22 +14,23 @@ import (
 // A certificate is valid for a year, and a membership for longer. This holds for a running peer, and for one that was
 // off for more than a year.
 func TestCertificatesAreRenewed(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	a := up(t, filepath.Join(dir, "a"))
-	b := up(t, filepath.Join(dir, "b"), a.token())
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		a := up(t, filepath.Join(dir, "a"))
+		b := up(t, filepath.Join(dir, "b"), a.token())
 
-	must(t, a.id.Renew(a.expired(a)))
-	a.until("it has a new certificate", func() bool { return !a.id.Due() })
-	a.until("the next start has it too", func() bool {
-		saved, err := identity.Load(a.Node.data.At("identity"), nil)
-		return err == nil && !saved.Due()
+		must(t, a.id.Renew(a.expired(a)))
+		a.until("it has a new certificate", func() bool { return !a.id.Due() })
+		a.until("the next start has it too", func() bool {
+			saved, err := identity.Load(a.Node.data.At("identity"), nil)
+			return err == nil && !saved.Due()
+		})
+
+		b.stop()
+		must(t, b.id.Renew(a.expired(b)))
+		must(t, b.id.Save(b.Node.data.At("identity")))
+		up(t, b.data) // the others let it in
 	})
-
-	b.stop()
-	must(t, b.id.Renew(a.expired(b)))
-	must(t, b.id.Save(b.Node.data.At("identity")))
-	up(t, b.data) // the others let it in
 }
 
 // expired returns a copy of p's certificate that has just expired.

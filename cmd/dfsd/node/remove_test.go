@@ -18,7 +18,6 @@ import (
 	"dfs/cluster/identity"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
-	"dfs/net/porttest"
 )
 
 // three starts a cluster of three voters.
@@ -50,49 +49,51 @@ func (l *live) hasNo(p *live) func() bool {
 }
 
 func TestADeadMemberIsRemoved(t *testing.T) {
-	t.Parallel()
-	a, b, c := three(t)
-	for _, name := range []string{"f", "g", "h", "i"} {
-		c.write(name, content(7))
-	}
-	c.stop()
-	b.until("it is seen as dead", b.sees(c, cluster.Dead))
-	r, err := b.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", DryRun: true})
-	if err != nil || r.Removed || r.State != "dead" || r.HeldExtents == 0 || r.LostExtents != 0 {
-		t.Fatalf("%+v, %v", r, err)
-	}
-	if r, err = b.RemovePeer(t.Context(), admin.RemoveAsk{Peer: c.id.ID().String()[:9]}); err != nil || !r.Removed {
-		t.Fatalf("%+v, %v", r, err)
-	}
-	for _, x := range []*live{a, b} {
-		x.until("the others are one cluster again", func() bool { return x.healthy() && x.voters() == 1 })
-		for _, name := range []string{"/f", "/g", "/h", "/i"} {
-			x.until("it has "+name, func() bool { return x.holds(name, content(7)) })
+	onFakeClock(t, func(t *testing.T) {
+		a, b, c := three(t)
+		for _, name := range []string{"f", "g", "h", "i"} {
+			c.write(name, content(7))
 		}
-	}
-	if _, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c"}); !errors.Is(err, fault.NotExist) {
-		t.Errorf("removed twice: %v", err)
-	}
-	for i, x := range []*live{a, b} {
-		x.until("new files have a key that the removed peer does not know", func() bool {
-			s, err := x.Status(t.Context())
-			return err == nil && s.Cluster.DataKey == 2
-		})
-		name := fmt.Sprint("later", i)
-		x.write(name, content(7))
-		for _, y := range []*live{a, b} {
-			y.until("both have it", func() bool { return y.holds("/"+name, content(7)) && y.holds("/f", content(7)) })
+		c.stop()
+		b.until("it is seen as dead", b.sees(c, cluster.Dead))
+		r, err := b.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", DryRun: true})
+		if err != nil || r.Removed || r.State != "dead" || r.HeldExtents == 0 || r.LostExtents != 0 {
+			t.Fatalf("%+v, %v", r, err)
 		}
-	}
+		if r, err = b.RemovePeer(t.Context(), admin.RemoveAsk{Peer: c.id.ID().String()[:9]}); err != nil || !r.Removed {
+			t.Fatalf("%+v, %v", r, err)
+		}
+		for _, x := range []*live{a, b} {
+			x.until("the others are one cluster again", func() bool { return x.healthy() && x.voters() == 1 })
+			for _, name := range []string{"/f", "/g", "/h", "/i"} {
+				x.until("it has "+name, func() bool { return x.holds(name, content(7)) })
+			}
+		}
+		if _, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c"}); !errors.Is(err, fault.NotExist) {
+			t.Errorf("removed twice: %v", err)
+		}
+		for i, x := range []*live{a, b} {
+			x.until("new files have a key that the removed peer does not know", func() bool {
+				s, err := x.Status(t.Context())
+				return err == nil && s.Cluster.DataKey == 2
+			})
+			name := fmt.Sprint("later", i)
+			x.write(name, content(7))
+			for _, y := range []*live{a, b} {
+				y.until("both have it",
+					func() bool { return y.holds("/"+name, content(7)) && y.holds("/f", content(7)) })
+			}
+		}
 
-	c.isTurnedAway()
+		c.isTurnedAway()
+	})
 }
 
 // isTurnedAway checks that a peer that was removed while it was away learns of that when it returns, and does not wait
 // forever.
 func (l *live) isTurnedAway() {
 	l.t.Helper()
-	n, err := Open(l.t.Context(), Config{Data: l.data, Listen: l.cfg.Listen, Capacity: 1 << 30})
+	n, err := Open(l.t.Context(), config(l.t, l.data, l.samePort))
 	must(l.t, err)
 	ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)
 	defer cancel()
@@ -103,16 +104,17 @@ func (l *live) isTurnedAway() {
 
 // A peer without a vote calls nobody by itself. After a refusal it must do so.
 func TestARemovedPeerWithoutAVoteIsTurnedAway(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	a := up(t, filepath.Join(dir, "a"))
-	b := up(t, filepath.Join(dir, "b"), a.token())
-	b.stop()
-	a.until("it is seen as dead", a.sees(b, cluster.Dead))
-	if r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "b"}); err != nil || !r.Removed {
-		t.Fatalf("%+v, %v", r, err)
-	}
-	b.isTurnedAway()
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		a := up(t, filepath.Join(dir, "a"))
+		b := up(t, filepath.Join(dir, "b"), a.token())
+		b.stop()
+		a.until("it is seen as dead", a.sees(b, cluster.Dead))
+		if r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "b"}); err != nil || !r.Removed {
+			t.Fatalf("%+v, %v", r, err)
+		}
+		b.isTurnedAway()
+	})
 }
 
 // writeAlone creates a file that only this peer has.
@@ -154,168 +156,178 @@ func (l *live) place(name string, w placement.Layout) (pieces []pool.Piece, comm
 }
 
 func TestRemovalNeedsConsentToDataLoss(t *testing.T) {
-	t.Parallel()
-	a, b, c := three(t)
-	c.write("safe", content(5))
-	c.writeAlone("precious")
-	a.until("it is known what only that one holds", func() bool {
-		i, err := a.PeerInfo(t.Context(), "c")
-		return err == nil && i.Name == "c" && i.OnlyExtents > 0 && i.HeldExtents >= i.OnlyExtents
+	onFakeClock(t, func(t *testing.T) {
+		a, b, c := three(t)
+		c.write("safe", content(5))
+		c.writeAlone("precious")
+		a.until("it is known what only that one holds", func() bool {
+			i, err := a.PeerInfo(t.Context(), "c")
+			return err == nil && i.Name == "c" && i.OnlyExtents > 0 && i.HeldExtents >= i.OnlyExtents
+		})
+		c.stop()
+		a.until("it is seen as dead", a.sees(c, cluster.Dead))
+		_, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c"})
+		if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "/precious") ||
+			strings.Contains(err.Error(), "/safe") ||
+			!strings.Contains(fault.NextStep(err), "--force-lost") {
+			t.Fatalf("%v, next %q", err, fault.NextStep(err))
+		}
+		r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", ForceLost: true})
+		if err != nil || !r.Removed || r.LostExtents == 0 || len(r.Files) != 1 || r.Files[0] != "/precious" {
+			t.Fatalf("%+v, %v", r, err)
+		}
+		for _, x := range []*live{a, b} {
+			x.until("the rest is whole", func() bool { return x.holds("/safe", content(5)) })
+		}
+		// Lost data is reported until the file is deleted.
+		if a.healthy() {
+			t.Error("a lost file is healthy")
+		}
+		_, err = a.store.Apply(t.Context(), meta.Unlink{Dir: meta.Root, Name: "precious"})
+		must(t, err)
+		a.until("all is well without it", a.healthy)
 	})
-	c.stop()
-	a.until("it is seen as dead", a.sees(c, cluster.Dead))
-	_, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c"})
-	if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "/precious") ||
-		strings.Contains(err.Error(), "/safe") ||
-		!strings.Contains(fault.NextStep(err), "--force-lost") {
-		t.Fatalf("%v, next %q", err, fault.NextStep(err))
-	}
-	r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", ForceLost: true})
-	if err != nil || !r.Removed || r.LostExtents == 0 || len(r.Files) != 1 || r.Files[0] != "/precious" {
-		t.Fatalf("%+v, %v", r, err)
-	}
-	for _, x := range []*live{a, b} {
-		x.until("the rest is whole", func() bool { return x.holds("/safe", content(5)) })
-	}
-	// Lost data is reported until the file is deleted.
-	if a.healthy() {
-		t.Error("a lost file is healthy")
-	}
-	_, err = a.store.Apply(t.Context(), meta.Unlink{Dir: meta.Root, Name: "precious"})
-	must(t, err)
-	a.until("all is well without it", a.healthy)
 }
 
 func TestALiveMemberIsRemovedOnlyWhenThatIsMeant(t *testing.T) {
-	t.Parallel()
-	a, b, c := three(t)
-	c.writeAlone("only")
-	for _, x := range []*live{a, b, c} { // the leader sees it too
-		who := c
-		if x == c {
-			who = b
+	onFakeClock(t, func(t *testing.T) {
+		a, b, c := three(t)
+		c.writeAlone("only")
+		for _, x := range []*live{a, b, c} { // the leader sees it too
+			who := c
+			if x == c {
+				who = b
+			}
+			_, err := x.RemovePeer(t.Context(), admin.RemoveAsk{Peer: who.cfg.Name})
+			if !errors.Is(err, fault.Refused) ||
+				!strings.Contains(fault.NextStep(err), "--yes") {
+				t.Fatalf("%v, next %q", err, fault.NextStep(err))
+			}
 		}
-		if _, err := x.RemovePeer(t.Context(), admin.RemoveAsk{Peer: who.cfg.Name}); !errors.Is(err, fault.Refused) ||
-			!strings.Contains(fault.NextStep(err), "--yes") {
-			t.Fatalf("%v, next %q", err, fault.NextStep(err))
+		if _, err := c.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", Yes: true}); !errors.Is(err, fault.Refused) {
+			t.Fatalf("itself: %v", err)
 		}
-	}
-	if _, err := c.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", Yes: true}); !errors.Is(err, fault.Refused) {
-		t.Fatalf("itself: %v", err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	if r, err := a.RemovePeer(ctx, admin.RemoveAsk{Peer: "c", Yes: true}); err != nil || !r.Removed {
-		t.Fatalf("%+v, %v", r, err)
-	}
-	if err := c.end(); !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "removed") {
-		t.Errorf("the removed peer ended with %v", err)
-	}
-	if _, err := Open(t.Context(), Config{Data: c.data, Listen: "127.0.0.1:0"}); !errors.Is(err, fault.Refused) {
-		t.Errorf("its directory opens again: %v", err)
-	}
-	a.until("all is well", func() bool {
-		return a.healthy() &&
-			(a.holds("/only", content(4)) || b.holds("/only", content(4)))
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		if r, err := a.RemovePeer(ctx, admin.RemoveAsk{Peer: "c", Yes: true}); err != nil || !r.Removed {
+			t.Fatalf("%+v, %v", r, err)
+		}
+		if err := c.end(); !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "removed") {
+			t.Errorf("the removed peer ended with %v", err)
+		}
+		if _, err := Open(t.Context(), config(t, c.data)); !errors.Is(err, fault.Refused) {
+			t.Errorf("its directory opens again: %v", err)
+		}
+		a.until("all is well", func() bool {
+			return a.healthy() &&
+				(a.holds("/only", content(4)) || b.holds("/only", content(4)))
+		})
 	})
 }
 
 // If a peer dies while it leaves, the leader completes the removal.
 func TestALeaveThatWasCutShortIsFinished(t *testing.T) {
-	t.Parallel()
-	a, b, c := three(t)
-	c.write("f", content(5))
-	must(t, c.Declare(t.Context(), c.id.ID(), cluster.Lost))
-	c.stop()
-	for _, x := range []*live{a, b} {
-		x.until("it is gone", x.hasNo(c))
-		x.until("all is well", func() bool { return x.healthy() && x.holds("/f", content(5)) })
-	}
+	onFakeClock(t, func(t *testing.T) {
+		a, b, c := three(t)
+		c.write("f", content(5))
+		must(t, c.Declare(t.Context(), c.id.ID(), cluster.Lost))
+		c.stop()
+		for _, x := range []*live{a, b} {
+			x.until("it is gone", x.hasNo(c))
+			x.until("all is well", func() bool { return x.healthy() && x.holds("/f", content(5)) })
+		}
+	})
 }
 
 // The leader leaves while another voter is away. The third voter continues alone.
 func TestTheLeaderLeavesWhileAVoterIsAway(t *testing.T) {
-	t.Parallel()
-	a, b, c := three(t)
-	if !a.store.Group.Status().Leading {
-		must(t, a.store.Group.Transfer(t.Context(), a.id.ID()))
-	}
-	b.stop()
-	a.until("it is seen as dead", a.sees(b, cluster.Dead))
-	must(t, a.Declare(t.Context(), a.id.ID(), cluster.Lost))
-	c.until("it alone votes", func() bool { return c.voters() == 1 && c.store.Group.Status().Leading })
-	c.write("f", content(5))
+	onFakeClock(t, func(t *testing.T) {
+		a, b, c := three(t)
+		if !a.store.Group.Status().Leading {
+			must(t, a.store.Group.Transfer(t.Context(), a.id.ID()))
+		}
+		b.stop()
+		a.until("it is seen as dead", a.sees(b, cluster.Dead))
+		must(t, a.Declare(t.Context(), a.id.ID(), cluster.Lost))
+		c.until("it alone votes", func() bool { return c.voters() == 1 && c.store.Group.Status().Leading })
+		c.write("f", content(5))
+	})
 }
 
 // Data that a peer received or wrote just before it leaves is copied as soon as the log names it.
 func TestLeaveWaitsForPendingWrites(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	a := up(t, filepath.Join(dir, "a"))
-	b := up(t, filepath.Join(dir, "b"), a.token())
-	commit := b.placeAlone("f")
-	must(t, a.Declare(t.Context(), b.id.ID(), cluster.Lost))
-	must(t, a.lead.members.RemoveLeavers(t.Context())) // what its chores do anyway, but at once
-	commit()
-	b.until("nothing more is written there", func() bool { return errors.Is(b.LeavingErr(), fault.ReadOnly) })
-	a.until("it has the file", func() bool { return a.holds("/f", content(4)) })
-	if err := b.end(); !errors.Is(err, fault.Refused) {
-		t.Errorf("%v, want that it was removed", err)
-	}
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		a := up(t, filepath.Join(dir, "a"))
+		b := up(t, filepath.Join(dir, "b"), a.token())
+		commit := b.placeAlone("f")
+		must(t, a.Declare(t.Context(), b.id.ID(), cluster.Lost))
+		must(t, a.lead.members.RemoveLeavers(t.Context())) // what its chores do anyway, but at once
+		commit()
+		b.until("nothing more is written there", func() bool { return errors.Is(b.LeavingErr(), fault.ReadOnly) })
+		a.until("it has the file", func() bool { return a.holds("/f", content(4)) })
+		if err := b.end(); !errors.Is(err, fault.Refused) {
+			t.Errorf("%v, want that it was removed", err)
+		}
+	})
 }
 
 // A machine that was admitted and never appeared is removed like a dead member.
 func TestAMemberThatNeverCameIsRemoved(t *testing.T) {
-	t.Parallel()
-	a := up(t, filepath.Join(t.TempDir(), "a"))
-	tok, err := a.CreateToken(t.Context(), admin.TokenAsk{})
-	must(t, err)
-	token, err := identity.ParseToken(tok.Text)
-	must(t, err)
-	key, err := identity.Key(filepath.Join(t.TempDir(), "ghost"))
-	must(t, err)
-	if _, _, err := identity.Join(t.Context(), token, key,
-		identity.JoinRequest{Name: "ghost", Addr: porttest.Reserve(t)},
-		identity.JoinOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	a.until("it is missed", func() bool { s, _ := a.Status(t.Context()); return s.Cluster.Reason == "ghost is dead" })
-	r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "ghost"})
-	if err != nil || !r.Removed || r.HeldExtents != 0 {
-		t.Fatalf("%+v, %v", r, err)
-	}
-	a.until("nobody misses it", a.healthy)
+	onFakeClock(t, func(t *testing.T) {
+		a := up(t, filepath.Join(t.TempDir(), "a"))
+		tok, err := a.CreateToken(t.Context(), admin.TokenAsk{})
+		must(t, err)
+		token, err := identity.ParseToken(tok.Text)
+		must(t, err)
+		key, err := identity.Key(filepath.Join(t.TempDir(), "ghost"))
+		must(t, err)
+		if _, _, err := identity.Join(t.Context(), token, key,
+			identity.JoinRequest{Name: "ghost", Addr: config(t, "").Listen},
+			identity.JoinOptions{Dial: a.cfg.Machine.Network.Dial}); err != nil {
+			t.Fatal(err)
+		}
+		a.until("it is missed",
+			func() bool { s, _ := a.Status(t.Context()); return s.Cluster.Reason == "ghost is dead" })
+		r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "ghost"})
+		if err != nil || !r.Removed || r.HeldExtents != 0 {
+			t.Fatalf("%+v, %v", r, err)
+		}
+		a.until("nobody misses it", a.healthy)
+	})
 }
 
 // The removal of a member can be cancelled.
 func TestARemovalIsTakenBack(t *testing.T) {
-	t.Parallel()
-	a, _, c := three(t)
-	c.writeAlone("f")
-	c.stop() // no other peer has it, so the member cannot leave
-	must(t, a.Declare(t.Context(), c.id.ID(), cluster.Lost))
-	a.until("it is about to go",
-		func() bool { s, _ := a.Status(t.Context()); return strings.Contains(s.Cluster.Reason, "c is leaving") })
-	if _, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", Cancel: true}); err != nil {
-		t.Fatal(err)
-	}
-	c = up(t, c.data, func(cfg *Config) { cfg.Listen = c.cfg.Listen })
-	a.until("it is there again", a.healthy)
+	onFakeClock(t, func(t *testing.T) {
+		a, _, c := three(t)
+		c.writeAlone("f")
+		c.stop() // no other peer has it, so the member cannot leave
+		must(t, a.Declare(t.Context(), c.id.ID(), cluster.Lost))
+		a.until("it is about to go",
+			func() bool { s, _ := a.Status(t.Context()); return strings.Contains(s.Cluster.Reason, "c is leaving") })
+		if _, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", Cancel: true}); err != nil {
+			t.Fatal(err)
+		}
+		c = up(t, c.data, c.samePort)
+		a.until("it is there again", a.healthy)
+	})
 }
 
 func TestAnAbsentVoterIsReplaced(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	soon := func(c *Config) { c.VoterGrace = time.Second }
-	all := []*live{up(t, filepath.Join(dir, "a"), soon)}
-	for _, name := range []string{"b", "c", "d"} {
-		all = append(all, up(t, filepath.Join(dir, name), soon, all[0].token()))
-	}
-	a, c, d := all[0], all[2], all[3]
-	a.until("three of four vote", func() bool { return a.healthy() && a.voters() == 3 })
-	c.stop()
-	votes := func(p *live) bool { v := a.roster.View(); m := v.Find(p.id.ID()); return m != nil && m.Voter }
-	a.until("the fourth votes in its place", func() bool { return votes(d) && !votes(c) && a.voters() == 3 })
-	c = up(t, c.data, soon, func(cfg *Config) { cfg.Listen = c.cfg.Listen })
-	a.until("it learns when it comes back", func() bool { return a.healthy() && !votes(c) && votes(d) })
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		soon := func(c *Config) { c.VoterGrace = time.Second }
+		all := []*live{up(t, filepath.Join(dir, "a"), soon)}
+		for _, name := range []string{"b", "c", "d"} {
+			all = append(all, up(t, filepath.Join(dir, name), soon, all[0].token()))
+		}
+		a, c, d := all[0], all[2], all[3]
+		a.until("three of four vote", func() bool { return a.healthy() && a.voters() == 3 })
+		c.stop()
+		votes := func(p *live) bool { v := a.roster.View(); m := v.Find(p.id.ID()); return m != nil && m.Voter }
+		a.until("the fourth votes in its place", func() bool { return votes(d) && !votes(c) && a.voters() == 3 })
+		c = up(t, c.data, soon, c.samePort)
+		a.until("it learns when it comes back", func() bool { return a.healthy() && !votes(c) && votes(d) })
+	})
 }

@@ -27,106 +27,108 @@ func (l *live) joins(role string) func(*Config) {
 
 // The log and the other peers decide, not the daemon that asks. So here nothing asks the daemon first.
 func TestRolesOfPeers(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	a := up(t, filepath.Join(dir, "a"))
-	must(t, a.change(meta.SetAttr{Ino: meta.Root, Mask: meta.SetMode, Mode: 0o777}))
-	b := up(t, filepath.Join(dir, "b"), a.joins("user"))
-	c := up(t, filepath.Join(dir, "c"), a.joins("reader"))
-	a.until("all is well", a.healthy)
-	if a.voters() != 1 {
-		t.Errorf("%d voters, and one admin", a.voters())
-	}
-	mine := meta.Create{Dir: meta.Root, Type: meta.File, Mode: 0o644, UID: 7, GID: 7}
-	roots, token := meta.Create{Dir: meta.Root, Name: "root's", Type: meta.File}, state.TokenCreate{}
-	deletes := func(l *live) error {
-		if l == a {
-			return nil // a peer does not call itself
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		a := up(t, filepath.Join(dir, "a"))
+		must(t, a.change(meta.SetAttr{Ino: meta.Root, Mask: meta.SetMode, Mode: 0o777}))
+		b := up(t, filepath.Join(dir, "b"), a.joins("user"))
+		c := up(t, filepath.Join(dir, "c"), a.joins("reader"))
+		a.until("all is well", a.healthy)
+		if a.voters() != 1 {
+			t.Errorf("%d voters, and one admin", a.voters())
 		}
-		store := remote.New(l.net, a.id.ID(), remote.Options{})
-		return store.Delete(t.Context(), blockstore.Span{Extent: blockstore.ID{1}, Count: 1})
-	}
-	const ok = fault.Kind(0)
-	for _, x := range []struct {
-		who                          *live
-		mine, roots, token, deleting fault.Kind
-	}{
-		{a, ok, ok, ok, ok},
-		{b, ok, fault.Permission, fault.Permission, fault.Permission},
-		{c, fault.ReadOnly, fault.ReadOnly, fault.Permission, fault.Permission},
-	} {
-		mine.Name, roots.Name = x.who.cfg.Name, "root's"+x.who.cfg.Name
-		_, created := x.who.store.Propose(t.Context(), token)
-		for what, got := range map[string]struct {
-			err  error
-			want fault.Kind
+		mine := meta.Create{Dir: meta.Root, Type: meta.File, Mode: 0o644, UID: 7, GID: 7}
+		roots, token := meta.Create{Dir: meta.Root, Name: "root's", Type: meta.File}, state.TokenCreate{}
+		deletes := func(l *live) error {
+			if l == a {
+				return nil // a peer does not call itself
+			}
+			store := remote.New(l.net, a.id.ID(), remote.Options{})
+			return store.Delete(t.Context(), blockstore.Span{Extent: blockstore.ID{1}, Count: 1})
+		}
+		const ok = fault.Kind(0)
+		for _, x := range []struct {
+			who                          *live
+			mine, roots, token, deleting fault.Kind
 		}{
-			"a file of a user": {x.who.change(mine), x.mine}, "a file of root": {x.who.change(roots), x.roots},
-			"a token": {created, x.token}, "deleting blocks": {deletes(x.who), x.deleting},
+			{a, ok, ok, ok, ok},
+			{b, ok, fault.Permission, fault.Permission, fault.Permission},
+			{c, fault.ReadOnly, fault.ReadOnly, fault.Permission, fault.Permission},
 		} {
-			if got.want == ok && got.err != nil || got.want != ok && !errors.Is(got.err, got.want) {
-				t.Errorf("%s by %s: %v, want %v", what, x.who.cfg.Name, got.err, got.want)
+			mine.Name, roots.Name = x.who.cfg.Name, "root's"+x.who.cfg.Name
+			_, created := x.who.store.Propose(t.Context(), token)
+			for what, got := range map[string]struct {
+				err  error
+				want fault.Kind
+			}{
+				"a file of a user": {x.who.change(mine), x.mine}, "a file of root": {x.who.change(roots), x.roots},
+				"a token": {created, x.token}, "deleting blocks": {deletes(x.who), x.deleting},
+			} {
+				if got.want == ok && got.err != nil || got.want != ok && !errors.Is(got.err, got.want) {
+					t.Errorf("%s by %s: %v, want %v", what, x.who.cfg.Name, got.err, got.want)
+				}
 			}
 		}
-	}
 
-	// A role that ends leaves no trace.
-	for _, role := range []string{"reader", "user"} {
-		if _, err := a.SetRole(t.Context(), admin.PeerRole{Peer: "b", Role: role}); err != nil {
-			t.Fatal(role, err)
+		// A role that ends leaves no trace.
+		for _, role := range []string{"reader", "user"} {
+			if _, err := a.SetRole(t.Context(), admin.PeerRole{Peer: "b", Role: role}); err != nil {
+				t.Fatal(role, err)
+			}
+			b.until("it is a "+role, func() bool { return b.roster.Role().String() == role })
+			if err := b.LeavingErr(); errors.Is(err, fault.ReadOnly) != (role == "reader") {
+				t.Errorf("the mount of a %s: %v", role, err)
+			}
 		}
-		b.until("it is a "+role, func() bool { return b.roster.Role().String() == role })
-		if err := b.LeavingErr(); errors.Is(err, fault.ReadOnly) != (role == "reader") {
-			t.Errorf("the mount of a %s: %v", role, err)
-		}
-	}
 
-	// The roles change places: the new admin leads, and the old one loses its vote.
-	for _, r := range []admin.PeerRole{{Peer: "b", Role: "admin"}, {Peer: "a", Role: "user"}} {
-		if _, err := a.SetRole(t.Context(), r); err != nil {
-			t.Fatal(r, err)
+		// The roles change places: the new admin leads, and the old one loses its vote.
+		for _, r := range []admin.PeerRole{{Peer: "b", Role: "admin"}, {Peer: "a", Role: "user"}} {
+			if _, err := a.SetRole(t.Context(), r); err != nil {
+				t.Fatal(r, err)
+			}
 		}
-	}
-	b.until("it alone votes", func() bool {
-		s := b.Group.Status()
-		return s.Leading && slices.Equal(s.Voters, []cluster.PeerID{b.id.ID()})
-	})
-	roots.Name = "later"
-	if err := a.change(roots); !errors.Is(err, fault.Permission) {
-		t.Errorf("root of the former admin made a file: %v", err)
-	}
-	must(t, b.change(roots))
-	if _, err := b.SetRole(t.Context(), admin.PeerRole{Peer: "b", Role: "reader"}); !errors.Is(err, fault.Refused) {
-		t.Errorf("the last admin became a reader: %v", err)
-	}
-	if err := b.LeavingErr(); err != nil {
-		t.Errorf("its mount after the refusal: %v", err)
-	}
-	for _, hold := range []bool{true, false} {
-		if b.Settle(t.Context(), hold); (b.LeavingErr() != nil) != hold {
-			t.Errorf("changes are held: %v, want %v", !hold, hold)
+		b.until("it alone votes", func() bool {
+			s := b.Group.Status()
+			return s.Leading && slices.Equal(s.Voters, []cluster.PeerID{b.id.ID()})
+		})
+		roots.Name = "later"
+		if err := a.change(roots); !errors.Is(err, fault.Permission) {
+			t.Errorf("root of the former admin made a file: %v", err)
 		}
-	}
-	b.Record(admin.Act{Who: "alice (7)", What: "peer role user", On: "a", Result: admin.Done})
-	at := meta.Inode{Ino: meta.Root}
-	for _, dir := range []string{"d", "e"} {
-		made, err := b.store.Apply(t.Context(), meta.Create{Dir: at.Ino, Name: dir, Type: meta.Dir, Mode: 0o755})
-		must(t, err)
-		at = made.Inode
-	}
-	b.LayoutSet(vfs.Caller{}, at.Ino, "copies=1", nil)
-	b.LayoutSet(vfs.Caller{UID: 4242}, at.Ino, "copies=2", nil) // is not recorded
-	c.until("it shows who did what", func() bool {
-		doc, err := c.Audit(t.Context())
-		has := func(who, what, on string) bool {
-			return slices.ContainsFunc(doc.Acts, func(a admin.Act) bool {
-				return strings.HasPrefix(a.Who, who) && a.What == what && a.On == on && a.Peer == "b"
-			})
+		must(t, b.change(roots))
+		if _, err := b.SetRole(t.Context(), admin.PeerRole{Peer: "b", Role: "reader"}); !errors.Is(err, fault.Refused) {
+			t.Errorf("the last admin became a reader: %v", err)
 		}
-		if has("4242", "layout set copies=2", "/d/e") {
-			t.Error("any user can fill the audit")
+		if err := b.LeavingErr(); err != nil {
+			t.Errorf("its mount after the refusal: %v", err)
 		}
-		return err == nil && has("alice (7)", "peer role user", "a") && has("root (0)", "layout set copies=1", "/d/e")
+		for _, hold := range []bool{true, false} {
+			if b.Settle(t.Context(), hold); (b.LeavingErr() != nil) != hold {
+				t.Errorf("changes are held: %v, want %v", !hold, hold)
+			}
+		}
+		b.Record(admin.Act{Who: "alice (7)", What: "peer role user", On: "a", Result: admin.Done})
+		at := meta.Inode{Ino: meta.Root}
+		for _, dir := range []string{"d", "e"} {
+			made, err := b.store.Apply(t.Context(), meta.Create{Dir: at.Ino, Name: dir, Type: meta.Dir, Mode: 0o755})
+			must(t, err)
+			at = made.Inode
+		}
+		b.LayoutSet(vfs.Caller{}, at.Ino, "copies=1", nil)
+		b.LayoutSet(vfs.Caller{UID: 4242}, at.Ino, "copies=2", nil) // is not recorded
+		c.until("it shows who did what", func() bool {
+			doc, err := c.Audit(t.Context())
+			has := func(who, what, on string) bool {
+				return slices.ContainsFunc(doc.Acts, func(a admin.Act) bool {
+					return strings.HasPrefix(a.Who, who) && a.What == what && a.On == on && a.Peer == "b"
+				})
+			}
+			if has("4242", "layout set copies=2", "/d/e") {
+				t.Error("any user can fill the audit")
+			}
+			return err == nil && has("alice (7)", "peer role user", "a") &&
+				has("root (0)", "layout set copies=1", "/d/e")
+		})
 	})
 }
 

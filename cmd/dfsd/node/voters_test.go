@@ -8,32 +8,33 @@ import (
 
 // Three peers vote before the fourth has joined. Afterwards the drive survives the loss of the house.
 func TestVotersSpreadOverZones(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	var all []*live
-	join := func(zone string) {
-		change := []func(*Config){func(c *Config) { c.Zone = zone }}
-		if len(all) > 0 {
-			change = append(change, all[0].token())
-		}
-		all = append(all, up(t, filepath.Join(dir, fmt.Sprint(zone, len(all))), change...))
-	}
-	join("house")
-	join("house")
-	join("garage")
-	all[0].until("three vote", func() bool { return all[0].voters() == 3 })
-	join("office")
-	for _, l := range all[2:] {
-		l.until("each zone has one voter", func() bool {
-			st, zones := l.store.Group.Status(), map[string]bool{}
-			for _, id := range st.Voters {
-				m, _ := l.roster.Member(id)
-				zones[m.Zone] = true
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		var all []*live
+		join := func(zone string) {
+			change := []func(*Config){func(c *Config) { c.Zone = zone }}
+			if len(all) > 0 {
+				change = append(change, all[0].token())
 			}
-			return len(st.Voters) == 3 && len(zones) == 3
-		})
-	}
-	all[1].stop()
-	all[0].stop()
-	all[3].write("without the house", content(8))
+			all = append(all, up(t, filepath.Join(dir, fmt.Sprint(zone, len(all))), change...))
+		}
+		join("house")
+		join("house")
+		join("garage")
+		all[0].until("three vote", func() bool { return all[0].voters() == 3 })
+		join("office")
+		for _, l := range all[2:] {
+			l.until("each zone has one voter", func() bool {
+				st, zones := l.store.Group.Status(), map[string]bool{}
+				for _, id := range st.Voters {
+					m, _ := l.roster.Member(id)
+					zones[m.Zone] = true
+				}
+				return len(st.Voters) == 3 && len(zones) == 3
+			})
+		}
+		all[1].stop()
+		all[0].stop()
+		all[3].write("without the house", content(8))
+	})
 }

@@ -1,0 +1,55 @@
+package node
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/cluster/suspend"
+	"dfs/net/memnet"
+	"dfs/net/porttest"
+)
+
+// hosts has the *memnet.Host of each test that runs on a fake clock.
+var hosts sync.Map
+
+// onFakeClock runs a test beside others. Its peers share one machine in memory, and their timers take no real time.
+func onFakeClock(t *testing.T, test func(*testing.T)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		hosts.Store(t, new(memnet.Network).Add(memnet.Link{Delay: 50 * time.Microsecond}))
+		t.Cleanup(func() {
+			hosts.Delete(t)
+			time.Sleep(time.Hour) // the last goroutines of gossip end by timers
+		})
+		test(t)
+	})
+}
+
+// config returns the configuration of a peer with a port of its own, on the test's machine.
+func config(t testing.TB, data string, change ...func(*Config)) Config {
+	cfg := Config{Data: data, Capacity: 1 << 30}
+	if found, fake := hosts.Load(t); fake {
+		host := found.(*memnet.Host)
+		cfg.Listen, cfg.NoBeacon = host.FreeAddr(), true
+		cfg.Machine = &Machine{
+			ID: "test", Network: host, Now: time.Now,
+			FollowAddrs: func(context.Context, func([]netip.Addr)) {},
+			WatchSleep:  func(context.Context, suspend.Sleeper) error { return nil },
+			ListenLocal: func(_, _ string) (net.Listener, error) { return host.Listen(host.FreeAddr()) },
+		}
+	} else {
+		cfg.Listen = porttest.Reserve(t)
+	}
+	for _, f := range change {
+		f(&cfg)
+	}
+	return cfg
+}
+
+// samePort gives a peer the address that l had.
+func (l *live) samePort(c *Config) { c.Listen = l.cfg.Listen }
