@@ -20,7 +20,10 @@ const Forever = 10 * 365 * 24 * time.Hour
 
 // CutOff reports whether operations on this mount no longer wait for the cluster.
 func (d *Mount) CutOff() bool {
-	_, cut := d.Driver.CutOff()
+	lost, cut := d.Driver.CutOff()
+	if d.Ending.Load() && WhenCutOff(d.Config.WhenCutOff) == coherence.Wait { // programs wait, but not the end
+		cut = !d.Driver.Serves() && clock.Boot()-lost >= d.Driver.Patience()
+	}
 	return cut && d.FS != nil && (d.Started.Load() || d.Ending.Load())
 }
 
@@ -79,6 +82,9 @@ func (d *Mount) watchCutOff() {
 		return
 	}
 	if !d.Started.Load() {
+		if d.Ending.Load() { // the last flush must not wait for an absent cluster
+			d.Store.CutOff.Look(fault.CutOff)
+		}
 		d.label(d.Early.readOnly())
 		return
 	}

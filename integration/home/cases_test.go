@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cmd/dfsd/node"
 	"dfs/net/memnet"
 )
 
@@ -30,5 +31,39 @@ func TestFileOutlivesCrash(t *testing.T) {
 			}
 			return err
 		}))
+	})
+}
+
+// The daemon ends with a change that waits for the lost voter. It must give up before the request for a recovery
+// expires.
+func TestStopJustAfterLossOfVoter(t *testing.T) {
+	for _, whenCutOff := range []string{"fail", "read", "wait"} {
+		t.Run(whenCutOff, func(t *testing.T) { stopJustAfterLossOfVoter(t, whenCutOff) })
+	}
+}
+
+func stopJustAfterLossOfVoter(t *testing.T, whenCutOff string) {
+	Run(t, func(h *Home) {
+		voter := h.Add(server, nil)
+		other := h.Add(server, voter)
+		other.Stop()
+		other.Configure = func(c *node.Config) { c.WhenCutOff = whenCutOff }
+		other.Start()
+		h.Await("it serves again", other.Ready)
+		h.Must(other.Use(func(d Mount) error { return d.SaveFile("/letter", nil) }))
+		h.Must(voter.Use(func(d Mount) error { return d.Chmod("/letter", 0o600) })) // ends the delegation
+		written := make(chan error)
+		go other.Use(func(d Mount) error {
+			return d.Edit("/letter", func(f File) error {
+				voter.Move(1)
+				written <- f.WriteAt([]byte("dear all"), 0)
+				return nil
+			})
+		})
+		h.Must(<-written)
+		began := time.Now()
+		if other.Stop(); time.Since(began) > stopWithin/2 {
+			h.Failf("the stop took %v", time.Since(began))
+		}
 	})
 }
