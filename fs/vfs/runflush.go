@@ -147,6 +147,8 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback
 		if l.Inode, err = v.Stat(ino); err != nil {
 			return err
 		}
+		_, own := f.sessions.Load(l.Inode.Writer)
+		l.Foreign = l.Inode.Writer != 0 && !own
 		if l.Shortened, err = v.Shortened(l.Inode); err != nil {
 			return err
 		}

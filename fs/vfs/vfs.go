@@ -336,6 +336,7 @@ type FS struct {
 	o           Options
 
 	session    atomic.Uint64
+	sessions   sync.Map     // has the present session and all earlier ones as keys
 	dirty      atomic.Int64 // memory that the buffers of all files use, in bytes
 	lostBytes  atomic.Bool  // written bytes were dropped; the kernel may still show them
 	loggedRead atomic.Int64 // when a failed read was last logged
@@ -375,6 +376,7 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	}
 	f.locks = newLocks()
 	f.reserved = reservations{all: map[lockKind]*reservation{}, contended: map[lockKind]time.Time{}}
+	f.sessions.Store(o.Session, nil)
 	f.session.Store(o.Session)
 	f.records.Store(uint64(o.Now().UnixNano())) // above the record numbers of earlier daemons
 	f.ahead = newAhead(b, o.AheadBytes, &f.tasks)

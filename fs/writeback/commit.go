@@ -55,6 +55,11 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		op.Extents = append(op.Extents, c.extents...)
 		op.Edges = append(op.Edges, c.edges...)
 	}
+	if f.closed && t.first && t.base.inode.Size == 0 && len(op.Extents) > 0 && op.Extents[0].Off == 0 &&
+		!slices.Contains(op.Edges, meta.Edge{}) {
+		// After a sleep the state that was read may be old. So the log checks that the first block is still a hole.
+		op.Edges = append(op.Edges, meta.Edge{})
+	}
 	if x := fl.logged; x != nil &&
 		slices.ContainsFunc(op.Extents, func(e extent.Extent) bool { return e.Span.Extent == x.ID }) {
 		op.Logged = x

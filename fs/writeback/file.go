@@ -38,6 +38,7 @@ type File struct {
 	committedSize int64 // committed size of the file; valid while the file is delegated
 	maxLogSize    int64 // the committed size if all proposed ops were applied, even the unanswered ones
 	delayed       bool  // the file was closed, and its flush follows in the background
+	closed        bool  // nothing has changed since such a close
 
 	records  []uint64  // numbers of the file's journal records that are not revoked, in order
 	recorded time.Time // the value of the field "last" when the newest record was written
@@ -122,6 +123,15 @@ func (c *change) overtaken(session uint64, st meta.Inode) error {
 	}
 	return fault.New("vfs flush", fault.NoSpace,
 		"inode %d: there was no room for some bytes, and another mount has written to the file since", st.Ino)
+}
+
+// outdated returns an error if a delayed flush must be dropped, because it would replace newer bytes of another mount.
+// That happens if this machine sleeps after the close. Appended bytes replace nothing, because they move to the end.
+func (f *File) outdated(fl *Flush, l Looked) error {
+	if f.closed && l.Foreign && len(fl.appends) == 0 && !fl.bytes.empty() && fl.bytes.all()[0].off < l.Inode.Size {
+		return fault.New("vfs flush", fault.Conflict, "inode %d was written by another mount since its close", f.Ino)
+	}
+	return nil
 }
 
 func (c *change) empty() bool {
@@ -258,7 +268,7 @@ func (f *File) changed(at EventContext) {
 	if f.first.IsZero() {
 		f.first = at.Now
 	}
-	f.endQueued = false
+	f.endQueued, f.closed = false, false
 }
 
 // MustFlushBefore reports whether the caller must flush the file before it proposes the op s. It must if a later commit

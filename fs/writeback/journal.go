@@ -64,7 +64,7 @@ func (f *File) Delay(at EventContext) (ok bool) {
 // changes.
 func (f *File) Queue() bool {
 	add := f.Pending() && !f.delayed
-	f.delayed, f.buffered.promised = f.delayed || add, f.Pending()
+	f.delayed, f.closed, f.buffered.promised = f.delayed || add, true, f.Pending()
 	return add
 }
 

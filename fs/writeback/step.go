@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -97,6 +98,7 @@ type (
 	Looked struct {
 		Index     uint64 // log index of the state that was read
 		Inode     meta.Inode
+		Foreign   bool            // another mount has written last
 		Shortened bool            // the file was truncated, and has not grown since
 		Blocks    []extent.Extent // the current extent of each block that Look.Partial lists; zero for a hole
 	}
@@ -159,7 +161,7 @@ func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 	case Asked:
 		err = f.handleOutcome(fl, a)
 	case Looked:
-		if lost := fl.overtaken(at.Session, a.Inode); lost != nil {
+		if lost := cmp.Or(fl.overtaken(at.Session, a.Inode), f.outdated(fl, a)); lost != nil {
 			fl.lost = lost
 			f.ReportError(lost)
 			break

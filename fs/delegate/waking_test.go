@@ -1,0 +1,55 @@
+package delegate_test
+
+import (
+	"strings"
+	"sync"
+	"testing"
+
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// A machine sleeps between a close and its delayed flush. When it wakes, its state may lack the writes of others.
+func TestDelayedFlushKeepsNewerWrites(t *testing.T) {
+	for _, when := range []string{"never", "before the flush", "before the commit"} {
+		t.Run(when, func(t *testing.T) {
+			r, ctx := newRig(t, t.TempDir()), t.Context()
+			r.begun(t)
+			fs := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j)) // without flushes in the background
+			tree, want := below{fstest.Paths(fs), "own"}, strings.Repeat("older", 400)
+			write(t, tree, "f", want)
+			ino := inoOf(t, tree, "f")
+			must(t, r.m.GiveUp(ctx, ino))
+			if !fs.Unflushed(ino) {
+				t.Fatal("the flush was not delayed")
+			}
+			_, err := r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
+			must(t, err)
+			two, err := r.log.Local.Join(77, 1)
+			must(t, err)
+			other := below{fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two},
+				vfs.Options{Session: 77})), "own"}
+			overwrite := sync.OnceFunc(func() { write(t, other, "f", "newer") })
+			if when != "never" {
+				want = "newer"
+				r.log.mu.Lock()
+				r.log.before = func(op meta.Op) {
+					if _, is := op.(meta.Commit); is {
+						overwrite()
+					}
+				}
+				r.log.mu.Unlock()
+			}
+			if when == "before the flush" {
+				overwrite()
+			}
+			fs.LoseDelegations()
+			fs.FlushAll(ctx)
+			if got := text(t, other, "f"); got != want || fs.Unflushed(ino) {
+				t.Errorf("the file has %.20q, want %.20q; unflushed: %v", got, want, fs.Unflushed(ino))
+			}
+		})
+	}
+}
