@@ -44,10 +44,11 @@ type LogCopies struct {
 	lagging map[cluster.PeerID]logLag
 }
 
-// logLag says since when a peer has been awaited while its log ended with the same entry.
+// logLag says how long a peer has been awaited while its log ended with the same entry.
 type logLag struct {
-	last  uint64
-	since time.Time
+	last   uint64
+	waited time.Duration
+	looked time.Time
 }
 
 // SecureNames is the last step of an fsync. It returns when the entries up to index are in as many logs as the layout w
@@ -158,12 +159,17 @@ func (l *LogCopies) stuck(id cluster.PeerID, last uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if lag, ok := l.lagging[id]; ok && (last == 0 || last == lag.last) {
-		return time.Since(lag.since) >= limit
+		if pause := time.Since(lag.looked); pause < 2*limit { // after a longer one, nobody has waited meanwhile
+			lag.waited += pause
+		}
+		lag.looked = time.Now()
+		l.lagging[id] = lag
+		return lag.waited >= limit
 	}
 	if l.lagging == nil {
 		l.lagging = map[cluster.PeerID]logLag{}
 	}
-	l.lagging[id] = logLag{last, time.Now()}
+	l.lagging[id] = logLag{last: last, looked: time.Now()}
 	return false
 }
 

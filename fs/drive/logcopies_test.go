@@ -77,3 +77,19 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 		})
 	}
 }
+
+// One late answer, long after a wait that was interrupted, does not let an fsync do without the second log.
+func TestInterruptedWaitIsNoStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, id := &LogCopies{Stretch: latency.Unstretched}, cluster.PeerID{2}
+		l.stuck(id, 9)
+		for i, c := range []struct {
+			pause time.Duration
+			want  bool
+		}{{time.Hour, false}, {logStuckAfter, true}, {time.Hour, true}} {
+			if time.Sleep(c.pause); l.stuck(id, 0) != c.want {
+				t.Errorf("look %d: stalled should be %v", i, c.want)
+			}
+		}
+	})
+}
