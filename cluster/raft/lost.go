@@ -12,8 +12,8 @@ import (
 	"dfs/cluster/clock"
 	"dfs/cluster/fault"
 	"dfs/cluster/raft/wal"
-
 	"dfs/net/progress"
+
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 

@@ -39,6 +39,7 @@ type ownHistory struct {
 	// The chapters of committed entries that the state lacked at the start. After a power cut they may hold the whole
 	// difference, and other peers call before they are applied.
 	replay []state.Chapter
+	whole  bool // replay has all chapters, because the state had none
 }
 
 // expect adds the entries that unapplied lists to replay.
@@ -47,6 +48,7 @@ func (h *ownHistory) expect(unapplied func(func(uint64, []raft.Proposal)) error)
 	if err != nil {
 		return err
 	}
+	h.whole = tip.First == 0
 	return unapplied(func(index uint64, ps []raft.Proposal) {
 		tip = tip.Next(index, ps)
 		if n := len(h.replay); n > 0 && h.replay[n-1].First == tip.First {
@@ -94,7 +96,7 @@ func (h *ownHistory) compare(g greeting) (standing, error) {
 	case err != nil:
 		return ahead, err
 	case has || slices.ContainsFunc(h.replay, func(c state.Chapter) bool { return c.Continues(g.tip) }):
-	case applied == 0 && h.printAt(1).Index == 0: // a snapshot is being installed, so chapters are missing
+	case applied == 0 && !h.whole: // a snapshot is being installed, so chapters are missing
 		return ahead, nil
 	default:
 		return different, nil

@@ -87,6 +87,17 @@ func TestCompareHistories(t *testing.T) {
 	}
 }
 
+// The installation of a snapshot empties the state. Its missing chapters prove nothing.
+func TestEmptiedStateJudgesNobody(t *testing.T) {
+	own, _ := historyOf(t, "lalb/c", false)
+	empty, _ := historyOf(t, "", false)
+	own.machine = empty.machine
+	_, g := historyOf(t, "la", false)
+	if got, err := own.compare(g); err != nil || got == different {
+		t.Errorf("standing %d, %v", got, err)
+	}
+}
+
 func TestWhoStops(t *testing.T) {
 	ids := func(names string) (all []cluster.PeerID) {
 		for _, c := range []byte(names) {
