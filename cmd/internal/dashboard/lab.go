@@ -16,21 +16,23 @@ import (
 
 // problem is a question to a simulator.
 type problem struct {
-	Kind     string            `json:"kind"`     // sched, mem, paging, banker, deadlock, ipc, classic; or list
-	Exercise string            `json:"exercise"` // one of these three names the problem
-	Trace    *string           `json:"trace"`
-	Seed     *uint64           `json:"seed"`
-	Flags    map[string]string `json:"flags"`
-	Quiz     bool              `json:"quiz"`
-	Answer   *string           `json:"answer"`
+	Kind       string            `json:"kind"`     // sched, mem, paging, banker, deadlock, ipc, classic; or list
+	Exercise   string            `json:"exercise"` // one of these three names the problem
+	Trace      *string           `json:"trace"`
+	Seed       *uint64           `json:"seed"`
+	Flags      map[string]string `json:"flags"`
+	Quiz       bool              `json:"quiz"`
+	Answer     *string           `json:"answer"`
+	OnlyScenes bool              `json:"only_scenes"` // leaves out the picture and the texts of the steps
 }
 
 // solved is the simulator's answer: its document with the problem's table and a scene for each step.
 type solved struct {
-	Code   int             `json:"code"`
-	Err    string          `json:"err"`
-	Result json.RawMessage `json:"result"`
-	Line   []string        `json:"line"` // the command that does the same
+	Code    int             `json:"code"`
+	Err     string          `json:"err"`
+	Result  json.RawMessage `json:"result"`
+	Picture string          `json:"picture"` // SVG
+	Line    []string        `json:"line"`    // the command that does the same
 }
 
 var labKinds = []string{"sched", "mem", "paging", "banker", "deadlock", "ipc", "classic"}
@@ -125,10 +127,17 @@ func (s *Server) lab(w http.ResponseWriter, r *http.Request) {
 	if p.Answer != nil {
 		more = append(more, "--answer="+*p.Answer)
 	}
+	whole := !p.OnlyScenes && p.Kind != "list" && p.Kind != "classic" && !p.Quiz && p.Answer == nil
+	if whole && p.Flags["compare"] == "" {
+		more = append(more, "--step")
+	}
 	got := s.do(ctx, append(slices.Clone(args), more...), problem)
 	a.Code, a.Err = got.Code, got.Err
 	if got.Code == 0 && json.Valid([]byte(got.Out)) {
 		a.Result = json.RawMessage(got.Out)
+	}
+	if whole && got.Code == 0 {
+		a.Picture = s.do(ctx, append(args, "--svg=-"), problem).Out
 	}
 	write(w, a)
 }

@@ -34,7 +34,7 @@ export async function run(args, { input = '', file } = {}) {
   return a
 }
 
-export const lab = problem => post('lab', problem)
+export const lab = problem => post('lab', { ...problem, only_scenes: true })
 
 // live calls news with each document named, whenever it has changed. It returns a function that ends this.
 export function live(docs, news) {

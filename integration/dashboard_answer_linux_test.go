@@ -1,0 +1,39 @@
+package integration
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// POST /lab answers with a picture and the texts of the steps, as in release 0.2.0. The page does not use them.
+func TestTheLabAnswersWithAPicture(t *testing.T) {
+	harness.Together(t)
+	lab := exec.CommandContext(t.Context(), harness.Program("dfsctl"), "lab", "--listen", "127.0.0.1:0")
+	out, err := lab.StdoutPipe()
+	must(t, err)
+	must(t, lab.Start())
+	t.Cleanup(func() { _ = lab.Wait() })
+	link, err := bufio.NewReader(out).ReadString('\n')
+	must(t, err)
+	for _, kind := range []string{"sched", "mem", "paging", "banker", "deadlock", "ipc"} {
+		answer, err := http.Post(strings.TrimRight(link, "/\n")+"/lab", "application/json",
+			strings.NewReader(fmt.Sprintf(`{"kind": %q, "seed": 3}`, kind)))
+		must(t, err)
+		defer answer.Body.Close()
+		var doc struct {
+			Err, Picture string
+			Result       map[string]any
+		}
+		must(t, json.NewDecoder(answer.Body).Decode(&doc))
+		if !strings.Contains(doc.Picture, "<svg") || doc.Result["step_texts"] == nil || doc.Result["lab"] == nil {
+			t.Errorf("%s: %+v", kind, doc)
+		}
+	}
+}
