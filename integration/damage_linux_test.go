@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 )
 
@@ -305,7 +306,7 @@ func everyStateRots(t *testing.T, r *harness.Release) {
 		})
 		x.write(p)
 	}
-	rng := rand.New(rand.NewPCG(7, 8))
+	rng := testenv.PCG(t, 7, 8)
 	restart(func(p *harness.Peer) { x.damage(p, rng, fileKinds[0].pattern, injuries[0], 1) })
 	for _, p := range x.Peers() {
 		if p.Logged("the state is rebuilt from the checkpoint") != 1 {

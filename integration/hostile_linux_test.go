@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -19,6 +18,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 	"dfs/net/localrpc"
 )
@@ -172,7 +172,7 @@ func TestHostilePorts(t *testing.T) {
 	join.Close()
 
 	noise := make([]byte, 1<<20)
-	rng := rand.New(rand.NewPCG(3, 3))
+	rng := testenv.PCG(t, 3, 3)
 	for i := range noise {
 		noise[i] = byte(rng.Uint32())
 	}

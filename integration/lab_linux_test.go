@@ -350,18 +350,21 @@ func TestARandomlyWrittenFileIsDefragmented(t *testing.T) {
 		t.Errorf("%+v became %+v, %v", was, is, err)
 	}
 	if harness.Soak() {
-		fullSpeed(t, p, len(data))
+		fullSpeed(t, c, p, len(data))
 	}
 	c.WaitHealthy()
 }
 
 // fullSpeed compares how long it takes to read the two files with cold caches. It takes the best of three runs each, in
 // turn.
-func fullSpeed(t *testing.T, p *harness.Peer, bytes int) {
+func fullSpeed(t *testing.T, c *harness.Cluster, p *harness.Peer, bytes int) {
 	t.Helper()
 	read := func(name string) time.Duration {
-		if err := os.WriteFile("/proc/sys/vm/drop_caches", []byte("3"), 0); err != nil {
-			t.Skipf("caches cannot be dropped: %v", err)
+		dropPages(t, p.Path("d", name))
+		for _, q := range c.Peers() {
+			for _, s := range segments(t, q) {
+				dropPages(t, s)
+			}
 		}
 		f, err := os.Open(p.Path("d/" + name))
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 )
 
@@ -63,7 +64,7 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 	}
 	c := harness.Start(t, 4, harness.Options{Env: []string{"DFS_STRIPE_AFTER=1s"}})
 	x := &coded{t: t, c: c, plain: map[string][]byte{}}
-	r := rand.New(rand.NewPCG(1, 2))
+	r := testenv.PCG(t, 1, 2)
 	for round := range 16 {
 		writer := 1 + round%4
 		for range 150 {

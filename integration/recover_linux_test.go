@@ -3,7 +3,6 @@ package integration
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 )
 
@@ -156,7 +156,7 @@ func TestKillsDuringARecovery(t *testing.T) {
 	until(t, "the daemon has noted the wish", func() bool { _, err := os.Stat(wish); return err == nil })
 	left.Kill()
 	<-asked
-	rng, kills := rand.New(rand.NewPCG(1, 1)), 0
+	rng, kills := testenv.PCG(t, 1, 1), 0
 	for ; kills < 100; kills++ {
 		if _, err := os.Stat(wish); err != nil {
 			break

@@ -13,7 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"dfs/cluster/admin"
+	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 )
 
@@ -90,14 +93,21 @@ func files(t *testing.T, p *harness.Peer, dir string, n, most int) map[string][]
 	return want
 }
 
+// dropPages removes the clean pages of one file from the kernel's cache.
+func dropPages(t *testing.T, path string) {
+	t.Helper()
+	f, err := os.Open(path)
+	must(t, err)
+	defer f.Close()
+	must(t, unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
+}
+
 // identical reads every file on every mount.
 func identical(t *testing.T, c *harness.Cluster, want map[string][]byte) {
 	t.Helper()
-	if err := os.WriteFile("/proc/sys/vm/drop_caches", []byte("1"), 0); err != nil { // cached pages would hide rot
-		t.Fatal(err)
-	}
 	for i, p := range c.Peers() {
 		for name, data := range want {
+			dropPages(t, p.Path(name)) // cached pages would hide rot
 			if got, err := os.ReadFile(p.Path(name)); err != nil || !bytes.Equal(got, data) {
 				t.Fatalf("peer %d, %s: %d of %d bytes, %v", i+1, name, len(got), len(data), err)
 			}
@@ -242,7 +252,7 @@ func TestScrubRepairsFlippedBits(t *testing.T) {
 	if harness.Soak() {
 		flips = 5000
 	}
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := testenv.PCG(t, 1, 2)
 	for _, s := range segments(t, p) {
 		info, err := os.Stat(s)
 		if err != nil {
@@ -351,7 +361,7 @@ func TestPeerSurvivesRotInAnyFile(t *testing.T) {
 	want := files(t, c.Peer(1), "d", 24, 200_000)
 	c.WaitHealthy()
 	ctlOK(t, c.Peer(1), "wait", "durable", c.Peer(1).Path("d"))
-	rng := rand.New(rand.NewPCG(3, 4))
+	rng := testenv.PCG(t, 3, 4)
 	cases := []struct {
 		name, folder, pattern string
 		flips                 int
@@ -411,7 +421,7 @@ func TestRottenIndexIsRebuilt(t *testing.T) {
 	want := files(t, c.Peer(1), "d", 24, 200_000)
 	c.WaitHealthy()
 	ctlOK(t, c.Peer(1), "wait", "durable", c.Peer(1).Path("d"))
-	rng := rand.New(rand.NewPCG(5, 6))
+	rng := testenv.PCG(t, 5, 6)
 	for i, x := range []struct{ what, folder, pattern string }{
 		{"the replicated state", "state", "*.sst"}, {"the block index", "blocks/index", "*.sst"},
 		{"the log", "log", "*.log"},

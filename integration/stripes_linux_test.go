@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/testenv"
 	"dfs/fs/extent"
 	"dfs/integration/harness"
 )
@@ -222,7 +222,7 @@ func TestConversionWhilePeersDie(t *testing.T) {
 	if harness.Soak() {
 		long = 5 * time.Minute
 	}
-	r := rand.New(rand.NewPCG(1, 2))
+	r := testenv.PCG(t, 1, 2)
 	kills := 0
 	for end, n := time.Now().Add(long), 0; time.Now().Before(end); n++ {
 		victim := 2 + r.IntN(3)

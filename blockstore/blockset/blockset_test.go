@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"dfs/cluster/testenv"
 	"dfs/net/wire"
 )
 
@@ -38,7 +39,7 @@ func check(t *testing.T, s Set) {
 
 // TestModel compares every operation with the same one on a 64-bit mask.
 func TestModel(t *testing.T) {
-	rng := rand.New(rand.NewPCG(3, 4))
+	rng := testenv.PCG(t, 3, 4)
 	for range 20000 {
 		a, b := random(rng), random(rng)
 		for _, c := range []struct {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"dfs/cluster"
+	"dfs/cluster/testenv"
 )
 
 // peersIn returns peers 1, 2, ... from a text such as "house/a house/b garage/c": a zone and a machine for each. A
@@ -68,7 +69,7 @@ func TestVerdicts(t *testing.T) {
 // In random clusters, following Relief ends with a content judge. Where each machine is in one zone, the result is the
 // best of all placements, and the policy finds such a one at once.
 func TestReliefEndsAtTheBestPlacement(t *testing.T) {
-	for seed := range uint64(2000) {
+	for seed := range testenv.Seeds(t, 2000) {
 		r, nested := rng(seed), seed%4 > 0
 		var places []string
 		for range 3 + r.IntN(6) {

@@ -3,13 +3,13 @@ package placement
 import (
 	"bytes"
 	"errors"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
 	"dfs/blockstore"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 	"dfs/net/wire"
 )
 
@@ -122,7 +122,7 @@ func FuzzLayout(f *testing.F) {
 
 // The fast check of a stored layout agrees with the one by text.
 func TestSoundIsCheckText(t *testing.T) {
-	rng := rand.New(rand.NewPCG(5, 6))
+	rng := testenv.PCG(t, 5, 6)
 	small := func(n int) uint8 { return uint8(max(0, rng.IntN(n+4)-2)) }
 	names := append([]Name{"", "", "best"}, Names...)
 	sound := 0

@@ -11,6 +11,7 @@ import (
 	"dfs/blockstore"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 )
 
 const gib = 1 << 30
@@ -184,7 +185,7 @@ func TestHaveCountsAsUsed(t *testing.T) {
 // TestPickProperties checks random views: Pick never returns a filtered peer, one peer twice or more than n, and
 // returns as many as there are. The same seed gives the same choice, and the explanation agrees with it.
 func TestPickProperties(t *testing.T) {
-	for seed := range uint64(500) {
+	for seed := range testenv.Seeds(t, 500) {
 		r := rng(seed)
 		var peers []cluster.Peer
 		for i := range 1 + r.IntN(8) {

@@ -7,12 +7,13 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster"
+	"dfs/cluster/testenv"
 )
 
 // The policy fills random clusters with the largest extents. Everything that df has promised fits.
 func TestPromisedSpaceCanBeWritten(t *testing.T) {
 	var promisedAll, writtenAll int64
-	for seed := range uint64(500) {
+	for seed := range testenv.Seeds(t, 500) {
 		r := rng(seed)
 		peers := make([]cluster.Peer, 2+r.IntN(7))
 		zones, hosts := 1+r.IntN(4), r.IntN(2)*(1+r.IntN(4))

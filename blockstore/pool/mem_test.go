@@ -11,6 +11,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 	"dfs/net/bufpool"
 )
 
@@ -100,7 +101,7 @@ func TestBuffers(t *testing.T) {
 // TestOverRealStores writes, loses replicas, reads random spans and repairs, over stores that pass the contract
 // suite.
 func TestOverRealStores(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range testenv.Seeds(t, 20) {
 		rng := rand.New(rand.NewPCG(seed, 4))
 		stores := map[cluster.PeerID]*mem.Store{}
 		r := newRig(4, seed, func(o *Options) {

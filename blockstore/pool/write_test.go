@@ -15,6 +15,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster"
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 )
 
 func TestWriteCutsExtentsAtUnit(t *testing.T) {
@@ -357,7 +358,7 @@ func TestInFlightUntilReported(t *testing.T) {
 // TestWriteProperties: peers fail at random. Extents of a successful write are complete on every listed peer, and on
 // as many distinct peers as requested unless degraded. Every extent that a failed write left is queued for deletion.
 func TestWriteProperties(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range testenv.Seeds(t, 200) {
 		r := newRig(1+int(seed%5), seed)
 		rng := rand.New(rand.NewPCG(seed, 9))
 		var mu sync.Mutex

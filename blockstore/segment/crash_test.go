@@ -16,9 +16,10 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 )
 
-var rounds = flag.Int("segment.rounds", 60, "random histories in TestPowerCut")
+var rounds = flag.Int("segment.rounds", testenv.ByTier(12, 60, 600), "random histories in TestPowerCut")
 
 // allVersions is an index that keeps all versions, because a power cut may take it back to any of them.
 type allVersions struct{ *mem.Store }

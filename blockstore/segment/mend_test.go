@@ -3,7 +3,6 @@ package segment
 import (
 	"bytes"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"testing"
 
@@ -13,6 +12,7 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 )
 
 // patchOf returns a patch with the blocks of b in set.
@@ -34,10 +34,7 @@ func bytesOf(b blockstore.Extent, r blockset.Run) []byte {
 // blocks that it damages. A patch with those blocks repairs the extent: at once, after a restart, and after a loss of
 // the index.
 func TestEveryFlippedBitIsMended(t *testing.T) {
-	flips := 300
-	if os.Getenv("DFS_SOAK") != "" {
-		flips = 20_000
-	}
+	flips := testenv.ByTier(100, 300, 20_000)
 	rng := storetest.Rand(t)
 	d := disktest.NewMemory()
 	index := mem.New()

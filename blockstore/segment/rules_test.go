@@ -127,7 +127,7 @@ func TestSyncAtTheRoll(t *testing.T) {
 // A process was killed before it had synced the name of its new segment. The next process syncs the name before it
 // confirms a sync of that segment.
 func TestNameOfNewSegmentIsSynced(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range testenv.Seeds(t, 10) {
 		m, index := disktest.NewMemory(), mem.New()
 		armed := false
 		d := disktest.Faulty(m, func(op disktest.Op, _ string) error {

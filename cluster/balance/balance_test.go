@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/cluster"
+	"dfs/cluster/testenv"
 )
 
 const mib = 1 << 20
@@ -204,7 +205,7 @@ func TestTheFullestTenthStaysFree(t *testing.T) {
 
 // With any set of peers, the moves end. Copies stay on different hosts and in different zones, and nothing moves back.
 func TestMovesEndInAnyCluster(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range testenv.Seeds(t, 200) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		var sizes []int64
 		for range 2 + rng.IntN(9) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dfs/cluster"
+	"dfs/cluster/testenv"
 )
 
 // simulation runs a leader and some holders whose messages are late, lost and out of order.
@@ -159,8 +160,8 @@ func (w *simulation) take(i int) {
 // the end.
 func TestHistories(t *testing.T) {
 	held := 0
-	for seed := range uint64(160) {
-		w := &simulation{rng: rand.New(rand.NewPCG(seed, 5)), commit: 1, limit: Length, long: seed >= 80}
+	for seed := range testenv.Seeds(t, 160) {
+		w := &simulation{rng: rand.New(rand.NewPCG(seed, 5)), commit: 1, limit: Length, long: seed%160 >= 80}
 		w.deaf = make([]bool, 3)
 		for i := range 3 {
 			w.holders = append(w.holders, NewHolder(true, uint64(i+1)*1000))

@@ -2,18 +2,17 @@ package raft_test
 
 import (
 	"fmt"
-	"os"
 	"testing"
 	"testing/cryptotest"
 	"time"
+
+	"dfs/cluster/testenv"
 )
 
 // TestSimulationOfACrowd is TestSimulation with a hundred replicas, of which up to five vote.
 func TestSimulationOfACrowd(t *testing.T) {
-	if os.Getenv("DFS_SOAK") == "" {
-		t.Skip("takes minutes: make sim runs it")
-	}
-	for i := range max(*simRuns/4, 1) {
+	testenv.NeedAll(t, "simulates a hundred peers")
+	for i := range testenv.ByTier(1, 1, max(*simRuns/4, 1)) {
 		seed := *simSeed + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, seed)

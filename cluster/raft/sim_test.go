@@ -17,7 +17,7 @@ import (
 
 var (
 	simSeed = flag.Uint64("sim.seed", testenv.FirstSeed(), "first seed of the simulation")
-	simRuns = flag.Int("sim.runs", 12, "seeds to run")
+	simRuns = flag.Int("sim.runs", testenv.ByTier(2, 12, 12), "seeds to run")
 	simFor  = flag.Duration("sim.for", 40*time.Second, "virtual time with faults of each run")
 )
 

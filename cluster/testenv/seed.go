@@ -37,6 +37,12 @@ func Seeds(t testing.TB, n int) iter.Seq[uint64] {
 	}
 }
 
+// PCG returns the numbers of a fixed seed, unless DFS_SEED or a long run asks for others.
+func PCG(t testing.TB, seed1, seed2 uint64) *rand.Rand {
+	t.Helper()
+	return rand.New(rand.NewPCG(seed1+loggedSeed(t)-1, seed2))
+}
+
 func loggedSeed(t testing.TB) uint64 {
 	t.Helper()
 	run := FirstSeed()

@@ -10,6 +10,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/raft"
+	"dfs/cluster/testenv"
 )
 
 // leader plays a leader that carries out each plan at once. Members are numbered from 1.
@@ -125,7 +126,7 @@ func TestVoterWithAStalledDiskIsReplacedAfterTheGrace(t *testing.T) {
 // Under changing leaders, votes move one at a time and come to rest. Then the voters survive the loss of any zone, if
 // the members allow that and each has a machine of its own.
 func TestSpreadingComesToRest(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range testenv.Seeds(t, 300) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		var members string
 		sizes := map[int]int{}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -191,7 +192,7 @@ func TestRemovalsSurviveACrash(t *testing.T) {
 // Mounts are cut off again and again, and lose their leases, while they acquire a directory from each other. In the end
 // all of them agree with the log, and nothing waits.
 func TestAcquiredDirectoriesAndLostLeases(t *testing.T) {
-	for seed := range uint64(seeds()) {
+	for seed := range testenv.Seeds(t, seeds()) {
 		synctest.Test(t, func(t *testing.T) { playStorm(t, seed) })
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)

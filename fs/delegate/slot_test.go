@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/cluster/testenv"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 )
@@ -95,7 +96,7 @@ func TestPlacesSurviveACrash(t *testing.T) {
 // Another mount looks into a new directory while files there wait for their flush. It waits for a moment only, and sees
 // every closed file whole.
 func TestRecallsBesidePlaces(t *testing.T) {
-	for seed := range uint64(seeds()) {
+	for seed := range testenv.Seeds(t, seeds()) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newTown(t, seed, 2)
 			w.begin()

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"dfs/cluster/testenv"
 	"dfs/fs/meta"
 )
 
@@ -140,18 +140,13 @@ func (p *resident) program(ctx context.Context, r *rand.Rand, dir meta.Ino, burs
 	return ops
 }
 
-// seeds returns the number of histories: more with DFS_SOAK.
-func seeds() int {
-	if os.Getenv("DFS_SOAK") != "" {
-		return 500
-	}
-	return 8
-}
+// seeds returns the number of histories.
+func seeds() int { return testenv.ByTier(4, 8, 500) }
 
 // Mounts take one directory from each other while programs work in it. No answer contradicts another.
 func TestAcquiredDirectoriesAreLinearizable(t *testing.T) {
 	acquires := 0
-	for seed := range uint64(seeds()) {
+	for seed := range testenv.Seeds(t, seeds()) {
 		synctest.Test(t, func(t *testing.T) { acquires += playTown(t, seed) })
 	}
 	if acquires < 2*seeds() {

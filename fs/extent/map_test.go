@@ -107,7 +107,7 @@ func TestMapIsAnArrayOfBlocks(t *testing.T) {
 
 // Slice shows exactly the blocks that the range touches.
 func TestSliceIsAWindow(t *testing.T) {
-	r := rand.New(rand.NewPCG(7, 7))
+	r := testenv.PCG(t, 7, 7)
 	for range 500 {
 		var m Map
 		for n := range uint64(8) {
@@ -136,7 +136,7 @@ func TestSliceIsAWindow(t *testing.T) {
 
 // Maps are values: no method changes its receiver.
 func TestMapsAreValues(t *testing.T) {
-	r := rand.New(rand.NewPCG(3, 9))
+	r := testenv.PCG(t, 3, 9)
 	var m Map
 	for n := range uint64(10) {
 		m, _ = m.Insert(random(r, n+1))

@@ -1,15 +1,15 @@
 package meta
 
 import (
-	"math/rand/v2"
 	"testing"
 
 	"dfs/blockstore/placement"
+	"dfs/cluster/testenv"
 )
 
 // A joined change has the same effect as the two changes one after the other.
 func TestJoinedChangesDoWhatBothDo(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := testenv.PCG(t, 1, 2)
 	time := func() Time { return Time(rng.Int64N(100)) }
 	draw := func() SetAttr {
 		return SetAttr{

@@ -1,12 +1,12 @@
 package meta
 
 import (
-	"math/rand/v2"
 	"slices"
 	"testing"
 
 	"dfs/blockstore"
 	"dfs/cluster/state"
+	"dfs/cluster/testenv"
 	"dfs/fs/extent"
 )
 
@@ -49,7 +49,7 @@ func TestScatteredCommitsFollowAModel(t *testing.T) {
 	const blocks = 4 * DropMax
 	d := newDrive(t, 2)
 	ino := d.file("f")
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := testenv.PCG(t, 1, 2)
 	blocksOf := func(into []blockstore.Span, es []extent.Extent) []blockstore.Span {
 		for _, e := range es {
 			for off := e.Off; off < e.End(); off += blockstore.Size {

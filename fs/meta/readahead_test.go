@@ -3,11 +3,11 @@ package meta
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/state"
+	"dfs/cluster/testenv"
 )
 
 // countedGets counts the reads of single keys.
@@ -23,7 +23,7 @@ func (c *countedGets) Get(key []byte) ([]byte, bool, error) {
 
 // Reading ahead changes no answer, however the wanted keys lie among the others, and whatever is written after it.
 func TestReadAheadChangesNoAnswer(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := testenv.PCG(t, 1, 2)
 	check := func(err error) {
 		if err != nil {
 			t.Fatal(err)

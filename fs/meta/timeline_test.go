@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path"
 	"slices"
 	"strings"
@@ -40,10 +39,7 @@ type copied struct {
 // pruning, sweeps and crashes. The tree and the trash must equal the model, and every snapshot its copy. No block that
 // they need may be freed or swept, and all others must be freed in the end.
 func TestSnapshotsAndTrashKeepTheirFiles(t *testing.T) {
-	seed, runs := testenv.Seed(t), uint64(3)
-	if os.Getenv("DFS_SOAK") != "" {
-		runs = 300
-	}
+	seed, runs := testenv.Seed(t), testenv.ByTier[uint64](2, 3, 300)
 	for i := range runs {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			w := &timeline{world: newWorld(t, seed, i)}

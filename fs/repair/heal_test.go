@@ -13,6 +13,7 @@ import (
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 )
@@ -264,7 +265,7 @@ func TestAFullStoreRetiresItsReplica(t *testing.T) {
 // After many random histories of writes, deletions and rot, the stores hold exactly the blocks of the maps, and the
 // files have the right content.
 func TestHealingOverManyHistories(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range testenv.Seeds(t, 20) {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		r := newRig(t, 3)
 		want := map[meta.Ino][]byte{}

@@ -11,6 +11,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/cluster/testenv"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
 )
@@ -21,7 +22,7 @@ var seed = flag.Uint64("seed", 0, "seed of the only history to run; 0 runs some"
 // old reports. When everything is quiet, every extent has its copies, every store holds exactly the blocks of the maps,
 // and the files equal byte arrays.
 func TestHistories(t *testing.T) {
-	first, n := uint64(1), uint64(60)
+	first, n := testenv.FirstSeed(), testenv.ByTier[uint64](6, 60, 600)
 	if *seed != 0 {
 		first, n = *seed, 1
 	}

@@ -8,6 +8,7 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 )
@@ -24,7 +25,7 @@ type holder struct {
 // reaps orphans at any moment. An open file must stay readable, and an unlinked file that nobody has open must go in
 // the end.
 func TestOpenFilesAreNotReaped(t *testing.T) {
-	first, n := uint64(1), uint64(60)
+	first, n := testenv.FirstSeed(), testenv.ByTier[uint64](6, 60, 600)
 	if *seed != 0 {
 		first, n = *seed, 1
 	}

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"testing"
+
+	"dfs/cluster/testenv"
 )
 
 // TestBufferModel plays writes, truncations and takes against a byte array and a map of which bytes are dirty.
 func TestBufferModel(t *testing.T) {
-	for seed := range uint64(30) {
+	for seed := range testenv.Seeds(t, 30) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		const size = WindowBytes + 4096 // across a window's border
 		base := int64(WindowBytes - 4096)

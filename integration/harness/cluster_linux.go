@@ -468,7 +468,11 @@ func Processes(dir string) []int {
 func (c *Cluster) cleanup() {
 	c.KillAll()
 	for _, m := range Mounts(c.dir) {
-		if err := unix.Unmount(m, unix.MNT_DETACH); err != nil {
+		err := unix.Unmount(m, unix.MNT_DETACH)
+		if errors.Is(err, unix.EPERM) { // an ordinary user
+			err = exec.Command("fusermount3", "-uz", m).Run()
+		}
+		if err != nil {
 			c.t.Errorf("unmount %s: %v", m, err)
 		}
 	}

@@ -6,9 +6,11 @@ import (
 	"math/bits"
 	"math/rand/v2"
 	"testing"
+
+	"dfs/osmodel/internal/testseed"
 )
 
-var seed = flag.Uint64("seed", 1, "first seed of the random tests")
+var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
 // bytemap is the model: an entry for each unit, 0 if it is free, -1 outside all regions, otherwise the number of the
 // block.

@@ -9,10 +9,11 @@ import (
 	"strings"
 	"testing"
 
+	"dfs/osmodel/internal/testseed"
 	"dfs/osmodel/trace"
 )
 
-var seed = flag.Uint64("seed", 1, "first seed of the random tests")
+var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
 func randomBank(t *testing.T, r *rand.Rand) *Bank {
 	t.Helper()

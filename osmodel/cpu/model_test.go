@@ -8,9 +8,10 @@ import (
 	"testing"
 
 	d "dfs/osmodel/cpu/discipline"
+	"dfs/osmodel/internal/testseed"
 )
 
-var seed = flag.Uint64("seed", 1, "first seed of the random tests")
+var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
 // byTicks is a slow and simple scheduler: it goes through every tick and states every rule again. It knows fcfs, sjf,
 // srtf, all forms of priority, rr and mlfq, with I/O and free context switches.

@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"dfs/osmodel/internal/testseed"
 )
 
-var seed = flag.Uint64("seed", 1, "first seed of the random tests")
+var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
 func TestBlockedSendersAndReceivers(t *testing.T) {
 	q, err := NewQueue(1, 8)

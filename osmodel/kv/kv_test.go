@@ -7,9 +7,11 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"testing"
+
+	"dfs/osmodel/internal/testseed"
 )
 
-var seed = flag.Uint64("seed", 1, "first seed of the random tests")
+var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
 func must(t *testing.T, s *Store, x Txn) Outcome {
 	t.Helper()

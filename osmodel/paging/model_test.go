@@ -8,9 +8,11 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"dfs/osmodel/internal/testseed"
 )
 
-var seed = flag.Uint64("seed", 1, "first seed of the random tests")
+var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
 func random(r *rand.Rand, longest int) []Ref {
 	rs := make([]Ref, 1+r.IntN(longest))

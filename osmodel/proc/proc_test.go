@@ -8,9 +8,11 @@ import (
 	"os"
 	"slices"
 	"testing"
+
+	"dfs/osmodel/internal/testseed"
 )
 
-var seed = flag.Uint64("seed", 1, "first seed of the random tests")
+var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
 // world is a table with one node and its init.
 func world(t *testing.T) (*Table, PID) {

@@ -10,10 +10,11 @@ import (
 	"strings"
 	"testing"
 
+	"dfs/osmodel/internal/testseed"
 	"dfs/osmodel/trace"
 )
 
-var seed = flag.Uint64("seed", 1, "first seed of the random tests")
+var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
 // A wait that ends while its probe is on its way causes a phantom. Confirm recognizes it.
 func TestPhantomsAreNotConfirmed(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"math/rand/v2"
-	"os"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -30,12 +29,7 @@ var (
 )
 
 // rounds returns how often each history is repeated: many times in make soak.
-func rounds() int {
-	if os.Getenv("DFS_SOAK") == "1" {
-		return 100
-	}
-	return 1
-}
+func rounds() int { return testenv.ByTier(1, 1, 100) }
 
 // replica is a peer: a log, a machine, and the disk that survives a kill.
 type replica struct {

@@ -4,21 +4,17 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"testing"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 )
 
 // In random histories with dying peers, no task is lost or ends twice, no late attempt publishes a result, and all
 // tasks end.
 func TestTaskInvariants(t *testing.T) {
-	seeds := uint64(4)
-	if os.Getenv("DFS_SOAK") == "1" {
-		seeds = 2_000
-	}
-	for seed := range seeds {
+	for seed := range testenv.Seeds(t, testenv.ByTier(2, 4, 2_000)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { playTasks(t, rand.New(rand.NewPCG(seed, 1))) })
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 	"dfs/osmodel/cpu"
 	"dfs/osmodel/cpu/discipline"
 )
@@ -43,7 +44,7 @@ func TestTheSimulatorRunsTheSameCode(t *testing.T) {
 // If both are driven in the same way, the queue of real tasks and the simulator give the CPU to the same tasks at the
 // same times.
 func TestRealTasksRunInTheSimulatorsOrder(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range testenv.Seeds(t, 300) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		names := []discipline.Name{discipline.FCFS, discipline.SJF, discipline.SRTF, discipline.Priority, discipline.RR,
 			discipline.MLFQ}

@@ -5,12 +5,12 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 	"dfs/sched/plane"
 )
 
@@ -398,15 +398,12 @@ func TestRoundRobinShares(t *testing.T) {
 // Random histories: peers are cut off, crash and come back while tasks run. No task is lost, none runs twice at the
 // same time, and all end.
 func TestNoTaskIsLost(t *testing.T) {
-	seeds := uint64(20)
-	if os.Getenv("DFS_SOAK") == "1" {
-		seeds = 300
-	}
 	if *simSeed != 0 {
 		virtual(t, func(t *testing.T) { play(t, *simSeed) })
 		return
 	}
-	for seed := uint64(1); seed <= seeds; seed++ {
+	for seed := range testenv.Seeds(t, testenv.ByTier(4, 20, 300)) {
+		seed++ // the flag cannot name 0
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { virtual(t, func(t *testing.T) { play(t, seed) }) })
 	}
 }

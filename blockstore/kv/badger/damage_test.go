@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 )
 
 // image is the content of a store's files by their relative paths, without the zeros at the end of large files.
@@ -143,7 +144,7 @@ func damages(rng *rand.Rand, b []byte, at int) []damage {
 // up to some version. DFS_SOAK=1 damages every byte.
 func TestDamageAnywhere(t *testing.T) {
 	plainAndEncrypted(t, func(t *testing.T, o Options) {
-		files, dir, rng := killedImage(t, o), t.TempDir(), rand.New(rand.NewPCG(1, 2))
+		files, dir, rng := killedImage(t, o), t.TempDir(), testenv.PCG(t, 1, 2)
 		if newest, err := reopen(t, dir, files, o); newest != imageVersions || err != nil {
 			t.Fatalf("without damage: version %d, %v", newest, err)
 		}
@@ -167,7 +168,7 @@ func TestDamageAnywhere(t *testing.T) {
 			for at := range whole {
 				for _, d := range damages(rng, whole, at) {
 					what, content := d.what, d.content
-					if os.Getenv("DFS_SOAK") != "" || rng.IntN(len(whole)) < 2 {
+					if testenv.Soak() || rng.IntN(len(whole)) < 2 {
 						try(fmt.Sprint(what, " at ", at), content)
 					}
 				}
@@ -179,7 +180,7 @@ func TestDamageAnywhere(t *testing.T) {
 // The checks before an opening find damage to every byte of a table, the manifest and the key registry.
 func TestEveryByteIsVerified(t *testing.T) {
 	plainAndEncrypted(t, func(t *testing.T, o Options) {
-		files, dir, rng := killedImage(t, o), t.TempDir(), rand.New(rand.NewPCG(3, 4))
+		files, dir, rng := killedImage(t, o), t.TempDir(), testenv.PCG(t, 3, 4)
 		tuning := tuned(dir, o.MemtableBytes, nil)
 		if o.Key != nil {
 			tuning = withKey(tuning, *o.Key)

@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"dfs/cluster/testenv"
 )
 
 // scanner is a Scanner over a tree. A scan that reaches the end returns err.
@@ -24,7 +25,7 @@ func (s scanner) Scan(prefix, from []byte, fn func(key, value []byte) bool) erro
 
 // ScanOver returns the same pairs as a scan of one tree that holds both.
 func TestScanOverEqualsScanOfBoth(t *testing.T) {
-	rng := rand.New(rand.NewPCG(3, 4))
+	rng := testenv.PCG(t, 3, 4)
 	key := func() []byte { return fmt.Append(nil, rng.IntN(150)) }
 	for round := range 2000 {
 		var below, over, both Tree

@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"dfs/cluster/testenv"
 )
 
 func contents(t Tree, from string) (out []string) {
@@ -19,7 +20,7 @@ func contents(t Tree, from string) (out []string) {
 
 // TestModel compares random histories with a plain map. Every earlier version must stay as it was.
 func TestModel(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := testenv.PCG(t, 1, 2)
 	var tr Tree
 	model := map[string]string{}
 	type old struct {
@@ -106,7 +107,7 @@ func TestOrderedInsertStaysShallow(t *testing.T) {
 
 // An Edit gives the same tree as single Sets, and changes no tree that existed before.
 func TestEditModel(t *testing.T) {
-	rng := rand.New(rand.NewPCG(3, 4))
+	rng := testenv.PCG(t, 3, 4)
 	var plain Tree
 	var e Edit
 	type old struct {

@@ -10,6 +10,7 @@ import (
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/kvtest"
 	"dfs/blockstore/kv/mem"
+	"dfs/cluster/testenv"
 )
 
 // reopening is a kvtest.Reopener.
@@ -69,7 +70,7 @@ func contents(t *testing.T, r kv.Reader) map[string]string {
 // At any moment the store below, which is all that a crash leaves, holds exactly one version. Readers see their
 // version however the floor moves.
 func TestCrashLeavesOneWholeVersion(t *testing.T) {
-	for seed := range uint64(30) {
+	for seed := range testenv.Seeds(t, 30) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		below := mem.New()
 		s := New(below, Options{

@@ -11,6 +11,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/blockstore/disk/disktest"
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 )
 
 func entries(lo, hi, term uint64) []Entry {
@@ -121,7 +122,7 @@ func TestReopen(t *testing.T) {
 // TestPowerCuts runs random histories and cuts the power at a random call. Every entry that Save confirmed must be
 // there. Any other entry that is there must have been in a Save.
 func TestPowerCuts(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range testenv.Seeds(t, 300) {
 		if err := powerCuts(t, seed); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}

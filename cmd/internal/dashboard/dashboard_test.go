@@ -20,6 +20,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"dfs/cluster/testenv"
 )
 
 // echo is a command that says what it was asked.
@@ -346,11 +348,9 @@ func TestALargeDirectoryComesInPages(t *testing.T) {
 }
 
 func TestADirectoryWithAMillionNames(t *testing.T) {
-	if os.Getenv("DFS_SOAK") == "" {
-		t.Skip("takes a minute: DFS_SOAK=1 runs it")
-	}
+	testenv.NeedAll(t, "makes many files")
 	p := serve(t, Options{})
-	const n = 1_000_000
+	n := testenv.ByTier(20_000, 20_000, 1_000_000)
 	if err := os.WriteFile(filepath.Join(p.drive, "0"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,10 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"dfs/cluster/testenv"
+)
 
 // breaks are the rules that can be switched off, and the histories in which that shows. Some show only once in 150 to
 // 500 histories. For these the search begins near a known seed.
@@ -52,6 +56,7 @@ var breaks = []struct {
 
 // TestSimNoticesBrokenRules switches off one rule at a time, and expects a broken promise within a few histories.
 func TestSimNoticesBrokenRules(t *testing.T) {
+	testenv.NeedAll(t, "tests the simulator itself")
 	for _, b := range breaks {
 		t.Run(string(b.rule), func(t *testing.T) {
 			t.Parallel()

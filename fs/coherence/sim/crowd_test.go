@@ -1,18 +1,17 @@
 package sim
 
 import (
-	"os"
 	"testing"
+
+	"dfs/cluster/testenv"
 )
 
 // TestSimOfACrowd runs histories in which a hundred mounts have leases, or rest.
 func TestSimOfACrowd(t *testing.T) {
-	if os.Getenv("DFS_SOAK") == "" {
-		t.Skip("takes minutes: make sim runs it")
-	}
+	testenv.NeedAll(t, "simulates a hundred peers")
 	n := *runs
 	if n == 0 {
-		n = 10
+		n = testenv.ByTier(1, 1, 10)
 	}
 	for i := range uint64(n) {
 		for _, o := range []Options{{}, {Rough: true, Guard: true, Prepare: true}, {Rough: true, Rests: true}} {

@@ -1,17 +1,16 @@
 package sim
 
 import (
-	"os"
 	"testing"
+
+	"dfs/cluster/testenv"
 )
 
 // TestSimWithRests runs histories in which mounts rest and wake. No promise may be broken.
 func TestSimWithRests(t *testing.T) {
 	n := *runs
 	if n == 0 {
-		if n = 2; os.Getenv("DFS_SOAK") != "" {
-			n = 1000
-		}
+		n = testenv.ByTier(1, 2, 1000)
 	}
 	for name, o := range map[string]Options{
 		"CalmExplicit":          {Explicit: true},

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"flag"
-	"os"
 	"testing"
 
 	"dfs/cluster/testenv"
@@ -10,7 +9,7 @@ import (
 
 var (
 	seed = flag.Uint64("sim.seed", testenv.FirstSeed(), "first seed")
-	runs = flag.Int("sim.runs", 0, "histories of each kind; 0: some hundred, ten times as many with DFS_SOAK")
+	runs = flag.Int("sim.runs", 0, "histories of each kind; 0: as many as the tier has")
 )
 
 // kinds of histories.
@@ -42,10 +41,7 @@ var weathers = []struct {
 func TestSim(t *testing.T) {
 	n := *runs
 	if n == 0 {
-		n = 30
-		if os.Getenv("DFS_SOAK") != "" {
-			n = 2000
-		}
+		n = testenv.ByTier(3, 30, 2000)
 	}
 	for _, w := range weathers {
 		t.Run(w.name, func(t *testing.T) {

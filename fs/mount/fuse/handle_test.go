@@ -35,8 +35,8 @@ func TestHandlesOutliveTheKernelsCache(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Close(at)
-	forget := func() {
-		if err := os.WriteFile("/proc/sys/vm/drop_caches", []byte("2"), 0); err != nil {
+	forget := func() { // a remount drops the unused names and inodes of this file system alone
+		if err := unix.Mount("", s.Point(), "", unix.MS_REMOUNT|unix.MS_NOSUID|unix.MS_NODEV, ""); err != nil {
 			t.Skip("the kernel's caches cannot be dropped: ", err)
 		}
 	}

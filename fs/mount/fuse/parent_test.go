@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"dfs/cluster/testenv"
 )
 
 // parentModel is a directory with the kernel's cache of its attributes. Threads stat it and change names in it.
@@ -100,7 +102,7 @@ func (m *parentModel) play(seed uint64, threads int) {
 func TestParentWithoutNotifyShowsNoOldTimes(t *testing.T) {
 	for threads := 1; threads <= 4; threads++ {
 		skips, checks := 0, 0
-		for seed := range uint64(200) {
+		for seed := range testenv.Seeds(t, 200) {
 			var m parentModel
 			if m.play(seed, threads); m.stale {
 				t.Fatalf("%d threads, seed %d: stat shows the times from before a change", threads, seed)

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"dfs/cluster/testenv"
 )
 
 // crew plays the workers and the timer of a loop.
@@ -147,7 +149,7 @@ func TestVainPollsBecomeRare(t *testing.T) {
 
 // Whatever has happened, a worker reads after at most two checks. An idle mount needs no timer.
 func TestSomebodyAlwaysReads(t *testing.T) {
-	for seed := range uint64(500) {
+	for seed := range testenv.Seeds(t, 500) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		w, rare := newCrew(1+rng.IntN(20)), 2+rng.IntN(60)
 		for range rng.IntN(300) {

@@ -3,10 +3,13 @@ package sim
 import (
 	"fmt"
 	"testing"
+
+	"dfs/cluster/testenv"
 )
 
 // The model notices each broken rule within a few seeds.
 func TestSimNoticesBrokenRules(t *testing.T) {
+	testenv.NeedAll(t, "tests the simulator itself")
 	for _, c := range []struct {
 		rule Break
 		o    Options

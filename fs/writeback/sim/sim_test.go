@@ -2,7 +2,6 @@ package sim
 
 import (
 	"flag"
-	"os"
 	"testing"
 	"testing/cryptotest"
 
@@ -57,18 +56,13 @@ func run(t *testing.T, o Options) Report {
 
 // histories returns how many histories of a kind are simulated.
 func histories(o Options) int {
-	soak := os.Getenv("DFS_SOAK") != ""
 	switch {
 	case *runs > 0:
 		return *runs
-	case o.Raft && soak:
-		return 400
 	case o.Raft:
-		return 2
-	case soak:
-		return 5000
+		return testenv.ByTier(1, 2, 400)
 	}
-	return 25
+	return testenv.ByTier(5, 25, 5000)
 }
 
 // TestSim simulates histories and expects that no promise is broken.
