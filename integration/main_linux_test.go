@@ -16,7 +16,7 @@ func TestMain(m *testing.M) {
 	fstest.Child()
 	linear.Child()
 	fstest.Apart()
-	harness.ShortTier(TestTreeIsTheSameOnEveryMount, TestAllDataSurvivesTheDeathOfAllPeers, TestJoiningRaisesCopies,
+	harness.ShortTier(TestTreeIsTheSameOnEveryMount, TestPeerDiesDuringACopy, TestJoiningRaisesCopies,
 		TestCopiesReachEveryZone, TestCrashedDaemonComesBack, TestFlippedBlocksAreRepaired, TestTrash,
 		TestCachedListingsAreFresh, TestDelegatedChangesAreSeenByOtherMounts, TestMountPointIsCreated)
 	harness.Main(m)

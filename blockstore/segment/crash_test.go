@@ -328,6 +328,7 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 // TestFaults fails each disk call of a history in turn, with an I/O error and with a full disk. Every change that the
 // store has confirmed must be there, now and after a reopening. After a failed sync the store must refuse changes.
 func TestFaults(t *testing.T) {
+	testenv.NeedAll(t, "tries every fault in turn")
 	for _, errno := range []error{syscall.EIO, syscall.ENOSPC} {
 		for failAt := 1; failAt < 300; failAt++ {
 			d, index := newFaults(uint64(failAt)), mem.New()

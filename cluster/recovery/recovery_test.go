@@ -22,6 +22,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/cluster/testenv"
 	"dfs/net/simnet"
 )
 
@@ -190,6 +191,7 @@ var errCut = errors.New("the process ends here")
 // The process may end after any step of a recovery, and the disk may have any part of the state by then. The next
 // start must finish the recovery, and only once.
 func TestInterruptedRecovery(t *testing.T) {
+	testenv.NeedAll(t, "tries every fault in turn")
 	const tokens = 20
 	steps := []string{"inspect", "replay", "fact", "advance", "begin", "epoch"}
 	for _, at := range steps {

@@ -331,8 +331,11 @@ func (p *player) verb(name string) (verb, bool) {
 
 // needsRoot reports whether s has a call that only root may make.
 func (s Script) needsRoot() bool {
+	if strings.Contains(s.Name, " by root ") || strings.Contains(s.Name, "/root ") { // its privileges are the subject
+		return true
+	}
 	return slices.ContainsFunc(s.steps, func(st step) bool {
-		return st.as != nil || st.verb == "chown" || st.verb == "mknod" &&
+		return st.as != nil || st.verb == "chown" || st.verb == "fchown" || st.verb == "mknod" &&
 			slices.ContainsFunc(st.args, func(a string) bool { return a == "char" || a == "block" })
 	})
 }

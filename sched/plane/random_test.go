@@ -135,7 +135,7 @@ func checkCounts(t *testing.T, w *world) {
 
 // A body from another peer is refused or carried out. It never stops the plane.
 func FuzzOps(f *testing.F) {
-	rng := testenv.PCG(t, 1, 2)
+	rng := rand.New(rand.NewPCG(1, 2))
 	w := newWorld(f)
 	for range 200 {
 		op := randomOp(rng, w)

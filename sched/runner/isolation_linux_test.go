@@ -220,7 +220,9 @@ func TestWorkersCloseDirectories(t *testing.T) {
 // The escape attempts run at two removes from this machine: in a sandbox, inside private namespaces.
 func TestEscapes(t *testing.T) {
 	if os.Getenv("DFS_OUTER_MOUNTS") == "" {
-		sandboxed(t)
+		if ungrouped(sandboxed(t)) {
+			t.Skip("this user can make no groups with limits")
+		}
 		again(t, nil, unix.CLONE_NEWNS|unix.CLONE_NEWPID|unix.CLONE_NEWNET|unix.CLONE_NEWIPC)
 		return
 	}

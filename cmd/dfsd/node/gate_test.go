@@ -20,6 +20,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/fault"
+	"dfs/cluster/testenv"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
@@ -256,6 +257,7 @@ var faultsOfTheOtherCopy = map[string]func(*parting){
 }
 
 func TestNoCopyIsGivenUpUnverified(t *testing.T) {
+	testenv.NeedAll(t, "tries every fault in turn")
 	t.Parallel()
 	for way, giveUp := range waysToGiveUp {
 		t.Run(way, func(t *testing.T) {

@@ -87,6 +87,19 @@ func needsFuse(t *testing.T) {
 	}
 }
 
+// ownDrive returns a new drive that belongs to the user who runs the tests.
+func ownDrive(t testing.TB) *fstest.Drive {
+	t.Helper()
+	d := fstest.NewDrive(t, vfs.Options{})
+	if os.Getuid() != 0 {
+		owner := meta.SetAttr{Mask: meta.SetUID | meta.SetGID, UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}
+		if _, err := d.FS.Setattr(context.Background(), meta.Root, owner); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return d
+}
+
 // mounted mounts a new drive for the length of a test. It skips the test if /dev/fuse is missing or must not be used.
 func mounted(t *testing.T, o Options) (*Server, *fstest.Drive) {
 	t.Helper()
@@ -101,7 +114,7 @@ func mountedWith(t *testing.T, o Options, change func(*fstest.Drive)) (*Server, 
 	if err := os.Mkdir(point, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	d := fstest.NewDrive(t, vfs.Options{})
+	d := ownDrive(t)
 	change(d)
 	s, err := Mount(context.Background(), point, d.FS, o)
 	if err != nil {

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/fstest"
-	"dfs/fs/vfs"
 )
 
 // lockers holds a lock on a new file, and starts n calls that wait for it. Each gives the lock back at once. It returns
@@ -119,7 +118,7 @@ func TestWaitingRequestInSerialMode(t *testing.T) {
 
 func TestMountEndsWhileALockIsAwaited(t *testing.T) {
 	needsFuse(t)
-	d := fstest.NewDrive(t, vfs.Options{})
+	d := ownDrive(t)
 	s, err := Mount(context.Background(), t.TempDir(), d.FS, Options{})
 	if err != nil {
 		t.Fatal(err)
