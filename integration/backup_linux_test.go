@@ -203,9 +203,6 @@ func TestBackupToADisk(t *testing.T) {
 }
 
 func TestBackupsThatAreNotGood(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("make soak runs it")
-	}
 	harness.Need(t, "restic", "restic")
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
@@ -318,9 +315,6 @@ func startS3(t *testing.T) (address string, keys []string) {
 }
 
 func TestBackupToS3(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("make soak runs it")
-	}
 	harness.Need(t, "restic", "restic")
 	harness.Together(t)
 	address, keys := startS3(t)

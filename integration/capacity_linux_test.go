@@ -26,7 +26,7 @@ func df(t *testing.T, dir string) (used, available int64) {
 // is not, and every file has two copies. Files that were created after the death of a peer are freed without it.
 func TestUnequalPeersFillUp(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 3, harness.Options{Args: []string{"--capacity", "24M"}})
+	c := harness.Start(t, 3, harness.Options{NoTrash: true, Args: []string{"--capacity", "24M"}})
 	p, large := c.Peer(1), c.Peer(3)
 	large.Terminate()
 	large.Up("--capacity", "300M")

@@ -119,13 +119,10 @@ func TestMachinesThatNobodyCanDial(t *testing.T) {
 
 // When the machine that connects two others dies, another one takes its place.
 func TestRelaysAreReplaced(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("takes a minute: DFS_SOAK=1 runs it")
-	}
 	c := newClosedOff(t, 5, map[int]harness.Barrier{3: harness.NAT, 4: harness.NAT, 5: harness.Firewall})
 	c.everyoneWrites()
 	c.linked()
-	for range 4 {
+	for range harness.Size(1, 4) {
 		relay := 0
 		for _, q := range c.Peer(3).Status().Peers {
 			if q.Name == "peer-4" {

@@ -133,6 +133,7 @@ func (x *patient) read(p *harness.Peer, mayLose bool) {
 				x.t.Errorf("fsck does not name the loss of %s: %d %s", name, code, out)
 			}
 			x.must(os.Remove(p.Path(name)))
+			ctlOK(x.t, p, "trash", "empty", p.Mount, "--yes")
 			delete(x.want, name)
 		} else if err != nil || !bytes.Equal(got, want) {
 			x.t.Fatalf("%s, %s: %d of %d bytes, %v", p.Name(), name, len(got), len(want), err)
@@ -260,7 +261,7 @@ func TestDamageAndErrorsInEveryFile(t *testing.T) {
 					kind, h := fileKinds[i/len(injuries)], injuries[i%len(injuries)]
 					if !strays[kind.pattern+" "+h.name] {
 						t.Logf("%s of %s", h.name, kind.pattern)
-						x.suffer(p, rand.New(rand.NewPCG(uint64(size.peers), uint64(i))), kind, h)
+						x.suffer(p, testenv.PCG(t, uint64(size.peers), uint64(i)), kind, h)
 					}
 				}
 				x.WaitHealthy()

@@ -25,9 +25,7 @@ type shelf struct {
 }
 
 func newShelf(t *testing.T, peers int) *shelf {
-	if !harness.Soak() {
-		t.Skip("takes minutes: set DFS_SOAK=1")
-	}
+	harness.Together(t)
 	harness.NeedFUSE(t)
 	s := &shelf{t: t, b: harness.NewLoopDisk(t, "ext4", 1<<30), c: harness.NewLoopDisk(t, "ext4", 1<<30),
 		files: map[string][]byte{}}

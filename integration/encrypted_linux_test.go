@@ -92,9 +92,7 @@ func marksAreHidden(t *testing.T, p *harness.Peer, when string) {
 // A cluster of the first release is encrypted, although all peers are killed meanwhile and one stays away. When the
 // command says that it is done, no disk shows a mark.
 func TestOlderClusterIsEncrypted(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("takes a minute: DFS_SOAK=1 runs it")
-	}
+	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{From: harness.Releases[0].Programs(t)})
 	first, late := c.Peer(1), c.Peer(3)
 	mark(t, first)

@@ -56,18 +56,15 @@ func TestBuildsAreIdentical(t *testing.T) {
 // install` work without their source. The package also takes over a drive of the first release. Three machines with
 // NATs between them have their drive back after restarts in every order.
 func TestInstallation(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("takes minutes: DFS_SOAK=1 runs it")
-	}
+	harness.Together(t)
 	if os.Geteuid() != 0 {
 		t.Skip("a clean root needs root")
 	}
 	harness.NeedFUSE(t)
 	root, work := harness.DebianRoot(t, "fuse3", "mount", "systemd", "dbus"), t.TempDir()
 	made, dist := filepath.Join(work, "made"), filepath.Join(work, "dist")
-	harness.Shell(t, work, `git clone -q "$0" clone && make -C clone install PREFIX=/usr DESTDIR="$1"
-		make -C clone package ARCHES="$(go env GOARCH)" && mv clone/dist "$2" && rm -r clone`,
-		strings.TrimSpace(harness.Shell(t, ".", "git rev-parse --show-toplevel")), made, dist)
+	harness.Shell(t, work, `git clone -q "$0" clone && make -C clone install PREFIX=/usr DESTDIR="$1"`,
+		strings.TrimSpace(harness.Shell(t, ".", "git rev-parse --show-toplevel")), made)
 	scripts, err := filepath.Abs("testdata")
 	if err != nil {
 		t.Fatal(err)
@@ -76,17 +73,21 @@ func TestInstallation(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		args := []string{"--mount", "--pid", "--net", "--fork", "--kill-child", "--mount-proc", "sh",
-			filepath.Join(scripts, "root.sh"), root, filepath.Join(scripts, script), scripts, made, dist}
+			filepath.Join(scripts, "root.sh"), root, filepath.Join(scripts, script), scripts, made}
 		cmd := exec.CommandContext(ctx, "unshare", append(args, given...)...)
 		cmd.WaitDelay = time.Second
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%v\n%s", err, out)
 		}
 	}
-	t.Run("package", func(t *testing.T) { inRoot(t, "package.sh") })
 	t.Run("copied", func(t *testing.T) { inRoot(t, "copied.sh") })
+	if !harness.Soak() { // making the packages takes minutes
+		return
+	}
+	harness.Shell(t, work, `make -C clone package ARCHES="$(go env GOARCH)" && mv clone/dist "$0"`, dist)
+	t.Run("package", func(t *testing.T) { inRoot(t, "package.sh", dist) })
 	t.Run("upgrade", func(t *testing.T) {
-		harness.EachRelease(t, func(t *testing.T, r *harness.Release) { inRoot(t, "upgrade.sh", r.Programs(t)) })
+		harness.EachRelease(t, func(t *testing.T, r *harness.Release) { inRoot(t, "upgrade.sh", dist, r.Programs(t)) })
 	})
 	t.Run("restarts", func(t *testing.T) {
 		harness.NeedNet(t)

@@ -67,9 +67,7 @@ func TestLaptopsAfterTheNetworkWasRenumbered(t *testing.T) {
 }
 
 func TestNoStoreWaitsForAllPeersToBeUpdated(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("takes half a minute: DFS_SOAK=1 runs it")
-	}
+	harness.Together(t)
 	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
 		c := harness.Start(t, 2, harness.Options{From: r.Programs(t)})
 		server, laptop := c.Peer(1), c.Peer(2)

@@ -79,9 +79,6 @@ func TestCachedListingsAreFresh(t *testing.T) {
 // A directory is open, and the kernel has cached its listing. No new listing shows the old names while the daemon is
 // frozen, or after it was killed.
 func TestOpenDirectoryOfASilentDaemonShowsNoOldNames(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("needs a guard that wakes in time: DFS_SOAK=1 runs it")
-	}
 	b := bin{harness.Start(t, 2, harness.Options{}), t}
 	p, q := b.Peer(1), b.Peer(2)
 	for _, how := range []string{"frozen", "killed"} {

@@ -14,15 +14,12 @@ import (
 // Small synced writes travel in the log. All peers die before their stores have the last ones, by kill -9 and by a
 // power cut in turn. The file is whole in a salvage, in a snapshot and on every mount, and ends up in the stores.
 func TestLoggedWritesSurvive(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("takes long: set DFS_SOAK")
-	}
 	harness.Together(t)
 	harness.NeedFUSE(t)
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(d.Dir, "peers")})
 	const page, pages = 4096, 50
-	for round := range 4 {
+	for round := range harness.Size(2, 4) {
 		p, dir := c.Peer(round%3+1), fmt.Sprint("d", round)
 		must(t, os.Mkdir(p.Path(dir), 0o755))
 		name, want := filepath.Join(dir, "db"), make([]byte, page*pages)

@@ -230,7 +230,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 // deleted data.
 func TestCatchUpBySnapshot(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 3, harness.Options{Env: []string{"DFS_LOG_KEEP=50"}})
+	c := harness.Start(t, 3, harness.Options{NoTrash: true, Env: []string{"DFS_LOG_KEEP=50"}})
 	first, away := c.Leader(t, c.Peer(1)), (*harness.Peer)(nil)
 	for _, p := range c.Peers() {
 		if p != first {

@@ -104,9 +104,7 @@ func TestDriveUnderAnOverlay(t *testing.T) {
 
 // Conflicts with another mount and a lost lease make a daemon expire all names, unless that would break an overlay.
 func TestOverlayOutlivesConflictsAndLeases(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("waits until cached names have timed out: set DFS_SOAK")
-	}
+	harness.Together(t)
 	needOverlay(t)
 	c := harness.Start(t, 3, harness.Options{})
 	useOverlay(t, c.Peer(1).Path("overlay"), true, func() {

@@ -59,13 +59,11 @@ func (x *coded) change(peer int, r *rand.Rand) {
 // Small files change in every way while the leader packs those that have been unchanged for a second. Peers are killed,
 // also the leader, and all at once. Then packs rot, and peers that hold them are drained and lost.
 func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("takes minutes: DFS_SOAK=1 runs it")
-	}
+	harness.Together(t)
 	c := harness.Start(t, 4, harness.Options{Env: []string{"DFS_STRIPE_AFTER=1s"}})
 	x := &coded{t: t, c: c, plain: map[string][]byte{}}
 	r := testenv.PCG(t, 1, 2)
-	for round := range 16 {
+	for round := range harness.Size(4, 16) {
 		writer := 1 + round%4
 		for range 150 {
 			x.change(writer, r)
@@ -74,7 +72,7 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 		if round%2 == 0 {       // the kill comes during a conversion; otherwise during the leader's walk
 			x.must(writer, "layout", "convert", c.Peer(writer).Path("tree"))
 		}
-		if round%8 == 6 {
+		if round%8 == harness.Size(2, 6) {
 			c.KillAll()
 			c.RestartAll()
 		} else {
@@ -123,12 +121,13 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 // TestRoomOfSmallFiles measures what small files take over three peers, before and after they are packed.
 // docs/performance.md has its figures.
 func TestRoomOfSmallFiles(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("takes minutes: DFS_SOAK=1 runs it")
-	}
+	harness.Together(t)
 	const files = 10_000
 	// The limits allow for the tenth of dead bytes that a store at rest may keep.
 	for size, most := range map[int]int64{300: 1200, 1024: 2350, 4096: 9250} {
+		if size != 300 && !harness.Soak() {
+			continue
+		}
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			harness.Together(t)
 			c := harness.Start(t, 3, harness.Options{})

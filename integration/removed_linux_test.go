@@ -14,9 +14,7 @@ import (
 
 // Scrub, fsck, drain and salvage cover files that only the trash or only a snapshot holds.
 func TestCareOfRemovedFiles(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("takes a minute: DFS_SOAK=1 runs it")
-	}
+	harness.Together(t)
 	const files, size = 8, 100_000
 	b := bin{harness.Start(t, 3, harness.Options{Trash: true, Copies: 2}), t}
 	p, dirs := b.Peer(1), []string{"trash", "snapshot"}

@@ -17,9 +17,6 @@ import (
 
 // startResting starts peers whose mounts rest after a second.
 func startResting(t *testing.T, n int, o harness.Options) *harness.Cluster {
-	if !harness.Soak() {
-		t.Skip("waits for many rests: DFS_SOAK=1 runs it")
-	}
 	harness.NeedFUSE(t)
 	o.Env = append(o.Env, "DFS_REST_AFTER=1s")
 	return harness.Start(t, n, o)
@@ -89,8 +86,9 @@ func changeWhileResting(t *testing.T, c *harness.Cluster, writer, reader *harnes
 
 // A leader, voters and a learner rest, each with a shell in one of its directories. They show every change afterwards.
 func TestRestingMountsShowNothingStale(t *testing.T) {
+	harness.Together(t)
 	kernels(t, func(t *testing.T, o harness.Options) {
-		for _, freeze := range []bool{false, true} {
+		for _, freeze := range []bool{true, false}[:harness.Size(1, 2)] {
 			c := startResting(t, 4, o)
 			for i, reader := range c.Peers() {
 				changeWhileResting(t, c, c.Peers()[(i+1)%4], reader, freeze)
@@ -100,9 +98,7 @@ func TestRestingMountsShowNothingStale(t *testing.T) {
 }
 
 func TestMountRestsUnderOlderLeader(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("builds the releases: DFS_SOAK=1 runs it")
-	}
+	harness.Together(t)
 	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
 		c := startResting(t, 2, harness.Options{From: r.Programs(t)})
 		p := c.Peer(2)
@@ -114,6 +110,7 @@ func TestMountRestsUnderOlderLeader(t *testing.T) {
 }
 
 func TestMountWithLockDoesNotRest(t *testing.T) {
+	harness.Together(t)
 	c := startResting(t, 2, harness.Options{})
 	p, other := c.Peer(1), c.Peer(2)
 	f, err := os.Create(p.Path("locked"))
@@ -134,7 +131,8 @@ func TestMountWithLockDoesNotRest(t *testing.T) {
 // A learner that gets the log in batches looks healthy, answers commands from the newest state, and does not keep
 // removed files from being deleted.
 func TestRestingLearner(t *testing.T) {
-	c := startResting(t, 4, harness.Options{})
+	harness.Together(t)
+	c := startResting(t, 4, harness.Options{NoTrash: true})
 	c.WaitHealthy()
 	writer, p := c.Peer(1), c.Peer(4)
 	until(t, "it gets batches", func() bool { return leaderKnows(t, c, p).Batched })
@@ -160,6 +158,7 @@ func TestRestingLearner(t *testing.T) {
 
 // A resting peer notices by itself that it is cut off, so its first request need not wait.
 func TestRestingMountNoticesCutOff(t *testing.T) {
+	harness.Together(t)
 	c := startResting(t, 2, harness.Options{Args: []string{"--when-cut-off", "read", "--cut-off-after", "2s"}})
 	server, laptop := c.Peer(1), c.Peer(2)
 	must(t, os.WriteFile(server.Path("file"), []byte("known"), 0o644))

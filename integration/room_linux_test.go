@@ -14,9 +14,7 @@ import (
 // TestRoomOfTinyFiles measures what a file of 100 bytes takes over three peers, with all its copies and metadata.
 // docs/performance.md has its figures.
 func TestRoomOfTinyFiles(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("takes minutes: DFS_SOAK=1 runs it")
-	}
+	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
 	made := 0
 	// measure creates n files. It returns the bytes of some directories when all daemons have ended, which writes the

@@ -14,9 +14,7 @@ import (
 // Keys are rotated without a pause while peers are killed, stay away and join. Then the majority is lost, and the peer
 // that joined last recovers alone. Files of all generations stay readable.
 func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("takes a minute: DFS_SOAK=1 runs it")
-	}
+	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 4, Args: []string{"--cut-off-after", "5s"}})
 	first, away := c.Peer(1), c.Peer(3)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -52,7 +50,7 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 	}
 	write()
 	away.Kill()
-	for i := range 4 {
+	for i := range harness.Size(2, 4) {
 		write()
 		p := c.Peer(1 + i%2)
 		p.Kill()

@@ -71,7 +71,7 @@ func startSamba(t *testing.T, dir, shares string) (client func(share, commands s
 }
 
 func TestSambaShare(t *testing.T) {
-	needSoak(t)
+	harness.Together(t)
 	if os.Geteuid() != 0 {
 		t.Skip("smbd needs root")
 	}

@@ -16,9 +16,7 @@ import (
 // Slow machines and links make the drive slow, but cause no error. The cluster starts healthy, and is slowed down from
 // one moment to the next.
 func TestSlowIsNoError(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("takes minutes: DFS_SOAK=1 runs it")
-	}
+	harness.Together(t)
 	each := func(slow func(*harness.Peer) func()) func(*harness.Cluster) {
 		return func(c *harness.Cluster) {
 			for _, p := range c.Peers() {
@@ -70,11 +68,11 @@ func TestSlowIsNoError(t *testing.T) {
 	}
 }
 
-// mixedTree returns a directory with 59 small files in a few directories, and a large file.
+// mixedTree returns a directory with small files in a few directories, and a large file.
 func mixedTree(t *testing.T) string {
 	tree := t.TempDir()
-	err := put(filepath.Join(tree, "large"), content(0, 5<<20))
-	for i := range 59 {
+	err := put(filepath.Join(tree, "large"), content(0, harness.Size(1, 5)<<20))
+	for i := range harness.Size(5, 59) {
 		dir := filepath.Join(tree, fmt.Sprint("dir", i%6))
 		file := filepath.Join(dir, fmt.Sprint(i))
 		err = errors.Join(err, os.MkdirAll(dir, 0o755), put(file, content(uint64(i), 20*i*i)))

@@ -214,9 +214,6 @@ func snapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 
 // PostgreSQL recovers from what snapshots restore that were taken while clients wrote.
 func snapshotOfPostgres(t *testing.T, c *harness.Cluster) {
-	if !harness.Soak() {
-		t.Skip("takes a minute: DFS_SOAK=1")
-	}
 	d := newDatabase(t, c)
 	d.do("initdb", "-D", c.Peer(1).Path("db"), "-U", "owner", "-A", "trust", "--data-checksums", "--no-locale",
 		"--no-instructions")
@@ -225,7 +222,7 @@ func snapshotOfPostgres(t *testing.T, c *harness.Cluster) {
 	d.ask("create table told(round int, n int)")
 	told := d.work(0)
 	var before []int
-	for round, rows := 0, 0; round < 3; round++ {
+	for round, rows := 0, 0; round < harness.Size(1, 3); round++ {
 		had := rows
 		until(t, "PostgreSQL commits", func() bool {
 			_, err := fmt.Sscan(d.ask("select count(*) from told"), &rows)

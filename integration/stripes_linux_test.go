@@ -255,9 +255,7 @@ func TestConversionWhilePeersDie(t *testing.T) {
 // A tree of small files and a large one lie in stripes of 4+2 on six peers. They take at most 1.6 times their size, and
 // everything can be read while any two peers are dead.
 func TestSixPeersHoldFourAndTwo(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("takes a minute: make soak")
-	}
+	harness.Together(t)
 	c := harness.Start(t, 6, harness.Options{})
 	x := &coded{t: t, c: c, plain: map[string][]byte{}}
 	if err := os.Mkdir(c.Peer(1).Path("tree"), 0o755); err != nil {

@@ -157,9 +157,7 @@ func (b bin) salvageReadsTheTrash() {
 
 // All that df offers can be written, although a part of it is in the trash.
 func TestTrashGivesWayToWrites(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("fills a drive: DFS_SOAK=1 runs it")
-	}
+	harness.Together(t)
 	b := bin{harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--capacity", "300M"}}), t}
 	p := b.Peer(1)
 	for i := range 5 {
@@ -186,10 +184,10 @@ func TestTrashGivesWayToWrites(t *testing.T) {
 }
 
 func TestTrashSpeed(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("measures: DFS_SOAK=1 runs it")
+	if !harness.Soak() { // long runs report their speeds
+		harness.Together(t)
 	}
-	const dirs, files = 30, 1000
+	dirs, files := harness.Size(2, 30), 1000
 	b := bin{harness.Start(t, 3, harness.Options{Trash: true}), t}
 	p := b.Peer(1)
 	for i := range dirs * files {
@@ -205,7 +203,7 @@ func TestTrashSpeed(t *testing.T) {
 		b.must(os.RemoveAll(p.Path("tree")))
 		removed := time.Now()
 		b.ctl(peer, 0, fmt.Sprint(dirs*files, " files"), "trash", "restore", b.Peer(peer).Path("tree"))
-		t.Logf("%.0f files a second are removed, and %.0f restored by peer %d", dirs*files/removed.Sub(began).Seconds(),
-			dirs*files/time.Since(removed).Seconds(), peer)
+		t.Logf("%.0f files a second are removed, and %.0f restored by peer %d",
+			float64(dirs*files)/removed.Sub(began).Seconds(), float64(dirs*files)/time.Since(removed).Seconds(), peer)
 	}
 }

@@ -186,16 +186,9 @@ func aRefusedMoveKeepsItsTarget(t *testing.T, s *davServer, p *harness.Peer) {
 	s.ask(204, "DELETE", "d", nil)
 }
 
-func needSoak(t *testing.T) {
-	if !harness.Soak() {
-		t.Skip("runs with DFS_SOAK")
-	}
-	harness.Together(t)
-}
-
 // All peers lose power right after an answer.
 func TestWebDAVAnswersAreDurable(t *testing.T) {
-	needSoak(t)
+	harness.Together(t)
 	harness.NeedFUSE(t)
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(d.Dir, "peers")})
@@ -227,7 +220,7 @@ func TestWebDAVAnswersAreDurable(t *testing.T) {
 }
 
 func TestWebDAVClients(t *testing.T) {
-	needSoak(t)
+	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{Trash: true})
 	p := c.Peer(1)
 	serve := func(t *testing.T, name string, flags ...string) *davServer {

@@ -80,7 +80,6 @@ func runWith(m *testing.M, programs string) int {
 	bin = programs
 	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + forksMax)
 	os.Setenv("DFS_NO_BEACON", "true") // tests announce nothing on the machine's own networks
-	os.Setenv("DFS_TRASH", "off")      // most tests expect that removed files free their space; see Options.Trash
 	testenv.DefaultSignals()
 	return m.Run()
 }
@@ -100,6 +99,9 @@ func NeedFUSE(t testing.TB) {
 
 // Soak reports whether long tests are requested (make soak).
 func Soak() bool { return testenv.Soak() }
+
+// Size returns usual, or long in long runs.
+func Size(usual, long int) int { return testenv.ByTier(usual, usual, long) }
 
 // Together runs a test in parallel with others that call it. Tests that measure times do not call it, and run before.
 // Clusters mostly wait, so two of them can share a machine.

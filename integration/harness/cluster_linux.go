@@ -54,11 +54,13 @@ type Options struct {
 	Args   []string           // flags for the first start of each peer, added to the harness's
 	Zones  []string           // of the first peers
 	Copies int                // 0: auto
-	Trash  bool               // the cluster has the trash, as it has by default outside tests
+	Trash  bool               // has no effect: every cluster has the trash
 	From   string             // directory of the programs that the peers run, see Peer.From
 	Net    bool               // gives each peer a network namespace, see Net
 	Far    bool               // with Net: packets can be delayed and lost, see Cluster.Distance
 	Behind map[int]Barrier    // with Net: what keeps others from dialling a peer
+
+	NoTrash bool // for tests whose subject is that removed files free their space
 }
 
 // Cluster is a cluster of real peers, numbered from 1.
@@ -198,8 +200,8 @@ func (p *Peer) start(token string, args ...string) {
 	defer log.Close()
 	cmd := exec.Command(p.program("dfsd"), args...)
 	cmd.Env = append(os.Environ(), p.c.o.Env...)
-	if p.c.o.Trash {
-		cmd.Env = slices.DeleteFunc(cmd.Env, func(v string) bool { return v == "DFS_TRASH=off" })
+	if p.c.o.NoTrash {
+		cmd.Env = append(cmd.Env, "DFS_TRASH=off")
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(token+"\n"), log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
