@@ -11,13 +11,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/fs/fstest"
 	"dfs/fs/mount"
+	"dfs/fs/vfs"
 )
 
 // A severed mount stays in place, and programs get errors there, even if its server is told to end at the same moment.
 func TestDisconnectedMountStaysInPlace(t *testing.T) {
 	needsFuse(t)
-	d := ownDrive(t)
+	d := fstest.NewDrive(t, vfs.Options{})
 	for range 20 {
 		point := filepath.Join(t.TempDir(), "drive")
 		if err := os.Mkdir(point, 0o755); err != nil {

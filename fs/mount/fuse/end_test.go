@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
@@ -89,7 +90,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 	if err := os.Mkdir(point, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	d := ownDrive(t)
+	d := fstest.NewDrive(t, vfs.Options{})
 	d.FS = vfs.New(d.Meta, d.Blocks, keeps{coherencetest.SingleMount{Store: d.Meta}},
 		vfs.Options{Session: d.Meta.Session()})
 	writeFile(t, d.FS, "f", "x")

@@ -85,19 +85,9 @@ func needsFuse(t *testing.T) {
 	} else {
 		f.Close()
 	}
-}
-
-// ownDrive returns a new drive that belongs to the user who runs the tests.
-func ownDrive(t testing.TB) *fstest.Drive {
-	t.Helper()
-	d := fstest.NewDrive(t, vfs.Options{})
-	if os.Getuid() != 0 {
-		owner := meta.SetAttr{Mask: meta.SetUID | meta.SetGID, UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}
-		if _, err := d.FS.Setattr(context.Background(), meta.Root, owner); err != nil {
-			t.Fatal(err)
-		}
+	if os.Getuid() != 0 { // package integration has the mounts of ordinary users
+		t.Skip("needs root, who owns these drives and can end their connections")
 	}
-	return d
 }
 
 // mounted mounts a new drive for the length of a test. It skips the test if /dev/fuse is missing or must not be used.
@@ -114,7 +104,7 @@ func mountedWith(t *testing.T, o Options, change func(*fstest.Drive)) (*Server, 
 	if err := os.Mkdir(point, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	d := ownDrive(t)
+	d := fstest.NewDrive(t, vfs.Options{})
 	change(d)
 	s, err := Mount(context.Background(), point, d.FS, o)
 	if err != nil {

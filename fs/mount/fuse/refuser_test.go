@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/fstest"
+	"dfs/fs/vfs"
 )
 
 // Requests before Run wait, fail together after Patience, and are answered as soon as there is a file system.
@@ -42,7 +45,7 @@ func TestMountBeforeItsFileSystem(t *testing.T) {
 			t.Errorf("refused after %v", took)
 		}
 	}
-	d := ownDrive(t)
+	d := fstest.NewDrive(t, vfs.Options{})
 	s.Use(d.FS)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/fstest"
+	"dfs/fs/vfs"
 )
 
 // lockers holds a lock on a new file, and starts n calls that wait for it. Each gives the lock back at once. It returns
@@ -118,7 +119,7 @@ func TestWaitingRequestInSerialMode(t *testing.T) {
 
 func TestMountEndsWhileALockIsAwaited(t *testing.T) {
 	needsFuse(t)
-	d := ownDrive(t)
+	d := fstest.NewDrive(t, vfs.Options{})
 	s, err := Mount(context.Background(), t.TempDir(), d.FS, Options{})
 	if err != nil {
 		t.Fatal(err)
