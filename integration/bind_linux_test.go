@@ -45,7 +45,7 @@ func mustBeDead(t *testing.T, when string, dirs ...string) {
 
 func TestCommandsThroughBindMounts(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Trash: true})
+	c := harness.Start(t, 2, harness.Options{})
 	p, other := c.Peer(1), c.Peer(2)
 	harness.Shell(t, p.Mount, "mkdir d; echo old >d/f; echo top >f; echo x | tee kept d/gone; rm kept d/gone")
 	bound := bindElsewhere(t, p.Path("d"))
@@ -83,7 +83,7 @@ func TestCommandsThroughBindMounts(t *testing.T) {
 
 func TestBindMountsOutliveTheDaemon(t *testing.T) {
 	harness.Together(t)
-	p := harness.Start(t, 1, harness.Options{Trash: true}).Peer(1)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	harness.Shell(t, p.Mount, "mkdir d; echo x >gone; rm gone")
 	bound := []string{bindElsewhere(t, p.Path("d")), bindElsewhere(t, p.Mount)}
 	must(t, syscall.Kill(p.Daemon(), syscall.SIGKILL))
@@ -117,7 +117,7 @@ func TestBindMountsOutliveTheDaemon(t *testing.T) {
 func TestMountPointAfterTheDeathOfTheDisk(t *testing.T) {
 	harness.Together(t)
 	disk := harness.NewLoopDisk(t, "ext4", 2<<30)
-	p := harness.Start(t, 1, harness.Options{Trash: true, Data: disk.Dir}).Peer(1)
+	p := harness.Start(t, 1, harness.Options{Data: disk.Dir}).Peer(1)
 	hidden := beneath(t, p)
 	must(t, writeSynced(p.Path("kept"), []byte("x")))
 	disk.Cut(t)
@@ -183,7 +183,7 @@ func nestVolumes(t *testing.T, dir string) (write func() bool) {
 
 func TestVolumeInsideAVolume(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--cut-off-after", "2s"}})
+	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	voter, p := c.Peer(1), c.Peer(2)
 	must(t, os.WriteFile(p.Path("cached"), nil, 0o644))
 	write := nestVolumes(t, p.Path("app"))

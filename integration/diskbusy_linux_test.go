@@ -17,7 +17,7 @@ func TestBusyDiskIsNoFault(t *testing.T) {
 	harness.Together(t)
 	card := harness.NewSlowDisk(t, 4<<30)
 	dirs := []string{t.TempDir(), card.Dir}
-	c := harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--cut-off-after", "5s"},
+	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "5s"},
 		DataOf: func(n int) string { return filepath.Join(dirs[n-1], "data") }})
 	defer card.Rate.Store(0)
 	card.Rate.Store(8 << 20)
@@ -52,7 +52,7 @@ func TestBusyDiskIsNoFault(t *testing.T) {
 func TestHungFurtherDiskIsAvoidedAndReported(t *testing.T) {
 	harness.Together(t)
 	further := harness.NewLoopDisk(t, "ext4", 8<<30)
-	c := harness.Start(t, 1, harness.Options{Trash: true})
+	c := harness.Start(t, 1, harness.Options{})
 	nas := c.AddWithFlags("--capacity", "200M", "--disk", further.Dir)
 	until(t, "the disk is in use", func() bool { return len(nas.Status().Self.Disks) == 2 })
 	c.WaitHealthy()

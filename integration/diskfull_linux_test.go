@@ -33,7 +33,7 @@ func newCrowd(t *testing.T, n int) *crowd {
 		c.disks = append(c.disks, harness.NewLoopDisk(t, "ext4", 1<<30))
 	}
 	c.Cluster = harness.Start(t, n,
-		harness.Options{Trash: true, DataOf: func(n int) string { return filepath.Join(c.disks[n-1].Dir, "data") }})
+		harness.Options{DataOf: func(n int) string { return filepath.Join(c.disks[n-1].Dir, "data") }})
 	return c
 }
 

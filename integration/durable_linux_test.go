@@ -15,8 +15,7 @@ import (
 // While one of two peers is off, fsync succeeds, but nothing new is durable unless its layout asks for one copy.
 func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Trash: true,
-		Args: []string{"--plane", "off", "--repair-after", "1s", "--repair-after-stop", "1s"}})
+	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off", "--repair-after", "1s", "--repair-after-stop", "1s"}})
 	p, off := c.Peer(1), c.Peer(2)
 	must(t, os.Mkdir(p.Path("single"), 0o755))
 	ctlOK(t, p, "layout", "set", p.Path("single"), "copies=1")
@@ -68,7 +67,7 @@ func TestSyncedNamesSurviveTheOnlyVoter(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := harness.Start(t, 2, harness.Options{Trash: true, Env: []string{"DFS_REST_AFTER=1s"},
+			c := harness.Start(t, 2, harness.Options{Env: []string{"DFS_REST_AFTER=1s"},
 				Args: []string{"--plane", "off"}})
 			writer, second := c.Peer(1), c.Peer(2)
 			if strings.HasSuffix(name, "laptop") {

@@ -105,7 +105,7 @@ func TestRestoredVoterHasADifferentHistory(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			harness.Together(t)
-			c := harness.Start(t, 2, harness.Options{Trash: true})
+			c := harness.Start(t, 2, harness.Options{})
 			voter, other := c.Peer(1), c.Peer(2)
 			restore := backUpPeers(t, c, voter)
 			x.sides[1].write(t, other)
@@ -146,7 +146,7 @@ func TestRestoredVoterHasADifferentHistory(t *testing.T) {
 // directory back in place, the drive goes on by itself.
 func TestRestoreOfTheVoterIsUndone(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Trash: true})
+	c := harness.Start(t, 2, harness.Options{})
 	voter, other, tax := c.Peer(1), c.Peer(2), series{"tax", 10}
 	restore := backUpPeers(t, c, voter)
 	tax.write(t, other)
@@ -173,7 +173,7 @@ func TestDifferentHistoryOfAMinority(t *testing.T) {
 	for name, peers := range map[string]int{"one of three voters": 3, "no admin": 2} {
 		t.Run(name, func(t *testing.T) {
 			harness.Together(t)
-			c := harness.Start(t, peers, harness.Options{Trash: true})
+			c := harness.Start(t, peers, harness.Options{})
 			first, restored, last := c.Peer(1), c.Peers()[:peers-1], c.Peer(peers)
 			if peers == 2 {
 				if out, code := first.Ctl("peer", "role", last.Name(), "user"); code != 0 {
@@ -212,7 +212,7 @@ func TestDifferentHistoryOfAMinority(t *testing.T) {
 // A restored peer that was no majority is merely behind, and its first start succeeds.
 func TestRestoredFollowerCatchesUp(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Trash: true})
+	c := harness.Start(t, 2, harness.Options{})
 	follower, tax := c.Peer(2), series{"tax", 10}
 	restore := backUpPeers(t, c, follower)
 	tax.write(t, follower)

@@ -14,7 +14,7 @@ import (
 // directory that stays open. The directory's mtime is always set back, so that the kernels cannot notice by themselves.
 func TestCachedListingsAreFresh(t *testing.T) {
 	harness.Together(t)
-	b := bin{harness.Start(t, 2, harness.Options{Trash: true}), t}
+	b := bin{harness.Start(t, 2, harness.Options{}), t}
 	p, q := b.Peer(1), b.Peer(2)
 	old := time.Unix(1e9, 0)
 	link := func(m *harness.Peer, name, to string) error { return os.Symlink(to, m.Path("d", name)) }

@@ -15,7 +15,7 @@ import (
 
 func TestFilesWithoutANameCountForTheirQuota(t *testing.T) {
 	harness.Together(t)
-	b := bin{harness.Start(t, 2, harness.Options{Trash: true}), t}
+	b := bin{harness.Start(t, 2, harness.Options{}), t}
 	p, other := b.Peer(2), b.Peer(1)
 	dir, name := p.Path("q"), p.Path("q", "f")
 	b.must(os.Mkdir(dir, 0o755))

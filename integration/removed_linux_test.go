@@ -16,7 +16,7 @@ import (
 func TestCareOfRemovedFiles(t *testing.T) {
 	harness.Together(t)
 	const files, size = 8, 100_000
-	b := bin{harness.Start(t, 3, harness.Options{Trash: true, Copies: 2}), t}
+	b := bin{harness.Start(t, 3, harness.Options{Copies: 2}), t}
 	p, dirs := b.Peer(1), []string{"trash", "snapshot"}
 	bytesOf := func(dir, i int) []byte { return content(uint64(dir*files+i), size) }
 	var extents [files][]string

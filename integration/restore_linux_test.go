@@ -46,7 +46,7 @@ func TestTrashRestoresAStateThatExisted(t *testing.T) {
 	for _, program := range []string{"sqlite3", "git", "python3"} {
 		harness.Need(t, program, program)
 	}
-	c := harness.Start(t, 2, harness.Options{Trash: true})
+	c := harness.Start(t, 2, harness.Options{})
 	runRestores(t, c.Peer(2),
 		"journal", `mkdir d; rows delete; rm -r d; says 0 '' trash restore d; is "$(ls d) $(count)" 'db 2'`,
 		"wal", `mkdir d; rows wal; rm -r d; says 0 '' trash restore d; is "$(ls d) $(count)" 'db 2'`,
@@ -144,7 +144,7 @@ func TestSnapshotRestoreKeepsSettingsAndFitsQuotas(t *testing.T) {
 	harness.Together(t)
 	const tight = `fill; for i in 1 2 3 4 5 6; do head -c 1M /dev/urandom > d/s/t/$i; done; ln d/s/t/1 d/s/z
 		limit() { says 0 '' quota set $1 $2; says 0 '' snapshot create d s; was=$(state); }; `
-	runRestores(t, harness.Start(t, 1, harness.Options{Trash: true}).Peer(1),
+	runRestores(t, harness.Start(t, 1, harness.Options{}).Peer(1),
 		"settings", `fill; mkdir -p d/v d/s/t/deep; echo 1 > d/s/t/deep/f; says 0 '' quota set d/s/t bytes=10M
 			says 0 '' snapshot schedule d/u daily=3; says 0 '' layout set d/v trash=30d
 			says 0 '' snapshot create d s; was=$(state); echo 2 | tee d/a d/s/t/deep/f d/u/new; rm d/s/c; now=$(state)

@@ -24,7 +24,7 @@ func savedCopy(t *testing.T, dir string) string {
 // The system disk of a single peer dies. Two further disks and an old copy of identity/ are left.
 func TestSalvageFromFurtherDisks(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 1, harness.Options{Trash: true, Args: []string{"--plane", "off", "--capacity", "64M"}})
+	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--capacity", "64M"}})
 	p, further := c.Peer(1), []string{t.TempDir(), t.TempDir()}
 	identity := savedCopy(t, filepath.Join(p.Data, "identity"))
 	must(t, writeSynced(p.Path("on the system disk"), content(1, 2<<20)))
@@ -70,7 +70,7 @@ func TestSalvageFromFurtherDisks(t *testing.T) {
 	w.flip(copyOn(further[0]), 300)
 	w.salvage(6)
 
-	fresh := harness.Start(t, 1, harness.Options{Trash: true, Args: []string{"--plane", "off"}}).Peer(1)
+	fresh := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
 	if out, code := fresh.Ctl("disk", "add", further[0]); code != 7 || strings.Contains(out, "rm -r") ||
 		!strings.Contains(out, "dfsd salvage "+further[0]) {
 		t.Errorf("exit code %d: %s", code, out)
@@ -83,7 +83,7 @@ func TestSalvageFromFurtherDisks(t *testing.T) {
 // The voter of two peers is restored from a backup, and goes on alone. Both sides then use the same inode numbers.
 func TestSalvageOfTwoHistories(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--plane", "off"}})
+	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	voter, second := c.Peer(1), c.Peer(2)
 	write := func(name string, n int) harness.Tree {
 		for i := range n {

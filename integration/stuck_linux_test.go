@@ -26,7 +26,7 @@ func sameFiles(t *testing.T, dir string, want map[string][]byte) {
 // One of two peers has rot that nobody has noticed. The other one, which has the only vote, leaves.
 func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--plane", "off"}})
+	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	goer, keeper := c.Peer(1), c.Peer(2)
 	data := content(1, 1<<20)
 	for _, name := range []string{"saved", "lost"} {
@@ -52,8 +52,7 @@ func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
 // Repair writes edited files and those of snapshots anew, and so needs the room of their old copies.
 func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Trash: true,
-		Args: []string{"--plane", "off", "--capacity", "8M", "--repair-after", "1s"}})
+	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off", "--capacity", "8M", "--repair-after", "1s"}})
 	p, disk := c.Peer(1), t.TempDir()
 	ctlOK(t, p, "disk", "add", disk+":64M")
 	ctlOK(t, c.Peer(2), "disk", "add", t.TempDir()+":64M")
@@ -106,7 +105,7 @@ func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 
 func TestFullDriveBecomesStripes(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 3, harness.Options{Trash: true, Copies: 2,
+	c := harness.Start(t, 3, harness.Options{Copies: 2,
 		Args: []string{"--plane", "off", "--capacity", "80M"}})
 	p := c.Peer(1)
 	must(t, os.Mkdir(p.Path("tree"), 0o755))
@@ -140,7 +139,7 @@ func TestRestoredPeerDeletesFreedBlocks(t *testing.T) {
 // A new leader does not know that the peer was set back, and sends it the log.
 func restoreWithFreedBlocks(t *testing.T, newLeader bool) {
 	harness.Together(t)
-	c := harness.Start(t, 3, harness.Options{Trash: true, Copies: 3, Args: []string{"--plane", "off"}})
+	c := harness.Start(t, 3, harness.Options{Copies: 3, Args: []string{"--plane", "off"}})
 	writer, p := c.Peer(2), c.Peer(3)
 	stores := func(want int64) {
 		eventually(t, "the stored bytes", func() error {

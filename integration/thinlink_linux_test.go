@@ -59,7 +59,7 @@ func mustHaveBytes(t *testing.T, path string, want []byte) {
 // A laptop on 2 Mbit/s sends both copies of a file, which a server looks at meanwhile. Then it reads another file.
 func TestLaptopOnAThinLink(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Trash: true, Net: true})
+	c := harness.Start(t, 2, harness.Options{Net: true})
 	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
 	c.WaitHealthy()
 	up, down := content(1, thinBytes()), content(2, thinBytes())
@@ -82,7 +82,7 @@ func TestLaptopOnAThinLink(t *testing.T) {
 // One of two storing peers is on 2 Mbit/s. Its fsync makes both copies, and it hands over its only copies to leave.
 func TestStoringPeerOnAThinLink(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Trash: true, Net: true})
+	c := harness.Start(t, 2, harness.Options{Net: true})
 	server, thin := c.Peer(1), c.Peer(2)
 	thin.Shape(2)
 	data := content(1, thinBytes())
@@ -102,7 +102,7 @@ func TestStoringPeerOnAThinLink(t *testing.T) {
 // One of three peers is on 2 Mbit/s. Writes do without it, unless they need three copies: then even through a relay.
 func TestThirdPeerOnAThinLink(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 3, harness.Options{Trash: true, Net: true, Copies: 2})
+	c := harness.Start(t, 3, harness.Options{Net: true, Copies: 2})
 	writer, thin := c.Peer(1), c.Peer(3)
 	thin.Shape(2)
 	must(t, ddSynced(writer.Path("two"), content(1, 48<<20)))
@@ -128,7 +128,7 @@ func TestThirdPeerOnAThinLink(t *testing.T) {
 // A task gets its input over 2 Mbit/s. Then several readers of its output share the link, so each part takes long.
 func TestTasksOverAThinLink(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Trash: true, Net: true})
+	c := harness.Start(t, 2, harness.Options{Net: true})
 	if out, code := c.Peer(1).Ctl("peer", "drain", "peer-2"); code != 0 { // it gets no tasks
 		t.Fatal(out)
 	}
@@ -165,7 +165,7 @@ func longLinks(t *testing.T, dir string, bytes int) {
 // after a restart, without many repetitions, and makes many changes itself.
 func TestMetadataOverAThinLink(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 1, harness.Options{Trash: true, Net: true})
+	c := harness.Start(t, 1, harness.Options{Net: true})
 	server, laptop := c.Peer(1), c.AddWithFlags("--no-store", "--cut-off-after", "8s")
 	laptop.Shape(2)
 	longLinks(t, server.Path("burst"), 3<<20)
@@ -184,7 +184,7 @@ func TestMetadataOverAThinLink(t *testing.T) {
 // A peer needs a snapshot of the state, and gets half of a link of 2 Mbit/s.
 func TestStateOverAThinLink(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Trash: true, Net: true, Env: []string{"DFS_LOG_KEEP=50"}})
+	c := harness.Start(t, 2, harness.Options{Net: true, Env: []string{"DFS_LOG_KEEP=50"}})
 	server, thin := c.Peer(1), c.Peer(2)
 	thin.Terminate()
 	needed := 1 + server.Metric("dfs_raft_commit_index")
@@ -227,7 +227,7 @@ func TestTreeFromALaptopSurvivesEitherServer(t *testing.T) {
 	for _, role := range []string{"voter", "learner"} {
 		t.Run(role, func(t *testing.T) {
 			harness.Together(t)
-			c := harness.Start(t, 2, harness.Options{Trash: true, Net: true})
+			c := harness.Start(t, 2, harness.Options{Net: true})
 			laptop := c.AddWithFlags("--no-store")
 			c.WaitHealthy()
 			laptop.Shape(100)

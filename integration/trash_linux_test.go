@@ -63,7 +63,7 @@ func (b bin) list(path string) (l admin.TrashList) {
 
 func TestTrash(t *testing.T) {
 	harness.Together(t)
-	b := bin{harness.Start(t, 2, harness.Options{Trash: true}), t}
+	b := bin{harness.Start(t, 2, harness.Options{}), t}
 	b.treeComesBack()
 	b.replacedFileComesBack()
 	b.rulesHold()
@@ -158,7 +158,7 @@ func (b bin) salvageReadsTheTrash() {
 // All that df offers can be written, although a part of it is in the trash.
 func TestTrashGivesWayToWrites(t *testing.T) {
 	harness.Together(t)
-	b := bin{harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--capacity", "300M"}}), t}
+	b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "300M"}}), t}
 	p := b.Peer(1)
 	for i := range 5 {
 		b.save(p.Path(fmt.Sprint(i)), content(uint64(i), 4*mib))
@@ -188,7 +188,7 @@ func TestTrashSpeed(t *testing.T) {
 		harness.Together(t)
 	}
 	dirs, files := harness.Size(2, 30), 1000
-	b := bin{harness.Start(t, 3, harness.Options{Trash: true}), t}
+	b := bin{harness.Start(t, 3, harness.Options{}), t}
 	p := b.Peer(1)
 	for i := range dirs * files {
 		dir := p.Path("tree", fmt.Sprint(i/files))

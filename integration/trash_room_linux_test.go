@@ -34,7 +34,7 @@ func (b bin) comesBack(dir string, files int) {
 func TestTrashOutlastsAnAbsentDisk(t *testing.T) {
 	harness.Together(t)
 	disks := t.TempDir()
-	b := bin{harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--capacity", "8M"}}), t}
+	b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "8M"}}), t}
 	for i, p := range b.Peers() {
 		b.must(os.Mkdir(filepath.Join(disks, p.Name()), 0o700))
 		b.ctl(i+1, 0, "", "disk", "add", filepath.Join(disks, p.Name())+":1G")
@@ -62,7 +62,7 @@ func TestTrashOutlastsAnAbsentDisk(t *testing.T) {
 
 func TestTrashOutlastsASmallSecondPeer(t *testing.T) {
 	harness.Together(t)
-	b := bin{harness.Start(t, 1, harness.Options{Trash: true}), t}
+	b := bin{harness.Start(t, 1, harness.Options{}), t}
 	p := b.Peer(1)
 	b.discard(p.Path("removed"), 15)
 	b.save(p.Path("film"), content(1, 40*mib))
@@ -79,7 +79,7 @@ func TestTrashOutlastsASmallSecondPeer(t *testing.T) {
 
 func TestTrashUsesTheFreeSpace(t *testing.T) {
 	harness.Together(t)
-	b := bin{harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--capacity", "100M"}}), t}
+	b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "100M"}}), t}
 	p := b.Peer(1)
 	b.discard(p.Path("thesis"), 20)
 	b.must(os.Mkdir(p.Path("guest"), 0o755))
@@ -99,7 +99,7 @@ func TestTrashUsesTheFreeSpace(t *testing.T) {
 
 func TestTrashGivesWayToADrain(t *testing.T) {
 	harness.Together(t)
-	b := bin{harness.Start(t, 2, harness.Options{Trash: true, Args: []string{"--capacity", "60M"}}), t}
+	b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "60M"}}), t}
 	p := b.Peer(1)
 	b.ctl(1, 0, "", "layout", "set", p.Mount, "copies=1,policy=least-stored")
 	b.discard(p.Path("old"), 45)

@@ -25,7 +25,7 @@ func TestUpgradeOnePeerAtATime(t *testing.T) {
 
 func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 	harness.Together(t)
-	c := harness.Start(t, 3, harness.Options{From: r.Programs(t), Trash: true})
+	c := harness.Start(t, 3, harness.Options{From: r.Programs(t)})
 	l := newLoad(t)
 	hasTrash, wantKeep := r.Level >= level.Safety, "off" // snapshots and quotas came with the trash
 	if hasTrash {

@@ -129,7 +129,7 @@ func (s *davServer) halfUpload(name string) (finish func() int) {
 // The server and the daemon die during uploads, and come back.
 func TestWebDAVSurvives(t *testing.T) {
 	harness.Together(t)
-	p, state := harness.Start(t, 1, harness.Options{Trash: true}).Peer(1), t.TempDir()
+	p, state := harness.Start(t, 1, harness.Options{}).Peer(1), t.TempDir()
 	s, old := startWebDAV(t, p.Mount, state), content(1, 700_000)
 	intact := func() {
 		t.Helper()
@@ -221,7 +221,7 @@ func TestWebDAVAnswersAreDurable(t *testing.T) {
 
 func TestWebDAVClients(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 3, harness.Options{Trash: true})
+	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(1)
 	serve := func(t *testing.T, name string, flags ...string) *davServer {
 		must(t, os.MkdirAll(p.Path(name), 0o755))

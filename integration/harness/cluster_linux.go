@@ -54,7 +54,6 @@ type Options struct {
 	Args   []string           // flags for the first start of each peer, added to the harness's
 	Zones  []string           // of the first peers
 	Copies int                // 0: auto
-	Trash  bool               // has no effect: every cluster has the trash
 	From   string             // directory of the programs that the peers run, see Peer.From
 	Net    bool               // gives each peer a network namespace, see Net
 	Far    bool               // with Net: packets can be delayed and lost, see Cluster.Distance

@@ -224,7 +224,7 @@ func TestExamples(t *testing.T) {
 	testenv.NeedAll(t, "runs the whole manual")
 	harness.Need(t, "python3", "python3")
 	// Convert files after a second instead of a minute.
-	c := harness.Start(t, 3, harness.Options{Trash: true, Env: []string{"DFS_STRIPE_AFTER=2s"}})
+	c := harness.Start(t, 3, harness.Options{Env: []string{"DFS_STRIPE_AFTER=2s"}})
 	for _, p := range pages(t) {
 		if slices.ContainsFunc(p.blocks, func(b block) bool { return b.lang == "console" || b.lang == "protocol" }) {
 			t.Run(p.name, func(t *testing.T) { runPage(t, c, p) })
