@@ -16,7 +16,7 @@ import (
 	"encoding/hex"
 	"hash/crc32"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Size is the number of bytes in a block.

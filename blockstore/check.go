@@ -1,6 +1,6 @@
 package blockstore
 
-import "dfs/cluster/fault"
+import "dfs/net/fault"
 
 // CheckShape returns fault.Invalid unless b has 1..MaxBlocks whole blocks and one sum for each.
 func (b *Extent) CheckShape() error {

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"dfs/blockstore/blockset"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Condition is the state of one extent as a store found it on its disk.

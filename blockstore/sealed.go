@@ -1,6 +1,6 @@
 package blockstore
 
-import "dfs/cluster/fault"
+import "dfs/net/fault"
 
 // A sealed extent is encrypted, in runs of RunBlocks blocks; the last run may be shorter. Behind each run lies its tag,
 // TagBytes long, with which the holder of the key verifies it. The tag belongs to the run's last block: it is stored,

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"dfs/cluster/testenv"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // fileKind is a kind of file in a data directory.

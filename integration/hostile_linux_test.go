@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 	"dfs/net/localrpc"
+	"dfs/net/testenv"
 )
 
 // door is one way to connect to a peer.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 	"dfs/integration/linear"
+	"dfs/net/testenv"
 )
 
 // Programs on two mounts, and then on three, make random operations on the same names, files and locks. Meanwhile a

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/integration/harness"
+	"dfs/net/cluster"
 )
 
 // The cluster grows from one peer to five and shrinks back to one, by leaving and by removal of dead peers, while

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/testenv"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // extentsOf returns how many different extents the files of a tree have.

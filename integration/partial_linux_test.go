@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
 	"dfs/integration/harness"
+	"dfs/net/cluster"
 )
 
 // cut is a partial partition: two of three peers lose packets between them, and both can talk to the third.

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/testenv"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // After scattered reads, the daemon pushes whole ranges of a file into the kernel's cache. Meanwhile pages are written

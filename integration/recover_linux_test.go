@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/testenv"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // Of two machines, the one with the only vote dies for good while a program writes on the other. The other recovers the

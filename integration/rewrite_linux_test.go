@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/testenv"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // Several mounts write and read one file at the same time.

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/testenv"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 const healWithin = 60 * time.Second // generous: a few seconds are enough on a quiet machine

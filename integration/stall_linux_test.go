@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/testenv"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // Promised limits when a peer falls silent. allowed adds a margin for a busy machine, above all in short runs.

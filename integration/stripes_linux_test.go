@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/testenv"
 	"dfs/fs/extent"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // coded is a tree on a drive with erasure coding, and a plain copy of its contents.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/testenv"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // trial is a cluster that suffers random faults, and the files that it must keep.

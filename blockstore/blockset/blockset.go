@@ -5,7 +5,7 @@ package blockset
 import (
 	"slices"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 	"dfs/net/wire"
 )
 

@@ -25,7 +25,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 // Options configure a Cache.

@@ -14,9 +14,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/crypt"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
+	"dfs/net/clock"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 func span(extent byte, first, count uint32) blockstore.Span {

@@ -11,10 +11,10 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/disk"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
 	"dfs/net/bufpool"
+	"dfs/net/clock"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // Has returns how many blocks of s are in the cache, and how many of these are sound: read or written whole by this

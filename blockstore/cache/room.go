@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Reasons why Keep finds no room. Both are fault.NoSpace.

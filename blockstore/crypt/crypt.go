@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/cpu"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Key is a data key of the cluster. Formatting does not reveal it; conversion to [32]byte does.

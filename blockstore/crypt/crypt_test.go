@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/cpu"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func plainOf(blocks int) []byte {

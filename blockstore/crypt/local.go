@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/crypto/chacha20poly1305"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Local encrypts records that only this peer reads, with XChaCha20-Poly1305. It can always decrypt them, but new

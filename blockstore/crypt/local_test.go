@@ -10,7 +10,7 @@ import (
 	"testing/cryptotest"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func TestLocalRecords(t *testing.T) {

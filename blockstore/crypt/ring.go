@@ -3,7 +3,7 @@ package crypt
 import (
 	"sync"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Ring knows the data keys of the cluster by their generations. It is safe for concurrent use.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Lock is a held lock. The zero value is none.

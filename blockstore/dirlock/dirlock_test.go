@@ -3,7 +3,7 @@ package dirlock
 import (
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func TestOneHolder(t *testing.T) {

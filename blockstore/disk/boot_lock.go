@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"dfs/blockstore/dirlock"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A lock on a file lives in the memory of one mount. If a disk is unplugged and comes back, its files are not locked,

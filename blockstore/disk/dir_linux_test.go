@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A removed file that is still open takes writes like any other, but loses them all when the process ends: Sync must

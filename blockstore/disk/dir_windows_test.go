@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 func create(t *testing.T) *os.File {

@@ -19,8 +19,8 @@ import (
 	"io"
 	"syscall"
 
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // Disk is a flat directory. Safe for concurrent use.

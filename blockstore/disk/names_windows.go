@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault/oserr"
 )
 
 // Windows refuses to remove or replace a file that is open. Virus scanners and indexers open each new file for a

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault/oserr"
 )
 
 // ReadOnly is a directory of the operating system that is never changed. Calls that would change it fail with EROFS.

@@ -13,8 +13,8 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/blockstore/segment"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const opAdd = "disk"

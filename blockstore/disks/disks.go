@@ -37,7 +37,7 @@ import (
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/segment"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Options configure a Store. Data and Free are required.

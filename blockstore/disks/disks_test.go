@@ -16,7 +16,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/segment"
 	"dfs/blockstore/storetest"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 const limit = 256 << 20

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Further is a further disk from one opening to its loss, for a caller that keeps a file beside its segments. The

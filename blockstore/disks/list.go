@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 const (

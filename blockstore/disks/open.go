@@ -12,7 +12,7 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/blockstore/segment"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // ownReserve stays free on a file system without the log and the state. Compaction needs it.

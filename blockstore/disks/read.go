@@ -9,7 +9,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/segment"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 var (

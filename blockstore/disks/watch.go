@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
+	"dfs/net/clock"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 	"dfs/net/progress"
 )
 

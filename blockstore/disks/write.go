@@ -10,9 +10,9 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/segment"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/net/bufpool"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 var (

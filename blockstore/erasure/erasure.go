@@ -10,7 +10,7 @@ import (
 
 	"github.com/klauspost/reedsolomon"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Code encodes stripes of one shape. It is safe for concurrent use.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/klauspost/reedsolomon"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // stripe returns random data shards and their parity.

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Method is a method of blockstore.Store.

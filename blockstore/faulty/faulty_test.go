@@ -10,7 +10,7 @@ import (
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/mem"
 	"dfs/blockstore/storetest"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func TestContractWithoutRules(t *testing.T) {

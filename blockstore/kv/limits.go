@@ -1,6 +1,6 @@
 package kv
 
-import "dfs/cluster/fault"
+import "dfs/net/fault"
 
 // Limits of keys and values.
 const (

@@ -13,7 +13,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Store is a blockstore.Store in memory. The zero value is empty, ready and unlimited.

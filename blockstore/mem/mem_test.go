@@ -7,7 +7,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/mem"
 	"dfs/blockstore/storetest"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func TestContract(t *testing.T) {

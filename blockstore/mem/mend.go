@@ -7,7 +7,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Examine implements blockstore.Mender.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Reasons why a peer is not eligible; they appear in Reason.Filter.

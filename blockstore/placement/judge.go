@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Judge compares where data is with where its layout wants it: on different peers, and on different machines and zones

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster"
-	"dfs/cluster/testenv"
+	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 // peersIn returns peers 1, 2, ... from a text such as "house/a house/b garage/c": a zone and a machine for each. A

@@ -3,8 +3,8 @@ package placement
 import (
 	"slices"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Keep chooses which n holders keep their replicas when an extent has too many. It chooses only peers that are present

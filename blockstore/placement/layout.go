@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Limits of a Layout.

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"dfs/blockstore"
-	"dfs/cluster"
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 	"dfs/net/wire"
 )
 

@@ -3,7 +3,7 @@ package placement
 import (
 	"slices"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // SpareMaintenance returns v so that no policy chooses a peer in maintenance. It is for data that is rewritten only to

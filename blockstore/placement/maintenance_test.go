@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Peer 1 is the writer, the emptiest and the fastest, and in maintenance.

@@ -3,7 +3,7 @@ package placement
 import (
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // A member that stores nothing changes no verdict and no space, wherever it is and whatever its state.

@@ -12,7 +12,7 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Location says how one extent is stored. It lists the peers of its replicas, or those of the stripe that it is a shard

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Candidates is the number of random eligible peers that a policy compares for each replica (the d of "power of d

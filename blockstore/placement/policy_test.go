@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster"
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 const gib = 1 << 30

@@ -3,7 +3,7 @@ package placement
 import (
 	"slices"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Relieved returns v as if the given peers had room for an extent. It is for work that frees at least as much on them

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // keptFree is the share of each peer, one part in so many, that data moved by the cluster itself leaves free: a member

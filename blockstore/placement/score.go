@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"dfs/blockstore"
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Space is the size of the drive under one layout, in bytes of files.

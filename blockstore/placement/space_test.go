@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 func TestDf(t *testing.T) {

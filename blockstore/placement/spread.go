@@ -3,7 +3,7 @@ package placement
 import (
 	"slices"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Goal is the part of a layout that says where one piece of data must be.

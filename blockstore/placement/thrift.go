@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // largeRoom returns the room from which a peer must get one of the n replicas of a new extent, or 0 if no peer must.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster"
-	"dfs/cluster/testenv"
+	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 // The policy fills random clusters with the largest extents. Everything that df has promised fits.

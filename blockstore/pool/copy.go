@@ -6,8 +6,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // pullFrom is the size from which the receiver of a copy reads it by itself. That costs it a sync, so smaller extents

@@ -12,7 +12,7 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/segment"
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // TestDisksFailUnderOneOfThree fails each disk call of one peer's store in turn, once or from then on: with I/O

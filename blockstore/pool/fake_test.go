@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // store keeps extents in a map. A test can set a function that runs before each call.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster"
-	"dfs/cluster/clock"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 )
 
 const (

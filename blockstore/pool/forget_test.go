@@ -11,7 +11,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A wasted extent is deleted within two minutes, with one lookup in the maps for all. One that a map names stays.

@@ -9,8 +9,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Each letter is a peer: it has room (r), reports that it is full (f), refuses although it reports room (x), is away

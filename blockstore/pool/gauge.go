@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 const (

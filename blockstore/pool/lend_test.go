@@ -8,8 +8,8 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/mem"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // lender is a store that lends its blocks from memory of its own, with one bit changed at each offset in rot.

@@ -5,7 +5,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // A logged extent reaches its peers through the log, and they put it into their stores a moment later. Until all of

@@ -9,10 +9,10 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/mem"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
 	"dfs/net/bufpool"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // ring returns the keys of a cluster with so many generations.

@@ -13,8 +13,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // kept puts one extent of 8 blocks on the given stores and returns it with a layout that lists them.

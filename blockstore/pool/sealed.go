@@ -9,9 +9,9 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/net/bufpool"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Keys are the data keys of the cluster.

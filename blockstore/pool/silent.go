@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/progress"
 )
 

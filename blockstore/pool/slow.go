@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/latency"
 	"dfs/net/progress"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // The disk of peer 1 stalls for three seconds. A sync waits for it only if no other peer has the bytes.

@@ -1,6 +1,6 @@
 package pool
 
-import "dfs/cluster"
+import "dfs/net/cluster"
 
 // A store that loses power loses its unsynced extents, but its next sync succeeds anyway. To reveal that, each answer
 // of a store contains a number that changes whenever the store starts (remote.Options.OnStart). After a sync, the

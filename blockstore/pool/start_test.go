@@ -8,7 +8,7 @@ import (
 	"dfs/blockstore/mem"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/remote"
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )

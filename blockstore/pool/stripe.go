@@ -11,8 +11,8 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/erasure"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // shardPatience is the factor by which a read waits longer for a shard than for a replica before it asks other peers.

@@ -11,8 +11,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 var twoAndOne = placement.Layout{Data: 2, Parity: 1}

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/progress"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // draft is an extent that is being written. A peer is in at most one of the lists "have" and "failed".

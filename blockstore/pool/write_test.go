@@ -13,9 +13,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 func TestWriteCutsExtentsAtUnit(t *testing.T) {

@@ -3,7 +3,7 @@ package remote
 import (
 	"context"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )

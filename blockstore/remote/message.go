@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/net/bufpool"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

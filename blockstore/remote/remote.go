@@ -10,8 +10,8 @@ import (
 	"context"
 
 	"dfs/blockstore"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 )
 

@@ -11,8 +11,8 @@ import (
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/mem"
 	"dfs/blockstore/storetest"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )

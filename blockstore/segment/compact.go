@@ -9,7 +9,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A segment is compacted when a smaller share of it than this is alive.

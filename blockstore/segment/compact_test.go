@@ -19,8 +19,8 @@ import (
 	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // Writers, readers and deleters work while one segment after another is compacted. No live extent is ever missing.

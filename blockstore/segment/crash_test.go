@@ -15,8 +15,8 @@ import (
 	"dfs/blockstore/kv/kvtest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 var rounds = flag.Int("segment.rounds", testenv.ByTier(12, 60, 600), "random histories in TestPowerCut")

@@ -5,7 +5,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 var _ blockstore.Mender = (*Store)(nil)

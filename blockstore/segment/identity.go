@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Identity identifies a store directory. It is stored in the files ID and ID.copy.

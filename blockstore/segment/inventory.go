@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

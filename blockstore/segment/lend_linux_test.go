@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Lend shows the same bytes from the page cache and past it, and rot in both cases.

@@ -5,7 +5,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 const mendTries = 8 // attempts while deletes and compaction change the extent

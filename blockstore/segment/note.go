@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 var _ blockstore.NoteReader = (*Store)(nil)

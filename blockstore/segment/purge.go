@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Purge makes compaction remove the segments that have plain bytes of deleted extents, however few they are. It returns

@@ -8,8 +8,8 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
 	"dfs/net/bufpool"
+	"dfs/net/fault"
 )
 
 // Get implements blockstore.Store. It reads only the requested blocks if their sums are cached. Otherwise it also

@@ -8,7 +8,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/storetest"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 var storeID = [16]byte{7, 7, 7}

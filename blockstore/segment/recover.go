@@ -10,8 +10,8 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // recover opens the segments and updates the index to the end of the stream. It rebuilds an index that is not valid.

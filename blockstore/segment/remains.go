@@ -12,7 +12,7 @@ import (
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Remains is a read-only blockstore.Store over the segments of any number of stopped stores, however damaged they are.

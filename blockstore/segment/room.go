@@ -3,7 +3,7 @@ package segment
 import (
 	"math"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // SetCapacity replaces Options.Capacity. With a larger capacity, new segments may be larger too. They never become

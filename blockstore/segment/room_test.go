@@ -7,7 +7,7 @@ import (
 	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // The store takes as much as Room has promised: when it is empty, after deletes, and with a larger capacity.

@@ -84,7 +84,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/badger"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Options configure a store. The zero value works.

@@ -7,7 +7,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // indexLag is how many changed extents the index may lack. A Sync that finds more also updates the index.

@@ -3,7 +3,7 @@ package segment
 import (
 	"errors"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // VerifyIndex reads the index from the disk and checks its sums. After fault.Corrupt, close the store and open it

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // Rand returns the random numbers of a test.

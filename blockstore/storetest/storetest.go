@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Extent returns a whole extent whose contents are derived from n.

@@ -9,9 +9,9 @@ package absence
 import (
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
 	"dfs/cluster/state"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 func TestWhenCopiesAreMadeElsewhere(t *testing.T) {

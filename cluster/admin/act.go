@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // act is a request that changes the cluster.

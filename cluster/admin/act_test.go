@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // asks are the verbs that change nothing, or only this machine.

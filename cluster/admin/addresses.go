@@ -3,7 +3,7 @@ package admin
 import (
 	"context"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // NewAddressesAdvice is the remedy for a peer that reaches no member, although they run.

@@ -17,7 +17,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/admin/admintest"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/localrpc"
 )
 

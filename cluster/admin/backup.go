@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // BackupKeeper is implemented by nodes that keep the records of backups. Other processes make the backups, and report

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // MaintenanceMax is the longest maintenance: a member that is away for longer should be removed.

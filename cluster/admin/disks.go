@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // DiskKeeper is implemented by nodes that can have several disks.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // FuzzQuestion sends arbitrary questions to the control socket. Each must get an answer, or a refusal that states its

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Looker is implemented by nodes that can add up and watch trees. Both methods show only what the Caller may list.

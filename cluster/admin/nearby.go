@@ -3,7 +3,7 @@ package admin
 import (
 	"context"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Nearby lists the peers whose beacons arrive here.

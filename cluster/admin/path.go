@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"unicode/utf8"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Path is a path of the drive in a question. File names are bytes and JSON is UTF-8. A path that is not UTF-8 is

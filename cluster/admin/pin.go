@@ -3,7 +3,7 @@ package admin
 import (
 	"context"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Pinner is implemented by nodes that keep trees in a cache on their own disk. It checks the rights of the Caller.

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"net/http/pprof"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // serveProfiles lets the owner of the control socket profile the daemon with Go's own tools: curl --unix-socket

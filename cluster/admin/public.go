@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 	"dfs/net/localrpc"
 )
 

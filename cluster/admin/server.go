@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/localrpc"
 	"dfs/net/peer"
 )

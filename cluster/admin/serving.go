@@ -5,7 +5,7 @@ import (
 	"errors"
 	"net/http"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/localrpc"
 )
 

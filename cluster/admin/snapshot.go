@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Snapshotter is implemented by nodes whose drive has snapshots. All methods return fault.Unsupported while the cluster

@@ -6,7 +6,7 @@ import (
 	"net"
 	"path/filepath"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/localrpc"
 )
 

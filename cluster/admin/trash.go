@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Trasher is implemented by nodes that have a trash. Each method acts with the rights of the Caller, and returns

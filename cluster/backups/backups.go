@@ -15,12 +15,12 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Limits of the time between two scheduled runs.

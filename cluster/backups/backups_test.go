@@ -12,12 +12,12 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/cluster/state/statetest"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 const day = 24 * time.Hour

@@ -11,8 +11,8 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/net/fault"
 )
 
 // Folder is the part of a data directory with the secrets of schedules, the locks of runs, and restic's cache.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Conditions for the start and end of automatic balancing. StartSpread is larger than StopSpread, so that balancing

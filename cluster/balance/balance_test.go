@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/testenv"
+	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 const mib = 1 << 20

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Extent is an extent for a Plan. One of its replicas, or its only shard, may move.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

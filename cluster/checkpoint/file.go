@@ -26,8 +26,8 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/crypt"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func must(t *testing.T, err error) {

@@ -12,10 +12,10 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

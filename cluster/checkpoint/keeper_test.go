@@ -10,9 +10,9 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/net/fault"
 )
 
 // rig is a keeper whose surroundings a test can change.

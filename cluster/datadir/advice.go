@@ -8,8 +8,8 @@ import (
 	"runtime"
 	"syscall"
 
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // BeyondRepair is the error of a peer whose metadata no start can restore.

@@ -5,8 +5,8 @@ import (
 	"syscall"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/identity/keylock"
+	"dfs/net/fault"
 )
 
 // A failed disk ends the peer for good. A full disk does not.

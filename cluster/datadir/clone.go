@@ -3,7 +3,7 @@ package datadir
 import (
 	"context"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/peer"
 )
 

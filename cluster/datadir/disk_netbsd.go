@@ -3,7 +3,7 @@ package datadir
 import (
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // FreeSpace returns the free bytes of the file system of dir.

@@ -5,8 +5,8 @@ import (
 	"os"
 	"strings"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/net/fault"
 )
 
 // leftFile marks the data directory of a peer that has left its cluster.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/net/fault"
 )
 
 // LostFile records that this peer's log was put aside, and that the peer is not readmitted yet.

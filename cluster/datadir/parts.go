@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"dfs/blockstore/segment"
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // The parts of a data directory belong together: an identity, the log with that peer's votes, and the blocks for which

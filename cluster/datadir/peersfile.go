@@ -8,10 +8,10 @@ import (
 	"os"
 	"slices"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/roster"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // PeersFile lists the members and their addresses, beside the state. A peer that lost its state, or was killed while it

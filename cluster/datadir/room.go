@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"dfs/blockstore/disks"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Limits for a full disk, in free bytes. Between two of them there is room for deletes, and for background writes of

@@ -5,10 +5,10 @@ import (
 	"log/slog"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster"
 	"dfs/cluster/raft"
 	"dfs/cluster/roster"
 	"dfs/cluster/stall"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 )
 

@@ -6,8 +6,8 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/writebuffer"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/net/fault"
 )
 
 // State stores the replicated state on disk. Above it, a buffer gathers writes.

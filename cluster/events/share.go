@@ -7,14 +7,14 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
 	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 )
 
 const (

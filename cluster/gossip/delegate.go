@@ -6,8 +6,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // delegate receives memberlist's callbacks. memberlist makes some of them under its own lock, so they must not wait

@@ -23,9 +23,9 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Options configure a Gossip. Self, Packets, Key, Members, Addrs and Dial are required.

@@ -3,7 +3,7 @@ package gossip
 import (
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // silent is the number of probe rounds without an answer after which this peer suspects another. The other members

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/net/addr"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
 	"dfs/net/addr"
+	"dfs/net/cluster"
 )
 
 func TestReportRoundTrip(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // A peer that answers no probe in time is alive for as long as its slow link is up.

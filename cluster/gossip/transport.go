@@ -11,10 +11,10 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/net/addr"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/latency"
 )
 

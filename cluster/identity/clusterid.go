@@ -5,7 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/base32"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // ClusterID identifies a cluster: 128 random bits.

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // epochFile holds the cluster's epoch. It does not exist before the first recovery, and versions without epochs

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/identity"
+	"dfs/net/cluster"
 )
 
 // A machine that joins a recovered cluster receives and saves its epoch. A version without epochs is refused before

@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -28,8 +28,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Identity is one peer's membership in one cluster. It is safe for concurrent use.

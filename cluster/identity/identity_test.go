@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)

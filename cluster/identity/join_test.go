@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 	"dfs/net/porttest"
 	"dfs/net/wire"

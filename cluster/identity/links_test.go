@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )

@@ -9,8 +9,8 @@ import (
 	"runtime"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity/keylock"
+	"dfs/net/fault"
 )
 
 // The private key and the cluster's secret can be locked: encrypted with a random key, which the slots in lockFile hold

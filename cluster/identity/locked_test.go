@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
+	"dfs/net/fault"
 )
 
 // A change of the lock may end after any file. Then the key opens what is locked, and the next change, in either

@@ -6,8 +6,8 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // opNoStore marks the refusal of a joiner that wants to store nothing, by a cluster that cannot record that.

@@ -5,7 +5,7 @@ package identity
 import (
 	"os"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // checkPrivate returns fault.Permission if other users than the owner may access path.

@@ -8,9 +8,9 @@ import (
 	"errors"
 	"io/fs"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity/keylock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Remains reads the files of a damaged or copied identity one by one. Unlike Dir.Load it accepts loose modes, and needs

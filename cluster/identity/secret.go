@@ -10,8 +10,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Secret is shared by all members of a cluster and no one else. The key that wraps the authority's key and the gossip

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Files in an identity's directory. The key is written first, before any attempt to join. The cluster's file is

@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/net/fault"
 )
 
 func TestTokenTextIsRobust(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"math/big"
 	"slices"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // WrapFor encrypts a generation of the wrapping key so that only the peer with a public key can read it. It uses HPKE

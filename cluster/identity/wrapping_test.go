@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/net/fault"
 )
 
 // Any peer can read a key that was encrypted for its public key, and no other peer can.

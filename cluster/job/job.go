@@ -25,8 +25,8 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/clock"
 	"dfs/cluster/level"
+	"dfs/net/clock"
 )
 
 // Often is the interval of jobs whose work must begin at once.

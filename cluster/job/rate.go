@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 const restShare = 9 // a walk rests for this multiple of the time that it has worked

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/testenv"
+	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 // simulation runs a leader and some holders whose messages are late, lost and out of order.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

@@ -3,7 +3,7 @@ package lease
 import (
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/latency"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // shortTable returns the table of a leader whose log allows no long leases.

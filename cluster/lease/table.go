@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Table is the leader's record of the holders, for one term. The holders in the Table are called the wait set, because

@@ -3,7 +3,7 @@ package lease
 import (
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 func TestUnseen(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 var (

@@ -7,10 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/absence"
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
 	"dfs/cluster/events"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
@@ -19,6 +17,8 @@ import (
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/cluster/suspend"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 )
 
 const AbsenceWithin = 5 * time.Second // limit for what one check has to log

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"sync"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 var _ admin.Finder = (*Membership)(nil)

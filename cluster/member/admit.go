@@ -7,13 +7,13 @@ import (
 	"math"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
 	"dfs/cluster/identity"
 	"dfs/cluster/roster"
+	"dfs/net/clock"
 	"dfs/net/discover"
 )
 

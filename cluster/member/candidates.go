@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"dfs/blockstore/pool"
-	"dfs/cluster"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 )
 

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 func TestWhoIsFitToLead(t *testing.T) {

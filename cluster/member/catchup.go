@@ -3,8 +3,8 @@ package member
 import (
 	"fmt"
 
-	"dfs/cluster"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
 )
 
 // catchingUp describes the progress of a peer that lacks much of the log: after it joined, was away, or started with an

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 // memberWatch notices which members come and go. The leader tells everybody; the zero value is for a new leader.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 func TestPeopleAreToldWhoComesAndGoes(t *testing.T) {

@@ -5,12 +5,12 @@ import (
 	"slices"
 
 	"dfs/blockstore/crypt"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/keyring"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
+	"dfs/net/fault"
 )
 
 // NewRing returns the data keys of the cluster. They are read from the state, and unwrapped.

@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster"
 	"dfs/cluster/identity"
 	"dfs/cluster/keyring"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 // While a member is older, data keys are wrapped under the secret. After the update the same keys get a wrapping key.

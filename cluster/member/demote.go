@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

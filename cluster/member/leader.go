@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/identity"
 	"dfs/cluster/roster"
 	"dfs/cluster/statelog"
 	"dfs/cluster/voters"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 )
 

@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/roster"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Maintenance carries out requests that concern remaining members.

@@ -3,7 +3,7 @@ package member
 import (
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 func must(t testing.TB, err error) {

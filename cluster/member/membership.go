@@ -18,12 +18,12 @@ import (
 	"log/slog"
 	"sync/atomic"
 
-	"dfs/cluster"
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
 	"dfs/cluster/raft"
 	"dfs/cluster/roster"
 	"dfs/cluster/statelog"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 )
 

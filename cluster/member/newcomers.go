@@ -5,10 +5,10 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
 	"dfs/cluster/roster"
 	"dfs/cluster/statelog"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )

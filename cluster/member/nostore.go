@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // levelWithin is how long a starting peer waits for the format level. If it was the last one to be updated, the level

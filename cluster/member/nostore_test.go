@@ -3,8 +3,8 @@ package member
 import (
 	"testing"
 
-	"dfs/cluster"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 // The hook is called for "peer returned", but not for "peer back".

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/latency"
 )
 

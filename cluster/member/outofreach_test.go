@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 func TestMessagesWithoutAMajority(t *testing.T) {

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/raft"
 	"dfs/cluster/roster"
 	"dfs/cluster/voters"
+	"dfs/net/cluster"
 )
 
 // handOverAfter is how long a member and this leader must have been unreachable for each other before the leader hands

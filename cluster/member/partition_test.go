@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/raft"
 	"dfs/cluster/roster"
 	"dfs/cluster/voters"
+	"dfs/net/cluster"
 )
 
 // Peer 1 leads; peers 1 to 5 vote.

@@ -11,8 +11,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
-	"dfs/cluster"
-	"dfs/cluster/clock"
 	"dfs/cluster/datadir"
 	"dfs/cluster/events"
 	"dfs/cluster/gossip"
@@ -22,6 +20,8 @@ import (
 	"dfs/cluster/stage"
 	"dfs/cluster/stall"
 	"dfs/cluster/statelog"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 )
 

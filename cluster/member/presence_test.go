@@ -3,8 +3,8 @@ package member
 import (
 	"testing"
 
-	"dfs/cluster"
 	"dfs/cluster/datadir"
+	"dfs/net/cluster"
 )
 
 // New names are refused as soon as the drive depends on voters with nearly full disks, and not earlier.

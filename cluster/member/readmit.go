@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/stage"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

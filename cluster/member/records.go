@@ -8,15 +8,15 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv/badger"
-	"dfs/cluster/clock"
 	"dfs/cluster/datadir"
 	"dfs/cluster/events"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const renewAgain = 10 * time.Second // pause after a failed renewal

@@ -3,8 +3,8 @@ package member
 import (
 	"testing"
 
-	"dfs/cluster"
 	"dfs/cluster/roster"
+	"dfs/net/cluster"
 )
 
 // While the maps count the copies on a missing disk, a member that seems to have only second copies must stay.

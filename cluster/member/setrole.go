@@ -5,12 +5,12 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 var errReader = fault.New("change", fault.ReadOnly, "this peer has the role reader")

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // The last admin keeps its role, also if it is alone.

@@ -6,12 +6,12 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/state"
 	"dfs/net/addr"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 )
 

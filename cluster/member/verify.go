@@ -7,13 +7,13 @@ import (
 	"maps"
 	"sync"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Verifier knows whether the copies that the maps name really exist.

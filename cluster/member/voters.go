@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/roster"
 	"dfs/cluster/voters"
+	"dfs/net/cluster"
 )
 
 // setVoters makes the consensus configuration match the members. Package voters makes the decisions.

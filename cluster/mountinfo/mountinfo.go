@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Self is the table of the mounts that this process sees.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 const sample = `22 27 0:21 / /proc rw,nosuid shared:5 - proc proc rw

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/lease"
+	"dfs/net/cluster"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // A change takes the leader one round trip to the others, and any other peer one more to the leader. So the leadership

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Peer 1 leads, and peers 1 to 3 vote.

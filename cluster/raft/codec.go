@@ -3,9 +3,9 @@ package raft
 import (
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/lease"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 
 	pb "go.etcd.io/raft/v3/raftpb"

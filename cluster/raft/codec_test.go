@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 
 	pb "go.etcd.io/raft/v3/raftpb"

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/lease"
 	"dfs/cluster/raft/wal"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 
 	etcd "go.etcd.io/raft/v3"

@@ -1,10 +1,10 @@
 package raft
 
 import (
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/lease"
 	"dfs/cluster/raft/wal"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 
 	etcd "go.etcd.io/raft/v3"

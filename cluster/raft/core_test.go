@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"dfs/blockstore/disk/disktest"
-	"dfs/cluster"
 	"dfs/cluster/lease"
 	"dfs/cluster/raft/wal"
+	"dfs/net/cluster"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )

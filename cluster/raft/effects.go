@@ -3,8 +3,8 @@ package raft
 import (
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/raft/wal"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 
 	pb "go.etcd.io/raft/v3/raftpb"

@@ -5,7 +5,7 @@ import (
 	"hash/fnv"
 	"slices"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Fingerprint tells apart two entries with the same term and index, which exist if a majority of the voters was

@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 // flusher makes the machine's state durable when enough log has accumulated, so that the log can be cut. Entries are

@@ -11,10 +11,10 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/lease"
 	"dfs/cluster/raft/wal"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 	"dfs/net/wire"
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"dfs/blockstore/disk/disktest"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // failLeader makes a component under the leader fail after a number of successful calls. The replica must end with

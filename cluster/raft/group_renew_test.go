@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
+	"dfs/net/fault"
 )
 
 // TestAbandonedProposalIsNotResent stops waiting while the proposer is isolated. The proposal must not happen later,

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // TestLearnerCatchesUpBySnapshot cuts the log's beginning before a new peer joins, and again while a peer is away.

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"dfs/blockstore/disk/disktest"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/lease"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/simnet"
 )
 

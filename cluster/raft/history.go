@@ -7,8 +7,8 @@ import (
 	"math"
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/raft/wal"
+	"dfs/net/fault"
 )
 
 // History joins the stopped logs of peers of one epoch, so that each fills the holes of the others.

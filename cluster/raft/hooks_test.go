@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"dfs/blockstore/disk/disktest"
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/simnet"
 )
 

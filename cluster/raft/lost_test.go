@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"dfs/blockstore/disk/disktest"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/raft/wal"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // lose discards a stopped replica's log, and starts the replica with Options.Lost.

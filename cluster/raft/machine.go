@@ -3,7 +3,7 @@ package raft
 import (
 	"context"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Proposal is one op on its way through the log. Session and Seq ensure that it is applied exactly once. The machine

@@ -3,8 +3,8 @@ package raft
 import (
 	"context"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 
 	etcd "go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"testing"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"dfs/blockstore/disk/disktest"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/simnet"
 )
 

@@ -3,8 +3,8 @@ package raft
 import (
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/lease"
+	"dfs/net/cluster"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )

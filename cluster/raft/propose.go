@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Propose begins to add body to the log. It returns the number under which the outcome will be reported. The proposal

@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // largeBytes may need a second on a thin link. Messages of that size are repeated less often, because the copies would

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/lease"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // watch is a caller that waits for a condition. The group calls met after each turn (see Group).

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // SaveCommit returns when the log on disk says that all entries applied so far are committed. After a crash this peer

@@ -3,9 +3,9 @@ package raft
 import (
 	"slices"
 
-	"dfs/cluster"
 	"dfs/cluster/lease"
 	"dfs/cluster/raft/wal"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 
 	pb "go.etcd.io/raft/v3/raftpb"

@@ -6,7 +6,7 @@ import (
 	"testing/cryptotest"
 	"time"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // TestSimulationOfACrowd is TestSimulation with a hundred replicas, of which up to five vote.

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/lease"
 	"dfs/cluster/raft"
 	"dfs/cluster/raft/rafttest"
+	"dfs/net/fault"
 )
 
 // simReplica is a replica that proposes all the time, and whose kernel acknowledges entries after a random time.

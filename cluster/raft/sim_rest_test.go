@@ -8,10 +8,10 @@ import (
 	"testing/cryptotest"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/lease"
 	"dfs/cluster/raft"
 	"dfs/cluster/raft/rafttest"
+	"dfs/net/cluster"
 	"dfs/net/simnet"
 )
 

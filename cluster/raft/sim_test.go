@@ -9,10 +9,10 @@ import (
 	"testing/cryptotest"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/lease"
 	"dfs/cluster/raft/rafttest"
-	"dfs/cluster/testenv"
+	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 var (

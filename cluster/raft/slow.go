@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/lease"
+	"dfs/net/cluster"
 	"dfs/net/latency"
 )
 

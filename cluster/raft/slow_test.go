@@ -6,8 +6,8 @@ import (
 	"testing/cryptotest"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/lease"
+	"dfs/net/cluster"
 	"dfs/net/simnet"
 )
 

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft/wal"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/latency"
 	"dfs/net/progress"
 	"dfs/net/wire"

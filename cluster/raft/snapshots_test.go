@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 type noSnapshot struct{ Snapshot }

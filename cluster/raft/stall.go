@@ -1,6 +1,6 @@
 package raft
 
-import "dfs/cluster"
+import "dfs/net/cluster"
 
 // Stalls tells which peers have a disk that does not answer while the disks of others do. Its methods are called in
 // turns, so they must not block.

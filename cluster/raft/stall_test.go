@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"dfs/blockstore/disk/disktest"
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // stalls is a set of peers with stalled disks.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"dfs/blockstore/disk/disktest"
-	"dfs/cluster"
 	"dfs/cluster/raft/wal"
+	"dfs/net/cluster"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )

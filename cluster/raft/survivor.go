@@ -7,9 +7,9 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft/wal"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )

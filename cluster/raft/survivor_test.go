@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster"
 	"dfs/cluster/raft/wal"
+	"dfs/net/cluster"
 )
 
 // A log that was compacted since the survivor's last entry no longer has all the changes that the survivor lacked.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )

@@ -3,8 +3,8 @@ package raft
 import (
 	"errors"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/raft/wal"
+	"dfs/net/fault"
 
 	etcd "go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"

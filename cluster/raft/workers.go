@@ -3,8 +3,8 @@ package raft
 import (
 	"context"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/raft/wal"
+	"dfs/net/fault"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )

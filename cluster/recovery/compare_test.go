@@ -6,10 +6,10 @@ import (
 	"unicode"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 // historyOf returns a peer's history and its greeting. text has a letter for each entry: "applied/committed/logged".

@@ -3,8 +3,8 @@ package recovery
 import (
 	"errors"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/net/fault"
 )
 
 // Finder searches the proposals of a log.

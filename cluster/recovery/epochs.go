@@ -12,17 +12,17 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/kv"
-	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
 	"dfs/cluster/events"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 )
 

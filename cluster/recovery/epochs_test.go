@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/stage"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // A recovery is allowed only after the loss of a majority, and only from the survivor with the newest log.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/member"
+	"dfs/net/cluster"
 )
 
 // adviseRecoveryAfter is the time for which most voters must be away before people are told how to continue without

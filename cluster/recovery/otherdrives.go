@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 )
 

@@ -10,16 +10,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/datadir"
 	"dfs/cluster/events"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/member"
 	"dfs/cluster/raft"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 )
 

@@ -34,13 +34,13 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
 	"dfs/cluster/raft"
 	"dfs/cluster/raft/wal"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // requestFile holds the request.

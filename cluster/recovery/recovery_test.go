@@ -15,15 +15,15 @@ import (
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/writebuffer"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
-	"dfs/cluster/testenv"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/simnet"
+	"dfs/net/testenv"
 )
 
 // home is the data directory of a survivor.

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // A peer from an epoch before a recovery has its own log and state, which may contain data that no other peer has. It

@@ -3,8 +3,8 @@ package recovery
 import (
 	"context"
 
-	"dfs/cluster"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
 )
 
 // TailOf asks a member for the synced end of its log, from which a recovery there would begin. It is zero if that log

@@ -3,8 +3,8 @@ package redundancy
 import (
 	"slices"
 
-	"dfs/cluster"
 	"dfs/cluster/balance"
+	"dfs/net/cluster"
 )
 
 const walksMax = 8 // limit for one run

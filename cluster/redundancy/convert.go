@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/cluster/striping"
+	"dfs/net/fault"
 )
 
 // convertIn schedules a walk that makes stripes, unless one is scheduled already or no layout asks for stripes.

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/absence"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Limits of a Config.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/absence"
+	"dfs/net/cluster"
 )
 
 func parse(t *testing.T, text string) placement.Layout {

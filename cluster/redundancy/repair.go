@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/balance"
 	"dfs/cluster/striping"
+	"dfs/net/cluster"
 )
 
 // repairJob is an extent that lacks replicas or shards.

@@ -11,13 +11,13 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/absence"
 	"dfs/cluster/balance"
-	"dfs/cluster/clock/agenda"
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
 	"dfs/cluster/striping"
+	"dfs/net/clock/agenda"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 const (

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/gossip"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 // levelAfter is how long all members must have supported the next format level before it begins. By then every peer has

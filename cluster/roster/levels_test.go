@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/gossip"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 type atLevel uint32

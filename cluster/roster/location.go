@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"dfs/cluster"
 	"dfs/net/addr"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 )
 

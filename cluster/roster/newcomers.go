@@ -1,7 +1,7 @@
 package roster
 
 import (
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 func FuzzNewcomers(f *testing.F) {

@@ -3,7 +3,7 @@ package roster
 import (
 	"slices"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 )
 

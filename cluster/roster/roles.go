@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )

@@ -11,12 +11,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/gossip"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/net/addr"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Hints is a peer's last report, and whether the peer seems alive.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 func pid(n byte) cluster.PeerID { return cluster.PeerID{n} }

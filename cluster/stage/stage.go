@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // CheckEvery is the pause between two rounds of a regular check.

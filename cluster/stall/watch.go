@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
 	"dfs/cluster/level"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 	"dfs/net/latency"
 	"dfs/net/peer"
 	"dfs/net/wire"

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/level"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

@@ -1,8 +1,8 @@
 package state
 
 import (
-	"dfs/cluster"
 	"dfs/cluster/level"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

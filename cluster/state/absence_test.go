@@ -3,7 +3,7 @@ package state
 import (
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 func TestAbsences(t *testing.T) {

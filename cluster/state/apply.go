@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

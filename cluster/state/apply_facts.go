@@ -3,8 +3,8 @@ package state
 import (
 	"fmt"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

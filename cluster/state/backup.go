@@ -1,9 +1,9 @@
 package state
 
 import (
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

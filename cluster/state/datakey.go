@@ -3,8 +3,8 @@ package state
 import (
 	"encoding/binary"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -3,8 +3,8 @@ package state
 import (
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/level"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 func every() []Fact {

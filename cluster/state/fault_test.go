@@ -11,8 +11,8 @@ import (
 	"dfs/blockstore/kv/kvtest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/kv/writebuffer"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
+	"dfs/net/fault"
 )
 
 // life returns entries with all kinds of proposals: some succeed, some fail, some are repeated, some are late, and

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"strings"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Keys of the facts. All numbers are big-endian, so that keys sort like numbers.

@@ -3,9 +3,9 @@ package state
 import (
 	"cmp"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

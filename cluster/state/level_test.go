@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/level/leveltest"
 	"dfs/cluster/raft"
+	"dfs/net/fault"
 )
 
 // fixedMembers implements Members with fixed answers.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

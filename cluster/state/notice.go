@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"dfs/cluster"
 	"dfs/cluster/level"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // overlay collects one proposal's writes over the entry's transaction, so that they can be dropped together. It

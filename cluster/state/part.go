@@ -1,7 +1,7 @@
 package state
 
 import (
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Tx is the state that a part reads and writes while it applies a proposal. It contains all earlier proposals and the

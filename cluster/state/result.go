@@ -4,7 +4,7 @@ import (
 	"errors"
 	"unicode/utf8"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

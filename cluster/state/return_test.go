@@ -3,8 +3,8 @@ package state
 import (
 	"testing"
 
-	"dfs/cluster"
 	"dfs/cluster/level"
+	"dfs/net/cluster"
 )
 
 func TestADeadUserDeclaresItsReturn(t *testing.T) {

@@ -3,10 +3,10 @@ package state
 import (
 	"bytes"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

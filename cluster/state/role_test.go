@@ -3,7 +3,7 @@ package state
 import (
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // ranked returns a log with the admin host-a (session 1), a user (session 2) and a reader (session 3).

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -7,8 +7,8 @@ import (
 	"hash/crc32"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // big returns a log whose state takes several chunks, after enough entries.

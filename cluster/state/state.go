@@ -43,8 +43,8 @@ import (
 	"sync/atomic"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // notes is a Part for tests. A body is a list of commands, each with one letter and one byte. notes also counts

@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

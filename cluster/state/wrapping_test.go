@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // rewrapOf returns a Rewrap for the present members. Every wrapped key is the text mark.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/net/latency"
 )
 

@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // keyTries is how often a fact with wrapped keys is made anew, because keys or members have changed meanwhile.

@@ -3,8 +3,8 @@ package statelog
 import (
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/net/fault"
 )
 
 // A fact that did not fit into its entry is proposed again too, so a peer can start while others write much.

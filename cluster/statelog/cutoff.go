@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // CutOff refuses changes while this peer is cut off, if the peer is configured that way. It refuses new changes at

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A change waits while the peer is cut off. It ends with the reason, later changes are refused at once, and all work

@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/lease"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // Releases holds the set of released indexes, and lets callers wait for one.

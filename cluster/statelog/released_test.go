@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/lease"
+	"dfs/net/fault"
 )
 
 func TestTheGateOpensForWhatIsReleased(t *testing.T) {

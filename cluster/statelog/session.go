@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

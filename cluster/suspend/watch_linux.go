@@ -6,7 +6,7 @@ import (
 
 	"github.com/godbus/dbus/v5"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
 )
 
 func TestMembersThatStoreNothing(t *testing.T) {

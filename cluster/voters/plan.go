@@ -8,8 +8,8 @@ package voters
 import (
 	"slices"
 
-	"dfs/cluster"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
 )
 
 // LagMax is how many entries a learner may lack and still become a voter, because a voter must not delay commits.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
 )
 
 func pid(n byte) cluster.PeerID { return cluster.PeerID{n} }

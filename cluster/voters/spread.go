@@ -3,7 +3,7 @@ package voters
 import (
 	"slices"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // crowding measures how badly voters are spread. Less is better, and the earlier numbers matter more:

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/raft"
-	"dfs/cluster/testenv"
+	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 // leader plays a leader that carries out each plan at once. Members are numbered from 1.

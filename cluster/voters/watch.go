@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/net/cluster"
 )
 
 func (x *ctl) activity() *cobra.Command {

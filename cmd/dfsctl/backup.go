@@ -12,12 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 func (x *ctl) backup() *cobra.Command {

@@ -22,8 +22,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 // bundled lists the commands whose output is in a support archive. None of them names files, keys, queues or

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 // peerCandidates holds the facts from which dfsctl selects a peer when the user has named none.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/net/cluster"
 )
 
 // clusterCommands has the commands that every peer of a cluster answers alike, with all commands below them. The others

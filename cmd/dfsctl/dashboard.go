@@ -17,11 +17,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/dashboard"
 	"dfs/net/addr"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // defaultDashboardAddr is the address of the page, unless its port is in use. The port is fixed so that links can be

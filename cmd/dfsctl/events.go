@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 func (x *ctl) events() *cobra.Command {

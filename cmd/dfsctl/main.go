@@ -18,10 +18,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cmd/dfsctl/planecmd"
 	"dfs/cmd/dfsctl/simcmd"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 func main() {

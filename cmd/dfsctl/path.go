@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 func (x *ctl) where() *cobra.Command {

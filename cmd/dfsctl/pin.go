@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 func (x *ctl) pin() *cobra.Command {

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/testenv"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 	"dfs/net/localrpc"
+	"dfs/net/testenv"
 	"dfs/sched/control"
 	"dfs/sched/launch"
 	"dfs/sched/plane/link"

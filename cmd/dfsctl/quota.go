@@ -14,12 +14,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cmd/dfsctl/planecmd"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/sched/control"
 )
 

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 func TestLimitsOfDirectories(t *testing.T) {

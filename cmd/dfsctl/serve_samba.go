@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/mountinfo"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 func (x *ctl) serveSamba() *cobra.Command {

@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/systemd"
+	"dfs/net/fault"
 )
 
 // webdavUnit does not depend on the peer's service: the server outlives the daemon's restarts.

@@ -22,12 +22,12 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cmd/dfsctl/webdav"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/systemd"
 	"dfs/net/addr"
+	"dfs/net/fault"
 )
 
 const (

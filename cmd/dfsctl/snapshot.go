@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 func (x *ctl) snapshot() *cobra.Command {

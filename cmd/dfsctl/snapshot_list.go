@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
 )
 
 func (x *ctl) snapshotList() *cobra.Command {

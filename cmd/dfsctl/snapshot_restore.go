@@ -16,12 +16,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
 	"dfs/cmd/dfsctl/restore"
 	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // snapshotRestored is the output of `dfsctl snapshot restore`. Its paths are those of this machine.

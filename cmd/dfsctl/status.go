@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 )
 
 const watchEvery = time.Second

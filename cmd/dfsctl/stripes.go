@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 func (x *ctl) layoutPlan() *cobra.Command {

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 )
 
 const readyPoll = 50 * time.Millisecond

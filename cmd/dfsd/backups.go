@@ -12,10 +12,10 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/cluster/absence"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 // Daemon is one peer. It answers requests as soon as it is created, and does its work while Run runs.

@@ -20,8 +20,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 // Bounds of `dfsd dev`.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
 )
 
 func (d *dev) announce(ctx context.Context, n int, started time.Time) {

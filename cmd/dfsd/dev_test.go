@@ -13,8 +13,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/admin/admintest"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 func itoa(n int) string { return strconv.Itoa(n) }

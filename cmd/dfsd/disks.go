@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"dfs/blockstore/disks"
-	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
 	"dfs/cmd/dfsd/inspect"
 	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // diskSettings returns the further disks of a configuration.

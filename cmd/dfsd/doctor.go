@@ -17,11 +17,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 func tooOpen(info fs.FileInfo) bool { return info.Mode().Perm()&0o077 != 0 }

@@ -6,8 +6,8 @@ import (
 	"io/fs"
 	"runtime"
 
-	"dfs/cluster/fault"
 	"dfs/fs/mount"
+	"dfs/net/fault"
 )
 
 func tooOpen(fs.FileInfo) bool { return false }

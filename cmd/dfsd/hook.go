@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

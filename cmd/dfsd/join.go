@@ -6,9 +6,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 const lineMax = 4 << 10 // bytes of a token or a passphrase

@@ -4,8 +4,8 @@ import (
 	"log/slog"
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 // checkKeyPlace returns an error if a key file can only be read while the drive that it unlocks is mounted, by this

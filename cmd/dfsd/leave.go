@@ -12,8 +12,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 func leaveCommand() *cobra.Command {

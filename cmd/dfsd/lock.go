@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 func lockCommand() *cobra.Command {

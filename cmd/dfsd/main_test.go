@@ -21,13 +21,13 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/admin/admintest"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
-	"dfs/cluster/testenv"
 	"dfs/cmd/internal/systemd"
 	"dfs/fs/mount"
+	"dfs/net/fault"
 	"dfs/net/localrpc"
+	"dfs/net/testenv"
 	"dfs/sched/control"
 )
 

@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // mountHelperName is the name under which mount(8) starts this program for `mount -t dfs` and lines of /etc/fstab.

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount"
+	"dfs/net/fault"
 )
 
 // A dead mount gives errors, but the directory beneath it would accept writes. So dfsd never removes a bind mount, and

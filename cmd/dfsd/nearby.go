@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 	"dfs/net/discover"
+	"dfs/net/fault"
 )
 
 // listenFor is a little longer than the time between two beacons.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster"
 	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
 	"dfs/net/discover"
 )
 

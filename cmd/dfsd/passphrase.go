@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 // dialogue asks for passphrases on a terminal, which shows no typed character from the first question until end. If

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 // makeData creates a missing data directory, closed to other users.

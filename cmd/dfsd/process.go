@@ -9,9 +9,9 @@ import (
 	"runtime"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // Bounds of restarting.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/term"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 const (

@@ -10,12 +10,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/salvage"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 func salvageCommand() *cobra.Command {

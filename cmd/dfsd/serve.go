@@ -17,11 +17,11 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/recovery"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

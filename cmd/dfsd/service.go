@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount"
+	"dfs/net/fault"
 )
 
 func serviceCommand() *cobra.Command {

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sys/windows/svc/mgr"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // serviceName is the name of the service, and of the rules of the firewall.

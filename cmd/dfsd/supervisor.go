@@ -18,9 +18,9 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 // supervisor is `dfsd up`. It keeps the daemon and the sidecar running, and prints messages for people.

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 const (

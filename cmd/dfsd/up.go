@@ -15,8 +15,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 	"dfs/sched/runner/cgroup"
 )
 

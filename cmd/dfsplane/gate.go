@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 	"dfs/sched/control"
 )
 

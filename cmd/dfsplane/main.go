@@ -22,9 +22,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 	"dfs/net/localrpc"
 	"dfs/sched/control"
 	"dfs/sched/launch"

@@ -5,8 +5,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/clock"
 	"dfs/cluster/mountinfo"
+	"dfs/net/clock"
 )
 
 // watchMount calls changed whenever the drive may have been mounted or unmounted, until ctx ends.

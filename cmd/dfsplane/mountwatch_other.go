@@ -5,7 +5,7 @@ package main
 import (
 	"context"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 // watchMount calls changed when the drive has been mounted. It stays mounted for the life of this process.

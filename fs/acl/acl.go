@@ -10,7 +10,7 @@ package acl
 import (
 	"encoding/binary"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Tag is the kind of an entry. The numbers are stored and sent.

@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
+	"dfs/net/fault"
 )
 
 func entry(tag acl.Tag, perm uint16, id ...uint32) acl.Entry {

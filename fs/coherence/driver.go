@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster/clock"
 	"dfs/cluster/lease"
 	"dfs/fs/meta"
+	"dfs/net/clock"
 	"dfs/net/latency"
 )
 

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/lease"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // The time without a lease counts from the end of the lease, however long ago the last read was.

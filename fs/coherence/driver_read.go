@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // Read calls fn with a view from which a request about obj may be answered. It first waits for a lease, and for the

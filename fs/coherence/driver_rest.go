@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/clock"
 	"dfs/cluster/lease"
+	"dfs/net/clock"
 )
 
 // Every change waits for every mount that has a lease. So a mount that nobody uses rests: it gives up its lease.

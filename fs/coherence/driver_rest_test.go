@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // restBench is a bench whose mount may rest. Its kernel knows fileF.

@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/lease"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // kernel is a fake Kernel. It records its notifies, and blocks those listed in stuck.

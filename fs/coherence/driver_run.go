@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
-	"dfs/cluster/clock"
 	"dfs/fs/meta"
+	"dfs/net/clock"
 )
 
 // Hold notes that the daemon has a request for which the kernel holds the locks of dirs exclusively. Call end when the

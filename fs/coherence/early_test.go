@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // A mount that appears before the cluster can serve it gives no answer under a lease until Serve. Then it answers at

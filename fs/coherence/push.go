@@ -3,8 +3,8 @@ package coherence
 import (
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // A program that reads at random places of a file causes one request per page. To avoid that, the driver can push pages

@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/lease"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // storer is a kernel that accepts bytes without asking for them.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // Acquiring an existing directory pays off only if no other mount will look at it, and that cannot be known in advance.

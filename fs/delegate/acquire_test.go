@@ -9,11 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // begin runs the mounts and the leader until the end of the test.

@@ -53,12 +53,12 @@ import (
 	"time"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/latency"
 )
 

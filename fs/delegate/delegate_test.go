@@ -13,7 +13,6 @@ import (
 
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/coherence"
@@ -24,6 +23,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // log is the metadata of one machine behind a log that the test can stop.

@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/delegate"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // A delegation does not end because nobody uses it.

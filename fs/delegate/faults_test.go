@@ -15,7 +15,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
@@ -25,6 +24,7 @@ import (
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 func inoOf(t *testing.T, tree fstest.Tree, p string) meta.Ino {

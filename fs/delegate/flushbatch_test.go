@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Small files that were closed one after the other share their puts.

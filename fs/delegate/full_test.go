@@ -8,10 +8,10 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // oneCopy is a drive that has room for only one copy.

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // This file handles inodes that are delegated to other mounts. This mount recalls such an inode on two occasions:

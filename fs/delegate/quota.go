@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // The usage of quotas is not in the overlay, because all mounts change it. So a try checks a quota against a usage

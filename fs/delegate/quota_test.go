@@ -7,12 +7,12 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 const mib = 1 << 20

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // At returns the view at the given log index. Index 0 means the newest applied state with the overlay.

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/delegate/journal"
@@ -20,6 +19,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 // A file that cannot be flushed does not stop the redo of other changes. Its bytes stay in the journal, from daemon to

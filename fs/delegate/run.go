@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

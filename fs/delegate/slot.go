@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/clock"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
+	"dfs/net/clock"
 	"dfs/net/wire"
 )
 

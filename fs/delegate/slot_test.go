@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/testenv"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/net/testenv"
 )
 
 // This machine is lost for good after any batch. Where the log has a name that was made after the close of a file, it

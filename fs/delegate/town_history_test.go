@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/testenv"
 	"dfs/fs/meta"
+	"dfs/net/testenv"
 )
 
 // call is an operation of a program with its answer.

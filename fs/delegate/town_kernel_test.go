@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // kernel is a kernel that caches names. For a request it locks the directory until it has the reply.

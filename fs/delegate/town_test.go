@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/fault"
 	"dfs/cluster/lease"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
@@ -19,6 +18,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // town is several mounts of one drive, with the leader's leases and releases, in virtual time. All replicas are one, so

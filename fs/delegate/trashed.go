@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/clock"
 	"dfs/fs/meta"
+	"dfs/net/clock"
 )
 
 // No Reap ends the delegation of an inode in the trash. It would use up the room for delegations, and a restore would

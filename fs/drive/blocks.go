@@ -7,11 +7,11 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/trash"
 	"dfs/fs/vfs"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Blocks adapts the pool for the file system. It turns spans into extents.

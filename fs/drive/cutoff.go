@@ -3,13 +3,13 @@ package drive
 import (
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
 	"dfs/cluster/stall"
 	"dfs/fs/coherence"
 	"dfs/fs/mount"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // cutOffAfter is Config.CutOff's default.

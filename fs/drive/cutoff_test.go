@@ -3,8 +3,8 @@ package drive
 import (
 	"testing"
 
-	"dfs/cluster"
 	"dfs/cluster/roster"
+	"dfs/net/cluster"
 )
 
 // A reader's mount serves, although it is marked read-only.

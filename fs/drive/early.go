@@ -5,10 +5,10 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/stage"
 	"dfs/fs/coherence"
 	"dfs/fs/mount/fuse"
+	"dfs/net/fault"
 )
 
 // Early limits what programs may do on a mount that is not served yet. The mount appears when the daemon starts, so

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster"
 	"dfs/cluster/roster"
+	"dfs/net/cluster"
 )
 
 func TestAHoldThatHasRunOutMissesAllPeers(t *testing.T) {

@@ -5,9 +5,9 @@ package drive
 import (
 	"context"
 
-	"dfs/cluster"
 	"dfs/fs/coherence"
 	"dfs/fs/mount/fuse"
+	"dfs/net/cluster"
 )
 
 // Appear makes the drive appear before there is a file system to answer with: requests wait.

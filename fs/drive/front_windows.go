@@ -5,9 +5,9 @@ import (
 	"hash/crc32"
 	"slices"
 
-	"dfs/cluster"
 	"dfs/fs/mount"
 	"dfs/fs/mount/winfsp"
+	"dfs/net/cluster"
 )
 
 var _ notifier = (*winfsp.Server)(nil)

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	"dfs/cluster"
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // Holdings finds out from the replicated state which data depends on which member.

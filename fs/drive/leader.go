@@ -10,13 +10,13 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/fs/drive/message"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/cluster"
 )
 
 const (

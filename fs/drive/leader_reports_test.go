@@ -5,10 +5,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster"
 	"dfs/fs/drive/message"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/cluster"
 )
 
 func TestRemovedFilesDoNotWaitForAnAbsentPeerThatStoresNothing(t *testing.T) {

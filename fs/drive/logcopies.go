@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/latency"
 )
 

@@ -9,13 +9,13 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 const (

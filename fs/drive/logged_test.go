@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 func TestTheLogMeetsALayout(t *testing.T) {

@@ -17,7 +17,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/datadir"
 	"dfs/cluster/events"
 	"dfs/cluster/identity"
@@ -30,6 +29,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
+	"dfs/net/cluster"
 )
 
 // Mount is this peer's mount, with its file system, delegations and journal.

@@ -8,9 +8,9 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/cache"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/vfs"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // MountBlocks is Blocks for the mount, whose reads use the cache and do not wait for peers while it is cut off. Repair

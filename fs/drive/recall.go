@@ -3,12 +3,12 @@ package drive
 import (
 	"context"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/fs/drive/message"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 	"dfs/net/progress"
 	"dfs/net/wire"

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 
-	"dfs/cluster/clock"
 	"dfs/cluster/statelog"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock"
 )
 
 // beginJournal records this daemon's journal in the state.

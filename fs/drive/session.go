@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/fs/drive/message"
+	"dfs/net/fault"
 )
 
 // KeepSession begins a new session when this one has ended. An error means that another process runs as the same peer.

@@ -6,8 +6,6 @@ import (
 	"log/slog"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/statelog"
 	"dfs/fs/delegate"
@@ -15,6 +13,8 @@ import (
 	"dfs/fs/trash"
 	"dfs/fs/vfs"
 	"dfs/fs/watch"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // Store is the metadata store of the file system: it returns views of the local replica, and sends ops through the log.

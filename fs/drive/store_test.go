@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/member"
 	"dfs/cluster/raft"
@@ -15,6 +13,8 @@ import (
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // An op that did not fit into its entry is proposed again. A program that syncs while others write much does not notice

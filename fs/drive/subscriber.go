@@ -6,14 +6,14 @@ import (
 	"slices"
 
 	"dfs/blockstore/crypt"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Subscriber passes the changes of each log entry to the mount, to repair and to the list of members. It runs on the

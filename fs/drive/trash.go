@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // Trash returns the state of the trash; zero while it cannot be read.

@@ -8,7 +8,7 @@ package extent
 import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Extent is one piece of a file and the span that holds its bytes. Invariants: Off is a multiple of blockstore.Size; 0

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"dfs/blockstore"
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // model lists the block that each block of a file shows. The zero value is a hole.

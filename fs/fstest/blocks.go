@@ -9,11 +9,11 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/state/statetest"
 	"dfs/fs/extent"
 	"dfs/fs/vfs"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Blocks is a data plane in memory for tests. It has one peer, and cuts extents at the unit of the layout. Set the

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Copier is an open file of a Tree that can be copied without passing its bytes through the program.

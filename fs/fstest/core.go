@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // RunCore runs the conformance cases on fs, in this process. It omits cases with calls that only a kernel has, and

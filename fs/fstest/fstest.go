@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Tree is a file system from the view of programs. Paths are relative to its root, with slashes; "" is the root. KindOf

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 var stepsFlag = flag.Int("fstest.steps", 400, "steps of a random history")

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // Paths returns a vfs.FS as a Tree. It resolves paths like a kernel without a cache.

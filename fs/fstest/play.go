@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // calls are the system calls that the file system itself decides. Paths have the form of the scripts.

@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 var opsFlag = flag.Int("fstest.ops", 0, "operations of RunRandom; 0 leaves it to the test")

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // Sparse is an open file of a Tree that supports holes.

@@ -1,7 +1,7 @@
 package lock
 
 import (
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

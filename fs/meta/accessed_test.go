@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Accesses only move atimes forward. They skip inodes that are gone or delegated to another session.

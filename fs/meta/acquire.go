@@ -1,7 +1,7 @@
 package meta
 
 import (
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Acquire delegates existing inodes to the session that proposes it. Other mounts must drop what their kernels have

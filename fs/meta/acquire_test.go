@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A mount acquires a directory and what is in it. Until the delegation ends, no other mount can change them.

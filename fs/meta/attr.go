@@ -3,10 +3,10 @@ package meta
 import (
 	"cmp"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 func (a *apply) setAttr(op SetAttr) error {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // A joined change has the same effect as the two changes one after the other.

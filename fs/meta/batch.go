@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

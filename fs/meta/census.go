@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync"
 
-	"dfs/cluster"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 // censusMax limits the changed buckets that a Census remembers. After more changes it reads the histogram again.

@@ -2,8 +2,8 @@ package meta
 
 import (
 	"dfs/blockstore"
-	"dfs/cluster"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 // Change is the effect of one applied log entry. Code that must react to the log subscribes to the Changes. After the

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Clone makes [DstOff, DstOff+N) of Dst equal to [SrcOff, SrcOff+N) of Src by naming the same blocks, so no bytes are

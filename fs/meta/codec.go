@@ -2,9 +2,9 @@ package meta
 
 import (
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 
 	"dfs/blockstore"

@@ -4,10 +4,10 @@ import (
 	"encoding/binary"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

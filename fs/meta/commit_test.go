@@ -6,8 +6,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/state"
-	"dfs/cluster/testenv"
 	"dfs/fs/extent"
+	"dfs/net/testenv"
 )
 
 // countedScans counts scans, and the keys that they visit.

@@ -14,10 +14,10 @@ import (
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
 )
 
 // TestMetadataCost measures what a map with so many extents costs every peer: the bytes of keys and values, and of

@@ -3,7 +3,7 @@ package meta
 import (
 	"slices"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

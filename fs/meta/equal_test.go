@@ -11,15 +11,15 @@ import (
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
 	"dfs/cluster/state/statetest"
-	"dfs/cluster/testenv"
 	"dfs/fs/acl"
 	"dfs/fs/extent"
 	"dfs/fs/lock"
+	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 // history makes random entries with several sessions, several proposals per entry, repeats and invalid ops.

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // fill gives a file n extents of one block each, in commits of 512.

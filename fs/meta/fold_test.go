@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func TestFold(t *testing.T) {

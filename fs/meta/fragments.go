@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 // WindowBytes is the size of the windows in which the extents of a file are counted for defragmentation. It equals the

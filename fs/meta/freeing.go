@@ -7,7 +7,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Freeing predicts what the deletion of files and snapshots would free on each peer. A block counts once, with the last

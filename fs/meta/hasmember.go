@@ -4,9 +4,9 @@ import (
 	"errors"
 	"slices"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // A writer may not know yet that a peer was removed, and commit extents that only this peer has. Such an op is refused,

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // A writer that does not know that a peer was removed gets an error. It must not be told that its bytes are safe.

@@ -6,8 +6,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

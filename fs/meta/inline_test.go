@@ -3,8 +3,8 @@ package meta
 import (
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
+	"dfs/net/fault"
 )
 
 // The bytes in an inode follow a truncation like those on peers: the file is shortened until its end is written again.

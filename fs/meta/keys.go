@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 
 	"dfs/blockstore"
-	"dfs/cluster"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 // Keys. Each follows the tag of the part. Numbers are big-endian: the order of keys is the order of numbers.

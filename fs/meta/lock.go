@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/fs/lock"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

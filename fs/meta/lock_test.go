@@ -5,10 +5,10 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
 	"dfs/fs/lock"
+	"dfs/net/fault"
 )
 
 // party is a session that proposes ops.

@@ -24,9 +24,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/fs/extent"
 	"dfs/fs/lock"
+	"dfs/net/cluster"
 )
 
 // Ino is the number of an inode. The top 8 bits are always 0. They are reserved for the number of a log, so that the

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // A commit becomes stable without waiting for absent peers. If such a peer lost power before it had synced the commit's

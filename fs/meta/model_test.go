@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // model is a simple tree in memory, with the expected state of the machine.

@@ -1,7 +1,7 @@
 package meta
 
 import (
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Mode bits that the machine uses itself.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/fs/acl"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -4,9 +4,9 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/cluster/striping"
 	"dfs/fs/extent"
+	"dfs/net/fault"
 )
 
 // A pack is a replicated extent with the blocks of several small files. The state has no record of its own for it: it

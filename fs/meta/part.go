@@ -4,10 +4,10 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Part is the metadata of the file system behind the log: a state.Part under state.TagMeta. Its changes have the type

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
+	"dfs/net/fault"
 )
 
 // withSnapshots is a reader that also has the keys of the inodes in snapshots. So all queries of an Image work for

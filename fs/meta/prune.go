@@ -5,8 +5,8 @@ import (
 
 	"dfs/blockstore/kv"
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Punch makes a hole of the whole blocks in [Off, Off+N). They read as zeros, and are no longer part of the file. The

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
+	"dfs/net/fault"
 )
 
 // punch makes a hole of random blocks in a random file.

@@ -3,7 +3,7 @@ package meta
 import (
 	"slices"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -10,11 +10,11 @@ import (
 	"testing"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
-	"dfs/cluster/testenv"
 	"dfs/fs/extent"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 func newQuotaDrive(t *testing.T) *drive {

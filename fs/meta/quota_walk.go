@@ -3,8 +3,8 @@ package meta
 import (
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

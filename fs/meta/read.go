@@ -3,7 +3,7 @@ package meta
 import (
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

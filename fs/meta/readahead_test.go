@@ -7,7 +7,7 @@ import (
 
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/state"
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // countedGets counts the reads of single keys.

@@ -1,6 +1,6 @@
 package meta
 
-import "dfs/cluster/fault"
+import "dfs/net/fault"
 
 // depthMax limits the walk from a directory to the root.
 const depthMax = 1 << 16

@@ -2,7 +2,7 @@ package meta
 
 import (
 	"dfs/blockstore/blockset"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Renew is Replace for an extent that several records name. The first one of them gets a new extent, which is counted

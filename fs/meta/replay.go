@@ -3,9 +3,9 @@ package meta
 import (
 	"slices"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

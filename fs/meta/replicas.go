@@ -5,8 +5,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
 )
 
 // MapEntry is an extent in a file's map.

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster"
 	"dfs/cluster/state"
 	"dfs/cluster/state/statetest"
+	"dfs/net/cluster"
 )
 
 // Local is metatest.Local for the tests inside this package, which cannot import it.

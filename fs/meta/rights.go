@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // The log checks what the machine of a member may change. It knows the machine and not the user: the mount there

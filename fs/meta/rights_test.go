@@ -9,13 +9,13 @@ import (
 
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
 	"dfs/cluster/state/statetest"
 	"dfs/fs/acl"
 	"dfs/fs/extent"
 	"dfs/fs/lock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // guarded is a drive with some files of root and of user 7, and one mount for each role.

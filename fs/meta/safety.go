@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 // Judge returns the judge of the members in this state.

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

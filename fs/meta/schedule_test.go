@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func TestRetentionAsPeopleWriteIt(t *testing.T) {

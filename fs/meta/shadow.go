@@ -6,8 +6,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -6,9 +6,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -1,6 +1,6 @@
 package meta
 
-import "dfs/cluster/fault"
+import "dfs/net/fault"
 
 // slot is bits 40 to 55 of an inode's number. It says where the inode belongs: to the live drive, to one snapshot, or
 // to the two kinds of inodes that snapshots need for themselves.

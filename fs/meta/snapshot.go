@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // The root shows the snapshots of a removed directory under a name of their own, which listings leave

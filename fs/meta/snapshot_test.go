@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
+	"dfs/net/fault"
 )
 
 func newDriveForSnapshots(t *testing.T) *drive {

@@ -9,10 +9,10 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // pack makes a stripe of random pieces of random files, like a conversion.

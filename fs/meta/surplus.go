@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
 )
 
 // Surplus counts the replicas that no layout asks for: those beyond their target, and those on peers in leave where the

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
-	"dfs/cluster/testenv"
 	"dfs/fs/extent"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // timeline is a world with snapshots, a trash and quotas. The model of a snapshot is a whole copy of its tree.

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func (w *timeline) trashStep() {

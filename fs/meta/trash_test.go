@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 func newTrashDrive(t *testing.T) *drive {

@@ -2,8 +2,8 @@ package meta
 
 import (
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

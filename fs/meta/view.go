@@ -5,8 +5,8 @@ import (
 
 	"dfs/blockstore/kv"
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
+	"dfs/net/fault"
 )
 
 // Image is the state after one log index. It implements View, and has further queries for background work such as

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Names returns the names of an inode. complete is true if they are as many as the inode has; see AllBacklinked. The

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
 )
 
 // Amount is a number of extents and their blocks.

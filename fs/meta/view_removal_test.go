@@ -3,8 +3,8 @@ package meta
 import (
 	"testing"
 
-	"dfs/cluster"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
 )
 
 func TestPeersNeededForData(t *testing.T) {

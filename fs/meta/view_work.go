@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 
 	"dfs/blockstore"
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

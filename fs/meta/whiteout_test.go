@@ -5,10 +5,10 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 func TestWhiteoutsWaitForTheirLevel(t *testing.T) {

@@ -11,12 +11,12 @@ import (
 	"testing"
 
 	"dfs/blockstore"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
-	"dfs/cluster/testenv"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // world is a drive with its model, and blocks with known bytes.

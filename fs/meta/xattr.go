@@ -3,8 +3,8 @@ package meta
 import (
 	"strings"
 
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
+	"dfs/net/fault"
 )
 
 // Extended attributes with a meaning for the drive or the kernel.

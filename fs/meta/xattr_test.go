@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
+	"dfs/net/fault"
 )
 
 func (d *drive) xattr(ino Ino, name string) string {

@@ -2,7 +2,7 @@
 
 package mount
 
-import "dfs/cluster/fault"
+import "dfs/net/fault"
 
 // Account accepts only the empty name. Other systems than Windows check the modes of files for each user.
 func Account(name string) (sid string, err error) {

@@ -3,7 +3,7 @@ package mount
 import (
 	"golang.org/x/sys/windows"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Account returns the SID of an account or a group of Windows, given by its name or its SID. "" is the user of this

@@ -5,7 +5,7 @@ import (
 	"os/user"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func TestAccount(t *testing.T) {

@@ -8,8 +8,8 @@ package mount
 import (
 	"path/filepath"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/mountinfo"
+	"dfs/net/fault"
 )
 
 // Check returns nil if a drive can be mounted at point. On Windows, point must be a free drive letter or a directory

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 const advice = "choose another --mount, or --no-mount"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func TestCheck(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 const advice = "choose another --mount, such as a free drive letter, or --no-mount"

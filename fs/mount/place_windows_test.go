@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func TestCheck(t *testing.T) {

@@ -3,7 +3,7 @@ package mount
 import (
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // SetReadOnly marks the mount at point read-only, or removes the mark. The kernel then refuses all writes, and

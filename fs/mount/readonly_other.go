@@ -2,7 +2,7 @@
 
 package mount
 
-import "dfs/cluster/fault"
+import "dfs/net/fault"
 
 // SetReadOnly works on Linux only.
 func SetReadOnly(point string, on bool) error {

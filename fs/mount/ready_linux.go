@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Ready returns nil if this process can mount a drive. Otherwise it returns fault.Unsupported or fault.Permission, with

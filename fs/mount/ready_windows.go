@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/windows"
 	"golang.org/x/sys/windows/registry"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // libraries are the names of WinFsp's library by architecture.

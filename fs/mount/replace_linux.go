@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // moveBeneath is MOVE_MOUNT_BENEATH (Linux 6.5). The new mount goes under the topmost one instead of over it.

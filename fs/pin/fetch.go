@@ -10,10 +10,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"dfs/blockstore"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

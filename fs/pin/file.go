@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"dfs/blockstore/crypt"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/net/fault"
 )
 
 // The list of pins is encrypted JSON, because it has names of files.

@@ -23,10 +23,10 @@ import (
 	"dfs/blockstore/cache"
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/placement"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/watch"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // Pin asks for everything at or below a path that a user may read.

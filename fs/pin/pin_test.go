@@ -21,15 +21,15 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
-	"dfs/cluster/testenv"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/watch"
+	"dfs/net/clock"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // rig is a drive with a Keeper.

@@ -6,7 +6,7 @@ import (
 	"errors"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // State says how much of a pin is in the cache.

@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // inodesMax limits the inodes in all trees, and so the memory.

@@ -11,11 +11,11 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/balance"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
+	"dfs/net/cluster"
 )
 
 func always() error { return nil }

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/clock"
 	"dfs/fs/meta"
+	"dfs/net/clock"
 )
 
 const auditAgain = 500 * time.Millisecond // least pause before copies that were refused are checked again

@@ -7,9 +7,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // declare makes a state of a member a fact.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster/clock"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
 	"dfs/fs/meta"
+	"dfs/net/clock"
 )
 
 // backlinksJob lets the files of an updated cluster find their names.

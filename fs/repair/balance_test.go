@@ -9,10 +9,10 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/faulty"
-	"dfs/cluster"
 	"dfs/cluster/balance"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
+	"dfs/net/cluster"
 )
 
 // loads returns a view in which the members' stores are as full as they are, of a capacity of so many blocks.

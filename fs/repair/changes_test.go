@@ -11,11 +11,11 @@ import (
 
 	"dfs/blockstore/kv"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
+	"dfs/net/cluster"
 )
 
 var everywhere = placement.Layout{Copies: 3}

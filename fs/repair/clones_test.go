@@ -8,9 +8,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/fault"
 )
 
 // Files that share blocks are raised together. The second file names the new replicas of the first, and no bytes are

@@ -14,10 +14,10 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 var twoAndOne = placement.Layout{Data: 2, Parity: 1}

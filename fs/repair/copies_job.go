@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/job"
+	"dfs/net/cluster"
 )
 
 // copiesJob makes missing copies.

@@ -3,7 +3,7 @@ package repair
 import (
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 func TestWhichRepairsEndWithAnEvent(t *testing.T) {

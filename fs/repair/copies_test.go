@@ -10,9 +10,9 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 var two = placement.Layout{Copies: 2}

@@ -12,11 +12,11 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 const allAtOnce = 1 << 40 // bytes a second

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"dfs/blockstore"
-	"dfs/cluster"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // Dropper deletes freed blocks from a peer's own store. The state remembers freed blocks until this peer has confirmed

@@ -11,12 +11,12 @@ import (
 	"dfs/blockstore/crypt"
 	blockmem "dfs/blockstore/mem"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 func (r *rig) gate() *repair.Gate {

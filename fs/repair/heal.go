@@ -9,10 +9,10 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/clock"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 )
 
 const (

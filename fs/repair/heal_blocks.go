@@ -9,10 +9,10 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // heal heals one suspect as far as possible. c is its condition from before v.

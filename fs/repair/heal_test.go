@@ -12,10 +12,10 @@ import (
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // full is a store that accepts no patches.

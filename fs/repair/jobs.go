@@ -6,11 +6,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/job"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
+	"dfs/net/cluster"
 )
 
 // Cluster tells the jobs of this package and of package rewrite about the cluster.

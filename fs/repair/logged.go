@@ -9,11 +9,11 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/pool"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Storer puts logged extents into a peer's own store, and confirms them. The state keeps their bytes until then.

@@ -11,10 +11,10 @@ import (
 	blockmem "dfs/blockstore/mem"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Logged and Awaits implement pool.Logged.

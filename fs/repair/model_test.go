@@ -11,9 +11,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/testenv"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
+	"dfs/net/testenv"
 )
 
 var seed = flag.Uint64("seed", 0, "seed of the only history to run; 0 runs some")

@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // holder is one mount as the leader sees it: the changes its kernel has acknowledged, the files that its programs have

@@ -14,11 +14,11 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // small is a rig with small files, and a model of them.

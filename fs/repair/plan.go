@@ -9,10 +9,10 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/pool"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Plan is the change of one record of a map. It is copied or written, synced, and committed in that order. Package

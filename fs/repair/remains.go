@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Remains. An extent with a block that is bad everywhere cannot be copied as a whole. It would keep its peer from

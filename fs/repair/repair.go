@@ -23,9 +23,9 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
-	"dfs/cluster"
 	"dfs/cluster/job"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // Pool is the part of the data plane that repair uses.

@@ -10,10 +10,10 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/pool"
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/fault"
 )
 
 // scrubbed is the first peer of a rig with a Scrubber.

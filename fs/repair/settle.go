@@ -5,8 +5,8 @@ import (
 	"errors"
 	"sync"
 
-	"dfs/cluster"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // PeerReport is the latest report of a peer to the leader of this term.

@@ -8,10 +8,10 @@ import (
 
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 func (r *rig) unsynced() bool {

@@ -9,9 +9,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // chosen remembers the peers selected for shards of a stripe, so that two shards that are rebuilt at once go to

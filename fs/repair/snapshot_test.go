@@ -13,9 +13,9 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
-	"dfs/cluster/testenv"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
+	"dfs/net/testenv"
 )
 
 // yesterday is a rig with snapshots, and the bytes that each file in them, in the trash and in the live drive has.

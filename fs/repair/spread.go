@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Spreading. A crowded extent has all its replicas, but they share a machine or a zone although the members offer

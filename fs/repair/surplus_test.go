@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Nobody knows of rot before a read or the scrub finds it. So a surplus replica may be the only good one.

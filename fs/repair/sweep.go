@@ -8,10 +8,10 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/pool"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // SweptStore is the part of a peer's own store that a Sweeper uses.

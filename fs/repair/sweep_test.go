@@ -8,10 +8,10 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/cluster"
 )
 
 // run runs the pool until the returned function is called.

@@ -12,11 +12,11 @@ import (
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 var fourAndTwo = placement.Layout{Data: 4, Parity: 2}

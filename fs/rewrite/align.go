@@ -8,11 +8,11 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/job"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/cluster"
 )
 
 // Align finds extents whose files name different replicas, and makes the files name the same ones. A replica that no

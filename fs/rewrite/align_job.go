@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/net/fault"
 )
 
 // aligner frees the replicas that an interrupted move of a shared extent has left, see Rewriter.Align. That is a

@@ -8,13 +8,13 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/balance"
-	"dfs/cluster/fault"
 	"dfs/cluster/job"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // moveBytes is the most that is copied before it is synced and committed; with a limited rate it is what may be copied

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster"
 	"dfs/cluster/balance"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/repair"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 const (

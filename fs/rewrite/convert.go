@@ -9,11 +9,11 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/striping"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // Conversion. Data for erasure coding is first written as replicas. When it has been quiet for a while, pieces of many

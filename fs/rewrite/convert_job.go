@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
 	"dfs/cluster/striping"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

@@ -7,11 +7,11 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/striping"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // errNoRoom is the error of a stripe that needs room on a full peer, and frees too little there. Others may do better.

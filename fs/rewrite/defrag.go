@@ -9,12 +9,12 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Defragmentation. Small writes leave small extents. Each costs a record on every peer and a request in every read. So

@@ -6,11 +6,11 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Encryption of data that was stored before the cluster had a data key. The pool encrypts everything that it writes, so

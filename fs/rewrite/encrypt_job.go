@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 const encryptReport = 2 * time.Second // time between two records of the progress in the log

@@ -7,9 +7,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

@@ -10,10 +10,10 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Packing. Each small file is first written as an extent of its own. The walk of Convert later packs files that have

@@ -7,11 +7,11 @@ import (
 	"strings"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Thin walks over all extents once and drops surplus replicas. They arise when copies were made during a member's

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/repair"
+	"dfs/net/cluster"
 )
 
 const (

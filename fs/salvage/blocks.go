@@ -14,11 +14,11 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/blockstore/segment"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/keyring"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // blocks reads extents from the segments of all sources.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster"
 	"dfs/cluster/checkpoint"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // findCopies finds, for each peer, the newest whole checkpoint on its further disks.

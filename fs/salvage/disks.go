@@ -9,7 +9,7 @@ import (
 
 	"dfs/blockstore/dirlock"
 	"dfs/blockstore/disks"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // hasAny reports whether a directory has one of the names.

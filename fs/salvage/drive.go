@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 // drive is the metadata of the files to copy.

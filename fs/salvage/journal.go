@@ -8,14 +8,14 @@ import (
 	"slices"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/fs/writeback"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // applyJournals returns the drive in m, with the changes that only the peers' journals have. It replays them as their

@@ -13,14 +13,14 @@ import (
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/writebuffer"
-	"dfs/cluster"
 	"dfs/cluster/checkpoint"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/raft/wal"
 	"dfs/cluster/recovery"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // metadata is a state in the scratch directory.

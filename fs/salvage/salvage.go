@@ -19,11 +19,11 @@ import (
 	"context"
 	"errors"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 const op = "salvage"

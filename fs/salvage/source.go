@@ -14,12 +14,12 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/blockstore/disks"
 	"dfs/blockstore/segment"
-	"dfs/cluster"
 	"dfs/cluster/checkpoint"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
 	"dfs/cluster/raft"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // source is a data directory, or what is left of it.

@@ -14,9 +14,9 @@ import (
 	"syscall"
 
 	"dfs/blockstore/kv/badger"
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
 	"dfs/fs/meta"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // Kinds of differences. They are in the output of dfsctl.

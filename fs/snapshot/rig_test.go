@@ -8,13 +8,13 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/trash"
+	"dfs/net/cluster"
 )
 
 // rig is a drive of one peer without mounts, with a scheduler whose clock the test sets.

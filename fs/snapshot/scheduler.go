@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 const (

@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // NameFormat is the layout of default names, which are UTC times. Windows allows no colons in names.

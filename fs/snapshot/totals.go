@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/clock"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
 	"dfs/fs/meta"
+	"dfs/net/clock"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"sort"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // spansMax limits the unconfirmed deletions of one peer that are counted.

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 const (

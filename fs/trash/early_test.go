@@ -8,9 +8,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/datadir"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 const five = "/1 /2 /3 /4 /5"

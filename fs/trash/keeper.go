@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/clock"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 )
 
 const (

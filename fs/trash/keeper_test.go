@@ -9,11 +9,11 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/testenv"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
+	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 const mib = 1 << 20

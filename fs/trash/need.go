@@ -8,10 +8,10 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/clock"
 	"dfs/cluster/datadir"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 )
 
 const (

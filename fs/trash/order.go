@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // entry is the part of a meta.Trashed that long lists need.

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // sequelWithin is the longest time between the removal of a tree's files and that of its empty directories.

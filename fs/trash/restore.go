@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Ask says what to restore. Paths are clean and absolute.

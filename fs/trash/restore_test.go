@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // taken checks that a restore is refused with the advice to give another path.

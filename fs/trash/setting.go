@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // Default is the rule of a new drive.

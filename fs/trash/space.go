@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // Freeing takes seconds, so the trash gives way while a peer still has a margin of room: one part in marginShare of its

@@ -17,9 +17,9 @@ import (
 	"strconv"
 	"strings"
 
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // page is the number of entries that are read at once.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 func TestTreeComesBack(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/clock"
 	"dfs/fs/meta"
+	"dfs/net/clock"
 )
 
 const (

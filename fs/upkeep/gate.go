@@ -9,12 +9,12 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/member"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -10,10 +10,10 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

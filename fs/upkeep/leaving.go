@@ -6,14 +6,14 @@ import (
 	"strings"
 	"sync"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/member"
 	"dfs/cluster/stage"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // auditLeavers has the data of leaving members verified on the remaining ones, once it is copied. Each member does that

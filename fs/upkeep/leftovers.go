@@ -9,13 +9,13 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/recovery"
 	"dfs/cluster/stage"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

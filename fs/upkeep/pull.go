@@ -5,7 +5,7 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

@@ -9,10 +9,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/state"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // SpareOtherHistories stops the sweep while this peer may have been restored from a backup. The extents of later files,

@@ -11,8 +11,8 @@ import (
 	"dfs/blockstore/segment"
 	"dfs/blockstore/storetest"
 	"dfs/cluster/checkpoint"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 func TestSweepSparesOtherHistories(t *testing.T) {

@@ -7,10 +7,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/raft"
 	"dfs/fs/repair"
+	"dfs/net/fault"
 )
 
 const scrubFile = "scrub.json" // in the data directory: the progress of the scrub

@@ -8,12 +8,12 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/blockstore/pool"
-	"dfs/cluster/clock"
 	"dfs/cluster/datadir"
 	"dfs/cluster/recovery"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock"
 )
 
 const (

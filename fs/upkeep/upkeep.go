@@ -17,9 +17,7 @@ import (
 	"dfs/blockstore/disks"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/pool"
-	"dfs/cluster"
 	"dfs/cluster/checkpoint"
-	"dfs/cluster/clock"
 	"dfs/cluster/datadir"
 	"dfs/cluster/events"
 	"dfs/cluster/identity"
@@ -30,6 +28,8 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 )
 

@@ -7,9 +7,9 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // An extent is elsewhere only if a live peer confirms that it has the whole extent. A peer that does not answer is

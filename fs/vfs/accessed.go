@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // A read updates a file's atime as with the mount option relatime: only if the old atime is not later than the file's

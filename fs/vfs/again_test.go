@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // losing applies one commit but loses its answer.

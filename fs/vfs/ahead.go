@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/bufpool"
+	"dfs/net/fault"
 	"dfs/net/progress"
 )
 

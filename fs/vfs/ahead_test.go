@@ -9,9 +9,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // peers serves bytes that tell their position, and counts them.

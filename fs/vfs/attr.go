@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 // Getattr returns the attributes of ino, including the effect of this mount's uncommitted writes. It returns

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/testenv"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/testenv"
 )
 
 // blocked models a file as the set of its blocks that are not holes.

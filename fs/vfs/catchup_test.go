@@ -8,14 +8,14 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // deadPeer is a data plane in which the peer that gets all writes does not answer reads.

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // If another mount creates the file first, Create opens that file only for a caller who needs no permission check.

@@ -4,11 +4,11 @@ import (
 	"context"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // unreleased is a store that reports no releases while it is deaf.

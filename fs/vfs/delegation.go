@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/net/progress"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // Listed is one entry of a listing. If Full is true, the kernel may use the attributes in Entry. Otherwise only the

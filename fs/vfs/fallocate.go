@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 // Alloc is what Fallocate does to a range.

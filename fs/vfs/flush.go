@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 // flushOptions selects what a flush does.

@@ -12,12 +12,12 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 var (

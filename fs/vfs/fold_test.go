@@ -5,10 +5,10 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 func TestSpelling(t *testing.T) {

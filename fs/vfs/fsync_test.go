@@ -10,13 +10,13 @@ import (
 	"testing/synctest"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // mapReads counts the reads of maps in a store.

@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"dfs/blockstore"
-	"dfs/cluster"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"
+	"dfs/net/cluster"
 )
 
 // If small reads return to the same megabyte on another peer again and again, all of it is fetched, once. Nothing is

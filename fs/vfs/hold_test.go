@@ -5,12 +5,12 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // holds is a Coherence that records which directories are held exclusively.

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 // writeRecords appends the pending records of n.file to the journal. It returns false if a record with the bytes of a

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // Locks of programs on files (fs/lock) are part of the metadata. Each peer decides who has a lock, and who waits, when

@@ -14,15 +14,15 @@ import (
 	"time"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
-	"dfs/cluster/testenv"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // mates are two mounts of one drive with a session each.

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // Normally the log grants file locks. But if a file is in a new directory that is delegated to this mount, the mount

@@ -9,11 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // lone are the delegations of a mount that has every file until it is recalled.

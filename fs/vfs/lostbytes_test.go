@@ -7,12 +7,12 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/cluster/state/statetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // A peer may lose power after it received bytes, and be back before it is asked to sync them. It then reports no error.

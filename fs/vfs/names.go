@@ -5,10 +5,10 @@ import (
 	"errors"
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/trash/origin"
+	"dfs/net/fault"
 )
 
 // Lookup returns the inode that has the given name in dir. The kernel may cache the name and the attributes for

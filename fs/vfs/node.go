@@ -6,12 +6,12 @@ import (
 	"sync/atomic"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // node is this mount's state of one inode that is open, has uncommitted changes, is delegated to this mount, or is in

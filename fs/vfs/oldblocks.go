@@ -7,11 +7,11 @@ import (
 	"sync"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 const (

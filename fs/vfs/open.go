@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // Handle identifies one open file or directory. Numbers are never reused.

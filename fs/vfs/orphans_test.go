@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // Two mounts append to one file at the same time. One of them has to write its bytes again, and its first extents are

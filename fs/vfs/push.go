@@ -5,8 +5,8 @@ import (
 	"math"
 	"sync"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 	"dfs/net/progress"
 )
 

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // The log checks quotas for every op but Commit, whose writes were answered long before. So the mount checks each

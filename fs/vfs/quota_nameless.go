@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // nameless is an open file without a name that this mount has written to, below a quota. Its writes are charged like

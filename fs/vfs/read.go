@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 // rereadsMax limits how often one read looks at the file's map again, because the extents that it found there are gone.

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // delegated reports that nothing is delegated.

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/cluster"
 )
 
 // If the only peer that has the bytes is removed before the commit, they are written to another one, and close and

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // Access returns the newest attributes of an inode and its access list, nil if it has none. Unlike Getattr it never

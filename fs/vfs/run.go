@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 // logWaitMax is how long FlushAll waits for queued ops to reach the log. Ops that take longer are in the journal, and

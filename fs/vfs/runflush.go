@@ -5,10 +5,10 @@ import (
 	"errors"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 	"dfs/net/progress"
 )
 

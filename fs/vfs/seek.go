@@ -3,10 +3,10 @@ package vfs
 import (
 	"context"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // Seek returns the first offset from off on that has data, or with hole the first one in a hole. The end of the file

@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // The cost of SEEK_DATA, fallocate and fsync does not depend on the size of holes.

@@ -9,11 +9,11 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // A successful sync does not prove that the bytes are safe. A peer may lose them in a power cut, restart, and then

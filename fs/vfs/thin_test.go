@@ -9,11 +9,11 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // thin is a data plane behind a slow link that its requests share.

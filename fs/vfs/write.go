@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 // AtEnd is a special offset for Write. The bytes are appended at the end that the file has when they are committed.

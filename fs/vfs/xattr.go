@@ -6,10 +6,10 @@ import (
 	"context"
 	"strings"
 
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
+	"dfs/net/fault"
 )
 
 // Extended attributes follow the same coherence rules as other attributes. An inode records whether it has any, so a

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
 	"dfs/fs/coherence"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 var rich = acl.ACL{{Tag: acl.UserObj, Perm: 6, ID: acl.NoID}, {Tag: acl.User, Perm: 7, ID: 7},

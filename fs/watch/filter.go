@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // Filter selects the events that a user sees of one path.

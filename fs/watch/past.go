@@ -4,9 +4,9 @@ import (
 	"errors"
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // past is the tree as it was before one of the events that have led to a state. It reads only the inodes that it is

@@ -9,9 +9,9 @@ import (
 	"sort"
 	"sync"
 
-	"dfs/cluster/clock"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
+	"dfs/net/clock"
 )
 
 // Kept is the number of events in a full Ring. They take about 7 MB with names of usual length.

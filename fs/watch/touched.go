@@ -3,9 +3,9 @@ package watch
 import (
 	"sync"
 
-	"dfs/cluster/clock"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
+	"dfs/net/clock"
 )
 
 // Touched collects the inodes whose entries, attributes or maps have changed, for one follower that reads them again.

@@ -11,10 +11,10 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
-	"dfs/cluster/testenv"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
+	"dfs/net/testenv"
 )
 
 // rig is a drive with a Ring.

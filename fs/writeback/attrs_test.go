@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 func (l *lab) set(s meta.SetAttr) {

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // TestBufferModel plays writes, truncations and takes against a byte array and a map of which bytes are dirty.

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // propose returns the op that commits the stored extents. If one op cannot hold all new extents, or would replace too

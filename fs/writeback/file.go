@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // EventContext is what a File needs to know about the outside world when an event happens.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 const (

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // unsyncedState says whether peers have bytes of the file that they have not synced.

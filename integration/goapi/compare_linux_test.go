@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/exp/apidiff"
 
-	"dfs/cluster/testenv"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // harmless lists, for each release, the reports of apidiff that break no program.
@@ -41,7 +41,7 @@ func TestReleasedAPIStays(t *testing.T) {
 	testenv.NeedAll(t, "needs the releases")
 	today := load(t, os.DirFS("../.."))
 	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
-		changes := breaks(load(t, untar(t, r.Source(t))), today)
+		changes := breaks(load(t, relocated(t, untar(t, r.Source(t)))), today)
 		for _, change := range changes {
 			if !slices.Contains(harmless[r.Version], change) {
 				t.Error(change)

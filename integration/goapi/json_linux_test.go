@@ -19,8 +19,8 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"dfs/cluster/testenv"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 	"dfs/sched/plane/link"
 )
 

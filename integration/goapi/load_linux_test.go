@@ -94,6 +94,9 @@ func load(t *testing.T, files fs.FS) *tree {
 			return err
 		}))
 	}
+	for dir := range moved {
+		parse("dfs/" + dir)
+	}
 	tr.outside = compiled(t, tr.fset, slices.Sorted(maps.Keys(outside)))
 	for pkg := range tr.syntax {
 		_, err := tr.Import(pkg)

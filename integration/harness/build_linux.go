@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // bin is the directory with the programs of this run.

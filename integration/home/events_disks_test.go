@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // withSpareDisks returns the machines that have room for all files without their further disks.

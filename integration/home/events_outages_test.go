@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // A mishap takes one of some machines away, or a part of it, until end is called.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/testenv"
 	"dfs/net/memnet"
+	"dfs/net/testenv"
 )
 
 var only = flag.String("events", "", "play only the events whose names match this regular expression")

@@ -15,13 +15,13 @@ import (
 	"time"
 
 	"dfs/blockstore/disks"
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
 	"dfs/cluster/recovery"
 	"dfs/cluster/suspend"
 	"dfs/cmd/dfsd/node"
 	"dfs/fs/trash"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 	"dfs/net/memnet"
 )
 

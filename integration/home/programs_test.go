@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
 	"dfs/cmd/dfsd/node"
+	"dfs/net/clock"
 )
 
 // person walks from machine to machine, and runs programs in folders that nobody else changes.

@@ -20,9 +20,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"dfs/cluster/testenv"
 	"dfs/integration/harness"
 	"dfs/integration/rules"
+	"dfs/net/testenv"
 )
 
 var update = flag.Bool("update", false, "write docs/commands.md anew")

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/testenv"
 	"dfs/fs/fstest"
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // Environment variables that make the test program run as the process that loses its power.

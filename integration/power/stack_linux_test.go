@@ -18,8 +18,6 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/blockstore/segment"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
@@ -29,6 +27,8 @@ import (
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
 	"dfs/fs/vfs"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/simnet"
 )
 

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 const (

@@ -1,14 +1,15 @@
 package rules
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
 
 // layers lists the parts of the tree from the bottom up. A package may import its own layer and those below it. The
-// longest entry that matches a directory applies. The vocabulary is the package cluster itself, without its folders.
+// longest entry that matches a directory applies. The first layer is the shared vocabulary.
 var layers = [][]string{
-	{"cluster/fault", "cluster/clock", "cluster/testenv", vocabulary},
+	{"net/fault", "net/clock", "net/testenv", "net/cluster"},
 	{"net"},
 	{"blockstore"},
 	{"cluster"},
@@ -18,7 +19,8 @@ var layers = [][]string{
 	{"integration"},
 }
 
-const vocabulary = "vocabulary"
+// aliases lists the packages that exist only for programs outside the tree.
+var aliases = []string{"dfs/cluster", "dfs/cluster/fault", "dfs/cluster/vault"}
 
 // never lists further imports that a part of the tree must not have.
 var never = map[string][]string{
@@ -28,9 +30,6 @@ var never = map[string][]string{
 
 // layerOf returns the place of a directory in layers, or -1.
 func layerOf(dir string) int {
-	if dir == "cluster" {
-		dir = vocabulary
-	}
 	at, longest := -1, 0
 	for i, parts := range layers {
 		for _, p := range parts {
@@ -94,6 +93,9 @@ func TestImportsPointOneWay(t *testing.T) {
 		for _, imp := range f.Imports {
 			if dir, ours := strings.CutPrefix(imp, "dfs/"); ours && layerOf(dir) > layerOf(f.Dir) {
 				t.Errorf("%s imports %s, which lies above it", f.Path, imp)
+			}
+			if slices.Contains(aliases, imp) && f.Dir != "integration/goapi" {
+				t.Errorf("%s imports %s, which has only aliases", f.Path, imp)
 			}
 			for part, dirs := range never {
 				if Within(f.Dir, part) && anyWithin(imp, dirs) {

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // A build for another system compiles the standard library and every module again, which takes minutes. This test

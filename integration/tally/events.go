@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // event is one line of `go test -json`.

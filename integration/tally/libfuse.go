@@ -6,7 +6,7 @@ import (
 	"os/exec"
 	"slices"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // The Windows mount is tested on Linux in a separate build with cgo and libfuse 3.

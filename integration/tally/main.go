@@ -21,7 +21,7 @@ import (
 	"syscall"
 	"time"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // options are the flags of the command line.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 //go:embed skips.txt

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 func collect(t *testing.T, ci bool, stream string) (*totals, string) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 // report sends an event when the kernel reports a change of interfaces, addresses or routes, until ctx ends.

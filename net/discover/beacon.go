@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/net/addr"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

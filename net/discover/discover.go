@@ -22,8 +22,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // Port is the default port of beacons and trackers.

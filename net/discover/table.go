@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Heard is a peer nearby, as its latest beacon describes it.

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster"
 	"dfs/net/addr"
+	"dfs/net/cluster"
 )
 
 // tracker passes beacons on to members in other networks, which have registered here. Every peer does that. Its loss

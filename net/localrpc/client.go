@@ -11,7 +11,7 @@ import (
 	"net"
 	"net/http"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Options describe a server to its clients.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // exchange returns a Client of a server that reads each request, passes on its bytes, and answers with raw bytes.

@@ -15,7 +15,7 @@ import (
 	"github.com/Microsoft/go-winio" // the standard library cannot listen on a pipe; Docker and Tailscale use this
 	"golang.org/x/sys/windows"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Windows has unix sockets, but limits their paths to 107 bytes. Named pipes take their place. All users of a machine

@@ -15,7 +15,7 @@ import (
 	"github.com/Microsoft/go-winio"
 	"golang.org/x/sys/windows"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 const testSocket = "test.sock"

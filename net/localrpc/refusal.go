@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 const refusalMax = 64 << 10

@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Read decodes the JSON body of r into ask, and reports whether more than white space follows. The body has at most

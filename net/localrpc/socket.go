@@ -15,7 +15,7 @@ import (
 	"os"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 const dialWithin = 5 * time.Second

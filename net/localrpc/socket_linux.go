@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // socketPathMax is the longest path that the kernel accepts for a unix socket, without the terminating zero.

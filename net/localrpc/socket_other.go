@@ -5,7 +5,7 @@ package localrpc
 import (
 	"path/filepath"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // pathMax is the length of the longest path of a socket on macOS and the BSDs.

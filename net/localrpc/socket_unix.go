@@ -10,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Listen opens a unix socket called name in dir with mode 0600. On Linux the path of dir may have any length.

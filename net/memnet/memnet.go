@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 // Network is a set of hosts. The zero value is ready.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 const packetsMax = 256 // that wait in a socket; further ones are lost

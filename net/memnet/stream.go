@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"net"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // accept accepts connections until the listener is closed.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // A link may begin with a relay because the other peer has not dialled this one yet. And a person may open a port. So

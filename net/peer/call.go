@@ -6,8 +6,8 @@ import (
 	"math"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/latency"
 	"dfs/net/progress"
 	"dfs/net/wire"

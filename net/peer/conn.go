@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

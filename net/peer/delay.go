@@ -3,7 +3,7 @@ package peer
 import (
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/latency"
 )
 

@@ -5,10 +5,10 @@ import (
 	"crypto/tls"
 	"slices"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/net/addr"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // secured is a connection after its handshake.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
 	"dfs/net/addr"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sync"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // stream is a gossip connection. Its user owns it, but the end of Run, Recheck and too many newer streams close it

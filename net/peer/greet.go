@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

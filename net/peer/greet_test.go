@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -5,8 +5,8 @@ import (
 	"net"
 	"syscall"
 
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // ListenError explains why the process cannot listen on addr, the value of the setting flag, and advises a next step.

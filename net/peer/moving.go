@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/latency"
 	"dfs/net/progress"
 	"dfs/net/wire"

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

@@ -1,7 +1,7 @@
 package peer
 
 import (
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

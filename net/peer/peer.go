@@ -9,7 +9,7 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

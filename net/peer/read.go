@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

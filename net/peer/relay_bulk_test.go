@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

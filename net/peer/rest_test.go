@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

@@ -5,8 +5,8 @@ import (
 	"crypto/x509"
 	"slices"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Protocols that share the port, named in ALPN.

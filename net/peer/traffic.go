@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Limits of a relay. A pair needs three connections each way, and some gossip streams.

@@ -5,8 +5,8 @@ import (
 	"crypto/tls"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/net/addr"
+	"dfs/net/fault"
 )
 
 // twinWithin is how long Twin waits for an address to accept a connection. It delays the start of a machine whose

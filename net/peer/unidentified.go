@@ -4,7 +4,7 @@ import (
 	"net"
 	"slices"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // unidentifiedConns holds the accepted connections whose callers are not identified yet, oldest first: at most

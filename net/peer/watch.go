@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/latency"
 	"dfs/net/wire"
 )

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 // watched is the raw connection. It records when bytes last arrived, and can write without waiting: it keeps the

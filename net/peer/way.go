@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Way is how the bytes of a connection reach the other peer. Above the TCP connection there is no difference: the side

@@ -4,8 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // WhoIsAt returns the member that proves its identity at an address. It returns fault.Unreachable if nothing answers

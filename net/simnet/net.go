@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/clock/agenda"
+	"dfs/net/clock/agenda"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

@@ -13,7 +13,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 	"dfs/net/peer/peertest"
 	"dfs/net/simnet"

@@ -3,7 +3,7 @@ package wire
 import (
 	"encoding/binary"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // The encoding of all sent and stored data: unsigned and zig-zag varints, byte strings with their length before them,

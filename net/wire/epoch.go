@@ -3,7 +3,7 @@ package wire
 import (
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // AppendEpoch appends an epoch.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"os"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Failed sends an error to the peer that asked. Kind, operation and detail arrive; causes arrive as text.

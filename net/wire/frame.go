@@ -6,8 +6,8 @@ import (
 	"hash/crc32"
 	"io"
 
-	"dfs/cluster/fault"
 	"dfs/net/bufpool"
+	"dfs/net/fault"
 )
 
 // A frame is one message on a stream: a header of fixed size, the fields, the payload. Numbers are big-endian.

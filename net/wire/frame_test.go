@@ -10,7 +10,7 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -1,6 +1,6 @@
 package wire
 
-import "dfs/cluster/fault"
+import "dfs/net/fault"
 
 // Limit is the maximum size of a message, in bytes.
 type Limit struct{ Fields, Payload int }

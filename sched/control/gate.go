@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Limits of the JSON protocol.

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 const (

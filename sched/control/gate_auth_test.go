@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
+	"dfs/net/cluster"
 )
 
 // door is a gate of a peer that has a certificate of a cluster.

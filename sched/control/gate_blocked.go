@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

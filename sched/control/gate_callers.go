@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

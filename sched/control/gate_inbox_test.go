@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // heardAll returns what an inbox reads from bytes, as JSON, and its last error.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link/linktest"
 )

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // refusal is the answer to a message that failed.

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // framed returns a message of the JSON protocol: a length, and as much of the text as is given.

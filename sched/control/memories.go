@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/osmodel/alloc"
 	"dfs/sched/plane"
 )

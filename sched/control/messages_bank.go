@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

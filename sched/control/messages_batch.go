@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // fileMessages reads and writes files of the drive.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/osmodel/alloc"
 	"dfs/sched/plane"
 )

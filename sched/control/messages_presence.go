@@ -6,7 +6,7 @@ import (
 	"maps"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/osmodel/kv"
 	"dfs/sched/assign"
 	"dfs/sched/plane"

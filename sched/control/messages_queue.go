@@ -3,7 +3,7 @@ package control
 import (
 	"context"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

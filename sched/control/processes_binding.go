@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/osmodel/proc"
 	"dfs/sched/plane"
 )

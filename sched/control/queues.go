@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

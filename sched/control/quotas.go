@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
 )

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
 	"dfs/sched/worker"

@@ -3,7 +3,7 @@ package control
 import (
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link/linktest"
 )

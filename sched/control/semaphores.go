@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 	"dfs/sched/plane"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 	"dfs/sched/plane"
 )
 

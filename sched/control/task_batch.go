@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

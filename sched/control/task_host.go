@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/osmodel/kv"
 	"dfs/sched/plane"
 	"dfs/sched/worker"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
 	"dfs/sched/worker"

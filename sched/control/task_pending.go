@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/osmodel/proc"
 	"dfs/sched/plane"
 )

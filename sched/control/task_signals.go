@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/osmodel/proc"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strconv"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
 	"dfs/sched/worker"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
 )

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/sched/plane/link"
 )
 

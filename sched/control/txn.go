@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/osmodel/kv"
 	"dfs/sched/plane"
 )

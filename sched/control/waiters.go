@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 	"dfs/sched/plane"
 )
 

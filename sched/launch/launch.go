@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/net/bytetext"
+	"dfs/net/fault"
 	"dfs/sched/control"
 	"dfs/sched/plane"
 	"dfs/sched/runner"

@@ -3,7 +3,7 @@ package plane
 import (
 	"slices"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 	"dfs/osmodel/alloc"
 )

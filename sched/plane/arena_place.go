@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/fault"
 	"dfs/net/wire"
 	"dfs/osmodel/alloc"
 )

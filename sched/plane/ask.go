@@ -1,7 +1,7 @@
 package plane
 
 import (
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 	"dfs/osmodel/kv"
 )

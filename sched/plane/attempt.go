@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 	"dfs/osmodel/banker"
 )

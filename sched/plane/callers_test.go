@@ -3,7 +3,7 @@ package plane
 import (
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/osmodel/proc"
 )
 

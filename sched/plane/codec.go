@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/net/fault"
 	"dfs/net/wire"
 	"dfs/osmodel/kv"
 )

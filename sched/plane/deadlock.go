@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/osmodel/banker"
 	"dfs/osmodel/waitfor"
 )

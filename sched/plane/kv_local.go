@@ -4,7 +4,7 @@ import (
 	"errors"
 	"sync"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/osmodel/kv"
 )
 

@@ -5,7 +5,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/osmodel/kv"
 )
 

@@ -14,12 +14,12 @@ import (
 
 	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
-	"dfs/cluster/testenv"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/simnet"
+	"dfs/net/testenv"
 	"dfs/sched/plane"
 	"dfs/sched/plane/linear"
 )

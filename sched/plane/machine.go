@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -35,9 +35,9 @@ import (
 	"log/slog"
 	"strconv"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

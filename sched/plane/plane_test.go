@@ -8,11 +8,11 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
-	"dfs/cluster/testenv"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 	"dfs/osmodel/banker"
 	"dfs/osmodel/kv"
 )

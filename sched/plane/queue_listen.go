@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

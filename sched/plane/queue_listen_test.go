@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func (w *world) deadlock() Deadlock {

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

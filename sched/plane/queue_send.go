@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

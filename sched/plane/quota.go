@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

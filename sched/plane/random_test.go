@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 	"dfs/osmodel/kv"
 )
 

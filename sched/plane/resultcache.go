@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -3,8 +3,8 @@ package plane
 import (
 	"slices"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // nobody is the user and the group that root of a machine without the role admin becomes.

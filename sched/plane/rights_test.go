@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 func submits(as *Identity) *Submit {

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -3,8 +3,8 @@ package plane
 import (
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -1,8 +1,8 @@
 package plane
 
 import (
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

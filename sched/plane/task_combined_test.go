@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // The ends of many attempts in one op have the effect of one op each.

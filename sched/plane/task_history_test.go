@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // The whole history can be read page by page.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // In random histories with dying peers, no task is lost or ends twice, no late attempt publishes a result, and all

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // program returns a task that any peer can run.

@@ -3,7 +3,7 @@ package plane
 import (
 	"encoding/binary"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/osmodel/kv"
 )
 

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/osmodel/kv"
 )
 

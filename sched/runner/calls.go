@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/runner/protocol"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/runner/jail"
 	"dfs/sched/runner/protocol"
 )

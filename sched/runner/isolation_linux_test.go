@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // The owner of a task's directory could put a link there to see or change more than his own files.

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/net/bytetext"
+	"dfs/net/fault"
 	"dfs/sched/runner/files"
 	"dfs/sched/runner/jail"
 	"dfs/sched/runner/protocol"

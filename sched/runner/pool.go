@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 // Limits of idle workers. A worker keeps the memory of its programs, so it is not kept for long.

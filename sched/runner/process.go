@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // Process is an attempt after Start. Safe for concurrent use.

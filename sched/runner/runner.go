@@ -10,7 +10,7 @@ import (
 	"slices"
 	"sync"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/runner/child"
 	"dfs/sched/runner/jail"
 	"dfs/sched/runner/prereq"

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 func TestMain(m *testing.M) {

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // openTerminal opens a terminal. Ours is its keyboard and screen; the program gets theirs.

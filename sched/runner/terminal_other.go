@@ -5,7 +5,7 @@ package runner
 import (
 	"os"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 var errTerminal = fault.New("terminal", fault.Unsupported, "only peers on Linux have terminals for tasks")

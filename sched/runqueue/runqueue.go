@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/osmodel/cpu/discipline"
 )
 

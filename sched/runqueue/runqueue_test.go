@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 	"dfs/osmodel/cpu"
 	"dfs/osmodel/cpu/discipline"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/crypt"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

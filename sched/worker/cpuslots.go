@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 	"dfs/osmodel/cpu/discipline"
 	"dfs/sched/plane"
 	"dfs/sched/runqueue"

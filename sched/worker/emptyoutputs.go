@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // emptyOutputsMax is the number of attempts without output that a peer remembers.

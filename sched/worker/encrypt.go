@@ -14,8 +14,8 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/sched/plane/link"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/machine"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/sched/assign"
 	"dfs/sched/plane"
 )

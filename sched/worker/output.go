@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"dfs/blockstore/crypt"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // The streams of an attempt.

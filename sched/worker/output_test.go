@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func openOutputs(t *testing.T, dir string) *Worker {

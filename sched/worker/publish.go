@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

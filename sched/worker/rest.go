@@ -3,7 +3,7 @@ package worker
 import (
 	"context"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 // restAfter is the number of reports without tasks after which the work loop sleeps. The last of them has the current

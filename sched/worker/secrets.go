@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"dfs/blockstore/crypt"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/net/bytetext"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

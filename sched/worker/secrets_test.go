@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 	"dfs/sched/plane"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A part that is sent again because its answer was lost is read once. A slow reader makes its sender wait.

@@ -28,8 +28,8 @@ import (
 	"time"
 
 	"dfs/blockstore/crypt"
-	"dfs/cluster/clock"
 	"dfs/cluster/machine"
+	"dfs/net/clock"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func ok(t *testing.T, err error) {

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Sector is the unit that a loss of power leaves whole: each sector is old or new.

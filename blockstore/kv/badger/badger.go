@@ -33,7 +33,7 @@ import (
 	"dfs/blockstore/dirlock"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Options of a store. The zero value works.

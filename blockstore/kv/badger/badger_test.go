@@ -13,8 +13,8 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/kvtest"
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // on makes a store treat its directory as one that lies on boot b.

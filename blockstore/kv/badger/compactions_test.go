@@ -12,7 +12,7 @@ import (
 
 	bdg "github.com/dgraph-io/badger/v4"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A compaction that cannot create its table makes the store corrupt, for good. One that can does not.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Copy copies the stopped store in from into the new directory to, where it can be opened. Badger cannot open a

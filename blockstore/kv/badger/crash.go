@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // bootFile is the path of BOOT. The file exists while the store is open and holds the boot it was opened on; it is

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // image is the content of a store's files by their relative paths, without the zeros at the end of large files.

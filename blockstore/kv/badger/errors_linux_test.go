@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // limited runs fn under a limit of the process.

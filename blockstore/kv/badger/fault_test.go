@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // On a nearly full disk a commit fails and changes nothing. Once space is free it succeeds.

@@ -7,7 +7,7 @@ import (
 	bdg "github.com/dgraph-io/badger/v4"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 var _ kv.Flusher = (*Store)(nil)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Versions committed before a flush survive a power cut, however small they are. Commits go on meanwhile.

@@ -9,7 +9,7 @@ import (
 
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // change commits a version that sets some keys and deletes others.

@@ -15,7 +15,7 @@ import (
 	"github.com/dgraph-io/badger/v4/pb"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A badger database is encrypted from its first file or never. So an old store is copied into an encrypted generation.

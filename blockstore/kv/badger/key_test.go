@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 var encrypting = Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }, Boot: onBoot("one")}

@@ -15,7 +15,7 @@ import (
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Gap is a range of keys, both ends included, that a damaged table has lost. A key in it may be absent or have an old

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // After Patch, every key outside the gaps has its value. One flipped bit leaves no gap.

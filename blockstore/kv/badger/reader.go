@@ -7,7 +7,7 @@ import (
 	bdg "github.com/dgraph-io/badger/v4"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Keys in badger are 'k' and the caller's key. Every commit also writes markKey, which has no value: it lets a

@@ -6,7 +6,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/tree"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // txn reads the newest version overlaid with the transaction's own writes. They are kept in a tree, because badger

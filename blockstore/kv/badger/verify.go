@@ -19,7 +19,7 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 	"golang.org/x/sync/errgroup"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Verify reads every table from disk and checks its sums; scrub calls it. After fault.Corrupt the store should be

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Call names a call of a store that can fail.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Reopener is a store that can be closed and opened again with its contents. Reopen closes the receiver. The open

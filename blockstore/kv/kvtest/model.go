@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // model is the simplest possible store: a whole map for each version.

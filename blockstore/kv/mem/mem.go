@@ -13,7 +13,7 @@ import (
 
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/tree"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Store is a kv.Store in memory. The zero value is empty and ready.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // scanner is a Scanner over a tree. A scan that reaches the end returns err.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 func contents(t Tree, from string) (out []string) {

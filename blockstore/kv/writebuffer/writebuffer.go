@@ -18,7 +18,7 @@ import (
 
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/tree"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Options of a Store. The zero value works.

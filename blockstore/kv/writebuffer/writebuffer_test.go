@@ -10,7 +10,7 @@ import (
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/kvtest"
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // reopening is a kvtest.Reopener.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Fake is a Node with one file, /a.txt, and a status that tests set. It is safe for concurrent use.

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/crypto/argon2"
 	"golang.org/x/crypto/chacha20poly1305"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Key encrypts files. The zero Key stands for files that are not encrypted. Formatting does not reveal it; conversion

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 var cheap = Cost{Passes: 1, KiB: 8, Threads: 1}

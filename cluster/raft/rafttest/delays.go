@@ -3,8 +3,8 @@ package rafttest
 import (
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/lease"
+	"dfs/net/cluster"
 	"dfs/net/latency"
 )
 

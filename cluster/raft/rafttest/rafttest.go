@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"dfs/blockstore/disk/disktest"
-	"dfs/cluster"
-	"dfs/cluster/clock/agenda"
 	"dfs/cluster/raft"
+	"dfs/net/clock/agenda"
+	"dfs/net/cluster"
 	"dfs/net/simnet"
 )
 

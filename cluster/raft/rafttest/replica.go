@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"dfs/blockstore/disk/disktest"
-	"dfs/cluster"
 	"dfs/cluster/lease"
 	"dfs/cluster/raft"
 	"dfs/cluster/raft/wal"
+	"dfs/net/cluster"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )

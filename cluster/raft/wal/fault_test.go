@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/disk/disktest"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // script saves batches of five entries, replaces some, compacts and resets, until a call fails. It returns the

@@ -6,7 +6,7 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Save makes batches durable, in order. On return all of them are on disk, except for lazy ones after the last

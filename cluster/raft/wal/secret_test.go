@@ -9,7 +9,7 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/disk/disktest"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A log that began plain goes on encrypted. Then its new data is on the disk only in encrypted form, and a salvage

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 // Log applies the proposals of one session directly to a machine, in the order of the calls.

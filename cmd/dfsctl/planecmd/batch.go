@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/control"
 )
 

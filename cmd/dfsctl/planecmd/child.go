@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 // commandAfter wants n arguments, and allows a command after --.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 	"dfs/osmodel/alloc"
 	"dfs/osmodel/draw"
 	"dfs/sched/control"

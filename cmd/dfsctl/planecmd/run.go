@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"dfs/cluster/clock"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
 	"dfs/sched/control"
 )
 

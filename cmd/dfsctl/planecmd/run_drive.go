@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 	"dfs/sched/control"
 )
 

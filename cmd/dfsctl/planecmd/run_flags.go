@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 	"dfs/sched/control"
 	"dfs/sched/plane"
 )

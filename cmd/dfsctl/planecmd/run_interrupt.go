@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/sched/control"
 )
 

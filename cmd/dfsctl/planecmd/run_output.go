@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 	"dfs/sched/control"
 	"dfs/sched/worker"
 )

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/fault"
 	"dfs/cmd/dfsctl/simcmd"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 	"dfs/osmodel/cpu"
 	"dfs/osmodel/cpu/discipline"
 	"dfs/sched/control"

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault/oserr"
 )
 
 // copyStep limits the bytes between two looks at the context.

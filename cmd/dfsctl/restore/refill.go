@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault/oserr"
 )
 
 // site is a present directory that stays in its place and gets the earlier entries. Each site has its own private

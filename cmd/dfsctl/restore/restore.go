@@ -17,9 +17,9 @@ import (
 	"strings"
 	"syscall"
 
-	"dfs/cluster"
-	"dfs/cluster/fault/oserr"
 	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+	"dfs/net/fault/oserr"
 )
 
 const (

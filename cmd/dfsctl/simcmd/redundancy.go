@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/absence"
 	"dfs/cluster/redundancy"
 	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
 	"dfs/osmodel/trace"
 )
 

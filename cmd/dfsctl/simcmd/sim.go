@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 	"dfs/osmodel/draw"
 	"dfs/osmodel/exercises"
 	"dfs/osmodel/trace"

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 const bareMax = 1 << 16

@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cmd/internal/certificate"
+	"dfs/net/fault"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"os"
 	"syscall"
 
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault/oserr"
 )
 
 // refusal is an error with its own status.

@@ -7,7 +7,7 @@ import (
 	"path"
 	"syscall"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // open opens a file or a folder. O_NONBLOCK keeps a pipe from blocking the call.

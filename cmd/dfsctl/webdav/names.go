@@ -10,8 +10,8 @@ import (
 	"strings"
 	"sync"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 )
 
 const pathMax = 4095

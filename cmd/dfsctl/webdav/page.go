@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
 )
 
 const onePage = 1000

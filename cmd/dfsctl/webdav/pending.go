@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // pending records the staged names in the drive, as one local file for each. If the server or the daemon dies, sweep

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault/oserr"
 )
 
 // syncDir makes the changes of names in a folder durable.

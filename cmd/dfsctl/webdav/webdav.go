@@ -18,8 +18,8 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/net/localrpc"
 )
 

@@ -22,7 +22,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 const password = "correct horse"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 const (

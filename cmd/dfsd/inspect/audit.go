@@ -10,9 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
 	"dfs/cluster/roster"
@@ -20,6 +18,8 @@ import (
 	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 )
 
 const (

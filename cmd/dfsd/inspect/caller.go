@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 const mayList = acl.MayRead | acl.MaySearch

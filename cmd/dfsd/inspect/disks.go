@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"dfs/blockstore/disks"
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -7,13 +7,13 @@ import (
 
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/roster"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/upkeep"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Durable implements admin.Node.

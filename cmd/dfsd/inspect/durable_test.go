@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/fs/extent"
+	"dfs/net/cluster"
 )
 
 func TestWhyAnExtentIsUnsafe(t *testing.T) {

@@ -7,9 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
 	"dfs/cluster/member"
@@ -17,6 +15,8 @@ import (
 	"dfs/cluster/state"
 	"dfs/fs/drive"
 	"dfs/fs/rewrite"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 const (

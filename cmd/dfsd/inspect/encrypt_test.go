@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 )
 
 // A peer counts as finished only when it has said so, or has run for a day after the files were encrypted.

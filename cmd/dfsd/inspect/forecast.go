@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"dfs/blockstore"
-	"dfs/cluster"
 	"dfs/cluster/roster"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // exposure says which data cannot be read now, and which would follow with the next failure.

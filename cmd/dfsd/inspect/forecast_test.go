@@ -3,8 +3,8 @@ package inspect
 import (
 	"testing"
 
-	"dfs/cluster"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 func TestTheCostOfTheNextFailure(t *testing.T) {

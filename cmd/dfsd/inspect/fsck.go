@@ -7,11 +7,11 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/upkeep"
+	"dfs/net/cluster"
 )
 
 // fsck is one walk over files.

@@ -9,12 +9,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
 	"dfs/fs/trash"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 var _ admin.Striper = (*Inspector)(nil)

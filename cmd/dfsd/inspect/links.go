@@ -3,9 +3,9 @@ package inspect
 import (
 	"cmp"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/roster"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 )
 

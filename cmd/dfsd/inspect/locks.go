@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // reservationLooks is how often a mount is asked for the locks that it granted itself.

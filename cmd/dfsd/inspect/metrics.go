@@ -6,9 +6,9 @@ import (
 	"syscall"
 
 	"dfs/blockstore"
-	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/fs/mount"
+	"dfs/net/cluster"
 	"dfs/net/latency"
 )
 

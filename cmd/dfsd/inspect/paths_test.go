@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
+	"dfs/net/fault"
 )
 
 func TestWalk(t *testing.T) {

@@ -11,11 +11,11 @@ import (
 
 	"dfs/blockstore/cache"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/pin"
+	"dfs/net/fault"
 )
 
 // Pinner answers the requests about the cache and its pins.

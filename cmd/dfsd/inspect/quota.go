@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 var _ admin.QuotaKeeper = (*Inspector)(nil)

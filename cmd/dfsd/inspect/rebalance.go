@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/balance"
-	"dfs/cluster/fault"
 	"dfs/fs/drive"
 	"dfs/fs/rewrite"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // Balancer answers requests about balancing.

@@ -11,9 +11,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 var _ admin.Looker = (*Inspector)(nil)

@@ -10,15 +10,15 @@ import (
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/acl"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // tree is a drive that a test fills.

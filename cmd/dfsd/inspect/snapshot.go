@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/snapshot"
+	"dfs/net/fault"
 )
 
 // Snapshotter answers requests about snapshots. This file has those that change something.

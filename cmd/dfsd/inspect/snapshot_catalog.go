@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/snapshot"
+	"dfs/net/fault"
 )
 
 // catalog finds snapshots by paths and names, in one state and for one user. A user sees a snapshot if the mount would

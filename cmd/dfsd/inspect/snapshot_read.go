@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/snapshot"
+	"dfs/net/fault"
 )
 
 // diffPage limits the bytes of one page of differences. Each counts as its path and diffEntry.

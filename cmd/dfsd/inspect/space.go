@@ -2,9 +2,9 @@ package inspect
 
 import (
 	"dfs/blockstore"
-	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // spaceStatus returns the space of the drive in bytes of files, or nil while the state cannot be read.

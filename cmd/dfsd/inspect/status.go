@@ -10,7 +10,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/pool"
-	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
 	"dfs/cluster/datadir"
@@ -24,6 +23,7 @@ import (
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
 	"dfs/fs/upkeep"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 )
 

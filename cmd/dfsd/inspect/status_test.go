@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
+	"dfs/net/cluster"
 )
 
 func pid(n byte) cluster.PeerID { return cluster.PeerID{n} }

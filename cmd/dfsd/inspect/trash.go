@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 var _ admin.Trasher = (*Inspector)(nil)

@@ -12,12 +12,12 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

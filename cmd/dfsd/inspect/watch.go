@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/level"
 	"dfs/cluster/statelog"
 	"dfs/fs/meta"
 	"dfs/fs/watch"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

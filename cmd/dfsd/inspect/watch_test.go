@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // The path that a snapshot has recorded leads back to the first link here.

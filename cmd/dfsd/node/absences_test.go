@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/absence"
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/cluster/stage"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // impatient makes a peer restore copies after a second of absence.

@@ -9,9 +9,7 @@ import (
 	"time"
 
 	"dfs/blockstore/segment"
-	"dfs/cluster/clock"
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
 	"dfs/cluster/member"
@@ -20,6 +18,8 @@ import (
 	"dfs/cluster/statelog"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // arrival announces this daemon to the cluster, and creates the cluster first if this peer is to.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A copy of a data directory does not start while the original runs, and does not disturb it. Once the original has

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A data directory with a missing or foreign part is refused. The error names both owners and a next step. Nothing is

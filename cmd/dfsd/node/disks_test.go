@@ -11,7 +11,7 @@ import (
 
 	"dfs/blockstore/disks"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A peer awaits a missing disk, and the other peer names it. The disk cannot be given up while it has the last copies

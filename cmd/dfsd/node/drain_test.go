@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 func TestADrainedPeerIsEmptied(t *testing.T) {

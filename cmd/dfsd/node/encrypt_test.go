@@ -9,10 +9,10 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/upkeep"
+	"dfs/net/cluster"
 )
 
 // writePlain makes a file that is not encrypted, as clusters without a data key have them.

@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
 	"dfs/cluster/level"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {

@@ -17,14 +17,14 @@ import (
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/disks"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
-	"dfs/cluster/testenv"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/trash"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 const gateBlocks = 512 // of each file

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"os"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/roster"
 	"dfs/net/addr"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 )
 

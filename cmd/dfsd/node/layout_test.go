@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // converted converts a directory, and returns when that has ended.

@@ -6,14 +6,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
 	"dfs/cluster/job"
 	"dfs/cluster/member"
 	"dfs/cluster/stage"
 	"dfs/fs/drive"
 	"dfs/fs/drive/message"
 	"dfs/fs/repair"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 )
 
 // leadership is the leader's work for all peers, with its memory while it leads.

@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cmd/dfsd/inspect"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // Locks hold in the whole cluster: one peer's lock keeps the other out, both peers list it, and it is free once its

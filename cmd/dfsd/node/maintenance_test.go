@@ -10,8 +10,8 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/striping"
+	"dfs/net/fault"
 )
 
 func TestAPeerInMaintenanceGetsNoNewExtents(t *testing.T) {

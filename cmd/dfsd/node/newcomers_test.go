@@ -8,8 +8,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/net/fault"
 )
 
 // A peer returns while the leader is a peer that it does not know.

@@ -15,9 +15,9 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // live is a Node that runs without a mount.

@@ -9,9 +9,9 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 func noStore(c *Config) { c.NoStore = true }

@@ -8,8 +8,6 @@ import (
 	"os"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/gossip"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
@@ -28,6 +26,8 @@ import (
 	"dfs/fs/rewrite"
 	"dfs/fs/upkeep"
 	"dfs/fs/vfs"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 

@@ -10,11 +10,11 @@ import (
 	"dfs/blockstore/pool"
 	"dfs/blockstore/remote"
 	"dfs/blockstore/segment"
-	"dfs/cluster"
 	"dfs/cluster/absence"
 	"dfs/cluster/datadir"
 	"dfs/cluster/roster"
 	"dfs/fs/rewrite"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 	"dfs/osmodel/kv"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A peer that joins gets its share by itself, unless somebody has stopped that; all stays readable.

@@ -5,14 +5,14 @@ import (
 	"slices"
 
 	"dfs/blockstore/kv/badger"
-	"dfs/cluster"
 	"dfs/cluster/checkpoint"
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // unusableState is the error of a state that is provably damaged, is empty, or is older than the log's first entry.

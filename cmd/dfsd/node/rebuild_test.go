@@ -15,8 +15,8 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/cluster/checkpoint"
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 func shortLog(c *Config) { c.LogKeep = 5 }

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
-	"dfs/cluster"
 	"dfs/cluster/roster"
+	"dfs/net/cluster"
 )
 
 // secrecy returns how this peer's disk is protected.

@@ -9,12 +9,12 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/remote"
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // joins lets one more peer in, with a role.

@@ -5,12 +5,12 @@ import (
 	"errors"
 
 	"dfs/cluster/datadir"
-	"dfs/cluster/fault"
 	"dfs/cluster/member"
 	"dfs/cluster/recovery"
 	"dfs/cluster/stage"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
+	"dfs/net/fault"
 )
 
 // Run runs the peer until ctx ends or it cannot go on. When it returns, dirty bytes are flushed (or reported as lost),

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
+	"dfs/net/fault"
 )
 
 // A peer was killed while its clock was an hour ahead. It starts again with the right time.

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cmd/dfsd/inspect"
+	"dfs/net/fault"
 )
 
 // Every peer lists the programs that have a file open (none here, because these peers have no mounts). Each peer has

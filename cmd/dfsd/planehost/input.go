@@ -3,8 +3,8 @@ package planehost
 import (
 	"context"
 
-	"dfs/cluster"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 	"dfs/sched/plane"
 )
 

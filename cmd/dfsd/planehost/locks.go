@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 	"dfs/sched/plane"
 )
 

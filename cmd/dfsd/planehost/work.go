@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/gossip"
 	"dfs/cluster/roster"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/wire"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"

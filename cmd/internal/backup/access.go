@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 const passwordMax = 4096 // bytes

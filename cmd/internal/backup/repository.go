@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cluster/mountinfo"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 // Repository is the place of a repository as restic writes it: an absolute path, or SCHEME:ADDRESS. It has no secret.

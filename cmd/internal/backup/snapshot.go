@@ -11,10 +11,10 @@ import (
 	"syscall"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/meta"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // snapshot is the snapshot that a run copies.

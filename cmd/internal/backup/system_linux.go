@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 // checkOwner refuses the peer of another user, also for root. That peer supplies the program and the variables of a

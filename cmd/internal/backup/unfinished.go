@@ -11,9 +11,9 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 // A run that is killed, or whose peer dies, cannot report its failure. So each run leaves a mark on the disk until it

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // New makes a key and a certificate for these names and addresses. The first one is its title.

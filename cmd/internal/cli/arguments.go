@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // nameArguments makes c and all commands below it say which argument is missing, or one too many.

@@ -3,7 +3,7 @@ package cli
 import (
 	"strings"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // setCache refuses a size below 1 MiB, because its unit was probably forgotten.

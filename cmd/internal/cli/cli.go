@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Exit codes.

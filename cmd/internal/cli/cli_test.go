@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func TestExitCodes(t *testing.T) {

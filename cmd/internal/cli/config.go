@@ -23,11 +23,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/trash"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // Config is the resolved configuration of one peer. It travels as JSON from `dfsd up` to the daemon it starts.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // place gives the test its own home directory, and returns a data directory in it.

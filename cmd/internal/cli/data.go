@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/identity"
+	"dfs/net/fault"
 )
 
 // Existing returns path, or the nearest directory above it that exists.

@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func TestCheckFresh(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // ParseDisk reads DIR or DIR:SIZE. A relative DIR lies in base, or in the current directory if base is "".

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func TestDriveLettersOfDisks(t *testing.T) {

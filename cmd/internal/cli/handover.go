@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/admin"
-	"dfs/cluster/clock"
+	"dfs/net/clock"
+	"dfs/net/cluster"
 )
 
 const progressEvery = 3 * time.Second // time between two lines of WithProgress

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // Lock is held by one process at a time and released when that process ends for any reason. The file contains the

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // ManualName is a hidden command of every program. It prints all commands, flags and exit codes as JSON.

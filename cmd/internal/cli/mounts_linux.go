@@ -10,10 +10,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/mountinfo"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
+	"dfs/net/fault"
 )
 
 // Mounts lists our mounts on this machine, in this process's mount namespace.

@@ -2,7 +2,7 @@
 
 package cli
 
-import "dfs/cluster/fault"
+import "dfs/net/fault"
 
 // Mounts lists our mounts on this machine. Only Linux has a table to read.
 func Mounts() ([]Mount, error) { return nil, nil }

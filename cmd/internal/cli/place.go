@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // DataDir returns the user's default data directory.

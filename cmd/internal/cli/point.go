@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"dfs/cluster/fault"
 	"dfs/fs/mount"
+	"dfs/net/fault"
 )
 
 const otherMount = "choose another --mount, such as ~/dfs"

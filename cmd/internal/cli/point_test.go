@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // No advice moves the data directory, the home directory or a directory that was never a mount point.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // ExistingData is ResolveData for commands that need an existing peer. If the user has named none and has none, it

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 var sizeUnits = map[string]float64{

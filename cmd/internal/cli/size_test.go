@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func TestSizes(t *testing.T) {

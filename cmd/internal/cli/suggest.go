@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // unknown returns the error for a word that is none of c's commands. Its next step is the command that the user has

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault/oserr"
 )
 
 // refusal is a request that cannot be right. Its text is for the user.

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 //go:embed page

@@ -21,7 +21,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // echo is a command that says what it was asked.

@@ -16,9 +16,9 @@ import (
 	"strings"
 	"syscall"
 
-	"dfs/cluster"
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // drive opens the mounted drive. No name leads out of it, also not by way of links.

@@ -14,7 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 // shown lists the documents that a view can watch, with the command that prints each.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 // MachineUnits is the directory of the administrator's units. It is a variable for tests.

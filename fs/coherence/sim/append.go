@@ -7,10 +7,10 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster"
 	"dfs/fs/coherence"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // One file is open on every mount, and all mounts append to it. Its records are numbered and one block long. Their

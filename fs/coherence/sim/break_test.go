@@ -3,7 +3,7 @@ package sim
 import (
 	"testing"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // breaks are the rules that can be switched off, and the histories in which that shows. Some show only once in 150 to

@@ -3,7 +3,7 @@ package sim
 import (
 	"testing"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // TestSimOfACrowd runs histories in which a hundred mounts have leases, or rest.

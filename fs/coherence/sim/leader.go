@@ -3,9 +3,9 @@ package sim
 import (
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/lease"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // The log is idealised. An entry that a leader with a majority has appended is committed after a while, in order, and

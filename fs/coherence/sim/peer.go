@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/lease"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // peer is one machine: a replica that follows the log, its side of the lease, and, if it has a mount, the daemon behind

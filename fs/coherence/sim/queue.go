@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"dfs/cluster/clock/agenda"
+	"dfs/net/clock/agenda"
 )
 
 // queue is virtual time: ordered events, and processes that sleep and wait. Only one process runs at a time, and all

@@ -3,7 +3,7 @@ package sim
 import (
 	"testing"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // TestSimWithRests runs histories in which mounts rest and wake. No promise may be broken.

@@ -38,7 +38,7 @@ import (
 	"fmt"
 	"time"
 
-	"dfs/cluster"
+	"dfs/net/cluster"
 )
 
 // Break names a rule that is switched off.

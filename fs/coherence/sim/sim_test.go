@@ -4,7 +4,7 @@ import (
 	"flag"
 	"testing"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/crypt"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // A journal begins to encrypt while it is written. It then shows no new names, and only its own key opens it.

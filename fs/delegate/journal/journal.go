@@ -37,8 +37,8 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 const (

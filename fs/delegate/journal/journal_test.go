@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // on makes a journal believe that its directory lies on boot b.

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster/fault"
 	"dfs/cluster/state"
 	"dfs/cluster/state/statetest"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // LocalOptions are the options of a Local. The zero value is a drive with one invented member, owned by root.

@@ -13,8 +13,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/clock"
 	"dfs/fs/meta"
+	"dfs/net/clock"
 )
 
 // A request may wait for minutes while this peer is cut off, and even a killed program waits for the reply. So the

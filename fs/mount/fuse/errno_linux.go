@@ -5,7 +5,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // errnos maps kinds of failures to the error number that a program gets. All other kinds are EIO.

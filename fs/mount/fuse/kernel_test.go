@@ -18,13 +18,13 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // TestErrno checks the whole table. Kinds without an entry are EIO.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
+	"dfs/net/fault"
 )
 
 // This file lets the kernel cache listings. coherence.Listings has the rules.

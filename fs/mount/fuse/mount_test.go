@@ -10,12 +10,12 @@ import (
 	"path/filepath"
 	"testing"
 
-	"dfs/cluster/testenv"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/mount/guard"
 	"dfs/fs/vfs"
+	"dfs/net/testenv"
 )
 
 // guardArg makes this program the guard of a mount.

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
@@ -20,6 +19,7 @@ import (
 	"dfs/fs/meta/metatest"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // unreleased is metadata that applies ops, but returns only after the caller's context has ended.

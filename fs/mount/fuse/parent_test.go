@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // parentModel is a directory with the kernel's cache of its attributes. Threads stat it and change names in it.

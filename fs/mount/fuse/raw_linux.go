@@ -9,11 +9,11 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // raw answers the kernel's requests. Its methods run concurrently. Each method gets a cancel channel, which closes when

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // crew plays the workers and the timer of a loop.

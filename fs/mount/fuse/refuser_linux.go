@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 // A daemon mounts the drive before it opens its data, which may take long after a power cut. Meanwhile requests wait in

@@ -14,12 +14,12 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/mount/guard"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // extraCaps are the capabilities that go-fuse does not request by itself.

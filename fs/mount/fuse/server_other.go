@@ -5,11 +5,11 @@ package fuse
 import (
 	"context"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // Server is one mount; this system has none.

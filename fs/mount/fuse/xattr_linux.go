@@ -6,8 +6,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // Extended attributes. The kernel has checked the permissions and the lengths of names and values. It asks for a file's

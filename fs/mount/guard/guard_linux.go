@@ -16,10 +16,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/mount"
+	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (

@@ -2,7 +2,7 @@
 
 package guard
 
-import "dfs/cluster/fault"
+import "dfs/net/fault"
 
 // Main returns an error: there are no guards on this system.
 func Main([]string) error {

@@ -16,9 +16,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/mount"
+	"dfs/net/fault"
 )
 
 // Descriptors of the guard process, after the usual three. The process uses these numbers and never makes an os.File of

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/clock"
 	"dfs/fs/mount"
+	"dfs/net/clock"
 )
 
 // strict is a connection that refuses to expire names after its end, as Linux 7 does. It records the guard's calls.

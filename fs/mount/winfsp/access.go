@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"errors"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // Accounts of Windows have no user ids on the drive. So one access list applies to all files, and an account on it acts

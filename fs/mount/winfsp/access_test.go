@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // integration/wine tries these options with a stand-in for WinFsp.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"strings"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // normalized returns the spelling under which the Windows kernel is to know a path.

@@ -1,6 +1,6 @@
 package winfsp
 
-import "dfs/cluster/fault"
+import "dfs/net/fault"
 
 // errno is an error number for each system. WinFsp needs the numbers of Microsoft's C library, which it converts to an
 // NTSTATUS (errno.i in its source); numbers that it does not know become "access denied". libfuse needs those of Linux.

@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 func TestNumbersOnLinux(t *testing.T) {

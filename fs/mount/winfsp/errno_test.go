@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // kinds returns all kinds of failures.

@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/mount"
+	"dfs/net/fault"
 )
 
 // The metrics of both systems count the same faults of the drive under the same names.

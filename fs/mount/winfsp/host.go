@@ -9,9 +9,9 @@ import (
 
 	"github.com/winfsp/cgofuse/fuse"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // host implements cgofuse's interface for a tree. Results are zero, or the negative number of an error.

@@ -14,11 +14,11 @@ import (
 	"github.com/winfsp/cgofuse/fuse"
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/fault"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // TestMain also runs the helper process of touch.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/fstest"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // Without WinFsp, Mount returns an error with a next step. cgofuse would panic.

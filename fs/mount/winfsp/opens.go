@@ -4,9 +4,9 @@ import (
 	"errors"
 	"slices"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // On Windows, programs delete and rename files and set their times through handles. WinFsp passes no handle then, only

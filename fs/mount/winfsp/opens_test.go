@@ -7,9 +7,9 @@ import (
 	"unicode/utf16"
 	"unsafe"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 func TestRequestsByPathFollowTheOpenFile(t *testing.T) {

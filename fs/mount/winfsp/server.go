@@ -11,11 +11,11 @@ import (
 
 	"github.com/winfsp/cgofuse/fuse"
 
-	"dfs/cluster/fault"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // Server is one mount.

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // tree answers requests by path from a vfs.FS, which works with inodes. It does not depend on cgofuse. Paths begin with

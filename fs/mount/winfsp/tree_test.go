@@ -7,10 +7,10 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/fault"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // forest is a tree with helpers that fail the test.

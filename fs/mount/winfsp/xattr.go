@@ -7,8 +7,8 @@ import (
 
 	"github.com/winfsp/cgofuse/fuse"
 
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // Extended attributes work on Linux only. Those of Windows have other names, and few programs use them. On Windows the

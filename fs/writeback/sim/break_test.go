@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 // The model notices each broken rule within a few seeds.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/fault"
 	"dfs/cluster/lease"
 	"dfs/cluster/raft"
 	"dfs/cluster/raft/rafttest"
@@ -14,6 +13,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 // daemon connects a mount to its raft.Core, as cmd/dfsd/node does. See Options.Raft.

@@ -4,13 +4,13 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cluster/raft/rafttest"
 	"dfs/cluster/state"
 	"dfs/cluster/state/statetest"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/cluster"
 )
 
 // With Options.Raft there are three peers. Each has a real raft.Core with its log and its lease, a real state.Machine,

@@ -6,13 +6,13 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/state/statetest"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/writeback"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 var (

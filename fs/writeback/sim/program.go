@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"dfs/blockstore"
-	"dfs/cluster/fault"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 // call is a running system call. It returns true when it has ended.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/cryptotest"
 
-	"dfs/cluster/testenv"
+	"dfs/net/testenv"
 )
 
 var (

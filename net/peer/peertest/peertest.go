@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )

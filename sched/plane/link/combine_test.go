@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
 	"dfs/sched/plane/link/linktest"

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/net/localrpc"
 	"dfs/sched/plane"
 )

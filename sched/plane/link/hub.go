@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"dfs/cluster/clock"
+	"dfs/net/clock"
 )
 
 const topicsMax = 1_000 // if more topics are pending for a follower, it gets nil, which means all

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"dfs/blockstore/crypt"
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/net/localrpc"
 )
 

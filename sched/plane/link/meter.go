@@ -3,8 +3,8 @@ package link
 import (
 	"time"
 
-	"dfs/cluster/clock"
 	"dfs/cluster/machine"
+	"dfs/net/clock"
 )
 
 // Meter measures the CPU load that does not come from tasks. The zero value works.

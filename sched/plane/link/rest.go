@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/clock"
 	"dfs/cluster/machine"
+	"dfs/net/clock"
 	"dfs/sched/plane"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"dfs/cluster/clock"
-	"dfs/cluster/fault"
+	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/net/localrpc"
 	"dfs/sched/plane"
 )

@@ -13,8 +13,8 @@ import (
 	"strconv"
 	"strings"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/mountinfo"
+	"dfs/net/fault"
 )
 
 // own is the name of the child for the processes of dfs itself.

@@ -12,8 +12,8 @@ import (
 	"path"
 	"strings"
 
-	"dfs/cluster/fault"
 	"dfs/net/bytetext"
+	"dfs/net/fault"
 )
 
 // Bind shows the directory Host of this machine to a program as Inside.

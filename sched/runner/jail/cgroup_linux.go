@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/fault"
 	"dfs/cluster/mountinfo"
+	"dfs/net/fault"
 	"dfs/sched/runner/cgroup"
 )
 

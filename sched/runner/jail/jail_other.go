@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/runner/prereq"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // job is a Job Object. Its processes, with all that they start, share its limits and end when its handle is closed.

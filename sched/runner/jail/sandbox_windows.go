@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 	"dfs/sched/runner/prereq"
 )
 

@@ -17,8 +17,8 @@ import (
 	"encoding/json"
 	"io"
 
-	"dfs/cluster/fault"
 	"dfs/net/bytetext"
+	"dfs/net/fault"
 	"dfs/sched/runner/files"
 	"dfs/sched/runner/jail"
 )

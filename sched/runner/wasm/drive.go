@@ -12,7 +12,7 @@ import (
 	"github.com/tetratelabs/wazero/experimental/sysfs"
 	"github.com/tetratelabs/wazero/sys"
 
-	"dfs/cluster/fault/oserr"
+	"dfs/net/fault/oserr"
 	"dfs/sched/runner/files"
 )
 

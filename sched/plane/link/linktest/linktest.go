@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster"
-	"dfs/cluster/fault"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
 )

@@ -19,7 +19,7 @@ import (
 	"sort"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // PeerID is the identity of one peer: the first 160 bits of the SHA-256 of its ed25519 public key. It stays the same

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // Epoch identifies the time between two recoveries of a cluster from a lost majority. The zero value is the time

@@ -1,6 +1,6 @@
 package cluster
 
-import "dfs/cluster/fault"
+import "dfs/net/fault"
 
 // Role decides what the machine of a member may do. The numbers are stored and sent: append only.
 type Role uint8

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/fault"
+	"dfs/net/fault"
 )
 
 // unitWords matches the units of a duration that people write as words.

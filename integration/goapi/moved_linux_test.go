@@ -1,0 +1,56 @@
+package goapi
+
+import (
+	"bytes"
+	"go/types"
+	"io/fs"
+	"os"
+	"path"
+	"strconv"
+	"testing"
+	"testing/fstest"
+
+	"dfs/integration/harness"
+)
+
+// moved has today's directories of packages that have left only aliases at their released paths.
+var moved = map[string]string{"cluster": "net/cluster", "cluster/fault": "net/fault"}
+
+// relocated returns the source of a release with today's import paths, because apidiff follows no alias into another
+// package.
+func relocated(t *testing.T, files fs.FS) fs.FS {
+	now := fstest.MapFS{}
+	must(t, fs.WalkDir(files, ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		text, err := fs.ReadFile(files, name)
+		for from, to := range moved {
+			text = bytes.ReplaceAll(text, []byte(strconv.Quote("dfs/"+from)), []byte(strconv.Quote("dfs/"+to)))
+		}
+		if to, ok := moved[path.Dir(name)]; ok {
+			name = path.Join(to, d.Name())
+		}
+		now[name] = &fstest.MapFile{Data: text}
+		return err
+	}))
+	return now
+}
+
+// The types and typed constants of the moved packages are still found at their released paths.
+func TestMovedTypesHaveAliases(t *testing.T) {
+	r := harness.Releases[len(harness.Releases)-1]
+	old, today := load(t, untar(t, r.Source(t))), load(t, os.DirFS("../.."))
+	for from, to := range moved {
+		was, aliases := old.checked["dfs/"+from].Scope(), today.checked["dfs/"+from].Scope()
+		for _, name := range was.Names() {
+			if _, named := was.Lookup(name).Type().(*types.Named); !named || !was.Lookup(name).Exported() {
+				continue
+			}
+			alias, target := aliases.Lookup(name), today.checked["dfs/"+to].Scope().Lookup(name)
+			if alias == nil || target == nil || !types.Identical(alias.Type(), target.Type()) {
+				t.Errorf("%s.%s is no alias of %s.%[2]s", from, name, to)
+			}
+		}
+	}
+}
