@@ -15,7 +15,8 @@ import (
 // While one of two peers is off, fsync succeeds, but nothing new is durable unless its layout asks for one copy.
 func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off", "--repair-after", "1s", "--repair-after-stop", "1s"}})
+	c := harness.Start(t, 2, harness.Options{
+		Args: []string{"--plane", "off", "--repair-after", "1s", "--repair-after-stop", "1s"}})
 	p, off := c.Peer(1), c.Peer(2)
 	must(t, os.Mkdir(p.Path("single"), 0o755))
 	ctlOK(t, p, "layout", "set", p.Path("single"), "copies=1")

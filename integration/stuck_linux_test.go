@@ -52,7 +52,8 @@ func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
 // Repair writes edited files and those of snapshots anew, and so needs the room of their old copies.
 func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off", "--capacity", "8M", "--repair-after", "1s"}})
+	c := harness.Start(t, 2, harness.Options{
+		Args: []string{"--plane", "off", "--capacity", "8M", "--repair-after", "1s"}})
 	p, disk := c.Peer(1), t.TempDir()
 	ctlOK(t, p, "disk", "add", disk+":64M")
 	ctlOK(t, c.Peer(2), "disk", "add", t.TempDir()+":64M")
