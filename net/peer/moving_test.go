@@ -6,10 +6,12 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/memnet"
 	"dfs/net/progress"
 	"dfs/net/wire"
 )
@@ -25,15 +27,20 @@ func (b *brake) Write(p []byte) (int, error) {
 }
 
 func TestCallsLastWhileBytesMove(t *testing.T) {
-	const limit = 2 * time.Second
-	large := blob{make([]byte, 1<<20)} // takes twice the limit
-	nets := newGroup(t, 2, func(_ int, o *Options) { o.Record, o.CallTimeout = &brake{}, limit })
-	nets[1].Serve(wire.KindBlock, wire.KindBlock,
-		func(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) { return large, nil })
-	run(t, nets...)
-	if err := nets[0].Call(t.Context(), nets[1].self, large, nil); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 2 * time.Second
+		large := blob{make([]byte, 1<<20)} // takes twice the limit
+		var network memnet.Network
+		nets := newGroup(t, 2, func(_ int, o *Options) {
+			o.Network, o.CallTimeout = network.Add(memnet.Link{Rate: 2e6}), limit
+		})
+		nets[1].Serve(wire.KindBlock, wire.KindBlock,
+			func(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) { return large, nil })
+		run(t, nets...)
+		if err := nets[0].Call(t.Context(), nets[1].self, large, nil); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestProgressOfAHandlerReachesItsCaller(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/memnet"
 	"dfs/net/porttest"
 )
 
@@ -52,7 +53,8 @@ func (i *testIdentity) Verify(chain []*x509.Certificate) (cluster.PeerID, error)
 	return cluster.IDOf(key), nil
 }
 
-// newGroup returns n Nets that listen on loopback and know each other's addresses. change adapts their options.
+// newGroup returns n Nets that listen on loopback and know each other's addresses. change adapts their options. On a
+// fake clock it must give each a memnet.Host.
 func newGroup(t testing.TB, n int, change func(i int, o *Options)) []*Net {
 	group := map[cluster.PeerID]bool{}
 	addrs := map[cluster.PeerID][]string{}
@@ -67,8 +69,14 @@ func newGroup(t testing.TB, n int, change func(i int, o *Options)) []*Net {
 		if change != nil {
 			change(i, &o)
 		}
+		var at string
+		if host, ok := o.Network.(*memnet.Host); ok {
+			at = host.FreeAddr()
+		} else {
+			at = porttest.Reserve(t)
+		}
 		net := New(o)
-		addr, err := net.Listen(porttest.Reserve(t))
+		addr, err := net.Listen(at)
 		if err != nil {
 			t.Fatal(err)
 		}

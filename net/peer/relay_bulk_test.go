@@ -5,9 +5,11 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/net/cluster"
+	"dfs/net/memnet"
 	"dfs/net/wire"
 )
 
@@ -30,8 +32,10 @@ func (*blockRequest) Decode([]byte) error    { return nil }
 func newTwoRelays(t *testing.T) *twoRelays {
 	r := &twoRelays{T: t, held: make(chan chan struct{}, 1)}
 	closed := closedOff(&r.all, func(_, to int) bool { return to < 2 && !r.full[to].Load() })
+	var network memnet.Network
 	r.all = newGroup(t, 4, func(i int, o *Options) {
 		closed(i, o)
+		o.Network = network.Add(memnet.Link{Delay: 100 * time.Microsecond})
 		o.Ping = 100 * time.Millisecond // each ping corrects the round-trip time a little
 	})
 	r.from, r.to = r.all[2], r.all[3]
@@ -100,66 +104,72 @@ func (r *twoRelays) settled() (all []*conn) {
 // A bulk connection takes the relay of the control connection, also if another one is faster, and follows it. The old
 // connection finishes its calls.
 func TestBulkConnectionsFollowTheirControlConnection(t *testing.T) {
-	r := newTwoRelays(t)
-	first := r.slowDown()
-	old := r.settled()
-	if old[0].by != first {
-		t.Fatal("the control connection has changed its relay")
-	}
-	release, answer := make(chan struct{}), make(chan error, 1)
-	r.held <- release
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	go func() { answer <- r.from.Call(ctx, r.to.self, &blockRequest{}, nil) }()
-	eventually(t, "the request arrives", func() bool { return len(r.held) == 0 })
+	synctest.Test(t, func(t *testing.T) {
+		r := newTwoRelays(t)
+		first := r.slowDown()
+		old := r.settled()
+		if old[0].by != first {
+			t.Fatal("the control connection has changed its relay")
+		}
+		release, answer := make(chan struct{}), make(chan error, 1)
+		r.held <- release
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		go func() { answer <- r.from.Call(ctx, r.to.self, &blockRequest{}, nil) }()
+		eventually(t, "the request arrives", func() bool { return len(r.held) == 0 })
 
-	r.changeRelay()
-	r.settled()
-	time.Sleep(5 * leaveCheck) // time for the old connection to close too early; no later step depends on it
-	close(release)
-	if err := <-answer; err != nil {
-		t.Errorf("the call on the old connection: %v", err)
-	}
-	for _, c := range old {
-		eventually(t, "the old bulk connection ends", func() bool { return c.ctx.Err() != nil })
-	}
+		r.changeRelay()
+		r.settled()
+		time.Sleep(5 * leaveCheck) // time for the old connection to close too early; no later step depends on it
+		close(release)
+		if err := <-answer; err != nil {
+			t.Errorf("the call on the old connection: %v", err)
+		}
+		for _, c := range old {
+			eventually(t, "the old bulk connection ends", func() bool { return c.ctx.Err() != nil })
+		}
+	})
 }
 
 // If the relay of the control connection takes no new connection, the bulk connection keeps the one that it got.
 func TestBulkConnectionByAnotherRelayIsKept(t *testing.T) {
-	r := newTwoRelays(t)
-	pinged := r.pinged()
-	relay := slices.IndexFunc(r.all, func(n *Net) bool { return n.self == pinged })
-	awaitLink(t, r.all[relay], r.from) // now it is also asked to dial back, and that request gets no answer
-	r.full[relay].Store(true)
-	bulk := &r.link.bulk[0]
-	var first *conn
-	eventually(t, "a bulk connection opens", func() bool {
-		first, _ = bulk.get(t.Context())
-		return first != nil
+	synctest.Test(t, func(t *testing.T) {
+		r := newTwoRelays(t)
+		pinged := r.pinged()
+		relay := slices.IndexFunc(r.all, func(n *Net) bool { return n.self == pinged })
+		awaitLink(t, r.all[relay], r.from) // now it is also asked to dial back, and that request gets no answer
+		r.full[relay].Store(true)
+		bulk := &r.link.bulk[0]
+		var first *conn
+		eventually(t, "a bulk connection opens", func() bool {
+			first, _ = bulk.get(t.Context())
+			return first != nil
+		})
+		if first.by == pinged {
+			t.Fatal("the closed relay took a connection")
+		}
+		if again, err := bulk.get(t.Context()); again != first {
+			t.Fatalf("the next call dialled anew: %v", err)
+		}
 	})
-	if first.by == pinged {
-		t.Fatal("the closed relay took a connection")
-	}
-	if again, err := bulk.get(t.Context()); again != first {
-		t.Fatalf("the next call dialled anew: %v", err)
-	}
 }
 
 func TestBulkConnectionStaysIfNoneCanReplaceIt(t *testing.T) {
-	r := newTwoRelays(t)
-	old := r.settled()[0]
-	r.changeRelay()
-	r.full[0].Store(true)
-	r.full[1].Store(true)
-	bulk := &r.link.bulk[0]
-	eventually(t, "the dial fails", func() bool {
-		if c, err := bulk.get(t.Context()); c != old {
-			t.Fatalf("the working connection was given up: %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		r := newTwoRelays(t)
+		old := r.settled()[0]
+		r.changeRelay()
+		r.full[0].Store(true)
+		r.full[1].Store(true)
+		bulk := &r.link.bulk[0]
+		eventually(t, "the dial fails", func() bool {
+			if c, err := bulk.get(t.Context()); c != old {
+				t.Fatalf("the working connection was given up: %v", err)
+			}
+			return bulk.peek() == old
+		})
+		if err := r.from.Call(t.Context(), r.to.self, &blockRequest{}, nil); err != nil {
+			t.Fatal(err)
 		}
-		return bulk.peek() == old
 	})
-	if err := r.from.Call(t.Context(), r.to.self, &blockRequest{}, nil); err != nil {
-		t.Fatal(err)
-	}
 }

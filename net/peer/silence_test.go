@@ -7,10 +7,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/memnet"
 	"dfs/net/wire"
 )
 
@@ -112,49 +114,52 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 
 // A peer whose handlers are all busy reads no frames, but must not count as dead.
 func TestBusyPeerIsNotDead(t *testing.T) {
-	nets := newGroup(t, 2, func(i int, o *Options) {
-		o.Handlers = 2
-		o.Ping = 10 * time.Millisecond
-		if i == 0 {
-			o.Silence = time.Second
-		}
-	})
-	release := make(chan struct{})
-	nets[1].Serve(wire.KindAdmin, wire.KindAdmin,
-		func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, b wire.Body) (wire.Message, error) {
-			if len(b.Fields) > 0 {
-				select {
-				case <-release:
-				case <-ctx.Done():
-					return nil, ctx.Err()
-				}
+	synctest.Test(t, func(t *testing.T) {
+		var network memnet.Network
+		nets := newGroup(t, 2, func(i int, o *Options) {
+			o.Network, o.Handlers = network.Add(memnet.Link{}), 2
+			o.Ping = 10 * time.Millisecond
+			if i == 0 {
+				o.Silence = time.Second
 			}
-			return nil, nil
 		})
-	run(t, nets...)
-	mustCall(t, nets[0], nets[1])
-	done := make(chan error, 6)
-	for range 6 {
-		go func() {
-			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-			defer cancel()
-			done <- nets[0].Call(ctx, nets[1].self, text("block"), nil)
-		}()
-	}
-	eventually(t, "the handlers are busy", func() bool { return serving(nets[1]) == 2 })
-	began := nets[0].clock()
-	eventually(t, "the link has outlived the longest silence", func() bool {
-		if n := serving(nets[1]); n != 2 {
-			t.Fatalf("%d handlers run, at most 2 may", n)
+		release := make(chan struct{})
+		nets[1].Serve(wire.KindAdmin, wire.KindAdmin,
+			func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, b wire.Body) (wire.Message, error) {
+				if len(b.Fields) > 0 {
+					select {
+					case <-release:
+					case <-ctx.Done():
+						return nil, ctx.Err()
+					}
+				}
+				return nil, nil
+			})
+		run(t, nets...)
+		mustCall(t, nets[0], nets[1])
+		done := make(chan error, 6)
+		for range 6 {
+			go func() {
+				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+				defer cancel()
+				done <- nets[0].Call(ctx, nets[1].self, text("block"), nil)
+			}()
 		}
-		return nets[0].clock()-began > int64(1100*time.Millisecond)
+		eventually(t, "the handlers are busy", func() bool { return serving(nets[1]) == 2 })
+		began := nets[0].clock()
+		eventually(t, "the link has outlived the longest silence", func() bool {
+			if n := serving(nets[1]); n != 2 {
+				t.Fatalf("%d handlers run, at most 2 may", n)
+			}
+			return nets[0].clock()-began > int64(1100*time.Millisecond)
+		})
+		close(release)
+		for range 6 {
+			if err := <-done; err != nil {
+				t.Error(err)
+			}
+		}
 	})
-	close(release)
-	for range 6 {
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	}
 }
 
 func TestRestartedPeerIsReachable(t *testing.T) {
