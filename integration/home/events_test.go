@@ -37,8 +37,8 @@ var events = []event{
 	{"all crash", twoMachines, allCrash},
 	{"a chmod before a replay", twoMachines, chmodBeforeReplay},
 	{"a machine joins", func(s *story) bool { return len(s.members) < 5 }, join},
-	{"a machine leaves", twoServers, leave},
-	{"a machine dies", twoServers, death},
+	{"a machine leaves", spareServer, leave},
+	{"a machine dies", spareServer, death},
 	{"an older copy", twoServers, olderCopy},
 	{"a disk dies", func(s *story) bool { return twoServers(s) && len(s.withSpareDisks()) > 0 }, diskDies},
 	{"a disk is removed", func(s *story) bool { return len(s.withSpareDisks()) > 0 }, diskIsRemoved},
@@ -54,6 +54,9 @@ func always(*story) bool        { return true }
 func twoMachines(s *story) bool { return len(s.members) > 1 }
 func twoServers(s *story) bool  { return len(s.servers()) > 1 }
 func furtherDisk(s *story) bool { return len(s.withDisks()) > 0 }
+
+// spareServer reports whether all layouts can be met with one server less. Stripes fall back to two copies.
+func spareServer(s *story) bool { return len(s.servers()) > 2 || twoServers(s) && !s.striped }
 
 // smallAndFast reports whether the drive can be filled at little cost.
 func smallAndFast(s *story) bool {
@@ -137,6 +140,7 @@ func mistake(s *story) {
 // stripes converts a folder while a machine fails.
 func stripes(s *story) {
 	f := s.fullestFolder()
+	s.striped = true
 	s.Logf("layout set %s ec=2+1, and layout convert", f.path)
 	ask(s.anyone(), func(ctx context.Context, n *node.Node) (admin.Conversion, error) {
 		if _, err := n.SetLayout(ctx, f.path, "ec=2+1"); err != nil {

@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"regexp"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -66,8 +67,11 @@ type daemonLog struct {
 	name string
 }
 
+// chatter matches the lines of gossip, and those with which peers repeat the events of others.
+var chatter = regexp.MustCompile(`^level=INFO msg=(gossip|event peer=)`)
+
 func (l daemonLog) Write(line []byte) (int, error) {
-	if !bytes.Contains(line, []byte("msg=event peer=")) { // every peer repeats the events of all others
+	if *debugLog || !chatter.Match(line) {
 		l.Logf("        %s| %s", l.name, bytes.TrimSpace(bytes.TrimPrefix(line, []byte("level="))))
 	}
 	return len(line), nil

@@ -25,6 +25,7 @@ type story struct {
 	album     *folder // belongs to none of them
 	counter   counter
 	scheduled []string     // snapshots that a schedule has taken
+	striped   bool         // a folder has a layout with parity
 	names     atomic.Int64 // given out so far
 	written   atomic.Int64 // bytes
 
