@@ -115,6 +115,9 @@ func TestRestoredVoterHasADifferentHistory(t *testing.T) {
 			other.Up()
 			for _, p := range c.Peers() {
 				awaitDifference(t, p, "recover")
+				if out, _ := p.Ctl("cluster", "recover"); !strings.Contains(out, "peer-1 was set back") {
+					t.Errorf("%s does not name the restored side: %s", p.Name(), out)
+				}
 				if err := os.WriteFile(p.Path("photo1"), []byte("changed"), 0o644); err == nil {
 					t.Errorf("%s accepts a change", p.Name())
 				}

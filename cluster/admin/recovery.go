@@ -37,6 +37,7 @@ type Recovery struct {
 	Begun   bool   `json:"begun"`          // the daemon ends now, and restarts the cluster
 
 	Different []string `json:"different,omitempty"` // names of the members with a different history
+	Restored  string   `json:"restored,omitempty"`  // name of the member that began the second history, if known
 }
 
 // Survivor is another member that answers.

@@ -185,7 +185,7 @@ func (a *Absences) Describe(peers []admin.PeerStatus) {
 			continue
 		}
 		k := known[id]
-		if k.Since != 0 && !peers[i].NoStore { // no repair waits for its return
+		if k.Since != 0 && !peers[i].NoStore && id != a.Self { // no repair waits for a peer that stores nothing
 			since, due := time.Unix(0, k.Since).UTC(), a.Grace.Due(k).UTC()
 			if m, _ := a.Roster.Member(id); m.State == cluster.Dead && due.After(time.Now()) {
 				due = time.Now().UTC() // maintenance was announced too late, or the leader's grace time is shorter

@@ -113,6 +113,7 @@ func (e *Epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err e
 		}
 	}
 	r.Rival, r.Different = e.recoveredWithout(), e.Histories.names(e.Histories.different())
+	r.Restored = e.Histories.restored()
 	if err := e.loss(&r, gone, stay); err != nil {
 		return r, err
 	}

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -35,6 +36,7 @@ var errDifferent = fault.New("link", fault.Refused, "the two peers have differen
 type stopNote struct {
 	Schema int              `json:"schema"`
 	Peers  []cluster.PeerID `json:"peers"` // with a different history
+	Voters []cluster.PeerID `json:"voters"`
 }
 
 // Histories keeps apart the peers of one epoch that have committed different entries. That happens when a majority of
@@ -43,7 +45,8 @@ type stopNote struct {
 type Histories struct {
 	e       *Epochs
 	own     ownHistory
-	stopped bool // since the start
+	stopped bool             // since the start
+	voters  []cluster.PeerID // at the time of the stop
 	wake    chan struct{}
 
 	mu     sync.Mutex
@@ -76,6 +79,7 @@ func (e *Epochs) OpenHistories() error {
 			h.others[id] = compared{standing: different}
 		}
 		delete(h.others, e.ID.ID())
+		h.voters = note.Voters
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return fault.Because("data directory", fault.Permission, err)
 	}
@@ -169,7 +173,7 @@ func (h *Histories) Run(ctx context.Context) error {
 			h.e.Log.Info("the other peers have this peer's history again")
 			return h.e.again(h.e.forgetStop)
 		case !h.stopped && st.Applied >= st.Commit && mustStop(st.Voters, h.admins(others)):
-			return h.e.again(func() error { return h.noteStop(others) })
+			return h.e.again(func() error { return h.noteStop(others, st.Voters) })
 		}
 		marked = st.Leading && slices.ContainsFunc(longer, h.Ahead) && (marked || h.mark(ctx))
 		if len(longer)+len(others) == 0 {
@@ -229,9 +233,9 @@ func mustStop(voters, admins []cluster.PeerID) bool {
 	return len(voters) < 3 || 2*len(agree) <= len(voters)
 }
 
-func (h *Histories) noteStop(others []cluster.PeerID) error {
+func (h *Histories) noteStop(others, voters []cluster.PeerID) error {
 	h.e.Log.Error("stopping: other peers have a different history", "peers", strings.Join(h.names(others), ", "))
-	text, err := json.Marshal(stopNote{Schema: 1, Peers: h.admins(others)})
+	text, err := json.Marshal(stopNote{Schema: 1, Peers: h.admins(others), Voters: voters})
 	if err != nil {
 		return err
 	}
@@ -248,6 +252,15 @@ func (h *Histories) names(ids []cluster.PeerID) (names []string) {
 
 // Stopped reports whether this daemon does not open its log because of a different history.
 func (h *Histories) Stopped() bool { return h.stopped }
+
+// restored returns the name of the peer that was set back, or "" if that is unknown. Only a majority can begin a second
+// history, so it is the only voter.
+func (h *Histories) restored() string {
+	if len(h.voters) != 1 {
+		return ""
+	}
+	return h.e.nameOf(h.voters[0])
+}
 
 // GossipKey returns the key of this daemon's gossip. A stopped peer gets a key of its own, so that the others do not
 // count on it or its copies.
@@ -292,8 +305,8 @@ func (h *Histories) problem() (why, next string) {
 		(!st.Leader.IsZero() || len(st.Voters) < 3) { // it goes on, or is about to stop
 		return "", ""
 	}
-	why = fmt.Sprintf("this peer and %s have different histories, as after the restore of a machine from a backup",
-		strings.Join(h.names(others), ", "))
+	why = fmt.Sprintf("this peer and %s have different histories, as after the restore of %s from a backup",
+		strings.Join(h.names(others), ", "), cmp.Or(h.restored(), "a machine"))
 	if len(h.serving()) > 0 {
 		return why + ": the others go on, and `" + adviceRejoin + "` puts this peer's history aside", adviceRejoin
 	}

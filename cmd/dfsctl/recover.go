@@ -121,7 +121,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 		return
 	}
 	fmt.Fprintf(w, "%s knows the drive up to entry %d", r.Peer, r.Index)
-	if r.Written != nil {
+	if r.Written != nil && different == "" { // the side that was set back has the later time
 		fmt.Fprintf(w, ", written %s ago (%s)", age(*r.Written), r.Written.Local().Format(time.DateTime))
 	}
 	fmt.Fprintln(w)
@@ -130,6 +130,10 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 	}
 	for _, s := range r.Survivors {
 		fmt.Fprintf(w, "%s answers, and knows it up to entry %d\n", s.Peer, s.Index)
+	}
+	if r.Restored != "" {
+		fmt.Fprintf(w, "%s was set back to an older state: it lacks the changes between its backup and its restore\n",
+			r.Restored)
 	}
 	if different != "" {
 		fmt.Fprintf(w, "the history of %s differs: its changes will not be in the drive, and dfsd salvage there "+
