@@ -79,9 +79,16 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 	case err != nil:
 	case top.Ino != 0:
 		err = p.planEntry(top, ask.To)
-	case fromLive && ask.To == "" && ask.ID == "":
+	case ask.ID != "":
+		recent := ""
+		if ask.Since != 0 {
+			recent = " within that time"
+		}
+		err = fault.Advise(fault.New("restore", fault.NotExist, "the trash has no entry with the ID %q for %q%s",
+			ask.ID, ask.Path, recent), "dfsctl trash list --all shows the IDs")
+	case fromLive && ask.To == "":
 		err = p.planBelow(ask.Path)
-	case fromLive && ask.ID == "":
+	case fromLive:
 		err = fault.Advise(fault.New("restore", fault.Invalid, "the directory %q was not removed", ask.Path),
 			"the same command without --to, or with the path of something that was removed from it")
 	default:
