@@ -61,6 +61,7 @@ shutil.rmtree('d')"; says 0 '' trash restore d; is "$(count) $(wc -c < d/f)" '3 
 			rm d/b; sqlite3 d/db 'insert into t values(3)'; git -C d status; git -C d commit -qam 2
 			says 0 ': 1 file and 0' trash restore d; test -s d/b; is $(count) 3`,
 		"only journals", `mkdir d; rows delete; says 3 --all trash restore d; is $(count) 2`,
+		"wrong ID", `fill; rm d/a; says 3 'the ID "zz"' trash restore d/a --id zz`,
 		"unflushed", `mkdir d; seq 9999 > d/f; rm -r d; says 0 '' trash restore d; seq 9999 | cmp - d/f`,
 		"earlier", `fill; rm d/s/old; rm d/old; undone 'rm -r d' '2 names'; says 0 '2 files' trash restore d --all`,
 		"within", `fill; rows delete; was=$(state); rm d/old; rm -r d; says 0 '' trash restore d --within 1h
@@ -144,6 +145,9 @@ func TestSnapshotRestoreKeepsSettingsAndFitsQuotas(t *testing.T) {
 	harness.Together(t)
 	const tight = `fill; for i in 1 2 3 4 5 6; do head -c 1M /dev/urandom > d/s/t/$i; done; ln d/s/t/1 d/s/z
 		limit() { says 0 '' quota set $1 $2; says 0 '' snapshot create d s; was=$(state); }; `
+	const killed = `mkdir d; put() { for i in 1 2 3 4; do head -c 1M /dev/urandom > d/$i; done; }
+		put; was=$(state); says 0 '' snapshot create d s; cp -r d stage; put; now=$(cat d/? | cksum)
+		mkdir d/before-restore-ktef; mv d/1 d/before-*; mv stage d/.dfs-restore-ABCDEFGH; `
 	runRestores(t, harness.Start(t, 1, harness.Options{}).Peer(1),
 		"settings", `fill; mkdir -p d/v d/s/t/deep; echo 1 > d/s/t/deep/f; says 0 '' quota set d/s/t bytes=10M
 			says 0 '' snapshot schedule d/u daily=3; says 0 '' layout set d/v trash=30d
@@ -160,6 +164,13 @@ func TestSnapshotRestoreKeepsSettingsAndFitsQuotas(t *testing.T) {
 			says 0 'could not leave' snapshot restore d s; is $(cat d/s/before-*/t/1) 2`,
 		"limit on files", tight+`limit ./d files=20; echo 2 > d/a; says 0 '' snapshot restore d s
 			rm -r d/before-*; is "$(state)" "$was"`,
+		"after a kill", killed+`says 0 '' quota set ./d bytes=10M; says 4 d/before-restore-ktef snapshot restore d s
+			eval "rm -rf ${out##*rm -rf}"; says 0 '' snapshot restore d s
+			is "$(cat d/before-*/before-*/1 d/before-*/? | cksum)" "$now"; rm -r d/before-*; is "$(state)" "$was"`,
+		"after a kill with room", killed+`says 0 d/.dfs-restore-ABCDEFGH snapshot restore d s
+			is "$(cat d/before-*/1 d.before-restore/? | cksum)" "$now"`,
+		"leftover further down", killed+`mkdir d/z; mv d/.dfs-* d/z; says 0 '' quota set ./d bytes=10M
+			says 4 d/z/.dfs-restore-ABCDEFGH snapshot restore d s`,
 		"no room", tight+`limit ./d bytes=10M; for f in d/a d/s/t/?; do echo more >> $f; done
 			now=$(state; stat -c %y d d/s/t); says 4 --to snapshot restore d s; is "$(state; stat -c %y d d/s/t)" "$now"
 			says 0 '' snapshot restore d s --to e; is "$(state e)" "$was"`,

@@ -39,6 +39,8 @@ type snapshotRestored struct {
 
 	AsideToo  []admin.Path `json:"aside_too,omitempty"` // parts of the present version that stay in their quotas
 	Unchanged int          `json:"unchanged,omitempty"` // files that stayed in place, for lack of room
+
+	left restore.Leftovers
 }
 
 func (x *ctl) snapshotRestore() *cobra.Command {
@@ -74,7 +76,11 @@ It copies with your rights. If you may not read some files, it restores the othe
 		_, absent := os.Lstat(p.local(admin.Path(p.path)))
 		doc, err := restoreVersion(c, p, v, *to)
 		if err != nil {
-			return restoreError(err, p.local(v.At))
+			return restoreError(err, p.local(v.At), doc.left)
+		}
+		if len(doc.left.Stages) > 0 {
+			found, next := leftoversText(doc.left)
+			fmt.Fprintf(c.ErrOrStderr(), "note: %s; %s\n", found, next)
 		}
 		err = x.answer(c, doc, func(w io.Writer) {
 			snapshotRestoredText(w, doc)
@@ -112,7 +118,7 @@ func restoreVersion(c *cobra.Command, p drivePath, v admin.Version, to string) (
 	r, err := restore.Run(c.Context(), p.local(v.At), to, o)
 	doc = snapshotRestored{Schema: admin.Schema, Snapshot: v.Snapshot, To: admin.Path(to), Aside: admin.Path(r.Aside),
 		Files: r.Files, Bytes: r.Bytes, Unreadable: r.Unreadable, Skipped: []admin.Path{}, Unset: r.Unset}
-	doc.Unchanged = r.Unchanged
+	doc.Unchanged, doc.left = r.Unchanged, r.Left
 	for _, path := range r.AsideToo {
 		doc.AsideToo = append(doc.AsideToo, admin.Path(path))
 	}
@@ -126,7 +132,7 @@ func restoreVersion(c *cobra.Command, p drivePath, v admin.Version, to string) (
 }
 
 // restoreError gives an error of the system its kind and a next step.
-func restoreError(err error, from string) error {
+func restoreError(err error, from string, left restore.Leftovers) error {
 	kind, next := fault.Other, "dfsctl status, then try again"
 	switch {
 	case errors.Is(err, context.Canceled):
@@ -148,7 +154,31 @@ func restoreError(err error, from string) error {
 	}
 	text := strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n", "; "), "restore ")
 	text = strings.TrimSuffix(text, ": "+fs.ErrExist.Error()) // the kind says that
+	if len(left.Stages) > 0 && (kind == fault.Quota || kind == fault.NoSpace || kind == fault.Exist) {
+		found, remove := leftoversText(left)
+		text += "; " + found
+		if kind == fault.Exist {
+			next += "; " + remove
+		} else {
+			next = "make room and try again; " + remove
+		}
+	}
 	return cli.Hint(fault.New("snapshot restore", kind, "%s", admin.Plain(text)), "%s", next)
+}
+
+// leftoversText describes the directories of other restores, and the step that frees their room.
+func leftoversText(l restore.Leftovers) (found, next string) {
+	words := func(paths []string) (s string) {
+		for _, path := range paths {
+			s += " " + cli.Quoted(path)
+		}
+		return s
+	}
+	found = "an unfinished restore has left hidden copies from a snapshot"
+	if len(l.Asides) > 0 {
+		found += ", and the files that were set aside are in" + words(l.Asides)
+	}
+	return found, "unless that restore still runs, remove its copies: rm -rf" + words(l.Stages)
 }
 
 // movedSettingsText names the schedules and quotas that have moved aside with directories that the snapshot lacks.

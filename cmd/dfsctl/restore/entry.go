@@ -59,6 +59,11 @@ func (d *dir) names() ([]string, error) {
 	return names, err
 }
 
+func (d *dir) isEmpty() bool {
+	names, err := d.names()
+	return err == nil && len(names) == 0
+}
+
 // empty removes everything in d, a directory that no other user can enter. The caller notices if something stays.
 func (d *dir) empty() {
 	names, _ := d.names()

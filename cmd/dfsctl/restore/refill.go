@@ -109,6 +109,9 @@ func (c *copier) prepare(s *site, from entry) (err error) {
 	if err := s.open(); err != nil {
 		return err
 	}
+	for _, name := range c.Left.note(s.path, s.present) {
+		s.stay[name] = isStage(name) || missing(entry{src, name}.at())
+	}
 	if len(s.present) > 0 && !c.InPlace {
 		return s.at.failed(fs.ErrExist)
 	}
@@ -118,12 +121,15 @@ func (c *copier) prepare(s *site, from entry) (err error) {
 	}
 	if s.isInner && !c.Sparing || slices.ContainsFunc(s.present, func(name string) bool { return !s.stay[name] }) ||
 		slices.ContainsFunc(s.inner, func(in *site) bool { return in.aside != nil }) {
-		s.aside, err = s.makePrivate(asideSuffix[1:] + "-" + strings.ToLower(rand.Text()[:4]))
+		s.aside, err = s.makePrivate(asidePrefix + strings.ToLower(rand.Text()[:4]))
 	}
 	return err
 }
 
 func (c *copier) prepareEntry(s *site, from entry) (err error) {
+	if s.stay[from.name] { // the snapshot has caught the stage of another restore
+		return nil
+	}
 	to := entry{s.dir, from.name}
 	if then, now, ok := c.versions(from, to); ok && then.IsDir() && now.IsDir() && (c.Sparing || c.anchored(now)) {
 		in := &site{at: to, isInner: true}
@@ -198,7 +204,8 @@ func (s *site) undo() error {
 		for _, name := range s.moved {
 			err = errors.Join(err, move(entry{s.aside, name}, entry{s.dir, name}))
 		}
-		if s.aside != nil && removeEmptied(s.entryOf(s.aside)) != nil {
+		// Present entries must never get the name of a stage, which users are told to remove.
+		if s.aside != nil && (!s.aside.isEmpty() || removeEmptied(s.entryOf(s.aside)) != nil) {
 			err = errors.Join(err, fmt.Errorf("some of the present entries are in %s", s.aside.path))
 		}
 		if s.stage != nil {

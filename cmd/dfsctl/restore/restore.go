@@ -25,6 +25,7 @@ import (
 const (
 	stagePrefix = cluster.RestorePrefix
 	asideSuffix = ".before-restore"
+	asidePrefix = "before-restore-"
 	nameMax     = 255
 	skippedMax  = 20 // names in Result.Skipped
 )
@@ -61,6 +62,7 @@ type Result struct {
 	Unreadable int            // files and directories that were left out, because this user may not read them
 	Skipped    []string       // the first of them
 	Unset      map[string]int // by kind: attributes that could not be set, and special files that could not be made
+	Left       Leftovers      // it is also set after an error
 }
 
 // Run copies from to the path to. Both are absolute. The error is fs.ErrExist if the target is in the way.
@@ -73,6 +75,9 @@ func Run(ctx context.Context, from, to string, o Options) (Result, error) {
 	c, err := attempt(false)
 	if o.InPlace && !c.committed && oserr.Is(err, syscall.EDQUOT, syscall.ENOSPC) {
 		c, err = attempt(true)
+	}
+	if oserr.Is(err, syscall.EDQUOT, syscall.ENOSPC) {
+		c.searchLeftovers(to)
 	}
 	if err != nil && c.Aside != "" {
 		err = fmt.Errorf("%w; the version that was there is now %s", err, c.Aside)
@@ -118,6 +123,7 @@ func (c *copier) run(from, to string) error {
 	if then, now, ok := c.versions(a, b); ok && c.spare(a, b, then, now) {
 		return nil
 	}
+	c.Left.noteIn(dst.path)
 	return c.staged(dst, func() error {
 		made := entry{c.stage, b.name}
 		if err := c.copy(a, made, only); err != nil {

@@ -87,3 +87,20 @@ func TestALateErrorNamesThePresentVersion(t *testing.T) {
 	want(t, r.Aside+"/f", "now")
 	want(t, mount+"/d/f", "then")
 }
+
+func TestTheStageOfARunningRestoreStays(t *testing.T) {
+	from, mount := t.TempDir(), t.TempDir()
+	write(t, from+"/f", "then")
+	write(t, mount+"/d/f", "now")
+	second := func(Result) {
+		r, err := Run(t.Context(), from, mount+"/d", Options{InPlace: true, Mount: mount})
+		if err != nil || len(r.Left.Stages) != 1 {
+			t.Fatalf("leftovers %q: %v", r.Left, err)
+		}
+		want(t, r.Left.Stages[0]+"/f", "then")
+	}
+	_, err := Run(t.Context(), from, mount+"/d", Options{InPlace: true, Mount: mount, Progress: second})
+	must(t, err)
+	want(t, mount+"/d/f", "then")
+	want(t, mount+"/d"+asideSuffix+"/f", "now")
+}

@@ -1,0 +1,58 @@
+package restore
+
+import (
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// Leftovers are the private directories of other restores. They are reported and never removed, because such a restore
+// may still run, also on another machine.
+type Leftovers struct {
+	Stages []string // they have only copies from a snapshot
+	Asides []string // beside those, with entries that were present
+}
+
+func isStage(name string) bool { return strings.HasPrefix(name, stagePrefix) }
+func isAside(name string) bool { return strings.HasPrefix(name, asidePrefix) }
+
+// note adds the leftovers among the names of a directory, and returns their names.
+func (l *Leftovers) note(path string, names []string) (found []string) {
+	if !slices.ContainsFunc(names, isStage) {
+		return nil
+	}
+	for _, name := range names {
+		list := &l.Stages
+		if isAside(name) {
+			list = &l.Asides
+		} else if !isStage(name) {
+			continue
+		}
+		if found = append(found, name); !slices.Contains(*list, filepath.Join(path, name)) {
+			*list = append(*list, filepath.Join(path, name))
+		}
+	}
+	return found
+}
+
+// noteIn adds the leftovers in a directory, if this user may list it.
+func (l *Leftovers) noteIn(path string) {
+	if d, err := openPath(path); err == nil {
+		defer d.Close()
+		names, _ := d.names()
+		l.note(path, names)
+	}
+}
+
+// searchLeftovers looks beside the target and in its whole tree, of which a failed attempt has seen only a part.
+func (c *copier) searchLeftovers(to string) {
+	c.Left.noteIn(filepath.Dir(to))
+	_ = filepath.WalkDir(to, func(path string, e fs.DirEntry, err error) error {
+		if err == nil && e.IsDir() && isStage(e.Name()) {
+			c.Left.noteIn(filepath.Dir(path))
+			return fs.SkipDir
+		}
+		return c.ctx.Err()
+	})
+}
