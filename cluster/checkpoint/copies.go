@@ -36,6 +36,7 @@ type copies struct {
 	on      map[Disk]*diskCopy
 	busy    sync.Map // the directories that are being written, perhaps by a call that Disk.Use has abandoned
 	problem atomic.Pointer[error]
+	source  atomic.Pointer[Reader] // the checkpoint, while it is being copied
 }
 
 // diskCopy describes the copy on one disk.
@@ -172,8 +173,10 @@ func (k *Keeper) findCopy(ctx context.Context, d Disk) (Head, error) {
 // writeCopy copies the checkpoint to a disk, and returns its index. The copy is encrypted even if the cluster is not.
 func (k *Keeper) writeCopy(ctx context.Context, d Disk, now time.Time) (uint64, error) {
 	k.mu.Lock()
-	defer k.mu.Unlock()
 	r, err := Open(Path(k.o.Dir), k.o.Cipher)
+	k.copies.source.Store(r)
+	k.mu.Unlock() // the disk may hang; a newer checkpoint is another file
+	defer k.copies.source.Store(nil)
 	if err != nil {
 		return 0, err
 	}

@@ -3,6 +3,8 @@ package checkpoint
 import (
 	"context"
 	"os"
+	"runtime"
+	"sync"
 	"testing"
 	"time"
 
@@ -101,5 +103,33 @@ func TestNoCopyIntoAnEmptyMountPoint(t *testing.T) {
 	r.RenewCopies(t.Context())
 	if _, err := os.Stat(d.dir); err == nil || r.CopyProblem() == nil {
 		t.Errorf("%v; problem: %v", err, r.CopyProblem())
+	}
+}
+
+// hangingDisk calls a function in the middle of a write.
+type hangingDisk struct {
+	*furtherDisk
+	meanwhile func()
+}
+
+func (d *hangingDisk) Room() (int64, error) {
+	d.meanwhile()
+	return d.room, nil
+}
+
+func TestSnapshotIsInstalledWhileADiskHangs(t *testing.T) {
+	from := newRig(t, t.TempDir())
+	from.apply(9)
+	s, err := from.Snapshot()
+	must(t, err)
+	defer s.Close()
+	r, d := rigWithDisk(t, t.TempDir())
+	r.apply(1)
+	hanging := &hangingDisk{d, sync.OnceFunc(func() { must(t, r.Restore(9, s.Next)) })}
+	r.o.Disks = func() []Disk { return []Disk{hanging} }
+	r.RenewCopies(t.Context())
+	r.has(9)
+	if head, err := Verify(Path(d.dir), r.o.Cipher); runtime.GOOS != "windows" && (err != nil || head.Index != 1) {
+		t.Errorf("the copy: %+v, %v", head, err)
 	}
 }

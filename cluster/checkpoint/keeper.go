@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -271,6 +272,9 @@ func (k *Keeper) head(index uint64) Head {
 }
 
 func (k *Keeper) promote(h Head) error {
+	if r := k.copies.source.Load(); r != nil && runtime.GOOS == "windows" {
+		r.Close() // an open file cannot be replaced there; the copy fails, and is tried again
+	}
 	if err := promote(k.o.Dir); err != nil {
 		return err
 	}
