@@ -49,6 +49,54 @@ func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
 	}
 }
 
+// The same block is bad in both data shards of a stripe, and too few peers remain for the stripe.
+func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 3, harness.Options{Args: []string{"--plane", "off"}})
+	p, data := c.Peer(1), content(1, 1<<20)
+	must(t, os.Mkdir(p.Path("tree"), 0o755))
+	ctlOK(t, p, "layout", "set", p.Path("tree"), "ec=2+1")
+	must(t, writeSynced(p.Path("tree", "lost"), data))
+	ctlOK(t, p, "layout", "convert", "--wait", p.Path("tree"))
+	ctlOK(t, p, "snapshot", "create", p.Mount, "before")
+	w, err := p.Admin.Where(t.Context(), "/tree/lost")
+	must(t, err)
+	for _, e := range w.Extents {
+		for i := 1; i <= 3; i++ {
+			if path, _, blocks := recordOf(t, c.Peer(i), e.ID); path != "" {
+				flipAt(t, path, blocks+100_000, 0)
+			}
+		}
+	}
+	for _, goer := range []*harness.Peer{c.Peer(3), c.Peer(2)} {
+		out, code := goer.Dfsd("leave")
+		if goer.Forget(); code != 0 || !strings.Contains(out, "bad in all their") {
+			t.Fatalf("leave (%d):\n%s", code, out)
+		}
+	}
+	p.Terminate() // empties the kernel's cache
+	p.Restart()
+	for _, path := range []string{p.Path("tree", "lost"), p.Path(".snapshots", "before", "tree", "lost")} {
+		f, err := os.Open(path)
+		must(t, err)
+		defer f.Close()
+		lost, b := 0, make([]byte, 64<<10)
+		for off := 0; off < len(data); off += len(b) {
+			if _, err := f.ReadAt(b, int64(off)); errors.Is(err, syscall.EIO) {
+				lost++
+			} else if err != nil || !bytes.HasPrefix(data[off:], b) {
+				t.Fatalf("%s has other bytes at %d: %v", path, off, err)
+			}
+		}
+		if lost != 2 {
+			t.Errorf("%s: %d reads fail, want 2", path, lost)
+		}
+	}
+	if out, code := p.Ctl("fsck"); code == 0 || !strings.Contains(out, "tree/lost") {
+		t.Errorf("fsck (%d):\n%s", code, out)
+	}
+}
+
 // Repair writes edited files and those of snapshots anew, and so needs the room of their old copies.
 func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 	harness.Together(t)

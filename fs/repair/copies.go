@@ -283,13 +283,15 @@ func (k *Keeper) sharers(policy placement.Policy, p *Plan, shared []meta.Holding
 // rewrite writes a piece of an extent as new extents.
 func (k *Keeper) rewrite(ctx context.Context, p *Plan, note blockstore.Note, file meta.Inode) error {
 	e := p.Extent
+	var picked []cluster.PeerID
 	if have := e.Location.Peers; !e.Location.Striped() {
 		avoid := slices.Concat(have, p.useless)
 		if _, _, err := k.o.Pick(file.Layout, have).Pick(k.room(p), 1, e.Span.Count, avoid); err != nil {
 			return err // there are only the peers that have it
 		}
 	} else {
-		picked, _, err := k.o.Pick(file.Layout, nil).Pick(k.room(p), p.Want, e.Span.Count, nil)
+		var err error
+		picked, _, err = k.o.Pick(file.Layout, nil).Pick(k.room(p), p.Want, e.Span.Count, nil)
 		if err != nil {
 			return err
 		}
@@ -304,10 +306,33 @@ func (k *Keeper) rewrite(ctx context.Context, p *Plan, note blockstore.Note, fil
 		return err
 	}
 	data := make([]byte, e.Span.Bytes())
-	if err := k.o.Pool.Read(ctx, e.Span, e.Location, data); err != nil {
+	var lost blockset.Set
+	err := k.o.Pool.Read(ctx, e.Span, e.Location, data)
+	if metDamage(err) && e.Location.Striped() {
+		lost, err = k.o.Gate.readRemains(ctx, e, data)
+	}
+	if err != nil {
 		return err
 	}
 	note.Session = k.Session()
+	for _, run := range blocksOf(e).Minus(lost) {
+		part := partOf(e, run)
+		note.Off = part.Off
+		if err := k.writePart(ctx, p, data[part.Off-e.Off:part.End()-e.Off], part.Tail, note, file); err != nil {
+			k.Discard(p)
+			return err
+		}
+	}
+	for _, run := range lost {
+		p.lost = append(p.lost, neverStored(partOf(e, run), picked))
+	}
+	return nil
+}
+
+// writePart writes the bytes at note.Off as new extents, and adds these to p.
+func (k *Keeper) writePart(
+	ctx context.Context, p *Plan, data []byte, tail uint16, note blockstore.Note, file meta.Inode,
+) error {
 	write := k.o.Pool.Write
 	if p.around {
 		write = k.o.Pool.WriteKeepingFree
@@ -316,10 +341,9 @@ func (k *Keeper) rewrite(ctx context.Context, p *Plan, note blockstore.Note, fil
 	if err != nil {
 		return err
 	}
-	p.Written(note.Session, pieces, e.Off, e.Tail)
+	p.Written(note.Session, pieces, note.Off, tail)
 	for _, piece := range pieces {
 		if !k.improves(p, piece.Location.Peers) {
-			k.Discard(p)
 			return fault.New("raise", fault.Unreachable, "a piece found no further peer")
 		}
 	}

@@ -179,7 +179,11 @@ func (c *checking) check(ctx context.Context, r *Release) error {
 			bad, unhealed = bad.Union(lacks), fault.New("verify", fault.Busy, "%s has a bad copy", c.name(p))
 		}
 	}
-	if unhealed == nil || len(r.Going) == 0 { // new extents replace others that could be read
+	if unhealed == nil {
+		c.confirmed(r.Extent.Span, nil, false)
+		return nil
+	}
+	if len(r.Going) == 0 { // new extents replace others that could be read
 		return unhealed
 	}
 	lost, err := c.badEverywhere(ctx, r, bad)

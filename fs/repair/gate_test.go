@@ -1,9 +1,11 @@
 package repair_test
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
@@ -181,6 +183,83 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 		})
 		if holders := len(r.extents(ino)[0].Holders()); err != nil || drops != c.drops || holders != c.holders {
 			t.Errorf("%+v: %d spans dropped, %d holders, %v", c, drops, holders, err)
+		}
+	}
+}
+
+func TestCleanCheckForgetsADoubt(t *testing.T) {
+	r := newRig(t, 3)
+	ino := r.file("f", placement.Layout{Copies: 3})
+	r.mustWrite(ino, 0, blocks(100, 1))
+	e, g := r.extents(ino)[0], r.gate()
+	r.stores[0].Rot(e.Span.Extent, 2)
+	r.stores[1].Rot(e.Span.Extent, 2)
+	synctest.Test(t, func(t *testing.T) {
+		g.Confirm = time.Minute
+		for i, stay := range []int{0, 2, 0} {
+			release := &repair.Release{Extent: e, Going: r.ids[1:2], Stay: r.ids[stay : stay+1]}
+			if g.Check(ctx, release); (release.Err == nil) != (stay == 2) {
+				t.Errorf("check %d: %v", i, release.Err)
+			}
+			time.Sleep(g.Confirm)
+		}
+	})
+}
+
+// unreadable returns the offsets of a file's damaged blocks, and compares the others.
+func (r *rig) unreadable(ino meta.Ino, want []byte) (lost []int64) {
+	r.t.Helper()
+	b := make([]byte, blockstore.Size)
+	for _, e := range r.extents(ino) {
+		for off := e.Off; off < e.End(); off += blockstore.Size {
+			if err := r.pool.Read(ctx, e.Block(off), e.Location, b); fault.KindOf(err) == fault.Damaged {
+				lost = append(lost, off)
+			} else if err != nil || !bytes.HasPrefix(want[off:], b) {
+				r.t.Fatalf("other bytes at %d: %v", off, err)
+			}
+		}
+	}
+	return lost
+}
+
+func TestDamagedStripeBecomesReplicas(t *testing.T) {
+	for _, all := range []map[uint32]crypt.Key{nil, {1: {1}}} {
+		r := newRigWith(t, 3, crypt.NewRing(func() (map[uint32]crypt.Key, error) { return all, nil }))
+		ino, data := r.file("f", twoAndOne), blocks(1024, 1)
+		r.mustWrite(ino, 0, data)
+		r.convert(ino)
+		r.quiet()
+		e := r.extents(ino)[0]
+		for shard, rotten := range [][]uint32{{0, 200, 300, 511}, {0, 200, 400}, {511}} {
+			store := r.stores[slices.Index(r.ids, e.Location.Peers[shard])]
+			for _, block := range rotten {
+				store.Rot(placement.ShardOf(e.Span.Extent, shard), block)
+			}
+		}
+		before := r.unreadable(ino, data)
+		r.declare(r.ids[2], cluster.Draining)
+		for name, change := range map[string]func(*repair.Gate){
+			"found only once":  func(g *repair.Gate) { g.Confirm = time.Hour },
+			"a disk is away":   func(g *repair.Gate) { g.Holders = diskAway{holders{r}} },
+			"a holder is away": func(*repair.Gate) { r.setAway(true, r.ids[2]) },
+		} {
+			g := r.gate()
+			change(g)
+			r.electWith(g)
+			if raised, _ := r.raise(); raised > 0 {
+				t.Fatalf("%s: %d pieces were replaced", name, raised)
+			}
+			r.setAway(false, r.ids[2])
+		}
+		for _, c := range r.claims {
+			c.Elsewhere = func(ctx context.Context, e extent.Extent) bool {
+				return r.pool.Read(ctx, e.Span, e.Location, make([]byte, e.Span.Bytes())) == nil
+			}
+		}
+		r.elect()
+		r.quiet()
+		if now := r.unreadable(ino, data); !slices.Equal(now, before) || len(r.held(2)) > 0 || len(r.damaged) == 0 {
+			t.Errorf("lost %v, before %v; the peer still has %v; %d reports", now, before, r.held(2), len(r.damaged))
 		}
 	}
 }

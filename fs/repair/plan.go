@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -30,6 +31,8 @@ type Plan struct {
 	Err     error
 	around  bool // it lacks a replica that a dead member has
 	remains bool // the new replica has only the readable blocks
+
+	lost []extent.Extent // fill the gaps in Next, for the blocks that a stripe has lost
 }
 
 // BatchOf returns the number of plans in the next batch.
@@ -193,7 +196,8 @@ func (k *Keeper) Commit(ctx context.Context, p *Plan, synced map[cluster.PeerID]
 	if p.Ino == meta.Striped {
 		return k.commitShard(ctx, p)
 	}
-	op := meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: p.Next}
+	op := meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: slices.Concat(p.Next, p.lost)}
+	slices.SortFunc(op.New, func(a, b extent.Extent) int { return cmp.Compare(a.Off, b.Off) })
 	if p.remains {
 		return k.Replace(ctx, p, meta.NameRemains{Replace: op})
 	}

@@ -2,10 +2,14 @@ package repair
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"slices"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/placement"
+	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -74,4 +78,62 @@ func (h *Healer) Adopt(ctx context.Context, k meta.MapEntry) error {
 		return err
 	}
 	return h.Store.Sync(ctx)
+}
+
+// readRemains fills data with the readable blocks of a piece of a stripe, and returns the others. It fails unless
+// their loss is certain.
+func (g *Gate) readRemains(ctx context.Context, e extent.Extent, data []byte) (lost blockset.Set, err error) {
+	members := g.Members()
+	peers := slices.DeleteFunc(slices.Clone(e.Location.Peers),
+		func(id cluster.PeerID) bool { return members.Find(id) == nil })
+	if err = g.allDisks(ctx, peers); err == nil {
+		lost, err = g.readAround(ctx, e, data)
+	}
+	if err == nil {
+		err = g.allDisks(ctx, peers)
+	}
+	if seems := err == nil && len(lost) > 0; !g.confirmed(e.Span, lost, seems) && seems {
+		err = fault.New("raise", fault.Busy, "%d blocks of %v seem lost, and will be read again", lost.Len(),
+			e.Span.Extent)
+	}
+	return lost, err
+}
+
+// readAround reads e into data, in halves where it meets damage, and returns the unreadable blocks. Unlike gatherRun it
+// also tries each block if they are missing and not corrupt, because a shard may consist of remains.
+func (g *Gate) readAround(ctx context.Context, e extent.Extent, data []byte) (blockset.Set, error) {
+	if err := g.Pool.Read(ctx, e.Span, e.Location, data); err == nil || fault.KindOf(err) != fault.Damaged {
+		return nil, err
+	}
+	if e.Span.Count == 1 {
+		return blocksOf(e), nil
+	}
+	half := int64(e.Span.Count/2) * blockstore.Size
+	left, _ := e.Clip(e.Off, e.Off+half)
+	right, _ := e.Clip(e.Off+half, e.End())
+	lost, err := g.readAround(ctx, left, data[:half])
+	if err != nil {
+		return nil, err
+	}
+	more, err := g.readAround(ctx, right, data[half:])
+	return lost.Union(more), err
+}
+
+// partOf returns the part of e that has a run of its blocks.
+func partOf(e extent.Extent, r blockset.Run) extent.Extent {
+	start := e.Off - int64(e.Span.First)*blockstore.Size
+	part, _ := e.Clip(start+int64(r.First)*blockstore.Size, start+int64(r.End)*blockstore.Size)
+	return part
+}
+
+// neverStored returns a record for the bytes of e that names a new extent, which no store has. Reads of it fail, and
+// the peers report it as damaged.
+func neverStored(e extent.Extent, peers []cluster.PeerID) extent.Extent {
+	rand.Read(e.Span.Extent[6:]) // the bytes before are its time
+	e.Span.First = 0
+	e.Location = placement.Location{Data: 1, Peers: peers, Key: e.Location.Key}
+	if e.Location.Sealed() {
+		e.Location.Blocks = e.Span.Count
+	}
+	return e
 }

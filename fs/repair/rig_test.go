@@ -95,10 +95,12 @@ func keys(t *testing.T) pool.Keys {
 }
 
 // elect replaces the leader. The new one knows nothing but the state.
-func (r *rig) elect() {
+func (r *rig) elect() { r.electWith(r.gate()) }
+
+func (r *rig) electWith(g *repair.Gate) {
 	r.Keeper = repair.New(repair.Options{
 		Session: 1, View: r.newest, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
-		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: r.gate(),
+		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: g,
 	})
 	r.Rewriter = rewrite.New(r.Keeper)
 }
