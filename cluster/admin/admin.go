@@ -195,6 +195,9 @@ type RepairStatus struct {
 	Running            bool   `json:"running"`
 	DoneBytes          int64  `json:"done_bytes"` // copied since all extents had their copies
 
+	// A disk is away, and the amounts below target leave out its copies. UnreadableBytes is an upper bound.
+	Uncounted bool `json:"uncounted,omitempty"`
+
 	SecondsLeft *float64 `json:"seconds_left,omitempty"` // at the speed of the last half minute; absent: unknown
 
 	// damaged or missing on the peers' disks, found and not yet healed

@@ -317,7 +317,7 @@ func (c *control) holds(ctx context.Context, q question) (ok bool, why, next str
 	if q.Text == WaitDurable {
 		ok, err = c.node.Durable(ctx, string(q.Path))
 		why = string(q.Path) + " is not yet synced on the peers, machines and zones that its layout asks for"
-		return ok, why, "dfsctl status; a peer that is away must come back, or be removed", err
+		return ok, why, "dfsctl status; a peer or disk that is away must come back, or be removed", err
 	}
 	s, err := c.status(ctx)
 	switch {

@@ -74,3 +74,11 @@ func TestEvents(t *testing.T) {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
 }
+
+func TestScrubOfAStoreThatHasGrown(t *testing.T) {
+	var out strings.Builder
+	scrubText(&out, admin.Scrub{Peers: []admin.ScrubPeer{{Looked: 1e6}}})
+	if !strings.Contains(out.String(), "1.0 MB of 1.0 MB") {
+		t.Error(&out)
+	}
+}

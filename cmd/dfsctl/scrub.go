@@ -81,7 +81,8 @@ func scrubText(w io.Writer, doc admin.Scrub) {
 		if p.State == "running" {
 			left = (time.Duration(p.ETA) * time.Second).String()
 		}
-		verified := fmt.Sprintf("%s of %s", cluster.Bytes(p.Looked), cluster.Bytes(p.Total))
+		total := max(p.Total, p.Looked) // the store may have grown since the pass began
+		verified := fmt.Sprintf("%s of %s", cluster.Bytes(p.Looked), cluster.Bytes(total))
 		ended := "-"
 		if !p.Ended.IsZero() {
 			ended = p.Ended.Local().Format(time.DateTime)

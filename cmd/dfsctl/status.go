@@ -124,6 +124,9 @@ func statusText(w io.Writer, st admin.Status) {
 		}
 		fmt.Fprint(w, timeLeft(st.Repair.SecondsLeft))
 	}
+	if st.Repair.Uncounted {
+		fmt.Fprint(w, "; the copies that are missing with a disk are not counted yet")
+	}
 	switch b := st.Rebalance; b.State {
 	case admin.BalancingRuns, admin.BalancingWaits:
 		fmt.Fprintf(w, "; rebalancing: %s", progressOf(b))

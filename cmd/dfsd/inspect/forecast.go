@@ -20,13 +20,23 @@ type exposure struct {
 	stranded   bool                           // some data is only on peers that are dead, suspect or stalled
 	sole       map[cluster.PeerID]meta.Amount // data that depends on one peer
 	doubt      string                         // why the maps may name replicas that do not exist; "": they do not
+
+	// A peer lacks a disk whose copies the maps still count. They do not say which copies these are, so none of that
+	// peer's copies count here, and the amounts are upper bounds.
+	bounds bool
 }
 
 // exposureOf reads the histogram and the reports of the members in v.
 func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]roster.Hints) (e exposure, err error) {
 	var sure, maybe []cluster.PeerID
+	var lacking string // a peer that lacks a disk
+	var missed int64   // unreadable bytes that such peers have noticed
 	for _, p := range members.Peers {
 		if p.Seen == cluster.Dead {
+			continue
+		}
+		if h := hints[p.ID]; h.Surveying && h.DiskTrouble != "" {
+			e.bounds, lacking, missed = true, p.Name, missed+h.Unreadable
 			continue
 		}
 		maybe = append(maybe, p.ID)
@@ -36,9 +46,10 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 		e.unreadable += hints[p.ID].Unreadable
 		if hints[p.ID].Bad > 0 {
 			e.doubt = p.Name + " has rotten or missing copies"
-		} else if h := hints[p.ID]; h.Surveying && h.DiskTrouble != "" {
-			e.doubt = p.Name + " is without one of its disks"
 		}
+	}
+	if e.bounds {
+		e.doubt = lacking + " is without one of its disks"
 	}
 	if names := Surveying(members, hints); e.doubt == "" && len(names) > 0 {
 		e.doubt = names[0] + " has not checked its copies yet"
@@ -49,8 +60,8 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 	if err != nil {
 		return e, err
 	}
-	e.damaged, e.stranded, e.unreadable = e.unreadable > 0, x.Stranded.Blocks > 0, e.unreadable+x.Gone.Bytes()
-	e.sole = x.Sole
+	e.damaged, e.stranded, e.sole = e.unreadable+missed > 0, x.Stranded.Blocks > 0, x.Sole
+	e.unreadable += max(missed, x.Gone.Bytes())
 	return e, nil
 }
 
@@ -116,7 +127,31 @@ func (e exposure) headline() string {
 	if e.damaged { // only reading finds rot
 		command = "dfsctl fsck"
 	}
-	return fmt.Sprintf("%s cannot be read now (%s lists the files)", cluster.Bytes(e.unreadable), command)
+	return fmt.Sprintf("%s cannot be read now (%s lists the files)", e.amount(e.unreadable), command)
+}
+
+func (e exposure) amount(bytes int64) string {
+	if e.bounds {
+		return "up to " + cluster.Bytes(bytes)
+	}
+	return cluster.Bytes(bytes)
+}
+
+// caveat says why a failure may cost more than that of the peer named worst, as a clause of a sentence, or returns "".
+func (e exposure) caveat(v cluster.View, worst string) string {
+	if e.doubt == "" {
+		return ""
+	}
+	name, most := worst, int64(0)
+	for _, p := range v.Peers {
+		if only := e.sole[p.ID].Bytes(); only > most {
+			name, most = p.Name, only
+		}
+	}
+	if e.bounds && name != worst {
+		return fmt.Sprintf("; %s depends on %s alone: %s", e.amount(most), name, e.doubt)
+	}
+	return "; more may be at risk: " + e.doubt
 }
 
 // nextFailure describes in one sentence what the failure of another peer would cost. It names the peer whose failure
@@ -151,15 +186,15 @@ func (e exposure) nextFailure(v cluster.View) string {
 	if voters == 1 {
 		until = "it is back"
 	}
-	bytes := cluster.Bytes(lost.Bytes())
+	bytes, caveat := e.amount(lost.Bytes()), e.caveat(v, worst)
 	switch {
 	case worstStops && lost.Blocks > 0:
 		return fmt.Sprintf("if %s fails%s, the drive stops until %s, and %s has no other copy that is there",
-			worst, too, until, bytes)
+			worst, too, until, bytes) + caveat
 	case worstStops:
-		return fmt.Sprintf("if %s fails%s, the drive stops until %s", worst, too, until)
+		return fmt.Sprintf("if %s fails%s, the drive stops until %s", worst, too, until) + caveat
 	case lost.Blocks > 0:
-		return fmt.Sprintf("if %s fails%s, %s cannot be read until a peer that has it is back", worst, too, bytes)
+		return fmt.Sprintf("if %s fails%s, %s cannot be read until a peer that has it is back", worst, too, bytes) + caveat
 	case e.doubt != "":
 		return fmt.Sprintf("if one%s peer fails, some data may be unreadable: %s", more, e.doubt)
 	case e.stranded:

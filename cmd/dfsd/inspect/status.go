@@ -175,7 +175,7 @@ func (o *Observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.P
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = strings.TrimSuffix(s.Cluster.Unreadable+"; "+s.Cluster.Reason, "; ")
 	}
-	s.Cluster.NextFailure = e.nextFailure(v)
+	s.Cluster.NextFailure, s.Repair.Uncounted = e.nextFailure(v), e.bounds
 	relays := slices.ContainsFunc(o.Net.Relays(), func(r peer.Relay) bool { return r.Conns > 0 })
 	if relay := soleRelay(*s, relays); relay != "" {
 		s.Cluster.NextFailure = withRelay(s.Cluster.NextFailure, relay)

@@ -76,6 +76,7 @@ function repair(r, peers, healthy) {
       h(
         'p',
         null,
+        r.uncounted ? 'At least ' : '',
         `${bytes(r.bytes_below_target)} lack a copy`,
         r.crowded_bytes === r.bytes_below_target ? ' on another machine or in another zone' : '',
         r.running ? ' and are being copied' : '',
@@ -89,6 +90,7 @@ function repair(r, peers, healthy) {
       h(
         'p',
         { class: 'bad' },
+        r.uncounted && r.unreadable_bytes ? 'Up to ' : '',
         `${r.unreadable_bytes ? bytes(r.unreadable_bytes) : count(r.damaged_replicas, 'piece')} of files cannot be read. `,
         h('code', null, 'dfsctl fsck'),
         ' names them.'
