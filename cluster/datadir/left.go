@@ -30,3 +30,31 @@ func (d *Dir) HasLeft() error {
 		"the peer in %s has left cluster %s; its data is with the others",
 		d.Path, strings.TrimSpace(string(name))), "%s", d.StartOver())
 }
+
+// leavingFile holds a Departure. Unlike leftFile, it does not prevent a start.
+const leavingFile = "leaving"
+
+// Departure is the progress of this peer's own request to leave. The others may complete it while this peer is down.
+type Departure string
+
+const (
+	Staying   Departure = ""
+	Requested Departure = "requested" // the request is in the log
+	Dismissed Departure = "dismissed" // the members refused the last start since; a wrong clock can also cause that
+)
+
+// Departure returns the recorded progress, or Staying if none can be read.
+func (d *Dir) Departure() Departure {
+	text, _ := os.ReadFile(d.At(leavingFile))
+	return Departure(text)
+}
+
+// SetDeparture records the progress. A failure is only logged, because no data depends on the record.
+func (d *Dir) SetDeparture(to Departure) {
+	if d.Departure() == to {
+		return
+	}
+	if err := identity.WriteFile(d.Path, leavingFile, []byte(to)); err != nil {
+		d.log.Warn("cannot record whether this peer is leaving", "err", err)
+	}
+}

@@ -9,6 +9,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
 	"dfs/cluster/state"
@@ -203,6 +204,10 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 	if err := mb.Declare(ctx, id, cluster.Lost); err != nil {
 		return err
 	}
+	if id == mb.ID.ID() {
+		mb.Data.SetDeparture(datadir.Requested)
+		defer mb.ForgetCanceledLeave()
+	}
 	tick := time.NewTicker(stage.CheckEvery)
 	defer tick.Stop()
 	var slow standstill
@@ -258,6 +263,13 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 		return fault.Advise(fault.New("leave", fault.Refused,
 			"no other peer could take over its vote, or what was written there, in time"),
 			"dfsctl status; try again when all are there")
+	}
+}
+
+// ForgetCanceledLeave clears this peer's request to leave if the state, which must be recent, says that it stays.
+func (mb *Membership) ForgetCanceledLeave() {
+	if m, ok, _ := mb.Fact(mb.ID.ID()); ok && m.State != cluster.Lost {
+		mb.Data.SetDeparture(datadir.Staying)
 	}
 }
 

@@ -40,7 +40,7 @@ If other peers reach each other only through this one, leave refuses. With --yes
 		client := admin.NewClient(data)
 		st, err := client.Status(c.Context())
 		if err != nil {
-			return cli.Hint(err, "%s", cli.StartCommand(data))
+			return unlessLeft(c, data, cli.Hint(err, "%s", cli.StartCommand(data)))
 		}
 		if !*yes {
 			if err := mayLeave(c.Context(), client, st); err != nil {
@@ -51,7 +51,7 @@ If other peers reach each other only through this one, leave refuses. With --yes
 			func(ctx context.Context) string { return cli.LeavingLine(ctx, client, st.Self.ID) },
 			func() error { return client.Leave(c.Context()) })
 		if err != nil {
-			return err
+			return unlessLeft(c, data, err)
 		}
 		fmt.Fprintf(c.OutOrStdout(), "%s has left %s\n", st.Self.Name, st.Cluster.Name)
 		cli.WarnOfDamage(c.Context(), c.ErrOrStderr(), client)
@@ -65,6 +65,17 @@ If other peers reach each other only through this one, leave refuses. With --yes
 		return nil
 	}
 	return c
+}
+
+// unlessLeft returns err, unless an earlier request has made the peer leave. Then it says so, and stops the peer.
+func unlessLeft(c *cobra.Command, data string, err error) error {
+	text := datadir.Farewell(data)
+	if text == "" {
+		return err
+	}
+	fmt.Fprintln(c.OutOrStdout(), text)
+	admin.NewClient(data).Stop(c.Context()) // fails if the daemon has ended by itself
+	return awaitStop(c.Context(), data)
 }
 
 // mayLeave refuses if this peer relays between others now, and one of them cannot be dialled from here: probably no

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"log/slog"
 	"os"
 
@@ -48,7 +47,7 @@ func detachOwn(data, point string, log *slog.Logger) {
 // endMount unmounts the drive, in case the daemon has not. failed says that the peer has ended by itself while programs
 // may count on the drive. The mount then stays, unless the peer was removed from its cluster.
 func (s *supervisor) endMount(failed bool) {
-	if !failed || errors.Is(datadir.Left(s.cfg.Data), fault.Refused) {
+	if !failed || datadir.Farewell(s.cfg.Data) != "" {
 		detachOwn(s.cfg.Data, s.cfg.Mount, s.log)
 	} else if ownMounts(s.cfg.Data, s.cfg.Mount) > 0 {
 		s.log.Warn("the mount stays and gives errors, so that programs do not write to the local disk; "+

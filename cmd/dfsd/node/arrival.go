@@ -44,9 +44,13 @@ func (n *Node) arrival() *arrival {
 
 // begin announces this incarnation to the cluster, and creates the cluster first if this peer is to.
 func (a *arrival) begin(ctx context.Context) error {
+	if a.data.Departure() == datadir.Dismissed { // this start asks the members again
+		a.data.SetDeparture(datadir.Requested)
+	}
 	if err := a.openSession(ctx); err != nil {
 		return err
 	}
+	a.membership.ForgetCanceledLeave()
 	if a.ca != nil {
 		if err := a.create(ctx); err != nil {
 			return err
@@ -102,6 +106,9 @@ func (a *arrival) proposeUntilLogged(ctx context.Context, f state.Fact) error {
 			return err
 		}
 		if who := a.membership.Refusers(); len(who) > 0 {
+			if a.data.Departure() == datadir.Requested {
+				a.data.SetDeparture(datadir.Dismissed)
+			}
 			return fault.Advise(fault.New("start", fault.Refused, "%s", member.RefusedText(who, a.id.Name, time.Now())),
 				"compare date -u here and there, set what is wrong and start again; if they agree: %s",
 				a.data.StartOverKeeping())

@@ -1,0 +1,53 @@
+package integration
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+func TestLeaveIsRepeatedAfterAKill(t *testing.T) {
+	harness.Together(t)
+	t.Run("removed after its restart", func(t *testing.T) { leaveAfterKill(t, 1, false) })
+	t.Run("removed while it is down", func(t *testing.T) { leaveAfterKill(t, 2, true) })
+}
+
+func leaveAfterKill(t *testing.T, n int, removed bool) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
+	keeper, goer := c.Peer(3-n), c.Peer(n)
+	first := make(chan error, 1)
+	go func() { first <- goer.Admin.Leave(t.Context()) }()
+	eventually(t, "the request", func() error {
+		_, err := os.Stat(filepath.Join(goer.Data, "leaving"))
+		return err
+	})
+	until(t, "the other peer leads", func() bool { st := keeper.Status(); return st.Cluster.Leader == st.Self.ID })
+	goer.Kill()
+	goer.Forget()
+	<-first
+	until(t, "the removal", func() bool { return !removed || len(keeper.Status().Peers) == 1 })
+	goer.Up()
+	until(t, "it learns of its removal, and begins to end", func() bool {
+		_, err := os.Stat(filepath.Join(goer.Data, "left"))
+		return removed || err == nil || !goer.Runs()
+	})
+	eventually(t, "leave to say that the peer has left", func() error {
+		out, code := goer.Dfsd("leave")
+		if strings.Contains(out, "closed") {
+			t.Errorf("leave (%d): %s", code, out)
+		}
+		if code != 0 || !strings.Contains(out, "has left") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	goer.WaitEnd()
+	if left := harness.Mounts(goer.Mount); len(left) > 0 {
+		t.Errorf("still mounted: %v", left)
+	}
+}
