@@ -194,7 +194,8 @@ func (e exposure) nextFailure(v cluster.View) string {
 	case worstStops:
 		return fmt.Sprintf("if %s fails%s, the drive stops until %s", worst, too, until) + caveat
 	case lost.Blocks > 0:
-		return fmt.Sprintf("if %s fails%s, %s cannot be read until a peer that has it is back", worst, too, bytes) + caveat
+		return fmt.Sprintf("if %s fails%s, %s cannot be read until a peer that has it is back",
+			worst, too, bytes) + caveat
 	case e.doubt != "":
 		return fmt.Sprintf("if one%s peer fails, some data may be unreadable: %s", more, e.doubt)
 	case e.stranded:
