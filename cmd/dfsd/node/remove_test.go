@@ -309,7 +309,7 @@ func TestARemovalIsTakenBack(t *testing.T) {
 		if _, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", Cancel: true}); err != nil {
 			t.Fatal(err)
 		}
-		c = up(t, c.data, c.samePort)
+		up(t, c.data, c.samePort)
 		a.until("it is there again", a.healthy)
 	})
 }
