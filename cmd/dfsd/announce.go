@@ -129,7 +129,7 @@ func (s *supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 	}
 	storing := slices.DeleteFunc(st.Peers, func(p admin.PeerStatus) bool { return p.NoStore })
 	if need, room := roomForCopies(st, storing); need > room {
-		fmt.Fprintf(s.out, "warning: the further copies need %s, and there is room for %s. When that is used, "+
+		fmt.Fprintf(s.out, "warning: the further copies need up to %s, and there is room for %s. When that is used, "+
 			"writes to the drive fail.\nnext: dfsctl disk add DIR; or start this peer with a larger --capacity, or "+
 			"with --no-store\n", cluster.Bytes(need), cluster.Bytes(room))
 	}
@@ -155,14 +155,13 @@ func roomForCopies(st admin.Status, storing []admin.PeerStatus) (need, room int6
 		return p.ID == st.Self.ID || p.State == cluster.Dead.String()
 	})
 	slices.SortFunc(storing, func(a, b admin.PeerStatus) int { return cmp.Compare(b.StoredBytes, a.StoredBytes) })
-	var stored int64
 	for i, p := range storing {
-		if stored += p.StoredBytes; i >= st.Cluster.Copies-1 {
+		if i >= st.Cluster.Copies-1 {
 			room += roomOf(p)
 		}
 	}
-	need = st.Repair.BytesBelowTarget - st.Repair.CrowdedBytes // it counts shared blocks again for each file
-	return min(need, cmp.Or(stored, need)), room
+	// This counts shared blocks again for each file. The peers' stored bytes are no limit for it, because gossip lags.
+	return st.Repair.BytesBelowTarget - st.Repair.CrowdedBytes, room
 }
 
 // roomOf returns about how many more bytes a peer takes. Its store needs a part of the capacity for itself.
