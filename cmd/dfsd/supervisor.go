@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"dfs/blockstore/disk"
@@ -21,6 +22,7 @@ import (
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // supervisor is `dfsd up`. It keeps the daemon and the sidecar running, and prints messages for people.
@@ -144,8 +146,18 @@ func (s *supervisor) run(ctx context.Context) error {
 	for range parts {
 		<-ended
 	}
-	s.endMount(err != nil && (inherited || s.ready.Load()))
+	// A disk may die after programs have begun to use the drive, and before announce has seen that it serves.
+	s.endMount(err != nil && (inherited || s.ready.Load() || diskIsDead(s.cfg.Data)))
 	return err
+}
+
+// diskIsDead reports whether the file system of a directory has failed.
+func diskIsDead(dir string) bool {
+	f, err := os.CreateTemp(dir, "probe")
+	if err == nil {
+		err = errors.Join(f.Sync(), f.Close(), os.Remove(f.Name()))
+	}
+	return oserr.Is(err, syscall.EIO, syscall.EROFS, syscall.ENXIO)
 }
 
 // daemon describes the daemon's process. It is restarted whenever it ends, unless final says otherwise.
