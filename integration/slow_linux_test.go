@@ -38,6 +38,9 @@ func TestSlowIsNoError(t *testing.T) {
 			func(c *harness.Cluster) { c.Distance(900*time.Millisecond, 0) }},
 	} {
 		t.Run(test.name, func(t *testing.T) {
+			if test.name == "a twentieth of each second" && !harness.Soak() {
+				t.Skip("the first pause can end a lease or a session: make soak runs it")
+			}
 			harness.Together(t)
 			tree := mixedTree(t)
 			test.o.Copies = 2 // so some reads need another peer
