@@ -198,11 +198,9 @@ func TestVersionsJoinEachOther(t *testing.T) {
 
 	third.Terminate()
 	third.From = old
-	third.Up()
-	until(t, "a member that is set back to the first release is stopped, and told why", func() bool {
-		return third.Logged("this machine runs an older dfs than others; update it") > 0
-	})
-	third.Kill()
+	if out, code := third.Dfsd("up"); code == 0 || !strings.Contains(out, "written by a newer version") {
+		t.Errorf("a member that is set back to the first release: exit code %d, %s", code, out)
+	}
 	third.From = ""
 	third.Restart()
 	c.WaitHealthy()

@@ -41,7 +41,7 @@ type Identity struct {
 	// Encrypts means that this peer encrypts its log, state, journal and tasks with LocalKey. It never ends. It must be
 	// saved before anything is encrypted, because versions that cannot decrypt refuse such an identity.
 	Encrypts atomic.Bool
-	hasDisks atomic.Bool // see Dir.MarkDisks
+	marked   atomic.Bool // see Dir.MarkNewer
 	saving   sync.Mutex  // held while clusterFile is written
 
 	key  ed25519.PrivateKey

@@ -39,7 +39,7 @@ const (
 )
 
 type clusterJSON struct {
-	Schema int       `json:"schema"` // 2 if the peer encrypts what it stores for itself, else 1; plus 2 after MarkDisks
+	Schema int       `json:"schema"` // 2 if the peer encrypts what it stores for itself, else 1; plus 2 after MarkNewer
 	ID     ClusterID `json:"id"`
 	Name   string    `json:"name"`
 }
@@ -104,7 +104,7 @@ func (d Dir) saveCluster(i *Identity) error {
 	if i.Encrypts.Load() {
 		schema++
 	}
-	if i.hasDisks.Load() {
+	if i.marked.Load() {
 		schema += 2
 	}
 	c, err := json.Marshal(clusterJSON{Schema: schema, ID: i.Cluster, Name: i.Name})
@@ -114,10 +114,10 @@ func (d Dir) saveCluster(i *Identity) error {
 	return WriteFile(d.Path, clusterFile, append(c, '\n'))
 }
 
-// MarkDisks records for good that the peer has further disks. Versions that would not find their data then refuse the
-// saved identity.
-func (d Dir) MarkDisks(i *Identity) error {
-	i.hasDisks.Store(true)
+// MarkNewer makes the releases before 0.3.0 refuse the saved identity for good. They would not find the data on further
+// disks, and the first release would ignore the format level.
+func (d Dir) MarkNewer(i *Identity) error {
+	i.marked.Store(true)
 	return d.saveCluster(i)
 }
 
@@ -179,7 +179,7 @@ func (d Dir) Load(now func() time.Time) (*Identity, error) {
 	}
 	i.Epoch = epoch
 	i.Encrypts.Store(c.Schema%2 == 0)
-	i.hasDisks.Store(c.Schema > 2)
+	i.marked.Store(c.Schema > 2)
 	return i, nil
 }
 

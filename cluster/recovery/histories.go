@@ -85,6 +85,7 @@ func (e *Epochs) OpenHistories() error {
 	}
 	e.Histories = h
 	e.Net.OnGreeting(h)
+	e.State.Machine.Subscribe(&downgradeGuard{e: e})
 	return nil
 }
 

@@ -25,7 +25,7 @@ func (n *Node) openBlocks() (err error) {
 	o.Grace = cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished)
 	o.Outdated, o.Lost = n.upkeep.Outdated, n.upkeep.Lost
 	o.Tell = func(text, path string) { n.events.Add("disk", text, "disk", path) }
-	o.BeforeAdd = func() error { return n.data.Identity().MarkDisks(n.id) }
+	o.BeforeAdd = func() error { return n.data.Identity().MarkNewer(n.id) }
 	var own atomic.Pointer[pool.Pool] // nil while the store is being opened
 	o.OnChange = func(losses uint64) {
 		if p := own.Load(); p != nil {
