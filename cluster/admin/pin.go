@@ -43,7 +43,7 @@ type CacheUsage struct {
 	PinnedBytes int64 `json:"pinned_bytes"` // a part of UsedBytes
 }
 
-// States of a pin; docs/offline.md explains them.
+// States of a pin; docs/laptops.md explains them.
 const (
 	PinScanning   = "scanning"
 	PinFetching   = "fetching"

@@ -143,7 +143,7 @@ func (e editor) remove(name string) error {
 	f := e.files[name]
 	e.log("remove %s", e.at(name))
 	if len(e.earlier) == 0 && e.files.links(f.id) == 1 { // the trash need not have bytes that were never stored
-		keep := 8 * time.Minute // these times are those of docs/trash.md, with a margin for the clocks
+		keep := 8 * time.Minute // these times are those of docs/backup.md, with a margin for the clocks
 		if time.Since(f.born) > time.Hour {
 			keep = 6 * 24 * time.Hour
 		}

@@ -183,7 +183,6 @@ func TestLinesAreShort(t *testing.T) {
 }
 
 func TestLinksWork(t *testing.T) {
-	link := regexp.MustCompile(`\]\(([^)]+)\)`)
 	all := pages(t)
 	for _, p := range all {
 		for _, m := range link.FindAllStringSubmatch(p.prose, -1) {
@@ -226,6 +225,9 @@ func TestExamples(t *testing.T) {
 	// Convert files after a second instead of a minute.
 	c := harness.Start(t, 3, harness.Options{Env: []string{"DFS_STRIPE_AFTER=2s"}})
 	for _, p := range pages(t) {
+		if slices.Contains(howTos, p.name) {
+			continue
+		}
 		if slices.ContainsFunc(p.blocks, func(b block) bool { return b.lang == "console" || b.lang == "protocol" }) {
 			t.Run(p.name, func(t *testing.T) { runPage(t, c, p) })
 		}

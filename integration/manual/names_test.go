@@ -43,9 +43,10 @@ func (n names) add(c command) {
 }
 
 var (
-	call = regexp.MustCompile(`(?:^|[\s(;&|])(?:\S*/)?(dfsd|dfsctl|dfsplane)(?: (.*)|$)`)
-	long = regexp.MustCompile(`(?:^|[\s(\[])--([a-z][a-z0-9-]*)`)
-	ends = []string{"|", "||", "&&", "&", ";", "--", ">", ">>", "<", "2>", "#"}
+	call     = regexp.MustCompile(`(?:^|[\s(;&|])(?:\S*/)?(dfsd|dfsctl|dfsplane)(?: (.*)|$)`)
+	long     = regexp.MustCompile(`(?:^|[\s(\[])--([a-z][a-z0-9-]*)`)
+	flagText = regexp.MustCompile(`(--[a-z-]+) '[^']*'`) // the quoted value of a flag is one word
+	ends     = []string{"|", "||", "&&", "&", ";", "--", ">", ">>", "<", "2>", "#"}
 )
 
 // wrong lists the unknown commands and flags in a line of code.
@@ -66,7 +67,7 @@ func (n names) wrong(line string) (faults []string) {
 		faults = n.wrong(m[2][next[0]:])
 		m[2] = m[2][:next[0]]
 	}
-	return append(n.check(n.roots[m[1]], strings.Fields(m[2])), faults...)
+	return append(n.check(n.roots[m[1]], strings.Fields(flagText.ReplaceAllString(m[2], "$1 TEXT"))), faults...)
 }
 
 // check follows the words of a command line, beginning at command c.
