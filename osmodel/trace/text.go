@@ -9,7 +9,8 @@ import (
 )
 
 // Text reads a whole trace in any usual encoding, and returns it as UTF-8 with '\n' between lines. It accepts UTF-8 and
-// UTF-16, with or without a byte order mark, and the line ends of Unix, Windows and old Macs.
+// UTF-16, with or without a byte order mark, and the line ends of Unix, Windows and old Macs. A row with line
+// breaks in quoted cells becomes one line.
 func Text(r io.Reader) (string, error) {
 	data, err := io.ReadAll(io.LimitReader(r, MaxBytes+1))
 	if err != nil {
@@ -26,7 +27,7 @@ func Text(r io.Reader) (string, error) {
 		text = fromUTF16(data, order)
 	}
 	text = strings.TrimPrefix(text, "\ufeff")
-	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), nil
+	return unwrapCells(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)), nil
 }
 
 // utf16Order returns the byte order of UTF-16, or nil if data has another encoding. Without a byte order mark it looks
