@@ -135,9 +135,10 @@ func printFindings(out io.Writer, found []finding, problems int) {
 	}
 	for _, f := range found {
 		if f.OK {
-			fmt.Fprintf(out, "  ok       %-8s %s\n", f.Name, f.Note)
+			fmt.Fprintf(out, "  ok       %-8s %s\n", f.Name, cli.PrintableText(f.Note))
 		} else {
-			fmt.Fprintf(out, "  PROBLEM  %-8s %s\n           %-8s fix: %s\n", f.Name, f.Problem, "", f.Fix)
+			fmt.Fprintf(out, "  PROBLEM  %-8s %s\n           %-8s fix: %s\n", f.Name, cli.PrintableText(f.Problem), "",
+				cli.PrintableText(f.Fix))
 		}
 	}
 }

@@ -51,7 +51,7 @@ func giveAddresses(c *cobra.Command, data string, addrs []string, keep map[strin
 		return err
 	}
 	printFound(c.OutOrStdout(), found)
-	fmt.Fprintf(c.OutOrStdout(), "the peer in %s runs already, and connects now\n", data)
+	fmt.Fprintf(c.OutOrStdout(), "the peer in %s runs already, and connects now\n", cli.Printable(data))
 	if before, err := cli.Remembered(data); err == nil && differ(before, keep) {
 		fmt.Fprintln(c.OutOrStdout(), "note: other flags have no effect on a peer that runs")
 	}

@@ -61,7 +61,7 @@ If other peers reach each other only through this one, leave refuses. With --yes
 		if err := awaitStop(c.Context(), data); err != nil {
 			return err
 		}
-		fmt.Fprintf(c.OutOrStdout(), "to join a cluster again: %s\n", datadir.StartOver(data))
+		fmt.Fprintf(c.OutOrStdout(), "to join a cluster again: %s\n", cli.PrintableText(datadir.StartOver(data)))
 		return nil
 	}
 	return c

@@ -123,7 +123,7 @@ func (l *locking) open(ended bool) (slots keylock.Slots, err error) {
 	}
 	if l.present.way == "" {
 		if s, err := givenSecret(l.cfg.UnlockFile, "", os.LookupEnv); err == nil && s.way != "" {
-			if l.dir.Lock, err = slots.Open(s.text); err == nil {
+			if l.dir.Lock, err = s.open(slots); err == nil {
 				return slots, nil
 			}
 		}
@@ -242,7 +242,7 @@ func (l *locking) remove() error {
 	if err := l.remember(""); err != nil {
 		return err
 	}
-	fmt.Fprintf(l.c.OutOrStdout(), "the private key in %s is not locked any more\n", l.dir.Path)
+	fmt.Fprintf(l.c.OutOrStdout(), "the private key in %s is not locked any more\n", cli.Printable(l.dir.Path))
 	return nil
 }
 

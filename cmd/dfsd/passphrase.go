@@ -8,9 +8,11 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
+	"golang.org/x/text/unicode/norm"
 
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/internal/cli"
@@ -67,6 +69,18 @@ func passphrase(text string) (secret, error) {
 			"type it, or write it to standard input")
 	}
 	return secret{way: keylock.Passphrase, text: []byte(text), from: "this passphrase"}, nil
+}
+
+// open returns the key of slots. Keyboards encode accents in two ways, and a slot has the one in which its passphrase
+// was first typed, so open tries both.
+func (s secret) open(slots keylock.Slots) (keylock.Key, error) {
+	k, err := slots.Open(s.text)
+	for _, form := range []norm.Form{norm.NFC, norm.NFD} {
+		if err != nil && utf8.Valid(s.text) && !form.IsNormal(s.text) {
+			k, err = slots.Open(form.Bytes(s.text))
+		}
+	}
+	return k, err
 }
 
 // askHidden asks on the terminal. All answers must be the same. It also returns when the context ends.

@@ -90,7 +90,7 @@ func salvageText(w io.Writer, r salvage.Report, to string) {
 		result = "later changes may be missing"
 	}
 	fmt.Fprintf(w, "copied %s and %s (%s) to %s; %s\n", counted(r.Files, "file", "files"),
-		counted(r.Directories, "directory", "directories"), cluster.Bytes(r.Bytes), to, result)
+		counted(r.Directories, "directory", "directories"), cluster.Bytes(r.Bytes), cli.Printable(to), result)
 	if !r.Changed.IsZero() {
 		fmt.Fprintf(w, "the last change in them is from %s\n", r.Changed.Local().Format(time.DateTime))
 	}
@@ -100,10 +100,11 @@ func salvageText(w io.Writer, r salvage.Report, to string) {
 		fmt.Fprintf(w, "and %d more files\n", more)
 	}
 	for _, note := range r.Notes {
-		fmt.Fprintln(w, "note:", note)
+		fmt.Fprintln(w, "note:", cli.PrintableText(note))
 	}
 	if r.List != "" {
-		fmt.Fprintf(w, "next: keep the data directories, and run again if you find others; the list is in %s\n", r.List)
+		fmt.Fprintf(w, "next: keep the data directories, and run again if you find others; the list is in %s\n",
+			cli.Printable(r.List))
 	}
 }
 
@@ -127,7 +128,7 @@ func (u *unlocker) unlock(data string, slots keylock.Slots) (keylock.Key, error)
 		u.known = append(u.known, s)
 	}
 	for _, s := range u.known {
-		if k, err := slots.Open(s.text); err == nil {
+		if k, err := s.open(slots); err == nil {
 			return k, nil
 		}
 	}
@@ -142,7 +143,7 @@ func (u *unlocker) unlock(data string, slots keylock.Slots) (keylock.Key, error)
 	} else if err != nil {
 		return keylock.Key{}, err
 	}
-	k, err := slots.Open(s.text)
+	k, err := s.open(slots)
 	if err != nil {
 		return k, cli.Hint(fault.New("unlock", fault.Refused, "this passphrase does not open the private key in %s",
 			data), "try again; an empty passphrase leaves that key out")

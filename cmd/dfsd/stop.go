@@ -34,7 +34,7 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 		point := usualPoint(data)
 		if !runs(data) {
 			if ownMounts(data, point) > 0 && cli.Dead(point) {
-				fmt.Fprintf(c.OutOrStdout(), "unmounting %s, which a failed peer has left\n", point)
+				fmt.Fprintf(c.OutOrStdout(), "unmounting %s, which a failed peer has left\n", cli.Printable(point))
 				detachOwn(data, point, newLog(slog.LevelWarn))
 			}
 			return cli.Hint(fault.New("stop", fault.NotExist, "no peer runs in %s", data),
@@ -43,7 +43,7 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 		if err := stopPeer(data); err != nil {
 			return err
 		}
-		fmt.Fprintf(c.OutOrStdout(), "stopped the peer in %s\n", data)
+		fmt.Fprintf(c.OutOrStdout(), "stopped the peer in %s\n", cli.Printable(data))
 		if ownMounts(data, point) > 0 {
 			return cli.Hint(fault.New("stop", fault.Busy, "%s is still mounted, but no longer works", point),
 				"findmnt %s shows the mounts there, and umount removes the top one", point)

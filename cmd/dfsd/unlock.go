@@ -94,7 +94,7 @@ func open(d identity.Dir, s secret) (k keylock.Key, err error) {
 	if err != nil {
 		return k, err
 	}
-	if k, err = slots.Open(s.text); err != nil {
+	if k, err = s.open(slots); err != nil {
 		return k, cli.Hint(fault.New("unlock", fault.Refused, "%s does not open the private key in %s, which is "+
 			"locked with %s", s.from, d.Path, waysText(slots)), "try again. If nothing opens it any more: %s", anew)
 	}

@@ -200,6 +200,9 @@ func prepareSupervisor(
 	if s.lock, err = unlock(c, cfg, asks, fresh); err != nil {
 		return nil, err
 	}
+	for _, warning := range cfg.Warnings(fresh && token == "") {
+		s.log.Warn(warning)
+	}
 	if cfg.TinyCapacity() {
 		s.log.Warn("this peer's capacity is too small for files: give --capacity with a unit, such as 200G",
 			"bytes", cfg.Capacity)

@@ -61,6 +61,7 @@ var only = map[string][]string{
 	"golang.org/x/exp":                 {"integration/goapi"},
 	"golang.org/x/net":                 {"sched/runner", "net/memnet"}, // filters of system calls; a contract test
 	"golang.org/x/term":                {"cmd"},                        // raw mode for dfsctl run -it
+	"golang.org/x/text":                {"cmd"},                        // the two encodings of accents
 	"github.com/prometheus":            {"cluster/admin"},
 	"google.golang.org/protobuf":       {"cluster/raft"},
 	// fs/mount starts fusermount3 and guards before the mount serves, and fs/fstest starts child processes.

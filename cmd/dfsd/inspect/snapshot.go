@@ -137,7 +137,7 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 ) {
 	doc = admin.SnapshotsDeleted{Snapshots: []admin.Snapshot{}, DryRun: dryRun}
 	var doomed []meta.Snapshot
-	_, err = s.read(ctx, "snapshot delete", caller{}, func(c *catalog) error {
+	_, err = s.read(ctx, "snapshot remove", caller{}, func(c *catalog) error {
 		own, err := c.ofDirectory(dir)
 		for _, name := range names {
 			var one listed

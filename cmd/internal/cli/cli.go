@@ -93,18 +93,19 @@ func ExitCode(err error) int {
 func Hint(err error, format string, args ...any) error { return fault.Advise(err, format, args...) }
 
 // PrintError prints err for people, first the cause and last one next step. It prints nothing for a Code.
-func PrintError(w io.Writer, program string, err error) {
+// args are the user's arguments, which err may repeat.
+func PrintError(w io.Writer, program string, err error, args ...string) {
 	var c Code
 	if err == nil || errors.As(err, &c) {
 		return
 	}
-	fmt.Fprintf(w, "%s: %s\n", program,
-		strings.TrimPrefix(fault.Text(err), program+": ")) // errors of the program itself begin with this word
+	cause := strings.TrimPrefix(fault.Text(err), program+": ") // errors of the program itself begin with this word
 	next := fault.NextStep(err)
 	if next == "" {
 		next = nextStep(program, err)
 	}
-	fmt.Fprintf(w, "next: %s\n", next)
+	fmt.Fprintf(w, "%s: %s\nnext: %s\n", program, PrintableText(quoteBroken(cause, args)),
+		PrintableText(quoteBroken(next, args)))
 }
 
 // nextStep returns a next step for errors without one.
@@ -149,6 +150,7 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 	})
 	root.AddCommand(manualCommand())
 	nameArguments(root)
+	acceptGroups(root)
 	started := false
 	mark(root, &started)
 	ran, err := root.ExecuteContextC(ctx)
@@ -164,7 +166,7 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 		}
 		err = Hint(err, "%s --help", ran.CommandPath())
 	}
-	PrintError(stderr, root.Name(), avoidCircularHint(ran, err))
+	PrintError(stderr, root.Name(), avoidCircularHint(ran, err), ran.Flags().Args()...)
 	return ExitCode(err)
 }
 
@@ -213,7 +215,8 @@ func mark(c *cobra.Command, started *bool) {
 	}
 }
 
-// Group makes c a command with subcommands only. Any other argument is a usage error.
+// Group makes c a command with subcommands only. Any other argument is a usage error. A subcommand "remove" may also be
+// typed as "delete".
 func Group(c *cobra.Command, subs ...*cobra.Command) *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -223,6 +226,11 @@ func Group(c *cobra.Command, subs ...*cobra.Command) *cobra.Command {
 		return unknown(c, args[0], args[1:]...)
 	}
 	c.Args = cobra.ArbitraryArgs
+	for _, sub := range subs {
+		if sub.Name() == "remove" {
+			sub.Aliases = append(sub.Aliases, "delete")
+		}
+	}
 	c.AddCommand(subs...)
 	return c
 }

@@ -485,7 +485,7 @@ func readTOML(path string) (map[string]string, error) {
 	}
 	var raw map[string]any
 	if err := toml.Unmarshal(text, &raw); err != nil {
-		return nil, fault.New("settings", fault.Invalid, "%s: %v", path, err)
+		return nil, syntaxError(path, string(text), err)
 	}
 	values := map[string]string{}
 	for name, v := range raw {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -15,4 +16,38 @@ func Printable(name string) string {
 		return name
 	}
 	return strconv.Quote(name)
+}
+
+// textWord matches a word without the punctuation after it.
+var textWord = regexp.MustCompile(`[^ \t\n]*[^ \t\n:,;]`)
+
+// PrintableText quotes the words of a text that could control a terminal. It covers names within sentences from
+// daemons and libraries. Tabs and line breaks stay, so a name that is known as such still needs Printable.
+func PrintableText(text string) string {
+	harmless := func(s string) bool {
+		return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool {
+			return unicode.IsControl(r) && r != '\t' && r != '\n' || unicode.Is(unicode.Bidi_Control, r)
+		})
+	}
+	if harmless(text) {
+		return text
+	}
+	return textWord.ReplaceAllStringFunc(strings.ReplaceAll(text, "\r\n", "\n"), func(word string) string {
+		if harmless(word) {
+			return word
+		}
+		return strconv.Quote(word)
+	})
+}
+
+// quoteBroken quotes those names of the paths in args that have tabs or line breaks, wherever text repeats them.
+func quoteBroken(text string, args []string) string {
+	for _, arg := range args {
+		for name := range strings.SplitSeq(arg, "/") {
+			if strings.ContainsAny(name, "\t\n") && strings.TrimSpace(name) != "" {
+				text = strings.ReplaceAll(text, name, strconv.Quote(name))
+			}
+		}
+	}
+	return text
 }

@@ -45,7 +45,7 @@ func unknown(c *cobra.Command, word string, args ...string) error {
 // child returns the visible command of c with a name, or nil.
 func child(c *cobra.Command, name string) *cobra.Command {
 	for _, sub := range c.Commands() {
-		if sub.Name() == name && sub.IsAvailableCommand() {
+		if (sub.Name() == name || sub.HasAlias(name)) && sub.IsAvailableCommand() {
 			return sub
 		}
 	}

@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+var (
+	grouped  = regexp.MustCompile(`^[1-9]\d{0,2}([,'’_\p{Zs}]\d{3})+$`)
+	nonDigit = regexp.MustCompile(`\D`)
+)
+
+// Ungrouped returns a whole number such as "50,000" without its separators of thousands, and any other text unchanged.
+func Ungrouped(number string) string {
+	if !grouped.MatchString(number) {
+		return number
+	}
+	return nonDigit.ReplaceAllString(number, "")
+}
+
+// LargeCount is Count with separators of thousands.
+func LargeCount(n int64, thing string) string {
+	text := Count(n, thing)
+	for i := strings.IndexByte(text, ' ') - 3; i > 0; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
+
+// SplitSettings divides a list such as "bytes=1G, files=50,000" at the commas that are not within a number.
+func SplitSettings(text string) []string {
+	return JoinNumbers(strings.Split(strings.TrimSuffix(strings.TrimSpace(text), ","), ","))
+}
+
+// JoinNumbers puts the numbers together again in a list of settings that was divided at all commas.
+func JoinNumbers(divided []string) (parts []string) {
+	for _, part := range divided {
+		if len(parts) > 0 && strings.IndexAny(part, "0123456789") == 0 && !strings.Contains(part, "=") {
+			parts[len(parts)-1] += "," + part
+		} else {
+			parts = append(parts, part)
+		}
+	}
+	return parts
+}
+
+// idFlags lists the flags whose number names something. There "12,345" is more likely a list.
+var idFlags = []string{"pid", "parent", "lease", "token"}
+
+// acceptGroups lets the counts in the flags of c, and of all commands below it, have separators of thousands.
+func acceptGroups(c *cobra.Command) {
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		whole := slices.Contains([]string{"int", "int64", "uint", "uint64"}, f.Value.Type())
+		if whole && !slices.Contains(idFlags, f.Name) {
+			f.Value = countValue{f.Value}
+		}
+	})
+	for _, sub := range c.Commands() {
+		acceptGroups(sub)
+	}
+}
+
+type countValue struct{ pflag.Value }
+
+func (v countValue) Set(text string) error { return v.Value.Set(Ungrouped(text)) }
