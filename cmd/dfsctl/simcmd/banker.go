@@ -101,6 +101,7 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 		doc.Waiting = append(doc.Waiting, r.ID)
 	}
 	s := &solution{
+		notes:   lookalikes("processes", p.Ops, func(op banker.Op) string { return op.ID }),
 		doc:     doc,
 		text:    func(w io.Writer) { bankerText(w, doc) },
 		chart:   func(w io.Writer) { bankerTable(w, b) },

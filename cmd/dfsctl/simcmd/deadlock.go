@@ -133,6 +133,7 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 		show = func(w io.Writer, _ deadlockDoc) { _ = g.WriteDOT(w) }
 	}
 	return &solution{
+		notes:   factNotes(lines),
 		doc:     doc,
 		text:    func(w io.Writer) { show(w, doc) },
 		bare:    dot,

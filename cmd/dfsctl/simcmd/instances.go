@@ -33,6 +33,7 @@ func solveInstances(f *pflag.FlagSet, text string) (*solution, error) {
 	}
 	doc, finish := newInstancesDoc(s)
 	return &solution{
+		notes:   factNotes(lines),
 		doc:     doc,
 		text:    func(w io.Writer) { instancesText(w, doc, finish) },
 		chart:   func(w io.Writer) { instancesTable(w, s) },

@@ -245,6 +245,7 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 		outcomes = append(outcomes, s.Outcome)
 	}
 	return &solution{
+		notes:   callNotes(o.Object, calls),
 		doc:     doc,
 		text:    func(w io.Writer) { ipcText(w, title, doc) },
 		chart:   func(w io.Writer) { columns(w, append([][]string{{"CALL", "RESULT", "STATE"}}, rows(len(calls))...)) },

@@ -184,6 +184,7 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 	var fragmented int
 	doc.Failed, fragmented = r.Failed()
 	return &solution{
+		notes:   lookalikes("blocks", ops, func(op alloc.Op) string { return op.Name }),
 		doc:     doc,
 		text:    func(w io.Writer) { memText(w, title, doc, fragmented) },
 		chart:   func(w io.Writer) { memChart(w, alloc.NewReplay(fresh()), ops) },

@@ -35,7 +35,8 @@ func showQuiz(c *cobra.Command, text string, s *solution) error {
 	out := c.OutOrStdout()
 	switch {
 	case doc.Correct == nil:
-		fmt.Fprintf(out, "%s\n%s\nThen: the same command with --answer ...\n", doc.Problem, doc.Question)
+		fmt.Fprintf(out, "%s\n%s\nThen: the same command with --answer ...\n", cli.PrintableText(doc.Problem),
+			doc.Question)
 	case *doc.Correct:
 		fmt.Fprintf(out, "right: %s\n", s.expected)
 	default:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"dfs/osmodel/trace"
@@ -26,7 +27,7 @@ var eventForm = trace.Form{
 }
 
 var (
-	plainNumber = regexp.MustCompile(`^[\d.]+$`)
+	plainNumber = regexp.MustCompile(`^([\d.]+|\d+,\d\d?|\d+([.,]\d+)?[eE][+-]?\d\d?)$`)
 	unitInName  = regexp.MustCompile(`(?i)[(\[_ ]([kmgt]i?b|days?|hours?|[dh])[)\]]?$|^(days?|hours?)$`)
 )
 
@@ -48,9 +49,9 @@ func eventLines(text string) ([]trace.Line, error) {
 				return l.Word(column)
 			}
 			if column == at {
-				return l.Word(column) + strings.ToLower((unit[1] + unit[2])[:1])
+				return decimal(l.Word(column)) + strings.ToLower((unit[1] + unit[2])[:1])
 			}
-			return l.Word(column) + unit[1]
+			return decimal(l.Word(column)) + unit[1]
 		}
 		column, event := peer, strings.ToLower(l.Word(verb))
 		if slices.Contains([]string{"join", "write", "delete"}, event) {
@@ -69,4 +70,13 @@ func eventLines(text string) ([]trace.Line, error) {
 		}
 	}
 	return t.Lines, nil
+}
+
+// decimal returns a plainNumber without a decimal comma and without an exponent.
+func decimal(number string) string {
+	number = strings.Replace(number, ",", ".", 1)
+	if f, err := strconv.ParseFloat(number, 64); err == nil && strings.ContainsAny(number, "eE") {
+		return strconv.FormatFloat(f, 'f', -1, 64)
+	}
+	return number
 }

@@ -174,6 +174,7 @@ func solveSched(f *pflag.FlagSet, text string) (*solution, error) {
 	if err != nil {
 		return nil, err
 	}
+	notes = append(notes, lookalikes("processes", processes, func(p cpu.Process) string { return p.ID })...)
 	s.notes, s.sheet = notes, func() *sheet { return schedSheet(processes) }
 	return s, nil
 }

@@ -127,7 +127,7 @@ func simulate(s simulator) *cobra.Command {
 			return simFault(c, err)
 		}
 		for _, note := range sol.notes {
-			fmt.Fprintf(c.ErrOrStderr(), "note: %s\n", note)
+			fmt.Fprintf(c.ErrOrStderr(), "note: %s\n", cli.PrintableText(note))
 		}
 		return showProblem(c, text, sol)
 	}
@@ -284,7 +284,7 @@ func showProblem(c *cobra.Command, text string, s *solution) error {
 	}
 	err := cli.Answer(c, nil, s.text)
 	if err == nil && svg != "" && !s.bare {
-		_, err = fmt.Fprintf(out, "picture: %s\n", svg)
+		_, err = fmt.Fprintf(out, "picture: %s\n", cli.Printable(svg))
 	}
 	return err
 }

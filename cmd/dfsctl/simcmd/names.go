@@ -1,0 +1,64 @@
+package simcmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/text/unicode/norm"
+
+	"dfs/osmodel/ipc"
+	"dfs/osmodel/trace"
+)
+
+const lookalikesMax = 10
+
+// lookalikes returns notes about names that differ only in case, encoding or a final full stop. The simulators keep
+// such names apart, since textbooks do use both "a" and "A".
+func lookalikes[T any](kinds string, all []T, nameOf func(T) string) (notes []string) {
+	seen, first := map[string]bool{}, map[string]string{}
+	for _, item := range all {
+		name := nameOf(item)
+		if seen[name] || len(notes) == lookalikesMax {
+			continue
+		}
+		seen[name] = true
+		key := strings.ToUpper(strings.TrimSuffix(norm.NFKC.String(name), "."))
+		other, alike := first[key]
+		if !alike {
+			first[key] = name
+			continue
+		}
+		how := "case"
+		if norm.NFKC.String(name) == norm.NFKC.String(other) {
+			how = "the encoding of their letters"
+		} else if strings.HasSuffix(name, ".") != strings.HasSuffix(other, ".") {
+			how = "a full stop"
+		}
+		notes = append(notes, fmt.Sprintf("%s and %s differ only in %s, and count as two %s", other, name, how, kinds))
+	}
+	return notes
+}
+
+// factNotes returns the lookalikes in a trace of sim deadlock.
+func factNotes(lines []trace.Line) []string {
+	var processes, resources []string
+	for _, l := range lines {
+		if l.Word(1) == "has" {
+			resources = append(resources, l.Word(0))
+		} else {
+			processes, resources = append(processes, l.Word(0)), append(resources, l.Word(2))
+		}
+	}
+	itself := func(name string) string { return name }
+	return slices.Concat(lookalikes("processes", processes, itself), lookalikes("resources", resources, itself))
+}
+
+// callNotes returns the lookalikes in a trace of sim ipc.
+func callNotes(object string, calls []ipc.Call) []string {
+	notes := lookalikes("processes", calls, func(c ipc.Call) string { return c.Who })
+	if object != ipc.MonitorObject { // the texts are messages
+		return notes
+	}
+	return append(notes, lookalikes("conditions", calls, func(c ipc.Call) string { return c.Text })...)
+}
