@@ -127,6 +127,9 @@ func (b bin) replacedFileComesBack() {
 
 func (b bin) rulesHold() {
 	p := b.Peer(1)
+	b.ctl(1, 0, "kept for 1 year (365 days)", "layout", "set", p.Path("tree"), "trash=1y")
+	b.ctl(1, 0, "kept for 1 month (30 days)", "trash", "keep", p.Path("tree"), "1", "month")
+	b.ctl(2, 0, `"keep":"30d"`, "trash", "keep", b.Peer(2).Path("tree", "sub"), "--json")
 	b.ctl(1, 0, "trash=off", "layout", "set", p.Path("tree"), "trash=off")
 	b.must(os.Remove(p.Path("tree", "sub", "new")))
 	b.must(unix.Setxattr(p.Path("tree", "sub"), "user.dfs.layout", []byte("trash=30d"), 0))

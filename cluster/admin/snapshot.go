@@ -48,7 +48,7 @@ type SnapshotTaken struct {
 	Stable bool     `json:"stable"` // its bytes are on the peers' disks
 }
 
-// SnapshotsDeleted is the output of `dfsctl snapshot delete`.
+// SnapshotsDeleted is the output of `dfsctl snapshot remove`.
 type SnapshotsDeleted struct {
 	Schema     int        `json:"schema"`
 	Snapshots  []Snapshot `json:"snapshots"`

@@ -17,6 +17,7 @@ import (
 	"dfs/cluster/backups"
 	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -77,7 +78,7 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 func parseEvery(text string) (*time.Duration, error) {
 	word := strings.ToLower(strings.TrimSpace(text))
 	if same, ok := map[string]string{"off": "0", "never": "0", "hour": "1h", "hourly": "1h", "day": "1d", "daily": "1d",
-		"week": "1w", "weekly": "1w"}[word]; ok {
+		"week": "1w", "weekly": "1w", "month": "1mo", "monthly": "1mo", "year": "1y", "yearly": "1y"}[word]; ok {
 		text = same
 	}
 	d, err := cli.ParseDuration(text)
@@ -175,6 +176,6 @@ func backupResultText(w io.Writer, r backup.Result) {
 		cluster.Bytes(r.AddedBytes))
 	if r.EverySeconds > 0 {
 		fmt.Fprintf(w, "this peer repeats it every %s; dfsctl backup remove %s ends that\n",
-			backups.Span(r.EverySeconds), r.ID)
+			clock.InWords(backups.Span(r.EverySeconds)), r.ID)
 	}
 }

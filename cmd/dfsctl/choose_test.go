@@ -115,7 +115,7 @@ func TestSuggestions(t *testing.T) {
 		"drain host-b":        "dfsctl peer drain host-b\n",
 		"restore":             "dfsctl snapshot restore, or dfsctl trash restore\n",
 		"peer ls --json":      "dfsctl peer list --json\n",
-		"snapshot rm a b":     "dfsctl snapshot delete a b\n",
+		"snapshot rm a b":     "dfsctl snapshot remove a b\n",
 		"token delete t1":     "dfsctl token revoke t1\n",
 		"task kill 5":         "dfsctl task cancel 5\n",
 		"Status":              "dfsctl status\n",

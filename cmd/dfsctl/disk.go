@@ -119,7 +119,7 @@ For a disk that the peer has already, add sets the size, ends a removal, or tell
 			return notRunning(client, err)
 		}
 		return x.answer(c, d, func(w io.Writer) {
-			fmt.Fprintf(w, "disk %s is in use, and offers %s\n", d.Path, cluster.Bytes(d.CapacityBytes))
+			fmt.Fprintf(w, "disk %s is in use, and offers %s\n", d.Path, cli.Limit(d.CapacityBytes))
 			if note := diskNote(d, time.Now()); note != "" {
 				fmt.Fprintf(w, "note: %s\n", note)
 			}

@@ -48,7 +48,8 @@ file is damaged.`,
 }
 
 func fsckText(w io.Writer, doc admin.Fsck) {
-	fmt.Fprintf(w, "%s: %d files, %s in %d extents: ", doc.Path, doc.Files, cluster.Bytes(doc.Bytes), doc.Extents)
+	fmt.Fprintf(w, "%s: %d files, %s in %d extents: ", cli.Printable(doc.Path), doc.Files, cluster.Bytes(doc.Bytes),
+		doc.Extents)
 	if len(doc.Damaged) == 0 {
 		fmt.Fprint(w, "all can be read")
 	} else {

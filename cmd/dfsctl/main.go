@@ -63,6 +63,9 @@ It works with a peer that runs on this machine, and uses the first of these:
 If several fit and all belong to one cluster, a command about the whole cluster asks one of them. Otherwise dfsctl
 lists them and does nothing.
 
+Sizes: K, M, G and T are powers of 1024; kB, MB, GB and TB are powers of 1000. Times: s, m (minutes), h, d, w, mo (30
+days) and y (365 days), or words, as in "2 weeks". Each command "remove" may also be typed as "delete".
+
 Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degraded, 7 conflict.`,
 	}
 	c.PersistentPreRun = x.choose

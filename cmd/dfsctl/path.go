@@ -125,7 +125,14 @@ when it has not changed for an hour, or at once by "dfsctl layout convert".
 		if err != nil {
 			return x.pathHint(c, client, args[0], err)
 		}
-		return x.answer(c, doc, func(w io.Writer) { layoutLines(w, doc) })
+		return x.answer(c, doc, func(w io.Writer) {
+			layoutLines(w, doc)
+			for _, part := range cli.SplitSettings(args[1]) {
+				if name, typed, _ := strings.Cut(part, "="); strings.TrimSpace(name) == "trash" {
+					keepText(w, args[0], typed, doc.Trash)
+				}
+			}
+		})
 	})
 	return cli.Group(&cobra.Command{Use: "layout", Short: "copies, parity, policy and unit of a directory"}, get, set,
 		x.layoutPlan(), x.layoutConvert())

@@ -75,18 +75,18 @@ func (x *ctl) peerInfo() *cobra.Command {
 	return c
 }
 
-func offerText(p admin.PeerStatus) string {
+func storedText(p admin.PeerStatus) string {
 	if p.NoStore {
-		return "nothing (--no-store)"
+		return cluster.Bytes(p.StoredBytes) + " of nothing (--no-store)"
 	}
-	return cluster.Bytes(p.CapacityBytes)
+	return cli.UsedOf(p.StoredBytes, p.CapacityBytes)
 }
 
 func infoText(w io.Writer, i admin.PeerInfo) {
-	fmt.Fprintf(w, "%s is %s, %s\n", i.Name, i.StateText(), partOf(i.PeerStatus, i.Leader))
+	fmt.Fprintf(w, "%s is %s, %s\n", i.Name, i.StateText(), voteOf(i.PeerStatus, i.Leader))
 	fmt.Fprintf(w, "id\t%s\n", i.ID)
-	fmt.Fprintf(w, "role\t%s\n", dash(i.Role))
-	fmt.Fprintf(w, "version\t%s\n", dash(cli.Printable(i.Version)))
+	fmt.Fprintf(w, "role\t%s\n", roleOf(i.PeerStatus))
+	fmt.Fprintf(w, "version\t%s\n", dash(i.Version))
 	fmt.Fprintf(w, "address\t%s\n", i.Addr)
 	if others := slices.DeleteFunc(slices.Clone(i.Addrs), func(a string) bool { return a == i.Addr }); len(others) > 0 {
 		fmt.Fprintf(w, "further addresses\t%s\n", strings.Join(others, ", "))
@@ -98,7 +98,7 @@ func infoText(w io.Writer, i admin.PeerInfo) {
 	fmt.Fprintf(w, "zone\t%s\n", dash(i.Zone))
 	fmt.Fprintf(w, "host\t%s\n", dash(i.Host))
 	fmt.Fprintf(w, "joined at\tlog index %d\n", i.Joined)
-	fmt.Fprintf(w, "stored\t%s of %s\n", cluster.Bytes(i.StoredBytes), offerText(i.PeerStatus))
+	fmt.Fprintf(w, "stored\t%s\n", storedText(i.PeerStatus))
 	fmt.Fprintf(w, "replicas\t%d extents, %s\n", i.HeldExtents, cluster.Bytes(i.HeldBytes))
 	fmt.Fprintf(w, "only here\t%d extents, %s\n", i.OnlyExtents, cluster.Bytes(i.OnlyBytes))
 	if i.RTTNS > 0 {
@@ -222,7 +222,7 @@ func removalText(w io.Writer, ask admin.RemoveAsk, r admin.Removal) {
 		fmt.Fprintf(w, "%d extents, %s, were on no other peer that is there\n", r.LostExtents,
 			cluster.Bytes(r.LostBytes))
 		for _, f := range r.Files {
-			fmt.Fprintf(w, "  %s\n", f)
+			fmt.Fprintf(w, "  %s\n", cli.Printable(f))
 		}
 	}
 }

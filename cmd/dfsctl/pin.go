@@ -258,7 +258,7 @@ func pinsText(w io.Writer, doc admin.Pins) {
 	if u := doc.Cache; u.SizeBytes == 0 {
 		fmt.Fprintln(w, "this peer has no cache (dfsd up --cache SIZE)")
 	} else {
-		fmt.Fprintf(w, "cache: %s of %s used, %s for pins\n", cluster.Bytes(u.UsedBytes), cluster.Bytes(u.SizeBytes),
+		fmt.Fprintf(w, "cache: %s used, %s for pins\n", cli.UsedOf(u.UsedBytes, u.SizeBytes),
 			cluster.Bytes(u.PinnedBytes))
 	}
 	for _, p := range doc.Pins {

@@ -238,7 +238,7 @@ func TestQuotaCommands(t *testing.T) {
 		q.Tasks != 1 || q.Keys != 1 || q.Bytes != 2 || q.Limits["bytes"].Most != 1024 {
 		t.Errorf("%v %+v", err, q)
 	}
-	if out := s.want(0, "ACCOUNT", "quota", "list"); !strings.Contains(out, "1 of 1 within 1h0m0s  1 of 1") ||
+	if out := s.want(0, "ACCOUNT", "quota", "list"); !strings.Contains(out, "1 of 1 within 1 hour  1 of 1") ||
 		!strings.Contains(out, "peer:host-a") {
 		t.Error(out)
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"dfs/cmd/internal/cli"
 )
 
 // progressLineEvery is the time between two lines of progress if they go to no terminal.
@@ -23,17 +25,17 @@ func newProgressLine(w io.Writer) *progressLine {
 
 func (v *progressLine) show(text string) {
 	if v.terminal {
-		fmt.Fprintf(v.w, "\r%s\x1b[K", text)
+		fmt.Fprintf(v.w, "\r%s\x1b[K", cli.PrintableText(text))
 		v.open = true
 	} else if time.Since(v.last) >= progressLineEvery {
-		fmt.Fprintln(v.w, text)
+		fmt.Fprintln(v.w, cli.PrintableText(text))
 		v.last = time.Now()
 	}
 }
 
 func (v *progressLine) note(text string) {
 	v.clear()
-	fmt.Fprintln(v.w, text)
+	fmt.Fprintln(v.w, cli.PrintableText(text))
 }
 
 func (v *progressLine) clear() {

@@ -48,18 +48,13 @@ Its limits concern the control plane, and are no limits on files:
 	}
 	set.RunE = orAccount(planecmd.SetQuota,
 		x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
-			limits, err := parseDirLimits(args[1])
-			if err != nil {
-				return err
-			}
-			return x.setQuota(c, client, path, args[0], limits)
+			return x.setQuota(c, client, path, args[0], args[1])
 		}))
 	remove := &cobra.Command{Use: "remove DIR|ACCOUNT", Short: "remove all limits of a directory or an account",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQuota}
 	remove.RunE = orAccount(planecmd.RemoveQuota,
 		x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
-			none := int64(admin.NoLimit)
-			return x.setQuota(c, client, path, args[0], admin.QuotaLimits{Bytes: &none, Files: &none})
+			return x.setQuota(c, client, path, args[0], "bytes=none,files=none")
 		}))
 	list := &cobra.Command{Use: "list", Short: "all quotas, and their usage", Args: cobra.NoArgs,
 		RunE: x.onPeer(x.listQuotas)}
@@ -93,7 +88,7 @@ func completeQuota(c *cobra.Command, args []string, word string) ([]string, cobr
 
 // parseDirLimits reads limits such as bytes=100G,files=none.
 func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
-	for part := range strings.SplitSeq(strings.TrimSuffix(strings.TrimSpace(text), ","), ",") {
+	for _, part := range cli.SplitSettings(text) {
 		name, value, _ := strings.Cut(strings.ToLower(part), "=")
 		limit, parse := &l.Bytes, cli.ParseSize
 		switch strings.TrimSpace(name) {
@@ -119,9 +114,9 @@ func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 	return l, nil
 }
 
-// parseCount reads a number such as 50000, 50k or 2m.
+// parseCount reads a number such as 50000, 50,000, 50k or 2m.
 func parseCount(text string) (int64, error) {
-	unit := uint64(1)
+	text, unit := cli.Ungrouped(text), uint64(1)
 	if number, ok := strings.CutSuffix(text, "k"); ok {
 		text, unit = number, 1e3
 	} else if number, ok := strings.CutSuffix(text, "m"); ok {
@@ -148,7 +143,11 @@ const (
 )
 
 // setQuota changes limits, and waits until the usage is exact. arg is the path as the user has written it.
-func (x *ctl) setQuota(c *cobra.Command, client *admin.Client, path, arg string, l admin.QuotaLimits) error {
+func (x *ctl) setQuota(c *cobra.Command, client *admin.Client, path, arg, limits string) error {
+	l, err := parseDirLimits(limits)
+	if err != nil {
+		return err
+	}
 	doc, err := client.SetQuota(c.Context(), path, l)
 	for polls := 1; err == nil && doc.Counting && clock.Sleep(c.Context(), countingPoll); polls++ {
 		if polls == countingTell {
@@ -159,7 +158,27 @@ func (x *ctl) setQuota(c *cobra.Command, client *admin.Client, path, arg string,
 	if err != nil {
 		return x.pathHint(c, client, arg, err)
 	}
-	return x.answer(c, doc, func(w io.Writer) { quotasOfText(w, arg, doc) })
+	return x.answer(c, doc, func(w io.Writer) {
+		if words := limitsInWords(limits); words != "" {
+			fmt.Fprintf(w, "%s may hold %s\n", cli.Printable(arg), words)
+		}
+		quotasOfText(w, arg, doc)
+	})
+}
+
+// limitsInWords says how parseDirLimits understands a valid text. It leaves out the limits that are removed.
+func limitsInWords(text string) string {
+	var words []string
+	for _, part := range cli.SplitSettings(text) {
+		_, value, _ := strings.Cut(part, "=")
+		switch l, _ := parseDirLimits(part); {
+		case l.Bytes != nil && *l.Bytes != admin.NoLimit:
+			words = append(words, cli.SizeInWords(value))
+		case l.Files != nil && *l.Files != admin.NoLimit:
+			words = append(words, cli.LargeCount(*l.Files, "file"))
+		}
+	}
+	return strings.Join(words, " and ")
 }
 
 // allQuotas is the answer of quota list. A list is null if it is not known.
@@ -205,17 +224,16 @@ func quotasOfText(w io.Writer, path string, doc admin.DirQuotas) {
 }
 
 func dirQuotasText(w io.Writer, doc admin.DirQuotas) {
-	of := func(used int64, limit *int64, text func(int64) string) string {
-		if limit == nil {
-			return text(used)
-		}
-		return text(used) + " of " + text(*limit)
-	}
 	fmt.Fprintln(w, "DIRECTORY\tBYTES\tFILES")
 	for _, q := range doc.Directories {
-		fmt.Fprintf(w, "%s\t%s\t%s", cmp.Or(cli.Printable(string(q.Path)), fmt.Sprint("inode ", q.Ino)),
-			of(q.Bytes, q.MaxBytes, cluster.Bytes),
-			of(q.Files, q.MaxFiles, func(n int64) string { return strconv.FormatInt(n, 10) }))
+		bytes, files := cluster.Bytes(q.Bytes), fmt.Sprint(q.Files)
+		if q.MaxBytes != nil {
+			bytes = cli.UsedOf(q.Bytes, *q.MaxBytes)
+		}
+		if q.MaxFiles != nil {
+			files += fmt.Sprint(" of ", *q.MaxFiles)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s", cmp.Or(cli.Printable(string(q.Path)), fmt.Sprint("inode ", q.Ino)), bytes, files)
 		if q.Full {
 			fmt.Fprint(w, " (full)")
 		}

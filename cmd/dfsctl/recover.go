@@ -145,7 +145,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 		fmt.Fprintf(w, "%d extents, %s, exist only on unreachable peers: reading them would fail\n",
 			r.LostExtents, cluster.Bytes(r.LostBytes))
 		for _, f := range r.Files {
-			fmt.Fprintf(w, "  %s\n", f)
+			fmt.Fprintf(w, "  %s\n", cli.Printable(f))
 		}
 	} else if r.Refused == "" && !r.Unread {
 		fmt.Fprintln(w, "the files that this peer knows have all their data here or on a peer that answers")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,7 +21,7 @@ func (x *ctl) snapshot() *cobra.Command {
 		Short: "keep a directory as it is now, and get earlier versions back",
 		Long: `A snapshot is a directory with everything below it, as it was at one moment. It is read-only under
 DIR/.snapshots/NAME, which ls does not list. It takes space only for what changes afterwards.`,
-	}, x.snapshotCreate(), x.snapshotList(), x.snapshotDiff(), x.snapshotRestore(), x.snapshotDelete(),
+	}, x.snapshotCreate(), x.snapshotList(), x.snapshotDiff(), x.snapshotRestore(), x.snapshotRemove(),
 		x.snapshotSchedule())
 }
 
@@ -151,11 +152,11 @@ func missedText(w io.Writer, what string, peers []string) {
 	}
 }
 
-func (x *ctl) snapshotDelete() *cobra.Command {
+func (x *ctl) snapshotRemove() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "delete DIR NAME...",
-		Short: "delete snapshots of a directory",
-		Long: `delete deletes snapshots for good. Their space comes back in the background. DIR may have been removed.
+		Use:   "remove DIR NAME...",
+		Short: "remove snapshots of a directory",
+		Long: `remove deletes snapshots for good. Their space comes back in the background. DIR may have been removed.
 Snapshots share their data, so several together may free more than the sum of each.`,
 		Args: cobra.MinimumNArgs(2),
 	}
@@ -181,6 +182,8 @@ Snapshots share their data, so several together may free more than the sum of ea
 	return c
 }
 
+var groupedCount = regexp.MustCompile(`\d+(\D\d+)+`)
+
 func (x *ctl) snapshotSchedule() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "schedule [DIR] [KEEP...]",
@@ -199,7 +202,8 @@ A nearly full drive deletes its oldest scheduled snapshots, but never those of "
 		if len(args) < 2 {
 			return x.showSchedules(c, p)
 		}
-		doc, err := p.client.ScheduleSnapshots(c.Context(), p.path, strings.Join(args[1:], " "))
+		keep := groupedCount.ReplaceAllStringFunc(strings.Join(args[1:], " "), cli.Ungrouped)
+		doc, err := p.client.ScheduleSnapshots(c.Context(), p.path, keep)
 		if err != nil {
 			return err
 		}

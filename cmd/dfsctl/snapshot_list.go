@@ -85,15 +85,26 @@ func (x *ctl) snapshotDiff() *cobra.Command {
   modified        the file was written to
   replaced        the name belongs to another file, whose contents may be the same
   attributes      only the owner, mode, time or extended attributes differ
-  unreadable      you may not list the directory, or its path is over 8 KiB long`,
+  unreadable      you may not list the directory, or its path is over 8 KiB long` + snapshotTimes,
 		Args: cobra.RangeArgs(2, 3),
 	}
 	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
+		from, err := p.chooseSnapshot(c.Context(), args[1])
+		if err != nil {
+			return err
+		}
+		to, err := p.chooseSnapshot(c.Context(), argument(args, 2))
+		if err != nil {
+			return err
+		}
+		if !x.json {
+			from.explain(c.OutOrStdout())
+			to.explain(c.OutOrStdout())
+		}
 		var all admin.SnapshotDiff
 		var after *admin.Path
 		for more := true; more; {
-			page, err := p.client.DiffSnapshots(c.Context(), p.path, snapshotName(args[1]),
-				snapshotName(argument(args, 2)), after)
+			page, err := p.client.DiffSnapshots(c.Context(), p.path, from.name(), to.name(), after)
 			if err != nil {
 				return err
 			}

@@ -52,7 +52,8 @@ links and holes. It overwrites nothing: the present version becomes PATH.before-
 PATH first. Directories keep their quotas, schedules and trash settings. If there is no room for both versions,
 unchanged files stay in place.
 
-It copies with your rights. If you may not read some files, it restores the others, and the exit code is 4.`,
+It copies with your rights. If you may not read some files, it restores the others, and the exit code is 4.` +
+			snapshotTimes,
 		Example: "  dfsctl snapshot restore ~/dfs/thesis/main.tex before-review\n" +
 			"  dfsctl snapshot restore ~/dfs/thesis before-review --to ~/dfs/old-thesis",
 		Args: cobra.ExactArgs(2),
@@ -62,7 +63,11 @@ It copies with your rights. If you may not read some files, it restores the othe
 		if c.Flags().Changed("to") && *to == "" {
 			return cli.Hint(fault.New("snapshot restore", fault.Invalid, "--to is empty"), "give it a new path")
 		}
-		v, err := p.client.FindInSnapshot(c.Context(), p.path, snapshotName(args[1]))
+		from, err := p.chooseSnapshot(c.Context(), args[1])
+		if err != nil {
+			return err
+		}
+		v, err := p.client.FindInSnapshot(c.Context(), p.path, from.name())
 		if err != nil {
 			return err
 		}
@@ -84,6 +89,7 @@ It copies with your rights. If you may not read some files, it restores the othe
 		}
 		err = x.answer(c, doc, func(w io.Writer) {
 			snapshotRestoredText(w, doc)
+			from.explain(w)
 			movedSettingsText(c.Context(), w, p, string(doc.Aside))
 			if absent != nil && *to == "" && v.Type == "directory" {
 				fmt.Fprintln(w, "note: it is a new directory, without the quota, schedule and snapshots of the old one")

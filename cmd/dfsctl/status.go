@@ -88,7 +88,7 @@ func statusText(w io.Writer, st admin.Status) {
 	}
 	fmt.Fprintf(w, "this is %s", st.Self.Name)
 	if st.Self.Mount != "" {
-		fmt.Fprintf(w, ", mounted at %s", st.Self.Mount)
+		fmt.Fprintf(w, ", mounted at %s", cli.Printable(st.Self.Mount))
 	}
 	if !st.Self.Ready {
 		fmt.Fprintf(w, ", which does not serve now")
@@ -150,15 +150,15 @@ func statusText(w io.Writer, st admin.Status) {
 }
 
 func peersText(w io.Writer, st admin.Status) {
-	fmt.Fprintln(w, "PEER\tID\tSTATE\tROLE\tZONE\tSTORED\tCAPACITY\tLATENCY\tLINK\tADDRESS")
+	fmt.Fprintln(w, "PEER\tID\tSTATE\tVOTE\tROLE\tZONE\tSTORED\tCAPACITY\tLATENCY\tLINK\tADDRESS")
 	for _, p := range st.Peers {
-		role := partOf(p, p.ID == st.Cluster.Leader)
+		vote := voteOf(p, p.ID == st.Cluster.Leader)
 		latency := "-"
 		if p.LatencyNS > 0 {
 			latency = time.Duration(p.LatencyNS).Round(10 * time.Microsecond).String()
 		}
-		fmt.Fprintf(w, "%s\t%.7s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Name, p.ID, p.StateText(), role, dash(p.Zone),
-			cluster.Bytes(p.StoredBytes), capacityText(p), latency, linkText(p), p.Addr)
+		fmt.Fprintf(w, "%s\t%.7s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Name, p.ID, p.StateText(), vote, roleOf(p),
+			dash(p.Zone), cluster.Bytes(p.StoredBytes), capacityText(p), latency, linkText(p), p.Addr)
 	}
 }
 
@@ -169,15 +169,16 @@ func capacityText(p admin.PeerStatus) string {
 	return cluster.Bytes(p.CapacityBytes)
 }
 
-// partOf returns a member's part in the cluster. Without the role admin it has no vote.
-func partOf(p admin.PeerStatus, leads bool) string {
+// roleOf returns a member's rights. Daemons from before roles report none.
+func roleOf(p admin.PeerStatus) string { return cmp.Or(p.Role, cluster.Admin.String()) }
+
+// voteOf returns a member's part in elections.
+func voteOf(p admin.PeerStatus, leads bool) string {
 	switch {
 	case leads:
 		return "leader"
 	case p.Voter:
 		return "voter"
-	case p.Role != "" && p.Role != "admin":
-		return p.Role
 	}
 	return "learner"
 }
@@ -206,4 +207,4 @@ func absenceText(w io.Writer, p admin.PeerStatus, now time.Time) {
 	}
 }
 
-func dash(s string) string { return cmp.Or(s, "-") }
+func dash(s string) string { return cmp.Or(cli.Printable(s), "-") }

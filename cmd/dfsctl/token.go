@@ -3,12 +3,15 @@ package main
 import (
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
@@ -45,6 +48,9 @@ func (x *ctl) token() *cobra.Command {
 		t, err := client.CreateToken(c.Context(), admin.TokenAsk{TTL: d, Uses: *uses, Role: *role})
 		if err != nil {
 			return notRunning(client, err)
+		}
+		if f, ok := c.ErrOrStderr().(*os.File); ok && term.IsTerminal(int(f.Fd())) && !x.json {
+			fmt.Fprintf(f, "valid for %s\n", clock.InWords(*ttl)) // scripts get only the token
 		}
 		return x.answer(c, t, func(w io.Writer) { fmt.Fprintln(w, t.Text) })
 	}

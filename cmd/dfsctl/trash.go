@@ -13,13 +13,14 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
 
 func (x *ctl) trash() *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "trash", Short: "get removed files back"},
-		x.trashList(), x.trashRestore(), x.trashEmpty())
+		x.trashList(), x.trashRestore(), x.trashEmpty(), x.trashKeep())
 }
 
 // inTrash is forPath for a path that may be removed, with directories above it. Without arguments it is the whole
@@ -167,8 +168,7 @@ func trashListText(w io.Writer, l admin.TrashList, unfolded bool, shown func(str
 		fmt.Fprintf(w, "%s from %s, %s\n", entryCount(len(l.Entries)), dir, cluster.Bytes(l.Bytes))
 	}
 	if l.Keep == "off" {
-		fmt.Fprintf(w, "note: the trash is off there; to turn it on: dfsctl layout set %s trash=7d\n",
-			shown(l.Path, nil))
+		fmt.Fprintf(w, "note: the trash is off there; to turn it on: dfsctl trash keep %s 7d\n", shown(l.Path, nil))
 	}
 	if len(l.Entries) > 0 {
 		fmt.Fprintln(w, "REMOVED\tKEPT UNTIL\tSIZE\tID\tPATH")
@@ -328,12 +328,13 @@ func trashText(w io.Writer, t admin.TrashStatus, now time.Time) {
 	case t.Keep == "": // an older daemon
 		return
 	case t.Keep == "off" && t.Entries == 0:
-		fmt.Fprintln(w, "the trash is off (dfsctl layout set DIR trash=7d)")
+		fmt.Fprintln(w, "the trash is off (dfsctl trash keep DIR 7d)")
 	case t.Keep == "off":
 		fmt.Fprintf(w, "trash: %s in %s; off at the top of the drive\n", cluster.Bytes(t.Bytes),
 			entryCount(int(t.Entries)))
 	default:
-		fmt.Fprintf(w, "trash: %s in %s, kept for %s\n", cluster.Bytes(t.Bytes), entryCount(int(t.Entries)), t.Keep)
+		fmt.Fprintf(w, "trash: %s in %s, kept for %s\n", cluster.Bytes(t.Bytes), entryCount(int(t.Entries)),
+			clock.InWords(t.Keep))
 	}
 	early := func(at *time.Time, why string) {
 		if at != nil && now.Sub(*at) < 7*24*time.Hour {

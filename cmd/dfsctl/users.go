@@ -127,7 +127,7 @@ func usersText(w io.Writer, doc admin.Users, names map[string]string) {
 		if u.PID != 0 {
 			pid = fmt.Sprint(u.PID)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", peerName(names, u.Peer), pid, dash(cli.Printable(u.Program)), u.Mode)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", peerName(names, u.Peer), pid, dash(u.Program), u.Mode)
 	}
 }
 

@@ -74,7 +74,7 @@ func source(text string) (any, error)  { return sourceOf(text), nil }
 func alone(text string) (any, error)   { return bytetext.Words{text}, nil }
 func listed(text string) (any, error)  { return strings.Split(text, ","), nil }
 
-func claimed(text string) (map[string]int64, error) { return amounts(strings.Split(text, ",")) }
+func claimed(text string) (map[string]int64, error) { return amounts(cli.SplitSettings(text)) }
 
 // graceTime reads the flag --grace. In a request 0 is the default, and a negative time is none.
 func graceTime(text string) (time.Duration, error) {

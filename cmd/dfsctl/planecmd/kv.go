@@ -213,7 +213,7 @@ func (x *Commands) kvCas() *cobra.Command {
 }
 
 func (x *Commands) kvDelete() *cobra.Command {
-	c := &cobra.Command{Use: "delete KEY", Short: "delete a key; exit code 3 if it does not exist",
+	c := &cobra.Command{Use: "remove KEY", Short: "remove a key; exit code 3 if it does not exist",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: kvKeys}
 	peer := x.peerFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -223,7 +223,7 @@ func (x *Commands) kvDelete() *cobra.Command {
 			return err
 		}
 		if doc.Found[0] == nil {
-			return cli.Hint(fault.New("kv delete", fault.NotExist, "%s", args[0]), "dfsctl kv list")
+			return cli.Hint(fault.New("kv remove", fault.NotExist, "%s", args[0]), "dfsctl kv list")
 		}
 		return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "deleted at revision %d\n", doc.Revision) })
 	}

@@ -20,7 +20,7 @@ func (x *Commands) kvTxn() *cobra.Command {
 The steps are atomic: nobody sees only some of them.
 
   COND  KEY=VALUE  KEY!=VALUE  KEY@version=N  KEY@modified<N  KEY@created>N  KEY@absent  KEY@present
-  STEP  set KEY=VALUE  |  delete KEY  |  get KEY`,
+  STEP  set KEY=VALUE  |  remove KEY  |  get KEY`,
 		Example: `  dfsctl kv txn --if from=5 --then 'set from=4' --then 'set to=6'`,
 		Args:    cobra.NoArgs,
 	}
@@ -99,10 +99,13 @@ func parseStep(s string) (x control.KVStep, err error) {
 		if x.Key, x.Value = key, []byte(value); ok {
 			return x, nil
 		}
+	case "remove":
+		x.Do = "delete"
+		return x, nil
 	case "get", "delete":
 		return x, nil
 	}
-	return x, fault.New("kv txn", fault.Invalid, "%q is not a step: write set KEY=VALUE, delete KEY or get KEY", s)
+	return x, fault.New("kv txn", fault.Invalid, "%q is not a step: write set KEY=VALUE, remove KEY or get KEY", s)
 }
 
 func parseCondition(s string) (x control.KVIf, err error) {
@@ -124,7 +127,7 @@ func parseCondition(s string) (x control.KVIf, err error) {
 	}
 	if key, field, ok := strings.Cut(x.Key, "@"); ok {
 		x.Key, x.Field = key, field
-		if _, err := fmt.Sscan(string(x.Value), &x.Number); err != nil {
+		if _, err := fmt.Sscan(cli.Ungrouped(string(x.Value)), &x.Number); err != nil {
 			return x, bad
 		}
 		x.Value = nil

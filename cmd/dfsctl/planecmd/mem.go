@@ -182,13 +182,13 @@ func memList() *cobra.Command {
 }
 
 func memDelete() *cobra.Command {
-	c := &cobra.Command{Use: "delete NAME", Short: "remove a memory with everything in it (--yes)",
+	c := &cobra.Command{Use: "remove NAME", Short: "remove a memory with everything in it (--yes)",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeMem}
 	yes := c.Flags().Bool("yes", false, "confirm the deletion")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if !*yes {
-			return cli.Hint(fault.New("mem delete", fault.Refused, "this deletes %s and all blocks in it", args[0]),
-				"dfsctl mem delete %s --yes", args[0])
+			return cli.Hint(fault.New("mem remove", fault.Refused, "this deletes %s and all blocks in it", args[0]),
+				"dfsctl mem remove %s --yes", args[0])
 		}
 		doc, err := planeAsk[control.Done](c, "mem/delete", control.ArenaAsk{Name: args[0]})
 		if err != nil {

@@ -289,7 +289,7 @@ func queueList() *cobra.Command {
 }
 
 func queueDelete() *cobra.Command {
-	c := &cobra.Command{Use: "delete NAME", Short: "remove a queue; exit code 7 while it has messages",
+	c := &cobra.Command{Use: "remove NAME", Short: "remove a queue; exit code 7 while it has messages",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQueue}
 	force := c.Flags().Bool("force", false, "delete its messages too")
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -6,10 +6,12 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/sched/control"
 	"dfs/sched/plane"
@@ -62,13 +64,14 @@ var CompleteAccount = planeNames("quota/list", func(d control.Quotas) (names []s
 // parseLimits reads limits such as tasks=100/1h,keys=none.
 func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 	limits := map[string]*control.QuotaLimit{}
-	for _, part := range strings.Split(text, ",") {
+	for _, part := range cli.SplitSettings(text) {
 		of, value, _ := strings.Cut(part, "=")
+		of, value = strings.ToLower(strings.TrimSpace(of)), strings.TrimSpace(value)
 		if of == "files" {
 			return nil, cli.Hint(fault.New("quota", fault.Invalid, "an account has no limit on files"),
 				"dfsctl quota set DIR %s", cli.Printable(part))
 		}
-		if value == "none" {
+		if strings.EqualFold(value, "none") {
 			limits[of] = nil
 			continue
 		}
@@ -108,7 +111,13 @@ func ofLimit(q control.Quota, of string, has uint64) string {
 	case !limited:
 		return strconv.FormatUint(has, 10)
 	case l.Within > 0:
-		return fmt.Sprintf("%d of %d within %v", has, l.Most, l.Within)
+		within := l.Within.String()
+		if day := 24 * time.Hour; l.Within%day == 0 {
+			within = fmt.Sprintf("%dd", l.Within/day)
+		}
+		return fmt.Sprintf("%d of %d within %s", has, l.Most, clock.InWords(within))
+	case of == plane.OfBytes:
+		return cli.UsedOf(int64(has), int64(l.Most))
 	}
 	return fmt.Sprintf("%d of %d", has, l.Most)
 }

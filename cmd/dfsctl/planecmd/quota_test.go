@@ -18,3 +18,16 @@ func TestFractionsAreRefusedWithTheirName(t *testing.T) {
 		t.Errorf("a resource: %v", err)
 	}
 }
+
+func TestSeparatorsOfThousands(t *testing.T) {
+	l, err := parseLimits("tasks=1,000/1 month, Keys=50,000")
+	if err != nil || l["tasks"].Most != 1000 || l["tasks"].Within.Hours() != 720 || l["keys"].Most != 50000 {
+		t.Error(l, err)
+	}
+	if m, err := claimed("seats=2,000,3d=1"); err != nil || m["seats"] != 2000 || m["3d"] != 1 {
+		t.Error(m, err)
+	}
+	if a, err := parseArray("1-10,000%4"); err != nil || a.Last != 10000 {
+		t.Error(a, err)
+	}
+}

@@ -102,7 +102,7 @@ func raw(w io.Writer, b []byte) {
 }
 
 // orDash returns "-" for an empty cell of a table.
-func orDash(s string) string { return cmp.Or(s, "-") }
+func orDash(s string) string { return cmp.Or(cli.Printable(s), "-") }
 
 // amounts reads NAME=N arguments. Sizes may be written like 4G.
 func amounts(args []string) (map[string]int64, error) {

@@ -70,7 +70,7 @@ func (f *taskFlags) add(c *cobra.Command) {
 	claims := s.StringSlice("claim", nil, "NAME=NUMBER of the bank's resources, held while it runs")
 	f.parse = append(f.parse, func() (err error) {
 		if len(*claims) > 0 {
-			a.Claims, err = amounts(*claims)
+			a.Claims, err = amounts(cli.JoinNumbers(*claims))
 		}
 		return err
 	})
@@ -202,10 +202,10 @@ func parseArray(text string) (*control.Array, error) {
 	first, last, ok := strings.Cut(span, "-")
 	a := &control.Array{}
 	var errs [3]error
-	a.First, errs[0] = strconv.ParseUint(first, 10, 32)
-	a.Last, errs[1] = strconv.ParseUint(last, 10, 32)
+	a.First, errs[0] = strconv.ParseUint(cli.Ungrouped(first), 10, 32)
+	a.Last, errs[1] = strconv.ParseUint(cli.Ungrouped(last), 10, 32)
 	if bounded {
-		a.AtOnce, errs[2] = strconv.ParseUint(at, 10, 32)
+		a.AtOnce, errs[2] = strconv.ParseUint(cli.Ungrouped(at), 10, 32)
 	}
 	if !ok || errors.Join(errs[:]...) != nil || bounded && a.AtOnce == 0 {
 		return nil, fault.New("array", fault.Invalid, "%q: write 1-100, or 1-100%%4 for 4 at once", text)

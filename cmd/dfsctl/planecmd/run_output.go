@@ -144,7 +144,8 @@ func (v *viewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
 		}
 		if doc.Task != nil {
 			if doc.Missing != "" {
-				fmt.Fprintf(c.ErrOrStderr(), "dfsctl: cannot show the output of the task: %s\n", doc.Missing)
+				fmt.Fprintf(c.ErrOrStderr(), "dfsctl: cannot show the output of the task: %s\n",
+					cli.PrintableText(doc.Missing))
 			}
 			return *doc.Task, nil
 		}
@@ -162,7 +163,7 @@ func explainWait(c *cobra.Command, client *control.Client, id string) {
 	}
 	fmt.Fprintf(c.ErrOrStderr(), "dfsctl: task %s waits:\n", id)
 	for _, r := range t.Reasons {
-		fmt.Fprintln(c.ErrOrStderr(), "  "+r)
+		fmt.Fprintln(c.ErrOrStderr(), "  "+cli.PrintableText(r))
 	}
 }
 

@@ -233,7 +233,7 @@ func semList() *cobra.Command {
 }
 
 func semDelete() *cobra.Command {
-	c := &cobra.Command{Use: "delete NAME", Short: "remove a semaphore; exit code 7 while it is held or waited for",
+	c := &cobra.Command{Use: "remove NAME", Short: "remove a semaphore; exit code 7 while it is held or waited for",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeSem}
 	force := c.Flags().Bool("force", false, "delete it in any case: waiting processes get an error, and grants end")
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"golang.org/x/text/unicode/norm"
 )
 
 // An address may try five wrong passwords, and then one a minute. All addresses that have never given the right one
@@ -56,13 +58,18 @@ type source struct {
 }
 
 func newGate(password string) *gate {
-	return &gate{sum: sha256.Sum256([]byte(password)), sources: map[netip.Addr]source{}}
+	return &gate{sum: digest(password), sources: map[netip.Addr]source{}}
+}
+
+// digest is the same for composed and decomposed accents, because devices differ in which they send.
+func digest(password string) [sha256.Size]byte {
+	return sha256.Sum256(norm.NFC.Bytes([]byte(password)))
 }
 
 // try checks a password. While the address has to wait, it does not look at the password, because any difference in
 // the answer would let the guessing go on. fresh reports a wrong password that was counted.
 func (g *gate) try(from netip.Addr, password string, now time.Time) (ok, fresh bool, wait time.Duration) {
-	sum := sha256.Sum256([]byte(password))
+	sum := digest(password)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s, seen := g.sources[from]

@@ -102,3 +102,14 @@ func TestCertificatesLastAndAreRenewed(t *testing.T) {
 		t.Error("the given certificate was not read again")
 	}
 }
+
+func TestAccentsMatchInBothEncodings(t *testing.T) {
+	const composed, decomposed = "caf\u00e9 noir", "cafe\u0301 noir"
+	for _, set := range []string{composed, decomposed} {
+		for given, want := range map[string]bool{composed: true, decomposed: true, "cafe noir": false} {
+			if ok, _, _ := newGate(set).try(sourceOf("127.0.0.1:1"), given, time.Now()); ok != want {
+				t.Errorf("%+q for %+q: %v", given, set, ok)
+			}
+		}
+	}
+}

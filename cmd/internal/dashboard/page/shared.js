@@ -107,7 +107,7 @@ function keysOf(s, redraw) {
                 h(
                   'td',
                   { class: 'n' },
-                  act('Delete', ['kv', 'delete', '--', e.key], {
+                  act('Delete', ['kv', 'remove', '--', e.key], {
                     class: 'small danger',
                     sure: 'Nobody can bring the key back.'
                   })

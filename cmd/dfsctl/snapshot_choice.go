@@ -1,0 +1,110 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+// snapshotTimes is the part of the help that describes chooseSnapshot.
+const snapshotTimes = `
+
+In place of a name you may write latest, today, yesterday, 2026-12-28 or "2026-12-28 14:30", in local time. That means
+the newest snapshot up to then that has the path, unless a snapshot has this name.`
+
+// snapshotChoice is a snapshot that the user has given by its name, its ID or a time.
+type snapshotChoice struct {
+	typed  string
+	byTime *admin.Snapshot
+}
+
+// name returns the name or ID for the daemon.
+func (s snapshotChoice) name() string {
+	if s.byTime != nil {
+		return s.byTime.ID
+	}
+	return s.typed
+}
+
+// explain says which snapshot a time has selected.
+func (s snapshotChoice) explain(w io.Writer) {
+	if found := s.byTime; found != nil {
+		fmt.Fprintf(w, "%s means the snapshot %s (%s), taken at %s\n", s.typed, cli.Printable(found.Name), found.ID,
+			localTime(found.Time))
+	}
+}
+
+// chooseSnapshot resolves an argument of restore or diff. Commands that destroy snapshots take only names. The daemon
+// cannot do this, because it does not know the user's time zone.
+func (p drivePath) chooseSnapshot(ctx context.Context, arg string) (snapshotChoice, error) {
+	s := snapshotChoice{typed: snapshotName(arg)}
+	end, isTime := endOf(arg, time.Now())
+	if !isTime {
+		return s, nil
+	}
+	listed, err := p.client.Snapshots(ctx, p.path)
+	if err != nil {
+		return s, err
+	}
+	all, err := p.client.Snapshots(ctx, "/")
+	if err == nil {
+		s.byTime, err = newestBefore(end, arg, listed, all.Snapshots)
+	}
+	return s, err
+}
+
+// endOf returns the first moment after the day, minute or second that a text names, in the zone of now.
+func endOf(text string, now time.Time) (end time.Time, ok bool) {
+	dayAfter := func(t time.Time, days int) time.Time {
+		return time.Date(t.Year(), t.Month(), t.Day()+days, 0, 0, 0, 0, now.Location())
+	}
+	switch strings.ToLower(text) {
+	case "latest":
+		return now.AddDate(1000, 0, 0), true // the clock of another peer may be ahead
+	case "today":
+		return dayAfter(now, 1), true
+	case "yesterday":
+		return dayAfter(now, 0), true
+	}
+	if t, err := time.Parse("2006-1-2", text); err == nil {
+		return dayAfter(t, 1), true
+	}
+	if t, err := time.ParseInLocation("2006-1-2 15:04", text, now.Location()); err == nil {
+		return t.Add(time.Minute), true
+	}
+	t, err := time.ParseInLocation("2006-1-2 15:04:05", text, now.Location())
+	return t.Add(time.Second), err == nil
+}
+
+// newestBefore returns the last snapshot before end that has the listed path. It returns nil if typed is a name: also
+// that of a snapshot among all that covers the path and lacks it, because the user did not ask for another one then.
+func newestBefore(end time.Time, typed string, listed admin.Snapshots, all []admin.Snapshot) (*admin.Snapshot, error) {
+	covers := func(dir, path admin.Path) bool {
+		return dir == "/" || strings.HasPrefix(string(path+"/"), string(dir+"/"))
+	}
+	if slices.ContainsFunc(all, func(s admin.Snapshot) bool { return s.Name == typed && covers(s.Dir, listed.Path) }) {
+		return nil, nil
+	}
+	var newest *admin.Snapshot
+	for _, s := range listed.Snapshots {
+		switch {
+		case s.Dir != listed.Path && covers(listed.Path, s.Dir): // it has only a part
+		case s.Name == typed:
+			return nil, nil
+		case s.Time.Before(end) && (newest == nil || !s.Time.Before(newest.Time)):
+			newest = &s
+		}
+	}
+	if newest == nil {
+		return nil, cli.Hint(fault.New("snapshot", fault.NotExist, "%q has no snapshot %q, and none from before then",
+			listed.Path, typed), "dfsctl snapshot list")
+	}
+	return newest, nil
+}

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/trash"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// trashRule is the output of `dfsctl trash keep`.
+type trashRule struct {
+	Schema int    `json:"schema"`
+	Keep   string `json:"keep"` // a time, or "off"
+}
+
+func (x *ctl) trashKeep() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "keep DIR [TIME]",
+		Short: "show or change how long removed files are kept",
+		Long: `keep sets how long the trash keeps the files that are removed from now on, in DIR and below it. Without
+TIME it shows the setting.
+
+  12h  30d  6mo  1y  a month has 30 days, and a year 365; 6m is six minutes
+  off                keep nothing
+  inherit            follow the directory above again`,
+		Example: "  dfsctl trash keep ~/dfs 30d\n  dfsctl trash keep ~/dfs/build off",
+	}
+	c.Args = func(c *cobra.Command, args []string) error {
+		typed := strings.Join(args, " ")
+		if _, err := trash.ParseKeep(typed); err == nil {
+			if _, err := os.Lstat(args[0]); err != nil {
+				return cli.Hint(fault.New("trash keep", fault.Invalid, "DIR is missing"), "%s DIR %s", c.CommandPath(),
+					typed)
+			}
+		}
+		return cobra.MinimumNArgs(1)(c, args)
+	}
+	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+		typed := strings.Join(args[1:], " ") // "1 month" needs no quotes
+		setting, err := keepSetting(typed)
+		var l admin.Layout
+		if len(args) == 1 {
+			l, err = client.Layout(c.Context(), path)
+		} else if err == nil {
+			l, err = client.SetLayout(c.Context(), path, setting)
+		}
+		if err == nil && l.Trash == "" {
+			err = fault.New(path, fault.NotDir, "only directories have this setting")
+		}
+		if err != nil {
+			return x.pathHint(c, client, args[0], err)
+		}
+		return x.answer(c, trashRule{admin.Schema, l.Trash}, func(w io.Writer) { keepText(w, args[0], typed, l.Trash) })
+	})
+	return c
+}
+
+// keepSetting returns the layout for a TIME, in the units that daemons of all releases read.
+func keepSetting(typed string) (string, error) {
+	if strings.EqualFold(typed, "inherit") {
+		return "trash=inherit", nil
+	}
+	keep, err := trash.ParseKeep(typed)
+	return "trash=" + trash.KeepText(keep), err
+}
+
+// bareMinutes matches a time in minutes that may have been meant as months.
+var bareMinutes = regexp.MustCompile(`^\s*(\d\d?)\s*m\s*$`)
+
+// keepText describes the rule that the daemon reports for dir. It uses the units that the user typed, if they agree.
+func keepText(w io.Writer, dir, typed, rule string) {
+	if rule == "off" {
+		fmt.Fprintf(w, "the trash is off in %s\n", cli.Printable(dir))
+		return
+	}
+	if keep, err := trash.ParseKeep(typed); err == nil && trash.KeepText(keep) == rule {
+		rule = typed
+	}
+	fmt.Fprintf(w, "files that are removed in %s are kept for %s\n", cli.Printable(dir), clock.InWords(rule))
+	if m := bareMinutes.FindStringSubmatch(typed); m != nil {
+		fmt.Fprintf(w, "note: m means minutes; for months: dfsctl trash keep %s %smo\n", cli.Quoted(dir), m[1])
+	}
+}

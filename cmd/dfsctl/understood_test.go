@@ -1,0 +1,133 @@
+package main
+
+import (
+	"errors"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+func TestRemoveIsAlsoDelete(t *testing.T) {
+	nouns := 0
+	for _, noun := range root(&ctl{}).Commands() {
+		remove, _, _ := noun.Find([]string{"remove"})
+		if other, _, _ := noun.Find([]string{"delete"}); other != remove {
+			t.Errorf("%s takes only one of the words", noun.Name())
+		} else if remove.Name() == "remove" {
+			nouns++
+		}
+	}
+	if nouns < 10 {
+		t.Errorf("only %d commands document remove", nouns)
+	}
+}
+
+func TestVotesAndRolesHaveTheirOwnColumns(t *testing.T) {
+	st := admin.Status{Peers: []admin.PeerStatus{{ID: "a", Voter: true}, {ID: "b", Role: "reader"}}}
+	st.Cluster.Leader = "a"
+	var out strings.Builder
+	peersText(&out, st)
+	if !regexp.MustCompile("\tVOTE\tROLE\t.*\n.*\tleader\tadmin\t.*\n.*\tlearner\treader\t").MatchString(out.String()) {
+		t.Error(&out)
+	}
+}
+
+func TestQuotaIsShownAsTyped(t *testing.T) {
+	for text, want := range map[string]string{
+		"bytes=100G,files=50,000": "100 GiB (107,374,182,400 bytes) and 50,000 files",
+		"bytes=1.5gb,files=none":  "1.5 GB (1,500,000,000 bytes)",
+		"bytes=100":               "100 bytes",
+	} {
+		if got := limitsInWords(text); got != want {
+			t.Errorf("%s: %q, want %q", text, got, want)
+		}
+	}
+	var out strings.Builder
+	limit := int64(100 << 30)
+	dirQuotasText(&out, admin.DirQuotas{Directories: []admin.DirQuota{{Bytes: 1 << 30, MaxBytes: &limit}}})
+	if !strings.Contains(out.String(), "1.0 GiB of 100 GiB") {
+		t.Error(&out)
+	}
+}
+
+func TestTrashKeep(t *testing.T) {
+	for _, c := range []struct{ typed, rule, answer string }{
+		{"1 month", "30d", "kept for 1 month (30 days)\n"},
+		{"1y", "365d", "kept for 1 year (365 days)\n"},
+		{"48h", "2d", "kept for 48 hours\n"},
+		{"6m", "6m", "kept for 6 minutes\nnote: m means minutes; for months: dfsctl trash keep d 6mo\n"},
+		{"0", "off", "off in d\n"},
+	} {
+		var out strings.Builder
+		keepText(&out, "d", c.typed, c.rule)
+		if got, err := keepSetting(c.typed); got != "trash="+c.rule || !strings.HasSuffix(out.String(), c.answer) {
+			t.Errorf("%s: %s, %v, %s", c.typed, got, err, &out)
+		}
+	}
+	b := serve(t)
+	for _, args := range [][]string{{"30d"}, {b.mnt, ""}, {b.mnt, "1d,copies=1"}} {
+		code, _, errs := b.ctl(t, append([]string{"trash", "keep"}, args...)...)
+		if code != cli.Usage || !strings.HasPrefix(errs, "dfsctl: trash") {
+			t.Errorf("%q: %d %s", args, code, errs)
+		}
+	}
+}
+
+func TestSnapshotByTime(t *testing.T) {
+	zone := time.FixedZone("", -8*3600)
+	at := func(day, hour int) time.Time { return time.Date(2026, 12, day, hour, 0, 0, 0, zone) }
+	listed := admin.Snapshots{Path: "/a", Snapshots: []admin.Snapshot{
+		{ID: "@1", Dir: "/a", Time: at(20, 9).UTC(), Name: "2026-12-31"},
+		{ID: "@2", Dir: "/", Time: at(28, 23).UTC()},
+		{ID: "@3", Dir: "/a", Time: at(29, 0).UTC()},
+		{ID: "@4", Dir: "/a/part", Time: at(29, 1).UTC(), Name: "latest"},
+	}}
+	all := append([]admin.Snapshot{{Dir: "/", Name: "2026-12-30"}, {Dir: "/ab", Name: "today"}}, listed.Snapshots...)
+	for typed, want := range map[string]string{
+		"latest": "@3", "today": "@3", "Yesterday": "@2", "2026-12-28": "@2", "2026-12-27": "@1",
+		"2026-12-28 22:59": "@1", "2026-12-28 23:00:00": "@2", "2026-12-19": "",
+
+		"2026-12-31": "2026-12-31", "2026-12-30": "2026-12-30", "2026-02-30": "2026-02-30", "monday": "monday",
+	} {
+		s, err := snapshotChoice{typed: typed}, error(nil)
+		if end, ok := endOf(typed, at(29, 20)); ok {
+			s.byTime, err = newestBefore(end, typed, listed, all)
+		}
+		if errors.Is(err, fault.NotExist) != (want == "") || err == nil && s.name() != want {
+			t.Errorf("%s: %s, %v; want %s", typed, s.name(), err, want)
+		}
+	}
+}
+
+func TestNamesAreNeverPrintedRaw(t *testing.T) {
+	const name = "a\x1b[2J\nb"
+	var text strings.Builder
+	if fsckText(&text, admin.Fsck{Path: name}); !strings.HasPrefix(text.String(), `"a\x1b[2J\nb": `) {
+		t.Errorf("%q", &text)
+	}
+	b := serve(t)
+	b.fake.Change(func(s *admin.Status) { s.Peers[0].Zone, s.Cluster.Note = name, "see \x1b[2J" })
+	for _, args := range [][]string{
+		{"status"}, {"where", "/" + name}, {"stat", "/" + name}, {"peer", "info", name}, {"token", "revoke", name},
+		{"mem", "remove", name}, {"sim", "mem", "--exercise", "\x1b[2J"}, {"status", "--\x1b[2J"},
+	} {
+		_, out, errs := b.ctl(t, append(args, "--data", b.data)...)
+		out += errs
+		if strings.Contains(out, "\x1b") || strings.Contains(errs, "\nb") || !strings.Contains(out, `\x1b`) {
+			t.Errorf("%q: %q", args, out)
+		}
+	}
+}
+
+func TestCountInFlag(t *testing.T) {
+	b := serve(t)
+	_, out, errs := b.ctl(t, "token", "create", "--uses", "1,000", "--json", "--data", b.data)
+	if !strings.Contains(out, ":1000") {
+		t.Error(out, errs)
+	}
+}
