@@ -15,6 +15,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -161,6 +162,7 @@ type totals struct {
 	short          bool          // this is the short tier
 	passed, failed int
 	failures       []string
+	causes         []string // of the failures
 	skips          []skipped
 	costs          costs
 }
@@ -185,15 +187,28 @@ func (t *totals) took(name string, d time.Duration) {
 func (t *totals) fail(name, output string) {
 	t.failed++
 	t.progress.counted(t.passed+t.failed, t.failed)
-	t.failures = append(t.failures, name)
+	t.failures, t.causes = append(t.failures, name), append(t.causes, cause(output))
 	fmt.Fprintf(t.out, "FAIL %s\n%s", name, output)
+}
+
+// message matches the first line of a test's message, unless it only announces further lines, such as a log.
+var message = regexp.MustCompile(`(?m)^ +\w+\.go:\d+: .*[^:\n]$`)
+
+// cause returns the last messages in the output of a failed test. The end of a run repeats them, because CI services
+// often show only that.
+func cause(output string) (lines string) {
+	all := message.FindAllString(output, -1)
+	for _, m := range all[max(0, len(all)-3):] {
+		lines += fmt.Sprintf("%.400s\n", m)
+	}
+	return lines
 }
 
 // print prints the final counts and returns the exit code.
 func (t *totals) print() int {
 	t.printSkips()
-	for _, f := range t.failures {
-		fmt.Fprintf(t.out, "failed  %s\n", f)
+	for i, f := range t.failures {
+		fmt.Fprintf(t.out, "failed  %s\n%s", f, t.causes[i])
 	}
 	fmt.Fprintf(t.out, "%d passed, %d failed, %d skipped\n", t.passed, t.failed, len(t.skips))
 	if t.failed > 0 {

@@ -221,3 +221,10 @@ func TestFuzzRunThatOnlyReachedItsEnd(t *testing.T) {
 		}
 	}
 }
+
+func TestCauseLeavesOutLogs(t *testing.T) {
+	const want = "    a_test.go:7: 622 bytes\n"
+	if got := cause("=== RUN   TestA\n" + want + "    b.go:9: log of peer 1:\n        started\n"); got != want {
+		t.Errorf("%q", got)
+	}
+}
