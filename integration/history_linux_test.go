@@ -74,6 +74,9 @@ func (s series) aloneIn(t *testing.T, dir string) {
 func awaitDifference(t *testing.T, p *harness.Peer, command string) {
 	t.Helper()
 	until(t, p.Name()+" reports the different history", func() bool {
+		if _, err := os.Stat(filepath.Join(p.Data, "diverged.json")); err != nil {
+			return false
+		}
 		st, err := p.Admin.Status(t.Context())
 		return err == nil && st.Cluster.Term == 0 && !st.Self.Ready && st.Self.Next == "dfsctl cluster "+command &&
 			strings.Contains(st.Cluster.Reason, "different histories")

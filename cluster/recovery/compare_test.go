@@ -117,3 +117,24 @@ func TestWhoStops(t *testing.T) {
 		}
 	}
 }
+
+func TestMajorityGoesOnWhenItsVotersChange(t *testing.T) {
+	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
+	type ids = []cluster.PeerID
+	var o outvoted
+	for i, step := range []struct {
+		voters, different ids
+		stop              bool
+	}{
+		{ids{a, b, c}, ids{c}, false},
+		{ids{a, b}, ids{c}, false}, // c rejoins
+		{ids{a, b, c}, ids{b, c}, true},
+		{ids{a}, nil, false},
+		{nil, ids{c}, false},
+		{ids{a}, ids{c}, true}, // a new difference
+	} {
+		if got := o.mustStop(step.voters, step.different); got != step.stop {
+			t.Errorf("step %d: stops: %v", i, got)
+		}
+	}
+}

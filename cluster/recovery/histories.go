@@ -162,6 +162,7 @@ func (h *Histories) different() []cluster.PeerID { return slices.Collect(maps.Ke
 // Run compares again with the peers that are ahead or different, and stops or releases this peer.
 func (h *Histories) Run(ctx context.Context) error {
 	marked := false
+	var majority outvoted
 	for {
 		longer := h.compareAgain()
 		others := h.different()
@@ -173,7 +174,7 @@ func (h *Histories) Run(ctx context.Context) error {
 		case h.stopped && len(h.admins(others)) == 0:
 			h.e.Log.Info("the other peers have this peer's history again")
 			return h.e.again(h.e.forgetStop)
-		case !h.stopped && st.Applied >= st.Commit && mustStop(st.Voters, h.admins(others)):
+		case !h.stopped && st.Applied >= st.Commit && majority.mustStop(st.Voters, h.admins(others)):
 			return h.e.again(func() error { return h.noteStop(others, st.Voters) })
 		}
 		marked = st.Leading && slices.ContainsFunc(longer, h.Ahead) && (marked || h.mark(ctx))
@@ -232,6 +233,21 @@ func mustStop(voters, admins []cluster.PeerID) bool {
 	differs := func(id cluster.PeerID) bool { return slices.Contains(admins, id) }
 	agree := slices.DeleteFunc(slices.Clone(voters), differs)
 	return len(voters) < 3 || 2*len(agree) <= len(voters)
+}
+
+// outvoted lists the admins with a different history that a majority has gone on without.
+type outvoted []cluster.PeerID
+
+// mustStop judges each difference once. The majority may later change its voters, as it does while an admin rejoins.
+func (o *outvoted) mustStop(voters, admins []cluster.PeerID) bool {
+	isNew := func(id cluster.PeerID) bool { return !slices.Contains(*o, id) }
+	if slices.ContainsFunc(admins, isNew) && mustStop(voters, admins) {
+		return true
+	}
+	if len(voters) > 0 {
+		*o = admins
+	}
+	return false
 }
 
 func (h *Histories) noteStop(others, voters []cluster.PeerID) error {
@@ -303,7 +319,7 @@ func (h *Histories) problem() (why, next string) {
 		return "", ""
 	}
 	if st := h.e.State.Group.Status(); !h.stopped && !h.e.OwnLog.Lost.Load() &&
-		(!st.Leader.IsZero() || len(st.Voters) < 3) { // it goes on, or is about to stop
+		(!st.Leader.IsZero() || len(st.Voters) < 3 || mustStop(st.Voters, others)) { // it goes on, or is about to stop
 		return "", ""
 	}
 	why = fmt.Sprintf("this peer and %s have different histories, as after the restore of %s from a backup",
