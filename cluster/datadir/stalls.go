@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"dfs/blockstore/disk"
+	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/roster"
 	"dfs/cluster/stall"
@@ -21,7 +22,6 @@ type Stalls struct {
 	*stall.Watch
 	Entries, Blocks *disk.Watched
 	roster          *roster.Roster
-	levels          *roster.Levels
 	log             *slog.Logger
 }
 
@@ -35,9 +35,6 @@ func (s *Stalls) Stalled(id cluster.PeerID) bool {
 	return s.roster.Stalled(id)
 }
 
-// Level implements level.Source. The state is opened after the watch was made.
-func (s *Stalls) Level() uint32 { return s.levels.Now.Level() }
-
 // Run watches until ctx ends.
 func (s *Stalls) Run(ctx context.Context) error {
 	for _, d := range []*disk.Watched{s.Entries, s.Blocks} {
@@ -50,13 +47,13 @@ func (s *Stalls) Run(ctx context.Context) error {
 }
 
 // WatchDisks creates the watch of the disks, which begins with its run.
-func (d *Dir) WatchDisks(members *roster.Roster, formats *roster.Levels, net *peer.Net) {
+func (d *Dir) WatchDisks(members *roster.Roster, levels level.Source, net *peer.Net) {
 	s := &Stalls{
 		Entries: &disk.Watched{Dir: disk.Dir(d.At("log"))},
 		Blocks:  &disk.Watched{Dir: disk.Dir(d.At("blocks"))},
-		roster:  members, levels: formats, log: d.log,
+		roster:  members, log: d.log,
 	}
-	s.Watch = stall.New(stall.Options{Log: s.Entries, Blocks: s.Blocks, View: members.View, Levels: s,
+	s.Watch = stall.New(stall.Options{Log: s.Entries, Blocks: s.Blocks, View: members.View, Levels: levels,
 		Net: net, Delay: net.Delay})
 	d.Stalls = s
 }

@@ -13,10 +13,15 @@ const eventsMax = 1024
 
 // List is the list of recent events on this peer.
 type List struct {
-	mu   sync.Mutex
-	next uint64 // number of the next event
-	ring []admin.Event
-	Tell func(admin.Event) // shares events with other peers; nil: events stay here
+	mu     sync.Mutex
+	next   uint64 // number of the next event
+	ring   []admin.Event
+	outbox *outbox
+}
+
+// NewList returns an empty list. Its events wait for a Sharer, which may be created much later.
+func NewList() *List {
+	return &List{outbox: &outbox{queue: make(chan admin.Event, queueMax), last: map[string]period{}}}
 }
 
 // Add appends an event. pairs are names and values that describe its subject.
@@ -29,9 +34,7 @@ func (e *List) Add(kind, text string, pairs ...any) {
 		ev.With[fmt.Sprint(pairs[i])] = fmt.Sprint(pairs[i+1])
 	}
 	e.keep(ev)
-	if e.Tell != nil {
-		e.Tell(ev)
-	}
+	e.outbox.offer(ev)
 }
 
 // heard adds a shared event. This peer's own events are already listed, unless they are from before its start.

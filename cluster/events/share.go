@@ -33,7 +33,10 @@ type Sharer struct {
 	Levels level.Source
 	Roster *roster.Roster
 	Events *List
+}
 
+// outbox has the events that are not shared yet.
+type outbox struct {
 	queue chan admin.Event
 
 	mu   sync.Mutex
@@ -46,13 +49,8 @@ type period struct {
 	shared int
 }
 
-// NewSharer returns a Sharer that accepts offers at once. Its other fields must be set before Run.
-func NewSharer() *Sharer {
-	return &Sharer{queue: make(chan admin.Event, queueMax), last: map[string]period{}}
-}
-
-// Offer shares an event, unless too many of its kind were shared lately. It never blocks.
-func (b *Sharer) Offer(e admin.Event) {
+// offer queues an event, unless too many of its kind were shared lately. It never blocks.
+func (b *outbox) offer(e admin.Event) {
 	most := perPeriodMax
 	if strings.HasPrefix(e.Kind, "replica ") { // rot causes thousands, and one is enough to alarm people
 		most = 1
@@ -84,7 +82,7 @@ func (b *Sharer) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case e := <-b.queue:
+		case e := <-b.Events.outbox.queue:
 			if len(waiting) < queueMax {
 				waiting = append(waiting, e)
 			}

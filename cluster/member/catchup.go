@@ -9,7 +9,7 @@ import (
 
 // catchingUp describes the progress of a peer that lacks much of the log: after it joined, was away, or started with an
 // old state. Otherwise it returns "".
-func (mb *Membership) catchingUp() string { return CatchingUp(mb.Group.Status().CatchUp) }
+func (mb *Membership) catchingUp() string { return CatchingUp(mb.State.Group.Status().CatchUp) }
 
 // CatchingUp describes the progress of catching up for people, or returns "" if there is none.
 func CatchingUp(c raft.CatchUp) string {

@@ -47,7 +47,7 @@ func (c *Maintenance) MaintainPeer(ctx context.Context, ask admin.Maintenance) (
 // DrainPeer implements admin.Maintainer.
 func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Drain, error) {
 	const op = "peer drain"
-	if err := c.Members.Applied.CatchUp(ctx); err != nil {
+	if err := c.Members.State.Applied.CatchUp(ctx); err != nil {
 		return ask, err
 	}
 	p, err := c.Members.Roster.Find(op, ask.Peer)

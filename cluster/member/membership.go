@@ -15,6 +15,7 @@ package member
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 
@@ -22,37 +23,66 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cluster/raft"
 	"dfs/cluster/roster"
+	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/net/cluster"
 	"dfs/net/peer"
 )
 
-// Membership is this peer's membership, and the ends of memberships.
-type Membership struct {
+// Parts are the parts of a peer that its Membership uses.
+type Parts struct {
 	ID       *identity.Identity
 	Data     *datadir.Dir
 	Log      *slog.Logger
 	State    *statelog.Client
-	Applied  *statelog.Applied
 	Roster   *roster.Roster
 	Location *roster.Location
 	Holdings Holdings
 	Verifier Verifier
 	Net      *peer.Net
-	Group    *raft.Group
+	HeldBack func() string            // why a recovery without this peer keeps it from serving, or ""
+	WaitsFor func(raft.Status) string // what this peer waits for if it has no log or no state, or ""
 
-	HeldBack func() string // why a recovery without this peer keeps it from serving, or ""
-	WaitsFor func() string // what this peer waits for if it has no log or no state, or ""
-
-	Flush  func(context.Context) // sends all changes of the mount; nil without a mount
+	Flush  func(context.Context) // sends all changes of the mount
 	Early  func() error          // why the mount accepts no changes yet, or nil
-	Redone *atomic.Bool          // the last daemon's journal is in the log
+	Redone func() bool           // the mount has no journal of the last daemon left to replay
+}
+
+// Membership is this peer's membership, and the ends of memberships.
+type Membership struct {
+	Parts
 
 	leaving  atomic.Bool   // this peer's own Leave is running, or done
 	Declared atomic.Bool   // the state says that this peer is to leave
 	held     atomic.Int64  // until then, by clock.Boot, the mount refuses changes because this peer becomes a reader
-	Gone     chan struct{} // closed when the state no longer names this peer
+	gone     chan struct{} // closed when the state no longer names this peer
 	admitted bool          // used only by the applying goroutine: the state has named this peer before
+}
+
+// NewMembership returns a peer's membership. It learns of changes through ReadMembers.
+func NewMembership(p Parts) *Membership { return &Membership{Parts: p, gone: make(chan struct{})} }
+
+// ReadMembers updates the roster from the state.
+func (mb *Membership) ReadMembers() error {
+	var ms []cluster.Member
+	var absences map[cluster.PeerID]state.Absence
+	err := mb.State.Facts(func(v state.View) (err error) {
+		if ms, err = v.Members(); err == nil {
+			absences, err = v.Absences()
+		}
+		return err
+	})
+	if errors.Is(err, statelog.ErrFetching) || err == nil &&
+		len(ms) == 0 { // this peer has just joined, and the answer to its join request is newer
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	mb.Roster.SetMembers(mb.State.Machine.Applied(), ms)
+	mb.Roster.SetAbsences(absences)
+	mb.watchMembership(ms)
+	return nil
 }
 
 // Amount is a number of extents and their blocks.

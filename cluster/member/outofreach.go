@@ -24,7 +24,7 @@ func (mb *Membership) OutOfReach(v cluster.View) string {
 	if why := mb.Refusal(); why != "" {
 		return why
 	}
-	if why := mb.WaitsFor(); why != "" {
+	if why := mb.WaitsFor(mb.State.Group.Status()); why != "" {
 		return why
 	}
 	if text := mb.catchingUp(); text != "" {
@@ -33,7 +33,7 @@ func (mb *Membership) OutOfReach(v cluster.View) string {
 	if mb.Net.Unreached() > CalledWithin && quorate(v) {
 		return closed(mb.Location.First())
 	}
-	return explain(suspecting(v, mb.Net.Silent), mb.Group.Status().Leader, mb.Net.Slowest())
+	return explain(suspecting(v, mb.Net.Silent), mb.State.Group.Status().Leader, mb.Net.Slowest())
 }
 
 // suspecting returns v with the silent peers as suspects. Links notice a failure some seconds before gossip does.

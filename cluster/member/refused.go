@@ -15,9 +15,9 @@ import (
 // A removed peer learns of its removal from the log if it is present. If it was away, it only notices that the others
 // refuse its connections. It must not wait for them forever.
 
-// WatchMembership checks whether the state still names this peer as a member. While a peer replays the log, the state
+// watchMembership checks whether the state still names this peer as a member. While a peer replays the log, the state
 // does not name it before its own admission. So it counts as removed only if it was named before.
-func (mb *Membership) WatchMembership(ms []cluster.Member) {
+func (mb *Membership) watchMembership(ms []cluster.Member) {
 	self := mb.ID.ID()
 	switch i := slices.IndexFunc(ms, func(m cluster.Member) bool { return m.ID == self }); {
 	case i >= 0:
@@ -29,9 +29,9 @@ func (mb *Membership) WatchMembership(ms []cluster.Member) {
 	case mb.admitted:
 		mb.admitted = false
 		select {
-		case <-mb.Gone:
+		case <-mb.gone:
 		default:
-			close(mb.Gone)
+			close(mb.gone)
 		}
 	}
 }
@@ -41,7 +41,7 @@ func (mb *Membership) EndMembership(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return nil
-	case <-mb.Gone:
+	case <-mb.gone:
 	}
 	if mb.leaving.Load() {
 		mb.markLeft()
@@ -83,7 +83,7 @@ func (mb *Membership) CallAll() {
 // matchingWhileIsolated returns the names of the members whose links satisfy the function match, if no leader is known
 // and no link is up.
 func (mb *Membership) matchingWhileIsolated(match func(peer.LinkState) bool) (names []string) {
-	if !mb.Group.Status().Leader.IsZero() {
+	if !mb.State.Group.Status().Leader.IsZero() {
 		return nil
 	}
 	for _, l := range mb.Net.Links() {

@@ -24,7 +24,7 @@ const LossPaths = 10 // maximum of files listed in a refusal
 // RemovePeer implements admin.Node.
 func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r admin.Removal, err error) {
 	const op = "peer remove"
-	if err := mb.Applied.CatchUp(ctx); err != nil {
+	if err := mb.State.Applied.CatchUp(ctx); err != nil {
 		return r, err
 	}
 	p, err := mb.Roster.Find(op, ask.Peer)
@@ -142,15 +142,13 @@ func (mb *Membership) Leave(ctx context.Context) error {
 		return fault.Advise(fault.New("leave", fault.Refused, "no other member is there to keep the data"),
 			"start another peer; or give the data up: end dfsd, then rm -r %s", mb.Data.Path)
 	}
-	if mb.Flush != nil && !mb.Redone.Load() {
+	if !mb.Redone() {
 		return fault.Advise(fault.New("leave", fault.Refused,
 			"what was done here before dfsd was started is not known to the others yet"),
 			"try again in a moment")
 	}
 	mb.leaving.Store(true) // from now on no program can write data here that would be lost with the membership
-	if mb.Flush != nil {
-		mb.Flush(ctx)
-	}
+	mb.Flush(ctx)
 	err := mb.retire(ctx, mb.ID.ID(), leaveStall)
 	mb.leaving.Store(err == nil)
 	if err == nil {

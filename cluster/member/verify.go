@@ -65,7 +65,7 @@ func (mb *Membership) verifying(ctx context.Context, id cluster.PeerID) bool {
 
 // copying reports whether the leader may be in the middle of a batch of copies, which takes long on a slow link.
 func (mb *Membership) copying(ctx context.Context) bool {
-	leader := mb.Group.Status().Leader
+	leader := mb.State.Group.Status().Leader
 	if leader.IsZero() {
 		return false
 	}
@@ -106,7 +106,7 @@ func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (doub
 	for {
 		v, hints := mb.Roster.View(), mb.freshHints(ctx)
 		if doubt = lackingDisk(v, hints, id, all); doubt != "" || !awaitsSurvey(v, hints, id, all) {
-			return cmp.Or(doubt, unhealed(v, hints)), mb.Applied.CatchUp(ctx)
+			return cmp.Or(doubt, unhealed(v, hints)), mb.State.Applied.CatchUp(ctx)
 		}
 		if !clock.Sleep(ctx, stage.CheckEvery) {
 			return "", fault.Advise(fault.New("peer remove", fault.EndOf(ctx), "another peer still checks its copies"),

@@ -194,6 +194,12 @@ func Open(o Options) (*Group, error) {
 	return g, nil
 }
 
+// Abandon closes a group in place of Run. It applies nothing, and calls none of the functions in Options.
+func (g *Group) Abandon() error {
+	close(g.closed)
+	return fault.Wrap("raft", g.log.Close())
+}
+
 // owner returns the text by which a log identifies its owner.
 func owner(cluster string, self cluster.PeerID) string { return cluster + "/" + self.String() }
 

@@ -17,8 +17,6 @@ import (
 	"dfs/cluster/events"
 	"dfs/cluster/identity"
 	"dfs/cluster/member"
-	"dfs/cluster/roster"
-	"dfs/cluster/stage"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/net/cluster"
@@ -29,27 +27,23 @@ import (
 // ErrAgain ends a daemon that must be restarted at once, because the next start has work to do before it opens its log.
 var ErrAgain = fault.New("daemon", fault.Closed, "it must be restarted")
 
-// Epochs is this peer's part in recoveries from a lost majority. It says when a recovery would help, makes the next
-// start carry one out, and knows which members belong to another epoch.
-type Epochs struct {
-	Data       *datadir.Dir
-	Log        *slog.Logger
-	Events     *events.List
-	Exit       *stage.Exit
-	Name       string              // of this peer, until the state names it
-	Parts      map[byte]state.Part // of the state, besides the facts
-	VoterGrace time.Duration       // advice comes after this time, if it is shorter than usual; 0: the default
-
-	// Not needed by finish.
-	ID      *identity.Identity
-	Net     *peer.Net
-	Roster  *roster.Roster
+// Parts are the parts and settings of a peer that Epochs uses.
+type Parts struct {
+	Local
 	State   *statelog.Client
 	Members *member.Membership
 	OwnLog  *OwnLog
 	Unsent  func(*admin.Rejoin) // adds the changes of the mount that were never logged
 
-	Histories *Histories // see OpenHistories
+	Name       string        // of this peer, until the state names it
+	VoterGrace time.Duration // advice comes after this time, if it is shorter than usual; 0: the default
+}
+
+// Epochs is this peer's part in recoveries from a lost majority. It says when a recovery would help, makes the next
+// start carry one out, and knows which members belong to another epoch.
+type Epochs struct {
+	Parts
+	Histories *Histories
 
 	mu sync.Mutex
 	// Names of the peers that refused this one before it served; it serves nothing until a person has decided.
@@ -63,19 +57,28 @@ type Epochs struct {
 
 var _ admin.Recovering = (*Epochs)(nil)
 
-// Finish carries out the request that a person gave to the last daemon. No part of this peer is open yet.
-func (e *Epochs) Finish() error {
-	open := func(id *identity.Identity) (kv.Store, error) { return e.Data.OpenState(id) }
-	p := Peer{Data: e.Data.Path, Lock: e.Data.Lock, Parts: e.Parts, Log: e.Log, State: open,
-		Begun: func() error { return errors.Join(e.Data.Recovered(), e.forgetStop()) },
+// OpenEpochs reads this peer's history. Call it before the log and the transport run.
+func OpenEpochs(p Parts) (_ *Epochs, err error) {
+	e := &Epochs{Parts: p}
+	if e.Histories, err = openHistories(e); err != nil {
+		return nil, err
+	}
+	return e, nil
+}
+
+// FinishRequest carries out the request that a person gave to the last daemon. No part of this peer is open yet.
+func FinishRequest(data *datadir.Dir, parts map[byte]state.Part, told *events.List, log *slog.Logger) error {
+	open := func(id *identity.Identity) (kv.Store, error) { return data.OpenState(id) }
+	p := Peer{Data: data.Path, Lock: data.Lock, Parts: parts, Log: log, State: open,
+		Begun: func() error { return errors.Join(data.Recovered(), forgetStop(data)) },
 		Dropped: func(why error) {
-			e.Events.Add("recovery dropped", fault.Text(why)+"; if it is still needed, ask again: "+adviceRecover)
+			told.Add("recovery dropped", fault.Text(why)+"; if it is still needed, ask again: "+adviceRecover)
 		}}
 	if _, err := p.Finish(); err != nil {
 		return err
 	}
-	r := Rejoiner{Data: e.Data.Path, Lock: e.Data.Lock, Log: e.Log,
-		Lost: func(why error) error { return errors.Join(e.Data.NoteRejoin(why), e.forgetStop()) }}
+	r := Rejoiner{Data: data.Path, Lock: data.Lock, Log: log,
+		Lost: func(why error) error { return errors.Join(data.NoteRejoin(why), forgetStop(data)) }}
 	_, err := r.Finish()
 	return err
 }

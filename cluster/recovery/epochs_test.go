@@ -110,7 +110,7 @@ func TestWhenAMajorityIsHopeless(t *testing.T) {
 
 // A daemon that cannot end yet stores no request. Otherwise a later start would carry it out.
 func TestNoRequestWhileTheDaemonStarts(t *testing.T) {
-	e := &Epochs{Exit: &stage.Exit{}}
+	e := &Epochs{Parts: Parts{Local: Local{Exit: &stage.Exit{}}}}
 	asked := 0
 	ask := func() error { asked++; return nil }
 	if err := e.again(ask); !errors.Is(err, fault.Busy) || asked != 0 {

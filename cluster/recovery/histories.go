@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
@@ -62,12 +63,12 @@ type compared struct {
 
 var _ peer.Greeter = (*Histories)(nil)
 
-// OpenHistories sets e.Histories. Call it when the log is open, before the log and the transport run.
-func (e *Epochs) OpenHistories() error {
+// openHistories returns the histories of e, which greet each new connection.
+func openHistories(e *Epochs) (*Histories, error) {
 	h := &Histories{e: e, own: ownHistory{machine: e.State.Machine, printAt: e.State.Group.PrintAt},
 		wake: make(chan struct{}, 1), others: map[cluster.PeerID]compared{}}
 	if err := h.own.expect(e.State.Group.Unapplied); err != nil {
-		return e.Data.Unreadable("log", err)
+		return nil, e.Data.Unreadable("log", err)
 	}
 	text, err := os.ReadFile(e.Data.At(stopFile))
 	if h.stopped = err == nil; h.stopped {
@@ -81,17 +82,16 @@ func (e *Epochs) OpenHistories() error {
 		delete(h.others, e.ID.ID())
 		h.voters = note.Voters
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return fault.Because("data directory", fault.Permission, err)
+		return nil, fault.Because("data directory", fault.Permission, err)
 	}
-	e.Histories = h
 	e.Net.OnGreeting(h)
 	e.State.Machine.Subscribe(&downgradeGuard{e: e})
-	return nil
+	return h, nil
 }
 
 // forgetStop lets the next start open its log.
-func (e *Epochs) forgetStop() error {
-	if err := os.Remove(e.Data.At(stopFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+func forgetStop(data *datadir.Dir) error {
+	if err := os.Remove(data.At(stopFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fault.Because("data directory", fault.Permission, err)
 	}
 	return nil
@@ -173,7 +173,7 @@ func (h *Histories) Run(ctx context.Context) error {
 		switch {
 		case h.stopped && len(h.admins(others)) == 0:
 			h.e.Log.Info("the other peers have this peer's history again")
-			return h.e.again(h.e.forgetStop)
+			return h.e.again(func() error { return forgetStop(h.e.Data) })
 		case !h.stopped && st.Applied >= st.Commit && majority.mustStop(st.Voters, h.admins(others)):
 			return h.e.again(func() error { return h.noteStop(others, st.Voters) })
 		}

@@ -16,6 +16,7 @@ import (
 	"dfs/cluster/member"
 	"dfs/cluster/raft"
 	"dfs/cluster/roster"
+	"dfs/cluster/stage"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/net/cluster"
@@ -32,25 +33,33 @@ type RottenLog struct{ Err error }
 func (r *RottenLog) Error() string { return r.Err.Error() }
 func (r *RottenLog) Unwrap() error { return r.Err }
 
-// OwnLog recovers this peer's log if it is corrupt, or if the peer was restored from a backup.
-type OwnLog struct {
+// Local has the parts of a peer that exist before its log and its state are open.
+type Local struct {
 	ID     *identity.Identity
 	Data   *datadir.Dir
 	Log    *slog.Logger
 	Events *events.List
 	Net    *peer.Net
 	Roster *roster.Roster
-	State  *statelog.Client      // nil before the state is open
-	Hold   func(context.Context) // returns when this peer may take part in the log
-	Quit   func(error)           // ends the daemon
-
-	Nonce uint64      // of this start
-	Lost  atomic.Bool // the log was put aside, and this peer is not readmitted yet
+	Exit   *stage.Exit
 }
 
-// ReadLost checks whether the log was put aside and this peer is not readmitted yet. Then it does the same with the
+// OwnLog recovers this peer's log if it is corrupt, or if the peer was restored from a backup.
+type OwnLog struct {
+	Local
+	Lost  atomic.Bool // the log was put aside, and this peer is not readmitted yet
+	nonce uint64      // of this start
+}
+
+// OpenOwnLog finds out whether the log is lost. Call it before the log is opened.
+func OpenOwnLog(l Local) (*OwnLog, error) {
+	o := &OwnLog{Local: l, nonce: statelog.Random()}
+	return o, o.readLost()
+}
+
+// readLost checks whether the log was put aside and this peer is not readmitted yet. Then it does the same with the
 // present log, which may be the rest of the old one or half of a new one.
-func (o *OwnLog) ReadLost() error {
+func (o *OwnLog) readLost() error {
 	_, err := os.Stat(o.Data.At(datadir.LostFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -136,7 +145,7 @@ func (o *OwnLog) discard(cause error) error {
 		"the log has rotted: it is put aside, and this peer neither votes nor answers until it is admitted again",
 		"err", cause)
 	o.Events.Add("log damaged", "it was put aside; this peer waits to be admitted again")
-	return o.ReadLost()
+	return o.readLost()
 }
 
 // Run runs the log. A peer that was restored from a backup lacks entries that it had acknowledged. It must give up its
@@ -144,15 +153,14 @@ func (o *OwnLog) discard(cause error) error {
 // that exists. So the peer gives up its log only after a majority without it has removed it from the configuration.
 // Until then each start tries the log again. That can succeed after an election, because a new leader does not rely on
 // acknowledgements from earlier terms.
-func (o *OwnLog) Run(ctx context.Context) error {
-	o.Hold(ctx)
-	err := o.State.Group.Run(ctx)
+func (o *OwnLog) Run(ctx context.Context, g *raft.Group) error {
+	err := g.Run(ctx)
 	var back *raft.SetBack
 	if !errors.As(err, &back) {
 		return err
 	}
 	o.Log.Error("this peer was set back, as by a backup: it restarts, and the others send what it lacks", "err", err)
-	o.Quit(ErrAgain) // at once, because other parts now end as a consequence
+	o.Exit.Quit(ErrAgain) // at once, because other parts now end as a consequence
 	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), readmitWithin)
 	defer cancel()
 	if _, asked := o.Ask(asking); asked != nil {
@@ -181,7 +189,7 @@ func (o *OwnLog) Ask(ctx context.Context) (raft.Admission, error) {
 		}
 		call, cancel := context.WithTimeout(ctx, readmitWithin)
 		var reply member.Readmitted
-		err := o.Net.Call(call, id, &member.Readmit{Nonce: o.Nonce}, &reply)
+		err := o.Net.Call(call, id, &member.Readmit{Nonce: o.nonce}, &reply)
 		cancel()
 		if err == nil {
 			return reply.Admission, nil
@@ -196,20 +204,17 @@ func (o *OwnLog) Ask(ctx context.Context) (raft.Admission, error) {
 	return raft.Admission{}, last
 }
 
-// WaitsFor explains what this peer waits for if it has no log or no state, or returns "".
-func (o *OwnLog) WaitsFor() string { return WaitsFor(o.Data, o.Lost.Load(), o.State.Group.Status()) }
-
 // WaitsFor explains what a peer without a log or a state waits for, and what to do if it never comes. It returns "" if
 // the peer has both, or receives them now.
-func WaitsFor(d *datadir.Dir, lost bool, g raft.Status) string {
+func (o *OwnLog) WaitsFor(g raft.Status) string {
 	switch {
 	case g.CatchUp.Active:
 		return ""
-	case lost:
-		return d.LostNote().Awaits() + "; start them, or if most voters have lost theirs: " + adviceRecover
+	case o.Lost.Load():
+		return o.Data.LostNote().Awaits() + "; start them, or if most voters have lost theirs: " + adviceRecover
 	case g.Applied == 0 && g.First > 1:
 		return "fetching the state from the others, but none sends it yet: start them, or if none has it: " +
-			d.AdviceSalvage()
+			o.Data.AdviceSalvage()
 	}
 	return ""
 }

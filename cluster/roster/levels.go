@@ -28,11 +28,11 @@ type Levels struct {
 	warned time.Time // used only by the leader: when the level was last logged again
 }
 
-var _ state.Members = (*Levels)(nil)
+var _ state.Members = (*Roster)(nil)
 
 // Understood implements state.Members.
-func (l *Levels) Understood() (lowest uint32, behind string) {
-	return understood(l.Roster.View().Peers)
+func (r *Roster) Understood() (lowest uint32, behind string) {
+	return understood(r.View().Peers)
 }
 
 // HeldBack names the members that keep the cluster at an earlier level than this program's, or "".
@@ -40,14 +40,14 @@ func (l *Levels) HeldBack() string {
 	if l.Now.Level() >= level.Newest {
 		return ""
 	}
-	_, behind := l.Understood()
+	_, behind := l.Roster.Understood()
 	return behind
 }
 
 // Needed returns the level that a new member must support: the cluster's, or the next one if only the new member would
 // prevent it. An older peer that is admitted just before the level rises would be stopped by the new level.
 func (l *Levels) Needed() uint32 {
-	next, _ := l.Understood()
+	next, _ := l.Roster.Understood()
 	return max(next, l.Now.Level())
 }
 
@@ -56,7 +56,7 @@ type proposer func(context.Context, state.Fact) ([]byte, error)
 
 // Raise begins the next level once all members support it, including absent ones. Only the leader calls it.
 func (l *Levels) Raise(ctx context.Context, now time.Time, propose proposer) error {
-	next, _ := l.Understood()
+	next, _ := l.Roster.Understood()
 	at := l.Now.Level()
 	if l.setBack(at) && now.Sub(l.warned) >= levelAgain {
 		l.warned = now

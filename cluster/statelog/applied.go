@@ -8,7 +8,6 @@ import (
 
 	"dfs/net/clock"
 	"dfs/net/fault"
-	"dfs/net/latency"
 )
 
 // Applied tells up to which index the log is applied here, including entries without proposals, which the machine does
@@ -25,8 +24,11 @@ type Applied struct {
 }
 
 // NewApplied returns an Applied that begins at the given index.
-func NewApplied(at uint64, quorum func(context.Context) (uint64, error), advice func() string) *Applied {
-	return &Applied{at: at, Quorum: quorum, advice: advice, Stretch: latency.Unstretched}
+func NewApplied(
+	at uint64, quorum func(context.Context) (uint64, error), advice func() string,
+	stretch func(time.Duration) time.Duration,
+) *Applied {
+	return &Applied{at: at, Quorum: quorum, advice: advice, Stretch: stretch}
 }
 
 // CatchUp returns when this replica includes everything that was committed before the call. It returns fault.CutOff

@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"time"
 
 	"dfs/cluster/datadir"
@@ -43,7 +44,7 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 	lost, cut := d.Driver.CutOff()
 	away := clock.Boot() - lost
 	p.long = cut
-	p.Why = d.OutOfReach(d.Roster.View())
+	p.Why = d.Members.OutOfReach(d.Roster.View())
 	if d.Data.Stalls.Verdict() != stall.Well {
 		p.Why = "this peer's " + datadir.NoAnswer
 	}
@@ -56,7 +57,7 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 		p.long = away >= d.Driver.Patience()
 		p.State = "operations wait"
 	case !p.long:
-		most := max(d.patience(), d.Driver.Patience().Truncate(time.Second))
+		most := max(d.Config.patience(), d.Driver.Patience().Truncate(time.Second))
 		p.State = "operations wait, for " + most.String() + " at most"
 	case policy == coherence.Read:
 		p.State = "the drive is read-only and shows what this peer last knew, at " + time.Now().Add(-away).Format(
@@ -68,11 +69,12 @@ func (d *Mount) LeaseProblem() (p leaseProblem, ok bool) {
 }
 
 // patience is how long operations wait for the cluster, unless machines or links are slow.
-func (d *Mount) patience() time.Duration {
-	if d.Config.CutOff == 0 {
-		return cutOffAfter
-	}
-	return d.Config.CutOff
+func (c Config) patience() time.Duration { return cmp.Or(c.CutOff, cutOffAfter) }
+
+// outOfPatience is like CutOff, but also holds before this peer serves.
+func (d *Mount) outOfPatience() bool {
+	_, cut := d.Driver.CutOff()
+	return cut
 }
 
 // watchCutOff ends waiting changes once the lease has been lost for too long, and reports when the mount is cut off or
@@ -85,14 +87,14 @@ func (d *Mount) watchCutOff() {
 		if d.Ending.Load() { // the last flush must not wait for an absent cluster
 			d.Store.CutOff.Look(fault.CutOff)
 		}
-		d.label(d.Early.readOnly())
+		d.label(d.showsLastState())
 		return
 	}
 	p, ok := d.LeaseProblem()
 	before := d.watchedIndex
 	d.watchedIndex = d.Store.Applied.Index()
 	switch {
-	case !ok && !p.long && d.watchedIndex > before && d.Slow(d.Store.Group.Status().Leader):
+	case !ok && !p.long && d.watchedIndex > before && d.Net.Slow(d.Store.Group.Status().Leader):
 		d.Driver.CatchingUp() // the lease waits behind entries on a thin link
 	case p.Busy:
 		d.Driver.CatchingUp()

@@ -3,8 +3,10 @@ package drive
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync/atomic"
 
+	"dfs/cluster/roster"
 	"dfs/cluster/stage"
 	"dfs/fs/coherence"
 	"dfs/fs/mount/fuse"
@@ -16,10 +18,9 @@ import (
 // reads: no lease counts before Serve. Early refuses changes until the last daemon's journal is replayed. The zero
 // value refuses nothing. It is safe for concurrent use.
 type Early struct {
-	policy coherence.CutOff
-	cut    func() bool // operations no longer wait for the cluster
-	phase  atomic.Int32
-	server Front // from the mount until Run; nil: there is no early mount
+	phase      atomic.Int32
+	unreplayed atomic.Bool // see Redone
+	server     Front       // from the mount until Run; nil: there is no early mount
 }
 
 // Phases of an early mount.
@@ -29,11 +30,22 @@ const (
 	redoing              // the last daemon's journal is being replayed
 )
 
-// Begin is called before the mount appears.
-func (e *Early) Begin(policy coherence.CutOff, cut func() bool) {
-	e.policy, e.cut = policy, cut
+// Appear makes the drive appear, if c has a mount point. Requests wait until there is a Mount to answer them.
+func Appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Logger) (_ *Early, err error) {
+	e := &Early{}
+	if c.Mount == "" {
+		return e, nil
+	}
 	e.phase.Store(waiting)
+	e.unreplayed.Store(true)
+	if c.Kernel == nil {
+		e.server, err = appear(ctx, c, members, log)
+	}
+	return e, err
 }
+
+// Redone reports whether the mount has no journal of the last daemon left to replay.
+func (e *Early) Redone() bool { return !e.unreplayed.Load() }
 
 var errEarly = fault.New("change", fault.ReadOnly,
 	"this peer is starting, and the drive is read-only here until it has reached the others")
@@ -46,18 +58,17 @@ func (e *Early) Changes() error {
 	return errEarly
 }
 
-// CutOff returns errEarly while this peer waits for the cluster and shows its last state. No other peer can be asked
-// then.
-func (e *Early) CutOff() error {
-	if e.readOnly() {
+// cutOffErr returns the reason why no other peer can be asked now, or nil.
+func (d *Mount) cutOffErr() error {
+	if d.showsLastState() {
 		return errEarly
 	}
-	return nil
+	return d.Store.CutOff.Err()
 }
 
-// readOnly reports whether the mount shows this peer's last state.
-func (e *Early) readOnly() bool {
-	return e.phase.Load() == waiting && e.policy == coherence.Read && e.cut()
+// showsLastState reports whether this peer waits for the cluster, and shows its last state meanwhile.
+func (d *Mount) showsLastState() bool {
+	return d.Early.phase.Load() == waiting && WhenCutOff(d.Config.WhenCutOff) == coherence.Read && d.outOfPatience()
 }
 
 // RemoveMount removes the mount of a peer that never ran. If another daemon follows, the mount stays, and is dead after

@@ -37,7 +37,7 @@ func (d *Mount) notify(cs []meta.Change) {
 	n, ok := d.server.(notifier)
 	d.mu.Unlock()
 	for i := range cs {
-		if ok && cs[i].Session != d.Session.ID.Load() {
+		if ok && cs[i].Session != d.Store.Session.ID.Load() {
 			n.Changed(&cs[i])
 		}
 	}

@@ -4,31 +4,29 @@ package drive
 
 import (
 	"context"
+	"log/slog"
 
+	"dfs/cluster/roster"
 	"dfs/fs/coherence"
 	"dfs/fs/mount/fuse"
 	"dfs/net/cluster"
 )
 
-// Appear makes the drive appear before there is a file system to answer with: requests wait.
-func (d *Mount) Appear(ctx context.Context) error {
-	if d.Config.Mount == "" || d.Config.Kernel != nil {
-		return nil
-	}
-	patience := d.patience()
-	if WhenCutOff(d.Config.WhenCutOff) == coherence.Wait {
+// appear makes the drive appear before there is a file system to answer with: requests wait.
+func appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Logger) (Front, error) {
+	patience := c.patience()
+	if WhenCutOff(c.WhenCutOff) == coherence.Wait {
 		patience = 0
 	}
-	s, err := fuse.Mount(ctx, d.Config.Mount, nil, fuse.Options{
-		Source: d.Config.Data, AllowOther: d.Config.AllowOther, NoExpiry: d.Config.OldKernel, Guard: d.Config.Guard,
-		Patience: patience, Log: d.Log,
-		Squash: func() bool { return d.Roster.Role() != cluster.Admin },
+	s, err := fuse.Mount(ctx, c.Mount, nil, fuse.Options{
+		Source: c.Data, AllowOther: c.AllowOther, NoExpiry: c.OldKernel, Guard: c.Guard,
+		Patience: patience, Log: log,
+		Squash: func() bool { return members.Role() != cluster.Admin },
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	d.Early.server = s
-	return nil
+	return s, nil
 }
 
 // answer gives the mount its file system.

@@ -3,8 +3,10 @@ package drive
 import (
 	"context"
 	"hash/crc32"
+	"log/slog"
 	"slices"
 
+	"dfs/cluster/roster"
 	"dfs/fs/mount"
 	"dfs/fs/mount/winfsp"
 	"dfs/net/cluster"
@@ -12,8 +14,8 @@ import (
 
 var _ notifier = (*winfsp.Server)(nil)
 
-// Appear does nothing: cgofuse cannot mount before there is a file system.
-func (d *Mount) Appear(context.Context) error { return nil }
+// appear does nothing: cgofuse cannot mount before there is a file system.
+func appear(context.Context, Config, *roster.Roster, *slog.Logger) (Front, error) { return nil, nil }
 
 // answer makes the drive appear.
 func (d *Mount) answer(ctx context.Context) (Front, error) {

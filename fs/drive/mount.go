@@ -12,49 +12,30 @@ package drive
 
 import (
 	"context"
-	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster/datadir"
-	"dfs/cluster/events"
-	"dfs/cluster/identity"
-	"dfs/cluster/roster"
 	"dfs/cluster/stage"
-	"dfs/cluster/statelog"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
-	"dfs/net/cluster"
 )
 
 // Mount is this peer's mount, with its file system, delegations and journal.
 type Mount struct {
-	Config     Config
-	ID         *identity.Identity
-	Data       *datadir.Dir
-	Log        *slog.Logger
-	Events     *events.List
-	Driver     *coherence.Driver
-	Store      *Store
-	Session    *statelog.Session
-	Roster     *roster.Roster
-	OutOfReach func(cluster.View) string
-	Slow       func(cluster.PeerID) bool // see peer.Net.Slow
-	Volume     *Volume
-	Started    *atomic.Bool // set when this peer serves
+	Parts
+	Driver *coherence.Driver
+	Blocks *MountBlocks
 
-	Early       Early
 	FS          *vfs.FS           // nil without a mount
 	Delegations *delegate.Manager // likewise
 	Journal     *journal.Journal
-	Undone      []journal.Leftover // journals of this peer's earlier daemons, until they are replayed
+	undone      []journal.Leftover // journals of this peer's earlier daemons, until they are replayed
 
-	Redone     atomic.Bool // the last daemon's journal is in the log
 	Ending     atomic.Bool // the mount has served requests
 	Unmounted  atomic.Bool // the mount ended while this peer served
 	labelled   atomic.Bool // the mount is marked read-only
@@ -91,6 +72,7 @@ type Config struct {
 	MountUser  string        // on Windows, the account that may use the drive; see mount.Account
 	WhenCutOff string        // wait, fail or read; "" fail
 	CutOff     time.Duration // how long operations wait for the cluster; 0: the default
+	RestAfter  time.Duration // see coherence.Options.RestAfter
 	KeepMount  bool          // after a failure the dead mount stays in place, because another daemon replaces it
 	Guard      []string      // command of the mount's guard; empty: there is none
 	OldKernel  bool          // behave as on kernels before 6.16 (tests)
@@ -110,18 +92,18 @@ func (d *Mount) watchMounts() {
 
 // owes reports whether this mount has changes that are not in the log yet.
 func (d *Mount) owes() bool {
-	return !d.Redone.Load() || d.FS.AnyUnflushed() || d.Delegations.Status().Queue > 0
+	return !d.Early.Redone() || d.FS.AnyUnflushed() || d.Delegations.Status().Queue > 0
 }
 
-// OnLeaseLost is called when this mount's lease was lost.
-func (d *Mount) OnLeaseLost() {
+// onLeaseLost is called when this mount's lease was lost.
+func (d *Mount) onLeaseLost() {
 	if d.FS != nil {
 		d.FS.LoseDelegations()
 	}
 }
 
-// Opened returns the files that programs have open in the mount.
-func (d *Mount) Opened() []meta.Ino {
+// opened returns the files that programs have open in the mount.
+func (d *Mount) opened() []meta.Ino {
 	if d.FS == nil {
 		return nil
 	}

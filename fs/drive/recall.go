@@ -14,13 +14,12 @@ import (
 	"dfs/net/wire"
 )
 
-// Recalls asks other mounts to end their delegations, and answers their requests.
+// Recalls asks other mounts to end their delegations.
 type Recalls struct {
-	Self    cluster.PeerID
-	Net     *peer.Net
-	Store   *Store
-	Roster  *roster.Roster
-	Mounted *Mount
+	Self   cluster.PeerID
+	Net    *peer.Net
+	Store  *Store
+	Roster *roster.Roster
 }
 
 // Recall implements vfs.Options.Recall. It sends the request to the peer whose session has the delegation. If that peer
@@ -63,25 +62,25 @@ func (r *Recalls) holderOf(session uint64) (who cluster.PeerID, err error) {
 	return who, err
 }
 
-// Serve answers another mount's recall.
-func (r *Recalls) Serve(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+// ServeRecall answers another mount's recall.
+func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
 	var m message.Recall
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
 	if m.PassOn {
-		to, err := r.holderOf(m.Session)
+		to, err := d.Recalls.holderOf(m.Session)
 		if err != nil {
 			return nil, err
 		}
-		if to != r.Self {
+		if to != d.ID.ID() {
 			m.PassOn = false
-			return &message.Recalled{}, r.Net.Call(ctx, to, &m, &message.Recalled{})
+			return &message.Recalled{}, d.Net.Call(ctx, to, &m, &message.Recalled{})
 		}
 	}
-	if m.Session != r.Mounted.Session.ID.Load() || r.Mounted.FS == nil {
+	if m.Session != d.Store.Session.ID.Load() || d.FS == nil {
 		return nil, fault.New("recall", fault.Stale, "session %x is not this daemon's", m.Session)
 	}
-	defer progress.Follow(ctx, r.Net.Moves)() // the file's bytes may wait behind those of others
-	return &message.Recalled{}, r.Mounted.FS.AnswerRecall(ctx, m.Ino)
+	defer progress.Follow(ctx, d.Net.Moves)() // the file's bytes may wait behind those of others
+	return &message.Recalled{}, d.FS.AnswerRecall(ctx, m.Ino)
 }

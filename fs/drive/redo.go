@@ -13,7 +13,7 @@ import (
 
 // beginJournal records this daemon's journal in the state.
 func (d *Mount) beginJournal(ctx context.Context) error {
-	return d.Delegations.Begin(ctx, d.Session.ID.Load())
+	return d.Delegations.Begin(ctx, d.Store.Session.ID.Load())
 }
 
 // redo replays the changes that this peer's last daemon had journalled and not logged when it died. It waits for the
@@ -24,20 +24,20 @@ func (d *Mount) redo(ctx context.Context) error {
 		d.Log.Error("the journal is damaged, and is put aside: "+loss, "dir", d.Data.At("journal"), "files", files)
 		d.Events.Add("journal damaged", loss)
 	}
-	if len(d.Undone) > 0 {
+	if len(d.undone) > 0 {
 		skip, err := d.revoked(ctx)
 		if err != nil {
 			return err
 		}
-		if err := d.Delegations.Redo(ctx, d.Undone, d.FS, skip); err != nil {
+		if err := d.Delegations.Redo(ctx, d.undone, d.FS, skip); err != nil {
 			return err
 		}
-		d.Undone = nil
+		d.undone = nil
 	}
 	if err := d.Journal.Forget(); err != nil { // keep the files but do not replay them, because the state forbids it
 		d.Log.Warn("cannot delete redone journal files", "dir", d.Data.At("journal"), "err", err)
 	}
-	d.Redone.Store(true)
+	d.Early.unreplayed.Store(false)
 	return d.forgetJournals(ctx)
 }
 
@@ -48,7 +48,7 @@ func (d *Mount) revoked(ctx context.Context) (func(journal.Record) bool, error) 
 		return nil, err
 	}
 	defer v.Close()
-	return vfs.Revoked(d.Undone, v)
+	return vfs.Revoked(d.undone, v)
 }
 
 // fetched returns the newest state, as soon as there is one.
@@ -71,7 +71,7 @@ func (d *Mount) forgetJournals(ctx context.Context) error {
 	all, err := v.Journals()
 	v.Close()
 	for _, j := range all {
-		if err == nil && j.Peer == d.ID.ID() && j.Session != d.Session.ID.Load() {
+		if err == nil && j.Peer == d.ID.ID() && j.Session != d.Store.Session.ID.Load() {
 			err = d.Delegations.Forget(ctx, j.Session)
 		}
 	}

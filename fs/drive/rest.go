@@ -31,9 +31,9 @@ func (Rests) Urgent(body []byte) bool { return len(body) == 0 || body[0] != stat
 // Unmounted implements raft.Rests.
 func (r Rests) Unmounted() time.Duration { return r.After }
 
-// Unused implements coherence.Options.Unused. The mount ends its delegations itself. If the leader ended them, the
+// unused implements coherence.Options.Unused. The mount ends its delegations itself. If the leader ended them, the
 // mount could wake just before that, and answer changes under a delegation that is about to end.
-func (d *Mount) Unused(ctx context.Context) bool {
+func (d *Mount) unused(ctx context.Context) bool {
 	if d.FS == nil || !d.Started.Load() || !d.FS.Unused() {
 		return false
 	}

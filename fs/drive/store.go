@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"dfs/blockstore/kv"
+	"dfs/blockstore/placement"
 	"dfs/cluster/raft"
 	"dfs/cluster/statelog"
 	"dfs/fs/delegate"
@@ -67,6 +68,14 @@ func (s *Store) Usage() meta.Usage {
 		s.Log.Warn("cannot read the drive's usage", "err", err)
 	}
 	return u
+}
+
+// RootCopies returns how many copies the root's layout asks for with this number of members, at least 1.
+func (s *Store) RootCopies(members int) int {
+	now := s.Image(0)
+	defer now.Close()
+	root, _ := now.Stat(meta.Root) // without a state, the layout is the default
+	return max(1, placement.Target(root.Layout, members))
 }
 
 // Safety judges all data.

@@ -86,7 +86,7 @@ func TestFetchedStateReportsNothingAsMissing(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := &Store{Client: &statelog.Client{Machine: m}}
-	if _, _, err := (&member.Membership{State: s.Client}).Fact(pid(1)); !errors.Is(err, fault.Busy) {
+	if _, _, err := member.NewMembership(member.Parts{State: s.Client}).Fact(pid(1)); !errors.Is(err, fault.Busy) {
 		t.Errorf("a member: %v", err)
 	}
 	a := &member.Admissions{State: s.Client, Roster: roster.New(pid(1), nil)}
@@ -99,7 +99,7 @@ func TestFetchedStateReportsNothingAsMissing(t *testing.T) {
 // A leaving member refuses changes from the moment it knows, and accepts them again if its removal is canceled. It
 // still sends earlier changes.
 func TestLeavingPeerIsReadOnly(t *testing.T) {
-	n := member.Membership{Early: new(Early).Changes, Roster: roster.New(pid(1), nil)}
+	n := member.NewMembership(member.Parts{Early: new(Early).Changes, Roster: roster.New(pid(1), nil)})
 	s := Store{Client: &statelog.Client{}, Leaving: n.LeavingErr}
 	for _, state := range []cluster.State{cluster.Alive, cluster.Lost, cluster.Alive} {
 		n.Declared.Store(state == cluster.Lost)

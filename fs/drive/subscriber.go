@@ -9,10 +9,8 @@ import (
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
-	"dfs/cluster/statelog"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
-	"dfs/net/cluster"
 	"dfs/net/fault"
 )
 
@@ -26,7 +24,6 @@ type Subscriber struct {
 	Keys    *crypt.Ring
 	Claims  *repair.Claims
 	Mounted *Mount
-	Reached *statelog.Applied
 
 	entry []meta.Change // the changes of the present entry
 }
@@ -52,7 +49,7 @@ func (f *Subscriber) Applied(e state.Applied) {
 				f.Keys.Changed()
 			}
 			if what.Members || what.Absences {
-				if err := f.ReadMembers(); err != nil {
+				if err := f.Members.ReadMembers(); err != nil {
 					f.Log.Error("cannot read the members", "err", err)
 				}
 			}
@@ -91,7 +88,7 @@ func (f *Subscriber) OnApplied(index uint64) {
 		f.Mounted.FS.Applied(cs...)
 		f.Mounted.notify(cs)
 	}
-	f.Reached.Grow(index)
+	f.Store.Applied.Grow(index)
 }
 
 // OnPrepared is called after the next entry was prepared.
@@ -106,7 +103,7 @@ func (f *Subscriber) OnReset(index uint64) {
 	f.Store.Session.Snapshots.Add(1)
 	f.Keys.Changed()
 	f.Claims.Reset()
-	if err := f.ReadMembers(); err != nil {
+	if err := f.Members.ReadMembers(); err != nil {
 		f.Log.Error("cannot read the members", "err", err)
 	}
 	if f.Mounted.Delegations != nil {
@@ -124,28 +121,5 @@ func (f *Subscriber) OnReset(index uint64) {
 	if f.Mounted.FS != nil {
 		f.Mounted.FS.Reset()
 	}
-	f.Reached.Grow(index)
-}
-
-// ReadMembers updates the roster from the state.
-func (f *Subscriber) ReadMembers() error {
-	var ms []cluster.Member
-	var absences map[cluster.PeerID]state.Absence
-	err := f.Store.Facts(func(v state.View) (err error) {
-		if ms, err = v.Members(); err == nil {
-			absences, err = v.Absences()
-		}
-		return err
-	})
-	if errors.Is(err, statelog.ErrFetching) || err == nil &&
-		len(ms) == 0 { // this peer has just joined, and the answer to its join request is newer
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	f.Roster.SetMembers(f.Store.Machine.Applied(), ms)
-	f.Roster.SetAbsences(absences)
-	f.Members.WatchMembership(ms)
-	return nil
+	f.Store.Applied.Grow(index)
 }

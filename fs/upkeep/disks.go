@@ -18,8 +18,9 @@ import (
 	"dfs/net/fault"
 )
 
-// DisksChanged is the store's OnChange: a disk was lost or has come back, so the store is surveyed again.
-func (u *Upkeep) DisksChanged() {
+// disksChanged is the store's OnChange: a disk was lost or has come back, so the store is surveyed again.
+func (u *Upkeep) disksChanged(losses uint64) {
+	u.Pool.Started(u.ID.ID(), losses)
 	u.Claims.Survey()
 	u.changed.Store(true)
 	u.changes.Add(1)
@@ -29,8 +30,8 @@ func (u *Upkeep) DisksChanged() {
 // copies. It is more than placement.KeepFree leaves unused.
 const workingRoom = 8
 
-// Outdated is the store's Outdated.
-func (u *Upkeep) Outdated(
+// outdated is the store's Outdated.
+func (u *Upkeep) outdated(
 	ctx context.Context, spans []blockstore.Span, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
 	if !u.Started.Load() {
@@ -55,8 +56,8 @@ func (u *Upkeep) settled(ctx context.Context) (*meta.Image, error) {
 	return nil, fault.Because("read the newest state", fault.Busy, err)
 }
 
-// Lost is the store's Lost.
-func (u *Upkeep) Lost(id blockstore.ID) blockset.Set { return u.Healer.Lost(id, confirmLoss) }
+// lost is the store's Lost.
+func (u *Upkeep) lost(id blockstore.ID) blockset.Set { return u.Healer.Lost(id, confirmLoss) }
 
 func (u *Upkeep) reclaimer() repair.Reclaimer {
 	return repair.Reclaimer{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks, Propose: u.Store.Apply}

@@ -59,9 +59,10 @@ func (u *Upkeep) newHealer() *repair.Healer {
 			_, v, err := u.latest(ctx)
 			return v, err
 		},
-		Propose: u.Store.Apply,
-		Log:     u.Log,
-		Told:    u.toldOfReplica,
+		Propose:   u.Store.Apply,
+		MoveShard: u.MoveShard,
+		Log:       u.Log,
+		Told:      u.toldOfReplica,
 	}
 }
 

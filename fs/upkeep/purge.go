@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/identity"
 	"dfs/cluster/state"
+	"dfs/fs/drive"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -32,6 +33,7 @@ type purged struct {
 // files. It also finds out whether the other parts of the data directory have anything plain left.
 type purger struct {
 	*Upkeep
+	mounted *drive.Mount
 
 	// used only by run
 	done  int64         // the last run after which the blocks were purged
@@ -84,12 +86,12 @@ func (p *purger) localDataEncrypted() bool {
 	if !p.Data.Cipher.On() {
 		return false
 	}
-	if j := p.Mount.Journal; j != nil {
+	if j := p.mounted.Journal; j != nil {
 		left, err := j.Purge()
 		if err != nil {
 			p.Log.Warn("cannot remove plain records from the journal", "err", err)
 		}
-		if left || !p.Mount.Redone.Load() { // the last daemon's files stay until then
+		if left || !p.mounted.Early.Redone() { // the last daemon's files stay until then
 			return false
 		}
 	}

@@ -8,13 +8,14 @@ import (
 	"dfs/net/fault"
 )
 
-// SpareOtherHistories stops the sweep while this peer may have been restored from a backup. The extents of later files,
-// on a disk that was not restored, then look like orphans. confirmed reports whether all storing members are known to
-// have this peer's history. Call it between Open and Start.
-func (u *Upkeep) SpareOtherHistories(confirmed func() bool) {
-	latest := u.sweeper.Latest
-	u.sweeper.Latest = func(ctx context.Context) ([]uint64, *meta.Image, error) {
-		if !confirmed() {
+// latestFunc is the type of repair.Sweeper.Latest.
+type latestFunc = func(context.Context) ([]uint64, *meta.Image, error)
+
+// sparingOtherHistories stops the sweep while this peer may have been restored from a backup. The extents of later
+// files, on a disk that was not restored, then look like orphans.
+func (u *Upkeep) sparingOtherHistories(latest latestFunc) latestFunc {
+	return func(ctx context.Context) ([]uint64, *meta.Image, error) {
+		if !u.Confirmed() {
 			return nil, nil, fault.New("sweep", fault.Busy, "a storing member has not compared its history yet")
 		}
 		if err := u.noCheckpointAside(ctx); err != nil {

@@ -26,10 +26,11 @@ func TestSweepSparesOtherHistories(t *testing.T) {
 		store.Put(t.Context(), storetest.Extent(1, 1))); err != nil {
 		t.Fatal(err)
 	}
-	u, confirmed, goesOn := &Upkeep{Blocks: store}, false, errors.New("the sweep looks for orphans")
+	confirmed, goesOn := false, errors.New("the sweep looks for orphans")
+	u := &Upkeep{Parts: Parts{Confirmed: func() bool { return confirmed }}, Blocks: store}
 	u.sweeper.Store = store
-	u.sweeper.Latest = func(context.Context) ([]uint64, *meta.Image, error) { return nil, nil, goesOn }
-	u.SpareOtherHistories(func() bool { return confirmed })
+	u.sweeper.Latest = u.sparingOtherHistories(
+		func(context.Context) ([]uint64, *meta.Image, error) { return nil, nil, goesOn })
 	expect := func(when string, want error) {
 		if _, err := u.sweeper.Pass(t.Context()); !errors.Is(err, want) {
 			t.Errorf("%s: %v", when, err)

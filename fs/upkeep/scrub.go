@@ -54,23 +54,26 @@ func (u *Upkeep) newScrubber() *repair.Scrubber {
 // VerifyMaps reads the state, the block index and the log from the disk. If one of them has rotted, its copy in memory
 // cannot be trusted either. So the daemon ends, and the next one rebuilds it. A bad checkpoint is replaced.
 func (u *Upkeep) VerifyMaps(ctx context.Context) error {
-	if err := u.KV.Verify(); err != nil {
-		return u.Distrust("the replicated state", err)
+	if err := u.VerifyState(); err != nil {
+		return err
 	}
 	if err := u.Blocks.VerifyIndex(); errors.Is(err, fault.Corrupt) {
-		return u.Distrust("the block index", err)
+		return u.distrust("the block index", err)
 	} else if err != nil { // the disk may have failed, and then the scrub must go on to report the lost replicas
 		u.Log.Warn("scrub: cannot verify the block index", "err", err)
 	}
 	if err := raft.VerifyLog(u.Data.At("log")); err != nil {
-		return u.Distrust("the log", err)
+		return u.distrust("the log", err)
 	}
 	_ = u.Checkpoints.Scrub(ctx) // it reports its own failures, and the blocks must still be read
 	return nil
 }
 
-// Distrust ends the daemon because a part has rotted, which the next start rebuilds.
-func (u *Upkeep) Distrust(what string, err error) error {
+// VerifyState is VerifyMaps for the state alone.
+func (u *Upkeep) VerifyState() error { return u.distrust("the replicated state", u.KV.Verify()) }
+
+// distrust ends the daemon because a part has rotted, which the next start rebuilds.
+func (u *Upkeep) distrust(what string, err error) error {
 	if errors.Is(err, fault.Corrupt) {
 		u.Log.Error("a part of the data directory has rotted; the daemon restarts to rebuild it",
 			"what", what, "err", err)

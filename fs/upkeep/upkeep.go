@@ -36,33 +36,39 @@ import (
 // disownAgain is the pause between attempts to give up replicas that a stopped block store had not synced.
 const disownAgain = 5 * time.Second
 
-// Upkeep maintains this peer's own block store. Set the first two groups of fields and call Init before the log is
-// applied. Call Open once the block store and the pool exist.
-type Upkeep struct {
-	ID      *identity.Identity
-	Data    *datadir.Dir
-	Log     *slog.Logger
-	Events  *events.List
-	Started *atomic.Bool          // this peer serves
-	Quit    func(error)           // ends the daemon
-	Checked func(context.Context) // called whenever the store is known to have all data that the state expects
-
+// Parts are the parts and settings of a peer that its Upkeep uses.
+type Parts struct {
+	ID          *identity.Identity
+	Data        *datadir.Dir
+	Log         *slog.Logger
+	Events      *events.List
 	KV          *badger.Store // the replicated state on disk
 	Checkpoints *checkpoint.Keeper
 	Store       *drive.Store
 	Roster      *roster.Roster
 	Net         *peer.Net
-	Mount       *drive.Mount
-	TasksMark   string // name of the file among the tasks' data which says that they are encrypted
+	Pool        *pool.Pool
 
+	Started   *atomic.Bool          // this peer serves
+	Leading   func() bool           // this peer leads
+	Copying   func() bool           // this peer is making missing copies
+	Confirmed func() bool           // all storing members are known to have this peer's history
+	Quit      func(error)           // ends the daemon
+	Checked   func(context.Context) // called whenever the store is known to have all data that the state expects
+
+	MoveShard func(context.Context, extent.Extent) error // see repair.Keeper.MoveShard
+
+	TasksMark  string        // name of the file among the tasks' data which says that they are encrypted
 	SweepEvery time.Duration // between two looks for orphaned extents; 0: an hour
+}
+
+// Upkeep maintains this peer's own block store.
+type Upkeep struct {
+	Parts
 
 	Blocks    *disks.Store
-	Pool      *pool.Pool
 	Claims    *repair.Claims
 	Gate      *repair.Gate
-	Leading   func() bool // set before Start
-	Copying   func() bool // likewise: this peer is making missing copies
 	Healer    *repair.Healer
 	Scrubber  *repair.Scrubber
 	Leftovers Leftovers
@@ -79,17 +85,38 @@ type Upkeep struct {
 	looked    bool          // used only by run: a stopped block store is being read completely
 
 	changed    atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
-	changes    atomic.Uint64 // counts the calls of DisksChanged
+	changes    atomic.Uint64 // counts the calls of disksChanged
 	disksAdded sync.Once
 	audits     sync.Map // the *repair.Audit of each member or disk that is about to go, by its ID as text
 }
 
-// Init begins to collect the claims of commits on the block store.
-func (u *Upkeep) Init() {
+// Open opens the block store with o, to which it adds its own callbacks. The caller runs and closes Blocks, and passes
+// every log entry to Claims and Leftovers.
+func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
+	u := &Upkeep{Parts: p, tellers: newBadReplicaReports()}
 	u.Leftovers.u = u
-	u.Store.Machine.Subscribe(&u.Leftovers)
-	u.tellers = newBadReplicaReports()
-	u.Claims = &repair.Claims{
+	u.Claims = u.newClaims() // first, because the store reports its disks while it opens
+	u.Claims.Survey()
+	o.Outdated, o.Lost, o.OnChange = u.outdated, u.lost, u.disksChanged
+	o.First.OnBad = func(id blockstore.ID) { u.Healer.Suspect(id, 0) } // only while the store runs
+	o.First.OnIndex = func(err error) { u.distrust("the block index", err) }
+	if u.Blocks, err = disks.Open(o); err != nil {
+		return nil, err
+	}
+	u.Pool.Started(u.ID.ID(), u.Blocks.Losses())
+	u.Gate = &repair.Gate{Holders: u, Pool: u.Pool, Members: u.Roster.View, Confirm: confirmLoss}
+	u.Healer = u.newHealer()
+	u.Scrubber = u.newScrubber() // uses the healer
+	u.storer.Self, u.storer.View = u.ID.ID(), u.Store.NewestImage
+	u.storer.Store, u.storer.Propose = u.Blocks, u.confirmLogged
+	u.dropper = repair.Dropper{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks}
+	u.sweeper = repair.Sweeper{Store: u.Blocks, Latest: u.sparingOtherHistories(u.latest),
+		Released: u.Store.Released, Rest: rest}
+	return u, nil
+}
+
+func (u *Upkeep) newClaims() *repair.Claims {
+	return &repair.Claims{
 		Self:    u.ID.ID(),
 		View:    u.Store.NewestImage,
 		Live:    func(ctx context.Context, id blockstore.ID) (blockset.Set, error) { return u.Blocks.Live(ctx, id) },
@@ -101,28 +128,16 @@ func (u *Upkeep) Init() {
 			return elsewhere(u.Roster.View(), u.Holds)(ctx, e)
 		},
 	}
-	u.Claims.Survey()
 }
 
-// Open creates the parts that need Blocks and Pool.
-func (u *Upkeep) Open() {
-	u.Gate = &repair.Gate{Holders: u, Pool: u.Pool, Members: u.Roster.View, Confirm: confirmLoss}
-	u.Healer = u.newHealer()
-	u.Scrubber = u.newScrubber() // uses the healer
-	u.storer.Self, u.storer.View = u.ID.ID(), u.Store.NewestImage
-	u.storer.Store, u.storer.Propose = u.Blocks, u.confirmLogged
-	u.dropper = repair.Dropper{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks}
-	u.sweeper = repair.Sweeper{Store: u.Blocks, Latest: u.latest, Released: u.Store.Released, Rest: rest}
-}
-
-// Start runs the upkeep as a part of s.
-func (u *Upkeep) Start(s *stage.Stage) {
+// Start runs the upkeep as a part of s. It also purges plain remains from the journal of the mount.
+func (u *Upkeep) Start(s *stage.Stage, mounted *drive.Mount) {
 	s.Run("own replicas", u.run)
 	s.Run("sweep", u.sweep)
 	s.Run("data of leaving members", u.auditLeavers)
 	s.Run("leftovers", u.Leftovers.run)
 	s.Run("last copies", u.reclaim)
-	s.Run("plain remains", (&purger{Upkeep: u}).run)
+	s.Run("plain remains", (&purger{Upkeep: u, mounted: mounted}).run)
 	s.Run("checkpoints", u.Checkpoints.Run)
 	s.Run("healer", u.Healer.Run)
 	s.Run("scrub", u.Scrubber.Run)

@@ -19,7 +19,6 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/clock"
-	"dfs/net/cluster"
 )
 
 const (
@@ -31,28 +30,29 @@ const (
 
 // Auditor records administrative acts: at once in the daemon's log, and then in that of the cluster.
 type Auditor struct {
-	Self   cluster.PeerID
-	Log    *slog.Logger
-	Store  *drive.Store
-	Levels level.Source
-	Roster *roster.Roster
+	log    *slog.Logger
+	store  *drive.Store
+	roster *roster.Roster
 	queue  chan state.Notice
 }
 
-// NewAuditor returns an auditor whose other fields must be set before its first use.
-func NewAuditor() *Auditor { return &Auditor{queue: make(chan state.Notice, actsMax)} }
+// NewAuditor returns the auditor of the peer that has this roster.
+func NewAuditor(store *drive.Store, members *roster.Roster, log *slog.Logger) *Auditor {
+	return &Auditor{log: log, store: store, roster: members, queue: make(chan state.Notice, actsMax)}
+}
 
 var _ admin.Auditor = (*Auditor)(nil)
 
 // Record implements admin.Auditor.
 func (a *Auditor) Record(act admin.Act) {
-	act.Peer = a.Roster.NameOf(a.Self)
+	act.Peer = a.roster.NameOf(a.roster.Self)
 	on, result := forLog(act)
-	a.Log.Info("audit", "who", act.Who, "what", act.What, "on", on, "result", result)
+	a.log.Info("audit", "who", act.Who, "what", act.What, "on", on, "result", result)
 	select {
-	case a.queue <- state.Notice{Time: time.Now().UnixNano(), Peer: a.Self, Kind: state.Audit, Text: textOfAct(act)}:
+	case a.queue <- state.Notice{Time: time.Now().UnixNano(), Peer: a.roster.Self, Kind: state.Audit,
+		Text: textOfAct(act)}:
 	default:
-		a.Log.Warn("too many administrative acts: the last one is in this log only")
+		a.log.Warn("too many administrative acts: the last one is in this log only")
 	}
 }
 
@@ -81,19 +81,19 @@ func (a *Auditor) Run(ctx context.Context) error {
 }
 
 func (a *Auditor) share(ctx context.Context, e state.Notice) bool {
-	if a.Levels.Level() < level.Roles {
+	if a.store.Machine.Level() < level.Roles {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, actsWithin)
 	defer cancel()
-	_, err := a.Store.Propose(ctx, state.AddNotice{Notice: e})
+	_, err := a.store.Propose(ctx, state.AddNotice{Notice: e})
 	return err == nil
 }
 
 // Audit implements admin.Auditor.
 func (a *Auditor) Audit(context.Context) (doc admin.Audit, err error) {
 	var all []state.Notice
-	err = a.Store.Facts(func(v state.View) (err error) {
+	err = a.store.Facts(func(v state.View) (err error) {
 		all, err = v.Audit()
 		return err
 	})
@@ -101,8 +101,8 @@ func (a *Auditor) Audit(context.Context) (doc admin.Audit, err error) {
 	for _, e := range all {
 		act := actOfText(e.Text)
 		act.Time = time.Unix(0, e.Time).UTC()
-		if _, there := a.Roster.Member(e.Peer); there || act.Peer == "" { // else it was removed
-			act.Peer = a.Roster.NameOf(e.Peer)
+		if _, there := a.roster.Member(e.Peer); there || act.Peer == "" { // else it was removed
+			act.Peer = a.roster.NameOf(e.Peer)
 		}
 		doc.Acts = append(doc.Acts, act)
 	}
@@ -122,7 +122,7 @@ func (a *Auditor) LayoutSet(c vfs.Caller, ino meta.Ino, text string, err error) 
 	if c.UID != 0 && int(c.UID) != os.Geteuid() {
 		return
 	}
-	v := a.Store.Image(0)
+	v := a.store.Image(0)
 	defer v.Close()
 	a.Record(admin.Act{Who: admin.UserName(int(c.UID)), What: admin.Plain("layout set " + text),
 		On: admin.Plain(dirPath(v, ino)), Result: admin.ResultOf(err)})

@@ -28,10 +28,10 @@ type Pinner struct {
 
 var _ admin.Pinner = (*Pinner)(nil)
 
-// RightsOf returns the rights of a pin's user.
-func (p *Pinner) RightsOf(of pin.Pin) pin.Rights {
+// PinRights returns the rights of a pin's user.
+func (in *Inspector) PinRights(of pin.Pin) pin.Rights {
 	return pinRights{func() caller {
-		return newCaller(admin.Caller{UID: of.UID, Groups: of.Groups}, p.Files.Roster.Role())
+		return newCaller(admin.Caller{UID: of.UID, Groups: of.Groups}, in.Roster.Role())
 	}}
 }
 
@@ -92,7 +92,7 @@ func (p *Pinner) add(ctx context.Context, q pin.Pin) error {
 	if err != nil {
 		return err
 	}
-	_, err = pin.Root(v, p.RightsOf(q), q.Path)
+	_, err = pin.Root(v, p.Files.PinRights(q), q.Path)
 	if v.Close(); err != nil {
 		return err
 	}

@@ -41,7 +41,6 @@ type Observer struct {
 	Levels    *roster.Levels
 	Keys      *crypt.Ring
 	Pool      *pool.Pool
-	Volume    *drive.Volume
 	Upkeep    *upkeep.Upkeep
 	Mounted   *drive.Mount
 	Plane     *planehost.Host
@@ -81,7 +80,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 			Name:         o.ID.Name,
 			Epoch:        o.ID.Epoch.String(),
 			Term:         g.Term,
-			Copies:       o.Volume.RootCopies(members),
+			Copies:       o.Store.RootCopies(members),
 			Voters:       len(g.Voters),
 			VotersTarget: votersTarget,
 			Index:        g.Applied,
@@ -245,7 +244,7 @@ func (o *Observer) Ready() (bool, string) {
 		if why := o.Epochs.HeldBack(); why != "" {
 			return false, why
 		}
-		if why := recovery.WaitsFor(o.Data, o.OwnLog.Lost.Load(), g); why != "" {
+		if why := o.OwnLog.WaitsFor(g); why != "" {
 			return false, why
 		}
 		if text := member.CatchingUp(g.CatchUp); text != "" {

@@ -13,8 +13,8 @@ import (
 	"dfs/net/peer"
 )
 
-// identify determines this peer's identity, and joins or creates a cluster if it has none. Then it listens. It returns
-// the members named in the answer to a join.
+// identify determines this peer's identity, and joins or creates a cluster if it has none. It returns the members
+// that are known without the state.
 func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	dir := n.data.Identity()
 	if err := n.data.HasLeft(); err != nil {
@@ -29,7 +29,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 			}
 		}
 		n.id = id
-		return nil, n.listen(ctx)
+		return n.data.ReadPeers(), nil
 	case !errors.Is(err, fault.NotExist):
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 			return nil, err
 		}
 		n.id.Encrypts.Store(true) // see create
-		return nil, n.listen(ctx)
+		return nil, nil           // a peers file would be left over from an interrupted join
 	}
 	var reply identity.JoinReply
 	n.id, reply, err = identity.Join(ctx, token, key, identity.JoinRequest{
@@ -71,15 +71,14 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 			m.Addr, m.Others = reply.At, addr.Merge(m.Addrs()) // the address at which this machine reaches the other
 		}
 	}
-	n.roster = roster.New(n.id.ID(), reply.Members)
-	if err := n.data.SavePeers(n.roster); err != nil {
+	if err := n.data.SavePeers(roster.New(n.id.ID(), reply.Members)); err != nil {
 		return nil, err
 	}
 	if err := dir.Save(n.id); err != nil {
 		return nil, err
 	}
 	n.log.Info("joined", "cluster", n.id.Name, "as", reply.Self.Name, "members", len(reply.Members))
-	return reply.Members, n.listen(ctx)
+	return reply.Members, nil
 }
 
 // sameCluster refuses a token of another cluster than the one this peer belongs to.
@@ -97,15 +96,17 @@ func sameCluster(c *Config, id *identity.Identity) error {
 	return nil
 }
 
-func (n *Node) listen(ctx context.Context) (err error) {
+// listen creates the roster with the known members, and the transport to them.
+func (n *Node) listen(ctx context.Context, known []cluster.Member) (err error) {
 	n.data.BelongTo(n.id)
+	n.roster = roster.New(n.id.ID(), known)
 	transport := peer.New(peer.Options{
 		Identity: n.id,
 		Network:  n.cfg.Machine.Network,
-		Addrs:    func(id cluster.PeerID) []string { return n.roster.AddrsOf(id) },
-		Allowed:  func(id cluster.PeerID) bool { return n.roster.IsMember(id) },
-		Members:  func() []cluster.PeerID { return n.roster.Everyone() },
-		Doubted:  func(id cluster.PeerID) bool { return n.roster.Doubted(id) },
+		Addrs:    n.roster.AddrsOf,
+		Allowed:  n.roster.IsMember,
+		Members:  n.roster.Everyone,
+		Doubted:  n.roster.Doubted,
 		Epoch:    n.id.Epoch,
 		Log:      n.log,
 		Record:   n.cfg.Record,

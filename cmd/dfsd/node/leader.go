@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 	"dfs/cluster/job"
 	"dfs/cluster/member"
 	"dfs/cluster/stage"
+	"dfs/cluster/voters"
 	"dfs/fs/drive"
 	"dfs/fs/drive/message"
 	"dfs/fs/repair"
@@ -22,11 +24,27 @@ type leadership struct {
 	keeper *repair.Keeper
 	jobs   *job.Runner
 
-	leading atomic.Bool
+	leading *atomic.Bool
 	lapsed  chan struct{} // capacity 1: the lease of some mount has certainly ended
 
 	members *member.Leader
 	mounts  *drive.Leader
+}
+
+func (n *Node) newLeadership(keeper *repair.Keeper) *leadership {
+	l := &leadership{log: n.log, keeper: keeper, leading: &n.leading, lapsed: make(chan struct{}, 1)}
+	l.jobs = &job.Runner{Levels: n.store.Machine, Serving: n.started.Load, Log: n.log, Index: func() uint64 {
+		v := n.store.Image(0)
+		defer v.Close()
+		return v.Index()
+	}}
+	l.members = &member.Leader{ID: n.id, Log: n.log, State: n.store.Client, Roster: n.roster, Net: n.net,
+		Holdings: n.Membership.Holdings, Levels: n.levels, Verifier: n.upkeep,
+		VoterGrace: cmp.Or(n.cfg.VoterGrace, voters.Grace)}
+	l.mounts = &drive.Leader{Log: n.log, Store: n.store, Roster: n.roster,
+		SessionExpiry: cmp.Or(n.cfg.SessionExpiry, drive.SessionExpiry), Stretch: n.net.Stretch}
+	l.leads(0, false)
+	return l
 }
 
 // run does the leader's short tasks while this peer leads, until ctx ends.

@@ -7,7 +7,10 @@
 //	                                             └── remote (other peers)
 //	gossip: hints of liveness and load
 //
-// Node opens, runs and closes the parts. Other packages do the work:
+// Node opens, runs and closes the parts. Each part is complete when it is created, and gets only earlier parts. The
+// type later lists the calls in the other direction.
+//
+// Other packages do the work:
 //
 //	cluster/datadir     the data directory
 //	cluster/roster      the members, as this peer knows them now
@@ -31,10 +34,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore/cache"
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disks"
 	"dfs/blockstore/pool"
 	"dfs/cluster/absence"
+	"dfs/cluster/checkpoint"
 	"dfs/cluster/datadir"
 	"dfs/cluster/events"
 	"dfs/cluster/identity"
@@ -44,7 +49,6 @@ import (
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
 	"dfs/cluster/statelog"
-	"dfs/cmd/dfsd/inspect"
 	"dfs/cmd/dfsd/planehost"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
@@ -121,29 +125,35 @@ type Node struct {
 	introductions *member.Introductions
 	epochs        *recovery.Epochs
 	absences      *member.Absences
+	records       *member.Records
 	sharer        *events.Sharer
 
 	// The log and the state.
-	ownLog *recovery.OwnLog
-	state  *datadir.State
-	store  *drive.Store
-	logs   *drive.LogCopies
-	plane  *planehost.Host
-	lead   *leadership
+	ownLog      *recovery.OwnLog
+	state       *datadir.State
+	checkpoints *checkpoint.Keeper
+	store       *drive.Store
+	subscriber  *drive.Subscriber
+	logs        *drive.LogCopies
+	plane       *planehost.Host
+	lead        *leadership
 
 	// Data.
 	keys     *crypt.Ring
 	pool     *pool.Pool
 	upkeep   *upkeep.Upkeep
+	cache    *cache.Cache
+	early    *drive.Early
+	mounted  *drive.Mount
+	demand   *drive.Demand
 	repairs  *repair.Jobs
 	rewrites *rewrite.Jobs
-	mounted  *drive.Mount
-	recalls  *drive.Recalls
 
-	*adminNode
+	adminNode
 
-	events  events.List
+	events  *events.List
 	started atomic.Bool // this peer serves
+	leading atomic.Bool
 	stage.Exit
 }
 
@@ -157,15 +167,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		cfg.Machine = thisMachine()
 	}
 	n := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log),
-		upkeep: &upkeep.Upkeep{}, lead: &leadership{}}
-	n.sharer = events.NewSharer()
-	n.events.Tell = n.sharer.Offer
-	n.epochs = &recovery.Epochs{Data: n.data, Log: n.log, Events: &n.events, Exit: &n.Exit, Name: cfg.name(),
-		Parts: stateParts(n.log), VoterGrace: cfg.VoterGrace}
-	n.adminNode = &adminNode{Membership: &member.Membership{Gone: make(chan struct{})}, Recovering: n.epochs,
-		Auditor: inspect.NewAuditor()}
-	n.mounted = &drive.Mount{Config: cfg.mount(), Log: cfg.Log, Data: n.data, Events: &n.events, Session: &n.session,
-		Started: &n.started, OutOfReach: n.OutOfReach, Volume: &drive.Volume{}}
+		events: events.NewList()}
 	if err := n.open(ctx); err != nil {
 		return nil, n.data.DiskFailed(errors.Join(err, n.abandon()))
 	}
@@ -176,5 +178,5 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 func (c *Config) mount() drive.Config {
 	return drive.Config{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, MountUser: c.MountUser,
 		WhenCutOff: c.WhenCutOff, CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel,
-		Kernel: c.Machine.Kernel}
+		RestAfter: c.RestAfter, Kernel: c.Machine.Kernel}
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"sync"
-	"sync/atomic"
 
 	"dfs/blockstore"
 	"dfs/blockstore/disks"
@@ -14,25 +13,37 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cluster/roster"
 	"dfs/fs/rewrite"
+	"dfs/fs/upkeep"
 	"dfs/net/cluster"
 	"dfs/net/peer"
 	"dfs/net/wire"
+	"dfs/sched/plane/link"
 )
 
 // openBlocks opens this peer's block store, and the pool of all peers' stores.
 func (n *Node) openBlocks() (err error) {
+	n.pool = n.newPool()
+	n.upkeep, err = upkeep.Open(upkeep.Parts{
+		ID: n.id, Data: n.data, Log: n.log, Events: n.events, KV: n.state.Disk, Checkpoints: n.checkpoints,
+		Store: n.store, Roster: n.roster, Net: n.net, Pool: n.pool, Started: &n.started, Leading: n.leading.Load,
+		Confirmed: n.epochs.Histories.Confirmed, Checked: n.epochs.CountAgain, Quit: n.Quit,
+		Copying: later{n}.copying, MoveShard: later{n}.moveShard,
+		TasksMark: link.EncryptedFile, SweepEvery: n.cfg.SweepEvery,
+	}, n.diskOptions())
+	if err != nil {
+		return err
+	}
+	may := roster.Roles{Roster: n.roster}
+	n.net.Serve(wire.KindBlock, wire.KindRecall-1,
+		remote.Guard(remote.Handler(n.upkeep.Blocks), may.Changes, may.Admin))
+	return nil
+}
+
+func (n *Node) diskOptions() disks.Options {
 	o := datadir.DiskOptions(n.data.Path, n.cfg.Mount)
 	o.Grace = cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished)
-	o.Outdated, o.Lost = n.upkeep.Outdated, n.upkeep.Lost
 	o.Tell = func(text, path string) { n.events.Add("disk", text, "disk", path) }
 	o.BeforeAdd = func() error { return n.data.Identity().MarkNewer(n.id) }
-	var own atomic.Pointer[pool.Pool] // nil while the store is being opened
-	o.OnChange = func(losses uint64) {
-		if p := own.Load(); p != nil {
-			p.Started(n.id.ID(), losses)
-		}
-		n.upkeep.DisksChanged()
-	}
 	o.First = segment.Options{
 		Disk:     n.data.Stalls.Blocks,
 		Cluster:  n.id.Cluster,
@@ -42,47 +53,36 @@ func (n *Node) openBlocks() (err error) {
 		Reserve:  datadir.DiskReserve,
 		Spare:    datadir.StateReserve,
 		Frees:    rewrite.FreesRoom,
-		// Called only after Run has begun, when there is a healer.
-		OnBad:   func(id blockstore.ID) { n.upkeep.Healer.Suspect(id, 0) },
-		OnIndex: func(err error) { n.upkeep.Distrust("the block index", err) },
-		Log:     n.log,
+		Log:      n.log,
 	}
-	if n.upkeep.Blocks, err = disks.Open(o); err != nil {
-		return err
-	}
-	may := roster.Roles{Roster: n.roster}
-	n.net.Serve(wire.KindBlock, wire.KindRecall-1,
-		remote.Guard(remote.Handler(n.upkeep.Blocks), may.Changes, may.Admin))
-	all := &stores{own: n.upkeep.Blocks, net: n.net, roster: n.roster, remotes: map[cluster.PeerID]blockstore.Store{}}
-	n.pool = pool.New(pool.Options{
+	return o
+}
+
+func (n *Node) newPool() *pool.Pool {
+	all := &stores{later: later{n}, net: n.net, roster: n.roster, remotes: map[cluster.PeerID]blockstore.Store{}}
+	return pool.New(pool.Options{
 		Self:    n.id.ID(),
 		Keys:    n.keys,
-		Logged:  n.mounted,
+		Logged:  later{n},
 		View:    n.roster.View,
 		Store:   all.of,
-		Named:   n.upkeep.Named,
-		Ask:     n.upkeep.AskToPull,
+		Named:   later{n}.named,
+		Ask:     later{n}.askToPull,
 		Silent:  func(id cluster.PeerID) bool { return n.net.Silent(id) || n.roster.Stalled(id) },
 		Loaded:  func(id cluster.PeerID) bool { return n.net.Loaded(id) && !n.roster.Stalled(id) },
 		Relayed: n.net.Relayed,
 		Answers: func(id cluster.PeerID) bool { return roster.Answers(n.net, id) },
 		Delay:   n.net.Delay,
-		OnBad:   n.upkeep.OnBad,
+		OnBad:   later{n}.badReplica,
 		Log:     n.log,
 	})
-	all.pool, n.upkeep.Pool = n.pool, n.pool
-	n.pool.Started(n.id.ID(), n.upkeep.Blocks.Losses())
-	own.Store(n.pool)
-	n.mounted.Volume.Store = n.store
-	return nil
 }
 
 // stores finds the block store of each peer.
 type stores struct {
-	own    *disks.Store
+	later  later
 	net    *peer.Net
 	roster *roster.Roster
-	pool   *pool.Pool
 
 	mu      sync.Mutex
 	remotes map[cluster.PeerID]blockstore.Store
@@ -91,7 +91,7 @@ type stores struct {
 // of returns a peer's store, or nil if there is no such peer.
 func (s *stores) of(id cluster.PeerID) blockstore.Store {
 	if id == s.roster.Self {
-		return s.own
+		return s.later.ownBlocks()
 	}
 	if _, ok := s.roster.Member(id); !ok {
 		return nil
@@ -100,7 +100,7 @@ func (s *stores) of(id cluster.PeerID) blockstore.Store {
 	defer s.mu.Unlock()
 	r := s.remotes[id]
 	if r == nil {
-		r = remote.New(s.net, id, remote.Options{OnStart: func(start uint64) { s.pool.Started(id, start) }})
+		r = remote.New(s.net, id, remote.Options{OnStart: func(start uint64) { s.later.storeStarted(id, start) }})
 		s.remotes[id] = r
 	}
 	return r

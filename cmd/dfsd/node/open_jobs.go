@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"dfs/cluster/backups"
-	"dfs/cmd/dfsd/inspect"
 	"dfs/fs/drive"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
@@ -18,7 +17,7 @@ func (n *Node) openJobs() {
 		View:         n.store.NewestImage,
 		Propose:      n.store.Apply,
 		ProposeUnder: n.store.ApplyUnder,
-		Recall:       n.recalls.Recall,
+		Recall:       n.mounted.Recalls.Recall,
 		Members:      n.pool.View,
 		Pool:         n.pool,
 		Gate:         n.upkeep.Gate,
@@ -27,33 +26,20 @@ func (n *Node) openJobs() {
 		Log:          n.log,
 		History:      &n.store.History,
 	})
-	n.lead.keeper, n.upkeep.Healer.MoveShard = keeper, keeper.MoveShard
-	n.store.Machine.Subscribe(repair.NewFiles{Keeper: keeper, Leading: n.lead.leading.Load})
-	n.store.Machine.Subscribe(&n.store.Census)
-	n.store.Machine.Subscribe(&n.store.History)
+	n.lead = n.newLeadership(keeper)
 	c := repair.Cluster{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
 		Cramped:  n.store.Cramped.Load,
 		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen}
 	n.repairs = repair.NewJobs(keeper, c)
-	n.upkeep.Leading, n.upkeep.Copying = n.lead.leading.Load, n.repairs.Copying
-	n.upkeep.SpareOtherHistories(n.epochs.Histories.Confirmed)
-	n.Membership.Verifier, n.lead.members.Verifier = n.upkeep, n.upkeep
-	n.store.Machine.Subscribe(&n.repairs.Trash)
-	demand := &drive.Demand{Mount: n.mounted}
-	n.store.Machine.Subscribe(demand)
+	n.demand = &drive.Demand{Mount: n.mounted}
 	n.rewrites = rewrite.NewJobs(rewrite.New(keeper), rewrite.Options{
 		Cluster: c, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
 		SurplusAfter: n.cfg.SurplusAfter, BalanceAfter: n.cfg.BalanceAfter,
-		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: demand.Requests,
+		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: n.demand.Requests,
 	})
-	n.store.Machine.Subscribe(&n.rewrites.Changes)
 	n.Keeper = &backups.Keeper{Self: n.id.ID(), Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
 		Member: n.roster.Member, Serving: n.started.Load, Event: n.events.Add,
 		Secrets: backups.Secrets{Data: n.data.Path, Cipher: n.data.Cipher}}
-	n.Maintenance.Copying = func() *float64 { _, left := n.repairs.Progress.Estimate(); return left }
-	n.Balancer = &inspect.Balancer{Store: n.store, Jobs: n.rewrites}
-	n.Encrypter = &inspect.Encrypter{ID: n.id, Store: n.store, Levels: n.levels, Jobs: n.rewrites, Roster: n.roster,
-		Rate: n.cfg.RepairRate}
 }
 
 func (n *Node) runJobs(ctx context.Context) error {

@@ -8,7 +8,6 @@ import (
 	"dfs/cluster/checkpoint"
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
-	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
 	"dfs/net/cluster"
@@ -30,37 +29,32 @@ func checkpointOwner(id *identity.Identity) string {
 }
 
 // newKeeper returns the keeper of the machine's checkpoint.
-func (n *Node) newKeeper() *checkpoint.Keeper {
-	u, s := n.upkeep, n.store
-	return checkpoint.NewKeeper(s.Machine, checkpoint.Options{
+func (n *Node) newKeeper(m *state.Machine) *checkpoint.Keeper {
+	return checkpoint.NewKeeper(m, checkpoint.Options{
 		Dir: n.data.At(datadir.CheckpointDir), Owner: checkpointOwner(n.id), Cipher: n.data.Cipher, Log: n.log,
-		Verify: func() error { return u.Distrust("the replicated state", u.KV.Verify()) },
-		Free:   func() (int64, error) { return n.data.Free(datadir.CheckpointDir) },
-		Spare:  datadir.GrowReserve, SpareLeast: datadir.StartReserve,
+		Free:  func() (int64, error) { return n.data.Free(datadir.CheckpointDir) },
+		Spare: datadir.GrowReserve, SpareLeast: datadir.StartReserve,
 		Serves: n.started.Load, Drain: n.state.Drain,
-		Alone: func() (alone bool) {
-			err := s.Facts(func(v state.View) error {
-				members, err := v.Members()
-				alone = len(members) > 0 && !slices.ContainsFunc(members, func(m cluster.Member) bool {
-					return m.ID != n.id.ID() && !m.NoStore
-				})
-				return err
-			})
-			return alone || err != nil
-		},
-		Disks: func() (all []checkpoint.Disk) {
-			if s.Machine.Level() >= level.Homes {
-				for _, d := range u.Blocks.Further() {
-					all = append(all, d)
-				}
-			}
-			return all
-		},
+		Alone:     func() bool { return storesAlone(m, n.id.ID()) },
 		Parts:     []string{n.data.At("state"), n.data.At("log")},
-		OnReplace: u.Leftovers.BeforeSnapshot,
-		OnChunk:   func() { n.mounted.Driver.CatchingUp() },
 		OnProblem: func(err error) { n.events.Add("no checkpoint", fault.Text(err)) },
+		Verify:    later{n}.verifyState,
+		Disks:     later{n}.checkpointDisks,
+		OnReplace: later{n}.beforeSnapshot,
+		OnChunk:   later{n}.catchingUp,
 	})
+}
+
+// storesAlone reports whether no other member than self stores data, or the state cannot tell.
+func storesAlone(m *state.Machine, self cluster.PeerID) bool {
+	r, index := m.At(0)
+	defer r.Close()
+	if index == 0 {
+		return true
+	}
+	members, err := state.NewView(r).Members()
+	return err != nil || len(members) > 0 &&
+		!slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID != self && !m.NoStore })
 }
 
 // rebuildState replaces a state that cannot be used: from the checkpoint, or else with an empty one that the log or

@@ -88,7 +88,7 @@ func TestRolesOfPeers(t *testing.T) {
 			}
 		}
 		b.until("it alone votes", func() bool {
-			s := b.Group.Status()
+			s := b.store.Group.Status()
 			return s.Leading && slices.Equal(s.Voters, []cluster.PeerID{b.id.ID()})
 		})
 		roots.Name = "later"

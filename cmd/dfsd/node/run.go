@@ -64,7 +64,8 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	defer log.End()
 	log.Run("log", func(ctx context.Context) error {
 		defer n.store.CutOff.Close()
-		return n.ownLog.Run(ctx)
+		n.epochs.Hold(ctx)
+		return n.ownLog.Run(ctx, n.store.Group)
 	})
 	log.Run("histories", n.epochs.Histories.Run)
 	log.Run("cache", n.mounted.Driver.Run)
@@ -73,7 +74,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	chores := stage.New(fail) // needs the log
 	defer chores.End()
 	chores.Run("presence", n.presence.Run)
-	chores.Run("records", n.records().Run)
+	chores.Run("records", n.records.Run)
 	chores.Run("leader's chores", n.lead.run)
 	chores.Run("jobs", n.runJobs)
 	chores.Run("busiest leads", func(ctx context.Context) error {
@@ -88,8 +89,9 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		return n.absences.WatchSleep(ctx, n.cfg.Machine.WatchSleep)
 	})
 	chores.Run("stalled disks", n.data.Stalls.Run)
-	n.upkeep.Start(chores)
-	n.runCache(chores)
+	n.upkeep.Start(chores, n.mounted)
+	chores.Run("disk cache", n.cache.Run) // the cache and its pins work before this peer has reached the others
+	chores.Run("pins", n.Pinner.Pins.Run)
 
 	mount, err := n.mounted.BeginEarly(ctx, fail)
 	if err != nil {

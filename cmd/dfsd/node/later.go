@@ -1,0 +1,125 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/pool"
+	"dfs/cluster/admin"
+	"dfs/cluster/checkpoint"
+	"dfs/cluster/lease"
+	"dfs/cluster/level"
+	"dfs/cluster/member"
+	"dfs/cluster/raft"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// later has the cycles between the parts: each call from a part to one that is created after it. The methods find
+// their target when they are called, which must not happen before Open has returned.
+type later struct{ n *Node }
+
+var (
+	_ member.Verifier = later{}
+	_ pool.Logged     = later{}
+)
+
+// followLog adds the log's callbacks to o. Nearly every part proposes to the log, and some also follow it.
+func (l later) followLog(o raft.Options) raft.Options {
+	n := l.n
+	o.Ahead = func(id cluster.PeerID) bool { return n.epochs.Histories.Ahead(id) }
+	o.OnApplied = func(index uint64) { n.subscriber.OnApplied(index) }
+	o.OnPrepared = func(id uint64) { n.subscriber.OnPrepared(id) }
+	o.OnReset = func(index uint64) { n.subscriber.OnReset(index) }
+	o.OnUnprepared = func() { n.mounted.Driver.Unprepared() }
+	o.OnFetched = l.catchingUp
+	o.OnReleased = func(s lease.Seen) { n.mounted.Driver.Released(s); n.store.Releases.Open(s) }
+	o.OnLease = func(until time.Duration) { n.mounted.Driver.Leased(until) }
+	o.OnLeader = func(term uint64, leading bool) { n.lead.leads(term, leading) }
+	o.OnLapse = func() { n.lead.lapse() }
+	o.OnNote = func(from cluster.PeerID, note []byte) { n.lead.reported(from, note) }
+	return o
+}
+
+// The keeper of the checkpoint lies below the log. It announces snapshots, and uses the disks of the block store.
+
+func (l later) catchingUp()        { l.n.mounted.Driver.CatchingUp() }
+func (l later) beforeSnapshot()    { l.n.upkeep.Leftovers.BeforeSnapshot() }
+func (l later) verifyState() error { return l.n.upkeep.VerifyState() }
+
+func (l later) checkpointDisks() (all []checkpoint.Disk) {
+	if l.n.store.Machine.Level() >= level.Homes {
+		for _, d := range l.n.upkeep.Blocks.Further() {
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+// The metadata store asks whether it must refuse a change, and what the user can do then.
+
+func (l later) leaving() error { return l.n.Membership.LeavingErr() }
+func (l later) cutOff() bool   { return l.n.mounted.CutOff() }
+func (l later) advice() string { return l.n.epochs.Advice() }
+
+// The membership explains why this peer does not serve. Before it ends, the data must be safe on other peers.
+
+func (l later) heldBack() string                { return l.n.epochs.HeldBack() }
+func (l later) Verified(id cluster.PeerID) bool { return l.n.upkeep.Verified(id) }
+
+func (l later) Standing(ctx context.Context, id cluster.PeerID) (member.Standing, error) {
+	return l.n.upkeep.Standing(ctx, id)
+}
+
+func (l later) flush(ctx context.Context) {
+	if files := l.n.mounted.FS; files != nil {
+		files.FlushAll(ctx)
+	}
+}
+
+// A rejoin tells which changes of the mount it would lose.
+
+func (l later) unsent(r *admin.Rejoin) {
+	u := l.n.mounted.Unsent()
+	r.UnsentChanges, r.UnsentFiles, r.UnsentUnknown = u.Ops, u.Files, u.Unknown
+}
+
+// The pool includes this peer's store, whose upkeep heals from the pool. It reads logged extents as the mount sees
+// them.
+
+func (l later) ownBlocks() blockstore.Store                  { return l.n.upkeep.Blocks }
+func (l later) storeStarted(id cluster.PeerID, start uint64) { l.n.pool.Started(id, start) }
+
+func (l later) badReplica(p cluster.PeerID, s blockstore.Span, k fault.Kind) {
+	l.n.upkeep.OnBad(p, s, k)
+}
+
+func (l later) named(ctx context.Context, strays []pool.Stray) ([]bool, error) {
+	return l.n.upkeep.Named(ctx, strays)
+}
+
+func (l later) askToPull(ctx context.Context, to cluster.PeerID, o pool.Order) error {
+	return l.n.upkeep.AskToPull(ctx, to, o)
+}
+
+func (l later) Logged(id blockstore.ID) (*blockstore.Extent, error) { return l.n.mounted.Logged(id) }
+
+func (l later) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
+	return l.n.mounted.Awaits(id, p)
+}
+
+// The upkeep and the mount pass work to the jobs, which use the upkeep's gate and give way to the mount.
+
+func (l later) copying() bool                      { return l.n.repairs.Copying() }
+func (l later) fragmented(ino meta.Ino, off int64) { l.n.rewrites.Fragmented(ino, off) }
+
+func (l later) moveShard(ctx context.Context, shard extent.Extent) error {
+	return l.n.lead.keeper.MoveShard(ctx, shard)
+}
+
+// Gossip announces new reports to the presence, which reads them from it.
+
+func (l later) heard() { l.n.presence.Heard() }

@@ -1,0 +1,46 @@
+package node
+
+import (
+	"dfs/cluster/member"
+	"dfs/cluster/roster"
+	"dfs/cmd/dfsd/inspect"
+	"dfs/cmd/dfsd/planehost"
+	"dfs/fs/pin"
+)
+
+// openAdmin creates the parts that answer requests, and the host of the control plane.
+func (n *Node) openAdmin() (err error) {
+	at := roster.Addresses{Own: n.location, Roster: n.roster, Net: n.net}
+	n.Recovering = n.epochs
+	n.Beacons = member.NewBeacons(n.id, n.cfg.name(), at, n.cfg.Trackers, n.cfg.NoBeacon)
+	n.Admissions = &member.Admissions{ID: n.id, State: n.store.Client, Roster: n.roster, Members: n.Membership,
+		Levels: n.levels, Net: n.net, Addresses: at}
+	n.Maintenance = &member.Maintenance{Members: n.Membership, Absences: n.absences,
+		Holdings: n.Membership.Holdings, Levels: n.store.Machine,
+		Copying: func() *float64 { _, left := n.repairs.Progress.Estimate(); return left }}
+	n.Balancer = &inspect.Balancer{Store: n.store, Jobs: n.rewrites}
+	n.Encrypter = &inspect.Encrypter{ID: n.id, Store: n.store, Levels: n.levels, Jobs: n.rewrites, Roster: n.roster,
+		Rate: n.cfg.RepairRate}
+	n.Inspector = &inspect.Inspector{
+		ID: n.id, Store: n.store, Machine: n.store.Machine, Roster: n.roster, Net: n.net, Upkeep: n.upkeep,
+		Session: &n.session, Flushes: n.Snapshotter.Flushes, Logs: n.logs, Rewrites: n.rewrites,
+		FS: n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.mounted.Recalls.Recall,
+	}
+	pins := pin.Open(pin.Options{File: n.data.At("pins"), Cipher: n.data.Cipher, Cache: n.cache,
+		Touched: &n.store.Touched, View: n.store.NewestImage, RightsOf: n.Inspector.PinRights,
+		Fetch: n.mounted.Blocks.Fetch, SaveState: n.store.Group.SaveCommit, Log: n.log})
+	n.Pinner = &inspect.Pinner{Files: n.Inspector, Mounted: n.mounted, Cache: n.cache, Pins: pins}
+	n.plane, err = planehost.New(planehost.Parts{ID: n.id, Data: n.data, Log: n.log, State: n.store.Client,
+		Roster: n.roster, Net: n.net, Leading: &n.leading, At: n.Inspector.At})
+	if err != nil {
+		return err
+	}
+	n.Observer = &inspect.Observer{
+		Name: n.cfg.name(), ID: n.id, Data: n.data, Store: n.store, OwnLog: n.ownLog, Roster: n.roster,
+		Members: n.Membership, Net: n.net, Addresses: at, Levels: n.levels, Keys: n.keys, Pool: n.pool,
+		Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane, Snapshotter: n.Snapshotter, Pinner: n.Pinner,
+		Rewrites: n.rewrites, Balancer: n.Balancer, Holdings: n.Membership.Holdings, Absences: n.absences,
+		Repairs: n.repairs, Keeper: n.Keeper, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,
+	}
+	return nil
+}

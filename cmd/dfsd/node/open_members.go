@@ -1,0 +1,100 @@
+package node
+
+import (
+	"cmp"
+	"net"
+
+	"dfs/cluster/absence"
+	"dfs/cluster/events"
+	"dfs/cluster/gossip"
+	"dfs/cluster/identity"
+	"dfs/cluster/member"
+	"dfs/cluster/recovery"
+	"dfs/cluster/roster"
+	"dfs/cmd/dfsd/inspect"
+	"dfs/fs/drive"
+	"dfs/net/cluster"
+)
+
+// openMembers creates the parts that make this peer a member. known has the members that identify has returned.
+func (n *Node) openMembers(known []cluster.Member) (err error) {
+	self, facts := n.id.ID(), n.store.Client
+	n.levels = &roster.Levels{Roster: n.roster, Now: facts.Machine}
+	n.keys = member.NewRing(n.id, facts)
+	n.introductions = &member.Introductions{Self: self, Net: n.net, State: facts, Roster: n.roster}
+	n.sharer = &events.Sharer{Self: self, Log: n.log, State: facts, Levels: facts.Machine, Roster: n.roster,
+		Events: n.events}
+	n.absences = &member.Absences{
+		Self: self, Log: n.log, State: facts, Roster: n.roster, Levels: facts.Machine, Group: facts.Group,
+		Grace: absence.Grace{
+			Vanished: cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished),
+			Planned:  cmp.Or(n.cfg.Grace.Planned, absence.Default.Planned),
+		},
+		Started: &n.started, Leading: &n.leading, Events: n.events,
+	}
+	n.Auditor = inspect.NewAuditor(n.store, n.roster, n.log)
+	n.Membership = member.NewMembership(member.Parts{
+		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.location, Net: n.net,
+		Holdings: &drive.Holdings{Store: n.store, Roster: n.roster},
+		WaitsFor: n.ownLog.WaitsFor, Early: n.early.Changes, Redone: n.early.Redone,
+		Verifier: later{n}, HeldBack: later{n}.heldBack, Flush: later{n}.flush,
+	})
+	if err := n.Membership.ReadMembers(); err != nil {
+		return err
+	}
+	n.epochs, err = recovery.OpenEpochs(recovery.Parts{Local: n.ownLog.Local, State: facts, Members: n.Membership,
+		OwnLog: n.ownLog, Unsent: later{n}.unsent, Name: n.cfg.name(), VoterGrace: n.cfg.VoterGrace})
+	if err != nil {
+		return err
+	}
+	if err := n.openCheckpoint(); err != nil { // it may move aside, so the log and the state are read first
+		return err
+	}
+	n.roster.Remember(known)
+	return n.openRecords()
+}
+
+// openRecords brings this peer's identity up to date.
+func (n *Node) openRecords() error {
+	n.records = &member.Records{ID: n.id, Log: n.log, Data: n.data, Disk: n.state.Disk, State: n.store.Client,
+		Roster: n.roster, Keys: n.keys, Events: n.events}
+	if err := n.records.EncryptLocalData(); err != nil {
+		return err
+	}
+	if err := n.records.RenewCertificate(); err != nil { // the chores try again
+		n.log.Warn("cannot renew this peer's certificate yet", "err", err)
+	}
+	return nil
+}
+
+// openGossip creates the parts that report on this peer, and admit new ones.
+func (n *Node) openGossip() error {
+	g, err := gossip.New(gossip.Options{
+		Self:     n.id.ID(),
+		Packets:  n.port.Packets,
+		Key:      n.epochs.Histories.GossipKey(),
+		Members:  n.roster.Everyone,
+		Addrs:    n.roster.AddrsOf,
+		At:       n.net.At,
+		Dial:     n.net.DialGossip,
+		Link:     n.net.SendPacket,
+		Slow:     n.net.Slow,
+		OnChange: later{n}.heard,
+		Log:      n.log,
+	})
+	if err != nil {
+		return err
+	}
+	n.presence = &member.Presence{
+		ID: n.id.ID(), Version: n.cfg.Version, Log: n.log, Events: n.events, Data: n.data, State: n.store.Client,
+		Roster: n.roster, Location: n.location, Net: n.net, Gossip: g, Pool: n.pool, Started: &n.started,
+		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Round: n.round,
+	}
+	n.net.OnGossip(func(c net.Conn, _ cluster.PeerID) { g.Accept(c) })
+	n.net.OnPacket(g.Receive)
+	n.net.OnJoin(identity.NewAdmission(identity.AdmissionOptions{
+		Admitter: n.Admissions, Epoch: n.id.Epoch, Level: n.levels.Needed, Log: n.log,
+		Told: n.Auditor.Joined,
+	}).Serve)
+	return nil
+}

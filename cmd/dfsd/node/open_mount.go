@@ -1,0 +1,35 @@
+package node
+
+import (
+	"dfs/blockstore/cache"
+	"dfs/blockstore/crypt"
+	"dfs/cluster/member"
+	"dfs/fs/drive"
+	"dfs/fs/rewrite"
+	"dfs/fs/vfs"
+)
+
+// openMount opens the cache and the mount. With a size of 0 the cache only deletes the files that it had.
+func (n *Node) openMount() (err error) {
+	n.cache = cache.Open(cache.Options{Dir: n.data.At("cache"), Size: n.cfg.Cache,
+		Key: crypt.CacheKey(n.id.LocalKey()), Spare: n.data.SpareForCache, Log: n.log})
+	n.logs = &drive.LogCopies{Log: n.store.Group, Members: n.roster.View, TailOf: n.epochs.TailOf,
+		Silent: n.net.Silent, Loaded: n.net.Loaded, CutOff: n.store.CutOff.Err, Stretch: n.net.Stretch}
+	p := drive.Parts{
+		Config: n.cfg.mount(), Early: n.early, ID: n.id, Data: n.data, Log: n.log, Events: n.events, Net: n.net,
+		Roster: n.roster, Members: n.Membership, Store: n.store, Pool: n.pool, Started: &n.started,
+		Recalls: &drive.Recalls{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster},
+	}
+	if n.cfg.Cache > 0 {
+		p.Cache = n.cache
+	}
+	n.mounted, err = drive.OpenMount(p, vfs.Options{
+		Now:          n.cfg.Machine.Now,
+		Fragmented:   later{n}.fragmented,
+		FragmentsMax: rewrite.CrowdMax,
+		Inline:       member.Inlines(n.store.Machine, n.keys, n.state.Disk.Encrypted),
+		SecureNames:  n.logs.SecureNames,
+		LayoutSet:    n.Auditor.LayoutSet,
+	})
+	return err
+}

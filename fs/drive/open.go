@@ -1,0 +1,125 @@
+package drive
+
+import (
+	"log/slog"
+	"sync/atomic"
+
+	"dfs/blockstore/cache"
+	"dfs/blockstore/placement"
+	"dfs/blockstore/pool"
+	"dfs/cluster/datadir"
+	"dfs/cluster/events"
+	"dfs/cluster/identity"
+	"dfs/cluster/level"
+	"dfs/cluster/member"
+	"dfs/cluster/roster"
+	"dfs/fs/coherence"
+	"dfs/fs/delegate"
+	"dfs/fs/delegate/journal"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/clock"
+	"dfs/net/peer"
+)
+
+// Parts are the parts and settings of a peer that its Mount uses.
+type Parts struct {
+	Config  Config
+	Early   *Early
+	ID      *identity.Identity
+	Data    *datadir.Dir
+	Log     *slog.Logger
+	Events  *events.List
+	Net     *peer.Net
+	Roster  *roster.Roster
+	Members *member.Membership
+	Store   *Store
+	Recalls *Recalls
+	Pool    *pool.Pool
+	Cache   *cache.Cache // nil: there is none
+	Started *atomic.Bool // set when this peer serves
+}
+
+// OpenMount creates the coherence driver. With a mount point it also opens the journal, and creates the file system.
+// files has those of its options that do not follow from p.
+func OpenMount(p Parts, files vfs.Options) (_ *Mount, err error) {
+	d := &Mount{Parts: p}
+	d.Driver = d.newDriver()
+	d.Blocks = &MountBlocks{Blocks: Blocks{Pool: p.Pool, Store: p.Store}, Self: p.ID.ID(), Cache: p.Cache,
+		Silent: p.Net.Silent, CutOff: d.outOfPatience}
+	if p.Config.Mount == "" {
+		return d, nil
+	}
+	d.Journal, d.undone, err = journal.Open(p.Data.At("journal"), p.Store.Session.ID.Load(),
+		journal.Options{Cipher: p.Data.Cipher})
+	if err != nil {
+		return nil, err
+	}
+	d.Delegations = d.newDelegations()
+	d.FS = d.newFS(files)
+	return d, nil
+}
+
+// Close closes the journal, after everything that runs has ended.
+func (d *Mount) Close() error {
+	if d.Journal == nil {
+		return nil
+	}
+	return d.Journal.Close()
+}
+
+// newDriver returns the coherence driver, which keeps the kernel's caches consistent with the state.
+func (d *Mount) newDriver() *coherence.Driver {
+	g := d.Store.Group
+	return coherence.NewDriver(d.Store.Machine.Applied(), coherence.Options{
+		Session:       d.Store.Session.ID.Load(),
+		Views:         d.Store.At,
+		Acked:         g.KernelAcked,
+		Hurry:         g.Hurry,
+		AckedPrepared: g.KernelAckedPrepared,
+		Rejoin:        g.Rejoin,
+		Rest:          g.Rest,
+		RestAfter:     d.Config.RestAfter,
+		Unused:        d.unused,
+		Open:          d.opened,
+		Lost:          d.onLeaseLost,
+		Now:           clock.Boot,
+		WhenCutOff:    WhenCutOff(d.Config.WhenCutOff),
+		CutOffAfter:   d.Config.CutOff,
+		Stretch:       d.Net.Stretch,
+		Early:         d.Config.Mount != "",
+		Log:           d.Log,
+	})
+}
+
+func (d *Mount) newDelegations() *delegate.Manager {
+	return delegate.New(d.Store, d.Driver, delegate.Options{
+		Session: d.Store.Session.ID.Load(),
+		Journal: d.Journal,
+		Peer:    d.ID.ID(),
+		Stretch: d.Net.Stretch,
+		Recall:  d.Recalls.Recall,
+		Log:     d.Log,
+
+		// A cycle: the file system is built on the delegations.
+		InUse:       func(ino meta.Ino) bool { return d.FS.InUse(ino) },
+		Refused:     func(ino meta.Ino, err error) { d.FS.Refused(ino, err) },
+		FlushClosed: func() { d.FS.FlushClosed() },
+	})
+}
+
+func (d *Mount) newFS(o vfs.Options) *vfs.FS {
+	o.Self, o.Session, o.Log = d.ID.ID(), d.Store.Session.ID.Load(), d.Log
+	o.Proposer, o.Delegations, o.Pusher = d.Delegations, d.Delegations, d.Delegations
+	o.Journal, o.Recall = d.Journal, d.Recalls.Recall
+	o.CatchUp, o.Applied = d.Store.CatchUp, d.Store.Machine.Applied
+	o.CutOff, o.Leaving, o.Stretch = d.cutOffErr, d.Members.LeavingErr, d.Net.Stretch
+	o.Carrier = Carrier{Pool: d.Pool, Store: d.Store}
+	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
+	o.Space = func(w placement.Layout) placement.Space { return placement.SpaceOf(d.Pool.View(), w) }
+	o.ShownSpace = func(w placement.Layout) placement.Space { return d.Store.SpaceWithoutTrash(d.Pool.View(), w) }
+	if WhenCutOff(d.Config.WhenCutOff) == coherence.Wait {
+		o.FlushTimeout = Forever
+	}
+	return vfs.New(d.Delegations, d.Blocks, d.Delegations, o)
+}
