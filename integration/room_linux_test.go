@@ -1,13 +1,18 @@
 package integration
 
 import (
+	"bytes"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
+	"dfs/blockstore/crypt"
+	"dfs/blockstore/kv/badger"
+	"dfs/cluster/identity"
 	"dfs/integration/harness"
 )
 
@@ -30,9 +35,8 @@ func TestRoomOfTinyFiles(t *testing.T) {
 		sizes := map[string]int64{}
 		for _, p := range c.Peers() {
 			p.Terminate()
-			for _, part := range []string{"blocks", "state", "log"} {
-				sizes[part] += taken(t, filepath.Join(p.Data, part))
-			}
+			sizes["blocks"] += taken(t, filepath.Join(p.Data, "blocks"))
+			sizes["state"] += compactedState(t, p)
 		}
 		c.RestartAll()
 		return sizes
@@ -42,9 +46,42 @@ func TestRoomOfTinyFiles(t *testing.T) {
 	t.Logf("before: %v; after: %v", before, after)
 	blocks, state := (after["blocks"]-before["blocks"])/files, (after["state"]-before["state"])/files
 	t.Logf("a file of 100 bytes takes %d bytes in blocks and %d in the state", blocks, state)
-	if blocks+state > 600 {
-		t.Error("that is more than 600 bytes")
+	if blocks+state > 540 {
+		t.Error("that is more than 540 bytes")
 	}
+}
+
+// compactedState returns the disk space that the state of a stopped peer takes after a compaction. Before that, its
+// tables also hold old values. Their number depends on how the ops were batched, and so on the load of the machine.
+func compactedState(t *testing.T, p *harness.Peer) int64 {
+	t.Helper()
+	id, err := identity.Load(filepath.Join(p.Data, "identity"), time.Now)
+	must(t, err)
+	o := badger.Options{Key: new([32]byte(crypt.DatabaseKey(id.LocalKey()))), Encrypt: id.Encrypts.Load}
+	from, err := badger.Open(filepath.Join(p.Data, "state"), o)
+	must(t, err)
+	defer from.Close()
+	dir := t.TempDir()
+	to, err := badger.Open(dir, o)
+	must(t, err)
+	r := from.At(from.Newest())
+	defer r.Close()
+	tx, keys := to.Begin(1), 0
+	commit := func() {
+		must(t, tx.Commit())
+		tx.Close()
+	}
+	must(t, r.Scan(nil, nil, func(key, value []byte) bool {
+		must(t, tx.Set(bytes.Clone(key), bytes.Clone(value)))
+		if keys++; keys%1000 == 0 {
+			commit()
+			tx = to.Begin(to.Newest() + 1)
+		}
+		return true
+	}))
+	commit()
+	must(t, to.Close())
+	return taken(t, dir)
 }
 
 // taken returns the disk space of all files below dir.
