@@ -175,6 +175,9 @@ var needsIdleCPU = key{heavy, "TestTasksAvoidBusyPeers"}
 // oneThread lists simulators that run one process at a time. The race detector would take minutes and find nothing.
 var oneThread = []string{"dfs/fs/coherence/sim", "dfs/fs/writeback/sim"}
 
+// oneThreadTests matches such simulators in other packages.
+const oneThreadTests = "TestSimulation.*"
+
 // cached reports whether Go may repeat the results of unchanged packages from its cache.
 func cached(o options) bool { return !testenv.All() && !o.ci && os.Getenv("DFS_SEED") == "" }
 
@@ -207,6 +210,9 @@ func test(ctx context.Context, t *totals, o options, packages []string, env ...s
 	args := []string{"test", "-json", "-vet=off", "-timeout", o.timeout.String()}
 	if !cached(o) || slices.ContainsFunc(packages, buildsPrograms) {
 		args = append(args, "-count=1")
+	}
+	if o.race {
+		o.omit = append(slices.Clip(o.omit), oneThreadTests)
 	}
 	if len(o.omit) > 0 {
 		args = append(args, "-skip", "^("+strings.Join(o.omit, "|")+")$")
