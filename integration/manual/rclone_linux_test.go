@@ -1,0 +1,102 @@
+package manual
+
+import (
+	"crypto/md5"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"dfs/integration/harness"
+	"dfs/net/porttest"
+	"dfs/net/testenv"
+)
+
+// serve runs a server until the test ends, and returns when it listens at addr.
+func (x terminal) serve(lines, addr string) {
+	x.t.Helper()
+	var log strings.Builder
+	cmd := x.command(x.t.Context(), lines)
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &log, &log, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	if err := cmd.Start(); err != nil {
+		x.t.Fatal(err)
+	}
+	x.t.Cleanup(func() {
+		if cmd.Wait(); x.t.Failed() {
+			x.t.Logf("%s\n%s", lines, &log)
+		}
+	})
+	await(x.t, lines, func() bool {
+		conn, err := net.Dial("tcp", addr)
+		return err == nil && conn.Close() == nil
+	})
+}
+
+// rcloneWithS3 returns the directory of the first rclone in PATH that has an S3 server.
+func rcloneWithS3(t *testing.T) string {
+	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+		help, _ := exec.Command(filepath.Join(dir, "rclone"), "serve", "s3", "--help").Output()
+		if strings.Contains(string(help), "--auth-key") {
+			return dir
+		}
+	}
+	t.Skip("rclone 1.65 is missing: install it from rclone.org or conda-forge")
+	return ""
+}
+
+// The how-tos for machines without FUSE and for S3 clients work, and their warnings are true.
+func TestRclone(t *testing.T) {
+	testenv.NeedAll(t, "follows the how-tos for rclone")
+	for _, program := range []string{"rclone", "restic", "curl"} {
+		harness.Need(t, program, program)
+	}
+	harness.Need(t, "pgrep", "procps")
+	harness.Together(t)
+	howTo, peer := pageNamed(t, "docs/serve.md"), harness.Start(t, 1, harness.Options{}).Peer(1)
+	block := func(start string) string { return find(t, howTo, "("+start+"[^`]*)```") }
+	webdav, s3 := porttest.Reserve(t), porttest.Reserve(t)
+	x := terminal{t: t, home: t.TempDir(), env: []string{"DFS_DATA=" + peer.Data, "RESTIC_PASSWORD=written down"},
+		places: strings.NewReplacer("~/dfs", peer.Mount, find(t, howTo, `_URL=https://(.*)/`), webdav,
+			find(t, howTo, `--addr (\S+)`), s3)}
+	x.serve("exec dfsctl serve webdav ~/dfs --state state --listen "+webdav, webdav)
+	x.run("until test -s state/password -a -s state/certificate.crt; do sleep 0.1; done\n" +
+		"cp state/password state/certificate.crt .")
+	x.prelude = x.places.Replace(block("export RCLONE_CONFIG_DRIVE_TYPE"))
+	x.follow(howTo)
+	x.run("cmp letter ~/dfs/post/letter")
+
+	t.Run("S3", func(t *testing.T) {
+		x.t = t
+		path := fmt.Sprintf("PATH=%q:$PATH\n", rcloneWithS3(t))
+		x.prelude = path + x.prelude
+		x.serve(block("export RCLONE_AUTH_KEY"), s3)
+		x.prelude = path + `s3() {
+			curl -fsS --aws-sigv4 aws:amz:us-east-1:s3 -u dfs:SECRET -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
+				"http://` + s3 + `/post/$1" "${@:2}"
+		}`
+		x.run("mkdir Documents; head -c 11M /dev/urandom > Documents/film")
+		x.run(block("export AWS_ACCESS_KEY_ID"))
+		x.run("s3 note -i -T letter | grep -i ^etag", fmt.Sprintf(`...: "%x"`, md5.Sum([]byte("hello\n"))))
+		x.run("s3 note -I | grep -i ^etag", `...: ""`)
+
+		// An upload in three parts survives a kill right after its answer.
+		x.run("rclone copy Documents/film :s3:post --s3-provider Other --s3-endpoint http://" + s3 +
+			" --s3-access-key-id dfs --s3-secret-access-key SECRET --s3-upload-cutoff 5M --s3-chunk-size 5M")
+		peer.Kill()
+		peer.Restart()
+		x.run("cmp Documents/film ~/dfs/post/film; s3 film | cmp Documents/film")
+
+		// An upload whose client goes away costs the older object, but the trash has it.
+		x.run(`mkfifo pipe
+			s3 note -T - -H 'Transfer-Encoding:' -H 'Content-Length: 99000000' < pipe & client=$!
+			exec 3> pipe; head -c 50M /dev/zero >&3; kill $(pgrep -P $client)
+			while test -e ~/dfs/post/note; do sleep 0.1; done
+			id=$(dfsctl trash list --all ~/dfs/post/note | awk '/ 6 B / { print $(NF-1) }')
+			dfsctl trash restore ~/dfs/post/note --id $id --to ~/dfs/saved; cmp letter ~/dfs/saved`)
+	})
+}
