@@ -1,6 +1,7 @@
 package fstest
 
 import (
+	"os"
 	"testing"
 
 	"dfs/blockstore/kv/mem"
@@ -16,11 +17,15 @@ type Drive struct {
 	Blocks *Blocks
 }
 
+// Me is the user who runs the tests; root on Windows. Me owns new drives and the files that Paths creates, so that a
+// kernel lets the tests use them.
+var Me = vfs.Caller{UID: uint32(max(os.Getuid(), 0)), GID: uint32(max(os.Getgid(), 0))}
+
 // NewDrive returns an empty drive. It sets o.Session to the session of the metadata, and lowers the default of
 // o.CloneMin, so that copies of small files share blocks, too.
 func NewDrive(t testing.TB, o vfs.Options) *Drive {
 	t.Helper()
-	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
+	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: Me.UID, GID: Me.GID})
 	if err != nil {
 		t.Fatal(err)
 	}

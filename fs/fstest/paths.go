@@ -59,7 +59,7 @@ func (t paths) Open(p string, f Flags) (File, error) {
 		if err != nil {
 			return nil, err
 		}
-		e, o, err := t.fs.Create(ctx, vfs.Caller{}, dir, name, 0o644, m, nil)
+		e, o, err := t.fs.Create(ctx, Me, dir, name, 0o644, m, nil)
 		return &pathFile{t.fs, o.Handle, e.Inode.Ino, f.Append}, err
 	}
 	switch {
@@ -77,7 +77,7 @@ func (t paths) Open(p string, f Flags) (File, error) {
 func (t paths) Mkdir(p string) error {
 	dir, name, err := t.parent(p)
 	if err == nil {
-		_, err = t.fs.Mkdir(ctx, vfs.Caller{}, dir, name, 0o755, nil)
+		_, err = t.fs.Mkdir(ctx, Me, dir, name, 0o755, nil)
 	}
 	return err
 }
@@ -85,7 +85,7 @@ func (t paths) Mkdir(p string) error {
 func (t paths) Symlink(target, p string) error {
 	dir, name, err := t.parent(p)
 	if err == nil {
-		_, err = t.fs.Symlink(ctx, vfs.Caller{}, dir, name, target, nil)
+		_, err = t.fs.Symlink(ctx, Me, dir, name, target, nil)
 	}
 	return err
 }

@@ -109,8 +109,8 @@ func escape(s string) string {
 	return strings.NewReplacer(`\`, `\\`, `,`, `\,`).Replace(s)
 }
 
-// Detach unmounts point. If the mount is busy and force is set, Detach ends the connection, so that programs inside get
-// errors, and frees the mount point at once. Without force it returns fault.Busy. A point without a mount is no error.
+// Detach unmounts point. If the mount is busy and force is set, Detach frees the mount point at once; for root it also
+// ends the connection. Without force it returns fault.Busy. A point without a mount is no error.
 func Detach(point string, force bool) error {
 	if at, err := At(point); err != nil || at == nil {
 		return err
@@ -171,7 +171,7 @@ func abortFile(device string) string {
 	return "/sys/fs/fuse/connections/" + minor + "/abort"
 }
 
-// AbortCopies is Abort for a connection that only bind mounts and other namespaces keep alive. It does nothing if it
+// AbortCopies is Abort for a connection that only open files or copies of its mount keep alive. It does nothing if it
 // lacks the means. ended reports whether the connection has ended, after which device may belong to another one.
 func AbortCopies(device string, ended func() bool) {
 	if f, err := os.OpenFile(abortFile(device), os.O_WRONLY, 0); err == nil {

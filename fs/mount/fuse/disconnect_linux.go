@@ -7,5 +7,6 @@ import "dfs/fs/mount"
 func (s *Server) Disconnect() error {
 	s.disconnected.Store(true) // before the abort: the context of Run may end while requests are still open
 	s.prepareEnd()
+	defer s.loop.cutOff()
 	return mount.Abort(s.point, s.device)
 }

@@ -18,7 +18,7 @@ import (
 
 // A severed mount stays in place, and programs get errors there, even if its server is told to end at the same moment.
 func TestDisconnectedMountStaysInPlace(t *testing.T) {
-	needsFuse(t)
+	needsAbort(t)
 	d := fstest.NewDrive(t, vfs.Options{})
 	for range 20 {
 		point := filepath.Join(t.TempDir(), "drive")
@@ -50,5 +50,26 @@ func TestDisconnectedMountStaysInPlace(t *testing.T) {
 		if err := mount.Detach(point, true); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// A user cannot abort a connection without fusectl. Writes must fail all the same, because nothing would flush them.
+func TestConnectionThatOutlivesItsEndRefusesWrites(t *testing.T) {
+	s, _ := mounted(t, Options{})
+	f, err := os.Create(filepath.Join(s.Point(), "f"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if os.Geteuid() == 0 { // nor can root, once the mount is detached
+		err = unix.Unmount(s.Point(), unix.MNT_DETACH)
+	} else {
+		err = mount.Detach(s.Point(), true)
+	}
+	if err = errors.Join(err, s.Disconnect()); err != nil || s.ended() {
+		t.Fatalf("ended: %v, %v", s.ended(), err)
+	}
+	if _, err := f.WriteString("x"); err == nil {
+		t.Error("a write after the end of the mount succeeded")
 	}
 }

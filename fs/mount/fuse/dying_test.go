@@ -45,7 +45,7 @@ func (d deaf) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 // dyingDaemon serves a drive at point. When a request creates a directory there, the daemon makes the kernel drop
 // another name of the root. That waits for the root's lock, which the kernel holds until the directory is created.
 func dyingDaemon(point string) error {
-	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
+	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: fstest.Me.UID})
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func TestKilledDaemonEnds(t *testing.T) {
 }
 
 func killStuck(t *testing.T, old bool) {
-	needsFuse(t)
+	needsAbort(t)
 	point := t.TempDir()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), dyingVar+"="+point, fmt.Sprintf("%s=%v", oldVar, old))

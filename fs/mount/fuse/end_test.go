@@ -62,6 +62,7 @@ func insider(t *testing.T, s *Server) (look func(name string) error) {
 
 // The kernel answers from its cache even after the connection has ended. So names must be expired at the end.
 func TestNamesExpireAtTheEnd(t *testing.T) {
+	needsAbort(t)
 	for name, end := range map[string]func(*Server) error{
 		"unmounted": (*Server).Unmount, "disconnected": (*Server).Disconnect,
 	} {
@@ -85,7 +86,7 @@ func TestNamesExpireAtTheEnd(t *testing.T) {
 // A daemon ends while a program is inside its mount. Names are expired before the connection ends, and no reply after
 // that may be cached.
 func TestCleanStopExpiresNamesFirst(t *testing.T) {
-	needsFuse(t)
+	needsAbort(t)
 	point := filepath.Join(t.TempDir(), "drive")
 	if err := os.Mkdir(point, 0o755); err != nil {
 		t.Fatal(err)

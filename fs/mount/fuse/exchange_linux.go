@@ -140,10 +140,7 @@ func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error)
 	if as[fuse.InHeader](x).Opcode == opRead {
 		lent = takeLoan(out)
 	}
-	if x.large != nil {
-		largeBuffers.Put(x.large)
-	}
-	x.request, x.large = nil, nil
+	x.dropRequest()
 	if lent != nil {
 		defer lent.Return()
 		if n > outHeaderBytes {
@@ -157,4 +154,17 @@ func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error)
 		_, err = unix.Write(device, out[:n])
 	}
 	return err
+}
+
+// refuse answers the request with an error.
+func (x *exchange) refuse(device int) error {
+	defer x.dropRequest()
+	return refuseOne(device, x.request)
+}
+
+func (x *exchange) dropRequest() {
+	if x.large != nil {
+		largeBuffers.Put(x.large)
+	}
+	x.request, x.large = nil, nil
 }

@@ -335,8 +335,8 @@ func TestRefusedPoints(t *testing.T) {
 	}
 }
 
-// The mount of a dead daemon is replaced. Programs never see the directory below it meanwhile. The mount of a living
-// daemon is not taken for dead.
+// The mount of a dead daemon is replaced. If root does that, programs never see the directory below it meanwhile. A
+// user is told what they have put there. The mount of a living daemon is not taken for dead.
 func TestDeadMount(t *testing.T) {
 	s, _ := mounted(t, Options{})
 	if dead, err := mount.Dead(s.Point(), Subtype); dead || err != nil {
@@ -358,27 +358,31 @@ func TestDeadMount(t *testing.T) {
 	t.Cleanup(func() { _ = mount.Detach(point, true) })
 	stop := make(chan struct{})
 	var looks sync.WaitGroup
+	saw := false
 	looks.Go(func() {
-		for {
+		for !saw {
 			select {
 			case <-stop:
 				return
 			default:
 			}
-			if err := os.Mkdir(filepath.Join(point, "beneath"), 0o755); err == nil {
-				t.Error("a program saw the directory below the mount")
-				return
-			}
+			saw = os.Mkdir(filepath.Join(point, "beneath"), 0o755) == nil
 		}
 	})
+	var landed []string
+	replace := func(point string, o mount.Options) (fd int, err error) {
+		fd, landed, err = mount.Replace(point, o)
+		return fd, err
+	}
 	for range 100 {
-		attach(func(point string, o mount.Options) (int, error) {
-			fd, _, err := mount.Replace(point, o)
-			return fd, err
-		})
+		attach(replace)
 	}
 	close(stop)
 	looks.Wait()
+	attach(replace) // the mkdir may have ended after the last one
+	if saw && os.Geteuid() == 0 || saw != (len(landed) > 0) {
+		t.Errorf("a program saw the directory below the mount: %v; reported: %q", saw, landed)
+	}
 	table, err := mount.Table()
 	if err != nil {
 		t.Fatal(err)

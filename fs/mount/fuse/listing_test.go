@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 )
@@ -33,7 +34,7 @@ func newListed(t *testing.T) *listed {
 	if !s.raw.cachesListings {
 		t.Skip("Linux 6.9 to 6.13 cache no listings")
 	}
-	e, err := other.Mkdir(context.Background(), vfs.Caller{}, meta.Root, "d", 0o755, nil)
+	e, err := other.Mkdir(context.Background(), fstest.Me, meta.Root, "d", 0o755, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +47,7 @@ func (l *listed) change(add, remove string) {
 	ctx := context.Background()
 	var errs [3]error
 	if add != "" {
-		_, errs[0] = l.other.Symlink(ctx, vfs.Caller{}, l.dir, add, "target", nil)
+		_, errs[0] = l.other.Symlink(ctx, fstest.Me, l.dir, add, "target", nil)
 	}
 	if remove != "" {
 		errs[1] = l.other.Unlink(ctx, l.dir, remove)

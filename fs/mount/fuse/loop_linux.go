@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -22,6 +23,7 @@ type loop struct {
 	ended    func()        // called, perhaps several times, when the connection has ended
 	done     chan struct{} // closed when the last worker has ended
 	refusals sync.Map      // the opcodes of the requests whose refused reply was logged
+	cut      atomic.Bool   // by cutOff
 }
 
 // newLoop returns a loop for a device whose INIT request has already been answered.
@@ -45,6 +47,12 @@ func (l *loop) run() {
 	<-l.done
 }
 
+// cutOff makes all further requests fail, and ends the waits for locks. It is for a connection that cannot be aborted.
+func (l *loop) cutOff() {
+	l.cut.Store(true)
+	l.ended()
+}
+
 // work is one worker. It reads and answers requests until the connection ends, or enough other workers read.
 func (l *loop) work() {
 	growStack()
@@ -57,6 +65,10 @@ func (l *loop) work() {
 		if err := x.read(l.device); err != nil {
 			l.fail(err)
 			return
+		}
+		if l.cut.Load() {
+			_ = x.refuse(l.device) // it fails if the connection has ended, and then so does the next read
+			continue
 		}
 		from, opcode := x.origin(), as[fuse.InHeader](x).Opcode
 		l.start(l.readers.received(from))

@@ -80,13 +80,17 @@ func touch(t *testing.T, point string, fs *vfs.FS) {
 // needsFuse skips the test if nothing can be mounted.
 func needsFuse(t *testing.T) {
 	t.Helper()
-	if f, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0); err != nil {
+	if err := mount.Ready(); err != nil {
 		t.Skipf("needs /dev/fuse: %v", err)
-	} else {
-		f.Close()
 	}
-	if os.Getuid() != 0 { // package integration has the mounts of ordinary users
-		t.Skip("needs root, who owns these drives and can end their connections")
+}
+
+// needsAbort also skips the test if this user cannot end the connection of a mount that is in use.
+func needsAbort(t *testing.T) {
+	t.Helper()
+	needsFuse(t)
+	if at, _ := mount.At("/sys/fs/fuse/connections"); at == nil && os.Geteuid() != 0 {
+		t.Skip("needs root, or fusectl at /sys/fs/fuse/connections")
 	}
 }
 

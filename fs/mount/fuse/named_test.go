@@ -50,7 +50,7 @@ func (k keeping) Read(ctx context.Context, obj coherence.Object, fn func(meta.Vi
 // the kernel had cached it before.
 func TestNamesChangedByAKilledProgram(t *testing.T) {
 	needsFuse(t)
-	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
+	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: fstest.Me.UID})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -263,11 +263,18 @@ func (s *Server) leave(served <-chan struct{}) error {
 		}
 		break
 	}
-	if !s.ended() { // a bind mount must not accept writes after the last flush
+	if !s.ended() {
 		s.prepareEnd()
-		mount.AbortCopies(s.device, s.ended)
+		s.abort()
 	}
 	return s.await(served)
+}
+
+// abort ends a connection that has outlived its mount, so that it accepts no writes after the last flush. Bind mounts
+// keep it alive. So do the open files in a user's mount, because fusermount3 cannot force an unmount.
+func (s *Server) abort() {
+	mount.AbortCopies(s.device, s.ended)
+	s.loop.cutOff()
 }
 
 // await returns when the last request has been answered. The connection must have been cut before.
@@ -289,6 +296,7 @@ func (s *Server) await(served <-chan struct{}) error {
 func (s *Server) Unmount() error {
 	s.refuser.end()
 	s.prepareEnd()
+	defer s.abort()
 	return s.unmount(true)
 }
 

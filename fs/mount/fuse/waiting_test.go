@@ -118,7 +118,7 @@ func TestWaitingRequestInSerialMode(t *testing.T) {
 }
 
 func TestMountEndsWhileALockIsAwaited(t *testing.T) {
-	needsFuse(t)
+	needsAbort(t)
 	d := fstest.NewDrive(t, vfs.Options{})
 	s, err := Mount(context.Background(), t.TempDir(), d.FS, Options{})
 	if err != nil {

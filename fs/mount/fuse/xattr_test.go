@@ -92,7 +92,7 @@ func TestXattrSizes(t *testing.T) {
 
 // A directory's layout is an attribute. It is read and set in the syntax of dfsctl, and not listed.
 func TestLayoutXattr(t *testing.T) {
-	s, d := mounted(t, Options{AllowOther: true})
+	s, d := mounted(t, Options{})
 	dir := filepath.Join(s.Point(), "d")
 	if err := errors.Join(os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777), os.WriteFile(dir+"/f", nil, 0o644)); err != nil {
 		t.Fatal(err)

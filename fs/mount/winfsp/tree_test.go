@@ -21,7 +21,9 @@ type forest struct {
 
 func newForest(t *testing.T, windows bool) forest {
 	d := fstest.NewDrive(t, vfs.Options{})
-	return forest{newTree(context.Background(), d.FS, windows), t}
+	f := forest{newTree(context.Background(), d.FS, windows), t}
+	f.ok("give the drive to root", f.set("/", noHandle, meta.SetAttr{Mask: meta.SetUID | meta.SetGID}))
+	return f
 }
 
 // write creates a file.

@@ -1,0 +1,45 @@
+//go:build linux
+
+package fuse
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// asUser runs the test program $0 as nobody, who may open /dev/fuse. $1 is the type of the file system at
+// /sys/fs/fuse/connections, and $2 selects the tests. It needs a mount namespace of its own.
+const asUser = `exec <"$0"
+mount -t tmpfs none /tmp
+cd /tmp
+cat >test
+chmod 755 test
+mknod -m 666 fuse c 10 229
+mount --bind fuse /dev/fuse
+mount -t tmpfs none /sys/fs/fuse/connections
+mount -t "$1" none /sys/fs/fuse/connections
+exec setpriv --reuid 65534 --regid 65534 --clear-groups env TMPDIR=/tmp /tmp/test -test.v -test.run "$2"`
+
+// A user's mount ends in other ways than root's. So root repeats the tests of these ends as a user.
+func TestEndsAsUser(t *testing.T) {
+	needsFuse(t)
+	if _, err := exec.LookPath("fusermount3"); err != nil || os.Geteuid() != 0 {
+		t.Skip("needs fusermount3, and root to be another user")
+	}
+	for control, tests := range map[string][]string{
+		"fusectl": {"TestDeadMount", "TestBusyUnmount", "TestMountEndsWhileALockIsAwaited", "TestNamesExpireAtTheEnd",
+			"TestListingsExpireAtTheEnd", "TestDisconnectedMountStaysInPlace", "TestKilledDaemonEnds"},
+		"tmpfs": {"TestBusyUnmount", "TestListingsExpireAtTheEnd"}, // no connection can be aborted
+	} {
+		t.Run(control, func(t *testing.T) {
+			out, err := exec.Command("unshare", "--mount", "--propagation", "private", "sh", "-ec", asUser,
+				os.Args[0], control, "^("+strings.Join(tests, "|")+")$").CombinedOutput()
+			if err != nil || !strings.Contains(string(out), "--- PASS: TestBusyUnmount") ||
+				strings.Count(string(out), "\n--- ") != len(tests) {
+				t.Errorf("%v\n%s", err, out)
+			}
+		})
+	}
+}
