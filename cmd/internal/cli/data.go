@@ -77,6 +77,7 @@ func CheckFresh(data, mount string) error {
 		case name == UpLock:
 			return nil
 		case slices.Contains([]string{"dfsd.toml", "lost+found", flagsFile, TokenFile}, name):
+		case name == "dfs.py": // up to 0.3.0, make install PREFIX=~/.local put it into the default data directory
 		case name == ServiceLog, name == ServiceLog+".old":
 		case strings.HasPrefix(mount+string(filepath.Separator), filepath.Join(data, name)+string(filepath.Separator)):
 		case foreign == "":

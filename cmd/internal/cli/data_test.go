@@ -24,6 +24,7 @@ func TestCheckFresh(t *testing.T) {
 		{"empty", nil, "", true},
 		{"settings", []string{"dfsd.toml", "lost+found"}, "", true},
 		{"service on Windows", []string{flagsFile, ServiceLog, ServiceLog + ".old"}, "", true},
+		{"installed in the home", []string{"dfs.py"}, "", true},
 		{"foreign", []string{"dfsd.toml", "letter"}, "", false},
 		{"been here", []string{"letter", UpLock, "log"}, "", true},
 		{"way to the mount", []string{"mnt"}, "mnt/drive", true},
