@@ -49,7 +49,7 @@ func (s *supervisor) announce(ctx context.Context) {
 		s.created(ctx, client, st)
 	default:
 		fmt.Fprintf(s.out, "started %s of cluster %s (%s)\n", st.Self.Name, st.Cluster.Name, peers(len(st.Peers)))
-		s.place(st)
+		io.WriteString(s.out, s.place(st))
 	}
 }
 
@@ -91,22 +91,38 @@ func (s *supervisor) created(ctx context.Context, client *admin.Client, st admin
 	} else if s.cfg.Copies > 1 {
 		copies = fmt.Sprintf("1 of %d copies until more join", s.cfg.Copies)
 	}
-	fmt.Fprintf(s.out, "created cluster %s (1 peer, %s)\n", st.Cluster.Name, copies)
-	s.place(st)
-	if toJournal(s.out, os.LookupEnv) { // a token must not end up in the system's journal
-		fmt.Fprintf(s.out,
-			"join from another machine:   dfsd join TOKEN --mount %s      (a token: dfsctl token create)\n",
-			cli.Home(s.mountForOthers()))
-		return
+	// The log goes to the same terminal. One write and empty lines keep its records out of this text.
+	text := fmt.Sprintf("created cluster %s (1 peer, %s)\n", st.Cluster.Name, copies) + s.place(st) +
+		s.invitation(ctx, client)
+	if sharesLog(s.out) {
+		text = "\n" + text
 	}
-	t, err := client.CreateToken(ctx, admin.TokenAsk{})
-	if err != nil {
-		s.log.Warn("no token could be created", "err", err)
-		return
+	io.WriteString(s.out, text)
+}
+
+// sharesLog reports whether out is the terminal, pipe or file that also gets the log.
+func sharesLog(out io.Writer) bool {
+	f, ok := out.(*os.File)
+	if !ok {
+		return false
 	}
-	fmt.Fprintf(
-		s.out, "join from another machine:   dfsd join %s --mount %s      (valid 24 h; new one: dfsctl token create)\n",
-		t.Text, cli.Home(s.mountForOthers()))
+	a, aerr := f.Stat()
+	b, berr := os.Stderr.Stat()
+	return isTerminal(f) || aerr == nil && berr == nil && os.SameFile(a, b)
+}
+
+// invitation tells how to join. The command has a line of its own, so that it can be copied as a whole.
+func (s *supervisor) invitation(ctx context.Context, client *admin.Client) string {
+	token, about := "TOKEN", "a token"
+	if !toJournal(s.out, os.LookupEnv) { // a token must not end up in the system's journal
+		if t, err := client.CreateToken(ctx, admin.TokenAsk{}); err != nil {
+			s.log.Warn("no token could be created", "err", err)
+		} else {
+			token, about = t.Text, "valid 24 h; new one"
+		}
+	}
+	return fmt.Sprintf("join from another machine (%s: dfsctl token create):\n\n    dfsd join %s --mount %s\n\n",
+		about, token, cli.Home(s.mountForOthers()))
 }
 
 func (s *supervisor) mountForOthers() string {
@@ -123,7 +139,7 @@ func (s *supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 			cluster.Bytes(below))
 	}
 	fmt.Fprintln(s.out, line)
-	s.place(st)
+	io.WriteString(s.out, s.place(st))
 	if s.cfg.NoStore {
 		return
 	}
@@ -170,7 +186,7 @@ func roomOf(p admin.PeerStatus) int64 {
 }
 
 // place tells where the drive is mounted and where the status page is.
-func (s *supervisor) place(st admin.Status) {
+func (s *supervisor) place(st admin.Status) (lines string) {
 	var parts []string
 	if st.Self.Mount != "" {
 		parts = append(parts, "mounted  "+st.Self.Mount)
@@ -179,11 +195,12 @@ func (s *supervisor) place(st admin.Status) {
 		parts = append(parts, "status page http://"+st.Self.HTTP+"/")
 	}
 	if len(parts) > 0 {
-		fmt.Fprintln(s.out, strings.Join(parts, "      "))
+		lines = strings.Join(parts, "      ") + "\n"
 	}
 	if s.cfg.NoStore {
-		fmt.Fprintln(s.out, "this peer stores nothing; to change that, start it with --no-store=false")
+		lines += "this peer stores nothing; to change that, start it with --no-store=false\n"
 	}
+	return lines
 }
 
 func peers(n int) string {

@@ -48,11 +48,16 @@ stays, so that the same command starts the same cluster again. It tells how to s
 	dir := cli.Path(c.Flags(), "dir", "run", "directory for data, logs and mounts")
 	copies := c.Flags().Int("copies", 0, "copies of each file (0: as many as peers, at most 2)")
 	noMount := c.Flags().Bool("no-mount", false, "mount nothing")
+	weaker := c.Flags().Bool("weaker-sandbox", false,
+		"run the programs of tasks even without control groups or Landlock; the peers remember it")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *n < 1 || *n > devPeersMax {
 			return fault.New("dev", fault.Invalid, "--peers must be 1 to %d", devPeersMax)
 		}
 		d := &dev{copies: *copies, noMount: *noMount, shown: *dir, out: c.OutOrStdout()}
+		if c.Flags().Changed("weaker-sandbox") {
+			d.flags = []string{"--weaker-sandbox=" + strconv.FormatBool(*weaker)}
+		}
 		var err error
 		if d.dir, err = filepath.Abs(*dir); err != nil {
 			return fault.Because("dev", fault.Invalid, err)
@@ -78,6 +83,7 @@ type dev struct {
 	dir, shown, self string
 	copies           int
 	noMount          bool
+	flags            []string // for new and existing peers
 	out              io.Writer
 
 	mu    sync.Mutex
@@ -181,12 +187,12 @@ func needsPassphrase(data string) bool {
 }
 
 // up starts peer i. A new peer gets all flags, and the token to join with on standard input. An existing one gets only
-// its data directory.
+// its data directory and d.flags.
 func (d *dev) up(ctx context.Context, i int, token string) error {
 	if err := os.MkdirAll(d.data(i), 0o700); err != nil {
 		return fault.Because("dev", fault.Permission, err)
 	}
-	args := []string{"up", "--data", d.data(i)}
+	args := append([]string{"up", "--data", d.data(i)}, d.flags...)
 	if !hasIdentity(d.data(i)) || !cli.KnownPeer(d.data(i)) {
 		if token != "" && !hasIdentity(d.data(i)) {
 			args[0] = "join"

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -11,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/spf13/pflag"
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
@@ -53,10 +56,47 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time) {
 		}
 		fmt.Fprintf(d.out, "  peer %d   %s   status page http://%s/%s\n", i, mnt, st.Self.HTTP, json)
 	}
+	d.noteSandbox(ctx, one, n)
 	fmt.Fprintf(d.out, "Ask it with: %s status --data %s\n", d.typed("dfsctl"), d.shownData(one))
 	fmt.Fprintf(d.out, "See it in a browser: %s dashboard --data %s\n", d.typed("dfsctl"), d.shownData(one))
 	fmt.Fprintf(d.out, "Ctrl-C unmounts and stops everything. A killed peer starts again with: %s up --data %s\n",
 		d.typed("dfsd"), d.shownData(min(2, n)))
+}
+
+// noteSandbox says so if peer i of n cannot run commands. It names --weaker-sandbox only if that helps.
+func (d *dev) noteSandbox(ctx context.Context, i, n int) {
+	all, err := abilities(ctx, cli.Config{Data: d.data(i)}, true)
+	if err != nil { // on a busy machine the sidecar may not listen yet
+		cfg, _, _ := cli.Resolve(d.data(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+		all, err = abilities(ctx, cfg, false)
+	}
+	lack := ofCommands(all)
+	if err != nil || lack.Missing == "" {
+		return
+	}
+	fmt.Fprintf(d.out, "note: \"dfsctl run -- COMMAND\" ends with 126 here: %s\n", lack.Missing)
+	if all, err = abilities(ctx, cli.Config{Weaker: true}, false); err != nil {
+		return
+	}
+	if lack = ofCommands(all); lack.Missing != "" {
+		fmt.Fprintf(d.out, "next: %s\n", cmp.Or(lack.Fix, d.typed("dfsd")+" doctor --data "+d.shownData(i)))
+		return
+	}
+	again := fmt.Sprintf("%s dev --peers %d --dir %s", d.typed("dfsd"), n, cli.Quoted(d.shown))
+	if d.noMount {
+		again += " --no-mount"
+	}
+	fmt.Fprintf(d.out, "To run commands with less isolation, start again with: %s --weaker-sandbox\n", again)
+}
+
+// ofCommands returns the ability to run commands.
+func ofCommands(all []ability) ability {
+	for _, a := range all {
+		if a.Runtime == "native" {
+			return a
+		}
+	}
+	return ability{}
 }
 
 // plane returns the address of peer i's sidecar, or "" if there is none when ctx ends.

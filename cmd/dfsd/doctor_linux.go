@@ -97,7 +97,8 @@ func checkMounts() finding {
 			return bad("mounts", cli.Rebind(m.Point), "the bind mount %s belongs to a daemon that has ended", m.Point)
 		}
 		if leftBehind(m) {
-			return bad("mounts", "fusermount3 -uz "+m.Point, "%s was left behind by a peer that has ended", m.Point)
+			return bad("mounts", cli.StartCommand(m.Data)+"; or, to do without the drive, fusermount3 -uz "+m.Point,
+				"%s was left behind by a peer that has ended", m.Point)
 		}
 	}
 	return good("mounts", "%d of dfs on this machine", len(mounts))

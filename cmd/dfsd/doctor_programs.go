@@ -26,8 +26,8 @@ type ability struct {
 	Fix     string `json:"fix"`
 }
 
-// checkPrograms asks the sidecar which programs it can run. If none runs, one is started for that.
-func checkPrograms(ctx context.Context, cfg cli.Config, running bool) finding {
+// abilities asks the sidecar which programs it can run. If none runs, one is started for that.
+func abilities(ctx context.Context, cfg cli.Config, running bool) ([]ability, error) {
 	ctx, cancel := context.WithTimeout(ctx, programsWithin)
 	defer cancel()
 	var text []byte
@@ -43,11 +43,16 @@ func checkPrograms(ctx context.Context, cfg cli.Config, running bool) finding {
 	if err == nil {
 		err = json.Unmarshal(text, &doc)
 	}
+	return doc.Runtimes, err
+}
+
+func checkPrograms(ctx context.Context, cfg cli.Config, running bool) finding {
+	all, err := abilities(ctx, cfg, running)
 	if err != nil {
 		return bad("programs", "look into the log of dfsd up",
 			"the control plane does not say which it can run: %v", err)
 	}
-	return judgePrograms(doc.Runtimes, runtime.GOOS)
+	return judgePrograms(all, runtime.GOOS)
 }
 
 func judgePrograms(all []ability, system string) finding {

@@ -29,8 +29,8 @@ func TestUpCreatesAndStartsAgain(t *testing.T) {
 	lines := strings.Split(r.stdout(), "\n")
 	if lines[0] != "created cluster amber-otter (1 peer, copies 1 until a second peer joins)" ||
 		!strings.HasPrefix(lines[1], "status page http://127.0.0.1:") ||
-		lines[2] != "join from another machine:   dfsd join dfs1secret1 --mount ~/dfs      (valid 24 h; new one: "+
-			"dfsctl token create)" {
+		strings.Join(lines[2:], "\n") != "join from another machine (valid 24 h; new one: dfsctl token create):\n\n"+
+			"    dfsd join dfs1secret1 --mount ~/dfs\n\n" {
 		t.Errorf("it printed %q", lines)
 	}
 	daemon := cli.Holder(filepath.Join(data, serveLock))

@@ -225,6 +225,9 @@ func (s *Scrubber) end(st ScrubState) {
 	s.state.Passes++
 	s.mu.Unlock()
 	s.save()
+	if st.Extents == 0 { // no news, and on a new peer it would follow the command to join
+		return
+	}
 	s.Log.Info("scrub: done", "extents", st.Extents, "bytes", st.Looked, "bad", st.Found,
 		"took", s.Now().Sub(st.Began).Round(time.Second))
 }

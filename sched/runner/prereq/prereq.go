@@ -66,7 +66,8 @@ func Groups(m Machine) Lack {
 	case m.Root():
 		return Lack{problem, "run dfsd outside of this container, or dfsd up --weaker-sandbox"}
 	}
-	return Lack{problem, "dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up"}
+	return Lack{problem, "dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up; " +
+		"without systemd, start dfsd with --weaker-sandbox"}
 }
 
 type host struct{ Machine }

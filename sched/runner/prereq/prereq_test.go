@@ -99,7 +99,8 @@ func TestGroups(t *testing.T) {
 		"dfsd service install --weaker-sandbox":                                        {files: service},
 		"run dfsd outside of this container, or dfsd service install --weaker-sandbox": {files: service, root: true},
 		"run dfsd outside of this container, or dfsd up --weaker-sandbox":              {root: true},
-		"dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up":  {},
+		"dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up; " +
+			"without systemd, start dfsd with --weaker-sandbox": {},
 		"boot the kernel with cgroup_enable=memory": {
 			files: map[string]string{"/proc/cmdline": "quiet cgroup_disable=memory"}},
 	} {

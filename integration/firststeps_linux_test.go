@@ -1,0 +1,118 @@
+package integration
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// runUntil starts cmd and returns when it has printed want. stop ends it as Ctrl-C does, and returns all its output.
+func runUntil(t *testing.T, cmd *exec.Cmd, want string) (stop func() string) {
+	t.Helper()
+	out := &lines{found: make(chan struct{}), want: want}
+	cmd.Stdout, cmd.Stderr = out, out
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	running, ended := context.WithCancelCause(context.Background())
+	go func() { ended(cmd.Wait()) }()
+	stop = func() string {
+		cmd.Process.Signal(syscall.SIGINT)
+		<-running.Done()
+		return out.String()
+	}
+	t.Cleanup(func() { stop() })
+	select {
+	case <-out.found:
+	case <-running.Done():
+		t.Fatalf("%v ended: %v\n%s", cmd.Args, context.Cause(running), out.String())
+	}
+	return stop
+}
+
+// firstUp is a user's first `dfsd up`, with the default data directory.
+func firstUp(t *testing.T, dfsd, home string) (output string) {
+	t.Helper()
+	up := exec.Command(dfsd, "up", "--data", filepath.Join(home, ".local/share/dfs"), "--no-mount",
+		"--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")
+	return runUntil(t, up, "dfsd join ")()
+}
+
+// PREFIX/share/dfs is the default data directory if PREFIX is ~/.local. Only bash expands the tilde in that argument.
+func TestInstallationInTheHome(t *testing.T) {
+	harness.Together(t)
+	harness.Need(t, "make", "make")
+	programs, home := t.TempDir(), t.TempDir()
+	harness.Shell(t, programs, `ln -s "$0"/dfs* . && ln -s dfsd mount.dfs`, harness.Program(""))
+	const makeInHome = `eval "$(go env | grep -E '^GO(MODCACHE|CACHE|ENV)=' | sed 's/^/export /')"
+		HOME=$0 XDG_CONFIG_HOME=${XDG_CONFIG_HOME:-$3/.config} \
+			make -o build "$2" 'PREFIX=~/.local' BIN="$1" HELPERS="$0"`
+	harness.Shell(t, "..", makeInHome, home, programs, "install", os.Getenv("HOME"))
+	if got := harness.Shell(t, home, "find . -name dfs.py -o -path '*/share/dfs'"); got != "./.local/lib/dfs/dfs.py\n" {
+		t.Errorf("the installer made %q", got)
+	}
+	firstUp(t, filepath.Join(home, ".local/bin/dfsd"), home)
+	harness.Shell(t, "..", makeInHome, home, programs, "uninstall", os.Getenv("HOME"))
+	const rest = "test -d .local/share/dfs/identity && find .local ! -type d ! -path '*/share/dfs/*'"
+	if left := harness.Shell(t, home, rest); left != "" {
+		t.Errorf("make uninstall leaves %s", left)
+	}
+}
+
+// The log and the first lines share a terminal. The command to join has a line of its own, with empty lines around it.
+func TestJoinCommandStandsOut(t *testing.T) {
+	harness.Together(t)
+	block := regexp.MustCompile(`\n\ncreated cluster .*\nstatus page .*\njoin from another machine .*:\n\n` +
+		`    dfsd join dfs1\w+ --mount ~/dfs\n\n`)
+	if out := firstUp(t, harness.Program("dfsd"), t.TempDir()); !block.MatchString(out) {
+		t.Errorf("it printed\n%s", out)
+	}
+}
+
+// A user without systemd has no control groups. `make run` says that commands will not run, and names a flag with which
+// they do.
+func TestDevSaysThatCommandsDoNotRun(t *testing.T) {
+	harness.Together(t)
+	if os.Geteuid() != 0 {
+		t.Skip("needs root, to become a user without control groups")
+	}
+	home := t.TempDir()
+	harness.Shell(t, home, `cp "$0"/dfs* . && chown -R 65534 . && chmod 755 ..`, harness.Program(""))
+	typed := func(line string) *exec.Cmd {
+		cmd := exec.Command("setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups",
+			"sh", "-c", "exec "+line)
+		cmd.Dir, cmd.Env = home, []string{"HOME=" + home, "PATH=" + home + ":/usr/bin:/bin", "DFS_NO_BEACON=true"}
+		return cmd
+	}
+	const run = "dfsctl run --data run/1/data -- echo hello"
+	start := func(line string) (stop func() string) {
+		stop = runUntil(t, typed(line), "Ctrl-C unmounts")
+		eventually(t, "the control plane", func() error { return typed("dfsctl kv set a b --data run/1/data").Run() })
+		return stop
+	}
+	stop := start("dfsd dev --peers 1 --dir run --no-mount")
+	refused := typed(run)
+	if out, _ := refused.CombinedOutput(); refused.ProcessState.ExitCode() != 126 ||
+		!strings.Contains(string(out), "--weaker-sandbox") {
+		t.Errorf("without the flag: %v: %s", refused.ProcessState, out)
+	}
+	said := stop()
+	advice := regexp.MustCompile(`dfsd dev .*--weaker-sandbox`).FindString(said)
+	if advice == "" || !strings.Contains(said, "ends with 126") {
+		t.Fatalf("it printed\n%s", said)
+	}
+	stop = start(advice)
+	if out, err := typed(run).Output(); err != nil || string(out) != "hello\n" {
+		t.Errorf("with the flag: %q, %v", out, err)
+	}
+	if said := stop(); strings.Contains(said, "ends with 126") {
+		t.Errorf("with the flag it printed\n%s", said)
+	}
+}
