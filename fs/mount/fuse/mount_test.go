@@ -89,7 +89,7 @@ func needsFuse(t *testing.T) {
 func needsAbort(t *testing.T) {
 	t.Helper()
 	needsFuse(t)
-	if at, _ := mount.At("/sys/fs/fuse/connections"); at == nil && os.Geteuid() != 0 {
+	if at, _ := mount.At("/sys/fs/fuse/connections"); (at == nil || at.Type != "fusectl") && os.Geteuid() != 0 {
 		t.Skip("needs root, or fusectl at /sys/fs/fuse/connections")
 	}
 }
