@@ -148,7 +148,7 @@ func (k *Keeper) RaiseSome(ctx context.Context, plans []Plan) (raised int) {
 	var taken chosen
 	EachCopy(len(plans), size, func(i int) {
 		p := &plans[i]
-		if p.Err = k.copy(ctx, p, &taken); metDamage(p.Err) && !p.Extent.Location.Striped() {
+		if p.Err = k.copy(ctx, p, &taken); k.metDamage(p.Extent, p.Err) && !p.Extent.Location.Striped() {
 			p.Err = k.raiseRemains(ctx, p)
 		}
 	})
@@ -308,7 +308,7 @@ func (k *Keeper) rewrite(ctx context.Context, p *Plan, note blockstore.Note, fil
 	data := make([]byte, e.Span.Bytes())
 	var lost blockset.Set
 	err := k.o.Pool.Read(ctx, e.Span, e.Location, data)
-	if metDamage(err) && e.Location.Striped() {
+	if k.metDamage(e, err) && e.Location.Striped() {
 		lost, err = k.o.Gate.readRemains(ctx, e, data)
 	}
 	if err != nil {

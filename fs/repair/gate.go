@@ -195,7 +195,8 @@ func (c *checking) check(ctx context.Context, r *Release) error {
 
 // badEverywhere reports whether the copies of r, even together, yield none of the given blocks.
 func (c *checking) badEverywhere(ctx context.Context, r *Release, bad blockset.Set) (bool, error) {
-	e, members := r.Extent, c.Members()
+	members := c.Members()
+	e, _ := withoutRemoved(r.Extent, members)
 	peers := slices.DeleteFunc(slices.Concat(r.Going, r.Stay),
 		func(p cluster.PeerID) bool { return members.Find(p) == nil })
 	for _, p := range peers {

@@ -48,6 +48,8 @@ type Healer struct {
 	// Read reads blocks from other replicas as the stores have them, see pool.ReadStored.
 	Read    func(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
 	Propose func(context.Context, meta.Op) (meta.Result, error)
+	// Intact is Holders.Intact.
+	Intact func(context.Context, cluster.PeerID, blockstore.ID) (blockset.Set, error)
 	// MoveShard rebuilds a shard on another peer, see Keeper.MoveShard.
 	MoveShard func(context.Context, extent.Extent) error
 

@@ -309,7 +309,7 @@ func (h *Healer) gather(
 				gone = gone.Add(r)
 				continue
 			}
-			g2, e := gatherRun(ctx, h.Read, k.Extent.Span.Extent, l, k.Extent.Location, r, &g)
+			g2, e := h.gatherRemains(ctx, k.Extent, l, r, &g)
 			gone = gone.Union(g2)
 			if e != nil {
 				err = e
@@ -321,16 +321,21 @@ func (h *Healer) gather(
 
 // others returns l without this peer: the other replicas, or the shards from which this peer's shard can be rebuilt.
 func (h *Healer) others(l placement.Location) placement.Location {
+	return leaveOut(l, func(id cluster.PeerID) bool { return id == h.Self })
+}
+
+// leaveOut returns l without some peers. The shards of a stripe keep their numbers.
+func leaveOut(l placement.Location, out func(cluster.PeerID) bool) placement.Location {
 	if l.Striped() {
 		l.Peers = slices.Clone(l.Peers)
 		for i := range l.Peers {
-			if l.Peers[i] == h.Self {
+			if out(l.Peers[i]) {
 				l.Peers[i] = cluster.PeerID{}
 			}
 		}
 		return l
 	}
-	l.Peers = slices.DeleteFunc(slices.Clone(l.Peers), func(id cluster.PeerID) bool { return id == h.Self })
+	l.Peers = slices.DeleteFunc(slices.Clone(l.Peers), out)
 	return l
 }
 
@@ -358,7 +363,7 @@ func gatherRun(
 		return nil, nil
 	case fault.KindOf(err) != fault.Damaged:
 		return nil, err
-	case s.Count <= unit || !errors.Is(err, fault.Corrupt): // no peer has any of it
+	case s.Count <= unit || !errors.Is(err, fault.Corrupt): // each peer lacks some or all of it
 		return blockset.Of(s.First, s.Count), nil
 	}
 	middle := r.First + (s.Count/2+unit-1)/unit*unit

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -19,18 +20,32 @@ import (
 // leaving, and its other blocks from getting their copies. So the receiver stores what can still be read, and from then
 // on reports the rest as damaged, like the other holders.
 
-// metDamage reports whether a copy may have failed because of a bad block.
-func metDamage(err error) bool { return errors.Is(err, fault.Damaged) || errors.Is(err, fault.Corrupt) }
+// metDamage reports whether a copy of e may have failed because of a bad block.
+func (k *Keeper) metDamage(e extent.Extent, err error) bool {
+	switch {
+	case errors.Is(err, fault.Damaged), errors.Is(err, fault.Corrupt):
+		return true
+	case errors.Is(err, fault.NotExist):
+		_, peers := withoutRemoved(e, k.o.Members())
+		return len(peers) < len(e.Location.Peers)
+	}
+	return false
+}
+
+// withoutRemoved returns e without the peers that are no members any more, and the remaining peers. A read takes a
+// removed peer for an absent one, so it would never find that a block is lost.
+func withoutRemoved(e extent.Extent, members cluster.View) (extent.Extent, []cluster.PeerID) {
+	e.Location = leaveOut(e.Location, func(id cluster.PeerID) bool { return members.Find(id) == nil })
+	return e, slices.DeleteFunc(slices.Clone(e.Location.Peers), cluster.PeerID.IsZero)
+}
 
 // copyRemains makes a peer store the readable blocks of p. It refuses if the others may only be out of reach.
 func (k *Keeper) copyRemains(ctx context.Context, p *Plan, to cluster.PeerID) error {
-	members := k.o.Members()
-	isMember := func(id cluster.PeerID) bool { return members.Find(id) != nil }
-	if !slices.ContainsFunc(p.Extent.Holders(), isMember) {
-		return fault.New("raise", fault.Damaged, "no member holds %v", p.Extent.Span.Extent)
+	e, peers := withoutRemoved(p.Extent, k.o.Members())
+	held := slices.ContainsFunc(e.Holders(), func(id cluster.PeerID) bool { return !id.IsZero() })
+	if !held && len(peers) < max(1, int(e.Location.Data)) {
+		return fault.New("raise", fault.Damaged, "no member holds %v", e.Span.Extent)
 	}
-	peers := slices.DeleteFunc(slices.Clone(p.Extent.Location.Peers),
-		func(id cluster.PeerID) bool { return !isMember(id) })
 	if err := k.o.Gate.allDisks(ctx, peers); err != nil {
 		return err
 	}
@@ -80,12 +95,51 @@ func (h *Healer) Adopt(ctx context.Context, k meta.MapEntry) error {
 	return h.Store.Sync(ctx)
 }
 
+// atGaps divides a run that could not be read, at the gaps in the copies of l. A store refuses a whole read for one
+// missing block. Halving the run would take thousands of reads for each extent that is lost completely.
+func (h *Healer) atGaps(ctx context.Context, e extent.Extent, l placement.Location, r blockset.Run) []blockset.Run {
+	whole := blockset.Set{r}
+	if r.End-r.First == 1 || l.Sealed() && r.End-r.First <= blockstore.RunBlocks {
+		return whole
+	}
+	var gaps []meta.Holding
+	for i, p := range l.Peers {
+		if p.IsZero() {
+			continue
+		}
+		id := e.Span.Extent
+		if l.Striped() {
+			id = placement.ShardOf(id, i)
+		}
+		if good, err := h.Intact(ctx, p, id); err == nil { // otherwise the next try asks again
+			gaps = append(gaps, meta.Holding{Peer: p, Blocks: within(whole.Minus(good), e)})
+		}
+	}
+	return byHolders(whole, gaps)
+}
+
+// gatherRemains is gatherRun for copies that may have gaps.
+func (h *Healer) gatherRemains(
+	ctx context.Context, e extent.Extent, l placement.Location, r blockset.Run, g *fetchedBlocks,
+) (blockset.Set, error) {
+	gone, err := gatherRun(ctx, h.Read, e.Span.Extent, l, e.Location, r, g)
+	for _, run := range slices.Clone(gone) {
+		parts := h.atGaps(ctx, e, l, run)
+		if len(parts) == 1 {
+			continue
+		}
+		for _, part := range parts {
+			still, failed := gatherRun(ctx, h.Read, e.Span.Extent, l, e.Location, part, g)
+			gone, err = gone.Minus(blockset.Set{part}).Union(still), cmp.Or(err, failed)
+		}
+	}
+	return gone, err
+}
+
 // readRemains fills data with the readable blocks of a piece of a stripe, and returns the others. It fails unless
 // their loss is certain.
 func (g *Gate) readRemains(ctx context.Context, e extent.Extent, data []byte) (lost blockset.Set, err error) {
-	members := g.Members()
-	peers := slices.DeleteFunc(slices.Clone(e.Location.Peers),
-		func(id cluster.PeerID) bool { return members.Find(id) == nil })
+	e, peers := withoutRemoved(e, g.Members())
 	if err = g.allDisks(ctx, peers); err == nil {
 		lost, err = g.readAround(ctx, e, data)
 	}

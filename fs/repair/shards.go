@@ -81,7 +81,7 @@ func (k *Keeper) copyShard(ctx context.Context, p *Plan, taken *chosen) error {
 	}
 	// Without a session, so that the sweep deletes an uncommitted copy as soon as its stripe is gone.
 	note := blockstore.Note{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()}
-	if err = k.o.Pool.Copy(ctx, e.Span, note, e.Location, to); metDamage(err) {
+	if err = k.o.Pool.Copy(ctx, e.Span, note, e.Location, to); k.metDamage(e, err) {
 		err = k.copyRemains(ctx, p, to)
 	}
 	if err != nil {

@@ -47,9 +47,10 @@ func (u *Upkeep) ServeSuspect(_ context.Context, _ cluster.PeerID, _ wire.Kind, 
 // newHealer returns the healer of this peer's own replicas.
 func (u *Upkeep) newHealer() *repair.Healer {
 	return &repair.Healer{
-		Self:  u.ID.ID(),
-		Store: rescuing{u.Blocks, u},
-		Read:  u.readFromMembers,
+		Self:   u.ID.ID(),
+		Store:  rescuing{u.Blocks, u},
+		Read:   u.readFromMembers,
+		Intact: u.Intact,
 		Latest: func(ctx context.Context) (*meta.Image, error) {
 			if !u.Started.Load() {
 				return nil, fault.New("heal", fault.Busy, "starting")
