@@ -62,7 +62,8 @@ type Roster struct {
 	hints   map[cluster.PeerID]Hints
 	leaving map[cluster.PeerID]int // removed members, with the ticks until their links are cut
 	// Members that only others know, see introduce, with the ticks until they are forgotten.
-	newcomers map[cluster.PeerID]int
+	newcomers  map[cluster.PeerID]int
+	remembered []cluster.Member // see Remember
 }
 
 const (
@@ -135,6 +136,21 @@ func (r *Roster) Remember(peers []cluster.Member) {
 		if m.ID != r.Self {
 			r.Introduce([]Newcomer{{ID: m.ID, Addr: m.Addr}})
 			r.Found(m.ID, m.Addrs()...)
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.remembered = peers
+}
+
+// CaughtUp says that the facts are newer than the peers file. A peer that only the file names was removed, and the next
+// Tick forgets it.
+func (r *Roster) CaughtUp() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, m := range r.remembered {
+		if r.newcomers[m.ID] > 0 {
+			r.newcomers[m.ID] = 1
 		}
 	}
 }

@@ -50,6 +50,7 @@ func (a *arrival) begin(ctx context.Context) error {
 	if err := a.openSession(ctx); err != nil {
 		return err
 	}
+	a.roster.CaughtUp()
 	a.membership.ForgetCanceledLeave()
 	if a.ca != nil {
 		if err := a.create(ctx); err != nil {
