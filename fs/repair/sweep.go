@@ -40,32 +40,45 @@ type Sweeper struct {
 	// the sweep.
 	Rest func(ctx context.Context, worked time.Duration) error
 
-	over    map[uint64]bool // sessions that were missing in the previous pass
-	missing map[uint64]bool // sessions that are missing in this pass
+	State SweepState // only Pass changes it; Rest may read it
+}
+
+// SweepState is the progress of a Sweeper. Another Sweeper can continue from it.
+type SweepState struct {
+	Ended   time.Time       `json:"ended"`   // of the previous pass
+	Over    map[uint64]bool `json:"over"`    // sessions that were missing in the previous pass
+	Missing map[uint64]bool `json:"missing"` // sessions that are missing in this pass
+	After   blockstore.ID   `json:"after"`   // the last extent that this pass has checked; zero between passes
 }
 
 const sweepStep = 1024 // extents per view
 
 // Pass checks every extent of the store once, and returns the number of deleted orphans.
+// If ctx ends or the error is fault.Busy, the next call continues the pass.
 func (s *Sweeper) Pass(ctx context.Context) (swept int, err error) {
-	s.missing = map[uint64]bool{}
-	defer func() { s.over = s.missing }()
-	var after blockstore.ID
+	if s.State.Missing == nil {
+		s.State.Missing = map[uint64]bool{}
+	}
+	defer func() {
+		if ctx.Err() == nil && !errors.Is(err, fault.Busy) {
+			s.State = SweepState{Ended: time.Now().UTC(), Over: s.State.Missing}
+		}
+	}()
 	for {
 		began := time.Now()
-		list, last, err := s.list(ctx, after)
+		list, last, err := s.list(ctx, s.State.After)
 		worked := time.Since(began)
-		if err != nil || last == after {
+		if err != nil || last == s.State.After {
 			return swept, err
 		}
 		n, err := s.sweep(ctx, list)
 		if swept += n; err != nil {
 			return swept, err
 		}
+		s.State.After = last
 		if err := s.Rest(ctx, worked); err != nil {
 			return swept, err
 		}
-		after = last
 	}
 }
 
@@ -121,8 +134,8 @@ func (s *Sweeper) orphansOf(v *meta.Image, sessions []uint64, list []pool.Stray)
 		if x.Note.Ino == 0 || slices.Contains(sessions, x.Note.Session) {
 			continue
 		}
-		s.missing[x.Note.Session] = true
-		if s.over[x.Note.Session] {
+		s.State.Missing[x.Note.Session] = true
+		if s.State.Over[x.Note.Session] {
 			over = append(over, x)
 		}
 	}

@@ -203,6 +203,28 @@ func TestSweepWorksInSteps(t *testing.T) {
 	}
 }
 
+// A pass that takes longer than a daemon runs goes on after each start.
+func TestSweepContinuesAfterARestart(t *testing.T) {
+	r := newRig(t, 1)
+	w := placement.Layout{Copies: 1, UnitBlocks: 1}
+	note := blockstore.Note{Ino: uint64(r.file("f", w)), Session: 1}
+	if _, err := r.pool.Write(ctx, blocks(1500, 2), note, w); err != nil {
+		t.Fatal(err)
+	}
+	r.endSession()
+	var saved repair.SweepState
+	for run, want := range []int{0, 0, 0, 1024, 476} { // the third run finds the end of the first pass
+		short, stop := context.WithCancel(ctx)
+		s := r.sweeper(0)
+		s.State, s.Rest = saved, func(context.Context, time.Duration) error { stop(); return short.Err() }
+		if n, err := s.Pass(short); n != want {
+			t.Errorf("run %d: %d swept, %v", run, n, err)
+		}
+		stop()
+		saved = s.State
+	}
+}
+
 // blind is a shelf that is partly unreadable.
 type blind struct {
 	repair.SweptStore

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/blockstore"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/pool"
 	"dfs/cluster/datadir"
@@ -34,9 +35,14 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 	next := time.NewTimer(min(sweepFirst, every))
 	defer next.Stop()
 	var due sweepSchedule
+	notBefore := u.resumeSweep(every)
 	for clock.Await(ctx, next.C) {
 		if err := u.VerifyMaps(ctx); err != nil {
 			next.Reset(every) // after damage the daemon ends
+			continue
+		}
+		if wait := time.Until(notBefore); wait > 0 {
+			next.Reset(wait)
 			continue
 		}
 		aside := slices.Concat(recovery.Aside(u.Data.Path), disk.Asides(u.Data.At("log")),
@@ -54,8 +60,10 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 				continue
 			}
 		}
+		whole := u.sweeper.State.After == blockstore.ID{}
 		swept, err := u.sweeper.Pass(ctx)
-		if err == nil {
+		u.saveSweep()
+		if err == nil && whole {
 			due.passed()
 		}
 		if swept > 0 || err != nil && ctx.Err() == nil {
@@ -133,7 +141,8 @@ func (u *Upkeep) Named(ctx context.Context, strays []pool.Stray) ([]bool, error)
 }
 
 // rest implements repair.Sweeper.Rest.
-func rest(ctx context.Context, worked time.Duration) error {
+func (u *Upkeep) rest(ctx context.Context, worked time.Duration) error {
+	u.saveSweep()
 	clock.Sleep(ctx, min(max(sweepShare*worked, sweepRest), sweepPause))
 	return ctx.Err()
 }
