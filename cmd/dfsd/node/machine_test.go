@@ -12,10 +12,14 @@ import (
 	"dfs/cluster/suspend"
 	"dfs/net/memnet"
 	"dfs/net/porttest"
+	"dfs/sched/plane/link"
 )
 
 // hosts has the *memnet.Host of each test that runs on a fake clock.
 var hosts sync.Map
+
+// sockets has the address in memory that replaces the sidecar's socket, by data directory.
+var sockets sync.Map
 
 // onFakeClock runs a test beside others. Its peers share one machine in memory, and their timers take no real time.
 func onFakeClock(t *testing.T, test func(*testing.T)) {
@@ -36,11 +40,13 @@ func config(t testing.TB, data string, change ...func(*Config)) Config {
 	if found, fake := hosts.Load(t); fake {
 		host := found.(*memnet.Host)
 		cfg.Listen, cfg.NoBeacon = host.FreeAddr(), true
+		local := host.FreeAddr()
+		sockets.Store(data, local)
 		cfg.Machine = &Machine{
 			ID: "test", Network: host, Now: time.Now,
 			FollowAddrs: func(context.Context, func([]netip.Addr)) {},
 			WatchSleep:  func(context.Context, suspend.Sleeper) error { return nil },
-			ListenLocal: func(_, _ string) (net.Listener, error) { return host.Listen(host.FreeAddr()) },
+			ListenLocal: func(_, _ string) (net.Listener, error) { return host.Listen(local) },
 		}
 	} else {
 		cfg.Listen = porttest.Reserve(t)
@@ -53,3 +59,15 @@ func config(t testing.TB, data string, change ...func(*Config)) Config {
 
 // samePort gives a peer the address that l had.
 func (l *live) samePort(c *Config) { c.Listen = l.cfg.Listen }
+
+// dialPlane returns a link to the peer, as its sidecar has.
+func (l *live) dialPlane() *link.Remote {
+	at, fake := sockets.Load(l.data)
+	if !fake {
+		return link.Dial(l.data)
+	}
+	synctest.Wait() // until the peer listens
+	return link.DialWith(func(ctx context.Context) (net.Conn, error) {
+		return l.cfg.Machine.Network.Dial(ctx, at.(string))
+	})
+}

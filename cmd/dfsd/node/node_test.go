@@ -234,6 +234,7 @@ func TestTwoPeers(t *testing.T) {
 	if a.voters() != 1 {
 		t.Fatalf("%d voters of two members", a.voters())
 	}
+	b.planeOp(setKey("through", "the sidecar's real socket"))
 
 	// A peer whose blocks were swapped for another's refuses to serve them.
 	b.stop()

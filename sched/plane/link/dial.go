@@ -33,9 +33,14 @@ var _ Daemon = (*Remote)(nil)
 
 // Dial returns the daemon of a data directory. It connects with the first question.
 func Dial(data string) *Remote {
+	return DialWith(func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, data, SocketName) })
+}
+
+// DialWith is Dial for a daemon that dial reaches.
+func DialWith(dial func(context.Context) (net.Conn, error)) *Remote {
 	return &Remote{rpc: localrpc.NewClient(localrpc.Options{
 		Host: "machine", Server: "daemon", Slow: "cluster", Conns: connsMax, AnswerMax: answerMax,
-		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, data, SocketName) },
+		Dial: dial,
 		Explain: func(op string, err error) error {
 			if errors.Is(err, fault.NotExist) {
 				return fault.New(op, fault.Unreachable, "the daemon does not run, or is just starting")
