@@ -5,11 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/blockstore/kv/mem"
-	"dfs/cluster/identity"
-	"dfs/cluster/member"
 	"dfs/cluster/raft"
-	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/fs/meta"
@@ -78,47 +74,6 @@ func TestOutcomeOfAnAppend(t *testing.T) {
 }
 
 func pid(n byte) cluster.PeerID { return cluster.PeerID{n} }
-
-// A peer that still fetches its state says so, and does not report data as missing.
-func TestFetchedStateReportsNothingAsMissing(t *testing.T) {
-	m, err := state.New(mem.New(), state.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &Store{Client: &statelog.Client{Machine: m}}
-	if _, _, err := member.NewMembership(member.Parts{State: s.Client}).Fact(pid(1)); !errors.Is(err, fault.Busy) {
-		t.Errorf("a member: %v", err)
-	}
-	a := &member.Admissions{State: s.Client, Roster: roster.New(pid(1), nil)}
-	if _, _, _, err := a.TokenKey(identity.TokenID{1}); !errors.Is(err, fault.CutOff) ||
-		errors.Is(err, fault.NotExist) {
-		t.Errorf("a token: %v", err)
-	}
-}
-
-// A leaving member refuses changes from the moment it knows, and accepts them again if its removal is canceled. It
-// still sends earlier changes.
-func TestLeavingPeerIsReadOnly(t *testing.T) {
-	n := member.NewMembership(member.Parts{Early: new(Early).Changes, Roster: roster.New(pid(1), nil)})
-	s := Store{Client: &statelog.Client{}, Leaving: n.LeavingErr}
-	for _, state := range []cluster.State{cluster.Alive, cluster.Lost, cluster.Alive} {
-		n.Declared.Store(state == cluster.Lost)
-		var want error
-		if state == cluster.Lost {
-			want = fault.ReadOnly
-		}
-		for _, op := range []meta.Op{meta.Create{}, meta.Unlink{}, meta.Rename{}, meta.SetXattr{}} {
-			if err := s.Admit(op); !errors.Is(err, want) {
-				t.Errorf("%v: %T: %v", state, op, err)
-			}
-		}
-		for _, op := range []meta.Op{meta.Commit{}, meta.SetAttr{}, meta.EndDelegation{}, meta.Unlock{}} {
-			if err := s.Admit(op); err != nil {
-				t.Errorf("%v: %T: %v", state, op, err)
-			}
-		}
-	}
-}
 
 // The last space on nearly full disks is for deletes, and for commits of bytes that are already placed.
 func TestNamesAreRefusedFirst(t *testing.T) {

@@ -2,11 +2,14 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"testing"
 
+	"dfs/cluster/identity"
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // Joining a drive with a long history is as fast as joining an empty one: the new peer gets the state and only the end
@@ -39,7 +42,8 @@ func TestJoiningADriveWithALongPast(t *testing.T) {
 	})
 }
 
-// A peer that is still catching up reports its own name, although its state does not contain it yet.
+// A peer that is still catching up reports its own name, although its state does not contain it yet. It does
+// not report members or tokens as missing.
 func TestStatusOfAPeerWithoutState(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		n, err := Open(t.Context(), config(t, t.TempDir(), func(c *Config) { c.Name = "early" }))
@@ -49,6 +53,13 @@ func TestStatusOfAPeerWithoutState(t *testing.T) {
 		defer n.abandon()
 		if s, err := n.Status(t.Context()); err != nil || s.Self.Name != "early" || s.Self.Ready {
 			t.Errorf("%+v, %v", s.Self, err)
+		}
+		if _, _, err := n.Fact(n.id.ID()); !errors.Is(err, fault.Busy) {
+			t.Errorf("a member: %v", err)
+		}
+		if _, _, _, err := n.TokenKey(identity.TokenID{1}); !errors.Is(err, fault.CutOff) ||
+			errors.Is(err, fault.NotExist) {
+			t.Errorf("a token: %v", err)
 		}
 	})
 }

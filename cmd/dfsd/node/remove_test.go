@@ -331,3 +331,29 @@ func TestAnAbsentVoterIsReplaced(t *testing.T) {
 		a.until("it learns when it comes back", func() bool { return a.healthy() && !votes(c) && votes(d) })
 	})
 }
+
+// A leaving member refuses changes from the moment it knows, and accepts them again if its removal is canceled. It
+// still sends earlier changes.
+func TestLeavingPeerIsReadOnly(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		a, _, c := three(t)
+		for _, state := range []cluster.State{cluster.Alive, cluster.Lost, cluster.Alive} {
+			must(t, a.Declare(t.Context(), c.id.ID(), state))
+			must(t, c.store.Applied.CatchUp(t.Context()))
+			var want error
+			if state == cluster.Lost {
+				want = fault.ReadOnly
+			}
+			for _, op := range []meta.Op{meta.Create{}, meta.Unlink{}, meta.Rename{}, meta.SetXattr{}} {
+				if err := c.store.Admit(op); !errors.Is(err, want) {
+					t.Errorf("%v: %T: %v", state, op, err)
+				}
+			}
+			for _, op := range []meta.Op{meta.Commit{}, meta.SetAttr{}, meta.EndDelegation{}, meta.Unlock{}} {
+				if err := c.store.Admit(op); err != nil {
+					t.Errorf("%v: %T: %v", state, op, err)
+				}
+			}
+		}
+	})
+}
