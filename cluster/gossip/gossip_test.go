@@ -6,16 +6,18 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/net/cluster"
 	"dfs/net/fault"
-	"dfs/net/porttest"
+	"dfs/net/memnet"
 )
 
-// testCluster is a set of peers on loopback. They share a peers file and the list of members.
+// testCluster is a set of peers on one host in memory. They share a peers file and the list of members.
 type testCluster struct {
 	t       *testing.T
+	host    *memnet.Host
 	mu      sync.Mutex
 	members map[cluster.PeerID]bool
 	streams map[cluster.PeerID]string // addresses on which they accept streams
@@ -31,11 +33,16 @@ type testPeer struct {
 
 var key = bytes.Repeat([]byte{7}, 32)
 
-func newTestCluster(t *testing.T) *testCluster {
-	return &testCluster{
-		t: t, members: map[cluster.PeerID]bool{},
-		streams: map[cluster.PeerID]string{}, book: map[cluster.PeerID]string{},
-	}
+// inCluster runs a test on a fake clock, with a cluster that has no peers yet.
+func inCluster(t *testing.T, test func(*testing.T, *testCluster)) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Hour) }) // the last goroutines of memberlist end by timers
+		test(t, &testCluster{
+			t: t, host: new(memnet.Network).Add(memnet.Link{Delay: 50 * time.Microsecond}),
+			members: map[cluster.PeerID]bool{},
+			streams: map[cluster.PeerID]string{}, book: map[cluster.PeerID]string{},
+		})
+	})
 }
 
 func (w *testCluster) list() (ids []cluster.PeerID) {
@@ -58,7 +65,7 @@ func (w *testCluster) join(i byte, change ...func(*Options)) *testPeer {
 func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 	w.t.Helper()
 	id := cluster.PeerID{i}
-	packets, err := net.ListenPacket("udp", porttest.Reserve(w.t))
+	packets, err := w.host.ListenPacket(w.host.FreeAddr())
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -80,7 +87,7 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 			if !ok {
 				return nil, fault.New("dial", fault.Unreachable, "%s", to.Short())
 			}
-			return new(net.Dialer).DialContext(ctx, "tcp", addr)
+			return w.host.Dial(ctx, addr)
 		},
 	}
 	for _, f := range change {
@@ -90,7 +97,7 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	streams, err := net.Listen("tcp", g.Addr())
+	streams, err := w.host.Listen(g.Addr())
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -162,62 +169,65 @@ func alive(h Hint) bool { return h.Seen == cluster.Alive }
 func dead(h Hint) bool  { return h.Seen == cluster.Dead }
 
 func TestReportsSpread(t *testing.T) {
-	w := newTestCluster(t)
-	all := []*testPeer{w.join(1), w.join(2), w.join(3)}
-	for _, c := range all {
-		for _, of := range all {
-			c.until(t, "alive", of, alive)
-		}
-	}
-	for stored := range int64(3) {
-		want := Report{
-			Addr: all[0].Addr(), Version: "v1", Stored: stored, Capacity: 10, Reserve: 1,
-			Load: 1.5, Errors: 0.25, Latency: time.Millisecond, Synced: 42,
-		}
-		all[0].SetReport(want)
+	inCluster(t, func(t *testing.T, w *testCluster) {
+		all := []*testPeer{w.join(1), w.join(2), w.join(3)}
 		for _, c := range all {
-			c.until(t, "report", all[0], func(h Hint) bool { return h.Report == want })
+			for _, of := range all {
+				c.until(t, "alive", of, alive)
+			}
 		}
-	}
-	all[1].until(t, "measured", all[0], func(h Hint) bool { return h.RTT > 0 })
+		for stored := range int64(3) {
+			want := Report{
+				Addr: all[0].Addr(), Version: "v1", Stored: stored, Capacity: 10, Reserve: 1,
+				Load: 1.5, Errors: 0.25, Latency: time.Millisecond, Synced: 42,
+			}
+			all[0].SetReport(want)
+			for _, c := range all {
+				c.until(t, "report", all[0], func(h Hint) bool { return h.Report == want })
+			}
+		}
+		all[1].until(t, "measured", all[0], func(h Hint) bool { return h.RTT > 0 })
+	})
 }
 
 // Where UDP does not get through, packets use the links between peers, and a death is still noticed.
 func TestPacketsUseLinks(t *testing.T) {
-	w := newTestCluster(t)
-	var mu sync.Mutex
-	all := map[cluster.PeerID]*Gossip{}
-	noUDP := func(o *Options) {
-		from := o.Self
-		o.At = func(cluster.PeerID) string { return "127.0.0.1:9" }
-		o.Link = func(to cluster.PeerID, b []byte) bool {
-			mu.Lock()
-			g := all[to]
-			mu.Unlock()
-			if g != nil {
-				g.Receive(from, bytes.Clone(b))
+	inCluster(t, func(t *testing.T, w *testCluster) {
+		var mu sync.Mutex
+		all := map[cluster.PeerID]*Gossip{}
+		noUDP := func(o *Options) {
+			from := o.Self
+			o.At = func(cluster.PeerID) string { return w.host.Addr(9) }
+			o.Link = func(to cluster.PeerID, b []byte) bool {
+				mu.Lock()
+				g := all[to]
+				mu.Unlock()
+				if g != nil {
+					packet := bytes.Clone(b)
+					time.AfterFunc(time.Millisecond, func() { g.Receive(from, packet) })
+				}
+				return true
 			}
-			return true
 		}
-	}
-	var peers []*testPeer
-	for i := range byte(3) {
-		p := w.join(i+1, noUDP)
-		mu.Lock()
-		all[p.id] = p.Gossip
-		mu.Unlock()
-		peers = append(peers, p)
-	}
-	for _, p := range peers {
-		for _, of := range peers {
-			p.until(t, "answers a packet", of, func(h Hint) bool { return alive(h) && (h.RTT > 0 || p == of) })
+		var peers []*testPeer
+		for i := range byte(3) {
+			p := w.join(i+1, noUDP)
+			mu.Lock()
+			all[p.id] = p.Gossip
+			mu.Unlock()
+			peers = append(peers, p)
 		}
-	}
-	peers[2].crash()
-	peers[0].until(t, "crashed", peers[2], dead)
-	if h := peers[0].Hints()[peers[1].id]; !alive(h) {
-		t.Errorf("%+v", h)
-	}
+		for _, p := range peers {
+			for _, of := range peers {
+				p.until(t, "answers a packet", of, func(h Hint) bool { return alive(h) && (h.RTT > 0 || p == of) })
+			}
+		}
+		peers[2].crash()
+		peers[0].until(t, "crashed", peers[2], dead)
+		if h := peers[0].Hints()[peers[1].id]; !alive(h) {
+			t.Errorf("%+v", h)
+		}
+	})
 }
 
 // A stopped peer is dead. When it starts again at another address, the others find it by its id, although their peers
@@ -228,123 +238,130 @@ func TestBackAtAnotherAddress(t *testing.T) {
 }
 
 func back(t *testing.T, end func(*testPeer)) {
-	w := newTestCluster(t)
-	a, b, c := w.join(1), w.join(2), w.join(3)
-	a.until(t, "alive", c, alive)
-	b.until(t, "alive", c, alive)
-	end(c)
-	start := time.Now()
-	a.until(t, "stopped", c, dead)
-	b.until(t, "stopped", c, dead)
-	t.Logf("noticed after %v, probing every %v", time.Since(start), a.o.Probe)
-	c.stop()
-	c = w.join(3) // the old port is still reserved, so this is another
-	back := func(h Hint) bool { return h.Seen == cluster.Alive && h.Report.Addr == c.Addr() }
-	a.until(t, "back", c, back)
-	b.until(t, "back", c, back)
-	c.until(t, "hears the others", a, alive)
+	inCluster(t, func(t *testing.T, w *testCluster) {
+		a, b, c := w.join(1), w.join(2), w.join(3)
+		a.until(t, "alive", c, alive)
+		b.until(t, "alive", c, alive)
+		end(c)
+		start := time.Now()
+		a.until(t, "stopped", c, dead)
+		b.until(t, "stopped", c, dead)
+		t.Logf("noticed after %v, probing every %v", time.Since(start), a.o.Probe)
+		c.stop()
+		c = w.join(3) // on another port
+		back := func(h Hint) bool { return h.Seen == cluster.Alive && h.Report.Addr == c.Addr() }
+		a.until(t, "back", c, back)
+		b.until(t, "back", c, back)
+		c.until(t, "hears the others", a, alive)
+	})
 }
 
 // When a peer restarts before the others miss it, its new reports count, although those of its earlier run had higher
 // incarnation numbers.
 func TestRestartUnnoticed(t *testing.T) {
-	w := newTestCluster(t)
-	a, b := w.join(1), w.join(2)
-	for n := range int64(5) {
-		b.SetReport(Report{Addr: b.Addr(), Stored: n + 1})
-		a.until(t, "before", b, func(h Hint) bool { return h.Report.Stored == n+1 })
-	}
-	b.stop()
-	b = w.join(2)
-	b.SetReport(Report{Addr: b.Addr(), Stored: 1})
-	a.until(t, "after", b, func(h Hint) bool {
-		return h.Seen == cluster.Alive && h.Report == Report{Addr: b.Addr(), Stored: 1}
+	inCluster(t, func(t *testing.T, w *testCluster) {
+		a, b := w.join(1), w.join(2)
+		for n := range int64(5) {
+			b.SetReport(Report{Addr: b.Addr(), Stored: n + 1})
+			a.until(t, "before", b, func(h Hint) bool { return h.Report.Stored == n+1 })
+		}
+		b.stop()
+		b = w.join(2)
+		b.SetReport(Report{Addr: b.Addr(), Stored: 1})
+		a.until(t, "after", b, func(h Hint) bool {
+			return h.Seen == cluster.Alive && h.Report == Report{Addr: b.Addr(), Stored: 1}
+		})
 	})
 }
 
 func TestStrangersAreIgnored(t *testing.T) {
-	w := newTestCluster(t)
-	a, b := w.join(1), w.join(2)
-	noMember := w.start(3) // has the key and knows all members
-	noKey := w.join(4, func(o *Options) { o.Key = bytes.Repeat([]byte{8}, 32) })
-	a.until(t, "alive", b, alive)
-	b.until(t, "alive", a, alive)
-	noMember.until(t, "it hears them", a, alive)
-	for range 3 {
-		noMember.Join(a.id, b.id)
-		noKey.Join(a.id, b.id)
-	}
-	for _, c := range []*testPeer{a, b} {
-		if _, ok := c.Hints()[noMember.id]; ok || c.alive(noMember.id) {
-			t.Error("a hint comes from a non-member")
+	inCluster(t, func(t *testing.T, w *testCluster) {
+		a, b := w.join(1), w.join(2)
+		noMember := w.start(3) // has the key and knows all members
+		noKey := w.join(4, func(o *Options) { o.Key = bytes.Repeat([]byte{8}, 32) })
+		a.until(t, "alive", b, alive)
+		b.until(t, "alive", a, alive)
+		noMember.until(t, "it hears them", a, alive)
+		for range 3 {
+			noMember.Join(a.id, b.id)
+			noKey.Join(a.id, b.id)
 		}
-		if c.Hints()[noKey.id].Seen != cluster.Dead {
-			t.Error("a peer without the key counts as alive")
-		}
-	}
-}
-
-func TestRemovedMemberDisappears(t *testing.T) {
-	w := newTestCluster(t)
-	a, b := w.join(1), w.join(2)
-	a.until(t, "alive", b, alive)
-	w.mu.Lock()
-	delete(w.members, b.id)
-	w.mu.Unlock()
-	if _, ok := a.Hints()[b.id]; ok {
-		t.Error("a hint about a removed member")
-	}
-}
-
-func TestOnChangeIsCalled(t *testing.T) {
-	w := newTestCluster(t)
-	calls := make(chan struct{}, 100)
-	a := w.join(1, func(o *Options) {
-		o.OnChange = func() {
-			select {
-			case calls <- struct{}{}:
-			default:
+		for _, c := range []*testPeer{a, b} {
+			if _, ok := c.Hints()[noMember.id]; ok || c.alive(noMember.id) {
+				t.Error("a hint comes from a non-member")
+			}
+			if c.Hints()[noKey.id].Seen != cluster.Dead {
+				t.Error("a peer without the key counts as alive")
 			}
 		}
 	})
-	b := w.join(2)
-	a.until(t, "alive", b, alive)
-	<-calls
+}
+
+func TestRemovedMemberDisappears(t *testing.T) {
+	inCluster(t, func(t *testing.T, w *testCluster) {
+		a, b := w.join(1), w.join(2)
+		a.until(t, "alive", b, alive)
+		w.mu.Lock()
+		delete(w.members, b.id)
+		w.mu.Unlock()
+		if _, ok := a.Hints()[b.id]; ok {
+			t.Error("a hint about a removed member")
+		}
+	})
+}
+
+func TestOnChangeIsCalled(t *testing.T) {
+	inCluster(t, func(t *testing.T, w *testCluster) {
+		calls := make(chan struct{}, 100)
+		a := w.join(1, func(o *Options) {
+			o.OnChange = func() {
+				select {
+				case calls <- struct{}{}:
+				default:
+				}
+			}
+		})
+		b := w.join(2)
+		a.until(t, "alive", b, alive)
+		<-calls
+	})
 }
 
 // Where no packet gets through, streams keep a peer alive.
 func TestStreamsAlone(t *testing.T) {
-	w := newTestCluster(t)
-	hole, err := net.ListenPacket("udp", "127.0.0.1:0") // never reads or answers
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer hole.Close()
-	w.book[cluster.PeerID{2}] = hole.LocalAddr().String()
-	a, b := w.join(1), w.join(2)
-	b.SetReport(Report{Addr: hole.LocalAddr().String()})
-	a.until(t, "alive", b, alive)
-	a.until(t, "still alive after 15 probes", b, func(h Hint) bool {
-		return alive(h) && time.Since(h.Since) > 1500*time.Millisecond
+	inCluster(t, func(t *testing.T, w *testCluster) {
+		hole, err := w.host.ListenPacket(w.host.FreeAddr()) // never reads or answers
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer hole.Close()
+		w.book[cluster.PeerID{2}] = hole.LocalAddr().String()
+		a, b := w.join(1), w.join(2)
+		b.SetReport(Report{Addr: hole.LocalAddr().String()})
+		a.until(t, "alive", b, alive)
+		a.until(t, "still alive after 15 probes", b, func(h Hint) bool {
+			return alive(h) && time.Since(h.Since) > 1500*time.Millisecond
+		})
 	})
 }
 
 func TestStopFreesThePort(t *testing.T) {
-	w := newTestCluster(t)
-	a := w.join(1)
-	addr := a.Addr()
-	a.stop()
-	again, err := net.ListenPacket("udp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	again.Close()
-	here, there := net.Pipe()
-	a.Accept(here)
-	if _, err := there.Read(make([]byte, 1)); err == nil {
-		t.Error("a stream accepted after the end")
-	}
-	if _, err := New(Options{Key: []byte("short")}); fault.KindOf(err) != fault.Invalid {
-		t.Error(err)
-	}
+	inCluster(t, func(t *testing.T, w *testCluster) {
+		a := w.join(1)
+		addr := a.Addr()
+		a.stop()
+		again, err := w.host.ListenPacket(addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		again.Close()
+		here, there := net.Pipe()
+		a.Accept(here)
+		if _, err := there.Read(make([]byte, 1)); err == nil {
+			t.Error("a stream accepted after the end")
+		}
+		if _, err := New(Options{Key: []byte("short")}); fault.KindOf(err) != fault.Invalid {
+			t.Error(err)
+		}
+	})
 }
