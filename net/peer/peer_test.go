@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"math/big"
+	"net"
 	"testing"
 	"time"
 
@@ -84,4 +85,23 @@ func newGroup(t testing.TB, n int, change func(i int, o *Options)) []*Net {
 		nets = append(nets, net)
 	}
 	return nets
+}
+
+// newGroupInMemory is newGroup for a fake clock.
+func newGroupInMemory(t testing.TB, n int, change func(i int, o *Options)) []*Net {
+	var network memnet.Network
+	return newGroup(t, n, func(i int, o *Options) {
+		o.Network = network.Add(memnet.Link{Delay: 50 * time.Microsecond})
+		change(i, o)
+	})
+}
+
+// listenBeside listens on another port of the host of n, which is in memory.
+func listenBeside(t testing.TB, n *Net) net.Listener {
+	host := n.o.Network.(*memnet.Host)
+	ln, err := host.Listen(host.FreeAddr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ln
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/net/cluster"
@@ -54,41 +55,42 @@ func TestRestingLinksShareTheirPings(t *testing.T) {
 func TestRestingLinkFindsAFrozenPeer(t *testing.T) {
 	for _, event := range []string{"call", "bulk call", "notice", "doubt"} {
 		t.Run(event, func(t *testing.T) {
-			t.Parallel()
-			var doubted atomic.Bool
-			nets := newGroup(t, 2, func(_ int, o *Options) {
-				o.Ping, o.Quiet, o.Idle = 10*time.Millisecond, 200*time.Millisecond, time.Hour
-				o.Doubted = func(cluster.PeerID) bool { return doubted.Load() }
+			synctest.Test(t, func(t *testing.T) {
+				var doubted atomic.Bool
+				nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
+					o.Ping, o.Quiet, o.Idle = 10*time.Millisecond, 200*time.Millisecond, time.Hour
+					o.Doubted = func(cluster.PeerID) bool { return doubted.Load() }
+				})
+				a, b := nets[0], nets[1]
+				for i := range 1000 { // the turn of each link comes after 50 s
+					a.link(cluster.PeerID{byte(i), byte(i >> 8)})
+				}
+				a.Serve(wire.KindAdmin, wire.KindAdmin, empty)
+				b.Serve(wire.KindAdmin, wire.KindAdmin, empty)
+				r := newRelay(t, b)
+				a.o.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
+				run(t, nets...)
+				mustCall(t, a, b)
+				mustCall(t, b, a)
+				c := a.link(b.self).control.peek()
+				eventually(t, "the link rests", func() bool {
+					return c.pinged.Load() == 0 && time.Duration(a.clock()-c.lastSent.Load()) > 10*a.o.Ping
+				})
+				close(r.frozen)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				switch event {
+				case "call":
+					go a.Call(ctx, b.self, kindAsk, nil)
+				case "bulk call":
+					go a.Call(ctx, b.self, ask(wire.KindBlock), nil)
+				case "notice":
+					a.Send(b.self, kindAsk)
+				case "doubt":
+					doubted.Store(true)
+				}
+				eventually(t, "the peer is silent", func() bool { return a.Silent(b.self) })
 			})
-			a, b := nets[0], nets[1]
-			for i := range 1000 { // the turn of each link comes after 50 s
-				a.link(cluster.PeerID{byte(i), byte(i >> 8)})
-			}
-			a.Serve(wire.KindAdmin, wire.KindAdmin, empty)
-			b.Serve(wire.KindAdmin, wire.KindAdmin, empty)
-			r := newRelay(t, b.Addr())
-			a.o.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
-			run(t, nets...)
-			mustCall(t, a, b)
-			mustCall(t, b, a)
-			c := a.link(b.self).control.peek()
-			eventually(t, "the link rests", func() bool {
-				return c.pinged.Load() == 0 && time.Duration(a.clock()-c.lastSent.Load()) > 10*a.o.Ping
-			})
-			close(r.frozen)
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			switch event {
-			case "call":
-				go a.Call(ctx, b.self, kindAsk, nil)
-			case "bulk call":
-				go a.Call(ctx, b.self, ask(wire.KindBlock), nil)
-			case "notice":
-				a.Send(b.self, kindAsk)
-			case "doubt":
-				doubted.Store(true)
-			}
-			eventually(t, "the peer is silent", func() bool { return a.Silent(b.self) })
 		})
 	}
 }

@@ -24,11 +24,8 @@ type relay struct {
 	wg     sync.WaitGroup
 }
 
-func newRelay(t *testing.T, to string) *relay {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+func newRelay(t *testing.T, to *Net) *relay {
+	ln := listenBeside(t, to)
 	r := &relay{ln: ln, frozen: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
 	r.wg.Go(func() {
@@ -37,7 +34,7 @@ func newRelay(t *testing.T, to string) *relay {
 			if err != nil {
 				return
 			}
-			far, err := net.Dial("tcp", to)
+			far, err := to.o.Network.Dial(ctx, to.Addr())
 			if err != nil {
 				c.Close()
 				continue
@@ -72,44 +69,46 @@ func (r *relay) copy(ctx context.Context, to, from net.Conn) {
 }
 
 func TestFrozenPeerIsDetected(t *testing.T) {
-	nets := newGroup(t, 2, func(i int, o *Options) {
-		if i == 0 {
-			o.Ping, o.Silence = 10*time.Millisecond, 600*time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		nets := newGroupInMemory(t, 2, func(i int, o *Options) {
+			if i == 0 {
+				o.Ping, o.Silence = 10*time.Millisecond, 600*time.Millisecond
+			}
+		})
+		block := func(ctx context.Context, _ cluster.PeerID, k wire.Kind, b wire.Body) (wire.Message, error) {
+			if len(b.Fields) > 0 || k == wire.KindBlock {
+				<-ctx.Done()
+			}
+			return nil, nil
+		}
+		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, block)
+		nets[1].Serve(wire.KindBlock, wire.KindBlock, block)
+		r := newRelay(t, nets[1])
+		nets[0].o.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
+		run(t, nets...)
+		mustCall(t, nets[0], nets[1])
+		if nets[0].RTT(nets[1].self) <= 0 {
+			t.Error("no round trip was measured")
+		}
+		done := make(chan error, 2)
+		for _, m := range []wire.Message{text("block"), ask(wire.KindBlock)} {
+			go func() {
+				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+				defer cancel()
+				done <- nets[0].Call(ctx, nets[1].self, m, nil)
+			}()
+		}
+		eventually(t, "the calls arrive", func() bool { return serving(nets[1]) == 2 })
+		close(r.frozen)
+		for range 2 {
+			if err := <-done; !errors.Is(err, fault.Unreachable) || errors.Is(err, fault.Timeout) {
+				t.Errorf("%v, want Unreachable, and nothing else", err)
+			}
+		}
+		if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
+			t.Errorf("the next call: %v, want Unreachable", err)
 		}
 	})
-	block := func(ctx context.Context, _ cluster.PeerID, k wire.Kind, b wire.Body) (wire.Message, error) {
-		if len(b.Fields) > 0 || k == wire.KindBlock {
-			<-ctx.Done()
-		}
-		return nil, nil
-	}
-	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, block)
-	nets[1].Serve(wire.KindBlock, wire.KindBlock, block)
-	r := newRelay(t, nets[1].Addr())
-	nets[0].o.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
-	run(t, nets...)
-	mustCall(t, nets[0], nets[1])
-	if nets[0].RTT(nets[1].self) <= 0 {
-		t.Error("no round trip was measured")
-	}
-	done := make(chan error, 2)
-	for _, m := range []wire.Message{text("block"), ask(wire.KindBlock)} {
-		go func() {
-			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-			defer cancel()
-			done <- nets[0].Call(ctx, nets[1].self, m, nil)
-		}()
-	}
-	eventually(t, "the calls arrive", func() bool { return serving(nets[1]) == 2 })
-	close(r.frozen)
-	for range 2 {
-		if err := <-done; !errors.Is(err, fault.Unreachable) || errors.Is(err, fault.Timeout) {
-			t.Errorf("%v, want Unreachable, and nothing else", err)
-		}
-	}
-	if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
-		t.Errorf("the next call: %v, want Unreachable", err)
-	}
 }
 
 // A peer whose handlers are all busy reads no frames, but must not count as dead.
@@ -188,41 +187,44 @@ func TestRestartedPeerIsReachable(t *testing.T) {
 // A bulk dial tries no worse way than that of its control link. When that link falls silent, the dial must end, too.
 // Otherwise calls would wait for it although a relay could serve them.
 func TestBulkDialEndsWithItsSilentLink(t *testing.T) {
-	nets := newGroup(t, 2, func(_ int, o *Options) {
-		o.Ping, o.Silence, o.Handshake = 10*time.Millisecond, 600*time.Millisecond, time.Hour
+	synctest.Test(t, func(t *testing.T) {
+		nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
+			o.Ping, o.Silence, o.Handshake = 10*time.Millisecond, 600*time.Millisecond, time.Hour
+		})
+		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
+		r := newRelay(t, nets[1])
+		nets[0].o.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
+		run(t, nets...)
+		mustCall(t, nets[0], nets[1])
+		close(r.frozen)
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		if err := nets[0].Call(ctx, nets[1].self, ask(wire.KindBlock), nil); !errors.Is(err, fault.Unreachable) {
+			t.Errorf("%v, want Unreachable", err)
+		}
 	})
-	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	r := newRelay(t, nets[1].Addr())
-	nets[0].o.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
-	run(t, nets...)
-	mustCall(t, nets[0], nets[1])
-	close(r.frozen)
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	if err := nets[0].Call(ctx, nets[1].self, ask(wire.KindBlock), nil); !errors.Is(err, fault.Unreachable) {
-		t.Errorf("%v, want Unreachable", err)
-	}
 }
 
 // A peer whose machine does not answer a dial counts as silent long before the dial is given up.
 func TestHangingDialCountsAsSilence(t *testing.T) {
-	nets := newGroup(t, 2, func(i int, o *Options) { o.Handshake, o.Quiet = time.Minute, 50*time.Millisecond })
-	deaf, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer deaf.Close()
-	nets[0].o.Addrs = func(cluster.PeerID) []string { return []string{deaf.Addr().String()} }
-	run(t, nets...)
-	if nets[0].Silent(nets[1].self) {
-		t.Error("a peer that was never called counts as silent")
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-	defer cancel()
-	if err := nets[0].Call(ctx, nets[1].self, kindAsk, nil); !errors.Is(err, fault.Timeout) {
-		t.Error(err)
-	}
-	eventually(t, "it is silent", func() bool { return nets[0].Silent(nets[1].self) })
+	synctest.Test(t, func(t *testing.T) {
+		nets := newGroupInMemory(t, 2, func(i int, o *Options) {
+			o.Handshake, o.Quiet = time.Minute, 50*time.Millisecond
+		})
+		deaf := listenBeside(t, nets[1])
+		defer deaf.Close()
+		nets[0].o.Addrs = func(cluster.PeerID) []string { return []string{deaf.Addr().String()} }
+		run(t, nets...)
+		if nets[0].Silent(nets[1].self) {
+			t.Error("a peer that was never called counts as silent")
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if err := nets[0].Call(ctx, nets[1].self, kindAsk, nil); !errors.Is(err, fault.Timeout) {
+			t.Error(err)
+		}
+		eventually(t, "it is silent", func() bool { return nets[0].Silent(nets[1].self) })
+	})
 }
 
 func TestLinksAreReported(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/net/cluster"
@@ -198,23 +199,27 @@ func TestSlowSendersTimeOut(t *testing.T) {
 
 // A frame may take long as long as its bytes move.
 func TestFrameOverThinLink(t *testing.T) {
-	nets := newGroup(t, 2, func(_ int, o *Options) { o.Ping, o.FrameTime = 5*time.Millisecond, 200*time.Millisecond })
-	run(t, nets[1])
-	frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 1},
-		text(strings.Repeat("x", 1000)), wire.Limit{Fields: 1000})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := dialRaw(t, nets[0].o.Identity, nets[1], protoControl)
-	for part := range slices.Chunk(frame, len(frame)/10) {
-		time.Sleep(40 * time.Millisecond)
-		if _, err := c.Write(part); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
+			o.Ping, o.FrameTime = 5*time.Millisecond, 200*time.Millisecond
+		})
+		run(t, nets[1])
+		frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 1},
+			text(strings.Repeat("x", 1000)), wire.Limit{Fields: 1000})
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	if _, err := c.Read(make([]byte, 1)); err != nil {
-		t.Errorf("no answer: %v", err)
-	}
+		c := dialRaw(t, nets[0].o.Identity, nets[1], protoControl)
+		for part := range slices.Chunk(frame, len(frame)/10) {
+			time.Sleep(40 * time.Millisecond)
+			if _, err := c.Write(part); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := c.Read(make([]byte, 1)); err != nil {
+			t.Errorf("no answer: %v", err)
+		}
+	})
 }
 
 // A peer that does not read cannot make this side store more than a connection's queue.

@@ -77,14 +77,18 @@ func eventually(t testing.TB, event string, ok func() bool) {
 // dialRaw connects as a member and returns the TLS connection, to which the test may write any bytes.
 func dialRaw(t *testing.T, id Identity, to *Net, proto string) *tls.Conn {
 	t.Helper()
-	c, err := tls.Dial("tcp", to.Addr(), &tls.Config{
-		InsecureSkipVerify: true, NextProtos: []string{proto}, Certificates: []tls.Certificate{*id.Certificate()},
-	})
+	raw, err := to.o.Network.Dial(t.Context(), to.Addr())
 	if err != nil {
 		t.Fatal(err)
 	}
+	c := tls.Client(raw, &tls.Config{
+		InsecureSkipVerify: true, NextProtos: []string{proto}, Certificates: []tls.Certificate{*id.Certificate()},
+	})
 	t.Cleanup(func() { c.Close() })
 	c.SetDeadline(time.Now().Add(patience))
+	if err := c.Handshake(); err != nil {
+		t.Fatal(err)
+	}
 	return c
 }
 

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/net/cluster"
@@ -142,23 +143,25 @@ func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 
 // The pings of a relayed control connection say nothing about a direct one. So its bulk connections are relayed, too.
 func TestBulkConnectionsOfARelayedLinkAreRelayed(t *testing.T) {
-	var all []*Net
-	var opened atomic.Bool
-	closed := closedOff(&all, func(from, to int) bool { return to == 0 || from == 2 && to == 1 && opened.Load() })
-	all = newGroup(t, 3, func(i int, o *Options) {
-		closed(i, o)
-		o.Ping = 100 * time.Millisecond // the link looks for a better way only after many pings
+	synctest.Test(t, func(t *testing.T) {
+		var all []*Net
+		var opened atomic.Bool
+		closed := closedOff(&all, func(from, to int) bool { return to == 0 || from == 2 && to == 1 && opened.Load() })
+		all = newGroupInMemory(t, 3, func(i int, o *Options) {
+			closed(i, o)
+			o.Ping = 100 * time.Millisecond // the link looks for a better way only after many pings
+		})
+		run(t, all...)
+		awaitLink(t, all[2], all[1])
+		opened.Store(true)
+		c, err := all[2].link(all[1].self).pipe(true).get(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if control := all[2].wayTo(all[1]); control != Relayed || c.way != Relayed {
+			t.Errorf("the control connection is %v, the bulk connection %v", control, c.way)
+		}
 	})
-	run(t, all...)
-	awaitLink(t, all[2], all[1])
-	opened.Store(true)
-	c, err := all[2].link(all[1].self).pipe(true).get(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if control := all[2].wayTo(all[1]); control == Relayed && c.way != Relayed {
-		t.Errorf("the control connection is %v, the bulk connection %v", control, c.way)
-	}
 }
 
 // A link gets better as soon as there is a better way, without an error for anybody.
@@ -184,28 +187,30 @@ func TestLinksGetBetter(t *testing.T) {
 
 // When a relay dies, another one takes its place.
 func TestAnotherRelayTakesOver(t *testing.T) {
-	var all []*Net
-	all = newGroup(t, 4, closedOff(&all, func(_, to int) bool { return to < 2 }))
-	all[3].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	stops := []func(){run(t, all[0]), run(t, all[1])}
-	run(t, all[2:]...)
-	awaitLink(t, all[2], all[0])
-	awaitLink(t, all[2], all[1])
-	mustCall(t, all[2], all[3])
-	_, by := all[2].Way(all[3].self)
-	relay := slices.IndexFunc(all, func(n *Net) bool { return n.self == by })
-	stops[relay]()
-	start := time.Now()
-	mustCall(t, all[2], all[3])
-	t.Logf("relay %d stopped, the next call came through after %v", relay, time.Since(start))
-	if _, err := all[2].pass(t.Context(), all[1-relay].self, all[relay].self, Inbound); err == nil {
-		t.Error("a connection was relayed to the stopped peer")
-	}
-	r := all[1-relay].Relays() // at the start it may also have connected the other relay
-	carried := func(r Relay) bool { return pairOf(r.A, r.B) == pairOf(all[2].self, all[3].self) && r.Conns > 0 }
-	if !slices.ContainsFunc(r, carried) || slices.ContainsFunc(r, func(r Relay) bool { return r.Bytes == 0 }) {
-		t.Errorf("%+v", r)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		var all []*Net
+		all = newGroupInMemory(t, 4, closedOff(&all, func(_, to int) bool { return to < 2 }))
+		all[3].Serve(wire.KindAdmin, wire.KindAdmin, empty)
+		stops := []func(){run(t, all[0]), run(t, all[1])}
+		run(t, all[2:]...)
+		awaitLink(t, all[2], all[0])
+		awaitLink(t, all[2], all[1])
+		mustCall(t, all[2], all[3])
+		_, by := all[2].Way(all[3].self)
+		relay := slices.IndexFunc(all, func(n *Net) bool { return n.self == by })
+		stops[relay]()
+		start := time.Now()
+		mustCall(t, all[2], all[3])
+		t.Logf("relay %d stopped, the next call came through after %v", relay, time.Since(start))
+		if _, err := all[2].pass(t.Context(), all[1-relay].self, all[relay].self, Inbound); err == nil {
+			t.Error("a connection was relayed to the stopped peer")
+		}
+		r := all[1-relay].Relays() // at the start it may also have connected the other relay
+		carried := func(r Relay) bool { return pairOf(r.A, r.B) == pairOf(all[2].self, all[3].self) && r.Conns > 0 }
+		if !slices.ContainsFunc(r, carried) || slices.ContainsFunc(r, func(r Relay) bool { return r.Bytes == 0 }) {
+			t.Errorf("%+v", r)
+		}
+	})
 }
 
 // Gossip packets for a peer that cannot be dialled use its links, and no others do.
