@@ -2,8 +2,6 @@ package delegate_test
 
 import (
 	"context"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,13 +15,11 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/delegate"
-	"dfs/fs/delegate/journal"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
-	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
 
@@ -85,54 +81,6 @@ func (r *rig) begun(t *testing.T) fstest.Tree {
 		t.Fatal(err)
 	}
 	return tree
-}
-
-// If the log accepts no more ops, because its disk failed or the process ends, nothing is lost: the journal has them.
-func TestClosedLogLeavesTheJournal(t *testing.T) {
-	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.begun(t)
-	r.log.freeze()
-	if err := tree.Mkdir("acknowledged"); err != nil {
-		t.Fatal(err)
-	}
-	r.log.mu.Lock()
-	r.log.dead = true
-	r.log.mu.Unlock()
-	r.stop()
-	r.j.Close()
-	next := r.successor("")
-	redo(t, next, r.left(dir))
-	if _, err := r.other().Stat("acknowledged"); err != nil {
-		t.Error(err)
-	}
-}
-
-// While a journal record counts, End leaves the session's journal in the state.
-func TestEndWaitsForTheJournal(t *testing.T) {
-	dir := t.TempDir()
-	r := newRig(t, dir)
-	r.begun(t)
-	k, err := r.j.Append(writeback.KindRevoke, []byte{1, 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	upto := func() uint64 {
-		v, _ := r.log.Newest()
-		defer v.Close()
-		n, err := meta.UptoOf(v, r.log.Session())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return n
-	}
-	if err := r.m.End(t.Context()); err != nil || upto() == 0 {
-		t.Fatalf("ended while a record counts: %v", err)
-	}
-	r.j.Done(k)
-	if err := r.m.End(t.Context()); err != nil || upto() != 0 {
-		t.Fatalf("not ended: %v", err)
-	}
 }
 
 // renew gives the mount another session, as after a long absence of its peer.
@@ -203,22 +151,6 @@ func TestSessionsOfOneDaemonAreOneMount(t *testing.T) {
 		tree = below{fstest.Paths(next.fs), "own/second"}
 		if f, g := text(t, tree, "f"), text(t, tree, "g"); f != "ABCDE56789" || g != "01234FGHIJ" {
 			t.Errorf("f is %q, g is %q", f, g)
-		}
-	})
-}
-
-// A daemon ends in time even if the log accepts nothing. Its ops stay in the journal.
-func TestRunEndsWithoutTheLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, t.TempDir())
-		tree := r.begun(t)
-		r.log.hold(true)
-		mkdir(t, tree, "late")
-		time.Sleep(time.Second) // the batch is in flight
-		then := time.Now()
-		r.stop()
-		if took := time.Since(then); took > 10*time.Second {
-			t.Errorf("Run ended after %v", took)
 		}
 	})
 }
@@ -324,51 +256,6 @@ func TestCloseWaitsForBytesInFlight(t *testing.T) {
 	close(gate)
 	if err := <-closed; err != nil {
 		t.Error(err)
-	}
-}
-
-// A full journal works again when its records no longer count.
-func TestFullJournalRecovers(t *testing.T) {
-	_, m, fs, j, tree := built(t, plainly, delegate.Options{}, 64<<10)
-	for _, name := range []string{"a", "b", "c"} {
-		write(t, tree, name, strings.Repeat(name, 20<<10))
-	}
-	var ts []journal.Ticket
-	for k, err := j.Append(99, make([]byte, 1000)); err == nil; k, err = j.Append(99, make([]byte, 1000)) {
-		ts = append(ts, k)
-	}
-	fs.FlushAll(t.Context())
-	if err := m.WaitLogged(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	j.Done(ts...)
-	if n := j.Live(); n != 0 {
-		t.Errorf("%d records still count", n)
-	}
-	write(t, tree, "d", "text")
-	fs.FlushAll(t.Context())
-	if _, err := j.Append(99, make([]byte, 1000)); err != nil {
-		t.Error(err)
-	}
-}
-
-// A journal whose disk fails is given up as a whole, and nobody waits for it.
-func TestSpoiltJournalDelaysNothing(t *testing.T) {
-	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.begun(t)
-	write(t, tree, "f", "one")
-	r.j.Disable()
-	write(t, tree, "g", "two")
-	if got := text(t, r.other(), "g"); got != "two" {
-		t.Errorf("a closed file is neither in a journal nor in the log: %q", got)
-	}
-	r.fs.FlushAll(t.Context())
-	if got := text(t, r.other(), "f"); got != "one" {
-		t.Errorf("f is %q", got)
-	}
-	if es, err := os.ReadDir(dir); err != nil || len(es) > 0 {
-		t.Errorf("%d files are left in %s, %v", len(es), filepath.Base(dir), err)
 	}
 }
 

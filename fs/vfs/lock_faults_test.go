@@ -1,0 +1,159 @@
+package vfs_test
+
+import (
+	"runtime"
+	"testing"
+
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/fault"
+)
+
+// When a mount's session ends, its locks are lost, bytes written under them are dropped, and their handles fail.
+// Waiting requests start again.
+func TestLocksLostWithTheSession(t *testing.T) {
+	m := newMates(t)
+	ino, a, b := m.shared(t, "f")
+	two, a2, b2 := m.shared(t, "g")
+	must(t, m.b.Lock(bg, b, excl(1), false, nil))
+	put(t, m.b, b, 0, "late")
+	must(t, m.a.Lock(bg, a2, excl(1), false, nil))
+	waiting := begin(func() error { return m.b.Lock(bg, b2, excl(1), true, nil) })
+	m.queued(t, two, 1)
+
+	next, err := m.am.Join(mateSession+1, 1) // ends the one before
+	must(t, err)
+	m.queued(t, two, 0)
+	must(t, m.a.Lock(bg, a, excl(1), false, nil))
+	put(t, m.a, a, 0, "mine")
+	must(t, m.a.Unlock(bg, a, excl(1)))
+	*m.bm = *next
+	m.b.Renew(mateSession + 1)
+	isKind(t, m.b.Flush(bg, b), fault.Ended)
+	_, err = m.b.Write(bg, b, 0, []byte("later"), false)
+	isKind(t, err, fault.Ended)
+	_, err = m.b.Read(bg, b, 0, make([]byte, 10))
+	isKind(t, err, fault.Ended)
+	_, err = m.b.Fsetattr(bg, b, meta.SetAttr{Mask: meta.SetSize})
+	isKind(t, err, fault.Ended)
+	isKind(t, m.b.Fallocate(bg, b, vfs.Punch, 0, 4, true, false), fault.Ended)
+	_, err = m.b.CopyRange(bg, b2, 0, b, 0, 4, false)
+	isKind(t, err, fault.Ended)
+	isKind(t, m.b.Lock(bg, b, excl(1), false, nil), fault.Ended)
+	if s := content(t, m.b, ino); s != "mine" {
+		t.Fatalf("%q", s)
+	}
+	m.b.Release(b)
+
+	m.queued(t, two, 1)
+	must(t, m.a.Unlock(bg, a2, excl(1)))
+	must(t, <-waiting)
+	if held := m.table(t, two).Held; len(held) != 1 || held[0].Owner.Session != mateSession+1 {
+		t.Fatalf("%+v", held)
+	}
+}
+
+// After a lock is lost, nothing is read or written under it, even before the mount's next session begins.
+func TestLocksAreLostAtOnce(t *testing.T) {
+	m := newMates(t)
+	ino, _, b := m.shared(t, "f")
+	must(t, m.b.Lock(bg, b, excl(1), false, nil))
+	put(t, m.b, b, 0, "late")
+	next, err := m.am.Join(mateSession+1, 1)
+	must(t, err)
+	m.b.LoseLocks()
+	_, err = m.b.Read(bg, b, 0, make([]byte, 10))
+	isKind(t, err, fault.Ended)
+	isKind(t, m.b.Flush(bg, b), fault.Ended)
+	*m.bm = *next
+	m.b.Renew(mateSession + 1)
+	if s := content(t, m.b, ino); s != "" {
+		t.Errorf("%q was written under a lock that was lost", s)
+	}
+}
+
+// If the session ends between the grant of a lock and its answer, the lock is lost, and the request starts again.
+func TestALockThatIsLostBeforeItsAnswer(t *testing.T) {
+	m := newMates(t)
+	ino, _, b := m.shared(t, "f")
+	m.refuse = func() error {
+		m.refuse = nil
+		next, err := m.am.Join(mateSession+1, 1)
+		must(t, err)
+		*m.bm = *next
+		m.b.Renew(mateSession + 1)
+		return nil
+	}
+	must(t, m.b.Lock(bg, b, excl(1), false, nil))
+	if held := m.table(t, ino).Held; len(held) != 1 || held[0].Owner.Session != mateSession+1 {
+		t.Fatalf("%+v", held)
+	}
+	must(t, m.b.Unlock(bg, b, excl(1)))
+	if !emptyTable(m, t, ino) {
+		t.Error("it cannot be given up")
+	}
+}
+
+// A lock with an unknown outcome is given up as soon as possible.
+func TestUnknownOutcomes(t *testing.T) {
+	m := newMates(t)
+	ino, _, b := m.shared(t, "f")
+	m.refuse = func() error { return fault.Timeout }
+	isKind(t, m.b.Lock(bg, b, excl(1), false, nil), fault.Timeout)
+	if tab := m.table(t, ino); len(tab.Held) != 1 {
+		t.Fatalf("%+v", tab)
+	}
+	m.refuse = nil
+	running(t, m.b)
+	for !emptyTable(m, t, ino) {
+		runtime.Gosched()
+	}
+}
+
+// If the outcome of a request for a larger or exclusive lock is unknown, the owner keeps exactly the locks that it had.
+// If it is unknown whether a lock became shared, the owner loses it, and its handles fail.
+func TestUnknownOutcomesOfASecondLock(t *testing.T) {
+	part := func(l lock.Lock, from, end uint64) lock.Lock {
+		l.From, l.End = from, end
+		return l
+	}
+	m := newMates(t)
+	ino, a, b := m.shared(t, "f")
+	running(t, m.b)
+	must(t, m.b.Lock(bg, b, part(shar(1), 10, 20), false, nil))
+	m.refuse = func() error { return fault.Timeout }
+	isKind(t, m.b.Lock(bg, b, part(excl(1), 0, 30), false, nil), fault.Timeout)
+	m.refuse = nil
+	for tab := m.table(t, ino); len(tab.Held) != 1 || tab.Held[0].From != 10 ||
+		tab.Held[0].End != 20; tab = m.table(t, ino) {
+		runtime.Gosched()
+	}
+	isKind(t, m.a.Lock(bg, a, part(excl(2), 15, 16), false, nil), fault.Locked)
+	if _, err := m.b.Read(bg, b, 0, make([]byte, 1)); err != nil {
+		t.Errorf("a handle whose locks are as they were: %v", err)
+	}
+
+	must(t, m.b.Lock(bg, b, part(excl(1), 10, 20), false, nil))
+	m.refuse = func() error { return fault.Timeout }
+	isKind(t, m.b.Lock(bg, b, part(shar(1), 10, 20), false, nil), fault.Timeout)
+	m.refuse = nil
+	_, err := m.b.Read(bg, b, 0, make([]byte, 1))
+	isKind(t, err, fault.Ended)
+	for !emptyTable(m, t, ino) {
+		runtime.Gosched()
+	}
+}
+
+// A snapshot reports no grants, so waiting requests look into the new state.
+func TestWaitersLookAfterASnapshot(t *testing.T) {
+	m := newMates(t)
+	ino, a, b := m.shared(t, "f")
+	must(t, m.a.Lock(bg, a, excl(1), false, nil))
+	got := begin(func() error { return m.b.Lock(bg, b, excl(1), true, nil) })
+	m.queued(t, ino, 1)
+	m.deaf.Store(true)
+	must(t, m.a.Unlock(bg, a, excl(1)))
+	m.b.Reset()
+	must(t, <-got)
+}
