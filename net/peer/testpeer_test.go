@@ -129,7 +129,11 @@ func ping(t *testing.T, c *tls.Conn) {
 	if _, err := c.Write(b); err != nil {
 		t.Fatal(err)
 	}
-	h, err := wire.NewFrameReader(c, nil).Header()
+	frames := wire.NewFrameReader(c, nil)
+	h, err := frames.Header()
+	for err == nil && h.Kind == kindBusy && h.ID == idArriving { // a receipt for the bytes of the handshake
+		h, err = frames.Header()
+	}
 	if err != nil || h.Type != wire.Reply || h.ID != 9 {
 		t.Fatalf("ping: %+v, %v", h, err)
 	}
