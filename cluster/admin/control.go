@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net/http"
 	"reflect"
@@ -315,7 +316,9 @@ func (c *control) wait(ctx context.Context, q question) error {
 // run if the condition will not become true by itself.
 func (c *control) holds(ctx context.Context, q question) (ok bool, why, next string, err error) {
 	if q.Text == WaitDurable {
-		ok, err = c.node.Durable(ctx, string(q.Path))
+		if ok, err = c.node.Durable(ctx, string(q.Path)); errors.Is(err, fault.Busy) { // as just after a join
+			return false, err.Error(), "", nil
+		}
 		why = string(q.Path) + " is not yet synced on the peers, machines and zones that its layout asks for"
 		return ok, why, "dfsctl status; a peer or disk that is away must come back, or be removed", err
 	}
