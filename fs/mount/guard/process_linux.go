@@ -36,7 +36,8 @@ const (
 	detached   = "--detached"           // argument of the second of the two processes that a start needs
 	name       = "dfs-guard"            // shown by ps
 	checkEvery = 500 * time.Millisecond // longest time between two checks of the daemon
-	restEvery  = 2 * time.Second        // the same while the mount has no lease
+	lookAhead  = 200 * time.Millisecond // before an expiry, the first search for mounts inside the drive begins
+	restEvery  = 2 * time.Second        // checkEvery while the mount has no lease
 )
 
 // ward is the description of the daemon and its mount, which the process reads from the page.
@@ -49,7 +50,7 @@ type ward struct {
 type connection interface {
 	ExpireNames() error // mount.ErrEnded if the connection has ended
 	Abort() error
-	Nested() bool // another file system builds on the drive
+	Nested(within time.Duration) bool // another file system builds on the drive
 }
 
 // device is the connection of a real mount.
@@ -70,13 +71,13 @@ func (d device) ExpireNames() error {
 func (d device) Abort() error { return mount.Abort(d.Point, d.Number) }
 
 // Nested answers false if the search takes so long that the names would expire too late.
-func (d device) Nested() bool {
+func (d device) Nested(within time.Duration) bool {
 	found := make(chan bool, 1)
 	go func() { found <- mount.NewInner(d.Point, d.Number).Now().Any }() // ends with the search
 	select {
 	case nested := <-found:
 		return nested
-	case <-time.After(coherence.GuardMargin / 3):
+	case <-time.After(within):
 		return false
 	}
 }
@@ -124,7 +125,9 @@ func guard() error {
 // also expires them before it ends a connection, and after the daemon has ended. The kernel would go on answering names
 // from its cache, and may refuse to expire them later.
 func watch(lease *atomic.Int64, w ward, life int, c connection) error {
-	searched, nested := time.Duration(0), false // a lease, and the result of Nested at its end
+	// The daemon may not have noticed a new mount inside the drive. The last moment is too short for a search on a busy
+	// machine, so a first one begins when a renewal is overdue.
+	var first, last, nested time.Duration // the leases for which the two searches ran, and for which one found a mount
 	for resting := false; ; {
 		now, err := boottime()
 		if err != nil {
@@ -134,15 +137,26 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 		if w.Names {
 			end := time.Duration(lease.Load())
 			expire, wait = coherence.GuardDue(now, end)
+			if !expire && now < end && first != end {
+				if wait <= lookAhead {
+					if first = end; c.Nested(wait) {
+						nested = end
+					}
+					continue
+				}
+				wait -= lookAhead
+			}
 			if wait = min(wait, checkEvery); !expire && now > end { // the daemon wakes this process for the next lease
 				if wait = checkEvery; resting {
 					wait = restEvery
 				}
 			}
-			if expire && searched != end { // the daemon may not have noticed a new mount inside the drive
-				searched, nested = end, c.Nested()
+			if expire && nested != end && last != end {
+				if last = end; c.Nested(coherence.GuardMargin / 3) {
+					nested = end
+				}
 			}
-			expire = expire && !nested
+			expire = expire && nested != end
 		}
 		stuck := dying(w.PID)
 		if w.Names && (expire || stuck) {

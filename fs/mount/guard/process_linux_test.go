@@ -29,7 +29,7 @@ func (s *strict) ExpireNames() error {
 	return nil
 }
 
-func (*strict) Nested() bool { return false }
+func (*strict) Nested(time.Duration) bool { return false }
 
 func (s *strict) Abort() error {
 	if !s.ended {
