@@ -27,6 +27,11 @@ func TestSeparatorsOfThousands(t *testing.T) {
 	if m, err := claimed("seats=2,000,3d=1"); err != nil || m["seats"] != 2000 || m["3d"] != 1 {
 		t.Error(m, err)
 	}
+	for _, list := range []string{"1-5,100", "1,100-2000"} {
+		if a, err := parseArray(list); err == nil {
+			t.Errorf("the list %s is read as %+v", list, a)
+		}
+	}
 	if a, err := parseArray("1-10,000%4"); err != nil || a.Last != 10000 {
 		t.Error(a, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -196,6 +197,9 @@ func owner() string {
 	return strconv.Itoa(os.Getuid())
 }
 
+// indexList matches a comma that may begin another index, as in Slurm's "1-5,100". That of "1-10,000" cannot.
+var indexList = regexp.MustCompile(`,[1-9]`)
+
 // parseArray reads FIRST-LAST%N.
 func parseArray(text string) (*control.Array, error) {
 	span, at, bounded := strings.Cut(text, "%")
@@ -207,7 +211,7 @@ func parseArray(text string) (*control.Array, error) {
 	if bounded {
 		a.AtOnce, errs[2] = strconv.ParseUint(cli.Ungrouped(at), 10, 32)
 	}
-	if !ok || errors.Join(errs[:]...) != nil || bounded && a.AtOnce == 0 {
+	if !ok || indexList.MatchString(span) || errors.Join(errs[:]...) != nil || bounded && a.AtOnce == 0 {
 		return nil, fault.New("array", fault.Invalid, "%q: write 1-100, or 1-100%%4 for 4 at once", text)
 	}
 	return a, nil
