@@ -48,12 +48,12 @@ file is damaged.`,
 }
 
 func fsckText(w io.Writer, doc admin.Fsck) {
-	fmt.Fprintf(w, "%s: %d files, %s in %d extents: ", cli.Printable(doc.Path), doc.Files, cluster.Bytes(doc.Bytes),
-		doc.Extents)
+	fmt.Fprintf(w, "%s: %s, %s in %s: ", cli.Printable(doc.Path), cli.Count(int64(doc.Files), "file"),
+		cluster.Bytes(doc.Bytes), cli.Count(int64(doc.Extents), "extent"))
 	if len(doc.Damaged) == 0 {
 		fmt.Fprint(w, "all can be read")
 	} else {
-		fmt.Fprintf(w, "%d files cannot be read as a whole", len(doc.Damaged))
+		fmt.Fprintf(w, "%s cannot be read as a whole", cli.Count(len(doc.Damaged), "file"))
 	}
 	if doc.Bad > 0 {
 		fmt.Fprintf(w, "; %d replicas are rotten or missing", doc.Bad)
