@@ -2,7 +2,6 @@ package drive
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"math"
@@ -12,7 +11,6 @@ import (
 
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
-	"dfs/cluster/statelog"
 	"dfs/fs/drive/message"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
@@ -42,6 +40,7 @@ type Leader struct {
 	mu          sync.Mutex
 	peerReports map[cluster.PeerID]repair.PeerReport // reports of the peers in this term
 	reportedAt  map[uint64]time.Time                 // see lastReport
+	lapses      map[uint64]lapse                     // of the sessions that have delegations and no lease
 }
 
 // NewTerm forgets all reports. It is called when this peer becomes the leader or stops leading.
@@ -49,6 +48,7 @@ func (l *Leader) NewTerm() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.peerReports, l.reportedAt = map[cluster.PeerID]repair.PeerReport{}, map[uint64]time.Time{}
+	l.lapses = nil
 }
 
 // Reported processes a peer's report on the leader.
@@ -105,42 +105,7 @@ func (l *Leader) HearAnew() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	clear(l.reportedAt)
-}
-
-// EndDelegations ends the delegations of mounts without a lease.
-func (l *Leader) EndDelegations(ctx context.Context, keeper *repair.Keeper) {
-	over, err := l.overDelegations()
-	if err == nil {
-		err = keeper.EndDelegations(ctx, over)
-	}
-	if err != nil && ctx.Err() == nil && !errors.Is(err, statelog.ErrFetching) {
-		l.Log.Warn("cannot end the delegations of lost mounts", "err", err)
-	}
-}
-
-// overDelegations returns the sessions whose delegations must end: those of mounts without a lease, and ended sessions
-// that had too many delegations for one entry.
-func (l *Leader) overDelegations() ([]uint64, error) {
-	// Both are read from one state, so a session that is missing in it has no valid delegation.
-	r, at := l.Store.Machine.At(0)
-	v := meta.NewView(r, at)
-	defer v.Close()
-	if at == 0 {
-		return nil, statelog.ErrFetching
-	}
-	sessions, err := state.NewView(r).Sessions()
-	if err != nil {
-		return nil, err
-	}
-	holders, err := v.Holders()
-	// A resting mount may wake at any time, and keeps the delegations that it gets then.
-	over := slices.DeleteFunc(l.lost(sessions), func(id uint64) bool { return !slices.Contains(holders, id) })
-	for _, id := range holders {
-		if !slices.ContainsFunc(sessions, func(s state.Session) bool { return s.ID == id }) {
-			over = append(over, id)
-		}
-	}
-	return over, err
+	l.lapses = nil
 }
 
 // lost returns the sessions whose leases have certainly ended, so that their mounts answer nothing any more.

@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"slices"
+
 	"dfs/net/fault"
 )
 
@@ -18,7 +20,7 @@ type Acquired struct {
 	Dir bool
 }
 
-// acquiredMark is the value of a delegation whose inode existed before. Other delegations have no value.
+// acquiredMark is the value of a delegation whose inode existed before.
 var acquiredMark = []byte{1}
 
 func (a *apply) acquire(op Acquire) error {
@@ -68,7 +70,7 @@ func (a *apply) checkNotAcquired(op Op) error {
 		if err != nil {
 			return err
 		}
-		if len(mark) > 0 {
+		if slices.Equal(mark, acquiredMark) {
 			return fault.New("change", fault.Delegated, "inode %d, to session %x", n.Ino, n.DelegatedTo)
 		}
 	}

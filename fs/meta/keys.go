@@ -27,7 +27,7 @@ import (
 //	'Z' dir                      how many names of its last removals the trash has dropped
 //	'R' dir                      how long the trash keeps names that are removed below a directory
 //	'z'                          size and history of the trash, and the rule of the root
-//	'g' session ino              delegation; it has a value if the inode existed before
+//	'g' session ino              delegation; its value is empty, acquiredMark or untilCloseMark
 //	'q' session                  the number of the newest op of its batches that was applied, and whose it is
 //	'h' copies peers             histogram: extents and blocks with this number of wanted copies on this set of peers
 //	'v' index op n               unsynced commit (n 0), and the pieces that it replaced (all n)

@@ -95,7 +95,7 @@ func (a *apply) create(op Create) error {
 	if op.Delegate && a.c.Session != 0 && (n.Type != Dir || !n.Layout.CommitClose) {
 		n.DelegatedTo = a.c.Session
 		a.ch.Delegated = append(a.ch.Delegated, n.Ino)
-		if err := a.tx.Set(delegationKey(n.DelegatedTo, n.Ino), nil); err != nil {
+		if err := a.delegateNew(n.Ino, op); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,99 @@
+package drive
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+)
+
+// A mount without a lease answers nothing, but it may have answered closes that are not in the log yet. Only its
+// delegations keep other mounts from reading these files as empty. A lease ends in any pause, so they outlast it.
+const (
+	silentGrace = 2 * time.Second // by this time if the mount is silent
+	aliveGrace  = 5 * time.Second // and by this time if it reports, but asks for no lease or is refused
+)
+
+// lapse is the leader's memory of a session that has delegations and no lease.
+type lapse struct{ began, silentSince time.Time }
+
+// EndDelegations ends the delegations of mounts that stay without a lease.
+func (l *Leader) EndDelegations(ctx context.Context, keeper *repair.Keeper) {
+	over, files, err := l.overDelegations()
+	for _, op := range files {
+		if err == nil {
+			_, err = l.Store.ApplyUnreleased(ctx, op)
+		}
+	}
+	if err == nil {
+		err = keeper.EndDelegations(ctx, over)
+	}
+	if err != nil && ctx.Err() == nil && !errors.Is(err, statelog.ErrFetching) {
+		l.Log.Warn("cannot end the delegations of lost mounts", "err", err)
+	}
+}
+
+// overDelegations returns the sessions whose delegations must end: those whose grace is over, and ended sessions that
+// had too many delegations for one entry. It also returns the ops for the files that need no grace.
+func (l *Leader) overDelegations() (over []uint64, files []meta.EndDelegation, err error) {
+	// Both are read from one state, so a session that is missing in it has no valid delegation.
+	r, at := l.Store.Machine.At(0)
+	v := meta.NewView(r, at)
+	defer v.Close()
+	if at == 0 {
+		return nil, nil, statelog.ErrFetching
+	}
+	sessions, err := state.NewView(r).Sessions()
+	if err != nil {
+		return nil, nil, err
+	}
+	holders, err := v.Holders()
+	if err != nil {
+		return nil, nil, err
+	}
+	// A resting mount may wake at any time, and keeps the delegations that it gets then.
+	lost := slices.DeleteFunc(l.lost(sessions), func(id uint64) bool { return !slices.Contains(holders, id) })
+	begun, over := l.noteLapses(lost)
+	for _, id := range begun {
+		inos, err := v.DelegatedUntilClose(id, meta.ListMax)
+		if err != nil {
+			return nil, nil, err
+		}
+		if len(inos) > 0 {
+			files = append(files, meta.EndDelegation{Session: id, Inos: inos})
+		}
+	}
+	for _, id := range holders {
+		if !slices.ContainsFunc(sessions, func(s state.Session) bool { return s.ID == id }) {
+			over = append(over, id)
+		}
+	}
+	return over, files, nil
+}
+
+// noteLapses takes the sessions without a lease. It returns those whose grace begins, and those whose grace is over.
+func (l *Leader) noteLapses(lost []uint64) (begun, over []uint64) {
+	now, silent, alive := time.Now(), l.Stretch(silentGrace), l.Stretch(aliveGrace)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	lapses := map[uint64]lapse{}
+	for _, id := range lost {
+		x, known := l.lapses[id]
+		if !known {
+			x.began, begun = now, append(begun, id)
+		}
+		if !known || l.reportedAt[id].After(x.silentSince) {
+			x.silentSince = now
+		}
+		if lapses[id] = x; now.Sub(x.silentSince) >= silent || now.Sub(x.began) >= alive {
+			over = append(over, id)
+		}
+	}
+	l.lapses = lapses
+	return begun, over
+}

@@ -1,0 +1,50 @@
+//go:build linux
+
+package home
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"dfs/cluster/lease"
+)
+
+// A machine falls silent just after a close in a new directory, for longer than its lease.
+func TestClosedFileIsWholeAfterPause(t *testing.T) {
+	Run(t, func(h *Home) {
+		reader := h.Add(server, nil)
+		writer := h.Add(server, reader)
+		h.Await("the drive is healthy", reader.Healthy)
+		letter := bytes.Repeat([]byte("dear all "), 100)
+		closeAndVanish := func(dir string) {
+			h.Must(writer.Use(func(d Mount) error {
+				h.Must(d.Mkdir(dir))
+				return d.Create(dir+"/letter", func(f File) error {
+					h.Must(d.SyncDir(dir))
+					return f.WriteAt(letter, 0)
+				})
+			}))
+			writer.Move(1)
+		}
+		read := func(dir string) (got []byte) {
+			h.Must(reader.Use(func(d Mount) (err error) {
+				got, err = d.ReadFile(dir + "/letter")
+				return err
+			}))
+			return got
+		}
+		closeAndVanish("/pause")
+		time.AfterFunc(2*lease.Length, func() { writer.host.Move(0) })
+		if got := read("/pause"); !bytes.Equal(got, letter) {
+			h.Failf("a closed file has %d of %d bytes", len(got), len(letter))
+		}
+
+		closeAndVanish("/gone")
+		began := time.Now()
+		if read("/gone"); time.Since(began) > 4*time.Second {
+			h.Failf("a machine that is gone has held up a reader for %v", time.Since(began))
+		}
+		writer.Move(0)
+	})
+}
