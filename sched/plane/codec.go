@@ -88,6 +88,7 @@ var verbs = []func() Op{
 	45: func() Op { return &FinishAll{} },
 	46: func() Op { return &SubmitAll{} },
 	47: func() Op { return &Lose{} },
+	48: func() Op { return &Prolong{} },
 }
 
 // Encode returns the body of a proposal: the tag of the part, the number of the op, and its fields.

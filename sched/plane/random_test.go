@@ -59,6 +59,7 @@ func randomOp(rng *rand.Rand, w *world) Op {
 	a := alarm()
 	ops := []Op{
 		&Open{TTL: ttl(time.Second), Owner: name()}, &Renew{Sessions: []uint64{session(), session()}},
+		&Prolong{Session: session(), TTL: ttl(time.Minute)},
 		&Ring{ID: a.ID, Stamp: a.Stamp},
 		set(name(), fmt.Sprint(n)), &Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: name(), Lease: session()},
 			{Do: kv.Delete, Key: name()}}},

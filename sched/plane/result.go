@@ -28,7 +28,7 @@ type Result struct {
 	KV       *kv.Outcome // of Commit; without its events
 	Message  *Message    // of Receive
 	Gone     []uint64    // of Renew: sessions that have ended
-	Count    int64       // number of copies or units, or an address
+	Count    int64       // number of copies or units, an address, or a TTL
 	Names    []string    // names of processes, such as a safe sequence
 	Tokens   []uint64    // of Take: one for each task, 0 if it was not taken
 }

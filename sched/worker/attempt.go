@@ -21,12 +21,13 @@ type attempt struct {
 	done      chan struct{}      // closed when the attempt's goroutine has ended, with or without a Finish op
 
 	// guarded by the worker's mu
-	launched bool           // the program may have started
-	once     bool           // it is launched, and no other attempt may follow; so a drain lets it finish
-	proc     Process        // set once the program has started
-	ending   bool           // the worker has decided to stop the program, for example after a cancellation
-	giveBack bool           // the worker shuts down or the peer is drained, so another peer should run the task
-	grace    *time.Duration // between TERM and KILL; nil: the task's own setting
+	launched   bool           // the program may have started
+	once       bool           // it is launched, and no other attempt may follow; so a drain lets it finish
+	repeatable bool           // it is launched, and another attempt follows if this one is lost
+	proc       Process        // set once the program has started
+	ending     bool           // the worker has decided to stop the program, for example after a cancellation
+	giveBack   bool           // the worker ends it, as for a drain, so another peer should run the task
+	grace      *time.Duration // between TERM and KILL; nil: the task's own setting
 }
 
 func (a *attempt) isDone() bool { return clock.Closed(a.done) }
@@ -190,6 +191,7 @@ func (w *Worker) launch(a *attempt, t *plane.Task) bool {
 		return false
 	}
 	a.launched, a.once = true, t.Once && !t.Fed && !t.HasTerminal() // a task that reads input may never end
+	a.repeatable = !t.Once
 	w.setDeadlineLocked()
 	return true
 }

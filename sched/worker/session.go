@@ -83,41 +83,24 @@ func (w *Worker) keepUntilClosed(ctx context.Context) {
 	}
 }
 
-// renew renews the session, and retries until it succeeds. When the session has less than freezeMargin left, renew
-// freezes the attempts; they continue if a renewal succeeds after all. When no time is left, renew kills them, because
-// other peers may now run the tasks.
+// renew renews the session, and retries until the session is safe or lost.
 func (w *Worker) renew(ctx context.Context, id uint64) {
 	for {
 		began := w.clock()
-		w.mu.Lock()
-		left := w.renewed + sessionTTL + w.extra - began
-		w.mu.Unlock()
+		res, held, err := w.proposeRenewal(ctx, id)
 		switch {
-		case left <= 0:
-			w.loseSession("the cluster cannot be reached")
+		case !held:
+			w.loseSession(id, "the cluster cannot be reached")
 			return
-		case left <= freezeMargin:
-			w.turns.halt()
-			w.o.Deadline(0) // frozen programs do no harm
-		default:
-			left -= freezeMargin
-		}
-		bound, cancel := context.WithTimeout(ctx, left)
-		res, err := w.o.Daemon.Propose(bound, &plane.Renew{Sessions: []uint64{id}})
-		cancel()
-		switch {
 		case err == nil && slices.Contains(res.Gone, id):
-			w.loseSession("its time was over before the cluster heard of this peer again")
+			w.loseSession(id, "its time was over before the cluster heard of this peer again")
 			return
 		case err == nil:
-			w.mu.Lock()
-			w.renewed = began
-			w.setDeadlineLocked()
-			w.mu.Unlock()
-			if w.sessionIsSafe(id) {
+			if w.noteRenewal(id, began, time.Duration(res.Count)) {
 				w.turns.resumeAll()
 				return
 			}
+			continue // the answer took so long that the next renewal is due
 		case ctx.Err() != nil:
 			return
 		case !errors.Is(err, fault.Unreachable) && !errors.Is(err, fault.Timeout):
@@ -125,6 +108,88 @@ func (w *Worker) renew(ctx context.Context, id uint64) {
 		}
 		clock.Sleep(ctx, retryAfter)
 	}
+}
+
+// proposeRenewal waits for one renewal, however slow, and restrains the attempts meanwhile. held is false if the
+// session must be given up.
+func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res plane.Result, held bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	answered := make(chan struct{})
+	go func() {
+		defer close(answered)
+		res, err = w.o.Daemon.Propose(ctx, &plane.Renew{Sessions: []uint64{id}})
+	}()
+	for {
+		next, ok := w.restrain(id)
+		if !ok {
+			cancel()
+			<-answered
+			return res, false, err
+		}
+		select {
+		case <-answered:
+			return res, true, err
+		case <-time.After(next - w.clock()):
+		}
+	}
+}
+
+// restrain freezes the attempts when the session has less than freezeMargin left. When no time is left, it kills those
+// that other peers may now run. The others stay frozen, because only the log knows whether the session has expired.
+// restrain returns the time of its next call, or false if the session must be given up.
+func (w *Worker) restrain(id uint64) (next time.Duration, held bool) {
+	w.mu.Lock()
+	end, closed := w.renewed+sessionTTL+w.extra, w.session != id
+	w.mu.Unlock()
+	if closed || w.clock() < end-freezeMargin {
+		return end - freezeMargin, !closed
+	}
+	w.turns.halt()
+	w.o.Deadline(0) // frozen programs do no harm
+	if w.clock() < end {
+		return end, true
+	}
+	return end + unansweredMax, w.clock() < end+unansweredMax && w.killRepeatable()
+}
+
+// killRepeatable kills the programs that other peers start again if the session has expired. If all attempts are such
+// programs, it only returns false: the session is not worth keeping then.
+func (w *Worker) killRepeatable() (keep bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var doomed []*attempt
+	for _, a := range w.attempts {
+		switch {
+		case a.isDone():
+		case a.repeatable && !a.reporting.Load():
+			doomed = append(doomed, a)
+		default:
+			keep = true
+		}
+	}
+	if !keep {
+		return len(doomed) == 0 // a Take op may be on its way
+	}
+	for _, a := range doomed {
+		a.giveBack = true
+		a.cancel()
+	}
+	return true
+}
+
+// noteRenewal records a successful renewal, and reports whether the session is safe now. ttl is 0 unless the daemon has
+// prolonged the session.
+func (w *Worker) noteRenewal(id uint64, began, ttl time.Duration) (safe bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.session == id {
+		w.renewed, w.extra = began, max(w.extra, ttl-sessionTTL)
+	}
+	if safe = w.safeLocked(id); safe { // otherwise the programs stay frozen, and need no deadline
+		w.setDeadlineLocked()
+	}
+	return safe
 }
 
 // setDeadlineLocked makes sure that the running programs die before their session can expire, even if this process
@@ -144,6 +209,10 @@ func (w *Worker) setDeadlineLocked() {
 func (w *Worker) sessionIsSafe(session uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	return w.safeLocked(session)
+}
+
+func (w *Worker) safeLocked(session uint64) bool {
 	return w.session == session && w.clock()-w.renewed < sessionTTL+w.extra-freezeMargin
 }
 
@@ -159,11 +228,18 @@ func (w *Worker) awaitSession(ctx context.Context, session uint64) bool {
 }
 
 // loseSession gives up the session and kills all attempts, because other peers may now run their tasks.
-func (w *Worker) loseSession(why string) {
-	w.o.Logger.Warn("running tasks abandoned: other peers may run them now", "why", why)
+func (w *Worker) loseSession(id uint64, why string) {
 	w.mu.Lock()
-	w.session = 0
+	closed := w.session != id // after its last attempt; present attempts belong to the next session
+	if !closed {
+		w.session = 0
+	}
 	w.mu.Unlock()
+	if closed {
+		w.turns.resumeAll()
+		return
+	}
+	w.o.Logger.Warn("running tasks abandoned: other peers may run them now", "why", why)
 	w.abandonAll()
 	w.o.Deadline(0)
 	w.turns.resetHalt()

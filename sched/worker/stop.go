@@ -93,7 +93,7 @@ func (w *Worker) handOver(ctx context.Context, a *attempt) {
 	var op plane.Op
 	w.mu.Lock()
 	for _, other := range w.attempts {
-		if other.once && !other.giveBack && !other.isDone() {
+		if !other.giveBack && !other.isDone() {
 			op = &plane.Lose{ID: a.ID, Token: a.Token}
 		}
 	}

@@ -16,8 +16,9 @@
 // All attempts of a worker belong to one session (plane.Session), which the worker renews every second (session.go).
 // After six seconds without a renewal the session expires, and other peers may take its tasks. A task should never run
 // on two peers at once. So a worker that cannot renew its session freezes its programs after three seconds, and kills
-// them after six. When a sidecar crashes, its programs die with it. The restarted sidecar therefore closes the old
-// session at once, so that the tasks can run again without waiting for the expiry.
+// them after six. Programs that no other peer would start again stay frozen until the log answers. When a sidecar
+// crashes, its programs die with it. The restarted sidecar therefore closes the old session at once, so that the tasks
+// can run again without waiting for the expiry.
 package worker
 
 import (
@@ -106,6 +107,7 @@ const (
 	renewEvery    = time.Second
 	freezeMargin  = 3 * time.Second // attempts are frozen this long before the session expires
 	killMargin    = time.Second / 4 // and killed this long before, if the worker hangs
+	unansweredMax = time.Minute     // frozen attempts wait this long after a possible expiry for an answer
 	idleFor       = time.Minute     // the session is closed after this time without attempts
 	closeWithin   = 2 * time.Second
 	graceMax      = 4 * time.Second // time between TERM and KILL when the worker shuts down

@@ -17,13 +17,13 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
 	"dfs/cluster/roster"
+	"dfs/cluster/stage"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/fs/meta"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
-	"dfs/net/latency"
 	"dfs/net/localrpc"
 	"dfs/net/peer"
 	"dfs/net/wire"
@@ -174,6 +174,8 @@ func (p *Host) ringAll(ctx context.Context) {
 
 // ringWhileArmed returns when no alarm is left.
 func (p *Host) ringWhileArmed(ctx context.Context) {
+	looked := clock.Boot()
+	leadsSince := looked
 	for range clock.Ticks(ctx, ringEvery) {
 		p.mu.Lock()
 		none := len(p.alarms) == 0
@@ -181,11 +183,13 @@ func (p *Host) ringWhileArmed(ctx context.Context) {
 		if none {
 			return
 		}
-		if !p.Leading.Load() {
+		now := clock.Boot()
+		if !p.Leading.Load() || now-looked > stage.StoppedAfter {
+			looked, leadsSince = now, now
 			continue
 		}
 		var wg sync.WaitGroup
-		for _, a := range p.over(clock.Boot()) {
+		for _, a := range p.over(now, now-leadsSince) {
 			wg.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, ringWithin)
 				defer cancel()
@@ -195,15 +199,22 @@ func (p *Host) ringWhileArmed(ctx context.Context) {
 			})
 		}
 		wg.Wait()
+		looked = clock.Boot()
 	}
 }
 
 // over returns the alarms that have expired, at most ringAtOnce of them, in the order of their ids.
-func (p *Host) over(now time.Duration) (rings []plane.Alarm) {
+func (p *Host) over(now, led time.Duration) (rings []plane.Alarm) {
+	var expired []alarm
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(p.alarms)) {
-		if a := p.alarms[id]; now-a.since >= time.Duration(a.After) && len(rings) < ringAtOnce {
+		if a := p.alarms[id]; now-a.since >= time.Duration(a.After) {
+			expired = append(expired, a)
+		}
+	}
+	p.mu.Unlock()
+	for _, a := range expired {
+		if len(rings) < ringAtOnce && !p.awaitsRenewal(a, now, led) {
 			rings = append(rings, a.Alarm)
 		}
 	}
@@ -222,14 +233,9 @@ func (p *Host) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	if p.Roster.Role() != cluster.Admin {
 		plane.Squash(op) // only an admin's tasks may run as root
 	}
-	if open, ok := op.(*plane.Open); ok && open.Home != "" {
-		// A machine renews this session, and needs longer for that if it is slow. Sessions are long enough for
-		// twice the usual delay.
-		open.TTL = int64(min(latency.Stretch(time.Duration(open.TTL), p.Net.Slowest()/2), plane.TTLMax))
-	}
 	ctx, cancel := context.WithTimeout(ctx, planePatience)
 	defer cancel()
-	body := plane.Encode(op)
+	body := plane.Encode(p.forDelay(op))
 	for {
 		snapshots := p.State.Session.Snapshots.Load()
 		_, raw, err := p.State.Group.ProposeApplied(ctx, 0, body)

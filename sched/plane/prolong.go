@@ -1,0 +1,31 @@
+package plane
+
+import (
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// Prolong renews a session like Renew, and raises its TTL. It never lowers the TTL, because its holder may rely on the
+// result of a newer op. Result: Count is the TTL, or Gone has the session.
+type Prolong struct {
+	Session uint64
+	TTL     int64
+}
+
+func (o *Prolong) fields(f *wire.Fields) {
+	wire.Uints(f, &o.Session)
+	wire.Ints(f, &o.TTL)
+}
+func (o *Prolong) check() error { return checkTTL("session", o.TTL) }
+func (*Prolong) level() uint32  { return level.Homes }
+
+func (o *Prolong) apply(m *machine) (Result, error) {
+	var s Session
+	if !m.load(key(keySession, o.Session), &s) {
+		return Result{Gone: []uint64{o.Session}}, nil
+	}
+	s.TTL = max(s.TTL, o.TTL)
+	m.save(key(keySession, s.ID), &s)
+	m.arm(Alarm{ID: s.ID, After: s.TTL})
+	return Result{Count: s.TTL}, nil
+}
