@@ -119,6 +119,9 @@ type Options struct {
 	// Refused is called for each inode of a local op that the log refused later. It may be nil.
 	Refused func(ino meta.Ino, err error)
 	Peer    cluster.PeerID // the owner of the journal
+	// Overtaken makes a conflict copy from the refused commits of a file to which another mount has written. Unless
+	// wait is set, it must not block. nil: there are no conflict copies.
+	Overtaken func(ctx context.Context, commits []meta.Commit, wait bool)
 	// InUse reports whether a file is open, or has bytes that are not committed. nil means never.
 	InUse func(meta.Ino) bool
 	// DelegatedMax limits the number of delegated inodes. Near the limit, the least recently used delegations end.

@@ -57,8 +57,8 @@ const (
 type recaller struct{ tries int }
 
 // recall asks the holder once to give up an inode. A nil result does not mean that the delegation has ended, so the
-// caller must check again. The leader ends the delegations of a mount whose lease is over, so a dead holder does not
-// block for long. If ctx has ended, the error is fault.Timeout.
+// caller must check again. The leader ends the delegations of a mount that stays without a lease, so a dead holder
+// does not block for long. If ctx has ended, the error is fault.Timeout.
 func (a *recaller) recall(ctx context.Context, m *Manager, session uint64, ino meta.Ino) error {
 	if ctx.Err() == nil {
 		one, cancel := context.WithTimeout(ctx, recallTry)

@@ -1,6 +1,7 @@
 package delegate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -84,17 +85,21 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 	}
 	left.Records = intoSlots(left.Records)
 	last := newestRecords(left, files)
-	changed, err := m.changedSince(left, sessions, files)
+	changed, marked, err := m.changedSince(left, sessions, files)
 	if err != nil {
 		return err
 	}
-	again := redo{m: m, b: meta.Batch{For: left.Session, Upto: upto}}
+	keep := meta.SetAttr{Mask: meta.KillPriv} // of the attributes of a commit, if its file was changed
+	if marked {
+		keep.Mask |= meta.SetRights // the log checks them, like ops that only set attributes
+	}
+	again := redo{m: m, sessions: sessions, b: meta.Batch{For: left.Session, Upto: upto}}
 	for at, rec := range left.Records {
 		if rec.Kind == KindOp {
 			n, op, err := readOp(rec)
 			ino, only := attrsOf(op)
 			if c, ok := op.(meta.Commit); ok && changed[ino] {
-				c.Attrs.Mask &= meta.KillPriv
+				c.Attrs.Mask &= keep.Mask
 				op = c
 			}
 			switch {
@@ -105,7 +110,7 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 				return again.send(ctx)
 			case err != nil:
 				err = again.leaveOut(ctx, n, err)
-			case only && changed[ino]:
+			case only && changed[ino] && !marked:
 				err = again.leaveOut(ctx, n,
 					fault.New("redo", fault.Conflict, "%s was changed by another mount since", meta.Describe(op)))
 			default:
@@ -126,8 +131,7 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 		switch err := files.Redo(ctx, sessions, rec.Body, changed[ino]); fault.KindOf(err) {
 		case fault.Stale:
 		case fault.Conflict:
-			m.o.Log.Warn("a file closed before a crash was changed by another mount since; its bytes are dropped",
-				"err", err)
+			m.o.Log.Warn("a file closed before a crash was changed by another mount since", "err", err)
 		case fault.Corrupt:
 			m.o.Log.Error("bytes of a file closed before a crash cannot be read", "err", err)
 		default:
@@ -153,18 +157,20 @@ const otherChangeAfter = 100 * time.Millisecond
 
 // changedSince returns the inodes of a journal that another mount has changed since. For a journal from before
 // level.Homes it must also compare the clocks of the machines. Call it before anything is redone.
-func (m *Manager) changedSince(left journal.Leftover, sessions []uint64, files Files) (map[meta.Ino]bool, error) {
+func (m *Manager) changedSince(
+	left journal.Leftover, sessions []uint64, files Files,
+) (changed map[meta.Ino]bool, marked bool, err error) {
 	ended := meta.Time(left.Ended.Add(otherChangeAfter).UnixNano())
 	r, index := m.metadata.Newest()
 	v := meta.NewView(r, index)
 	defer v.Close()
 	all, err := v.Journals()
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	marked := slices.ContainsFunc(all, func(j meta.Journal) bool { return j.Session == left.Session && j.Marked })
+	marked = slices.ContainsFunc(all, func(j meta.Journal) bool { return j.Session == left.Session && j.Marked })
 	marks := m.Level() >= level.Homes
-	changed := map[meta.Ino]bool{}
+	changed = map[meta.Ino]bool{}
 	for _, rec := range left.Records {
 		ino, _ := files.FileOf(rec)
 		if rec.Kind == KindOp {
@@ -177,11 +183,11 @@ func (m *Manager) changedSince(left journal.Leftover, sessions []uint64, files F
 		}
 		st, err := v.Stat(ino)
 		if err != nil && !errors.Is(err, fault.NotExist) {
-			return nil, err
+			return nil, false, err
 		}
 		changed[ino] = err == nil && (marks && st.ChangedByOthers(sessions) || !marked && st.Ctime > ended)
 	}
-	return changed, nil
+	return changed, marked, nil
 }
 
 // attrsOf returns the inode whose attributes op sets, or 0. The second result says that op does nothing else.
@@ -314,11 +320,12 @@ func newestRecords(left journal.Leftover, files Files) map[meta.Ino]int {
 
 // redo is a batch of ops that is being filled and sent.
 type redo struct {
-	m     *Manager
-	b     meta.Batch
-	bytes int
-	ops   int
-	files int
+	m        *Manager
+	sessions []uint64 // of the journal
+	b        meta.Batch
+	bytes    int
+	ops      int
+	files    int
 }
 
 func (a *redo) add(ctx context.Context, n uint64, op meta.Op, bytes int) error {
@@ -351,11 +358,25 @@ func (a *redo) send(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var refused []refusal
 	for _, f := range failures {
+		op := a.b.Ops[f.At]
+		refused = append(refused, refusal{queued{op: op}, f.Err, a.wasAwaited(op)})
 		a.m.o.Log.Warn("a change from before a crash is no longer possible",
-			"op", meta.Describe(a.b.Ops[f.At]), "err", f.Err)
+			"op", meta.Describe(op), "err", f.Err)
 	}
+	a.m.keepRefused(ctx, refused, true)
 	a.ops += len(a.b.Ops) - len(failures)
 	a.b.Ops, a.bytes = nil, 0
 	return nil
+}
+
+// wasAwaited reports whether op creates or writes a file in an old directory. Its caller was still waiting at the
+// crash, so it needs no conflict copy.
+func (a *redo) wasAwaited(op meta.Op) bool {
+	t := meta.Touches(op)
+	v := meta.NewView(a.m.metadata.Newest())
+	defer v.Close()
+	st, err := v.Stat(cmp.Or(t.New.Dir, t.Overwrites))
+	return err == nil && st.AcquiredBy(a.sessions)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -129,11 +130,11 @@ func (m *Manager) send(ctx context.Context) (stopped bool, err error) {
 		failures, err := m.sendBatch(ctx, meta.Batch{For: m.o.Session, Upto: b[len(b)-1].n, Ops: ops})
 		switch {
 		case err == nil:
-			m.finishBatch(b, failures)
+			m.finishBatch(ctx, b, failures)
 			most = meta.BatchMax
 		case permanent(err):
 			if len(b) == 1 { // the log can never accept it
-				m.finishBatch(b, []meta.Failure{{Err: err}})
+				m.finishBatch(ctx, b, []meta.Failure{{Err: err}})
 				continue
 			}
 			m.putBack(b)
@@ -196,8 +197,13 @@ func (m *Manager) nextBatch(most int) (b []queued, stopped bool) {
 // finishBatch removes a batch from the overlay after the log has applied it. It first reports the refused ops, so that
 // a waiting fsync sees the error. An op whose own caller is still waiting is not reported here: that caller gets the
 // error, and may try again.
-func (m *Manager) finishBatch(b []queued, failures []meta.Failure) {
+func (m *Manager) finishBatch(ctx context.Context, b []queued, failures []meta.Failure) {
 	refused := m.refusals(b, failures)
+	m.keepRefused(ctx, refused, false) // a copy may wait for the queue, which only this goroutine sends
+	refused = slices.DeleteFunc(refused, func(r refusal) bool {
+		_, commit := r.op.(meta.Commit)
+		return commit && errors.Is(r.err, fault.Stale) // the file is gone, and with it its bytes
+	})
 	for _, r := range refused {
 		if r.awaited {
 			continue
@@ -232,9 +238,6 @@ func (m *Manager) refusals(b []queued, failures []meta.Failure) (refused []refus
 	}
 	for _, f := range failures {
 		q := b[f.At]
-		if _, commit := q.op.(meta.Commit); commit && errors.Is(f.Err, fault.Stale) {
-			continue // the file is gone, and with it its bytes
-		}
 		refused = append(refused, refusal{q, f.Err, awaited[q.n]})
 	}
 	return refused

@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"context"
 	"log/slog"
 	"sync/atomic"
 
@@ -104,6 +105,7 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		// A cycle: the file system is built on the delegations.
 		InUse:       func(ino meta.Ino) bool { return d.FS.InUse(ino) },
 		Refused:     func(ino meta.Ino, err error) { d.FS.Refused(ino, err) },
+		Overtaken:   func(ctx context.Context, cs []meta.Commit, wait bool) { d.FS.Overtaken(ctx, cs, wait) },
 		FlushClosed: func() { d.FS.FlushClosed() },
 	})
 }

@@ -47,6 +47,9 @@ func (a *apply) acquire(op Acquire) error {
 		if marks {
 			n.replay.holder = a.c.Session
 		}
+		if n.replay.rights != 0 {
+			n.replay.rights = a.c.Session
+		}
 		a.ch.Acquired = append(a.ch.Acquired, Acquired{n.Ino, n.Type == Dir})
 		if err := a.tx.Set(delegationKey(n.DelegatedTo, n.Ino), acquiredMark); err != nil {
 			return err

@@ -26,7 +26,7 @@ func (a *apply) setAttr(op SetAttr) error {
 // attrs sets the attributes in op's mask, except the size, and everything that follows from them.
 func (a *apply) attrs(n *node, op SetAttr) error {
 	if op.Mask&^ofWrites != 0 {
-		if err := a.markSetter(n, op.Mask&ofRights != 0); err != nil {
+		if err := a.markSetter(n, op.Mask&SetRights != 0); err != nil {
 			return err
 		}
 	}

@@ -195,8 +195,8 @@ type lateness struct {
 
 // fence refuses an op that would undo a change that another mount has made since the op was carried out. An op that
 // writes or removes a file is refused if others have written to the file. An op on attributes is refused if others have
-// changed the inode, and a write loses its attributes if they have set rights. A later session compares clocks itself,
-// because the ops that it repeats have other times.
+// changed the inode, but rights yield only to other rights. A write loses its attributes if others have set rights. A
+// later session compares clocks itself, because the ops that it repeats have other times.
 func (l lateness) fence(r reader, op Op) (Op, error) {
 	t := Touches(op)
 	ino, at := t.Overwrites, t.At
@@ -208,7 +208,7 @@ func (l lateness) fence(r reader, op Op) (Op, error) {
 	if err != nil || !ok || slices.Contains(ours, n.DelegatedTo) {
 		return op, err
 	}
-	for _, s := range [...]uint64{n.Writer, n.replay.setter, n.replay.holder} {
+	for _, s := range [...]uint64{n.Writer, n.replay.setter, n.replay.holder, n.replay.rights} {
 		if s == 0 || slices.Contains(ours, s) {
 			continue
 		}
@@ -221,12 +221,19 @@ func (l lateness) fence(r reader, op Op) (Op, error) {
 		}
 	}
 	changed := l.marks && n.ChangedByOthers(ours)
+	written := n.Writer != 0 && !slices.Contains(ours, n.Writer)
+	if t.AttrsOnly && changed && !l.clocks && !n.RightsSetByOthers(ours...) {
+		if rights, has := onlyRights(op, written); has {
+			return rights, nil
+		}
+	}
 	switch {
-	case t.AttrsOnly && changed, at != 0 && l.clocks && l.journal == l.proposer && n.Ctime > at:
+	case t.AttrsOnly && (changed || n.RightsSetByOthers(ours...)),
+		at != 0 && l.clocks && l.journal == l.proposer && n.Ctime > at:
 		return op, fault.New("batch", fault.Conflict, "inode %d was changed by another mount since", ino)
-	case at == 0 && n.Writer != 0 && !slices.Contains(ours, n.Writer):
+	case at == 0 && written:
 		return op, fault.New("batch", fault.Conflict, "inode %d was written by another mount since", ino)
-	case n.rightsSetByOthers(ours...):
+	case n.RightsSetByOthers(ours...):
 		return withoutAttrs(op), nil
 	}
 	return op, nil

@@ -186,7 +186,8 @@ type View interface {
 	Locks(ino Ino) (lock.Table, error)
 	// QuotasOf returns the quotas that limit st, the innermost first.
 	QuotasOf(st Inode) ([]Quota, error)
-	Paths(inos ...Ino) ([]string, error) // see Image.Paths
+	Paths(inos ...Ino) ([]string, error)  // see Image.Paths
+	Names(ino Ino) ([]Entry, bool, error) // see Image.Names
 	Usage() (Usage, error)
 	Close()
 }

@@ -16,15 +16,15 @@ type replayMarks struct {
 	holder  uint64 // session that last acquired the inode, unless another one has changed it since
 	record  uint64 // see Inode.Record
 	partial bool
-	rights  bool // a setter has changed the mode, the owner or an ACL
+	rights  uint64 // like setter, for the mode, the owner and ACLs; a session that acquires the inode adopts them
 }
 
 func (m replayMarks) append(b []byte) []byte {
-	return wire.AppendBool(wire.AppendBool(appendUints(b, m.setter, m.holder, m.record), m.partial), m.rights)
+	return wire.AppendUint(wire.AppendBool(appendUints(b, m.setter, m.holder, m.record), m.partial), m.rights)
 }
 
 func readReplayMarks(d *wire.Reader) replayMarks {
-	return replayMarks{d.Uint(), d.Uint(), d.Uint(), d.Bool(), d.Bool()}
+	return replayMarks{d.Uint(), d.Uint(), d.Uint(), d.Bool(), d.Uint()}
 }
 
 // Record returns the fields Record and Partial of the file's last commit that named a record. Commits of batches that
@@ -38,12 +38,15 @@ func (n *Inode) ChangedByOthers(sessions []uint64) bool {
 	return (other(n.replay.setter) || other(n.Writer)) && (n.replay.holder == 0 || other(n.replay.holder))
 }
 
-// ofRights has the attributes that decide who may use a file.
-const ofRights = SetMode | SetUID | SetGID
+// AcquiredBy reports whether one of these sessions has acquired n, and no other has changed it since.
+func (n *Inode) AcquiredBy(sessions []uint64) bool { return slices.Contains(sessions, n.replay.holder) }
 
-// rightsSetByOthers is ChangedByOthers for the mode, the owner and ACLs.
-func (n *Inode) rightsSetByOthers(sessions ...uint64) bool {
-	return n.replay.rights && !slices.Contains(sessions, n.replay.setter) && n.ChangedByOthers(sessions)
+// SetRights has the attributes that decide who may use a file.
+const SetRights = SetMode | SetUID | SetGID
+
+// RightsSetByOthers is ChangedByOthers for the mode, the owner and ACLs.
+func (n *Inode) RightsSetByOthers(sessions ...uint64) bool {
+	return n.replay.rights != 0 && !slices.Contains(sessions, n.replay.rights)
 }
 
 // Numbered reports whether c says what it means for the journal record of its file.
@@ -92,7 +95,13 @@ func (m *replayMarks) changedBy(session uint64) {
 func (a *apply) markSetter(n *node, rights bool) error {
 	marks, err := a.marksReplay()
 	if creator := n.DelegatedTo == a.c.Session && n.replay.holder == 0; marks && !creator {
-		n.replay.setter, n.replay.rights = a.c.Session, n.replay.rights || rights
+		if rights {
+			n.replay.rights = a.c.Session
+		}
+		// Late rights are older than the changes of the present setter, which must hold against further late ops.
+		if !a.late || !rights || n.replay.setter == 0 || n.replay.holder == a.c.Session {
+			n.replay.setter = a.c.Session
+		}
 		n.replay.changedBy(a.c.Session)
 	}
 	return err
@@ -108,25 +117,60 @@ func (a *apply) markRecord(n *node, op Commit) {
 
 // commitAttrs sets the attributes of a commit. The delayed commit of a closed file may come long after its delegation,
 // as when its machine has slept. It leaves alone the rights that another peer has set since.
+// It never makes the bytes of another peer setuid.
 func (a *apply) commitAttrs(n *node, op Commit) error {
-	if !op.Numbered() || !n.rightsSetByOthers(a.c.Session) {
+	if !op.Numbered() {
 		return a.attrs(n, op.Attrs)
 	}
+	written, err := a.ofOtherPeer(n.Writer)
+	if err != nil {
+		return err
+	}
+	if written {
+		op.Attrs.Mode = WithoutPriv(op.Attrs.Mode)
+	}
+	set, err := a.ofOtherPeer(n.replay.rights)
+	if err != nil {
+		return err
+	}
+	if setter := n.replay.setter; set {
+		op.Attrs.Mask &^= SetRights
+		defer func() { n.replay.setter = setter }() // it must also hold against further ops
+	}
+	return a.attrs(n, op.Attrs)
+}
+
+// ofOtherPeer reports whether a session, which may be 0 for none, is not known to be of the proposer's peer.
+func (a *apply) ofOtherPeer(session uint64) (bool, error) {
+	if session == 0 || session == a.c.Session {
+		return false, nil
+	}
 	var peers [2]cluster.PeerID
-	for i, s := range [...]uint64{a.c.Session, n.replay.setter} {
+	for i, s := range [...]uint64{a.c.Session, session} {
 		b, _, err := a.tx.Get(uptoKey(s))
 		if err != nil {
-			return err
+			return false, err
 		}
 		peers[i] = readJournal(s, b).Peer
 	}
-	if peers[0].IsZero() || peers[0] != peers[1] {
-		op.Attrs.Mask &^= ofRights
+	return peers[0].IsZero() || peers[0] != peers[1], nil
+}
+
+// onlyRights returns the part of an op on attributes that sets the mode, the owner or an ACL, if there is one. written
+// says that the file has bytes of another mount, which must not become setuid.
+func onlyRights(op Op, written bool) (_ Op, has bool) {
+	switch o := op.(type) {
+	case SetAttr:
+		if o.Mask &= SetRights; written {
+			o.Mode = WithoutPriv(o.Mode)
+		}
+		return o, o.Mask != 0
+	case SetXattr:
+		return o, IsACL(o.Name)
+	case RemoveXattr:
+		return o, IsACL(o.Name)
 	}
-	setter := n.replay.setter // it must also hold against further commits
-	err := a.attrs(n, op.Attrs)
-	n.replay.setter = setter
-	return err
+	return op, false
 }
 
 // ofWrites has the attributes that follow from a write or a truncation.

@@ -129,7 +129,7 @@ func (p *replay) Redo(_ context.Context, sessions []uint64, body []byte, changed
 		return nil
 	}
 	if changed {
-		rec = rec.WithoutAttrs()
+		rec = rec.AfterOthers(st, sessions)
 	}
 	*p.index++
 	if _, _, err := meta.Try(p.layer, p.left.Session, *p.index, rec.Commit(st)); err != nil {

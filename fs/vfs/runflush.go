@@ -70,6 +70,12 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 		return writeback.Asked{Happened: happened, Index: index, Err: err}
 	case writeback.Look:
 		return f.look(ctx, t.n.ino, a)
+	case writeback.Divert:
+		if err := f.copyConflict(ctx, conflictOf(a.Changes)); err != nil {
+			return writeback.Stopped{Err: err}
+		}
+		f.lostBytes.Store(true)
+		return writeback.Diverted{}
 	case writeback.Fetch:
 		return f.fetchOldBlocks(ctx, t.n.ino, a.Blocks)
 	case writeback.Sync:

@@ -332,6 +332,7 @@ type FS struct {
 	delegations Delegations // may be nil; see Options.Delegations
 	blocks      Blocks
 	refusals    refusals
+	conflicts   conflicts
 	coh         Coherence
 	o           Options
 

@@ -125,13 +125,10 @@ func (c *change) overtaken(session uint64, st meta.Inode) error {
 		"inode %d: there was no room for some bytes, and another mount has written to the file since", st.Ino)
 }
 
-// outdated returns an error if a delayed flush must be dropped, because it would replace newer bytes of another mount.
-// That happens if this machine sleeps after the close. Appended bytes replace nothing, because they move to the end.
-func (f *File) outdated(fl *Flush, l Looked) error {
-	if f.closed && l.Foreign && len(fl.appends) == 0 && !fl.bytes.empty() && fl.bytes.all()[0].off < l.Inode.Size {
-		return fault.New("vfs flush", fault.Conflict, "inode %d was written by another mount since its close", f.Ino)
-	}
-	return nil
+// outdated reports whether a delayed flush would replace newer bytes of another mount. That happens if this machine
+// sleeps after the close. Appended bytes replace nothing, because they move to the end.
+func (f *File) outdated(fl *Flush, l Looked) bool {
+	return f.closed && l.Foreign && len(fl.appends) == 0 && !fl.bytes.empty() && fl.bytes.all()[0].off < l.Inode.Size
 }
 
 func (c *change) empty() bool {

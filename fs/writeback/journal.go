@@ -196,8 +196,7 @@ func ReadReplay(body []byte) (r Replay, err error) {
 	return r, d.Done()
 }
 
-// WithoutAttrs returns r without its attributes. It is used if another mount has set newer attributes since the record
-// was written.
+// WithoutAttrs returns r without its attributes.
 func (r Replay) WithoutAttrs() Replay {
 	r.change.attrs.Mask = 0
 	return r

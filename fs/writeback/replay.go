@@ -18,3 +18,26 @@ func (r Replay) Commit(st meta.Inode) meta.Commit {
 	r.Each(func(off int64, data []byte) { op.End = max(op.End, off+int64(len(data))) })
 	return op
 }
+
+// ReplayOf returns the changes of one write.
+func ReplayOf(off int64, data []byte, mtime meta.Time) (r Replay) {
+	r.change.bytes.write(off, data)
+	r.change.mtime = mtime
+	return r
+}
+
+// HasBytes reports whether r writes any.
+func (r Replay) HasBytes() bool { return !r.change.bytes.empty() }
+
+// Attrs returns the attributes that r sets.
+func (r Replay) Attrs() meta.SetAttr { return r.change.attrs }
+
+// AfterOthers returns r for a file that another mount has changed since. Of its attributes r keeps only the rights, and
+// only if st proves that the change was of another kind.
+func (r Replay) AfterOthers(st meta.Inode, sessions []uint64) Replay {
+	if !st.ChangedByOthers(sessions) || st.RightsSetByOthers(sessions...) {
+		return r.WithoutAttrs()
+	}
+	r.change.attrs.Mask &= meta.SetRights
+	return r
+}

@@ -1,7 +1,6 @@
 package writeback
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 
@@ -58,6 +57,9 @@ type (
 		Session uint64
 	}
 
+	// Divert: put the changes into a conflict copy, because the file has newer bytes. Answer with Diverted.
+	Divert struct{ Changes Replay }
+
 	// End: the flush has ended.
 	End struct {
 		Err      error
@@ -74,6 +76,7 @@ func (Fetch) action()   {}
 func (Place) action()   {}
 func (Sync) action()    {}
 func (Propose) action() {}
+func (Divert) action()  {}
 func (End) action()     {}
 
 // Answer is how an action ended.
@@ -117,6 +120,9 @@ type (
 		Logged *blockstore.Extent
 	}
 
+	// Diverted answers Divert.
+	Diverted struct{}
+
 	// Synced answers Sync.
 	Synced struct{ Outcome Outcome }
 
@@ -134,6 +140,7 @@ func (Asked) answer()    {}
 func (Looked) answer()   {}
 func (Fetched) answer()  {}
 func (Placed) answer()   {}
+func (Diverted) answer() {}
 func (Synced) answer()   {}
 func (Proposed) answer() {}
 
@@ -161,12 +168,20 @@ func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 	case Asked:
 		err = f.handleOutcome(fl, a)
 	case Looked:
-		if lost := cmp.Or(fl.overtaken(at.Session, a.Inode), f.outdated(fl, a)); lost != nil {
+		if lost := fl.overtaken(at.Session, a.Inode); lost != nil {
 			fl.lost = lost
 			f.ReportError(lost)
 			break
 		}
+		if fl.lost == nil && f.outdated(fl, a) {
+			c := change{bytes: fl.bytes, extend: fl.extend, mtime: fl.mtime, attrs: fl.attrs}
+			return Divert{Replay{Ino: f.Ino, change: c}}
+		}
 		fl.look(at, a)
+	case Diverted:
+		f.ReportError(fault.New("vfs flush", fault.Conflict, "inode %d was written by another mount since", f.Ino))
+		unplaceAll(fl.parts) // an earlier try may have stored the bytes for this file
+		fl.done, fl.endDelegation = true, false
 	case Fetched:
 		err = fl.fetched(a)
 	case Placed:

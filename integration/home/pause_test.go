@@ -4,6 +4,7 @@ package home
 
 import (
 	"bytes"
+	"fmt"
 	"testing"
 	"time"
 
@@ -46,5 +47,45 @@ func TestClosedFileIsWholeAfterPause(t *testing.T) {
 			h.Failf("a machine that is gone has held up a reader for %v", time.Since(began))
 		}
 		writer.Move(0)
+	})
+}
+
+// A machine is cut off for long just after two closes. Another one writes the same files.
+func TestBothVersionsStayAfterAbsence(t *testing.T) {
+	Run(t, func(h *Home) {
+		stays := h.Add(server, nil)
+		goes := h.Add(server, stays)
+		h.Await("the drive is healthy", stays.Healthy)
+		older, newer := bytes.Repeat([]byte("older "), 200), []byte("newer")
+		h.Must(goes.Use(func(d Mount) error {
+			h.Must(d.Mkdir("/d"))
+			h.Must(d.Create("/d/known", func(f File) error {
+				h.Must(d.SyncDir("/d"))
+				return f.WriteAt(older, 0)
+			}))
+			return d.Create("/d/unknown", func(f File) error { return f.WriteAt(older, 0) })
+		}))
+		goes.Move(1)
+		h.Must(stays.Use(func(d Mount) error {
+			h.Must(d.Edit("/d/known", func(f File) error { return f.WriteAt(newer, 0) }))
+			return d.SaveFile("/d/unknown", newer)
+		}))
+		time.Sleep(time.Minute)
+		goes.Move(0)
+		for _, m := range []*Machine{stays, goes} {
+			for name, want := range map[string][]byte{
+				"known": newer, "unknown": newer, "known.conflict-1": older, "unknown.conflict-1": older,
+			} {
+				h.Await(m.Name+" reads "+name, func() error {
+					return m.Use(func(d Mount) error {
+						got, err := d.ReadFile("/d/" + name)
+						if err == nil && !bytes.Equal(got, want) {
+							err = fmt.Errorf("it has %.20q", got)
+						}
+						return err
+					})
+				})
+			}
+		}
 	})
 }

@@ -1,0 +1,134 @@
+package delegate_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// sleeper is a mount that loses its delegations while the log lacks some of its changes.
+type sleeper struct {
+	*rig
+	fstest.Tree
+	files *vfs.FS // without flushes in the background
+	dir   string
+	crash bool // its daemon dies, and the next one replays the journal
+}
+
+func eachSleeper(t *testing.T, name string, test func(*testing.T, sleeper)) {
+	for _, crash := range []bool{false, true} {
+		t.Run(fmt.Sprint(name, ", crash ", crash), func(t *testing.T) {
+			dir := t.TempDir()
+			r := newRig(t, dir)
+			r.begun(t)
+			fs := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j))
+			test(t, sleeper{r, below{fstest.Paths(fs), "own"}, fs, dir, crash})
+		})
+	}
+}
+
+// sleep ends the delegations, lets another mount work, and then sends the changes. It returns the other mount.
+func (s sleeper) sleep(t *testing.T, meanwhile func(other fstest.Tree, log meta.Store)) fstest.Tree {
+	ctx := t.Context()
+	_, err := s.log.Local.Apply(ctx, meta.EndDelegation{Session: s.log.Session()})
+	must(t, err)
+	two, err := s.log.Local.Join(77, 1)
+	must(t, err)
+	fs := vfs.New(two, s.blocks, coherencetest.SingleMount{Store: two}, vfs.Options{Session: 77})
+	other := below{fstest.Paths(fs), "own"}
+	meanwhile(other, two)
+	if s.crash {
+		next := s.successor(s.dir)
+		redo(t, next, next.undone)
+		return other
+	}
+	s.log.hold(false)
+	_ = s.m.WaitLogged(ctx) // it may report the refusals
+	s.files.LoseDelegations()
+	s.files.FlushAll(ctx)
+	s.stop() // waits for the conflict copies
+	return other
+}
+
+// Two machines write one file. Both versions stay, however far the earlier one had come.
+func TestOvertakenFileGetsAConflictCopy(t *testing.T) {
+	for _, unsent := range []string{"bytes", "commit", "name and bytes", "name and commit"} {
+		eachSleeper(t, unsent, func(t *testing.T, s sleeper) {
+			older, named := strings.Repeat("older", 400), !strings.HasPrefix(unsent, "name")
+			write(t, s, "f.conflict-1.txt", "taken")
+			if named {
+				write(t, s, "f.txt", "")
+			}
+			s.files.FlushAll(t.Context())
+			s.log.freeze()
+			if named {
+				overwrite(t, s, "f.txt", older, 0)
+			} else {
+				write(t, s, "f.txt", older)
+			}
+			must(t, s.Chmod("f.txt", 0o600))
+			if strings.HasSuffix(unsent, "commit") {
+				ended, cancel := context.WithCancel(t.Context())
+				cancel()
+				s.files.FlushAll(ended) // does not wait for the log
+				if ino := inoOf(t, s, "f.txt"); s.files.Unflushed(ino) {
+					t.Fatal("the commit is not queued")
+				}
+			}
+			other := s.sleep(t, func(other fstest.Tree, _ meta.Store) { write(t, other, "f.txt", "newer") })
+			for name, want := range map[string]string{
+				"f.txt": "newer", "f.conflict-1.txt": "taken", "f.conflict-2.txt": older,
+			} {
+				if got := text(t, other, name); got != want {
+					t.Errorf("%s has %.20q, want %.20q", name, got, want)
+				}
+			}
+			for name, private := range map[string]bool{"f.txt": named, "f.conflict-2.txt": true} {
+				if st, err := other.Stat(name); err != nil || (st.Perm == 0o600) != private {
+					t.Errorf("%s has mode %o (%v)", name, st.Perm, err)
+				}
+			}
+		})
+	}
+}
+
+// A late chmod yields only to other rights. Bytes of others never become setuid.
+func TestLateChmodOutlastsOtherChanges(t *testing.T) {
+	eachSleeper(t, "chmod", func(t *testing.T, s sleeper) {
+		modes := map[string]uint32{"written": 0o700, "touched": 0o4700, "delayed": 0o4700, "set": 0o400}
+		for _, name := range []string{"written", "touched", "set"} {
+			write(t, s, name, "old")
+		}
+		s.files.FlushAll(t.Context())
+		write(t, s, "delayed", "old")
+		must(t, s.m.WaitLogged(t.Context()))
+		s.log.freeze()
+		for name := range modes {
+			var mount fstest.Tree = below{fstest.Paths(s.fs), "own"} // has no closed files, so it queues ops
+			if name == "delayed" {
+				mount = s
+			}
+			must(t, mount.Chmod(name, 0o640))
+			must(t, mount.Chmod(name, 0o4700))
+		}
+		other := s.sleep(t, func(other fstest.Tree, log meta.Store) {
+			overwrite(t, other, "written", "new", 0)
+			must(t, other.Chmod("set", 0o400))
+			for name := range modes {
+				_, err := log.Apply(t.Context(), meta.SetAttr{Ino: inoOf(t, other, name), Mask: meta.SetMtime, Time: 1})
+				must(t, err)
+			}
+		})
+		for name, want := range modes {
+			if st, err := other.Stat(name); err != nil || st.Perm != want {
+				t.Errorf("%s has mode %o, want %o (%v)", name, st.Perm, want, err)
+			}
+		}
+	})
+}

@@ -1,0 +1,30 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+
+	"dfs/net/fault"
+)
+
+// CreateConflictCopy applies op under the first free name like "letter.conflict-1.txt", and returns that name.
+func CreateConflictCopy(op Create, apply func(Op) (Result, error)) (name string, r Result, err error) {
+	ext := path.Ext(op.Name)
+	if ext == op.Name || len(ext) > NameMax/2 {
+		ext = ""
+	}
+	stem := strings.TrimSuffix(op.Name, ext)
+	op.Delegate = false
+	for n := 1; ; n++ {
+		end := fmt.Sprintf(".conflict-%d%s", n, ext)
+		if room := NameMax - len(end); len(stem) > room {
+			stem = strings.ToValidUTF8(stem[:room], "")
+		}
+		op.Name = stem + end
+		if r, err = apply(op); !errors.Is(err, fault.Exist) {
+			return op.Name, r, err
+		}
+	}
+}
