@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 // one moment to the next.
 func TestSlowIsNoError(t *testing.T) {
 	harness.Together(t)
+	const pauses = "a twentieth of each second"
 	each := func(slow func(*harness.Peer) func()) func(*harness.Cluster) {
 		return func(c *harness.Cluster) {
 			for _, p := range c.Peers() {
@@ -30,7 +32,7 @@ func TestSlowIsNoError(t *testing.T) {
 		slow func(*harness.Cluster)
 	}{
 		{"a twentieth of a core", harness.Options{}, each(func(p *harness.Peer) func() { return p.Throttle(20) })},
-		{"a twentieth of each second", harness.Options{Env: oldKernel},
+		{pauses, harness.Options{Env: oldKernel},
 			each(func(p *harness.Peer) func() { return p.Stutter(20, time.Second) })},
 		{"far and lossy", harness.Options{Net: true, Far: true},
 			func(c *harness.Cluster) { c.Distance(300*time.Millisecond, 0.02) }},
@@ -38,16 +40,31 @@ func TestSlowIsNoError(t *testing.T) {
 			func(c *harness.Cluster) { c.Distance(900*time.Millisecond, 0) }},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			if test.name == "a twentieth of each second" && !harness.Soak() {
-				t.Skip("the first pause can end a lease or a session: make soak runs it")
-			}
 			harness.Together(t)
 			tree := mixedTree(t)
 			test.o.Copies = 2 // so some reads need another peer
 			c := harness.Start(t, 3, test.o)
 			writer := others(c, c.Leader(t, c.Peer(1)))[0]
-			test.slow(c)
+			// The task outlasts several renewals of its session, and must not be started again.
+			runOnce := func() {
+				if out, code := writer.Ctl("run", "--at-most-once", "--", "sleep", "15"); code != 0 {
+					t.Errorf("a task ended with %d: %s", code, out)
+				}
+			}
 			defer logTroubles(t, c)
+			var early sync.WaitGroup
+			defer early.Wait()
+			if test.name == pauses { // the sessions of these two tasks begin before any delay is measured
+				id := begin(writer, "--at-most-once", "--", "sleep", "15")
+				runs(t, writer, id)
+				early.Go(func() {
+					runOnce()
+					if out, code := writer.Ctl("task", "wait", id); code != 0 {
+						t.Errorf("the running task ended with %d: %s", code, out)
+					}
+				})
+			}
+			test.slow(c)
 			began := time.Now()
 			if out, err := exec.Command("cp", "-r", tree, writer.Path("tree")).CombinedOutput(); err != nil {
 				t.Fatalf("cp: %v\n%s", err, out)
@@ -63,10 +80,7 @@ func TestSlowIsNoError(t *testing.T) {
 				}
 				t.Logf("read and changed on another mount after %v", time.Since(began).Round(time.Second))
 			}
-			// The task outlasts several renewals of its session, and must not be started again.
-			if out, code := writer.Ctl("run", "--at-most-once", "--", "sleep", "15"); code != 0 {
-				t.Errorf("a task ended with %d: %s", code, out)
-			}
+			runOnce()
 		})
 	}
 }

@@ -55,7 +55,8 @@ func (p *Peer) Throttle(parts int) (end func()) {
 }
 
 // Stutter lets the peer's processes run for one part in so many of each period, and stops them for the rest. It ends
-// when the returned function is called or the test ends. Peers run at different moments of the period.
+// when the returned function is called or the test ends. Peers run at different moments of the period. The first
+// pause has begun when Stutter returns.
 func (p *Peer) Stutter(parts int, period time.Duration) (end func()) {
 	pids := p.processes()
 	send := func(s syscall.Signal) {
@@ -67,14 +68,14 @@ func (p *Peer) Stutter(parts int, period time.Duration) (end func()) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
+	send(syscall.SIGSTOP)
 	work.Go(func() {
 		runs := period / time.Duration(parts)
 		<-time.After(period * time.Duration(p.n) / time.Duration(len(p.c.peers)))
-		for ctx.Err() == nil {
+		for send(syscall.SIGCONT); ctx.Err() == nil; send(syscall.SIGCONT) {
+			<-time.After(runs)
 			send(syscall.SIGSTOP)
 			<-time.After(period - runs)
-			send(syscall.SIGCONT)
-			<-time.After(runs)
 		}
 	})
 	end = func() {
