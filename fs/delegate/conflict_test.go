@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
@@ -24,11 +25,14 @@ type sleeper struct {
 func eachSleeper(t *testing.T, name string, test func(*testing.T, sleeper)) {
 	for _, crash := range []bool{false, true} {
 		t.Run(fmt.Sprint(name, ", crash ", crash), func(t *testing.T) {
-			dir := t.TempDir()
-			r := newRig(t, dir)
-			r.begun(t)
-			fs := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j))
-			test(t, sleeper{r, below{fstest.Paths(fs), "own"}, fs, dir, crash})
+			synctest.Test(t, func(t *testing.T) {
+				dir := t.TempDir()
+				r := newRig(t, dir)
+				synctest.Wait() // until its goroutines run
+				r.begun(t)
+				fs := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j))
+				test(t, sleeper{r, below{fstest.Paths(fs), "own"}, fs, dir, crash})
+			})
 		})
 	}
 }

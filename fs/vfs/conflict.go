@@ -3,7 +3,7 @@ package vfs
 import (
 	"context"
 	"errors"
-	"sync"
+	"time"
 
 	"dfs/cluster/level"
 	"dfs/fs/meta"
@@ -21,29 +21,12 @@ type conflict struct {
 	attrs     meta.SetAttr
 	// parts return the bytes that the copy still lacks, in order. So only one part is in memory at a time.
 	parts []func(context.Context) (writeback.Replay, error)
-	tries int
 }
 
-const conflictTries = 1000 // several minutes, in which this mount is not cut off
-
-// conflicts is the queue of the conflicts that no flush waits for.
-type conflicts struct {
-	mu      sync.Mutex
-	waiting []*conflict
-}
-
-func (q *conflicts) add(c *conflict) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.waiting = append(q.waiting, c)
-}
-
-func (q *conflicts) take() (all []*conflict) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	all, q.waiting = q.waiting, nil
-	return all
-}
+const (
+	conflictRetry = time.Second
+	conflictTries = 600 // while this mount is not cut off
+)
 
 func conflictOf(r writeback.Replay) *conflict {
 	c := &conflict{ino: r.Ino, attrs: r.Attrs()}
@@ -72,27 +55,45 @@ func (f *FS) Overtaken(ctx context.Context, commits []meta.Commit, wait bool) {
 	}
 	f.lostBytes.Store(true)
 	if wait {
-		f.copyOrQueue(ctx, c)
+		f.copyNowOrLater(ctx, c)
 	} else {
-		f.conflicts.add(c)
+		f.copyLater(c)
 	}
 }
 
-// copyOrQueue makes a conflict copy. After an error Run tries again.
-func (f *FS) copyOrQueue(ctx context.Context, c *conflict) {
-	ctx, cancel := progress.WithPatience(ctx, f.o.Stretch(f.o.FlushTimeout))
-	defer cancel()
-	err := f.copyConflict(ctx, c)
-	if c.tries++; err != nil && c.tries < conflictTries {
-		f.conflicts.add(c)
-	} else if err != nil {
-		f.o.Log.Error("bytes dropped: cannot make a conflict copy", "ino", c.ino, "err", err)
+// copyNowOrLater makes a conflict copy. After an error it continues in the background.
+func (f *FS) copyNowOrLater(ctx context.Context, c *conflict) {
+	if f.copyConflict(ctx, c) != nil && ctx.Err() == nil {
+		f.copyLater(c)
 	}
+}
+
+// copyLater makes a conflict copy in the background, and retries until Run ends.
+func (f *FS) copyLater(c *conflict) {
+	var try func(left int, last error)
+	try = func(left int, last error) {
+		started := left > 0 && f.tasks.start(func() {
+			err := f.o.CutOff()
+			if err == nil {
+				left, err = left-1, f.copyConflict(context.Background(), c)
+			}
+			if err != nil {
+				time.Sleep(conflictRetry)
+				try(left, err)
+			}
+		})
+		if !started {
+			f.o.Log.Error("bytes dropped: cannot make a conflict copy", "ino", c.ino, "err", last)
+		}
+	}
+	try(conflictTries, fault.Closed)
 }
 
 // copyConflict returns when the bytes are changes of the copy, which are journaled and retried like those of any closed
 // file. A file that was removed meanwhile gets no copy.
 func (f *FS) copyConflict(ctx context.Context, c *conflict) error {
+	ctx, cancel := progress.WithPatience(ctx, f.o.Stretch(f.o.FlushTimeout))
+	defer cancel()
 	if c.copy == 0 {
 		if err := f.beginCopy(ctx, c); err != nil || c.copy == 0 {
 			return err

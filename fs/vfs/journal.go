@@ -126,7 +126,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 		return err
 	}
 	if st.Writer != 0 && !slices.Contains(append(sessions, r.Writer, f.session.Load()), st.Writer) {
-		if f.copyOrQueue(ctx, conflictOf(r.Over(st))); ctx.Err() != nil {
+		if f.copyNowOrLater(ctx, conflictOf(r.Over(st))); ctx.Err() != nil {
 			return ctx.Err()
 		}
 		return fault.New("journal", fault.Conflict, "inode %d was written by another mount since", r.Ino)

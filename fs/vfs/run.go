@@ -56,9 +56,6 @@ func (f *FS) flushIdle(now time.Time) {
 	if f.o.CutOff() != nil {
 		return // no commit can succeed, so a flush would only leave orphaned extents
 	}
-	for _, c := range f.conflicts.take() {
-		f.tasks.run(func() { f.copyOrQueue(context.Background(), c) })
-	}
 	for _, n := range f.pinAll() {
 		f.forgetReleased(n)
 		n.mu.Lock()
@@ -107,9 +104,6 @@ func (f *FS) FlushAll(ctx context.Context) {
 		defer cancel()
 		if err := f.delegations.WaitLogged(ctx); err != nil {
 			f.o.Log.Warn("some changes are only in the journal; the next start sends them", "err", err)
-		}
-		for _, c := range f.conflicts.take() {
-			f.copyOrQueue(ctx, c)
 		}
 	}
 }

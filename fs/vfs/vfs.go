@@ -332,7 +332,6 @@ type FS struct {
 	delegations Delegations // may be nil; see Options.Delegations
 	blocks      Blocks
 	refusals    refusals
-	conflicts   conflicts
 	coh         Coherence
 	o           Options
 
