@@ -40,9 +40,9 @@ type File struct {
 	delayed       bool  // the file was closed, and its flush follows in the background
 	closed        bool  // nothing has changed since such a close
 
-	records  []uint64  // numbers of the file's journal records that are not revoked, in order
-	recorded time.Time // the value of the field "last" when the newest record was written
-	journal  []Record  // records that fs/vfs has yet to write to the journal
+	records  []uint64 // numbers of the file's journal records that are not revoked, in order
+	recorded bool     // nothing has changed since the newest record was written
+	journal  []Record // records that fs/vfs has yet to write to the journal
 
 	unsynced unsyncedState
 	synced   uint64 // Inode.DataGen when this mount last synced the whole file
@@ -265,7 +265,7 @@ func (f *File) changed(at EventContext) {
 	if f.first.IsZero() {
 		f.first = at.Now
 	}
-	f.endQueued, f.closed = false, false
+	f.endQueued, f.closed, f.recorded = false, false, false
 }
 
 // MustFlushBefore reports whether the caller must flush the file before it proposes the op s. It must if a later commit

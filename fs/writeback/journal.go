@@ -2,7 +2,6 @@ package writeback
 
 import (
 	"slices"
-	"time"
 
 	"dfs/blockstore"
 	"dfs/fs/extent"
@@ -73,7 +72,7 @@ func (f *File) Dequeue() { f.delayed = false }
 
 // record prepares a journal record of all pending changes. It returns false if they do not fit into one record.
 func (f *File) record(at EventContext) bool {
-	if f.recorded.Equal(f.last) && len(f.records) > 0 {
+	if f.recorded && len(f.records) > 0 {
 		return true // the newest record already has all changes
 	}
 	if !f.Recordable() {
@@ -92,7 +91,7 @@ func (f *File) record(at EventContext) bool {
 	}
 	parts[0] = head
 	f.journal = append(f.journal, Record{Kind: KindChanges, Parts: parts, Number: at.Record})
-	f.records, f.recorded = append(f.records, at.Record), f.last
+	f.records, f.recorded = append(f.records, at.Record), true
 	return true
 }
 
@@ -110,7 +109,7 @@ func (f *File) renewRecord(at EventContext) {
 		return
 	}
 	if f.Pending() {
-		f.recorded = time.Time{}
+		f.recorded = false
 		if !f.record(at) {
 			return
 		}
@@ -154,7 +153,7 @@ func (f *File) Recorded() bool { return len(f.records) > 0 }
 // Unrecorded says that a KindChanges record was not written.
 func (f *File) Unrecorded(number uint64) {
 	f.records = slices.DeleteFunc(f.records, func(n uint64) bool { return n == number })
-	f.recorded = time.Time{}
+	f.recorded = false
 }
 
 // Unjournaled records that the journal is no longer used after a failed write. The file's records in it no longer
@@ -224,7 +223,7 @@ func (f *File) Replay(at EventContext, r Replay) bool {
 	r.change.leading = r.change.attrs // the record does not say whether they were set before the bytes
 	f.add(r.change, 0)
 	f.buffered.mtime = r.change.mtime
-	f.recorded = time.Time{}
+	f.recorded = false
 	return f.record(at)
 }
 
