@@ -14,14 +14,14 @@ import (
 const (
 	betterFirst = 50              // pings of a control link until the first look; twice as many until the next
 	betterLast  = 1200            // no more than these
-	leaveTime   = 5 * time.Second // for the calls on a connection that is to be replaced
-	finishTime  = time.Minute     // the same for a connection that gets no new calls
-	leaveCheck  = 20 * time.Millisecond
+	holdFirst   = 5 * time.Second // until new calls are first held back; twice as long until the next time
+	holdLast    = 5 * time.Minute // no longer than this
 )
 
 var (
 	errBetter   = fault.New("link", fault.Closed, "a better way was found")
 	errReplaced = fault.New("link", fault.Closed, "the link has changed its relay")
+	errLeft     = fault.New("call", fault.Closed, "the connection was replaced before the request was sent")
 )
 
 // improve replaces the connections of a link once there is a better way than that of c, the control connection.
@@ -46,15 +46,28 @@ func (p *pipe) improve(ctx context.Context, c *conn) {
 			next.Reset(time.Duration(pings) * p.net.o.Ping)
 		}
 	}
-	for _, q := range append([]*pipe{p}, p.link.bulks()...) {
-		q.mu.Lock()
-		old := q.conn
-		q.mu.Unlock()
-		if old != nil && old.way >= c.way {
-			old.leave(errBetter, leaveTime)
-		}
+	c.leave(errBetter)
+	// The other side keeps only one control connection, so the old one must end first.
+	for wait := holdFirst; !c.endsWithin(wait); wait = min(2*wait, holdLast) {
+		c.holdCalls(c.stretch(p.net.o.Quiet / 4)) // far less than a lease
+	}
+	for _, q := range p.link.bulks() {
+		q.retire(c.way)
 	}
 	p.peek()
+}
+
+// retire gives up a bulk connection of the given way or a worse one. Its calls finish, and new ones dial again.
+func (p *pipe) retire(way Way) {
+	p.mu.Lock()
+	old := p.conn
+	if old == nil || old.way < way {
+		p.mu.Unlock()
+		return
+	}
+	p.conn = nil
+	p.mu.Unlock()
+	old.leave(errBetter)
 }
 
 // reachable reports whether a connection to the peer can be opened by the worst way given, or a better one.
@@ -76,16 +89,49 @@ func (l *link) bulks() (all []*pipe) {
 	return all
 }
 
-// leave closes the connection when no call waits for an answer, or when no bytes have moved for the limit.
-func (c *conn) leave(why error, limit time.Duration) {
-	tick := time.NewTicker(leaveCheck)
-	defer tick.Stop()
-	for began := c.net.clock(); time.Duration(c.net.clock()-max(began, c.moved.Load())) < limit && c.busy(); {
-		if !clock.Await(c.ctx, tick.C) {
-			return
-		}
+// leave makes the connection close at the first moment without a call. It needs no time limit: each call has its own.
+func (c *conn) leave(why error) {
+	c.mu.Lock()
+	c.leaving = why
+	c.unlockAndLeaveIfIdle()
+}
+
+// unlockAndLeaveIfIdle ends the context before it releases mu, so that no call begins in between.
+func (c *conn) unlockAndLeaveIfIdle() {
+	why := c.leaving
+	if why == nil || c.callers > 0 {
+		c.mu.Unlock()
+		return
 	}
+	c.end(why)
+	c.mu.Unlock()
 	c.close(why)
+}
+
+// left reports whether the connection has ended to make way for another.
+func (c *conn) left() bool {
+	why := context.Cause(c.ctx)
+	return why == errBetter || why == errReplaced
+}
+
+// holdCalls lets new calls wait until the connection ends, at most for the limit. Overlapping calls would otherwise
+// keep it for ever.
+func (c *conn) holdCalls(limit time.Duration) {
+	held := make(chan struct{})
+	c.mu.Lock()
+	c.held = held
+	c.mu.Unlock()
+	c.endsWithin(limit)
+	c.mu.Lock()
+	c.held = nil
+	c.mu.Unlock()
+	close(held)
+}
+
+func (c *conn) endsWithin(limit time.Duration) bool {
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	return !clock.Await(c.ctx, timer.C)
 }
 
 // busy reports whether calls wait for answers.

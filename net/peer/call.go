@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/latency"
@@ -58,20 +59,26 @@ func (l *link) ask(ctx context.Context, req wire.Message, deadline time.Time) (a
 	l.used.Store(true)
 	l.asking.Add(1)
 	defer l.asking.Add(-1)
-	var c *conn
-	if bulk {
-		c = l.open(req)
-	}
-	if c == nil {
-		c, a.err = l.pipe(bulk).get(ctx)
-	}
-	if a.err == nil {
-		a = c.ask(ctx, req, deadline)
+	for again := true; again; again = a.err == errLeft {
+		a = l.askOnce(ctx, req, bulk, deadline)
 	}
 	if bulk {
 		l.control.net.tallies.of(l.control.peer).asked(time.Since(began), a.err)
 	}
 	return a
+}
+
+func (l *link) askOnce(ctx context.Context, req wire.Message, bulk bool, deadline time.Time) answer {
+	if bulk {
+		if c := l.open(req); c != nil {
+			return c.ask(ctx, req, deadline)
+		}
+	}
+	c, err := l.pipe(bulk).get(ctx)
+	if err != nil {
+		return answer{err: err}
+	}
+	return c.ask(ctx, req, deadline)
 }
 
 // Send sends notices on the control connection, at once if no frame waits before them. It drops them when the
@@ -124,23 +131,44 @@ func isBulk(m wire.Message) bool {
 	return ok && len(b.Payload()) > 0
 }
 
+// beginCall registers a call. Unless it fails, endCall must follow.
+func (c *conn) beginCall(ctx context.Context, done chan answer) (id uint64, err error) {
+	c.mu.Lock()
+	if held := c.held; held != nil {
+		c.mu.Unlock()
+		if !clock.Await(ctx, held) {
+			return 0, contextError(ctx)
+		}
+		c.mu.Lock()
+	}
+	defer c.mu.Unlock()
+	switch {
+	case c.leaving != nil && c.left():
+		return 0, errLeft
+	case c.calls == nil:
+		return 0, c.broken(context.Cause(c.ctx))
+	}
+	c.lastID++
+	c.callers++
+	c.calls[c.lastID] = call{ctx, done}
+	return c.lastID, nil
+}
+
+func (c *conn) endCall(id uint64) {
+	c.mu.Lock()
+	delete(c.calls, id)
+	c.callers--
+	c.unlockAndLeaveIfIdle()
+}
+
 // ask sends a request on this connection and waits for the answer.
 func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) answer {
 	done := make(chan answer, 1)
-	c.mu.Lock()
-	if c.calls == nil {
-		c.mu.Unlock()
-		return answer{err: c.broken(context.Cause(c.ctx))}
+	id, err := c.beginCall(ctx, done)
+	if err != nil {
+		return answer{err: err}
 	}
-	c.lastID++
-	id := c.lastID
-	c.calls[id] = call{ctx, done}
-	c.mu.Unlock()
-	forget := func() {
-		c.mu.Lock()
-		delete(c.calls, id)
-		c.mu.Unlock()
-	}
+	defer c.endCall(id)
 
 	o, err := c.net.encode(wire.Header{Type: wire.Request, Kind: req.Kind(), ID: id, Wait: waitUntil(deadline)}, req)
 	if err == nil {
@@ -149,7 +177,6 @@ func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) an
 		err = c.send(ctx, o)
 	}
 	if err != nil {
-		forget()
 		return answer{err: err}
 	}
 	select {
@@ -160,7 +187,6 @@ func (c *conn) ask(ctx context.Context, req wire.Message, deadline time.Time) an
 		return a
 	case <-ctx.Done():
 	}
-	forget()
 	if cancel, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindCancel, ID: id}, nil); err == nil {
 		c.offer(cancel)
 	}

@@ -72,6 +72,9 @@ type conn struct {
 	lastID  uint64
 	calls   map[uint64]call               // dialled: calls that wait for answers; nil when closed
 	serving map[uint64]context.CancelFunc // accepted: requests being handled
+	callers int                           // dialled: calls that have not returned
+	leaving error                         // see leave
+	held    chan struct{}                 // see holdCalls; nil if calls may begin
 }
 
 // call is a request that waits for its answer.

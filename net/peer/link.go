@@ -176,7 +176,7 @@ func (l *link) open(req wire.Message) *conn {
 }
 
 // get returns a live connection. If necessary it waits for a dial, but only for a short time if the previous dial
-// failed or the old connection still lives. During a back-off it fails at once.
+// failed or the old connection still lives. During a back-off it fails at once. After errLeft, ask again.
 func (p *pipe) get(ctx context.Context) (*conn, error) {
 	if p.lead != nil {
 		if _, err := p.lead.get(ctx); err != nil {
@@ -206,6 +206,8 @@ func (p *pipe) get(ctx context.Context) (*conn, error) {
 		return p.conn, nil
 	case p.failed != nil:
 		return nil, unreachable(p.peer, p.failed)
+	case p.conn == nil || p.conn.left():
+		return nil, errLeft
 	}
 	return nil, unreachable(p.peer, context.Cause(p.conn.ctx))
 }
@@ -300,7 +302,7 @@ func (p *pipe) connect(ctx context.Context, done chan struct{}) {
 	p.mu.Unlock()
 	close(done)
 	if live && err == nil {
-		p.net.own(func() { old.leave(errReplaced, finishTime) })
+		old.leave(errReplaced)
 	}
 	if p.lead == nil && err == nil && c.way > Direct {
 		p.net.own(func() { p.improve(ctx, c) })

@@ -120,7 +120,7 @@ func TestBulkConnectionsFollowTheirControlConnection(t *testing.T) {
 
 		r.changeRelay()
 		r.settled()
-		time.Sleep(5 * leaveCheck) // time for the old connection to close too early; no later step depends on it
+		time.Sleep(time.Second) // time for the old connection to close too early; no later step depends on it
 		close(release)
 		if err := <-answer; err != nil {
 			t.Errorf("the call on the old connection: %v", err)

@@ -164,27 +164,6 @@ func TestBulkConnectionsOfARelayedLinkAreRelayed(t *testing.T) {
 	})
 }
 
-// A link gets better as soon as there is a better way, without an error for anybody.
-func TestLinksGetBetter(t *testing.T) {
-	var all []*Net
-	var opened atomic.Int32
-	all = newGroup(t, 3, closedOff(&all, func(from, to int) bool {
-		return to == 0 || from == 2 && to == 1 && opened.Load() > 0 || opened.Load() > 1
-	}))
-	all[2].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	run(t, all...)
-	awaitLink(t, all[1], all[2])
-	for i, want := range []Way{Relayed, Inbound, Direct} {
-		opened.Store(int32(i))
-		eventually(t, want.String(), func() bool {
-			if err := all[1].Call(t.Context(), all[2].self, kindAsk, nil); err != nil {
-				t.Fatal(err)
-			}
-			return all[1].wayTo(all[2]) == want
-		})
-	}
-}
-
 // When a relay dies, another one takes its place.
 func TestAnotherRelayTakesOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

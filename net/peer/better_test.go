@@ -1,0 +1,86 @@
+package peer
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/net/cluster"
+	"dfs/net/wire"
+)
+
+// A link gets better when there is a better way, without an error for anybody.
+func TestLinksGetBetter(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		req     wire.Message
+		callers int
+		takes   time.Duration
+	}{
+		{"steady calls", kindAsk, 1, 3 * time.Millisecond},
+		{"overlapping calls", kindAsk, 3, 9 * time.Millisecond},
+		{"long calls", kindAsk, 1, 12 * time.Second},
+		{"long overlapping transfers", &blockRequest{}, 3 * bulkConns, 12 * time.Second},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { improveDuringCalls(t, c.req, c.callers, c.takes) })
+		})
+	}
+}
+
+func improveDuringCalls(t *testing.T, req wire.Message, callers int, takes time.Duration) {
+	var all []*Net
+	var opened, served, answered atomic.Int32
+	all = newGroupInMemory(t, 3, closedOff(&all, func(from, to int) bool {
+		return to == 0 || from == 2 && to == 1 && opened.Load() > 0 || opened.Load() > 1
+	}))
+	from, to := all[1], all[2]
+	to.Serve(req.Kind(), req.Kind(), func(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+		served.Add(1)
+		time.Sleep(takes)
+		return nil, nil
+	})
+	run(t, all...)
+	awaitLink(t, from, to)
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+	defer cancel()
+	var over atomic.Bool
+	var calling sync.WaitGroup
+	stop := func() { over.Store(true); calling.Wait() }
+	defer stop()
+	for range callers {
+		calling.Go(func() {
+			for ; !over.Load(); answered.Add(1) {
+				if err := from.Call(ctx, to.self, req, nil); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+		time.Sleep(time.Millisecond)
+	}
+	for i, want := range []Way{Relayed, Inbound, Direct} {
+		opened.Store(int32(i))
+		eventually(t, want.String(), func() bool { return from.wayTo(to) == want })
+		eventually(t, "the worse connections end", func() bool { return from.worstWayTo(to) == want })
+	}
+	if stop(); served.Load() != answered.Load() {
+		t.Errorf("%d requests were served, and %d answered", served.Load(), answered.Load())
+	}
+}
+
+// worstWayTo returns the worst way among the connections on which n calls a peer.
+func (n *Net) worstWayTo(to *Net) (worst Way) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for c := range n.conns {
+		if c.dialled && c.peer == to.self {
+			worst = max(worst, c.way)
+		}
+	}
+	return worst
+}
