@@ -20,18 +20,35 @@ mount --bind "$1/fuse" /dev/fuse
 cd "$1"
 exec setpriv --reuid 65534 --regid 65534 --clear-groups env HOME="$1" sh -c '
 set -e
-"$1/dfsd" up --data data --mount "$PWD/mnt" --listen 127.0.0.1:0 --http off --plane off >log 2>&1 &
-up=$!
-until "$1/dfsctl" wait ready --timeout 30s --data data 2>/dev/null; do kill -0 $up; done
+start() {
+  "$1/dfsd" up --data data --mount "$PWD/mnt" --listen 127.0.0.1:0 --http off --plane off >>log 2>&1 7<&- &
+  up=$!
+  until "$1/dfsctl" wait ready --timeout 30s --data data 2>/dev/null; do kill -0 $up; done
+}
+mkdir mnt
+exec 7<mnt # leads below the mount, as the path does for a moment of a restart
+start "$1"
 echo kept > mnt/file
 mkdir mnt/dir
 mv mnt/file mnt/dir/moved
 stat -c "owner %u:%g" mnt/dir/moved
 cat mnt/dir/moved
 first=$(cat data/serve.lock)
+echo saved > /proc/self/fd/7/early
 kill -KILL "$first"
 while [ "$(cat data/serve.lock)" = "$first" ]; do kill -0 $up; done
 until cat mnt/dir/moved 2>/dev/null; do kill -0 $up; done
+"$1/dfsctl" events --data data | grep "files hidden.*early.*mv $PWD/mnt $PWD/mnt.saved" >>log
+: > /proc/self/fd/7/late
+until "$1/dfsctl" status --data data >status || ! grep -q "is unavailable" status; do kill -0 $up; done
+cat status >>log
+grep -q "is degraded.*early.*late.*mv $PWD/mnt $PWD/mnt.saved" status
+"$1/dfsd" stop --data data >>log 2>&1
+wait $up
+mv mnt mnt.saved
+start "$1" >>log
+"$1/dfsctl" wait healthy --data data >>log 2>&1
+cat mnt.saved/early
 kill -TERM $up
 wait $up
 echo "ended $?"
@@ -40,7 +57,7 @@ grep -c " $PWD/mnt " /proc/mounts || true
 `
 
 // A user without privileges mounts through fusermount3 and owns the new files. After a crash the mount returns, and a
-// stop unmounts it.
+// stop unmounts it. Status and an event name the files that programs wrote below the mount, and their advice works.
 func TestMountWithoutPrivileges(t *testing.T) {
 	harness.Together(t)
 	harness.NeedFUSE(t)
@@ -63,7 +80,7 @@ func TestMountWithoutPrivileges(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "unshare", "--mount", "--propagation", "private", "sh", "-c", asUser, "sh",
 		home, programs).CombinedOutput()
@@ -72,7 +89,7 @@ func TestMountWithoutPrivileges(t *testing.T) {
 		t.Fatalf("%v\n%s\n%s", err, out, log)
 	}
 	if got, want := strings.TrimSpace(string(out)),
-		"owner 65534:65534\nkept\nkept\nended 0\n0"; !strings.HasSuffix(got, want) {
+		"owner 65534:65534\nkept\nkept\nsaved\nended 0\n0"; !strings.HasSuffix(got, want) {
 		t.Fatalf("got %q, want it to end in %q", got, want)
 	}
 }

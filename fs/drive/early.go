@@ -151,6 +151,9 @@ func (d *Mount) Serve(ctx context.Context) error {
 	if err := d.beginJournal(ctx); err != nil {
 		return err
 	}
+	if problem := d.HiddenFiles(); problem != "" {
+		d.Events.Add("files hidden", problem)
+	}
 	d.Early.phase.Store(serving)
 	d.Driver.Serve()
 	return nil

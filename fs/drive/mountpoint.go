@@ -26,3 +26,21 @@ func CanMount(c Config) error {
 	}
 	return mount.Check(c.Mount)
 }
+
+// coverer is a mount that may hide local files.
+type coverer interface {
+	HiddenFiles() string
+}
+
+var _ coverer = (*fuse.Server)(nil)
+
+// HiddenFiles names the files that programs wrote below the mount, and the way to get them, or returns "".
+func (d *Mount) HiddenFiles() string {
+	d.mu.Lock()
+	c, ok := d.server.(coverer)
+	d.mu.Unlock()
+	if !ok {
+		return ""
+	}
+	return c.HiddenFiles()
+}

@@ -51,6 +51,15 @@ const namedMax = 3
 // full returns the error for a mount point that contains files. Programs may have written them while no drive was
 // mounted, so the next step saves them.
 func full(point string, names []string) error {
+	err := fault.New("mount point", fault.NotEmpty, "%s has files in it, which the drive would hide: %s",
+		point, quoteNames(names))
+	return fault.Advise(err,
+		"mv %s %s, start again, and copy them from there into the drive; or choose another --mount",
+		word(point), word(freeName(point)))
+}
+
+// quoteNames lists up to namedMax names.
+func quoteNames(names []string) string {
 	more := ""
 	if len(names) > namedMax {
 		names, more = names[:namedMax], " and more"
@@ -60,11 +69,7 @@ func full(point string, names []string) error {
 		quoted[i] = strconv.Quote(name)
 	}
 	slices.Sort(quoted)
-	err := fault.New("mount point", fault.NotEmpty, "%s has files in it, which the drive would hide: %s%s",
-		point, strings.Join(quoted, ", "), more)
-	return fault.Advise(err,
-		"mv %s %s, start again, and copy them from there into the drive; or choose another --mount",
-		word(point), word(freeName(point)))
+	return strings.Join(quoted, ", ") + more
 }
 
 // freeName returns a path beside point that does not exist.

@@ -44,8 +44,8 @@ func Dead(point, subtype string) (bool, error) {
 // dead one, which stays until both are unmounted.
 //
 // Users other than root need fusermount3, which cannot handle a dead mount. So the dead mount is removed first, and for
-// some milliseconds programs see the directory. landed lists some of the files that they wrote into it meanwhile.
-func Replace(point string, o Options) (fd int, landed []string, err error) {
+// some milliseconds programs see the directory. Replace then returns it, and the caller closes it.
+func Replace(point string, o Options) (fd int, below *Covered, err error) {
 	if os.Geteuid() == 0 {
 		fd, err = replaceRoot(point, o)
 		return fd, nil, err
@@ -57,12 +57,11 @@ func Replace(point string, o Options) (fd int, landed []string, err error) {
 	if err != nil {
 		return -1, nil, fault.Because("mount "+point, kindOf(err), err)
 	}
-	defer beneath.Close()
 	if fd, err = attachHelper(point, o); err != nil {
+		beneath.Close()
 		return -1, nil, err
 	}
-	landed, _ = beneath.Readdirnames(namedMax)
-	return fd, landed, nil
+	return fd, &Covered{dir: beneath}, nil
 }
 
 func replaceRoot(point string, o Options) (fd int, err error) {

@@ -161,6 +161,9 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 	if s.Cluster.Health == admin.Unavailable {
 		return s, nil
 	}
+	if problem := o.Mounted.HiddenFiles(); problem != "" {
+		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, strings.TrimPrefix(s.Cluster.Reason+"; "+problem, "; ")
+	}
 	return s, o.forecast(&s, v, hints)
 }
 

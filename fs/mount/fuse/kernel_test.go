@@ -369,9 +369,11 @@ func TestDeadMount(t *testing.T) {
 			saw = os.Mkdir(filepath.Join(point, "beneath"), 0o755) == nil
 		}
 	})
-	var landed []string
+	var landed string
 	replace := func(point string, o mount.Options) (fd int, err error) {
-		fd, landed, err = mount.Replace(point, o)
+		fd, below, err := mount.Replace(point, o)
+		defer below.Close()
+		landed = below.Problem()
 		return fd, err
 	}
 	for range 100 {

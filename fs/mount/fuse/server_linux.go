@@ -36,8 +36,9 @@ type Server struct {
 	fuse      *fuse.Server // answers INIT and sends notifies
 	loop      *loop        // answers all other requests
 	canExpire bool
-	guard     *guard.Guard // nil if there is none
-	refuser   *refuser     // until Run; nil if requests wait without a limit
+	guard     *guard.Guard   // nil if there is none
+	refuser   *refuser       // until Run; nil if requests wait without a limit
+	below     *mount.Covered // nil unless the mount point was uncovered during a restart
 
 	disconnected atomic.Bool // by Disconnect: Run must not unmount
 
@@ -65,13 +66,13 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 		}
 	}
 	root := os.Geteuid() == 0
-	fd, err := attach(point, dead, mount.Options{
+	fd, below, err := attach(point, dead, mount.Options{
 		Source: o.Source, Subtype: Subtype, AllowOther: o.AllowOther || root, MaxRead: requestBytes,
 	}, o.Log)
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{point: point, o: o, raw: newRaw(fs)}
+	s := &Server{point: point, o: o, raw: newRaw(fs), below: below}
 	s.raw.forgetName = s.InvalEntry
 	s.raw.forgetPages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
 	if s.dup, err = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0); err == nil {
@@ -79,6 +80,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 	}
 	if err != nil {
 		unix.Close(s.dup)
+		below.Close()
 		_ = mount.Detach(point, true)
 		return nil, fault.Because("mount "+point, fault.Other, err)
 	}
@@ -122,19 +124,21 @@ func (s *Server) connect(device int) (err error) {
 }
 
 // attach mounts a device at point. It replaces a dead mount if there is one.
-func attach(point string, dead bool, o mount.Options, log *slog.Logger) (fd int, err error) {
+func attach(point string, dead bool, o mount.Options, log *slog.Logger) (fd int, below *mount.Covered, err error) {
 	if !dead {
-		return mount.Attach(point, o)
+		fd, err = mount.Attach(point, o)
+		return fd, nil, err
 	}
 	log.Info("replacing the mount of a dead daemon", "point", point)
-	fd, landed, err := mount.Replace(point, o)
-	if len(landed) > 0 {
-		log.Error("programs wrote files into the directory beneath the mount while it was replaced; "+
-			"to save them stop this peer, move them away, "+
-			"start it and copy them into the drive", "point", point, "files", landed)
+	fd, below, err = mount.Replace(point, o)
+	if problem := below.Problem(); problem != "" {
+		log.Error(problem)
 	}
-	return fd, err
+	return fd, below, err
 }
+
+// HiddenFiles is mount.Covered.Problem for the directory below this mount.
+func (s *Server) HiddenFiles() string { return s.below.Problem() }
 
 // beginGuard starts the mount's guard. Without a guard, the kernel caches names and attributes only for the length of a
 // lease.
@@ -231,6 +235,7 @@ func (s *Server) Run(ctx context.Context) error {
 	defer s.mu.Unlock()
 	unix.Close(s.dup)
 	s.dup = -1
+	s.below.Close()
 	return err
 }
 

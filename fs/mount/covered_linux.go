@@ -1,0 +1,42 @@
+package mount
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"sync"
+)
+
+// Covered is the local directory below a mount, which programs could reach for a moment. It stays open, because they
+// may go on writing there. A nil Covered is empty. It is safe for concurrent use.
+type Covered struct {
+	mu  sync.Mutex
+	dir *os.File
+}
+
+// Problem names the files in the directory and the way to get them. It returns "" if there are none.
+func (c *Covered) Problem() string {
+	if c == nil {
+		return ""
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, err := c.dir.Seek(0, io.SeekStart); err != nil {
+		return "" // it was closed with the mount
+	}
+	names, _ := c.dir.Readdirnames(namedMax + 1)
+	if len(names) == 0 {
+		return ""
+	}
+	point := c.dir.Name()
+	return fmt.Sprintf("during a restart, programs wrote to the local disk below the mount, not to the drive: %s; "+
+		"to get the files: dfsd stop, mv %s %s, start again, and copy them from there into the drive",
+		quoteNames(names), word(point), word(freeName(point)))
+}
+
+// Close releases the directory.
+func (c *Covered) Close() {
+	if c != nil {
+		c.dir.Close()
+	}
+}
