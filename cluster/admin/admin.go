@@ -161,7 +161,8 @@ type PeerStatus struct {
 	Link  string `json:"link"`
 	Relay string `json:"relay,omitempty"` // the peer that relays
 
-	DiskTrouble string `json:"disk_trouble,omitempty"` // for people: a disk that it goes on without
+	DiskTrouble   string `json:"disk_trouble,omitempty"`   // for people: a disk that it goes on without
+	RepairProblem string `json:"repair_problem,omitempty"` // for people: it is away, and why copies will stay missing
 
 	AwaySince        *time.Time `json:"away_since,omitempty"`
 	RepairAt         *time.Time `json:"repair_at,omitempty"`   // when its data is copied to others, if it stays away

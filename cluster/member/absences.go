@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -36,6 +37,9 @@ type Absences struct {
 	Started *atomic.Bool // set when this peer serves
 	Leading *atomic.Bool
 	Events  *events.List
+
+	// RepairProblem says why the copies of an absent member cannot all be replaced, or returns "".
+	RepairProblem func(cluster.PeerID) string
 
 	Ending sync.WaitGroup // waits for leave
 	asleep atomic.Int64   // by clock.Boot: until then this peer does not note that it is back
@@ -116,9 +120,9 @@ func (a *Absences) propose(ctx context.Context, facts []state.Fact) {
 			if who == nil || who.Optional() {
 				continue
 			}
-			a.Log.Warn("a member has been away for long: its copies are made elsewhere", "peer", m.ID.Short(),
-				"name", who.Name)
-			a.Events.Add("peer away", who.Name+" has been away for long: its copies are made elsewhere")
+			outlook := cmp.Or(a.RepairProblem(m.ID), "its copies are made elsewhere")
+			a.Log.Warn("a member has been away for long: "+outlook, "peer", m.ID.Short(), "name", who.Name)
+			a.Events.Add("peer away", who.Name+" has been away for long: "+outlook)
 		}
 	}
 }
@@ -185,6 +189,10 @@ func (a *Absences) Describe(peers []admin.PeerStatus) {
 			continue
 		}
 		k := known[id]
+		if m, _ := a.Roster.Member(id); m.Awaited() && id != a.Self && (k.Since != 0 || m.State == cluster.Dead) {
+			peers[i].RepairProblem = a.RepairProblem(id)
+			peers[i].RepairDone = peers[i].RepairDone && peers[i].RepairProblem == ""
+		}
 		if k.Since != 0 && !peers[i].NoStore && id != a.Self { // no repair waits for a peer that stores nothing
 			since, due := time.Unix(0, k.Since).UTC(), a.Grace.Due(k).UTC()
 			if m, _ := a.Roster.Member(id); m.State == cluster.Dead && due.After(time.Now()) {

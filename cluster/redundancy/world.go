@@ -255,7 +255,7 @@ func (w *world) apply(f state.Fact) {
 	case state.SetMember:
 		if p := w.peer(f.ID); p != nil && p.State != f.State {
 			p.State = f.State
-			w.note("p%d has been away for long: its copies are made elsewhere", numberOf(f.ID))
+			w.note("p%d has been away for long: its copies no longer count", numberOf(f.ID))
 			w.changed()
 		}
 	}

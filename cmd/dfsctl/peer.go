@@ -146,7 +146,7 @@ but gets new data only if that data would be less safe without it.`,
 			}
 			fmt.Fprintf(w, "%s may be away until %s\n", m.Peer, m.Until.Local().Format("2006-01-02 15:04"))
 			if m.Late {
-				fmt.Fprintln(w, "its grace time was already over, so its copies are still made elsewhere")
+				fmt.Fprintln(w, "its grace time was already over, so repair does not wait for it")
 			}
 		})
 	}

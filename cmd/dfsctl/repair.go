@@ -30,7 +30,14 @@ func (x *ctl) repair() *cobra.Command {
 		}{admin.Schema, st.Repair, scrub.Peers}
 		return x.answer(c, doc, func(w io.Writer) {
 			r := st.Repair
-			if r.ExtentsBelowTarget == 0 && r.BadReplicas == 0 {
+			complete := r.ExtentsBelowTarget == 0 && r.BadReplicas == 0
+			for _, p := range st.Peers {
+				if p.RepairProblem != "" {
+					fmt.Fprintf(w, "%s is away; %s\n", p.Name, p.RepairProblem)
+					complete = false
+				}
+			}
+			if complete {
 				fmt.Fprintln(w, "nothing to repair")
 			}
 			if r.ExtentsBelowTarget > 0 {

@@ -191,10 +191,12 @@ func linkText(p admin.PeerStatus) string {
 	return dash(p.Link)
 }
 
-// absenceText tells when the copies of a member that is away are made elsewhere.
+// absenceText tells whether and when the copies of a member that is away are made elsewhere.
 func absenceText(w io.Writer, p admin.PeerStatus, now time.Time) {
 	in := func(t *time.Time) time.Duration { return t.Sub(now).Abs().Round(time.Second) }
 	switch {
+	case p.AwaySince != nil && p.RepairProblem != "":
+		fmt.Fprintf(w, "%s has been away for %s; %s\n", p.Name, in(p.AwaySince), p.RepairProblem)
 	case p.AwaySince != nil && p.RepairDone:
 		fmt.Fprintf(w, "%s has been away for %s; nothing is left to copy\n", p.Name, in(p.AwaySince))
 	case p.AwaySince != nil && p.RepairAt.After(now):

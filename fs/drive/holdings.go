@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"dfs/blockstore"
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/fs/meta"
@@ -90,4 +91,35 @@ func filesWithoutReplica(v *meta.Image, there []cluster.PeerID, limit int) (path
 		}
 	}
 	return paths, err
+}
+
+var obstacles = map[meta.Obstacle]string{
+	meta.NoRoom:     "the other peers lack the room to replace its copies",
+	meta.FewMembers: "too few peers are left to replace its copies",
+	meta.NoSource:   "some of its data cannot be read or copied without it",
+}
+
+// RepairProblem says why the present members cannot replace all copies of an absent one, or returns "".
+func (h *Holdings) RepairProblem(id cluster.PeerID) string {
+	var stay, full []cluster.PeerID
+	for _, p := range h.Roster.View().Peers {
+		if p.ID == id || !p.Counts() || p.Seen == cluster.Dead {
+			continue
+		}
+		if stay = append(stay, p.ID); Full(p) {
+			full = append(full, p.ID)
+		}
+	}
+	v := h.Store.Image(0)
+	defer v.Close()
+	worst, err := v.ObstacleWithout(id, stay, full)
+	if err != nil {
+		return "cannot tell whether its copies can be replaced: " + err.Error()
+	}
+	return obstacles[worst]
+}
+
+// Full reports whether a peer lacks the room for a whole extent.
+func Full(p cluster.Peer) bool {
+	return p.Capacity > 0 && p.Capacity-p.Reserve-p.Stored < blockstore.MaxBlocks*blockstore.Size
 }

@@ -195,3 +195,40 @@ func TestATenthStaysFree(t *testing.T) {
 		t.Fatalf("30 blocks of 34: raised %d, left %d", raised, left)
 	}
 }
+
+func TestObstaclesToReplacingAMember(t *testing.T) {
+	for _, c := range []struct {
+		layout placement.Layout
+		peers  int
+		full   bool
+		want   meta.Obstacle
+	}{
+		{two, 3, false, meta.NoObstacle},
+		{two, 3, true, meta.NoRoom},
+		{placement.Layout{}, 2, false, meta.FewMembers},
+		{placement.Layout{Copies: 3}, 3, false, meta.FewMembers},
+		{placement.Layout{Copies: 1}, 3, false, meta.NoSource},
+		{placement.Layout{Data: 2, Parity: 1}, 3, false, meta.NoObstacle},
+		{placement.Layout{Data: 2, Parity: 1}, 4, true, meta.NoRoom},
+	} {
+		r := newRig(t, c.peers)
+		ino := r.file("f", c.layout)
+		r.mustWrite(ino, 0, blocks(2048, 2))
+		if c.layout.Striped() {
+			r.convert(ino)
+		}
+		r.quiet()
+		lost := r.extents(ino)[0].Location.Peers[0]
+		r.declare(lost, cluster.Dead)
+		stay := slices.DeleteFunc(slices.Clone(r.ids), func(id cluster.PeerID) bool { return id == lost })
+		var full []cluster.PeerID
+		if c.full {
+			full = stay
+		}
+		v := r.image()
+		if got, err := v.ObstacleWithout(lost, stay, full); got != c.want || err != nil {
+			t.Errorf("%+v: %v, %v", c, got, err)
+		}
+		v.Close()
+	}
+}

@@ -63,7 +63,9 @@ func (j *Jobs) reportEnd(context.Context) (job.Result, error) {
 	j.mu.Lock()
 	n := j.episode.look(members, func() bool { return !j.Copying() && j.c.Safety().Repairable.Extents == 0 })
 	j.mu.Unlock()
-	if n > 0 {
+	if n > 0 && j.c.Safety().Below.Extents > 0 {
+		j.reportStuck()
+	} else if n > 0 {
 		j.k.o.Log.Info("the repair is done", "extents", n)
 		j.c.Event("repair done", fmt.Sprintf("%d extents were copied: all have their copies again", n))
 	}

@@ -3,6 +3,7 @@ package repair
 import (
 	"testing"
 
+	"dfs/fs/meta"
 	"dfs/net/cluster"
 )
 
@@ -45,5 +46,18 @@ func TestAStuckRepairIsReportedOnce(t *testing.T) {
 		if got := r.walked(raised); got != (i == 5) {
 			t.Errorf("walk %d: %v", i, got)
 		}
+	}
+}
+
+func TestARepairThatLeavesCopiesMissingIsNotDone(t *testing.T) {
+	var kinds []string
+	j := NewJobs(New(Options{}), Cluster{
+		Roster: func() cluster.View { return cluster.View{} },
+		Safety: func() meta.Safety { return meta.Safety{Below: meta.Amount{Extents: 1, Blocks: 1}} },
+		Event:  func(kind, _ string, _ ...any) { kinds = append(kinds, kind) },
+	})
+	j.episode = episode{running: true, copied: 3}
+	if _, err := j.reportEnd(t.Context()); err != nil || len(kinds) != 1 || kinds[0] != "repair stuck" {
+		t.Errorf("%q, %v", kinds, err)
 	}
 }

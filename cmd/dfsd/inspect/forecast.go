@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/blockstore"
 	"dfs/cluster/roster"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
@@ -89,7 +88,7 @@ func forgetEmptySurveys(s *drive.Store, hints map[cluster.PeerID]roster.Hints) m
 func fullPeers(v cluster.View) string {
 	var names []string
 	for _, p := range v.Peers {
-		if p.Counts() && p.Capacity > 0 && p.Capacity-p.Reserve-p.Stored < blockstore.MaxBlocks*blockstore.Size {
+		if p.Counts() && drive.Full(p) {
 			names = append(names, p.Name)
 		}
 	}

@@ -24,18 +24,19 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	n.introductions = &member.Introductions{Self: self, Net: n.net, State: facts, Roster: n.roster}
 	n.sharer = &events.Sharer{Self: self, Log: n.log, State: facts, Levels: facts.Machine, Roster: n.roster,
 		Events: n.events}
+	holdings := &drive.Holdings{Store: n.store, Roster: n.roster}
 	n.absences = &member.Absences{
 		Self: self, Log: n.log, State: facts, Roster: n.roster, Levels: facts.Machine, Group: facts.Group,
 		Grace: absence.Grace{
 			Vanished: cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished),
 			Planned:  cmp.Or(n.cfg.Grace.Planned, absence.Default.Planned),
 		},
-		Started: &n.started, Leading: &n.leading, Events: n.events,
+		Started: &n.started, Leading: &n.leading, Events: n.events, RepairProblem: holdings.RepairProblem,
 	}
 	n.Auditor = inspect.NewAuditor(n.store, n.roster, n.log)
 	n.Membership = member.NewMembership(member.Parts{
 		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.location, Net: n.net,
-		Holdings: &drive.Holdings{Store: n.store, Roster: n.roster},
+		Holdings: holdings,
 		WaitsFor: n.ownLog.WaitsFor, Early: n.early.Changes, Redone: n.early.Redone,
 		Verifier: later{n}, HeldBack: later{n}.heldBack, Flush: later{n}.flush,
 	})

@@ -20,6 +20,7 @@ function away(p) {
   if (p.maintenance_until) return `in maintenance until ${clock(p.maintenance_until)}`
   if (!p.away_since) return ''
   const since = seconds((Date.now() - new Date(p.away_since)) / 1000)
+  if (p.repair_problem) return `away for ${since}; ${p.repair_problem}`
   if (p.repair_done) return `away for ${since}; nothing is left to copy`
   const left = (new Date(p.repair_at) - Date.now()) / 1000
   return `away for ${since}; its copies are ${left > 0 ? 'made elsewhere in ' + seconds(left) : 'to be made elsewhere'}`
@@ -55,12 +56,13 @@ export const machine = (p, leader, ...more) =>
 
 function repair(r, peers, healthy) {
   const missing = peers.filter(p => gone(p) && !p.repair_done && !p.no_store).map(p => p.name)
+  const outlook = peers.some(p => p.repair_problem) ? 'they cannot all be replaced' : 'no others are made yet'
   if (!r.extents_below_target && !r.bad_replicas && !r.unreadable_bytes) {
     return h(
       'p',
       null,
       missing.length
-        ? `The copies on ${missing.join(', ')} are out of reach; no others are made yet.`
+        ? `The copies on ${missing.join(', ')} are out of reach; ${outlook}.`
         : healthy
           ? 'Every file has all its copies.'
           : peers.some(p => p.disk_trouble)

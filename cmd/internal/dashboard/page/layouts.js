@@ -17,7 +17,8 @@ function costOf(text, peers) {
 
 const spreadOf = text => text.match(/\b(ec|copies)\s*=[^,]*/i)?.[0]
 const survives = n => (n ? `${count(n, 'peer')} may fail` : 'no peer may fail')
-const stores = p => p.capacity_bytes > 0 && !p.no_store && !p.repair_done && !['lost', 'draining'].includes(p.state)
+const stores = p => p.capacity_bytes > 0 && !p.no_store && !longAway(p) && !['lost', 'draining'].includes(p.state)
+const longAway = p => p.repair_done || (p.repair_problem && new Date(p.repair_at) <= Date.now())
 const textOf = () => [edited.spread, edited.trash, edited.other?.trim()].filter(Boolean).join(',')
 
 // edit changes a field, and asks for the plan when the user has paused: it walks the whole directory.

@@ -1,0 +1,21 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+)
+
+func TestStatusPromisesNoImpossibleRepair(t *testing.T) {
+	now := time.Now()
+	since := now.Add(-time.Hour)
+	for _, due := range []time.Time{since, now.Add(time.Hour)} {
+		var out strings.Builder
+		absenceText(&out, admin.PeerStatus{Name: "b", AwaySince: &since, RepairAt: &due, RepairProblem: "no room"}, now)
+		if want := "b has been away for 1h0m0s; no room\n"; out.String() != want {
+			t.Errorf("got %q, want %q", out.String(), want)
+		}
+	}
+}

@@ -1,0 +1,69 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/blockstore/placement"
+	"dfs/net/cluster"
+)
+
+// Obstacle is a reason why repair cannot replace all copies of a member. A higher one is worse.
+type Obstacle uint8
+
+const (
+	NoObstacle Obstacle = iota
+	NoRoom              // the members that could take a copy are full
+	FewMembers          // a layout asks for more copies than members remain
+	NoSource            // some data cannot be read without the member
+)
+
+// ObstacleWithout returns the worst obstacle to replacing the copies of an absent member. The members in stay remain,
+// and those of them in full take no data. It reads the histogram, not the extents.
+func (v *Image) ObstacleWithout(id cluster.PeerID, stay, full []cluster.PeerID) (worst Obstacle, err error) {
+	j, err := v.Judge()
+	if err != nil {
+		return worst, err
+	}
+	j = j.WithAbsent()
+	root, err := v.Stat(Root)
+	if err != nil {
+		return worst, err
+	}
+	if len(stay) < j.Target(root.Layout) { // names and tiny files are in no bucket
+		worst = FewMembers
+	}
+	judge := func(holders []cluster.PeerID, need, want int) {
+		if !slices.Contains(holders, id) {
+			return
+		}
+		have, takers := 0, 0
+		for _, p := range stay {
+			if slices.Contains(holders, p) {
+				have++
+			} else if !slices.Contains(full, p) {
+				takers++
+			}
+		}
+		switch {
+		case have < need:
+			worst = NoSource
+		case len(stay) < want:
+			worst = max(worst, FewMembers)
+		case have+takers < want:
+			worst = max(worst, NoRoom)
+		}
+	}
+	if err := eachBucket(v.r, func(b bucket) {
+		judge(b.peers, 1, j.Target(placement.Layout{Copies: b.goal.Copies}))
+	}); err != nil {
+		return worst, err
+	}
+	err = eachStripes(v.r, func(b stripes) {
+		want := int(b.data) + int(b.parity)
+		if want > len(stay) { // the stripe becomes replicas
+			want = int(b.parity) + 1
+		}
+		judge(b.peers, int(b.data), want)
+	})
+	return worst, err
+}
