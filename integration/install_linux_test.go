@@ -80,18 +80,28 @@ func TestInstallation(t *testing.T) {
 			t.Errorf("%v\n%s", err, out)
 		}
 	}
+	restarts := func(t *testing.T, archive string, orders ...string) {
+		harness.NeedNet(t)
+		harness.Shell(t, scripts, `timeout 30m unshare --mount --pid --net --kill-child --mount-proc \
+			bash "$PWD/three-machines.sh" "$0" "$@"`, append([]string{root, t.TempDir(), archive}, orders...)...)
+	}
 	t.Run("copied", func(t *testing.T) { inRoot(t, "copied.sh") })
-	if !harness.Soak() { // making the packages takes minutes
+	if !harness.Soak() { // making the packages takes minutes, so the short form copies the files
+		last := harness.Releases[len(harness.Releases)-1]
+		t.Run("upgrade", func(t *testing.T) { inRoot(t, "upgrade.sh", last.Programs(t)) })
+		t.Run("restarts", func(t *testing.T) {
+			harness.Shell(t, made, `tar -cf "$0/made.tar" usr`, work)
+			restarts(t, work+"/made.tar", "c b a")
+		})
 		return
 	}
-	harness.Shell(t, work, `make -C clone package ARCHES="$(go env GOARCH)" && mv clone/dist "$0"`, dist)
+	harness.Shell(t, work, `make -C clone package ARCHES="$(go env GOARCH)" && mv clone/dist "$0" &&
+		cp "$0"/*.deb dfs.deb`, dist)
 	t.Run("package", func(t *testing.T) { inRoot(t, "package.sh", dist) })
 	t.Run("upgrade", func(t *testing.T) {
 		harness.EachRelease(t, func(t *testing.T, r *harness.Release) { inRoot(t, "upgrade.sh", dist, r.Programs(t)) })
 	})
 	t.Run("restarts", func(t *testing.T) {
-		harness.NeedNet(t)
-		harness.Shell(t, scripts, `timeout 30m unshare --mount --pid --net --kill-child --mount-proc \
-			bash "$PWD/three-machines.sh" "$0" "$1" "$2"/*.deb`, root, t.TempDir(), dist)
+		restarts(t, work+"/dfs.deb", "a b c", "a c b", "b a c", "b c a", "c a b", "c b a")
 	})
 }

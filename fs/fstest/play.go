@@ -101,6 +101,7 @@ var verbs = map[string]verb{
 		return nil, p.mknod(a[0], a[1], octal(a, 2, 0o644), num32(a, 3))
 	}},
 	"link":     {2, func(p *player, a []string) (any, error) { return nil, p.link(a[0], a[1]) }},
+	"linkmany": {3, callLinkmany},
 	"symlink":  {2, func(p *player, a []string) (any, error) { return nil, p.symlink(a[0], a[1]) }},
 	"readlink": {1, func(p *player, a []string) (any, error) { return p.readlink(a[0]) }},
 	"unlink":   {1, func(p *player, a []string) (any, error) { return nil, p.unlink(a[0]) }},
@@ -536,4 +537,14 @@ var kindNames = map[fault.Kind][]string{
 	fault.Permission: {"EACCES"}, fault.Refused: {"EPERM"}, fault.ReadOnly: {"EROFS"}, fault.Stale: {"ESTALE"},
 	fault.Busy:        {"EBUSY"},
 	fault.Unsupported: {"EOPNOTSUPP"}, fault.TooManyLinks: {"EMLINK"}, fault.Cross: {"EXDEV"}, fault.Loop: {"EINVAL"},
+}
+
+// callLinkmany is linkmany PATH DIR N. It gives a file the additional names 0 to N-1 in a directory.
+func callLinkmany(p *player, a []string) (any, error) {
+	for i := range num(a, 2) {
+		if err := p.link(a[0], fmt.Sprint(a[1], "/", i)); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
 }

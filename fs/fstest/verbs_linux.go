@@ -107,12 +107,11 @@ var kernelVerbs = map[string]verb{
 	"flock": {2, onFD(callFlock)},
 	"fsize": {1, func(_ *player, a []string) (any, error) { return nil, limitSize(uint64(num(a, 0))) }},
 	// Other calls.
-	"exec":     {1, callExec},
-	"program":  {1, callProgram},
-	"watch":    {3, callWatch},
-	"events":   {1, onFD(callEvents)},
-	"fill":     {2, callFill},
-	"linkmany": {3, callLinkmany},
+	"exec":    {1, callExec},
+	"program": {1, callProgram},
+	"watch":   {3, callWatch},
+	"events":  {1, onFD(callEvents)},
+	"fill":    {2, callFill},
 }
 
 func onFD(call func(fd int, a []string) (any, error)) func(*player, []string) (any, error) {
@@ -386,16 +385,6 @@ func callFill(p *player, a []string) (any, error) {
 			err = p.link(fmt.Sprint(a[0], "/", i-i%each), name)
 		}
 		if err != nil {
-			return nil, err
-		}
-	}
-	return nil, nil
-}
-
-// callLinkmany is linkmany PATH DIR N. It gives a file the additional names 0 to N-1 in a directory.
-func callLinkmany(p *player, a []string) (any, error) {
-	for i := range num(a, 2) {
-		if err := p.link(a[0], fmt.Sprint(a[1], "/", i)); err != nil {
 			return nil, err
 		}
 	}

@@ -1,7 +1,9 @@
-# three-machines.sh ROOT DISKS PACKAGE: three machines install the package as docs/installation.md says. Two of them are
-# each behind a NAT. All are restarted in every order, and the drive is back each time without a further command.
+# three-machines.sh ROOT DISKS PACKAGE ORDER...: three machines install a deb as docs/installation.md says, or a tar of
+# the files of `make install`. Two of them are each behind a NAT. All are restarted in each order, such as "c b a", and
+# the drive is back each time without a further command.
 set -eu
 root=$1 disks=$2 package=$3 scripts=$(dirname "$0")
+shift 3
 . "$scripts/machines.sh"
 
 finish() {
@@ -16,7 +18,10 @@ plug_behind_nat b 10.9.0.2
 plug_behind_nat c 10.9.0.3
 for m in a b c; do
   boot $m
-  on $m sh -c 'cat >/root/dfs.deb && dpkg -i /root/dfs.deb' <"$package"
+  case $package in
+  *.tar) on $m tar -x --no-overwrite-dir -C / <"$package" ;;
+  *) on $m sh -c 'cat >/root/dfs.deb && dpkg -i /root/dfs.deb' <"$package" ;;
+  esac
 done
 on a dfsd service install --mount /dfs
 token=$(on a dfsctl token create | grep -o 'dfs1[^ ]*' | head -n 1)
@@ -48,7 +53,7 @@ nobody dfsd service status
 nobody dfsd doctor | grep 'ok *peer'
 nobody dfsd stop | grep 'next: sudo dfsd stop'
 
-for order in "a b c" "a c b" "b a c" "b c a" "c a b" "c b a"; do
+for order in "$@"; do
   for off in shut_down cut_power; do
     echo "$off and boot: $order"
     for m in $order; do $off $m; done

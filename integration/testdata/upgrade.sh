@@ -10,7 +10,7 @@ ln /dfs/dir/file /dfs/link
 (cd /dfs && find . -type f -exec sha256sum {} +) | sort >/before
 kill $!
 wait $!
-dpkg -i /given/dist/*.deb
+if [ -d /given/dist ]; then dpkg -i /given/dist/*.deb; else cp -a /given/made/usr/. /usr/; fi
 mount -t dfs dfs /dfs
 (cd /dfs && find . -type f -exec sha256sum {} +) | sort | cmp - /before
 test "$(stat -c %h /dfs/link)" = 2
