@@ -142,7 +142,9 @@ func (u *Upkeep) Named(ctx context.Context, strays []pool.Stray) ([]bool, error)
 
 // rest implements repair.Sweeper.Rest.
 func (u *Upkeep) rest(ctx context.Context, worked time.Duration) error {
-	u.saveSweep()
+	if time.Since(u.sweepSaved) >= saveSweepEvery {
+		u.saveSweep()
+	}
 	clock.Sleep(ctx, min(max(sweepShare*worked, sweepRest), sweepPause))
 	return ctx.Err()
 }

@@ -13,11 +13,15 @@ import (
 // sweepFile, in the data directory, has the progress of the sweep. A peer may never run long enough for two passes.
 const sweepFile = "sweep.json"
 
+// saveSweepEvery is the time between two writes of sweepFile within a pass. Each takes two syncs.
+const saveSweepEvery = time.Minute
+
 // saveSweep writes sweepFile. Without it, the next daemon only needs longer.
 func (u *Upkeep) saveSweep() {
 	if u.Store.Machine.Level() < level.Homes {
 		return
 	}
+	u.sweepSaved = time.Now()
 	text, err := json.Marshal(u.sweeper.State)
 	if err == nil {
 		err = identity.WriteFile(u.Data.Path, sweepFile, text)

@@ -66,16 +66,17 @@ type Parts struct {
 type Upkeep struct {
 	Parts
 
-	Blocks    *disks.Store
-	Claims    *repair.Claims
-	Gate      *repair.Gate
-	Healer    *repair.Healer
-	Scrubber  *repair.Scrubber
-	Leftovers Leftovers
-	storer    repair.Storer
-	dropper   repair.Dropper
-	sweeper   repair.Sweeper
-	tellers   *badReplicaReports
+	Blocks     *disks.Store
+	Claims     *repair.Claims
+	Gate       *repair.Gate
+	Healer     *repair.Healer
+	Scrubber   *repair.Scrubber
+	Leftovers  Leftovers
+	storer     repair.Storer
+	dropper    repair.Dropper
+	sweeper    repair.Sweeper
+	sweepSaved time.Time
+	tellers    *badReplicaReports
 
 	Synced    atomic.Uint64 // all data stored for commits up to this index is on disk
 	Dropped   atomic.Uint64 // all blocks freed up to this index are deleted
