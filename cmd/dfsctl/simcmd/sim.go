@@ -137,7 +137,8 @@ func simulate(s simulator) *cobra.Command {
 // simFault turns an error of the models into a usage error. Other errors, such as those about files, stay as they are.
 func simFault(c *cobra.Command, err error) error {
 	if _, ok := errors.AsType[*trace.Error](err); ok || fault.KindOf(err) == fault.Other {
-		return cli.Hint(fault.Because(c.CommandPath(), fault.Invalid, err), "%s --help", c.CommandPath())
+		op := strings.TrimPrefix(c.CommandPath(), c.Root().Name()+" ") // the message begins with the program's name
+		return cli.Hint(fault.Because(op, fault.Invalid, err), "%s --help", c.CommandPath())
 	}
 	return err
 }
