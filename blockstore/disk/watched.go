@@ -10,6 +10,8 @@ import (
 // and it can probe the disk.
 type Watched struct {
 	Dir
+	Syncing func(path string) // if set, it is called before each sync of a file
+
 	writes, syncs calls // apart, because writes to the page cache go on while a sync hangs
 	reads         calls
 	meter         meter
@@ -89,7 +91,19 @@ func (f watchedFile) ReadAt(p []byte, off int64) (int, error) {
 func (f watchedFile) Sync() error {
 	f.w.syncs.begin()
 	defer f.w.syncs.end()
+	f.announceSync()
 	return f.file.Sync()
+}
+
+func (f watchedFile) Refresh() error {
+	f.announceSync()
+	return f.file.Refresh()
+}
+
+func (f watchedFile) announceSync() {
+	if f.w.Syncing != nil {
+		f.w.Syncing(f.Name())
+	}
 }
 
 // origin is the zero of the times in calls. It makes them monotonic.

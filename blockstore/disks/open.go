@@ -32,6 +32,9 @@ func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 	d := &opened{member: m, dir: dir, watched: &disk.Watched{Dir: disk.Dir(dir)},
 		fileSystem: disk.FileSystemOf(at.Path), lost: make(chan struct{})}
 	o := s.o.First
+	if first, ok := o.Disk.(*disk.Watched); ok {
+		d.watched.Syncing = first.Syncing
+	}
 	o.Disk, o.Index, o.IndexFree = d.watched, filepath.Join(home, "index"), s.o.First.Free
 	o.Free = func() (int64, error) { return s.o.Free(at.Path) }
 	o.Log = s.log.With("disk", at.Path)

@@ -141,7 +141,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	var copier sync.WaitGroup
 	defer copier.Wait()
 	copier.Go(func() { k.runCopies(ctx) })
-	tick := clock.NewTicker(lookEvery)
+	tick := clock.NewTicker(ctx, lookEvery)
 	defer tick.Stop()
 	for looks, pause, asked := 0, 0, false; ; {
 		select {

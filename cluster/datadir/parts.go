@@ -229,7 +229,7 @@ const guardEvery = 500 * time.Millisecond
 // GuardParts checks that the data directory stays in place. A deleted file can be used while it is open, and disappears
 // when the process ends. So the peer must then stop promising durability.
 func (d *Dir) GuardParts(ctx context.Context) error {
-	tick := clock.NewTicker(guardEvery)
+	tick := clock.NewTicker(ctx, guardEvery)
 	defer tick.Stop()
 	for {
 		if err := d.InPlace(); err != nil {

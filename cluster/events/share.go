@@ -74,7 +74,7 @@ func (b *outbox) offer(e admin.Event) {
 
 // Run logs this peer's events and reads those of the others, until ctx ends.
 func (b *Sharer) Run(ctx context.Context) error {
-	tick := clock.NewTicker(stage.CheckEvery)
+	tick := clock.NewTicker(ctx, stage.CheckEvery)
 	defer tick.Stop()
 	seen, began := uint64(0), time.Now()
 	var waiting []admin.Event

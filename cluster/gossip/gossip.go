@@ -210,7 +210,7 @@ func (g *Gossip) Join(peers ...cluster.PeerID) int {
 
 // announce sends the report whenever it has changed.
 func (g *Gossip) announce(ctx context.Context, list *memberlist.Memberlist) {
-	tick := clock.NewTicker(g.o.Refresh)
+	tick := clock.NewTicker(ctx, g.o.Refresh)
 	defer tick.Stop()
 	for {
 		g.mu.Lock()
@@ -264,7 +264,7 @@ func (g *Gossip) lost() []cluster.PeerID {
 
 // notify calls OnChange and looks for new suspect peers, until ctx ends.
 func (g *Gossip) notify(ctx context.Context) {
-	tick := clock.NewTicker(g.o.Probe)
+	tick := clock.NewTicker(ctx, g.o.Probe)
 	defer tick.Stop()
 	for {
 		select {
@@ -282,7 +282,7 @@ func (g *Gossip) change() { clock.Wake(g.changed) }
 
 // every calls fn at once and then every d, until ctx ends.
 func every(ctx context.Context, d time.Duration, fn func()) {
-	tick := clock.NewTicker(d)
+	tick := clock.NewTicker(ctx, d)
 	defer tick.Stop()
 	for {
 		fn()

@@ -115,7 +115,7 @@ func (r *Runner) run(ctx context.Context, j *Job) {
 	}
 	wait := func(ctx context.Context) bool { return ctx.Err() == nil }
 	if j.Every > 0 {
-		tick := clock.NewTicker(j.Every)
+		tick := clock.NewTicker(ctx, j.Every)
 		defer tick.Stop()
 		wait = func(ctx context.Context) bool {
 			select {

@@ -73,7 +73,7 @@ func (a *Absences) WatchSleep(ctx context.Context, watch func(context.Context, s
 func (a *Absences) Run(ctx context.Context) error {
 	var watch absence.Watch
 	var who memberWatch
-	tick := clock.NewTicker(stage.CheckEvery)
+	tick := clock.NewTicker(ctx, stage.CheckEvery)
 	defer tick.Stop()
 	for looked := time.Now(); ; looked = time.Now() {
 		if !clock.Await(ctx, tick.C) {

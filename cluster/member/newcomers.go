@@ -41,7 +41,7 @@ func (in *Introductions) Serve(_ context.Context, _ cluster.PeerID, _ wire.Kind,
 
 // Run regularly asks who has joined, until ctx ends.
 func (in *Introductions) Run(ctx context.Context) error {
-	tick := clock.NewTicker(newcomersEvery)
+	tick := clock.NewTicker(ctx, newcomersEvery)
 	defer tick.Stop()
 	for {
 		if from, ok := in.peerToAsk(); ok {

@@ -51,7 +51,7 @@ type Presence struct {
 // Run reports this peer's condition regularly to the others. It must never wait for the block store,
 // and not for long for the log, because everything that waits for these depends on presence.
 func (p *Presence) Run(ctx context.Context) error {
-	tick := clock.NewTicker(stage.CheckEvery)
+	tick := clock.NewTicker(ctx, stage.CheckEvery)
 	defer tick.Stop()
 	for {
 		select {

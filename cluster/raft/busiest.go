@@ -64,9 +64,7 @@ func (b *busiest) look(now time.Duration, st Status, may func(cluster.PeerID) bo
 // a peer is fit to lead.
 func (g *Group) FollowBusiest(ctx context.Context, may func(cluster.PeerID) bool) error {
 	var b busiest
-	tick := time.NewTicker(busyEvery)
-	defer tick.Stop()
-	for clock.Await(ctx, tick.C) {
+	for clock.Sleep(ctx, busyEvery) {
 		to, ok := b.look(g.o.Now(), g.Status(), may)
 		if !ok {
 			continue

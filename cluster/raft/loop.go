@@ -98,7 +98,7 @@ func (g *Group) prepare(ctx context.Context) error {
 
 // loop drives the ticks until the replica ends.
 func (g *Group) loop(ctx, work context.Context) error {
-	tick, every := clock.NewTicker(Tick), Tick
+	tick, every := clock.NewTicker(ctx, Tick), Tick
 	defer func() { tick.Stop() }()
 	ticks, last, resting := 0, time.Now(), false // used only in turns
 	stopping, patience := ctx.Done(), (<-chan time.Time)(nil)
@@ -117,7 +117,7 @@ func (g *Group) loop(ctx, work context.Context) error {
 		case <-g.repace:
 			tick.Stop()
 			every = time.Duration(g.pause.Load())
-			tick = clock.NewTicker(every)
+			tick = clock.NewTicker(ctx, every)
 		case at := <-tick.C:
 			ticker, pause := tick, every
 			g.inbox.post(func() {

@@ -26,10 +26,10 @@ type Stage struct {
 	fail context.CancelCauseFunc
 }
 
-// New returns a stage whose goroutines do not end with the process's context. The first one that fails calls fail.
-func New(fail context.CancelCauseFunc) *Stage {
+// New returns a stage whose goroutines get the values of ctx, but outlive it. The first one that fails calls fail.
+func New(ctx context.Context, fail context.CancelCauseFunc) *Stage {
 	s := &Stage{fail: fail}
-	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	return s
 }
 

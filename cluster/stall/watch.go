@@ -85,7 +85,7 @@ func (w *Watch) Run(ctx context.Context) error {
 	for _, p := range w.parts {
 		wg.Go(func() { p.run(ctx) })
 	}
-	tick := clock.NewTicker(every)
+	tick := clock.NewTicker(ctx, every)
 	defer tick.Stop()
 	var j judge
 	var answers chan round // of the round in progress; nil: there is none

@@ -177,11 +177,11 @@ type restTicker struct {
 	stopped bool
 }
 
-func (t *restTicker) pause(on bool) {
+func (t *restTicker) pause(ctx context.Context, on bool) {
 	if on {
 		t.Stop()
 	} else if t.stopped {
-		t.Ticker = clock.NewTicker(poll)
+		t.Ticker = clock.NewTicker(ctx, poll)
 	}
 	t.stopped = on
 }

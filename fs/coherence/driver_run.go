@@ -34,8 +34,8 @@ func (d *Driver) Run(ctx context.Context) error {
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	slots, quicks := make(chan struct{}, notifyMax), make(chan struct{}, notifyMax)
-	tick := &restTicker{Ticker: clock.NewTicker(poll)}
-	defer tick.pause(true)
+	tick := &restTicker{Ticker: clock.NewTicker(ctx, poll)}
+	defer tick.pause(ctx, true)
 	// jobs holds at most the notifies of one lease, because it is emptied when the lease is lost.
 	var jobs []func()
 	var quick []Notify // these never wait for a lock, only for replies in flight
@@ -56,7 +56,7 @@ func (d *Driver) Run(ctx context.Context) error {
 			tick.Rest(!worked && d.idle())
 			worked = false
 		}
-		tick.pause(d.followRest())
+		tick.pause(ctx, d.followRest())
 		d.dropUrgently()
 		d.relieveGuard(&senders)
 		if d.dropCaches(&senders) {

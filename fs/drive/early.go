@@ -98,7 +98,7 @@ var _ severable = (*fuse.Server)(nil)
 
 // BeginEarly answers requests as --when-cut-off says, until the drive can be served.
 func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*place, error) {
-	p := &place{Stage: stage.New(fail), keep: d.Config.KeepMount}
+	p := &place{Stage: stage.New(ctx, fail), keep: d.Config.KeepMount}
 	if d.FS == nil {
 		return p, nil
 	}

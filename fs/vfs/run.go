@@ -17,9 +17,9 @@ const logWaitMax = 5 * time.Second
 func (f *FS) Run(ctx context.Context) error {
 	f.tasks.begin()
 	f.checkSpace()
-	ends := clock.NewTicker(endsEvery)
+	ends := clock.NewTicker(ctx, endsEvery)
 	defer ends.Stop()
-	idle := clock.NewTicker(f.o.Idle / 4)
+	idle := clock.NewTicker(ctx, f.o.Idle/4)
 	defer idle.Stop()
 	for {
 		select {

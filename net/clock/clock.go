@@ -13,6 +13,7 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 	t := time.NewTimer(d)
 	defer t.Stop()
+	defer freezerOf(ctx).Wait()
 	return Await(ctx, t.C)
 }
 

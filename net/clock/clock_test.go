@@ -55,10 +55,10 @@ func TestBootGoesOn(t *testing.T) {
 func TestTickersTickTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const every = 50 * time.Millisecond
-		a := NewTicker(every)
+		a := NewTicker(t.Context(), every)
 		defer a.Stop()
 		time.Sleep(every / 3)
-		b := NewTicker(2 * every)
+		b := NewTicker(t.Context(), 2*every)
 		for range 10 {
 			<-a.C
 			x, y := <-a.C, <-b.C
@@ -79,7 +79,7 @@ func TestTickersTickTogether(t *testing.T) {
 func TestRestingTickerLeavesOutOddTicks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const every = 50 * time.Millisecond
-		start, tick := time.Now(), NewTicker(every)
+		start, tick := time.Now(), NewTicker(t.Context(), every)
 		defer tick.Stop()
 		for _, step := range []struct {
 			after time.Duration // since the last tick

@@ -10,9 +10,10 @@ import (
 // moments, and what they send at one moment shares packets. An idle processor wakes much less often than with a phase
 // for each loop.
 type Ticker struct {
-	C     <-chan time.Time
-	ticks chan time.Time
-	every time.Duration
+	C       <-chan time.Time
+	ticks   chan time.Time
+	every   time.Duration
+	freezer *Freezer // may be nil
 
 	mu      sync.Mutex
 	timer   *time.Timer // nil after Stop
@@ -20,9 +21,10 @@ type Ticker struct {
 	resting bool
 }
 
-// NewTicker returns a ticker. Like time.Ticker it drops ticks for a slow receiver.
-func NewTicker(every time.Duration) *Ticker {
-	t := &Ticker{ticks: make(chan time.Time, 1), every: every, last: time.Now()}
+// NewTicker returns a ticker. Like time.Ticker it drops ticks for a slow receiver, and runs until Stop. It obeys the
+// Freezer of ctx.
+func NewTicker(ctx context.Context, every time.Duration) *Ticker {
+	t := &Ticker{ticks: make(chan time.Time, 1), every: every, freezer: freezerOf(ctx), last: time.Now()}
 	t.C = t.ticks
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -33,7 +35,7 @@ func NewTicker(every time.Duration) *Ticker {
 // Ticks is a loop that runs at each tick of a Ticker, until ctx ends.
 func Ticks(ctx context.Context, every time.Duration) func(yield func() bool) {
 	return func(yield func() bool) {
-		t := NewTicker(every)
+		t := NewTicker(ctx, every)
 		defer t.Stop()
 		for Await(ctx, t.C) {
 			if !yield() {
@@ -68,6 +70,7 @@ func (t *Ticker) leftLocked() time.Duration {
 }
 
 func (t *Ticker) tick() {
+	t.freezer.Wait()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.timer == nil {

@@ -17,7 +17,7 @@ import (
 
 // watch checks every connection at each tick. It pings, and closes connections that are dead, stuck or idle.
 func (n *Net) watch(ctx context.Context) {
-	tick := clock.NewTicker(n.o.Ping)
+	tick := clock.NewTicker(ctx, n.o.Ping)
 	defer tick.Stop()
 	var conns []*conn
 	last := n.clock()

@@ -158,7 +158,7 @@ func (s *sessions) run(ctx context.Context) {
 }
 
 func (s *sessions) runUntilNone(ctx context.Context, adopted bool) {
-	look, renew := clock.NewTicker(lookEvery), time.NewTicker(renewEvery)
+	look, renew := clock.NewTicker(ctx, lookEvery), time.NewTicker(renewEvery)
 	defer look.Stop()
 	defer renew.Stop()
 	for {

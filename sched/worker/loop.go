@@ -61,7 +61,7 @@ func (w *Worker) work(ctx context.Context) {
 // workUntilUnused calls w.step whenever the list of tasks changes, or requestStep asks for it. While there are tasks,
 // it also calls w.step every second, because a change in the peers' loads can change which peer should take a task.
 func (w *Worker) workUntilUnused(ctx context.Context) {
-	tick := clock.NewTicker(reportEvery)
+	tick := clock.NewTicker(ctx, reportEvery)
 	defer tick.Stop()
 	for quiet, began := 0, w.clock(); ; {
 		select {

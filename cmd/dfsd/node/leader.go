@@ -49,7 +49,7 @@ func (n *Node) newLeadership(keeper *repair.Keeper) *leadership {
 
 // run does the leader's short tasks while this peer leads, until ctx ends.
 func (l *leadership) run(ctx context.Context) error {
-	tick := clock.NewTicker(stage.CheckEvery)
+	tick := clock.NewTicker(ctx, stage.CheckEvery)
 	defer tick.Stop()
 	looked := time.Now()
 	for {

@@ -19,8 +19,9 @@ import (
 type Machine struct {
 	ID      string // replicas prefer different machines
 	Network peer.Network
-	Now     func() time.Time // the wall clock that stamps files, log entries and scheduled snapshots
-	Kernel  drive.Kernel     // nil: the operating system mounts the drive
+	Now     func() time.Time  // the wall clock that stamps files, log entries and scheduled snapshots
+	Kernel  drive.Kernel      // nil: the operating system mounts the drive
+	Syncing func(path string) // if set, it is called before each sync of a file of the log or a block store
 
 	FollowAddrs func(context.Context, func([]netip.Addr))    // see addr.Follow
 	WatchSleep  func(context.Context, suspend.Sleeper) error // see suspend.Watch

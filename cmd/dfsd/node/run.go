@@ -46,12 +46,12 @@ func (n *Node) runToEnd(ctx context.Context) error {
 }
 
 func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error) {
-	guard := stage.New(fail)
+	guard := stage.New(ctx, fail)
 	defer guard.End()
 	guard.Run("data directory", n.data.GuardParts)
 	guard.Run("membership", n.EndMembership)
 
-	links := stage.New(fail) // needs nothing
+	links := stage.New(ctx, fail) // needs nothing
 	defer links.End()
 	links.Run("transport", n.net.Run)
 	links.Run("addresses", func(ctx context.Context) error { return n.location.Run(ctx, n.cfg.Machine.FollowAddrs) })
@@ -60,7 +60,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	links.Run("block store", n.upkeep.Blocks.Run)
 	links.Run("pool", n.pool.Run)
 
-	log := stage.New(fail) // needs links
+	log := stage.New(ctx, fail) // needs links
 	defer log.End()
 	log.Run("log", func(ctx context.Context) error {
 		defer n.store.CutOff.Close()
@@ -71,7 +71,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	log.Run("cache", n.mounted.Driver.Run)
 	log.Run("newcomers", n.introductions.Run)
 
-	chores := stage.New(fail) // needs the log
+	chores := stage.New(ctx, fail) // needs the log
 	defer chores.End()
 	chores.Run("presence", n.presence.Run)
 	chores.Run("records", n.records.Run)
@@ -109,17 +109,17 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	})
 	n.session.Begun.Store(true)
 	defer n.session.Begun.Store(false)
-	sidecar := stage.New(fail) // needs the log
+	sidecar := stage.New(ctx, fail) // needs the log
 	defer sidecar.End()
 	sidecar.Run("control plane", func(ctx context.Context) error { return n.plane.Run(ctx, n.cfg.Machine.ListenLocal) })
 	if n.mounted.FS != nil {
-		own := stage.New(fail) // needs the log
+		own := stage.New(ctx, fail) // needs the log
 		defer func() {
 			own.End()
 			n.mounted.EndJournal()
 		}()
 		own.Run("delegations", n.mounted.Delegations.Run)
-		files := stage.New(fail)
+		files := stage.New(ctx, fail)
 		defer n.mounted.FlushAll(files)
 		defer n.mounted.Ending.Store(true) // however this ends, the end does not wait for an absent cluster
 		files.Run("files", n.mounted.FS.Run)

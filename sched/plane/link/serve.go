@@ -121,7 +121,7 @@ func news(w http.ResponseWriter, r *http.Request, l Daemon) {
 	}()
 	var beats <-chan time.Time
 	if !r.URL.Query().Has("quiet") {
-		tick := clock.NewTicker(beatEvery)
+		tick := clock.NewTicker(r.Context(), beatEvery)
 		defer tick.Stop()
 		beats = tick.C
 	}

@@ -1,0 +1,32 @@
+package clock
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestFreezerHoldsOnlyItsOwnWaits(t *testing.T) {
+	waits := map[string]func(context.Context){
+		"sleep": func(ctx context.Context) { Sleep(ctx, time.Second) },
+		"tick":  func(ctx context.Context) { Ticks(ctx, time.Second)(func() bool { return false }) },
+	}
+	for name, wait := range waits {
+		synctest.Test(t, func(t *testing.T) {
+			var f Freezer
+			began, own := time.Now(), f.Context(t.Context())
+			endsAt := func(ctx context.Context, want time.Duration) {
+				t.Helper()
+				if wait(ctx); time.Since(began) != want {
+					t.Errorf("a %s ends at %v, want %v", name, time.Since(began), want)
+				}
+			}
+			f.Freeze()
+			time.AfterFunc(time.Hour, f.Thaw)
+			endsAt(t.Context(), time.Second)
+			endsAt(own, time.Hour)
+			endsAt(own, time.Hour+time.Second)
+		})
+	}
+}
