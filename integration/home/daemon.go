@@ -13,7 +13,7 @@ import (
 	"dfs/fs/vfs"
 )
 
-// ErrOff is the answer of a machine without a daemon.
+// ErrOff is the answer of a machine that sleeps, or has no daemon.
 var ErrOff = errors.New("no daemon runs")
 
 // daemon is one life of dfsd. It lets requests in while its drive is mounted.
@@ -82,7 +82,7 @@ func (d *daemon) serve(request func(context.Context) error) error {
 func (d *daemon) enter() bool {
 	d.door.Lock()
 	defer d.door.Unlock()
-	if d.mounted.Err() != nil || d.killed.Load() {
+	if d.mounted.Err() != nil || d.killed.Load() || d.machine.programs.Frozen() {
 		return false
 	}
 	d.requests.Add(1)

@@ -3,8 +3,6 @@
 package home
 
 import (
-	"maps"
-	"slices"
 	"time"
 )
 
@@ -19,7 +17,7 @@ type editor struct {
 // changes get the name of a file that exists.
 var changes = []func(e editor, name string) error{
 	editor.create, editor.create, editor.overwrite, editor.overwrite, editor.remove, editor.remove,
-	editor.truncate, editor.chmod, editor.link, editor.rename, editor.copy,
+	editor.truncate, editor.chmod, editor.link, editor.rename, editor.copy, editor.restore,
 }
 
 func (e editor) change() error {
@@ -121,22 +119,13 @@ func (e editor) rename(name string) error {
 	e.log("rename %s to %s", e.at(name), to)
 	e.next()[to] = f
 	delete(e.files, name)
-	return e.drive.Rename(e.at(name), e.at(to))
+	return e.drive.Rename(e.at(name), e.at(to), 0)
 }
 
-// copy copies a file, or restores its version of a snapshot under a new name.
 func (e editor) copy(name string) error {
-	from, data := e.at(name), e.files[name].data
-	for _, snapshot := range slices.Sorted(maps.Keys(e.snapshots)) {
-		if old, ok := e.snapshots[snapshot][name]; ok {
-			from, data = e.at(".snapshots/"+snapshot+"/"+name), old.data
-		}
-	}
-	to := e.newFile(data)
-	e.log("copy %s to %s", from, to)
-	return e.drive.Open(from, func(original File) error {
-		return e.drive.Create(to, func(f File) error { return f.CopyFrom(original) })
-	})
+	to := e.newFile(e.files[name].data)
+	e.log("copy %s to %s", e.at(name), to)
+	return e.drive.CopyFile(e.at(name), to)
 }
 
 func (e editor) remove(name string) error {

@@ -19,12 +19,29 @@ func leave(s *story) {
 	m := s.anyone()
 	s.members = s.allBut(m)
 	s.rotSome(pick(s.dice, s.servers()...))
-	s.busy(func() {
-		s.Logf("%s leaves", m)
-		s.Must(m.Ctl(func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) }))
-		m.Stop()
-	})
+	s.busy(func() { s.letLeave(m) })
 	s.healRot()
+}
+
+// moveOut lets one of two servers leave with the only good copy of a file that nobody reads. No repair reads it either,
+// because no further copy can be made.
+func moveOut(s *story) {
+	m, data := pick(s.dice, s.servers()...), s.dice.bytes(50*kiB)
+	var path string
+	s.Must(s.guest().session(m, s.album, true, func(e editor) error {
+		path = e.newFile(data)
+		return e.drive.SaveFile(path, data)
+	}))
+	s.members = s.allBut(m)
+	s.fastest().Rot(extentsOf(m, path)[0].ID)
+	s.letLeave(m)
+}
+
+func (s *story) letLeave(m *Machine) {
+	s.Logf("%s leaves", m)
+	s.members = s.allBut(m)
+	s.Must(m.Ctl(func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) }))
+	m.Stop()
 }
 
 // death destroys a machine with its disks.
@@ -37,18 +54,11 @@ func death(s *story) {
 	})
 	s.Logf("%s will not come back", m)
 	s.members = s.allBut(m)
-	for _, f := range s.folders() {
-		f.unsure = len(f.earlier) > 0
-	}
+	s.doubtUnsynced()
 	if alone {
 		s.recoverFrom(s.members)
 	}
-	s.Await(m.Name+" is removed", func() error {
-		return s.fastest().Ctl(func(ctx context.Context, n *node.Node) error {
-			_, err := n.RemovePeer(ctx, admin.RemoveAsk{Peer: m.Name})
-			return err
-		})
-	})
+	s.removePeer(admin.RemoveAsk{Peer: m.Name})
 }
 
 // olderCopy starts a machine from a backup. The only voter then begins another history, which all must notice.

@@ -42,7 +42,7 @@ func stop(s *story, among []*Machine) (*Machine, func()) {
 
 func sleep(s *story, among []*Machine) (*Machine, func()) {
 	m := s.victim(among)
-	return m, m.Sleep()
+	return m, s.suspend(m)
 }
 
 // isOff notes that a machine is off until the result is called.

@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
+	"dfs/net/testenv"
 )
 
 // event is something that happens in a home. It begins with a healthy drive, and ends with all members running.
@@ -24,12 +25,19 @@ type event struct {
 // opening begins each story. It leaves files in the trash that must stay for days.
 var opening = []event{{"moving in", always, moveIn}, {"a night", always, night}, {"tidying up", always, tidyUp}}
 
-// events are drawn afterwards.
+// ending ends some stories. It would leave too little for further events.
+var ending = event{"moving out", func(s *story) bool { return len(s.servers()) == 2 && !s.striped }, moveOut}
+
+// events are drawn in between.
 var events = []event{
 	{"a night", always, night},
 	{"a crash", always, outage(crash)},
 	{"a stop", always, outage(stop)},
-	{"a sleep", twoMachines, outage(sleep)},
+	{"a sleep", always, outage(sleep)},
+	{"a lid closes on open files", twoMachines, lidCloses},
+	{"nobody is home", func(s *story) bool { return len(s.members) <= testenv.ByTier(0, 1, 3) }, nobodyIsHome},
+	{"a plug is pulled", twoServers, plugIsPulled},
+	{"a blackout", always, blackout},
 	{"a partition", twoMachines, outage(partition)},
 	{"a disk vanishes", furtherDisk, outage(unplugDisk)},
 	{"a note while a server is off", func(s *story) bool { return len(s.servers()) == 2 }, noteOnOneServer},
@@ -45,7 +53,8 @@ var events = []event{
 	{"one copy rots", twoServers, oneCopyRots},
 	{"all copies rot", always, allCopiesRot},
 	{"the drive fills", smallAndFast, fill},
-	{"a folder is removed by mistake", func(s *story) bool { return len(s.fullestFolder().files) > 0 }, mistake},
+	{"a folder is removed by mistake", someFiles, mistake},
+	{"a folder is restored from a snapshot", someFiles, folderIsRestored},
 	{"a folder becomes stripes", func(s *story) bool { return len(s.servers()) > 2 }, stripes},
 	{"snapshots are scheduled", always, scheduleSnapshots},
 }
@@ -53,6 +62,7 @@ var events = []event{
 func always(*story) bool        { return true }
 func twoMachines(s *story) bool { return len(s.members) > 1 }
 func twoServers(s *story) bool  { return len(s.servers()) > 1 }
+func someFiles(s *story) bool   { return len(s.fullestFolder().files) > 0 }
 func furtherDisk(s *story) bool { return len(s.withDisks()) > 0 }
 
 // spareServer reports whether all layouts can be met with one server less. Stripes fall back to two copies.
@@ -139,15 +149,7 @@ func mistake(s *story) {
 
 // stripes converts a folder while a machine fails.
 func stripes(s *story) {
-	f := s.fullestFolder()
-	s.striped = true
-	s.Logf("layout set %s ec=2+1, and layout convert", f.path)
-	ask(s.anyone(), func(ctx context.Context, n *node.Node) (admin.Conversion, error) {
-		if _, err := n.SetLayout(ctx, f.path, "ec=2+1"); err != nil {
-			return admin.Conversion{}, err
-		}
-		return n.ConvertLayout(ctx, f.path)
-	})
+	s.convertToStripes(s.fullestFolder().path)
 	outage(crash)(s)
 }
 

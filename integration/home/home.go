@@ -5,7 +5,7 @@
 // its kernel are imitated.
 //
 //	Home     the machines, their network, and the history that a failure prints
-//	Machine  starts, stops, crashes and sleeps; its disks vanish and rot
+//	Machine  starts, stops, crashes, sleeps and loses power; its disks vanish and rot
 //	Mount    the system calls of programs, through a kernel that caches names and attributes
 //
 // TestHomes plays random days in random homes. DESIGN.md says how to extend it, and what it cannot show.

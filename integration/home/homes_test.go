@@ -33,6 +33,9 @@ func TestHomes(t *testing.T) {
 				for range min(8, 20/size) {
 					s.play(s.drawEvent(wanted))
 				}
+				if ending.fits(s) && dice.oneIn(3) {
+					s.play(ending)
+				}
 				s.checkAllIsFreed()
 			})
 		})

@@ -48,6 +48,10 @@ type Machine struct {
 	stopped chan struct{}
 	daemon  atomic.Pointer[daemon] // the last one that has mounted the drive
 	sleeper atomic.Value           // the suspend.Sleeper of the last daemon
+
+	programs, loops clock.Freezer // frozen during a sleep
+	online          time.Time     // the end of the last waking
+	platters        platters
 }
 
 // Add starts a new machine and waits until it serves. It joins with a token of sponsor, or creates the drive if that is
@@ -79,7 +83,7 @@ func (m *Machine) Stores() bool { return m.Capacity > 0 }
 // Start starts the daemon, and does not wait for it. The test fails if the daemon ends with an error by itself.
 func (m *Machine) Start() {
 	m.home.Logf("%s starts", m)
-	ctx, stop := context.WithCancel(context.Background())
+	ctx, stop := context.WithCancel(m.loops.Context(context.Background()))
 	m.stop, m.stopped = stop, make(chan struct{})
 	go func() {
 		defer close(m.stopped)
@@ -101,7 +105,7 @@ func (m *Machine) run(ctx context.Context) (err error) {
 		Listen: m.host.Addr(9001), NoBeacon: true, Token: m.token,
 		Capacity: m.Capacity, NoStore: !m.Stores(), Trash: trash.Default, Log: m.home.logger(m.Name),
 		Machine: &node.Machine{
-			ID: m.Name, Network: m.host, Now: m.Now, Kernel: d,
+			ID: m.Name, Network: m.host, Now: m.Now, Kernel: d, Syncing: m.syncing,
 			FollowAddrs: func(context.Context, func([]netip.Addr)) {},
 			WatchSleep:  func(_ context.Context, s suspend.Sleeper) error { m.sleeper.Store(s); return nil },
 			ListenLocal: func(_, _ string) (net.Listener, error) { return m.host.Listen(m.host.Addr(0)) },
@@ -133,6 +137,8 @@ func (m *Machine) Stop() {
 const stopWithin = time.Minute
 
 func (m *Machine) halt() {
+	m.programs.Thaw()
+	m.loops.Thaw()
 	m.stop()
 	select {
 	case <-m.stopped:
@@ -141,30 +147,51 @@ func (m *Machine) halt() {
 	}
 }
 
-// Crash kills the daemon. Goroutines cannot be killed, so the daemon ends without a network, and then its files are put
-// back as they were.
+// Crash kills the daemon.
 func (m *Machine) Crash() {
 	synctest.Wait()
 	m.home.Logf("%s crashes", m)
+	m.bury(m.kill())
+}
+
+// kill isolates the daemon, and returns its files. Goroutines cannot be killed, so bury must follow.
+func (m *Machine) kill() Backup {
 	files := m.Backup()
 	m.daemon.Load().kill()
 	m.host.Move(memnet.Unplugged)
+	return files
+}
+
+// bury lets a killed daemon end, and puts its files back as they were.
+func (m *Machine) bury(files Backup) {
 	m.halt()
 	m.host.Reset()
 	m.host.Move(m.side)
 	m.Restore(files)
 }
 
-// Sleep announces a suspension, and disconnects the machine. Unlike in a real suspension, its timers go on.
-func (m *Machine) Sleep() (wake func()) {
-	m.home.Logf("%s falls asleep", m)
+// Sleep suspends the machine, which tells the daemon beforehand if announced is set. Programs stop at their next calls,
+// with their open files and locks. They go on first, before the daemon's loops can notice that time has passed. The
+// network returns after the time offline.
+func (m *Machine) Sleep(announced bool, offline time.Duration) (wake func()) {
+	m.home.Logf("%s falls asleep, announced: %v", m, announced)
 	s := m.sleeper.Load().(suspend.Sleeper)
-	s.Sleep(context.Background())
+	if announced {
+		s.Sleep(context.Background())
+	}
+	m.programs.Freeze()
+	m.loops.Freeze()
 	m.host.Move(memnet.Unplugged)
 	return func() {
-		m.home.Logf("%s wakes", m)
-		m.host.Move(m.side)
-		s.Wake()
+		m.home.Logf("%s wakes, and has its network in %v", m, offline)
+		m.programs.Thaw()
+		time.AfterFunc(time.Millisecond, m.loops.Thaw)
+		side := m.side
+		time.AfterFunc(offline, func() { m.host.Move(side) })
+		m.online = time.Now().Add(offline + time.Millisecond)
+		if announced {
+			s.Wake()
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -83,7 +84,8 @@ func (fs files) links(id string) (n int) {
 	return n
 }
 
-// explainedBy returns an error unless each name, mode and byte is as in one of the states.
+// explainedBy returns an error unless each name, mode and byte is as in one of the states. Where the outcome is open,
+// an absent machine may have added conflict copies.
 func (fs files) explainedBy(states ...files) error {
 	if fs == nil && states[0] != nil {
 		return fmt.Errorf("the directory is missing")
@@ -94,7 +96,11 @@ func (fs files) explainedBy(states ...files) error {
 		}
 	}
 	for name, f := range fs {
-		if all := versions(name, states); !f.mixOf(all) {
+		all := versions(name, states)
+		if all == nil && len(states) > 1 && strings.Contains(name, ".conflict-") {
+			continue // it has only the bytes that came too late
+		}
+		if !f.mixOf(all) {
 			return fmt.Errorf("%s is %v, and should be of %v", name, f, all)
 		}
 	}

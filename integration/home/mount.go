@@ -30,13 +30,19 @@ func (m *Machine) Use(program func(Mount) error) error {
 	return d.serve(func(ctx context.Context) error { return program(Mount{ctx, d}) })
 }
 
+// call begins a system call, as soon as the machine is awake.
+func (m Mount) call() *kernel {
+	m.d.machine.programs.Wait()
+	return m.d.kernel
+}
+
 var user = vfs.Caller{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}
 
 // at calls fn with the inode of a path.
 func (m Mount) at(p string, fn func(meta.Ino) error) (err error) {
 	ino := meta.Root
 	for name := range strings.FieldsFuncSeq(p, func(r rune) bool { return r == '/' }) {
-		if ino, err = m.d.lookup(m.ctx, dirent{ino, name}); err != nil || ino == 0 {
+		if ino, err = m.call().lookup(m.ctx, dirent{ino, name}); err != nil || ino == 0 {
 			return &fs.PathError{Op: "look up", Path: p, Err: cmp.Or(err, fs.ErrNotExist)}
 		}
 	}
@@ -55,7 +61,7 @@ func (m Mount) changeName(p string, fn func(dir meta.Ino, name string) error) er
 // Stat is stat(2). The count of links may lack this mount's latest changes.
 func (m Mount) Stat(p string) (st meta.Inode, err error) {
 	err = m.at(p, func(ino meta.Ino) error {
-		st, err = m.d.getattr(m.ctx, ino)
+		st, err = m.call().getattr(m.ctx, ino)
 		return err
 	})
 	return st, err
@@ -64,20 +70,20 @@ func (m Mount) Stat(p string) (st meta.Inode, err error) {
 // Mkdir is mkdir(2).
 func (m Mount) Mkdir(p string) error {
 	return m.changeName(p, func(dir meta.Ino, name string) error {
-		_, err := m.d.fs.Mkdir(m.ctx, user, dir, name, 0o755, m.d)
+		_, err := m.call().fs.Mkdir(m.ctx, user, dir, name, 0o755, m.d)
 		return err
 	})
 }
 
 // Rmdir is rmdir(2).
 func (m Mount) Rmdir(p string) error {
-	return m.changeName(p, func(dir meta.Ino, name string) error { return m.d.fs.Rmdir(m.ctx, dir, name) })
+	return m.changeName(p, func(dir meta.Ino, name string) error { return m.call().fs.Rmdir(m.ctx, dir, name) })
 }
 
 // Unlink is unlink(2).
 func (m Mount) Unlink(p string) error {
 	return m.at(p, func(meta.Ino) error {
-		return m.changeName(p, func(dir meta.Ino, name string) error { return m.d.fs.Unlink(m.ctx, dir, name) })
+		return m.changeName(p, func(dir meta.Ino, name string) error { return m.call().fs.Unlink(m.ctx, dir, name) })
 	})
 }
 
@@ -85,17 +91,17 @@ func (m Mount) Unlink(p string) error {
 func (m Mount) Link(from, to string) error {
 	return m.at(from, func(ino meta.Ino) error {
 		return m.changeName(to, func(dir meta.Ino, name string) error {
-			_, err := m.d.fs.Link(m.ctx, ino, dir, name, m.d)
+			_, err := m.call().fs.Link(m.ctx, ino, dir, name, m.d)
 			return err
 		})
 	})
 }
 
-// Rename is rename(2).
-func (m Mount) Rename(from, to string) error {
+// Rename is renameat2(2).
+func (m Mount) Rename(from, to string, flags uint32) error {
 	return m.changeName(from, func(oldDir meta.Ino, oldName string) error {
 		return m.changeName(to, func(dir meta.Ino, name string) error {
-			return m.d.fs.Rename(m.ctx, oldDir, oldName, dir, name, 0)
+			return m.call().fs.Rename(m.ctx, oldDir, oldName, dir, name, flags)
 		})
 	})
 }
@@ -114,14 +120,14 @@ func (m Mount) setattr(p string, s meta.SetAttr) error {
 	return m.at(p, func(ino meta.Ino) error {
 		defer m.d.attrs.drop(ino)
 		s.Time = meta.Time(m.d.machine.Now().UnixNano())
-		_, err := m.d.fs.Setattr(m.ctx, ino, s)
+		_, err := m.call().fs.Setattr(m.ctx, ino, s)
 		return err
 	})
 }
 
 func (m Mount) openDir(p string, use func(vfs.Handle) error) error {
 	return m.at(p, func(ino meta.Ino) error {
-		h, err := m.d.fs.Opendir(m.ctx, ino)
+		h, err := m.call().fs.Opendir(m.ctx, ino)
 		if err != nil {
 			return err
 		}
@@ -135,7 +141,7 @@ func (m Mount) List(p string) (names []string, err error) {
 	err = m.openDir(p, func(h vfs.Handle) error {
 		var after meta.Cursor
 		for {
-			page, err := m.d.fs.Readdir(m.ctx, h, after, 64, false, m.d)
+			page, err := m.call().fs.Readdir(m.ctx, h, after, 64, false, m.d)
 			if err != nil || len(page) == 0 {
 				return err
 			}
@@ -149,7 +155,7 @@ func (m Mount) List(p string) (names []string, err error) {
 
 // SyncDir is fsync(2) of a directory.
 func (m Mount) SyncDir(p string) error {
-	return m.openDir(p, func(h vfs.Handle) error { return m.d.fs.Fsyncdir(m.ctx, h) })
+	return m.openDir(p, func(h vfs.Handle) error { return m.call().fs.Fsyncdir(m.ctx, h) })
 }
 
 // File is an open file.
@@ -165,7 +171,8 @@ const NewMode = 0o644
 // Create makes a new file, lets use work with it, and closes it.
 func (m Mount) Create(p string, use func(File) error) error {
 	return m.changeName(p, func(dir meta.Ino, name string) error {
-		e, o, err := m.d.fs.Create(m.ctx, user, dir, name, NewMode, vfs.Mode{Read: true, Write: true, Excl: true}, m.d)
+		mode := vfs.Mode{Read: true, Write: true, Excl: true}
+		e, o, err := m.call().fs.Create(m.ctx, user, dir, name, NewMode, mode, m.d)
 		if err != nil {
 			return err
 		}
@@ -186,7 +193,7 @@ func (m Mount) Open(p string, use func(File) error) error {
 
 func (m Mount) open(p string, mode vfs.Mode, use func(File) error) error {
 	return m.at(p, func(ino meta.Ino) error {
-		o, err := m.d.fs.Open(m.ctx, ino, mode)
+		o, err := m.call().fs.Open(m.ctx, ino, mode)
 		if err != nil {
 			return err
 		}
@@ -209,26 +216,38 @@ func (m Mount) SaveFile(p string, data []byte) error {
 	return m.Create(p, func(f File) error { return cmp.Or(f.WriteAt(data, 0), f.Sync()) })
 }
 
+// CopyFile makes a new file with the bytes of another.
+func (m Mount) CopyFile(from, to string) error {
+	return m.Open(from, func(original File) error {
+		return m.Create(to, func(f File) error { return f.CopyFrom(original) })
+	})
+}
+
 const requestBytes = 1 << 20 // of one read or write, at most
 
 // ReadAll reads up to the size that the kernel knows.
 func (f File) ReadAll() ([]byte, error) {
-	st, err := f.m.d.getattr(f.m.ctx, f.ino)
+	st, err := f.m.call().getattr(f.m.ctx, f.ino)
 	data := make([]byte, st.Size)
 	for off, n := 0, 0; off < len(data) && err == nil; off += n {
 		part := data[off:min(off+requestBytes, len(data))]
-		if n, err = f.m.d.fs.Read(f.m.ctx, f.handle, int64(off), part); n < len(part) {
+		if n, err = f.ReadAt(part, off); n < len(part) {
 			data = data[:off+n]
 		}
 	}
 	return data, err
 }
 
+// ReadAt is pread(2).
+func (f File) ReadAt(part []byte, off int) (int, error) {
+	return f.m.call().fs.Read(f.m.ctx, f.handle, int64(off), part)
+}
+
 // WriteAt is pwrite(2).
 func (f File) WriteAt(data []byte, off int) (err error) {
 	defer f.m.d.attrs.drop(f.ino)
 	for n := 0; len(data) > 0 && err == nil; data, off = data[n:], off+n {
-		n, err = f.m.d.fs.Write(f.m.ctx, f.handle, int64(off), data[:min(len(data), requestBytes)], false)
+		n, err = f.m.call().fs.Write(f.m.ctx, f.handle, int64(off), data[:min(len(data), requestBytes)], false)
 	}
 	return err
 }
@@ -237,7 +256,7 @@ func (f File) WriteAt(data []byte, off int) (err error) {
 func (f File) CopyFrom(from File) error {
 	defer f.m.d.attrs.drop(f.ino)
 	for off := int64(0); ; {
-		n, err := f.m.d.fs.CopyRange(f.m.ctx, from.handle, off, f.handle, off, 1<<30, false)
+		n, err := f.m.call().fs.CopyRange(f.m.ctx, from.handle, off, f.handle, off, 1<<30, false)
 		if off += n; n == 0 || err != nil {
 			return err
 		}
@@ -245,15 +264,15 @@ func (f File) CopyFrom(from File) error {
 }
 
 // Sync is fsync(2).
-func (f File) Sync() error { return f.m.d.fs.Fsync(f.m.ctx, f.handle) }
+func (f File) Sync() error { return f.m.call().fs.Fsync(f.m.ctx, f.handle) }
 
 // Lock waits for an exclusive lock on all bytes, which lasts until the file is closed.
 func (f File) Lock() error {
 	all := lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, Write: true, End: math.MaxInt64}
-	return f.m.d.fs.Lock(f.m.ctx, f.handle, all, true, nil)
+	return f.m.call().fs.Lock(f.m.ctx, f.handle, all, true, nil)
 }
 
 func (f File) close() error {
 	defer f.m.d.fs.Release(f.handle)
-	return cmp.Or(f.m.d.fs.Flush(f.m.ctx, f.handle), f.m.d.fs.Closed(f.m.ctx, f.handle, uint64(f.handle)))
+	return cmp.Or(f.m.call().fs.Flush(f.m.ctx, f.handle), f.m.call().fs.Closed(f.m.ctx, f.handle, uint64(f.handle)))
 }

@@ -127,7 +127,10 @@ func (p *person) session(m *Machine, f *folder, sync bool, change func(editor) e
 }
 
 func (p *person) takeSnapshot(m *Machine, f *folder) error {
-	name := p.newName("s")
+	return p.takeNamedSnapshot(m, f, p.newName("s"))
+}
+
+func (p *person) takeNamedSnapshot(m *Machine, f *folder, name string) error {
 	p.Logf("    %s: snapshot %s of %s", m, name, f.path)
 	err := m.Ctl(func(ctx context.Context, n *node.Node) error {
 		_, err := n.CreateSnapshot(ctx, f.path, name, false)
@@ -165,6 +168,11 @@ type counter struct{ synced atomic.Int64 }
 const counterPath = "/counter"
 
 func (p *person) count(m *Machine, _ *folder) error {
+	return p.countAfter(m, func() { time.Sleep(p.dice.upTo(time.Second)) })
+}
+
+// countAfter calls pause between reading and writing the counter.
+func (p *person) countAfter(m *Machine, pause func()) error {
 	p.Logf("    %s: count under a lock", m)
 	var seen []byte
 	err := m.Use(func(d Mount) error {
@@ -175,7 +183,7 @@ func (p *person) count(m *Machine, _ *folder) error {
 			if seen, err = f.ReadAll(); err != nil {
 				return err
 			}
-			time.Sleep(p.dice.upTo(time.Second))
+			pause()
 			return cmp.Or(f.WriteAt([]byte{1}, len(seen)), f.Sync())
 		})
 	})

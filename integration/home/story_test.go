@@ -70,6 +70,9 @@ func (s *story) settle() {
 }
 
 func (s *story) awaitHealth() {
+	for _, m := range s.members {
+		time.Sleep(time.Until(m.online))
+	}
 	s.Await("the drive is healthy and durable", func() error {
 		for _, m := range s.members {
 			if err := m.Healthy(); err != nil {
@@ -89,6 +92,9 @@ func (s *story) busy(meanwhile func()) {
 	var programs sync.WaitGroup
 	defer func() {
 		stop()
+		for _, m := range s.members {
+			m.programs.Thaw() // meanwhile may have failed during a sleep
+		}
 		if programs.Wait(); s.Failed() {
 			runtime.Goexit()
 		}
@@ -111,6 +117,13 @@ func (s *story) folders() (all []*folder) {
 		all = append(all, p.folders...)
 	}
 	return append(all, s.album)
+}
+
+// doubtUnsynced allows that the changes since the last syncs are lost for good.
+func (s *story) doubtUnsynced() {
+	for _, f := range s.folders() {
+		f.unsure = len(f.earlier) > 0
+	}
 }
 
 func (s *story) those(fit func(*Machine) bool) []*Machine {

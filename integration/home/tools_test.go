@@ -36,6 +36,16 @@ func each(d Mount, dir string, fn func(path string, st meta.Inode) error) error 
 	return err
 }
 
+// eachFile is each without directories, such as the stage of a restore that has failed.
+func eachFile(d Mount, dir string, fn func(path string, st meta.Inode) error) error {
+	return each(d, dir, func(p string, st meta.Inode) error {
+		if st.Type == meta.Dir {
+			return nil
+		}
+		return fn(p, st)
+	})
+}
+
 // read returns all files of a directory, or nil if it does not exist.
 func read(m *Machine, dir string) (seen files, err error) {
 	err = m.Use(func(d Mount) error {
@@ -43,7 +53,7 @@ func read(m *Machine, dir string) (seen files, err error) {
 			return nil
 		}
 		seen = files{}
-		return each(d, dir, func(p string, st meta.Inode) error {
+		return eachFile(d, dir, func(p string, st meta.Inode) error {
 			data, err := d.ReadFile(p)
 			if err != nil {
 				return fmt.Errorf("read %s on %s: %w", p, m, err)
@@ -108,6 +118,26 @@ func (s *story) schedule(dir, keep string) {
 	s.Logf("snapshot schedule %s %s", dir, keep)
 	ask(s.fastest(), func(ctx context.Context, n *node.Node) (admin.SnapshotSchedule, error) {
 		return n.ScheduleSnapshots(ctx, dir, keep)
+	})
+}
+
+func (s *story) convertToStripes(dir string) {
+	s.striped = true
+	s.Logf("layout set %s ec=2+1, and layout convert", dir)
+	ask(s.anyone(), func(ctx context.Context, n *node.Node) (admin.Conversion, error) {
+		if _, err := n.SetLayout(ctx, dir, "ec=2+1"); err != nil {
+			return admin.Conversion{}, err
+		}
+		return n.ConvertLayout(ctx, dir)
+	})
+}
+
+func (s *story) removePeer(who admin.RemoveAsk) {
+	s.Await(who.Peer+" is removed", func() error {
+		return s.fastest().Ctl(func(ctx context.Context, n *node.Node) error {
+			_, err := n.RemovePeer(ctx, who)
+			return err
+		})
 	})
 }
 

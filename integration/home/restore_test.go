@@ -1,0 +1,131 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"path"
+	"slices"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+)
+
+// dfsctl snapshot restore is an ordinary program that needs a real mount. These functions make its calls: they copy
+// into a hidden stage, and move the copies into their places.
+
+func copyWithMode(d Mount, from, to string) error {
+	st, err := d.Stat(from)
+	if err == nil {
+		err = d.CopyFile(from, to)
+	}
+	if err != nil {
+		return err
+	}
+	return d.Chmod(to, st.Mode)
+}
+
+// restore brings back a file of a snapshot, and sets the present version aside. Without one, it copies a file.
+func (e editor) restore(name string) error {
+	snapshots := slices.DeleteFunc(slices.Sorted(maps.Keys(e.folder.snapshots)),
+		func(s string) bool { return len(e.folder.snapshots[s]) == 0 })
+	if len(snapshots) == 0 {
+		return e.copy(name)
+	}
+	snapshot, stage := pick(e.dice, snapshots...), e.at(e.newName(cluster.RestorePrefix))
+	name = pick(e.dice, e.folder.snapshots[snapshot].names()...)
+	e.log("snapshot restore %s %s", e.at(name), snapshot)
+	old := e.folder.snapshots[snapshot][name]
+	old.id, old.born = stage, time.Now()
+	e.forgetRemoved(name)
+	err := e.drive.Mkdir(stage)
+	if err == nil {
+		err = copyWithMode(e.drive, e.at(".snapshots/"+snapshot+"/"+name), stage+"/"+name)
+	}
+	if err == nil {
+		err = e.moveIn(stage+"/"+name, name, old)
+	}
+	if err != nil {
+		return err
+	}
+	return e.drive.Rmdir(stage)
+}
+
+// moveIn gives a name to the file f, which is at the path made.
+func (e editor) moveIn(made, name string, f file) error {
+	present, taken := e.files[name]
+	if !taken {
+		e.next()[name] = f
+		return e.drive.Rename(made, e.at(name), meta.RenameNoReplace)
+	}
+	aside := e.newName("before-restore")
+	e.next()[aside] = f
+	if err := e.drive.Rename(made, e.at(aside), meta.RenameNoReplace); err != nil {
+		return err
+	}
+	e.next()
+	e.files[name], e.files[aside] = f, present
+	return e.drive.Rename(e.at(aside), e.at(name), meta.RenameExchange)
+}
+
+// forgetRemoved expects no file of that name from the trash any more, because its place is taken.
+func (f *folder) forgetRemoved(name string) {
+	named := func(t trashed) bool { return t.name == name }
+	f.trash, f.removed = slices.DeleteFunc(f.trash, named), slices.DeleteFunc(f.removed, named)
+}
+
+// refill gives a directory the files of its snapshot, and moves the present ones to a new directory.
+func refill(d Mount, dir, snapshot, stage, aside string) error {
+	moveAll := func(from, to string) error {
+		return eachFile(d, from, func(p string, _ meta.Inode) error {
+			return d.Rename(p, to+"/"+path.Base(p), meta.RenameNoReplace)
+		})
+	}
+	copies := map[meta.Ino]string{}
+	copyOne := func(p string, st meta.Inode) error {
+		to := stage + "/" + path.Base(p)
+		if first, linked := copies[st.Ino]; linked {
+			return d.Link(first, to)
+		}
+		copies[st.Ino] = to
+		return copyWithMode(d, p, to)
+	}
+	inside := dir + "/before-restore-dir"
+	return cmp.Or(d.Mkdir(stage), eachFile(d, dir+"/.snapshots/"+snapshot, copyOne), d.Mkdir(inside),
+		moveAll(dir, inside), moveAll(stage, dir), d.Rmdir(stage), d.Rename(inside, aside, meta.RenameNoReplace))
+}
+
+// folderIsRestored spoils a folder, and restores it from a snapshot after a crash. Then the snapshot and the spoilt
+// files go, which must not free the blocks that the restored files share with them.
+func folderIsRestored(s *story) {
+	f, p, name := s.fullestFolder(), s.guest(), s.newName("s")
+	s.Must(p.takeNamedSnapshot(s.anyone(), f, name))
+	s.Must(p.session(s.anyone(), f, true, func(e editor) error {
+		return cmp.Or(e.overwrite(pick(e.dice, e.files.names()...)), e.change(), e.change())
+	}))
+	outage(crash)(s)
+	s.settle()
+	spoilt := &folder{path: s.newName(f.path + ".before-restore-"), files: f.files}
+	s.Must(p.session(s.anyone(), f, true, func(e editor) error {
+		e.log("snapshot restore %s %s", f.path, name)
+		clear(e.next())
+		for at, old := range f.snapshots[name] {
+			old.id, old.born = name+"/"+old.id, time.Now()
+			f.files[at] = old
+			f.forgetRemoved(at)
+		}
+		return refill(e.drive, f.path, name, f.at(s.newName(cluster.RestorePrefix)), spoilt.path)
+	}))
+	s.Must(s.checkNotStale(s.anyone(), spoilt))
+	s.discard(spoilt.path)
+	delete(f.snapshots, name)
+	ask(s.anyone(), func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
+		return n.DeleteSnapshots(ctx, f.path, []string{name}, false)
+	})
+	ordinaryDay(s)
+}
