@@ -16,13 +16,19 @@ func (m *Manager) keepRefused(ctx context.Context, refused []refusal, wait bool)
 		return
 	}
 	names := map[meta.Ino]meta.Entry{} // of the inodes that were created after all
+	asked := map[meta.Ino]meta.Entry{} // the names that their creators gave them
 	commits := map[meta.Ino][]meta.Commit{}
 	apply := func(op meta.Op) (meta.Result, error) { return m.applyPatiently(ctx, op) }
 	for _, r := range refused {
 		var err error
 		create, creates := r.op.(meta.Create)
 		commit, writes := r.op.(meta.Commit)
-		switch op, follows := followCopies(r.op, names); {
+		if creates {
+			asked[create.Ino] = meta.Entry{Dir: create.Dir, Name: create.Name}
+		} else if o, is := r.op.(meta.Link); is {
+			delete(asked, o.Ino) // the new name may be taken too, so the copy must stay
+		}
+		switch op, follows := followCopies(r.op, asked, names); {
 		case r.awaited && !(writes && follows): // the caller is told, unless the file of a commit seems gone
 			continue
 		case creates && errors.Is(r.err, fault.Exist):
@@ -44,17 +50,21 @@ func (m *Manager) keepRefused(ctx context.Context, refused []refusal, wait bool)
 		}
 	}
 	for _, some := range commits {
-		m.o.Overtaken(ctx, some, wait)
+		m.copyOvertaken(ctx, some, wait)
 	}
 }
 
 // followCopies reports whether op needs one of the inodes in names, and adapts it to the name of that inode.
-func followCopies(op meta.Op, names map[meta.Ino]meta.Entry) (_ meta.Op, follows bool) {
+func followCopies(op meta.Op, asked, names map[meta.Ino]meta.Entry) (_ meta.Op, follows bool) {
 	has := func(ino meta.Ino) bool { return names[ino].Dir != 0 }
 	switch o := op.(type) {
 	case meta.Create:
 		o.Delegate = false
 		return o, has(o.Dir)
+	case meta.Unlink:
+		same := asked[o.Ino] == meta.Entry{Dir: o.Dir, Name: o.Name}
+		o.Name = names[o.Ino].Name
+		return o, has(o.Ino) && same
 	case meta.Rename: // outside a batch nothing would protect a replaced file that others have written to
 		o.OldDir, o.OldName = names[o.Ino].Dir, names[o.Ino].Name
 		return o, has(o.Ino) && (o.Over == meta.Nothing || has(o.Over))

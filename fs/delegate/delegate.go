@@ -120,8 +120,8 @@ type Options struct {
 	Refused func(ino meta.Ino, err error)
 	Peer    cluster.PeerID // the owner of the journal
 	// Overtaken makes a conflict copy from the refused commits of a file to which another mount has written. Unless
-	// wait is set, it must not block. nil: there are no conflict copies.
-	Overtaken func(ctx context.Context, commits []meta.Commit, wait bool)
+	// wait is set, it must not block. It calls done when a later daemon need not try again. nil: there are no copies.
+	Overtaken func(ctx context.Context, commits []meta.Commit, wait bool, done func())
 	// InUse reports whether a file is open, or has bytes that are not committed. nil means never.
 	InUse func(meta.Ino) bool
 	// DelegatedMax limits the number of delegated inodes. Near the limit, the least recently used delegations end.

@@ -217,8 +217,10 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 	var flushClosed func()
 	r.m = delegate.New(l, leased{coherencetest.SingleMount{Store: l}},
 		delegate.Options{Session: l.Session(), Peer: l.Peers()[0], Journal: r.j, FlushClosed: func() { flushClosed() },
-			Overtaken: func(ctx context.Context, cs []meta.Commit, wait bool) { r.fs.Overtaken(ctx, cs, wait) },
-			Now:       l.now})
+			Overtaken: func(ctx context.Context, cs []meta.Commit, wait bool, done func()) {
+				r.fs.Overtaken(ctx, cs, wait, done)
+			},
+			Now: l.now})
 	l.Machine().Subscribe(follow{r.m})
 	o := options(r.m, l.Session(), r.j)
 	o.Applied = l.Machine().Applied

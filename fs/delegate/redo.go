@@ -93,6 +93,9 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 	if marked {
 		keep.Mask |= meta.SetRights // the log checks them, like ops that only set attributes
 	}
+	if m.redoCopies(ctx, left); ctx.Err() != nil {
+		return ctx.Err()
+	}
 	again := redo{m: m, sessions: sessions, b: meta.Batch{For: left.Session, Upto: upto}}
 	for at, rec := range left.Records {
 		if rec.Kind == KindOp {

@@ -24,6 +24,7 @@ func UnsentIn(
 			return u, err
 		}
 		u.Unknown = u.Unknown || left.Gaps || upto == 0 && len(left.Records) > 0
+		u.Files += uint64(len(owedCopies(left)))
 		last := newestRecords(left, files)
 		for at, rec := range left.Records {
 			if rec.Kind == KindOp {
@@ -35,6 +36,6 @@ func UnsentIn(
 			}
 		}
 	}
-	u.Files = uint64(len(owed))
+	u.Files += uint64(len(owed))
 	return u, nil
 }

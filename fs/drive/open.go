@@ -103,9 +103,11 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		Log:     d.Log,
 
 		// A cycle: the file system is built on the delegations.
-		InUse:       func(ino meta.Ino) bool { return d.FS.InUse(ino) },
-		Refused:     func(ino meta.Ino, err error) { d.FS.Refused(ino, err) },
-		Overtaken:   func(ctx context.Context, cs []meta.Commit, wait bool) { d.FS.Overtaken(ctx, cs, wait) },
+		InUse:   func(ino meta.Ino) bool { return d.FS.InUse(ino) },
+		Refused: func(ino meta.Ino, err error) { d.FS.Refused(ino, err) },
+		Overtaken: func(ctx context.Context, cs []meta.Commit, wait bool, done func()) {
+			d.FS.Overtaken(ctx, cs, wait, done)
+		},
 		FlushClosed: func() { d.FS.FlushClosed() },
 	})
 }

@@ -19,17 +19,19 @@ import (
 type conflict struct {
 	ino, copy meta.Ino // copy is 0 until it is created
 	attrs     meta.SetAttr
+	rightsSet bool   // on the original; a further try must not undo a later chmod
+	done      func() // called when the copy has the bytes, or can never get them
 	// parts return the bytes that the copy still lacks, in order. So only one part is in memory at a time.
 	parts []func(context.Context) (writeback.Replay, error)
 }
 
 const (
 	conflictRetry = time.Second
-	conflictTries = 600 // while this mount is not cut off
+	conflictTries = 600 // for errors that no wait is known to cure
 )
 
 func conflictOf(r writeback.Replay) *conflict {
-	c := &conflict{ino: r.Ino, attrs: r.Attrs()}
+	c := &conflict{ino: r.Ino, attrs: r.Attrs(), done: func() {}}
 	if r.HasBytes() {
 		c.parts = append(c.parts, func(context.Context) (writeback.Replay, error) { return r, nil })
 	}
@@ -37,8 +39,8 @@ func conflictOf(r writeback.Replay) *conflict {
 }
 
 // Overtaken implements delegate.Options.Overtaken. The extents are copied, because their notes name the original file.
-func (f *FS) Overtaken(ctx context.Context, commits []meta.Commit, wait bool) {
-	c := &conflict{ino: commits[0].Ino}
+func (f *FS) Overtaken(ctx context.Context, commits []meta.Commit, wait bool, done func()) {
+	c := &conflict{ino: commits[0].Ino, done: done}
 	for _, op := range commits {
 		c.attrs = c.attrs.Then(op.Attrs)
 		for _, e := range op.Extents {
@@ -63,7 +65,9 @@ func (f *FS) Overtaken(ctx context.Context, commits []meta.Commit, wait bool) {
 
 // copyNowOrLater makes a conflict copy. After an error it continues in the background.
 func (f *FS) copyNowOrLater(ctx context.Context, c *conflict) {
-	if f.copyConflict(ctx, c) != nil && ctx.Err() == nil {
+	if f.copyConflict(ctx, c) == nil {
+		c.done()
+	} else if ctx.Err() == nil {
 		f.copyLater(c)
 	}
 }
@@ -72,21 +76,37 @@ func (f *FS) copyNowOrLater(ctx context.Context, c *conflict) {
 func (f *FS) copyLater(c *conflict) {
 	var try func(left int, last error)
 	try = func(left int, last error) {
-		started := left > 0 && f.tasks.start(func() {
+		started := f.tasks.start(func() {
 			err := f.o.CutOff()
 			if err == nil {
-				left, err = left-1, f.copyConflict(context.Background(), c)
+				if err = f.copyConflict(context.Background(), c); !mayPass(err) {
+					left--
+				}
 			}
-			if err != nil {
+			if err != nil && left > 0 {
 				time.Sleep(conflictRetry)
 				try(left, err)
+				return
 			}
+			if err != nil {
+				f.o.Log.Error("bytes dropped: cannot make a conflict copy", "ino", c.ino, "err", err)
+			}
+			c.done()
 		})
 		if !started {
-			f.o.Log.Error("bytes dropped: cannot make a conflict copy", "ino", c.ino, "err", last)
+			f.o.Log.Error("a conflict copy is unfinished at the stop", "ino", c.ino, "err", last)
 		}
 	}
 	try(conflictTries, fault.Closed)
+}
+
+// mayPass reports whether err can end when a peer returns, or when somebody makes room.
+func mayPass(err error) bool {
+	switch fault.KindOf(err) {
+	case fault.Unreachable, fault.Timeout, fault.CutOff, fault.NoSpace, fault.Quota:
+		return true
+	}
+	return false
 }
 
 // copyConflict returns when the bytes are changes of the copy, which are journaled and retried like those of any closed
@@ -136,12 +156,13 @@ func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 	apply := func(op meta.Op) (meta.Result, error) { return f.proposer.ApplyUnreleased(ctx, op) }
 	rights := c.attrs
 	rights.Ino, rights.Mask = c.ino, rights.Mask&meta.SetRights
-	if cluster, ok := f.store.(level.Source); ok && cluster.Level() >= level.Homes && rights.Mask != 0 {
+	if cluster, ok := f.store.(level.Source); ok && cluster.Level() >= level.Homes && rights.Mask != 0 && !c.rightsSet {
 		// In a numbered commit, they yield to rights that another peer has set.
 		op := meta.Commit{Ino: c.ino, TruncGen: st.TruncGen, Attrs: rights, Time: f.now(), Partial: true}
 		if _, err := apply(op); err != nil {
 			return err
 		}
+		c.rightsSet = true
 	}
 	if len(c.parts) == 0 {
 		return nil
