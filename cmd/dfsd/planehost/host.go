@@ -55,6 +55,8 @@ type Host struct {
 	local *plane.Local
 	armed chan struct{} // capacity 1: an alarm was added
 
+	slowest func() time.Duration // the measured delay of the cluster
+
 	Worker workerHint
 	near   *control.Client // this machine's sidecar
 
@@ -93,7 +95,7 @@ var (
 // change of an alarm is missed.
 func New(parts Parts) (*Host, error) {
 	p := &Host{Parts: parts, local: plane.NewLocal(), near: control.NewClient(parts.Data.Path),
-		armed: make(chan struct{}, 1), fresh: clock.Boot()}
+		armed: make(chan struct{}, 1), fresh: clock.Boot(), slowest: parts.Net.Slowest}
 	return p, p.readAlarms()
 }
 

@@ -1,0 +1,82 @@
+package planehost
+
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"dfs/blockstore/kv/mem"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/cluster/state/statetest"
+	"dfs/cluster/statelog"
+	"dfs/net/latency"
+	"dfs/sched/plane"
+)
+
+const doubling = 4 * latency.Usual // the delay that doubles the times of sessions
+
+// hostWithSession returns a Host whose only session was last renewed at time 0.
+func hostWithSession(t *testing.T, format uint32, delay time.Duration, home string) (p *Host, session uint64) {
+	l, err := statetest.New(mem.New(), map[byte]state.Part{state.TagPlane: plane.Part{}}, 1, 1, time.Now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	open := &plane.Open{TTL: int64(shortestTTL), Owner: "owner", Home: home}
+	for _, body := range [][]byte{state.Encode(state.SetLevel{Level: format}), plane.Encode(open)} {
+		if _, err := l.Propose(body); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p = &Host{Parts: Parts{State: &statelog.Client{Machine: l.Machine()}}}
+	p.slowest = func() time.Duration { return delay }
+	if err := p.readAlarms(); err != nil || len(p.alarms) != 1 {
+		t.Fatalf("%d alarms (%v)", len(p.alarms), err)
+	}
+	for id, a := range p.alarms {
+		session, p.alarms[id] = id, alarm{Alarm: a.Alarm}
+	}
+	return p, session
+}
+
+func TestOnlySessionsOfSlowMachinesGrow(t *testing.T) {
+	for _, c := range []struct {
+		format uint32
+		delay  time.Duration
+		home   string
+		grows  bool
+	}{
+		{level.Homes, doubling, "a", true},
+		{level.Homes - 1, doubling, "a", false},
+		{level.Homes, latency.Usual, "a", false},
+		{level.Homes, doubling, "", false},
+	} {
+		p, id := hostWithSession(t, c.format, c.delay, c.home)
+		var want plane.Op = &plane.Renew{Sessions: []uint64{id}}
+		if c.grows {
+			want = &plane.Prolong{Session: id, TTL: int64(2 * shortestTTL)}
+		}
+		if got := p.forDelay(&plane.Renew{Sessions: []uint64{id}}); !reflect.DeepEqual(got, want) {
+			t.Errorf("%+v: %#v", c, got)
+		}
+	}
+}
+
+func TestLeaderAwaitsRenewalsOfMachines(t *testing.T) {
+	for _, c := range []struct {
+		home            string
+		delay, now, led time.Duration
+		rings           int
+	}{
+		{"a", 0, shortestTTL, hearWithin, 1},
+		{"a", 0, time.Hour, hearWithin - 1, 0},
+		{"a", doubling, 2*shortestTTL - 1, time.Hour, 0},
+		{"a", doubling, 2 * shortestTTL, time.Hour, 1},
+		{"", doubling, shortestTTL, 0, 1},
+	} {
+		p, _ := hostWithSession(t, level.Homes, c.delay, c.home)
+		if got := p.over(c.now, c.led); len(got) != c.rings {
+			t.Errorf("%+v: %d alarms ring", c, len(got))
+		}
+	}
+}
