@@ -172,6 +172,10 @@ func (c *copier) writeFile(ctx context.Context, st meta.Inode, s *staged) (err e
 		return n
 	}
 	good := func(off int64, p []byte) error {
+		// The scratch databases may compact at any moment, so the files must not take their room.
+		if err := c.to.needs(int64(len(p))+scratchSpare/2, "the next blocks and the scratch data"); err != nil {
+			return err
+		}
 		n, err := f.WriteAt(p[:advance(off, int64(len(p)))], off)
 		c.report.Bytes += int64(n)
 		return err
