@@ -161,6 +161,24 @@ func longLinks(t *testing.T, dir string, bytes int) {
 	harness.Shell(t, "/", `sync "$0"`, dir)
 }
 
+// Small entries fill a link too, although each of them arrives quickly.
+func TestSmallEntriesOverAThinLink(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{Net: true})
+	server, laptop := c.Peer(1), c.AddWithFlags("--no-store", "--cut-off-after", "8s")
+	laptop.Shape(2)
+	must(t, os.Mkdir(server.Path("burst"), 0o755))
+	longLinks(t, server.Path("burst", "first"), 64<<10)
+	laptop.FreezeDaemon() // without its lease, the server does not wait for it
+	for i := range 100 {
+		longLinks(t, server.Path("burst", fmt.Sprint(i)), 32<<10)
+		if i == 2 {
+			laptop.Thaw()
+		}
+	}
+	harness.Same(t, "after the burst", harness.ReadTree(t, laptop.Mount), harness.ReadTree(t, server.Mount))
+}
+
 // A laptop on 2 Mbit/s falls behind a server's changes for longer than it would wait for a lease. Later it catches up
 // after a restart, without many repetitions, and makes many changes itself.
 func TestMetadataOverAThinLink(t *testing.T) {

@@ -91,10 +91,10 @@ func (d *Mount) watchCutOff() {
 		return
 	}
 	p, ok := d.LeaseProblem()
-	before := d.watchedIndex
+	before, leader := d.watchedIndex, d.Store.Group.Status().Leader
 	d.watchedIndex = d.Store.Applied.Index()
 	switch {
-	case !ok && !p.long && d.watchedIndex > before && d.Net.Slow(d.Store.Group.Status().Leader):
+	case !ok && !p.long && d.watchedIndex > before && (d.Net.Slow(leader) || d.Net.Streams(leader)):
 		d.Driver.CatchingUp() // the lease waits behind entries on a thin link
 	case p.Busy:
 		d.Driver.CatchingUp()

@@ -24,6 +24,8 @@ const (
 	arrivingBytes = 512 // in one tick; more than pings and receipts, and less than a full packet
 	crawlTicks    = 4
 	loadBytes     = 512 << 10 // on their way at once may fill a link
+	streamBytes   = 4 << 10   // in one tick on a control connection; a sixth of what 2 Mbit/s carry
+	streamFor     = 2 * time.Second
 
 	// A full link drops and delays pings before they can measure that. So for congestedFor after a frame has crawled,
 	// the limits of all connections are at least those for congestedDelay.
@@ -55,6 +57,9 @@ func (c *conn) watchFlow() {
 		}
 		c.noteFlow(id)
 		c.sendReceipt(id)
+	}
+	if !c.bulk && received-f.received >= streamBytes {
+		c.wire.tally.streamed.Store(c.net.clock())
 	}
 	f.received, f.frame = received, frame
 
@@ -151,6 +156,16 @@ func (n *Net) Loaded(id cluster.PeerID) bool {
 	}
 	way, _ := l.control.way()
 	return way != 0
+}
+
+// Streams reports whether a peer has just sent many bytes of messages, so that its next ones may wait behind others.
+// Small messages can fill a link while no frame crawls and pings stay fast.
+func (n *Net) Streams(id cluster.PeerID) bool {
+	if n.known(id) == nil {
+		return false
+	}
+	at := n.tallies.of(id).streamed.Load()
+	return at != 0 && time.Duration(n.clock()-at) < streamFor
 }
 
 // orCongested returns the delay by which the limits of a connection grow, given the measured one.

@@ -27,6 +27,7 @@ type tally struct {
 	sent, received, relayed, opened, unanswered atomic.Uint64
 	blocks                                      latency.Histogram
 	moved                                       atomic.Int64 // the latest conn.moved of its bulk connections
+	streamed                                    atomic.Int64 // see Net.Streams
 }
 
 // asked counts a request for blocks. An error that the other peer returned is an answer, too.
