@@ -191,13 +191,14 @@ func (t *totals) fail(name, output string) {
 	fmt.Fprintf(t.out, "FAIL %s\n%s", name, output)
 }
 
-// message matches the first line of a test's message, unless it only announces further lines, such as a log.
-var message = regexp.MustCompile(`(?m)^ +\w+\.go:\d+: .*[^:\n]$`)
+// message matches the first line of a test's message.
+var message = regexp.MustCompile(`(?m)^ +\w+\.go:\d+: .*$`)
 
 // cause returns the last messages in the output of a failed test. The end of a run repeats them, because CI services
 // often show only that.
 func cause(output string) (lines string) {
-	all := message.FindAllString(output, -1)
+	isLog := func(m string) bool { return strings.Contains(m, ": log of ") }
+	all := slices.DeleteFunc(message.FindAllString(output, -1), isLog)
 	for _, m := range all[max(0, len(all)-3):] {
 		lines += fmt.Sprintf("%.400s\n", m)
 	}
