@@ -279,7 +279,7 @@ func TestDamageAndErrorsInEveryFile(t *testing.T) {
 	}
 }
 
-// A different bit flips in the state of each peer, so none can send a snapshot. Each rebuilds its state by itself. The
+// Different bits flip in the state of each peer, so none can send a snapshot. Each rebuilds its state by itself. The
 // data directories are from an earlier release, which made no checkpoints.
 func TestEveryStateRotsAtOnce(t *testing.T) {
 	harness.Together(t)
@@ -308,7 +308,11 @@ func everyStateRots(t *testing.T, r *harness.Release) {
 		x.write(p)
 	}
 	rng := testenv.PCG(t, 7, 8)
-	restart(func(p *harness.Peer) { x.damage(p, rng, fileKinds[0].pattern, injuries[0], 1) })
+	restart(func(p *harness.Peer) {
+		for range 5 { // a compressed block with one other bit may expand to the same bytes
+			x.damage(p, rng, fileKinds[0].pattern, injuries[0], 1)
+		}
+	})
 	for _, p := range x.Peers() {
 		if p.Logged("the state is rebuilt from the checkpoint") != 1 {
 			t.Errorf("%s has not used its checkpoint:\n%s", p.Name(), logOf(t, p))
