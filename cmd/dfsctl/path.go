@@ -52,8 +52,8 @@ func namesOf(c *cobra.Command, client *admin.Client) map[string]string {
 }
 
 func whereText(w io.Writer, doc admin.Where, names map[string]string) {
-	fmt.Fprintf(w, "%s: %d bytes in %s; %s\n", named(doc.Path, doc.Name), doc.Size, cli.Count(len(doc.Extents), "extent"),
-		layoutText(doc.Layout))
+	fmt.Fprintf(w, "%s: %d bytes in %s; %s\n", named(doc.Path, doc.Name), doc.Size,
+		cli.Count(len(doc.Extents), "extent"), layoutText(doc.Layout))
 	if doc.Unsafe != "" {
 		fmt.Fprintf(w, "not safe: %s\n", doc.Unsafe)
 	}
