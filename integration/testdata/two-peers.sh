@@ -8,7 +8,7 @@ says "join from" /first.log
 dfsctl token create | grep -o 'dfs1[^ ]*' | head -n 1 |
   dfsd join - --data /second --mount /drive --name second --listen 127.0.0.1:0 --http off --plane off >/second.log 2>&1 &
 dfsctl wait healthy --timeout 60s
-says joined /second.log
+says ^mounted /second.log
 echo "from the first" >/dfs/file
 grep "from the first" /drive/file
 
