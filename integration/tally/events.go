@@ -117,7 +117,8 @@ func (c *collector) end(k key, e event) {
 				break
 			}
 		}
-	case e.Action == "fail":
+	case e.Action == "fail": // it may have logged the seed, or the logs of the cluster that its subtests share
+		fmt.Fprint(c.t.out, out)
 	case c.parent[k] && e.Action == "pass":
 		c.t.took(k.String(), e.took())
 	case e.Action == "skip":
