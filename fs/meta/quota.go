@@ -218,8 +218,13 @@ func (v *Image) QuotasOf(st Inode) (list []Quota, err error) {
 func (v *Image) Quotas() (list []Quota, err error) {
 	err = scan(v.r, prefix('Q'), nil, func(k, b []byte) (bool, error) {
 		t, err := decodeTree(b)
-		if t.limited() && t.files > 0 {
-			list = append(list, t.quota(Ino(number(k, 2))))
+		if err != nil || !t.limited() || t.files == 0 {
+			return true, err
+		}
+		// Until the walks end, a removed directory may still count files that have moved out of it.
+		dir, _, err := getInode(v.r, Ino(number(k, 2)))
+		if dir.Nlink > 0 {
+			list = append(list, t.quota(dir.Ino))
 		}
 		return true, err
 	})
