@@ -98,6 +98,9 @@ const (
 	//   - Unlink, Rmdir and entries of the trash name their removal, and directories count its dropped names.
 	//   - The op CountNameless counts open files without a name for their quotas.
 	//   - A commit names its journal record, and inodes record the session that last set their attributes.
+	//   - Prune merges no shadow into a deleted snapshot.
+	//   - The op Prolong of the control plane, a mark on delegations, and refused commits in the journal.
+	//   - The sweep keeps its progress in the data directory.
 	Homes uint32 = 19
 
 	Newest = Homes // the highest level that this program understands

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"math"
+	"slices"
 
 	"dfs/blockstore/kv"
 	"dfs/blockstore/placement"
@@ -64,13 +65,31 @@ func (a *apply) prune(op Prune) (Result, error) {
 			return Result{}, err
 		}
 	}
+	merges, err := a.stillValid(op.Shadows)
+	if err != nil {
+		return Result{}, err
+	}
 	left := pruneShadows
-	for _, m := range op.Shadows {
+	for _, m := range merges {
 		if more, err := a.merge(m, &left); err != nil || more {
 			return Result{More: more}, err
 		}
 	}
 	return Result{}, nil
+}
+
+// stillValid leaves out the merges into a snapshot that was deleted since they were found. Records of different ages
+// may have been joined then, and would displace those in its shadow. The pass after the deletion judges them again.
+func (a *apply) stillValid(merges []Merge) ([]Merge, error) {
+	now, err := a.form.levelIn(a.tx)
+	if err != nil || now < level.Homes || len(merges) == 0 {
+		return merges, err
+	}
+	all, err := readSnapshots(a.tx)
+	return slices.DeleteFunc(slices.Clone(merges), func(m Merge) bool {
+		isTarget := func(s Snapshot) bool { return s.Number == m.Into }
+		return 0 < m.Into && m.Into < m.Number && !slices.ContainsFunc(all, isTarget)
+	}), err
 }
 
 // merge carries out m for so many records as are left.
