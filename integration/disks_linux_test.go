@@ -52,7 +52,7 @@ func (s *shelf) write(files int) {
 	s.t.Helper()
 	for range files {
 		name, data := fmt.Sprint("f", len(s.files)), content(uint64(len(s.files)), 1<<20)
-		must(s.t, writeSynced(s.nas.Path(name), data))
+		must(s.t, ddSynced(s.nas.Path(name), data))
 		s.files[name] = data
 	}
 }

@@ -66,6 +66,10 @@ func TestFilesWithoutANameCountForTheirQuota(t *testing.T) {
 	}
 	upload(bytes.NewReader(make([]byte, 40*mib)), 0)
 	upload(io.MultiReader(bytes.NewReader(make([]byte, 40*mib))), 10*mib) // of unknown length
+	until(t, "the kernel has released the refused upload", func() bool {
+		used, _ := df(t, dir)
+		return used == 0
+	})
 	s.ask(201, "PUT", "fits", content(1, 8*mib))
 	s.ask(204, "DELETE", "fits", nil)
 	s.kill()

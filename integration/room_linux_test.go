@@ -88,6 +88,9 @@ func compactedState(t *testing.T, p *harness.Peer) int64 {
 func taken(t *testing.T, dir string) (bytes int64) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if os.IsNotExist(err) && filepath.Ext(path) == ".seg" {
+			return nil // compacted since the caller has listed it
+		}
 		if err != nil || d.IsDir() {
 			return err
 		}

@@ -123,6 +123,12 @@ func (d *LoopDisk) letGo(t testing.TB) {
 		if len(out) == 0 {
 			return
 		}
+		// Other tests keep such a namespace for long. Removing a mount point detaches its mounts in all of them.
+		if time.Until(end) < 19*time.Second && os.Remove(d.Dir) == nil {
+			if err := os.Mkdir(d.Dir, 0o700); err != nil {
+				t.Fatal(err)
+			}
+		}
 		if time.Now().After(end) {
 			t.Fatalf("somebody has it still: %s", out)
 		}

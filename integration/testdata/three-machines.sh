@@ -34,6 +34,7 @@ works() {
   round=$((round + 1))
   for m in a b c; do
     await "the service of $m is active" on $m dfsd service status
+    on $m dfsctl wait ready --timeout 2m # a service is also active without a majority
     on $m mountpoint -q /dfs
     on $m sh -c 'dd if=/dev/urandom of="$0" bs=100k count=3 conv=fsync status=none && sha256sum "$0"' \
       "/dfs/$m-$round" >>/mnt/sums
