@@ -2,9 +2,12 @@ package peer
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"dfs/net/clock"
+	"dfs/net/cluster"
 	"dfs/net/fault"
 )
 
@@ -21,6 +24,7 @@ const (
 var (
 	errBetter   = fault.New("link", fault.Closed, "a better way was found")
 	errReplaced = fault.New("link", fault.Closed, "the link has changed its relay")
+	errStranded = fault.New("link", fault.Timeout, "the peer or its former relay does not answer")
 	errLeft     = fault.New("call", fault.Closed, "the connection was replaced before the request was sent")
 )
 
@@ -94,6 +98,22 @@ func (c *conn) leave(why error) {
 	c.mu.Lock()
 	c.leaving = why
 	c.unlockAndLeaveIfIdle()
+}
+
+// cutLeaving ends the replaced bulk connections to or by a peer that has fallen silent. No control connection covers
+// them any more, so their calls would wait for Options.FrameTime.
+func (n *Net) cutLeaving(id cluster.PeerID) {
+	n.mu.Lock()
+	all := slices.Collect(maps.Keys(n.conns))
+	n.mu.Unlock()
+	for _, c := range all {
+		c.mu.Lock()
+		leaving := c.leaving != nil
+		c.mu.Unlock()
+		if leaving && c.bulk && (c.peer == id || c.by == id) {
+			c.close(errStranded)
+		}
+	}
 }
 
 // unlockAndLeaveIfIdle ends the context before it releases mu, so that no call begins in between.

@@ -332,6 +332,9 @@ func (p *pipe) lost(c *conn) {
 	for i := range p.link.bulk {
 		p.link.bulk[i].cut(context.Cause(c.ctx))
 	}
+	if p.lead == nil {
+		p.net.cutLeaving(p.peer)
+	}
 }
 
 // hear ends the back-off, because the peer has just shown that it is alive.

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/memnet"
 	"dfs/net/wire"
 )
@@ -172,4 +174,37 @@ func TestBulkConnectionStaysIfNoneCanReplaceIt(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
+}
+
+// No pings cover a bulk connection that was replaced. Its calls must end when the peer or the old relay falls silent.
+func TestReplacedBulkConnectionEndsWithSilence(t *testing.T) {
+	for _, who := range []string{"relay", "peer"} {
+		t.Run(who, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newTwoRelays(t)
+				ids := map[string]cluster.PeerID{"relay": r.settled()[0].by, "peer": r.to.self}
+				r.held <- make(chan struct{})
+				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+				defer cancel()
+				answer := make(chan error, 1)
+				go func() { answer <- r.from.Call(ctx, r.to.self, &blockRequest{}, nil) }()
+				eventually(t, "the request arrives", func() bool { return len(r.held) == 0 })
+				r.changeRelay()
+				current := r.settled()
+
+				r.from.link(ids[who]).control.cut(errSilent)
+				select {
+				case err := <-answer:
+					if !errors.Is(err, fault.Unreachable) {
+						t.Errorf("the call ends with %v", err)
+					}
+				case <-time.After(time.Second):
+					t.Error("the call still waits")
+				}
+				if synctest.Wait(); who == "relay" && current[0].ctx.Err() != nil {
+					t.Error("the connection by the other relay has ended")
+				}
+			})
+		})
+	}
 }
