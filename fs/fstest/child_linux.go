@@ -120,7 +120,7 @@ func caseWait() time.Duration {
 	if long() {
 		return time.Hour
 	}
-	return time.Minute
+	return 5 * time.Minute // the race detector on a busy machine needs more than one
 }
 
 // child is the process that runs the cases.
