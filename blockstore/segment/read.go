@@ -43,20 +43,21 @@ func (s *Store) Lend(
 // bytes that the disk lacks.
 func (s *Store) lendCold(
 	seg *segment, span blockstore.Span, e *entry, n int, use func([]byte, []blockstore.Sum) error,
-) bool {
+) (accepted bool) {
 	f, can := seg.file.(disk.Bypasser)
 	if !can || span.Bytes() < warmBytes {
 		return false
 	}
-	b := bufpool.Get(n + disk.Slack)
-	defer bufpool.Put(b)
-	first, h := e.held().Rank(span.First), e.header()
-	data, ok := f.ReadCold(b, e.offset+h.dataAt()+h.lenOf(first), n)
-	if !ok {
+	sums, err := s.readSums(seg, span.Extent, e) // first, because they lie before the blocks
+	if err != nil {
 		return false
 	}
-	sums, err := s.readSums(seg, span.Extent, e)
-	return err == nil && use(data, sums[first:first+span.Count]) == nil
+	first, h := e.held().Rank(span.First), e.header()
+	bufpool.WithContiguous(n+disk.Slack, func(b []byte) {
+		data, ok := f.ReadCold(b, e.offset+h.dataAt()+h.lenOf(first), n)
+		accepted = ok && use(data, sums[first:first+span.Count]) == nil
+	})
+	return accepted
 }
 
 // get fills p and passes the sums of its blocks to done.

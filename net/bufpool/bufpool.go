@@ -59,3 +59,9 @@ func Put(b []byte) {
 		pool.Put(&b)
 	}
 }
+
+func with(n int, use func([]byte)) {
+	b := Get(n)
+	defer Put(b)
+	use(b)
+}

@@ -1,0 +1,34 @@
+package bufpool
+
+import (
+	"bytes"
+	"runtime"
+	"testing"
+	"time"
+)
+
+// Lent buffers keep their bytes through garbage collections, also beyond the limit. Unused ones are unmapped.
+func TestContiguousBuffers(t *testing.T) {
+	var nest func(depth byte)
+	nest = func(depth byte) {
+		want := bytes.Repeat([]byte{depth}, hugeBytes+1-int(depth))
+		WithContiguous(len(want), func(b []byte) {
+			copy(b, want)
+			runtime.GC()
+			if depth < hugeMax+2 {
+				nest(depth + 1)
+			} else if n := hugeMapped.Load(); n != hugeMax {
+				t.Errorf("%d buffers are mapped, want %d", n, hugeMax)
+			}
+			if !bytes.Equal(b, want) {
+				t.Errorf("buffer %d has changed", depth)
+			}
+		})
+	}
+	nest(0)
+	for end := time.Now().Add(time.Minute); hugeMapped.Load() > 0; runtime.GC() {
+		if time.Now().After(end) {
+			t.Fatalf("%d unused buffers stay mapped", hugeMapped.Load())
+		}
+	}
+}
