@@ -28,6 +28,7 @@ func TestLocksAcrossMounts(t *testing.T) {
 	for _, p := range c.Peers() {
 		mounts = append(mounts, p.Mount)
 	}
+	t.Run("tested", func(t *testing.T) { testForLocks(t, c.Peers()) })
 	t.Run("counter under fcntl", func(t *testing.T) { countUnderLocks(t, mounts, "fcntl", setLock) })
 	t.Run("counter under flock", func(t *testing.T) { countUnderLocks(t, mounts, "flock", setFlock) })
 	t.Run("size", func(t *testing.T) { growUnderLocks(t, mounts) })
@@ -36,6 +37,38 @@ func TestLocksAcrossMounts(t *testing.T) {
 	t.Run("listed", func(t *testing.T) { listOwnLocks(t, c.Peer(1), c.Peer(2)) })
 	t.Run("killed", func(t *testing.T) { killTheHolder(t, c.Peer(2), c.Peer(3)) })
 	t.Run("frozen", func(t *testing.T) { freezeTheHolder(t, c.Peer(2), c.Peer(3)) })
+}
+
+// testForLocks checks that F_GETLK sees each lock and unlock of another mount at once, and adds nothing to the log.
+// Samba calls it for each read.
+func testForLocks(t *testing.T, peers []*harness.Peer) {
+	var fds []int
+	for _, p := range peers {
+		f, err := os.OpenFile(p.Path("tested"), os.O_RDWR|os.O_CREATE, 0o644)
+		must(t, err)
+		defer f.Close()
+		fds = append(fds, int(f.Fd()))
+	}
+	finds := func(i int, want int16) {
+		l := unix.Flock_t{Type: unix.F_WRLCK}
+		if err := unix.FcntlFlock(uintptr(fds[i%len(fds)]), unix.F_GETLK, &l); err != nil || l.Type != want {
+			t.Fatalf("F_GETLK finds type %d (%v), want %d", l.Type, err, want)
+		}
+	}
+	for i := range 30 {
+		for _, typ := range []int16{unix.F_WRLCK, unix.F_UNLCK} {
+			must(t, setLock(fds[i%len(fds)], typ))
+			finds(i+1+i%2, typ)
+		}
+	}
+	const calls = 300
+	before := peers[0].Status().Cluster.Index
+	for i := range calls {
+		finds(i, unix.F_UNLCK)
+	}
+	if n := peers[0].Status().Cluster.Index - before; n > calls/3 { // background work adds some
+		t.Errorf("%d calls have added %d entries to the log", calls, n)
+	}
 }
 
 // countUnderLocks runs a program on each mount that increments a shared number under a lock. It checks that no

@@ -213,7 +213,12 @@ func (s *Store) Released(ctx context.Context, index uint64) error {
 }
 
 // CatchUp returns when everything that was committed before the call is applied here and released.
-func (s *Store) CatchUp(ctx context.Context) error {
+func (s *Store) CatchUp(ctx context.Context) error { return s.catchUp(ctx, true) }
+
+// Barrier is CatchUp without the wait for the release.
+func (s *Store) Barrier(ctx context.Context) error { return s.catchUp(ctx, false) }
+
+func (s *Store) catchUp(ctx context.Context, released bool) error {
 	ctx, end, err := s.CutOff.Within(ctx)
 	if err != nil {
 		return err
@@ -223,7 +228,7 @@ func (s *Store) CatchUp(ctx context.Context) error {
 	if err == nil {
 		err = s.Applied.Wait(ctx, index)
 	}
-	if err != nil {
+	if err != nil || !released {
 		return statelog.Because(ctx, err)
 	}
 	return s.Released(ctx, index)

@@ -13,9 +13,9 @@ import (
 )
 
 // Locks of programs on files (fs/lock) are part of the metadata. Each peer decides who has a lock, and who waits, when
-// it applies the log, so all peers decide alike. Taking a free lock costs one round of the log. So does giving it up,
-// or asking who holds it. A waiting request costs one round when it begins. It ends as soon as the op that grants it is
-// applied here.
+// it applies the log, so all peers decide alike. Taking a free lock costs one round of the log. So does giving it up.
+// Asking who holds it needs a majority's answer, but no entry. A waiting request costs one round when it begins. It
+// ends as soon as the op that grants it is applied here.
 //
 // Whoever gets a lock sees what others wrote while they held it. Before this mount gives up a lock, or turns an
 // exclusive one into a shared one, it flushes the file and waits until every mount sees the bytes. Before a lock is
@@ -118,10 +118,10 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 	if held, locked, here := f.lockedHere(h.n.ino, l); here {
 		return held, locked, nil
 	}
-	// This unlock changes nothing. It is a barrier: once it is applied here, so are all earlier ops of other mounts.
-	op := meta.Unlock{Ino: h.n.ino, Owner: l.Owner.ID, Cancel: f.locks.number()}
-	if _, err := f.proposer.ApplyUnreleased(ctx, op); err != nil {
-		return lock.Lock{}, false, err
+	if f.o.Barrier != nil {
+		if err := f.o.Barrier(ctx); err != nil {
+			return lock.Lock{}, false, err
+		}
 	}
 	session := f.session.Load()
 	l.Owner.Session = session

@@ -268,6 +268,8 @@ type Options struct {
 	// enough. It needs Applied.
 	SecureNames func(ctx context.Context, index uint64, w placement.Layout) error
 
+	// Barrier returns when the newest state has all ops that any mount has seen applied. nil: it always has them.
+	Barrier func(context.Context) error
 	// Applied returns the log index of the newest state. nil: each write reads the quotas of its file again.
 	Applied func() uint64
 
