@@ -15,6 +15,7 @@ const (
 	FilterMaintenance = "in maintenance"
 	FilterLost        = "lost"
 	FilterErrors      = "too many failed requests"
+	FilterFar         = "gets its copies later"
 	FilterNone        = "offers no space"
 	FilterFull        = "not enough room above its reserve"
 )

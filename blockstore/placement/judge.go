@@ -10,7 +10,8 @@ import (
 // Judge compares where data is with where its layout wants it: on different peers, and on different machines and zones
 // as far as the members offer them. Everything that calls data safe, and everything that repairs it, asks a Judge.
 //
-// It knows only the facts of the log. A member that is away for a moment still counts.
+// It knows only the facts of the log. A member that is away for a moment still counts. Far members do not
+// count: a verdict lists their replicas separately.
 type Judge struct {
 	members      map[cluster.PeerID]*cluster.Member // those that count
 	all          []*cluster.Member                  // the same as a list
@@ -21,14 +22,21 @@ type Judge struct {
 	awaitedZones int
 
 	size int // the members from which a layout without a number of copies takes it
+
+	far []cluster.PeerID // see Far
 }
 
 // NewJudge returns the judge of a cluster with these members.
 func NewJudge(members []cluster.Member) *Judge {
 	j := &Judge{members: make(map[cluster.PeerID]*cluster.Member, len(members))}
 	hosts, zones, awaited := map[string]int{}, map[string]int{}, map[string]bool{}
+	anyNear := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Near() })
 	for i := range members {
 		m := &members[i]
+		if anyNear && m.CopyLater > 0 && m.Awaited() {
+			j.far = append(j.far, m.ID)
+			continue
+		}
 		if m.Awaited() {
 			j.awaited, awaited[m.Zone] = append(j.awaited, m), true
 		}
@@ -65,8 +73,11 @@ func (j *Judge) WithAbsent() *Judge {
 	return &all
 }
 
-// Target returns the number of replicas that a layout asks for.
-func (j *Judge) Target(l Layout) int { return Target(l, j.size) }
+// Target returns the number of replicas that a layout asks of the near members.
+func (j *Judge) Target(l Layout) int {
+	n := Target(l, j.size)
+	return max(min(n, len(j.awaited)), n-len(j.far))
+}
 
 // NamesSafe reports whether the names and maps of files with a layout are safe in the logs of the given peers. If the
 // bytes are to survive the loss of a peer, two storing members must have them.
@@ -99,18 +110,25 @@ type Verdict struct {
 	Crowded int
 	// Repairable says that it is not safe, and that the members could make it safer.
 	Repairable bool
+	// Of the far members that should have a replica, Far have it and Late do not. The other fields leave them out.
+	Far, Late int
 }
 
-// Safe reports whether the data is where its layout wants it.
+// Safe reports whether the data is where its layout wants it on the near members.
 func (v Verdict) Safe() bool { return v.Have >= v.Want && v.Crowded == 0 }
 
+// Durable reports whether the data is safe, and has reached the far members.
+func (v Verdict) Durable() bool { return v.Safe() && v.Late == 0 }
+
 // Spare returns how many more pieces can be lost before the data is. It is negative for lost data.
-func (v Verdict) Spare() int { return v.Have - v.Need }
+func (v Verdict) Spare() int { return v.Have + v.Far - v.Need }
 
 // Verdict judges data with a goal, whose pieces are on the given peers.
 func (j *Judge) Verdict(g Goal, peers []cluster.PeerID) Verdict {
 	holders := j.find(peers)
 	v := Verdict{Have: len(holders), Want: j.Target(Layout{Copies: g.Copies}), Need: 1}
+	v.Far = len(j.FarAmong(g, peers))
+	v.Late = len(j.FarFor(g)) - v.Far
 	if g.Parity > 0 {
 		v.Want, v.Need = int(g.Data)+int(g.Parity), int(g.Data)
 	}
@@ -166,7 +184,7 @@ func (j *Judge) Best(g Goal, peers []cluster.PeerID, n int) (ids []cluster.PeerI
 // Weakens reports whether data would be less safe on the peers in "after" than it is on those in "before".
 func (j *Judge) Weakens(g Goal, before, after []cluster.PeerID) bool {
 	was, now := j.Verdict(g, before), j.Verdict(g, after)
-	return now.Have < min(was.Have, was.Want) || was.Have >= was.Want && now.Crowded > was.Crowded
+	return now.Have < min(was.Have, was.Want) || was.Have >= was.Want && now.Crowded > was.Crowded || now.Far < was.Far
 }
 
 // Crowding returns a function that tells the crowding of a piece on a member, if the other pieces are on the peers in

@@ -56,6 +56,9 @@ func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.Peer
 	for i := range v.Peers {
 		peer := &v.Peers[i]
 		why[i] = Reason{Peer: peer.ID, Filter: filter(peer, blocks, p.MaxErrors, avoid)}
+		if peer.CopyLater > 0 && v.Far(peer.ID) {
+			why[i].Filter = FilterFar
+		}
 		if why[i].Filter == "" {
 			why[i].Score = score(peer)
 			left = append(left, i)
@@ -144,7 +147,7 @@ func best(v *cluster.View, left []int, used []*cluster.Member, apart spread) []i
 // holders returns the members that have a replica already, if it counts.
 func (p *policy) holders(v *cluster.View) (list []*cluster.Member) {
 	for _, id := range p.Have {
-		if peer := v.Find(id); peer != nil && peer.Counts() {
+		if peer := v.Find(id); peer != nil && peer.Counts() && !v.Far(id) {
 			list = append(list, &peer.Member)
 		}
 	}

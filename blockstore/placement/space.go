@@ -39,6 +39,8 @@ func Lacks(p *cluster.Peer, bytes int64) bool {
 // the members could meet w better with empty disks, even if all absent members came back. isFull is called only for
 // peers that are present with all their disks.
 func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
+	near := Near(*v)
+	v = &near
 	members, full := 0, 0
 	stops := func(p *cluster.Peer) bool {
 		return p.Seen != cluster.Dead && p.State == cluster.Alive && !p.DiskAway && isFull(p)
@@ -65,8 +67,8 @@ func Full(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
 	return len(open) < min(int(w.Zones), copies, len(all))
 }
 
-// SpaceOf returns the space of the peers in v under the layout w. Peers that are away or leaving take nothing.
-func SpaceOf(v cluster.View, w Layout) Space { return spaceOf(v, w, largestExtent) }
+// SpaceOf returns the space of the peers in v under the layout w. Peers that are away, leaving or far take nothing.
+func SpaceOf(v cluster.View, w Layout) Space { return spaceOf(Near(v), w, largestExtent) }
 
 // spaceOf is SpaceOf for extents of at most grain bytes.
 func spaceOf(v cluster.View, w Layout, grain int64) Space {

@@ -192,11 +192,11 @@ func (p *Pool) Policy(w placement.Layout, have []cluster.PeerID) placement.Polic
 	return placement.New(w.Options(have), rng)
 }
 
-// target returns the number of replicas that the layout w asks for, given the members in v.
+// target returns the number of replicas that the layout w asks for, given the near members in v.
 func target(w placement.Layout, v *cluster.View) int {
 	members := 0
 	for i := range v.Peers {
-		if v.Peers[i].Counts() {
+		if p := &v.Peers[i]; p.Near() || p.Counts() && !v.Far(p.ID) {
 			members++
 		}
 	}

@@ -16,6 +16,9 @@ import (
 // hedgeMin is the shortest time that a get may take before another replica is asked too.
 const hedgeMin = 50 * time.Millisecond
 
+// hedgeFar takes its place if the next replica is on a far peer, whose line is slower than a busy disk nearby.
+const hedgeFar = 2 * time.Second
+
 // Read fills dst, which must be s.Bytes() long, with the blocks of s from one of l's replicas, and verifies every
 // block. It prefers the local replica, then the one that should answer first. If a replica fails, or takes more than
 // three times as long as usual, Read also asks the next one. The first good answer wins. Missing or corrupt replicas
@@ -93,7 +96,11 @@ func (p *Pool) race(
 		peers = peers[1:]
 		dstFree = false
 		running++
-		hedge.Reset(p.hedgeDelay(peer, s))
+		delay := p.hedgeDelay(peer, s)
+		if v := p.o.View(); len(peers) > 0 && v.Far(peers[0]) {
+			delay = max(delay, hedgeFar)
+		}
+		hedge.Reset(delay)
 		go func() { answers <- answer{p.getBy(raceCtx, by, peer, s, into), into} }() // the loop below waits for it
 	}
 
@@ -179,8 +186,8 @@ func readError(ctx context.Context, causes []error) error {
 }
 
 // order sorts peers into the order in which to ask them. This peer comes first. Live peers come before suspect peers,
-// and these before all others. Within each class, direct links come before relayed links, and fast peers before slow
-// peers. No peer is left out, because the view may be wrong.
+// and these before all others. Within each class, near peers come before far ones, direct links before relayed links,
+// and fast peers before slow peers. No peer is left out, because the view may be wrong.
 func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
 	if len(peers) == 0 || len(peers) == 1 || peers[0] == p.o.Self {
 		return peers // the common case must cost nothing; if this peer's replica fails, any order will do
@@ -194,7 +201,7 @@ func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
 		silent[i], relayed[i] = p.o.Silent(id), p.o.Relayed(id)
 	}
 	type rank struct {
-		class int // twice the class, plus one for a relayed link
+		class int // four times the class, plus two for a far peer, plus one for a relayed link
 		wait  time.Duration
 	}
 	ranks := map[cluster.PeerID]rank{}
@@ -211,8 +218,11 @@ func (p *Pool) order(peers []cluster.PeerID) []cluster.PeerID {
 		case peer.Available(), peer.Seen == cluster.Suspect:
 			r.class = 1
 		}
-		if r.class *= 2; relayed[i] {
+		if r.class *= 4; relayed[i] {
 			r.class++
+		}
+		if v.Far(id) {
+			r.class += 2
 		}
 		g := p.gaugeLocked(id)
 		r.wait = g.read.decayed(now) * time.Duration(1+g.reading)

@@ -283,6 +283,11 @@ func (p *Pool) pick(
 			d.failed = slices.Clone(d.full)
 			picked, _, e = policy.Pick(v, n, blocks, d.failed)
 		}
+		if e != nil && len(d.have) == 0 && m.strict { // no near peer takes it
+			picked, _, e = policy.Pick(placement.AllNear(v), n, blocks, d.failed)
+		} else if len(d.tried) == 0 && placement.OwnCopy(v, w, blocks) {
+			picked = append(picked, v.Self)
+		}
 		if e != nil {
 			err = e
 			continue
@@ -368,7 +373,7 @@ func (p *Pool) putAll(
 func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*draft) bool {
 	return slices.ContainsFunc(ds, func(d *draft) bool {
 		return len(d.have) == 0 && !slices.ContainsFunc(v.Peers, func(q cluster.Peer) bool {
-			return q.ID != peer && q.Counts() && q.Available() && !slices.Contains(d.failed, q.ID)
+			return q.ID != peer && q.Counts() && q.Available() && !slices.Contains(d.failed, q.ID) && !v.Far(q.ID)
 		})
 	})
 }

@@ -104,6 +104,8 @@ type Member struct {
 	Others   []string          // further addresses like Addr, the most promising first
 	Role     Role              // Admin unless its token or an op says otherwise
 	NoStore  bool              // it runs with --no-store: it is to hold no replicas, and may come and go
+
+	CopyLater int64 // bytes a second of its --copy-later, see View.Far; 0: it runs without
 }
 
 // Addrs returns the addresses of the member, the most promising first.
@@ -121,6 +123,9 @@ func (m *Member) Counts() bool { return m.Awaited() && m.State != Dead }
 
 // Awaited reports whether m counts, or is dead and will count when it is back.
 func (m *Member) Awaited() bool { return !m.NoStore && m.State != Lost && m.State != Draining }
+
+// Near reports whether m counts, and takes its replicas at once.
+func (m *Member) Near() bool { return m.CopyLater == 0 && m.Counts() }
 
 // Drains reports whether m stays a member, and loses its replicas once others have enough.
 func (m *Member) Drains() bool { return m.State == Draining || m.NoStore && m.State != Lost }
@@ -172,6 +177,13 @@ func (v *View) Find(id PeerID) *Peer {
 		return &v.Peers[i]
 	}
 	return nil
+}
+
+// Far reports whether a peer gets its replicas later, so that nothing should wait for it. While no member is Near, a
+// peer with --copy-later works like any other.
+func (v *View) Far(id PeerID) bool {
+	p := v.Find(id)
+	return p != nil && p.CopyLater > 0 && slices.ContainsFunc(v.Peers, func(q Peer) bool { return q.Near() })
 }
 
 // Position returns the place of the peer with this id in Peers, or -1.

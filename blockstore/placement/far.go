@@ -1,0 +1,65 @@
+package placement
+
+import (
+	"slices"
+
+	"dfs/net/cluster"
+)
+
+// Far peers (cluster.View.Far). The near peers store data as if there were none, and no policy chooses one. Each far
+// peer gets a further replica later, unless the layout keeps the data from it.
+
+func copiesLater(p cluster.Peer) bool { return p.CopyLater > 0 }
+
+// Near returns v without its far peers. The result may share its peers with v.
+func Near(v cluster.View) cluster.View {
+	if i := slices.IndexFunc(v.Peers, copiesLater); i >= 0 && v.Far(v.Peers[i].ID) {
+		v.Peers = slices.DeleteFunc(slices.Clone(v.Peers), copiesLater)
+	}
+	return v
+}
+
+// AllNear returns v so that policies may choose far peers, too.
+func AllNear(v cluster.View) cluster.View {
+	v.Peers = slices.Clone(v.Peers)
+	for i := range v.Peers {
+		v.Peers[i].CopyLater = 0
+	}
+	return v
+}
+
+// Takes reports whether a peer, near or far, is present and has room for an extent.
+func Takes(p *cluster.Peer, blocks uint32) bool { return p != nil && filter(p, blocks, 1, nil) == "" }
+
+// OwnCopy reports whether this peer is far, and should keep a replica of an extent that it writes. Otherwise the bytes
+// would cross its line again.
+func OwnCopy(v cluster.View, w Layout, blocks uint32) bool {
+	return v.Far(v.Self) && Takes(v.Find(v.Self), blocks) && slices.Contains(JudgeOf(v).FarFor(w.Goal()), v.Self)
+}
+
+// Far returns the far members, also the absent ones. The caller must not change the list.
+func (j *Judge) Far() []cluster.PeerID { return j.far }
+
+// FarFor returns Far, or nothing if the goal keeps data from the far members: it asks for one copy, for one zone, or
+// for a stripe.
+func (j *Judge) FarFor(g Goal) []cluster.PeerID {
+	if g.Parity > 0 || g.Copies == 1 || g.Zones == 1 && !j.NeedsFar(g) {
+		return nil
+	}
+	return j.far
+}
+
+// NeedsFar reports whether the near members are too few for the replicas of a goal, so that far ones stand in.
+func (j *Judge) NeedsFar(g Goal) bool {
+	return len(j.far) > 0 && len(j.awaited) < Target(Layout{Copies: g.Copies}, len(j.awaited)+len(j.far))
+}
+
+// FarAmong returns those of the peers that are far, and should have data with a goal.
+func (j *Judge) FarAmong(g Goal, peers []cluster.PeerID) (far []cluster.PeerID) {
+	for _, id := range j.FarFor(g) {
+		if slices.Contains(peers, id) {
+			far = append(far, id)
+		}
+	}
+	return far
+}
