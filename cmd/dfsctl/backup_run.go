@@ -175,7 +175,7 @@ func backupResultText(w io.Writer, r backup.Result) {
 		cli.Printable(string(r.Repository)), cli.Count(int(r.Files), "file"), cluster.Bytes(r.Bytes), r.FilesRead,
 		cluster.Bytes(r.AddedBytes))
 	if r.EverySeconds > 0 {
-		fmt.Fprintf(w, "this peer repeats it every %s; dfsctl backup remove %s ends that\n",
+		fmt.Fprintf(w, "this peer repeats it at intervals of %s; dfsctl backup remove %s ends that\n",
 			clock.InWords(backups.Span(r.EverySeconds)), r.ID)
 	}
 }

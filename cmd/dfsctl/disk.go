@@ -48,7 +48,7 @@ func disksText(w io.Writer, doc admin.Disks, now time.Time) {
 			notes = append(notes, p.Name+": "+p.Unknown)
 		}
 		for _, d := range p.Disks {
-			stored, capacity := cluster.Bytes(d.StoredBytes), cluster.Bytes(d.CapacityBytes)
+			stored, capacity := cli.Used(d.StoredBytes, d.CapacityBytes), cli.Limit(d.CapacityBytes)
 			if d.Out() {
 				stored, capacity = "-", "-"
 			}

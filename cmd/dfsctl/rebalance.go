@@ -138,8 +138,8 @@ func rebalanceText(w io.Writer, verb string, r admin.Rebalance) {
 	}
 	fmt.Fprintln(w)
 	for _, p := range r.Peers {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%.0f %%", p.Name, cluster.Bytes(p.StoredBytes),
-			cluster.Bytes(p.CapacityBytes), p.FillPercent)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%.0f %%", p.Name, cli.Used(p.StoredBytes, p.CapacityBytes),
+			cli.Limit(p.CapacityBytes), p.FillPercent)
 		if plan {
 			fmt.Fprintf(w, "\t%.0f %%", p.ThenPercent)
 		}

@@ -158,7 +158,7 @@ func peersText(w io.Writer, st admin.Status) {
 			latency = time.Duration(p.LatencyNS).Round(10 * time.Microsecond).String()
 		}
 		fmt.Fprintf(w, "%s\t%.7s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Name, p.ID, p.StateText(), vote, roleOf(p),
-			dash(p.Zone), cluster.Bytes(p.StoredBytes), capacityText(p), latency, linkText(p), p.Addr)
+			dash(p.Zone), cli.Used(p.StoredBytes, p.CapacityBytes), capacityText(p), latency, linkText(p), p.Addr)
 	}
 }
 
@@ -166,7 +166,7 @@ func capacityText(p admin.PeerStatus) string {
 	if p.NoStore {
 		return "no-store"
 	}
-	return cluster.Bytes(p.CapacityBytes)
+	return cli.Limit(p.CapacityBytes)
 }
 
 // roleOf returns a member's rights. Daemons from before roles report none.

@@ -99,14 +99,17 @@ func Limit(n int64) string {
 }
 
 // UsedOf formats a usage and its Limit in units of the same kind, such as "1.5 GiB of 100 GiB".
-func UsedOf(used, limit int64) string {
+func UsedOf(used, limit int64) string { return Used(used, limit) + " of " + Limit(limit) }
+
+// Used formats a usage in units of the same kind as its Limit.
+func Used(used, limit int64) string {
 	text, most := cluster.Bytes(used), Limit(limit)
 	for _, unit := range binaryUnits {
 		if strings.HasSuffix(most, "iB") && float64(used) >= bytesIn(unit) {
 			text = fmt.Sprintf("%.1f %s", float64(used)/bytesIn(unit), unit)
 		}
 	}
-	return text + " of " + most
+	return text
 }
 
 // ParseDuration is clock.ParseDuration.
