@@ -55,8 +55,8 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 			return err
 		}
 		f.lockNode(n)
-		last := n.file.Last()
 		fl := n.file.Take(writeback.How{Sync: opts.sync, EndDelegation: opts.endDelegation})
+		last := n.hurryLocked()
 		more = fl != nil && n.file.Pending()
 		f.unlockNode(n)
 		n.endTurn()
@@ -74,6 +74,12 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 		return nil
 	}
 	return f.waitReleased(ctx, n)
+}
+
+// hurryLocked returns the newest flush of n, or nil, and keeps it from waiting for later ones.
+func (n *node) hurryLocked() *writeback.Flush {
+	n.progress.Send()
+	return n.file.Hurry()
 }
 
 // waitEnded waits until a flush that another caller carries out has ended, and returns its error.
@@ -124,6 +130,9 @@ func (f *FS) flushFull(n *node) {
 	for n.tryTurn() {
 		f.lockNode(n)
 		fl := n.file.TakeFull(f.o.FileBytes)
+		if fl != nil && !f.tasks.running() { // the writer itself carries the flush out, so no later one can come
+			n.hurryLocked()
+		}
 		f.unlockNode(n)
 		n.endTurn()
 		if fl == nil {
@@ -151,11 +160,8 @@ func (f *FS) background(n *node, fn func(context.Context)) {
 // whose last flush failed are left alone. If their buffers take up the room, makeRoom returns fault.NoSpace, and the
 // message quotes the error of one such file.
 func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
-	n.mu.Lock()
-	own := n.file.Cost()
-	n.mu.Unlock()
-	if own+bytes <= f.o.FileBytes && f.dirty.Load()+bytes <= f.o.DirtyBytes {
-		return nil
+	if fits, err := f.awaitWindows(ctx, n, bytes); fits || err != nil {
+		return err
 	}
 	if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 		return err
@@ -172,6 +178,24 @@ func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 		}
 	}
 	return nil
+}
+
+// awaitWindows reports whether the buffers have room for a write to n. If the flushes of n's full windows take that
+// room, it waits for them first.
+func (f *FS) awaitWindows(ctx context.Context, n *node, bytes int64) (fits bool, err error) {
+	for {
+		n.mu.Lock()
+		fits = n.file.Cost()+bytes <= f.o.FileBytes && f.dirty.Load()+bytes <= f.o.DirtyBytes
+		if fits || !n.file.Streaming() {
+			n.mu.Unlock()
+			return fits, nil
+		}
+		last := n.hurryLocked()
+		n.mu.Unlock()
+		if err := n.waitEnded(ctx, last); err != nil {
+			return false, err
+		}
+	}
 }
 
 // flushLargest flushes the file with the most buffered bytes. If that fails, it tries the next largest, and so on. If

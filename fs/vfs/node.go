@@ -28,7 +28,7 @@ type node struct {
 	mu        sync.Mutex
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
 	charged   int64          // the file's part of FS.dirty
-	progress  clock.Signal   // signalled when a flush ends, or gets the answer to its op
+	progress  clock.Signal   // signalled when a flush ends, begins to wait, or gets the answer to its op
 	tickets   []ticket       // the file's journal records that are still needed, in order
 	read      meta.Time      // when uncommitted bytes were last read
 	writers   int            // handles open for writing
@@ -196,6 +196,9 @@ func (n *node) takeTurnAndDrain(ctx context.Context) error {
 	if err := n.takeTurn(ctx); err != nil {
 		return err
 	}
+	n.mu.Lock()
+	n.hurryLocked()
+	n.mu.Unlock()
 	err := n.waitUntil(ctx, func() bool { return !n.file.Flushing() })
 	if err != nil {
 		n.endTurn()

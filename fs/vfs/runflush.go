@@ -3,6 +3,7 @@ package vfs
 import (
 	"context"
 	"errors"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/fs/extent"
@@ -22,8 +23,8 @@ type flushRun struct {
 	n     *node
 	flush *writeback.Flush
 	next  writeback.Action // the action to carry out next
-	// progress is set when the next action is writeback.Await. It is closed when another flush of the file has made
-	// progress.
+	// progress is set when the next action is writeback.Await or Gather. It is closed when another flush of the file
+	// has made progress.
 	progress <-chan struct{}
 }
 
@@ -50,8 +51,8 @@ func (f *FS) finish(ctx context.Context, t *flushRun) error {
 	}
 }
 
-// do carries out the next action of a flush, which may stand still for FlushTimeout. Two actions have limits of their
-// own: Place, which sends bytes to peers, and Await, which waits for an earlier flush of the file.
+// do carries out the next action of a flush, which may stand still for FlushTimeout. Some actions have limits of
+// their own: Place, which sends bytes to peers, and Await and Gather, which wait for other flushes of the file.
 func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 	switch a := t.next.(type) {
 	case writeback.Await:
@@ -59,6 +60,13 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 			return writeback.Stopped{Err: err}
 		}
 		return nil
+	case writeback.Gather:
+		select {
+		case <-t.progress:
+			return nil
+		case <-time.After(a.For):
+			return writeback.Gathered{}
+		}
 	case writeback.Place:
 		return f.place(ctx, t.n, a)
 	}
@@ -112,9 +120,15 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 			fragmented = n.countFragmentsLocked(p.Op.Extents, f.o.FragmentsMax)
 		}
 	}
+	_, waited := t.next.(writeback.Await)
 	t.next = n.file.Step(at, t.flush, answer)
 	switch a := t.next.(type) {
 	case writeback.Await:
+		if !waited { // the flush before this one may be gathering
+			n.progress.Send()
+		}
+		t.progress = n.progress.C()
+	case writeback.Gather:
 		t.progress = n.progress.C()
 	case writeback.End:
 		// Record the unsynced extents while n is still locked. Otherwise a concurrent syncRecent could find neither a

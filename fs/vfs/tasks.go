@@ -27,6 +27,13 @@ func (t *tasks) start(fn func()) bool {
 	return t.open
 }
 
+// running reports whether Run is running.
+func (t *tasks) running() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.open
+}
+
 // begin makes start succeed.
 func (t *tasks) begin() {
 	t.mu.Lock()

@@ -78,6 +78,8 @@ func (l *lab) act(a Action) Answer {
 	case Ask:
 		happened, index, err := a.Commit.Outcome(context.Background())
 		return Asked{happened, index, err}
+	case Gather:
+		return Gathered{}
 	case Look:
 		return Looked{Index: 1, Inode: meta.Inode{Size: l.size}, Blocks: make([]extent.Extent, len(a.Partial(l.size)))}
 	case Place:

@@ -46,6 +46,10 @@ type Flush struct {
 
 	logged *blockstore.Extent // every op that names this extent carries it; may be nil
 
+	window      bool      // it was started for a full window
+	gathers     bool      // it may wait for the next flush, and join it; see gather.go
+	gatherUntil time.Time // zero before the first such wait
+
 	try try
 
 	done  bool  // nothing is left to do: an earlier op, whose answer was lost, has committed everything
@@ -62,6 +66,7 @@ type try struct {
 	base         base         // the state on which the commit builds
 	old          []Old        // existing blocks that must still be read
 	syncDone     bool         // the sync that was asked for has ended
+	ready        bool         // only the commit is left to do
 	maybeApplied *meta.Commit // a failed op that may still be applied
 
 	chunks   []chunk // extents that are still to be committed; nil before the first proposal
@@ -177,13 +182,15 @@ func (f *File) TakeFull(maxBytes int64) *Flush {
 	if f.failures > 0 || len(f.retries) > 0 {
 		return nil
 	}
-	if w, full := f.buffered.bytes.next(); full && len(f.flushes) < flushesMax {
+	if w, full := f.buffered.bytes.next(); full && f.storing() < flushesMax {
 		// The journal has bytes of this file, possibly of several windows in one record. A record can only be revoked
 		// as a whole, so flush the whole buffer instead of one window.
 		if len(f.records) > 0 {
 			return f.Take(How{})
 		}
-		return f.takeWindow(w)
+		fl := f.takeWindow(w)
+		fl.gathers = f.Cost()-f.buffered.cost()+WindowBytes < maxBytes // the next window must have room
+		return fl
 	}
 	scattered := len(f.buffered.bytes.windows) > 2*flushesMax // more windows than writers usually fill together
 	if len(f.flushes) < 2 && f.buffered.bytes.cost > maxBytes/8 && scattered {
@@ -194,7 +201,7 @@ func (f *File) TakeFull(maxBytes int64) *Flush {
 
 func (f *File) takeWindow(w int64) *Flush {
 	c := &f.buffered
-	fl := &Flush{sync: c.replaces}
+	fl := &Flush{sync: c.replaces, window: true}
 	from, to := w*WindowBytes, (w+1)*WindowBytes
 	fl.change = change{bytes: c.bytes.take(w), appends: clipped(c.appends, from, to), mtime: c.mtime}
 	c.appends = append(clipped(c.appends, 0, from), clipped(c.appends, to, infinity)...)
@@ -234,14 +241,6 @@ func (f *File) start(fl *Flush) *Flush {
 	return fl
 }
 
-// Last returns the newest flush in progress, or nil.
-func (f *File) Last() *Flush {
-	if len(f.flushes) == 0 {
-		return nil
-	}
-	return f.flushes[len(f.flushes)-1]
-}
-
 // Flushing reports whether a flush is in progress that has not failed.
 func (f *File) Flushing() bool {
 	return slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return !fl.ended })
@@ -263,7 +262,7 @@ func (f *File) before(fl *Flush) *Flush {
 // failed one. In that case Due also postpones the next retry, for longer after each failure.
 func (f *File) Due(now time.Time, idle time.Duration) (due, failing bool) {
 	rested := len(f.flushes) == 0 && now.Sub(f.last) >= idle
-	busy := len(f.flushes) < flushesMax && !f.first.IsZero() && now.Sub(f.first) >= busyMax
+	busy := f.storing() < flushesMax && !f.first.IsZero() && now.Sub(f.first) >= busyMax
 	due = f.Pending() && !f.delayed && (rested || busy)
 	failing = due && f.failures > 0
 	if failing {

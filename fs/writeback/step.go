@@ -3,6 +3,7 @@ package writeback
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
@@ -23,6 +24,9 @@ type (
 	// Await: wait until another flush of the file has made progress. Answer with nil, or with Stopped if the wait was
 	// aborted.
 	Await struct{}
+
+	// Gather is Await with a time limit. Answer with Gathered if that time has passed.
+	Gather struct{ For time.Duration }
 
 	// Ask: find out whether an earlier Commit op, whose answer was lost, was applied. Answer with Asked.
 	Ask struct{ Commit meta.UnknownOutcome }
@@ -70,6 +74,7 @@ type (
 )
 
 func (Await) action()   {}
+func (Gather) action()  {}
 func (Ask) action()     {}
 func (Look) action()    {}
 func (Fetch) action()   {}
@@ -88,6 +93,9 @@ type (
 		Err  error
 		Gone bool // the file no longer exists
 	}
+
+	// Gathered answers Gather.
+	Gathered struct{}
 
 	// Asked answers Ask. If Err is set, it is still unknown whether the op was applied. If Err is fault.Ended, that can
 	// never be found out.
@@ -136,6 +144,7 @@ type (
 )
 
 func (Stopped) answer()  {}
+func (Gathered) answer() {}
 func (Asked) answer()    {}
 func (Looked) answer()   {}
 func (Fetched) answer()  {}
@@ -165,6 +174,8 @@ func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 	case nil:
 	case Stopped:
 		return f.fail(at, fl, a.Err, a.Gone)
+	case Gathered:
+		fl.gathers = false
 	case Asked:
 		err = f.handleOutcome(fl, a)
 	case Looked:
@@ -236,9 +247,13 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 		}
 		t.syncDone, fl.synced = true, true
 	}
-	if before != nil {
+	if t.ready = true; before != nil {
 		return Await{}
 	}
+	if a := f.gather(at, fl); a != nil {
+		return a
+	}
+	fl.gathers = false
 	return f.propose(at, fl)
 }
 

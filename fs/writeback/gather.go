@@ -1,0 +1,99 @@
+package writeback
+
+import (
+	"maps"
+	"time"
+)
+
+// Every commit makes every peer sync its log, and a hard disk takes as long for that as for a window's bytes. So the
+// flush of a full window gathers: when its bytes are placed, it waits for the next flush, and joins it. The joined
+// flush is like one that took all these bytes at once. A flush for which a caller waits never joins another one.
+
+// gatherMax is the longest time for which placed bytes wait for later ones.
+const gatherMax = time.Second
+
+// Hurry returns the newest flush in progress, or nil, for a caller that will wait for its end. That flush stops
+// gathering, so the caller must wake it.
+func (f *File) Hurry() *Flush {
+	if len(f.flushes) == 0 {
+		return nil
+	}
+	last := f.flushes[len(f.flushes)-1]
+	last.gathers = false
+	return last
+}
+
+// Streaming reports whether flushes of windows have all bytes, except for less than a window. Waiting for these flushes
+// then frees nearly all memory of the file, and saves a commit.
+func (f *File) Streaming() bool {
+	n := len(f.flushes)
+	return n > 0 && f.flushes[n-1].window && !f.flushes[n-1].ended && f.buffered.cost() < WindowBytes
+}
+
+// storing returns the number of flushes in progress, without one that only waits for the next.
+func (f *File) storing() int {
+	if len(f.flushes) > 0 && f.flushes[0].gathers && f.flushes[0].try.ready {
+		return len(f.flushes) - 1
+	}
+	return len(f.flushes)
+}
+
+// gather returns the next action of the oldest flush, which is ready for its commit. It returns nil if the flush must
+// propose that commit now.
+func (f *File) gather(at EventContext, fl *Flush) Action {
+	if !fl.gathers || !fl.joinable() {
+		return nil
+	}
+	if fl.gatherUntil.IsZero() {
+		fl.gatherUntil = at.Now.Add(gatherMax)
+	}
+	if len(f.flushes) > 1 {
+		next := f.flushes[1]
+		if !next.joinable() || !next.continues(fl) {
+			return nil
+		}
+		if next.try.ready {
+			f.join(fl, next)
+			return End{}
+		}
+	}
+	if left := fl.gatherUntil.Sub(at.Now); left > 0 {
+		return Gather{min(left, gatherMax)}
+	}
+	return nil
+}
+
+// joinable reports whether the flush is a plain write in its first try.
+func (fl *Flush) joinable() bool {
+	return !fl.ended && fl.try.n == 0 && !fl.sync && fl.lost == nil && fl.unknown == nil && fl.handover == nil &&
+		len(fl.tail)+len(fl.appends)+len(fl.moved) == 0
+}
+
+// continues reports whether one op can commit the extents of the earlier flush, followed by those of fl.
+func (fl *Flush) continues(earlier *Flush) bool {
+	if len(fl.parts) > 0 && fl.parts[0].off < earlier.end {
+		return false
+	}
+	a, b := &earlier.try.base, &fl.try.base
+	return !fl.try.built || a.session == b.session && a.inode.TruncGen == b.inode.TruncGen
+}
+
+// join moves the changes and extents of fl to the next flush, and ends fl. The bytes of a gathering flush end with a
+// window, so the two flushes share none.
+func (f *File) join(fl, next *Flush) {
+	c := fl.change
+	maps.Copy(c.bytes.windows, next.bytes.windows)
+	c.bytes.cost += next.bytes.cost
+	c.extend, c.promised = next.extend, c.promised || next.promised
+	c.addAttrs(&next.change)
+	next.change, next.size, next.end = c, fl.size, max(fl.end, next.end)
+	next.parts, next.stored = append(fl.parts, next.parts...), append(fl.stored, next.stored...)
+	next.shared, next.gatherUntil = next.shared || fl.shared, fl.gatherUntil
+	for _, later := range f.flushes {
+		if later.after == fl {
+			later.after = next
+		}
+	}
+	f.forget(fl)
+	*fl = Flush{ended: true}
+}
