@@ -32,9 +32,10 @@ func (m *Manager) Run(ctx context.Context) error {
 	others.Go(func() { m.endInBackground(ctx) })
 	others.Go(func() { m.endTrashed(ctx) })
 	others.Go(func() { m.flushClosed(ctx) })
-	rush := false      // somebody waits for ops behind an empty slot
-	var awaited uint64 // nobody waits for a later op
-	told := false      // the log has refused the last batch too
+	rush := false        // somebody waits for ops behind an empty slot
+	var awaited uint64   // nobody waits for a later op
+	var resume time.Time // end of the pause after the last batch
+	told := false        // the log has refused the last batch too
 	for {
 		if len(m.nearLimit) > 0 { // first, because new files get no delegation while select happens to prefer work
 			<-m.nearLimit
@@ -42,7 +43,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		}
 		select {
 		case <-m.work:
-			every := batchEvery
+			every := max(batchEvery, time.Until(resume))
 			if rush {
 				every = rushEvery
 			}
@@ -51,7 +52,8 @@ func (m *Manager) Run(ctx context.Context) error {
 				if urgent {
 					_, awaited = m.reached()
 				}
-				stopped, err := m.send(sending)
+				stopped, pause, err := m.send(sending, true)
+				resume = time.Now().Add(pause)
 				applied, _ := m.reached()
 				if rush = stopped && applied < awaited; stopped {
 					m.stoppedAtSlot(rush)
@@ -72,7 +74,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		m.lock()
 		clear(m.slots.of) // no file is flushed any more
 		m.mu.Unlock()
-		_, err := m.send(sending)
+		_, _, err := m.send(sending, false)
 		if s := m.Status(); s.Queue > 0 {
 			m.o.Log.Error("changes made here are not in the log; they stay in the journal", "ops", s.Queue, "err", err)
 		}
@@ -95,7 +97,7 @@ func (m *Manager) gather(ctx context.Context, every time.Duration) (urgent bool,
 	for waited := every; ; waited += batchEvery {
 		select {
 		case <-t.C:
-			if m.syncing.Load() > 0 && every == batchEvery && waited < syncingMax {
+			if m.syncing.Load() > 0 && every >= batchEvery && waited < syncingMax {
 				t.Reset(batchEvery)
 				continue
 			}
@@ -115,22 +117,27 @@ func (m *Manager) Syncing() (end func()) {
 }
 
 // send sends the queued ops to the log, one batch at a time. It stops at an empty slot. After an error the rest stays
-// queued, and in the journal.
-func (m *Manager) send(ctx context.Context) (stopped bool, err error) {
+// queued, and in the journal. If mayPause is set, it may leave the ops that come meanwhile, and return a pause.
+func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause time.Duration, err error) {
 	for most := meta.BatchMax; ; {
+		_, last := m.reached()
 		b, stopped := m.nextBatch(most)
 		if len(b) == 0 {
-			return stopped, nil
+			return stopped, 0, nil
 		}
 		m.recallLost(ctx, b)
 		ops := make([]meta.Op, len(b))
 		for i := range b {
 			ops[i] = b[i].op
 		}
+		began := time.Now()
 		failures, err := m.sendBatch(ctx, meta.Batch{For: m.o.Session, Upto: b[len(b)-1].n, Ops: ops})
 		switch {
 		case err == nil:
 			m.finishBatch(ctx, b, failures)
+			if pause := pauseAfter(b, time.Since(began)); pause > 0 && mayPause && b[len(b)-1].n >= last {
+				return false, pause, nil
+			}
 			most = meta.BatchMax
 		case permanent(err):
 			if len(b) == 1 { // the log can never accept it
@@ -141,7 +148,7 @@ func (m *Manager) send(ctx context.Context) (stopped bool, err error) {
 			most = len(b) / 2
 		default:
 			m.putBack(b)
-			return false, err
+			return false, 0, err
 		}
 	}
 }
