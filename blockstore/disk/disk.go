@@ -64,6 +64,15 @@ type Hinter interface {
 	Forget(off, n int64) // drop the written pages of this range: it will not be needed soon
 }
 
+// Awaiter is implemented by files that can wait for the writes of Begin.
+type Awaiter interface {
+	File
+	Hinter
+	// Await waits while this range is being written out, if the system can tell. That makes nothing durable. An error
+	// means that written bytes of the file are lost, as after a failed Sync.
+	Await(off, n int64) error
+}
+
 // Bypasser is implemented by files that can be read past the page cache.
 type Bypasser interface {
 	// ReadCold reads n bytes at off from the disk into a part of b, which has Slack more, and returns that part. ok is

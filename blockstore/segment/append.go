@@ -25,7 +25,7 @@ type record struct {
 	hard   bool   // a sync follows
 }
 
-// Put implements blockstore.Store. It writes chunks of about 8 MiB, each with one write.
+// Put implements blockstore.Store. It writes chunks of about 8 MiB. Large extents may wait for the disk.
 func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 	return s.take(ctx, extents, false)
 }
@@ -47,6 +47,10 @@ func (s *Store) take(ctx context.Context, extents []blockstore.Extent, hard bool
 }
 
 func (s *Store) put(ctx context.Context, extents []blockstore.Extent, hard bool) error {
+	if slices.ContainsFunc(extents, func(b blockstore.Extent) bool { return len(b.Data) >= bulkBytes }) {
+		s.bulkMu.Lock()
+		defer s.bulkMu.Unlock()
+	}
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
 	if err := s.usable(); err != nil {
@@ -214,7 +218,7 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 		}
 		size += r.header.size()
 	}
-	if err := s.write(seg, at, size, records[0].hard, parts); err != nil {
+	if err := s.write(seg, at, size, records[:n], parts); err != nil {
 		// The next append overwrites these bytes. If part of them remains behind it, replay ignores that part,
 		// because its sequence numbers go back.
 		s.mu.Lock()
@@ -241,8 +245,11 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 
 // write writes size bytes at the end of seg. For a small put that is synced at once, it also writes zeros behind
 // them.
-func (s *Store) write(seg *segment, at, size int64, hard bool, parts [][]byte) error {
-	if hard && size < bulkBytes {
+func (s *Store) write(seg *segment, at, size int64, records []record, parts [][]byte) error {
+	if slices.ContainsFunc(records, func(r record) bool { return r.header.size() >= bulkBytes }) {
+		return s.writeBulk(seg, at, size, parts)
+	}
+	if records[0].hard && size < bulkBytes {
 		err := seg.ahead.WriteAll(seg.file, s.segmentBytes.Load(), at, parts...)
 		if err == nil || fault.KindOf(disk.Error("", err)) != fault.NoSpace {
 			return err
@@ -317,6 +324,7 @@ func (s *Store) nextSegmentAfter(number uint64) error {
 			return s.fail(err)
 		}
 		number = max(number, s.active.number)
+		s.pace.queue, s.pace.queued = nil, 0
 	}
 	number++
 	f, err := s.disk.Open(segmentName(number), true)

@@ -60,8 +60,9 @@
 //
 // # Locks
 //
-//	appendMu     the order of the stream; held during the write, because replay follows that order
-//	  mu         everything in memory; never held during disk calls
+//	bulkMu       large puts queue here, so that a small one waits for only one of them
+//	  appendMu   the order of the stream; held during the write, because replay follows that order
+//	    mu       everything in memory; never held during disk calls
 //
 // Get takes mu for a moment and reads the disk without a lock: segments have reference counts and are closed when
 // unused.
@@ -184,7 +185,9 @@ type Store struct {
 	segmentBytes atomic.Int64 // see Options.SegmentBytes
 	starved      atomic.Bool  // a put was refused for lack of room, and compaction has not caught up since
 
-	appendMu    sync.Mutex // see the package comment
+	bulkMu      sync.Mutex // see the package comment
+	appendMu    sync.Mutex
+	pace        pace
 	writeBehind writeBehind
 	mu          sync.Mutex
 
@@ -256,7 +259,7 @@ var (
 // nothing then.
 func Open(dir string, o Options) (*Store, error) {
 	s := &Store{o: o.filled(), segments: map[uint64]*segment{}, kick: make(chan struct{}, 1),
-		pending: changes{}, flushing: changes{}}
+		pending: changes{}, flushing: changes{}, pace: pace{slice: sliceFirst}}
 	s.sums, s.heat = newSumCache(s.o.SumsBytes), newReadCounter()
 	s.SetCapacity(o.Capacity)
 	s.hot = make(chan hotRecord, hotQueue)

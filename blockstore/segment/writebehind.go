@@ -1,16 +1,44 @@
 package segment
 
-import "dfs/blockstore/disk"
+import (
+	"os"
+
+	"dfs/blockstore/disk"
+)
 
 const (
 	bulkBytes        = 256 << 10 // a record of this size or more is written in bulk
 	writeBehindBytes = 64 << 20  // bytes of such records that stay in the page cache; older ones are dropped from it
 )
 
-// writeBehind tracks records that were written in bulk. It asks the system to write each one out at once, so that a
-// sync has little left to do. It drops records from the page cache once writeBehindBytes of later ones have been
-// written: data that is read again soon comes from the memory of the mount that wrote it, not from here. appendMu
-// guards it.
+// writeBulk is write for a chunk with a bulk record. The disk begins to write it at once, so that a sync has little
+// left to do. Only the disk of the data directory is paced, because further disks have no log.
+func (s *Store) writeBulk(seg *segment, at, size int64, parts [][]byte) error {
+	if f, can := seg.file.(disk.Awaiter); can && s.o.Index == "" {
+		return s.writePaced(f, at, size, parts)
+	}
+	err := seg.file.WriteAll(at, parts...)
+	if f, can := seg.file.(disk.Hinter); can && err == nil {
+		beginPages(f, at, at+size)
+	}
+	return err
+}
+
+// beginPages starts to write out the pages that a write from one offset to another has filled, and returns their range.
+// The next record changes the last page again, and a hard disk would have to go back for it.
+func beginPages(f disk.Hinter, from, to int64) (off, n int64) {
+	off = wholePages(from)
+	if n = wholePages(to) - off; n > 0 {
+		f.Begin(off, n)
+	}
+	return off, n
+}
+
+func wholePages(bytes int64) int64 { return bytes &^ int64(os.Getpagesize()-1) }
+
+// writeBehind tracks records that were written in bulk. It drops them from the page cache once writeBehindBytes of
+// later ones have been written: data that is read again soon comes from the memory of the mount that wrote it, not from
+// here. appendMu guards it.
 type writeBehind struct {
 	records []bulkRecord // oldest first
 	bytes   int64
@@ -23,11 +51,9 @@ type bulkRecord struct {
 
 // wrote records a write of n bytes at off.
 func (b *writeBehind) wrote(seg *segment, off, n int64) {
-	f, can := seg.file.(disk.Hinter)
-	if !can || n < bulkBytes {
+	if _, can := seg.file.(disk.Hinter); !can || n < bulkBytes {
 		return
 	}
-	f.Begin(off, n)
 	b.records = append(b.records, bulkRecord{seg, off, n})
 	b.bytes += n
 	for b.bytes > writeBehindBytes {

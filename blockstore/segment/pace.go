@@ -1,0 +1,94 @@
+package segment
+
+import (
+	"time"
+
+	"dfs/blockstore/disk"
+)
+
+const (
+	sliceTime  = 12 * time.Millisecond // the disk should take this long for a slice
+	sliceMin   = 128 << 10
+	sliceFirst = 1 << 20
+	sliceMax   = 32 << 20
+	noWait     = 500 * time.Microsecond // after a shorter wait, the disk had probably finished earlier
+)
+
+// pace keeps the queue of the disk short, because a sync of the log waits behind it, and all mounts wait for that sync.
+// Bulk records are written in slices, and the disk has two slices to write at most. appendMu guards it.
+type pace struct {
+	slice    int64   // bytes; see learn
+	queue    []begun // oldest first
+	queued   int64   // their bytes
+	finished time.Time
+}
+
+// begun is a range of the last segment that the disk may still be writing.
+type begun struct {
+	off, n int64
+	at     time.Time
+}
+
+// writePaced writes parts, which have size bytes, at the end of the last segment. It cannot give them to the page cache
+// all at once: any sync of the segment would then queue them all.
+func (s *Store) writePaced(f disk.Awaiter, at, size int64, parts [][]byte) error {
+	p := &s.pace
+	for end := at + size; at < end; {
+		to := min(end, wholePages(at+p.slice))
+		if err := p.makeRoom(f, to-at); err != nil {
+			return s.fail(err) // like a failed sync
+		}
+		var slice [][]byte
+		slice, parts = cutParts(parts, to-at)
+		if err := f.WriteAll(at, slice...); err != nil {
+			return err
+		}
+		if off, n := beginPages(f, at, to); n > 0 {
+			p.queue, p.queued = append(p.queue, begun{off, n, time.Now()}), p.queued+n
+		}
+		at = to
+	}
+	return nil
+}
+
+// makeRoom waits until the queue has room for n bytes. One range always stays, so that the disk never runs dry.
+func (p *pace) makeRoom(f disk.Awaiter, n int64) error {
+	for len(p.queue) > 1 && p.queued+n > 2*p.slice {
+		b := p.queue[0]
+		p.queue, p.queued = p.queue[1:], p.queued-b.n
+		asked := time.Now()
+		if err := f.Await(b.off, b.n); err != nil {
+			return err
+		}
+		p.learn(b, asked, time.Now())
+	}
+	return nil
+}
+
+// learn adjusts the slice after a wait for b. It counts only the time since the range before b was finished. Behind the
+// requests of other programs two slices finish together: one seems slow, and one fast. The slice then grows, because
+// holding back would only give the disk away.
+func (p *pace) learn(b begun, asked, now time.Time) {
+	took, waited := min(now.Sub(b.at), now.Sub(p.finished)), now.Sub(asked) >= noWait
+	switch {
+	case took < sliceTime*time.Duration(b.n)/time.Duration(p.slice):
+		p.slice = min(p.slice+p.slice/4, sliceMax)
+	case waited:
+		p.slice = max(p.slice-p.slice/10, sliceMin)
+	}
+	if waited {
+		p.finished = now
+	}
+}
+
+// cutParts divides parts after n bytes. It may change the slice parts, but no bytes.
+func cutParts(parts [][]byte, n int64) (front, back [][]byte) {
+	for i, p := range parts {
+		if n < int64(len(p)) {
+			parts[i] = p[n:]
+			return append(parts[:i:i], p[:n]), parts[i:]
+		}
+		n -= int64(len(p))
+	}
+	return parts, nil
+}
