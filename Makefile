@@ -69,7 +69,7 @@ race: tally ## all tests but the simulators under the race detector, with new se
 fuzz: tally ## every fuzz target for FUZZ=3s (make fuzz FUZZ=1m)
 	@$(TALLY) -run '^$$' -fuzz $(FUZZ) ./...
 
-bench: build ## ext4, a plain FUSE loopback and a three-peer dfs in one run (root); or RTT=10ms: trips between machines
+bench: build ## ext4, a plain FUSE loopback and a three-peer dfs (root); ONLY=home: slow links and disks; RTT=10ms: trips
 	@integration/bench/run.sh
 
 soak: tally ## all tests in their long forms, with new seeds; resumes; IN=./fs/... ONLY=regexp

@@ -8,6 +8,7 @@
 #   make bench ONLY=webdav [ROUNDS=5 MIB=256 FILES=200]       beside rclone's server, see webdav.sh
 #   make bench ONLY=cache [ROUNDS=5 MIB=256 FILES=2000]       pinned files and local copies, see cache.sh
 #   make bench ONLY=scale [PEERS="3 8" FILES=50000]           more peers and more files, see scale.sh
+#   make bench ONLY=home [ROWS=write,read BASE=b0aa4cbd ROUNDS=3]    slow links and hard disks, see home/
 #   make bench RTT=10ms [ONLY=tree]    round trips between machines that are so far apart, see far.sh
 #
 # Needs root, fio, jq, git, go and /dev/fuse. Everything is in one directory below BENCH_DIR and removed at the end.
@@ -18,7 +19,9 @@ top=$(cd "$here/../.." && pwd)
 only=${ONLY:-idle,seq,rand,small,busy,meta,tree,tasks,stripes,encryption,user,webdav,cache,yesterday} cap=${CAP:-6}
 yesterday=trash,restore,backup,history,du,snapshot
 only=${only/yesterday/$yesterday}
-for tool in fio jq git go; do
+tools="fio jq git go"
+[ "$only" != home ] || tools=go
+for tool in $tools; do
   command -v "$tool" >/dev/null || { echo "bench: $tool is missing" >&2; exit 1; }
 done
 [ "$(id -u)" = 0 ] || { echo "bench: needs root, to drop the kernel's caches" >&2; exit 1; }
@@ -47,6 +50,20 @@ until_mounted() { # DIR PID
   exit 1
 }
 measure() { "$here/bench.sh" --only "$only" --cap "$cap" "$@" >> "$work/figures"; }
+
+# BASE is a directory with programs, or a commit whose programs are built here.
+base=${BASE:-}
+if [ -n "$base" ] && [ ! -d "$base" ]; then
+  base=$work/base
+  mkdir "$base"
+  git -C "$top" archive -o "$base/source.tar" "$BASE"
+  (cd "$base" && tar -xf source.tar && CGO_ENABLED=0 go build -trimpath -o . ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl)
+fi
+if [ "$only" = home ]; then
+  (cd "$here" && CGO_ENABLED=0 go build -trimpath -o "$work/" ./home)
+  "$work/home" -bin "$top/bin" -base "$base" -rows "${ROWS:-}" -rounds "${ROUNDS:-1}"
+  exit
+fi
 
 [ "$only" != scale ] || { "$here/scale.sh" "$top/bin" "$work"; exit; }
 

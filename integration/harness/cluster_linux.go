@@ -59,6 +59,8 @@ type Options struct {
 	Far    bool               // with Net: packets can be delayed and lost, see Cluster.Distance
 	Behind map[int]Barrier    // with Net: what keeps others from dialling a peer
 
+	Delay map[int]time.Duration // with Net: of the cables of single peers, in each direction
+
 	NoTrash bool // for tests whose subject is that removed files free their space
 }
 
@@ -96,7 +98,7 @@ func Start(t testing.TB, n int, o Options) *Cluster {
 	}
 	if o.Net {
 		c.net = newNet(t)
-		c.net.far = o.Far
+		c.net.far, c.net.delays = o.Far, o.Delay
 	}
 	t.Cleanup(c.cleanup)
 	for range n {

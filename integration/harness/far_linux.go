@@ -28,13 +28,14 @@ func (n *Net) longCable(near space, nearName string, far space, farName, addr st
 	n.t.Cleanup(work.Wait)
 	a, b := n.tap(near, nearName), n.tap(far, farName)
 	random := rand.New(rand.NewPCG(1, uint64(len(n.spaces))))
-	work.Go(func() { carry(a, b, func() (time.Duration, bool) { return 0, false }) })
+	own := n.delays[len(n.spaces)]
+	work.Go(func() { carry(a, b, func() (time.Duration, bool) { return own, false }) })
 	work.Go(func() {
 		carry(b, a, func() (time.Duration, bool) {
 			if d := n.distance.Load(); d != nil {
-				return d.delay, random.Float64() < d.loss
+				return own + d.delay, random.Float64() < d.loss
 			}
-			return 0, false
+			return own, false
 		})
 	})
 	n.connect(near, nearName, far, farName, addr)

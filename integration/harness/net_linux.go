@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -25,7 +26,8 @@ type Net struct {
 	spaces []space // one for each peer
 	outers []space // for each peer, the one with the cable to the switch: its own, or that of its router
 
-	far      bool // the cables to the switch are long ones
+	far      bool                  // the cables to the switch are long ones
+	delays   map[int]time.Duration // see Options.Delay
 	distance atomic.Pointer[distance]
 }
 
@@ -95,7 +97,7 @@ func (n *Net) plug(behind Barrier) string {
 	}
 	n.outers = append(n.outers, outer)
 	addr := fmt.Sprintf("10.9.0.%d", i)
-	if n.far {
+	if n.far || n.delays[i] > 0 {
 		n.longCable(n.middle, cable, outer, "eth0", addr)
 	} else {
 		n.cable(n.middle, cable, outer, "eth0", addr)
@@ -207,29 +209,6 @@ func (c *Cluster) Isolate(group ...int) {
 func (c *Cluster) Heal() {
 	c.t.Helper()
 	c.net.run(c.net.middle, "nft", "flush", "set", "bridge", "cable", "cut")
-}
-
-// Shape limits the cable of a peer to so many Mbit/s in each direction. Its queues are short, so that pings stay fast
-// and a full link loses packets.
-func (p *Peer) Shape(mbit int) {
-	p.c.t.Helper()
-	n := p.c.net
-	Need(n.t, "tc", "iproute2")
-	for device, s := range map[string]space{"eth0": n.outers[p.n-1], fmt.Sprint("p", p.n): n.middle} {
-		n.run(s, "tc", "qdisc", "replace", "dev", device, "root", "tbf", "rate", fmt.Sprint(mbit, "mbit"),
-			"burst", "75kb", "latency", "30ms")
-	}
-}
-
-// Received returns the bytes that the cable of a running peer has brought since it was plugged in.
-func (p *Peer) Received() (bytes int64) {
-	p.c.t.Helper()
-	table, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", p.Daemon()))
-	_, counters, _ := strings.Cut(string(table), "eth0:")
-	if _, serr := fmt.Sscan(counters, &bytes); serr != nil {
-		p.c.t.Fatal(err, serr)
-	}
-	return bytes
 }
 
 // Route makes the switch a router between networks, 10.7.N.0/24 each. Broadcasts end there if the peers are also cut

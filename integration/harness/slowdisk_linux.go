@@ -25,9 +25,21 @@ type SlowDisk struct {
 // NewSlowDisk creates and mounts a SlowDisk. The test's process serves its image through FUSE.
 func NewSlowDisk(t testing.TB, size int64) *SlowDisk {
 	t.Helper()
+	d := &SlowDisk{}
+	d.LoopDisk = newServedDisk(t, size, 0, func(i diskImage) fs.InodeEmbedder {
+		return &slowImage{diskImage: i, rate: &d.Rate}
+	})
+	t.Cleanup(func() { d.Rate.Store(0) })
+	return d
+}
+
+// newServedDisk creates and mounts a LoopDisk with ext4, whose requests go to the result of serve. They have at most
+// maxRequest bytes; 0 is the library's default.
+func newServedDisk(t testing.TB, size int64, maxRequest int, serve func(diskImage) fs.InodeEmbedder) *LoopDisk {
+	t.Helper()
 	NeedFUSE(t)
 	dir := t.TempDir()
-	d := &SlowDisk{LoopDisk: NewLoopDisk(t, "ext4", size)}
+	d := NewLoopDisk(t, "ext4", size)
 	d.Unplug(t)
 	d.letGo(t)
 	file, err := os.OpenFile(d.image, os.O_RDWR, 0)
@@ -37,9 +49,12 @@ func NewSlowDisk(t testing.TB, size int64) *SlowDisk {
 	root := &fs.Inode{}
 	syscall.ForkLock.RLock() // the library opens a file in the mount; a child with it would wait for this process
 	server, err := fs.Mount(dir, root, &fs.Options{
-		MountOptions: fuse.MountOptions{DirectMountStrict: true, DisableXAttrs: true},
+		MountOptions: fuse.MountOptions{
+			DirectMountStrict: true, DisableXAttrs: true, MaxWrite: maxRequest,
+			DisableSplice: true, // a pipe cannot hold the largest replies
+		},
 		OnAdd: func(ctx context.Context) {
-			image := &slowImage{file: file, size: size, rate: &d.Rate}
+			image := serve(diskImage{file, size})
 			root.AddChild("image", root.NewPersistentInode(ctx, image, fs.StableAttr{}), false)
 		},
 	})
@@ -49,7 +64,6 @@ func NewSlowDisk(t testing.TB, size int64) *SlowDisk {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		d.Rate.Store(0)
 		for _, point := range []string{d.Dir, dir} {
 			if err := unix.Unmount(point, unix.MNT_DETACH); err != nil {
 				t.Error(err)
@@ -76,17 +90,22 @@ func closeFUSEOnExec() {
 	}
 }
 
+// diskImage is the file behind a disk that this process serves.
+type diskImage struct {
+	file *os.File
+	size int64
+}
+
+func (i diskImage) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
+	out.Mode, out.Size = 0o600, uint64(i.size)
+	return 0
+}
+
 // slowImage is the image of a SlowDisk.
 type slowImage struct {
 	fs.Inode
-	file *os.File
-	size int64
+	diskImage
 	rate *atomic.Int64
-}
-
-func (s *slowImage) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
-	out.Mode, out.Size = 0o600, uint64(s.size)
-	return 0
 }
 
 func (s *slowImage) Open(context.Context, uint32) (fs.FileHandle, uint32, syscall.Errno) {

@@ -1,0 +1,161 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/cluster/admin"
+	"dfs/integration/harness"
+)
+
+// unshaped is a rate in Mbit/s that limits nothing.
+const unshaped = 20_000
+
+// machine is one computer of a home.
+type machine struct {
+	mbit   int                // of its link; 0: no limit
+	delay  time.Duration      // of its link, in each direction
+	disk   *harness.ModelDisk // nil: memory
+	laptop bool               // stores nothing
+	flags  []string           // for dfsd
+
+	// These are set at the start.
+	host  harness.Host
+	mount string
+	peer  *harness.Peer // only with dfs
+}
+
+// dataDir returns a directory on the machine's disk that does not exist yet.
+func (m *machine) dataDir(t *trial) string {
+	if m.disk != nil {
+		return filepath.Join(m.disk.Dir, "data")
+	}
+	return filepath.Join(t.TempDir(), "data")
+}
+
+func (m *machine) plug(h harness.Host) {
+	if m.host = h; m.mbit > 0 {
+		h.Shape(m.mbit)
+	}
+}
+
+// drive is a file system that is mounted on several machines.
+type drive struct {
+	t        *trial
+	machines []*machine
+	// lacking counts the extents or chunks of a file that have fewer good copies.
+	lacking func(m *machine, name string, copies int) int
+}
+
+// start runs the trial's system on the machines. The first one leads.
+func (t *trial) start(machines ...*machine) drive {
+	if t.system == "moosefs" {
+		t.startMooseFS(machines)
+		return drive{t, machines, t.lackingChunks}
+	}
+	o := harness.Options{Net: true, From: t.programs(), Delay: map[int]time.Duration{},
+		DataOf: func(n int) string { return machines[n-1].dataDir(t) }}
+	if t.system == "dfs" {
+		o.Args = strings.Fields(*flags)
+	}
+	for i, m := range machines {
+		o.Delay[i+1] = m.delay
+	}
+	c := harness.Start(t, 0, o)
+	for _, m := range machines {
+		if m.laptop {
+			m.flags = slices.Concat(m.flags, []string{"--no-store"})
+		}
+		m.peer = c.AddWithFlags(m.flags...)
+		m.mount = m.peer.Mount
+		m.plug(m.peer.Host())
+		t.saveLog(m.peer.Name(), m.peer.Log)
+	}
+	c.WaitHealthy()
+	return drive{t, machines, t.lackingExtents}
+}
+
+// programs returns the directory with the trial's version of dfs.
+func (t *trial) programs() string {
+	dir, err := filepath.Abs(map[string]string{"dfs": *bin, "base": *base}[t.system])
+	t.check(err)
+	return dir
+}
+
+func (t *trial) ctl(m *machine, args ...string) {
+	if out, code := m.peer.Ctl(args...); code != 0 {
+		t.Fatalf("dfsctl %v: %s", args, out)
+	}
+}
+
+func (t *trial) extents(m *machine, name string) []admin.Extent {
+	where, err := m.peer.Admin.Where(t.ctx, "/"+name)
+	if err != nil || len(where.Extents) == 0 || where.Next != 0 {
+		t.Fatalf("cannot list all extents of %s: %v", name, err)
+	}
+	return where.Extents
+}
+
+// held returns the bytes of the files that are stored on a peer.
+func (t *trial) held(m *machine, s files) (bytes float64) {
+	self := m.peer.Status().Self.ID
+	for _, name := range s.names() {
+		for _, e := range t.extents(m, name) {
+			if slices.ContainsFunc(e.Replicas, func(r admin.Replica) bool { return r.Peer == self }) {
+				bytes += float64(e.Blocks) * blockstore.Size
+			}
+		}
+	}
+	return bytes
+}
+
+func (t *trial) lackingExtents(m *machine, name string, copies int) (lacking int) {
+	for _, e := range t.extents(m, name) {
+		good := slices.DeleteFunc(e.Replicas, func(r admin.Replica) bool { return r.State != "ok" })
+		if len(good) < copies {
+			lacking++
+		}
+	}
+	return lacking
+}
+
+// mkdir creates the directory of the files on the second machine if -old-dir asks for that.
+func (d drive) mkdir(s files) {
+	if *oldDir {
+		d.t.check(os.Mkdir(filepath.Join(d.machines[1].mount, s.dir), 0o755))
+		_, err := os.ReadDir(filepath.Join(d.machines[0].mount, s.dir)) // ends the delegation
+		d.t.check(err)
+	}
+}
+
+// durable waits until dfs has synced all copies. MooseFS has no such call.
+func (d drive) durable(m *machine, s files) {
+	if m.peer != nil {
+		d.t.ctl(m, "wait", "durable", filepath.Join(m.mount, s.dir), "--timeout", timeout.String())
+	}
+}
+
+// short counts the extents or chunks of the files that have fewer good copies now.
+func (d drive) short(m *machine, s files, copies int) (count int) {
+	for _, name := range s.names() {
+		count += d.lacking(m, name, copies)
+	}
+	return count
+}
+
+// verify lifts the limits of the hardware, and checks bytes and copies. The reader should not have them in its cache.
+func (d drive) verify(reader *machine, copies int, sets ...files) {
+	for _, m := range d.machines {
+		if m.host.Shape(unshaped); m.disk != nil {
+			m.disk.Pace(false)
+		}
+	}
+	for _, s := range sets {
+		d.t.check(s.read(reader.mount))
+		d.t.await("the copies of "+s.dir, func() bool { return d.short(reader, s, copies) == 0 })
+	}
+}

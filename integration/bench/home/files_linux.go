@@ -1,0 +1,105 @@
+package main
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"os"
+	"path/filepath"
+)
+
+const (
+	photoSize = 3_000_000
+	callSize  = 1 << 20 // of each read and write
+)
+
+// files is a directory with files of one size. Their contents follow from their names.
+type files struct {
+	dir         string
+	count, size int
+}
+
+func scaled(n int) int                    { return max(1, int(float64(n)**scale)) }
+func photos(dir string, count int) files  { return files{dir, scaled(count), photoSize} }
+func largeFile(dir string, mib int) files { return files{dir, 1, scaled(mib) << 20} }
+
+func (s files) bytes() float64 { return float64(s.count) * float64(s.size) }
+
+func (s files) names() (names []string) {
+	for i := range s.count {
+		names = append(names, fmt.Sprintf("%s/%04d", s.dir, i))
+	}
+	return names
+}
+
+var noise = func() []byte {
+	b := make([]byte, callSize)
+	rand.Read(b)
+	return b
+}()
+
+// content turns buf, a copy of noise, into the bytes of a file from off on. Each block of 512 bytes names its place.
+func (s files) content(buf []byte, name string, off int) []byte {
+	id := uint64(crc32.ChecksumIEEE([]byte(name))) << 32
+	for i := 0; i < len(buf); i += 512 {
+		binary.LittleEndian.PutUint64(buf[i:], id+uint64(off+i))
+	}
+	return buf[:min(len(buf), s.size-off)]
+}
+
+// each opens the files in turn, and closes each after use.
+func (s files) each(root string, flags int, use func(f *os.File, name string) error) error {
+	for _, name := range s.names() {
+		f, err := os.OpenFile(filepath.Join(root, name), flags, 0o644)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(use(f, name), f.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// write creates the files like cp, without fsync.
+func (s files) write(root string) error {
+	if err := os.MkdirAll(filepath.Join(root, s.dir), 0o755); err != nil {
+		return err
+	}
+	buf := bytes.Clone(noise)
+	return s.each(root, os.O_WRONLY|os.O_CREATE|os.O_EXCL, func(f *os.File, name string) (err error) {
+		for off := 0; off < s.size && err == nil; off += callSize {
+			_, err = f.Write(s.content(buf, name, off))
+		}
+		return err
+	})
+}
+
+// store writes all files and then syncs them, because a close may return before the bytes have left the machine.
+func (s files) store(root string) error {
+	if err := s.write(root); err != nil {
+		return err
+	}
+	return s.each(root, os.O_WRONLY, func(f *os.File, _ string) error { return f.Sync() })
+}
+
+// read reads the files, and compares every byte.
+func (s files) read(root string) error {
+	got, want := make([]byte, callSize), bytes.Clone(noise)
+	return s.each(root, os.O_RDONLY, func(f *os.File, name string) error {
+		for off := 0; off <= s.size; off += callSize {
+			n, err := f.ReadAt(got, int64(off))
+			if err != nil && err != io.EOF {
+				return err
+			}
+			if !bytes.Equal(got[:n], s.content(want, name, off)) {
+				return fmt.Errorf("%s has wrong bytes in the MiB at %d", f.Name(), off)
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,74 @@
+package harness
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// Host is a machine of a Net: a network namespace with its cable.
+type Host struct {
+	net *Net
+	n   int
+}
+
+// Hosts creates a Net for other programs than dfs.
+func Hosts(t testing.TB, count int) (hosts []Host) {
+	t.Helper()
+	net := newNet(t)
+	for i := range count {
+		net.plug(0)
+		hosts = append(hosts, Host{net, i + 1})
+	}
+	return hosts
+}
+
+// Host returns the peer's machine. It needs Options.Net.
+func (p *Peer) Host() Host { return Host{p.c.net, p.n} }
+
+// IP returns the address with which the host was plugged into the switch.
+func (h Host) IP() string { return fmt.Sprint("10.9.0.", h.n) }
+
+// Do runs fn on the host. Sockets and processes that fn creates stay there.
+func (h Host) Do(fn func() error) error { return h.net.spaces[h.n-1].in(fn) }
+
+// Shape limits the cable to so many Mbit/s in each direction. Its queues are short, so that pings stay fast and a full
+// link loses packets.
+func (h Host) Shape(mbit int) {
+	n := h.net
+	n.t.Helper()
+	Need(n.t, "tc", "iproute2")
+	for device, s := range map[string]space{"eth0": n.outers[h.n-1], fmt.Sprint("p", h.n): n.middle} {
+		n.run(s, "tc", "qdisc", "replace", "dev", device, "root", "tbf", "rate", fmt.Sprint(mbit, "mbit"),
+			"burst", "75kb", "latency", "30ms")
+	}
+}
+
+// Traffic returns the bytes that the cable has carried since it was plugged in.
+func (h Host) Traffic() (sent, received int64) {
+	h.net.t.Helper()
+	var table []byte
+	err := h.Do(func() (err error) {
+		table, err = os.ReadFile("/proc/thread-self/net/dev")
+		return err
+	})
+	_, rest, _ := strings.Cut(string(table), "eth0:")
+	counters := strings.Fields(rest)
+	if len(counters) < 16 {
+		h.net.t.Fatalf("no counters of eth0 in %q: %v", table, err)
+	}
+	received, _ = strconv.ParseInt(counters[0], 10, 64)
+	sent, _ = strconv.ParseInt(counters[8], 10, 64)
+	return sent, received
+}
+
+// Shape limits the peer's cable, see Host.Shape.
+func (p *Peer) Shape(mbit int) { p.Host().Shape(mbit) }
+
+// Received returns the bytes that the peer's cable has brought since it was plugged in.
+func (p *Peer) Received() int64 {
+	_, received := p.Host().Traffic()
+	return received
+}
