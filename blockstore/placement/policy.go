@@ -47,8 +47,9 @@ var _ Policy = (*policy)(nil)
 
 // Pick filters the peers and then fills the n places one by one. For each place it considers only the best class of the
 // peers left: alive before suspect, then the least Crowding, then no maintenance, then no relay in between, then a peer
-// so large that it needs a replica of everything (largeRoom). From that class it compares Candidates random members by
-// score. Hosts and zones are preferences, so peers that all share one host still get replicas; the filters always hold.
+// so large that it needs a replica of everything (largeRoom), then a fast link. From that class it compares Candidates
+// random members by score. Hosts and zones are preferences, so peers that all share one host still get replicas; the
+// filters always hold.
 func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.PeerID) ([]cluster.PeerID, Why, error) {
 	score := p.scorer(&v)
 	why := make(Why, len(v.Peers))
@@ -74,7 +75,7 @@ func (p *policy) Pick(v cluster.View, n int, blocks uint32, avoid []cluster.Peer
 	for len(picked) < n && len(left) > 0 {
 		chosen := p.local(&v, left, used)
 		if chosen < 0 {
-			chosen = p.draw(preferLarge(&v, best(&v, left, used, apart), large), why)
+			chosen = p.draw(p.preferFast(&v, preferLarge(&v, best(&v, left, used, apart), large)), why)
 		}
 		why[chosen].Chosen = true
 		picked = append(picked, v.Peers[chosen].ID)
@@ -100,6 +101,15 @@ func (p *policy) local(v *cluster.View, left []int, used []*cluster.Member) int 
 		return -1
 	}
 	return left[at]
+}
+
+// preferFast returns the peers of class that are not slow, or class itself if there are none.
+func (p *policy) preferFast(v *cluster.View, class []int) []int {
+	slow := func(i int) bool { return v.Peers[i].Slow }
+	if p.Name == LeastStored || !slices.ContainsFunc(class, func(i int) bool { return !slow(i) }) {
+		return class
+	}
+	return slices.DeleteFunc(class, slow)
 }
 
 // draw compares Candidates random members of class and returns the one with the lowest score. It shuffles class.

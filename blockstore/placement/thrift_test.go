@@ -24,6 +24,7 @@ func TestPromisedSpaceCanBeWritten(t *testing.T) {
 			if hosts > 0 {
 				p.Host = fmt.Sprint(p.Zone, r.IntN(hosts))
 			}
+			p.Slow = seed%2 == 1 && r.IntN(3) == 0
 			peers[i] = p
 		}
 		v := view(peers...)

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -46,16 +47,14 @@ func (s sample) expect(bytes int64, now time.Time) (time.Duration, bool) {
 // putUnlessSlow is put for drafts that can do without the peer. It gives up if the peer is gone. It returns
 // errBypassed if there are spares, and the put stands still or is much slower than a put to them would be.
 func (p *Pool) putUnlessSlow(
-	ctx context.Context, peer cluster.PeerID, ds []*draft, withSync bool, spares func() []cluster.PeerID,
+	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*draft, withSync bool,
+	spares func() []cluster.PeerID,
 ) error {
 	began, patience := time.Now(), p.o.PutTimeout
 	if withSync {
 		patience += p.o.SyncTimeout
 	}
-	var bytes int64
-	for _, d := range ds {
-		bytes += int64(len(d.extent.Data))
-	}
+	bytes := bytesOf(ds)
 	var moved atomic.Int64 // since began
 	ctx, cancel := context.WithCancelCause(progress.Observe(ctx, func() { moved.Store(int64(time.Since(began))) }))
 	defer cancel(nil)
@@ -73,7 +72,7 @@ func (p *Pool) putUnlessSlow(
 	})()
 	ctx, letGo := p.unlessSilent(ctx, peer)
 	defer letGo()
-	err := p.put(ctx, peer, ds, withSync, copyPatience)
+	err := p.put(ctx, peer, store, ds, withSync, copyPatience)
 	if fault.KindOf(err) == fault.Canceled && context.Cause(ctx) == errBypassed {
 		return errBypassed
 	}
@@ -86,6 +85,9 @@ func (p *Pool) bypass(peer cluster.PeerID, spares []cluster.PeerID, bytes int64,
 	now := p.o.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.gaugeLocked(peer).slowLink && !stands {
+		return false // it was chosen although it is slow, because the drive needs its room
+	}
 	anyFast := false
 	for id, g := range p.gauges {
 		expected, known := g.sample.expect(bytes, now)

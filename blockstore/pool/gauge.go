@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -34,6 +35,8 @@ type gauge struct {
 	sending     int64     // bytes of puts in progress
 	sample      sample    // a recent put, a large one if possible
 	bypassed    time.Time // when a put was last given up for another peer
+	probed      time.Time // when its link was last compared with others
+	slowLink    bool      // the result
 	sent        [2]int64  // bytes of finished puts: since the last report, and between the two before
 	reported    int64     // stored bytes in the peer's last report
 	reportedAt  time.Time
@@ -113,6 +116,7 @@ func (p *Pool) prune() {
 	v := p.o.View()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	maps.DeleteFunc(p.routes, func(r route, _ setbacks) bool { return v.Find(r.from) == nil || v.Find(r.to) == nil })
 	for id, g := range p.gauges {
 		if v.Find(id) == nil && g.sending == 0 && g.reading == 0 {
 			delete(p.gauges, id)
@@ -204,16 +208,19 @@ func (p *Pool) startPut(peer cluster.PeerID, bytes int64) (done func(error)) {
 
 // startGet counts a get from peer and returns a function to call with the outcome.
 func (p *Pool) startGet(peer cluster.PeerID, s blockstore.Span) (done func(error)) {
+	_, before := p.o.Fetched(peer)
 	start := p.o.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	g := p.gaugeLocked(peer)
 	g.reading++
 	return func(err error) {
+		_, after := p.o.Fetched(peer)
 		now := p.o.Now()
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		g.reading--
+		p.intake.add(after-before, now.Sub(start), now)
 		g.done(&g.read, now.Sub(start), s.Bytes(), err, now)
 	}
 }

@@ -6,6 +6,9 @@
 // go there. It copies data only to encrypt it. A read sends one request and stores the answer directly in the caller's
 // buffer. If the answer is late, the read sends a second request, which has a buffer of its own.
 //
+// Over a network, the holders of a large write forward its bytes to each other (chain.go), and probes find the peers
+// with slow links (probe.go).
+//
 // Locks: Pool.mu and syncer.mu are never held together, and neither is held during a call of a store.
 package pool
 
@@ -55,6 +58,13 @@ type Options struct {
 	// Relayed reports whether a peer is reached by way of a third one. Writes and reads prefer peers that are reached
 	// directly. nil: no peer is relayed.
 	Relayed func(cluster.PeerID) bool
+
+	// Linked reports whether a peer is reached over a network, not within this machine, and the cluster has
+	// level.Homes. Only such peers get chains and probes. nil: always false.
+	Linked func(cluster.PeerID) bool
+
+	// Fetched returns how many bytes of answers have arrived so far, from one peer's store and from all. nil: none.
+	Fetched func(cluster.PeerID) (own, all uint64)
 
 	// Answers reports whether a peer can be reached right now. After a network partition has ended, gossip may list a
 	// live peer as dead for some more seconds. So the pool calls Answers for each peer that is listed as dead, and uses
@@ -108,12 +118,15 @@ type Pool struct {
 	// Copy rebuilds shards while it holds a part of the first one. Waiting for the first one again could deadlock.
 	rebuilding *semaphore.Weighted
 
-	mu     sync.Mutex // guards the fields below
-	rng    *mathrand.Rand
-	gauges map[cluster.PeerID]*gauge
-	syncs  map[cluster.PeerID]*syncer
-	forget []pendingDelete
-	starts starts
+	mu      sync.Mutex // guards the fields below
+	rng     *mathrand.Rand
+	gauges  map[cluster.PeerID]*gauge
+	syncs   map[cluster.PeerID]*syncer
+	forget  []pendingDelete
+	starts  starts
+	routes  map[route]setbacks
+	probing probing
+	intake  intake
 }
 
 // New returns a Pool. The caller must start Pool.Run, which deletes the extents of failed writes.
@@ -148,6 +161,9 @@ func New(o Options) *Pool {
 	if o.Delay == nil {
 		o.Delay = func(cluster.PeerID) time.Duration { return 0 }
 	}
+	if o.Fetched == nil {
+		o.Fetched = func(cluster.PeerID) (_, _ uint64) { return 0, 0 }
+	}
 	if o.Keys == nil {
 		o.Keys = unsealed{}
 	}
@@ -162,6 +178,7 @@ func New(o Options) *Pool {
 		rebuilding: semaphore.NewWeighted(o.Bytes),
 		rng:        mathrand.New(mathrand.NewPCG(binary.BigEndian.Uint64(seed[:]), binary.BigEndian.Uint64(seed[8:]))),
 		gauges:     map[cluster.PeerID]*gauge{},
+		routes:     map[route]setbacks{},
 		syncs:      map[cluster.PeerID]*syncer{},
 		starts:     starts{last: map[cluster.PeerID]uint64{}, restarted: map[cluster.PeerID]uint64{}},
 	}
@@ -170,6 +187,7 @@ func New(o Options) *Pool {
 // Plan returns the peers that an extent of so many blocks would be written to now, and the reasons.
 func (p *Pool) Plan(w placement.Layout, blocks uint32) ([]cluster.PeerID, placement.Why, error) {
 	v := p.View()
+	p.markSlow(v)
 	return p.Policy(w, nil).Pick(v, target(w, &v), blocks, nil)
 }
 

@@ -60,8 +60,8 @@ type answer struct {
 }
 
 // race asks peers, best first, until one gives a good answer. It asks the next peer when a get fails, or has run for
-// hedgeDelay. Only one get at a time writes to dst; a parallel get has a buffer of its own. race returns when every get
-// that it started has returned. causes are the errors of earlier attempts.
+// hedgeDelay and is not merely queued. Only one get at a time writes to dst; a parallel get has a buffer of its own.
+// race returns when every get that it started has returned. causes are the errors of earlier attempts.
 func (p *Pool) race(
 	ctx context.Context, by getter, peers []cluster.PeerID, s blockstore.Span, dst []byte, causes []error,
 ) error {
@@ -78,6 +78,7 @@ func (p *Pool) race(
 	}()
 	hedge := time.NewTimer(time.Hour)
 	defer hedge.Stop()
+	var last inflow // of the peer that was asked last
 
 	ask := func() {
 		if len(peers) == 0 || won != nil || raceCtx.Err() != nil {
@@ -101,13 +102,18 @@ func (p *Pool) race(
 			delay = max(delay, hedgeFar)
 		}
 		hedge.Reset(delay)
+		last = p.watchInflow(peer)
 		go func() { answers <- answer{p.getBy(raceCtx, by, peer, s, into), into} }() // the loop below waits for it
 	}
 
 	for ask(); running > 0; {
 		select {
 		case <-hedge.C:
-			ask()
+			if last.queued() {
+				hedge.Reset(hedgeMin)
+			} else {
+				ask()
+			}
 		case a := <-answers:
 			running--
 			if &a.into[0] == &dst[0] {

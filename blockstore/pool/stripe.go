@@ -246,10 +246,15 @@ func (p *Pool) readDirect(
 	go func() { got <- p.get(getCtx, holder, s, dst) }() // the code below waits for it, because the caller owns dst
 	late := time.NewTimer(shardPatience * p.hedgeDelay(holder, s))
 	defer late.Stop()
-	select {
-	case err := <-got:
-		return err == nil, err
-	case <-late.C:
+	for flow := p.watchInflow(holder); ; late.Reset(hedgeMin) {
+		select {
+		case err := <-got:
+			return err == nil, err
+		case <-late.C:
+		}
+		if !flow.queued() {
+			break
+		}
 	}
 	buildCtx, stop := context.WithCancel(ctx)
 	defer stop()

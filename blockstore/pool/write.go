@@ -134,6 +134,7 @@ func (p *Pool) write(
 			return nil, err
 		}
 	}
+	p.compareLinks(ctx, w, bytes)
 	want, err := p.place(ctx, drafts, w, m)
 	for left := roomWait; left > 0 && m.strict && len(data) == 1 && errors.Is(err, fault.NoSpace) &&
 		p.awaitRoom(ctx, drafts, int64(bytes)); left -= roomPoll {
@@ -257,6 +258,7 @@ func (p *Pool) pick(
 ) (want int, anyChosen bool, err error) {
 	want = target(w, &v)
 	p.demoteBypassed(v)
+	p.markSlow(v)
 	first := p.Policy(w, nil)
 	for _, d := range drafts {
 		d.next = nil
@@ -317,19 +319,20 @@ func (p *Pool) putAll(
 	for peer, ds := range byPeer {
 		onlyChoice[peer] = isOnlyChoice(v, peer, ds)
 	}
+	hops := p.chains(v, byPeer)
 	var mu sync.Mutex // guards the drafts and the list of failures
 	var wg sync.WaitGroup
 	one := func(peer cluster.PeerID, ds []*draft) {
 		var err error
-		if onlyChoice[peer] {
-			err = p.put(ctx, peer, ds, withSync, lastPatience)
+		if onlyChoice[peer] && hops[peer] == nil {
+			err = p.put(ctx, peer, p.o.Store(peer), ds, withSync, lastPatience)
 		} else {
 			spares := func() []cluster.PeerID {
 				mu.Lock()
 				defer mu.Unlock()
 				return p.spares(v, w, peer, ds)
 			}
-			err = p.putUnlessSlow(ctx, peer, ds, withSync, spares)
+			err = p.putInChain(ctx, hops[peer], peer, ds, withSync, spares)
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -379,19 +382,15 @@ func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*draft) bool {
 }
 
 // put sends drafts to one peer. It fails if the request stands still for the patience.
-func (p *Pool) put(ctx context.Context, peer cluster.PeerID, ds []*draft, withSync bool, patience time.Duration) error {
-	store := p.o.Store(peer)
+func (p *Pool) put(
+	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*draft, withSync bool,
+	patience time.Duration,
+) error {
 	if store == nil {
 		return unknownPeer(peer)
 	}
-	extents := make([]blockstore.Extent, len(ds))
-	bytes := int64(0)
-	for i, d := range ds {
-		extents[i] = d.extent
-		bytes += int64(len(d.extent.Data))
-	}
-	err := p.putExtents(ctx, peer, store, bytes, extents, withSync, patience)
-	if err != nil && context.Cause(ctx) != errBypassed {
+	err := p.putExtents(ctx, peer, store, bytesOf(ds), extentsOf(ds), withSync, patience)
+	if err != nil && context.Cause(ctx) != errBypassed && !errors.Is(err, errUnchained) {
 		p.o.Log.Warn("put failed", "peer", peer.Short(), "extents", len(ds), "err", err)
 	}
 	return err
@@ -422,8 +421,8 @@ func (p *Pool) putExtents(
 // the caller's context has ended, and fault.Timeout if only the pool's own time limit has passed.
 func classifyError(caller, ours context.Context, err error) error {
 	switch {
-	case err == nil:
-		return nil
+	case err == nil, err == errUnchained:
+		return err
 	case caller.Err() != nil:
 		return fault.Because("the caller stopped waiting", fault.Canceled, err)
 	case ours.Err() != nil:
@@ -434,4 +433,19 @@ func classifyError(caller, ours context.Context, err error) error {
 
 func span(d *draft) blockstore.Span {
 	return blockstore.Span{Extent: d.extent.ID, Count: uint32(len(d.extent.Sums))}
+}
+
+func bytesOf(ds []*draft) (bytes int64) {
+	for _, d := range ds {
+		bytes += int64(len(d.extent.Data))
+	}
+	return bytes
+}
+
+func extentsOf(ds []*draft) []blockstore.Extent {
+	extents := make([]blockstore.Extent, len(ds))
+	for i, d := range ds {
+		extents[i] = d.extent
+	}
+	return extents
 }

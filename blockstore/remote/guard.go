@@ -14,7 +14,7 @@ func Guard(h peer.Handler, stores, deletes func(from cluster.PeerID) error) peer
 	return func(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
 		var err error
 		switch kind {
-		case kindPut, kindHard:
+		case kindPut, kindHard, kindPart, kindForward, kindPutParts, kindProbe:
 			err = stores(from)
 		case kindDelete:
 			err = deletes(from)

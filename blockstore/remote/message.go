@@ -24,6 +24,12 @@ const (
 	kindBlocks = wire.KindBlock + 9
 	kindPage   = wire.KindBlock + 10
 	kindStored = wire.KindBlock + 11
+
+	// Since level.Homes.
+	kindPart     = wire.KindBlock + 12
+	kindForward  = wire.KindBlock + 13
+	kindPutParts = wire.KindBlock + 14
+	kindProbe    = wire.KindBlock + 15
 )
 
 // stored answers put and sync. start identifies the run of the store that answers.
@@ -37,7 +43,7 @@ func (m *stored) Decode(b []byte) error {
 	return r.Done()
 }
 
-// done answers delete.
+// done answers requests that have no result.
 type done struct{}
 
 func (*done) Kind() wire.Kind        { return kindDone }

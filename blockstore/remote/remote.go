@@ -4,6 +4,8 @@
 // without a copy. A get is one request; the answer has the bytes and the sums they were stored with. The serving peer
 // does not verify the blocks that it reads where its store allows that (blockstore.Raw): the reader's check covers
 // the disk, both memories and the network. The store that takes a put verifies its blocks.
+//
+// A Chain brings one put to several stores, and sends its bytes only once.
 package remote
 
 import (
@@ -82,6 +84,16 @@ func (s *Store) PutSynced(ctx context.Context, extents ...blockstore.Extent) err
 // bytesMax is the most bytes in one put: those of the longest extent, sealed. Many small sealed extents have more tags.
 var bytesMax = int(blockstore.SealedBytes(blockstore.MaxBlocks))
 
+// fitting returns how many of the extents fit into one put.
+func fitting(extents []blockstore.Extent) int {
+	n, blocks, bytes := 0, 0, 0
+	for ; n < len(extents) && blocks+len(extents[n].Sums) <= blockstore.MaxBlocks &&
+		bytes+len(extents[n].Data) <= bytesMax; n++ {
+		blocks, bytes = blocks+len(extents[n].Sums), bytes+len(extents[n].Data)
+	}
+	return n
+}
+
 func (s *Store) put(ctx context.Context, hard bool, extents []blockstore.Extent) error {
 	for i := range extents {
 		if err := extents[i].CheckShape(); err != nil {
@@ -89,11 +101,7 @@ func (s *Store) put(ctx context.Context, hard bool, extents []blockstore.Extent)
 		}
 	}
 	for len(extents) > 0 {
-		n, blocks, bytes := 0, 0, 0
-		for ; n < len(extents) && blocks+len(extents[n].Sums) <= blockstore.MaxBlocks &&
-			bytes+len(extents[n].Data) <= bytesMax; n++ {
-			blocks, bytes = blocks+len(extents[n].Sums), bytes+len(extents[n].Data)
-		}
+		n := fitting(extents)
 		m := &put{extents: extents[:n], hard: hard && n == len(extents)}
 		if err := s.store(ctx, "remote put", m); err != nil {
 			return err

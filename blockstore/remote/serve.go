@@ -64,6 +64,9 @@ func Handler(s blockstore.Store) peer.Handler {
 			}
 			err := s.Sync(ctx)
 			return &stored{start()}, err
+		case kindProbe:
+			body.Reuse()
+			return &done{}, nil
 		case kindList:
 			var m list
 			if err := body.Into(&m); err != nil {

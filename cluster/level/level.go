@@ -95,6 +95,7 @@ const (
 	//   - The op NameRemains, and the messages upkeep.KindStanding and KindAdopt. A leaving member reports a debt until
 	//     the remaining copies of its data are verified.
 	//   - Further disks have checkpoints.
+	//   - Holders forward the bytes of puts (remote.Chain), and answer probes of their links.
 	//   - Unlink, Rmdir and entries of the trash name their removal, and directories count its dropped names.
 	//   - The op CountNameless counts open files without a name for their quotas.
 	//   - A commit names its journal record, and inodes record the session that last set their attributes.

@@ -145,6 +145,7 @@ type Peer struct {
 	Level    uint32        // highest format level that the peer supports, see package level; 0: unknown
 	Secrecy  Secrecy       // how its disk is protected, as the peer last reported
 	Relayed  bool          // this peer reaches it by way of a third one
+	Slow     bool          // bytes from this peer reach it much more slowly than others; set only for new extents
 	Stalled  bool          // it reports that its disk does not answer, while others do; see package stall
 	// Its maintenance was announced and is not over. It works as usual, but may go at any moment, so it gets new
 	// extents only if they would otherwise be less safe.

@@ -59,6 +59,10 @@ func (l *link) ask(ctx context.Context, req wire.Message, deadline time.Time) (a
 	l.used.Store(true)
 	l.asking.Add(1)
 	defer l.asking.Add(-1)
+	if w, ok := req.(Awaiter); ok {
+		l.sending.Add(w.Awaits())
+		defer l.sending.Add(-w.Awaits())
+	}
 	for again := true; again; again = a.err == errLeft {
 		a = l.askOnce(ctx, req, bulk, deadline)
 	}

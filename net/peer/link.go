@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -26,11 +27,13 @@ type link struct {
 	rtt      atomic.Int64  // smoothed round-trip time in nanoseconds
 	least    atomic.Int64  // see Net.Distance
 	pings    latency.Delay
-	at       atomic.Value // string: the address that answered last
-	used     atomic.Bool  // since the last tick
-	asking   atomic.Int32 // calls in progress
-	sending  atomic.Int64 // bytes of their requests
-	fetching atomic.Int64 // bytes of their answers that have begun to arrive
+	at       atomic.Value  // string: the address that answered last
+	used     atomic.Bool   // since the last tick
+	asking   atomic.Int32  // calls in progress
+	sending  atomic.Int64  // bytes of their requests
+	fetching atomic.Int64  // bytes of their answers that have begun to arrive
+	fetched  atomic.Uint64 // see Net.Fetched
+	external atomic.Bool   // see Net.External
 }
 
 // pipe keeps one connection to a peer. It dials when a call or notice needs the connection, and again after the
@@ -122,6 +125,24 @@ func (p *pipe) way() (w Way, by cluster.PeerID) {
 func (n *Net) Relayed(to cluster.PeerID) bool {
 	w, _ := n.Way(to)
 	return w == Relayed
+}
+
+// External reports whether a peer is reached over a network, and not by loopback. Before the first connection, its
+// addresses decide.
+func (n *Net) External(to cluster.PeerID) bool {
+	if l := n.known(to); l != nil && l.rtt.Load() != 0 {
+		return l.external.Load()
+	}
+	return !slices.ContainsFunc(n.o.Addrs(to), func(text string) bool {
+		a, err := netip.ParseAddrPort(text)
+		return err == nil && a.Addr().IsLoopback()
+	})
+}
+
+func isLoopback(c net.Conn) bool {
+	here, _ := c.LocalAddr().(*net.TCPAddr)
+	there, _ := c.RemoteAddr().(*net.TCPAddr)
+	return here != nil && there != nil && (there.IP.IsLoopback() || there.IP.Equal(here.IP))
 }
 
 // Links returns the state of every link that was ever needed, by id.
@@ -375,6 +396,11 @@ func (p *pipe) handshake(ctx context.Context) (*conn, error) {
 	c := newConn(p.net, l.tls, l.wire, p.peer, p.lead != nil, true)
 	c.way, c.by, c.link = l.way, l.by, p.link
 	c.wire.relayed = c.way == Relayed
+	if c.bulk {
+		c.wire.fetched = &p.link.fetched
+	} else {
+		p.link.external.Store(!isLoopback(c.wire))
+	}
 	c.greet() // before watch can ping
 	if !p.net.add(c) {
 		l.raw().Close()

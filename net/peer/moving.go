@@ -23,6 +23,7 @@ const (
 const (
 	arrivingBytes = 512 // in one tick; more than pings and receipts, and less than a full packet
 	crawlTicks    = 4
+	crawlBytes    = 1 << 20   // in one tick; at this rate the largest frame takes crawlTicks
 	loadBytes     = 512 << 10 // on their way at once may fill a link
 	streamBytes   = 4 << 10   // in one tick on a control connection; a sixth of what 2 Mbit/s carry
 	streamFor     = 2 * time.Second
@@ -47,7 +48,9 @@ func (c *conn) watchFlow() {
 	f := &c.flow
 	received, frame := c.wire.received.Load(), c.reading.Load()
 	same := frame != 0 && frame == f.frame
-	if !same {
+	// The parts of a large put follow each other without a gap, and count as one frame.
+	parts := c.bulk && frame != 0 && f.frame != 0 && received-f.received < crawlBytes
+	if !same && !parts {
 		f.ticks = 0
 	}
 	if received-f.received >= arrivingBytes && (c.bulk || same) {
@@ -179,3 +182,11 @@ func (n *Net) orCongested(delay time.Duration) time.Duration {
 // Moves returns a counter that rises while blocks or snapshots move between this peer and any other. It is for
 // progress.Follow, where work waits for transfers that it has not started.
 func (n *Net) Moves() uint64 { return n.moves.Load() }
+
+// Fetched returns how many bytes of answers have arrived on bulk connections, from one peer and from all.
+func (n *Net) Fetched(id cluster.PeerID) (own, all uint64) {
+	if l := n.known(id); l != nil {
+		own = l.fetched.Load()
+	}
+	return own, n.fetched.Load()
+}

@@ -65,6 +65,7 @@ type Net struct {
 	slowest  atomic.Int64  // see Slowest
 	crawled  atomic.Int64  // when a frame last crawled, see idCrawling; clock
 	moves    atomic.Uint64 // see Moves
+	fetched  atomic.Uint64 // see Fetched
 	lending  atomic.Int32  // dials in progress for peers that asked for them
 	found    atomic.Bool   // some member has dialled this peer
 	sought   atomic.Int64  // when a member last used a connection that it had not dialled; clock

@@ -28,6 +28,10 @@ type Caller interface {
 	Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error
 }
 
+// Awaiter is a request whose answer waits for bytes that the caller sends in other requests, perhaps to another peer.
+// They count as load of the link (Net.Loaded).
+type Awaiter interface{ Awaits() (bytes int64) }
+
 // Sender sends notices to other peers and does not wait. A notice may be lost, but is never duplicated, and never
 // overtakes another notice to the same peer. Send never blocks: when a queue is full, it drops the new notice. Before
 // it returns, it encodes the fields and copies the payload.

@@ -29,6 +29,7 @@ type watched struct {
 	// Set after the handshake, before others read or write.
 	tally   *tally
 	relayed bool
+	fetched *atomic.Uint64 // link.fetched, if this is a dialled bulk connection
 
 	mu   sync.Mutex // held while writing
 	rest []byte
@@ -54,6 +55,10 @@ func (w *watched) Read(p []byte) (n int, err error) {
 		w.heard.Store(w.net.clock())
 		w.received.Add(uint64(n))
 		w.passed(n, true)
+		if w.fetched != nil {
+			w.fetched.Add(uint64(n))
+			w.net.fetched.Add(uint64(n))
+		}
 	}
 	return n, err
 }

@@ -11,6 +11,7 @@ import (
 	"dfs/blockstore/segment"
 	"dfs/cluster/absence"
 	"dfs/cluster/datadir"
+	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/fs/rewrite"
 	"dfs/fs/upkeep"
@@ -35,8 +36,14 @@ func (n *Node) openBlocks() (err error) {
 	}
 	may := roster.Roles{Roster: n.roster}
 	n.net.Serve(wire.KindBlock, wire.KindRecall-1,
-		remote.Guard(remote.Handler(n.upkeep.Blocks), may.Changes, may.Admin))
+		remote.Guard(remote.Chained(remote.Handler(n.upkeep.Blocks), n.net, n.reachesDirectly), may.Changes, may.Admin))
 	return nil
+}
+
+// reachesDirectly reports whether id is another member, and no relay is in between.
+func (n *Node) reachesDirectly(id cluster.PeerID) bool {
+	_, member := n.roster.Member(id)
+	return member && id != n.id.ID() && !n.net.Relayed(id)
 }
 
 func (n *Node) diskOptions() disks.Options {
@@ -71,6 +78,8 @@ func (n *Node) newPool() *pool.Pool {
 		Silent:  func(id cluster.PeerID) bool { return n.net.Silent(id) || n.roster.Stalled(id) },
 		Loaded:  func(id cluster.PeerID) bool { return n.net.Loaded(id) && !n.roster.Stalled(id) },
 		Relayed: n.net.Relayed,
+		Linked:  func(id cluster.PeerID) bool { return n.store.Machine.Level() >= level.Homes && n.net.External(id) },
+		Fetched: n.net.Fetched,
 		Answers: func(id cluster.PeerID) bool { return roster.Answers(n.net, id) },
 		Delay:   n.net.Delay,
 		OnBad:   later{n}.badReplica,

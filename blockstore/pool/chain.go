@@ -1,0 +1,235 @@
+package pool
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/remote"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+const (
+	chainBytes = 128 << 10 // a smaller put gains less from a chain than the detour costs
+
+	// A holder is late if it gets the bytes later than a second put from here would have brought them.
+	lateSlack  = 10 * time.Millisecond  // so much later does not count
+	lateLimit  = 250 * time.Millisecond // so much later, the writer sends the bytes itself
+	lateInARow = 3                      // late puts after which a route rests
+
+	restFirst = time.Second // of a route that has failed; four times as long after each further failure
+	restMost  = 5 * time.Minute
+)
+
+var errUnchained = fault.New("pool put", fault.Canceled, "the chain did not bring the bytes")
+
+// route is the way of forwarded bytes from one holder to the next.
+type route struct{ from, to cluster.PeerID }
+
+// setbacks describes a route whose last use was late or has failed.
+type setbacks struct {
+	late  int
+	rest  time.Duration
+	until time.Time
+}
+
+// hop is one holder in a chain. As a store, it takes only the put that the chain was made for, and only once.
+type hop struct {
+	blockstore.Store
+	pool   *Pool
+	chain  *remote.Chain
+	index  int
+	peer   cluster.PeerID
+	before *hop // nil for the first
+	began  time.Time
+
+	once    sync.Once
+	settled chan struct{} // closed when the fields below are set
+	arrived bool          // the holder has got all bytes
+	took    time.Duration
+}
+
+var _ blockstore.SyncPutter = (*hop)(nil)
+
+// overLink returns the store of a peer that answers and takes chains and probes, or nil.
+func (p *Pool) overLink(peer *cluster.Peer) *remote.Store {
+	if peer == nil || peer.ID == p.o.Self || !peer.Available() || p.o.Linked == nil || !p.o.Linked(peer.ID) {
+		return nil
+	}
+	store, _ := p.o.Store(peer.ID).(*remote.Store)
+	return store
+}
+
+// chains joins peers that get the same drafts, and returns their hops.
+func (p *Pool) chains(v cluster.View, byPeer map[cluster.PeerID][]*draft) map[cluster.PeerID]*hop {
+	type holder struct {
+		*cluster.Peer
+		store *remote.Store
+	}
+	var left []holder
+	for id, ds := range byPeer {
+		if peer := v.Find(id); bytesOf(ds) >= chainBytes {
+			if store := p.overLink(peer); store != nil {
+				left = append(left, holder{peer, store})
+			}
+		}
+	}
+	self := v.Find(p.o.Self)
+	if len(left) < 2 || self == nil {
+		return nil
+	}
+	slices.SortFunc(left, func(a, b holder) int { return chainOrder(self.Zone, a.Peer, b.Peer) })
+	hops := map[cluster.PeerID]*hop{}
+	for len(left) > 1 {
+		last, ds := left[0], byPeer[left[0].ID]
+		stores := []*remote.Store{last.store}
+		var others []holder
+		for _, next := range left[1:] {
+			// A restricted peer does not forward, because it could then spoil the replicas of others.
+			if last.Role == cluster.Admin && slices.Equal(ds, byPeer[next.ID]) && !p.rests(route{last.ID, next.ID}) {
+				last, stores = next, append(stores, next.store)
+			} else {
+				others = append(others, next)
+			}
+		}
+		if left = others; len(stores) > 1 {
+			p.addChain(hops, stores, ds)
+		}
+	}
+	return hops
+}
+
+func (p *Pool) addChain(hops map[cluster.PeerID]*hop, stores []*remote.Store, ds []*draft) {
+	chain := remote.NewChain(p.o.Self, stores, extentsOf(ds))
+	if chain == nil {
+		return
+	}
+	var h *hop
+	for i, s := range stores {
+		h = &hop{Store: s, pool: p, chain: chain, index: i, peer: s.Peer(), before: h, began: time.Now(),
+			settled: make(chan struct{})}
+		hops[h.peer] = h
+	}
+}
+
+// chainOrder puts those holders first that can forward best. Bytes enter each zone once, beginning with the writer's.
+func chainOrder(zone string, a, b *cluster.Peer) int {
+	rank := func(p *cluster.Peer) (r int) {
+		for _, worse := range []bool{p.Role != cluster.Admin, p.Relayed, p.Zone != zone, p.Slow} {
+			if r *= 2; worse {
+				r++
+			}
+		}
+		return r
+	}
+	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Zone, b.Zone), a.ID.Compare(b.ID))
+}
+
+// putInChain is putUnlessSlow for a peer that may have a hop. If the chain fails, the peer gets an ordinary put. So it
+// neither loses its replica nor is bypassed for the fault of another holder.
+func (p *Pool) putInChain(
+	ctx context.Context, h *hop, peer cluster.PeerID, ds []*draft, withSync bool, spares func() []cluster.PeerID,
+) error {
+	if h != nil {
+		err := p.putUnlessSlow(ctx, peer, h, ds, withSync, func() []cluster.PeerID {
+			if h.depends() {
+				return nil
+			}
+			return spares()
+		})
+		if !errors.Is(err, errUnchained) || ctx.Err() != nil {
+			return err
+		}
+	}
+	return p.putUnlessSlow(ctx, peer, p.o.Store(peer), ds, withSync, spares)
+}
+
+func (h *hop) Put(ctx context.Context, _ ...blockstore.Extent) error       { return h.put(ctx, false) }
+func (h *hop) PutSynced(ctx context.Context, _ ...blockstore.Extent) error { return h.put(ctx, true) }
+
+// put returns errUnchained if an ordinary put could do better.
+func (h *hop) put(caller context.Context, hard bool) error {
+	ctx, cancel := context.WithCancelCause(caller)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if err := h.chain.Feed(ctx, h.index); err != nil {
+			cancel(err)
+		} else {
+			h.settle(true)
+		}
+	})
+	if h.before != nil {
+		wg.Go(func() {
+			if h.overdue(ctx) {
+				cancel(errUnchained)
+			}
+		})
+	}
+	err := h.chain.Put(ctx, h.index, hard)
+	kind := fault.KindOf(err)
+	answered := err == nil || kind == fault.NoSpace || kind == fault.Exist // by the store, which had all bytes
+	h.settle(answered)
+	cancel(err)
+	wg.Wait()
+	if h.before != nil && (h.arrived || caller.Err() == nil) {
+		h.judgeRoute()
+	}
+	if answered || caller.Err() != nil && !h.depends() {
+		return err
+	}
+	h.pool.o.Log.Debug("a chain of puts has failed", "peer", h.peer.Short(), "err", context.Cause(ctx))
+	return errUnchained
+}
+
+func (h *hop) settle(arrived bool) {
+	h.once.Do(func() {
+		if arrived && h.before != nil {
+			h.before.settle(true) // its own answer may come later
+		}
+		h.arrived, h.took = arrived, time.Since(h.began)
+		close(h.settled)
+	})
+}
+
+// depends reports whether the holder lacks bytes that another one must forward.
+func (h *hop) depends() bool { return h.before != nil && !(clock.Closed(h.settled) && h.arrived) }
+
+// overdue waits until the holder before has failed, or this one is too late. It returns false if neither happens.
+func (h *hop) overdue(ctx context.Context) bool {
+	if !clock.Await(ctx, h.before.settled) {
+		return false
+	}
+	return (!h.before.arrived || clock.Sleep(ctx, h.before.took+h.pool.stretch(lateLimit, h.peer))) && h.depends()
+}
+
+// judgeRoute records how the route to a settled hop has served.
+func (h *hop) judgeRoute() {
+	p, r, now := h.pool, route{h.before.peer, h.peer}, h.pool.o.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := p.routes[r]
+	switch {
+	case now.Before(s.until): // puts that began together count once
+	case h.arrived && h.took <= 2*h.before.took+lateSlack:
+		delete(p.routes, r)
+	default:
+		if s.late++; !h.arrived || s.late >= lateInARow {
+			s.rest = min(max(4*s.rest, restFirst+4*h.took), restMost)
+			s.until = now.Add(s.rest)
+		}
+		p.routes[r] = s
+	}
+}
+
+func (p *Pool) rests(r route) bool {
+	now := p.o.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return now.Before(p.routes[r].until)
+}

@@ -1,0 +1,213 @@
+package pool
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/blockstore/remote"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/peer"
+	"dfs/net/wire"
+)
+
+// mesh is a rig whose stores are remote. Peer 0 stores nothing.
+type mesh struct {
+	*rig
+	handlers     [4]atomic.Value // of peer.Handler
+	sent         [4]atomic.Int64 // bytes of payloads
+	old, relayed bool
+	onWay        func(ctx context.Context, from, to int, body wire.Body) error // may be nil
+}
+
+func newMesh(n int) *mesh {
+	m := &mesh{}
+	m.rig = newRig(n, 1, func(o *Options) {
+		o.Linked = func(cluster.PeerID) bool { return !m.old }
+		o.Store = func(id cluster.PeerID) blockstore.Store {
+			return remote.New(meshEnd{m, 0}, id, remote.Options{OnStart: func(start uint64) { m.Started(id, start) }})
+		}
+	})
+	m.peers[0].NoStore = true
+	for i := range n {
+		m.start(i)
+	}
+	return m
+}
+
+func (m *mesh) start(i int) {
+	direct := func(cluster.PeerID) bool { return !m.relayed }
+	m.handlers[i].Store(remote.Chained(remote.Handler(m.stores[i]), meshEnd{m, i}, direct))
+}
+
+// disturb runs f before each request from one peer to another.
+func (m *mesh) disturb(from, to int, f func(context.Context, string) error) {
+	m.onWay = func(ctx context.Context, a, b int, _ wire.Body) error {
+		if a == from && b == to {
+			return f(ctx, "call")
+		}
+		return nil
+	}
+}
+
+// photo writes 1 MiB, and returns the peers that are listed for it.
+func (m *mesh) photo(t *testing.T, copies uint8) (holders []int) {
+	t.Helper()
+	data := blocks(2048, 1)
+	x, err := m.WriteSynced(t.Context(), data, blockstore.Note{}, placement.Layout{Copies: copies})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, id := range x[0].Location.Peers {
+		got := make([]byte, len(data))
+		err := m.at(id).Get(t.Context(), x[0].Span, got)
+		if err != nil || !bytes.Equal(got, data) || m.at(id).count("sync") == 0 {
+			t.Errorf("%v is listed without a synced replica: %v", id, err)
+		}
+		holders = append(holders, slices.Index(m.ids, id))
+	}
+	slices.Sort(holders)
+	return holders
+}
+
+type meshEnd struct {
+	*mesh
+	self int
+}
+
+func (e meshEnd) Call(ctx context.Context, id cluster.PeerID, req, reply wire.Message) error {
+	to, body := slices.Index(e.ids, id), wire.Body{Fields: req.Append(nil)}
+	if b, ok := req.(wire.Bulk); ok {
+		body.Payload = bytes.Join(b.Payload(), nil)
+	}
+	time.Sleep(10 * time.Millisecond)
+	if e.onWay != nil {
+		if err := e.onWay(ctx, e.self, to, body); err != nil {
+			return err
+		}
+	}
+	e.sent[e.self].Add(int64(len(body.Payload)))
+	answer, err := e.handlers[to].Load().(peer.Handler)(ctx, e.ids[e.self], req.Kind(), body)
+	if err != nil {
+		return err
+	}
+	return reply.Decode(answer.Append(nil))
+}
+
+func TestChain(t *testing.T) {
+	broken, all := fails("call", fault.Unreachable), []int{1, 2, 3}
+	for name, c := range map[string]struct {
+		change  func(*mesh)
+		holders []int
+		sent    int64 // MiB, by the writer
+	}{
+		"all is well":          {func(*mesh) {}, all, 1},
+		"old versions":         {func(m *mesh) { m.old = true }, all, 3},
+		"only relays":          {func(m *mesh) { m.relayed = true }, all, 3},
+		"no route":             {func(m *mesh) { m.disturb(2, 3, broken) }, all, 2},
+		"a route hangs":        {func(m *mesh) { m.disturb(1, 2, hangs("call")) }, all, 3},
+		"a slow route":         {func(m *mesh) { m.disturb(2, 3, crawls(time.Second)) }, all, 2},
+		"the first is dead":    {func(m *mesh) { m.disturb(0, 1, broken) }, all[1:], 2},
+		"the first hangs":      {func(m *mesh) { m.disturb(0, 1, hangs("call")) }, all[1:], 2},
+		"the first disk hangs": {func(m *mesh) { m.stores[1].set(hangs("put")) }, all[1:], 1},
+		"the last sync fails":  {func(m *mesh) { m.stores[3].set(fails("sync", fault.ReadOnly)) }, all[:2], 2},
+		"one user":             {func(m *mesh) { m.peers[1].Role = cluster.User }, all, 1},
+		"two users":            {func(m *mesh) { m.peers[1].Role, m.peers[2].Role = cluster.User, cluster.User }, all, 2},
+		"a holder restarts":    {func(m *mesh) { time.AfterFunc(25*time.Millisecond, func() { m.start(2) }) }, all, 3},
+		"a note is spoilt": {func(m *mesh) {
+			m.onWay = func(_ context.Context, from, _ int, body wire.Body) error {
+				if from == 2 && len(body.Payload) < 16<<10 {
+					body.Payload[17] ^= 1
+				}
+				return nil
+			}
+		}, all, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newMesh(4)
+			c.change(m)
+			if got := m.photo(t, 3); !slices.Equal(got, c.holders) || m.sent[0].Load()>>20 != c.sent {
+				t.Errorf("%s: replicas on %v, and %d bytes sent", name, got, m.sent[0].Load())
+			}
+			for _, i := range c.holders {
+				if m.Stats(m.ids[i]).Errors > 0 {
+					t.Errorf("%s: peer %d is blamed", name, i)
+				}
+				if m.peers[i].Role != cluster.Admin && m.sent[i].Load() > 0 {
+					t.Errorf("%s: a restricted peer has forwarded", name)
+				}
+			}
+		})
+	}
+}
+
+func TestFullHolderStillForwards(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMesh(4)
+		m.peers[3].Stored = 1 << 29
+		m.stores[1].set(fails("put", fault.NoSpace))
+		if got := m.photo(t, 2); !slices.Equal(got, []int{2, 3}) || m.sent[1].Load()>>20 != 1 {
+			t.Errorf("replicas on %v, and %d bytes forwarded", got, m.sent[1].Load())
+		}
+	})
+}
+
+func TestRestartAfterForwardedPutIsNoticed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMesh(3)
+		before := m.Moment()
+		m.photo(t, 2)
+		m.start(2)
+		err := m.Sync(t.Context(), m.ids[1:])
+		if err != nil || m.StartedSince(m.ids[1], before) || !m.StartedSince(m.ids[2], before) {
+			t.Error("the writer does not know which store has restarted:", err)
+		}
+	})
+}
+
+func TestLateRouteRests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMesh(3)
+		m.disturb(1, 2, takes("call", 50*time.Millisecond))
+		for range 2 * lateInARow {
+			m.photo(t, 2)
+		}
+		time.Sleep(restMost)
+		m.photo(t, 2)
+		if n := m.sent[1].Load() >> 20; n != lateInARow+1 {
+			t.Errorf("%d puts were forwarded", n)
+		}
+	})
+}
+
+func TestSlowLinkIsUsedWhenNeeded(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*mesh)
+		used   bool
+	}{
+		"no need":          {func(*mesh) {}, false},
+		"another zone":     {func(m *mesh) { m.peers[1].Zone = "shed" }, true},
+		"another machine":  {func(m *mesh) { m.peers[2].Host = m.peers[3].Host }, true},
+		"most of the room": {func(m *mesh) { m.peers[1].Capacity *= 2 }, true},
+		"fast again":       {func(m *mesh) { m.onWay = nil; time.Sleep(2 * probeLife) }, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newMesh(4)
+			m.peers[2].Stored, m.peers[3].Stored = 400<<20, 400<<20
+			m.disturb(0, 1, crawls(3*time.Second))
+			m.photo(t, 2)
+			synctest.Wait()
+			c.change(m)
+			if got := m.photo(t, 2); len(got) != 2 || slices.Contains(got, 1) != c.used {
+				t.Errorf("%s: replicas on %v", name, got)
+			}
+		})
+	}
+}

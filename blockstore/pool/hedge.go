@@ -1,0 +1,64 @@
+package pool
+
+import (
+	"math"
+	"time"
+
+	"dfs/net/cluster"
+)
+
+const (
+	rateBytes  = 512 << 10              // fewer may come in one burst, and tell nothing about the link
+	rateHalf   = 10 * time.Second       // half-life of the best rate, because a link may become slower
+	fullShare  = 3                      // the link counts as full at one part in so many of that rate
+	flowBytes  = 512                    // more than pings and receipts between two looks
+	pauseLimit = 500 * time.Millisecond // on a full link, a connection may pause for so long
+	queueLimit = 32 << 20               // a get is stuck if its peer has sent so many other bytes
+)
+
+// intake is the best recent rate at which answers have arrived, from all peers together. Guarded by Pool.mu.
+type intake struct {
+	rate float64 // bytes a second
+	at   time.Time
+}
+
+func (i *intake) best(now time.Time) float64 {
+	return i.rate * math.Exp2(-now.Sub(i.at).Seconds()/rateHalf.Seconds())
+}
+
+func (i *intake) add(bytes uint64, took time.Duration, now time.Time) {
+	if bytes >= rateBytes && took > 0 {
+		i.rate, i.at = max(i.best(now), float64(bytes)/took.Seconds()), now
+	}
+}
+
+// inflow watches the bytes that arrive while a get waits.
+type inflow struct {
+	pool         *Pool
+	peer         cluster.PeerID
+	began, moved time.Time
+	own, all     uint64 // Options.Fetched when it began
+	seen         uint64 // from the peer, when it last moved
+}
+
+func (p *Pool) watchInflow(peer cluster.PeerID) inflow {
+	now := p.o.Now()
+	own, all := p.o.Fetched(peer)
+	return inflow{p, peer, now, now, own, all, own}
+}
+
+// queued reports whether the get is late only because this peer's own link is full. A second request would then make
+// all reads slower.
+func (f *inflow) queued() bool {
+	p, now := f.pool, f.pool.o.Now()
+	own, all := p.o.Fetched(f.peer)
+	if own-f.seen >= flowBytes {
+		f.seen, f.moved = own, now
+	}
+	if all-f.all < flowBytes || own-f.own > queueLimit || now.Sub(f.moved) > p.stretch(pauseLimit, f.peer) {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return float64(all-f.all)*fullShare >= p.intake.best(now)*now.Sub(f.began).Seconds()
+}

@@ -1,0 +1,45 @@
+package pool
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/net/cluster"
+)
+
+func TestNoHedgeOnFullLink(t *testing.T) {
+	for name, c := range map[string]struct {
+		own, all float64 // MB/s while the get is late; the link has carried 100
+		gets     int
+	}{
+		"queued":                 {20, 100, 1},
+		"nothing arrives":        {0, 0, 2},
+		"the peer is slow":       {10, 10, 2},
+		"only others answer":     {0, 100, 2},
+		"only this get is stuck": {100, 100, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			r := newRig(3, 1, func(o *Options) {
+				o.Fetched = func(cluster.PeerID) (own, all uint64) {
+					micros := float64(time.Since(began).Microseconds())
+					return uint64(c.own * micros), uint64(c.all * micros)
+				}
+			})
+			r.intake.add(100e6, time.Second, began)
+			x, err := r.WriteTo(t.Context(), blocks(8, 1), blockstore.Note{}, r.ids[1:])
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, s := range r.stores {
+				s.set(takes("get", 900*time.Millisecond))
+			}
+			r.whole(t, []Piece{x})
+			if n := r.stores[1].count("get") + r.stores[2].count("get"); n != c.gets {
+				t.Errorf("%s: %d gets", name, n)
+			}
+		})
+	}
+}

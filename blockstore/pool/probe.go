@@ -1,0 +1,157 @@
+package pool
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"dfs/blockstore/placement"
+	"dfs/blockstore/remote"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+)
+
+const (
+	probeFrom  = 1 << 20  // bytes of a large write; only such a write waits for probes
+	probeAfter = 64 << 20 // bytes of large writes before a peer is probed again
+	probeEvery = time.Minute
+	probePeers = 4         // at once, or one more than a write needs
+	probeLife  = time.Hour // results are forgotten after so long without a large write
+
+	probeLimit  = time.Second           // of one round
+	probeEnough = 25 * time.Millisecond // a shorter round without a loser is repeated with more bytes
+	probeSlack  = 20 * time.Millisecond // a busy processor may delay an answer by so much
+)
+
+// probing says when links are compared. Guarded by Pool.mu.
+type probing struct {
+	running chan struct{} // closed at the end of the comparison; nil if there is none
+	began   time.Time     // of the last comparison
+	written int64         // bytes of large writes since then
+	wrote   time.Time     // the last of them
+}
+
+// compareLinks finds the peers with slow links before a write of so many bytes, if that is due.
+func (p *Pool) compareLinks(ctx context.Context, w placement.Layout, bytes int) {
+	if bytes < probeFrom || w.Policy == placement.LeastStored {
+		return
+	}
+	v := p.View()
+	need := target(w, &v)
+	var stores []*remote.Store
+	for i := range v.Peers {
+		peer := &v.Peers[i]
+		if !peer.Counts() || v.Far(peer.ID) || peer.Relayed || placement.Room(peer) < int64(bytes) {
+			continue
+		}
+		if peer.ID == p.o.Self {
+			need = max(1, need-1)
+		} else if store := p.overLink(peer); store != nil {
+			stores = append(stores, store)
+		}
+	}
+	if len(stores) <= need {
+		return
+	}
+	stores, running := p.beginProbes(stores, max(probePeers, need+1), bytes)
+	if stores == nil {
+		if running != nil {
+			clock.Await(ctx, running)
+		}
+		return
+	}
+	raceProbes(ctx, stores, need, 32<<10) // opens the connections
+	slow, took := raceProbes(ctx, stores, need, 256<<10)
+	if slow != nil && took < probeEnough && !slices.Contains(slices.Collect(maps.Values(slow)), true) {
+		slow, _ = raceProbes(ctx, stores, need, 2<<20)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, is := range slow {
+		p.gaugeLocked(id).slowLink = is
+	}
+	p.probing.running = nil
+	close(running)
+}
+
+// beginProbes counts a large write. It returns those of the stores that the caller must probe now, and the channel of
+// the comparison in progress, if there is one.
+func (p *Pool) beginProbes(stores []*remote.Store, most, bytes int) ([]*remote.Store, chan struct{}) {
+	now := p.o.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s, busy := &p.probing, false
+	for _, g := range p.gauges {
+		if busy = busy || g.sending >= chainBytes; now.Sub(s.wrote) > probeLife {
+			g.slowLink, g.probed = false, time.Time{}
+		}
+	}
+	s.written, s.wrote = s.written+int64(bytes), now
+	if busy || s.running != nil { // a probe behind other bytes would tell nothing
+		return nil, s.running
+	}
+	probed := func(s *remote.Store) time.Time { return p.gaugeLocked(s.Peer()).probed }
+	slices.SortFunc(stores, func(a, b *remote.Store) int { return probed(a).Compare(probed(b)) })
+	if !probed(stores[0]).IsZero() && (s.written < probeAfter || now.Sub(s.began) < probeEvery) {
+		return nil, nil
+	}
+	stores = stores[:min(most, len(stores))]
+	for _, store := range stores {
+		p.gaugeLocked(store.Peer()).probed = now
+	}
+	s.running, s.began, s.written = make(chan struct{}), now, 0
+	return stores, s.running
+}
+
+// raceProbes sends so many bytes to all stores at once. It returns the time in which the needed number of them had
+// answered, and which peers are slow. The winners may merely have had more of this peer's own link, so the others get
+// that time again, each. Without enough answers it returns nil.
+func raceProbes(
+	caller context.Context, stores []*remote.Store, need, bytes int,
+) (slow map[cluster.PeerID]bool, took time.Duration) {
+	ctx, cancel := context.WithCancel(caller)
+	defer cancel()
+	began, limit := time.Now(), time.NewTimer(probeLimit)
+	defer limit.Stop()
+	type result struct {
+		peer cluster.PeerID
+		err  error
+	}
+	results := make(chan result, len(stores))
+	slow = map[cluster.PeerID]bool{}
+	for _, s := range stores {
+		slow[s.Peer()] = true
+		go func() { results <- result{s.Peer(), s.Probe(ctx, bytes)} }() // ends with ctx, and borrows nothing
+	}
+	for left := len(stores); left > 0; {
+		select {
+		case <-limit.C:
+			left = 0
+		case r := <-results:
+			if left--; r.err != nil {
+				delete(slow, r.peer)
+				continue
+			}
+			slow[r.peer] = false
+			if need--; need == 0 {
+				took = time.Since(began)
+				limit.Reset(time.Duration(left)*took + probeSlack)
+			}
+		}
+	}
+	if need > 0 {
+		return nil, 0
+	}
+	return slow, took
+}
+
+// markSlow marks the peers in v whose links have lost a comparison.
+func (p *Pool) markSlow(v cluster.View) {
+	now := p.o.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i := range v.Peers {
+		v.Peers[i].Slow = p.gaugeLocked(v.Peers[i].ID).slowLink && now.Sub(p.probing.wrote) <= probeLife
+	}
+}

@@ -1,0 +1,94 @@
+package remote
+
+import (
+	"context"
+	"crypto/rand"
+
+	"golang.org/x/sync/errgroup"
+
+	"dfs/blockstore"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// partsAtOnce is the most unanswered parts of one transfer.
+const partsAtOnce = 16
+
+// Chain is one put for several stores, whose bytes leave the writer only once: each holder forwards them to the next
+// as they arrive. Call Feed and Put once for each store, all at the same time. It needs level.Homes.
+type Chain struct {
+	self   cluster.PeerID
+	stores []*Store
+	first  transfer // as the writer sends it
+	data   [][]byte
+}
+
+// NewChain returns the chain from the peer self through the stores, or nil if the extents do not fit into one request.
+func NewChain(self cluster.PeerID, stores []*Store, extents []blockstore.Extent) *Chain {
+	if fitting(extents) < len(extents) {
+		return nil
+	}
+	m := put{extents: extents}
+	fields := m.Append(nil)
+	t := transfer{fields: uint32(len(fields)), sum: uint32(blockstore.SumOf(fields)), further: uint8(len(stores) - 1)}
+	rand.Read(t.ticket[:])
+	for i := range extents {
+		t.payload += uint32(len(extents[i].Data))
+	}
+	return &Chain{self, stores, t, append(m.Payload(), fields)}
+}
+
+// at returns the transfer as store i knows it.
+func (c *Chain) at(i int) transfer {
+	t := c.first
+	t.ticket = t.ticket.from(c.self)
+	for _, s := range c.stores[:i] {
+		t.ticket = t.ticket.from(s.to)
+		t.further--
+	}
+	return t
+}
+
+// Feed brings the bytes into the memory of holder i. Unless that is the first one, it depends on Feed(i-1).
+func (c *Chain) Feed(ctx context.Context, i int) error {
+	if i > 0 {
+		return c.stores[i-1].call(ctx, "remote forward", &forward{c.at(i - 1), c.stores[i].to}, &done{})
+	}
+	n := -1
+	return c.stores[0].sendParts(ctx, c.first, c.data, func(context.Context) (int, error) { n++; return n, nil })
+}
+
+// Put is Store.Put at store i, or PutSynced if hard is set, with the bytes that Feed brings. The store itself answers.
+func (c *Chain) Put(ctx context.Context, i int, hard bool) error {
+	return c.stores[i].store(ctx, "remote put", &putParts{c.at(i), hard})
+}
+
+// sendParts sends all parts of t, in the order in which next names them. It does not read data after its return.
+func (s *Store) sendParts(
+	ctx context.Context, t transfer, data [][]byte, next func(context.Context) (int, error),
+) error {
+	calls, ctx := errgroup.WithContext(ctx)
+	calls.SetLimit(partsAtOnce)
+	for range t.parts() {
+		i, err := next(ctx)
+		if err != nil {
+			calls.Go(func() error { return fault.Wrap("remote part", err) })
+			break
+		}
+		from, to := t.bounds(i)
+		m := &part{t, uint32(i), between(data, from, to)}
+		calls.Go(func() error { return s.call(ctx, "remote part", m, &done{}) })
+	}
+	return calls.Wait()
+}
+
+// between returns a range of the concatenation of data, without a copy.
+func between(data [][]byte, from, to int) (out [][]byte) {
+	for _, p := range data {
+		if from < len(p) && to > 0 {
+			out = append(out, p[max(from, 0):min(to, len(p))])
+		}
+		from, to = from-len(p), to-len(p)
+	}
+	return out
+}

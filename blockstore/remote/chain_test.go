@@ -1,0 +1,76 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/mem"
+	"dfs/blockstore/storetest"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/peer"
+)
+
+// chainTo returns a chain with one holder. To that holder, all requests come from peer 1.
+func chainTo(h peer.Handler, writer byte) *Chain {
+	stores := []*Store{New(safe{h}, cluster.PeerID{2}, Options{})}
+	return NewChain(cluster.PeerID{writer}, stores, []blockstore.Extent{storetest.Extent(1, 3), storetest.Sealed(2, 200)})
+}
+
+func TestMemoryOfTransfersIsBoundedAndFreed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := Chained(Handler(mem.New()), nil, nil)
+		for i := range arrivalsMax + 1 {
+			if err := chainTo(h, 1).Feed(t.Context(), 0); errors.Is(err, fault.Busy) != (i == arrivalsMax) {
+				t.Fatalf("abandoned transfer %d: %v", i, err)
+			}
+		}
+		time.Sleep(2 * arrivalIdle)
+		for i := range arrivalsMax + 1 {
+			c := chainTo(h, 1)
+			if err := errors.Join(c.Feed(t.Context(), 0), c.Put(t.Context(), 0, false)); err != nil {
+				t.Fatalf("finished transfer %d: %v", i, err)
+			}
+		}
+	})
+}
+
+func TestPartsOfAnotherPeerDoNotCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := chainTo(Chained(Handler(mem.New()), nil, nil), 3)
+		if err := errors.Join(c.Feed(t.Context(), 0), c.Put(t.Context(), 0, false)); !errors.Is(err, fault.Timeout) {
+			t.Error(err)
+		}
+	})
+}
+
+func TestBadRequestsOfChains(t *testing.T) {
+	h := Chained(Handler(mem.New()), nil, nil)
+	call := func(m message) error { return safe{h}.Call(context.Background(), cluster.PeerID{2}, m, &done{}) }
+	small, one := transfer{payload: 1}, [][]byte{{0}}
+	if err := call(&part{small, 0, one}); err != nil {
+		t.Fatal(err)
+	}
+	for name, m := range map[string]message{
+		"a part twice":            &part{small, 0, one},
+		"a part after the end":    &part{transfer{payload: partBytes}, 1, nil},
+		"a short part":            &part{transfer{payload: 2}, 0, one},
+		"an empty transfer":       &putParts{},
+		"a huge transfer":         &putParts{transfer: transfer{payload: 1 << 31}},
+		"a holder after the last": &forward{transfer: small},
+	} {
+		if err := call(m); !errors.Is(err, fault.Invalid) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	h = Guard(h, func(cluster.PeerID) error { return fault.ReadOnly }, nil)
+	for _, m := range []message{&part{}, &forward{}, &putParts{}, &probe{}} {
+		if err := call(m); !errors.Is(err, fault.ReadOnly) {
+			t.Errorf("%T of a reader: %v", m, err)
+		}
+	}
+}

@@ -1,0 +1,88 @@
+//go:build linux
+
+package home
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+)
+
+// linkBytes returns how many bytes m has "sent" or "received".
+func linkBytes(m *Machine, direction string) (sum float64) {
+	for _, x := range ask(m, func(_ context.Context, n *node.Node) ([]admin.Metric, error) { return n.Metrics(), nil }) {
+		if x.Name == "dfs_link_"+direction+"_bytes_total" {
+			sum += x.Value
+		}
+	}
+	return sum
+}
+
+func TestBytesCrossLinkOfLaptopOnce(t *testing.T) {
+	Run(t, func(h *Home) {
+		a := h.Add(server, nil)
+		h.Add(server, a)
+		laptop := h.Add(Hardware{Link: server.Link}, a)
+		h.Await("the drive is healthy", laptop.Healthy)
+		film := newDice(1).bytes(24 * miB)
+		once := func(direction string, program func(Mount) error) {
+			before, began := linkBytes(laptop, direction), time.Now()
+			h.Must(laptop.Use(program))
+			each := (linkBytes(laptop, direction) - before) / float64(len(film))
+			if t.Logf("%s %.3f in %v", direction, each, time.Since(began)); each < 1 || each > 1.05 {
+				t.Errorf("the laptop has %s %.2f bytes for each byte", direction, each)
+			}
+		}
+		once("sent", func(d Mount) error {
+			for i := range 8 {
+				h.Must(d.SaveFile(fmt.Sprint("/photo", i), film[:len(film)/8]))
+			}
+			return nil
+		})
+		once("sent", func(d Mount) error { return d.SaveFile("/film", film) })
+		for _, e := range extentsOf(laptop, "/film") {
+			if len(e.Replicas) != 2 || !e.Safe {
+				h.Failf("after the close: %+v", e)
+			}
+		}
+		once("received", func(d Mount) error {
+			got, err := d.ReadFile("/film")
+			if err == nil && !bytes.Equal(got, film) {
+				h.Failf("the laptop reads other bytes")
+			}
+			return err
+		})
+	})
+}
+
+func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
+	for _, rate := range []int64{100 * mbit, 1000 * mbit} {
+		Run(t, func(h *Home) {
+			fast, thin := server, server
+			fast.Link.Rate, thin.Link.Rate = rate, rate/10
+			a := h.Add(fast, nil)
+			h.Add(fast, a)
+			slow := h.Add(thin, a)
+			laptop := h.Add(Hardware{Link: fast.Link}, a)
+			for _, writer := range []*Machine{a, laptop} {
+				h.Await("the drive is healthy", writer.Healthy)
+				path, began := "/"+writer.Name, time.Now()
+				h.Must(writer.Use(func(d Mount) error { return d.SaveFile(path, newDice(1).bytes(16*miB)) }))
+				t.Log(writer, time.Since(began))
+				for _, e := range extentsOf(writer, path) {
+					if len(e.Replicas) != 2 || e.Replicas[0].Peer == slow.Name || e.Replicas[1].Peer == slow.Name {
+						t.Errorf("%d Mbit: %s has written %+v", rate/mbit, writer, e)
+					}
+				}
+			}
+			if got := linkBytes(slow, "received"); got > 6*miB {
+				t.Errorf("%d Mbit: the slow peer has got %.0f bytes, which is more than probes", rate/mbit, got)
+			}
+		})
+	}
+}
