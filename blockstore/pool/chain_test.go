@@ -22,6 +22,7 @@ import (
 type mesh struct {
 	*rig
 	handlers     [4]atomic.Value // of peer.Handler
+	stop         [4]context.CancelFunc
 	sent         [4]atomic.Int64 // bytes of payloads
 	old, relayed bool
 	onWay        func(ctx context.Context, from, to int, body wire.Body) error // may be nil
@@ -42,9 +43,21 @@ func newMesh(n int) *mesh {
 	return m
 }
 
+// start starts or restarts a peer. A restart ends the requests in progress.
 func (m *mesh) start(i int) {
 	direct := func(cluster.PeerID) bool { return !m.relayed }
-	m.handlers[i].Store(remote.Chained(remote.Handler(m.stores[i]), meshEnd{m, i}, direct))
+	h := remote.Chained(remote.Handler(m.stores[i]), meshEnd{m, i}, direct)
+	life, stop := context.WithCancel(context.Background())
+	m.handlers[i].Store(peer.Handler(
+		func(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			defer context.AfterFunc(life, cancel)()
+			return h(ctx, from, kind, body)
+		}))
+	if stop, m.stop[i] = m.stop[i], stop; stop != nil {
+		stop()
+	}
 }
 
 // disturb runs f before each request from one peer to another.
