@@ -152,7 +152,7 @@ type Manager struct {
 	replaying   bool   // an earlier daemon's journal is being replayed; nothing counts as delegated
 	delegations map[meta.Ino]*delegation
 	busy        map[meta.Ino]int    // number of ops that go through the log, by inode
-	overlay     meta.Writes         // writes of the ops that the log has not applied yet
+	overlay     *meta.Overlay       // writes of the ops that the log has not applied yet
 	wrote       map[string]uint64   // for each key of the overlay: number of the newest op that wrote it
 	touched     map[meta.Ino]uint64 // for each inode with unapplied ops: number of the newest one
 	queue       []queued            // ops that must be sent, in order
@@ -242,7 +242,7 @@ func New(below Metadata, coh Coherence, o Options) *Manager {
 
 func (m *Manager) clear() {
 	m.delegations, m.busy = map[meta.Ino]*delegation{}, map[meta.Ino]int{}
-	m.overlay, m.wrote, m.touched = meta.Writes{}, map[string]uint64{}, map[meta.Ino]uint64{}
+	m.overlay, m.wrote, m.touched = new(meta.Overlay), map[string]uint64{}, map[meta.Ino]uint64{}
 }
 
 // Applied notes the changes of a log entry; the next call of Manager.lock processes them. Call it in log order, after

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"dfs/cluster/level"
 	"dfs/cluster/state"
@@ -184,11 +185,12 @@ func (m *Manager) inspect(op meta.Op) (t touches, err error) {
 	if uses.New.Dir != 0 {
 		t.inos = append([]meta.Ino{uses.New.Dir}, t.inos...)
 	}
-	var found [2]meta.Ino
+	found, err := m.lookUp(uses.Old)
+	if err != nil {
+		return t, err
+	}
+	t.inos = slices.Grow(t.inos, 2*len(uses.Old))
 	for i, e := range uses.Old {
-		if found[i], err = m.lookUp(e); err != nil {
-			return t, err
-		}
 		if t.inos = append(t.inos, e.Dir); found[i] != 0 {
 			t.inos = append(t.inos, found[i])
 		}
@@ -225,15 +227,20 @@ func (m *Manager) hasLevel(want uint32) bool {
 	return err == nil && now >= want
 }
 
-// lookUp returns the inode of a name, or 0 if there is none.
-func (m *Manager) lookUp(e meta.Entry) (meta.Ino, error) {
+// lookUp returns the inodes of up to two names, or 0 for a name that does not exist.
+func (m *Manager) lookUp(names []meta.Entry) (found [2]meta.Ino, err error) {
+	if len(names) == 0 {
+		return found, nil
+	}
 	v := m.view()
 	defer v.Close()
-	st, err := v.Lookup(e.Dir, e.Name)
-	if errors.Is(err, fault.NotExist) || errors.Is(err, fault.NotDir) || errors.Is(err, fault.NameTooLong) {
-		return 0, nil
+	for i, e := range names {
+		found[i], err = v.Child(e.Dir, e.Name)
+		if k := fault.KindOf(err); err != nil && k != fault.NotExist && k != fault.NotDir && k != fault.NameTooLong {
+			return found, err
+		}
 	}
-	return st.Ino, err
+	return found, nil
 }
 
 func (m *Manager) isDir(ino meta.Ino) bool {
@@ -247,15 +254,7 @@ func (m *Manager) isDir(ino meta.Ino) bool {
 }
 
 // view returns the newest state with the overlay. The caller holds mu.
-func (m *Manager) view() *meta.Image {
-	r, index := m.metadata.Newest()
-	return meta.NewView(meta.Over(r, m.overlay), index)
-}
-
-// writesMax limits the records that a local op may write. The log refuses an op that writes too many records. For a
-// local op, that refusal would come after the caller had been told of success. So such an op must fail at once, while
-// the caller can still split it.
-const writesMax = state.OpWrites * 3 / 4
+func (m *Manager) view() *meta.Image { return m.overlay.View(m.metadata.Newest()) }
 
 // Reasons why an op was not tried. The caller removes the cause and tries again.
 var (
@@ -298,20 +297,14 @@ func (m *Manager) tryLocally(
 		op = o
 	}
 	r, _ := m.metadata.Newest()
-	under := meta.Over(r, m.overlay)
-	defer under.Close()
-	top := meta.Over(under, meta.Writes{})
+	defer r.Close()
 	m.tries++
-	res, ch, err := meta.Try(top, m.session, m.tries, op)
+	res, ch, err := m.overlay.Try(r, m.session, m.tries, op)
 	if m.nearQuota(ch, err) {
 		return res, nil, errNearQuota
 	}
 	if err != nil {
 		return res, nil, err
-	}
-	writes := top.Writes()
-	if writes.Len() > writesMax {
-		return res, nil, fault.New("change", fault.TooBig, "one op changes %d records", writes.Len())
 	}
 	if !fillsSlot && !commutes(op) {
 		m.freeSlots(t.inos...)
@@ -324,27 +317,20 @@ func (m *Manager) tryLocally(
 		}
 	}
 	q.bytes = len(enc)
-	return res, m.enqueue(q, writes, ch, fillsSlot), nil
+	return res, m.enqueue(q, ch, fillsSlot), nil
 }
 
-// enqueue adds the writes of an op to the overlay and queues the op. It returns the inodes whose attributes the kernel
-// must drop.
-func (m *Manager) enqueue(q queued, writes meta.Writes, ch *meta.Change, fills bool) (stale []meta.Ino) {
+// enqueue adds the writes of the last try to the overlay and queues its op. It returns the inodes whose attributes the
+// kernel must drop.
+func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) (stale []meta.Ino) {
 	now := m.now()
 	m.last, q.at = max(m.last, q.n), m.o.Now()
 	// Count the bytes that the op writes. They can far exceed the op's own size, as when a new file inherits an ACL.
-	wrote := 0
-	m.overlay = m.overlay.With(writes, meta.Private)
-	writes.Each(func(k, v []byte, _ bool) {
-		wrote += len(k) + len(v)
-		if !meta.Private(k) {
-			return
-		}
-		key := string(k)
+	keys, wrote := m.overlay.Keep()
+	for _, key := range keys {
 		m.wrote[key] = max(m.wrote[key], q.n)
-		q.keys = append(q.keys, key)
-	})
-	q.bytes = max(q.bytes, wrote)
+	}
+	q.keys, q.inos, q.bytes = keys, slices.Clone(ch.Attrs), max(q.bytes, wrote)
 	m.bytes += q.bytes
 	switch o := q.op.(type) {
 	case meta.Create:
@@ -365,7 +351,6 @@ func (m *Manager) enqueue(q queued, writes meta.Writes, ch *meta.Change, fills b
 	}
 	for _, ino := range ch.Attrs {
 		m.touched[ino] = max(m.touched[ino], q.n)
-		q.inos = append(q.inos, ino)
 		if h := m.delegations[ino]; h != nil {
 			h.lastUsed = now
 			if h.cached && (h.typ == meta.Dir || !knownToKernel(q.op)) {

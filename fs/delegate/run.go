@@ -276,7 +276,7 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 			}
 		}
 	}
-	m.overlay = m.overlay.Without(logged)
+	m.overlay.Drop(logged)
 	for w := range m.waits {
 		for _, r := range refused {
 			if w.from == r.n || w.from < r.n && r.n <= w.upto && !r.awaited {

@@ -13,8 +13,9 @@ import (
 // batchedMax is the largest size of one op in a Batch.
 const batchedMax = 512 << 10
 
-// triedWritesMax limits the keys of a tried commit, with those that it would write for a snapshot. One may be taken
-// before the commit reaches the log, which must not refuse it then. The writer divides a commit that is too big.
+// triedWritesMax limits the keys of a tried op, because the log must not refuse an op that was already answered. For a
+// commit it includes the keys for a snapshot, which may be taken before the commit reaches the log. The writer divides
+// a commit that is too big.
 const triedWritesMax = state.OpWrites * 3 / 4
 
 // Try carries out op on l like Part, for session and without a log. n must differ for each op whose writes are in l.
@@ -22,17 +23,28 @@ const triedWritesMax = state.OpWrites * 3 / 4
 // touches. Exceptions are the drive's counters and the log indexes (Inode.Changed and DataGen; Result.Index is 0).
 // After an error l is unchanged.
 func Try(l *Layer, session, n uint64, op Op) (Result, *Change, error) {
-	before := l.Writes()
-	a := newApply(l, state.Context{Index: 1<<62 + n, Session: session})
+	a, w := apply{form: &form{}}, opWrites{below: l}
+	r, ch, err := a.try(&w, session, n, op)
+	if err == nil {
+		err = w.flush()
+	}
+	return r, ch, err
+}
+
+// try carries out op, and leaves only its writes in w.
+func (a *apply) try(w *opWrites, session, n uint64, op Op) (Result, *Change, error) {
+	w.reset()
+	a.begin(w, state.Context{Index: 1<<62 + n, Session: session})
 	a.history.known = true // as if there were no snapshots: only the log saves history
 	a.tried = true
 	r, ch, err := applyOne(a, op)
-	if _, is := op.(Commit); err == nil && is && l.Writes().Len()-before.Len()+a.mayMove > triedWritesMax {
-		err = fault.New("commit", fault.TooBig, "it replaces too many pieces")
-	}
-	if err != nil {
-		l.writes = before.t.Edit()
+	switch _, commit := op.(Commit); {
+	case err != nil:
 		return Result{}, nil, err
+	case commit && w.len()+a.mayMove > triedWritesMax:
+		return Result{}, nil, fault.New("commit", fault.TooBig, "it replaces too many pieces")
+	case w.len() > triedWritesMax:
+		return Result{}, nil, fault.New("change", fault.TooBig, "one op changes %d records", w.len())
 	}
 	r.Index = 0
 	return r, ch, nil
@@ -122,7 +134,10 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 	// This may be inside the batch: its first ops may have come in an earlier one with an unknown outcome.
 	done := number(known, 0)
 	first := b.Upto - uint64(len(b.Ops))
-	sum := Change{Index: c.Index, Session: c.Session, Local: true}
+	sum := Change{
+		Index: c.Index, Session: c.Session, Local: true,
+		Attrs: make([]Ino, 0, 2*len(b.Ops)), Names: make([]Name, 0, len(b.Ops)), Events: make([]Event, 0, len(b.Ops)),
+	}
 	var failed []Failure
 	if tx, err = aheadOfInodes(tx, b.subjects()); err != nil {
 		return nil, nil, err

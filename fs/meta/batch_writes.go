@@ -10,8 +10,8 @@ import (
 // fewWrites is the number of writes up to which a list is faster than a Layer.
 const fewWrites = 16
 
-// opWrites collects the writes of one op of a Batch, so that they can be dropped if the op fails. Most ops write a few
-// keys and scan nothing, so it keeps them in a list whose memory serves all ops. For the others it turns into a Layer.
+// opWrites collects the writes of one op, so that they can be dropped if the op fails. Most ops write a few keys and
+// scan nothing, so it keeps them in a list whose memory serves all ops. For the others it turns into a Layer.
 type opWrites struct {
 	below state.Tx
 	list  []opWrite // each key once
@@ -90,20 +90,32 @@ func (w *opWrites) Scan(prefix, from []byte, fn func(key, value []byte) bool) er
 	return w.asLayer().Scan(prefix, from, fn)
 }
 
-// flush passes the writes to the transaction below.
-func (w *opWrites) flush() (err error) {
-	pass := func(key, value []byte, set bool) {
-		if err == nil {
-			err = opWrite{key, value, set}.to(w.below)
-		}
-	}
+// len returns the number of written keys.
+func (w *opWrites) len() int {
 	if w.layer != nil {
-		w.layer.Writes().Each(pass)
-		return err
+		return w.layer.Writes().Len()
+	}
+	return len(w.list)
+}
+
+// each is like Writes.Each.
+func (w *opWrites) each(fn func(key, value []byte, set bool)) {
+	if w.layer != nil {
+		w.layer.Writes().Each(fn)
+		return
 	}
 	slices.SortFunc(w.list, func(a, b opWrite) int { return bytes.Compare(a.key, b.key) })
 	for _, x := range w.list {
-		pass(x.key, x.value, x.set)
+		fn(x.key, x.value, x.set)
 	}
+}
+
+// flush passes the writes to the transaction below.
+func (w *opWrites) flush() (err error) {
+	w.each(func(key, value []byte, set bool) {
+		if err == nil {
+			err = opWrite{key, value, set}.to(w.below)
+		}
+	})
 	return err
 }

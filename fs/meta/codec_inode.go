@@ -2,6 +2,7 @@ package meta
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/level"
@@ -65,10 +66,10 @@ func (n *Inode) usual() (nlink uint32, blocks uint64) {
 	return 1, 0
 }
 
-// encodeShort returns the stored form of n.
-func encodeShort(n Inode) []byte {
+// appendShort appends the stored form of n.
+func appendShort(to []byte, n *Inode) []byte {
 	set := uint64(0)
-	b := make([]byte, 0, 80+len(n.inline)+len(n.Target)) // the fields
+	b := make([]byte, 0, 128+extent.InlineMax) // the fields; a constant size keeps them on the stack
 	has := func(bit uint64, differs bool) bool {
 		if differs {
 			set |= bit
@@ -144,12 +145,11 @@ func encodeShort(n Inode) []byte {
 	if inline && format == backlinkFormat {
 		b = append(binary.BigEndian.AppendUint32(b, n.salt), n.inline...)
 	}
-	head := make([]byte, 0, 24+len(b))
-	head = appendUints(append(head, format), uint64(n.Mode)<<3|uint64(n.Type), n.Changed, set)
-	return append(head, b...)
+	to = append(slices.Grow(to, 24+len(b)), format)
+	return append(appendUints(to, uint64(n.Mode)<<3|uint64(n.Type), n.Changed, set), b...)
 }
 
-// readShort is the inverse of encodeShort for the inode ino.
+// readShort is the inverse of appendShort for the inode ino.
 func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	format := d.Byte()
 	kind := d.Uint32()
@@ -258,11 +258,11 @@ func (f *form) levelIn(r reader) (uint32, error) {
 	return f.level, nil
 }
 
-// encode returns n as the state behind r stores it.
-func (f *form) encode(r reader, n Inode) ([]byte, error) {
+// append appends n as the state behind r stores it.
+func (f *form) append(b []byte, r reader, n *Inode) ([]byte, error) {
 	now, err := f.levelIn(r)
 	if now >= level.Inline {
-		return encodeShort(n), nil
+		return appendShort(b, n), nil
 	}
-	return appendInode(nil, n), err
+	return appendInode(b, *n), err
 }

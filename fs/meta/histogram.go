@@ -41,7 +41,7 @@ func readCounters(r reader) (c counters, err error) {
 }
 
 func (c counters) encode() []byte {
-	b := appendUints(nil, uint64(c.next), c.inodes, c.extents, c.blocks)
+	b := appendUints(make([]byte, 0, 16), uint64(c.next), c.inodes, c.extents, c.blocks)
 	if c.shared != (blockstore.ID{}) || c.logged > 0 {
 		b = append(b, c.shared[:]...)
 	}

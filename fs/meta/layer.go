@@ -2,6 +2,7 @@ package meta
 
 import (
 	"bytes"
+	"sync/atomic"
 
 	"dfs/blockstore/kv"
 	treap "dfs/blockstore/kv/tree"
@@ -28,45 +29,12 @@ func (w Writes) Each(fn func(key, value []byte, set bool)) {
 	})
 }
 
-// With returns w plus those changes of o for whose keys the function keep returns true. The changes share their memory.
-func (w Writes) With(o Writes, keep func(key []byte) bool) Writes {
-	e := w.t.Edit()
-	o.t.Ascend(nil, func(k, v []byte) bool {
-		if keep(k) {
-			e.Set(k, v)
-		}
-		return true
-	})
-	return Writes{e.Tree()}
-}
-
-// Without returns w without any change of these keys.
-func (w Writes) Without(keys []string) Writes {
-	e := w.t.Edit()
-	for _, k := range keys {
-		e.Delete([]byte(k))
-	}
-	return Writes{e.Tree()}
-}
-
-// Private reports whether a key written by an op belongs to the inodes that the op touched, and not to the drive as a
-// whole.
-func Private(key []byte) bool {
-	if len(key) < 2 {
-		return false
-	}
-	switch key[1] {
-	case 'i', 'd', 'b', 'x', 't', 'w', 'a', 'L', 'W':
-		return true
-	}
-	return false
-}
-
 // Layer is a state with Writes over it. It is a state.Tx that collects its writes, and a kv.Reader. It is not safe for
 // concurrent use.
 type Layer struct {
 	below  reader
 	writes treap.Edit
+	open   *atomic.Int32 // counts the layer until it is closed; may be nil
 }
 
 var _ kv.Reader = (*Layer)(nil)
@@ -90,13 +58,22 @@ func (l *Layer) Get(key []byte) ([]byte, bool, error) {
 
 // Set copies key and value.
 func (l *Layer) Set(key, value []byte) error {
-	l.writes.Set(bytes.Clone(key), append([]byte{present}, value...))
+	l.writes.Set(layerPair(key, value, true))
 	return nil
 }
 
 func (l *Layer) Delete(key []byte) error {
-	l.writes.Set(bytes.Clone(key), []byte{absent})
+	l.writes.Set(layerPair(key, nil, false))
 	return nil
+}
+
+// layerPair returns a write as the tree stores it, in one allocation.
+func layerPair(key, value []byte, set bool) (k, v []byte) {
+	b := append(append(make([]byte, 0, len(key)+1+len(value)), key...), absent)
+	if set {
+		b[len(key)] = present
+	}
+	return b[:len(key):len(key)], append(b[len(key):], value...)
 }
 
 // Scan merges the writes with the state below, in order.
@@ -134,6 +111,10 @@ func (l *Layer) Scan(prefix, from []byte, fn func(key, value []byte) bool) error
 
 // Close closes the state below.
 func (l *Layer) Close() {
+	if l.open != nil {
+		l.open.Add(-1)
+		l.open, l.writes = nil, treap.Edit{}
+	}
 	if c, ok := l.below.(kv.Reader); ok {
 		c.Close()
 	}

@@ -72,10 +72,10 @@ func (a *apply) create(op Create) error {
 	} else if err := a.checkReserved(ino, c.next); err != nil {
 		return err
 	}
-	n := &node{Inode: Inode{Ino: ino, Type: op.Type, Mode: op.Mode & modeBits &^ (op.Umask & 0o777),
+	n := a.newNode(Inode{Ino: ino, Type: op.Type, Mode: op.Mode & modeBits &^ (op.Umask & 0o777),
 		UID: op.UID, GID: op.GID, Nlink: 1, Rdev: op.Rdev,
 		Size: int64(len(op.Target)), Target: op.Target, Atime: op.Time, Mtime: op.Time, Ctime: op.Time,
-		Btime: op.Time, Layout: dir.Layout, Tree: dir.Tree}}
+		Btime: op.Time, Layout: dir.Layout, Tree: dir.Tree})
 	if n.Type != CharDev && n.Type != BlockDev {
 		n.Rdev = 0
 	}

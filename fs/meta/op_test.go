@@ -233,7 +233,7 @@ func TestInodesReadBack(t *testing.T) {
 		t.Fatalf("a field twice: %v", err)
 	}
 	for _, n.back = range []backlink{{}, n.back, n.back.roughly()} {
-		if got, err := decodeInode(1, encodeShort(n)); err != nil || got != n {
+		if got, err := decodeInode(1, appendShort(nil, &n)); err != nil || got != n {
 			t.Fatalf("%+v %v", got, err)
 		}
 	}
@@ -248,17 +248,17 @@ func TestInodesReadBack(t *testing.T) {
 
 // FuzzInode reads any bytes as an inode in a short form. What it accepts is stored and read back.
 func FuzzInode(f *testing.F) {
-	f.Add(encodeShort(Inode{Type: File, Mode: 0o644, UID: 1000, GID: 1000, Nlink: 1, Size: 3, Blocks: 1, Btime: 1 << 60,
-		Mtime: 1<<60 + 5, inline: "abc", salt: 5, Changed: 7, DataGen: 7, Writer: 9}))
-	f.Add(encodeShort(Inode{Type: Dir, Mode: 0o755, Nlink: 2, folded: true, Parent: 1}))
-	f.Add(encodeShort(Inode{Type: File, Nlink: 1, Size: 3, Blocks: 1, inline: "abc", Changed: 7, DataGen: 7, Writer: 9,
-		back: backlink{1, 1 << 60}.roughly()}))
+	f.Add(appendShort(nil, &Inode{Type: File, Mode: 0o644, UID: 1000, GID: 1000, Nlink: 1, Size: 3, Blocks: 1,
+		Btime: 1 << 60, Mtime: 1<<60 + 5, inline: "abc", salt: 5, Changed: 7, DataGen: 7, Writer: 9}))
+	f.Add(appendShort(nil, &Inode{Type: Dir, Mode: 0o755, Nlink: 2, folded: true, Parent: 1}))
+	f.Add(appendShort(nil, &Inode{Type: File, Nlink: 1, Size: 3, Blocks: 1, inline: "abc", Changed: 7, DataGen: 7,
+		Writer: 9, back: backlink{1, 1 << 60}.roughly()}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n, err := decodeInode(5, b)
 		if err != nil || b[0] == inodeFormat {
 			return
 		}
-		if got, err := decodeInode(5, encodeShort(n)); err != nil || got != n {
+		if got, err := decodeInode(5, appendShort(nil, &n)); err != nil || got != n {
 			t.Fatalf("%+v became %+v (%v)", n, got, err)
 		}
 	})

@@ -116,6 +116,8 @@ type apply struct {
 	c       state.Context
 	ch      Change
 	nodes   []*node
+	memory  *applyMemory
+	used    int   // of memory.nodes
 	subject *node // the inode in the result
 	count   counting
 	trash   trashing
@@ -133,6 +135,12 @@ type apply struct {
 	mayMove int  // further keys that the op would write if snapshots saw all pieces that it has removed
 	trees   []*loadedTree
 	tried   bool // by Try: only the private keys of its writes are used
+}
+
+// applyMemory serves one op after the other.
+type applyMemory struct {
+	nodes [2]node // most ops use a directory and a file
+	pair  []byte  // the key and the value of the inode that is being written
 }
 
 // node is an inode that an op uses.
@@ -155,10 +163,14 @@ func newApply(tx state.Tx, c state.Context) *apply {
 
 // begin prepares a for the next op of the same log entry. The result of the previous op must no longer be used.
 func (a *apply) begin(tx state.Tx, c state.Context) {
+	if a.memory == nil {
+		a.memory = new(applyMemory)
+	}
 	*a = apply{
-		history: recorder{Tx: tx, index: c.Index}, c: c, form: a.form, nodes: a.nodes[:0],
+		history: recorder{Tx: tx, index: c.Index}, c: c, form: a.form, nodes: a.nodes[:0], memory: a.memory,
 		ch: Change{
 			Index: c.Index, Session: c.Session, Attrs: a.ch.Attrs[:0], Names: a.ch.Names[:0], Events: a.ch.Events[:0],
+			Delegated: a.ch.Delegated[:0], Orphaned: a.ch.Orphaned[:0], Trashed: a.ch.Trashed[:0], Data: a.ch.Data[:0],
 		},
 	}
 	a.tx = &a.history
@@ -175,10 +187,7 @@ func (a *apply) finish() error {
 		case n.gone:
 			err = a.tx.Delete(inodeKey(n.Ino))
 		case n.dirty:
-			var b []byte
-			if b, err = a.form.encode(a.tx, n.Inode); err == nil {
-				err = a.tx.Set(inodeKey(n.Ino), b)
-			}
+			err = a.writeInode(&n.Inode)
 		}
 		if err != nil {
 			return err
@@ -197,6 +206,27 @@ func (a *apply) finish() error {
 		return err
 	}
 	return a.writeFreed()
+}
+
+func (a *apply) writeInode(n *Inode) error {
+	key := append(a.memory.pair[:0], inodeKey(n.Ino)...)
+	pair, err := a.form.append(key, a.tx, n)
+	if err != nil {
+		return err
+	}
+	a.memory.pair = pair
+	return a.tx.Set(pair[:len(key):len(key)], pair[len(key):])
+}
+
+// newNode returns a node that is valid until the next op begins.
+func (a *apply) newNode(in Inode) *node {
+	if a.used == len(a.memory.nodes) {
+		return &node{Inode: in}
+	}
+	n := &a.memory.nodes[a.used]
+	*n = node{Inode: in}
+	a.used++
+	return n
 }
 
 // node returns an inode, or nil if there is none. If it belongs to a snapshot, the error is fault.ReadOnly.
@@ -220,7 +250,8 @@ func (a *apply) loadNode(ino Ino) (*node, error) {
 	if err != nil || !ok {
 		return nil, err
 	}
-	n := &node{Inode: in, links: in.Nlink, nameless: in.Type == File && in.Nlink == 0 && in.Tree != 0}
+	n := a.newNode(in)
+	n.links, n.nameless = in.Nlink, in.Type == File && in.Nlink == 0 && in.Tree != 0
 	n.counted = n.portion()
 	n.trashBlocksWas = in.trashBlocks()
 	a.nodes = append(a.nodes, n)

@@ -60,7 +60,8 @@ func (e dent) encode() []byte {
 	if e.ino == 0 {
 		return nil
 	}
-	return append(wire.AppendUint([]byte{byte(e.typ)}, uint64(e.ino)), e.name...)
+	b := append(make([]byte, 0, 8+len(e.name)), byte(e.typ))
+	return append(wire.AppendUint(b, uint64(e.ino)), e.name...)
 }
 
 func decodeDent(at Cursor, b []byte) (dent, error) {

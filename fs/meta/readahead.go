@@ -58,7 +58,7 @@ func aheadOfInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
 	return r, nil
 }
 
-// subjects returns the inodes that a batch creates or removes.
+// subjects returns the inodes that a batch creates, renames or removes.
 func (b Batch) subjects() []Ino {
 	inos := make([]Ino, 0, len(b.Ops))
 	for _, op := range b.Ops {
@@ -66,6 +66,8 @@ func (b Batch) subjects() []Ino {
 		case Create:
 			inos = append(inos, o.Ino)
 		case Unlink:
+			inos = append(inos, o.Ino)
+		case Rename:
 			inos = append(inos, o.Ino)
 		case Rmdir:
 			inos = append(inos, o.Ino)

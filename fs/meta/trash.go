@@ -169,7 +169,7 @@ var trashStateKey = []byte{tag, 'z'}
 func ruleKey(dir Ino) []byte { return be(prefix('R'), uint64(dir)) }
 
 func (t *Trash) encode() []byte {
-	b := appendUints(nil, t.Entries, t.Blocks, uint64(t.root), t.rules)
+	b := appendUints(make([]byte, 0, 64), t.Entries, t.Blocks, uint64(t.root), t.rules)
 	for _, at := range [...]Time{t.DroppedAt, t.OverLimitAt, t.GaveWayAt, t.WantedAt} {
 		b = wire.AppendInt(b, int64(at))
 	}

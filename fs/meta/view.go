@@ -57,17 +57,29 @@ func (v *Image) LookupFold(dir Ino, name string) (Inode, string, error) {
 	return v.lookup(dir, name, findFolded)
 }
 
-func (v *Image) lookup(
-	dir Ino, name string, find func(reader, *Inode, string) (dent, bool, error),
-) (Inode, string, error) {
+// Child returns the inode number in an entry of a directory, or 0 if there is none. It does not read that inode.
+func (v *Image) Child(dir Ino, name string) (Ino, error) {
+	e, _, err := v.entry(dir, name, findDent)
+	return e.ino, err
+}
+
+// finder is findDent or findFolded.
+type finder func(reader, *Inode, string) (dent, bool, error)
+
+func (v *Image) entry(dir Ino, name string, find finder) (_ dent, ok bool, err error) {
 	d, err := v.directory(dir)
 	if err != nil {
-		return Inode{}, "", err
+		return dent{}, false, err
 	}
 	if len(name) > NameMax {
-		return Inode{}, "", checkName(name)
+		return dent{}, false, checkName(name)
 	}
-	e, ok, err := find(v.r, &d, name)
+	v.last = d // a pointer to d would cost an allocation
+	return find(v.r, &v.last, name)
+}
+
+func (v *Image) lookup(dir Ino, name string, find finder) (Inode, string, error) {
+	e, ok, err := v.entry(dir, name, find)
 	if err != nil {
 		return Inode{}, "", err
 	}

@@ -42,7 +42,7 @@ func (t *txn) Set(key, value []byte) error {
 	if err := kv.Check(key, value); err != nil {
 		return err
 	}
-	t.writes.Set(bytes.Clone(key), append([]byte{}, value...))
+	t.writes.Set(tree.ClonePair(key, value))
 	return nil
 }
 

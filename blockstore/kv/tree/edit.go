@@ -26,6 +26,12 @@ func (e *Edit) Set(key, value []byte) {
 	}
 }
 
+// ClonePair copies a key and a value into one allocation. The copy of the value is never nil.
+func ClonePair(key, value []byte) (k, v []byte) {
+	b := append(append(make([]byte, 0, len(key)+len(value)), key...), value...)
+	return b[:len(key):len(key)], b[len(key):]
+}
+
 // Delete removes key, if it is there.
 func (e *Edit) Delete(key []byte) { e.t = e.t.without(key, e.currentID()) }
 
@@ -35,6 +41,9 @@ func (e *Edit) currentID() *editID {
 	}
 	return e.id
 }
+
+// Peek is like Tree, but its result is valid only until the next change, unless Tree is called before that change.
+func (e *Edit) Peek() Tree { return e.t }
 
 // Tree returns the tree with all changes so far. Later changes do not affect it.
 func (e *Edit) Tree() Tree {

@@ -88,7 +88,7 @@ func (t *txn) Set(key, value []byte) error {
 	if err := kv.Check(key, value); err != nil {
 		return err
 	}
-	t.put(bytes.Clone(key), append([]byte{}, value...))
+	t.put(tree.ClonePair(key, value))
 	return nil
 }
 

@@ -1,0 +1,84 @@
+package meta
+
+import (
+	"sync/atomic"
+
+	"dfs/blockstore/kv"
+	treap "dfs/blockstore/kv/tree"
+)
+
+// Overlay has the writes of ops that a mount has tried, until the state contains them. The zero value is empty. It is
+// not safe for concurrent use, but its views may be read and closed while it changes.
+type Overlay struct {
+	writes treap.Edit
+	views  atomic.Int32 // open ones
+
+	// All tries use the same memory.
+	under Layer
+	tried opWrites
+	apply apply
+	form  form
+}
+
+// Len returns the number of changed and deleted keys.
+func (o *Overlay) Len() int { return o.writes.Peek().Len() }
+
+// View returns a view of r, the state after index, with the writes so far. Closing the view closes r.
+func (o *Overlay) View(r kv.Reader, index uint64) *Image {
+	o.views.Add(1)
+	return NewView(&Layer{below: r, writes: o.writes.Peek().Edit(), open: &o.views}, index)
+}
+
+// edit returns the writes for a change. Usually no view is open, and the change need not copy any node of the tree.
+func (o *Overlay) edit() *treap.Edit {
+	if o.views.Load() > 0 {
+		o.writes.Tree()
+	}
+	return &o.writes
+}
+
+// Try is the function Try on r with the overlay, but only Keep adds the op's writes. The Change is valid until the
+// next try.
+func (o *Overlay) Try(r kv.Reader, session, n uint64, op Op) (Result, *Change, error) {
+	o.under = Layer{below: r, writes: o.writes.Peek().Edit()}
+	o.tried.below = &o.under
+	o.form, o.apply.form = form{}, &o.form // the level may have risen
+	res, ch, err := o.apply.try(&o.tried, session, n, op)
+	o.under = Layer{}
+	return res, ch, err
+}
+
+// Keep adds the private writes of the last try, which must have succeeded. It returns their keys, and the size of all
+// writes.
+func (o *Overlay) Keep() (keys []string, bytes int) {
+	e := o.edit()
+	keys = make([]string, 0, o.tried.len())
+	o.tried.each(func(key, value []byte, set bool) {
+		if bytes += len(key) + len(value); private(key) {
+			e.Set(layerPair(key, value, set))
+			keys = append(keys, string(key))
+		}
+	})
+	return keys, bytes
+}
+
+// Drop removes the writes of these keys.
+func (o *Overlay) Drop(keys []string) {
+	e := o.edit()
+	for _, k := range keys {
+		e.Delete([]byte(k))
+	}
+}
+
+// private reports whether a key written by an op belongs to the inodes that the op touched, and not to the drive as a
+// whole.
+func private(key []byte) bool {
+	if len(key) < 2 {
+		return false
+	}
+	switch key[1] {
+	case 'i', 'd', 'b', 'x', 't', 'w', 'a', 'L', 'W':
+		return true
+	}
+	return false
+}
