@@ -355,17 +355,24 @@ func (s *Store) unlessLost(ctx context.Context, d *opened, fn func() error) (wai
 }
 
 // Sync implements blockstore.Store for the disks that are in use when it returns: see Losses.
-func (s *Store) Sync(ctx context.Context) error {
+func (s *Store) Sync(ctx context.Context) error { return s.syncWith(ctx, (*segment.Store).Sync) }
+
+// SyncPatiently is Sync for background work; see segment.Store.SyncPatiently.
+func (s *Store) SyncPatiently(ctx context.Context) error {
+	return s.syncWith(ctx, (*segment.Store).SyncPatiently)
+}
+
+func (s *Store) syncWith(ctx context.Context, syncDisk func(*segment.Store, context.Context) error) error {
 	l := s.now.Load()
 	if l.only != nil {
 		defer s.follow(ctx, nil)()
-		return l.only.Sync(ctx)
+		return syncDisk(l.only, ctx)
 	}
 	var waits []func() error
 	for _, d := range l.usable {
 		// A stalled disk may have only puts that went on to another one.
 		if synced := d.SyncedThrough(); d.Mark() > synced && (!d.stalled() || d.promised.Load() > synced) {
-			waits = append(waits, s.unlessLost(ctx, d, func() error { return d.Sync(ctx) }))
+			waits = append(waits, s.unlessLost(ctx, d, func() error { return syncDisk(d.Store, ctx) }))
 		}
 	}
 	for _, wait := range waits {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
@@ -24,6 +25,8 @@ type record struct {
 	before *entry // previous entry; nil: none
 	hard   bool   // a sync follows
 }
+
+func (r record) bulk() bool { return r.header.size() >= bulkBytes }
 
 // Put implements blockstore.Store. It writes chunks of about 8 MiB. Large extents may wait for the disk.
 func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
@@ -236,6 +239,9 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 	for i := range records[:n] {
 		r := &records[i]
 		s.setLocked(r.header.extent, r.before, r.next)
+		if r.bulk() {
+			s.rhythm.bulk = time.Now()
+		}
 		if r.header.kind != kindTombstone {
 			s.sums.add(place{r.header.segment, r.header.offset}, slices.Clone(r.sums))
 		}
@@ -246,7 +252,7 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 // write writes size bytes at the end of seg. For a small put that is synced at once, it also writes zeros behind
 // them.
 func (s *Store) write(seg *segment, at, size int64, records []record, parts [][]byte) error {
-	if slices.ContainsFunc(records, func(r record) bool { return r.header.size() >= bulkBytes }) {
+	if slices.ContainsFunc(records, record.bulk) {
 		return s.writeBulk(seg, at, size, parts)
 	}
 	if records[0].hard && size < bulkBytes {
@@ -320,8 +326,8 @@ func (s *Store) nextSegmentAfter(number uint64) error {
 		if err := s.active.ahead.Trim(s.active.file, end); err != nil {
 			return disk.Error("segment create", err)
 		}
-		if err := s.active.file.Sync(); err != nil {
-			return s.fail(err)
+		if err := s.syncLast(); err != nil {
+			return err
 		}
 		number = max(number, s.active.number)
 		s.pace.queue, s.pace.queued = nil, 0

@@ -11,16 +11,18 @@ const (
 	sliceMin   = 128 << 10
 	sliceFirst = 1 << 20
 	sliceMax   = 32 << 20
+	crowded    = 4                      // see learn
 	noWait     = 500 * time.Microsecond // after a shorter wait, the disk had probably finished earlier
 )
 
 // pace keeps the queue of the disk short, because a sync of the log waits behind it, and all mounts wait for that sync.
 // Bulk records are written in slices, and the disk has two slices to write at most. appendMu guards it.
 type pace struct {
-	slice    int64   // bytes; see learn
-	queue    []begun // oldest first
-	queued   int64   // their bytes
-	finished time.Time
+	slice    int64         // bytes; see learn
+	queue    []begun       // oldest first
+	queued   int64         // their bytes
+	finished time.Time     // when a wait last saw a range finish
+	took     time.Duration // the time of the last range
 }
 
 // begun is a range of the last segment that the disk may still be writing.
@@ -65,13 +67,15 @@ func (p *pace) makeRoom(f disk.Awaiter, n int64) error {
 	return nil
 }
 
-// learn adjusts the slice after a wait for b. It counts only the time since the range before b was finished. Behind the
-// requests of other programs two slices finish together: one seems slow, and one fast. The slice then grows, because
-// holding back would only give the disk away.
+// learn adjusts the slice after a wait for b. It counts only the time since the range before b was finished.
+//
+// Behind the requests of other programs, ranges finish in bunches: the first one seems slow, and the next one fast.
+// Holding back would then only give the disk away. So a slice may take a part of the time that the first one has lost.
 func (p *pace) learn(b begun, asked, now time.Time) {
 	took, waited := min(now.Sub(b.at), now.Sub(p.finished)), now.Sub(asked) >= noWait
-	switch {
-	case took < sliceTime*time.Duration(b.n)/time.Duration(p.slice):
+	limit := max(sliceTime, p.took/crowded)
+	switch p.took = took; {
+	case took < limit*time.Duration(b.n)/time.Duration(p.slice):
 		p.slice = min(p.slice+p.slice/4, sliceMax)
 	case waited:
 		p.slice = max(p.slice-p.slice/10, sliceMin)

@@ -21,11 +21,11 @@
 // The index is a kv.Store. It maps each extent to its record and its dead blocks. It also stores the position in the
 // stream up to which it is complete. The index must never refer to bytes that the disk lacks, so changes enter it only
 // after their records are synced. Until then the changes wait in memory; if 8,192 extents are waiting, Put syncs. The
-// index is updated every second, and before compaction removes a file. Sync updates it too, but only if more than 2,048
-// changed extents are waiting.
+// index is updated every second (in a stream, at least every six), and before compaction removes a file. Sync updates
+// it too, but only if more than 2,048 changed extents are waiting.
 //
 // Opening replays the records that the index lacks. After a clean stop there are none. After a kill, the index lacks
-// the records of the last second. After a power cut, it also lacks the changes that badger had not flushed. If the
+// the records of those seconds. After a power cut, it also lacks the changes that badger had not flushed. If the
 // index is lost, all records are replayed.
 //
 // A power cut can leave records half written (torn), but only records that were not synced. Replay skips a torn record,
@@ -212,6 +212,7 @@ type Store struct {
 	synced  uint64        // highest sequence number that is durable
 	safe    position      // all records before this place are durable; its seq is not used
 	indexed uint64        // highest sequence number in the index; never above synced
+	rhythm  rhythm        // see patient.go
 	failed  error         // fault.ReadOnly after a failed sync; fault.Closed after Close
 	kick    chan struct{} // wakes compaction
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"sync"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
@@ -29,12 +30,16 @@ func (s *Store) PutSynced(ctx context.Context, b ...blockstore.Extent) error {
 func (s *Store) checkpoint(ctx context.Context) error { return s.sync(ctx, true) }
 
 func (s *Store) sync(ctx context.Context, index bool) error {
+	return s.syncThrough(ctx, s.Mark(), index)
+}
+
+// syncThrough returns when the records up to the sequence number target are durable.
+func (s *Store) syncThrough(ctx context.Context, target uint64, index bool) error {
 	if err := ctx.Err(); err != nil {
 		return fault.Because("segment sync", fault.Canceled, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	target := s.seq
 	for s.failed == nil && (s.synced < target || index && s.indexed < target) {
 		if s.syncing == nil {
 			done := make(chan struct{})
@@ -86,9 +91,11 @@ func (s *Store) syncOnce(index bool) error {
 	s.unsynced = 0
 	s.mu.Unlock()
 	var err, later error
+	began := time.Now()
 	if fresh {
 		err = seg.file.Sync()
 	}
+	took := time.Since(began)
 	if err == nil && index {
 		later = s.flush(s.flushing, to, victim)
 	}
@@ -104,7 +111,9 @@ func (s *Store) syncOnce(index bool) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.synced = to.seq
+	if s.synced = to.seq; fresh {
+		s.rhythm.syncTook = took
+	}
 	s.safeLocked(to)
 	if index && later == nil {
 		s.flushing = changes{}
@@ -167,6 +176,7 @@ func (s *Store) Run(ctx context.Context) error {
 			if syncs%listEvery == 0 {
 				s.failIfRemoved()
 			}
+			s.postponeSync(ctx)
 			if err := s.checkpoint(ctx); err != nil && s.Failed() != nil {
 				<-ctx.Done() // the error was logged; the store does not retry
 			}

@@ -10,17 +10,17 @@ import (
 
 const (
 	bulkBytes   = 256 << 10 // an extent of this size suggests that large files are being copied
-	pauseFactor = 8         // a pause lasts so many times as long as the batch before it
+	pauseFactor = 10        // a pause lasts so many times as long as the batch before it
 )
 
 // pauseAfter returns how long later ops should wait after a batch that took the given time, unless a caller waits for
 // them. While large files are copied, each sync of the log takes the head of a hard disk away from their bytes. An op
-// may wait for one batch, the pause and its own batch; the pause keeps that within half of oldestMax.
+// may wait for one batch, the pause and its own batch; the pause keeps that well within oldestMax.
 func pauseAfter(b []queued, took time.Duration) time.Duration {
 	if !slices.ContainsFunc(b, commitsBulk) {
 		return 0
 	}
-	return max(0, min(pauseFactor*took, oldestMax/2-2*took))
+	return max(0, min(pauseFactor*took, oldestMax*7/10-2*took))
 }
 
 func commitsBulk(q queued) bool {

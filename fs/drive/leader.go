@@ -21,8 +21,9 @@ const (
 	SessionExpiry = 10 * time.Minute // a session ends after this time of silence
 	lockExpiry    = 30 * time.Second // a silent session that has locks, or waits for some, ends earlier
 	waitedExpiry  = 5 * time.Second  // and still earlier if others wait for its locks and its mount has no lease
-	// Over long distances, commits are settled a quarter of the time. Changes of programs take longer meanwhile.
-	settleShare = 3
+	// After settling commits, the leader pauses for so many times as long, up to settleLater. Over long distances the
+	// op delays the changes of programs, and on a hard disk it interrupts their streams.
+	settleShare = 20
 	settleLater = 2 * time.Second
 )
 

@@ -250,7 +250,7 @@ func (u *Upkeep) syncOwn(ctx context.Context, at uint64) bool {
 	if err != nil || missedErr != nil || !waiting && len(missed) == 0 || at == u.Synced.Load() {
 		return true
 	}
-	if err := u.Blocks.Sync(ctx); err != nil && (u.Blocks.Failed() == nil || !u.dropUnsyncedReplicas(ctx)) {
+	if err := u.Blocks.SyncPatiently(ctx); err != nil && (u.Blocks.Failed() == nil || !u.dropUnsyncedReplicas(ctx)) {
 		return false // or until this peer ends, which does not change the disk
 	}
 	if !u.changed.Load() { // a lost disk may have had unsynced extents

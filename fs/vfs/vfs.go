@@ -17,9 +17,9 @@
 // once.
 //
 // Costs: a WRITE of 1 MiB is one copy into the buffer, without a round trip. The flush of a full window, or of a small
-// file, costs one request to each peer that stores a replica, and one Commit op. A READ opens one view of the local
-// metadata. It needs no round trip if the bytes were read ahead, or if programs read the same megabyte again and again
-// (heat.go, push.go).
+// file, costs one request to each peer that stores a replica, and at most one Commit op. A READ opens one view of the
+// local metadata. It needs no round trip if the bytes were read ahead, or if programs read the same megabyte again and
+// again (heat.go, push.go).
 //
 // A flush ends when this peer has applied its Commit, which is usually before the release. Some calls promise that
 // other mounts see the bytes, so they also wait for the release: close, fsync, locks, Seek, Fallocate and AnswerRecall.

@@ -1,0 +1,155 @@
+package segment
+
+import (
+	"bytes"
+	"context"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
+	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/storetest"
+	"dfs/net/fault"
+)
+
+// queueDisk writes the ranges of Begin in order, on a fake clock.
+type queueDisk struct {
+	disk.Disk
+	rate   time.Duration // bytes a second
+	behind time.Duration // each range first waits so long for other programs
+	err    error         // of Await
+
+	free      time.Time
+	done      map[int64]time.Time // by offset
+	longest   time.Duration       // of the queue
+	head      int64
+	seeks     int
+	syncCount atomic.Int32
+}
+
+type queueFile struct {
+	disk.File
+	d *queueDisk
+}
+
+func openQueued(t *testing.T, d *queueDisk, o Options) *Store {
+	d.Disk, d.done = disktest.NewMemory(), map[int64]time.Time{}
+	o.Disk, o.KV = d, mem.New()
+	return open(t, "", o)
+}
+
+func (d *queueDisk) Open(name string, create bool) (disk.File, error) {
+	f, err := d.Disk.Open(name, create)
+	return queueFile{f, d}, err
+}
+
+func (queueFile) Warm(_, _ int64)   {}
+func (queueFile) Forget(_, _ int64) {}
+
+func (f queueFile) Begin(off, n int64) {
+	d := f.d
+	wait := max(time.Until(d.free), d.behind) + time.Duration(n)*time.Second/d.rate
+	d.free, d.longest = time.Now().Add(wait), max(d.longest, wait)
+	if off != d.head {
+		d.seeks++
+	}
+	d.done[off], d.head = d.free, off+n
+}
+
+func (f queueFile) Await(off, _ int64) error {
+	<-time.After(time.Until(f.d.done[off]))
+	return f.d.err
+}
+
+func (f queueFile) Sync() error {
+	f.d.syncCount.Add(1)
+	<-time.After(30 * time.Millisecond)
+	return f.File.Sync()
+}
+
+// putWindows puts and verifies four extents of 4 MiB, and returns the bytes a second.
+func putWindows(t *testing.T, s *Store) float64 {
+	began := time.Now()
+	for range 4 {
+		b := storetest.Extent(s.Mark()+1, blockstore.MaxBlocks)
+		ok(t, s.Put(ctx, b))
+		got := make([]byte, len(b.Data))
+		ok(t, s.Get(ctx, blockstore.Span{Extent: b.ID, Count: blockstore.MaxBlocks}, got))
+		if !bytes.Equal(got, b.Data) {
+			t.Fatal("the extent has other bytes")
+		}
+	}
+	return 16 << 20 / time.Since(began).Seconds()
+}
+
+func TestBulkPutsKeepTheQueueShortAndTheDiskBusy(t *testing.T) {
+	for _, rate := range []time.Duration{12e6, 150e6} {
+		synctest.Test(t, func(t *testing.T) {
+			d := &queueDisk{rate: rate}
+			s := openQueued(t, d, Options{})
+			putWindows(t, s)
+			d.longest = 0
+			if got := putWindows(t, s); got < 0.9*float64(rate) || d.longest > 3*sliceTime || d.seeks > 0 {
+				t.Errorf("%.0f of %d bytes a second, a queue of %v, %d seeks", got, rate, d.longest, d.seeks)
+			}
+		})
+	}
+}
+
+func TestSlicesGrowBehindOtherPrograms(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openQueued(t, &queueDisk{rate: 150e6, behind: 200 * time.Millisecond}, Options{})
+		putWindows(t, s)
+		if got := putWindows(t, s); s.pace.slice < 2*sliceFirst {
+			t.Errorf("%.0f bytes a second with slices of %d", got, s.pace.slice)
+		}
+	})
+}
+
+func TestErrorOfAnAwaitedWriteStopsTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openQueued(t, &queueDisk{rate: 150e6, err: syscall.EIO}, Options{})
+		put := s.Put(ctx, storetest.Extent(1, blockstore.MaxBlocks))
+		if synced := s.Sync(ctx); fault.KindOf(put) != fault.ReadOnly || fault.KindOf(synced) != fault.ReadOnly {
+			t.Errorf("put: %v, sync: %v", put, synced)
+		}
+	})
+}
+
+// Background work adds no syncs to a stream, and still every record is synced after about a second.
+func TestStreamSharesItsSyncs(t *testing.T) {
+	for segment, most := range map[int64]int32{2 << 20: 7, 64 << 20: 6} {
+		synctest.Test(t, func(t *testing.T) {
+			d := &queueDisk{rate: 150e6}
+			s := openQueued(t, d, Options{SegmentBytes: segment})
+			d.syncCount.Store(0)
+			running, stop := context.WithCancel(ctx)
+			defer func() { stop(); <-time.After(time.Second) }()
+			go s.Run(running)
+			go func() {
+				for running.Err() == nil {
+					mark := s.Mark()
+					if s.SyncPatiently(running) == nil && s.SyncedThrough() < mark {
+						t.Error("SyncPatiently returned before the sync")
+					}
+					<-time.After(250 * time.Millisecond)
+				}
+			}()
+			for n := range uint64(50) {
+				ok(t, s.Put(ctx, storetest.Extent(n+1, 512)))
+				if behind := s.Mark() - s.SyncedThrough(); behind > 11 {
+					t.Errorf("%d records are unsynced", behind)
+				}
+				<-time.After(100 * time.Millisecond)
+			}
+			if n := d.syncCount.Load(); n > most {
+				t.Errorf("%d syncs with segments of %d bytes, want %d", n, segment, most)
+			}
+		})
+	}
+}

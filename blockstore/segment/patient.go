@@ -1,0 +1,66 @@
+package segment
+
+import (
+	"context"
+	"time"
+
+	"dfs/net/clock"
+)
+
+// A sync in the middle of a stream of bulk records costs a hard disk several seeks and flushes. So background work then
+// shares the syncs that happen anyway: that of Run, and the one at the end of each segment.
+
+const (
+	lullFactor  = 10 // a stream has paused if no bulk record came for so many times the duration of the last sync
+	lullMax     = 400 * time.Millisecond
+	patientPoll = 25 * time.Millisecond
+	postponeMax = 5 // Run updates the index after so many times SyncEvery at the latest
+)
+
+// rhythm has the times of recent writes and syncs. Store.mu guards it.
+type rhythm struct {
+	bulk     time.Time // end of the last write of a bulk record
+	rolled   time.Time // begin of the sync that ended the previous segment
+	syncTook time.Duration
+}
+
+func (r *rhythm) streaming() bool { return time.Since(r.bulk) < min(lullFactor*r.syncTook, lullMax) }
+
+// SyncPatiently is Sync for a caller that can wait about SyncEvery.
+func (s *Store) SyncPatiently(ctx context.Context) error {
+	target := s.Mark()
+	s.waitInStream(ctx, 2*s.o.SyncEvery, func() bool { return s.synced < target })
+	return s.syncThrough(ctx, target, false)
+}
+
+// postponeSync waits while the ends of segments sync every change within SyncEvery.
+func (s *Store) postponeSync(ctx context.Context) {
+	s.waitInStream(ctx, postponeMax*s.o.SyncEvery, func() bool { return time.Since(s.rhythm.rolled) < s.o.SyncEvery })
+}
+
+// waitInStream waits while a stream goes on and more returns true, but not beyond limit. It calls more with mu held.
+func (s *Store) waitInStream(ctx context.Context, limit time.Duration, more func() bool) {
+	for began := time.Now(); time.Since(began) < limit; {
+		s.mu.Lock()
+		wait := s.rhythm.streaming() && more()
+		s.mu.Unlock()
+		if !wait || !clock.Sleep(ctx, patientPoll) {
+			return
+		}
+	}
+}
+
+// syncLast syncs the last segment before the next one starts. appendMu is held.
+func (s *Store) syncLast() error {
+	began := time.Now()
+	if err := s.active.file.Sync(); err != nil {
+		return s.fail(err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.syncing == nil && s.failed == nil { // of two syncs at the same time, only one gets the disk's error
+		s.synced, s.unsynced = s.seq, 0
+		s.rhythm.rolled, s.rhythm.syncTook = began, time.Since(began)
+	}
+	return nil
+}
