@@ -9,6 +9,7 @@
 #   make bench ONLY=cache [ROUNDS=5 MIB=256 FILES=2000]       pinned files and local copies, see cache.sh
 #   make bench ONLY=scale [PEERS="3 8" FILES=50000]           more peers and more files, see scale.sh
 #   make bench ONLY=home [ROWS=write,read BASE=b0aa4cbd ROUNDS=3]    slow links and hard disks, see home/
+#   make bench ONLY=rounds [BASE=b0aa4cbd ROUNDS=3]           medians beside MooseFS, see rounds.sh
 #   make bench RTT=10ms [ONLY=tree]    round trips between machines that are so far apart, see far.sh
 #
 # Needs root, fio, jq, git, go and /dev/fuse. Everything is in one directory below BENCH_DIR and removed at the end.
@@ -20,7 +21,7 @@ only=${ONLY:-idle,seq,rand,small,busy,meta,tree,tasks,stripes,encryption,user,we
 yesterday=trash,restore,backup,history,du,snapshot
 only=${only/yesterday/$yesterday}
 tools="fio jq git go"
-[ "$only" != home ] || tools=go
+case $only in home|rounds) tools=go;; esac
 for tool in $tools; do
   command -v "$tool" >/dev/null || { echo "bench: $tool is missing" >&2; exit 1; }
 done
@@ -65,6 +66,7 @@ if [ "$only" = home ]; then
   exit
 fi
 
+[ "$only" != rounds ] || { "$here/rounds.sh" "$top/bin" "$work" "$base"; exit; }
 [ "$only" != scale ] || { "$here/scale.sh" "$top/bin" "$work"; exit; }
 
 # webdav.sh and the sections of yesterday.sh have clusters of their own.

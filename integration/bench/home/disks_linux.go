@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -107,8 +109,15 @@ func renames(model harness.DiskModel) func(*trial) {
 		var sum float64
 		var streamed time.Duration
 		t.count(slow.disk, func() {
+			ctx, cancel := context.WithCancel(t.ctx)
+			defer cancel()
 			stored, start := make(chan error, 1), time.Now()
 			go func() { stored <- s.store(slow.mount) }()
+			go func() { // an unused mount gives up its lease, as this one would during the final fsync
+				for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+					_, _ = os.Stat(filepath.Join(slow.mount, rand.Text()))
+				}
+			}()
 			for i := 0; i == 0 || len(stored) == 0; i++ {
 				time.Sleep(100 * time.Millisecond)
 				_, err := os.ReadDir(d.machines[1].mount) // prevents a delegation

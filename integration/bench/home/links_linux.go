@@ -144,7 +144,7 @@ func besideSlowPeer(t *trial) {
 	d.verify(b, 2, append(sets, first)...)
 }
 
-// besideFarPeer asks for three copies, so that two are near with and without the far peer. If the programs have
+// besideFarPeer keeps two near copies with and without the far peer, which gets a third. If the programs have
 // --copy-later, it measures while the far peer fetches earlier photos.
 func besideFarPeer(t *trial) {
 	sets := []files{photos("photos", 12)}
@@ -159,12 +159,12 @@ func besideFarPeer(t *trial) {
 		far.flags = append(far.flags, "--copy-later", "1M")
 	}
 	d := t.start(a, b, far)
-	t.ctl(a, "layout", "set", a.mount, "copies=3,zones=2")
 	if later {
 		before := far.peer.Received()
 		t.check(photos("earlier", 3).store(a.mount))
 		t.await("late copies", func() bool { return far.peer.Received() > before+1<<20 })
 	} else {
+		t.ctl(a, "layout", "set", a.mount, "copies=3,zones=2")
 		sets[0] = photos("photos", 4) // each takes the slow line
 	}
 	d.withThird(sets, without)

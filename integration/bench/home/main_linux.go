@@ -35,7 +35,7 @@ var (
 	oldDir   = flag.Bool("old-dir", false, "write into directories that another machine has created")
 	flags    = flag.String("flags", "", "further flags for each dfsd of -bin")
 	keep     = flag.String("keep", "", "`directory` for the logs and the disk's requests of each trial")
-	timeout  = flag.Duration("timeout", 5*time.Minute, "time limit of a trial")
+	timeout  = flag.Duration("timeout", 10*time.Minute, "time limit of a trial")
 )
 
 // row is one workload on one kind of hardware.
@@ -53,8 +53,8 @@ var rows = []row{
 	{"convert", "conversion to stripes of 2+1 on three peers", []string{"tcp"}, conversion},
 	{"stream", "a large file on the writer's hard disk", []string{"ext4", "moosefs"}, streamOnDisk},
 	{"photo", "photos on the writer's hard disk", []string{"ext4", "moosefs"}, photosOnDisk},
-	{"rename", "renames while another peer streams to a hard disk", []string{"moosefs"}, renames(harness.HardDisk)},
-	{"rename-sd", "renames while another peer streams to an SD card", []string{"moosefs"}, renames(harness.SDCard)},
+	{"rename", "renames while another peer streams to a hard disk", nil, renames(harness.HardDisk)},
+	{"rename-sd", "renames while another peer streams to an SD card", nil, renames(harness.SDCard)},
 	{"sweep", "a sweep of a hard disk", nil, sweep},
 	{"start", "a start after a power cut at rest", nil, startAfterCut},
 	{"scrub", "a requested scrub of a hard disk", nil, scrub},

@@ -74,6 +74,7 @@ func sweep(t *trial) {
 	t.stop(m)
 	progress := filepath.Join(m.peer.Data, "sweep.json")
 	t.check(os.RemoveAll(progress))
+	t.check(os.Setenv("DFS_UPKEEP_HOURS", "0-24")) // older versions would refuse the flag
 	earliest := time.Now().Add(sweepFirst)
 	t.restart(m)
 	latest := time.Now().Add(sweepFirst)
