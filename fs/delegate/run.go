@@ -135,7 +135,9 @@ func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause 
 		switch {
 		case err == nil:
 			m.finishBatch(ctx, b, failures)
-			if pause := pauseAfter(b, time.Since(began)); pause > 0 && mayPause && b[len(b)-1].n >= last {
+			// A quick log would get a batch for every few ops, and each costs all peers a sync.
+			took := time.Since(began)
+			if pause := pauseAfter(b, took); (pause > 0 || took < batchEvery) && mayPause && b[len(b)-1].n >= last {
 				return false, pause, nil
 			}
 			most = meta.BatchMax

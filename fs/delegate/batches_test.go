@@ -1,0 +1,45 @@
+package delegate_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore/kv/mem"
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/delegate"
+	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
+)
+
+// A program that never pauses always has ops in the queue. They still gather, unless somebody waits for them.
+func TestSteadyOpsShareBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const round = 3 * time.Millisecond
+		local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		l := &log{Local: local, carried: func() { time.Sleep(round) }}
+		m := delegate.New(l, leased{coherencetest.SingleMount{Store: l}}, delegate.Options{Session: l.Session()})
+		l.Machine().Subscribe(follow{m})
+		go func() { _ = m.Run(t.Context()) }()
+		dir := meta.Root
+		for i := range 1000 {
+			r, err := m.Apply(t.Context(), meta.Create{Dir: dir, Name: fmt.Sprint(i), Type: meta.Dir, Delegate: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			dir = r.Inode.Ino
+			time.Sleep(time.Millisecond)
+		}
+		began := time.Now()
+		if err := m.WaitLogged(t.Context()); err != nil || time.Since(began) > 2*round {
+			t.Errorf("the wait for the log took %v: %v", time.Since(began), err)
+		}
+		if l.batches < 9 || l.batches > 11 {
+			t.Errorf("%d batches in a second", l.batches)
+		}
+	})
+}
