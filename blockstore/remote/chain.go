@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"crypto/rand"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -10,9 +11,6 @@ import (
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
-
-// partsAtOnce is the most unanswered parts of one transfer.
-const partsAtOnce = 16
 
 // Chain is one put for several stores, whose bytes leave the writer only once: each holder forwards them to the next
 // as they arrive. Call Feed and Put once for each store, all at the same time. It needs level.Homes.
@@ -68,16 +66,32 @@ func (s *Store) sendParts(
 	ctx context.Context, t transfer, data [][]byte, next func(context.Context) (int, error),
 ) error {
 	calls, ctx := errgroup.WithContext(ctx)
-	calls.SetLimit(partsAtOnce)
+	type answer struct {
+		took time.Duration
+		full bool
+	}
+	w, open, answers := window{extra: int(s.window.Load())}, 0, make(chan answer, t.parts())
 	for range t.parts() {
 		i, err := next(ctx)
 		if err != nil {
 			calls.Go(func() error { return fault.Wrap("remote part", err) })
 			break
 		}
+		for ; open >= w.parts() || len(answers) > 0; open-- {
+			a := <-answers
+			w.answered(a.took, a.full)
+		}
+		if ctx.Err() == nil {
+			s.window.Store(int64(w.extra))
+		}
+		open++
+		full, began := open >= w.parts(), time.Now()
 		from, to := t.bounds(i)
 		m := &part{t, uint32(i), between(data, from, to)}
-		calls.Go(func() error { return s.call(ctx, "remote part", m, &done{}) })
+		calls.Go(func() error {
+			defer func() { answers <- answer{time.Since(began), full} }()
+			return s.call(ctx, "remote part", m, &done{})
+		})
 	}
 	return calls.Wait()
 }

@@ -23,6 +23,8 @@ const (
 	arrivalIdle  = time.Minute // a transfer without a new part for so long is dropped
 )
 
+var errIndirect = fault.New("forward", fault.Refused, "no direct link to the next holder")
+
 // Chained returns h, which must be a Handler, with the requests of a Chain. It forwards parts with caller, to the
 // peers for which direct returns true.
 func Chained(h peer.Handler, caller peer.Caller, direct func(cluster.PeerID) bool) peer.Handler {
@@ -34,6 +36,7 @@ type holder struct {
 	store  peer.Handler
 	caller peer.Caller
 	direct func(cluster.PeerID) bool
+	next   sync.Map // the *Store of each member that parts were forwarded to
 
 	mu       sync.Mutex
 	arrivals map[transfer]*arrival
@@ -103,16 +106,20 @@ func (h *holder) forward(ctx context.Context, m *forward) error {
 		return err
 	}
 	defer h.release(a)
+	if !h.direct(m.to) {
+		return errIndirect
+	}
+	to, _ := h.next.LoadOrStore(m.to, New(h.caller, m.to, Options{}))
 	onward, n := m.transfer, -1
 	onward.further--
 	next := func(ctx context.Context) (int, error) {
-		if !h.direct(m.to) { // the first part may be the one that opens the link
-			return 0, fault.New("forward", fault.Refused, "no direct link to %s", m.to.Short())
+		if !h.direct(m.to) { // the first part may have opened the link
+			return 0, errIndirect
 		}
 		n++
 		return h.await(ctx, a, n)
 	}
-	return New(h.caller, m.to, Options{}).sendParts(ctx, onward, [][]byte{a.data}, next)
+	return to.(*Store).sendParts(ctx, onward, [][]byte{a.data}, next)
 }
 
 func (h *holder) put(ctx context.Context, from cluster.PeerID, m *putParts) (message, error) {

@@ -10,6 +10,7 @@ package remote
 
 import (
 	"context"
+	"sync/atomic"
 
 	"dfs/blockstore"
 	"dfs/net/cluster"
@@ -31,6 +32,7 @@ type Store struct {
 	to     cluster.PeerID
 	caller peer.Caller
 	o      Options
+	window atomic.Int64 // window.extra of the latest transfer, with which the next one begins
 }
 
 var (

@@ -1,0 +1,51 @@
+package remote
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/storetest"
+	"dfs/net/cluster"
+	"dfs/net/wire"
+)
+
+func TestPartsFillLinkButNotItsQueue(t *testing.T) {
+	extents := []blockstore.Extent{storetest.Extent(1, blockstore.MaxBlocks)}
+	for _, c := range []struct{ mbit, trip time.Duration }{
+		{10, time.Millisecond}, {100, time.Millisecond}, {100, 40 * time.Millisecond}, {1000, 2 * time.Millisecond},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var mu sync.Mutex
+			var free time.Time // the link is busy until then
+			var gaps int
+			each := partBytes * 8 * time.Microsecond / c.mbit
+			s := New(caller(func(context.Context, wire.Message, wire.Message) error {
+				mu.Lock()
+				wait := time.Until(free)
+				if wait < 0 {
+					wait, gaps = 0, gaps+1
+				}
+				free = time.Now().Add(wait + each)
+				mu.Unlock()
+				if wait > 2*(c.trip+queueTime)+4*each {
+					t.Errorf("%d Mbit, %v: a part waits for %v", c.mbit, c.trip, wait)
+				}
+				time.Sleep(wait + each + c.trip)
+				return nil
+			}), cluster.PeerID{2}, Options{})
+			for range 2 {
+				gaps = -1 // before the first part
+				if err := NewChain(cluster.PeerID{1}, []*Store{s}, extents).Feed(t.Context(), 0); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if gaps > 0 {
+				t.Errorf("%d Mbit, %v: the second put leaves the link idle %d times", c.mbit, c.trip, gaps)
+			}
+		})
+	}
+}
