@@ -132,8 +132,10 @@ func TestChain(t *testing.T) {
 		"the first disk hangs": {func(m *mesh) { m.stores[1].set(hangs("put")) }, all[1:], 1},
 		"the last sync fails":  {func(m *mesh) { m.stores[3].set(fails("sync", fault.ReadOnly)) }, all[:2], 2},
 		"one user":             {func(m *mesh) { m.peers[1].Role = cluster.User }, all, 1},
-		"two users":            {func(m *mesh) { m.peers[1].Role, m.peers[2].Role = cluster.User, cluster.User }, all, 2},
-		"a holder restarts":    {func(m *mesh) { time.AfterFunc(25*time.Millisecond, func() { m.start(2) }) }, all, 3},
+		"two users": {func(m *mesh) {
+			m.peers[1].Role, m.peers[2].Role = cluster.User, cluster.User
+		}, all, 2},
+		"a holder restarts": {func(m *mesh) { time.AfterFunc(25*time.Millisecond, func() { m.start(2) }) }, all, 3},
 		"a note is spoilt": {func(m *mesh) {
 			m.onWay = func(_ context.Context, from, _ int, body wire.Body) error {
 				if from == 2 && len(body.Payload) < 16<<10 {

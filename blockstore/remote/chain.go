@@ -66,11 +66,7 @@ func (s *Store) sendParts(
 	ctx context.Context, t transfer, data [][]byte, next func(context.Context) (int, error),
 ) error {
 	calls, ctx := errgroup.WithContext(ctx)
-	type answer struct {
-		took time.Duration
-		full bool
-	}
-	w, open, answers := window{extra: int(s.window.Load())}, 0, make(chan answer, t.parts())
+	w, open, answers := window{extra: int(s.window.Load())}, 0, make(chan trip, t.parts())
 	for range t.parts() {
 		i, err := next(ctx)
 		if err != nil {
@@ -78,18 +74,17 @@ func (s *Store) sendParts(
 			break
 		}
 		for ; open >= w.parts() || len(answers) > 0; open-- {
-			a := <-answers
-			w.answered(a.took, a.full)
+			w.answered(<-answers)
 		}
 		if ctx.Err() == nil {
 			s.window.Store(int64(w.extra))
 		}
 		open++
-		full, began := open >= w.parts(), time.Now()
+		parts, full, began := w.parts(), open >= w.parts(), time.Now()
 		from, to := t.bounds(i)
 		m := &part{t, uint32(i), between(data, from, to)}
 		calls.Go(func() error {
-			defer func() { answers <- answer{time.Since(began), full} }()
+			defer func() { answers <- trip{time.Since(began), parts, full} }()
 			return s.call(ctx, "remote part", m, &done{})
 		})
 	}

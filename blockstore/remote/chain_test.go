@@ -18,7 +18,8 @@ import (
 // chainTo returns a chain with one holder. To that holder, all requests come from peer 1.
 func chainTo(h peer.Handler, writer byte) *Chain {
 	stores := []*Store{New(safe{h}, cluster.PeerID{2}, Options{})}
-	return NewChain(cluster.PeerID{writer}, stores, []blockstore.Extent{storetest.Extent(1, 3), storetest.Sealed(2, 200)})
+	extents := []blockstore.Extent{storetest.Extent(1, 3), storetest.Sealed(2, 200)}
+	return NewChain(cluster.PeerID{writer}, stores, extents)
 }
 
 func TestMemoryOfTransfersIsBoundedAndFreed(t *testing.T) {

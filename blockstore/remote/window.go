@@ -5,7 +5,7 @@ import "time"
 const (
 	windowLeast = 128 << 10
 	windowMost  = 1 << 20
-	queueTime   = 8 * time.Millisecond // parts may wait for so long, plus one round trip
+	queueTime   = 8 * time.Millisecond // parts may wait for so long, plus half a round trip
 )
 
 // window limits the unanswered bytes of one transfer, so that they fill the link but not its queue (see DESIGN.md of
@@ -17,14 +17,24 @@ type window struct {
 
 func (w *window) parts() int { return (windowLeast + w.extra) / partBytes }
 
-// answered adapts the window to the time of one part. full says whether the part had filled the window.
-func (w *window) answered(took time.Duration, full bool) {
+// trip describes an answered part.
+type trip struct {
+	took  time.Duration
+	parts int  // the window when it was sent
+	full  bool // it filled that window
+}
+
+// answered moves the window one step towards the size at which the part would have been just in time.
+func (w *window) answered(t trip) {
+	took := max(t.took, 1)
 	if w.fastest == 0 || took < w.fastest {
 		w.fastest = took
 	}
-	if took > 2*w.fastest+queueTime {
+	limit := w.fastest*3/2 + queueTime
+	fit := int64(t.parts) * int64(limit) / int64(took)
+	if now := int64(w.parts()); took > limit && fit < now {
 		w.extra = max(w.extra-partBytes/2, 0)
-	} else if full {
+	} else if t.full && fit >= now && took <= limit {
 		w.extra = min(w.extra+partBytes, windowMost-windowLeast)
 	}
 }

@@ -4,18 +4,22 @@ package home
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
+	"dfs/net/memnet"
 )
 
 // linkBytes returns how many bytes m has "sent" or "received".
 func linkBytes(m *Machine, direction string) (sum float64) {
-	for _, x := range ask(m, func(_ context.Context, n *node.Node) ([]admin.Metric, error) { return n.Metrics(), nil }) {
+	metrics := func(_ context.Context, n *node.Node) ([]admin.Metric, error) { return n.Metrics(), nil }
+	for _, x := range ask(m, metrics) {
 		if x.Name == "dfs_link_"+direction+"_bytes_total" {
 			sum += x.Value
 		}
@@ -31,10 +35,10 @@ func TestBytesCrossLinkOfLaptopOnce(t *testing.T) {
 		h.Await("the drive is healthy", laptop.Healthy)
 		film := newDice(1).bytes(24 * miB)
 		once := func(direction string, program func(Mount) error) {
-			before, began := linkBytes(laptop, direction), time.Now()
+			before := linkBytes(laptop, direction)
 			h.Must(laptop.Use(program))
 			each := (linkBytes(laptop, direction) - before) / float64(len(film))
-			if t.Logf("%s %.3f in %v", direction, each, time.Since(began)); each < 1 || each > 1.05 {
+			if each < 1 || each > 1.05 {
 				t.Errorf("the laptop has %s %.2f bytes for each byte", direction, each)
 			}
 		}
@@ -60,6 +64,35 @@ func TestBytesCrossLinkOfLaptopOnce(t *testing.T) {
 	})
 }
 
+func TestForwardingHolderCrashes(t *testing.T) {
+	Run(t, func(h *Home) {
+		a := h.Add(server, nil)
+		servers := []*Machine{a, h.Add(server, a), h.Add(server, a)}
+		laptop := h.Add(Hardware{Link: memnet.Link{Rate: 10 * mbit}}, a)
+		h.Await("the drive is healthy", laptop.Healthy)
+		saved := make(chan error, 1)
+		go func() {
+			saved <- laptop.Use(func(d Mount) error { return d.SaveFile("/photo", newDice(1).bytes(4*miB)) })
+		}()
+		var first *Machine
+		for first == nil || linkBytes(first, "sent") < miB {
+			if time.Sleep(100 * time.Millisecond); len(saved) > 0 {
+				h.Failf("no holder has forwarded: %v", <-saved)
+			}
+			first = slices.MaxFunc(servers, func(a, b *Machine) int {
+				return cmp.Compare(linkBytes(a, "sent"), linkBytes(b, "sent"))
+			})
+		}
+		first.Crash()
+		h.Must(<-saved)
+		for _, e := range extentsOf(laptop, "/photo") {
+			if len(e.Replicas) != 2 || e.Replicas[0].State != "ok" || e.Replicas[1].State != "ok" {
+				h.Failf("after the close: %+v", e)
+			}
+		}
+	})
+}
+
 func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
 	for _, rate := range []int64{100 * mbit, 1000 * mbit} {
 		Run(t, func(h *Home) {
@@ -71,9 +104,8 @@ func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
 			laptop := h.Add(Hardware{Link: fast.Link}, a)
 			for _, writer := range []*Machine{a, laptop} {
 				h.Await("the drive is healthy", writer.Healthy)
-				path, began := "/"+writer.Name, time.Now()
+				path := "/" + writer.Name
 				h.Must(writer.Use(func(d Mount) error { return d.SaveFile(path, newDice(1).bytes(16*miB)) }))
-				t.Log(writer, time.Since(began))
 				for _, e := range extentsOf(writer, path) {
 					if len(e.Replicas) != 2 || e.Replicas[0].Peer == slow.Name || e.Replicas[1].Peer == slow.Name {
 						t.Errorf("%d Mbit: %s has written %+v", rate/mbit, writer, e)
