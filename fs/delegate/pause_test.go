@@ -1,0 +1,42 @@
+package delegate_test
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// On a slow log, photos share few batches. Each is still in the log within a second, and at once if a caller waits.
+func TestPhotosShareBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, t.TempDir())
+		defer r.stop()
+		tree := r.begun(t)
+		const sync, perSecond = 50 * time.Millisecond, 25
+		dir, photo := inoOf(t, tree, "."), strings.Repeat("x", 600<<10)
+		var batches atomic.Int32
+		r.log.mu.Lock()
+		r.log.carried = func() { batches.Add(1); time.Sleep(sync) }
+		r.log.mu.Unlock()
+		for i := range 2 * perSecond {
+			write(t, tree, fmt.Sprint(i), photo)
+			if i >= perSecond {
+				v, err := r.log.Local.At(0)
+				must(t, err)
+				st, err := v.Lookup(dir, fmt.Sprint(i-perSecond))
+				if v.Close(); err != nil || st.Size != int64(len(photo)) {
+					t.Errorf("after a second the log has %d bytes of photo %d: %v", st.Size, i-perSecond, err)
+				}
+			}
+			time.Sleep(time.Second / perSecond)
+		}
+		began := time.Now()
+		must(t, r.m.WaitLogged(t.Context()))
+		if took := time.Since(began); took > 2*sync || batches.Load() > 7 {
+			t.Errorf("%d batches, and a caller waited for %v", batches.Load(), took)
+		}
+	})
+}

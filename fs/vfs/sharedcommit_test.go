@@ -1,0 +1,66 @@
+package vfs_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// The windows of a stream share their commits. No call waits for that, and a pause commits them.
+func TestStreamSharesCommits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := fstest.NewDrive(t, vfs.Options{})
+		running(t, d.FS)
+		ino, h := create(t, d.FS, "film")
+		var want strings.Builder
+		write := func(mib int) {
+			for range mib {
+				synctest.Wait()
+				text := strings.Repeat(string(rune('0'+want.Len()>>20)), 1<<20)
+				put(t, d.FS, h, int64(want.Len()), text)
+				want.WriteString(text)
+			}
+			synctest.Wait()
+		}
+		committed := func() (index uint64) {
+			t.Helper()
+			v, err := d.Meta.At(0)
+			must(t, err)
+			defer v.Close()
+			if st, err := v.Stat(ino); err != nil || st.Size != int64(want.Len()) {
+				t.Fatalf("%d of %d bytes are committed: %v", st.Size, want.Len(), err)
+			}
+			return v.Index()
+		}
+		first, began := committed(), time.Now()
+		write(36)
+		if string(whole(t, d.FS, ino, want.Len())) != want.String() {
+			t.Error("the writer reads other bytes")
+		}
+		must(t, d.FS.Fsync(bg, h))
+		if n := committed() - first; n != 2 {
+			t.Errorf("%d commits for nine windows", n)
+		}
+		write(4)
+		must(t, d.FS.Flush(bg, h))
+		committed()
+		write(4)
+		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: int64(want.Len())})
+		must(t, err)
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("the calls waited for %v", waited)
+		}
+		write(8)
+		time.Sleep(time.Second)
+		synctest.Wait()
+		committed()
+		if string(whole(t, d.FS, ino, want.Len())) != want.String() {
+			t.Error("other bytes are committed")
+		}
+	})
+}
