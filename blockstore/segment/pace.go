@@ -10,13 +10,14 @@ const (
 	sliceTime  = 12 * time.Millisecond // the disk should take this long for a slice
 	sliceMin   = 128 << 10
 	sliceFirst = 1 << 20
-	sliceMax   = 32 << 20
+	sliceFast  = 6 << 20 // 500 MiB a second
+	sliceMax   = 16 << 20
 	crowded    = 4                      // see learn
 	noWait     = 500 * time.Microsecond // after a shorter wait, the disk had probably finished earlier
 )
 
 // pace keeps the queue of the disk short, because a sync of the log waits behind it, and all mounts wait for that sync.
-// Bulk records are written in slices, and the disk has two slices to write at most. appendMu guards it.
+// Bulk records are written in slices, and a slow disk has two slices to write at most. appendMu guards it.
 type pace struct {
 	slice    int64         // bytes; see learn
 	queue    []begun       // oldest first
@@ -53,9 +54,17 @@ func (s *Store) writePaced(f disk.Awaiter, at, size int64, parts [][]byte) error
 	return nil
 }
 
+// limit returns the most bytes in the queue. A fast disk needs a deep queue for its full rate, and soon empties it.
+func (p *pace) limit() int64 {
+	if p.slice >= sliceFast {
+		return 8 * p.slice
+	}
+	return 2 * p.slice
+}
+
 // makeRoom waits until the queue has room for n bytes. One range always stays, so that the disk never runs dry.
 func (p *pace) makeRoom(f disk.Awaiter, n int64) error {
-	for len(p.queue) > 1 && p.queued+n > 2*p.slice {
+	for len(p.queue) > 1 && p.queued+n > p.limit() {
 		b := p.queue[0]
 		p.queue, p.queued = p.queue[1:], p.queued-b.n
 		asked := time.Now()
