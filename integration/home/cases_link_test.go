@@ -101,13 +101,15 @@ func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
 			a := h.Add(fast, nil)
 			h.Add(fast, a)
 			slow := h.Add(thin, a)
+			its, err := slow.Status()
+			h.Must(err)
 			laptop := h.Add(Hardware{Link: fast.Link}, a)
 			for _, writer := range []*Machine{a, laptop} {
 				h.Await("the drive is healthy", writer.Healthy)
 				path := "/" + writer.Name
 				h.Must(writer.Use(func(d Mount) error { return d.SaveFile(path, newDice(1).bytes(16*miB)) }))
 				for _, e := range extentsOf(writer, path) {
-					if len(e.Replicas) != 2 || e.Replicas[0].Peer == slow.Name || e.Replicas[1].Peer == slow.Name {
+					if r := e.Replicas; len(r) != 2 || r[0].Peer == its.Self.ID || r[1].Peer == its.Self.ID {
 						t.Errorf("%d Mbit: %s has written %+v", rate/mbit, writer, e)
 					}
 				}
