@@ -24,7 +24,7 @@ type aside struct {
 }
 
 func asidesOf(dir string) (all []aside, err error) {
-	entries, err := os.ReadDir(dir)
+	entries, err := ReadOnly(dir).Entries()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

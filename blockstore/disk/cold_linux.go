@@ -1,10 +1,6 @@
 package disk
 
-import (
-	"unsafe"
-
-	"golang.org/x/sys/unix"
-)
+import "golang.org/x/sys/unix"
 
 var _ Bypasser = file{}
 
@@ -21,11 +17,6 @@ func (f file) ReadCold(b []byte, off int64, n int) (data []byte, ok bool) {
 		return nil, false
 	}
 	defer unix.Close(fd)
-	skip := int(off % sector)
-	b = b[-uintptr(unsafe.Pointer(&b[0]))%sector:]
-	b = b[:(skip+n+sector-1)/sector*sector]
-	if got, err := unix.Pread(fd, b, off-int64(skip)); err != nil || got < skip+n {
-		return nil, false
-	}
-	return b[skip : skip+n], true
+	data, _ = readAligned(fd, b, off, n, sector)
+	return data, data != nil
 }

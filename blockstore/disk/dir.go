@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"dfs/blockstore/dirlock"
 )
@@ -31,15 +32,10 @@ type dirLock struct{ l *dirlock.Lock }
 
 func (h dirLock) Close() error { return h.l.Release() }
 
-// Names implements Disk.
+// Names implements Disk. It keeps the access time, whose update would wake a sleeping disk.
 func (d Dir) Names() ([]string, error) {
-	entries, err := os.ReadDir(string(d))
-	var names []string
-	for _, e := range entries {
-		if e.Type().IsRegular() {
-			names = append(names, e.Name())
-		}
-	}
+	names, err := ReadOnly(d).Names()
+	slices.Sort(names)
 	return names, err
 }
 

@@ -54,6 +54,16 @@ func (d ReadOnly) Open(name string, _ bool) (File, error) {
 	return readOnlyFile{opened}, nil
 }
 
+// ReadAll returns the bytes of a small file.
+func (d ReadOnly) ReadAll(name string) ([]byte, error) {
+	f, err := openUntouched(filepath.Join(string(d), name))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(f)
+}
+
 // ReadFile returns at most limit bytes from the start of a file. Pages that the disk cannot read are zeros.
 func (d ReadOnly) ReadFile(name string, limit int64) ([]byte, error) {
 	f, err := d.Open(name, false)

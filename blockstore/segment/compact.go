@@ -85,17 +85,18 @@ func (s *Store) tidy() error {
 	return nil
 }
 
-// pacer returns a function to call after each n copied bytes. Now and then it waits as long as the copied bytes may
-// take.
+// pacer returns a function to call after each n copied bytes. Now and then it waits for the rest of the time that the
+// copied bytes may take.
 func (s *Store) pacer() func(ctx context.Context, n int64) error {
-	owed := int64(0)
+	owed, began := int64(0), time.Now()
 	return func(ctx context.Context, n int64) error {
 		if owed += n; owed < paceBytes || s.starved.Load() {
 			owed %= paceBytes
 			return fault.Because("segment compact", fault.Canceled, ctx.Err())
 		}
 		wait := time.Duration(float64(owed) / float64(s.o.CompactBytes) * float64(time.Second))
-		owed = 0
+		wait = max(0, wait-time.Since(began))
+		owed, began = 0, time.Now().Add(wait)
 		select {
 		case <-ctx.Done():
 			return fault.Because("segment compact", fault.Canceled, ctx.Err())

@@ -5,6 +5,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
+	"dfs/blockstore/disk"
 	"dfs/net/fault"
 )
 
@@ -44,9 +45,13 @@ func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.
 	c = blockstore.Condition{Blocks: e.blocks, Live: e.alive()}
 	h := e.header()
 	s.forget(seg, e.offset, h.size())
-	head := make([]byte, headerSize+h.metaLen())
-	if readAt(seg, head, e.offset) != nil {
-		c.Bad = e.readable()
+	direct, readable := s.directReader(seg), e.readable()
+	read := func(b []byte, off int64) bool { return direct(b, off) || readAt(seg, b, off) == nil }
+	b := make([]byte, h.dataAt()+h.lenOf(readable.Len()))
+	head := b[:headerSize+h.metaLen()]
+	atOnce := readable.Len() == h.held && direct(b, e.offset)
+	if !atOnce && !read(head, e.offset) {
+		c.Bad = readable
 		return c, f
 	}
 	got, all, err := s.readHead(head, id, e)
@@ -54,18 +59,17 @@ func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.
 		c.Note, c.Noted, c.Key = got.note, true, got.key
 	}
 	if err != nil {
-		c.Bad = e.readable()
+		c.Bad = readable
 		return c, f
 	}
 	held := e.held()
-	f = examinedBlocks{set: e.readable(), sealed: e.sealed}
-	f.data = make([]byte, h.lenOf(f.set.Len()))
+	f = examinedBlocks{set: readable, data: b[h.dataAt():], sealed: e.sealed}
 	at := 0
 	for _, run := range f.set {
 		first, n := held.Rank(run.First), run.End-run.First
 		part := f.data[at : at+int(h.lenOf(n))]
 		from := e.offset + h.dataAt() + h.lenOf(first)
-		whole := readAt(seg, part, from) == nil
+		whole := atOnce || read(part, from)
 		for i := range int(n) {
 			block, sum := blockstore.BlockOf(part, i, e.sealed), all[int(first)+i]
 			// If the disk cannot read the whole run, it may still read most of its blocks.
@@ -83,6 +87,17 @@ func (s *Store) examine(seg *segment, id blockstore.ID, e *entry) (c blockstore.
 		c.Bad = c.Bad.Whole(blockstore.RunBlocks, e.blocks)
 	}
 	return c, f
+}
+
+// directReader returns the ReadDirect of a segment. The kernel's read-ahead would be wasted, because the next record is
+// dropped from the page cache before it is examined. The result always fails where forget keeps the page cache.
+func (s *Store) directReader(seg *segment) func(b []byte, off int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if f, can := seg.file.(disk.DirectReader); can && seg != s.active && s.failed == nil {
+		return f.ReadDirect
+	}
+	return func([]byte, int64) bool { return false }
 }
 
 // readHead checks that b is the head of the record that e refers to, and returns the header and sums. If only the

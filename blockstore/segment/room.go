@@ -2,6 +2,7 @@ package segment
 
 import (
 	"math"
+	"os"
 
 	"dfs/net/fault"
 )
@@ -24,6 +25,21 @@ func segmentBytes(wanted, capacity int64) int64 {
 		return max(min(wanted, capacity/16), 1<<16)
 	}
 	return wanted
+}
+
+// FilesFor returns the number of new segments for so many bytes, in a store with the given capacity.
+func FilesFor(bytes, capacity int64) int64 { return bytes/segmentBytes(0, capacity) + 1 }
+
+// Measure returns the number and the bytes of the segments in dir, as far as it can list them.
+func Measure(dir string) (files, bytes int64) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		_, is := segmentNumber(e.Name())
+		if info, err := e.Info(); is && err == nil {
+			files, bytes = files+1, bytes+info.Size()
+		}
+	}
+	return files, bytes
 }
 
 // Left returns how many bytes of the disk puts may still use. That is the free space minus Options.Reserve, and minus

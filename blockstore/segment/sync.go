@@ -169,6 +169,7 @@ func (s *Store) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	loops.Go(func() { s.compactLoop(ctx) })
 	loops.Go(func() { s.warmLoop(ctx) })
+	loops.Go(func() { s.persistLoop(ctx) })
 	for syncs := 1; ctx.Err() == nil; syncs++ {
 		select {
 		case <-ctx.Done():

@@ -1,0 +1,78 @@
+package segment
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/blockstore"
+	"dfs/blockstore/disk/disktest"
+	"dfs/blockstore/storetest"
+)
+
+func TestExamineReadsEachByteOnce(t *testing.T) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	fromDisk := func() int64 {
+		var u unix.Rusage
+		ok(t, unix.Getrusage(unix.RUSAGE_THREAD, &u))
+		return int64(u.Inblock) * 512
+	}
+	for _, blocks := range []int{400, 6000} {
+		s := open(t, t.TempDir(), Options{})
+		var ids []blockstore.ID
+		for n := range 48000 / blocks {
+			b := storetest.Sealed(uint64(n+1), blocks)
+			ok(t, s.Put(ctx, b))
+			ids = append(ids, b.ID)
+		}
+		ok(t, s.endActive())
+		before := fromDisk()
+		for _, id := range ids {
+			if c, err := s.Examine(ctx, id); err != nil || len(c.Bad) > 0 {
+				t.Fatal(c, err)
+			}
+		}
+		share := float64(fromDisk()-before) / float64(s.Usage().Live)
+		if t.Logf("extents of %d blocks: %.3f bytes for each byte", blocks, share); share > 1.05 {
+			t.Fail()
+		}
+	}
+}
+
+func TestStartAfterAPowerCutAtRestReadsNoRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const extents = 600
+		dir, afterCut, platter := t.TempDir(), t.TempDir(), disktest.NewMemory()
+		s := open(t, dir, Options{Disk: platter})
+		running, stop := context.WithCancel(ctx)
+		var run sync.WaitGroup
+		run.Go(func() { s.Run(running) })
+		for n := range uint64(extents) {
+			ok(t, s.Put(ctx, storetest.Extent(n+1, 16)))
+		}
+		time.Sleep(3 * persistLook)
+		stop()
+		run.Wait()
+		ok(t, os.CopyFS(afterCut, os.DirFS(dir)))
+		ok(t, os.WriteFile(filepath.Join(afterCut, "index", "BOOT"), []byte("an earlier boot"), 0o600))
+		ok(t, s.Close())
+		reads := 0
+		again := open(t, afterCut, Options{Disk: disktest.Faulty(platter, func(op disktest.Op, _ string) error {
+			if op == disktest.Read {
+				reads++
+			}
+			return nil
+		})})
+		if live := again.Usage().Live; reads > extents/50 || live != extents*16*blockstore.Size {
+			t.Errorf("%d reads, %d bytes", reads, live)
+		}
+	})
+}
