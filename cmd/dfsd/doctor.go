@@ -29,7 +29,6 @@ import (
 const (
 	diskMin   = 1 << 30
 	memoryMin = 256 << 20
-	filesMin  = 1024
 )
 
 // finding is the result of one check. A Problem comes with a Fix.
@@ -146,7 +145,7 @@ func printFindings(out io.Writer, found []finding, problems int) {
 // examine runs all checks. It changes nothing.
 func examine(ctx context.Context, cfg cli.Config) []finding {
 	running := cli.Holder(filepath.Join(cfg.Data, serveLock)) != 0
-	found := []finding{checkData(cfg.Data), checkDisk(cfg.Data), checkMemory(), checkFiles(), checkClock()}
+	found := []finding{checkData(cfg.Data), checkDisk(cfg.Data), checkMemory(), checkFiles(cfg), checkClock()}
 	found = append(found, checkDisks(ctx, cfg, running)...)
 	if !cfg.NoMount {
 		found = append(found, checkFUSE(), checkMounts(), checkRestic(ctx, cfg.Data))

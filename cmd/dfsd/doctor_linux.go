@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/blockstore/disks"
+	"dfs/cluster/datadir"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount"
 	"dfs/net/cluster"
@@ -136,12 +138,35 @@ func memoryAvailable() (int64, bool) {
 	return 0, false
 }
 
-func checkFiles() finding {
+// otherFiles is the number of descriptors that a peer needs beside those of its segments.
+const otherFiles = 1024
+
+// checkFiles checks the limit of the daemon if that runs, and otherwise the one that it would inherit. Only the hard
+// limit counts, because Go raises the soft one.
+func checkFiles(cfg cli.Config) finding {
 	var r unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); err != nil || r.Max >= filesMin {
-		return good("files", "at most %d open", r.Max)
+	if unix.Prlimit(cli.HolderToSignal(filepath.Join(cfg.Data, serveLock)), unix.RLIMIT_NOFILE, nil, &r) != nil &&
+		unix.Getrlimit(unix.RLIMIT_NOFILE, &r) != nil {
+		return good("files", "no limit known")
 	}
-	return bad("files", "ulimit -n 65536", "only %d may be open", r.Max)
+	return judgeFiles(cfg, r.Max)
+}
+
+func judgeFiles(cfg cli.Config, limit uint64) finding {
+	need := uint64(otherFiles)
+	if !cfg.NoStore {
+		free := func(dir string) int64 {
+			bytes, _ := datadir.FreeSpace(cli.Existing(dir)) // other checks report the error
+			return bytes
+		}
+		need += uint64(disks.Descriptors(disks.Setting{Path: cfg.Data, Limit: cfg.Capacity}, diskSettings(cfg), free))
+	}
+	if limit >= need {
+		return good("files", "at most %d open; about %d are needed", limit, need)
+	}
+	fix := fmt.Sprintf("raise the hard limit to %d (nofile in /etc/security/limits.conf, or LimitNOFILE of a service)",
+		max(2*need, 65536))
+	return bad("files", fix, "only %d may be open, but the offered capacity needs about %d", limit, need)
 }
 
 // checkClock checks both clocks. Leases need the one that counts from the boot. The wall clock only gives files their

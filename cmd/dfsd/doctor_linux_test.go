@@ -36,3 +36,20 @@ func TestWhatKernelsLack(t *testing.T) {
 		}
 	}
 }
+
+func TestDescriptorsFollowTheCapacity(t *testing.T) {
+	data, further := t.TempDir(), t.TempDir()
+	for _, x := range []struct {
+		cfg         cli.Config
+		few, enough uint64
+	}{
+		{cli.Config{Capacity: 10e12, NoStore: true}, 1000, 1024},
+		{cli.Config{Capacity: 500e9}, 1024, 4096},
+		{cli.Config{Capacity: 10e12}, 9300, 11000},
+		{cli.Config{Capacity: 10e12, Disks: further + ":8000000000000"}, 17000, 18000},
+	} {
+		if x.cfg.Data = data; judgeFiles(x.cfg, x.few).OK || !judgeFiles(x.cfg, x.enough).OK {
+			t.Errorf("%+v; want between %d and %d", judgeFiles(x.cfg, x.few), x.few, x.enough)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"runtime"
 
+	"dfs/cmd/internal/cli"
 	"dfs/fs/mount"
 	"dfs/net/fault"
 )
@@ -26,7 +27,7 @@ func checkMounts() finding { return good("mounts", "they end with their daemon h
 
 func checkMemory() finding { return good("memory", "not looked at on this system") }
 
-func checkFiles() finding { return good("files", "no limit known") }
+func checkFiles(cli.Config) finding { return good("files", "no limit known") }
 
 func checkClock() finding { return good("clock", "runs") }
 

@@ -1,0 +1,31 @@
+package disks
+
+import (
+	"path/filepath"
+	"slices"
+
+	"dfs/blockstore/segment"
+)
+
+// Descriptors returns how many files a peer's disks keep open once they are full. It counts the first disk, the listed
+// ones, and those that the settings add. It changes nothing.
+func Descriptors(first Setting, further []Setting, free func(dir string) int64) (n int64) {
+	limits := map[string]int64{filepath.Join(first.Path, "blocks"): first.Limit}
+	l, _ := readList(first.Path) // Check reports the error
+	for _, e := range l.Disks {
+		limits[filepath.Join(e.Path, Folder)] = e.Limit
+	}
+	for _, at := range further {
+		if !slices.Contains(l.Given, at) { // otherwise the list has it, unless it was changed or removed since
+			limits[filepath.Join(at.Path, Folder)] = at.Limit
+		}
+	}
+	for dir, limit := range limits {
+		files, held := segment.Measure(dir)
+		if limit == 0 {
+			limit = DefaultOffer(free(dir), held)
+		}
+		n += files + segment.FilesFor(max(0, limit-held), limit)
+	}
+	return n
+}
