@@ -154,6 +154,7 @@ type opened struct {
 	doubted  atomic.Bool   // a call has failed, and the disk needs a probe
 	looking  atomic.Int64  // counts beginnings and ends of looks, so it is odd during one
 	still    atomic.Int32  // looks for which calls have waited without any progress of the disk
+	overdue  atomic.Bool   // it has stood still for longer than waking explains
 	promised atomic.Uint64 // the store's Mark after the last change that has succeeded
 	measured atomic.Pointer[space]
 	stop     func() // ends the store's Run; nil: it does not run. Guarded by busy

@@ -108,14 +108,14 @@ func (d *opened) restamp(home, index string) error {
 	return replace(home, stampFile, []byte(d.stamp))
 }
 
-// inPlace returns fault.NotExist if the disk's directory has lost the open store. The page cache answers it, so a
-// sleeping disk does not wake up.
+// inPlace returns fault.NotExist if the disk's directory has lost the open store. The page cache answers it, and
+// the access time stays, so a sleeping disk does not wake up.
 func (d *opened) inPlace() error {
 	path := filepath.Join(d.dir, stampFile)
 	info, err := os.Stat(path)
 	var stamp []byte
 	if err == nil {
-		stamp, err = os.ReadFile(path)
+		stamp, err = disk.ReadOnly(d.dir).ReadAll(stampFile)
 	}
 	if errors.Is(err, fs.ErrNotExist) || err == nil && (!os.SameFile(info, d.stampFile) || string(stamp) != d.stamp) {
 		return fault.NotExist

@@ -23,6 +23,9 @@ const (
 	tellLooks  = 10 // it is reported
 	hangLooks  = 60 // it is lost
 
+	restLooks = 120 // a disk that has synced nothing for so many looks may be asleep
+	wakeLooks = 30  // replaces tellLooks for such a disk
+
 	busyLooks = 600         // after so many without an answer, the progress of other requests is no excuse
 	retryIn   = time.Minute // after an opening has failed
 )
@@ -65,6 +68,8 @@ type hang struct {
 	looking  int64 // opened.looking at the last count
 	looks    int
 	progress uint64 // of the disk at the last count
+	synced   uint64 // its SyncedThrough
+	rested   int    // looks since that has changed
 }
 
 // loseHung counts another look, and loses the disks that have stood still for hangLooks. It counts instead of reading
@@ -75,7 +80,10 @@ func (s *Store) loseHung(before map[*opened]hang) map[*opened]hang {
 		if d.watched == nil { // package stall watches the data directory
 			continue
 		}
-		h := hang{looking: d.looking.Load()}
+		h := hang{looking: d.looking.Load(), synced: d.SyncedThrough()}
+		if h.synced == before[d].synced {
+			h.rested = before[d].rested + 1
+		}
 		var still int32
 		waiting := max(d.watched.Waiting(), d.watched.Reading())
 		if waiting >= lookEvery || h.looking%2 == 1 && h.looking == before[d].looking {
@@ -85,6 +93,7 @@ func (s *Store) loseHung(before map[*opened]hang) map[*opened]hang {
 			}
 		}
 		d.still.Store(still)
+		d.overdue.Store(still >= wakeLooks || still >= tellLooks && h.rested-h.looks < restLooks)
 		if after[d] = h; still >= hangLooks {
 			s.lose(d, Missing, noAnswer)
 		}
@@ -96,7 +105,7 @@ func (s *Store) loseHung(before map[*opened]hang) map[*opened]hang {
 func (d *opened) stalled() bool { return d.still.Load() >= avoidLooks }
 
 // hangs reports whether people should know that the disk does not answer.
-func (d *opened) hangs() bool { return d.still.Load() >= tellLooks }
+func (d *opened) hangs() bool { return d.overdue.Load() }
 
 // Hangs reports whether a disk does not answer, and is not lost yet.
 func (s *Store) Hangs() bool { return slices.ContainsFunc(s.now.Load().usable, (*opened).hangs) }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"dfs/blockstore/placement"
 	"dfs/net/cluster"
@@ -106,6 +107,9 @@ func (p *Pool) awaitStalled(ctx context.Context, locations []placement.Location,
 	wg.Wait()
 }
 
+// spinUp is the time that a sleeping hard disk takes to wake up. A sync that is given up meanwhile costs a replica.
+const spinUp = 10 * time.Second
+
 // syncOne syncs one peer. It gives up if the peer falls silent, because most callers can do without one peer.
 func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	store := p.o.Store(peer)
@@ -125,7 +129,7 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	return silence(ctx, g.do(ctx, func() error {
 		// Other callers share this sync, so it must not end when the caller that runs it gives up.
 		shared := progress.Observe(context.WithoutCancel(ctx), func() { g.moves.Add(1) })
-		ctx, cancel := p.whileMoving(shared, peer, p.o.SyncTimeout)
+		ctx, cancel := p.whileMoving(shared, peer, p.o.SyncTimeout+spinUp)
 		defer cancel()
 		ctx, letGo := p.unlessSilent(ctx, peer)
 		defer letGo()
