@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -29,6 +30,9 @@ type SweptStore interface {
 //
 // A session that is missing in the state may also be about to begin: a peer that was cut off writes in its new session
 // before the others know it. So a session counts as ended only if it was also missing in the previous pass.
+//
+// The session is in the extent's header, which costs a seek. So a pass first compares the store's index with the maps,
+// and reads only the headers of extents that it has not found there.
 type Sweeper struct {
 	Store SweptStore
 
@@ -36,8 +40,7 @@ type Sweeper struct {
 	Latest func(ctx context.Context) (sessions []uint64, v *meta.Image, err error)
 	// Released returns when an index is released, so that nobody reads an older state any more.
 	Released func(ctx context.Context, index uint64) error
-	// Rest is called between steps with the time for which the store worked in the last one. It returns an error to end
-	// the sweep.
+	// Rest is called between steps with the time that the last one has worked. It returns an error to end the sweep.
 	Rest func(ctx context.Context, worked time.Duration) error
 
 	State SweepState // only Pass changes it; Rest may read it
@@ -51,7 +54,16 @@ type SweepState struct {
 	After   blockstore.ID   `json:"after"`   // the last extent that this pass has checked; zero between passes
 }
 
-const sweepStep = 1024 // extents per view
+const (
+	sweepStep  = 1024    // extents per view
+	sweepBatch = 1 << 20 // extents per walk over the maps; each takes 17 bytes of memory
+)
+
+// storedExtent is an extent of the store. mapped says that a walk has seen it in a map.
+type storedExtent struct {
+	id     blockstore.ID
+	mapped bool
+}
 
 // Pass checks every extent of the store once, and returns the number of deleted orphans.
 // If ctx ends or the error is fault.Busy, the next call continues the pass.
@@ -65,46 +77,87 @@ func (s *Sweeper) Pass(ctx context.Context) (swept int, err error) {
 		}
 	}()
 	for {
-		began := time.Now()
-		list, last, err := s.list(ctx, s.State.After)
-		worked := time.Since(began)
-		if err != nil || last == s.State.After {
+		var batch []storedExtent
+		err := s.Store.List(ctx, s.State.After, func(id blockstore.ID, _ uint32) bool {
+			batch = append(batch, storedExtent{id: id})
+			return len(batch) < sweepBatch
+		})
+		if err != nil || len(batch) == 0 {
 			return swept, err
 		}
-		n, err := s.sweep(ctx, list)
-		if swept += n; err != nil {
+		if err := s.markMapped(ctx, batch); err != nil {
 			return swept, err
 		}
-		s.State.After = last
-		if err := s.Rest(ctx, worked); err != nil {
-			return swept, err
+		for part := range slices.Chunk(batch, sweepStep) {
+			n, err := s.step(ctx, part)
+			if swept += n; err != nil {
+				return swept, err
+			}
+		}
+		if len(batch) < sweepBatch { // later extents are not worth another walk
+			return swept, nil
 		}
 	}
 }
 
-// list returns the next extents in the store, and the last ID that it has seen.
-func (s *Sweeper) list(ctx context.Context, after blockstore.ID) (list []pool.Stray, last blockstore.ID, err error) {
-	last = after
-	var ids []blockstore.ID
-	err = s.Store.List(ctx, after, func(id blockstore.ID, _ uint32) bool {
-		ids = append(ids, id)
-		last = id
-		return len(ids) < sweepStep
-	})
-	for _, id := range ids {
+// markMapped walks over all maps, and marks their extents in the sorted batch. The maps change meanwhile, so a missing
+// mark proves nothing.
+func (s *Sweeper) markMapped(ctx context.Context, batch []storedExtent) error {
+	compare := func(x storedExtent, id blockstore.ID) int { return bytes.Compare(x.id[:], id[:]) }
+	for at := (meta.Place{}); ; {
+		_, v, err := s.Latest(ctx)
 		if err != nil {
-			return nil, last, err
+			return err
 		}
-		x := pool.Stray{Span: blockstore.Span{Extent: id}}
-		x.Note, x.Span.Count, err = s.Store.NoteOf(ctx, id)
+		began := time.Now()
+		list, next, done, err := v.Replicas(cluster.PeerID{}, at, WalkStep)
+		v.Close()
+		for _, k := range list {
+			if i, found := slices.BinarySearchFunc(batch, k.Extent.Span.Extent, compare); found {
+				batch[i].mapped = true
+			}
+		}
+		if at = next; err != nil || done {
+			return err
+		}
+		if err := s.Rest(ctx, time.Since(began)); err != nil {
+			return err
+		}
+	}
+}
+
+// step deletes the orphans in a part of a batch, and rests.
+func (s *Sweeper) step(ctx context.Context, part []storedExtent) (swept int, err error) {
+	began := time.Now()
+	list, err := s.readNotes(ctx, part)
+	worked := time.Since(began)
+	if len(list) > 0 {
+		swept, err = s.sweep(ctx, list)
+	}
+	if err != nil {
+		return swept, err
+	}
+	s.State.After = part[len(part)-1].id
+	return swept, s.Rest(ctx, worked)
+}
+
+// readNotes returns the extents that were not seen in a map, with their notes.
+func (s *Sweeper) readNotes(ctx context.Context, part []storedExtent) (list []pool.Stray, err error) {
+	for _, stored := range part {
+		if stored.mapped {
+			continue
+		}
+		x := pool.Stray{Span: blockstore.Span{Extent: stored.id}}
+		x.Note, x.Span.Count, err = s.Store.NoteOf(ctx, stored.id)
 		switch {
 		case err == nil:
 			list = append(list, x)
 		case errors.Is(err, fault.NotExist), errors.Is(err, fault.Corrupt): // deleted meanwhile, or left to the scrub
-			err = nil
+		default:
+			return nil, err
 		}
 	}
-	return list, last, err
+	return list, nil
 }
 
 // sweep deletes the orphans of list, which was read from the store before.

@@ -278,3 +278,18 @@ func TestSweepDeletesNothingAfterAnError(t *testing.T) {
 	}
 	r.exact(ino)
 }
+
+// Each header costs a seek.
+func TestSweepReadsNoHeadersOfCommittedExtents(t *testing.T) {
+	r := newRig(t, 1)
+	ino := r.file("f", placement.Layout{Copies: 1, UnitBlocks: 1})
+	for i := range int64(repair.WalkStep/1000 + 1) {
+		r.mustWrite(ino, i*1000*blockstore.Size, blocks(1000, 1))
+	}
+	r.endSession()
+	s := r.sweeper(0)
+	s.Store = blind{SweptStore: s.Store, note: errors.New("a header was read")}
+	if n, err := s.Pass(ctx); n != 0 || err != nil {
+		t.Errorf("%d swept, %v", n, err)
+	}
+}
