@@ -30,7 +30,7 @@ type Courtesy struct {
 // ctx.
 func (c *Courtesy) Yield(ctx context.Context, began time.Time) error {
 	until := time.Now().Add(min(yieldShare*time.Since(began), yieldMax))
-	for c.Requests != nil && c.isBusy() && time.Now().Before(until) {
+	for c.Busy() && time.Now().Before(until) {
 		if !clock.Sleep(ctx, min(busyLook, time.Until(until))) {
 			break
 		}
@@ -38,7 +38,11 @@ func (c *Courtesy) Yield(ctx context.Context, began time.Time) error {
 	return ctx.Err()
 }
 
-func (c *Courtesy) isBusy() bool {
+// Busy reports whether programs are busy.
+func (c *Courtesy) Busy() bool {
+	if c.Requests == nil {
+		return false
+	}
 	count := c.Requests()
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,10 +9,11 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/cluster/job"
 	"dfs/cluster/striping"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
-	"dfs/net/clock"
+	"dfs/net/cluster"
 	"dfs/net/fault"
 )
 
@@ -62,6 +63,7 @@ type Converted struct {
 // conversions must not run at the same time.
 func (rw *Rewriter) Convert(ctx context.Context, o Conversion) (done Converted, err error) {
 	c := converting{Rewriter: rw, o: o, shared: map[blockstore.Span][]meta.Convertible{}}
+	c.rate.Limit = o.Rate
 	if o.Files != nil {
 		err = c.files(ctx)
 	} else {
@@ -70,6 +72,7 @@ func (rw *Rewriter) Convert(ctx context.Context, o Conversion) (done Converted, 
 	if err == nil {
 		err = c.rest(ctx)
 	}
+	err = cmp.Or(err, c.awaitStripes(ctx, 0))
 	return c.done, err
 }
 
@@ -80,6 +83,9 @@ type converting struct {
 	collector striping.Collector[meta.Convertible]
 	shared    map[blockstore.Span][]meta.Convertible // pieces with shared blocks, until all were seen
 	packs     map[string]*load                       // by their peers
+	rate      job.Rate
+	flights   []*flight // oldest first
+	flying    int64     // their bytes
 	done      Converted
 }
 
@@ -226,7 +232,7 @@ func (c *converting) put(ctx context.Context, list []meta.Convertible) error {
 	if !any {
 		return nil
 	}
-	return c.makeStripe(ctx, full)
+	return c.beginStripe(ctx, full)
 }
 
 // replicate turns pieces of stripes into replicas.
@@ -263,56 +269,18 @@ func (c *converting) rest(ctx context.Context) error {
 		return err
 	}
 	for _, load := range c.collector.Rest(c.o.Files != nil) {
-		if err := c.makeStripe(ctx, load); err != nil {
+		if err := c.beginStripe(ctx, load); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// makeStripe makes a stripe. It returns an error only if the conversion cannot continue.
-func (c *converting) makeStripe(ctx context.Context, load striping.Load[meta.Convertible]) error {
-	began := time.Now()
-	packed, err := c.Rewriter.makeStripe(ctx, load)
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	switch {
-	case err == nil:
-		c.done.Bytes += packed
-		c.done.Stripes++
-	case err == errNoRoom:
-		c.done.Left, c.done.Err = c.done.Left+len(load.Pieces), err
-		return nil
-	case errors.Is(err, fault.NoSpace), errors.Is(err, fault.Unsupported):
-		c.done.Left += len(load.Pieces)
-		return err // the next stripe would fail, too
-	default:
-		c.done.Left += len(load.Pieces)
-		if !errors.Is(err, fault.Conflict) {
-			c.done.Err = err
-		}
-	}
-	return c.pace(ctx, began, load.Blocks)
-}
-
-// pace waits for the time that reading so many blocks may take. Before that, a walk yields to programs for the work
-// that began at the given time. Listed files are awaited by somebody, or lack parity.
-func (c *converting) pace(ctx context.Context, began time.Time, blocks uint32) error {
-	if c.o.Files == nil {
-		_ = c.courtesy.Yield(ctx, began)
-	}
-	clock.Sleep(ctx, time.Duration(float64(blocks)*blockstore.Size/float64(c.o.Rate)*float64(time.Second)))
-	return ctx.Err()
-}
-
-// makeStripe makes one stripe and returns the number of bytes in it.
-func (rw *Rewriter) makeStripe(ctx context.Context, load striping.Load[meta.Convertible]) (int64, error) {
+// makeStripe makes one stripe and returns the number of bytes in it. relieved is the result of findRoom.
+func (rw *Rewriter) makeStripe(
+	ctx context.Context, load striping.Load[meta.Convertible], relieved []cluster.PeerID,
+) (int64, error) {
 	w, pieces := load.Layout, load.Pieces
-	relieved, err := rw.findRoom(load)
-	if err != nil {
-		return 0, err
-	}
 	if err := rw.recallAll(ctx, pieces); err != nil {
 		return 0, err
 	}

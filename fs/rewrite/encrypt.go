@@ -1,6 +1,7 @@
 package rewrite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -54,10 +55,8 @@ func (rw *Rewriter) eachPlain(ctx context.Context, fn func([]meta.Convertible) e
 // Encrypt walks over all extents once and encrypts those that are plain. Two calls must not run at the same time.
 func (rw *Rewriter) Encrypt(ctx context.Context, o Encrypting) (done Encrypted, err error) {
 	e := encrypting{Rewriter: rw, o: o, shared: map[blockstore.Span][]extent.Extent{}}
-	e.stripes = converting{Rewriter: rw, o: Conversion{Rate: rw.o.Rate, Files: []meta.Ino{}}}
-	if e.stripes.o.Rate == 0 {
-		e.stripes.o.Rate = 1 << 40
-	}
+	e.stripes = converting{Rewriter: rw, o: Conversion{Files: []meta.Ino{}}}
+	e.stripes.rate.Limit = rw.o.Rate
 	if err = rw.eachPlain(ctx, func(list []meta.Convertible) error { return e.add(ctx, list) }); err == nil {
 		err = e.pack(ctx, nil)
 	}
@@ -119,6 +118,7 @@ func (e *encrypting) pack(ctx context.Context, list []meta.Convertible) error {
 	} else {
 		err = e.stripes.add(ctx, meta.Convertibles{Pieces: list})
 	}
+	err = cmp.Or(err, e.stripes.awaitStripes(ctx, 0))
 	e.o.Done(e.stripes.done.Bytes - before)
 	return err
 }

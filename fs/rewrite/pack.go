@@ -106,6 +106,9 @@ func (c *converting) packSmall(ctx context.Context, l *load) error {
 	if !l.sparse && (l.places < 2 || l.places < packLeast && c.o.Files == nil) {
 		return nil
 	}
+	if err := c.rate.Wait(ctx, int64(l.blocks)*blockstore.Size); err != nil {
+		return err
+	}
 	began := time.Now()
 	packed, err := c.Rewriter.packSmall(ctx, l)
 	c.done.Packed += packed
@@ -113,7 +116,7 @@ func (c *converting) packSmall(ctx context.Context, l *load) error {
 	if err != nil && ctx.Err() == nil {
 		c.Rewriter.o.Log.Debug("small files are not packed yet", "pieces", len(l.pieces), "err", err)
 	}
-	return c.pace(ctx, began, l.blocks)
+	return c.yield(ctx, began)
 }
 
 // packSmall makes one pack, and returns the number of pieces that are in it now.

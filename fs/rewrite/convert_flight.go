@@ -1,0 +1,101 @@
+package rewrite
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/cluster/striping"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// Several stripes are made at once, so that one is sent while others are read, synced or committed.
+const (
+	flightStripes = 3
+	flightBytes   = 48 << 20 // of their shards; programs need the rest of the pool's memory
+)
+
+// flight is a stripe that is being made. done receives its error, after packed was set.
+type flight struct {
+	pieces        int
+	bytes, packed int64
+	done          chan error
+}
+
+// beginStripe begins to make a stripe. It returns an error only if the conversion cannot continue.
+func (c *converting) beginStripe(ctx context.Context, load striping.Load[meta.Convertible]) error {
+	w := load.Layout
+	shard := striping.Shard(load.Blocks, w)
+	f := &flight{pieces: len(load.Pieces), done: make(chan error, 1),
+		bytes: (int64(w.Data) + int64(w.Parity)) * int64(shard) * blockstore.Size}
+	// On a full drive, stripes could take the last room from each other, so that none succeeds.
+	_, tight := striping.Peers(c.Rewriter.o.Pick(w, nil), c.Rewriter.o.Members(), w, flightStripes*shard)
+	alone := tight != nil || c.o.Files == nil && c.courtesy.Busy()
+	beside := flightBytes - f.bytes
+	if alone {
+		beside = 0
+	}
+	if err := c.awaitStripes(ctx, beside); err != nil {
+		return err
+	}
+	relieved, err := c.findRoom(load)
+	if err != nil {
+		return c.count(f, err)
+	}
+	if err := c.rate.Wait(ctx, int64(load.Blocks)*blockstore.Size); err != nil {
+		return err
+	}
+	began := time.Now()
+	c.flights, c.flying = append(c.flights, f), c.flying+f.bytes
+	go func() {
+		var err error
+		f.packed, err = c.makeStripe(ctx, load, relieved)
+		f.done <- err
+	}()
+	if !alone {
+		return nil
+	}
+	if err := c.awaitStripes(ctx, 0); err != nil {
+		return err
+	}
+	return c.yield(ctx, began)
+}
+
+// awaitStripes waits until another stripe may begin, and those in flight have at most so many bytes.
+func (c *converting) awaitStripes(ctx context.Context, bytes int64) (err error) {
+	for len(c.flights) == flightStripes || c.flying > max(0, bytes) {
+		f := c.flights[0]
+		c.flights, c.flying = c.flights[1:], c.flying-f.bytes
+		err = cmp.Or(err, c.count(f, <-f.done))
+	}
+	return cmp.Or(ctx.Err(), err)
+}
+
+// count adds the outcome of a stripe to the result. It returns err if the next stripe would fail, too.
+func (c *converting) count(f *flight, err error) error {
+	if err == nil {
+		c.done.Bytes += f.packed
+		c.done.Stripes++
+		return nil
+	}
+	c.done.Left += f.pieces
+	if err != errNoRoom && (errors.Is(err, fault.NoSpace) || errors.Is(err, fault.Unsupported)) {
+		return err
+	}
+	if !errors.Is(err, fault.Conflict) {
+		c.done.Err = err
+	}
+	return nil
+}
+
+// yield lets a walk pause for programs, after work that began at the given time. Listed files are awaited by somebody,
+// or lack parity.
+func (c *converting) yield(ctx context.Context, began time.Time) error {
+	if c.o.Files != nil {
+		return ctx.Err()
+	}
+	return c.courtesy.Yield(ctx, began)
+}
