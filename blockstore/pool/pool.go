@@ -26,6 +26,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -84,6 +85,10 @@ type Options struct {
 	// Ask tells another peer to fetch a replica directly from a peer that has one. The other peer does so with
 	// Pool.Pull. nil: all copies pass through this peer.
 	Ask func(ctx context.Context, to cluster.PeerID, o Order) error
+
+	// Intact makes a peer read an extent from its store, and returns the blocks that match their sums. nil: new shards
+	// are read back over the network.
+	Intact func(ctx context.Context, peer cluster.PeerID, id blockstore.ID) (blockset.Set, error)
 
 	Keys   Keys   // nil: extents are not encrypted
 	Logged Logged // nil: no extent is logged

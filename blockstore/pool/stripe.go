@@ -156,7 +156,7 @@ func (s Stripe) span(i int) blockstore.Span {
 	return blockstore.Span{Extent: placement.ShardOf(s.ID, i), Count: s.Blocks}
 }
 
-// putShard puts a shard on a peer's disk, reads it back and compares.
+// putShard puts a shard on a peer's disk, and has it read back and verified.
 func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.Span, b blockstore.Extent) error {
 	store := p.o.Store(peer)
 	if store == nil {
@@ -165,6 +165,13 @@ func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.S
 	ctx, letGo := p.unlessSilent(ctx, peer)
 	defer letGo()
 	if err := p.putExtents(ctx, peer, store, s.Bytes(), []blockstore.Extent{b}, true, copyPatience); err != nil {
+		return silence(ctx, err)
+	}
+	if p.o.Intact != nil {
+		good, err := p.o.Intact(ctx, peer, s.Extent)
+		if err == nil && good.Len() != s.Count {
+			err = fault.New("read back on "+peer.Short(), fault.Corrupt, "%v is not whole", s.Extent)
+		}
 		return silence(ctx, err)
 	}
 	back := make([]byte, len(b.Data))

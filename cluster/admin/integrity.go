@@ -45,7 +45,8 @@ type ScrubPeer struct {
 	Found   uint64    `json:"found"` // bad replicas found in this pass
 	Passes  uint64    `json:"passes"`
 	Began   time.Time `json:"began,omitzero"`
-	Ended   time.Time `json:"ended,omitzero"` // end of the last complete pass
+	Ended   time.Time `json:"ended,omitzero"`   // end of the last complete pass
+	Resumes time.Time `json:"resumes,omitzero"` // a running pass waits for the upkeep hours until then
 	Health
 }
 

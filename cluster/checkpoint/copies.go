@@ -17,7 +17,7 @@ import (
 
 const (
 	copyInUse = time.Hour        // between two copies on a disk whose blocks have changed
-	copyIdle  = 24 * time.Hour   // on any other disk, which may have to wake up for it
+	copyIdle  = 24 * time.Hour   // the longest pause after failures
 	copyRetry = 10 * time.Minute // after a first failure; the pause doubles up to the usual one
 )
 
@@ -46,20 +46,19 @@ type diskCopy struct {
 	tried time.Time     // when it was taken, or when the last attempt failed
 	used  bool          // the disk was opened or changed since then
 	mark  uint64        // at the last look
+	moved time.Time     // when the mark last changed, or the disk was opened
+	burst time.Time     // the beginning of the latest burst at the last attempt
 	err   error         // of the last attempt
 	retry time.Duration // the pause after err
 }
 
-// due reports whether the disk needs a copy of the state at an index.
-func (c *diskCopy) due(now time.Time, index uint64) bool {
-	pause := copyIdle
-	if c.used {
-		pause = copyInUse
+// due reports whether the disk needs a copy of the state at an index. daily says that it may be woken for that.
+func (c *diskCopy) due(now time.Time, index uint64, daily bool) bool {
+	since := now.Sub(c.tried).Abs() // the clock may have been set back
+	if c.err != nil && c.retry < copyIdle && since >= c.retry {
+		return true
 	}
-	if c.err != nil {
-		pause = min(pause, c.retry)
-	}
-	return (c.index != index || c.err != nil) && now.Sub(c.tried).Abs() >= pause // the clock may have been set back
+	return (c.index != index || c.err != nil) && (daily || c.used && since >= copyInUse)
 }
 
 // CopyProblem returns why a further disk lacks a recent copy of the checkpoint, or nil.
@@ -90,17 +89,25 @@ func (k *Keeper) renewCopies(ctx context.Context, now time.Time, all bool) {
 	disks := k.o.Disks()
 	maps.DeleteFunc(k.copies.on, func(d Disk, _ *diskCopy) bool { return !slices.Contains(disks, d) })
 	renew := sync.OnceValue(func() error { return k.renew(ctx, false) })
+	burst, open := k.o.Burst()
 	var problem error
 	for _, d := range disks {
 		c := k.copies.on[d]
 		if c == nil {
-			c = &diskCopy{used: true}
+			c = &diskCopy{used: true, moved: now, burst: burst}
 			k.copies.on[d] = c
 		}
 		if mark := d.Mark(); mark != c.mark {
-			c.used, c.mark = true, mark
+			c.used, c.mark, c.moved = true, mark, now
+		} else if c.index == k.Applied() && now.Sub(c.moved) >= copyInUse {
+			c.used = false // the copy knows all its blocks, and it may be asleep by now
 		}
-		if err := k.renewCopy(ctx, d, c, now, all, renew); ctx.Err() != nil {
+		daily := open && !c.burst.Equal(burst)
+		due := func() bool { return all || c.due(now, k.Applied(), daily) }
+		if due() {
+			c.burst = burst
+		}
+		if err := k.renewCopy(ctx, d, c, now, due, renew); ctx.Err() != nil {
 			return
 		} else if err != nil {
 			c.err = fmt.Errorf("%s has no recent copy of the metadata: %s", d.Dir(), fault.Text(err))
@@ -119,9 +126,8 @@ func (k *Keeper) renewCopies(ctx context.Context, now time.Time, all bool) {
 
 // renewCopy does the work of renewCopies for one disk. renew brings the checkpoint itself up to date.
 func (k *Keeper) renewCopy(
-	ctx context.Context, d Disk, c *diskCopy, now time.Time, anyway bool, renew func() error,
+	ctx context.Context, d Disk, c *diskCopy, now time.Time, due func() bool, renew func() error,
 ) error {
-	due := func() bool { return anyway || c.due(now, k.Applied()) }
 	if !c.read && due() {
 		head, err := k.findCopy(ctx, d)
 		if err != nil {
@@ -137,7 +143,7 @@ func (k *Keeper) renewCopy(
 	}
 	index, err := k.writeCopy(ctx, d, now)
 	if err == nil {
-		*c = diskCopy{read: true, index: index, tried: now, mark: c.mark}
+		*c = diskCopy{read: true, index: index, tried: now, mark: c.mark, burst: c.burst}
 	}
 	return err
 }

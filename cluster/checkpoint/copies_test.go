@@ -31,31 +31,37 @@ func (d *furtherDisk) Use(_ context.Context, fn func() error) error {
 func rigWithDisk(t *testing.T, dir string) (*rig, *furtherDisk) {
 	r, d := newRig(t, t.TempDir()), &furtherDisk{dir: dir, room: 1 << 30}
 	r.o.Disks = func() []Disk { return []Disk{d} }
+	r.o.Burst = func() (time.Time, bool) { return time.Time{}, false }
 	return r, d
 }
 
 func TestCopiesAreHourlyInUseAndOtherwiseDaily(t *testing.T) {
 	r, d := rigWithDisk(t, t.TempDir())
 	now := time.Now().UTC()
+	var burst time.Time
 	for i, step := range []struct {
 		after               time.Duration
 		apply               uint64
 		blocks, full, start bool
+		newDay, open        bool
 		want                uint64
 		wakes               bool
 	}{
 		{apply: 1, want: 1, wakes: true},
 		{after: 59 * time.Minute, apply: 2, blocks: true, want: 1},
 		{after: time.Minute, want: 2, wakes: true},
-		{after: 23 * time.Hour, apply: 3, want: 2},
-		{after: time.Hour, want: 3, wakes: true},
-		{after: 100 * time.Hour, want: 3},
-		{apply: 4, full: true, want: 3, wakes: true},
-		{after: time.Minute, full: true, want: 3},
+		{blocks: true, want: 2}, // by compaction
+		{after: time.Hour, want: 2},
+		{after: 25 * time.Hour, apply: 3, newDay: true, want: 2},
+		{after: time.Hour, open: true, want: 3, wakes: true},
+		{after: 100 * time.Hour, newDay: true, open: true, want: 3},
+		{apply: 4, open: true, full: true, want: 3, wakes: true},
+		{after: time.Minute, open: true, full: true, want: 3},
 		{after: copyRetry, want: 4, wakes: true},
 		{after: 30 * time.Minute, start: true, apply: 5, want: 4, wakes: true},
 		{after: 30 * time.Minute, want: 5, wakes: true},
-		{after: -1000 * time.Hour, apply: 6, want: 6, wakes: true},
+		{after: -1000 * time.Hour, apply: 6, newDay: true, open: true, want: 6, wakes: true},
+		{after: 2 * time.Hour, apply: 7, open: true, want: 6},
 	} {
 		if step.start {
 			r, d = rigWithDisk(t, d.dir)
@@ -69,6 +75,10 @@ func TestCopiesAreHourlyInUseAndOtherwiseDaily(t *testing.T) {
 		if now, d.uses, d.room = now.Add(step.after), 0, 1<<30; step.full {
 			d.room = 0
 		}
+		if step.newDay {
+			burst = now
+		}
+		r.o.Burst = func() (time.Time, bool) { return burst, step.open }
 		r.renewCopies(t.Context(), now, false)
 		head, err := Verify(Path(d.dir), r.o.Cipher)
 		if err != nil || head.Index != step.want || !head.Encrypted || (d.uses > 0) != step.wakes ||

@@ -25,7 +25,7 @@ const (
 	flushLooks = 30 // between two flushes of the state of a cluster's only member
 )
 
-// Options of a Keeper. All but Disks are required.
+// Options of a Keeper. All but Disks and Burst are required.
 type Options struct {
 	Dir    string
 	Owner  string // see Head
@@ -51,6 +51,9 @@ type Options struct {
 	Parts []string
 	// Disks returns the further disks that get a copy of the checkpoint. It is called only while the peer serves.
 	Disks func() []Disk
+	// Burst returns the beginning of the latest daily burst, and whether it still lasts. Only then is an unused disk
+	// woken for a copy. Disks needs it.
+	Burst func() (began time.Time, open bool)
 
 	OnChunk   func()          // after each chunk that Restore has installed
 	OnProblem func(err error) // when Problem or CopyProblem begins to return an error

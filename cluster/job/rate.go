@@ -30,11 +30,12 @@ func (p *Rate) Wait(ctx context.Context, bytes int64) error {
 	if p.Limit == 0 {
 		return nil
 	}
-	clock.Sleep(ctx, p.delay(time.Now(), bytes))
+	clock.Sleep(ctx, p.Reserve(time.Now(), bytes))
 	return ctx.Err()
 }
 
-func (p *Rate) delay(now time.Time, bytes int64) time.Duration {
+// Reserve is Wait for a caller that waits by itself, for the returned time. Limit must not be 0.
+func (p *Rate) Reserve(now time.Time, bytes int64) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.next.Before(now) {

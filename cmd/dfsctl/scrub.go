@@ -38,9 +38,9 @@ func (x *ctl) scrub() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "scrub",
 		Short: "verify the peers' data, and repair it",
-		Long: `Every peer reads all its replicas once in two weeks, at 1 MiB/s or at the higher rate that this needs. It
-compares each block with its checksum, and replaces rotten and missing replicas with copies from other peers. start
-begins such a pass at once, at 64 MiB/s.`,
+		Long: `Every peer reads all its replicas once in two weeks, in the --upkeep-hours of dfsd. It compares each
+block with its checksum, and replaces rotten and missing replicas with copies from other peers. start begins such a
+pass at once, at 64 MiB/s and without pauses.`,
 	}, start, verb("status", admin.ScrubStatus, "the progress and the results of the scrub"),
 		verb("pause", admin.ScrubPause, "stop until the next start, which continues there"))
 }
@@ -80,6 +80,9 @@ func scrubText(w io.Writer, doc admin.Scrub) {
 		left := "-"
 		if p.State == "running" {
 			left = (time.Duration(p.ETA) * time.Second).String()
+		}
+		if !p.Resumes.IsZero() {
+			p.State = "resumes at " + p.Resumes.Local().Format("15:04")
 		}
 		total := max(p.Total, p.Looked) // the store may have grown since the pass began
 		verified := fmt.Sprintf("%s of %s", cluster.Bytes(p.Looked), cluster.Bytes(total))

@@ -10,6 +10,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/pool"
+	"dfs/cluster/job"
 	"dfs/fs/meta"
 	"dfs/net/clock"
 	"dfs/net/cluster"
@@ -17,28 +18,28 @@ import (
 )
 
 const (
-	scrubEvery = 14 * 24 * time.Hour // length of a normal pass
-	scrubSlow  = 1 << 20             // lowest rate, in bytes a second
-	scrubFast  = 64 << 20            // rate of a requested pass, in bytes a second
-	scrubView  = 512                 // records per view
-	scrubSave  = 30 * time.Second    // time between two saves of the position
-	scrubStart = time.Second         // wait while the peer is starting
-	scrubIdle  = time.Minute         // time between two checks of whether a pass is due
+	scrubEvery  = 14 * 24 * time.Hour // length of a normal pass
+	scrubShared = 1 << 15             // shared extents that a pass remembers
+	scrubView   = 512                 // records per view
+	scrubSave   = 30 * time.Second    // time between two saves of the position
+	scrubStart  = time.Second         // wait while the peer is starting
+	scrubIdle   = time.Minute         // time between two checks of whether a pass is due
 )
 
 // Scrubber slowly reads every replica that this peer should hold according to the state, and reports rotten and missing
 // ones to the Healer. It walks over the map, not over the store. So it also finds replicas that the store has forgotten
 // or has in the wrong place.
 //
-// A normal pass takes two weeks, or less if the store is so small that 1 MiB a second is faster. The next one begins
-// two weeks after its beginning. A requested pass reads 64 MiB a second. After a restart the pass continues at its
-// position.
+// A normal pass reads only in the daily bursts. It takes two weeks, or less if the store is so small that 1 MiB a
+// second is faster. The next one begins two weeks after its beginning. A requested pass reads 64 MiB a second, at any
+// hour. After a restart the pass continues at its position.
 type Scrubber struct {
 	Self    cluster.PeerID
 	Store   blockstore.Mender
 	Latest  func(ctx context.Context) (*meta.Image, error)
 	Suspect func(id blockstore.ID, ino meta.Ino)
 	Stored  func() int64 // number of bytes in the store
+	Burst   *job.Burst
 
 	// Index is called at the beginning of a pass. It verifies the peer's data outside the blocks. An error ends the
 	// pass.
@@ -56,6 +57,10 @@ type Scrubber struct {
 	mu    sync.Mutex
 	state ScrubState
 	kick  chan struct{}
+
+	// used only by Run
+	rate   job.Rate
+	shared map[blockstore.ID]blockstore.Condition // shared extents that this pass has read since the last request
 }
 
 // ScrubState is the position of a scrub. It survives restarts.
@@ -72,14 +77,6 @@ type ScrubState struct {
 	Found   uint64     `json:"found"`          // bad replicas found in this pass
 	Passes  uint64     `json:"passes"`         // number of complete passes ever
 	Ever    uint64     `json:"ever"`           // bad replicas found ever
-}
-
-// Rate returns the highest rate in bytes a second.
-func (st ScrubState) Rate() int64 {
-	if st.Fast {
-		return scrubFast
-	}
-	return max(scrubSlow, st.Total/int64(scrubEvery/time.Second))
 }
 
 // State returns the current position.
@@ -161,7 +158,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 			}
 			continue
 		}
-		s.wait(ctx, scrubIdle)
+		s.wait(ctx, min(scrubIdle, s.Burst.Next().Sub(s.Now())))
 	}
 	s.save()
 	return nil
@@ -172,10 +169,13 @@ func (s *Scrubber) due() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := &s.state
-	if now := s.Now(); !st.Running && !st.Paused && (now.Sub(st.Began) >= scrubEvery || clock.Ahead(st.Began, now)) {
+	if s.waits(*st) {
+		return false
+	}
+	if now := s.Now(); !st.Running && (now.Sub(st.Began) >= scrubEvery || clock.Ahead(st.Began, now)) {
 		s.beginLocked()
 	}
-	return st.Running && !st.Paused
+	return st.Running
 }
 
 // wait returns after d, after a request, or when ctx ends.
@@ -183,11 +183,13 @@ func (s *Scrubber) wait(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
 	case <-s.kick:
+		s.rate = job.Rate{}
+		clear(s.shared)
 	case <-s.After(d):
 	}
 }
 
-// pass continues the current pass until it is done, paused, or fails.
+// pass continues the current pass until it is done, has to wait, or fails.
 func (s *Scrubber) pass(ctx context.Context) error {
 	if s.State().At == (meta.Place{}) && s.Index != nil {
 		if err := s.Index(ctx); err != nil {
@@ -208,7 +210,8 @@ func (s *Scrubber) pass(ctx context.Context) error {
 			s.end(st)
 			return nil
 		}
-		if st.Paused || ctx.Err() != nil {
+		if s.waits(st) || ctx.Err() != nil {
+			s.save()
 			return ctx.Err()
 		}
 		if s.Now().Sub(saved) >= scrubSave {
@@ -219,6 +222,7 @@ func (s *Scrubber) pass(ctx context.Context) error {
 }
 
 func (s *Scrubber) end(st ScrubState) {
+	s.shared = nil
 	s.mu.Lock()
 	s.state.Running, s.state.Fast, s.state.At = false, false, meta.Place{}
 	s.state.Ended = s.Now()
@@ -246,6 +250,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 		waits, _ := v.Awaits(k.Extent.Span.Extent, s.Self) // after an error the store is asked
 		return waits
 	})
+	shared := sharedIn(v, list)
 	v.Close()
 	if err != nil {
 		return false, err
@@ -255,12 +260,19 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 	for _, k := range list {
 		id := k.Extent.Span.Extent
 		c, known := looked[id]
+		if !known {
+			c, known = s.shared[id]
+			known = known && len(lacks([]meta.MapEntry{k}, c)) == 0 // otherwise it may have been healed since
+		}
 		cost := int64(0)
 		if !known {
 			if c, err = s.Store.Examine(ctx, id); err != nil {
 				return false, err
 			}
-			looked[id], cost = c, int64(c.Blocks)*blockstore.Size
+			looked[id], cost = c, int64(c.Live.Len())*blockstore.Size
+			if shared[id] {
+				s.remember(id, c)
+			}
 		}
 		bad := len(lacks([]meta.MapEntry{k}, c)) > 0
 		if bad {
@@ -276,7 +288,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 		s.state.At = k.Place()
 		st := s.state
 		s.mu.Unlock()
-		if st.Paused {
+		if s.waits(st) {
 			return false, nil
 		}
 		if !known {
@@ -292,12 +304,24 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 	return done, nil
 }
 
-// pace waits for the time that reading n bytes may take. In a fast pass it waits only about once per mebibyte, because
-// short waits are inexact.
-func (s *Scrubber) pace(ctx context.Context, st ScrubState, n int64) {
-	wait := time.Duration(float64(n) / float64(st.Rate()) * float64(time.Second))
-	if st.Fast && wait < time.Second/64 && st.Looked/(1<<20) == max(0, st.Looked-n)/(1<<20) {
-		return
+// sharedIn returns the extents of list that several files may name: those of packs, clones and snapshots. After an
+// error, an extent is only read more often.
+func sharedIn(v *meta.Image, list []meta.MapEntry) map[blockstore.ID]bool {
+	shared := map[blockstore.ID]bool{}
+	for _, k := range list {
+		id := k.Extent.Span.Extent
+		if _, known := shared[id]; !known {
+			counts, _ := v.Shared(id)
+			shared[id] = len(counts) > 0
+		}
 	}
-	s.wait(ctx, max(wait, time.Second/64))
+	return shared
+}
+
+// remember keeps the condition of a shared extent for the other files that name it.
+func (s *Scrubber) remember(id blockstore.ID, c blockstore.Condition) {
+	if s.shared == nil || len(s.shared) == scrubShared {
+		s.shared = map[blockstore.ID]blockstore.Condition{}
+	}
+	s.shared[id] = c
 }

@@ -10,8 +10,10 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/cluster/job"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
@@ -28,6 +30,7 @@ func newScrubbed(r *rig, kept repair.ScrubState) *scrubbed {
 	x := &scrubbed{kept: kept}
 	x.Scrubber = &repair.Scrubber{
 		Self: r.ids[0], Store: r.stores[0], Stored: func() int64 { return r.stores[0].Usage().Live },
+		Burst:   &job.Burst{Hours: clock.Hours{Length: clock.Day}, Now: time.Now},
 		Latest:  func(context.Context) (*meta.Image, error) { return r.newest() },
 		Suspect: func(id blockstore.ID, _ meta.Ino) { x.mu.Lock(); defer x.mu.Unlock(); x.found = append(x.found, id) },
 		Index:   func(context.Context) error { return x.index },

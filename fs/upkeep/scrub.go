@@ -28,6 +28,7 @@ func (u *Upkeep) newScrubber() *repair.Scrubber {
 		Latest:  u.Healer.Latest,
 		Suspect: u.Healer.Suspect,
 		Stored:  func() int64 { return u.Blocks.Usage().Live },
+		Burst:   u.Burst,
 		Index:   u.VerifyMaps,
 		Finish:  u.Checkpoints.RenewCopies,
 		Load: func() (st repair.ScrubState, err error) {

@@ -10,11 +10,13 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/blockstore/pool"
 	"dfs/cluster/datadir"
+	"dfs/cluster/job"
 	"dfs/cluster/recovery"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 const (
@@ -22,14 +24,16 @@ const (
 	sweepEvery  = time.Hour
 	sweepSeldom = 24 * time.Hour  // while no session ends
 	namedWithin = 5 * time.Second // time limit for finding out which extents are named
-	// After each step the sweep rests for this multiple of the time that it has read the disk.
+	// After each step the sweep rests for this multiple of the time that it has worked.
 	sweepShare = 4
 	sweepRest  = 50 * time.Millisecond // minimal rest after each step of 1024 extents
 	sweepPause = 30 * time.Second      // maximal rest, because the sweep of a slow disk must end within days
+
+	ampleRoom = 16 << 30 // with so many free bytes, even a large store can wait for the next burst
 )
 
 // sweep deletes extents that were written to this peer's store and never committed. It looks soon after the start and
-// then hourly whether a pass is due, and deletes extents that two passes have found.
+// then hourly whether a pass is due, and deletes extents that two passes have found. Passes wait for the daily burst.
 func (u *Upkeep) sweep(ctx context.Context) error {
 	every := cmp.Or(u.SweepEvery, sweepEvery)
 	next := time.NewTimer(min(sweepFirst, every))
@@ -44,6 +48,12 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 		if wait := time.Until(notBefore); wait > 0 {
 			next.Reset(wait)
 			continue
+		}
+		if !u.maySweep() {
+			if due.idle++; !u.awaitSweep(ctx, every) {
+				next.Reset(0)
+				continue
+			}
 		}
 		aside := slices.Concat(recovery.Aside(u.Data.Path), disk.Asides(u.Data.At("log")),
 			disk.Asides(u.Data.At(datadir.CheckpointDir)))
@@ -61,10 +71,16 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 			}
 		}
 		whole := u.sweeper.State.After == blockstore.ID{}
+		known := u.sweeper.State.Over
 		swept, err := u.sweeper.Pass(ctx)
 		u.saveSweep()
 		if err == nil && whole {
 			due.passed()
+		}
+		for session := range u.sweeper.State.Over {
+			if !known[session] { // the next pass can delete its extents
+				due.owed = max(due.owed, 1)
+			}
 		}
 		if swept > 0 || err != nil && ctx.Err() == nil {
 			u.Log.Info("swept extents that were never committed", "extents", swept, "err", err)
@@ -74,7 +90,26 @@ func (u *Upkeep) sweep(ctx context.Context) error {
 	return nil
 }
 
-// sweepSchedule decides when a pass is worth reading the header of every extent. Nearly all orphans are those of ended
+// maySweep reports whether it is the time for the sweep, or the store is so full that it needs the room now.
+func (u *Upkeep) maySweep() bool {
+	if u.Burst.Open() {
+		return true
+	}
+	stored, capacity, reserve := u.Blocks.Measure()
+	return capacity-reserve-stored < min(capacity/workingRoom, ampleRoom)
+}
+
+// awaitSweep waits until maySweep is true. It returns false after a time limit.
+func (u *Upkeep) awaitSweep(ctx context.Context, limit time.Duration) bool {
+	for ; limit > 0 && clock.Sleep(ctx, min(limit, job.BurstLook)); limit -= job.BurstLook {
+		if u.maySweep() {
+			return true
+		}
+	}
+	return false
+}
+
+// sweepSchedule decides when a pass is worth its walk over all the extents. Nearly all orphans are those of ended
 // sessions, so two passes follow each change of the sessions. A daily pass finds the others, such as stray copies.
 type sweepSchedule struct {
 	sessions []uint64 // at the last look
@@ -146,6 +181,9 @@ func (u *Upkeep) rest(ctx context.Context, worked time.Duration) error {
 		u.saveSweep()
 	}
 	clock.Sleep(ctx, min(max(sweepShare*worked, sweepRest), sweepPause))
+	if ctx.Err() == nil && !u.maySweep() {
+		return fault.New("sweep", fault.Busy, "it continues in the next upkeep hours")
+	}
 	return ctx.Err()
 }
 

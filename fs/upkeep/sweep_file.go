@@ -1,12 +1,8 @@
 package upkeep
 
 import (
-	"encoding/json"
-	"os"
 	"time"
 
-	"dfs/cluster/identity"
-	"dfs/cluster/level"
 	"dfs/fs/repair"
 )
 
@@ -18,17 +14,8 @@ const saveSweepEvery = time.Minute
 
 // saveSweep writes sweepFile. Without it, the next daemon only needs longer.
 func (u *Upkeep) saveSweep() {
-	if u.Store.Machine.Level() < level.Homes {
-		return
-	}
 	u.sweepSaved = time.Now()
-	text, err := json.Marshal(u.sweeper.State)
-	if err == nil {
-		err = identity.WriteFile(u.Data.Path, sweepFile, text)
-	}
-	if err != nil {
-		u.Log.Debug("cannot save the progress of the sweep", "err", err)
-	}
+	u.saveProgress(sweepFile, u.sweeper.State)
 }
 
 // resumeSweep takes over the progress of the last daemon, if it can be used. It returns the end of the pause that
@@ -36,8 +23,7 @@ func (u *Upkeep) saveSweep() {
 func (u *Upkeep) resumeSweep(pause time.Duration) time.Time {
 	var st repair.SweepState
 	now := time.Now()
-	text, err := os.ReadFile(u.Data.At(sweepFile))
-	if err != nil || json.Unmarshal(text, &st) != nil || st.Ended.After(now) {
+	if !u.loadProgress(sweepFile, &st) || st.Ended.After(now) {
 		return now
 	}
 	// Copied replicas have no session. If the data directory was restored from a backup, a further disk may have such

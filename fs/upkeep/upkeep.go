@@ -21,6 +21,7 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cluster/events"
 	"dfs/cluster/identity"
+	"dfs/cluster/job"
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
 	"dfs/cluster/statelog"
@@ -60,6 +61,9 @@ type Parts struct {
 
 	TasksMark  string        // name of the file among the tasks' data which says that they are encrypted
 	SweepEvery time.Duration // between two looks for orphaned extents; 0: an hour
+
+	Hours clock.Hours      // of the daily burst; zero: DefaultHours
+	Now   func() time.Time // the local wall clock
 }
 
 // Upkeep maintains this peer's own block store.
@@ -67,6 +71,7 @@ type Upkeep struct {
 	Parts
 
 	Blocks     *disks.Store
+	Burst      *job.Burst
 	Claims     *repair.Claims
 	Gate       *repair.Gate
 	Healer     *repair.Healer
@@ -96,6 +101,7 @@ type Upkeep struct {
 func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
 	u := &Upkeep{Parts: p, tellers: newBadReplicaReports()}
 	u.Leftovers.u = u
+	u.Burst = u.newBurst()
 	u.Claims = u.newClaims() // first, because the store reports its disks while it opens
 	u.Claims.Survey()
 	o.Outdated, o.Lost, o.OnChange = u.outdated, u.lost, u.disksChanged
@@ -134,6 +140,7 @@ func (u *Upkeep) newClaims() *repair.Claims {
 // Start runs the upkeep as a part of s. It also purges plain remains from the journal of the mount.
 func (u *Upkeep) Start(s *stage.Stage, mounted *drive.Mount) {
 	s.Run("own replicas", u.run)
+	s.Run("daily burst", u.followBurst)
 	s.Run("sweep", u.sweep)
 	s.Run("data of leaving members", u.auditLeavers)
 	s.Run("leftovers", u.Leftovers.run)

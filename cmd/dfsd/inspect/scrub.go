@@ -118,8 +118,8 @@ func (u scrubs) scrubHere(verb string) (admin.ScrubPeer, error) {
 		doc.State = "paused"
 	case st.Running:
 		doc.State = "running"
-		doc.Rate = st.Rate()
-		doc.ETA = max(0, st.Total-st.Looked) / max(1, doc.Rate)
+		rate, left, resumes := u.Scrubber.Outlook(st)
+		doc.Rate, doc.ETA, doc.Resumes = rate, int64(left/time.Second), resumes
 	}
 	return doc, nil
 }

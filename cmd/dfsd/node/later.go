@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/blockset"
 	"dfs/blockstore/pool"
 	"dfs/cluster/admin"
 	"dfs/cluster/checkpoint"
@@ -49,6 +50,10 @@ func (l later) followLog(o raft.Options) raft.Options {
 func (l later) catchingUp()        { l.n.mounted.Driver.CatchingUp() }
 func (l later) beforeSnapshot()    { l.n.upkeep.Leftovers.BeforeSnapshot() }
 func (l later) verifyState() error { return l.n.upkeep.VerifyState() }
+
+func (l later) burst() (began time.Time, open bool) {
+	return l.n.upkeep.Burst.State().Began, l.n.upkeep.Burst.Open()
+}
 
 func (l later) checkpointDisks() (all []checkpoint.Disk) {
 	if l.n.store.Machine.Level() >= level.Homes {
@@ -99,6 +104,10 @@ func (l later) badReplica(p cluster.PeerID, s blockstore.Span, k fault.Kind) {
 
 func (l later) named(ctx context.Context, strays []pool.Stray) ([]bool, error) {
 	return l.n.upkeep.Named(ctx, strays)
+}
+
+func (l later) intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
+	return l.n.upkeep.Intact(ctx, p, id)
 }
 
 func (l later) askToPull(ctx context.Context, to cluster.PeerID, o pool.Order) error {

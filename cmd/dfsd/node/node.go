@@ -55,6 +55,7 @@ import (
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
 	"dfs/fs/upkeep"
+	"dfs/net/clock"
 	"dfs/net/peer"
 )
 
@@ -98,6 +99,7 @@ type Config struct {
 	Calm        time.Duration // a window is defragmented after this time without writes; default 1 min
 	StripeAfter time.Duration // data is erasure-coded after this time without writes; default 1 h
 	SweepEvery  time.Duration // between two looks for orphaned extents; default 1 h (tests)
+	UpkeepHours clock.Hours   // of the daily scrub and sweep; zero: upkeep.DefaultHours
 	Existing    bool          // a peer has lived in Data before: do not create a new one there
 	Record      io.Writer     // receives everything that other members send, decrypted (tests)
 	Machine     *Machine      // nil: the one on which this process runs

@@ -29,7 +29,7 @@ func (n *Node) openBlocks() (err error) {
 		Store: n.store, Roster: n.roster, Net: n.net, Pool: n.pool, Started: &n.started, Leading: n.leading.Load,
 		Confirmed: n.epochs.Histories.Confirmed, Checked: n.epochs.CountAgain, Quit: n.Quit,
 		Copying: later{n}.copying, MoveShard: later{n}.moveShard,
-		TasksMark: link.EncryptedFile, SweepEvery: n.cfg.SweepEvery,
+		TasksMark: link.EncryptedFile, SweepEvery: n.cfg.SweepEvery, Hours: n.cfg.UpkeepHours, Now: n.cfg.Machine.Now,
 	}, n.diskOptions())
 	if err != nil {
 		return err
@@ -74,6 +74,7 @@ func (n *Node) newPool() *pool.Pool {
 		View:    n.roster.View,
 		Store:   all.of,
 		Named:   later{n}.named,
+		Intact:  later{n}.intact,
 		Ask:     later{n}.askToPull,
 		Silent:  func(id cluster.PeerID) bool { return n.net.Silent(id) || n.roster.Stalled(id) },
 		Loaded:  func(id cluster.PeerID) bool { return n.net.Loaded(id) && !n.roster.Stalled(id) },

@@ -40,6 +40,7 @@ func (n *Node) newKeeper(m *state.Machine) *checkpoint.Keeper {
 		OnProblem: func(err error) { n.events.Add("no checkpoint", fault.Text(err)) },
 		Verify:    later{n}.verifyState,
 		Disks:     later{n}.checkpointDisks,
+		Burst:     later{n}.burst,
 		OnReplace: later{n}.beforeSnapshot,
 		OnChunk:   later{n}.catchingUp,
 	})

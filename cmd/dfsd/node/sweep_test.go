@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/net/clock"
 )
 
 // The hour between two passes of the sweep goes on while the peer is off, and a restart does not shorten it.
@@ -28,4 +30,24 @@ func TestAPeerThatNeverRunsAnHourSweeps(t *testing.T) {
 			t.Error("a file was swept")
 		}
 	})
+}
+
+func TestOnlyAFullPeerSweepsOutsideItsHours(t *testing.T) {
+	for name, capacity := range map[string]int64{"full": 8 << 20, "roomy": 1 << 30} {
+		t.Run(name, func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) {
+				a := up(t, filepath.Join(t.TempDir(), "a"), func(c *Config) {
+					c.Capacity, c.SweepEvery = capacity, 10*time.Second
+					c.UpkeepHours = clock.Hours{From: 10 * time.Minute, Length: time.Second}
+				})
+				note := blockstore.Note{Ino: uint64(a.write("kept", content(3))), Session: 1 << 40}
+				_, err := a.pool.Write(t.Context(), content(13<<10), note, placement.Layout{UnitBlocks: 512})
+				must(t, err)
+				time.Sleep(time.Minute)
+				if used := a.upkeep.Blocks.Usage(); (used.Disk < 1<<20) != (name == "full") {
+					t.Errorf("%+v", used)
+				}
+			})
+		})
+	}
 }

@@ -26,6 +26,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/trash"
+	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
 )
@@ -60,6 +61,7 @@ type Config struct {
 	StoppedFor  time.Duration // and one that was stopped or suspended
 	RepairRate  int64         // bytes a second that the leader has copied to repair or rebalance; 0: no limit
 	BalanceIn   time.Duration // data moves once the peers have been unevenly full for so long
+	UpkeepHours clock.Hours   // of the daily scrub and sweep
 	UnlockFile  string        // opens the locked identity; "" none
 	OnEvent     string        // a command or a web address that is told of the cluster's events; "" none
 	LogLevel    slog.Level
@@ -136,6 +138,9 @@ var settings = []setting{
 	{name: "rebalance-after", text: "10m",
 		usage: "time for which peers must be unequally full before data is moved; the leader's setting applies",
 		set:   toDuration(func(c *Config) *time.Duration { return &c.BalanceIn })},
+	{name: "upkeep-hours", text: "2-5",
+		usage: "local hours in which stored data is verified and swept; a machine that was off makes up for them",
+		set:   func(c *Config, s string) (err error) { c.UpkeepHours, err = clock.ParseHours(s); return err }},
 	{name: "on-event", usage: "command to run, or web address to call, for each event of the cluster",
 		set: func(c *Config, s string) error { c.OnEvent = s; return nil }},
 	{name: "unlock-file", usage: "file that unlocks this peer's private key (dfsd lock)",

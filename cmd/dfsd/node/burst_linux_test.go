@@ -1,0 +1,157 @@
+package node
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/blockstore/disks"
+	"dfs/blockstore/placement"
+	"dfs/cluster/admin"
+	"dfs/fs/upkeep"
+	"dfs/net/clock"
+	"dfs/net/testenv"
+)
+
+// watchDisk returns a function that names a use of a further disk since its last call, or returns "". The page cache
+// answers for the stamp and the listing, but a new access time would be written.
+func watchDisk(t *testing.T, dir string) func() string {
+	watch := func(mask uint32, names string) func() string {
+		fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
+		must(t, err)
+		t.Cleanup(func() { unix.Close(fd) })
+		_, err = unix.InotifyAddWatch(fd, dir, mask)
+		must(t, err)
+		return func() string {
+			events := make([]byte, 1<<20)
+			n, _ := unix.Read(fd, events)
+			return string(regexp.MustCompile(names).Find(events[:max(0, n)]))
+		}
+	}
+	cached, old := []string{dir, filepath.Join(dir, "stamp")}, time.Unix(1, 0)
+	for _, path := range cached {
+		must(t, os.Chtimes(path, old, time.Time{}))
+	}
+	read := watch(unix.IN_ACCESS, `\w+\.seg|state|ID`)
+	written := watch(unix.IN_MODIFY|unix.IN_CREATE|unix.IN_DELETE, `[\w.]{2,}`)
+	return func() string {
+		for _, path := range cached {
+			var st unix.Stat_t
+			if must(t, unix.Stat(path, &st)); st.Atim.Sec != 1 {
+				t.Fatalf("%s has a new access time", path)
+			}
+		}
+		return read() + written()
+	}
+}
+
+// A laptop comes and goes, and has left an orphaned extent on the server's further disk. Except in the long run, an
+// hour takes a minute, and the server's clock skips the rest of the day.
+func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		hour, awake := testenv.ByTier(time.Minute, time.Minute, time.Hour), testenv.ByTier(9, 9, 24)
+		dir, disk, hours := t.TempDir(), t.TempDir(), upkeep.DefaultHours
+		hours.Length /= time.Hour / hour
+		_, first := hours.Around(time.Now())
+		time.Sleep(time.Until(first))
+		var skipped atomic.Int64
+		now := func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
+		server := func(c *Config) {
+			c.Capacity, c.Disks = 1, []disks.Setting{{Path: disk, Limit: 1 << 30}}
+			c.Machine.Now, c.UpkeepHours, c.SweepEvery = now, hours, hour
+		}
+		a := up(t, filepath.Join(dir, "server"), server)
+		noStore := func(c *Config) { c.NoStore = true }
+		laptop := up(t, filepath.Join(dir, "laptop"), a.token(), noStore)
+		laptop.until("it knows of the disk", func() bool {
+			_, _, err := laptop.pool.Plan(placement.Layout{}, 64)
+			return err == nil
+		})
+		for n := range 20 {
+			laptop.write(fmt.Sprint(n), content(64))
+		}
+		orphans, _ := laptop.place("never committed", placement.Layout{})
+		laptop.stop()
+		used := watchDisk(t, filepath.Join(disk, disks.Folder))
+		for day := range 2 {
+			began := first.Add(time.Duration(day) * clock.Day)
+			skipped.Add(int64(max(0, began.Sub(now()))))
+			time.Sleep(began.Add(4 * hour).Sub(now()))
+			if used() == "" && day > 0 {
+				t.Errorf("day %d has no burst", day)
+			}
+			for h := 4; h < awake; h++ {
+				if h%4 == 0 {
+					up(t, laptop.data, noStore, laptop.samePort).stop()
+				}
+				time.Sleep(began.Add(time.Duration(h+1)*hour - time.Second).Sub(now()))
+				if name := used(); name != "" {
+					t.Fatalf("%s was used on day %d, at %v", name, day, now())
+				}
+			}
+			if s, err := a.Status(t.Context()); err != nil || s.Cluster.Health != admin.Healthy {
+				t.Errorf("%+v, %v", s.Cluster, err)
+			}
+		}
+		if live, _ := a.upkeep.Blocks.Live(t.Context(), orphans[0].Span.Extent); len(live) > 0 {
+			t.Error("the orphaned extent was not swept")
+		}
+
+		a.stop()
+		time.Sleep(14*clock.Day + 8*time.Hour)
+		a = up(t, a.data, server)
+		a.until("it makes up for the scrub", func() bool { return a.upkeep.Scrubber.State().Extents == 20 })
+		time.Sleep(4 * hour)
+		if a.stop(); up(t, a.data, server).upkeep.Burst.Open() {
+			t.Error("a restart repeats the burst")
+		}
+	})
+}
+
+// The first sync after a rest takes more than ten seconds. The writer keeps that copy, and no fault is reported.
+func TestWakingDiskIsNoFault(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		disk, err := os.MkdirTemp("/dev/shm", "dfs-disk-") // a real device would show the progress of other programs
+		must(t, err)
+		t.Cleanup(func() { os.RemoveAll(disk) })
+		var waking atomic.Int64
+		a := up(t, filepath.Join(dir, "a"))
+		b := up(t, filepath.Join(dir, "b"), a.token(), func(c *Config) {
+			c.Capacity, c.Disks = 1, []disks.Setting{{Path: disk, Limit: 16 << 20}}
+			c.Machine.Syncing = func(path string) {
+				if strings.HasPrefix(path, disk) {
+					time.Sleep(time.Duration(waking.Swap(0)))
+				}
+			}
+		})
+		a.write("early", content(4))
+		time.Sleep(150 * time.Second)
+		waking.Store(int64(13 * time.Second))
+		pieces, commit := a.place("late", placement.Layout{})
+		synced := make(chan error, 1)
+		go func() { synced <- a.pool.Sync(t.Context(), pieces[0].Location.Peers) }()
+		for range 30 {
+			time.Sleep(time.Second / 2)
+			if s, err := b.Status(t.Context()); err != nil || s.Cluster.Health != admin.Healthy {
+				t.Errorf("%+v, %v", s.Cluster, err)
+			}
+		}
+		must(t, <-synced)
+		if commit(); pieces[0].Degraded || waking.Load() != 0 {
+			t.Errorf("the disk has no copy: %+v", pieces)
+		}
+
+		time.Sleep(150 * time.Second)
+		waking.Store(int64(50 * time.Second))
+		a.write("last", content(4))
+		b.until("a longer wait is reported", b.upkeep.Blocks.Hangs)
+	})
+}

@@ -1,0 +1,100 @@
+package repair_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/placement"
+	"dfs/blockstore/pool"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+	"dfs/fs/upkeep"
+	"dfs/net/clock"
+)
+
+const fullExtent = blockstore.MaxBlocks * blockstore.Size
+
+// hardDisk has every extent, and reads one with a seek and 150 MB a second.
+type hardDisk struct {
+	blockstore.Mender
+	reads []time.Time
+}
+
+func (d *hardDisk) Examine(context.Context, blockstore.ID) (blockstore.Condition, error) {
+	d.reads = append(d.reads, time.Now())
+	time.Sleep(8300*time.Microsecond + fullExtent*time.Second/150e6)
+	return blockstore.Condition{Blocks: blockstore.MaxBlocks, Live: blockset.Of(0, blockstore.MaxBlocks)}, nil
+}
+
+// The default hours verify 8 TB in two weeks, although the machine is off for two days. The store and the hours have a
+// 60th of their size here, so the rates are the real ones.
+func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const scale = 60
+		const extents = int(int64(8e12) / scale / fullExtent)
+		r := newRig(t, 1)
+		ino := r.file("f", placement.Layout{Copies: 1})
+		var pieces []pool.Piece
+		for i := range extents {
+			span := blockstore.Span{Extent: blockstore.ID{1, byte(i >> 8), byte(i)}, Count: blockstore.MaxBlocks}
+			pieces = append(pieces, pool.Piece{Off: int64(i) * fullExtent, Span: span,
+				Location: placement.Location{Data: 1, Peers: r.ids}})
+			if len(pieces) == 256 || i == extents-1 {
+				r.do(r.commit(ino, 0, pieces))
+				pieces = nil
+			}
+		}
+		x, disk, hours := newScrubbed(r, repair.ScrubState{}), &hardDisk{}, upkeep.DefaultHours
+		hours.Length /= scale
+		x.Store, x.Burst.Hours, x.Stored = disk, hours, func() int64 { return int64(extents) * fullExtent }
+		time.Sleep(time.Until(x.Burst.Next()))
+		x.run(func() {
+			time.Sleep(clock.Day + 12*time.Hour)
+			rate, left, resumes := x.Outlook(x.State())
+			if rate > 64<<20 || left < 10*clock.Day || left > 12*clock.Day || time.Until(resumes) != 12*time.Hour {
+				t.Errorf("%d bytes a second from %v on, %v left", rate, resumes, left)
+			}
+		})
+		time.Sleep(2*clock.Day + 12*time.Hour)
+		x.run(func() { time.Sleep(10*clock.Day - time.Hour) })
+		if st := x.State(); st.Passes != 1 || len(disk.reads) != extents {
+			t.Errorf("%d of %d extents were read in two weeks: %+v", len(disk.reads), extents, st)
+		}
+		for _, at := range disk.reads {
+			if began, _ := hours.Around(at); at.Sub(began) > hours.Length+time.Second {
+				t.Fatalf("a read at %v", at)
+			}
+		}
+		x.run(func() {
+			x.Start()
+			time.Sleep(time.Duration(extents) * time.Second / 15) // 16 extents are 64 MiB
+		})
+		if st := x.State(); st.Passes != 2 {
+			t.Errorf("a requested pass waits, or is slow: %+v", st)
+		}
+	})
+}
+
+func TestScrubReadsClonesOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, w := newRig(t, 1), placement.Layout{Copies: 1, UnitBlocks: 1}
+		first, between, clone := r.file("a", w), r.file("b", w), r.file("c", w)
+		r.mustWrite(first, 0, blocks(8, 1))
+		r.mustWrite(between, 0, blocks(600, 2)) // more than one view
+		r.do(meta.Clone{Src: first, Dst: clone, N: 8 * blockstore.Size})
+		x, c := newScrubbed(r, repair.ScrubState{}), counted{r.stores[0], map[blockstore.ID]int{}}
+		x.Store = c
+		x.run(func() {
+			time.Sleep(time.Minute)
+			x.Start()
+			time.Sleep(time.Minute)
+		})
+		if n := c.looks[r.extents(clone)[0].Span.Extent]; n != 2 {
+			t.Errorf("%d reads in two passes", n)
+		}
+	})
+}

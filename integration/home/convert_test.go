@@ -1,0 +1,49 @@
+//go:build linux
+
+package home
+
+import (
+	"bytes"
+	"context"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"dfs/cmd/dfsd/node"
+)
+
+// Only the links take time here, so the share of their rate does not depend on the machine.
+func TestConversionFillsTheLink(t *testing.T) {
+	Run(t, func(h *Home) {
+		a := h.Add(server, nil)
+		h.Add(server, a)
+		c := h.Add(server, a)
+		h.Await("the drive is healthy", a.Healthy)
+		film := make([]byte, 48<<20)
+		rand.NewChaCha8([32]byte{}).Read(film)
+		h.Must(a.Use(func(d Mount) error { return d.SaveFile("/film", film) }))
+		time.Sleep(10 * time.Second)
+		began := time.Now()
+		h.Must(a.Ctl(func(ctx context.Context, n *node.Node) error {
+			_, err := n.SetLayout(ctx, "/", "ec=2+1")
+			h.Must(err)
+			done, err := n.ConvertLayout(ctx, "/")
+			for ; err == nil && done.Running; done, err = n.Conversion(ctx, "/") {
+				time.Sleep(10 * time.Millisecond)
+			}
+			share := float64(done.Bytes*8) / time.Since(began).Seconds() / float64(server.Link.Rate)
+			if t.Logf("%.2f of the link", share); done.Bytes != int64(len(film)) || share < 0.8 {
+				h.Failf("%+v", done)
+			}
+			return err
+		}))
+		c.Stop()
+		h.Must(a.Use(func(d Mount) error {
+			got, err := d.ReadFile("/film")
+			if err == nil && !bytes.Equal(got, film) {
+				h.Failf("the film has other bytes")
+			}
+			return err
+		}))
+	})
+}

@@ -1,0 +1,41 @@
+package clock
+
+import (
+	"testing"
+	"time"
+	_ "time/tzdata"
+)
+
+func TestParseHours(t *testing.T) {
+	const h = time.Hour
+	for text, want := range map[string]Hours{
+		"2-5": {2 * h, 3 * h}, "22:30-01": {22*h + h/2, 2*h + h/2}, "0-24": {0, Day}, "24-1": {0, h},
+		"": {}, "2": {}, "2-2": {}, "24-0": {}, "2-25": {}, "-1-3": {}, "2:60-5": {}, "2-5-7": {}, "2am-5am": {},
+	} {
+		if got, err := ParseHours(text); got != want || (err != nil) != (want == Hours{}) {
+			t.Errorf("%q: %v, %v", text, got, err)
+		}
+	}
+}
+
+// Summer time skips or repeats the first of the hours.
+func TestHoursBeginOnceOnEveryDay(t *testing.T) {
+	for _, name := range []string{"Europe/Berlin", "America/New_York", "America/Santiago"} {
+		zone, err := time.LoadLocation(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, h := range []Hours{{2 * time.Hour, time.Hour}, {0, time.Hour}} {
+			days := map[time.Time]bool{}
+			for now := time.Date(2025, 1, 1, 3, 0, 0, 0, zone); now.Year() == 2025; now = now.Add(time.Hour) {
+				last, next := h.Around(now)
+				if days[last] = true; last.After(now) || !next.After(now) {
+					t.Fatalf("%v is not between %v and %v", now, last, next)
+				}
+			}
+			if len(days) != 365 {
+				t.Errorf("%s: %v began %d times", name, h, len(days))
+			}
+		}
+	}
+}
