@@ -48,13 +48,3 @@ func (f *FS) flushesInline(n *node) (yes bool) {
 	})
 	return yes && err == nil
 }
-
-// closesLocally reports whether the flush for a close of n normally waits for nothing. It then runs in the caller's
-// goroutine, because waking another one would cost more than the flush. If it does wait and the program is killed, it
-// fails and FS.Run repeats it. So the file must have no other user, who would get that error.
-func (f *FS) closesLocally(n *node) bool {
-	f.mu.Lock()
-	alone := n.refs == 1
-	f.mu.Unlock()
-	return alone && f.flushesInline(n) && f.inNewDir(n)
-}

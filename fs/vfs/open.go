@@ -162,9 +162,6 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	if h.mode.Write {
 		defer f.origins.Closes(threadOf(ctx), uint64(id))
 	}
-	if h.mode.Write && f.closesLocally(n) {
-		return h.report(f.flushNow(ctx, n, flushOptions{skipRelease: true}))
-	}
 	if h.mode.Write && f.delay(n) {
 		return h.report(nil)
 	}
