@@ -2,6 +2,7 @@ package segment
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"sync/atomic"
 	"syscall"
@@ -23,6 +24,7 @@ type queueDisk struct {
 	rate   time.Duration // bytes a second
 	behind time.Duration // each range first waits so long for other programs
 	err    error         // of Await
+	dirErr error         // of a sync of the directory
 
 	free      time.Time
 	done      map[int64]time.Time // by offset
@@ -47,6 +49,8 @@ func (d *queueDisk) Open(name string, create bool) (disk.File, error) {
 	f, err := d.Disk.Open(name, create)
 	return queueFile{f, d}, err
 }
+
+func (d *queueDisk) Sync() error { return cmp.Or(d.dirErr, d.Disk.Sync()) }
 
 func (queueFile) Warm(_, _ int64)   {}
 func (queueFile) Forget(_, _ int64) {}
@@ -152,4 +156,21 @@ func TestStreamSharesItsSyncs(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The sync at the end of a segment answers fsyncs. So its extents are safe even if the next segment never begins.
+func TestEndOfSegmentMakesItSafe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &queueDisk{rate: 150e6}
+		s := openQueued(t, d, Options{SegmentBytes: 1 << 20})
+		first := storetest.Extent(1, 2048)
+		ok(t, s.Put(ctx, first))
+		d.dirErr = syscall.EIO
+		if s.Put(ctx, storetest.Extent(2, 2048)) == nil {
+			t.Fatal("the next segment has begun")
+		}
+		if live, err := s.Safe(ctx, first.ID); err != nil || len(live) == 0 {
+			t.Errorf("the safe blocks are %v (%v)", live, err)
+		}
+	})
 }

@@ -60,6 +60,7 @@ func (s *Store) syncLast() error {
 	defer s.mu.Unlock()
 	if s.syncing == nil && s.failed == nil { // of two syncs at the same time, only one gets the disk's error
 		s.synced, s.unsynced = s.seq, 0
+		s.safeLocked(position{segment: s.active.number, offset: s.active.size})
 		s.rhythm.rolled, s.rhythm.syncTook = began, time.Since(began)
 	}
 	return nil
