@@ -31,9 +31,9 @@ func AllNear(v cluster.View) cluster.View {
 // Takes reports whether a peer, near or far, is present and has room for an extent.
 func Takes(p *cluster.Peer, blocks uint32) bool { return p != nil && filter(p, blocks, 1, nil) == "" }
 
-// OwnCopy reports whether this peer is far, and should keep a replica of an extent that it writes. Otherwise the bytes
-// would cross its line again.
-func OwnCopy(v cluster.View, w Layout, blocks uint32) bool {
+// OwnReplica reports whether this peer is far, and should keep a replica of an extent that it writes. Otherwise the
+// bytes would cross its line again.
+func OwnReplica(v cluster.View, w Layout, blocks uint32) bool {
 	return v.Far(v.Self) && Takes(v.Find(v.Self), blocks) && slices.Contains(JudgeOf(v).FarFor(w.Goal()), v.Self)
 }
 

@@ -85,7 +85,7 @@ func (p *Pool) bypass(peer cluster.PeerID, spares []cluster.PeerID, bytes int64,
 	now := p.o.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.gaugeLocked(peer).slowLink && !stands {
+	if p.slowLocked(peer, now) && !stands {
 		return false // it was chosen although it is slow, because the drive needs its room
 	}
 	anyFast := false

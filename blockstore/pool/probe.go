@@ -152,6 +152,10 @@ func (p *Pool) markSlow(v cluster.View) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range v.Peers {
-		v.Peers[i].Slow = p.gaugeLocked(v.Peers[i].ID).slowLink && now.Sub(p.probing.wrote) <= probeLife
+		v.Peers[i].Slow = p.slowLocked(v.Peers[i].ID, now)
 	}
+}
+
+func (p *Pool) slowLocked(id cluster.PeerID, now time.Time) bool {
+	return p.gaugeLocked(id).slowLink && now.Sub(p.probing.wrote) <= probeLife
 }

@@ -262,14 +262,18 @@ func (p *Pool) pick(
 	first := p.Policy(w, nil)
 	for _, d := range drafts {
 		d.next = nil
-		if len(d.have) >= want {
+		n := want - len(d.have)
+		if v.Far(v.Self) && slices.Contains(d.have, v.Self) { // want counts only near replicas
+			n++
+		}
+		if n <= 0 {
 			continue
 		}
 		policy := first
 		if len(d.have) > 0 {
 			policy = p.Policy(w, d.have)
 		}
-		blocks, n := uint32(len(d.extent.Sums)), want-len(d.have)
+		blocks := uint32(len(d.extent.Sums))
 		if m.strict {
 			trustReports(&v, span(d).Bytes())
 		}
@@ -287,7 +291,7 @@ func (p *Pool) pick(
 		}
 		if e != nil && len(d.have) == 0 && m.strict { // no near peer takes it
 			picked, _, e = policy.Pick(placement.AllNear(v), n, blocks, d.failed)
-		} else if len(d.tried) == 0 && placement.OwnCopy(v, w, blocks) {
+		} else if len(d.tried) == 0 && placement.OwnReplica(v, w, blocks) {
 			picked = append(picked, v.Self)
 		}
 		if e != nil {

@@ -133,6 +133,19 @@ func TestFailedPeerIsReplaced(t *testing.T) {
 	}
 }
 
+// The replica that a far writer keeps does not stand in for a near one that has failed.
+func TestFarWriterReplacesAFailedPeer(t *testing.T) {
+	for failing := 1; failing < 4; failing++ {
+		r := newRig(4, 1)
+		r.peers[0].CopyLater = 1 << 20
+		r.stores[failing].set(fails("put", fault.Unreachable))
+		x, err := r.Write(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{Copies: 2})
+		if err != nil || len(x[0].Location.Peers) != 3 {
+			t.Error(x, err)
+		}
+	}
+}
+
 func TestDegradedWithoutOtherPeers(t *testing.T) {
 	r := newRig(2, 1)
 	r.stores[1].set(fails("put", fault.NoSpace))
