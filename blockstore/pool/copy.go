@@ -94,7 +94,7 @@ func (p *Pool) copy(ctx context.Context, o Order, to cluster.PeerID, hard bool) 
 	}
 	defer release()
 	data := make([]byte, blockstore.BytesOf(s.Count, sealed))
-	if err := p.ReadStored(ctx, s, o.From, data); err != nil {
+	if err := p.readCopy(ctx, o, to, data); err != nil {
 		return fault.Wrap("pool copy", err)
 	}
 	b := blockstore.Extent{ID: s.Extent, Data: data, Sums: blockstore.SumsOf(data, s.Count, sealed), Note: o.Note,

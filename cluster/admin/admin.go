@@ -164,10 +164,20 @@ type PeerStatus struct {
 	DiskTrouble   string `json:"disk_trouble,omitempty"`   // for people: a disk that it goes on without
 	RepairProblem string `json:"repair_problem,omitempty"` // for people: it is away, and why copies will stay missing
 
+	Far *FarStatus `json:"copy_later,omitempty"` // absent if it gets its copies at once
+
 	AwaySince        *time.Time `json:"away_since,omitempty"`
 	RepairAt         *time.Time `json:"repair_at,omitempty"`   // when its data is copied to others, if it stays away
 	RepairDone       bool       `json:"repair_done,omitempty"` // its copies no longer count, and none is missing
 	MaintenanceUntil *time.Time `json:"maintenance_until,omitempty"`
+}
+
+// FarStatus describes a member with --copy-later. RepairStatus leaves its copies out.
+type FarStatus struct {
+	BytesPerSecond int64      `json:"bytes_per_second"`
+	BehindBytes    int64      `json:"behind_bytes"`           // wait for it
+	BehindSince    *time.Time `json:"behind_since,omitempty"` // absent until some have waited for a minute
+	ExcludedBytes  int64      `json:"excluded_bytes"`         // their layouts keep them from it
 }
 
 // SpaceStatus is the space of the drive in bytes of files. Copies are not counted, and the trash counts as free.

@@ -59,6 +59,10 @@ func statusMetrics(st Status) []Metric {
 	}
 	for _, p := range st.Peers {
 		labels := PeerLabels(p.ID, p.Name, Label{"peer", p.ID}, Label{"name", p.Name})
+		if p.Far != nil {
+			ms = append(ms, Metric{Name: "dfs_peer_behind_bytes", Labels: labels, Value: float64(p.Far.BehindBytes),
+				Help: "Bytes that wait for a peer with --copy-later."})
+		}
 		if p.Optional() { // alerts on the usual series must not fire for it
 			ms = append(ms, Metric{Name: "dfs_no_store_peer_alive", Labels: labels, Value: one(p.State == "alive"),
 				Help: "dfs_peer_alive for a peer that neither stores nor votes."})

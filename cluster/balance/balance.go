@@ -42,7 +42,7 @@ func NewPlan(v cluster.View, distinct int64) *Plan {
 	p := &Plan{view: placement.KeepFree(v), judge: placement.JudgeOf(v), loads: make([]load, len(v.Peers))}
 	for i := range p.view.Peers {
 		peer := &p.view.Peers[i]
-		l := load{in: takesPart(peer), capacity: peer.Capacity, stored: peer.Stored + peer.InFlight}
+		l := load{in: takesPart(peer) && !v.Far(peer.ID), capacity: peer.Capacity, stored: peer.Stored + peer.InFlight}
 		l.unseen, l.most = l.stored, max(l.stored, peer.Capacity-peer.Reserve)
 		// If many peers must each give less than one extent, the right number of them gives one.
 		_, l.patience = math.Modf(float64(i+1) * math.Phi)

@@ -245,7 +245,7 @@ type refusal struct {
 	why  fault.Kind
 	text string
 
-	olderCluster bool // see RefuseNoStore
+	ofFlag bool // see RefuseNoStore and RefuseCopyLater
 }
 
 func (r *refusal) Error() string { return "join: " + r.text }

@@ -43,7 +43,9 @@ func Join(
 ) (*Identity, JoinReply, error) {
 	i, reply, err := join(ctx, t, key, req, o)
 	switch {
-	case req.NoStore && tooOldForNoStore(err):
+	case req.CopyLater > 0 && refusesFlag(err):
+		err = copyLaterRefusal(err)
+	case req.NoStore && refusesFlag(err):
 		err = fault.Advise(olderCluster(err),
 			"install the newest dfs on every peer of the cluster, or join without --no-store")
 	case errors.Is(err, fault.Busy):
@@ -245,8 +247,8 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 		if errors.As(f.Err, &e) && e.Op == opLater {
 			return reply, errLater
 		}
-		if e != nil && e.Op == opNoStore {
-			return reply, &refusal{why: fault.Unsupported, text: e.Detail, olderCluster: true}
+		if e != nil && (e.Op == opNoStore || e.Op == opCopyLater) {
+			return reply, &refusal{why: fault.Unsupported, text: e.Detail, ofFlag: true}
 		}
 		if e != nil && e.Op == opOlder {
 			return reply, &refusal{why: fault.Unsupported, text: e.Detail}

@@ -19,17 +19,17 @@ func RefuseNoStore(behind string) error {
 // NoStoreNeedsUpdate begins each refusal of --no-store.
 const NoStoreNeedsUpdate = "--no-store works only after all peers are updated"
 
-// tooOldForNoStore reports whether a cluster has refused a request because of JoinRequest.NoStore. A member that does
+// refusesFlag reports whether a cluster has refused a request because of its NoStore or CopyLater. A member that does
 // not know the field finds more bytes than it expects.
-func tooOldForNoStore(err error) bool {
+func refusesFlag(err error) bool {
 	var r *refusal
 	if !errors.As(err, &r) {
 		return false
 	}
-	return r.olderCluster || r.why == fault.Invalid && strings.Contains(r.text, "trailing bytes")
+	return r.ofFlag || r.why == fault.Invalid && strings.Contains(r.text, "trailing bytes")
 }
 
-// olderCluster returns the error for the user, for an error that satisfies tooOldForNoStore.
+// olderCluster returns the error for the user, for an error that satisfies refusesFlag.
 func olderCluster(err error) error {
 	if errors.Is(err, fault.Unsupported) {
 		return err

@@ -96,6 +96,7 @@ const (
 	//     the remaining copies of its data are verified.
 	//   - Further disks have checkpoints.
 	//   - Holders forward the bytes of puts (remote.Chain), and answer probes of their links.
+	//   - Members can get their copies later: CopyLater and BehindSince in members, SetMember and join requests.
 	//   - Unlink, Rmdir and entries of the trash name their removal, and directories count its dropped names.
 	//   - The op CountNameless counts open files without a name for their quotas.
 	//   - A commit names its journal record, and inodes record the session that last set their attributes.

@@ -80,10 +80,15 @@ func (a *Admissions) TokenKey(id identity.TokenID) (key []byte, expiry time.Time
 func (a *Admissions) Admit(ctx context.Context, req identity.JoinRequest) (reply identity.JoinReply, err error) {
 	f := state.Admit{Token: state.TokenID(req.TokenID), Member: cluster.Member{
 		ID: req.ID(), Key: req.PublicKey, Name: req.Name, Addr: req.Addr, Zone: req.Zone, Host: req.Host,
-		Capacity: req.Capacity, NoStore: req.NoStore,
+		Capacity: req.Capacity, NoStore: req.NoStore, CopyLater: req.CopyLater,
 	}}
 	if req.NoStore && a.State.Machine.Level() < level.Safety {
 		return reply, identity.RefuseNoStore(cmp.Or(a.Levels.HeldBack(), "a peer runs an older dfs"))
+	}
+	if req.CopyLater > 0 {
+		if why := whyNotFar(a.Levels, req.ID(), req.Zone); why != "" {
+			return reply, identity.RefuseCopyLater(why)
+		}
 	}
 	raw, err := a.State.ProposeKeys(ctx, func(v state.View) (state.Fact, error) { return admit(a.ID, v, f) })
 	if errors.Is(err, statelog.ErrFetching) {

@@ -22,16 +22,25 @@ const levelWithin = 20 * time.Second
 // AwaitNoStore returns when the log can record that a member stores nothing. It returns fault.Refused if another member
 // prevents that.
 func AwaitNoStore(ctx context.Context, l *roster.Levels) error {
-	older := func(p cluster.Peer) bool { return p.Seen == cluster.Alive && p.Level > 0 && p.Level < level.Safety }
-	for began := clock.Boot(); l.Now.Level() < level.Safety; {
-		if clock.Boot()-began >= levelWithin || slices.ContainsFunc(l.Roster.View().Peers, older) {
-			err := fault.New("start", fault.Refused, "%s: %s", identity.NoStoreNeedsUpdate,
-				cmp.Or(l.HeldBack(), "the leader has not noticed that yet"))
-			return fault.Advise(err, "install the newest dfs on every peer, or start this one with --no-store=false")
-		}
-		if !clock.Sleep(ctx, stage.CheckEvery) {
-			return ctx.Err()
+	if awaitLevel(ctx, l, level.Safety) || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	err := fault.New("start", fault.Refused, "%s: %s", identity.NoStoreNeedsUpdate, heldBack(l))
+	return fault.Advise(err, "install the newest dfs on every peer, or start this one with --no-store=false")
+}
+
+// awaitLevel reports whether the cluster has a format level, or reaches it soon.
+func awaitLevel(ctx context.Context, l *roster.Levels, want uint32) bool {
+	older := func(p cluster.Peer) bool { return p.Seen == cluster.Alive && p.Level > 0 && p.Level < want }
+	for began := clock.Boot(); l.Now.Level() < want; {
+		if clock.Boot()-began >= levelWithin || slices.ContainsFunc(l.Roster.View().Peers, older) ||
+			!clock.Sleep(ctx, stage.CheckEvery) {
+			return false
 		}
 	}
-	return nil
+	return true
+}
+
+func heldBack(l *roster.Levels) string {
+	return cmp.Or(l.HeldBack(), "the leader has not noticed that yet")
 }

@@ -131,8 +131,9 @@ func (o *OwnLog) votesAlone(m *state.Machine, left raft.Remains) (alone bool, ot
 	}
 	members, err := state.NewView(r).Members()
 	others = len(members) - 1
+	nearVotes := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Near() && m.MayVote() })
 	members = slices.DeleteFunc(members, func(m cluster.Member) bool { // these do not raise the number of voters
-		return m.Role != cluster.Admin || m.NoStore
+		return m.Role != cluster.Admin || m.NoStore || nearVotes && m.CopyLater > 0
 	})
 	return others == 0 || len(members) <= 2 && slices.Equal(left.Voters, []cluster.PeerID{o.ID.ID()}), others, err
 }

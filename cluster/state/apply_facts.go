@@ -238,6 +238,12 @@ func (a *factApplier) setMember(f SetMember) ([]byte, error) {
 	if f.Mask&SetNoStore != 0 {
 		m.NoStore = f.NoStore
 	}
+	if f.Mask&SetCopyLater != 0 {
+		m.CopyLater = max(f.CopyLater, 0)
+	}
+	if f.Mask&SetBehindSince != 0 {
+		m.BehindSince = f.BehindSince
+	}
 	if f.Mask&SetState != 0 {
 		if f.State == cluster.Suspect || f.State > cluster.Lost {
 			return nil, invalid("%v is no fact about a member", f.State)

@@ -58,6 +58,8 @@ const (
 	SetCapacity
 	SetState
 	SetNoStore
+	SetCopyLater
+	SetBehindSince
 )
 
 // SetMember changes facts of a member. The result is the current member. It returns fault.NotExist if there is none.
@@ -72,6 +74,8 @@ type SetMember struct {
 	State    cluster.State // Alive, Draining, Maintenance, Dead or Lost
 	Others   []string      // replaces the further addresses together with Addr
 	NoStore  bool
+
+	CopyLater, BehindSince int64
 }
 
 // Dead reports whether t is used up or has expired. now is in UTC nanoseconds.
@@ -227,11 +231,15 @@ func (s *SetMember) fields(f *wire.Fields) {
 	wire.String(f, &s.Host, textMax)
 	wire.Ints(f, &s.Capacity)
 	wire.Byte(f, &s.State)
-	if f.More(len(s.Others) > 0 || s.NoStore) { // since level.Addresses
+	far := s.CopyLater != 0 || s.BehindSince != 0
+	if f.More(len(s.Others) > 0 || s.NoStore || far) { // since level.Addresses
 		othersFields(f, &s.Others)
 	}
-	if f.More(s.NoStore) { // since level.Safety
+	if f.More(s.NoStore || far) { // since level.Safety
 		wire.Bools(f, &s.NoStore)
+	}
+	if f.More(far) { // since level.Homes
+		wire.Ints(f, &s.CopyLater, &s.BehindSince)
 	}
 }
 
@@ -260,14 +268,18 @@ func memberFields(f *wire.Fields, m *cluster.Member) {
 	wire.Ints(f, &m.Capacity)
 	wire.Byte(f, &m.State)
 	wire.Uints(f, &m.Joined)
-	if f.More(len(m.Others) > 0 || m.Role != cluster.Admin || m.NoStore) { // since level.Addresses
+	far := m.CopyLater != 0 || m.BehindSince != 0
+	if f.More(len(m.Others) > 0 || m.Role != cluster.Admin || m.NoStore || far) { // since level.Addresses
 		othersFields(f, &m.Others)
 	}
-	if f.More(m.Role != cluster.Admin || m.NoStore) { // since level.Roles
+	if f.More(m.Role != cluster.Admin || m.NoStore || far) { // since level.Roles
 		wire.Byte(f, &m.Role)
 	}
-	if f.More(m.NoStore) { // since level.Safety
+	if f.More(m.NoStore || far) { // since level.Safety
 		wire.Bools(f, &m.NoStore)
+	}
+	if f.More(far) { // since level.Homes
+		wire.Ints(f, &m.CopyLater, &m.BehindSince)
 	}
 }
 
@@ -284,6 +296,9 @@ func levelOfAddrs(others []string) uint32 {
 }
 
 func levelOfMember(m cluster.Member) uint32 {
+	if m.CopyLater != 0 || m.BehindSince != 0 {
+		return level.Homes
+	}
 	if m.NoStore {
 		return level.Safety
 	}
@@ -297,6 +312,9 @@ func (f Genesis) level() uint32 { return levelOfMember(f.First) }
 func (f Admit) level() uint32   { return levelOfMember(f.Member) }
 
 func (f SetMember) level() uint32 {
+	if f.CopyLater != 0 || f.BehindSince != 0 || f.Mask&(SetCopyLater|SetBehindSince) != 0 {
+		return level.Homes
+	}
 	if f.NoStore || f.Mask&SetNoStore != 0 {
 		return level.Safety
 	}

@@ -106,7 +106,7 @@ func (p *Collector[P]) Rest(awaited bool) (list []Load[P]) {
 // is fault.NoSpace, or fault.Unreachable if enough will be there once all members answer again. It also waits for
 // absent members without which the shards would be crowded. A member in maintenance counts as absent.
 func Peers(p placement.Policy, v cluster.View, w placement.Layout, blocks uint32) ([]cluster.PeerID, error) {
-	v = placement.SpareMaintenance(v)
+	v = placement.SpareMaintenance(placement.Near(v))
 	shards := int(w.Data) + int(w.Parity)
 	picked, _, err := p.Pick(v, shards, blocks, nil)
 	members, silent := 0, 0

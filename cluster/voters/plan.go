@@ -18,11 +18,13 @@ const LagMax = 1000
 // plan decides who votes. absent lists the voters that have been away for long, and steady the members that may get a
 // vote only to spread the voters.
 //
-// Only admins vote, and one that stores nothing only if there is no other. A voter that is present normally keeps its
-// vote, unless it is leaving the cluster. Missing voters are replaced by live members that have caught up: those that
-// spread the voters best, and of them the oldest. The number of voters is odd, or unchanged. It is never two: a voter
-// that is lost, gone or absent for long keeps its place until another can take it. If nothing else is to be done and
-// all voters are present, one vote may move; see swap.
+// Only admins vote, and one that is far or stores nothing only if there is no other. So no commit waits for a far
+// member, and it does not lead.
+//
+// A voter that is present normally keeps its vote, unless it is leaving the cluster. Missing voters are replaced by
+// live members that have caught up: those that spread the voters best, and of them the oldest. The number of voters is
+// odd, or unchanged. It is never two: a voter that is lost, gone or absent for long keeps its place until another can
+// take it. If nothing else is to be done and all voters are present, one vote may move; see swap.
 //
 // A majority of the new voters must be present. Otherwise the voters stay as they are, because the new configuration
 // could commit nothing, not even its own reversal. An empty result means that no change is possible yet.
@@ -82,15 +84,20 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 
 // electors returns those of the peers that may get a vote, and how many of them should have one.
 func electors(peers []cluster.Peer) (chosen []cluster.Peer, want int) {
-	var storeNothing []cluster.Peer
+	var far, storeNothing []cluster.Peer
 	for _, p := range peers {
 		switch {
 		case !p.MayVote():
 		case p.NoStore:
 			storeNothing = append(storeNothing, p)
+		case p.CopyLater > 0:
+			far = append(far, p)
 		default:
 			chosen = append(chosen, p)
 		}
+	}
+	if len(chosen) == 0 {
+		chosen = far
 	}
 	if len(chosen) == 0 {
 		return storeNothing, min(len(storeNothing), 1)

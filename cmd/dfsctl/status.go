@@ -76,7 +76,7 @@ func statusText(w io.Writer, st admin.Status) {
 	if reason != "" {
 		fmt.Fprintf(w, ": %s", reason)
 	}
-	fmt.Fprintln(w)
+	fmt.Fprintln(w, behindText(st.Peers))
 	if st.Cluster.NextFailure != "" {
 		fmt.Fprintln(w, st.Cluster.NextFailure)
 	}
@@ -110,6 +110,7 @@ func statusText(w io.Writer, st admin.Status) {
 	peersText(w, st)
 	for _, p := range st.Peers {
 		absenceText(w, p, time.Now())
+		farText(w, p)
 	}
 	ownDisksText(w, st.Self.Disks, time.Now())
 	fmt.Fprintf(w, "\ncopies %d", st.Cluster.Copies)

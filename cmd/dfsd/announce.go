@@ -134,16 +134,17 @@ func (s *supervisor) mountForOthers() string {
 
 func (s *supervisor) joined(ctx context.Context, client *admin.Client, st admin.Status) {
 	line := fmt.Sprintf("joined %s as %s", st.Cluster.Name, st.Self.Name)
-	if below := st.Repair.BytesBelowTarget; below > 0 && st.Cluster.Copies > 1 && !s.cfg.NoStore {
+	if below := st.Repair.BytesBelowTarget; below > 0 && st.Cluster.Copies > 1 && !s.cfg.NoStore &&
+		s.cfg.CopyLater == 0 {
 		line += fmt.Sprintf("; raising copies %d -> %d for %s", st.Cluster.Copies-1, st.Cluster.Copies,
 			cluster.Bytes(below))
 	}
 	fmt.Fprintln(s.out, line)
 	io.WriteString(s.out, s.place(st))
-	if s.cfg.NoStore {
+	if s.cfg.NoStore || s.cfg.CopyLater > 0 {
 		return
 	}
-	storing := slices.DeleteFunc(st.Peers, func(p admin.PeerStatus) bool { return p.NoStore })
+	storing := slices.DeleteFunc(st.Peers, func(p admin.PeerStatus) bool { return p.NoStore || p.Far != nil })
 	if need, room := roomForCopies(st, storing); need > room {
 		fmt.Fprintf(s.out, "warning: the further copies need up to %s, and there is room for %s. When that is used, "+
 			"writes to the drive fail.\nnext: dfsctl disk add DIR; or start this peer with a larger --capacity, or "+
@@ -199,6 +200,10 @@ func (s *supervisor) place(st admin.Status) (lines string) {
 	}
 	if s.cfg.NoStore {
 		lines += "this peer stores nothing; to change that, start it with --no-store=false\n"
+	}
+	if s.cfg.CopyLater > 0 {
+		lines += fmt.Sprintf("this peer gets its copies later, at %s/s; to change that, start it with --copy-later 0\n",
+			cluster.Bytes(s.cfg.CopyLater))
 	}
 	return lines
 }

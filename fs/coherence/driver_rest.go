@@ -21,6 +21,9 @@ const RestAfter = 5 * time.Minute
 // validityMax is the longest time for which a kernel uses a name after the daemon has answered it.
 const validityMax = max(GuardedValidity, lease.Longest) + deliveredAfter
 
+// RestSoon is the shortest Options.RestAfter with which names time out, and need not be expired.
+const RestSoon = validityMax
+
 // restPhase is a step on a mount's way to a rest and back.
 type restPhase uint8
 

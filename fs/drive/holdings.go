@@ -101,8 +101,12 @@ var obstacles = map[meta.Obstacle]string{
 
 // RepairProblem says why the present members cannot replace all copies of an absent one, or returns "".
 func (h *Holdings) RepairProblem(id cluster.PeerID) string {
+	members := h.Roster.View()
+	if members.Far(id) {
+		return "no other peer replaces its far copies"
+	}
 	var stay, full []cluster.PeerID
-	for _, p := range h.Roster.View().Peers {
+	for _, p := range members.Peers {
 		if p.ID == id || !p.Counts() || p.Seen == cluster.Dead {
 			continue
 		}

@@ -52,16 +52,23 @@ type logLag struct {
 }
 
 // SecureNames is the last step of an fsync. It returns when the entries up to index are in as many logs as the layout w
-// needs. Like the sync of the bytes, it does without peers that are away or stalled.
+// needs. Like the sync of the bytes, it does without peers that are away, stalled or far.
 func (l *LogCopies) SecureNames(ctx context.Context, index uint64, w placement.Layout) error {
 	j := placement.JudgeOf(l.Members()).WithAbsent()
-	_, err := l.Await(ctx, index, func(logs []cluster.PeerID) bool { return j.NamesSafe(w, logs) })
+	_, err := l.await(ctx, index, j.Far(), func(logs []cluster.PeerID) bool { return j.NamesSafe(w, logs) })
 	return err
 }
 
 // Await waits until enough accepts the peers that have synced an entry which is applied here. It returns false if only
 // storing peers that are away or stalled could change that.
 func (l *LogCopies) Await(ctx context.Context, index uint64, enough func([]cluster.PeerID) bool) (bool, error) {
+	return l.await(ctx, index, nil, enough)
+}
+
+// await is Await, but does not ask the peers in skip.
+func (l *LogCopies) await(
+	ctx context.Context, index uint64, skip []cluster.PeerID, enough func([]cluster.PeerID) bool,
+) (bool, error) {
 	s := l.Log.Status()
 	have := []cluster.PeerID{s.Self}
 	if len(s.Voters) == 1 && s.Voters[0] != s.Self {
@@ -82,7 +89,7 @@ func (l *LogCopies) Await(ctx context.Context, index uint64, enough func([]clust
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for _, p := range peers {
-		if p.Awaited() && !slices.Contains(have, p.ID) {
+		if p.Awaited() && !slices.Contains(have, p.ID) && !slices.Contains(skip, p.ID) {
 			asked++
 			all.Go(func() {
 				has, err := l.follow(ctx, p.ID, index, s)

@@ -102,7 +102,7 @@ func (c *Census) sameSafety(v *Image) (bool, error) {
 	return err == nil && !slices.ContainsFunc(keys, func(k string) bool {
 		goal, peers := splitBucketKey([]byte(k))
 		verdict := j.Verdict(goal, peers)
-		return !verdict.Safe() || leftover(verdict, peers)
+		return !verdict.Safe() || verdict.Far < len(j.Far()) || leftover(verdict, peers)
 	}), err
 }
 

@@ -31,6 +31,10 @@ type Safety struct {
 	Moving bool // some moved files ask for more than their extents know yet, see MoveStage
 	// Leftover says that some data has more replicas than it wants, or has some on peers that do not count.
 	Leftover bool
+
+	// The amounts above are about the near members.
+	Late     map[cluster.PeerID]Amount // data that waits for each far member; the map must not be changed
+	KeptNear Amount                    // data that its layout keeps from the far members, if there are any
 }
 
 // Safety judges all data. It reads the histogram, not the extents.
@@ -39,12 +43,17 @@ func (v *Image) Safety() (s Safety, err error) {
 	if err != nil {
 		return s, err
 	}
-	err = eachBucket(v.r, func(b bucket) { s.add(j.Verdict(b.goal, b.peers), b.peers, Amount{b.extents, b.blocks}) })
+	err = eachBucket(v.r, func(b bucket) {
+		s.add(j.Verdict(b.goal, b.peers), b.peers, Amount{b.extents, b.blocks})
+		s.addFar(j, b.goal, b.peers, Amount{b.extents, b.blocks})
+	})
 	if err != nil {
 		return s, err
 	}
 	err = eachStripes(v.r, func(b stripes) {
-		verdict := j.Verdict(placement.Goal{Data: b.data, Parity: b.parity}, b.peers)
+		goal := placement.Goal{Data: b.data, Parity: b.parity}
+		verdict := j.Verdict(goal, b.peers)
+		s.addFar(j, goal, b.peers, b.lacking(int(b.data)))
 		s.add(verdict, b.peers, b.lacking(verdict.Want-verdict.Have+verdict.Crowded))
 	})
 	if err == nil {
@@ -55,7 +64,7 @@ func (v *Image) Safety() (s Safety, err error) {
 }
 
 func leftover(v placement.Verdict, peers []cluster.PeerID) bool {
-	return len(peers) > min(v.Have, v.Want)
+	return len(peers) > min(v.Have, v.Want)+v.Far
 }
 
 func (s *Safety) add(v placement.Verdict, peers []cluster.PeerID, a Amount) {

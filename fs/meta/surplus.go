@@ -16,20 +16,20 @@ func (v *Image) Surplus(leave []cluster.PeerID) (a Amount, err error) {
 		return a, err
 	}
 	err = eachBucket(v.r, func(b bucket) {
-		if n := uint64(surplus(j, j.Verdict(b.goal, b.peers), b.peers, leave)); n > 0 {
+		if n := uint64(surplus(j, b.goal, j.Verdict(b.goal, b.peers), b.peers, leave)); n > 0 {
 			a.plus(Amount{b.extents * n, b.blocks * n})
 		}
 	})
 	return a, err
 }
 
-func surplus(j *placement.Judge, v placement.Verdict, holders, leave []cluster.PeerID) (n int) {
-	if v.Have < v.Want {
+func surplus(j *placement.Judge, g placement.Goal, v placement.Verdict, holders, leave []cluster.PeerID) (n int) {
+	if v.Have < v.Want || v.Late > 0 && j.NeedsFar(g) {
 		return 0
 	}
-	n = v.Have - v.Want
+	n = v.Have - v.Want - v.Far
 	for _, id := range holders {
-		if slices.Contains(leave, id) && !j.Counts(id) {
+		if slices.Contains(leave, id) && !j.Counts(id) || slices.Contains(j.Far(), id) {
 			n++
 		}
 	}
@@ -48,7 +48,7 @@ func (v *Image) SurplusIn(
 	var found []short
 	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
 		verdict := j.Verdict(rec.goal, rec.Location.Peers)
-		if surplus(j, verdict, rec.Location.Peers, leave) > 0 {
+		if surplus(j, rec.goal, verdict, rec.Location.Peers, leave) > 0 {
 			found = append(found, short{Short{ino, rec.Extent, rec.goal, verdict}, rec})
 		}
 	})

@@ -30,7 +30,8 @@ const (
 
 // Raise makes the missing copies of extents if a peer is available, and relieves crowded ones (spread.go). It returns
 // how many extents it has raised, and how many it could not. It walks over all extents once for each degree of danger,
-// the most endangered first. If another failure leaves extents in more danger meanwhile, it begins again.
+// the most endangered first. If another failure leaves extents in more danger meanwhile, it begins again. Pieces that
+// must cross the line to a far peer come last.
 func (k *Keeper) Raise(ctx context.Context) (raised, left int, err error) {
 	for again := true; again && err == nil; {
 		var spares []int
@@ -43,6 +44,12 @@ func (k *Keeper) Raise(ctx context.Context) (raised, left int, err error) {
 		}
 		if !r.worse && err == nil {
 			left, err = r.walk(ctx, math.MaxInt)
+		}
+		if r.postponed && !r.worse && err == nil {
+			r.overLine = true
+			if r.known, err = k.lossMargins(); err == nil {
+				left, err = r.walk(ctx, math.MaxInt)
+			}
 		}
 		raised, again = raised+r.raised, r.worse
 	}
@@ -67,6 +74,9 @@ type raising struct {
 	known  []int // spares at its beginning
 	raised int
 	worse  bool // some extents are in more danger than any was at its beginning
+
+	postponed bool // a plan has failed with errOverLine
+	overLine  bool // this walk carries such plans out
 }
 
 // walk raises the extents that can lose at most so many replicas or shards. It ends early if it sets r.worse.
@@ -79,7 +89,16 @@ func (r *raising) walk(ctx context.Context, spare int) (left int, err error) {
 		}
 		for len(below) > 0 && ctx.Err() == nil {
 			n := BatchOf(below)
+			if r.overLine {
+				n = min(n, parallel) // so that it soon notices a greater danger
+			}
+			for i := range n {
+				below[i].urgent = !r.overLine
+			}
 			ok := r.RaiseSome(ctx, below[:n])
+			for i := range n {
+				r.postponed = r.postponed || below[i].Err == errOverLine
+			}
 			r.raised, left = r.raised+ok, left+n-ok
 			below = below[n:]
 			now, err := r.lossMargins()
@@ -106,13 +125,19 @@ func (k *Keeper) look(at meta.Place, spare int) ([]Plan, meta.Place, bool, error
 	if err != nil || len(below) == 0 {
 		return nil, next, done, err
 	}
+	plans, err := k.plansFor(v, below)
+	return plans, next, done, err
+}
+
+// plansFor returns the plans for extents of v, which are in the order of the maps.
+func (k *Keeper) plansFor(v *meta.Image, below []meta.Short) (_ []Plan, err error) {
 	plans, byID := make([]Plan, len(below)), map[blockstore.ID][]*Plan{}
 	var around PieceCounts
 	for i, s := range below {
 		plans[i].Short = s
 		if s.Ino != meta.Striped { // the map always has the whole shard
 			if plans[i].Pieces, err = around.Count(v, s); err != nil {
-				return nil, at, false, err
+				return nil, err
 			}
 		}
 		byID[s.Extent.Span.Extent] = append(byID[s.Extent.Span.Extent], &plans[i])
@@ -131,13 +156,13 @@ func (k *Keeper) look(at meta.Place, spare int) ([]Plan, meta.Place, bool, error
 		if m.Seen == cluster.Dead {
 			away = append(away, m.ID)
 		} else if err := FindDropping(v, m.ID, byID); err != nil {
-			return nil, at, false, err
+			return nil, err
 		}
 	}
 	for i := range plans {
 		plans[i].Dropping = append(plans[i].Dropping, away...)
 	}
-	return plans, next, done, nil
+	return plans, nil
 }
 
 // RaiseSome copies a batch of extents, syncs the peers that received copies, and commits the successful ones.
@@ -204,6 +229,9 @@ func (k *Keeper) copy(ctx context.Context, p *Plan, taken *chosen) error {
 	shared, err := v.Shared(e.Span.Extent)
 	if err != nil {
 		return err
+	}
+	if !p.late.IsZero() {
+		return k.copyLate(ctx, p, note, file, shared)
 	}
 	p.Goal.Zones = file.Layout.Goal().Zones // the record may not have followed the layout yet
 	if err := k.findRelief(p); err != nil {
@@ -284,10 +312,9 @@ func (k *Keeper) sharers(policy placement.Policy, p *Plan, shared []meta.Holding
 func (k *Keeper) rewrite(ctx context.Context, p *Plan, note blockstore.Note, file meta.Inode) error {
 	e := p.Extent
 	var picked []cluster.PeerID
-	if have := e.Location.Peers; !e.Location.Striped() {
-		avoid := slices.Concat(have, p.useless)
-		if _, _, err := k.o.Pick(file.Layout, have).Pick(k.room(p), 1, e.Span.Count, avoid); err != nil {
-			return err // there are only the peers that have it
+	if !e.Location.Striped() {
+		if err := k.mayRewrite(p, file.Layout); err != nil {
+			return err
 		}
 	} else {
 		var err error
@@ -329,6 +356,28 @@ func (k *Keeper) rewrite(ctx context.Context, p *Plan, note blockstore.Note, fil
 	return nil
 }
 
+// mayRewrite returns an error unless new extents could be safer than the replicated piece of p. It sets p.far.
+func (k *Keeper) mayRewrite(p *Plan, w placement.Layout) error {
+	members, have, blocks := k.room(p), p.Extent.Location.Peers, p.Extent.Span.Count
+	p.far = placement.JudgeOf(members).FarAmong(p.Goal, have)
+	if !p.late.IsZero() {
+		p.far = append(p.far, p.late)
+		picked, _, _ := k.o.Pick(w, nil).Pick(members, p.Want, blocks, nil)
+		if !k.improves(p, append(picked, p.far...)) {
+			return fault.New("raise", fault.Unreachable, "fewer peers are available than it has now")
+		}
+		return k.allTake(p.far, blocks)
+	}
+	if _, _, err := k.o.Pick(w, have).Pick(members, 1, blocks, slices.Concat(have, p.useless)); err != nil {
+		return err // there are only the peers that have it
+	}
+	p.far = slices.DeleteFunc(p.far, func(id cluster.PeerID) bool { return !members.Find(id).Counts() })
+	if p.urgent && len(p.far) > 0 {
+		return errOverLine
+	}
+	return k.allTake(p.far, blocks)
+}
+
 // writePart writes the bytes at note.Off as new extents, and adds these to p.
 func (k *Keeper) writePart(
 	ctx context.Context, p *Plan, data []byte, tail uint16, note blockstore.Note, file meta.Inode,
@@ -338,6 +387,9 @@ func (k *Keeper) writePart(
 		write = k.o.Pool.WriteKeepingFree
 	}
 	pieces, err := write(ctx, data, note, file.Layout)
+	if err == nil {
+		err = k.CopyFar(ctx, pieces, note, p.far)
+	}
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ type Cluster struct {
 	Safety  func() meta.Safety  // zero while the state cannot be read
 	Cramped func() bool         // the disks of the metadata are so full that new names are refused
 	Event   func(kind, text string, pairs ...any)
+	Record  func(context.Context, state.Fact) ([]byte, error)
 
 	Sessions func() ([]state.Session, error)
 	Reports  func() []PeerReport              // the peers' latest reports in this term
@@ -31,6 +32,7 @@ type Jobs struct {
 	// progress of the repair, whoever leads.
 	Progress job.Meter
 	Trash    trash.Changes // must be subscribed to the state
+	Late     Backlogs      // likewise
 
 	k       *Keeper
 	c       Cluster
@@ -50,6 +52,8 @@ func (j *Jobs) Jobs() []job.Job {
 		j.backlinksJob(),
 		j.quotasJob(),
 		j.copiesJob(),
+		j.lateJob(),
+		j.behindJob(),
 		j.loggedJob(),
 		j.orphansJob(),
 		j.pruneJob(),

@@ -32,6 +32,10 @@ type Plan struct {
 	around  bool // it lacks a replica that a dead member has
 	remains bool // the new replica has only the readable blocks
 
+	late   cluster.PeerID   // if set, the plan only gives this far peer its replica
+	urgent bool             // it fails with errOverLine rather than wait for the line to a far peer
+	far    []cluster.PeerID // far peers that get the new extents too, if it is written anew
+
 	lost []extent.Extent // fill the gaps in Next, for the blocks that a stripe has lost
 }
 

@@ -65,6 +65,9 @@ func (k *Keeper) raiseRemains(ctx context.Context, p *Plan) error {
 	have := p.Extent.Location.Peers
 	picked, _, err := k.o.Pick(file.Layout, have).Pick(k.room(p), 1, p.Extent.Span.Count,
 		slices.Concat(have, p.Dropping, p.useless))
+	if !p.late.IsZero() {
+		picked, err = []cluster.PeerID{p.late}, nil
+	}
 	if err == nil {
 		err = k.copyRemains(ctx, p, picked[0])
 	}

@@ -71,6 +71,7 @@ type Keeper struct {
 	o       Options
 	session atomic.Uint64
 	rate    job.Rate // of Raise
+	lines   lines
 
 	orphans    []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
 	orphansAt  uint64     // index of the state in which they were seen

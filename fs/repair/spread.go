@@ -40,7 +40,10 @@ func (k *Keeper) findRelief(p *Plan) error {
 
 // improves reports whether replicas on the given peers are safer than those that p has.
 func (k *Keeper) improves(p *Plan, peers []cluster.PeerID) bool {
-	if p.Crowded == 0 {
+	if !p.late.IsZero() {
+		return !placement.JudgeOf(k.o.Members()).Weakens(p.Goal, p.Extent.Location.Peers, peers)
+	}
+	if peers = Without(peers, p.far); p.Crowded == 0 {
 		return len(peers) > p.Have
 	}
 	next := placement.JudgeOf(k.o.Members()).Verdict(p.Goal, peers)

@@ -136,7 +136,7 @@ func (b *balancer) due(known state.Balancing) bool {
 func (b *balancer) settled() bool {
 	members := b.rw.o.Members()
 	for _, p := range members.Peers {
-		if p.Seen == cluster.Dead && p.State != cluster.Dead && !p.NoStore {
+		if p.Seen == cluster.Dead && p.State != cluster.Dead && !p.NoStore && !members.Far(p.ID) {
 			return false
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/blockstore/pool"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
@@ -146,7 +147,8 @@ func (rw *Rewriter) crowded(ino meta.Ino, off int64) (meta.Inode, []extent.Map, 
 	todo = slices.DeleteFunc(todo, func(run extent.Map) bool {
 		want := placement.Target(file.Layout, counted(&members))
 		picked, _, err := policy.Pick(members, want, file.Layout.Unit(), nil)
-		return err != nil || !mayReplace(members, file.Layout, run, picked)
+		far, away := rw.keeper.FarHolders(file.Layout, run)
+		return err != nil || away != nil || !mayReplace(members, file.Layout, run, append(picked, far...))
 	})
 	return file, todo, nil
 }
@@ -204,7 +206,7 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, old extent.Map)
 	note := blockstore.Note{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.keeper.Session(),
 		Time: int64(file.Mtime)}
 	since := rw.o.Pool.Moment()
-	pieces, err := rw.o.Pool.Write(ctx, data, note, file.Layout)
+	pieces, err := rw.writeInstead(ctx, old, data, note, file.Layout)
 	if err != nil {
 		return err
 	}
@@ -226,10 +228,25 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, old extent.Map)
 	return rw.keeper.Replace(ctx, &p, meta.Replace{Ino: file.Ino, Old: old, New: p.Next})
 }
 
-// counted returns the number of members whose replicas count.
+// writeInstead writes the extents that are to replace old, also to the far peers that have any of it.
+func (rw *Rewriter) writeInstead(
+	ctx context.Context, old extent.Map, data []byte, note blockstore.Note, w placement.Layout,
+) ([]pool.Piece, error) {
+	far, err := rw.keeper.FarHolders(w, old)
+	if err != nil {
+		return nil, err
+	}
+	pieces, err := rw.o.Pool.Write(ctx, data, note, w)
+	if err != nil {
+		return nil, err
+	}
+	return pieces, rw.keeper.CopyFar(ctx, pieces, note, far)
+}
+
+// counted returns the number of near members whose replicas count.
 func counted(v *cluster.View) (members int) {
 	for i := range v.Peers {
-		if v.Peers[i].Counts() {
+		if p := &v.Peers[i]; p.Counts() && !v.Far(p.ID) {
 			members++
 		}
 	}

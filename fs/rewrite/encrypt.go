@@ -219,7 +219,7 @@ func (e *encrypting) write(ctx context.Context, r *renewal) error {
 		return err
 	}
 	note := blockstore.Note{Ino: uint64(r.Ino), Off: old.Off, Session: e.keeper.Session(), Time: int64(file.Mtime)}
-	pieces, err := e.Rewriter.o.Pool.Write(ctx, data, note, file.Layout)
+	pieces, err := e.writeInstead(ctx, extent.Map{old}, data, note, file.Layout)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"dfs/blockstore/pool"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/repair"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -46,11 +47,10 @@ func peersKey(peers []cluster.PeerID) string {
 // addSmall collects the small pieces that were found in a view, and makes the packs that are full.
 func (c *converting) addSmall(ctx context.Context, found meta.Convertibles) error {
 	c.done.Unripe = c.done.Unripe || found.Unripe
-	view := c.Rewriter.o.Members()
-	members := counted(&view)
+	judge := placement.JudgeOf(c.Rewriter.o.Members())
 	for _, s := range found.Small {
 		peers := s.Extent.Location.Peers
-		if len(peers) != placement.Target(s.Layout, members) {
+		if len(peers) != judge.Target(s.Layout)+len(judge.FarFor(s.Layout.Goal())) {
 			continue // repair is about to add or drop a replica
 		}
 		list, key := []meta.Convertible{s.Convertible}, peersKey(peers)
@@ -169,7 +169,7 @@ func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.Packed) (n int
 
 // haveRoom returns an error unless each peer answers and may take so many blocks without using its reserve.
 func (rw *Rewriter) haveRoom(peers []cluster.PeerID, blocks uint32) error {
-	view := placement.SpareMaintenance(placement.KeepFree(rw.o.Members()))
+	view := placement.SpareMaintenance(placement.KeepFree(placement.AllNear(rw.o.Members())))
 	for _, id := range peers {
 		var others []cluster.PeerID
 		for _, p := range view.Peers {
@@ -184,10 +184,12 @@ func (rw *Rewriter) haveRoom(peers []cluster.PeerID, blocks uint32) error {
 	return nil
 }
 
-// writeTo writes an extent to peers, and reads it back from each of them.
+// writeTo writes an extent to peers, and reads it back from each near one.
 func (rw *Rewriter) writeTo(
 	ctx context.Context, data []byte, note blockstore.Note, peers []cluster.PeerID,
 ) (pool.Piece, error) {
+	far := placement.JudgeOf(rw.o.Members()).FarAmong(placement.Goal{}, peers)
+	peers = repair.Without(peers, far)
 	x, err := rw.o.Pool.WriteTo(ctx, data, note, peers)
 	if err != nil {
 		return x, err
@@ -198,7 +200,9 @@ func (rw *Rewriter) writeTo(
 			return x, err
 		}
 	}
-	return x, nil
+	pieces := []pool.Piece{x}
+	err = rw.keeper.CopyFar(ctx, pieces, note, far)
+	return pieces[0], err
 }
 
 // unpack moves a piece of a pack by writing it as an extent of its own, because a store takes only whole extents. A

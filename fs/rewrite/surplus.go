@@ -36,14 +36,11 @@ func (rw *Rewriter) Empty(ctx context.Context) (thinned int, err error) {
 		return v
 	}
 	return rw.thinAll(ctx, reliable, func(v *cluster.View, s meta.Short, file meta.Inode) bool {
-		staying, drained := 0, false
+		drained := false
 		for _, p := range v.Peers {
-			if p.Awaited() {
-				staying++
-			}
 			drained = drained || p.Drains() && slices.Contains(s.Extent.Location.Peers, p.ID)
 		}
-		return drained && s.Want >= placement.Target(file.Layout, staying)
+		return drained && s.Want >= placement.JudgeOf(*v).WithAbsent().Target(file.Layout)
 	})
 }
 
@@ -87,7 +84,7 @@ func (rw *Rewriter) thinAll(
 // thinning returns the plan that drops the surplus replicas of s.
 func (rw *Rewriter) thinning(members cluster.View, s meta.Short, file meta.Inode) repair.Plan {
 	next := s.Extent
-	keep, err := placement.Keep(rw.o.Pick(file.Layout, nil), members, next.Location.Peers, s.Want)
+	keep, err := placement.Keep(rw.o.Pick(file.Layout, nil), placement.Near(members), next.Location.Peers, s.Want)
 	if err == nil {
 		next.Location.Peers, err = stayApart(members, s.Goal, next.Location.Peers, keep)
 	}
@@ -100,12 +97,17 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.Plan, fail
 	for len(plans) > 0 && ctx.Err() == nil {
 		batch := plans[:repair.BatchOf(plans)]
 		plans = plans[len(batch):]
+		judge := placement.JudgeOf(rw.o.Members())
 		rw.keeper.Check(ctx, len(batch), func(i int) (*repair.Plan, []*repair.Release) {
 			p := &batch[i]
 			if p.Err == nil {
 				p.Err = rw.moving.Wait(ctx, p.Extent.Span.Bytes())
 			}
-			return p, []*repair.Release{repair.ReleaseOf(p.Extent, p.Next[0].Location.Peers...)}
+			stay := p.Next[0].Location.Peers
+			if !judge.NeedsFar(p.Goal) { // the near replicas suffice, so only a far one that is newly named is verified
+				stay = repair.Without(stay, repair.Without(judge.Far(), p.New))
+			}
+			return p, []*repair.Release{repair.ReleaseOf(p.Extent, stay...)}
 		})
 		repair.EachCopy(len(batch), func(int) int64 { return 0 }, func(i int) {
 			if p := &batch[i]; p.Err == nil {
@@ -125,17 +127,18 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.Plan, fail
 }
 
 // stayApart returns the holders that keep their replicas. These are the chosen ones, unless they are more crowded than
-// others would be. It fails if those others are not all present.
+// others would be. It fails if those others are not all present. Far peers keep the replicas that they should have.
 func stayApart(members cluster.View, g placement.Goal, holders, chosen []cluster.PeerID) ([]cluster.PeerID, error) {
 	judge := placement.JudgeOf(members)
-	if !judge.Weakens(g, holders, chosen) {
-		return chosen, nil
+	far := judge.FarAmong(g, holders)
+	if all := slices.Concat(chosen, far); !judge.Weakens(g, holders, all) {
+		return all, nil
 	}
 	best := judge.Best(g, holders, len(chosen))
 	if slices.ContainsFunc(best, func(id cluster.PeerID) bool { return !members.Find(id).Available() }) {
 		return nil, fault.New("thin", fault.Unreachable, "the replica in another machine or zone is not there")
 	}
-	return best, nil
+	return append(best, far...), nil
 }
 
 // ails reports whether a peer has a problem other than a lack of room, which thinning relieves.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/blockstore/placement"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
@@ -151,9 +152,9 @@ func (s *surplus) walked(thinned int) job.Result {
 	return job.More
 }
 
-// well reports whether all members are there, and repair has nothing to do that it can do.
+// well reports whether all near members are there, and repair has nothing to do that it can do.
 func (s *surplus) well(v cluster.View) bool {
-	if slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
+	if slices.ContainsFunc(placement.Near(v).Peers, func(p cluster.Peer) bool {
 		return !p.NoStore && (p.Seen != cluster.Alive || p.State == cluster.Dead || ails(&p))
 	}) {
 		return false

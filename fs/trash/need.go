@@ -72,9 +72,9 @@ func (k *Keeper) needs(members cluster.View, root placement.Layout) (list []need
 	return list
 }
 
-// settled reports whether all members that store are there, with all their disks, and have checked them.
+// settled reports whether all near members that store are there, with all their disks, and have checked them.
 func settled(members cluster.View) bool {
-	return !slices.ContainsFunc(members.Peers, func(p cluster.Peer) bool {
+	return !slices.ContainsFunc(placement.Near(members).Peers, func(p cluster.Peer) bool {
 		return p.Counts() && (!placement.Known(&p) || p.Surveying)
 	})
 }

@@ -138,7 +138,7 @@ func (s *Size) AsFree(members cluster.View, v *meta.Image) cluster.View {
 // Limit returns the most bytes that removals can put into the trash: the drive without its margins, under the root's
 // layout. It returns 1 if files have used the margins, and 0 while a member or a disk is away.
 func (s *Size) Limit(members cluster.View, v *meta.Image, root placement.Layout) int64 {
-	members = s.AsFree(members, v)
+	members = placement.Near(s.AsFree(members, v))
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {
 		p := &members.Peers[i]

@@ -21,6 +21,7 @@ var checkers = []func(*story){
 	(*story).checkFilesStay,
 	(*story).checkMountsAgree,
 	(*story).checkAllHasItsCopies,
+	(*story).checkFarHasAll,
 	(*story).checkLocksExclude,
 	(*story).checkTrashLasts,
 	(*story).checkSnapshotsLast,
@@ -166,6 +167,11 @@ func (p *person) checkDurableIsTrue(m *Machine, path string, born time.Time) {
 	if len(p.knownServers()) > 1 && alone() && durable(m, path) && alone() {
 		p.Failf("%s calls %s durable, which only one server can have", m, path)
 	}
+	for _, far := range p.machines {
+		if off := p.offSince(born); far.Far() && off(far) && durable(m, path) && off(far) {
+			p.Failf("%s calls %s durable, which %s cannot have", m, path, far)
+		}
+	}
 }
 
 func (s *story) offSince(t time.Time) func(*Machine) bool {
@@ -222,7 +228,7 @@ func (s *story) freesAllWithin(limit time.Duration) bool {
 }
 
 func (s *story) disksInUse() (used []string) {
-	for _, m := range s.servers() {
+	for _, m := range s.those((*Machine).Stores) {
 		status, err := m.Status()
 		s.Must(err)
 		for _, disk := range status.Self.Disks {

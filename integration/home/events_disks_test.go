@@ -57,7 +57,7 @@ func (s *story) healRot() {
 }
 
 func oneCopyRots(s *story) {
-	s.rotSome(pick(s.dice, s.servers()...))
+	s.rotSome(pick(s.dice, s.those((*Machine).Stores)...))
 	ordinaryDay(s)
 	s.healRot()
 }
@@ -69,7 +69,7 @@ func allCopiesRot(s *story) {
 	s.Must(s.anyone().Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SaveFile(path, data)) }))
 	s.awaitHealth()
 	extent := extentsOf(s.fastest(), path)[0].ID
-	for _, m := range s.servers() {
+	for _, m := range s.those((*Machine).Stores) {
 		m.Rot(extent)
 	}
 	for _, m := range s.members {

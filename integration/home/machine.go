@@ -31,6 +31,9 @@ type Hardware struct {
 	Disk     int64 // offered on a further disk; 0: it has none
 	Link     memnet.Link
 	Skew     time.Duration // its clock is ahead by so much
+
+	Zone      string
+	CopyLater int64 // the rate of its --copy-later
 }
 
 // Machine is a computer that runs dfsd up.
@@ -80,6 +83,9 @@ func (m *Machine) String() string { return m.Name }
 // Stores reports whether the machine holds replicas.
 func (m *Machine) Stores() bool { return m.Capacity > 0 }
 
+// Far reports whether the machine gets its replicas later.
+func (m *Machine) Far() bool { return m.CopyLater > 0 }
+
 // Start starts the daemon, and does not wait for it. The test fails if the daemon ends with an error by itself.
 func (m *Machine) Start() {
 	m.home.Logf("%s starts", m)
@@ -102,7 +108,7 @@ func (m *Machine) run(ctx context.Context) (err error) {
 	d := newDaemon(m)
 	cfg := node.Config{
 		Name: m.Name, Data: filepath.Join(m.dir, "data"), Mount: filepath.Join(m.dir, "drive"),
-		Listen: m.host.Addr(9001), NoBeacon: true, Token: m.token,
+		Listen: m.host.Addr(9001), NoBeacon: true, Token: m.token, Zone: m.Zone, CopyLater: m.CopyLater,
 		Capacity: m.Capacity, NoStore: !m.Stores(), Trash: trash.Default, Log: m.home.logger(m.Name),
 		Machine: &node.Machine{
 			ID: m.Name, Network: m.host, Now: m.Now, Kernel: d, Syncing: m.syncing,

@@ -53,7 +53,7 @@ func (p *person) work(ctx context.Context) {
 
 // knownServers returns the servers among the machines that the person uses.
 func (p *person) knownServers() []*Machine {
-	return slices.DeleteFunc(slices.Clone(p.machines), func(m *Machine) bool { return !m.Stores() })
+	return slices.DeleteFunc(slices.Clone(p.machines), func(m *Machine) bool { return !isServer(m) })
 }
 
 // chooseFolder returns a folder whose contents are certain, or a new one.

@@ -130,8 +130,11 @@ func (s *story) those(fit func(*Machine) bool) []*Machine {
 	return slices.DeleteFunc(slices.Clone(s.members), func(m *Machine) bool { return !fit(m) })
 }
 
+// isServer reports whether a machine stores at home.
+func isServer(m *Machine) bool { return m.Stores() && !m.Far() }
+
 func (s *story) anyone() *Machine      { return pick(s.dice, s.members...) }
-func (s *story) servers() []*Machine   { return s.those((*Machine).Stores) }
+func (s *story) servers() []*Machine   { return s.those(isServer) }
 func (s *story) withDisks() []*Machine { return s.those(func(m *Machine) bool { return m.Disk > 0 }) }
 func (s *story) allBut(x *Machine) []*Machine {
 	return s.those(func(m *Machine) bool { return m != x })

@@ -48,6 +48,7 @@ type durability struct {
 	hints   map[cluster.PeerID]roster.Hints
 
 	named   bool                    // two storing members are known to have the log up to v
+	sent    bool                    // so are the far members
 	inlined map[placement.Goal]bool // goals that the peers with that log are known to meet
 }
 
@@ -66,6 +67,12 @@ func (d *durability) logged(ctx context.Context, enough func([]cluster.PeerID) b
 
 // namesSafe reports whether the names and maps of files with a layout are on enough peers.
 func (d *durability) namesSafe(ctx context.Context, w placement.Layout) bool {
+	if g := w.Goal(); !d.sent && len(d.judge.FarFor(g)) > 0 {
+		d.sent = d.logged(ctx, func(logs []cluster.PeerID) bool { return d.judge.Verdict(g, logs).Late == 0 })
+		if !d.sent {
+			return false
+		}
+	}
 	if d.named || d.judge.NamesSafe(w, nil) {
 		return true
 	}
@@ -77,7 +84,7 @@ func (d *durability) namesSafe(ctx context.Context, w placement.Layout) bool {
 func (d *durability) inlineSafe(ctx context.Context, w placement.Layout) bool {
 	g := w.Goal()
 	if !d.inlined[g] {
-		d.inlined[g] = d.logged(ctx, func(logs []cluster.PeerID) bool { return d.judge.Verdict(g, logs).Safe() })
+		d.inlined[g] = d.logged(ctx, func(logs []cluster.PeerID) bool { return d.judge.Verdict(g, logs).Durable() })
 	}
 	return d.inlined[g]
 }
@@ -223,7 +230,7 @@ func unsafeBecause(j *placement.Judge, w placement.Layout, e extent.Extent, has 
 	}
 	var holders []cluster.PeerID
 	for k, id := range e.Location.Peers {
-		if j.Counts(id) && has(k) {
+		if (j.Counts(id) || slices.Contains(j.Far(), id)) && has(k) {
 			holders = append(holders, id)
 		}
 	}
@@ -236,6 +243,8 @@ func unsafeBecause(j *placement.Judge, w placement.Layout, e extent.Extent, has 
 		return fmt.Sprintf("has %d of %d %s", v.Have, v.Want, pieces)
 	case !v.Safe():
 		return fmt.Sprintf("has its %s in too few machines or zones", pieces)
+	case v.Late > 0:
+		return "has not reached a peer with --copy-later yet"
 	case v.Spare() < j.Target(w)-1:
 		return "is in a stripe with less parity than the layout asks for"
 	}

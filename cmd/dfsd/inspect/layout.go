@@ -79,7 +79,11 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	if err != nil {
 		return admin.LayoutPlan{}, err
 	}
-	p := planOf(w, placement.JudgeOf(in.Roster.View()).Members())
+	judge := placement.JudgeOf(in.Roster.View())
+	p := planOf(w, judge.Members())
+	if far := len(judge.Far()); !keepsNear(judge, w) {
+		p.Space, p.Failures = p.Space+float64(far), p.Failures+far
+	}
 	p.Path, p.Layout = path, in.layoutOf(w)
 	var files []meta.Ino
 	err = in.below(ctx, top, func(i meta.Inode, _ bool) {

@@ -177,19 +177,22 @@ func (in *Inspector) layoutOf(w placement.Layout) admin.Layout {
 // layout is accepted anyway, because more members may join.
 func (in *Inspector) unfulfilled(w placement.Layout) string {
 	judge := placement.JudgeOf(in.Roster.View())
-	all := judge.Members()
+	all, far := judge.Members(), len(judge.Far())
 	var notes []string
-	if want := int(w.Copies); want > all {
+	if keepsNear(judge, w) {
+		notes = append(notes, "this layout keeps the data from peers with --copy-later")
+	}
+	if want := int(w.Copies); want > all+far {
 		notes = append(notes, fmt.Sprintf("%s can hold %d of %d copies: what is written stays degraded until more join",
-			peerCount(all), all, want))
+			peerCount(all+far), all+far, want))
 	}
 	if want := int(w.Data) + int(w.Parity); w.Striped() && want > all {
 		notes = append(notes, fmt.Sprintf("%s cannot hold %d shards: what is written stays replicated until more join",
 			peerCount(all), want))
 	}
-	if want := int(w.Zones); want > judge.Zones() {
+	if want, zones := int(w.Zones), placement.JudgeOf(placement.AllNear(in.Roster.View())).Zones(); want > zones {
 		notes = append(notes, fmt.Sprintf("the peers lie in %d of %d zones: copies share zones until others join",
-			judge.Zones(), want))
+			zones, want))
 	}
 	return strings.Join(notes, "; ")
 }

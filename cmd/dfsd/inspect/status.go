@@ -125,7 +125,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 			s.Self.Name = p.Name
 		}
 		one := o.peerStatus(p)
-		one.RepairDone = p.State == cluster.Dead && !p.NoStore && safety.Below.Extents == 0
+		one.RepairDone = p.State == cluster.Dead && !p.NoStore && one.Far == nil && safety.Below.Extents == 0
 		s.Peers = append(s.Peers, one)
 	}
 	o.Absences.Describe(s.Peers)
@@ -201,6 +201,7 @@ func (o *Observer) peerStatus(p cluster.Peer) admin.PeerStatus {
 		StoredBytes:   o.storedOn(p),
 		CapacityBytes: p.Capacity,
 		NoStore:       p.NoStore,
+		Far:           o.farStatus(p),
 		LatencyNS:     int64(o.Pool.Stats(p.ID).Put),
 		Trouble:       p.Trouble,
 		DiskTrouble:   o.diskTrouble(p),
@@ -332,6 +333,9 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 			s.Repair.DamagedReplicas)
 	case s.Repair.BadReplicas > 0:
 		return admin.Degraded, fmt.Sprintf("%d replicas are rotten or missing, and being healed", s.Repair.BadReplicas)
+	}
+	if i := slices.IndexFunc(s.Peers, overdue); i >= 0 {
+		return admin.Degraded, "data has waited for " + s.Peers[i].Name + " for more than a day"
 	}
 	return admin.Healthy, ""
 }

@@ -36,6 +36,10 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	if err := n.data.RemoveUnfinishedPeer(); err != nil {
 		return nil, err
 	}
+	if n.cfg.Token == "" && n.cfg.CopyLater > 0 {
+		return nil, fault.Advise(fault.New("start", fault.Refused, "the first peer cannot run with --copy-later"),
+			"create the drive at home, and give the flag to dfsd join in the other building")
+	}
 	var token identity.Token
 	if n.cfg.Token != "" {
 		if token, err = identity.ParseToken(n.cfg.Token); err != nil {
@@ -59,6 +63,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	var reply identity.JoinReply
 	n.id, reply, err = identity.Join(ctx, token, key, identity.JoinRequest{
 		Name: n.cfg.name(), Zone: n.cfg.Zone, Host: n.cfg.Machine.ID, Capacity: n.cfg.Capacity, NoStore: n.cfg.NoStore,
+		CopyLater: n.cfg.CopyLater,
 	}, identity.JoinOptions{Dial: n.cfg.Machine.Network.Dial,
 		Addr: roster.NewLocation(n.cfg.Advertise, n.cfg.Listen, n.log).Towards})
 	if err != nil {

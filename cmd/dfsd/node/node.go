@@ -50,6 +50,7 @@ import (
 	"dfs/cluster/stage"
 	"dfs/cluster/statelog"
 	"dfs/cmd/dfsd/planehost"
+	"dfs/fs/coherence"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
@@ -72,6 +73,7 @@ type Config struct {
 	// Bytes offered to the cluster; 0: 90 % of the disk's free bytes and those that the peer already uses.
 	Capacity   int64
 	NoStore    bool            // hold no replicas
+	CopyLater  int64           // get replicas later, at so many bytes a second; 0: at once
 	Disks      []disks.Setting // further disks to add
 	Cache      int64           // limit of the cache for other peers' blocks; 0: there is none
 	Zone       string
@@ -180,5 +182,13 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 func (c *Config) mount() drive.Config {
 	return drive.Config{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, MountUser: c.MountUser,
 		WhenCutOff: c.WhenCutOff, CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel,
-		RestAfter: c.RestAfter, Kernel: c.Machine.Kernel}
+		RestAfter: c.restAfter(), Kernel: c.Machine.Kernel}
+}
+
+// restAfter returns the time after which an unused mount rests. Until then each change waits for the mount's line.
+func (c *Config) restAfter() time.Duration {
+	if c.RestAfter == 0 && c.CopyLater > 0 {
+		return coherence.RestSoon
+	}
+	return c.RestAfter
 }

@@ -93,7 +93,7 @@ func (n *Node) subscribe() {
 	for _, s := range []state.Subscriber{
 		&n.upkeep.Leftovers, n.subscriber, &n.store.Recent, &n.store.Touched, n.plane,
 		repair.NewFiles{Keeper: n.lead.keeper, Leading: n.leading.Load},
-		&n.store.Census, &n.store.History, &n.repairs.Trash, n.demand, &n.rewrites.Changes,
+		&n.store.Census, &n.store.History, &n.repairs.Trash, &n.repairs.Late, n.demand, &n.rewrites.Changes,
 	} {
 		n.store.Machine.Subscribe(s)
 	}

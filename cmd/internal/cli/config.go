@@ -44,6 +44,7 @@ type Config struct {
 	NoBeacon    bool          // neither send beacons nor listen for them
 	Capacity    int64         // bytes offered; 0: the free space of Data's disk, less a reserve
 	NoStore     bool          // hold no replicas, whatever the capacity
+	CopyLater   int64         // bytes a second at which this peer gets its copies later; 0: at once
 	Disks       string        // further disks, one DIR:BYTES a line; see DiskList
 	Cache       int64         // bytes of other peers' data that are kept here; 0: none
 	Zone        string        // "" is a zone like any other
@@ -105,6 +106,8 @@ var settings = []setting{
 		set: setCache},
 	{name: "zone", usage: "failure zone of this peer, such as a room or a site",
 		set: func(c *Config, s string) error { c.Zone = s; return nil }},
+	{name: "copy-later", text: "0", set: setCopyLater,
+		usage: "get copies in the background, at these bytes per second, such as 1M; for a peer in another building"},
 	{name: "copies", text: "0", usage: "copies of each file (0: as many as peers, at most 2)", set: setCopies},
 	{name: "trash", text: trash.KeepText(trash.Default), usage: "how long a new cluster keeps removed files, or off",
 		set: func(c *Config, s string) (err error) { c.Trash, err = trash.ParseKeep(s); return err }},
@@ -386,6 +389,9 @@ func Resolve(data string, f *pflag.FlagSet, env Env) (Config, map[string]string,
 		c.AllowOther = os.Geteuid() == 0
 	}
 	if err := CheckOpen(c.Plane, c.PlaneOpen); err != nil {
+		return c, nil, err
+	}
+	if err := c.checkCopyLater(); err != nil {
 		return c, nil, err
 	}
 	if c.Name == "" {

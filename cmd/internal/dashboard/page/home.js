@@ -50,6 +50,9 @@ export const machine = (p, leader, ...more) =>
       p.latency_ns > 0 && !gone(p) && ` · writes in ${seconds(p.latency_ns / 1e9)}`
     ),
     p.trouble && h('div', { class: 'small bad' }, p.trouble),
+    p.copy_later && h('div', { class: 'small' }, `copies later · ${bytes(p.copy_later.behind_bytes)} behind`),
+    p.copy_later?.excluded_bytes > 0 &&
+      h('div', { class: 'small warn' }, `layouts keep ${bytes(p.copy_later.excluded_bytes)} from it`),
     away(p) && h('div', { class: 'small warn' }, away(p)),
     more
   )
@@ -58,6 +61,8 @@ function repair(r, peers, healthy) {
   const missing = peers.filter(p => gone(p) && !p.repair_done && !p.no_store).map(p => p.name)
   const outlook = peers.some(p => p.repair_problem) ? 'they cannot all be replaced' : 'no others are made yet'
   if (!r.extents_below_target && !r.bad_replicas && !r.unreadable_bytes) {
+    const behind = peers.filter(p => p.copy_later?.behind_bytes > 0).map(p => p.name)
+    if (behind.length && !missing.length) return h('p', null, `Some data has not reached ${behind.join(', ')} yet.`)
     return h(
       'p',
       null,

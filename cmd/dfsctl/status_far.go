@@ -1,0 +1,44 @@
+package main
+
+import (
+	"fmt"
+	"io"
+
+	"dfs/cluster/admin"
+	"dfs/net/cluster"
+)
+
+// behindText returns the end of the first line of a status: the bytes that wait for far peers.
+func behindText(peers []admin.PeerStatus) (text string) {
+	for _, p := range peers {
+		if p.Far != nil && p.Far.BehindBytes > 0 {
+			text += fmt.Sprintf("; %s is %s behind", p.Name, cluster.Bytes(p.Far.BehindBytes))
+		}
+	}
+	return text
+}
+
+// farText describes a peer that gets its copies later.
+func farText(w io.Writer, p admin.PeerStatus) {
+	f := p.Far
+	if f == nil {
+		return
+	}
+	fmt.Fprintf(w, "%s gets its copies later, at %s/s: ", p.Name, cluster.Bytes(f.BytesPerSecond))
+	if f.BehindBytes == 0 {
+		fmt.Fprint(w, "nothing waits")
+	} else {
+		fmt.Fprintf(w, "%s wait", cluster.Bytes(f.BehindBytes))
+		if f.BehindSince != nil {
+			fmt.Fprintf(w, ", some since %s", f.BehindSince.Local().Format("2006-01-02 15:04"))
+		}
+		if p.State == cluster.Alive.String() && p.Trouble == "" {
+			fmt.Fprint(w, timeLeft(new(float64(f.BehindBytes)/float64(f.BytesPerSecond))))
+		}
+	}
+	fmt.Fprintln(w)
+	if f.ExcludedBytes > 0 {
+		fmt.Fprintf(w, "note: layouts with copies=1, zones=1 or ec keep %s from %s\n", cluster.Bytes(f.ExcludedBytes),
+			p.Name)
+	}
+}

@@ -1,0 +1,148 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/semaphore"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/blockstore/pool"
+	"dfs/cluster/job"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// Copies for far peers. Bytes that have reached one must stay there. So work that replaces extents by new ones sends
+// these too, before its commit (FarHolders, CopyFar). All such work shares the peer's rate with the late copies.
+
+var errOverLine = fault.New("raise", fault.Busy, "it must be sent to a far peer again")
+
+// line limits the copies for one far peer.
+type line struct {
+	rate job.Rate
+	// The bytes on their way are limited too, so that no queue grows if the line is slower than the rate.
+	window  int64
+	sending *semaphore.Weighted
+}
+
+// lines has the line of each far peer. The zero value is ready, and safe for concurrent use.
+type lines struct {
+	mu sync.Mutex
+	by map[cluster.PeerID]*line
+}
+
+func (s *lines) to(p *cluster.Peer) *line {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.by == nil {
+		s.by = map[cluster.PeerID]*line{}
+	}
+	if l := s.by[p.ID]; l == nil || l.rate.Limit != p.CopyLater {
+		window := p.CopyLater / 4
+		s.by[p.ID] = &line{rate: job.Rate{Limit: p.CopyLater}, window: window, sending: semaphore.NewWeighted(window)}
+	}
+	return s.by[p.ID]
+}
+
+// send copies a whole extent to a far peer, at its rate.
+func (k *Keeper) send(ctx context.Context, o pool.Order, to cluster.PeerID) error {
+	members := k.o.Members()
+	p := members.Find(to)
+	if !placement.Takes(p, o.Span.Count) {
+		return takesNothing(to)
+	}
+	l := k.lines.to(p)
+	weight := min(o.Span.Bytes(), l.window)
+	if err := l.sending.Acquire(ctx, weight); err != nil {
+		return err
+	}
+	defer l.sending.Release(weight)
+	if err := l.rate.Wait(ctx, o.Span.Bytes()); err != nil {
+		return err
+	}
+	return k.o.Pool.Copy(ctx, o.Span, o.Note, o.From, to)
+}
+
+func takesNothing(id cluster.PeerID) error {
+	return fault.New("far copy", fault.Unreachable, "%s is away or full", id.Short())
+}
+
+// allTake returns an error unless each of the far peers can take so many blocks now.
+func (k *Keeper) allTake(far []cluster.PeerID, blocks uint32) error {
+	for _, id := range far {
+		if members := k.o.Members(); !placement.Takes(members.Find(id), blocks) {
+			return takesNothing(id)
+		}
+	}
+	return nil
+}
+
+// FarHolders returns the far peers that must get the extents which replace old. It fails if one cannot take them now.
+func (k *Keeper) FarHolders(w placement.Layout, old extent.Map) ([]cluster.PeerID, error) {
+	var holders []cluster.PeerID
+	for _, e := range old {
+		holders = append(holders, e.Location.Peers...)
+	}
+	far := placement.JudgeOf(k.o.Members()).FarAmong(w.Goal(), holders)
+	return far, k.allTake(far, uint32(old.Bytes()/blockstore.Size))
+}
+
+// CopyFar copies new extents to far peers, syncs them there, and adds these peers to their locations. If it fails, it
+// deletes the extents on all peers.
+func (k *Keeper) CopyFar(ctx context.Context, pieces []pool.Piece, note blockstore.Note, far []cluster.PeerID) error {
+	if len(far) == 0 {
+		return nil
+	}
+	since, errs := k.o.Pool.Moment(), make([]error, len(pieces))
+	EachCopy(len(pieces), func(i int) int64 { return pieces[i].Span.Bytes() }, func(i int) {
+		x := &pieces[i]
+		o := pool.Order{Span: x.Span, Note: note, From: x.Location}
+		o.Note.Off += x.Off
+		for _, id := range Without(far, x.Location.Peers) {
+			errs[i] = errors.Join(errs[i], k.send(ctx, o, id))
+			x.Location.Peers = append(slices.Clip(x.Location.Peers), id)
+		}
+	})
+	for id, synced := range k.Sync(ctx, []Plan{{New: far}}, since) {
+		if !synced {
+			errs = append(errs, fault.New("far copy", fault.Unreachable, "%s could not sync it", id.Short()))
+		}
+	}
+	err := errors.Join(errs...)
+	if err != nil {
+		for _, x := range pieces {
+			k.o.Pool.Forget(x.Span, x.Location.Peers...)
+		}
+	}
+	return err
+}
+
+// copyLate is copy for the replica of the far peer p.late.
+func (k *Keeper) copyLate(
+	ctx context.Context, p *Plan, note blockstore.Note, file meta.Inode, shared []meta.Holding,
+) error {
+	e := p.Extent
+	switch i := slices.Index(PeersOf(shared), p.late); {
+	case i >= 0 && len(blocksOf(e).Minus(shared[i].Blocks)) == 0: // it has them for another file
+	case i >= 0 || !p.Whole(shared):
+		return k.rewrite(ctx, p, note, file)
+	case slices.Contains(p.Dropping, p.late):
+		return fault.New("far copy", fault.Busy, "%s must first delete an earlier copy", p.late.Short())
+	default:
+		err := k.send(ctx, pool.Order{Span: e.Span, Note: note, From: e.Location}, p.late)
+		if errors.Is(err, fault.Exist) { // see copy
+			return k.rewrite(ctx, p, note, file)
+		} else if err != nil {
+			return err
+		}
+	}
+	p.New = []cluster.PeerID{p.late}
+	k.nameNew(p)
+	return nil
+}

@@ -1,0 +1,98 @@
+package integration
+
+import (
+	"bytes"
+	"crypto/rand"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/cluster/level"
+	"dfs/integration/harness"
+)
+
+// wantRefusedJoin lets a machine with the programs of "like" join through a peer, with --copy-later and a zone.
+func wantRefusedJoin(t *testing.T, like, by *harness.Peer, zone, why string) {
+	t.Helper()
+	members := len(by.Status().Peers)
+	out, code := like.Dfsd("join", by.Token(), "--data", t.TempDir(), "--copy-later", "1M", "--zone", zone,
+		"--no-mount", "--listen", "127.0.0.1:0", "--http", "off", "--plane", "off")
+	if code != 4 || !strings.Contains(out, why) || len(by.Status().Peers) != members {
+		t.Errorf("a join by %s: exit code %d: %s", by.Name(), code, out)
+	}
+}
+
+func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{})
+	home, far := c.Peer(1), c.Peer(2)
+	ctl := func(p *harness.Peer, want string, args ...string) {
+		t.Helper()
+		if out, _ := p.Ctl(args...); !strings.Contains(out, want) {
+			t.Fatalf("%v does not say %q:\n%s", args, want, out)
+		}
+	}
+	save := func(name string, data []byte) {
+		f, err := os.Create(home.Path(name))
+		must(t, err)
+		defer f.Close()
+		_, err = f.Write(data)
+		must(t, err)
+		must(t, f.Sync())
+	}
+
+	const sameZone = "needs a --zone that differs from that of peer-"
+	wantRefusedJoin(t, far, home, "", sameZone)
+	far.Terminate()
+	if far.Up("--copy-later", "4M"); far.WaitEnd() != 4 || far.Logged(sameZone) == 0 {
+		t.Error("a start in the zone of the near peer is not refused")
+	}
+	must(t, os.WriteFile(filepath.Join(far.Data, "dfsd.toml"), []byte("zone = 'away'\ncopy-later = '4M'\n"), 0o600))
+	far.Restart()
+	far.Terminate()
+
+	photo := make([]byte, 5<<20)
+	rand.Read(photo)
+	save("photo", photo)
+	must(t, os.Mkdir(home.Path("scratch"), 0o755))
+	ctl(home, "keeps the data from peers with --copy-later", "layout", "set", home.Path("scratch"), "copies=1")
+	save("scratch/file", photo[:1<<20])
+	ctl(home, "; peer-2 is 5.2 MB behind\n", "status")
+	ctl(home, "keep 1.0 MB from peer-2", "status")
+	ctl(home, `"behind_bytes":5242880`, "status", "--json")
+
+	far.Restart()
+	save("note", []byte("tiny"))
+	if out, code := home.Ctl("wait", "durable", home.Path(), "--timeout", "3m"); code != 0 {
+		t.Fatal(out)
+	}
+	home.Kill()
+	home.Forget()
+	recoverAlone(t, far)
+	for name, want := range map[string][]byte{"photo": photo, "note": []byte("tiny")} {
+		if got, err := os.ReadFile(far.Path(name)); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s has %d bytes: %v", name, len(got), err)
+		}
+	}
+}
+
+func TestCopyLaterWaitsForAllPeersToBeUpdated(t *testing.T) {
+	harness.Together(t)
+	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
+		if r.Level >= level.Homes { // this release has the flag
+			return
+		}
+		c := harness.Start(t, 2, harness.Options{From: r.Programs(t)})
+		old, far := c.Peer(1), c.Peer(2)
+		far.Terminate()
+		far.From = ""
+		const why = "--copy-later works only after all peers are updated"
+		if far.Up("--zone", "away", "--copy-later", "1M"); far.WaitEnd() != 4 || far.Logged(why) == 0 {
+			t.Error("a start beside an older peer is not refused")
+		}
+		far.Restart()
+		wantRefusedJoin(t, far, old, "away", why)
+		wantRefusedJoin(t, far, far, "away", why)
+	})
+}

@@ -1,0 +1,90 @@
+//go:build linux
+
+package home
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/net/testenv"
+)
+
+// TestHomesWithFarPeer is TestHomes with a peer in another building, which is the only one left in the end.
+func TestHomesWithFarPeer(t *testing.T) {
+	sizes := []int{2, 1, 3, 2}
+	wanted := regexp.MustCompile(*only)
+	for i := range testenv.ByTier(1, 3, 40) {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			dice := newDice(testenv.Seed(t))
+			Run(t, func(h *Home) {
+				s := newStory(h, dice, sizes[i%len(sizes)])
+				for _, e := range slices.Insert(slices.Clone(opening), 1, farPeerJoins) {
+					s.play(e)
+				}
+				for range 4 {
+					s.play(s.drawEvent(wanted))
+				}
+				if fire.fits(s) {
+					s.play(fire)
+				}
+				s.checkAllIsFreed()
+			})
+		})
+	}
+}
+
+var farPeerJoins = event{"a far peer joins", always, func(s *story) {
+	w := s.dice.hardware(true)
+	w.Zone, w.CopyLater, w.Link = farAway.Zone, pick[int64](s.dice, 256*kiB, miB, 10*miB), farAway.Link
+	s.members = append(s.members, s.Add(w, s.members[0]))
+}}
+
+// fire destroys all machines at home, as soon as the drive is called durable.
+var fire = event{"a fire", allIsFar, func(s *story) {
+	s.busy(func() { time.Sleep(3 * time.Second) })
+	s.awaitHealth()
+	s.burn()
+}}
+
+func allIsFar(s *story) bool { return len(s.those((*Machine).Far)) > 0 && !s.striped }
+
+// burn follows docs/network.md after the loss of all near machines.
+func (s *story) burn() {
+	far := s.those((*Machine).Far)[0]
+	lost := s.allBut(far)
+	far.Move(1)
+	for _, m := range lost {
+		m.Crash()
+	}
+	s.members = []*Machine{far}
+	s.recoverFrom(s.members)
+	far.Stop()
+	far.CopyLater = 0
+	far.Start()
+	for _, m := range lost {
+		s.removePeer(admin.RemoveAsk{Peer: m.Name})
+	}
+}
+
+// checkFarHasAll: a far peer has all that is not in stripes, beside the copies at home, and has no vote.
+func (s *story) checkFarHasAll() {
+	for _, far := range s.those((*Machine).Far) {
+		p := peerStatus(s.fastest(), far)
+		s.Await(far.Name+" has no vote", func() error { return unless(!peerStatus(s.fastest(), far).Voter) })
+		for _, f := range s.folders() {
+			for name := range f.files {
+				for _, e := range extentsOf(s.fastest(), f.at(name)) {
+					stripe := s.striped && len(e.Replicas) == 3
+					has := slices.Contains(e.Replicas, admin.Replica{Peer: p.ID, State: "ok"})
+					if len(e.Replicas) > 0 && !stripe && (!has || len(e.Replicas) <= s.copies()) {
+						s.Failf("the drive is called durable with %s, but %s has %+v", far, f.at(name), e)
+					}
+				}
+			}
+		}
+	}
+}
