@@ -88,9 +88,12 @@ func as[T any](x *exchange) *T { return (*T)(unsafe.Pointer(&x.request[0])) }
 func (x *exchange) origin() origin {
 	h := as[fuse.InHeader](x)
 	var size, flags uint32
+	var locks uint64
 	switch h.Opcode {
 	case opForget, opBatchForget, opRelease, opReleaseDir, opInterrupt:
 		return origin{}
+	case opCreate, opMknod, opMkdir, opSymlink, opLink, opUnlink, opRmdir, opRename, opRename2:
+		locks = h.NodeId
 	case opRead:
 		size, flags = as[fuse.ReadIn](x).Size, as[fuse.ReadIn](x).Flags
 	case opWrite:
@@ -98,7 +101,7 @@ func (x *exchange) origin() origin {
 	}
 	// The kernel may send several large or direct transfers of one thread at once. All programs outside the daemon's
 	// process namespace have the number 0.
-	return origin{thread: h.Pid, parallel: size > mediumBytes || flags&unix.O_DIRECT != 0 || h.Pid == 0}
+	return origin{thread: h.Pid, locks: locks, parallel: size > mediumBytes || flags&unix.O_DIRECT != 0 || h.Pid == 0}
 }
 
 // replyBytes returns the most bytes that the reply can have.

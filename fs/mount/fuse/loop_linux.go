@@ -59,7 +59,9 @@ func (l *loop) work() {
 	x := newExchange()
 	defer x.release()
 	for next := stepRead; next != stepEnd; {
-		if next == stepPoll {
+		// A request that is there at once says nothing about the use of polls. Its program may have run on this
+		// processor, where a poll would have kept it waiting.
+		if next == stepPoll && !l.pending() {
 			l.readers.polled(l.poll())
 		}
 		if err := x.read(l.device); err != nil {
@@ -113,13 +115,19 @@ func (l *loop) start(another, check bool) {
 
 // poll reports whether a request arrives within pollFor. It does not sleep.
 func (l *loop) poll() bool {
-	device := [1]unix.PollFd{{Fd: int32(l.device), Events: unix.POLLIN}}
 	for began := time.Now(); time.Since(began) < pollFor; {
-		if n, _ := unix.Ppoll(device[:], &unix.Timespec{}, nil); n > 0 {
+		if l.pending() {
 			return true
 		}
 	}
 	return false
+}
+
+// pending reports whether a request waits.
+func (l *loop) pending() bool {
+	device := [1]unix.PollFd{{Fd: int32(l.device), Events: unix.POLLIN}}
+	n, _ := unix.Ppoll(device[:], &unix.Timespec{}, nil)
+	return n > 0
 }
 
 // fail ends a worker that cannot read.

@@ -1,6 +1,7 @@
 package fuse
 
 import (
+	"cmp"
 	"sync"
 	"time"
 )
@@ -19,11 +20,12 @@ import (
 // In serial mode nobody reads while the worker answers. So a timer starts another worker if an answer stalls.
 
 const (
-	serialAfter = 8                      // a thread needs this many quick answers in a row for serial mode
-	quickAnswer = 500 * time.Microsecond // an answer that takes longer is slow
-	stallCheck  = time.Millisecond       // period of the timer; it finds a stalled answer at its second check
-	pollFor     = 100 * time.Microsecond // a program needs about half of this to wake up and ask again
-	pauseMax    = 64                     // maximum replies without a poll, after polls that found nothing
+	serialAfter  = 8                      // a thread needs this many quick answers in a row for serial mode
+	trustedAfter = 32                     // after this many, one slow answer does not end serial mode
+	quickAnswer  = 500 * time.Microsecond // an answer that takes longer is slow
+	stallCheck   = time.Millisecond       // period of the timer; it finds a stalled answer at its second check
+	pollFor      = 100 * time.Microsecond // a program needs about half of this to wake up and ask again
+	pauseMax     = 64                     // maximum replies without a poll, after polls that found nothing
 
 	// A worker is overloaded if answering takes more than overloadAt of loadPeriod. Requests then wait longer for that
 	// worker than it takes to wake another one.
@@ -43,6 +45,7 @@ const (
 // origin tells who sent a request, and whether it may be answered in serial mode.
 type origin struct {
 	thread   uint32 // 0 if the kernel has sent the request by itself, or if the thread is unknown
+	locks    uint64 // the directory that the kernel has locked exclusively for the request; 0: none
 	parallel bool   // further requests of the same sender may be waiting, so another worker must read
 }
 
@@ -62,6 +65,7 @@ type readers struct {
 
 	period     time.Time     // start of the current loadPeriod
 	answering  time.Duration // time of all answers since then
+	locked     uint64        // origin.locks of the last request that had one
 	overloaded bool          // in the last period
 
 	checking bool   // the timer will call check
@@ -162,25 +166,34 @@ func (r *readers) answered(from origin, began, now time.Time) step {
 func (r *readers) measure(from origin, took time.Duration, now time.Time) {
 	if from.thread != 0 {
 		s := r.streakOf(from.thread)
-		s.quick = min(s.quick+1, serialAfter)
-		if from.parallel || took > quickAnswer {
+		switch {
+		case !from.parallel && took <= quickAnswer:
+			s.quick = min(s.quick+1, trustedAfter)
+		case !from.parallel && s.quick == trustedAfter: // the worker has probably just lost its processor
+			s.quick = serialAfter
+		default:
 			s.quick = 0
 		}
 	}
-	r.answering += took
+	// The kernel sends the changes of one directory one at a time, so further workers would not help with them.
+	if from.locks == 0 || from.locks != r.locked {
+		r.answering += took
+	}
+	r.locked = cmp.Or(from.locks, r.locked)
 	if elapsed := now.Sub(r.period); elapsed >= loadPeriod {
 		r.overloaded = r.answering.Seconds() > overloadAt*elapsed.Seconds()
 		r.period, r.answering = now, 0
 	}
 }
 
-// polled notes the result of a poll. A poll that finds nothing doubles the pause between polls, and a success halves
-// it. So slow programs and busy machines cause hardly any polls.
+// polled notes the result of a poll. A poll that finds nothing doubles the pause between polls. A success gains much
+// less than that poll has cost, and shortens the pause by an eighth. So slow programs and busy machines cause
+// hardly any polls.
 func (r *readers) polled(found bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if found {
-		r.nextPause /= 2
+		r.nextPause = r.nextPause * 7 / 8
 	} else {
 		r.pause, r.nextPause = r.nextPause, min(2*r.nextPause+1, pauseMax)
 	}

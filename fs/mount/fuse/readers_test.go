@@ -105,6 +105,41 @@ func TestOnlyOverloadNeedsSeveralWorkers(t *testing.T) {
 	}
 }
 
+func TestChangesOfOneDirectoryNeedOneWorker(t *testing.T) {
+	for _, dirs := range []uint32{1, 2} {
+		w := newCrew(8)
+		for i := range uint32(3000) {
+			alone, _ := w.play(origin{thread: 1 + i%8, locks: uint64(1 + i%dirs)}, 20*time.Microsecond)
+			if i > 2000 && alone != (dirs == 1) {
+				t.Fatalf("%d directories: request %d was answered alone: %v", dirs, i, alone)
+			}
+		}
+	}
+}
+
+func TestOneSlowAnswerAmongManyKeepsTheMode(t *testing.T) {
+	w := newCrew(2)
+	w.quick(trustedAfter)
+	for i, want := range []bool{true, true, false} {
+		if alone, _ := w.play(origin{thread: 7}, quickAnswer+1); alone != want {
+			t.Errorf("after %d slow answers: alone %v", i, alone)
+		}
+	}
+}
+
+func TestPollsThatFailEveryThirdTimeStayRare(t *testing.T) {
+	w, polls := newCrew(2), 0
+	for range 1000 {
+		if w.quick(1) == stepPoll {
+			polls++
+			w.polled(polls > 4 && polls%3 != 0)
+		}
+	}
+	if polls > 100 {
+		t.Errorf("%d polls", polls)
+	}
+}
+
 // Many quick threads may begin to wait at the same moment. Only the first of them may stall the mount.
 func TestStallsDoNotAddUp(t *testing.T) {
 	const threads = 60
