@@ -39,6 +39,14 @@ func TestFurtherDisksSleepAndWake(t *testing.T) {
 	}
 	laptop := c.AddWithFlags("--no-store")
 	c.WaitHealthy()
+	eventually(t, "the laptop to hear of the new disks", func() error {
+		for _, p := range laptop.Status().Peers {
+			if !p.NoStore && p.CapacityBytes < 100<<20 {
+				return fmt.Errorf("%s offers %d bytes", p.Name, p.CapacityBytes)
+			}
+		}
+		return nil
+	})
 	old := content(1, 4<<20)
 	must(t, ddSynced(laptop.Path("old"), old))
 	each := func(pattern string, fn func(*os.File) error) {

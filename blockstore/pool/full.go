@@ -28,7 +28,8 @@ func (p *Pool) WriteStrict(
 	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{strict: true}))
 }
 
-// awaitRoom waits a moment if a peer has refused drafts of so many bytes although it reports room for them. It reports
+// awaitRoom waits a moment if a peer has refused drafts of so many bytes although it reports room for them. It also
+// waits for the first report of a peer that seems too small, because only reports count further disks. It reports
 // whether the drafts should be placed again.
 func (p *Pool) awaitRoom(ctx context.Context, drafts []*draft, bytes int64) bool {
 	v := p.View()
@@ -36,8 +37,12 @@ func (p *Pool) awaitRoom(ctx context.Context, drafts []*draft, bytes int64) bool
 		peer := v.Find(id)
 		return peer != nil && !placement.Lacks(peer, bytes)
 	}
-	if !slices.ContainsFunc(drafts, func(d *draft) bool { return slices.ContainsFunc(d.full, hasRoom) }) ||
-		!clock.Sleep(ctx, roomPoll) {
+	refused := slices.ContainsFunc(drafts, func(d *draft) bool { return slices.ContainsFunc(d.full, hasRoom) })
+	unheard := slices.ContainsFunc(v.Peers, func(q cluster.Peer) bool {
+		starting := q.Seen == cluster.Suspect || q.Seen == cluster.Alive && q.Surveying
+		return starting && !q.NoStore && q.Stored == 0 && placement.Lacks(&q, bytes)
+	})
+	if !refused && !unheard || !clock.Sleep(ctx, roomPoll) {
 		return false
 	}
 	for _, d := range drafts {

@@ -97,3 +97,20 @@ func TestStrictWriteWaitsForCompaction(t *testing.T) {
 		}
 	})
 }
+
+// Until its first report, a peer seems to have only the capacity of its data directory.
+func TestWriteAwaitsTheFirstReportOfASmallPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(2, 1)
+		r.peers[1].Capacity, r.peers[1].Surveying = 100, true
+		time.AfterFunc(time.Second, func() {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.peers[1].Capacity = 1 << 30
+		})
+		x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{})
+		if err != nil || len(x[0].Location.Peers) != 2 {
+			t.Error(x, err)
+		}
+	})
+}
