@@ -85,6 +85,9 @@ func TestMachinesThatNobodyCanDial(t *testing.T) {
 	c := newClosedOff(t, 3, map[int]harness.Barrier{2: harness.NAT, 3: harness.Firewall})
 	c.everyoneWrites()
 	c.linked()
+	for i := range 6 { // peer 1 passes larger puts on as a holder, which is not counted as relayed
+		must(t, os.WriteFile(c.Peer(2+i%2).Path(fmt.Sprint("small-", i)), content(uint64(i), 100_000), 0o644))
+	}
 	if i, err := c.Peer(1).Admin.PeerInfo(t.Context(), "peer-2"); err != nil || i.Relayed < 300_000 {
 		t.Errorf("relayed for peer 2: %+v, %v", i, err)
 	}
