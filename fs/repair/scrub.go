@@ -158,7 +158,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 			}
 			continue
 		}
-		s.wait(ctx, min(scrubIdle, s.Burst.Next().Sub(s.Now())))
+		s.wait(ctx, min(scrubIdle, s.Burst.Next().Sub(s.Burst.Now())))
 	}
 	s.save()
 	return nil
