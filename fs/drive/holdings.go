@@ -107,7 +107,7 @@ func (h *Holdings) RepairProblem(id cluster.PeerID) string {
 	}
 	var stay, full []cluster.PeerID
 	for _, p := range members.Peers {
-		if p.ID == id || !p.Counts() || p.Seen == cluster.Dead {
+		if p.ID == id || !p.Counts() || p.Seen == cluster.Dead || members.Far(p.ID) {
 			continue
 		}
 		if stay = append(stay, p.ID); Full(p) {

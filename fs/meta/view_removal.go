@@ -32,6 +32,11 @@ type RemovalEffect struct {
 // reads the histogram, not the extents.
 func (v *Image) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error) {
 	stay = sortPeers(slices.Clone(stay))
+	j, err := v.Judge()
+	if err != nil {
+		return p, err
+	}
+	near := slices.DeleteFunc(slices.Clone(stay), func(id cluster.PeerID) bool { return slices.Contains(j.Far(), id) })
 	err = eachBucket(v.r, func(b bucket) {
 		if !slices.ContainsFunc(b.peers, func(id cluster.PeerID) bool { return slices.Contains(gone, id) }) {
 			return
@@ -41,7 +46,8 @@ func (v *Image) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error
 		if have == 0 {
 			p.Only.add(b)
 		}
-		if have < min(want, max(1, len(stay))) {
+		haveNear, _ := b.state(near) // a far replica does not stand in for one that a near peer could have
+		if have < min(want, max(1, len(stay))) || haveNear < min(want, len(near)) {
 			p.Less.add(b)
 		}
 	})

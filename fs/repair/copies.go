@@ -371,7 +371,10 @@ func (k *Keeper) mayRewrite(p *Plan, w placement.Layout) error {
 	if _, _, err := k.o.Pick(w, have).Pick(members, 1, blocks, slices.Concat(have, p.useless)); err != nil {
 		return err // there are only the peers that have it
 	}
-	p.far = slices.DeleteFunc(p.far, func(id cluster.PeerID) bool { return !members.Find(id).Counts() })
+	p.far = slices.DeleteFunc(p.far, func(id cluster.PeerID) bool {
+		far := members.Find(id) // a full one would keep the near peers from their replicas for ever
+		return !far.Counts() || far.Available() && placement.Lacks(far, p.Extent.Span.Bytes())
+	})
 	if p.urgent && len(p.far) > 0 {
 		return errOverLine
 	}

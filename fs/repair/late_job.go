@@ -23,6 +23,7 @@ import (
 const (
 	lateAfter   = 10 * time.Second // younger extents are not sent, because many are overwritten soon
 	lateBatch   = 5                // seconds of a peer's rate that are committed together
+	latePause   = time.Second      // between two passes for one peer
 	behindAfter = time.Minute      // a shorter wait is not worth an entry in the log
 )
 
@@ -39,6 +40,8 @@ type backlog struct {
 	records job.Places[meta.Place] // that may lack the peer
 	cleared atomic.Int64           // when the last pass began that could copy all it found
 	awaited int                    // members at the last pass; their number decides about data with zones=1
+	pass    *latePass              // in progress, or nil
+	ended   time.Time              // of the last step
 }
 
 // Applied implements state.Subscriber.
@@ -83,7 +86,20 @@ func (j *Jobs) lateJob() job.Job {
 		Begin: func() { j.Late.keep(nil) }, Step: j.copyLate}
 }
 
-func (j *Jobs) copyLate(ctx context.Context) (_ job.Result, err error) {
+func (j *Jobs) copyLate(ctx context.Context) (job.Result, error) {
+	for {
+		switch more, err := j.lateRound(ctx); {
+		case more:
+		case err != nil:
+			return job.Retry, err
+		default:
+			return job.Done, nil
+		}
+	}
+}
+
+// lateRound sends one batch to each far peer, so that the first terabyte for a new one holds no other up.
+func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 	members := j.c.Roster()
 	far, awaited := placement.JudgeOf(members).Far(), 0
 	for _, p := range members.Peers {
@@ -93,62 +109,101 @@ func (j *Jobs) copyLate(ctx context.Context) (_ job.Result, err error) {
 	}
 	j.Late.keep(far)
 	for _, id := range far {
-		b, began := j.Late.of(id), time.Now()
+		b := j.Late.of(id)
 		if b.awaited != awaited {
 			b.awaited = awaited
 			b.records.Forget()
 		}
-		if j.k.allTake([]cluster.PeerID{id}, 1) != nil {
-			continue
-		}
-		pass := latePass{Keeper: j.k, backlog: b, to: members.Find(id)}
-		if failed := pass.run(ctx); failed != nil {
-			err = failed
-		} else {
-			b.cleared.Store(began.UnixNano())
+		if (b.pass != nil || time.Since(b.ended) >= latePause) && j.k.allTake([]cluster.PeerID{id}, 1) == nil {
+			err = cmp.Or(err, b.advance(ctx, j.k, members.Find(id)))
+			more, b.ended = more || b.pass != nil, time.Now()
 		}
 	}
-	if err != nil {
-		return job.Retry, err
+	return more, err
+}
+
+// advance takes one step of the pass, which it begins if there is none.
+func (b *backlog) advance(ctx context.Context, k *Keeper, to *cluster.Peer) error {
+	if b.pass == nil {
+		b.pass = &latePass{Keeper: k, records: &b.records, began: time.Now()}
+		b.pass.places, b.pass.everything = b.records.Take(func(x, y meta.Place) int {
+			return cmp.Or(cmp.Compare(x.Ino, y.Ino), cmp.Compare(x.End, y.End))
+		})
 	}
-	return job.Done, nil
+	l := b.pass
+	l.to = to
+	if err := cmp.Or(l.step(ctx), ctx.Err()); err != nil {
+		b.pass = nil
+		b.records.Forget()
+		return err
+	}
+	if !l.done() {
+		return nil
+	}
+	if b.pass = nil; l.failed == nil {
+		b.cleared.Store(l.began.UnixNano())
+	}
+	return l.failed
 }
 
 // latePass copies the data that waits for one far peer.
 type latePass struct {
 	*Keeper
-	*backlog
-	to     *cluster.Peer
-	failed error // of the first extent that could not be copied
+	records *job.Places[meta.Place] // for the next pass
+	to      *cluster.Peer
+	began   time.Time
+	failed  error // of the first extent that could not be copied
+
+	everything bool // all records after at are still to be checked
+	at         meta.Place
+	places     []meta.Place // further records to check
+	found      []meta.Short // records that wait for their batch
 }
 
-func (l *latePass) run(ctx context.Context) error {
-	places, everything := l.records.Take(func(a, b meta.Place) int {
-		return cmp.Or(cmp.Compare(a.Ino, b.Ino), cmp.Compare(a.End, b.End))
-	})
-	var at meta.Place
-	find := func(v *meta.Image) (late []meta.Short, err error) {
-		if !everything {
-			n := min(len(places), Batch)
-			late, err = l.among(v, places[:n])
-			places = places[n:]
-			return late, err
+func (l *latePass) done() bool { return !l.everything && len(l.places)+len(l.found) == 0 }
+
+// step copies one batch. It leaves young extents for the next pass.
+func (l *latePass) step(ctx context.Context) error {
+	var batch []meta.Place
+	for len(l.found) == 0 {
+		if l.done() {
+			return nil
 		}
-		sum, err := v.Safety()
-		done := sum.Late[l.to.ID].Extents == 0
-		if err == nil && !done {
-			late, at, done, err = v.LateFor(l.to.ID, at, WalkStep)
-		}
-		everything = !done
-		return late, err
-	}
-	for everything || len(places) > 0 {
-		if err := l.copyFound(ctx, find); err != nil {
-			l.records.Forget()
+		if err := cmp.Or(l.find(), ctx.Err()); err != nil {
 			return err
 		}
 	}
-	return l.failed
+	for bytes := int64(0); len(l.found) > 0 && len(batch) < Batch && bytes/lateBatch < l.to.CopyLater; {
+		if s := l.found[0]; time.Since(pool.Written(s.Extent.Span.Extent)).Abs() < lateAfter {
+			l.records.Add(placeOf(s))
+		} else {
+			batch, bytes = append(batch, placeOf(s)), bytes+s.Extent.Span.Bytes()
+		}
+		l.found = l.found[1:]
+	}
+	return l.copyBatch(ctx, batch)
+}
+
+// find checks the next records, and sets l.found.
+func (l *latePass) find() error {
+	v, err := l.o.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	if !l.everything {
+		n := min(len(l.places), Batch)
+		l.found, err = l.among(v, l.places[:n])
+		l.places = l.places[n:]
+		return err
+	}
+	sum, err := v.Safety()
+	done := sum.Late[l.to.ID].Extents == 0
+	if err == nil && !done {
+		l.found, l.at, done, err = v.LateFor(l.to.ID, l.at, WalkStep)
+	}
+	l.everything = !done
+	return err
 }
 
 func placeOf(s meta.Short) meta.Place { return meta.Place{Ino: s.Ino, End: s.Extent.End()} }
@@ -165,29 +220,6 @@ func (l *latePass) among(v *meta.Image, places []meta.Place) (late []meta.Short,
 		}
 	}
 	return late, nil
-}
-
-// copyFound copies the records that find returns, in batches. It leaves the young ones for the next pass.
-func (l *latePass) copyFound(ctx context.Context, find func(*meta.Image) ([]meta.Short, error)) error {
-	v, err := l.o.View()
-	if err != nil {
-		return err
-	}
-	late, err := find(v)
-	v.Close()
-	for len(late) > 0 && err == nil {
-		var batch []meta.Place
-		for bytes := int64(0); len(late) > 0 && len(batch) < Batch && bytes/lateBatch < l.to.CopyLater; {
-			if s := late[0]; time.Since(pool.Written(s.Extent.Span.Extent)).Abs() < lateAfter {
-				l.records.Add(placeOf(s))
-			} else {
-				batch, bytes = append(batch, placeOf(s)), bytes+s.Extent.Span.Bytes()
-			}
-			late = late[1:]
-		}
-		err = cmp.Or(l.copyBatch(ctx, batch), ctx.Err(), l.allTake([]cluster.PeerID{l.to.ID}, 1))
-	}
-	return cmp.Or(err, ctx.Err())
 }
 
 // copyBatch reads the records again, because the batches before may have taken hours.

@@ -318,3 +318,61 @@ func TestDrainWaitsForFarCopy(t *testing.T) {
 		c.checkSaved(far)
 	})
 }
+
+func TestNewFarPeerHoldsNoOtherUp(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		first := c.join(farAway)
+		for i := range 16 {
+			c.save(c.a, fmt.Sprint("/photo", i), 400*kiB)
+		}
+		c.awaitHealth()
+		slow := farAway
+		slow.Zone, slow.CopyLater = "office", 64*kiB
+		second := c.join(slow)
+		c.save(c.a, "/letter", 100*kiB)
+		c.until("the first has the letter", func() bool { return peerStatus(c.a, first).Far.BehindBytes == 0 })
+		if peerStatus(c.a, second).Far.BehindBytes < miB {
+			c.Failf("the letter has waited for the photos of the second peer")
+		}
+	})
+}
+
+// The third server has no room, so the second one has a copy that nobody at home can replace.
+func TestFarCopyLetsNoServerLeave(t *testing.T) {
+	runFarCase(t, 2, func(c *farCase) {
+		c.save(c.a, "/film", 2*miB)
+		c.join(Hardware{Capacity: miB, Link: server.Link})
+		c.join(farAway)
+		c.until("the far peer has the film", func() bool { return c.holders("/film") == 3 })
+		b := c.members[1]
+		left := ask(b, func(ctx context.Context, n *node.Node) (bool, error) {
+			ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+			defer cancel()
+			return n.Leave(ctx) == nil, nil
+		})
+		if left {
+			c.Failf("%s has left, and one copy stays at home", b)
+		}
+	})
+}
+
+// Pieces of extents are repaired by writing them anew, for which the far peer has no room.
+func TestFullFarPeerStopsNoRepair(t *testing.T) {
+	runFarCase(t, 2, func(c *farCase) {
+		far := c.join(farAway)
+		c.save(c.a, "/edited", 2*miB)
+		c.awaitHealth()
+		c.scatter("/edited", 1)
+		c.awaitHealth()
+		far.Stop()
+		far.Capacity = miB
+		far.Start()
+		dead, third := c.members[1], c.join(server)
+		c.until("the new server votes", func() bool { return peerStatus(c.a, third).Voter })
+		dead.Crash()
+		c.members = c.allBut(dead)
+		c.removePeer(admin.RemoveAsk{Peer: dead.Name})
+		c.until("the new server has the file", func() bool { return peerStatus(c.a, third).StoredBytes >= 2*miB })
+		c.checkSaved(third)
+	})
+}
