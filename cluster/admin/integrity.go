@@ -47,6 +47,7 @@ type ScrubPeer struct {
 	Began   time.Time `json:"began,omitzero"`
 	Ended   time.Time `json:"ended,omitzero"`   // end of the last complete pass
 	Resumes time.Time `json:"resumes,omitzero"` // a running pass waits for the upkeep hours until then
+	Hours   string    `json:"hours,omitempty"`  // its --upkeep-hours, by its own clock
 	Health
 }
 

@@ -75,7 +75,7 @@ func awaitScrub(c *cobra.Command, client *admin.Client) (doc admin.Scrub, err er
 }
 
 func scrubText(w io.Writer, doc admin.Scrub) {
-	fmt.Fprintln(w, "PEER\tSCRUB\tVERIFIED\tLEFT\tLAST WHOLE PASS\tBAD\tHEALED\tWAITING\tDAMAGED")
+	fmt.Fprintln(w, "PEER\tSCRUB\tVERIFIED\tLEFT\tLAST WHOLE PASS\tBAD\tHEALED\tWAITING\tDAMAGED\tHOURS")
 	for _, p := range doc.Peers {
 		left := "-"
 		if p.State == "running" {
@@ -90,7 +90,7 @@ func scrubText(w io.Writer, doc admin.Scrub) {
 		if !p.Ended.IsZero() {
 			ended = p.Ended.Local().Format(time.DateTime)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\n", p.Name, p.State, verified, left, ended,
-			p.Rotten+p.Missing, p.Healed+p.Retired, p.Waiting, p.Damaged)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\n", p.Name, p.State, verified, left, ended,
+			p.Rotten+p.Missing, p.Healed+p.Retired, p.Waiting, p.Damaged, dash(p.Hours))
 	}
 }

@@ -1,6 +1,7 @@
 package clock
 
 import (
+	"fmt"
 	"strings"
 	"time"
 
@@ -18,7 +19,7 @@ type Hours struct {
 
 // ParseHours reads a text such as 2-5, 22:30-1 or 0-24.
 func ParseHours(text string) (Hours, error) {
-	a, b, _ := strings.Cut(text, "-")
+	a, b, _ := strings.Cut(strings.ReplaceAll(text, "–", "-"), "-")
 	from, okFrom := timeOfDay(a)
 	to, okTo := timeOfDay(b)
 	if to < from {
@@ -31,7 +32,7 @@ func ParseHours(text string) (Hours, error) {
 }
 
 func timeOfDay(text string) (_ time.Duration, ok bool) {
-	if !strings.Contains(text, ":") {
+	if text = strings.TrimSpace(text); !strings.Contains(text, ":") {
 		text += ":00"
 	}
 	if text == "24:00" {
@@ -39,6 +40,12 @@ func timeOfDay(text string) (_ time.Duration, ok bool) {
 	}
 	t, err := time.Parse("15:04", text)
 	return time.Duration(t.Hour())*time.Hour + time.Duration(t.Minute())*time.Minute, err == nil
+}
+
+// String returns a text such as 22:30-1:00.
+func (h Hours) String() string {
+	to := (h.From+h.Length-1)%Day + 1
+	return fmt.Sprintf("%d:%02d-%d:%02d", h.From/time.Hour, h.From/time.Minute%60, to/time.Hour, to/time.Minute%60)
 }
 
 // Around returns when the hours last began, and when they begin next, in the time zone of now.

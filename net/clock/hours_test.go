@@ -39,3 +39,11 @@ func TestHoursBeginOnceOnEveryDay(t *testing.T) {
 		}
 	}
 }
+
+func TestHoursAsTypedAndShown(t *testing.T) {
+	for text, want := range map[string]string{"2 - 5": "2:00-5:00", "22:30–1": "22:30-1:00", "0-24": "0:00-24:00"} {
+		if h, err := ParseHours(text); err != nil || h.String() != want {
+			t.Errorf("%q is %v (%v), want %s", text, h, err, want)
+		}
+	}
+}

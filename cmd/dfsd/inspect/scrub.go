@@ -109,6 +109,7 @@ func (u scrubs) scrubHere(verb string) (admin.ScrubPeer, error) {
 	doc := admin.ScrubPeer{
 		Peer: u.ID.ID().String(), State: "idle", Fast: st.Fast, Looked: st.Looked, Total: st.Total, Extents: st.Extents,
 		Found: st.Found, Passes: st.Passes, Began: st.Began, Ended: st.Ended, Health: u.healthOfReplicas(),
+		Hours: u.Scrubber.Burst.Hours.String(),
 	}
 	if m, ok := u.Roster.Member(u.ID.ID()); ok {
 		doc.Name = m.Name

@@ -376,6 +376,9 @@ func Resolve(data string, f *pflag.FlagSet, env Env) (Config, map[string]string,
 			continue
 		}
 		if err := s.set(&c, text); err != nil {
+			if from != "--"+s.name {
+				from = s.name + " in " + from
+			}
 			return c, nil, fault.Wrap(from, err)
 		}
 		// A peer that has run with such a capacity must still start. Its files may have had the setting all along.
@@ -516,8 +519,8 @@ func readTOML(path string) (map[string]string, error) {
 		case bool:
 			values[name] = strconv.FormatBool(v)
 		default:
-			return nil, fault.New("settings", fault.Invalid, "%s: %s must be a text, a number, true or false", path,
-				name)
+			return nil, fault.New("settings", fault.Invalid, "%s: %s must be a text, a whole number, true or false",
+				path, name)
 		}
 	}
 	return values, nil

@@ -1,15 +1,24 @@
 package cli
 
-import "dfs/net/fault"
+import (
+	"strings"
+
+	"dfs/net/fault"
+)
 
 // copyLaterMin is the lowest rate. A lower one has probably lost its unit.
 const copyLaterMin = 64 << 10
 
 func setCopyLater(c *Config, s string) (err error) {
-	if c.CopyLater, err = ParseSize(s); err == nil && c.CopyLater != 0 && c.CopyLater < copyLaterMin {
-		return fault.New("rate", fault.Invalid, "%q: 64K or more bytes per second, or 0 for copies at once", s)
+	size := strings.TrimSuffix(strings.TrimSpace(s), "/s")
+	if strings.EqualFold(size, "off") {
+		size = "0"
 	}
-	return err
+	c.CopyLater, err = ParseSize(size)
+	if bits := strings.HasSuffix(size, "b"); bits || err != nil || c.CopyLater != 0 && c.CopyLater < copyLaterMin {
+		return fault.New("rate", fault.Invalid, "%q: write off, or 64K or more bytes per second; 1M suits 10 Mbit/s", s)
+	}
+	return nil
 }
 
 func (c *Config) checkCopyLater() error {

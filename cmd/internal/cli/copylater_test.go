@@ -14,6 +14,9 @@ func TestCopyLaterIsRememberedUntilTakenBack(t *testing.T) {
 		{[]string{"--no-store"}, env(), -1},
 		{[]string{"--copy-later", "10"}, env(), -1},
 		{[]string{"--copy-later", "soon"}, env(), -1},
+		{[]string{"--copy-later", "10Mb"}, env(), -1},
+		{[]string{"--copy-later", "Off"}, env(), 0},
+		{[]string{"--copy-later", "1.0 MB/s"}, env(), 1e6},
 		{[]string{"--copy-later", "0"}, env(), 0},
 		{nil, env(), 0},
 	} {
