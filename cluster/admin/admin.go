@@ -178,6 +178,7 @@ type FarStatus struct {
 	BehindBytes    int64      `json:"behind_bytes"`           // wait for it
 	BehindSince    *time.Time `json:"behind_since,omitempty"` // absent until some have waited for a minute
 	ExcludedBytes  int64      `json:"excluded_bytes"`         // their layouts keep them from it
+	Full           bool       `json:"full,omitempty"`         // bytes wait, and it has no room for them
 }
 
 // SpaceStatus is the space of the drive in bytes of files. Copies are not counted, and the trash counts as free.

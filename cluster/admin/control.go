@@ -320,7 +320,8 @@ func (c *control) holds(ctx context.Context, q question) (ok bool, why, next str
 			return false, err.Error(), "", nil
 		}
 		why = string(q.Path) + " is not yet synced on the peers, machines and zones that its layout asks for"
-		return ok, why, "dfsctl status; a peer or disk that is away must come back, or be removed", err
+		return ok, why, "dfsctl status; a peer or disk that is away must come back, or be removed; " +
+			"one that is behind needs time (--timeout 0)", err
 	}
 	s, err := c.status(ctx)
 	switch {

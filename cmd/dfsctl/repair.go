@@ -32,7 +32,7 @@ func (x *ctl) repair() *cobra.Command {
 			r := st.Repair
 			complete := r.ExtentsBelowTarget == 0 && r.BadReplicas == 0
 			for _, p := range st.Peers {
-				farText(w, p)
+				farText(w, st, p)
 				if p.RepairProblem != "" {
 					fmt.Fprintf(w, "%s is away; %s\n", p.Name, p.RepairProblem)
 					complete = false

@@ -110,7 +110,7 @@ func statusText(w io.Writer, st admin.Status) {
 	peersText(w, st)
 	for _, p := range st.Peers {
 		absenceText(w, p, time.Now())
-		farText(w, p)
+		farText(w, st, p)
 	}
 	ownDisksText(w, st.Self.Disks, time.Now())
 	fmt.Fprintf(w, "\ncopies %d", st.Cluster.Copies)

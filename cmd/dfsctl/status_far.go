@@ -19,7 +19,7 @@ func behindText(peers []admin.PeerStatus) (text string) {
 }
 
 // farText describes a peer that gets its copies later.
-func farText(w io.Writer, p admin.PeerStatus) {
+func farText(w io.Writer, st admin.Status, p admin.PeerStatus) {
 	f := p.Far
 	if f == nil {
 		return
@@ -32,7 +32,12 @@ func farText(w io.Writer, p admin.PeerStatus) {
 		if f.BehindSince != nil {
 			fmt.Fprintf(w, ", some since %s", f.BehindSince.Local().Format("2006-01-02 15:04"))
 		}
-		if p.State == cluster.Alive.String() && p.Trouble == "" {
+		switch {
+		case f.Full:
+			fmt.Fprint(w, ", but it is full")
+		case st.Repair.UnreadableBytes > 0:
+			fmt.Fprint(w, "; lost bytes wait until their files are deleted, also from the trash and from snapshots")
+		case st.Cluster.Health == admin.Healthy:
 			fmt.Fprint(w, timeLeft(new(float64(f.BehindBytes)/float64(f.BytesPerSecond))))
 		}
 	}

@@ -374,5 +374,9 @@ func TestFullFarPeerStopsNoRepair(t *testing.T) {
 		c.removePeer(admin.RemoveAsk{Peer: dead.Name})
 		c.until("the new server has the file", func() bool { return peerStatus(c.a, third).StoredBytes >= 2*miB })
 		c.checkSaved(third)
+		c.save(c.a, "/film", 2*miB)
+		c.until("the status warns", func() bool {
+			return strings.Contains(fmt.Sprint(c.a.Healthy()), "is full and gets no more copies")
+		})
 	})
 }

@@ -334,8 +334,8 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 	case s.Repair.BadReplicas > 0:
 		return admin.Degraded, fmt.Sprintf("%d replicas are rotten or missing, and being healed", s.Repair.BadReplicas)
 	}
-	if i := slices.IndexFunc(s.Peers, overdue); i >= 0 {
-		return admin.Degraded, "data has waited for " + s.Peers[i].Name + " for more than a day"
+	if why := farTrouble(s.Peers); why != "" {
+		return admin.Degraded, why
 	}
 	return admin.Healthy, ""
 }
