@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/mem"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/meta/metatest"
@@ -25,7 +26,7 @@ var Me = vfs.Caller{UID: uint32(max(os.Getuid(), 0)), GID: uint32(max(os.Getgid(
 // o.CloneMin, so that copies of small files share blocks, too.
 func NewDrive(t testing.TB, o vfs.Options) *Drive {
 	t.Helper()
-	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: Me.UID, GID: Me.GID})
+	m, err := metatest.NewLocal(recent{mem.New()}, metatest.LocalOptions{UID: Me.UID, GID: Me.GID})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,4 +37,15 @@ func NewDrive(t testing.TB, o vfs.Options) *Drive {
 		o.CloneMin = 64 << 10
 	}
 	return &Drive{FS: vfs.New(m, b, coherencetest.SingleMount{Store: m}, o), Meta: m, Blocks: b}
+}
+
+// recent is a store that drops old versions, as a daemon does. Those of a million changes would take over 10 GB.
+type recent struct{ *mem.Store }
+
+func (r recent) Begin(version uint64) kv.Txn {
+	const kept = 4096
+	if version > 0 && version%kept == 0 {
+		r.SetFloor(version - kept)
+	}
+	return r.Store.Begin(version)
 }
