@@ -240,6 +240,19 @@ func TestWebDAVClients(t *testing.T) {
 	})
 	t.Run("rclone", func(t *testing.T) { webdavWithRclone(t, serve(t, "rclone"), c.Peer(3).Path("rclone")) })
 	t.Run("browser", func(t *testing.T) { webdavInBrowser(t, serve(t, "page"), p.Path("page")) })
+	t.Run("tags", func(t *testing.T) {
+		s, file, tag := serve(t, "tags"), c.Peer(3).Path("tags", "a"), "*"
+		s.ask(201, "PUT", "a", nil)
+		for range 2 { // the tag in the answer to an upload is good for the next one
+			status, h, _ := s.send("PUT", "a", strings.NewReader("one"), "If-Match: "+tag, "X-OC-Mtime: 5")
+			if tag = h.Get("ETag"); status != 204 {
+				t.Fatalf("status %d", status)
+			}
+			mustRead(t, file, []byte("one"))
+		}
+		harness.Shell(t, "/", `printf two >"$0" && touch -d @5 "$0"`, file)
+		s.ask(412, "PUT", "a", nil, "If-Match: "+tag)
+	})
 	t.Run("quota", func(t *testing.T) {
 		s := serve(t, "quota")
 		if out, code := p.Ctl("quota", "set", p.Path("quota"), "bytes=1M"); code != 0 {

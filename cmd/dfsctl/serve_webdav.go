@@ -300,6 +300,7 @@ func (s *webdavSetup) announce(c *cobra.Command, port, service string) error {
 		}
 		if !s.noTLS {
 			fmt.Fprintf(w, "certificate\t%s\nits SHA-256\t%s\n", cli.Printable(doc.CertificateFile), s.fingerprint)
+			fmt.Fprintf(w, "its SHA-1\t%s\n", s.certificate.SHA1())
 		}
 		if service != "" {
 			fmt.Fprintf(w, "service\t%s\n", service)

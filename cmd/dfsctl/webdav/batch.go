@@ -16,7 +16,7 @@ func (l batchListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &batchConn{Conn: c}, nil
+	return &batchConn{Conn: &redirectConn{Conn: c}}, nil
 }
 
 // batchConn lies beneath TLS, and sends many records with one system call. TLS alone makes a call for each 16 KiB.

@@ -2,14 +2,17 @@ package webdav
 
 import (
 	"bytes"
+	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -50,6 +53,11 @@ func (c *Certificate) Load() (fingerprint string, err error) {
 		return "", fault.Because("certificate", fault.Invalid, err)
 	}
 	return certificate.Fingerprint(c.current.Load()), nil
+}
+
+// SHA1 returns the older kind of fingerprint, which is the only one that davfs2 shows.
+func (c *Certificate) SHA1() string {
+	return strings.ReplaceAll(fmt.Sprintf("% X", sha1.Sum(c.current.Load().Certificate[0])), " ", ":")
 }
 
 func (c *Certificate) read() error {

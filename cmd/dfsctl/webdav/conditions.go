@@ -10,9 +10,11 @@ import (
 	"time"
 )
 
-// etag changes with the bytes of a file. The inode number tells uploads with the same size and time apart.
+// etag changes with the bytes of a file. The inode number tells uploads with the same size and time apart, and
+// the ctime reveals a program that writes in place and then sets the old mtime.
 func etag(info fs.FileInfo) string {
-	return fmt.Sprintf(`"%x-%x-%x"`, versionOf(info).inode, info.Size(), uint64(info.ModTime().UnixNano()))
+	v := versionOf(info)
+	return fmt.Sprintf(`"%x-%x-%x-%x"`, v.inode, info.Size(), uint64(info.ModTime().UnixNano()), uint64(v.changed))
 }
 
 // ifList is one list of the header If. It holds if all its conditions hold.

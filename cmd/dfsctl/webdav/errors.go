@@ -27,6 +27,7 @@ var (
 	errSpecial   = refusal{http.StatusForbidden, "this is neither a file nor a folder"}
 	errIsDir     = refusal{http.StatusMethodNotAllowed, "a folder has this name"}
 	errTop       = refusal{http.StatusForbidden, "the served directory itself cannot be removed or replaced"}
+	errNoParent  = refusal{http.StatusConflict, "the folder above does not exist"}
 	errBorder    = refusal{http.StatusConflict, "it would enter or leave a quota: copy it, and then delete it"}
 )
 
@@ -44,7 +45,7 @@ func leadsOut(err error) bool {
 // needParent turns the error of a missing name into that of a missing folder above it.
 func needParent(err error) error {
 	if missing(err) {
-		return refusal{http.StatusConflict, "the folder above does not exist"}
+		return errNoParent
 	}
 	return err
 }
@@ -84,13 +85,19 @@ func statusOf(err error) int {
 // fail answers with err. If the answer has begun, it cuts the connection, so that no client takes a part for the whole.
 func (q *request) fail(err error) {
 	status := statusOf(err)
-	if status >= 500 && !q.w.broken && !errors.Is(err, context.Canceled) {
+	border := errors.Is(err, errBorder) // many clients do not show the text of an answer
+	if border || status >= 500 && !q.w.broken && !errors.Is(err, context.Canceled) {
 		q.o.Log.Warn("request failed", "method", q.r.Method, "name", q.name, "error", err)
 	}
-	if q.w.begun {
+	// A Mac takes 409, and every 5xx but 507, for "no such file".
+	if q.w.begun || q.fromMac() && status >= 500 && status != http.StatusInsufficientStorage {
 		panic(http.ErrAbortHandler)
 	}
 	switch status {
+	case http.StatusConflict:
+		if q.fromMac() && !errors.Is(err, errNoParent) {
+			status = http.StatusForbidden
+		}
 	case http.StatusMethodNotAllowed:
 		q.w.Header().Set("Allow", q.allowed())
 	case http.StatusServiceUnavailable:

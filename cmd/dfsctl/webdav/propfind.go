@@ -203,9 +203,10 @@ func (q *request) computed(local string, e entry) (text string, ok bool) {
 	return text, true
 }
 
-// space returns the bytes that df shows for the folder of the request. Finder and Explorer ask before they copy.
+// space returns the bytes that df shows for the folder of the request. Explorer asks before it copies. A Mac gets no
+// answer, because from macOS 15.4 on that delays the mount by 90 seconds.
 func (q *request) space(e entry, wantUsed bool) (text string, ok bool) {
-	if e.name != q.name {
+	if e.name != q.name || q.fromMac() {
 		return "", false
 	}
 	dir, err := q.openDir(e.name)

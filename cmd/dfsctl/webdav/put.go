@@ -185,7 +185,15 @@ func (q *request) commit(d *draft) (info fs.FileInfo, replaced bool, err error) 
 			return nil, false, err
 		}
 	}
-	return info, replaced, q.publish(d, q.name, replaced)
+	if err := q.publish(d, q.name, replaced); err != nil {
+		return nil, false, err
+	}
+	// The new name has changed the ctime. If a program has changed the file already, the client gets the outdated tag.
+	if named, err := q.root.Stat(q.name); err == nil && os.SameFile(named, info) && named.Size() == info.Size() &&
+		named.ModTime().Equal(info.ModTime()) {
+		info = named
+	}
+	return info, replaced, nil
 }
 
 func (q *request) answerMade(replaced bool) {

@@ -15,6 +15,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -27,6 +28,7 @@ const (
 	connsMax   = 256
 	sweepEvery = 10 * time.Second
 	endWithin  = 5 * time.Second // for requests under way when the server ends
+	askWithin  = 2 * time.Minute // for a request: some clients first ask their user about the certificate
 )
 
 // Options describe a server.
@@ -63,6 +65,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	// Clients that do not trust the certificate would fill the error log. Only HTTP/1.1 is offered: see DESIGN.md.
 	server := &http.Server{Handler: s, ErrorLog: slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug)}
 	localrpc.BoundTo(server, connsMax)
+	server.ReadHeaderTimeout = askWithin
 	if s.o.TLS != nil {
 		l, server.ConnContext = tls.NewListener(batchListener{l}, s.o.TLS), withBatchConn
 	}
@@ -97,6 +100,9 @@ type request struct {
 	name string   // relative to root; "." is root itself
 	ifs  []ifList // of the header If
 }
+
+// fromMac reports whether the client is the file system behind Finder.
+func (q *request) fromMac() bool { return strings.HasPrefix(q.r.UserAgent(), "WebDAVFS/") }
 
 // methods has the handlers, and tells which of them change something.
 var methods = map[string]struct {

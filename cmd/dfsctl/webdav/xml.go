@@ -2,12 +2,15 @@ package webdav
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
+	"unicode/utf16"
 )
 
 const (
@@ -29,10 +32,36 @@ type element struct {
 	children []*element
 }
 
+// newDecoder reads the two encodings that XML demands: UTF-8 and UTF-16.
+func newDecoder(text []byte) *xml.Decoder {
+	var order binary.ByteOrder
+	switch string(text[:min(2, len(text))]) {
+	case "\xff\xfe", "<\x00":
+		order = binary.LittleEndian
+	case "\xfe\xff", "\x00<":
+		order = binary.BigEndian
+	}
+	if order != nil && len(text)%2 == 0 {
+		units := make([]uint16, len(text)/2)
+		for i := range units {
+			units[i] = order.Uint16(text[2*i:])
+		}
+		text = []byte(string(utf16.Decode(units)))
+	}
+	d := xml.NewDecoder(bytes.NewReader(text))
+	d.CharsetReader = func(name string, converted io.Reader) (io.Reader, error) {
+		if !strings.HasPrefix(strings.ToLower(name), "utf-16") {
+			return nil, errors.ErrUnsupported
+		}
+		return converted, nil
+	}
+	return d
+}
+
 // parseXML returns the top element of a document, or nil if there is none.
 func parseXML(text []byte) (*element, error) {
 	bad := badRequest("the body is no valid XML")
-	d := xml.NewDecoder(bytes.NewReader(text))
+	d := newDecoder(text)
 	open, count := []*element{{}}, 0
 	for {
 		token, err := d.Token()

@@ -1,0 +1,117 @@
+package webdav
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"encoding/binary"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+	"unicode/utf16"
+)
+
+func TestAnswersForAMac(t *testing.T) {
+	const agent = "WebDAVFS/3.0.0 (03008000) Darwin/24.4.0"
+	f := newFixture(t)
+	f.says(f.ask(207, "PROPFIND /", `<propfind xmlns="DAV:"><prop><quota-available-bytes/></prop></propfind>`,
+		"Depth: 0", "User-Agent: "+agent), "!</D:quota-available-bytes>")
+	f.ask(409, "PUT /none/a", "x", "User-Agent: "+agent)
+
+	r, w := httptest.NewRequest("MOVE", "/a", nil), httptest.NewRecorder()
+	r.Header.Set("User-Agent", agent)
+	(&request{Server: f.Server, w: &response{ResponseWriter: w}, r: r}).fail(errBorder)
+	if f.says(w, "copy it"); w.Code != 403 {
+		t.Errorf("status %d at the border of a quota", w.Code)
+	}
+
+	f.must(os.Remove(f.dir))
+	defer func() {
+		if got := recover(); got != http.ErrAbortHandler {
+			t.Errorf("the connection was not cut: %v", got)
+		}
+	}()
+	f.ask(0, "GET /a", "", "User-Agent: "+agent)
+}
+
+func TestXMLInUTF16(t *testing.T) {
+	f := newFixture(t)
+	const text = `<?xml version="1.0" encoding="UTF-16"?><propfind xmlns="DAV:"><prop><größe/></prop></propfind>`
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		body, err := binary.Append(nil, order, utf16.Encode([]rune("\uFEFF"+text)))
+		f.must(err)
+		f.says(f.ask(207, "PROPFIND /", string(body), "Depth: 0"), "größe")
+		f.ask(400, "PROPFIND /", string(body[:len(body)-1]), "Depth: 0")
+	}
+}
+
+func TestTheTagChangesAlthoughSizeAndTimeStay(t *testing.T) {
+	f := newFixture(t)
+	tag := f.ask(201, "PUT /a", "one", "X-OC-Mtime: 5").Header().Get("ETag")
+	current := func() version {
+		info, err := os.Stat(f.path("a"))
+		f.must(err)
+		return versionOf(info)
+	}
+	for before := current(); current() == before; { // the clock of a local file system is coarse
+		f.write("a", "two")
+		f.must(os.Chtimes(f.path("a"), time.Time{}, time.Unix(5, 0)))
+	}
+	f.ask(412, "PUT /a", "six", "If-Match: "+tag)
+	f.has("a", "two")
+}
+
+// pipeListener accepts connections that work on a fake clock.
+type pipeListener chan net.Conn
+
+func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
+func (l pipeListener) Close() error   { close(l); return nil }
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	if c, ok := <-l; ok {
+		return c, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func TestFirstRequestsOnThePortForTLS(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, l, file := newFixture(t), make(pipeListener), filepath.Join(t.TempDir(), "private.pem")
+		own := &Certificate{File: file, KeyFile: file, Now: time.Now, Hosts: func() []string { return []string{"nas"} }}
+		_, err := own.Load()
+		f.must(err)
+		f.o.TLS = own.Config()
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan error)
+		go func() { ended <- f.Serve(ctx, l) }()
+		defer func() { cancel(); <-ended }()
+		dial := func() net.Conn {
+			client, server := net.Pipe()
+			l <- server
+			return client
+		}
+		ask := func(c net.Conn, header string, status int, location string) {
+			t.Helper()
+			defer c.Close()
+			_, err := io.WriteString(c, "PROPFIND /a%20b?c HTTP/1.1\r\nHost: nas:7422\r\n"+header+"\r\n")
+			f.must(err)
+			got, err := http.ReadResponse(bufio.NewReader(c), nil)
+			if f.must(err); got.StatusCode != status || got.Header.Get("Location") != location {
+				t.Errorf("%s %v, want %d %s", got.Status, got.Header, status, location)
+			}
+		}
+		ask(dial(), "", 307, "https://nas:7422/a%20b?c")
+		ask(dial(), "Authorization: Basic YTpi\r\n", 400, "")
+
+		secure := tls.Client(dial(), &tls.Config{InsecureSkipVerify: true})
+		f.must(secure.Handshake())
+		time.Sleep(time.Minute) // the user compares the fingerprint
+		ask(secure, "", 401, "")
+	})
+}
