@@ -41,7 +41,7 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 	file := cli.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
 	create := c.Flags().Bool("create", false, "create a missing repository, also if its disk seems to be absent")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		job := backup.Job{Create: *create}
+		job := backup.Job{Create: *create, PasswordFile: backup.PasswordFile(*file)}
 		if job.Repository, err = backup.ParseRepository(*to); err != nil {
 			return err
 		}

@@ -24,6 +24,7 @@ const (
 	backupsAtOnce   = 4
 	backupPauseMax  = time.Minute // between two starts of one backup, in case a run cannot even record its failure
 	backupAskWithin = 10 * time.Second
+	uncoverEvery    = 10 * time.Second
 )
 
 // backupCommand makes one run of a schedule. It is a process of its own, because the supervisor must never wait for
@@ -68,6 +69,7 @@ type backupStarter struct {
 // run returns when ctx and all runs have ended.
 func (s *backupStarter) run(ctx context.Context) {
 	defer s.runs.Wait()
+	s.runs.Go(func() { s.uncoverVersions(ctx) })
 	turns := make(chan struct{}, backupsAtOnce)
 	for clock.Sleep(ctx, backupsEvery) {
 		s.reportUnfinished(ctx)
@@ -92,6 +94,14 @@ func (s *backupStarter) reportUnfinished(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, backupAskWithin)
 	defer cancel()
 	backup.ReportUnfinished(ctx, s.client)
+}
+
+func (s *backupStarter) uncoverVersions(ctx context.Context) {
+	for done := 0; clock.Sleep(ctx, uncoverEvery); {
+		ctx, cancel := context.WithTimeout(ctx, backupAskWithin)
+		done = backup.UncoverVersions(ctx, s.client, done)
+		cancel()
+	}
 }
 
 // due returns the backups that should begin now. Without a schedule it does not disturb the daemon.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -19,6 +20,12 @@ const passwordMax = 4096 // bytes
 var (
 	// storagePrefixes begin the variables that restic and its helpers read. A schedule stores them.
 	storagePrefixes = []string{"RESTIC_", "AWS_", "MINIO_", "B2_", "AZURE_", "GOOGLE_", "OS_", "ST_", "RCLONE_"}
+	// generalVariables are the other variables that a schedule stores, in upper or lower case. SSH_AUTH_SOCK is not
+	// among them, because an agent ends with its login.
+	generalVariables = slices.Concat(searchPaths, []string{"HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY",
+		"SSL_CERT_FILE", "USER", "LOGNAME", "TZ", "GOMAXPROCS", "GOGC", "GOMEMLIMIT", "GODEBUG"})
+	// searchPaths are the variables with directories in which programs look for files.
+	searchPaths = []string{"PATH", "LD_LIBRARY_PATH", "TMPDIR", "HOME", "XDG_CONFIG_HOME", "SSL_CERT_DIR"}
 	// ownVariables begin the variables for which dfs sets the values.
 	ownVariables = []string{"RESTIC_PASSWORD", "RESTIC_REPOSITORY", "RESTIC_PROGRESS_FPS", "RESTIC_FROM_"}
 	// pathSuffixes end the names of variables whose values are paths.
@@ -37,10 +44,13 @@ func StorageEnv(stored, env []string) (all []string) {
 	values := map[string]string{}
 	for _, v := range slices.Concat(stored, env) {
 		name, value, _ := strings.Cut(v, "=")
-		if !hasPrefix(name, storagePrefixes) || hasPrefix(name, ownVariables) || value == "" {
+		general := slices.Contains(generalVariables, strings.ToUpper(name))
+		if !general && (!hasPrefix(name, storagePrefixes) || hasPrefix(name, ownVariables) || value == "") {
 			continue
 		}
-		if slices.ContainsFunc(pathSuffixes, func(s string) bool { return strings.HasSuffix(name, s) }) {
+		if value == "" || slices.Contains(searchPaths, name) {
+			value = onlyAbsolute(value)
+		} else if slices.ContainsFunc(pathSuffixes, func(s string) bool { return strings.HasSuffix(name, s) }) {
 			paths := []string{value}
 			if name == "RESTIC_CACERT" {
 				paths = strings.Split(value, ",")
@@ -53,7 +63,9 @@ func StorageEnv(stored, env []string) (all []string) {
 		values[name] = value
 	}
 	for name, value := range values {
-		all = append(all, name+"="+value)
+		if value != "" {
+			all = append(all, name+"="+value)
+		}
 	}
 	slices.Sort(all)
 	return all
@@ -65,10 +77,9 @@ func inherited(env []string) (all []string) {
 	for _, v := range env {
 		switch name, value, _ := strings.Cut(v, "="); {
 		case hasPrefix(name, storagePrefixes):
-		case name == "PATH" || name == "LD_LIBRARY_PATH" || name == "TMPDIR" || name == "HOME":
-			paths := slices.DeleteFunc(filepath.SplitList(value), func(p string) bool { return !filepath.IsAbs(p) })
-			if len(paths) > 0 {
-				all = append(all, name+"="+strings.Join(paths, string(filepath.ListSeparator)))
+		case slices.Contains(searchPaths, name):
+			if value = onlyAbsolute(value); value != "" {
+				all = append(all, name+"="+value)
 			}
 		default:
 			all = append(all, v)
@@ -77,14 +88,50 @@ func inherited(env []string) (all []string) {
 	return all
 }
 
+func onlyAbsolute(list string) string {
+	paths := slices.DeleteFunc(filepath.SplitList(list), func(p string) bool { return !filepath.IsAbs(p) })
+	return strings.Join(paths, string(filepath.ListSeparator))
+}
+
+// valueOf returns the value that a program with these variables sees.
+func valueOf(env []string, name string) string {
+	for _, v := range slices.Backward(env) {
+		if value, ok := strings.CutPrefix(v, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
+
+// environment completes the stored variables with those of this process. The runs of a schedule get only the stored
+// ones, so that the first run proves the later ones. But version 0.3.0 stored no PATH, and Windows needs many more.
+func environment(stored, own []string, scheduled bool) []string {
+	if scheduled && valueOf(stored, "PATH") != "" && runtime.GOOS != "windows" {
+		own = nil
+	}
+	return slices.DeleteFunc(slices.Concat(inherited(own), stored), func(v string) bool {
+		dir, temporary := strings.CutPrefix(v, "TMPDIR=")
+		if !temporary {
+			return false
+		}
+		_, err := os.Stat(dir) // it may have ended with a login
+		return err != nil
+	})
+}
+
+// PasswordFile returns the file that Password reads, or "".
+func PasswordFile(given string) string {
+	if given == "" && os.Getenv("RESTIC_PASSWORD_COMMAND") == "" {
+		return os.Getenv("RESTIC_PASSWORD_FILE")
+	}
+	return given
+}
+
 // Password returns the password from a file, or else from restic's variables, in restic's order. It returns nil if
 // none of them is set.
 func Password(ctx context.Context, file string) (password []byte, err error) {
 	command := os.Getenv("RESTIC_PASSWORD_COMMAND")
-	if file == "" && command == "" {
-		file = os.Getenv("RESTIC_PASSWORD_FILE")
-	}
-	switch {
+	switch file = PasswordFile(file); {
 	case file != "":
 		f, err := os.Open(file)
 		if err == nil {
@@ -118,11 +165,17 @@ func Password(ctx context.Context, file string) (password []byte, err error) {
 	return password, nil
 }
 
+// loginInAddress finds the password in the address of a proxy or a rest-server.
+var loginInAddress = regexp.MustCompile(`://[^/:@]*(:[^/@]+@)`)
+
 // withoutSecrets returns a replacer that hides the values of secret variables.
 func withoutSecrets(env []string) *strings.Replacer {
 	var pairs []string
 	for _, v := range env {
 		name, value, _ := strings.Cut(v, "=")
+		if login := loginInAddress.FindStringSubmatch(value); login != nil {
+			pairs = append(pairs, login[1], ":***@")
+		}
 		// A shorter value would match ordinary words, and so reveal itself.
 		if len(value) >= 6 &&
 			slices.ContainsFunc(secretWords, func(w string) bool { return strings.Contains(name, w) }) {

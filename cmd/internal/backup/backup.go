@@ -37,6 +37,9 @@ const (
 	causePassword   = "the password is wrong"
 	causeLocked     = "the repository is locked"
 	causeFull       = "the disk of the repository is full"
+	causeScratch    = "the disk for restic's temporary files is full"
+	causeStalled    = "the run has made no progress for hours"
+	causeCheck      = "the repository has failed its check"
 	causeOpen       = "the repository cannot be opened"
 	causeSnapshot   = "no snapshot of the directory can be read"
 	causeIncomplete = "some files could not be read"
@@ -67,6 +70,8 @@ type Job struct {
 	Every      *time.Duration // the new schedule; 0: none; nil: as it is
 	Create     bool           // create the repository also if its disk seems to be missing
 	IfDue      bool           // do nothing unless the schedule wants a run now
+
+	PasswordFile string // that Access reads, or ""
 
 	// Access returns the secrets. stored says that the schedule has some, and unchecked that the repository may be new,
 	// so that nothing would reveal a mistyped password.
@@ -100,6 +105,8 @@ type run struct {
 	result   Result
 	recorded atomic.Bool // the cluster has a record of this backup
 	progress atomic.Pointer[admin.BackupProgress]
+
+	failedCheck bool // the last run has ended with causeCheck
 }
 
 // ErrRunning is the error of a run while another one is in progress.
@@ -141,7 +148,7 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 		return r.result, nil
 	}
 	r.recorded.Store(known)
-	r.result.EverySeconds = own.EverySeconds
+	r.result.EverySeconds, r.failedCheck = own.EverySeconds, own.Failures > 0 && own.Cause == causeCheck
 	used := slices.ContainsFunc(all.Backups, func(b admin.Backup) bool {
 		return b.Here && Repository(b.Repository) == j.Repository
 	})
@@ -238,6 +245,7 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	if err := r.Repository.checkOutside(ctx, r.status); err != nil {
 		return failed(causePlace, err)
 	}
+	r.warnOfPasswordFile(ctx)
 	tool, err := r.openRepository(ctx, used)
 	if err != nil {
 		return err
@@ -272,9 +280,23 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 		tool.markIncomplete(ctx, sum.Snapshot)
 		return err
 	}
+	if err := r.checkIfDue(ctx, tool); err != nil {
+		return err
+	}
 	r.result.Snapshot, r.result.Taken, r.result.AddedBytes = sum.Snapshot, snap.Time, sum.Added
 	r.result.Files, r.result.Bytes, r.result.FilesRead = sum.Files, sum.Bytes, sum.New+sum.Changed
 	return nil
+}
+
+func (r *run) warnOfPasswordFile(ctx context.Context) {
+	file, err := filepath.Abs(r.PasswordFile)
+	if r.PasswordFile == "" || err != nil {
+		return
+	}
+	if inside, _ := onDrive(ctx, resolved(file), r.status); inside {
+		r.Note("the password file is on the drive itself. If you lose the drive, you lose the password, and the " +
+			"backup cannot be restored. Keep a copy elsewhere, for example on paper")
+	}
 }
 
 // openRepository gets the secrets, and creates the repository if that is safe.
@@ -296,7 +318,8 @@ func (r *run) openRepository(ctx context.Context, used bool) (*restic, error) {
 	if err != nil {
 		return nil, err
 	}
-	tool, err := newRestic(r.Repository, access, filepath.Join(r.folder(), "cache"), r.Note)
+	scheduled := r.IfDue || r.Every != nil && *r.Every > 0
+	tool, err := newRestic(r.Repository, access, filepath.Join(r.folder(), "cache"), scheduled, r.Note)
 	if err != nil {
 		return nil, err
 	}

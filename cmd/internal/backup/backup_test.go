@@ -27,6 +27,7 @@ func TestParseRepository(t *testing.T) {
 		"rclone:r:b": "rclone:r:b", "": "", "s3:": "", "https://h/b": "", "ann@h:/b": "", "s3:https://k:hush@h/b": "",
 		"rest:http://ann:hush@h:8000/": "", "sftp://ann:hush@h/b": "", "rclone::s3,secret_access_key=hush:b": "",
 		"s3:h/b?token=hush": "", "https://ann:hush@h/b": "",
+		"swift:box:/": "swift:box:/", "sftp:h://": "sftp:h:/", "sftp:h:": "sftp:h:", "gs:b:/": "gs:b:",
 	} {
 		got, err := ParseRepository(text)
 		if got != want || (err == nil) != (want != "") || err != nil && strings.Contains(err.Error(), "hush") {
@@ -57,7 +58,7 @@ func TestVariablesHaveNoRelativePaths(t *testing.T) {
 	env := []string{"PATH=.:/bin::x", "HOME=h", "RESTIC_PASSWORD_COMMAND=./x", "RESTIC_CACERT=a,/b",
 		"AWS_PROFILE=new", "A=b"}
 	got := slices.Concat(inherited(env), StorageEnv([]string{"AWS_PROFILE=old", "B2_ACCOUNT_ID=1"}, env))
-	want := []string{"PATH=/bin", "A=b", "AWS_PROFILE=new", "B2_ACCOUNT_ID=1", "RESTIC_CACERT=/a,/b"}
+	want := []string{"PATH=/bin", "A=b", "AWS_PROFILE=new", "B2_ACCOUNT_ID=1", "PATH=/bin", "RESTIC_CACERT=/a,/b"}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
@@ -96,6 +97,8 @@ var failures = []struct {
 		causeIncomplete, "1 file could not be read: a\uFFFDb"},
 	{3, `{"message_type":"error","error":{"message":"input/output error"},"during":"archival","item":"a"}`,
 		causeIncomplete, "a (input/output error)"},
+	{1, "Fatal: write /tmp/restic-temp-pack-12: no space left on device\n", causeScratch, ""},
+	{1, strings.Replace(noConfig, "%", "The specified blob does not exist.", 1), causeMissing, ""},
 	{99, "new\n", causeOther, "new"},
 }
 

@@ -1,9 +1,11 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -48,6 +50,9 @@ func ParseRepository(text string) (Repository, error) {
 		if rest = strings.TrimRight(rest, "/"); rest == "" {
 			return ParseRepository("")
 		}
+		if (scheme == "sftp" || scheme == "swift") && strings.HasSuffix(rest, ":") && strings.HasSuffix(text, "/") {
+			rest += "/" // the top directory
+		}
 		address := strings.TrimPrefix(strings.TrimPrefix(rest, "http://"), "https://")
 		if secretInAddress.MatchString(address) {
 			return bad("the address has a password or options, which every user of this machine could read",
@@ -63,6 +68,18 @@ func (r Repository) local() bool { return filepath.IsAbs(string(r)) }
 
 // String returns the place in a form that is safe to print.
 func (r Repository) String() string { return cli.Printable(string(r)) }
+
+// withLogin returns the place with the login for a rest-server. Before 0.16.1, restic ignores these variables.
+func (r Repository) withLogin(env []string) string {
+	address, rest := strings.CutPrefix(string(r), "rest:")
+	password := valueOf(env, "RESTIC_REST_PASSWORD")
+	u, err := url.Parse(address)
+	if !rest || password == "" || err != nil || u.Host == "" {
+		return string(r)
+	}
+	u.User = url.UserPassword(cmp.Or(u.User.Username(), valueOf(env, "RESTIC_REST_USERNAME")), password)
+	return "rest:" + u.String()
+}
 
 // resolved follows the symbolic links in the part of path that exists.
 func resolved(path string) string {
@@ -93,20 +110,26 @@ func (r Repository) checkOutside(ctx context.Context, st admin.Status) error {
 	if within(path, resolved(st.Self.Data)) {
 		return refuse("this peer's data directory")
 	}
+	if inside, err := onDrive(ctx, path, st); !inside {
+		return err
+	}
+	return refuse("the drive")
+}
+
+// onDrive reports whether a resolved path lies in a mount of this cluster.
+func onDrive(ctx context.Context, path string, st admin.Status) (bool, error) {
 	mounts, err := cli.Drives()
 	if err != nil {
-		return err
+		return false, err
 	}
 	m, _, inside := cli.Containing(mounts, path)
 	if !inside {
-		return nil
+		return false, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	if other, err := admin.NewClient(m.Data).Status(ctx); err == nil && other.Cluster.ID != st.Cluster.ID {
-		return nil
-	}
-	return refuse("the drive")
+	other, err := admin.NewClient(m.Data).Status(ctx)
+	return err != nil || other.Cluster.ID == st.Cluster.ID, nil
 }
 
 // errMissing is the error for a repository that must not be created without a user's word.

@@ -21,6 +21,7 @@ const (
 	openTries  = 3
 	openWithin = 2 * time.Minute
 	endWithin  = 3 * time.Second // between the interrupt, after which restic removes its lock, and the kill
+	stallMax   = 6 * time.Hour   // without progress; restic reports none while a slow link takes its last packs
 )
 
 // Exit codes of restic. Before 0.17, all but the first are 1.
@@ -36,7 +37,8 @@ const incompleteTag = "incomplete"
 
 // missingTexts are the ways in which storage says that a repository's first file does not exist.
 var missingTexts = []string{"specified key does not exist", "specified bucket does not exist", "file does not exist",
-	"<config/> does not exist", "object doesn't exist", "no such file or directory"}
+	"<config/> does not exist", "object doesn't exist", "no such file or directory",
+	"specified blob does not exist", "specified container does not exist"}
 
 // restic runs the program of that name on one repository.
 type restic struct {
@@ -44,6 +46,7 @@ type restic struct {
 	access     admin.BackupAccess
 	env        []string // with the secrets: only the same user can read the variables of a process
 	note       func(string)
+	stallMax   time.Duration
 }
 
 // FindProgram returns the path of restic. It prefers the one that a schedule has stored, because a service may have
@@ -61,14 +64,17 @@ func FindProgram(stored string) (string, error) {
 }
 
 // newRestic returns a restic whose cache is in the given directory, unless the user has chosen one. A service may have
-// no home directory.
-func newRestic(r Repository, a admin.BackupAccess, cache string, note func(string)) (_ *restic, err error) {
+// no home directory. scheduled says that the run belongs to a schedule, or sets one.
+func newRestic(
+	r Repository, a admin.BackupAccess, cache string, scheduled bool, note func(string),
+) (_ *restic, err error) {
 	if a.Program, err = FindProgram(a.Program); err != nil {
 		return nil, err
 	}
-	env := slices.Concat([]string{"RESTIC_CACHE_DIR=" + cache}, a.Env,
-		[]string{"RESTIC_REPOSITORY=" + string(r), "RESTIC_PASSWORD=" + string(a.Password), "RESTIC_PROGRESS_FPS=2"})
-	return &restic{repository: r, access: a, env: env, note: note}, nil
+	env := slices.Concat([]string{"RESTIC_CACHE_DIR=" + cache}, environment(a.Env, os.Environ(), scheduled),
+		[]string{"RESTIC_REPOSITORY=" + r.withLogin(a.Env), "RESTIC_PASSWORD=" + string(a.Password),
+			"RESTIC_PROGRESS_FPS=2"})
+	return &restic{repository: r, access: a, env: env, note: note, stallMax: stallMax}, nil
 }
 
 // open checks that the repository exists, and that the secrets are right. It does not wait for all retries, because
@@ -97,17 +103,35 @@ func (t *restic) create(ctx context.Context) error {
 	return err
 }
 
+var errStalled = failed(causeStalled, cli.Hint(fault.New("restic", fault.Timeout, "it has made no progress for hours"),
+	"check the disk or the network of the repository"))
+
 // backUp copies the content of a directory. restic compares it with the last snapshot of the same host and path. The
 // summary may name a snapshot also after an error.
 func (t *restic) backUp(
 	ctx context.Context, dir *os.File, host string, progress func(admin.BackupProgress),
 ) (summary, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stall := time.AfterFunc(t.stallMax, func() { cancel(errStalled) })
+	defer stall.Stop()
+	var last admin.BackupProgress
+	watch := func(p admin.BackupProgress) {
+		progress(p)
+		if p.SecondsLeft = 0; p != last {
+			last = p
+			stall.Reset(t.stallMax)
+		}
+	}
 	backUp := func(target string) (*output, error) {
-		return t.call(ctx, dir, progress, "backup", "--json", "--host="+host, "--tag=dfs", target)
+		return t.callLocking(ctx, dir, watch, "backup", "--json", "--host="+host, "--tag=dfs", target)
 	}
 	out, err := backUp(".")
 	if err != nil && out.unread == 0 && strings.Contains(out.lastWords(), "snapshot is empty") {
 		out, err = backUp(filepath.Join("..", filepath.Base(dir.Name()))) // the directory itself
+	}
+	if err != nil && context.Cause(ctx) == errStalled {
+		err = errStalled
 	}
 	if err == nil && out.summary.Snapshot == "" {
 		err = failed(causeOther, fault.New("restic", fault.Other, "it has ended without naming its snapshot"))
@@ -122,16 +146,34 @@ func (t *restic) markIncomplete(ctx context.Context, snapshot string) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), openWithin)
 	defer cancel()
-	tag := []string{"tag", "--add=" + incompleteTag, "--", snapshot}
-	_, err := t.call(ctx, nil, nil, tag...)
-	if causeOf(err) == causeLocked { // a killed run leaves its lock; unlock removes only those of dead processes
-		if _, err = t.call(ctx, nil, nil, "unlock"); err == nil {
-			_, err = t.call(ctx, nil, nil, tag...)
-		}
-	}
-	if err != nil {
+	if _, err := t.callLocking(ctx, nil, nil, "tag", "--add="+incompleteTag, "--", snapshot); err != nil {
 		t.note("the incomplete snapshot " + admin.Plain(snapshot) + " is in the repository, and could not be tagged")
 	}
+}
+
+// callLocking is call for a command that locks the repository. A killed restic leaves its lock. unlock removes only
+// locks whose process is dead, or has not renewed them for half an hour.
+func (t *restic) callLocking(
+	ctx context.Context, dir *os.File, progress func(admin.BackupProgress), args ...string,
+) (*output, error) {
+	out, err := t.call(ctx, dir, progress, args...)
+	if causeOf(err) == causeLocked {
+		if _, err := t.call(ctx, nil, nil, "unlock"); err == nil {
+			return t.call(ctx, dir, progress, args...)
+		}
+	}
+	return out, err
+}
+
+// certificateFlags repeats the variables that restic ignores before 0.16.
+func (t *restic) certificateFlags() (flags []string) {
+	if files := valueOf(t.env, "RESTIC_CACERT"); files != "" {
+		flags = append(flags, "--cacert="+files)
+	}
+	if file := valueOf(t.env, "RESTIC_TLS_CLIENT_CERT"); file != "" {
+		flags = append(flags, "--tls-client-cert="+file)
+	}
+	return flags
 }
 
 // call runs restic, in dir if that is not nil.
@@ -140,8 +182,8 @@ func (t *restic) call(
 ) (*output, error) {
 	out := &output{progress: progress, note: t.note, hide: withoutSecrets(t.env)}
 	stdout, stderr := &lines{each: out.readMessage}, &lines{each: out.readError}
-	c := exec.CommandContext(ctx, t.access.Program, args...)
-	c.Env, c.Stdout, c.Stderr = slices.Concat(inherited(os.Environ()), t.env), stdout, stderr
+	c := exec.CommandContext(ctx, t.access.Program, append(t.certificateFlags(), args...)...)
+	c.Env, c.Stdout, c.Stderr = slices.Clone(t.env), stdout, stderr
 	if dir != nil {
 		c.Dir, c.Env = cli.PathOfOpen(dir), append(c.Env, "PWD="+dir.Name())
 	}
@@ -175,6 +217,7 @@ func (t *restic) explain(code int, words string, out *output) error {
 	because := func(cause string, kind fault.Kind, next string) error {
 		return failed(cause, cli.Hint(fault.Because("restic", kind, errors.New(words)), "%s", next))
 	}
+	full, cache := has("no space left on device", "disk quota exceeded"), valueOf(t.env, "RESTIC_CACHE_DIR")
 	unopened := has("unable to open config file", "unable to open repository", "create repository at")
 	switch {
 	case code == exitIncomplete:
@@ -186,11 +229,17 @@ func (t *restic) explain(code int, words string, out *output) error {
 			t.repository), "give the password with which the repository was created"))
 	case code == exitLocked || has("already locked"):
 		return because(causeLocked, fault.Busy, "wait until the other restic has ended; if none runs, restic unlock")
-	case has("no space left on device", "disk quota exceeded"):
+	case full && has("restic-temp-pack-", "restic-check-cache-"):
+		return because(causeScratch, fault.NoSpace, "make room there, or repeat the command with another TMPDIR")
+	case full && cache != "" && has(cache+string(filepath.Separator)):
+		return because(causeScratch, fault.NoSpace, "make room there, or choose another RESTIC_CACHE_DIR")
+	case full:
 		return because(causeFull, fault.NoSpace, "make room there; restic forget --prune removes old backups")
 	// Old versions also ask whether there is a repository after a refusal or a failure of the network.
 	case code == exitMissing || has("unable to open config file") && has(missingTexts...):
 		return t.repository.errMissing("")
+	case unopened && strings.HasPrefix(string(t.repository), "sftp:"):
+		return because(causeOpen, fault.Other, "check the address; a schedule needs an SSH key without a passphrase")
 	case unopened:
 		return because(causeOpen, fault.Other, "check the address, the rights, and keys such as AWS_ACCESS_KEY_ID")
 	}

@@ -20,7 +20,7 @@ import (
 // snapshot is the snapshot that a run copies.
 type snapshot struct {
 	admin.Snapshot
-	dir *os.File // its top directory in the mount
+	dir *os.File // the backup's directory in it
 }
 
 // snapshotName is the name of a backup's snapshot. Each backup has its own, so that no run replaces that of another.
@@ -53,7 +53,16 @@ func (r *run) checkDir() error {
 // takeSnapshot replaces the backup's snapshot, and opens it.
 func (r *run) takeSnapshot(ctx context.Context) (s snapshot, err error) {
 	name := snapshotName(r.result.ID)
-	taken, err := r.Client.CreateSnapshot(ctx, r.Dir, name, true)
+	all, err := r.Client.Snapshots(ctx, "/")
+	if err != nil {
+		return s, err
+	}
+	top := versionsDir(all.Snapshots, r.Dir)
+	if top != r.Dir && r.result.EverySeconds == 0 {
+		r.Note("the snapshot " + name + " keeps the present files of " + cli.Printable(top) +
+			" until the next run, or until dfsctl backup remove")
+	}
+	taken, err := r.Client.CreateSnapshot(ctx, top, name, true)
 	if err != nil {
 		return s, err
 	}
@@ -65,8 +74,8 @@ func (r *run) takeSnapshot(ctx context.Context) (s snapshot, err error) {
 	if err := deleteSnapshots(ctx, r.Client, name, taken.ID); err != nil {
 		r.Note("an older snapshot of this backup is left: " + fault.Text(err))
 	}
-	shelf := path.Join(r.Dir, meta.SnapshotsName)
-	dir, ino, err := cli.OpenInDrive(r.status.Self.Mount, path.Join(shelf, name), false)
+	shelf, below := path.Join(top, meta.SnapshotsName), strings.TrimPrefix(r.Dir, top)
+	dir, ino, err := cli.OpenInDrive(r.status.Self.Mount, path.Join(shelf, name, below), false)
 	if err == nil && (ino == 0 || meta.Ino(ino).InSnapshot()) {
 		return snapshot{taken.Snapshot, dir}, nil
 	}

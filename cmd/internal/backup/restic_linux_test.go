@@ -1,0 +1,73 @@
+package backup
+
+import (
+	"encoding/pem"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+)
+
+func TestAScheduleGetsOnlyItsStoredVariables(t *testing.T) {
+	shell := []string{"PATH=/opt", "https_proxy=p", "NO_PROXY=", "SSH_AUTH_SOCK=/s", "TMPDIR=" + t.TempDir() + "/gone"}
+	stored, daemon := StorageEnv([]string{"NO_PROXY=old"}, shell), []string{"PATH=/bin", "HTTP_PROXY=q"}
+	for _, own := range [][]string{shell, daemon} {
+		if got := environment(stored, own, true); !slices.Equal(got, []string{"PATH=/opt", "https_proxy=p"}) {
+			t.Errorf("with %q: %q", own, got)
+		}
+	}
+	if got := environment(stored, shell, false); valueOf(got, "SSH_AUTH_SOCK") == "" {
+		t.Errorf("a single run: %q", got)
+	}
+	if got := environment(nil, daemon, true); !slices.Equal(got, daemon) {
+		t.Errorf("a schedule of 0.3.0: %q", got)
+	}
+}
+
+func TestARunWithoutProgressEnds(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "restic")
+	const script = `#!/bin/sh
+while :; do echo '{"message_type":"status","bytes_done":1,"seconds_remaining":'$((n+=1))'}'; sleep 0.02; done`
+	if err := os.WriteFile(program, []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	tool := &restic{access: admin.BackupAccess{Program: program}, stallMax: 300 * time.Millisecond}
+	if _, err := tool.backUp(t.Context(), nil, "host", func(admin.BackupProgress) {}); causeOf(err) != causeStalled {
+		t.Error(err)
+	}
+}
+
+func TestARestServerGetsTheLogin(t *testing.T) {
+	const password = "hush/@ hush"
+	var admitted atomic.Bool
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		user, given, _ := r.BasicAuth()
+		admitted.Store(user == "ann" && given == password)
+		http.NotFound(w, r)
+	}))
+	defer server.Close()
+	file := filepath.Join(t.TempDir(), "certificate")
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	if err := os.WriteFile(file, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	access := admin.BackupAccess{Password: []byte("x"),
+		Env: []string{"RESTIC_CACERT=" + file, "RESTIC_REST_USERNAME=ann", "RESTIC_REST_PASSWORD=" + password}}
+	tool, err := newRestic(Repository("rest:"+server.URL), access, t.TempDir(), false, func(string) {})
+	if err != nil {
+		t.Skip("restic is missing: install restic")
+	}
+	if err := tool.open(t.Context()); causeOf(err) != causeMissing || !admitted.Load() {
+		t.Errorf("admitted: %v; %v", admitted.Load(), err)
+	}
+	if shown := withoutSecrets(tool.env).Replace(strings.Join(tool.env, " ")); strings.Contains(shown, "hush") {
+		t.Error("a message could show the password")
+	}
+}
