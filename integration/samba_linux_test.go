@@ -124,6 +124,11 @@ func TestSambaShare(t *testing.T) {
 	works("photos", `get sub\letter:note stream`)
 	has(filepath.Join(dir, "stream"), "a stream")
 
+	if info, err := os.Stat(p.Path(odd, "gone")); err != nil || info.Mode() != 0o644 {
+		t.Errorf("a new file: %v, %v", info, err)
+	}
+	works("photos", `mkdir mac; put note mac\._x; del mac\*; rmdir mac`)
+
 	previous := func(want int) (versions []string) {
 		t.Helper()
 		for line := range strings.Lines(works("photos", `allinfo sub\letter`)) {
@@ -137,6 +142,8 @@ func TestSambaShare(t *testing.T) {
 		return versions
 	}
 	ctl("snapshot", "create", p.Mount) // counts until a nearer directory has snapshots
+	harness.Need(t, "restic", "restic")
+	backUp(t, []string{backupPassword}, p.Path(odd), "--to", t.TempDir()) // its snapshot stays as during the run
 	works("photos", "get "+previous(1)[0]+`\sub\letter above`)
 	has(filepath.Join(dir, "above"), first)
 	ctl("snapshot", "create", p.Path(odd))
@@ -156,6 +163,12 @@ func TestSambaShare(t *testing.T) {
 	fails("closed", "ls", "ACCESS_DENIED")
 	fails("all", "put note note", "ACCESS_DENIED")
 	works("all", "ls")
+
+	works("photos", "mkdir limited")
+	if out := ctl("quota", "set", p.Path(odd, "limited"), "bytes=1G"); !strings.Contains(out, "by copying it") {
+		t.Errorf("quota set does not say how to move folders: %s", out)
+	}
+	fails("photos", `rename sub limited\sub`, "NOT_SAME_DEVICE")
 
 	p.Terminate()
 	fails("all", "ls", "")

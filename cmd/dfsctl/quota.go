@@ -163,6 +163,9 @@ func (x *ctl) setQuota(c *cobra.Command, client *admin.Client, path, arg, limits
 			fmt.Fprintf(w, "%s may hold %s\n", cli.Printable(arg), words)
 		}
 		quotasOfText(w, arg, doc)
+		if limitsInWords(limits) != "" {
+			fmt.Fprintln(w, "note: through Samba or WebDAV, move a folder in or out by copying it and then deleting it")
+		}
 	})
 }
 

@@ -123,12 +123,17 @@ const shareText = `
    valid users = %s
    read only = %s
    wide links = no
+   create mask = %s
+   directory mask = %s
+   map archive = no
+   # Clients cannot move a folder into or out of a quota. Copy it, and then delete it.
    # Other machines change the files too, so clients must not cache them.
    oplocks = no
    level2 oplocks = no
    strict sync = yes
    # Macs and iPhones need streams. Snapshots with default names are Previous Versions.
    vfs objects = fruit streams_xattr shadow_copy2
+   fruit:veto_appledouble = no
    shadow:snapdir = .snapshots
    shadow:snapdirseverywhere = yes
    shadow:format = %%Y-%%m-%%dT%%H-%%M-%%SZ
@@ -147,7 +152,11 @@ func (s share) text() (string, error) {
 	if s.readOnly {
 		readOnly = "yes"
 	}
-	text := fmt.Sprintf(shareText, s.name, s.path, strings.Join(s.users, " "), readOnly)
+	files, dirs := "0644", "0755"
+	if len(s.users) > 1 || strings.HasPrefix(strings.Join(s.users, ""), "@") { // several people work on the files
+		files, dirs = "0664", "0775"
+	}
+	text := fmt.Sprintf(shareText, s.name, s.path, strings.Join(s.users, " "), readOnly, files, dirs)
 	if s.top {
 		text += fmt.Sprintf(onlyMounted, strings.ReplaceAll(s.path, "'", `'\''`))
 	}
