@@ -29,6 +29,7 @@ func units(program, data string, user bool) map[string]string {
 	}
 	fill := func(text, program string) string {
 		return strings.NewReplacer("@PROGRAM@", systemd.Word(program), "--data @DATA@", "--data "+systemd.Word(data),
+			"PathExists=@DATA@", "PathExists="+systemd.NoSpecifiers(data), // conditions take no quotes
 			"@DATA@", systemd.Listed(data), "@TARGET@", target).Replace(text)
 	}
 	return map[string]string{

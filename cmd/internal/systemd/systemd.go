@@ -118,7 +118,7 @@ func Notify(socket, state string) {
 
 // Listed writes a path in a list of paths. Unlike in a command line, a dollar sign has no meaning there.
 func Listed(name string) string {
-	if name = noSpecifiers(name); !strings.ContainsAny(name, " \t\"'\\") {
+	if name = NoSpecifiers(name); !strings.ContainsAny(name, " \t\"'\\") {
 		return name
 	}
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(name) + `"`
@@ -126,7 +126,7 @@ func Listed(name string) string {
 
 // Word writes one word of a command line in a unit. It may have any bytes.
 func Word(word string) string {
-	word = noSpecifiers(word)
+	word = NoSpecifiers(word)
 	printable := cli.Printable(word) == word
 	if printable && word != "" && !strings.ContainsAny(word, " \"'\\$;") {
 		return word
@@ -142,5 +142,5 @@ func Word(word string) string {
 	return `"` + b.String() + `"`
 }
 
-// noSpecifiers doubles percent signs, which begin specifiers.
-func noSpecifiers(text string) string { return strings.ReplaceAll(text, "%", "%%") }
+// NoSpecifiers doubles percent signs, which begin specifiers.
+func NoSpecifiers(text string) string { return strings.ReplaceAll(text, "%", "%%") }
