@@ -26,6 +26,7 @@ import (
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/latency"
 )
 
 // Options configure a Gossip. Self, Packets, Key, Members, Addrs and Dial are required.
@@ -126,7 +127,12 @@ func (g *Gossip) Close() { g.transport.Shutdown() }
 
 // Accept takes over a gossip stream that a member opened. It never blocks; it closes a stream that memberlist cannot
 // take.
-func (g *Gossip) Accept(conn net.Conn) { g.transport.accept(conn) }
+func (g *Gossip) Accept(conn net.Conn, from cluster.PeerID) {
+	if g.o.Slow(from) {
+		conn = patientConn{conn, time.Now().Add(streamWithin * latency.StretchMax)}
+	}
+	g.transport.accept(conn)
+}
 
 // Receive takes a packet that another peer's Options.Link has sent. It never blocks.
 func (g *Gossip) Receive(from cluster.PeerID, packet []byte) {
@@ -167,7 +173,7 @@ func (g *Gossip) config() *memberlist.Config {
 	c.AwarenessMaxMultiplier = 4
 	c.GossipInterval = 200 * time.Millisecond // the timer runs also when there is nothing to tell
 	c.PushPullInterval = 10 * time.Second
-	c.TCPTimeout = 2 * time.Second
+	c.TCPTimeout = streamWithin
 	c.RequireNodeNames = true
 	c.EnableCompression = false
 	c.LogOutput = &logWriter{log: g.o.Log, now: time.Now}

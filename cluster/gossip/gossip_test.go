@@ -116,7 +116,7 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 			if err != nil {
 				return
 			}
-			g.Accept(conn)
+			g.Accept(conn, cluster.PeerID{})
 		}
 	})
 	wg.Go(func() {
@@ -356,7 +356,7 @@ func TestStopFreesThePort(t *testing.T) {
 		}
 		again.Close()
 		here, there := net.Pipe()
-		a.Accept(here)
+		a.Accept(here, cluster.PeerID{})
 		if _, err := there.Read(make([]byte, 1)); err == nil {
 			t.Error("a stream accepted after the end")
 		}

@@ -1,8 +1,11 @@
 package gossip
 
 import (
+	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"dfs/net/cluster"
 )
@@ -19,5 +22,24 @@ func TestSlowPeerStaysAlive(t *testing.T) {
 		a.until(t, "alive by its link alone", b, func(h Hint) bool { return !a.alive(b.id) && alive(h) })
 		slow.Store(false)
 		a.until(t, "dead without the link", b, dead)
+	})
+}
+
+func TestAnAcceptedStreamWaitsForASlowPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, slow := range []bool{false, true} {
+			g := &Gossip{o: Options{Slow: func(cluster.PeerID) bool { return slow }},
+				transport: newTransport(cluster.PeerID{}, nil, nil, nil)}
+			near, far := net.Pipe()
+			g.Accept(near, cluster.PeerID{1})
+			stream := <-g.transport.StreamCh()
+			stream.SetDeadline(time.Now().Add(streamWithin)) // as memberlist does
+			time.Sleep(streamWithin + time.Second)
+			go far.Write([]byte{1})
+			if _, err := stream.Read(make([]byte, 1)); (err == nil) != slow {
+				t.Errorf("slow: %v; %v", slow, err)
+			}
+			stream.Close()
+		}
 	})
 }

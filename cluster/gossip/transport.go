@@ -24,6 +24,8 @@ const (
 	packetQueue = 256 // packets waiting for memberlist; further ones are dropped, as UDP may do
 	streamQueue = 16  // streams waiting for memberlist; further ones are closed
 	nameTTL     = time.Minute
+
+	streamWithin = 2 * time.Second // for the exchange on a stream, unless the peer is slow
 )
 
 // transport carries memberlist's packets and streams. memberlist gets made-up addresses; a peer's name identifies it.

@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"net"
 
 	"dfs/cluster/absence"
 	"dfs/cluster/events"
@@ -91,7 +90,7 @@ func (n *Node) openGossip() error {
 		Roster: n.roster, Location: n.location, Net: n.net, Gossip: g, Pool: n.pool, Started: &n.started,
 		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Round: n.round,
 	}
-	n.net.OnGossip(func(c net.Conn, _ cluster.PeerID) { g.Accept(c) })
+	n.net.OnGossip(g.Accept)
 	n.net.OnPacket(g.Receive)
 	n.net.OnJoin(identity.NewAdmission(identity.AdmissionOptions{
 		Admitter: n.Admissions, Epoch: n.id.Epoch, Level: n.levels.Needed, Log: n.log,
