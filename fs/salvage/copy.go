@@ -160,6 +160,9 @@ func (c *copier) writeFile(ctx context.Context, st meta.Inode, s *staged) (err e
 		return err
 	}
 	defer func() {
+		if err == nil {
+			err = c.to.sync(f)
+		}
 		if cerr := f.Close(); err == nil {
 			err = cerr
 		}

@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"syscall"
@@ -39,6 +40,8 @@ type target struct {
 	begun   bool // it may have files of the drive
 	count   int  // of names in the scratch directory
 	unset   map[string]int
+
+	syncEach bool // syncAll does not reach it, so each file and directory is synced
 }
 
 // newTarget opens or creates the target. It must be empty, and outside of the sources.
@@ -71,6 +74,7 @@ func newTarget(path string, sources []string) (*target, error) {
 	if err := t.root.Mkdir(scratchName, 0o700); err != nil {
 		return nil, unusable(errors.Join(err, t.root.Close()))
 	}
+	t.syncEach = !reachedBySyncAll(path)
 	return t, nil
 }
 
@@ -199,7 +203,25 @@ func (t *target) setDirectory(to string, a attributes) error {
 		return err
 	}
 	defer dir.Close()
-	return t.set(object{dir: dir, path: filepath.Join(t.path, to)}, a)
+	return errors.Join(t.set(object{dir: dir, path: filepath.Join(t.path, to)}, a), t.syncDir(dir))
+}
+
+// sync syncs a file, unless finish will do that, or the file system cannot.
+func (t *target) sync(f *os.File) error {
+	if !t.syncEach {
+		return nil
+	}
+	if err := f.Sync(); !errors.Is(err, errors.ErrUnsupported) && !oserr.Is(err, syscall.EINVAL) {
+		return err
+	}
+	return nil
+}
+
+func (t *target) syncDir(dir *os.File) error {
+	if runtime.GOOS == "windows" { // it syncs only files that are open for writing
+		return nil
+	}
+	return t.sync(dir)
 }
 
 // set gives o the attributes as far as this user and the file system allow, and counts the failures.
@@ -252,7 +274,7 @@ func (t *target) writeList(r Report) (string, error) {
 		}
 		w := bufio.NewWriter(f)
 		r.WriteList(w, math.MaxInt)
-		return errors.Join(w.Flush(), f.Close())
+		return errors.Join(w.Flush(), t.sync(f), f.Close())
 	})
 	return filepath.Join(t.path, to), err
 }
@@ -264,7 +286,7 @@ func (t *target) finish(root attributes) error {
 		return err
 	}
 	defer dir.Close()
-	if err := syncAll(dir); err != nil {
+	if err := errors.Join(t.syncDir(dir), syncAll(dir)); err != nil {
 		return err
 	}
 	if err := t.root.Remove(scratchName); err != nil {
@@ -273,7 +295,7 @@ func (t *target) finish(root attributes) error {
 	if t.created { // an existing directory keeps its owner and mode, which may protect the files
 		err = t.set(object{dir: dir, path: t.path}, root)
 	}
-	return errors.Join(err, syncAll(dir))
+	return errors.Join(err, t.syncDir(dir), syncAll(dir))
 }
 
 // close removes a target that has got no files, as far as this run has made it.

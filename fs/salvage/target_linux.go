@@ -23,6 +23,12 @@ func free(dir string) (int64, error) {
 	return int64(st.Bavail) * int64(st.Bsize), nil
 }
 
+// reachedBySyncAll reports whether syncAll has an effect on dir. The kernel does not pass syncfs on to FUSE.
+func reachedBySyncAll(dir string) bool {
+	var st unix.Statfs_t
+	return unix.Statfs(dir, &st) == nil && st.Type != unix.FUSE_SUPER_MAGIC
+}
+
 // syncAll syncs the file system of dir.
 func syncAll(dir *os.File) error { return os.NewSyscallError("sync", unix.Syncfs(int(dir.Fd()))) }
 

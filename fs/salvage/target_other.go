@@ -14,6 +14,8 @@ import (
 func free(string) (int64, error)        { return 0, errors.ErrUnsupported }
 func makeNode(string, meta.Inode) error { return errors.ErrUnsupported }
 
+func reachedBySyncAll(string) bool { return false }
+
 // syncAll does nothing, because only Linux can sync a whole file system.
 func syncAll(*os.File) error { return nil }
 
