@@ -196,6 +196,9 @@ func readSteps(c *cobra.Command, f *pflag.FlagSet) (steps []redundancy.Step, err
 	if err != nil {
 		return nil, err
 	}
+	if len(lines) == 0 { // no error, because releases have accepted it
+		fmt.Fprintln(c.ErrOrStderr(), `note: the trace has no events; write lines such as "10d die 3"`)
+	}
 	for _, l := range lines {
 		s, err := redundancy.Reader{Duration: cli.ParseDuration, Size: cli.ParseSize, Number: l.Number64,
 			Wrong: l.Errorf}.Read(l.Words)

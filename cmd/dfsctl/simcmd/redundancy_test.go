@@ -31,6 +31,10 @@ func TestSimRedundancy(t *testing.T) {
 	if !strings.Contains(out, "of data are lost") || !strings.Contains(out, "p2 dies") {
 		t.Errorf("%s", out)
 	}
+	code, _, errs := sim(t, "# nothing\n", "redundancy", "--trace", "-")
+	if code != 0 || !strings.Contains(errs, "has no events") {
+		t.Errorf("an empty trace: exit code %d, %q", code, errs)
+	}
 	for _, c := range []struct{ trace, want string }{
 		{"1d", "want TIME VERB"},
 		{"soon die 1", "want a time"},

@@ -26,7 +26,7 @@ func (o *Observer) Metrics() []admin.Metric {
 		{Name: "dfs_file_bytes", Help: "Bytes of file data, copies not counted.",
 			Value: float64(u.Blocks) * blockstore.Size},
 		{Name: "dfs_extents", Help: "Extents of the drive.", Value: float64(u.Extents)},
-		{Name: "dfs_below_target_bytes", Help: "Bytes that lack a copy, a machine or a zone.",
+		{Name: "dfs_below_target_bytes", Help: "Another name for dfs_bytes_below_target; prefer that one.",
 			Value: float64(o.Store.BelowBytes())},
 		{Name: "dfs_defragmented_bytes_total", Help: "Bytes this peer has rewritten as fewer, larger extents.",
 			Counter: true, Value: float64(o.Rewrites.Defragmented())},

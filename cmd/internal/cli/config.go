@@ -328,22 +328,22 @@ func Resolve(data string, f *pflag.FlagSet, env Env) (Config, map[string]string,
 	if err != nil {
 		return c, nil, err
 	}
-	given := map[string]string{}
+	given, givenBy := map[string]string{}, map[string]string{}
 	for _, s := range settings {
 		if flag := f.Lookup(s.name); flag != nil && flag.Changed {
-			given[s.name] = flag.Value.String()
+			given[s.name], givenBy[s.name] = flag.Value.String(), "--"+s.name
 		} else if v, ok := env(variable(s.name)); ok {
-			given[s.name] = v
+			given[s.name], givenBy[s.name] = v, variable(s.name)
 		}
 	}
 	if m := given["mount"]; m != "" {
 		if given["mount"], err = absMount(m); err != nil {
-			return c, nil, fault.Because("mount", fault.Invalid, err)
+			return c, nil, fault.Because(givenBy["mount"], fault.Invalid, err)
 		}
 	}
 	if text, ok := given["disk"]; ok {
 		if given["disk"], err = givenDisks(f, text); err != nil {
-			return c, nil, err
+			return c, nil, fault.Wrap(givenBy["disk"], err)
 		}
 	}
 	if f := given["unlock-file"]; f != "" {
@@ -367,7 +367,7 @@ func Resolve(data string, f *pflag.FlagSet, env Env) (Config, map[string]string,
 		for _, source := range []struct {
 			name   string
 			values map[string]string
-		}{{"flags.json", old}, {"the user's dfsd.toml", user}, {"dfsd.toml", file}, {"--" + s.name, given}} {
+		}{{"flags.json", old}, {"the user's dfsd.toml", user}, {"dfsd.toml", file}, {givenBy[s.name], given}} {
 			if v, ok := source.values[s.name]; ok {
 				text, from = v, source.name
 			}
@@ -376,7 +376,7 @@ func Resolve(data string, f *pflag.FlagSet, env Env) (Config, map[string]string,
 			continue
 		}
 		if err := s.set(&c, text); err != nil {
-			if from != "--"+s.name {
+			if from != givenBy[s.name] {
 				from = s.name + " in " + from
 			}
 			return c, nil, fault.Wrap(from, err)

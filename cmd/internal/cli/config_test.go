@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -305,4 +306,14 @@ func TestTinyCapacity(t *testing.T) {
 	check("remembered", false, env())
 	check("remembered and given again", false, env(), "--capacity", "300")
 	check("another one", true, env(), "--capacity", "200")
+}
+
+func TestABadValueNamesItsSource(t *testing.T) {
+	data := place(t)
+	for want, args := range map[string][]string{"DFS_REPAIR_RATE": nil, "--repair-rate": {"--repair-rate=quick"}} {
+		_, _, err := Resolve(data, flags(t, args...), env("DFS_REPAIR_RATE", "fast"))
+		if err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
 }
