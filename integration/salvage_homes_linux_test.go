@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -151,4 +152,21 @@ func TestSalvageOfTwoHistories(t *testing.T) {
 	}
 	w.want, w.data = taxes, []string{second.Data}
 	w.salvage(0, "--metadata-from", aside)
+}
+
+// syncfs does not reach a FUSE mount, so each file needs its own fsync.
+func TestSalvageIntoADriveSyncs(t *testing.T) {
+	harness.Together(t)
+	options := harness.Options{Args: []string{"--plane", "off"}}
+	old, fresh := harness.Start(t, 1, options).Peer(1), harness.Start(t, 1, options).Peer(1)
+	const files = 50 // more than the scratch databases sync
+	for i := range files {
+		must(t, os.WriteFile(old.Path(strconv.Itoa(i)), content(uint64(i), 5000), 0o644))
+	}
+	old.Terminate()
+	(&wreck{T: t}).run(0, old.Data, "--to", fresh.Path("saved"))
+	mustRead(t, fresh.Path("saved", "0"), content(0, 5000))
+	if n := fresh.Metric(`dfs_mount_request_seconds_count{request="fsync"}`); n < files {
+		t.Errorf("%v calls of fsync for %d files", n, files)
+	}
 }
