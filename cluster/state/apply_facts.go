@@ -74,7 +74,7 @@ func (a *factApplier) apply(f Fact) ([]byte, error) {
 	case OpenSession:
 		return nil, a.openSession(f)
 	case EndSession:
-		return nil, a.endSession(f.Session)
+		return nil, a.endSession(f)
 	case SetLevel:
 		return nil, a.setLevel(f)
 	case AddNotice:
@@ -339,9 +339,9 @@ func (a *factApplier) openSession(f OpenSession) error {
 	} else if known {
 		return fault.New("open session", fault.Exist, "%x", a.c.Session)
 	}
-	if was, err := hasEnded(a.tx, a.c.Session); err != nil {
+	if ended, _, err := NewView(a.tx).SessionEnd(a.c.Session); err != nil {
 		return err
-	} else if was || a.c.Session == 0 {
+	} else if ended != 0 || a.c.Session == 0 {
 		return errSessionEnded(a.c.Session)
 	}
 	_, begun, err := a.tx.Get(genesisKey)
@@ -376,20 +376,20 @@ func (a *factApplier) endSessionsOf(id cluster.PeerID, incarnation uint64) (newe
 		}
 		if s.Incarnation > incarnation {
 			newer = true
-		} else if err := a.endSession(s.ID); err != nil {
+		} else if err := a.endSession(EndSession{Session: s.ID}); err != nil {
 			return false, err
 		}
 	}
 	return newer, nil
 }
 
-func (a *factApplier) endSession(id uint64) error {
-	s, known, err := readSession(a.tx, id)
+func (a *factApplier) endSession(f EndSession) error {
+	s, known, err := readSession(a.tx, f.Session)
 	if err != nil || !known {
 		return err
 	}
-	a.changed.Ended = append(a.changed.Ended, id)
-	return endSession(a.tx, a.c.Index, s)
+	a.changed.Ended = append(a.changed.Ended, s.ID)
+	return endSession(a.tx, a.c.Index, s, f.Silent)
 }
 
 func (a *factApplier) member(id cluster.PeerID) (cluster.Member, bool, error) {

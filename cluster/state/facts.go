@@ -105,7 +105,10 @@ type OpenSession struct {
 
 // EndSession ends a session: the proposer's own, or that of a daemon that is gone. The parts free the session's locks
 // and delegations. An unknown session is no error.
-type EndSession struct{ Session uint64 }
+type EndSession struct {
+	Session uint64
+	Silent  bool // only its silence is the reason, so its daemon may regain the locks
+}
 
 // Limits of texts and byte strings in facts.
 const (
@@ -246,7 +249,20 @@ func (s *SetMember) fields(f *wire.Fields) {
 func (r *RemoveMember) fields(f *wire.Fields) { wire.Fixed(f, r.ID[:]) }
 func (t *TokenCreate) fields(f *wire.Fields)  { t.Token.fields(f) }
 func (t *TokenRevoke) fields(f *wire.Fields)  { wire.Fixed(f, t.ID[:]) }
-func (e *EndSession) fields(f *wire.Fields)   { wire.Uints(f, &e.Session) }
+
+func (e *EndSession) fields(f *wire.Fields) {
+	wire.Uints(f, &e.Session)
+	if f.More(e.Silent) { // since level.Homes
+		wire.Bools(f, &e.Silent)
+	}
+}
+
+func (e EndSession) level() uint32 {
+	if e.Silent {
+		return level.Homes
+	}
+	return level.First
+}
 
 func (o *OpenSession) fields(f *wire.Fields) {
 	wire.Fixed(f, o.Peer[:])

@@ -62,7 +62,7 @@ func TestProposalOfLaterVersionStopsReplica(t *testing.T) {
 	for name, body := range map[string][]byte{
 		"a part":  {99, 1},
 		"a fact":  {TagFacts, 99},
-		"a field": append(Encode(EndSession{Session: 11}), 1),
+		"a field": append(Encode(EndSession{Session: 11, Silent: true}), 1),
 		"a level": Encode(SetLevel{Level: level.Newest + 1}),
 	} {
 		at := l.m.Applied()

@@ -31,7 +31,7 @@ import (
 //	01 'U'                  number of the last one
 //	01 'C'                  the newest chapter of the history
 //	01 'c' index            the earlier chapter that begins at index
-//	01 'e' index session    session that ended at index: it is never opened again
+//	01 'e' index session    session that ended at index: it is never opened again; the value 1 is EndSession.Silent
 var (
 	appliedKey    = []byte{TagFacts, 'a'}
 	genesisKey    = []byte{TagFacts, 'g'}

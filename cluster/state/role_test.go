@@ -70,7 +70,7 @@ func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
 		{AddDataKey{DataKey{Generation: 1, Wrapped: []byte("w")}}, no},
 		{Rewrap{Generation: 1}, no},
 		{AdmitWithKey{Admit: Admit{Token: TokenID{1}, Member: member(5, "host-e")}}, no},
-		{EndSession{1}, no},
+		{EndSession{Session: 1}, no},
 		{OpenSession{Peer: other, Incarnation: 9}, no},
 	} {
 		l := ranked(t)

@@ -122,18 +122,20 @@ func endedKey(index, session uint64) []byte {
 	return binary.BigEndian.AppendUint64(b, session)
 }
 
-// hasEnded reports whether a session is one of the remembered ended ones.
-func hasEnded(r reader, session uint64) (bool, error) {
-	found := false
-	err := r.Scan([]byte{TagFacts, 'e'}, nil, func(k, _ []byte) bool {
-		found = len(k) == 18 && binary.BigEndian.Uint64(k[10:]) == session
-		return !found
+// SessionEnd returns the index at which a session ended, and EndSession.Silent. The index is 0 if the session is not
+// one of the remembered ended ones.
+func (v View) SessionEnd(session uint64) (index uint64, silent bool, err error) {
+	err = v.r.Scan([]byte{TagFacts, 'e'}, nil, func(k, value []byte) bool {
+		if len(k) == 18 && binary.BigEndian.Uint64(k[10:]) == session {
+			index, silent = binary.BigEndian.Uint64(k[2:]), len(value) > 0
+		}
+		return index == 0
 	})
-	return found, err
+	return index, silent, err
 }
 
 // endSession removes a session with its results and records that it ended.
-func endSession(tx Tx, index uint64, s Session) error {
+func endSession(tx Tx, index uint64, s Session, silent bool) error {
 	session := s.ID
 	if err := tx.Delete(sessionKey(session)); err != nil {
 		return err
@@ -141,7 +143,11 @@ func endSession(tx Tx, index uint64, s Session) error {
 	if err := dropResults(tx, session, s.Low, ^uint64(0)); err != nil {
 		return err
 	}
-	if err := tx.Set(endedKey(index, session), nil); err != nil {
+	var why []byte
+	if silent {
+		why = []byte{1}
+	}
+	if err := tx.Set(endedKey(index, session), why); err != nil {
 		return err
 	}
 	var keys [][]byte

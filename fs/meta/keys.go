@@ -37,6 +37,7 @@ import (
 //	'W' extent                   the same without bytes, and the peers that have yet to store it
 //	'f' peer index op n          freed spans that the peer has not confirmed
 //	'k' ino                      locks and waiting requests
+//	'K' ino                      the index and the session of the last lock that was granted
 //	'l' session                  how many of them a session has
 //	'l' session owner ino        what of them an owner has on an inode
 //	's' extent peer              how many records place blocks of a shared extent on a peer

@@ -70,6 +70,7 @@ func (a *apply) lock(op Lock) (Result, error) {
 		if !ok {
 			return Result{}, fault.New("lock", fault.Locked, "inode %d", op.Ino)
 		}
+		t.locker = a.c.Session
 		return Result{}, t.save(woken)
 	}
 	w := lock.Wait{Lock: l, ID: op.ID}
@@ -83,6 +84,9 @@ func (a *apply) lock(op Lock) (Result, error) {
 		return Result{}, err
 	}
 	ok, woken := t.Ask(w)
+	if ok {
+		t.locker = a.c.Session
+	}
 	return Result{More: !ok}, t.save(woken)
 }
 
@@ -130,6 +134,9 @@ func (a *apply) endLocks(op EndLocks) (Result, error) {
 
 // noLocks removes the locks of a deleted inode.
 func (a *apply) noLocks(ino Ino) error {
+	if err := a.forgetLocker(ino); err != nil {
+		return err
+	}
 	t, err := a.lockTable(ino)
 	if err != nil || t.Empty() {
 		return err
@@ -217,7 +224,8 @@ type lockTable struct {
 	ino    Ino
 	before map[lock.Owner]owned
 	len    int
-	bytes  int // stored size
+	bytes  int    // stored size
+	locker uint64 // the session that has last got a lock in this op; 0: none
 }
 
 func (a *apply) lockTable(ino Ino) (*lockTable, error) {
@@ -268,6 +276,10 @@ func (t *lockTable) save(woken []lock.Wait) error {
 	a.ch.Locked = append(a.ch.Locked, t.ino)
 	for _, w := range woken {
 		a.ch.Woken = append(a.ch.Woken, Woken{w.Owner.Session, w.ID})
+		t.locker = w.Owner.Session
+	}
+	if err := a.noteLocker(t.ino, t.locker); err != nil {
+		return err
 	}
 	after := countOwned(&t.Table)
 	owners := maps.Clone(t.before)

@@ -1,0 +1,141 @@
+package meta
+
+import (
+	"errors"
+	"slices"
+
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/lock"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// RegainMax limits the files of a Regain.
+const RegainMax = 1024
+
+// Regain gives the proposal's session all of these locks, or none. Its programs count on them although the log does not
+// have them, because their session has ended or their mount was cut off. That has done no harm if no other session has
+// locked or changed any of the files after the index Since. Repeating the op changes nothing.
+//
+// Errors: fault.Locked if another session has used a file, fault.TooManyLocks, fault.Invalid.
+type Regain struct {
+	Since uint64
+	Files []FileLocks
+}
+
+// FileLocks are one mount's locks on a file; Owner.Session is ignored. A file that is only open for writing has none.
+type FileLocks struct {
+	Ino  Ino
+	Held []lock.Lock
+}
+
+func (Regain) kind() *kind { return regainOp }
+
+var regainOp = describe(spec[Regain]{
+	number: 92, name: "regain locks", level: level.Homes, Traits: Traits{Bookkeeping, FitsAlways, Proposed},
+	sender: users, readerMay: func(o Regain, _ state.Context) bool {
+		return !slices.ContainsFunc(o.Files, func(f FileLocks) bool {
+			return slices.ContainsFunc(f.Held, func(l lock.Lock) bool { return l.Write })
+		})
+	},
+	fields: func(f *wire.Fields, o *Regain) {
+		wire.Uints(f, &o.Since)
+		wire.List(f, &o.Files, RegainMax, func(file *FileLocks) {
+			wire.Uints(f, &file.Ino)
+			wire.List(f, &file.Held, LocksOfFile, func(l *lock.Lock) {
+				wire.Checked(f, l, lock.Lock.Append, lock.ReadLock)
+			})
+		})
+	},
+	apply: plain((*apply).regain),
+})
+
+func (a *apply) regain(op Regain) error {
+	bytes := 0
+	for _, file := range op.Files {
+		if err := a.checkUnused(file, op.Since); err != nil {
+			return err
+		}
+		if len(file.Held) == 0 {
+			continue
+		}
+		t, err := a.lockTable(file.Ino)
+		if err != nil {
+			return err
+		}
+		if bytes += t.bytes + inodeBytes*len(file.Held); bytes > endBytes {
+			return fault.New("regain locks", fault.TooManyLocks, "more than one op can hold")
+		}
+		if err := t.takeAll(file.Held); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// takeAll gives the locks to the proposal's session, and saves the table.
+func (t *lockTable) takeAll(locks []lock.Lock) error {
+	var woken []lock.Wait
+	for _, l := range locks {
+		if l.Owner.Session = t.a.c.Session; !l.Valid() {
+			return fault.New("regain locks", fault.Invalid, "bytes [%d, %d)", l.From, l.End)
+		}
+		ok, more := t.Take(l)
+		if !ok {
+			return usedByOther(t.ino, "locked")
+		}
+		woken = append(woken, more...)
+	}
+	t.locker = t.a.c.Session
+	return t.save(woken)
+}
+
+// checkUnused returns fault.Locked if another session has locked, written or removed a file after the index since.
+func (a *apply) checkUnused(file FileLocks, since uint64) error {
+	n, err := a.source(file.Ino)
+	switch {
+	case errors.Is(err, fault.Stale) && len(file.Held) == 0:
+		return nil // a temporary file without a name is deleted when its session ends
+	case errors.Is(err, fault.Stale), err == nil && n.Nlink == 0 && n.Changed > since:
+		return usedByOther(file.Ino, "removed")
+	case err != nil:
+		return err
+	case n.DataGen > since && n.Writer != a.c.Session:
+		return usedByOther(file.Ino, "changed")
+	}
+	b, there, err := a.tx.Get(lastLockKey(file.Ino))
+	if err != nil || !there {
+		return err
+	}
+	d := wire.NewReader(b)
+	if index, session := d.Uint(), d.Uint(); index > since && session != a.c.Session {
+		return usedByOther(file.Ino, "locked")
+	}
+	return corrupt("last lock", d.Done())
+}
+
+func usedByOther(ino Ino, how string) error {
+	return fault.New("regain locks", fault.Locked, "another machine has %s inode %d", how, ino)
+}
+
+// noteLocker records that a session has got a lock on a file. The record lasts as long as the file.
+func (a *apply) noteLocker(ino Ino, session uint64) error {
+	if session == 0 || ino.InSnapshot() {
+		return nil
+	}
+	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Homes {
+		return err
+	}
+	return a.tx.Set(lastLockKey(ino), appendUints(nil, a.c.Index, session))
+}
+
+// forgetLocker removes that record of a deleted file.
+func (a *apply) forgetLocker(ino Ino) error {
+	if _, there, err := a.tx.Get(lastLockKey(ino)); err != nil || !there {
+		return err
+	}
+	return a.tx.Delete(lastLockKey(ino))
+}
+
+func lastLockKey(i Ino) []byte { return be(prefix('K'), uint64(i)) }

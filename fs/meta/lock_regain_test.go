@@ -1,0 +1,33 @@
+package meta
+
+import (
+	"errors"
+	"testing"
+
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/lock"
+	"dfs/net/fault"
+)
+
+func TestRegainIsAtomicAndCanBeRepeated(t *testing.T) {
+	d := newDrive(t, 3)
+	d.fact(state.SetLevel{Level: level.Homes})
+	f, g := d.file("f"), d.file("g")
+	a, b := d.join(10, 1), d.join(20, 2)
+	held := []lock.Lock{{Owner: lock.Owner{ID: 1}, Write: true, End: 10}}
+	b.must(false)(b.lock(g, 1, 5, 6, false))
+	op := Regain{Since: d.last().Index, Files: []FileLocks{{f, held}, {g, held}}}
+	if _, err := a.op(op); !errors.Is(err, fault.Locked) || len(d.locks(f).Held) > 0 {
+		t.Fatalf("beside an older lock: %v, %+v", err, d.locks(f))
+	}
+	b.unlock(g, 1, 5, 6)
+	if _, err := a.op(Regain{Since: op.Since - 1, Files: op.Files}); !errors.Is(err, fault.Locked) {
+		t.Fatalf("after a newer lock: %v", err)
+	}
+	for range 2 {
+		if _, err := a.op(op); err != nil || len(d.locks(f).Held) != 1 || d.locks(g).Held[0].Owner.Session != 10 {
+			t.Fatalf("%v, %+v, %+v", err, d.locks(f), d.locks(g))
+		}
+	}
+}
