@@ -113,7 +113,7 @@ func (d *Mount) newDelegations() *delegate.Manager {
 }
 
 func (d *Mount) newFS(o vfs.Options) *vfs.FS {
-	o.Barrier = d.Store.Barrier
+	o.Barrier, o.Past = d.Store.Barrier, d.Store
 	o.Self, o.Session, o.Log = d.ID.ID(), d.Store.Session.ID.Load(), d.Log
 	o.Proposer, o.Delegations, o.Pusher = d.Delegations, d.Delegations, d.Delegations
 	o.Journal, o.Recall = d.Journal, d.Recalls.Recall

@@ -6,9 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/fs/drive/message"
+	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
 
@@ -31,6 +33,7 @@ func (d *Mount) KeepSession(ctx context.Context, renewed func(session uint64)) e
 	}
 	if slices.ContainsFunc(all, func(s state.Session) bool { return s.ID == i.ID.Load() }) {
 		i.Asked = time.Time{}
+		d.regainLocks(short)
 		if journal && !d.Delegations.Begun(i.ID.Load()) {
 			if err := d.beginJournal(short); err != nil {
 				d.Log.Warn("cannot register the journal yet", "err", err)
@@ -64,6 +67,9 @@ func (d *Mount) KeepSession(ctx context.Context, renewed func(session uint64)) e
 	if errors.Is(err, fault.Busy) { // its entry was full
 		_, err = d.Store.Propose(short, open)
 	}
+	if err == nil {
+		d.regainLocks(short)
+	}
 	if err == nil && journal {
 		err = d.beginJournal(short)
 	}
@@ -72,6 +78,32 @@ func (d *Mount) KeepSession(ctx context.Context, renewed func(session uint64)) e
 	}
 	return nil
 }
+
+// regainLocks enters the locks in the log that programs have held during an absence, or reports their loss.
+func (d *Mount) regainLocks(ctx context.Context) {
+	if d.FS == nil {
+		return
+	}
+	if why := d.FS.RegainLocks(ctx); why != nil {
+		const loss = "programs on this machine have lost their file locks while it was away; restart them"
+		d.Log.Warn(loss, "why", why)
+		d.Events.Add("locks lost", loss)
+	}
+}
+
+var _ vfs.Past = (*Store)(nil)
+
+// SessionEnd implements vfs.Past.
+func (s *Store) SessionEnd(session uint64) (index uint64, silent bool, err error) {
+	err = s.Facts(func(v state.View) (err error) {
+		index, silent, err = v.SessionEnd(session)
+		return err
+	})
+	return index, silent, err
+}
+
+// CanRegain implements vfs.Past.
+func (s *Store) CanRegain() bool { return s.Machine.Level() >= level.Homes }
 
 // Note returns this peer's report to the leader. It reads the mount's progress before the list of open files, so that
 // the list is complete as of that progress.

@@ -41,9 +41,9 @@ func (f *Subscriber) Applied(e state.Applied) {
 				f.Mounted.Delegations.Applied(*what)
 			}
 		case *state.Facts:
-			if f.Mounted.FS != nil && slices.Contains(what.Ended, f.Store.Session.ID.Load()) {
-				// Other mounts may have the locks now. Drop them here before this mount can get a lease again.
-				f.Mounted.FS.LoseLocks()
+			if session := f.Store.Session.ID.Load(); f.Mounted.FS != nil && slices.Contains(what.Ended, session) {
+				// Other mounts may have the locks now. This mount must know that before it can get a lease again.
+				f.Mounted.FS.SessionEnded(session)
 			}
 			if what.DataKeys {
 				f.Keys.Changed()
@@ -111,10 +111,10 @@ func (f *Subscriber) OnReset(index uint64) {
 			f.Log.Error("cannot load directory delegations", "err", err)
 		}
 	}
-	if f.Mounted.FS != nil {
-		err := f.Store.Facts(func(v state.View) error { _, err := v.Session(f.Store.Session.ID.Load()); return err })
+	if session := f.Store.Session.ID.Load(); f.Mounted.FS != nil && f.Store.Session.Begun.Load() {
+		err := f.Store.Facts(func(v state.View) error { _, err := v.Session(session); return err })
 		if errors.Is(err, fault.NotExist) {
-			f.Mounted.FS.LoseLocks()
+			f.Mounted.FS.SessionEnded(session)
 		}
 	}
 	f.Mounted.Driver.Reset(index)

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -24,9 +25,9 @@ import (
 // A file that is delegated to this mount is not flushed with an unlock: another mount that looks at it recalls the
 // delegation first.
 //
-// The locks of a session end with the session. Programs may outlive it, if the daemon was frozen or cut off. They still
-// believe that they hold their locks, but other mounts may have had these locks since. So unflushed bytes that were
-// written under the locks are dropped, and the handles through which the locks were taken fail with fault.Ended.
+// The locks of a session end with the session. Programs may outlive it, if the daemon was frozen or cut off. The mount
+// then tries to regain their locks (lock_regain.go). If that fails, unflushed bytes that were written under the locks
+// are dropped, and the handles through which the locks were taken fail with fault.Ended.
 
 const (
 	// conflictAgain is the pause before a second try of a flock that conflicts with another program of this mount. That
@@ -49,23 +50,17 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 	if err != nil {
 		return err
 	}
-	if err := f.o.CutOff(); err != nil {
-		return err
-	}
 	if !l.Write && f.locks.has(h.n.ino, ownerOf{l.Owner.ID, l.Whole}) { // it becomes shared: others may read
 		if err := f.publish(ctx, h.n); err != nil {
 			return err
 		}
 	}
 	for try := 0; ; try++ {
-		if h.lost.Load() {
-			return lockLost(h.n.ino)
-		}
-		a, err := f.newLockRequest(ctx, h.n.ino, id, l, interrupt)
+		a, err := f.newLockRequest(ctx, h, id, l, interrupt)
 		if err != nil {
 			return err
 		}
-		if try == 0 {
+		if try == 0 && !a.alone {
 			f.commitClosed(ctx, h.n)
 		}
 		err = f.requestLock(ctx, a, wait, interrupt)
@@ -77,8 +72,9 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 		}
 		switch {
 		case err == errLockAgain:
-			// the request may have reached the next session
 			f.queueUnlock(meta.Unlock{Ino: a.ino, Owner: l.Owner.ID, Cancel: a.id})
+			continue
+		case !a.alone && !l.Write && errors.Is(err, fault.ReadOnly) && f.locksAlone(): // cut off during the request
 			continue
 		case try == 0 && errors.Is(err, fault.Locked) && l.Whole && f.holdsLocally(h.n.ino, l):
 			time.Sleep(conflictAgain)
@@ -118,10 +114,18 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 	if held, locked, here := f.lockedHere(h.n.ino, l); here {
 		return held, locked, nil
 	}
-	if f.o.Barrier != nil {
-		if err := f.o.Barrier(ctx); err != nil {
+	if err = f.awaitConfirmed(ctx); err == nil && f.o.Barrier != nil && !f.locksAlone() {
+		err = f.o.Barrier(ctx)
+	}
+	if f.locksAlone() {
+		list, _, err := f.blockersAlone(h.n.ino, l)
+		if err != nil || len(list) == 0 {
 			return lock.Lock{}, false, err
 		}
+		return list[0], true, nil
+	}
+	if err != nil {
+		return lock.Lock{}, false, err
 	}
 	session := f.session.Load()
 	l.Owner.Session = session
@@ -163,16 +167,24 @@ var errLockAgain = errors.New("ask again")
 
 // newLockRequest registers a request as soon as no unlock of the same owner is pending.
 func (f *FS) newLockRequest(
-	ctx context.Context, ino meta.Ino, id Handle, l lock.Lock, interrupt <-chan struct{},
+	ctx context.Context, h *handle, id Handle, l lock.Lock, interrupt <-chan struct{},
 ) (*lockRequest, error) {
 	for {
-		if f.locks.unlockQueued(ino, l) {
-			if err := f.sendUnlocks(ctx); err != nil {
-				return nil, err
-			}
+		session := f.session.Load() // read it first: the locks become unconfirmed before the next session
+		err := cmp.Or(f.o.CutOff(), f.awaitConfirmed(ctx))
+		if h.lost.Load() {
+			return nil, lockLost(h.n.ino)
 		}
-		a, before := f.locks.begin(ino, id, l)
+		if err == nil && f.locks.unlockQueued(h.n.ino, l) {
+			err = f.sendUnlocks(ctx)
+		}
+		alone := !l.Write && f.o.Past != nil && errors.Is(err, fault.ReadOnly)
+		if err != nil && !alone {
+			return nil, err
+		}
+		a, before := f.locks.begin(h.n.ino, id, l, alone)
 		if a != nil {
+			a.under = session
 			return a, nil
 		}
 		select {
@@ -189,6 +201,9 @@ func interrupted() error { return fault.New("vfs lock", fault.Canceled, "interru
 
 // requestLock sends one request, and returns when the lock is granted.
 func (f *FS) requestLock(ctx context.Context, a *lockRequest, wait bool, interrupt <-chan struct{}) error {
+	if a.alone {
+		return f.lockAlone(a)
+	}
 	if decided, err := f.lockHere(ctx, a, wait); decided {
 		return err
 	}
@@ -203,7 +218,10 @@ func (f *FS) requestLock(ctx context.Context, a *lockRequest, wait bool, interru
 		})
 	}
 	op := meta.Lock{Ino: a.ino, Lock: a.lock, Wait: wait, ID: a.id}
-	res, err := f.proposer.ApplyUnreleased(ctx, op)
+	res, err := f.proposer.ApplyUnder(ctx, a.under, op)
+	if errors.Is(err, fault.Conflict) {
+		return errLockAgain
+	}
 	reserved := (err == nil && res.More || errors.Is(err, fault.Locked)) &&
 		f.reserved.hasKind(lockKind{a.ino, a.lock.Whole})
 	if reserved && err != nil {
@@ -318,13 +336,23 @@ func (f *FS) unlock(ctx context.Context, n *node, o ownerOf, from, end uint64) e
 		return flushed
 	}
 	op := meta.Unlock{Ino: n.ino, Owner: o.id, Whole: o.whole, From: from, End: end}
-	here, err := f.unlockHere(ctx, n.ino, o, from, end)
+	if logged := f.locks.release(n.ino, o, from, end); !logged {
+		return flushed
+	}
+	here, err := false, f.awaitConfirmed(ctx) // a Regain that is on its way may have these locks
+	if err == nil {
+		here, err = f.unlockHere(ctx, n.ino, o, from, end)
+	}
 	if err == nil && !here {
 		_, err = f.proposer.ApplyUnreleased(ctx, op)
 	}
 	if err != nil {
 		if !refused(err) {
 			f.queueUnlock(op)
+		}
+		if flushed == nil && f.locksAlone() {
+			f.locks.queuedAll(n.ino, o)
+			return nil
 		}
 		return err
 	}
@@ -387,7 +415,9 @@ func (f *FS) failHandles(ids []Handle) {
 func (f *FS) queueUnlock(op meta.Unlock) {
 	f.locks.mu.Lock()
 	defer f.locks.mu.Unlock()
-	f.locks.unlocks = append(f.locks.unlocks, op)
+	if !slices.Contains(f.locks.unlocks[min(1, len(f.locks.unlocks)):], op) { // the first may have been sent
+		f.locks.unlocks = append(f.locks.unlocks, op)
+	}
 }
 
 // sendQueuedUnlocks sends the queued unlocks unless somebody is doing so or the mount is cut off.
@@ -470,27 +500,6 @@ func (f *FS) Reset() {
 	}
 }
 
-// LoseLocks reports that this mount's session has ended, and its locks with it. It does not block, and may be repeated.
-func (f *FS) LoseLocks() {
-	f.reserved.lose()
-	for ino, handles := range f.locks.lose() {
-		n := f.pinExisting(ino)
-		if n == nil {
-			continue
-		}
-		f.failHandles(handles)
-		f.lockNode(n)
-		bytes := n.file.Cost()
-		if n.file.LoseLocks(lockLost(ino)) {
-			f.lostBytes.Store(true)
-			f.o.Log.Error("bytes dropped: the locks under which they were written are lost", "ino", ino, "bytes", bytes)
-			n.progress.Send()
-		}
-		f.unlockNode(n)
-		f.unpin(n)
-	}
-}
-
 // underLocks is like Apply, for an op that changes bytes which may be locked through the given handles. Some handles
 // may be nil. The log applies the op only in the session that has the locks. Otherwise a mount whose session has ended
 // could overwrite the bytes of the lock's next holder. It returns fault.Ended if the locks are lost.
@@ -504,7 +513,10 @@ func (f *FS) underLocks(ctx context.Context, op meta.Op, through ...*handle) (re
 // appliedUnderLocks is underLocks without the wait for the release. The caller may wait with Released.
 func (f *FS) appliedUnderLocks(ctx context.Context, op meta.Op, through ...*handle) (res meta.Result, err error) {
 	for range 2 { // if the op is refused because its session has ended, the next one is open
-		session := f.session.Load() // read it first: LoseLocks comes before the next session
+		session := f.session.Load() // read it first: the locks become unconfirmed before the next session
+		if err := f.awaitConfirmed(ctx); err != nil {
+			return meta.Result{}, err
+		}
 		for _, h := range through {
 			if h != nil && h.lost.Load() {
 				return meta.Result{}, lockLost(h.n.ino)

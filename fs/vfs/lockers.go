@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"dfs/fs/lock"
 	"dfs/fs/meta"
@@ -16,7 +17,8 @@ const rangeLockedMax = 1 << 16
 
 // locks knows which programs of this mount may have locks, so that closing a file that nobody locked costs nothing.
 type locks struct {
-	sending chan struct{} // a lock: its holder sends the queued unlocks
+	sending     chan struct{}               // a lock: its holder sends the queued unlocks
+	unconfirmed atomic.Pointer[unconfirmed] // nil while the log has all locks; changed under mu
 
 	mu             sync.Mutex
 	last           uint64 // number of the newest request
@@ -41,6 +43,16 @@ type lockOwner struct {
 	holds    bool                // it was granted locks, and has not given up all
 	requests int                 // in progress
 	through  map[Handle]struct{} // open handles through which it has asked for locks
+	table    lock.Table          // the locks on which its program counts; the session of their owner is 0
+	logged   bool                // the log may have some of them
+}
+
+// take records a granted lock.
+func (x *lockOwner) take(l lock.Lock) {
+	l.Owner.Session = 0
+	x.table.Take(l)
+	x.granted++
+	x.holds = true
 }
 
 // holder is an owner of locks on one file.
@@ -60,6 +72,8 @@ type pendingUnlocks struct {
 type lockRequest struct {
 	id       uint64
 	session  uint64 // number of the session in which it was made
+	under    uint64 // that session
+	alone    bool   // the mount is cut off, and decides by itself
 	ino      meta.Ino
 	lock     lock.Lock
 	hadLocks bool        // its owner had locks on the file
@@ -97,7 +111,7 @@ func (k *locks) number() uint64 {
 // begin registers a request for l through a handle. Until the request ends, its owner counts as one that may have
 // locks. If unlocks of the same owner are pending, begin returns no request, but a channel that is closed when they
 // have ended.
-func (k *locks) begin(ino meta.Ino, id Handle, l lock.Lock) (a *lockRequest, before <-chan struct{}) {
+func (k *locks) begin(ino meta.Ino, id Handle, l lock.Lock, alone bool) (a *lockRequest, before <-chan struct{}) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	o := ownerOf{l.Owner.ID, l.Whole}
@@ -105,7 +119,7 @@ func (k *locks) begin(ino meta.Ino, id Handle, l lock.Lock) (a *lockRequest, bef
 		return nil, e.over
 	}
 	k.last++
-	a = &lockRequest{id: k.last, session: k.sessions, ino: ino, lock: l, granted: make(chan uint64, 1)}
+	a = &lockRequest{id: k.last, session: k.sessions, alone: alone, ino: ino, lock: l, granted: make(chan uint64, 1)}
 	k.requests[a.id] = a
 	if !l.Whole && !k.allRangeLocked {
 		k.rangeLocked[ino] = struct{}{}
@@ -120,6 +134,7 @@ func (k *locks) begin(ino meta.Ino, id Handle, l lock.Lock) (a *lockRequest, bef
 		k.files[ino][o] = x
 	}
 	x.requests++
+	x.logged = x.logged || !alone
 	x.through[id] = struct{}{}
 	a.hadLocks = x.holds
 	return a, nil
@@ -149,7 +164,7 @@ func (k *locks) unlockQueued(ino meta.Ino, l lock.Lock) bool {
 	})
 }
 
-// end records the end of a request. It returns false if all locks were lost meanwhile.
+// end records the end of a request. It returns false if its session has ended meanwhile.
 func (k *locks) end(a *lockRequest, granted bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -161,11 +176,27 @@ func (k *locks) end(a *lockRequest, granted bool) bool {
 	x := k.files[a.ino][o]
 	x.requests--
 	if granted {
-		x.granted++
-		x.holds = true
+		x.take(a.lock)
 	}
 	k.forget(a.ino, o)
 	return true
+}
+
+// release records that an owner no longer counts on its locks on the bytes [from, end). It reports whether the log may
+// have them.
+func (k *locks) release(ino meta.Ino, o ownerOf, from, end uint64) (logged bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	x := k.files[ino][o]
+	if x == nil {
+		return false
+	}
+	x.table.Release(lock.Owner{ID: o.id}, o.whole, from, end)
+	if !x.logged && x.table.Empty() {
+		x.holds = false
+		k.forget(ino, o)
+	}
+	return x.logged
 }
 
 // holdsNothing records that an owner has no locks. seen is the owner's count of grants when the caller found that out.
@@ -186,6 +217,9 @@ func (k *locks) forget(ino meta.Ino, o ownerOf) {
 	}
 	if delete(k.files[ino], o); len(k.files[ino]) == 0 {
 		delete(k.files, ino)
+		if u := k.unconfirmed.Load(); u != nil {
+			delete(u.shown, ino)
+		}
 	}
 }
 
@@ -291,23 +325,17 @@ func (k *locks) allRequests() []*lockRequest {
 	return slices.Collect(maps.Values(k.requests))
 }
 
-// lose forgets all locks, and returns the handles through which they were taken, by inode. Waiting requests start
-// again.
-func (k *locks) lose() map[meta.Ino][]Handle {
-	for _, a := range k.allRequests() {
-		k.retry(a)
+// restartRequestsLocked makes all requests start again. Afterwards k.files has only owners that hold locks.
+func (k *locks) restartRequestsLocked() {
+	for _, a := range k.requests {
+		close(a.granted)
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	lost := map[meta.Ino][]Handle{}
+	clear(k.requests)
+	k.sessions++
 	for ino, owners := range k.files {
-		for _, x := range owners {
-			if x.holds {
-				lost[ino] = slices.AppendSeq(lost[ino], maps.Keys(x.through))
-			}
+		for o, x := range owners {
+			x.requests = 0
+			k.forget(ino, o)
 		}
 	}
-	k.sessions++
-	k.files = map[meta.Ino]map[ownerOf]*lockOwner{}
-	return lost
 }

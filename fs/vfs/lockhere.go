@@ -38,6 +38,7 @@ type lockKind struct {
 // reservation is a file whose locks of one kind are granted here.
 type reservation struct {
 	lock.Table               // the locks granted here, without a queue; the session of their owners is 0
+	session    uint64        // in which it was made
 	used       time.Time     // last request
 	changing   chan struct{} // it is being made or replaced; closed when that is over
 	leaving    bool          // it was not replaced completely: no more locks are granted here
@@ -163,7 +164,7 @@ func (f *FS) lockHere(ctx context.Context, a *lockRequest, wait bool) (decided b
 	if err != nil {
 		return true, err
 	}
-	if x == nil && (f.delegations == nil || !f.delegations.InNewDir(a.ino) || !f.reserve(ctx, k, a.lock.PID)) {
+	if x == nil && (f.delegations == nil || !f.delegations.InNewDir(a.ino) || !f.reserve(ctx, k, a)) {
 		return false, nil
 	}
 	l, granted := a.lock, false
@@ -187,19 +188,20 @@ func (f *FS) lockHere(ctx context.Context, a *lockRequest, wait bool) (decided b
 }
 
 // reserve makes a reservation, and reports whether it could.
-func (f *FS) reserve(ctx context.Context, k lockKind, pid uint32) (done bool) {
+func (f *FS) reserve(ctx context.Context, k lockKind, a *lockRequest) (done bool) {
 	x := f.reserved.make(k, f.o.Now())
 	if x == nil {
 		return false
 	}
 	defer func() { f.reserved.end(k, x, done, f.o.Now()) }()
 	t, err := f.lockTable(k.ino)
-	l := reservationOf(k, pid, true)
+	l := reservationOf(k, a.lock.PID, true)
 	same := func(l lock.Lock) bool { return l.Whole == k.whole }
 	if err != nil || slices.ContainsFunc(t.Held, same) || len(t.Waits) > 0 || f.locks.unlockQueued(k.ino, l) {
 		return false // locks of the file are in the log
 	}
-	_, err = f.proposer.ApplyUnreleased(ctx, meta.Lock{Ino: k.ino, Lock: l, ID: f.locks.number()})
+	x.session = a.under
+	_, err = f.proposer.ApplyUnder(ctx, x.session, meta.Lock{Ino: k.ino, Lock: l, ID: f.locks.number()})
 	if err != nil && !refused(err) {
 		f.queueUnlock(unreserve(k))
 	}
@@ -225,7 +227,9 @@ func (f *FS) handOver(ctx context.Context, k lockKind) error {
 		if f.reserved.leave(k, x) == nil {
 			continue // somebody else replaces it
 		}
-		err = f.replace(ctx, k, x.Held)
+		if err = f.replace(ctx, k, x.session, x.Held); errors.Is(err, fault.Conflict) {
+			err = nil // the reservation has ended with its session
+		}
 		f.reserved.end(k, x, err != nil, f.o.Now())
 		return err
 	}
@@ -239,18 +243,18 @@ func (f *FS) handOver(ctx context.Context, k lockKind) error {
 // An exclusive lock would conflict with the reservation, so in that case the reservation ends first. A mount that waits
 // for the reservation could then get its lock before ours are in the log. Another mount can be waiting only if this
 // mount was cut off. This mount then treats its locks as lost, as it would after a longer outage.
-func (f *FS) replace(ctx context.Context, k lockKind, held []lock.Lock) error {
+func (f *FS) replace(ctx context.Context, k lockKind, session uint64, held []lock.Lock) error {
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
 	if shared {
 		op := meta.Lock{Ino: k.ino, Lock: reservationOf(k, held[0].PID, false), ID: f.locks.number()}
-		if _, err := f.proposer.ApplyUnreleased(ctx, op); err != nil && !refused(err) {
+		if _, err := f.proposer.ApplyUnder(ctx, session, op); err != nil && !refused(err) {
 			return err
 		}
-	} else if _, err := f.proposer.ApplyUnreleased(ctx, unreserve(k)); err != nil && !refused(err) {
+	} else if _, err := f.proposer.ApplyUnder(ctx, session, unreserve(k)); err != nil && !refused(err) {
 		return err
 	}
 	for _, l := range held {
-		_, err := f.proposer.ApplyUnreleased(ctx, meta.Lock{Ino: k.ino, Lock: l, ID: f.locks.number()})
+		_, err := f.proposer.ApplyUnder(ctx, session, meta.Lock{Ino: k.ino, Lock: l, ID: f.locks.number()})
 		switch {
 		case err == nil, errors.Is(err, fault.Stale): // Stale: the file is gone
 		case refused(err):
@@ -263,7 +267,7 @@ func (f *FS) replace(ctx context.Context, k lockKind, held []lock.Lock) error {
 	if !shared {
 		return nil
 	}
-	_, err := f.proposer.ApplyUnreleased(ctx, unreserve(k))
+	_, err := f.proposer.ApplyUnder(ctx, session, unreserve(k))
 	if refused(err) {
 		return nil
 	}

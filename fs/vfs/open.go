@@ -50,6 +50,8 @@ type handle struct {
 	errSeen uint64 // the file's count of errors when this handle last checked for one; guarded by node.mu
 	seq     sequence
 	lost    atomic.Bool // the handle's locks were lost, because the mount's session ended
+
+	overwrites atomic.Bool // it has written at an offset, and not only appended
 }
 
 func (f *FS) newHandle(h *handle) Handle {

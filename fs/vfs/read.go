@@ -94,6 +94,9 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 		if err != nil {
 			return 0, asStale(err)
 		}
+		if err := f.mayShow(ctx, h, &st); err != nil {
+			return 0, err
+		}
 		over, err := f.overlayOf(ctx, n, at, st, off, int64(len(p)))
 		if err != nil {
 			return 0, err

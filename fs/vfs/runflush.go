@@ -93,7 +93,24 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 		}
 		return writeback.Synced{Outcome: o}
 	case writeback.Propose:
+		if err := f.mayCommit(ctx, t); err != nil {
+			return writeback.Proposed{Err: err}
+		}
 		return f.propose(ctx, t.n.ino, a)
+	}
+	return nil
+}
+
+// mayCommit waits while the locks are unconfirmed. If the flush has lost its bytes, it returns fault.Conflict, and the
+// next try ends the flush.
+func (f *FS) mayCommit(ctx context.Context, t *flushRun) error {
+	if err := f.awaitConfirmed(ctx); err != nil {
+		return err
+	}
+	t.n.mu.Lock()
+	defer t.n.mu.Unlock()
+	if t.flush.Lost() {
+		return fault.Conflict
 	}
 	return nil
 }

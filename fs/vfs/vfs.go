@@ -268,6 +268,8 @@ type Options struct {
 	// enough. It needs Applied.
 	SecureNames func(ctx context.Context, index uint64, w placement.Layout) error
 
+	// Past lets the mount regain its locks after an absence. nil: they end with their session.
+	Past Past
 	// Barrier returns when the newest state has all ops that any mount has seen applied. nil: it always has them.
 	Barrier func(context.Context) error
 	// Applied returns the log index of the newest state. nil: each write reads the quotas of its file again.

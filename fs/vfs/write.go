@@ -47,6 +47,9 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 	if len(p) == 0 {
 		return 0, nil
 	}
+	if off != AtEnd {
+		h.overwrites.Store(true)
+	}
 	if err := f.o.CutOff(); err != nil {
 		return 0, err
 	}

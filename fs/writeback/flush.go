@@ -425,3 +425,6 @@ func (f *File) recordApplied(fl *Flush, u *unknownCommit, index uint64) {
 	fl.bytes = fl.bytes.after(u.from)
 	fl.parts = newParts(cut(fl.bytes.all()))
 }
+
+// Lost reports whether the bytes of the flush must be dropped.
+func (fl *Flush) Lost() bool { return fl.lost != nil }

@@ -267,8 +267,13 @@ func (f File) CopyFrom(from File) error {
 func (f File) Sync() error { return f.m.call().fs.Fsync(f.m.ctx, f.handle) }
 
 // Lock waits for an exclusive lock on all bytes, which lasts until the file is closed.
-func (f File) Lock() error {
-	all := lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, Write: true, End: math.MaxInt64}
+func (f File) Lock() error { return f.lock(true) }
+
+// LockShared is Lock for a shared lock.
+func (f File) LockShared() error { return f.lock(false) }
+
+func (f File) lock(write bool) error {
+	all := lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, Write: write, End: math.MaxInt64}
 	return f.m.call().fs.Lock(f.m.ctx, f.handle, all, true, nil)
 }
 

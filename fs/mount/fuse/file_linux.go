@@ -14,6 +14,7 @@ func (r *raw) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fus
 	defer ctx.end()
 	m := modeOf(in.Flags)
 	m.KillPriv = in.OpenFlags&fuse.OPEN_KILL_SUIDGID != 0
+	m.PID = in.Pid
 	caller := callerWithUmask(&in.InHeader, in.Umask)
 	e, o, err := r.fs.Create(ctx, caller, meta.Ino(in.NodeId), name, in.Mode&07777, m, &r.refs)
 	if err != nil {

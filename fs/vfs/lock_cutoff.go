@@ -1,0 +1,73 @@
+package vfs
+
+import (
+	"errors"
+	"slices"
+
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// A mount that is cut off and read-only grants shared locks by itself, because databases take one for every query. They
+// are unconfirmed until the mount is back (lock_regain.go).
+
+// locksAlone reports whether this mount now grants shared locks by itself.
+func (f *FS) locksAlone() bool { return f.o.Past != nil && errors.Is(f.o.CutOff(), fault.ReadOnly) }
+
+// blockersAlone returns the locks that conflict with l: those of programs here, and the last known ones of other
+// mounts. It also returns the index of that knowledge.
+func (f *FS) blockersAlone(ino meta.Ino, l lock.Lock) (list []lock.Lock, index uint64, err error) {
+	var t lock.Table
+	err = f.newest(func(v meta.View) (err error) {
+		index = v.Index()
+		t, err = v.Locks(ino)
+		return err
+	})
+	t.Held = slices.DeleteFunc(t.Held, func(l lock.Lock) bool {
+		_, own := f.sessions.Load(l.Owner.Session)
+		return own
+	})
+	for i := range t.Held {
+		t.Held[i].PID = 0
+	}
+	f.locks.mu.Lock()
+	defer f.locks.mu.Unlock()
+	for _, x := range f.locks.files[ino] {
+		t.Held = append(t.Held, x.table.Held...)
+	}
+	l.Owner.Session = 0
+	return t.Blockers(l), index, err
+}
+
+// lockAlone grants a shared lock without the log. It never waits, because the holder of a lock may be out of reach.
+func (f *FS) lockAlone(a *lockRequest) error {
+	blockers, index, err := f.blockersAlone(a.ino, a.lock)
+	if err != nil {
+		return err
+	}
+	if len(blockers) > 0 {
+		return fault.New("vfs lock", fault.Locked, "inode %d", a.ino)
+	}
+	written, k := f.openForWriting(), &f.locks
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if a.session != k.sessions {
+		return errLockAgain
+	}
+	if u := k.unconfirmLocked(written); u.shown[a.ino] == 0 {
+		u.shown[a.ino] = index
+	}
+	k.files[a.ino][ownerOf{a.lock.Owner.ID, a.lock.Whole}].take(a.lock) // now, so that no claim lacks it
+	return nil
+}
+
+// queuedAll forgets an owner if all its locks have an unlock in the queue. Its bytes must be flushed.
+func (k *locks) queuedAll(ino meta.Ino, o ownerOf) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if x := k.files[ino][o]; x != nil && x.table.Empty() {
+		x.holds = false
+		k.forget(ino, o)
+	}
+}

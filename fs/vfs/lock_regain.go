@@ -1,0 +1,303 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/fs/trash/origin"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// Programs may count on locks that the log does not have. Their session may have ended while the machine slept, or the
+// mount may have granted them while it was cut off (lock_cutoff.go). Then all locks of the mount are unconfirmed, until
+// one meta.Regain has entered them in the log or has failed. Meanwhile commits, requests for locks, and reads of locked
+// files wait. It is all or none, because a program may lock one file to protect another.
+
+// Past answers what a mount must know to regain its locks.
+type Past interface {
+	// SessionEnd returns the log index at which a session ended, and whether its silence was the reason. It returns
+	// 0 and false for a session that is forgotten.
+	SessionEnd(session uint64) (index uint64, silent bool, err error)
+	// CanRegain reports whether the format level allows meta.Regain.
+	CanRegain() bool
+}
+
+// unconfirmed says why the locks of a mount are unconfirmed. locks.mu guards it.
+type unconfirmed struct {
+	ended   []uint64            // sessions that have ended since the log had the locks
+	shown   map[meta.Ino]uint64 // files that were locked while cut off, and the index of the state at that time
+	written []meta.Ino          // the files that were open for writing at the beginning
+	changes int                 // counts the additions to ended and shown
+	decided chan struct{}
+}
+
+// unconfirmLocked makes the locks unconfirmed, if they are not yet. The caller must add the reason.
+func (k *locks) unconfirmLocked(written []meta.Ino) *unconfirmed {
+	u := k.unconfirmed.Load()
+	if u == nil {
+		u = &unconfirmed{shown: map[meta.Ino]uint64{}, written: written, decided: make(chan struct{})}
+		k.unconfirmed.Store(u)
+	}
+	u.changes++
+	return u
+}
+
+// decideLocked lets the waiting calls go on.
+func (k *locks) decideLocked() {
+	if u := k.unconfirmed.Swap(nil); u != nil {
+		close(u.decided)
+	}
+}
+
+// SessionEnded reports that a session of this mount has ended, and its locks with it. It does not block, and may be
+// repeated.
+func (f *FS) SessionEnded(session uint64) {
+	if f.o.Past == nil {
+		f.LoseLocks()
+		return
+	}
+	f.reserved.lose()
+	written, k := f.openForWriting(), &f.locks
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.restartRequestsLocked(); len(k.files) > 0 {
+		u := k.unconfirmLocked(written)
+		u.ended = slices.Compact(append(u.ended, session))
+	}
+}
+
+func (f *FS) openForWriting() (inos []meta.Ino) {
+	for _, h := range f.writers() {
+		inos = append(inos, h.n.ino)
+	}
+	return inos
+}
+
+// writers returns the handles that can write.
+func (f *FS) writers() map[Handle]*handle {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	all := maps.Clone(f.handles)
+	maps.DeleteFunc(all, func(_ Handle, h *handle) bool { return !h.mode.Write || h.lost.Load() })
+	return all
+}
+
+// awaitConfirmed returns when the locks are no longer unconfirmed. They may be lost then.
+func (f *FS) awaitConfirmed(ctx context.Context) error {
+	u := f.locks.unconfirmed.Load()
+	if u == nil {
+		return nil
+	}
+	tick := clock.NewTicker(ctx, statePoll)
+	defer tick.Stop()
+	for {
+		if err := f.o.CutOff(); err != nil {
+			return err
+		}
+		select {
+		case <-u.decided:
+			return nil
+		case <-tick.C:
+		case <-ctx.Done():
+			return fault.Because("wait for locks", fault.EndOf(ctx), ctx.Err())
+		}
+	}
+}
+
+// mayShow returns nil if a read through h may return the bytes of st.
+func (f *FS) mayShow(ctx context.Context, h *handle, st *meta.Inode) error {
+	if k := &f.locks; k.unconfirmed.Load() != nil {
+		k.mu.Lock()
+		u := k.unconfirmed.Load()
+		doubtful := u != nil && len(k.files[st.Ino]) > 0 && st.DataGen > u.shown[st.Ino] &&
+			(len(u.ended) > 0 || u.shown[st.Ino] > 0)
+		k.mu.Unlock()
+		if doubtful {
+			if err := f.awaitConfirmed(ctx); err != nil {
+				return fault.Because("vfs read", fault.CutOff, err)
+			}
+		}
+	}
+	if h.lost.Load() {
+		return lockLost(st.Ino)
+	}
+	return nil
+}
+
+// claim is one try to regain the locks.
+type claim struct {
+	meta.Regain
+	ended   []uint64
+	changes int
+}
+
+// claim returns the unconfirmed locks, or false if there are none.
+func (k *locks) claim() (c claim, ok bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	u := k.unconfirmed.Load()
+	if u == nil {
+		return c, false
+	}
+	if len(k.files) == 0 || len(u.ended)+len(u.shown) == 0 {
+		k.decideLocked()
+		return c, false
+	}
+	c.Since, c.ended, c.changes = math.MaxUint64, slices.Clone(u.ended), u.changes
+	for _, index := range u.shown {
+		c.Since = min(c.Since, index)
+	}
+	inos := slices.AppendSeq(slices.Clone(u.written), maps.Keys(k.files))
+	slices.Sort(inos)
+	for _, ino := range slices.Compact(inos) {
+		file := meta.FileLocks{Ino: ino}
+		for _, x := range k.files[ino] {
+			file.Held, x.logged = append(file.Held, x.table.Held...), true
+		}
+		c.Files = append(c.Files, file)
+	}
+	return c, true
+}
+
+// RegainLocks decides on unconfirmed locks. Call it regularly, from one goroutine, while the session is open. The
+// result lost says why the locks were lost. If the log does not answer, they stay unconfirmed.
+func (f *FS) RegainLocks(ctx context.Context) (lost error) {
+	if f.locks.unconfirmed.Load() == nil || f.o.CutOff() != nil {
+		return nil
+	}
+	c, ok := f.locks.claim()
+	if !ok {
+		return nil
+	}
+	switch err := f.regain(ctx, &c); {
+	case refused(err), errors.Is(err, fault.TooBig), errors.Is(err, fault.Permission):
+		f.loseLocks(f.overtakenWriters(&c))
+		return err
+	case err != nil:
+		f.o.Log.Info("cannot regain the locks yet", "err", err)
+		return nil
+	}
+	f.o.Log.Info("regained the locks of this machine's programs", "files", len(c.Files))
+	f.locks.mu.Lock()
+	defer f.locks.mu.Unlock()
+	if u := f.locks.unconfirmed.Load(); u != nil && u.changes == c.changes {
+		f.locks.decideLocked()
+	}
+	return nil
+}
+
+// regain completes c and proposes it.
+func (f *FS) regain(ctx context.Context, c *claim) error {
+	const op = "regain locks"
+	evicted := false
+	for _, session := range c.ended {
+		index, silent, err := f.o.Past.SessionEnd(session)
+		if err != nil {
+			return err
+		}
+		// A waiting request gets its lock in the very entry that ends the session.
+		c.Since, evicted = min(c.Since, max(index, 1)-1), evicted || !silent
+	}
+	switch {
+	case !f.o.Past.CanRegain():
+		return fault.New(op, fault.Locked, "some peers are not updated yet")
+	case evicted:
+		return fault.New(op, fault.Locked, "the session was evicted, or ended long ago")
+	case len(c.Files) > meta.RegainMax:
+		return fault.New(op, fault.TooManyLocks, "%d files are locked or open for writing", len(c.Files))
+	}
+	for _, k := range f.reserved.kinds() {
+		if err := f.handOver(ctx, k); err != nil {
+			return err
+		}
+	}
+	if err := f.sendUnlocks(ctx); err != nil {
+		return err
+	}
+	_, err := f.proposer.ApplyUnder(ctx, f.session.Load(), c.Regain)
+	return err
+}
+
+// overtakenWriters returns the handles through which a holder of c's locks would overwrite newer bytes of another
+// mount. Such a file need not be locked itself: SQLite's write-ahead log is not.
+func (f *FS) overtakenWriters(c *claim) map[meta.Ino][]Handle {
+	holders, claimed := map[uint32]bool{}, map[meta.Ino]bool{}
+	for _, file := range c.Files {
+		claimed[file.Ino] = true
+		for _, l := range file.Held {
+			holders[l.PID] = true
+		}
+	}
+	found := map[meta.Ino][]Handle{}
+	for id, h := range f.writers() {
+		var st meta.Inode
+		err := f.newest(func(v meta.View) (err error) {
+			st, err = v.Stat(h.n.ino)
+			return err
+		})
+		_, own := f.sessions.Load(st.Writer)
+		if err != nil || own || st.DataGen <= c.Since || !claimed[st.Ino] || !h.overwrites.Load() {
+			continue
+		}
+		if process := origin.Describe(h.mode.PID).ID; process == 0 || holders[process] { // 0: the thread has ended
+			found[st.Ino] = append(found[st.Ino], id)
+		}
+	}
+	return found
+}
+
+// LoseLocks gives up all locks. Their handles fail from now on, and the bytes that were written under them are dropped.
+func (f *FS) LoseLocks() { f.loseLocks(map[meta.Ino][]Handle{}) }
+
+// loseLocks is LoseLocks, which also makes the given handles fail.
+func (f *FS) loseLocks(failing map[meta.Ino][]Handle) {
+	for _, k := range f.reserved.kinds() {
+		f.queueUnlock(unreserve(k))
+	}
+	f.reserved.lose()
+	k := &f.locks
+	k.mu.Lock()
+	k.restartRequestsLocked()
+	for ino, owners := range k.files {
+		for o, x := range owners {
+			failing[ino] = slices.AppendSeq(failing[ino], maps.Keys(x.through))
+			// The session may live, and have some of the locks.
+			k.unlocks = append(k.unlocks, meta.Unlock{Ino: ino, Owner: o.id, Whole: o.whole, End: lock.EndOfAll})
+		}
+	}
+	k.mu.Unlock()
+	for ino, handles := range failing {
+		f.failHandles(handles)
+		f.dropUnflushed(ino)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.restartRequestsLocked()
+	maps.DeleteFunc(k.files, func(ino meta.Ino, _ map[ownerOf]*lockOwner) bool {
+		_, lost := failing[ino]
+		return lost
+	})
+	k.decideLocked()
+}
+
+// dropUnflushed drops the bytes that were written to a file under locks that are lost.
+func (f *FS) dropUnflushed(ino meta.Ino) {
+	n := f.pinExisting(ino)
+	if n == nil {
+		return
+	}
+	defer f.unpin(n)
+	f.lockNode(n)
+	defer f.unlockNode(n)
+	if bytes := n.file.Cost(); n.file.LoseLocks(lockLost(ino)) {
+		f.lostBytes.Store(true)
+		f.o.Log.Error("bytes dropped: the locks under which they were written are lost", "ino", ino, "bytes", bytes)
+		n.progress.Send()
+	}
+}

@@ -1,0 +1,146 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"dfs/cmd/dfsd/node"
+	"dfs/net/fault"
+	"dfs/net/memnet"
+)
+
+func lockBriefly(d Mount, path string) error { return d.Edit(path, File.Lock) }
+
+func overwrite(d Mount, path string) error {
+	return d.Edit(path, func(f File) error { return f.WriteAt([]byte("new"), 0) })
+}
+
+// locksInLog counts the locks of all sessions. With evict it ends the sessions that have some.
+func (c *farCase) locksInLog(evict bool) (locks uint64) {
+	c.Must(c.a.Ctl(func(ctx context.Context, n *node.Node) error {
+		doc, err := n.Sessions(ctx)
+		for _, s := range doc.Sessions {
+			if locks += s.Locks; evict && s.Locks > 0 {
+				_, err = n.EvictSession(ctx, s.ID, true)
+			}
+		}
+		return err
+	}))
+	return locks
+}
+
+func (c *farCase) wantLocks(when string, want uint64) {
+	if got := c.locksInLog(false); got != want {
+		c.Failf("%s: the log has %d locks, want %d", when, got, want)
+	}
+}
+
+// A program locks two files, and has unflushed bytes in the first and in a third. Then its laptop sleeps.
+func TestLocksReturnAllOrNone(t *testing.T) {
+	read := func(d Mount, path string) error { _, err := d.ReadFile(path); return err }
+	cases := []struct {
+		name, file   string
+		after        time.Duration
+		meanwhile    func(Mount, string) error // nil: the session is evicted
+		first, third string                    // their bytes in the end
+	}{
+		{"read", "second", 40 * time.Second, read, "own", "own"},
+		{"another file is locked", "other", 40 * time.Second, lockBriefly, "own", "own"},
+		{"locked for a moment", "second", 40 * time.Second, lockBriefly, "old", "own"},
+		{"waited for", "second", time.Second, lockBriefly, "old", "own"},
+		{"changed", "second", 40 * time.Second, overwrite, "old", "own"},
+		{"removed", "second", 40 * time.Second, Mount.Unlink, "old", "own"},
+		{"an open file is locked", "third", 40 * time.Second, lockBriefly, "old", "own"},
+		{"an open file is changed", "third", 40 * time.Second, overwrite, "old", "new"},
+		{"evicted", "", time.Second, nil, "old", "own"},
+	}
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.join(Hardware{Link: server.Link})
+		for _, tc := range cases {
+			path := func(file string) string { return "/" + tc.name + " " + file }
+			for _, file := range []string{"first", "second", "third", "other"} {
+				c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(path(file), []byte("old")) }))
+			}
+			nap := func() {
+				defer laptop.Sleep(false, 2*time.Second)()
+				if time.Sleep(tc.after); tc.meanwhile == nil {
+					c.locksInLog(true)
+				} else {
+					c.Must(c.a.Use(func(d Mount) error { return tc.meanwhile(d, path(tc.file)) }))
+				}
+				time.Sleep(10 * time.Second)
+				c.wantLocks(tc.name+", asleep", 0)
+			}
+			program := func(first, second, third File) error {
+				own := []byte("own")
+				c.Must(cmp.Or(first.Lock(), second.Lock(), first.WriteAt(own, 0), third.WriteAt(own, 0)))
+				nap()
+				if err := first.Sync(); err != nil {
+					c.wantLocks(tc.name, 0)
+					return err
+				}
+				c.wantLocks(tc.name, 2)
+				return nil
+			}
+			err := laptop.Use(func(d Mount) error {
+				return d.Edit(path("first"), func(first File) error {
+					return d.Edit(path("second"), func(second File) error {
+						return d.Edit(path("third"), func(third File) error { return program(first, second, third) })
+					})
+				})
+			})
+			if tc.first == "own" && err != nil || tc.first != "own" && !errors.Is(err, fault.Ended) {
+				c.Failf("%s: the program ends with %v", tc.name, err)
+			}
+			c.saved = map[string][]byte{path("first"): []byte(tc.first), path("third"): []byte(tc.third)}
+			c.checkSaved(c.a)
+		}
+	})
+}
+
+// A laptop that is cut off grants shared locks. It keeps them on its return unless another machine has used the file.
+func TestSharedLocksWhileCutOff(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.join(Hardware{Link: server.Link})
+		laptop.Stop()
+		laptop.Configure = func(cfg *node.Config) { cfg.WhenCutOff, cfg.Cache = "read", 64<<20 }
+		laptop.Start()
+		for i, meanwhile := range []func(Mount, string) error{nil, overwrite, lockBriefly} {
+			path := fmt.Sprint("/f", i)
+			c.awaitHealth()
+			c.save(c.a, path, 10)
+			c.checkSaved(laptop)
+			clear(c.saved)
+			laptop.Move(memnet.Unplugged)
+			time.Sleep(40 * time.Second)
+			err := laptop.Use(func(d Mount) error {
+				return d.Open(path, func(f File) error {
+					if err := f.Lock(); !errors.Is(err, fault.ReadOnly) {
+						c.Failf("an exclusive lock: %v", err)
+					}
+					c.Must(cmp.Or(d.Open(path, File.LockShared), f.LockShared()))
+					_, err := f.ReadAll()
+					if c.Must(err); meanwhile != nil {
+						c.Must(c.a.Use(func(d Mount) error { return meanwhile(d, path) }))
+					}
+					laptop.Move(0)
+					time.Sleep(30 * time.Second)
+					if _, err = f.ReadAll(); err == nil {
+						c.wantLocks("back", 1)
+					}
+					return err
+				})
+			})
+			if meanwhile == nil && err != nil || meanwhile != nil && !errors.Is(err, fault.Ended) {
+				c.Failf("case %d: the reader ends with %v", i, err)
+			}
+			c.wantLocks("closed", 0)
+		}
+	})
+}

@@ -1,0 +1,117 @@
+package integration
+
+import (
+	"bufio"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// sqliteShell is a running SQLite with one open database.
+type sqliteShell struct {
+	in  io.Writer
+	out *bufio.Scanner
+}
+
+func openDatabase(t *testing.T, path string) *sqliteShell {
+	t.Helper()
+	cmd := exec.Command(harness.Need(t, "sqlite3", "sqlite3"), "-batch", "-cmd", ".timeout 120000", path)
+	in, err := cmd.StdinPipe()
+	must(t, err)
+	out, err := cmd.StdoutPipe()
+	must(t, err)
+	cmd.Stderr = cmd.Stdout
+	must(t, cmd.Start())
+	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
+	return &sqliteShell{in, bufio.NewScanner(out)}
+}
+
+// ask returns the rows and the errors of some statements, on one line.
+func (d *sqliteShell) ask(statements string) string {
+	io.WriteString(d.in, statements+"\n.print END\n")
+	var lines []string
+	for d.out.Scan() {
+		if d.out.Text() == "END" {
+			return strings.Join(lines, " ")
+		}
+		lines = append(lines, d.out.Text())
+	}
+	return strings.Join(append(lines, "(sqlite3 has died)"), " ")
+}
+
+func (d *sqliteShell) want(t *testing.T, statements, want string) {
+	t.Helper()
+	if got := d.ask(statements); got != want {
+		t.Fatalf("%s\ngot %q, want %q", statements, got, want)
+	}
+}
+
+// A laptop sleeps in the middle of a transaction until its session has ended.
+func TestDatabaseOutlastsAClosedLid(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{})
+	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
+	must(t, os.Mkdir(laptop.Path("new"), 0o755)) // there the mount grants the locks itself
+	dbs := []*sqliteShell{openDatabase(t, laptop.Path("db")), openDatabase(t, laptop.Path("new", "db"))}
+	for _, db := range dbs {
+		db.want(t, "pragma journal_mode=wal; create table t(n); insert into t values(1);", "wal")
+	}
+	dbs[0].want(t, "begin; insert into t values(2);", "")
+	laptop.Freeze()
+	until(t, "the session has ended", func() bool {
+		doc, err := server.Admin.Sessions(t.Context())
+		return err == nil && len(doc.Sessions) == 1
+	})
+	harness.ReadTree(t, server.Path()) // as a backup does
+	laptop.Thaw()
+	dbs[0].want(t, "commit; insert into t values(4); select sum(n) from t; pragma integrity_check;", "7 ok")
+	dbs[1].want(t, "insert into t values(4); select sum(n) from t; pragma integrity_check;", "5 ok")
+	for _, name := range []string{"/db", "/new/db"} {
+		if doc, err := server.Admin.Locks(t.Context(), name); err != nil || len(doc.Files) != 1 {
+			t.Errorf("the server knows these locks of %s: %+v, %v", name, doc, err)
+		}
+	}
+}
+
+// A laptop without its server answers queries of pinned databases, also after a restart. A transaction that is still
+// open on its return gets its lock.
+func TestDatabaseOnTheTrain(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{})
+	server, laptop := c.Peer(1), c.AddWithFlags("--no-store", "--cache", "64M", "--when-cut-off", "read")
+	const fill, query = "create table t(n); insert into t values(1), (2);", "select sum(n) from t;"
+	harness.Shell(t, server.Mount, `"$0" db "$1"; "$0" wal "pragma journal_mode=wal; $1"`,
+		harness.Need(t, "sqlite3", "sqlite3"), fill)
+	if out, code := laptop.Ctl("pin", "add", laptop.Path(), "--timeout", "2m"); code != 0 {
+		t.Fatalf("pin add: exit code %d, %s", code, out)
+	}
+	early := openDatabase(t, laptop.Path("db"))
+	early.want(t, query, "3")
+	server.Kill()
+	early.want(t, query+query, "3 3")
+	if got := early.ask("insert into t values(4);"); !strings.Contains(got, "error") {
+		t.Errorf("an insert: %q", got)
+	}
+	openDatabase(t, "file:"+laptop.Path("wal")+"?immutable=1").want(t, query, "3")
+
+	laptop.Kill()
+	laptop.Up("--cut-off-after", "3s")
+	until(t, "the laptop shows its last state", func() bool {
+		_, err := os.ReadFile(laptop.Path("db"))
+		return err == nil
+	})
+	late := openDatabase(t, laptop.Path("db"))
+	late.want(t, query+"begin;"+query, "3 3")
+	server.Restart()
+	until(t, "the server knows the lock", func() bool {
+		doc, err := server.Admin.Locks(t.Context(), "/db")
+		return err == nil && len(doc.Files) == 1 && laptop.Logged("regained the locks") > 0
+	})
+	late.want(t, "commit;", "")
+	openDatabase(t, server.Path("db")).want(t, "insert into t values(4);", "")
+	late.want(t, query, "7")
+}
