@@ -60,7 +60,7 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 		if err != nil {
 			return err
 		}
-		if try == 0 && !a.alone {
+		if try == 0 && !a.offline {
 			f.commitClosed(ctx, h.n)
 		}
 		err = f.requestLock(ctx, a, wait, interrupt)
@@ -74,7 +74,7 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 		case err == errLockAgain:
 			f.queueUnlock(meta.Unlock{Ino: a.ino, Owner: l.Owner.ID, Cancel: a.id})
 			continue
-		case !a.alone && !l.Write && errors.Is(err, fault.ReadOnly) && f.locksAlone(): // cut off during the request
+		case !a.offline && !l.Write && errors.Is(err, fault.ReadOnly) && f.grantsOffline(): // cut off during the request
 			continue
 		case try == 0 && errors.Is(err, fault.Locked) && l.Whole && f.holdsLocally(h.n.ino, l):
 			time.Sleep(conflictAgain)
@@ -114,11 +114,11 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 	if held, locked, here := f.lockedHere(h.n.ino, l); here {
 		return held, locked, nil
 	}
-	if err = f.awaitConfirmed(ctx); err == nil && f.o.Barrier != nil && !f.locksAlone() {
+	if err = f.awaitConfirmed(ctx); err == nil && f.o.Barrier != nil && !f.grantsOffline() {
 		err = f.o.Barrier(ctx)
 	}
-	if f.locksAlone() {
-		list, _, err := f.blockersAlone(h.n.ino, l)
+	if f.grantsOffline() {
+		list, _, err := f.blockersOffline(h.n.ino, l)
 		if err != nil || len(list) == 0 {
 			return lock.Lock{}, false, err
 		}
@@ -178,11 +178,11 @@ func (f *FS) newLockRequest(
 		if err == nil && f.locks.unlockQueued(h.n.ino, l) {
 			err = f.sendUnlocks(ctx)
 		}
-		alone := !l.Write && f.o.Past != nil && errors.Is(err, fault.ReadOnly)
-		if err != nil && !alone {
+		offline := !l.Write && f.grantsDespite(err)
+		if err != nil && !offline {
 			return nil, err
 		}
-		a, before := f.locks.begin(h.n.ino, id, l, alone)
+		a, before := f.locks.begin(h.n.ino, id, l, offline)
 		if a != nil {
 			a.under = session
 			return a, nil
@@ -201,8 +201,8 @@ func interrupted() error { return fault.New("vfs lock", fault.Canceled, "interru
 
 // requestLock sends one request, and returns when the lock is granted.
 func (f *FS) requestLock(ctx context.Context, a *lockRequest, wait bool, interrupt <-chan struct{}) error {
-	if a.alone {
-		return f.lockAlone(a)
+	if a.offline {
+		return f.lockOffline(a)
 	}
 	if decided, err := f.lockHere(ctx, a, wait); decided {
 		return err
@@ -350,7 +350,7 @@ func (f *FS) unlock(ctx context.Context, n *node, o ownerOf, from, end uint64) e
 		if !refused(err) {
 			f.queueUnlock(op)
 		}
-		if flushed == nil && f.locksAlone() {
+		if flushed == nil && f.grantsOffline() {
 			f.locks.queuedAll(n.ino, o)
 			return nil
 		}

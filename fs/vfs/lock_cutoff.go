@@ -12,12 +12,17 @@ import (
 // A mount that is cut off and read-only grants shared locks by itself, because databases take one for every query. They
 // are unconfirmed until the mount is back (lock_regain.go).
 
-// locksAlone reports whether this mount now grants shared locks by itself.
-func (f *FS) locksAlone() bool { return f.o.Past != nil && errors.Is(f.o.CutOff(), fault.ReadOnly) }
+// grantsOffline reports whether this mount now grants shared locks by itself.
+func (f *FS) grantsOffline() bool { return f.grantsDespite(f.o.CutOff()) }
 
-// blockersAlone returns the locks that conflict with l: those of programs here, and the last known ones of other
+// grantsDespite is grantsOffline for a request that the log cannot get because of err.
+func (f *FS) grantsDespite(err error) bool {
+	return errors.Is(err, fault.ReadOnly) && f.o.Past != nil && f.o.Past.CanRegain()
+}
+
+// blockersOffline returns the locks that conflict with l: those of programs here, and the last known ones of other
 // mounts. It also returns the index of that knowledge.
-func (f *FS) blockersAlone(ino meta.Ino, l lock.Lock) (list []lock.Lock, index uint64, err error) {
+func (f *FS) blockersOffline(ino meta.Ino, l lock.Lock) (list []lock.Lock, index uint64, err error) {
 	var t lock.Table
 	err = f.newest(func(v meta.View) (err error) {
 		index = v.Index()
@@ -40,9 +45,9 @@ func (f *FS) blockersAlone(ino meta.Ino, l lock.Lock) (list []lock.Lock, index u
 	return t.Blockers(l), index, err
 }
 
-// lockAlone grants a shared lock without the log. It never waits, because the holder of a lock may be out of reach.
-func (f *FS) lockAlone(a *lockRequest) error {
-	blockers, index, err := f.blockersAlone(a.ino, a.lock)
+// lockOffline grants a shared lock without the log. It never waits, because the holder of a lock may be out of reach.
+func (f *FS) lockOffline(a *lockRequest) error {
+	blockers, index, err := f.blockersOffline(a.ino, a.lock)
 	if err != nil {
 		return err
 	}
@@ -58,7 +63,7 @@ func (f *FS) lockAlone(a *lockRequest) error {
 	if u := k.unconfirmLocked(written); u.shown[a.ino] == 0 {
 		u.shown[a.ino] = index
 	}
-	k.files[a.ino][ownerOf{a.lock.Owner.ID, a.lock.Whole}].take(a.lock) // now, so that no claim lacks it
+	k.files[a.ino][ownerOf{a.lock.Owner.ID, a.lock.Whole}].take(a.lock) // now, so that no attempt lacks it
 	return nil
 }
 

@@ -9,15 +9,14 @@ import (
 
 	"dfs/fs/lock"
 	"dfs/fs/meta"
-	"dfs/fs/trash/origin"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
 // Programs may count on locks that the log does not have. Their session may have ended while the machine slept, or the
 // mount may have granted them while it was cut off (lock_cutoff.go). Then all locks of the mount are unconfirmed, until
-// one meta.Regain has entered them in the log or has failed. Meanwhile commits, requests for locks, and reads of locked
-// files wait. It is all or none, because a program may lock one file to protect another.
+// one meta.Regain has entered them in the log or has failed. Meanwhile requests for locks wait, and so do reads and
+// commits that may depend on the locks. It is all or none, because a program may lock one file to protect another.
 
 // Past answers what a mount must know to regain its locks.
 type Past interface {
@@ -110,15 +109,23 @@ func (f *FS) awaitConfirmed(ctx context.Context) error {
 	}
 }
 
+// protects reports whether unconfirmed locks may protect the unflushed bytes of a file.
+func (k *locks) protects(ino meta.Ino) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	u := k.unconfirmed.Load()
+	return u != nil && (len(k.files[ino]) > 0 || slices.Contains(u.written, ino))
+}
+
 // mayShow returns nil if a read through h may return the bytes of st.
 func (f *FS) mayShow(ctx context.Context, h *handle, st *meta.Inode) error {
 	if k := &f.locks; k.unconfirmed.Load() != nil {
 		k.mu.Lock()
 		u := k.unconfirmed.Load()
-		doubtful := u != nil && len(k.files[st.Ino]) > 0 && st.DataGen > u.shown[st.Ino] &&
+		waits := u != nil && len(k.files[st.Ino]) > 0 && st.DataGen > u.shown[st.Ino] &&
 			(len(u.ended) > 0 || u.shown[st.Ino] > 0)
 		k.mu.Unlock()
-		if doubtful {
+		if waits {
 			if err := f.awaitConfirmed(ctx); err != nil {
 				return fault.Because("vfs read", fault.CutOff, err)
 			}
@@ -130,15 +137,15 @@ func (f *FS) mayShow(ctx context.Context, h *handle, st *meta.Inode) error {
 	return nil
 }
 
-// claim is one try to regain the locks.
-type claim struct {
+// attempt is one try to regain the locks.
+type attempt struct {
 	meta.Regain
 	ended   []uint64
 	changes int
 }
 
-// claim returns the unconfirmed locks, or false if there are none.
-func (k *locks) claim() (c claim, ok bool) {
+// attempt returns the unconfirmed locks, or false if there are none.
+func (k *locks) attempt() (c attempt, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	u := k.unconfirmed.Load()
@@ -171,7 +178,7 @@ func (f *FS) RegainLocks(ctx context.Context) (lost error) {
 	if f.locks.unconfirmed.Load() == nil || f.o.CutOff() != nil {
 		return nil
 	}
-	c, ok := f.locks.claim()
+	c, ok := f.locks.attempt()
 	if !ok {
 		return nil
 	}
@@ -193,22 +200,24 @@ func (f *FS) RegainLocks(ctx context.Context) (lost error) {
 }
 
 // regain completes c and proposes it.
-func (f *FS) regain(ctx context.Context, c *claim) error {
+func (f *FS) regain(ctx context.Context, c *attempt) error {
 	const op = "regain locks"
 	evicted := false
-	for _, session := range c.ended {
+	for i, session := range c.ended {
 		index, silent, err := f.o.Past.SessionEnd(session)
 		if err != nil {
 			return err
 		}
+		if i > 0 && index == 0 {
+			continue // it was never opened
+		}
 		// A waiting request gets its lock in the very entry that ends the session.
 		c.Since, evicted = min(c.Since, max(index, 1)-1), evicted || !silent
 	}
+	c.Files = slices.DeleteFunc(c.Files, func(file meta.FileLocks) bool { return f.wasTemporary(file.Ino) })
 	switch {
-	case !f.o.Past.CanRegain():
-		return fault.New(op, fault.Locked, "some peers are not updated yet")
 	case evicted:
-		return fault.New(op, fault.Locked, "the session was evicted, or ended long ago")
+		return fault.New(op, fault.Locked, "the session was evicted, or ended long ago or before an update")
 	case len(c.Files) > meta.RegainMax:
 		return fault.New(op, fault.TooManyLocks, "%d files are locked or open for writing", len(c.Files))
 	}
@@ -224,15 +233,22 @@ func (f *FS) regain(ctx context.Context, c *claim) error {
 	return err
 }
 
-// overtakenWriters returns the handles through which a holder of c's locks would overwrite newer bytes of another
-// mount. Such a file need not be locked itself: SQLite's write-ahead log is not.
-func (f *FS) overtakenWriters(c *claim) map[meta.Ino][]Handle {
-	holders, claimed := map[uint32]bool{}, map[meta.Ino]bool{}
+// wasTemporary reports whether a file had no name before the absence, and was deleted because the session ended.
+func (f *FS) wasTemporary(ino meta.Ino) bool {
+	n := f.pinExisting(ino)
+	if n == nil {
+		return false
+	}
+	defer f.unpin(n)
+	return n.nameless.Load() && f.gone(ino)
+}
+
+// overtakenWriters returns the handles through which programs would overwrite newer bytes of another mount. One of c's
+// locks may have protected such a file, as those of SQLite protect its write-ahead log.
+func (f *FS) overtakenWriters(c *attempt) map[meta.Ino][]Handle {
+	listed := map[meta.Ino]bool{}
 	for _, file := range c.Files {
-		claimed[file.Ino] = true
-		for _, l := range file.Held {
-			holders[l.PID] = true
-		}
+		listed[file.Ino] = true
 	}
 	found := map[meta.Ino][]Handle{}
 	for id, h := range f.writers() {
@@ -242,10 +258,7 @@ func (f *FS) overtakenWriters(c *claim) map[meta.Ino][]Handle {
 			return err
 		})
 		_, own := f.sessions.Load(st.Writer)
-		if err != nil || own || st.DataGen <= c.Since || !claimed[st.Ino] || !h.overwrites.Load() {
-			continue
-		}
-		if process := origin.Describe(h.mode.PID).ID; process == 0 || holders[process] { // 0: the thread has ended
+		if err == nil && !own && st.DataGen > c.Since && listed[st.Ino] && h.overwrites.Load() {
 			found[st.Ino] = append(found[st.Ino], id)
 		}
 	}
@@ -261,19 +274,27 @@ func (f *FS) loseLocks(failing map[meta.Ino][]Handle) {
 		f.queueUnlock(unreserve(k))
 	}
 	f.reserved.lose()
-	k := &f.locks
+	k, dropping := &f.locks, slices.Collect(maps.Keys(failing))
 	k.mu.Lock()
+	for _, a := range k.requests { // first, or an unlock below could grant one
+		k.unlocks = append(k.unlocks, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
+	}
 	k.restartRequestsLocked()
 	for ino, owners := range k.files {
 		for o, x := range owners {
 			failing[ino] = slices.AppendSeq(failing[ino], maps.Keys(x.through))
+			if x.writable {
+				dropping = append(dropping, ino)
+			}
 			// The session may live, and have some of the locks.
 			k.unlocks = append(k.unlocks, meta.Unlock{Ino: ino, Owner: o.id, Whole: o.whole, End: lock.EndOfAll})
 		}
 	}
 	k.mu.Unlock()
-	for ino, handles := range failing {
+	for _, handles := range failing {
 		f.failHandles(handles)
+	}
+	for _, ino := range dropping {
 		f.dropUnflushed(ino)
 	}
 	k.mu.Lock()

@@ -45,6 +45,7 @@ type lockOwner struct {
 	through  map[Handle]struct{} // open handles through which it has asked for locks
 	table    lock.Table          // the locks on which its program counts; the session of their owner is 0
 	logged   bool                // the log may have some of them
+	writable bool                // it got a lock while the mount accepted writes
 }
 
 // take records a granted lock.
@@ -73,7 +74,7 @@ type lockRequest struct {
 	id       uint64
 	session  uint64 // number of the session in which it was made
 	under    uint64 // that session
-	alone    bool   // the mount is cut off, and decides by itself
+	offline  bool   // the mount is cut off, and decides by itself
 	ino      meta.Ino
 	lock     lock.Lock
 	hadLocks bool        // its owner had locks on the file
@@ -111,7 +112,7 @@ func (k *locks) number() uint64 {
 // begin registers a request for l through a handle. Until the request ends, its owner counts as one that may have
 // locks. If unlocks of the same owner are pending, begin returns no request, but a channel that is closed when they
 // have ended.
-func (k *locks) begin(ino meta.Ino, id Handle, l lock.Lock, alone bool) (a *lockRequest, before <-chan struct{}) {
+func (k *locks) begin(ino meta.Ino, id Handle, l lock.Lock, offline bool) (a *lockRequest, before <-chan struct{}) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	o := ownerOf{l.Owner.ID, l.Whole}
@@ -119,7 +120,7 @@ func (k *locks) begin(ino meta.Ino, id Handle, l lock.Lock, alone bool) (a *lock
 		return nil, e.over
 	}
 	k.last++
-	a = &lockRequest{id: k.last, session: k.sessions, alone: alone, ino: ino, lock: l, granted: make(chan uint64, 1)}
+	a = &lockRequest{id: k.last, session: k.sessions, offline: offline, ino: ino, lock: l, granted: make(chan uint64, 1)}
 	k.requests[a.id] = a
 	if !l.Whole && !k.allRangeLocked {
 		k.rangeLocked[ino] = struct{}{}
@@ -134,7 +135,7 @@ func (k *locks) begin(ino meta.Ino, id Handle, l lock.Lock, alone bool) (a *lock
 		k.files[ino][o] = x
 	}
 	x.requests++
-	x.logged = x.logged || !alone
+	x.logged = x.logged || !offline
 	x.through[id] = struct{}{}
 	a.hadLocks = x.holds
 	return a, nil
@@ -177,6 +178,7 @@ func (k *locks) end(a *lockRequest, granted bool) bool {
 	x.requests--
 	if granted {
 		x.take(a.lock)
+		x.writable = x.writable || !a.offline
 	}
 	k.forget(a.ino, o)
 	return true
@@ -200,11 +202,11 @@ func (k *locks) release(ino meta.Ino, o ownerOf, from, end uint64) (logged bool)
 }
 
 // holdsNothing records that an owner has no locks. seen is the owner's count of grants when the caller found that out.
-// If the owner has got another lock since, holdsNothing does nothing.
+// If the owner has got another lock since, or has unconfirmed ones, holdsNothing does nothing.
 func (k *locks) holdsNothing(ino meta.Ino, o ownerOf, seen uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if x := k.files[ino][o]; x != nil && x.requests == 0 && x.granted == seen {
+	if x := k.files[ino][o]; x != nil && x.requests == 0 && x.granted == seen && x.table.Empty() {
 		x.holds = false
 		k.forget(ino, o)
 	}

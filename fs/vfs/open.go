@@ -280,6 +280,7 @@ func (f *FS) OpenOrphans() []meta.Ino {
 	err := f.newest(func(v meta.View) error {
 		for _, n := range nodes {
 			if st, err := v.Stat(n.ino); err == nil && st.Nlink == 0 && !f.forgetIfUnused(n) {
+				n.nameless.CompareAndSwap(false, f.locks.unconfirmed.Load() == nil)
 				out = append(out, n.ino)
 			}
 		}

@@ -104,8 +104,10 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 // mayCommit waits while the locks are unconfirmed. If the flush has lost its bytes, it returns fault.Conflict, and the
 // next try ends the flush.
 func (f *FS) mayCommit(ctx context.Context, t *flushRun) error {
-	if err := f.awaitConfirmed(ctx); err != nil {
-		return err
+	if f.locks.protects(t.n.ino) {
+		if err := f.awaitConfirmed(ctx); err != nil {
+			return err
+		}
 	}
 	t.n.mu.Lock()
 	defer t.n.mu.Unlock()

@@ -81,6 +81,11 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 				own := []byte("own")
 				c.Must(cmp.Or(first.Lock(), second.Lock(), first.WriteAt(own, 0), third.WriteAt(own, 0)))
 				nap()
+				c.Must(second.UnlockByte()) // before the laptop knows that its session has ended
+				time.Sleep(5 * time.Second)
+				if _, err := second.ReadAll(); (err == nil) != (tc.first == "own") {
+					c.Failf("%s: a read under the rest of the lock ends with %v", tc.name, err)
+				}
 				if err := first.Sync(); err != nil {
 					c.wantLocks(tc.name, 0)
 					return err
@@ -100,7 +105,27 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 			}
 			c.saved = map[string][]byte{path("first"): []byte(tc.first), path("third"): []byte(tc.third)}
 			c.checkSaved(c.a)
+			c.wantLocks(tc.name+", closed", 0)
 		}
+	})
+}
+
+// The drive deletes a temporary file when the session of its machine ends. That costs no other lock.
+func TestLocksReturnWithoutATemporaryFile(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.join(Hardware{Link: server.Link})
+		c.Must(laptop.Use(func(d Mount) error {
+			return d.Create("/kept", func(kept File) error {
+				return d.Create("/temporary", func(temporary File) error {
+					c.Must(cmp.Or(kept.Lock(), temporary.Lock(), d.Unlink("/temporary")))
+					time.Sleep(5 * time.Second)
+					wake := laptop.Sleep(false, 0)
+					time.Sleep(2 * time.Minute)
+					wake()
+					return cmp.Or(kept.WriteAt([]byte("own"), 0), kept.Sync())
+				})
+			})
+		}))
 	})
 }
 
@@ -117,6 +142,13 @@ func TestSharedLocksWhileCutOff(t *testing.T) {
 			c.save(c.a, path, 10)
 			c.checkSaved(laptop)
 			clear(c.saved)
+			last := path + ".d/last"
+			c.saved[last] = c.dice.bytes(5 * kiB)
+			c.Must(laptop.Use(func(d Mount) error { // its flush is delayed, and the network goes first
+				return cmp.Or(d.Mkdir(path+".d"), d.Create(last, func(f File) error {
+					return cmp.Or(d.SyncDir(path+".d"), f.WriteAt(c.saved[last], 0))
+				}))
+			}))
 			laptop.Move(memnet.Unplugged)
 			time.Sleep(40 * time.Second)
 			err := laptop.Use(func(d Mount) error {
@@ -129,8 +161,11 @@ func TestSharedLocksWhileCutOff(t *testing.T) {
 					if c.Must(err); meanwhile != nil {
 						c.Must(c.a.Use(func(d Mount) error { return meanwhile(d, path) }))
 					}
-					laptop.Move(0)
-					time.Sleep(30 * time.Second)
+					c.Must(d.Open(last, func(saved File) error {
+						defer time.Sleep(30 * time.Second)
+						defer laptop.Move(0)
+						return saved.LockShared()
+					}))
 					if _, err = f.ReadAll(); err == nil {
 						c.wantLocks("back", 1)
 					}
@@ -141,6 +176,7 @@ func TestSharedLocksWhileCutOff(t *testing.T) {
 				c.Failf("case %d: the reader ends with %v", i, err)
 			}
 			c.wantLocks("closed", 0)
+			c.checkSaved(c.a)
 		}
 	})
 }

@@ -269,6 +269,11 @@ func (f File) Sync() error { return f.m.call().fs.Fsync(f.m.ctx, f.handle) }
 // Lock waits for an exclusive lock on all bytes, which lasts until the file is closed.
 func (f File) Lock() error { return f.lock(true) }
 
+// UnlockByte gives up the lock on the first byte.
+func (f File) UnlockByte() error {
+	return f.m.call().fs.Unlock(f.m.ctx, f.handle, lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, End: 1})
+}
+
 // LockShared is Lock for a shared lock.
 func (f File) LockShared() error { return f.lock(false) }
 
