@@ -127,3 +127,47 @@ func pinsOfAUser(t *testing.T, p *harness.Peer) {
 		}
 	}
 }
+
+// A laptop saves pinned files in several ways, while a pin that is too large fills its cache. Then the server is gone.
+func TestFilesSavedJustBeforeTheTrain(t *testing.T) {
+	harness.NeedFUSE(t)
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{})
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--no-store", "--cache", "16 MiB", "--when-cut-off", "read")
+	harness.Shell(t, server.Mount, `mkdir top films keys other; echo > top/old; echo > keys/file
+		for i in $(seq 18); do head -c 1M /dev/urandom > films/$i; done`)
+	for _, path := range []string{"top", "keys/file", "films"} {
+		out, code := laptop.Ctl("pin", "add", laptop.Path(path), "--timeout", "2m")
+		if (code != 0) != (path == "films") {
+			t.Fatalf("pin add %s: exit code %d, %s", path, code, out)
+		}
+	}
+	want := map[string][]byte{}
+	save := func(name string, size, flags int) {
+		want[name] = content(uint64(size), size)
+		f, err := os.OpenFile(laptop.Path(name), os.O_WRONLY|os.O_CREATE|flags, 0o644)
+		must(t, err)
+		_, err = f.Write(want[name])
+		must(t, errors.Join(err, f.Close()))
+	}
+	save("top/old", 5<<20+7, os.O_TRUNC)
+	save("keys/new", 70_000, 0)
+	must(t, os.WriteFile(laptop.Path("other", "bulk"), content(1, 17<<20), 0o644))
+	must(t, os.Mkdir(laptop.Path("top", "new"), 0o755))
+	save("top/new/a", 3000, 0)
+	save("top/new/b", 4000, 0)
+	save("top/synced", 5000, os.O_SYNC)
+	must(t, os.Rename(laptop.Path("keys", "new"), laptop.Path("keys", "file")))
+	want["keys/file"] = want["keys/new"]
+	delete(want, "keys/new")
+	must(t, os.Mkdir(laptop.Path("top", "new", "last"), 0o755))
+	save("top/new/last/c", 6000, 0) // its close does not wait for the server
+	server.Kill()
+	until(t, "the laptop is cut off", func() bool { return laptop.Logged("cut off from the cluster") > 0 })
+	for name, data := range want {
+		if got, err := os.ReadFile(laptop.Path(name)); err != nil || !bytes.Equal(got, data) {
+			t.Errorf("%s: %d bytes, %v", name, len(got), err)
+		}
+	}
+}

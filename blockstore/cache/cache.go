@@ -4,7 +4,7 @@
 // peers, repair, scrub and fsck cannot reach it. Any of its files may be lost at any time.
 //
 // Each file is a piece: one span, encrypted and authenticated with a key of this peer. The names of the files are the
-// only index on the disk. If room is needed, the extent that was read least recently goes, unless a pin holds it.
+// only index on the disk. If room is needed, the extent of the lowest rank goes that was read least recently.
 //
 // Cache.mu guards the index in memory. It is never held during a disk call.
 package cache
@@ -21,6 +21,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"dfs/blockstore"
 	"dfs/blockstore/crypt"
@@ -46,6 +48,9 @@ type Cache struct {
 	doubted   chan struct{} // one slot
 	syncing   chan struct{} // one slot, taken during Sync
 	hot       chan *piece   // to be read ahead
+	queue     chan queued   // see AddWritten
+	queueRoom *semaphore.Weighted
+	stuck     atomic.Bool // the last writer found no room in the queue
 
 	hit, missed, evicted, damaged, failed atomic.Int64
 	logged                                atomic.Int64 // clock.Boot at the last warning
@@ -53,9 +58,8 @@ type Cache struct {
 	mu       sync.Mutex
 	extents  map[blockstore.ID]*entry
 	reads    map[*piece]int // see countLocked
-	idle     list.List      // of *entry: those without holds, the most recently used first
-	bytes    int64          // of all pieces
-	held     int64          // of the pieces of entries with holds
+	ranks    [firm + 1]tier
+	bytes    int64 // of all pieces
 	pieces   int
 	serial   uint64 // of the newest piece
 	evicting bool   // see BeginEvicting
@@ -64,11 +68,14 @@ type Cache struct {
 
 // entry is one extent that has pieces or holds.
 type entry struct {
-	id     blockstore.ID
-	pieces []*piece // disjoint, in order
-	bytes  int64
-	holds  int
-	place  *list.Element // in Cache.idle; nil with holds
+	id                blockstore.ID
+	pieces            []*piece // disjoint, in order
+	bytes             int64
+	holds, looseHolds int
+	busy              int           // pieces that are being claimed or written
+	awaited           time.Duration // by clock.Boot: until then the extent waits for the hold of a pin; 0: it does not
+	rank              rank
+	place             *list.Element // in the tier of its rank; nil if it cannot be evicted
 }
 
 // smallPieces is the number of pieces that a cache may have besides one for each MiB of its size. It limits the memory.
@@ -82,7 +89,8 @@ func Open(o Options) *Cache {
 	}
 	c := &Cache{o: o, piecesMax: smallPieces + int(min(o.Size>>20, 1<<24)), extents: map[blockstore.ID]*entry{},
 		doubted: make(chan struct{}, 1), syncing: make(chan struct{}, 1), hot: make(chan *piece, hotQueue),
-		reads: map[*piece]int{}}
+		reads: map[*piece]int{}, queue: make(chan queued, queueBytes/queuedMin),
+		queueRoom: semaphore.NewWeighted(queueBytes)}
 	names, err := disk.Dir(o.Dir).Names()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.warn("cannot list the cache", err)
@@ -109,14 +117,16 @@ const (
 	doubtEvery = 7 * 24 * time.Hour
 )
 
-// Run reads ahead, gives room back when other files fill the disk, and has the held pieces read once a week.
+// Run reads ahead, stores own writes, gives room back when other files fill the disk, and has the held pieces read once
+// a week.
 func (c *Cache) Run(ctx context.Context) error {
 	if c.o.Size == 0 {
 		return nil
 	}
-	var warming sync.WaitGroup
-	defer warming.Wait()
-	warming.Go(func() { c.warm(ctx) })
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	workers.Go(func() { c.warm(ctx) })
+	workers.Go(func() { c.storeQueued(ctx) })
 	doubt := clock.Boot() + doubtEvery
 	for range clock.Ticks(ctx, trimEvery) {
 		c.trim()
@@ -138,8 +148,8 @@ func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
 	if present == s.Count && present > 0 && s.Bytes() < coldBytes {
 		c.countLocked(pieces[0])
 	}
-	if e := c.extents[s.Extent]; e != nil && e.place != nil {
-		c.idle.MoveToFront(e.place)
+	if e := c.extents[s.Extent]; e != nil && e.place != nil && e.rank != written {
+		c.ranks[e.rank].order.MoveToFront(e.place)
 	}
 	c.mu.Unlock()
 	if present < s.Count || int64(len(dst)) != s.Bytes() {
@@ -159,7 +169,7 @@ func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
 // Add stores blocks that were missed and then read from other peers, if there is room. It does not sync them.
 func (c *Cache) Add(s blockstore.Span, data []byte) {
 	c.missed.Add(s.Bytes())
-	fresh, _ := c.claim(s)
+	fresh, _ := c.claim(s, idle)
 	for _, p := range fresh {
 		c.finish(p, 0, c.write(p, within(data, s, p.span)))
 	}
@@ -176,7 +186,8 @@ type Usage struct {
 func (c *Cache) Usage() Usage {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return Usage{Size: c.o.Size, Used: c.bytes, Held: c.held, Hit: c.hit.Load(), Missed: c.missed.Load(),
+	held := c.ranks[loose].bytes + c.ranks[firm].bytes
+	return Usage{Size: c.o.Size, Used: c.bytes, Held: held, Hit: c.hit.Load(), Missed: c.missed.Load(),
 		Evicted: c.evicted.Load(), Damaged: c.damaged.Load(), Failed: c.failed.Load()}
 }
 

@@ -34,7 +34,10 @@ func (c *Cache) Keep(ctx context.Context, s blockstore.Span, fetch Fetch) error 
 	for {
 		c.mu.Lock()
 		e := c.extents[s.Extent]
-		held := e != nil && e.holds > 0
+		held, evict := e != nil && e.holds+e.looseHolds > 0, idle
+		if held && e.holds > 0 {
+			evict = written
+		}
 		pieces := slices.Clone(c.overlapLocked(s))
 		_, sound := coverage(pieces, s)
 		c.mu.Unlock()
@@ -46,7 +49,7 @@ func (c *Cache) Keep(ctx context.Context, s blockstore.Span, fetch Fetch) error 
 				return err
 			}
 		}
-		fresh, err := c.claim(s)
+		fresh, err := c.claim(s, evict)
 		for _, p := range fresh {
 			var checked int64
 			if err == nil {

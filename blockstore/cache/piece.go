@@ -61,8 +61,11 @@ func parseName(name string) (p *piece, ok bool) {
 }
 
 // room returns the bytes that p takes on the disk.
-func (p *piece) room() int64 {
-	return (blockstore.SealedBytes(p.span.Count) + pageBytes - 1) / pageBytes * pageBytes
+func (p *piece) room() int64 { return Room(p.span) }
+
+// Room returns the bytes of the cache that the blocks of s take at least.
+func Room(s blockstore.Span) int64 {
+	return (blockstore.SealedBytes(s.Count) + pageBytes - 1) / pageBytes * pageBytes
 }
 
 func (c *Cache) cipherOf(p *piece, name string) (*crypt.Extent, error) {

@@ -1,9 +1,11 @@
 package cache
 
 import (
+	"container/list"
 	"slices"
 
 	"dfs/blockstore"
+	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
@@ -13,19 +15,49 @@ var (
 	ErrDiskFull = fault.New("cache", fault.NoSpace, "its disk is nearly full")
 )
 
-// Hold protects the blocks of an extent from eviction, including those that come later, until Release is called as
-// often.
-func (c *Cache) Hold(id blockstore.ID) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.holdLocked(id)
+// rank is the order of eviction.
+type rank int
+
+const (
+	idle    rank = iota // no pin needs it
+	loose               // see HoldLoosely
+	written             // see AddWritten
+	firm                // never evicted: it has a Hold, or is busy
+)
+
+// tier is the entries of one rank.
+type tier struct {
+	order list.List // of *entry: those that can be evicted, the most recently used first
+	bytes int64
 }
 
+// Hold protects the blocks of an extent from eviction, including those that come later, until Release is called as
+// often.
+func (c *Cache) Hold(id blockstore.ID) { c.hold(id, 1, 0) }
+
 // Release ends one Hold.
-func (c *Cache) Release(id blockstore.ID) {
+func (c *Cache) Release(id blockstore.ID) { c.hold(id, -1, 0) }
+
+// HoldLoosely is like Hold, but the blocks give way to extents with a Hold, and to AddWritten. Doubted tells of that.
+func (c *Cache) HoldLoosely(id blockstore.ID) { c.hold(id, 0, 1) }
+
+// ReleaseLoose ends one HoldLoosely.
+func (c *Cache) ReleaseLoose(id blockstore.ID) { c.hold(id, 0, -1) }
+
+func (c *Cache) hold(id blockstore.ID, holds, looseHolds int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.releaseLocked(id)
+	e := c.entryLocked(id)
+	e.holds, e.looseHolds, e.awaited = e.holds+holds, e.looseHolds+looseHolds, 0
+	c.placeLocked(e)
+}
+
+// Capacity returns how many bytes the cache can have now. A full disk makes that less than Options.Size.
+func (c *Cache) Capacity() int64 {
+	spare := c.o.Spare()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.bytes + min(c.o.Size-c.bytes, spare)
 }
 
 // BeginEvicting says that the holds from before the last stop are in place again. Until then nothing is evicted. If the
@@ -33,7 +65,7 @@ func (c *Cache) Release(id blockstore.ID) {
 func (c *Cache) BeginEvicting() {
 	c.mu.Lock()
 	c.evicting = true
-	victims := c.evictLocked(c.bytes-c.o.Size, 0, nil)
+	victims := c.evictLocked(c.bytes-c.o.Size, 0, written)
 	for _, e := range c.extents {
 		if c.bytes <= c.o.Size {
 			break
@@ -48,35 +80,37 @@ func (c *Cache) BeginEvicting() {
 func (c *Cache) trim() {
 	spare := c.o.Spare()
 	c.mu.Lock()
-	victims := c.evictLocked(-spare, 0, nil)
+	c.expireLocked()
+	victims := c.evictLocked(-spare, 0, idle)
 	c.mu.Unlock()
 	c.remove(victims)
 }
 
 // claim makes room for the blocks of s that are in no piece, and returns new pieces for them. The caller must write
-// each of them and call finish.
-func (c *Cache) claim(s blockstore.Span) (fresh []*piece, err error) {
+// each of them and call finish. It evicts extents up to the given rank.
+func (c *Cache) claim(s blockstore.Span, evict rank) (fresh []*piece, err error) {
 	spare := c.o.Spare()
 	c.mu.Lock()
-	c.holdLocked(s.Extent)
+	c.expireLocked()
+	c.busyLocked(s.Extent, 1)
 	var need int64
 	for _, gap := range gaps(c.overlapLocked(s), s) {
 		p := &piece{span: gap, cipher: ownCipher, writing: make(chan struct{})}
 		fresh, need = append(fresh, p), need+p.room()
 	}
-	idle := c.bytes - c.held
-	if !c.evicting {
-		idle = 0
+	var evictable int64
+	for r := idle; c.evicting && r <= evict; r++ {
+		evictable += c.ranks[r].bytes
 	}
 	var victims []*piece
 	switch {
 	case len(fresh) == 0:
-	case c.bytes+need-c.o.Size > idle:
+	case c.bytes+need-c.o.Size > evictable:
 		err = ErrFull
-	case need-idle > spare:
+	case need-evictable > spare:
 		err = ErrDiskFull
 	default:
-		victims = c.evictLocked(max(c.bytes+need-c.o.Size, need-spare), len(fresh), nil)
+		victims = c.evictLocked(max(c.bytes+need-c.o.Size, need-spare), len(fresh), evict)
 		if c.pieces+len(fresh) > c.piecesMax {
 			err = ErrFull
 		}
@@ -87,10 +121,10 @@ func (c *Cache) claim(s blockstore.Span) (fresh []*piece, err error) {
 	for _, p := range fresh {
 		c.serial++
 		p.serial = c.serial
-		c.holdLocked(s.Extent)
+		c.busyLocked(s.Extent, 1)
 		c.insertLocked(p)
 	}
-	c.releaseLocked(s.Extent)
+	c.busyLocked(s.Extent, -1)
 	c.mu.Unlock()
 	c.remove(victims)
 	return fresh, err
@@ -122,21 +156,24 @@ func (c *Cache) finish(p *piece, checked int64, err error) {
 	c.markLocked(p, checked)
 	close(p.writing)
 	p.writing = nil
-	c.releaseLocked(p.span.Extent)
+	c.busyLocked(p.span.Extent, -1)
 	c.mu.Unlock()
 	if gone {
 		c.remove([]*piece{p})
 	}
 }
 
-// evictLocked drops idle extents until so many bytes are freed and so many more pieces fit. It adds their pieces to
-// victims, whose files the caller must remove.
-func (c *Cache) evictLocked(bytes int64, pieces int, victims []*piece) []*piece {
-	for before := c.bytes; c.evicting && c.idle.Len() > 0; {
-		if before-c.bytes >= bytes && c.pieces+pieces <= c.piecesMax {
-			break
+// evictLocked drops extents up to a rank until so many bytes are freed and so many more pieces fit. It returns their
+// pieces, whose files the caller must remove.
+func (c *Cache) evictLocked(bytes int64, pieces int, upTo rank) (victims []*piece) {
+	goal := c.bytes - max(0, bytes)
+	for r := idle; c.evicting && r <= upTo; r++ {
+		for order := &c.ranks[r].order; order.Len() > 0 && (c.bytes > goal || c.pieces+pieces > c.piecesMax); {
+			victims = c.emptyLocked(order.Back().Value.(*entry), victims)
+			if r == loose {
+				clock.Wake(c.doubted)
+			}
 		}
-		victims = c.emptyLocked(c.idle.Back().Value.(*entry), victims)
 	}
 	return victims
 }
@@ -159,20 +196,10 @@ func (c *Cache) entryLocked(id blockstore.ID) *entry {
 	return e
 }
 
-func (c *Cache) holdLocked(id blockstore.ID) {
+func (c *Cache) busyLocked(id blockstore.ID, change int) {
 	e := c.entryLocked(id)
-	if e.holds++; e.holds == 1 {
-		c.held += e.bytes
-		c.placeLocked(e)
-	}
-}
-
-func (c *Cache) releaseLocked(id blockstore.ID) {
-	e := c.extents[id]
-	if e.holds--; e.holds == 0 {
-		c.held -= e.bytes
-		c.placeLocked(e)
-	}
+	e.busy += change
+	c.placeLocked(e)
 }
 
 func (c *Cache) insertLocked(p *piece) {
@@ -199,23 +226,33 @@ func (c *Cache) dropLocked(p *piece) bool {
 func (c *Cache) growLocked(e *entry, bytes int64) {
 	e.bytes += bytes
 	c.bytes += bytes
-	if e.holds > 0 {
-		c.held += bytes
-	}
+	c.ranks[e.rank].bytes += bytes
 	c.placeLocked(e)
 }
 
-// placeLocked makes an entry without holds the most recently used one, or forgets it if it has no pieces.
+// placeLocked makes an entry the most recently used one of its rank, or forgets it if it has neither pieces nor holds.
 func (c *Cache) placeLocked(e *entry) {
 	if e.place != nil {
-		c.idle.Remove(e.place)
+		c.ranks[e.rank].order.Remove(e.place)
 		e.place = nil
 	}
+	c.ranks[e.rank].bytes -= e.bytes
 	switch {
-	case e.holds > 0:
-	case len(e.pieces) > 0:
-		e.place = c.idle.PushFront(e)
+	case e.holds > 0 || e.busy > 0:
+		e.rank = firm
+	case e.looseHolds > 0:
+		e.rank = loose
+	case e.awaited != 0:
+		e.rank = written
 	default:
+		e.rank = idle
+	}
+	c.ranks[e.rank].bytes += e.bytes
+	switch {
+	case e.rank == firm:
+	case len(e.pieces) > 0:
+		e.place = c.ranks[e.rank].order.PushFront(e)
+	case e.rank != loose:
 		delete(c.extents, e.id)
 	}
 }

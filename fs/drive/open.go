@@ -47,7 +47,7 @@ func OpenMount(p Parts, files vfs.Options) (_ *Mount, err error) {
 	d := &Mount{Parts: p}
 	d.Driver = d.newDriver()
 	d.Blocks = &MountBlocks{Blocks: Blocks{Pool: p.Pool, Store: p.Store}, Self: p.ID.ID(), Cache: p.Cache,
-		Silent: p.Net.Silent, CutOff: d.outOfPatience}
+		Silent: p.Net.Silent, CutOff: d.outOfPatience, newest: d.newest}
 	if p.Config.Mount == "" {
 		return d, nil
 	}
@@ -119,7 +119,7 @@ func (d *Mount) newFS(o vfs.Options) *vfs.FS {
 	o.Journal, o.Recall = d.Journal, d.Recalls.Recall
 	o.CatchUp, o.Applied = d.Store.CatchUp, d.Store.Machine.Applied
 	o.CutOff, o.Leaving, o.Stretch = d.cutOffErr, d.Members.LeavingErr, d.Net.Stretch
-	o.Carrier = Carrier{Pool: d.Pool, Store: d.Store}
+	o.Carrier = mountCarrier{Carrier{Pool: d.Pool, Store: d.Store}, d.Blocks}
 	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
 	o.Space = func(w placement.Layout) placement.Space { return placement.SpaceOf(d.Pool.View(), w) }
 	o.ShownSpace = func(w placement.Layout) placement.Space { return d.Store.SpaceWithoutTrash(d.Pool.View(), w) }

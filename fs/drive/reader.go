@@ -8,6 +8,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/cache"
 	"dfs/blockstore/placement"
+	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -21,6 +22,9 @@ type MountBlocks struct {
 	Cache  *cache.Cache // nil: there is none
 	CutOff func() bool
 	Silent func(cluster.PeerID) bool
+	Pins   Pins // must be set before the first write, if there is a cache
+
+	newest func() (meta.View, error)
 }
 
 var _ vfs.Blocks = (*MountBlocks)(nil)

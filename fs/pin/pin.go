@@ -3,7 +3,8 @@
 // A pin is a path and a user. It is a matter of this machine alone: nothing about it is in the log. For each pin, the
 // Keeper has a tree with the directories and the spans of the files, and holds their extents in the cache. One
 // goroutine reads those inodes again that the log has touched (tree.go). Another fetches the missing spans (fetch.go).
-// A Status is always counted from the cache itself.
+// A Status is always counted from the cache itself. Pins that do not fit give way to the others (room.go), and the
+// mount asks which of its own writes belong into the cache (covers.go).
 //
 // Keeper.turn guards the trees. It is a channel with one slot, because it is held while the local state is read. It is
 // never held while other peers are asked.
@@ -68,6 +69,7 @@ type Keeper struct {
 	wanted  chan struct{} // wakes fetchAll
 
 	pins, pending atomic.Int64
+	places        atomic.Pointer[places] // nil without pins
 
 	turn   chan struct{}
 	trees  []*tree
@@ -257,6 +259,10 @@ func (k *Keeper) step() (more bool, err error) {
 			more = more || len(t.stale) > 0
 		}
 	}
+	if k.known || !more {
+		k.shareRoom()
+	}
+	k.publishPlaces()
 	if k.noRoom && k.freed {
 		k.noRoom = false
 		k.forgetFailures()

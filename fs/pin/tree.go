@@ -2,9 +2,11 @@ package pin
 
 import (
 	"errors"
+	"path"
 	"slices"
 
 	"dfs/blockstore"
+	"dfs/blockstore/cache"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/clock"
@@ -23,6 +25,11 @@ type tree struct {
 	root   meta.Ino // 0: there is none
 	lost   error    // why there is no root
 	nodes  map[meta.Ino]*node
+	beside meta.Ino // the directory of the path, unless the root is a directory
+
+	fits   bool  // otherwise its holds are loose
+	need   int64 // room for all spans
+	needed int64 // need at the last shareRoom
 
 	stale   []meta.Ino         // inodes to read again
 	lacking map[meta.Ino]error // files that may lack blocks, with the error of the last try
@@ -96,6 +103,11 @@ func (t *tree) update(v *meta.Image, limit int) error {
 // find returns the inode at the pin's path, or 0.
 func (t *tree) find(v *meta.Image) (meta.Ino, error) {
 	n, err := Root(v, t.rights, t.Path)
+	if t.beside = 0; err != nil || n.Type != meta.Dir {
+		if dir, err := t.rights.Find(v, path.Dir(t.Path)); err == nil {
+			t.beside = dir.Ino
+		}
+	}
 	switch fault.KindOf(err) {
 	case fault.NotExist, fault.NotDir, fault.Permission, fault.Loop, fault.NameTooLong, fault.Invalid:
 		t.lost = err
@@ -189,9 +201,7 @@ func (t *tree) replace(ino meta.Ino, n *node, now node, unnamed []meta.Ino) []me
 	now.names, now.wanted = n.names, n.wanted
 	*n = now
 	if !slices.Equal(old, n.spans) {
-		for _, s := range n.spans {
-			t.k.o.Cache.Hold(s.Extent)
-		}
+		t.hold(n.spans, t.fits)
 		t.release(old)
 		delete(t.lacking, ino)
 		t.want(ino)
@@ -239,9 +249,23 @@ func (t *tree) clear() {
 	t.nodes, t.lacking = nil, nil
 }
 
+func (t *tree) hold(spans []blockstore.Span, fits bool) {
+	for _, s := range spans {
+		if t.need += cache.Room(s); fits {
+			t.k.o.Cache.Hold(s.Extent)
+		} else {
+			t.k.o.Cache.HoldLoosely(s.Extent)
+		}
+	}
+}
+
 func (t *tree) release(spans []blockstore.Span) {
 	for _, s := range spans {
-		t.k.o.Cache.Release(s.Extent)
+		if t.need -= cache.Room(s); t.fits {
+			t.k.o.Cache.Release(s.Extent)
+		} else {
+			t.k.o.Cache.ReleaseLoose(s.Extent)
+		}
 		t.k.freed = true
 	}
 }

@@ -29,6 +29,7 @@ func (n *Node) openAdmin() (err error) {
 	pins := pin.Open(pin.Options{File: n.data.At("pins"), Cipher: n.data.Cipher, Cache: n.cache,
 		Touched: &n.store.Touched, View: n.store.NewestImage, RightsOf: n.Inspector.PinRights,
 		Fetch: n.mounted.Blocks.Fetch, SaveState: n.store.Group.SaveCommit, Log: n.log})
+	n.mounted.Blocks.Pins = pins
 	n.Pinner = &inspect.Pinner{Files: n.Inspector, Mounted: n.mounted, Cache: n.cache, Pins: pins}
 	n.plane, err = planehost.New(planehost.Parts{ID: n.id, Data: n.data, Log: n.log, State: n.store.Client,
 		Roster: n.roster, Net: n.net, Leading: &n.leading, At: n.Inspector.At})

@@ -1,0 +1,92 @@
+package cache
+
+import (
+	"context"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/net/bufpool"
+	"dfs/net/clock"
+)
+
+const (
+	queueBytes  = 64 << 20    // memory for written blocks that wait for the disk
+	queuedMin   = 16 << 10    // a piece counts with at least so many bytes, which limits their number
+	queueWithin = time.Second // a writer waits so long for a full queue
+
+	// Written blocks wait for the hold of a pin within these limits. It never comes if their commit fails, or if they
+	// are overwritten at once.
+	awaitFor     = time.Minute
+	awaitedBytes = 256 << 20
+)
+
+// queued is a claimed piece with its blocks.
+type queued struct {
+	piece *piece
+	data  []byte
+}
+
+func queueCost(s blockstore.Span) int64 { return max(queuedMin, s.Bytes()) }
+
+// AddWritten stores a new extent that this peer has written and that a pin is about to hold, if there is room. It only
+// copies the data, which Run then writes. It evicts as much as Keep would for a Hold, or for a loose one.
+func (c *Cache) AddWritten(ctx context.Context, s blockstore.Span, data []byte, loosely bool) {
+	if !c.enterQueue(ctx, queueCost(s)) {
+		return // the pin fetches the blocks
+	}
+	evict := written
+	if loosely {
+		evict = idle
+	}
+	// The claim cannot be left to Run. Keep might come first, and would then depend on the network.
+	fresh, _ := c.claim(s, evict)
+	if len(fresh) == 0 {
+		c.queueRoom.Release(queueCost(s))
+		return
+	}
+	if !loosely {
+		c.mu.Lock()
+		c.extents[s.Extent].awaited = clock.Boot() + awaitFor
+		c.mu.Unlock()
+	}
+	q := queued{fresh[0], bufpool.Get(len(data))} // a new extent is a single gap
+	copy(q.data, data)
+	c.queue <- q
+}
+
+// enterQueue takes room in the queue. It waits for a slow disk, but only once for a disk that stands still.
+func (c *Cache) enterQueue(ctx context.Context, cost int64) bool {
+	ok := c.queueRoom.TryAcquire(cost)
+	if !ok && !c.stuck.Load() {
+		ctx, cancel := context.WithTimeout(ctx, queueWithin)
+		defer cancel()
+		ok = c.queueRoom.Acquire(ctx, cost) == nil
+	}
+	c.stuck.Store(!ok)
+	return ok
+}
+
+// storeQueued writes the queued pieces until ctx has ended and none is left.
+func (c *Cache) storeQueued(ctx context.Context) {
+	for ctx.Err() == nil || len(c.queue) > 0 {
+		select {
+		case q := <-c.queue:
+			c.finish(q.piece, 0, c.write(q.piece, q.data))
+			bufpool.Put(q.data)
+			c.queueRoom.Release(queueCost(q.piece.span))
+		case <-ctx.Done():
+		}
+	}
+}
+
+// expireLocked makes the written extents idle that exceed the limits of their wait.
+func (c *Cache) expireLocked() {
+	for t := &c.ranks[written]; t.order.Len() > 0; {
+		e := t.order.Back().Value.(*entry)
+		if t.bytes <= awaitedBytes && clock.Boot() < e.awaited {
+			return
+		}
+		e.awaited = 0
+		c.placeLocked(e)
+	}
+}

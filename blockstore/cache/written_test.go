@@ -1,0 +1,58 @@
+package cache
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore"
+)
+
+func TestWrittenExtentsAwaitTheirPin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, 3*pageBytes)
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		write := func(s blockstore.Span, loosely bool) {
+			r.AddWritten(t.Context(), s, truth(s), loosely)
+			r.storeQueued(ended)
+		}
+		pinned, oversized := span(1, 0, 7), span(2, 0, 14)
+		saved, stray, read := span(3, 0, 7), span(4, 0, 7), span(5, 0, 7)
+		r.Hold(pinned.Extent)
+		r.HoldLoosely(oversized.Extent)
+		r.add(pinned, oversized, read)
+		if write(span(6, 0, 7), true); !r.has(oversized) {
+			t.Error("a read or a loose write has evicted a loose hold")
+		}
+		write(saved, false)
+		write(stray, false)
+		if r.add(read); r.keep(oversized) != ErrFull || !r.has(saved) || !r.has(stray) || len(r.Doubted()) == 0 {
+			t.Error("written extents do not come before loose holds and reads")
+		}
+		if r.Hold(saved.Extent); r.keep(saved) != nil || !r.sound(saved) || r.fetched.Load() != 0 {
+			t.Error("a written extent is not kept without a fetch")
+		}
+		for i := range byte(10) {
+			write(span(10+i, 0, 7), false)
+		}
+		time.Sleep(awaitFor)
+		if r.add(read); !r.has(read) || !r.has(pinned) || !r.has(saved) {
+			t.Error("bulk writes have evicted a hold, or keep their room")
+		}
+	})
+}
+
+func TestStalledDiskDelaysOneWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, began, data := newRig(t, 1<<30), time.Now(), make([]byte, blockstore.Size)
+		for i := range cap(r.queue) + 5 {
+			s := blockstore.Span{Extent: blockstore.ID{byte(i), byte(i >> 8)}, Count: 1}
+			r.AddWritten(t.Context(), s, data, false)
+		}
+		if took := time.Since(began); took != queueWithin {
+			t.Errorf("the writes have waited for %v", took)
+		}
+	})
+}

@@ -1,0 +1,69 @@
+package drive
+
+import (
+	"context"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// Pins tells which files are pinned. See pin.Keeper.
+type Pins interface {
+	Covers(view func() (meta.View, error), ino meta.Ino) (covered, fits bool)
+}
+
+// Write implements vfs.Blocks.
+func (b *MountBlocks) Write(
+	ctx context.Context, p []byte, n blockstore.Note, w placement.Layout, hard bool,
+) ([]extent.Extent, error) {
+	stored, err := b.Blocks.Write(ctx, p, n, w, hard)
+	b.cachePinned(ctx, p, n, stored)
+	return stored, err
+}
+
+// WriteAll implements vfs.Blocks.
+func (b *MountBlocks) WriteAll(
+	ctx context.Context, p [][]byte, n []blockstore.Note, w placement.Layout,
+) ([][]extent.Extent, error) {
+	stored, err := b.Blocks.WriteAll(ctx, p, n, w)
+	for i := range stored {
+		b.cachePinned(ctx, p[i], n[i], stored[i])
+	}
+	return stored, err
+}
+
+// cachePinned puts the new extents of a pinned file into the cache. The network may be gone before the pin could fetch
+// them.
+func (b *MountBlocks) cachePinned(ctx context.Context, p []byte, n blockstore.Note, stored []extent.Extent) {
+	elsewhere := func(e extent.Extent) bool { return !slices.Contains(e.Holders(), b.Self) }
+	if b.Cache == nil || !slices.ContainsFunc(stored, elsewhere) {
+		return
+	}
+	covered, fits := b.Pins.Covers(b.newest, meta.Ino(n.Ino))
+	for _, e := range stored {
+		if covered && elsewhere(e) {
+			b.Cache.AddWritten(ctx, e.Span, p[e.Off:][:e.Span.Bytes()], !fits)
+		}
+	}
+}
+
+// mountCarrier caches logged extents too, because the state drops them as soon as their peers have stored them.
+type mountCarrier struct {
+	Carrier
+	blocks *MountBlocks
+}
+
+var _ vfs.Carrier = mountCarrier{}
+
+// Seal implements vfs.Carrier.
+func (c mountCarrier) Seal(data []byte, note blockstore.Note, w placement.Layout) (*blockstore.Extent, extent.Extent) {
+	x, e := c.Carrier.Seal(data, note, w)
+	if x != nil {
+		c.blocks.cachePinned(context.Background(), data, note, []extent.Extent{e})
+	}
+	return x, e
+}

@@ -1,0 +1,73 @@
+package pin
+
+import "dfs/fs/meta"
+
+// places says where the pins are. The values tell whether a pin there fits. It never changes.
+type places struct {
+	roots map[meta.Ino]bool
+	// beside has the directories of pinned files. Editors save a new file there, and rename it to the pinned name.
+	beside map[meta.Ino]bool
+}
+
+func (k *Keeper) publishPlaces() {
+	if len(k.trees) == 0 {
+		k.places.Store(nil)
+		return
+	}
+	p := &places{roots: map[meta.Ino]bool{}, beside: map[meta.Ino]bool{}}
+	for _, t := range k.trees {
+		p.roots[t.root] = p.roots[t.root] || t.fits
+		p.beside[t.beside] = p.beside[t.beside] || t.fits
+	}
+	k.places.Store(p)
+}
+
+// ancestorsMax limits the directories that Covers reads.
+const ancestorsMax = 256
+
+// Covers reports whether a pin will probably hold the bytes that are now written to a file, and whether that pin fits
+// into the cache. It does not wait for the trees, which lag behind, and lack the files that are not in the log yet.
+// Instead it looks for a pin above the file, in a view of the writer.
+func (k *Keeper) Covers(view func() (meta.View, error), ino meta.Ino) (covered, fits bool) {
+	p := k.places.Load()
+	if p == nil {
+		return false, false
+	}
+	v, err := view()
+	if err != nil {
+		return false, false
+	}
+	defer v.Close()
+	look := func(in map[meta.Ino]bool, at meta.Ino) {
+		fitting, found := in[at]
+		covered, fits = covered || found, fits || fitting
+	}
+	dirs, complete := directoriesOf(v, ino)
+	look(p.roots, ino)
+	left := ancestorsMax
+	for _, dir := range dirs {
+		for look(p.beside, dir); dir != 0 && !fits && left > 0; left-- {
+			look(p.roots, dir)
+			st, err := v.Stat(dir)
+			if err != nil || dir == meta.Root {
+				break
+			}
+			dir = st.Parent
+		}
+	}
+	return covered || !complete || left == 0, fits
+}
+
+// directoriesOf returns the directories that name a file, or the one in which it was created without a name.
+func directoriesOf(v meta.View, ino meta.Ino) (dirs []meta.Ino, complete bool) {
+	names, complete, _ := v.Names(ino) // not complete after an error
+	for _, name := range names {
+		dirs = append(dirs, name.Dir)
+	}
+	if len(dirs) == 0 {
+		if st, err := v.Stat(ino); err == nil && st.Parent != 0 {
+			dirs = append(dirs, st.Parent)
+		}
+	}
+	return dirs, complete
+}

@@ -1,0 +1,77 @@
+package pin
+
+import (
+	"cmp"
+	"slices"
+
+	"dfs/blockstore"
+)
+
+// shareRoom decides which trees fit into the cache together. The others use only the room that is left.
+//
+// Trees that fitted before come first, so a new pin displaces none. Among them, the one that has grown most comes last.
+// After a start that history is unknown, and the trees that lack least come first.
+func (k *Keeper) shareRoom() {
+	if len(k.trees) == 0 {
+		return
+	}
+	var old, others, fitting []*tree
+	asks := map[*tree]int64{}
+	for _, t := range k.trees {
+		switch {
+		case t.fits:
+			old, asks[t] = append(old, t), t.need-t.needed
+		case !k.known:
+			others, asks[t] = append(others, t), t.absent()
+		case len(t.stale) == 0: // otherwise its size is not known yet
+			others, asks[t] = append(others, t), t.need
+		}
+	}
+	modest := func(a, b *tree) int { return cmp.Or(cmp.Compare(asks[a], asks[b]), cmp.Compare(a.need, b.need)) }
+	slices.SortStableFunc(old, modest)
+	slices.SortStableFunc(others, modest)
+	left := k.o.Cache.Capacity()
+	for _, t := range append(old, others...) {
+		t.needed = t.need
+		if slices.ContainsFunc(fitting, t.within) {
+			t.setFits(true)
+			continue
+		}
+		need := t.need
+		for _, inner := range fitting {
+			if inner.within(t) {
+				need -= inner.need
+			}
+		}
+		if t.setFits(need <= left); t.fits {
+			left -= need
+			fitting = append(slices.DeleteFunc(fitting, func(inner *tree) bool { return inner.within(t) }), t)
+		}
+	}
+}
+
+// within reports whether t is a part of outer, and so needs no room of its own.
+func (t *tree) within(outer *tree) bool { return t.need <= outer.need && outer.nodes[t.root] != nil }
+
+// absent returns the bytes of t that are not in the cache.
+func (t *tree) absent() (bytes int64) {
+	for _, n := range t.nodes {
+		for _, s := range n.spans {
+			present, _ := t.k.o.Cache.Has(s)
+			bytes += int64(s.Count-present) * blockstore.Size
+		}
+	}
+	return bytes
+}
+
+// setFits exchanges the holds of t if they are of the other kind.
+func (t *tree) setFits(fits bool) {
+	if fits == t.fits {
+		return
+	}
+	for _, n := range t.nodes {
+		t.hold(n.spans, fits)
+		t.release(n.spans)
+	}
+	t.fits = fits
+}
