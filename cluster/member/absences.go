@@ -47,12 +47,9 @@ type Absences struct {
 
 var _ suspend.Sleeper = (*Absences)(nil)
 
-// suspendWithin is how long a machine may take to fall asleep. Afterwards it is awake, whether or not it says so.
-const suspendWithin = time.Minute
-
 // Sleep implements suspend.Sleeper: a suspended machine comes back like one that was stopped.
 func (a *Absences) Sleep(ctx context.Context) {
-	a.asleep.Store(int64(clock.Boot() + suspendWithin))
+	a.asleep.Store(int64(clock.Boot() + suspend.Within))
 	ctx, cancel := context.WithTimeout(ctx, AbsenceWithin)
 	defer cancel()
 	a.recordPlannedAbsence(ctx)
@@ -60,14 +57,6 @@ func (a *Absences) Sleep(ctx context.Context) {
 
 // Wake implements suspend.Sleeper.
 func (a *Absences) Wake() { a.asleep.Store(0) }
-
-// WatchSleep notes suspensions until ctx ends. watch works like suspend.Watch.
-func (a *Absences) WatchSleep(ctx context.Context, watch func(context.Context, suspend.Sleeper) error) error {
-	if err := watch(ctx, a); err != nil {
-		a.Log.Info("the others will not be told when this machine is suspended", "err", err)
-	}
-	return nil
-}
 
 // Run checks for absent members until ctx ends.
 func (a *Absences) Run(ctx context.Context) error {

@@ -1,13 +1,41 @@
 // Package suspend tells when the machine is about to be suspended, and when it is back.
 package suspend
 
-import "context"
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// Within is how long a machine may take to fall asleep. Afterwards it is awake, whether or not it says so.
+const Within = time.Minute
 
 // Sleeper is told of suspensions, in turn.
 type Sleeper interface {
 	// Sleep is called before the machine is suspended, which waits for it, but only for a few seconds (logind's
 	// InhibitDelayMaxSec; two on Windows).
 	Sleep(ctx context.Context)
-	// Wake is called when the machine runs again.
+	// Wake is called when the machine runs again, or the suspension has failed.
 	Wake()
+}
+
+// All tells several sleepers. They prepare at the same time, because the machine waits only briefly.
+type All []Sleeper
+
+var _ Sleeper = All(nil)
+
+// Sleep implements Sleeper.
+func (all All) Sleep(ctx context.Context) {
+	var preparing sync.WaitGroup
+	for _, s := range all {
+		preparing.Go(func() { s.Sleep(ctx) })
+	}
+	preparing.Wait()
+}
+
+// Wake implements Sleeper.
+func (all All) Wake() {
+	for _, s := range all {
+		s.Wake()
+	}
 }

@@ -50,7 +50,7 @@ func watch(ctx context.Context, s Sleeper) error {
 			if !open {
 				return fault.New("D-Bus", fault.Closed, "the connection has ended")
 			}
-			if len(x.Body) != 1 || x.Name != manager+"."+signal {
+			if len(x.Body) != 1 || x.Name != manager+"."+signal || !fromLogind(ctx, bus, x) {
 				continue
 			}
 			if falls, _ := x.Body[0].(bool); falls {
@@ -67,10 +67,18 @@ func watch(ctx context.Context, s Sleeper) error {
 	}
 }
 
+// fromLogind reports whether logind has sent a signal. Every user may send one with the same name, and could thereby
+// make the calls of other users fail.
+func fromLogind(ctx context.Context, bus *dbus.Conn, x *dbus.Signal) bool {
+	var owner string
+	err := bus.BusObject().CallWithContext(ctx, "org.freedesktop.DBus.GetNameOwner", 0, logind).Store(&owner)
+	return err == nil && owner == x.Sender
+}
+
 // delay takes a lock of logind. It is held until the file is closed, and delays suspensions for some seconds at most.
 func delay(ctx context.Context, logind dbus.BusObject) (*os.File, error) {
 	var fd dbus.UnixFD
-	err := logind.CallWithContext(ctx, manager+".Inhibit", 0, "sleep", "dfs", "tell the other machines",
+	err := logind.CallWithContext(ctx, manager+".Inhibit", 0, "sleep", "dfs", "save files and tell the other machines",
 		"delay").Store(&fd)
 	if err != nil {
 		return nil, fault.Because("logind", fault.Unsupported, err)

@@ -118,6 +118,7 @@ type Driver struct {
 	dropAt       time.Duration // earliest time to drop them
 	stale        bool          // a read was answered without a lease since the caches were last dropped
 	noStaleUntil time.Duration // no answers without a lease before this time, because a lease is expected
+	hastyUntil   time.Duration // see Hasten
 	urgent       bool          // names and attributes must be dropped at once, before dropAt
 	validUntil   time.Duration // latest end of any validity given to the kernel under a guard
 	namesUntil   time.Duration // end of the validity of names that were cached under a guard, and cannot be expired

@@ -256,3 +256,24 @@ func TestSnapshotDropsEveryCache(t *testing.T) {
 		}
 	})
 }
+
+func TestHastenedReadsNeedNoLease(t *testing.T) {
+	drive(t, Options{WhenCutOff: Read, CutOffAfter: time.Minute}, true, func(b *bench) {
+		b.lease(time.Second)
+		time.Sleep(2 * time.Second)
+		ch := b.ask(Attr(fileF), 0)
+		b.pending(ch, "the lease may come back")
+		b.Hasten(time.Second)
+		if a := b.got(ch); a.err != nil || a.valid != 0 {
+			t.Fatalf("hastened: %+v", a)
+		}
+		if _, cut := b.CutOff(); cut {
+			t.Error("changes are refused")
+		}
+		time.Sleep(time.Second)
+		ch = b.ask(Attr(fileF), 0)
+		b.pending(ch, "the haste is over")
+		b.Hasten(time.Second)
+		b.got(ch)
+	})
+}

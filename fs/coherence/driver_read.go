@@ -44,7 +44,7 @@ func (d *Driver) ReadDelegated(ctx context.Context, obj Object, fn func() error)
 	d.mu.Unlock()
 	for stale := false; ; held = false {
 		if !held {
-			if stale, err = d.lease(ctx); err != nil {
+			if stale, err = d.lease(ctx, d.readWaitLeft); err != nil {
 				return 0, err
 			}
 		}
@@ -82,7 +82,7 @@ func (d *Driver) InvalidateAttrs(ino meta.Ino) {
 // Ready waits for a lease, which every change needs. It returns fault.Timeout when ctx ends, and fault.CutOff when the
 // mount is cut off. Options that allow reads without a lease do not prevent that error.
 func (d *Driver) Ready(ctx context.Context) error {
-	stale, err := d.lease(ctx)
+	stale, err := d.lease(ctx, d.waitLeft)
 	if err == nil && stale {
 		err = d.cutOff()
 	}
@@ -90,7 +90,7 @@ func (d *Driver) Ready(ctx context.Context) error {
 }
 
 // lease waits for a lease. The result "stale" means that the mount has no lease, but answers reads anyway.
-func (d *Driver) lease(ctx context.Context) (stale bool, err error) {
+func (d *Driver) lease(ctx context.Context, waitLeft func(now time.Duration) time.Duration) (stale bool, err error) {
 	for {
 		d.mu.Lock()
 		d.use()
@@ -101,7 +101,7 @@ func (d *Driver) lease(ctx context.Context) (stale bool, err error) {
 		}
 		left := time.Duration(1<<63 - 1)
 		if d.o.WhenCutOff != Wait {
-			left = d.waitLeft(now)
+			left = waitLeft(now)
 		}
 		changed := d.changed.C()
 		d.mu.Unlock()
@@ -116,6 +116,25 @@ func (d *Driver) lease(ctx context.Context) (stale bool, err error) {
 			return false, err
 		}
 	}
+}
+
+// Hasten makes reads do without a lease at once for the given time, if Options.WhenCutOff allows such reads at all.
+// Changes wait as before. A suspension of the machine counts for that time.
+func (d *Driver) Hasten(last time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.o.WhenCutOff == Read {
+		d.hastyUntil = d.o.Now() + last
+		d.changed.Send()
+	}
+}
+
+// readWaitLeft is waitLeft for reads.
+func (d *Driver) readWaitLeft(now time.Duration) time.Duration {
+	if now < d.hastyUntil {
+		return d.lostAt - now // positive while a mount wakes from its rest
+	}
+	return d.waitLeft(now)
 }
 
 func (d *Driver) cutOff() error {
@@ -143,7 +162,7 @@ func (d *Driver) view(ctx context.Context, q *Question) (v meta.View, cache, sta
 		}
 		left := time.Duration(1<<63 - 1)
 		if !leased && d.o.WhenCutOff != Wait {
-			left = d.waitLeft(now)
+			left = d.readWaitLeft(now)
 			if left <= 0 && d.o.WhenCutOff == Read && !d.drop && now >= d.noStaleUntil {
 				at := d.core.Applied()
 				if at == 0 { // this peer has just joined; an empty drive would be a wrong answer

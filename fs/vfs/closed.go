@@ -42,3 +42,18 @@ func (n *node) owesFlush() bool {
 	defer n.mu.Unlock()
 	return n.file.Unflushed() && (n.file.Recorded() || n.writers == 0 && !n.file.Failing())
 }
+
+// LogAll is LogClosed, and also commits the bytes of open files. When ctx ends, the flushes continue in the background.
+func (f *FS) LogAll(ctx context.Context) error {
+	flushes := []func() error{func() error { return f.LogClosed(ctx) }}
+	for _, n := range f.pinAll() {
+		defer f.unpin(n)
+		if n.unflushed() && !n.owesFlush() {
+			flushes = append(flushes, func() error {
+				_ = f.flushNode(ctx, n, flushOptions{}) // the next close or fsync reports an error
+				return ctx.Err()
+			})
+		}
+	}
+	return cmp.Or(inParallel(flushes), f.LogClosed(ctx))
+}

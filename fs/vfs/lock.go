@@ -278,7 +278,10 @@ func (f *FS) awaitLock(ctx context.Context, a *lockRequest, interrupt <-chan str
 	case <-over:
 		err = fault.Because("vfs lock", fault.EndOf(ctx), ctx.Err())
 	}
-	work, cancel := context.WithTimeout(context.WithoutCancel(ctx), f.o.Stretch(lockTry))
+	if interrupt == nil { // otherwise the end of ctx asks for an answer at once, and Run withdraws the request
+		ctx = context.WithoutCancel(ctx)
+	}
+	work, cancel := context.WithTimeout(ctx, f.o.Stretch(lockTry))
 	defer cancel()
 	res, cerr := f.proposer.ApplyUnreleased(work, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
 	switch {

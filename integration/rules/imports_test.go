@@ -64,8 +64,9 @@ var only = map[string][]string{
 	"golang.org/x/text":                {"cmd"},                        // the two encodings of accents
 	"github.com/prometheus":            {"cluster/admin"},
 	"google.golang.org/protobuf":       {"cluster/raft"},
-	// fs/mount starts fusermount3 and guards before the mount serves, and fs/fstest starts child processes.
-	"os/exec":                        {"cmd", "sched", "integration", "fs/mount", "fs/fstest"},
+	// fs/mount starts fusermount3 and guards before the mount serves, and test helpers start child processes.
+	"os/exec": {"cmd", "sched", "integration", "fs/mount", "fs/fstest",
+		"cluster/suspend/suspendtest"},
 	"dfs/integration":                {"integration"},
 	"dfs/fs/mount/fuse":              {"fs/drive", "fs/mount", "integration"},
 	"dfs/fs/mount/winfsp":            {"fs/drive", "fs/mount"},

@@ -10,6 +10,8 @@ import (
 	"dfs/cluster/stage"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
+	"dfs/cluster/suspend"
+	"dfs/fs/drive"
 	"dfs/net/fault"
 )
 
@@ -85,9 +87,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	chores.Run("activity", n.Observer.RecordActivity)
 	chores.Run("events for all", n.sharer.Run)
 	chores.Run("absences", n.absences.Run)
-	chores.Run("suspensions", func(ctx context.Context) error {
-		return n.absences.WatchSleep(ctx, n.cfg.Machine.WatchSleep)
-	})
+	chores.Run("suspensions", n.watchSleep)
 	chores.Run("stalled disks", n.data.Stalls.Run)
 	n.upkeep.Start(chores, n.mounted)
 	chores.Run("disk cache", n.cache.Run) // the cache and its pins work before this peer has reached the others
@@ -156,4 +156,14 @@ func (n *Node) resign() {
 	if _, err := n.store.Propose(ctx, state.EndSession{Session: n.session.ID.Load()}); err != nil {
 		n.log.Info("the session was left to expire", "err", err)
 	}
+}
+
+// watchSleep prepares for suspensions until ctx ends.
+func (n *Node) watchSleep(ctx context.Context) error {
+	mount := &drive.Sleeper{Mounted: n.mounted}
+	defer mount.Wake()
+	if err := n.cfg.Machine.WatchSleep(ctx, suspend.All{n.absences, mount}); err != nil {
+		n.log.Info("the others will not be told when this machine is suspended", "err", err)
+	}
+	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -28,13 +29,16 @@ import (
 // dyingEvery is the time between two checks of the threads that wait.
 const dyingEvery = 200 * time.Millisecond
 
-// call is the context of one request. It ends when the thread that made the request is dying. It costs nothing until a
-// caller waits for Done.
+// call is the context of one request. It ends when the thread that made the request is dying, or before a suspension
+// (sleep_linux.go). It costs nothing until a caller waits for Done.
 type call struct {
 	requester
 	raw  *raw
 	kind uint32
 	node meta.Ino // the inode or directory that the request names
+
+	mapped bool        // a WRITE of mapped pages; set before Done
+	judged atomic.Bool // EndWaits has decided on it
 
 	mu   sync.Mutex
 	ctx  context.Context // nil until a caller waits for Done

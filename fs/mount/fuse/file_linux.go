@@ -112,7 +112,7 @@ func (r *raw) Writev(_ <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32
 	mapped := in.WriteFlags&fuse.WRITE_CACHE != 0
 	write := r.fs.Write
 	if mapped {
-		write = r.fs.WriteMapped
+		write, ctx.mapped = r.fs.WriteMapped, true
 	}
 	append := in.Flags&syscall.O_APPEND != 0 && !mapped
 	var n uint32

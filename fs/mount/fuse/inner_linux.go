@@ -43,5 +43,5 @@ func (r *raw) lookupStatus(name string, err error) fuse.Status {
 			return fuse.EINTR
 		}
 	}
-	return r.status(err)
+	return r.counted(status(err))
 }

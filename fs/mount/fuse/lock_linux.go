@@ -63,26 +63,29 @@ func (r *raw) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Stat
 	return fuse.OK
 }
 
-func (r *raw) SetLk(_ <-chan struct{}, in *fuse.LkIn) fuse.Status { return r.setLock(in, false, nil) }
+func (r *raw) SetLk(_ <-chan struct{}, in *fuse.LkIn) fuse.Status {
+	ctx := r.call(&in.InHeader)
+	defer ctx.end()
+	return r.setLock(ctx, in, false, nil)
+}
 
-// SetLkw waits for a lock until the program gets a signal or the connection ends.
+// SetLkw waits for a lock until the program gets a signal, or the call or the connection ends.
 func (r *raw) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
-	interrupt, answered := make(chan struct{}), make(chan struct{})
-	defer close(answered)
+	ctx := r.call(&in.InHeader)
+	defer ctx.end()
+	interrupt, ended := make(chan struct{}), ctx.Done()
 	go func() {
 		defer close(interrupt)
 		select {
 		case <-cancel:
 		case <-r.disconnected:
-		case <-answered:
+		case <-ended:
 		}
 	}()
-	return r.setLock(in, true, interrupt)
+	return r.setLock(ctx, in, true, interrupt)
 }
 
-func (r *raw) setLock(in *fuse.LkIn, wait bool, interrupt <-chan struct{}) fuse.Status {
-	ctx := r.call(&in.InHeader)
-	defer ctx.end()
+func (r *raw) setLock(ctx *call, in *fuse.LkIn, wait bool, interrupt <-chan struct{}) fuse.Status {
 	l, ok := lockOf(in)
 	switch {
 	case !ok:
@@ -90,7 +93,12 @@ func (r *raw) setLock(in *fuse.LkIn, wait bool, interrupt <-chan struct{}) fuse.
 	case in.Lk.Typ == syscall.F_UNLCK:
 		return r.status(r.fs.Unlock(ctx, vfs.Handle(in.Fh), l))
 	}
-	return r.status(r.fs.Lock(ctx, vfs.Handle(in.Fh), l, wait, interrupt))
+	err := r.fs.Lock(ctx, vfs.Handle(in.Fh), l, wait, interrupt)
+	if err != nil && ctx.Err() != nil {
+		// The kernel turns EINTR into ERESTARTSYS (fuse_setlk), which is only for programs that have got a signal.
+		return r.counted(fuse.Status(syscall.ENOLCK))
+	}
+	return r.counted(status(err))
 }
 
 // closed handles close(2) of a descriptor after its bytes were flushed. The POSIX locks of the owner end, even if the

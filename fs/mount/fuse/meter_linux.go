@@ -23,6 +23,14 @@ func (s *Server) Figures() mount.Figures { return s.raw.meter.Figures() }
 // status converts the error of a request to the status of its reply, and counts it.
 func (r *raw) status(err error) fuse.Status {
 	st := status(err)
+	if st == fuse.EINTR { // programs would repeat a change that may have happened, and take a close for successful
+		st = fuse.EIO
+	}
+	return r.counted(st)
+}
+
+// counted counts st if it is a failure, and returns it.
+func (r *raw) counted(st fuse.Status) fuse.Status {
 	if st != fuse.OK {
 		r.meter.Failed(syscall.Errno(st))
 	}

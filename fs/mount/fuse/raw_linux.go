@@ -18,7 +18,7 @@ import (
 
 // raw answers the kernel's requests. Its methods run concurrently. Each method gets a cancel channel, which closes when
 // the calling program receives any signal, even a harmless one. So only SetLkw, the wait for a file lock, obeys that
-// channel. Other requests end early only if their program is dying (call_linux.go).
+// channel. Other requests end early only if their program is dying, or before a suspension (call_linux.go).
 type raw struct {
 	fuse.RawFileSystem // answers ENOSYS to requests without a method here: ioctl
 	fs                 *vfs.FS

@@ -1,0 +1,2 @@
+// Package suspendtest plays systemd-logind on a private D-Bus. It announces suspensions, and suspends nothing.
+package suspendtest

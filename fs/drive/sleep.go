@@ -1,0 +1,126 @@
+package drive
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"dfs/cluster/suspend"
+	"dfs/fs/coherence"
+	"dfs/net/clock"
+)
+
+// logind waits for five seconds by default. Other programs use that time too, and one of them turns the network off.
+const (
+	sleepFlush = 3 * time.Second // limit for the flush, and for requests to end by themselves
+	sleepEnd   = time.Second     // then the limit for the replies to the requests that were ended
+	sleepPoll  = 20 * time.Millisecond
+
+	// Afterwards the machine may be frozen at any moment. New requests may wait so long, with a lease and without one.
+	leasedWait   = time.Second
+	unleasedWait = 100 * time.Millisecond
+
+	hastenFor = 500 * time.Millisecond // renewed at each poll
+	sleptMin  = 500 * time.Millisecond // if the two clocks differ by more, the machine was suspended
+	frozenMin = 10 * time.Second       // a longer pause is a failed suspension: the kernel gives up after 20 s
+)
+
+// waitEnder is a Front whose waiting requests keep the machine awake.
+type waitEnder interface {
+	EndWaits(before time.Time) (waiting int)
+}
+
+// Sleeper prepares a mount for suspensions. It does not make the mount count as cut off, because that would also refuse
+// writes that need not wait. Call Wake at the end.
+type Sleeper struct {
+	Mounted *Mount
+
+	stop   context.CancelFunc // ends endWaits; nil before the first Sleep
+	ending sync.WaitGroup
+}
+
+var _ suspend.Sleeper = (*Sleeper)(nil)
+
+// Sleep implements suspend.Sleeper. It flushes, and makes waiting requests fail until the machine is suspended.
+func (s *Sleeper) Sleep(ctx context.Context) {
+	s.Wake()
+	d := s.Mounted
+	d.mu.Lock()
+	front := d.server
+	d.mu.Unlock()
+	if front == nil {
+		return
+	}
+	d.Log.Info("this machine is about to be suspended")
+	flushed, quiet := make(chan struct{}), make(chan struct{})
+	if e, ok := front.(waitEnder); ok {
+		ctx, s.stop = context.WithTimeout(ctx, suspend.Within)
+		s.ending.Go(func() { d.endWaits(ctx, e, flushed, sync.OnceFunc(func() { close(quiet) })) })
+	} else {
+		close(quiet)
+	}
+	d.flushBeforeSleep(ctx)
+	close(flushed)
+	<-quiet
+}
+
+// Wake implements suspend.Sleeper.
+func (s *Sleeper) Wake() {
+	if s.stop != nil {
+		s.stop()
+	}
+	s.ending.Wait()
+}
+
+func (d *Mount) flushBeforeSleep(ctx context.Context) {
+	if !d.Started.Load() || !d.owes() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, sleepFlush)
+	defer cancel()
+	err := d.Driver.Ready(ctx) // a hopeless flush would only give the file's next close an error
+	if err == nil {
+		err = d.FS.LogAll(ctx)
+	}
+	if err != nil {
+		d.Log.Warn("some changes stay on this machine while it is suspended", "bytes", d.FS.Dirty(), "err", err)
+	}
+}
+
+// endWaits ends waiting requests until ctx ends or the machine has slept. Programs run again before logind says so, and
+// must then wait for the network as usual. endWaits calls ready when the machine may be suspended.
+func (d *Mount) endWaits(ctx context.Context, front waitEnder, flushed <-chan struct{}, ready func()) {
+	defer ready()
+	defer d.Driver.Hasten(0)
+	began, boot := time.Now(), clock.Boot()
+	for last, released := began, false; clock.Sleep(ctx, sleepPoll); {
+		now := time.Now()
+		passed := now.Sub(began)
+		if clock.Boot()-boot-time.Since(began) > sleptMin || now.Sub(last) > frozenMin {
+			return
+		}
+		last = now
+		d.Driver.Hasten(hastenFor)
+		var before time.Time
+		switch {
+		case WhenCutOff(d.Config.WhenCutOff) == coherence.Wait, !released && passed < sleepFlush:
+		case d.Driver.Serves() || d.outOfPatience(): // no request waits for the lease
+			before = now.Add(-leasedWait)
+		default:
+			before = now.Add(-unleasedWait)
+		}
+		waiting := front.EndWaits(before)
+		if released || waiting > 0 && passed < sleepFlush+sleepEnd {
+			continue
+		}
+		select {
+		case <-flushed:
+			if waiting > 0 {
+				d.Log.Warn("programs wait for the drive, and may keep this machine awake", "requests", waiting)
+			}
+			released = true
+			ready()
+		default:
+		}
+	}
+}

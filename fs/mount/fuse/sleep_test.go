@@ -1,0 +1,85 @@
+//go:build linux
+
+package fuse
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/placement"
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
+	"dfs/fs/meta/metatest"
+	"dfs/fs/vfs"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// awayBlocks makes reads wait until back is closed.
+type awayBlocks struct {
+	vfs.Blocks
+	back chan struct{}
+}
+
+func (b awayBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+	if !clock.Await(ctx, b.back) {
+		return fault.Because("read", fault.EndOf(ctx), ctx.Err())
+	}
+	return b.Blocks.Read(ctx, s, l, p)
+}
+
+// Before a suspension a waiting read(2) fails, but a program that waits for a mapped page gets no SIGBUS.
+func TestEndWaitsSparesPageFaults(t *testing.T) {
+	needsFuse(t)
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip("there is no python3")
+	}
+	m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{UID: fstest.Me.UID})
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocks := awayBlocks{fstest.NewBlocks(), make(chan struct{})}
+	fs := vfs.New(m, blocks, coherencetest.SingleMount{Store: m}, vfs.Options{Session: m.Session()})
+	s, err := Mount(context.Background(), t.TempDir(), fs, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() { _ = s.Run(t.Context()) })
+	back := sync.OnceFunc(func() { close(blocks.back) })
+	defer back()
+	start := func(name, use string) chan error {
+		ended := make(chan error, 1)
+		cmd := exec.Command("python3", "-c", `import mmap, os, sys
+f = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
+os.write(f, b"x" * 4096)
+os.fsync(f)
+os.posix_fadvise(f, 0, 0, os.POSIX_FADV_DONTNEED)
+`+use, filepath.Join(s.Point(), name))
+		cmd.Stderr = os.Stderr
+		before := s.raw.calls.all()
+		go func() { ended <- cmd.Run() }()
+		until(t, "the read", func() bool {
+			return slices.ContainsFunc(s.raw.calls.all(), func(c *call) bool {
+				return c.kind == opRead && !slices.Contains(before, c)
+			})
+		})
+		return ended
+	}
+	mapped := start("mapped", "assert mmap.mmap(f, 0)[0] == 120")
+	read := start("read", "try: os.pread(f, 1, 0); sys.exit(1)\nexcept OSError as e: assert e.errno == 5")
+	until(t, "the end of the read", func() bool { s.EndWaits(time.Now()); return len(read) > 0 })
+	back()
+	if read, mapped := <-read, <-mapped; read != nil || mapped != nil {
+		t.Errorf("read: %v; mapped: %v", read, mapped)
+	}
+}

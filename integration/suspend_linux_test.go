@@ -1,0 +1,99 @@
+package integration
+
+import (
+	"errors"
+	"os"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/suspend/suspendtest"
+	"dfs/integration/harness"
+)
+
+// logind announces two suspensions of a laptop, and both fail. During the second one the server does not answer.
+func TestLidEndsWaitingCalls(t *testing.T) {
+	harness.NeedFUSE(t)
+	harness.Together(t)
+	for _, policy := range []string{"fail", "read", "wait"} {
+		t.Run(policy, func(t *testing.T) { closeTheLid(t, policy) })
+	}
+}
+
+func closeTheLid(t *testing.T, policy string) {
+	harness.Together(t)
+	logind := suspendtest.Start(t)
+	env := []string{"DBUS_SYSTEM_BUS_ADDRESS=unix:path=" + t.TempDir() + "/none"}
+	c := harness.Start(t, 1, harness.Options{Env: env})
+	env[0] = "DBUS_SYSTEM_BUS_ADDRESS=" + logind.Address
+	server, laptop := c.Peer(1), c.AddWithFlags("--no-store", "--when-cut-off", policy, "--cut-off-after", "10m")
+	delay := logind.NextLock()
+	sleep := func(round int) {
+		logind.Announce(true)
+		until(t, "the laptop prepares", func() bool { return laptop.Logged("about to be suspended") == round })
+		if !delay.Released(time.Minute) {
+			t.Fatal("the laptop delays the suspension")
+		}
+	}
+	wake := func() {
+		logind.Announce(false)
+		delay = logind.NextLock()
+	}
+	open := func(p *harness.Peer, name string) *os.File {
+		f, err := os.OpenFile(p.Path(name), os.O_RDWR|os.O_CREATE, 0o644)
+		must(t, err)
+		t.Cleanup(func() { f.Close() })
+		return f
+	}
+	begin := func(call func() error) (expect func(error)) {
+		done := make(chan error, 1)
+		go func() { done <- call() }()
+		return func(want error) {
+			t.Helper()
+			until(t, "the call returns", func() bool { return len(done) > 0 })
+			if err := <-done; !errors.Is(err, want) {
+				t.Fatalf("the call returns %v, want %v", err, want)
+			}
+		}
+	}
+	text := func() string {
+		got, err := os.ReadFile(server.Path("text"))
+		must(t, err)
+		return string(got)
+	}
+
+	must(t, os.WriteFile(server.Path("text"), nil, 0o644))
+	file, holder, waiter := open(laptop, "text"), int(open(server, "lock").Fd()), int(open(laptop, "lock").Fd())
+	must(t, unix.Flock(holder, unix.LOCK_EX))
+	_, err := file.WriteString("one")
+	must(t, err)
+	if sleep(1); text() != "one" && laptop.Logged("some changes stay on this machine") == 0 {
+		t.Error("the open file was not flushed")
+	}
+	wake()
+
+	lock := func() error { return unix.Flock(waiter, unix.LOCK_EX) }
+	locked := begin(lock)
+	must(t, file.Sync())
+	_, err = file.WriteString(" two")
+	must(t, err)
+	server.Freeze()
+	defer server.Thaw()
+	synced := begin(file.Sync)
+	if sleep(2); policy != "wait" {
+		locked(unix.ENOLCK)
+		synced(unix.EIO)
+		begin(lock)(unix.ENOLCK) // a call between the announcement and the freeze
+	}
+	if wake(); policy != "wait" {
+		locked, synced = begin(lock), begin(file.Sync)
+	}
+	server.Thaw()
+	synced(nil)
+	must(t, unix.Flock(holder, unix.LOCK_UN))
+	locked(nil)
+	if got := text(); got != "one two" {
+		t.Errorf("the server has %q", got)
+	}
+}
