@@ -48,6 +48,8 @@ type Keeper struct {
 	Event   func(kind, text string, pairs ...any)
 	Secrets Secrets
 
+	Expected func(missed []string) []string // selects the peers whose missing changes are an event
+
 	changing sync.Mutex // held while the secrets and the records may disagree
 
 	mu   sync.Mutex
@@ -213,9 +215,9 @@ func (k *Keeper) ReportBackup(ctx context.Context, r admin.BackupReport) error {
 	}
 	err = k.change(ctx, state.BackupGood, state.Backup{ID: b.ID, Good: r.Taken.UnixNano(),
 		Took: int64(max(0, now.Sub(r.Taken))), Files: r.Files, Bytes: r.Bytes})
-	if err == nil && len(r.Missed) > 0 {
+	if missed := k.Expected(r.Missed); err == nil && len(missed) > 0 {
 		k.Event("snapshot incomplete", fmt.Sprintf("backup %s may lack the newest changes of %s", r.ID,
-			admin.Plain(strings.Join(r.Missed, ", "))))
+			admin.Plain(strings.Join(missed, ", "))))
 	}
 	if err == nil && (b.Every == 0 || b.Every >= int64(quietBelow) || before.State != admin.BackupGood) {
 		k.Event("backup done", fmt.Sprintf("backup %s is complete, with %s", r.ID, cluster.Bytes(r.Bytes)))

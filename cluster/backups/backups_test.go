@@ -81,6 +81,9 @@ func keepers(t *testing.T, at uint32) (a, b *Keeper, events *[]string) {
 			Serving: func() bool { return true },
 			Event:   func(kind, _ string, _ ...any) { *events = append(*events, kind) },
 			Secrets: Secrets{t.TempDir(), crypt.NewLocal(crypt.NewKey())},
+			Expected: func(missed []string) []string {
+				return slices.DeleteFunc(missed, func(name string) bool { return name == "laptop" })
+			},
 		}
 	}
 	return keeper(0), keeper(1), events
@@ -146,6 +149,17 @@ func TestBackupsWaitForAllPeers(t *testing.T) {
 	if _, err := a.SetBackup(t.Context(), plan); !errors.Is(err, fault.Unsupported) ||
 		Scheduled(a.Secrets.Data) != nil {
 		t.Errorf("%v, with the secrets %v", err, Scheduled(a.Secrets.Data))
+	}
+}
+
+func TestABackupThatMissedALaptopIsNoAlarm(t *testing.T) {
+	k, _, events := keepers(t, level.Safety)
+	doc, err := k.SetBackup(t.Context(), plan)
+	if err == nil {
+		err = k.ReportBackup(t.Context(), admin.BackupReport{ID: doc.ID, Taken: time.Now(), Missed: []string{"laptop"}})
+	}
+	if err != nil || !slices.Equal(*events, []string{"backup done"}) {
+		t.Errorf("events %q, %v", *events, err)
 	}
 }
 

@@ -130,7 +130,7 @@ func (s *Scheduler) follow(ctx context.Context, p plan) error {
 	})
 	if err == nil || ctx.Err() != nil {
 		delete(s.failed, p.Dir)
-		if missed := s.expected(taken.Missed); err == nil && len(missed) > 0 {
+		if missed := Expected(s.Members(), taken.Missed); err == nil && len(missed) > 0 {
 			s.Event("snapshot incomplete", fmt.Sprintf("the scheduled snapshot %s may lack the newest changes of %s",
 				ID(taken.Snapshot), strings.Join(missed, ", ")))
 		}
@@ -153,10 +153,12 @@ func (s *Scheduler) drop(ctx context.Context, list []meta.Snapshot) error {
 	return nil
 }
 
-// expected returns the names without those of optional peers, whose absence is no event.
-func (s *Scheduler) expected(names []string) []string {
-	peers := s.Members().Peers
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		return slices.ContainsFunc(peers, func(p cluster.Peer) bool { return p.Name == name && p.Optional() })
+// Expected returns those of the missed peers that are worth an event. Optional peers are not. Nor are peers that are
+// away, such as a closed laptop: a long absence has its own event.
+func Expected(v cluster.View, missed []string) []string {
+	return slices.DeleteFunc(slices.Clone(missed), func(name string) bool {
+		return slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
+			return p.Name == name && (p.Optional() || p.Seen != cluster.Alive)
+		})
 	})
 }

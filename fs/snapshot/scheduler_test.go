@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 	"dfs/net/fault"
 )
 
@@ -258,4 +259,16 @@ func (r *rig) emptyTrash(keep meta.Keep) {
 		return err
 	}))
 	r.do(meta.DropTrash{Keys: []meta.TrashKey{entries[0].Key}, Cause: meta.GaveWay})
+}
+
+func TestAPeerThatIsAwayIsNotExpected(t *testing.T) {
+	v := cluster.View{Peers: []cluster.Peer{
+		{Member: cluster.Member{Name: "busy"}, Seen: cluster.Alive},
+		{Member: cluster.Member{Name: "closing"}, Seen: cluster.Suspect},
+		{Member: cluster.Member{Name: "closed"}, Seen: cluster.Dead},
+		{Member: cluster.Member{Name: "optional", NoStore: true}, Seen: cluster.Alive},
+	}}
+	if got := Expected(v, []string{"busy", "closing", "closed", "optional"}); !slices.Equal(got, []string{"busy"}) {
+		t.Errorf("an event names %q", got)
+	}
 }

@@ -38,7 +38,7 @@ func (n *Node) openJobs() {
 		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: n.demand.Requests,
 	})
 	n.Keeper = &backups.Keeper{Self: n.id.ID(), Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
-		Member: n.roster.Member, Serving: n.started.Load, Event: n.events.Add,
+		Member: n.roster.Member, Serving: n.started.Load, Event: n.events.Add, Expected: n.expectedPeers,
 		Secrets: backups.Secrets{Data: n.data.Path, Cipher: n.data.Cipher}}
 }
 

@@ -21,3 +21,7 @@ func (n *Node) snapshotJobs() []job.Job {
 		Now: n.cfg.Machine.Now}
 	return []job.Job{s.Job(), n.Snapshotter.Counter.Job(), n.store.TrashSize.Job(n.store.NewestImage, n.store.Safety)}
 }
+
+func (n *Node) expectedPeers(missed []string) []string {
+	return snapshot.Expected(n.roster.View(), missed)
+}
