@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
-	"io/fs"
 	"log/slog"
 	"net/http"
 	"os"
@@ -15,10 +13,13 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
+	"dfs/cmd/internal/cli"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -42,13 +43,26 @@ const majorityAway = "majority away"
 // and remembers across restarts which events it has passed on.
 type hook struct {
 	target string // a command or an http address; "": there is no hook
+	name   string // of this peer; "": that of the machine
 	data   string
 	log    *slog.Logger
 	events func(ctx context.Context, after uint64) (admin.Events, error)
 	grace  time.Duration // how long a majority must be away before the hook is called
 	again  time.Duration // pause between two tries
 
-	outage outage
+	outage  outage
+	mark    atomic.Pointer[hookMark] // holds even if hookFile cannot be written; nil before the first look
+	looping atomic.Bool              // a crash loop is still to be reported
+
+	mu        sync.Mutex
+	claimed   []admin.Event // see claim
+	crashes   int           // in a row
+	lastCrash time.Time
+}
+
+func newHook(cfg cli.Config, log *slog.Logger) *hook {
+	return &hook{target: cfg.OnEvent, name: cfg.Name, data: cfg.Data, log: log,
+		events: admin.NewClient(cfg.Data).Events, grace: cfg.RepairAfter, again: hookAgain}
 }
 
 // outage is the newest loss of the majority that this peer has reported.
@@ -69,6 +83,9 @@ func (h *hook) run(ctx context.Context) {
 	if h.target == "" {
 		return
 	}
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { h.watch(ctx) })
 	tick := time.NewTicker(hookEvery)
 	defer tick.Stop()
 	for {
@@ -87,10 +104,7 @@ func (h *hook) look(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	mark, known, err := h.read()
-	if err != nil {
-		return err
-	}
+	mark, known := h.read()
 	h.lookAtOutage(ctx, doc.Events, time.Now())
 	// A peer lists its own events before the log numbers them, so they may precede others with lower numbers.
 	slices.SortStableFunc(doc.Events, func(a, b admin.Event) int { return cmp.Compare(a.Number, b.Number) })
@@ -99,7 +113,7 @@ func (h *hook) look(ctx context.Context) error {
 		if e.Number <= next.Told {
 			continue
 		}
-		if known && !slices.Contains(withinGrace, e.Kind) {
+		if known && !slices.Contains(withinGrace, e.Kind) && h.claim(e) {
 			h.tell(ctx, e)
 			if ctx.Err() != nil {
 				return ctx.Err() // these events are passed on again after the next start
@@ -107,15 +121,13 @@ func (h *hook) look(ctx context.Context) error {
 		}
 		next.Told = e.Number
 		if known {
-			if err := h.write(next); err != nil {
-				return err
-			}
+			err = h.write(next)
 		}
 	}
 	if !known {
 		return h.write(next)
 	}
-	return nil
+	return err
 }
 
 // lookAtOutage passes on this peer's event that most voters are away, once they have been for the grace time. Without
@@ -139,19 +151,22 @@ func (h *hook) lookAtOutage(ctx context.Context, events []admin.Event, now time.
 	}
 }
 
-func (h *hook) read() (m hookMark, known bool, err error) {
+// read returns the mark. An unreadable file counts as none, because it must not silence the hook.
+func (h *hook) read() (m hookMark, known bool) {
+	if kept := h.mark.Load(); kept != nil {
+		return *kept, true
+	}
 	text, err := os.ReadFile(filepath.Join(h.data, hookFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return m, false, nil
+	if err != nil || json.Unmarshal(text, &m) != nil {
+		return hookMark{}, false
 	}
-	if err == nil {
-		err = json.Unmarshal(text, &m)
-	}
-	return m, err == nil, err
+	h.mark.Store(&hookMark{Told: m.Told})
+	return m, true
 }
 
 func (h *hook) write(m hookMark) error {
 	m.Schema = 1
+	h.mark.Store(&m)
 	text, err := json.Marshal(m)
 	if err != nil {
 		return err

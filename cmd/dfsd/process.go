@@ -40,6 +40,8 @@ type process struct {
 	// checkRoom returns an error if its disk is full, which then explains a SIGBUS; may be nil.
 	checkRoom func() error
 
+	crashed func() // is called before each restart that the process has not asked for; may be nil
+
 	// final reports whether a process with this exit code is not restarted.
 	final func(code int) bool
 }
@@ -64,6 +66,9 @@ func (p process) run(ctx context.Context, log *slog.Logger) (int, error) {
 		}
 		if time.Since(started) > steadyAfter {
 			backoff = backoffMin
+		}
+		if p.crashed != nil {
+			p.crashed()
 		}
 		log.Error("the process ended; restarting it", "process", p.name, "code", code, "err", err, "in", backoff)
 		if !clock.Sleep(ctx, backoff) {

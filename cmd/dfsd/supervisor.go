@@ -82,8 +82,9 @@ func sidecarBeside(self string) string {
 const planeWithin = 4500 * time.Millisecond
 
 // run returns when all processes have ended. The sidecar and backups are told to end first, because they use the drive.
-func (s *supervisor) run(ctx context.Context) error {
-	ctx, stop := context.WithCancel(ctx)
+func (s *supervisor) run(wanted context.Context) error {
+	h := newHook(s.cfg, s.log)
+	ctx, stop := context.WithCancel(wanted)
 	defer stop()
 	serving, release := context.WithCancel(context.WithoutCancel(ctx))
 	defer release()
@@ -105,8 +106,6 @@ func (s *supervisor) run(ctx context.Context) error {
 		ended <- struct{}{}
 	}()
 	go func() {
-		h := hook{target: s.cfg.OnEvent, data: s.cfg.Data, log: s.log, events: admin.NewClient(s.cfg.Data).Events,
-			grace: s.cfg.RepairAfter, again: hookAgain}
 		h.run(ctx)
 		ended <- struct{}{}
 	}()
@@ -131,7 +130,7 @@ func (s *supervisor) run(ctx context.Context) error {
 	pin, unpin := disk.PinMount(s.cfg.Data)
 	defer unpin()
 	daemon := s.daemon(pin)
-	daemon.late = late
+	daemon.late, daemon.crashed = late, h.crashed
 	inherited := s.cfg.Mount != "" && cli.Dead(s.cfg.Mount)
 	code, err := daemon.run(serving, s.log)
 	switch {
@@ -143,6 +142,11 @@ func (s *supervisor) run(ctx context.Context) error {
 		err = cli.Code(code) // the daemon has printed the reason
 	}
 	stop()
+	var telling sync.WaitGroup // beside the rest, which may wait for the disk
+	defer telling.Wait()
+	if err != nil && (!s.fresh || s.answered.Load()) {
+		telling.Go(func() { h.ended(wanted, cli.ExitCode(err), s.ready.Load()) })
+	}
 	for range parts {
 		<-ended
 	}
