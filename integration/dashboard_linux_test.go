@@ -19,7 +19,12 @@ import (
 // openPage starts a command of dfsctl that serves a page, and returns a function that asks it for a link.
 func openPage(t *testing.T, args ...string) (link func() string) {
 	t.Helper()
-	c := exec.Command(harness.Program("dfsctl"), append(args, "--listen", "127.0.0.1:0")...)
+	return startPage(t, exec.Command(harness.Program("dfsctl"), append(args, "--listen", "127.0.0.1:0")...))
+}
+
+// startPage is openPage for a prepared command.
+func startPage(t *testing.T, c *exec.Cmd) (link func() string) {
+	t.Helper()
 	keys, err := c.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +40,7 @@ func openPage(t *testing.T, args ...string) (link func() string) {
 	t.Cleanup(func() {
 		_ = c.Process.Signal(syscall.SIGTERM)
 		if err := c.Wait(); err != nil {
-			t.Errorf("dfsctl %s: %v", args[0], err)
+			t.Errorf("dfsctl %s: %v", c.Args[1], err)
 		}
 	})
 	links := bufio.NewReader(out)

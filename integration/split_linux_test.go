@@ -355,7 +355,8 @@ func TestTwoPeers(t *testing.T) {
 	const words = "peer-1 has the only vote and does not answer: until it is back this peer can change nothing; " +
 		"a third peer would remove this limit; operations fail"
 	out, code := s.Peer(2).Ctl("status")
-	if code != 6 || !strings.Contains(out, " is unavailable: "+words+"\n") {
+	if code != 6 || !strings.Contains(out, " is unavailable: "+words+"\n") ||
+		!strings.Contains(out, "--when-cut-off read") {
 		t.Errorf("status says with exit code %d:\n%s", code, out)
 	}
 	doctor, _ := exec.Command(harness.Program("dfsd"), "doctor", "--data", s.Peer(2).Data).CombinedOutput()

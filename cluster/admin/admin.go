@@ -127,6 +127,8 @@ type SelfStatus struct {
 	Next   string `json:"next,omitempty"`   // the command to run when this peer will not serve again by itself
 	Advice string `json:"advice,omitempty"` // for people: what to try if no other member can be reached
 
+	Meanwhile string `json:"meanwhile,omitempty"` // for people: how to read files while this peer is cut off
+
 	Unmounted bool `json:"unmounted,omitempty"` // another program unmounted the drive; this peer only serves the others
 	Resting   bool `json:"resting,omitempty"`   // the mount is unused, and has given up its caches and its lease
 

@@ -95,7 +95,7 @@ func OutOfReach(v cluster.View) string {
 	var missing []string
 	all, storing := 0, 0
 	for _, p := range v.Peers {
-		if !p.NoStore {
+		if !p.NoStore && p.CopyLater == 0 {
 			storing++
 		}
 		if p.Voter {
@@ -114,8 +114,11 @@ func OutOfReach(v cluster.View) string {
 		return noLeader
 	case all == 1:
 		text := missing[0] + " has the only vote and does not answer: until it is back this peer can change nothing"
-		if storing == 2 {
+		switch {
+		case storing == 2 && len(v.Peers) == 2:
 			text += "; a third peer would remove this limit"
+		case storing < 3 && len(v.Peers) > 2:
+			text += "; three voters would remove this limit, but peers with --no-store or --copy-later do not vote"
 		}
 		return text
 	}

@@ -13,11 +13,16 @@ func TestMessagesWithoutAMajority(t *testing.T) {
 	peer := func(name string, voter bool, seen cluster.State) cluster.Peer {
 		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name}, Voter: voter, Seen: seen}
 	}
+	laptop := peer("c", false, alive)
+	laptop.NoStore = true
 	for _, c := range []struct {
 		peers []cluster.Peer
 		want  string
 	}{
 		{[]cluster.Peer{peer("a", false, alive)}, "no voter is known yet"},
+		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead), laptop},
+			"b has the only vote and does not answer: until it is back this peer can change nothing; " +
+				"three voters would remove this limit, but peers with --no-store or --copy-later do not vote"},
 		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead)},
 			"b has the only vote and does not answer: until it is back this peer can change nothing; " +
 				"a third peer would remove this limit"},

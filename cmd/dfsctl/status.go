@@ -56,6 +56,9 @@ func (x *ctl) showStatus(c *cobra.Command, client *admin.Client) error {
 	err = x.answer(c, st, func(w io.Writer) {
 		statusText(w, st)
 		backupLines(ctx, w, client, st.Backups)
+		unprotectedText(w, st)
+		trashText(w, st.Trash, time.Now())
+		privateKeysText(w, st)
 	})
 	if err != nil {
 		return err
@@ -80,6 +83,7 @@ func statusText(w io.Writer, st admin.Status) {
 	if st.Cluster.NextFailure != "" {
 		fmt.Fprintln(w, st.Cluster.NextFailure)
 	}
+	caveatText(w, st)
 	if st.Cluster.Note != "" {
 		fmt.Fprintf(w, "note: %s\n", st.Cluster.Note)
 	}
@@ -99,6 +103,9 @@ func statusText(w io.Writer, st admin.Status) {
 	fmt.Fprintln(w)
 	if st.Self.Advice != "" {
 		fmt.Fprintf(w, "no other machine answers; %s\n", st.Self.Advice)
+	}
+	if st.Self.Meanwhile != "" {
+		fmt.Fprintln(w, st.Self.Meanwhile)
 	}
 	if st.Self.Next != "" {
 		fmt.Fprintf(w, "next: %s\n", st.Self.Next)
@@ -146,8 +153,6 @@ func statusText(w io.Writer, st admin.Status) {
 		fmt.Fprintln(w, "; disks are encrypted")
 	}
 	snapshotsText(w, st.Snapshots)
-	trashText(w, st.Trash, time.Now())
-	privateKeysText(w, st)
 }
 
 func peersText(w io.Writer, st admin.Status) {

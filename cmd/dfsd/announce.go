@@ -153,7 +153,8 @@ func (s *supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 	if len(storing) == 2 {
 		for _, p := range storing {
 			if p.Voter && !slices.ContainsFunc(storing, func(p admin.PeerStatus) bool { return p.Role != "admin" }) {
-				fmt.Fprintf(s.out, "note: two peers have one voter (%s). A third peer removes this limit.\n", p.Name)
+				fmt.Fprintf(s.out, "note: two peers have one voter (%s). A third storing peer removes this limit.\n",
+					p.Name)
 			}
 		}
 	}

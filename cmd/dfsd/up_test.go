@@ -144,7 +144,7 @@ func TestJoin(t *testing.T) {
 	r = start(t, dir, "dfs1good\n", args("join", data, "-", "--name", "host-b")...)
 	eventually(t, "the note", func() bool { return strings.Contains(r.stdout(), "note: ") })
 	if out := r.stdout(); !strings.HasPrefix(out, "joined amber-otter as host-b\n") ||
-		!strings.Contains(out, "note: two peers have one voter (host-a). A third peer removes this limit.\n") {
+		!strings.Contains(out, "note: two peers have one voter (host-a). A third storing peer removes this limit.\n") {
 		t.Errorf("it printed %q", out)
 	}
 	if r := start(t, dir, "\n", args("join", t.TempDir(), "-")...); r.end(t) != cli.Usage {

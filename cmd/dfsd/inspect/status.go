@@ -19,6 +19,7 @@ import (
 	"dfs/cluster/roster"
 	"dfs/cluster/voters"
 	"dfs/cmd/dfsd/planehost"
+	"dfs/fs/coherence"
 	"dfs/fs/drive"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
@@ -140,6 +141,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 	s.Self.Unmounted, s.Self.Resting = o.Mounted.Unmounted.Load(), o.Mounted.Driver.Resting()
 	if !s.Self.Ready {
 		s.Self.Next, s.Self.Advice = o.Epochs.Advice(), o.Members.AddressAdvice()
+		s.Self.Meanwhile = o.meanwhile(v)
 	}
 	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.Epochs.OtherEpochProblems())
 	uncopied := o.Upkeep.Checkpoints.CopyProblem()
@@ -165,6 +167,30 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, strings.TrimPrefix(s.Cluster.Reason+"; "+problem, "; ")
 	}
 	return s, o.forecast(&s, v, hints)
+}
+
+// meanwhile says how to get at the files if this peer does not serve because most voters are silent.
+func (o *Observer) meanwhile(v cluster.View) string {
+	all, silent := 0, 0
+	for _, p := range v.Peers {
+		if p.Voter {
+			all++
+			if p.ID != v.Self && (p.Seen != cluster.Alive || o.Net.Silent(p.ID)) {
+				silent++
+			}
+		}
+	}
+	if silent == 0 || all-silent > all/2 || o.Epochs.HeldBack() != "" || o.Members.Refusal() != "" {
+		return ""
+	}
+	var ways []string
+	if c := o.Mounted.Config; c.Mount != "" && drive.WhenCutOff(c.WhenCutOff) != coherence.Read {
+		ways = append(ways, "to read meanwhile the files that this peer can reach, restart it with --when-cut-off read")
+	}
+	if self := v.Find(v.Self); self != nil && self.CopyLater > 0 {
+		ways = append(ways, "if the other machines are lost for good: dfsctl cluster recover")
+	}
+	return strings.Join(ways, "; ")
 }
 
 // forecast adds to s what cannot be read now, and what the next failure would cost.

@@ -2,6 +2,7 @@ import { h, bytes, seconds, bar, count, clock } from './dom.js'
 import { disksOf } from './disks.js'
 import { same } from './ask.js'
 import { graphs, speed } from './graphs.js'
+import { caveat, protection } from './protection.js'
 
 const colour = { healthy: 'good', degraded: 'warn', unavailable: 'bad' }
 const capital = s => s.charAt(0).toUpperCase() + s.slice(1)
@@ -162,6 +163,12 @@ function space({ space, peers, trash }) {
   )
 }
 
+// noWork explains why the tasks are not shown. A refusal is no failure.
+const noWork = trouble =>
+  trouble.includes('sudo')
+    ? 'Only root and the user who runs this peer may see its tasks.'
+    : 'The control plane does not answer.'
+
 let span = 'hour' // of the graphs
 
 export default {
@@ -179,7 +186,7 @@ export default {
     const own = s.self.reason && s.self.reason !== reason ? ': ' + s.self.reason : ''
     const fine = s.cluster.health === 'healthy'
     return [
-      h('h1', null, s.cluster.name, ' is ', h('span', { class: colour[s.cluster.health] }, s.cluster.health)),
+      h('h1', null, s.cluster.name, ' is ', h('span', { class: colour[s.cluster.health] }, s.cluster.health), caveat(s)),
       h(
         'div',
         { class: 'lead', role: 'status' },
@@ -188,13 +195,14 @@ export default {
         s.cluster.note && h('p', { class: 'faint' }, sentence(s.cluster.note, s.peers)),
         !s.self.ready && h('p', { class: 'bad' }, `This peer does not serve the drive now${own}.`),
         s.self.advice && h('p', null, sentence('no other machine answers; ' + s.self.advice, s.peers)),
+        s.self.meanwhile && h('p', null, sentence(s.self.meanwhile, s.peers)),
         s.self.next && h('p', null, 'Next: ', h('code', null, s.self.next))
       ),
+      protection(s, repair(s.repair, s.peers, fine), balancing(s.rebalance)),
       h(
         'div',
-        { class: 'cards four' },
+        { class: 'cards three' },
         space(s),
-        h('section', { class: 'card' }, h('h2', null, 'Safety'), repair(s.repair, s.peers, fine), balancing(s.rebalance)),
         h(
           'section',
           { class: 'card' },
@@ -204,7 +212,7 @@ export default {
                 h('div', { class: 'number' }, h('a', { href: '#/jobs' }, count(queue.running, 'task'), ' running')),
                 h('div', { class: 'small faint' }, `${queue.pending.toLocaleString()} waiting`)
               ]
-            : h('p', { class: 'faint' }, queueTrouble ? 'The control plane does not answer.' : 'One moment …')
+            : h('p', { class: 'faint' }, queueTrouble ? noWork(queueTrouble) : 'One moment …')
         ),
         h(
           'section',

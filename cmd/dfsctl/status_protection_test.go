@@ -1,0 +1,29 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+)
+
+func TestStatusNamesMissingProtection(t *testing.T) {
+	b := serve(t)
+	expect := func(missing bool) {
+		t.Helper()
+		code, out, _ := b.ctl(t, "status", "--data", b.data)
+		for text, want := range map[string]bool{"for another copy": missing, "dfsctl snapshot schedule": missing,
+			"dfsctl backup run": missing, "warning: a backup by nas has failed": !missing} {
+			if code != 0 || strings.Contains(out, text) != want {
+				t.Errorf("exit code %d; want %q: %v\n%s", code, text, want, out)
+			}
+		}
+	}
+	b.fake.Change(func(s *admin.Status) { s.Cluster.Copies = 1 })
+	expect(true)
+	b.fake.Change(func(s *admin.Status) {
+		s.Cluster.Copies, s.Snapshots.Schedules = 2, 1
+		s.Backups = []admin.BackupStatus{{Peer: "nas", State: admin.BackupFailed, Failures: 2}}
+	})
+	expect(false)
+}

@@ -1,0 +1,47 @@
+package integration
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/integration/browser"
+	"dfs/integration/harness"
+)
+
+func TestHomeTellsAnOrdinaryUserOfFailedBackups(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root, to become another user")
+	}
+	harness.NeedFUSE(t)
+	harness.Together(t)
+	b := browser.Open(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	program := filepath.Join(filepath.Dir(p.Mount), "dfsctl") // the user cannot reach the harness's
+	harness.Shell(t, p.Mount, `cp "$0" "$1"; chmod 755 ../../..`, harness.Program("dfsctl"), program)
+	c := exec.Command(program, "dashboard", "--data", p.Data, "--listen", "127.0.0.1:0")
+	c.Dir, c.SysProcAttr = "/", &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+	c.Env = []string{"HOME=/nonexistent"}
+	b.Go(startPage(t, c)())
+	for _, text := range []string{"may see its tasks", "token create", "snapshot schedule", "backup run"} {
+		b.Wait(text, says(text))
+	}
+	var backup admin.Backup
+	eventually(t, "a backup", func() (err error) {
+		backup, err = p.Admin.SetBackup(t.Context(), admin.BackupPlan{Path: "/", Repository: "/mnt/usb"})
+		return err
+	})
+	for range 2 {
+		report := admin.BackupReport{ID: backup.ID, Cause: "the repository cannot be opened"}
+		if err := p.Admin.ReportBackup(t.Context(), report); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, text := range []string{"healthy, but a backup has failed", "failed 2 times"} {
+		b.Wait(text, says(text))
+	}
+	pictures(b, "home-failed")
+}
