@@ -163,6 +163,9 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 	defer f.coh.Hold(true, ino)()
 	n := f.pin(ino)
 	defer f.unpin(n)
+	if s.Mask&meta.SetMtime != 0 && s.Time != 0 {
+		s.Time = f.afterCtime(n, s.Time)
+	}
 	if s.Mask&meta.SetAtime != 0 {
 		if err := f.accessed.forget(ctx, ino); err != nil {
 			return Attr{}, err

@@ -37,6 +37,9 @@ type node struct {
 	fragments map[int64]int
 	pushed    pushState
 	created   *meta.Inode // the new inode, if this mount created the file; nil after the last close
+
+	// The last result of afterCtime, guarded by mu. A write drops an uncommitted change of the mtime with its ctime.
+	dated meta.Time
 }
 
 // ticket refers to one of a file's records in the journal.

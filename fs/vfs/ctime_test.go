@@ -1,0 +1,39 @@
+package vfs_test
+
+import (
+	"testing"
+	"time"
+
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// ETags and backup programs rely on this. The first rounds change a delegated file, and the others a closed one.
+func TestCtimeRevealsAWriteByAClockThatIsBehind(t *testing.T) {
+	d, now := fstest.NewDrive(t, vfs.Options{}), time.Now()
+	fs := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+		vfs.Options{Session: d.Meta.Session(), Now: func() time.Time { return now }})
+	ino, h := create(t, fs, "f")
+	back := meta.SetAttr{Mask: meta.SetMtime, Mtime: 5, Time: meta.Time(now.Add(time.Second).UnixNano())}
+	before, err := fs.Setattr(bg, ino, back)
+	must(t, err)
+	back.Time = meta.Time(now.UnixNano())
+	for i, text := range []string{"a", "b", "c", "d"} {
+		put(t, fs, h, 0, text)
+		after, err := fs.Setattr(bg, ino, back)
+		must(t, err)
+		if after.Inode.Ctime <= before.Inode.Ctime || after.Inode.Mtime != back.Mtime {
+			t.Errorf("round %d: ctime %d after %d, mtime %d", i,
+				after.Inode.Ctime, before.Inode.Ctime, after.Inode.Mtime)
+		}
+		if i > 0 {
+			must(t, fs.Flush(bg, h))
+		}
+		if before, err = fs.Getattr(bg, ino); err != nil || before.Inode.Ctime != after.Inode.Ctime {
+			t.Errorf("round %d: the close moved the ctime from %d to %d, %v", i,
+				after.Inode.Ctime, before.Inode.Ctime, err)
+		}
+	}
+}
