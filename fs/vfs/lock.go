@@ -74,7 +74,7 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 		case err == errLockAgain:
 			f.queueUnlock(meta.Unlock{Ino: a.ino, Owner: l.Owner.ID, Cancel: a.id})
 			continue
-		case !a.offline && !l.Write && errors.Is(err, fault.ReadOnly) && f.grantsOffline(): // cut off during the request
+		case !a.offline && !l.Write && errors.Is(err, fault.ReadOnly) && f.grantsOffline(): // cut off meanwhile
 			continue
 		case try == 0 && errors.Is(err, fault.Locked) && l.Whole && f.holdsLocally(h.n.ino, l):
 			time.Sleep(conflictAgain)

@@ -120,7 +120,8 @@ func (k *locks) begin(ino meta.Ino, id Handle, l lock.Lock, offline bool) (a *lo
 		return nil, e.over
 	}
 	k.last++
-	a = &lockRequest{id: k.last, session: k.sessions, offline: offline, ino: ino, lock: l, granted: make(chan uint64, 1)}
+	a = &lockRequest{id: k.last, session: k.sessions, offline: offline, ino: ino, lock: l,
+		granted: make(chan uint64, 1)}
 	k.requests[a.id] = a
 	if !l.Whole && !k.allRangeLocked {
 		k.rangeLocked[ino] = struct{}{}
