@@ -226,7 +226,8 @@ func (s *Store) chooseVictim() *segment {
 func (s *Store) emptiestLocked(share float64, most int64) (best *segment) {
 	var least float64
 	for _, seg := range s.segments {
-		if seg == s.active || seg.stuck && (seg.live > 0 || seg.spent) || seg.live > most {
+		if seg == s.active || seg.stuck && (seg.live > 0 || seg.spent) || seg.live > most ||
+			seg.hidden > 0 && !seg.purge {
 			continue
 		}
 		mine := float64(seg.live) / float64(max(seg.size, 1))

@@ -4,14 +4,17 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
+	"syscall"
 
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 	"dfs/net/wire"
 )
 
 // The index forgets the extents of a segment that is missing or cut short. If a person puts the file back, compaction
 // would take it for dead and remove it. So the index also has an inventory: the size of each segment when the store was
-// last opened. A segment that has come back shows as a difference, and the index is rebuilt.
+// last opened. A segment that has come back shows as a difference, and the index is rebuilt. A segment with
+// an unreadable header counts as cut short there, and as back once that header can be read.
 
 // inventory maps the numbers of segments to their sizes.
 type inventory map[uint64]int64
@@ -48,11 +51,30 @@ func (s *Store) checkInventory() error {
 	}
 	last := slices.Max(slices.Collect(maps.Keys(known)))
 	for n, seg := range s.segments {
-		if n < last && seg.size > known[n] {
+		if n >= last || seg.size <= known[n] {
+			continue
+		}
+		if _, listed := known[n]; !listed || !s.headerUnreadable(seg, known[n]) {
 			return fault.New("segment index", fault.Corrupt, "%s has come back", segmentName(n))
 		}
+		seg.hidden = seg.size - known[n]
 	}
 	return nil
+}
+
+// headerUnreadable reports whether the disk answers EIO for the header at an offset, or for the sums that follow it.
+func (s *Store) headerUnreadable(seg *segment, at int64) bool {
+	w := &window{file: seg.file, size: seg.size}
+	if at+headerSize > seg.size {
+		return false
+	}
+	b, err := w.bytes(at, headerSize)
+	if err == nil {
+		if h, invalid := decodeHeader(s.id.Store, b); invalid == nil && at+h.size() <= seg.size {
+			_, err = w.bytes(at+headerSize, int64(h.metaLen()))
+		}
+	}
+	return oserr.Is(err, syscall.EIO)
 }
 
 // takeInventory notes how the segments differ from the inventory. The next flush writes that.
@@ -66,7 +88,8 @@ func (s *Store) takeInventory() error {
 		s.unlisted[n] = absent
 	}
 	for n, seg := range s.segments {
-		if s.unlisted[n] = seg.size; known[n] == seg.size && seg.size > 0 {
+		size := seg.size - seg.hidden
+		if s.unlisted[n] = size; known[n] == size && size > 0 {
 			delete(s.unlisted, n)
 		}
 	}

@@ -42,7 +42,7 @@ func (s *Store) recover() error {
 	s.pending, s.unlisted, s.liveBytes, s.victim = changes{}, nil, 0, 0
 	s.entries = entryCache{} // entries from the discarded index
 	for _, seg := range s.segments {
-		seg.live = 0
+		seg.live, seg.hidden = 0, 0
 	}
 	return s.catchUp(position{}, from, 0)
 }
@@ -247,10 +247,16 @@ func (s *Store) scan(
 		}
 		return disk.Error("segment scan", err)
 	}
+	passedHeader := func(at int64, err error) error {
+		if how.opening {
+			seg.hidden = max(seg.hidden, seg.size-at)
+		}
+		return passed(err)
+	}
 	for at := start; at+headerSize <= seg.size; {
 		b, err := w.bytes(at, headerSize)
 		if err != nil {
-			if err := passed(err); err != nil {
+			if err := passedHeader(at, err); err != nil {
 				return end, torn, err
 			}
 			at = pageEnd(at + 1)
@@ -269,7 +275,7 @@ func (s *Store) scan(
 		w.ahead = 0
 		meta, err := w.bytes(at+headerSize, int64(h.metaLen()))
 		if err != nil {
-			if err := passed(err); err != nil {
+			if err := passedHeader(at, err); err != nil {
 				return end, torn, err
 			}
 			at += alignment

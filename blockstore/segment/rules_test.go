@@ -345,3 +345,26 @@ func TestTombstoneAffectsOnlyEarlierRecords(t *testing.T) {
 	}
 	ok(t, get(s, stays))
 }
+
+// A read error at one opening may pass. The records that it hid are back at a later opening with the same index.
+func TestRecordsComeBackWhenAReadErrorPasses(t *testing.T) {
+	m := disktest.NewMemory()
+	d := &scratched{Disk: m}
+	o := Options{Disk: d, KV: mem.New()}
+	s, b := open(t, "", o), storetest.Extent(1, 6)
+	ok(t, s.Put(ctx, b))
+	ok(t, s.Sync(ctx))
+	o.KV = mem.New()
+	d.name, d.to = segmentName(1), page
+	for round := range 2 {
+		m.Cut(nil)
+		if s = open(t, "", o); get(s, b) == nil || (s.Unread() > 0) != (round == 0) {
+			t.Fatalf("opening %d: %d unread pages, %v", round, s.Unread(), get(s, b))
+		}
+		_, err := s.Compact(ctx)
+		ok(t, err)
+	}
+	m.Cut(nil)
+	d.name = ""
+	ok(t, get(open(t, "", o), b))
+}

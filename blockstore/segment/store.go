@@ -229,6 +229,7 @@ type segment struct {
 	purge  bool          // compaction must remove it, because it has plain bytes of deleted extents
 	untidy bool          // compact it although more than half of it is alive: see tidy
 	spent  bool          // it had no live blocks when it got stuck: skip it until the store is reopened
+	hidden int64         // bytes from the first unreadable header on: the index may lack records among them
 	idle   chan struct{} // closed by the last release while the segment is being retired; otherwise nil
 }
 
