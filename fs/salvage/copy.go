@@ -33,7 +33,8 @@ type staged struct {
 func (c *copier) directory(ctx context.Context, dir meta.Ino, from, to string) error {
 	taken := func(name string) bool {
 		_, _, err := c.drive.view.LookupFold(dir, name)
-		return err == nil
+		ino, _ := c.drive.view.Child(dir, name) // also finds a name whose inode is lost
+		return err == nil || ino != 0
 	}
 	whole, err := c.drive.each(ctx, dir, func(e meta.Dentry) error {
 		return c.entry(ctx, e.Inode, from+"/"+e.Name, place{dir: to, name: e.Name, ino: e.Inode.Ino, taken: taken})
