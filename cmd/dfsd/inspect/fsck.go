@@ -98,7 +98,7 @@ func (f *fsck) file(ctx context.Context, path func() string, i meta.Inode) error
 		return ignoreNotExist(err)
 	}
 	var bad []admin.DamagedRange
-	members := f.in.Roster.View()
+	members, before := f.in.Roster.View(), f.out.Bad
 	for _, e := range m {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -115,7 +115,10 @@ func (f *fsck) file(ctx context.Context, path func() string, i meta.Inode) error
 					r.End-r.First) * blockstore.Size})
 		}
 	}
-	if len(bad) == 0 || f.changed(i, m) {
+	if (len(bad) > 0 || f.out.Bad > before) && f.changed(i, m) { // the blocks were deleted, not lost
+		f.out.Bad, bad = before, nil
+	}
+	if len(bad) == 0 {
 		return nil
 	}
 	if len(f.out.Damaged) >= admin.DamagedMax {
