@@ -196,23 +196,26 @@ func testBatch(t *testing.T, c *harness.Cluster) {
 		t.Fatalf("%d, %d ids: %.200s", code, len(ids), out)
 	}
 	results, ran := map[string]any{}, map[string]int{}
-	eventually(t, "all have ended", func() error {
-		var ended struct{ Tasks []task }
-		c.Peer(3).CtlJSON(&ended, "task", "history", "--limit", fmt.Sprint(tasks), "--name", "sq.py")
-		// Until the last task has ended, the list holds earlier runs of the program.
-		ended.Tasks = slices.DeleteFunc(ended.Tasks, func(x task) bool { return !slices.Contains(ids, x.ID) })
-		if len(ended.Tasks) < tasks {
-			return fmt.Errorf("%d of %d", len(ended.Tasks), tasks)
-		}
-		for _, x := range ended.Tasks {
-			results[x.ID] = x.Result
-			ran[x.Peer]++
-			if x.State != "done" || x.Attempt != 1 {
-				t.Errorf("%+v", x)
+	var ended []task
+	for want := 100; want <= tasks; want += 100 { // a slow machine needs longer, but it makes progress
+		eventually(t, "more tasks have ended", func() error {
+			var list struct{ Tasks []task }
+			c.Peer(3).CtlJSON(&list, "task", "history", "--limit", fmt.Sprint(tasks), "--name", "sq.py")
+			// Until the last task has ended, the list holds earlier runs of the program.
+			ended = slices.DeleteFunc(list.Tasks, func(x task) bool { return !slices.Contains(ids, x.ID) })
+			if len(ended) < want {
+				return fmt.Errorf("%d of %d", len(ended), want)
 			}
+			return nil
+		})
+	}
+	for _, x := range ended {
+		results[x.ID] = x.Result
+		ran[x.Peer]++
+		if x.State != "done" || x.Attempt != 1 {
+			t.Errorf("%+v", x)
 		}
-		return nil
-	})
+	}
 	for i, id := range ids {
 		if results[id] != float64(i*i) {
 			t.Fatalf("task %s of %d is %v", id, i, results[id])
