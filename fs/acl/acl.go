@@ -8,7 +8,9 @@
 package acl
 
 import (
+	"cmp"
 	"encoding/binary"
+	"slices"
 
 	"dfs/net/fault"
 )
@@ -152,4 +154,19 @@ func (a ACL) Inherit(mode uint32) (ACL, uint32) {
 		b[i].Perm &= uint16(mode>>shift) & 7
 	}
 	return b, b.Mode()
+}
+
+// Renumber returns a with other numbers for its named users and groups, sorted by these numbers.
+func (a ACL) Renumber(user, group func(uint32) uint32) ACL {
+	b := slices.Clone(a)
+	for i, e := range b {
+		switch e.Tag {
+		case User:
+			b[i].ID = user(e.ID)
+		case Group:
+			b[i].ID = group(e.ID)
+		}
+	}
+	slices.SortStableFunc(b, func(x, y Entry) int { return cmp.Or(cmp.Compare(x.Tag, y.Tag), cmp.Compare(x.ID, y.ID)) })
+	return b
 }

@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/cluster/people"
 	"dfs/cluster/stage"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
@@ -69,6 +70,7 @@ type Config struct {
 	Data       string // data directory, which the table of mounts shows as the source
 	Mount      string // mount point; "" none
 	AllowOther bool
+	IDs        people.IDs
 	MountUser  string        // on Windows, the account that may use the drive; see mount.Account
 	WhenCutOff string        // wait, fail or read; "" fail
 	CutOff     time.Duration // how long operations wait for the cluster; 0: the default

@@ -33,7 +33,7 @@ func typeOf(mode uint32) meta.Type {
 
 const ioSize = 1 << 20 // st_blksize: the recommended size of reads and writes
 
-func fillAttr(a *fuse.Attr, st *meta.Inode) {
+func (r *raw) fillAttr(a *fuse.Attr, st *meta.Inode) {
 	a.Ino = st.Shown()
 	a.Size = uint64(st.Size)
 	a.Blocks = st.Blocks
@@ -42,7 +42,7 @@ func fillAttr(a *fuse.Attr, st *meta.Inode) {
 	a.Ctime, a.Ctimensec = split(st.Ctime)
 	a.Mode = formats[st.Type] | st.Mode&07777
 	a.Nlink = st.Nlink
-	a.Uid, a.Gid = st.UID, st.GID
+	a.Uid, a.Gid = r.ids.Users.Here(st.UID), r.ids.Groups.Here(st.GID)
 	a.Rdev = st.Rdev
 	a.Blksize = ioSize
 	switch st.Type {
@@ -86,18 +86,18 @@ func (r *raw) fillEntry(to requester, out *fuse.EntryOut, e *vfs.Entry) {
 	out.Generation += uint64(e.Inode.Restores())
 	out.SetEntryTimeout(r.remaining(e.EntryUntil))
 	if e.Inode.Ino != 0 {
-		fillAttr(&out.Attr, &e.Inode)
+		r.fillAttr(&out.Attr, &e.Inode)
 		out.SetAttrTimeout(r.attrsLeft(to, &e.Inode, e.AttrUntil))
 	}
 }
 
 func (r *raw) fillAttrOut(to requester, out *fuse.AttrOut, a *vfs.Attr) {
-	fillAttr(&out.Attr, &a.Inode)
+	r.fillAttr(&out.Attr, &a.Inode)
 	out.SetTimeout(r.attrsLeft(to, &a.Inode, a.Until))
 }
 
 // changes converts a SETATTR request to an op of the metadata.
-func changes(in *fuse.SetAttrIn, now time.Time) meta.SetAttr {
+func (r *raw) changes(in *fuse.SetAttrIn, now time.Time) meta.SetAttr {
 	t := meta.Time(now.UnixNano())
 	s := meta.SetAttr{Time: t}
 	if in.Valid&fuse.FATTR_MODE != 0 {
@@ -106,11 +106,11 @@ func changes(in *fuse.SetAttrIn, now time.Time) meta.SetAttr {
 	}
 	if in.Valid&fuse.FATTR_UID != 0 {
 		s.Mask |= meta.SetUID
-		s.UID = in.Uid
+		s.UID = r.ids.Users.Drive(in.Uid)
 	}
 	if in.Valid&fuse.FATTR_GID != 0 {
 		s.Mask |= meta.SetGID
-		s.GID = in.Gid
+		s.GID = r.ids.Groups.Drive(in.Gid)
 	}
 	if in.Valid&fuse.FATTR_SIZE != 0 {
 		s.Mask |= meta.SetSize
@@ -140,9 +140,9 @@ func changes(in *fuse.SetAttrIn, now time.Time) meta.SetAttr {
 	return s
 }
 
-func fillStatx(out *fuse.StatxOut, st *meta.Inode) {
+func (r *raw) fillStatx(out *fuse.StatxOut, st *meta.Inode) {
 	var a fuse.Attr
-	fillAttr(&a, st)
+	r.fillAttr(&a, st)
 	stamp := func(t meta.Time) (x fuse.SxTime) {
 		sec, nsec := split(t)
 		x.Sec, x.Nsec = sec, nsec

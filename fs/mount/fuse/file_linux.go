@@ -15,7 +15,7 @@ func (r *raw) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fus
 	m := modeOf(in.Flags)
 	m.KillPriv = in.OpenFlags&fuse.OPEN_KILL_SUIDGID != 0
 	m.PID = in.Pid
-	caller := callerWithUmask(&in.InHeader, in.Umask)
+	caller := r.callerWithUmask(&in.InHeader, in.Umask)
 	e, o, err := r.fs.Create(ctx, caller, meta.Ino(in.NodeId), name, in.Mode&07777, m, &r.refs)
 	if err != nil {
 		return r.nameChangeStatus(err, entry{in.NodeId, name})
@@ -30,7 +30,7 @@ func (r *raw) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut)
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	m := modeOf(in.Flags)
-	caller := callerWithUmask(&in.InHeader, in.Umask)
+	caller := r.callerWithUmask(&in.InHeader, in.Umask)
 	e, o, err := r.fs.Tmpfile(ctx, caller, meta.Ino(in.NodeId), in.Mode&07777, m, &r.refs)
 	if err != nil {
 		return r.status(err)

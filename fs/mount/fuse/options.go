@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"log/slog"
 	"time"
+
+	"dfs/cluster/people"
 )
 
 // Options are the options of a mount. The zero value works.
@@ -19,6 +21,7 @@ type Options struct {
 	Patience time.Duration
 	// Squash reports whether this machine's root has no rights on the drive; nil: it has all.
 	Squash func() bool
+	IDs    people.IDs // translate users and groups
 	Log    *slog.Logger
 
 	link func(link) link // replaces the mount's link in tests

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"dfs/cluster/people"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
@@ -22,6 +23,7 @@ import (
 type raw struct {
 	fuse.RawFileSystem // answers ENOSYS to requests without a method here: ioctl
 	fs                 *vfs.FS
+	ids                people.IDs
 	refs               refs
 	moves              moves
 	overlays           overlays
@@ -57,11 +59,11 @@ func (r *raw) String() string { return Subtype }
 // background is the context of requests that never wait.
 var background = context.Background()
 
-func callerOf(h *fuse.InHeader) vfs.Caller { return vfs.Caller{UID: h.Uid, GID: h.Gid} }
+func (r *raw) callerOf(h *fuse.InHeader) vfs.Caller { return r.callerWithUmask(h, 0) }
 
 // callerWithUmask is like callerOf, and adds the umask, which the kernel does not apply itself.
-func callerWithUmask(h *fuse.InHeader, umask uint32) vfs.Caller {
-	return vfs.Caller{UID: h.Uid, GID: h.Gid, Umask: umask & 0o777}
+func (r *raw) callerWithUmask(h *fuse.InHeader, umask uint32) vfs.Caller {
+	return vfs.Caller{UID: r.ids.Users.Drive(h.Uid), GID: r.ids.Groups.Drive(h.Gid), Umask: umask & 0o777}
 }
 
 // newEntry answers a request that gives an inode a new name. The last arguments list the names that the request
@@ -158,7 +160,7 @@ func (r *raw) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fus
 	if err != nil {
 		return r.status(err)
 	}
-	fillStatx(out, &a.Inode)
+	r.fillStatx(out, &a.Inode)
 	out.SetTimeout(r.attrsLeft(ctx.requester, &a.Inode, a.Until))
 	return fuse.OK
 }
@@ -166,7 +168,7 @@ func (r *raw) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fus
 func (r *raw) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	s := changes(in, time.Now())
+	s := r.changes(in, time.Now())
 	a, err := r.setattr(ctx, in, s)
 	if err != nil {
 		return r.status(err)
@@ -190,7 +192,7 @@ func (r *raw) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.
 	if t == 0 || t == meta.Dir || t == meta.Symlink {
 		return fuse.EINVAL
 	}
-	caller := callerWithUmask(&in.InHeader, in.Umask)
+	caller := r.callerWithUmask(&in.InHeader, in.Umask)
 	e, err := r.fs.Mknod(ctx, caller, meta.Ino(in.NodeId), name, t, in.Mode&07777, in.Rdev, &r.refs)
 	return r.newEntry(ctx, out, e, err, entry{in.NodeId, name})
 }
@@ -198,7 +200,7 @@ func (r *raw) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.
 func (r *raw) Mkdir(_ <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	caller := callerWithUmask(&in.InHeader, in.Umask)
+	caller := r.callerWithUmask(&in.InHeader, in.Umask)
 	e, err := r.fs.Mkdir(ctx, caller, meta.Ino(in.NodeId), name, in.Mode&07777, &r.refs)
 	return r.newEntry(ctx, out, e, err, entry{in.NodeId, name})
 }
@@ -206,7 +208,7 @@ func (r *raw) Mkdir(_ <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.
 func (r *raw) Symlink(_ <-chan struct{}, h *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
 	ctx := r.call(h)
 	defer ctx.end()
-	e, err := r.fs.Symlink(ctx, callerOf(h), meta.Ino(h.NodeId), name, target, &r.refs)
+	e, err := r.fs.Symlink(ctx, r.callerOf(h), meta.Ino(h.NodeId), name, target, &r.refs)
 	return r.newEntry(ctx, out, e, err, entry{h.NodeId, name})
 }
 

@@ -73,6 +73,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 		return nil, err
 	}
 	s := &Server{point: point, o: o, raw: newRaw(fs), below: below}
+	s.raw.ids = o.IDs
 	s.raw.forgetName = s.InvalEntry
 	s.raw.forgetPages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
 	if s.dup, err = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0); err == nil {

@@ -61,7 +61,8 @@ func (s *squash) check(h *fuse.InHeader) *request {
 		h.Gid = nobody
 	}
 	gid := h.Gid
-	r.who = acl.Subject{UID: h.Uid, In: func(g uint32) bool {
+	r.who = acl.Subject{UID: s.ids.Users.Drive(h.Uid), In: func(g uint32) bool {
+		g = s.ids.Groups.Here(g)
 		return g != 0 && (g == gid || slices.Contains(r.further(), g))
 	}}
 	return r
@@ -346,10 +347,11 @@ func (r *request) set(in *fuse.SetAttrIn) fuse.Status {
 	if _, open := in.GetFh(); in.Valid&fuse.FATTR_SIZE != 0 && !open && !f.May(r.who, mayWrite) {
 		return fuse.EACCES
 	}
+	uid, gid := r.ctx.raw.ids.Users.Drive(in.Uid), r.ctx.raw.ids.Groups.Drive(in.Gid)
 	const now = fuse.FATTR_ATIME_NOW | fuse.FATTR_MTIME_NOW
 	switch {
-	case in.Valid&fuse.FATTR_UID != 0 && (!owner || in.Uid != i.UID),
-		in.Valid&fuse.FATTR_GID != 0 && (!owner || in.Gid != i.GID && !r.who.In(in.Gid)),
+	case in.Valid&fuse.FATTR_UID != 0 && (!owner || uid != i.UID),
+		in.Valid&fuse.FATTR_GID != 0 && (!owner || gid != i.GID && !r.who.In(gid)),
 		in.Valid&fuse.FATTR_MODE != 0 && !owner:
 		return fuse.EPERM
 	case owner || in.Valid&(fuse.FATTR_ATIME|fuse.FATTR_MTIME) == 0 || in.Valid&fuse.FATTR_SIZE != 0:

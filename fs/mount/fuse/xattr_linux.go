@@ -6,6 +6,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"dfs/cluster/people"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
@@ -46,13 +47,13 @@ func (r *raw) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest []
 	if err != nil {
 		return 0, xattrStatus(err)
 	}
-	return fill(dest, value)
+	return fill(dest, r.renumbered(name, value, (*people.Map).Here))
 }
 
 func (r *raw) ListXAttr(_ <-chan struct{}, h *fuse.InHeader, dest []byte) (uint32, fuse.Status) {
 	ctx := r.call(h)
 	defer ctx.end()
-	names, err := r.fs.Listxattr(ctx, callerOf(h), meta.Ino(h.NodeId))
+	names, err := r.fs.Listxattr(ctx, r.callerOf(h), meta.Ino(h.NodeId))
 	if err != nil {
 		return 0, xattrStatus(err)
 	}
@@ -68,8 +69,9 @@ func (r *raw) SetXAttr(_ <-chan struct{}, in *fuse.SetXAttrIn, name string, valu
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
 	kill := r.setxattrExt && in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0
-	err := r.fs.Setxattr(ctx, callerOf(&in.InHeader), meta.Ino(in.NodeId), meta.SetXattr{
-		Name: name, Value: value[:min(len(value), int(in.Size))], Flags: in.Flags, KillSetgid: kill,
+	value = r.renumbered(name, value[:min(len(value), int(in.Size))], (*people.Map).Drive)
+	err := r.fs.Setxattr(ctx, r.callerOf(&in.InHeader), meta.Ino(in.NodeId), meta.SetXattr{
+		Name: name, Value: value, Flags: in.Flags, KillSetgid: kill,
 	})
 	return xattrStatus(err)
 }

@@ -1,0 +1,105 @@
+package people
+
+import (
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+const (
+	// Distributions and systemd-homed give these numbers to people.
+	firstPerson, lastPerson = 1000, 60513
+
+	loginsMax = 1000 // of one kind and machine
+	nameMax   = 64
+)
+
+// Login is a user or group of a machine.
+type Login struct {
+	Name string `json:"name"` // "": it is only part of the machine's Map
+	Pair
+}
+
+// Logins are the accounts of a machine that can use the drive.
+type Logins struct {
+	Users  []Login `json:"users"`
+	Groups []Login `json:"groups"`
+}
+
+func (l Logins) of(k Kind) []Login {
+	if k == Group {
+		return l.Groups
+	}
+	return l.Users
+}
+
+// Equal reports whether both have the same accounts.
+func (l Logins) Equal(o Logins) bool {
+	return slices.Equal(l.Users, o.Users) && slices.Equal(l.Groups, o.Groups)
+}
+
+// Checked returns the logins of another peer without those that must not be printed as part of a command.
+func (l Logins) Checked() Logins {
+	checked := func(list []Login) []Login {
+		return slices.DeleteFunc(slices.Clone(list[:min(len(list), loginsMax)]), func(l Login) bool {
+			return l.Name != "" && !plainName(l.Name) || l.Alias != "" && !plainName(l.Alias) ||
+				!mappable(l.Here) || !mappable(l.Drive)
+		})
+	}
+	return Logins{checked(l.Users), checked(l.Groups)}
+}
+
+// plainName reports whether a shell and Parse take a name as it is.
+func plainName(name string) bool {
+	return name != "" && len(name) <= nameMax && name[0] != '-' && !strings.ContainsFunc(name, func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-@", r)
+	})
+}
+
+// Local returns the user and the group of this process. With everybody it adds all people of this machine and their
+// groups, and otherwise only the groups of this process.
+func (ids IDs) Local(everybody bool) Logins {
+	if runtime.GOOS == "windows" { // its accounts have no numbers on the drive
+		return Logins{}
+	}
+	users, _ := os.ReadFile("/etc/passwd") // without these files there are no names to compare
+	groups, _ := os.ReadFile("/etc/group")
+	further, _ := os.Getgroups()
+	person := func(n int) bool { return firstPerson <= n && n <= lastPerson }
+	return Logins{
+		Users: ids.Users.logins(string(users), func(n int) bool { return n == os.Getuid() || everybody && person(n) }),
+		Groups: ids.Groups.logins(string(groups), func(n int) bool {
+			return n == os.Getgid() || person(n) && (everybody || slices.Contains(further, n))
+		}),
+	}.Checked()
+}
+
+// logins returns the pairs of m, and the wanted accounts of a file like /etc/passwd. Of several names for one number,
+// the first counts.
+func (m *Map) logins(file string, wanted func(int) bool) (all []Login) {
+	if m != nil {
+		for _, p := range m.pairs {
+			all = append(all, Login{Pair: p})
+		}
+	}
+	for line := range strings.Lines(file) {
+		fields := strings.Split(line, ":")
+		if len(fields) < 4 || !plainName(fields[0]) || len(all) >= loginsMax {
+			continue
+		}
+		n, err := strconv.ParseUint(fields[2], 10, 32)
+		if err != nil || !wanted(int(n)) {
+			continue
+		}
+		here := uint32(n)
+		if i := slices.IndexFunc(all, func(l Login) bool { return l.Here == here }); i < 0 {
+			all = append(all, Login{fields[0], Pair{Here: here, Drive: m.Drive(here)}})
+		} else if all[i].Name == "" {
+			all[i].Name = fields[0]
+		}
+	}
+	return all
+}

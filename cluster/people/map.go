@@ -1,0 +1,185 @@
+// Package people relates the users and groups of one machine to those of the drive.
+//
+// The drive, its log and all messages have only the drive's numbers. A machine translates at its edges: the mount, the
+// control socket, and the start of a task. Peers also tell each other their logins, but only to advise people: no
+// answer of another peer ever changes a right.
+package people
+
+import (
+	"fmt"
+	"math"
+	"os/user"
+	"slices"
+	"strconv"
+	"strings"
+
+	"dfs/net/fault"
+)
+
+// Kind tells users from groups.
+type Kind string
+
+const (
+	User  Kind = "user"
+	Group Kind = "group"
+)
+
+// Setting returns the name of the setting that has the Map of k.
+func (k Kind) Setting() string { return "map-" + string(k) }
+
+// Pair gives an account of this machine its number on the drive.
+type Pair struct {
+	Here  uint32 `json:"here"`
+	Drive uint32 `json:"drive"`
+	Alias string `json:"alias,omitempty"` // its name on the other machines, if that differs
+}
+
+// text returns p as Parse reads it, with here as its left side.
+func (p Pair) text(here string) string {
+	if p.Alias != "" {
+		return fmt.Sprintf("%s=%s:%d", here, p.Alias, p.Drive)
+	}
+	return fmt.Sprintf("%s=%d", here, p.Drive)
+}
+
+// Map translates the numbers of users, or of groups. It is a permutation, so two accounts never share a number. It does
+// not change. A nil Map translates nothing.
+type Map struct {
+	pairs       []Pair
+	drive, here map[uint32]uint32
+}
+
+// IDs are the maps of a machine. The zero value translates nothing.
+type IDs struct{ Users, Groups *Map }
+
+// ParseIDs is Parse for both kinds.
+func ParseIDs(users, groups string) (ids IDs, err error) {
+	if ids.Users, err = Parse(User, users); err == nil {
+		ids.Groups, err = Parse(Group, groups)
+	}
+	return ids, err
+}
+
+// off is the text of a nil Map.
+const off = "off"
+
+// Parse reads pairs HERE=DRIVE with commas between them. Each side is a number or a name of this machine, and DRIVE may
+// be ALIAS:NUMBER. An account that loses its number to a pair gets the number that has become free.
+func Parse(k Kind, text string) (*Map, error) {
+	list := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(", \n", r) })
+	if len(list) == 0 || len(list) == 1 && list[0] == off {
+		return nil, nil
+	}
+	m := &Map{drive: map[uint32]uint32{}, here: map[uint32]uint32{}}
+	for _, one := range list {
+		p, err := parsePair(k, one)
+		switch {
+		case err != nil:
+			return nil, err
+		case slices.Contains(m.pairs, p):
+			continue
+		case m.drive[p.Here] != 0:
+			return nil, k.invalid("%q: this %s has the number %d already", one, k, m.drive[p.Here])
+		case m.here[p.Drive] != 0:
+			return nil, k.invalid("%q: two %ss cannot have the number %d", one, k, p.Drive)
+		}
+		m.pairs, m.drive[p.Here], m.here[p.Drive] = append(m.pairs, p), p.Drive, p.Here
+	}
+	for _, p := range m.pairs {
+		if m.drive[p.Drive] == 0 {
+			free := p.Here
+			for m.here[free] != 0 {
+				free = m.here[free]
+			}
+			m.drive[p.Drive], m.here[free] = free, p.Drive
+		}
+	}
+	return m, nil
+}
+
+func parsePair(k Kind, text string) (p Pair, err error) {
+	here, drive, _ := strings.Cut(text, "=")
+	if alias, number, ok := strings.Cut(drive, ":"); ok && plainName(alias) {
+		p.Alias, drive = alias, number
+	}
+	if here == "" || drive == "" {
+		return p, k.invalid("%q is not HERE=DRIVE", text)
+	}
+	if p.Here, err = k.number(here); err != nil {
+		return p, err
+	}
+	if here == drive && here != decimal(p.Here) {
+		return p, k.invalid("%q changes nothing, because both names are those of this machine", text)
+	}
+	p.Drive, err = k.number(drive)
+	return p, err
+}
+
+// number reads a number, or looks up a name.
+func (k Kind) number(text string) (uint32, error) {
+	n, err := strconv.ParseUint(text, 10, 32)
+	if err != nil {
+		n, err = strconv.ParseUint(k.lookup(text), 10, 32)
+	}
+	switch {
+	case err != nil:
+		return 0, k.invalid("this machine has no %s %q", k, text)
+	case !mappable(uint32(n)):
+		return 0, k.invalid("the number %d has the same meaning on all machines", n)
+	}
+	return uint32(n), nil
+}
+
+// lookup returns the number of a name, or "".
+func (k Kind) lookup(name string) string {
+	if k == Group {
+		if g, err := user.LookupGroup(name); err == nil {
+			return g.Gid
+		}
+	} else if u, err := user.Lookup(name); err == nil {
+		return u.Uid
+	}
+	return ""
+}
+
+func (k Kind) invalid(format string, args ...any) error {
+	return fault.Advise(fault.New(string(k), fault.Invalid, format, args...),
+		"write a %s of this machine, then its number on the drive, as in --%s ann=1000", k, k.Setting())
+}
+
+// mappable excludes root, nobody, and the number that stands for none.
+func mappable(n uint32) bool { return n != 0 && n != 65534 && n != math.MaxUint32 }
+
+func decimal(n uint32) string { return strconv.FormatUint(uint64(n), 10) }
+
+// Drive returns the drive's number for one of this machine.
+func (m *Map) Drive(here uint32) uint32 {
+	if m != nil {
+		if n, ok := m.drive[here]; ok {
+			return n
+		}
+	}
+	return here
+}
+
+// Here is the inverse of Drive.
+func (m *Map) Here(drive uint32) uint32 {
+	if m != nil {
+		if n, ok := m.here[drive]; ok {
+			return n
+		}
+	}
+	return drive
+}
+
+// String returns the pairs with numbers in place of this machine's names.
+func (m *Map) String() string {
+	if m == nil {
+		return ""
+	}
+	var all []string
+	for _, p := range m.pairs {
+		all = append(all, p.text(decimal(p.Here)))
+	}
+	return strings.Join(all, ",")
+}
