@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -93,6 +94,10 @@ func large(streams *atomic.Int64) http.Handler {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/", http.FileServer(http.Dir("../cmd/internal/dashboard/page")))
+	shared, _ := os.ReadDir("../cmd/internal/filepage/page")
+	for _, file := range shared {
+		mux.Handle("/"+file.Name(), http.FileServer(http.Dir("../cmd/internal/filepage/page")))
+	}
 	mux.HandleFunc("/about", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"lab":false}`) })
 	mux.HandleFunc("/live", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")

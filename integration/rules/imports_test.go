@@ -59,6 +59,7 @@ var only = map[string][]string{
 	"github.com/landlock-lsm":          {"sched/runner"},
 	"golang.org/x/crypto":              {"blockstore/crypt", "cluster/identity/keylock"},
 	"golang.org/x/exp":                 {"integration/goapi"},
+	"golang.org/x/image":               {"cmd/internal/thumbnail"},
 	"golang.org/x/net":                 {"sched/runner", "net/memnet"}, // filters of system calls; a contract test
 	"golang.org/x/term":                {"cmd"},                        // raw mode for dfsctl run -it
 	"golang.org/x/text":                {"cmd"},                        // the two encodings of accents

@@ -9,29 +9,25 @@ import (
 	"strings"
 	"syscall"
 
+	"dfs/cmd/internal/filepage"
 	"dfs/net/fault/oserr"
 )
 
-// refusal is a request that cannot be right. Its text is for the user.
-type refusal string
-
-func (r refusal) Error() string { return string(r) }
-
 // change answers a request that changes the name in its path.
 func (s *Server) change(w http.ResponseWriter, r *http.Request, fn func(root *os.Root, name string) error) {
-	root, _, err := s.drive()
+	root, err := s.drive()
 	if err != nil {
-		refuse(w, err)
+		filepage.Refuse(w, err)
 		return
 	}
 	defer root.Close()
 	if name := inside(r); name == "." {
-		err = refusal("that is the whole drive")
+		err = filepage.Refusal("that is the whole drive")
 	} else {
 		err = fn(root, name)
 	}
 	if err != nil {
-		refuse(w, err)
+		filepage.Refuse(w, err)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
@@ -41,29 +37,29 @@ func (s *Server) change(w http.ResponseWriter, r *http.Request, fn func(root *os
 func (s *Server) move(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	s.change(w, r, func(root *os.Root, from string) error {
-		to := relative(q.Get("to"))
+		to := filepage.Relative(q.Get("to"))
 		switch {
 		case to == ".":
-			return refusal("the new name is missing")
+			return filepage.Refusal("the new name is missing")
 		case strings.HasPrefix(to, from+"/"):
-			return refusal("a folder cannot be moved into itself")
+			return filepage.Refusal("a folder cannot be moved into itself")
 		case to == from:
 			return nil
 		}
 		err := renameAnew(root, from, to)
 		if errors.Is(err, fs.ErrExist) {
 			if isDir(root, from) || isDir(root, to) {
-				return refusal("the name is taken, and folders are neither replaced nor merged")
+				return filepage.Refusal("the name is taken, and folders are neither replaced nor merged")
 			}
 			if leadsTo(root, from, to) {
-				return refusal("both names are the same file")
+				return filepage.Refusal("both names are the same file")
 			}
 			if q.Has("replace") {
 				err = root.Rename(from, to)
 			}
 		}
 		if oserr.Is(err, syscall.EXDEV) {
-			return refusal("it would enter or leave a quota or a snapshot, so it must be copied: use mv")
+			return filepage.Refusal("it would enter or leave a quota or a snapshot, so it must be copied: use mv")
 		}
 		return err
 	})

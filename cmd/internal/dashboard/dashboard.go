@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/internal/filepage"
 	"dfs/net/fault"
 )
 
@@ -47,9 +48,7 @@ type Server struct {
 	logins   *logins
 	feeds    *feeds
 	commands chan struct{} // one token for each command that may run at once
-	sorted   int           // the most names of a directory that are sorted at once
-	looked   int           // the most names at which a search looks
-	windows  windows
+	files    *filepage.Handler
 	uploads  sync.RWMutex // each upload holds it for reading, so that Serve can wait for them
 	handler  http.Handler
 }
@@ -64,8 +63,7 @@ const (
 
 // New makes a server.
 func New(o Options) *Server {
-	s := &Server{o: o, logins: newLogins(), commands: make(chan struct{}, mostCommands), sorted: mostSorted,
-		looked: mostLooked}
+	s := &Server{o: o, logins: newLogins(), commands: make(chan struct{}, mostCommands), files: filepage.New()}
 	s.feeds = newFeeds(s)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /login/{key}", s.login)
@@ -76,12 +74,11 @@ func New(o Options) *Server {
 		mux.Handle("POST /run", s.requireSession(s.run))
 		mux.Handle("GET /live", s.requireSession(s.feeds.serve))
 		mux.Handle("GET /follow", s.requireSession(s.follow))
-		mux.Handle("GET /list/{path...}", s.requireSession(s.list))
-		mux.Handle("GET /entry/{path...}", s.requireSession(s.one))
-		mux.Handle("GET /search/{path...}", s.requireSession(s.search))
+		for _, pattern := range filepage.Patterns() {
+			mux.Handle(pattern, s.requireSession(s.browse))
+		}
 		mux.Handle("POST /move/{path...}", s.requireSession(s.move))
 		mux.Handle("DELETE /file/{path...}", s.requireSession(s.remove))
-		mux.Handle("GET /file/{path...}", s.requireSession(s.download))
 		mux.Handle("PUT /file/{path...}", s.requireSession(s.upload))
 		mux.Handle("POST /folder/{path...}", s.requireSession(s.makeFolder))
 	}
@@ -131,10 +128,7 @@ func (s *Server) awaitUploads() {
 func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
-		h.Set("Content-Security-Policy",
-			"default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; "+
-				"img-src 'self' data: blob:; media-src 'self'; form-action 'self'; base-uri 'none'; "+
-				"frame-ancestors 'none'")
+		h.Set("Content-Security-Policy", filepage.Policy)
 		h.Set("X-Content-Type-Options", "nosniff")
 		// With no-referrer, browsers send the password form with "Origin: null", which is refused below.
 		h.Set("Referrer-Policy", "same-origin")
@@ -152,7 +146,7 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("file")
 	name = cmp.Or(name, "index.html")
 	if _, err := fs.Stat(pages, "page/"+name); err != nil {
-		http.NotFound(w, r)
+		filepage.ServeAsset(w, r, name)
 		return
 	}
 	w.Header().Set("Cache-Control", "no-cache")

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -11,17 +12,17 @@ import (
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"dfs/net/testenv"
+	"dfs/cmd/internal/filepage"
 )
 
 // echo is a command that says what it was asked.
@@ -131,14 +132,15 @@ func TestForeignPagesAreRefused(t *testing.T) {
 
 func TestThePageIsSmall(t *testing.T) {
 	total := int64(0)
-	err := fs.WalkDir(pages, ".", func(_ string, d fs.DirEntry, err error) error {
+	add := func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
 		info, err := d.Info()
 		total += info.Size()
 		return err
-	})
+	}
+	err := errors.Join(fs.WalkDir(pages, ".", add), fs.WalkDir(filepage.Assets, ".", add))
 	if err != nil || total > 300_000 || total == 0 {
 		t.Errorf("%d bytes, %v", total, err)
 	}
@@ -218,7 +220,7 @@ func TestOtherMachinesNeedThePassword(t *testing.T) {
 func TestFiles(t *testing.T) {
 	p := serve(t, Options{})
 	odd := "<b>ü &?#%.html"
-	at := "/file/" + escaped(odd)
+	at := "/file/" + url.PathEscape(odd)
 	if code, text := p.ask(http.MethodPut, at, "hello"); code != http.StatusCreated {
 		t.Fatalf("upload: %d %s", code, text)
 	}
@@ -284,9 +286,9 @@ func TestACommandForAFileWithAnOddName(t *testing.T) {
 		return 0
 	}})
 	for link, want := range map[string]string{
-		"dir/" + escaped("a+b & \xff\n"): "dir/a+b & \xff\n",
-		"../../etc/%2e%2e/x":             "x",
-		"":                               "",
+		"dir/" + url.PathEscape("a+b & \xff\n"): "dir/a+b & \xff\n",
+		"../../etc/%2e%2e/x":                    "x",
+		"":                                      "",
 	} {
 		code, text := p.ask(http.MethodPost, "/run", `{"args":["where","{}","--json"],"file":"`+link+`"}`)
 		if code != http.StatusOK || !slices.Equal(asked, []string{"where", filepath.Join(p.drive, want), "--json"}) {
@@ -305,89 +307,6 @@ func TestFilesFromSpreadsheetsBecomeText(t *testing.T) {
 		!strings.Contains(text, "CSV") {
 		t.Errorf("a workbook: %d %q", code, text)
 	}
-}
-
-func TestALargeDirectoryComesInPages(t *testing.T) {
-	p := serve(t, Options{})
-	const n = 2*onePage + 100
-	for i := range n {
-		if err := os.WriteFile(filepath.Join(p.drive, fmt.Sprintf("f%04d+&\xff", i)), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	ask := func(query string) (l listing) {
-		_, text := p.ask(http.MethodGet, "/list/?"+query, "")
-		if err := json.Unmarshal([]byte(text), &l); err != nil || len(l.Entries) > onePage {
-			t.Fatalf("%s: %d entries, %v", query, len(l.Entries), err)
-		}
-		return l
-	}
-	for _, most := range []int{mostSorted, onePage} { // the second is too small for the whole directory
-		p.s.sorted = most
-		var names []string
-		for more := ""; ; {
-			l := ask(more)
-			for _, e := range l.Entries {
-				names = append(names, e.Name)
-			}
-			if more = l.More; more == "" {
-				break
-			}
-		}
-		if !slices.IsSorted(names) {
-			t.Error("the names are not sorted")
-		}
-		slices.Sort(names)
-		if len(names) != n || len(slices.Compact(names)) != n {
-			t.Errorf("%d names of %d", len(names), n)
-		}
-		if found := ask("find=F000"); len(found.Entries) != 10 || found.More != "" {
-			t.Errorf("found %d names, more %q", len(found.Entries), found.More)
-		}
-	}
-}
-
-func TestADirectoryWithAMillionNames(t *testing.T) {
-	testenv.NeedAll(t, "makes many files")
-	p := serve(t, Options{})
-	n := testenv.ByTier(20_000, 20_000, 1_000_000)
-	if err := os.WriteFile(filepath.Join(p.drive, "0"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for i := 1; i < n; i++ {
-		first := strconv.Itoa(i / 50_000 * 50_000) // a file has 65,000 names at most
-		name := filepath.Join(p.drive, strconv.Itoa(i))
-		var err error
-		if i%50_000 == 0 {
-			err = os.WriteFile(name, nil, 0o600)
-		} else {
-			err = os.Link(filepath.Join(p.drive, first), name)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	seen, began := make(map[string]bool, n), time.Now()
-	for more := ""; ; {
-		var l listing
-		_, text := p.ask(http.MethodGet, "/list/?"+more, "")
-		if err := json.Unmarshal([]byte(text), &l); err != nil || len(l.Entries) > onePage {
-			t.Fatalf("%s: %d entries, %v", more, len(l.Entries), err)
-		}
-		if more == "" {
-			t.Logf("the first page after %v", time.Since(began))
-		}
-		for _, e := range l.Entries {
-			seen[e.Name] = true
-		}
-		if more = l.More; more == "" {
-			break
-		}
-	}
-	if len(seen) != n {
-		t.Errorf("%d names of %d", len(seen), n)
-	}
-	t.Logf("all after %v", time.Since(began))
 }
 
 func TestDocumentsAreSentWhenTheyChange(t *testing.T) {
@@ -513,7 +432,8 @@ func TestAnUploadKeepsTheModeOfTheFileThatItReplaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	before, _ := os.Stat(full)
-	if code, text := p.ask(http.MethodPut, "/file/"+escaped(name)+"?replace", "new"); code != http.StatusCreated {
+	if code, text := p.ask(http.MethodPut, "/file/"+
+		url.PathEscape(name)+"?replace", "new"); code != http.StatusCreated {
 		t.Fatalf("%d %s", code, text)
 	}
 	if after, err := os.Stat(full); err != nil || after.Mode() != before.Mode() || after.Size() != 3 {

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"dfs/cmd/internal/filepage"
 )
 
 // answer is the result of a command.
@@ -37,7 +39,7 @@ func (s *Server) run(w http.ResponseWriter, r *http.Request) {
 	if ask.File != nil {
 		full, err := s.full(*ask.File)
 		if err != nil {
-			refuse(w, err)
+			filepage.Refuse(w, err)
 			return
 		}
 		for i, a := range ask.Args {

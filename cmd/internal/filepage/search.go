@@ -1,11 +1,10 @@
-package dashboard
+package filepage
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"io/fs"
-	"net/http"
 	"os"
 	"path"
 	"slices"
@@ -34,19 +33,22 @@ func matcher(text string) func(name string) bool {
 }
 
 // search sends the names in a directory and below it that match a text. It follows no links.
-func (s *Server) search(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), searchWithin)
+func (q *request) search() error {
+	ctx, cancel := context.WithTimeout(q.r.Context(), searchWithin)
 	defer cancel()
-	dir := inside(r)
-	s.inDirectory(w, dir, func(root, _ *os.Root, l *listing) error {
-		f := finder{root: root, matches: matcher(r.URL.Query().Get("find")), left: s.looked, l: l}
-		return f.walk(ctx, dir)
+	return q.inDirectory(q.name, func(_ *os.Root, l *listing) error {
+		f := finder{Scope: q.Scope, matches: matcher(q.query("find")), left: q.looked, l: l}
+		err := f.walk(ctx, q.name)
+		if o := order(q.query("sort")); !o.byName() {
+			slices.SortFunc(l.Entries, func(a, b entry) int { return cmp.Compare(o.rank(a), o.rank(b)) })
+		}
+		return err
 	})
 }
 
 // finder is one search. It looks at the nearest directories first.
 type finder struct {
-	root    *os.Root
+	Scope
 	matches func(name string) bool
 	l       *listing
 	left    int      // names at which it may still look
@@ -77,7 +79,7 @@ func (f *finder) stops(ctx context.Context) bool {
 
 // read adds the matches in one directory, and notes its subdirectories.
 func (f *finder) read(ctx context.Context, dir string) error {
-	here, err := openDir(f.root, dir)
+	here, err := f.openDir(dir)
 	if err != nil {
 		return err
 	}
@@ -87,6 +89,9 @@ func (f *finder) read(ctx context.Context, dir string) error {
 	err = readNames(here, func(name string, isDir bool) bool {
 		if f.stops(ctx) {
 			return false
+		}
+		if f.hides(name) {
+			return true
 		}
 		if f.left--; isDir {
 			below := path.Join(dir, name)
@@ -102,7 +107,7 @@ func (f *finder) read(ctx context.Context, dir string) error {
 	slices.SortFunc(f.pending[waited:], func(a, b string) int { return cmp.Compare(rankOf(a, true), rankOf(b, true)) })
 	slices.Sort(found)
 	for _, r := range found {
-		if e, ok := describe(f.root, here, path.Join(dir, r.name())); ok {
+		if e, ok := f.describe(here, path.Join(dir, r.name())); ok {
 			f.l.Entries = append(f.l.Entries, e)
 		}
 	}

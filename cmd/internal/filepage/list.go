@@ -1,13 +1,13 @@
-package dashboard
+package filepage
 
 import (
 	"errors"
 	"io/fs"
-	"net/http"
 	"net/url"
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"dfs/cmd/internal/cli"
@@ -24,12 +24,13 @@ type entry struct {
 	Dir    bool      `json:"dir"`              // also of a link to one
 	File   bool      `json:"file"`             // it can be downloaded; also of a link to such a file
 	Target string    `json:"target,omitempty"` // of a link
+	Shows  string    `json:"shows,omitempty"`  // how a browser can show it: image, video, audio, text
 	Size   int64     `json:"size"`
 	Time   time.Time `json:"time"`
 }
 
 type listing struct {
-	Full    string  `json:"full"` // for the command line
+	Full    string  `json:"full,omitempty"` // for the command line
 	Entries []entry `json:"entries"`
 	Total   int     `json:"total"`          // names that match
 	More    string  `json:"more,omitempty"` // what to ask for the next ones
@@ -38,8 +39,8 @@ type listing struct {
 	Unread  int  `json:"unread,omitempty"`  // directories that a search could not read
 }
 
-// describe returns the entry of a name in the drive, whose directory is here. ok is false if there is no such name.
-func describe(root, here *os.Root, name string) (e entry, ok bool) {
+// describe returns the entry of a name whose directory is here. ok is false if the scope has no such name.
+func (s Scope) describe(here *os.Root, name string) (e entry, ok bool) {
 	base := path.Base(name)
 	e = entry{Name: cli.Printable(base), Path: escaped(name), Kind: "other"}
 	info, err := here.Lstat(base)
@@ -53,46 +54,60 @@ func describe(root, here *os.Root, name string) (e entry, ok bool) {
 	case info.Mode().IsRegular():
 		e.Kind, e.File = "file", true
 	case info.Mode()&fs.ModeSymlink != 0:
-		target, _ := here.Readlink(base)
-		e.Kind, e.Target = "link", cli.Printable(target)
-		if to, err := root.Stat(name); err == nil {
+		if e.Kind = "link"; s.Dashboard {
+			target, _ := here.Readlink(base)
+			e.Target = cli.Printable(target)
+		}
+		if to, err := s.Root.Stat(name); err == nil && s.admit(name) == nil {
 			e.Dir, e.File = to.IsDir(), to.Mode().IsRegular()
 		}
 	}
-	return e, true
+	if e.File {
+		e.Shows, _, _ = strings.Cut(s.shownAs(name), "/")
+	}
+	return e, s.Dashboard || e.Dir || e.File
 }
 
 // openDir opens a directory. The dot refuses all other files at once: opening a pipe would wait.
-func openDir(root *os.Root, name string) (*os.Root, error) { return root.OpenRoot(name + "/.") }
-
-// inDirectory opens a directory of the drive, and answers with the document that fn makes of it.
-func (s *Server) inDirectory(w http.ResponseWriter, dir string, fn func(root, here *os.Root, l *listing) error) {
-	root, point, err := s.drive()
+func (s Scope) openDir(name string) (*os.Root, error) {
+	dir, err := s.Root.OpenRoot(name + "/.")
+	if err != nil || s.History {
+		return dir, err
+	}
+	info, err := dir.Stat(".")
+	if err == nil {
+		err = s.admitOpened(info)
+	}
 	if err != nil {
-		refuse(w, err)
-		return
+		dir.Close()
+		return nil, err
 	}
-	defer root.Close()
-	here, err := openDir(root, dir)
-	if err != nil {
-		refuse(w, err)
-		return
-	}
-	defer here.Close()
-	l := listing{Full: filepath.Join(point, filepath.FromSlash(dir)), Entries: []entry{}}
-	if err := fn(root, here, &l); err != nil {
-		refuse(w, err)
-		return
-	}
-	write(w, l)
+	return dir, nil
 }
 
-// list sends one page of the names in a directory, in the order of their ranks.
-func (s *Server) list(w http.ResponseWriter, r *http.Request) {
-	dir, q := inside(r), r.URL.Query()
-	s.inDirectory(w, dir, func(root, here *os.Root, l *listing) error {
-		after := rank(q.Get("after"))
-		sorted, err := s.windows.at(r.Context(), here, q.Get("find"), after, s.sorted)
+// inDirectory opens a directory, and answers with the document that fn makes of it.
+func (q *request) inDirectory(dir string, fn func(here *os.Root, l *listing) error) error {
+	here, err := q.openDir(dir)
+	if err != nil {
+		return err
+	}
+	defer here.Close()
+	l := listing{Entries: []entry{}}
+	if q.Dashboard {
+		l.Full = filepath.Join(q.Root.Name(), filepath.FromSlash(dir))
+	}
+	if err := fn(here, &l); err != nil {
+		return err
+	}
+	return q.answer(l)
+}
+
+// list sends one page of the names in a directory, in the order ?sort.
+func (q *request) list() error {
+	return q.inDirectory(q.name, func(here *os.Root, l *listing) error {
+		after := rank(q.query("after"))
+		view := view{q.query("find"), order(q.query("sort")), Scope{History: q.History, Dashboard: q.Dashboard}}
+		sorted, err := q.windows.at(q.r.Context(), here, view, after, q.sorted)
 		if err != nil {
 			return err
 		}
@@ -101,7 +116,7 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 			l.More = "after=" + url.QueryEscape(string(ranks[len(ranks)-1]))
 		}
 		for _, r := range ranks {
-			if e, ok := describe(root, here, path.Join(dir, r.name())); ok {
+			if e, ok := q.describe(here, path.Join(q.name, r.name())); ok {
 				l.Entries = append(l.Entries, e)
 			}
 		}
@@ -110,10 +125,9 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 }
 
 // one sends a list that has only the entry of the request's path, or none.
-func (s *Server) one(w http.ResponseWriter, r *http.Request) {
-	name := inside(r)
-	s.inDirectory(w, path.Dir(name), func(root, here *os.Root, l *listing) error {
-		if e, ok := describe(root, here, name); ok {
+func (q *request) one() error {
+	return q.inDirectory(path.Dir(q.name), func(here *os.Root, l *listing) error {
+		if e, ok := q.describe(here, q.name); ok {
 			l.Entries, l.Total = append(l.Entries, e), 1
 		}
 		return nil

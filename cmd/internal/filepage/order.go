@@ -1,4 +1,4 @@
-package dashboard
+package filepage
 
 import (
 	"context"
@@ -37,13 +37,51 @@ func rankOf(name string, dir bool) rank {
 
 func (r rank) name() string { return string(r[strings.LastIndexByte(string(r), 0)+1:]) }
 
+// order is "newest", "oldest" or "largest". Every other one sorts by name.
+type order string
+
+func (o order) byName() bool { return o != "newest" && o != "oldest" && o != "largest" }
+
+// rank returns the rank in an order that is not by name. Folders stay first, and names decide between equals.
+func (o order) rank(e entry) rank {
+	key := uint64(e.Time.UnixMicro()) + 1<<63
+	switch {
+	case o == "newest":
+		key = ^key
+	case o == "largest" && e.Dir:
+		key = 0
+	case o == "largest":
+		key = ^uint64(e.Size)
+	}
+	r := rankOf(e.Name, e.Dir)
+	return r[:1] + rank(binary.BigEndian.AppendUint64(nil, key)) + r[1:]
+}
+
+// view selects and sorts the names of a directory.
+type view struct {
+	find  string
+	order order
+	scope Scope // only the fields that hide names
+}
+
+func (v view) rank(here *os.Root, name string, dir bool) rank {
+	if v.order.byName() {
+		return rankOf(name, dir)
+	}
+	e := entry{Name: name, Dir: dir}
+	if info, err := here.Lstat(name); err == nil {
+		e.Size, e.Time = info.Size(), info.ModTime()
+	}
+	return v.order.rank(e)
+}
+
 // mostSorted is how many names of a directory are sorted at once. Memory does not grow beyond twice as many.
 const mostSorted = 20_000
 
 // window is a run of the sorted names in a directory that match a text.
 type window struct {
 	dir   os.FileInfo // before it was read
-	find  string
+	view  view
 	after rank
 	ranks []rank // the first ones behind after
 	more  bool   // others follow
@@ -52,18 +90,18 @@ type window struct {
 	ends  time.Time
 }
 
-// readWindow reads a whole directory, and keeps the first names that match find and rank behind after.
-func readWindow(ctx context.Context, here *os.Root, find string, after rank, most int) (*window, error) {
-	w, matches, looked := &window{find: find, after: after}, matcher(find), 0
+// readWindow reads a whole directory, and keeps the first names of a view that rank behind after.
+func readWindow(ctx context.Context, here *os.Root, v view, after rank, most int) (*window, error) {
+	w, matches, looked := &window{view: v, after: after}, matcher(v.find), 0
 	cut := func() {
 		if slices.Sort(w.ranks); len(w.ranks) > most {
 			w.ranks, w.more = w.ranks[:most], true
 		}
 	}
 	err := readNames(here, func(name string, dir bool) bool {
-		if looked++; matches(name) {
+		if looked++; matches(name) && !v.scope.hides(name) {
 			w.total++
-			if r := rankOf(name, dir); r > after && (!w.more || r < w.ranks[most-1]) {
+			if r := v.rank(here, name, dir); r > after && (!w.more || r < w.ranks[most-1]) {
 				if w.ranks = append(w.ranks, r); len(w.ranks) == 2*most {
 					cut()
 				}
@@ -101,16 +139,16 @@ type windows struct {
 }
 
 // at returns a window that has the page behind after.
-func (ws *windows) at(ctx context.Context, here *os.Root, find string, after rank, most int) (*window, error) {
+func (ws *windows) at(ctx context.Context, here *os.Root, v view, after rank, most int) (*window, error) {
 	dir, err := here.Stat(".")
 	if err != nil {
 		return nil, err
 	}
-	if w := ws.find(dir, find, after); w != nil {
+	if w := ws.find(dir, v, after); w != nil {
 		return w, nil
 	}
 	began := time.Now()
-	w, err := readWindow(ctx, here, find, after, most)
+	w, err := readWindow(ctx, here, v, after, most)
 	if err == nil && w.large {
 		w.dir, w.ends = dir, time.Now().Add(max(windowLasts, 20*time.Since(began)))
 		ws.mu.Lock()
@@ -122,14 +160,14 @@ func (ws *windows) at(ctx context.Context, here *os.Root, find string, after ran
 	return w, err
 }
 
-func (ws *windows) find(dir os.FileInfo, find string, after rank) *window {
+func (ws *windows) find(dir os.FileInfo, v view, after rank) *window {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.kept = slices.DeleteFunc(ws.kept, func(w *window) bool {
 		return time.Now().After(w.ends) || os.SameFile(w.dir, dir) && changeOf(w.dir) != changeOf(dir)
 	})
 	for _, w := range ws.kept {
-		if _, _, ok := w.page(after); ok && w.find == find && os.SameFile(w.dir, dir) {
+		if _, _, ok := w.page(after); ok && w.view == v && os.SameFile(w.dir, dir) {
 			return w
 		}
 	}

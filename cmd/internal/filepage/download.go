@@ -1,0 +1,108 @@
+package filepage
+
+import (
+	"errors"
+	"io/fs"
+	"mime"
+	"net/http"
+	"net/url"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+
+	"dfs/cmd/internal/thumbnail"
+	"dfs/net/fault"
+)
+
+// media has the types that browsers show by themselves and that cannot carry scripts.
+var media = map[string]string{
+	".jpg": "image/jpeg", ".jpeg": "image/jpeg", ".png": "image/png", ".gif": "image/gif", ".webp": "image/webp",
+	".bmp": "image/bmp", ".avif": "image/avif", ".heic": "image/heic",
+	".mp4": "video/mp4", ".m4v": "video/mp4", ".mov": "video/quicktime", ".webm": "video/webm",
+	".mp3": "audio/mpeg", ".m4a": "audio/mp4", ".ogg": "audio/ogg", ".oga": "audio/ogg", ".opus": "audio/ogg",
+	".wav": "audio/wav", ".flac": "audio/flac",
+}
+
+// texts lists the extensions of text files that not every machine knows as such.
+var texts = []string{"", ".txt", ".md", ".log", ".go", ".toml", ".json"}
+
+const plainText = "text/plain; charset=utf-8"
+
+// shownAs returns the type with which a browser may show a file, or "". Only the dashboard shows the source of HTML.
+func (s Scope) shownAs(name string) string {
+	ext := strings.ToLower(path.Ext(name))
+	kind := mime.TypeByExtension(ext)
+	if slices.Contains(texts, ext) ||
+		strings.HasPrefix(kind, "text/") && (s.Dashboard || !strings.HasPrefix(kind, "text/html")) {
+		return plainText
+	}
+	return media[ext]
+}
+
+var errNoFile = fault.New("download", fault.NotExist, "this is no file")
+
+// openFile opens a regular file. O_NONBLOCK keeps a pipe from blocking the call.
+func (s Scope) openFile(name string) (*os.File, fs.FileInfo, error) {
+	f, err := s.Root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	info, err := f.Stat()
+	if err == nil && !info.Mode().IsRegular() {
+		err = errNoFile
+	}
+	if err == nil {
+		err = s.admitOpened(info)
+	}
+	if err != nil {
+		f.Close()
+		return nil, nil, err
+	}
+	return f, info, nil
+}
+
+// announce sets the headers for the bytes of a user. how is "inline" or "attachment".
+func (q *request) announce(kind, how, name string) {
+	h := q.w.Header()
+	h.Set("Content-Security-Policy",
+		"sandbox; default-src 'none'; img-src 'self'; media-src 'self'; style-src 'unsafe-inline'")
+	h.Set("Content-Type", kind)
+	h.Set("Content-Disposition", how+"; filename*=UTF-8''"+strings.ReplaceAll(url.QueryEscape(name), "+", "%20"))
+}
+
+// download sends a file, or a part of one. With ?show it is shown in the browser, if it is of a kind without scripts.
+func (q *request) download() error {
+	f, info, err := q.openFile(q.name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	kind, how := q.shownAs(q.name), "inline"
+	if kind == "" || !q.r.URL.Query().Has("show") {
+		kind, how = "application/octet-stream", "attachment"
+	}
+	q.announce(kind, how, path.Base(q.name))
+	http.ServeContent(q.w, q.r, "", info.ModTime(), f)
+	return nil
+}
+
+// thumb sends the thumbnail of a photo, or nothing if it can have none. Opening the photo proves the right to read it.
+func (q *request) thumb() error {
+	f, info, err := q.openFile(q.name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	small, err := q.thumbnails.Of(q.r.Context(), f, info)
+	if errors.Is(err, thumbnail.ErrNone) {
+		q.w.WriteHeader(http.StatusNoContent)
+		return nil
+	}
+	if err == nil {
+		q.w.Header().Set("Content-Type", "image/jpeg")
+		_, _ = q.w.Write(small)
+	}
+	return err
+}

@@ -1,0 +1,206 @@
+// Package filepage is the page on which people browse their files. The dashboard and the WebDAV server both show it.
+//
+// The server that embeds it authenticates each request, and passes it on with a Scope. Every route enforces that scope,
+// and acts with the rights of the calling thread, so no other goroutine may open a file. No route runs a command. The
+// page uploads, moves and deletes by the routes of the embedding server.
+package filepage
+
+import (
+	"embed"
+	"encoding/json"
+	"errors"
+	"html/template"
+	"io/fs"
+	"net/http"
+	"os"
+	"strings"
+	"syscall"
+
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/thumbnail"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
+)
+
+// Routes is the folder of the page's routes, below Scope.Prefix.
+const Routes = ".dfs-page/"
+
+// Policy is the Content-Security-Policy of the page. Users' files cannot pass for its scripts, because they are never
+// sent with such a type, and browsers are told not to guess.
+const Policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; " +
+	"img-src 'self' data: blob:; media-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+
+// Assets has the scripts and styles, in the directory "page".
+//
+//go:embed page
+var Assets embed.FS
+
+// Handler answers the requests of the page. Its methods may be called concurrently, and with different scopes.
+type Handler struct {
+	sorted     int // the most names of a directory that are sorted at once
+	looked     int // the most names at which a search looks
+	windows    windows
+	thumbnails *thumbnail.Maker
+	zips       chan struct{} // one token for each archive that is being sent
+}
+
+// New returns a handler.
+func New() *Handler {
+	return &Handler{sorted: mostSorted, looked: mostLooked, thumbnails: thumbnail.NewMaker(),
+		zips: make(chan struct{}, mostZips)}
+}
+
+// request is one request within its scope.
+type request struct {
+	*Handler
+	Scope
+	w    http.ResponseWriter
+	r    *http.Request
+	name string // clean, and relative to Root
+}
+
+// routes has the handlers by method and first element of the path, each with the scopes that may use it.
+var routes = map[string]struct {
+	handle  func(*request) error
+	allowed func(Scope) bool
+}{
+	"GET entry":    {(*request).one, Scope.reads},
+	"GET file":     {(*request).download, Scope.reads},
+	"GET thumb":    {(*request).thumb, Scope.reads},
+	"GET list":     {(*request).list, Scope.lists},
+	"GET search":   {(*request).search, Scope.lists},
+	"GET zip":      {(*request).zip, Scope.lists},
+	"GET trash":    {(*request).trash, Scope.looksBack},
+	"GET versions": {(*request).versions, Scope.looksBack},
+	"GET earlier":  {(*request).earlier, Scope.looksBack},
+	"POST trash":   {(*request).restoreRemoved, Scope.restores},
+	"POST earlier": {(*request).restoreVersion, Scope.restores},
+	"GET links":    {(*request).listLinks, Scope.shares},
+	"POST links":   {(*request).addLink, Scope.shares},
+	"DELETE links": {(*request).removeLink, Scope.shares},
+}
+
+// Patterns returns the routes as patterns for an http.ServeMux, for a scope with Dashboard.
+func Patterns() (patterns []string) {
+	for route := range routes {
+		patterns = append(patterns, strings.Replace(route, " ", " /", 1)+"/")
+	}
+	return patterns
+}
+
+// Owns reports whether the path of a URL is for Serve.
+func Owns(prefix, urlPath string) bool { return strings.HasPrefix(urlPath, prefix+Routes) }
+
+var otherPages http.CrossOriginProtection
+
+// Serve answers a request of the page.
+func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Cache-Control", "no-store") // a browser's cache would keep thumbnails on its disk
+	first, name, below := strings.Cut(strings.TrimPrefix(r.URL.Path, s.base()), "/")
+	method := r.Method
+	if method == http.MethodHead {
+		method = http.MethodGet
+	}
+	q := &request{Handler: h, Scope: s, w: w, r: r, name: Relative(name)}
+	route, known := routes[method+" "+first]
+	switch {
+	case !below && first != "" && method == http.MethodGet:
+		ServeAsset(w, r, first)
+	case !known:
+		http.NotFound(w, r)
+	case otherPages.Check(r) != nil:
+		http.Error(w, "the request comes from another site", http.StatusForbidden)
+	case !route.allowed(s):
+		http.Error(w, "this login or link does not allow that", http.StatusForbidden)
+	default:
+		err := s.admit(q.name)
+		if err == nil {
+			err = route.handle(q)
+		}
+		if err != nil {
+			Refuse(w, err)
+		}
+	}
+}
+
+// ServeAsset sends a script or a style.
+func ServeAsset(w http.ResponseWriter, r *http.Request, name string) {
+	if !fs.ValidPath("page/" + name) {
+		http.NotFound(w, r)
+		return
+	}
+	http.ServeFileFS(w, r, Assets, "page/"+name)
+}
+
+var frame = template.Must(template.New("").Parse(`<!doctype html>
+<html lang="en" data-scope="{{.Scope}}">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="color-scheme" content="light dark">
+<meta name="robots" content="noindex">
+<title>{{.Title}}</title>
+<link rel="icon" href="{{.Base}}icon.svg">
+<link rel="stylesheet" href="{{.Base}}style.css">
+<link rel="stylesheet" href="{{.Base}}files.css">
+<script type="module" src="{{.Base}}webdav.js"></script>
+<main id="main"><noscript>This page needs JavaScript.</noscript></main>
+</html>
+`))
+
+// Page sends the page for a WebDAV server. It opens in the directory dir, and has no names but those of the request.
+func (h *Handler) Page(w http.ResponseWriter, _ *http.Request, s Scope, dir string) {
+	title := cli.Printable(s.Title)
+	about := map[string]any{"prefix": s.Prefix, "base": s.base(), "title": title, "dir": escaped(dir),
+		"writes": s.lists() && !s.ReadOnly, "history": s.looksBack(), "shares": s.shares(),
+		"file": escaped(s.File), "collects": s.UploadOnly, "room": s.Room}
+	if !s.Until.IsZero() {
+		about["until"] = s.Until
+	}
+	text, _ := json.Marshal(about)
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.Header().Set("Content-Security-Policy", Policy)
+	w.Header().Set("Cache-Control", "no-store")
+	_ = frame.Execute(w, map[string]string{"Scope": string(text), "Title": title, "Base": s.base()})
+}
+
+func (q *request) query(key string) string { return q.r.URL.Query().Get(key) }
+
+// answer sends a document. It returns no error, because a client that has gone cannot be told.
+func (q *request) answer(doc any) error {
+	q.w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(q.w).Encode(doc)
+	return nil
+}
+
+// Refusal is a request that cannot be right. Its text is for the user.
+type Refusal string
+
+func (r Refusal) Error() string { return string(r) }
+
+// Refuse answers with the cause of err and a fitting status.
+func Refuse(w http.ResponseWriter, err error) {
+	code := http.StatusInternalServerError
+	switch _, refused := errors.AsType[Refusal](err); {
+	case refused:
+		code = http.StatusBadRequest
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fault.NotExist):
+		code = http.StatusNotFound
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, fault.Permission), oserr.Is(err, syscall.EROFS):
+		code = http.StatusForbidden
+	case errors.Is(err, fs.ErrExist), errors.Is(err, fault.Exist):
+		code = http.StatusConflict
+	}
+	http.Error(w, cause(err), code)
+}
+
+// cause returns the text of err without the paths of this machine.
+func cause(err error) string {
+	if at, ok := errors.AsType[*fs.PathError](err); ok {
+		return at.Err.Error()
+	}
+	if at, ok := errors.AsType[*os.LinkError](err); ok {
+		return at.Err.Error()
+	}
+	return err.Error()
+}

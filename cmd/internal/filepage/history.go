@@ -1,0 +1,273 @@
+package filepage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/restore"
+	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// place is a name of the scope as the daemon knows it. The daemon follows no symbolic links, and checks the rights of
+// its client.
+type place struct {
+	client *admin.Client
+	path   string // in the drive
+	point  string // where the whole drive is mounted, or ""
+}
+
+// locate finds a name in the drive. The last element of the name is followed only with follow.
+func (q *request) locate(follow bool) (p place, err error) {
+	dir, base := q.name, ""
+	if !follow {
+		dir, base = path.Dir(q.name), path.Base(q.name)
+	}
+	if dir, err = Resolve(q.Root, dir); err != nil {
+		return p, err
+	}
+	top, err := pathOf(q.Root)
+	if err != nil {
+		return p, err
+	}
+	mounts, err := cli.Drives()
+	if err != nil {
+		return p, err
+	}
+	m, inside, ok := cli.Containing(mounts, top)
+	if !ok {
+		return p, errors.New("the folder is not on a mounted drive")
+	}
+	inside, err = m.Locate(inside)
+	whole, _ := cli.WholeDrive(mounts, m.Data)
+	through := "webdav"
+	if q.Dashboard {
+		through = "dashboard"
+	}
+	return place{admin.NewClient(m.Data).Through(through), path.Join(inside, dir, base), whole.Point}, err
+}
+
+// below returns the path of name relative to dir, which is "" for dir itself. ok is false for other names.
+func below(dir, name string) (rest string, ok bool) {
+	rest, ok = strings.CutPrefix(path.Join("/", name)+"/", strings.TrimSuffix(path.Join("/", dir), "/")+"/")
+	return strings.Trim(rest, "/"), ok
+}
+
+// removal is a name in the trash. A directory stands for everything that was in it.
+type removal struct {
+	ID      string    `json:"id"`
+	Name    string    `json:"name"` // relative to the listed directory
+	Path    string    `json:"path"` // as in entry
+	Dir     bool      `json:"dir"`
+	Size    int64     `json:"size"`
+	Removed time.Time `json:"removed"`
+	Expires time.Time `json:"expires"`
+}
+
+const mostRemoved = 2000 // entries of the trash that are read at once
+
+// trash sends the newest removals below a directory, and the rules of its trash. With ?rules it sends only those.
+func (q *request) trash() error {
+	p, err := q.locate(true)
+	if err != nil {
+		return err
+	}
+	ask := admin.TrashAsk{Path: admin.Path(p.path), Limit: mostRemoved}
+	if q.r.URL.Query().Has("rules") {
+		ask.Limit, ask.Shallow = 1, true
+	}
+	l, err := p.client.ListTrash(q.r.Context(), ask)
+	if err == nil && l.More && !ask.Shallow { // one large removal must not hide those of the directory itself
+		var own admin.TrashList
+		ask.Shallow, ask.Before = true, l.Entries[len(l.Entries)-1].ID
+		own, err = p.client.ListTrash(q.r.Context(), ask)
+		l.Entries = append(l.Entries, own.Entries...)
+	}
+	if errors.Is(err, fault.Unsupported) { // the cluster has peers without a trash
+		l.Keep, l.KeepLeast = "off", "off"
+	} else if err != nil {
+		return err
+	}
+	return q.answer(map[string]any{"keep": l.Keep, "keep_least": l.KeepLeast, "more": l.More, "total": l.Total,
+		"entries": q.removals(p.path, l.Entries)})
+}
+
+// removals folds entries into their removed directories. The newest entry is first, so a directory precedes its names.
+func (q *request) removals(dir string, entries []admin.TrashEntry) []*removal {
+	tops, topOf := []*removal{}, map[string]*removal{}
+	for _, e := range entries {
+		if e.Name != nil {
+			e.Path = string(e.Name)
+		}
+		name, ok := below(dir, e.Path)
+		if !ok || name == "" || slices.ContainsFunc(strings.Split(name, "/"), cluster.IsStaged) {
+			continue
+		}
+		top := topOf[path.Dir(name)]
+		if top == nil {
+			top = &removal{ID: e.ID, Name: cli.Printable(name), Path: escaped(path.Join(q.name, name)),
+				Dir: e.Type == "directory", Removed: e.Removed, Expires: e.Expires}
+			tops = append(tops, top)
+		}
+		if e.Type == "directory" {
+			topOf[name] = top
+		} else {
+			top.Size += e.Size
+		}
+	}
+	return tops
+}
+
+// outcome is the result of a restore, in sentences.
+type outcome struct {
+	Notes      []string `json:"notes"`
+	Incomplete bool     `json:"incomplete"`
+}
+
+func (o *outcome) note(applies bool, format string, args ...any) {
+	if applies {
+		o.Notes = append(o.Notes, fmt.Sprintf(format, args...))
+	}
+}
+
+// errTop refuses a restore of the top, which would make a name beside it and so outside of the scope.
+const errTop = Refusal("the top folder cannot be restored as a whole; restore the names in it")
+
+// restoreRemoved brings the entry ?id back from the trash. With ?as it gets that name, in the same directory.
+func (q *request) restoreRemoved() error {
+	if q.name == "." {
+		return errTop
+	}
+	p, err := q.locate(false)
+	if err != nil {
+		return err
+	}
+	ask := admin.TrashAsk{Path: admin.Path(p.path), ID: q.query("id")}
+	if as := q.query("as"); as != "" {
+		if as != path.Base(Relative(as)) || as == "." || isSnapshots(as) || cluster.IsStaged(as) {
+			return Refusal("no file can have this name")
+		}
+		ask.To = admin.Path(path.Join(path.Dir(p.path), as))
+	}
+	r, err := p.client.RestoreTrash(q.r.Context(), ask)
+	if err != nil {
+		return err
+	}
+	if r.Files+r.Directories == 0 && len(r.Examples) > 0 {
+		if r.Examples[0].Cause == admin.SkippedDenied {
+			return fs.ErrPermission
+		}
+		return fs.ErrExist
+	}
+	o := outcome{Incomplete: r.Missing+r.Skipped > 0}
+	o.note(true, "Restored %s.", cli.Printable(path.Base(r.Path)))
+	o.note(r.Skipped > 0, "Not restored: %s, taken or not yours.", cli.Count(r.Skipped, "name"))
+	o.note(r.Earlier > 0, "Left in the trash: %s removed earlier.", cli.Count(r.Earlier, "name"))
+	o.note(r.Missing > 0, "The trash had already dropped %s; look in the snapshots.", cli.Count(r.Missing, "name"))
+	return q.answer(o)
+}
+
+// version is a file or a folder in a snapshot. For a folder, Time is that of the snapshot.
+type version struct {
+	Snapshot string    `json:"snapshot"` // its id
+	Name     string    `json:"name"`     // of the snapshot
+	Time     time.Time `json:"time"`
+	Size     int64     `json:"size"`
+}
+
+// versions sends the snapshots that have a folder, or the differing versions of a file. The newest is first.
+func (q *request) versions() error {
+	p, err := q.locate(true)
+	if err != nil {
+		return err
+	}
+	doc, err := p.client.Snapshots(q.r.Context(), p.path)
+	if err != nil && !errors.Is(err, fault.NotExist) {
+		return err
+	}
+	list := []version{}
+	for _, v := range doc.Versions {
+		list = append(list, version{v.Snapshot.ID, cli.Printable(v.Snapshot.Name), v.Mtime, v.Size})
+	}
+	for _, s := range doc.Snapshots {
+		if _, has := below(string(s.Dir), p.path); has && !doc.File {
+			list = append(list, version{s.ID, cli.Printable(s.Name), s.Time, 0})
+		}
+	}
+	slices.Reverse(list)
+	return q.answer(map[string]any{"versions": list, "snapshots": len(doc.Snapshots)})
+}
+
+// findVersion finds the request's name in ?snapshot. That may be the snapshot of a directory above the scope.
+func (q *request) findVersion(follow bool) (p place, v admin.Version, err error) {
+	if p, err = q.locate(follow); err == nil && p.point == "" {
+		err = errors.New("only a part of the drive is mounted here; use dfsctl snapshot restore on another machine")
+	}
+	if err == nil {
+		v, err = p.client.FindInSnapshot(q.r.Context(), p.path, q.query("snapshot"))
+	}
+	return p, v, err
+}
+
+// earlier sends a file as it is in ?snapshot, or the list of a folder with paths that are relative to it.
+func (q *request) earlier() error {
+	p, v, err := q.findVersion(true)
+	if err != nil {
+		return err
+	}
+	dir, then := string(v.At), &request{Handler: q.Handler, Scope: Scope{History: true}, w: q.w, r: q.r, name: "."}
+	send := then.list
+	if v.Type != "directory" {
+		dir, then.name, then.File, send = path.Dir(dir), path.Base(dir), path.Base(dir), then.download
+	}
+	f, _, err := cli.OpenInDrive(p.point, dir, false)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if then.Root, err = os.OpenRoot(cli.PathOfOpen(f)); err != nil {
+		return err
+	}
+	defer then.Root.Close()
+	if err := then.admit(then.name); err != nil {
+		return err
+	}
+	return send()
+}
+
+// restoreVersion makes a name what it was in ?snapshot. The present version stays beside it.
+func (q *request) restoreVersion() error {
+	if q.name == "." {
+		return errTop
+	}
+	p, v, err := q.findVersion(false)
+	if err != nil {
+		return err
+	}
+	local := func(name string) string { return filepath.Join(p.point+string(filepath.Separator), name) }
+	r, err := restore.Run(q.r.Context(), local(string(v.At)), local(p.path), restore.Options{InPlace: true,
+		Depth: strings.Count(string(v.At[len(v.Snapshot.At):]), "/"), Mount: p.point, Ino: v.Ino, Anchored: v.Anchored})
+	if err != nil && r.Aside == "" {
+		return err
+	}
+	o := outcome{Incomplete: err != nil || r.Unreadable > 0}
+	if o.note(err == nil, "Restored %s.", cli.Printable(path.Base(q.name))); err != nil {
+		o.note(true, "The restore has failed: %s.", cause(err))
+	}
+	for _, aside := range slices.Concat([]string{r.Aside}, r.AsideToo, r.Displaced) {
+		name, _ := below(filepath.ToSlash(local(path.Dir(p.path))), filepath.ToSlash(aside))
+		o.note(aside != "", "The version that was there is now %s.", cli.Printable(name))
+	}
+	o.note(r.Unreadable > 0, "Left out: %s that you may not read.", cli.Count(r.Unreadable, "file"))
+	o.note(len(r.Unset) > 0, "Some owners or other attributes could not be restored.")
+	return q.answer(o)
+}

@@ -1,0 +1,149 @@
+package filepage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+)
+
+// Scope is the part of the drive that a request may see, and its rights there.
+type Scope struct {
+	Root       *os.Root // the caller opens and closes it
+	Prefix     string   // the path of Root in URLs, with a slash at both ends
+	Title      string   // the name of Root on the page
+	ReadOnly   bool
+	History    bool      // snapshots and the trash are shown
+	UploadOnly bool      // nothing is shown
+	File       string    // if it is set, no other name in Root is shown
+	Until      time.Time // the end of a link, for its visitors to read
+	Room       int64     // the bytes that an upload link still takes, likewise
+	Links      Links     // nil: nothing can be shared
+	// Dashboard says that the user works on this machine. Lists then have its paths, special and unfinished files, and
+	// the targets of symbolic links. The routes are directly below Prefix.
+	Dashboard bool
+}
+
+func (s Scope) reads() bool     { return !s.UploadOnly }
+func (s Scope) lists() bool     { return s.reads() && s.File == "" }
+func (s Scope) looksBack() bool { return s.lists() && s.History }
+func (s Scope) restores() bool  { return s.looksBack() && !s.ReadOnly }
+func (s Scope) shares() bool    { return s.lists() && s.Links != nil }
+
+func (s Scope) base() string {
+	if s.Dashboard {
+		return s.Prefix
+	}
+	return s.Prefix + Routes
+}
+
+// hides reports whether an element of a path is outside of the scope.
+func (s Scope) hides(base string) bool {
+	return !s.Dashboard && cluster.IsStaged(base) || !s.History && isSnapshots(base)
+}
+
+// admit returns an error unless a clean name is within the scope.
+func (s Scope) admit(name string) error {
+	if s.Dashboard {
+		return nil
+	}
+	if s.File != "" && name != s.File || filepath.ToSlash(name) != name {
+		return fs.ErrNotExist
+	}
+	hidden := func(name string) bool { return slices.ContainsFunc(strings.Split(name, "/"), s.hides) }
+	if hidden(name) {
+		return fs.ErrNotExist
+	}
+	real, err := Resolve(s.Root, name)
+	if err == nil && (hidden(real) || s.File != "" && real != s.File) {
+		return fs.ErrNotExist
+	}
+	return err
+}
+
+// admitOpened repeats the checks of admit for an open file, because a name may have become a symbolic link since.
+func (s Scope) admitOpened(info fs.FileInfo) error {
+	if !s.History && ofSnapshot(info) {
+		return fs.ErrNotExist
+	}
+	if s.File != "" && !info.IsDir() {
+		if named, err := s.Root.Lstat(s.File); err != nil || !os.SameFile(named, info) {
+			return fs.ErrNotExist
+		}
+	}
+	return nil
+}
+
+func isSnapshots(base string) bool {
+	if runtime.GOOS == "windows" {
+		base = strings.ToLower(strings.TrimRight(base, ". "))
+	}
+	return base == meta.SnapshotsName
+}
+
+// InSnapshots reports whether a resolved name leads through the snapshots of a directory.
+func InSnapshots(name string) bool { return slices.ContainsFunc(strings.Split(name, "/"), isSnapshots) }
+
+const mostLinks = 8 // symbolic links in one path, as in os.Root
+
+var errLeadsOut = fmt.Errorf("a symbolic link leads out of the folder, or in a circle: %w", fs.ErrPermission)
+
+// Resolve returns the name without symbolic links to which a name in root leads. Missing elements stay as they are.
+func Resolve(root *os.Root, name string) (string, error) {
+	real, links := ".", 0
+	for rest := strings.Split(name, "/"); len(rest) > 0; {
+		next := path.Join(real, rest[0])
+		if rest = rest[1:]; next == ".." {
+			return "", errLeadsOut
+		}
+		switch info, err := root.Lstat(next); {
+		case errors.Is(err, fs.ErrNotExist) && !slices.Contains(rest, ".."):
+			return path.Join(next, path.Join(rest...)), nil
+		case err != nil:
+			return "", err
+		case info.Mode()&fs.ModeSymlink == 0:
+			real = next
+			continue
+		}
+		target, err := root.Readlink(next)
+		if err != nil {
+			return "", err
+		}
+		target = filepath.ToSlash(target)
+		if links++; links > mostLinks || path.IsAbs(target) || filepath.VolumeName(target) != "" {
+			return "", errLeadsOut
+		}
+		rest = append(strings.Split(target, "/"), rest...)
+	}
+	return real, nil
+}
+
+// Relative cleans a path, so that it stays below the top. The top itself is ".".
+func Relative(name string) string {
+	if p := strings.TrimPrefix(path.Clean("/"+name), "/"); p != "" {
+		return p
+	}
+	return "."
+}
+
+// escaped writes a path for a link, element by element.
+func escaped(name string) string {
+	if name == "." {
+		return ""
+	}
+	parts := strings.Split(name, "/")
+	for i, p := range parts {
+		parts[i] = url.PathEscape(p)
+	}
+	return strings.Join(parts, "/")
+}

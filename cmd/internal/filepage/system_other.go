@@ -1,0 +1,40 @@
+//go:build !linux
+
+package filepage
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+)
+
+// readNames calls visit with the names in a directory until it returns false.
+func readNames(in *os.Root, visit func(name string, dir bool) bool) error {
+	d, err := in.Open(".")
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	for {
+		some, err := d.ReadDir(4096)
+		for _, e := range some {
+			if !visit(e.Name(), e.IsDir()) {
+				return nil
+			}
+		}
+		if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+// changeOf returns a value that changes with the names in a directory.
+func changeOf(dir os.FileInfo) [2]int64 { return [2]int64{dir.ModTime().UnixNano()} }
+
+// pathOf returns the path of an open directory.
+func pathOf(root *os.Root) (string, error) { return filepath.Abs(root.Name()) }
+
+// ofSnapshot cannot tell here, so only the names on the way count.
+func ofSnapshot(os.FileInfo) bool { return false }

@@ -1,0 +1,176 @@
+package filepage
+
+import (
+	"archive/zip"
+	"bufio"
+	"cmp"
+	"compress/flate"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"path"
+	"strings"
+	"time"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+)
+
+const (
+	mostZips   = 8
+	mostZipped = 500_000 // names; the directory of an archive stays in memory until its end
+	zipChunk   = 256 << 10
+	leftOut    = "NOT IN THIS ARCHIVE.txt" // lies beside the folder, so no file of the user has its path
+)
+
+var errSpecial = errors.New("a symbolic link or a special file")
+
+// zip sends a folder as an archive, or those of its paths that the parameters "only" name. It does not compress,
+// because most large files are compressed already.
+func (q *request) zip() error {
+	here, err := q.openDir(q.name)
+	if err != nil {
+		return err
+	}
+	here.Close()
+	var names []string
+	for _, only := range q.r.URL.Query()["only"] {
+		name := path.Join(q.name, Relative(only))
+		if err := q.admit(path.Dir(name)); err != nil {
+			return err
+		}
+		names = append(names, name)
+	}
+	select {
+	case q.zips <- struct{}{}:
+		defer func() { <-q.zips }()
+	default:
+		http.Error(q.w, "too many folders are being downloaded; try again later", http.StatusTooManyRequests)
+		return nil
+	}
+	top := path.Base(Relative(q.Title + "/" + q.name))
+	if top == "." {
+		top = "files"
+	}
+	if q.announce("application/zip", "attachment", top+".zip"); q.r.Method == http.MethodHead {
+		return nil
+	}
+	out := bufio.NewWriterSize(q.w, zipChunk)
+	a := archive{q: q, to: zip.NewWriter(out), top: top, buffer: make([]byte, zipChunk)}
+	// Readers that stream cannot find the end of a stored file whose size follows it.
+	plain, _ := flate.NewWriter(nil, flate.NoCompression)
+	a.to.RegisterCompressor(zip.Deflate, func(w io.Writer) (io.WriteCloser, error) {
+		plain.Reset(w)
+		return plain, nil
+	})
+	if a.write(names) != nil || out.Flush() != nil {
+		panic(http.ErrAbortHandler) // so that the browser does not take a part for the whole
+	}
+	return nil
+}
+
+// archive is a zip file that is being sent.
+type archive struct {
+	q       *request
+	to      *zip.Writer
+	top     string // the name of the request's folder in it
+	buffer  []byte
+	count   int
+	missing strings.Builder // a line for each name that is left out
+}
+
+func (a *archive) write(names []string) (err error) {
+	if names == nil {
+		err = a.addBelow(a.q.name)
+	}
+	for i := 0; i < len(names) && err == nil; i++ {
+		err = a.add(names[i])
+	}
+	if err == nil && a.missing.Len() > 0 {
+		var w io.Writer
+		if w, err = a.to.CreateHeader(&zip.FileHeader{Name: leftOut, Modified: time.Now()}); err == nil {
+			_, err = io.WriteString(w, a.missing.String())
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return a.to.Close()
+}
+
+// add adds a file or a tree. It notes the names that it may not read, and those that are no files.
+func (a *archive) add(name string) error {
+	if base := path.Base(name); a.q.hides(base) || cluster.IsStaged(base) {
+		return nil
+	}
+	if a.count++; a.count > mostZipped {
+		return errors.New("too many names")
+	}
+	info, err := a.q.Root.Lstat(name)
+	if err == nil && info.IsDir() {
+		if _, err = a.create(name+"/", info); err == nil {
+			err = a.addBelow(name)
+		}
+		if !errors.Is(err, fs.ErrPermission) && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if err == nil && !info.Mode().IsRegular() {
+		if to, wrong := a.q.Root.Stat(name); wrong != nil || !to.Mode().IsRegular() || a.q.admit(name) != nil {
+			err = errSpecial
+		}
+	}
+	if err == nil {
+		err = a.addFile(name)
+	}
+	if err == errSpecial || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
+		fmt.Fprintf(&a.missing, "%s: %s\r\n", cli.Printable(a.pathOf(name)), cause(err))
+		err = nil
+	}
+	return cmp.Or(err, a.q.r.Context().Err())
+}
+
+func (a *archive) addBelow(dir string) error {
+	here, err := a.q.openDir(dir)
+	if err != nil {
+		return err
+	}
+	defer here.Close()
+	var failed error
+	err = readNames(here, func(base string, _ bool) bool {
+		failed = a.add(path.Join(dir, base))
+		return failed == nil
+	})
+	return cmp.Or(failed, err)
+}
+
+func (a *archive) addFile(name string) error {
+	f, info, err := a.q.openFile(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	w, err := a.create(name, info)
+	if err == nil {
+		_, err = io.CopyBuffer(w, io.LimitReader(f, info.Size()), a.buffer)
+	}
+	if err != nil {
+		return errors.New(cause(err)) // without its kind, because a file that has begun cannot be left out
+	}
+	return nil
+}
+
+// pathOf returns the path of a name in the archive. On Windows, a backslash could lead out of the unpacked folder.
+func (a *archive) pathOf(name string) string {
+	return strings.ReplaceAll(a.top+"/"+strings.TrimPrefix(name, a.q.name+"/"), `\`, "%5C")
+}
+
+func (a *archive) create(name string, info fs.FileInfo) (io.Writer, error) {
+	h := &zip.FileHeader{Name: a.pathOf(name), Modified: info.ModTime()}
+	if h.SetMode(info.Mode() & (fs.ModeDir | fs.ModePerm)); !info.IsDir() {
+		h.Method = zip.Deflate
+	}
+	return a.to.CreateHeader(h)
+}

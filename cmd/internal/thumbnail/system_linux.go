@@ -1,0 +1,44 @@
+package thumbnail
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"os"
+	"syscall"
+)
+
+// self returns a path of this program that stays right after an update has replaced its file.
+func self() (string, error) { return "/proc/self/exe", nil }
+
+// versionOf returns a text that differs between files, and changes with their bytes.
+func versionOf(_ *os.File, info fs.FileInfo) string {
+	st := info.Sys().(*syscall.Stat_t)
+	return fmt.Sprint(st.Dev, st.Ino, st.Size, st.Mtim.Nano(), st.Ctim.Nano())
+}
+
+const nobody = 65534
+
+// confine limits the memory of this process, and gives up root's rights. After the change of its user, other processes
+// of that user cannot read its memory.
+func confine() error {
+	var other, pages uint64
+	text, err := os.ReadFile("/proc/self/statm")
+	if err == nil {
+		_, err = fmt.Sscan(string(text), &other, &other, &other, &other, &other, &pages)
+	}
+	var limit syscall.Rlimit
+	if err = cmp.Or(err, syscall.Getrlimit(syscall.RLIMIT_DATA, &limit)); err != nil {
+		return err
+	}
+	most := min(limit.Cur, pages*uint64(os.Getpagesize())+mostMemory)
+	err = cmp.Or(syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: most, Max: most}),
+		syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}))
+	if err != nil || os.Geteuid() != 0 && os.Getuid() != 0 {
+		return err
+	}
+	if err := cmp.Or(syscall.Setgroups(nil), syscall.Setgid(nobody), syscall.Setuid(nobody)); err != nil {
+		return fmt.Errorf("it cannot become the user nobody: %w", err)
+	}
+	return nil
+}

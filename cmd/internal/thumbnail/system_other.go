@@ -1,0 +1,26 @@
+//go:build !linux
+
+package thumbnail
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"runtime/debug"
+)
+
+func self() (string, error) { return os.Executable() }
+
+// versionOf returns a text that differs between files, and changes when they are written.
+func versionOf(f *os.File, info fs.FileInfo) string {
+	return fmt.Sprintln(f.Name(), info.Size(), info.ModTime().UnixNano())
+}
+
+// confine refuses root. The limit of memory is only a goal here, so the limit of pixels has to do.
+func confine() error {
+	if debug.SetMemoryLimit(mostMemory); os.Geteuid() == 0 {
+		return errors.New("root decodes no pictures")
+	}
+	return nil
+}
