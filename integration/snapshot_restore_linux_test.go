@@ -185,7 +185,7 @@ func snapshotsOfAnotherUser(t *testing.T, c *harness.Cluster) {
 		code int
 		want string
 	}{
-		{"create home/mine", 4, "sudo"},
+		{"create home/theirs", 4, "sudo"},
 		{"delete home s", 4, "sudo"},
 		{"schedule home daily=1", 4, "sudo"},
 		{"list", 0, "/home"},

@@ -14,6 +14,8 @@ type act struct {
 	on   string // a member, a path, the id of a token
 	own  bool   // everyone may do it who owns the machine, or the directory
 	last bool   // this machine can record nothing afterwards
+
+	routine bool // it is not recorded for ordinary users, who must not fill the audit
 }
 
 // actOf returns the act that a question asks for. It returns false if the question changes nothing, or only this
@@ -28,7 +30,7 @@ func actOf(verb string, q question) (a act, ok bool) {
 	case "revoke":
 		a = act{what: "token revoke", on: q.Text}
 	case "setlayout":
-		a = act{what: "layout set " + q.Text, on: string(q.Path), own: true}
+		a = act{what: "layout set " + q.Text, on: string(q.Path), own: true, routine: true}
 	case "setquota":
 		a = act{what: "quota set " + q.Quota.String(), on: string(q.Path)}
 	case "convert":
@@ -121,6 +123,9 @@ func Plain(s string) string {
 		return unicode.ReplacementChar
 	}, s)
 }
+
+// ownLayout is how a user sets the layout of a directory without the daemon's control socket.
+const ownLayout = "for your own directory: setfattr -n user.dfs.layout -v copies=2 DIRECTORY"
 
 // permits returns an error if this machine's role does not permit an act. The log decides the same. But here the reason
 // is known, and who may do it.

@@ -1,12 +1,18 @@
 package admin
 
-import "context"
+import (
+	"context"
+	"os"
+)
 
 // Caller is the user at the other end of a control socket.
 type Caller struct {
 	UID    uint32
 	Groups []uint32 // the first one and the further ones
 }
+
+// Ordinary reports whether c is neither root nor the user of this process.
+func (c Caller) Ordinary() bool { return c.UID != 0 && int(c.UID) != os.Geteuid() }
 
 // groupsKey is the key for the client's groups in the context of a request.
 type groupsKey struct{}

@@ -79,7 +79,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			return withSchema(n.SetLayout(ctx, string(q.Path), q.Text))
 		},
 		"du":    c.sizes,
-		"watch": c.watch, "activity": c.activity,
+		"watch": c.watch, "activity": c.activity, "logins": c.logins,
 		"convert": func(ctx context.Context, q question) (any, error) {
 			return withSchema(optional(n, func(s Striper) (Conversion, error) {
 				return s.ConvertLayout(ctx,
@@ -240,7 +240,7 @@ func (c *control) carry(
 	if t, ok := doc.(Token); ok {
 		a.on = t.ID
 	}
-	if !a.last || err != nil {
+	if (!a.last || err != nil) && !(a.routine && CallerOf(r.Context()).Ordinary()) {
 		c.record(r, a, err)
 	}
 	return doc, err

@@ -38,12 +38,12 @@ func PublicSocket(data string) string {
 
 // What every user may ask on a public socket.
 var (
-	openVerbs = []string{"status", "peer", "disks", "nearby", "wait", "activity"}
+	openVerbs = []string{"status", "peer", "disks", "nearby", "wait", "activity", "logins"}
 	// for files that belong to the user
-	fileVerbs = []string{"where", "stat", "layout", "quotas", "locks", "users", "durable", "wait"}
+	fileVerbs = []string{"where", "stat", "layout", "quotas", "locks", "users", "durable", "wait", "planlayout"}
 	// the node checks the rights of the Caller itself
 	checkedVerbs = []string{"snapshots", "findinsnapshot", "diffsnapshots", "du", "watch",
-		"pin", "trash-list", "trash-restore", "trash-empty"}
+		"pin", "trash-list", "trash-restore", "trash-empty", "createsnapshot", "deletesnapshots", "setlayout"}
 )
 
 // staleAfter is the age from which a public socket that nobody serves is removed. Killed daemons leave them.
@@ -97,7 +97,7 @@ func withUser(ctx context.Context, c net.Conn) context.Context {
 }
 
 // publicHandler passes all requests of root and of this daemon's user to h. Other users may ask for the state of the
-// cluster, and for their own files.
+// cluster, and for their own files, and may take snapshots and set layouts of their own directories.
 func publicHandler(h http.Handler, node Node) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user, ok := r.Context().Value(userKey{}).(int)
@@ -111,19 +111,12 @@ func publicHandler(h http.Handler, node Node) http.Handler {
 	})
 }
 
-// ownLayout is how a user sets the layout of a directory without the daemon's control socket.
-const ownLayout = "for your own directory: setfattr -n user.dfs.layout -v copies=2 DIRECTORY"
-
 // permit returns an error unless a user may send the request. It leaves the request's body unread.
 func permit(w http.ResponseWriter, r *http.Request, node Node, user int) error {
 	verb, ok := strings.CutPrefix(r.URL.Path, "/v1/")
 	open, file := slices.Contains(openVerbs, verb), slices.Contains(fileVerbs, verb)
 	if slices.Contains(checkedVerbs, verb) && user >= 0 {
 		return nil
-	}
-	if verb == "setlayout" {
-		err := fault.New("layout set", fault.Permission, "the peer of this machine belongs to another user")
-		return fault.Advise(err, "%s; for others the same command with sudo", ownLayout)
 	}
 	if !ok || !open && !file {
 		return fault.Advise(fault.New("control", fault.Permission, "the peer of this machine belongs to another user"),

@@ -71,7 +71,7 @@ func TestPublicSocket(t *testing.T) {
 		{65534, "/v1/locks " + admintest.File, `"schema":1`}, {65534, "/v1/stat " + admintest.File, `"uid":65534`},
 		{65533, "/v1/stat " + admintest.File, "with sudo"}, {65534, "/v1/stat /none", "with sudo"},
 		{65533, "/v1/du " + admintest.File, "cannot do that"}, // it reaches the node, which checks the rights
-		{65533, "/v1/wait " + admintest.File, "with sudo"}, {65534, "/v1/setlayout " + admintest.File, "with sudo"},
+		{65533, "/v1/wait " + admintest.File, "with sudo"}, {65534, "/v1/schedule " + admintest.File, "with sudo"},
 	} {
 		verb, file, _ := strings.Cut(c.path, " ")
 		client := http.Client{Transport: &http.Transport{

@@ -10,7 +10,8 @@ import (
 
 // Snapshotter is implemented by nodes whose drive has snapshots. All methods return fault.Unsupported while the cluster
 // has peers that do not know snapshots. Where they ask for a name, the ID of a snapshot does too. Those that change
-// nothing show only what the Caller may see.
+// nothing show only what the Caller may see. An ordinary Caller takes snapshots of own directories, and deletes or
+// replaces only those.
 type Snapshotter interface {
 	// CreateSnapshot flushes all mounts, takes a snapshot of a directory, and syncs its bytes. The name "" stands for
 	// the present time. It returns fault.Exist unless the name is new, or replace is set.
@@ -38,6 +39,7 @@ type Snapshot struct {
 	At        Path      `json:"at"`   // where the drive shows it
 	Time      time.Time `json:"time"`
 	Scheduled bool      `json:"scheduled"`
+	Owner     uint32    `json:"owner,omitempty"` // the ordinary user who took it; a full drive may then delete it
 }
 
 // SnapshotTaken is the output of `dfsctl snapshot create`.
@@ -174,10 +176,10 @@ func snapshotAct(verb string, q question) act {
 	if q.Snapshot.Replace {
 		words = append(words, "--replace")
 	}
-	if q.Snapshot.DryRun { // it tells sizes that only admins may know
+	if q.Snapshot.DryRun {
 		words = append(words, "--dry-run")
 	}
-	return act{what: strings.TrimSpace(strings.Join(words, " ")), on: string(q.Path)}
+	return act{what: strings.TrimSpace(strings.Join(words, " ")), on: string(q.Path), routine: true}
 }
 
 var _ Snapshotter = (*Client)(nil)

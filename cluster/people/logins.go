@@ -29,7 +29,8 @@ type Logins struct {
 	Groups []Login `json:"groups"`
 }
 
-func (l Logins) of(k Kind) []Login {
+// Of returns the users or the groups.
+func (l Logins) Of(k Kind) []Login {
 	if k == Group {
 		return l.Groups
 	}

@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -123,7 +124,10 @@ func (x *ctl) snapshotCreate() *cobra.Command {
 		Use:   "create DIR [NAME]",
 		Short: "take a snapshot of a directory",
 		Long: `create takes a snapshot of DIR at one moment for all machines. It has every file that was closed or
-synced before. Files that are being written look as after a power cut. The default name is the time in UTC.`,
+synced before. Files that are being written look as after a power cut. The default name is the time in UTC.
+
+If root runs the peer, other users can take up to 32 snapshots of their own directories. A nearly full drive deletes
+these before scheduled ones.`,
 		Example: "  dfsctl snapshot create ~/dfs/thesis before-review",
 		Args:    cobra.RangeArgs(1, 2),
 	}
@@ -137,6 +141,10 @@ synced before. Files that are being written look as after a power cut. The defau
 		return x.answer(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "took the snapshot %s\n", p.shown(doc.At))
 			missedText(w, "the snapshot", doc.Missed)
+			if doc.Owner != 0 {
+				fmt.Fprintf(w, "note: you can keep %d snapshots; a nearly full drive deletes them, before scheduled "+
+					"ones\n", meta.UserSnapshotsMax)
+			}
 			if !doc.Stable {
 				fmt.Fprintln(w, "note: some of its newest bytes are not yet synced on all their peers (dfsctl status)")
 			}
@@ -194,7 +202,7 @@ days, weeks and months one is kept, and replaces the earlier schedule:
   hourly=N  daily=N  weekly=N  monthly=N    older ones are deleted
   off                                       take no more; the present ones stay
 
-A nearly full drive deletes its oldest scheduled snapshots, but never those of "dfsctl snapshot create".`,
+A nearly full drive deletes its oldest scheduled snapshots, but never those that root or the peer's user took.`,
 		Example: "  dfsctl snapshot schedule ~/dfs hourly=24,daily=7",
 		Args:    cobra.ArbitraryArgs,
 	}

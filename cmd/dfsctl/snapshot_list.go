@@ -49,6 +49,8 @@ func snapshotListText(w io.Writer, p drivePath, doc admin.Snapshots) {
 		kind, dir := "named", p.shown(s.Dir)
 		if s.Scheduled {
 			kind = "scheduled"
+		} else if s.Owner != 0 {
+			kind = "by " + cli.Printable(admin.UserName(int(s.Owner)))
 		}
 		if s.Gone {
 			dir += " (removed)"

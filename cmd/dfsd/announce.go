@@ -141,6 +141,7 @@ func (s *supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 	}
 	fmt.Fprintln(s.out, line)
 	io.WriteString(s.out, s.place(st))
+	io.WriteString(s.out, loginsWarning(ctx, s.cfg.Data))
 	if s.cfg.NoStore || s.cfg.CopyLater > 0 {
 		return
 	}

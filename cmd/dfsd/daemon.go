@@ -10,6 +10,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/cluster/absence"
 	"dfs/cluster/admin"
+	"dfs/cluster/people"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
@@ -87,6 +88,10 @@ func (c *Config) readTuning(env cli.Env) (err error) {
 
 // newDaemon opens the peer. With a token, it first joins the cluster. It is a variable for tests.
 var newDaemon = func(ctx context.Context, cfg Config, log *slog.Logger) (Daemon, error) {
+	ids, err := people.ParseIDs(cfg.MapUser, cfg.MapGroup)
+	if err != nil {
+		return nil, err
+	}
 	n, err := node.Open(ctx, node.Config{
 		Data:          cfg.Data,
 		Lock:          cfg.Lock,
@@ -107,6 +112,7 @@ var newDaemon = func(ctx context.Context, cfg Config, log *slog.Logger) (Daemon,
 		Token:         cfg.Token,
 		AllowOther:    cfg.AllowOther,
 		MountUser:     cfg.MountUser,
+		IDs:           ids,
 		WhenCutOff:    cfg.WhenCutOff,
 		CutOff:        cfg.CutOffAfter,
 		KeepMount:     cfg.KeepMount,

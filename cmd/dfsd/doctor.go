@@ -56,8 +56,9 @@ func doctorCommand() *cobra.Command {
 		Use:   "doctor",
 		Short: "check this machine for problems, and say how to fix them",
 		Long: `doctor checks what a peer needs on this machine: FUSE, free ports, disk space, memory, the clock, and a
-sandbox for the programs of tasks. It also finds mounts that earlier peers left behind. It changes nothing. Give it the
-same flags as "dfsd up". The exit code is 6 if it finds a problem.`,
+sandbox for the programs of tasks. It also finds mounts that earlier peers left behind. If the peer runs, it compares
+the names and numbers of users and groups with the other peers. It changes nothing. Give it the same flags as "dfsd up".
+The exit code is 6 if it finds a problem.`,
 		Args: cobra.NoArgs,
 	}
 	cli.Flags(c.Flags())
@@ -120,7 +121,7 @@ func examineService(ctx context.Context, data string) []finding {
 	if _, err := os.Stat(admin.PublicSocket(data)); err != nil {
 		return append(found, bad("peer", cli.StartCommand(data), "the machine's service does not run"))
 	}
-	return append(found, checkPeer(ctx, data), checkBeacons(ctx, data))
+	return append(found, checkPeer(ctx, data), checkBeacons(ctx, data), checkLogins(ctx, data))
 }
 
 func printFindings(out io.Writer, found []finding, problems int) {
@@ -161,7 +162,7 @@ func examine(ctx context.Context, cfg cli.Config) []finding {
 		}
 	}
 	if running {
-		return append(found, checkPeer(ctx, cfg.Data), checkBeacons(ctx, cfg.Data))
+		return append(found, checkPeer(ctx, cfg.Data), checkBeacons(ctx, cfg.Data), checkLogins(ctx, cfg.Data))
 	}
 	found = append(found, checkPort(ctx, "listen", cfg.Listen, true))
 	if cfg.HTTP != "off" {

@@ -79,6 +79,9 @@ func installService(c *cobra.Command, token string) error {
 	if st.Self.Mount != "" {
 		fmt.Fprintf(c.OutOrStdout(), "mounted  %s\n", st.Self.Mount)
 	}
+	if st.Self.Ready {
+		fmt.Fprint(c.OutOrStdout(), loginsWarning(c.Context(), data))
+	}
 	if manager.User {
 		fmt.Fprintln(c.OutOrStdout(), "It ends when you log out. To keep it running, type once: loginctl enable-linger")
 	}

@@ -211,6 +211,9 @@ func (s *supervisor) sidecar() process {
 	if s.cfg.PlaneOpen {
 		args = append(args, "--open")
 	}
+	if s.cfg.MapUser+s.cfg.MapGroup != "" {
+		args = append(args, "--map-user="+s.cfg.MapUser, "--map-group="+s.cfg.MapGroup)
+	}
 	if s.cfg.Weaker {
 		args = append(args, "--weaker-sandbox")
 	}

@@ -23,6 +23,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/identity/keylock"
+	"dfs/cluster/people"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 	"dfs/net/localrpc"
@@ -64,6 +65,8 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 	open := c.Flags().Bool("open", false, "let whoever reaches that port in without a token")
 	weaker := c.PersistentFlags().Bool("weaker-sandbox", false,
 		"run commands also if a layer of their sandbox is missing")
+	users := c.Flags().String("map-user", "", "as for dfsd up")
+	groups := c.Flags().String("map-group", "", "as for dfsd up")
 	supervised := c.Flags().Bool("supervised", false, "end when standard input does")
 	locked := c.Flags().Bool("locked", false, "read the key of the peer's locked identity from standard input")
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -74,6 +77,9 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 		ctx, stop := context.WithCancel(c.Context())
 		defer stop()
 		s := settings{data: data, listen: *listen, open: *open, weaker: *weaker}
+		if s.ids, err = people.ParseIDs(*users, *groups); err != nil {
+			return err
+		}
 		if *locked {
 			if _, err := io.ReadFull(c.InOrStdin(), s.lock[:]); err != nil {
 				return fault.New("plane", fault.Invalid, "no key on standard input: %v", err)
@@ -113,6 +119,7 @@ func runtimes(weaker *bool) *cobra.Command {
 type settings struct {
 	data, listen string
 	open, weaker bool
+	ids          people.IDs
 	lock         keylock.Key // of the peer's identity; zero if it is not locked
 }
 
@@ -155,7 +162,7 @@ func run(ctx context.Context, c settings) error {
 	}
 	work := worker.New(worker.Options{
 		Daemon: link.CombineOps(link.Dial(data)), Launcher: launch.New(tasks, service),
-		Dir: filepath.Join(data, "tasks"), Mount: mount, Gate: door.Addr, Logger: logger,
+		Dir: filepath.Join(data, "tasks"), Mount: mount, Gate: door.Addr, Logger: logger, IDs: c.ids,
 		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline, Rest: link.Dial(data).Rest,
 	})
 	door.changed = work.Changed

@@ -30,7 +30,8 @@ type Snapshot struct {
 	Name      string
 	Path      string // of Dir at that moment
 	Time      Time
-	Scheduled bool // a schedule has taken it, and may drop it
+	Scheduled bool   // a schedule has taken it, and may drop it
+	Owner     uint32 // the ordinary user who has taken it; 0: an administrator
 
 	slot  slot // in the numbers of its inodes
 	shown slot // in the numbers that programs see; it stays when the snapshot is replaced
@@ -45,7 +46,8 @@ func (s Snapshot) Root() Ino { return s.slot.of(s.Dir) }
 // same inode numbers to programs. Result.Inode is the directory that lists Dir's snapshots.
 //
 // Errors: fault.NotExist, NotDir, ReadOnly (Dir is in a snapshot), Exist (the name), Invalid and NameTooLong (the
-// name), TooBig (the drive has SnapshotsMax).
+// name), TooBig (the drive has SnapshotsMax, or Owner has UserSnapshotsMax), Permission (Dir or the replaced snapshot
+// is not Owner's).
 type TakeSnapshot struct {
 	Dir       Ino
 	Name      string
@@ -53,6 +55,7 @@ type TakeSnapshot struct {
 	Time      Time
 	Scheduled bool
 	Replace   bool
+	Owner     uint32 `json:",omitempty"` // since level.Homes
 }
 
 // DropSnapshot deletes a snapshot of Dir, which may be gone. Later Prune ops free its space. Errors: fault.NotExist.
@@ -66,13 +69,16 @@ func (TakeSnapshot) kind() *kind { return takeSnapshotOp }
 
 var takeSnapshotOp = describe(spec[TakeSnapshot]{
 	number: 70, name: "take a snapshot", level: level.Safety, Traits: Traits{Bookkeeping, NeedsRoom, Proposed},
-	sender: admins,
+	sender: admins, levelOf: levelOfTakeSnapshot,
 	fields: func(f *wire.Fields, o *TakeSnapshot) {
 		wire.Uints(f, &o.Dir)
 		wire.String(f, &o.Name, pathMax)
 		wire.String(f, &o.Path, pathMax)
 		wire.Ints(f, &o.Time)
 		wire.Bools(f, &o.Scheduled, &o.Replace)
+		if f.More(o.Owner != 0) {
+			wire.Uint32s(f, &o.Owner)
+		}
 	},
 	apply: plain((*apply).takeSnapshot),
 })
@@ -116,13 +122,20 @@ func (e era) encode() []byte { return appendUints(nil, e.last, e.index, uint64(e
 func (s Snapshot) encode() []byte {
 	b := wire.AppendInt(appendUints(nil, s.Number, uint64(s.Dir), uint64(s.shown)), int64(s.Time))
 	b = wire.AppendBool(wire.AppendBool(b, s.Scheduled), s.backlinked)
-	return wire.AppendString(wire.AppendString(b, s.Name), s.Path)
+	b = wire.AppendString(wire.AppendString(b, s.Name), s.Path)
+	if s.Owner != 0 {
+		b = wire.AppendUint(b, uint64(s.Owner))
+	}
+	return b
 }
 
 func decodeSnapshot(at slot, b []byte) (Snapshot, error) {
 	d := wire.NewReader(b)
 	s := Snapshot{slot: at, Number: d.Uint(), Dir: Ino(d.Uint()), shown: slot(d.Uint()), Time: Time(d.Int()),
 		Scheduled: d.Bool(), backlinked: d.Bool(), Name: d.String(NameMax), Path: d.String(pathMax)}
+	if d.Len() > 0 {
+		s.Owner = d.Uint32()
+	}
 	return s, corrupt("snapshot", d.Done())
 }
 
@@ -152,12 +165,15 @@ func (a *apply) takeSnapshot(op TakeSnapshot) error {
 	if err != nil {
 		return err
 	}
+	if err := op.checkOwner(dir, all); err != nil {
+		return err
+	}
 	e, err := readEra(a.tx)
 	if err != nil {
 		return err
 	}
 	s := Snapshot{Number: e.last + 1, Dir: op.Dir, Name: op.Name, Path: op.Path, Time: op.Time,
-		Scheduled: op.Scheduled, slot: e.slot.nextFree(all)}
+		Scheduled: op.Scheduled, Owner: op.Owner, slot: e.slot.nextFree(all)}
 	s.shown = s.slot
 	if s.backlinked, err = allBacklinked(a.tx); err != nil {
 		return err

@@ -106,7 +106,8 @@ func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err er
 	return choice{entries, t.snapshots, t.Bytes}, true, err
 }
 
-// expendable returns the scheduled snapshots except the newest of each directory, the oldest first.
+// expendable returns the snapshots of ordinary users, and the scheduled ones except the newest of each directory. The
+// oldest comes first.
 func expendable(v *meta.Image) ([]meta.Snapshot, error) {
 	all, err := v.Snapshots()
 	newest := map[meta.Ino]uint64{}
@@ -115,7 +116,9 @@ func expendable(v *meta.Image) ([]meta.Snapshot, error) {
 			newest[s.Dir] = s.Number
 		}
 	}
-	return slices.DeleteFunc(all, func(s meta.Snapshot) bool { return !s.Scheduled || s.Number == newest[s.Dir] }), err
+	return slices.DeleteFunc(all, func(s meta.Snapshot) bool {
+		return s.Owner == 0 && (!s.Scheduled || s.Number == newest[s.Dir])
+	}), err
 }
 
 // trial is the prediction for some snapshots, and for as many files of the trash as a goal then needs.
@@ -177,25 +180,38 @@ func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot) (*
 	return t, err
 }
 
-// spareSnapshots returns a trial with only those snapshots of t that its goal needs. It prefers to keep new ones.
+// spareSnapshots returns a trial with only those snapshots of t that its goal needs. It prefers to keep scheduled ones.
 func (c *chooser) spareSnapshots(ctx context.Context, t *trial) (_ *trial, err error) {
+	if t, err = c.spare(ctx, t, true); err != nil {
+		return t, err
+	}
+	return c.spare(ctx, t, false)
+}
+
+// spare takes scheduled snapshots out of a trial, or else those of users. It prefers to keep new ones.
+func (c *chooser) spare(ctx context.Context, t *trial, scheduled bool) (_ *trial, err error) {
+	those := func(kind bool) []meta.Snapshot {
+		return slices.DeleteFunc(slices.Clone(t.snapshots), func(s meta.Snapshot) bool { return s.Scheduled != kind })
+	}
 	enough := func(list []meta.Snapshot) bool {
+		list = append(those(!scheduled), list...)
+		slices.SortFunc(list, func(a, b meta.Snapshot) int { return cmp.Compare(a.Number, b.Number) })
 		fewer, tryErr := c.try(ctx, t.goal, list)
 		if err = cmp.Or(err, tryErr); err == nil && fewer.reached {
 			t = fewer
 		}
 		return t == fewer
 	}
-	list := t.snapshots
+	list := those(scheduled)
 	sort.Search(len(list), func(n int) bool { return enough(list[:n]) })
 	tried := map[meta.Ino]bool{}
-	for _, s := range t.snapshots {
+	for _, s := range those(scheduled) {
 		if !tried[s.Dir] {
 			tried[s.Dir] = true
-			enough(slices.DeleteFunc(slices.Clone(t.snapshots), func(o meta.Snapshot) bool { return o.Dir == s.Dir }))
+			enough(slices.DeleteFunc(those(scheduled), func(o meta.Snapshot) bool { return o.Dir == s.Dir }))
 		}
 	}
-	list = t.snapshots
+	list = those(scheduled)
 	sort.Search(len(list), func(n int) bool { return enough(list[len(list)-n:]) })
 	return t, err
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"dfs/fs/meta"
@@ -22,7 +23,7 @@ const (
 	restShare     = 50              // the pause after a look in vain, as a multiple of its duration
 )
 
-// giveWay drops entries and scheduled snapshots before their time if that is needed, and reports whether it has.
+// giveWay drops entries and expendable snapshots before their time if that is needed, and reports whether it has.
 func (k *Keeper) giveWay(ctx context.Context, t meta.Trash, root meta.Inode, now time.Time) (dropped bool, err error) {
 	most := cmp.Or(k.entriesMax, EntriesMax)
 	members := k.Members()
@@ -107,8 +108,14 @@ func (k *Keeper) look(ctx context.Context, c *chooser, needs []need, t meta.Tras
 func (k *Keeper) dropSnapshots(ctx context.Context, list []meta.Snapshot, held int64) error {
 	if len(list) > 0 {
 		newest := time.Unix(0, int64(list[len(list)-1].Time)).UTC()
-		k.Event("snapshots dropped", fmt.Sprintf("the drive is nearly full, so scheduled snapshots go early: "+
-			"%d up to %s, which hold %s", len(list), newest.Format(time.RFC3339), cluster.Bytes(held)))
+		kind := "scheduled snapshots"
+		if !slices.ContainsFunc(list, func(s meta.Snapshot) bool { return s.Scheduled }) {
+			kind = "snapshots of users"
+		} else if slices.ContainsFunc(list, func(s meta.Snapshot) bool { return s.Owner != 0 }) {
+			kind += " and those of users"
+		}
+		k.Event("snapshots dropped", fmt.Sprintf("the drive is nearly full, so %s go early: "+
+			"%d up to %s, which hold %s", kind, len(list), newest.Format(time.RFC3339), cluster.Bytes(held)))
 	}
 	for _, s := range list {
 		_, err := k.Propose(ctx, meta.DropSnapshot{Dir: s.Dir, Name: s.Name, Number: s.Number})

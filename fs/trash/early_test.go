@@ -234,3 +234,35 @@ func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
 		}
 	})
 }
+
+func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
+	for room, want := range map[int64]string{30: "a b user named idle newest ", 15: "a b named idle newest ",
+		5: "b named idle newest "} {
+		r := newKept(t)
+		off, err := ParseKeep("off")
+		r.must(err)
+		r.do(meta.SetTrash{Dir: meta.Root, Keep: off})
+		r.make(1000, 0o755, "/ann/")
+		dir := r.stat("/ann").Ino
+		for _, op := range []meta.TakeSnapshot{{Name: "a", Scheduled: true}, {Name: "b", Scheduled: true},
+			{Name: "user", Owner: 1000}, {Name: "named"}} {
+			r.fill("/ann/f", 10)
+			op.Dir = dir
+			r.do(op)
+			r.remove("/ann/f")
+			r.reap()
+		}
+		r.do(meta.TakeSnapshot{Dir: dir, Name: "idle", Owner: 1000}) // it would free nothing
+		r.do(meta.TakeSnapshot{Dir: dir, Name: "newest", Scheduled: true})
+		r.leaveRoom(room, room, 0)
+		r.leaves("")
+		all, err := r.view().Snapshots()
+		got := ""
+		for _, s := range all {
+			got += s.Name + " "
+		}
+		if r.must(err); got != want {
+			t.Errorf("with %d MiB of room, %q are left, want %q", room, got, want)
+		}
+	}
+}

@@ -68,6 +68,7 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 // and output of all tasks that run here. Call Work before Run and Register. Without it, this peer runs no tasks.
 func (s *Service) Work(w *worker.Worker) {
 	s.submitter.secrets, s.tasks.secrets, s.submitter.mount = w, w, w.Mount
+	s.submitter.ids = w.IDs()
 	s.outputs.attempts, s.feeder.attempts, s.signals.attempts = w, w, w
 }
 

@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"dfs/cluster/people"
 	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/worker"
@@ -22,6 +23,7 @@ type submitter struct {
 	secrets  secretStore // nil: this peer runs no tasks
 	mount    func() string
 	runtimes *peerRuntimes
+	ids      people.IDs
 }
 
 // taskFinder finds a task by its id or a prefix of its id. *tasks implements it.
@@ -78,10 +80,11 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk) (plane.Spec, error) {
 	if err != nil {
 		return plane.Spec{}, err
 	}
+	user := identityOf(ctx).Renumbered(s.ids.Users.Drive, s.ids.Groups.Drive)
 	x := plane.Spec{
 		Name: a.Name, Runtime: runtime, Function: a.Function, Args: a.Args, Command: a.Command,
 		Dir: a.Dir, Mount: a.Mount, Out: a.Out,
-		Env:      plane.RunOptions{As: identityOf(ctx), Grace: a.Grace}.Variables(a.Env),
+		Env:      plane.RunOptions{As: user, Grace: a.Grace}.Variables(a.Env),
 		Priority: a.Priority, Estimate: int64(a.Estimate), Retries: a.Retries, Timeout: int64(a.Timeout),
 		CPU: int64(a.CPU), Memory: a.Memory, Output: a.Output, Network: a.Network, Once: a.Once || a.Fed,
 		Fed: a.Fed, Columns: uint64(a.Columns), Rows: uint64(a.Rows), Home: s.log.Self(), Parent: a.Parent,

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Identity is the user as whom a task runs. The numbers mean the same on all peers, like the owners of files.
+// Identity is the user as whom a task runs. In the log it has the numbers of the drive, like the owners of files.
 type Identity struct {
 	UID, GID uint32
 	Groups   []uint32 // further groups, at most GroupsMax
@@ -79,4 +79,16 @@ func identity(text string) *Identity {
 		return &Identity{UID: nobody, GID: nobody}
 	}
 	return &Identity{UID: numbers[0], GID: numbers[1], Groups: numbers[2:]}
+}
+
+// Renumbered returns i with other numbers, or nil for nil.
+func (i *Identity) Renumbered(user, group func(uint32) uint32) *Identity {
+	if i == nil {
+		return nil
+	}
+	other := &Identity{UID: user(i.UID), GID: group(i.GID)}
+	for _, g := range i.Groups {
+		other.Groups = append(other.Groups, group(g))
+	}
+	return other
 }

@@ -119,6 +119,9 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 			return refused(op, err)
 		}
 	}
+	options, env := j.Task.RunOptions()
+	options.As = options.As.Renumbered(w.o.IDs.Users.Here, w.o.IDs.Groups.Here)
+	j.Task.Env = options.Variables(env)
 	turn, err := w.turns.join(ctx, j.ID, j.Task)
 	if err != nil {
 		return refused(op, err)
@@ -154,7 +157,6 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 		return w.redact(private, refused(op, fault.Wrap(w.o.Daemon.Self(), err)))
 	}
 	turn.started(p)
-	options, _ := j.Task.RunOptions()
 	w.mu.Lock()
 	if a.grace == nil && options.Grace != 0 {
 		a.grace = &options.Grace

@@ -30,6 +30,7 @@ import (
 
 	"dfs/blockstore/crypt"
 	"dfs/cluster/machine"
+	"dfs/cluster/people"
 	"dfs/net/clock"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link"
@@ -44,6 +45,7 @@ type Options struct {
 	Gate     func() string // HOST:PORT of this peer's JSON protocol, which is gossiped to others; may be nil
 	Mount    func() string // where the drive is mounted, "" if it is not; may be nil
 	Logger   *slog.Logger  // may be nil
+	IDs      people.IDs    // translate the users of tasks, which have the drive's numbers in the log
 
 	// Cipher returns the cipher for the files in Dir. If Cipher is nil, the files are not encrypted.
 	Cipher func(context.Context) (*crypt.Local, error)
@@ -54,6 +56,9 @@ type Options struct {
 	// Changed.
 	Rest func(context.Context, plane.Report) error
 }
+
+// IDs returns Options.IDs.
+func (w *Worker) IDs() people.IDs { return w.o.IDs }
 
 // Launcher starts attempts on this machine.
 type Launcher interface {
@@ -89,8 +94,8 @@ type RuntimeReporter interface {
 
 // Job describes an attempt for a Launcher.
 type Job struct {
-	ID             string // identifies the attempt on this peer
-	Task           plane.Task
+	ID             string     // identifies the attempt on this peer
+	Task           plane.Task // its user has the numbers of this machine
 	Program        []byte
 	Restored       []byte // the newest checkpoint (data to resume from) that an earlier attempt saved, or nil
 	Mount          string // where the drive is mounted, or ""

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
+	"dfs/cluster/people"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/fs/drive"
@@ -33,12 +33,13 @@ type Auditor struct {
 	log    *slog.Logger
 	store  *drive.Store
 	roster *roster.Roster
+	users  *people.Map
 	queue  chan state.Notice
 }
 
 // NewAuditor returns the auditor of the peer that has this roster.
-func NewAuditor(store *drive.Store, members *roster.Roster, log *slog.Logger) *Auditor {
-	return &Auditor{log: log, store: store, roster: members, queue: make(chan state.Notice, actsMax)}
+func NewAuditor(store *drive.Store, members *roster.Roster, users *people.Map, log *slog.Logger) *Auditor {
+	return &Auditor{log: log, store: store, roster: members, users: users, queue: make(chan state.Notice, actsMax)}
 }
 
 var _ admin.Auditor = (*Auditor)(nil)
@@ -119,12 +120,13 @@ func (a *Auditor) Joined(from string, req identity.JoinRequest, err error) {
 // LayoutSet records that root or the daemon's user set the layout of a directory by its attribute, as dfsctl does for
 // them. Other users can only set that of their own directories. They must not fill the audit.
 func (a *Auditor) LayoutSet(c vfs.Caller, ino meta.Ino, text string, err error) {
-	if c.UID != 0 && int(c.UID) != os.Geteuid() {
+	who := admin.Caller{UID: a.users.Here(c.UID)}
+	if who.Ordinary() {
 		return
 	}
 	v := a.store.Image(0)
 	defer v.Close()
-	a.Record(admin.Act{Who: admin.UserName(int(c.UID)), What: admin.Plain("layout set " + text),
+	a.Record(admin.Act{Who: admin.UserName(int(who.UID)), What: admin.Plain("layout set " + text),
 		On: admin.Plain(dirPath(v, ino)), Result: admin.ResultOf(err)})
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/people"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
@@ -21,7 +22,24 @@ type caller struct{ acl.Subject }
 
 // callerOf returns the user who has sent a request.
 func (in *Inspector) callerOf(ctx context.Context) caller {
-	return newCaller(admin.CallerOf(ctx), in.Roster.Role())
+	return newCaller(onDrive(in.IDs, admin.CallerOf(ctx)), in.Roster.Role())
+}
+
+// changerOf returns the user whose rights limit a change of snapshots or layouts. The daemon's own user counts as root.
+func changerOf(ctx context.Context, ids people.IDs, role cluster.Role) caller {
+	if c := admin.CallerOf(ctx); c.Ordinary() {
+		return newCaller(onDrive(ids, c), role)
+	}
+	return caller{}
+}
+
+// onDrive returns a user of this machine with the numbers of the drive.
+func onDrive(ids people.IDs, c admin.Caller) admin.Caller {
+	d := admin.Caller{UID: ids.Users.Drive(c.UID)}
+	for _, g := range c.Groups {
+		d.Groups = append(d.Groups, ids.Groups.Drive(g))
+	}
+	return d
 }
 
 // newCaller returns c as a user of a machine with this role.
@@ -55,6 +73,14 @@ func (c caller) need(v *meta.Image, n meta.Inode, want uint32, path string) erro
 		err = fault.Advise(fault.New("path", fault.Permission, "%q", path), "ask its owner for the right")
 	}
 	return err
+}
+
+// owns returns fault.Permission unless c is root or the owner of the thing with this name.
+func (c caller) owns(op, name string, owner uint32) error {
+	if c.UID == 0 || c.UID == owner {
+		return nil
+	}
+	return fault.Advise(fault.New(op, fault.Permission, "%q is not yours", name), "the same command with sudo")
 }
 
 // searching is a view in which a user looks up names only in the directories that this user may search.

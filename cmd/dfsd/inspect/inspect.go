@@ -6,6 +6,7 @@
 //	Encrypter  begins the encryption, and reports its progress
 //	Snapshotter  takes, lists, compares and deletes snapshots
 //	Pinner     adds, lists and removes pins
+//	Logins     compares the users and groups of the peers
 //	Auditor    records administrative acts
 //
 // It is not below fs, because it speaks the types of cluster/admin. Requests about members go to cluster/member.
@@ -16,6 +17,7 @@ import (
 	"sync"
 
 	"dfs/cluster/identity"
+	"dfs/cluster/people"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
@@ -40,6 +42,7 @@ type Inspector struct {
 	Session  *statelog.Session
 	Flushes  *drive.Flushes
 	Logs     *drive.LogCopies
+	IDs      people.IDs // requests and answers have the numbers of this machine
 
 	FS          *vfs.FS           // nil without a mount
 	Delegations *delegate.Manager // likewise

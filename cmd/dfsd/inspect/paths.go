@@ -145,7 +145,7 @@ func (in *Inspector) Stat(ctx context.Context, path string) (s admin.FileStat, e
 		s = admin.FileStat{
 			Extents: extents,
 			Path:    path, Ino: uint64(i.Ino), Type: typeText[i.Type], Mode: fmt.Sprintf("%04o", i.Mode),
-			UID: i.UID, GID: i.GID, Nlink: i.Nlink, Size: i.Size, Blocks: blocks,
+			UID: in.IDs.Users.Here(i.UID), GID: in.IDs.Groups.Here(i.GID), Nlink: i.Nlink, Size: i.Size, Blocks: blocks,
 			Mtime: time.Unix(0, int64(i.Mtime)).UTC(), Ctime: time.Unix(0, int64(i.Ctime)).UTC(),
 			Changed: i.Changed, Written: i.DataGen, Layout: in.layoutOf(i.Layout),
 		}
@@ -219,8 +219,11 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 	var set meta.SetAttr
 	var rule *meta.SetTrash
 	var was placement.Redundancy
-	rest := text
-	err := in.At(ctx, path, func(_ *meta.Image, i meta.Inode) (err error) {
+	rest, who := text, changerOf(ctx, in.IDs, in.Roster.Role())
+	err := in.atFor(ctx, who, path, func(_ *meta.Image, i meta.Inode) (err error) {
+		if err := who.owns("layout set", path, i.UID); err != nil {
+			return err
+		}
 		if i.Type != meta.Dir {
 			return fault.New(path, fault.NotDir,
 				"a layout is a directory's, for the files in it")

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"os"
 	"path"
 	"slices"
 	"time"
@@ -31,7 +30,7 @@ var _ admin.Pinner = (*Pinner)(nil)
 // PinRights returns the rights of a pin's user.
 func (in *Inspector) PinRights(of pin.Pin) pin.Rights {
 	return pinRights{func() caller {
-		return newCaller(admin.Caller{UID: of.UID, Groups: of.Groups}, in.Roster.Role())
+		return newCaller(onDrive(in.IDs, admin.Caller{UID: of.UID, Groups: of.Groups}), in.Roster.Role())
 	}}
 }
 
@@ -50,7 +49,7 @@ func (r pinRights) MayRead(v *meta.Image, n meta.Inode) (bool, error) {
 // Pin implements admin.Pinner.
 func (p *Pinner) Pin(ctx context.Context, ask admin.PinAsk) (admin.Pins, error) {
 	who, at := admin.CallerOf(ctx), path.Join("/", string(ask.Path))
-	owner := who.UID == 0 || int(who.UID) == os.Geteuid()
+	owner := !who.Ordinary()
 	match := func(q pin.Pin) bool {
 		return (ask.Path == "" || q.Path == at) && (q.UID == who.UID || owner && ask.Do != admin.PinAdd)
 	}

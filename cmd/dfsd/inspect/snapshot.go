@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/level"
+	"dfs/cluster/people"
 	"dfs/cluster/roster"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
@@ -26,6 +27,7 @@ type Snapshotter struct {
 	Flushes *drive.Flushes
 	Taker   *snapshot.Taker
 	Counter *snapshot.Counter
+	IDs     people.IDs
 }
 
 var _ admin.Snapshotter = (*Snapshotter)(nil)
@@ -55,7 +57,7 @@ func (s *Snapshotter) read(ctx context.Context, op string, who caller, fn func(*
 		return nil, err
 	}
 	defer v.Close()
-	c, err := newCatalog(op, v, who)
+	c, err := newCatalog(op, v, who, s.IDs.Users)
 	if err != nil {
 		return nil, err
 	}
@@ -81,17 +83,32 @@ func checkSnapshotName(op, name string) error {
 		"a name such as before-upgrade, or none for the present time")
 }
 
+// checkForUser returns an error if an ordinary user cannot take a snapshot of this name.
+func (s *Snapshotter) checkForUser(op string, who caller, name string) error {
+	switch _, noTime := time.Parse(snapshot.NameFormat, name); {
+	case who.UID == 0:
+	case s.Levels.Now.Level() < level.Homes:
+		return fault.Advise(fault.New(op, fault.Permission, "users can take snapshots once all peers are updated"),
+			"the same command with sudo")
+	case noTime == nil || strings.HasPrefix(name, "backup-"):
+		return fault.Advise(fault.New(op, fault.Permission, "names like %q are for schedules and backups", name),
+			"another name, or none for the present time")
+	}
+	return nil
+}
+
 // CreateSnapshot implements admin.Snapshotter.
 func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, replace bool) (
 	doc admin.SnapshotTaken, err error,
 ) {
 	const op = "snapshot create"
-	if err := cmp.Or(s.supported(op), checkSnapshotName(op, name)); err != nil {
+	who := changerOf(ctx, s.IDs, s.Roster.Role())
+	if err := cmp.Or(s.supported(op), checkSnapshotName(op, name), s.checkForUser(op, who, name)); err != nil {
 		return doc, err
 	}
 	taken, err := s.Taker.Take(ctx, func(v *meta.Image) (meta.TakeSnapshot, error) {
-		top, at, err := snapshotTop(op, v, dir)
-		return meta.TakeSnapshot{Dir: top, Name: name, Path: at, Replace: replace}, err
+		top, at, err := snapshotTop(op, v, who, dir)
+		return meta.TakeSnapshot{Dir: top, Name: name, Path: at, Replace: replace, Owner: who.UID}, err
 	})
 	switch {
 	case errors.Is(err, fault.Exist):
@@ -99,16 +116,18 @@ func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, repl
 			"another name, or the same command with --replace")
 	case errors.Is(err, fault.TooBig):
 		return doc, fault.Advise(err, "dfsctl snapshot list, and delete some")
+	case errors.Is(err, fault.Permission) && who.UID != 0 && fault.NextStep(err) == "":
+		return doc, fault.Advise(err, "another name, or the same command with sudo")
 	case err != nil:
 		return doc, err
 	}
-	return admin.SnapshotTaken{Snapshot: describeSnapshot(taken.Snapshot, taken.Path, false),
+	return admin.SnapshotTaken{Snapshot: describeSnapshot(taken.Snapshot, taken.Path, false, s.IDs.Users),
 		Missed: append([]string{}, taken.Missed...), Stable: taken.Stable}, nil
 }
 
-// snapshotTop returns the directory at a path, if it can have snapshots, and its path in the drive.
-func snapshotTop(op string, v *meta.Image, dir string) (meta.Ino, string, error) {
-	n, err := walk(v, dir, func(meta.Inode) bool { return true })
+// snapshotTop returns the directory at a path, if the user can take snapshots of it, and its path in the drive.
+func snapshotTop(op string, v *meta.Image, who caller, dir string) (meta.Ino, string, error) {
+	n, err := walk(searching{v, who}, dir, func(meta.Inode) bool { return true })
 	switch {
 	case err != nil:
 		return 0, "", err
@@ -117,6 +136,9 @@ func snapshotTop(op string, v *meta.Image, dir string) (meta.Ino, string, error)
 	case n.Type != meta.Dir:
 		return 0, "", fault.Advise(fault.New(op, fault.NotDir, "%q: a snapshot is a directory's", dir),
 			"the same command with the directory of that file")
+	}
+	if err := who.owns(op, dir, n.UID); err != nil {
+		return 0, "", err
 	}
 	if hides, err := v.Lookup(n.Ino, meta.SnapshotsName); err == nil && !hides.Ino.InSnapshot() {
 		return 0, "", fault.Advise(fault.New(op, fault.Refused, "%q has an entry %s, which would hide its snapshots",
@@ -137,12 +159,15 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 ) {
 	doc = admin.SnapshotsDeleted{Snapshots: []admin.Snapshot{}, DryRun: dryRun}
 	var doomed []meta.Snapshot
-	_, err = s.read(ctx, "snapshot remove", caller{}, func(c *catalog) error {
+	_, err = s.read(ctx, "snapshot remove", changerOf(ctx, s.IDs, s.Roster.Role()), func(c *catalog) error {
 		own, err := c.ofDirectory(dir)
 		for _, name := range names {
 			var one listed
 			if err == nil {
 				one, err = c.pick(own, dir, name)
+			}
+			if err == nil {
+				err = c.who.owns(c.op, name, one.Owner)
 			}
 			if err == nil && !slices.Contains(doomed, one.Snapshot) {
 				doomed, doc.Snapshots = append(doomed, one.Snapshot), append(doc.Snapshots, one.doc)
@@ -173,7 +198,7 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 	}
 	var ops []meta.Schedule
 	_, err = s.read(ctx, op, caller{}, func(c *catalog) error {
-		top, at, topErr := snapshotTop(op, c.v, dir)
+		top, at, topErr := snapshotTop(op, c.v, c.who, dir)
 		if topErr == nil {
 			ops = append(ops, meta.Schedule{Dir: top, Path: at, Time: meta.Time(time.Now().UnixNano()), Keep: keep})
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/people"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/snapshot"
@@ -26,6 +27,7 @@ type catalog struct {
 	v      *meta.Image
 	who    caller
 	all    []listed // the oldest first
+	shut   []listed // those that the user took, and cannot reach any more
 	places map[meta.Ino]place
 }
 
@@ -45,7 +47,7 @@ type place struct {
 	seen bool // by the user
 }
 
-func newCatalog(op string, v *meta.Image, who caller) (*catalog, error) {
+func newCatalog(op string, v *meta.Image, who caller, users *people.Map) (*catalog, error) {
 	c := &catalog{op: op, v: v, who: who, places: map[meta.Ino]place{}}
 	all, err := v.Snapshots()
 	for _, s := range all {
@@ -53,20 +55,26 @@ func newCatalog(op string, v *meta.Image, who caller) (*catalog, error) {
 		if err != nil {
 			return nil, err
 		}
-		if p.seen {
-			c.all = append(c.all, listed{Snapshot: s, doc: describeSnapshot(s, p.path, p.gone)})
+		if !p.seen && s.Owner == who.UID { // its owner must be able to delete it, but need not learn where it is now
+			p.path = s.Path
+		}
+		if one := (listed{Snapshot: s, doc: describeSnapshot(s, p.path, p.gone, users)}); p.seen {
+			c.all = append(c.all, one)
+		} else if s.Owner == who.UID {
+			c.shut = append(c.shut, one)
 		}
 	}
 	return c, err
 }
 
-func describeSnapshot(s meta.Snapshot, dir string, gone bool) admin.Snapshot {
+func describeSnapshot(s meta.Snapshot, dir string, gone bool, users *people.Map) admin.Snapshot {
 	shelf := path.Join(dir, meta.SnapshotsName)
 	if gone {
 		shelf = "/" + meta.ShelfName(s.Dir)
 	}
 	return admin.Snapshot{ID: snapshot.ID(s), Name: s.Name, Dir: admin.Path(dir), Gone: gone,
-		At: admin.Path(path.Join(shelf, s.Name)), Time: time.Unix(0, int64(s.Time)).UTC(), Scheduled: s.Scheduled}
+		At: admin.Path(path.Join(shelf, s.Name)), Time: time.Unix(0, int64(s.Time)).UTC(), Scheduled: s.Scheduled,
+		Owner: users.Here(s.Owner)}
 }
 
 // placeOf returns where a directory is that once had the recorded path.
@@ -158,7 +166,7 @@ func (c *catalog) having(at string) (list []listed, err error) {
 func (c *catalog) ofDirectory(dir string) ([]listed, error) {
 	dir = path.Clean(dir)
 	_, err := c.present(dir)
-	return slices.DeleteFunc(slices.Clone(c.all), func(f listed) bool { return string(f.doc.Dir) != dir }), err
+	return slices.DeleteFunc(slices.Concat(c.all, c.shut), func(f listed) bool { return string(f.doc.Dir) != dir }), err
 }
 
 func (f listed) is(name string) bool { return f.Name == name || f.doc.ID == name }

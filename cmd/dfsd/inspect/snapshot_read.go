@@ -15,7 +15,7 @@ import (
 const diffPage, diffEntry = 4 << 20, 64
 
 func (s *Snapshotter) readAsCaller(ctx context.Context, op string, fn func(*catalog) error) ([]string, error) {
-	return s.read(ctx, op, newCaller(admin.CallerOf(ctx), s.Roster.Role()), fn)
+	return s.read(ctx, op, newCaller(onDrive(s.IDs, admin.CallerOf(ctx)), s.Roster.Role()), fn)
 }
 
 // Snapshots implements admin.Snapshotter.
@@ -41,7 +41,7 @@ func (c *catalog) list(at string) (doc admin.Snapshots, err error) {
 	for _, f := range having {
 		has[f.Number] = true
 	}
-	for _, f := range c.all {
+	for _, f := range slices.Concat(c.shut, c.all) {
 		if _, below := relative(at, string(f.doc.Dir)); below || has[f.Number] {
 			doc.Snapshots = append(doc.Snapshots, f.doc)
 		}

@@ -57,6 +57,7 @@ type Observer struct {
 
 	Snapshotter *Snapshotter
 	Pinner      *Pinner
+	Logins      *Logins
 
 	activity activity
 }
@@ -87,7 +88,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 			Index:        g.Applied,
 			FormatLevel:  o.Store.Machine.Level(),
 			FormatReason: o.Levels.HeldBack(),
-			Note:         sharedMachines(v),
+			Note:         strings.Trim(o.Logins.note(v)+"; "+sharedMachines(v), "; "),
 		},
 		Self: admin.SelfStatus{
 			ID:     o.ID.ID().String(),

@@ -90,7 +90,7 @@ func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin
 				return err
 			}
 			e := admin.TrashEntry{ID: trash.ID(it.Key), Path: it.Path, Type: typeText[it.Type], Size: st.Size,
-				UID: st.UID, Removed: timeOf(it.Time), Expires: timeOf(it.Expires())}
+				UID: in.IDs.Users.Here(st.UID), Removed: timeOf(it.Time), Expires: timeOf(it.Expires())}
 			if l.Entries = append(l.Entries, e); !counted[it.Ino] {
 				counted[it.Ino], l.Bytes = true, l.Bytes+trashBytes(st)
 			}

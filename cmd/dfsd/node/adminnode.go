@@ -24,6 +24,7 @@ type adminNode struct {
 	*inspect.Encrypter
 	*inspect.Snapshotter
 	*inspect.Pinner
+	*inspect.Logins
 }
 
 var (
@@ -47,8 +48,9 @@ var (
 )
 
 var (
-	_ admin.BackupKeeper = (*Node)(nil)
-	_ admin.Attender     = (*Node)(nil)
+	_ admin.BackupKeeper  = (*Node)(nil)
+	_ admin.LoginComparer = (*Node)(nil)
+	_ admin.Attender      = (*Node)(nil)
 )
 
 // Attend implements admin.Attender.

@@ -158,8 +158,8 @@ func (a *arrival) create(ctx context.Context) error {
 	if err := a.proposeUntilLogged(ctx, firstKey); err != nil {
 		return err
 	}
-	root := meta.Format{Mode: 0o755, UID: uint32(max(os.Getuid(), 0)), GID: uint32(max(os.Getgid(), 0)),
-		Time: meta.Time(time.Now().UnixNano())}
+	root := meta.Format{Mode: 0o755, UID: a.cfg.IDs.Users.Drive(uint32(max(os.Getuid(), 0))),
+		GID: a.cfg.IDs.Groups.Drive(uint32(max(os.Getgid(), 0))), Time: meta.Time(time.Now().UnixNano())}
 	if _, err := a.store.Apply(ctx, root); err != nil {
 		return err
 	}

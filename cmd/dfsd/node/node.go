@@ -45,6 +45,7 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
 	"dfs/cluster/member"
+	"dfs/cluster/people"
 	"dfs/cluster/recovery"
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
@@ -82,6 +83,7 @@ type Config struct {
 	Token      string    // join with this token; "": start or create
 	AllowOther bool
 	MountUser  string
+	IDs        people.IDs
 	WhenCutOff string // wait, fail or read; "" fail
 	CutOff     time.Duration
 	// After a failure the dead mount stays in place, because another daemon follows and replaces it.
@@ -182,7 +184,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 func (c *Config) mount() drive.Config {
 	return drive.Config{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, MountUser: c.MountUser,
 		WhenCutOff: c.WhenCutOff, CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel,
-		RestAfter: c.restAfter(), Kernel: c.Machine.Kernel}
+		RestAfter: c.restAfter(), Kernel: c.Machine.Kernel, IDs: c.IDs}
 }
 
 // restAfter returns the time after which an unused mount rests. Until then each change waits for the mount's line.

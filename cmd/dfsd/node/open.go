@@ -116,6 +116,7 @@ func (n *Node) serveOthers() {
 	n.net.Serve(upkeep.KindPull, upkeep.KindPull, roster.Only(may.Admin, n.upkeep.ServePull))
 	n.net.Serve(member.KindSettle, member.KindSettle, roster.Only(may.Admin, n.Membership.ServeSettle))
 	n.net.Serve(inspect.KindDisks, inspect.KindDisks, n.ServeDisks)
+	n.net.Serve(inspect.KindLogins, inspect.KindLogins, n.ServeLogins)
 	n.net.Serve(inspect.KindUsers, inspect.KindUsers, n.ServeUsers)
 	n.net.Serve(planehost.KindLocalDo, planehost.KindLocalDo, roster.Only(may.Changes, n.plane.ServeLocal))
 	n.net.Serve(planehost.KindLocalAsk, planehost.KindLocalAsk, n.plane.ServeLocal)

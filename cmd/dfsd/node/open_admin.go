@@ -1,6 +1,8 @@
 package node
 
 import (
+	"os"
+
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/cmd/dfsd/inspect"
@@ -23,7 +25,7 @@ func (n *Node) openAdmin() (err error) {
 		Rate: n.cfg.RepairRate}
 	n.Inspector = &inspect.Inspector{
 		ID: n.id, Store: n.store, Machine: n.store.Machine, Roster: n.roster, Net: n.net, Upkeep: n.upkeep,
-		Session: &n.session, Flushes: n.Snapshotter.Flushes, Logs: n.logs, Rewrites: n.rewrites,
+		Session: &n.session, Flushes: n.Snapshotter.Flushes, Logs: n.logs, Rewrites: n.rewrites, IDs: n.cfg.IDs,
 		FS: n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.mounted.Recalls.Recall,
 	}
 	pins := pin.Open(pin.Options{File: n.data.At("pins"), Cipher: n.data.Cipher, Cache: n.cache,
@@ -36,12 +38,15 @@ func (n *Node) openAdmin() (err error) {
 	if err != nil {
 		return err
 	}
+	n.Logins = &inspect.Logins{Store: n.store, Roster: n.roster, Net: n.net, IDs: n.cfg.IDs,
+		Everybody: n.cfg.AllowOther || os.Geteuid() == 0}
 	n.Observer = &inspect.Observer{
 		Name: n.cfg.name(), ID: n.id, Data: n.data, Store: n.store, OwnLog: n.ownLog, Roster: n.roster,
 		Members: n.Membership, Net: n.net, Addresses: at, Levels: n.levels, Keys: n.keys, Pool: n.pool,
 		Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane, Snapshotter: n.Snapshotter, Pinner: n.Pinner,
 		Rewrites: n.rewrites, Balancer: n.Balancer, Holdings: n.Membership.Holdings, Absences: n.absences,
 		Repairs: n.repairs, Keeper: n.Keeper, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,
+		Logins: n.Logins,
 	}
 	return nil
 }

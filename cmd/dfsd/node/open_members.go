@@ -32,7 +32,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 		},
 		Started: &n.started, Leading: &n.leading, Events: n.events, RepairProblem: holdings.RepairProblem,
 	}
-	n.Auditor = inspect.NewAuditor(n.store, n.roster, n.log)
+	n.Auditor = inspect.NewAuditor(n.store, n.roster, n.cfg.IDs.Users, n.log)
 	n.Membership = member.NewMembership(member.Parts{
 		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.location, Net: n.net,
 		Holdings: holdings,

@@ -103,6 +103,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	}
 	defer n.resign()
 	n.upkeep.AddDisks(ctx, n.cfg.Disks, false)
+	chores.Run("logins", n.Logins.Run)
 	chores.Run("new disks", func(ctx context.Context) error {
 		n.upkeep.AddDisks(ctx, n.cfg.Disks, true)
 		return nil

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"maps"
 	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -23,6 +22,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/blockstore/disk"
+	"dfs/cluster/people"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/trash"
@@ -56,6 +56,8 @@ type Config struct {
 	Weaker      bool          // commands run also if a layer of their sandbox is missing
 	AllowOther  bool          // other users see the mount, with the kernel's permission checks
 	MountUser   string        // on Windows, the account or group that may use the drive; "": the daemon's user
+	MapUser     string        // see people.Parse; it has only numbers
+	MapGroup    string        // likewise
 	WhenCutOff  string        // wait, fail, read
 	CutOffAfter time.Duration // how long an operation waits for the cluster before WhenCutOff applies
 	RepairAfter time.Duration // a member that vanished is repaired around after so long
@@ -75,6 +77,7 @@ func (c *Config) TinyCapacity() bool { return c.Capacity > 0 && c.Capacity < 1<<
 type setting struct {
 	name, text, usage string // text is the default
 	flag              bool   // a switch
+	list              bool   // its flag may be repeated
 	set               func(c *Config, text string) error
 }
 
@@ -126,6 +129,7 @@ var settings = []setting{
 	{name: "mount-user", usage: "on Windows, the account or group that may use the drive beside administrators " +
 		"(default: who starts or installs dfsd)",
 		set: func(c *Config, s string) error { c.MountUser = s; return nil }},
+	mapSetting(people.User), mapSetting(people.Group),
 	{name: "when-cut-off", text: "fail",
 		usage: "what file operations do while the cluster cannot be reached: wait, fail or read", set: setWhenCutOff},
 	{name: "cut-off-after", text: "15s",
@@ -192,45 +196,6 @@ func toSize(field func(*Config) *int64) func(*Config, string) error {
 	}
 }
 
-func toAddress(off bool, field func(*Config) *string) func(*Config, string) error {
-	return func(c *Config, s string) error {
-		*field(c) = s
-		if off && s == "off" {
-			return nil
-		}
-		_, port, err := net.SplitHostPort(s)
-		if n, perr := strconv.ParseUint(port, 10, 16); err != nil || perr != nil || n > 65535 {
-			return fault.New("address", fault.Invalid, "%q: write HOST:PORT", s)
-		}
-		return nil
-	}
-}
-
-func setTrackers(c *Config, s string) error {
-	c.Trackers = strings.ReplaceAll(s, " ", "")
-	for t := range strings.SplitSeq(c.Trackers, ",") {
-		if checkAdvertised(t) != nil {
-			return fault.New("tracker", fault.Invalid, "%q: write HOST or HOST:PORT", t)
-		}
-	}
-	return nil
-}
-
-func checkAdvertised(s string) error {
-	host, port, err := net.SplitHostPort(s)
-	if err != nil {
-		host, port = strings.Trim(s, "[]"), "1"
-	}
-	ip, perr := netip.ParseAddr(host)
-	n, nerr := strconv.ParseUint(port, 10, 16)
-	if host == "" || perr != nil && strings.ContainsAny(host, ":/ ,") || perr == nil && ip.IsUnspecified() ||
-		nerr != nil || n == 0 {
-		return fault.New("advertise", fault.Invalid,
-			"%q: write HOST or HOST:PORT, as other machines would call this one", s)
-	}
-	return nil
-}
-
 func checkName(s string) error {
 	bad := func(r rune) bool { return r <= ' ' || r == 0x7f || r == '/' }
 	if s == "" || len(s) > 63 || strings.ContainsFunc(s, bad) {
@@ -269,6 +234,8 @@ func Flags(f *pflag.FlagSet) {
 	for _, s := range settings {
 		if s.flag {
 			f.Bool(s.name, false, s.usage)
+		} else if s.list {
+			f.Var(new(commaList), s.name, s.usage)
 		} else if s.name == "disk" {
 			f.StringArray(s.name, nil, s.usage)
 		} else {
@@ -353,6 +320,7 @@ func Resolve(data string, f *pflag.FlagSet, env Env) (Config, map[string]string,
 	}
 	keep := maps.Clone(old)
 	maps.Copy(keep, given)
+	keepNumbers(keep)
 	// The newer setting of the mount counts.
 	switch {
 	case given["mount"] != "" && given["no-mount"] == "":

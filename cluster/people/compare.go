@@ -1,0 +1,161 @@
+package people
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// firstFree is the first number for a person whose own is taken. It is far from those that new accounts get.
+const firstFree = 20000
+
+// Machine is a peer with its logins.
+type Machine struct {
+	Name string
+	Logins
+}
+
+// Conflict is a number that means two accounts, or an account with two numbers.
+type Conflict struct {
+	Text   string `json:"text"`   // for people
+	Shared bool   `json:"shared"` // one number means two accounts
+}
+
+// Fix is a setting that a peer needs.
+type Fix struct {
+	Peer    string `json:"peer"`
+	Setting string `json:"setting"`
+	Value   string `json:"value"` // replaces the present one
+
+	// Two names with one number may be one person. If so, Instead is the right value.
+	If      string `json:"if,omitempty"` // for people, such as "anna is ann"
+	Instead string `json:"instead,omitempty"`
+}
+
+// Compare returns the conflicts between machines, the worst first, and the settings that end all of them. Accounts are
+// the same if they have the same name. Earlier machines keep their numbers.
+func Compare(machines []Machine) (conflicts []Conflict, fixes []Fix) {
+	var split []Conflict
+	for _, k := range []Kind{User, Group} {
+		t := newTable(k, machines)
+		conflicts, split = append(conflicts, t.shared...), append(split, t.split...)
+		for i, m := range machines {
+			if f, needed := t.fix(m, t.accounts[i]); needed {
+				fixes = append(fixes, f)
+			}
+		}
+	}
+	return append(conflicts, split...), fixes
+}
+
+// account is a login with a name.
+type account struct {
+	Login
+	person  string // its name on the drive
+	machine string
+}
+
+func accountsOf(k Kind, m Machine) (all []account) {
+	taken := map[string]bool{}
+	for _, l := range m.Of(k) {
+		taken[cmp.Or(l.Alias, l.Name)] = taken[cmp.Or(l.Alias, l.Name)] || l.Alias == ""
+	}
+	for _, l := range m.Of(k) {
+		if l.Name == "" {
+			continue
+		}
+		if taken[l.Alias] { // two accounts of one machine are never one person
+			l.Alias = ""
+		}
+		taken[l.Alias] = true
+		all = append(all, account{l, cmp.Or(l.Alias, l.Name), m.Name})
+	}
+	return all
+}
+
+// table gives each person one number, and each number one person.
+type table struct {
+	kind          Kind
+	accounts      [][]account // by machine
+	number        map[string]uint32
+	person        map[uint32]string
+	invented      map[string]bool // no machine has this person's number yet
+	shared, split []Conflict
+}
+
+func newTable(k Kind, machines []Machine) *table {
+	t := &table{kind: k, number: map[string]uint32{}, person: map[uint32]string{}, invented: map[string]bool{}}
+	used := map[uint32]bool{}
+	for _, m := range machines {
+		t.accounts = append(t.accounts, accountsOf(k, m))
+		for _, l := range m.Of(k) {
+			used[l.Here], used[l.Drive] = true, true
+		}
+	}
+	all := slices.Concat(t.accounts...)
+	t.findConflicts(all)
+	for _, a := range all {
+		if t.number[a.person] == 0 && t.person[a.Drive] == "" {
+			t.number[a.person], t.person[a.Drive] = a.Drive, a.person
+		}
+	}
+	free := uint32(firstFree)
+	for _, a := range all {
+		for ; t.number[a.person] == 0; free++ {
+			if !used[free] && mappable(free) {
+				t.number[a.person], t.person[free], t.invented[a.person] = free, a.person, true
+			}
+		}
+	}
+	return t
+}
+
+func (t *table) findConflicts(all []account) {
+	byNumber, byPerson := map[uint32]account{}, map[string]account{}
+	for _, a := range all {
+		if first, ok := byNumber[a.Drive]; !ok {
+			byNumber[a.Drive] = a
+		} else if first.person != a.person {
+			t.shared = append(t.shared, Conflict{Shared: true, Text: fmt.Sprintf("%s %d is %s on %s and %s on %s",
+				t.kind, a.Drive, first.Name, first.machine, a.Name, a.machine)})
+		}
+		if first, ok := byPerson[a.person]; !ok {
+			byPerson[a.person] = a
+		} else if first.Drive != a.Drive {
+			t.split = append(t.split, Conflict{Text: fmt.Sprintf("%s %s is %d on %s and %d on %s",
+				t.kind, a.person, first.Drive, first.machine, a.Drive, a.machine)})
+		}
+	}
+}
+
+// fix returns the setting that gives the accounts of m their numbers. It names all that need another number than their
+// own, because Parse might give the displaced ones the number of a third person.
+func (t *table) fix(m Machine, accounts []account) (_ Fix, needed bool) {
+	var apart, same, guesses []string
+	for _, a := range accounts {
+		p := Pair{a.Here, t.number[a.person], a.Alias}
+		needed = needed || p.Drive != a.Drive
+		if p.Drive == p.Here && p.Alias == "" {
+			continue
+		}
+		apart = append(apart, p.text(a.Name))
+		other := t.person[a.Drive]
+		if t.invented[a.person] && !slices.ContainsFunc(accounts, func(b account) bool { return b.person == other }) {
+			p.Drive, p.Alias = a.Drive, other
+			guesses = append(guesses, a.Name+" is "+other)
+		}
+		same = append(same, p.text(a.Name))
+	}
+	for _, l := range m.Of(t.kind) {
+		taken := func(a account) bool { return t.number[a.person] == l.Drive }
+		if l.Name == "" && !slices.ContainsFunc(accounts, taken) {
+			apart, same = append(apart, l.text(decimal(l.Here))), append(same, l.text(decimal(l.Here)))
+		}
+	}
+	f := Fix{Peer: m.Name, Setting: t.kind.Setting(), Value: cmp.Or(strings.Join(apart, ","), off)}
+	if len(guesses) > 0 {
+		f.If, f.Instead = strings.Join(guesses, " and "), strings.Join(same, ",")
+	}
+	return f, needed
+}

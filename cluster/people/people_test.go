@@ -1,0 +1,110 @@
+package people
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/net/fault"
+)
+
+func parse(t *testing.T, text string) *Map {
+	t.Helper()
+	m, err := Parse(User, text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+func TestMapsArePermutations(t *testing.T) {
+	for text, want := range map[string][]uint32{
+		"": {0, 1, 2, 3, 4}, "off": {0, 1, 2, 3, 4}, "1=1": {0, 1, 2, 3, 4}, "1=2, 1=2": {0, 2, 1, 3, 4},
+		"1=2,2=1": {0, 2, 1, 3, 4}, "1=ann:2,2=3": {0, 2, 3, 1, 4}, "3=4,1=2,2=3": {0, 2, 3, 4, 1},
+	} {
+		m := parse(t, parse(t, text).String())
+		for here, drive := range want {
+			if m.Drive(uint32(here)) != drive || m.Here(drive) != uint32(here) {
+				t.Errorf("%q: %d is %d, and %d comes from %d", text, here, m.Drive(uint32(here)), drive, m.Here(drive))
+			}
+		}
+	}
+}
+
+func TestBadMaps(t *testing.T) {
+	for _, text := range []string{"1", "1=", "=1", "0=1", "1=0", "root=1", "1=65534", "1=4294967295", "1=4294967296",
+		"-1=2", "1=2,1=3", "1=3,2=3", "no-such-login=1", "1=a;b:2", "1=2=3", "off,1=2", "daemon=daemon"} {
+		if _, err := Parse(User, text); !errors.Is(err, fault.Invalid) || fault.NextStep(err) == "" {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
+
+// machine has users with the numbers from 1000 on. The pairs may have their names.
+func machine(t *testing.T, name, pairs string, users ...string) Machine {
+	file := ""
+	for i, user := range users {
+		file += fmt.Sprintf("%s:x:%d:100::/:/bin/sh\n", user, 1000+i)
+		pairs = strings.ReplaceAll(pairs, user+"=", fmt.Sprint(1000+i, "="))
+	}
+	return Machine{name, Logins{Users: parse(t, pairs).logins(file, func(int) bool { return true })}.Checked()}
+}
+
+func TestAdvice(t *testing.T) {
+	for _, c := range []struct{ pairs, users, want string }{
+		{"", "ann bob eve", ""},
+		{"", "bob ann", "bob=1001,ann=1000"},
+		{"33=34", "eve ann", "eve=20000,ann=1000,33=34"},
+		{"ann=1000", "eve ann", "ann=1000,eve=20000 eve is bob ann=1000,eve=bob:1001"},
+		{"", "anna", "anna=20000 anna is ann anna=ann:1000"},
+		{"anna=ann:1000", "anna", ""},
+		{"eve=ann:1000", "eve ann", "eve=20000,ann=1000"},
+		{"ann=5", "ann", "off"},
+	} {
+		conflicts, fixes := Compare([]Machine{machine(t, "desktop", "", "ann", "bob"),
+			machine(t, "laptop", c.pairs, strings.Fields(c.users)...)})
+		got := ""
+		for _, f := range fixes {
+			got += strings.TrimSpace(strings.TrimPrefix(f.Peer, "laptop") + f.Value + " " + f.If + " " + f.Instead)
+		}
+		if got != c.want || (len(conflicts) == 0) != (got == "") {
+			t.Errorf("%+v: %q for %v", c, got, conflicts)
+		}
+	}
+}
+
+func TestAdviceEndsAllConflicts(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	for range 2000 {
+		var machines []Machine
+		var users [][]string
+		for _, name := range []string{"a", "b", "c", "d"} {
+			all := []string{"ann", "bob", "cy", "di", "eve"}
+			r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+			all = all[:r.IntN(len(all))]
+			pair := fmt.Sprint(1000+r.IntN(6), "=", 1000+r.IntN(6))
+			users, machines = append(users, all), append(machines, machine(t, name, pair, all...))
+		}
+		_, fixes := Compare(machines)
+		for _, f := range fixes {
+			i := int(f.Peer[0] - 'a')
+			if machines[i] = machine(t, f.Peer, f.Value, users[i]...); i == 0 {
+				t.Fatalf("%v: the first machine must change: %v", users, f)
+			}
+		}
+		if conflicts, more := Compare(machines); len(conflicts)+len(more) > 0 {
+			t.Fatalf("%v with %v: %v %v", users, fixes, conflicts, more)
+		}
+	}
+}
+
+func TestOtherPeersCannotWriteTheAdvice(t *testing.T) {
+	good := Login{"ann", Pair{1, 2, ""}}
+	got := Logins{Users: []Login{{"a;b", good.Pair}, good, {"bob", Pair{1, 2, "$x"}}, {"eve", Pair{1, 0, ""}}}}
+	if !slices.Equal(got.Checked().Users, []Login{good}) {
+		t.Error(got.Checked())
+	}
+}

@@ -1,0 +1,193 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/cluster/people"
+	"dfs/cluster/roster"
+	"dfs/fs/acl"
+	"dfs/fs/drive"
+	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/peer"
+	"dfs/net/wire"
+)
+
+const (
+	KindLogins   = wire.KindAdmin + 44 // exchanges the logins of two peers; needs level.Homes
+	loginsWithin = 3 * time.Second     // time limit for a peer's answer
+	loginsEvery  = time.Minute         // between two looks at this machine's accounts
+	loginsMax    = 512 << 10           // bytes of a message
+)
+
+// loginsMessage is the question and the answer: the sender's people.Logins in JSON.
+type loginsMessage struct{ Doc []byte }
+
+func (*loginsMessage) Kind() wire.Kind          { return KindLogins }
+func (m *loginsMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *loginsMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
+func (m *loginsMessage) fields(f *wire.Fields)  { wire.OwnBytes(f, &m.Doc, loginsMax) }
+
+// Logins compares the users and groups of all peers. A peer exchanges its own with each other one after its start, and
+// again when they change. They are kept in memory only.
+type Logins struct {
+	Store     *drive.Store
+	Roster    *roster.Roster
+	Net       *peer.Net
+	IDs       people.IDs
+	Everybody bool // other users than the daemon's can use this peer
+
+	known sync.Map // the people.Logins of each cluster.PeerID, also of this peer
+	told  sync.Map // the people.Logins of this peer that each cluster.PeerID has
+}
+
+var _ admin.LoginComparer = (*Logins)(nil)
+
+// Run keeps the other peers informed until ctx ends.
+func (l *Logins) Run(ctx context.Context) error {
+	for pause := time.Second; ; pause = min(2*pause, loginsEvery) {
+		if l.exchange(ctx, false); !clock.Sleep(ctx, pause) {
+			return nil
+		}
+	}
+}
+
+// own reads this machine's logins anew.
+func (l *Logins) own() (people.Logins, *loginsMessage) {
+	own := l.IDs.Local(l.Everybody)
+	l.known.Store(l.Roster.Self, own)
+	doc, _ := json.Marshal(own) // texts and numbers cannot fail
+	return own, &loginsMessage{doc}
+}
+
+func (l *Logins) learn(from cluster.PeerID, m loginsMessage) error {
+	var theirs people.Logins
+	if err := json.Unmarshal(m.Doc, &theirs); err != nil {
+		return fault.Because("logins", fault.Invalid, err)
+	}
+	l.known.Store(from, theirs.Checked())
+	return nil
+}
+
+// ServeLogins answers KindLogins.
+func (l *Logins) ServeLogins(_ context.Context, from cluster.PeerID, _ wire.Kind, b wire.Body) (wire.Message, error) {
+	var m loginsMessage
+	if err := b.Into(&m); err != nil {
+		return nil, err
+	}
+	_, reply := l.own()
+	return reply, l.learn(from, m)
+}
+
+// exchange calls all peers, or only the living ones that lack this machine's present logins.
+func (l *Logins) exchange(ctx context.Context, all bool) {
+	own, m := l.own()
+	if l.Store.Machine.Level() < level.Homes {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.Net.Stretch(loginsWithin))
+	defer cancel()
+	var calls sync.WaitGroup
+	for _, p := range l.Roster.View().Peers {
+		told, ok := l.told.Load(p.ID)
+		if p.ID == l.Roster.Self || !all && (p.Seen == cluster.Dead || ok && own.Equal(told.(people.Logins))) {
+			continue
+		}
+		calls.Go(func() {
+			var reply loginsMessage
+			if l.Net.Call(ctx, p.ID, m, &reply) == nil && l.learn(p.ID, reply) == nil {
+				l.told.Store(p.ID, own)
+			}
+		})
+	}
+	calls.Wait()
+}
+
+// compare uses the logins that are known. Admins keep their numbers, and among them those that joined first.
+func (l *Logins) compare(v cluster.View) (doc admin.Logins) {
+	var admins, others []people.Machine
+	byAge := func(a, b cluster.Peer) int { return cmp.Compare(a.Joined, b.Joined) }
+	for _, p := range slices.SortedFunc(slices.Values(v.Peers), byAge) {
+		known, ok := l.known.Load(p.ID)
+		if !ok {
+			doc.Unknown = append(doc.Unknown, p.Name)
+		} else if m := (people.Machine{Name: p.Name, Logins: known.(people.Logins)}); p.Role == cluster.Admin {
+			admins = append(admins, m)
+		} else {
+			others = append(others, m)
+		}
+	}
+	doc.Conflicts, doc.Fixes = people.Compare(append(admins, others...))
+	return doc
+}
+
+// CompareLogins implements admin.LoginComparer.
+func (l *Logins) CompareLogins(ctx context.Context) (admin.Logins, error) {
+	l.exchange(ctx, true)
+	doc := l.compare(l.Roster.View())
+	doc.LockedOut = l.lockedOut()
+	return doc, nil
+}
+
+// lockedOut finds the person who has both another name and another number here than on the first machine.
+func (l *Logins) lockedOut() string {
+	if os.Getuid() <= 0 || l.IDs.Users != nil {
+		return ""
+	}
+	v, err := l.Store.NewestImage()
+	if err != nil {
+		return ""
+	}
+	defer v.Close()
+	me := admin.Caller{UID: uint32(os.Getuid()), Groups: []uint32{uint32(os.Getgid())}}
+	further, _ := os.Getgroups() // without them the note may be needless
+	for _, g := range further {
+		me.Groups = append(me.Groups, uint32(g))
+	}
+	root, err := v.Stat(meta.Root)
+	if err != nil || root.UID == 0 || root.UID == me.UID {
+		return ""
+	}
+	if may, err := newCaller(onDrive(l.IDs, me), l.Roster.Role()).may(v, root, acl.MayWrite); may || err != nil {
+		return ""
+	}
+	flags := fmt.Sprintf("--map-user %d=%s", me.UID, l.named(people.User, root.UID))
+	if root.GID != 0 && root.GID != me.Groups[0] {
+		flags += fmt.Sprintf(" --map-group %d=%s", me.Groups[0], l.named(people.Group, root.GID))
+	}
+	return fmt.Sprintf("%s cannot create files at the top of the drive, which belongs to user %d; if that is the same "+
+		"person, start this peer with %s", admin.UserName(int(me.UID)), root.UID, flags)
+}
+
+// named returns a number of the drive as the right side of a pair, with its name if a peer has one.
+func (l *Logins) named(k people.Kind, number uint32) string {
+	for _, id := range l.Roster.IDs() {
+		known, _ := l.known.Load(id)
+		logins, _ := known.(people.Logins)
+		for _, one := range logins.Of(k) {
+			if one.Drive == number && one.Name != "" {
+				return fmt.Sprintf("%s:%d", cmp.Or(one.Alias, one.Name), number)
+			}
+		}
+	}
+	return fmt.Sprint(number)
+}
+
+// note returns the part of the status about a number that means two accounts, or "".
+func (l *Logins) note(v cluster.View) string {
+	if all := l.compare(v).Conflicts; len(all) > 0 && all[0].Shared {
+		return all[0].Text + ", so each can use the other's files (dfsd doctor)"
+	}
+	return ""
+}

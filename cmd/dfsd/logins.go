@@ -1,0 +1,97 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/people"
+	"dfs/cmd/internal/cli"
+)
+
+const (
+	loginsWithin = 30 * time.Second
+	conflictsTop = 4 // conflicts of logins that are printed
+)
+
+func compareLogins(ctx context.Context, data string) (admin.Logins, error) {
+	ctx, cancel := context.WithTimeout(ctx, loginsWithin)
+	defer cancel()
+	return admin.NewClient(data).CompareLogins(ctx)
+}
+
+// checkLogins asks the running daemon whether numbers mean the same people on all peers.
+func checkLogins(ctx context.Context, data string) finding {
+	doc, err := compareLogins(ctx, data)
+	switch {
+	case err != nil:
+		return good("logins", "unknown: %v", err)
+	case len(doc.Conflicts) > 0:
+		return bad("logins", fixesText(doc.Fixes), "%s", loginsText(doc))
+	}
+	return good("logins", "%s", cmp.Or(loginsText(doc), "names and numbers agree on all peers"))
+}
+
+// loginsWarning returns the lines about logins for a peer that has joined, or "" if all is well.
+func loginsWarning(ctx context.Context, data string) string {
+	doc, err := compareLogins(ctx, data)
+	switch text := cli.PrintableText(loginsText(doc)); {
+	case err != nil:
+		return "note: the logins were not compared with those of the other peers (dfsd doctor)\n"
+	case len(doc.Conflicts) > 0:
+		return fmt.Sprintf("warning: %s\nnext: %s\n", text, cli.PrintableText(fixesText(doc.Fixes)))
+	case text != "":
+		return "note: " + text + "\n"
+	}
+	return ""
+}
+
+func loginsText(doc admin.Logins) string {
+	var parts []string
+	for _, c := range doc.Conflicts[:min(len(doc.Conflicts), conflictsTop)] {
+		parts = append(parts, c.Text)
+	}
+	if more := len(doc.Conflicts) - conflictsTop; more > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more", more))
+	}
+	if len(parts) > 0 {
+		parts[0] = "files belong to numbers, but " + parts[0]
+	} else if doc.LockedOut != "" {
+		parts = append(parts, doc.LockedOut)
+	}
+	if len(doc.Unknown) > 0 {
+		parts = append(parts, "the logins of "+strings.Join(doc.Unknown, ", ")+
+			" are unknown; dfsd doctor compares them when all peers run and are updated")
+	}
+	return strings.Join(parts, "; ")
+}
+
+// fixesText returns the flags for each peer that needs some.
+func fixesText(fixes []people.Fix) string {
+	var steps []string
+	for i, first := range fixes {
+		if slices.ContainsFunc(fixes[:i], func(f people.Fix) bool { return f.Peer == first.Peer }) {
+			continue
+		}
+		flags, instead, guess := "", "", ""
+		for _, f := range fixes[i:] {
+			if f.Peer == first.Peer {
+				flags += " --" + f.Setting + " " + f.Value
+				if guess = cmp.Or(guess, f.If); f.If != guess { // a guess about users says nothing of other groups
+					f.Instead = ""
+				}
+				instead += " --" + f.Setting + " " + cmp.Or(f.Instead, f.Value)
+			}
+		}
+		if guess != "" {
+			flags += " (if " + guess + ", with" + instead + ")"
+		}
+		steps = append(steps, "start "+first.Peer+" with"+flags)
+	}
+	return strings.Join(steps, "; ") + "; a service takes flags through dfsd service install. " +
+		"Then chown any files that these accounts have created there"
+}

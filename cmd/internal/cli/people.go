@@ -1,0 +1,52 @@
+package cli
+
+import (
+	"runtime"
+	"strings"
+
+	"dfs/cluster/people"
+	"dfs/net/fault"
+)
+
+// mapSetting returns --map-user or --map-group.
+func mapSetting(k people.Kind) setting {
+	return setting{name: k.Setting(), list: true,
+		usage: "HERE=DRIVE: give a " + string(k) + " of this machine another number on the drive, as in ann=1000; " +
+			"may be repeated",
+		set: func(c *Config, s string) error {
+			m, err := people.Parse(k, s)
+			if *c.mapOf(k) = m.String(); m != nil && runtime.GOOS == "windows" {
+				return Hint(fault.New(string(k), fault.Invalid, "accounts of Windows have no numbers on the drive"),
+					"--%s off", k.Setting())
+			}
+			return err
+		}}
+}
+
+func (c *Config) mapOf(k people.Kind) *string {
+	if k == people.Group {
+		return &c.MapGroup
+	}
+	return &c.MapUser
+}
+
+// keepNumbers replaces the names in the maps that are remembered. Otherwise the peer would not start again after one of
+// these accounts was deleted.
+func keepNumbers(keep map[string]string) {
+	for _, k := range []people.Kind{people.User, people.Group} {
+		if m, _ := people.Parse(k, keep[k.Setting()]); m != nil { // the setting reports errors
+			keep[k.Setting()] = m.String()
+		}
+	}
+}
+
+// commaList is the value of a flag that may be repeated.
+type commaList string
+
+func (l *commaList) String() string { return string(*l) }
+func (l *commaList) Type() string   { return "strings" }
+
+func (l *commaList) Set(s string) error {
+	*l = commaList(strings.TrimPrefix(string(*l)+","+s, ","))
+	return nil
+}

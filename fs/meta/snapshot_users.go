@@ -1,0 +1,48 @@
+package meta
+
+import (
+	"dfs/cluster/level"
+	"dfs/net/fault"
+)
+
+const (
+	// UserSnapshotsMax is the most snapshots that one ordinary user can have.
+	UserSnapshotsMax = 32
+	// allUsersMax leaves room for schedules and backups. One person may command many user numbers, as for containers.
+	allUsersMax = SnapshotsMax / 4
+)
+
+func levelOfTakeSnapshot(op TakeSnapshot) uint32 {
+	if op.Owner != 0 {
+		return level.Homes
+	}
+	return level.Safety
+}
+
+// checkOwner returns an error unless the owner of op may take it. all has the snapshots of the drive.
+func (op TakeSnapshot) checkOwner(dir Inode, all []Snapshot) error {
+	if op.Owner == 0 {
+		return nil
+	}
+	own, users := 0, 0
+	for _, s := range all {
+		if s.Owner != 0 {
+			users++
+		}
+		if s.Owner == op.Owner {
+			own++
+		}
+	}
+	switch i := findSnapshot(all, op.Dir, op.Name); {
+	case dir.UID != op.Owner:
+		return fault.New("snapshot", fault.Permission, "the directory belongs to another user")
+	case i >= 0 && op.Replace && all[i].Owner != op.Owner:
+		return fault.New("snapshot", fault.Permission, "you have not taken %q", op.Name)
+	case i >= 0: // the number does not grow
+	case own >= UserSnapshotsMax:
+		return fault.New("snapshot", fault.TooBig, "you have %d snapshots, the most for one user", own)
+	case users >= allUsersMax:
+		return fault.New("snapshot", fault.TooBig, "all users together have %d snapshots", users)
+	}
+	return nil
+}

@@ -1,0 +1,75 @@
+# Ann is 1000 on the desktop and 1001 on the laptop, where Bob is 1000. $1 says who runs the peers: root, Ann (user), or
+# Ann with another name on the laptop (renamed). It runs in private namespaces, in the directory of the programs.
+set -eEu
+trap 'echo "line $LINENO failed"' ERR
+export PATH=$PWD:$PATH HOME=/nonexistent DFS_NO_BEACON=true DFS_HTTP=off DFS_PLANE=off
+mknod -m 666 fuse c 10 229
+mount --bind fuse /dev/fuse
+declare -A space peer runner=([desktop]=1000 [laptop]=1001)
+[ "$1" != root ] || runner=([desktop]=0 [laptop]=0)
+
+account() { # MACHINE NAME NUMBER
+  echo "$2:x:$3:$3::/nonexistent:/bin/sh" >>"$1/passwd"
+  echo "$2:x:$3:" >>"$1/group"
+}
+as() { # MACHINE NUMBER COMMAND...
+  nsenter -t "${space[$1]}" -m env -C "$PWD/$1" DFS_DATA="$PWD/$1/data" \
+    setpriv --reuid "$2" --regid "$2" --clear-groups "${@:3}"
+}
+on() { as "$1" "${runner[$1]}" "${@:2}"; }
+start() { # MACHINE LAST-WORDS ARGUMENT...
+  : >"$1/out"
+  on "$1" dfsd "${@:3}" >>"$1/out" 2>>"$1/log" &
+  peer[$1]=$!
+  until grep -q -e "$2" "$1/out"; do kill -0 $!; sleep 0.05; done
+}
+stop() { on "$1" dfsd stop >/dev/null; wait "${peer[$1]}"; }
+fails() { if "$@"; then return 1; fi; }
+
+for m in desktop laptop; do
+  install -d -o "${runner[$m]}" $m $m/dfs
+  account $m root 0
+  unshare -m sh -ec "mount --bind $m/passwd /etc/passwd; mount --bind $m/group /etc/group; : >$m/on; exec sleep 1000" &
+  space[$m]=$!
+  until [ -e $m/on ]; do kill -0 $!; sleep 0.05; done
+done
+account desktop ann 1000
+account laptop bob 1000
+if [ "$1" = renamed ]; then account laptop anna 1001; else account laptop ann 1001; fi
+
+start desktop 'dfsd join' up --name desktop --mount dfs --listen 127.0.0.1:0
+on desktop install -d -m 700 -o ann -g ann dfs/ann
+as desktop 1000 sh -c 'echo secret >dfs/ann/diary'
+start laptop --map-user join "$(awk '$2 == "join" {print $3}' desktop/out)" --name laptop --mount dfs \
+  --listen 127.0.0.1:0
+cat laptop/out
+flags=$(grep -o -e '--map-user [^;]*' laptop/out)
+fails as laptop 1001 touch dfs/ann/new
+on laptop dfsd doctor | grep -F -e "$flags"
+if [ "$1" = root ]; then
+  as laptop 1000 cat dfs/ann/diary
+  as desktop 1000 dfsctl status | grep 'user 1000 is ann on desktop and bob on laptop'
+  on desktop dfsd doctor | grep -F "start laptop with $flags"
+fi
+
+stop laptop
+start laptop mounted up $flags --listen 127.0.0.1:0
+as laptop 1001 cp dfs/ann/diary dfs/ann/new
+fails as laptop 1000 cat dfs/ann/diary
+[ "$(as desktop 1000 stat -c %U:%G dfs/ann/new)" = ann:ann ]
+on laptop dfsd doctor | grep 'names and numbers agree'
+on desktop dfsctl status | fails grep 'dfsd doctor'
+
+if [ "$1" = root ]; then # the peer starts without a mapped account, and notices a new one by itself
+  stop laptop
+  accounts=$(grep -v bob laptop/passwd)
+  echo "$accounts" >laptop/passwd
+  account desktop cy 1002
+  account laptop di 1002
+  start laptop mounted up --listen 127.0.0.1:0
+  as laptop 1001 cat dfs/ann/diary
+  until on desktop dfsctl status | grep 'user 1002 is cy on desktop and di on laptop'; do sleep 0.1; done
+  on laptop dfsd doctor | grep -e '(if di is cy, with .*di=cy:1002'
+fi
+stop laptop
+stop desktop
