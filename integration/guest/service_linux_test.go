@@ -16,7 +16,15 @@ const (
 func upgrade(g session) {
 	g.run("dpkg -i /given/old.deb && " + installService)
 	g.run(fill)
+	g.run("loginctl enable-linger " + User + " && systemctl start user@1000")
+	const serve = "dfsctl serve webdav /dfs "
+	g.run("HOME=/root " + serve + "--install --listen 127.0.0.1:7422")
+	g.run(asUser(serve + "--install --listen 127.0.0.1:7423"))
 	g.install()
+	for _, home := range []string{"/root", "/home/" + User} {
+		g.await(`[ /proc/"$(cat ` + home + `/.config/dfs/webdav/*/lock)"/exe -ef /usr/bin/dfsctl ]`)
+	}
+	g.run(serve + "--uninstall && " + asUser(serve+"--uninstall"))
 	g.run("systemctl start dfs-ready")
 	g.run(`[ /proc/"$(cat /var/lib/dfs/serve.lock)"/exe -ef /usr/bin/dfsd ]`)
 	g.run(verify)
