@@ -25,13 +25,13 @@ type davServer struct {
 	t                          *testing.T
 	cmd                        *exec.Cmd
 	url, password, certificate string
-	fingerprint                string
+	user, fingerprint          string
 	client                     *http.Client
 }
 
 func startWebDAV(t *testing.T, dir, state string, flags ...string) *davServer {
 	t.Helper()
-	s := &davServer{t: t, cmd: exec.Command(harness.Program("dfsctl"),
+	s := &davServer{t: t, user: "ann", cmd: exec.Command(harness.Program("dfsctl"),
 		append([]string{"serve", "webdav", dir, "--listen", "127.0.0.1:0", "--state", state, "--json"}, flags...)...)}
 	var log bytes.Buffer
 	s.cmd.Stderr = &log
@@ -75,7 +75,7 @@ func (s *davServer) send(method, name string, body io.Reader, headers ...string)
 	if err != nil {
 		return 0, nil, []byte(err.Error())
 	}
-	r.SetBasicAuth("ann", s.password)
+	r.SetBasicAuth(s.user, s.password)
 	for _, h := range headers {
 		key, value, _ := strings.Cut(h, ": ")
 		r.Header.Set(key, value)

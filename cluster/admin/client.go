@@ -17,8 +17,12 @@ type Client struct {
 
 // NewClient returns a client for the daemon of a data directory. It connects at the first question.
 func NewClient(data string) *Client {
+	return newClient(data, func(ctx context.Context) (net.Conn, error) { return dial(ctx, data) })
+}
+
+func newClient(data string, connect func(context.Context) (net.Conn, error)) *Client {
 	return &Client{data, localrpc.NewClient(localrpc.Options{Host: "control", Server: "daemon", AnswerMax: answerMax,
-		Dial: func(ctx context.Context) (net.Conn, error) { return dial(ctx, data) }})}
+		Dial: connect})}
 }
 
 // Data returns the data directory.

@@ -129,7 +129,7 @@ func TestSuggestions(t *testing.T) {
 
 		// These only look like commands.
 		"list": "dfsctl --help\n", "dd": "dfsctl --help\n", "pop": "dfsctl --help\n",
-		"lesson": "dfsctl --help\n", "link": "dfsctl --help\n", "tag": "dfsctl --help\n",
+		"lesson": "dfsctl --help\n", "rink": "dfsctl --help\n", "tag": "dfsctl --help\n",
 	} {
 		all.want(t, "\nnext: "+next, strings.Fields(args)...)
 	}

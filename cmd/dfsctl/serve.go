@@ -15,7 +15,7 @@ import (
 
 func (x *ctl) serve() *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "serve", Short: "give a directory to phones, Macs and Windows"},
-		x.serveWebdav(), x.serveSamba())
+		x.serveWebdav(), x.serveUser(), x.serveLink(), x.serveSamba())
 }
 
 // servedDir is a directory of the drive that other devices get.
@@ -26,9 +26,9 @@ type servedDir struct {
 	checked       atomic.Pointer[os.FileInfo] // the directory, when it was last found in the drive
 }
 
-// findServed returns the directory that a user means. Links that lead into the drive are followed. Links within it are
-// not, because other users could point them anywhere.
-func (x *ctl) findServed(arg string) (*servedDir, error) {
+// locateServed returns the place in the drive that a user means. Links that lead into the drive are followed. Links
+// within it are not, because other users could point them anywhere.
+func (x *ctl) locateServed(arg string) (*servedDir, error) {
 	abs, err := filepath.Abs(arg)
 	if err != nil {
 		return nil, fault.Because("serve", fault.Invalid, err)
@@ -57,6 +57,15 @@ func (x *ctl) findServed(arg string) (*servedDir, error) {
 		return d, cli.Hint(err, "give a path below %s", mounts[0].Point)
 	}
 	d.point, d.inside = m.Point, inside
+	return d, nil
+}
+
+// findServed is locateServed for a directory that must be usable.
+func (x *ctl) findServed(arg string) (*servedDir, error) {
+	d, err := x.locateServed(arg)
+	if err != nil {
+		return d, err
+	}
 	root, err := d.open()
 	switch {
 	case err == nil:

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -24,6 +24,7 @@ import (
 
 	"dfs/cluster/identity"
 	"dfs/cmd/dfsctl/webdav"
+	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/systemd"
 	"dfs/net/addr"
@@ -173,8 +174,7 @@ func (s *webdavSetup) loadSecrets() (err error) {
 	if s.ownPassword = s.passwordFile == ""; s.ownPassword {
 		s.passwordFile = filepath.Join(s.state, "password")
 		if _, err := os.Stat(s.passwordFile); errors.Is(err, fs.ErrNotExist) {
-			made := strings.ToLower(rand.Text()[:16]) // 80 bits, which can be typed on a phone
-			if err := identity.WriteFile(s.state, "password", []byte(made+"\n")); err != nil {
+			if err := identity.WriteFile(s.state, "password", []byte(access.NewPassword()+"\n")); err != nil {
 				return err
 			}
 		}
@@ -257,7 +257,14 @@ func (s *webdavSetup) run(c *cobra.Command) error {
 	if s.certificate != nil {
 		o.TLS = s.certificate.Config()
 	}
-	if err := s.announce(c, strconv.Itoa(l.Addr().(*net.TCPAddr).Port), ""); err != nil {
+	port := strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
+	if runtime.GOOS == "linux" {
+		o.Path, o.Table = s.dir.path, &access.Table{Dir: s.state}
+		if err := s.leaveNote(port); err != nil { // a full disk must not stop the server
+			s.log.Warn("dfsctl serve user and link may not find this server", "error", err)
+		}
+	}
+	if err := s.announce(c, port, ""); err != nil {
 		return err
 	}
 	ctx, stop := cli.UntilSignal(c.Context()) // a closed log must not end the server
@@ -279,16 +286,9 @@ func (s *webdavSetup) announce(c *cobra.Command, port, service string) error {
 		CertificateFile string   `json:"certificate_file,omitempty"`
 		Fingerprint     string   `json:"sha256,omitempty"`
 		Service         string   `json:"service,omitempty"`
-	}{1, s.dir.path, nil, s.passwordFile, s.cert, s.fingerprint, service}
-	scheme := "https://"
-	if s.noTLS {
-		scheme = "http://"
-	} else if s.cert == "" {
+	}{1, s.dir.path, s.note(port).urls(), s.passwordFile, s.cert, s.fingerprint, service}
+	if !s.noTLS && s.cert == "" {
 		doc.CertificateFile = filepath.Join(s.state, webdav.PublicFile)
-	}
-	host, _, _ := net.SplitHostPort(s.listen)
-	for _, at := range addr.Of(net.JoinHostPort(host, port), addr.Own()) {
-		doc.URLs = append(doc.URLs, scheme+at+"/")
 	}
 	return cli.Answer(c, doc, func(w io.Writer) {
 		fmt.Fprintf(w, "serving %s at %s\n", cli.Printable(s.dir.path), strings.Join(doc.URLs, " and "))
@@ -307,7 +307,8 @@ func (s *webdavSetup) announce(c *cobra.Command, port, service string) error {
 		}
 		switch uid := os.Geteuid(); {
 		case uid == 0:
-			fmt.Fprintln(w, "note: clients have the rights of root in this directory, and new files belong to root")
+			fmt.Fprintln(w, "note: this password has the rights of root in the directory, and its files belong to root")
+			fmt.Fprintln(w, "To give people only their own rights: sudo dfsctl serve user add NAME DIR")
 		case service != "":
 			fmt.Fprintln(w, "It ends when you log out. To keep it running, type once: loginctl enable-linger")
 		}

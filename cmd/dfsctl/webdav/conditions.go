@@ -85,7 +85,7 @@ func (q *request) tokens() (all []string) {
 func (q *request) look(name string) (fs.FileInfo, error) {
 	info, err := q.root.Stat(name)
 	switch {
-	case missing(err):
+	case missing(err), err == nil && q.hides(info):
 		return nil, nil
 	case err == nil && !served(info):
 		return nil, errSpecial
@@ -151,7 +151,7 @@ func (q *request) holds(list ifList, info fs.FileInfo) (bool, error) {
 	}
 	var locks []lock
 	for _, name := range names {
-		locks = slices.Concat(locks, q.locks.on(name, q.o.Now()), q.locks.on(path.Dir(name), q.o.Now()))
+		locks = slices.Concat(locks, q.locksOn(name, q.o.Now()), q.locksOn(path.Dir(name), q.o.Now()))
 	}
 	for _, c := range list.conditions {
 		found := c.token != "" && shown(locks, []string{c.token}) || info != nil && c.etag == etag(info)
@@ -165,12 +165,13 @@ func (q *request) holds(list ifList, info fs.FileInfo) (bool, error) {
 // unlocked checks that the client has shown the tokens for a change of name. With entry, the name itself appears or
 // disappears, which also changes its folder and all below it.
 func (q *request) unlocked(name string, entry bool) error {
+	name = q.fromTop(name)
 	names := []string{name}
 	if entry {
 		names = append(q.locks.below(name), name, path.Dir(name))
 	}
 	for _, name := range names {
-		if locks := q.locks.on(name, q.o.Now()); len(locks) > 0 && !shown(locks, q.tokens()) {
+		if locks := q.masked(q.locks.on(name, q.o.Now())); len(locks) > 0 && !shown(locks, q.tokens()) {
 			return errLocked
 		}
 	}

@@ -45,7 +45,7 @@ func (q *request) copy() error {
 		}
 		put = func(replace bool) error { return q.publish(d, to, replace) }
 	}
-	release, err := q.turns.take(q.r.Context(), to)
+	release, err := q.takeTurn(to)
 	if err != nil {
 		return err
 	}

@@ -67,8 +67,9 @@ func digest(password string) [sha256.Size]byte {
 }
 
 // try checks a password. While the address has to wait, it does not look at the password, because any difference in
-// the answer would let the guessing go on. fresh reports a wrong password that was counted.
-func (g *gate) try(from netip.Addr, password string, now time.Time) (ok, fresh bool, wait time.Duration) {
+// the answer would let the guessing go on. fresh reports a wrong password that was counted. ofLogin says that the
+// password is that of a login.
+func (g *gate) try(from netip.Addr, password string, ofLogin bool, now time.Time) (ok, fresh bool, wait time.Duration) {
 	sum := digest(password)
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -79,7 +80,7 @@ func (g *gate) try(from netip.Addr, password string, now time.Time) (ok, fresh b
 	switch {
 	case wait > 0:
 		return false, false, wait
-	case subtle.ConstantTimeCompare(sum[:], g.sum[:]) == 1:
+	case ofLogin || subtle.ConstantTimeCompare(sum[:], g.sum[:]) == 1:
 		ok, s.known = true, true
 	case sum == s.last: // a device that repeats an old password must not lock out its household
 		return false, false, 0
@@ -110,14 +111,20 @@ func sourceOf(remote string) netip.Addr {
 	return ip
 }
 
-// authenticate accepts any user name with the right password.
+// authenticate accepts a login, or any user name with the server's own password.
 func (q *request) authenticate() error {
 	// Clients first ask without a password, or as a guest with an empty one.
-	if _, password, _ := q.r.BasicAuth(); password != "" {
-		ok, fresh, wait := q.gate.try(sourceOf(q.r.RemoteAddr), password, q.o.Now())
+	if name, password, _ := q.r.BasicAuth(); password != "" {
+		rows, err := q.o.Table.Rows()
+		row, ofLogin := rows.Login(name, password)
+		ok, fresh, wait := q.gate.try(sourceOf(q.r.RemoteAddr), password, ofLogin, q.o.Now())
 		switch {
+		case ok && ofLogin:
+			return q.admit(row)
 		case ok:
 			return nil
+		case err != nil && wait == 0: // not 401, after which devices forget their password
+			return q.unavailable(err)
 		case fresh:
 			q.o.Log.Warn("wrong password", "from", q.r.RemoteAddr)
 		case wait > 0:

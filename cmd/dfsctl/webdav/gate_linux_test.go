@@ -43,17 +43,17 @@ func TestGuessingIsSlowed(t *testing.T) {
 
 func TestManyAddressesGuessNoFaster(t *testing.T) {
 	g, now, phone := newGate(password), time.Unix(1e9, 0), sourceOf("192.0.2.1:1")
-	g.try(phone, password, now)
+	g.try(phone, password, false, now)
 	count := func(format string) (tried int) {
 		for i := range 2 * sourcesMax {
-			if _, fresh, _ := g.try(sourceOf(fmt.Sprintf(format, i)), fmt.Sprint(i), now); fresh {
+			if _, fresh, _ := g.try(sourceOf(fmt.Sprintf(format, i)), fmt.Sprint(i), false, now); fresh {
 				tried++
 			}
 		}
 		return tried
 	}
 	one, many := count("[2001:db8::%x]:1"), count("[2001:db8:1:%x::1]:1")
-	if ok, _, _ := g.try(phone, password, now); !ok || one != ofOne.burst || one+many != ofStrangers.burst {
+	if ok, _, _ := g.try(phone, password, false, now); !ok || one != ofOne.burst || one+many != ofStrangers.burst {
 		t.Errorf("one network tried %d, and many %d; the known phone gets in: %v", one, many, ok)
 	}
 }
@@ -107,7 +107,7 @@ func TestAccentsMatchInBothEncodings(t *testing.T) {
 	const composed, decomposed = "caf\u00e9 noir", "cafe\u0301 noir"
 	for _, set := range []string{composed, decomposed} {
 		for given, want := range map[string]bool{composed: true, decomposed: true, "cafe noir": false} {
-			if ok, _, _ := newGate(set).try(sourceOf("127.0.0.1:1"), given, time.Now()); ok != want {
+			if ok, _, _ := newGate(set).try(sourceOf("127.0.0.1:1"), given, false, time.Now()); ok != want {
 				t.Errorf("%+q for %+q: %v", given, set, ok)
 			}
 		}

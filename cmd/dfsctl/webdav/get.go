@@ -14,6 +14,9 @@ var harmless = []string{"image/png", "image/jpeg", "image/gif", "image/webp", "i
 	"video/webm", "video/quicktime", "audio/mpeg", "audio/mp4", "audio/ogg", "audio/wav", "audio/flac", "text/plain"}
 
 func (q *request) get() error {
+	if err := q.reach(q.name); err != nil {
+		return err
+	}
 	f, info, err := q.open(q.name, os.O_RDONLY)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"path"
 	"syscall"
 
+	"dfs/cmd/internal/filepage"
 	"dfs/net/cluster"
 )
 
@@ -19,6 +20,8 @@ func (q *request) open(name string, flag int) (*os.File, fs.FileInfo, error) {
 	info, err := f.Stat()
 	if err == nil && !served(info) {
 		err = errSpecial
+	} else if err == nil && q.hides(info) {
+		err = fs.ErrNotExist
 	}
 	if err != nil {
 		f.Close()
@@ -69,11 +72,14 @@ func (q *request) list(visit func(entry) error) error {
 	return q.each(q.name, func(e entry) (err error) {
 		if e.info.Mode()&fs.ModeSymlink != 0 {
 			e.dir = nil
-			if e.info, err = q.root.Stat(e.name); missing(err) || leadsOut(err) || os.IsPermission(err) {
+			if err = q.reach(e.name); err == nil {
+				e.info, err = q.root.Stat(e.name)
+			}
+			if missing(err) || leadsOut(err) || os.IsPermission(err) {
 				return nil
 			}
 		}
-		if err != nil || !served(e.info) {
+		if err != nil || !served(e.info) || q.hides(e.info) || !q.history() && filepage.InSnapshots(e.name) {
 			return err
 		}
 		return visit(e)

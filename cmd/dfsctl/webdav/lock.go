@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"dfs/cmd/dfsctl/webdav/access"
 )
 
 const (
@@ -43,15 +45,15 @@ func (q *request) lock() error {
 		return q.refresh()
 	}
 	depth := q.depth()
-	l := lock{token: newToken(), name: q.name, deep: depth == infinity, owner: asked.child("owner").content(),
-		shared: asked.child("lockscope").child("shared") != nil}
+	l := lock{token: newToken(), name: q.fromTop(q.name), holder: q.row.Name, deep: depth == infinity,
+		owner: asked.child("owner").content(), shared: asked.child("lockscope").child("shared") != nil}
 	switch {
 	case depth != "0" && depth != infinity:
 		return badRequest("a lock has the depth 0 or infinity")
 	case asked.child("locktype").child("write") == nil || len(l.owner) > ownerMax:
 		return badRequest("this is no write lock, or its owner is too long")
 	}
-	release, err := q.turns.take(q.r.Context(), q.name)
+	release, err := q.takeTurn(q.name)
 	if err != nil {
 		return err
 	}
@@ -62,6 +64,8 @@ func (q *request) lock() error {
 	}
 	if err == nil && info == nil {
 		err = q.unlocked(path.Dir(q.name), false)
+	} else if err == nil && !q.isOwner() {
+		err = q.mayLock()
 	}
 	if err != nil {
 		return err
@@ -83,6 +87,34 @@ func (q *request) lock() error {
 	return q.answerLock(status, l, now)
 }
 
+// mayLock keeps a login from blocking a file that it cannot change.
+func (q *request) mayLock() error {
+	f, _, err := q.open(q.name, os.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return access.MayWrite(f)
+}
+
+// locksOn returns the locks that cover a name in the visitor's root.
+func (q *request) locksOn(name string, now time.Time) []lock {
+	if !q.writes() {
+		return nil // they would tell guests who works on a file
+	}
+	return q.masked(q.locks.on(q.fromTop(name), now))
+}
+
+// masked removes the tokens of other logins, which the visitor may neither see nor use (RFC 4918, 6.4).
+func (q *request) masked(locks []lock) []lock {
+	for i, l := range locks {
+		if !q.isOwner() && l.holder != q.row.Name {
+			locks[i].token = ""
+		}
+	}
+	return locks
+}
+
 func (q *request) createEmpty() error {
 	f, err := q.root.OpenFile(q.name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
@@ -96,7 +128,7 @@ func (q *request) createEmpty() error {
 
 func (q *request) refresh() error {
 	now := q.o.Now()
-	for _, l := range q.locks.on(q.name, now) {
+	for _, l := range q.locksOn(q.name, now) {
 		if slices.Contains(q.tokens(), l.token) {
 			l.ends = now.Add(lockTime(q.r.Header.Get("Timeout")))
 			q.locks.renew(l)
@@ -111,7 +143,7 @@ func (q *request) unlock() error {
 	if token == "" {
 		return badRequest("the header Lock-Token is missing")
 	}
-	for _, l := range q.locks.on(q.name, q.o.Now()) {
+	for _, l := range q.locksOn(q.name, q.o.Now()) {
 		if l.token == token {
 			q.locks.remove(l)
 			q.w.WriteHeader(http.StatusNoContent)
@@ -122,10 +154,11 @@ func (q *request) unlock() error {
 }
 
 func (q *request) answerLock(status int, l lock, now time.Time) error {
-	return q.answerXML(status, `<D:prop xmlns:D="DAV:"><D:lockdiscovery>`+l.describe(now)+`</D:lockdiscovery></D:prop>`)
+	return q.answerXML(status,
+		`<D:prop xmlns:D="DAV:"><D:lockdiscovery>`+q.describeLock(l, now)+`</D:lockdiscovery></D:prop>`)
 }
 
-func (l lock) describe(now time.Time) string {
+func (q *request) describeLock(l lock, now time.Time) string {
 	scope, depth := "exclusive", "0"
 	if l.shared {
 		scope = "shared"
@@ -133,8 +166,15 @@ func (l lock) describe(now time.Time) string {
 	if l.deep {
 		depth = infinity
 	}
+	token, root := "", "." // a lock above the visitor's root appears at that root
+	if l.token != "" {
+		token = "<D:locktoken><D:href>" + l.token + "</D:href></D:locktoken>"
+	}
+	if top := q.fromTop("."); !within(l.name, top) {
+		root = strings.TrimPrefix(l.name, top+"/")
+	}
 	return fmt.Sprintf("<D:activelock><D:locktype><D:write/></D:locktype><D:lockscope><D:%s/></D:lockscope>"+
 		"<D:depth>%s</D:depth><D:owner>%s</D:owner><D:timeout>Second-%d</D:timeout>"+
-		"<D:locktoken><D:href>%s</D:href></D:locktoken><D:lockroot><D:href>%s</D:href></D:lockroot></D:activelock>",
-		scope, depth, l.owner, l.ends.Sub(now)/time.Second, l.token, href(l.name, false))
+		"%s<D:lockroot><D:href>%s</D:href></D:lockroot></D:activelock>",
+		scope, depth, l.owner, l.ends.Sub(now)/time.Second, token, href(root, false))
 }

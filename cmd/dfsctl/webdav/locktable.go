@@ -9,11 +9,13 @@ import (
 	"time"
 )
 
-const locksMax = 4096
+const locksMax = 4096 // of one holder
 
 // lock is a write lock of WebDAV. It binds only the clients of this server.
 type lock struct {
-	token, name  string
+	token        string
+	name         string // below the served directory
+	holder       string // a login; "": the server's own password
 	owner        string // XML
 	deep, shared bool
 	ends         time.Time
@@ -68,7 +70,10 @@ func (t *lockTable) add(l lock, now time.Time) error {
 	for name := range t.byName {
 		t.deleteLocked(name, func(l lock) bool { return !l.ends.After(now) })
 		for _, other := range t.byName[name] {
-			if count++; (other.covers(l.name) || l.covers(name)) && !(l.shared && other.shared) {
+			if other.holder == l.holder {
+				count++
+			}
+			if (other.covers(l.name) || l.covers(name)) && !(l.shared && other.shared) {
 				return errLocked
 			}
 		}

@@ -72,6 +72,15 @@ type turns struct {
 	freed clock.Signal
 }
 
+// takeTurn is turns.take for names in the visitor's root.
+func (q *request) takeTurn(names ...string) (release func(), err error) {
+	var full []string
+	for _, name := range names {
+		full = append(full, q.fromTop(name))
+	}
+	return q.turns.take(q.r.Context(), full...)
+}
+
 // take waits until the names are free, and holds them until release is called.
 func (t *turns) take(ctx context.Context, names ...string) (release func(), err error) {
 	related := func(held string) bool {

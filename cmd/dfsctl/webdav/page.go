@@ -56,6 +56,10 @@ func rowOf(e entry) row {
 
 // page shows the names of a folder that sort behind the parameter after. It keeps two pages in memory at most.
 func (q *request) page() error {
+	if !q.isOwner() {
+		q.files.Page(q.w, q.r, q.scope(), q.name)
+		return nil
+	}
 	var rows []row
 	after, next := q.r.URL.Query().Get("after"), ""
 	trim := func() {

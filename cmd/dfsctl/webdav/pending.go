@@ -6,13 +6,18 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"sync"
 
+	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/net/cluster"
 )
 
 // pending records the staged names in the drive, as one local file for each. If the server or the daemon dies, sweep
 // removes exactly these names, and never one that another program still writes.
+//
+// The record of a login or a link begins with its account and its root, each followed by a zero byte. The sweep acts as
+// that account, which could have given the staged name to a folder with other people's files.
 type pending struct {
 	dir    string
 	active sync.Map // the last elements of the names that requests still use
@@ -27,7 +32,14 @@ func (q *request) stage(name string) (staged string, end func(), err error) {
 		q.pending.active.Delete(base)
 	}
 	q.pending.active.Store(base, true)
-	if err := os.WriteFile(filepath.Join(q.pending.dir, base), []byte(staged), 0o600); err != nil {
+	record := staged
+	if !q.isOwner() {
+		record = strings.Join([]string{q.row.Account, q.dir, staged}, "\x00")
+	}
+	err = access.AsProcess(func() error {
+		return os.WriteFile(filepath.Join(q.pending.dir, base), []byte(record), 0o600)
+	})
+	if err != nil {
 		end()
 		return "", nil, refusal{http.StatusInternalServerError, "cannot write to the state directory: " + cause(err)}
 	}
@@ -37,7 +49,7 @@ func (q *request) stage(name string) (staged string, end func(), err error) {
 // clean removes a staged name, and then its record. After an error the record stays for the next sweep.
 func (p *pending) clean(root *os.Root, staged string) {
 	if err := root.RemoveAll(staged); err == nil || missing(err) {
-		_ = os.Remove(filepath.Join(p.dir, path.Base(staged)))
+		_ = access.AsProcess(func() error { return os.Remove(filepath.Join(p.dir, path.Base(staged))) })
 	}
 }
 
@@ -49,15 +61,27 @@ func (s *Server) sweep() {
 			continue
 		}
 		file := filepath.Join(s.pending.dir, record.Name())
-		staged, err := os.ReadFile(file)
+		text, err := os.ReadFile(file)
 		if err != nil {
 			continue
 		}
-		if path.Base(string(staged)) != record.Name() { // unfinished, so the name was never used
+		fields := strings.Split(string(text), "\x00")
+		if path.Base(fields[len(fields)-1]) != record.Name() { // unfinished, so the name was never used
 			_ = os.Remove(file)
-		} else if root, err := s.o.Open(); err == nil {
-			s.pending.clean(root, string(staged))
-			root.Close()
+		} else if top, err := s.o.Open(); err == nil {
+			s.pending.cleanRecorded(top, fields)
+			top.Close()
 		}
+	}
+}
+
+func (p *pending) cleanRecorded(top *os.Root, fields []string) {
+	if len(fields) == 1 {
+		p.clean(top, fields[0])
+	} else if account, err := access.Lookup(fields[0]); err == nil && len(fields) == 3 {
+		_ = inRoot(top, fields[1], account, func(root *os.Root) error { // the next sweep tries again
+			p.clean(root, fields[2])
+			return nil
+		})
 	}
 }

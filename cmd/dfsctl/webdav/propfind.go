@@ -51,6 +51,9 @@ func (q *request) propfind() error {
 	if err != nil {
 		return err
 	}
+	if err := q.reach(q.name); err != nil {
+		return err
+	}
 	info, err := q.look(q.name)
 	depth := q.depth()
 	switch {
@@ -136,7 +139,7 @@ func (q *request) describe(e entry, f query) (string, error) {
 		}
 	}
 	stats := propstat(http.StatusOK, found.String()) + propstat(http.StatusNotFound, absent.String())
-	return "<D:response><D:href>" + href(e.name, e.info.IsDir()) + "</D:href>" +
+	return "<D:response><D:href>" + q.prefix + href(e.name, e.info.IsDir()) + "</D:href>" +
 		cmp.Or(stats, propstat(http.StatusOK, " ")) + "</D:response>\n", nil
 }
 
@@ -175,7 +178,7 @@ func (q *request) computed(local string, e entry) (text string, ok bool) {
 		}
 	case "displayname":
 		if text = path.Base(e.name); e.name == "." {
-			text = q.o.Title
+			text = q.title()
 		}
 		text = escape(text)
 	case "getcontentlength":
@@ -187,13 +190,13 @@ func (q *request) computed(local string, e entry) (text string, ok bool) {
 	case "getetag": // none for folders: clients would take an unchanged tag for an unchanged tree
 		return etag(e.info), !dir
 	case "supportedlock":
-		if !q.o.ReadOnly {
+		if q.writes() {
 			text = lockKinds
 		}
 	case "lockdiscovery":
 		now := q.o.Now()
-		for _, l := range q.locks.on(e.name, now) {
-			text += l.describe(now)
+		for _, l := range q.locksOn(e.name, now) {
+			text += q.describeLock(l, now)
 		}
 	case "quota-available-bytes", "quota-used-bytes":
 		return q.space(e, local == "quota-used-bytes")
@@ -206,7 +209,7 @@ func (q *request) computed(local string, e entry) (text string, ok bool) {
 // space returns the bytes that df shows for the folder of the request. Explorer asks before it copies. A Mac gets no
 // answer, because from macOS 15.4 on that delays the mount by 90 seconds.
 func (q *request) space(e entry, wantUsed bool) (text string, ok bool) {
-	if e.name != q.name || q.fromMac() {
+	if e.name != q.name || q.fromMac() || q.row.Kind.IsLink() {
 		return "", false
 	}
 	dir, err := q.openDir(e.name)

@@ -103,7 +103,7 @@ func (q *request) proppatch() error {
 	if err != nil {
 		return err
 	}
-	release, err := q.turns.take(q.r.Context(), q.name)
+	release, err := q.takeTurn(q.name)
 	if err != nil {
 		return err
 	}

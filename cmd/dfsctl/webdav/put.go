@@ -2,6 +2,7 @@ package webdav
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"net/http"
 	"os"
@@ -89,13 +90,47 @@ func (q *request) mayPut() (fs.FileInfo, error) {
 	return info, err
 }
 
-func (q *request) put() error {
+// wholeFile fails unless the body of an upload is the file itself.
+func (q *request) wholeFile() error {
 	h := q.r.Header
 	switch encoding := h.Get("Content-Encoding"); {
 	case h.Get("Content-Range") != "":
 		return badRequest("a part of a file cannot be uploaded") // it would replace the whole file
 	case encoding != "" && encoding != "identity":
 		return refusal{http.StatusUnsupportedMediaType, "an upload cannot be compressed"}
+	}
+	return nil
+}
+
+// announced returns the sum of the chunks that Finder will send.
+func (q *request) announced() (size int64, ok bool) {
+	size, err := strconv.ParseInt(q.r.Header.Get("X-Expected-Entity-Length"), 10, 64)
+	return size, err == nil
+}
+
+// receive writes an upload into a draft. dated reports whether the client has set the file's time.
+func (q *request) receive(d *draft, body io.Reader) (dated bool, err error) {
+	want, announced := q.announced()
+	if err := checkRoom(d.File, max(want, q.r.ContentLength)); err != nil {
+		return false, err
+	}
+	size, err := pump(d, body)
+	if err != nil {
+		return false, err
+	}
+	if announced && size != want {
+		return false, badRequest("the upload is not as long as announced")
+	}
+	modified, dated := parseTime(q.r.Header.Get("X-OC-Mtime")) // of ownCloud, which rclone and phone apps speak
+	if dated {
+		err = q.setTime(d, modified)
+	}
+	return dated, err
+}
+
+func (q *request) put() error {
+	if err := q.wholeFile(); err != nil {
+		return err
 	}
 	if _, err := q.mayPut(); err != nil { // before the client sends its bytes
 		return err
@@ -105,23 +140,9 @@ func (q *request) put() error {
 		return err
 	}
 	defer d.discard()
-	// Finder sends chunks, and their sum in this header.
-	want, wantErr := strconv.ParseInt(h.Get("X-Expected-Entity-Length"), 10, 64)
-	if err := checkRoom(d.File, max(want, q.r.ContentLength)); err != nil {
-		return err
-	}
-	size, err := pump(d, q.r.Body)
+	dated, err := q.receive(d, q.r.Body)
 	if err != nil {
 		return err
-	}
-	if wantErr == nil && size != want {
-		return badRequest("the upload is not as long as announced")
-	}
-	modified, dated := parseTime(h.Get("X-OC-Mtime")) // of ownCloud, which rclone and phone apps speak
-	if dated {
-		if err := q.setTime(d, modified); err != nil {
-			return err
-		}
 	}
 	info, replaced, err := q.commit(d)
 	if errors.Is(err, fs.ErrExist) { // another program has just created the name
@@ -147,7 +168,7 @@ func (q *request) setTime(d *draft, t time.Time) error {
 
 // commit checks the conditions again, and lets a complete upload take the place of the old file.
 func (q *request) commit(d *draft) (info fs.FileInfo, replaced bool, err error) {
-	release, err := q.turns.take(q.r.Context(), q.name)
+	release, err := q.takeTurn(q.name)
 	if err != nil {
 		return nil, false, err
 	}

@@ -52,7 +52,7 @@ func (q *request) mkcol() error {
 	if n, _ := q.r.Body.Read(make([]byte, 1)); n > 0 {
 		return refusal{http.StatusUnsupportedMediaType, "MKCOL takes no body"}
 	}
-	release, err := q.turns.take(q.r.Context(), q.name)
+	release, err := q.takeTurn(q.name)
 	if err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func (q *request) delete() error {
 	if q.name == "." {
 		return errTop
 	}
-	release, err := q.turns.take(q.r.Context(), q.name)
+	release, err := q.takeTurn(q.name)
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (q *request) delete() error {
 			return err
 		}
 	}
-	q.locks.forget(q.name)
+	q.locks.forget(q.fromTop(q.name))
 	if err := q.syncDir(path.Dir(q.name)); err != nil {
 		return err
 	}
@@ -188,7 +188,7 @@ func (q *request) finish(t transfer, put func(replace bool) error) error {
 		if err := q.root.RemoveAll(t.to); err != nil {
 			return err
 		}
-		q.locks.forget(t.to)
+		q.locks.forget(q.fromTop(t.to))
 		replace = false
 	}
 	if err := put(replace); errors.Is(err, fs.ErrExist) {
@@ -205,7 +205,7 @@ func (q *request) move() error {
 	if err != nil {
 		return err
 	}
-	release, err := q.turns.take(q.r.Context(), q.name, to)
+	release, err := q.takeTurn(q.name, to)
 	if err != nil {
 		return err
 	}
@@ -230,7 +230,7 @@ func (q *request) move() error {
 	err = q.finish(t, func(replace bool) error {
 		err := q.rename(from, to, replace)
 		if err == nil {
-			q.locks.forget(q.name)
+			q.locks.forget(q.fromTop(q.name))
 		}
 		return err
 	})

@@ -3,6 +3,9 @@
 // The server is an ordinary program on the mount, with the rights of its user. Each request opens the directory anew,
 // as an os.Root. So no name or link leads out of it, and a restart of the daemon costs only the requests under way.
 //
+// The request of a login or a link has its own root, and its goroutine has the rights of the row's account. All other
+// goroutines have the rights of the server, so a handler must not leave its work on files to them.
+//
 // A change is answered when it is on disk. It holds its names (turns) while it checks its conditions and takes effect.
 // No mutex of this package is held together with another one.
 package webdav
@@ -19,6 +22,8 @@ import (
 	"sync"
 	"time"
 
+	"dfs/cmd/dfsctl/webdav/access"
+	"dfs/cmd/internal/filepage"
 	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/net/localrpc"
@@ -35,6 +40,8 @@ const (
 type Options struct {
 	Open     func() (*os.Root, error) // opens the served directory; fails while the drive is not mounted
 	Title    string                   // the directory's name on the page
+	Path     string                   // its absolute path, for the rows of Table
+	Table    *access.Table            // nil: no logins and links
 	Password string
 	ReadOnly bool
 	Pending  string       // a local directory for this server alone, see pending
@@ -51,13 +58,15 @@ type Server struct {
 	turns   turns
 	pending pending
 	bare    bareFiles
+	budgets budgets
+	files   *filepage.Handler
 }
 
 var _ http.Handler = (*Server)(nil)
 
 // New returns a server.
 func New(o Options) *Server {
-	return &Server{o: o, gate: newGate(o.Password), pending: pending{dir: o.Pending}}
+	return &Server{o: o, gate: newGate(o.Password), pending: pending{dir: o.Pending}, files: filepage.New()}
 }
 
 // Serve answers on l until ctx ends.
@@ -91,9 +100,10 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
-// request is one request of a client that has given the password.
+// request is one request of a client.
 type request struct {
 	*Server
+	visitor
 	w    *response
 	r    *http.Request
 	root *os.Root
@@ -104,23 +114,36 @@ type request struct {
 // fromMac reports whether the client is the file system behind Finder.
 func (q *request) fromMac() bool { return strings.HasPrefix(q.r.UserAgent(), "WebDAVFS/") }
 
-// methods has the handlers, and tells which of them change something.
-var methods = map[string]struct {
-	handle  func(*request) error
-	changes bool
-}{
-	"OPTIONS":   {(*request).options, false},
-	"GET":       {(*request).get, false},
-	"HEAD":      {(*request).get, false},
-	"PROPFIND":  {(*request).propfind, false},
-	"PUT":       {(*request).put, true},
-	"MKCOL":     {(*request).mkcol, true},
-	"DELETE":    {(*request).delete, true},
-	"COPY":      {(*request).copy, true},
-	"MOVE":      {(*request).move, true},
-	"PROPPATCH": {(*request).proppatch, true},
-	"LOCK":      {(*request).lock, true},
-	"UNLOCK":    {(*request).unlock, true},
+// methods has the handlers that a visitor may use.
+type methods map[string]func(*request) error
+
+var (
+	ofWriters = methods{
+		"GET": (*request).get, "HEAD": (*request).get, "PROPFIND": (*request).propfind, "PUT": (*request).put,
+		"MKCOL": (*request).mkcol, "DELETE": (*request).delete, "COPY": (*request).copy, "MOVE": (*request).move,
+		"PROPPATCH": (*request).proppatch, "LOCK": (*request).lock, "UNLOCK": (*request).unlock,
+	}
+	ofReaders     = methods{"GET": (*request).get, "HEAD": (*request).get, "PROPFIND": (*request).propfind}
+	ofFileLinks   = methods{"GET": (*request).getShared, "HEAD": (*request).getShared}
+	ofUploadLinks = methods{"GET": (*request).getCollector, "HEAD": (*request).getCollector, "PUT": (*request).collect}
+)
+
+// methods returns the visitor's handlers besides OPTIONS, and the reason why there are no more.
+func (q *request) methods() (m methods, why string) {
+	const readOnly = "this server is read-only"
+	switch kind := q.row.Kind; {
+	case q.writes():
+		return ofWriters, ""
+	case kind == access.Upload && q.o.ReadOnly:
+		return nil, readOnly
+	case kind == access.Upload:
+		return ofUploadLinks, "this link only takes uploads"
+	case kind == access.File:
+		return ofFileLinks, "this link only gives one file"
+	case q.o.ReadOnly:
+		return ofReaders, readOnly
+	}
+	return ofReaders, "you may only read here"
 }
 
 // ServeHTTP answers one request.
@@ -143,45 +166,50 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 var otherPages http.CrossOriginProtection
 
 func (q *request) serve() (err error) {
-	if err := q.authenticate(); err != nil {
+	if err := q.identify(); err != nil {
 		return err
 	}
-	method, known := methods[q.r.Method]
+	if filepage.Owns(q.prefix+"/", q.r.URL.Path) {
+		return q.enter((*request).pageRoute)
+	}
+	permitted, why := q.methods()
+	handle := permitted[q.r.Method]
 	switch {
-	case !known:
+	case q.r.Method == "OPTIONS":
+		handle = (*request).options
+	case ofWriters[q.r.Method] == nil:
 		return refusal{http.StatusMethodNotAllowed, "this is no method of WebDAV"}
-	case method.changes && q.o.ReadOnly:
-		return refusal{http.StatusForbidden, "this server is read-only"}
+	case handle == nil:
+		return refusal{http.StatusForbidden, why}
 	case otherPages.Check(q.r) != nil:
 		return refusal{http.StatusForbidden, "the request comes from another site"}
 	}
-	if q.name, err = nameOf(q.r.URL.Path); err != nil {
+	if q.name, err = nameOf(strings.TrimPrefix(q.r.URL.Path, q.prefix)); err != nil {
 		return err
 	}
 	if q.ifs, err = parseIf(q.r.Header.Get("If")); err != nil {
 		return err
 	}
-	if q.root, err = q.o.Open(); err != nil {
-		// Not 404, which would tell programs that synchronise to delete their files.
-		return refusal{http.StatusServiceUnavailable, "the served directory cannot be opened: " + cause(err)}
-	}
-	defer q.root.Close()
-	return method.handle(q)
+	return q.enter(handle)
 }
 
 // allowed returns the value of the header Allow.
-func (s *Server) allowed() string {
-	if s.o.ReadOnly {
-		return "OPTIONS, GET, HEAD, PROPFIND"
+func (q *request) allowed() string {
+	permitted, _ := q.methods()
+	text := "OPTIONS"
+	for name := range strings.FieldsSeq("GET HEAD PROPFIND PUT MKCOL DELETE COPY MOVE PROPPATCH LOCK UNLOCK") {
+		if permitted[name] != nil {
+			text += ", " + name
+		}
 	}
-	return "OPTIONS, GET, HEAD, PROPFIND, PUT, MKCOL, DELETE, COPY, MOVE, PROPPATCH, LOCK, UNLOCK"
+	return text
 }
 
 func (q *request) options() error {
 	h := q.w.Header()
 	h.Set("Allow", q.allowed())
 	h["DAV"] = []string{"1, 2"} // some clients compare the case of these names
-	if q.o.ReadOnly {
+	if !q.writes() {
 		h["DAV"] = []string{"1"} // without locks, Finder mounts read-only
 	}
 	h["MS-Author-Via"] = []string{"DAV"}

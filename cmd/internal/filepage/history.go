@@ -53,7 +53,11 @@ func (q *request) locate(follow bool) (p place, err error) {
 	if q.Dashboard {
 		through = "dashboard"
 	}
-	return place{admin.NewClient(m.Data).Through(through), path.Join(inside, dir, base), whole.Point}, err
+	client := admin.NewClient(m.Data)
+	if q.Account != nil {
+		client = admin.NewClientAs(q.r.Context(), m.Data, q.Account)
+	}
+	return place{client.Through(through), path.Join(inside, dir, base), whole.Point}, err
 }
 
 // below returns the path of name relative to dir, which is "" for dir itself. ok is false for other names.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cluster/admin"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 )
@@ -32,6 +33,8 @@ type Scope struct {
 	// Dashboard says that the user works on this machine. Lists then have its paths, special and unfinished files, and
 	// the targets of symbolic links. The routes are directly below Prefix.
 	Dashboard bool
+	// Account is that of the calling thread, for the connections to the daemon. nil: the user of this process.
+	Account admin.Account
 }
 
 func (s Scope) reads() bool     { return !s.UploadOnly }
@@ -88,7 +91,8 @@ func isSnapshots(base string) bool {
 	if runtime.GOOS == "windows" {
 		base = strings.ToLower(strings.TrimRight(base, ". "))
 	}
-	return base == meta.SnapshotsName
+	number, ofRemoved := strings.CutPrefix(base, meta.SnapshotsName+"-") // see meta.ShelfName
+	return base == meta.SnapshotsName || ofRemoved && strings.Trim(number, "0123456789") == ""
 }
 
 // InSnapshots reports whether a resolved name leads through the snapshots of a directory.

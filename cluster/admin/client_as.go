@@ -1,0 +1,24 @@
+package admin
+
+import (
+	"context"
+	"net"
+)
+
+// Account lends a function the rights of a user.
+type Account interface{ Do(func() error) error }
+
+// NewClientAs is NewClient for a server that acts for a user. It connects within as.Do, so the kernel names that user
+// to the daemon. Its connections end with life.
+func NewClientAs(life context.Context, data string, as Account) *Client {
+	return newClient(data, func(ctx context.Context) (c net.Conn, err error) {
+		err = as.Do(func() (err error) {
+			c, err = dial(ctx, data)
+			return err
+		})
+		if err == nil {
+			context.AfterFunc(life, func() { c.Close() })
+		}
+		return c, err
+	})
+}

@@ -1,0 +1,174 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/webdav"
+	"dfs/cmd/dfsctl/webdav/access"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+const linkEndLayout = "2006-01-02 15:04"
+
+func (x *ctl) serveLink() *cobra.Command {
+	return withState(cli.Group(&cobra.Command{Use: "link", Short: "share a file or a folder, or collect uploads"},
+		x.serveLinkAdd(),
+		&cobra.Command{Use: "list", Short: "the links, without their addresses", Args: cobra.NoArgs, RunE: listLinks},
+		&cobra.Command{Use: "remove ID|ADDRESS", Short: "end a link; its files stay", Args: cobra.ExactArgs(1),
+			RunE: removeLink}))
+}
+
+func (x *ctl) serveLinkAdd() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "add PATH",
+		Short: "make a link, and print its address",
+		Long: `add makes a secret address on your WebDAV server, at which anybody can read PATH without a password. The
+address is printed only now. Visitors see neither snapshots nor the trash. They have at most your rights; with sudo,
+those of the user who typed it.
+
+With --upload, visitors can only add files to the folder PATH. They list, read and replace nothing.`,
+		Example: `  dfsctl serve link add ~/dfs/photos/wedding --for 30d
+  dfsctl serve link add ~/dfs/photos/inbox --upload --limit 2G`,
+		Args: cobra.ExactArgs(1),
+	}
+	f := c.Flags()
+	lasts := f.String("for", "7d", "how long the link works")
+	until := f.String("until", "", "the last day on which the link works, as YYYY-MM-DD")
+	upload := f.Bool("upload", false, "collect uploads")
+	limit := f.String("limit", "", "size of all uploads together (default "+cli.Limit(access.DefaultLimit)+")")
+	account := f.String("account", "", "for root: the account whose rights apply, or UID:GID")
+	c.RunE = func(c *cobra.Command, args []string) (err error) {
+		row, now := access.Row{Account: cmp.Or(*account, linkMaker())}, time.Now()
+		switch {
+		case f.Changed("for") && *until != "":
+			return fault.New("link", fault.Invalid, "--for and --until exclude each other")
+		case *limit != "" && !*upload:
+			return fault.New("link", fault.Invalid, "--limit needs --upload")
+		case *upload:
+			row.Kind = access.Upload
+			if row.Limit, err = uploadLimit(*limit); err != nil {
+				return err
+			}
+		}
+		if row.Until, err = linkEnd(*lasts, *until, now); err != nil {
+			return err
+		}
+		d, err := x.locateServed(args[0])
+		if err != nil {
+			return err
+		}
+		row.Path = admin.Path(d.path)
+		s, err := serverFor(c, row)
+		if err != nil {
+			return err
+		}
+		err = d.tryAs(row.Account, func(f *os.File) (err error) {
+			row.Kind, err = webdav.LinkKind(f, *upload)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		var secret string
+		if row.Name, secret, err = s.table.AddLink(row, access.Row{}, now); err != nil {
+			return err
+		}
+		return announceLink(c, s, row, secret)
+	}
+	return c
+}
+
+// linkMaker returns the account of the person who has typed the command.
+func linkMaker() string {
+	if name := os.Getenv("SUDO_USER"); name != "" && os.Geteuid() == 0 {
+		return name
+	}
+	return access.Own()
+}
+
+func uploadLimit(text string) (int64, error) {
+	if text == "" {
+		return access.DefaultLimit, nil
+	}
+	limit, err := cli.ParseSize(text)
+	if err == nil && limit < access.FileCostMin {
+		err = cli.Hint(fault.New("link", fault.Invalid, "the limit must be at least %s", cli.Limit(access.FileCostMin)),
+			"give it with a unit, such as --limit 2G")
+	}
+	return limit, err
+}
+
+func linkEnd(lasts, lastDay string, now time.Time) (time.Time, error) {
+	if lastDay == "" {
+		d, err := cli.ParseDuration(lasts)
+		return now.Add(d).Truncate(time.Second).UTC(), err
+	}
+	day, err := time.ParseInLocation(time.DateOnly, lastDay, now.Location())
+	if err != nil {
+		return day, fault.New("link", fault.Invalid, "--until needs a date such as %s", now.Format(time.DateOnly))
+	}
+	return day.AddDate(0, 0, 1).Add(-time.Second).UTC(), nil
+}
+
+func announceLink(c *cobra.Command, s knownServer, row access.Row, secret string) error {
+	urls := s.urls()
+	for i := range urls {
+		urls[i] = strings.TrimSuffix(urls[i], "/") + access.LinkPath(secret)
+	}
+	return cli.Answer(c, map[string]any{"schema": 1, "link": s.listed(row), "urls": urls}, func(w io.Writer) {
+		does := "shares"
+		if row.Kind == access.Upload {
+			does = "collects up to " + cli.Limit(row.Limit) + " in"
+		}
+		fmt.Fprintf(w, "%s\nlink %s %s %s until %s, as the account %s\n", strings.Join(urls, "\n"), row.Name, does,
+			cli.Printable(string(row.Path)), row.Until.Local().Format(linkEndLayout), row.Account)
+	})
+}
+
+func listLinks(c *cobra.Command, _ []string) error {
+	rows, err := listRows(c, access.Kind.IsLink)
+	if err != nil {
+		return err
+	}
+	return cli.Answer(c, map[string]any{"schema": 1, "links": rows}, func(w io.Writer) {
+		if len(rows) == 0 {
+			fmt.Fprintln(w, "no links; dfsctl serve link add PATH makes one")
+			return
+		}
+		fmt.Fprintln(w, "ID\tKIND\tUNTIL\tLOGIN\tACCOUNT\tPATH")
+		for _, r := range rows {
+			kind, until := string(r.Kind), r.Until.Local().Format(linkEndLayout)
+			if r.Kind == access.Upload {
+				kind += ", " + cli.UsedOf(r.Used, r.Limit)
+			}
+			if r.Ended(time.Now()) {
+				until += " (ended)"
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", r.Name, kind, until, cmp.Or(r.Maker, "-"), r.Account,
+				cli.Printable(string(r.Path)))
+		}
+	})
+}
+
+func removeLink(c *cobra.Command, args []string) error {
+	secret := ""
+	if u, err := url.Parse(args[0]); err == nil {
+		secret = access.SecretOf(u.Path)
+	}
+	return removeRows(c, func(t *access.Table) (access.Rows, error) {
+		return t.Remove(func(r access.Row) bool {
+			_, addressed := access.Rows{r}.Link(secret)
+			return addressed || r.Kind.IsLink() && r.Name == args[0]
+		})
+	})
+}

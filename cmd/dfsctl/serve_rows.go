@@ -1,0 +1,218 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"net"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/identity"
+	"dfs/cmd/dfsctl/webdav/access"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/filepage"
+	"dfs/net/addr"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
+)
+
+const serverNoteFile = "server.json"
+
+// serverNote has the settings of a WebDAV server at its last start, for the commands that add logins and links.
+type serverNote struct {
+	Path     admin.Path `json:"path"`
+	Listen   string     `json:"listen"`
+	NoTLS    bool       `json:"no_tls"`
+	ReadOnly bool       `json:"read_only"`
+}
+
+func (s *webdavSetup) note(port string) serverNote {
+	host, _, _ := net.SplitHostPort(s.listen)
+	return serverNote{admin.Path(s.dir.path), net.JoinHostPort(host, port), s.noTLS, s.readOnly}
+}
+
+func (s *webdavSetup) leaveNote(port string) error {
+	text, err := json.Marshal(s.note(port))
+	if err != nil {
+		return err
+	}
+	return identity.WriteFile(s.state, serverNoteFile, text)
+}
+
+// urls returns the present addresses of the server.
+func (n serverNote) urls() (all []string) {
+	scheme := "https://"
+	if n.NoTLS {
+		scheme = "http://"
+	}
+	for _, at := range addr.Of(n.Listen, addr.Own()) {
+		all = append(all, scheme+at+"/")
+	}
+	return all
+}
+
+// knownServer is a WebDAV server that this user has started at least once.
+type knownServer struct {
+	serverNote
+	table *access.Table
+}
+
+func (s knownServer) runs() bool { return cli.Holder(filepath.Join(s.table.Dir, "lock")) != 0 }
+
+// withState gives the commands of a group the flag that knownServers reads.
+func withState(group *cobra.Command) *cobra.Command {
+	for _, c := range group.Commands() {
+		cli.Path(c.Flags(), "state", "", "state directory of the server, if that was started with --state")
+	}
+	return group
+}
+
+// knownServers returns the server of --state, or else all with a default state directory.
+func knownServers(c *cobra.Command) ([]knownServer, error) {
+	if runtime.GOOS != "linux" {
+		return nil, fault.New("serve", fault.Unsupported, "logins and links need a server on Linux")
+	}
+	states := []string{c.Flag("state").Value.String()}
+	if states[0] == "" {
+		config, err := cli.ConfigDir()
+		if err != nil {
+			return nil, cli.Hint(err, "say where: --state DIR")
+		}
+		entries, err := os.ReadDir(filepath.Join(config, "webdav"))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, fault.Because("state directory", fault.Permission, err)
+		}
+		states = nil
+		for _, e := range entries {
+			states = append(states, filepath.Join(config, "webdav", e.Name()))
+		}
+	}
+	var all []knownServer
+	for _, state := range states {
+		s, file := knownServer{table: &access.Table{Dir: state}}, filepath.Join(state, serverNoteFile)
+		info, err := os.Stat(file)
+		if errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR) {
+			continue
+		}
+		if os.IsPermission(err) || err == nil && !access.Owned(info) { // the server could not read root's table
+			return nil, cli.Hint(fault.New("serve", fault.Permission, "the server of %s belongs to another user",
+				cli.Printable(state)), "the same command as that user")
+		}
+		text, err := os.ReadFile(file)
+		if err = cmp.Or(err, json.Unmarshal(text, &s.serverNote)); err != nil {
+			return nil, cli.Hint(fault.Because(cli.Printable(file), fault.Other, err), "restart that server")
+		}
+		all = append(all, s)
+	}
+	if len(all) == 0 {
+		return nil, errNoServer("")
+	}
+	return all, nil
+}
+
+func errNoServer(detail string) error {
+	next := "start or restart one: dfsctl serve webdav DIR --listen :" + webdavPort
+	if os.Geteuid() != 0 {
+		next += "; for a server of root, use sudo"
+	}
+	return cli.Hint(fault.New("serve", fault.NotExist, "this user has no WebDAV server%s", detail), "%s", next)
+}
+
+// serverFor returns the server for a new row: the nearest one above its path, and one that runs if possible.
+func serverFor(c *cobra.Command, row access.Row) (knownServer, error) {
+	all, err := knownServers(c)
+	if err != nil {
+		return knownServer{}, err
+	}
+	all = slices.DeleteFunc(all, func(s knownServer) bool { _, ok := row.Below(string(s.Path)); return !ok })
+	if len(all) == 0 {
+		return knownServer{}, errNoServer(" that includes " + cli.Printable(string(row.Path)))
+	}
+	if row.Kind == access.Writer || row.Kind == access.Upload {
+		if all = slices.DeleteFunc(all, func(s knownServer) bool { return s.ReadOnly }); len(all) == 0 {
+			return knownServer{}, cli.Hint(fault.New("serve", fault.Refused, "the server refuses all changes"),
+				"start it without --read-only")
+		}
+	}
+	slices.SortFunc(all, func(a, b knownServer) int { return len(b.Path) - len(a.Path) })
+	at := slices.IndexFunc(all, knownServer.runs)
+	if at < 0 {
+		c.PrintErrf("note: the server of %s does not run now\n", cli.Printable(string(all[0].Path)))
+	}
+	return all[max(at, 0)], nil
+}
+
+// tryAs opens the path of a new row with the rights of its account, and calls check with these rights.
+func (d *servedDir) tryAs(name string, check func(*os.File) error) error {
+	shown := cli.Printable(d.path)
+	if filepage.InSnapshots(path.Clean("./" + d.inside)) {
+		return cli.Hint(fault.New("serve", fault.Refused, "%s lies in a snapshot", shown), "copy it out first")
+	}
+	if real, err := filepath.EvalSymlinks(d.path); err == nil && real != d.path {
+		return cli.Hint(fault.New("serve", fault.Invalid, "the way to %s has a symbolic link in the drive", shown),
+			"give the path that it leads to: %s", cli.Printable(real))
+	}
+	account, err := access.Lookup(name)
+	if errors.Is(err, fault.NotExist) {
+		return cli.Hint(err, "say whose rights apply: --account NAME, or --account UID:GID")
+	} else if err != nil {
+		return err
+	}
+	err = account.Do(func() error {
+		f, err := os.OpenFile(d.path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		return check(f)
+	})
+	switch {
+	case os.IsPermission(err):
+		return cli.Hint(fault.New("serve", fault.Permission, "%s, for the account %s", shown, cli.Printable(name)),
+			"give that account the right with chown or chmod")
+	case os.IsNotExist(err):
+		return fault.New("serve", fault.NotExist, "%s", shown)
+	}
+	return err
+}
+
+// listedRow is a row in an answer.
+type listedRow struct {
+	access.Row
+	Server admin.Path `json:"server"` // the served directory
+}
+
+func (s knownServer) listed(r access.Row) listedRow {
+	r.Hash = ""
+	return listedRow{r, s.Path}
+}
+
+// gatherRows returns the rows that get returns for the tables of all servers.
+func gatherRows(c *cobra.Command, get func(*access.Table) (access.Rows, error)) ([]listedRow, error) {
+	servers, failure := knownServers(c)
+	all := []listedRow{}
+	for _, s := range servers {
+		rows, err := get(s.table)
+		failure = cmp.Or(failure, err) // one damaged table must not keep a row of another server alive
+		for _, r := range rows {
+			all = append(all, s.listed(r))
+		}
+	}
+	return all, failure
+}
+
+func listRows(c *cobra.Command, wanted func(access.Kind) bool) ([]listedRow, error) {
+	return gatherRows(c, func(t *access.Table) (access.Rows, error) {
+		rows, err := t.Rows()
+		return rows.Where(func(r access.Row) bool { return wanted(r.Kind) }), err
+	})
+}

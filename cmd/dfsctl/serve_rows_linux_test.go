@@ -1,0 +1,59 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/cmd/dfsctl/webdav/access"
+	"dfs/cmd/internal/cli"
+)
+
+func TestCommandsForLoginsAndLinks(t *testing.T) {
+	b := serve(t)
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv("SUDO_USER", "")
+	t.Chdir(b.mnt)
+	succeed(t, os.MkdirAll("top/inner/.snapshots", 0o755), os.Symlink("inner", "top/link"),
+		os.WriteFile("top/file", nil, 0o644))
+	run := func(code int, says, line string) string {
+		t.Helper()
+		return b.expect(t, code, says, strings.Fields("serve "+line)...)
+	}
+	run(cli.NotFound, "no WebDAV server", "link add top")
+	for dir, port := range map[string]string{"top": "1", "top/inner": "2"} {
+		s := &webdavSetup{dir: &servedDir{path: filepath.Join(b.mnt, dir)}, listen: "nas:0", readOnly: port == "2"}
+		config, err := cli.ConfigDir()
+		s.state = filepath.Join(config, "webdav", s.id())
+		succeed(t, err, os.MkdirAll(s.state, 0o700), s.leaveNote(port))
+	}
+	own := " --account " + access.Own()
+	run(cli.OK, "https://nas:1/", "user add ann top/inner"+own)
+	run(cli.OK, "https://nas:2/", "user add guest top/inner --read-only"+own)
+	run(cli.Conflict, "user remove Ann", "user add Ann top"+own)
+	run(cli.Usage, "a name has", "user add a:b top")
+	run(cli.NotFound, "--account NAME", "user add bob top --account no-such-account")
+	run(cli.Usage, "UID:GID", "user add bob top --account 4294967295:1")
+	run(cli.OK, "guest  read-only", "user list")
+	run(cli.OK, "removed the login ann", "user remove ann")
+	run(cli.NotFound, "user list", "user remove ann")
+
+	run(cli.NotFound, "that includes", "link add .")
+	run(cli.NotFound, "does not exist", "link add top/none")
+	run(cli.Usage, "symbolic link", "link add top/link")
+	run(cli.Refused, "in a snapshot", "link add top/inner/.snapshots")
+	run(cli.Usage, "only a folder", "link add top/file --upload")
+	run(cli.Usage, "needs --upload", "link add top --limit 1G")
+	run(cli.Usage, "at least", "link add top --upload --limit 10")
+	run(cli.Usage, "in the future", "link add top --until 2001-01-01")
+	run(cli.Usage, "in the future", "link add top --for 0")
+	run(cli.OK, "until 2999-01-31 23:59", "link add top/file --until 2999-01-31")
+	address := strings.Fields(run(cli.OK, "collects up to 10", "link add top --upload"))[0]
+	if out := run(cli.OK, `"limit_bytes":10737418240`, "link list --json"); strings.Contains(out, "hash") {
+		t.Error(out)
+	}
+	run(cli.NotFound, "link list", "link remove guest")
+	run(cli.OK, "removed the link", "link remove "+address)
+	run(cli.NotFound, "link list", "link remove "+address)
+}

@@ -1,0 +1,130 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/webdav/access"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+func (x *ctl) serveUser() *cobra.Command {
+	return withState(cli.Group(&cobra.Command{Use: "user", Short: "give each person a login to the WebDAV server"},
+		x.serveUserAdd(),
+		&cobra.Command{Use: "list", Short: "the logins", Args: cobra.NoArgs, RunE: listLogins},
+		&cobra.Command{Use: "remove NAME", Short: "end a login, and the links that it has made; its files stay",
+			Args: cobra.ExactArgs(1), RunE: removeLogin}))
+}
+
+// loginName allows only ASCII, because clients differ in how they encode other letters.
+var loginName = regexp.MustCompile(`^\w[\w.@-]{0,63}$`)
+
+func (x *ctl) serveUserAdd() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "add NAME DIR",
+		Short: "make a login for a directory, and print its password",
+		Long: `add makes a login that sees only DIR, on your WebDAV server for DIR or for a directory above it. It
+works at once. Its password is printed only now.
+
+On a server of root, the login has the rights of the account NAME, and its files belong to that account. On any other
+server it has the rights of the server's user.`,
+		Example: `  sudo dfsctl serve user add ann /dfs/ann
+  sudo dfsctl serve user add granny /dfs/photos --read-only --account nobody`,
+		Args: cobra.ExactArgs(2),
+	}
+	readOnly := c.Flags().Bool("read-only", false, "refuse all changes, and hide snapshots and the trash")
+	account := c.Flags().String("account", "", "for root: the account whose rights apply, or UID:GID (default: NAME)")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name := args[0]
+		if !loginName.MatchString(name) {
+			return fault.New("login", fault.Invalid, "a name has up to 64 letters from a to z, digits and . _ - @")
+		}
+		d, err := x.findServed(args[1])
+		if err != nil {
+			return err
+		}
+		row := access.Row{Kind: access.Writer, Name: name, Path: admin.Path(d.path), Account: cmp.Or(*account, name)}
+		if os.Geteuid() != 0 {
+			row.Account = cmp.Or(*account, access.Own())
+		}
+		if *readOnly {
+			row.Kind = access.Reader
+		}
+		s, err := serverFor(c, row)
+		if err != nil {
+			return err
+		}
+		writable := false
+		err = d.tryAs(row.Account, func(f *os.File) error { writable = access.MayWrite(f) == nil; return nil })
+		if err != nil {
+			return err
+		}
+		password, err := s.table.AddLogin(row)
+		if errors.Is(err, fault.Exist) {
+			return cli.Hint(err, "for a new password or directory, first: dfsctl serve user remove %s", name)
+		} else if err != nil {
+			return err
+		}
+		doc := map[string]any{"schema": 1, "user": s.listed(row), "password": password, "urls": s.urls()}
+		return cli.Answer(c, doc, func(w io.Writer) {
+			fmt.Fprintf(w, "address\t%s\nuser name\t%s\n", strings.Join(s.urls(), " or "), name)
+			fmt.Fprintf(w, "password\t%s (shown only now)\n", password)
+			fmt.Fprintf(w, "directory\t%s, %s, as the account %s\n", cli.Printable(d.path), row.Kind, row.Account)
+			if !writable && !*readOnly {
+				fmt.Fprintln(w, "note: that account may not create files in this directory; chown or chmod allows it")
+			}
+		})
+	}
+	return c
+}
+
+func listLogins(c *cobra.Command, _ []string) error {
+	rows, err := listRows(c, access.Kind.IsLogin)
+	if err != nil {
+		return err
+	}
+	return cli.Answer(c, map[string]any{"schema": 1, "users": rows}, func(w io.Writer) {
+		if len(rows) == 0 {
+			fmt.Fprintln(w, "no logins; dfsctl serve user add NAME DIR makes one")
+			return
+		}
+		fmt.Fprintln(w, "NAME\tRIGHTS\tACCOUNT\tDIRECTORY")
+		for _, r := range rows {
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", r.Name, r.Kind, r.Account, cli.Printable(string(r.Path)))
+		}
+	})
+}
+
+func removeLogin(c *cobra.Command, args []string) error {
+	return removeRows(c, func(t *access.Table) (access.Rows, error) { return t.Remove(access.Named(args[0])) })
+}
+
+// removeRows calls remove for the tables of all servers, and prints the removed rows.
+func removeRows(c *cobra.Command, remove func(*access.Table) (access.Rows, error)) error {
+	rows, err := gatherRows(c, remove)
+	if err != nil {
+		return err
+	}
+	if len(rows) == 0 {
+		return cli.Hint(fault.New(c.Parent().Name(), fault.NotExist, "%s", cli.Printable(c.Flags().Arg(0))),
+			"%s list", c.Parent().CommandPath())
+	}
+	return cli.Answer(c, map[string]any{"schema": 1, "removed": rows}, func(w io.Writer) {
+		for _, r := range rows {
+			noun := "link"
+			if r.Kind.IsLogin() {
+				noun = "login"
+			}
+			fmt.Fprintf(w, "removed the %s %s for %s\n", noun, r.Name, cli.Printable(string(r.Path)))
+		}
+	})
+}

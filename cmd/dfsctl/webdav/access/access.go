@@ -1,0 +1,114 @@
+// Package access keeps the logins and links of one WebDAV server, and lends a goroutine the rights of their accounts.
+//
+// The rows are one file in the server's state directory. Commands and the server change it under a lock file, and the
+// server reads it again when it has changed. It has only the hashes of secrets.
+package access
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/hex"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+)
+
+// Kind says what a row allows.
+type Kind string
+
+// The kinds of rows. All but the first two are links.
+const (
+	Writer Kind = "read-write"
+	Reader Kind = "read-only"
+	Folder Kind = "folder"
+	File   Kind = "file"
+	Upload Kind = "upload"
+)
+
+// IsLogin reports whether a row of this kind has a name and a password.
+func (k Kind) IsLogin() bool { return k == Writer || k == Reader }
+
+// IsLink reports whether a row of this kind has a secret address.
+func (k Kind) IsLink() bool { return k == Folder || k == File || k == Upload }
+
+// Sizes for upload links.
+const (
+	DefaultLimit = 10 << 30
+	FileCostMin  = 4 << 10 // so that the limit also bounds the number of files
+)
+
+// Row is a login or a link.
+type Row struct {
+	Kind    Kind       `json:"kind"`
+	Name    string     `json:"name"`            // of a link: its id
+	Hash    string     `json:"hash,omitempty"`  // secrets are random and long, so a fast hash is enough
+	Path    admin.Path `json:"path"`            // absolute, so that a state directory opens nothing in another DIR
+	Account string     `json:"account"`         // for Lookup
+	Maker   string     `json:"maker,omitempty"` // the login that made a link
+	Until   time.Time  `json:"until,omitzero"`
+	Limit   int64      `json:"limit_bytes,omitempty"`
+	Used    int64      `json:"used_bytes,omitempty"`
+}
+
+// Ended reports whether r is a link whose time is over.
+func (r Row) Ended(now time.Time) bool { return r.Kind.IsLink() && !now.Before(r.Until) }
+
+// Below returns the name of r's path within a directory, if it lies there.
+func (r Row) Below(dir string) (name string, ok bool) {
+	name, err := filepath.Rel(dir, string(r.Path))
+	return name, err == nil && filepath.IsLocal(name)
+}
+
+// Rows are the logins and links of a server.
+type Rows []Row
+
+// Login returns the login with this name and password. Phones capitalise names, so the case of the name is ignored.
+func (rows Rows) Login(name, password string) (Row, bool) {
+	r, ok := rows.find(password)
+	return r, ok && r.Kind.IsLogin() && strings.EqualFold(r.Name, name)
+}
+
+// Link returns the link with this secret, even if it has ended.
+func (rows Rows) Link(secret string) (Row, bool) {
+	r, ok := rows.find(secret)
+	return r, ok && r.Kind.IsLink()
+}
+
+func (rows Rows) find(secret string) (Row, bool) {
+	sum := []byte(hash(secret))
+	for _, r := range rows {
+		if subtle.ConstantTimeCompare(sum, []byte(r.Hash)) == 1 {
+			return r, true
+		}
+	}
+	return Row{}, false
+}
+
+func hash(secret string) string {
+	sum := sha256.Sum256([]byte(secret))
+	return hex.EncodeToString(sum[:])
+}
+
+// NewPassword returns 80 random bits, which can be typed on a phone.
+func NewPassword() string { return randomText(16) }
+
+// randomText returns up to 26 characters of five random bits each.
+func randomText(length int) string { return strings.ToLower(rand.Text()[:length]) }
+
+// linkPath matches only whole secrets, so a real folder with the name .link stays usable.
+var linkPath = regexp.MustCompile(`^/\.link/([a-z2-7]{26})(/|$)`)
+
+// LinkPath returns the path of a link in URLs, with a slash at both ends.
+func LinkPath(secret string) string { return "/.link/" + secret + "/" }
+
+// SecretOf returns the secret in the path of a URL, or "" if that is no link.
+func SecretOf(urlPath string) string {
+	if m := linkPath.FindStringSubmatch(urlPath); m != nil {
+		return m[1]
+	}
+	return ""
+}

@@ -1,0 +1,180 @@
+package access
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster/identity"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+const (
+	fileName   = "access.json"
+	schema     = 1
+	linksMax   = 1000                // of one maker
+	keepEnded  = 30 * 24 * time.Hour // so long, visitors are told that their link has ended
+	lockWithin = time.Minute
+)
+
+// Table is the file of rows in a state directory.
+type Table struct {
+	Dir  string
+	last atomic.Pointer[reading]
+}
+
+type document struct {
+	Schema int  `json:"schema"`
+	Rows   Rows `json:"rows"`
+}
+
+// reading is one version of the file.
+type reading struct {
+	rows Rows
+	info fs.FileInfo
+	file *os.File // stays open, so that no later version gets its inode number
+}
+
+// Rows returns the present rows, which the caller must not change. A nil Table has none.
+func (t *Table) Rows() (Rows, error) {
+	if t == nil {
+		return nil, nil
+	}
+	name, last := filepath.Join(t.Dir, fileName), t.last.Load()
+	info, err := os.Stat(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, nil
+	case err == nil && last != nil && os.SameFile(info, last.info) && info.Size() == last.info.Size() &&
+		info.ModTime().Equal(last.info.ModTime()) && t.last.Load() == last:
+		return last.rows, nil
+	}
+	next, err := read(name)
+	if err != nil {
+		return nil, cli.Hint(fault.Because("logins and links", fault.Other, err), "check %s", cli.Printable(name))
+	}
+	if old := t.last.Swap(next); old != nil {
+		old.file.Close()
+	}
+	return next.rows, nil
+}
+
+func read(name string) (*reading, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	var doc document
+	info, err := f.Stat()
+	if err == nil {
+		err = json.NewDecoder(f).Decode(&doc)
+	}
+	if err == nil && doc.Schema != schema {
+		err = errors.New("the file has the format of another version")
+	}
+	if err != nil {
+		f.Close()
+		return nil, err
+	}
+	return &reading{doc.Rows, info, f}, nil
+}
+
+// update changes the rows durably.
+func (t *Table) update(change func(Rows) (Rows, error)) error {
+	ctx, cancel := context.WithTimeout(context.Background(), lockWithin)
+	defer cancel()
+	lock, err := cli.TakeWithin(ctx, filepath.Join(t.Dir, "access.lock"))
+	if err != nil {
+		return err
+	}
+	defer lock.Release()
+	rows, err := t.Rows()
+	if err == nil {
+		rows, err = change(slices.Clone(rows))
+	}
+	if err != nil {
+		return err
+	}
+	text, err := json.MarshalIndent(document{schema, rows}, "", "  ")
+	if err != nil {
+		return fault.Because("logins and links", fault.Invalid, err)
+	}
+	return identity.WriteFile(t.Dir, fileName, append(text, '\n'))
+}
+
+// AddLogin stores a login, and returns its new password.
+func (t *Table) AddLogin(r Row) (password string, err error) {
+	password = NewPassword()
+	r.Hash = hash(password)
+	return password, t.update(func(rows Rows) (Rows, error) {
+		if slices.ContainsFunc(rows, Named(r.Name)) {
+			return nil, fault.New("login", fault.Exist, "%s", r.Name)
+		}
+		return append(rows, r), nil
+	})
+}
+
+// Named returns a test for the login with a name.
+func Named(name string) func(Row) bool {
+	return func(r Row) bool { return r.Kind.IsLogin() && strings.EqualFold(r.Name, name) }
+}
+
+// AddLink stores a link, and returns its new id and secret. maker is the login that asks for it, or the zero Row.
+func (t *Table) AddLink(r, maker Row, now time.Time) (id, secret string, err error) {
+	if r.Ended(now) {
+		return "", "", fault.New("link", fault.Invalid, "its end must be in the future")
+	}
+	secret = randomText(26)
+	r.Name, r.Hash, r.Maker = randomText(8), hash(secret), maker.Name
+	return r.Name, secret, t.update(func(rows Rows) (Rows, error) {
+		if r.Maker != "" && !slices.ContainsFunc(rows, func(o Row) bool { return o.Hash == maker.Hash }) {
+			return nil, fault.New("link", fault.Refused, "the login has been removed")
+		}
+		rows = slices.DeleteFunc(rows, func(o Row) bool { return o.Ended(now.Add(-keepEnded)) })
+		sibling := func(o Row) bool { return o.Kind.IsLink() && o.Maker == r.Maker }
+		if len(rows.Where(sibling)) >= linksMax {
+			rows = slices.DeleteFunc(rows, func(o Row) bool { return sibling(o) && o.Ended(now) })
+		}
+		if len(rows.Where(sibling)) >= linksMax {
+			return nil, fault.New("link", fault.Refused, "there are %d already; remove some", linksMax)
+		}
+		return append(rows, r), nil
+	})
+}
+
+// Where returns the rows that match.
+func (rows Rows) Where(match func(Row) bool) Rows {
+	return slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !match(r) })
+}
+
+// Remove removes the rows that match, and the links that such logins have made. It returns both.
+func (t *Table) Remove(match func(Row) bool) (removed Rows, err error) {
+	err = t.update(func(rows Rows) (Rows, error) {
+		matched := rows.Where(match)
+		goes := func(r Row) bool { return match(r) || slices.ContainsFunc(matched, Named(r.Maker)) }
+		removed = rows.Where(goes)
+		return slices.DeleteFunc(rows, goes), nil
+	})
+	return removed, err
+}
+
+// Charge adds bytes, which may be negative, to the count of an upload link. It fails with fault.NotExist if the link
+// has been removed.
+func (t *Table) Charge(link Row, bytes int64) error {
+	return t.update(func(rows Rows) (Rows, error) {
+		at := slices.IndexFunc(rows, func(r Row) bool { return r.Hash == link.Hash })
+		if at < 0 {
+			return nil, fault.New("link", fault.NotExist, "%s", link.Name)
+		}
+		rows[at].Used += bytes
+		return rows, nil
+	})
+}

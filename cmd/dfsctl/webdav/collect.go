@@ -1,0 +1,157 @@
+package webdav
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"path"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"unicode"
+	"unicode/utf8"
+
+	"dfs/cmd/dfsctl/webdav/access"
+	"dfs/net/fault"
+)
+
+const (
+	collectedNameMax = 240 // bytes, which leaves room for a number
+	numberedMax      = 100 // further files of one name get a random word
+)
+
+var errLimit = refusal{http.StatusRequestEntityTooLarge,
+	"the file exceeds the size limit of this link; ask its sender for a new one"}
+
+// budgets counts the bytes of each upload link, including those of unfinished uploads. Only this server changes the
+// count in the table, so that is read once.
+type budgets struct{ byHash sync.Map }
+
+func (b *budgets) of(link access.Row) *atomic.Int64 {
+	fresh := new(atomic.Int64)
+	fresh.Store(link.Used)
+	used, _ := b.byHash.LoadOrStore(link.Hash, fresh)
+	return used.(*atomic.Int64)
+}
+
+// meter is the body of one upload. It takes the bytes from the budget before they reach the drive.
+type meter struct {
+	body               io.Reader
+	used               *atomic.Int64
+	limit, taken, read int64
+}
+
+// reserve raises the bytes that this upload has taken to size.
+func (m *meter) reserve(size int64) error {
+	for size > m.taken {
+		used := m.used.Load()
+		if size-m.taken > m.limit-used {
+			return errLimit
+		}
+		if m.used.CompareAndSwap(used, used+size-m.taken) {
+			m.taken = size
+		}
+	}
+	return nil
+}
+
+func (m *meter) Read(p []byte) (int, error) {
+	n, err := m.body.Read(p)
+	m.read += int64(n)
+	if err := m.reserve(m.read); err != nil {
+		return 0, err
+	}
+	return n, err
+}
+
+// getCollector answers at an upload link.
+func (q *request) getCollector() error {
+	if q.name != "." {
+		return refusal{http.StatusForbidden, "this link only takes uploads"}
+	}
+	return q.page()
+}
+
+// collect is PUT at an upload link. Its answer does not depend on the names in the folder, so it ignores conditions.
+func (q *request) collect() error {
+	// Programs obey hidden files such as .profile, and a file named .snapshots would hide the snapshots.
+	if q.name[0] == '.' || strings.Contains(q.name, "/") || len(q.name) > collectedNameMax ||
+		!utf8.ValidString(q.name) || strings.ContainsFunc(q.name, unicode.IsControl) {
+		return refusal{http.StatusForbidden, "this link takes no folders, hidden files, or odd or very long names"}
+	}
+	if err := q.wholeFile(); err != nil {
+		return err
+	}
+	m := &meter{body: q.r.Body, used: q.budgets.of(q.row), limit: q.row.Limit}
+	defer func() { m.used.Add(-m.taken) }()
+	want, _ := q.announced()
+	if err := m.reserve(max(want, q.r.ContentLength, access.FileCostMin)); err != nil {
+		return err
+	}
+	d, err := q.newDraft(q.name, 0o666)
+	if err != nil {
+		return err
+	}
+	defer d.discard()
+	if _, err := q.receive(d, m); err != nil {
+		return err
+	}
+	if err := d.Sync(); err != nil {
+		return err
+	}
+	if err := q.charge(m.taken); err != nil { // first, so that no crash lets a link exceed its limit
+		return err
+	}
+	// After an error of the drive the file may have its name, so only a refusal gives the bytes back.
+	if err = q.publishFree(d); err == nil || statusOf(err) >= 500 || q.charge(-m.taken) != nil {
+		m.taken = 0
+	}
+	if err == nil {
+		q.w.WriteHeader(http.StatusCreated)
+	}
+	return err
+}
+
+func (q *request) charge(bytes int64) error {
+	err := access.AsProcess(func() error { return q.o.Table.Charge(q.row, bytes) })
+	if errors.Is(err, fault.NotExist) {
+		return errNoLink
+	} else if err != nil {
+		return q.unavailable(err)
+	}
+	return nil
+}
+
+// publishFree gives a draft the name of the request, or else one like "photo (2).jpg".
+func (q *request) publishFree(d *draft) error {
+	name, extension := q.name, path.Ext(q.name)
+	for n := 2; ; n++ {
+		if err := q.publishNew(d, name); !errors.Is(err, fs.ErrExist) || n > 2*numberedMax {
+			return err
+		}
+		mark := strconv.Itoa(n)
+		if n > numberedMax {
+			mark = rand.Text()[:8]
+		}
+		name = fmt.Sprintf("%s (%s)%s", strings.TrimSuffix(q.name, extension), mark, extension)
+	}
+}
+
+func (q *request) publishNew(d *draft, name string) error {
+	release, err := q.takeTurn(name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if err := q.unlocked(".", false); err != nil {
+		return err
+	}
+	if _, err := q.root.Lstat(name); err == nil || q.unlocked(name, true) != nil {
+		return fs.ErrExist
+	}
+	return q.publish(d, name, false)
+}

@@ -1,0 +1,114 @@
+package webdav
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/webdav/access"
+	"dfs/cmd/internal/filepage"
+	"dfs/net/fault"
+)
+
+// getShared answers at a link to one file. Its top gives browsers the page, and other programs the bytes.
+func (q *request) getShared() error {
+	if q.name != "." && q.name != q.file {
+		return fs.ErrNotExist
+	}
+	q.w.Header().Set("Vary", "Accept")
+	if q.name == "." && strings.Contains(q.r.Header.Get("Accept"), "text/html") {
+		return q.page()
+	}
+	q.name = q.file
+	return q.get()
+}
+
+// ownLinks are the links of a visitor, behind the page's share button.
+type ownLinks struct{ q *request }
+
+var _ filepage.Links = ownLinks{}
+
+func (l ownLinks) owns(r access.Row) bool { return r.Kind.IsLink() && r.Maker == l.q.row.Name }
+
+// use calls fn with the server's rights.
+func (l ownLinks) use(fn func(*access.Table) error) error {
+	err := access.AsProcess(func() error { return fn(l.q.o.Table) })
+	if err != nil && !errors.Is(err, fault.Invalid) && !errors.Is(err, fault.Refused) {
+		return l.q.unavailable(err)
+	}
+	return err
+}
+
+// LinkKind returns the kind of a link to an open file or folder. It checks the rights of the calling goroutine.
+func LinkKind(f *os.File, upload bool) (access.Kind, error) {
+	info, err := f.Stat()
+	switch {
+	case err != nil:
+		return "", err
+	case !served(info):
+		return "", fault.New("link", fault.Invalid, "only a file or a folder can be shared")
+	case upload && !info.IsDir():
+		return "", fault.New("link", fault.Invalid, "only a folder can collect uploads")
+	case upload:
+		return access.Upload, access.MayWrite(f)
+	case info.IsDir():
+		return access.Folder, nil
+	}
+	return access.File, nil
+}
+
+func (l ownLinks) Add(name string, until time.Time, upload bool) (filepage.Link, error) {
+	q, link := l.q, filepage.Link{Name: name, Until: until, Upload: upload}
+	row := access.Row{Path: admin.Path(path.Join(q.o.Path, q.fromTop(name))), Account: q.row.Account,
+		Until: until.UTC()}
+	if q.isOwner() {
+		row.Account = access.Own()
+	}
+	if upload {
+		row.Limit = access.DefaultLimit
+	}
+	f, _, err := q.open(name, os.O_RDONLY)
+	if err != nil {
+		return link, err
+	}
+	defer f.Close()
+	if row.Kind, err = LinkKind(f, upload); err != nil {
+		return link, err
+	}
+	err = l.use(func(t *access.Table) error {
+		id, secret, err := t.AddLink(row, q.row, q.o.Now())
+		link.ID, link.URL = id, access.LinkPath(secret)
+		return err
+	})
+	return link, err
+}
+
+func (l ownLinks) List() (links []filepage.Link, err error) {
+	err = l.use(func(t *access.Table) error {
+		rows, err := t.Rows()
+		for _, r := range rows.Where(l.owns) {
+			if name, ok := r.Below(path.Join(l.q.o.Path, l.q.dir)); ok && !r.Ended(l.q.o.Now()) {
+				links = append(links,
+					filepage.Link{ID: r.Name, Name: name, Until: r.Until, Upload: r.Kind == access.Upload})
+			}
+		}
+		return err
+	})
+	return links, err
+}
+
+func (l ownLinks) Remove(id string) error {
+	var removed access.Rows
+	err := l.use(func(t *access.Table) (err error) {
+		removed, err = t.Remove(func(r access.Row) bool { return l.owns(r) && r.Name == id })
+		return err
+	})
+	if err == nil && len(removed) == 0 {
+		return fault.New("link", fault.NotExist, "you have none with this id")
+	}
+	return err
+}

@@ -1,0 +1,25 @@
+package webdav
+
+import (
+	"dfs/cmd/dfsctl/webdav/access"
+	"dfs/cmd/internal/filepage"
+)
+
+// scope tells the page what the visitor may do.
+func (q *request) scope() filepage.Scope {
+	s := filepage.Scope{Root: q.root, Prefix: q.prefix + "/", Title: q.title(), ReadOnly: !q.writes(),
+		History: q.history(), File: q.file, Until: q.row.Until, Account: q.account}
+	if s.UploadOnly = q.row.Kind == access.Upload; s.UploadOnly {
+		s.Room = q.row.Limit - q.budgets.of(q.row).Load()
+	}
+	if q.writes() && q.o.Table != nil {
+		s.Links = ownLinks{q}
+	}
+	return s
+}
+
+// pageRoute answers a request of the page's scripts.
+func (q *request) pageRoute() error {
+	q.files.Serve(q.w, q.r, q.scope())
+	return q.w.failure
+}

@@ -1,0 +1,159 @@
+package webdav
+
+import (
+	"io/fs"
+	"net/http"
+	"os"
+	"path"
+	"strings"
+
+	"dfs/cmd/dfsctl/webdav/access"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/filepage"
+	"dfs/fs/meta"
+)
+
+// visitor is the sender of a request. The zero value has given the server's own password.
+type visitor struct {
+	row     access.Row
+	account *access.Account
+	prefix  string // of a link's URLs, without the last slash
+	dir     string // the visitor's root, below the served directory
+	file    string // for a link to a file: the only name in that root
+}
+
+func (v *visitor) isOwner() bool { return v.row.Kind == "" }
+
+// fromTop returns the name by which all visitors know a name in this visitor's root.
+func (v *visitor) fromTop(name string) string { return path.Join(v.dir, name) }
+
+var (
+	errNoLink = refusal{http.StatusNotFound, "this link does not exist; ask its sender for a new one"}
+	errEnded  = refusal{http.StatusGone, "this link has ended; ask its sender for a new one"}
+)
+
+// unavailable logs an error whose text is not for clients.
+func (q *request) unavailable(err error) error {
+	q.o.Log.Warn("cannot use logins or links", "row", q.row.Name, "error", err)
+	return refusal{http.StatusServiceUnavailable, "this does not work now; the server's log has the cause"}
+}
+
+// identify finds the visitor. Links pass by the gate: their secrets cannot be guessed, and earn an address no trust.
+func (q *request) identify() error {
+	secret := access.SecretOf(q.r.URL.Path)
+	if secret == "" {
+		return q.authenticate()
+	}
+	q.w.Header().Set("X-Robots-Tag", "noindex, nofollow")
+	rows, err := q.o.Table.Rows()
+	row, found := rows.Link(secret)
+	switch {
+	case err != nil:
+		return q.unavailable(err)
+	case !found:
+		return errNoLink
+	case row.Ended(q.o.Now()):
+		return errEnded
+	}
+	q.prefix = strings.TrimSuffix(access.LinkPath(secret), "/")
+	return q.admit(row)
+}
+
+// admit makes a row the visitor. Its account is looked up each time, so that a change of its groups counts at once.
+func (q *request) admit(row access.Row) (err error) {
+	dir, inside := row.Below(q.o.Path)
+	if !inside {
+		return refusal{http.StatusForbidden, "the server now serves another directory"}
+	}
+	if q.row, q.dir = row, dir; row.Kind == access.File {
+		q.dir, q.file = path.Dir(dir), path.Base(dir)
+	}
+	if q.account, err = access.Lookup(row.Account); err != nil {
+		return q.unavailable(err)
+	}
+	return nil
+}
+
+// enter calls handle in the visitor's root, with the visitor's rights.
+func (q *request) enter(handle func(*request) error) error {
+	top, err := q.o.Open()
+	if err != nil {
+		return notOpened(err)
+	}
+	defer top.Close()
+	if q.isOwner() {
+		q.root = top
+		return handle(q)
+	}
+	return inRoot(top, q.dir, q.account, func(root *os.Root) error {
+		if _, err := os.Stat(q.o.Path); err != nil { // the account must also get through the folders above
+			return notOpened(err)
+		}
+		q.root = root
+		return handle(q)
+	})
+}
+
+// notOpened is not 404, which would tell programs that synchronise to delete their files.
+func notOpened(err error) error {
+	return refusal{http.StatusServiceUnavailable, "the served directory cannot be opened: " + cause(err)}
+}
+
+// inRoot opens a folder below top as an account, and calls use as that account. It follows no symbolic link, because
+// the owner of a folder on the way could point it anywhere.
+func inRoot(top *os.Root, name string, account *access.Account, use func(*os.Root) error) error {
+	start, err := top.Open(".")
+	if err != nil {
+		return notOpened(err)
+	}
+	defer start.Close()
+	return account.Do(func() error {
+		dir, _, err := cli.OpenInDrive(pathOf(start), name, false)
+		if err != nil {
+			return notOpened(err)
+		}
+		defer dir.Close()
+		root, err := os.OpenRoot(pathOf(dir))
+		if err != nil {
+			return notOpened(err)
+		}
+		defer root.Close()
+		return use(root)
+	})
+}
+
+// writes reports whether the visitor may use all methods.
+func (q *request) writes() bool { return !q.o.ReadOnly && (q.isOwner() || q.row.Kind == access.Writer) }
+
+// history reports whether the visitor may see snapshots and the trash.
+func (q *request) history() bool { return q.isOwner() || q.writes() }
+
+func (q *request) title() string {
+	if q.isOwner() {
+		return q.o.Title
+	}
+	return path.Base(string(q.row.Path))
+}
+
+// reach fails if a name leads into snapshots that the visitor must not see. The answer is the same whether or not the
+// snapshot has that name.
+func (q *request) reach(name string) error {
+	if q.history() {
+		return nil
+	}
+	real, err := filepage.Resolve(q.root, name)
+	if filepage.InSnapshots(name) || err != nil && statusOf(err) < 500 || filepage.InSnapshots(real) {
+		return fs.ErrNotExist
+	}
+	return err
+}
+
+// hides reports whether the visitor must not see a file. Unlike reach, it holds while symbolic links are changed.
+func (q *request) hides(info fs.FileInfo) bool {
+	if q.file != "" {
+		if shared, err := q.root.Lstat(q.file); err != nil || info.IsDir() || !os.SameFile(shared, info) {
+			return true
+		}
+	}
+	return !q.history() && meta.Ino(versionOf(info).inode).InSnapshot()
+}
