@@ -25,3 +25,25 @@ func TestHookHearsOfItsOwnDeadDisk(t *testing.T) {
 		t.Errorf("the hook got %q, %v", got, err)
 	}
 }
+
+func TestHookHearsOfADiskThatIsDeadAtTheStart(t *testing.T) {
+	harness.Together(t)
+	disk, out := harness.NewLoopDisk(t, "ext4", 1<<30), filepath.Join(t.TempDir(), "calls")
+	p := harness.Start(t, 1, harness.Options{Data: disk.Dir, Args: []string{"--plane", "off"}}).Peer(1)
+	if text, code := p.Ctl("events", "test"); code != 3 || !strings.Contains(text, "has no hook") {
+		t.Errorf("a test without a hook: exit code %d\n%s", code, text)
+	}
+	p.Terminate()
+	disk.Cut(t)
+	env := []string{"XDG_RUNTIME_DIR=" + t.TempDir(),
+		`DFS_ON_EVENT=echo "$DFS_EVENT_SEVERITY, $DFS_EVENT_KIND: $DFS_EVENT_TEXT" >> ` + out}
+	for range 2 { // as a service manager does
+		if _, errs, code := withEnv(t, env, harness.Program("dfsd"), "up", "--data", p.Data); code == 0 {
+			t.Fatalf("the start has succeeded:\n%s", errs)
+		}
+	}
+	got, err := os.ReadFile(out)
+	if strings.Count(string(got), "error, peer failed: the disk of its data directory has failed") != 1 {
+		t.Errorf("the hook got %q, %v", got, err)
+	}
+}

@@ -129,6 +129,7 @@ type SelfStatus struct {
 
 	Meanwhile string `json:"meanwhile,omitempty"` // for people: how to read files while this peer is cut off
 
+	ByRoot    bool `json:"by_root,omitempty"`   // root runs this peer, so other users need sudo to administer it
 	Unmounted bool `json:"unmounted,omitempty"` // another program unmounted the drive; this peer only serves the others
 	Resting   bool `json:"resting,omitempty"`   // the mount is unused, and has given up its caches and its lease
 

@@ -110,6 +110,8 @@ type Event struct {
 	Text string            `json:"text"`
 	With map[string]string `json:"with,omitempty"`
 
+	Severity string `json:"severity"` // see SeverityOf
+
 	Peer   string `json:"peer,omitempty"`   // whose it is; absent until all peers know of it
 	Number uint64 `json:"number,omitempty"` // the same on all peers; 0 until they know of it
 }
@@ -123,5 +125,11 @@ func (c *Client) Fsck(ctx context.Context, path string, quick bool) (f Fsck, err
 }
 
 func (c *Client) Events(ctx context.Context, after uint64) (e Events, err error) {
-	return e, c.ask(ctx, "events", question{After: after}, &e)
+	err = c.ask(ctx, "events", question{After: after}, &e)
+	for i, ev := range e.Events {
+		if ev.Severity == "" { // the daemon is older
+			e.Events[i].Severity = SeverityOf(ev.Kind, ev.Text)
+		}
+	}
+	return e, err
 }

@@ -112,7 +112,7 @@ func (s *Server) Run(ctx context.Context, node Node) error {
 func (s *Server) status(ctx context.Context) (Status, error) {
 	st, err := s.node.Status(ctx)
 	st.Schema = Schema
-	st.Self.HTTP = s.HTTP()
+	st.Self.HTTP, st.Self.ByRoot = s.HTTP(), s.o.Public != ""
 	if st.Peers == nil {
 		st.Peers = []PeerStatus{}
 	}

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"maps"
+	"math"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -11,7 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
 	"dfs/net/clock"
+	"dfs/net/fault"
+	"dfs/net/localrpc"
 )
 
 func (x *ctl) events() *cobra.Command {
@@ -49,6 +55,40 @@ func (x *ctl) events() *cobra.Command {
 			}
 		}
 	})
+	c.AddCommand(x.eventsTest())
+	return c
+}
+
+func (x *ctl) eventsTest() *cobra.Command {
+	c := &cobra.Command{Use: "test", Short: "make this peer call its hook once, and show the result",
+		Args: cobra.NoArgs}
+	severity := c.Flags().String("severity", admin.SeverityError, "of the event: info, warning or error")
+	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+		if !slices.Contains([]string{admin.SeverityInfo, admin.SeverityWarning, admin.SeverityError}, *severity) {
+			return fault.New("--severity", fault.Invalid, "%q: write info, warning or error", *severity)
+		}
+		if _, err := client.Events(c.Context(), math.MaxUint64); err != nil { // explains missing rights, too
+			return notRunning(client, err)
+		}
+		dial := func(ctx context.Context) (net.Conn, error) {
+			return localrpc.Dial(ctx, client.Data(), cli.HookSocket)
+		}
+		hook := localrpc.NewClient(localrpc.Options{Host: "hook", Server: "peer", AnswerMax: 1 << 16, Dial: dial,
+			Explain: func(string, error) error {
+				return cli.Hint(fault.New("events test", fault.NotExist, "this peer has no hook, or is an older dfsd"),
+					"start it with --on-event COMMAND")
+			}})
+		doc := struct {
+			Schema int         `json:"schema"`
+			Event  admin.Event `json:"event"`
+		}{Schema: admin.Schema}
+		if err := hook.Ask(c.Context(), "test", *severity, &doc.Event); err != nil {
+			return err
+		}
+		return x.answer(c, doc, func(w io.Writer) {
+			fmt.Fprintf(w, "the hook of %s has taken a test event; check that its message arrives\n", doc.Event.Peer)
+		})
+	})
 	return c
 }
 
@@ -72,7 +112,7 @@ func eventsText(w io.Writer, doc admin.Events) {
 		for _, k := range slices.Sorted(maps.Keys(e.With)) {
 			with = append(with, k+"="+e.With[k])
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", e.Time.Local().Format(time.DateTime), e.Kind, e.Text,
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.Time.Local().Format(time.DateTime), e.Severity, e.Kind, e.Text,
 			strings.Join(with, " "))
 	}
 }

@@ -4,19 +4,29 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"os"
+	"slices"
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 )
+
+// adminCommand returns the words with which this user begins an administrative command.
+func adminCommand(st admin.Status) string {
+	if st.Self.ByRoot && (os.Geteuid() != 0 || os.Getenv("SUDO_USER") != "") {
+		return "sudo dfsctl"
+	}
+	return "dfsctl"
+}
 
 // caveatText prints a warning below the headline, because the health of the cluster says nothing about backups.
 func caveatText(w io.Writer, st admin.Status) {
 	for _, b := range st.Backups {
 		switch b.State {
 		case admin.BackupFailed:
-			fmt.Fprintf(w, "warning: a backup by %s has failed (dfsctl backup list)\n", b.Peer)
+			fmt.Fprintf(w, "warning: a backup by %s has failed (%s backup list)\n", b.Peer, adminCommand(st))
 		case admin.BackupOverdue:
-			fmt.Fprintf(w, "warning: a backup by %s is overdue (dfsctl backup list)\n", b.Peer)
+			fmt.Fprintf(w, "warning: a backup by %s is overdue (%s backup list)\n", b.Peer, adminCommand(st))
 		}
 	}
 }
@@ -26,8 +36,11 @@ func unprotectedText(w io.Writer, st admin.Status) {
 	if !st.Self.Ready { // it may lack the state
 		return
 	}
-	top, storing := cmp.Or(cli.Printable(st.Self.Mount), "DIR"), 0
+	top, storing, ctl := cli.Quoted(cmp.Or(st.Self.Mount, "DIR")), 0, adminCommand(st)
 	for _, p := range st.Peers {
+		if p.ID == st.Self.ID && p.Role != "" && p.Role != "admin" {
+			top, ctl = "DIR", "on an admin's machine, dfsctl"
+		}
 		if !p.NoStore && p.Far == nil {
 			storing++
 		}
@@ -35,14 +48,16 @@ func unprotectedText(w io.Writer, st admin.Status) {
 	switch {
 	case st.Cluster.Copies > 1:
 	case storing < 2:
-		fmt.Fprintln(w, "for another copy, add a machine that stores data: dfsctl token create")
+		fmt.Fprintf(w, "for another copy, add a machine that stores data: %s token create\n", ctl)
 	case st.Cluster.Health == admin.Healthy: // otherwise a dead peer may have lowered the number
-		fmt.Fprintf(w, "for another copy: dfsctl layout set %s copies=2\n", top)
+		fmt.Fprintf(w, "for another copy: %s layout set %s copies=2\n", ctl, top)
 	}
 	if st.Snapshots.Schedules == st.Snapshots.Resting {
-		fmt.Fprintf(w, "no snapshots are scheduled: dfsctl snapshot schedule %s hourly=24,daily=7,monthly=12\n", top)
+		fmt.Fprintf(w, "no snapshots are scheduled: %s snapshot schedule %s hourly=24,daily=7,monthly=12\n", ctl, top)
 	}
 	if len(st.Backups) == 0 {
-		fmt.Fprintf(w, "no backup is set up: dfsctl backup run %s --to REPOSITORY --every 24h\n", top)
+		fmt.Fprintf(w, "no backup is set up: %s backup run %s --to REPOSITORY --every 24h\n", ctl, top)
+	} else if !slices.ContainsFunc(st.Backups, func(b admin.BackupStatus) bool { return b.EverySeconds > 0 }) {
+		fmt.Fprintln(w, "no backup has a schedule: repeat its command with --every 24h")
 	}
 }

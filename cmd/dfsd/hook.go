@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
+	"io"
 	"log/slog"
 	"net/http"
 	"os"
@@ -21,7 +23,6 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cmd/internal/cli"
 	"dfs/net/clock"
-	"dfs/net/fault"
 )
 
 const (
@@ -49,6 +50,7 @@ type hook struct {
 	events func(ctx context.Context, after uint64) (admin.Events, error)
 	grace  time.Duration // how long a majority must be away before the hook is called
 	again  time.Duration // pause between two tries
+	trials bool          // serve `dfsctl events test`
 
 	outage  outage
 	mark    atomic.Pointer[hookMark] // holds even if hookFile cannot be written; nil before the first look
@@ -62,7 +64,7 @@ type hook struct {
 
 func newHook(cfg cli.Config, log *slog.Logger) *hook {
 	return &hook{target: cfg.OnEvent, name: cfg.Name, data: cfg.Data, log: log,
-		events: admin.NewClient(cfg.Data).Events, grace: cfg.RepairAfter, again: hookAgain}
+		events: admin.NewClient(cfg.Data).Events, grace: cfg.RepairAfter, again: hookAgain, trials: true}
 }
 
 // outage is the newest loss of the majority that this peer has reported.
@@ -86,6 +88,9 @@ func (h *hook) run(ctx context.Context) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	watching.Go(func() { h.watch(ctx) })
+	if h.trials {
+		watching.Go(func() { h.serveTrials(ctx) })
+	}
 	tick := time.NewTicker(hookEvery)
 	defer tick.Stop()
 	for {
@@ -174,22 +179,26 @@ func (h *hook) write(m hookMark) error {
 	return identity.WriteFile(h.data, hookFile, append(text, '\n'))
 }
 
-// tell calls the hook, and repeats the call if it fails.
-func (h *hook) tell(ctx context.Context, e admin.Event) {
-	text, err := json.Marshal(e)
-	if err == nil {
-		err = h.call(ctx, e, text)
-	}
+// tell calls the hook, and repeats the call if it fails. It reports whether a call has succeeded.
+func (h *hook) tell(ctx context.Context, e admin.Event) bool {
+	err := h.call(ctx, e, nil)
 	for try := 1; err != nil && try < hookTries && clock.Sleep(ctx, h.again); try++ {
-		err = h.call(ctx, e, text)
+		err = h.call(ctx, e, nil)
 	}
-	if err == nil {
-		return
+	if err != nil {
+		h.log.Warn("an event did not reach the hook", "kind", e.Kind, "text", e.Text, "err", err,
+			"next", "dfsctl events test")
 	}
-	h.log.Warn("an event did not reach the hook", "kind", e.Kind, "text", e.Text, "err", err)
+	return err == nil
 }
 
-func (h *hook) call(ctx context.Context, e admin.Event, text []byte) error {
+// call calls the hook once. The output of a command goes to out, which may be nil.
+func (h *hook) call(ctx context.Context, e admin.Event, out io.Writer) error {
+	e.Peer = cmp.Or(e.Peer, h.peer()) // only the log adds the name
+	text, err := json.Marshal(e)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, hookWithin)
 	defer cancel()
 	if !strings.HasPrefix(h.target, "http://") && !strings.HasPrefix(h.target, "https://") {
@@ -197,10 +206,14 @@ func (h *hook) call(ctx context.Context, e admin.Event, text []byte) error {
 		if runtime.GOOS == "windows" {
 			c = exec.CommandContext(ctx, "cmd", "/C", h.target)
 		}
-		c.Stdin = bytes.NewReader(text)
-		c.Env = append(os.Environ(), "DFS_EVENT_KIND="+e.Kind, "DFS_EVENT_TEXT="+e.Text, "DFS_EVENT_PEER="+e.Peer)
+		c.Stdin, c.Stdout, c.Stderr = bytes.NewReader(text), out, out
+		c.Env = append(os.Environ(), "DFS_EVENT_KIND="+e.Kind, "DFS_EVENT_TEXT="+e.Text, "DFS_EVENT_PEER="+e.Peer,
+			"DFS_EVENT_SEVERITY="+e.Severity)
 		c.WaitDelay = time.Second
-		return c.Run()
+		if err := c.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) { // it may leave a child behind
+			return cmp.Or(ctx.Err(), err)
+		}
+		return nil
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, h.target, bytes.NewReader(text))
 	if err != nil {
@@ -209,11 +222,11 @@ func (h *hook) call(ctx context.Context, e admin.Event, text []byte) error {
 	r.Header.Set("Content-Type", "application/json")
 	answer, err := http.DefaultClient.Do(r)
 	if err != nil {
-		return err
+		return cmp.Or(errors.Unwrap(err), err) // without the address, which may be a secret
 	}
 	answer.Body.Close()
 	if answer.StatusCode >= 300 {
-		return fault.New("hook", fault.Other, "it answered %s", answer.Status)
+		return errors.New("the server answered " + answer.Status)
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -19,7 +18,6 @@ import (
 
 const (
 	peerFailed = "peer failed" // the kind of the events that only this peer's hook gets
-	failedFile = "hook.failed" // its mtime says when the hook last heard of an end of this peer
 
 	stuckAfter  = 10 * time.Second // an event about a disk waits so long for the log
 	silentAfter = 2 * time.Minute  // a daemon is reported if it does not answer for so long
@@ -28,48 +26,10 @@ const (
 	loopCalm    = time.Hour        // time without a crash that ends a row
 )
 
-// fail tells the hook of a failure of this peer.
-func (h *hook) fail(ctx context.Context, text string) {
-	if h.target != "" {
-		h.tell(ctx, admin.Event{Time: time.Now().UTC(), Kind: peerFailed, Peer: h.peer(),
-			Text: text + "; next: read its log, and run dfsd doctor --data " + h.data})
-	}
-}
-
-// ended tells the hook that the peer has ended by itself. A service manager repeats a failed start every few seconds,
-// so a peer that has not served is reported only once in loopCalm.
-func (h *hook) ended(ctx context.Context, code int, served bool) {
-	if h.target == "" {
-		return
-	}
-	type finding struct{ dead, repeats bool }
-	found := make(chan finding, 1)
-	// Owned by the process, because the disk may hang.
-	go func() {
-		found <- finding{diskIsDead(h.data), hasIdentity(h.data) && repeatsFailure(h.data, time.Now())}
-	}()
-	text := fmt.Sprintf("it has ended with exit code %d", code)
-	select {
-	case f := <-found:
-		if f.dead {
-			text = "the disk of its data directory has failed, and " + text
-		} else if f.repeats && !served {
-			return
-		}
-	case <-time.After(answerWithin):
-		text = "the disk of its data directory does not answer, and " + text
-	}
-	h.fail(ctx, text)
-}
-
-// repeatsFailure reports whether an end was noted within loopCalm. Otherwise it notes this one, if the disk allows.
-func repeatsFailure(data string, now time.Time) bool {
-	name := filepath.Join(data, failedFile)
-	if info, err := os.Stat(name); err == nil && now.Sub(info.ModTime()).Abs() < loopCalm {
-		return true
-	}
-	os.WriteFile(name, nil, 0o600)
-	return false
+// fail tells the hook of a failure of this peer, and reports whether that has succeeded.
+func (h *hook) fail(ctx context.Context, text string) bool {
+	return h.target != "" && h.tell(ctx, admin.Event{Time: time.Now().UTC(), Kind: peerFailed,
+		Severity: admin.SeverityError, Text: text + "; next: read its log, and run dfsd doctor --data " + h.data})
 }
 
 func (h *hook) peer() string {
@@ -142,7 +102,6 @@ func (h *hook) tellStuck(
 		}
 		at := e.Time.UnixNano()
 		if waiting[at] = before[at] + hookEvery; waiting[at] == stuckAfter && h.claim(e) {
-			e.Peer = cmp.Or(e.Peer, h.peer())
 			h.tell(ctx, e)
 		}
 	}

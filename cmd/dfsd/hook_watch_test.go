@@ -75,8 +75,25 @@ func TestHookGoesOnWithoutItsFile(t *testing.T) {
 }
 
 func TestFailedStartsAreReportedOnceAnHour(t *testing.T) {
-	data, now := t.TempDir(), time.Now()
-	if repeatsFailure(data, now) || !repeatsFailure(data, now) || repeatsFailure(data, now.Add(2*loopCalm)) {
-		t.Error("want a report, none, and another")
+	t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
+	h, kinds := listening(t, nil)
+	expect := func(trouble string, served bool, calls int) {
+		t.Helper()
+		if h.tellEnd(t.Context(), trouble, "it has ended", served); len(kinds()) != calls {
+			t.Errorf("%d calls, want %d", len(kinds()), calls)
+		}
 	}
+	working := h.target
+	h.target = "exit 1"
+	expect("", false, 0)
+	h.target = working
+	expect("", false, 1)
+	expect("", false, 1)
+	expect(diskDead, false, 2)
+	expect(diskDead, false, 2)
+	expect("", true, 3)
+	if err := os.Chtimes(h.endNote(""), time.Time{}, time.Now().Add(-2*loopCalm)); err != nil {
+		t.Fatal(err)
+	}
+	expect("", false, 4)
 }

@@ -64,11 +64,13 @@ func asksToUnlock(c *cobra.Command) (bool, error) {
 }
 
 // up runs the peer and returns when it has ended.
-func up(c *cobra.Command, token string) error {
+func up(c *cobra.Command, token string) (err error) {
 	data, err := cli.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil {
 		return err
 	}
+	started := watchStart(c, data)
+	defer func() { started(err) }()
 	if err := cli.CheckData(data); err != nil {
 		return err
 	}
@@ -115,6 +117,7 @@ func up(c *cobra.Command, token string) error {
 	} else {
 		s.addrs = addrs
 	}
+	started(nil)
 	return runAndRememberFlags(c.Context(), s, data)
 }
 

@@ -2,6 +2,7 @@ import { h, moment, table, dash, rows } from './dom.js'
 import { follow, same } from './ask.js'
 
 const most = 1000
+const colour = { info: 'faint', warning: 'warn', error: 'bad' }
 let list = []
 let note = '' // why no events come
 let begun = false
@@ -61,7 +62,7 @@ export default {
         { class: 'card' },
         list.length
           ? table(
-              ['When', 'From', 'What'],
+              ['When', 'Severity', 'From', 'What'],
               rows(
                 'events',
                 list,
@@ -70,6 +71,7 @@ export default {
                     'tr',
                     { 'data-key': e.seq },
                     h('td', { class: 'when' }, moment(e.time)),
+                    h('td', { class: 'when' }, h('span', { class: colour[e.severity] }, e.severity)),
                     h('td', { class: 'when' }, dash(names[e.peer] ?? e.peer ?? status?.self.name)),
                     h(
                       'td',

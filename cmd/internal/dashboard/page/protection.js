@@ -5,9 +5,15 @@ import { shell } from './ask.js'
 
 const card = (title, ...body) => h('section', { class: 'card' }, h('h2', null, title), body)
 const say = (colour, ...text) => h('p', { class: colour }, text)
-const command = (...args) => h('p', null, h('code', null, shell(args)))
 
-function copies({ cluster, peers }, top) {
+// commandsFor returns a function that shows an administrative command as the users of this peer must type it.
+function commandsFor({ self, peers }) {
+  const elsewhere = peers.some(p => p.id === self.id && p.role && p.role !== 'admin')
+  const sudo = self.by_root ? 'sudo ' : ''
+  return (...args) => h('p', null, elsewhere && "On an admin's machine: ", h('code', null, sudo + shell(args)))
+}
+
+function copies({ cluster, peers }, top, command) {
   if (cluster.copies > 1) return say('small faint', `By default ${cluster.copies} copies of each file.`)
   return [
     say('warn', 'By default one copy of each file.'),
@@ -17,7 +23,7 @@ function copies({ cluster, peers }, top) {
   ]
 }
 
-const snapshots = (s, top) => [
+const snapshots = (s, top, command) => [
   s.count > 0 && say(null, count(s.count, 'snapshot'), '.'),
   s.schedules > s.resting_schedules
     ? say(null, count(s.schedules - s.resting_schedules, 'schedule'), '.')
@@ -39,7 +45,7 @@ const backup = b =>
     '.'
   )
 
-const backups = (all, top) =>
+const backups = (all, top, command) =>
   all.length
     ? [all.map(backup), all.some(troubled) && command('backup', 'list')]
     : [say('warn', 'None is set up.'), command('backup', 'run', top, '--to', 'REPOSITORY', '--every', '24h')]
@@ -56,12 +62,13 @@ export function caveat(s) {
 // protection shows the cards. More are the first lines about copies. A peer that does not serve may lack the state.
 export function protection(s, ...more) {
   const top = s.self.mount || 'DIR'
+  const command = commandsFor(s)
   const unknown = !s.self.ready && say('faint', 'Not known while this peer does not serve.')
   return h(
     'div',
     { class: 'cards three', id: 'protection' },
-    card('Copies', more, !unknown && copies(s, top)),
-    card('Snapshots', unknown || snapshots(s.snapshots ?? {}, top)),
-    card('Backup', unknown || backups(s.backups ?? [], top))
+    card('Copies', more, !unknown && copies(s, top, command)),
+    card('Snapshots', unknown || snapshots(s.snapshots ?? {}, top, command)),
+    card('Backup', unknown || backups(s.backups ?? [], top, command))
   )
 }

@@ -1,0 +1,105 @@
+package manual
+
+import (
+	"crypto/tls"
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/mail"
+	"net/textproto"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// takeMail serves one connection as a provider's server does, and sends the subject and the text to got.
+func takeMail(conn net.Conn, got chan<- string) {
+	c, known := textproto.NewConn(conn), false
+	defer c.Close()
+	for answer := "220 ready"; c.PrintfLine("%s", answer) == nil; {
+		line, err := c.ReadLine()
+		switch verb, _, _ := strings.Cut(line, " "); {
+		case err != nil:
+			return
+		case verb == "EHLO":
+			answer = "250-here\r\n250 AUTH PLAIN"
+		case verb == "AUTH":
+			answer = "334 "
+		case line == base64.StdEncoding.EncodeToString([]byte("\x00ann\x00secret")):
+			answer, known = "235 welcome", true
+		case !known:
+			answer = "535 wrong login"
+		case verb == "DATA":
+			c.PrintfLine("354 go on")
+			m, err := mail.ReadMessage(c.DotReader())
+			if err != nil {
+				return
+			}
+			text, _ := io.ReadAll(m.Body)
+			got <- m.Header.Get("Subject") + "|" + strings.TrimSpace(string(text))
+			fallthrough
+		default:
+			answer = "250 done"
+		}
+	}
+}
+
+func TestAlertsByMailAndNtfy(t *testing.T) {
+	harness.Need(t, "curl", "curl")
+	harness.Together(t)
+	got, dir := make(chan string, 100), t.TempDir()
+	ntfy := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		text, _ := io.ReadAll(r.Body)
+		got <- r.Header.Get("Priority") + "|" + r.Header.Get("Title") + "|" + string(text)
+	}))
+	defer ntfy.Close()
+	smtp, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: ntfy.TLS.Certificates})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer smtp.Close()
+	go func() {
+		for conn, err := smtp.Accept(); err == nil; conn, err = smtp.Accept() {
+			takeMail(conn, got)
+		}
+	}()
+	script, login, trusted := filepath.Join(dir, "alert"), filepath.Join(dir, "login"), filepath.Join(dir, "trusted")
+	local := strings.NewReplacer("https://ntfy.sh", ntfy.URL, "smtp.example.com", smtp.Addr().String(),
+		"/etc/dfs/mail-login", login)
+	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--on-event",
+		`[ "$DFS_EVENT_KIND" != test ] || no_proxy='*' CURL_CA_BUNDLE=` + trusted + " sh " + script}}).Peer(1)
+	const text = "|this is a test of the alert"
+	for _, step := range []struct{ script, severity, password, arrives, failure string }{
+		{"ntfy", "error", "", "high|peer-1: test" + text, ""},
+		{"ntfy", "info", "", "low|peer-1: test" + text, ""},
+		{"mail", "error", "secret", "dfs error on peer-1: test" + text, ""},
+		{"mail", "info", "secret", "", ""},
+		{"mail", "error", "wrong", "", "Login denied"},
+	} {
+		lines := local.Replace(find(t, pageNamed(t, "docs/scripts.md"), "(# "+step.script+":[^`]*)"))
+		if !strings.Contains(lines, "://127.0.0.1:") {
+			t.Fatalf("the script names another server:\n%s", lines)
+		}
+		if err := errors.Join(os.WriteFile(script, []byte(lines), 0o600),
+			os.WriteFile(login, []byte("default login ann password "+step.password+"\n"), 0o600),
+			os.WriteFile(trusted, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ntfy.Certificate().Raw}),
+				0o600)); err != nil {
+			t.Fatal(err)
+		}
+		out, code := p.Ctl("events", "test", "--severity", step.severity)
+		arrived := ""
+		if len(got) > 0 {
+			arrived = <-got
+		}
+		if arrived != step.arrives || (code == 0) != (step.failure == "") || !strings.Contains(out, step.failure) {
+			t.Errorf("%+v: %q arrived, exit code %d\n%s", step, arrived, code, out)
+		}
+	}
+}
