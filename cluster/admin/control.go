@@ -112,8 +112,8 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			}
 			return withSchema(optional(n, func(c Maintainer) (Drain, error) { return c.DrainPeer(ctx, *q.Drain) }))
 		},
-		"backup": c.backup,
-		"find":   c.findMembers,
+		"backup": c.backup, "treesettings": c.treeSettings,
+		"find": c.findMembers,
 		"rebalance": func(ctx context.Context, q question) (any, error) {
 			return withSchema(optional(n, func(b Balancer) (Rebalance, error) { return b.Rebalance(ctx, q.Text) }))
 		},

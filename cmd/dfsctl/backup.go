@@ -24,9 +24,9 @@ func (x *ctl) backup() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "backup",
 		Short: "copy a directory to another disk or to S3, with restic",
-		Long: `A backup copies a snapshot of a directory to a repository of restic, which must be installed. Restoring
-needs only restic and the password: restic -r REPOSITORY restore latest --target DIR`,
-	}, x.backupRun(), x.backupList(), x.backupRemove())
+		Long: `A backup copies a snapshot of a directory to a repository of restic, which must be installed. The files
+can also be restored with only restic and the password: restic -r REPOSITORY restore latest --target DIR`,
+	}, x.backupRun(), x.backupRestore(), x.backupList(), x.backupRemove())
 }
 
 func (x *ctl) backupList() *cobra.Command {

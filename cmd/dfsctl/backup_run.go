@@ -42,7 +42,7 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 	create := c.Flags().Bool("create", false, "create a missing repository, also if its disk seems to be absent")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		job := backup.Job{Create: *create, PasswordFile: backup.PasswordFile(*file)}
-		if job.Repository, err = backup.ParseRepository(*to); err != nil {
+		if job.Repository, err = backup.ParseRepository("--to", *to); err != nil {
 			return err
 		}
 		if c.Flags().Changed("every") {

@@ -49,20 +49,21 @@ func describeQuotas(v *meta.Image, list []meta.Quota) (d admin.DirQuotas, err er
 	if err != nil {
 		return d, err
 	}
-	limit := func(n int64) *int64 {
-		if n == meta.NoLimit {
-			return nil
-		}
-		return &n
-	}
 	d.Directories = make([]admin.DirQuota, len(list))
 	for i, q := range list {
 		d.Directories[i] = admin.DirQuota{Path: admin.Path(paths[i]), Ino: uint64(q.Dir), Bytes: q.Bytes,
-			Files: q.Files, MaxBytes: limit(q.MaxBytes), MaxFiles: limit(q.MaxFiles), Full: full(q)}
+			Files: q.Files, MaxBytes: quotaLimit(q.MaxBytes), MaxFiles: quotaLimit(q.MaxFiles), Full: full(q)}
 	}
 	uncounted, err := v.Uncounted(0, 1)
 	d.Counting = len(uncounted) > 0
 	return d, err
+}
+
+func quotaLimit(n int64) *int64 {
+	if n == meta.NoLimit {
+		return nil
+	}
+	return &n
 }
 
 func full(q meta.Quota) bool {

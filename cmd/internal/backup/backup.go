@@ -1,5 +1,5 @@
 // Package backup copies a snapshot of a directory to a repository of restic, and reports the result to the daemon,
-// where package cluster/backups keeps it.
+// where package cluster/backups keeps it. Restore puts such a copy into a drive.
 //
 // Run is called by `dfsctl backup run`, and for schedules by a child of `dfsd up`. The daemon cannot call it, because
 // it must not start programs that use its mount. DESIGN.md has the reasons for the details.
@@ -44,6 +44,7 @@ const (
 	causeSnapshot   = "no snapshot of the directory can be read"
 	causeIncomplete = "some files could not be read"
 	causeUnfinished = "the run was killed, or has ended with its peer"
+	causeSettings   = "the files are saved, but their settings cannot be read"
 	causeOther      = "restic has failed"
 )
 
@@ -176,7 +177,7 @@ func checkPeer(st admin.Status) error {
 		}
 	}
 	if st.Self.Mount == "" {
-		return cli.Hint(fault.New("backup", fault.Refused, "this peer has no mount, so restic cannot read the files"),
+		return cli.Hint(fault.New("backup", fault.Refused, "this peer has no mount, so restic cannot reach the files"),
 			"the same command on a peer with a mount")
 	}
 	return nil
@@ -268,6 +269,8 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 		return failed(causeSnapshot, err)
 	}
 	defer snap.dir.Close()
+	settings, unread := r.readSettings(ctx, snap) // an error must not keep the files from being saved
+	began := time.Now()
 	sum, err := tool.backUp(ctx, snap.dir, r.status.Cluster.Name, func(p admin.BackupProgress) {
 		if r.progress.Store(&p); r.Progress != nil {
 			r.Progress(p)
@@ -278,6 +281,13 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	}
 	if err != nil {
 		tool.markIncomplete(ctx, sum.Snapshot)
+		return err
+	}
+	if unread != nil {
+		return failed(causeSettings, fault.Wrap(causeSettings, unread))
+	}
+	settings.Snapshot, settings.Empty = sum.Snapshot, sum.empty
+	if err := tool.saveSettings(ctx, settings, r.status.Cluster.Name, r.result.ID, began); err != nil {
 		return err
 	}
 	if err := r.checkIfDue(ctx, tool); err != nil {

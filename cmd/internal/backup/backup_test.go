@@ -29,7 +29,7 @@ func TestParseRepository(t *testing.T) {
 		"s3:h/b?token=hush": "", "https://ann:hush@h/b": "",
 		"swift:box:/": "swift:box:/", "sftp:h://": "sftp:h:/", "sftp:h:": "sftp:h:", "gs:b:/": "gs:b:",
 	} {
-		got, err := ParseRepository(text)
+		got, err := ParseRepository("--to", text)
 		if got != want || (err == nil) != (want != "") || err != nil && strings.Contains(err.Error(), "hush") {
 			t.Errorf("%q: %q, %v; want %q", text, got, err, want)
 		}
@@ -135,8 +135,8 @@ func FuzzText(f *testing.F) {
 			t.Errorf("%q is shown", shown)
 		}
 		absentDisk("/a", text, []mountinfo.Mount{{Point: "/"}})
-		if r, err := ParseRepository(text); err == nil {
-			if again, err := ParseRepository(string(r)); again != r {
+		if r, err := ParseRepository("--to", text); err == nil {
+			if again, err := ParseRepository("--to", string(r)); again != r {
 				t.Errorf("%q became %q, %v", r, again, err)
 			}
 		}

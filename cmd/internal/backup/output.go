@@ -59,6 +59,8 @@ type summary struct {
 	Files    int64  `json:"total_files_processed"`
 	Bytes    int64  `json:"total_bytes_processed"`
 	Added    int64  `json:"data_added"`
+
+	empty bool // the directory was saved by its name
 }
 
 // message has the fields that are used of all of restic's messages.

@@ -28,10 +28,10 @@ var schemes = []string{"s3", "sftp", "rest", "b2", "azure", "gs", "swift", "rclo
 // secretInAddress matches USER:PASSWORD@, a query, and the options in an address of rclone.
 var secretInAddress = regexp.MustCompile(`^[^@]*:[^@]*@|\?|,.*=`)
 
-// ParseRepository checks what a user wrote. Its errors do not repeat the text, which may have a password.
-func ParseRepository(text string) (Repository, error) {
+// ParseRepository checks the value of a flag. Its errors do not repeat the text, which may have a password.
+func ParseRepository(flag, text string) (Repository, error) {
 	bad := func(problem, next string) (Repository, error) {
-		return "", cli.Hint(fault.New("--to", fault.Invalid, "%s", problem), "%s", next)
+		return "", cli.Hint(fault.New(flag, fault.Invalid, "%s", problem), "%s", strings.ReplaceAll(next, "--to", flag))
 	}
 	scheme, rest, colon := strings.Cut(text, ":")
 	scheme = strings.ToLower(scheme)
@@ -48,7 +48,7 @@ func ParseRepository(text string) (Repository, error) {
 			"--to sftp:USER@HOST:/PATH for another machine; --to ./NAME for a directory with a colon in its name")
 	default:
 		if rest = strings.TrimRight(rest, "/"); rest == "" {
-			return ParseRepository("")
+			return ParseRepository(flag, "")
 		}
 		if (scheme == "sftp" || scheme == "swift") && strings.HasSuffix(rest, ":") && strings.HasSuffix(text, "/") {
 			rest += "/" // the top directory
@@ -61,7 +61,7 @@ func ParseRepository(text string) (Repository, error) {
 		return Repository(scheme + ":" + rest), nil
 	}
 	abs, err := filepath.Abs(text)
-	return Repository(abs), fault.Because("--to", fault.Invalid, err)
+	return Repository(abs), fault.Because(flag, fault.Invalid, err)
 }
 
 func (r Repository) local() bool { return filepath.IsAbs(string(r)) }

@@ -1,9 +1,11 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -47,6 +49,9 @@ type restic struct {
 	env        []string // with the secrets: only the same user can read the variables of a process
 	note       func(string)
 	stallMax   time.Duration
+
+	input []byte    // for standard input
+	raw   io.Writer // gets standard output, unless it is nil
 }
 
 // FindProgram returns the path of restic. It prefers the one that a schedule has stored, because a service may have
@@ -129,6 +134,7 @@ func (t *restic) backUp(
 	out, err := backUp(".")
 	if err != nil && out.unread == 0 && strings.Contains(out.lastWords(), "snapshot is empty") {
 		out, err = backUp(filepath.Join("..", filepath.Base(dir.Name()))) // the directory itself
+		out.summary.empty = true
 	}
 	if err != nil && context.Cause(ctx) == errStalled {
 		err = errStalled
@@ -184,6 +190,12 @@ func (t *restic) call(
 	stdout, stderr := &lines{each: out.readMessage}, &lines{each: out.readError}
 	c := exec.CommandContext(ctx, t.access.Program, append(t.certificateFlags(), args...)...)
 	c.Env, c.Stdout, c.Stderr = slices.Clone(t.env), stdout, stderr
+	if t.input != nil {
+		c.Stdin = bytes.NewReader(t.input)
+	}
+	if t.raw != nil {
+		c.Stdout = t.raw
+	}
 	if dir != nil {
 		c.Dir, c.Env = cli.PathOfOpen(dir), append(c.Env, "PWD="+dir.Name())
 	}

@@ -3,6 +3,7 @@
 package backup
 
 import (
+	"os"
 	"path/filepath"
 	"syscall"
 )
@@ -15,3 +16,9 @@ func sameDisk(a, b string) bool {
 }
 
 func endWithParent() *syscall.SysProcAttr { return nil }
+
+// Only Linux saves and restores the attributes of the top directory.
+
+func attributesOf(*os.File) (*attributes, error) { return nil, nil }
+func closeToOthers(*os.File) error               { return nil }
+func (*attributes) put(*os.File) error           { return nil }

@@ -34,6 +34,8 @@ func unknown(c *cobra.Command, word string, args ...string) error {
 		return meant(owners[0])
 	case len(owners) == 2:
 		return Hint(err, "%s, or %s", owners[0].CommandPath(), owners[1].CommandPath())
+	case len(owners) == 3:
+		return Hint(err, "%s, %s, or %s", owners[0].CommandPath(), owners[1].CommandPath(), owners[2].CommandPath())
 	case len(owners) == 0:
 		if sub := mistyped(c, word); sub != nil {
 			return meant(sub)

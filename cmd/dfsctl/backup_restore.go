@@ -1,0 +1,69 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/backup"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+func (x *ctl) backupRestore() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "restore DIR",
+		Short: "put a backup and its settings into a new or empty directory",
+		Long: `restore brings back the files, the layouts, trash times, quotas and schedules of snapshots, and the mode
+and owner of the top directory. DIR may be the mount point of a new cluster. It keeps a layout, trash time, quota or
+schedule that you have given it. The repository is only read. Password and keys are given as for "backup run".`,
+		Example: "  dfsctl backup restore ~/dfs --from /mnt/usb/dfs",
+		Args:    cobra.ExactArgs(1),
+	}
+	from := cli.Path(c.Flags(), "from", "", "the repository")
+	id := c.Flags().String("snapshot", "", "an id from restic snapshots (default: the newest complete one)")
+	file := cli.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
+	c.RunE = func(c *cobra.Command, args []string) (err error) {
+		view := newProgressLine(c.ErrOrStderr())
+		job := backup.RestoreJob{Snapshot: *id, Note: view.note,
+			Progress: func(written int64) { view.show(cluster.Bytes(written) + " written") },
+			Access: func(ctx context.Context) (admin.BackupAccess, error) {
+				return backupAccess(ctx, c, *file, nil, false)
+			}}
+		if job.Repository, err = backup.ParseRepository("--from", *from); err != nil {
+			return err
+		}
+		dir := args[0]
+		if real, err := filepath.EvalSymlinks(dir); err == nil {
+			dir = real
+		}
+		if job.Client, job.Dir, err = x.forPath(c, dir); err != nil {
+			return err
+		}
+		doc, err := backup.Restore(c.Context(), job)
+		if view.clear(); err != nil && fault.NextStep(err) == "" {
+			return notRunning(job.Client, err)
+		} else if err != nil {
+			return err
+		}
+		st, _ := job.Client.Status(c.Context()) // only for the advice
+		return x.answer(c, doc, func(w io.Writer) {
+			fmt.Fprintf(w, "restored %s from the backup of %s, with the settings of %s\n", cli.Printable(args[0]),
+				doc.Taken.Local().Format(time.DateTime), cli.Count(len(doc.Settings), "folder"))
+			if doc.EverySeconds > 0 {
+				fmt.Fprintf(w, "to resume the backups: %s backup run %s --to %s --every %s\n", adminCommand(st),
+					cli.Quoted(args[0]), cli.Quoted(string(job.Repository)),
+					trash.KeepText(meta.Keep(doc.EverySeconds)))
+			}
+		})
+	}
+	return c
+}

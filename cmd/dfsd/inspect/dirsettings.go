@@ -1,0 +1,86 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/admin"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+	"dfs/net/fault"
+)
+
+var _ admin.SettingsLister = (*Inspector)(nil)
+
+// TreeSettings implements admin.SettingsLister. Layouts have no index, so it reads all names and each directory.
+func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool) (doc admin.TreeSettings, err error) {
+	if err := in.Rewrites.SpreadLayouts(ctx); err != nil {
+		return doc, err
+	}
+	err = in.At(ctx, path, func(v *meta.Image, top meta.Inode) error {
+		if top.Type != meta.Dir {
+			return fault.New(path, fault.NotDir, "only directories have settings")
+		}
+		own, err := indexedSettings(v, top.Ino)
+		if err != nil {
+			return err
+		}
+		d, above := descent{list: v.Entries}, []placement.Layout{}
+		_, err = d.run(meta.Dentry{Name: ".", Inode: top}, func(e meta.Dentry) (bool, error) {
+			if e.Inode.Type != meta.Dir {
+				return true, nil
+			}
+			dir, err := v.Stat(e.Inode.Ino)
+			if err != nil {
+				return false, err
+			}
+			s, depth := own[dir.Ino], len(d.levels)
+			if above = append(above[:depth], dir.Layout); depth == 0 || above[depth-1] != dir.Layout {
+				s.Layout = dir.Layout.String()
+			}
+			if s != (admin.DirSettings{}) {
+				s.Path = admin.Path(d.path(e.Name))
+				doc.Directories = append(doc.Directories, s)
+			}
+			return !onlyTop, fault.Because("settings", fault.Canceled, ctx.Err())
+		})
+		return err
+	})
+	return doc, err
+}
+
+// indexedSettings returns the quotas, schedules and trash times of at least top and the directories below it.
+func indexedSettings(v *meta.Image, top meta.Ino) (map[meta.Ino]admin.DirSettings, error) {
+	dirs, err := v.SettingsBelow(top)
+	quotas, qerr := v.Quotas()
+	schedules, serr := v.Schedules()
+	if err = errors.Join(err, qerr, serr); err != nil {
+		return nil, err
+	}
+	all := map[meta.Ino]admin.DirSettings{}
+	for _, ino := range append(dirs, top) {
+		dir, err := v.Stat(ino)
+		if err != nil {
+			return nil, err
+		}
+		keep, from, err := v.TrashRule(dir)
+		if err != nil {
+			return nil, err
+		}
+		if from == ino || ino == top && from != 0 {
+			all[ino] = admin.DirSettings{Trash: trash.KeepText(keep)}
+		}
+	}
+	for _, q := range quotas {
+		s := all[q.Dir]
+		s.Quota = admin.QuotaLimits{Bytes: quotaLimit(q.MaxBytes), Files: quotaLimit(q.MaxFiles)}
+		all[q.Dir] = s
+	}
+	for _, plan := range schedules {
+		s := all[plan.Dir]
+		s.Schedule = plan.Keep.String()
+		all[plan.Dir] = s
+	}
+	return all, nil
+}

@@ -1,0 +1,68 @@
+package backup
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cmd/internal/cli"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+func attributesOf(dir *os.File) (*attributes, error) {
+	var st unix.Stat_t
+	at, buf := cli.PathOfOpen(dir), make([]byte, 64<<10) // the kernel's limit for a list and for a value
+	n, err := unix.Listxattr(at, buf)
+	if errors.Is(err, errors.ErrUnsupported) {
+		err = nil
+	}
+	err = errors.Join(err, unix.Stat(at, &st))
+	a := &attributes{Mode: st.Mode & 0o7777, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(),
+		Xattrs: map[string][]byte{}}
+	for name := range strings.SplitSeq(string(buf[:max(n, 0)]), "\x00") {
+		if err == nil && (meta.IsACL(name) || strings.HasPrefix(name, "user.")) {
+			n, err = unix.Getxattr(at, name, buf)
+			a.Xattrs[name] = append([]byte{}, buf[:max(n, 0)]...)
+		}
+	}
+	return a, fault.Because(cli.Printable(dir.Name()), fault.Other, err)
+}
+
+// closeToOthers gives a directory to this user alone, and removes the ACL that new files would inherit.
+func closeToOthers(dir *os.File) error {
+	at := cli.PathOfOpen(dir)
+	err := unix.Chown(at, os.Geteuid(), -1)
+	if err == nil {
+		err = unix.Chmod(at, 0o700)
+	}
+	for _, name := range []string{meta.DefaultACL, meta.AccessACL} {
+		if _, none := unix.Getxattr(at, name, nil); err == nil && none == nil {
+			err = unix.Removexattr(at, name)
+		}
+	}
+	return cli.Hint(fault.Because(cli.Printable(dir.Name()), fault.Permission, err), "give a directory of your own")
+}
+
+// put gives a directory the attributes. As in restic, only root restores the owner.
+func (a *attributes) put(dir *os.File) error {
+	at := cli.PathOfOpen(dir)
+	err := unix.Chown(at, a.UID, a.GID)
+	if os.Geteuid() != 0 {
+		err = nil
+	}
+	for _, acls := range []bool{false, true} { // an ACL may forbid further changes
+		for name, value := range a.Xattrs {
+			if err == nil && meta.IsACL(name) == acls {
+				err = unix.Setxattr(at, name, value, 0)
+			}
+		}
+	}
+	if err != nil {
+		return err // the directory stays closed
+	}
+	return errors.Join(unix.Chmod(at, a.Mode), os.Chtimes(at, time.Time{}, time.Unix(0, a.Mtime)))
+}

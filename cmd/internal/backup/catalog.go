@@ -1,0 +1,121 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+// saved is a snapshot in a repository, as `restic snapshots` lists it.
+type saved struct {
+	ID       string
+	Original string // its first id, if it was tagged or copied
+	Time     time.Time
+	Hostname string
+	Paths    []string
+	Tags     []string
+}
+
+var idInPath = regexp.MustCompile(`(?:\.snapshots[/\\]backup-(\w+)|backup-(\w+)\.json$)`)
+
+// backup returns the id of the backup whose run has made s, or "".
+func (s saved) backup() string {
+	if m := idInPath.FindStringSubmatch(strings.Join(s.Paths, " ")); m != nil {
+		return m[1] + m[2]
+	}
+	return ""
+}
+
+func (s saved) tagged(tag string) bool { return slices.Contains(s.Tags, tag) }
+
+func (s saved) String() string {
+	return fmt.Sprintf("%.8s (%s, %s)", s.ID, s.Time.Local().Format(time.DateTime),
+		cli.Printable(s.Hostname+":"+strings.Join(s.Paths, " ")))
+}
+
+// read decodes the output of a command that only reads the repository.
+func (t *restic) read(ctx context.Context, doc any, args ...string) error {
+	var text bytes.Buffer
+	once := *t
+	once.raw = &text
+	if _, err := once.call(ctx, nil, nil, append(args, "--no-lock", "--quiet", "--json")...); err != nil {
+		return err
+	}
+	return fault.Because("restic "+args[0], fault.Other, json.Unmarshal(text.Bytes(), doc))
+}
+
+// choose returns the snapshot of files whose id begins with id. Without one it returns the newest complete snapshot,
+// unless the repository has several backups: the newest may then be that of a new and empty drive.
+func choose(all []saved, id string) (saved, error) {
+	found := map[string]saved{}
+	for _, s := range all {
+		switch b := cmp.Or(s.backup(), strings.Join(s.Paths, " ")); {
+		case s.tagged(settingsTag):
+		case id != "" && strings.HasPrefix(s.ID, id):
+			found[s.ID] = s
+		case id == "" && s.tagged("dfs") && !s.tagged(incompleteTag) && s.Time.After(found[b].Time):
+			found[b] = s
+		}
+	}
+	list := slices.SortedFunc(maps.Values(found), func(a, b saved) int { return b.Time.Compare(a.Time) })
+	switch len(list) {
+	case 0:
+		return saved{}, cli.Hint(fault.New(opRestore, fault.NotExist, "the repository has no %s",
+			cmp.Or(cli.Printable(id), "complete backup")), "--snapshot with an id from: restic snapshots --tag dfs")
+	case 1:
+		return list[0], nil
+	}
+	return saved{}, cli.Hint(fault.New(opRestore, fault.Invalid, "the repository has several backups: %v", list),
+		"choose one with --snapshot ID")
+}
+
+// settingsOf returns the settings that the run of files has stored. Otherwise it returns those of the same backup that
+// are nearest in time, or none.
+func (t *restic) settingsOf(ctx context.Context, all []saved, files saved) (s settings, sameRun bool, err error) {
+	all = slices.DeleteFunc(slices.Clone(all), func(s saved) bool {
+		return !s.tagged(settingsTag) || s.backup() != files.backup()
+	})
+	slices.SortFunc(all, func(a, b saved) int {
+		return cmp.Compare(a.Time.Sub(files.Time).Abs(), b.Time.Sub(files.Time).Abs())
+	})
+	const tried = 3 // the times are rounded, so another run may be nearer
+	for i, near := range all[:min(len(all), tried)] {
+		var got settings
+		if err := t.read(ctx, &got, "dump", near.ID, "/"+settingsFile(files.backup())); err != nil {
+			return s, false, err
+		}
+		if err := got.check(); err != nil {
+			return s, false, err
+		}
+		if strings.HasPrefix(files.ID, got.Snapshot) || strings.HasPrefix(files.Original, got.Snapshot) {
+			return got, true, nil
+		}
+		if i == 0 {
+			s = got
+		}
+	}
+	return s, false, nil
+}
+
+func (s settings) check() error {
+	if s.Schema != settingsSchema || s.Snapshot == "" {
+		return fault.New("settings", fault.Unsupported, "this version of dfs does not know their format")
+	}
+	for _, d := range s.Directories {
+		if p := string(d.Path); p != "." && path.Clean("/"+p) != "/"+p {
+			return fault.New("settings", fault.Invalid, "%q is no path within a backup", p)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,235 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+const opRestore = "backup restore"
+
+// RestoreJob is a request to put a backup into a drive.
+type RestoreJob struct {
+	Client     *admin.Client
+	Dir        string // within the drive; it must be missing or empty
+	Repository Repository
+	Snapshot   string // the beginning of its id in the repository; "": the newest complete one
+
+	Access   func(context.Context) (admin.BackupAccess, error)
+	Progress func(written int64)
+	Note     func(text string) // for people
+}
+
+// Restored describes a complete restore.
+type Restored struct {
+	Schema       int                 `json:"schema"`
+	Path         admin.Path          `json:"path"`
+	Snapshot     string              `json:"restic_snapshot"`
+	Taken        time.Time           `json:"taken"`
+	Settings     []admin.DirSettings `json:"settings"`      // those that were put back
+	EverySeconds float64             `json:"every_seconds"` // of the backup's own schedule, which is not started
+}
+
+// restoration is the state of one restore.
+type restoration struct {
+	RestoreJob
+	settings
+	self     admin.SelfStatus
+	sameRun  bool // the settings and the files are from one run
+	failures int  // of settings
+}
+
+// Restore copies the files and the settings of a backup into a drive. It only reads the repository.
+func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
+	if err := checkOwner(j.Client.Data()); err != nil {
+		return doc, err
+	}
+	st, err := j.Client.Status(ctx)
+	if err == nil {
+		err = checkPeer(st)
+	}
+	if err != nil {
+		return doc, err
+	}
+	r := &restoration{RestoreJob: j, self: st.Self}
+	if err := r.checkTarget(); err != nil {
+		return doc, err
+	}
+	tool, files, err := r.find(ctx)
+	if causeOf(err) == causeMissing {
+		return doc, cli.Hint(fault.New(opRestore, fault.NotExist, "no repository is at %s", j.Repository),
+			"check --from, and mount its disk")
+	} else if err != nil {
+		return doc, err
+	}
+	err = r.fill(ctx, tool, files)
+	return Restored{Schema: admin.Schema, Path: admin.Path(j.Dir), Snapshot: files.ID, Taken: files.Time,
+		Settings: append([]admin.DirSettings{}, r.Directories...), EverySeconds: r.EverySeconds}, err
+}
+
+// checkTarget returns an error unless the drive serves, and the directory is missing or empty.
+func (r *restoration) checkTarget() error {
+	if !r.self.Ready {
+		return cli.Hint(fault.New(opRestore, fault.Unreachable, "the mount does not serve: %s", r.self.Reason),
+			"dfsctl wait ready")
+	}
+	dir, err := os.Open(r.target())
+	if err == nil {
+		defer dir.Close()
+		_, err = dir.Readdirnames(1)
+	}
+	if err == io.EOF || errors.Is(err, os.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return cli.Hint(fault.Because(opRestore, fault.Invalid, err), "give a new or empty directory")
+	}
+	return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s has files, and a restore replaces none",
+		cli.Printable(r.target())), "give a new or empty directory")
+}
+
+func (r *restoration) target() string { return filepath.Join(r.self.Mount, r.Dir) }
+
+// find opens the repository, chooses the files, and reads their settings.
+func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err error) {
+	if err := r.Repository.checkPresent(); err != nil {
+		return nil, files, err
+	}
+	access, err := r.Access(ctx)
+	if err == nil {
+		tool, err = newRestic(r.Repository, access, filepath.Join(folderOf(r.Client), "cache"), false, r.Note)
+	}
+	if err == nil && !r.Repository.local() {
+		err = tool.open(ctx)
+	}
+	var all []saved
+	if err == nil {
+		err = tool.read(ctx, &all, "snapshots")
+	}
+	if err == nil {
+		files, err = choose(all, r.RestoreJob.Snapshot)
+	}
+	if err != nil {
+		return nil, files, err
+	}
+	r.Note("restoring " + files.String())
+	for _, s := range all {
+		if s.tagged(incompleteTag) && s.backup() == files.backup() && !s.Time.Before(files.Time) {
+			r.Note("the snapshot " + s.String() + " lacks the files that its run could not read")
+		}
+	}
+	switch r.settings, r.sameRun, err = tool.settingsOf(ctx, all, files); {
+	case err != nil:
+		err = cli.Hint(fault.Wrap("the settings of the backup cannot be read", fault.Plain(err)),
+			"try again; for the files alone: restic restore %.8s --target DIR", files.ID)
+	case r.Schema == 0:
+		r.Note("this backup has only files: set layouts, trash times, quotas, schedules and the top's mode by hand")
+	case !r.sameRun:
+		r.Note("the settings of this run are not in the repository, so those of the nearest run are used")
+	}
+	return tool, files, err
+}
+
+// fill does the work. Meanwhile the directory is closed to other users: they must not see files that the top's mode
+// protects, nor lay links for restic. Layouts come first, so that files are stored once and in the right way. Quotas
+// come last, because a directory may have been over its limit.
+func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error {
+	unlock, err := r.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	dir, _, err := cli.OpenInDrive(r.self.Mount, r.Dir, true)
+	if err != nil {
+		return fault.Because(opRestore, fault.Other, err)
+	}
+	defer dir.Close()
+	before, err := attributesOf(dir)
+	if err = errors.Join(err, r.keepChosen(ctx)); err != nil {
+		return err
+	}
+	if err = closeToOthers(dir); err == nil {
+		err = r.checkTarget()
+	}
+	if err != nil {
+		return errors.Join(err, before.put(dir))
+	}
+	if r.sameRun {
+		r.putLayouts(ctx)
+	}
+	if !r.sameRun || !r.Empty {
+		err = r.copyFiles(ctx, tool, files)
+	}
+	if !r.sameRun {
+		r.putLayouts(ctx)
+	}
+	r.putLimits(ctx) // also after an error, which may concern a single file
+	if r.Top == nil {
+		r.Top = before
+	}
+	r.noteFailure(".", "its mode, owner and attributes", r.Top.put(dir))
+	if ctx.Err() != nil {
+		err = fault.New(opRestore, fault.Canceled, "it was interrupted")
+	}
+	switch {
+	case err != nil:
+		return cli.Hint(fault.Wrap("the restore is incomplete, and some files may lack bytes", fault.Plain(err)),
+			"empty %s, and try again", cli.Quoted(r.target()))
+	case r.failures > 0:
+		return cli.Hint(fault.New(opRestore, fault.Other, "the files are back, but %s failed",
+			cli.Count(r.failures, "setting")), "set those by hand")
+	}
+	return nil
+}
+
+// lock keeps a second restore from finding the same directory empty.
+func (r *restoration) lock() (unlock func(), err error) {
+	if err := os.MkdirAll(folderOf(r.Client), 0o700); err != nil {
+		return nil, fault.Because(opRestore, fault.Other, err)
+	}
+	l, err := cli.Take(filepath.Join(folderOf(r.Client), "restoring"))
+	if errors.Is(err, fault.Busy) {
+		return nil, cli.Hint(fault.New(opRestore, fault.Busy, "another one is in progress"), "wait for its end")
+	} else if err != nil {
+		return nil, err
+	}
+	return l.Release, nil
+}
+
+// copyFiles runs restic. The progress comes from the mount, because restic reports none before 0.16.
+func (r *restoration) copyFiles(ctx context.Context, tool *restic, files saved) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var reporter sync.WaitGroup
+	defer reporter.Wait()
+	defer cancel()
+	var showing sync.Mutex
+	tool.note = func(text string) {
+		showing.Lock()
+		defer showing.Unlock()
+		r.Note(text)
+	}
+	reporter.Go(func() {
+		for clock.Sleep(ctx, reportEvery) {
+			if st, err := r.Client.Status(ctx); err == nil && st.Self.WrittenBytes >= r.self.WrittenBytes {
+				showing.Lock()
+				r.Progress(int64(st.Self.WrittenBytes - r.self.WrittenBytes))
+				showing.Unlock()
+			}
+		}
+	})
+	args := []string{"restore", "--no-lock", "--verify", "--target=" + r.target(), files.ID}
+	out, err := tool.call(ctx, nil, nil, append(args, "--sparse")...)
+	if err != nil && strings.Contains(out.lastWords(), "unknown flag: --sparse") { // before 0.15
+		_, err = tool.call(ctx, nil, nil, args...)
+	}
+	return err
+}

@@ -1,0 +1,122 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/trash"
+	"dfs/net/fault"
+)
+
+// keepChosen drops those settings of the top for which somebody has already chosen another value than the default.
+func (r *restoration) keepChosen(ctx context.Context) error {
+	if len(r.Directories) == 0 || r.Directories[0].Path != "." {
+		return nil
+	}
+	tree, err := r.Client.TreeSettings(ctx, r.Dir, true)
+	if err != nil {
+		return err
+	}
+	has, top := tree.Directories[0], &r.Directories[0]
+	stays := func(name, present, standard, saved string) bool {
+		chosen := present != "" && present != standard
+		if chosen && saved != "" && saved != present {
+			r.Note(fmt.Sprintf("%s keeps its %s %s; the backup has %s", cli.Printable(r.target()), name,
+				present, saved))
+		}
+		return chosen || present == saved
+	}
+	if stays("layout", has.Layout, placement.Layout{}.String(), top.Layout) {
+		top.Layout = ""
+	}
+	if stays("trash time", has.Trash, trash.KeepText(trash.Default), top.Trash) {
+		top.Trash = ""
+	}
+	if stays("quota", has.Quota.String(), "", top.Quota.String()) {
+		top.Quota = admin.QuotaLimits{}
+	}
+	if stays("schedule", has.Schedule, "", top.Schedule) {
+		top.Schedule = ""
+	}
+	return nil
+}
+
+// putLayouts sets the layouts. If the settings belong to the files, it creates their directories. Otherwise the files
+// are there already, and it drops the settings of directories that are not among them.
+func (r *restoration) putLayouts(ctx context.Context) {
+	r.Directories = slices.DeleteFunc(r.Directories, func(d admin.DirSettings) bool {
+		if ctx.Err() != nil {
+			return true
+		}
+		at := path.Join(r.Dir, string(d.Path))
+		dir, _, err := cli.OpenInDrive(r.self.Mount, at, r.sameRun)
+		if err != nil {
+			if r.sameRun || !noDirectory(err) {
+				r.noteFailure(d.Path, "its settings", err)
+			}
+			return true
+		}
+		dir.Close()
+		if d.Layout != "" {
+			r.noteFailure(d.Path, "the layout "+d.Layout, r.putLayout(ctx, at, d.Layout))
+		}
+		return false
+	})
+}
+
+// putLayout sets one layout. The layouts above must have spread before, or they could later replace this one.
+func (r *restoration) putLayout(ctx context.Context, at, text string) error {
+	want, err := placement.ParseLayout(text)
+	if err == nil {
+		_, err = r.Client.TreeSettings(ctx, at, true)
+	}
+	if err != nil {
+		return err
+	}
+	if text = want.String(); want.Zones == 0 { // a setting that the text omits would stay as inherited
+		text += ",zones=0"
+	}
+	if !want.CommitClose {
+		text += ",commit=auto"
+	}
+	l, err := r.Client.SetLayout(ctx, at, text)
+	if l.Note != "" {
+		r.Note(cli.Printable(at) + ": " + l.Note)
+	}
+	return err
+}
+
+// putLimits sets trash times, quotas and schedules.
+func (r *restoration) putLimits(ctx context.Context) {
+	for _, d := range r.Directories {
+		if ctx.Err() != nil {
+			return
+		}
+		at := path.Join(r.Dir, string(d.Path))
+		if d.Trash != "" {
+			_, err := r.Client.SetLayout(ctx, at, "trash="+d.Trash)
+			r.noteFailure(d.Path, "the trash time "+d.Trash, err)
+		}
+		if d.Quota != (admin.QuotaLimits{}) {
+			_, err := r.Client.SetQuota(ctx, at, d.Quota)
+			r.noteFailure(d.Path, "the quota "+d.Quota.String(), err)
+		}
+		if d.Schedule != "" {
+			_, err := r.Client.ScheduleSnapshots(ctx, at, d.Schedule)
+			r.noteFailure(d.Path, "the schedule "+d.Schedule, err)
+		}
+	}
+}
+
+// noteFailure reports err, unless it is nil. The files matter more than a setting, so the restore goes on.
+func (r *restoration) noteFailure(dir admin.Path, setting string, err error) {
+	if err != nil {
+		r.failures++
+		r.Note(cli.Printable(path.Join(r.target(), string(dir))) + " did not get " + setting + ": " + fault.Text(err))
+	}
+}

@@ -1,0 +1,83 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"runtime"
+	"slices"
+	"syscall"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
+)
+
+const (
+	settingsTag    = "dfs-settings"
+	settingsSchema = 1
+)
+
+// settings are the parts of a backup that restic does not see. Each run stores them as a second restic snapshot.
+type settings struct {
+	Schema       int                 `json:"schema"`
+	Snapshot     string              `json:"restic_snapshot"` // of the files
+	Empty        bool                `json:"empty,omitempty"` // that snapshot has only a stand-in for the directory
+	EverySeconds float64             `json:"every_seconds"`
+	Top          *attributes         `json:"top,omitempty"`
+	Directories  []admin.DirSettings `json:"directories"`
+}
+
+// attributes are those of a directory. They include its ACLs, without which its mode may grant too much.
+type attributes struct {
+	Mode   uint32            `json:"mode"`
+	UID    int               `json:"uid"`
+	GID    int               `json:"gid"`
+	Mtime  int64             `json:"mtime_ns"`
+	Xattrs map[string][]byte `json:"xattrs,omitempty"`
+}
+
+func settingsFile(id string) string { return snapshotName(id) + ".json" }
+
+// readSettings returns the present settings of the directories in a new snapshot.
+func (r *run) readSettings(ctx context.Context, snap snapshot) (s settings, err error) {
+	s = settings{Schema: settingsSchema, EverySeconds: r.result.EverySeconds}
+	tree, err := r.Client.TreeSettings(ctx, r.Dir, false)
+	if errors.Is(err, fault.Unsupported) {
+		r.Note("this peer runs an older dfsd, so the backup lacks layouts, trash times, quotas and schedules")
+	} else if err != nil {
+		return s, err
+	}
+	s.Directories = slices.DeleteFunc(tree.Directories, func(d admin.DirSettings) bool {
+		dir, _, err := cli.OpenInDrive(cli.PathOfOpen(snap.dir), string(d.Path), false)
+		if err == nil {
+			dir.Close()
+		}
+		return noDirectory(err)
+	})
+	s.Top, err = attributesOf(snap.dir)
+	return s, err
+}
+
+func noDirectory(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR)
+}
+
+// saveSettings stores s with a time before that of the files, so that restic's "latest" always means the files.
+func (t *restic) saveSettings(ctx context.Context, s settings, host, id string, began time.Time) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, t.stallMax)
+	defer cancel()
+	once := *t
+	if runtime.GOOS != "windows" { // restic reads a local time, which can be ambiguous
+		once.env, began = append(slices.Clone(t.env), "TZ=UTC"), began.UTC()
+	}
+	if once.input, err = json.MarshalIndent(s, "", "  "); err != nil {
+		return err
+	}
+	_, err = once.callLocking(ctx, nil, nil, "backup", "--json", "--force", "--host="+host, "--tag="+settingsTag,
+		"--time="+began.Format(time.DateTime), "--stdin", "--stdin-filename="+settingsFile(id))
+	return err
+}

@@ -1,0 +1,66 @@
+package integration
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+func TestBackupIntoANewCluster(t *testing.T) {
+	harness.Need(t, "restic", "restic")
+	harness.Need(t, "setfacl", "acl")
+	harness.Together(t)
+	options := harness.Options{Args: []string{"--plane", "off"}}
+	repository, env := filepath.Join(t.TempDir(), "backup"), []string{backupPassword, "TZ=America/Lima"}
+	run := func(dir, script string) string {
+		t.Helper()
+		out, errs, code := withEnv(t, env, "sh", "-ec", `cd "$1"; ctl=$0 repository=$2; `+script,
+			harness.Program("dfsctl"), dir, repository)
+		if code != 0 {
+			t.Fatalf("%s: exit code %d\n%s%s", script, code, out, errs)
+		}
+		return out + errs
+	}
+	spread := func(p *harness.Peer) { // as the leader does after some minutes
+		_, err := p.Admin.TreeSettings(t.Context(), "/", true)
+		must(t, err)
+	}
+	const describe = `stat -c '%a %u %g %y' . photos photos/plain; getfacl -n . photos/large
+		for d in . photos photos/sub photos/plain photos/plain/file odd*; do $ctl layout get $d; done
+		$ctl quota list --json | grep -E 'path|max_'; $ctl snapshot schedule --json | grep -E 'dir|keep'`
+
+	old := harness.Start(t, 1, options).Peer(1)
+	run(old.Mount, `mkdir photos; $ctl layout set photos copies=3,unit=64K,commit=close,trash=1y`)
+	backupTree(t, old.Path("photos"))
+	spread(old)
+	run(old.Mount, `mkdir photos/plain $(printf 'odd\377'); $ctl layout set photos/plain copies=auto,commit=auto
+		echo text > photos/plain/file; $ctl trash keep odd* off; $ctl trash keep . 30d
+		$ctl quota set photos bytes=1M,files=100; $ctl snapshot schedule photos daily=7
+		chmod 2750 .; setfacl -m u:$(id -u):rwx,d:o:- .`)
+	files, settings := details(t, old.Mount, false), run(old.Mount, describe)
+	backUp(t, env, old.Mount, "--to", repository, "--every", "24h")
+	old.Terminate()
+
+	p := harness.Start(t, 1, options).Peer(1)
+	if out := run(p.Mount, `$ctl backup restore . --from $repository`); !strings.Contains(out, "--every 1d") {
+		t.Errorf("no advice about the schedule:\n%s", out)
+	}
+	spread(p)
+	if got := run(p.Mount, describe); got != settings {
+		t.Errorf("the settings were\n%s\nand are\n%s", settings, got)
+	}
+	harness.Same(t, "the restored tree", details(t, p.Mount, false), files)
+
+	must(t, os.Truncate(p.Path("photos", "plain", "file"), 2))
+	out := run(p.Mount, `$ctl backup restore . --from $repository || echo code $? $(cat photos/plain/file)
+		mkdir again; $ctl trash keep again 2d; $ctl backup restore again --from $repository; $ctl trash keep again
+		restic -r $repository ls latest`)
+	for _, want := range []string{"code 7 te\n", "keeps its trash time 2d", "kept for 2 days", "\n/photos/large\n"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("want %q in\n%s", want, out)
+		}
+	}
+}
