@@ -94,6 +94,7 @@ func TestSambaShare(t *testing.T) {
 		return ctl(append([]string{"serve", "samba", dir, "--print"}, flags...)...)
 	}
 	smb := startSamba(t, dir, printed(p.Path(odd), "--user", "nobody", "--name", "photos")+
+		printed(p.Path(odd), "--user", "nobody", "--name", "mapped", "--map-names")+
 		printed(p.Mount, "--user", "nobody", "--name", "all", "--read-only")+
 		printed(p.Path(odd), "--user", "root", "--name", "closed"))
 	works := func(share, commands string) string {
@@ -128,6 +129,11 @@ func TestSambaShare(t *testing.T) {
 		t.Errorf("a new file: %v, %v", info, err)
 	}
 	works("photos", `mkdir mac; put note mac\._x; del mac\*; rmdir mac`)
+	works("mapped", "put note 10\uf02215") // as a Mac sends a colon
+	has(other.Path(odd, "10:15"), "a stream")
+	if out := works("mapped", "ls"); !strings.Contains(out, "10\uf02215") {
+		t.Errorf("a name with a colon:\n%s", out)
+	}
 
 	previous := func(want int) (versions []string) {
 		t.Helper()

@@ -31,6 +31,8 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 	name := c.Flags().String("name", "", "name of the share (default: that of DIR)")
 	users := c.Flags().StringSlice("user", nil, "a user or @group that may connect; can be repeated (default: you)")
 	readOnly := c.Flags().Bool("read-only", false, "refuse all changes")
+	mapNames := c.Flags().Bool("map-names", false,
+		"show names with characters such as : or ?; not if a Mac has already stored such names in the share")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if !*printed {
 			return cli.Hint(fault.New("serve", fault.Invalid, "dfsctl does not run Samba, but prints a share for it"),
@@ -41,7 +43,7 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 			return err
 		}
 		s := share{name: cmp.Or(*name, dir.title()), path: dir.path, users: *users, readOnly: *readOnly,
-			top: dir.inside == "/"}
+			top: dir.inside == "/", mapNames: *mapNames}
 		if len(s.users) == 0 {
 			s.users = []string{ownName()}
 		}
@@ -85,6 +87,7 @@ type share struct {
 	name, path    string
 	users         []string
 	readOnly, top bool // top: path is the mount point
+	mapNames      bool
 }
 
 // plainValue reports whether Samba reads text as it is. smb.conf has no escapes: it replaces what follows a percent
@@ -157,6 +160,9 @@ func (s share) text() (string, error) {
 		files, dirs = "0664", "0775"
 	}
 	text := fmt.Sprintf(shareText, s.name, s.path, strings.Join(s.users, " "), readOnly, files, dirs)
+	if s.mapNames { // no default, because it would hide the names that Macs have stored without it
+		text = strings.Replace(text, "\n   vfs objects = ", "\n   fruit:encoding = native\n   vfs objects = catia ", 1)
+	}
 	if s.top {
 		text += fmt.Sprintf(onlyMounted, strings.ReplaceAll(s.path, "'", `'\''`))
 	}

@@ -83,8 +83,8 @@ func (c *Certificate) read() error {
 	return nil
 }
 
-// create writes the key and the certificate into File, so that they change in one step, and the certificate alone into
-// a file beside it, for clients.
+// create writes the key and the certificate into File, so that they change in one step, and the public parts into
+// files beside it, for clients.
 func (c *Certificate) create() error {
 	made, err := certificate.New(c.Hosts(), c.Now(), c.Now().Add(ownLasts))
 	if err != nil {
@@ -94,9 +94,13 @@ func (c *Certificate) create() error {
 	if err != nil {
 		return err
 	}
-	public := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: made.Certificate[0]})
+	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: made.Certificate[1]})
+	public := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: made.Certificate[0]}), authority...)
 	dir, name := filepath.Split(c.File)
 	if err := identity.WriteFile(dir, PublicFile, public); err != nil {
+		return err
+	}
+	if err := identity.WriteFile(dir, authorityFile, authority); err != nil {
 		return err
 	}
 	private := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})
@@ -105,6 +109,9 @@ func (c *Certificate) create() error {
 
 // PublicFile is the name of the file with the server's own certificate and without its key.
 const PublicFile = "certificate.crt"
+
+// authorityFile has only the authority that has signed it, for the settings of a device.
+const authorityFile = "authority.crt"
 
 // Config returns the settings of TLS. Each new connection gets the newest valid pair of files. So a renewal that has
 // written only one of them does no harm.

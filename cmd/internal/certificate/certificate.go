@@ -1,5 +1,5 @@
-// Package certificate makes the certificates of servers for browsers and phones. They are signed by themselves, so
-// people check them by their fingerprints.
+// Package certificate makes the certificates of servers for browsers and phones. No known authority signs them,
+// so people check them by their fingerprints.
 package certificate
 
 import (
@@ -19,6 +19,9 @@ import (
 )
 
 // New makes a key and a certificate for these names and addresses. The first one is its title.
+//
+// The chain ends with a new authority, because the settings of an iPhone can trust nothing else. Its key is thrown
+// away, so trusting it means trusting only this certificate.
 func New(hosts []string, now, until time.Time) (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -35,11 +38,31 @@ func New(hosts []string, now, until time.Time) (tls.Certificate, error) {
 			about.DNSNames = append(about.DNSNames, host)
 		}
 	}
-	der, err := x509.CreateCertificate(rand.Reader, about, about, key.Public(), key)
+	chain, err := signOnce(about, &key.PublicKey)
 	if err != nil {
 		return tls.Certificate{}, fault.Because("certificate", fault.Other, err)
 	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
+	return tls.Certificate{Certificate: chain, PrivateKey: key}, nil
+}
+
+// signOnce returns the certificate, and that of its new authority.
+func signOnce(about *x509.Certificate, public *ecdsa.PublicKey) ([][]byte, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	id := rand.Text()[:8] // clients may still have an earlier authority
+	authority := &x509.Certificate{
+		Subject: pkix.Name{CommonName: "dfs authority " + id}, SubjectKeyId: []byte(id),
+		NotBefore: about.NotBefore, NotAfter: about.NotAfter,
+		KeyUsage: x509.KeyUsageCertSign, BasicConstraintsValid: true, IsCA: true, MaxPathLenZero: true,
+	}
+	root, err := x509.CreateCertificate(rand.Reader, authority, authority, key.Public(), key)
+	if err != nil {
+		return nil, err
+	}
+	leaf, err := x509.CreateCertificate(rand.Reader, about, authority, public, key)
+	return [][]byte{leaf, root}, err
 }
 
 // Fingerprint returns the SHA-256 sum of a certificate, as browsers show it.
