@@ -72,7 +72,7 @@ func choose(all []saved, id string) (saved, error) {
 	switch len(list) {
 	case 0:
 		return saved{}, cli.Hint(fault.New(opRestore, fault.NotExist, "the repository has no %s",
-			cmp.Or(cli.Printable(id), "complete backup")), "--snapshot with an id from: restic snapshots --tag dfs")
+			cmp.Or(cli.Printable(id), "complete backup")), "--snapshot with an id that restic snapshots lists")
 	case 1:
 		return list[0], nil
 	}
