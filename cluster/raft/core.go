@@ -59,6 +59,7 @@ type Core struct {
 	confAt  uint64 // the newest applied entry that changed conf, or the index at which conf was loaded
 	names   map[uint64]cluster.PeerID
 
+	changes    unsavedChanges
 	handedConf uint64 // the newest change of conf that was handed out for applying
 
 	leader    cluster.PeerID // zero: no known leader
@@ -108,7 +109,8 @@ type Core struct {
 	tokens   uint64
 
 	change         *change
-	bid            bid
+	bid            bid // this peer's last request for pre-votes
+	takeOver       bid // see retryTakeOver
 	balance        balance
 	active         map[uint64]time.Duration // the last time each follower pulled a part of a snapshot
 	heard          map[uint64]time.Duration // at the leader: the last answer of each follower
@@ -206,6 +208,7 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		roundHeartbeat: map[uint64]time.Duration{},
 		heard:          map[uint64]time.Duration{},
 		hard:           hard,
+		changes:        unsavedChangesOf(log),
 		handed:         start,
 		origin:         map[uint64]cluster.PeerID{},
 		awaitedBy:      map[cluster.PeerID][]uint64{},
@@ -417,6 +420,8 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 		}
 		c.snapFrom, c.snapSize = from, snapshotSize(m)
 		c.lag.see(c.applied, m.GetSnapshot().GetMetadata().GetIndex())
+	case pb.MsgTimeoutNow:
+		c.takeOver = bid{m, c.now}
 	case pb.MsgApp:
 		c.lag.see(c.applied, m.GetCommit())
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:
@@ -473,6 +478,7 @@ func (c *Core) Persisted(now time.Duration, w *Write) {
 	if n := len(w.Batch.Entries); n > 0 && !w.Batch.Lazy {
 		c.shortcut.synced = wal.Mark{Index: w.Batch.Entries[n-1].Index, Term: w.Batch.Entries[n-1].Term}
 	}
+	c.savedChanges(&w.Batch)
 	c.respond(w.responses)
 }
 
@@ -487,6 +493,7 @@ func (c *Core) respond(ms []*pb.Message) {
 }
 
 func (c *Core) send(m *pb.Message) {
+	c.changes.conceal(m)
 	to, ok := c.names[m.GetTo()]
 	if !ok || c.balance.withholds(m) || c.redundantHeartbeat(m) || c.repeatedHeartbeat(m) {
 		return
@@ -514,10 +521,14 @@ func (c *Core) send(m *pb.Message) {
 // Applied reports that the machine contains the entries of a, and that their results are filled in.
 func (c *Core) Applied(now time.Duration, a *Apply) {
 	c.now = now
+	confAt := c.confAt
 	for i := range a.Entries {
 		c.applyOne(&a.Entries[i])
 	}
 	c.respond(a.responses)
+	if c.confAt != confAt {
+		c.retryTakeOver()
+	}
 	c.advanceChange()
 }
 

@@ -52,12 +52,16 @@ func (c *Core) ready(rd etcd.Ready) {
 			c.send(m)
 		}
 	}
+	if c.changes.within(c.hard.Commit) {
+		c.saveCommit()
+	}
 }
 
 // write turns the library's request to store entries and hard state into a Write effect.
 func (c *Core) write(m *pb.Message) {
 	w := &Write{responses: m.GetResponses(), tick: c.ticks}
 	w.Batch.Entries = toWAL(m.GetEntries())
+	c.changes.append(m.GetEntries())
 	c.appended(m.GetEntries())
 	if m.Term != nil || m.Vote != nil || m.Commit != nil {
 		h := wal.HardState{Term: m.GetTerm(), Vote: m.GetVote(), Commit: m.GetCommit()}

@@ -80,6 +80,8 @@ func (c *Core) advanceChange() {
 	switch {
 	case !hand.IsZero():
 		c.node.TransferLeader(hand.Raft())
+	case len(steps) > 0 && (c.termIndex == 0 || c.applied < c.termIndex):
+		// The library would drop the step, because an entry of an earlier term might be a change too.
 	case len(steps) > 0:
 		peers := append(slices.Clone(c.conf.peers), c.change.voters...)
 		cc := &pb.ConfChangeV2{
@@ -92,7 +94,7 @@ func (c *Core) advanceChange() {
 		}
 		c.change.underWay, c.change.sent = true, c.now
 		_ = c.node.ProposeConfChange(cc)
-	case c.reached():
+	case c.reached() && !c.changes.within(c.commit): // the others have been told
 		c.endChange(nil)
 	}
 }
@@ -217,6 +219,15 @@ func (c *Core) reconfigure(e *Entry) {
 	c.conf.peers = slices.DeleteFunc(sorted(known), func(id cluster.PeerID) bool { return !member(id) })
 }
 
+// retryTakeOver repeats the leader's recent request to take over. The library ignores the request until this peer has
+// applied the change that gives it a vote, and the log would stand still until the leader gives up.
+func (c *Core) retryTakeOver() {
+	if m := c.takeOver.m; m != nil && m.GetTerm() == c.term && c.now-c.takeOver.at < c.stretch(electionTicks*Tick) {
+		_ = c.node.Step(m)
+	}
+	c.takeOver = bid{}
+}
+
 // Transfer begins to hand leadership to a voter. A zero id selects the voter with the longest log, among those
 // whose disks answer. It returns fault.NotLeader on a follower, and fault.NotExist if there is no such voter.
 func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
@@ -288,6 +299,7 @@ type Status struct {
 	First, Last      uint64
 	Voters, Learners []cluster.PeerID
 	Joint            bool // a change of voters is in progress
+	Changing         bool // on the leader: the last SetMembers is not met yet
 	Released         lease.Seen
 	Lease            lease.State
 	LeaseUntil       time.Duration
@@ -322,6 +334,7 @@ func (c *Core) Status(now time.Duration) Status {
 	if !c.leading {
 		return s
 	}
+	s.Changing = c.change != nil
 	s.Behind = c.table.Behind()
 	s.Holders, s.HoldersKnown = c.table.Holders()
 	s.Proposed = maps.Clone(c.proposed)

@@ -4,7 +4,12 @@ import (
 	"context"
 	"slices"
 
+	"dfs/cluster/raft/wal"
 	"dfs/net/fault"
+
+	etcd "go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
 )
 
 // SaveCommit returns when the log on disk says that all entries applied so far are committed. After a crash this peer
@@ -39,4 +44,53 @@ func (c *Core) saveCommit() *Write {
 		return nil
 	}
 	return c.writing[len(c.writing)-1]
+}
+
+// unsavedChanges has the indexes of the changes of members whose commit is not on this peer's disk, in order. Such a
+// commit is saved at once, and a leader tells nobody of it before. DESIGN.md has the reason.
+type unsavedChanges []uint64
+
+func unsavedChangesOf(log *wal.Log) (u unsavedChanges) {
+	for i := max(log.Hard().Commit+1, log.First()); i <= log.Last(); i++ {
+		if kind, _ := log.Kind(i); pb.EntryType(kind) == pb.EntryConfChangeV2 {
+			u = append(u, i)
+		}
+	}
+	return u
+}
+
+// append notes new entries, which may replace others.
+func (u *unsavedChanges) append(entries []*pb.Entry) {
+	for _, e := range entries {
+		*u = slices.DeleteFunc(*u, func(index uint64) bool { return index >= e.GetIndex() })
+		if e.GetType() == pb.EntryConfChangeV2 {
+			*u = append(*u, e.GetIndex())
+		}
+	}
+}
+
+// within reports whether a commit index includes one of the changes.
+func (u unsavedChanges) within(commit uint64) bool { return len(u) > 0 && u[0] <= commit }
+
+// conceal lowers the commit index of a message, so that it includes none of the changes.
+func (u unsavedChanges) conceal(m *pb.Message) {
+	if u.within(m.GetCommit()) {
+		m.Commit = new(u[0] - 1)
+	}
+}
+
+// savedChanges is called when b is written. A leader then sends the commit index that it has concealed.
+func (c *Core) savedChanges(b *wal.Batch) {
+	if b.Hard == nil || b.Lazy || !c.changes.within(b.Hard.Commit) {
+		return
+	}
+	c.changes = slices.DeleteFunc(c.changes, func(index uint64) bool { return index <= b.Hard.Commit })
+	st := c.node.BasicStatus()
+	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
+		if to, known := c.names[id]; known && id != c.id && st.RaftState == etcd.StateLeader {
+			c.post(to, &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(c.id), To: new(id), Term: new(st.GetTerm()),
+				Commit: new(min(pr.Match, b.Hard.Commit))})
+		}
+	})
+	c.advanceChange()
 }

@@ -13,7 +13,7 @@ import (
 // tieWithin is far shorter than an election timeout, so that a voter that cannot win holds up nobody for long.
 const tieWithin = 4 * Tick
 
-// bid is this peer's last request for pre-votes.
+// bid is a message that begins an election, with its time.
 type bid struct {
 	m  *pb.Message
 	at time.Duration

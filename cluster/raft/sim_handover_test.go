@@ -1,0 +1,115 @@
+package raft_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/cryptotest"
+	"time"
+
+	"dfs/net/cluster"
+	"dfs/net/simnet"
+	"dfs/net/testenv"
+)
+
+// giveOnlyVote asks each leader again and again to make the replica that to returns the only voter.
+func (s *sim) giveOnlyVote(to func() int) {
+	var ids []cluster.PeerID
+	for i := range s.all {
+		ids = append(ids, s.all[(to()+i)%len(s.all)].ID)
+	}
+	for _, r := range s.all {
+		if r.Core != nil && !r.Core.Status(r.Clock()).Changing {
+			if _, err := r.Core.SetMembers(r.Clock(), ids[:1], ids[1:]); err == nil {
+				r.Work()
+			}
+		}
+	}
+	s.After(20*time.Millisecond, func() { s.giveOnlyVote(to) })
+}
+
+// handedOver reports whether the first two replicas know that the second one has the only vote.
+func (s *sim) handedOver() bool {
+	return !slices.ContainsFunc(s.all[:2], func(r *simReplica) bool {
+		voters, _ := r.Core.Members()
+		return !slices.Equal(voters, []cluster.PeerID{s.all[1].ID})
+	})
+}
+
+// beginHandOver returns a busy cluster whose only vote is about to move from the first replica to the second.
+func beginHandOver(t *testing.T, seed uint64) *sim {
+	cryptotest.SetGlobalRandom(t, seed)
+	s, holder := newSimWith(t, seed, 2), 0
+	s.Net.SetConditions(simnet.Conditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
+	s.giveOnlyVote(func() int { return holder })
+	s.Until(3 * time.Second)
+	holder = 1
+	return s
+}
+
+// nextMessage runs until a message has arrived.
+func (s *sim) nextMessage() {
+	at, ok := s.Net.Due()
+	for ; !ok; at, ok = s.Net.Due() {
+		s.Until(s.Now + 100*time.Microsecond)
+	}
+	s.Until(at)
+}
+
+// TestSimulationOfAHandOver causes a fault after each message of a hand-over. No commit may be lost, and both replicas
+// together must complete the move.
+func TestSimulationOfAHandOver(t *testing.T) {
+	faults := map[string]func(s *sim, from, to *simReplica){
+		"cut":          func(s *sim, from, to *simReplica) { s.Net.Cut(from.ID, to.ID); s.Net.Cut(to.ID, from.ID) },
+		"holder fails": func(_ *sim, from, _ *simReplica) { from.Crash(true) },
+		"heir fails":   func(_ *sim, _, to *simReplica) { to.Crash(true) },
+		"both restart apart": func(s *sim, from, to *simReplica) {
+			from.Crash(true)
+			to.Crash(true)
+			s.Net.Cut(from.ID, to.ID)
+			s.Net.Cut(to.ID, from.ID)
+			from.Start()
+			to.Start()
+		},
+	}
+	for seed := range uint64(max(1, *simRuns/12)) {
+		for name, fault := range faults {
+			t.Run(fmt.Sprint(*simSeed+seed, " ", name), func(t *testing.T) {
+				for messages, done := 0, false; !done; messages += testenv.ByTier(9, 1, 1) {
+					s := beginHandOver(t, *simSeed+seed)
+					for range messages {
+						s.nextMessage()
+					}
+					if done = s.handedOver(); s.Now > 4*time.Second {
+						t.Fatal("an undisturbed hand-over waits for a time limit")
+					}
+					fault(s, s.all[0], s.all[1])
+					s.Until(s.Now + 3*time.Second)
+					s.Calm()
+					s.Until(s.Now + 12*time.Second)
+					if s.whole(); !s.handedOver() {
+						t.Fatalf("the vote has not moved after a fault at message %d", messages)
+					}
+				}
+			})
+		}
+	}
+}
+
+// The heir leads alone after a power cut, although no entry has followed the hand-over.
+func TestHeirRemembersItsVote(t *testing.T) {
+	s := beginHandOver(t, *simSeed)
+	s.Quiet = true
+	s.Until(s.Now + 500*time.Millisecond)
+	if !s.handedOver() {
+		t.Fatal("the vote has not moved")
+	}
+	heir := s.all[1]
+	s.all[0].Crash(false)
+	heir.Crash(true)
+	heir.Start()
+	s.Until(s.Now + 5*time.Second)
+	if st := heir.Core.Status(heir.Clock()); !st.Leading {
+		t.Errorf("it waits for the voters %v", st.Voters)
+	}
+}
