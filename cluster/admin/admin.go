@@ -101,7 +101,8 @@ type ClusterStatus struct {
 	NextFailure string `json:"next_failure,omitempty"` // the effect of one more failed peer
 	// for people: the data that no peer can supply now, with the command that lists it. Reason begins with it, too
 	Unreadable   string `json:"unreadable,omitempty"`
-	Note         string `json:"note,omitempty"` // for people: a risk that no repair can remove
+	Note         string `json:"note,omitempty"`        // for people: a risk that no repair can remove
+	VoteAdvice   string `json:"vote_advice,omitempty"` // for people: the command that lets the drive survive more
 	Term         uint64 `json:"term"`
 	Leader       string `json:"leader"` // peer id; empty when there is none
 	Copies       int    `json:"copies"` // copies required by the root's layout at this number of peers
@@ -127,7 +128,8 @@ type SelfStatus struct {
 	Next   string `json:"next,omitempty"`   // the command to run when this peer will not serve again by itself
 	Advice string `json:"advice,omitempty"` // for people: what to try if no other member can be reached
 
-	Meanwhile string `json:"meanwhile,omitempty"` // for people: how to read files while this peer is cut off
+	Meanwhile string `json:"meanwhile,omitempty"`  // for people: how to read files while this peer is cut off
+	IfStopped string `json:"if_stopped,omitempty"` // for people: what a stop of this peer would cost the others
 
 	ByRoot    bool `json:"by_root,omitempty"`   // root runs this peer, so other users need sudo to administer it
 	Unmounted bool `json:"unmounted,omitempty"` // another program unmounted the drive; this peer only serves the others
@@ -150,6 +152,7 @@ type PeerStatus struct {
 	Zone          string `json:"zone"`
 	State         string `json:"state"`
 	Voter         bool   `json:"voter"`
+	Vote          string `json:"vote"`     // its --vote
 	Role          string `json:"role"`     // admin, user or reader
 	Version       string `json:"version"`  // of its dfsd; "": not heard since this peer started
 	NoStore       bool   `json:"no_store"` // it runs with --no-store

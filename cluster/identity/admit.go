@@ -245,7 +245,7 @@ type refusal struct {
 	why  fault.Kind
 	text string
 
-	ofFlag bool // see RefuseNoStore and RefuseCopyLater
+	ofFlag bool // see RefuseNoStore, RefuseCopyLater and RefuseVote
 }
 
 func (r *refusal) Error() string { return "join: " + r.text }

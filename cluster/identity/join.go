@@ -45,6 +45,8 @@ func Join(
 	switch {
 	case req.CopyLater > 0 && refusesFlag(err):
 		err = copyLaterRefusal(err)
+	case req.Vote != cluster.VoteAuto && refusesFlag(err):
+		err = voteRefusal(err)
 	case req.NoStore && refusesFlag(err):
 		err = fault.Advise(olderCluster(err),
 			"install the newest dfs on every peer of the cluster, or join without --no-store")
@@ -247,7 +249,7 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 		if errors.As(f.Err, &e) && e.Op == opLater {
 			return reply, errLater
 		}
-		if e != nil && (e.Op == opNoStore || e.Op == opCopyLater) {
+		if e != nil && (e.Op == opNoStore || e.Op == opCopyLater || e.Op == opVote) {
 			return reply, &refusal{why: fault.Unsupported, text: e.Detail, ofFlag: true}
 		}
 		if e != nil && e.Op == opOlder {

@@ -32,8 +32,9 @@ type JoinRequest struct {
 	Zone      string
 	Host      string
 	Capacity  int64
-	NoStore   bool  // since level.Safety; earlier versions refuse a request that has it
-	CopyLater int64 // since level.Homes; likewise
+	NoStore   bool         // since level.Safety; earlier versions refuse a request that has it
+	CopyLater int64        // since level.Homes; likewise
+	Vote      cluster.Vote // like CopyLater
 
 	// Level is the highest format level that the joiner supports, see package level. It is sent as the ID of the
 	// request's frame, which has no other use here, because the first release refuses a request with an additional
@@ -63,12 +64,18 @@ func (r *JoinRequest) fields(f *wire.Fields) {
 	if wire.Ints(f, &r.Capacity); r.Capacity < 0 {
 		f.Fail(fault.New("join request", fault.Invalid, "capacity %d", r.Capacity))
 	}
-	if f.More(r.NoStore || r.CopyLater != 0) {
+	votes := r.Vote != cluster.VoteAuto
+	if f.More(r.NoStore || r.CopyLater != 0 || votes) {
 		wire.Bools(f, &r.NoStore)
 	}
-	if f.More(r.CopyLater != 0) {
+	if f.More(r.CopyLater != 0 || votes) {
 		if wire.Ints(f, &r.CopyLater); r.CopyLater < 0 {
 			f.Fail(fault.New("join request", fault.Invalid, "rate %d", r.CopyLater))
+		}
+	}
+	if f.More(votes) {
+		if wire.Byte(f, &r.Vote); r.Vote > cluster.VoteNo {
+			f.Fail(fault.New("join request", fault.Invalid, "vote %d", r.Vote))
 		}
 	}
 }

@@ -19,8 +19,8 @@ func RefuseNoStore(behind string) error {
 // NoStoreNeedsUpdate begins each refusal of --no-store.
 const NoStoreNeedsUpdate = "--no-store works only after all peers are updated"
 
-// refusesFlag reports whether a cluster has refused a request because of its NoStore or CopyLater. A member that does
-// not know the field finds more bytes than it expects.
+// refusesFlag reports whether a cluster has refused a request because of NoStore, CopyLater or Vote. A member that
+// does not know the field finds more bytes than it expects.
 func refusesFlag(err error) bool {
 	var r *refusal
 	if !errors.As(err, &r) {

@@ -98,6 +98,7 @@ const (
 	//   - Snapshots of ordinary users name their owner, and peers exchange their logins (inspect.KindLogins).
 	//   - Holders forward the bytes of puts (remote.Chain), and answer probes of their links.
 	//   - Members can get their copies later: CopyLater and BehindSince in members, SetMember and join requests.
+	//   - Members choose whether they vote: Vote in the same places.
 	//   - Unlink, Rmdir and entries of the trash name their removal, and directories count its dropped names.
 	//   - The op CountNameless counts open files without a name for their quotas.
 	//   - A commit names its journal record, and inodes record the session that last set their attributes.

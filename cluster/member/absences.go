@@ -43,6 +43,7 @@ type Absences struct {
 
 	Ending sync.WaitGroup // waits for leave
 	asleep atomic.Int64   // by clock.Boot: until then this peer does not note that it is back
+	left   atomic.Uint64  // see voters.Situation.Left
 }
 
 var _ suspend.Sleeper = (*Absences)(nil)
@@ -52,11 +53,14 @@ func (a *Absences) Sleep(ctx context.Context) {
 	a.asleep.Store(int64(clock.Boot() + suspend.Within))
 	ctx, cancel := context.WithTimeout(ctx, AbsenceWithin)
 	defer cancel()
-	a.recordPlannedAbsence(ctx)
+	a.depart(ctx)
 }
 
 // Wake implements suspend.Sleeper.
-func (a *Absences) Wake() { a.asleep.Store(0) }
+func (a *Absences) Wake() {
+	a.left.Store(0)
+	a.asleep.Store(0)
+}
 
 // Run checks for absent members until ctx ends.
 func (a *Absences) Run(ctx context.Context) error {
@@ -137,23 +141,30 @@ func (a *Absences) others(known map[cluster.PeerID]state.Absence) (all []absence
 	return all
 }
 
-// Leave tells the others that a person stops this peer. Meanwhile the peer flushes dirty bytes.
+// Leave tells the others that a person stops this peer, and hands over the only vote. Meanwhile the peer flushes dirty
+// bytes.
 func (a *Absences) Leave() {
 	a.Ending.Go(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), statelog.EndWithin)
+		within := statelog.EndWithin
+		if a.voteMoves() {
+			within = handOverWithin
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), within)
 		defer cancel()
-		a.recordPlannedAbsence(ctx)
+		a.depart(ctx)
 	})
 }
 
-func (a *Absences) recordPlannedAbsence(ctx context.Context) {
+func (a *Absences) recordPlannedAbsence(ctx context.Context) (ok bool) {
 	if a.Levels.Level() < level.Absences {
-		return
+		return false
 	}
 	f := absence.Left(a.Self, time.Now(), true)
 	if _, err := a.State.Propose(ctx, f); err != nil {
 		a.Log.Info("cannot tell the others that this peer was stopped", "err", err)
+		return false
 	}
+	return true
 }
 
 // maintain keeps the copies of a member as they are for this time, even if the member is away. 0 ends that.

@@ -80,7 +80,7 @@ func (a *Admissions) TokenKey(id identity.TokenID) (key []byte, expiry time.Time
 func (a *Admissions) Admit(ctx context.Context, req identity.JoinRequest) (reply identity.JoinReply, err error) {
 	f := state.Admit{Token: state.TokenID(req.TokenID), Member: cluster.Member{
 		ID: req.ID(), Key: req.PublicKey, Name: req.Name, Addr: req.Addr, Zone: req.Zone, Host: req.Host,
-		Capacity: req.Capacity, NoStore: req.NoStore, CopyLater: req.CopyLater,
+		Capacity: req.Capacity, NoStore: req.NoStore, CopyLater: req.CopyLater, Vote: req.Vote,
 	}}
 	if req.NoStore && a.State.Machine.Level() < level.Safety {
 		return reply, identity.RefuseNoStore(cmp.Or(a.Levels.HeldBack(), "a peer runs an older dfs"))
@@ -89,6 +89,9 @@ func (a *Admissions) Admit(ctx context.Context, req identity.JoinRequest) (reply
 		if why := whyNotFar(a.Levels, req.ID(), req.Zone); why != "" {
 			return reply, identity.RefuseCopyLater(why)
 		}
+	}
+	if req.Vote != cluster.VoteAuto && a.State.Machine.Level() < level.Homes {
+		return reply, identity.RefuseVote(heldBack(a.Levels))
 	}
 	raw, err := a.State.ProposeKeys(ctx, func(v state.View) (state.Fact, error) { return admit(a.ID, v, f) })
 	if errors.Is(err, statelog.ErrFetching) {

@@ -7,6 +7,7 @@ import (
 	"dfs/blockstore/pool"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
+	"dfs/cluster/voters"
 	"dfs/net/cluster"
 	"dfs/net/peer"
 )
@@ -25,8 +26,8 @@ func (c *Candidates) Fit(id cluster.PeerID) bool {
 	v := c.Roster.View()
 	p := v.Find(id)
 	known, err := c.Absences.Known()
-	if p == nil || err != nil || roster.NotDirect(c.Net, id) || !fitToLead(p, c.Roster.AllHints()[id], known[id],
-		time.Now()) {
+	if p == nil || err != nil || !voters.StoresAtOnce(&p.Member) || roster.NotDirect(c.Net, id) ||
+		!fitToLead(p, c.Roster.AllHints()[id], known[id], time.Now()) {
 		return false
 	}
 	var others []time.Duration

@@ -24,6 +24,7 @@ type Leader struct {
 	Holdings   Holdings
 	Verifier   Verifier
 	Levels     *roster.Levels
+	Absences   *Absences
 	VoterGrace time.Duration // a voter that has been away for this time is replaced
 
 	// Used only by Round and Follow.
@@ -70,6 +71,7 @@ func (l *Leader) Follow() { l.noLeaderSince, l.Levels.Since = nil, time.Time{} }
 func (l *Leader) Round(ctx context.Context, warn func(what string, err error)) {
 	warn("leadership is not handed over", l.handOver(ctx))
 	warn("voters are not as they should be", l.setVoters(ctx))
+	warn("a witness keeps the leadership", l.leaveLeadToServer(ctx))
 	warn("members that leave cannot go yet", l.RemoveLeavers(ctx))
 	warn("the format level is not raised", l.Levels.Raise(ctx, time.Now(), l.State.Propose))
 	warn("keys that a removed peer may know are not replaced yet", renewKeys(ctx, l.ID, l.State))

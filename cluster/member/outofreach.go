@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cluster/voters"
 	"dfs/net/cluster"
 	"dfs/net/latency"
 )
@@ -93,10 +94,10 @@ func quorate(v cluster.View) bool {
 // OutOfReach explains to people why a peer with this view has no majority of voters.
 func OutOfReach(v cluster.View) string {
 	var missing []string
-	all, storing := 0, 0
+	all, counting := 0, 0
 	for _, p := range v.Peers {
-		if !p.NoStore && p.CopyLater == 0 {
-			storing++
+		if voters.StoresAtOnce(&p.Member) && p.MayVote() && p.Vote != cluster.VoteNo {
+			counting++
 		}
 		if p.Voter {
 			all++
@@ -115,10 +116,10 @@ func OutOfReach(v cluster.View) string {
 	case all == 1:
 		text := missing[0] + " has the only vote and does not answer: until it is back this peer can change nothing"
 		switch {
-		case storing == 2 && len(v.Peers) == 2:
+		case voters.HasSpare(v.Peers):
+			text += "; the machine that went off last must come on first"
+		case counting == 2 && len(v.Peers) == 2:
 			text += "; a third peer would remove this limit"
-		case storing < 3 && len(v.Peers) > 2:
-			text += "; three voters would remove this limit, but peers with --no-store or --copy-later do not vote"
 		}
 		return text
 	}

@@ -21,8 +21,7 @@ func TestMessagesWithoutAMajority(t *testing.T) {
 	}{
 		{[]cluster.Peer{peer("a", false, alive)}, "no voter is known yet"},
 		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead), laptop},
-			"b has the only vote and does not answer: until it is back this peer can change nothing; " +
-				"three voters would remove this limit, but peers with --no-store or --copy-later do not vote"},
+			"b has the only vote and does not answer: until it is back this peer can change nothing"},
 		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead)},
 			"b has the only vote and does not answer: until it is back this peer can change nothing; " +
 				"a third peer would remove this limit"},

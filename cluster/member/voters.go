@@ -2,18 +2,23 @@ package member
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"dfs/cluster/identity"
+	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/cluster/voters"
 	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // setVoters makes the consensus configuration match the members. Package voters makes the decisions.
 func (l *Leader) setVoters(ctx context.Context) error {
-	st := l.State.Group.Status()
-	if !st.Leading || st.Joint {
-		return nil
+	s, err := l.Absences.situation()
+	st := s.Log
+	if err != nil || !st.Leading || st.Joint {
+		return err
 	}
 	if out := l.unadmitted(st); len(out) > 0 {
 		// The change may pass through a state with two voters. They tolerate no fewer failures than three voters of
@@ -21,21 +26,59 @@ func (l *Leader) setVoters(ctx context.Context) error {
 		return l.State.Group.SetMembers(ctx, without(st.Voters, out), without(st.Learners, out))
 	}
 	l.mu.Lock()
-	began := l.ledSince
+	s.Now, s.Began, s.Grace = time.Now(), l.ledSince, l.VoterGrace
 	l.mu.Unlock()
 	hints := l.Roster.AllHints()
-	vote, learn := l.voting.Look(voters.Situation{
-		Now: time.Now(), Began: began, Grace: l.VoterGrace, Peers: l.Roster.View().Peers, Log: st,
-		Well: func(p *cluster.Peer) bool {
-			return p.ID != st.Self && wellAndStaying(p, hints[p.ID]) && !roster.NotDirect(l.Net, p.ID)
-		},
-	})
+	s.Well = func(p *cluster.Peer) bool {
+		return p.ID != st.Self && wellAndStaying(p, hints[p.ID]) && !roster.NotDirect(l.Net, p.ID)
+	}
+	vote, learn := l.voting.Look(s)
 	if len(vote) == 0 { // nobody can take over yet, and a new member never could without the log
 		vote, learn = st.Voters, without(learn, st.Voters)
 	}
 	if voters.Same(vote, st.Voters) && voters.Same(learn, st.Learners) {
-		return nil
+		if !st.Changing {
+			return nil
+		}
+		return l.State.Group.SetMembers(ctx, vote, learn) // withdraws a request that still waits for some member
 	}
 	l.Log.Info("voters change", "from", len(st.Voters), "to", len(vote), "learners", len(learn))
-	return l.State.Group.SetMembers(ctx, vote, learn)
+	if err := l.State.Group.SetMembers(ctx, vote, learn); !errors.Is(err, fault.NotLeader) {
+		return err
+	}
+	return nil // the next leader completes the change
+}
+
+// leaveLeadToServer passes a witness's leadership to a voter that stores, because rewritten data goes through the
+// leader.
+func (l *Leader) leaveLeadToServer(ctx context.Context) error {
+	self, _ := l.Roster.Member(l.ID.ID())
+	if self.Vote != cluster.VoteYes || voters.StoresAtOnce(&self) || time.Since(l.handed) < handAgain {
+		return nil
+	}
+	st, v, hints := l.State.Group.Status(), l.Roster.View(), l.Roster.AllHints()
+	known, err := l.Absences.Known()
+	if err != nil || !st.Leading || st.Joint || len(st.Voters) < 3 {
+		return err
+	}
+	for _, id := range st.Voters {
+		p, m := v.Find(id), st.Match[id]
+		if p != nil && voters.StoresAtOnce(&p.Member) && m.Recent && m.Match+voters.LagMax >= st.Commit &&
+			fitToLead(p, hints[id], known[id], time.Now()) && !roster.NotDirect(l.Net, id) {
+			l.handed = time.Now()
+			l.Log.Info("handing leadership over to a voter that stores data", "to", p.Name)
+			return l.State.Group.Transfer(ctx, id)
+		}
+	}
+	return nil
+}
+
+// AwaitVote returns when the log can record a member's --vote. It returns fault.Refused if another member prevents
+// that.
+func AwaitVote(ctx context.Context, l *roster.Levels) error {
+	if awaitLevel(ctx, l, level.Homes) || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	err := fault.New("start", fault.Refused, "%s: %s", identity.VoteNeedsUpdate, heldBack(l))
+	return fault.Advise(err, "install the newest dfs on every peer, or start this one with --vote auto")
 }

@@ -18,6 +18,7 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/cluster/voters"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -38,6 +39,7 @@ type stopNote struct {
 	Schema int              `json:"schema"`
 	Peers  []cluster.PeerID `json:"peers"` // with a different history
 	Voters []cluster.PeerID `json:"voters"`
+	Spare  bool             `json:"spare,omitempty"`
 }
 
 // Histories keeps apart the peers of one epoch that have committed different entries. That happens when a majority of
@@ -48,6 +50,7 @@ type Histories struct {
 	own     ownHistory
 	stopped bool             // since the start
 	voters  []cluster.PeerID // at the time of the stop
+	spare   bool             // likewise: the cluster had one
 	wake    chan struct{}
 
 	mu     sync.Mutex
@@ -80,7 +83,7 @@ func openHistories(e *Epochs) (*Histories, error) {
 			h.others[id] = compared{standing: different}
 		}
 		delete(h.others, e.ID.ID())
-		h.voters = note.Voters
+		h.voters, h.spare = note.Voters, note.Spare
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, fault.Because("data directory", fault.Permission, err)
 	}
@@ -250,9 +253,10 @@ func (o *outvoted) mustStop(voters, admins []cluster.PeerID) bool {
 	return false
 }
 
-func (h *Histories) noteStop(others, voters []cluster.PeerID) error {
+func (h *Histories) noteStop(others, voting []cluster.PeerID) error {
 	h.e.Log.Error("stopping: other peers have a different history", "peers", strings.Join(h.names(others), ", "))
-	text, err := json.Marshal(stopNote{Schema: 1, Peers: h.admins(others), Voters: voters})
+	text, err := json.Marshal(stopNote{Schema: 1, Peers: h.admins(others), Voters: voting,
+		Spare: voters.HasSpare(h.e.Roster.View().Peers)})
 	if err != nil {
 		return err
 	}
@@ -271,9 +275,9 @@ func (h *Histories) names(ids []cluster.PeerID) (names []string) {
 func (h *Histories) Stopped() bool { return h.stopped }
 
 // restored returns the name of the peer that was set back, or "" if that is unknown. Only a majority can begin a second
-// history, so it is the only voter.
+// history, so it is the only voter. But if the vote moves with each stop, both sides may have it.
 func (h *Histories) restored() string {
-	if len(h.voters) != 1 {
+	if len(h.voters) != 1 || h.spare {
 		return ""
 	}
 	return h.e.nameOf(h.voters[0])

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dfs/cluster/member"
+	"dfs/cluster/voters"
 	"dfs/net/cluster"
 )
 
@@ -54,9 +55,12 @@ func (e *Epochs) Watch() {
 	e.tell()
 	after := cmp.Or(min(e.VoterGrace, adviseRecoveryAfter), adviseRecoveryAfter)
 	v := e.Roster.View()
+	// With a spare, the voter is more likely switched off than lost, and has changes that a recovery would drop.
+	want, _ := voters.Target(v.Peers)
+	takeTurns := want == 1 && voters.HasSpare(v.Peers)
 	e.mu.Lock()
 	tell := e.away.look(v, time.Now(), after)
-	e.majorityLongAway = e.away.long(time.Now(), after)
+	e.majorityLongAway = e.away.long(time.Now(), after) && !takeTurns
 	e.mu.Unlock()
 	if tell {
 		why := member.OutOfReach(v)

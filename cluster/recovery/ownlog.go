@@ -131,9 +131,13 @@ func (o *OwnLog) votesAlone(m *state.Machine, left raft.Remains) (alone bool, ot
 	}
 	members, err := state.NewView(r).Members()
 	others = len(members) - 1
+	if slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Vote == cluster.VoteSpare && m.MayVote() }) {
+		return others == 0, others, err // the lost entries may have handed the vote over
+	}
 	nearVotes := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Near() && m.MayVote() })
 	members = slices.DeleteFunc(members, func(m cluster.Member) bool { // these do not raise the number of voters
-		return m.Role != cluster.Admin || m.NoStore || nearVotes && m.CopyLater > 0
+		return !m.MayVote() || m.Vote == cluster.VoteNo ||
+			m.Vote == cluster.VoteAuto && (m.NoStore || nearVotes && m.CopyLater > 0)
 	})
 	return others == 0 || len(members) <= 2 && slices.Equal(left.Voters, []cluster.PeerID{o.ID.ID()}), others, err
 }

@@ -238,6 +238,12 @@ func (a *factApplier) setMember(f SetMember) ([]byte, error) {
 	if f.Mask&SetNoStore != 0 {
 		m.NoStore = f.NoStore
 	}
+	if f.Mask&SetVote != 0 {
+		if f.Vote > cluster.VoteNo {
+			return nil, invalid("vote %d", f.Vote)
+		}
+		m.Vote = f.Vote
+	}
 	if f.Mask&SetCopyLater != 0 {
 		m.CopyLater = max(f.CopyLater, 0)
 	}

@@ -60,6 +60,7 @@ const (
 	SetNoStore
 	SetCopyLater
 	SetBehindSince
+	SetVote
 )
 
 // SetMember changes facts of a member. The result is the current member. It returns fault.NotExist if there is none.
@@ -74,6 +75,7 @@ type SetMember struct {
 	State    cluster.State // Alive, Draining, Maintenance, Dead or Lost
 	Others   []string      // replaces the further addresses together with Addr
 	NoStore  bool
+	Vote     cluster.Vote
 
 	CopyLater, BehindSince int64
 }
@@ -234,15 +236,18 @@ func (s *SetMember) fields(f *wire.Fields) {
 	wire.String(f, &s.Host, textMax)
 	wire.Ints(f, &s.Capacity)
 	wire.Byte(f, &s.State)
-	far := s.CopyLater != 0 || s.BehindSince != 0
-	if f.More(len(s.Others) > 0 || s.NoStore || far) { // since level.Addresses
+	homes := s.CopyLater != 0 || s.BehindSince != 0 || s.Vote != cluster.VoteAuto
+	if f.More(len(s.Others) > 0 || s.NoStore || homes) { // since level.Addresses
 		othersFields(f, &s.Others)
 	}
-	if f.More(s.NoStore || far) { // since level.Safety
+	if f.More(s.NoStore || homes) { // since level.Safety
 		wire.Bools(f, &s.NoStore)
 	}
-	if f.More(far) { // since level.Homes
+	if f.More(homes) { // since level.Homes
 		wire.Ints(f, &s.CopyLater, &s.BehindSince)
+	}
+	if f.More(s.Vote != cluster.VoteAuto) { // likewise
+		wire.Byte(f, &s.Vote)
 	}
 }
 
@@ -284,18 +289,21 @@ func memberFields(f *wire.Fields, m *cluster.Member) {
 	wire.Ints(f, &m.Capacity)
 	wire.Byte(f, &m.State)
 	wire.Uints(f, &m.Joined)
-	far := m.CopyLater != 0 || m.BehindSince != 0
-	if f.More(len(m.Others) > 0 || m.Role != cluster.Admin || m.NoStore || far) { // since level.Addresses
+	homes := m.CopyLater != 0 || m.BehindSince != 0 || m.Vote != cluster.VoteAuto
+	if f.More(len(m.Others) > 0 || m.Role != cluster.Admin || m.NoStore || homes) { // since level.Addresses
 		othersFields(f, &m.Others)
 	}
-	if f.More(m.Role != cluster.Admin || m.NoStore || far) { // since level.Roles
+	if f.More(m.Role != cluster.Admin || m.NoStore || homes) { // since level.Roles
 		wire.Byte(f, &m.Role)
 	}
-	if f.More(m.NoStore || far) { // since level.Safety
+	if f.More(m.NoStore || homes) { // since level.Safety
 		wire.Bools(f, &m.NoStore)
 	}
-	if f.More(far) { // since level.Homes
+	if f.More(homes) { // since level.Homes
 		wire.Ints(f, &m.CopyLater, &m.BehindSince)
+	}
+	if f.More(m.Vote != cluster.VoteAuto) { // likewise
+		wire.Byte(f, &m.Vote)
 	}
 }
 
@@ -312,7 +320,7 @@ func levelOfAddrs(others []string) uint32 {
 }
 
 func levelOfMember(m cluster.Member) uint32 {
-	if m.CopyLater != 0 || m.BehindSince != 0 {
+	if m.CopyLater != 0 || m.BehindSince != 0 || m.Vote != cluster.VoteAuto {
 		return level.Homes
 	}
 	if m.NoStore {
@@ -328,7 +336,8 @@ func (f Genesis) level() uint32 { return levelOfMember(f.First) }
 func (f Admit) level() uint32   { return levelOfMember(f.Member) }
 
 func (f SetMember) level() uint32 {
-	if f.CopyLater != 0 || f.BehindSince != 0 || f.Mask&(SetCopyLater|SetBehindSince) != 0 {
+	if f.CopyLater != 0 || f.BehindSince != 0 || f.Vote != cluster.VoteAuto ||
+		f.Mask&(SetCopyLater|SetBehindSince|SetVote) != 0 {
 		return level.Homes
 	}
 	if f.NoStore || f.Mask&SetNoStore != 0 {

@@ -3,6 +3,9 @@
 // The number of voters follows the number of admins that store data (Target). They are spread over zones and machines,
 // so that a majority survives the loss of one zone or machine wherever the members allow it. Votes move seldom: a voter
 // keeps its vote unless it leaves, is away for long, or another member would spread the voters better.
+//
+// With --vote, users say which members count. The only vote then follows the members' ranks, and moves to a spare
+// while its holder is stopped or asleep (Situation.Heir).
 package voters
 
 import (
@@ -18,7 +21,7 @@ const LagMax = 1000
 // plan decides who votes. absent lists the voters that have been away for long, and steady the members that may get a
 // vote only to spread the voters.
 //
-// Only admins vote, and one that is far or stores nothing only if there is no other. So no commit waits for a far
+// Only admins vote, and one that does not count (see rank) only if there is no other. So no commit waits for a far
 // member, and it does not lead.
 //
 // A voter that is present normally keeps its vote, unless it is leaving the cluster. Missing voters are replaced by
@@ -29,13 +32,7 @@ const LagMax = 1000
 // A majority of the new voters must be present. Otherwise the voters stay as they are, because the new configuration
 // could commit nothing, not even its own reversal. An empty result means that no change is possible yet.
 func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID) (voters, learners []cluster.PeerID) {
-	byAge := slices.Clone(peers)
-	slices.SortFunc(byAge, func(a, b cluster.Peer) int { return cluster.ByJoined(a.Member, b.Member) })
-	chosen, want := electors(slices.DeleteFunc(slices.Clone(byAge), func(p cluster.Peer) bool {
-		// A dead voter keeps its vote until another member can take it. With fewer voters the drive would stop at the
-		// next failure, although the dead one may come back.
-		return p.State == cluster.Lost || p.State == cluster.Dead && !slices.Contains(st.Voters, p.ID)
-	}))
+	chosen, want := electors(remaining(peers, st))
 	var stay, able []cluster.PeerID // oldest first
 	for _, p := range chosen {
 		if stay = append(stay, p.ID); slices.Contains(st.Voters, p.ID) {
@@ -74,7 +71,7 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 	case away == 0 && Same(voters, st.Voters):
 		voters = swap(peers, voters, without(able, without(able, steady...)...), st.Self)
 	}
-	for _, p := range byAge {
+	for _, p := range byAge(peers) {
 		if !slices.Contains(voters, p.ID) {
 			learners = append(learners, p.ID)
 		}
@@ -82,46 +79,28 @@ func plan(peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID)
 	return voters, learners
 }
 
-// electors returns those of the peers that may get a vote, and how many of them should have one.
-func electors(peers []cluster.Peer) (chosen []cluster.Peer, want int) {
-	var far, storeNothing []cluster.Peer
-	for _, p := range peers {
-		switch {
-		case !p.MayVote():
-		case p.NoStore:
-			storeNothing = append(storeNothing, p)
-		case p.CopyLater > 0:
-			far = append(far, p)
-		default:
-			chosen = append(chosen, p)
-		}
-	}
-	if len(chosen) == 0 {
-		chosen = far
-	}
-	if len(chosen) == 0 {
-		return storeNothing, min(len(storeNothing), 1)
-	}
-	return chosen, cluster.VotersFor(len(chosen))
+// byAge returns a copy of peers, oldest first.
+func byAge(peers []cluster.Peer) []cluster.Peer {
+	peers = slices.Clone(peers)
+	slices.SortFunc(peers, func(a, b cluster.Peer) int { return cluster.ByJoined(a.Member, b.Member) })
+	return peers
 }
 
-// Target returns how many of the peers should vote. It also names those that store nothing and vote in the place of an
-// admin that stores.
-func Target(peers []cluster.Peer) (want int, standIns []string) {
-	alive := slices.DeleteFunc(slices.Clone(peers), func(p cluster.Peer) bool { return p.State == cluster.Dead })
-	chosen, want := electors(alive)
-	for _, p := range peers {
-		if p.NoStore && p.Voter && len(chosen) > 0 && !chosen[0].NoStore {
-			standIns = append(standIns, p.Name)
-		}
-	}
-	return want, standIns
+// remaining returns the peers that are neither lost nor dead, oldest first. A dead voter remains until another member
+// can take its vote. With fewer voters the drive would stop at the next failure, although the dead one may come back.
+func remaining(peers []cluster.Peer, st raft.Status) []cluster.Peer {
+	return slices.DeleteFunc(byAge(peers), func(p cluster.Peer) bool {
+		return p.State == cluster.Lost || p.State == cluster.Dead && !slices.Contains(st.Voters, p.ID)
+	})
 }
 
 // fit reports whether p can be made a voter now.
-func fit(p cluster.Peer, st raft.Status) bool {
+func fit(p cluster.Peer, st raft.Status) bool { return p.Seen == cluster.Alive && keepsUp(p, st) }
+
+// keepsUp reports whether p answers the leader, and lacks few entries.
+func keepsUp(p cluster.Peer, st raft.Status) bool {
 	m, ok := st.Match[p.ID]
-	return ok && m.Recent && m.Match+LagMax >= st.Commit && p.Seen == cluster.Alive && !p.Stalled
+	return ok && m.Recent && m.Match+LagMax >= st.Commit && !p.Stalled
 }
 
 // Same reports whether two lists without repeats have the same peers.

@@ -34,6 +34,9 @@ type Situation struct {
 	Peers []cluster.Peer
 	Log   raft.Status
 	Well  func(*cluster.Peer) bool // the member has no problem, is reached directly, and is expected to stay
+
+	Away []cluster.PeerID // the log records their absence
+	Left uint64           // the leader is about to stop or sleep, and has logged that up to this index; 0: it stays
 }
 
 // Look returns who should vote and who should learn. Without voters, no change is possible yet.
@@ -68,5 +71,8 @@ func (w *Watch) Look(s Situation) (voters, learners []cluster.PeerID) {
 		}
 	}
 	w.away, w.well, w.unreliable = away, well, unreliable
+	if s.followsRanks() {
+		return s.planSole()
+	}
 	return plan(s.Peers, s.Log, absent, steady)
 }

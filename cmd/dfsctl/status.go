@@ -110,6 +110,12 @@ func statusText(w io.Writer, st admin.Status) {
 	if st.Self.Next != "" {
 		fmt.Fprintf(w, "next: %s\n", st.Self.Next)
 	}
+	if advice := st.Cluster.VoteAdvice; advice != "" {
+		if !st.Self.Ready {
+			advice = "for later: " + advice
+		}
+		fmt.Fprintln(w, advice)
+	}
 	if st.Cluster.FormatReason != "" {
 		fmt.Fprintf(w, "format level %d: %s\n", st.Cluster.FormatLevel, st.Cluster.FormatReason)
 	}
@@ -185,6 +191,8 @@ func voteOf(p admin.PeerStatus, leads bool) string {
 		return "leader"
 	case p.Voter:
 		return "voter"
+	case p.Vote == cluster.VoteSpare.String() && p.Role == cluster.Admin.String():
+		return "spare"
 	}
 	return "learner"
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/level"
 	"dfs/cmd/internal/cli"
 	"dfs/net/clock"
 	"dfs/net/cluster"
@@ -142,6 +143,9 @@ func (s *supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 	fmt.Fprintln(s.out, line)
 	io.WriteString(s.out, s.place(st))
 	io.WriteString(s.out, loginsWarning(ctx, s.cfg.Data))
+	if st.Cluster.VoteAdvice != "" {
+		fmt.Fprintln(s.out, st.Cluster.VoteAdvice)
+	}
 	if s.cfg.NoStore || s.cfg.CopyLater > 0 {
 		return
 	}
@@ -151,7 +155,7 @@ func (s *supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 			"writes to the drive fail.\nnext: dfsctl disk add DIR; or start this peer with a larger --capacity, or "+
 			"with --no-store\n", cluster.Bytes(need), cluster.Bytes(room))
 	}
-	if len(storing) == 2 {
+	if len(storing) == 2 && st.Cluster.FormatLevel < level.Homes { // --vote does not work yet
 		for _, p := range storing {
 			if p.Voter && !slices.ContainsFunc(storing, func(p admin.PeerStatus) bool { return p.Role != "admin" }) {
 				fmt.Fprintf(s.out, "note: two peers have one voter (%s). A third storing peer removes this limit.\n",
@@ -202,6 +206,9 @@ func (s *supervisor) place(st admin.Status) (lines string) {
 	}
 	if s.cfg.NoStore {
 		lines += "this peer stores nothing; to change that, start it with --no-store=false\n"
+	}
+	if s.cfg.Vote == cluster.VoteSpare && st.Cluster.VotersTarget == 1 {
+		lines += "this peer is a spare: the machine that went off last must come on first\n"
 	}
 	if s.cfg.CopyLater > 0 {
 		lines += fmt.Sprintf("this peer gets its copies later, at %s/s; to change that, start it with --copy-later 0\n",

@@ -1,15 +1,18 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -40,10 +43,14 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 			return cli.Hint(fault.New("stop", fault.NotExist, "no peer runs in %s", data),
 				"dfsctl status, which also finds peers with other data directories")
 		}
+		cost := costOfStop(c.Context(), data)
 		if err := stopPeer(data); err != nil {
 			return err
 		}
 		fmt.Fprintf(c.OutOrStdout(), "stopped the peer in %s\n", cli.Printable(data))
+		if cost != "" {
+			fmt.Fprintf(c.ErrOrStderr(), "note: %s\n", cost)
+		}
 		if ownMounts(data, point) > 0 {
 			return cli.Hint(fault.New("stop", fault.Busy, "%s is still mounted, but no longer works", point),
 				"findmnt %s shows the mounts there, and umount removes the top one", point)
@@ -51,6 +58,14 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 		return nil
 	}
 	return c
+}
+
+// costOfStop says what the other peers lose with this one. It returns "" if the daemon does not answer soon.
+func costOfStop(ctx context.Context, data string) string {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	st, _ := admin.NewClient(data).Status(ctx)
+	return st.Self.IfStopped
 }
 
 // mayStop checks whether this user can see the processes that run on data.

@@ -34,6 +34,7 @@ type Hardware struct {
 
 	Zone      string
 	CopyLater int64 // the rate of its --copy-later
+	Vote      cluster.Vote
 }
 
 // Machine is a computer that runs dfsd up.
@@ -109,7 +110,7 @@ func (m *Machine) run(ctx context.Context) (err error) {
 	cfg := node.Config{
 		Name: m.Name, Data: filepath.Join(m.dir, "data"), Mount: filepath.Join(m.dir, "drive"),
 		Listen: m.host.Addr(9001), NoBeacon: true, Token: m.token, Zone: m.Zone, CopyLater: m.CopyLater,
-		Capacity: m.Capacity, NoStore: !m.Stores(), Trash: trash.Default, Log: m.home.logger(m.Name),
+		Capacity: m.Capacity, NoStore: !m.Stores(), Vote: m.Vote, Trash: trash.Default, Log: m.home.logger(m.Name),
 		Machine: &node.Machine{
 			ID: m.Name, Network: m.host, Now: m.Now, Kernel: d, Syncing: m.syncing,
 			FollowAddrs: func(context.Context, func([]netip.Addr)) {},

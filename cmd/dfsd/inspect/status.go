@@ -84,6 +84,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 			Term:         g.Term,
 			Copies:       o.Store.RootCopies(members),
 			Voters:       len(g.Voters),
+			VoteAdvice:   o.voteAdvice(v),
 			VotersTarget: votersTarget,
 			Index:        g.Applied,
 			FormatLevel:  o.Store.Machine.Level(),
@@ -146,7 +147,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 	}
 	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.Epochs.OtherEpochProblems())
 	uncopied := o.Upkeep.Checkpoints.CopyProblem()
-	switch names := Surveying(v, hints); {
+	switch names, unready := Surveying(v, hints), o.Absences.Unready(); {
 	case s.Cluster.Health != admin.Healthy:
 	case len(names) > 0:
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, names[0]+" is checking its copies after a start"
@@ -155,6 +156,8 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 		s.Cluster.Reason = "the metadata has no second copy: " + datadir.Cause(o.Upkeep.Checkpoints.Problem())
 	case uncopied != nil && members == 1:
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, uncopied.Error()
+	case unready != "":
+		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, unready+" is starting or stopping"
 	case safety.Moving:
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, "moved files are getting the layouts of their directories"
 	}
@@ -188,7 +191,7 @@ func (o *Observer) meanwhile(v cluster.View) string {
 	if c := o.Mounted.Config; c.Mount != "" && drive.WhenCutOff(c.WhenCutOff) != coherence.Read {
 		ways = append(ways, "to read meanwhile the files that this peer can reach, restart it with --when-cut-off read")
 	}
-	if self := v.Find(v.Self); self != nil && self.CopyLater > 0 {
+	if self := v.Find(v.Self); self != nil && self.CopyLater > 0 || all < 3 && voters.HasSpare(v.Peers) {
 		ways = append(ways, "if the other machines are lost for good: dfsctl cluster recover")
 	}
 	return strings.Join(ways, "; ")
@@ -205,6 +208,7 @@ func (o *Observer) forecast(s *admin.Status, v cluster.View, hints map[cluster.P
 		s.Cluster.Reason = strings.TrimSuffix(s.Cluster.Unreadable+"; "+s.Cluster.Reason, "; ")
 	}
 	s.Cluster.NextFailure, s.Repair.Uncounted = e.nextFailure(v), e.bounds
+	s.Self.IfStopped = o.ifStopped(v, e)
 	relays := slices.ContainsFunc(o.Net.Relays(), func(r peer.Relay) bool { return r.Conns > 0 })
 	if relay := soleRelay(*s, relays); relay != "" {
 		s.Cluster.NextFailure = withRelay(s.Cluster.NextFailure, relay)
@@ -223,6 +227,7 @@ func (o *Observer) peerStatus(p cluster.Peer) admin.PeerStatus {
 		Zone:          p.Zone,
 		State:         roster.StateOf(p).String(),
 		Voter:         p.Voter,
+		Vote:          p.Vote.String(),
 		Role:          p.Role.String(),
 		Version:       o.Roster.AllHints()[p.ID].Version,
 		StoredBytes:   o.storedOn(p),
@@ -345,7 +350,7 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 	case len(v.Peers) > 0 && storing(&v) == 0:
 		return admin.Degraded, "all peers run with --no-store, so no data can be written"
 	case len(standIns) > 0:
-		return admin.Degraded, standIns[0] + " runs with --no-store, and has not handed its vote over yet"
+		return admin.Degraded, standIns[0] + ", and has not handed its vote over yet"
 	case s.Cluster.Voters != s.Cluster.VotersTarget:
 		return admin.Degraded, fmt.Sprintf("%d of %d voters", s.Cluster.Voters, s.Cluster.VotersTarget)
 	case s.Repair.CrowdedBytes > 0 && s.Repair.CrowdedBytes == s.Repair.BytesBelowTarget:

@@ -66,6 +66,11 @@ func (a *arrival) begin(ctx context.Context) error {
 			return err
 		}
 	}
+	if a.cfg.Vote != m.Vote {
+		if err := member.AwaitVote(ctx, a.levels); err != nil {
+			return err
+		}
+	}
 	// A far peer must start also when the near ones have changed, or are lost.
 	if a.cfg.CopyLater > 0 && (m.CopyLater == 0 || m.Zone != a.cfg.Zone) {
 		if err := member.CheckCopyLater(ctx, a.levels, a.cfg.Zone); err != nil {
@@ -74,7 +79,7 @@ func (a *arrival) begin(ctx context.Context) error {
 	}
 	addrs := a.location.Addrs()
 	set := state.SetMember{ID: m.ID, Addr: addrs[0], Capacity: a.cfg.Capacity, Zone: a.cfg.Zone,
-		Host: a.cfg.Machine.ID, Name: a.cfg.Name, NoStore: a.cfg.NoStore, CopyLater: a.cfg.CopyLater}
+		Host: a.cfg.Machine.ID, Name: a.cfg.Name, NoStore: a.cfg.NoStore, CopyLater: a.cfg.CopyLater, Vote: a.cfg.Vote}
 	if a.store.Machine.Level() >= level.Addresses {
 		set.Others = addrs[1:]
 	}
@@ -86,6 +91,7 @@ func (a *arrival) begin(ctx context.Context) error {
 		{state.SetCapacity, set.Capacity != m.Capacity},
 		{state.SetNoStore, set.NoStore != m.NoStore},
 		{state.SetCopyLater, set.CopyLater != m.CopyLater},
+		{state.SetVote, set.Vote != m.Vote},
 		{state.SetZone, set.Zone != m.Zone},
 		{state.SetHost, set.Host != m.Host},
 		{state.SetName, set.Name != "" && set.Name != m.Name},

@@ -63,7 +63,7 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	var reply identity.JoinReply
 	n.id, reply, err = identity.Join(ctx, token, key, identity.JoinRequest{
 		Name: n.cfg.name(), Zone: n.cfg.Zone, Host: n.cfg.Machine.ID, Capacity: n.cfg.Capacity, NoStore: n.cfg.NoStore,
-		CopyLater: n.cfg.CopyLater,
+		CopyLater: n.cfg.CopyLater, Vote: n.cfg.Vote,
 	}, identity.JoinOptions{Dial: n.cfg.Machine.Network.Dial,
 		Addr: roster.NewLocation(n.cfg.Advertise, n.cfg.Listen, n.log).Towards})
 	if err != nil {

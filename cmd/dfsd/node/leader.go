@@ -39,7 +39,7 @@ func (n *Node) newLeadership(keeper *repair.Keeper) *leadership {
 		return v.Index()
 	}}
 	l.members = &member.Leader{ID: n.id, Log: n.log, State: n.store.Client, Roster: n.roster, Net: n.net,
-		Holdings: n.Membership.Holdings, Levels: n.levels, Verifier: n.upkeep,
+		Holdings: n.Membership.Holdings, Levels: n.levels, Verifier: n.upkeep, Absences: n.absences,
 		VoterGrace: cmp.Or(n.cfg.VoterGrace, voters.Grace)}
 	l.mounts = &drive.Leader{Log: n.log, Store: n.store, Roster: n.roster,
 		SessionExpiry: cmp.Or(n.cfg.SessionExpiry, drive.SessionExpiry), Stretch: n.net.Stretch}

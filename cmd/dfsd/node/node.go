@@ -58,6 +58,7 @@ import (
 	"dfs/fs/rewrite"
 	"dfs/fs/upkeep"
 	"dfs/net/clock"
+	"dfs/net/cluster"
 	"dfs/net/peer"
 )
 
@@ -75,6 +76,7 @@ type Config struct {
 	Capacity   int64
 	NoStore    bool            // hold no replicas
 	CopyLater  int64           // get replicas later, at so many bytes a second; 0: at once
+	Vote       cluster.Vote    // see package voters
 	Disks      []disks.Setting // further disks to add
 	Cache      int64           // limit of the cache for other peers' blocks; 0: there is none
 	Zone       string

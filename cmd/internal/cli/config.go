@@ -27,6 +27,7 @@ import (
 	"dfs/fs/mount"
 	"dfs/fs/trash"
 	"dfs/net/clock"
+	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
 )
@@ -45,6 +46,7 @@ type Config struct {
 	Capacity    int64         // bytes offered; 0: the free space of Data's disk, less a reserve
 	NoStore     bool          // hold no replicas, whatever the capacity
 	CopyLater   int64         // bytes a second at which this peer gets its copies later; 0: at once
+	Vote        cluster.Vote  // whether this peer votes
 	Disks       string        // further disks, one DIR:BYTES a line; see DiskList
 	Cache       int64         // bytes of other peers' data that are kept here; 0: none
 	Zone        string        // "" is a zone like any other
@@ -111,6 +113,9 @@ var settings = []setting{
 		set: func(c *Config, s string) error { c.Zone = s; return nil }},
 	{name: "copy-later", text: "0", set: setCopyLater,
 		usage: "get copies in the background, at these bytes per second, such as 1M; for a peer in another building"},
+	{name: "vote", text: "auto",
+		usage: "auto; yes: also with --no-store; spare: while the only voter is stopped or asleep; no: often off",
+		set:   func(c *Config, s string) (err error) { c.Vote, err = cluster.ParseVote(s); return err }},
 	{name: "copies", text: "0", usage: "copies of each file (0: as many as peers, at most 2)", set: setCopies},
 	{name: "trash", text: trash.KeepText(trash.Default), usage: "how long a new cluster keeps removed files, or off",
 		set: func(c *Config, s string) (err error) { c.Trash, err = trash.ParseKeep(s); return err }},

@@ -1,0 +1,26 @@
+package identity
+
+import (
+	"errors"
+
+	"dfs/net/fault"
+)
+
+// opVote marks the refusal of a joiner with --vote, by a cluster that cannot record that.
+const opVote = "join with a vote setting"
+
+// VoteNeedsUpdate begins each refusal of --vote.
+const VoteNeedsUpdate = "--vote works only after all peers are updated"
+
+// RefuseVote returns an Admitter's answer to JoinRequest.Vote while some members are too old for it. behind says which.
+func RefuseVote(behind string) error {
+	return fault.New(opVote, fault.Refused, "%s: %s", VoteNeedsUpdate, behind)
+}
+
+// voteRefusal returns the error for the user, for an error that satisfies refusesFlag.
+func voteRefusal(err error) error {
+	if !errors.Is(err, fault.Unsupported) {
+		err = &refusal{why: fault.Unsupported, text: VoteNeedsUpdate + ": the one that answered runs an older dfs"}
+	}
+	return fault.Advise(err, "install the newest dfs on every peer of the cluster, or join without --vote")
+}

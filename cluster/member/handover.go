@@ -1,0 +1,95 @@
+package member
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"dfs/cluster/voters"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+)
+
+const (
+	// handOverWithin limits a stop's wait for the move of the only vote. The move takes about ten syncs in a row.
+	handOverWithin = 5 * time.Second
+	handOverPoll   = 20 * time.Millisecond
+)
+
+// depart records that this peer stops or sleeps. In a cluster with a spare, it then waits until another member has the
+// only vote, unless none can take it. The leaders move the vote, in setVoters.
+func (a *Absences) depart(ctx context.Context) {
+	if !a.recordPlannedAbsence(ctx) || !a.voteMoves() {
+		return
+	}
+	// The leader may have decided to give this peer a vote while the first record was on its way. That change precedes
+	// a second record in the log.
+	if !a.recordPlannedAbsence(ctx) {
+		return
+	}
+	a.left.Store(a.State.Machine.Applied())
+	for had := false; ; had = true {
+		s, err := a.situation()
+		switch {
+		case err != nil || len(s.Log.Voters) > 2:
+			return
+		case !slices.Contains(s.Log.Voters, a.Self):
+			if had {
+				a.Log.Info("handed the only vote over", "to", a.Roster.NameOf(s.Log.Voters[0]))
+			}
+			return
+		case len(s.Log.Voters) == 1 && s.Heir() == nil:
+			a.Log.Info("no other peer can take the only vote: this machine must come on first")
+			return
+		case !clock.Sleep(ctx, handOverPoll):
+			a.Log.Warn("the only vote was not handed over in time: the drive may stop until this machine is back")
+			return
+		}
+	}
+}
+
+// voteMoves reports whether a stop or a sleep may move a vote now.
+func (a *Absences) voteMoves() bool {
+	if !voters.HasSpare(a.Roster.View().Peers) {
+		return false
+	}
+	st := a.Group.Status()
+	return len(st.Voters) == 2 || len(st.Voters) == 1 && !st.Leader.IsZero()
+}
+
+// situation returns the facts that decide where the only vote belongs.
+func (a *Absences) situation() (voters.Situation, error) {
+	s := voters.Situation{Peers: a.Roster.View().Peers, Log: a.Group.Status()}
+	known, err := a.Known()
+	for id, k := range known {
+		if k.Since != 0 {
+			s.Away = append(s.Away, id)
+		}
+	}
+	if slices.Contains(s.Away, a.Self) {
+		s.Left = a.left.Load()
+	}
+	return s, err
+}
+
+// HasHeir reports whether this peer has the only vote, and another would take it if this one stopped now.
+func (a *Absences) HasHeir() bool {
+	s, err := a.situation()
+	s.Left = s.Log.Commit
+	return err == nil && s.Heir() != nil
+}
+
+// Unready names a member that runs and should be able to take the only vote, but is absent by the log, or returns "".
+func (a *Absences) Unready() string {
+	peers := a.Roster.View().Peers
+	if !voters.HasSpare(peers) {
+		return ""
+	}
+	known, _ := a.Known()
+	for _, p := range peers {
+		if known[p.ID].Since != 0 && p.Seen == cluster.Alive && voters.MayInherit(&p.Member) {
+			return p.Name
+		}
+	}
+	return ""
+}

@@ -1,0 +1,100 @@
+package voters
+
+import (
+	"slices"
+
+	"dfs/net/cluster"
+)
+
+// rank orders members by their claim to the only vote. Less is better.
+type rank int
+
+const (
+	wanted  rank = iota // --vote yes, and it stores at once
+	server              // --vote auto, and it stores at once
+	witness             // any other --vote yes. The ranks up to this one count for the number of voters
+	spare
+	emptySpare // it stores nothing, or later. The ranks up to this one take the vote of a holder that leaves
+	unwilling  // --vote no, and it stores at once
+	far
+	empty // --no-store
+	last  // any other --vote no
+	never
+)
+
+func rankOf(m *cluster.Member) rank {
+	switch stores := StoresAtOnce(m); {
+	case !m.MayVote():
+		return never
+	case m.Vote == cluster.VoteYes && stores:
+		return wanted
+	case m.Vote == cluster.VoteYes:
+		return witness
+	case m.Vote == cluster.VoteSpare && stores:
+		return spare
+	case m.Vote == cluster.VoteSpare:
+		return emptySpare
+	case m.Vote == cluster.VoteNo && stores:
+		return unwilling
+	case m.Vote == cluster.VoteNo:
+		return last
+	case stores:
+		return server
+	case m.NoStore:
+		return empty
+	}
+	return far
+}
+
+// StoresAtOnce reports whether m runs with neither --no-store nor --copy-later.
+func StoresAtOnce(m *cluster.Member) bool { return !m.NoStore && m.CopyLater == 0 }
+
+// ranked returns the peers with the ranks from best to worst.
+func ranked(peers []cluster.Peer, best, worst rank) (those []cluster.Peer) {
+	for i := range peers {
+		if r := rankOf(&peers[i].Member); best <= r && r <= worst {
+			those = append(those, peers[i])
+		}
+	}
+	return those
+}
+
+// HasSpare reports whether an admin runs with --vote spare. Only then a stop or a sleep moves the only vote.
+func HasSpare(peers []cluster.Peer) bool { return len(ranked(peers, spare, emptySpare)) > 0 }
+
+// MayInherit reports whether m takes the only vote from a holder that leaves, if the cluster has a spare.
+func MayInherit(m *cluster.Member) bool { return rankOf(m) <= emptySpare }
+
+// electors returns those of the peers that should get the votes, and how many of them should have one.
+func electors(peers []cluster.Peer) (chosen []cluster.Peer, want int) {
+	if chosen = ranked(peers, wanted, witness); cluster.VotersFor(len(chosen)) > 1 {
+		return chosen, cluster.VotersFor(len(chosen))
+	}
+	for r := range never {
+		if chosen = ranked(peers, r, r); len(chosen) == 0 {
+			continue
+		}
+		if r == far {
+			return chosen, cluster.VotersFor(len(chosen))
+		}
+		return chosen, 1
+	}
+	return nil, 0
+}
+
+// Target returns how many of the peers should vote. It also describes those that vote in the place of an admin with a
+// better claim, each by its name and its flag.
+func Target(peers []cluster.Peer) (want int, standIns []string) {
+	alive := slices.DeleteFunc(slices.Clone(peers), func(p cluster.Peer) bool { return p.State == cluster.Dead })
+	chosen, want := electors(alive)
+	for _, p := range ranked(alive, wanted, last) {
+		switch {
+		case !p.Voter || slices.ContainsFunc(chosen, func(c cluster.Peer) bool { return c.ID == p.ID }):
+		case p.NoStore:
+			standIns = append(standIns, p.Name+" runs with --no-store")
+		case p.CopyLater == 0:
+			standIns = append(standIns, p.Name+" runs with --vote "+p.Vote.String())
+		}
+	}
+	return want, standIns
+}

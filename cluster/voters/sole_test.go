@@ -1,0 +1,77 @@
+package voters
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"unicode"
+
+	"dfs/cluster/raft"
+	"dfs/net/cluster"
+)
+
+// homeOf returns members m1, m2, ... with the --vote auto, yes, spare or no. w is a witness, l a laptop, and u a spare
+// that is no admin. Capitals are silent. The first voter leads.
+func homeOf(members string, votes ...byte) Situation {
+	s := Situation{Well: func(*cluster.Peer) bool { return true }, Log: raft.Status{Self: pid(votes[0]),
+		Voters: pids(votes...), Commit: 10, Match: map[cluster.PeerID]raft.MemberLog{}}}
+	for i, letter := range members {
+		kind := unicode.ToLower(letter)
+		p := cluster.Peer{Member: cluster.Member{ID: pid(byte(i + 1)), Name: "m" + string(rune('1'+i)),
+			Joined: uint64(i), NoStore: kind == 'w' || kind == 'l'}}
+		p.Vote, p.Voter = cluster.Vote(strings.IndexRune("aysnlwu", kind)%4), slices.Contains(s.Log.Voters, p.ID)
+		if kind == 'u' {
+			p.Role = cluster.User
+		}
+		if kind != letter {
+			p.Seen = cluster.Dead
+		}
+		s.Peers, s.Log.Match[p.ID] = append(s.Peers, p), raft.MemberLog{Match: 10, Recent: kind == letter}
+	}
+	return s
+}
+
+func TestVoteSettings(t *testing.T) {
+	for _, c := range []struct {
+		name, members     string
+		votes, away, want []byte
+		left              uint64
+	}{
+		{name: "a witness", members: "aaw", votes: []byte{1}, want: []byte{1, 2, 3}},
+		{name: "a witness beside one server", members: "wa", votes: []byte{1}, want: []byte{2}},
+		{name: "yes before auto", members: "ay", votes: []byte{1}, want: []byte{2}},
+		{name: "desktops beside a server", members: "nna", votes: []byte{1, 2, 3}, want: []byte{3}},
+		{name: "nobody else can", members: "nnn", votes: []byte{2}, want: []byte{2}},
+		{name: "the holder stays", members: "as", votes: []byte{1}, want: []byte{1}},
+		{name: "the holder leaves", members: "as", votes: []byte{1}, left: 10, want: []byte{2}},
+		{name: "the network went first", members: "as", votes: []byte{1}, left: 11, want: []byte{1}},
+		{name: "the spare is off", members: "aSn", votes: []byte{1}, left: 10, want: []byte{1}},
+		{name: "no spare", members: "ya", votes: []byte{1}, left: 10, want: []byte{1}},
+		{name: "only admins", members: "yu", votes: []byte{1}, left: 10, want: []byte{1}},
+		{name: "both leave", members: "as", votes: []byte{2, 1}, away: []byte{1, 2}, left: 10, want: []byte{2}},
+		{name: "the heir goes on", members: "as", votes: []byte{2, 1}, away: []byte{1}, want: []byte{2}},
+		{name: "the vote goes back", members: "as", votes: []byte{2}, want: []byte{1}},
+		{name: "spares alone", members: "sSs", votes: []byte{1}, left: 10, want: []byte{3}},
+		{name: "silence gives a spare no vote", members: "aaAs", votes: []byte{1, 2, 3}, want: []byte{1, 2, 3}},
+	} {
+		s := homeOf(c.members, c.votes...)
+		s.Away, s.Left = pids(c.away...), c.left
+		voters, learners := new(Watch).Look(s)
+		if !Same(voters, pids(c.want...)) || len(voters)+len(learners) != len(s.Peers) {
+			t.Errorf("%s: %v vote, and %v learn", c.name, voters, learners)
+		}
+	}
+}
+
+func TestAdvice(t *testing.T) {
+	const spare = "to keep the drive going while m1 is stopped or asleep, run on m2: dfsd config set vote spare"
+	const yes = "if m3 is always on, any one machine may fail once you run there: dfsd config set vote yes"
+	for members, want := range map[string]string{
+		"a": "", "al": "", "as": "", "an": "", "au": "", "aaa": "", "aaw": "", "awl": "",
+		"aa": spare, "aaL": spare, "aal": yes + "\notherwise, " + spare, "aas": yes, "aws": yes,
+	} {
+		if got := Advice(homeOf(members, 1).Peers); got != want {
+			t.Errorf("%s: %q", members, got)
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package inspect
+
+import (
+	"slices"
+	"strings"
+
+	"dfs/cluster/level"
+	"dfs/cluster/voters"
+	"dfs/net/cluster"
+)
+
+// voteAdvice names the command that would let the cluster survive more, or returns "".
+func (o *Observer) voteAdvice(v cluster.View) string {
+	self := v.Find(v.Self)
+	switch {
+	case self == nil || o.Store.Machine.Level() < level.Homes:
+		return ""
+	case !self.MayVote() && (self.Vote == cluster.VoteYes || self.Vote == cluster.VoteSpare):
+		return "--vote has no effect here, because only admins vote; run on an admin: dfsctl peer role " + self.Name +
+			" admin"
+	}
+	return voters.Advice(v.Peers)
+}
+
+// ifStopped says what a stop of this peer would cost the others that run, or returns "".
+func (o *Observer) ifStopped(v cluster.View, e exposure) string {
+	if !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.ID != v.Self && serves(&p) }) {
+		return ""
+	}
+	all, others := 0, 0
+	for _, p := range v.Peers {
+		if p.Voter {
+			if all++; p.ID != v.Self && serves(&p) {
+				others++
+			}
+		}
+	}
+	var costs []string
+	if self := v.Find(v.Self); self != nil && self.Voter && others <= all/2 && !o.Absences.HasHeir() {
+		costs = append(costs, "the drive stops on the other machines")
+	}
+	if only := e.sole[v.Self].Bytes(); only > 0 {
+		costs = append(costs, e.amount(only)+" cannot be read elsewhere")
+	}
+	if len(costs) == 0 {
+		return ""
+	}
+	return "while this peer is off, " + strings.Join(costs, ", and ")
+}

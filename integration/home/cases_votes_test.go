@@ -1,0 +1,134 @@
+//go:build linux
+
+package home
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"dfs/net/cluster"
+)
+
+func serverAndSpare(h *Home) (s *story, holder, spare *Machine) {
+	w := server
+	w.Vote = cluster.VoteSpare
+	holder = h.Add(server, nil)
+	spare = h.Add(w, holder)
+	s = &story{Home: h, members: []*Machine{holder, spare}}
+	s.awaitHealth()
+	return s, holder, spare
+}
+
+func saveNote(d Mount) error { return d.SaveFile("/note", []byte("buy milk")) }
+
+// checkWaitsFor checks that m stays cut off, names the voter, and does not urge a recovery.
+func (s *story) checkWaitsFor(m, voter *Machine, wait time.Duration) {
+	time.Sleep(wait)
+	st, err := m.Status()
+	if s.Must(err); st.Self.Ready || !strings.Contains(st.Self.Reason, voter.Name+" has the only vote") ||
+		!strings.Contains(st.Self.Meanwhile, "read") || st.Self.Next != "" {
+		s.Failf("%+v", st.Self)
+	}
+}
+
+func TestSilenceMovesNoVote(t *testing.T) {
+	Run(t, func(h *Home) {
+		s, holder, spare := serverAndSpare(h)
+		holder.Crash()
+		s.checkWaitsFor(spare, holder, 6*time.Minute)
+		holder.Start()
+		s.awaitHealth()
+
+		holder.Move(1) // the network goes first
+		holder.Stop()
+		holder.Start()
+		h.Await("the holder serves alone", holder.Ready)
+		s.checkWaitsFor(spare, holder, noticedWithin)
+	})
+}
+
+func TestVoteMovesBeforeSleep(t *testing.T) {
+	Run(t, func(h *Home) {
+		s, holder, spare := serverAndSpare(h)
+		began := time.Now()
+		wake := holder.Sleep(true, 0)
+		if took := time.Since(began); took > time.Second {
+			h.Failf("it took %v, and Windows waits only for two seconds", took)
+		}
+		h.Must(spare.Use(saveNote))
+		spare.Stop()
+		wake()
+		s.checkWaitsFor(holder, spare, 2*time.Minute)
+		spare.Start()
+		if s.awaitHealth(); !s.votesAlone(holder) {
+			h.Failf("the vote has not gone back")
+		}
+	})
+}
+
+// However two stops overlap, one of the machines can serve without the other afterwards.
+func TestBothStopAtOnce(t *testing.T) {
+	Run(t, func(h *Home) {
+		s, holder, spare := serverAndSpare(h)
+		for pause := time.Duration(0); pause < 600*time.Millisecond; pause += 61 * time.Millisecond {
+			var both sync.WaitGroup
+			both.Go(holder.Stop)
+			time.Sleep(pause)
+			spare.Stop()
+			both.Wait()
+			spare.Move(1)
+			holder.Start()
+			spare.Start()
+			if time.Sleep(15 * time.Second); (holder.Ready() == nil) == (spare.Ready() == nil) {
+				h.Failf("after a pause of %v: %v, and %v", pause, holder.Ready(), spare.Ready())
+			}
+			spare.Move(0)
+			s.awaitHealth()
+		}
+	})
+}
+
+// A rotten log may have hidden a hand-over, so its peer must not take the vote. A recovery keeps the newer files.
+func TestRottenLogBesideSpare(t *testing.T) {
+	Run(t, func(h *Home) {
+		s, holder, spare := serverAndSpare(h)
+		spare.Stop()
+		h.Must(holder.Use(saveNote))
+		holder.Stop()
+		logs, err := filepath.Glob(filepath.Join(holder.dir, "data", "log", "*.log"))
+		h.Must(err)
+		data, err := os.ReadFile(logs[0])
+		h.Must(err)
+		copy(data[len(strings.TrimRight(string(data), "\x00"))/2:], strings.Repeat("rot", 200))
+		h.Must(os.WriteFile(logs[0], data, 0o600))
+		holder.Start()
+		spare.Start()
+		if time.Sleep(noticedWithin); holder.Ready() == nil {
+			h.Failf("it has taken the vote")
+		}
+		s.recoverFrom([]*Machine{spare, holder})
+		h.Must(spare.Use(func(d Mount) error { _, err := d.ReadFile("/note"); return err }))
+	})
+}
+
+// Only the witness has the last entry, so it wins the election.
+func TestWitnessPassesLeadershipOn(t *testing.T) {
+	Run(t, func(h *Home) {
+		a := h.Add(server, nil)
+		b := h.Add(server, a)
+		witness := h.Add(Hardware{Link: server.Link, Vote: cluster.VoteYes}, a)
+		h.Await("all vote", witness.Healthy)
+		b.Crash()
+		h.Must(a.Use(saveNote))
+		a.Crash()
+		b.Start()
+		h.Await("the server leads", func() error {
+			st, err := b.Status()
+			return unless(err == nil && st.Cluster.Leader == st.Self.ID)
+		})
+	})
+}
