@@ -164,6 +164,8 @@ func (d *servedDir) tryAs(name string, check func(*os.File) error) error {
 	account, err := access.Lookup(name)
 	if errors.Is(err, fault.NotExist) {
 		return cli.Hint(err, "say whose rights apply: --account NAME, or --account UID:GID")
+	} else if errors.Is(err, fault.Permission) {
+		return cli.Hint(err, "leave --account out")
 	} else if err != nil {
 		return err
 	}

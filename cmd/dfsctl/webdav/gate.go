@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -53,8 +54,8 @@ type gate struct {
 
 type source struct {
 	forgiven time.Time
-	last     [sha256.Size]byte // of the last wrong password
-	known    bool              // has given the right password
+	last     [4][sha256.Size]byte // of the last wrong passwords
+	known    bool                 // has given the right password
 }
 
 func newGate(password string) *gate {
@@ -82,10 +83,11 @@ func (g *gate) try(from netip.Addr, password string, ofLogin bool, now time.Time
 		return false, false, wait
 	case ofLogin || subtle.ConstantTimeCompare(sum[:], g.sum[:]) == 1:
 		ok, s.known = true, true
-	case sum == s.last: // a device that repeats an old password must not lock out its household
+	case slices.Contains(s.last[:], sum): // devices that repeat old passwords must not lock out their household
 		return false, false, 0
 	default:
-		s.last, s.forgiven = sum, ofOne.charge(s.forgiven, now)
+		copy(s.last[1:], s.last[:])
+		s.last[0], s.forgiven = sum, ofOne.charge(s.forgiven, now)
 		if !s.known {
 			g.strangers = ofStrangers.charge(g.strangers, now)
 		}

@@ -41,6 +41,14 @@ func TestGuessingIsSlowed(t *testing.T) {
 	f.tree()
 }
 
+func TestPhonesOfRemovedLoginsLockNobodyOut(t *testing.T) {
+	f := newFixture(t)
+	for i := range 20 {
+		f.ask(401, "GET /", "", basic(fmt.Sprint("old password ", i%3)))
+	}
+	f.ask(200, "GET /", "")
+}
+
 func TestManyAddressesGuessNoFaster(t *testing.T) {
 	g, now, phone := newGate(password), time.Unix(1e9, 0), sourceOf("192.0.2.1:1")
 	g.try(phone, password, false, now)
