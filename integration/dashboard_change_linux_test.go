@@ -62,6 +62,7 @@ func changeInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	}
 
 	b.Eval("window.confirm = text => !(window.asked = text); location.hash = '#/files/album/way%20out?file'", nil)
+	click(".tools", "List")
 	listed("trip, IMG_2.jpg, IMG_10.jpg, notes, way out")
 	b.Wait("a link without a download", says("A symbolic link to /etc/hostname")+
 		" && !document.querySelector('#chosen [download]')")

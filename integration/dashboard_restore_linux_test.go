@@ -47,10 +47,10 @@ func restoreInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	must(t, os.Rename(p.Path("past", "new"), p.Path("past", "letter")))
 	must(t, os.RemoveAll(p.Path("past", odd)))
 
-	b.Eval("window.confirm = () => true; location.hash = '#/files/past'", nil)
+	b.Eval("window.confirm = () => true; location.hash = '#/files/past?earlier'", nil)
 	b.Wait("one row for each removal", "document.querySelectorAll('#trash tbody tr').length === 2")
 	pictures(b, "trash")
-	restore("#trash", hostile)
+	restore("#trash", "%41#<img src=x")
 	done("trash restore")
 	has(strings.Repeat("x", 123), "past", odd, "sub", "inner")
 	b.Wait("the size of a folder", row("[data-key=list]", "123 B"))
@@ -74,4 +74,9 @@ func restoreInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	done("snapshot restore")
 	has("first", "past", "letter")
 	has("the second", "past", "letter.before-restore")
+	for _, e := range b.Errors() {
+		if !strings.Contains(e, "409 (Conflict)") { // the name that was taken
+			t.Error(e)
+		}
+	}
 }

@@ -16,7 +16,6 @@ import (
 	"syscall"
 	"testing"
 
-	"dfs/integration/browser"
 	"dfs/integration/harness"
 )
 
@@ -239,7 +238,6 @@ func TestWebDAVClients(t *testing.T) {
 		}
 	})
 	t.Run("rclone", func(t *testing.T) { webdavWithRclone(t, serve(t, "rclone"), c.Peer(3).Path("rclone")) })
-	t.Run("browser", func(t *testing.T) { webdavInBrowser(t, serve(t, "page"), p.Path("page")) })
 	t.Run("tags", func(t *testing.T) {
 		s, file, tag := serve(t, "tags"), c.Peer(3).Path("tags", "a"), "*"
 		s.ask(201, "PUT", "a", nil)
@@ -324,47 +322,4 @@ func webdavWithRclone(t *testing.T, s *davServer, mounted string) {
 		done
 		test "$(date -r "$3/owncloud/large" +%F)" = 2001-02-03
 		test "$(ls -A "$3" | xargs)" = "other owncloud"`, s.url, s.certificate, s.password, mounted)
-}
-
-func webdavInBrowser(t *testing.T, s *davServer, dir string) {
-	const script = `<script>localStorage.owned = 1</script>`
-	must(t, os.Mkdir(filepath.Join(dir, hostile), 0o755))
-	for _, name := range []string{"page.html", "notes.txt"} {
-		must(t, os.WriteFile(filepath.Join(dir, hostile, name), []byte(script), 0o644))
-	}
-	b, downloads := browser.Open(t), t.TempDir()
-	b.Ask("", "Security.setIgnoreCertificateErrors", map[string]any{"ignore": true}, nil)
-	b.Ask("", "Browser.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": downloads}, nil)
-	link := func(text string) string {
-		return fmt.Sprintf("[...document.querySelectorAll('td a')].find(a => a.textContent === %q)", text)
-	}
-	click := func(text string) {
-		b.Wait(text, "document.readyState === 'complete' && "+link(text))
-		b.Eval(link(text)+".click()", nil)
-	}
-	upload := func(text string) {
-		b.Wait("the page", "document.readyState === 'complete' && !window.used")
-		b.Eval(fmt.Sprintf(`{ window.used = true; window.confirm = () => true; const chosen = new DataTransfer();
-			chosen.items.add(new File([%q], '50%% #1.jpg')); const input = document.getElementById('files');
-			input.files = chosen.files; input.dispatchEvent(new Event('change')) }`, text), nil)
-		b.Wait("the upload", "!window.used && "+link("50% #1.jpg"))
-		if got, err := os.ReadFile(filepath.Join(dir, hostile, "50% #1.jpg")); string(got) != text {
-			t.Errorf("uploaded %q, %v", got, err)
-		}
-	}
-	b.Go(strings.Replace(s.url, "//", "//ann:"+s.password+"@", 1))
-	click(hostile + "/")
-	click("page.html")
-	until(t, "the download is there", func() bool {
-		got, _ := os.ReadFile(filepath.Join(downloads, "page.html"))
-		return string(got) == script
-	})
-	upload("first")
-	upload("second")
-	b.Wait("the page", "document.readyState === 'complete'")
-	b.Eval("window.prompt = () => 'Holiday'; document.getElementById('folder').click()", nil)
-	b.Wait("the folder", link("Holiday/")+" && document.title !== 'owned'")
-	pictures(b, "webdav")
-	click("notes.txt")
-	b.Wait("plain text", fmt.Sprintf("document.body.innerText === %q && !localStorage.owned", script))
 }

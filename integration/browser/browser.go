@@ -259,13 +259,34 @@ func (b *Browser) Look(width, height int, dark bool) {
 		"features": []map[string]string{{"name": "prefers-color-scheme", "value": scheme}}}, nil)
 }
 
+// Choose gives a field a file or a folder of this machine, as the browser's dialog would.
+func (b *Browser) Choose(selector, path string) {
+	b.t.Helper()
+	var field struct{ Result struct{ ObjectID string } }
+	b.Ask(b.session, "Runtime.evaluate",
+		map[string]any{"expression": fmt.Sprintf("document.querySelector(%q)", selector)}, &field)
+	b.Ask(b.session, "DOM.setFileInputFiles",
+		map[string]any{"objectId": field.Result.ObjectID, "files": []string{path}}, nil)
+}
+
+// LimitUploads sets the bytes that the page can send in a second. -1 ends the limit.
+func (b *Browser) LimitUploads(rate int) {
+	b.t.Helper()
+	b.Ask(b.session, "Network.enable", nil, nil)
+	b.Ask(b.session, "Network.emulateNetworkConditions",
+		map[string]any{"offline": false, "latency": 0, "downloadThroughput": -1, "uploadThroughput": rate}, nil)
+}
+
 // Picture writes the page as it looks into a file.
 func (b *Browser) Picture(name string) {
 	b.t.Helper()
 	var r struct {
 		Data string `json:"data"`
 	}
-	b.Ask(b.session, "Page.captureScreenshot", map[string]any{"format": "png", "captureBeyondViewport": true}, &r)
+	whole := false // of a very long page, only the window
+	b.Frame()
+	b.Eval("document.body.scrollHeight < 5000", &whole)
+	b.Ask(b.session, "Page.captureScreenshot", map[string]any{"format": "png", "captureBeyondViewport": whole}, &r)
 	data, err := base64.StdEncoding.DecodeString(r.Data)
 	if err == nil {
 		err = os.WriteFile(name, data, 0o644)

@@ -23,3 +23,9 @@ func (q *request) pageRoute() error {
 	q.files.Serve(q.w, q.r, q.scope())
 	return q.w.failure
 }
+
+// page sends the page for browsers.
+func (q *request) page() error {
+	q.files.Page(q.w, q.r, q.scope(), q.name)
+	return nil
+}

@@ -372,29 +372,11 @@ func TestUsersFilesNeverRunAsScript(t *testing.T) {
 	}
 	f.must(unix.Setxattr(f.path(hostile), propertiesAttr, []byte("</D:prop><img"), 0))
 	for _, target := range []string{"/", href(hostile, true)} {
-		f.says(f.ask(200, "GET "+target, ""), "&lt;img", "!<img", pageJS, pageCSS)
+		f.says(f.ask(200, "GET "+target, ""), "!<img", "webdav.js")
 		f.says(f.ask(207, "PROPFIND "+target, "", "Depth: 1"), "%0A%FF/", "!<img")
 	}
 	f.ask(403, "PUT /b", "x", "Sec-Fetch-Site: cross-site")
 	f.ask(405, "POST /b", "x")
-}
-
-func TestThePageShowsEveryNameOnce(t *testing.T) {
-	f := newFixture(t)
-	f.write("zoo/a", "")
-	for i := range 2*onePage + 1 {
-		f.must(os.Link(f.path("zoo/a"), f.path(fmt.Sprintf("File%04d", i))))
-	}
-	var all string
-	for next, more := "", true; more; {
-		page := f.ask(200, "GET /"+next, "").Body.String()
-		all += page
-		_, next, more = strings.Cut(page, `id="next" href="`)
-		next, _, _ = strings.Cut(next, `"`)
-	}
-	if n := strings.Count(all, ">File"); n != 2*onePage+1 || strings.Index(all, "zoo") > strings.Index(all, "File") {
-		t.Errorf("%d files, or the folder is not first", n)
-	}
 }
 
 func TestReadOnlyAndMissingDrive(t *testing.T) {
@@ -404,7 +386,8 @@ func TestReadOnlyAndMissingDrive(t *testing.T) {
 	for _, method := range []string{"PUT", "MKCOL", "DELETE", "COPY", "MOVE", "PROPPATCH", "LOCK"} {
 		f.ask(403, method+" /a", "", "Destination: /b")
 	}
-	f.says(f.ask(200, "GET /", ""), ">a<", "!<button")
+	f.says(f.ask(200, "GET /", ""), "writes&#34;:false")
+	f.says(f.ask(200, "GET /.dfs-page/list/", ""), `"name":"a"`)
 	f.tree("a")
 	f.must(os.Rename(f.dir, f.dir+".away"))
 	f.says(f.ask(503, "PROPFIND /", "", "Depth: 1"), "!"+f.dir)

@@ -432,8 +432,8 @@ func TestAnUploadKeepsTheModeOfTheFileThatItReplaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	before, _ := os.Stat(full)
-	if code, text := p.ask(http.MethodPut, "/file/"+
-		url.PathEscape(name)+"?replace", "new"); code != http.StatusCreated {
+	at := "/file/" + url.PathEscape(name)
+	if code, text := p.ask(http.MethodPut, at+"?replace", "new"); code != http.StatusCreated {
 		t.Fatalf("%d %s", code, text)
 	}
 	if after, err := os.Stat(full); err != nil || after.Mode() != before.Mode() || after.Size() != 3 {

@@ -1,22 +1,24 @@
-import { h, bytes, clock, count, dash, lanes, moment, table } from './dom.js'
+// The page for files within the dashboard. It adds sizes of folders, layouts, copies and the commands that do the same.
+
+import { h, bytes, count, dash, lanes } from './dom.js'
 import { quoted, repeat, run, same, said } from './ask.js'
-import { move, remove, rename, replaces } from './changes.js'
-import { askTrash, askVersions, linkOf, trash, versions } from './earlier.js'
+import * as browse from './browse.js'
 import { byName } from './home.js'
+import { address, host, send } from './host.js'
 import { layouts } from './layouts.js'
-import { get, joined, last, lastBytes, link, parent, readable } from './paths.js'
+import { lastBytes, readable } from './paths.js'
 
 let dir = '' // of the shown directory, written for a link
 let chosen = '' // of the shown file
-let list, wrong, where, layout, locks, open
-let shown // the entry of the chosen file; null: there is none
-let status
-let find = ''
-let deep = true // find also looks into subfolders
-let marked = new Set() // paths
-let extended = false // the user has asked for more than the first page of names
-let sending = []
+let where, layout, locks, open
+let status, names
+let looking // the result of look, once its answers are shown
 let refresh = () => {}
+
+// nameBytes is lastBytes for a line of du. A path that is not UTF-8 comes in base64, beside it or in its place.
+function nameBytes({ path, path_bytes: base64 = path.bytes }) {
+  return (base64 ? atob(base64) : String.fromCharCode(...new TextEncoder().encode(path))).split('/').pop()
+}
 
 // costly keeps the answer to a question that may take the peer seconds. It asks again when the answer is old, and the
 // longer that has taken, the less often.
@@ -41,201 +43,47 @@ const sizes = costly(
   () => dir,
   async file => {
     const { doc } = await run(['du', '{}', '--top', '10000', '--json'], { file })
-    return { doc, byName: new Map(doc?.entries.map(e => [lastBytes(linkOf(e.path, e.path_bytes)), e])) }
+    return { doc, byName: new Map(doc?.entries.map(e => [nameBytes(e), e])) }
   }
 )
-const removed = costly(() => dir, askTrash)
-const earlier = costly(() => chosen, askVersions)
-const updateCostly = async () => [sizes, removed, earlier].forEach(c => (c !== earlier || chosen) && c.update())
 
-// outdate has the costly answers renewed soon. After a change by the user, that is at once.
-function outdate(byUser) {
-  for (const c of [sizes, removed, earlier]) Object.assign(c, { old: true }, byUser && { due: true })
-  if (byUser) load()
-}
+// outdate has the sizes renewed soon. After a change by the user, that is at once.
+const outdate = byUser => Object.assign(sizes, { old: true }, byUser && { due: true })
 
-const searching = () => deep && find.trim() !== ''
-
-// load asks for names in the directory: the first ones, or those that the more of an earlier answer asks for. A later
-// question ends an earlier one.
-let loading
-async function load(further = '') {
-  loading?.abort()
-  const mine = (loading = new AbortController())
-  const began = Date.now()
-  if (searching()) refresh()
-  try {
-    const address = `${searching() ? 'search' : 'list'}/${dir}?${new URLSearchParams({ find })}&${further}`
-    const more = await get(address, { signal: mine.signal })
-    if (mine.signal.aborted) return
-    wrong = ''
-    extended = !!further
-    list = further ? { ...more, entries: [...list.entries, ...more.entries] } : more
-  } catch (err) {
-    if (mine.signal.aborted) return
-    list = undefined
-    wrong = err.message
-  }
-  loading = undefined
-  took = Date.now() - began
-  refresh()
-}
-
-// later loads the names once more, after the user has typed.
-let typing
-function later() {
-  clearTimeout(typing)
-  typing = setTimeout(load, 200)
-}
-
-// update loads the first page of names again, unless that would take away something that the user has asked for, or
-// repeat a search.
-const update = async () => {
-  if (!loading && !extended && !searching()) await load()
-}
-
-// again updates the names because somebody has changed them: the longer that takes, the less often.
-let pending,
-  took = 0
-function again() {
-  pending ??= setTimeout(() => {
-    pending = undefined
-    update()
-  }, 5 * took)
-}
-
-// look keeps asking how the directory or the chosen file is stored, and who holds the file. It returns a function that
-// ends this.
+// look keeps asking how the directory or the chosen file is stored, and who holds the file. It returns the functions
+// that end this.
 function look() {
-  where = layout = locks = open = shown = undefined
+  where = layout = locks = open = undefined
   const file = chosen || dir
-  const stops = []
-  const poll = (ask, take) =>
-    stops.push(
-      repeat(3000, ask, a => {
+  const ask = (args, take) =>
+    repeat(
+      3000,
+      () => run([...args, '{}', '--json'], { file }),
+      a => {
         take(a)
         refresh()
-      })
-    )
-  const ask = (args, take) => poll(() => run([...args, '{}', '--json'], { file }), take)
-  const stored = () => ask(['layout', 'get'], a => (layout = a))
-  if (!chosen) stored()
-  else {
-    poll(
-      () => get('entry/' + file),
-      a => {
-        shown = a.entries?.[0] ?? null
-        if (shown?.kind !== 'file' || stops.length > 1) return
-        stored()
-        ask(['where'], a => (where = a.doc?.extents ? a.doc : { wrong: a.err }))
-        ask(['lock', 'list'], a => (locks = a.doc))
-        ask(['lsof'], a => (open = a.doc))
       }
     )
-  }
-  return () => stops.forEach(stop => stop())
+  const stored = ask(['layout', 'get'], a => (layout = a))
+  if (!chosen) return [stored]
+  return [
+    stored,
+    ask(['where'], a => (where = a.doc?.extents ? a.doc : { wrong: a.err })),
+    ask(['lock', 'list'], a => (locks = a.doc)),
+    ask(['lsof'], a => (open = a.doc))
+  ]
 }
-
-// place is what the functions that change names must know.
-const place = () => ({
-  dir,
-  top: status?.self.mount ?? '',
-  limit: status?.trash?.limit_bytes,
-  sizeOf: e => (e.kind === 'dir' ? treeOf(e)?.bytes : e.size),
-  then(changed) {
-    for (const path of changed.keys()) marked.delete(path)
-    if (changed.has(shown?.path)) {
-      const to = changed.get(shown.path)
-      location.replace(to ? link(to) + '?file' : link(dir))
-    }
-    outdate(true)
-  }
-})
-
-const actions = entries => [
-  h('button', { disabled: entries.length !== 1, onclick: () => rename(entries, place()) }, 'Rename'),
-  h('button', { disabled: !entries.length, onclick: () => move(entries, place()) }, 'Move'),
-  h('button', { disabled: !entries.length, class: 'danger', onclick: () => remove(entries, place()) }, 'Delete')
-]
-
-// send uploads files into the directory that is shown now, also if the user goes on to another one meanwhile.
-async function send(files) {
-  const into = dir
-  const command = quoted(['cp', '--', ...files.map(f => f.name), (list?.full ?? readable(dir)) + '/'])
-  const errors = []
-  said(command)
-  for (const file of files) {
-    const at = joined(into, encodeURIComponent(file.name))
-    const job = { name: file.name, size: file.size, done: 0 }
-    sending.push(job)
-    let code = await put(at, file, job)
-    if (code === 409 && (await replaces(at, place()))) {
-      code = await put(at + '?replace', file, job)
-    }
-    sending = sending.filter(j => j !== job)
-    if (code !== 201) errors.push(`${file.name}: ${job.wrong || 'failed'}`)
-    refresh()
-    again()
-  }
-  said(command, { code: errors.length ? 1 : 0, err: errors.join('\n') })
-}
-
-// put sends one file. Only this old interface tells how much has gone.
-const put = (path, file, job) =>
-  new Promise(done => {
-    const r = new XMLHttpRequest()
-    r.upload.onprogress = e => {
-      job.done = e.loaded
-      refresh()
-    }
-    r.onload = () => {
-      job.wrong = r.responseText.trim()
-      done(r.status)
-    }
-    r.onerror = () => {
-      job.wrong = 'the connection broke'
-      done(0)
-    }
-    r.open('PUT', 'file/' + path)
-    r.send(file)
-  })
 
 const sum = s => bytes(s.bytes) + (s.unlisted ? ' or more' : '')
 const depth = path => (path ? path.split('/').length : 0)
 const isHere = e => depth(e.path) === depth(dir) + 1
 const treeOf = e => (isHere(e) ? sizes.answer?.byName?.get(lastBytes(e.path)) : undefined)
-function size(e) {
-  if (e.kind !== 'dir') return e.kind === 'file' && bytes(e.size)
-  const s = treeOf(e)
+function aboutSize(e) {
+  const s = e.kind === 'dir' && treeOf(e)
   return s && h('span', { title: count(s.files, 'file') }, sum(s))
 }
 
-// sign is a small picture of what an entry is; fonts with such signs are not everywhere.
-const sign = kind =>
-  h(
-    'svg',
-    { class: 'sign ' + kind, viewBox: '0 0 16 16', role: 'img', 'aria-label': kind },
-    h('path', {
-      d: {
-        dir: 'M1 3h5l2 2h7v9H1z',
-        file: 'M3 1h7l3 3v11H3z',
-        link: 'M2 7h8V3l5 5-5 5V9H2z',
-        other: 'M8 2l6 6-6 6-6-6z'
-      }[kind]
-    })
-  )
-
 const holder = (x, names) => `${x.program || (x.pid ? 'process ' + x.pid : 'a program')} on ${names[x.peer] ?? x.peer}`
-
-const crumbs = () => {
-  const parts = dir ? dir.split('/') : []
-  return h(
-    'h1',
-    null,
-    h('a', { href: link('') }, 'Drive'),
-    parts.map((p, i) => [' / ', h('a', { href: link(parts.slice(0, i + 1).join('/')) }, readable(p))])
-  )
-}
 
 const fills = { ok: 'var(--fill)', unreachable: 'var(--warn)', writing: 'var(--warn)' }
 
@@ -266,49 +114,10 @@ function holders(names) {
   ]
 }
 
-const deadEnd = 'It leads to no file here. This page follows only relative links within the drive.'
-
-// about says what the chosen entry is.
-function about(e) {
-  if (!e) return h('p', { class: 'faint' }, e === null ? 'Nothing has this name any more.' : 'One moment …')
-  if (e.kind === 'file') return h('p', { class: 'small faint' }, `${bytes(e.size)}, written ${clock(e.time)}`)
-  if (e.kind === 'dir') return h('p', null, h('a', { href: link(e.path) }, 'A folder'))
-  if (e.kind !== 'link') return h('p', { class: 'faint' }, 'A pipe, a socket or a device. It has no bytes to download.')
+// aboutFile shows the copies and users of the chosen file.
+function aboutFile() {
+  looking ??= look()
   return [
-    h('p', null, 'A symbolic link to ', h('code', null, e.target)),
-    !e.file && !e.dir && h('p', { class: 'small faint' }, deadEnd)
-  ]
-}
-
-function details(names) {
-  const name = readable(last(chosen))
-  return h(
-    'section',
-    { class: 'card first', 'data-key': 'details', id: 'chosen' },
-    h(
-      'div',
-      { class: 'row apart' },
-      h('h2', null, shown?.name ?? name),
-      h('a', { href: link(dir), 'aria-label': 'close the details' }, 'close')
-    ),
-    about(shown),
-    h(
-      'div',
-      { class: 'row' },
-      shown?.file && [
-        h('a', { class: 'button', href: 'file/' + chosen, download: name }, 'Download'),
-        h('a', { class: 'button', href: 'file/' + chosen + '?show', target: '_blank', rel: 'noopener' }, 'Open')
-      ],
-      shown && actions([shown])
-    ),
-    shown?.kind === 'file' && storage(name, names)
-  )
-}
-
-// storage shows the versions, copies and users of the chosen file.
-function storage(name, names) {
-  return [
-    versions(earlier.answer, name, { file: chosen, full: list && `${list.full}/${name}`, then: outdate }, refresh),
     h('h3', null, 'Who holds it'),
     holders(names),
     layout?.doc?.text && h('p', { class: 'small' }, 'Layout: ', h('code', null, layout.doc.text)),
@@ -328,7 +137,8 @@ function storage(name, names) {
   ]
 }
 
-function settings() {
+function aboutFolder(list) {
+  looking ??= look()
   const all = sizes.answer?.doc
   const about = all && `${sum(all)} in ${count(all.files, 'file')}`
   const then = async () => {
@@ -336,92 +146,47 @@ function settings() {
     const a = await run(['layout', 'get', '{}', '--json'], { file })
     if (file === dir && !chosen) layout = a
     outdate(true)
+    refresh()
   }
   const peers = status?.peers ?? []
   return layouts(layout, { dir, full: list?.full, about, used: all?.used_bytes, peers, then }, refresh)
 }
 
-const nothing = () => {
-  if (!find) return 'Nothing is here yet. Drop files, or use Upload.'
-  return list.stopped ? 'None of the names that were read has this in it.' : 'Nothing has this in its name.'
+function aboutList({ full }, find, sort) {
+  const flags = { name: '-lv', newest: '-lt', oldest: '-ltr', largest: '-lS' }[sort]
+  const args = find
+    ? ['find', full, ...find.trim().split(/\s+/).flatMap(w => ['-iname', /[*?]/.test(w) ? w : `*${w}*`])]
+    : ['ls', flags, '--group-directories-first', full]
+  return h('p', { class: 'same' }, 'On the command line: ', h('code', null, quoted(args)))
 }
 
-async function makeFolder() {
-  const name = prompt('Name of the new folder')
-  if (!name) return
-  const command = quoted(['mkdir', `${list?.full ?? readable(dir)}/${name}`])
-  try {
-    const r = await fetch('folder/' + joined(dir, encodeURIComponent(name)), { method: 'POST' })
-    said(command, { code: r.ok ? 0 : 1, err: await r.text() })
-  } catch (err) {
-    said(command, { code: 1, err: err.message })
+const change = (method, route, options) => send(method, address(route), 409, options)
+
+Object.assign(host, {
+  writes: true,
+  history: true,
+  every: 5000, // sizes change while the names stay
+  aboutFile,
+  aboutFolder,
+  aboutList,
+  aboutSize,
+  changed: () => outdate(true),
+  sizeOf: e => (e.kind === 'dir' ? treeOf(e)?.bytes : e.size),
+  onDisk: path => `${status?.self.mount ?? ''}/${readable(path)}`,
+  versionOf: () => 'replace',
+  put: (path, replace = '', options) => change('PUT', `file/${path}?${replace}`, options),
+  makeFolder: path => change('POST', 'folder/' + path),
+  move: (from, to, replace = '') =>
+    change('POST', `move/${from}?to=${to.replace(/[+&;]/g, encodeURIComponent)}&${replace}`),
+  remove: e => change('DELETE', `file/${e.path}${e.kind === 'dir' ? '?all' : ''}`),
+  report({ command: args }, result) {
+    const { errors = [], notes = [] } = result ?? {}
+    said(
+      quoted(args.length > 12 ? args.toSpliced(10, args.length - 11, '...') : args),
+      result && { code: errors.length ? 1 : 0, out: notes.join('\n'), err: errors.join('\n') }
+    )
   }
-  load()
-}
-
-function mark(entries, on) {
-  for (const e of entries) marked[on ? 'add' : 'delete'](e.path)
-  refresh()
-}
-
-const box = (entries, label) =>
-  h('input', {
-    type: 'checkbox',
-    checked: entries.every(e => marked.has(e.path)),
-    'aria-label': label,
-    onchange: (_, at) => mark(entries, at.checked)
-  })
-
-const entry = e =>
-  h(
-    'tr',
-    { 'data-key': e.path, class: (e.path === shown?.path || marked.has(e.path)) && 'here' },
-    h('td', null, box([e], 'choose ' + e.name)),
-    h(
-      'td',
-      { class: 'long name' },
-      sign(e.kind),
-      h('a', { href: link(e.path) + (e.dir ? '' : '?file') }, e.name),
-      !isHere(e) &&
-        h(
-          'a',
-          { class: 'small within', href: link(parent(e.path)) },
-          'in ' + parent(e.path).split('/').slice(depth(dir)).map(readable).join('/')
-        )
-    ),
-    h('td', { class: 'n' }, size(e)),
-    h('td', { class: 'when' }, moment(e.time))
-  )
-
-// entries shows the list. Its buttons act only on marked entries that are in it.
-function entries() {
-  const some = list.entries.filter(e => marked.has(e.path))
-  return [
-    h(
-      'div',
-      { class: 'row tools' },
-      h(
-        'label',
-        null,
-        box(list.entries, 'choose all that are shown'),
-        some.length ? `${some.length.toLocaleString()} chosen` : 'All'
-      ),
-      actions(some)
-    ),
-    h('div', { class: 'names' }, table(['', 'Name', '#Size', 'Written'], list.entries.map(entry)))
-  ]
-}
-
-// limits says what a search has left out.
-const limits = ({ stopped, unread }) => [
-  stopped && h('p', { class: 'small warn' }, 'The search ended early. Type more, or search in a subfolder.'),
-  unread > 0 && h('p', { class: 'small warn' }, `${count(unread, 'folder')} could not be read.`)
-]
-
-const sameInShell = () =>
-  searching()
-    ? ['find', list.full, ...find.trim().split(/\s+/).flatMap(w => ['-iname', /[*?]/.test(w) ? w : `*${w}*`])]
-    : ['ls', '-lv', '--group-directories-first', list.full]
+})
 
 let changed // when the names changed last
 export default {
@@ -429,110 +194,23 @@ export default {
   docs: () => ['directory:' + dir],
   open({ path, query }, redraw) {
     refresh = redraw
-    const file = query.has('file')
-    const to = file ? parent(path) : path
-    chosen = file ? path : ''
-    if (to !== dir) {
-      list = wrong = changed = undefined
-      find = ''
-      marked = new Set()
-      dir = to
-      load()
-    }
-    // Sizes change while the names stay.
-    const stops = [repeat(5000, update, () => {}), repeat(500, updateCostly, () => {}), look()]
-    return () => {
-      stops.forEach(stop => stop())
-      clearTimeout(typing)
-      clearTimeout(pending)
-      pending = undefined
-    }
+    const place = browse.open(path, query, redraw)
+    if (place.dir !== dir) changed = undefined
+    dir = place.dir
+    chosen = place.chosen
+    looking = undefined
+    const stops = [place.stop, repeat(500, async () => void sizes.update(), () => {})]
+    return () => [...stops, ...(looking ??= [])].forEach(stop => stop())
   },
-  show({ names = {}, directory, status: now }) {
-    status = now
-    if (directory && changed && directory !== changed) {
-      again()
+  show(seen) {
+    status = seen.status
+    names = seen.names ?? {}
+    host.limit = status?.trash?.limit_bytes
+    if (seen.directory && changed && seen.directory !== changed) {
+      browse.again()
       outdate(false)
     }
-    changed = directory ?? changed
-    const pick = h('input', {
-      type: 'file',
-      multiple: true,
-      hidden: true,
-      id: 'pick',
-      onchange: (_, e) => {
-        send([...e.files])
-        e.value = ''
-      }
-    })
-    return [
-      crumbs(),
-      wrong && h('p', { class: 'bad', role: 'alert' }, wrong),
-      h(
-        'div',
-        { class: 'row lead seek' },
-        h('input', {
-          type: 'search',
-          class: 'find',
-          placeholder: 'Search',
-          value: find,
-          'aria-label': 'search for names',
-          oninput: (_, e) => {
-            find = e.value
-            later()
-          }
-        }),
-        h(
-          'label',
-          null,
-          h('input', {
-            type: 'checkbox',
-            checked: deep,
-            onchange: (_, e) => {
-              deep = e.checked
-              if (find) load()
-            }
-          }),
-          'in subfolders'
-        ),
-        pick,
-        h('button', { class: 'main', onclick: () => document.getElementById('pick').click() }, 'Upload'),
-        h('button', { onclick: makeFolder }, 'New folder')
-      ),
-      sending.map(j => h('p', { class: 'small', role: 'status' }, `${j.name}: ${bytes(j.done)} of ${bytes(j.size)}`)),
-      h(
-        'div',
-        { class: 'halves files' },
-        h(
-          'section',
-          {
-            class: 'card',
-            'data-key': 'list',
-            ondragover: (e, at) => {
-              e.preventDefault()
-              at.classList.add('drop')
-            },
-            ondragleave: (_, at) => at.classList.remove('drop'),
-            ondrop: (e, at) => {
-              e.preventDefault()
-              at.classList.remove('drop')
-              send([...e.dataTransfer.files])
-            }
-          },
-          !list && !wrong && h('p', { class: 'empty' }, 'One moment …'),
-          list && loading && searching() && h('p', { class: 'small faint', role: 'status' }, 'Searching …'),
-          list && [limits(list), list.entries.length ? entries() : h('p', { class: 'empty' }, nothing())],
-          list?.more &&
-            h(
-              'p',
-              null,
-              h('button', { onclick: () => load(list.more) }, 'Show more'),
-              h('span', { class: 'faint' }, ` ${list.entries.length.toLocaleString()} of `, list.total.toLocaleString())
-            ),
-          list && h('p', { class: 'same' }, 'On the command line: ', h('code', null, quoted(sameInShell())))
-        ),
-        chosen ? details(names) : h('div', null, trash(removed.answer, list?.full, outdate, refresh), settings())
-      )
-    ]
+    changed = seen.directory ?? changed
+    return browse.show()
   }
 }

@@ -56,7 +56,8 @@ export function draw(place, ...kids) {
 // children reuses a child with the same tag and key; those without a key in their order. It removes the others first,
 // because an element that is moved loses the focus.
 function children(old, wanted) {
-  const spare = Map.groupBy([...old.childNodes].reverse(), kindOf)
+  const spare = new Map() // older phones lack Map.groupBy
+  for (const k of [...old.childNodes].reverse()) spare.get(kindOf(k))?.push(k) ?? spare.set(kindOf(k), [k])
   const pairs = [...wanted.childNodes].map(w => [spare.get(kindOf(w))?.pop(), w])
   for (const left of spare.values()) left.forEach(k => k.remove())
   let at = old.firstChild
@@ -78,7 +79,7 @@ function change(old, wanted) {
   }
   old.handlers = wanted.handlers
   for (const { name } of [...old.attributes]) {
-    if (!wanted.hasAttribute(name) && name !== 'style' && name !== 'open') old.removeAttribute(name)
+    if (!wanted.hasAttribute(name) && !['style', 'open', 'src'].includes(name)) old.removeAttribute(name)
   }
   for (const { name, value } of wanted.attributes) {
     if (old.getAttribute(name) !== value) old.setAttribute(name, value)

@@ -1,65 +1,31 @@
 // Renaming, moving and deleting, with the questions that come before.
 //
-// Each function takes entries of a list and a place: { dir, top, limit, sizeOf, then }. Top is the mount point, limit
-// the most bytes in the trash, and then is called afterwards with the new path of each entry that has changed.
+// Each function takes then, and calls it afterwards with the new path of each entry that has changed.
 
-import { h, bytes, count, draw } from './dom.js'
-import { quoted, run, said } from './ask.js'
-import { get, joined, last, parent, readable } from './paths.js'
+import { h, bytes, count } from './dom.js'
+import { entryOf, get, host } from './host.js'
+import { dialog, question } from './parts.js'
+import { joined, last, parent, readable } from './paths.js'
 
-// dialog shows a form above the page. Content returns its parts, and is called again by redraw.
-function dialog(content, submit) {
-  const box = document.body.appendChild(h('dialog', { 'aria-labelledby': 'question' }))
-  const close = () => {
-    box.close()
-    box.remove()
-    removeEventListener('hashchange', close)
-  }
-  const onsubmit = (_, form) => {
-    close()
-    submit(form)
-  }
-  const buttons = (label, props) =>
-    h(
-      'div',
-      { class: 'row buttons' },
-      h('button', { type: 'button', onclick: close }, 'Cancel'),
-      h('button', { class: 'main', ...props }, label)
-    )
-  const redraw = () => draw(box, h('form', { onsubmit }, content(buttons)))
-  box.addEventListener('close', close)
-  addEventListener('hashchange', close)
-  redraw()
-  box.showModal()
-  return { box, redraw }
-}
-
-const question = (...text) => h('h2', { id: 'question', class: 'long' }, text)
 const called = entries => (entries.length === 1 ? entries[0].name : count(entries.length, 'item'))
-const onDisk = (place, path) => `${place.top}/${readable(path)}`
+const firstNames = entries => entries.slice(0, 5).map(e => e.name).join(', ') + (entries.length > 5 ? ', …' : '')
 
 // outermost leaves out the entries that are inside of another one.
 const outermost = entries => entries.filter(e => !entries.some(o => e.path.startsWith(o.path + '/')))
 
-const ask = (method, address) =>
-  fetch(address, { method }).then(
-    async r => ({ code: r.status, ok: r.ok, wrong: (await r.text()).trim() }),
-    () => ({ wrong: 'dfsctl does not answer' })
-  )
-
-// each changes the entries one by one, and shows the command that does the same.
-async function each(entries, args, place, change) {
-  const command = quoted(args.length > 12 ? args.toSpliced(10, args.length - 11, '...') : args)
+// each changes the entries one by one, and reports that with two forms of a verb and the command that does the same.
+async function each(entries, [doing, done], command, then, change) {
+  const deed = { doing: `${doing} ${called(entries)}`, done: `${done} ${called(entries)}.`, command }
   const errors = []
   const changed = new Map()
-  said(command)
+  host.report(deed)
   for (const e of entries) {
     const a = await change(e)
     if (a.ok) changed.set(e.path, a.to)
     else errors.push(`${e.name}: ${a.wrong}`)
   }
-  said(command, { code: errors.length ? 1 : 0, err: errors.join('\n') })
-  place.then(changed)
+  host.report(deed, { errors })
+  then(changed)
 }
 
 const mostAsked = 20 // directories whose rules are asked for one question
@@ -68,14 +34,14 @@ const lasts = keep => (keep === 'off' ? 0 : parseInt(keep) * units[keep.at(-1)][
 export const inWords = keep => count(parseInt(keep), units[keep.at(-1)][1])
 
 async function rulesOf(dir) {
-  const a = await run(['trash', 'list', '{}', '--limit', '1', '--shallow', '--json'], { file: dir })
-  if (a.doc?.keep) return a.doc
-  if (a.err.includes('must be updated')) return { keep: 'off', keep_least: 'off' }
-  throw new Error(a.err.split('\n')[0] || 'its folder is gone')
+  const rules = await get(`trash/${dir}?rules`)
+  if (!rules.keep) throw new Error('its folder is gone')
+  return rules
 }
 
 // fate says what the trash does with entries that lose their names, and whether they are safe there.
-export async function fate(entries, { limit, sizeOf }) {
+async function fate(entries) {
+  const { limit, sizeOf } = host
   const it = entries.length === 1 ? 'it' : 'them'
   const folders = new Set(entries.filter(e => e.kind === 'dir').map(e => e.path))
   const parents = new Set(entries.filter(e => e.kind !== 'dir').map(e => parent(e.path)))
@@ -100,43 +66,56 @@ export async function fate(entries, { limit, sizeOf }) {
   return { safe: true, text: `The trash keeps ${it} for ${inWords(keeps[0])}.` }
 }
 
-// replaces asks whether a file may lose its place to another one.
-export async function replaces(path, place) {
-  const old = (await get('entry/' + path).catch(() => ({}))).entries?.[0] ?? { path, name: readable(last(path)) }
-  return confirm(`${old.name} is there already. Replace it?\n\n${(await fate([old], place)).text}`)
+// replaces asks whether files may lose their places to other ones.
+export async function replaces(old) {
+  const ask = old.length === 1 ? 'is there already. Replace it?' : `are there already. Replace all ${old.length}?`
+  return confirm(`${firstNames(old)} ${ask}\n\n${(await fate(old)).text}`)
 }
 
-async function moveOne(e, to, place) {
-  const address = `move/${e.path}?to=${to.replace(/[+&;]/g, c => encodeURIComponent(c))}`
-  const a = await ask('POST', address)
-  if (a.code !== 409) return { ...a, to }
-  if (!(await replaces(to, place))) return { wrong: 'the name is taken, so nothing has changed' }
-  return { ...(await ask('POST', address + '&replace')), to }
+async function moveOne(e, to) {
+  const a = to === e.path ? { ok: true } : await host.move(e.path, to)
+  if (!a.taken) return { ...a, to }
+  const version = await host.versionOf(to)
+  const old = await entryOf(to).catch(() => {})
+  if (e.dir || old?.dir) return { wrong: 'the name is taken, and folders are neither replaced nor merged' }
+  if (!old || !(await replaces([old]))) return { wrong: 'the name is taken, so nothing has changed' }
+  return { ...(await host.move(e.path, to, version)), to }
 }
 
-export function rename([e], place) {
-  const old = readable(last(e.path))
+// askName passes a new name to take. It returns the field.
+function askName(title, label, old, take) {
   const check = (_, field) =>
     field.setCustomValidity(/\/|^\.\.?$/.test(field.value) ? 'A name has no slash, and is neither . nor ..' : '')
   const { box } = dialog(
     buttons => [
-      question('Rename ', e.name),
+      question(title),
       h('input', { name: 'to', value: old, required: true, 'aria-label': 'new name', oninput: check }),
-      buttons('Rename')
+      buttons(label)
     ],
-    form => {
-      if (form.elements.to.value === old) return
-      const to = joined(parent(e.path), encodeURIComponent(form.elements.to.value))
-      each([e], ['mv', '-iT', onDisk(place, e.path), onDisk(place, to)], place, () => moveOne(e, to, place))
-    }
+    form => form.elements.to.value !== old && take(form.elements.to.value)
   )
-  const dot = e.kind === 'dir' ? -1 : old.lastIndexOf('.')
-  box.querySelector('input').setSelectionRange(0, dot > 0 ? dot : old.length)
+  return box.querySelector('input')
 }
 
-export function move(chosen, place) {
+export const makeFolder = (dir, then) =>
+  askName('New folder', 'Create', '', name => {
+    const path = joined(dir, encodeURIComponent(name))
+    each([{ name, path }], ['Creating', 'Created'], ['mkdir', host.onDisk(path)], then, () => host.makeFolder(path))
+  })
+
+export function rename(e, then) {
+  const old = readable(last(e.path))
+  const field = askName('Rename ' + e.name, 'Rename', old, name => {
+    const to = joined(parent(e.path), encodeURIComponent(name))
+    each([e], ['Renaming', 'Renamed'], ['mv', '-iT', host.onDisk(e.path), host.onDisk(to)], then, () => moveOne(e, to))
+  })
+  const dot = e.kind === 'dir' ? -1 : old.lastIndexOf('.')
+  field.setSelectionRange(0, dot > 0 ? dot : old.length)
+}
+
+export function move(chosen, from, then) {
   const entries = outermost(chosen)
-  let into = place.dir,
+  let into = from,
     folders,
     more,
     wrong
@@ -159,7 +138,7 @@ export function move(chosen, place) {
       h(
         'p',
         { class: 'ways' },
-        way('Drive', ''),
+        way(host.title, ''),
         into && into.split('/').map((p, i, all) => [' / ', way(readable(p), all.slice(0, i + 1).join('/'))])
       ),
       h(
@@ -173,8 +152,8 @@ export function move(chosen, place) {
       buttons('Move here', { disabled: entries.every(e => parent(e.path) === into) })
     ],
     () => {
-      const args = ['mv', '-i', ...entries.map(e => onDisk(place, e.path)), onDisk(place, joined(into, ''))]
-      each(entries, args, place, e => moveOne(e, joined(into, last(e.path)), place))
+      const args = ['mv', '-i', ...entries.map(e => host.onDisk(e.path)), host.onDisk(joined(into, ''))]
+      each(entries, ['Moving', 'Moved'], args, then, e => moveOne(e, joined(into, last(e.path))))
     }
   )
   enter(into)
@@ -182,11 +161,10 @@ export function move(chosen, place) {
 
 const unless = 'Less if space gets short, and ten minutes for files that are under a minute old.'
 
-export async function remove(chosen, place) {
+export async function remove(chosen, then) {
   const entries = outermost(chosen)
   const folders = entries.filter(e => e.kind === 'dir').length
-  const sizes = entries.map(place.sizeOf)
-  const names = entries.slice(0, 5).map(e => e.name).join(', ')
+  const sizes = entries.map(host.sizeOf)
   let end
   const { redraw } = dialog(
     buttons => [
@@ -194,7 +172,7 @@ export async function remove(chosen, place) {
       h(
         'p',
         { class: 'faint long' },
-        entries.length > 1 && names + (entries.length > 5 ? ', … ' : '. '),
+        entries.length > 1 && [firstNames(entries), h('br')],
         !sizes.includes(undefined) && bytes(sizes.reduce((a, b) => a + b)) + '. ',
         folders > 0 && `Everything in ${folders === 1 ? 'the folder' : 'the folders'} goes, too.`
       ),
@@ -203,10 +181,10 @@ export async function remove(chosen, place) {
       buttons(end && !end.safe ? 'Delete for good' : 'Delete', { disabled: !end, class: 'main grave' })
     ],
     () => {
-      const args = ['rm', ...(folders ? ['-r'] : []), ...entries.map(e => onDisk(place, e.path))]
-      each(entries, args, place, e => ask('DELETE', `file/${e.path}${e.kind === 'dir' ? '?all' : ''}`))
+      const args = ['rm', ...(folders ? ['-r'] : []), ...entries.map(e => host.onDisk(e.path))]
+      each(entries, ['Deleting', 'Deleted'], args, then, host.remove)
     }
   )
-  end = await fate(entries, place)
+  end = await fate(entries)
   redraw()
 }

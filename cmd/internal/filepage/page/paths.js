@@ -15,10 +15,3 @@ export function readable(path) {
 
 // lastBytes returns the last name of a link in one form, however it is escaped.
 export const lastBytes = path => last(path).replace(/%(..)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)))
-
-// get returns a document of the server, or fails with the server's words.
-export async function get(address, options) {
-  const r = await fetch(address, options)
-  if (!r.ok) throw new Error((await r.text()).trim())
-  return r.json()
-}

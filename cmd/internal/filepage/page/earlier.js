@@ -1,0 +1,135 @@
+// Files as they were: the trash of a folder, its snapshots, and the versions of a file.
+
+import { h, bytes, clock, count, moment, rows, table } from './dom.js'
+import { address, get, host } from './host.js'
+import { dialog, question, sign } from './parts.js'
+import { joined, last, parent, readable } from './paths.js'
+
+// restore asks for a restore and reports it. It returns true if the name is taken.
+async function restore(route, path, command, then, mayBeTaken) {
+  const deed = { doing: 'Restoring ' + readable(last(path)), command: ['dfsctl', ...command] }
+  host.report(deed)
+  try {
+    const { notes, incomplete } = await get(route, { method: 'POST' })
+    host.report(deed, incomplete ? { errors: notes } : { notes })
+    then()
+  } catch (err) {
+    const taken = mayBeTaken && err.status === 409
+    host.report(deed, { errors: [err.message], asks: taken })
+    return taken
+  }
+}
+
+async function fromTrash(e, then) {
+  const route = `trash/${e.path}?id=${encodeURIComponent(e.id)}`
+  const command = ['trash', 'restore', host.onDisk(e.path), '--id', e.id]
+  if (!(await restore(route, e.path, command, then, true))) return
+  const as = readable(last(e.path)).replace(/(\.\w{1,5})?$/, end => `.restored-${e.id}${end}`) // it still opens
+  if (!confirm(`Its name is taken. Restore it as ${as}?`)) return
+  const to = host.onDisk(joined(parent(e.path), encodeURIComponent(as)))
+  restore(`${route}&as=${encodeURIComponent(as)}`, e.path, [...command, '--to', to], then)
+}
+
+const inSnapshot = (path, v) => `earlier/${path}?snapshot=${encodeURIComponent(v.snapshot)}`
+const fromSnapshot = (path, v, then) =>
+  restore(inSnapshot(path, v), path, ['snapshot', 'restore', host.onDisk(path), v.snapshot], then)
+
+const faint = text => h('p', { class: 'small faint' }, text)
+const button = (label, about, onclick) =>
+  h('button', { type: 'button', class: 'small', 'aria-label': `${label} ${about}`, onclick }, label)
+const row = (key, name, about, action) =>
+  h(
+    'tr',
+    { 'data-key': key },
+    h('td', { class: 'long' }, name, h('div', { class: 'small faint' }, about)),
+    h('td', { class: 'n' }, action)
+  )
+
+// trash shows an answer of that route. then is called after a restore.
+export function trash({ doc, err }, then, redraw) {
+  const one = e =>
+    row(
+      e.id,
+      [e.name, e.dir && '/'],
+      [!(e.dir && doc.more) && bytes(e.size) + ', ', 'deleted ', moment(e.removed), ', kept until ', moment(e.expires)],
+      host.writes && button('Restore', e.name, () => fromTrash(e, then))
+    )
+  return h(
+    'div',
+    { id: 'trash', 'data-key': 'trash' },
+    h('h3', null, 'Trash'),
+    !doc && faint(err || '…'),
+    doc?.keep === 'off' && h('p', { class: 'warn' }, 'The trash is off here. dfsctl trash keep DIR 7d turns it on.'),
+    doc?.entries.length === 0 && faint('It has nothing from this folder.'),
+    doc?.entries.length > 0 && table(null, rows('trash', doc.entries, one, redraw)),
+    doc?.more && faint(`${count(doc.total, 'entry', 'entries')} in all; folders show older ones.`)
+  )
+}
+
+// explore shows a folder as it is in a snapshot.
+function explore(top, v, then) {
+  let dir, list, wrong
+  const enter = async (to, further = '') => {
+    if (!further) [dir, list, wrong] = [to]
+    redraw()
+    const more = await get(`${inSnapshot(to, v)}&${further}`).catch(err => ({ entries: [], wrong: err.message }))
+    if (dir !== to) return
+    list = { ...more, entries: [...(further ? list.entries : []), ...more.entries] }
+    wrong = more.wrong
+    redraw()
+  }
+  const way = (name, ...to) => h('button', { type: 'button', class: 'way', onclick: () => enter(...to) }, name)
+  const one = e => {
+    const path = joined(dir, e.path)
+    const back = () => {
+      if (e.dir && !confirm(`Make ${e.name} what it was then? Its present files move into another folder.`)) return
+      close()
+      fromSnapshot(path, v, then)
+    }
+    const name = e.dir ? way(e.name, path) : h('a', { href: address(inSnapshot(path, v)), download: '' }, e.name)
+    const about = !e.dir && [bytes(e.size), ', ', moment(e.time)]
+    return row(path, [sign(e), name], about, host.writes && button('Restore', e.name, back))
+  }
+  const { redraw, close } = dialog(buttons => [
+    question(readable(last(dir ?? top)) || host.title, ' on ', clock(v.time)),
+    dir !== top && h('p', null, way('‹ Back', parent(dir ?? ''))),
+    list?.entries.length ? table(null, list.entries.map(one)) : faint(wrong || (list ? 'It was empty.' : '…')),
+    list?.more && way('Show more', dir, list.more),
+    host.writes && faint('Restoring overwrites nothing: the present version is kept under another name.'),
+    buttons()
+  ])
+  enter(top)
+}
+
+// snapshots shows an answer of the route versions for a folder.
+export function snapshots({ doc, err }, dir, then, redraw) {
+  const one = v => row(v.snapshot, clock(v.time), v.name, button('Look inside', v.name, () => explore(dir, v, then)))
+  return h(
+    'div',
+    { id: 'snapshots', 'data-key': 'snapshots' },
+    h('h3', null, 'Snapshots'),
+    doc?.versions.length
+      ? table(null, rows('snapshots', doc.versions, one, redraw))
+      : faint(err || (doc ? 'This folder is in no snapshot.' : '…'))
+  )
+}
+
+// versions shows such an answer for a file.
+export function versions({ doc, err }, path, then, redraw) {
+  const one = v =>
+    row(
+      v.snapshot,
+      h('a', { href: address(inSnapshot(path, v)), download: '', title: 'download' }, clock(v.time)),
+      `${bytes(v.size)}, ${v.name}`,
+      host.writes && button('Restore', 'the version in ' + v.name, () => fromSnapshot(path, v, then))
+    )
+  const nothing = () => (doc.snapshots ? 'Its snapshots have no other version.' : 'It is in no snapshot.')
+  return h(
+    'div',
+    { id: 'versions', 'data-key': 'versions' },
+    h('h3', null, 'Earlier versions'),
+    doc?.versions.length
+      ? table(null, rows('versions', doc.versions, one, redraw))
+      : faint(doc ? nothing() : err || '…')
+  )
+}

@@ -1,0 +1,72 @@
+// The server that shows the page. The dashboard and webdav.js each fill in host.
+//
+// put, makeFolder, move and remove change files. They resolve to { ok, taken, wrong }, and replace a file only if they
+// get a result of versionOf. report tells the user of a deed { doing, done, command } when it begins, and again with
+// its { errors, notes }.
+
+export const host = {
+  base: '/', // of the page's routes
+  title: 'Drive',
+  sizeOf: e => (e.kind === 'dir' ? undefined : e.size),
+  onDisk: path => path
+}
+
+// address has the origin, because fetch refuses relative addresses in a page whose own has a password.
+export const address = route => location.origin + host.base + route
+
+const lost = 'The connection broke. Try again.'
+
+// get returns a document of the server, or fails with the server's words.
+export async function get(route, options) {
+  const r = await fetch(address(route), options).catch(() => Promise.reject(new Error(lost)))
+  if (!r.ok) throw Object.assign(new Error((await r.text()).trim()), { status: r.status })
+  return r.json()
+}
+
+export const entryOf = async path => (await get('entry/' + path)).entries[0]
+
+// send makes a request, whose status taken says that a name exists. Only this old interface tells how much has gone.
+export const send = (method, url, taken, { headers = {}, body, progress, signal } = {}) =>
+  new Promise(done => {
+    if (signal?.aborted) return done({ wrong: lost })
+    const r = new XMLHttpRequest()
+    const abort = () => r.abort()
+    r.upload.onprogress = e => progress?.(e.loaded)
+    r.onloadend = () => {
+      signal?.removeEventListener('abort', abort)
+      done({
+        ok: r.status >= 200 && r.status < 300,
+        taken: r.status === taken,
+        wrong: r.responseText.trim() || lost,
+        tag: r.getResponseHeader('ETag')
+      })
+    }
+    signal?.addEventListener('abort', abort)
+    r.open(method, url)
+    for (const [name, value] of Object.entries(headers)) r.setRequestHeader(name, value)
+    r.send(body)
+  })
+
+// asked keeps the answer of one route as { doc } or { err }. A repeated question waits for the one under way, so that a
+// slow server gets no queue of them.
+export function asked(redraw) {
+  let question
+  const it = {
+    async ask(route) {
+      if (route !== it.route) Object.assign(it, { route, doc: undefined, err: undefined })
+      else if (question) return void (question.again = true)
+      const mine = (question = route && {})
+      if (!mine) return
+      const [doc, err] = await get(route).then(
+        doc => [doc],
+        err => [undefined, err.message]
+      )
+      if (mine !== question) return
+      question = undefined
+      Object.assign(it, { doc, err })
+      redraw()
+      if (mine.again) it.ask(route)
+    }
+  }
+  return it
+}

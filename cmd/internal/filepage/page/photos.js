@@ -1,0 +1,114 @@
+// Thumbnails, and the viewer of photos, videos and sound.
+
+import { h, draw } from './dom.js'
+import { address } from './host.js'
+import { icon } from './parts.js'
+
+export const isVisual = e => e.shows === 'image' || e.shows === 'video'
+export const isMedia = e => isVisual(e) || e.shows === 'audio'
+
+// thumbnail is a picture that loads when it comes into view, after a call of watch.
+export const thumbnail = e =>
+  h('img', { 'data-key': e.time + e.size, 'data-src': address('thumb/' + e.path), alt: '', draggable: 'false' })
+
+// The browser's lazy loading would fetch several screens ahead, also fetch those that the user has scrolled past, and
+// occupy all connections.
+const atOnce = 3
+const wanted = new Set()
+let busy = 0
+const observer = new IntersectionObserver(
+  changes => {
+    for (const { target, isIntersecting } of changes) {
+      if (target.nodeName !== 'IMG') isIntersecting && target.click()
+      else wanted[isIntersecting && !target.src ? 'add' : 'delete'](target)
+    }
+    fetchSome()
+  },
+  { rootMargin: '120px' }
+)
+
+function fetchSome() {
+  for (const img of wanted) {
+    if (busy === atOnce) return
+    wanted.delete(img)
+    observer.unobserve(img)
+    busy++
+    img.onload = img.onerror = event => {
+      if (event.type === 'load') img.style.opacity = 1
+      busy--
+      fetchSome()
+    }
+    img.src = img.dataset.src
+  }
+}
+
+// watch looks for new thumbnails, and for a button that is to be pressed when it comes into view.
+export function watch() {
+  for (const e of document.querySelectorAll('img[data-src]:not([src]), [data-endless]')) observer.observe(e)
+}
+
+// player returns the element that shows a file. It must not be drawn anew, because each new one fetches the file.
+export function player(e, autoplay) {
+  const src = address(`file/${e.path}?show`)
+  const it =
+    e.shows === 'image'
+      ? h('img', { src, alt: e.name, draggable: 'false' })
+      : h(e.shows, { src, controls: true, playsinline: true, preload: 'metadata', autoplay })
+  it.onerror = () => it.replaceWith(h('p', null, 'This browser cannot show the file. You can download it.'))
+  return it
+}
+
+let box, shown, moves
+
+function openViewer() {
+  box = document.body.appendChild(h('dialog', { class: 'viewer' }, h('div', { class: 'picture' }), h('div')))
+  box.oncancel = event => {
+    event.preventDefault()
+    moves.close()
+  }
+  box.onclose = () => moves.close() // a browser may close it without asking
+  box.onkeydown = event =>
+    event.target.controls || event.altKey || { ArrowLeft: moves.previous, ArrowRight: moves.next }[event.key]?.()
+  let from
+  box.addEventListener('touchstart', ({ touches, target }) => {
+    from = touches.length === 1 && visualViewport.scale < 1.05 && !target.controls && touches[0]
+  })
+  box.addEventListener('touchend', ({ changedTouches: [to] }) => {
+    if (!from) return
+    const [x, y] = [to.clientX - from.clientX, to.clientY - from.clientY]
+    if (Math.abs(x) > Math.max(50, Math.abs(y))) (x < 0 ? moves.next : moves.previous)?.()
+    else if (y > 100) moves.close()
+  })
+  box.showModal()
+}
+
+// view shows an entry over the whole page, or ends that. to has the functions close, details, previous and next.
+export function view(e, to) {
+  if (e?.path !== shown) {
+    const old = box?.querySelector('[src]')
+    old?.removeAttribute('src') // ends its transfer
+    old?.load?.()
+    if (e && !box) openViewer()
+    if (e) box.firstChild.replaceChildren(player(e, true))
+    else box = box.remove()
+    shown = e?.path
+  }
+  if (!e) return
+  moves = to
+  const button = name => h('button', { class: name, 'aria-label': name, onclick: to[name] }, icon(name))
+  box.ariaLabel = e.name
+  draw(
+    box.lastChild,
+    h(
+      'div',
+      { class: 'top' },
+      button('close'),
+      h('span', { class: 'cut' }, e.name),
+      h('a', { href: address('file/' + e.path), download: '', 'aria-label': 'download' }, icon('download')),
+      button('details')
+    ),
+    to.previous && button('previous'),
+    to.next && button('next')
+  )
+  if (!box.contains(document.activeElement)) box.focus()
+}

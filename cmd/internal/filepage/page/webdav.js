@@ -1,0 +1,137 @@
+// The page of the WebDAV server: for a login, and for the visitors of a link.
+
+import { h, bytes, draw, table } from './dom.js'
+import { open, show } from './browse.js'
+import { address, entryOf, host, send } from './host.js'
+import { day, icon, notices, sign } from './parts.js'
+import { last, link, readable } from './paths.js'
+import { isMedia, player } from './photos.js'
+import { picker, target, upload } from './upload.js'
+
+const main = document.getElementById('main')
+const url = path => location.origin + host.prefix + path
+
+// Changes use the methods of WebDAV, so that its locks hold. A replacement names the version that the user was asked
+// about.
+Object.assign(host, JSON.parse(document.documentElement.dataset.scope), {
+  every: 30000,
+  versionOf: async path => (await send('HEAD', url(path))).tag,
+  put(path, tag, options) {
+    const headers = tag ? { 'If-Match': tag } : { 'If-None-Match': '*' }
+    headers['X-OC-Mtime'] = Math.floor(options.body.lastModified / 1000)
+    return send('PUT', url(path), 412, { ...options, headers })
+  },
+  makeFolder: path => send('MKCOL', url(path), 405),
+  move(from, to, tag) {
+    const Destination = host.prefix + to
+    const headers = tag ? { Destination, If: `<${Destination}> ([${tag}])` } : { Destination, Overwrite: 'F' }
+    return send('MOVE', url(from), 412, { headers })
+  },
+  remove: e => send('DELETE', url(e.path), null, { headers: { Depth: e.dir ? 'infinity' : '0' } }),
+  report
+})
+
+const mostErrors = 50
+
+// report shows a notice. Good news of one line goes by itself, and all other news stays until the user closes it.
+function report(deed, result) {
+  for (const old of document.querySelectorAll('.notice.brief')) old.remove()
+  const card = (deed.card ??= notices().appendChild(h('div', { class: 'notice', role: 'status' })))
+  if (!result) return draw(card, deed.doing + ' …')
+  const { errors = [], notes = errors.length ? [] : [deed.done], retry } = result
+  const close = () => card.remove()
+  if (result.asks) return close() // a question follows
+  draw(
+    card,
+    h(
+      'div',
+      null,
+      notes.map(text => h('p', null, text)),
+      errors.slice(0, mostErrors).map(text => h('p', { class: 'bad' }, text)),
+      errors.length > mostErrors && h('p', { class: 'bad' }, `and ${errors.length - mostErrors} more`)
+    ),
+    retry && h('button', { onclick: () => [close(), retry()] }, 'Try again'),
+    h('button', { 'aria-label': 'close', onclick: close }, icon('close'))
+  )
+  if (errors.length || notes.length > 1) return
+  card.classList.add('brief')
+  setTimeout(close, 6000)
+}
+
+const ends = () => host.until && h('p', { class: 'small faint ends' }, `This link works until ${day(host.until)}.`)
+
+function folder() {
+  let planned, stop
+  const redraw = () => {
+    planned ??= requestAnimationFrame(() => {
+      planned = undefined
+      draw(main, show(), ends())
+    })
+  }
+  const enter = () => {
+    stop?.()
+    const [path, query] = location.hash.slice(link('').length).split('?')
+    stop = open(path, new URLSearchParams(query), redraw).stop
+    document.title = readable(last(path)) || host.title
+    redraw()
+  }
+  history.replaceState(null, '', host.prefix + (location.hash || link(host.dir)))
+  addEventListener('hashchange', enter)
+  document.addEventListener('visibilitychange', () => (document.hidden ? stop() : enter()))
+  enter()
+}
+
+async function oneFile() {
+  const e = await entryOf(host.file).catch(err => ({ wrong: err.message }))
+  if (!e?.file) return draw(main, h('p', { class: 'card visit bad' }, e?.wrong ?? 'The file is no longer there.'))
+  const href = address('file/' + e.path)
+  draw(
+    main,
+    h(
+      'section',
+      { class: 'card visit' },
+      isMedia(e) ? player(e) : sign(e),
+      h('h1', null, e.name),
+      h('p', { class: 'faint' }, `${bytes(e.size)}, ${day(e.time)}`),
+      h('a', { class: 'button main', href, download: '' }, 'Download'),
+      e.shows === 'text' && h('a', { class: 'button', href: href + '?show' }, 'Open')
+    ),
+    ends()
+  )
+}
+
+function collect() {
+  const sent = []
+  const take = items => {
+    const wrong = file => file?.size > host.room && `too large: the link has room for ${bytes(host.room)}`
+    const flat = i => ({ file: i.file, name: last(i.name), wrong: i.wrong || wrong(i.file) })
+    upload(items.filter(i => i.file || i.wrong).map(flat), '', ({ file }) => {
+      sent.unshift(file)
+      host.room = Math.max(0, host.room - file.size)
+      redraw()
+    })
+  }
+  const row = f =>
+    h('tr', null, h('td', { class: 'long' }, icon('sent'), f.name), h('td', { class: 'n faint' }, bytes(f.size)))
+  const redraw = () =>
+    draw(
+      main,
+      h(
+        'section',
+        { class: 'card visit', ...target(take) },
+        icon('upload'),
+        h('h1', null, 'Send files to ', host.title),
+        h('p', { class: 'faint' }, `This link shows no files to anybody. It has room for ${bytes(host.room)}.`),
+        picker('pick', take),
+        h('button', { class: 'main', onclick: () => document.getElementById('pick').click() }, 'Choose files'),
+        h('p', { class: 'small faint with-mouse' }, 'or drop them here'),
+        sent.length > 0 && table([`Arrived: ${sent.length}`, ''], sent.slice(0, 100).map(row))
+      ),
+      ends()
+    )
+  redraw()
+}
+
+if (host.collects) collect()
+else if (host.file) oneFile()
+else folder()

@@ -1,0 +1,146 @@
+package filepage
+
+import (
+	"archive/zip"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// guest serves a read-only link to a folder with symbolic links, a pipe, snapshots and an unfinished upload.
+func guest(t *testing.T) page {
+	p := serve(t)
+	p.scope = Scope{Root: p.scope.Root, Prefix: "/.link/x/", Title: "top", ReadOnly: true}
+	p.create("a", "dir/b", `dir/..\c`, "empty/", ".snapshots/old/secret", ".upload-"+strings.Repeat("A", 26),
+		"../secret")
+	for name, target := range map[string]string{"dir/to-a": "../a", "past": ".snapshots/old", "out": "..",
+		"dir/twice": "../past/secret", "absolute": p.drive + "/../secret", "loop": "loop"} {
+		p.link(target, name)
+	}
+	if err := syscall.Mkfifo(p.drive+"/pipe", 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func TestEveryRouteKeepsItsScope(t *testing.T) {
+	p := guest(t)
+	for allowed, s := range map[string]Scope{
+		"":                                 {UploadOnly: true, History: true},
+		"entry file thumb":                 {File: "a", History: true},
+		"entry file thumb list search zip": {},
+		"entry file thumb list search zip trash versions earlier": {ReadOnly: true, History: true},
+	} {
+		s.Root, s.Prefix = p.scope.Root, "/"
+		p.scope = s
+		for route := range routes {
+			method, first, _ := strings.Cut(route, " ")
+			code, text := p.ask(method, "/"+first+"/a")
+			if (code != http.StatusForbidden) != (method == "GET" && strings.Contains(allowed, first)) {
+				t.Errorf("%+v: %s: %d %s", s, route, code, text)
+			}
+		}
+		for _, route := range []string{"POST /run", "GET /live", "GET /follow", "PUT /file/a", "DELETE /file/a"} {
+			method, address, _ := strings.Cut(route, " ")
+			if code, _ := p.ask(method, address); code != http.StatusNotFound {
+				t.Errorf("%s: %d", route, code)
+			}
+		}
+	}
+	p.scope = Scope{Root: p.scope.Root, Prefix: "/", History: true}
+	if w := p.send("POST", "/trash/a", http.Header{"Sec-Fetch-Site": {"cross-site"}}); w.Code != http.StatusForbidden {
+		t.Errorf("from another site: %d", w.Code)
+	}
+}
+
+func TestHiddenNamesCannotBeReached(t *testing.T) {
+	p := guest(t)
+	refused := func(names ...string) {
+		for _, name := range names {
+			for _, route := range []string{"/list/", "/entry/", "/search/", "/file/", "/thumb/", "/zip/"} {
+				if code, text := p.ask("GET", route+name); code != http.StatusNotFound && code != http.StatusForbidden {
+					t.Errorf("%s%s: %d %q", route, name, code, text)
+				}
+			}
+		}
+	}
+	refused(".snapshots", ".snapshots/old/secret", "past", "past/secret", "dir/twice", "out", "out/secret", "absolute",
+		"loop", ".upload-"+strings.Repeat("A", 26))
+	for address, want := range map[string]string{"/list/": "dir empty a",
+		"/search/": `dir empty a dir/..\c dir/b dir/to-a`} {
+		if l, got := p.listed(address); strings.Join(got, " ") != want || l.Full != "" {
+			t.Errorf("%s: %q in %q", address, got, l.Full)
+		}
+	}
+	if code, _ := p.ask("GET", "/zip/?only=past/secret"); code != http.StatusNotFound {
+		t.Errorf("a part of a snapshot as an archive: %d", code)
+	}
+	p.link("a", "shared")
+	p.scope.File = "shared"
+	refused("", "a", "dir/b", "shared")
+}
+
+func TestArchives(t *testing.T) {
+	p := guest(t)
+	for address, want := range map[string]string{
+		"/zip/dir": leftOut + "=dir/twice: a symbolic link or a special file\r\n" +
+			` dir/..%5Cc=dir/..\c dir/b=dir/b dir/to-a=a`,
+		"/zip/?only=empty&only=../dir/b&only=.snapshots": "top/dir/b=dir/b top/empty/=",
+		"/zip/?only=pipe": leftOut + "=top/pipe: a symbolic link or a special file\r\n",
+	} {
+		_, text := p.ask("GET", address)
+		z, err := zip.NewReader(strings.NewReader(text), int64(len(text)))
+		if err != nil {
+			t.Fatal(address, err)
+		}
+		var got []string
+		for _, f := range z.File {
+			r, _ := f.Open()
+			content, err := io.ReadAll(r)
+			if got = append(got, f.Name+"="+string(content)); err != nil {
+				t.Error(err)
+			}
+		}
+		if slices.Sort(got); strings.Join(got, " ") != want {
+			t.Errorf("%s: %q", address, got)
+		}
+	}
+}
+
+func TestOnlyHarmlessFilesOpenInPlace(t *testing.T) {
+	p := guest(t)
+	const saved = "application/octet-stream"
+	for name, want := range map[string]string{"a.html": saved, "a.SVG": saved, "a.xhtml": saved, "a.pdf": saved,
+		"a.css": plainText, "a.JPG": "image/jpeg", "a.MOV": "video/quicktime"} {
+		p.create(name)
+		h := p.send("GET", "/file/"+name+"?show", nil).Header()
+		if h.Get("Content-Type") != want || !strings.HasPrefix(h.Get("Content-Security-Policy"), "sandbox;") {
+			t.Errorf("%s: %v", name, h)
+		}
+	}
+}
+
+func TestOrdersByTimeAndSize(t *testing.T) {
+	p := serve(t)
+	for i, name := range []string{"bbb", "z/", "a", "cc"} {
+		p.create(name)
+		if err := os.Chtimes(p.drive+"/"+name, time.Time{}, time.Unix(int64(i-1), 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p.s.sorted = 2 // so that the list has two pages, and is kept
+	for sort, want := range map[string]string{"name": "z a bbb cc", "newest": "z cc a bbb", "oldest": "z bbb a cc",
+		"largest": "z bbb cc a"} {
+		l, first := p.listed("/list/?sort=" + sort)
+		_, rest := p.listed("/list/?sort=" + sort + "&" + l.More)
+		_, found := p.listed("/search/?sort=" + sort)
+		if got := append(first, rest...); strings.Join(got, " ") != want || !slices.Equal(found, got) {
+			t.Errorf("%s: %q, and a search has %q", sort, got, found)
+		}
+	}
+}

@@ -1,0 +1,42 @@
+package thumbnail
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"testing"
+)
+
+func TestTheDecoderIsNotRoot(t *testing.T) {
+	c, err := decoder(t.Context())
+	must(t, err)
+	in, err := c.StdinPipe()
+	must(t, err)
+	must(t, c.Start())
+	_, err = in.Write(append(quarters(t, 1)[0], make([]byte, 2<<20)...)) // more than a pipe holds, so it has read some
+	must(t, err)
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Process.Pid))
+	if must(t, err); regexp.MustCompile(`(?m)^Uid:.*\b0\b|^CapPrm:\s0*[1-9a-f]`).Match(status) {
+		t.Errorf("%s", status)
+	}
+	in.Close()
+	must(t, c.Wait())
+}
+
+// Both pictures need more memory than a decoder gets. The larger one is refused before it asks for any.
+func TestLimitsOfPixelsAndMemory(t *testing.T) {
+	for n, want := range map[uint32]int{10_900: crashed, 11_000: 0} {
+		size := binary.BigEndian.AppendUint32(nil, n)
+		photo := slices.Concat([]byte("\x89PNG\r\n\x1a\n"),
+			chunk("IHDR", slices.Concat(size, size, []byte{16, 6, 0, 0, 0})), chunk("IDAT", []byte{0x78, 0x9c}))
+		c, err := decoder(t.Context())
+		must(t, err)
+		c.Stdin = bytes.NewReader(photo)
+		if out, err := c.Output(); len(out) > 0 || c.ProcessState.ExitCode() != want {
+			t.Errorf("%d pixels wide: %d bytes, %v", n, len(out), err)
+		}
+	}
+}

@@ -1,0 +1,113 @@
+package thumbnail
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"image"
+	"image/jpeg"
+	"image/png"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/iotest"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func chunk(kind string, data []byte) []byte {
+	b := slices.Concat(binary.BigEndian.AppendUint32(nil, uint32(len(data))), []byte(kind), data)
+	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b[4:]))
+}
+
+// quarters returns a JPEG and a PNG whose stored quarters a, b, c and d get lighter in the order of reading.
+func quarters(t testing.TB, orientation byte) [][]byte {
+	m := image.NewGray(image.Rect(0, 0, 64, 32))
+	for i := range m.Pix {
+		m.Pix[i] = byte(32 + i%64/32*64 + i/64/16*128)
+	}
+	var j, p bytes.Buffer
+	must(t, errors.Join(jpeg.Encode(&j, m, nil), png.Encode(&p, m)))
+	big := []byte{'M', 'M', 0, 42, 0, 0, 0, 8, 0, 1, 1, 0x12, 0, 3, 0, 0, 0, 1, 0, orientation, 0, 0}
+	little := []byte{'I', 'I', 42, 0, 8, 0, 0, 0, 1, 0, 0x12, 1, 3, 0, 1, 0, 0, 0, orientation, 0, 0, 0}
+	return [][]byte{
+		slices.Concat([]byte("\xff\xd8\xff\xfe\x00\x03x\xff\xe1\x00\x1e"), exifMark, big, j.Bytes()[2:]),
+		slices.Concat(p.Bytes()[:33], chunk("eXIf", little), p.Bytes()[33:]),
+	}
+}
+
+func quartersOf(t *testing.T, small []byte) (names string) {
+	t.Helper()
+	m, err := jpeg.Decode(bytes.NewReader(small))
+	must(t, err)
+	for i := range 4 {
+		light, _, _, _ := m.At(side/4+i%2*side/2, side/4+i/2*side/2).RGBA()
+		names += string(rune('a' + light>>14))
+	}
+	return names
+}
+
+func of(t *testing.T, m *Maker, name string, photo []byte) ([]byte, error) {
+	must(t, os.WriteFile(name, photo, 0o600))
+	f, err := os.Open(name)
+	must(t, err)
+	defer f.Close()
+	info, err := f.Stat()
+	must(t, err)
+	return m.Of(t.Context(), f, info)
+}
+
+func TestThumbnailsAreUprightAndFollowTheirFile(t *testing.T) {
+	m, name := NewMaker(), filepath.Join(t.TempDir(), "photo")
+	for turn, want := range []string{"abcd", "abcd", "badc", "dcba", "cdab", "acbd", "cadb", "dbca", "bdac", "abcd"} {
+		for _, photo := range quarters(t, byte(turn)) {
+			small, err := of(t, m, name, append(photo, make([]byte, turn)...)) // whatever the clock's tick
+			if must(t, err); quartersOf(t, small) != want {
+				t.Errorf("%.4q with orientation %d shows %s, want %s", photo, turn, quartersOf(t, small), want)
+			}
+		}
+	}
+}
+
+func TestDamagedFilesHaveNoThumbnail(t *testing.T) {
+	photo := quarters(t, 1)[1]
+	for _, bad := range [][]byte{nil, []byte("<svg/>"), photo[:len(photo)-30], make([]byte, 1<<20)} {
+		if _, err := of(t, NewMaker(), filepath.Join(t.TempDir(), "a"), bad); !errors.Is(err, ErrNone) {
+			t.Errorf("%.10q: %v", bad, err)
+		}
+	}
+	unreadable := io.MultiReader(bytes.NewReader(photo[:40]), iotest.ErrReader(os.ErrClosed))
+	if _, err := NewMaker().decode(t.Context(), unreadable); !errors.Is(err, os.ErrClosed) {
+		t.Errorf("a read error must not count as damage: %v", err)
+	}
+}
+
+func TestOldThumbnailsGiveWay(t *testing.T) {
+	m := NewMaker()
+	for _, key := range []string{"a", "b", "b", "c"} {
+		m.keep(key, make([]byte, mostKept/3))
+	}
+	if !slices.Equal(m.order, []string{"b", "c"}) || len(m.kept) != 2 {
+		t.Errorf("kept %q", m.order)
+	}
+}
+
+func TestCutExifIsHarmless(t *testing.T) {
+	photos := quarters(t, 6)
+	webp := slices.Concat([]byte("RIFF....WEBPVP8X\x01\x00\x00\x00..EXIF\x16\x00\x00\x00"), exifOf("png", photos[1]))
+	for format, photo := range map[string][]byte{"jpeg": photos[0], "png": photos[1], "webp": webp} {
+		for n := range len(photo) + 1 {
+			if got := orientation(exifOf(format, photo[:n:n])); got != 6 && (got != 0 || n == len(photo)) {
+				t.Errorf("%d bytes of %s: %d", n, format, got)
+			}
+		}
+	}
+}

@@ -1,0 +1,378 @@
+package integration
+
+import (
+	"archive/zip"
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"image"
+	"image/color"
+	"image/jpeg"
+	"io/fs"
+	"math"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/integration/browser"
+	"dfs/integration/harness"
+)
+
+// filePage is a browser on the page of a WebDAV server, which serves the directory "home".
+type filePage struct {
+	*browser.Browser
+	t         *testing.T
+	p         *harness.Peer
+	s         *davServer
+	downloads string
+}
+
+func (f filePage) write(name, text string) {
+	must(f.t, os.MkdirAll(filepath.Dir(f.p.Path("home", name)), 0o755))
+	must(f.t, os.WriteFile(f.p.Path("home", name), []byte(text), 0o644))
+}
+
+func (f filePage) has(name, want string) {
+	f.t.Helper()
+	if got, err := os.ReadFile(f.p.Path("home", name)); err != nil || string(got) != want {
+		f.t.Errorf("%s has %.40q (%v), want %.40q", name, got, err, want)
+	}
+}
+
+// click waits for a control with a text or a label, and clicks it.
+func (f filePage) click(within, label string) {
+	f.t.Helper()
+	f.Wait(label+" in "+within, fmt.Sprintf(`(x => x && !x.click())([...document.querySelectorAll(
+		'%s :is(a, button, input)')].find(x => [x.textContent, x.ariaLabel].includes(%q) && !x.disabled))`,
+		within, label))
+}
+
+func (f filePage) fill(field, text string) {
+	f.t.Helper()
+	f.Wait(field, fmt.Sprintf(`(x => x && ['input', 'change'].map(e =>
+		Object.assign(x, { value: %q }).dispatchEvent(new Event(e))))(document.querySelector(%q))`, text, field))
+}
+
+// lists waits for the names in the list and in the grid.
+func (f filePage) lists(names ...string) {
+	f.t.Helper()
+	f.Wait(fmt.Sprint(names), fmt.Sprintf(`[...document.querySelectorAll('.name a:first-child, .tiles a')]
+		.map(a => a.text).join('/') === %q`, strings.Join(names, "/")))
+}
+
+// tells waits for a notice, and forgets the notices up to it.
+func (f filePage) tells(text string) {
+	f.t.Helper()
+	f.Wait(text, fmt.Sprintf("window.told?.includes(%q) && !(window.told = '')", text))
+}
+
+// visit opens a page. It records the notices, because these go by themselves.
+func (f filePage) visit(address string) {
+	f.Eval("window.left = true", nil)
+	f.Go(address)
+	f.Wait("the page", "!window.left && document.querySelector('h1')")
+	f.Eval(`window.confirm = () => true
+		new MutationObserver(() => { window.told += document.getElementById('notices')?.textContent ?? '' })
+			.observe(document.body, { subtree: true, childList: true, characterData: true })`, nil)
+}
+
+func (f filePage) login(dir string) {
+	f.visit(strings.Replace(f.s.url, "//", "//any:"+f.s.password+"@", 1) + dir)
+}
+
+func (f filePage) downloaded(name string) (got []byte) {
+	f.t.Helper()
+	until(f.t, "the download of "+name, func() bool {
+		got, _ = os.ReadFile(filepath.Join(f.downloads, name))
+		return len(got) > 0
+	})
+	return got
+}
+
+func TestFilePage(t *testing.T) {
+	harness.NeedFUSE(t)
+	harness.Together(t)
+	f := filePage{Browser: browser.Open(t), t: t, downloads: t.TempDir()}
+	f.p = harness.Start(t, 1, harness.Options{}).Peer(1)
+	must(t, os.Mkdir(f.p.Path("home"), 0o755))
+	mustCtl(t, f.p, "trash", "keep", f.p.Mount, "7d")
+	f.s = startWebDAV(t, f.p.Path("home"), t.TempDir())
+	f.Ask("", "Security.setIgnoreCertificateErrors", map[string]any{"ignore": true}, nil)
+	f.Ask("", "Browser.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": f.downloads}, nil)
+	f.Look(390, 800, false)
+	f.uploads()
+	f.changes()
+	f.historyIsConfined()
+	f.photos()
+	f.links()
+	for _, e := range f.Errors() {
+		if !regexp.MustCompile(`status of 4(12|05)|favicon.ico`).MatchString(e) { // taken names; the icon of a text
+			t.Error(e)
+		}
+	}
+}
+
+func (f filePage) uploads() {
+	const script, odd = `<script>localStorage.owned = 1</script>`, "50% #1+ü?.txt"
+	f.write(hostile+"/page.html", script)
+	f.write(hostile+"/notes.txt", script)
+	f.login(url.PathEscape(hostile) + "/")
+	f.click(".names", "page.html")
+	f.click(".panel", "Download")
+	if got := f.downloaded("page.html"); string(got) != script {
+		f.t.Errorf("downloaded %q", got)
+	}
+	f.Wait("no way to open it", "!document.querySelector('.panel [target], main img')")
+	f.click(".names", "notes.txt")
+	f.Wait("Open", "(a => a && !Object.assign(a, { target: '' }).click())(document.querySelector('.panel [target]'))")
+	f.Wait("plain text", fmt.Sprintf("document.body?.innerText === %q", script))
+
+	f.login("")
+	f.Wait("no script of a user", "!localStorage.owned")
+	local, large := filepath.Join(f.t.TempDir(), "Trip"), content(1, 3<<20)
+	must(f.t, os.MkdirAll(local+"/day 1", 0o755))
+	must(f.t, os.WriteFile(local+"/day 1/large", large, 0o644))
+	must(f.t, os.WriteFile(local+"/"+odd, []byte("first"), 0o644))
+	f.LimitUploads(50_000)
+	f.Choose("#pick-folder", local)
+	f.Wait("progress", "(p => p?.value > 1000 && p.value < p.max)(document.querySelector('progress'))")
+	pictures(f.Browser, "page-upload")
+	f.LimitUploads(-1)
+	f.tells("Uploaded 2 files.")
+	f.has("Trip/day 1/large", string(large))
+	must(f.t, os.WriteFile(local+"/"+odd, []byte("second"), 0o644))
+	f.Eval("window.confirm = () => false", nil)
+	f.Choose("#pick-folder", local)
+	f.tells("Left out: 2 files")
+	f.has("Trip/"+odd, "first")
+	f.Eval("window.confirm = () => true", nil)
+	f.click(".names", "Trip")
+	f.lists("day 1", odd)
+	f.Choose("#pick", local+"/"+odd)
+	f.tells("Uploaded 1 file.")
+	f.has("Trip/"+odd, "second")
+
+	f.click(".seek", "Download all")
+	archive := f.downloaded("Trip.zip")
+	z, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
+	must(f.t, err)
+	if got, err := fs.ReadFile(z, "Trip/day 1/large"); !bytes.Equal(got, large) || len(z.File) != 3 {
+		f.t.Errorf("the archive has %d names, and a file of %d bytes: %v", len(z.File), len(got), err)
+	}
+}
+
+func (f filePage) changes() {
+	const two, ten = "Scan 2.pdf", "Scan 10.pdf"
+	f.write("Papers/"+two, "two")
+	f.write("Papers/"+ten, "number ten")
+	f.write("Papers/Taxes/2025.txt", "paid")
+	mustCtl(f.t, f.p, "snapshot", "create", f.p.Mount, "monday") // above the served directory
+	f.login("Papers")
+	f.lists("Taxes", two, ten)
+	f.fill(".tools select", "largest")
+	f.lists("Taxes", ten, two)
+	f.fill(".find", "2025")
+	f.lists("2025.txt")
+	f.fill(".find", "")
+	f.click(".seek", "More")
+	f.click(".seek", "New folder")
+	f.fill("dialog input", "Letters")
+	f.click("dialog", "Create")
+	f.lists("Letters", "Taxes", ten, two)
+	f.click(".names", "choose "+two)
+	pictures(f.Browser, "page-list")
+	for _, c := range [][2]string{{"Taxes", "neither replaced nor merged"}, {ten, "Renamed"}} {
+		f.click(".tools", "Rename")
+		f.fill("dialog input", c[0])
+		f.click("dialog", "Rename")
+		f.tells(c[1])
+		f.Eval("document.querySelector('#notices button')?.click()", nil)
+	}
+	f.lists("Letters", "Taxes", ten)
+	f.has("Papers/"+ten, "two")
+	f.click(".names", "choose Taxes")
+	f.click(".tools", "Delete")
+	f.click("dialog", "Delete")
+	f.lists("Letters", ten)
+
+	f.click(".seek", "Trash and snapshots")
+	f.click("#trash", "Restore Taxes")
+	f.tells("Restored Taxes")
+	f.has("Papers/Taxes/2025.txt", "paid")
+	pictures(f.Browser, "page-trash")
+	f.click("#snapshots", "Look inside monday")
+	f.click("dialog", two)
+	if got := f.downloaded(two); string(got) != "two" {
+		f.t.Errorf("the snapshot has %q", got)
+	}
+	pictures(f.Browser, "page-snapshot")
+	f.click("dialog", "Restore "+two)
+	f.tells("Restored " + two)
+	f.has("Papers/"+two, "two")
+	f.click(".names", ten)
+	f.click("#versions", "Restore the version in monday")
+	f.tells(ten + ".before-restore")
+	f.has("Papers/"+ten, "number ten")
+	pictures(f.Browser, "page-file")
+}
+
+// historyIsConfined asks for the past of a directory beside the served one.
+func (f filePage) historyIsConfined() {
+	harness.Shell(f.t, f.p.Mount,
+		"mkdir home2; echo x > home2/secret; ln -s ../home2 home/out; ln -s ../home2 home/was")
+	mustCtl(f.t, f.p, "snapshot", "create", f.p.Mount, "tuesday")
+	mustCtl(f.t, f.p, "snapshot", "create", f.p.Path("home2"), "theirs")
+	harness.Shell(f.t, f.p.Mount, "rm home2/secret home/was; echo x > home/mine; rm home/mine")
+	var trash struct{ Entries []struct{ ID string } }
+	out, _ := f.p.Ctl("trash", "list", f.p.Path("home2"), "--json")
+	must(f.t, json.Unmarshal([]byte(out), &trash))
+	query := "?snapshot=tuesday&id=" + url.QueryEscape(trash.Entries[0].ID)
+	refused := func(method, route string) {
+		if code, _, text := f.s.send(method, ".dfs-page/"+route, nil); code < 400 {
+			f.t.Errorf("%s %s: %d %s", method, route, code, text)
+		}
+	}
+	for _, name := range []string{"out/secret", "was/secret", "..%2fhome2/secret", "secret"} {
+		refused("GET", "earlier/"+name+query)
+		refused("POST", "earlier/"+name+query)
+		refused("POST", "trash/"+name+query)
+	}
+	for _, route := range []string{"earlier/was" + query, "earlier/?snapshot=theirs", "trash/out", "versions/out"} {
+		refused("GET", route)
+	}
+	for _, route := range []string{"earlier/" + query, "trash/", "trash/Papers" + query, "trash/mine?as=../mine"} {
+		refused("POST", route)
+	}
+	seen := string(f.s.ask(200, "GET", ".dfs-page/trash/", nil)) +
+		string(f.s.ask(200, "GET", ".dfs-page/versions/", nil))
+	if strings.Contains(seen, "secret") || strings.Contains(seen, "theirs") || !strings.Contains(seen, "mine") {
+		f.t.Error(seen)
+	}
+	f.s.ask(405, "POST", "run", []byte(`{"args":["status"]}`))
+	f.s.ask(404, "GET", "live?doc=status", nil)
+	f.s.ask(404, "GET", "follow", nil)
+}
+
+// photo returns a grainy landscape with a light sky. It lies on its side, as from a phone that is held upright.
+func photo(t *testing.T, n int) string {
+	m, grain := image.NewRGBA(image.Rect(0, 0, 1200, 900)), content(2, 300*225)
+	for i := range 1200 * 900 {
+		x, y := i%1200, i/1200
+		c := color.RGBA{uint8(70 + n*13 + x/8), uint8(150 + x/12), 240, 255}
+		if g := grain[y/4*300+x/4] / 2; float64(x) > 450+90*math.Sin(float64(y)/150+float64(n)) {
+			c = color.RGBA{uint8(n*18) + g, 60 + g, g / 2, 255}
+		}
+		m.SetRGBA(x, y, c)
+	}
+	var b bytes.Buffer
+	must(t, jpeg.Encode(&b, m, nil))
+	exif := []byte{'M', 'M', 0, 42, 0, 0, 0, 8, 0, 1, 1, 0x12, 0, 3, 0, 0, 0, 1, 0, 6, 0, 0, 0, 0, 0, 0}
+	return string(slices.Concat([]byte("\xff\xd8\xff\xe1\x00\x22Exif\x00\x00"), exif, b.Bytes()[2:]))
+}
+
+const screenOfPhotos = `(all => all.length > 0 && all.every(i => i.complete && i.naturalWidth))(
+	[...document.querySelectorAll('.tiles img')]
+		.filter(i => i.src || i.getBoundingClientRect().top < innerHeight + 100))`
+
+func (f filePage) photos() {
+	name := func(i int) string { return fmt.Sprintf("Photos/IMG_%d.jpg", i) }
+	for i := range 5000 {
+		if i < 7 {
+			f.write(name(i), photo(f.t, i))
+		} else {
+			must(f.t, os.Link(f.p.Path("home", name(i%7)), f.p.Path("home", name(i))))
+		}
+	}
+	for _, screen := range [][2]int{{1920, 1080}, {390, 800}} {
+		f.Look(screen[0], screen[1], false)
+		f.login("Photos/")
+		f.Wait("the first screen", screenOfPhotos)
+		sent := 0
+		f.Eval("performance.getEntries().reduce((n, e) => n + (e.transferSize ?? 0), 0)", &sent)
+		if f.t.Logf("the first screen of %v: %d bytes", screen, sent); sent < 200_000 || sent >= 1_000_000 {
+			f.t.Error("that is too much, or has no thumbnails")
+		}
+	}
+	_, h, small := f.s.send("GET", ".dfs-page/thumb/"+name(0), nil)
+	m, err := jpeg.Decode(bytes.NewReader(small))
+	must(f.t, err)
+	if _, _, blue, _ := m.At(m.Bounds().Dx()-1, 0).RGBA(); blue < 0xc000 || h.Get("Cache-Control") != "no-store" {
+		f.t.Errorf("the sky is not at the top, or a browser may keep the thumbnail: %x, %v", blue, h)
+	}
+	pictures(f.Browser, "page-photos")
+	f.click(".tiles", "IMG_9.jpg")
+	f.click(".viewer", "next")
+	f.Wait("the next photo, upright", `document.querySelector('.viewer [alt="IMG_10.jpg"]')?.naturalHeight === 1200`)
+	pictures(f.Browser, "page-viewer")
+	f.Eval("history.back()", nil)
+	f.Wait("the grid", "!document.querySelector('.viewer')")
+	f.Wait("more of it", "scrollTo(0, 1e6), document.querySelectorAll('.tiles a').length >= 1000")
+
+	var film []byte
+	f.Eval(`new Promise(done => {
+		const canvas = document.createElement('canvas'), pen = canvas.getContext('2d'), parts = []
+		const timer = setInterval(() => pen.fillRect(0, 0, 9, 9), 20)
+		const camera = new MediaRecorder(canvas.captureStream(), { mimeType: 'video/webm;codecs=vp8' })
+		camera.ondataavailable = e => e.data.size > 0 && parts.push(e.data) === 4 && camera.stop()
+		camera.onstop = () => done(new Blob(parts).arrayBuffer(), clearInterval(timer))
+		camera.start(50)
+	}).then(b => btoa(String.fromCharCode(...new Uint8Array(b))))`, &film)
+	f.write("Party/film.webm", string(film))
+	f.login("Party/")
+	f.click(".tiles", "film.webm")
+	f.Wait("the video", "(v => v?.videoWidth === 300 && v.currentTime > 0)(document.querySelector('.viewer video'))")
+}
+
+func (f filePage) links() {
+	cake := photo(f.t, 3)
+	f.write("Party/cake.jpg", cake)
+	f.write("Party/guests.txt", "all")
+	share := func(within string, upload bool) (link string) {
+		if f.click(within, "Share"); upload {
+			f.Eval("document.querySelectorAll('dialog [type=radio]')[1].click()", nil)
+			pictures(f.Browser, "page-share")
+		}
+		f.click("dialog", "Make a link")
+		f.Wait("the link", "document.getElementById('address')")
+		f.Eval("document.getElementById('address').value", &link)
+		if upload {
+			pictures(f.Browser, "page-shared")
+		}
+		f.click("dialog", "Close")
+		return link
+	}
+	f.login("Party/")
+	folder, box := share(".seek", false), share(".seek", true)
+	f.click(".tiles", "choose cake.jpg")
+	file := share(".tools", false)
+
+	f.visit(folder)
+	f.lists("guests.txt", "cake.jpg", "film.webm")
+	f.Wait("no more than reading", screenOfPhotos+" && !/Upload|Share|Trash/.test(document.body.textContent)")
+	pictures(f.Browser, "page-link-folder")
+	f.visit(file)
+	f.Wait("the photo", "document.querySelector('main img')?.naturalWidth && "+says("This link works until"))
+	pictures(f.Browser, "page-link-file")
+	if f.click("main", "Download"); string(f.downloaded("cake.jpg")) != cake {
+		f.t.Error("the download differs")
+	}
+	f.visit(box)
+	local := filepath.Join(f.t.TempDir(), "guests.txt")
+	must(f.t, os.WriteFile(local, []byte("me too"), 0o644))
+	f.Choose("#pick", local)
+	f.tells("Uploaded 1 file.")
+	pictures(f.Browser, "page-link-upload")
+	f.has("Party/guests.txt", "all")
+	harness.Shell(f.t, f.p.Path("home", "Party"), "grep -q 'me too' guests?*.txt")
+
+	f.login("Party/")
+	f.click(".tiles", "choose cake.jpg")
+	f.click(".tools", "Share")
+	f.click("dialog", "Remove")
+	f.Wait("no link", "!document.querySelector('dialog table')")
+	f.s.ask(404, "GET", strings.TrimPrefix(file, f.s.url), nil)
+}
