@@ -129,6 +129,28 @@ func (f *Freeing) Shadows() error {
 // File deletes a file. Call it at most once for each.
 func (f *Freeing) File(n Inode) error { return f.unseen(&n, f.release) }
 
+// HeldWith is like Held, if some files are deleted too. It always includes the bytes that no snapshot needs any more.
+func (v *Image) HeldWith(of []Snapshot, files map[Ino]bool) (int64, error) {
+	size, err := v.Held(append([]Snapshot{{}}, of...)) // no snapshot has the number 0
+	if err != nil {
+		return 0, err
+	}
+	f, err := v.Freeing(of)
+	if err != nil {
+		return 0, err
+	}
+	for ino := range files {
+		n, there, err := getInode(v.r, ino)
+		if err == nil && there {
+			err = f.unseen(&n, func(rec record) error { size += rec.Span.Bytes(); return nil })
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return size, nil
+}
+
 // unseen calls fn for the records of a file that no remaining snapshot needs.
 func (f *Freeing) unseen(n *Inode, fn func(record) error) error {
 	if n.Type != File || n.allInline() {

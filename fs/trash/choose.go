@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"sort"
 
@@ -15,17 +16,21 @@ import (
 // spansMax limits the unconfirmed deletions of one peer that are counted.
 const spansMax = 1 << 20
 
+// wholeTrash is the depth of a trial that may use all entries.
+const wholeTrash = math.MaxInt
+
 // chooser finds the entries and snapshots that must go for a need, in one view of the state.
 type chooser struct {
 	v       *meta.Image
 	members cluster.View
 	order   *order
 	open    map[meta.Ino]bool // files whose deletion would wait for a program
+	surplus []meta.Snapshot   // see order.surplus
 
 	// besides is room that no map shows: deletions that peers have not confirmed, or may not have reported.
 	besides map[cluster.PeerID]int64
 	anyway  outcome         // if nothing more goes
-	utmost  map[int]outcome // if the whole trash goes, by the number of snapshots that go: none or all
+	utmost  map[int]outcome // if the whole trash goes, by the number of snapshots that go: the surplus or all
 }
 
 // choice is what goes early.
@@ -81,7 +86,8 @@ func (c *chooser) without(snapshots []meta.Snapshot) (*meta.Freeing, error) {
 	return f, err
 }
 
-// choose returns what must go for a need. The trash goes first. ok is false if nothing would be enough.
+// choose returns what must go for a need. The trash goes before all snapshots but the surplus. ok is false if nothing
+// would be enough.
 func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err error) {
 	if n.goals[0](c.anyway) {
 		return choice{}, true, nil
@@ -90,14 +96,15 @@ func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err er
 	if n.ample != nil {
 		goals = append([]goal{n.ample}, goals...)
 	}
-	t, err := c.firstOf(ctx, goals, nil)
+	t, err := c.firstOf(ctx, goals, c.surplus)
 	if err == nil && t == nil {
 		var snapshots []meta.Snapshot
 		if snapshots, err = expendable(c.v); err == nil && len(snapshots) > 0 {
-			if t, err = c.firstOf(ctx, n.goals, snapshots); t != nil {
-				t, err = c.spareSnapshots(ctx, t)
-			}
+			t, err = c.firstOf(ctx, n.goals, snapshots)
 		}
+	}
+	if t != nil {
+		t, err = c.spareSnapshots(ctx, t)
 	}
 	if err != nil || t == nil {
 		return choice{}, false, err
@@ -128,6 +135,7 @@ type trial struct {
 	reached   bool
 	snapshots []meta.Snapshot
 	entries   []entry // those of one file are adjacent
+	depth     int     // entries of the order that it has looked at
 }
 
 // firstOf returns the trial of the first goal that can be reached, or nil.
@@ -136,7 +144,7 @@ func (c *chooser) firstOf(ctx context.Context, goals []goal, snapshots []meta.Sn
 		if o, known := c.utmost[len(snapshots)]; known && !g(o) {
 			continue
 		}
-		t, err := c.try(ctx, g, snapshots)
+		t, err := c.try(ctx, g, snapshots, wholeTrash)
 		if err != nil {
 			return nil, err
 		}
@@ -148,7 +156,7 @@ func (c *chooser) firstOf(ctx context.Context, goals []goal, snapshots []meta.Sn
 	return nil, nil
 }
 
-func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot) (*trial, error) {
+func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot, depth int) (*trial, error) {
 	f, err := c.without(snapshots)
 	t := &trial{Freeing: f, goal: g, snapshots: snapshots}
 	check := func() bool { t.reached = g(outcome{f.Bytes, f.Missing}); return t.reached }
@@ -158,6 +166,10 @@ func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot) (*
 	some := map[meta.Ino][]entry{} // a file goes with the last of its entries
 	unchecked := 0
 	err = c.order.each(ctx, func(e entry) (bool, error) {
+		if t.depth == depth {
+			return false, nil
+		}
+		t.depth++
 		st, kept, err := statKept(c.v, e.ino)
 		if err != nil || !kept || c.open[e.ino] {
 			return true, err
@@ -181,37 +193,45 @@ func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot) (*
 }
 
 // spareSnapshots returns a trial with only those snapshots of t that its goal needs. It prefers to keep scheduled ones.
-func (c *chooser) spareSnapshots(ctx context.Context, t *trial) (_ *trial, err error) {
-	if t, err = c.spare(ctx, t, true); err != nil {
+// A surplus one is kept only at the cost of the entries that go first anyway.
+func (c *chooser) spareSnapshots(ctx context.Context, t *trial) (*trial, error) {
+	surplus := func(s meta.Snapshot) bool { return slices.Contains(c.surplus, s) }
+	t, err := c.spare(ctx, t, wholeTrash, func(s meta.Snapshot) bool { return s.Scheduled })
+	if err == nil {
+		t, err = c.spare(ctx, t, wholeTrash, func(s meta.Snapshot) bool { return !s.Scheduled && !surplus(s) })
+	}
+	if err != nil {
 		return t, err
 	}
-	return c.spare(ctx, t, false)
+	return c.spare(ctx, t, max(t.depth, len(c.order.first)), surplus)
 }
 
-// spare takes scheduled snapshots out of a trial, or else those of users. It prefers to keep new ones.
-func (c *chooser) spare(ctx context.Context, t *trial, scheduled bool) (_ *trial, err error) {
+// spare takes snapshots of one kind out of a trial, if the first depth entries make up for them. It prefers to keep new
+// ones.
+func (c *chooser) spare(ctx context.Context, t *trial, depth int, among func(meta.Snapshot) bool) (*trial, error) {
+	var err error
 	those := func(kind bool) []meta.Snapshot {
-		return slices.DeleteFunc(slices.Clone(t.snapshots), func(s meta.Snapshot) bool { return s.Scheduled != kind })
+		return slices.DeleteFunc(slices.Clone(t.snapshots), func(s meta.Snapshot) bool { return among(s) != kind })
 	}
 	enough := func(list []meta.Snapshot) bool {
-		list = append(those(!scheduled), list...)
+		list = append(those(false), list...)
 		slices.SortFunc(list, func(a, b meta.Snapshot) int { return cmp.Compare(a.Number, b.Number) })
-		fewer, tryErr := c.try(ctx, t.goal, list)
+		fewer, tryErr := c.try(ctx, t.goal, list, depth)
 		if err = cmp.Or(err, tryErr); err == nil && fewer.reached {
 			t = fewer
 		}
 		return t == fewer
 	}
-	list := those(scheduled)
+	list := those(true)
 	sort.Search(len(list), func(n int) bool { return enough(list[:n]) })
 	tried := map[meta.Ino]bool{}
-	for _, s := range those(scheduled) {
+	for _, s := range those(true) {
 		if !tried[s.Dir] {
 			tried[s.Dir] = true
-			enough(slices.DeleteFunc(those(scheduled), func(o meta.Snapshot) bool { return o.Dir == s.Dir }))
+			enough(slices.DeleteFunc(those(true), func(o meta.Snapshot) bool { return o.Dir == s.Dir }))
 		}
 	}
-	list = those(scheduled)
+	list = those(true)
 	sort.Search(len(list), func(n int) bool { return enough(list[len(list)-n:]) })
 	return t, err
 }

@@ -81,6 +81,9 @@ func (k *Keeper) look(ctx context.Context, c *chooser, needs []need, t meta.Tras
 	if k.coming, err = c.begin(earlier); err != nil || earlier == nil {
 		return choice{}, false, err
 	}
+	if c.surplus, err = c.order.surplus(ctx); err != nil {
+		return choice{}, false, err
+	}
 	for _, n := range needs {
 		chosen, ok, err := c.choose(ctx, n)
 		if err == nil && !ok && n.metadata { // the entries themselves may be enough

@@ -24,16 +24,22 @@ type order struct {
 	early map[meta.TrashKey]bool // the keys in first; nil until those beyond quotas were added
 }
 
+// findFirst completes o.first, unless that was done.
+func (o *order) findFirst(ctx context.Context) error {
+	if o.early != nil {
+		return nil
+	}
+	o.early = map[meta.TrashKey]bool{}
+	for _, e := range o.first {
+		o.early[e.key] = true
+	}
+	return o.addBeyondQuotas(ctx)
+}
+
 // each calls fn for the entries, until it returns false.
 func (o *order) each(ctx context.Context, fn func(entry) (more bool, err error)) error {
-	if o.early == nil {
-		o.early = map[meta.TrashKey]bool{}
-		for _, e := range o.first {
-			o.early[e.key] = true
-		}
-		if err := o.addBeyondQuotas(ctx); err != nil {
-			return err
-		}
+	if err := o.findFirst(ctx); err != nil {
+		return err
 	}
 	for _, e := range o.first {
 		if more, err := fn(e); err != nil || !more {

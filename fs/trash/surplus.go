@@ -1,0 +1,83 @@
+package trash
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sort"
+
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// surplus returns the snapshots of ordinary users whose bytes would not fit into their quota, beside its present files
+// and its newer such snapshots. The oldest comes first.
+func (o *order) surplus(ctx context.Context) ([]meta.Snapshot, error) {
+	all, err := o.v.Snapshots()
+	if err != nil {
+		return nil, err
+	}
+	all = slices.DeleteFunc(all, func(s meta.Snapshot) bool { return s.Owner == 0 })
+	within := map[meta.Quota][]meta.Snapshot{}
+	for _, s := range all {
+		quotas, err := quotasOf(o.v, s)
+		if err != nil {
+			return nil, err
+		}
+		for _, q := range quotas {
+			if q.MaxBytes != meta.NoLimit {
+				within[q] = append(within[q], s)
+			}
+		}
+	}
+	over := map[uint64]bool{}
+	for q, list := range within {
+		n, err := o.tooMany(ctx, list, max(0, q.MaxBytes-q.Bytes))
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range list[:n] {
+			over[s.Number] = true
+		}
+	}
+	return slices.DeleteFunc(all, func(s meta.Snapshot) bool { return !over[s.Number] }), nil
+}
+
+// quotasOf returns the quotas that limit the directory of a snapshot, or did so before its removal.
+func quotasOf(v *meta.Image, s meta.Snapshot) ([]meta.Quota, error) {
+	dir, err := v.Stat(s.Dir)
+	if errors.Is(err, fault.NotExist) {
+		dir, err = v.Stat(s.Root())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return v.QuotasOf(dir)
+}
+
+// tooMany returns how many snapshots at the start of a list must go, so that the bytes of the others fit into room.
+func (o *order) tooMany(ctx context.Context, list []meta.Snapshot, room int64) (int, error) {
+	whole, err := o.freedBy(ctx, list)
+	if err != nil || whole <= room {
+		return 0, err
+	}
+	n := sort.Search(len(list), func(n int) bool {
+		part, partErr := o.freedBy(ctx, list[:n])
+		err = cmp.Or(err, partErr)
+		return whole-part <= room
+	})
+	return n, err
+}
+
+// freedBy returns the bytes, without copies, that nothing needs once some snapshots and the first entries are deleted.
+func (o *order) freedBy(ctx context.Context, snapshots []meta.Snapshot) (int64, error) {
+	if err := cmp.Or(ctx.Err(), o.findFirst(ctx)); err != nil {
+		return 0, err
+	}
+	files := map[meta.Ino]bool{}
+	for _, e := range o.first {
+		files[e.ino] = true
+	}
+	return o.v.HeldWith(snapshots, files)
+}
