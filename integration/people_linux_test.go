@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/cluster/admin"
 	"dfs/integration/harness"
 )
 
@@ -154,6 +155,29 @@ func TestUsersOwnSnapshotsAndLayouts(t *testing.T) {
 	if audit := ctlOK(t, p, "events", "--audit"); strings.Contains(audit, "n31") {
 		t.Errorf("a user fills the audit:\n%s", audit)
 	}
+}
+
+func TestUsersLearnNothingOfClosedDirectories(t *testing.T) {
+	harness.Together(t)
+	harness.Need(t, "curl", "curl")
+	programs := programsForAll(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	ann := person{t: t, programs: programs, at: p, id: 3000}
+	harness.Shell(t, p.Mount, `install -d -o 3000 ann; install -d -m 700 -o 3001 ann/bobs ann/bobs/gifts
+		echo ring >ann/bobs/list; echo a >ann/f`)
+
+	ann.types("dfsctl layout plan ann copies=1", 0, "files     1, ")
+	ann.types("dfsctl layout plan ann copies=1", 0, "you may not list 1 of the directories")
+	person{t: t, programs: programs, at: p}.types("dfsctl layout plan ann copies=1", 0, "files     2, ")
+	ann.types("dfsctl snapshot create ann s; ! dfsctl layout set ann/.snapshots/s copies=1", 0, "outside of .snapshots")
+
+	stat := func(path string) string { // dfsctl would clean the path
+		return fmt.Sprintf(`curl -s --unix-socket %s -d '{"path":%q}' http://localhost/v1/stat`,
+			admin.PublicSocket(p.Data), path)
+	}
+	ann.types(stat("/ann/../ann"), 0, `"uid"`)
+	ann.types(stat("/ann/bobs/gifts/../.."), 0, "your own files")
+	ann.types(stat("/ann/bobs/absent/../.."), 0, "your own files")
 }
 
 // Two machines have different accounts. The flags that join prints give each person the right files.

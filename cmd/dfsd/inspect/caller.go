@@ -25,8 +25,8 @@ func (in *Inspector) callerOf(ctx context.Context) caller {
 	return newCaller(onDrive(in.IDs, admin.CallerOf(ctx)), in.Roster.Role())
 }
 
-// changerOf returns the user whose rights limit a change of snapshots or layouts. The daemon's own user counts as root.
-func changerOf(ctx context.Context, ids people.IDs, role cluster.Role) caller {
+// actorOf returns the user whose rights limit an administrative request. The daemon's own user counts as root.
+func actorOf(ctx context.Context, ids people.IDs, role cluster.Role) caller {
 	if c := admin.CallerOf(ctx); c.Ordinary() {
 		return newCaller(onDrive(ids, c), role)
 	}
@@ -73,6 +73,18 @@ func (c caller) need(v *meta.Image, n meta.Inode, want uint32, path string) erro
 		err = fault.Advise(fault.New("path", fault.Permission, "%q", path), "ask its owner for the right")
 	}
 	return err
+}
+
+// list is v.List, or returns fault.Permission unless c may read and search the directory.
+func (c caller) list(v *meta.Image, dir meta.Ino, after meta.Cursor, most int) ([]meta.Dentry, error) {
+	d, err := v.Stat(dir)
+	if err == nil {
+		err = c.need(v, d, acl.MayRead|acl.MaySearch, ".")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return v.List(dir, after, most)
 }
 
 // owns returns fault.Permission unless c is root or the owner of the thing with this name.

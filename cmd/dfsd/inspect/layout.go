@@ -3,8 +3,10 @@ package inspect
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -30,7 +32,7 @@ func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 	files := []meta.Ino{} // nil would convert the whole drive
 	var set errgroup.Group
 	set.SetLimit(relayouts)
-	err = in.below(ctx, top, func(i meta.Inode, elsewhere bool) {
+	_, err = in.below(ctx, top, func(i meta.Inode, elsewhere bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
 		}
@@ -86,13 +88,17 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	}
 	p.Path, p.Layout = path, in.layoutOf(w)
 	var files []meta.Ino
-	err = in.below(ctx, top, func(i meta.Inode, _ bool) {
+	shut, err := in.below(ctx, top, func(i meta.Inode, _ bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
 		}
 	})
 	if err != nil {
 		return p, err
+	}
+	if shut > 0 {
+		p.Layout.Note = strings.TrimPrefix(fmt.Sprintf("%s; you may not list %d of the directories, so their "+
+			"contents are left out", p.Layout.Note, shut), "; ")
 	}
 	v, err := in.Store.NewestImage()
 	if err != nil {
@@ -157,23 +163,28 @@ func (in *Inspector) directory(ctx context.Context, path string) (top meta.Inode
 }
 
 // below calls fn for all files and directories below a directory, once for each inode. elsewhere says that a file also
-// has a name outside.
-func (in *Inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.Inode, elsewhere bool)) error {
+// has a name outside. It leaves out the contents of the directories that the user may not list, and counts these.
+func (in *Inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.Inode, elsewhere bool)) (int, error) {
+	who, shut := actorOf(ctx, in.IDs, in.Roster.Role()), 0
 	linked := map[meta.Ino]meta.Inode{} // the files with several names; Nlink counts those that were not seen
 	for todo := []meta.Ino{top.Ino}; len(todo) > 0; todo = todo[1:] {
 		for after, more := meta.Cursor(0), true; more; {
 			if err := ctx.Err(); err != nil {
-				return fault.Because("layout", fault.Canceled, err)
+				return shut, fault.Because("layout", fault.Canceled, err)
 			}
 			v, err := in.Store.NewestImage()
 			if err != nil {
-				return err
+				return shut, err
 			}
-			list, err := v.List(todo[0], after, 256)
+			list, err := who.list(v, todo[0], after, 256)
 			v.Close()
+			if errors.Is(err, fault.Permission) {
+				shut++
+				break
+			}
 			if err != nil {
 				if err = ignoreNotExist(err); err != nil {
-					return err
+					return shut, err
 				}
 				break
 			}
@@ -199,7 +210,7 @@ func (in *Inspector) below(ctx context.Context, top meta.Inode, fn func(i meta.I
 	for _, ino := range slices.Sorted(maps.Keys(linked)) {
 		fn(linked[ino], linked[ino].Nlink > 0)
 	}
-	return nil
+	return shut, nil
 }
 
 // changeLayout changes the layout of a file or directory, but not its timestamps.

@@ -83,9 +83,9 @@ func notThere(path, name string, err error) error {
 }
 
 // At runs fn on the newest state, with the inode at the end of path. If an inode on the path is delegated to another
-// mount, that mount must first end the delegation.
+// mount, that mount must first end the delegation. An ordinary user must have the right to search the path.
 func (in *Inspector) At(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error {
-	return in.atFor(ctx, caller{}, path, fn)
+	return in.atFor(ctx, actorOf(ctx, in.IDs, in.Roster.Role()), path, fn)
 }
 
 // atFor is At for a user, who must have the right to search the directories on the way.
@@ -219,10 +219,14 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 	var set meta.SetAttr
 	var rule *meta.SetTrash
 	var was placement.Redundancy
-	rest, who := text, changerOf(ctx, in.IDs, in.Roster.Role())
+	rest, who := text, actorOf(ctx, in.IDs, in.Roster.Role())
 	err := in.atFor(ctx, who, path, func(_ *meta.Image, i meta.Inode) (err error) {
 		if err := who.owns("layout set", path, i.UID); err != nil {
 			return err
+		}
+		if i.Ino.InSnapshot() {
+			return fault.Advise(fault.New("layout set", fault.ReadOnly, "%q lies in a snapshot", path),
+				"the same command with the path that it has outside of %s", meta.SnapshotsName)
 		}
 		if i.Type != meta.Dir {
 			return fault.New(path, fault.NotDir,

@@ -102,7 +102,7 @@ func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, repl
 	doc admin.SnapshotTaken, err error,
 ) {
 	const op = "snapshot create"
-	who := changerOf(ctx, s.IDs, s.Roster.Role())
+	who := actorOf(ctx, s.IDs, s.Roster.Role())
 	if err := cmp.Or(s.supported(op), checkSnapshotName(op, name), s.checkForUser(op, who, name)); err != nil {
 		return doc, err
 	}
@@ -159,7 +159,7 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 ) {
 	doc = admin.SnapshotsDeleted{Snapshots: []admin.Snapshot{}, DryRun: dryRun}
 	var doomed []meta.Snapshot
-	_, err = s.read(ctx, "snapshot remove", changerOf(ctx, s.IDs, s.Roster.Role()), func(c *catalog) error {
+	_, err = s.read(ctx, "snapshot remove", actorOf(ctx, s.IDs, s.Roster.Role()), func(c *catalog) error {
 		own, err := c.ofDirectory(dir)
 		for _, name := range names {
 			var one listed
