@@ -193,6 +193,8 @@ export default {
         h('p', { class: s.cluster.unreadable ? 'bad' : null }, sentence(reason, s.peers)),
         s.cluster.next_failure && h('p', { class: fine ? 'faint' : 'warn' }, sentence(s.cluster.next_failure, s.peers)),
         s.cluster.note && h('p', { class: 'faint' }, sentence(s.cluster.note, s.peers)),
+        s.self.ready && s.cluster.vote_advice &&
+          h('p', { class: 'faint' }, sentence(s.cluster.vote_advice.replace('\n', '; '), s.peers)),
         !s.self.ready && h('p', { class: 'bad' }, `This peer does not serve the drive now${own}.`),
         s.self.advice && h('p', null, sentence('no other machine answers; ' + s.self.advice, s.peers)),
         s.self.meanwhile && h('p', null, sentence(s.self.meanwhile, s.peers)),
