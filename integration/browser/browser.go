@@ -269,6 +269,28 @@ func (b *Browser) Choose(selector, path string) {
 		map[string]any{"objectId": field.Result.ObjectID, "files": []string{path}}, nil)
 }
 
+// Drop drops a file or a folder of this machine on the middle of an element.
+func (b *Browser) Drop(selector, path string) {
+	b.t.Helper()
+	var at struct{ X, Y, Width, Height float64 }
+	b.Eval(fmt.Sprintf("document.querySelector(%q).getBoundingClientRect().toJSON()", selector), &at)
+	data := map[string]any{"items": []any{}, "files": []string{path}, "dragOperationsMask": 1}
+	for _, step := range []string{"dragEnter", "dragOver", "drop"} {
+		b.Ask(b.session, "Input.dispatchDragEvent",
+			map[string]any{"type": step, "x": at.X + at.Width/2, "y": at.Y + at.Height/2, "data": data}, nil)
+	}
+}
+
+// Swipe moves a finger sideways.
+func (b *Browser) Swipe(from, to, y int) {
+	b.t.Helper()
+	b.Frame()
+	points := [][]map[string]int{{{"x": from, "y": y}}, {{"x": to, "y": y}}, {}}
+	for i, step := range []string{"touchStart", "touchMove", "touchEnd"} {
+		b.Ask(b.session, "Input.dispatchTouchEvent", map[string]any{"type": step, "touchPoints": points[i]}, nil)
+	}
+}
+
 // LimitUploads sets the bytes that the page can send in a second. -1 ends the limit.
 func (b *Browser) LimitUploads(rate int) {
 	b.t.Helper()
