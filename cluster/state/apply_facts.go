@@ -26,8 +26,9 @@ func (e *entry) applyFact(o *overlay, c Context, body []byte) ([]byte, []Change,
 		e.m.hasNonAdmins.Store(true) // before the next proposal of this entry
 	}
 	changes := []Change{{Tag: TagFacts, What: &a.changed}}
+	open, _ := f.(OpenSession)
 	for _, s := range a.changed.Ended {
-		more, err := e.notifyParts(o, c, SessionEnded{Session: s})
+		more, err := e.notifyParts(o, c, SessionEnded{Session: s, Inherited: open.Inherits})
 		if err != nil {
 			return nil, nil, err
 		}

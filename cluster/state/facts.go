@@ -103,6 +103,7 @@ type TokenRevoke struct{ ID TokenID }
 type OpenSession struct {
 	Peer        cluster.PeerID
 	Incarnation uint64
+	Inherits    bool // the daemon continues the mount of those sessions, and gets their file locks
 }
 
 // EndSession ends a session: the proposer's own, or that of a daemon that is gone. The parts free the session's locks
@@ -272,6 +273,16 @@ func (e EndSession) level() uint32 {
 func (o *OpenSession) fields(f *wire.Fields) {
 	wire.Fixed(f, o.Peer[:])
 	wire.Uints(f, &o.Incarnation)
+	if f.More(o.Inherits) { // since level.Homes
+		wire.Bools(f, &o.Inherits)
+	}
+}
+
+func (o OpenSession) level() uint32 {
+	if o.Inherits {
+		return level.Homes
+	}
+	return level.First
 }
 
 // AppendMember encodes m; DecodeMember is its inverse.

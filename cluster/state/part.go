@@ -42,7 +42,10 @@ type Part interface {
 type Event interface{ event() }
 
 // SessionEnded reports that a session will never propose again, so a part frees everything that the session holds.
-type SessionEnded struct{ Session uint64 }
+type SessionEnded struct {
+	Session   uint64
+	Inherited bool // the proposal's session gets its file locks
+}
 
 // MembersChanged lists all current members, sorted by ID, including those declared lost.
 type MembersChanged struct{ Members []cluster.Member }

@@ -146,6 +146,18 @@ func (t *Table) Drop(session uint64) (woken []Wait) {
 	return t.wake()
 }
 
+// Pass gives the held locks of one session to another, which must have none. It returns their number.
+func (t *Table) Pass(from, to uint64) (n int) {
+	for i := range t.Held {
+		if o := &t.Held[i].Owner; o.Session == from {
+			o.Session = to
+			n++
+		}
+	}
+	slices.SortFunc(t.Held, Lock.compare)
+	return n
+}
+
 // wake grants every waiting request that can be granted, in queue order.
 func (t *Table) wake() (woken []Wait) {
 	for i := 0; i < len(t.Waits); {

@@ -90,7 +90,10 @@ func (Part) Event(tx state.Tx, c state.Context, e state.Event) (any, error) {
 	var err error
 	switch e := e.(type) {
 	case state.SessionEnded:
-		if _, err = a.endDelegation(EndDelegation{Session: e.Session}); err == nil {
+		if _, err = a.endDelegation(EndDelegation{Session: e.Session}); err == nil && e.Inherited {
+			err = a.inheritLocks(e.Session)
+		}
+		if err == nil {
 			_, err = a.endLocks(EndLocks{Session: e.Session})
 		}
 		if err == nil {

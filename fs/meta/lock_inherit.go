@@ -1,0 +1,52 @@
+package meta
+
+import "dfs/fs/lock"
+
+// InheritMax is the number of locks that a session can usually pass on. One op must rewrite their tables, which also
+// have the locks of other sessions.
+const InheritMax = 1024
+
+// inheritLocks gives the locks of an ended session to the proposal's session, as far as one op can. Waiting requests of
+// others stay in their queues.
+func (a *apply) inheritLocks(ended uint64) error {
+	inos, err := lockedBy(a.tx, ended)
+	if err != nil {
+		return err
+	}
+	bytes, locks := 0, 0
+	for i, ino := range inos {
+		t, err := a.lockTable(ino)
+		if err != nil {
+			return err
+		}
+		bytes, locks = bytes+t.bytes, locks+t.Pass(ended, a.c.Session)
+		if bytes > 2*endBytes || locks > InheritMax || i >= 2*InheritMax {
+			return nil
+		}
+		if err := t.save(t.Drop(ended)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// HeldBy returns the locks that a session holds.
+func (v *Image) HeldBy(session uint64) (map[Ino][]lock.Lock, error) {
+	inos, err := lockedBy(v.r, session)
+	if err != nil {
+		return nil, err
+	}
+	held := map[Ino][]lock.Lock{}
+	for _, ino := range inos {
+		t, err := readLocks(v.r, ino)
+		if err != nil {
+			return nil, err
+		}
+		for _, l := range t.Held {
+			if l.Owner.Session == session {
+				held[ino] = append(held[ino], l)
+			}
+		}
+	}
+	return held, nil
+}
