@@ -50,6 +50,11 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 	if err != nil {
 		return err
 	}
+	if pending(f.inherited.fresh) {
+		if err := await(ctx, f.inherited.fresh); err != nil {
+			return err
+		}
+	}
 	if !l.Write && f.locks.has(h.n.ino, ownerOf{l.Owner.ID, l.Whole}) { // it becomes shared: others may read
 		if err := f.publish(ctx, h.n); err != nil {
 			return err
@@ -263,6 +268,8 @@ func refused(err error) bool {
 
 // awaitLock waits until a queued request is granted, and returns the index of the op that granted it.
 func (f *FS) awaitLock(ctx context.Context, a *lockRequest, interrupt <-chan struct{}) (index uint64, err error) {
+	f.locks.queued.Add(1)
+	defer f.locks.queued.Add(-1)
 	var over <-chan struct{}
 	if interrupt == nil {
 		over = ctx.Done() // with interrupt, ctx need not be watched, which is expensive
@@ -410,6 +417,7 @@ func (f *FS) failHandles(ids []Handle) {
 	for _, id := range ids {
 		if h := f.handles[id]; h != nil {
 			h.lost.Store(true)
+			h.record.Mark(lost, true)
 		}
 	}
 }
@@ -533,5 +541,5 @@ func (f *FS) appliedUnderLocks(ctx context.Context, op meta.Op, through ...*hand
 }
 
 func lockLost(ino meta.Ino) error {
-	return fault.New("vfs lock", fault.Ended, "locks on inode %d were lost while this machine was cut off", ino)
+	return fault.New("vfs lock", fault.Ended, "locks on inode %d were lost in an absence or a crash", ino)
 }

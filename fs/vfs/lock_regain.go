@@ -300,10 +300,12 @@ func (f *FS) loseLocks(failing map[meta.Ino][]Handle) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.restartRequestsLocked()
-	maps.DeleteFunc(k.files, func(ino meta.Ino, _ map[ownerOf]*lockOwner) bool {
-		_, lost := failing[ino]
-		return lost
-	})
+	for ino := range failing {
+		for _, x := range k.files[ino] {
+			k.unrecord(x)
+		}
+		delete(k.files, ino)
+	}
 	k.decideLocked()
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
 )
 
 // rangeLockedMax limits the inodes in locks.rangeLocked. Beyond it, all files count as range-locked, so the kernel must
@@ -19,6 +20,8 @@ const rangeLockedMax = 1 << 16
 type locks struct {
 	sending     chan struct{}               // a lock: its holder sends the queued unlocks
 	unconfirmed atomic.Pointer[unconfirmed] // nil while the log has all locks; changed under mu
+	queued      atomic.Int32                // see FS.LockWaits
+	ledger      *ledger.Ledger
 
 	mu             sync.Mutex
 	last           uint64 // number of the newest request
@@ -39,13 +42,16 @@ type ownerOf struct {
 
 // lockOwner is an owner that may have locks on a file.
 type lockOwner struct {
-	granted  uint64              // number of locks granted so far
-	holds    bool                // it was granted locks, and has not given up all
-	requests int                 // in progress
-	through  map[Handle]struct{} // open handles through which it has asked for locks
-	table    lock.Table          // the locks on which its program counts; the session of their owner is 0
-	logged   bool                // the log may have some of them
-	writable bool                // it got a lock while the mount accepted writes
+	granted  uint64                    // number of locks granted so far
+	holds    bool                      // it was granted locks, and has not given up all
+	requests int                       // in progress
+	through  map[Handle]*ledger.Record // open handles through which it has asked for locks
+	table    lock.Table                // the locks on which its program counts; the session of their owner is 0
+	logged   bool                      // the log may have some of them
+	writable bool                      // it got a lock while the mount accepted writes
+
+	records    map[lock.Lock]*ledger.Record // of table
+	converting bool                         // it has asked for the other mode of its flock, which ends the old one
 }
 
 // take records a granted lock.
@@ -132,12 +138,18 @@ func (k *locks) begin(ino meta.Ino, id Handle, l lock.Lock, offline bool) (a *lo
 	}
 	x := k.files[ino][o]
 	if x == nil {
-		x = &lockOwner{through: map[Handle]struct{}{}}
+		x = &lockOwner{through: map[Handle]*ledger.Record{}}
 		k.files[ino][o] = x
 	}
 	x.requests++
 	x.logged = x.logged || !offline
-	x.through[id] = struct{}{}
+	if _, known := x.through[id]; !known {
+		x.through[id] = k.ledger.Add(ledger.Entry{Kind: ledger.Locker, Flags: wholeFile.If(o.whole), Ino: uint64(ino),
+			ID: o.id, Count: uint64(id)})
+	}
+	if x.converting = l.Whole && !x.table.Empty() && x.table.Held[0].Write != l.Write; x.converting {
+		k.record(ino, x)
+	}
 	a.hadLocks = x.holds
 	return a, nil
 }
@@ -179,7 +191,8 @@ func (k *locks) end(a *lockRequest, granted bool) bool {
 	x.requests--
 	if granted {
 		x.take(a.lock)
-		x.writable = x.writable || !a.offline
+		x.writable, x.converting = x.writable || !a.offline, false
+		k.record(a.ino, x)
 	}
 	k.forget(a.ino, o)
 	return true
@@ -195,6 +208,7 @@ func (k *locks) release(ino meta.Ino, o ownerOf, from, end uint64) (logged bool)
 		return false
 	}
 	x.table.Release(lock.Owner{ID: o.id}, o.whole, from, end)
+	k.record(ino, x)
 	if !x.logged && x.table.Empty() {
 		x.holds = false
 		k.forget(ino, o)
@@ -218,6 +232,7 @@ func (k *locks) forget(ino meta.Ino, o ownerOf) {
 	if x := k.files[ino][o]; x.holds || x.requests > 0 {
 		return
 	}
+	k.unrecord(k.files[ino][o])
 	if delete(k.files[ino], o); len(k.files[ino]) == 0 {
 		delete(k.files, ino)
 		if u := k.unconfirmed.Load(); u != nil {
@@ -258,6 +273,7 @@ func (k *locks) closeHandle(ino meta.Ino, id Handle) (owners []ownerOf) {
 		if _, ok := x.through[id]; !ok {
 			continue
 		}
+		k.ledger.Remove(x.through[id])
 		if delete(x.through, id); len(x.through) == 0 {
 			k.beginUnlockLocked(holder{ino, o})
 			owners = append(owners, o)

@@ -9,6 +9,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
 	"dfs/fs/writeback"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -25,7 +26,8 @@ type node struct {
 	logged atomic.Pointer[placement.Layout] // under which the last extent was logged; nil: none was
 	fsyncs fsyncs
 
-	nameless atomic.Bool // it was seen without a name while the log had all locks of this mount
+	nameless atomic.Bool  // it was seen without a name while the log had all locks of this mount
+	bereaved atomic.Int32 // number of such handles
 
 	mu        sync.Mutex
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
@@ -36,7 +38,9 @@ type node struct {
 	writers   int            // handles open for writing
 	fragments map[int64]int
 	pushed    pushState
-	created   *meta.Inode // the new inode, if this mount created the file; nil after the last close
+	created   *meta.Inode    // the new inode, if this mount created the file; nil after the last close
+	record    *ledger.Record // nil until the file is written
+	unchecked bool           // an earlier daemon has left unsynced bytes, which peers may have lost
 
 	// The last result of afterCtime, guarded by mu. A write drops an uncommitted change of the mtime with its ctime.
 	dated meta.Time
@@ -63,6 +67,7 @@ func (f *FS) lockNode(n *node) writeback.EventContext {
 // unlockNode writes the pending journal records of n.file, updates the count of dirty bytes, and unlocks n.
 func (f *FS) unlockNode(n *node) {
 	f.writeRecords(n)
+	f.recordFile(n)
 	cost := n.file.Cost()
 	f.dirty.Add(cost - n.charged)
 	n.charged = cost
@@ -138,6 +143,8 @@ func (f *FS) unpin(n *node) {
 	n.created = nil
 	if n.file.Idle() && (!n.file.Delegated() || f.delegations != nil && f.delegations.InNewDir(n.ino)) {
 		delete(f.nodes, n.ino)
+		f.o.Ledger.Remove(n.record)
+		n.record = nil
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
 	"dfs/net/fault"
 )
 
@@ -52,13 +53,17 @@ type handle struct {
 	lost    atomic.Bool // the handle's locks were lost, because the mount's session ended
 
 	overwrites atomic.Bool // it has written at an offset, and not only appended
+
+	record   *ledger.Record
+	broken   atomic.Bool // it is lost because of a crash, so close and fsync fail too
+	bereaved bool        // it had written to a file whose bytes a crash has lost
 }
 
 func (f *FS) newHandle(h *handle) Handle {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.last++
-	f.handles[f.last] = h
+	f.handles[f.last], h.record = h, f.o.Ledger.Add(h.entry(f.last))
 	return f.last
 }
 
@@ -122,7 +127,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	// If this mount has ever discarded written bytes after a failed flush, cached pages may still show them. From then
 	// on, every open drops the file's pages.
 	o.KeepCache = !o.Direct && !m.Trunc && f.Remaining(a.Until) > 0 &&
-		f.coh.Clean(coherence.Bytes(ino)) && !f.lostBytes.Load()
+		f.coh.Clean(coherence.Bytes(ino)) && !f.lostBytes.Load() && !pending(f.inherited.allFresh)
 	// A read from cached pages does not reach the daemon, so it does not update the atime. An atime before the file's
 	// creation was set by a program, which may check that a read updates it. So drop the cached pages of such a file.
 	o.KeepCache = o.KeepCache && (a.Inode.Atime >= a.Inode.Btime || ino.InSnapshot())
@@ -161,8 +166,12 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		return err
 	}
 	n := h.n
+	if h.broken.Load() {
+		return crashed(n.ino)
+	}
 	if h.mode.Write {
 		defer f.origins.Closes(threadOf(ctx), uint64(id))
+		defer h.record.Mark(wrote, false)
 	}
 	if h.mode.Write && f.delay(n) {
 		return h.report(nil)
@@ -207,6 +216,9 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	if err == nil {
 		err = f.secureNames(ctx, h.n.ino)
 	}
+	if err == nil {
+		err = f.checkInherited(ctx, h)
+	}
 	return h.report(err)
 }
 
@@ -220,6 +232,7 @@ func (h *handle) report(err error) error {
 		err = newest
 	}
 	h.errSeen = seen
+	h.record.SetCount(seen)
 	return err
 }
 
@@ -231,10 +244,17 @@ func (f *FS) Release(id Handle) {
 	h := f.handles[id]
 	delete(f.handles, id)
 	f.mu.Unlock()
-	if h == nil || h.n == nil {
+	if h == nil {
 		return
 	}
+	f.o.Ledger.Remove(h.record)
 	n := h.n
+	if n == nil {
+		return
+	}
+	if h.bereaved {
+		n.bereaved.Add(-1)
+	}
 	defer f.unpin(n)
 	f.closeLocks(id, h)
 	if h.mode.Write {

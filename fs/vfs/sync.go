@@ -89,7 +89,7 @@ func (f *FS) sync(ctx context.Context, at []placement.Location, since uint64) (o
 // checkLost returns fault.Damaged if the file has bytes that were lost before they were synced. o is the result of the
 // sync; it says which peers have restarted, and so may have lost bytes.
 func (f *FS) checkLost(ctx context.Context, ino meta.Ino, o writeback.Outcome) error {
-	if len(o.Restarted) == 0 {
+	if len(o.Restarted) == 0 && !o.AnyRestarted {
 		return nil
 	}
 	looked := map[blockstore.ID]bool{}
@@ -180,6 +180,7 @@ func (f *FS) syncAll(ctx context.Context, n *node) error {
 	// Synced returns false if another commit has left unsynced bytes during the sync.
 	if n.file.Synced(st.DataGen, commits) {
 		f.recent.forget(n.ino)
+		f.recordFile(n)
 	}
 	return nil
 }

@@ -54,6 +54,7 @@ func (f *FS) reportError(n *node, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.file.ReportError(err)
+	f.recordFile(n)
 }
 
 const refusalsMax = 1024 // inodes; beyond that, refusals are forgotten

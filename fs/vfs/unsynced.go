@@ -94,6 +94,7 @@ func (f *FS) markUnsynced(n *node, at []placement.Location, since uint64) {
 	}
 	n.mu.Lock()
 	n.file.LeaveUnsynced(writeback.Unsynced{At: at, Since: since})
+	f.recordFile(n)
 	n.mu.Unlock()
 	f.recent.note(n.ino, at, since, f.o.Now()) // after LeaveUnsynced: see syncAll
 }

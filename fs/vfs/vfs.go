@@ -64,6 +64,7 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
 	"dfs/fs/trash/origin"
 	"dfs/net/clock"
 	"dfs/net/cluster"
@@ -234,6 +235,8 @@ type Options struct {
 	Pusher coherence.Pusher
 	// Journal has the bytes of closed files that are not flushed yet. nil: every close flushes.
 	Journal *journal.Journal
+	// Ledger records the handles for the next daemon, and has those of the last one. nil: they end with this FS.
+	Ledger *ledger.Ledger
 	// Recall asks the mount with the given session to flush ino and to give up its delegation. That mount calls
 	// AnswerRecall. nil: there is no other mount.
 	Recall func(ctx context.Context, session uint64, ino meta.Ino) error
@@ -358,6 +361,7 @@ type FS struct {
 	reserved   reservations
 	accessed   accessed
 	origins    *origin.Tracker
+	inherited  inheritance
 
 	mu      sync.Mutex
 	nodes   map[meta.Ino]*node
@@ -379,6 +383,7 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 		origins: origin.New(time.Now, origin.Describe),
 	}
 	f.locks = newLocks()
+	f.locks.ledger = o.Ledger
 	f.reserved = reservations{all: map[lockKind]*reservation{}, contended: map[lockKind]time.Time{}}
 	f.sessions.Store(o.Session, nil)
 	f.session.Store(o.Session)
@@ -386,6 +391,9 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	f.ahead = newAhead(b, o.AheadBytes, &f.tasks)
 	f.endings.recalled = map[meta.Ino]bool{}
 	f.recent.files = map[meta.Ino]unsyncedAt{}
+	if o.Ledger.Inherited() {
+		f.inherit()
+	}
 	return f
 }
 

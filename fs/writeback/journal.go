@@ -150,6 +150,9 @@ func (f *File) lastRecord() uint64 {
 // Recorded reports whether the journal has a valid record of the file.
 func (f *File) Recorded() bool { return len(f.records) > 0 }
 
+// AtRisk reports whether a crash of the daemon would lose changes.
+func (f *File) AtRisk() bool { return f.Unflushed() && !(f.recorded && f.Recorded()) }
+
 // Unrecorded says that a KindChanges record was not written.
 func (f *File) Unrecorded(number uint64) {
 	f.records = slices.DeleteFunc(f.records, func(n uint64) bool { return n == number })

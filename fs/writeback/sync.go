@@ -57,7 +57,10 @@ type Unsynced struct {
 
 // Outcome is the result of a sync. Failed lists the peers that did not sync. Restarted lists the peers that have
 // restarted since they got the bytes; such a peer reports success even if it has lost the bytes.
-type Outcome struct{ Failed, Restarted []cluster.PeerID }
+type Outcome struct {
+	Failed, Restarted []cluster.PeerID
+	AnyRestarted      bool // it is unknown which peers have restarted
+}
 
 // AllSynced reports whether all peers certainly have all bytes.
 func (o Outcome) AllSynced() bool { return len(o.Failed)+len(o.Restarted) == 0 }
@@ -71,7 +74,7 @@ func (o Outcome) PeersToCheck(l placement.Location) (ask []cluster.PeerID) {
 	for _, p := range l.Peers {
 		switch {
 		case slices.Contains(o.Failed, p):
-		case !slices.Contains(o.Restarted, p):
+		case !o.AnyRestarted && !slices.Contains(o.Restarted, p):
 			return nil
 		default:
 			ask = append(ask, p)

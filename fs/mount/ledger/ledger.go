@@ -1,0 +1,265 @@
+// Package ledger records what a daemon has told its kernel, so that the next daemon can serve the same mount: open
+// handles, their locks, known inodes, and which files have bytes that a crash would lose.
+//
+// A ledger is shared memory that outlives the daemon (fs/mount/holder). It has no names and no bytes of files. Only one
+// daemon uses it at a time, and that daemon may die between any two instructions. So a record is written before the
+// reply that it describes, and one store of its first word makes it valid.
+//
+// The methods of a nil *Ledger and a nil *Record do nothing, so mounts without a ledger need no other code.
+package ledger
+
+import (
+	"iter"
+	"math/bits"
+	"sync"
+	"sync/atomic"
+	"time"
+	"unsafe"
+)
+
+// Format must change with the layout or the meaning of anything in a ledger. An update across such a change is a
+// restart.
+const Format = 1
+
+// Kind is the kind of a record.
+type Kind uint8
+
+// The kinds, with the fields of Entry that they use.
+const (
+	Inode   Kind = iota + 1 // the kernel may know Ino; Count: its references, or more
+	Handle                  // ID is an open of Ino by PID; Count: the errors of the file that it has reported
+	File                    // Ino was written; Count: the errors that its handles must report
+	Lock                    // owner ID, of process PID, counts on a lock on the bytes [Count, End) of Ino
+	Locker                  // owner ID has asked for locks on Ino through the handle Count
+	Direct                  // the kernel does not cache the pages of handle ID
+	Listing                 // handle ID uses the kernel's cached listing of Ino
+	Closed                  // the kernel has released handle ID, and no daemon has ended it yet
+)
+
+// Flags are defined by the package that writes a kind of records.
+type Flags uint16
+
+// If returns f if on is true, and otherwise no flags.
+func (f Flags) If(on bool) Flags {
+	if on {
+		return f
+	}
+	return 0
+}
+
+// Entry is the content of a record.
+type Entry struct {
+	Kind                Kind
+	Flags               Flags
+	PID                 uint32
+	Ino, ID, Count, End uint64
+}
+
+// Has reports whether e has one of the flags.
+func (e Entry) Has(f Flags) bool { return e.Flags&f != 0 }
+
+// Record is an Entry in a ledger. It must not be used after Ledger.Remove.
+type Record struct {
+	head         atomic.Uint64 // PID, kind and flags; 0: the record is free
+	count        atomic.Uint64
+	ino, id, end uint64
+}
+
+// Mark sets or clears flags.
+func (r *Record) Mark(f Flags, on bool) {
+	switch {
+	case r == nil:
+	case on:
+		r.head.Or(uint64(f))
+	default:
+		r.head.And(^uint64(f))
+	}
+}
+
+// SetCount changes Entry.Count.
+func (r *Record) SetCount(n uint64) {
+	if r != nil {
+		r.count.Store(n)
+	}
+}
+
+// Terms are fixed for the life of a mount. A daemon that would choose other terms must not take the mount over.
+type Terms struct {
+	Init [256]byte // the kernel's INIT request
+	Sum  [32]byte  // of the reply to it, of the mount's place and options, and of the drive's identity
+}
+
+// Inbox receives the first bytes of a request straight from the kernel. The kernel never repeats a RELEASE, so this is
+// the only trace of one that a dying daemon has read.
+type Inbox [48]byte
+
+const inboxes = 64 // the bits of Ledger.lent
+
+type header struct {
+	format     atomic.Uint64 // 0: the ledger is void
+	used       atomic.Uint64 // all later records are free
+	daemons    atomic.Uint64 // that have used the ledger before this one
+	namesUntil atomic.Int64
+	terms      Terms
+	inboxes    [inboxes]Inbox
+}
+
+// Ledger is one daemon's access to a ledger. It is safe for concurrent use.
+type Ledger struct {
+	*header
+	records []Record
+	lent    atomic.Uint64 // the inboxes in use
+
+	mu   sync.Mutex
+	free []*Record // among the used ones
+}
+
+// Bytes returns the size of a ledger with so many records.
+func Bytes(records int) int {
+	return int(unsafe.Sizeof(header{})) + records*int(unsafe.Sizeof(Record{}))
+}
+
+func in(memory []byte) *Ledger {
+	return &Ledger{
+		header:  (*header)(unsafe.Pointer(&memory[0])),
+		records: unsafe.Slice((*Record)(unsafe.Pointer(&memory[Bytes(0)])), (len(memory)-Bytes(0))/(Bytes(1)-Bytes(0))),
+	}
+}
+
+// New begins a ledger in memory, which must be zeros, and aligned like a page.
+func New(memory []byte, t Terms) *Ledger {
+	l := in(memory)
+	l.terms = t
+	l.format.Store(Format)
+	return l
+}
+
+// Open continues the ledger of a daemon that has ended. It returns nil if that ledger is void, or has another format.
+func Open(memory []byte) *Ledger {
+	if len(memory) < Bytes(1) {
+		return nil
+	}
+	l := in(memory)
+	if !l.Valid() || l.used.Load() > uint64(len(l.records)) {
+		return nil
+	}
+	l.daemons.Add(1)
+	for r := range l.All(0) {
+		l.free = append(l.free, r)
+	}
+	return l
+}
+
+// Terms returns the terms of the mount.
+func (l *Ledger) Terms() Terms { return l.terms }
+
+// Void keeps later daemons from taking the mount over.
+func (l *Ledger) Void() {
+	if l != nil {
+		l.format.Store(0)
+	}
+}
+
+// Valid reports whether another daemon could take the mount over.
+func (l *Ledger) Valid() bool { return l != nil && l.format.Load() == Format }
+
+// Inherited reports whether another daemon has used the ledger before.
+func (l *Ledger) Inherited() bool { return l.FirstNumber() > 0 }
+
+// FirstNumber returns the start of a counter whose values no earlier daemon of the mount has used.
+func (l *Ledger) FirstNumber() uint64 {
+	if l == nil {
+		return 0
+	}
+	return l.daemons.Load() << 44
+}
+
+// Add writes a record. If the ledger is full, it becomes void, and the result is nil.
+func (l *Ledger) Add(e Entry) *Record {
+	if l == nil {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var r *Record
+	switch last := len(l.free) - 1; {
+	case last >= 0:
+		r, l.free = l.free[last], l.free[:last]
+	case l.used.Load() < uint64(len(l.records)):
+		r = &l.records[l.used.Add(1)-1]
+	default:
+		l.Void()
+		return nil
+	}
+	r.ino, r.id, r.end = e.Ino, e.ID, e.End
+	r.count.Store(e.Count)
+	r.head.Store(uint64(e.PID)<<32 | uint64(e.Kind)<<16 | uint64(e.Flags))
+	return r
+}
+
+// Remove frees a record.
+func (l *Ledger) Remove(r *Record) {
+	if r == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r.head.Store(0)
+	l.free = append(l.free, r)
+}
+
+// All returns the records of one kind. Meanwhile only the caller may remove records of that kind.
+func (l *Ledger) All(k Kind) iter.Seq2[*Record, Entry] {
+	return func(yield func(*Record, Entry) bool) {
+		if l == nil {
+			return
+		}
+		for i := range l.used.Load() {
+			r := &l.records[i]
+			head := r.head.Load()
+			if Kind(head>>16) != k {
+				continue
+			}
+			if !yield(r, Entry{k, Flags(head), uint32(head >> 32), r.ino, r.id, r.count.Load(), r.end}) {
+				return
+			}
+		}
+	}
+}
+
+// NameCached records that the kernel may use a name until the given time.
+func (l *Ledger) NameCached(until time.Duration) {
+	for l != nil {
+		if old := l.namesUntil.Load(); int64(until) <= old || l.namesUntil.CompareAndSwap(old, int64(until)) {
+			return
+		}
+	}
+}
+
+// NamesUntil returns the latest time that NameCached has got.
+func (l *Ledger) NamesUntil() time.Duration { return time.Duration(l.namesUntil.Load()) }
+
+// Borrow returns an inbox, or nil if all are in use. The caller must pass the loan to Return.
+func (l *Ledger) Borrow() (_ *Inbox, loan uint64) {
+	for l != nil {
+		lent := l.lent.Load()
+		i := bits.TrailingZeros64(^lent)
+		if i == inboxes {
+			break
+		}
+		if l.lent.CompareAndSwap(lent, lent|1<<i) {
+			return &l.inboxes[i], 1 << i
+		}
+	}
+	return nil, 0
+}
+
+// Return ends the loan of an inbox.
+func (l *Ledger) Return(loan uint64) {
+	if loan != 0 {
+		l.lent.And(^loan)
+	}
+}
+
+// Inboxes returns the beginnings of the last requests of earlier daemons. Call it before Borrow.
+func (l *Ledger) Inboxes() []Inbox { return l.inboxes[:] }

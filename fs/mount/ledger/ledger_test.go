@@ -1,0 +1,53 @@
+package ledger
+
+import (
+	"maps"
+	"testing"
+
+	"dfs/net/testenv"
+)
+
+// Each daemon finds exactly the records that the last one has left, and uses the free ones again.
+func TestRecordsOutliveTheirDaemon(t *testing.T) {
+	const room = 50
+	rng, memory := testenv.PCG(t, 1, 1), make([]byte, Bytes(room))
+	l, want := New(memory, Terms{Sum: [32]byte{7}}), map[*Record]Entry{}
+	for range 100 {
+		for r, e := range l.All(Lock) {
+			if e.Count = rng.Uint64(); e.Count%3 == 0 {
+				l.Remove(r)
+				delete(want, r)
+				continue
+			}
+			on, off := Flags(rng.Uint32()), Flags(rng.Uint32())
+			r.SetCount(e.Count)
+			r.Mark(on, true)
+			r.Mark(off, false)
+			e.Flags = (e.Flags | on) &^ off
+			want[r] = e
+		}
+		first := l.FirstNumber()
+		if l = Open(memory); !maps.Equal(maps.Collect(l.All(Lock)), want) || l.FirstNumber() <= first ||
+			l.Terms().Sum[0] != 7 {
+			t.Fatalf("%v, want %v", maps.Collect(l.All(Lock)), want)
+		}
+		for len(want) < room {
+			e := Entry{Lock, Flags(rng.Uint32()), rng.Uint32(), rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64()}
+			want[l.Add(e)] = e
+		}
+	}
+	if l.Add(Entry{Kind: Inode}) != nil || Open(memory) != nil {
+		t.Error("a ledger that lacks a record is taken over")
+	}
+}
+
+func TestInboxesAreLentOnce(t *testing.T) {
+	l, loans := New(make([]byte, Bytes(1)), Terms{}), map[*Inbox]uint64{}
+	for inbox, loan := l.Borrow(); inbox != nil; inbox, loan = l.Borrow() {
+		loans[inbox] = loan
+	}
+	l.Return(loans[&l.Inboxes()[5]])
+	if again, _ := l.Borrow(); len(loans) != inboxes || again != &l.Inboxes()[5] {
+		t.Errorf("%d loans", len(loans))
+	}
+}

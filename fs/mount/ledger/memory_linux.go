@@ -1,0 +1,31 @@
+package ledger
+
+import (
+	"math/bits"
+
+	"golang.org/x/sys/unix"
+)
+
+// recordsMax is 16 million, or one million with 32-bit addresses. Only the used records take memory.
+const recordsMax = 1 << (16 + bits.UintSize/8)
+
+// Create returns the descriptor of the memory for a new ledger.
+func Create() (fd int, err error) {
+	if fd, err = unix.MemfdCreate("dfs-ledger", unix.MFD_CLOEXEC); err != nil {
+		return -1, err
+	}
+	if err := unix.Ftruncate(fd, int64(Bytes(recordsMax))); err != nil {
+		unix.Close(fd)
+		return -1, err
+	}
+	return fd, nil
+}
+
+// Map maps that memory until this process ends.
+func Map(fd int) ([]byte, error) {
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return nil, err
+	}
+	return unix.Mmap(fd, 0, int(st.Size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+}

@@ -1,0 +1,225 @@
+package vfs
+
+import (
+	"maps"
+	"slices"
+
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
+	"dfs/net/fault"
+)
+
+// The ledger has the locks on which programs count. The op that opens the next daemon's session gives it the locks that
+// the log has (state.OpenSession). InheritLocks compares the two. The log may have more, because of calls that the
+// crash has ended; these locks are given up. If it has fewer, all locks are lost, and all writable handles break: a
+// program may lock one file to protect another.
+
+// Flags of ledger.Lock and ledger.Locker.
+const (
+	wholeFile ledger.Flags = 1 << iota
+	exclusive
+)
+
+// record brings the ledger up to date with the locks of an owner. A crash in between leaves the old and the new locks.
+// The caller holds mu.
+func (k *locks) record(ino meta.Ino, x *lockOwner) {
+	if k.ledger == nil {
+		return
+	}
+	held, old := x.table.Held, x.records
+	if x.converting {
+		held = nil
+	}
+	x.records = make(map[lock.Lock]*ledger.Record, len(held))
+	for _, l := range held {
+		r, there := old[l]
+		if delete(old, l); !there {
+			r = k.ledger.Add(ledger.Entry{Kind: ledger.Lock, Flags: wholeFile.If(l.Whole) | exclusive.If(l.Write),
+				PID: l.PID, Ino: uint64(ino), ID: l.Owner.ID, Count: l.From, End: l.End})
+		}
+		x.records[l] = r
+	}
+	for _, r := range old {
+		k.ledger.Remove(r)
+	}
+}
+
+// unrecord removes an owner from the ledger.
+func (k *locks) unrecord(x *lockOwner) {
+	for _, r := range x.records {
+		k.ledger.Remove(r)
+	}
+	for _, r := range x.through {
+		k.ledger.Remove(r)
+	}
+}
+
+// recordedLocks returns the owners in the ledger that still have an open handle.
+func (f *FS) recordedLocks() map[holder]*lockOwner {
+	owners := map[holder]*lockOwner{}
+	holderOf := func(e ledger.Entry) holder { return holder{meta.Ino(e.Ino), ownerOf{e.ID, e.Has(wholeFile)}} }
+	for r, e := range f.o.Ledger.All(ledger.Locker) {
+		if f.handles[Handle(e.Count)] == nil {
+			f.o.Ledger.Remove(r)
+			continue
+		}
+		if owners[holderOf(e)] == nil {
+			owners[holderOf(e)] = &lockOwner{logged: true, writable: true, through: map[Handle]*ledger.Record{},
+				records: map[lock.Lock]*ledger.Record{}}
+		}
+		owners[holderOf(e)].through[Handle(e.Count)] = r
+	}
+	for r, e := range f.o.Ledger.All(ledger.Lock) {
+		l := lock.Lock{Owner: lock.Owner{ID: e.ID}, PID: e.PID, Whole: e.Has(wholeFile), Write: e.Has(exclusive),
+			From: e.Count, End: e.End}
+		if x := owners[holderOf(e)]; x != nil {
+			x.take(l)
+			x.records[l] = r
+		} else {
+			f.o.Ledger.Remove(r)
+		}
+	}
+	for h, x := range owners {
+		if !x.holds {
+			f.locks.unrecord(x)
+			delete(owners, h)
+		}
+	}
+	return owners
+}
+
+// InheritsLocks reports whether programs count on locks that the last daemon has granted.
+func (f *FS) InheritsLocks() bool {
+	f.inherited.mu.Lock()
+	defer f.inherited.mu.Unlock()
+	return len(f.inherited.locks) > 0
+}
+
+// InheritLocks decides on the locks of the last daemon. logged has the locks with which this daemon's first session has
+// begun. It reports whether programs have lost locks.
+func (f *FS) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
+	f.inherited.mu.Lock()
+	defer f.inherited.mu.Unlock()
+	owners := f.inherited.locks
+	f.inherited.locks = nil
+	for h, x := range owners {
+		lost = lost || !covered(x.table.Held, logged[h.ino], false)
+	}
+	if lost {
+		f.breakWriters(owners)
+		owners = nil
+	}
+	for h, x := range owners {
+		if !covered(x.table.Held, logged[h.ino], true) { // a call that has failed made a lock shared; see cancelLock
+			f.failHandles(slices.Collect(maps.Keys(x.through)))
+		}
+		f.locks.adopt(h, x)
+	}
+	for ino, held := range logged {
+		for _, l := range held {
+			if l.Owner.ID == lock.Reservation {
+				f.inheritReservation(lockKind{ino, l.Whole}, owners)
+				continue
+			}
+			var wanted []lock.Lock
+			if x := owners[holder{ino, ownerOf{l.Owner.ID, l.Whole}}]; x != nil {
+				wanted = x.table.Held
+			}
+			for _, l := range without(l, wanted) {
+				f.queueUnlock(meta.Unlock{Ino: ino, Owner: l.Owner.ID, Whole: l.Whole, From: l.From, End: l.End})
+			}
+		}
+	}
+	return lost
+}
+
+// without returns the parts of l that lie in none of the ranges of others.
+func without(l lock.Lock, others []lock.Lock) []lock.Lock {
+	t := lock.Table{Held: []lock.Lock{l}}
+	for _, o := range others {
+		t.Release(l.Owner, l.Whole, o.From, o.End)
+	}
+	return t.Held
+}
+
+// covered reports whether a session's logged locks include the wanted ones. Unless exact is set, a shared lock counts
+// for an exclusive one.
+func covered(wanted, logged []lock.Lock, exact bool) bool {
+	return !slices.ContainsFunc(wanted, func(w lock.Lock) bool {
+		return len(without(w, slices.DeleteFunc(slices.Clone(logged), func(l lock.Lock) bool {
+			foreign := l.Owner.ID != w.Owner.ID && l.Owner.ID != lock.Reservation
+			return foreign || l.Whole != w.Whole || exact && w.Write && !l.Write
+		}))) > 0
+	})
+}
+
+func (k *locks) adopt(h holder, x *lockOwner) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.files[h.ino] == nil {
+		k.files[h.ino] = map[ownerOf]*lockOwner{}
+	}
+	k.files[h.ino][h.ownerOf] = x
+	if !h.whole {
+		k.rangeLocked[h.ino] = struct{}{}
+	}
+	k.record(h.ino, x)
+}
+
+// inheritReservation restores a reservation. Its delegation has ended, so Run replaces it.
+func (f *FS) inheritReservation(k lockKind, owners map[holder]*lockOwner) {
+	r := &reservation{session: f.session.Load(), leaving: true}
+	for h, x := range owners {
+		if h.ino == k.ino && h.whole == k.whole {
+			for _, l := range x.table.Held {
+				r.Take(l)
+			}
+		}
+	}
+	f.reserved.mu.Lock()
+	defer f.reserved.mu.Unlock()
+	f.reserved.all[k] = r
+}
+
+// breakWriters makes the handles of owners fail, and all that can write.
+func (f *FS) breakWriters(owners map[holder]*lockOwner) {
+	for _, h := range f.writers() {
+		h.lost.Store(true)
+		h.broken.Store(true)
+		h.record.Mark(lost|broken, true)
+	}
+	for _, x := range owners {
+		f.failHandles(slices.Collect(maps.Keys(x.through)))
+	}
+	for _, x := range owners { // last, or another crash could hide the loss
+		f.locks.unrecord(x)
+	}
+}
+
+// CanPassLocks returns the reason why the next daemon could not inherit the locks of this mount's programs, or nil.
+func (f *FS) CanPassLocks() error {
+	const op = "file locks"
+	k, n := &f.locks, 0
+	k.mu.Lock()
+	for _, owners := range k.files {
+		for _, x := range owners {
+			n += len(x.table.Held)
+		}
+	}
+	k.mu.Unlock()
+	switch {
+	case n == 0:
+		return nil
+	case f.o.Past == nil || !f.o.Past.CanRegain():
+		return fault.New(op, fault.Unsupported, "programs can keep them only when all peers run this version")
+	case n > meta.InheritMax:
+		return fault.New(op, fault.Unsupported, "programs have %d, and can keep %d", n, meta.InheritMax)
+	case k.unconfirmed.Load() != nil || f.o.CutOff() != nil:
+		return fault.New(op, fault.CutOff, "programs cannot keep them while this peer is cut off")
+	}
+	return nil
+}
+
+// LockWaits returns the number of requests that are queued for a lock.
+func (f *FS) LockWaits() int { return int(f.locks.queued.Load()) }
