@@ -70,6 +70,15 @@ func (l *Listings) Claim(dir meta.Ino) *Listing {
 	return l.open[dir]
 }
 
+// Inherit returns the Listing for a handle that an earlier daemon has let use the pages. Call it before any Claim.
+func (l *Listings) Inherit(dir meta.Ino) *Listing {
+	h := l.Claim(dir)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h.whole, h.spoiled = true, true
+	return h
+}
+
 // Open decides whether the handle uses the pages, and whether the kernel keeps those that it has. The directory is in
 // the given state, and its attributes are valid until the given time. If use is false, the caller must call Close.
 func (h *Listing) Open(state DirState, now, until time.Duration) (use, keep bool) {

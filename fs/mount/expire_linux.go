@@ -32,8 +32,7 @@ var expireMessage = inMemory(expireHeader())
 
 // expireHeader returns FUSE_NOTIFY_INC_EPOCH, which is only a header: length, code, and no request number.
 func expireHeader() []byte {
-	const notifyIncEpoch = 8
-	var msg [16]byte
+	var msg [notifyHeader]byte
 	binary.NativeEndian.PutUint32(msg[0:], uint32(len(msg)))
 	binary.NativeEndian.PutUint32(msg[4:], notifyIncEpoch)
 	return msg[:]
@@ -50,21 +49,18 @@ func inMemory(b []byte) []byte {
 	return page[:n]
 }
 
-// ExpireName makes the kernel look up one name again before its next use (FUSE_NOTIFY_INVAL_ENTRY with
-// FUSE_EXPIRE_ONLY). Mounts there stay if the answer is the same inode. Before Linux 6.2 the kernel ignores the flag
-// and drops the name. It waits for the lock of dir.
-func (d Device) ExpireName(dir uint64, name string) error {
-	const notifyInvalEntry, expireOnly = 3, 1
-	msg := append(make([]byte, 32), name+"\x00"...) // length, code, no request number; directory, length, flags
-	binary.NativeEndian.PutUint32(msg[0:], uint32(len(msg)))
-	binary.NativeEndian.PutUint32(msg[4:], notifyInvalEntry)
-	binary.NativeEndian.PutUint64(msg[16:], dir)
-	binary.NativeEndian.PutUint32(msg[24:], uint32(len(name)))
-	binary.NativeEndian.PutUint32(msg[28:], expireOnly)
-	if _, err := unix.Write(int(d), msg); err != nil && err != unix.ENOENT && !d.Ended() {
-		return err
+// Clone returns another descriptor of the same connection. When it is closed, only the requests that were read through
+// it fail.
+func (d Device) Clone() (fd int, err error) {
+	const ioctlClone = 0x8004e500 // FUSE_DEV_IOC_CLONE
+	if fd, err = unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0); err != nil {
+		return -1, err
 	}
-	return nil
+	if err := unix.IoctlSetPointerInt(fd, ioctlClone, int(d)); err != nil {
+		unix.Close(fd)
+		return -1, err
+	}
+	return fd, nil
 }
 
 // Ended reports whether the mount's connection has ended, so that nobody can serve it any more.

@@ -1,7 +1,6 @@
 package mount
 
 import (
-	"encoding/binary"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
@@ -30,18 +29,12 @@ func (l *Listed) Add(ino uint64) *atomic.Uint64 {
 // ExpireListings makes the kernel drop the attributes of the directories in l (FUSE_NOTIFY_INVAL_INODE). The kernel
 // needs them at the start of each listing, so it asks the daemon first. No pages are dropped, so this does not wait.
 func (d Device) ExpireListings(l *Listed) error {
-	const notifyInvalInode = 2
-	var msg [40]byte // length, code, no request number; inode, offset, no length
-	binary.NativeEndian.PutUint32(msg[0:], uint32(len(msg)))
-	binary.NativeEndian.PutUint32(msg[4:], notifyInvalInode)
-	binary.NativeEndian.PutUint64(msg[24:], 1<<64-1) // a negative offset means no pages
 	for i := range l {
 		ino := l[i].Load()
 		if ino == 0 {
 			continue
 		}
-		binary.NativeEndian.PutUint64(msg[16:], ino)
-		if _, err := unix.Write(int(d), msg[:]); err != nil && err != unix.ENOENT { // ENOENT: closed and evicted
+		if err := d.InvalInode(ino, -1, 0); err != nil && err != unix.ENOENT { // ENOENT: closed and evicted
 			if d.Ended() {
 				return ErrEnded
 			}

@@ -84,6 +84,7 @@ func (r *raw) fillEntry(to requester, out *fuse.EntryOut, e *vfs.Entry) {
 	// The kernel refuses new names in a directory that it has removed, for as long as a program is in it. With another
 	// generation it takes the restored directory for a new one.
 	out.Generation += uint64(e.Inode.Restores())
+	r.ledger.NameCached(e.EntryUntil)
 	out.SetEntryTimeout(r.remaining(e.EntryUntil))
 	if e.Inode.Ino != 0 {
 		r.fillAttr(&out.Attr, &e.Inode)

@@ -6,9 +6,8 @@
 // translates numbers. It only counts the kernel's references to each inode, until the kernel sends FORGET. (During some
 // renames the kernel gets a fake node ID; see moves_linux.go.)
 //
-// This package mounts the drive itself, and does not let go-fuse do it. The reason is that go-fuse cannot send the
-// notify that makes the kernel forget all cached names. This package sends that notify itself, and needs a second
-// descriptor of the FUSE device for it (mount.Device). Both descriptors are close-on-exec.
+// This package mounts the drive and sends the notifies itself (mount.Device), because go-fuse can neither expire all
+// names nor serve a mount that another daemon has begun (inherit_linux.go, handover_linux.go).
 //
 // Unmounting has three steps. First, all further replies forbid caching. Second, the kernel is told to forget all
 // cached names. Third, the connection to the kernel is closed. Without the first two steps, the kernel would keep

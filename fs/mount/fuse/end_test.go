@@ -146,7 +146,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 // A notify that is refused because the connection has ended is no error. One that is refused before is an error.
 func TestNotifiesAfterTheEnd(t *testing.T) {
 	s, _ := mounted(t, Options{})
-	refusals := []fuse.Status{fuse.ENOSYS, fuse.EINVAL} // go-fuse turns EINVAL into ENOSYS
+	refusals := []error{unix.ENOSYS, unix.EINVAL}
 	for _, st := range refusals {
 		if s.notified("x", st) == nil {
 			t.Errorf("%v is no error on a live mount", st)

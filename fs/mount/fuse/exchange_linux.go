@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
 )
 
 // Codes of requests in the kernel's protocol.
@@ -57,6 +58,9 @@ type exchange struct {
 	request           []byte
 	large             *[largeBytes]byte // the memory of request; nil if smallIn suffices
 	smallIn, smallOut [smallBytes]byte
+
+	ledger *ledger.Ledger
+	inbox  uint64 // its loan, during a RELEASE
 }
 
 func newExchange() *exchange { return exchanges.Get().(*exchange) }
@@ -64,11 +68,17 @@ func newExchange() *exchange { return exchanges.Get().(*exchange) }
 func (x *exchange) release() { exchanges.Put(x) }
 
 // read waits for the next request. The caller must answer it.
-func (x *exchange) read(device int) error {
+func (x *exchange) read(device int, l *ledger.Ledger) error {
 	b := largeBuffers.Get().(*[largeBytes]byte)
-	n, err := unix.Read(device, b[:])
+	inbox, loan := l.Borrow()
+	n, err := readThrough(device, inbox, b[:])
 	for err == unix.EINTR || err == unix.ENOENT { // ENOENT: the request's program was killed
-		n, err = unix.Read(device, b[:])
+		n, err = readThrough(device, inbox, b[:])
+	}
+	if err == nil && released(b[:]) != 0 {
+		x.ledger, x.inbox = l, loan
+	} else {
+		l.Return(loan)
 	}
 	if err == nil && n > smallBytes {
 		x.request, x.large = b[:n], b
@@ -79,6 +89,17 @@ func (x *exchange) read(device int) error {
 	}
 	largeBuffers.Put(b)
 	return err
+}
+
+// readThrough reads a request into p. The kernel itself puts the beginning into inbox, unless that is nil.
+func readThrough(device int, inbox *ledger.Inbox, p []byte) (int, error) {
+	if inbox == nil {
+		return unix.Read(device, p)
+	}
+	clear(inbox[:]) // a part of an old request and a part of the new one could look like a RELEASE
+	n, err := unix.Readv(device, [][]byte{inbox[:], p[len(inbox):]})
+	copy(p, inbox[:])
+	return n, err
 }
 
 // as returns the request as the struct of its kind.
@@ -169,5 +190,6 @@ func (x *exchange) dropRequest() {
 	if x.large != nil {
 		largeBuffers.Put(x.large)
 	}
-	x.request, x.large = nil, nil
+	x.ledger.Return(x.inbox)
+	x.request, x.large, x.inbox = nil, nil, 0
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 )
 
@@ -65,7 +66,7 @@ func (r *raw) fillOpen(out *fuse.OpenOut, o vfs.Opened, m vfs.Mode, flags uint32
 	out.Fh = uint64(o.Handle)
 	if o.Direct || m.Write && flags&syscall.O_APPEND != 0 {
 		out.OpenFlags |= fuse.FOPEN_DIRECT_IO | fuse.FOPEN_PARALLEL_DIRECT_WRITES
-		r.direct.Store(out.Fh, nil)
+		r.direct.Store(out.Fh, r.ledger.Add(ledger.Entry{Kind: ledger.Direct, ID: out.Fh}))
 	}
 	if o.KeepCache {
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
@@ -148,7 +149,13 @@ func (r *raw) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	return r.status(r.fs.Fsync(ctx, vfs.Handle(in.Fh)))
 }
 
-func (r *raw) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
-	r.direct.Delete(in.Fh)
-	r.fs.Release(vfs.Handle(in.Fh))
+func (r *raw) Release(_ <-chan struct{}, in *fuse.ReleaseIn) { r.release(in.Fh) }
+
+// release ends the handle of a file or directory. It may be repeated.
+func (r *raw) release(handle uint64) {
+	if record, direct := r.direct.LoadAndDelete(handle); direct {
+		r.ledger.Remove(record.(*ledger.Record))
+	}
+	r.closeListing(handle)
+	r.fs.Release(vfs.Handle(handle))
 }

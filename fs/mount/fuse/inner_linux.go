@@ -2,11 +2,9 @@ package fuse
 
 import (
 	"github.com/hanwen/go-fuse/v2/fuse"
-	"golang.org/x/sys/unix"
 
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
-	"dfs/fs/mount"
 	"dfs/net/fault"
 )
 
@@ -20,17 +18,7 @@ func (s *Server) NestedLately() bool { return s.Overlaid() || s.raw.inner.Lately
 
 // InvalOwnEntry implements coherence.Nester.
 func (s *Server) InvalOwnEntry(dir meta.Ino, name string) error {
-	if !s.raw.inner.Now().Names[name] {
-		return s.InvalEntry(dir, name)
-	}
-	s.mu.Lock() // the notify may wait, so it gets a descriptor of its own
-	fd, err := unix.FcntlInt(uintptr(s.dup), unix.F_DUPFD_CLOEXEC, 0)
-	s.mu.Unlock()
-	if err != nil {
-		return s.InvalEntry(dir, name)
-	}
-	defer unix.Close(fd)
-	return fault.Because("expire name", fault.Other, mount.Device(fd).ExpireName(uint64(dir), name))
+	return s.invalEntry(dir, name, s.raw.inner.Now().Names[name])
 }
 
 // lookupStatus returns the status of a LOOKUP that has failed. After any error but EINTR and ENOMEM, the kernel takes a

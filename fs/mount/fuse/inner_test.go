@@ -44,7 +44,7 @@ func TestInnerMountOutlivesALateNotifyAndAFailedLookup(t *testing.T) {
 	ended := make(chan error)
 	go func() { ended <- s.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended })
-	if os.Geteuid() != 0 || s.fuse.KernelSettings().Minor < 38 {
+	if os.Geteuid() != 0 || s.minor < 38 {
 		t.Skip("needs root and Linux 6.2")
 	}
 	in := s.Point() + "/in"

@@ -11,6 +11,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
+	"dfs/fs/mount/ledger"
 	"dfs/net/fault"
 )
 
@@ -25,6 +26,7 @@ type listing struct {
 	listed *atomic.Uint64 // its element of raw.listed
 	next   uint64         // offset after the last entry that was sent
 	bytes  int            // size of the cache up to there; negative if the handle has sought
+	record *ledger.Record
 }
 
 // dropsAtOpen reports whether a kernel with this minor protocol version drops a cached listing when an open tells it
@@ -44,6 +46,7 @@ func (r *raw) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fus
 	out.Fh = uint64(d.Handle)
 	if d.UseCache {
 		out.OpenFlags |= fuse.FOPEN_CACHE_DIR
+		l.record = r.ledger.Add(ledger.Entry{Kind: ledger.Listing, ID: out.Fh, Ino: in.NodeId})
 		r.cachedDirs.Store(out.Fh, l)
 	} else if l != nil {
 		l.close()
@@ -82,6 +85,7 @@ func (l *listing) close() {
 // closeListing lets another handle of the directory use the cache.
 func (r *raw) closeListing(handle uint64) {
 	if l, ok := r.cachedDirs.LoadAndDelete(handle); ok {
+		r.ledger.Remove(l.(*listing).record)
 		l.(*listing).close()
 	}
 }

@@ -6,12 +6,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/mount"
+	"dfs/fs/mount/ledger"
 )
 
 // loop reads the requests of a mount and writes the replies. go-fuse decodes and encodes them.
@@ -24,27 +24,39 @@ type loop struct {
 	done     chan struct{} // closed when the last worker has ended
 	refusals sync.Map      // the opcodes of the requests whose refused reply was logged
 	cut      atomic.Bool   // by cutOff
+	halted   atomic.Pointer[halt]
+	ledger   *ledger.Ledger
+
+	mu     sync.Mutex
+	closed bool // the device
 }
 
-// newLoop returns a loop for a device whose INIT request has already been answered.
-func newLoop(
-	device int, protocol *fuse.ProtocolServer, init *fuse.InitIn, log *slog.Logger, ended func(),
-) (*loop, error) {
-	// Repeat the INIT for protocol, because the layout of some requests depends on it.
-	request := unsafe.Slice((*byte)(unsafe.Pointer(init)), unsafe.Sizeof(*init))
-	if _, st := protocol.HandleRequest([][]byte{request}, [][]byte{make([]byte, smallBytes)}); !st.Ok() {
-		return nil, unix.Errno(st)
-	}
+// newLoop takes over the descriptor of a device.
+func newLoop(device int, protocol *fuse.ProtocolServer, log *slog.Logger, ended func()) *loop {
 	return &loop{
 		device: device, protocol: protocol, readers: newReaders(runtime.GOMAXPROCS(0)), log: log, ended: ended,
 		done: make(chan struct{}),
-	}, nil
+	}
 }
 
 // run answers requests until the connection has ended and the last request has been answered.
 func (l *loop) run() {
 	l.work()
 	<-l.done
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	unix.Close(l.device)
+	l.closed = true
+}
+
+// control calls fn with the device, for callers other than the workers.
+func (l *loop) control(fn func(device int) error) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		return mount.ErrEnded
+	}
+	return fn(l.device)
 }
 
 // cutOff makes all further requests fail, and ends the waits for locks. It is for a connection that cannot be aborted.
@@ -64,7 +76,10 @@ func (l *loop) work() {
 		if next == stepPoll && !l.pending() {
 			l.readers.polled(l.poll())
 		}
-		if err := x.read(l.device); err != nil {
+		l.park()
+		if err := x.read(l.device, l.ledger); err == unix.EAGAIN { // halted
+			continue
+		} else if err != nil {
 			l.fail(err)
 			return
 		}

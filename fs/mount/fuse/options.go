@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/cluster/people"
+	"dfs/fs/mount/holder"
 )
 
 // Options are the options of a mount. The zero value works.
@@ -24,10 +25,13 @@ type Options struct {
 	IDs    people.IDs // translate users and groups
 	Log    *slog.Logger
 
+	Holder   *holder.Link // keeps the mount for the next daemon; nil: it ends with this one
+	Identity string       // of the drive; a mount of another one is not taken over
+
 	link func(link) link // replaces the mount's link in tests
 }
 
-// link is the mount's connection to the kernel, apart from the part that go-fuse handles.
+// link is the part of the mount's connection to the kernel that tests replace.
 type link interface {
 	ExpireNames() error // mount.ErrEnded if the connection has ended and the kernel refuses
 	Ended() bool

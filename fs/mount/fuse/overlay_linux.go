@@ -7,6 +7,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
 	"dfs/net/fault"
 )
 
@@ -26,6 +27,7 @@ type overlays struct {
 
 // add records dir. It prunes whenever the set has doubled, because nobody calls Overlaid on old kernels.
 func (o *overlays) add(dir meta.Ino, known *refs) {
+	known.update(dir, func(c *ref) { c.record.Mark(overlaid, true) })
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.dirs == nil {
@@ -33,6 +35,18 @@ func (o *overlays) add(dir meta.Ino, known *refs) {
 	}
 	if o.dirs[dir] = true; len(o.dirs) > 2*o.kept {
 		o.prune(known)
+	}
+}
+
+// overlaid marks the ledger.Inode of such a directory.
+const overlaid ledger.Flags = 1
+
+// inherit adds the directories of the last daemon.
+func (o *overlays) inherit(known *refs) {
+	for _, e := range known.ledger.All(ledger.Inode) {
+		if e.Has(overlaid) {
+			o.add(meta.Ino(e.Ino), known)
+		}
 	}
 }
 

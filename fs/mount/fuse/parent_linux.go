@@ -49,7 +49,7 @@ func (p *parent) change(thread uint32, now time.Time) (notify bool) {
 
 // parentOf calls f with the parent of a directory that the kernel knows.
 func (r *refs) parentOf(dir meta.Ino, f func(p *parent)) {
-	s := &r[dir%refShards]
+	s := &r.shards[dir%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c, there := s.counts[dir]

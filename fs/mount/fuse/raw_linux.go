@@ -13,6 +13,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
+	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
@@ -33,13 +34,17 @@ type raw struct {
 	listings           coherence.Listings
 	listed             *mount.Listed // the directories of cachedDirs; the guard reads it
 	cachedDirs         sync.Map      // the *listing of each handle that uses the kernel's cache
-	direct             sync.Map      // handles whose pages the kernel does not cache
+	direct             sync.Map      // the *ledger.Record of each handle whose pages the kernel does not cache
 	mapsDirect         bool          // the kernel allows mmap through such handles
 	cachesListings     bool          // see dropsAtOpen
 	setxattrExt        bool          // SETXATTR requests have the extended format, with more flags
 	ending             atomic.Bool   // the mount is ending, so no reply may be cached
 	disconnected       chan struct{} // closed when the connection has ended
 
+	ledger    *ledger.Ledger
+	inherited map[meta.Ino][]uint64 // the handles of earlier daemons; it does not change
+
+	notifier    *notifier
 	forgetName  func(dir meta.Ino, name string) error
 	forgetPages func(ino meta.Ino) error
 	forgetting  sync.WaitGroup
@@ -138,7 +143,10 @@ func (r *raw) lookupDot(ctx *call, dir meta.Ino, name string, out *fuse.EntryOut
 	return r.newEntry(ctx, out, vfs.Entry{Inode: a.Inode}, err)
 }
 
-func (r *raw) Forget(nodeid, n uint64) { r.refs.forget(meta.Ino(nodeid), n) }
+func (r *raw) Forget(nodeid, n uint64) {
+	r.refs.forget(meta.Ino(nodeid), n)
+	r.releaseIfForgotten(meta.Ino(nodeid))
+}
 
 // GetAttr answers GETATTR, which the kernel sends when it has no valid cached attributes of the inode.
 func (r *raw) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {

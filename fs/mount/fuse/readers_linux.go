@@ -122,6 +122,13 @@ func (r *readers) addWorker() {
 	r.reading++
 }
 
+// count returns the number of workers.
+func (r *readers) count() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.workers
+}
+
 // check detects a serial worker that is stuck in an answer. Its results are those of received.
 func (r *readers) check() (another, check bool) {
 	r.mu.Lock()

@@ -6,15 +6,19 @@ import (
 	"time"
 
 	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 )
 
 const refShards = 16 // number of tables, so that look-ups do not share one lock
 
 // refs counts the kernel's references to inodes.
-type refs [refShards]struct {
-	mu     sync.Mutex
-	counts map[meta.Ino]ref
+type refs struct {
+	ledger *ledger.Ledger
+	shards [refShards]struct {
+		mu     sync.Mutex
+		counts map[meta.Ino]ref
+	}
 }
 
 // ref is the state of one inode that the kernel knows.
@@ -22,6 +26,10 @@ type ref struct {
 	n      uint64
 	change *change // nil until another mount changes the file's bytes
 	parent *parent // nil unless the inode is a directory
+	record *ledger.Record
+
+	inherited bool // n may be too high: an earlier daemon may have died before a reply, or during a FORGET
+	absent    bool // and the kernel has turned out not to know the inode
 }
 
 // change is the state of an inode whose bytes another mount has changed.
@@ -36,14 +44,18 @@ var _ vfs.Refs = (*refs)(nil)
 // Add counts one more reference. Call it before reading the state for the reply, so that a notify in between finds the
 // inode.
 func (r *refs) Add(ino meta.Ino) {
-	s := &r[ino%refShards]
+	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.counts == nil {
 		s.counts = map[meta.Ino]ref{}
 	}
 	c := s.counts[ino]
-	c.n++
+	c.n, c.absent = c.n+1, false
+	if c.record == nil {
+		c.record = r.ledger.Add(ledger.Entry{Kind: ledger.Inode, Ino: uint64(ino), Count: c.n})
+	}
+	c.record.SetCount(c.n)
 	s.counts[ino] = c
 }
 
@@ -52,21 +64,59 @@ func (r *refs) Drop(ino meta.Ino) { r.forget(ino, 1) }
 
 // forget removes n references.
 func (r *refs) forget(ino meta.Ino, n uint64) {
-	s := &r[ino%refShards]
+	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.counts[ino]
 	if c.n <= n {
 		delete(s.counts, ino)
+		r.ledger.Remove(c.record)
 		return
 	}
 	c.n -= n
+	c.record.SetCount(c.n)
 	s.counts[ino] = c
+}
+
+// inherit restores the counts of the last daemon, before any other use.
+func (r *refs) inherit() {
+	for i := range r.shards {
+		r.shards[i].counts = map[meta.Ino]ref{}
+	}
+	for record, e := range r.ledger.All(ledger.Inode) {
+		r.shards[e.Ino%refShards].counts[meta.Ino(e.Ino)] = ref{n: e.Count, record: record, inherited: true}
+	}
+}
+
+// update calls fn with the state of an inode that the kernel knows.
+func (r *refs) update(ino meta.Ino, fn func(*ref)) {
+	s := &r.shards[ino%refShards]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c, there := s.counts[ino]; there {
+		fn(&c)
+		s.counts[ino] = c
+	}
+}
+
+// expected is has without the inodes that are absent.
+func (r *refs) expected(ino meta.Ino) bool {
+	s := &r.shards[ino%refShards]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.counts[ino]
+	return ino == meta.Root || c.n > 0 && !c.absent
+}
+
+// doubt notes that the kernel has long not known a counted inode. It reports whether the count can be the reason.
+func (r *refs) doubt(ino meta.Ino) (inherited bool) {
+	r.update(ino, func(c *ref) { c.absent, inherited = c.inherited, c.inherited })
+	return inherited
 }
 
 // changed notes that others have changed the bytes of ino. Call it before the notify.
 func (r *refs) changed(ino meta.Ino) {
-	s := &r[ino%refShards]
+	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c, there := s.counts[ino]
@@ -89,7 +139,7 @@ const (
 // changedAgo returns the time since others changed the bytes of ino. If the kernel never got a notify about that, it is
 // the largest duration.
 func (r *refs) changedAgo(ino meta.Ino) time.Duration {
-	s := &r[ino%refShards]
+	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := s.counts[ino].change; c != nil {
@@ -103,7 +153,7 @@ func (r *refs) has(ino meta.Ino) bool { return ino == meta.Root || r.count(ino) 
 
 // count returns the number of references to an inode.
 func (r *refs) count(ino meta.Ino) uint64 {
-	s := &r[ino%refShards]
+	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.counts[ino].n
@@ -112,8 +162,8 @@ func (r *refs) count(ino meta.Ino) uint64 {
 // all returns every inode that the kernel knows, and the root.
 func (r *refs) all() []meta.Ino {
 	out := []meta.Ino{meta.Root}
-	for i := range r {
-		s := &r[i]
+	for i := range r.shards {
+		s := &r.shards[i]
 		s.mu.Lock()
 		for ino := range s.counts {
 			out = append(out, ino)
@@ -126,8 +176,8 @@ func (r *refs) all() []meta.Ino {
 // len returns the number of inodes that the kernel knows.
 func (r *refs) len() int {
 	n := 0
-	for i := range r {
-		s := &r[i]
+	for i := range r.shards {
+		s := &r.shards[i]
 		s.mu.Lock()
 		n += len(s.counts)
 		s.mu.Unlock()
@@ -138,7 +188,7 @@ func (r *refs) len() int {
 // refuse reports whether an empty READ at off must fail. After each change by another mount, it fails the first such
 // READ, and any later one at a lower offset.
 func (r *refs) refuse(ino meta.Ino, off int64) bool {
-	s := &r[ino%refShards]
+	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.counts[ino].change

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/fs/mount/ledger"
 	"dfs/net/clock"
 )
 
@@ -24,7 +25,7 @@ type refuser struct {
 }
 
 // newRefuser returns a refuser that begins after the given time.
-func newRefuser(device int, after time.Duration, log *slog.Logger) *refuser {
+func newRefuser(device int, after time.Duration, l *ledger.Ledger, log *slog.Logger) *refuser {
 	ctx, stop := context.WithCancel(context.Background())
 	p := &refuser{stop: stop, done: make(chan struct{})}
 	go func() { // ends with end
@@ -32,8 +33,8 @@ func newRefuser(device int, after time.Duration, log *slog.Logger) *refuser {
 		if !clock.Sleep(ctx, after) {
 			return
 		}
-		log.Warn("programs that use the mount get errors: this peer is still opening its data", "after", after)
-		if err := refuseAll(ctx, device); err != nil {
+		log.Warn("programs that use the mount get errors: this peer is still opening its data, or cut off")
+		if err := refuseAll(ctx, device, l); err != nil {
 			log.Warn("programs that use the mount wait", "err", err)
 		}
 	}()
@@ -49,18 +50,19 @@ func (p *refuser) end() {
 }
 
 // refuseAll answers requests with EIO until ctx or the mount ends.
-func refuseAll(ctx context.Context, device int) error {
+func refuseAll(ctx context.Context, device int, l *ledger.Ledger) error {
 	// Do not block in the read. A request that poll reported may be gone by then, because its program was killed.
 	if err := unix.SetNonblock(device, true); err != nil {
 		return err
 	}
 	defer unix.SetNonblock(device, false)
-	request := make([]byte, requestBytes+8192)
+	x := newExchange()
+	defer x.release()
 	for ctx.Err() == nil {
-		n, err := unix.Read(device, request)
-		switch err {
+		switch err := x.read(device, l); err {
 		case nil:
-			if err := refuseOne(device, request[:n]); err != nil {
+			noteRelease(l, x.request)
+			if err := x.refuse(device); err != nil {
 				return err
 			}
 		case unix.EAGAIN:
@@ -69,7 +71,6 @@ func refuseAll(ctx context.Context, device int) error {
 				err != unix.EINTR {
 				return err
 			}
-		case unix.EINTR, unix.ENOENT:
 		case unix.ENODEV, unix.ECONNABORTED: // unmounted
 			return nil
 		default:

@@ -84,7 +84,7 @@ func (z *resize) reply(to requester, now time.Time) bool {
 
 // resized calls f with the resize of ino, if others have changed the inode's bytes.
 func (r *refs) resized(ino meta.Ino, f func(z *resize)) {
-	s := &r[ino%refShards]
+	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := s.counts[ino].change; c != nil {

@@ -6,10 +6,10 @@ import (
 	"log"
 	"log/slog"
 	"os"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -18,6 +18,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/mount/guard"
+	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
@@ -33,18 +34,23 @@ type Server struct {
 	device    string // "major:minor"
 	o         Options
 	raw       *raw
-	fuse      *fuse.Server // answers INIT and sends notifies
-	loop      *loop        // answers all other requests
+	loop      *loop
+	notifier  notifier
+	minor     uint32 // of the kernel's protocol
+	cloned    bool   // the loop reads a clone of the device
 	canExpire bool
 	guard     *guard.Guard   // nil if there is none
 	refuser   *refuser       // until Run; nil if requests wait without a limit
 	below     *mount.Covered // nil unless the mount point was uncovered during a restart
 
 	disconnected atomic.Bool // by Disconnect: Run must not unmount
+	handedOver   atomic.Bool // by HandOver: Run must leave the connection alone
+	namesExpired bool        // those that the last daemon has let the kernel cache
 
 	mu     sync.Mutex
-	dup    int  // our own descriptor of the device; -1 after it was closed
-	kernel link // uses dup
+	dup    int      // our own descriptor of the device; -1 after it was closed
+	file   *os.File // owns dup
+	kernel link     // uses dup
 }
 
 var (
@@ -52,10 +58,24 @@ var (
 	_ coherence.Storer = (*Server)(nil)
 )
 
-// Mount mounts fs at point. The point must pass mount.Check, or have the mount of a crashed daemon, which is replaced.
-// Requests wait until Run is called. If fs is nil, call Use before Run.
-func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, error) {
+// Mount mounts fs at point. The point must pass mount.Check, or have the mount of an earlier daemon, which is taken
+// over or replaced. Requests wait until Run is called. If fs is nil, call Use before Run.
+func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (_ *Server, err error) {
 	o.setDefaults()
+	s, waited := takeOver(point, fs, o)
+	if s == nil {
+		if s, err = mountAnew(point, fs, o); err != nil {
+			return nil, err
+		}
+	}
+	s.beginGuard(ctx)
+	if o.Patience > 0 {
+		s.refuser = newRefuser(s.loop.device, o.Patience-waited, s.raw.ledger, o.Log)
+	}
+	return s, nil
+}
+
+func mountAnew(point string, fs *vfs.FS, o Options) (*Server, error) {
 	dead, err := mount.Dead(point, Subtype)
 	if err != nil {
 		return nil, err
@@ -72,56 +92,106 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (*Server, e
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{point: point, o: o, raw: newRaw(fs), below: below}
-	s.raw.ids = o.IDs
-	s.raw.forgetName = s.InvalEntry
-	s.raw.forgetPages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
-	if s.dup, err = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0); err == nil {
-		err = s.connect(fd)
-	}
+	s := newServer(point, fd, fs, o)
+	s.below = below
+	terms, err := s.connect()
 	if err != nil {
-		unix.Close(s.dup)
-		below.Close()
+		s.closeUnused()
 		_ = mount.Detach(point, true)
 		return nil, fault.Because("mount "+point, fault.Other, err)
 	}
-	s.kernel = mount.Device(s.dup)
-	if o.link != nil {
-		s.kernel = o.link(s.kernel)
+	if o.Holder != nil {
+		if err := s.entrust(terms); err != nil {
+			o.Log.Warn("the mount will end with this daemon", "why", err)
+		}
 	}
-	s.raw.setxattrExt = s.fuse.KernelSettings().Flags64()&fuse.CAP_SETXATTR_EXT != 0
-	s.raw.mapsDirect = s.fuse.KernelSettings().Flags64()&fuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
-	s.raw.cachesListings = dropsAtOpen(s.fuse.KernelSettings().Minor)
-	s.canExpire = !o.NoExpiry && s.fuse.KernelSettings().Minor >= expiryMinor
-	if at, err := mount.At(point); err == nil && at != nil {
-		s.device = at.Device
-	}
-	s.raw.inner = mount.NewInner(point, s.device)
-	s.beginGuard(ctx)
 	if root && s.device != "" {
 		if err := mount.Readahead(s.device, o.Readahead); err != nil {
 			o.Log.Warn("the kernel reads ahead only 128 KiB", "err", err)
 		}
 	}
-	if o.Patience > 0 {
-		s.refuser = newRefuser(s.dup, o.Patience, o.Log)
-	}
 	return s, nil
 }
 
-// connect answers the kernel's INIT request on a device, and prepares the loop. go-fuse takes over the device.
-func (s *Server) connect(device int) (err error) {
+// newServer takes over the descriptor of a device that is mounted at point.
+func newServer(point string, device int, fs *vfs.FS, o Options) *Server {
+	s := &Server{point: point, o: o, raw: newRaw(fs), dup: device, file: os.NewFile(uintptr(device), "/dev/fuse")}
+	s.notifier.device, _ = s.file.SyscallConn() // fails only for a nil file
+	s.raw.ids = o.IDs
+	s.raw.notifier, s.raw.forgetName = &s.notifier, s.InvalEntry
+	s.raw.forgetPages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
+	s.kernel = mount.Device(device)
+	if o.link != nil {
+		s.kernel = o.link(s.kernel)
+	}
+	if at, err := mount.At(point); err == nil && at != nil {
+		s.device = at.Device
+	}
+	s.raw.inner = mount.NewInner(point, s.device)
+	return s
+}
+
+// closeUnused closes a server that has never run.
+func (s *Server) closeUnused() {
+	if s.loop != nil {
+		unix.Close(s.loop.device)
+	}
+	s.file.Close()
+	s.below.Close()
+}
+
+// openLoop prepares the loop, with a descriptor of its own.
+func (s *Server) openLoop() error {
+	device, err := mount.Device(s.dup).Clone()
+	if s.cloned = err == nil; !s.cloned {
+		if device, err = unix.FcntlInt(uintptr(s.dup), unix.F_DUPFD_CLOEXEC, 0); err != nil {
+			return err
+		}
+	}
 	var answers fuse.RawFileSystem = s.raw
 	if s.o.Squash != nil {
 		answers = &squash{s.raw, s.o.Squash}
 	}
-	if s.fuse, err = fuse.NewServer(answers, "/dev/fd/"+strconv.Itoa(device), s.options()); err != nil {
-		return err
-	}
-	protocol := fuse.NewProtocolServer(answers, s.options())
 	ended := sync.OnceFunc(func() { close(s.raw.disconnected) })
-	s.loop, err = newLoop(device, protocol, s.fuse.KernelSettings(), s.o.Log, ended)
-	return err
+	s.loop = newLoop(device, fuse.NewProtocolServer(answers, s.options()), s.o.Log, ended)
+	return nil
+}
+
+// connect answers the INIT request of a new mount.
+func (s *Server) connect() (t ledger.Terms, err error) {
+	if err := s.openLoop(); err != nil {
+		return t, err
+	}
+	x := newExchange()
+	defer x.release()
+	if err := x.read(s.loop.device, nil); err != nil {
+		return t, err
+	}
+	copy(t.Init[:], x.request)
+	x.dropRequest()
+	reply, err := s.initialize(t.Init)
+	if err == nil {
+		_, err = unix.Write(s.loop.device, reply)
+	}
+	t.Sum = s.sum(reply)
+	return t, err
+}
+
+// initialize learns the kernel's abilities from its INIT request, and returns the reply.
+func (s *Server) initialize(request [256]byte) (reply []byte, err error) {
+	var in fuse.InitIn
+	copy(unsafe.Slice((*byte)(unsafe.Pointer(&in)), unsafe.Sizeof(in)), request[:])
+	reply = make([]byte, smallBytes)
+	n, st := s.loop.protocol.HandleRequest([][]byte{request[:min(int(in.Length), len(request))]}, [][]byte{reply})
+	if !st.Ok() || n <= outHeaderBytes {
+		return nil, fault.New("init", fault.Unsupported, "the kernel's protocol is %d.%d", in.Major, in.Minor)
+	}
+	s.minor = in.Minor
+	s.raw.setxattrExt = in.Flags64()&fuse.CAP_SETXATTR_EXT != 0
+	s.raw.mapsDirect = in.Flags64()&fuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
+	s.raw.cachesListings = dropsAtOpen(s.minor)
+	s.canExpire = !s.o.NoExpiry && s.minor >= expiryMinor
+	return reply[:n], nil
 }
 
 // attach mounts a device at point. It replaces a dead mount if there is one.
@@ -147,8 +217,8 @@ func (s *Server) beginGuard(ctx context.Context) {
 	if len(s.o.Guard) == 0 {
 		return
 	}
-	g, err := guard.New(guard.Mount{Device: s.dup, Point: s.point, Number: s.device, Names: s.canExpire},
-		s.o.Log, s.o.Guard...)
+	g, err := guard.New(guard.Mount{Device: s.dup, Point: s.point, Number: s.device, Names: s.canExpire,
+		Held: s.raw.ledger != nil}, s.o.Log, s.o.Guard...)
 	if err != nil {
 		s.o.Log.Warn("the mount has no guard", "mount", s.point, "err", err)
 		return
@@ -196,16 +266,17 @@ func (l lines) Write(p []byte) (int, error) {
 // last request has been answered.
 func (s *Server) Run(ctx context.Context) error {
 	s.refuser.end()
+	looking, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var looks sync.WaitGroup
+	if s.raw.ledger.Inherited() {
+		s.resume(looking, &s.raw.forgetting)
+	}
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
 		s.loop.run()
-		// Serve closes the device once the connection has ended. If the loop has failed for another reason, go-fuse
-		// answers the requests until then.
-		s.fuse.Serve()
 	}()
-	looking, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var looks sync.WaitGroup
+	s.o.Holder.Serving()
 	looks.Go(func() { s.raw.calls.run(looking) })
 	guarded, unguard := context.WithCancel(context.WithoutCancel(ctx))
 	defer unguard()
@@ -217,9 +288,11 @@ func (s *Server) Run(ctx context.Context) error {
 	select {
 	case <-served:
 	case <-ctx.Done():
-		if s.disconnected.Load() { // the next daemon needs the mount
+		switch {
+		case s.handedOver.Load():
+		case s.disconnected.Load(): // the next daemon needs the mount
 			err = s.await(served)
-		} else {
+		default:
 			err = s.leave(served)
 		}
 	}
@@ -228,13 +301,17 @@ func (s *Server) Run(ctx context.Context) error {
 	if err == nil { // after an error, a notify may be blocked for ever
 		s.raw.forgetting.Wait()
 	}
-	// Expire the names even if another process has ended the connection. That works on kernels before Linux 7.
-	s.forgetNames()
+	if !s.handedOver.Load() {
+		// Expire the names even if another process has ended the connection. That works on kernels before Linux 7.
+		s.forgetNames()
+		s.raw.ledger.Void()
+		s.o.Holder.Drop()
+	}
 	unguard()
 	guards.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	unix.Close(s.dup)
+	s.file.Close()
 	s.dup = -1
 	s.below.Close()
 	return err
@@ -308,6 +385,7 @@ func (s *Server) Unmount() error {
 
 // prepareEnd makes the kernel forget all names and cache no new ones. Call it before the connection ends.
 func (s *Server) prepareEnd() {
+	s.raw.ledger.Void()
 	s.raw.ending.Store(true)
 	time.Sleep(coherence.DeliverySlack) // replies with a validity may be in flight
 	s.forgetNames()
@@ -355,126 +433,3 @@ func (s *Server) Remembered() []meta.Ino { return s.raw.refs.all() }
 
 // Has implements coherence.Kernel.
 func (s *Server) Has(ino meta.Ino) bool { return s.raw.refs.has(ino) }
-
-// InvalAttrNow implements coherence.Kernel.
-func (s *Server) InvalAttrNow(ino meta.Ino) bool {
-	listed := s.raw.listings.Changed(ino) != nil // dropping the listing may wait, so only InvalInode does that
-	if s.raw.refs.skipNotify(ino) {
-		return !listed
-	}
-	counted := s.raw.refs.has(ino)
-	switch st := s.fuse.InodeNotify(uint64(ino), -1, 0); st {
-	case fuse.ENOENT:
-		return !counted
-	default:
-		return s.notified("invalidate inode", st) == nil && !listed
-	}
-}
-
-// installMax is how long an invalidation waits for the kernel to receive a reply that introduces the inode. That
-// normally takes microseconds. After installMax the change stays unacknowledged, and the mount loses its lease.
-const installMax = 500 * time.Millisecond
-
-// InvalInode implements coherence.Kernel.
-func (s *Server) InvalInode(ino meta.Ino, off, n int64) error {
-	if l := s.raw.listings.Changed(ino); l != nil {
-		return s.dropListing(l, ino)
-	}
-	if off < 0 {
-		if s.raw.refs.skipNotify(ino) {
-			return nil
-		}
-		return s.invalInode(ino, off, n)
-	}
-	s.raw.refs.changed(ino)
-	err := s.invalInode(ino, off, n)
-	if err == nil {
-		s.raw.refs.resized(ino, func(z *resize) { z.notifyEnded(time.Now()) })
-	} else {
-		s.raw.refs.settle(ino)
-	}
-	return err
-}
-
-// invalInode sends the notify. If the kernel does not know an inode that refs has counted, the reply with that inode is
-// still on its way. Then invalInode repeats the notify until the reply has arrived.
-func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
-	waited, pause := time.Duration(0), time.Duration(0)
-	for {
-		// Check this before the notify. If the inode is counted only later, its state is also read later, after the
-		// change.
-		counted := s.raw.refs.has(ino)
-		st := s.fuse.InodeNotify(uint64(ino), off, n)
-		if st != fuse.ENOENT {
-			return s.notified("invalidate inode", st)
-		}
-		if !counted {
-			return nil
-		}
-		if waited >= installMax {
-			return fault.New("invalidate inode", fault.Timeout,
-				"the kernel was given inode %d and does not know it", ino)
-		}
-		time.Sleep(pause)
-		waited += pause
-		pause = min(max(2*pause, 10*time.Microsecond), time.Millisecond)
-	}
-}
-
-// Store implements coherence.Storer.
-func (s *Server) Store(ino meta.Ino, off int64, p []byte) error {
-	st := s.fuse.InodeNotifyStoreCache(uint64(ino), off, p)
-	if st == fuse.ENOENT {
-		return nil
-	}
-	return s.notified("store pages", st)
-}
-
-// InvalEntry implements coherence.Kernel.
-func (s *Server) InvalEntry(dir meta.Ino, name string) error {
-	// ENOENT needs no retry here. The kernel locks the directory while a reply with the name is on its way, and the
-	// notify waits for that lock.
-	st := s.fuse.EntryNotify(uint64(dir), name)
-	if st == fuse.ENOENT {
-		return nil
-	}
-	return s.notified("invalidate name", st)
-}
-
-// notified converts the result of a notify to an error. After the connection has ended there is nothing to report.
-// Linux 7 refuses every notify then, which go-fuse reports as ENOSYS.
-func (s *Server) notified(op string, st fuse.Status) error {
-	switch st {
-	case fuse.OK, fuse.ENODEV, fuse.EBADF, fuse.Status(unix.ENOTCONN), fuse.Status(unix.ENOTEMPTY):
-		return nil
-	case fuse.ENOSYS, fuse.EINVAL:
-		if s.ended() {
-			return nil
-		}
-	}
-	return fault.New(op, fault.Other, "%v", st)
-}
-
-// ended reports whether the connection has ended.
-func (s *Server) ended() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.dup < 0 || s.kernel.Ended()
-}
-
-// ExpireNames implements coherence.Kernel. A connection that has ended is no error.
-func (s *Server) ExpireNames() error {
-	if !s.canExpire {
-		return fault.New("expire names", fault.Unsupported, "needs Linux 6.16")
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.dup < 0 {
-		return nil
-	}
-	// Holding mu during this call is harmless, because the kernel answers within microseconds.
-	if err := s.kernel.ExpireNames(); err != nil && !errors.Is(err, mount.ErrEnded) {
-		return fault.Because("expire names", fault.Other, err)
-	}
-	return nil
-}

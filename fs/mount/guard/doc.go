@@ -13,9 +13,9 @@
 // together with the names.
 //
 // A killed daemon may be unable to end. One of its threads waits in the kernel to invalidate a name, which needs the
-// directory's lock, and the holder of that lock waits for a reply of the daemon. The guard notices this, expires the
-// names and aborts the connection, which frees both. Kernels before 6.16 cannot expire names; there this abort is the
-// guard's only job.
+// directory's lock, and the holder of that lock waits for a reply of the daemon. After two seconds the guard expires
+// the names and aborts the connection, which frees both. Kernels before 6.16 cannot expire names; there this abort is
+// the guard's only job.
 //
 // The process is not a child of the daemon, and has called setsid(2). Its command line does not contain the data
 // directory. So commands that stop a peer's processes do not stop the guard. Without a guard, the daemon lets the

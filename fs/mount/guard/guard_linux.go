@@ -36,6 +36,7 @@ type Mount struct {
 	Point  string // where it is mounted
 	Number string // "major:minor", as in the kernel's table of mounts
 	Names  bool   // the kernel can expire names, and Watch will be called
+	Held   bool   // it outlives the daemon (fs/mount/holder)
 }
 
 // Guard keeps a guard process running for one mount.

@@ -38,6 +38,7 @@ const (
 	checkEvery = 500 * time.Millisecond // longest time between two checks of the daemon
 	lookAhead  = 200 * time.Millisecond // before an expiry, the first search for mounts inside the drive begins
 	restEvery  = 2 * time.Second        // checkEvery while the mount has no lease
+	stuckAfter = 2 * time.Second        // a killed daemon that still exists then cannot end by itself
 )
 
 // ward is the description of the daemon and its mount, which the process reads from the page.
@@ -128,6 +129,7 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 	// The daemon may not have noticed a new mount inside the drive. The last moment is too short for a search on a busy
 	// machine, so a first one begins when a renewal is overdue.
 	var first, last, nested time.Duration // the leases for which the two searches ran, and for which one found a mount
+	var killed time.Duration              // when the daemon was first seen dying
 	for resting := false; ; {
 		now, err := boottime()
 		if err != nil {
@@ -158,7 +160,10 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 			}
 			expire = expire && nested != end
 		}
-		stuck := dying(w.PID)
+		if killed == 0 && dying(w.PID) {
+			killed = now
+		}
+		stuck := killed != 0 && (!w.Held || now-killed >= stuckAfter)
 		if w.Names && (expire || stuck) {
 			if err := c.ExpireNames(); errors.Is(err, mount.ErrEnded) {
 				return nil
@@ -174,7 +179,8 @@ func watch(lease *atomic.Int64, w ward, life int, c connection) error {
 			return err
 		}
 		if resting = !woken; ended {
-			if w.Names {
+			// A held mount lives on, and so must the mounts inside it. Without a lease no name is cached for long.
+			if w.Names && (!w.Held || lease.Load() != 0 && !c.Nested(coherence.GuardMargin)) {
 				_ = c.ExpireNames() // nobody is left to get an error
 			}
 			return nil

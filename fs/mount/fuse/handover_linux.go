@@ -1,0 +1,118 @@
+package fuse
+
+import (
+	"context"
+	"os"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/mount"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// A hand-over is a crash at a quiet moment: no request is open, no notify is in the kernel, and no byte is unflushed.
+// A request may wait for a notify, and a notify for a request that nobody has read. So if the mount does not become
+// quiet soon, it reads on and tries again.
+
+const (
+	quietFirst = 200 * time.Millisecond // the wait for quiet in the first try; it doubles
+	quietPause = 50 * time.Millisecond  // between two tries
+	quietPoll  = 2 * time.Millisecond
+)
+
+// HandOver stops reading requests and sending notifies, for good. Run then ends without an unmount. While no request
+// runs, it calls settle, which must flush. After an error the mount is served as before.
+func (s *Server) HandOver(ctx context.Context, settle func(context.Context) error) error {
+	for within := quietFirst; ; within *= 2 {
+		h, err := s.loop.halt()
+		if err != nil {
+			return fault.Because("stop reading requests", fault.Other, err)
+		}
+		if err = s.quiesce(ctx, h, within, settle); err == nil {
+			s.handedOver.Store(true)
+			// Only waits for locks are open. Before Linux 6.9 they fail when this process ends.
+			_ = s.loop.control(func(device int) error { return mount.Device(device).Resend() })
+			return nil
+		}
+		s.loop.proceed(h)
+		if fault.KindOf(err) != fault.Busy || !clock.Sleep(ctx, quietPause) {
+			return err
+		}
+	}
+}
+
+func (s *Server) quiesce(ctx context.Context, h *halt, within time.Duration, settle func(context.Context) error) error {
+	soon := func(done func() bool) bool {
+		for end := time.Now().Add(within); !done(); {
+			if time.Now().After(end) || !clock.Sleep(ctx, quietPoll) {
+				return false
+			}
+		}
+		return true
+	}
+	if !soon(func() bool {
+		workers := s.loop.readers.count()
+		return int(h.parked.Load())+s.raw.fs.LockWaits() == workers && s.loop.readers.count() == workers
+	}) {
+		return fault.New("mount", fault.Busy, "calls of programs are still waiting for the drive")
+	}
+	if err := settle(ctx); err != nil {
+		return err
+	}
+	s.dropAttributes() // the kernel now answers nothing by itself, so it needs no notifies
+	if !soon(s.notifier.stop) {
+		return fault.New("mount", fault.Busy, "the kernel is still dropping its caches")
+	}
+	return nil
+}
+
+// halt keeps the workers of a loop from reading.
+type halt struct {
+	parked atomic.Int32 // workers that wait for over
+	over   chan struct{}
+}
+
+// halt makes all workers stop before their next request.
+func (l *loop) halt() (*halt, error) {
+	h := &halt{over: make(chan struct{})}
+	l.halted.Store(h)
+	err := l.control(func(device int) error { return unix.SetNonblock(device, true) })
+	if err == nil {
+		err = interruptThreads()
+	}
+	if err != nil {
+		l.proceed(h)
+	}
+	return h, err
+}
+
+// proceed undoes halt.
+func (l *loop) proceed(h *halt) {
+	_ = l.control(func(device int) error { return unix.SetNonblock(device, false) }) // fails if the loop has ended
+	l.halted.Store(nil)
+	close(h.over)
+}
+
+// park waits while the loop is halted.
+func (l *loop) park() {
+	for h := l.halted.Load(); h != nil; h = l.halted.Load() {
+		h.parked.Add(1)
+		<-h.over
+	}
+}
+
+// interruptThreads makes the threads that wait in read(2) begin that call again, so that they notice O_NONBLOCK. The
+// runtime sends itself the same signal all the time.
+func interruptThreads() error {
+	threads, err := os.ReadDir("/proc/self/task")
+	for _, t := range threads {
+		if id, err := strconv.Atoi(t.Name()); err == nil {
+			_ = unix.Tgkill(os.Getpid(), id, unix.SIGURG) // the thread may have ended
+		}
+	}
+	return err
+}

@@ -1,0 +1,173 @@
+package fuse
+
+import (
+	"errors"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/meta"
+	"dfs/fs/mount"
+	"dfs/net/fault"
+)
+
+// notifier sends notifies.
+type notifier struct {
+	device syscall.RawConn // keeps the descriptor open during a notify
+
+	mu      sync.Mutex
+	sending int
+	stopped bool
+}
+
+// send runs a notify. It does nothing after the device was closed, or after stop.
+func (n *notifier) send(notify func(mount.Device) error) (err error) {
+	if !n.count(1) {
+		return nil
+	}
+	defer n.count(-1)
+	_ = n.device.Control(func(fd uintptr) { err = notify(mount.Device(fd)) })
+	return err
+}
+
+func (n *notifier) count(more int) (allowed bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.stopped {
+		n.sending += more
+	}
+	return !n.stopped
+}
+
+// stop ends all notifies for good, unless one is in the kernel now. It reports whether it did.
+func (n *notifier) stop() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.stopped = n.sending == 0
+	return n.stopped
+}
+
+func (n *notifier) inode(ino meta.Ino, off, bytes int64) error {
+	return n.send(func(d mount.Device) error { return d.InvalInode(uint64(ino), off, bytes) })
+}
+
+// InvalAttrNow implements coherence.Kernel.
+func (s *Server) InvalAttrNow(ino meta.Ino) bool {
+	listed := s.raw.listings.Changed(ino) != nil // dropping the listing may wait, so only InvalInode does that
+	if s.raw.refs.skipNotify(ino) {
+		return !listed
+	}
+	counted := s.raw.refs.expected(ino)
+	switch err := s.notifier.inode(ino, -1, 0); err {
+	case unix.ENOENT:
+		return !counted
+	default:
+		return s.notified("invalidate inode", err) == nil && !listed
+	}
+}
+
+// installMax is how long an invalidation waits for the kernel to receive a reply that introduces the inode. That
+// normally takes microseconds. After installMax the change stays unacknowledged, and the mount loses its lease.
+const installMax = 500 * time.Millisecond
+
+// inheritedMax is that wait for an inode whose count may be too high. It must not cost the lease.
+const inheritedMax = installMax / 2
+
+// InvalInode implements coherence.Kernel.
+func (s *Server) InvalInode(ino meta.Ino, off, n int64) error {
+	if l := s.raw.listings.Changed(ino); l != nil {
+		return s.dropListing(l, ino)
+	}
+	if off < 0 {
+		if s.raw.refs.skipNotify(ino) {
+			return nil
+		}
+		return s.invalInode(ino, off, n)
+	}
+	s.raw.refs.changed(ino)
+	err := s.invalInode(ino, off, n)
+	if err == nil {
+		s.raw.refs.resized(ino, func(z *resize) { z.notifyEnded(time.Now()) })
+	} else {
+		s.raw.refs.settle(ino)
+	}
+	return err
+}
+
+// invalInode sends the notify. If the kernel does not know an inode that refs has counted, the reply with that inode is
+// still on its way. Then invalInode repeats the notify until the reply has arrived.
+func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
+	waited, pause := time.Duration(0), time.Duration(0)
+	for {
+		// Check this before the notify. If the inode is counted only later, its state is also read later, after the
+		// change.
+		counted := s.raw.refs.expected(ino)
+		if err := s.notifier.inode(ino, off, n); err != unix.ENOENT {
+			return s.notified("invalidate inode", err)
+		}
+		if !counted || waited >= inheritedMax && s.raw.refs.doubt(ino) {
+			return nil
+		}
+		if waited >= installMax {
+			return fault.New("invalidate inode", fault.Timeout,
+				"the kernel was given inode %d and does not know it", ino)
+		}
+		time.Sleep(pause)
+		waited += pause
+		pause = min(max(2*pause, 10*time.Microsecond), time.Millisecond)
+	}
+}
+
+// Store implements coherence.Storer.
+func (s *Server) Store(ino meta.Ino, off int64, p []byte) error {
+	err := s.notifier.send(func(d mount.Device) error { return d.Store(uint64(ino), off, p) })
+	return s.notified("store pages", err)
+}
+
+// InvalEntry implements coherence.Kernel.
+func (s *Server) InvalEntry(dir meta.Ino, name string) error { return s.invalEntry(dir, name, false) }
+
+// invalEntry needs no retry after ENOENT. The kernel locks the directory while a reply with the name is on its way, and
+// the notify waits for that lock.
+func (s *Server) invalEntry(dir meta.Ino, name string, expireOnly bool) error {
+	err := s.notifier.send(func(d mount.Device) error { return d.InvalEntry(uint64(dir), name, expireOnly) })
+	return s.notified("invalidate name", err)
+}
+
+// notified returns the error of a notify if it matters. After the connection has ended, Linux 7 refuses every notify.
+func (s *Server) notified(op string, err error) error {
+	switch err {
+	case nil, unix.ENOENT, unix.ENODEV, unix.ENOTCONN, unix.ENOTEMPTY:
+		return nil
+	}
+	if s.ended() {
+		return nil
+	}
+	return fault.Because(op, fault.Other, err)
+}
+
+// ended reports whether the connection has ended.
+func (s *Server) ended() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.dup < 0 || s.kernel.Ended()
+}
+
+// ExpireNames implements coherence.Kernel. A connection that has ended is no error.
+func (s *Server) ExpireNames() error {
+	if !s.canExpire {
+		return fault.New("expire names", fault.Unsupported, "needs Linux 6.16")
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.dup < 0 {
+		return nil
+	}
+	// Holding mu during this call is harmless, because the kernel answers within microseconds.
+	if err := s.kernel.ExpireNames(); err != nil && !errors.Is(err, mount.ErrEnded) {
+		return fault.Because("expire names", fault.Other, err)
+	}
+	return nil
+}

@@ -1,0 +1,21 @@
+// Package holder lets a mount outlive its daemon. The kernel ends a FUSE connection when the last descriptor of its
+// device is closed. So `dfsd up` holds one, and never reads it. It also holds the mount's ledger (fs/mount/ledger), and
+// gives both to the next daemon. If none takes them in time, it closes them, and programs get errors.
+//
+// Holder is the side of `dfsd up`, and Link that of the daemon. Only Linux has them; elsewhere they do nothing.
+package holder
+
+import "context"
+
+// Mount has the descriptors that keep a mount alive.
+type Mount struct{ Device, Ledger int }
+
+// Daemon is what a Holder may ask of its daemon before a reload.
+type Daemon interface {
+	// PrepareHandOver does the slow part of HandOver while the mount is served. It returns the refusals that it
+	// foresees.
+	PrepareHandOver(context.Context) error
+	// HandOver stops serving at a quiet moment, so that the next daemon inherits everything. The daemon must then be
+	// told to end. After an error it serves as before.
+	HandOver(context.Context) error
+}

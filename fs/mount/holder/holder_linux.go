@@ -1,0 +1,160 @@
+package holder
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/net/fault"
+)
+
+// variable tells a daemon the descriptor of its line.
+const variable = "DFS_HOLDER"
+
+// Holder holds the mount of one peer. It is safe for concurrent use.
+type Holder struct {
+	patience time.Duration
+	log      *slog.Logger
+
+	mu       sync.Mutex
+	mount    *Mount    // nil: there is none
+	unserved time.Time // since when nobody answers its requests; zero: a daemon does
+	taken    bool      // the present daemon has it, and limits the wait of programs itself
+	daemon   *line     // nil unless the present daemon has said hello
+}
+
+// New returns a Holder. Programs wait for the next daemon for patience at most.
+func New(patience time.Duration, log *slog.Logger) *Holder {
+	return &Holder{patience: patience, log: log}
+}
+
+// Connect gives a daemon its line. The caller must call ended when cmd has ended or has failed to start.
+func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
+	l, theirs, err := newPair()
+	if err != nil {
+		h.log.Warn("the mount will end with its daemon", "err", err)
+		h.Drop()
+		return func() {}
+	}
+	cmd.Env = append(cmd.Environ(), fmt.Sprint(variable, "=", 3+len(cmd.ExtraFiles)))
+	cmd.ExtraFiles = append(cmd.ExtraFiles, theirs)
+	var running sync.WaitGroup
+	running.Go(func() { l.run(func(m message) { h.answer(l, m) }) })
+	return func() {
+		theirs.Close()
+		l.conn.Close()
+		running.Wait()
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.daemon == nil && cmd.ProcessState != nil && cmd.ProcessState.Exited() { // an older version
+			h.dropLocked()
+		}
+		h.daemon, h.taken = nil, false
+		h.awaitDaemonLocked()
+	}
+}
+
+func newPair() (ours *line, theirs *os.File, err error) {
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	if ours, err = newLine(pair[0]); err != nil {
+		unix.Close(pair[1])
+		return nil, nil, err
+	}
+	return ours, os.NewFile(uintptr(pair[1]), "holder"), nil
+}
+
+func (h *Holder) answer(l *line, m message) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var reply message
+	switch m.Ask {
+	case askHello:
+		h.daemon = l
+	case askTake:
+		reply.mount, reply.Waited, h.taken = h.mount, time.Since(h.unserved), true
+	case askHold, askDrop:
+		h.dropLocked()
+		h.mount = m.mount
+	case askServing:
+		h.unserved = time.Time{}
+	default:
+		reply = unknown(m)
+	}
+	reply.Holds = h.mount != nil
+	l.send(reply) // under the lock, which keeps the descriptors open; one message always fits into the socket
+}
+
+// awaitDaemonLocked drops the mount unless a daemon takes it in time. Daemons that die before they serve do not extend
+// that time.
+func (h *Holder) awaitDaemonLocked() {
+	if h.unserved.IsZero() {
+		h.unserved = time.Now()
+	}
+	since := h.unserved
+	time.AfterFunc(h.patience-time.Since(since), func() {
+		h.mu.Lock()
+		late := h.mount != nil && !h.taken && h.unserved.Equal(since)
+		if late {
+			h.dropLocked()
+		}
+		h.mu.Unlock()
+		if late {
+			h.log.Error("no daemon has taken the mount over; its programs get errors", "after", h.patience)
+		}
+	})
+}
+
+// Drop closes the descriptors. The mount's connection ends unless a daemon has it.
+func (h *Holder) Drop() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.dropLocked()
+}
+
+func (h *Holder) dropLocked() {
+	h.mount.Close()
+	h.mount, h.unserved = nil, time.Time{}
+}
+
+// Release gives the descriptors to the caller, or returns nil.
+func (h *Holder) Release() (m *Mount) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	m, h.mount = h.mount, nil
+	return m
+}
+
+// Adopt takes what another Holder has released.
+func (h *Holder) Adopt(m *Mount) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.mount = m
+	h.awaitDaemonLocked()
+}
+
+// PrepareHandOver calls that method of the Daemon.
+func (h *Holder) PrepareHandOver() error { return h.ask(askPrepare) }
+
+// HandOver calls that method of the Daemon.
+func (h *Holder) HandOver() error { return h.ask(askHandOver) }
+
+var errStarting = fault.New("reload", fault.Busy, "the daemon is still opening its data")
+
+func (h *Holder) ask(what string) error {
+	h.mu.Lock()
+	l := h.daemon
+	h.mu.Unlock()
+	if l == nil {
+		return errStarting
+	}
+	_, err := l.ask(message{Ask: what})
+	return err
+}

@@ -1,0 +1,141 @@
+package holder
+
+import (
+	"encoding/json"
+	"net"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/net/fault"
+)
+
+// Requests. The two sides may run different versions, and answer an unknown request with an error.
+const (
+	askHello    = "hello"     // to the holder: this daemon knows the protocol
+	askTake     = "take"      // the reply has the mount, if there is one
+	askHold     = "hold"      // the request has a new mount
+	askDrop     = "drop"      // close the mount's descriptors
+	askServing  = "serving"   // requests are answered again
+	askPrepare  = "prepare"   // to the daemon: Daemon.PrepareHandOver
+	askHandOver = "hand over" // Daemon.HandOver
+)
+
+// message is a request, or the reply to one.
+type message struct {
+	Ask    string `json:",omitempty"` // "": a reply
+	Holds  bool
+	Waited time.Duration // since a daemon last answered requests
+	Kind   fault.Kind
+	Error  string
+
+	mount *Mount // travels beside the message; the receiver owns the descriptors
+}
+
+func refusal(err error) message {
+	if err == nil {
+		return message{}
+	}
+	return message{Kind: fault.KindOf(err), Error: strings.TrimPrefix(fault.Text(err), "reload: ")}
+}
+
+func unknown(m message) message {
+	return refusal(fault.New(m.Ask, fault.Unsupported, "unknown request"))
+}
+
+// line is one end of the socket between a holder and its daemon. Each side has at most one open request.
+type line struct {
+	conn    *net.UnixConn
+	asking  sync.Mutex
+	replies chan message // closed when the other side has ended
+}
+
+// newLine takes over a socket.
+func newLine(socket int) (*line, error) {
+	f := os.NewFile(uintptr(socket), "holder")
+	defer f.Close()
+	c, err := net.FileConn(f)
+	if err != nil {
+		return nil, err
+	}
+	conn, ok := c.(*net.UnixConn)
+	if !ok {
+		c.Close()
+		return nil, unix.ENOTSOCK
+	}
+	return &line{conn: conn, replies: make(chan message, 1)}, nil
+}
+
+// run passes the requests of the other side to answer, until that side ends. answer must see to a reply.
+func (l *line) run(answer func(message)) {
+	defer close(l.replies)
+	text, rights := make([]byte, 16<<10), make([]byte, unix.CmsgSpace(2*4))
+	for {
+		var m message
+		n, k, _, _, err := l.conn.ReadMsgUnix(text, rights)
+		if err != nil || json.Unmarshal(text[:n], &m) != nil {
+			return
+		}
+		if m.mount = mountIn(rights[:k]); m.Ask == "" {
+			l.replies <- m
+		} else {
+			answer(m)
+		}
+	}
+}
+
+func mountIn(rights []byte) *Mount {
+	all, _ := unix.ParseSocketControlMessage(rights)
+	if len(all) != 1 {
+		return nil
+	}
+	fds, _ := unix.ParseUnixRights(&all[0])
+	if len(fds) == 2 {
+		return &Mount{fds[0], fds[1]}
+	}
+	for _, fd := range fds { // this process has too many open files
+		unix.Close(fd)
+	}
+	return nil
+}
+
+// send sends a message. After an error it closes the line, so that nobody waits for a reply.
+func (l *line) send(m message) {
+	var rights []byte
+	if m.mount != nil {
+		rights = unix.UnixRights(m.mount.Device, m.mount.Ledger)
+	}
+	text, err := json.Marshal(m)
+	if err == nil {
+		_, _, err = l.conn.WriteMsgUnix(text, rights, nil)
+	}
+	if err != nil {
+		l.conn.Close()
+	}
+}
+
+// ask sends a request and returns its reply.
+func (l *line) ask(m message) (message, error) {
+	l.asking.Lock()
+	defer l.asking.Unlock()
+	l.send(m)
+	reply, ok := <-l.replies
+	switch {
+	case !ok:
+		return reply, fault.New("reload", fault.Unreachable, "the daemon has ended")
+	case reply.Error != "":
+		return reply, fault.New("reload", reply.Kind, "%s", reply.Error)
+	}
+	return reply, nil
+}
+
+// Close closes the descriptors. m may be nil.
+func (m *Mount) Close() {
+	if m != nil {
+		unix.Close(m.Device)
+		unix.Close(m.Ledger)
+	}
+}

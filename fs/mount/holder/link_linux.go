@@ -1,0 +1,81 @@
+package holder
+
+import (
+	"context"
+	"os"
+	"strconv"
+	"sync/atomic"
+	"time"
+)
+
+// answerWithin limits each request to the Daemon.
+const answerWithin = 20 * time.Second
+
+// Link connects a daemon to its holder, for the life of the process. A nil Link is a holder that holds nothing. If the
+// holder ends, so does the daemon; so errors of the line are not reported.
+type Link struct {
+	line   *line
+	daemon atomic.Pointer[Daemon]
+}
+
+// Dial returns the link to the holder that has started this process, or nil.
+func Dial() *Link {
+	socket, err := strconv.Atoi(os.Getenv(variable))
+	if err != nil {
+		return nil
+	}
+	os.Unsetenv(variable)
+	l := &Link{}
+	if l.line, err = newLine(socket); err != nil {
+		return nil
+	}
+	go l.line.run(func(m message) { go func() { l.line.send(l.answer(m)) }() })
+	l.ask(askHello, nil)
+	return l
+}
+
+// Answer lets d answer the holder's requests.
+func (l *Link) Answer(d Daemon) {
+	if l != nil {
+		l.daemon.Store(&d)
+	}
+}
+
+func (l *Link) answer(m message) message {
+	ctx, cancel := context.WithTimeout(context.Background(), answerWithin)
+	defer cancel()
+	switch d := l.daemon.Load(); {
+	case d == nil:
+		return refusal(errStarting)
+	case m.Ask == askPrepare:
+		return refusal((*d).PrepareHandOver(ctx))
+	case m.Ask == askHandOver:
+		return refusal((*d).HandOver(ctx))
+	}
+	return unknown(m)
+}
+
+func (l *Link) ask(what string, m *Mount) (reply message) {
+	if l != nil {
+		reply, _ = l.line.ask(message{Ask: what, mount: m})
+	}
+	return reply
+}
+
+// Holds reports whether the holder has a mount.
+func (l *Link) Holds() bool { return l.ask(askHello, nil).Holds }
+
+// Take returns copies of the held descriptors, or nil, and how long requests have been waiting.
+func (l *Link) Take() (m *Mount, waited time.Duration) {
+	reply := l.ask(askTake, nil)
+	return reply.mount, reply.Waited
+}
+
+// Hold gives the holder copies of the descriptors of a new mount, and reports whether it has them.
+func (l *Link) Hold(m Mount) bool { return l.ask(askHold, &m).Holds }
+
+// Drop makes the holder close its descriptors.
+func (l *Link) Drop() { l.ask(askDrop, nil) }
+
+// Serving reports that requests are answered.
+func (l *Link) Serving() { l.ask(askServing, nil) }

@@ -1,0 +1,70 @@
+package mount
+
+import (
+	"encoding/binary"
+
+	"golang.org/x/sys/unix"
+)
+
+// Codes of notifies in the kernel's protocol.
+const (
+	notifyInvalInode = 2
+	notifyInvalEntry = 3
+	notifyStore      = 4
+	notifyResend     = 7
+	notifyIncEpoch   = 8
+)
+
+// notifyHeader is the size of a notify's header: length, code, and no request number.
+const notifyHeader = 16
+
+var native = binary.NativeEndian
+
+// notify fills in the header at the start of msg, and sends msg and data. ENOENT means that the kernel does not know
+// the inode or name.
+func (d Device) notify(code uint32, msg, data []byte) (err error) {
+	native.PutUint32(msg[0:], uint32(len(msg)+len(data)))
+	native.PutUint32(msg[4:], code)
+	for err = unix.EINTR; err == unix.EINTR; {
+		if len(data) == 0 {
+			_, err = unix.Write(int(d), msg)
+		} else {
+			_, err = unix.Writev(int(d), [][]byte{msg, data})
+		}
+	}
+	return err
+}
+
+// InvalInode drops the attributes of an inode, and n bytes of its pages from off on; 0: all. With a negative offset it
+// drops no pages, and does not wait.
+func (d Device) InvalInode(ino uint64, off, n int64) error {
+	var msg [notifyHeader + 24]byte
+	native.PutUint64(msg[16:], ino)
+	native.PutUint64(msg[24:], uint64(off))
+	native.PutUint64(msg[32:], uint64(n))
+	return d.notify(notifyInvalInode, msg[:], nil)
+}
+
+// InvalEntry drops a name. It waits for the lock of dir. With expireOnly the kernel looks the name up again instead, so
+// mounts there stay if the answer is the same inode. Before Linux 6.2 it ignores expireOnly.
+func (d Device) InvalEntry(dir uint64, name string, expireOnly bool) error {
+	msg := make([]byte, notifyHeader+16+len(name)+1)
+	native.PutUint64(msg[16:], dir)
+	native.PutUint32(msg[24:], uint32(copy(msg[32:], name)))
+	if expireOnly {
+		native.PutUint32(msg[28:], 1)
+	}
+	return d.notify(notifyInvalEntry, msg, nil)
+}
+
+// Store puts bytes into the cached pages of a file.
+func (d Device) Store(ino uint64, off int64, p []byte) error {
+	var msg [notifyHeader + 24]byte
+	native.PutUint64(msg[16:], ino)
+	native.PutUint64(msg[24:], uint64(off))
+	native.PutUint32(msg[32:], uint32(len(p)))
+	return d.notify(notifyStore, msg[:], p)
+}
+
+// Resend makes the kernel queue all unanswered requests again, and refuse the replies to the old ones (Linux 6.9).
+func (d Device) Resend() error { return d.notify(notifyResend, make([]byte, notifyHeader), nil) }
