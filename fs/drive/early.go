@@ -19,8 +19,9 @@ import (
 // value refuses nothing. It is safe for concurrent use.
 type Early struct {
 	phase      atomic.Int32
-	unreplayed atomic.Bool // see Redone
-	server     Front       // from the mount until Run; nil: there is no early mount
+	unreplayed atomic.Bool   // see Redone
+	server     Front         // from the mount until Run; nil: there is no early mount
+	served     chan struct{} // closed by Serve
 }
 
 // Phases of an early mount.
@@ -32,7 +33,7 @@ const (
 
 // Appear makes the drive appear, if c has a mount point. Requests wait until there is a Mount to answer them.
 func Appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Logger) (_ *Early, err error) {
-	e := &Early{}
+	e := &Early{served: make(chan struct{})}
 	if c.Mount == "" {
 		return e, nil
 	}
@@ -71,8 +72,7 @@ func (d *Mount) showsLastState() bool {
 	return d.Early.phase.Load() == waiting && WhenCutOff(d.Config.WhenCutOff) == coherence.Read && d.outOfPatience()
 }
 
-// RemoveMount removes the mount of a peer that never ran. If another daemon follows, the mount stays, and is dead after
-// this process has ended.
+// RemoveMount removes the mount of a peer that never ran. If another daemon follows, the mount stays for it.
 func (e *Early) RemoveMount(keep bool) error {
 	if e.server == nil || keep {
 		return nil
@@ -83,9 +83,8 @@ func (e *Early) RemoveMount(keep bool) error {
 // place is the drive's mount, from its early beginning until the unmount.
 type place struct {
 	*stage.Stage
-	server Front // nil: this peer has no mount
-	keep   bool  // see Config.KeepMount
-	ended  bool
+	keep  bool // see Config.KeepMount
+	ended bool // guarded by Mount.beginning
 }
 
 // severable is a mount that can stay in place after its service has ended.
@@ -102,12 +101,30 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 	if d.FS == nil {
 		return p, nil
 	}
-	var err error
-	if p.server, err = d.mount(ctx); err != nil {
-		return p, err
+	begin := func() (Front, error) {
+		d.beginning.Lock()
+		defer d.beginning.Unlock()
+		if p.ended || d.HandedOver.Load() {
+			return nil, nil
+		}
+		return d.mount(ctx)
 	}
-	p.Run("mount", func(ctx context.Context) error {
-		err := p.server.Run(ctx)
+	var server Front
+	var err error
+	inherited := d.Early.ledger().Inherited()
+	if !inherited {
+		if server, err = begin(); err != nil {
+			return p, err
+		}
+	}
+	p.Run("mount", func(ctx context.Context) (err error) {
+		if inherited && d.awaitInherited(ctx) {
+			server, err = begin()
+		}
+		if server == nil {
+			return err
+		}
+		err = server.Run(ctx)
 		if err == nil && ctx.Err() == nil && !d.Unmounted.Swap(true) {
 			d.Log.Warn("another process has unmounted the drive", "mount", d.Config.Mount)
 		}
@@ -120,11 +137,14 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 // daemon has its own, because programs must not see the directory below it. err is the result of the peer's run, and
 // ctx its context.
 func (d *Mount) End(ctx context.Context, p *place, err error) {
-	if p.ended {
+	d.beginning.Lock()
+	again := p.ended
+	p.ended = true
+	d.beginning.Unlock()
+	if again {
 		return
 	}
-	p.ended = true
-	if s, ok := p.server.(severable); ok && p.keep && failed(ctx, err) {
+	if s, ok := d.front().(severable); ok && p.keep && failed(ctx, err) && !d.HandedOver.Load() {
 		d.Unmounted.Store(true) // by this peer
 		if err := s.Disconnect(); err != nil {
 			d.Log.Warn("the mount answers until this daemon has ended", "err", err)
@@ -156,5 +176,6 @@ func (d *Mount) Serve(ctx context.Context) error {
 	}
 	d.Early.phase.Store(serving)
 	d.Driver.Serve()
+	close(d.Early.served)
 	return nil
 }

@@ -33,9 +33,7 @@ type notifier interface {
 
 // notify passes on the changes of an applied log entry.
 func (d *Mount) notify(cs []meta.Change) {
-	d.mu.Lock()
-	n, ok := d.server.(notifier)
-	d.mu.Unlock()
+	n, ok := d.front().(notifier)
 	for i := range cs {
 		if ok && cs[i].Session != d.Store.Session.ID.Load() {
 			n.Changed(&cs[i])
@@ -55,4 +53,11 @@ func (d *Mount) mount(ctx context.Context) (s Front, err error) {
 	d.server = s
 	d.mu.Unlock()
 	return s, nil
+}
+
+// front returns the mount, or nil before it answers requests.
+func (d *Mount) front() Front {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.server
 }

@@ -20,7 +20,7 @@ func appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Log
 	}
 	s, err := fuse.Mount(ctx, c.Mount, nil, fuse.Options{
 		Source: c.Data, AllowOther: c.AllowOther, NoExpiry: c.OldKernel, Guard: c.Guard,
-		Patience: patience, Log: log, IDs: c.IDs,
+		Patience: patience, Log: log, IDs: c.IDs, Holder: c.Holder, Identity: c.Identity,
 		Squash: func() bool { return members.Role() != cluster.Admin },
 	})
 	if err != nil {

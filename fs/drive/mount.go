@@ -23,6 +23,7 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
+	"dfs/fs/mount/holder"
 	"dfs/fs/vfs"
 )
 
@@ -45,6 +46,9 @@ type Mount struct {
 	caughtUp     uint64 // likewise: see watchWaking
 	watchedIndex uint64 // likewise: the applied index at its last call
 
+	HandedOver atomic.Bool // the next daemon continues the mount, so this one leaves it and the session alone
+	beginning  sync.Mutex  // held while an inherited mount begins to answer, and by those that must know whether it has
+
 	mu     sync.Mutex
 	server Front // nil before the mount answers requests
 }
@@ -55,9 +59,7 @@ func (d *Mount) Unmount(ctx context.Context) error {
 		return nil
 	}
 	d.FS.FlushAll(ctx)
-	d.mu.Lock()
-	s := d.server
-	d.mu.Unlock()
+	s := d.front()
 	if s == nil {
 		return nil
 	}
@@ -76,6 +78,8 @@ type Config struct {
 	CutOff     time.Duration // how long operations wait for the cluster; 0: the default
 	RestAfter  time.Duration // see coherence.Options.RestAfter
 	KeepMount  bool          // after a failure the dead mount stays in place, because another daemon replaces it
+	Holder     *holder.Link  // keeps the mount for the next daemon; nil: it ends with this one
+	Identity   string        // see fuse.Options
 	Guard      []string      // command of the mount's guard; empty: there is none
 	OldKernel  bool          // behave as on kernels before 6.16 (tests)
 	Kernel     Kernel        // nil: that of the operating system
@@ -84,9 +88,7 @@ type Config struct {
 // watchMounts checks whether another file system is mounted inside the drive, or has it as a layer. Expiring the names
 // would break that file system.
 func (d *Mount) watchMounts() {
-	d.mu.Lock()
-	s := d.server
-	d.mu.Unlock()
+	s := d.front()
 	if s != nil && s.CanExpire() && !d.Driver.Resting() {
 		d.Driver.CanExpire(!s.NestedLately())
 	}
@@ -114,9 +116,7 @@ func (d *Mount) opened() []meta.Ino {
 
 // Figures tells what programs have asked of this mount.
 func (d *Mount) Figures() mount.Figures {
-	d.mu.Lock()
-	s := d.server
-	d.mu.Unlock()
+	s := d.front()
 	if s == nil {
 		return mount.Figures{}
 	}

@@ -36,9 +36,7 @@ var _ coverer = (*fuse.Server)(nil)
 
 // HiddenFiles names the files that programs wrote below the mount, and the way to get them, or returns "".
 func (d *Mount) HiddenFiles() string {
-	d.mu.Lock()
-	c, ok := d.server.(coverer)
-	d.mu.Unlock()
+	c, ok := d.front().(coverer)
 	if !ok {
 		return ""
 	}

@@ -2,6 +2,7 @@ package drive
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 
@@ -52,9 +53,14 @@ func OpenMount(p Parts, files vfs.Options) (_ *Mount, err error) {
 		return d, nil
 	}
 	d.Journal, d.undone, err = journal.Open(p.Data.At("journal"), p.Store.Session.ID.Load(),
-		journal.Options{Cipher: p.Data.Cipher})
+		journal.Options{Cipher: p.Data.Cipher, Disabling: p.Early.ledger().Void})
 	if err != nil {
 		return nil, err
+	}
+	if p.Early.ledger().Inherited() {
+		if err := d.inherit(); err != nil {
+			return nil, errors.Join(err, d.Close())
+		}
 	}
 	d.Delegations = d.newDelegations()
 	d.FS = d.newFS(files)
@@ -116,7 +122,7 @@ func (d *Mount) newFS(o vfs.Options) *vfs.FS {
 	o.Barrier, o.Past = d.Store.Barrier, d.Store
 	o.Self, o.Session, o.Log = d.ID.ID(), d.Store.Session.ID.Load(), d.Log
 	o.Proposer, o.Delegations, o.Pusher = d.Delegations, d.Delegations, d.Delegations
-	o.Journal, o.Recall = d.Journal, d.Recalls.Recall
+	o.Journal, o.Ledger, o.Recall = d.Journal, d.Early.ledger(), d.Recalls.Recall
 	o.CatchUp, o.Applied = d.Store.CatchUp, d.Store.Machine.Applied
 	o.CutOff, o.Leaving, o.Stretch = d.cutOffErr, d.Members.LeavingErr, d.Net.Stretch
 	o.Carrier = mountCarrier{Carrier{Pool: d.Pool, Store: d.Store}, d.Blocks}

@@ -45,9 +45,7 @@ var _ suspend.Sleeper = (*Sleeper)(nil)
 func (s *Sleeper) Sleep(ctx context.Context) {
 	s.Wake()
 	d := s.Mounted
-	d.mu.Lock()
-	front := d.server
-	d.mu.Unlock()
+	front := d.front()
 	if front == nil {
 		return
 	}

@@ -35,11 +35,13 @@ type arrival struct {
 	location   *roster.Location
 	membership *member.Membership
 	blocks     segment.Identity
+	mounted    *drive.Mount
 }
 
 func (n *Node) arrival() *arrival {
 	return &arrival{cfg: n.cfg, id: n.id, ca: n.ca, log: n.log, data: n.data, store: n.store, roster: n.roster,
-		levels: n.levels, location: n.location, membership: n.Membership, blocks: n.upkeep.Blocks.Identity()}
+		levels: n.levels, location: n.location, membership: n.Membership, blocks: n.upkeep.Blocks.Identity(),
+		mounted: n.mounted}
 }
 
 // begin announces this incarnation to the cluster, and creates the cluster first if this peer is to.
@@ -108,10 +110,18 @@ func (a *arrival) begin(ctx context.Context) error {
 
 // proposeUntilLogged proposes a fact until it is in the log or ctx ends.
 func (a *arrival) proposeUntilLogged(ctx context.Context, f state.Fact) error {
+	return a.persist(ctx, func(ctx context.Context) error {
+		_, err := a.store.Propose(ctx, f)
+		return err
+	})
+}
+
+// persist repeats a request to the cluster while it times out.
+func (a *arrival) persist(ctx context.Context, request func(context.Context) error) error {
 	for {
 		a.membership.CallAll() // a peer without a vote calls nobody by itself
 		try, cancel := context.WithTimeout(ctx, 10*time.Second)
-		_, err := a.store.Propose(try, f)
+		err := request(try)
 		cancel()
 		if errors.Is(err, fault.Refused) { // by the log, which a call can still reach for a moment after the removal
 			return a.membership.RemovedError()
@@ -200,7 +210,13 @@ func (a *arrival) openSession(ctx context.Context) error {
 				i.Number = max(i.Number, s.Incarnation+1)
 			}
 		}
-		err = a.proposeUntilLogged(ctx, state.OpenSession{Peer: a.id.ID(), Incarnation: i.Number})
+		err = a.persist(ctx, func(ctx context.Context) (err error) {
+			open := state.OpenSession{Peer: a.id.ID(), Incarnation: i.Number}
+			if open.Inherits, err = a.mounted.InheritsLocks(ctx); err == nil {
+				_, err = a.store.Propose(ctx, open)
+			}
+			return err
+		})
 		if !errors.Is(err, fault.Stale) || ctx.Err() != nil {
 			return err
 		}

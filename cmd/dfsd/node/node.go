@@ -54,6 +54,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
+	"dfs/fs/mount/holder"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
 	"dfs/fs/upkeep"
@@ -90,6 +91,7 @@ type Config struct {
 	CutOff     time.Duration
 	// After a failure the dead mount stays in place, because another daemon follows and replaces it.
 	KeepMount bool
+	Holder    *holder.Link  // keeps the mount alive for the next daemon; nil: it ends with this one
 	Guard     []string      // command of the mount's guard; empty: there is none
 	OldKernel bool          // behave as on kernels before 6.16 (tests)
 	Grace     absence.Grace // time after which the copies of an absent member are made elsewhere; zero: the default
@@ -179,6 +181,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := n.open(ctx); err != nil {
 		return nil, n.data.DiskFailed(errors.Join(err, n.abandon()))
 	}
+	cfg.Holder.Answer(n.mounted)
 	return n, nil
 }
 
@@ -186,7 +189,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 func (c *Config) mount() drive.Config {
 	return drive.Config{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, MountUser: c.MountUser,
 		WhenCutOff: c.WhenCutOff, CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel,
-		RestAfter: c.restAfter(), Kernel: c.Machine.Kernel, IDs: c.IDs}
+		RestAfter: c.restAfter(), Kernel: c.Machine.Kernel, IDs: c.IDs, Holder: c.Holder}
 }
 
 // restAfter returns the time after which an unused mount rests. Until then each change waits for the mount's line.

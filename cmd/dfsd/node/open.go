@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 
 	"dfs/cluster/member"
@@ -39,7 +40,9 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	// The drive appears now, because the next steps may take long after a power cut.
-	if n.early, err = drive.Appear(ctx, n.cfg.mount(), n.roster, n.log); err != nil {
+	mount := n.cfg.mount()
+	mount.Identity = fmt.Sprintf("%x %x", n.id.Cluster[:], n.id.Epoch.ID[:])
+	if n.early, err = drive.Appear(ctx, mount, n.roster, n.log); err != nil {
 		return err
 	}
 	if err := n.openState(); err != nil {

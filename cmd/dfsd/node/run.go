@@ -102,6 +102,9 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		return err
 	}
 	defer n.resign()
+	if err := n.mounted.InheritLocks(ctx); err != nil {
+		return err
+	}
 	n.upkeep.AddDisks(ctx, n.cfg.Disks, false)
 	chores.Run("logins", n.Logins.Run)
 	chores.Run("new disks", func(ctx context.Context) error {
@@ -142,7 +145,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	}
 	n.mounted.Ending.Store(true)
 	n.started.Store(false)
-	if errors.Is(context.Cause(ctx), context.Canceled) {
+	if errors.Is(context.Cause(ctx), context.Canceled) && !n.mounted.HandedOver.Load() {
 		n.absences.Leave()
 	}
 	return nil
@@ -152,6 +155,9 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 func (n *Node) resign() {
 	n.absences.Ending.Wait()
 	n.store.Group.Resign()
+	if n.mounted.HandedOver.Load() {
+		return // the session keeps the locks and the unlinked files for the next daemon
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), statelog.EndWithin)
 	defer cancel()
 	if _, err := n.store.Propose(ctx, state.EndSession{Session: n.session.ID.Load()}); err != nil {

@@ -80,6 +80,8 @@ type Options struct {
 	Boot func(dir string) disk.Boot
 
 	Cipher *crypt.Local // encrypts the bodies of records; nil: they are stored as they are
+
+	Disabling func() // is called before Disable deletes the records; may be nil
 }
 
 // Journal is the journal of one session. It is safe for concurrent use.
@@ -420,6 +422,9 @@ func (j *Journal) drop() {
 
 // Disable gives the journal up: it deletes all records, and Append fails.
 func (j *Journal) Disable() {
+	if j.o.Disabling != nil {
+		j.o.Disabling()
+	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.disabled = true
