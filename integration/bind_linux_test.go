@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -86,9 +85,13 @@ func TestBindMountsOutliveTheDaemon(t *testing.T) {
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	harness.Shell(t, p.Mount, "mkdir d; echo x >gone; rm gone")
 	bound := []string{bindElsewhere(t, p.Path("d")), bindElsewhere(t, p.Mount)}
-	must(t, syscall.Kill(p.Daemon(), syscall.SIGKILL))
-	await(t, "restarted", func() bool { return p.Logged("msg=serving") > 1 })
-	mustBeDead(t, "after a crash", bound...)
+	p.Crash()
+	p.WaitReady()
+	must(t, writeSynced(bound[0]+"/first", []byte("x")))
+	mustRead(t, bound[1]+"/d/first", []byte("x"))
+	p.Kill()
+	p.Restart()
+	mustBeDead(t, "after the death of dfsd up", bound...)
 	if out := ctlOK(t, p, "trash", "list"); !strings.Contains(out, p.Path("gone")) {
 		t.Errorf("a dead bind mount is taken for the drive:\n%s", out)
 	}

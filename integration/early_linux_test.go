@@ -231,24 +231,19 @@ func TestStopWhileWaitingForPeers(t *testing.T) {
 	// By then its supervisor knows the daemon.
 	await(t, "waiting for the voter", func() bool { return p.Logged("waiting for the cluster") > 0 })
 	first, before, waiting := p.Daemon(), mountedAs(t, p), write("before")
-	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
+	p.Crash()
+	await(t, "taken over", func() bool { return p.Logged("took over the mount") > 0 })
+	if now := mountedAs(t, p); now != before {
+		t.Errorf("the mount is %s, and was %s", now, before)
 	}
-	if err := <-waiting; err == nil {
-		t.Error("a write into the mount of a killed daemon succeeded")
-	}
-	await(t, "mounted again", func() bool {
-		at, err := mount.At(p.Mount)
-		return err == nil && at != nil && at.Device != before
-	})
 	if now := p.Daemon(); now == first || now == 0 {
 		t.Errorf("the daemon is %d, and was %d", now, first)
 	}
-	waiting = write("after")
+	later := write("after")
 	if code, took := p.Terminate(); code != 0 || took > 10*time.Second {
 		t.Errorf("exit code %d after %v", code, took)
 	}
-	if err := <-waiting; err == nil {
+	if <-waiting == nil || <-later == nil {
 		t.Error("a write into the mount of a peer that waited succeeded")
 	}
 	if left := harness.Mounts(p.Mount); len(left) > 0 {
@@ -294,8 +289,8 @@ func TestMountOfANewPeerWithoutOthers(t *testing.T) {
 	}
 }
 
-// A daemon that crashes or fails leaves its mount in place until the next daemon has its own. Programs that write all
-// the time get errors, and no write reaches the directory below.
+// A daemon that crashes or fails leaves its mount in place for the next daemon. Programs write all the time, and
+// no write reaches the directory below.
 func TestCrashedDaemonKeepsItsMount(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{})

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -329,7 +328,7 @@ func listOwnLocks(t *testing.T, holder, other *harness.Peer) {
 	}
 }
 
-// killTheHolder kills the daemon of the peer that has a lock, and checks that the waiter gets the lock.
+// killTheHolder kills all processes of the peer that has a lock, and checks that the waiter gets the lock.
 func killTheHolder(t *testing.T, holder, waiter *harness.Peer) {
 	if err := os.WriteFile(waiter.Path("precious"), nil, 0o644); err != nil {
 		t.Fatal(err)
@@ -344,9 +343,8 @@ func killTheHolder(t *testing.T, holder, waiter *harness.Peer) {
 	}
 	got := requestLock(t, waiter, "/precious", fd)
 	began := time.Now()
-	if err := syscall.Kill(holder.Daemon(), syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	holder.Kill()
+	holder.Up()
 	if err := <-got; err != nil {
 		t.Fatal(err)
 	}

@@ -19,8 +19,7 @@ import (
 
 const readyPoll = 50 * time.Millisecond
 
-// announce waits until the daemon serves, and then prints the first lines. If the port was chosen automatically,
-// announce remembers it, because the other peers know this peer by that port.
+// announce waits until the daemon serves, and then prints the first lines.
 func (s *supervisor) announce(ctx context.Context) {
 	client := admin.NewClient(s.cfg.Data)
 	member := s.token == ""
@@ -36,13 +35,9 @@ func (s *supervisor) announce(ctx context.Context) {
 	}
 	s.ready.Store(true)
 	close(s.served)
-	if strings.HasSuffix(s.cfg.Listen, ":0") && st.Self.Listen != "" {
-		s.keep["listen"] = st.Self.Listen
-		s.mu.Lock()
-		s.cfg.Listen = st.Self.Listen
-		s.mu.Unlock()
+	if !s.reloaded {
+		s.rememberStart(st)
 	}
-	s.remember()
 	switch {
 	case s.token != "":
 		s.joined(ctx, client, st)
@@ -52,6 +47,18 @@ func (s *supervisor) announce(ctx context.Context) {
 		fmt.Fprintf(s.out, "started %s of cluster %s (%s)\n", st.Self.Name, st.Cluster.Name, peers(len(st.Peers)))
 		io.WriteString(s.out, s.place(st))
 	}
+}
+
+// rememberStart stores the flags. If the port was chosen automatically, it stores that port, because the other peers
+// know this peer by it.
+func (s *supervisor) rememberStart(st admin.Status) {
+	if strings.HasSuffix(s.cfg.Listen, ":0") && st.Self.Listen != "" {
+		s.keep["listen"] = st.Self.Listen
+		s.mu.Lock()
+		s.settings.Listen = st.Self.Listen
+		s.mu.Unlock()
+	}
+	s.remember()
 }
 
 // awaitReady polls the daemon's status until the daemon serves, and returns that status. Before each poll it calls

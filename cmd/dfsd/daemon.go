@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/people"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
+	"dfs/fs/mount/holder"
 	"dfs/net/fault"
 )
 
@@ -34,7 +35,8 @@ type Config struct {
 	KeepMount bool     // after a failure the mount stays in place for the next daemon
 	OldKernel bool     // behave as on kernels before 6.16
 	Version   string
-	Pin       disk.Pin // of the data directory's mount, held by the supervisor
+	Pin       disk.Pin     // of the data directory's mount, held by the supervisor
+	Holder    *holder.Link `json:"-"`
 
 	// For tests: shorter times and smaller sizes.
 	VoterGrace    time.Duration // DFS_VOTER_GRACE
@@ -117,6 +119,7 @@ var newDaemon = func(ctx context.Context, cfg Config, log *slog.Logger) (Daemon,
 		WhenCutOff:    cfg.WhenCutOff,
 		CutOff:        cfg.CutOffAfter,
 		KeepMount:     cfg.KeepMount,
+		Holder:        cfg.Holder,
 		OldKernel:     cfg.OldKernel,
 		Guard:         guardProgram(),
 		Existing:      cfg.Existing,

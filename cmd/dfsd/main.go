@@ -1,11 +1,12 @@
 // Command dfsd runs one peer of a dfs cluster: the mount, the block store and the metadata.
 //
 // `dfsd up` stays in the foreground and supervises two processes: the daemon itself (`dfsd serve`, which users need not
-// call) and the sidecar, dfsplane. The supervisor has no mount, no data and no locks of the cluster, so a failure of
-// the other two does not affect it.
+// call) and the sidecar, dfsplane. The supervisor never uses the drive, so a failure of the other two does not affect
+// it. It holds the mount's device between two daemons.
 //
 // Its files in the data directory are flags.json (the settings of `up`), up.lock and serve.lock (locked by the two
-// processes, with their process ids), and http.key (only if other machines can reach the status page).
+// processes, with their process ids), up.sock (for `dfsd reload`), and http.key (only if other machines can reach the
+// status page).
 package main
 
 import (
@@ -48,7 +49,8 @@ in the data directory, the flags of the last start. Use dfsctl to work with a ru
 	}
 	c.CompletionOptions.DisableDefaultCmd = true
 	cli.Section(c, "This machine's peer", upCommand(), joinCommand(), lockCommand(), leaveCommand(), stopCommand(),
-		serviceCommand())
+		reloadCommand(), serviceCommand())
 	cli.Section(c, "Help", devCommand(), doctorCommand(), salvageCommand(), cli.VersionCommand())
+	c.AddCommand(reloadCheckCommands()...)
 	return cli.Group(c, serveCommand(), guardCommand(), backupCommand())
 }

@@ -56,14 +56,14 @@ func (s *supervisor) endMount(failed bool) {
 }
 
 // prepareMountPoint creates the mount point if it is missing. A dead mount there stays until the drive replaces it. The
-// caller has the lock, so no daemon serves the mounts of this data directory.
-func prepareMountPoint(cfg cli.Config, log *slog.Logger) error {
+// caller has the lock, so no daemon serves the mounts of this data directory. If they are held, they will work again.
+func prepareMountPoint(cfg cli.Config, held bool, log *slog.Logger) error {
 	mounts, err := cli.Mounts()
 	if err != nil {
 		return err
 	}
 	for _, m := range mounts {
-		if m.Data == cfg.Data && m.Point != cfg.Mount {
+		if m.Data == cfg.Data && m.Point != cfg.Mount && !held {
 			log.Warn("a bind mount of an earlier daemon gives errors", "mount", m.Point, "next", cli.Rebind(m.Point))
 		}
 	}

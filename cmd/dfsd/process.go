@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/cmd/internal/cli"
+	"dfs/fs/mount/holder"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -39,6 +40,8 @@ type process struct {
 
 	// checkRoom returns an error if its disk is full, which then explains a SIGBUS; may be nil.
 	checkRoom func() error
+
+	holder *holder.Holder // of its mount; may be nil
 
 	crashed func() // is called before each restart that the process has not asked for; may be nil
 
@@ -107,6 +110,9 @@ func (p process) once(ctx context.Context) (code int, err error) {
 		if p.checkRoom != nil {
 			ended := watchCrashes(cmd, p.checkRoom)
 			defer func() { diskFull = ended() }()
+		}
+		if p.holder != nil {
+			defer p.holder.Connect(cmd)()
 		}
 		if err = cmd.Start(); err != nil {
 			return

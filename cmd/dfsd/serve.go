@@ -20,6 +20,7 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cluster/recovery"
 	"dfs/cmd/internal/cli"
+	"dfs/fs/mount/holder"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -39,13 +40,14 @@ func serveCommand() *cobra.Command {
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		ctx, stop := context.WithCancel(c.Context())
 		defer stop()
+		link := holder.Dial()
 		cfg, err := serveConfig(c, *supervised, stop)
 		if err != nil {
 			return err
 		}
 		disk.Trust(cfg.Pin)
 		boundHeap(ctx, os.LookupEnv)
-		cfg.Version, cfg.KeepMount = cli.Version, *supervised
+		cfg.Version, cfg.KeepMount, cfg.Holder = cli.Version, *supervised, link
 		cfg.OldKernel = os.Getenv("DFS_FORCE_OLD_KERNEL") == "1"
 		if err := cfg.readTuning(os.LookupEnv); err != nil {
 			return err
@@ -54,7 +56,10 @@ func serveCommand() *cobra.Command {
 		if clock.CountResumes() {
 			log.Info("the hypervisor reports restored snapshots and migrations of this machine")
 		}
-		return serve(ctx, stop, cfg, log)
+		if err = serve(ctx, stop, cfg, log); errors.Is(err, recovery.ErrAgain) {
+			return cli.Code(againCode)
+		}
+		return err
 	}
 	return c
 }
@@ -96,7 +101,7 @@ func serve(ctx context.Context, stop func(), cfg Config, log *slog.Logger) error
 		return cli.Hint(err, "dfsctl status --data %s", cfg.Data)
 	}
 	defer lock.Release()
-	if err := prepareMountPoint(cfg.Config, log); err != nil {
+	if err := prepareMountPoint(cfg.Config, cfg.Holder.Holds(), log); err != nil {
 		return err
 	}
 	key, err := httpKey(cfg.Config)
@@ -131,11 +136,7 @@ func serve(ctx context.Context, stop func(), cfg Config, log *slog.Logger) error
 
 	err = awaitEnd(ctx, peerEnded, cfg, log)
 	endServer()
-	serr := <-serverEnded
-	if errors.Is(err, recovery.ErrAgain) {
-		return cli.Code(againCode)
-	}
-	if err == nil {
+	if serr := <-serverEnded; err == nil {
 		err = serr
 	}
 	return err

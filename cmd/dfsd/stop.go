@@ -31,7 +31,7 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 		if err != nil {
 			return err
 		}
-		if err := mayStop(data); err != nil {
+		if err := mayControl("stop", data); err != nil {
 			return err
 		}
 		point := usualPoint(data)
@@ -68,12 +68,12 @@ func costOfStop(ctx context.Context, data string) string {
 	return st.Self.IfStopped
 }
 
-// mayStop checks whether this user can see the processes that run on data.
-func mayStop(data string) error {
+// mayControl checks whether this user can see the processes that run on data.
+func mayControl(command, data string) error {
 	f, err := os.Open(filepath.Join(data, upLock))
 	if errors.Is(err, fs.ErrPermission) {
-		return cli.Hint(fault.New("stop", fault.Permission, "the peer in %s belongs to another user", data),
-			"sudo dfsd stop --data %s", data)
+		return cli.Hint(fault.New(command, fault.Permission, "the peer in %s belongs to another user", data),
+			"sudo dfsd %s --data %s", command, data)
 	}
 	if err == nil {
 		f.Close()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,17 +17,21 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/internal/cli"
+	"dfs/fs/mount/holder"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
 )
 
 // supervisor is `dfsd up`. It keeps the daemon and the sidecar running, and prints messages for people.
 type supervisor struct {
+	cfg   cli.Config
 	token string
 	addrs []string    // where to look for members; from a token of the peer's own cluster
 	lock  keylock.Key // of the identity
@@ -37,6 +42,11 @@ type supervisor struct {
 	fresh bool // no peer has lived here before
 	out   io.Writer
 
+	dataLock *cli.Lock
+	holder   *holder.Holder
+	reloader *reloader
+	reloaded bool // this program continues another one
+
 	manager manager
 	served  chan struct{} // closed when ready is set
 
@@ -45,12 +55,14 @@ type supervisor struct {
 	// Number of successive ends with a locked data directory; used only by the goroutine that runs the daemon.
 	conflicts int
 
-	mu  sync.Mutex
-	cfg cli.Config // Listen gets its actual port once that is known
+	mu       sync.Mutex
+	settings cli.Config // of the daemon: cfg with the actual port once that is known, or see reloader.retreat
 }
 
-func newSupervisor(cfg cli.Config, token string, log *slog.Logger) (*supervisor, error) {
-	s := &supervisor{cfg: cfg, token: token, log: log, manager: serviceManager(), served: make(chan struct{})}
+func newSupervisor(c *cobra.Command, cfg cli.Config, token string, log *slog.Logger) (*supervisor, error) {
+	s := &supervisor{cfg: cfg, token: token, log: log, manager: serviceManager(), served: make(chan struct{}),
+		settings: cfg, out: c.OutOrStdout(), holder: holder.New(cmp.Or(cfg.CutOffAfter, startWithin), log)}
+	s.reloader = newReloader(s, c)
 	var err error
 	if s.self, err = os.Executable(); err != nil {
 		return nil, fault.Because("start", fault.Other, err)
@@ -78,9 +90,6 @@ func sidecarBeside(self string) string {
 	return name
 }
 
-// planeWithin is the time limit for the sidecar's end, before the daemon is told to end.
-const planeWithin = 4500 * time.Millisecond
-
 // run returns when all processes have ended. The sidecar and backups are told to end first, because they use the drive.
 func (s *supervisor) run(wanted context.Context) error {
 	h := newHook(s.cfg, s.log)
@@ -88,50 +97,35 @@ func (s *supervisor) run(wanted context.Context) error {
 	defer stop()
 	serving, release := context.WithCancel(context.WithoutCancel(ctx))
 	defer release()
-	alone := make(chan struct{}) // closed when the sidecar and the backups have ended
+	users := &driveUsers{s: s}
+	users.start()
 	late, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
 	defer context.AfterFunc(ctx, func() {
 		time.AfterFunc(killAfter, kill)
 		select {
-		case <-alone:
+		case <-users.end(true):
 		case <-time.After(planeWithin):
 		}
 		release()
 	})()
-	const parts = 4
-	ended := make(chan struct{}, parts)
-	go func() {
-		s.manager.report(ctx, admin.NewClient(s.cfg.Data), s.served, s.cfg.CutOffAfter)
-		ended <- struct{}{}
-	}()
-	go func() {
-		h.run(ctx)
-		ended <- struct{}{}
-	}()
-	go func() {
-		var finding sync.WaitGroup
-		finding.Go(func() { s.findMembers(ctx) })
-		s.announce(ctx)
-		finding.Wait()
-		ended <- struct{}{}
-	}()
-	go func() {
-		var users sync.WaitGroup
-		if s.plane != "" {
-			users.Go(func() { s.sidecar().run(ctx, s.log) })
+	var parts sync.WaitGroup
+	parts.Go(func() { s.manager.report(ctx, admin.NewClient(s.cfg.Data), s.served, s.cfg.CutOffAfter) })
+	parts.Go(func() { h.run(ctx) })
+	parts.Go(func() { s.findMembers(ctx) })
+	parts.Go(func() { s.announce(ctx) })
+	parts.Go(func() { s.reloader.serve(ctx, users, stop) })
+	reloads := func() bool { return s.reloader.due() && wanted.Err() == nil }
+	context.AfterFunc(ctx, func() {
+		if !reloads() {
+			s.manager.tell("STOPPING=1")
 		}
-		(&backupStarter{self: s.self, client: admin.NewClient(s.cfg.Data), log: s.log}).run(ctx)
-		users.Wait()
-		close(alone)
-		ended <- struct{}{}
-	}()
-	context.AfterFunc(ctx, func() { s.manager.tell("STOPPING=1") })
+	})
 	pin, unpin := disk.PinMount(s.cfg.Data)
 	defer unpin()
 	daemon := s.daemon(pin)
 	daemon.late, daemon.crashed = late, h.crashed
-	inherited := s.cfg.Mount != "" && cli.Dead(s.cfg.Mount)
+	inherited := s.reloaded || s.cfg.Mount != "" && cli.Dead(s.cfg.Mount)
 	code, err := daemon.run(serving, s.log)
 	switch {
 	case err != nil || code == 0:
@@ -142,14 +136,19 @@ func (s *supervisor) run(wanted context.Context) error {
 		err = cli.Code(code) // the daemon has printed the reason
 	}
 	stop()
+	if reloads() {
+		if parts.Wait(); reloads() {
+			err = s.reloader.execute()
+		}
+	}
+	s.holder.Drop()
 	var telling sync.WaitGroup // beside the rest, which may wait for the disk
 	defer telling.Wait()
 	if err != nil && (!s.fresh || s.answered.Load()) {
 		telling.Go(func() { h.ended(wanted, cli.ExitCode(err), s.ready.Load()) })
 	}
-	for range parts {
-		<-ended
-	}
+	parts.Wait()
+	<-users.end(true)
 	// A disk may die after programs have begun to use the drive, and before announce has seen that it serves.
 	s.endMount(err != nil && (inherited || s.ready.Load() || diskIsDead(s.cfg.Data)))
 	return err
@@ -169,10 +168,7 @@ func (s *supervisor) daemon(pin disk.Pin) process {
 	return process{
 		name: "daemon", path: s.self, args: []string{"serve", "--supervised", "--data", s.cfg.Data}, out: os.Stderr,
 		stdin: func() []byte {
-			s.mu.Lock()
-			cfg := Config{Config: s.cfg, Lock: s.lock, Pin: pin}
-			s.mu.Unlock()
-			cfg.Existing = s.ready.Load()
+			cfg := Config{Config: s.daemonSettings(), Lock: s.lock, Pin: pin, Existing: s.ready.Load() || s.reloaded}
 			if !hasIdentity(s.cfg.Data) && !cfg.Existing {
 				cfg.Token = s.token
 			}
@@ -182,10 +178,17 @@ func (s *supervisor) daemon(pin disk.Pin) process {
 			}
 			return append(line, '\n')
 		},
+		holder:    s.holder,
 		noConsole: true,
 		final:     s.final,
 		checkRoom: func() error { return datadir.CheckRoom(s.cfg.Data) },
 	}
+}
+
+func (s *supervisor) daemonSettings() cli.Config {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.settings
 }
 
 // conflictsMax is how many starts in a row may find the data directory locked before the supervisor gives up. The
@@ -195,7 +198,7 @@ const conflictsMax = 3
 // final reports whether the daemon must not be restarted: it was told to end, it has never served, the cluster has
 // refused it, or its data directory belongs to another process or has lost its identity.
 func (s *supervisor) final(code int) bool {
-	if code < 0 && s.answered.Load() {
+	if code < 0 && s.answered.Load() || code > 0 && !s.ready.Load() && s.reloader.retreat() {
 		return false
 	}
 	if code != cli.Conflict {

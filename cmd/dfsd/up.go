@@ -38,7 +38,12 @@ ends, it writes all data and unmounts the drive. The peer remains a member of it
 	}
 	cli.Flags(c.Flags())
 	unlockFlag(c)
-	c.RunE = func(c *cobra.Command, _ []string) error { return up(c, "") }
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if is, err := continueReload(c); is {
+			return err
+		}
+		return up(c, "")
+	}
 	return c
 }
 
@@ -112,6 +117,7 @@ func up(c *cobra.Command, token string) (err error) {
 	if err != nil {
 		return err
 	}
+	s.dataLock = lock
 	if fresh {
 		tellOfDisks(c.ErrOrStderr(), cfg)
 	} else {
@@ -189,7 +195,7 @@ func lockDataDir(c *cobra.Command, data string) (*cli.Lock, error) {
 func prepareSupervisor(
 	c *cobra.Command, cfg cli.Config, keep map[string]string, token string, fresh bool,
 ) (*supervisor, error) {
-	s, err := newSupervisor(cfg, token, newLog(cfg.LogLevel))
+	s, err := newSupervisor(c, cfg, token, newLog(cfg.LogLevel))
 	if err != nil {
 		return nil, err
 	}
@@ -210,7 +216,7 @@ func prepareSupervisor(
 		s.log.Warn("this peer's capacity is too small for files: give --capacity with a unit, such as 200G",
 			"bytes", cfg.Capacity)
 	}
-	s.keep, s.fresh, s.out = keep, fresh, c.OutOrStdout()
+	s.keep, s.fresh = keep, fresh
 	if err := cgroup.Settle("memory", "pids"); err != nil { // before there are other processes
 		s.log.Warn("tasks may get no control groups", "err", err)
 	}

@@ -52,6 +52,12 @@ func TakeWithin(ctx context.Context, path string) (*Lock, error) {
 	}
 }
 
+// File returns the locked file. A program that inherits it has the lock, and passes it to HeldLock.
+func (l *Lock) File() *os.File { return l.f }
+
+// HeldLock returns the Lock of such a file.
+func HeldLock(f *os.File) *Lock { return &Lock{f} }
+
 // Release releases the lock. The file stays.
 func (l *Lock) Release() { l.f.Close() }
 
