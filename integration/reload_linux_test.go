@@ -1,0 +1,169 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/integration/harness"
+)
+
+// installPrograms replaces the programs in a directory, as a package does.
+func installPrograms(t *testing.T, from, to string) {
+	t.Helper()
+	harness.Shell(t, to, `for p in dfsd dfsctl dfsplane; do cp "$0/$p" new && mv new $p; done`, from)
+}
+
+func installedCopy(t *testing.T, from string) (dir string) {
+	dir = t.TempDir()
+	installPrograms(t, from, dir)
+	return dir
+}
+
+func refusedReload(t *testing.T, p *harness.Peer, code int, cause string) {
+	t.Helper()
+	if out, got := p.Dfsd("reload"); got != code || !strings.Contains(out, cause) ||
+		!strings.Contains(out, "runs on as before") {
+		t.Fatalf("exit code %d, want %d and %q:\n%s", got, code, cause, out)
+	}
+}
+
+func TestReloadStartsTheInstalledProgramsWithTheNewSettings(t *testing.T) {
+	harness.Together(t)
+	programs := installedCopy(t, harness.Program(""))
+	p := harness.Start(t, 1, harness.Options{From: programs, Args: patientCalls}).Peer(1)
+	y, daemon, sidecar := pythonIn(t, p.Mount), p.Daemon(), 0
+	until(t, "the sidecar runs", func() bool { sidecar = p.Sidecar(); return sidecar != 0 })
+	set := func(text string) { must(t, os.WriteFile(filepath.Join(p.Data, "dfsd.toml"), []byte(text), 0o600)) }
+	y.Must(t, `f = rw("f"); os.write(f, b"a")`)
+	set(`cache = "much"`)
+	refusedReload(t, p, 2, "much")
+	set(`no-mount = true`)
+	refusedReload(t, p, 4, "need a new mount")
+	set("")
+	must(t, os.Remove(filepath.Join(programs, "dfsplane")))
+	refusedReload(t, p, 2, "no control plane")
+	if p.Daemon() != daemon || p.Sidecar() != sidecar {
+		t.Fatal("a refused reload has ended a process")
+	}
+
+	installPrograms(t, harness.Program(""), programs)
+	set(`zone = "attic"`)
+	y.Must(t, `os.write(f, b"b")`)
+	p.Reload()
+	for _, pid := range harness.Processes(p.Data) {
+		if exe, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid)); strings.HasSuffix(exe, "(deleted)") {
+			t.Errorf("process %d runs %s", pid, exe)
+		}
+	}
+	set("zone = \"cellar\"\ncopy-later = \"1M\"") // only the daemon knows that there is no near peer
+	refusedReload(t, p, 2, "the daemon has refused")
+	if zone := p.Status().Peers[0].Zone; zone != "attic" {
+		t.Errorf("the zone is %q", zone)
+	}
+	y.Want(t, `os.write(f, b"c"); os.close(f); open("f").read()`, "abc")
+	ctlOK(t, p, "kv", "set", "the sidecar", "runs")
+	y.Kill()
+	if code, _ := p.Terminate(); code != 0 || len(harness.Mounts(p.Mount)) > 0 {
+		t.Errorf("exit code %d, mounts %v", code, harness.Mounts(p.Mount))
+	}
+}
+
+// kernelResends reports whether this is Linux 6.9 or later.
+func kernelResends(t *testing.T) bool {
+	var u unix.Utsname
+	must(t, unix.Uname(&u))
+	var major, minor int
+	_, err := fmt.Sscanf(unix.ByteSliceToString(u.Release[:]), "%d.%d", &major, &minor)
+	must(t, err)
+	return major > 6 || major == 6 && minor >= 9
+}
+
+func TestWaitsForLocksOutlastAReload(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Args: patientCalls})
+	p, other := c.Peer(1), c.Peer(2)
+	y := pythonIn(t, p.Mount)
+	y.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
+	wait := func(p *harness.Peer) <-chan string {
+		waiter, got := pythonIn(t, p.Mount), make(chan string, 1)
+		go func() {
+			got <- fmt.Sprintln(waiter.Run(`f = rw("f"); fcntl.flock(f, fcntl.LOCK_SH); os.read(f, 9)`))
+		}()
+		return got
+	}
+	here, there := wait(p), wait(other)
+	until(t, "both wait", func() bool {
+		doc, err := p.Admin.Locks(t.Context(), "/f")
+		return err == nil && len(doc.Files) == 1 && len(doc.Files[0].Waiting) == 2
+	})
+	p.Reload()
+	y.Must(t, `os.write(f, b"done"); os.close(f)`)
+	want := "done <nil>\n"
+	if got := <-there; got != want {
+		t.Errorf("the other machine: %q", got)
+	}
+	if !kernelResends(t) {
+		want = " ECONNABORTED\n"
+	}
+	if got := <-here; got != want {
+		t.Errorf("this machine: %q", got)
+	}
+}
+
+func TestReloadIsRefusedWithBytesThatCannotBeStored(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{})
+	server, p := c.Peer(1), c.AddWithFlags("--no-store", "--when-cut-off", "wait")
+	y := pythonIn(t, p.Mount)
+	y.Must(t, `f = rw("f"); os.write(f, b"a"); os.fsync(f)`)
+	server.Freeze()
+	wrote := make(chan error, 1)
+	go func() { _, err := y.Run(`os.write(f, b"b")`); wrote <- err }()
+	until(t, "the peer has lost its lease", func() bool { return !p.Status().Self.Ready })
+	daemon := p.Daemon()
+	if out, code := p.Dfsd("reload"); code == 0 || !strings.Contains(out, "runs on") || p.Daemon() != daemon {
+		t.Fatalf("exit code %d: %s", code, out)
+	}
+	server.Thaw()
+	must(t, <-wrote)
+	y.Must(t, `os.close(f)`)
+	mustRead(t, server.Path("f"), []byte("ab"))
+}
+
+// Releases can neither reload nor take a mount over.
+func TestReloadFromAndToReleases(t *testing.T) {
+	harness.Together(t)
+	harness.EachRelease(t, func(t *testing.T, release *harness.Release) {
+		programs := installedCopy(t, release.Programs(t))
+		c := harness.Start(t, 2, harness.Options{From: release.Programs(t)})
+		p := c.Peer(2)
+		p.Terminate()
+		p.From = programs
+		p.Up(patientCalls...)
+		p.WaitReady()
+		installPrograms(t, harness.Program(""), programs)
+		refusedReload(t, p, 4, "the running version cannot reload")
+		p.Terminate()
+		p.Restart()
+
+		y := pythonIn(t, p.Mount)
+		y.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
+		refusedReload(t, p, 4, "only when all peers run this version")
+		y.Must(t, `fcntl.flock(f, fcntl.LOCK_UN)`)
+		p.Reload()
+		y.Must(t, `os.write(f, b"x"); os.fsync(f)`)
+
+		installPrograms(t, release.Programs(t), programs)
+		p.From = ""
+		refusedReload(t, p, 4, "too old")
+		p.Crash()
+		p.WaitReady()
+		y.Want(t, `os.write(f, b"y")`, "ENOTCONN")
+		mustRead(t, p.Path("f"), []byte("x"))
+	})
+}

@@ -1,0 +1,167 @@
+package integration
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/integration/harness"
+	"dfs/net/clock"
+	"dfs/net/testenv"
+)
+
+// The programs of TestKillsAndReloadsUnderLoad. step stores a word, and returns when fsync or close has confirmed it.
+const (
+	databaseSteps = `
+db = sqlite3.connect(file, timeout=600, isolation_level=None)
+def step(word, n): db.execute("insert into t values (?)", (word,))`
+	appendSteps = `
+f = os.open(file, os.O_WRONLY|os.O_APPEND)
+def step(word, n):
+    os.write(f, word.encode() + b"\n")
+    os.fsync(f) if n % 2 else os.close(os.dup(f))`
+	mapSteps = `
+m = mmap.mmap(os.open(file, os.O_RDWR), 0)
+def step(word, n): m[16*n:16*n+len(word)] = word.encode(); m.flush()`
+	// A container whose volume is a bind mount. It saves files in a new directory, as tar does.
+	containerSteps = `
+assert os.system("mount --bind volume /mnt") == 0
+os.chdir("/mnt")
+def step(word, n):
+    os.makedirs(str(n//8), exist_ok=True)
+    f = os.open("/mnt/%d/%d" % (n//8, n), os.O_WRONLY|os.O_CREAT|os.O_EXCL)
+    os.write(f, word.encode() + b"\n"); os.close(f)`
+)
+
+// steady is a program that works all the time. After an error it is started again.
+type steady struct {
+	peer        *harness.Peer
+	file, steps string
+
+	mayFail   atomic.Bool  // its daemon was killed, and it has not worked since
+	done      atomic.Int64 // steps
+	confirmed []string
+	errors    map[string]int
+}
+
+func (s *steady) run(ctx context.Context, t *testing.T) {
+	s.errors = map[string]int{}
+	for n := 0; ctx.Err() == nil; {
+		var wrapper []string
+		if s.steps == containerSteps {
+			wrapper = []string{"unshare", "--mount"}
+		}
+		y := harness.NewPython(t, wrapper...)
+		_, err := y.Run(fmt.Sprintf("os.chdir(%q); file = %q%s", s.peer.Mount, s.file, s.steps))
+		for ; err == nil && clock.Sleep(ctx, 30*time.Millisecond); n++ {
+			word := fmt.Sprint(s.peer.Name(), ":", n)
+			if _, err = y.Run(fmt.Sprintf("step(%q, %d)", word, n)); err == nil {
+				s.confirmed = append(s.confirmed, word)
+				s.done.Add(1)
+			}
+		}
+		if err != nil {
+			if s.errors[err.Error()]++; !s.mayFail.Load() {
+				t.Errorf("%s: %s on %s, step %d: %v", time.Now().UTC(), s.file, s.peer.Name(), n, err)
+			}
+		}
+		y.Kill()
+	}
+}
+
+// check compares the words that another machine finds with the confirmed ones.
+func (s *steady) check(t *testing.T, reader *harness.Python) {
+	reader.Must(t, fmt.Sprintf("file = %q", s.file))
+	query := `open(file).read().replace("\0", " ").strip()`
+	switch s.steps {
+	case databaseSteps:
+		reader.Want(t, `db = sqlite3.connect(file); db.execute("pragma integrity_check").fetchone()[0]`, "ok")
+		query = `" ".join(row[0] for row in db.execute("select * from t"))`
+	case containerSteps:
+		query = `"".join(open(d + "/" + name).read() for d, _, names in os.walk(file) for name in names)`
+	}
+	found := map[string]bool{}
+	for _, word := range strings.Fields(reader.Must(t, query)) {
+		if found[word] {
+			t.Errorf("%s has %s twice", s.file, word)
+		}
+		found[word] = true
+	}
+	for _, word := range s.confirmed {
+		if !found[word] {
+			t.Errorf("%s lacks %s", s.file, word)
+		}
+	}
+	t.Logf("%s on %s: %d steps; errors after kills: %v", s.file, s.peer.Name(), len(s.confirmed), s.errors)
+}
+
+// A reload gives no error, and a kill only on its own machine. Every confirmed byte is there once.
+func TestKillsAndReloadsUnderLoad(t *testing.T) {
+	harness.Together(t)
+	if os.Geteuid() != 0 {
+		harness.Lacks(t, "needs root, for a bind mount")
+	}
+	c := harness.Start(t, 3, harness.Options{Args: patientCalls})
+	one, two := c.Peer(1), c.Peer(2)
+	pythonIn(t, one.Mount).Must(t, `
+for name, mode in ("shared.db", "delete"), ("wal1.db", "wal"), ("wal2.db", "wal"):
+    db = sqlite3.connect(name); db.executescript("pragma journal_mode=%s; create table t(word)" % mode); db.close()
+for name in "log", "mapped": os.close(rw(name))
+os.truncate("mapped", 8<<20); os.mkdir("volume")`)
+	programs := []*steady{
+		{peer: one, file: "shared.db", steps: databaseSteps}, {peer: two, file: "shared.db", steps: databaseSteps},
+		{peer: one, file: "wal1.db", steps: databaseSteps}, {peer: two, file: "wal2.db", steps: databaseSteps},
+		{peer: one, file: "log", steps: appendSteps}, {peer: two, file: "log", steps: appendSteps},
+		{peer: one, file: "mapped", steps: mapSteps}, {peer: two, file: "volume", steps: containerSteps},
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	for _, s := range programs {
+		running.Go(func() { s.run(ctx, t) })
+	}
+	allWork := func() {
+		for _, s := range programs {
+			from := s.done.Load()
+			until(t, s.file+" works on "+s.peer.Name(), func() bool { return s.done.Load() >= from+2 })
+			s.mayFail.Store(false)
+		}
+	}
+	allWork()
+	rng, kills := testenv.PCG(t, 1, 1), 0
+	for round := 0; round < harness.Size(6, 200) && !t.Failed(); round++ {
+		p, kill := c.Peer(1+rng.IntN(3)), rng.IntN(2) == 0
+		if round < 4 { // each case once
+			p, kill = c.Peer(1+round%2), round < 2
+		}
+		if kill {
+			for _, s := range programs {
+				s.mayFail.Store(s.peer == p)
+			}
+			kills++
+			p.Crash()
+		} else {
+			p.Reload()
+		}
+		p.WaitReady()
+		allWork()
+	}
+	stop()
+	running.Wait()
+	reader, replaced := pythonIn(t, c.Peer(3).Mount), 0
+	for _, s := range programs {
+		s.check(t, reader)
+	}
+	for _, p := range c.Peers() {
+		replaced += p.Logged("replacing the mount")
+	}
+	if t.Logf("%d of %d kills ended the mount", replaced, kills); replaced > max(kills/10, 2) {
+		t.Fail()
+	}
+}
