@@ -102,6 +102,7 @@ const (
 	//   - Unlink, Rmdir and entries of the trash name their removal, and directories count its dropped names.
 	//   - The op CountNameless counts open files without a name for their quotas.
 	//   - A commit names its journal record, and inodes record the session that last set their attributes.
+	//   - A pending Relayout does not weaken a directory whose layout was set since.
 	//   - Prune merges no shadow into a deleted snapshot.
 	//   - The op Prolong of the control plane, a mark on delegations, and refused commits in the journal.
 	//   - The sweep keeps its progress in the data directory.

@@ -39,6 +39,11 @@ func (a *apply) attrs(n *node, op SetAttr) error {
 			return err
 		}
 	}
+	if n.Type == Dir && op.Mask&SetLayout != 0 {
+		if err := a.keepChosen(n); err != nil {
+			return err
+		}
+	}
 	if op.Mask&(SetUID|SetGID|SetSize) != 0 {
 		if err := a.dropCapability(n); err != nil {
 			return err

@@ -43,7 +43,7 @@ import (
 //	's' extent peer              how many records place blocks of a shared extent on a peer
 //	'e' stripe                   shape, peers and live blocks; the key is the ID of its shards without the last byte
 //	'p' dir                      its redundancy changed: the earlier ones, and how far its entries have followed
-//	'n' dir ino                  an entry that has arrived since, and does not follow
+//	'n' dir ino                  an entry that has arrived or was set since, and does not follow
 //	'r' stage ino                work that is left after a move; for MovedFiles, the offset at which it continues
 //	'N' dir                      the schedule of its snapshots
 //	'Q' dir                      a quota's tree: the tree around it, its usage and its limits

@@ -161,7 +161,7 @@ func (a *apply) raiseGoals(n *node, off int64, left *int) (more bool, err error)
 }
 
 // spared reports whether an entry keeps its layout although its directory has got another one. A file with several
-// names may be in a safer directory, too, and an entry that has arrived since the change was not meant by it.
+// names may be in a safer directory, too, and an entry that has arrived or was set since the change was not meant.
 func (a *apply) spared(n, dir *node) (bool, error) {
 	if dir.Layout.Failures() >= n.Layout.Failures() {
 		return false, nil

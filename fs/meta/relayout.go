@@ -105,8 +105,12 @@ func (a *apply) relayout(op Relayout) (Result, error) {
 	})
 	left := DropMax
 	for _, ino := range inos {
+		var n *node
 		if err == nil {
-			err = a.follow(ino, dir, f.was, moved, &left)
+			n, err = a.node(ino)
+		}
+		if n != nil {
+			err = a.follow(n, dir, f.was, moved, &left)
 		}
 	}
 	if err == nil {
@@ -120,11 +124,7 @@ func (a *apply) relayout(op Relayout) (Result, error) {
 
 // follow gives an entry of dir that directory's redundancy, if its present one is in the list "was". If dir was moved,
 // the rules for moves apply first; see adopt for left.
-func (a *apply) follow(ino Ino, dir *node, was []placement.Redundancy, moved bool, left *int) error {
-	n, err := a.node(ino)
-	if err != nil || n == nil {
-		return err
-	}
+func (a *apply) follow(n, dir *node, was []placement.Redundancy, moved bool, left *int) error {
 	next := dir.Layout.Redundancy()
 	inherits := slices.Contains(was, n.Layout.Redundancy())
 	if moved {
@@ -142,9 +142,64 @@ func (a *apply) follow(ino Ino, dir *node, was []placement.Redundancy, moved boo
 	}
 	n.Layout, n.dirty = n.Layout.As(next), true
 	if n.Type == Dir {
-		return a.spread(ino, now)
+		return a.spread(n.Ino, now)
 	}
 	return nil
+}
+
+// keepChosen protects the layout that a directory was just given from weaker ones that are still spreading above it.
+func (a *apply) keepChosen(n *node) error {
+	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Homes {
+		return err
+	}
+	parent, err := a.spreadToParent(n)
+	if err != nil || parent == nil {
+		return err
+	}
+	if _, pending, err := a.tx.Get(relayoutKey(parent.Ino)); err != nil || !pending {
+		return err
+	}
+	if n.Layout.Redundancy() == parent.Layout.Redundancy() {
+		return a.tx.Delete(arrivalKey(parent.Ino, n.Ino))
+	}
+	return a.tx.Set(arrivalKey(parent.Ino, n.Ino), nil)
+}
+
+// spreadToParent passes pending layouts down the path to a directory's parent. It returns that parent, or nil. The
+// directories stay out of a.nodes, because their delegations do not hinder a Relayout either.
+func (a *apply) spreadToParent(n *node) (*node, error) {
+	var above []*node
+	for at := n; at.Ino != Root && at.Nlink > 0 && len(above) < depthMax; {
+		up, ok, err := getInode(a.tx, at.Parent)
+		if err != nil || !ok {
+			return nil, err
+		}
+		at = &node{Inode: up}
+		above = append(above, at)
+	}
+	if len(above) == 0 {
+		return nil, nil
+	}
+	for i := len(above) - 1; i > 0; i-- {
+		dir, entry := above[i], above[i-1]
+		f, pending, err := readFollowing(a.tx, dir.Ino)
+		if err != nil {
+			return nil, err
+		} else if !pending {
+			continue
+		}
+		_, moved, err := a.tx.Get(movedKey(MovedDirs, dir.Ino))
+		if err == nil {
+			err = a.follow(entry, dir, f.was, moved, nil)
+		}
+		if err == nil && entry.dirty {
+			err = a.writeInode(&entry.Inode)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return above[0], nil
 }
 
 func (a *apply) recount(op Recount) error {

@@ -109,3 +109,40 @@ func TestRecount(t *testing.T) {
 		t.Fatal("the map has changed")
 	}
 }
+
+// A directory that is set to the old layout keeps it, although a weaker one is still on its way from above.
+func TestPendingLayoutDoesNotWeakenALaterChoice(t *testing.T) {
+	one, three := placement.Layout{Copies: 1}, placement.Layout{Copies: 3}
+	for depth := range 3 {
+		for steps := range depth + 2 {
+			d := newDrive(t, 3)
+			d.fact(state.SetLevel{Level: level.Homes})
+			d.setLayout(Root, three)
+			d.relayout()
+			way := []Ino{Root}
+			for i := range depth + 1 {
+				way = append(way, d.do(Create{Dir: way[i], Name: "dir", Type: Dir}).Inode.Ino)
+			}
+			parent, chosen := way[depth], way[depth+1]
+			kept := d.do(Create{Dir: chosen, Name: "kept", Type: File}).Inode.Ino
+			other := d.do(Create{Dir: parent, Name: "other", Type: Dir}).Inode.Ino
+
+			d.setLayout(Root, one)
+			for _, dir := range way[:steps] {
+				d.do(Relayout{Dir: dir})
+			}
+			d.setLayout(chosen, three)
+			d.relayout()
+			for ino, want := range map[Ino]placement.Layout{parent: one, other: one, chosen: three, kept: three} {
+				if got := d.stat(ino).Layout; got != want {
+					t.Errorf("depth %d, after %d steps: inode %d has %v", depth, steps, ino, got)
+				}
+			}
+			v := d.view()
+			if list, err := v.inos(prefix('n'), nil, 10, 1); len(list) > 0 || err != nil {
+				t.Errorf("notes remain for %v: %v", list, err)
+			}
+			v.Close()
+		}
+	}
+}
