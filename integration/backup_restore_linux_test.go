@@ -63,4 +63,12 @@ func TestBackupIntoANewCluster(t *testing.T) {
 			t.Errorf("want %q in\n%s", want, out)
 		}
 	}
+
+	out = run(p.Mount, `$ctl --data `+p.Data+` backup restore /inside --from $repository`)
+	if !strings.Contains(out, "restored "+p.Path("inside")) {
+		t.Errorf("it does not say where the files are:\n%s", out)
+	}
+	run(p.Mount, `mkdir -p small/part; $ctl quota set small bytes=100K
+		if $ctl backup restore small/part --from $repository; then exit 1; fi
+		grep zeros small/part/RESTORE-INCOMPLETE-*`)
 }

@@ -54,13 +54,17 @@ schedule that you have given it. The repository is only read. Password and keys 
 		} else if err != nil {
 			return err
 		}
-		st, _ := job.Client.Status(c.Context()) // only for the advice
+		st, _ := job.Client.Status(c.Context()) // only for the text
+		place := args[0]
+		if !x.mounted { // the argument was a path within the drive
+			place = filepath.Join(st.Self.Mount, job.Dir)
+		}
 		return x.answer(c, doc, func(w io.Writer) {
-			fmt.Fprintf(w, "restored %s from the backup of %s, with the settings of %s\n", cli.Printable(args[0]),
+			fmt.Fprintf(w, "restored %s from the backup of %s, with the settings of %s\n", cli.Printable(place),
 				doc.Taken.Local().Format(time.DateTime), cli.Count(len(doc.Settings), "folder"))
 			if doc.EverySeconds > 0 {
 				fmt.Fprintf(w, "to resume the backups: %s backup run %s --to %s --every %s\n", adminCommand(st),
-					cli.Quoted(args[0]), cli.Quoted(string(job.Repository)),
+					cli.Quoted(place), cli.Quoted(string(job.Repository)),
 					trash.KeepText(meta.Keep(doc.EverySeconds)))
 			}
 		})

@@ -167,7 +167,7 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 		r.putLayouts(ctx)
 	}
 	if !r.sameRun || !r.Empty {
-		err = r.copyFiles(ctx, tool, files)
+		err = markIncomplete(r.target(), files.ID, func() error { return r.copyFiles(ctx, tool, files) })
 	}
 	if !r.sameRun {
 		r.putLayouts(ctx)
