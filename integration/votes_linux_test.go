@@ -103,6 +103,11 @@ func TestTwoPeersStopInTurn(t *testing.T) {
 		off, on = on, off
 	}
 	earlier(on)
+
+	off.Terminate()
+	until(t, "the last peer says that it must come on first", func() bool {
+		return strings.Contains(on.Status().Self.IfStopped, "must come on first")
+	})
 }
 
 func TestTwoServersAndWitnessSurviveAnyKill(t *testing.T) {

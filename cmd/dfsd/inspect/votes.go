@@ -22,9 +22,13 @@ func (o *Observer) voteAdvice(v cluster.View) string {
 	return voters.Advice(v.Peers)
 }
 
-// ifStopped says what a stop of this peer would cost the others that run, or returns "".
+// ifStopped says what a stop of this peer would cost the others, or returns "".
 func (o *Observer) ifStopped(v cluster.View, e exposure) string {
 	if !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.ID != v.Self && serves(&p) }) {
+		voting := slices.DeleteFunc(slices.Clone(v.Peers), func(p cluster.Peer) bool { return !p.Voter })
+		if len(v.Peers) > 1 && voters.HasSpare(v.Peers) && len(voting) == 1 && voting[0].ID == v.Self {
+			return "this peer keeps the only vote, so it must come on first"
+		}
 		return ""
 	}
 	all, others := 0, 0
