@@ -61,7 +61,7 @@ func TestReloadStartsTheInstalledProgramsWithTheNewSettings(t *testing.T) {
 		}
 	}
 	set("zone = \"cellar\"\ncopy-later = \"1M\"") // only the daemon knows that there is no near peer
-	refusedReload(t, p, 2, "the daemon has refused")
+	refusedReload(t, p, 2, "needs another peer")
 	if zone := p.Status().Peers[0].Zone; zone != "attic" {
 		t.Errorf("the zone is %q", zone)
 	}

@@ -86,9 +86,7 @@ func TestTwoPeersStopInTurn(t *testing.T) {
 	}
 	off.Ended()
 	off.Restart()
-	on.Terminate()
-	on.Up("--vote", "spare")
-	on.WaitReady()
+	configure(t, on, 0, "reloaded", "set", "vote", "spare")
 	c.WaitHealthy()
 	earlier := func(*harness.Peer) {}
 	for turn := range testenv.ByTier(2, 3, 20) {

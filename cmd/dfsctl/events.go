@@ -1,12 +1,11 @@
 package main
 
 import (
-	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"math"
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/net/clock"
 	"dfs/net/fault"
-	"dfs/net/localrpc"
 )
 
 func (x *ctl) events() *cobra.Command {
@@ -70,19 +68,15 @@ func (x *ctl) eventsTest() *cobra.Command {
 		if _, err := client.Events(c.Context(), math.MaxUint64); err != nil { // explains missing rights, too
 			return notRunning(client, err)
 		}
-		dial := func(ctx context.Context) (net.Conn, error) {
-			return localrpc.Dial(ctx, client.Data(), cli.HookSocket)
-		}
-		hook := localrpc.NewClient(localrpc.Options{Host: "hook", Server: "peer", AnswerMax: 1 << 16, Dial: dial,
-			Explain: func(string, error) error {
-				return cli.Hint(fault.New("events test", fault.NotExist, "this peer has no hook, or is an older dfsd"),
-					"start it with --on-event COMMAND")
-			}})
 		doc := struct {
 			Schema int         `json:"schema"`
 			Event  admin.Event `json:"event"`
 		}{Schema: admin.Schema}
-		if err := hook.Ask(c.Context(), "test", *severity, &doc.Event); err != nil {
+		err := cli.UpClient(client.Data()).Ask(c.Context(), "test", *severity, &doc.Event)
+		if errors.Is(err, fault.NotExist) {
+			return cli.Hint(fault.New("events test", fault.NotExist, "this peer has no hook, or is an older dfsd"),
+				"dfsd config set on-event COMMAND")
+		} else if err != nil {
 			return err
 		}
 		return x.answer(c, doc, func(w io.Writer) {

@@ -34,10 +34,10 @@ func (s *supervisor) announce(ctx context.Context) {
 		return // ctx ended
 	}
 	s.ready.Store(true)
-	close(s.served)
 	if !s.reloaded {
 		s.rememberStart(st)
 	}
+	close(s.served)
 	switch {
 	case s.token != "":
 		s.joined(ctx, client, st)
@@ -53,7 +53,12 @@ func (s *supervisor) announce(ctx context.Context) {
 // know this peer by it.
 func (s *supervisor) rememberStart(st admin.Status) {
 	if strings.HasSuffix(s.cfg.Listen, ":0") && st.Self.Listen != "" {
-		s.keep["listen"] = st.Self.Listen
+		if s.keep == nil {
+			s.keep, _ = cli.Remembered(s.cfg.Data) // the next start reports an error
+		}
+		if s.keep != nil {
+			s.keep["listen"] = st.Self.Listen
+		}
 		s.mu.Lock()
 		s.settings.Listen = st.Self.Listen
 		s.mu.Unlock()

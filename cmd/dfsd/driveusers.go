@@ -38,8 +38,8 @@ func (u *driveUsers) start() {
 		}
 		var sidecar sync.WaitGroup
 		defer sidecar.Wait()
-		if s.plane != "" {
-			sidecar.Go(func() { s.sidecar().run(ctx, s.log) })
+		if cfg := s.daemonSettings(); cfg.Plane != "off" {
+			sidecar.Go(func() { s.sidecar(cfg).run(ctx, s.log) })
 		}
 		(&backupStarter{self: s.self, client: admin.NewClient(s.cfg.Data), log: s.log}).run(ctx)
 	}()

@@ -50,7 +50,6 @@ type hook struct {
 	events func(ctx context.Context, after uint64) (admin.Events, error)
 	grace  time.Duration // how long a majority must be away before the hook is called
 	again  time.Duration // pause between two tries
-	trials bool          // serve `dfsctl events test`
 
 	outage  outage
 	mark    atomic.Pointer[hookMark] // holds even if hookFile cannot be written; nil before the first look
@@ -64,7 +63,7 @@ type hook struct {
 
 func newHook(cfg cli.Config, log *slog.Logger) *hook {
 	return &hook{target: cfg.OnEvent, name: cfg.Name, data: cfg.Data, log: log,
-		events: admin.NewClient(cfg.Data).Events, grace: cfg.RepairAfter, again: hookAgain, trials: true}
+		events: admin.NewClient(cfg.Data).Events, grace: cfg.RepairAfter, again: hookAgain}
 }
 
 // outage is the newest loss of the majority that this peer has reported.
@@ -88,9 +87,6 @@ func (h *hook) run(ctx context.Context) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	watching.Go(func() { h.watch(ctx) })
-	if h.trials {
-		watching.Go(func() { h.serveTrials(ctx) })
-	}
 	tick := time.NewTicker(hookEvery)
 	defer tick.Stop()
 	for {

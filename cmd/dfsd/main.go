@@ -5,7 +5,7 @@
 // it. It holds the mount's device between two daemons.
 //
 // Its files in the data directory are flags.json (the settings of `up`), up.lock and serve.lock (locked by the two
-// processes, with their process ids), up.sock (for `dfsd reload`), and http.key (only if other machines can reach the
+// processes, with their process ids), up.sock (where `up` answers), and http.key (only if other machines can reach the
 // status page).
 package main
 
@@ -49,7 +49,7 @@ in the data directory, the flags of the last start. Use dfsctl to work with a ru
 	}
 	c.CompletionOptions.DisableDefaultCmd = true
 	cli.Section(c, "This machine's peer", upCommand(), joinCommand(), lockCommand(), leaveCommand(), stopCommand(),
-		reloadCommand(), serviceCommand())
+		reloadCommand(), configCommand(), serviceCommand())
 	cli.Section(c, "Help", devCommand(), doctorCommand(), salvageCommand(), cli.VersionCommand())
 	c.AddCommand(reloadCheckCommands()...)
 	return cli.Group(c, serveCommand(), guardCommand(), backupCommand())

@@ -1,13 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"runtime"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,10 +19,9 @@ import (
 	"dfs/net/localrpc"
 )
 
-const (
-	upSocket     = "up.sock" // in the data directory; `dfsd up` answers there
-	reloadWithin = 80 * time.Second
-)
+const reloadWithin = 80 * time.Second
+
+const onlyLinux = "only on Linux can a mount outlive its daemon"
 
 func reloadCommand() *cobra.Command {
 	c := &cobra.Command{
@@ -61,16 +61,20 @@ type reloadOutcome struct {
 	Serves  bool
 }
 
-// upClient returns a client of the `dfsd up` that runs in data.
-func upClient(data string) *localrpc.Client {
-	return localrpc.NewClient(localrpc.Options{Host: "dfsd", Server: "dfsd up", AnswerMax: 1 << 20,
-		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, data, upSocket) }})
+// startFailure says why the peer runs with the settings from before a reload.
+type startFailure struct{ Why, Next string }
+
+// reportFailure tells `dfsd up` why its daemon ends.
+func reportFailure(data string, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	_ = cli.UpClient(data).Ask(ctx, "failed", startFailure{fault.Text(err), fault.NextStep(err)}, nil) // it is logged
 }
 
 // reloadPeer reloads the peer that runs in data. It returns fault.Refused if the peer needs a restart instead.
 func reloadPeer(ctx context.Context, out io.Writer, data string) error {
 	if runtime.GOOS != "linux" {
-		return needsRestart(data, "only on Linux can a mount outlive its daemon")
+		return needsRestart(data, onlyLinux)
 	}
 	ctx, cancel := context.WithTimeout(ctx, reloadWithin)
 	defer cancel()
@@ -78,12 +82,17 @@ func reloadPeer(ctx context.Context, out io.Writer, data string) error {
 		return needsRestart(data, "the running version cannot reload")
 	}
 	ask := reloadRequest{time.Now().UnixNano()}
-	if err := upClient(data).Ask(ctx, "reload", ask, nil); err != nil {
+	if err := cli.UpClient(data).Ask(ctx, "reload", ask, nil); err != nil {
 		return err
 	}
+	return awaitReload(ctx, out, data, ask)
+}
+
+// awaitReload waits for the outcome of a reload that has begun.
+func awaitReload(ctx context.Context, out io.Writer, data string, ask reloadRequest) error {
 	var done reloadOutcome
 	for {
-		err := upClient(data).Ask(ctx, "reloaded", ask, &done)
+		err := cli.UpClient(data).Ask(ctx, "reloaded", ask, &done)
 		switch {
 		case err == nil && done.Serves:
 			fmt.Fprintf(out, "reloaded the peer in %s: dfs %s\n", cli.Printable(data), done.Version)
@@ -106,13 +115,49 @@ func upAnswers(ctx context.Context, data string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	for {
-		if c, err := localrpc.Dial(ctx, data, upSocket); err == nil {
+		if c, err := localrpc.Dial(ctx, data, cli.UpSocket); err == nil {
 			return c.Close() == nil
 		}
 		if !clock.Sleep(ctx, readyPoll) {
 			return false
 		}
 	}
+}
+
+// mayReload refuses a reload or a change of settings at the wrong time. The caller holds s.turn.
+func (s *supervisor) mayReload(ctx context.Context) error {
+	switch {
+	case ctx.Err() != nil || s.reloader.due():
+		return fault.New("reload", fault.Busy, "the peer is stopping or reloading")
+	case s.fresh && !hasIdentity(s.cfg.Data):
+	case !s.fresh || s.servesSoon(ctx):
+		return nil
+	}
+	return fault.New("reload", fault.Busy, "the peer has not joined or created its cluster yet")
+}
+
+// servesSoon waits a moment for announce, because a script may see earlier that the daemon serves.
+func (s *supervisor) servesSoon(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	defer cancel()
+	clock.Await(ctx, s.served)
+	return s.ready.Load()
+}
+
+func reloadCause(err error) string { return strings.TrimPrefix(fault.Text(err), "reload: ") }
+
+// refusal returns the answer to a refused reload.
+func (s *supervisor) refusal(err error) error {
+	why, next := reloadCause(err), "dfsctl status, then try again"
+	s.log.Warn("a reload was refused", "why", why)
+	switch fault.KindOf(err) {
+	case fault.Unsupported:
+		return needsRestart(s.cfg.Data, why)
+	case fault.Invalid:
+		next = "correct the setting, then dfsd reload"
+	}
+	return cli.Hint(fault.New("reload", fault.KindOf(err), "%s%s", why, runsOn), "%s",
+		cmp.Or(fault.NextStep(err), next))
 }
 
 const runsOn = "; the peer runs on as before"

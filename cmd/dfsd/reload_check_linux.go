@@ -73,8 +73,7 @@ func reloadCheckCommands() []*cobra.Command {
 		}
 		var v reloadVerdict
 		if err := running.judge(c); err != nil {
-			v = reloadVerdict{strings.TrimPrefix(fault.Text(err), "reload: "), fault.NextStep(err),
-				errors.Is(err, fault.Unsupported)}
+			v = reloadVerdict{reloadCause(err), fault.NextStep(err), errors.Is(err, fault.Unsupported)}
 		}
 		return json.NewEncoder(c.OutOrStdout()).Encode(v)
 	}

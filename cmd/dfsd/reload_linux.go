@@ -6,13 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"strconv"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -24,7 +21,6 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount/holder"
 	"dfs/net/fault"
-	"dfs/net/localrpc"
 )
 
 // A reload has these steps. Until the fourth, any of them can refuse, and the peer runs on.
@@ -42,9 +38,11 @@ const batonVariable = "DFS_BATON"
 type baton struct {
 	Reload  reloadRequest
 	Program string
-	Config  cli.Config // with which the last daemon ran
-	Key     [32]byte   // of a locked identity
-	Lock    int        // descriptor of the locked up.lock
+	Config  cli.Config           // with which the last daemon ran
+	Values  map[string]cli.Value // the same for `dfsd config`
+	Edits   cli.Edits            // of `dfsd config set` since then
+	Key     [32]byte             // of a locked identity
+	Lock    int                  // descriptor of the locked up.lock
 	Mount   *holder.Mount
 	Failure string // why the installed program could not be executed
 }
@@ -56,9 +54,10 @@ type reloader struct {
 	flags []string // the settings on the command line
 	from  baton    // of the reload that has started this program; zero: none has
 
-	turn      sync.Mutex // held during a request for a reload
 	next      atomic.Pointer[reloadRequest]
-	retreated atomic.Bool // the daemon runs with from.Config
+	edits     cli.Edits                    // that next puts into effect; written before next
+	failure   atomic.Pointer[startFailure] // of the last daemon that has reported one
+	retreated atomic.Pointer[error]        // why the daemon runs with from.Config
 }
 
 func newReloader(s *supervisor, c *cobra.Command) *reloader {
@@ -77,53 +76,30 @@ func newReloader(s *supervisor, c *cobra.Command) *reloader {
 	return r
 }
 
-// serve answers on upSocket until ctx ends. It calls stop when the daemon has handed its mount over.
-func (r *reloader) serve(ctx context.Context, users *driveUsers, stop func()) {
-	mux := http.NewServeMux()
-	handle := func(verb string, answer func(reloadRequest) (any, error)) {
-		mux.HandleFunc("POST /v1/"+verb, func(w http.ResponseWriter, req *http.Request) {
-			var ask reloadRequest
-			var doc any
-			_, err := localrpc.Read(w, req, verb, 4096, &ask)
-			if err == nil {
-				doc, err = answer(ask)
-			}
-			w.Header().Set("Connection", "close")
-			localrpc.Answer(w, doc, err)
-		})
-	}
-	handle("reload", func(ask reloadRequest) (any, error) {
-		err := r.begin(ctx, ask, users)
-		if err != nil {
-			r.s.log.Warn("a reload was refused", "why", fault.Text(err))
-			return nil, r.refusal(err)
+// routes adds the verbs of a reload. ctx is that of the supervisor.
+func (r *reloader) routes(ctx context.Context, mux *http.ServeMux) {
+	handle(mux, "reload", func(_ context.Context, ask reloadRequest) (reloadRequest, error) {
+		r.s.turn.Lock()
+		defer r.s.turn.Unlock()
+		err := r.s.mayReload(ctx)
+		if err == nil {
+			err = r.begin(ctx, ask, nil)
 		}
-		stop()
-		return ask, nil
+		if err != nil {
+			err = r.s.refusal(err)
+		}
+		return ask, err
 	})
-	handle("reloaded", func(ask reloadRequest) (any, error) { return r.outcome(ctx, ask) })
-	l, err := localrpc.Listen(r.s.cfg.Data, upSocket)
-	if err == nil {
-		server := &http.Server{Handler: mux}
-		localrpc.Bound(server)
-		err = localrpc.Serve(ctx, []*http.Server{server}, []net.Listener{l})
-	}
-	if err != nil {
-		r.s.log.Warn("dfsd reload will not work", "err", err)
-	}
+	handle(mux, "reloaded", r.outcome)
+	handle(mux, "failed", func(_ context.Context, f startFailure) (struct{}, error) {
+		r.failure.Store(&f)
+		return struct{}{}, nil
+	})
 }
 
-// begin takes the first three steps.
-func (r *reloader) begin(ctx context.Context, ask reloadRequest, users *driveUsers) error {
-	s := r.s
-	r.turn.Lock()
-	defer r.turn.Unlock()
-	switch {
-	case ctx.Err() != nil || r.due():
-		return fault.New("reload", fault.Busy, "the peer is stopping or reloading")
-	case s.fresh && !s.ready.Load():
-		return fault.New("reload", fault.Busy, "the peer has not joined or created its cluster yet")
-	}
+// begin takes the first three steps, and stops the supervisor. The caller holds s.turn.
+func (r *reloader) begin(ctx context.Context, ask reloadRequest, edits cli.Edits) error {
+	s, users := r.s, r.s.users
 	if err := r.check(ctx); err != nil {
 		return err
 	}
@@ -141,21 +117,10 @@ func (r *reloader) begin(ctx context.Context, ask reloadRequest, users *driveUse
 	}
 	users.end(true)
 	s.log.Info("reloading")
+	r.edits = edits
 	r.next.Store(&ask)
+	s.stop()
 	return nil
-}
-
-// refusal returns the answer to a refused reload.
-func (r *reloader) refusal(err error) error {
-	why, next := strings.TrimPrefix(fault.Text(err), "reload: "), "dfsctl status, then try again"
-	switch fault.KindOf(err) {
-	case fault.Unsupported:
-		return needsRestart(r.s.cfg.Data, why)
-	case fault.Invalid:
-		next = "correct the setting, then dfsd reload"
-	}
-	return cli.Hint(fault.New("reload", fault.KindOf(err), "%s%s", why, runsOn), "%s",
-		cmp.Or(fault.NextStep(err), next))
 }
 
 // due reports whether the daemon has handed its mount over.
@@ -165,7 +130,10 @@ func (r *reloader) due() bool { return r.next.Load() != nil }
 func (r *reloader) execute() error {
 	s := r.s
 	b := baton{Reload: *r.next.Load(), Program: r.program(), Config: s.daemonSettings(), Key: s.lock,
-		Lock: int(s.dataLock.File().Fd()), Mount: s.holder.Release()}
+		Lock: int(s.dataLock.File().Fd()), Mount: s.holder.Release(), Values: s.valuesInEffect(), Edits: r.edits}
+	if s.reloaded && !s.ready.Load() && r.retreated.Load() == nil { // no daemon has accepted these settings yet
+		b.Config, b.Values, b.Edits = r.from.Config, r.from.Values, append(r.from.Edits, r.edits...)
+	}
 	defer b.Mount.Close()
 	b.Failure = r.pass(b.Program, b).Error()
 	return fault.Because("reload", fault.Other, r.pass("/proc/self/exe", b))
@@ -247,6 +215,9 @@ func continueReload(c *cobra.Command) (is bool, err error) {
 	s.dataLock = cli.HeldLock(os.NewFile(uintptr(b.Lock), upLock))
 	defer s.dataLock.Release()
 	s.lock, s.reloaded, s.reloader.from = b.Key, true, b
+	if b.Failure != "" {
+		s.reloader.useOldSettings(startFailure{Why: b.Failure})
+	}
 	s.answered.Store(true)
 	s.holder.Adopt(b.Mount)
 	for _, warning := range cfg.Warnings(false) {
@@ -257,14 +228,22 @@ func continueReload(c *cobra.Command) (is bool, err error) {
 
 // retreat gives the daemon the settings from before the reload, once. It reports whether it did.
 func (r *reloader) retreat() bool {
-	if !r.s.reloaded || r.retreated.Swap(true) {
+	if !r.s.reloaded || r.retreated.Load() != nil {
 		return false
 	}
 	r.s.log.Error("the daemon has not started after the reload; it gets the old settings")
+	r.useOldSettings(*cmp.Or(r.failure.Load(), &startFailure{Why: "the new daemon has failed, and logged why"}))
+	r.s.users.end(false) // the sidecar must have the daemon's maps of users
+	r.s.users.start()
+	return true
+}
+
+func (r *reloader) useOldSettings(f startFailure) {
+	err := r.s.restore(r.from.Edits, cli.Hint(fault.New("reload", fault.Invalid, "%s", f.Why), "%s", f.Next))
+	r.retreated.Store(&err)
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()
-	r.s.settings = r.from.Config
-	return true
+	r.s.settings, r.s.values = r.from.Config, r.from.Values
 }
 
 // outcome waits until the daemon serves after a reload, but not for a cluster that is out of reach.
@@ -278,11 +257,8 @@ func (r *reloader) outcome(ctx context.Context, ask reloadRequest) (done reloadO
 	case <-ctx.Done():
 		return done, fault.New("reload", fault.Unreachable, "the peer is stopping")
 	}
-	switch {
-	case r.from.Failure != "":
-		err = r.refusal(fault.New("reload", fault.Invalid, "%s", r.from.Failure))
-	case r.retreated.Load():
-		err = r.refusal(fault.New("reload", fault.Invalid, "the daemon has refused the settings, and logged why"))
+	if why := r.retreated.Load(); why != nil {
+		err = r.s.refusal(*why)
 	}
 	return reloadOutcome{cli.Version, r.s.ready.Load()}, err
 }

@@ -4,8 +4,12 @@ package main
 
 import (
 	"context"
+	"net/http"
 
 	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 )
 
 // reloader does nothing on this system.
@@ -13,10 +17,14 @@ type reloader struct{}
 
 func newReloader(*supervisor, *cobra.Command) *reloader { return &reloader{} }
 
-func (*reloader) serve(context.Context, *driveUsers, func()) {}
-func (*reloader) due() bool                                  { return false }
-func (*reloader) execute() error                             { return nil }
-func (*reloader) retreat() bool                              { return false }
+func (*reloader) begin(context.Context, reloadRequest, cli.Edits) error {
+	return fault.New("reload", fault.Unsupported, onlyLinux)
+}
+
+func (*reloader) routes(context.Context, *http.ServeMux) {}
+func (*reloader) due() bool                              { return false }
+func (*reloader) execute() error                         { return nil }
+func (*reloader) retreat() bool                          { return false }
 
 func continueReload(*cobra.Command) (is bool, err error) { return false, nil }
 

@@ -58,6 +58,8 @@ func serveCommand() *cobra.Command {
 		}
 		if err = serve(ctx, stop, cfg, log); errors.Is(err, recovery.ErrAgain) {
 			return cli.Code(againCode)
+		} else if err != nil && cfg.Existing {
+			reportFailure(cfg.Data, err)
 		}
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
@@ -37,15 +38,18 @@ type supervisor struct {
 	lock  keylock.Key // of the identity
 	log   *slog.Logger
 	self  string // this program
-	plane string // path of the sidecar; "": off
-	keep  map[string]string
-	fresh bool // no peer has lived here before
+	flags *pflag.FlagSet
+	keep  map[string]string // flags that are still to be stored
+	fresh bool              // no peer has lived here before
 	out   io.Writer
 
 	dataLock *cli.Lock
 	holder   *holder.Holder
 	reloader *reloader
 	reloaded bool // this program continues another one
+	users    *driveUsers
+	stop     func()     // ends run
+	turn     sync.Mutex // held during a request for a reload or a change of settings
 
 	manager manager
 	served  chan struct{} // closed when ready is set
@@ -56,13 +60,17 @@ type supervisor struct {
 	conflicts int
 
 	mu       sync.Mutex
-	settings cli.Config // of the daemon: cfg with the actual port once that is known, or see reloader.retreat
+	settings cli.Config           // of the daemon: cfg with the actual port once that is known, or see reloader.retreat
+	values   map[string]cli.Value // the same for `dfsd config`
 }
 
 func newSupervisor(c *cobra.Command, cfg cli.Config, token string, log *slog.Logger) (*supervisor, error) {
 	s := &supervisor{cfg: cfg, token: token, log: log, manager: serviceManager(), served: make(chan struct{}),
 		settings: cfg, out: c.OutOrStdout(), holder: holder.New(cmp.Or(cfg.CutOffAfter, startWithin), log)}
-	s.reloader = newReloader(s, c)
+	s.reloader, s.flags = newReloader(s, c), c.Flags()
+	if in, err := s.sources(); err == nil { // the caller has handled errors when it read cfg
+		s.values = in.Values()
+	}
 	var err error
 	if s.self, err = os.Executable(); err != nil {
 		return nil, fault.Because("start", fault.Other, err)
@@ -70,10 +78,10 @@ func newSupervisor(c *cobra.Command, cfg cli.Config, token string, log *slog.Log
 	if cfg.Plane == "off" {
 		return s, nil
 	}
-	s.plane = sidecarBeside(s.self)
-	if _, err := exec.LookPath(s.plane); err != nil {
+	plane := sidecarBeside(s.self)
+	if _, err := exec.LookPath(plane); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
-			err = fault.New("start", fault.NotExist, "there is no control plane at %s", s.plane)
+			err = fault.New("start", fault.NotExist, "there is no control plane at %s", plane)
 		}
 		return nil, cli.Hint(err,
 			"put dfsplane into the same directory (make build makes both), or dfsd up --plane off")
@@ -98,6 +106,7 @@ func (s *supervisor) run(wanted context.Context) error {
 	serving, release := context.WithCancel(context.WithoutCancel(ctx))
 	defer release()
 	users := &driveUsers{s: s}
+	s.users, s.stop = users, stop
 	users.start()
 	late, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
@@ -114,7 +123,7 @@ func (s *supervisor) run(wanted context.Context) error {
 	parts.Go(func() { h.run(ctx) })
 	parts.Go(func() { s.findMembers(ctx) })
 	parts.Go(func() { s.announce(ctx) })
-	parts.Go(func() { s.reloader.serve(ctx, users, stop) })
+	parts.Go(func() { s.answer(ctx, h) })
 	reloads := func() bool { return s.reloader.due() && wanted.Err() == nil }
 	context.AfterFunc(ctx, func() {
 		if !reloads() {
@@ -209,15 +218,15 @@ func (s *supervisor) final(code int) bool {
 	return !s.ready.Load() || s.conflicts >= conflictsMax || !hasIdentity(s.cfg.Data)
 }
 
-func (s *supervisor) sidecar() process {
-	args := []string{"--supervised", "--data", s.cfg.Data, "--listen", s.cfg.Plane}
-	if s.cfg.PlaneOpen {
+func (s *supervisor) sidecar(cfg cli.Config) process {
+	args := []string{"--supervised", "--data", cfg.Data, "--listen", cfg.Plane}
+	if cfg.PlaneOpen {
 		args = append(args, "--open")
 	}
-	if s.cfg.MapUser+s.cfg.MapGroup != "" {
-		args = append(args, "--map-user="+s.cfg.MapUser, "--map-group="+s.cfg.MapGroup)
+	if cfg.MapUser+cfg.MapGroup != "" {
+		args = append(args, "--map-user="+cfg.MapUser, "--map-group="+cfg.MapGroup)
 	}
-	if s.cfg.Weaker {
+	if cfg.Weaker {
 		args = append(args, "--weaker-sandbox")
 	}
 	var in func() []byte
@@ -225,15 +234,20 @@ func (s *supervisor) sidecar() process {
 		args, in = append(args, "--locked"), func() []byte { return s.lock[:] }
 	}
 	return process{
-		name: "control plane", path: s.plane, args: args, stdin: in, out: os.Stderr,
+		name: "control plane", path: sidecarBeside(s.self), args: args, stdin: in, out: os.Stderr,
 		final: func(int) bool { return false }, // a usage error has the same exit code as a panic, so no code is final
 	}
 }
 
 // remember stores the flags as the defaults of the next start.
 func (s *supervisor) remember() {
+	if s.keep == nil { // a second time would undo `dfsd config set`
+		return
+	}
 	if err := cli.Remember(s.cfg.Data, s.keep); err != nil {
 		s.log.Warn("the flags could not be stored; the next start needs them again", "err", err)
+	} else {
+		s.keep = nil
 	}
 	if s.token != "" { // the peer is a member now
 		os.Remove(filepath.Join(s.cfg.Data, cli.TokenFile))

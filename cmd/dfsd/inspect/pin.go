@@ -84,7 +84,7 @@ func (p *Pinner) add(ctx context.Context, q pin.Pin) error {
 			"restart it with --mount DIR")
 	case p.Cache.Usage().Size == 0:
 		return fault.Advise(fault.New("pin", fault.Refused, "this peer has no cache"),
-			"restart it with a size for the cache, such as: dfsd up --cache 20G --when-cut-off read")
+			"give it one, such as: dfsd config set cache 20G when-cut-off read")
 	}
 	p.catchUp(ctx)
 	v, err := p.Files.Store.NewestImage()

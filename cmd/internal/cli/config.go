@@ -1,12 +1,10 @@
 package cli
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -74,6 +72,11 @@ type Config struct {
 
 // TinyCapacity reports whether the capacity is below 1 MiB. Its unit was probably forgotten.
 func (c *Config) TinyCapacity() bool { return c.Capacity > 0 && c.Capacity < 1<<20 }
+
+func (c *Config) capacityError(op string) error {
+	return Hint(fault.New(op, fault.Invalid, "a capacity of %d bytes is less than 1 MiB", c.Capacity),
+		"give it a unit, such as 200G, or 0 for what is free")
+}
 
 // setting is one line of the table behind flags, variables, files and remembered settings.
 type setting struct {
@@ -284,100 +287,44 @@ func ResolveData(f *pflag.FlagSet, env Env) (string, error) {
 // Resolve returns the configuration of the peer in data, and the settings to remember for later starts: those given by
 // flag or variable now, and earlier ones that these do not overrule.
 func Resolve(data string, f *pflag.FlagSet, env Env) (Config, map[string]string, error) {
-	c := Config{Data: data}
-	user, err := userFile()
+	in, err := ReadSources(data, f, env)
 	if err != nil {
-		return c, nil, err
+		return Config{Data: data}, nil, err
 	}
-	file, err := readTOML(filepath.Join(data, "dfsd.toml"))
-	if file == nil && err == nil && data == machineData { // the link went with the data of an earlier peer
-		file, err = readTOML(machineFile)
-	}
-	if err != nil {
-		return c, nil, err
-	}
-	old, err := Remembered(data)
-	if err != nil {
-		return c, nil, err
-	}
-	given, givenBy := map[string]string{}, map[string]string{}
+	c, err := in.Config()
+	return c, in.toKeep(), err
+}
+
+// Config checks the settings, and returns the configuration.
+func (in *Sources) Config() (c Config, err error) {
+	data := in.data
+	c.Data = data
 	for _, s := range settings {
-		if flag := f.Lookup(s.name); flag != nil && flag.Changed {
-			given[s.name], givenBy[s.name] = flag.Value.String(), "--"+s.name
-		} else if v, ok := env(variable(s.name)); ok {
-			given[s.name], givenBy[s.name] = v, variable(s.name)
-		}
-	}
-	if m := given["mount"]; m != "" {
-		if given["mount"], err = absMount(m); err != nil {
-			return c, nil, fault.Because(givenBy["mount"], fault.Invalid, err)
-		}
-	}
-	if text, ok := given["disk"]; ok {
-		if given["disk"], err = givenDisks(f, text); err != nil {
-			return c, nil, fault.Wrap(givenBy["disk"], err)
-		}
-	}
-	if f := given["unlock-file"]; f != "" {
-		if given["unlock-file"], err = absFile(f); err != nil {
-			return c, nil, err
-		}
-	}
-	keep := maps.Clone(old)
-	maps.Copy(keep, given)
-	keepNumbers(keep)
-	// The newer setting of the mount counts.
-	switch {
-	case given["mount"] != "" && given["no-mount"] == "":
-		delete(keep, "no-mount")
-		delete(old, "no-mount")
-	case given["no-mount"] == "true" && given["mount"] == "":
-		delete(keep, "mount")
-		delete(old, "mount")
-	}
-	for _, s := range settings {
-		text, from := s.text, ""
-		for _, source := range []struct {
-			name   string
-			values map[string]string
-		}{{"flags.json", old}, {"the user's dfsd.toml", user}, {"dfsd.toml", file}, {givenBy[s.name], given}} {
-			if v, ok := source.values[s.name]; ok {
-				text, from = v, source.name
-			}
-		}
-		if text == "" {
+		v, from := in.value(s)
+		if v.Text == "" {
 			continue
 		}
-		if err := s.set(&c, text); err != nil {
-			if from != givenBy[s.name] {
-				from = s.name + " in " + from
-			}
-			return c, nil, fault.Wrap(from, err)
+		if err := s.set(&c, v.Text); err != nil {
+			return c, fault.Wrap(from, err)
 		}
 		// A peer that has run with such a capacity must still start. Its files may have had the setting all along.
-		if s.name == "capacity" && c.TinyCapacity() && text != old[s.name] &&
-			(given[s.name] != "" || !KnownPeer(data)) {
-			return c, nil, Hint(fault.New(from, fault.Invalid, "a capacity of %d bytes is less than 1 MiB", c.Capacity),
-				"give it a unit, such as 200G, or 0 for what is free")
+		if s.name == "capacity" && c.TinyCapacity() && v.Text != in.kept[s.name] &&
+			(in.given[s.name] != "" || !KnownPeer(data)) {
+			return c, c.capacityError(from)
 		}
-	}
-	if _, ok := keep["allow-other"]; !ok && user["allow-other"] == "" && file["allow-other"] == "" {
-		c.AllowOther = os.Geteuid() == 0
 	}
 	if err := CheckOpen(c.Plane, c.PlaneOpen); err != nil {
-		return c, nil, err
+		return c, err
 	}
 	if err := c.checkCopyLater(); err != nil {
-		return c, nil, err
+		return c, err
 	}
 	if c.Name == "" {
-		if c.Name = hostName(); checkName(c.Name) != nil {
-			c.Name = "peer"
-		}
+		c.Name = defaultName()
 	}
 	if c.UnlockFile != "" {
 		if c.UnlockFile, err = expandHome(c.UnlockFile); err != nil {
-			return c, nil, fault.Wrap("unlock-file", err)
+			return c, fault.Wrap("unlock-file", err)
 		}
 		if !filepath.IsAbs(c.UnlockFile) {
 			c.UnlockFile = filepath.Join(data, c.UnlockFile) // from a file
@@ -387,21 +334,21 @@ func Resolve(data string, f *pflag.FlagSet, env Env) (Config, map[string]string,
 		c.Mount = ""
 	} else if c.Mount != "" {
 		if !utf8.ValidString(c.Mount) {
-			return c, nil, Hint(fault.New("mount", fault.Invalid, "%q is not UTF-8", c.Mount), "choose another --mount")
+			return c, Hint(fault.New("mount", fault.Invalid, "%q is not UTF-8", c.Mount), "choose another --mount")
 		}
 		if letter, ok := driveLetter(c.Mount); ok {
 			c.Mount = letter
-			return c, keep, nil
+			return c, nil
 		}
 		if c.Mount, err = expandHome(c.Mount); err != nil {
-			return c, nil, fault.Wrap("mount", err)
+			return c, fault.Wrap("mount", err)
 		}
 		if !filepath.IsAbs(c.Mount) {
 			c.Mount = filepath.Join(data, c.Mount) // from a file
 		}
 		c.Mount = RealMount(c.Mount)
 	}
-	return c, keep, nil
+	return c, nil
 }
 
 // CheckOpen refuses a sidecar port that is open without tokens to other machines. It may fail with fault.Invalid.
@@ -447,9 +394,11 @@ func driveLetter(point string) (string, bool) {
 	return mount.Letter(point)
 }
 
-func hostName() string {
+func defaultName() string {
 	name, _ := os.Hostname()
-	name, _, _ = strings.Cut(name, ".")
+	if name, _, _ = strings.Cut(name, "."); checkName(name) != nil {
+		return "peer"
+	}
 	return name
 }
 
@@ -470,6 +419,10 @@ func readTOML(path string) (map[string]string, error) {
 	if err != nil {
 		return nil, fault.Because("settings", fault.Permission, err)
 	}
+	return parseTOML(path, text)
+}
+
+func parseTOML(path string, text []byte) (map[string]string, error) {
 	var raw map[string]any
 	if err := toml.Unmarshal(text, &raw); err != nil {
 		return nil, syntaxError(path, string(text), err)
@@ -527,22 +480,28 @@ func Remembered(data string) (map[string]string, error) {
 
 // Remember replaces the settings remembered for data. A power cut leaves the old or the new ones.
 func Remember(data string, values map[string]string) error {
-	text, err := json.MarshalIndent(values, "", "  ")
-	if err != nil {
-		return fault.Because("remember flags", fault.Invalid, err)
-	}
-	path := filepath.Join(data, flagsFile)
-	text = append(text, '\n')
-	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, text) {
+	path, text := filepath.Join(data, flagsFile), flagsText(values)
+	if old, err := os.ReadFile(path); err == nil && string(old) == text {
 		return nil
 	}
-	if err := writeSynced(path+".new", text); err != nil {
-		return fault.Because("remember flags", fault.Permission, err)
+	return replaceFile("remember flags", path, text, 0o600)
+}
+
+func flagsText(values map[string]string) string {
+	text, _ := json.MarshalIndent(values, "", "  ") // plain data
+	return string(text) + "\n"
+}
+
+// replaceFile writes a file so that a power cut leaves its old or its new text.
+func replaceFile(op, path, text string, mode fs.FileMode) error {
+	if err := writeSynced(path+".new", []byte(text)); err != nil {
+		return fault.Because(op, fault.Permission, err)
 	}
+	_ = os.Chmod(path+".new", mode) // some file systems have no modes
 	if err := disk.Rename(path+".new", path); err != nil {
-		return fault.Because("remember flags", fault.Other, err)
+		return fault.Because(op, fault.Other, err)
 	}
-	return fault.Because("remember flags", fault.Other, disk.Dir(data).Sync())
+	return fault.Because(op, fault.Other, disk.Dir(filepath.Dir(path)).Sync())
 }
 
 // Forget removes the settings remembered for data, if there are any.

@@ -6,9 +6,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// HookSocket is in the data directory while `dfsd up` runs with a hook. Its verb "test" calls the hook.
-const HookSocket = "hook.sock"
-
 // HookSettings returns Data, Name and OnEvent for a start that has failed. Unlike Resolve, it skips the sources that it
 // cannot read. It looks into the data directory only if readData is set.
 func HookSettings(data string, readData bool, f *pflag.FlagSet, env Env) Config {

@@ -91,7 +91,7 @@ func writeManual(out io.Writer, root *cobra.Command, as string) (err error) {
 func manualEntry(c *cobra.Command) ManualEntry {
 	e := ManualEntry{Path: c.CommandPath(), Usage: c.CommandPath(), Short: c.Short, Long: c.Long, Example: c.Example,
 		Flags: manualFlags(c.LocalNonPersistentFlags()), Global: manualFlags(c.PersistentFlags())}
-	if !c.HasAvailableSubCommands() {
+	if !c.HasAvailableSubCommands() || c.Use != c.Name() {
 		e.Usage = c.UseLine()
 	}
 	for _, sub := range c.Commands() {

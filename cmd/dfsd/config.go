@@ -1,0 +1,180 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+func configCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "config [NAME]",
+		Short: "show or change the settings of the peer on this machine",
+		Long: `config shows each setting with its value and its source, and stored values that are not in effect yet.
+The flags and variables are those of the running peer. The value of on-event is shown only if you name it, because it
+may contain a secret. "dfsd up --help" explains the settings.`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: showConfig,
+	}
+	c.PersistentFlags().String("data", "", "the peer's data directory (default: the user's)")
+	c.Flags().Bool("json", false, "as JSON")
+	c.AddCommand(configSetCommand(), configUnsetCommand())
+	return c
+}
+
+// configDoc is the output of `dfsd config`.
+type configDoc struct {
+	Schema   int                     `json:"schema"`
+	InEffect bool                    `json:"in_effect"` // the running peer has answered
+	Settings map[string]shownSetting `json:"settings"`
+	Problem  string                  `json:"problem,omitempty"` // with the stored settings
+}
+
+type shownSetting struct {
+	cli.Value
+	Pending *cli.Value `json:"pending,omitempty"` // applies after a reload or a restart
+}
+
+// configuredPeer returns the data directory, and whether `dfsd up` answers there. That process has the peer's flags,
+// variables and rights. Without it, this process becomes the peer's user.
+func configuredPeer(c *cobra.Command) (data string, answers bool, err error) {
+	if data, err = cli.ExistingData(c.Flags(), os.LookupEnv); err != nil {
+		return "", false, err
+	}
+	if err := mayControl("config", data); err != nil {
+		return "", false, cli.Hint(err, "the same command with sudo and --data %s", data)
+	}
+	if cli.NoPeer(data) {
+		return "", false, cli.Hint(fault.New("config", fault.NotExist, "there is no peer in %s", data),
+			"name its directory with --data; a new peer takes its settings as flags of dfsd up or dfsd join")
+	}
+	if runs(data) && upAnswers(c.Context(), data) {
+		return data, true, nil
+	}
+	return data, false, becomeOwner(data)
+}
+
+// storedSources returns the settings of a start without flags and variables.
+func storedSources(data string) (*cli.Sources, error) {
+	return cli.ReadSources(data, new(pflag.FlagSet), func(string) (string, bool) { return "", false })
+}
+
+func showConfig(c *cobra.Command, names []string) error {
+	for _, name := range names {
+		if err := cli.CheckSettingName(name); err != nil {
+			return err
+		}
+	}
+	data, answers, err := configuredPeer(c)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.Context(), answerWithin)
+	defer cancel()
+	var doc configDoc
+	var in *cli.Sources
+	if answers {
+		err = cli.UpClient(data).Ask(ctx, "config", struct{}{}, &doc)
+	} else if in, err = storedSources(data); err == nil {
+		doc = describeSettings(in.Values(), in, nil)
+	}
+	if err != nil {
+		return err
+	}
+	if doc.InEffect = answers; len(names) > 0 {
+		maps.DeleteFunc(doc.Settings, func(name string, _ shownSetting) bool { return name != names[0] })
+	} else {
+		secret := doc.Settings[cli.SecretSetting]
+		hide(&secret.Value)
+		hide(secret.Pending)
+		doc.Settings[cli.SecretSetting] = secret
+	}
+	return cli.Answer(c, doc, doc.print)
+}
+
+func hide(v *cli.Value) {
+	if v != nil && v.Text != "" {
+		v.Text = "(hidden)"
+	}
+}
+
+func (s *supervisor) sources() (*cli.Sources, error) {
+	return cli.ReadSources(s.cfg.Data, s.flags, os.LookupEnv)
+}
+
+func (s *supervisor) valuesInEffect() map[string]cli.Value {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.values
+}
+
+func (s *supervisor) showSettings(context.Context, struct{}) (configDoc, error) {
+	in, err := s.sources()
+	return describeSettings(s.valuesInEffect(), in, err), nil
+}
+
+// describeSettings compares values with their sources. err is the error of reading those.
+func describeSettings(values map[string]cli.Value, in *cli.Sources, err error) configDoc {
+	doc, stored := configDoc{Schema: admin.Schema, Settings: map[string]shownSetting{}}, values
+	if err == nil {
+		stored = in.Values()
+		_, err = in.Config()
+	}
+	if err != nil {
+		doc.Problem = fault.Text(err)
+	}
+	for name, next := range stored {
+		doc.Settings[name] = shownSetting{Value: next}
+		if now, known := values[name]; known && now.Text != next.Text && !cli.OnlyAtCreation(name) {
+			doc.Settings[name] = shownSetting{now, &next}
+		}
+	}
+	return doc
+}
+
+func (doc configDoc) print(w io.Writer) {
+	fmt.Fprintln(w, "NAME\tVALUE\tSOURCE")
+	pending := false
+	for _, name := range slices.Sorted(maps.Keys(doc.Settings)) {
+		s, remark := doc.Settings[name], ""
+		if cli.OnlyAtCreation(name) {
+			remark = "; only for a new cluster"
+		} else if s.Pending != nil {
+			pending, remark = true, "; not yet in effect: "+valueAndSource(*s.Pending)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s%s\n", name, valueText(s.Value), sourceText(s.Value), remark)
+	}
+	switch {
+	case doc.Problem != "":
+		fmt.Fprintf(w, "warning: the next start would fail: %s\n", doc.Problem)
+	case !doc.InEffect:
+		fmt.Fprintln(w, "note: no running peer has answered; these are the settings of its next start")
+	case pending:
+		fmt.Fprintln(w, "next: dfsd reload")
+	}
+}
+
+func valueText(v cli.Value) string {
+	return cli.Printable(cmp.Or(strings.ReplaceAll(strings.TrimSpace(v.Text), "\n", ", "), "-"))
+}
+
+func sourceText(v cli.Value) string {
+	if v.Source == cli.FromFile || v.Source == cli.FromVariable {
+		return cli.Printable(v.Where)
+	}
+	return v.Source
+}
+
+func valueAndSource(v cli.Value) string { return valueText(v) + " (" + sourceText(v) + ")" }

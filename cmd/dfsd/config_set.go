@@ -1,0 +1,242 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/fs/mount"
+	"dfs/net/fault"
+)
+
+func configSetCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "set NAME VALUE [NAME VALUE]...",
+		Short: "check and store settings, and reload the peer",
+		Long: `set stores the values and reloads the peer, so programs keep running. If the peer refuses one of them,
+all old values stay. A stopped peer gets the values at its next start. The settings mount, no-mount and allow-other need
+a restart, and so do all settings on Windows.
+
+Repeat disk, map-user or map-group to give several values. "on-event -" reads the value from standard input.`,
+		Example: "  dfsd config set cache 20G when-cut-off read",
+		Args:    cobra.MinimumNArgs(2),
+		RunE: func(c *cobra.Command, args []string) error {
+			ch, err := cli.ParseChange(args)
+			if err != nil {
+				return err
+			}
+			if ch.Set[cli.SecretSetting] == "-" {
+				text, err := io.ReadAll(io.LimitReader(c.InOrStdin(), hookMax+1))
+				if err != nil || len(text) == 0 || len(text) > hookMax {
+					return fault.New(cli.SecretSetting, fault.Invalid, "standard input needs 1 to %d bytes", hookMax)
+				}
+				ch.Set[cli.SecretSetting] = strings.TrimSpace(string(text))
+			}
+			return changeConfig(c, ch)
+		},
+	}
+}
+
+const hookMax = 4096 // bytes of a hook on standard input
+
+func configUnsetCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "unset NAME...", Short: "return settings to their defaults, and reload the peer",
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(c *cobra.Command, names []string) error { return changeConfig(c, cli.Change{Unset: names}) },
+	}
+}
+
+type changeRequest struct {
+	Reload reloadRequest
+	Change cli.Change
+}
+
+type changeOutcome struct {
+	Values   map[string]cli.Value // all, as stored now
+	Warnings []string
+	Reloads  bool   // the reload has begun
+	Restart  string // why only a restart puts the values into effect
+}
+
+func changeConfig(c *cobra.Command, ch cli.Change) error {
+	data, answers, err := configuredPeer(c)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.Context(), reloadWithin)
+	defer cancel()
+	ask := changeRequest{reloadRequest{time.Now().UnixNano()}, ch}
+	var done changeOutcome
+	if answers {
+		err = cli.UpClient(data).Ask(ctx, "set", ask, &done)
+	} else {
+		done, err = changeStopped(ctx, data, ch)
+	}
+	var effect strings.Builder
+	switch {
+	case err != nil:
+	case !answers:
+		fmt.Fprintf(&effect, "this applies from the peer's next start\nnext: %s\n", cli.StartCommand(data))
+	case done.Restart != "":
+		fmt.Fprintf(&effect, "a restart is needed, because %s\nnext: %s\n", done.Restart, mountAgain(data))
+	case done.Reloads:
+		err = awaitReload(ctx, &effect, data, ask.Reload)
+	default:
+		effect.WriteString("this is in effect already\n")
+	}
+	if err != nil {
+		return err
+	}
+	for _, warning := range done.Warnings {
+		fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", cli.PrintableText(warning))
+	}
+	for _, name := range ch.Names() {
+		v := done.Values[name]
+		if name == cli.SecretSetting {
+			hide(&v)
+		}
+		fmt.Fprintf(c.OutOrStdout(), "%s = %s\n", name, valueAndSource(v))
+	}
+	_, err = io.WriteString(c.OutOrStdout(), cli.PrintableText(effect.String()))
+	return err
+}
+
+// changeStopped changes the settings of a peer that does not run.
+func changeStopped(ctx context.Context, data string, ch cli.Change) (done changeOutcome, err error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	lock, err := cli.TakeWithin(ctx, filepath.Join(data, upLock))
+	if errors.Is(err, fault.Busy) {
+		err = cli.Hint(fault.New("config", fault.Busy, "the peer is starting, stopping, or an older version"),
+			"try again, if need be after dfsd stop --data %s", data)
+	}
+	if err != nil {
+		return done, err
+	}
+	defer lock.Release()
+	in, err := storedSources(data)
+	if err == nil {
+		done, _, err = storeChange(in, ch)
+	}
+	return done, err
+}
+
+// changeSettings stores a change and begins a reload. If that is refused, now or by the next daemon, `dfsd up` restores
+// the files, because the client may be gone by then.
+func (s *supervisor) changeSettings(ctx context.Context, ask changeRequest) (done changeOutcome, err error) {
+	s.turn.Lock()
+	defer s.turn.Unlock()
+	if err := s.mayReload(ctx); err != nil {
+		return done, s.refusal(err)
+	}
+	in, err := s.sources()
+	if err != nil {
+		return done, err
+	}
+	done, edits, err := storeChange(in, ask.Change)
+	differs := func(name string) bool { return done.Values[name].Text != s.valuesInEffect()[name].Text }
+	if err != nil || !slices.ContainsFunc(ask.Change.Names(), differs) {
+		return done, err
+	}
+	switch err := s.reloader.begin(ctx, ask.Reload, edits); {
+	case errors.Is(err, fault.Unsupported):
+		done.Restart = reloadCause(err)
+	case err != nil:
+		return done, s.refusal(s.restore(edits, err))
+	default:
+		done.Reloads = true
+	}
+	return done, nil
+}
+
+// restore undoes the edits of a change that was refused, and adds the result to the refusal.
+func (s *supervisor) restore(edits cli.Edits, refused error) error {
+	if len(edits) == 0 {
+		return refused
+	}
+	result, next := "nothing was stored", fault.NextStep(refused)
+	if err := edits.Undo(); err != nil {
+		s.log.Error("the refused settings are still stored; see dfsd config", "err", err)
+		result, next = "the old settings could not be restored", "dfsd config"
+	} else if next == "" && errors.Is(refused, fault.Invalid) {
+		next = "choose another value"
+	}
+	return cli.Hint(fault.New("reload", fault.KindOf(refused), "%s; %s", reloadCause(refused), result), "%s", next)
+}
+
+// storeChange checks a change as far as that is possible without a daemon, and writes it.
+func storeChange(in *cli.Sources, ch cli.Change) (done changeOutcome, edits cli.Edits, err error) {
+	if edits, err = in.Apply(ch); err != nil {
+		return done, nil, err
+	}
+	cfg, err := in.Config()
+	if err != nil {
+		return done, nil, err
+	}
+	done = changeOutcome{Values: in.Values(), Warnings: cfg.Warnings(false)}
+	for _, name := range ch.Names() {
+		switch name {
+		case "mount", "no-mount":
+			err = checkNewMount(cfg, ch)
+		case "mount-user":
+			_, err = mount.Account(cfg.MountUser)
+		case "unlock-file":
+			err = checkNewKeyFile(cfg)
+		case "disk":
+			err = checkNewDisks(cfg)
+			done.Warnings = append(done.Warnings, "this setting only adds disks; dfsctl disk remove takes one away")
+		}
+		if err != nil {
+			return done, nil, err
+		}
+	}
+	return done, edits, edits.Do()
+}
+
+func checkNewMount(cfg cli.Config, ch cli.Change) error {
+	switch {
+	case cfg.Mount == "" && !cfg.NoMount:
+		return cli.Hint(fault.New("mount", fault.Invalid, "the peer would have no mount point"),
+			"dfsd config set mount DIR, or dfsd config set no-mount true")
+	case cfg.NoMount && ch.Set["mount"] != "":
+		return cli.Hint(fault.New("mount", fault.Refused, "the setting no-mount overrides it"),
+			"dfsd config set mount DIR no-mount false")
+	case mountedAt(cfg.Data) == cfg.Mount:
+		return nil
+	}
+	mounts, _ := cli.Mounts() // without the list, the next start finds out
+	if m, _, ok := cli.Containing(mounts, cfg.Mount); ok && m.Data == cfg.Data {
+		return cli.Hint(fault.New("mount", fault.Invalid, "%s lies in the drive", cfg.Mount), "choose another one")
+	}
+	return cli.CheckMount(cfg.Data, cfg.Mount, false)
+}
+
+// checkNewKeyFile tries the key file. A reload does not read it, so a wrong one would fail only the next start.
+func checkNewKeyFile(cfg cli.Config) error {
+	if cfg.UnlockFile == "" {
+		return nil
+	}
+	d := identityOf(cfg.Data)
+	if locked, err := d.Locked(); err != nil {
+		return err
+	} else if !locked {
+		return cli.Hint(fault.New("unlock-file", fault.Refused, "the private key is not locked"), "dfsd lock --help")
+	}
+	if err := checkKeyPlace(cfg, cfg.UnlockFile, false); err != nil {
+		return err
+	}
+	key, err := readSecret(cfg.UnlockFile, "")
+	if err == nil {
+		_, err = open(d, key)
+	}
+	return cli.Hint(err, "name a copy of the key file; dfsd lock changes the key")
+}

@@ -1,0 +1,36 @@
+//go:build !windows
+
+package main
+
+import (
+	"errors"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"syscall"
+
+	"dfs/net/fault"
+)
+
+// becomeOwner turns root into the user who has run the peer in data. Root would read another dfsd.toml, and leave files
+// that the user cannot open.
+func becomeOwner(data string) error {
+	var st syscall.Stat_t
+	found := syscall.Lstat(filepath.Join(data, upLock), &st) == nil || syscall.Stat(data, &st) == nil
+	if !found || os.Geteuid() != 0 || st.Uid == 0 {
+		return nil
+	}
+	home, group, groups := "", int(st.Gid), []int{}
+	if u, err := user.LookupId(strconv.Itoa(int(st.Uid))); err == nil {
+		home = u.HomeDir
+		ids, _ := u.GroupIds() // without them the process has fewer rights
+		for _, id := range ids {
+			if n, err := strconv.Atoi(id); err == nil {
+				groups = append(groups, n)
+			}
+		}
+	}
+	return fault.Because("config", fault.Permission, errors.Join(os.Setenv("HOME", home),
+		os.Unsetenv("XDG_CONFIG_HOME"), syscall.Setgroups(groups), syscall.Setgid(group), syscall.Setuid(int(st.Uid))))
+}

@@ -1,0 +1,142 @@
+package integration
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// configure runs `dfsd config`, and checks its exit code and a part of its output, in which spaces count as one.
+func configure(t *testing.T, p *harness.Peer, code int, want string, args ...string) {
+	t.Helper()
+	out, got := p.Dfsd("config", args...)
+	if got != code || !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+		t.Fatalf("config %q: exit code %d, want %d and %q:\n%s", args, got, code, want, out)
+	}
+}
+
+func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Args: patientCalls, Env: []string{"DFS_REPAIR_RATE=7M"}})
+	p := c.Peer(2)
+	y, daemon := pythonIn(t, p.Mount), p.Daemon()
+	y.Must(t, `f = rw("f"); os.write(f, b"a")`)
+	configure(t, p, 0, "name peer-2 flag no-beacon")
+	configure(t, p, 0, `{"repair-rate":{"value":"7M","source":"variable","where":"DFS_REPAIR_RATE"}}`,
+		"repair-rate", "--json")
+	configure(t, p, 4, "started with DFS_REPAIR_RATE", "set", "repair-rate", "1M")
+	configure(t, p, 4, "started with --name", "unset", "name")
+	configure(t, p, 4, "started with --mount", "set", "no-mount", "true")
+	configure(t, p, 4, "dfsctl trash keep", "set", "trash", "1d")
+	configure(t, p, 2, "write cache", "set", "cach", "1G")
+	configure(t, p, 2, "less than 1 MiB", "set", "zone", "attic", "capacity", "200")
+	configure(t, p, 2, "value is missing", "set", "zone", "attic", "vote")
+	configure(t, p, 0, "in effect already", "unset", "zone")
+	if p.Daemon() != daemon {
+		t.Fatal("the peer was reloaded")
+	}
+
+	file := filepath.Join(t.TempDir(), "linked.toml")
+	must(t, os.WriteFile(file, []byte("# mine\ncache = 'much' # why\non-event = 'true old'\n"), 0o644))
+	must(t, os.Symlink(file, filepath.Join(p.Data, "dfsd.toml")))
+	configure(t, p, 0, "on-event - default; not yet in effect: (hidden)")
+	configure(t, p, 0, "the next start would fail", "cache")
+	configure(t, p, 0, "on-event = (hidden)", "set", "cache", "20M", "when-cut-off", "read", "on-event", "true new")
+	configure(t, p, 0, "true new", "on-event")
+	if info, err := os.Stat(file); err != nil || info.Mode() != 0o600 {
+		t.Errorf("the file with the secret: %v, %v", info, err)
+	}
+	ctlOK(t, p, "events", "test")
+	y.Want(t, `os.write(f, b"b"); os.close(f); open("f").read()`, "ab")
+	y.Kill()
+	ctlOK(t, p, "pin", "add", p.Path("f"))
+
+	p.Terminate()
+	configure(t, p, 0, "when-cut-off = fail (default) this applies from", "unset", "when-cut-off")
+	p.Restart()
+	configure(t, p, 2, "in use; nothing was stored", "set", "cache", "30M", "http", c.Peer(1).Status().Self.Listen)
+	configure(t, p, 2, "peer-1", "set", "cache", "30M", "name", "peer-1") // only the daemon refuses this
+	configure(t, p, 0, "name peer-2 stored no-beacon")
+	mustRead(t, file, []byte("# mine\ncache = \"20M\" # why\non-event = \"true new\"\n"))
+	disks := []string{t.TempDir(), t.TempDir()}
+	configure(t, p, 0, "reloaded", "set", "disk", disks[0]+":1G", "disk", disks[1]+":1G")
+	configure(t, p, 0, "a restart is needed", "set", "mount", p.Mount+"-new")
+	p.Terminate()
+	p.Mount += "-new"
+	p.Restart()
+	mustRead(t, p.Path("f"), []byte("ab"))
+	if self := p.Status().Self; self.Name != "peer-2" || len(self.Disks) != 3 {
+		t.Errorf("%s has the disks %v", self.Name, self.Disks)
+	}
+}
+
+func TestConfigChangesCachedOwnersAndACLs(t *testing.T) {
+	harness.Together(t)
+	harness.Need(t, "setfacl", "acl")
+	programs := programsForAll(t)
+	p := harness.Start(t, 1, harness.Options{Args: patientCalls}).Peer(1)
+	was, is := person{t: t, programs: programs, at: p, id: 3000}, person{t: t, programs: programs, at: p, id: 3001}
+	harness.Shell(t, p.Mount, "umask 77; echo a >own; echo b >acl; chown 3000 own; setfacl -m u:3000:r acl")
+	y := pythonIn(t, p.Mount)
+	y.Must(t, `f, g = rw("own"), rw("acl")`)
+	was.types("cat own acl", 0, "a\nb")
+	configure(t, p, 0, "reloaded", "set", "map-user", "3001=3000", "map-user", "daemon=5000")
+	configure(t, p, 0, "1=5000", "map-user")
+	y.Want(t, `os.fstat(f).st_uid`, "3001")
+	was.types("cat own || cat acl", 1, "Permission denied")
+	is.types("cat own acl; getfacl -n acl", 0, "user:3001:r--")
+}
+
+// Status gives this advice to a peer that is cut off.
+func TestConfigLetsAPeerReadThatIsCutOff(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
+	p := c.Peer(2)
+	harness.Shell(t, p.Mount, "printf a >f; sync f")
+	c.WaitHealthy()
+	c.Peer(1).Terminate()
+	until(t, "the peer is cut off", func() bool { _, err := os.ReadFile(p.Path("f")); return err != nil })
+	configure(t, p, 0, "does not serve yet", "set", "when-cut-off", "read")
+	until(t, "it reads", func() bool { text, _ := os.ReadFile(p.Path("f")); return string(text) == "a" })
+}
+
+// configAsUser runs as root in its own mount namespace, in the user's home.
+const configAsUser = `
+mknod -m 666 fuse c 10 229; mount --bind fuse /dev/fuse
+chown 65534:65534 .
+export DFS_DATA="$PWD/data"
+user="setpriv --reuid 65534 --regid 65534 --clear-groups env -u XDG_CONFIG_HOME HOME=$PWD"
+start() {
+  echo correct horse battery | $user dfsd up --unlock "$@" &
+  until $user dfsctl wait ready --timeout 30s; do kill -0 $!; done
+}
+trap 'dfsd stop; wait' EXIT
+start --mount mnt --listen 127.0.0.1:0 --http off --plane 127.0.0.1:0 --cut-off-after 2m
+$user sh -exc 'cd mnt; exec 3>f; echo a >&3
+  dfsctl pin add f 2>&1 | grep "dfsd config set cache"
+  dfsd config set cache 20M when-cut-off read
+  echo b >&3; dfsctl pin add f; dfsctl kv set the sidecar'
+DFS_ZONE=callers dfsd config set zone attic
+dfsd config set unlock-file /etc/passwd 2>&1 | grep "does not open"
+dfsd stop; wait
+dfsd config set vote yes
+test -z "$(find data -user root)"
+start
+$user dfsd config | grep -cE '^(zone +attic|vote +yes|cache +20M) +stored$' | grep -x 3
+$user grep b mnt/f
+`
+
+func TestConfigWithoutRootAndWithALockedKey(t *testing.T) {
+	harness.Together(t)
+	harness.Need(t, "fusermount3", "fuse3")
+	programs := programsForAll(t)
+	cmd := exec.Command("timeout", "3m", "unshare", "--mount", "--propagation", "private", "sh", "-exc", configAsUser)
+	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "PATH="+programs+":"+os.Getenv("PATH"))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
