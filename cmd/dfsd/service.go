@@ -22,7 +22,7 @@ func serviceCommand() *cobra.Command {
 		Short: "run this peer as a service, now and whenever the machine starts",
 		Long: `install creates a service for the peer and starts it. With a token, the peer joins the cluster of that
 token; "-" reads the token from standard input. Without a token, install uses the peer in the data directory, or creates
-a new cluster if there is none. It takes the same flags as "dfsd up".
+a new cluster if there is none. It takes the same flags as "dfsd up". A running service is reloaded if possible.
 
 On Linux, services need systemd. If root runs install, the service belongs to the machine, and its data is in
 /var/lib/dfs unless --data names another directory. Otherwise the service belongs to the user and runs while that user

@@ -155,6 +155,7 @@ func TestUnit(t *testing.T) {
 	made := units("/opt/my dfs/dfsd", "/data/100% full", false)
 	for name, lines := range map[string][]string{
 		unitName: {`ExecStart="/opt/my dfs/dfsd" up --data "/data/100%% full"`,
+			`ExecReload="/opt/my dfs/dfsd" reload --data "/data/100%% full"`,
 			`RequiresMountsFor="/data/100%% full"`, "WantedBy=multi-user.target",
 			"ConditionPathExists=/data/100%% full/flags.json"},
 		readyUnit: {`ExecStart="/opt/my dfs/dfsctl" wait ready --timeout 0 --data "/data/100%% full"`,

@@ -57,7 +57,16 @@ func installService(c *cobra.Command, token string) error {
 		return err
 	}
 	began := time.Now()
-	st, err := manager.start(c.Context(), data, c.ErrOrStderr())
+	verb := "restart"
+	if keepsMount(known, data) {
+		if err := reloadPeer(c.Context(), io.Discard, data); err == nil {
+			verb = "start"
+		} else if !errors.Is(err, fault.Refused) {
+			undo()
+			return err
+		}
+	}
+	st, err := manager.start(c.Context(), verb, data, c.ErrOrStderr())
 	if err != nil {
 		why := manager.Reason(c.Context(), began)
 		switch now, _ := manager.Properties(c.Context()); {
@@ -88,10 +97,19 @@ func installService(c *cobra.Command, token string) error {
 	return nil
 }
 
+// keepsMount reports whether a unit with these properties has a mount that a reload would keep, and already runs the
+// command that install gives it.
+func keepsMount(properties map[string]string, data string) bool {
+	self, _ := os.Executable()
+	command, _ := os.ReadFile("/proc/" + properties["MainPID"] + "/cmdline")
+	return properties["ActiveState"] == "active" && mountedAt(data) != "" &&
+		strings.HasPrefix(string(command), self+"\x00up\x00--data\x00"+data+"\x00")
+}
+
 // start enables and starts the service, and returns when its peer serves or its process has ended. systemd's start may
 // be complete before that; then start tells out what the peer waits for.
-func (s peerUnit) start(ctx context.Context, data string, out io.Writer) (admin.Status, error) {
-	for _, args := range [][]string{{"daemon-reload"}, {"enable", unitName}, {"restart", unitName}} {
+func (s peerUnit) start(ctx context.Context, verb, data string, out io.Writer) (admin.Status, error) {
+	for _, args := range [][]string{{"daemon-reload"}, {"enable", unitName}, {verb, unitName}} {
 		if _, err := s.Ask(ctx, args...); err != nil {
 			return admin.Status{}, err
 		}
