@@ -247,11 +247,19 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 	if err != nil {
 		return nil, fault.Wrap("raft open", err)
 	}
-	if v := conf.state.GetVoters(); len(v) == 1 && v[0] == c.id && len(conf.state.GetVotersOutgoing()) == 0 {
-		_ = c.node.Campaign() // there is no other candidate
-	}
+	c.campaignAlone()
 	c.observe()
 	return c, nil
+}
+
+// campaignAlone saves the only voter the wait for an election timeout. The library refuses while it has yet to apply
+// changes of the members, so the first ticks try again.
+func (c *Core) campaignAlone() {
+	v := c.conf.state.GetVoters()
+	if len(v) == 1 && v[0] == c.id && len(c.conf.state.GetVotersOutgoing()) == 0 &&
+		c.node.BasicStatus().RaftState == etcd.StateFollower {
+		_ = c.node.Campaign()
+	}
 }
 
 // removals reports whether the log still contains the removal of a peer. That peer may hold a lease from before its

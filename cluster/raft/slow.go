@@ -63,6 +63,9 @@ func (c *Core) answers(id uint64) bool {
 // tickLibrary passes the time on to the consensus library. Its timeouts are fixed numbers of ticks, so on slow machines
 // and links it gets fewer ticks. They follow the clock then, because a slow process misses ticks by itself.
 func (c *Core) tickLibrary() {
+	if c.ticks < electionTicks {
+		c.campaignAlone()
+	}
 	tick := c.stretch(Tick)
 	if tick == Tick {
 		c.pace.ticked = c.now
