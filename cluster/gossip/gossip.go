@@ -19,6 +19,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -71,6 +72,7 @@ type Gossip struct {
 	transport *transport
 	changed   chan struct{} // capacity 1
 	urgent    chan struct{} // capacity 1: send the report now
+	returning atomic.Bool
 
 	// guards the fields below; never call memberlist under it, because memberlist calls back under its own lock
 	mu       sync.Mutex
@@ -158,9 +160,14 @@ func (g *Gossip) Run(ctx context.Context) error {
 	wg.Go(func() { g.announce(ctx, list) })
 	wg.Go(func() { g.rejoin(ctx) })
 	g.notify(ctx)
-	list.Leave(2 * g.o.Probe) // tells the others to stop probing; after an error some may still wait for this peer
+	if !g.returning.Load() {
+		list.Leave(2 * g.o.Probe) // tells the others to stop probing; after an error some may still wait for this peer
+	}
 	return nil
 }
+
+// Returning makes Run end without telling the others, because this peer's next daemon follows at once.
+func (g *Gossip) Returning() { g.returning.Store(true) }
 
 func (g *Gossip) config() *memberlist.Config {
 	c := memberlist.DefaultLANConfig()

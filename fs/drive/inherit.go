@@ -107,8 +107,11 @@ func (d *Mount) PrepareHandOver(ctx context.Context) error {
 	if d.FS == nil || d.Unmounted.Load() {
 		return nil
 	}
-	if err := d.settle(ctx); fault.KindOf(err) != fault.Busy { // programs may write on
+	if err := d.settle(ctx); err != nil && fault.KindOf(err) != fault.Busy { // programs may write on
 		return err
+	}
+	if d.Driver.Serves() {
+		d.Delegations.GiveUpAll(ctx) // or programs would wait while the leader ends them, for seconds if there are many
 	}
 	return nil
 }

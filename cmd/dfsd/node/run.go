@@ -156,6 +156,7 @@ func (n *Node) resign() {
 	n.absences.Ending.Wait()
 	n.store.Group.Resign()
 	if n.mounted.HandedOver.Load() {
+		n.presence.Gossip.Returning()
 		return // the session keeps the locks and the unlinked files for the next daemon
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), statelog.EndWithin)
