@@ -111,6 +111,19 @@ fcntl.lockf(rw("ranges"), fcntl.LOCK_EX)`)
 	})
 }
 
+func TestInnerMountsOutliveTheirDaemon(t *testing.T) {
+	eachRestart(t, func(t *testing.T, restart func(*harness.Peer)) {
+		p := harness.Start(t, 1, harness.Options{Args: patientCalls}).Peer(1)
+		write := nestVolumes(t, p.Path("app"))
+		await(t, "written", write)
+		for range 2 {
+			restart(p)
+			p.WaitReady()
+			await(t, "written again", write)
+		}
+	})
+}
+
 func TestBytesLostInACrashAreReported(t *testing.T) {
 	harness.Together(t)
 	p := harness.Start(t, 1, harness.Options{Args: patientCalls}).Peer(1)
@@ -125,17 +138,14 @@ reader = os.open("f", os.O_RDONLY); os.write(f, b" lost"); os.pread(reader, 99, 
 	})
 	y.Want(t, `os.pread(reader, 99, 0)`, "synced")
 	for range 2 {
-		for _, call := range []string{`os.write(f, b"x")`, `os.fsync(f)`, `os.ftruncate(f, 0)`, `os.fsync(reader)`} {
+		for _, call := range []string{`os.write(f, b"x")`, `os.fsync(f)`, `os.ftruncate(f, 0)`} {
 			y.Want(t, call, "EIO")
 		}
 		y.Must(t, `os.write(safe, b"x"); os.fsync(safe)`)
 		p.Crash() // the next daemon knows it too
 	}
+	y.Must(t, `again = rw("f"); os.write(again, b"again!"); os.fsync(again)`)
 	y.Want(t, `os.close(f)`, "EIO")
-	eventually(t, "the file can be used again", func() error {
-		_, err := y.Run(`f = rw("f"); os.write(f, b"again!"); os.fsync(f)`)
-		return err
-	})
 }
 
 // Another machine changes files, and then takes a lock, while there is no daemon.

@@ -7,14 +7,17 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
+	"dfs/fs/trash/origin"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
 
 // An FS with a ledger records its handles there, and the FS of the next daemon inherits them. Bytes that were neither
 // committed nor in the journal are lost in a crash. The writable handles of their file are then broken: all calls fail.
-// Other handles cannot sync the file until the programs that wrote have closed it, because a database may have told
-// them of the lost bytes. If no such program is left, the next fsync fails.
+// If there is none, the next fsync of the file fails.
+//
+// A program that has lost bytes and holds locks may be a database whose shared memory names these bytes, as in SQLite's
+// WAL mode. Its handle is bereaved: nobody can open the file for writing until that handle is closed.
 
 // Flags of ledger.Handle.
 const (
@@ -87,9 +90,13 @@ func (f *FS) inherit() {
 			files[e.Ino], records[e.Ino] = e, r
 		}
 	}
+	lockers := map[uint32]bool{}
+	for _, e := range f.o.Ledger.All(ledger.Lock) {
+		lockers[e.PID], lockers[0] = true, true // 0: an unknown process
+	}
 	for r, e := range f.o.Ledger.All(ledger.Handle) {
 		if file := files[e.Ino]; e.Has(writes) && (file.Has(atRisk) || e.Count < file.Count) {
-			e.Flags |= lost | broken | bereaved.If(e.Has(wrote))
+			e.Flags |= lost | broken | bereaved.If(e.Has(wrote) && lockers[origin.Describe(e.PID).ID])
 			r.Mark(e.Flags, true)
 		}
 		f.inheritHandle(r, e)
@@ -128,7 +135,7 @@ func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {
 	n := f.nodes[ino]
 	if e.Has(atRisk) {
 		f.o.Log.Error("the last daemon died before it had flushed a file; its programs get errors", "ino", ino)
-		if n == nil || n.bereaved.Load() == 0 {
+		if n == nil || n.writers == 0 {
 			f.failNextFsync(ino, f.o.Ledger.Add(ledger.Entry{Kind: ledger.File, Ino: e.Ino, Flags: unreported}))
 		}
 	}
@@ -153,7 +160,7 @@ func (f *FS) checkInherited(ctx context.Context, h *handle) error {
 		f.o.Ledger.Remove(r.(*ledger.Record))
 		return crashed(n.ino)
 	}
-	if h.broken.Load() || n.bereaved.Load() > 0 {
+	if h.broken.Load() {
 		return crashed(n.ino)
 	}
 	n.mu.Lock()

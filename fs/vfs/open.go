@@ -56,7 +56,7 @@ type handle struct {
 
 	record   *ledger.Record
 	broken   atomic.Bool // it is lost because of a crash, so close and fsync fail too
-	bereaved bool        // it had written to a file whose bytes a crash has lost
+	bereaved bool        // see inherit.go
 }
 
 func (f *FS) newHandle(h *handle) Handle {
@@ -89,6 +89,9 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	// (see OpenOrphans).
 	n := f.pin(ino)
 	a, err := f.Getattr(ctx, ino)
+	if m.Write && n.bereaved.Load() > 0 {
+		err = crashed(ino)
+	}
 	if err != nil {
 		f.unpin(n)
 		return Opened{}, err

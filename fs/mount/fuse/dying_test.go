@@ -121,6 +121,7 @@ func killStuck(t *testing.T, old bool) {
 			t.Fatal("the killed daemon does not end")
 		}
 	}
+	os.Stat(filepath.Join(point, "d")) // waits until the guard has closed the device, too
 	if _, err := os.Stat(filepath.Join(point, "d")); !errors.Is(err, unix.ENOTCONN) {
 		t.Errorf("the mount returns %v", err)
 	}

@@ -1,0 +1,153 @@
+package vfs_test
+
+import (
+	"os"
+	"runtime"
+	"slices"
+	"testing"
+
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs"
+	"dfs/net/fault"
+)
+
+// heirs is a drive whose FS can crash. Its successor has the same session, and so the locks that the log has.
+type heirs struct {
+	*fstest.Drive
+	memory []byte
+}
+
+func newHeirs(t *testing.T) *heirs {
+	memory := make([]byte, ledger.Bytes(100))
+	return &heirs{fstest.NewDrive(t, vfs.Options{Ledger: ledger.New(memory, ledger.Terms{})}), memory}
+}
+
+func (d *heirs) logged(t *testing.T) map[meta.Ino][]lock.Lock {
+	v := meta.NewView(d.Meta.Machine().At(0))
+	defer v.Close()
+	held, err := v.HeldBy(d.Meta.Session())
+	must(t, err)
+	return held
+}
+
+// crash reports whether the locks were lost.
+func (d *heirs) crash(t *testing.T) bool {
+	d.memory = slices.Clone(d.memory)
+	d.FS = vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+		vfs.Options{Session: d.Meta.Session(), Ledger: ledger.Open(d.memory)})
+	d.FS.OpenPagesDropped()
+	return d.FS.InheritLocks(d.logged(t))
+}
+
+// inFlight applies the op of a call that the crash ends.
+func (d *heirs) inFlight(t *testing.T, op meta.Op) {
+	_, err := d.Meta.Apply(bg, op)
+	must(t, err)
+}
+
+func bytesLock(owner, from, end uint64, write bool) lock.Lock {
+	return lock.Lock{Owner: lock.Owner{ID: owner}, PID: uint32(os.Getpid()), From: from, End: end, Write: write}
+}
+
+func TestLocksOfCallsThatACrashHasEndedAreGivenUp(t *testing.T) {
+	d := newHeirs(t)
+	ino, h := create(t, d.FS, "f")
+	must(t, d.FS.Lock(bg, h, bytesLock(1, 10, 20, true), false, nil))
+	want := d.logged(t)[ino]
+	d.inFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: bytesLock(1, 0, 30, true)})
+	d.inFlight(t, meta.Lock{Ino: ino, ID: 2, Lock: bytesLock(2, 40, 50, false)})
+	if d.crash(t) {
+		t.Fatal("the locks are lost")
+	}
+	for running(t, d.FS); !slices.Equal(d.logged(t)[ino], want); {
+		runtime.Gosched()
+	}
+	put(t, d.FS, h, 0, "x")
+	must(t, d.FS.Flush(bg, h))
+	if d.FS.Release(h); len(d.logged(t)) > 0 {
+		t.Errorf("after the close: %v", d.logged(t))
+	}
+}
+
+func TestLocksThatTheLogLacksAfterACrash(t *testing.T) {
+	d := newHeirs(t)
+	ino, h := create(t, d.FS, "f")
+	_, other := create(t, d.FS, "other")
+	must(t, d.FS.Lock(bg, h, bytesLock(1, 0, 20, true), false, nil))
+	d.inFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: bytesLock(1, 0, 20, false)})
+	d.crash(t)
+	_, err := d.FS.Write(bg, h, 0, []byte("x"), false)
+	isKind(t, err, fault.Ended)
+	must(t, d.FS.Fsync(bg, other))
+
+	d.inFlight(t, meta.Unlock{Ino: ino, Owner: 1, From: 19, End: 20})
+	if first, second := d.crash(t), d.crash(t); !first || second {
+		t.Errorf("losses: %v, %v", first, second)
+	}
+	isKind(t, d.FS.Fsync(bg, other), fault.Ended)
+}
+
+// The peers lose power before they have synced, and the daemon that knew of these bytes is gone.
+func TestUnsyncedBytesOfTheLastDaemonAreChecked(t *testing.T) {
+	d := newHeirs(t)
+	_, h := create(t, d.FS, "f")
+	put(t, d.FS, h, 0, "bytes")
+	must(t, d.FS.Flush(bg, h))
+	d.Blocks.Cut()
+	d.crash(t)
+	isKind(t, d.FS.Fsync(bg, h), fault.Damaged)
+}
+
+func TestAnErrorThatWasNotReportedBeforeACrash(t *testing.T) {
+	d := newHeirs(t)
+	ino, told := create(t, d.FS, "f")
+	untold, err := d.FS.Open(bg, ino, update)
+	must(t, err)
+	d.FS.Refused(ino, fault.Quota)
+	isKind(t, d.FS.Flush(bg, told), fault.Quota)
+	d.crash(t)
+	must(t, d.FS.Flush(bg, told))
+	isKind(t, d.FS.Flush(bg, untold.Handle), fault.Ended)
+}
+
+// The index in a database's shared memory may name the lost bytes. A second connection must not build on it.
+func TestNobodyJoinsADatabaseThatHasLostBytes(t *testing.T) {
+	for _, locks := range []bool{false, true} {
+		d := newHeirs(t)
+		_, index := create(t, d.FS, "db-shm")
+		ino, log := create(t, d.FS, "db-wal")
+		if locks {
+			must(t, d.FS.Lock(bg, index, bytesLock(1, 0, 1, false), false, nil))
+		}
+		put(t, d.FS, log, 0, "lost")
+		d.crash(t)
+		if _, err := d.FS.Open(bg, ino, update); (err != nil) != locks {
+			t.Errorf("with locks %v: %v", locks, err)
+		}
+		d.FS.Release(log)
+		again, err := d.FS.Open(bg, ino, update)
+		must(t, err)
+		must(t, d.FS.Fsync(bg, again.Handle))
+	}
+}
+
+func TestClosedFilesLeaveTheLedger(t *testing.T) {
+	d := newHeirs(t)
+	ino, h := create(t, d.FS, "f")
+	for i := range uint64(200) { // more than the ledger has room for
+		must(t, d.FS.Lock(bg, h, bytesLock(i+1, 0, 9, true), false, nil))
+		put(t, d.FS, h, 0, "x")
+		must(t, d.FS.Unlock(bg, h, bytesLock(i+1, 3, 4, true)))
+		d.FS.Release(h)
+		o, err := d.FS.Open(bg, ino, update)
+		must(t, err)
+		h = o.Handle
+	}
+	if ledger.Open(d.memory) == nil {
+		t.Error("the ledger is full")
+	}
+}
