@@ -146,6 +146,24 @@ func (t *Table) Drop(session uint64) (woken []Wait) {
 	return t.wake()
 }
 
+// Exchange replaces an exclusive reservation of a session by those of the given locks that have its kind, so that no
+// waiting request gets in between. It does nothing if there is no such reservation.
+func (t *Table) Exchange(session uint64, whole bool, locks []Lock) (woken []Wait) {
+	i := slices.IndexFunc(t.Held, func(h Lock) bool {
+		return h.Owner == Owner{session, Reservation} && h.Whole == whole && h.Write && h.From == 0 && h.End == EndOfAll
+	})
+	if i < 0 {
+		return nil
+	}
+	t.Held = slices.Delete(t.Held, i, i+1)
+	for _, l := range locks {
+		if l.Owner.Session = session; l.Whole == whole && l.Valid() && !slices.ContainsFunc(t.Held, l.ConflictsWith) {
+			t.put(l)
+		}
+	}
+	return t.wake()
+}
+
 // Pass gives the held locks of one session to another, which must have none. It returns their number.
 func (t *Table) Pass(from, to uint64) (n int) {
 	for i := range t.Held {

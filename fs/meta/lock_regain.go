@@ -16,7 +16,8 @@ const RegainMax = 1024
 
 // Regain gives the proposal's session all of these locks, or none. Its programs count on them although the log does not
 // have them, because their session has ended or their mount was cut off. That has done no harm if no other session has
-// locked or changed any of the files after the index Since. Repeating the op changes nothing.
+// locked or changed any of the files after the index Since. Repeating the op changes nothing. The locks replace
+// an exclusive reservation of the session that has the kind of the first one.
 //
 // Errors: fault.Locked if another session has used a file, fault.TooManyLocks, fault.Invalid.
 type Regain struct {
@@ -76,7 +77,7 @@ func (a *apply) regain(op Regain) error {
 
 // takeAll gives the locks to the proposal's session, and saves the table.
 func (t *lockTable) takeAll(locks []lock.Lock) error {
-	var woken []lock.Wait
+	woken := t.Exchange(t.a.c.Session, locks[0].Whole, locks)
 	for _, l := range locks {
 		if l.Owner.Session = t.a.c.Session; !l.Valid() {
 			return fault.New("regain locks", fault.Invalid, "bytes [%d, %d)", l.From, l.End)

@@ -31,3 +31,20 @@ func TestRegainIsAtomicAndCanBeRepeated(t *testing.T) {
 		}
 	}
 }
+
+func TestRegainReplacesAReservationBeforeItsWaiters(t *testing.T) {
+	d := newDrive(t, 3)
+	d.fact(state.SetLevel{Level: level.Homes})
+	f := d.file("f")
+	a, b := d.join(10, 1), d.join(20, 2)
+	part := func(owner, from, end uint64) lock.Lock {
+		return lock.Lock{Owner: lock.Owner{ID: owner}, Write: true, From: from, End: end}
+	}
+	_, reserved := a.op(Lock{Ino: f, ID: 1, Lock: part(lock.Reservation, 0, lock.EndOfAll)})
+	_, queued := b.op(Lock{Ino: f, ID: 1, Lock: part(1, 25, 26), Wait: true})
+	held := []lock.Lock{part(1, 0, 10), part(2, 20, 30)}
+	_, err := a.op(Regain{Since: d.last().Index, Files: []FileLocks{{f, held}}})
+	if now := d.locks(f); errors.Join(reserved, queued, err) != nil || len(now.Held) != 2 || len(now.Waits) != 1 {
+		t.Fatalf("%v, %+v", errors.Join(reserved, queued, err), now)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -240,11 +241,17 @@ func (f *FS) handOver(ctx context.Context, k lockKind) error {
 // If all these locks are shared, it makes the reservation shared, adds the locks, and ends the reservation last. So no
 // other mount gets an exclusive lock in between.
 //
-// An exclusive lock would conflict with the reservation, so in that case the reservation ends first. A mount that waits
-// for the reservation could then get its lock before ours are in the log. Another mount can be waiting only if this
-// mount was cut off. This mount then treats its locks as lost, as it would after a longer outage.
+// An exclusive lock would conflict with the reservation, so one meta.Regain does both. Below its format level the
+// reservation ends first. A mount that waits for it, because this one was cut off, could then get its lock before ours
+// are in the log. This mount then treats its locks as lost.
 func (f *FS) replace(ctx context.Context, k lockKind, session uint64, held []lock.Lock) error {
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
+	if !shared && len(held) > 0 && f.o.Past != nil && f.o.Past.CanRegain() {
+		op := meta.Regain{Since: math.MaxUint64, Files: []meta.FileLocks{{Ino: k.ino, Held: held}}}
+		if _, err := f.proposer.ApplyUnder(ctx, session, op); !refused(err) {
+			return err
+		}
+	}
 	if shared {
 		op := meta.Lock{Ino: k.ino, Lock: reservationOf(k, held[0].PID, false), ID: f.locks.number()}
 		if _, err := f.proposer.ApplyUnder(ctx, session, op); err != nil && !refused(err) {
