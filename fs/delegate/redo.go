@@ -110,6 +110,7 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 				continue
 			case n != again.b.Upto+1:
 				m.o.Log.Error("the journal has a gap; later changes are dropped", "after", again.b.Upto, "next", n)
+				m.notRedone(0, fault.Corrupt)
 				return again.send(ctx)
 			case err != nil:
 				err = again.leaveOut(ctx, n, err)
@@ -135,8 +136,10 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 		case fault.Stale:
 		case fault.Conflict:
 			m.o.Log.Warn("a file closed before a crash was changed by another mount since", "err", err)
+			m.notRedone(ino, err)
 		case fault.Corrupt:
 			m.o.Log.Error("bytes of a file closed before a crash cannot be read", "err", err)
+			m.notRedone(ino, err)
 		default:
 			if err != nil {
 				return err
@@ -151,6 +154,13 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 		m.o.Log.Info("sent the changes that the last daemon had journaled", "ops", again.ops, "files", again.files)
 	}
 	return nil
+}
+
+// notRedone tells the programs that have had a file open since before the crash that it lacks a change; 0: any file.
+func (m *Manager) notRedone(ino meta.Ino, why error) {
+	if m.o.Refused != nil {
+		m.o.Refused(ino, fault.New("redo", fault.Ended, "%v", why))
+	}
 }
 
 // otherChangeAfter helps to tell changes by other mounts from those of a daemon that has died. Another mount must wait
@@ -367,6 +377,9 @@ func (a *redo) send(ctx context.Context) error {
 		refused = append(refused, refusal{queued{op: op}, f.Err, a.wasAwaited(op)})
 		a.m.o.Log.Warn("a change from before a crash is no longer possible",
 			"op", meta.Describe(op), "err", f.Err)
+		if t := meta.Touches(op); t.Overwrites != 0 {
+			a.m.notRedone(t.Overwrites, f.Err)
+		}
 	}
 	a.m.keepRefused(ctx, refused, true)
 	a.ops += len(a.b.Ops) - len(failures)

@@ -14,7 +14,7 @@ import (
 
 // An FS with a ledger records its handles there, and the FS of the next daemon inherits them. Bytes that were neither
 // committed nor in the journal are lost in a crash. The writable handles of their file are then broken: all calls fail.
-// If there is none, the next fsync of the file fails.
+// If there is none, or one ends without a close, the next fsync of the file fails.
 //
 // A program that has lost bytes and holds locks may be a database whose shared memory names these bytes, as in SQLite's
 // WAL mode. Its handle is bereaved: nobody can open the file for writing until that handle is closed.
@@ -85,7 +85,7 @@ func (f *FS) inherit() {
 	files, records := map[uint64]ledger.Entry{}, map[uint64]*ledger.Record{}
 	for r, e := range f.o.Ledger.All(ledger.File) {
 		if e.Has(unreported) {
-			f.failNextFsync(meta.Ino(e.Ino), r)
+			f.keepUnreported(meta.Ino(e.Ino), r)
 		} else {
 			files[e.Ino], records[e.Ino] = e, r
 		}
@@ -136,7 +136,7 @@ func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {
 	if e.Has(atRisk) {
 		f.o.Log.Error("the last daemon died before it had flushed a file; its programs get errors", "ino", ino)
 		if n == nil || n.writers == 0 {
-			f.failNextFsync(ino, f.o.Ledger.Add(ledger.Entry{Kind: ledger.File, Ino: e.Ino, Flags: unreported}))
+			f.failNextFsync(ino)
 		}
 	}
 	if n == nil {
@@ -147,7 +147,20 @@ func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {
 	f.recordFile(n)
 }
 
-func (f *FS) failNextFsync(ino meta.Ino, r *ledger.Record) {
+// reportBroken returns the error for the close or fsync of a broken handle.
+func (h *handle) reportBroken() error {
+	if !h.broken.Load() {
+		return nil
+	}
+	h.told.Store(true)
+	return crashed(h.n.ino)
+}
+
+func (f *FS) failNextFsync(ino meta.Ino) {
+	f.keepUnreported(ino, f.o.Ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: unreported}))
+}
+
+func (f *FS) keepUnreported(ino meta.Ino, r *ledger.Record) {
 	if _, twice := f.inherited.unreported.LoadOrStore(ino, r); twice {
 		f.o.Ledger.Remove(r)
 	}
@@ -160,8 +173,8 @@ func (f *FS) checkInherited(ctx context.Context, h *handle) error {
 		f.o.Ledger.Remove(r.(*ledger.Record))
 		return crashed(n.ino)
 	}
-	if h.broken.Load() {
-		return crashed(n.ino)
+	if err := h.reportBroken(); err != nil {
+		return err
 	}
 	n.mu.Lock()
 	unchecked := n.unchecked
@@ -169,7 +182,9 @@ func (f *FS) checkInherited(ctx context.Context, h *handle) error {
 	if !unchecked {
 		return nil
 	}
-	if err := f.checkLost(ctx, n.ino, writeback.Outcome{AnyRestarted: true}); err != nil {
+	if err := f.checkLost(ctx, n.ino, writeback.Outcome{AnyRestarted: true}); fault.KindOf(err) == fault.Damaged {
+		f.reportError(n, err)
+	} else if err != nil {
 		return err
 	}
 	n.mu.Lock()
@@ -200,12 +215,13 @@ func pending(c chan struct{}) bool {
 	}
 }
 
-// Settle flushes all files and puts all locks into the log. If it returns nil and no request has run meanwhile, the
-// next daemon inherits everything.
+// Settle flushes all files, syncs the open ones, and puts all locks into the log. If it returns nil and no request has
+// run meanwhile, the next daemon inherits everything.
 func (f *FS) Settle(ctx context.Context) error {
 	var err error
 	if f.o.CutOff() == nil {
 		err = f.LogAll(ctx)
+		f.syncOpen(ctx)
 		for _, k := range f.reserved.kinds() {
 			err = cmp.Or(err, f.handOver(ctx, k))
 		}
@@ -214,4 +230,18 @@ func (f *FS) Settle(ctx context.Context) error {
 		return fault.New("flush", fault.Busy, "written bytes are not stored yet")
 	}
 	return err
+}
+
+// syncOpen saves the next daemon the check of whole files. It has to make that check after an error.
+func (f *FS) syncOpen(ctx context.Context) {
+	var syncs []func() error
+	for _, n := range f.pinAll() {
+		defer f.unpin(n)
+		n.mu.Lock()
+		if left, _ := n.file.Unsynced(); left.Since != 0 && n.writers > 0 {
+			syncs = append(syncs, func() error { return f.syncAll(ctx, n) })
+		}
+		n.mu.Unlock()
+	}
+	_ = inParallel(syncs)
 }

@@ -128,9 +128,10 @@ func TestNobodyJoinsADatabaseThatHasLostBytes(t *testing.T) {
 		if _, err := d.FS.Open(bg, ino, update); (err != nil) != locks {
 			t.Errorf("with locks %v: %v", locks, err)
 		}
-		d.FS.Release(log)
+		d.FS.Release(log) // without a close, like a memory map
 		again, err := d.FS.Open(bg, ino, update)
 		must(t, err)
+		isKind(t, d.FS.Fsync(bg, again.Handle), fault.Ended)
 		must(t, d.FS.Fsync(bg, again.Handle))
 	}
 }

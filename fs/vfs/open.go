@@ -56,6 +56,7 @@ type handle struct {
 
 	record   *ledger.Record
 	broken   atomic.Bool // it is lost because of a crash, so close and fsync fail too
+	told     atomic.Bool // one of them has failed
 	bereaved bool        // see inherit.go
 }
 
@@ -169,8 +170,8 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		return err
 	}
 	n := h.n
-	if h.broken.Load() {
-		return crashed(n.ino)
+	if err := h.reportBroken(); err != nil {
+		return err
 	}
 	if h.mode.Write {
 		defer f.origins.Closes(threadOf(ctx), uint64(id))
@@ -249,6 +250,9 @@ func (f *FS) Release(id Handle) {
 	f.mu.Unlock()
 	if h == nil {
 		return
+	}
+	if h.broken.Load() && !h.told.Load() { // only a memory map has used it
+		f.failNextFsync(h.n.ino)
 	}
 	f.o.Ledger.Remove(h.record)
 	n := h.n

@@ -38,8 +38,14 @@ func (f *FS) InUse(ino meta.Ino) bool {
 }
 
 // Refused is called when the log refuses a change of ino after the program was told that it had succeeded. If ino is a
-// file, its next close or fsync returns err. If it is a directory, its next fsync does.
+// file, its next close or fsync returns err. If it is a directory, its next fsync does. 0 stands for all open files.
 func (f *FS) Refused(ino meta.Ino, err error) {
+	if ino == 0 {
+		for _, ino := range f.openForWriting() {
+			f.Refused(ino, err)
+		}
+		return
+	}
 	f.refusals.add(ino, err)
 	n := f.pinExisting(ino)
 	if n == nil {
