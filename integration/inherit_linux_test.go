@@ -183,17 +183,37 @@ func TestInheritedMountWithoutItsCluster(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{})
 	server, p := c.Peer(1), c.AddWithFlags("--cut-off-after", "8s")
 	y := pythonIn(t, p.Mount)
-	y.Must(t, `f, locked = rw("f"), rw("locked"); fcntl.flock(locked, fcntl.LOCK_EX)`)
+	y.Must(t, `f, locked = rw("f"), rw("locked"); fcntl.flock(locked, fcntl.LOCK_EX); fcntl.lockf(f, fcntl.LOCK_EX)`)
 	server.Kill()
 	p.Crash()
 	y.Want(t, `os.write(f, b"x")`, "EIO")
 	y.Want(t, `os.close(locked)`, "EIO")
+	y.Want(t, `os.close(os.dup(f))`, "EIO")
 	server.Restart()
 	eventually(t, "the open file works again", func() error {
-		_, err := y.Run(`os.write(f, b"x"); os.close(f)`)
+		_, err := y.Run(`os.write(f, b"x"); os.fsync(f)`)
 		return err
 	})
-	pythonIn(t, server.Mount).Must(t, `fcntl.flock(rw("locked"), fcntl.LOCK_EX)`)
+	pythonIn(t, server.Mount).Must(t, `fcntl.flock(rw("locked"), fcntl.LOCK_EX); fcntl.lockf(rw("f"), fcntl.LOCK_EX)`)
+}
+
+func TestReadersOutliveTheirDaemonWhileCutOff(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "8s", "--when-cut-off", "read"}})
+	p := c.Peer(2)
+	y := pythonIn(t, p.Mount)
+	y.Must(t, `f = rw("f"); os.write(f, b"kept"); os.close(f); f = os.open("f", os.O_RDONLY)`)
+	c.Peer(1).Terminate()
+	p.Reload()
+	y.Want(t, `os.pread(f, 9, 0)`, "kept")
+	p.Crash()
+	y.Want(t, `os.pread(f, 9, 0)`, "kept")
+	y.Want(t, `rw("new")`, "EROFS")
+	c.Peer(1).Restart()
+	eventually(t, "the mount is writable again", func() error {
+		_, err := y.Run(`rw("new")`)
+		return err
+	})
 }
 
 // In doubt the old mount ends, and a new one replaces it.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/cluster/recovery"
+	"dfs/fs/coherence"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/mount"
 	"dfs/fs/mount/ledger"
@@ -21,6 +22,7 @@ import (
 // heritable is a Front that can outlive its daemon.
 type heritable interface {
 	Ledger() *ledger.Ledger
+	KeepWaiting()
 	HandOver(ctx context.Context, settle func(context.Context) error) error
 }
 
@@ -85,6 +87,9 @@ func (d *Mount) reportLostLocks() {
 
 // awaitInherited waits until the requests of an inherited mount can be answered. It returns false if ctx ends first.
 func (d *Mount) awaitInherited(ctx context.Context) bool {
+	if WhenCutOff(d.Config.WhenCutOff) == coherence.Read { // reads will be answered in any case
+		d.Early.server.(heritable).KeepWaiting()
+	}
 	tick := clock.NewTicker(ctx, sleepPoll)
 	defer tick.Stop()
 	for !d.showsLastState() {

@@ -223,3 +223,7 @@ func (f *FS) CanPassLocks() error {
 
 // LockWaits returns the number of requests that are queued for a lock.
 func (f *FS) LockWaits() int { return int(f.locks.queued.Load()) }
+
+// GrantNoMore makes these requests wait on even if the log grants them, because the kernel may keep old pages from now
+// on. The next daemon gives such locks up.
+func (f *FS) GrantNoMore() { f.locks.retired.Store(true) }

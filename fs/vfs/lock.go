@@ -69,6 +69,9 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 			f.commitClosed(ctx, h.n)
 		}
 		err = f.requestLock(ctx, a, wait, interrupt)
+		if f.locks.retired.Load() {
+			return await(ctx, nil)
+		}
 		if kept := f.locks.end(a, err == nil); !kept && err == nil {
 			err = errLockAgain // the session that got the lock has ended
 		}

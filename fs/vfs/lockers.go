@@ -21,6 +21,7 @@ type locks struct {
 	sending     chan struct{}               // a lock: its holder sends the queued unlocks
 	unconfirmed atomic.Pointer[unconfirmed] // nil while the log has all locks; changed under mu
 	queued      atomic.Int32                // see FS.LockWaits
+	retired     atomic.Bool                 // see FS.GrantNoMore
 	ledger      *ledger.Ledger
 
 	mu             sync.Mutex

@@ -30,9 +30,7 @@ func TestReleaseOutlivesItsReader(t *testing.T) {
 		}
 	}
 	l = ledger.Open(memory)
-	for _, request := range l.Inboxes() {
-		noteRelease(l, request[:])
-	}
+	emptyInboxes(l)
 	var closed []uint64
 	for _, e := range l.All(ledger.Closed) {
 		closed = append(closed, e.ID)

@@ -28,6 +28,7 @@ const (
 	opRelease     = 18
 	opGetxattr    = 22
 	opListxattr   = 23
+	opFlush       = 25
 	opReaddir     = 28
 	opReleaseDir  = 29
 	opCreate      = 35
@@ -60,7 +61,8 @@ type exchange struct {
 	smallIn, smallOut [smallBytes]byte
 
 	ledger *ledger.Ledger
-	inbox  uint64 // its loan, during a RELEASE
+	inbox  *ledger.Inbox // has the request until it is carried out; nil unless it closes something
+	loan   uint64
 }
 
 func newExchange() *exchange { return exchanges.Get().(*exchange) }
@@ -75,8 +77,8 @@ func (x *exchange) read(device int, l *ledger.Ledger) error {
 	for err == unix.EINTR || err == unix.ENOENT { // ENOENT: the request's program was killed
 		n, err = readThrough(device, inbox, b[:])
 	}
-	if err == nil && released(b[:]) != 0 {
-		x.ledger, x.inbox = l, loan
+	if err == nil && closes(b[:]) {
+		x.ledger, x.inbox, x.loan = l, inbox, loan
 	} else {
 		l.Return(loan)
 	}
@@ -190,6 +192,9 @@ func (x *exchange) dropRequest() {
 	if x.large != nil {
 		largeBuffers.Put(x.large)
 	}
-	x.ledger.Return(x.inbox)
-	x.request, x.large, x.inbox = nil, nil, 0
+	if x.inbox != nil {
+		clear(x.inbox[:])
+		x.ledger.Return(x.loan)
+	}
+	x.request, x.large, x.inbox = nil, nil, nil
 }

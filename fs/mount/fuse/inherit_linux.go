@@ -64,6 +64,9 @@ func (s *Server) useLedger(l *ledger.Ledger) {
 	s.raw.moves.last.Store(l.FirstNumber())
 }
 
+// KeepWaiting makes requests wait for Run, whatever Options.Patience says.
+func (s *Server) KeepWaiting() { s.refuser.end() }
+
 // Ledger returns the mount's ledger, or nil.
 func (s *Server) Ledger() *ledger.Ledger { return s.raw.ledger }
 
@@ -112,9 +115,7 @@ func (s *Server) inherit(ledgerFD int) error {
 		return errors.Join(err, errors.New("the mount or its options have changed"))
 	}
 	s.useLedger(l)
-	for _, request := range l.Inboxes() {
-		noteRelease(l, request[:])
-	}
+	emptyInboxes(l)
 	s.raw.refs.inherit()
 	s.raw.overlays.inherit(&s.raw.refs)
 	s.Moved(0)
@@ -128,22 +129,50 @@ func (s *Server) inherit(ledgerFD int) error {
 // dropAttributes makes the kernel ask before it uses any inode, and so before it uses any name.
 func (s *Server) dropAttributes() {
 	for _, ino := range s.Remembered() {
-		_ = s.notifier.inode(ino, -1, 0) // fails if the kernel has forgotten it
+		s.drop(ino, -1)
 	}
 }
 
-// released returns the handle that a request releases, or 0.
-func released(request []byte) uint64 {
-	if op := binary.NativeEndian.Uint32(request[4:]); op == opRelease || op == opReleaseDir {
-		return binary.NativeEndian.Uint64(request[40:])
+// drop drops the attributes of an inode, and its pages unless off is negative. It does not wait for a reply to arrive.
+func (s *Server) drop(ino meta.Ino, off int64) {
+	if s.notifier.inode(ino, off, 0) == unix.ENOENT {
+		s.raw.refs.unknown(ino)
 	}
-	return 0
 }
 
-// noteRelease records a RELEASE that may not have been carried out. Other requests are ignored.
-func noteRelease(l *ledger.Ledger, request []byte) {
-	if handle := released(request); handle != 0 {
-		l.Add(ledger.Entry{Kind: ledger.Closed, ID: handle})
+// closes reports whether a request ends a handle, or the range locks of a process. The kernel never repeats these.
+func closes(request []byte) bool {
+	op := binary.NativeEndian.Uint32(request[4:])
+	return op == opRelease || op == opReleaseDir || op == opFlush
+}
+
+// flushOnly marks the ledger.Closed of a FLUSH.
+const flushOnly ledger.Flags = 1
+
+// noteClose records such a request if it may not have been carried out. Other requests are ignored.
+func noteClose(l *ledger.Ledger, request []byte) {
+	if native := binary.NativeEndian; closes(request) {
+		l.Add(ledger.Entry{Kind: ledger.Closed, ID: native.Uint64(request[40:]), Count: native.Uint64(request[56:]),
+			Flags: flushOnly.If(native.Uint32(request[4:]) == opFlush)})
+	}
+}
+
+func emptyInboxes(l *ledger.Ledger) {
+	for _, request := range l.Inboxes() {
+		noteClose(l, request[:])
+	}
+	clear(l.Inboxes())
+}
+
+// finishCloses carries out the recorded requests. No lock may be granted meanwhile, because a FLUSH would end it.
+func (r *raw) finishCloses(ctx context.Context) {
+	for record, e := range r.ledger.All(ledger.Closed) {
+		if e.Has(flushOnly) {
+			_ = r.fs.Closed(ctx, vfs.Handle(e.ID), e.Count) // a failed unlock is queued
+		} else {
+			r.release(e.ID)
+		}
+		r.ledger.Remove(record)
 	}
 }
 
@@ -152,17 +181,12 @@ func noteRelease(l *ledger.Ledger, request []byte) {
 func (s *Server) resume(ctx context.Context, background *sync.WaitGroup) {
 	r := s.raw
 	open := r.inheritHandles()
-	for record, e := range r.ledger.All(ledger.Closed) {
-		background.Go(func() {
-			r.release(e.ID)
-			r.ledger.Remove(record)
-		})
-	}
 	dropped, all := make(chan struct{}), s.Remembered()
 	background.Go(func() {
 		s.dropPages(ctx, open, dropWorkers)
-		r.fs.OpenPagesDropped()
 		close(dropped)
+		r.finishCloses(ctx)
+		r.fs.OpenPagesDropped()
 		s.dropPages(ctx, all, 1)
 		r.fs.AllPagesDropped()
 	})
@@ -187,7 +211,7 @@ func (s *Server) dropPages(ctx context.Context, inos []meta.Ino, workers int) {
 	for first := range workers {
 		dropping.Go(func() {
 			for i := first; i < len(inos) && ctx.Err() == nil; i += workers {
-				_ = s.notifier.inode(inos[i], 0, 0) // fails if the kernel has forgotten it
+				s.drop(inos[i], 0)
 			}
 		})
 	}

@@ -41,11 +41,14 @@ func (n *notifier) count(more int) (allowed bool) {
 	return !n.stopped
 }
 
-// stop ends all notifies for good, unless one is in the kernel now. It reports whether it did.
-func (n *notifier) stop() bool {
+// stop ends all notifies for good, unless one is in the kernel now. It reports whether it did, and then calls
+// first before any notify is left out.
+func (n *notifier) stop(first func()) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.stopped = n.sending == 0
+	if n.stopped = n.sending == 0; n.stopped {
+		first()
+	}
 	return n.stopped
 }
 

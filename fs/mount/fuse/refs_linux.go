@@ -28,8 +28,9 @@ type ref struct {
 	parent *parent // nil unless the inode is a directory
 	record *ledger.Record
 
-	inherited bool // n may be too high: an earlier daemon may have died before a reply, or during a FORGET
-	absent    bool // and the kernel has turned out not to know the inode
+	inherited bool   // n may be too high: an earlier daemon may have died before a reply, or during a FORGET
+	added     bool   // by this daemon
+	surplus   uint64 // n when the kernel turned out not to know the inode
 }
 
 // change is the state of an inode whose bytes another mount has changed.
@@ -51,7 +52,7 @@ func (r *refs) Add(ino meta.Ino) {
 		s.counts = map[meta.Ino]ref{}
 	}
 	c := s.counts[ino]
-	c.n, c.absent = c.n+1, false
+	c.n, c.added = c.n+1, true
 	if c.record == nil {
 		c.record = r.ledger.Add(ledger.Entry{Kind: ledger.Inode, Ino: uint64(ino), Count: c.n})
 	}
@@ -73,7 +74,9 @@ func (r *refs) forget(ino meta.Ino, n uint64) {
 		r.ledger.Remove(c.record)
 		return
 	}
-	c.n -= n
+	if c.n -= n; c.n < c.surplus { // its FORGET was only late
+		c.surplus = 0
+	}
 	c.record.SetCount(c.n)
 	s.counts[ino] = c
 }
@@ -99,19 +102,32 @@ func (r *refs) update(ino meta.Ino, fn func(*ref)) {
 	}
 }
 
-// expected is has without the inodes that are absent.
+// expected is has without the references that are surplus.
 func (r *refs) expected(ino meta.Ino) bool {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.counts[ino]
-	return ino == meta.Root || c.n > 0 && !c.absent
+	return ino == meta.Root || c.n > c.surplus
 }
 
 // doubt notes that the kernel has long not known a counted inode. It reports whether the count can be the reason.
 func (r *refs) doubt(ino meta.Ino) (inherited bool) {
-	r.update(ino, func(c *ref) { c.absent, inherited = c.inherited, c.inherited })
+	r.update(ino, func(c *ref) {
+		if inherited = c.inherited; inherited {
+			c.surplus = c.n
+		}
+	})
 	return inherited
+}
+
+// unknown notes that the kernel does not know an inode. That settles it if no reply of this daemon can be on its way.
+func (r *refs) unknown(ino meta.Ino) {
+	r.update(ino, func(c *ref) {
+		if !c.added {
+			c.surplus = c.n
+		}
+	})
 }
 
 // changed notes that others have changed the bytes of ino. Call it before the notify.

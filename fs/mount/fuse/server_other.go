@@ -8,7 +8,6 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
@@ -27,7 +26,6 @@ func (*Server) Use(*vfs.FS)                             {}
 func (*Server) Run(context.Context) error               { return unsupported() }
 func (*Server) Unmount() error                          { return unsupported() }
 func (*Server) Disconnect() error                       { return unsupported() }
-func (*Server) Ledger() *ledger.Ledger                  { return nil }
 func (*Server) Point() string                           { return "" }
 func (*Server) HiddenFiles() string                     { return "" }
 func (*Server) NestedLately() bool                      { return false }

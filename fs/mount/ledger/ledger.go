@@ -33,7 +33,7 @@ const (
 	Locker                  // owner ID has asked for locks on Ino through the handle Count
 	Direct                  // the kernel does not cache the pages of handle ID
 	Listing                 // handle ID uses the kernel's cached listing of Ino
-	Closed                  // the kernel has released handle ID, and no daemon has ended it yet
+	Closed                  // no daemon has carried out the close of handle ID, by the lock owner Count
 )
 
 // Flags are defined by the package that writes a kind of records.
@@ -89,9 +89,9 @@ type Terms struct {
 	Sum  [32]byte  // of the reply to it, of the mount's place and options, and of the drive's identity
 }
 
-// Inbox receives the first bytes of a request straight from the kernel. The kernel never repeats a RELEASE, so this is
-// the only trace of one that a dying daemon has read.
-type Inbox [48]byte
+// Inbox receives the first bytes of a request straight from the kernel. The kernel never repeats a RELEASE or FLUSH,
+// so this is the only trace of one that a dying daemon has read.
+type Inbox [64]byte
 
 const inboxes = 64 // the bits of Ledger.lent
 

@@ -1,0 +1,5 @@
+package drive
+
+import "dfs/fs/mount/fuse"
+
+var _ heritable = (*fuse.Server)(nil)
