@@ -21,18 +21,20 @@ const nobody = 65534
 
 // confine limits the memory of this process, and gives up root's rights. After the change of its user, other processes
 // of that user cannot read its memory.
+//
+// RLIMIT_DATA would let one allocation of any size pass, because Go maps its heap over addresses that it has reserved.
 func confine() error {
-	var other, pages uint64
+	var pages uint64
 	text, err := os.ReadFile("/proc/self/statm")
 	if err == nil {
-		_, err = fmt.Sscan(string(text), &other, &other, &other, &other, &other, &pages)
+		_, err = fmt.Sscan(string(text), &pages)
 	}
 	var limit syscall.Rlimit
-	if err = cmp.Or(err, syscall.Getrlimit(syscall.RLIMIT_DATA, &limit)); err != nil {
+	if err = cmp.Or(err, syscall.Getrlimit(syscall.RLIMIT_AS, &limit)); err != nil {
 		return err
 	}
 	most := min(limit.Cur, pages*uint64(os.Getpagesize())+mostMemory)
-	err = cmp.Or(syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: most, Max: most}),
+	err = cmp.Or(syscall.Setrlimit(syscall.RLIMIT_AS, &syscall.Rlimit{Cur: most, Max: most}),
 		syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}))
 	if err != nil || os.Geteuid() != 0 && os.Getuid() != 0 {
 		return err

@@ -34,7 +34,7 @@ func TestLimitsOfPixelsAndMemory(t *testing.T) {
 			chunk("IHDR", slices.Concat(size, size, []byte{16, 6, 0, 0, 0})), chunk("IDAT", []byte{0x78, 0x9c}))
 		c, err := decoder(t.Context())
 		must(t, err)
-		c.Stdin = bytes.NewReader(photo)
+		c.Stdin = bytes.NewReader(append(photo, make([]byte, 60<<20)...)) // its collector then needs no new memory
 		if out, err := c.Output(); len(out) > 0 || c.ProcessState.ExitCode() != want {
 			t.Errorf("%d pixels wide: %d bytes, %v", n, len(out), err)
 		}

@@ -90,7 +90,9 @@ func (m *Maker) decode(ctx context.Context, photo io.Reader) ([]byte, error) {
 func decoder(ctx context.Context) (*exec.Cmd, error) {
 	program, err := self()
 	c := exec.CommandContext(ctx, program)
-	c.Args, c.Env = []string{decoderName}, []string{"GOMAXPROCS=1"}
+	c.Args = []string{decoderName}
+	// With cgo, glibc would reserve addresses for each thread. The race detector has its own exit code for no memory.
+	c.Env = []string{"GOMAXPROCS=1", "MALLOC_ARENA_MAX=1", fmt.Sprint("GORACE=atexit_sleep_ms=0 exitcode=", crashed)}
 	return c, err
 }
 
