@@ -26,6 +26,5 @@ func (q *request) pageRoute() error {
 
 // page sends the page for browsers.
 func (q *request) page() error {
-	q.files.Page(q.w, q.r, q.scope(), q.name)
-	return nil
+	return q.files.Page(q.w, q.r, q.scope(), q.name)
 }

@@ -125,7 +125,7 @@ func inRoot(top *os.Root, name string, account *access.Account, use func(*os.Roo
 // writes reports whether the visitor may use all methods.
 func (q *request) writes() bool { return !q.o.ReadOnly && (q.isOwner() || q.row.Kind == access.Writer) }
 
-// history reports whether the visitor may see snapshots and the trash.
+// history reports whether the visitor may open .snapshots.
 func (q *request) history() bool { return q.isOwner() || q.writes() }
 
 func (q *request) title() string {

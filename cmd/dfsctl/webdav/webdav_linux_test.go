@@ -372,7 +372,7 @@ func TestUsersFilesNeverRunAsScript(t *testing.T) {
 	}
 	f.must(unix.Setxattr(f.path(hostile), propertiesAttr, []byte("</D:prop><img"), 0))
 	for _, target := range []string{"/", href(hostile, true)} {
-		f.says(f.ask(200, "GET "+target, ""), "!<img", "webdav.js")
+		f.says(f.ask(200, "GET "+target, "", acceptsHTML), "!<img", "%0A%FF/", "webdav.js")
 		f.says(f.ask(207, "PROPFIND "+target, "", "Depth: 1"), "%0A%FF/", "!<img")
 	}
 	f.ask(403, "PUT /b", "x", "Sec-Fetch-Site: cross-site")

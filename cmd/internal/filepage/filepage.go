@@ -9,14 +9,12 @@ import (
 	"embed"
 	"encoding/json"
 	"errors"
-	"html/template"
 	"io/fs"
 	"net/http"
 	"os"
 	"strings"
 	"syscall"
 
-	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/thumbnail"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
@@ -70,9 +68,9 @@ var routes = map[string]struct {
 	"GET list":     {(*request).list, Scope.lists},
 	"GET search":   {(*request).search, Scope.lists},
 	"GET zip":      {(*request).zip, Scope.lists},
-	"GET trash":    {(*request).trash, Scope.looksBack},
-	"GET versions": {(*request).versions, Scope.looksBack},
-	"GET earlier":  {(*request).earlier, Scope.looksBack},
+	"GET trash":    {(*request).trash, Scope.restores},
+	"GET versions": {(*request).versions, Scope.restores},
+	"GET earlier":  {(*request).earlier, Scope.restores},
 	"POST trash":   {(*request).restoreRemoved, Scope.restores},
 	"POST earlier": {(*request).restoreVersion, Scope.restores},
 	"GET links":    {(*request).listLinks, Scope.shares},
@@ -131,37 +129,6 @@ func ServeAsset(w http.ResponseWriter, r *http.Request, name string) {
 		return
 	}
 	http.ServeFileFS(w, r, Assets, "page/"+name)
-}
-
-var frame = template.Must(template.New("").Parse(`<!doctype html>
-<html lang="en" data-scope="{{.Scope}}">
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<meta name="color-scheme" content="light dark">
-<meta name="robots" content="noindex">
-<title>{{.Title}}</title>
-<link rel="icon" href="{{.Base}}icon.svg">
-<link rel="stylesheet" href="{{.Base}}style.css">
-<link rel="stylesheet" href="{{.Base}}files.css">
-<script type="module" src="{{.Base}}webdav.js"></script>
-<main id="main"><noscript>This page needs JavaScript.</noscript></main>
-</html>
-`))
-
-// Page sends the page for a WebDAV server. It opens in the directory dir, and has no names but those of the request.
-func (h *Handler) Page(w http.ResponseWriter, _ *http.Request, s Scope, dir string) {
-	title := cli.Printable(s.Title)
-	about := map[string]any{"prefix": s.Prefix, "base": s.base(), "title": title, "dir": escaped(dir),
-		"writes": s.lists() && !s.ReadOnly, "history": s.looksBack(), "shares": s.shares(),
-		"file": escaped(s.File), "collects": s.UploadOnly, "room": s.Room}
-	if !s.Until.IsZero() {
-		about["until"] = s.Until
-	}
-	text, _ := json.Marshal(about)
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Content-Security-Policy", Policy)
-	w.Header().Set("Cache-Control", "no-store")
-	_ = frame.Execute(w, map[string]string{"Scope": string(text), "Title": title, "Base": s.base()})
 }
 
 func (q *request) query(key string) string { return q.r.URL.Query().Get(key) }

@@ -60,6 +60,9 @@ func (s Scope) describe(here *os.Root, name string) (e entry, ok bool) {
 		}
 		if to, err := s.Root.Stat(name); err == nil && s.admit(name) == nil {
 			e.Dir, e.File = to.IsDir(), to.Mode().IsRegular()
+			if !s.Dashboard { // as in WebDAV, a link appears as its target
+				e.Size, e.Time = to.Size(), to.ModTime()
+			}
 		}
 	}
 	if e.File {
@@ -104,24 +107,27 @@ func (q *request) inDirectory(dir string, fn func(here *os.Root, l *listing) err
 
 // list sends one page of the names in a directory, in the order ?sort.
 func (q *request) list() error {
-	return q.inDirectory(q.name, func(here *os.Root, l *listing) error {
-		after := rank(q.query("after"))
-		view := view{q.query("find"), order(q.query("sort")), Scope{History: q.History, Dashboard: q.Dashboard}}
-		sorted, err := q.windows.at(q.r.Context(), here, view, after, q.sorted)
-		if err != nil {
-			return err
+	return q.inDirectory(q.name, func(here *os.Root, l *listing) error { return q.readPage(here, l, onePage) })
+}
+
+// readPage fills a listing with at most so many names behind ?after.
+func (q *request) readPage(here *os.Root, l *listing, most int) error {
+	after := rank(q.query("after"))
+	view := view{q.query("find"), order(q.query("sort")), Scope{History: q.History, Dashboard: q.Dashboard}}
+	sorted, err := q.windows.at(q.r.Context(), here, view, after, q.sorted)
+	if err != nil {
+		return err
+	}
+	ranks, more, _ := sorted.page(after, most)
+	if l.Total = sorted.total; more {
+		l.More = "after=" + url.QueryEscape(string(ranks[len(ranks)-1]))
+	}
+	for _, r := range ranks {
+		if e, ok := q.describe(here, path.Join(q.name, r.name())); ok {
+			l.Entries = append(l.Entries, e)
 		}
-		ranks, more, _ := sorted.page(after)
-		if l.Total = sorted.total; more {
-			l.More = "after=" + url.QueryEscape(string(ranks[len(ranks)-1]))
-		}
-		for _, r := range ranks {
-			if e, ok := q.describe(here, path.Join(q.name, r.name())); ok {
-				l.Entries = append(l.Entries, e)
-			}
-		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // one sends a list that has only the entry of the request's path, or none.

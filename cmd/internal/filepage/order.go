@@ -118,12 +118,12 @@ func readWindow(ctx context.Context, here *os.Root, v view, after rank, most int
 }
 
 // page returns the first names behind after, and whether more follow. ok says that the window has them.
-func (w *window) page(after rank) (ranks []rank, more, ok bool) {
+func (w *window) page(after rank, most int) (ranks []rank, more, ok bool) {
 	at, found := slices.BinarySearch(w.ranks, after)
 	if found {
 		at++
 	}
-	end := min(at+onePage, len(w.ranks))
+	end := min(at+most, len(w.ranks))
 	return w.ranks[at:end], w.more || end < len(w.ranks), after >= w.after && (at < end || !w.more)
 }
 
@@ -167,7 +167,7 @@ func (ws *windows) find(dir os.FileInfo, v view, after rank) *window {
 		return time.Now().After(w.ends) || os.SameFile(w.dir, dir) && changeOf(w.dir) != changeOf(dir)
 	})
 	for _, w := range ws.kept {
-		if _, _, ok := w.page(after); ok && w.view == v && os.SameFile(w.dir, dir) {
+		if _, _, ok := w.page(after, 1); ok && w.view == v && os.SameFile(w.dir, dir) {
 			return w
 		}
 	}

@@ -24,7 +24,7 @@ type Scope struct {
 	Prefix     string   // the path of Root in URLs, with a slash at both ends
 	Title      string   // the name of Root on the page
 	ReadOnly   bool
-	History    bool      // snapshots and the trash are shown
+	History    bool      // .snapshots can be opened; without ReadOnly also the trash and the snapshots above Root
 	UploadOnly bool      // nothing is shown
 	File       string    // if it is set, no other name in Root is shown
 	Until      time.Time // the end of a link, for its visitors to read
@@ -37,11 +37,10 @@ type Scope struct {
 	Account admin.Account
 }
 
-func (s Scope) reads() bool     { return !s.UploadOnly }
-func (s Scope) lists() bool     { return s.reads() && s.File == "" }
-func (s Scope) looksBack() bool { return s.lists() && s.History }
-func (s Scope) restores() bool  { return s.looksBack() && !s.ReadOnly }
-func (s Scope) shares() bool    { return s.lists() && s.Links != nil }
+func (s Scope) reads() bool    { return !s.UploadOnly }
+func (s Scope) lists() bool    { return s.reads() && s.File == "" }
+func (s Scope) restores() bool { return s.lists() && s.History && !s.ReadOnly }
+func (s Scope) shares() bool   { return s.lists() && s.Links != nil }
 
 func (s Scope) base() string {
 	if s.Dashboard {

@@ -34,7 +34,7 @@ func TestEveryRouteKeepsItsScope(t *testing.T) {
 		"":                                 {UploadOnly: true, History: true},
 		"entry file thumb":                 {File: "a", History: true},
 		"entry file thumb list search zip": {},
-		"entry file thumb list search zip trash versions earlier": {ReadOnly: true, History: true},
+		"zip search list thumb file entry": {ReadOnly: true, History: true},
 	} {
 		s.Root, s.Prefix = p.scope.Root, "/"
 		p.scope = s
@@ -91,6 +91,7 @@ func TestArchives(t *testing.T) {
 		"/zip/dir": leftOut + "=dir/twice: a symbolic link or a special file\r\n" +
 			` dir/..%5Cc=dir/..\c dir/b=dir/b dir/to-a=a`,
 		"/zip/?only=empty&only=../dir/b&only=.snapshots": "top/dir/b=dir/b top/empty/=",
+		"/zip/?only=a&only=empty/x&only=./a&only=empty":  "top/a=a top/empty/=",
 		"/zip/?only=pipe": leftOut + "=top/pipe: a symbolic link or a special file\r\n",
 	} {
 		_, text := p.ask("GET", address)

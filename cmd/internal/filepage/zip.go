@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,7 +21,8 @@ import (
 
 const (
 	mostZips   = 8
-	mostZipped = 500_000 // names; the directory of an archive stays in memory until its end
+	mostZipped = 500_000   // names; the directory of an archive stays in memory until its end
+	mostPaths  = 128 << 20 // bytes in these names
 	zipChunk   = 256 << 10
 	leftOut    = "NOT IN THIS ARCHIVE.txt" // lies beside the folder, so no file of the user has its path
 )
@@ -65,10 +67,23 @@ func (q *request) zip() error {
 		plain.Reset(w)
 		return plain, nil
 	})
-	if a.write(names) != nil || out.Flush() != nil {
+	if a.write(outermost(names)) != nil || out.Flush() != nil {
 		panic(http.ErrAbortHandler) // so that the browser does not take a part for the whole
 	}
 	return nil
+}
+
+// outermost leaves out the names that repeat another one or lie below it. A short request could otherwise multiply a
+// small folder until the archive's directory fills the memory.
+func outermost(names []string) (kept []string) {
+	key := func(name string) string { return strings.TrimPrefix(name+"/", "./") }
+	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(key(a), key(b)) })
+	for _, name := range names {
+		if kept == nil || !strings.HasPrefix(key(name), key(kept[len(kept)-1])) {
+			kept = append(kept, name)
+		}
+	}
+	return kept
 }
 
 // archive is a zip file that is being sent.
@@ -78,6 +93,7 @@ type archive struct {
 	top     string // the name of the request's folder in it
 	buffer  []byte
 	count   int
+	paths   int             // bytes
 	missing strings.Builder // a line for each name that is left out
 }
 
@@ -105,7 +121,7 @@ func (a *archive) add(name string) error {
 	if base := path.Base(name); a.q.hides(base) || cluster.IsStaged(base) {
 		return nil
 	}
-	if a.count++; a.count > mostZipped {
+	if a.count, a.paths = a.count+1, a.paths+len(name); a.count > mostZipped || a.paths > mostPaths {
 		return errors.New("too many names")
 	}
 	info, err := a.q.Root.Lstat(name)

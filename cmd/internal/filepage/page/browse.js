@@ -341,7 +341,7 @@ function commands(take) {
     else deep = at.checked
     anew(200)
   }
-  const few = !host.writes && !host.history && !host.shares
+  const few = !host.writes
   const zip = download('Download all', 'zip/' + dir, few ? 'main' : '')
   return h(
     'div',

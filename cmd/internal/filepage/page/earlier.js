@@ -52,7 +52,7 @@ export function trash({ doc, err }, then, redraw) {
       e.id,
       [e.name, e.dir && '/'],
       [!(e.dir && doc.more) && bytes(e.size) + ', ', 'deleted ', moment(e.removed), ', kept until ', moment(e.expires)],
-      host.writes && button('Restore', e.name, () => fromTrash(e, then))
+      button('Restore', e.name, () => fromTrash(e, then))
     )
   return h(
     'div',
@@ -88,14 +88,14 @@ function explore(top, v, then) {
     }
     const name = e.dir ? way(e.name, path) : h('a', { href: address(inSnapshot(path, v)), download: '' }, e.name)
     const about = !e.dir && [bytes(e.size), ', ', moment(e.time)]
-    return row(path, [sign(e), name], about, host.writes && button('Restore', e.name, back))
+    return row(path, [sign(e), name], about, button('Restore', e.name, back))
   }
   const { redraw, close } = dialog(buttons => [
     question(readable(last(dir ?? top)) || host.title, ' on ', clock(v.time)),
     dir !== top && h('p', null, way('‹ Back', parent(dir ?? ''))),
     list?.entries.length ? table(null, list.entries.map(one)) : faint(wrong || (list ? 'It was empty.' : '…')),
     list?.more && way('Show more', dir, list.more),
-    host.writes && faint('Restoring overwrites nothing: the present version is kept under another name.'),
+    faint('Restoring overwrites nothing: the present version is kept under another name.'),
     buttons()
   ])
   enter(top)
@@ -121,7 +121,7 @@ export function versions({ doc, err }, path, then, redraw) {
       v.snapshot,
       h('a', { href: address(inSnapshot(path, v)), download: '', title: 'download' }, clock(v.time)),
       `${bytes(v.size)}, ${v.name}`,
-      host.writes && button('Restore', 'the version in ' + v.name, () => fromSnapshot(path, v, then))
+      button('Restore', 'the version in ' + v.name, () => fromSnapshot(path, v, then))
     )
   const nothing = () => (doc.snapshots ? 'Its snapshots have no other version.' : 'It is in no snapshot.')
   return h(

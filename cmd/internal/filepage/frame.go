@@ -1,0 +1,111 @@
+package filepage
+
+import (
+	"encoding/json"
+	"html/template"
+	"net/http"
+	"strings"
+	"time"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+)
+
+// oneIndex is how many links a page has. wget counts each further page against its depth, so this must not shrink.
+const oneIndex = 1000
+
+// The scripts replace the content of main. The links are outside of noscript, which some parsers skip.
+var frame = template.Must(template.New("").Parse(`<!doctype html>
+<html lang="en" data-scope="{{.Scope}}">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="color-scheme" content="light dark">
+<meta name="robots" content="noindex">
+<title>{{.Title}}</title>
+{{with .Assets}}<link rel="icon" href="{{.}}icon.svg">
+<link rel="stylesheet" href="{{.}}style.css">
+<link rel="stylesheet" href="{{.}}files.css">
+<script type="module" src="{{.}}webdav.js"></script>
+{{end}}{{if .Deferred}}<noscript><meta http-equiv="refresh" content="0; url=?after="></noscript>
+{{end}}<main id="main">{{with .Index}}<table>
+{{range .Rows}}<tr><td class="long"><a href="{{.Href}}">{{.Name}}</a><td>{{.Size}}<td><time>{{.Time}}</time>
+{{else}}<tr><td>This folder is empty.
+{{end}}</table>
+{{with .More}}<p><a id="next" href="?{{.}}">More</a></p>
+{{end}}{{else}}<noscript>{{if .Deferred}}<a href="?after=">List the files</a>
+{{else if .File}}<a href="{{.File}}">Download</a>
+{{else}}Without JavaScript, upload with: curl -T FILE ADDRESS
+{{end}}</noscript>{{end}}</main>
+</html>
+`))
+
+// Page sends the page for a WebDAV server, which opens in the directory dir. If it fails, it has sent nothing.
+//
+// Clients without JavaScript get the names as links. A browser gets these only when it asks again, so that a first
+// screen does not read and send its directory twice.
+func (h *Handler) Page(w http.ResponseWriter, r *http.Request, s Scope, dir string) (err error) {
+	title := cli.Printable(s.Title)
+	about := map[string]any{"prefix": s.Prefix, "base": s.base(), "title": title, "dir": escaped(dir),
+		"writes": s.lists() && !s.ReadOnly, "history": s.restores(), "shares": s.shares(),
+		"file": escaped(s.File), "collects": s.UploadOnly, "room": s.Room}
+	if !s.Until.IsZero() {
+		about["until"] = s.Until
+	}
+	text, _ := json.Marshal(about)
+	parts := map[string]any{"Scope": string(text), "Title": title}
+	if strings.Contains(r.Header.Get("Accept"), "text/html") { // wget would save them among the user's files
+		parts["Assets"] = s.base()
+	}
+	switch {
+	case s.UploadOnly:
+	case s.File != "":
+		parts["File"] = s.href(escaped(s.File))
+	case r.Header.Get("Sec-Fetch-Dest") == "document" && !r.URL.Query().Has("after"):
+		parts["Deferred"] = true
+	default:
+		q := &request{Handler: h, Scope: s, r: r, name: dir}
+		if parts["Index"], err = q.index(); err != nil {
+			return err
+		}
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.Header().Set("Content-Security-Policy", Policy)
+	w.Header().Set("Cache-Control", "no-store")
+	_ = frame.Execute(w, parts)
+	return nil
+}
+
+// index is one page of a directory, as links.
+type index struct {
+	Rows []indexRow
+	More template.URL // the query of the next page
+}
+
+type indexRow struct{ Name, Href, Size, Time string }
+
+func (q *request) index() (x index, err error) {
+	here, err := q.openDir(q.name)
+	if err != nil {
+		return x, err
+	}
+	defer here.Close()
+	var l listing
+	err = q.readPage(here, &l, oneIndex)
+	for _, e := range l.Entries {
+		row := indexRow{Name: e.Name, Href: q.href(e.Path), Time: e.Time.UTC().Format(time.RFC3339)}
+		if e.Dir {
+			row.Name, row.Href = row.Name+"/", row.Href+"/"
+		} else {
+			row.Size = cluster.Bytes(e.Size)
+		}
+		x.Rows = append(x.Rows, row)
+	}
+	x.More = template.URL(strings.ReplaceAll(l.More, "+", "%20"))
+	return x, err
+}
+
+// noEntities escapes the characters that HTML would write as entities, which simple scripts do not decode.
+var noEntities = strings.NewReplacer("&", "%26", "+", "%2B")
+
+// href returns the address of an escaped path.
+func (s Scope) href(path string) string { return s.Prefix + noEntities.Replace(path) }
