@@ -152,6 +152,10 @@ func TestDashboardPage(t *testing.T) {
 	pictures(b, "file")
 	b.Eval("location.hash = '#/files/many'", nil)
 	b.Wait("a large directory", "document.querySelectorAll('main tbody tr').length === 500")
+	b.Eval(`{ // the first request for more fails, and the page must repeat it by itself
+		const real = fetch
+		fetch = (to, how) => to.includes('&after=') ? Promise.reject(fetch = real) : real(to, how)
+	}`, nil)
 	press(b, "Show more")
 	b.Wait("more of it", "document.querySelectorAll('main tbody tr').length === 1000")
 	restoreInPage(t, b, p)

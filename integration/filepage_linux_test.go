@@ -177,7 +177,7 @@ func (f filePage) changes() {
 	f.write("Papers/"+ten, "number ten")
 	f.write("Papers/Taxes/2025.txt", "paid")
 	mustCtl(f.t, f.p, "snapshot", "create", f.p.Mount, "monday") // above the served directory
-	f.login("Papers")
+	f.login("Trip#/files/../%2e%2e/Papers/")                     // the dots must not lead out of the page's routes
 	f.lists("Taxes", two, ten)
 	f.fill(".tools select", "largest")
 	f.lists("Taxes", ten, two)

@@ -105,7 +105,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
 	switch {
 	case !below && first != "" && method == http.MethodGet:
 		ServeAsset(w, r, first)
-	case !known:
+	case !known, strings.ContainsRune(name, 0):
 		http.NotFound(w, r)
 	case otherPages.Check(r) != nil:
 		http.Error(w, "the request comes from another site", http.StatusForbidden)
@@ -149,9 +149,9 @@ func (r Refusal) Error() string { return string(r) }
 func Refuse(w http.ResponseWriter, err error) {
 	code := http.StatusInternalServerError
 	switch _, refused := errors.AsType[Refusal](err); {
-	case refused:
+	case refused, oserr.Is(err, syscall.ENAMETOOLONG):
 		code = http.StatusBadRequest
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fault.NotExist):
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fault.NotExist), oserr.Is(err, syscall.ENOTDIR):
 		code = http.StatusNotFound
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, fault.Permission), oserr.Is(err, syscall.EROFS):
 		code = http.StatusForbidden

@@ -57,7 +57,7 @@ func (q *request) addLink() error {
 	upload := q.r.URL.Query().Has("upload")
 	until, err := time.Parse(time.RFC3339, q.query("until"))
 	switch {
-	case err != nil || until.Before(time.Now()):
+	case err != nil || until.Before(time.Now()) || until.UTC().Year() > 9999:
 		return Refusal("the link needs an end in the future")
 	case InSnapshots(name):
 		return Refusal("a snapshot cannot be shared; restore its files first")

@@ -70,7 +70,7 @@ func TestHiddenNamesCannotBeReached(t *testing.T) {
 		}
 	}
 	refused(".snapshots", ".snapshots/old/secret", "past", "past/secret", "dir/twice", "out", "out/secret", "absolute",
-		"loop", ".upload-"+strings.Repeat("A", 26))
+		"loop", "a/below", "%00", ".upload-"+strings.Repeat("A", 26))
 	for address, want := range map[string]string{"/list/": "dir empty a",
 		"/search/": `dir empty a dir/..\c dir/b dir/to-a`} {
 		if l, got := p.listed(address); strings.Join(got, " ") != want || l.Full != "" {

@@ -6,7 +6,7 @@ import { makeFolder, move, remove, rename } from './changes.js'
 import { snapshots, trash, versions } from './earlier.js'
 import { address, asked, get, host } from './host.js'
 import { icon, sign } from './parts.js'
-import { last, link, parent, readable } from './paths.js'
+import { confined, last, link, parent, readable } from './paths.js'
 import { isMedia, isVisual, thumbnail, view, watch } from './photos.js'
 import { share } from './share.js'
 import { picker, target, upload } from './upload.js'
@@ -16,7 +16,7 @@ let chosen = '' // the path of the shown file
 let mode // file, view, earlier, or none
 let above = false // the browser's previous address is the bare folder
 let list, wrong
-let pages = 1 // of names in the list
+let pages = 1 // of names that the user has asked for; list.pages of them have arrived
 let find = ''
 let deep = true // find also looks into subfolders
 let sort = 'name'
@@ -36,19 +36,20 @@ let loading
 let took = 0
 let loaded = 0
 async function load(further) {
+  if (further && !list?.more) return
+  if (further) pages = list.pages + 1
   loading?.abort()
   const { signal } = (loading = new AbortController())
   const began = Date.now()
   if (searching()) refresh()
   try {
     const route = `${searching() ? 'search' : 'list'}/${dir}?${new URLSearchParams({ find, sort })}`
-    let all = further ? list : await get(route, { signal })
-    for (let left = further ? 1 : pages - 1; left > 0 && all.more; left--) {
+    let all = further ? list : { ...(await get(route, { signal })), pages: 1 }
+    while (all.pages < pages && all.more) {
       const more = await get(`${route}&${all.more}`, { signal })
-      all = { ...more, entries: [...all.entries, ...more.entries] }
+      all = { ...more, pages: all.pages + 1, entries: [...all.entries, ...more.entries] }
     }
     if (signal.aborted) return
-    if (further) pages++
     list = all
     wrong = ''
   } catch (err) {
@@ -58,7 +59,7 @@ async function load(further) {
   }
   loading = undefined
   loaded = Date.now()
-  took = loaded - began
+  took = wrong ? 0 : loaded - began
   refresh()
 }
 
@@ -91,9 +92,10 @@ export function again() {
   }, 500 + 5 * took)
 }
 
-// update notices the changes of others. It repeats no search and no long list.
+// update notices the changes of others. It repeats no search, and a long list only after an error.
 function update() {
-  if (loading || pages > 1 || searching() || mode === 'view' || Date.now() - loaded < host.every + 10 * took) return
+  if (loading || (pages > 1 && !wrong) || searching() || mode === 'view') return
+  if (Date.now() - loaded < host.every + 10 * took) return
   load()
   one.ask(one.route)
   removed.ask(removed.route)
@@ -117,6 +119,7 @@ function close() {
 
 // open shows an address. It returns the chosen file, its folder, and a function that ends the updates.
 export function open(path, query, redraw) {
+  path = confined(path)
   refresh = redraw
   const before = mode
   mode = ['file', 'view', ...(host.history ? ['earlier'] : [])].find(m => query.has(m))

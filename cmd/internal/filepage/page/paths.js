@@ -5,6 +5,9 @@ export const parent = path => path.split('/').slice(0, -1).join('/')
 export const last = path => path.split('/').pop()
 export const joined = (dir, name) => (dir ? dir + '/' : '') + name
 
+// confined resolves the dots in a typed path. They would lead out of a route, and pass a user's file off as its answer.
+export const confined = path => new URL('http://top/' + path).pathname.split('/').filter(Boolean).join('/')
+
 export function readable(path) {
   try {
     return decodeURIComponent(path)
