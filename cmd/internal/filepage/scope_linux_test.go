@@ -87,6 +87,7 @@ func TestHiddenNamesCannotBeReached(t *testing.T) {
 
 func TestArchives(t *testing.T) {
 	p := guest(t)
+	p.scope.ReadOnly = false
 	for address, want := range map[string]string{
 		"/zip/dir": leftOut + "=dir/twice: a symbolic link or a special file\r\n" +
 			` dir/..%5Cc=dir/..\c dir/b=dir/b dir/to-a=a`,
@@ -143,5 +144,14 @@ func TestOrdersByTimeAndSize(t *testing.T) {
 		if got := append(first, rest...); strings.Join(got, " ") != want || !slices.Equal(found, got) {
 			t.Errorf("%s: %q, and a search has %q", sort, got, found)
 		}
+	}
+}
+
+func TestAReadOnlyArchiveNotesNoHiddenNames(t *testing.T) {
+	p := guest(t)
+	p.link("dir", "listed")
+	_, text := p.ask("GET", "/zip/")
+	if strings.Count(text, errSpecial.Error()) != 1 || !strings.Contains(text, "top/listed: ") {
+		t.Errorf("%q", text)
 	}
 }

@@ -134,7 +134,14 @@ func (a *archive) add(name string) error {
 		}
 	}
 	if err == nil && !info.Mode().IsRegular() {
-		if to, wrong := a.q.Root.Stat(name); wrong != nil || !to.Mode().IsRegular() || a.q.admit(name) != nil {
+		to, wrong := a.q.Root.Stat(name)
+		wrong = cmp.Or(a.q.admit(name), wrong)
+		unlisted := errors.Is(wrong, fs.ErrPermission) || errors.Is(wrong, fs.ErrNotExist) ||
+			wrong == nil && !to.IsDir() && !to.Mode().IsRegular()
+		if unlisted && a.q.ReadOnly { // a guest learns no names that the lists hide
+			return nil
+		}
+		if wrong != nil || !to.Mode().IsRegular() {
 			err = errSpecial
 		}
 	}
