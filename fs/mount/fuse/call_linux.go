@@ -116,11 +116,11 @@ func (c *call) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 // run ends the requests of dying threads until ctx ends.
 func (cs *calls) run(ctx context.Context) {
-	var before []*call // the waiting requests of the previous check; /proc is read only for those that still wait
+	var before map[*call]bool // the requests of the previous check; /proc is read only for those that still wait
 	for range clock.Ticks(ctx, dyingEvery) {
-		now := cs.all()
-		for _, c := range now {
-			if slices.Contains(before, c) && dying(c.thread) {
+		now := map[*call]bool{}
+		for _, c := range cs.all() {
+			if now[c] = true; before[c] && dying(c.thread) {
 				c.stop()
 			}
 		}
