@@ -59,8 +59,9 @@ func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
 	configure(t, p, 0, "when-cut-off = fail (default) this applies from", "unset", "when-cut-off")
 	p.Restart()
 	configure(t, p, 2, "in use; nothing was stored", "set", "cache", "30M", "http", c.Peer(1).Status().Self.Listen)
-	configure(t, p, 2, "peer-1", "set", "cache", "30M", "name", "peer-1") // only the daemon refuses this
-	configure(t, p, 0, "name peer-2 stored no-beacon")
+	configure(t, p, 2, "another peer is called", "set", "name", "peer-1")
+	configure(t, p, 2, "needs a --zone", "set", "cache", "30M", "copy-later", "1M") // only the daemon refuses this
+	configure(t, p, 0, "copy-later 0 default cut-off-after")
 	mustRead(t, file, []byte("# mine\ncache = \"20M\" # why\non-event = \"true new\"\n"))
 	disks := []string{t.TempDir(), t.TempDir()}
 	configure(t, p, 0, "reloaded", "set", "disk", disks[0]+":1G", "disk", disks[1]+":1G")
@@ -120,6 +121,16 @@ $user sh -exc 'cd mnt; exec 3>f; echo a >&3
   dfsctl pin add f 2>&1 | grep "dfsd config set cache"
   dfsd config set cache 20M when-cut-off read
   echo b >&3; dfsctl pin add f; dfsctl kv set the sidecar'
+mkdir tools
+cat >tools/systemctl <<'END'
+#!/bin/sh
+echo ActiveState=active; echo "MainPID=$(cat data/up.lock)"; [ "$2" != restart ]
+END
+chmod 755 tools tools/systemctl
+$user PATH="$PWD/tools:$PATH" sh -exc 'exec 3>>mnt/f
+  dfsd service install --copy-later 1M 2>&1 | grep "runs on as before"
+  dfsd service install --repair-rate 7M; echo c >&3'
+dfsd config repair-rate | grep -E '7M +stored$'
 DFS_ZONE=callers dfsd config set zone attic
 dfsd config set unlock-file /etc/passwd 2>&1 | grep "does not open"
 dfsd stop; wait

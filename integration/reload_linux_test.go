@@ -155,6 +155,7 @@ func TestReloadFromAndToReleases(t *testing.T) {
 		y.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
 		refusedReload(t, p, 4, "only when all peers run this version")
 		y.Must(t, `fcntl.flock(f, fcntl.LOCK_UN)`)
+		configure(t, p, 2, "only after all peers are updated", "set", "vote", "spare")
 		p.Reload()
 		y.Must(t, `os.write(f, b"x"); os.fsync(f)`)
 

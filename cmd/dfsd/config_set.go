@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount"
 	"dfs/net/fault"
@@ -138,6 +139,9 @@ func (s *supervisor) changeSettings(ctx context.Context, ask changeRequest) (don
 	if err := s.mayReload(ctx); err != nil {
 		return done, s.refusal(err)
 	}
+	if err := checkNewName(ctx, s.cfg.Data, ask.Change.Set["name"]); err != nil {
+		return done, err
+	}
 	in, err := s.sources()
 	if err != nil {
 		return done, err
@@ -200,6 +204,22 @@ func storeChange(in *cli.Sources, ch cli.Change) (done changeOutcome, edits cli.
 		}
 	}
 	return done, edits, edits.Do()
+}
+
+// checkNewName refuses the name of another peer, to which the cluster would add a number.
+func checkNewName(ctx context.Context, data, name string) error {
+	if name == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	defer cancel()
+	st, _ := admin.NewClient(data).Status(ctx) // the number does no harm
+	for _, p := range st.Peers {
+		if p.Name == name && name != st.Self.Name {
+			return cli.Hint(fault.New("name", fault.Invalid, "another peer is called %s", name), "choose another one")
+		}
+	}
+	return nil
 }
 
 func checkNewMount(cfg cli.Config, ch cli.Change) error {
