@@ -72,7 +72,8 @@ func TestContainers(t *testing.T) {
 	cmd.Dir, cmd.Stderr = dir, &errs
 	out, err := cmd.Output()
 	const want = `at first: srv-rslave srv-rprivate drive-rslave drive-rprivate
-after a crash: srv-rslave
+after a crash: srv-rslave srv-rprivate drive-rslave drive-rprivate
+after a new setting: srv-rslave srv-rprivate drive-rslave drive-rprivate
 stopped: 0 mounts
 after a stop: srv-rslave
 after the container was killed: srv-rslave

@@ -100,7 +100,7 @@ func TestDevSaysThatCommandsDoNotRun(t *testing.T) {
 	stop := start("dfsd dev --peers 1 --dir run --no-mount")
 	refused := typed(run)
 	if out, _ := refused.CombinedOutput(); refused.ProcessState.ExitCode() != 126 ||
-		!strings.Contains(string(out), "--weaker-sandbox") {
+		!strings.Contains(string(out), "set weaker-sandbox true") {
 		t.Errorf("without the flag: %v: %s", refused.ProcessState, out)
 	}
 	said := stop()

@@ -49,11 +49,11 @@ func TestPinnedFilesOnTheTrain(t *testing.T) {
 		"top/leaves/f": 5000, "comes/f": 70_000, "seen": 600_000, "unseen": 20_000} {
 		must(t, os.WriteFile(server.Path(name), content(uint64(size), size), 0o644))
 	}
-	if out, code := server.Ctl("pin", "add", server.Path("top")); code != 4 || !strings.Contains(out, "--cache") {
+	if out, code := server.Ctl("pin", "add", server.Path("top")); code != 4 || !strings.Contains(out, "set cache") {
 		t.Errorf("a pin without a cache: exit code %d, %s", code, out)
 	}
 	out, code := laptop.Ctl("pin", "add", laptop.Path("top")+"/", "--timeout", "2m")
-	if code != 0 || !strings.Contains(out, "complete") || !strings.Contains(out, "--when-cut-off read") {
+	if code != 0 || !strings.Contains(out, "complete") || !strings.Contains(out, "set when-cut-off read") {
 		t.Fatalf("pin add: exit code %d, %s", code, out)
 	}
 	t.Run("a user", func(t *testing.T) { pinsOfAUser(t, laptop) })

@@ -356,7 +356,7 @@ func TestTwoPeers(t *testing.T) {
 		"a third peer would remove this limit; operations fail"
 	out, code := s.Peer(2).Ctl("status")
 	if code != 6 || !strings.Contains(out, " is unavailable: "+words+"\n") ||
-		!strings.Contains(out, "--when-cut-off read") {
+		!strings.Contains(out, "set when-cut-off read") {
 		t.Errorf("status says with exit code %d:\n%s", code, out)
 	}
 	doctor, _ := exec.Command(harness.Program("dfsd"), "doctor", "--data", s.Peer(2).Data).CombinedOutput()

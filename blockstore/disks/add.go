@@ -205,7 +205,7 @@ func (s *Store) Add(at Setting) (string, error) {
 func (s *Store) add(at Setting) error {
 	if s.at(at.Path) == s.first {
 		return fault.Advise(fault.New(opAdd, fault.Invalid, "%s is the data directory, which stores data already",
-			at.Path), "its size is set with dfsd up --capacity")
+			at.Path), "its size is set with dfsd config set capacity SIZE")
 	}
 	id, err := s.o.examine(at.Path, s.Identity())
 	if err != nil {

@@ -51,7 +51,7 @@ func (s *Store) Remove(id string, force bool) error {
 		return nil
 	case i == 0:
 		return fault.Advise(fault.New(opRemove, fault.Refused, "%s is the data directory, which the peer needs",
-			s.o.Data), "to keep little data there: dfsd up --capacity SIZE")
+			s.o.Data), "to keep little data there: dfsd config set capacity SIZE")
 	}
 	m := members[i]
 	s.mu.Lock()

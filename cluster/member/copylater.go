@@ -17,7 +17,7 @@ func CheckCopyLater(ctx context.Context, l *roster.Levels, zone string) error {
 	}
 	if why := whyNotFar(l, l.Roster.Self, zone); why != "" {
 		return fault.Advise(fault.New("start", fault.Refused, "%s", why),
-			"change that, or start this peer with --copy-later 0")
+			"change that, or do without: dfsd config set copy-later 0")
 	}
 	return nil
 }

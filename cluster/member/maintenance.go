@@ -63,7 +63,7 @@ func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Dra
 	switch {
 	case ask.Undo && p.NoStore && p.State != cluster.Draining:
 		return ask, fault.Advise(fault.New("peer undrain", fault.Refused, "%s runs with --no-store", p.Name),
-			"start it with --no-store=false")
+			"run there: dfsd config set no-store false")
 	case ask.Look, p.State == next, !ask.Undo && p.Drains():
 	case ask.Undo && p.State != cluster.Draining:
 		return ask, fault.New("peer undrain", fault.Invalid, "%s is not being drained", p.Name)

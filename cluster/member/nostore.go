@@ -26,7 +26,7 @@ func AwaitNoStore(ctx context.Context, l *roster.Levels) error {
 		return ctx.Err()
 	}
 	err := fault.New("start", fault.Refused, "%s: %s", identity.NoStoreNeedsUpdate, heldBack(l))
-	return fault.Advise(err, "install the newest dfs on every peer, or start this one with --no-store=false")
+	return fault.Advise(err, "install the newest dfs on every peer, or do without: dfsd config set no-store false")
 }
 
 // awaitLevel reports whether the cluster has a format level, or reaches it soon.

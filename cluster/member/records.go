@@ -100,8 +100,8 @@ func (r *Records) EncryptLocalData() error {
 	}
 	r.Data.Cipher.Begin()
 	if err := r.Disk.Encrypt(); err != nil { // the next start does it
-		r.Log.Warn("this peer's state is not encrypted yet; restart the daemon for that", "err", err)
-		r.Events.Add("state not encrypted yet", "restart dfsd on this machine for that")
+		r.Log.Warn("this peer's state is not encrypted yet; dfsd reload does that", "err", err)
+		r.Events.Add("state not encrypted yet", "run dfsd reload on this machine for that")
 	}
 	r.Log.Info("the cluster encrypts its data, and this peer does, too")
 	return nil

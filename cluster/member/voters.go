@@ -80,5 +80,5 @@ func AwaitVote(ctx context.Context, l *roster.Levels) error {
 		return ctx.Err()
 	}
 	err := fault.New("start", fault.Refused, "%s: %s", identity.VoteNeedsUpdate, heldBack(l))
-	return fault.Advise(err, "install the newest dfs on every peer, or start this one with --vote auto")
+	return fault.Advise(err, "install the newest dfs on every peer, or do without: dfsd config set vote auto")
 }

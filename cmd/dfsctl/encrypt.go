@@ -134,7 +134,7 @@ func encryptionLine(e admin.Encryption) string {
 			text += "; start dfsd on " + strings.Join(e.Away, ", ")
 		}
 		if len(e.Restart) > 0 {
-			text += "; restart dfsd on " + strings.Join(e.Restart, ", ")
+			text += "; run dfsd reload on " + strings.Join(e.Restart, ", ")
 		}
 		return text
 	}

@@ -24,7 +24,7 @@ func TestEncryptionText(t *testing.T) {
 			"encrypting older files: 0 B done, 7 B left\n"},
 		{0, admin.Encryption{DataKey: 1, Remains: []string{"a", "b"}, Away: []string{"a"}, Restart: []string{"b"}},
 			"all files are encrypted; plain data may still be on the disk of a, b; start dfsd on a; " +
-				"restart dfsd on b\n"},
+				"run dfsd reload on b\n"},
 	} {
 		var out strings.Builder
 		if encryptionText(&out, admin.Encryption{DataKey: c.before}, c.after); out.String() != c.want {

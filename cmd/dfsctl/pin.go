@@ -27,10 +27,11 @@ func (x *ctl) pinAdd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add PATH",
 		Short: "keep a directory or a file in this machine's cache",
-		Long: `add fetches everything at or below PATH that you may read into the cache (dfsd up --cache SIZE), and
-keeps it current. It shows the progress, and returns when all is there. The fetching goes on after Ctrl-C.
+		Long: `add fetches everything at or below PATH that you may read into the cache (dfsd config set cache SIZE),
+and keeps it current. It shows the progress, and returns when all is there. The fetching goes on after Ctrl-C.
 
-To read the files without a network, the peer must run with --when-cut-off read. Cached data never counts as a copy.`,
+To read the files without a network, run "dfsd config set when-cut-off read". Cached data never
+counts as a copy.`,
 		Example: "  dfsctl pin add ~/dfs/thesis",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -256,7 +257,7 @@ func pinsText(w io.Writer, doc admin.Pins) {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\n", pinPath(p), p.State, files, bytes, p.UID)
 	}
 	if u := doc.Cache; u.SizeBytes == 0 {
-		fmt.Fprintln(w, "this peer has no cache (dfsd up --cache SIZE)")
+		fmt.Fprintln(w, "this peer has no cache (dfsd config set cache SIZE)")
 	} else {
 		fmt.Fprintf(w, "cache: %s used, %s for pins\n", cli.UsedOf(u.UsedBytes, u.SizeBytes),
 			cluster.Bytes(u.PinnedBytes))
@@ -277,7 +278,6 @@ func pinsText(w io.Writer, doc admin.Pins) {
 		fmt.Fprintln(w, "note:", doc.Note)
 	}
 	if len(doc.Pins) > 0 && doc.WhenCutOff != "read" {
-		fmt.Fprintln(w, "note: to read pinned files without a network, restart the peer with: "+
-			"dfsd up --when-cut-off read")
+		fmt.Fprintln(w, "note: to read pinned files without a network: dfsd config set when-cut-off read")
 	}
 }

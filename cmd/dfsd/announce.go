@@ -164,8 +164,8 @@ func (s *supervisor) joined(ctx context.Context, client *admin.Client, st admin.
 	storing := slices.DeleteFunc(st.Peers, func(p admin.PeerStatus) bool { return p.NoStore || p.Far != nil })
 	if need, room := roomForCopies(st, storing); need > room {
 		fmt.Fprintf(s.out, "warning: the further copies need up to %s, and there is room for %s. When that is used, "+
-			"writes to the drive fail.\nnext: dfsctl disk add DIR; or start this peer with a larger --capacity, or "+
-			"with --no-store\n", cluster.Bytes(need), cluster.Bytes(room))
+			"writes to the drive fail.\nnext: dfsctl disk add DIR; or dfsd config set capacity SIZE, or "+
+			"dfsd config set no-store true\n", cluster.Bytes(need), cluster.Bytes(room))
 	}
 	if len(storing) == 2 && st.Cluster.FormatLevel < level.Homes { // --vote does not work yet
 		for _, p := range storing {
@@ -217,13 +217,13 @@ func (s *supervisor) place(st admin.Status) (lines string) {
 		lines = strings.Join(parts, "      ") + "\n"
 	}
 	if s.cfg.NoStore {
-		lines += "this peer stores nothing; to change that, start it with --no-store=false\n"
+		lines += "this peer stores nothing; to change that: dfsd config set no-store false\n"
 	}
 	if s.cfg.Vote == cluster.VoteSpare && st.Cluster.VotersTarget == 1 {
 		lines += "this peer is a spare: the machine that went off last must come on first\n"
 	}
 	if s.cfg.CopyLater > 0 {
-		lines += fmt.Sprintf("this peer gets its copies later, at %s/s; to change that, start it with --copy-later 0\n",
+		lines += fmt.Sprintf("this peer gets its copies later, at %s/s; to change that: dfsd config set copy-later 0\n",
 			cluster.Bytes(s.cfg.CopyLater))
 	}
 	return lines

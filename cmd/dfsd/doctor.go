@@ -211,8 +211,8 @@ func checkBeacons(ctx context.Context, data string) finding {
 	case err != nil:
 		return good("nearby", "unknown: %v", err)
 	case doc.Problem != "":
-		return bad("nearby", "end the program that has UDP port 9050, or dfsd up --no-beacon", "no beacons: %s",
-			doc.Problem)
+		return bad("nearby", "end the program that has UDP port 9050, or dfsd config set no-beacon true",
+			"no beacons: %s", doc.Problem)
 	case doc.Off:
 		return good("nearby", "this peer uses no beacons")
 	case doc.Sent >= 6 && doc.Received == 0: // its own come back, unless something drops them

@@ -70,28 +70,27 @@ func loginsText(doc admin.Logins) string {
 	return strings.Join(parts, "; ")
 }
 
-// fixesText returns the flags for each peer that needs some.
+// fixesText returns the command for each peer that needs one.
 func fixesText(fixes []people.Fix) string {
 	var steps []string
 	for i, first := range fixes {
 		if slices.ContainsFunc(fixes[:i], func(f people.Fix) bool { return f.Peer == first.Peer }) {
 			continue
 		}
-		flags, instead, guess := "", "", ""
+		pairs, instead, guess := "", "", ""
 		for _, f := range fixes[i:] {
 			if f.Peer == first.Peer {
-				flags += " --" + f.Setting + " " + f.Value
+				pairs += " " + f.Setting + " " + f.Value
 				if guess = cmp.Or(guess, f.If); f.If != guess { // a guess about users says nothing of other groups
 					f.Instead = ""
 				}
-				instead += " --" + f.Setting + " " + cmp.Or(f.Instead, f.Value)
+				instead += " " + f.Setting + " " + cmp.Or(f.Instead, f.Value)
 			}
 		}
 		if guess != "" {
-			flags += " (if " + guess + ", with" + instead + ")"
+			pairs += " (if " + guess + ": dfsd config set" + instead + ")"
 		}
-		steps = append(steps, "start "+first.Peer+" with"+flags)
+		steps = append(steps, "run on "+first.Peer+": dfsd config set"+pairs)
 	}
-	return strings.Join(steps, "; ") + "; a service takes flags through dfsd service install. " +
-		"Then chown any files that these accounts have created there"
+	return strings.Join(steps, "; ") + "; then chown any files that these accounts have created there"
 }

@@ -45,7 +45,7 @@ func (g *gate) Run(ctx context.Context) error {
 		}
 		if err != nil && !told {
 			g.log.Warn("the JSON protocol is not served", "listen", g.listen, "err", err, "next",
-				"dfsd up --plane HOST:PORT")
+				"dfsd config set plane HOST:PORT")
 			told = true
 		}
 		clock.Sleep(ctx, listenAgain)

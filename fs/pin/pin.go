@@ -182,7 +182,7 @@ func (k *Keeper) without(match func(Pin) bool) (rest []Pin) {
 // save writes the list of pins. It replaces a damaged one, but none that may become readable again.
 func (k *Keeper) save(pins []Pin) error {
 	if k.unread != nil && !errors.Is(k.unread, fault.Corrupt) {
-		return fault.Advise(k.unread, "make the file readable, and restart the peer")
+		return fault.Advise(k.unread, "make the file readable, then dfsd reload")
 	}
 	err := store(k.o.File, k.o.Cipher, pins)
 	if err == nil {

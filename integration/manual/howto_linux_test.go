@@ -107,7 +107,10 @@ func TestGuide(t *testing.T) {
 			}
 		}))
 		defer phone.Close()
-		p := c.AddWithFlags("--on-event", find(t, guide, `--on-event '([^:]* )https://\S+'`)+phone.URL)
+		p, hook := c.Add(), find(t, guide, `config set on-event '([^:]* )https://\S+'`)+phone.URL
+		if out, code := p.Dfsd("config", "set", "on-event", hook); code != 0 {
+			t.Fatal(out)
+		}
 		await(t, "the start of the hook", func() bool { // it skips earlier events
 			_, err := os.Stat(filepath.Join(p.Data, "hook.json"))
 			return err == nil

@@ -45,7 +45,7 @@ func (n names) add(c command) {
 var (
 	call     = regexp.MustCompile(`(?:^|[\s(;&|])(?:\S*/)?(dfsd|dfsctl|dfsplane)(?: (.*)|$)`)
 	long     = regexp.MustCompile(`(?:^|[\s(\[])--([a-z][a-z0-9-]*)`)
-	flagText = regexp.MustCompile(`(--[a-z-]+) '[^']*'`) // the quoted value of a flag is one word
+	flagText = regexp.MustCompile(`(--[a-z-]+|set [a-z-]+) '[^']*'`) // a quoted value is one word
 	ends     = []string{"|", "||", "&&", "&", ";", "--", ">", ">>", "<", "2>", "#"}
 )
 

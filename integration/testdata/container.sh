@@ -70,6 +70,9 @@ while [ "$(cat data/serve.lock)" = "$daemon" ]; do sleep 0.05; done
 ready
 readers "after a crash"
 
+"$programs/dfsd" config set zone attic --data data | grep reloaded >&2
+readers "after a new setting"
+
 "$programs/dfsd" stop --data data >/dev/null
 wait $container
 echo "stopped: $(grep -c " $PWD/srv/drive " /proc/mounts || true) mounts"

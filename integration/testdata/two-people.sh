@@ -40,20 +40,19 @@ if [ "$1" = renamed ]; then account laptop anna 1001; else account laptop ann 10
 start desktop 'dfsd join' up --name desktop --mount dfs --listen 127.0.0.1:0
 on desktop install -d -m 700 -o ann -g ann dfs/ann
 as desktop 1000 sh -c 'echo secret >dfs/ann/diary'
-start laptop --map-user join "$(awk '$2 == "join" {print $3}' desktop/out)" --name laptop --mount dfs \
+start laptop map-user join "$(awk '$2 == "join" {print $3}' desktop/out)" --name laptop --mount dfs \
   --listen 127.0.0.1:0
 cat laptop/out
-flags=$(grep -o -e '--map-user [^;]*' laptop/out)
+advice=$(grep -o -e 'dfsd config set map-user [^;]*' laptop/out)
 fails as laptop 1001 touch dfs/ann/new
-on laptop dfsd doctor | grep -F -e "$flags"
+on laptop dfsd doctor | grep -F -e "$advice"
 if [ "$1" = root ]; then
   as laptop 1000 cat dfs/ann/diary
   as desktop 1000 dfsctl status | grep 'user 1000 is ann on desktop and bob on laptop'
-  on desktop dfsd doctor | grep -F "start laptop with $flags"
+  on desktop dfsd doctor | grep -F "run on laptop: $advice"
 fi
 
-stop laptop
-start laptop mounted up $flags --listen 127.0.0.1:0
+on laptop $advice
 as laptop 1001 cp dfs/ann/diary dfs/ann/new
 fails as laptop 1000 cat dfs/ann/diary
 [ "$(as desktop 1000 stat -c %U:%G dfs/ann/new)" = ann:ann ]
@@ -69,7 +68,7 @@ if [ "$1" = root ]; then # the peer starts without a mapped account, and notices
   start laptop mounted up --listen 127.0.0.1:0
   as laptop 1001 cat dfs/ann/diary
   until on desktop dfsctl status | grep 'user 1002 is cy on desktop and di on laptop'; do sleep 0.1; done
-  on laptop dfsd doctor | grep -e '(if di is cy, with .*di=cy:1002'
+  on laptop dfsd doctor | grep -e '(if di is cy: dfsd config set .*di=cy:1002'
 fi
 stop laptop
 stop desktop

@@ -121,7 +121,7 @@ func (o *Observer) AddDisk(_ context.Context, ask admin.DiskAsk) (admin.Disk, er
 	}
 	if self, _ := o.Roster.Member(o.ID.ID()); self.NoStore {
 		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "this peer stores nothing"),
-			"start it with --no-store=false")
+			"dfsd config set no-store false")
 	}
 	id, err := o.Upkeep.Blocks.Add(disks.Setting{Path: ask.Path, Limit: ask.Bytes})
 	if err != nil {

@@ -162,12 +162,12 @@ func (l *Logins) lockedOut() string {
 	if may, err := newCaller(onDrive(l.IDs, me), l.Roster.Role()).may(v, root, acl.MayWrite); may || err != nil {
 		return ""
 	}
-	flags := fmt.Sprintf("--map-user %d=%s", me.UID, l.named(people.User, root.UID))
+	pairs := fmt.Sprintf("map-user %d=%s", me.UID, l.named(people.User, root.UID))
 	if root.GID != 0 && root.GID != me.Groups[0] {
-		flags += fmt.Sprintf(" --map-group %d=%s", me.Groups[0], l.named(people.Group, root.GID))
+		pairs += fmt.Sprintf(" map-group %d=%s", me.Groups[0], l.named(people.Group, root.GID))
 	}
 	return fmt.Sprintf("%s cannot create files at the top of the drive, which belongs to user %d; if that is the same "+
-		"person, start this peer with %s", admin.UserName(int(me.UID)), root.UID, flags)
+		"person: dfsd config set %s", admin.UserName(int(me.UID)), root.UID, pairs)
 }
 
 // named returns a number of the drive as the right side of a pair, with its name if a peer has one.

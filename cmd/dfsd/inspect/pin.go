@@ -150,9 +150,9 @@ func pinProblem(s pin.Status, size int64) (text, next string) {
 	case s.State == pin.Missing:
 		return err.Error(), "dfsctl pin remove, unless it comes back"
 	case size == 0:
-		return "this peer has no cache", "restart it with --cache SIZE"
+		return "this peer has no cache", "dfsd config set cache SIZE"
 	case err == cache.ErrFull:
-		return "the cache is too small for the pins", "restart the peer with a larger --cache, or remove a pin"
+		return "the cache is too small for the pins", "remove a pin, or enlarge it: dfsd config set cache SIZE"
 	case errors.Is(err, fault.NoSpace):
 		return "the disk of the cache is nearly full", "make room on the disk of the data directory"
 	case errors.Is(err, fault.CutOff), errors.Is(err, fault.Unreachable):

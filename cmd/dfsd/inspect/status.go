@@ -189,7 +189,7 @@ func (o *Observer) meanwhile(v cluster.View) string {
 	}
 	var ways []string
 	if c := o.Mounted.Config; c.Mount != "" && drive.WhenCutOff(c.WhenCutOff) != coherence.Read {
-		ways = append(ways, "to read meanwhile the files that this peer can reach, restart it with --when-cut-off read")
+		ways = append(ways, "to read meanwhile the files that this peer can reach: dfsd config set when-cut-off read")
 	}
 	if self := v.Find(v.Self); self != nil && self.CopyLater > 0 || all < 3 && voters.HasSpare(v.Peers) {
 		ways = append(ways, "if the other machines are lost for good: dfsctl cluster recover")

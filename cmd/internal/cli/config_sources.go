@@ -159,7 +159,7 @@ func settingNamed(name string) (setting, error) {
 	case slips(name, nearest.name) <= 2:
 		err = Hint(err, "write %s", nearest.name)
 	default:
-		err = Hint(err, "dfsd config lists the settings")
+		err = Hint(err, "to list the settings: dfsd config")
 	}
 	return setting{}, err
 }

@@ -59,15 +59,13 @@ func Groups(m Machine) Lack {
 	const problem = "no control group limits the memory of programs"
 	service := strings.Contains(host{m}.text("/proc/self/cgroup"), "/dfsd.service")
 	switch {
-	case service && m.Root():
-		return Lack{problem, "run dfsd outside of this container, or dfsd service install --weaker-sandbox"}
-	case service:
-		return Lack{problem, "dfsd service install --weaker-sandbox"}
 	case m.Root():
-		return Lack{problem, "run dfsd outside of this container, or dfsd up --weaker-sandbox"}
+		return Lack{problem, "run dfsd outside of this container, or dfsd config set weaker-sandbox true"}
+	case service:
+		return Lack{problem, "dfsd config set weaker-sandbox true"}
 	}
 	return Lack{problem, "dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up; " +
-		"without systemd, start dfsd with --weaker-sandbox"}
+		"without systemd, dfsd config set weaker-sandbox true"}
 }
 
 type host struct{ Machine }
@@ -194,7 +192,7 @@ func landlock(h host) Lack {
 		return Lack{"the security module Landlock was left out at boot", h.boot("lsm=" + modules)}
 	case LandlockNone:
 		return Lack{"this kernel was built without the security module Landlock",
-			"dfsd up --weaker-sandbox does without it"}
+			"dfsd config set weaker-sandbox true does without it"}
 	}
 	return Lack{}
 }

@@ -62,7 +62,7 @@ func TestRemedies(t *testing.T) {
 		{"Raspberry Pi OS with memory groups",
 			fake{files: pi("cgroup_disable=memory cgroup_enable=memory", controllers, "cpu memory pids"),
 				landlock: LandlockNone},
-			"Landlock", "dfsd up --weaker-sandbox does without it"},
+			"Landlock", "dfsd config set weaker-sandbox true does without it"},
 		{"Ubuntu 22.04", fake{files: map[string]string{release: "5.15.0-25-generic", osRelease: "ID=ubuntu"}}, "", ""},
 		{"Ubuntu 24.04", fake{files: noble}, "AppArmor",
 			"echo kernel.apparmor_restrict_unprivileged_userns=0 | sudo tee /etc/sysctl.d/60-dfs.conf && sudo " +
@@ -96,11 +96,10 @@ func TestRemedies(t *testing.T) {
 func TestGroups(t *testing.T) {
 	service := map[string]string{"/proc/self/cgroup": "0::/user.slice/user@1000.service/app.slice/dfsd.service/plane\n"}
 	for fix, m := range map[string]fake{
-		"dfsd service install --weaker-sandbox":                                        {files: service},
-		"run dfsd outside of this container, or dfsd service install --weaker-sandbox": {files: service, root: true},
-		"run dfsd outside of this container, or dfsd up --weaker-sandbox":              {root: true},
+		"dfsd config set weaker-sandbox true":                                        {files: service},
+		"run dfsd outside of this container, or dfsd config set weaker-sandbox true": {root: true},
 		"dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up; " +
-			"without systemd, start dfsd with --weaker-sandbox": {},
+			"without systemd, dfsd config set weaker-sandbox true": {},
 		"boot the kernel with cgroup_enable=memory": {
 			files: map[string]string{"/proc/cmdline": "quiet cgroup_disable=memory"}},
 	} {
