@@ -123,7 +123,9 @@ func (s *supervisor) run(wanted context.Context) error {
 	parts.Go(func() { h.run(ctx) })
 	parts.Go(func() { s.findMembers(ctx) })
 	parts.Go(func() { s.announce(ctx) })
-	parts.Go(func() { s.answer(ctx, h) })
+	// Without the socket, `dfsd reload` would take a slow end of the daemon for a version that needs a restart.
+	listening, hangUp := context.WithCancel(context.WithoutCancel(ctx))
+	parts.Go(func() { s.answer(ctx, listening, h) })
 	reloads := func() bool { return s.reloader.due() && wanted.Err() == nil }
 	context.AfterFunc(ctx, func() {
 		if !reloads() {
@@ -145,6 +147,7 @@ func (s *supervisor) run(wanted context.Context) error {
 		err = cli.Code(code) // the daemon has printed the reason
 	}
 	stop()
+	hangUp()
 	if reloads() {
 		if parts.Wait(); reloads() {
 			err = s.reloader.execute()

@@ -9,8 +9,8 @@ import (
 	"dfs/net/localrpc"
 )
 
-// answer serves cli.UpSocket until ctx ends.
-func (s *supervisor) answer(ctx context.Context, h *hook) {
+// answer serves cli.UpSocket until listening ends. ctx is that of the supervisor.
+func (s *supervisor) answer(ctx, listening context.Context, h *hook) {
 	mux := http.NewServeMux()
 	handle(mux, "test", h.trial)
 	handle(mux, "config", s.showSettings)
@@ -22,7 +22,7 @@ func (s *supervisor) answer(ctx context.Context, h *hook) {
 	localrpc.Bound(server)
 	l, err := localrpc.Listen(s.cfg.Data, cli.UpSocket)
 	if err == nil {
-		err = localrpc.Serve(ctx, []*http.Server{server}, []net.Listener{l})
+		err = localrpc.Serve(listening, []*http.Server{server}, []net.Listener{l})
 	}
 	if err != nil && ctx.Err() == nil {
 		s.log.Warn("dfsd reload, dfsd config and dfsctl events test will not work", "err", err)
