@@ -34,10 +34,14 @@ mv mnt/file mnt/dir/moved
 stat -c "owner %u:%g" mnt/dir/moved
 cat mnt/dir/moved
 first=$(cat data/serve.lock)
-echo saved > /proc/self/fd/7/early
 kill -KILL "$first"
 while [ "$(cat data/serve.lock)" = "$first" ]; do kill -0 $up; done
 until cat mnt/dir/moved 2>/dev/null; do kill -0 $up; done
+echo saved > /proc/self/fd/7/early
+kill -KILL $up # only then the mount is replaced
+wait $up 2>>log || true
+flock data/serve.lock true
+start "$1" >>log
 "$1/dfsctl" events --data data | grep "files hidden.*early.*mv $PWD/mnt $PWD/mnt.saved" >>log
 : > /proc/self/fd/7/late
 until "$1/dfsctl" status --data data >status || ! grep -q "is unavailable" status; do kill -0 $up; done
