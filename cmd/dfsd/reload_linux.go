@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
+	"dfs/blockstore/disk"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount/holder"
 	"dfs/net/fault"
@@ -43,6 +44,7 @@ type baton struct {
 	Edits   cli.Edits            // of `dfsd config set` since then
 	Key     [32]byte             // of a locked identity
 	Lock    int                  // descriptor of the locked up.lock
+	Pin     disk.Pin
 	Mount   *holder.Mount
 	Failure string // why the installed program could not be executed
 }
@@ -130,7 +132,8 @@ func (r *reloader) due() bool { return r.next.Load() != nil }
 func (r *reloader) execute() error {
 	s := r.s
 	b := baton{Reload: *r.next.Load(), Program: r.program(), Config: s.daemonSettings(), Key: s.lock,
-		Lock: int(s.dataLock.File().Fd()), Mount: s.holder.Release(), Values: s.valuesInEffect(), Edits: r.edits}
+		Lock: int(s.dataLock.File().Fd()), Pin: s.pin,
+		Mount: s.holder.Release(), Values: s.valuesInEffect(), Edits: r.edits}
 	if s.reloaded && !s.ready.Load() && r.retreated.Load() == nil { // no daemon has accepted these settings yet
 		b.Config, b.Values, b.Edits = r.from.Config, r.from.Values, append(r.from.Edits, r.edits...)
 	}
@@ -218,6 +221,7 @@ func continueReload(c *cobra.Command) (is bool, err error) {
 	if b.Failure != "" {
 		s.reloader.useOldSettings(startFailure{Why: b.Failure})
 	}
+	s.pin = b.Pin
 	s.answered.Store(true)
 	s.holder.Adopt(b.Mount)
 	for _, warning := range cfg.Warnings(false) {

@@ -43,6 +43,7 @@ type supervisor struct {
 	fresh bool              // no peer has lived here before
 	out   io.Writer
 
+	pin      disk.Pin
 	dataLock *cli.Lock
 	holder   *holder.Holder
 	reloader *reloader
@@ -134,7 +135,8 @@ func (s *supervisor) run(wanted context.Context) error {
 	})
 	pin, unpin := disk.PinMount(s.cfg.Data)
 	defer unpin()
-	daemon := s.daemon(pin)
+	s.pin = cmp.Or(s.pin, pin) // during a reload, dataLock has kept the disk mounted
+	daemon := s.daemon()
 	daemon.late, daemon.crashed = late, h.crashed
 	inherited := s.reloaded || s.cfg.Mount != "" && cli.Dead(s.cfg.Mount)
 	code, err := daemon.run(serving, s.log)
@@ -176,11 +178,12 @@ func diskIsDead(dir string) bool {
 }
 
 // daemon describes the daemon's process. It is restarted whenever it ends, unless final says otherwise.
-func (s *supervisor) daemon(pin disk.Pin) process {
+func (s *supervisor) daemon() process {
 	return process{
 		name: "daemon", path: s.self, args: []string{"serve", "--supervised", "--data", s.cfg.Data}, out: os.Stderr,
 		stdin: func() []byte {
-			cfg := Config{Config: s.daemonSettings(), Lock: s.lock, Pin: pin, Existing: s.ready.Load() || s.reloaded}
+			cfg := Config{Config: s.daemonSettings(), Lock: s.lock, Pin: s.pin,
+				Existing: s.ready.Load() || s.reloaded}
 			if !hasIdentity(s.cfg.Data) && !cfg.Existing {
 				cfg.Token = s.token
 			}
