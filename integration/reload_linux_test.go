@@ -168,3 +168,22 @@ func TestReloadFromAndToReleases(t *testing.T) {
 		mustRead(t, p.Path("f"), []byte("x"))
 	})
 }
+
+func TestALaptopSeesNoErrorWhileItsOnlyServerRestarts(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{Args: patientCalls})
+	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
+	y := pythonIn(t, laptop.Mount)
+	y.Must(t, `import concurrent.futures, time; pool = concurrent.futures.ThreadPoolExecutor(3); go = True`)
+	y.Must(t, `data = os.urandom(70001); f, g = rw("f"), rw("g"); os.write(g, data); os.close(g)`)
+	y.Must(t, `g = rw("g"); rounds = lambda step: all(step() and not time.sleep(.01) for _ in iter(lambda: go, False))`)
+	y.Must(t, `sync = lambda: os.pwrite(f, data, 1) and not os.fsync(f)`)
+	y.Must(t, `save = lambda: os.write(h := rw("h"), data) and not os.close(h)`)
+	y.Must(t, `read = lambda: not os.posix_fadvise(g, 0, 0, os.POSIX_FADV_DONTNEED) and os.pread(g, 1<<20, 0) == data`)
+	y.Must(t, `jobs = [pool.submit(rounds, step) for step in (sync, save, read)]`)
+	for _, restart := range []func(){server.Reload, server.Reload, server.Crash} {
+		restart()
+		y.Must(t, `h = rw("mark"); os.write(h, data); os.fsync(h); os.close(h)`)
+	}
+	y.Want(t, `go = False; [job.result() for job in jobs]`, "[True, True, True]")
+}

@@ -25,6 +25,7 @@ type MountBlocks struct {
 	Pins   Pins // must be set before the first write, if there is a cache
 
 	newest func() (meta.View, error)
+	retry  func(context.Context, []cluster.PeerID, func() error) error // see Mount.acrossRestarts
 }
 
 var _ vfs.Blocks = (*MountBlocks)(nil)
@@ -34,7 +35,7 @@ func (b *MountBlocks) Read(ctx context.Context, s blockstore.Span, l placement.L
 	if b.Cache != nil && b.Cache.Read(s, p) {
 		return nil
 	}
-	err := b.Fetch(ctx, s, l, p)
+	err := b.retry(ctx, l.Peers, func() error { return b.Fetch(ctx, s, l, p) })
 	if err == nil && b.Cache != nil && !slices.Contains(l.Holders(s.Extent), b.Self) {
 		b.Cache.Add(s, p)
 	}
@@ -43,7 +44,7 @@ func (b *MountBlocks) Read(ctx context.Context, s blockstore.Span, l placement.L
 
 var errNotHere = fault.New("read", fault.CutOff, "the bytes are not on this machine, and no peer that has them answers")
 
-// Fetch is Read without the cache.
+// Fetch is Read without the cache, and does not wait for a peer that restarts.
 func (b *MountBlocks) Fetch(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
 	mayAnswer := func(id cluster.PeerID) bool { return !id.IsZero() && !b.Silent(id) }
 	if !slices.Contains(l.Peers, b.Self) && b.CutOff() && !slices.ContainsFunc(l.Peers, mayAnswer) {

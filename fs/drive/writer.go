@@ -9,6 +9,7 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/cluster"
 )
 
 // Pins tells which files are pinned. See pin.Keeper.
@@ -19,8 +20,11 @@ type Pins interface {
 // Write implements vfs.Blocks.
 func (b *MountBlocks) Write(
 	ctx context.Context, p []byte, n blockstore.Note, w placement.Layout, hard bool,
-) ([]extent.Extent, error) {
-	stored, err := b.Blocks.Write(ctx, p, n, w, hard)
+) (stored []extent.Extent, err error) {
+	err = b.retry(ctx, nil, func() (err error) {
+		stored, err = b.Blocks.Write(ctx, p, n, w, hard)
+		return err
+	})
 	b.cachePinned(ctx, p, n, stored)
 	return stored, err
 }
@@ -28,12 +32,28 @@ func (b *MountBlocks) Write(
 // WriteAll implements vfs.Blocks.
 func (b *MountBlocks) WriteAll(
 	ctx context.Context, p [][]byte, n []blockstore.Note, w placement.Layout,
-) ([][]extent.Extent, error) {
-	stored, err := b.Blocks.WriteAll(ctx, p, n, w)
+) (stored [][]extent.Extent, err error) {
+	err = b.retry(ctx, nil, func() (err error) {
+		stored, err = b.Blocks.WriteAll(ctx, p, n, w)
+		return err
+	})
 	for i := range stored {
 		b.cachePinned(ctx, p[i], n[i], stored[i])
 	}
 	return stored, err
+}
+
+// Sync implements vfs.Blocks.
+func (b *MountBlocks) Sync(ctx context.Context, at []placement.Location) (failed []cluster.PeerID, err error) {
+	var holders []cluster.PeerID
+	for _, l := range at {
+		holders = append(holders, l.Peers...)
+	}
+	err = b.retry(ctx, holders, func() (err error) {
+		failed, err = b.Blocks.Sync(ctx, at)
+		return err
+	})
+	return failed, err
 }
 
 // cachePinned puts the new extents of a pinned file into the cache. The network may be gone before the pin could fetch

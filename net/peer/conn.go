@@ -121,6 +121,9 @@ func newConn(n *Net, t *tls.Conn, w *watched, peer cluster.PeerID, bulk, dialled
 
 // close ends the connection with err as the cause, without waiting. The first cause remains.
 func (c *conn) close(err error) {
+	if c.link != nil && c.ctx.Err() == nil && !silent(err) { // before the calls return, whose callers may ask for it
+		c.link.broke.Store(c.net.clock())
+	}
 	c.end(err)
 	if t, ok := c.wire.Conn.(*net.TCPConn); ok && silent(err) {
 		_ = t.SetLinger(0) // discard bytes that the system would still deliver: the link was given up

@@ -34,6 +34,7 @@ type link struct {
 	fetching atomic.Int64  // bytes of their answers that have begun to arrive
 	fetched  atomic.Uint64 // see Net.Fetched
 	external atomic.Bool   // see Net.External
+	broke    atomic.Int64  // see Net.Broke; clock
 }
 
 // pipe keeps one connection to a peer. It dials when a call or notice needs the connection, and again after the
@@ -119,6 +120,13 @@ func (p *pipe) way() (w Way, by cluster.PeerID) {
 		return 0, by
 	}
 	return p.conn.way, p.conn.by
+}
+
+// Broke reports whether a connection to a peer has ended, or dials have begun to fail, within the given time. A restart
+// of its daemon looks like that. A link that falls silent does not count.
+func (n *Net) Broke(to cluster.PeerID, within time.Duration) bool {
+	l := n.known(to)
+	return l != nil && l.broke.Load() != 0 && time.Duration(n.clock()-l.broke.Load()) < within
 }
 
 // Relayed reports whether a peer is reached by way of a third one.
@@ -316,6 +324,9 @@ func (p *pipe) connect(ctx context.Context, done chan struct{}) {
 	} else {
 		if !live {
 			p.conn = nil
+		}
+		if !live && p.fails == 0 {
+			p.link.broke.Store(p.net.clock())
 		}
 		p.backOff(err)
 	}
