@@ -102,7 +102,7 @@ func awaitReload(ctx context.Context, out io.Writer, data string, ask reloadRequ
 				cli.Printable(data), done.Version)
 			return nil
 		case !runs(data):
-			return cli.Hint(fault.New("reload", fault.Other, "the peer has ended; its log has the cause"), "%s",
+			return cli.Hint(fault.New("reload", fault.Other, "the peer was stopped or has failed; see its log"), "%s",
 				cli.StartCommand(data))
 		case !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Unreachable), !clock.Sleep(ctx, readyPoll):
 			return err

@@ -51,6 +51,10 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 		if cost != "" {
 			fmt.Fprintf(c.ErrOrStderr(), "note: %s\n", cost)
 		}
+		// The signal kills a `dfsd up` that a reload has only just executed. All data is written by then.
+		if !runs(data) && ownMounts(data, point) > 0 && cli.Dead(point) {
+			detachOwn(data, point, newLog(slog.LevelWarn))
+		}
 		if ownMounts(data, point) > 0 {
 			return cli.Hint(fault.New("stop", fault.Busy, "%s is still mounted, but no longer works", point),
 				"findmnt %s shows the mounts there, and umount removes the top one", point)
