@@ -35,6 +35,11 @@ func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
 	configure(t, p, 2, "write cache", "set", "cach", "1G")
 	configure(t, p, 2, "less than 1 MiB", "set", "zone", "attic", "capacity", "200")
 	configure(t, p, 2, "value is missing", "set", "zone", "attic", "vote")
+	configure(t, p, 2, `dfsd: vote: "a=b"`, "set", "vote", "a=b")
+	configure(t, p, 2, "dfsd config set NAME VALUE", "cache", "1G")
+	configure(t, p, 2, "dfsd config [NAME]", "list")
+	configure(t, p, 0, "repair-after = 10 minutes", "set", "repair-after=10m")
+	configure(t, p, 0, "7 MiB (7,340,032 bytes) per second", "set", "repair-rate", "7M")
 	configure(t, p, 0, "in effect already", "unset", "zone")
 	if p.Daemon() != daemon {
 		t.Fatal("the peer was reloaded")
@@ -56,7 +61,7 @@ func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
 	ctlOK(t, p, "pin", "add", p.Path("f"))
 
 	p.Terminate()
-	configure(t, p, 0, "when-cut-off = fail (default) this applies from", "unset", "when-cut-off")
+	configure(t, p, 0, "when-cut-off = fail; source: default this applies from", "unset", "when-cut-off")
 	p.Restart()
 	configure(t, p, 2, "in use; nothing was stored", "set", "cache", "30M", "http", c.Peer(1).Status().Self.Listen)
 	configure(t, p, 2, "another peer is called", "set", "name", "peer-1")
@@ -121,6 +126,10 @@ $user sh -exc 'cd mnt; exec 3>f; echo a >&3
   dfsctl pin add f 2>&1 | grep "dfsd config set cache"
   dfsd config set cache 20M when-cut-off read
   echo b >&3; dfsctl pin add f; dfsctl kv set the sidecar'
+if [ -e /etc/fuse.conf ]; then
+  echo '#user_allow_other' >fuse.conf; chmod 644 fuse.conf; mount --bind fuse.conf /etc/fuse.conf
+  dfsd config set allow-other true 2>&1 | grep "add the line user_allow_other"
+fi
 mkdir tools
 cat >tools/systemctl <<'END'
 #!/bin/sh

@@ -217,14 +217,14 @@ func (s *supervisor) place(st admin.Status) (lines string) {
 		lines = strings.Join(parts, "      ") + "\n"
 	}
 	if s.cfg.NoStore {
-		lines += "this peer stores nothing; to change that: dfsd config set no-store false\n"
+		lines += "this peer stores nothing; to change that: " + s.howToSet("no-store", "false") + "\n"
 	}
 	if s.cfg.Vote == cluster.VoteSpare && st.Cluster.VotersTarget == 1 {
 		lines += "this peer is a spare: the machine that went off last must come on first\n"
 	}
 	if s.cfg.CopyLater > 0 {
-		lines += fmt.Sprintf("this peer gets its copies later, at %s/s; to change that: dfsd config set copy-later 0\n",
-			cluster.Bytes(s.cfg.CopyLater))
+		lines += fmt.Sprintf("this peer gets its copies later, at %s/s; to change that: %s\n",
+			cluster.Bytes(s.cfg.CopyLater), s.howToSet("copy-later", "0"))
 	}
 	return lines
 }

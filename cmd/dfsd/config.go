@@ -25,7 +25,13 @@ func configCommand() *cobra.Command {
 		Long: `config shows each setting with its value and its source, and stored values that are not in effect yet.
 The flags and variables are those of the running peer. The value of on-event is shown only if you name it, because it
 may contain a secret. "dfsd up --help" explains the settings.`,
-		Args: cobra.MaximumNArgs(1),
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 1 || len(args) == 1 && slices.Contains([]string{"list", "show", "get"}, args[0]) {
+				return cli.Hint(fault.New("config", fault.Invalid, "there is no command %q", args[0]),
+					"dfsd config [NAME], dfsd config set NAME VALUE, or dfsd config unset NAME")
+			}
+			return nil
+		},
 		RunE: showConfig,
 	}
 	c.PersistentFlags().String("data", "", "the peer's data directory (default: the user's)")
@@ -118,6 +124,14 @@ func (s *supervisor) valuesInEffect() map[string]cli.Value {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.values
+}
+
+// howToSet returns the step that changes a setting. `dfsd config set` refuses one that a flag or variable overrides.
+func (s *supervisor) howToSet(name, value string) string {
+	if from := s.valuesInEffect()[name].Source; from == cli.FromFlag || from == cli.FromVariable {
+		return "start it with --" + name + "=" + value
+	}
+	return "dfsd config set " + name + " " + value
 }
 
 func (s *supervisor) showSettings(context.Context, struct{}) (configDoc, error) {

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
+	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -26,9 +29,10 @@ func configSetCommand() *cobra.Command {
 all old values stay. A stopped peer gets the values at its next start. The settings mount, no-mount and allow-other need
 a restart, and so do all settings on Windows.
 
-Repeat disk, map-user or map-group to give several values. "on-event -" reads the value from standard input.`,
+NAME=VALUE works too. Repeat disk, map-user or map-group to give several values. "on-event -" reads the value from
+standard input.`,
 		Example: "  dfsd config set cache 20G when-cut-off read",
-		Args:    cobra.MinimumNArgs(2),
+		Args:    cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			ch, err := cli.ParseChange(args)
 			if err != nil {
@@ -105,7 +109,8 @@ func changeConfig(c *cobra.Command, ch cli.Change) error {
 		if name == cli.SecretSetting {
 			hide(&v)
 		}
-		fmt.Fprintf(c.OutOrStdout(), "%s = %s\n", name, valueAndSource(v))
+		v.Text = cli.SettingInWords(name, v.Text)
+		fmt.Fprintf(c.OutOrStdout(), "%s = %s; source: %s\n", name, valueText(v), sourceText(v))
 	}
 	_, err = io.WriteString(c.OutOrStdout(), cli.PrintableText(effect.String()))
 	return err
@@ -191,6 +196,8 @@ func storeChange(in *cli.Sources, ch cli.Change) (done changeOutcome, edits cli.
 		switch name {
 		case "mount", "no-mount":
 			err = checkNewMount(cfg, ch)
+		case "allow-other":
+			err = checkAllowOther(cfg)
 		case "mount-user":
 			_, err = mount.Account(cfg.MountUser)
 		case "unlock-file":
@@ -238,6 +245,19 @@ func checkNewMount(cfg cli.Config, ch cli.Change) error {
 		return cli.Hint(fault.New("mount", fault.Invalid, "%s lies in the drive", cfg.Mount), "choose another one")
 	}
 	return cli.CheckMount(cfg.Data, cfg.Mount, false)
+}
+
+// checkAllowOther refuses a setting with which fusermount3 would fail the next start.
+func checkAllowOther(cfg cli.Config) error {
+	if runtime.GOOS != "linux" || !cfg.AllowOther || cfg.NoMount || os.Geteuid() == 0 {
+		return nil
+	}
+	text, err := os.ReadFile("/etc/fuse.conf") // after an error, the next start finds out
+	if err != nil || regexp.MustCompile(`(?m)^\s*user_allow_other\b`).Match(text) {
+		return nil
+	}
+	return cli.Hint(fault.New("allow-other", fault.Refused, "this machine permits it only for root"),
+		"add the line user_allow_other to /etc/fuse.conf, and try again")
 }
 
 // checkNewKeyFile tries the key file. A reload does not read it, so a wrong one would fail only the next start.

@@ -35,7 +35,7 @@ import (
 // batonVariable has the descriptor from which the next program reads its baton.
 const batonVariable = "DFS_BATON"
 
-// baton is what `dfsd up` passes to the program that it becomes. That may be a later version.
+// baton is the state that `dfsd up` passes to the program that it becomes. That may be a later version.
 type baton struct {
 	Reload  reloadRequest
 	Program string

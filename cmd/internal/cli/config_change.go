@@ -14,6 +14,7 @@ import (
 	"github.com/BurntSushi/toml"
 	"github.com/spf13/pflag"
 
+	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
@@ -39,7 +40,7 @@ func (ch Change) Names() []string { return append(slices.Sorted(maps.Keys(ch.Set
 func ParseChange(pairs []string) (Change, error) {
 	ch, f := Change{Set: map[string]string{}}, pflag.NewFlagSet("", pflag.ContinueOnError)
 	Flags(f)
-	for pair := range slices.Chunk(pairs, 2) {
+	for pair := range slices.Chunk(splitAssignments(pairs), 2) {
 		s, err := settingNamed(pair[0])
 		switch {
 		case err != nil:
@@ -59,6 +60,33 @@ func ParseChange(pairs []string) (Change, error) {
 		}
 	}
 	return ch, nil
+}
+
+// splitAssignments turns NAME=VALUE, the spelling of layouts and quotas, into two words. Values may contain "=".
+func splitAssignments(args []string) (pairs []string) {
+	for _, arg := range args {
+		if len(pairs)%2 == 0 {
+			pairs = append(pairs, strings.SplitN(arg, "=", 2)...)
+		} else {
+			pairs = append(pairs, arg)
+		}
+	}
+	return pairs
+}
+
+// SettingInWords says how a setting understands a valid text: "6m" is "6 minutes". Texts without a unit stay.
+func SettingInWords(name, text string) string {
+	size, _ := ParseSize(text)
+	switch {
+	case slices.Contains([]string{"cut-off-after", "rebalance-after", "repair-after", "repair-after-stop"}, name):
+		return clock.InWords(text)
+	case size == 0:
+	case name == "cache", name == "capacity":
+		return SizeInWords(text)
+	case name == "copy-later", name == "repair-rate":
+		return SizeInWords(text) + " per second"
+	}
+	return text
 }
 
 // Apply makes a change in memory, and returns the edits that store it. The caller checks the result with Config.
@@ -133,6 +161,9 @@ func (in *Sources) mayChange(name string, ch Change) error {
 	}
 	c := Config{Data: in.data}
 	if err := s.set(&c, text); err != nil {
+		if strings.HasPrefix(fault.Text(err), name+": ") {
+			return err
+		}
 		return fault.Wrap(name, err)
 	}
 	if c.TinyCapacity() {
