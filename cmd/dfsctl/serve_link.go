@@ -132,6 +132,9 @@ func announceLink(c *cobra.Command, s knownServer, row access.Row, secret string
 		}
 		fmt.Fprintf(w, "%s\nlink %s %s %s until %s, as the account %s\n", strings.Join(urls, "\n"), row.Name, does,
 			cli.Printable(string(row.Path)), row.Until.Local().Format(linkEndLayout), row.Account)
+		if m := bareMinutes.FindStringSubmatch(c.Flag("for").Value.String()); m != nil {
+			fmt.Fprintf(w, "note: m means minutes; for months: --for %smo\n", m[1])
+		}
 	})
 }
 

@@ -49,6 +49,7 @@ func TestCommandsForLoginsAndLinks(t *testing.T) {
 	run(cli.Usage, "in the future", "link add top --until 2001-01-01")
 	run(cli.Usage, "in the future", "link add top --for 0")
 	run(cli.OK, "until 2999-01-31 23:59", "link add top/file --until 2999-01-31")
+	run(cli.OK, "for months: --for 6mo", "link add top --for 6m")
 	address := strings.Fields(run(cli.OK, "collects up to 10", "link add top --upload"))[0]
 	if out := run(cli.OK, `"limit_bytes":10737418240`, "link list --json"); strings.Contains(out, "hash") {
 		t.Error(out)
