@@ -187,3 +187,20 @@ func TestALaptopSeesNoErrorWhileItsOnlyServerRestarts(t *testing.T) {
 	}
 	y.Want(t, `go = False; [job.result() for job in jobs]`, "[True, True, True]")
 }
+
+func TestStopUnmountsBeforeAReloadedProgramHandlesSignals(t *testing.T) {
+	harness.Together(t)
+	programs := installedCopy(t, harness.Program(""))
+	p := harness.Start(t, 1, harness.Options{From: programs, Args: patientCalls}).Peer(1)
+	const slowStart = `#!/bin/sh
+[ "$1" = up ] || exec "$0.real" "$@"
+: >"$0.started"; exec sleep 600`
+	harness.Shell(t, programs, `mv dfsd dfsd.real; echo "$0" >dfsd; chmod +x dfsd
+		./dfsd reload --data "$1" &
+		until [ -e dfsd.started ]; do kill -0 $! || exit; sleep 0.05; done
+		./dfsd stop --data "$1" && ! wait $!`, slowStart, p.Data)
+	p.WaitEnd()
+	if left := harness.Mounts(p.Mount); len(left) > 0 {
+		t.Errorf("still mounted: %v", left)
+	}
+}
