@@ -40,5 +40,13 @@ func TestMount(t *testing.T) {
 		run("one directory", test+"'^TestTwoMountsChangeOneDirectory$/this_kernel'")
 		run("locks", test+"'^TestLocksAcrossMounts$/(counter|size|deadlock|listed|killed)'")
 		run("overlay", test+"'^TestDriveUnderAnOverlay$'")
+		for _, name := range []string{
+			"ProgramsOutliveTheirDaemon", "WaitsForLocksOutlastAReload", "KillsAndReloadsUnderLoad",
+			"LocksOutliveTheirDaemon", "BytesLostInACrashAreReported", "ChangesBetweenTwoDaemons",
+			"InheritedMountWithoutItsCluster", "MountsThatAreNotInherited", "InnerMountsOutliveTheirDaemon",
+			"ReadersOutliveTheirDaemonWhileCutOff",
+		} {
+			run("restarts "+name, test+"'^Test"+name+"$'")
+		}
 	})
 }

@@ -18,7 +18,8 @@ func TestPackage(t *testing.T) {
 			name string
 			run  func(session)
 		}{
-			{"upgrade", upgrade}, {"system service", systemService}, {"user service", userService},
+			{"upgrade", upgrade}, {"update", update}, {"reload", reload},
+			{"system service", systemService}, {"user service", userService},
 			{"crash", crash}, {"fstab", fstab}, {"reboot", reboot}, {"no majority", bootWithoutMajority},
 			{"hard reset", hardReset}, {"updatedb and removal", updatedbAndRemoval},
 		} {
@@ -55,9 +56,12 @@ func givePackages(t *testing.T, dir string) {
 
 // forgetPeers undoes all that a scenario does, except for the installation of the package.
 const forgetPeers = `rm -f /etc/systemd/system/*.wants/dfsd.service /etc/systemd/system/*.wants/test-* /root/*
+rm -f /etc/systemd/system/*.wants/dfs-webdav-*
 sed -i /^dfs/d /etc/fstab
 loginctl disable-linger ` + User + `
-for unit in dfsd.service 'test-*' user@1000.service; do systemctl stop "$unit" || [ $? = 5 ]; done # 5: not installed
+for unit in 'dfs-webdav-*' dfsd.service 'test-*' user@1000.service; do
+	systemctl stop "$unit" || [ $? = 5 ] # 5: not installed
+done
 for data in /var/lib/dfs /second; do dfsd stop --data $data || :; done
 while grep -q ' /dfs ' /proc/mounts; do umount -l /dfs; done
 rm -rf /etc/systemd/system/test-* /srv/* /second /home/` + User + `/.config /home/` + User + `/.local

@@ -12,24 +12,6 @@ const (
 	verify = "sha256sum --check --quiet /root/sums"
 )
 
-// The package is installed over that of the latest release. The service continues with the new programs.
-func upgrade(g session) {
-	g.run("dpkg -i /given/old.deb && " + installService)
-	g.run(fill)
-	g.run("loginctl enable-linger " + User + " && systemctl start user@1000")
-	const serve = "dfsctl serve webdav /dfs "
-	g.run("HOME=/root " + serve + "--install --listen 127.0.0.1:7422")
-	g.run(asUser(serve + "--install --listen 127.0.0.1:7423"))
-	g.install()
-	for _, home := range []string{"/root", "/home/" + User} {
-		g.await(`[ /proc/"$(cat ` + home + `/.config/dfs/webdav/*/lock)"/exe -ef /usr/bin/dfsctl ]`)
-	}
-	g.run(serve + "--uninstall && " + asUser(serve+"--uninstall"))
-	g.run("systemctl start dfs-ready")
-	g.run(`[ /proc/"$(cat /var/lib/dfs/serve.lock)"/exe -ef /usr/bin/dfsd ]`)
-	g.run(verify)
-}
-
 func systemService(g session) {
 	g.install()
 	g.run(installService)
@@ -45,6 +27,15 @@ func userService(g session) {
 	g.install()
 	g.run("loginctl enable-linger " + User + " && systemctl start user@1000")
 	g.run(asUser("dfsd service install --mount ~/dfs && dfsd service status && systemctl --user start dfs-ready"))
+	// An update reloads the user's peer. Root cannot enter that mount, so the program runs beside the update.
+	const updated = `touch ~/.config/opened
+		until [ -e /srv/updated ] && [ /proc/"$(cat ~/.local/share/dfs/serve.lock)"/exe -ef /usr/bin/dfsd ]; do
+			sleep 0.5
+		done`
+	g.run(asUser(openFile+elsewhere(updated)+stillOpen) + ` &
+		until [ -e /home/` + User + `/.config/opened ]; do sleep 0.5; done
+		dpkg -i /given/new.deb; touch /srv/updated; wait $!`)
+	g.await(asUser("systemctl --user is-active dfsd | grep -x active"))
 	runTasks(g, "~/dfs", "~/.local/share/dfs", asUser)
 	g.run(asUser("dfsd service remove"))
 	g.is("grep -c fuse.dfs /proc/mounts || :", "0")
@@ -61,25 +52,28 @@ func runTasks(g session, drive, data string, as func(lines string) string) {
 
 // writeAndKill closes 40 files in a new directory, and kills the daemon at once. Only its journal has the latest ones.
 const writeAndKill = `python3 -c '
-import os
+import os, time
 daemon = int(open("/var/lib/dfs/serve.lock").read())
 os.mkdir("/dfs/new")
 for i in range(40):
     with open(f"/dfs/new/{i}", "w") as f:
         f.write(f"file {i}\n" * 100)
 os.kill(daemon, 9)
-print(daemon)'`
+while os.path.exists(f"/proc/{daemon}"):
+    time.sleep(0.1)'`
 
-// A killed daemon loses no closed file. Before Linux 6.5 its mount stays beneath the next one; mount(8) must not take
-// that for the drive.
+// A killed daemon loses no closed file, and open ones go on. The mount ends only if `dfsd up` is killed too. Before
+// Linux 6.5 it may then stay beneath the next one; mount(8) must not take that for the drive.
 func crash(g session) {
 	g.install()
 	g.run(installService)
-	killed := g.run(writeAndKill)
-	g.await("[ ! -e /proc/" + killed + " ]")
-	g.run("dfsctl wait ready")
+	keepsOpenFile(g, writeAndKill)
 	const lines = "cat /dfs/new/* | grep -c '^file'"
 	g.is(lines+" || :", "4000")
+	g.is("grep -c fuse.dfs /proc/mounts", "1")
+	g.run("systemctl kill --signal KILL dfsd")
+	g.await(`[ "$(systemctl show --value --property=NRestarts dfsd)" = 1 ]`)
+	g.run("dfsctl wait ready")
 	g.run("echo 'dfs /dfs dfs _netdev,nofail 0 0' >>/etc/fstab && umount /dfs && mount /dfs")
 	g.is(lines, "4000")
 }
@@ -119,7 +113,7 @@ func reboot(g session) {
 	g.run("dfsctl wait healthy && " + verify)
 }
 
-// The boot ends, and so does the restart that an upgrade makes. A service that needs the drive waits until it works.
+// The boot ends, and so do a reload and a restart. A service that needs the drive waits until it works.
 func bootWithoutMajority(g session) {
 	threePeers(g)
 	g.write("/etc/systemd/system/test-reader.service", `[Unit]
@@ -139,7 +133,7 @@ WantedBy=multi-user.target
 	if text := g.run(unitStatus); !strings.HasPrefix(text, "not serving: ") || !strings.Contains(text, "7002") {
 		g.t.Errorf("the unit's status does not name the missing peers: %q", text)
 	}
-	g.run("systemctl try-restart dfsd")
+	g.run("systemctl reload dfsd && systemctl try-restart dfsd")
 	g.is("systemctl is-active dfsd dfs-ready test-reader", "active\nactivating\ninactive")
 	g.run("systemctl start " + otherPeers)
 	g.await("systemctl is-active test-reader")
