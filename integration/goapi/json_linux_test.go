@@ -134,6 +134,10 @@ func offerOf(t *testing.T, files fs.FS) offer {
 				all[pkg+"."+name] = s
 			} else if route := routeOf(n, above); route != "" {
 				o.routes[pkg+" "+wildcard.ReplaceAllString(route, "{")] = true
+			} else if entry, ok := n.(*ast.KeyValueExpr); ok && pkg == "cmd/internal/filepage" {
+				if m := pageRoute.FindStringSubmatch(types.ExprString(entry.Key)); m != nil {
+					o.routes["cmd/internal/dashboard "+m[1]+" /"+m[2]+"/{...}"] = true // see filepage.Patterns
+				}
 			}
 			return true
 		})
@@ -150,6 +154,7 @@ func offerOf(t *testing.T, files fs.FS) offer {
 
 var (
 	wildcard  = regexp.MustCompile(`\{\w+`)
+	pageRoute = regexp.MustCompile(`^"([A-Z]+) (\w+)"$`)
 	registers = regexp.MustCompile(`^(\w+\.Handle(Func)?|handle\w*)$`)
 )
 
