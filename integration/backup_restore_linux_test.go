@@ -30,7 +30,8 @@ func TestBackupIntoANewCluster(t *testing.T) {
 	}
 	const describe = `stat -c '%a %u %g %y' . photos photos/plain; getfacl -n . photos/large
 		for d in . photos photos/sub photos/plain photos/plain/file odd*; do $ctl layout get $d; done
-		$ctl quota list --json | grep -E 'path|max_'; $ctl snapshot schedule --json | grep -E 'dir|keep'`
+		while $ctl quota list --json | grep -q '"counting":true'; do sleep 0.1; done
+		$ctl quota list --json | sed 's/"ino":[0-9]*//'; $ctl snapshot schedule --json | grep -E 'dir|keep'`
 
 	old := harness.Start(t, 1, options).Peer(1)
 	run(old.Mount, `mkdir photos; $ctl layout set photos copies=3,unit=64K,commit=close,trash=1y`)
