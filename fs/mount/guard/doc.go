@@ -7,7 +7,8 @@
 // it for the next lease. The guard has a descriptor of the mount's FUSE device, to expire names, and one end of a
 // socket, to notice the end of the daemon. When the daemon ends for any reason, the guard expires the names a last time
 // and ends at once. It must not stay, because the kernel keeps the dead mount's connection while any process has its
-// device open.
+// device open. A held mount lives on (fs/mount/holder), so it gets no last expiry if it has no lease, or if a file
+// system is mounted inside it.
 //
 // The page also has the open directories that the kernel may list from its cache. The guard expires their listings
 // together with the names.
