@@ -28,27 +28,36 @@ func (p *Pool) WriteStrict(
 	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.Note{note}, w, writeMode{strict: true}))
 }
 
-// awaitRoom waits a moment if a peer has refused drafts of so many bytes although it reports room for them. It also
-// waits for the first report of a peer that seems too small, because only reports count further disks. It reports
-// whether the drafts should be placed again.
+// awaitRoom waits a moment if a peer has refused drafts of so many bytes although it reports room for them, or if they
+// came before a peer's first report. It reports whether the drafts should be placed again.
 func (p *Pool) awaitRoom(ctx context.Context, drafts []*draft, bytes int64) bool {
 	v := p.View()
 	hasRoom := func(id cluster.PeerID) bool {
 		peer := v.Find(id)
 		return peer != nil && !placement.Lacks(peer, bytes)
 	}
-	refused := slices.ContainsFunc(drafts, func(d *draft) bool { return slices.ContainsFunc(d.full, hasRoom) })
-	unheard := slices.ContainsFunc(v.Peers, func(q cluster.Peer) bool {
-		starting := q.Seen == cluster.Suspect || q.Seen == cluster.Alive && q.Surveying
-		return starting && !q.NoStore && q.Stored == 0 && placement.Lacks(&q, bytes)
-	})
-	if !refused && !unheard || !clock.Sleep(ctx, roomPoll) {
+	hopeful := func(d *draft) bool { return d.early || slices.ContainsFunc(d.full, hasRoom) }
+	if !slices.ContainsFunc(drafts, hopeful) || !clock.Sleep(ctx, roomPoll) {
 		return false
 	}
 	for _, d := range drafts {
-		d.failed, d.full = nil, nil
+		d.failed, d.full, d.early = nil, nil, false
 	}
 	return true
+}
+
+// markEarly marks the drafts if a peer seems too small for them and has not reported yet, because only reports count
+// further disks. v must be the view that places them: a later one may have the report, and show no reason to wait.
+func markEarly(v *cluster.View, drafts []*draft) {
+	for i := range v.Peers {
+		p := &v.Peers[i]
+		starting := p.Seen == cluster.Suspect || p.Seen == cluster.Alive && p.Surveying
+		if starting && !p.NoStore && p.Stored == 0 && placement.Lacks(p, bytesOf(drafts)) {
+			for _, d := range drafts {
+				d.early = true
+			}
+		}
+	}
 }
 
 // checkRoom returns fault.NoSpace if full peers alone keep a draft from meeting the layout w.

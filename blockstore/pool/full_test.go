@@ -3,6 +3,7 @@ package pool
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -98,19 +99,26 @@ func TestStrictWriteWaitsForCompaction(t *testing.T) {
 	})
 }
 
-// Until its first report, a peer seems to have only the capacity of its data directory.
+// Until its first report, a peer seems to have only the capacity of its data directory. The report may arrive between
+// any two looks at the peers.
 func TestWriteAwaitsTheFirstReportOfASmallPeer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRig(2, 1)
-		r.peers[1].Capacity, r.peers[1].Surveying = 100, true
-		time.AfterFunc(time.Second, func() {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.peers[1].Capacity = 1 << 30
+	for before := range int32(12) {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(2, 1)
+			var looks atomic.Int32
+			reported := r.o.View
+			r.o.View = func() cluster.View {
+				v := reported()
+				if looks.Add(1) <= before {
+					p := v.Find(r.ids[1])
+					p.Capacity, p.Surveying = 100, true
+				}
+				return v
+			}
+			x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{})
+			if err != nil || len(x[0].Location.Peers) != 2 {
+				t.Errorf("with a report after %d looks: %v, %v", before, x, err)
+			}
 		})
-		x, err := r.WriteStrict(t.Context(), blocks(1, 1), blockstore.Note{}, placement.Layout{})
-		if err != nil || len(x[0].Location.Peers) != 2 {
-			t.Error(x, err)
-		}
-	})
+	}
 }

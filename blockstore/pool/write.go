@@ -28,6 +28,7 @@ type draft struct {
 	tried  []cluster.PeerID // peers that may have stored it
 	slow   []cluster.PeerID // peers that were bypassed; they may be asked again
 	next   []cluster.PeerID // peers chosen for this round
+	early  bool             // a peer's first report may yet show room for it
 }
 
 // Write stores data as extents of at most w.Unit() blocks. The length of data must be a positive multiple of
@@ -204,6 +205,7 @@ func (p *Pool) place(ctx context.Context, drafts []*draft, w placement.Layout, m
 	for try := 0; ; try++ {
 		v := p.View()
 		if m.strict {
+			markEarly(&v, drafts)
 			if err := checkRoom(&v, drafts, w); err != nil {
 				return want, err
 			}
