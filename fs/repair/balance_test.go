@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"dfs/blockstore"
 	"dfs/blockstore/faulty"
@@ -54,7 +55,10 @@ func (r *rig) spread() (all []int64) {
 	return all
 }
 
-func TestANewPeerGetsItsShare(t *testing.T) {
+// Placement follows measured times. With a fake clock, only the seed decides where the replicas begin.
+func TestANewPeerGetsItsShare(t *testing.T) { synctest.Test(t, testANewPeerGetsItsShare) }
+
+func testANewPeerGetsItsShare(t *testing.T) {
 	r := newRig(t, 3)
 	var inos []meta.Ino
 	var contents [][]byte
