@@ -43,6 +43,7 @@ wait $up 2>>log || true
 flock data/serve.lock true
 start "$1" >>log
 "$1/dfsctl" events --data data | grep "files hidden.*early.*mv $PWD/mnt $PWD/mnt.saved" >>log
+"$1/dfsd" reload --data data >>log 2>&1
 : > /proc/self/fd/7/late
 until "$1/dfsctl" status --data data >status || ! grep -q "is unavailable" status; do kill -0 $up; done
 cat status >>log
@@ -61,7 +62,8 @@ grep -c " $PWD/mnt " /proc/mounts || true
 `
 
 // A user without privileges mounts through fusermount3 and owns the new files. After a crash the mount returns, and a
-// stop unmounts it. Status and an event name the files that programs wrote below the mount, and their advice works.
+// stop unmounts it. Status and an event name the files that programs wrote below the mount, also after a reload, and
+// their advice works.
 func TestMountWithoutPrivileges(t *testing.T) {
 	harness.Together(t)
 	harness.NeedFUSE(t)

@@ -176,11 +176,7 @@ func (r *reloader) pass(program string, b baton) error {
 
 // setFlags sets or clears FD_CLOEXEC on the descriptors of b.
 func (b *baton) setFlags(flags int) (err error) {
-	fds := []int{b.Lock}
-	if b.Mount != nil {
-		fds = append(fds, b.Mount.Device, b.Mount.Ledger)
-	}
-	for _, fd := range fds {
+	for _, fd := range append(b.Mount.Descriptors(), b.Lock) {
 		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, flags); err != nil {
 			return err
 		}

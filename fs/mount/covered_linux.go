@@ -14,6 +14,22 @@ type Covered struct {
 	dir *os.File
 }
 
+// CoveredFrom takes over the Descriptor of another process.
+func CoveredFrom(descriptor int, point string) *Covered {
+	if descriptor == 0 {
+		return nil
+	}
+	return &Covered{dir: os.NewFile(uintptr(descriptor), point)}
+}
+
+// Descriptor returns that of the directory, or 0 if c is nil.
+func (c *Covered) Descriptor() int {
+	if c == nil {
+		return 0
+	}
+	return int(c.dir.Fd())
+}
+
 // Problem names the files in the directory and the way to get them. It returns "" if there are none.
 func (c *Covered) Problem() string {
 	if c == nil {

@@ -52,7 +52,7 @@ func (s *Server) entrust(t ledger.Terms) error {
 		return err
 	}
 	l := ledger.New(memory, t)
-	if !s.o.Holder.Hold(holder.Mount{Device: s.dup, Ledger: fd}) {
+	if !s.o.Holder.Hold(holder.Mount{Device: s.dup, Ledger: fd, Below: s.below.Descriptor()}) {
 		return errors.New("dfsd up did not get its descriptors")
 	}
 	s.useLedger(l)
@@ -79,6 +79,7 @@ func takeOver(point string, fs *vfs.FS, o Options) (_ *Server, waited time.Durat
 	}
 	defer unix.Close(held.Ledger)
 	s := newServer(point, held.Device, fs, o)
+	s.below = mount.CoveredFrom(held.Below, point)
 	err := s.inherit(held.Ledger)
 	if err == nil {
 		o.Log.Info("took over the mount of the last daemon", "point", point, "inodes", s.Inodes())

@@ -8,7 +8,21 @@ package holder
 import "context"
 
 // Mount has the descriptors that keep a mount alive.
-type Mount struct{ Device, Ledger int }
+type Mount struct {
+	Device, Ledger int
+	Below          int // of its mount.Covered; 0: there is none
+}
+
+// Descriptors returns those that m has. m may be nil.
+func (m *Mount) Descriptors() []int {
+	switch {
+	case m == nil:
+		return nil
+	case m.Below == 0:
+		return []int{m.Device, m.Ledger}
+	}
+	return []int{m.Device, m.Ledger, m.Below}
+}
 
 // Daemon is what a Holder may ask of its daemon before a reload.
 type Daemon interface {

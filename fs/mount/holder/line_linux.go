@@ -72,7 +72,7 @@ func newLine(socket int) (*line, error) {
 // run passes the requests of the other side to answer, until that side ends. answer must see to a reply.
 func (l *line) run(answer func(message)) {
 	defer close(l.replies)
-	text, rights := make([]byte, 16<<10), make([]byte, unix.CmsgSpace(2*4))
+	text, rights := make([]byte, 16<<10), make([]byte, unix.CmsgSpace(3*4))
 	for {
 		var m message
 		n, k, _, _, err := l.conn.ReadMsgUnix(text, rights)
@@ -93,8 +93,11 @@ func mountIn(rights []byte) *Mount {
 		return nil
 	}
 	fds, _ := unix.ParseUnixRights(&all[0])
-	if len(fds) == 2 {
-		return &Mount{fds[0], fds[1]}
+	switch len(fds) {
+	case 2:
+		return &Mount{fds[0], fds[1], 0}
+	case 3:
+		return &Mount{fds[0], fds[1], fds[2]}
 	}
 	for _, fd := range fds { // this process has too many open files
 		unix.Close(fd)
@@ -106,7 +109,7 @@ func mountIn(rights []byte) *Mount {
 func (l *line) send(m message) {
 	var rights []byte
 	if m.mount != nil {
-		rights = unix.UnixRights(m.mount.Device, m.mount.Ledger)
+		rights = unix.UnixRights(m.mount.Descriptors()...)
 	}
 	text, err := json.Marshal(m)
 	if err == nil {
@@ -134,8 +137,7 @@ func (l *line) ask(m message) (message, error) {
 
 // Close closes the descriptors. m may be nil.
 func (m *Mount) Close() {
-	if m != nil {
-		unix.Close(m.Device)
-		unix.Close(m.Ledger)
+	for _, fd := range m.Descriptors() {
+		unix.Close(fd)
 	}
 }
