@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"runtime"
 	"strings"
 	"time"
@@ -36,11 +35,8 @@ from a version without reload, and for another mount point.`,
 	}
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		data, err := cli.ExistingData(c.Flags(), os.LookupEnv)
+		data, err := controlledData(c)
 		if err != nil {
-			return err
-		}
-		if err := mayControl("reload", data); err != nil {
 			return err
 		}
 		if !runs(data) {

@@ -27,11 +27,8 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 	}
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		data, err := cli.ExistingData(c.Flags(), os.LookupEnv)
+		data, err := controlledData(c)
 		if err != nil {
-			return err
-		}
-		if err := mayControl("stop", data); err != nil {
 			return err
 		}
 		point := usualPoint(data)
@@ -70,6 +67,15 @@ func costOfStop(ctx context.Context, data string) string {
 	defer cancel()
 	st, _ := admin.NewClient(data).Status(ctx)
 	return st.Self.IfStopped
+}
+
+// controlledData returns the data directory of the peer that a command stops or reloads.
+func controlledData(c *cobra.Command) (string, error) {
+	data, err := cli.ExistingData(c.Flags(), os.LookupEnv)
+	if err != nil {
+		return "", err
+	}
+	return data, mayControl(c.Name(), data)
 }
 
 // mayControl checks whether this user can see the processes that run on data.
