@@ -163,7 +163,7 @@ func TestWait(t *testing.T) {
 	if code, _, _ := b.ctl(t, "wait", "durable", b.mnt+"/a.txt", "--timeout", "10ms"); code != cli.TimedOut {
 		t.Error(code)
 	}
-	if code, _, errs := b.ctl(t, "wait", "ready", "--data", t.TempDir(), "--timeout", "10ms"); code != cli.TimedOut ||
+	if code, _, errs := b.ctl(t, "wait", "ready", "--data", t.TempDir(), "--timeout", "1s"); code != cli.TimedOut ||
 		!strings.Contains(errs, "no daemon") {
 		t.Errorf("%d %s", code, errs)
 	}

@@ -67,11 +67,14 @@ func within(ctx context.Context, timeout time.Duration) (context.Context, contex
 	return context.WithTimeout(ctx, timeout)
 }
 
+const waitPoll = 100 * time.Millisecond
+
 // waitFor asks the daemon to wait for a state. If no daemon answers, or it ends meanwhile, waitFor tries again until
 // the time is over.
 func waitFor(ctx context.Context, client *admin.Client, what, path string, timeout time.Duration) error {
 	ctx, cancel := within(ctx, timeout)
 	defer cancel()
+	var why error
 	for {
 		left := time.Duration(0)
 		if end, ok := ctx.Deadline(); ok {
@@ -88,8 +91,11 @@ func waitFor(ctx context.Context, client *admin.Client, what, path string, timeo
 				return err
 			}
 		}
-		if !clock.Sleep(ctx, 100*time.Millisecond) {
-			return fault.New("wait "+what, fault.Timeout, "%v", err)
+		if why == nil || left > waitPoll || timeout <= 0 { // the last try may fail only because its time is short
+			why = err
+		}
+		if !clock.Sleep(ctx, waitPoll) {
+			return fault.New("wait "+what, fault.Timeout, "%v", why)
 		}
 	}
 }
