@@ -120,7 +120,10 @@ func TestRedoLeavesOutInvalidOps(t *testing.T) {
 
 // A daemon may end in the middle of a redo. The next one continues, and does not take the first one's writes for those
 // of another mount.
-func TestRedoContinuesAfterAnInterruptedOne(t *testing.T) {
+func TestRedoContinuesAfterAnInterruptedOne(t *testing.T) { synctest.Test(t, interruptRedo) }
+
+// interruptRedo needs a fake clock, so that no timer flushes g before the first daemon ends.
+func interruptRedo(t *testing.T) {
 	dir := t.TempDir()
 	r := newRig(t, dir)
 	tree := r.begun(t)
