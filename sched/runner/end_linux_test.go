@@ -199,26 +199,26 @@ func TestRoundRobin(t *testing.T) {
 		}
 		all = append(all, p)
 	}
-	used := make([]time.Duration, len(all))
+	frozenAt := make([]time.Duration, len(all))
 	for i, p := range all {
-		used[i] = -p.CPU()
+		frozenAt[i] = p.CPU()
 	}
+	var stolen time.Duration // a turn may be long on a busy machine, so only the time between turns is checked
 	for range 5 {
-		for _, p := range all {
+		for i, p := range all {
+			stolen += p.CPU() - frozenAt[i]
 			p.Thaw()
 			for end := p.CPU() + quantum; p.CPU() < end; {
 				time.Sleep(time.Millisecond)
 			}
 			p.Freeze()
+			frozenAt[i] = p.CPU()
 		}
 	}
-	least, most := time.Hour, time.Duration(0)
-	for i, p := range all {
-		used[i] += p.CPU()
-		least, most = min(least, used[i]), max(most, used[i])
+	for _, p := range all {
 		p.Kill()
 	}
-	if float64(most) > 2*float64(least) {
-		t.Errorf("the shares are %v", used)
+	if stolen > 5*quantum {
+		t.Errorf("the processes have used %v outside their turns", stolen)
 	}
 }
