@@ -3,8 +3,6 @@ package delegate_test
 import (
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -326,19 +324,6 @@ func (r *rig) full() *atomic.Bool {
 	return &full
 }
 
-// stopped dates the journal in dir as if its daemon had been killed at the given time. In the test that daemon still
-// runs, and may write.
-func stopped(t *testing.T, dir string, at time.Time) {
-	t.Helper()
-	files, err := os.ReadDir(dir)
-	for _, f := range files {
-		err = errors.Join(err, os.Chtimes(filepath.Join(dir, f.Name()), at, at))
-	}
-	if err != nil || len(files) == 0 {
-		t.Fatalf("%d files of the journal are dated: %v", len(files), err)
-	}
-}
-
 // Redo sets the attributes that the dead daemon had set, unless another mount has changed some since.
 // Here the journal is from before level.Homes.
 func TestRedoResetsNoAttributes(t *testing.T) {
@@ -356,7 +341,7 @@ func TestRedoResetsNoAttributes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ended := time.Now()
+	left := r.left(dir)                // SIGKILL
 	time.Sleep(200 * time.Millisecond) // less than a lease, after which other mounts can change the files
 	two, err := r.log.Local.Join(77, 1)
 	if err != nil {
@@ -367,10 +352,8 @@ func TestRedoResetsNoAttributes(t *testing.T) {
 	if err := other.Chmod("secret", 0o600); err != nil {
 		t.Fatal(err)
 	}
-	stopped(t, dir, ended)
 	raise(t, two, level.Homes)
-	next := r.successor(dir)
-	redo(t, next, next.undone)
+	redo(t, r.successor(""), left)
 	for name, want := range map[string]uint32{"secret": 0o600, "plain": 0o640} {
 		if st, err := other.Stat(name); err != nil || st.Perm != want {
 			t.Errorf("%s has mode %o, want %o (%v)", name, st.Perm, want, err)
