@@ -36,6 +36,10 @@ func userService(g session) {
 		until [ -e /home/` + User + `/.config/opened ]; do sleep 0.5; done
 		dpkg -i /given/new.deb; touch /srv/updated; wait $!`)
 	g.await(asUser("systemctl --user is-active dfsd | grep -x active"))
+	const settings = "~/.local/share/dfs/dfsd.toml"
+	g.run(asUser(`echo 'cache = "much"' >` + settings))
+	g.run("dpkg -i /given/new.deb 2>&1 | grep 'the peer of " + User + " has not confirmed the update'")
+	g.run(asUser("rm " + settings + " && dfsd reload"))
 	runTasks(g, "~/dfs", "~/.local/share/dfs", asUser)
 	g.run(asUser("dfsd service remove"))
 	g.is("grep -c fuse.dfs /proc/mounts || :", "0")
