@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"dfs/cluster/job"
@@ -28,7 +29,7 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.Result, error) {
 	j.copying.Store(true)
 	defer j.copying.Store(false)
 	began := time.Now()
-	raised, left, err := j.k.Raise(ctx)
+	raised, left, err := j.raise(ctx)
 	if raised == 0 && ctx.Err() != nil { // an interrupted walk does not show that the repair is stuck
 		return job.More, nil
 	}
@@ -47,6 +48,19 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.Result, error) {
 		return job.Fruitless, nil
 	}
 	return job.More, nil
+}
+
+// raise is Keeper.Raise, repeated once if a restart of a store was noticed meanwhile. Its copies have not counted then,
+// even if it restarted long before, and that does not show that the repair is stuck.
+func (j *Jobs) raise(ctx context.Context) (raised, left int, err error) {
+	since := j.k.o.Pool.Moment()
+	restarted := func(p cluster.Peer) bool { return j.k.o.Pool.StartedSince(p.ID, since) }
+	raised, left, err = j.k.Raise(ctx)
+	if left == 0 || err != nil || !slices.ContainsFunc(j.k.o.Members().Peers, restarted) {
+		return raised, left, err
+	}
+	more, left, err := j.k.Raise(ctx)
+	return raised + more, left, err
 }
 
 // reportStuck records an event for a repair that cannot go on.

@@ -120,3 +120,28 @@ func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
 		})
 	}
 }
+
+// The leader learns of a receiver's earlier restart only in the middle of a long batch, and must repeat that batch.
+func TestLeaveToASlowPeerThatHasRestarted(t *testing.T) {
+	Run(t, func(h *Home) {
+		thin := server
+		thin.Link.Rate = 2 * mbit
+		leader := h.Add(server, nil)
+		slow := h.Add(thin, leader)
+		s := &story{Home: h, dice: newDice(1), members: []*Machine{leader, slow}}
+		save := func(path string, size int) {
+			s.Must(leader.Use(func(d Mount) error { return d.SaveFile(path, s.dice.bytes(size)) }))
+		}
+		s.awaitHealth()
+		save("/photo", miB)
+		leaver := h.Add(server, leader)
+		s.members = append(s.members, leaver)
+		s.awaitHealth()
+		slow.Stop()
+		save("/film", 8*miB)
+		slow.Start()
+		s.awaitHealth()
+		s.letLeave(leaver)
+		s.awaitHealth()
+	})
+}
