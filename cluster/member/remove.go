@@ -181,16 +181,33 @@ const leaveStall = time.Minute
 
 // standstill detects work that makes no progress. Its zero value is ready to use.
 type standstill struct {
-	least uint64
+	left  uint64 // at the last look; it may grow, as by a snapshot
 	since time.Time
 }
 
 // over reports whether the remaining amount has not decreased for patience. 0 means no limit.
 func (s *standstill) over(now time.Time, left uint64, patience time.Duration) bool {
-	if s.since.IsZero() || left < s.least {
-		s.least, s.since = left, now
+	if s.since.IsZero() || left < s.left {
+		s.since = now
 	}
+	s.left = left
 	return patience > 0 && now.Sub(s.since) >= patience
+}
+
+// stalled reports whether nothing was done with the data of a leaving member for patience.
+func (mb *Membership) stalled(ctx context.Context, id cluster.PeerID, s *standstill, patience time.Duration) bool {
+	if patience > 0 && mb.verifying(ctx, id) {
+		*s = standstill{}
+	}
+	over := func() bool {
+		all, _, err := mb.Holdings.Without(id)
+		return err == nil && s.over(time.Now(), all.Less.Extents, patience)
+	}
+	if !over() || s.left > 0 && mb.copying(ctx) {
+		return false
+	}
+	// A long batch may just have ended, and this peer may not have its result yet.
+	return s.left == 0 || mb.State.Applied.CatchUp(ctx) != nil || over()
 }
 
 // retire declares a member Lost and returns when the leader has removed it. If ctx ends before that, or nothing was
@@ -224,11 +241,7 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, patience ti
 		}
 		select {
 		case <-tick.C:
-			if patience > 0 && mb.verifying(ctx, id) {
-				slow = standstill{}
-			}
-			if left, _, err := mb.Holdings.Without(id); err != nil ||
-				!slow.over(time.Now(), left.Less.Extents, patience) || left.Less.Extents > 0 && mb.copying(ctx) {
+			if !mb.stalled(ctx, id, &slow, patience) {
 				continue
 			}
 		case <-ctx.Done():
