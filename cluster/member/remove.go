@@ -140,7 +140,7 @@ func (mb *Membership) Leave(ctx context.Context) error {
 	members := mb.Roster.View()
 	if !roster.OthersAcceptData(&members, mb.ID.ID()) {
 		return fault.Advise(fault.New("leave", fault.Refused, "no other member is there to keep the data"),
-			"start another peer; or give the data up: end dfsd, then rm -r %s", mb.Data.Path)
+			"%s", adviceWithoutHeir(members, mb.Data.Path))
 	}
 	if !mb.Redone() {
 		return fault.Advise(fault.New("leave", fault.Refused,
@@ -155,6 +155,20 @@ func (mb *Membership) Leave(ctx context.Context) error {
 		err = mb.Data.MarkLeft()
 	}
 	return err
+}
+
+// adviceWithoutHeir returns the next step for a peer whose data nobody takes. Only the last member may delete its data
+// directory, because the others may need its vote and its copies.
+func adviceWithoutHeir(v cluster.View, data string) string {
+	if len(v.Peers) == 1 {
+		return "start another peer; or give the data up: end dfsd, then rm -r " + data
+	}
+	for _, p := range v.Peers {
+		if p.ID != v.Self && !p.NoStore && p.Seen == cluster.Dead {
+			return "start " + p.Name + ", then try again"
+		}
+	}
+	return "add a machine that stores data: dfsctl token create"
 }
 
 // LeavingErr returns the reason why programs cannot change anything here: this peer leaves, is not ready yet, or

@@ -3,6 +3,8 @@ package member
 import (
 	"testing"
 	"time"
+
+	"dfs/net/cluster"
 )
 
 // The leader does not remove a live member that has not heard of its removal yet, or that still has changes to send.
@@ -61,5 +63,20 @@ func TestAStall(t *testing.T) {
 	}
 	if s.over(now.Add(time.Hour), 8, 0) {
 		t.Error("a wait without a bound ends")
+	}
+}
+
+func TestOnlyTheLastMemberIsToldToDeleteItsData(t *testing.T) {
+	self := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{1}}}
+	nas := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{2}, Name: "nas"}, Seen: cluster.Dead}
+	laptop := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{3}, NoStore: true}, Seen: cluster.Dead}
+	for want, peers := range map[string][]cluster.Peer{
+		"start another peer; or give the data up: end dfsd, then rm -r d": {self},
+		"start nas, then try again":                                       {self, nas, laptop},
+		"add a machine that stores data: dfsctl token create":             {self, laptop},
+	} {
+		if got := adviceWithoutHeir(cluster.NewView(self.ID, 1, peers), "d"); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
 	}
 }
