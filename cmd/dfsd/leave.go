@@ -40,7 +40,7 @@ If other peers reach each other only through this one, leave refuses. With --yes
 		client := admin.NewClient(data)
 		st, err := client.Status(c.Context())
 		if err != nil {
-			return unlessLeft(c, data, cli.Hint(err, "%s", cli.StartCommand(data)))
+			return unlessLeft(c, data, cli.Hint(err, "%s", startOrFind(data)))
 		}
 		if !*yes {
 			if err := mayLeave(c.Context(), client, st); err != nil {

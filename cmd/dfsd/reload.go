@@ -40,8 +40,7 @@ from a version without reload, and for another mount point.`,
 			return err
 		}
 		if !runs(data) {
-			return cli.Hint(fault.New("reload", fault.NotExist, "no peer runs in %s", data), "%s",
-				cli.StartCommand(data))
+			return cli.Hint(fault.New("reload", fault.NotExist, "no peer runs in %s", data), "%s", startOrFind(data))
 		}
 		return reloadPeer(c.Context(), c.OutOrStdout(), data)
 	}

@@ -37,8 +37,7 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 				fmt.Fprintf(c.OutOrStdout(), "unmounting %s, which a failed peer has left\n", cli.Printable(point))
 				detachOwn(data, point, newLog(slog.LevelWarn))
 			}
-			return cli.Hint(fault.New("stop", fault.NotExist, "no peer runs in %s", data),
-				"dfsctl status, which also finds peers with other data directories")
+			return cli.Hint(fault.New("stop", fault.NotExist, "no peer runs in %s", data), findPeers)
 		}
 		cost := costOfStop(c.Context(), data)
 		if err := stopPeer(data); err != nil {
@@ -67,6 +66,16 @@ func costOfStop(ctx context.Context, data string) string {
 	defer cancel()
 	st, _ := admin.NewClient(data).Status(ctx)
 	return st.Self.IfStopped
+}
+
+const findPeers = "dfsctl status, which also finds peers with other data directories"
+
+// startOrFind returns the next step if no peer runs in data. In a mistyped directory, a start would create a cluster.
+func startOrFind(data string) string {
+	if cli.NoPeer(data) {
+		return findPeers
+	}
+	return cli.StartCommand(data)
 }
 
 // controlledData returns the data directory of the peer that a command stops or reloads.
