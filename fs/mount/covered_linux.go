@@ -22,7 +22,7 @@ func CoveredFrom(descriptor int, point string) *Covered {
 	return &Covered{dir: os.NewFile(uintptr(descriptor), point)}
 }
 
-// Descriptor returns that of the directory, or 0 if c is nil.
+// Descriptor returns the directory's file descriptor, or 0 if c is nil.
 func (c *Covered) Descriptor() int {
 	if c == nil {
 		return 0

@@ -50,8 +50,8 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.Result, error) {
 	return job.More, nil
 }
 
-// raise is Keeper.Raise, repeated once if a restart of a store was noticed meanwhile. Its copies have not counted then,
-// even if it restarted long before, and that does not show that the repair is stuck.
+// raise is Keeper.Raise, repeated once if the pool has noticed a restart of a store meanwhile. New copies on that store
+// were not counted, even if the restart came long before them. Such a failure does not mean that the repair is stuck.
 func (j *Jobs) raise(ctx context.Context) (raised, left int, err error) {
 	since := j.k.o.Pool.Moment()
 	restarted := func(p cluster.Peer) bool { return j.k.o.Pool.StartedSince(p.ID, since) }

@@ -81,7 +81,7 @@ func now(t *testing.T) time.Duration {
 // start starts a guard and runs it until stop is called. stop returns after Run has.
 func start(t *testing.T, m Mount, args ...string) (g *Guard, stop func()) {
 	t.Helper()
-	m.Point = t.TempDir() // every overlay of this machine would seem to build on an empty one
+	m.Point = t.TempDir() // an empty path would match every overlay of this machine
 	g, err := New(m, slog.New(slog.DiscardHandler), append([]string{os.Args[0], "guard"}, args...)...)
 	if err != nil {
 		t.Fatal(err)

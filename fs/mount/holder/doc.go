@@ -7,13 +7,13 @@ package holder
 
 import "context"
 
-// Mount has the descriptors that keep a mount alive.
+// Mount has the descriptors that the next daemon needs to continue a mount.
 type Mount struct {
 	Device, Ledger int
-	Below          int // of its mount.Covered; 0: there is none
+	Below          int // the directory below the mount (mount.Covered); 0: it is not open
 }
 
-// Descriptors returns those that m has. m may be nil.
+// Descriptors returns the open file descriptors of m. m may be nil.
 func (m *Mount) Descriptors() []int {
 	switch {
 	case m == nil:
