@@ -25,7 +25,7 @@ func args(verb, data string, more ...string) []string {
 func TestUpCreatesAndStartsAgain(t *testing.T) {
 	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "", args("up", data, "--name", "host-a")...)
-	eventually(t, "the join line", func() bool { return strings.Contains(r.stdout(), "join from another machine") })
+	eventually(t, "the join line", func() bool { return strings.Contains(r.stdout(), "--mount ~/dfs\n\n") })
 	lines := strings.Split(r.stdout(), "\n")
 	if lines[0] != "created cluster amber-otter (1 peer, copies 1 until a second peer joins)" ||
 		!strings.HasPrefix(lines[1], "status page http://127.0.0.1:") ||
@@ -142,7 +142,7 @@ func TestJoin(t *testing.T) {
 		t.Errorf("wrong token: exit code %d: %s", code, &r.err)
 	}
 	r = start(t, dir, "dfs1good\n", args("join", data, "-", "--name", "host-b")...)
-	eventually(t, "the note", func() bool { return strings.Contains(r.stdout(), "note: ") })
+	eventually(t, "the last note", func() bool { return strings.Contains(r.stdout(), "note: two peers") })
 	if out := r.stdout(); !strings.HasPrefix(out, "joined amber-otter as host-b\n") ||
 		!strings.Contains(out, "note: two peers have one voter (host-a). A third storing peer removes this limit.\n") {
 		t.Errorf("it printed %q", out)
