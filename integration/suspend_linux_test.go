@@ -13,16 +13,17 @@ import (
 )
 
 // logind announces two suspensions of a laptop, and both fail. During the second one the server does not answer.
+//
+// The test runs alone. A process that another test starts would inherit logind's lock, and keep it while it waits to
+// close an inherited file on the frozen server.
 func TestLidEndsWaitingCalls(t *testing.T) {
 	harness.NeedFUSE(t)
-	harness.Together(t)
 	for _, policy := range []string{"fail", "read", "wait"} {
 		t.Run(policy, func(t *testing.T) { closeTheLid(t, policy) })
 	}
 }
 
 func closeTheLid(t *testing.T, policy string) {
-	harness.Together(t)
 	logind := suspendtest.Start(t)
 	env := []string{"DBUS_SYSTEM_BUS_ADDRESS=unix:path=" + t.TempDir() + "/none"}
 	c := harness.Start(t, 1, harness.Options{Env: env})
