@@ -108,7 +108,10 @@ const (
 	//   - The sweep keeps its progress in the data directory.
 	Homes uint32 = 19
 
-	Newest = Homes // the highest level that this program understands
+	// Programs adds rules that keep files whole which programs change in place, such as databases.
+	Programs uint32 = 20
+
+	Newest = Programs // the highest level that this program understands
 )
 
 // Source returns the level of the cluster as known to this peer. The level never goes down. state.Machine is a

@@ -29,6 +29,7 @@ var Releases = []*Release{
 	{Version: "0.1.0", Commit: "eaff0cf", Level: level.First},
 	{Version: "0.2.0", Commit: "a364db3", Level: level.Packs},
 	{Version: "0.3.0", Commit: "b0aa4cbd", Level: level.Safety},
+	{Version: "0.4.0", Commit: "e54a43e9", Level: level.Homes},
 }
 
 // EachRelease runs test as a subtest for each release.
