@@ -12,16 +12,16 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// release is the newest release. It stands in for the last tag if a program knows none.
-const release = "0.3.0"
+// unreleased is the version of commits without a tag. It sorts after the last release, and before the next one.
+const unreleased = "0.5.0-dev"
 
 // commit describes the source, as .package/commit has it: the commit's id, its time in seconds since 1970, and `git
 // describe`, which is empty without a tag.
 var commit string
 
 // Version is the tag of the commit from which this program was built, without the v. For a commit without a tag it is
-// the last tag, followed by the commit's time and id, so that later versions sort after earlier ones:
-// 0.3.0+20261224030344.6372a63.
+// unreleased, followed by the commit's time and id, so that later versions sort after earlier ones:
+// 0.5.0-dev+20261224030344.6372a63.
 var Version = version(commit, debug.ReadBuildInfo)
 
 func version(commit string, build func() (*debug.BuildInfo, bool)) string {
@@ -32,25 +32,21 @@ func version(commit string, build func() (*debug.BuildInfo, bool)) string {
 	if err != nil { // a plain `go build` records the commit itself
 		info, ok := build()
 		if !ok {
-			return release
+			return unreleased
 		}
 		noted := map[string]string{}
 		for _, s := range info.Settings {
 			noted[s.Key] = s.Value
 		}
 		if when, err = time.Parse(time.RFC3339, noted["vcs.time"]); err != nil {
-			return release
+			return unreleased
 		}
 		id, tag = noted["vcs.revision"], ""
 	}
-	base := release
-	if tagged, ok := strings.CutPrefix(tag, "v"); ok {
-		name, since, more := strings.Cut(tagged, "-")
-		if base = name; !more || !strings.Contains(since, "-g") {
-			return tagged
-		}
+	if tagged, ok := strings.CutPrefix(tag, "v"); ok && !strings.Contains(tagged, "-g") {
+		return tagged
 	}
-	return fmt.Sprintf("%s+%s.%s", base, when.UTC().Format("20060102150405"), id[:min(7, len(id))])
+	return fmt.Sprintf("%s+%s.%s", unreleased, when.UTC().Format("20060102150405"), id[:min(7, len(id))])
 }
 
 // VersionCommand returns the command that prints a program's version.
