@@ -209,7 +209,7 @@ func split(ctx context.Context, o options) [][]string {
 // test runs the tests of some packages with additional environment variables.
 func test(ctx context.Context, t *totals, o options, packages []string, env ...string) {
 	args := []string{"test", "-json", "-vet=off", "-timeout", o.timeout.String()}
-	if !cached(o) || slices.ContainsFunc(packages, buildsPrograms) {
+	if !cached(o) || o.stress > 0 || slices.ContainsFunc(packages, buildsPrograms) {
 		args = append(args, "-count=1")
 	}
 	if o.race {

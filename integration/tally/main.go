@@ -36,6 +36,7 @@ type options struct {
 	timeout  time.Duration
 	slow     time.Duration
 	parallel int
+	stress   int // rounds
 	ci       bool
 	packages []string
 }
@@ -51,6 +52,7 @@ func main() {
 	flag.DurationVar(&o.slow, "slow", 0, "print at once which tests passed after more than this")
 	flag.IntVar(&o.parallel, "parallel", 0,
 		"how many tests of one package that allow it run at once; 0: two for each processor")
+	flag.IntVar(&o.stress, "stress", 0, "run the tests so many times, under load and with pauses")
 	flag.Parse()
 	o.ci = os.Getenv("CI") == "true"
 	o.packages = flag.Args()
@@ -70,11 +72,34 @@ func run(ctx context.Context, o options) int {
 	var showing sync.WaitGroup
 	during, stop := context.WithCancel(ctx)
 	showing.Go(func() { p.run(during) })
-	runAll(ctx, t, o)
+	if o.stress > 0 {
+		runStressed(ctx, t, o)
+	} else {
+		runAll(ctx, t, o)
+	}
 	stop()
 	showing.Wait()
 	t.costs.print(p)
 	return t.print()
+}
+
+// runStressed goes on after a failure, because one long run should name all tests that fail by chance.
+func runStressed(ctx context.Context, t *totals, o options) {
+	during, stop := context.WithCancel(ctx)
+	ended := make(chan error, 1)
+	go func() {
+		ended <- stress(during)
+		stop()
+	}()
+	for round := 1; round <= o.stress && during.Err() == nil; round++ {
+		before := t.failed
+		runAll(during, t, o)
+		fmt.Fprintf(t.out, "round %d of %d: %d failed\n", round, o.stress, t.failed-before)
+	}
+	stop()
+	if err := <-ended; err != nil {
+		t.fail("stress", err.Error()+"\n")
+	}
 }
 
 func runAll(ctx context.Context, t *totals, o options) {

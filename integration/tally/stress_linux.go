@@ -1,0 +1,103 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"dfs/net/clock"
+)
+
+// The longest times of a stress. Each actual time is drawn at random.
+const (
+	spellMax   = 4 * time.Second // of load on one processor, and of the rest after it
+	pauseMax   = time.Second     // longer than a lease
+	betweenMax = 20 * time.Second
+)
+
+// stress imitates a crowded host until ctx ends: it loads the processors in spells, and sometimes pauses all tests and
+// their daemons.
+func stress(ctx context.Context) error {
+	var load sync.WaitGroup
+	defer load.Wait()
+	for range runtime.NumCPU() {
+		load.Go(func() {
+			for clock.Sleep(ctx, rand.N(spellMax)) {
+				for end := time.Now().Add(rand.N(spellMax)); time.Now().Before(end) && ctx.Err() == nil; {
+				}
+			}
+		})
+	}
+	for clock.Sleep(ctx, rand.N(betweenMax)) {
+		resume := pauseBelow(os.Getpid())
+		clock.Sleep(ctx, rand.N(pauseMax))
+		resume()
+	}
+	return nil
+}
+
+// pauseBelow stops the descendants of a process. Those that a test has stopped must stay so. Therefore parents stop
+// first and continue last, and cannot signal their children in between.
+func pauseBelow(root int) (resume func()) {
+	children := childrenByParent()
+	var paused []int
+	for queue := children[root]; len(queue) > 0; queue = append(queue[1:], children[queue[0]]...) {
+		pid := queue[0]
+		if p := readProcess(pid); p.stopped || p.stopping || p.traced || syscall.Kill(pid, syscall.SIGSTOP) != nil {
+			continue
+		}
+		paused = append(paused, pid)
+		// The wait is limited, because a process cannot stop while it waits for a paused mount.
+		for tries := 20; tries > 0 && len(children[pid]) > 0 && !readProcess(pid).stopped; tries-- {
+			time.Sleep(time.Millisecond)
+		}
+	}
+	return func() {
+		for i := len(paused) - 1; i >= 0; i-- {
+			_ = syscall.Kill(paused[i], syscall.SIGCONT) // it may have been killed
+		}
+	}
+}
+
+func childrenByParent() map[int][]int {
+	children := map[int][]int{}
+	entries, _ := os.ReadDir("/proc")
+	for _, e := range entries {
+		if pid, err := strconv.Atoi(e.Name()); err == nil {
+			parent := readProcess(pid).parent
+			children[parent] = append(children[parent], pid)
+		}
+	}
+	return children
+}
+
+// process has facts from proc_pid_status(5). It is zero for a process that has ended.
+type process struct {
+	parent                    int
+	stopped, stopping, traced bool
+}
+
+func readProcess(pid int) (p process) {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	for line := range strings.Lines(string(status)) {
+		switch name, value, _ := strings.Cut(strings.TrimSpace(line), ":\t"); name {
+		case "PPid":
+			p.parent, _ = strconv.Atoi(value)
+		case "State":
+			p.stopped = strings.HasPrefix(value, "T")
+		case "TracerPid":
+			p.traced = value != "0"
+		case "ShdPnd":
+			pending, _ := strconv.ParseUint(value, 16, 64)
+			p.stopping = pending&(1<<(syscall.SIGSTOP-1)) != 0
+		}
+	}
+	return p
+}
