@@ -61,6 +61,16 @@ test-all: tally ## everything CI checks: check, all tests, every fuzz target for
 check: tally ## gofmt, vet for Linux and Windows, types for macOS and the BSDs, staticcheck, the rules of the tree
 	@DFS_ALL=1 $(TALLY) -check ./integration/rules/...
 
+.PHONY: lint vulncheck stress
+lint: ## ESLint and types, ShellCheck and flake8 on new scripts, and actionlint
+	@GO="$(GO)" .ci/lint
+
+vulncheck: ## known vulnerabilities in the code that the programs call; needs the internet, or VULNDB=URL
+	@GO="$(GO)" .ci/vulncheck
+
+stress: tally ## make test ROUNDS=10 times, under load and with pauses; IN=./fs/... ONLY=regexp
+	@$(TALLY) -stress $(or $(ROUNDS),10) $(if $(ONLY),-run '$(ONLY)') $(IN)
+
 # race and soak note in bin/ what has passed, and run it again only after its sources have changed.
 LONG = DFS_SEED=$(or $(DFS_SEED),new) $(TALLY) -resume $(BIN)/$@.passed $(if $(ONLY),-run '$(ONLY)')
 race: tally ## all tests but the simulators under the race detector, with new seeds; resumes; IN=./fs/... ONLY=regexp
