@@ -112,11 +112,15 @@ func (c *Cache) write(p *piece, data []byte) error {
 	sealed := bufpool.Get(int(blockstore.SealedBytes(p.span.Count)))
 	defer bufpool.Put(sealed)
 	x.Seal(sealed, data)
-	err = os.WriteFile(c.pathOf(p), sealed, 0o600)
+	const flags = os.O_WRONLY | os.O_CREATE | os.O_TRUNC
+	f, err := disk.OpenFile(c.pathOf(p), flags)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = os.Mkdir(c.o.Dir, 0o700); err == nil || errors.Is(err, fs.ErrExist) {
-			err = errors.Join(disk.Dir(filepath.Dir(c.o.Dir)).Sync(), os.WriteFile(c.pathOf(p), sealed, 0o600))
+		if err = disk.Mkdir(c.o.Dir); err == nil {
+			f, err = disk.OpenFile(c.pathOf(p), flags)
 		}
+	}
+	if err == nil {
+		err = errors.Join(f.WriteAll(0, sealed), f.Close())
 	}
 	if err != nil {
 		c.failed.Add(1)

@@ -3,7 +3,6 @@ package disk
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -75,7 +74,7 @@ func moveAside(dir, prefix string, names []string) (string, error) {
 		number += all[len(all)-1].number
 	}
 	to := filepath.Join(dir, prefix+strconv.Itoa(number))
-	if err := errors.Join(os.Mkdir(to, 0o700), Dir(dir).Sync()); err != nil {
+	if err := Mkdir(to); err != nil {
 		return "", Error(op, err)
 	}
 	for _, name := range names {
@@ -92,7 +91,7 @@ func moveAside(dir, prefix string, names []string) (string, error) {
 
 // DropAsides removes the files that PutAside has moved. Call it only when their replacement is complete and synced.
 func DropAsides(dir string) error {
-	return eachDamaged(dir, func(a aside) error { return os.RemoveAll(a.path) })
+	return eachDamaged(dir, func(a aside) error { return RemoveAll(a.path) })
 }
 
 // KeepAsides protects the files that PutAside has moved so far from DropAsides.

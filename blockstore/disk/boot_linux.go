@@ -13,7 +13,12 @@ import (
 // is on the mount of a trusted Pin: older kernels may reuse the id of a mount that has ended, and a disk that was
 // unplugged and came back would pass for the same mount. A private mount namespace counts as another mount too; that
 // costs a replay.
-func BootOf(dir string) Boot { return bootOf(dir, trusted.Load(), unix.Statx) }
+func BootOf(dir string) Boot {
+	if d := DriverOf(dir); d != nil {
+		return d.Boot()
+	}
+	return bootOf(dir, trusted.Load(), unix.Statx)
+}
 
 func bootOf(dir string, pin *Pin, statx func(dirfd int, path string, flags, mask int, x *unix.Statx_t) error) Boot {
 	kernel, err := os.ReadFile("/proc/sys/kernel/random/boot_id")

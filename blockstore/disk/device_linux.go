@@ -14,7 +14,7 @@ import (
 // returns nil if there is none, as with ZFS and NFS.
 func devicesOf(dir string) []string {
 	var st unix.Stat_t
-	if unix.Stat(dir, &st) != nil {
+	if DriverOf(dir) != nil || unix.Stat(dir, &st) != nil {
 		return nil
 	}
 	dev := uint64(st.Dev)

@@ -18,7 +18,7 @@ func (d Dir) path(name string) string { return filepath.Join(string(d), name) }
 
 // Lock implements Disk.
 func (d Dir) Lock() (io.Closer, error) {
-	if err := os.MkdirAll(string(d), 0o700); err != nil {
+	if err := MkdirAll(string(d)); err != nil {
 		return nil, err
 	}
 	l, err := dirlock.Acquire(string(d))
@@ -45,22 +45,16 @@ func (d Dir) Open(name string, create bool) (File, error) {
 	if create {
 		flags |= os.O_CREATE
 	}
-	f, err := os.OpenFile(d.path(name), flags, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	opened, err := newFile(f)
-	if err != nil {
-		return nil, err
-	}
-	return opened, nil
+	return OpenFile(d.path(name), flags)
 }
 
 // Remove implements Disk.
-func (d Dir) Remove(name string) error { return remove(d.path(name)) }
+func (d Dir) Remove(name string) error { return Remove(d.path(name)) }
 
 // Sync implements Disk: it makes the names in d durable.
-func (d Dir) Sync() error { return syncDir(string(d)) }
+func (d Dir) Sync() error {
+	return Call{Op: OpSyncDir, Path: string(d)}.do(func() error { return syncDir(string(d)) })
+}
 
 func (f file) Size() (int64, error) {
 	i, err := f.Stat()
@@ -70,23 +64,43 @@ func (f file) Size() (int64, error) {
 	return i.Size(), nil
 }
 
-func (f file) WriteAll(off int64, parts ...[]byte) error { return writeParts(f.File, off, parts) }
+func (f file) WriteAll(off int64, parts ...[]byte) error {
+	var n int64
+	for _, p := range parts {
+		n += int64(len(p))
+	}
+	return callOn(f.File, OpWrite, off, n).do(func() error { return writeParts(f.File, off, parts) })
+}
+
+func (f file) ReadAt(p []byte, off int64) (n int, err error) {
+	err = callOn(f.File, OpRead, off, int64(len(p))).do(func() error {
+		n, err = f.readAt(p, off)
+		return err
+	})
+	return n, err
+}
+
+func (f file) Truncate(size int64) error {
+	return callOn(f.File, OpResize, size, 0).do(func() error { return f.File.Truncate(size) })
+}
 
 func (f file) Allocate(size int64) error {
 	now, err := f.Size()
 	if err != nil || now >= size {
 		return err
 	}
-	return allocate(f.File, now, size)
+	return callOn(f.File, OpResize, size, 0).do(func() error { return allocate(f.File, now, size) })
 }
 
-func (f file) Sync() error { return syncData(f.File) }
+func (f file) Sync() error {
+	return callOn(f.File, OpSync, 0, 0).do(func() error { return syncData(f.File) })
+}
 
 func (f file) Refresh() error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	return forget(f.File)
+	return callOn(f.File, OpForget, 0, 0).do(func() error { return forget(f.File) })
 }
 
 // Warm implements Hinter.

@@ -18,6 +18,9 @@ var _ DirectReader = file{}
 
 // ReadDirect implements DirectReader.
 func (f file) ReadDirect(p []byte, off int64) bool {
+	if DriverOf(f.Name()) != nil {
+		return false
+	}
 	// The file's name may lead to another disk by now.
 	fd, err := unix.Open("/proc/self/fd/"+strconv.Itoa(int(f.Fd())), unix.O_RDONLY|unix.O_DIRECT|unix.O_CLOEXEC, 0)
 	if err != nil {

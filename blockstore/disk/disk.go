@@ -1,12 +1,9 @@
-// Package disk is the only way to the files of the log and the block store: a flat directory and its files, behind
-// two small interfaces.
+// Package disk is the only way in which the storage packages change files. The log and the block store use a flat
+// directory and its files, behind two small interfaces (Disk and File; Dir is the real one). Small files are written
+// with Replace.
 //
-// Each system call that such a store needs is a method of Disk or File, so a test can fail any one of them or cut the
-// power between any two:
-//
-//	Dir      a directory of the operating system
-//	Memory   a directory in memory that knows which bytes were synced, and loses others when its power is cut
-//	Faulty   a wrapper around either that fails the calls it is told to
+// So a test can fail any system call, or cut the power between any two. Package disktest has a Disk in memory for one
+// store, and a Driver for all files of a machine.
 //
 // After a loss of power, a name that was made or removed, and bytes and sizes that were written, may be old, new or
 // torn (in sectors of 512 bytes) unless Disk.Sync, or File.Sync, returned nil after the change. Bytes that a failed

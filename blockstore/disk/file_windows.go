@@ -32,7 +32,7 @@ func newFile(f *os.File) (file, error) {
 	return file{f, &reader{handle: h}}, nil
 }
 
-func (f file) ReadAt(b []byte, off int64) (n int, err error) {
+func (f file) readAt(b []byte, off int64) (n int, err error) {
 	const most = 1 << 30 // the length of one read has 32 bits
 	for err == nil && n < len(b) {
 		var got int

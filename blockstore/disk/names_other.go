@@ -7,8 +7,7 @@ import (
 	"os"
 )
 
-// Rename is os.Rename. See the version for Windows.
-func Rename(from, to string) error { return os.Rename(from, to) }
+func rename(from, to string) error { return os.Rename(from, to) }
 
 // OpenShared opens a file for reading, and lets others remove it meanwhile.
 func OpenShared(path string) (*os.File, error) { return os.Open(path) }

@@ -28,8 +28,8 @@ func whileHeld(call func() error) error {
 	}
 }
 
-// Rename is os.Rename that waits a moment for other programs to close the files, and writes through to the disk.
-func Rename(from, to string) error {
+// rename is os.Rename that waits a moment for other programs to close the files, and writes through to the disk.
+func rename(from, to string) error {
 	source, err1 := windows.UTF16PtrFromString(from)
 	target, err2 := windows.UTF16PtrFromString(to)
 	err := errors.Join(err1, err2)

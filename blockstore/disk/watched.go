@@ -10,7 +10,6 @@ import (
 // and it can probe the disk.
 type Watched struct {
 	Dir
-	Syncing func(path string) // if set, it is called before each sync of a file
 
 	writes, syncs calls // apart, because writes to the page cache go on while a sync hangs
 	reads         calls
@@ -91,19 +90,7 @@ func (f watchedFile) ReadAt(p []byte, off int64) (int, error) {
 func (f watchedFile) Sync() error {
 	f.w.syncs.begin()
 	defer f.w.syncs.end()
-	f.announceSync()
 	return f.file.Sync()
-}
-
-func (f watchedFile) Refresh() error {
-	f.announceSync()
-	return f.file.Refresh()
-}
-
-func (f watchedFile) announceSync() {
-	if f.w.Syncing != nil {
-		f.w.Syncing(f.Name())
-	}
 }
 
 // origin is the zero of the times in calls. It makes them monotonic.
@@ -160,5 +147,5 @@ func (w *Watched) Probe() error {
 	if _, err := w.probe.WriteAt(make([]byte, sector), 0); err != nil {
 		return err
 	}
-	return syncProbe(w.probe)
+	return callOn(w.probe, OpSync, 0, 0).do(func() error { return syncProbe(w.probe) })
 }

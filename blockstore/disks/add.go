@@ -242,7 +242,7 @@ func (s *Store) add(at Setting) error {
 func (s *Store) addNew(m *member, create bool) error {
 	d, err := s.openAt(m, m.Setting, create)
 	if err != nil {
-		_ = os.RemoveAll(s.home(m.id)) // it has only an index
+		_ = disk.RemoveAll(s.home(m.id)) // it has only an index
 		return unusable(m.Path, err)
 	}
 	if s.o.BeforeAdd != nil {

@@ -37,6 +37,7 @@ import (
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/segment"
+	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
@@ -115,7 +116,7 @@ type Store struct {
 	kick   chan struct{} // wakes Run
 	chores chan struct{} // wakes the mover
 
-	admin sync.Mutex
+	admin clock.Mutex
 	given []Setting // the settings of the last start; guarded by admin
 
 	mu      sync.Mutex
@@ -127,7 +128,7 @@ type member struct {
 	id     [16]byte
 	missed *missed
 	wake   chan struct{} // makes its watcher look at once
-	busy   sync.Mutex
+	busy   clock.Mutex
 
 	// Guarded by Store.mu.
 	entry

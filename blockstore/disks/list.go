@@ -115,7 +115,7 @@ func (s *Store) save(edit func([]entry) []entry) error {
 	}
 	text, err := json.MarshalIndent(l, "", "  ")
 	if err == nil {
-		err = replace(s.o.Data, ListFile, append(text, '\n'))
+		err = disk.Replace(s.o.Data, ListFile, append(text, '\n'))
 	}
 	return disk.Error("save the list of disks", err)
 }
@@ -136,26 +136,4 @@ func (s *Store) update(m *member, change func(*entry)) error {
 		change(&m.entry)
 	}
 	return err
-}
-
-// replace replaces a file. A power cut leaves the old or the new one.
-func replace(dir, name string, content []byte) error {
-	path := filepath.Join(dir, name)
-	if err := writeSynced(path+".new", os.O_TRUNC, content); err != nil {
-		return err
-	}
-	if err := disk.Rename(path+".new", path); err != nil {
-		return err
-	}
-	return disk.Dir(dir).Sync()
-}
-
-// writeSynced writes to a file that is opened with further flags, and created if it is missing.
-func writeSynced(path string, flags int, content []byte) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|flags, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	return errors.Join(err, f.Sync(), f.Close())
 }

@@ -10,13 +10,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/segment"
+	"dfs/net/clock"
 )
 
 const (
@@ -34,7 +34,7 @@ type missed struct {
 	away atomic.Bool // the disk was lost since the last load
 	due  atomic.Bool // the disk is back, and has not caught up
 
-	mu     sync.Mutex
+	mu     clock.Mutex
 	loaded bool
 	spans  []blockstore.Span // those that the disk has, sorted by extent; Count is 0 for kept ones
 }
@@ -67,10 +67,10 @@ func (m *missed) add(spans []blockstore.Span) error {
 	if m.loaded && !m.away.Load() {
 		return nil
 	}
-	if err := os.MkdirAll(m.dir, 0o700); err != nil {
+	if err := disk.MkdirAll(m.dir); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(filepath.Join(m.dir, freedFile), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	f, err := disk.Dir(m.dir).Open(freedFile, true)
 	if err != nil {
 		return err
 	}
@@ -78,9 +78,9 @@ func (m *missed) add(spans []blockstore.Span) error {
 	for _, s := range spans {
 		b = appendSpan(b, s)
 	}
-	info, err := f.Stat()
-	if err == nil && info.Size() < freedMax {
-		_, err = f.Write(b)
+	size, err := f.Size()
+	if err == nil && size < freedMax {
+		err = f.WriteAll(size, b)
 	}
 	return errors.Join(err, f.Close())
 }
@@ -131,10 +131,10 @@ func (m *missed) filter(store *segment.Store, freed []byte) error {
 		}
 	}
 	slices.SortFunc(m.spans, byExtent)
-	if err := replace(m.dir, freedFile, b); err != nil {
+	if err := disk.Replace(m.dir, freedFile, b); err != nil {
 		return err
 	}
-	return remove(m.dir, keptFile)
+	return disk.RemoveSynced(filepath.Join(m.dir, keptFile))
 }
 
 func byExtent(a, b blockstore.Span) int { return bytes.Compare(a.Extent[:], b.Extent[:]) }
@@ -147,16 +147,6 @@ func spansOf(sorted []blockstore.Span, id blockstore.ID) []blockstore.Span {
 		end++
 	}
 	return sorted[first:end]
-}
-
-func remove(dir, name string) error {
-	switch err := os.Remove(filepath.Join(dir, name)); {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil
-	case err != nil:
-		return err
-	}
-	return disk.Dir(dir).Sync()
 }
 
 // keep cancels the deletes of an extent, which is about to be stored on the disk again. If there are any, it first
@@ -176,17 +166,26 @@ func (m *missed) keep(id blockstore.ID, before func([]blockstore.Span) error) er
 			return err
 		}
 	}
-	err := writeSynced(filepath.Join(m.dir, keptFile), os.O_APPEND, appendSpan(nil, blockstore.Span{Extent: id}))
-	if err == nil {
-		err = disk.Dir(m.dir).Sync()
-	}
-	if err != nil {
+	if err := m.noteKept(id); err != nil {
 		return disk.Error("disks put", err)
 	}
 	for i := range spans {
 		spans[i].Count = 0
 	}
 	return nil
+}
+
+// noteKept appends an extent to keptFile, durably.
+func (m *missed) noteKept(id blockstore.ID) error {
+	f, err := disk.Dir(m.dir).Open(keptFile, true)
+	if err != nil {
+		return err
+	}
+	size, err := f.Size()
+	if err == nil {
+		err = f.WriteAll(size, appendSpan(nil, blockstore.Span{Extent: id}))
+	}
+	return errors.Join(err, f.Sync(), f.Close(), disk.Dir(m.dir).Sync())
 }
 
 // pending returns the parts of the deletes that the store has not carried out yet.
@@ -233,10 +232,10 @@ func (m *missed) forget(ctx context.Context, store *segment.Store) error {
 	if m.away.Load() { // the file may have new deletes
 		return nil
 	}
-	if err := remove(m.dir, freedFile); err != nil {
+	if err := disk.RemoveSynced(filepath.Join(m.dir, freedFile)); err != nil {
 		return err
 	}
 	m.spans = nil
 	m.due.Store(false)
-	return remove(m.dir, keptFile)
+	return disk.RemoveSynced(filepath.Join(m.dir, keptFile))
 }

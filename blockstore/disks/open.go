@@ -32,24 +32,18 @@ func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 	d := &opened{member: m, dir: dir, watched: &disk.Watched{Dir: disk.Dir(dir)},
 		fileSystem: disk.FileSystemOf(at.Path), lost: make(chan struct{})}
 	o := s.o.First
-	if first, ok := o.Disk.(*disk.Watched); ok {
-		d.watched.Syncing = first.Syncing
-	}
 	o.Disk, o.Index, o.IndexFree = d.watched, filepath.Join(home, "index"), s.o.First.Free
 	o.Free = func() (int64, error) { return s.o.Free(at.Path) }
 	o.Log = s.log.With("disk", at.Path)
 	if o.Capacity = s.initialCapacity(at); d.fileSystem != s.first.open.fileSystem {
 		o.Reserve = ownReserve
 	}
-	if err := os.MkdirAll(home, 0o700); err != nil {
+	if err := disk.MkdirAll(home); err != nil {
 		return nil, err
 	}
 	if o.Store = m.id; create {
 		o.Store, o.Rand = storeID{}, bytes.NewReader(m.id[:])
-		if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-			return nil, err
-		}
-		if err := disk.Dir(at.Path).Sync(); err != nil {
+		if err := disk.Mkdir(dir); err != nil {
 			return nil, err
 		}
 	}
@@ -87,25 +81,29 @@ func (d *opened) restamp(home, index string) error {
 	d.stamp = rand.Text()
 	meanwhile := string(old) + " " + d.stamp // a crash leaves one of the two on the disk
 	if !slices.Contains(strings.Fields(string(known)), string(old)) {
-		if err := os.RemoveAll(index); err != nil {
+		if err := disk.RemoveAll(index); err != nil {
 			return err
 		}
 		meanwhile = d.stamp
 	}
-	if err := replace(home, stampFile, []byte(meanwhile)); err != nil {
+	if err := disk.Replace(home, stampFile, []byte(meanwhile)); err != nil {
 		return err
 	}
-	flags := 0 // overwrite it in place, which also works on a full disk
+	flags := os.O_CREATE | os.O_WRONLY // overwrite it in place, which also works on a full disk
 	if len(old) > len(d.stamp) {
-		flags = os.O_TRUNC
+		flags |= os.O_TRUNC
 	}
-	if err := writeSynced(path, flags, []byte(d.stamp)); err != nil {
+	f, err := disk.OpenFile(path, flags)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(f.WriteAll(0, []byte(d.stamp)), f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	if d.stampFile, err = os.Stat(path); err != nil {
 		return err
 	}
-	return replace(home, stampFile, []byte(d.stamp))
+	return disk.Replace(home, stampFile, []byte(d.stamp))
 }
 
 // inPlace returns fault.NotExist if the disk's directory has lost the open store. The page cache answers it, and

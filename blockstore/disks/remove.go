@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -103,7 +102,7 @@ func (s *Store) drop(m *member, how string) {
 	s.mu.Unlock()
 	_ = s.unlessHung(m, func() error {
 		s.look(m)
-		return os.RemoveAll(s.home(m.id))
+		return disk.RemoveAll(s.home(m.id))
 	})
 	s.log.Info("a disk "+how, "dir", path)
 	s.o.Tell("disk "+path+" "+how, path)
@@ -377,7 +376,7 @@ func removeStore(dir string) error {
 	for _, name := range names {
 		err = errors.Join(err, disk.Dir(dir).Remove(name))
 	}
-	return errors.Join(err, os.Remove(dir))
+	return errors.Join(err, disk.Remove(dir))
 }
 
 // retire closes an empty disk without counting it as lost. It reports whether that has succeeded.

@@ -85,6 +85,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/badger"
+	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
@@ -185,8 +186,8 @@ type Store struct {
 	segmentBytes atomic.Int64 // see Options.SegmentBytes
 	starved      atomic.Bool  // a put was refused for lack of room, and compaction has not caught up since
 
-	bulkMu      sync.Mutex // see the package comment
-	appendMu    sync.Mutex
+	bulkMu      clock.Mutex // see the package comment
+	appendMu    clock.Mutex
 	pace        pace
 	writeBehind writeBehind
 	mu          sync.Mutex

@@ -2,8 +2,6 @@ package backups
 
 import (
 	"encoding/json"
-	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,7 +9,6 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
-	"dfs/cluster/identity"
 	"dfs/net/fault"
 )
 
@@ -46,10 +43,10 @@ func (s Secrets) save(id string, a admin.BackupAccess) error {
 		return err
 	}
 	dir, name := filepath.Split(s.path(id))
-	if err := errors.Join(os.MkdirAll(dir, 0o700), disk.Dir(s.Data).Sync()); err != nil {
+	if err := disk.Mkdir(dir); err != nil {
 		return fault.Because("save the password of the backup", fault.Other, err)
 	}
-	return identity.WriteFile(dir, name, s.Cipher.Seal(nil, plain, []byte(name)))
+	return disk.Replace(dir, name, s.Cipher.Seal(nil, plain, []byte(name)))
 }
 
 func (s Secrets) load(id string) (a admin.BackupAccess, err error) {
@@ -65,8 +62,5 @@ func (s Secrets) load(id string) (a admin.BackupAccess, err error) {
 }
 
 func (s Secrets) erase(id string) error {
-	if err := os.Remove(s.path(id)); !errors.Is(err, fs.ErrNotExist) {
-		return fault.Because("delete the password of the backup", fault.Other, err)
-	}
-	return nil
+	return fault.Because("delete the password of the backup", fault.Other, disk.RemoveSynced(s.path(id)))
 }

@@ -192,7 +192,7 @@ func Verify(path string, cipher *crypt.Local) (Head, error) {
 // writeFresh writes the chunks from next to freshName in dir, syncs them, and verifies them on the disk. It calls room
 // before it writes more bytes. After an error the file is gone.
 func writeFresh(dir string, h Head, cipher *crypt.Local, next func() ([]byte, error), room func(int64) error) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := disk.MkdirAll(dir); err != nil {
 		return disk.Error("checkpoint", err)
 	}
 	return writeFreshIn(dir, h, cipher, next, room)
@@ -216,7 +216,7 @@ func writeFreshIn(dir string, h Head, cipher *crypt.Local, next func() ([]byte, 
 }
 
 // removeFresh removes an unfinished checkpoint. If that fails, the next attempt overwrites it.
-func removeFresh(dir string) { os.Remove(filepath.Join(dir, freshName)) }
+func removeFresh(dir string) { disk.Remove(filepath.Join(dir, freshName)) }
 
 // writer writes the frames of one file.
 type writer struct {

@@ -8,8 +8,7 @@ import (
 	"dfs/net/fault"
 )
 
-// FreeSpace returns the free bytes of the file system of dir.
-func FreeSpace(dir string) (int64, error) {
+func freeSpace(dir string) (int64, error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
 		return 0, fault.Because("free space of "+dir, fault.Other, err)

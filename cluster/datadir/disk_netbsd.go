@@ -6,8 +6,7 @@ import (
 	"dfs/net/fault"
 )
 
-// FreeSpace returns the free bytes of the file system of dir.
-func FreeSpace(dir string) (int64, error) {
+func freeSpace(dir string) (int64, error) {
 	var st unix.Statvfs_t
 	err := unix.Statvfs(dir, &st)
 	blocks := max(0, int64(st.Bavail)) // negative while the reserve of root is in use

@@ -6,8 +6,7 @@ import (
 	"dfs/net/fault"
 )
 
-// FreeSpace returns the free bytes of the file system of dir.
-func FreeSpace(dir string) (int64, error) {
+func freeSpace(dir string) (int64, error) {
 	var st unix.Statfs_t
 	err := unix.Statfs(dir, &st)
 	blocks := max(0, int64(st.F_bavail)) // negative while the reserve of root is in use

@@ -6,8 +6,7 @@ import (
 	"dfs/net/fault"
 )
 
-// FreeSpace returns the free bytes of the file system of dir.
-func FreeSpace(dir string) (int64, error) {
+func freeSpace(dir string) (int64, error) {
 	p, err := windows.UTF16PtrFromString(dir)
 	var free uint64
 	if err == nil {

@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"dfs/cluster/identity"
+	"dfs/blockstore/disk"
 	"dfs/net/fault"
 )
 
@@ -14,7 +14,7 @@ const leftFile = "left"
 
 // MarkLeft records that this peer is no member any more, so that its next start says so.
 func (d *Dir) MarkLeft() error {
-	return fault.Wrap("leave", identity.WriteFile(d.Path, leftFile, []byte(d.id.Name+"\n")))
+	return fault.Wrap("leave", disk.Replace(d.Path, leftFile, []byte(d.id.Name+"\n")))
 }
 
 // HasLeft refuses the data directory of a peer that has left its cluster.
@@ -54,7 +54,7 @@ func (d *Dir) SetDeparture(to Departure) {
 	if d.Departure() == to {
 		return
 	}
-	if err := identity.WriteFile(d.Path, leavingFile, []byte(to)); err != nil {
+	if err := disk.Replace(d.Path, leavingFile, []byte(to)); err != nil {
 		d.log.Warn("cannot record whether this peer is leaving", "err", err)
 	}
 }

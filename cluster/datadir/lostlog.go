@@ -2,13 +2,10 @@ package datadir
 
 import (
 	"encoding/json"
-	"errors"
-	"io/fs"
 	"os"
 	"time"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/identity"
 	"dfs/net/fault"
 )
 
@@ -45,7 +42,7 @@ func (d *Dir) writeLost(l lostNote) error {
 	if err != nil {
 		return err
 	}
-	return identity.WriteFile(d.Path, LostFile, append(text, '\n'))
+	return disk.Replace(d.Path, LostFile, append(text, '\n'))
 }
 
 // LostNote reads the reason why the log was lost. If the note cannot be read, it returns the zero value.
@@ -59,10 +56,7 @@ func (d *Dir) LostNote() (l lostNote) {
 
 // ForgetLost records that this peer has a log again.
 func (d *Dir) ForgetLost() error {
-	if err := os.Remove(d.At(LostFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fault.Wrap("data directory", err)
-	}
-	return nil
+	return fault.Wrap("data directory", disk.RemoveSynced(d.At(LostFile)))
 }
 
 // Recovered is called when the cluster has restarted from this peer. Metadata that was put aside may have changes that

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"dfs/blockstore/disk"
 	"dfs/blockstore/segment"
 	"dfs/cluster/identity"
 	"dfs/cluster/raft"
@@ -87,7 +88,7 @@ func (d *Dir) MarkParts(store segment.Identity) error {
 	}
 	text, err := json.Marshal(want)
 	if err == nil {
-		err = identity.WriteFile(d.Path, partsFile, append(text, '\n'))
+		err = disk.Replace(d.Path, partsFile, append(text, '\n'))
 	}
 	return fault.Wrap("data directory", err)
 }
@@ -220,8 +221,8 @@ func (d *Dir) RemoveUnfinishedPeer() error {
 			owner.Short())
 	}
 	d.log.Info("clearing away a cluster that was never finished", "data", d.Path)
-	return errors.Join(os.RemoveAll(d.At("log")), os.RemoveAll(d.At("state")), os.RemoveAll(d.At(CheckpointDir)),
-		os.RemoveAll(d.At("blocks")))
+	return errors.Join(disk.RemoveAll(d.At("log")), disk.RemoveAll(d.At("state")), disk.RemoveAll(d.At(CheckpointDir)),
+		disk.RemoveAll(d.At("blocks")))
 }
 
 const guardEvery = 500 * time.Millisecond

@@ -8,7 +8,7 @@ import (
 	"os"
 	"slices"
 
-	"dfs/cluster/identity"
+	"dfs/blockstore/disk"
 	"dfs/cluster/roster"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -67,7 +67,7 @@ func (d *Dir) SavePeers(members *roster.Roster) error {
 	if err != nil || len(b.Members) == 0 || bytes.Equal(text, d.peers) {
 		return fault.Because("members", fault.Other, err)
 	}
-	if err := identity.WriteFile(d.Path, PeersFile, append(text, '\n')); err != nil {
+	if err := disk.Replace(d.Path, PeersFile, append(text, '\n')); err != nil {
 		return err
 	}
 	d.peers = text

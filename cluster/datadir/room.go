@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"dfs/blockstore/disk"
 	"dfs/blockstore/disks"
 	"dfs/net/fault"
 )
@@ -19,6 +20,15 @@ const (
 	// Below this, log and state stop, because badger's mapped files must never meet a full disk.
 	StateReserve = 96 << 20
 )
+
+// FreeSpace returns the free bytes of the file system of dir.
+func FreeSpace(dir string) (int64, error) {
+	free, err := freeSpace(dir)
+	if d := disk.DriverOf(dir); d != nil {
+		free = min(free, d.Free(dir))
+	}
+	return free, err
+}
 
 // Free returns the free bytes on the disk of a part of the data directory.
 func (d *Dir) Free(part string) (int64, error) {

@@ -46,11 +46,11 @@ func (s *Stalls) Run(ctx context.Context) error {
 	return s.Watch.Run(ctx)
 }
 
-// WatchDisks creates the watch of the disks, which begins with its run. For syncing, see disk.Watched.
-func (d *Dir) WatchDisks(members *roster.Roster, levels level.Source, net *peer.Net, syncing func(path string)) {
+// WatchDisks creates the watch of the disks, which begins with its run.
+func (d *Dir) WatchDisks(members *roster.Roster, levels level.Source, net *peer.Net) {
 	s := &Stalls{
-		Entries: &disk.Watched{Dir: disk.Dir(d.At("log")), Syncing: syncing},
-		Blocks:  &disk.Watched{Dir: disk.Dir(d.At("blocks")), Syncing: syncing},
+		Entries: &disk.Watched{Dir: disk.Dir(d.At("log"))},
+		Blocks:  &disk.Watched{Dir: disk.Dir(d.At("blocks"))},
 		roster:  members, log: d.log,
 	}
 	s.Watch = stall.New(stall.Options{Log: s.Entries, Blocks: s.Blocks, View: members.View, Levels: levels,

@@ -3,8 +3,6 @@ package identity
 import (
 	"encoding/json"
 	"errors"
-	"io/fs"
-	"os"
 	"path/filepath"
 
 	"dfs/blockstore/disk"
@@ -19,20 +17,13 @@ const epochFile = "epoch.json"
 // SaveEpoch stores e as the epoch of the identity in dir. A crash leaves the old one or the new one.
 func SaveEpoch(dir string, e cluster.Epoch) error {
 	if e.IsZero() {
-		err := os.Remove(filepath.Join(dir, epochFile))
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err == nil {
-			err = disk.Dir(dir).Sync()
-		}
-		return fault.Because("save epoch", fault.Other, err)
+		return fault.Because("save epoch", fault.Other, disk.RemoveSynced(filepath.Join(dir, epochFile)))
 	}
 	text, err := json.Marshal(e)
 	if err != nil {
 		return fault.Because("save epoch", fault.Other, err)
 	}
-	return WriteFile(dir, epochFile, append(text, '\n'))
+	return disk.Replace(dir, epochFile, append(text, '\n'))
 }
 
 func loadEpoch(dir string) (e cluster.Epoch, err error) {

@@ -3,7 +3,6 @@ package identity
 import (
 	"encoding/pem"
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -81,7 +80,7 @@ func (d Dir) SaveSlots(s keylock.Slots) error {
 	if err := d.make(); err != nil {
 		return err
 	}
-	return WriteFile(d.Path, lockFile, s.Encode())
+	return disk.Replace(d.Path, lockFile, s.Encode())
 }
 
 // Relock encrypts the files with d.Lock if on is true, and otherwise decrypts them and deletes the slots. It may be
@@ -112,19 +111,15 @@ func (d Dir) Relock(on bool) error {
 	if on {
 		return nil
 	}
-	err := os.Remove(filepath.Join(d.Path, lockFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
-	return fault.Because("unlock identity", fault.Permission, errors.Join(err, disk.Dir(d.Path).Sync()))
+	return fault.Because("unlock identity", fault.Permission, disk.RemoveSynced(filepath.Join(d.Path, lockFile)))
 }
 
-// removeUnfinished deletes files that WriteFile did not finish, because they may have secrets.
+// removeUnfinished deletes files that disk.Replace did not finish, because they may have secrets.
 func (d Dir) removeUnfinished() error {
 	for _, name := range secrets {
-		left, err := filepath.Glob(filepath.Join(d.Path, name+unfinished))
+		left, err := filepath.Glob(filepath.Join(d.Path, name+disk.Unfinished+"*"))
 		for _, path := range left {
-			err = errors.Join(err, os.Remove(path))
+			err = errors.Join(err, disk.Remove(path))
 		}
 		if err != nil {
 			return fault.Because("identity", fault.Permission, err)
@@ -136,9 +131,9 @@ func (d Dir) removeUnfinished() error {
 // replace writes a secret, and overwrites the earlier file, which would stay readable in the free blocks of the disk.
 // Some file systems and disks keep its blocks nevertheless.
 func (d Dir) replace(name string, plain []byte) error {
-	var old *os.File
+	var old disk.File
 	if runtime.GOOS != "windows" { // which does not rename over an open file
-		old, _ = os.OpenFile(filepath.Join(d.Path, name), os.O_WRONLY, 0)
+		old, _ = disk.OpenFile(filepath.Join(d.Path, name), os.O_WRONLY)
 	}
 	if old != nil {
 		defer old.Close()
@@ -146,11 +141,16 @@ func (d Dir) replace(name string, plain []byte) error {
 	if err := d.save(name, plain); err != nil || old == nil {
 		return err
 	}
-	info, err := old.Stat()
+	size, err := old.Size()
 	if err == nil {
-		_, err = old.Write(make([]byte, info.Size()))
+		err = old.WriteAll(0, make([]byte, size))
 	}
-	return fault.Because("overwrite "+name, fault.Other, errors.Join(err, old.Sync()))
+	if err == nil {
+		if err = old.Sync(); errors.Is(err, fault.NotExist) { // it is synced, but has no name
+			err = nil
+		}
+	}
+	return fault.Because("overwrite "+name, fault.Other, err)
 }
 
 // save writes a secret, locked or plain as d says.
@@ -158,7 +158,7 @@ func (d Dir) save(name string, plain []byte) error {
 	if !d.Lock.IsZero() {
 		plain = pem.EncodeToMemory(&pem.Block{Type: pemLocked, Bytes: d.Lock.Seal(name, plain)})
 	}
-	return WriteFile(d.Path, name, plain)
+	return disk.Replace(d.Path, name, plain)
 }
 
 // read returns the plain contents of a secret, whether it is locked or not.
@@ -184,7 +184,7 @@ func (d Dir) read(name string) ([]byte, error) {
 
 // make creates the directory if necessary, and checks that it is private.
 func (d Dir) make() error {
-	if err := os.MkdirAll(d.Path, 0o700); err != nil {
+	if err := disk.MkdirAll(d.Path); err != nil {
 		return fault.Because("identity", fault.Other, err)
 	}
 	return checkPrivate(d.Path)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
 	"dfs/net/fault"
@@ -51,12 +52,12 @@ func TestInterruptedLock(t *testing.T) {
 				if mix>>i&1 == 1 {
 					from = locked
 				}
-				if err := identity.WriteFile(d.Path, name, read(from, name)); err != nil {
+				if err := disk.Replace(d.Path, name, read(from, name)); err != nil {
 					t.Fatal(err)
 				}
 			}
 			for _, name := range []string{"authority.pem", "cert.pem", "lock.json", "cluster.json"} {
-				if err := identity.WriteFile(d.Path, name, read(plain, name)); err != nil { // with its mode
+				if err := disk.Replace(d.Path, name, read(plain, name)); err != nil { // with its mode
 					t.Fatal(err)
 				}
 			}

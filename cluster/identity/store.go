@@ -30,9 +30,6 @@ const (
 	fileMax     = 64 << 10
 )
 
-// unfinished follows the name of a file while WriteFile writes it.
-const unfinished = ".tmp*"
-
 const (
 	pemKey  = "PRIVATE KEY"
 	pemCert = "CERTIFICATE"
@@ -90,7 +87,7 @@ func (d Dir) Save(i *Identity) error {
 		{caFile, pemOf(pemCert, i.ca.Raw)},
 		{certFile, pemOf(pemCert, i.cert.Load().Certificate[0])},
 	} {
-		if err := WriteFile(d.Path, f.name, f.data); err != nil {
+		if err := disk.Replace(d.Path, f.name, f.data); err != nil {
 			return err
 		}
 	}
@@ -111,7 +108,7 @@ func (d Dir) saveCluster(i *Identity) error {
 	if err != nil {
 		return fault.Because("save identity", fault.Other, err)
 	}
-	return WriteFile(d.Path, clusterFile, append(c, '\n'))
+	return disk.Replace(d.Path, clusterFile, append(c, '\n'))
 }
 
 // MarkNewer makes the releases before 0.3.0 refuse the saved identity for good. They would not find the data on further
@@ -291,29 +288,5 @@ func Password(dir, name string) (string, error) {
 		return words, nil
 	}
 	words := rand.Text()
-	return words, WriteFile(dir, name, []byte(words+"\n"))
-}
-
-// WriteFile atomically replaces a file that only its owner may access, and syncs it.
-func WriteFile(dir, name string, data []byte) (err error) {
-	defer func() { err = fault.Because("save "+filepath.Join(dir, name), fault.Other, err) }()
-	f, err := os.CreateTemp(dir, name+unfinished) // has mode 0600
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(data)
-	if err == nil {
-		err = f.Sync()
-	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err != nil {
-		return err
-	}
-	if err := disk.Rename(f.Name(), filepath.Join(dir, name)); err != nil {
-		return err
-	}
-	return disk.Dir(dir).Sync()
+	return words, disk.Replace(dir, name, []byte(words+"\n"))
 }

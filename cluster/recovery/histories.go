@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
@@ -94,10 +95,7 @@ func openHistories(e *Epochs) (*Histories, error) {
 
 // forgetStop lets the next start open its log.
 func forgetStop(data *datadir.Dir) error {
-	if err := os.Remove(data.At(stopFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fault.Because("data directory", fault.Permission, err)
-	}
-	return nil
+	return fault.Because("data directory", fault.Permission, disk.RemoveSynced(data.At(stopFile)))
 }
 
 // Greeting implements peer.Greeter.
@@ -260,7 +258,7 @@ func (h *Histories) noteStop(others, voting []cluster.PeerID) error {
 	if err != nil {
 		return err
 	}
-	return identity.WriteFile(h.e.Data.Path, stopFile, append(text, '\n'))
+	return disk.Replace(h.e.Data.Path, stopFile, append(text, '\n'))
 }
 
 func (h *Histories) names(ids []cluster.PeerID) (names []string) {

@@ -33,6 +33,7 @@ import (
 	"time"
 
 	"dfs/blockstore/crypt"
+	"dfs/blockstore/disk"
 	"dfs/blockstore/kv"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
@@ -88,7 +89,7 @@ func write(data string, w request) error {
 	if err != nil {
 		return fault.Because("recover", fault.Other, err)
 	}
-	return identity.WriteFile(data, requestFile, append(text, '\n'))
+	return disk.Replace(data, requestFile, append(text, '\n'))
 }
 
 func read(data string) (w request, asked bool, err error) {
@@ -204,10 +205,7 @@ func (p *Peer) giveUp(w request, why error) error {
 }
 
 func forget(data string) error {
-	if err := os.Remove(filepath.Join(data, requestFile)); err != nil {
-		return fault.Because("recover", fault.Permission, err)
-	}
-	return nil
+	return fault.Because("recover", fault.Permission, disk.RemoveSynced(filepath.Join(data, requestFile)))
 }
 
 // inspect determines where the new log will begin, and whether a recovery is possible at all.

@@ -49,7 +49,7 @@ func AskToRejoin(data string, from, to cluster.Epoch) (aside string, err error) 
 	if err != nil {
 		return "", fault.Because("rejoin", fault.Other, err)
 	}
-	return filepath.Join(data, asideDir, c.Aside), identity.WriteFile(data, returnFile, append(text, '\n'))
+	return filepath.Join(data, asideDir, c.Aside), disk.Replace(data, returnFile, append(text, '\n'))
 }
 
 // Aside returns the directories in data that contain logs and states moved aside.
@@ -102,7 +102,7 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 		return false, err
 	}
 	r.Log.Warn("this peer rejoins the recovered cluster", "epoch", c.To, "aside", aside)
-	if err := os.Remove(filepath.Join(r.Data, returnFile)); err != nil {
+	if err := disk.RemoveSynced(filepath.Join(r.Data, returnFile)); err != nil {
 		return false, fault.Because("rejoin", fault.Permission, err)
 	}
 	return true, nil
@@ -110,7 +110,7 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 
 // putAside moves the remaining parts, and creates an empty log with the same owner.
 func (r *Rejoiner) putAside(aside string, id *identity.Identity) error {
-	if err := os.MkdirAll(aside, 0o700); err != nil {
+	if err := disk.MkdirAll(aside); err != nil {
 		return fault.Because("rejoin", fault.Permission, err)
 	}
 	for _, part := range asideParts {
@@ -125,7 +125,7 @@ func (r *Rejoiner) putAside(aside string, id *identity.Identity) error {
 	if err := identity.SaveEpoch(aside, id.Epoch); err != nil { // with the epoch, everything could be moved back
 		return err
 	}
-	for _, dir := range []string{aside, filepath.Dir(aside), r.Data} {
+	for _, dir := range []string{aside, r.Data} {
 		if err := disk.Dir(dir).Sync(); err != nil {
 			return disk.Error("rejoin", err)
 		}

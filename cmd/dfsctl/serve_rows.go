@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
-	"dfs/cluster/identity"
 	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/filepage"
@@ -45,7 +45,7 @@ func (s *webdavSetup) leaveNote(port string) error {
 	if err != nil {
 		return err
 	}
-	return identity.WriteFile(s.state, serverNoteFile, text)
+	return disk.Replace(s.state, serverNoteFile, text)
 }
 
 // urls returns the present addresses of the server.

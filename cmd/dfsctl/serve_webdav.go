@@ -22,7 +22,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"dfs/cluster/identity"
+	"dfs/blockstore/disk"
 	"dfs/cmd/dfsctl/webdav"
 	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/cmd/internal/cli"
@@ -174,7 +174,7 @@ func (s *webdavSetup) loadSecrets() (err error) {
 	if s.ownPassword = s.passwordFile == ""; s.ownPassword {
 		s.passwordFile = filepath.Join(s.state, "password")
 		if _, err := os.Stat(s.passwordFile); errors.Is(err, fs.ErrNotExist) {
-			if err := identity.WriteFile(s.state, "password", []byte(access.NewPassword()+"\n")); err != nil {
+			if err := disk.Replace(s.state, "password", []byte(access.NewPassword()+"\n")); err != nil {
 				return err
 			}
 		}

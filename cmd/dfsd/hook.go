@@ -19,8 +19,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
-	"dfs/cluster/identity"
 	"dfs/cmd/internal/cli"
 	"dfs/net/clock"
 )
@@ -172,7 +172,7 @@ func (h *hook) write(m hookMark) error {
 	if err != nil {
 		return err
 	}
-	return identity.WriteFile(h.data, hookFile, append(text, '\n'))
+	return disk.Replace(h.data, hookFile, append(text, '\n'))
 }
 
 // tell calls the hook, and repeats the call if it fails. It reports whether a call has succeeded.

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"dfs/blockstore/crypt"
-	"dfs/cluster/identity"
+	"dfs/blockstore/disk"
 	"dfs/net/fault"
 )
 
@@ -52,5 +52,5 @@ func store(file string, cipher *crypt.Local, pins []Pin) error {
 	if err != nil {
 		return err
 	}
-	return identity.WriteFile(filepath.Dir(file), filepath.Base(file), cipher.Seal(nil, text, []byte(place)))
+	return disk.Replace(filepath.Dir(file), filepath.Base(file), cipher.Seal(nil, text, []byte(place)))
 }

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"dfs/cluster/identity"
+	"dfs/blockstore/disk"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
 	"dfs/net/clock"
@@ -55,7 +55,7 @@ func (u *Upkeep) saveProgress(name string, progress any) {
 	}
 	text, err := json.Marshal(progress)
 	if err == nil {
-		err = identity.WriteFile(u.Data.Path, name, text)
+		err = disk.Replace(u.Data.Path, name, text)
 	}
 	if err != nil {
 		u.Log.Debug("cannot save the progress of the upkeep", "file", name, "err", err)

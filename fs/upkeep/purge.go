@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"dfs/cluster/identity"
+	"dfs/blockstore/disk"
 	"dfs/cluster/state"
 	"dfs/fs/drive"
 	"dfs/net/clock"
@@ -124,7 +124,7 @@ func (p *purger) load() (began int64, err error) {
 func (p *purger) save(began int64) error {
 	text, err := json.Marshal(purged{Schema: 1, Began: began})
 	if err == nil {
-		err = identity.WriteFile(p.Data.Path, PurgedFile, append(text, '\n'))
+		err = disk.Replace(p.Data.Path, PurgedFile, append(text, '\n'))
 	}
 	return fault.Wrap("data directory", err)
 }

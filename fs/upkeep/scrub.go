@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"dfs/cluster/identity"
+	"dfs/blockstore/disk"
 	"dfs/cluster/raft"
 	"dfs/fs/repair"
 	"dfs/net/fault"
@@ -46,7 +46,7 @@ func (u *Upkeep) newScrubber() *repair.Scrubber {
 			if err != nil {
 				return err
 			}
-			return identity.WriteFile(u.Data.Path, scrubFile, b)
+			return disk.Replace(u.Data.Path, scrubFile, b)
 		},
 		Log: u.Log,
 	}

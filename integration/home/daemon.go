@@ -23,6 +23,7 @@ type daemon struct {
 	node    *node.Node
 	mounted context.Context
 	unmount context.CancelFunc
+	end     context.CancelFunc
 	killed  atomic.Bool
 
 	door     sync.Mutex // orders new requests and the unmount

@@ -9,15 +9,12 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing/synctest"
 
-	"golang.org/x/sys/unix"
-
+	"dfs/blockstore/disk/disktest"
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
 )
@@ -95,56 +92,35 @@ func rot(segment, id []byte) (found bool) {
 }
 
 // Backup is a copy of all disks of a machine.
-type Backup struct{ dir string }
+type Backup struct {
+	dir      string
+	rebooted bool // the page cache is lost
+}
 
 // Backup copies the machine's disks at one moment, like a snapshot of a virtual machine.
 func (m *Machine) Backup() Backup {
-	dir, err := os.MkdirTemp(m.home.dir, "backup")
-	m.home.Must(err)
 	synctest.Wait() // no goroutine runs until this one waits
-	m.home.Must(filepath.WalkDir(m.dir, func(from string, e fs.DirEntry, err error) error {
-		switch to := dir + strings.TrimPrefix(from, m.dir); {
-		case err != nil:
-			return err
-		case e.IsDir():
-			return os.MkdirAll(to, 0o700)
-		default:
-			return copySparse(from, to)
-		}
-	}))
-	return Backup{dir}
+	return Backup{dir: m.copyDisks(1)}
+}
+
+// copyDisks may run in a goroutine of the daemon, which Failf must not end.
+func (m *Machine) copyDisks(luck float64) (dir string) {
+	dir, err := os.MkdirTemp(m.home.dir, "backup")
+	if err == nil {
+		err = m.disks.Copy(dir, disktest.Luck{Share: luck, Rand: m.chance})
+	}
+	if err != nil {
+		m.home.t.Error(err)
+	}
+	return dir
 }
 
 // Restore replaces the disks of a machine that is off. It uses the backup up.
 func (m *Machine) Restore(b Backup) {
 	m.home.Must(errors.Join(os.RemoveAll(m.dir), os.Rename(b.dir, m.dir)))
-}
-
-// copySparse copies a file without its holes, which are most of the files of a state and a log.
-func copySparse(from, to string) error {
-	in, err := os.Open(from)
-	if err != nil {
-		return err
+	if m.disks.Settle(); b.rebooted {
+		m.disks.Reboot()
 	}
-	defer in.Close()
-	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	defer out.Close()
-	for start, end := int64(0), int64(0); err == nil; {
-		if start, err = in.Seek(end, unix.SEEK_DATA); err == nil {
-			end, err = in.Seek(start, unix.SEEK_HOLE)
-		}
-		if err == nil {
-			_, err = io.Copy(io.NewOffsetWriter(out, start), io.NewSectionReader(in, start, end-start))
-		}
-	}
-	if !errors.Is(err, unix.ENXIO) { // which says that no data follows
-		return err
-	}
-	size, err := in.Seek(0, io.SeekEnd)
-	return errors.Join(err, out.Truncate(size))
 }
 
 // RemoveAside deletes the files that dfsctl cluster rejoin has moved aside.

@@ -14,11 +14,10 @@ import (
 // plugIsPulled cuts the power of one machine. The others have the bytes that it has not synced, but not its journal.
 func plugIsPulled(s *story) {
 	m := s.anyone()
-	cut := s.ExpectPowerCut(m)
 	s.busy(func() {
 		s.weather.trouble()
 		s.victim([]*Machine{m})
-		cut()
+		s.CutPower(m)
 		start := s.isOff(m, m.Start)
 		time.Sleep(s.absence())
 		start()
@@ -31,13 +30,12 @@ func blackout(s *story) {
 	m, dir, data := s.anyone(), s.newName("/unsaved"), s.dice.bytes(50*kiB)
 	path := dir + "/file"
 	s.Must(s.anyone().Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SyncDir(dir)) }))
-	cut := s.ExpectPowerCut(s.members...)
 	create := func(e editor) error { return e.createWith(e.dice.bytes(50 * kiB)) }
 	for range 3 {
 		s.Must(s.guest().session(m, s.fullestFolder(), true, pick(s.dice, create, editor.change)))
 	}
 	s.Must(m.Use(func(d Mount) error { return d.Create(path, func(f File) error { return f.WriteAt(data, 0) }) }))
-	cut()
+	s.CutPower(s.members...)
 	s.startAll()
 	for _, m := range s.members {
 		s.Await(m.Name+" serves", m.Ready)

@@ -1,8 +1,8 @@
 //go:build linux
 
 // Package home runs the machines of a home in one process, on the fake clock of testing/synctest. Each machine runs the
-// real daemon (cmd/dfsd/node) with the shipped defaults, on real files. Only its network (net/memnet), its clock and
-// its kernel are imitated.
+// real daemon (cmd/dfsd/node) with the shipped defaults, on real files. Only its network (net/memnet), its clock, its
+// kernel and the behaviour of its disks (disktest.Driver) are imitated.
 //
 //	Home     the machines, their network, and the history that a failure prints
 //	Machine  starts, stops, crashes, sleeps and loses power; its disks vanish and rot
@@ -50,7 +50,7 @@ func (h *Home) end() {
 	h.Logf("the end")
 	var all sync.WaitGroup
 	for _, m := range h.machines {
-		all.Go(m.halt)
+		all.Go(func() { m.halt(); m.disks.Settle() })
 	}
 	all.Wait()
 	if h.t.Failed() || *printHistory {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/disks"
 	"dfs/cluster/admin"
 	"dfs/cluster/recovery"
@@ -23,6 +25,7 @@ import (
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/memnet"
+	"dfs/net/testenv"
 )
 
 // Hardware describes a machine. Sizes are in bytes.
@@ -42,6 +45,7 @@ type Machine struct {
 	Hardware
 	Name      string
 	Configure func(*node.Config) // changes the defaults from the next start on; may be nil
+	Luck      float64            // the chance of an unsynced sector or name to survive a power cut
 
 	home    *Home
 	dir     string // has all its disks
@@ -55,7 +59,11 @@ type Machine struct {
 
 	programs, loops clock.Freezer // frozen during a sleep
 	online          time.Time     // the end of the last waking
-	platters        platters
+
+	disks   *disktest.Driver
+	chance  *rand.Rand              // for Luck
+	newest  atomic.Pointer[daemon]  // the last one that was started
+	flicker atomic.Pointer[flicker] // a power cut that is ending the newest daemon
 }
 
 // Add starts a new machine and waits until it serves. It joins with a token of sponsor, or creates the drive if that is
@@ -66,6 +74,7 @@ func (h *Home) Add(w Hardware, sponsor *Machine) *Machine {
 	h.Logf("%s is new: %s, a further disk of %s, %d Mbit with %v, a clock %v ahead", m, cluster.Bytes(w.Capacity),
 		cluster.Bytes(w.Disk), w.Link.Rate/1e6, w.Link.Delay, w.Skew)
 	h.Must(os.MkdirAll(m.disk(), 0o700))
+	m.disks, m.chance = disktest.NewDriver(m.dir), rand.New(rand.NewPCG(testenv.Seed(h.t), uint64(len(h.machines))))
 	if sponsor != nil {
 		h.Must(sponsor.Ctl(func(ctx context.Context, n *node.Node) error {
 			token, err := n.CreateToken(ctx, admin.TokenAsk{})
@@ -95,7 +104,7 @@ func (m *Machine) Start() {
 	go func() {
 		defer close(m.stopped)
 		err := m.run(ctx)
-		for errors.Is(err, recovery.ErrAgain) && clock.Sleep(ctx, 100*time.Millisecond) {
+		for m.restarts(ctx, err) {
 			err = m.run(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
@@ -104,15 +113,27 @@ func (m *Machine) Start() {
 	}()
 }
 
+// restarts reports whether another daemon follows one that has ended with err, and waits until its time has come.
+func (m *Machine) restarts(ctx context.Context, err error) bool {
+	if f := m.flicker.Swap(nil); f != nil {
+		m.revive(f.left)
+		return clock.Sleep(ctx, f.off)
+	}
+	return errors.Is(err, recovery.ErrAgain) && clock.Sleep(ctx, 100*time.Millisecond)
+}
+
 // run runs one daemon.
 func (m *Machine) run(ctx context.Context) (err error) {
 	d := newDaemon(m)
+	ctx, d.end = context.WithCancel(ctx)
+	defer d.end()
+	m.newest.Store(d)
 	cfg := node.Config{
 		Name: m.Name, Data: filepath.Join(m.dir, "data"), Mount: filepath.Join(m.dir, "drive"),
 		Listen: m.host.Addr(9001), NoBeacon: true, Token: m.token, Zone: m.Zone, CopyLater: m.CopyLater,
 		Capacity: m.Capacity, NoStore: !m.Stores(), Vote: m.Vote, Trash: trash.Default, Log: m.home.logger(m.Name),
 		Machine: &node.Machine{
-			ID: m.Name, Network: m.host, Now: m.Now, Kernel: d, Syncing: m.syncing,
+			ID: m.Name, Network: m.host, Now: m.Now, Kernel: d, Disks: m.disks,
 			FollowAddrs: func(context.Context, func([]netip.Addr)) {},
 			WatchSleep:  func(_ context.Context, s suspend.Sleeper) error { m.sleeper.Store(s); return nil },
 			ListenLocal: func(_, _ string) (net.Listener, error) { return m.host.Listen(m.host.Addr(0)) },
@@ -127,7 +148,9 @@ func (m *Machine) run(ctx context.Context) (err error) {
 	if d.node, err = node.Open(ctx, cfg); err != nil {
 		return err
 	}
-	m.token = ""
+	if !d.killed.Load() {
+		m.token = ""
+	}
 	return d.node.Run(ctx)
 }
 
@@ -158,20 +181,25 @@ func (m *Machine) halt() {
 func (m *Machine) Crash() {
 	synctest.Wait()
 	m.home.Logf("%s crashes", m)
-	m.bury(m.kill())
-}
-
-// kill isolates the daemon, and returns its files. Goroutines cannot be killed, so bury must follow.
-func (m *Machine) kill() Backup {
 	files := m.Backup()
-	m.daemon.Load().kill()
-	m.host.Move(memnet.Unplugged)
-	return files
+	m.isolate()
+	m.bury(files)
 }
 
-// bury lets a killed daemon end, and puts its files back as they were.
+// isolate cuts the daemon off from programs and peers. Goroutines cannot be killed, so it must still end.
+func (m *Machine) isolate() {
+	m.newest.Load().kill()
+	m.host.Move(memnet.Unplugged)
+}
+
+// bury lets an isolated daemon end, and puts its files back as they were.
 func (m *Machine) bury(files Backup) {
 	m.halt()
+	m.revive(files)
+}
+
+// revive prepares the machine for the successor of an isolated daemon.
+func (m *Machine) revive(files Backup) {
 	m.host.Reset()
 	m.host.Move(m.side)
 	m.Restore(files)

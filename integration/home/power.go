@@ -3,94 +3,86 @@
 package home
 
 import (
-	"encoding/binary"
-	"errors"
-	"hash/crc32"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing/synctest"
+	"time"
+
+	"dfs/blockstore/disk"
 )
 
-// platters has the files of a machine's log and block stores as they were at their last syncs.
-type platters struct {
-	mu  sync.Mutex
-	dir string // "": syncs are not followed, which saves a copy for each
+// AfterPowerCut returns the disks that a power cut would leave at this moment. Each unsynced sector and name survives
+// with the chance luck. The machine goes on.
+func (m *Machine) AfterPowerCut(luck float64) Backup {
+	return Backup{dir: m.copyDisks(luck), rebooted: true}
 }
 
-// syncing implements node.Machine.Syncing.
-func (m *Machine) syncing(path string) {
-	m.platters.mu.Lock()
-	defer m.platters.mu.Unlock()
-	if m.platters.dir == "" {
-		return
-	}
-	err := copySparse(path, m.platters.dir+strings.TrimPrefix(path, m.dir))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		m.home.t.Error(err)
-	}
-}
-
-// followSyncs sets the directory of the platters, and returns the previous one.
-func (m *Machine) followSyncs(dir string) (was string) {
-	m.platters.mu.Lock()
-	defer m.platters.mu.Unlock()
-	was, m.platters.dir = m.platters.dir, dir
-	return was
-}
-
-// ExpectPowerCut returns a function that switches the machines off at one moment. They then lose the bytes that they
-// have written since this call and have not synced.
-func (h *Home) ExpectPowerCut(machines ...*Machine) (cut func()) {
+// CutPower switches the machines off at one moment. Their Luck says how much they lose.
+func (h *Home) CutPower(machines ...*Machine) {
+	synctest.Wait()
+	var left []Backup
 	for _, m := range machines {
-		m.followSyncs(m.Backup().dir)
+		h.Logf("%s loses power, with a luck of %v", m, m.Luck)
+		m.isolate()
 	}
-	return func() {
-		synctest.Wait()
-		var left []Backup
-		for _, m := range machines {
-			h.Logf("%s loses power", m)
-			files := m.kill()
-			h.Must(loseUnsynced(files.dir, m.followSyncs("")))
-			left = append(left, files)
-		}
-		for i, m := range machines {
-			m.bury(left[i])
-		}
+	for _, m := range machines {
+		left = append(left, m.AfterPowerCut(m.Luck))
+	}
+	for i, m := range machines {
+		m.bury(left[i])
 	}
 }
 
-// loseUnsynced puts back the synced versions of files. Key-value stores and journals drop their unsynced parts
-// themselves, when they find that these are from another boot.
-func loseUnsynced(dir, synced string) error {
-	defer os.RemoveAll(synced)
-	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-		switch ext := filepath.Ext(path); {
-		case err != nil:
-			return err
-		case e.Name() == "BOOT":
-			return os.WriteFile(path, []byte("an earlier boot"), 0)
-		case filepath.Base(filepath.Dir(path)) == "journal":
-			return changeBoot(path)
-		case ext == ".seg", ext == ".log":
-			if err = os.Rename(synced+strings.TrimPrefix(path, dir), path); errors.Is(err, fs.ErrNotExist) {
-				return os.Truncate(path, 0)
-			}
+// ExpectPowerCut returns a function that calls CutPower.
+func (h *Home) ExpectPowerCut(machines ...*Machine) (cut func()) {
+	return func() { h.CutPower(machines...) }
+}
+
+// BeforeCalls runs fn before each call to the machine's disks, one at a time, until stop is called. fn must not wait.
+func (m *Machine) BeforeCalls(fn func(disk.Call)) (stop func()) {
+	var mu sync.Mutex
+	var stopped bool
+	remove := m.disks.Before(func(c disk.Call) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if !stopped {
+			fn(c)
 		}
-		return err
+		return nil
 	})
+	return func() {
+		mu.Lock()
+		defer mu.Unlock()
+		stopped = true
+		remove()
+	}
 }
 
-// changeBoot names another boot in the header of a journal, see fs/delegate/journal.
-func changeBoot(path string) error {
-	const boot, sum = 13, 21
-	b, err := os.ReadFile(path)
-	if err != nil || len(b) < sum+4 || binary.LittleEndian.Uint64(b[boot:]) == 0 {
-		return err
-	}
-	b[boot]++
-	binary.LittleEndian.PutUint32(b[sum:], crc32.Checksum(b[:sum], crc32.MakeTable(crc32.Castagnoli)))
-	return os.WriteFile(path, b, 0)
+// describe names a call for the history.
+func (m *Machine) describe(c disk.Call) string {
+	return "the " + string(c.Op) + " of ." + strings.TrimPrefix(c.Path, m.dir)
+}
+
+// flicker is a power cut after which a machine starts by itself.
+type flicker struct {
+	left Backup
+	off  time.Duration
+}
+
+// CutPowerAt lets the power fail before the first call to a disk that due accepts, whatever else happens then. The
+// machine starts again after the time off, unless it was told to stop. disarm reports whether the power has failed.
+func (m *Machine) CutPowerAt(due func(disk.Call) bool, off time.Duration) (disarm func() bool) {
+	var failed bool
+	stop := m.BeforeCalls(func(c disk.Call) {
+		d := m.newest.Load()
+		if failed || d.killed.Load() || m.programs.Frozen() || !due(c) {
+			return
+		}
+		failed = true
+		m.home.Logf("%s loses power before %s, with a luck of %v", m, m.describe(c), m.Luck)
+		m.isolate()
+		m.flicker.Store(&flicker{m.AfterPowerCut(m.Luck), off})
+		d.end()
+	})
+	return func() bool { stop(); return failed }
 }

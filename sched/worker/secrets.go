@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"dfs/blockstore/crypt"
-	"dfs/cluster/identity"
+	"dfs/blockstore/disk"
 	"dfs/net/bytetext"
 	"dfs/net/fault"
 	"dfs/sched/plane"
@@ -127,7 +127,7 @@ func (w *Worker) storeSecret(name string, b []byte, cipher *crypt.Local) error {
 	if cipher.On() {
 		b = cipher.Seal([]byte{secretMark}, b, secretAssocData(name))
 	}
-	return identity.WriteFile(filepath.Dir(w.secretPath(name)), filepath.Base(w.secretPath(name)), b)
+	return disk.Replace(filepath.Dir(w.secretPath(name)), filepath.Base(w.secretPath(name)), b)
 }
 
 // secretMark is the first byte of an encrypted secret. An unencrypted secret begins with "{".

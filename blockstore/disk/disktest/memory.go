@@ -1,4 +1,5 @@
-// Package disktest has disks for tests: one in memory that can lose power, and one that fails on request.
+// Package disktest has disks for tests: one in memory that can lose power, one that fails on request, and a Driver
+// that does both to the real files of a whole machine.
 package disktest
 
 import (

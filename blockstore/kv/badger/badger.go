@@ -106,7 +106,7 @@ func Open(dir string, o Options) (*Store, error) {
 	if o.MemtableBytes == 0 {
 		o.MemtableBytes = 16 << 20
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := disk.MkdirAll(dir); err != nil {
 		return nil, fault.Wrap("kv open", err)
 	}
 	if o.Boot == nil {
@@ -213,7 +213,7 @@ func openGeneration(dir string, o Options, encrypted bool) (gen *generation, err
 }
 
 func openWith(dir string, o Options, encrypted bool, tune func(*bdg.Options)) (gen *generation, err error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := disk.MkdirAll(dir); err != nil {
 		return nil, fault.Wrap("kv open", err)
 	}
 	log := &logger{log: o.Log, flushFailed: make(chan struct{})}
@@ -340,7 +340,7 @@ func (s *Store) openEmpty(dir string) (*generation, error) {
 	if encrypted {
 		err = s.markKey()
 	}
-	if err = errors.Join(err, disk.Dir(dir).Sync(), disk.Dir(s.dir).Sync()); err != nil {
+	if err = errors.Join(err, disk.Dir(dir).Sync()); err != nil {
 		return nil, errors.Join(fault.Wrap("kv wipe", err), gen.close())
 	}
 	return gen, nil
@@ -423,7 +423,7 @@ func PutAside(dir string) (aside string, err error) {
 	}
 	var names []string // the numbers come first, so a crash leaves no database without its BOOT and KEY
 	for _, e := range entries {
-		if _, err := strconv.Atoi(e.Name()); err == nil || e.Name() == "BOOT" || e.Name() == "KEY" {
+		if _, err := strconv.Atoi(e.Name()); err == nil || e.Name() == bootName || e.Name() == keyName {
 			names = append(names, e.Name())
 		}
 	}

@@ -9,26 +9,19 @@ import (
 	"dfs/net/fault"
 )
 
+const bootName = "BOOT"
+
 // bootFile is the path of BOOT. The file exists while the store is open and holds the boot it was opened on; it is
 // empty where that is unknown. Open finds it only after an unclean stop, and learns from it whether the machine may
 // have crashed.
-
-func (s *Store) bootFile() string { return filepath.Join(s.dir, "BOOT") }
+func (s *Store) bootFile() string { return filepath.Join(s.dir, bootName) }
 
 func (s *Store) markOpen() error {
-	err := writeSynced(s.bootFile(), []byte(s.boot))
-	if err == nil {
-		err = disk.Dir(s.dir).Sync()
-	}
-	return fault.Wrap("kv open", err)
+	return fault.Wrap("kv open", disk.Replace(s.dir, bootName, []byte(s.boot)))
 }
 
 func (s *Store) markClosed() error {
-	err := os.Remove(s.bootFile())
-	if err == nil {
-		err = disk.Dir(s.dir).Sync()
-	}
-	return fault.Wrap("kv close", err)
+	return fault.Wrap("kv close", disk.RemoveSynced(s.bootFile()))
 }
 
 // dropUnsynced removes the logs of badger's memtables if the machine may have crashed. They were never synced, so an
@@ -55,18 +48,4 @@ func (s *Store) dropUnsynced(dir string) error {
 		s.options.Log.Warn("kv: possible machine crash; reverted to the last flushed version", "dir", s.dir)
 	}
 	return nil
-}
-
-// writeSynced replaces a small file, whole or not at all.
-func writeSynced(name string, data []byte) error {
-	f, err := os.OpenFile(name+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err != nil {
-		return err
-	}
-	return disk.Rename(name+".new", name)
 }

@@ -51,15 +51,17 @@ func (o *Options) encrypted(dir string) (bool, error) {
 
 func (o *Options) wantsKey() bool { return o.Key != nil && o.Encrypt != nil && o.Encrypt() }
 
+const keyName = "KEY"
+
 // keyFile records which key encrypts the store. Badger does not tell another key from a damaged file.
-func (s *Store) keyFile() string { return filepath.Join(s.dir, "KEY") }
+func (s *Store) keyFile() string { return filepath.Join(s.dir, keyName) }
 
 func (s *Store) markKey() error {
 	mark := markOf(*s.options.Key)
 	if is, err := os.ReadFile(s.keyFile()); err == nil && bytes.Equal(is, mark) {
 		return nil
 	}
-	return fault.Wrap("kv open", writeSynced(s.keyFile(), mark))
+	return fault.Wrap("kv open", disk.Replace(s.dir, keyName, mark))
 }
 
 // otherKey reports whether the store is encrypted with another key. A damaged mark proves nothing.
@@ -163,7 +165,10 @@ func (s *Store) encrypted(old *generation, floor uint64) (string, error) {
 		err = s.copyTo(fresh, old, floor)
 	}
 	if err == nil {
-		err = errors.Join(disk.Dir(fresh).Sync(), disk.Rename(fresh, next), disk.Dir(s.dir).Sync())
+		err = disk.Dir(fresh).Sync()
+	}
+	if err == nil {
+		err = errors.Join(disk.Rename(fresh, next), disk.Dir(s.dir).Sync())
 	}
 	if err != nil {
 		return "", errors.Join(fault.Wrap("kv encrypt", err), os.RemoveAll(fresh))

@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster/identity"
+	"dfs/blockstore/disk"
 	"dfs/cmd/internal/certificate"
 	"dfs/net/fault"
 )
@@ -97,14 +97,14 @@ func (c *Certificate) create() error {
 	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: made.Certificate[1]})
 	public := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: made.Certificate[0]}), authority...)
 	dir, name := filepath.Split(c.File)
-	if err := identity.WriteFile(dir, PublicFile, public); err != nil {
+	if err := disk.Replace(dir, PublicFile, public); err != nil {
 		return err
 	}
-	if err := identity.WriteFile(dir, authorityFile, authority); err != nil {
+	if err := disk.Replace(dir, authorityFile, authority); err != nil {
 		return err
 	}
 	private := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})
-	return identity.WriteFile(dir, name, append(private, public...))
+	return disk.Replace(dir, name, append(private, public...))
 }
 
 // PublicFile is the name of the file with the server's own certificate and without its key.

@@ -5,13 +5,14 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/disks"
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
@@ -119,18 +120,19 @@ func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 func TestWakingDiskIsNoFault(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		disk, err := os.MkdirTemp("/dev/shm", "dfs-disk-") // a real device would show the progress of other programs
-		must(t, err)
-		t.Cleanup(func() { os.RemoveAll(disk) })
+		further := disktest.NewDriver(t.TempDir())
+		t.Cleanup(further.Settle)
 		var waking atomic.Int64
+		further.Before(func(c disk.Call) error {
+			if c.Op == disk.OpSync {
+				time.Sleep(time.Duration(waking.Swap(0)))
+			}
+			return nil
+		})
 		a := up(t, filepath.Join(dir, "a"))
 		b := up(t, filepath.Join(dir, "b"), a.token(), func(c *Config) {
-			c.Capacity, c.Disks = 1, []disks.Setting{{Path: disk, Limit: 16 << 20}}
-			c.Machine.Syncing = func(path string) {
-				if strings.HasPrefix(path, disk) {
-					time.Sleep(time.Duration(waking.Swap(0)))
-				}
-			}
+			c.Capacity, c.Disks = 1, []disks.Setting{{Path: further.Root(), Limit: 16 << 20}}
+			c.Machine.Disks = further
 		})
 		a.write("early", content(4))
 		time.Sleep(150 * time.Second)

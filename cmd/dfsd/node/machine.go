@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/suspend"
 	"dfs/fs/drive"
 	"dfs/net/addr"
@@ -14,14 +15,14 @@ import (
 	"dfs/net/peer"
 )
 
-// Machine is the network, the clock and the kernel of a peer. Besides these, a peer uses only files, timers and
+// Machine is the network, the clock, the kernel and the disks of a peer. Besides these, a peer uses only timers and
 // beacons. So with Config.NoBeacon and a Machine in memory, it runs on the fake clock of testing/synctest.
 type Machine struct {
 	ID      string // replicas prefer different machines
 	Network peer.Network
-	Now     func() time.Time  // the wall clock that stamps files, log entries and scheduled snapshots
-	Kernel  drive.Kernel      // nil: the operating system mounts the drive
-	Syncing func(path string) // if set, it is called before each sync of a file of the log or a block store
+	Now     func() time.Time // the wall clock that stamps files, log entries and scheduled snapshots
+	Kernel  drive.Kernel     // nil: the operating system mounts the drive
+	Disks   disk.Driver      // nil: files are on the disks of the operating system
 
 	FollowAddrs func(context.Context, func([]netip.Addr))    // see addr.Follow
 	WatchSleep  func(context.Context, suspend.Sleeper) error // see suspend.Watch

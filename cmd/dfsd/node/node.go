@@ -36,6 +36,7 @@ import (
 
 	"dfs/blockstore/cache"
 	"dfs/blockstore/crypt"
+	"dfs/blockstore/disk"
 	"dfs/blockstore/disks"
 	"dfs/blockstore/pool"
 	"dfs/cluster/absence"
@@ -121,6 +122,7 @@ type Node struct {
 	given   int64 // cfg.Capacity before its default was filled in
 	log     *slog.Logger
 	data    *datadir.Dir
+	detach  func() // ends the use of Machine.Disks
 	id      *identity.Identity
 	ca      *identity.CA // authority of a cluster that this peer is about to create; otherwise nil
 	session statelog.Session
@@ -177,8 +179,9 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		cfg.Machine = thisMachine()
 	}
 	n := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log),
-		events: events.NewList()}
+		events: events.NewList(), detach: disk.Attach(cfg.Machine.Disks)}
 	if err := n.open(ctx); err != nil {
+		defer n.detach()
 		return nil, n.data.DiskFailed(errors.Join(err, n.abandon()))
 	}
 	cfg.Holder.Answer(n.mounted)

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/member"
 	"dfs/cluster/recovery"
 	"dfs/cluster/roster"
@@ -74,7 +74,7 @@ func (n *Node) open(ctx context.Context) error {
 
 // prepareData checks the settings, and does the work on the data directory that needs all its parts closed.
 func (n *Node) prepareData() (err error) {
-	if err := os.MkdirAll(n.cfg.Data, 0o700); err != nil {
+	if err := disk.MkdirAll(n.cfg.Data); err != nil {
 		return fault.Because("data directory", fault.Permission, err)
 	}
 	if err := drive.CanMount(n.cfg.mount()); err != nil {

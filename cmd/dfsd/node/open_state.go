@@ -71,7 +71,7 @@ func (n *Node) tryState(mayBeEmpty bool) error {
 	case m.Applied() == 0 && !mayBeEmpty:
 		return &unusableState{errNoState}
 	}
-	n.data.WatchDisks(n.roster, m, n.net, n.cfg.Machine.Syncing)
+	n.data.WatchDisks(n.roster, m, n.net)
 	n.checkpoints = n.newKeeper(m)
 	group, err := n.openGroup(m)
 	if err != nil {

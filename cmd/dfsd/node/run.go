@@ -17,7 +17,10 @@ import (
 
 // Run runs the peer until ctx ends or it cannot go on. When it returns, dirty bytes are flushed (or reported as lost),
 // the mount is gone, lease and leadership are given up, and everything is closed.
-func (n *Node) Run(ctx context.Context) error { return n.data.DiskFailed(n.runToEnd(ctx)) }
+func (n *Node) Run(ctx context.Context) error {
+	defer n.detach()
+	return n.data.DiskFailed(n.runToEnd(ctx))
+}
 
 func (n *Node) runToEnd(ctx context.Context) error {
 	ctx, fail := context.WithCancelCause(ctx)

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"dfs/cluster/identity"
+	"dfs/blockstore/disk"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -36,7 +36,7 @@ func (r *run) checkIfDue(ctx context.Context, tool *restic) error {
 			return err
 		}
 	}
-	_ = identity.WriteFile(r.folder(), name, nil) // otherwise the next run checks again
+	_ = disk.Replace(r.folder(), name, nil) // otherwise the next run checks again
 	return nil
 }
 

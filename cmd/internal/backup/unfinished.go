@@ -11,7 +11,6 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
-	"dfs/cluster/identity"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -28,7 +27,7 @@ func folderOf(c *admin.Client) string { return filepath.Join(c.Data(), backups.F
 
 // mark notes that the run has begun. A backup matters more than its mark, so an error does not end it.
 func (r *run) mark() {
-	if err := identity.WriteFile(r.folder(), r.result.ID+markSuffix, nil); err != nil {
+	if err := disk.Replace(r.folder(), r.result.ID+markSuffix, nil); err != nil {
 		r.Note("a crash during this run would not be recorded: " + err.Error())
 	}
 }

@@ -484,24 +484,12 @@ func Remember(data string, values map[string]string) error {
 	if old, err := os.ReadFile(path); err == nil && string(old) == text {
 		return nil
 	}
-	return replaceFile("remember flags", path, text, 0o600)
+	return fault.Because("remember flags", fault.Permission, disk.Replace(data, flagsFile, []byte(text)))
 }
 
 func flagsText(values map[string]string) string {
 	text, _ := json.MarshalIndent(values, "", "  ") // plain data
 	return string(text) + "\n"
-}
-
-// replaceFile writes a file so that a power cut leaves its old or its new text.
-func replaceFile(op, path, text string, mode fs.FileMode) error {
-	if err := writeSynced(path+".new", []byte(text)); err != nil {
-		return fault.Because(op, fault.Permission, err)
-	}
-	_ = os.Chmod(path+".new", mode) // some file systems have no modes
-	if err := disk.Rename(path+".new", path); err != nil {
-		return fault.Because(op, fault.Other, err)
-	}
-	return fault.Because(op, fault.Other, disk.Dir(filepath.Dir(path)).Sync())
 }
 
 // Forget removes the settings remembered for data, if there are any.
@@ -510,15 +498,6 @@ func Forget(data string) error {
 		return fault.Because("forget flags", fault.Permission, err)
 	}
 	return nil
-}
-
-func writeSynced(path string, text []byte) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	return errors.Join(err, f.Sync(), f.Close())
 }
 
 // KnownPeer reports whether `dfsd up` or `join` has run in data before.

@@ -14,6 +14,7 @@ import (
 	"github.com/BurntSushi/toml"
 	"github.com/spf13/pflag"
 
+	"dfs/blockstore/disk"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -244,7 +245,8 @@ func (e Edit) write(text string) error {
 	if info, err := os.Stat(e.Path); err == nil && !e.Private {
 		mode = info.Mode().Perm()
 	}
-	return Hint(replaceFile("settings", e.Path, text, mode), "edit %s, then dfsd reload", e.Path)
+	err := disk.ReplaceWithMode(filepath.Dir(e.Path), filepath.Base(e.Path), []byte(text), mode)
+	return Hint(fault.Because("settings", fault.Permission, err), "edit %s, then dfsd reload", e.Path)
 }
 
 // Edits store one or more changes.

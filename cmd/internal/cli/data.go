@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/identity"
 	"dfs/net/fault"
 )
@@ -138,7 +139,7 @@ func PendingToken(data string) (string, error) {
 
 // LeaveToken makes the first `dfsd up` in data join a cluster with token.
 func LeaveToken(data, token string) error {
-	return fault.Because("token", fault.Permission, writeSynced(filepath.Join(data, TokenFile), []byte(token+"\n")))
+	return fault.Because("token", fault.Permission, disk.Replace(data, TokenFile, []byte(token+"\n")))
 }
 
 // StartCommand returns the command that starts the peer in data. It asks for the passphrase if nothing else unlocks the

@@ -104,7 +104,7 @@ type Journal struct {
 }
 
 type file struct {
-	f    *os.File
+	f    disk.File
 	path string
 	size int64
 	live int // number of live records
@@ -122,7 +122,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 	if o.Max == 0 {
 		o.Max = defaultMax
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := disk.MkdirAll(dir); err != nil {
 		return nil, nil, fault.Because("journal", fault.KindOf(err), err)
 	}
 	if o.Boot == nil {
@@ -272,7 +272,7 @@ func (j *Journal) Forget() error {
 	_, err := disk.KeepAside(j.dir, j.damaged...)
 	errs := []error{err}
 	for _, p := range j.old {
-		if err := os.Remove(p); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := disk.Remove(p); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, err)
 		}
 	}
@@ -300,7 +300,7 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 		return Ticket{}, fault.New("journal", fault.NoSpace, "%d bytes wait for the log", j.size)
 	}
 	b := j.encode(kind, parts)
-	if _, err := f.f.WriteAt(b, f.size); err != nil {
+	if err := f.f.WriteAll(f.size, b); err != nil {
 		_ = f.f.Truncate(f.size) // if this fails, the next record overwrites it
 		return Ticket{}, fault.Because("journal", kindOf(err), err)
 	}
@@ -358,13 +358,13 @@ func (j *Journal) current() (*file, error) {
 		}
 	}
 	path := j.path(j.next)
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
+	f, err := disk.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDWR)
 	if err != nil {
 		return nil, fault.Because("journal", kindOf(err), err)
 	}
-	if _, err := f.WriteAt(header(j.session, bootSum(j.boot)), 0); err != nil {
+	if err := f.WriteAll(0, header(j.session, bootSum(j.boot))); err != nil {
 		f.Close()
-		os.Remove(path)
+		disk.Remove(path)
 		return nil, fault.Because("journal", kindOf(err), err)
 	}
 	j.next++
@@ -416,7 +416,7 @@ func (j *Journal) drop() {
 		j.files = j.files[1:]
 		j.size -= f.size
 		f.f.Close()
-		os.Remove(f.path) // a file that cannot be deleted is found at the next start, and is harmless
+		disk.Remove(f.path) // a file that cannot be deleted is found at the next start, and is harmless
 	}
 }
 
@@ -431,7 +431,7 @@ func (j *Journal) Disable() {
 	for _, f := range j.files {
 		_ = f.f.Truncate(0)
 		f.f.Close()
-		os.Remove(f.path)
+		disk.Remove(f.path)
 	}
 	j.files, j.size = nil, 0
 }
@@ -470,7 +470,7 @@ func (j *Journal) Close() error {
 			}
 			break
 		}
-		errs = append(errs, os.Remove(f.path))
+		errs = append(errs, disk.Remove(f.path))
 	}
 	j.files, j.valid = nil, nil
 	return errors.Join(append(errs, markClosed(j.dir, stay))...)
@@ -485,7 +485,7 @@ func markClosed(dir string, paths []string) error {
 		return err
 	}
 	for _, path := range slices.Backward(paths) {
-		f, err := os.OpenFile(path, os.O_RDWR, 0)
+		f, err := disk.OpenFile(path, os.O_RDWR)
 		if err != nil {
 			return err
 		}
@@ -496,7 +496,7 @@ func markClosed(dir string, paths []string) error {
 	return nil
 }
 
-func markFile(f *os.File) error {
+func markFile(f disk.File) error {
 	head := make([]byte, headLen)
 	if _, err := f.ReadAt(head, 0); err != nil {
 		return err
@@ -508,7 +508,7 @@ func markFile(f *os.File) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	if _, err := f.WriteAt(header(session, closed), 0); err != nil {
+	if err := f.WriteAll(0, header(session, closed)); err != nil {
 		return err
 	}
 	return f.Sync()

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cluster/identity"
+	"dfs/blockstore/disk"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -107,7 +107,7 @@ func (t *Table) update(change func(Rows) (Rows, error)) error {
 	if err != nil {
 		return fault.Because("logins and links", fault.Invalid, err)
 	}
-	return identity.WriteFile(t.Dir, fileName, append(text, '\n'))
+	return disk.Replace(t.Dir, fileName, append(text, '\n'))
 }
 
 // AddLogin stores a login, and returns its new password.

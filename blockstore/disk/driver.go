@@ -1,0 +1,103 @@
+package disk
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+)
+
+// Driver stands between this package and the files below one directory. It imitates the disks of a machine: see
+// disktest.Driver. A real machine has none.
+type Driver interface {
+	// Root returns that directory, as a clean path.
+	Root() string
+	// Begin comes before each call, and may wait. Its error fails the call. Otherwise end gets the call's result.
+	Begin(Call) (end func(error), err error)
+	// Boot replaces BootOf.
+	Boot() Boot
+	// Free returns an upper limit of the free bytes in a directory.
+	Free(dir string) int64
+}
+
+// Call is a request to a disk.
+type Call struct {
+	Op     Op
+	Path   string
+	To     string   // of OpRename
+	Flags  int      // of OpOpen
+	File   *os.File // if the call concerns an open file
+	Off, N int64    // the bytes of OpRead and OpWrite; Off is also the size of OpResize
+}
+
+// Op is the kind of a Call.
+type Op string
+
+const (
+	OpOpen    Op = "open"
+	OpRead    Op = "read"
+	OpWrite   Op = "write"
+	OpResize  Op = "resize"
+	OpSync    Op = "sync"
+	OpForget  Op = "forget" // the file leaves the page cache
+	OpMkdir   Op = "mkdir"
+	OpRename  Op = "rename"
+	OpRemove  Op = "remove" // a file or a tree
+	OpSyncDir Op = "sync of names"
+)
+
+// drivers is like the kernel's table of mounts: a path alone says to which machine's disk it leads.
+var drivers struct {
+	mu  sync.Mutex // for changes
+	all atomic.Value
+}
+
+func attached() []Driver {
+	all, _ := drivers.all.Load().([]Driver)
+	return all
+}
+
+// Attach passes the calls below the root of d through d, until detach is called. It does nothing if d is nil.
+func Attach(d Driver) (detach func()) {
+	if d == nil {
+		return func() {}
+	}
+	drivers.mu.Lock()
+	defer drivers.mu.Unlock()
+	drivers.all.Store(append(slices.Clone(attached()), d))
+	return func() {
+		drivers.mu.Lock()
+		defer drivers.mu.Unlock()
+		drivers.all.Store(slices.DeleteFunc(slices.Clone(attached()), func(other Driver) bool { return other == d }))
+	}
+}
+
+// DriverOf returns the driver of a path, or nil.
+func DriverOf(path string) Driver {
+	for _, d := range attached() {
+		if rest, ok := strings.CutPrefix(path, d.Root()); ok && (rest == "" || os.IsPathSeparator(rest[0])) {
+			return d
+		}
+	}
+	return nil
+}
+
+// do makes the system call that c describes.
+func (c Call) do(call func() error) error {
+	d := DriverOf(c.Path)
+	if d == nil {
+		return call()
+	}
+	end, err := d.Begin(c)
+	if err != nil {
+		return &os.PathError{Op: string(c.Op), Path: c.Path, Err: err}
+	}
+	err = call()
+	end(err)
+	return err
+}
+
+func callOn(f *os.File, op Op, off, n int64) Call {
+	return Call{Op: op, Path: f.Name(), File: f, Off: off, N: n}
+}
