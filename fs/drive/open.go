@@ -120,6 +120,7 @@ func (d *Mount) newDelegations() *delegate.Manager {
 
 func (d *Mount) newFS(o vfs.Options) *vfs.FS {
 	o.Barrier, o.Past = d.Store.Barrier, d.Store
+	o.DatabaseInUse = d.databaseEvents()
 	o.Self, o.Session, o.Log = d.ID.ID(), d.Store.Session.ID.Load(), d.Log
 	o.Proposer, o.Delegations, o.Pusher = d.Delegations, d.Delegations, d.Delegations
 	o.Journal, o.Ledger, o.Recall = d.Journal, d.Early.ledger(), d.Recalls.Recall

@@ -23,8 +23,8 @@ const deadlockLook = 1000
 // With Wait, a request that cannot be granted is queued, and Result.More is true. Woken in a Change, or Unlock, ends
 // the wait. ID distinguishes the waiting requests of a session, and must not be 0.
 //
-// Errors: fault.Locked (without Wait), fault.Deadlock (of range locks, with Wait), fault.TooManyLocks, fault.Stale,
-// fault.Invalid.
+// Errors: fault.Locked (with Wait only for a mapped database), fault.Deadlock (of range locks, with Wait),
+// fault.TooManyLocks, fault.Stale, fault.Invalid.
 type Lock struct {
 	Ino  Ino
 	Lock lock.Lock
@@ -63,6 +63,9 @@ func (a *apply) lock(op Lock) (Result, error) {
 	}
 	t, err := a.lockTable(op.Ino)
 	if err != nil {
+		return Result{}, err
+	}
+	if err := t.checkRivals(l); err != nil {
 		return Result{}, err
 	}
 	if !op.Wait {

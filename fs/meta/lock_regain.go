@@ -82,6 +82,9 @@ func (t *lockTable) takeAll(locks []lock.Lock) error {
 		if l.Owner.Session = t.a.c.Session; !l.Valid() {
 			return fault.New("regain locks", fault.Invalid, "bytes [%d, %d)", l.From, l.End)
 		}
+		if err := t.checkRivals(l); err != nil {
+			return err
+		}
 		ok, more := t.Take(l)
 		if !ok {
 			return usedByOther(t.ino, "locked")

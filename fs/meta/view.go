@@ -24,7 +24,9 @@ type Image struct {
 var _ View = (*Image)(nil)
 
 // NewView returns a view of r, the state after index. Closing the view closes r.
-func NewView(r kv.Reader, index uint64) *Image {
+func NewView(r kv.Reader, index uint64) *Image { return imageOf(r, index) }
+
+func imageOf(r reader, index uint64) *Image {
 	v := &Image{state: newWithSnapshots(r), index: index}
 	v.r = &v.state
 	return v

@@ -43,8 +43,8 @@ const (
 // an exclusive lock by a shared one. If a flock cannot be converted to the other mode, the owner loses the old lock, as
 // with flock(2).
 //
-// Errors: fault.Locked (without wait), fault.Deadlock, fault.TooManyLocks, fault.Canceled (interrupted), and
-// fault.Ended if the handle has lost locks.
+// Errors: fault.Locked (with wait only for a mapped database), fault.Deadlock, fault.TooManyLocks, fault.Canceled
+// (interrupted), and fault.Ended if the handle has lost locks.
 func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interrupt <-chan struct{}) error {
 	h, err := f.lockable(id)
 	if err != nil {
@@ -68,7 +68,9 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 		if try == 0 && !a.offline {
 			f.commitClosed(ctx, h.n)
 		}
-		err = f.requestLock(ctx, a, wait, interrupt)
+		if err = f.checkRivals(ctx, id, a.ino, l, wait); err == nil {
+			err = f.requestLock(ctx, a, wait, interrupt)
+		}
 		if f.locks.retired.Load() {
 			return await(ctx, nil)
 		}
@@ -124,6 +126,11 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 	}
 	if err = f.awaitConfirmed(ctx); err == nil && f.o.Barrier != nil && !f.grantsOffline() {
 		err = f.o.Barrier(ctx)
+	}
+	if err == nil || f.grantsOffline() {
+		if rival, found, err := f.rivalOf(ctx, h.n.ino, l); found || err != nil {
+			return rival, found, err
+		}
 	}
 	if f.grantsOffline() {
 		list, _, err := f.blockersOffline(h.n.ino, l)

@@ -274,6 +274,7 @@ func (f *FS) loseLocks(failing map[meta.Ino][]Handle) {
 		f.queueUnlock(unreserve(k))
 	}
 	f.reserved.lose()
+	f.addMappedWriters(failing)
 	k, dropping := &f.locks, slices.Collect(maps.Keys(failing))
 	k.mu.Lock()
 	for _, a := range k.requests { // first, or an unlock below could grant one

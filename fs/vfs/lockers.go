@@ -22,6 +22,7 @@ type locks struct {
 	unconfirmed atomic.Pointer[unconfirmed] // nil while the log has all locks; changed under mu
 	queued      atomic.Int32                // see FS.LockWaits
 	retired     atomic.Bool                 // see FS.GrantNoMore
+	metRival    sync.Map                    // has handles as keys; see FS.checkRivals
 	ledger      *ledger.Ledger
 
 	mu             sync.Mutex
@@ -268,6 +269,7 @@ func (k *locks) has(ino meta.Ino, o ownerOf) bool {
 // closeHandle forgets a closed handle. It returns the owners that have asked for locks through no other open handle.
 // The caller must give up their locks, and then call endUnlock for each.
 func (k *locks) closeHandle(ino meta.Ino, id Handle) (owners []ownerOf) {
+	k.metRival.Delete(id)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for o, x := range k.files[ino] {

@@ -63,6 +63,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/extent"
+	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/trash/origin"
@@ -273,6 +274,8 @@ type Options struct {
 
 	// Past lets the mount regain its locks after an absence. nil: they end with their session.
 	Past Past
+	// DatabaseInUse is called when a lock of another mount keeps a program out of a mapped database. nil: no calls.
+	DatabaseInUse func(ino meta.Ino, holder lock.Lock)
 	// Barrier returns when the newest state has all ops that any mount has seen applied. nil: it always has them.
 	Barrier func(context.Context) error
 	// Applied returns the log index of the newest state. nil: each write reads the quotas of its file again.

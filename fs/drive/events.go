@@ -1,0 +1,72 @@
+package drive
+
+import (
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"dfs/cluster/state"
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+)
+
+// The text of an event reaches the daemon's log, the other peers and their hooks. So it has no names of files. These
+// are details of the event, which stay on this peer.
+
+// repeatAfter is the pause between two events about one database, because its programs try again and again.
+const repeatAfter = 10 * time.Minute
+
+// toldFiles has the times of recent events about files.
+type toldFiles struct {
+	mu sync.Mutex
+	at map[meta.Ino]time.Time
+}
+
+// due reports whether an event about ino may be raised now, and records it.
+func (t *toldFiles) due(ino meta.Ino) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.at, func(_ meta.Ino, at time.Time) bool { return time.Since(at) >= repeatAfter })
+	_, told := t.at[ino]
+	if !told {
+		t.at[ino] = time.Now()
+	}
+	return !told
+}
+
+// databaseEvents returns a vfs.Options.DatabaseInUse that raises events.
+func (d *Mount) databaseEvents() func(meta.Ino, lock.Lock) {
+	told := toldFiles{at: map[meta.Ino]time.Time{}}
+	return func(ino meta.Ino, holder lock.Lock) {
+		if told.due(ino) {
+			d.Events.Add("database in use", fmt.Sprintf("a database is open on %s (process %d), and works on one "+
+				"machine at a time; close it there, or share an SQLite database with PRAGMA journal_mode=DELETE",
+				d.machineOf(holder.Owner.Session), holder.PID), "file", d.pathOf(ino))
+		}
+	}
+}
+
+// machineOf names the peer of a session for people.
+func (d *Mount) machineOf(session uint64) string {
+	var s state.Session
+	err := d.Store.Facts(func(v state.View) (err error) {
+		s, err = v.Session(session)
+		return err
+	})
+	if err != nil {
+		return "another machine"
+	}
+	return d.Roster.NameOf(s.Peer)
+}
+
+// pathOf names a file for people.
+func (d *Mount) pathOf(ino meta.Ino) string {
+	if v, err := d.Delegations.At(0); err == nil {
+		defer v.Close()
+		if paths, err := v.Paths(ino); err == nil && paths[0] != "" {
+			return paths[0]
+		}
+	}
+	return fmt.Sprint("inode ", ino)
+}

@@ -1,0 +1,120 @@
+package meta
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/lock"
+	"dfs/net/fault"
+)
+
+// The programs that use a mapped database coordinate through a shared memory map of its map file. That cannot work
+// between two kernels. Each of them holds a shared lock that ends with a certain byte of this file: its presence lock.
+// Since level.Programs, a presence lock conflicts with all locks of other sessions on that byte.
+
+// mapFile describes the map file of one kind of database.
+type mapFile struct {
+	suffix string
+	end    uint64 // of the presence lock
+	data   string // replaces suffix in the name of the data file, which programs write without locking it
+	common bool   // ordinary lock files have this suffix too, but they are empty
+}
+
+// mapFiles are part of the format.
+var mapFiles = []mapFile{
+	{suffix: "-shm", end: 129, data: "-wal"},       // SQLite in WAL mode
+	{suffix: "lock.mdb", end: 1, data: "data.mdb"}, // LMDB
+	{suffix: "-lock", end: 1, common: true},        // LMDB with MDB_NOSUBDIR
+}
+
+// MayBePresence reports whether l would be a presence lock on some kind of map file.
+func MayBePresence(l lock.Lock) bool {
+	return slices.ContainsFunc(mapFiles, func(m mapFile) bool { return l.End == m.end })
+}
+
+// rivals reports whether two locks on such a file conflict, whatever their modes are.
+func (m mapFile) rivals(a, b lock.Lock) bool {
+	return a.Owner.Session != b.Owner.Session && !a.Whole && !b.Whole &&
+		min(a.End, b.End) == m.end && max(a.From, b.From) < m.end
+}
+
+// dataName returns the name of the data file, or the zero value if ino is no such map file.
+func (m mapFile) dataName(v *Image, ino Ino) (Entry, error) {
+	st, there, err := getInode(v.r, ino)
+	if err != nil || !there || m.common && st.Size == 0 {
+		return Entry{}, err
+	}
+	names, _, err := v.Names(ino)
+	for _, e := range names {
+		if stem, is := strings.CutSuffix(e.Name, m.suffix); is && stem+m.data != "" {
+			return Entry{e.Dir, stem + m.data}, nil
+		}
+	}
+	return Entry{}, err
+}
+
+// Rival implements View.
+func (v *Image) Rival(ino Ino, l lock.Lock) (lock.Lock, bool, error) {
+	t, err := v.Locks(ino)
+	if err != nil {
+		return lock.Lock{}, false, err
+	}
+	return rivalIn(v.r, ino, &t, l)
+}
+
+// rivalIn is Rival for the table t. It reads names only if the ranges fit, so ordinary locks cost nothing more.
+func rivalIn(r reader, ino Ino, t *lock.Table, l lock.Lock) (rival lock.Lock, found bool, err error) {
+	others := slices.Clip(t.Held)
+	for _, w := range t.Waits {
+		if !w.Write { // the queue would grant it beside l
+			others = append(others, w.Lock)
+		}
+	}
+	for _, m := range mapFiles {
+		i := slices.IndexFunc(others, func(o lock.Lock) bool { return m.rivals(l, o) })
+		if i < 0 || ino.InSnapshot() {
+			continue
+		}
+		if now, err := state.NewView(r).Level(); err != nil || now < level.Programs {
+			return lock.Lock{}, false, err
+		}
+		if data, err := m.dataName(imageOf(r, 0), ino); err != nil || data.Dir != 0 {
+			return others[i], err == nil, err
+		}
+	}
+	return lock.Lock{}, false, nil
+}
+
+// checkRivals returns fault.Locked if l is shared and has a rival. Such a request must not wait: the program would
+// later take the map for one that is in use, and trust its contents.
+func (t *lockTable) checkRivals(l lock.Lock) error {
+	if l.Write {
+		return nil
+	}
+	_, found, err := rivalIn(t.a.tx, t.ino, &t.Table, l)
+	if found {
+		return fault.New("lock", fault.Locked, "another machine uses the database of inode %d", t.ino)
+	}
+	return err
+}
+
+// MappedData implements View.
+func (v *Image) MappedData(ino Ino) (Ino, error) {
+	for _, m := range mapFiles {
+		data, err := m.dataName(v, ino)
+		if err != nil {
+			return 0, err
+		}
+		if data.Dir != 0 {
+			st, err := v.Lookup(data.Dir, data.Name)
+			if errors.Is(err, fault.NotExist) {
+				return 0, nil
+			}
+			return st.Ino, err
+		}
+	}
+	return 0, nil
+}

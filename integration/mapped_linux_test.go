@@ -1,0 +1,126 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// mappedDatabases are Python programs. Each defines connect, add and rows for a database in the working directory.
+var mappedDatabases = []struct{ name, program, refusal, data string }{
+	{"sqlite", `
+def connect():
+    db = sqlite3.connect("db", isolation_level=None)
+    db.executescript("pragma journal_mode=wal; create table if not exists t(n)")
+    return db
+def add(n): db.execute("insert into t values(?)", [n])
+def rows(): return [n for n, in db.execute("select n from t")]`, "locking protocol", "db-wal"},
+	{"lmdb", `connect = lambda: lmdb.open(".")` + lmdbRows, "LockError", "data.mdb"},
+	{"lmdb-file", `connect = lambda: lmdb.open("db", subdir=False)` + lmdbRows, "LockError", "db"},
+}
+
+const lmdbRows = `
+import lmdb
+def add(n):
+    with db.begin(write=True) as t: t.put(b"%d" % n, b"")
+def rows():
+    with db.begin() as t: return [int(k) for k, _ in t.cursor()]`
+
+// systemPython runs a program in dir, with the modules of the distribution.
+func systemPython(t *testing.T, dir, program string) *harness.Python {
+	t.Helper()
+	y := harness.NewPython(t, "sh", "-c", `exec /usr/bin/python3 "$@"`)
+	if _, err := y.Run("import lmdb, tdb"); err != nil {
+		harness.Lacks(t, "the packages python3-lmdb and python3-tdb are missing")
+	}
+	y.Must(t, fmt.Sprintf("os.chdir(%q)\n%s", dir, program))
+	return y
+}
+
+// A database whose users share a memory map is open on one machine at a time.
+func TestMappedDatabaseHasOneMachine(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{})
+	for _, db := range mappedDatabases {
+		t.Run(db.name, func(t *testing.T) {
+			here, there := c.Peer(1).Path(db.name), c.Peer(2).Path(db.name)
+			must(t, os.Mkdir(here, 0o755)) // so the first locks are granted under a reservation
+			a, neighbour := systemPython(t, here, db.program), systemPython(t, here, db.program)
+			a.Must(t, "db = connect(); add(1)")
+			b := systemPython(t, there, db.program)
+			if _, err := b.Run("db = connect(); add(2)"); err == nil || !strings.Contains(err.Error(), db.refusal) {
+				t.Fatalf("the second machine got %v; the first one has %s", err, a.Must(t, "add(3); rows()"))
+			}
+			if out, _ := c.Peer(2).Ctl("events"); strings.Count(out, "/"+db.name+"/") != 1 ||
+				!strings.Contains(out, "is open on "+c.Peer(1).Name()) {
+				t.Errorf("events:\n%s", out)
+			}
+			neighbour.Must(t, "db = connect(); add(3); db.close()")
+			harness.Shell(t, there, `cp -r . "$PWD.copy"`)
+			systemPython(t, there+".copy", db.program).Want(t, "db = connect(); rows()", "[1, 3]")
+			a.Must(t, "add(4); db.close()")
+			b.Must(t, "db = connect(); add(5)")
+			b.Kill()
+			a.Want(t, "db = connect(); add(6); rows()", "[1, 3, 4, 5, 6]")
+		})
+	}
+}
+
+// The holder sleeps past its session, and another machine opens the database. The old program cannot write any more,
+// not even to the file that it had not locked and that nobody has changed.
+func TestMappedDatabaseOfASleeper(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{})
+	server, laptop := c.Peer(1), c.AddWithFlags("--no-store")
+	var old, next []*harness.Python
+	for _, db := range mappedDatabases {
+		must(t, os.Mkdir(laptop.Path(db.name), 0o755))
+		old = append(old, systemPython(t, laptop.Path(db.name),
+			fmt.Sprintf("%s\ndb = connect(); add(1); data = os.open(%q, os.O_RDWR)", db.program, db.data)))
+	}
+	// A waiting request ends the session sooner.
+	const lock = `f = open("../bell", "w"); fcntl.flock(f, fcntl.LOCK_EX)`
+	old[0].Must(t, lock)
+	// This program opens as LMDB does, and the session ends between its two requests.
+	torn := systemPython(t, server.Path("lmdb"), `f = open("lock.mdb", "r+")`)
+	torn.Want(t, "fcntl.lockf(f, fcntl.LOCK_EX | fcntl.LOCK_NB, 1)", "EAGAIN")
+	laptop.Freeze()
+	systemPython(t, server.Path("sqlite"), lock)
+	torn.Want(t, "fcntl.lockf(f, fcntl.LOCK_SH, 1)", "EAGAIN")
+	for i, db := range mappedDatabases {
+		next = append(next, systemPython(t, server.Path(db.name), db.program))
+		next[i].Want(t, "db = connect(); rows()", "[1]")
+	}
+	laptop.Thaw()
+	until(t, "the laptop knows of its loss", func() bool { return laptop.Logged("lost their file locks") > 0 })
+	for i, db := range mappedDatabases {
+		next[i].Must(t, "add(2)")
+		for _, write := range []string{"os.pwrite(data, bytes(9999), 0); os.fsync(data)", "add(3)"} {
+			if _, err := old[i].Run(write); err == nil {
+				t.Errorf("%s: the sleeper could run %s", db.name, write)
+			}
+		}
+		old[i].Kill()
+		next[i].Must(t, "add(4); db.close()")
+		systemPython(t, laptop.Path(db.name), db.program).Want(t, "db = connect(); rows()", "[1, 2, 4]")
+	}
+}
+
+// TDB holds no lock by which the drive could recognize it. These are the uses that the manual allows.
+func TestTDBOnTwoMachines(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{})
+	const program = `
+def connect(name, flags=0): return tdb.open(name, 0, flags, os.O_RDWR | os.O_CREAT)
+def add(db, n): db[b"%d" % n] = b"x"; return len(list(db.keys()))
+unmapped = connect("unmapped.tdb", tdb.NOMMAP)`
+	users := []*harness.Python{systemPython(t, c.Peer(1).Mount, program), systemPython(t, c.Peer(2).Mount, program)}
+	for n := 1; n <= 4; n++ {
+		y := users[n%2]
+		y.Want(t, fmt.Sprintf(`add(unmapped, %d)`, n), fmt.Sprint(n))
+		y.Want(t, fmt.Sprintf(`db = connect("turns.tdb"); n = add(db, %d); db.close(); n`, n), fmt.Sprint(n))
+	}
+}
