@@ -19,7 +19,8 @@ func devicesOf(dir string) []string {
 	}
 	dev := uint64(st.Dev)
 	if unix.Major(dev) == 0 { // btrfs invents device numbers
-		if unix.Stat(sourceOf(dir), &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFBLK {
+		source, _ := mountOf(dir)
+		if !strings.HasPrefix(source, "/dev/") || unix.Stat(source, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFBLK {
 			return nil
 		}
 		dev = uint64(st.Rdev)
@@ -27,24 +28,35 @@ func devicesOf(dir string) []string {
 	return withLower(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(dev), unix.Minor(dev)))
 }
 
-// sourceOf returns the device file that is mounted at or above dir, or "".
-func sourceOf(dir string) (source string) {
+// mountOf returns the source and the type of the file system that is mounted at or above dir.
+func mountOf(dir string) (source, kind string) {
 	dir, _ = filepath.Abs(dir)
 	dir, _ = filepath.EvalSymlinks(dir)
 	table, _ := os.ReadFile("/proc/self/mounts")
 	longest := 0
 	for line := range strings.Lines(string(table)) { // later mounts cover earlier ones
 		device, rest, _ := strings.Cut(line, " ")
-		point, _, _ := strings.Cut(rest, " ")
+		point, rest, _ := strings.Cut(rest, " ")
 		point = strings.TrimSuffix(strings.ReplaceAll(point, `\040`, " "), "/") + "/"
 		if len(point) >= longest && strings.HasPrefix(dir+"/", point) {
 			source, longest = device, len(point)
+			kind, _, _ = strings.Cut(rest, " ")
 		}
 	}
-	if !strings.HasPrefix(source, "/dev/") {
-		return ""
+	return source, kind
+}
+
+// poolOf names the space that dir shares with other subvolumes or datasets, or returns "". Each of them has a device
+// number of its own.
+func poolOf(dir string) string {
+	switch source, kind := mountOf(dir); kind {
+	case "btrfs":
+		return "btrfs " + source
+	case "zfs":
+		pool, _, _ := strings.Cut(source, "/")
+		return "zfs " + pool
 	}
-	return source
+	return ""
 }
 
 // withLower returns a device, the disk of which it is a partition, and the devices of which it consists.

@@ -3,6 +3,7 @@
 package disk
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"syscall"
@@ -15,5 +16,5 @@ func FileSystemOf(dir string) string {
 	if err != nil {
 		return dir
 	}
-	return fmt.Sprint(info.Sys().(*syscall.Stat_t).Dev)
+	return cmp.Or(poolOf(dir), fmt.Sprint(info.Sys().(*syscall.Stat_t).Dev))
 }

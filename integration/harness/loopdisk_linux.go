@@ -32,14 +32,14 @@ type LoopDisk struct {
 	image string
 }
 
-// NewLoopDisk creates and mounts a sparse disk with the file system fs, ext4 or xfs. On machines that cannot do this it
-// skips the test, or fails it in CI.
+// NewLoopDisk creates and mounts a sparse disk with the file system fs, ext4, xfs or btrfs. On machines that cannot do
+// this it skips the test, or fails it in CI.
 func NewLoopDisk(t testing.TB, fs string, size int64) *LoopDisk {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("mounting a disk image needs root")
 	}
-	mkfs := Need(t, "mkfs."+fs, map[string]string{"ext4": "e2fsprogs", "xfs": "xfsprogs"}[fs])
+	mkfs := Need(t, "mkfs."+fs, map[string]string{"ext4": "e2fsprogs", "xfs": "xfsprogs", "btrfs": "btrfs-progs"}[fs])
 	for _, tool := range []string{"mount", "umount", "losetup"} {
 		Need(t, tool, "mount")
 	}
@@ -53,7 +53,7 @@ func NewLoopDisk(t testing.TB, fs string, size int64) *LoopDisk {
 		t.Fatal(err)
 	}
 	force := "-F"
-	if fs == "xfs" {
+	if fs != "ext4" {
 		force = "-f"
 	}
 	run(t, mkfs, "-q", force, d.image)
