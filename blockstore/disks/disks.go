@@ -137,6 +137,7 @@ type member struct {
 	problem string
 	since   time.Time // when it was lost
 	retry   time.Time // the next attempt to open it
+	late    bool      // it has been missing since Open, and no event has said so
 	reopen  bool      // a person has asked for another attempt
 	dropped bool      // it is not in the list any more
 }

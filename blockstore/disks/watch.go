@@ -30,6 +30,9 @@ const (
 	retryIn   = time.Minute // after an opening has failed
 )
 
+// MountWithin is how long a disk may be missing after a start without an event. systemd waits as long for a device.
+const MountWithin = 90 * time.Second
+
 const (
 	notThere = "its data is not there; it may not be mounted"
 	noAnswer = "it does not answer"
@@ -291,6 +294,9 @@ func (s *Store) takeUp(m *member) {
 	path, state, problem := s.find(m)
 	s.mu.Lock()
 	at, was := m.Setting, m.state
+	if m.late {
+		was = ""
+	}
 	due := m.reopen || !s.o.Now().Before(m.retry)
 	m.reopen = false
 	s.mu.Unlock()
@@ -311,15 +317,17 @@ func (s *Store) takeUp(m *member) {
 			m.state, m.problem = state, problem
 		}
 		at.Path, state = m.Path, m.state
+		late := was == "" && state == Missing && s.o.Now().Sub(m.since).Abs() < min(MountWithin, s.o.Grace)
+		m.late = late
 		s.publishLocked()
 		s.mu.Unlock()
-		if state != was {
+		if state != was && !late {
 			s.tellLost(at.Path, state, problem)
 		}
 		return
 	}
 	s.placeLocked(m, path)
-	m.open, m.state, m.problem = d, OK, ""
+	m.open, m.state, m.problem, m.late = d, OK, "", false
 	s.publishLocked()
 	s.o.OnChange(s.losses.Load())
 	s.mu.Unlock()

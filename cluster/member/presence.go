@@ -42,6 +42,7 @@ type Presence struct {
 
 	Measure func() roster.Hints         // the condition of block store, tasks and disk
 	Failed  func() error                // why the block store has stopped, or nil
+	Awaits  func() bool                 // whether a missing disk may soon be back, with its room
 	Round   func(context.Context) error // called before each regular report; an error ends the daemon
 
 	troubled string // used only by Run: the last reported problem
@@ -74,6 +75,7 @@ func (p *Presence) Run(ctx context.Context) error {
 
 // publish reports this peer's condition to the others.
 func (p *Presence) publish() {
+	awaits := p.Awaits() // before the measurement, which may lack a disk that is just coming back
 	own := p.own()
 	report := gossip.Report{
 		Free:     own.Free,
@@ -97,7 +99,7 @@ func (p *Presence) publish() {
 
 		DiskTrouble: own.DiskTrouble,
 	}
-	if self, _ := p.Roster.Member(p.ID); own.Trouble == "" && !self.NoStore {
+	if self, _ := p.Roster.Member(p.ID); own.Trouble == "" && !self.NoStore && !awaits {
 		p.tellFull(own.Capacity-own.Reserve-own.Stored, own.Capacity)
 	}
 	report.SetAddrs(p.Location.Addrs())

@@ -85,6 +85,9 @@ func (u *Upkeep) readFromMembers(ctx context.Context, s blockstore.Span, l place
 
 // toldOfReplica records an event about one of this peer's replicas.
 func (u *Upkeep) toldOfReplica(f repair.Finding) {
+	if u.held.hold(f) {
+		return
+	}
 	text := fmt.Sprintf("%d blocks of inode %d at %d", f.Blocks, f.Ino, f.Off)
 	switch f.Ino {
 	case meta.Striped:

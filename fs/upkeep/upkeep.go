@@ -92,6 +92,7 @@ type Upkeep struct {
 
 	changed    atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
 	changes    atomic.Uint64 // counts the calls of disksChanged
+	held       heldFindings
 	disksAdded sync.Once
 	audits     sync.Map // the *repair.Audit of each member or disk that is about to go, by its ID as text
 }
@@ -110,6 +111,7 @@ func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
 	if u.Blocks, err = disks.Open(o); err != nil {
 		return nil, err
 	}
+	u.held.holding = !u.Blocks.Whole()
 	u.Pool.Started(u.ID.ID(), u.Blocks.Losses())
 	u.Gate = &repair.Gate{Holders: u, Pool: u.Pool, Members: u.Roster.View, Confirm: confirmLoss}
 	u.Healer = u.newHealer()
@@ -146,6 +148,7 @@ func (u *Upkeep) Start(s *stage.Stage, mounted *drive.Mount) {
 	s.Run("leftovers", u.Leftovers.run)
 	s.Run("last copies", u.reclaim)
 	s.Run("plain remains", (&purger{Upkeep: u, mounted: mounted}).run)
+	s.Run("late disks", u.releaseFindings)
 	s.Run("checkpoints", u.Checkpoints.Run)
 	s.Run("healer", u.Healer.Run)
 	s.Run("scrub", u.Scrubber.Run)

@@ -73,3 +73,42 @@ func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 			func() bool { return holdsAll() && status(b).Cluster.Health == admin.Healthy })
 	})
 }
+
+// With nofail in /etc/fstab, a peer may start before its disk is mounted.
+func TestLateDiskRaisesNoAlarm(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		dir, disk := t.TempDir(), t.TempDir()
+		withDisk := func(c *Config) { c.Disks, c.Capacity = []disks.Setting{{Path: disk, Limit: 1 << 29}}, 1<<10 }
+		a := up(t, filepath.Join(dir, "a"), withDisk)
+		a.write("f", content(20))
+		a.until("all is on disk", a.durable)
+		store, away := filepath.Join(disk, disks.Folder), filepath.Join(dir, "away")
+		startWithoutDisk := func() {
+			a.stop()
+			must(t, os.Rename(store, away))
+			a = up(t, a.data, withDisk)
+			a.until("the status tells at once", func() bool {
+				s, _ := a.Status(t.Context())
+				return s.Repair.UnreadableBytes > 0
+			})
+		}
+		alarms := func() (all string) {
+			for _, e := range a.events.Since(0).Events {
+				if e.Severity != admin.SeverityInfo {
+					all += e.Kind + ": " + e.Text + "\n"
+				}
+			}
+			return all
+		}
+		startWithoutDisk()
+		time.Sleep(time.Minute)
+		must(t, os.Rename(away, store))
+		if time.Sleep(time.Minute); alarms() != "" {
+			t.Fatal(alarms())
+		}
+		startWithoutDisk()
+		a.until("it reports the disk and its data", func() bool {
+			return strings.Contains(alarms(), disk+" is missing") && strings.Contains(alarms(), "replica damaged")
+		})
+	})
+}
