@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,7 +38,18 @@ type copies struct {
 	busy    sync.Map // the directories that are being written, perhaps by a call that Disk.Use has abandoned
 	problem atomic.Pointer[error]
 	source  atomic.Pointer[Reader] // the checkpoint, while it is being copied
+	kept    atomic.Pointer[string] // see RolledBack
+	first   int64                  // the earliest Head.Taken of this run's copies; 0: there is none yet
 }
+
+// occasion says which copies a round writes.
+type occasion int
+
+const (
+	whenDue occasion = iota
+	atStop           // those that lack entries
+	always
+)
 
 // diskCopy describes the copy on one disk.
 type diskCopy struct {
@@ -50,6 +62,7 @@ type diskCopy struct {
 	burst time.Time     // the beginning of the latest burst at the last attempt
 	err   error         // of the last attempt
 	retry time.Duration // the pause after err
+	kept  string        // see RolledBack
 }
 
 // due reports whether the disk needs a copy of the state at an index. daily says that it may be woken for that.
@@ -70,18 +83,22 @@ func (k *Keeper) CopyProblem() error {
 }
 
 // RenewCopies replaces the copies on all further disks now, and so wakes them. CopyProblem tells of failures.
-func (k *Keeper) RenewCopies(ctx context.Context) { k.renewCopies(ctx, time.Now().UTC(), true) }
+func (k *Keeper) RenewCopies(ctx context.Context) { k.renewCopies(ctx, time.Now().UTC(), always) }
+
+// FinishCopies brings the copies up to date at a clean stop, after Run has returned. A copy that is not complete when
+// ctx ends stays as it was.
+func (k *Keeper) FinishCopies(ctx context.Context) { k.renewCopies(ctx, time.Now().UTC(), atStop) }
 
 // runCopies keeps the copies recent until ctx ends.
 func (k *Keeper) runCopies(ctx context.Context) {
 	for range clock.Ticks(ctx, lookEvery) {
-		k.renewCopies(ctx, time.Now().UTC(), false)
+		k.renewCopies(ctx, time.Now().UTC(), whenDue)
 	}
 }
 
-// renewCopies writes the copies that are due, or all. now has no monotonic reading, so that a suspension counts.
-func (k *Keeper) renewCopies(ctx context.Context, now time.Time, all bool) {
-	if k.o.Disks == nil || !k.o.Serves() || k.Applied() == 0 {
+// renewCopies writes the copies of an occasion. now has no monotonic reading, so that a suspension counts.
+func (k *Keeper) renewCopies(ctx context.Context, now time.Time, on occasion) {
+	if k.o.Disks == nil || !k.o.Serves() && on != atStop || k.Applied() == 0 {
 		return
 	}
 	k.copies.mu.Lock()
@@ -90,7 +107,6 @@ func (k *Keeper) renewCopies(ctx context.Context, now time.Time, all bool) {
 	maps.DeleteFunc(k.copies.on, func(d Disk, _ *diskCopy) bool { return !slices.Contains(disks, d) })
 	renew := sync.OnceValue(func() error { return k.renew(ctx, false) })
 	burst, open := k.o.Burst()
-	var problem error
 	for _, d := range disks {
 		c := k.copies.on[d]
 		if c == nil {
@@ -102,8 +118,15 @@ func (k *Keeper) renewCopies(ctx context.Context, now time.Time, all bool) {
 		} else if c.index == k.Applied() && now.Sub(c.moved) >= copyInUse {
 			c.used = false // the copy knows all its blocks, and it may be asleep by now
 		}
-		daily := open && !c.burst.Equal(burst)
-		due := func() bool { return all || c.due(now, k.Applied(), daily) }
+	}
+	// A stop has little time, so the disks that may have to wake up come last.
+	slices.SortStableFunc(disks, func(a, b Disk) int { return k.copies.on[b].moved.Compare(k.copies.on[a].moved) })
+	var problem error
+	var kept string
+	for _, d := range disks {
+		c := k.copies.on[d]
+		daily := on == atStop || open && !c.burst.Equal(burst)
+		due := func() bool { return on == always || c.due(now, k.Applied(), daily) }
 		if due() {
 			c.burst = burst
 		}
@@ -117,10 +140,9 @@ func (k *Keeper) renewCopies(ctx context.Context, now time.Time, all bool) {
 			}
 			c.tried, c.used, c.retry = now, false, min(max(2*c.retry, copyRetry), copyIdle)
 		}
-		if problem == nil {
-			problem = c.err
-		}
+		problem, kept = cmp.Or(problem, c.err), cmp.Or(kept, c.kept)
 	}
+	k.copies.kept.Store(&kept)
 	k.copies.problem.Store(&problem)
 }
 
@@ -130,10 +152,15 @@ func (k *Keeper) renewCopy(
 ) error {
 	if !c.read && due() {
 		head, err := k.findCopy(ctx, d)
+		if err == nil {
+			err = k.findKept(ctx, d, c)
+		}
 		if err != nil {
 			return err
 		}
 		c.read, c.index, c.tried, c.err = true, head.Index, time.Unix(0, head.Taken), nil
+	} else if c.kept != "" {
+		_ = k.findKept(ctx, d, c) // after an error the finding stands
 	}
 	if !due() {
 		return nil
@@ -143,7 +170,7 @@ func (k *Keeper) renewCopy(
 	}
 	index, err := k.writeCopy(ctx, d, now)
 	if err == nil {
-		*c = diskCopy{read: true, index: index, tried: now, mark: c.mark, burst: c.burst}
+		*c = diskCopy{read: true, index: index, tried: now, mark: c.mark, burst: c.burst, kept: c.kept}
 	}
 	return err
 }
@@ -152,7 +179,7 @@ func (k *Keeper) renewCopy(
 // the state moves aside: the data directory was restored from a backup, and no other peer has the later changes.
 func (k *Keeper) findCopy(ctx context.Context, d Disk) (Head, error) {
 	var head Head
-	applied, alone := k.Applied(), k.o.Alone()
+	lost, alone := k.lostEntries(), k.o.Alone()
 	err := d.Use(ctx, func() error {
 		r, err := Open(Path(d.Dir()), k.o.Cipher)
 		if errors.Is(err, fault.NotExist) || errors.Is(err, fault.Corrupt) {
@@ -161,11 +188,11 @@ func (k *Keeper) findCopy(ctx context.Context, d Disk) (Head, error) {
 			return err
 		}
 		switch r.Close(); {
-		case r.Index > applied && alone:
+		case lost(r.Head) && alone:
 			to, err := disk.KeepAside(d.Dir(), fileName)
 			k.o.Log.Warn("the checkpoint on a disk is newer than the state, and is put aside", "to", to, "err", err)
 			return err
-		case r.Index <= applied && r.Owner == k.o.Owner:
+		case !lost(r.Head) && r.Owner == k.o.Owner:
 			head = r.Head
 		}
 		return nil
@@ -188,6 +215,7 @@ func (k *Keeper) writeCopy(ctx context.Context, d Disk, now time.Time) (uint64, 
 	}
 	defer r.Close() // that also ends an abandoned copy
 	head := Head{Owner: r.Owner, Index: r.Index, Encrypted: true, Taken: now.UnixNano()}
+	k.copies.first = min(cmp.Or(k.copies.first, head.Taken), head.Taken)
 	room := func(more int64) error {
 		left, err := d.Room()
 		if err == nil && left < more {

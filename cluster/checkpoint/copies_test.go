@@ -79,7 +79,7 @@ func TestCopiesAreHourlyInUseAndOtherwiseDaily(t *testing.T) {
 			burst = now
 		}
 		r.o.Burst = func() (time.Time, bool) { return burst, step.open }
-		r.renewCopies(t.Context(), now, false)
+		r.renewCopies(t.Context(), now, whenDue)
 		head, err := Verify(Path(d.dir), r.o.Cipher)
 		if err != nil || head.Index != step.want || !head.Encrypted || (d.uses > 0) != step.wakes ||
 			(r.CopyProblem() != nil) != step.full {
@@ -104,6 +104,45 @@ func TestCopyThatIsNewerThanTheStateIsKept(t *testing.T) {
 		if head, err := Verify(Path(dir), r.o.Cipher); err != nil || head.Index != want {
 			t.Errorf("%s: %+v, %v", dir, head, err)
 		}
+	}
+}
+
+func TestRollbackIsNoticedAfterTheLogHasGrownAgain(t *testing.T) {
+	r, d := rigWithDisk(t, t.TempDir())
+	must(t, r.Open(5))
+	r.apply(9)
+	r.RenewCopies(t.Context())
+	returned := *d
+	r.o.Disks = func() []Disk { return []Disk{&returned} }
+	if r.RenewCopies(t.Context()); r.RolledBack() != "" {
+		t.Fatal("a copy of this run counts as a rollback")
+	}
+	r, _ = rigWithDisk(t, d.dir)
+	must(t, r.Open(5))
+	r.apply(12)
+	r.RenewCopies(t.Context())
+	r.RenewCopies(t.Context())
+	if head, err := Verify(Path(r.RolledBack()), r.o.Cipher); err != nil || head.Index != 9 || r.problems != 1 {
+		t.Fatalf("%+v, %v; told %d times", head, err, r.problems)
+	}
+	must(t, os.RemoveAll(r.RolledBack()))
+	if r.renewCopies(t.Context(), time.Now(), whenDue); r.RolledBack() != "" {
+		t.Error("the finding outlasts its directory")
+	}
+}
+
+func TestStopWithoutTimeKeepsTheOldCopy(t *testing.T) {
+	r, d := rigWithDisk(t, t.TempDir())
+	r.apply(1)
+	r.RenewCopies(t.Context())
+	r.apply(2)
+	ctx, timeIsUp := context.WithCancel(t.Context())
+	defer timeIsUp()
+	slow := &hangingDisk{d, timeIsUp}
+	r.o.Disks = func() []Disk { return []Disk{slow} }
+	r.FinishCopies(ctx)
+	if head, err := Verify(Path(d.dir), r.o.Cipher); err != nil || head.Index != 1 || ctx.Err() == nil {
+		t.Errorf("%+v, %v", head, err)
 	}
 }
 

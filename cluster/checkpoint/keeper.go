@@ -58,6 +58,8 @@ type Options struct {
 	OnChunk   func()          // after each chunk that Restore has installed
 	OnProblem func(err error) // when Problem or CopyProblem begins to return an error
 	OnReplace func()          // before Restore replaces the state; may be nil
+	// OnRollback gets a directory with metadata that the data directory has lost, and that no other peer has.
+	OnRollback func(kept string)
 }
 
 // Keeper is a state machine with its checkpoint. Give it to raft.Open in place of the machine, call Open, and then Run.
@@ -73,6 +75,7 @@ type Keeper struct {
 	problem atomic.Pointer[error]
 	copies  copies
 
+	began    uint64 // the end of the log at Open
 	followed uint64 // used only by Run: the index at the last look
 
 	mu clock.Mutex // held while files are read or written, and while the state is replaced
@@ -92,6 +95,7 @@ func NewKeeper(m *state.Machine, o Options) *Keeper {
 // Open finds the checkpoint of an earlier run. One beyond the log's last entry is from before a backup of log and state
 // was put back, and must never be joined with that log. It moves aside.
 func (k *Keeper) Open(last uint64) error {
+	k.began = last
 	defer func() { k.damaged.Store(slices.ContainsFunc(k.o.Parts, disk.HasDamaged)) }()
 	r, err := Open(Path(k.o.Dir), k.o.Cipher)
 	if err != nil { // Run reports that, and writes a new one
@@ -100,13 +104,16 @@ func (k *Keeper) Open(last uint64) error {
 	}
 	r.Close()
 	if r.Owner == k.o.Owner && r.Index > last {
-		move := disk.PutAside
-		if k.o.Alone() { // nothing else has the later changes
+		move, alone := disk.PutAside, k.o.Alone()
+		if alone { // nothing else has the later changes
 			move = disk.KeepAside
 		}
 		to, err := move(k.o.Dir, fileName)
 		if err == nil {
 			k.o.Log.Warn("the checkpoint is newer than the log, and was put aside", "index", r.Index, "to", to)
+		}
+		if err == nil && alone {
+			k.o.OnRollback(to)
 		}
 		return err
 	}

@@ -34,7 +34,7 @@ func newRig(t *testing.T, dir string) *rig {
 		Dir: dir, Owner: "me", Cipher: crypt.NewLocal(crypt.Key{1}), Log: slog.New(slog.DiscardHandler),
 		Verify: func() error { return r.rot }, Free: func() (int64, error) { return r.free, nil }, Spare: 1 << 20,
 		Serves: func() bool { return !r.starting }, Alone: func() bool { return true }, Parts: []string{r.part},
-		OnChunk: func() {}, OnProblem: func(error) { r.problems++ },
+		OnChunk: func() {}, OnProblem: func(error) { r.problems++ }, OnRollback: func(string) { r.problems++ },
 	})
 	return r
 }

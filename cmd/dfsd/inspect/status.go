@@ -167,8 +167,14 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 	if s.Cluster.Health == admin.Unavailable {
 		return s, nil
 	}
-	if problem := o.Mounted.HiddenFiles(); problem != "" {
+	degrade := func(problem string) {
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, strings.TrimPrefix(s.Cluster.Reason+"; "+problem, "; ")
+	}
+	if problem := o.Mounted.HiddenFiles(); problem != "" {
+		degrade(problem)
+	}
+	if kept := o.Upkeep.Checkpoints.RolledBack(); kept != "" {
+		degrade(o.Data.RolledBack(kept))
 	}
 	return s, o.forecast(&s, v, hints)
 }

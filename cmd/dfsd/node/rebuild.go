@@ -35,14 +35,15 @@ func (n *Node) newKeeper(m *state.Machine) *checkpoint.Keeper {
 		Free:  func() (int64, error) { return n.data.Free(datadir.CheckpointDir) },
 		Spare: datadir.GrowReserve, SpareLeast: datadir.StartReserve,
 		Serves: n.started.Load, Drain: n.state.Drain,
-		Alone:     func() bool { return storesAlone(m, n.id.ID()) },
-		Parts:     []string{n.data.At("state"), n.data.At("log")},
-		OnProblem: func(err error) { n.events.Add("no checkpoint", fault.Text(err)) },
-		Verify:    later{n}.verifyState,
-		Disks:     later{n}.checkpointDisks,
-		Burst:     later{n}.burst,
-		OnReplace: later{n}.beforeSnapshot,
-		OnChunk:   later{n}.catchingUp,
+		Alone:      func() bool { return storesAlone(m, n.id.ID()) },
+		Parts:      []string{n.data.At("state"), n.data.At("log")},
+		OnProblem:  func(err error) { n.events.Add("no checkpoint", fault.Text(err)) },
+		OnRollback: func(kept string) { n.events.Add("rolled back", n.data.RolledBack(kept)) },
+		Verify:     later{n}.verifyState,
+		Disks:      later{n}.checkpointDisks,
+		Burst:      later{n}.burst,
+		OnReplace:  later{n}.beforeSnapshot,
+		OnChunk:    later{n}.catchingUp,
 	})
 }
 

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"time"
 
 	"dfs/cluster/datadir"
 	"dfs/cluster/member"
@@ -51,6 +52,12 @@ func (n *Node) runToEnd(ctx context.Context) error {
 }
 
 func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error) {
+	var stopped time.Time // when a person has stopped the serving peer
+	defer func() {
+		if !stopped.IsZero() {
+			n.finishCopies(stopped)
+		}
+	}()
 	guard := stage.New(ctx, fail)
 	defer guard.End()
 	guard.Run("data directory", n.data.GuardParts)
@@ -149,9 +156,26 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	n.mounted.Ending.Store(true)
 	n.started.Store(false)
 	if errors.Is(context.Cause(ctx), context.Canceled) && !n.mounted.HandedOver.Load() {
+		stopped = time.Now()
 		n.absences.Leave()
 	}
 	return nil
+}
+
+// copiesWithin counts from the request to stop. It leaves time for the closing, before the daemon is killed.
+const copiesWithin = 6 * time.Second
+
+// finishCopies writes the last state to the further disks. The blocks are synced first, in case the time runs out.
+func (n *Node) finishCopies(stopped time.Time) {
+	if len(n.upkeep.Blocks.Further()) == 0 {
+		return
+	}
+	ctx, cancel := context.WithDeadline(context.Background(), stopped.Add(copiesWithin))
+	defer cancel()
+	_ = n.upkeep.Blocks.Sync(ctx) // the closing syncs again, and reports errors
+	if n.checkpoints.FinishCopies(ctx); ctx.Err() != nil {
+		n.log.Warn("the stop had no time to renew the checkpoint on every further disk")
+	}
 }
 
 // resign tells the others that this daemon will answer no more.

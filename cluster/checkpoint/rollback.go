@@ -1,0 +1,47 @@
+package checkpoint
+
+import (
+	"context"
+
+	"dfs/blockstore/disk"
+)
+
+// A rollback of the system, or a restored backup, replaces the data directory but not the further disks. Their copies
+// of the checkpoint then prove the loss, and have the names of the lost files.
+
+// RolledBack returns a directory on a further disk with metadata that the state has lost, or "". It does so until a
+// person removes that directory.
+func (k *Keeper) RolledBack() string {
+	if kept := k.copies.kept.Load(); kept != nil {
+		return *kept
+	}
+	return ""
+}
+
+// lostEntries returns a function that reports whether a copy has entries that the data directory has lost. The log uses
+// their indexes again, so the copy of an earlier run is compared with the log's end at the start. copies.mu is held.
+func (k *Keeper) lostEntries() func(Head) bool {
+	applied, first := k.Applied(), k.copies.first
+	return func(h Head) bool {
+		earlier := first == 0 || h.Taken < first
+		return h.Index > applied || earlier && h.Owner == k.o.Owner && k.began > 0 && h.Index > k.began
+	}
+}
+
+// findKept updates c.kept, and reports a new finding.
+func (k *Keeper) findKept(ctx context.Context, d Disk, c *diskCopy) error {
+	var kept string
+	if err := d.Use(ctx, func() error {
+		if all := disk.Asides(d.Dir()); len(all) > 0 {
+			kept = all[len(all)-1]
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	if kept != "" && c.kept == "" {
+		k.o.OnRollback(kept)
+	}
+	c.kept = kept
+	return nil
+}

@@ -1,0 +1,71 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/blockstore/disks"
+	"dfs/cluster/admin"
+	"dfs/integration/harness"
+)
+
+// A single peer has its blocks on a further disk. After a clean stop, its data directory is lost, or rolled back with
+// the rest of the system.
+func TestFurtherDiskOutlivesTheSystem(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--capacity", "1M"}})
+	p, further := c.Peer(1), t.TempDir()
+	folder := filepath.Join(further, disks.Folder)
+	ctlOK(t, p, "disk", "add", further+":256M")
+	until(t, "the disk has a checkpoint", func() bool { _, err := os.Stat(folder + "/state"); return err == nil })
+	stop(t, p)
+	older := savedCopy(t, p.Data)
+	p.Restart()
+	for i := range uint64(20) { // none fits into the data directory
+		must(t, os.WriteFile(p.Path(fmt.Sprint("photo", i)), content(i, 1_100_000), 0o644))
+	}
+	ctlOK(t, p, "wait", "durable", p.Mount)
+	w := wreckOf(t, c)
+	stop(t, p)
+	must(t, os.RemoveAll(p.Data))
+	w.data = []string{further, filepath.Join(older, "identity")}
+	w.salvage(6) // it cannot know that nothing came later
+
+	must(t, os.Rename(older, p.Data))
+	kept := filepath.Join(folder, "kept-1")
+	for range 2 {
+		p.Restart()
+		until(t, "the status names the way back", func() bool {
+			st, _ := p.Admin.Status(t.Context())
+			return st.Cluster.Health == admin.Degraded &&
+				strings.Contains(st.Cluster.Reason, "dfsd salvage "+p.Data+" --metadata-from "+kept)
+		})
+		until(t, "there is an alarm", func() bool {
+			doc, _ := p.Admin.Events(t.Context(), 0)
+			return slices.ContainsFunc(doc.Events, func(e admin.Event) bool {
+				return e.Kind == "rolled back" && e.Severity == admin.SeverityError
+			})
+		})
+		stop(t, p)
+	}
+	w.data = []string{p.Data}
+	w.salvage(6, "--metadata-from", kept)
+	must(t, os.RemoveAll(kept))
+	p.Restart()
+	c.WaitHealthy()
+}
+
+func TestSubvolumesAreOneDisk(t *testing.T) {
+	harness.Together(t)
+	disk := harness.NewLoopDisk(t, "btrfs", 1<<30)
+	harness.Shell(t, disk.Dir, "btrfs subvolume create a && btrfs subvolume create b")
+	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
+	ctlOK(t, p, "disk", "add", disk.Dir+"/a")
+	if out, code := p.Ctl("disk", "add", disk.Dir+"/b"); code != 4 || !strings.Contains(out, "same file system") {
+		t.Errorf("exit code %d: %s", code, out)
+	}
+}
