@@ -124,30 +124,6 @@ func TestInnerMountsOutliveTheirDaemon(t *testing.T) {
 	})
 }
 
-func TestBytesLostInACrashAreReported(t *testing.T) {
-	harness.Together(t)
-	p := harness.Start(t, 1, harness.Options{Args: patientCalls}).Peer(1)
-	y := pythonIn(t, p.Mount)
-	until(t, "the daemon dies before its flush", func() bool {
-		y.Must(t, `
-f, safe = rw("f", os.O_TRUNC), rw("safe")
-for each in f, safe: os.write(each, b"synced"); os.fsync(each)
-reader = os.open("f", os.O_RDONLY); os.write(f, b" lost"); os.pread(reader, 99, 0)`)
-		p.Crash()
-		return y.Must(t, `open("f").read()`) == "synced"
-	})
-	y.Want(t, `os.pread(reader, 99, 0)`, "synced")
-	for range 2 {
-		for _, call := range []string{`os.write(f, b"x")`, `os.fsync(f)`, `os.ftruncate(f, 0)`} {
-			y.Want(t, call, "EIO")
-		}
-		y.Must(t, `os.write(safe, b"x"); os.fsync(safe)`)
-		p.Crash() // the next daemon knows it too
-	}
-	y.Must(t, `again = rw("f"); os.write(again, b"again!"); os.fsync(again)`)
-	y.Want(t, `os.close(f)`, "EIO")
-}
-
 // Another machine changes files, and then takes a lock, while there is no daemon.
 func TestChangesBetweenTwoDaemons(t *testing.T) {
 	harness.Together(t)
@@ -168,13 +144,10 @@ for name in "mapped", "cached", "removed", "lock", "data": put(name, b"old")`)
 	restart = p.CrashAndWait()
 	rival.Must(t, `fcntl.flock(rw("lock"), fcntl.LOCK_EX); put("data", b"new")`)
 	restart()
-	for _, call := range []string{`os.write(data, b"bad")`, `os.write(lock, b"bad")`, `os.close(data)`} {
-		y.Want(t, call, "EIO")
-	}
-	y.Want(t, `reader.read()`, "new")
-	if p.Logged("have lost their file locks") == 0 {
-		t.Error("the loss of the lock is not logged")
-	}
+	mustHaveEnded(t, y, `os.write(data, b"bad")`, `os.write(lock, b"bad")`, `reader.read()`)
+	awaitEventKind(t, p, "mount ended")
+	awaitEventKind(t, p, "locks lost")
+	mustRead(t, p.Path("data"), []byte("new"))
 }
 
 // Programs wait for the cluster no longer than the limit, and go on when it is back. A close in between counts.
@@ -219,11 +192,6 @@ func TestReadersOutliveTheirDaemonWhileCutOff(t *testing.T) {
 // In doubt the old mount ends, and a new one replaces it.
 func TestMountsThatAreNotInherited(t *testing.T) {
 	harness.Together(t)
-	ends := func(t *testing.T, y *harness.Python) {
-		t.Helper()
-		y.Run(`os.write(f, b"x")`) // the call that waits gets ECONNABORTED
-		y.Want(t, `os.write(f, b"x")`, "ENOTCONN")
-	}
 	t.Run("a damaged journal", func(t *testing.T) {
 		harness.Together(t)
 		p := harness.Start(t, 1, harness.Options{Args: patientCalls}).Peer(1)
@@ -232,7 +200,7 @@ func TestMountsThatAreNotInherited(t *testing.T) {
 		restart := p.CrashAndWait()
 		must(t, os.WriteFile(filepath.Join(p.Data, "journal", "journal.00000009"), content(1, 500), 0o600))
 		restart()
-		ends(t, y)
+		mustHaveEnded(t, y, `os.write(f, b"x")`)
 		p.WaitReady()
 		mustRead(t, p.Path("f"), nil)
 	})
@@ -244,9 +212,10 @@ func TestMountsThatAreNotInherited(t *testing.T) {
 		y.Must(t, `f = rw("f")`)
 		must(t, os.Remove(filepath.Join(programs, "dfsd")))
 		p.Crash()
-		ends(t, y)
+		mustHaveEnded(t, y, `os.write(f, b"x")`)
 		installPrograms(t, harness.Program(""), programs)
 		p.WaitReady()
 		mustRead(t, p.Path("f"), nil)
+		awaitEventKind(t, p, "mount ended")
 	})
 }

@@ -128,7 +128,7 @@ func (d *database) ask(sql string) string {
 }
 
 // name returns the name that all of the server's processes show.
-func (d *database) name() string { return filepath.Base(filepath.Dir(d.dir)) }
+func (d *database) name() string { return "db-" + filepath.Base(filepath.Dir(d.dir)) }
 
 func (d *database) log() string {
 	text, _ := os.ReadFile(filepath.Join(d.dir, "log"))

@@ -118,7 +118,9 @@ type Options struct {
 	Journal *journal.Journal // nil: a crash of the daemon loses the ops that are not in the log
 	// Refused is called for each inode of a local op that the log refused later. It may be nil.
 	Refused func(ino meta.Ino, err error)
-	Peer    cluster.PeerID // the owner of the journal
+	// NotRedone is called when Redo leaves out a change of ino; 0: of any file. It may be nil.
+	NotRedone func(ino meta.Ino)
+	Peer      cluster.PeerID // the owner of the journal
 	// Overtaken makes a conflict copy from the refused commits of a file to which another mount has written. Unless
 	// wait is set, it must not block. It calls done when a later daemon need not try again. nil: there are no copies.
 	Overtaken func(ctx context.Context, commits []meta.Commit, wait bool, done func())

@@ -110,7 +110,7 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 				continue
 			case n != again.b.Upto+1:
 				m.o.Log.Error("the journal has a gap; later changes are dropped", "after", again.b.Upto, "next", n)
-				m.notRedone(0, fault.Corrupt)
+				m.notRedone(0)
 				return again.send(ctx)
 			case err != nil:
 				err = again.leaveOut(ctx, n, err)
@@ -136,10 +136,10 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 		case fault.Stale:
 		case fault.Conflict:
 			m.o.Log.Warn("a file closed before a crash was changed by another mount since", "err", err)
-			m.notRedone(ino, err)
+			m.notRedone(ino)
 		case fault.Corrupt:
 			m.o.Log.Error("bytes of a file closed before a crash cannot be read", "err", err)
-			m.notRedone(ino, err)
+			m.notRedone(ino)
 		default:
 			if err != nil {
 				return err
@@ -156,10 +156,10 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 	return nil
 }
 
-// notRedone tells the programs that have had a file open since before the crash that it lacks a change; 0: any file.
-func (m *Manager) notRedone(ino meta.Ino, why error) {
-	if m.o.Refused != nil {
-		m.o.Refused(ino, fault.New("redo", fault.Ended, "%v", why))
+// notRedone reports that a change of ino from before the crash is lost; 0: of any file.
+func (m *Manager) notRedone(ino meta.Ino) {
+	if m.o.NotRedone != nil {
+		m.o.NotRedone(ino)
 	}
 }
 
@@ -355,6 +355,7 @@ func (a *redo) add(ctx context.Context, n uint64, op meta.Op, bytes int) error {
 // leaveOut skips an op that cannot be read or must not be done any more.
 func (a *redo) leaveOut(ctx context.Context, n uint64, why error) error {
 	a.m.o.Log.Error("skipped a change from before a crash", "err", why)
+	a.m.notRedone(0)
 	if err := a.send(ctx); err != nil {
 		return err
 	}
@@ -377,9 +378,7 @@ func (a *redo) send(ctx context.Context) error {
 		refused = append(refused, refusal{queued{op: op}, f.Err, a.wasAwaited(op)})
 		a.m.o.Log.Warn("a change from before a crash is no longer possible",
 			"op", meta.Describe(op), "err", f.Err)
-		if t := meta.Touches(op); t.Overwrites != 0 {
-			a.m.notRedone(t.Overwrites, f.Err)
-		}
+		a.m.notRedone(meta.Touches(op).Overwrites)
 	}
 	a.m.keepRefused(ctx, refused, true)
 	a.ops += len(a.b.Ops) - len(failures)

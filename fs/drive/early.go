@@ -118,7 +118,10 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 		}
 	}
 	p.Run("mount", func(ctx context.Context) (err error) {
-		if inherited && d.awaitInherited(ctx) {
+		if inherited {
+			if ready, err := d.awaitInherited(ctx); !ready {
+				return err
+			}
 			server, err = begin()
 		}
 		if server == nil {
@@ -146,6 +149,7 @@ func (d *Mount) End(ctx context.Context, p *place, err error) {
 	}
 	if s, ok := d.front().(severable); ok && p.keep && failed(ctx, err) && !d.HandedOver.Load() {
 		d.Unmounted.Store(true) // by this peer
+		d.succeeded.Store(true)
 		if err := s.Disconnect(); err != nil {
 			d.Log.Warn("the mount answers until this daemon has ended", "err", err)
 		}
@@ -169,6 +173,9 @@ func (d *Mount) Serve(ctx context.Context) error {
 		return fault.Wrap("redo what the last daemon had done", err)
 	}
 	if err := d.beginJournal(ctx); err != nil {
+		return err
+	}
+	if err := d.resume(ctx); err != nil {
 		return err
 	}
 	if problem := d.HiddenFiles(); problem != "" {

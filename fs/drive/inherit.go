@@ -9,15 +9,19 @@ import (
 
 	"dfs/cluster/recovery"
 	"dfs/fs/coherence"
+	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
+	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
 // A daemon may inherit the mount of the last one, with its open files. It reads no request before its session is open
-// and the journal is replayed, so programs wait instead of meeting a read-only drive.
+// and the journal is replayed, so programs wait instead of meeting a read-only drive. If a change or a lock turns out
+// to be lost meanwhile, the daemon starts again, with a new mount.
 
 // heritable is a Front that can outlive its daemon.
 type heritable interface {
@@ -34,13 +38,38 @@ func (e *Early) ledger() *ledger.Ledger {
 	return nil
 }
 
-// inherit checks that the journal has all changes that the last daemon has confirmed to programs. If not, the daemon
-// must start again, with a new mount.
+// giveUp ends the inherited mount. The daemon must end with the result.
+func (d *Mount) giveUp(why string) error {
+	d.Log.Error("the mount of the last daemon ends; programs that were using it get errors", "why", why)
+	d.Early.ledger().Void()
+	d.succeeded.Store(true)
+	return recovery.ErrAgain
+}
+
+// PassesSession reports whether the session must outlive this daemon, because the next one needs its locks or its
+// unlinked files.
+func (d *Mount) PassesSession() bool {
+	return d.HandedOver.Load() || d.succeeded.Load() && d.Early.ledger().Any(ledger.Lock)
+}
+
+// continues reports whether programs may have made changes through this mount under an earlier daemon.
+func (d *Mount) continues() bool {
+	l := d.Early.ledger()
+	return l.Inherited() && !l.Any(ledger.Unserved)
+}
+
+// notRedone implements delegate.Options.NotRedone.
+func (d *Mount) notRedone(ino meta.Ino) {
+	if d.continues() {
+		vfs.NoteLoss(d.Early.ledger(), ino)
+	}
+}
+
+// inherit checks that the journal has all changes that the last daemon has confirmed to programs.
 func (d *Mount) inherit() error {
 	if len(d.Journal.Damaged()) > 0 || slices.ContainsFunc(d.undone, func(l journal.Leftover) bool { return l.Gaps }) {
-		d.Log.Error("the journal of the last daemon is not whole; programs that were using the mount get errors")
-		d.Early.ledger().Void()
-		return recovery.ErrAgain
+		vfs.NoteLoss(d.Early.ledger(), 0)
+		return d.giveUp("its journal is not whole")
 	}
 	at, err := mount.At(d.Config.Mount)
 	d.labelled.Store(at != nil && slices.Contains(strings.Split(at.Options, ","), "ro"))
@@ -64,7 +93,7 @@ func (d *Mount) InheritsLocks(ctx context.Context) (bool, error) {
 
 // InheritLocks decides on the locks of the last daemon, when the first session has been opened.
 func (d *Mount) InheritLocks(ctx context.Context) error {
-	if !d.Early.ledger().Inherited() {
+	if d.Early.ledger() == nil {
 		return nil
 	}
 	v, err := d.fetched(ctx)
@@ -73,20 +102,45 @@ func (d *Mount) InheritLocks(ctx context.Context) error {
 	}
 	defer v.Close()
 	held, err := v.HeldBy(d.Store.Session.ID.Load())
-	if err == nil && d.FS.InheritLocks(held) {
-		d.reportLostLocks()
+	switch {
+	case err != nil:
+		return err
+	case d.FS.LacksLocks(held):
+		return d.giveUp("programs have lost their file locks")
+	case d.FS.InheritLocks(held):
+		const loss = "programs on this machine have lost their file locks while its daemon was down; restart them"
+		d.Log.Warn(loss)
+		d.Events.Add("locks lost", loss)
 	}
-	return err
+	return nil
 }
 
-func (d *Mount) reportLostLocks() {
-	const loss = "programs on this machine have lost their file locks while its daemon was down; restart them"
-	d.Log.Warn(loss)
-	d.Events.Add("locks lost", loss)
+// resume is the last step before the mount accepts changes.
+func (d *Mount) resume(ctx context.Context) error {
+	l := d.Early.ledger()
+	if l == nil {
+		return nil
+	}
+	if err := d.FS.Resume(ctx); err != nil {
+		return err
+	}
+	d.Early.server.(heritable).KeepWaiting() // first, because the refusal of mapped pages is a loss, too
+	if l.Inherited() && !l.Valid() {
+		return d.giveUp("changes were lost with that daemon")
+	}
+	for r, e := range l.All(ledger.Unserved) {
+		if e.Count > 0 {
+			d.Events.Add("mount ended", "the mount could not outlive its daemon, and a new one replaces it; "+
+				"restart the programs on this machine that were using the drive", "mount", d.Config.Mount)
+		}
+		l.Remove(r)
+	}
+	return nil
 }
 
-// awaitInherited waits until the requests of an inherited mount can be answered. It returns false if ctx ends first.
-func (d *Mount) awaitInherited(ctx context.Context) bool {
+// awaitInherited waits until the requests of an inherited mount can be answered. It returns false if ctx ends first, or
+// the mount must end.
+func (d *Mount) awaitInherited(ctx context.Context) (bool, error) {
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Read { // reads will be answered in any case
 		d.Early.server.(heritable).KeepWaiting()
 	}
@@ -95,16 +149,16 @@ func (d *Mount) awaitInherited(ctx context.Context) bool {
 	for !d.showsLastState() {
 		select {
 		case <-d.Early.served:
-			return true
+			return true, nil
 		case <-ctx.Done():
-			return false
+			return false, nil
 		case <-tick.C:
 		}
 	}
-	if d.FS.InheritLocks(nil) {
-		d.reportLostLocks()
+	if !d.Early.ledger().Valid() || d.FS.LacksLocks(nil) || d.continues() && d.Unsent() != (delegate.Unsent{}) {
+		return false, d.giveUp("its changes and locks cannot be restored while this peer is cut off")
 	}
-	return true
+	return true, nil
 }
 
 // PrepareHandOver implements holder.Daemon.

@@ -47,6 +47,7 @@ type Mount struct {
 	watchedIndex uint64 // likewise: the applied index at its last call
 
 	HandedOver atomic.Bool // the next daemon continues the mount, so this one leaves it and the session alone
+	succeeded  atomic.Bool // the mount has ended, and the next daemon makes a new one
 	beginning  sync.Mutex  // held while an inherited mount begins to answer, and by those that must know whether it has
 
 	mu     sync.Mutex

@@ -108,6 +108,8 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		Recall:  d.Recalls.Recall,
 		Log:     d.Log,
 
+		NotRedone: d.notRedone,
+
 		// A cycle: the file system is built on the delegations.
 		InUse:   func(ino meta.Ino) bool { return d.FS.InUse(ino) },
 		Refused: func(ino meta.Ino, err error) { d.FS.Refused(ino, err) },

@@ -7,17 +7,13 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
-	"dfs/fs/trash/origin"
 	"dfs/fs/writeback"
+	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
-// An FS with a ledger records its handles there, and the FS of the next daemon inherits them. Bytes that were neither
-// committed nor in the journal are lost in a crash. The writable handles of their file are then broken: all calls fail.
-// If there is none, or one ends without a close, the next fsync of the file fails.
-//
-// A program that has lost bytes and holds locks may be a database whose shared memory names these bytes, as in SQLite's
-// WAL mode. Its handle is bereaved: nobody can open the file for writing until that handle is closed.
+// An FS with a ledger records its handles there, and the FS of the next daemon inherits them. But programs must find
+// all their writes and locks. If a crash has lost one, the mount ends instead (ended.go).
 
 // Flags of ledger.Handle.
 const (
@@ -28,27 +24,28 @@ const (
 	syncs
 	noAtime
 	uncached
-	wrote    // since its last close
-	lost     // handle.lost
-	broken   // handle.broken
-	bereaved // handle.bereaved
+	_      // used by 0.4.0
+	lost   // handle.lost
+	broken // handle.broken
+	_      // used by 0.4.0
 )
 
 // Flags of ledger.File.
 const (
 	atRisk     ledger.Flags = 1 << iota // a crash would lose changes
 	unsynced                            // peers may not have synced some committed bytes
-	unreported                          // a crash has lost changes, and the next fsync must say so
+	unreported                          // changes were lost, and the next fsync must say so
 )
 
 // inheritance is what remains to be done about the files of the last daemon.
 type inheritance struct {
-	unreported sync.Map      // the *ledger.Record of each inode with that flag
-	fresh      chan struct{} // closed by OpenPagesDropped; nil if nothing was inherited
-	allFresh   chan struct{} // closed by AllPagesDropped; likewise
+	fresh    chan struct{} // closed by OpenPagesDropped; nil if nothing was inherited
+	allFresh chan struct{} // closed by AllPagesDropped; likewise
+	ending   clock.Mutex   // held while orphans are given up
 
-	mu    sync.Mutex
-	locks map[holder]*lockOwner // until InheritLocks
+	mu      sync.Mutex
+	locks   map[holder]*lockOwner // until InheritLocks
+	orphans map[Handle]ledger.Entry
 }
 
 func (h *handle) entry(id Handle) ledger.Entry {
@@ -78,40 +75,40 @@ func (f *FS) recordFile(n *node) {
 	n.record.Mark(^flags, false) // last, so that the record never promises too much
 }
 
-// inherit restores the handles of the last daemon. A crash in between loses nothing.
+// inherit restores the state that the ledger describes. A crash in between loses nothing.
 func (f *FS) inherit() {
-	f.last = Handle(f.o.Ledger.FirstNumber())
-	f.inherited.fresh, f.inherited.allFresh = make(chan struct{}), make(chan struct{})
-	files, records := map[uint64]ledger.Entry{}, map[uint64]*ledger.Record{}
-	for r, e := range f.o.Ledger.All(ledger.File) {
-		if e.Has(unreported) {
-			f.keepUnreported(meta.Ino(e.Ino), r)
-		} else {
-			files[e.Ino], records[e.Ino] = e, r
-		}
+	l := f.o.Ledger
+	if l.Inherited() {
+		f.last = Handle(l.FirstNumber())
+		f.inherited.fresh, f.inherited.allFresh = make(chan struct{}), make(chan struct{})
 	}
-	lockers := map[uint32]bool{}
-	for _, e := range f.o.Ledger.All(ledger.Lock) {
-		lockers[e.PID], lockers[0] = true, true // 0: an unknown process
+	errs := map[uint64]uint64{}
+	for _, e := range l.All(ledger.File) {
+		errs[e.Ino] = max(errs[e.Ino], e.Count)
 	}
-	for r, e := range f.o.Ledger.All(ledger.Handle) {
-		if file := files[e.Ino]; e.Has(writes) && (file.Has(atRisk) || e.Count < file.Count) {
-			e.Flags |= lost | broken | bereaved.If(e.Has(wrote) && lockers[origin.Describe(e.PID).ID])
+	for r, e := range l.All(ledger.Handle) {
+		if e.Has(writes) && e.Count < errs[e.Ino] { // it has yet to report an error, whose kind is unknown
+			e.Flags |= lost | broken
 			r.Mark(e.Flags, true)
 		}
 		f.inheritHandle(r, e)
 	}
-	for ino, file := range files {
-		f.inheritFile(records[ino], file)
+	for r, e := range l.All(ledger.File) {
+		f.inheritFile(r, e)
 	}
 	for _, h := range f.handles {
 		h.record.SetCount(0) // like the counts of the files
+	}
+	f.inherited.orphans = map[Handle]ledger.Entry{}
+	for r, e := range l.All(ledger.Orphan) {
+		f.inherited.orphans[Handle(e.ID)] = e
+		f.handles[Handle(e.ID)] = &handle{n: f.pin(meta.Ino(e.Ino)), record: r}
 	}
 	f.inherited.locks = f.recordedLocks()
 }
 
 func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
-	h := &handle{record: r, bereaved: e.Has(bereaved), mode: Mode{Read: e.Has(reads), Write: e.Has(writes),
+	h := &handle{record: r, mode: Mode{Read: e.Has(reads), Write: e.Has(writes),
 		Append: e.Has(appends), Sync: e.Has(syncs), NoAtime: e.Has(noAtime), Uncached: e.Has(uncached), PID: e.PID}}
 	f.handles[Handle(e.ID)] = h
 	if e.Has(isDir) {
@@ -125,57 +122,34 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
 	if h.mode.Write {
 		h.n.writers++
 	}
-	if h.bereaved {
-		h.n.bereaved.Add(1)
-	}
 }
 
 func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {
-	ino := meta.Ino(e.Ino)
-	n := f.nodes[ino]
-	if e.Has(atRisk) {
-		f.o.Log.Error("the last daemon died before it had flushed a file; its programs get errors", "ino", ino)
-		if n == nil || n.writers == 0 {
-			f.failNextFsync(ino)
+	switch n := f.nodes[meta.Ino(e.Ino)]; {
+	case e.Has(unreported):
+		f.keepUnreported(meta.Ino(e.Ino), r)
+	case n == nil:
+		f.o.Ledger.Remove(r)
+	default:
+		n.record, n.unchecked = r, e.Has(unsynced)
+		f.recordFile(n)
+	}
+}
+
+// Resume finishes the work of the last daemon. Call it after the replay of the journal, and before the mount is served.
+func (f *FS) Resume(ctx context.Context) error {
+	f.endOrphans(ownerless)
+	// The shared locks of an ended mount must be gone. SQLite would take them as proof that its index is valid.
+	for f.sendUnlocks(ctx) != nil {
+		if !clock.Sleep(ctx, statePoll) {
+			return ctx.Err()
 		}
 	}
-	if n == nil {
-		f.o.Ledger.Remove(r)
-		return
-	}
-	n.record, n.unchecked = r, e.Has(unsynced)
-	f.recordFile(n)
+	return nil
 }
 
-// reportBroken returns the error for the close or fsync of a broken handle.
-func (h *handle) reportBroken() error {
-	if !h.broken.Load() {
-		return nil
-	}
-	h.told.Store(true)
-	return crashed(h.n.ino)
-}
-
-func (f *FS) failNextFsync(ino meta.Ino) {
-	f.keepUnreported(ino, f.o.Ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: unreported}))
-}
-
-func (f *FS) keepUnreported(ino meta.Ino, r *ledger.Record) {
-	if _, twice := f.inherited.unreported.LoadOrStore(ino, r); twice {
-		f.o.Ledger.Remove(r)
-	}
-}
-
-// checkInherited is the part of an fsync that concerns the bytes of earlier daemons.
-func (f *FS) checkInherited(ctx context.Context, h *handle) error {
-	n := h.n
-	if r, there := f.inherited.unreported.LoadAndDelete(n.ino); there {
-		f.o.Ledger.Remove(r.(*ledger.Record))
-		return crashed(n.ino)
-	}
-	if err := h.reportBroken(); err != nil {
-		return err
-	}
+// checkInherited is the part of an fsync that concerns the unsynced bytes of earlier daemons.
+func (f *FS) checkInherited(ctx context.Context, n *node) error {
 	n.mu.Lock()
 	unchecked := n.unchecked
 	n.mu.Unlock()
@@ -192,10 +166,6 @@ func (f *FS) checkInherited(ctx context.Context, h *handle) error {
 	n.unchecked = false
 	f.recordFile(n)
 	return nil
-}
-
-func crashed(ino meta.Ino) error {
-	return fault.New("vfs", fault.Ended, "bytes or locks of inode %d were lost when the last daemon died", ino)
 }
 
 // OpenPagesDropped reports that the kernel has no page of an inherited handle's file from before this daemon. Requests

@@ -12,8 +12,7 @@ import (
 
 // The ledger has the locks on which programs count. The op that opens the next daemon's session gives it the locks that
 // the log has (state.OpenSession). InheritLocks compares the two. The log may have more, because of calls that the
-// crash has ended; these locks are given up. If it has fewer, all locks are lost, and all writable handles break: a
-// program may lock one file to protect another.
+// crash has ended; these locks are given up. If it has fewer, the mount must end.
 
 // Flags of ledger.Lock and ledger.Locker.
 const (
@@ -55,18 +54,20 @@ func (k *locks) unrecord(x *lockOwner) {
 	}
 }
 
+// holderOf returns the holder in a record of ledger.Lock or ledger.Locker.
+func holderOf(e ledger.Entry) holder { return holder{meta.Ino(e.Ino), ownerOf{e.ID, e.Has(wholeFile)}} }
+
 // recordedLocks returns the owners in the ledger that still have an open handle.
 func (f *FS) recordedLocks() map[holder]*lockOwner {
 	owners := map[holder]*lockOwner{}
-	holderOf := func(e ledger.Entry) holder { return holder{meta.Ino(e.Ino), ownerOf{e.ID, e.Has(wholeFile)}} }
 	for r, e := range f.o.Ledger.All(ledger.Locker) {
 		if f.handles[Handle(e.Count)] == nil {
 			f.o.Ledger.Remove(r)
 			continue
 		}
 		if owners[holderOf(e)] == nil {
-			owners[holderOf(e)] = &lockOwner{logged: true, writable: true, through: map[Handle]*ledger.Record{},
-				records: map[lock.Lock]*ledger.Record{}}
+			owners[holderOf(e)] = &lockOwner{logged: true, writable: e.Count < firstOrphan,
+				through: map[Handle]*ledger.Record{}, records: map[lock.Lock]*ledger.Record{}}
 		}
 		owners[holderOf(e)].through[Handle(e.Count)] = r
 	}
@@ -96,21 +97,32 @@ func (f *FS) InheritsLocks() bool {
 	return len(f.inherited.locks) > 0
 }
 
-// InheritLocks decides on the locks of the last daemon. logged has the locks with which this daemon's first session has
-// begun. It reports whether programs have lost locks.
+// LacksLocks reports whether programs on this mount count on locks of the last daemon that are not among logged.
+func (f *FS) LacksLocks(logged map[meta.Ino][]lock.Lock) bool {
+	f.inherited.mu.Lock()
+	defer f.inherited.mu.Unlock()
+	for h, x := range f.inherited.locks {
+		if !x.orphaned() && !covered(x.table.Held, logged[h.ino], false) {
+			return true
+		}
+	}
+	return false
+}
+
+// InheritLocks continues the locks of the last daemon, unless LacksLocks. logged has the locks with which this daemon's
+// first session has begun. It reports whether locks from an ended mount are lost.
 func (f *FS) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	f.inherited.mu.Lock()
 	defer f.inherited.mu.Unlock()
 	owners := f.inherited.locks
 	f.inherited.locks = nil
 	for h, x := range owners {
-		lost = lost || !covered(x.table.Held, logged[h.ino], false)
-	}
-	if lost {
-		f.breakWriters(owners)
-		owners = nil
-	}
-	for h, x := range owners {
+		if x.orphaned() && !covered(x.table.Held, logged[h.ino], true) {
+			lost = true
+			f.locks.unrecord(x)
+			delete(owners, h)
+			continue
+		}
 		if !covered(x.table.Held, logged[h.ino], true) { // a call that has failed made a lock shared; see cancelLock
 			f.failHandles(slices.Collect(maps.Keys(x.through)))
 		}
@@ -180,21 +192,6 @@ func (f *FS) inheritReservation(k lockKind, owners map[holder]*lockOwner) {
 	f.reserved.mu.Lock()
 	defer f.reserved.mu.Unlock()
 	f.reserved.all[k] = r
-}
-
-// breakWriters makes the handles of owners fail, and all that can write.
-func (f *FS) breakWriters(owners map[holder]*lockOwner) {
-	for _, h := range f.writers() {
-		h.lost.Store(true)
-		h.broken.Store(true)
-		h.record.Mark(lost|broken, true)
-	}
-	for _, x := range owners {
-		f.failHandles(slices.Collect(maps.Keys(x.through)))
-	}
-	for _, x := range owners { // last, or another crash could hide the loss
-		f.locks.unrecord(x)
-	}
 }
 
 // CanPassLocks returns the reason why the next daemon could not inherit the locks of this mount's programs, or nil.

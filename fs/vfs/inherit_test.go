@@ -40,7 +40,16 @@ func (d *heirs) crash(t *testing.T) bool {
 	d.FS = vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
 		vfs.Options{Session: d.Meta.Session(), Ledger: ledger.Open(d.memory)})
 	d.FS.OpenPagesDropped()
-	return d.FS.InheritLocks(d.logged(t))
+	return d.FS.LacksLocks(d.logged(t)) || d.FS.InheritLocks(d.logged(t))
+}
+
+// mountAnew is a crash that ends the mount.
+func (d *heirs) mountAnew(t *testing.T) {
+	ended := ledger.Open(d.memory)
+	d.memory = make([]byte, len(d.memory))
+	vfs.Bequeath(ended, ledger.New(d.memory, ledger.Terms{}))
+	d.crash(t)
+	must(t, d.FS.Resume(bg))
 }
 
 // inFlight applies the op of a call that the crash ends.
@@ -85,10 +94,9 @@ func TestLocksThatTheLogLacksAfterACrash(t *testing.T) {
 	must(t, d.FS.Fsync(bg, other))
 
 	d.inFlight(t, meta.Unlock{Ino: ino, Owner: 1, From: 19, End: 20})
-	if first, second := d.crash(t), d.crash(t); !first || second {
+	if first, second := d.crash(t), d.crash(t); !first || !second {
 		t.Errorf("losses: %v, %v", first, second)
 	}
-	isKind(t, d.FS.Fsync(bg, other), fault.Ended)
 }
 
 // The peers lose power before they have synced, and the daemon that knew of these bytes is gone.
@@ -114,26 +122,30 @@ func TestAnErrorThatWasNotReportedBeforeACrash(t *testing.T) {
 	isKind(t, d.FS.Flush(bg, untold.Handle), fault.Ended)
 }
 
-// The index in a database's shared memory may name the lost bytes. A second connection must not build on it.
-func TestNobodyJoinsADatabaseThatHasLostBytes(t *testing.T) {
-	for _, locks := range []bool{false, true} {
-		d := newHeirs(t)
-		_, index := create(t, d.FS, "db-shm")
-		ino, log := create(t, d.FS, "db-wal")
-		if locks {
-			must(t, d.FS.Lock(bg, index, bytesLock(1, 0, 1, false), false, nil))
-		}
-		put(t, d.FS, log, 0, "lost")
-		d.crash(t)
-		if _, err := d.FS.Open(bg, ino, update); (err != nil) != locks {
-			t.Errorf("with locks %v: %v", locks, err)
-		}
-		d.FS.Release(log) // without a close, like a memory map
-		again, err := d.FS.Open(bg, ino, update)
-		must(t, err)
-		isKind(t, d.FS.Fsync(bg, again.Handle), fault.Ended)
-		must(t, d.FS.Fsync(bg, again.Handle))
+func TestLossesAndExclusiveLocksOutliveTheirMount(t *testing.T) {
+	d := newHeirs(t)
+	ino, h := create(t, d.FS, "f")
+	must(t, d.FS.Lock(bg, h, bytesLock(1, 0, 1, true), false, nil))
+	want := d.logged(t)[ino]
+	must(t, d.FS.Lock(bg, h, bytesLock(1, 5, 6, false), false, nil))
+	put(t, d.FS, h, 0, "lost")
+	if !vfs.LostWrites(ledger.Open(d.memory)) {
+		t.Error("the loss is not noticed")
 	}
+	d.mountAnew(t)
+	d.mountAnew(t)
+	if got := d.logged(t)[ino]; !slices.Equal(got, want) {
+		t.Errorf("locks %v, want %v", got, want)
+	}
+	again, err := d.FS.Open(bg, ino, update)
+	must(t, err)
+	isKind(t, d.FS.Fsync(bg, again.Handle), fault.Ended)
+	must(t, d.FS.Fsync(bg, again.Handle))
+
+	stranger := bytesLock(2, 0, 1, true)
+	stranger.PID++
+	isKind(t, d.FS.Lock(bg, again.Handle, stranger, false, nil), fault.Locked)
+	must(t, d.FS.Lock(bg, again.Handle, bytesLock(3, 0, 1, true), false, nil))
 }
 
 func TestClosedFilesLeaveTheLedger(t *testing.T) {
@@ -148,7 +160,7 @@ func TestClosedFilesLeaveTheLedger(t *testing.T) {
 		must(t, err)
 		h = o.Handle
 	}
-	if ledger.Open(d.memory) == nil {
+	if !ledger.Open(d.memory).Valid() {
 		t.Error("the ledger is full")
 	}
 }

@@ -55,6 +55,7 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 			return err
 		}
 	}
+	f.endOrphansFor(h.n.ino, l)
 	if !l.Write && f.locks.has(h.n.ino, ownerOf{l.Owner.ID, l.Whole}) { // it becomes shared: others may read
 		if err := f.publish(ctx, h.n); err != nil {
 			return err

@@ -26,8 +26,7 @@ type node struct {
 	logged atomic.Pointer[placement.Layout] // under which the last extent was logged; nil: none was
 	fsyncs fsyncs
 
-	nameless atomic.Bool  // it was seen without a name while the log had all locks of this mount
-	bereaved atomic.Int32 // number of such handles
+	nameless atomic.Bool // it was seen without a name while the log had all locks of this mount
 
 	mu        sync.Mutex
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -54,10 +55,8 @@ type handle struct {
 
 	overwrites atomic.Bool // it has written at an offset, and not only appended
 
-	record   *ledger.Record
-	broken   atomic.Bool // it is lost because of a crash, so close and fsync fail too
-	told     atomic.Bool // one of them has failed
-	bereaved bool        // see inherit.go
+	record *ledger.Record
+	broken atomic.Bool // it is lost because its file has lost bytes, so close and fsync fail too
 }
 
 func (f *FS) newHandle(h *handle) Handle {
@@ -90,9 +89,6 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	// (see OpenOrphans).
 	n := f.pin(ino)
 	a, err := f.Getattr(ctx, ino)
-	if m.Write && n.bereaved.Load() > 0 {
-		err = crashed(ino)
-	}
 	if err != nil {
 		f.unpin(n)
 		return Opened{}, err
@@ -170,12 +166,11 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		return err
 	}
 	n := h.n
-	if err := h.reportBroken(); err != nil {
-		return err
+	if h.broken.Load() {
+		return bytesLost(n.ino)
 	}
 	if h.mode.Write {
 		defer f.origins.Closes(threadOf(ctx), uint64(id))
-		defer h.record.Mark(wrote, false)
 	}
 	if h.mode.Write && f.delay(n) {
 		return h.report(nil)
@@ -221,9 +216,9 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 		err = f.secureNames(ctx, h.n.ino)
 	}
 	if err == nil {
-		err = f.checkInherited(ctx, h)
+		err = f.checkInherited(ctx, h.n)
 	}
-	return h.report(err)
+	return cmp.Or(h.report(err), f.reportDropped(h))
 }
 
 // report returns err if that is not nil. Otherwise it returns the file's newest error, such as that of a background
@@ -251,16 +246,10 @@ func (f *FS) Release(id Handle) {
 	if h == nil {
 		return
 	}
-	if h.broken.Load() && !h.told.Load() { // only a memory map has used it
-		f.failNextFsync(h.n.ino)
-	}
 	f.o.Ledger.Remove(h.record)
 	n := h.n
 	if n == nil {
 		return
-	}
-	if h.bereaved {
-		n.bereaved.Add(-1)
 	}
 	defer f.unpin(n)
 	f.closeLocks(id, h)

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"dfs/net/clock"
@@ -39,6 +40,9 @@ func (f *FS) Run(ctx context.Context) error {
 			}
 			if len(f.reserved.kinds()) > 0 {
 				f.tasks.run(f.expireReservations)
+			}
+			if slices.ContainsFunc(f.inherited.liveOrphans(), ownerless) && f.o.CutOff() == nil {
+				f.tasks.run(func() { f.endOrphans(ownerless) })
 			}
 			if f.accessed.some.Load() {
 				f.tasks.run(f.sendAccessed)

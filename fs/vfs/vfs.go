@@ -349,6 +349,7 @@ type FS struct {
 	sessions   sync.Map     // has the present session and all earlier ones as keys
 	dirty      atomic.Int64 // memory that the buffers of all files use, in bytes
 	lostBytes  atomic.Bool  // written bytes were dropped; the kernel may still show them
+	unreported sync.Map     // the inodes whose next fsync must fail, each with its *ledger.Record
 	loggedRead atomic.Int64 // when a failed read was last logged
 	tasks      tasks
 	ahead      *ahead
@@ -394,9 +395,7 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	f.ahead = newAhead(b, o.AheadBytes, &f.tasks)
 	f.endings.recalled = map[meta.Ino]bool{}
 	f.recent.files = map[meta.Ino]unsyncedAt{}
-	if o.Ledger.Inherited() {
-		f.inherit()
-	}
+	f.inherit()
 	return f
 }
 

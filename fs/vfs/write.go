@@ -50,7 +50,6 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 	if off != AtEnd {
 		h.overwrites.Store(true)
 	}
-	h.record.Mark(wrote, true)
 	if err := f.o.CutOff(); err != nil {
 		return 0, err
 	}

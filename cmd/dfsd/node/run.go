@@ -182,7 +182,7 @@ func (n *Node) finishCopies(stopped time.Time) {
 func (n *Node) resign() {
 	n.absences.Ending.Wait()
 	n.store.Group.Resign()
-	if n.mounted.HandedOver.Load() {
+	if n.mounted.PassesSession() {
 		n.presence.Gossip.Returning()
 		return // the session keeps the locks and the unlinked files for the next daemon
 	}

@@ -7,6 +7,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/hanwen/go-fuse/v2/fuse"
+
 	"dfs/fs/mount/ledger"
 )
 
@@ -37,5 +39,46 @@ func TestReleaseOutlivesItsReader(t *testing.T) {
 	}
 	if len(closed) != 1 || closed[0] != 7 {
 		t.Errorf("closed: %v", closed)
+	}
+}
+
+func TestRequestsWhoseLossEndsTheMount(t *testing.T) {
+	for name, c := range map[string]struct {
+		op, flags  uint32
+		open       int
+		done, ends bool
+	}{
+		"a write":                   {op: opWrite, open: 1},
+		"mapped pages":              {op: opWrite, flags: fuse.WRITE_CACHE, open: 1, ends: true},
+		"mapped pages, carried out": {op: opWrite, flags: fuse.WRITE_CACHE, open: 65, done: true},
+		"closes":                    {op: opFlush, open: 64},
+		"a close without an inbox":  {op: opFlush, open: 65, ends: true},
+	} {
+		device, kernel, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer device.Close()
+		defer kernel.Close()
+		memory, request := make([]byte, ledger.Bytes(100)), make([]byte, 80)
+		l := ledger.New(memory, ledger.Terms{})
+		l.BeginReading()
+		binary.NativeEndian.PutUint32(request[4:], c.op)
+		binary.NativeEndian.PutUint32(request[60:], c.flags)
+		open := make([]exchange, c.open)
+		for i := range open {
+			kernel.Write(request)
+			if err := open[i].read(int(device.Fd()), l); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for i := 0; c.done && i < len(open); i++ {
+			open[i].dropRequest()
+		}
+		ledger.Open(memory) // by a daemon that dies at once
+		l = ledger.Open(memory)
+		if emptyInboxes(l); l.Valid() == c.ends {
+			t.Errorf("%s: the mount goes on: %v", name, l.Valid())
+		}
 	}
 }

@@ -60,8 +60,7 @@ type exchange struct {
 	large             *[largeBytes]byte // the memory of request; nil if smallIn suffices
 	smallIn, smallOut [smallBytes]byte
 
-	ledger *ledger.Ledger
-	inbox  *ledger.Inbox // has the request until it is carried out; nil unless it closes something
+	ledger *ledger.Ledger // has the request until it is carried out; nil unless the kernel would not repeat it
 	loan   uint64
 }
 
@@ -77,8 +76,8 @@ func (x *exchange) read(device int, l *ledger.Ledger) error {
 	for err == unix.EINTR || err == unix.ENOENT { // ENOENT: the request's program was killed
 		n, err = readThrough(device, inbox, b[:])
 	}
-	if err == nil && closes(b[:]) {
-		x.ledger, x.inbox, x.loan = l, inbox, loan
+	if err == nil && (closes(b[:]) || writesPages(b[:])) {
+		x.ledger, x.loan = l, loan
 	} else {
 		l.Return(loan)
 	}
@@ -98,7 +97,6 @@ func readThrough(device int, inbox *ledger.Inbox, p []byte) (int, error) {
 	if inbox == nil {
 		return unix.Read(device, p)
 	}
-	clear(inbox[:]) // a part of an old request and a part of the new one could look like a RELEASE
 	n, err := unix.Readv(device, [][]byte{inbox[:], p[len(inbox):]})
 	copy(p, inbox[:])
 	return n, err
@@ -192,9 +190,6 @@ func (x *exchange) dropRequest() {
 	if x.large != nil {
 		largeBuffers.Put(x.large)
 	}
-	if x.inbox != nil {
-		clear(x.inbox[:])
-		x.ledger.Return(x.loan)
-	}
-	x.request, x.large, x.inbox = nil, nil, nil
+	x.ledger.Return(x.loan)
+	x.request, x.large, x.ledger = nil, nil, nil
 }

@@ -3,7 +3,6 @@ package fuse
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -37,8 +36,8 @@ func (s *Server) sum(initReply []byte) [32]byte {
 		s.o.AllowOther || os.Geteuid() == 0, initReply))
 }
 
-// entrust gives a new mount to the holder, with a new ledger.
-func (s *Server) entrust(t ledger.Terms) error {
+// entrust gives a new mount to the holder, with a new ledger. ended is that of the last mount, or nil.
+func (s *Server) entrust(t ledger.Terms, ended *ledger.Ledger) error {
 	if !s.cloned {
 		return errors.New("this user cannot clone the device /dev/fuse")
 	}
@@ -52,6 +51,12 @@ func (s *Server) entrust(t ledger.Terms) error {
 		return err
 	}
 	l := ledger.New(memory, t)
+	l.BeginReading()
+	unserved := l.Add(ledger.Entry{Kind: ledger.Unserved})
+	if ended != nil {
+		unserved.SetCount(1)
+		vfs.Bequeath(ended, l)
+	}
 	if !s.o.Holder.Hold(holder.Mount{Device: s.dup, Ledger: fd, Below: s.below.Descriptor()}) {
 		return errors.New("dfsd up did not get its descriptors")
 	}
@@ -70,22 +75,55 @@ func (s *Server) KeepWaiting() { s.refuser.end() }
 // Ledger returns the mount's ledger, or nil.
 func (s *Server) Ledger() *ledger.Ledger { return s.raw.ledger }
 
-// takeOver continues the mount of the last daemon, and returns how long its requests have waited. If there is any
-// doubt, it ends that mount's connection and returns nil.
-func takeOver(point string, fs *vfs.FS, o Options) (_ *Server, waited time.Duration) {
+// predecessor is the mount of the last daemon. The zero value is none.
+type predecessor struct {
+	device int            // 0: its connection has ended
+	waited time.Duration  // by its requests
+	ledger *ledger.Ledger // nil if it is unreadable
+	memory []byte         // of the ledger
+	below  *mount.Covered
+}
+
+func findPredecessor(point string, o Options) (p predecessor) {
 	held, waited := o.Holder.Take()
 	if held == nil {
-		return nil, 0
+		return p
 	}
 	defer unix.Close(held.Ledger)
-	s := newServer(point, held.Device, fs, o)
-	s.below = mount.CoveredFrom(held.Below, point)
-	err := s.inherit(held.Ledger)
+	p = predecessor{device: held.Device, waited: waited, below: mount.CoveredFrom(held.Below, point)}
+	var err error
+	if p.memory, err = ledger.Map(held.Ledger); err != nil {
+		o.Log.Warn("cannot read the ledger of the last daemon", "err", err)
+	}
+	if p.ledger = ledger.Open(p.memory); p.ledger != nil {
+		emptyInboxes(p.ledger)
+	}
+	return p
+}
+
+// close releases a predecessor that was not taken over.
+func (p predecessor) close() {
+	p.below.Close()
+	_ = unix.Munmap(p.memory) // fails if there is none
+}
+
+// takeOver continues the mount. If there is any doubt, it ends the mount's connection and returns nil.
+func (p predecessor) takeOver(point string, fs *vfs.FS, o Options) *Server {
+	if p.device == 0 {
+		return nil
+	}
+	s := newServer(point, p.device, fs, o)
+	err := s.inherit(p.ledger)
 	if err == nil {
+		s.below = p.below
 		o.Log.Info("took over the mount of the last daemon", "point", point, "inodes", s.Inodes())
-		return s, waited
+		return s
 	}
 	o.Log.Warn("cannot take over the mount of the last daemon; programs that were using it get errors", "why", err)
+	for _, e := range p.ledger.All(ledger.Inode) { // or the kernel would go on answering from its cache
+		s.drop(meta.Ino(e.Ino), -1)
+	}
+	s.drop(meta.Root, -1)
 	s.closeUnused()
 	o.Holder.Drop()
 	for end := time.Now().Add(endWait); s.device != "" && time.Now().Before(end); time.Sleep(quietPoll) {
@@ -93,19 +131,16 @@ func takeOver(point string, fs *vfs.FS, o Options) (_ *Server, waited time.Durat
 			break
 		}
 	}
-	return nil, 0
+	return nil
 }
 
-func (s *Server) inherit(ledgerFD int) error {
-	memory, err := ledger.Map(ledgerFD)
-	if err != nil {
-		return err
-	}
-	l := ledger.Open(memory)
+func (s *Server) inherit(l *ledger.Ledger) error {
 	switch {
 	case s.ended():
 		return mount.ErrEnded
-	case l == nil:
+	case vfs.LostWrites(l):
+		return errors.New("written bytes were lost with that daemon")
+	case !l.Valid():
 		return errors.New("its ledger was given up, or has another format")
 	}
 	if err := s.openLoop(); err != nil {
@@ -116,7 +151,6 @@ func (s *Server) inherit(ledgerFD int) error {
 		return errors.Join(err, errors.New("the mount or its options have changed"))
 	}
 	s.useLedger(l)
-	emptyInboxes(l)
 	s.raw.refs.inherit()
 	s.raw.overlays.inherit(&s.raw.refs)
 	s.Moved(0)
@@ -138,42 +172,6 @@ func (s *Server) dropAttributes() {
 func (s *Server) drop(ino meta.Ino, off int64) {
 	if s.notifier.inode(ino, off, 0) == unix.ENOENT {
 		s.raw.refs.unknown(ino)
-	}
-}
-
-// closes reports whether a request ends a handle, or the range locks of a process. The kernel never repeats these.
-func closes(request []byte) bool {
-	op := binary.NativeEndian.Uint32(request[4:])
-	return op == opRelease || op == opReleaseDir || op == opFlush
-}
-
-// flushOnly marks the ledger.Closed of a FLUSH.
-const flushOnly ledger.Flags = 1
-
-// noteClose records such a request if it may not have been carried out. Other requests are ignored.
-func noteClose(l *ledger.Ledger, request []byte) {
-	if native := binary.NativeEndian; closes(request) {
-		l.Add(ledger.Entry{Kind: ledger.Closed, ID: native.Uint64(request[40:]), Count: native.Uint64(request[56:]),
-			Flags: flushOnly.If(native.Uint32(request[4:]) == opFlush)})
-	}
-}
-
-func emptyInboxes(l *ledger.Ledger) {
-	for _, request := range l.Inboxes() {
-		noteClose(l, request[:])
-	}
-	clear(l.Inboxes())
-}
-
-// finishCloses carries out the recorded requests. No lock may be granted meanwhile, because a FLUSH would end it.
-func (r *raw) finishCloses(ctx context.Context) {
-	for record, e := range r.ledger.All(ledger.Closed) {
-		if e.Has(flushOnly) {
-			_ = r.fs.Closed(ctx, vfs.Handle(e.ID), e.Count) // a failed unlock is queued
-		} else {
-			r.release(e.ID)
-		}
-		r.ledger.Remove(record)
 	}
 }
 

@@ -84,6 +84,7 @@ func (l *loop) work() {
 			return
 		}
 		if l.cut.Load() {
+			noteUndone(l.ledger, x.request)
 			_ = x.refuse(l.device) // it fails if the connection has ended, and then so does the next read
 			continue
 		}

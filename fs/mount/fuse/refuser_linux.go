@@ -61,7 +61,7 @@ func refuseAll(ctx context.Context, device int, l *ledger.Ledger) error {
 	for ctx.Err() == nil {
 		switch err := x.read(device, l); err {
 		case nil:
-			noteClose(l, x.request)
+			noteUndone(l, x.request)
 			if err := x.refuse(device); err != nil {
 				return err
 			}

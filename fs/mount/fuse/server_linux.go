@@ -62,9 +62,12 @@ var (
 // over or replaced. Requests wait until Run is called. If fs is nil, call Use before Run.
 func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (_ *Server, err error) {
 	o.setDefaults()
-	s, waited := takeOver(point, fs, o)
+	last := findPredecessor(point, o)
+	s, waited := last.takeOver(point, fs, o), last.waited
 	if s == nil {
-		if s, err = mountAnew(point, fs, o); err != nil {
+		defer last.close()
+		waited = 0
+		if s, err = mountAnew(point, last, fs, o); err != nil {
 			return nil, err
 		}
 	}
@@ -75,7 +78,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (_ *Server,
 	return s, nil
 }
 
-func mountAnew(point string, fs *vfs.FS, o Options) (*Server, error) {
+func mountAnew(point string, last predecessor, fs *vfs.FS, o Options) (*Server, error) {
 	dead, err := mount.Dead(point, Subtype)
 	if err != nil {
 		return nil, err
@@ -101,7 +104,7 @@ func mountAnew(point string, fs *vfs.FS, o Options) (*Server, error) {
 		return nil, fault.Because("mount "+point, fault.Other, err)
 	}
 	if o.Holder != nil {
-		if err := s.entrust(terms); err != nil {
+		if err := s.entrust(terms, last.ledger); err != nil {
 			o.Log.Warn("the mount will end with this daemon", "why", err)
 		}
 	}

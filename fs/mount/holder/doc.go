@@ -1,27 +1,29 @@
 // Package holder lets a mount outlive its daemon. The kernel ends a FUSE connection when the last descriptor of its
 // device is closed. So `dfsd up` holds one, and never reads it. It also holds the mount's ledger (fs/mount/ledger), and
-// gives both to the next daemon. If none takes them in time, it closes them, and programs get errors.
+// gives both to the next daemon. If none takes them in time, it closes the device, and programs get errors. The
+// ledger stays until there is a new mount, because some of its records pass to that one.
 //
 // Holder is the side of `dfsd up`, and Link that of the daemon. Only Linux has them; elsewhere they do nothing.
 package holder
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // Mount has the descriptors that the next daemon needs to continue a mount.
 type Mount struct {
-	Device, Ledger int
-	Below          int // the directory below the mount (mount.Covered); 0: it is not open
+	Device int // 0: the mount has ended
+	Ledger int
+	Below  int // the directory below the mount (mount.Covered); 0: it is not open
 }
 
 // Descriptors returns the open file descriptors of m. m may be nil.
 func (m *Mount) Descriptors() []int {
-	switch {
-	case m == nil:
+	if m == nil {
 		return nil
-	case m.Below == 0:
-		return []int{m.Device, m.Ledger}
 	}
-	return []int{m.Device, m.Ledger, m.Below}
+	return slices.DeleteFunc([]int{m.Device, m.Ledger, m.Below}, func(fd int) bool { return fd == 0 })
 }
 
 // Daemon is what a Holder may ask of its daemon before a reload.

@@ -23,6 +23,7 @@ type Holder struct {
 
 	mu       sync.Mutex
 	mount    *Mount    // nil: there is none
+	ended    *Mount    // the last one, while there is none
 	unserved time.Time // since when nobody answers its requests; zero: a daemon does
 	taken    bool      // the present daemon has it, and limits the wait of programs itself
 	daemon   *line     // nil unless the present daemon has said hello
@@ -80,9 +81,14 @@ func (h *Holder) answer(l *line, m message) {
 		h.daemon = l
 	case askTake:
 		reply.mount, reply.Waited, h.taken = h.mount, time.Since(h.unserved), true
-	case askHold, askDrop:
+	case askEnded:
+		reply.mount = h.ended
+	case askDrop:
 		h.dropLocked()
-		h.mount = m.mount
+	case askHold:
+		h.dropLocked()
+		h.ended.Close()
+		h.mount, h.ended = m.mount, nil
 	case askServing:
 		h.unserved = time.Time{}
 	default:
@@ -112,7 +118,7 @@ func (h *Holder) awaitDaemonLocked() {
 	})
 }
 
-// Drop closes the descriptors. The mount's connection ends unless a daemon has it.
+// Drop closes the device. The mount's connection ends unless a daemon has it.
 func (h *Holder) Drop() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -120,7 +126,10 @@ func (h *Holder) Drop() {
 }
 
 func (h *Holder) dropLocked() {
-	h.mount.Close()
+	if m := h.mount; m != nil {
+		unix.Close(m.Device)
+		h.ended = &Mount{Ledger: m.Ledger, Below: m.Below}
+	}
 	h.mount, h.unserved = nil, time.Time{}
 }
 

@@ -17,8 +17,9 @@ import (
 const (
 	askHello    = "hello"     // to the holder: this daemon knows the protocol
 	askTake     = "take"      // the reply has the mount, if there is one
+	askEnded    = "ended"     // the reply has the mount that was dropped, if there is no newer one
 	askHold     = "hold"      // the request has a new mount
-	askDrop     = "drop"      // close the mount's descriptors
+	askDrop     = "drop"      // close the mount's device
 	askServing  = "serving"   // requests are answered again
 	askPrepare  = "prepare"   // to the daemon: Daemon.PrepareHandOver
 	askHandOver = "hand over" // Daemon.HandOver
@@ -28,6 +29,7 @@ const (
 type message struct {
 	Ask    string `json:",omitempty"` // "": a reply
 	Holds  bool
+	Ended  bool          // the mount has no device
 	Waited time.Duration // since a daemon last answered requests
 	Kind   fault.Kind
 	Error  string
@@ -79,7 +81,7 @@ func (l *line) run(answer func(message)) {
 		if err != nil || json.Unmarshal(text[:n], &m) != nil {
 			return
 		}
-		if m.mount = mountIn(rights[:k]); m.Ask == "" {
+		if m.mount = mountIn(rights[:k], m.Ended); m.Ask == "" {
 			l.replies <- m
 		} else {
 			answer(m)
@@ -87,17 +89,21 @@ func (l *line) run(answer func(message)) {
 	}
 }
 
-func mountIn(rights []byte) *Mount {
+func mountIn(rights []byte, ended bool) *Mount {
 	all, _ := unix.ParseSocketControlMessage(rights)
 	if len(all) != 1 {
 		return nil
 	}
 	fds, _ := unix.ParseUnixRights(&all[0])
-	switch len(fds) {
+	fields := fds
+	if ended {
+		fields = append([]int{0}, fds...)
+	}
+	switch len(fields) {
 	case 2:
-		return &Mount{fds[0], fds[1], 0}
+		return &Mount{fields[0], fields[1], 0}
 	case 3:
-		return &Mount{fds[0], fds[1], fds[2]}
+		return &Mount{fields[0], fields[1], fields[2]}
 	}
 	for _, fd := range fds { // this process has too many open files
 		unix.Close(fd)
@@ -109,7 +115,7 @@ func mountIn(rights []byte) *Mount {
 func (l *line) send(m message) {
 	var rights []byte
 	if m.mount != nil {
-		rights = unix.UnixRights(m.mount.Descriptors()...)
+		rights, m.Ended = unix.UnixRights(m.mount.Descriptors()...), m.mount.Device == 0
 	}
 	text, err := json.Marshal(m)
 	if err == nil {

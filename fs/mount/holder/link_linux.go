@@ -68,13 +68,16 @@ func (l *Link) Holds() bool { return l.ask(askHello, nil).Holds }
 // Take returns copies of the held descriptors, or nil, and how long requests have been waiting.
 func (l *Link) Take() (m *Mount, waited time.Duration) {
 	reply := l.ask(askTake, nil)
+	if reply.mount == nil {
+		reply = l.ask(askEnded, nil)
+	}
 	return reply.mount, reply.Waited
 }
 
 // Hold gives the holder copies of the descriptors of a new mount, and reports whether it has them.
 func (l *Link) Hold(m Mount) bool { return l.ask(askHold, &m).Holds }
 
-// Drop makes the holder close its descriptors.
+// Drop makes the holder close the device.
 func (l *Link) Drop() { l.ask(askDrop, nil) }
 
 // Serving reports that requests are answered.

@@ -10,7 +10,6 @@ package ledger
 
 import (
 	"iter"
-	"math/bits"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,22 +17,28 @@ import (
 )
 
 // Format must change with the layout or the meaning of anything in a ledger. An update across such a change is a
-// restart.
+// restart. New kinds and flags need no new format if it is safe that older daemons ignore them.
 const Format = 1
+
+// void is set in the stored format when the mount must end.
+const void = 1 << 63
 
 // Kind is the kind of a record.
 type Kind uint8
 
 // The kinds, with the fields of Entry that they use.
 const (
-	Inode   Kind = iota + 1 // the kernel may know Ino; Count: its references, or more
-	Handle                  // ID is an open of Ino by PID; Count: the errors of the file that it has reported
-	File                    // Ino was written; Count: the errors that its handles must report
-	Lock                    // owner ID, of process PID, counts on a lock on the bytes [Count, End) of Ino
-	Locker                  // owner ID has asked for locks on Ino through the handle Count
-	Direct                  // the kernel does not cache the pages of handle ID
-	Listing                 // handle ID uses the kernel's cached listing of Ino
-	Closed                  // no daemon has carried out the close of handle ID, by the lock owner Count
+	Inode    Kind = iota + 1 // the kernel may know Ino; Count: its references, or more
+	Handle                   // ID is an open of Ino by PID; Count: the errors of the file that it has reported
+	File                     // Ino was written; Count: the errors that its handles must report
+	Lock                     // owner ID, of process PID, counts on a lock on the bytes [Count, End) of Ino
+	Locker                   // owner ID has asked for locks on Ino through the handle Count
+	Direct                   // the kernel does not cache the pages of handle ID
+	Listing                  // handle ID uses the kernel's cached listing of Ino
+	Closed                   // no daemon has carried out the close of handle ID, by the lock owner Count
+	Reader                   // Count open requests have no inbox; ID is the FirstNumber of the daemon
+	Orphan                   // like Handle, for locks from an ended mount; they last while process PID or Count runs
+	Unserved                 // the mount has not accepted changes yet; Count is 1 if it replaces one that has ended
 )
 
 // Flags are defined by the package that writes a kind of records.
@@ -83,20 +88,21 @@ func (r *Record) SetCount(n uint64) {
 	}
 }
 
+// AddCount adds n to Entry.Count.
+func (r *Record) AddCount(n int) {
+	if r != nil {
+		r.count.Add(uint64(n))
+	}
+}
+
 // Terms are fixed for the life of a mount. A daemon that would choose other terms must not take the mount over.
 type Terms struct {
 	Init [256]byte // the kernel's INIT request
 	Sum  [32]byte  // of the reply to it, of the mount's place and options, and of the drive's identity
 }
 
-// Inbox receives the first bytes of a request straight from the kernel. The kernel never repeats a RELEASE or FLUSH,
-// so this is the only trace of one that a dying daemon has read.
-type Inbox [64]byte
-
-const inboxes = 64 // the bits of Ledger.lent
-
 type header struct {
-	format     atomic.Uint64 // 0: the ledger is void
+	format     atomic.Uint64
 	used       atomic.Uint64 // all later records are free
 	daemons    atomic.Uint64 // that have used the ledger before this one
 	namesUntil atomic.Int64
@@ -109,6 +115,7 @@ type Ledger struct {
 	*header
 	records []Record
 	lent    atomic.Uint64 // the inboxes in use
+	reader  *Record       // of this daemon
 
 	mu   sync.Mutex
 	free []*Record // among the used ones
@@ -134,14 +141,19 @@ func New(memory []byte, t Terms) *Ledger {
 	return l
 }
 
-// Open continues the ledger of a daemon that has ended. It returns nil if that ledger is void, or has another format.
+// Open continues the ledger of a daemon that has ended. It may be void. Open returns nil for another format.
 func Open(memory []byte) *Ledger {
 	if len(memory) < Bytes(1) {
 		return nil
 	}
 	l := in(memory)
-	if !l.Valid() || l.used.Load() > uint64(len(l.records)) {
+	if l.format.Load()&^void != Format || l.used.Load() > uint64(len(l.records)) {
 		return nil
+	}
+	for r, e := range l.All(Reader) {
+		if e.ID >= l.FirstNumber() { // no daemon of 0.4.0 has followed it
+			r.id = l.FirstNumber() + numbersEach
+		}
 	}
 	l.daemons.Add(1)
 	for r := range l.All(0) {
@@ -156,7 +168,7 @@ func (l *Ledger) Terms() Terms { return l.terms }
 // Void keeps later daemons from taking the mount over.
 func (l *Ledger) Void() {
 	if l != nil {
-		l.format.Store(0)
+		l.format.Or(void)
 	}
 }
 
@@ -166,12 +178,15 @@ func (l *Ledger) Valid() bool { return l != nil && l.format.Load() == Format }
 // Inherited reports whether another daemon has used the ledger before.
 func (l *Ledger) Inherited() bool { return l.FirstNumber() > 0 }
 
+// numbersEach is the distance between the FirstNumbers of two daemons.
+const numbersEach = 1 << 44
+
 // FirstNumber returns the start of a counter whose values no earlier daemon of the mount has used.
 func (l *Ledger) FirstNumber() uint64 {
 	if l == nil {
 		return 0
 	}
-	return l.daemons.Load() << 44
+	return l.daemons.Load() * numbersEach
 }
 
 // Add writes a record. If the ledger is full, it becomes void, and the result is nil.
@@ -227,6 +242,14 @@ func (l *Ledger) All(k Kind) iter.Seq2[*Record, Entry] {
 	}
 }
 
+// Any reports whether there is a record of a kind.
+func (l *Ledger) Any(k Kind) bool {
+	for range l.All(k) {
+		return true
+	}
+	return false
+}
+
 // NameCached records that the kernel may use a name until the given time.
 func (l *Ledger) NameCached(until time.Duration) {
 	for l != nil {
@@ -238,28 +261,3 @@ func (l *Ledger) NameCached(until time.Duration) {
 
 // NamesUntil returns the latest time that NameCached has got.
 func (l *Ledger) NamesUntil() time.Duration { return time.Duration(l.namesUntil.Load()) }
-
-// Borrow returns an inbox, or nil if all are in use. The caller must pass the loan to Return.
-func (l *Ledger) Borrow() (_ *Inbox, loan uint64) {
-	for l != nil {
-		lent := l.lent.Load()
-		i := bits.TrailingZeros64(^lent)
-		if i == inboxes {
-			break
-		}
-		if l.lent.CompareAndSwap(lent, lent|1<<i) {
-			return &l.inboxes[i], 1 << i
-		}
-	}
-	return nil, 0
-}
-
-// Return ends the loan of an inbox.
-func (l *Ledger) Return(loan uint64) {
-	if loan != 0 {
-		l.lent.And(^loan)
-	}
-}
-
-// Inboxes returns the beginnings of the last requests of earlier daemons. Call it before Borrow.
-func (l *Ledger) Inboxes() []Inbox { return l.inboxes[:] }

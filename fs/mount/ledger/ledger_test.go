@@ -36,7 +36,7 @@ func TestRecordsOutliveTheirDaemon(t *testing.T) {
 			want[l.Add(e)] = e
 		}
 	}
-	if l.Add(Entry{Kind: Inode}) != nil || Open(memory) != nil {
+	if l.Add(Entry{Kind: Inode}) != nil || Open(memory).Valid() {
 		t.Error("a ledger that lacks a record is taken over")
 	}
 }
@@ -46,8 +46,8 @@ func TestInboxesAreLentOnce(t *testing.T) {
 	for inbox, loan := l.Borrow(); inbox != nil; inbox, loan = l.Borrow() {
 		loans[inbox] = loan
 	}
-	l.Return(loans[&l.Inboxes()[5]])
-	if again, _ := l.Borrow(); len(loans) != inboxes || again != &l.Inboxes()[5] {
+	l.Return(loans[&l.inboxes[5]])
+	if again, _ := l.Borrow(); len(loans) != inboxes || again != &l.inboxes[5] {
 		t.Errorf("%d loans", len(loans))
 	}
 }

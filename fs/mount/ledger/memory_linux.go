@@ -21,7 +21,7 @@ func Create() (fd int, err error) {
 	return fd, nil
 }
 
-// Map maps that memory until this process ends.
+// Map maps that memory until unix.Munmap.
 func Map(fd int) ([]byte, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {

@@ -1,0 +1,67 @@
+package fuse
+
+import (
+	"context"
+	"encoding/binary"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs"
+)
+
+// Most requests may fail in a crash, because their programs get the error. But the kernel ends a handle, or calls
+// mapped pages clean, whatever the answer is. The ledger records such requests if no daemon has carried them out.
+
+// closes reports whether a request ends a handle, or the range locks of a process.
+func closes(request []byte) bool {
+	op := binary.NativeEndian.Uint32(request[4:])
+	return op == opRelease || op == opReleaseDir || op == opFlush
+}
+
+// writesPages reports whether a request has pages that a program has changed through a map.
+func writesPages(request []byte) bool {
+	native := binary.NativeEndian
+	return native.Uint32(request[4:]) == opWrite && native.Uint32(request[60:])&fuse.WRITE_CACHE != 0
+}
+
+// flushOnly marks the ledger.Closed of a FLUSH.
+const flushOnly ledger.Flags = 1
+
+// noteUndone records a request that may not have been carried out.
+func noteUndone(l *ledger.Ledger, request []byte) {
+	switch native := binary.NativeEndian; {
+	case closes(request):
+		l.Add(ledger.Entry{Kind: ledger.Closed, ID: native.Uint64(request[40:]), Count: native.Uint64(request[56:]),
+			Flags: flushOnly.If(native.Uint32(request[4:]) == opFlush)})
+	case writesPages(request):
+		vfs.NoteLoss(l, meta.Ino(native.Uint64(request[16:])))
+	}
+}
+
+// emptyInboxes records the requests that the last daemon has left undone.
+func emptyInboxes(l *ledger.Ledger) {
+	mail := l.Mail()
+	for _, request := range mail.Inboxes {
+		if !mail.Stale || closes(request[:]) {
+			noteUndone(l, request[:])
+		}
+	}
+	if mail.Untraced {
+		vfs.NoteLoss(l, 0)
+	}
+	l.BeginReading()
+}
+
+// finishCloses carries out the recorded requests. No lock may be granted meanwhile, because a FLUSH would end it.
+func (r *raw) finishCloses(ctx context.Context) {
+	for record, e := range r.ledger.All(ledger.Closed) {
+		if e.Has(flushOnly) {
+			_ = r.fs.Closed(ctx, vfs.Handle(e.ID), e.Count) // a failed unlock is queued
+		} else {
+			r.release(e.ID)
+		}
+		r.ledger.Remove(record)
+	}
+}

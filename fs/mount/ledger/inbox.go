@@ -1,0 +1,64 @@
+package ledger
+
+import "math/bits"
+
+// Inbox receives the first bytes of a request straight from the kernel. The kernel never repeats a RELEASE, a FLUSH or
+// the WRITE of mapped pages, so this is the only trace of one that a dying daemon has read.
+type Inbox [64]byte
+
+const inboxes = 64 // the bits of Ledger.lent
+
+// Borrow returns an empty inbox. If all are in use, it returns nil, and records that a request may leave no trace. In
+// both cases the caller must pass the loan to Return.
+func (l *Ledger) Borrow() (_ *Inbox, loan uint64) {
+	for l != nil {
+		lent := l.lent.Load()
+		i := bits.TrailingZeros64(^lent)
+		if i == inboxes {
+			l.reader.AddCount(1)
+			break
+		}
+		if l.lent.CompareAndSwap(lent, lent|1<<i) {
+			return &l.inboxes[i], 1 << i
+		}
+	}
+	return nil, 0
+}
+
+// Return ends a loan, when a crash can no longer lose its request.
+func (l *Ledger) Return(loan uint64) {
+	switch {
+	case l == nil:
+	case loan == 0:
+		l.reader.AddCount(-1)
+	default:
+		clear(l.inboxes[bits.TrailingZeros64(loan)][:])
+		l.lent.And(^loan)
+	}
+}
+
+// Mail has the requests that earlier daemons have read and not carried out.
+type Mail struct {
+	Inboxes  []Inbox // some may be empty
+	Stale    bool    // they may also have WRITEs that were carried out, because 0.4.0 leaves those there
+	Untraced bool    // further requests had no inbox
+}
+
+// Mail returns the content of the inboxes.
+func (l *Ledger) Mail() Mail {
+	m := Mail{Inboxes: l.inboxes[:], Stale: true}
+	for _, e := range l.All(Reader) {
+		m.Stale = m.Stale && e.ID < l.FirstNumber()
+		m.Untraced = m.Untraced || e.Count > 0
+	}
+	return m
+}
+
+// BeginReading discards the Mail. Call it before Borrow.
+func (l *Ledger) BeginReading() {
+	clear(l.inboxes[:])
+	for r := range l.All(Reader) {
+		l.Remove(r)
+	}
+	l.reader = l.Add(Entry{Kind: Reader, ID: l.FirstNumber()})
+}
