@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -108,4 +109,50 @@ func TestTrashGivesWayToADrain(t *testing.T) {
 	b.Peer(2).Leave()
 	b.ctl(1, 0, "5 files", "trash", "restore", p.Path("new"))
 	b.has(p.Path("film"), content(1, 20*mib))
+}
+
+// The disk gets too full for blocks, and even for new names.
+func TestTrashOutlastsADownload(t *testing.T) {
+	harness.Together(t)
+	c := newCrowd(t, 1)
+	b, p := bin{c.Cluster, t}, c.Peer(1)
+	b.discard(p.Path("a"), 60)
+	c.leaveFree(1, 150*mib)
+	until(t, "the disk is nearly full", func() bool { return p.Logged("nearly full") > 0 })
+	b.comesBack(p.Path("a"), 60)
+	b.must(os.RemoveAll(p.Path("a")))
+	until(t, "the trash gives way to a new name", func() bool {
+		os.Mkdir(p.Path("new"), 0o755)
+		return p.Status().Trash.GaveWay != nil
+	})
+}
+
+// btrfs shows freed space late, and not at all while one of its snapshots has the bytes.
+func TestTrashOnBtrfs(t *testing.T) {
+	harness.Together(t)
+	harness.NeedFUSE(t)
+	disk := harness.NewLoopDisk(t, "btrfs", 1<<30)
+	b := bin{harness.Start(t, 1, harness.Options{Data: disk.Dir}), t}
+	p, part := b.Peer(1), content(1, 40*mib)
+	for i := range 10 {
+		b.must(writeSynced(p.Path(fmt.Sprint(i)), part), os.Remove(p.Path(fmt.Sprint(i))))
+	}
+	files := 0
+	write := func() error { files++; return writeSynced(p.Path(fmt.Sprint("new", files)), part) }
+	for p.Status().Trash.GaveWay == nil {
+		b.must(write())
+	}
+	before := p.Status().Trash.Entries
+	b.must(exec.Command("btrfs", "subvolume", "snapshot", "-r", disk.Dir, filepath.Join(disk.Dir, "before")).Run())
+	err := write()
+	for err == nil {
+		err = write()
+	}
+	if left := p.Status().Trash.Entries; !errors.Is(err, unix.ENOSPC) || before < 6 || left < before-2 {
+		t.Fatalf("%d of %d entries are left: %v", left, before, err)
+	}
+	until(t, "an event names the cause", func() bool {
+		out, _ := p.Ctl("events")
+		return strings.Contains(out, "btrfs")
+	})
 }

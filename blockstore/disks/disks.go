@@ -62,6 +62,8 @@ type Options struct {
 	Outdated func(ctx context.Context, spans []blockstore.Span, drop func([]blockstore.Span) error) (bool, error)
 	// Lost returns the blocks of an extent that no peer can heal. They do not delay a removal. It may be nil.
 	Lost func(blockstore.ID) blockset.Set
+	// Expendable returns the stored bytes that can be deleted for a removal that waits for room. It may be nil.
+	Expendable func() int64
 
 	// OnChange is called when the store may have lost or regained extents. A loss is reported before and after the
 	// store's calls show it. It gets the new result of Losses. It must not block, nor call the store.

@@ -23,6 +23,9 @@ const (
 	tidyRest  = 10              // after a fruitless tidy, the next one waits for this multiple of its time
 )
 
+// othersFull is the problem of a removal that waits for room.
+const othersFull = "the other disks are full"
+
 // Find returns the disk with a path, or with an ID that begins with at least four given characters.
 func (s *Store) Find(name string) (Info, error) {
 	all := s.Disks()
@@ -67,7 +70,7 @@ func (s *Store) Remove(id string, force bool) error {
 	order := &removal{Bytes: d.Usage().Live, Force: force}
 	if begun != nil {
 		order.Bytes, order.Force = begun.Bytes, force || begun.Force
-	} else if room := s.total(d).room; room < order.Bytes {
+	} else if room := s.total(d).room; room+s.expendable() < order.Bytes {
 		return fault.Advise(fault.New(opRemove, fault.NoSpace,
 			"%s has %s, and this peer's other disks have room for %s", path, cluster.Bytes(order.Bytes),
 			cluster.Bytes(room)),
@@ -79,6 +82,20 @@ func (s *Store) Remove(id string, force bool) error {
 	}
 	clock.Wake(s.chores)
 	return nil
+}
+
+func (s *Store) expendable() int64 {
+	if s.o.Expendable == nil {
+		return 0
+	}
+	return s.o.Expendable()
+}
+
+// RemovalWaits reports whether the removal of a disk waits for room on the others.
+func (s *Store) RemovalWaits() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.members, func(m *member) bool { return m.Removal != nil && m.problem == othersFull })
 }
 
 // unlist saves the list without a disk. admin is held.
@@ -199,7 +216,7 @@ func (s *Store) empty(ctx context.Context, d *opened) error {
 	})
 	switch {
 	case errors.Is(err, fault.NoSpace):
-		return errors.New("the other disks are full")
+		return errors.New(othersFull)
 	case err == nil && left > 0:
 		return fmt.Errorf("%d extents cannot be read, and no other peer has supplied them yet", left)
 	}

@@ -39,6 +39,7 @@ func (s *Store) compactLoop(ctx context.Context) {
 			if !did || err != nil {
 				break
 			}
+			s.countFreed()
 		}
 		s.starved.Store(false)
 		newest := s.Mark()

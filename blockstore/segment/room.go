@@ -73,6 +73,17 @@ func (s *Store) Room() (int64, error) {
 	return max(0, room-room/64), nil // checksums and the tags of encryption take 1.2 %
 }
 
+// countFreed lets a full file system count a removed segment at once, because puts may wait for its room.
+func (s *Store) countFreed() {
+	d, can := s.disk.(interface{ CountFreed() error })
+	if room, err := s.Left(); !can || err != nil || room > s.segmentBytes.Load() && !s.starved.Load() {
+		return
+	}
+	if err := d.CountFreed(); err != nil {
+		s.o.Log.Warn("segment: freed space may show late", "err", err)
+	}
+}
+
 // belowCapacityLocked returns how many bytes puts may add without using the capacity that deletes and compaction depend
 // on.
 func (s *Store) belowCapacityLocked() int64 {

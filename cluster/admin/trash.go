@@ -118,7 +118,7 @@ type TrashStatus struct {
 	Keep       string `json:"keep"` // the rule of the top directory: "7d", "off"
 	Entries    uint64 `json:"entries"`
 	Bytes      int64  `json:"bytes"`
-	LimitBytes int64  `json:"limit_bytes,omitempty"` // the drive without its reserve; absent while a peer is away
+	LimitBytes int64  `json:"limit_bytes,omitempty"` // the size of the drive; absent while a peer is away
 
 	OverLimit *time.Time `json:"over_limit,omitempty"` // when entries last went early because they were too many
 	GaveWay   *time.Time `json:"gave_way,omitempty"`   // when entries last went early because space was short

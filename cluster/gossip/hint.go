@@ -43,6 +43,8 @@ type Report struct {
 	Unreadable uint64 // its share of the bytes in bad replicas that no peer can supply
 
 	DiskTrouble string // names a disk that it goes on without. It gets the bytes that Trouble leaves of its limit
+
+	Waits cluster.Waits
 }
 
 // near reports whether two reports differ only in load and free space, and by little.
@@ -152,7 +154,8 @@ func (r Report) append(b []byte) []byte {
 	}
 	b = wire.AppendBool(wire.AppendUint(wire.AppendBytes(b, others), uint64(r.Secrecy)), r.Stalled)
 	b = wire.AppendUint(wire.AppendBool(b, r.Surveying), r.Unreadable)
-	return wire.AppendString(b, r.DiskTrouble[:min(len(r.DiskTrouble), max(0, troubleMax-len(r.Trouble)))])
+	b = wire.AppendString(b, r.DiskTrouble[:min(len(r.DiskTrouble), max(0, troubleMax-len(r.Trouble)))])
+	return append(b, byte(r.Waits))
 }
 
 // fit encodes the report in at most limit bytes. It leaves out further addresses that have no room.
@@ -192,7 +195,7 @@ func decodeReport(b []byte) (Report, error) {
 	}
 	v.Secrecy = cluster.Secrecy(r.Uint())
 	v.Stalled, v.Surveying, v.Unreadable = r.Bool(), r.Bool(), r.Uint()
-	v.DiskTrouble = r.String(troubleMax)
+	v.DiskTrouble, v.Waits = r.String(troubleMax), cluster.Waits(r.Byte())
 	if err := r.Err(); err != nil {
 		return Report{}, err
 	}

@@ -41,6 +41,7 @@ type Presence struct {
 	Started  *atomic.Bool // set when this peer serves
 
 	Measure func() roster.Hints         // the condition of block store, tasks and disk
+	Trash   func() int64                // the room that the trash can give on this peer
 	Failed  func() error                // why the block store has stopped, or nil
 	Awaits  func() bool                 // whether a missing disk may soon be back, with its room
 	Round   func(context.Context) error // called before each regular report; an error ends the daemon
@@ -98,9 +99,10 @@ func (p *Presence) publish() {
 		Unreadable: uint64(own.Unreadable),
 
 		DiskTrouble: own.DiskTrouble,
+		Waits:       own.Waits,
 	}
 	if self, _ := p.Roster.Member(p.ID); own.Trouble == "" && !self.NoStore && !awaits {
-		p.tellFull(own.Capacity-own.Reserve-own.Stored, own.Capacity)
+		p.tellFull(own.Capacity-own.Reserve-own.Stored+p.Trash(), own.Capacity)
 	}
 	report.SetAddrs(p.Location.Addrs())
 	p.Gossip.SetReport(report)
@@ -203,7 +205,7 @@ func (p *Presence) hint(own roster.Hints) {
 			Bad: h.Report.Bad, Damaged: h.Report.Damaged, Free: h.Report.Free, Trouble: h.Report.Trouble,
 			NoLeader: h.Report.NoLeader, Misses: h.Report.Misses, Work: h.Report.Work, Level: roster.LevelOf(h),
 			Stalled: h.Report.Stalled && h.Seen != cluster.Dead, Secrecy: h.Report.Secrecy, Reserve: h.Report.Reserve,
-			Version:    h.Report.Version,
+			Version: h.Report.Version, Waits: h.Report.Waits,
 			Unreadable: int64(h.Report.Unreadable), DiskTrouble: h.Report.DiskTrouble,
 			Surveying: h.Report.Surveying || h.Report == gossip.Report{}} // the first one of a start is empty
 	}

@@ -42,6 +42,8 @@ type Hints struct {
 	Unreadable int64 // its share of the bytes in bad replicas that no peer can supply
 
 	DiskTrouble string // names a disk that is missing or has failed, while the peer goes on with its others
+
+	Waits cluster.Waits
 }
 
 // Roster lists the members with the newest hints about each. The transport looks up addresses in it, and every
@@ -267,7 +269,7 @@ func (r *Roster) View() cluster.View {
 		h, known := r.hints[id]
 		p := cluster.Peer{Member: m, Voter: r.voters[id], Seen: h.Seen, Stored: h.Stored, Load: h.Load,
 			Trouble: h.Trouble, Level: h.Level, Secrecy: h.Secrecy, Stalled: h.Stalled,
-			DiskAway: h.DiskTrouble != "", Surveying: h.Surveying, StateFree: h.Free}
+			DiskAway: h.DiskTrouble != "", Surveying: h.Surveying, StateFree: h.Free, Waits: h.Waits}
 		if until := r.absent[id].Until; until != 0 {
 			p.InMaintenance = until > time.Now().UnixNano()
 		}

@@ -53,6 +53,8 @@ type Client struct {
 	CutOff   *CutOff
 	Session  *Session
 	Cramped  atomic.Bool // the voters' disks are nearly full, so ops that need space are refused
+
+	refused atomic.Pointer[time.Time] // when that last happened
 }
 
 // ErrFetching says that this peer has no state yet.

@@ -293,8 +293,8 @@ func (s *Store) BelowBytes() int64 { return s.Safety().Below.Bytes() }
 // grows refuses an op that takes space permanently while the disks of log and state are nearly full. The rest of the
 // space is for deletes. The block stores refuse file data earlier.
 func (s *Store) grows(op meta.Op) error {
-	if s.Cramped.Load() && meta.TraitsOf(op).Room == meta.NeedsRoom {
-		return fault.New("meta", fault.NoSpace, "the disks of log and state are nearly full: delete something")
+	if meta.TraitsOf(op).Room == meta.NeedsRoom {
+		return s.Grow("meta")
 	}
 	return nil
 }

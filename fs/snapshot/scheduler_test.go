@@ -15,7 +15,7 @@ import (
 
 const (
 	day    = 24 * time.Hour
-	margin = 1 << 30 / 20 // the rig is nearly full with less room
+	needed = 4 << 20 // by the write that waits in the rig
 )
 
 func (r *rig) want(names string) {
@@ -157,14 +157,14 @@ func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
 	r.do(meta.Unlink{Dir: meta.Root, Name: "trashed", Time: meta.Time(r.now.UnixNano())})
 	all := strings.Join(r.names(), " ")
 
-	r.free = margin - 3<<20
+	r.free, r.waits = needed-3<<20, true
 	r.run(time.Hour, time.Minute)
 	r.want(all) // the trash goes first
 	r.do(meta.Reap{Inos: []meta.Ino{trashed}})
 	r.prune()
-	r.free = margin + 1<<20
+	r.free = needed + 1<<20
 	r.run(5*time.Second, time.Second)
-	r.free = margin - 6<<20
+	r.free = needed - 6<<20
 	r.run(5*time.Second, time.Second)
 	const rest = "named 2026-03-04T00-00-00Z 2026-03-05T00-00-00Z"
 	r.want(rest)
@@ -175,9 +175,11 @@ func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
 	}
 
 	r.prune()
+	r.free, r.waits = needed, false
+	r.run(time.Minute, time.Second)
 	r.free = 0
 	r.run(time.Minute, time.Second)
-	r.want(rest) // they cannot restore the margin
+	r.want(rest) // nothing waits
 	r.waits = true
 	r.run(time.Minute, time.Second)
 	r.prune()
@@ -207,11 +209,11 @@ func TestOnlySnapshotsThatHelpGiveWay(t *testing.T) {
 	r := newRig(t)
 	r.overwritten("thesis", 0, 3)
 	r.overwritten("video", 1, 3)
-	r.free = margin - 3<<20
+	r.free, r.waits = needed-3<<20, true
 	r.run(time.Minute, time.Second)
 	r.want("thesis0 thesis1 thesis2 video1 video2")
 	r.prune()
-	r.free, r.waits = 0, true
+	r.free = 0
 	r.run(time.Minute, time.Second)
 	r.prune()
 	r.run(time.Minute, time.Second)
@@ -226,13 +228,13 @@ func TestSnapshotsStayForSpaceThatIsAboutToBeFreed(t *testing.T) {
 	r.write(file)
 	r.do(meta.Unlink{Dir: meta.Root, Name: "f", Time: meta.Time(r.now.UnixNano())})
 	r.emptyTrash(1 << 20)
-	r.free = margin - 3<<20
+	r.free, r.waits = needed-3<<20, true
 	r.run(time.Hour, time.Minute)
 	r.want("s0 s1 s2") // the orphan waits
 	r.do(meta.Reap{Inos: []meta.Ino{file}})
 	r.run(time.Hour, time.Minute)
 	r.want("s0 s1 s2") // the peer has not confirmed its deletion
-	r.free = margin - 7<<20
+	r.free = needed - 7<<20
 	r.run(time.Hour, time.Minute)
 	r.want("s1 s2") // one makes up for the rest
 }
@@ -246,7 +248,7 @@ func TestChoiceOfSnapshots(t *testing.T) {
 		r := newRig(t)
 		r.overwritten("small", 1, 2)
 		r.overwritten("large", 5, 3)
-		r.free = margin - lacking<<20
+		r.free, r.waits = needed-lacking<<20, true
 		r.run(time.Minute, time.Second)
 		r.want(want)
 	}

@@ -26,6 +26,7 @@ type chooser struct {
 	order   *order
 	open    map[meta.Ino]bool // files whose deletion would wait for a program
 	surplus []meta.Snapshot   // see order.surplus
+	barren  []cluster.PeerID  // deletions bring no room on them
 
 	// besides is room that no map shows: deletions that peers have not confirmed, or may not have reported.
 	besides map[cluster.PeerID]int64
@@ -89,18 +90,14 @@ func (c *chooser) without(snapshots []meta.Snapshot) (*meta.Freeing, error) {
 // choose returns what must go for a need. The trash goes before all snapshots but the surplus. ok is false if nothing
 // would be enough.
 func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err error) {
-	if n.goals[0](c.anyway) {
+	if n.goal(c.anyway) {
 		return choice{}, true, nil
 	}
-	goals := n.goals
-	if n.ample != nil {
-		goals = append([]goal{n.ample}, goals...)
-	}
-	t, err := c.firstOf(ctx, goals, c.surplus)
+	t, err := c.firstOf(ctx, append(n.ample, n.goal), c.surplus)
 	if err == nil && t == nil {
 		var snapshots []meta.Snapshot
 		if snapshots, err = expendable(c.v); err == nil && len(snapshots) > 0 {
-			t, err = c.firstOf(ctx, n.goals, snapshots)
+			t, err = c.firstOf(ctx, []goal{n.goal}, snapshots)
 		}
 	}
 	if t != nil {
@@ -141,6 +138,7 @@ type trial struct {
 // firstOf returns the trial of the first goal that can be reached, or nil.
 func (c *chooser) firstOf(ctx context.Context, goals []goal, snapshots []meta.Snapshot) (*trial, error) {
 	for _, g := range goals {
+		g = g.without(c.barren)
 		if o, known := c.utmost[len(snapshots)]; known && !g(o) {
 			continue
 		}

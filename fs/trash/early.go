@@ -24,10 +24,10 @@ const (
 )
 
 // giveWay drops entries and expendable snapshots before their time if that is needed, and reports whether it has.
-func (k *Keeper) giveWay(ctx context.Context, t meta.Trash, root meta.Inode, now time.Time) (dropped bool, err error) {
+func (k *Keeper) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dropped bool, err error) {
 	most := cmp.Or(k.entriesMax, EntriesMax)
 	members := k.Members()
-	needs := k.needs(members, root.Layout)
+	needs, barren := k.needs(members), k.checkYields(members)
 	if len(needs) == 0 && t.Entries <= most {
 		k.coming = nil
 		return false, nil
@@ -44,7 +44,8 @@ func (k *Keeper) giveWay(ctx context.Context, t meta.Trash, root meta.Inode, now
 		cause = meta.OverLimit
 		c.entries, err = o.take(ctx, int(min(t.Entries-most+most/entriesSlack, 8*stepMax)))
 	} else if err == nil {
-		c, vain, err = k.look(ctx, &chooser{v: o.v, members: members, order: o, open: k.Open()}, needs, t)
+		among := &chooser{v: o.v, members: members, order: o, open: k.Open(), barren: barren}
+		c, vain, err = k.look(ctx, among, needs, t)
 	}
 	var held int64
 	if err == nil {
@@ -86,7 +87,7 @@ func (k *Keeper) look(ctx context.Context, c *chooser, needs []need, t meta.Tras
 	}
 	for _, n := range needs {
 		chosen, ok, err := c.choose(ctx, n)
-		if err == nil && !ok && n.metadata { // the entries themselves may be enough
+		if err == nil && !ok && n.metadata && len(c.barren) == 0 { // the entries themselves may be enough
 			if entries := lackOfState(c.members, c.anyway.freed)/entryBytes + 1; entries <= int64(t.Entries) {
 				chosen.entries, err = c.order.take(ctx, int(entries))
 			}
@@ -97,8 +98,14 @@ func (k *Keeper) look(ctx context.Context, c *chooser, needs []need, t meta.Tras
 		if len(chosen.entries)+len(chosen.snapshots) == 0 {
 			continue
 		}
-		for id, bytes := range chosen.freed {
-			k.coming[id] += bytes - c.anyway.freed[id]
+		for _, p := range c.members.Peers {
+			if bytes := chosen.freed[p.ID] - c.anyway.freed[p.ID]; bytes > 0 {
+				k.coming[p.ID] += bytes
+				k.expectYield(&p, bytes)
+			}
+		}
+		if len(k.wanted) > 0 {
+			k.streak, k.batchAt = min(k.streak+1, streakMax), k.running
 		}
 		if n.metadata {
 			k.crampedUntil = k.running + crampedRest

@@ -15,7 +15,7 @@ import (
 
 const five = "/1 /2 /3 /4 /5"
 
-// withFive has five files of 10 MiB in the trash. The margin of each peer is 20 MiB.
+// withFive has five files of 10 MiB in the trash. The first batch of each peer is 4 MiB.
 func withFive(t *testing.T) *kept {
 	r := newKept(t)
 	r.discard(10, "/1", "/2", "/3", "/4", "/5")
@@ -31,7 +31,7 @@ func (r *kept) discard(mibs int, paths ...string) {
 
 // waits says that a write of so many MiB waits.
 func (r *kept) waits(copies uint8, mibs uint32) {
-	r.do(meta.WantRoom{Layout: placement.Layout{Copies: copies, UnitBlocks: mibs * 2048}, Time: r.time()})
+	r.do(meta.WantRoom{Layout: placement.Layout{Copies: copies, UnitBlocks: mibs % 4 * 2048}, Time: r.time()})
 }
 
 func (r *kept) clone(from string, to ...string) {
@@ -43,24 +43,69 @@ func (r *kept) clone(from string, to ...string) {
 
 func TestTrashGivesWay(t *testing.T) {
 	r := withFive(t)
-	r.leaveRoom(18, 21, 21)
+	r.leaveRoom(-20, 0, 0)
+	r.leaves(five) // nothing waits
+	r.leaveRoom(-20, 1, 1)
+	r.waits(2, 1)
 	r.leaves(five) // two copies still fit
-	r.leaveRoom(18, 18, 100)
+	r.lack(4)
 	r.after(0, five) // the reports may be outdated
 	r.leaves("/2 /3 /4 /5")
 	r.k.Begin()
+	r.lack(4)
 	r.leaves("/2 /3 /4 /5") // the first is not freed yet
 	r.reap()
+	r.lack(4)
 	r.after(reportedAfter, "/2 /3 /4 /5") // nor is its room reported
 	r.leaves("/3 /4 /5")
-
-	r.reap()
-	r.leaveRoom(19, 100, 100)
-	r.leaves("/3 /4 /5")
-	r.waits(3, 1)
-	r.leaves("")
 	if s, _ := r.view().Trash(); s.GaveWayAt == 0 || r.events != 1 {
 		t.Errorf("%+v, with %d events", s, r.events)
+	}
+}
+
+func TestBatchesGrowWhileWritesUseThem(t *testing.T) {
+	r := newKept(t)
+	r.discard(4, "/1", "/2", "/3", "/4", "/5", "/6", "/7", "/8", "/9")
+	r.leaveRoom(0, 0, 0)
+	round := func(want string) {
+		r.waits(2, 1)
+		r.leaves(want)
+		r.reap()
+	}
+	round("/2 /3 /4 /5 /6 /7 /8 /9")
+	round("/4 /5 /6 /7 /8 /9")
+	round("/8 /9")
+	r.running += streakFor
+	round("/9")
+}
+
+func TestNothingMoreGoesIfDeletionsBringNoRoom(t *testing.T) {
+	for name, c := range map[string]struct {
+		then   func(*cluster.Peer)
+		want   string
+		events int
+	}{
+		"writes use the room": {func(p *cluster.Peer) { p.Stored += 40 * mib }, "/3", 1},
+		"no compaction yet":   {func(p *cluster.Peer) { p.Reserve += 40 * mib }, "/3", 1},
+		"the disk keeps it":   {func(p *cluster.Peer) { p.Capacity -= 40 * mib }, "/2 /3", 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newKept(t)
+			r.discard(40, "/1", "/2", "/3")
+			r.lack(4)
+			r.leaves("/2 /3")
+			r.reap()
+			r.leaveRoom(40, 40)
+			c.then(r.peer(0))
+			r.running += yieldWithin
+			r.waits(2, 4)
+			if r.leaves(c.want); r.events != c.events {
+				t.Errorf("%d events", r.events)
+			}
+			r.peer(0).Capacity, r.peer(0).Reserve = 400*mib, 0
+			r.lack(4)
+			r.leaves("/3")
+		})
 	}
 }
 
@@ -81,7 +126,7 @@ func TestAbsentCapacityIsNotFullness(t *testing.T) {
 			r.leaveRoom(0, 0, 0)
 			r.leaves(five)
 			r.waits(2, 1) // for a peer that is really full
-			r.leaves("/5")
+			r.leaves("/2 /3 /4 /5")
 		})
 	}
 }
@@ -125,13 +170,13 @@ func TestOnlyFilesThatFreeBlocksGo(t *testing.T) {
 	r.do(meta.Link{Ino: r.stat("/b").Ino, Dir: meta.Root, Name: "b2"})
 	r.open = map[meta.Ino]bool{r.stat("/open").Ino: true}
 	r.remove("/dir", "/empty", "/seen", "/copy", "/open", "/a", "/a2", "/b", "/b2", "/c")
-	r.leaveRoom(5, 5, 5)
+	r.lack(15)
 
 	var size Size
 	r.must(size.recount(t.Context(), r.view(), meta.Amount{}))
 	state, _ := r.view().Trash()
 	then := size.AsFree(r.members, r.view())
-	if bytes, room := size.Bytes(state), placement.Room(then.Find(r.Peers()[0])); bytes != 60*mib || room != 45*mib {
+	if bytes, room := size.Bytes(state), placement.Room(then.Find(r.Peers()[0])); bytes != 60*mib || room != 29*mib {
 		t.Errorf("%d bytes are in the trash, and %d are shown as free", bytes, room)
 	}
 	r.leaves("/c /copy /dir /empty /open /seen")
@@ -144,9 +189,10 @@ func TestAFileGoesWithTheScheduledSnapshotThatHasIt(t *testing.T) {
 	r.fill("/f", 10)
 	take("with")
 	r.remove("/f")
-	r.leaveRoom(15, 15, 15)
+	r.lack(5)
 	r.leaves("/f")
 	take("after")
+	r.lack(5)
 	r.leaves("")
 	if all, _ := r.view().Snapshots(); len(all) != 2 || all[0].Name != "before" || all[1].Name != "after" {
 		t.Errorf("%+v", all)
@@ -164,10 +210,11 @@ func TestAStripeIsFreedByItsLastFile(t *testing.T) {
 	}
 	r.do(op)
 	r.reap()
-	r.leaveRoom(19, 19, 19)
+	r.lack(1)
 	r.remove("/a")
 	r.leaves("/a")
 	r.remove("/b")
+	r.lack(1)
 	r.leaves("")
 }
 
@@ -183,7 +230,7 @@ func TestOrderOfGivingWay(t *testing.T) {
 	for i, want := range []string{
 		"/q/1 /q/2 /q/3 /scratch /thesis", "/q/1 /q/2 /q/3 /thesis", "/q/2 /q/3 /thesis", "/q/3 /thesis", "/q/3",
 	} {
-		r.leaveRoom(20-2*int64(i), 100, 0)
+		r.lack(2 * int64(i))
 		r.leaves(want)
 	}
 }
@@ -207,6 +254,8 @@ func TestTrashGivesWayToMetadata(t *testing.T) {
 			r := withFive(t)
 			r.cramped, r.peer(0).Voter, r.peer(0).StateFree = true, true, datadir.GrowReserve+crampedSlack-c.lack
 			r.leaveRoom(c.room)
+			r.leaves(five)
+			r.peer(2).Waits = cluster.MetadataWaits
 			r.leaves(c.want)
 			r.reap()
 			r.leaves(c.want) // the disk shows the room later
@@ -236,8 +285,8 @@ func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
 }
 
 func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
-	for room, want := range map[int64]string{30: "a b user named idle newest ", 15: "a b named idle newest ",
-		5: "b named idle newest "} {
+	for lack, want := range map[int64]string{0: "a b user named idle newest ", 5: "a b named idle newest ",
+		15: "b named idle newest "} {
 		r := newKept(t)
 		off, err := ParseKeep("off")
 		r.must(err)
@@ -254,7 +303,7 @@ func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
 		}
 		r.do(meta.TakeSnapshot{Dir: dir, Name: "idle", Owner: 1000}) // it would free nothing
 		r.do(meta.TakeSnapshot{Dir: dir, Name: "newest", Scheduled: true})
-		r.leaveRoom(room, room, 0)
+		r.lack(lack)
 		r.leaves("")
 		all, err := r.view().Snapshots()
 		got := ""
@@ -262,7 +311,7 @@ func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
 			got += s.Name + " "
 		}
 		if r.must(err); got != want {
-			t.Errorf("with %d MiB of room, %q are left, want %q", room, got, want)
+			t.Errorf("with %d MiB too little, %q are left, want %q", lack, got, want)
 		}
 	}
 }

@@ -43,10 +43,12 @@ type memory struct {
 	intruders intruders
 	coming    map[cluster.PeerID]int64 // room that was being freed at the last look; nil: there was no shortage
 	wantedAt  meta.Time                // of the last WantRoom
+	streak    int                      // batches that were freed in a row
+	yields    map[cluster.PeerID]*yield
 
 	// by the clock Running
-	wanted                            map[placement.Layout]time.Duration // when writes have asked for room
-	nextLook, restUntil, crampedUntil time.Duration
+	wanted                                     map[placement.Layout]time.Duration // when writes have asked for room
+	nextLook, restUntil, crampedUntil, batchAt time.Duration
 }
 
 // Begin forgets earlier terms.
@@ -72,18 +74,17 @@ func (k *Keeper) Step(ctx context.Context) (dropped bool, err error) {
 			k.expired = now
 		}
 	}
-	root, _ := v.Stat(meta.Root) // a new drive has none yet
 	v.Close()
 	if err == nil && k.uptime-t.Uptime >= uptimeEvery {
 		_, err = k.Propose(ctx, meta.DropTrash{Cause: meta.Expired, Uptime: k.uptime})
 	}
 	switch {
-	case err != nil || root.Ino == 0:
+	case err != nil:
 		return false, err
 	case len(due) > 0:
 		return true, k.Propose.Drop(ctx, due, meta.Expired, meta.Time(now.UnixNano()))
 	}
-	return k.giveWay(ctx, t, root, now)
+	return k.giveWay(ctx, t, now)
 }
 
 // countUptime adds the time since the last step. An empty trash needs no uptime, and so causes no log entries.

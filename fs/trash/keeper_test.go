@@ -68,6 +68,13 @@ func (r *kept) leaveRoom(rooms ...int64) {
 	}
 }
 
+// lack lets a write wait, for which the two peers with the files lack so many MiB. It is no part of a streak.
+func (r *kept) lack(mibs int64) {
+	r.k.streak, r.now = 0, r.now.Add(1)
+	r.leaveRoom(4-mibs, 4-mibs, 0)
+	r.waits(2, 4)
+}
+
 // peer returns a member. The first two have the files.
 func (r *kept) peer(i int) *cluster.Peer { return r.members.Find(r.Peers()[i]) }
 
@@ -150,12 +157,12 @@ func TestFullTrashIsNotReadAgain(t *testing.T) {
 	for range entries {
 		add(0)
 	}
-	r.leaveRoom(19, 19, 0)
+	r.lack(1)
 	_, err := r.k.Step(t.Context())
 	r.must(err)
 	for i := range int64(5) {
 		add(1)
-		r.leaveRoom(19-i, 19-i)
+		r.lack(1 + i)
 		r.reads, r.running = 0, r.running+reportedAfter
 		dropped, err := r.k.Step(t.Context())
 		if err != nil || !dropped || r.reads > 2*page {

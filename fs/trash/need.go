@@ -22,6 +22,23 @@ const (
 	crampedRest  = 5 * time.Minute
 )
 
+const extentBytes = blockstore.MaxBlocks * blockstore.Size
+
+// A store gets room only from segments of which a tenth is dead, and that takes seconds. So a peer frees a batch for a
+// waiting write. The batch doubles if writes wait again within streakFor. Shares are parts of the peer's capacity.
+const (
+	firstBatchShare, firstBatchMax = 160, 128 << 20
+	batchShare, batchMax           = 10, 8 << 30
+	streakFor                      = 10 * time.Minute
+	streakMax                      = 8
+)
+
+// batch returns the room that p makes after a streak of so many batches.
+func batch(p *cluster.Peer, streak int) int64 {
+	first := min(max(p.Capacity/firstBatchShare, extentBytes), firstBatchMax)
+	return min(first<<streak, max(p.Capacity/batchShare, 4*extentBytes), batchMax)
+}
+
 // outcome is the drive after some deletions.
 type outcome struct {
 	freed   map[cluster.PeerID]int64
@@ -40,34 +57,39 @@ func (o outcome) repaired(members cluster.View) (cluster.View, []placement.Missi
 // goal reports whether an outcome is good enough.
 type goal func(outcome) bool
 
-// need is a reason to delete early. The first goal that can be reached is pursued. If there is none, nothing goes.
+// need is something that waits for room. If its goal cannot be reached, nothing goes.
 type need struct {
-	goals    []goal
-	ample    goal // if set, it comes first, but is not worth a snapshot
+	goal     goal
+	ample    []goal // the first of these that can be reached is pursued instead, but none is worth a snapshot
 	metadata bool
 }
 
-// needs returns the present reasons, the most urgent first.
-func (k *Keeper) needs(members cluster.View, root placement.Layout) (list []need) {
-	if k.cramped() {
-		list = append(list, need{metadata: true, goals: []goal{func(o outcome) bool {
+// needs returns all that waits for room, the most urgent first. A full peer alone is no need.
+func (k *Keeper) needs(members cluster.View) (list []need) {
+	refused := func(p cluster.Peer) bool { return p.Available() && p.Waits&cluster.MetadataWaits != 0 }
+	if k.cramped() && slices.ContainsFunc(members.Peers, refused) {
+		list = append(list, need{metadata: true, goal: func(o outcome) bool {
 			return lackOfState(members, o.freed) <= 0
-		}}})
+		}})
+	}
+	if k.running-k.batchAt > streakFor {
+		k.streak = 0
 	}
 	smallFirst := func(a, b placement.Layout) int { return cmp.Compare(a.Unit(), b.Unit()) }
 	for _, w := range slices.SortedFunc(maps.Keys(k.wanted), smallFirst) {
-		if full(members, w, margin) {
-			list = append(list, needOfWrite(members, w))
+		if n := needOfWrite(members, w, k.streak); n.goal(outcome{}) {
+			delete(k.wanted, w) // if another write takes the room, it asks again
+		} else {
+			list = append(list, n)
 		}
 	}
-	if !settled(members) { // the shortage may end by itself, and nothing waits yet
-		return list
-	}
-	if full(members, root, margin) {
-		list = append(list, need{goals: []goal{roomFor(members, root, margin)}})
-	}
-	if k.Stuck() {
+	if k.Stuck() && settled(members) { // otherwise the shortage may end by itself
 		list = append(list, needOfRepair(members))
+	}
+	for _, p := range members.Peers {
+		if p.Waits&cluster.DiskRemovalWaits != 0 && placement.Known(&p) && placement.Room(&p) < 0 {
+			list = append(list, needOfDiskRemoval(p))
+		}
 	}
 	return list
 }
@@ -94,27 +116,39 @@ func roomFor(members cluster.View, w placement.Layout, room func(*cluster.Peer) 
 	}
 }
 
-// needOfWrite is that of a waiting write with the size of w's unit. More writes usually follow, so it asks for the
-// margin, and then for ever less.
-func needOfWrite(members cluster.View, w placement.Layout) need {
+// needOfWrite is that of a waiting write with the size of w's unit. It asks the peers that lack this room for a batch,
+// and then for ever less.
+func needOfWrite(members cluster.View, w placement.Layout, streak int) need {
 	bytes := int64(w.Unit()) * blockstore.Size
-	n := need{ample: roomFor(members, w, func(p *cluster.Peer) int64 { return 2 * margin(p) })}
-	for most := int64(marginMax); 2*most > bytes; most /= 2 {
-		room := func(p *cluster.Peer) int64 { return max(bytes, min(margin(p), most)) }
-		n.goals = append(n.goals, roomFor(members, w, room))
+	upTo := func(most int64) goal {
+		return roomFor(members, w, func(p *cluster.Peer) int64 {
+			if placement.Room(members.Find(p.ID)) >= bytes {
+				return bytes
+			}
+			return min(batch(p, streak), most)
+		})
+	}
+	n := need{goal: upTo(bytes)}
+	for most := int64(batchMax); most > bytes; most /= 2 {
+		n.ample = append(n.ample, upTo(most))
 	}
 	return n
 }
 
-// needOfRepair is that of a repair or a drain. All copies must fit, or at least all that are missing.
-func needOfRepair(members cluster.View) (n need) {
-	for _, all := range []bool{true, false} {
-		n.goals = append(n.goals, func(o outcome) bool {
-			_, left := o.repaired(members)
-			return !slices.ContainsFunc(left, func(m placement.Missing) bool { return all || !m.Crowded })
-		})
+// needOfRepair is that of a repair or a drain. All missing copies must fit. Moves that only spread copies can wait.
+func needOfRepair(members cluster.View) need {
+	return need{goal: func(o outcome) bool {
+		_, left := o.repaired(members)
+		return !slices.ContainsFunc(left, func(m placement.Missing) bool { return !m.Crowded })
+	}}
+}
+
+// needOfDiskRemoval is that of a peer that empties a disk. Its report leaves that disk out, but counts the disk's data.
+func needOfDiskRemoval(p cluster.Peer) need {
+	room := func(bytes int64) goal {
+		return func(o outcome) bool { return placement.Room(&p)+o.freed[p.ID] >= bytes }
 	}
-	return n
+	return need{goal: room(0), ample: []goal{room(extentBytes)}}
 }
 
 func (k *Keeper) cramped() bool { return k.Cramped() && k.running >= k.crampedUntil }

@@ -14,16 +14,6 @@ import (
 	"dfs/net/cluster"
 )
 
-// Freeing takes seconds, so the trash gives way while a peer still has a margin of room: one part in marginShare of its
-// capacity, within these bounds.
-const (
-	marginShare = 20
-	marginMin   = 8 << 20
-	marginMax   = 4 << 30
-)
-
-func margin(p *cluster.Peer) int64 { return min(max(p.Capacity/marginShare, marginMin), marginMax) }
-
 // Size knows how much space the trash really takes. The state counts each file in full, also if it shares its blocks
 // with other files or with snapshots. So each peer counts the blocks in the background, and estimates the changes
 // since. The zero value is ready, and it is safe for concurrent use.
@@ -116,6 +106,15 @@ func (s *Size) Bytes(t meta.Trash) int64 {
 	return max(0, t.Bytes()-int64(part*float64(c.again)))
 }
 
+// RoomOn returns the room that the whole trash could give on a peer at the last count, after all missing copies.
+func (s *Size) RoomOn(id cluster.PeerID) int64 {
+	c := s.last.Load()
+	if c == nil {
+		return 0
+	}
+	return max(0, c.freed[id]-c.of.below.Bytes())
+}
+
 // AsFree returns the members as if the trash had given way. Files that are not counted yet are assumed to be spread
 // like all data.
 func (s *Size) AsFree(members cluster.View, v *meta.Image) cluster.View {
@@ -135,8 +134,8 @@ func (s *Size) AsFree(members cluster.View, v *meta.Image) cluster.View {
 	return members
 }
 
-// Limit returns the most bytes that removals can put into the trash: the drive without its margins, under the root's
-// layout. It returns 1 if files have used the margins, and 0 while a member or a disk is away.
+// Limit returns the most bytes that removals can put into the trash: the size of the drive under the root's
+// layout. It returns 1 if files have filled the drive, and 0 while a member or a disk is away.
 func (s *Size) Limit(members cluster.View, v *meta.Image, root placement.Layout) int64 {
 	members = placement.Near(s.AsFree(members, v))
 	members.Peers = slices.Clone(members.Peers)
@@ -145,7 +144,7 @@ func (s *Size) Limit(members cluster.View, v *meta.Image, root placement.Layout)
 		if p.Counts() && !placement.Known(p) {
 			return 0
 		}
-		p.Errors, p.InFlight, p.Reserve = 0, 0, p.Reserve+margin(p)
+		p.Errors, p.InFlight = 0, 0
 	}
 	if space := placement.SpaceOf(members, root); space.Free > 0 {
 		return space.Total

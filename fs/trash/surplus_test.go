@@ -10,16 +10,16 @@ import (
 func TestSnapshotsBeyondAQuotaGoBeforeTheTrashOfOthers(t *testing.T) {
 	for name, c := range map[string]struct {
 		keep             string // Ann's trash
-		quota, room      int64
+		quota, lack      int64
 		removed          bool // the directory of the snapshots
 		trash, snapshots string
 	}{
-		"they fit":          {"off", 30, 15, false, "", "1 2 3 "},
-		"one is enough":     {"off", 10, 15, false, "/thesis", "2 3 "},
-		"two are needed":    {"off", 10, 5, false, "/thesis", "3 "},
-		"only one is over":  {"off", 20, 5, false, "", "2 3 "},
-		"removed directory": {"off", 10, 15, true, "/thesis", "2 3 "},
-		"also in the trash": {"7d", 10, 15, false, "/ann/d/2 /ann/d/3 /thesis", "2 3 "},
+		"they fit":          {"off", 30, 5, false, "", "1 2 3 "},
+		"one is enough":     {"off", 10, 5, false, "/thesis", "2 3 "},
+		"two are needed":    {"off", 10, 15, false, "/thesis", "3 "},
+		"only one is over":  {"off", 20, 15, false, "", "2 3 "},
+		"removed directory": {"off", 10, 5, true, "/thesis", "2 3 "},
+		"also in the trash": {"7d", 10, 5, false, "/ann/d/2 /ann/d/3 /thesis", "2 3 "},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newKept(t)
@@ -39,7 +39,7 @@ func TestSnapshotsBeyondAQuotaGoBeforeTheTrashOfOthers(t *testing.T) {
 				r.remove("/ann/d")
 			}
 			r.reap()
-			r.leaveRoom(c.room, c.room, 0)
+			r.lack(c.lack)
 			r.leaves(c.trash)
 			all, err := r.view().Snapshots()
 			got := ""

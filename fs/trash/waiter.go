@@ -14,6 +14,7 @@ import (
 const (
 	awaitPoll  = 250 * time.Millisecond
 	awaitIdle  = 15 * time.Second // a write fails if nothing has given way for this time
+	awaitFreed = 35 * time.Second // or for this time, once something has: a hard disk compacts slowly
 	awaitMax   = 45 * time.Second // and in any case then, which is before the time limit of a flush
 	wantEvery  = 2 * time.Second  // pause between two WantRoom ops
 	refusedFor = time.Minute      // after a wait in vain, like writes fail at once for this time
@@ -28,6 +29,7 @@ type Waiter struct {
 	Bytes   int
 
 	began, moved, asked time.Time
+	patience            time.Duration // after moved; 0: awaitIdle
 	last                supply
 }
 
@@ -70,7 +72,7 @@ func (w *Waiter) Await(ctx context.Context) bool {
 		return false
 	case !w.began.IsZero():
 		if s.droppedAt != w.last.droppedAt || s.snapshots < w.last.snapshots {
-			w.moved = now
+			w.moved, w.patience = now, awaitFreed
 		}
 	case some:
 		w.began, w.moved = now, now
@@ -79,7 +81,7 @@ func (w *Waiter) Await(ctx context.Context) bool {
 	default:
 		return false
 	}
-	if w.last = s; now.Sub(w.moved) > awaitIdle {
+	if w.last = s; now.Sub(w.moved) > max(awaitIdle, w.patience) {
 		w.Refusal.last.Store(w)
 		return false
 	}

@@ -56,6 +56,17 @@ func (u *Upkeep) settled(ctx context.Context) (*meta.Image, error) {
 	return nil, fault.Because("read the newest state", fault.Busy, err)
 }
 
+// RoomOfTrash returns the room that the trash can give on this peer. It uses no disk.
+func (u *Upkeep) RoomOfTrash() int64 { return u.Store.TrashSize.RoomOn(u.ID.ID()) }
+
+// expendable is the store's Expendable. Older leaders do not hear that a removal waits.
+func (u *Upkeep) expendable() int64 {
+	if u.Store.Machine.Level() < level.Programs {
+		return 0
+	}
+	return u.RoomOfTrash()
+}
+
 // lost is the store's Lost.
 func (u *Upkeep) lost(id blockstore.ID) blockset.Set { return u.Healer.Lost(id, confirmLoss) }
 

@@ -105,7 +105,7 @@ func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
 	u.Burst = u.newBurst()
 	u.Claims = u.newClaims() // first, because the store reports its disks while it opens
 	u.Claims.Survey()
-	o.Outdated, o.Lost, o.OnChange = u.outdated, u.lost, u.disksChanged
+	o.Outdated, o.Lost, o.Expendable, o.OnChange = u.outdated, u.lost, u.expendable, u.disksChanged
 	o.First.OnBad = func(id blockstore.ID) { u.Healer.Suspect(id, 0) } // only while the store runs
 	o.First.OnIndex = func(err error) { u.distrust("the block index", err) }
 	if u.Blocks, err = disks.Open(o); err != nil {

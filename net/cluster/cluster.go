@@ -156,7 +156,17 @@ type Peer struct {
 	DiskAway  bool  // it goes on without one of its disks, which Capacity and Stored leave out
 	Surveying bool  // it is checking which replicas it has, after a start or a change of its disks
 	StateFree int64 // free bytes on the disk of its log and state; 0: unknown
+	Waits     Waits
 }
+
+// Waits is the set of things that wait for room on a peer, as it last reported. Writes say so in the log instead.
+type Waits uint8
+
+// The members of Waits.
+const (
+	MetadataWaits    Waits = 1 << iota // an op was refused, because the voters' disks are nearly full
+	DiskRemovalWaits                   // its other disks are too full for the data of one that is being removed
+)
 
 // Available reports whether p can be asked to store or serve extents now.
 func (p *Peer) Available() bool {

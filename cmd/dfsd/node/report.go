@@ -31,7 +31,19 @@ func (n *Node) measure() roster.Hints {
 	health := n.upkeep.Healer.Health()
 	return roster.Hints{Stored: stored, Capacity: capacity, Reserve: reserve, Bad: uint64(health.Waiting),
 		Damaged: uint64(health.Damaged), Unreadable: health.UnreadableBytes, Surveying: surveying,
-		Work: n.plane.Worker.Work(), Secrecy: n.secrecy(), DiskTrouble: cmp.Or(n.upkeep.DiskTrouble(), away)}
+		Work: n.plane.Worker.Work(), Secrecy: n.secrecy(), DiskTrouble: cmp.Or(n.upkeep.DiskTrouble(), away),
+		Waits: n.waits()}
+}
+
+// waits returns the things for which this peer asks the trash to give way.
+func (n *Node) waits() (w cluster.Waits) {
+	if n.store.WaitsForRoom() {
+		w |= cluster.MetadataWaits
+	}
+	if n.upkeep.Blocks.RemovalWaits() {
+		w |= cluster.DiskRemovalWaits
+	}
+	return w
 }
 
 // round renews this daemon's session, does the regular checks, and reports to the leader.

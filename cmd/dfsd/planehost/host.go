@@ -228,9 +228,10 @@ func (p *Host) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	if err := plane.Check(op); err != nil {
 		return plane.Result{}, err
 	}
-	if p.State.Cramped.Load() && plane.Grows(op) {
-		return plane.Result{}, fault.New("plane", fault.NoSpace,
-			"the disks of log and state are nearly full: delete something")
+	if plane.Grows(op) {
+		if err := p.State.Grow("plane"); err != nil {
+			return plane.Result{}, err
+		}
 	}
 	if p.Roster.Role() != cluster.Admin {
 		plane.Squash(op) // only an admin's tasks may run as root

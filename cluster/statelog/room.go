@@ -1,0 +1,26 @@
+package statelog
+
+import (
+	"time"
+
+	"dfs/net/fault"
+)
+
+// refusedFor is the time for which a refused op counts as waiting for room. The leader needs some looks to make it.
+const refusedFor = 10 * time.Second
+
+// Grow must be asked before an op that takes space permanently. It refuses while the disks of log and state are nearly
+// full.
+func (s *Client) Grow(op string) error {
+	if !s.Cramped.Load() {
+		return nil
+	}
+	s.refused.Store(new(time.Now()))
+	return fault.New(op, fault.NoSpace, "the disks of log and state are nearly full: delete something")
+}
+
+// WaitsForRoom reports whether Grow has just refused an op.
+func (s *Client) WaitsForRoom() bool {
+	at := s.refused.Load()
+	return at != nil && time.Since(*at) < refusedFor
+}
