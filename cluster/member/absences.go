@@ -37,6 +37,7 @@ type Absences struct {
 	Started *atomic.Bool // set when this peer serves
 	Leading *atomic.Bool
 	Events  *events.List
+	Moving  chan struct{} // capacity 1: asks for a call of Leader.MoveVote
 
 	// RepairProblem says why the copies of an absent member cannot all be replaced, or returns "".
 	RepairProblem func(cluster.PeerID) string

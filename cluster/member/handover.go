@@ -2,9 +2,12 @@ package member
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
+	"dfs/cluster/stage"
+	"dfs/cluster/state"
 	"dfs/cluster/voters"
 	"dfs/net/clock"
 	"dfs/net/cluster"
@@ -28,6 +31,7 @@ func (a *Absences) depart(ctx context.Context) {
 		return
 	}
 	a.left.Store(a.State.Machine.Applied())
+	clock.Wake(a.Moving)
 	for had := false; ; had = true {
 		s, err := a.situation()
 		switch {
@@ -48,6 +52,23 @@ func (a *Absences) depart(ctx context.Context) {
 	}
 }
 
+// MoveVote does this leader's part of a hand-over at once, because a machine that falls asleep has little time. It is
+// called between rounds, which complete a slow move.
+func (l *Leader) MoveVote(ctx context.Context) {
+	for range stage.CheckEvery / handOverPoll {
+		s, err := l.Absences.situation()
+		if err != nil || !l.Absences.voteMoves() || len(s.Log.Voters) == 1 && (s.Left == 0 || s.Heir() == nil) {
+			return
+		}
+		if s.Log.Applied >= s.Log.Commit { // otherwise a new leader may not know yet that the old one leaves
+			err = l.setVoters(ctx)
+		}
+		if err != nil || !clock.Sleep(ctx, handOverPoll) {
+			return // the next round reports the error
+		}
+	}
+}
+
 // voteMoves reports whether a stop or a sleep may move a vote now.
 func (a *Absences) voteMoves() bool {
 	if !voters.HasSpare(a.Roster.View().Peers) {
@@ -60,12 +81,11 @@ func (a *Absences) voteMoves() bool {
 // situation returns the facts that decide where the only vote belongs.
 func (a *Absences) situation() (voters.Situation, error) {
 	s := voters.Situation{Peers: a.Roster.View().Peers, Log: a.Group.Status()}
-	known, err := a.Known()
-	for id, k := range known {
-		if k.Since != 0 {
-			s.Away = append(s.Away, id)
-		}
-	}
+	err := a.State.Facts(func(v state.View) (err error) {
+		s.AwayFrom, err = v.AwayFrom()
+		return err
+	})
+	s.Away = slices.Collect(maps.Keys(s.AwayFrom))
 	if slices.Contains(s.Away, a.Self) {
 		s.Left = a.left.Load()
 	}
@@ -77,6 +97,12 @@ func (a *Absences) HasHeir() bool {
 	s, err := a.situation()
 	s.Left = s.Log.Commit
 	return err == nil && s.Heir() != nil
+}
+
+// VoteWithheld is voters.Situation.Withheld.
+func (a *Absences) VoteWithheld() string {
+	s, _ := a.situation() // without a state, nobody is away
+	return s.Withheld()
 }
 
 // Unready names a member that runs and should be able to take the only vote, but is absent by the log, or returns "".

@@ -41,6 +41,18 @@ func (a *Absence) fields(f *wire.Fields) {
 	wire.Ints(f, &a.Until)
 }
 
+// storedAbsence is an Absence in the state.
+type storedAbsence struct {
+	Absence
+	Index uint64 // of the entry that recorded Since; 0 before level.Programs
+}
+
+func (a *storedAbsence) fields(f *wire.Fields) {
+	if a.Absence.fields(f); f.More(a.Index != 0) {
+		wire.Uints(f, &a.Index)
+	}
+}
+
 func (a *factApplier) setAbsence(f SetAbsence) error {
 	_, ok, err := a.member(f.Peer)
 	if err != nil {
@@ -53,13 +65,21 @@ func (a *factApplier) setAbsence(f SetAbsence) error {
 	if err != nil {
 		return err
 	}
-	next := Absence{Peer: f.Peer}
+	next := storedAbsence{Absence: Absence{Peer: f.Peer}}
 	if known {
 		if err := corrupt("absence", wire.ReadFields(b, next.fields)); err != nil {
 			return err
 		}
 	}
 	if f.Mask&SetAway != 0 {
+		switch now, err := (View{r: a.tx}).Level(); {
+		case err != nil:
+			return err
+		case f.Since == 0:
+			next.Index = 0
+		case now >= level.Programs && (next.Since == 0 || f.Planned):
+			next.Index = a.c.Index
+		}
 		next.Since, next.Planned = f.Since, f.Planned
 	}
 	if f.Mask&SetUntil != 0 {
@@ -78,11 +98,24 @@ func (a *factApplier) setAbsence(f SetAbsence) error {
 // Absences returns the members that are away or in maintenance.
 func (v View) Absences() (map[cluster.PeerID]Absence, error) {
 	all := map[cluster.PeerID]Absence{}
-	err := v.each(absencePrefix, func(_, b []byte) error {
-		var a Absence
+	return all, v.eachAbsence(func(a storedAbsence) { all[a.Peer] = a.Absence })
+}
+
+// AwayFrom returns the members that are away, each with the log index at which it went, or 0 if that is unknown.
+func (v View) AwayFrom() (map[cluster.PeerID]uint64, error) {
+	all := map[cluster.PeerID]uint64{}
+	return all, v.eachAbsence(func(a storedAbsence) {
+		if a.Since != 0 {
+			all[a.Peer] = a.Index
+		}
+	})
+}
+
+func (v View) eachAbsence(fn func(storedAbsence)) error {
+	return v.each(absencePrefix, func(_, b []byte) error {
+		var a storedAbsence
 		err := wire.ReadFields(b, a.fields)
-		all[a.Peer] = a
+		fn(a)
 		return corrupt("absence", err)
 	})
-	return all, err
 }

@@ -37,6 +37,8 @@ type Situation struct {
 
 	Away []cluster.PeerID // the log records their absence
 	Left uint64           // the leader is about to stop or sleep, and has logged that up to this index; 0: it stays
+	// AwayFrom has the log index at which each of Away went, or 0 if that is unknown.
+	AwayFrom map[cluster.PeerID]uint64
 }
 
 // Look returns who should vote and who should learn. Without voters, no change is possible yet.

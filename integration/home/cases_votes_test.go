@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cluster/stage"
 	"dfs/net/cluster"
 )
 
@@ -56,8 +57,8 @@ func TestVoteMovesBeforeSleep(t *testing.T) {
 		s, holder, spare := serverAndSpare(h)
 		began := time.Now()
 		wake := holder.Sleep(true, 0)
-		if took := time.Since(began); took > time.Second {
-			h.Failf("it took %v, and Windows waits only for two seconds", took)
+		if took := time.Since(began); took >= stage.CheckEvery {
+			h.Failf("it took %v, so a step has waited for the leader's next round", took)
 		}
 		h.Must(spare.Use(saveNote))
 		spare.Stop()
@@ -67,6 +68,36 @@ func TestVoteMovesBeforeSleep(t *testing.T) {
 		if s.awaitHealth(); !s.votesAlone(holder) {
 			h.Failf("the vote has not gone back")
 		}
+	})
+}
+
+// A returning server would refuse a machine that has joined meanwhile, so that one must not have the only vote.
+func TestVoteStaysWhereTheServerFindsIt(t *testing.T) {
+	Run(t, func(h *Home) {
+		s, holder, spare := serverAndSpare(h)
+		holder.Stop()
+		stranger := h.Add(server, spare)
+		s.members = append(s.members, stranger)
+		spare.Crash() // it forgets how far the server's log goes
+		spare.Start()
+		time.Sleep(noticedWithin)
+		if st, _ := stranger.Status(); !s.votesAlone(spare) || !strings.Contains(st.Cluster.VoteAdvice, holder.Name) {
+			h.Failf("the spare votes: %v; advice: %q", s.votesAlone(spare), st.Cluster.VoteAdvice)
+		}
+		spare.Stop()
+		stranger.Stop()
+		holder.Start()
+		s.checkWaitsFor(holder, spare, noticedWithin)
+		spare.Start()
+		h.Await("the machine that the server has named is enough", holder.Ready)
+		stranger.Start()
+		s.awaitHealth()
+
+		holder.Stop() // now they know each other
+		spare.Stop()
+		h.Must(stranger.Use(saveNote))
+		holder.Start()
+		h.Await("the server finds the vote", holder.Ready)
 	})
 }
 

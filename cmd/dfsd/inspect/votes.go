@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -19,7 +20,7 @@ func (o *Observer) voteAdvice(v cluster.View) string {
 		return "--vote has no effect here, because only admins vote; run on an admin: dfsctl peer role " + self.Name +
 			" admin"
 	}
-	return voters.Advice(v.Peers)
+	return cmp.Or(o.Absences.VoteWithheld(), voters.Advice(v.Peers))
 }
 
 // ifStopped says what a stop of this peer would cost the others, or returns "".

@@ -60,6 +60,8 @@ func (l *leadership) run(ctx context.Context) error {
 			if l.leading.Load() {
 				l.mounts.EndDelegations(ctx, l.keeper)
 			}
+		case <-l.members.Absences.Moving:
+			l.moveVote(ctx)
 		case <-tick.C:
 			if time.Since(looked) > stage.StoppedAfter {
 				l.members.HearAnew() // this process was stopped and heard no session
@@ -79,9 +81,18 @@ func (l *leadership) run(ctx context.Context) error {
 // lapse is called when the lease of some mount has certainly ended.
 func (l *leadership) lapse() { clock.Wake(l.lapsed) }
 
+// roundWithin limits the short tasks.
+const roundWithin = 5 * time.Second
+
+func (l *leadership) moveVote(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, l.mounts.Stretch(roundWithin))
+	defer cancel()
+	l.members.MoveVote(ctx)
+}
+
 // round does the short tasks once.
 func (l *leadership) round(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, l.mounts.Stretch(5*time.Second))
+	ctx, cancel := context.WithTimeout(ctx, l.mounts.Stretch(roundWithin))
 	defer cancel()
 	warn := func(what string, err error) {
 		if err != nil && ctx.Err() == nil {
@@ -98,6 +109,9 @@ func (l *leadership) leads(_ uint64, leading bool) {
 	l.mounts.NewTerm()
 	l.leading.Store(leading)
 	l.jobs.Lead(leading)
+	if leading { // this may be the second half of a hand-over
+		clock.Wake(l.members.Absences.Moving)
+	}
 }
 
 // reported processes a peer's report on the leader.

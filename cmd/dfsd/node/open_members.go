@@ -31,6 +31,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 			Planned:  cmp.Or(n.cfg.Grace.Planned, absence.Default.Planned),
 		},
 		Started: &n.started, Leading: &n.leading, Events: n.events, RepairProblem: holdings.RepairProblem,
+		Moving: make(chan struct{}, 1),
 	}
 	n.Auditor = inspect.NewAuditor(n.store, n.roster, n.cfg.IDs.Users, n.log)
 	n.Membership = member.NewMembership(member.Parts{
