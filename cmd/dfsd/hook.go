@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	hookFile   = "hook.json"      // records the last event that the hook got
+	hookFile   = "hook.json"      // records the last event that the hook got, and the waiting ones
 	hookEvery  = 2 * time.Second  // time between two checks for events
 	hookWithin = 30 * time.Second // time limit for one call
 	hookTries  = 3
@@ -52,6 +52,7 @@ type hook struct {
 	again  time.Duration // pause between two tries
 
 	outage  outage
+	waiting alerts
 	mark    atomic.Pointer[hookMark] // holds even if hookFile cannot be written; nil before the first look
 	looping atomic.Bool              // a crash loop is still to be reported
 
@@ -77,6 +78,8 @@ type outage struct {
 type hookMark struct {
 	Schema int    `json:"schema"`
 	Told   uint64 `json:"told"` // number of the last event
+
+	Waiting []alert `json:"waiting,omitempty"`
 }
 
 // run passes on events until ctx ends.
@@ -85,12 +88,14 @@ func (h *hook) run(ctx context.Context) {
 		return
 	}
 	var watching sync.WaitGroup
+	defer h.saveAlerts() // after an error, an event is repeated or skipped
 	defer watching.Wait()
+	watching.Go(func() { h.retry(ctx) })
 	watching.Go(func() { h.watch(ctx) })
 	tick := time.NewTicker(hookEvery)
 	defer tick.Stop()
 	for {
-		if err := h.look(ctx); err != nil && ctx.Err() == nil {
+		if err := errors.Join(h.look(ctx), h.saveAlerts()); err != nil && ctx.Err() == nil {
 			h.log.Debug("cannot read the events for the hook", "err", err)
 		}
 		if !clock.Await(ctx, tick.C) {
@@ -101,11 +106,11 @@ func (h *hook) run(ctx context.Context) {
 
 // look passes on the events since the last check, except those from before the hook was set.
 func (h *hook) look(ctx context.Context) error {
+	mark, known := h.read()
 	doc, err := h.events(ctx, 0)
 	if err != nil {
 		return err
 	}
-	mark, known := h.read()
 	h.lookAtOutage(ctx, doc.Events, time.Now())
 	// A peer lists its own events before the log numbers them, so they may precede others with lower numbers.
 	slices.SortStableFunc(doc.Events, func(a, b admin.Event) int { return cmp.Compare(a.Number, b.Number) })
@@ -152,7 +157,8 @@ func (h *hook) lookAtOutage(ctx context.Context, events []admin.Event, now time.
 	}
 }
 
-// read returns the mark. An unreadable file counts as none, because it must not silence the hook.
+// read returns the mark, and takes up the waiting events of the last run. An unreadable file counts as none, because it
+// must not silence the hook.
 func (h *hook) read() (m hookMark, known bool) {
 	if kept := h.mark.Load(); kept != nil {
 		return *kept, true
@@ -162,11 +168,14 @@ func (h *hook) read() (m hookMark, known bool) {
 		return hookMark{}, false
 	}
 	h.mark.Store(&hookMark{Told: m.Told})
+	for _, a := range m.Waiting {
+		h.waiting.add(a)
+	}
 	return m, true
 }
 
 func (h *hook) write(m hookMark) error {
-	m.Schema = 1
+	m.Schema, m.Waiting = 1, h.waiting.toSave()
 	h.mark.Store(&m)
 	text, err := json.Marshal(m)
 	if err != nil {
@@ -175,7 +184,8 @@ func (h *hook) write(m hookMark) error {
 	return disk.Replace(h.data, hookFile, append(text, '\n'))
 }
 
-// tell calls the hook, and repeats the call if it fails. It reports whether a call has succeeded.
+// tell calls the hook, and repeats the call if it fails. It reports whether a call has succeeded. Otherwise a
+// warning or an error is left to retry.
 func (h *hook) tell(ctx context.Context, e admin.Event) bool {
 	err := h.call(ctx, e, nil)
 	for try := 1; err != nil && try < hookTries && clock.Sleep(ctx, h.again); try++ {
@@ -184,6 +194,10 @@ func (h *hook) tell(ctx context.Context, e admin.Event) bool {
 	if err != nil {
 		h.log.Warn("an event did not reach the hook", "kind", e.Kind, "text", e.Text, "err", err,
 			"next", "dfsctl events test")
+	}
+	again := ctx.Err() != nil && e.Number != 0 // look passes it on after the next start
+	if err != nil && e.Severity != admin.SeverityInfo && !again {
+		h.waiting.add(alert{Event: e})
 	}
 	return err == nil
 }
