@@ -3,6 +3,7 @@ package integration
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -67,5 +68,33 @@ func TestSubvolumesAreOneDisk(t *testing.T) {
 	ctlOK(t, p, "disk", "add", disk.Dir+"/a")
 	if out, code := p.Ctl("disk", "add", disk.Dir+"/b"); code != 4 || !strings.Contains(out, "same file system") {
 		t.Errorf("exit code %d: %s", code, out)
+	}
+}
+
+// Disks from a shop come with exFAT or NTFS. They can store blocks, but no data directory.
+func TestForeignFileSystemsAreOnlyFurtherDisks(t *testing.T) {
+	harness.Together(t)
+	if os.Geteuid() != 0 {
+		t.Skip("mounting a disk image needs root")
+	}
+	harness.Need(t, "mkfs.exfat", "exfatprogs")
+	harness.Need(t, "mount.exfat-fuse", "exfat-fuse")
+	harness.Need(t, "mkntfs", "ntfs-3g")
+	for lack, mount := range map[string]string{
+		"sockets": "mkfs.exfat image && mount -t exfat-fuse -o loop image disk",
+		"keys":    "mkntfs -FQ image && mount -t ntfs-3g -o loop image disk",
+	} {
+		dir := t.TempDir()
+		harness.Shell(t, dir, "mkdir disk && truncate -s 300M image && "+mount)
+		t.Cleanup(func() { harness.Shell(t, dir, "umount -l disk") })
+		for _, verb := range []string{"doctor", "up"} {
+			out, err := exec.Command(harness.Program("dfsd"), verb, "--data", dir+"/disk/data", "--no-mount",
+				"--plane", "off", "--http", "off", "--no-beacon", "--listen", "127.0.0.1:0").CombinedOutput()
+			if text := string(out); err == nil || !strings.Contains(text, lack) || !strings.Contains(text, "disk add") {
+				t.Fatalf("%s: %v: %s", verb, err, out)
+			}
+		}
+		p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
+		ctlOK(t, p, "disk", "add", dir+"/disk")
 	}
 }

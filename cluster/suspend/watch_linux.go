@@ -76,6 +76,7 @@ func fromLogind(ctx context.Context, bus *dbus.Conn, x *dbus.Signal) bool {
 }
 
 // delay takes a lock of logind. It is held until the file is closed, and delays suspensions for some seconds at most.
+// NetworkScript knows it by its name.
 func delay(ctx context.Context, logind dbus.BusObject) (*os.File, error) {
 	var fd dbus.UnixFD
 	err := logind.CallWithContext(ctx, manager+".Inhibit", 0, "sleep", "dfs", "save files and tell the other machines",

@@ -2,6 +2,7 @@ package suspend
 
 import (
 	"context"
+	"os/exec"
 	"testing"
 	"time"
 
@@ -63,6 +64,36 @@ func TestSuspensionWaitsForTheSleeper(t *testing.T) {
 	cancel()
 	if err := next(t, ended); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// NetworkManager ends the network when the script returns.
+func TestNetworkStaysUntilTheSleeperIsReady(t *testing.T) {
+	if _, err := exec.LookPath("busctl"); err != nil {
+		t.Skip("busctl is missing: apt-get install systemd")
+	}
+	l := suspendtest.Start(t)
+	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", l.Address)
+	told, ended := make(recorder), make(chan error, 1)
+	go Watch(t.Context(), told)
+	l.NextLock()
+	script := func() { ended <- exec.CommandContext(t.Context(), "sh", "-c", NetworkScript).Run() }
+	if script(); next(t, ended) != nil || l.Lists() > 0 {
+		t.Fatal("the script fails or waits, although the machine stays awake")
+	}
+	l.Announce(true)
+	next(t, told)
+	go script()
+	for l.Lists() < 3 {
+		select {
+		case err := <-ended:
+			t.Fatalf("the network goes first: %v", err)
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+	next(t, told)
+	if err := next(t, ended); err != nil || l.Lists() >= 50 {
+		t.Errorf("the script has asked %d times: %v", l.Lists(), err)
 	}
 }
 

@@ -143,11 +143,12 @@ func printFindings(out io.Writer, found []finding, problems int) {
 	}
 }
 
-// examine runs all checks. It changes nothing.
+// examine runs all checks. It leaves nothing changed.
 func examine(ctx context.Context, cfg cli.Config) []finding {
 	running := cli.Holder(filepath.Join(cfg.Data, serveLock)) != 0
 	found := []finding{checkData(cfg.Data), checkDisk(cfg.Data), checkMemory(), checkFiles(cfg), checkClock()}
 	found = append(found, checkDisks(ctx, cfg, running)...)
+	found = append(found, checkSystem(cfg)...)
 	if !cfg.NoMount {
 		found = append(found, checkFUSE(), checkMounts(), checkRestic(ctx, cfg.Data))
 	}
@@ -224,7 +225,11 @@ func checkBeacons(ctx context.Context, data string) finding {
 
 // checkData checks the data directory, or the place where it would be made.
 func checkData(data string) finding {
-	if err := cli.CheckData(data); err != nil {
+	err := cli.CheckData(data)
+	if err == nil {
+		err = tryFileSystem(cli.Existing(data))
+	}
+	if err != nil {
 		return bad("data", fault.NextStep(err), "%v", fault.Plain(err))
 	}
 	info, err := os.Stat(data)

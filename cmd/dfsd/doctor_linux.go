@@ -17,9 +17,35 @@ import (
 	"dfs/fs/mount"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
+	"dfs/net/localrpc"
 )
 
 func tooOpen(info fs.FileInfo) bool { return info.Mode().Perm()&0o077 != 0 }
+
+// tryFileSystem returns an error if the file system of dir cannot hold a data directory. exFAT has no sockets, and NTFS
+// usually no modes.
+func tryFileSystem(dir string) error {
+	probe, err := os.MkdirTemp(dir, ".dfs-probe")
+	if err != nil {
+		return nil // other checks tell of a disk that is full or has failed
+	}
+	defer os.RemoveAll(probe)
+	refuse := func(lack string) error {
+		return cli.Hint(fault.New("data directory", fault.Refused, "the file system of %s %s", dir, lack),
+			"choose a --data on another disk; this one can still store the files: dfsctl disk add DIR")
+	}
+	if l, err := localrpc.Listen(probe, "socket"); err == nil {
+		l.Close()
+	} else if oserr.Is(err, unix.EPERM, unix.EIO, unix.EOPNOTSUPP, unix.ENOSYS) {
+		return refuse("cannot hold the peer's sockets")
+	}
+	_ = os.Chmod(probe, 0o700) // its effect counts
+	if info, err := os.Stat(probe); err == nil && tooOpen(info) {
+		return refuse("cannot hide the peer's keys from other users")
+	}
+	return nil
+}
 
 func checkFUSE() finding {
 	if err := mount.Ready(); err != nil {

@@ -13,6 +13,10 @@ import (
 
 func tooOpen(fs.FileInfo) bool { return false }
 
+func tryFileSystem(string) error { return nil }
+
+func checkSystem(cli.Config) []finding { return nil }
+
 func checkFUSE() finding {
 	if runtime.GOOS != "windows" {
 		return bad("fuse", "dfsd up --no-mount", "mounting needs Linux or Windows")

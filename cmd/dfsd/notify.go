@@ -13,6 +13,7 @@ import (
 
 const (
 	startWithin  = 15 * time.Second // the meaning of --cut-off-after 0
+	bootWithin   = 30 * time.Second // the longest that the boot, and so every login, waits for this peer
 	reportEvery  = 2 * time.Second  // interval at which the status text is renewed
 	answerWithin = 10 * time.Second // time after which the text says that the daemon does not answer
 )
@@ -29,6 +30,12 @@ func serviceManager() manager {
 }
 
 func (m manager) tell(state string) { systemd.Notify(string(m), state) }
+
+// boundBoot reports the start as complete after bootWithin, whatever it waits for: a disk, a key, or the majority.
+func boundBoot() (stop func() bool) {
+	m := manager(os.Getenv("NOTIFY_SOCKET"))
+	return time.AfterFunc(bootWithin, func() { m.tell("READY=1") }).Stop
+}
 
 // report keeps the unit's status text up to date until ctx ends. It reports the start as complete when served is
 // closed, or at the latest after within. The machine's boot waits for that, and must end without a majority too.

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/suspend"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount"
 	"dfs/net/fault"
@@ -60,7 +61,12 @@ dfsd.`,
 	program := printed.Flags().String("program", "/usr/bin/dfsd", "path of dfsd on the machine")
 	user := printed.Flags().Bool("user", false, "the unit of a user's own manager")
 	ready := printed.Flags().Bool("ready", false, "the unit that waits until the drive works")
+	network := printed.Flags().Bool("network-manager", false, "the script that keeps the network before a suspension")
 	printed.RunE = func(c *cobra.Command, _ []string) error {
+		if *network {
+			_, err := fmt.Fprint(c.OutOrStdout(), suspend.NetworkScript)
+			return err
+		}
 		data := admin.MachineData
 		if *user {
 			data = "%h/.local/share/dfs"
@@ -73,7 +79,7 @@ dfsd.`,
 		return err
 	}
 	return cli.Group(&cobra.Command{Use: "service", Short: "run this peer as a service of the machine or the user"},
-		install, remove, status, printed)
+		install, remove, status, printed, awaitOthersCommand())
 }
 
 // prepare stores in data the flags with which the service starts, and the token to join with. main is the process of a

@@ -3,6 +3,7 @@ package main
 import (
 	_ "embed"
 	"path"
+	"regexp"
 	"strings"
 
 	"dfs/cmd/internal/systemd"
@@ -23,9 +24,9 @@ var readyText string
 // manager.
 func units(program, data string, user bool) map[string]string {
 	text, target := unitText, "multi-user.target"
-	if user { // it has no network-online.target
+	if user { // it knows none of the machine's units
 		target = "default.target"
-		text = strings.ReplaceAll(text, "Wants=network-online.target\nAfter=network-online.target\n", "")
+		text = regexp.MustCompile(`(?m)^(Wants|After|Before)=.*\n`).ReplaceAllString(text, "")
 	}
 	fill := func(text, program string) string {
 		return strings.NewReplacer("@PROGRAM@", systemd.Word(program), "--data @DATA@", "--data "+systemd.Word(data),

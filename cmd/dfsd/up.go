@@ -70,6 +70,7 @@ func asksToUnlock(c *cobra.Command) (bool, error) {
 
 // up runs the peer and returns when it has ended.
 func up(c *cobra.Command, token string) (err error) {
+	defer boundBoot()()
 	data, err := cli.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil {
 		return err
@@ -113,6 +114,11 @@ func up(c *cobra.Command, token string) (err error) {
 		return err
 	}
 	defer lock.Release()
+	if fresh {
+		if err := tryFileSystem(data); err != nil {
+			return err
+		}
+	}
 	s, err := prepareSupervisor(c, cfg, keep, token, fresh)
 	if err != nil {
 		return err

@@ -117,6 +117,26 @@ func reboot(g session) {
 	g.run("dfsctl wait healthy && " + verify)
 }
 
+// Programs save three seconds after they are told to end: a service without any order, and a user's programs, on the
+// machine's drive and on the user's own.
+func savesAtShutdown(g session) {
+	g.install()
+	g.run(installService + " && mkdir -m 777 /dfs/work")
+	g.write("/srv/editor", `trap 'sleep 3; echo saved >"$1"; exit' TERM
+: >"$1"
+while :; do sleep 1; done
+`)
+	const edit = ` -p KillMode=mixed sh /srv/editor $file && until [ -e $file ]; do sleep 0.5; done`
+	g.run("loginctl enable-linger " + User + " && systemctl start user@1000")
+	g.run(asUser("dfsd service install --mount ~/dfs --listen 127.0.0.1:7002 --http off --plane off"))
+	g.run("file=/dfs/work/service; systemd-run" + edit)
+	g.run(asUser("for file in /dfs/work/user ~/dfs/own; do systemd-run --user" + edit + "; done"))
+	g.ShutDown(g.t)
+	g.Boot(g.t)
+	g.run("systemctl start dfs-ready user@1000")
+	g.is(asUser("systemctl --user start dfs-ready && cat /dfs/work/* ~/dfs/own"), "saved\nsaved\nsaved")
+}
+
 // The boot ends, and so do a reload and a restart. A service that needs the drive waits until it works.
 func bootWithoutMajority(g session) {
 	threePeers(g)

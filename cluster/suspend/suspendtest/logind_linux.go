@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"sync"
 	"testing"
 	"time"
 
@@ -25,6 +26,17 @@ type Logind struct {
 	t    *testing.T
 	conn *dbus.Conn
 	held chan Lock
+
+	mu        sync.Mutex
+	preparing bool
+	locks     map[Lock]inhibitor
+	lists     int
+}
+
+// inhibitor is an entry of ListInhibitors, see org.freedesktop.login1(5).
+type inhibitor struct {
+	What, Who, Why, Mode string
+	UID, PID             uint32
 }
 
 // Lock is a pipe. Reading ends when nobody has its other end open.
@@ -33,13 +45,16 @@ type Lock struct{ ours, theirs *os.File }
 // Start starts a Logind that ends with the test.
 func Start(t *testing.T) *Logind {
 	t.Helper()
-	l := &Logind{Address: bus(t), t: t, held: make(chan Lock, 16)}
+	l := &Logind{Address: bus(t), t: t, held: make(chan Lock, 16), locks: map[Lock]inhibitor{}}
 	var err error
 	if l.conn, err = dbus.Connect(l.Address); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.conn.Close() })
-	if err := l.conn.ExportMethodTable(map[string]any{"Inhibit": l.inhibit}, object, manager); err != nil {
+	if err := errors.Join(
+		l.conn.ExportMethodTable(map[string]any{"Inhibit": l.inhibit, "ListInhibitors": l.list}, object, manager),
+		l.conn.ExportMethodTable(map[string]any{"Get": l.property}, object, "org.freedesktop.DBus.Properties"),
+	); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := l.conn.RequestName(name, 0); err != nil {
@@ -70,7 +85,7 @@ func bus(t *testing.T) string {
 	return string(line)
 }
 
-func (l *Logind) inhibit(what, _, _, mode string) (dbus.UnixFD, *dbus.Error) {
+func (l *Logind) inhibit(what, who, why, mode string) (dbus.UnixFD, *dbus.Error) {
 	if what != "sleep" || mode != "delay" {
 		return 0, dbus.MakeFailedError(os.ErrInvalid)
 	}
@@ -79,8 +94,39 @@ func (l *Logind) inhibit(what, _, _, mode string) (dbus.UnixFD, *dbus.Error) {
 		return 0, dbus.MakeFailedError(err)
 	}
 	fd := dbus.UnixFD(theirs.Fd()) // before the test may close the file
+	l.mu.Lock()
+	l.locks[Lock{ours, theirs}] = inhibitor{What: what, Who: who, Why: why, Mode: mode}
+	l.mu.Unlock()
 	l.held <- Lock{ours, theirs}
 	return fd, nil
+}
+
+func (l *Logind) list() (all []inhibitor, _ *dbus.Error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lists++
+	for lock, i := range l.locks {
+		if !lock.Released(time.Millisecond) {
+			all = append(all, i)
+		}
+	}
+	return all, nil
+}
+
+// Lists counts the calls of ListInhibitors.
+func (l *Logind) Lists() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lists
+}
+
+func (l *Logind) property(of, name string) (dbus.Variant, *dbus.Error) {
+	if of != manager || name != "PreparingForSleep" {
+		return dbus.Variant{}, dbus.MakeFailedError(os.ErrInvalid)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return dbus.MakeVariant(l.preparing), nil
 }
 
 // NextLock waits until a watcher takes a lock, which it does at its start and after it has woken.
@@ -97,6 +143,9 @@ func (l *Logind) NextLock() (held Lock) {
 // Announce tells the watchers that the machine falls asleep, or that it is awake.
 func (l *Logind) Announce(sleep bool) {
 	l.t.Helper()
+	l.mu.Lock()
+	l.preparing = sleep
+	l.mu.Unlock()
 	if err := l.conn.Emit(object, manager+".PrepareForSleep", sleep); err != nil {
 		l.t.Fatal(err)
 	}

@@ -1,0 +1,109 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"dfs/blockstore/disks"
+	"dfs/cluster/mountinfo"
+	"dfs/cluster/suspend"
+	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+)
+
+// checkSystem checks the other programs of this machine that can harm a peer. Absent ones give no finding.
+func checkSystem(cfg cli.Config) []finding {
+	root := os.DirFS("/")
+	mounts, _ := mountinfo.Read(mountinfo.Self) // checkMounts reports the error
+	return append(checkTimeshift(root, mounts, cfg), checkNetworkManager(root, cfg)...)
+}
+
+// checkNetworkManager looks for suspend.NetworkScript. Only a spare fails without it; other peers send their bytes
+// later.
+func checkNetworkManager(root fs.FS, cfg cli.Config) []finding {
+	has := func(path string) bool { _, err := fs.Stat(root, path); return err == nil }
+	const (
+		problem = "NetworkManager ends the network before this peer is ready to sleep"
+		fix     = "dfsd service unit --network-manager | sudo install -D /dev/stdin /etc/" + suspend.NetworkScriptPath
+	)
+	switch {
+	case !has("run/NetworkManager"):
+		return nil
+	case has("etc/"+suspend.NetworkScriptPath) || has("usr/lib/"+suspend.NetworkScriptPath):
+		return []finding{good("sleep", "NetworkManager waits until this peer is ready")}
+	case cfg.Vote == cluster.VoteSpare:
+		return []finding{bad("sleep", fix, problem)}
+	}
+	return []finding{good("sleep", "%s; to change that: %s", problem, fix)}
+}
+
+// timeshift is the part of Timeshift's settings that says which files a rollback replaces.
+type timeshift struct {
+	Btrfs     bool     `json:"btrfs_mode,string"`
+	BtrfsHome bool     `json:"include_btrfs_home_for_backup,string"`
+	Filters   []string `json:"exclude"` // patterns of rsync; those that begin with "+ " include
+}
+
+// timeshiftSpares are those of Timeshift's own filters below which people may keep a drive.
+var timeshiftSpares = []string{"/home/*/**", "/root/**", "/mnt/*", "/media/*", "/data/*", "/tmp/*", "/run/*"}
+
+// checkTimeshift reports the directories of a peer that a rollback of the system would take along.
+func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg cli.Config) []finding {
+	var t timeshift
+	if text, err := fs.ReadFile(root, "etc/timeshift/timeshift.json"); err != nil || json.Unmarshal(text, &t) != nil {
+		return nil
+	}
+	dirs := []string{cfg.Data}
+	further, _ := disks.Listed(cfg.Data) // checkDisks reports the error
+	for _, d := range further {
+		dirs = append(dirs, d.Path)
+	}
+	for i, dir := range dirs {
+		real, _ := filepath.EvalSymlinks(dir)
+		dirs[i] = cmp.Or(real, dir)
+	}
+	// A nested subvolume would be worse: a rollback leaves it in a snapshot, and Timeshift deletes it with that.
+	fix := "stop the peer, move the files into a new subvolume beside @, not inside it, and mount that in their place"
+	if t.Btrfs {
+		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return !t.snapshots(mounts, dir) })
+	} else { // rsync also enters the drive itself
+		dirs = slices.DeleteFunc(append(dirs, cfg.Mount), func(dir string) bool { return dir == "" || !t.copies(dir) })
+		fix = "in Timeshift's settings, put at the top of the filters: " + strings.Join(dirs, "/*** and ") + "/***"
+	}
+	if len(dirs) == 0 {
+		return []finding{good("rollback", "Timeshift leaves the drive alone")}
+	}
+	return []finding{bad("rollback", fix, "restoring the system with Timeshift would also roll back %s",
+		strings.Join(dirs, " and "))}
+}
+
+// snapshots reports whether dir is mounted from a subvolume that Timeshift replaces.
+func (t timeshift) snapshots(mounts []mountinfo.Mount, dir string) bool {
+	var at mountinfo.Mount
+	for _, m := range mounts {
+		if strings.HasPrefix(dir+"/", strings.TrimSuffix(m.Point, "/")+"/") && len(m.Point) >= len(at.Point) {
+			at = m
+		}
+	}
+	top, _, _ := strings.Cut(strings.TrimPrefix(at.Root, "/"), "/")
+	return at.Type == "btrfs" && (top == "@" || top == "@home" && t.BtrfsHome)
+}
+
+// copies reports whether rsync takes the files in dir. The first filter that matches decides.
+func (t timeshift) copies(dir string) bool {
+	wildcards := strings.NewReplacer(`\*\*\*`, ".*", `\*\*`, ".*", `\*`, "[^/]*")
+	for _, filter := range slices.Concat(t.Filters, timeshiftSpares) {
+		pattern, includes := strings.CutPrefix(filter, "+ ")
+		pattern = wildcards.Replace(regexp.QuoteMeta(strings.TrimSuffix(pattern, "/")))
+		if matches, _ := regexp.MatchString("^"+pattern+"(/|$)", dir+"/file"); matches && pattern != "" {
+			return includes
+		}
+	}
+	return true
+}

@@ -1,0 +1,49 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"dfs/cluster/mountinfo"
+	"dfs/cluster/suspend"
+	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+)
+
+func TestDoctorKnowsWhatTimeshiftRollsBack(t *testing.T) {
+	mounts := []mountinfo.Mount{{Point: "/", Root: "/@", Type: "btrfs"},
+		{Point: "/home", Root: "/@home", Type: "btrfs"}, {Point: "/srv/dfs", Root: "/@dfs", Type: "btrfs"}}
+	service := cli.Config{Data: "/var/lib/dfs", Mount: "/dfs"}
+	own := cli.Config{Data: "/home/ann/.local/share/dfs", Mount: "/home/ann/dfs"}
+	for _, x := range []struct {
+		settings string
+		cfg      cli.Config
+		want     string
+	}{
+		{`"btrfs_mode": "false", "exclude": ["/var/lib/df"]`, service, "/var/lib/dfs and /dfs"},
+		{`"exclude": ["/var/lib/dfs/***"]`, service, "/dfs"},
+		{`"exclude": ["/var/lib/dfs/***", "/dfs/"]`, service, ""},
+		{``, own, ""},
+		{`"exclude": ["+ /home/ann/.**"]`, own, own.Data},
+		{`"btrfs_mode": "true", "exclude": ["/var/lib/dfs/***"]`, service, service.Data},
+		{`"btrfs_mode": "true"`, cli.Config{Data: "/srv/dfs"}, ""},
+		{`"btrfs_mode": "true"`, own, ""},
+		{`"btrfs_mode": "true", "include_btrfs_home_for_backup": "true"`, own, own.Data},
+	} {
+		root := fstest.MapFS{"etc/timeshift/timeshift.json": {Data: []byte("{" + x.settings + "}")}}
+		found := checkTimeshift(root, mounts, x.cfg)
+		if _, got, _ := strings.Cut(found[0].Problem, "roll back "); got != x.want {
+			t.Errorf("%s: %+v, want %q", x.settings, found, x.want)
+		}
+	}
+}
+
+func TestSpareNeedsTheScriptForNetworkManager(t *testing.T) {
+	root, spare := fstest.MapFS{"run/NetworkManager": {}}, cli.Config{Vote: cluster.VoteSpare}
+	without := checkNetworkManager(root, spare)[0]
+	root["usr/lib/"+suspend.NetworkScriptPath] = &fstest.MapFile{}
+	if with := checkNetworkManager(root, spare)[0]; without.OK || !with.OK {
+		t.Errorf("%+v, and with the script %+v", without, with)
+	}
+}
