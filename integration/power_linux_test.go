@@ -2,18 +2,14 @@ package integration
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
-	"golang.org/x/sys/unix"
-
-	"dfs/cluster/admin"
 	"dfs/integration/harness"
 )
 
@@ -59,77 +55,57 @@ func TestFsyncSurvivesAPowerCut(t *testing.T) {
 	}
 }
 
-// All peers lose power while some closed files are not synced. Each of these files is complete afterwards, or missing,
-// or its reads return EIO, but it never contains other bytes. The status counts the lost replicas, `dfsctl fsck` names
-// the files, and rewriting the files repairs them.
-func TestFilesLostInAPowerCutAreNamed(t *testing.T) {
+// All peers lose power while some closed files are not synced. Overwritten bytes are there afterwards. New files may be
+// shorter, and an event says so. Every file can be read as soon as the peers serve.
+func TestClosedFilesCanBeReadAfterAPowerCut(t *testing.T) {
 	harness.Together(t)
 	harness.NeedFUSE(t)
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
-	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(d.Dir, "peers")})
-	written := map[string][]byte{}
-	var lost []string
-	for cut := 0; len(lost) == 0; cut++ { // by chance the peers may have synced everything just before a cut
-		if cut == 5 {
+	c := harness.Start(t, 2, harness.Options{Data: filepath.Join(d.Dir, "peers")})
+	for cut, shortened := 0, false; !shortened; cut++ { // by chance the peers may have synced just before a cut
+		if cut == 10 {
 			t.Fatal("no power cut has taken a file")
 		}
-		for k := range 30 {
-			name, data := fmt.Sprint("f-", cut, "-", k), content(uint64(k), 1+k*7919%100_000)
-			if err := put(c.Peer(k%3+1).Path(name), data); err != nil {
-				t.Fatal(err)
-			}
-			written[name] = data
+		image := content(uint64(cut), 1<<20)
+		if err := writeSynced(c.Peer(1).Path("image"), image); err != nil {
+			t.Fatal(err)
+		}
+		f, err := os.OpenFile(c.Peer(1).Path("image"), os.O_WRONLY, 0)
+		if err == nil {
+			_, err = f.Write(image[:copy(image, content(99, 64<<10))])
+			err = errors.Join(err, f.Close())
+		}
+		written := map[string][]byte{}
+		for k := range 6 {
+			name := fmt.Sprint("f-", cut, "-", k)
+			written[name] = content(uint64(k), 1+k*7919)
+			err = errors.Join(err, put(c.Peer(k%2+1).Path(name), written[name]))
+		}
+		if err != nil {
+			t.Fatal(err)
 		}
 		d.Cut(t)
 		c.KillAll()
 		d.Replug(t)
-		for _, p := range c.Peers() {
-			p.Up()
-		}
-		for _, p := range c.Peers() {
-			p.WaitReady()
-		}
-		counted := false // the peers must find out before any program reads
-		for end := time.Now().Add(45 * time.Second); !counted && time.Now().Before(end); {
-			<-time.After(100 * time.Millisecond)
-			st := c.Peer(1).Status()
-			counted = st.Repair.DamagedReplicas > 0 && st.Cluster.Health != "healthy"
+		c.RestartAll()
+		if got, err := os.ReadFile(c.Peer(2).Path("image")); err != nil || !bytes.Equal(got, image) {
+			t.Fatalf("the overwritten file has %d bytes, or others: %v", len(got), err)
 		}
 		for name, data := range written {
 			got, err := os.ReadFile(c.Peer(2).Path(name))
-			switch {
-			case errors.Is(err, unix.EIO):
-				lost = append(lost, name)
-			case errors.Is(err, fs.ErrNotExist), err == nil && bytes.Equal(got, data):
-			default:
-				t.Errorf("%s: %d of %d bytes, or others, %v", name, len(got), len(data), err)
+			if err != nil || !bytes.HasPrefix(data, got) {
+				t.Fatalf("%s: %d of %d bytes, or others: %v", name, len(got), len(data), err)
 			}
-		}
-		if counted != (len(lost) > 0) {
-			t.Fatalf("%v cannot be read; the status has counted a loss: %v", lost, counted)
-		}
-	}
-	var doc admin.Fsck
-	c.Peer(3).CtlJSON(&doc, "fsck", c.Peer(3).Mount)
-	var named []string
-	for _, f := range doc.Damaged {
-		named = append(named, filepath.Base(f.Path))
-	}
-	slices.Sort(lost)
-	slices.Sort(named)
-	if !slices.Equal(lost, named) {
-		t.Errorf("%v cannot be read, and fsck names %v", lost, named)
-	}
-	for _, name := range lost {
-		if err := put(c.Peer(1).Path(name), written[name]); err != nil {
-			t.Error(err)
+			shortened = shortened || len(got) < len(data)
 		}
 	}
 	c.WaitHealthy()
-	for _, name := range lost {
-		if got, err := os.ReadFile(c.Peer(2).Path(name)); err != nil || !bytes.Equal(got, written[name]) {
-			t.Errorf("%s was written anew and reads %d bytes, %v", name, len(got), err)
-		}
+	var events [2]json.RawMessage
+	for i, p := range c.Peers() {
+		p.CtlJSON(&events[i], "events")
+	}
+	if all := slices.Concat(events[:]...); !bytes.Contains(all, []byte("files shortened")) {
+		t.Errorf("no event tells of the loss: %s", all)
 	}
 }
 

@@ -21,7 +21,7 @@ var (
 		"scrub started", "replica healed", "log replaced"}
 	errorKinds = []string{"peer failed", "majority away", "backup failed", "backup overdue", "snapshot failed",
 		"repair stuck", "replica damaged", "state damaged", "log damaged", "journal damaged", "files hidden",
-		"recovered apart", "different history", "mount ended", "rolled back", "disk"}
+		"recovered apart", "different history", "files shortened", "mount ended", "rolled back", "disk"}
 
 	diskInfo = regexp.MustCompile(
 		`^(disk .* (was added|was removed|is in use again)|it has room again|the problem of this peer is solved)$`)

@@ -67,7 +67,8 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 			return m.throughLog(ctx, op, t, err, below) // unlocks
 		}
 		c, commit := op.(meta.Commit)
-		if commit && (c.Synced || len(c.Extents) >= directExtents) && m.applied == m.last {
+		fsync := c.Synced && !c.Numbered() && m.syncing.Load() > 0 // overwrites are synced too, but need not wait
+		if commit && (fsync || len(c.Extents) >= directExtents) && m.applied == m.last {
 			return m.commitDirectly(ctx, c, t, below) // unlocks
 		}
 		if !admitted || !m.leased() || m.full() || m.nextIno == m.endIno {

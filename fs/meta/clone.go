@@ -208,5 +208,5 @@ func (a *apply) retireClone(src, dst *node, copies []record, replaced []Freed) e
 	case !waits:
 		return a.freeAllBlocks(replaced)
 	}
-	return a.putUnsynced(dst.Ino, sortPeers(peers), replaced)
+	return a.putUnsynced(dst.Ino, addition{peers: sortPeers(peers)}, replaced)
 }

@@ -28,6 +28,9 @@ func (a *apply) commit(op Commit) error {
 	if err := a.keepLogged(op); err != nil {
 		return err
 	}
+	if err := a.extendEnd(n, op); err != nil {
+		return err
+	}
 	replaced, err := a.insert(n, cs, op.Extents)
 	if err != nil {
 		return err
@@ -77,6 +80,9 @@ func checkCommit(n *node, op Commit) error {
 	}
 	if op.Appends() && op.AppendAt != n.Size {
 		return fault.New("commit", fault.Conflict, "inode %d ends at %d, not %d", n.Ino, n.Size, op.AppendAt)
+	}
+	if op.Grows && len(op.Extents) > 0 && op.Extents[0].Off < n.Size {
+		return fault.New("commit", fault.Conflict, "inode %d has grown to %d", n.Ino, n.Size)
 	}
 	if k := len(op.Extents); k > 0 && op.Extents[k-1].End() > extent.Ceil(max(n.Size, op.End)) {
 		return fault.New("commit", fault.Invalid, "an extent is beyond the end")
@@ -259,7 +265,11 @@ func (a *apply) retire(n *node, op Commit, replaced []Freed) error {
 			peers, last = append(peers, e.Location.Peers...), e.Location.Peers
 		}
 	}
-	return a.putUnsynced(n.Ino, sortPeers(peers), replaced)
+	g := addition{peers: sortPeers(peers)}
+	if op.Grows {
+		g.from, g.to = n.Size, op.End
+	}
+	return a.putUnsynced(n.Ino, g, replaced)
 }
 
 // withoutReused returns the replaced pieces, minus the blocks that the commit's new extents still use. In rare cases a

@@ -178,6 +178,7 @@ type View interface {
 	Shortened(st Inode) (bool, error)
 	// Unsynced returns the peers with extents of the file that may not be synced.
 	Unsynced(ino Ino) ([]cluster.PeerID, error)
+	EndState(st Inode) (EndState, error)
 	// Logged returns the bytes of an extent while the state has them, or else nil. Awaits reports whether a peer has
 	// yet to store them.
 	Logged(id blockstore.ID) (*blockstore.Extent, error)
@@ -472,6 +473,9 @@ type Commit struct {
 	// the bytes of the file's record are still needed, and Record makes only its attributes obsolete.
 	Record  uint64
 	Partial bool
+	// Grows says that the extents are unsynced, and must lie beyond the end of the file (fault.Conflict). If a power
+	// cut takes them, the file gets shorter again; see unsyncedend.go.
+	Grows bool
 }
 
 // Appends reports whether c requires that the file ends at AppendAt.

@@ -191,6 +191,9 @@ var commitOp = describe(spec[Commit]{
 })
 
 func levelOfCommit(o Commit) uint32 {
+	if o.Grows {
+		return level.Programs
+	}
 	if o.Numbered() {
 		return level.Homes
 	}

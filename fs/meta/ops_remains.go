@@ -2,6 +2,7 @@ package meta
 
 import (
 	"dfs/cluster/level"
+	"dfs/net/fault"
 	"dfs/net/wire"
 )
 
@@ -14,5 +15,17 @@ func (NameRemains) kind() *kind { return nameRemainsOp }
 var nameRemainsOp = describe(spec[NameRemains]{
 	number: 97, name: "name the remains of extents", level: level.Homes, Traits: upkeep, sender: admins,
 	fields: func(f *wire.Fields, o *NameRemains) { replaceFields(f, &o.Replace) },
-	apply:  plain(func(a *apply, o NameRemains) error { return a.replace(o.Replace, a.addNew, true) }),
+	apply:  plain((*apply).nameRemains),
 })
+
+// nameRemains refuses pieces on which an EndCheck awaits reports, because a new holder would hide their loss.
+func (a *apply) nameRemains(op NameRemains) error {
+	if err := a.replace(op.Replace, a.addNew, true); err != nil {
+		return err
+	}
+	c, open, err := getEndCheck(a.tx, &a.subject.Inode)
+	if err == nil && open && len(c.Waiting) > 0 && op.Old[len(op.Old)-1].Off >= c.From {
+		err = fault.New("replace", fault.Conflict, "the end of inode %d is being checked", op.Ino)
+	}
+	return err
+}

@@ -52,9 +52,9 @@ func (n *Inode) RightsSetByOthers(sessions ...uint64) bool {
 // Numbered reports whether c says what it means for the journal record of its file.
 func (c Commit) Numbered() bool { return c.Record != 0 || c.Partial }
 
-// commitOptions encodes Attrs, Record and Partial. Before level.Homes their set was a boolean for Attrs.
+// commitOptions encodes Attrs, Record, Partial and Grows. Before level.Homes their set was a boolean for Attrs.
 func commitOptions(f *wire.Fields, o *Commit) {
-	const hasAttrs, hasRecord = 1, 2
+	const hasAttrs, hasRecord, grows = 1, 2, 4
 	var set byte
 	if o.Attrs.Mask != 0 {
 		set |= hasAttrs
@@ -62,13 +62,17 @@ func commitOptions(f *wire.Fields, o *Commit) {
 	if o.Numbered() {
 		set |= hasRecord
 	}
+	if o.Grows {
+		set |= grows
+	}
 	wire.Checked(f, &set, func(s byte, b []byte) []byte { return append(b, s) }, func(d *wire.Reader) (byte, error) {
 		s := d.Byte()
-		if s > hasAttrs|hasRecord {
+		if s > hasAttrs|hasRecord|grows {
 			return 0, fault.New("decode commit", fault.Invalid, "fields %x", s)
 		}
 		return s, nil
 	})
+	o.Grows = set&grows != 0
 	if set&hasAttrs != 0 {
 		setAttrFields(f, &o.Attrs)
 	}

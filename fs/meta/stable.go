@@ -24,13 +24,13 @@ type unsyncedPart struct {
 // replacedMax is the most replaced pieces in one part: 64 KiB per value.
 const replacedMax = 512
 
-func (a *apply) putUnsynced(ino Ino, peers []cluster.PeerID, replaced []Freed) error {
-	if len(peers) > peersMax {
-		return fault.New("commit", fault.TooBig, "%d peers", len(peers))
+func (a *apply) putUnsynced(ino Ino, g addition, replaced []Freed) error {
+	if len(g.peers) > peersMax {
+		return fault.New("commit", fault.TooBig, "%d peers", len(g.peers))
 	}
 	replaced = slices.DeleteFunc(replaced, func(f Freed) bool { return len(f.Peers) == 0 }) // it was in the inode
-	w := unsyncedPart{index: a.c.Index, op: a.c.Op, ino: ino, peers: peers}
-	if err := a.tx.Set(unsyncedByIno(ino, w.index, w.op), appendPeers(nil, peers)); err != nil {
+	w := unsyncedPart{index: a.c.Index, op: a.c.Op, ino: ino, peers: g.peers}
+	if err := a.tx.Set(unsyncedByIno(ino, w.index, w.op), g.encode()); err != nil {
 		return err
 	}
 	for {

@@ -5,7 +5,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/net/cluster"
-	"dfs/net/wire"
 )
 
 // Orphans returns, in order, up to limit inodes after the given one that have no name.
@@ -72,9 +71,9 @@ func (v *Image) inos(prefix, from []byte, at, limit int) (list []Ino, err error)
 // them, too.
 func (v *Image) Unsynced(ino Ino) (peers []cluster.PeerID, err error) {
 	err = scan(v.r, unsyncedOf(ino), nil, func(_, b []byte) (more bool, err error) {
-		d := wire.NewReader(b)
-		peers = append(peers, readPeers(d, peersMax)...)
-		return true, corrupt("unsynced commit", d.Done())
+		g, err := decodeAddition(b)
+		peers = append(peers, g.peers...)
+		return true, err
 	})
 	return sortPeers(peers), err
 }

@@ -119,14 +119,9 @@ func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.Map
 			return nil, after, err
 		}
 		for _, e := range m {
-			has, err := r.has(ctx, e)
-			if err == nil && !has {
-				has, err = v.Awaits(e.Span.Extent, r.Self) // the state has the bytes
-			}
-			if err != nil {
+			if lost, err := hasLost(ctx, v, r.Store, r.Self, e); err != nil {
 				return nil, after, err
-			}
-			if !has {
+			} else if lost {
 				missing = append(missing, meta.MapEntry{Ino: ino, Extent: e})
 			}
 		}
@@ -134,14 +129,18 @@ func (r *Verifier) look(ctx context.Context, after meta.Ino) (missing []meta.Map
 	return missing, last, nil
 }
 
-// has reports whether the store has its replica of e, or need not have one. A rotten block counts as present: the scrub
-// or a reader will have it healed, and the rest of the replica may be the only one.
-func (r *Verifier) has(ctx context.Context, e extent.Extent) (bool, error) {
-	if !slices.Contains(e.Holders(), r.Self) {
-		return true, nil
+// hasLost reports whether the store of self should have a replica of e, and does not. A rotten block counts as present:
+// the scrub or a reader will have it healed, and the rest of the replica may be the only one.
+func hasLost(ctx context.Context, v *meta.Image, s Indexed, self cluster.PeerID, e extent.Extent) (bool, error) {
+	if !slices.Contains(e.Holders(), self) {
+		return false, nil
 	}
-	live, err := r.Store.Live(ctx, e.Span.Extent)
-	return len(blocksOf(e).Minus(live)) == 0, err
+	live, err := s.Live(ctx, e.Span.Extent)
+	if err != nil || len(blocksOf(e).Minus(live)) == 0 {
+		return false, err
+	}
+	logged, err := v.Awaits(e.Span.Extent, self) // the state has the bytes
+	return !logged, err
 }
 
 // withdraw removes a peer from the location of an extent. fault.Conflict means that the map has changed meanwhile, and

@@ -50,7 +50,7 @@ type Taken struct {
 	Stable bool     // its bytes survive a power cut
 }
 
-// Take flushes all mounts, takes the snapshot that decide describes, and syncs its bytes. decide gets the state after
+// Take flushes all mounts, syncs their bytes, and takes the snapshot that decide describes. decide gets the state after
 // the flush. An empty name stands for the present time.
 func (t *Taker) Take(ctx context.Context, decide func(*meta.Image) (meta.TakeSnapshot, error)) (Taken, error) {
 	return t.take(ctx, time.Now, decide)
@@ -64,6 +64,9 @@ func (t *Taker) take(
 		var op meta.TakeSnapshot
 		unnamed := false
 		s.Missed, err = t.Mounts.Hold(ctx, func() error {
+			soon, cancel := context.WithTimeout(ctx, t.Stretch(stableWithin))
+			defer cancel()
+			t.syncPeers(soon) // a snapshot cannot be shortened like a file, so a power cut must not take its bytes
 			if err := t.read(func(v *meta.Image) (err error) { op, err = decide(v); return err }); err != nil {
 				return err
 			}
@@ -120,6 +123,13 @@ func (t *Taker) find(op meta.TakeSnapshot) (s meta.Snapshot, err error) {
 	return s, err
 }
 
+// syncPeers reports whether all members have synced their block stores.
+func (t *Taker) syncPeers(ctx context.Context) bool {
+	return errors.Join(t.Mounts.Each(ctx, t.Members(), func(ctx context.Context, p cluster.PeerID) error {
+		return t.Sync(ctx, []cluster.PeerID{p})
+	})...) == nil
+}
+
 // stabilize reports whether the bytes of all commits up to an index are on disk. The peers would sync them within a
 // second by themselves, but a request is faster.
 func (t *Taker) stabilize(ctx context.Context, index uint64) bool {
@@ -131,9 +141,7 @@ func (t *Taker) stabilize(ctx context.Context, index uint64) bool {
 		})
 		return yes && err == nil
 	}
-	if stable() || errors.Join(t.Mounts.Each(ctx, t.Members(), func(ctx context.Context, p cluster.PeerID) error {
-		return t.Sync(ctx, []cluster.PeerID{p})
-	})...) == nil {
+	if stable() || t.syncPeers(ctx) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.Stretch(stableWithin))

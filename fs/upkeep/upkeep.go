@@ -57,7 +57,8 @@ type Parts struct {
 	Quit      func(error)           // ends the daemon
 	Checked   func(context.Context) // called whenever the store is known to have all data that the state expects
 
-	MoveShard func(context.Context, extent.Extent) error // see repair.Keeper.MoveShard
+	MoveShard func(context.Context, extent.Extent) error    // see repair.Keeper.MoveShard
+	Recall    func(context.Context, uint64, meta.Ino) error // see repair.Options.Recall
 
 	TasksMark  string        // name of the file among the tasks' data which says that they are encrypted
 	SweepEvery time.Duration // between two looks for orphaned extents; 0: an hour
@@ -87,6 +88,7 @@ type Upkeep struct {
 	Dropped   atomic.Uint64 // all blocks freed up to this index are deleted
 	OnlyHere  atomic.Bool   // the block store has stopped, and no other peer has some of its unsynced extents
 	Encrypted atomic.Bool   // the disk has no plain data of users
+	endsBegun atomic.Bool   // repair.EndChecker.Begin has succeeded
 	storing   storing       // used only by run
 	looked    bool          // used only by run: a stopped block store is being read completely
 
@@ -142,6 +144,7 @@ func (u *Upkeep) newClaims() *repair.Claims {
 // Start runs the upkeep as a part of s. It also purges plain remains from the journal of the mount.
 func (u *Upkeep) Start(s *stage.Stage, mounted *drive.Mount) {
 	s.Run("own replicas", u.run)
+	s.Run("unsynced ends", u.followEnds)
 	s.Run("daily burst", u.followBurst)
 	s.Run("sweep", u.sweep)
 	s.Run("data of leaving members", u.auditLeavers)
@@ -199,6 +202,10 @@ func (u *Upkeep) run(ctx context.Context) error {
 // verify finds the extents that a power cut has taken from the store. It reports whether it is done.
 func (u *Upkeep) verify(ctx context.Context) bool {
 	if !u.Started.Load() { // the state is not up to date yet
+		return false
+	}
+	if err := u.beginEnds(ctx); err != nil {
+		u.Log.Warn("cannot check the unsynced ends of files", "err", err)
 		return false
 	}
 	v := repair.Verifier{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks, Propose: u.Store.Apply,

@@ -187,22 +187,18 @@ func (c *copying) clone(ctx context.Context, fromOff, toOff, size int64) (done i
 	return done, nil
 }
 
-// flushBoth commits the changes of both files. It also syncs src if its bytes are about to replace synced bytes that a
-// truncation has just removed.
+// flushBoth commits and syncs the changes of both files. A power cut can then take neither the cloned bytes, nor the
+// bytes of dst before them.
 func (c *copying) flushBoth(ctx context.Context) error {
-	f := c.f
-	if err := f.flushNode(ctx, c.src, flushOptions{skipRelease: true}); err != nil {
-		return err
-	}
-	c.dst.mu.Lock()
-	replaced := c.dst.file.Replaces()
-	c.dst.mu.Unlock()
-	if replaced {
-		if err := f.syncAll(ctx, c.src); err != nil {
+	for _, n := range []*node{c.src, c.dst} {
+		if err := c.f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
+			return err
+		}
+		if err := c.f.syncAll(ctx, n); err != nil {
 			return err
 		}
 	}
-	return f.flushNode(ctx, c.dst, flushOptions{skipRelease: true})
+	return nil
 }
 
 // next returns the next op. Its N is 0 if less than a block is left, which must be copied through memory. at lists the

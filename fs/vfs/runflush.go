@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
@@ -128,6 +129,7 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 	}()
 	at := f.lockNode(n)
 	defer f.unlockNode(n)
+	at.SyncFirst = f.delayed.off.Load() > 0
 	proposed, ok := answer.(writeback.Proposed)
 	if ok && proposed.Err == nil {
 		if proposed.Visible {
@@ -181,8 +183,10 @@ func (f *FS) afterFlush(n *node, e writeback.End) error {
 // some bytes of a block, the block's other bytes are needed, so it also finds the extent that holds each such block.
 func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback.Answer {
 	var l writeback.Looked
+	cluster, ok := f.store.(level.Source)
+	mayGrow := ok && cluster.Level() >= level.Programs
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
-		l = writeback.Looked{Index: v.Index()}
+		l = writeback.Looked{Index: v.Index(), MayGrow: mayGrow}
 		if l.Inode, err = v.Stat(ino); err != nil {
 			return err
 		}

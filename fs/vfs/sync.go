@@ -45,10 +45,32 @@ func (f *FS) syncNode(ctx context.Context, n *node) error {
 	run := s.begun.Add(1)
 	err := f.flushNode(ctx, n, flushOptions{sync: true})
 	if err == nil {
-		err = f.syncAll(ctx, n)
+		err = f.syncForGood(ctx, n)
 	}
 	if err == nil {
 		s.done = run
+	}
+	return err
+}
+
+// syncForGood is syncAll, and also ensures that the file is never shortened because some of these bytes are missing.
+func (f *FS) syncForGood(ctx context.Context, n *node) error {
+	var st meta.Inode
+	var end meta.EndState
+	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
+		if st, err = v.Stat(n.ino); err == nil {
+			end, err = v.EndState(st)
+		}
+		return err
+	})
+	if err == nil || errors.Is(err, fault.NotExist) {
+		err = f.syncAll(ctx, n)
+	}
+	if err == nil && end == meta.EndSuspect {
+		err = f.checkLost(ctx, n.ino, writeback.Outcome{AnyRestarted: true})
+	}
+	for r := (meta.Result{More: end != meta.EndFirm}); r.More && err == nil; {
+		r, err = f.proposer.ApplyUnreleased(ctx, meta.Fsynced{Ino: n.ino, Size: st.Size})
 	}
 	return err
 }
@@ -177,6 +199,9 @@ func (f *FS) syncAll(ctx context.Context, n *node) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if lost := n.file.LostEnd(st); lost != nil {
+		n.file.ReportError(lost)
+	}
 	// Synced returns false if another commit has left unsynced bytes during the sync.
 	if n.file.Synced(st.DataGen, commits) {
 		f.recent.forget(n.ino)

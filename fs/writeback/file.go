@@ -14,6 +14,8 @@ type EventContext struct {
 	Session  uint64 // of this mount
 	Record   uint64 // number for a journal record, larger than those of all earlier records
 	Numbered bool   // commits may name journal records (level.Homes)
+	// SyncFirst says that a snapshot is being taken. It has waited for delayed flushes; all others must sync.
+	SyncFirst bool
 }
 
 func (at EventContext) time() meta.Time { return meta.Time(at.Now.UnixNano()) }
@@ -64,7 +66,7 @@ type change struct {
 	attrs    meta.SetAttr   // attributes that programs on this mount have set
 	leading  meta.SetAttr   // the value of "attrs" at the last write; see takeLeadingAttrs
 	follows  uint64         // the newest journal record at the last write; "leading" supersedes its attributes
-	replaces bool           // written after a truncation, so synced before the commit; see File.Replaces
+	replaces bool           // written after a truncation, so synced before the commit; see Flush.look
 	promised bool           // a close has reported success for some of it
 	handover *handover      // set by HandOver; otherwise nil
 }
@@ -413,11 +415,6 @@ func (f *File) Cloned(size int64) {
 		f.committedSize, f.maxLogSize = max(f.committedSize, size), max(f.maxLogSize, size)
 	}
 }
-
-// Replaces reports whether a truncation has shortened the file since the last flush. A program that truncates and
-// rewrites a file replaces contents that may have been safe on disk. The next flush therefore syncs the new bytes
-// before it commits them, so that a power cut cannot lose both the old and the new contents.
-func (f *File) Replaces() bool { return f.buffered.replaces }
 
 // Written returns the time of the last write that is not in a flush yet; 0: none.
 func (f *File) Written() meta.Time { return f.buffered.mtime }

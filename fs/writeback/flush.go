@@ -31,6 +31,7 @@ type Flush struct {
 	end           int64  // the file has at least this size afterwards; 0: no effect on the size
 	sync          bool   // sync the bytes before the commit
 	syncAsked     bool   // the caller asked for a sync (a truncation can also cause one)
+	overwrites    bool   // it begins before the end of the file; see File.protect
 	endDelegation bool   // give up the delegation with the commit
 	record        uint64 // the commit makes the journal records up to this number obsolete; 0: none
 	shared        bool   // a reader may still use the memory of the bytes, so it must not be reused
@@ -79,6 +80,7 @@ type base struct {
 	index   uint64 // log index of that state
 	inode   meta.Inode
 	session uint64
+	mayGrow bool // see Looked
 }
 
 // proposal is an op that has been proposed but not answered, so its log index is unknown. The field "over" is the index

@@ -89,6 +89,7 @@ func (f *File) join(fl, next *Flush) {
 	next.change, next.size, next.end = c, fl.size, max(fl.end, next.end)
 	next.parts, next.stored = append(fl.parts, next.parts...), append(fl.stored, next.stored...)
 	next.shared, next.gatherUntil = next.shared || fl.shared, fl.gatherUntil
+	next.overwrites = next.overwrites || fl.overwrites
 	for _, later := range f.flushes {
 		if later.after == fl {
 			later.after = next

@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -111,6 +112,7 @@ type (
 		Inode     meta.Inode
 		Foreign   bool            // another mount has written last
 		Shortened bool            // the file was truncated, and has not grown since
+		MayGrow   bool            // the cluster knows meta.Commit.Grows
 		Blocks    []extent.Extent // the current extent of each block that Look.Partial lists; zero for a hole
 	}
 
@@ -179,7 +181,7 @@ func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 	case Asked:
 		err = f.handleOutcome(fl, a)
 	case Looked:
-		if lost := fl.overtaken(at.Session, a.Inode); lost != nil {
+		if lost := cmp.Or(fl.overtaken(at.Session, a.Inode), f.LostEnd(a.Inode)); lost != nil {
 			fl.lost = lost
 			f.ReportError(lost)
 			break
@@ -189,6 +191,7 @@ func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 			return Divert{Replay{Ino: f.Ino, change: c}}
 		}
 		fl.look(at, a)
+		f.protect(fl, a.Inode.Size)
 	case Diverted:
 		f.ReportError(fault.New("vfs flush", fault.Conflict, "inode %d was written by another mount since", f.Ino))
 		unplaceAll(fl.parts) // an earlier try may have stored the bytes for this file
@@ -238,7 +241,9 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 	}
 	if ls := payloads(fl.parts); len(ls) > 0 {
 		size := max(t.base.inode.Size+int64(len(fl.tail)), fl.end)
-		mayLog := fl.syncAsked && len(ls[0].parts) == len(fl.parts) && ls[0].size <= meta.LoggedBlocks*blockstore.Size
+		small := len(ls[0].parts) == len(fl.parts) && ls[0].size <= meta.LoggedBlocks*blockstore.Size
+		// If the log refuses a queued commit, its conflict copy needs the bytes from the peers.
+		mayLog := small && (fl.syncAsked || fl.overwrites && t.base.inode.DelegatedTo == 0)
 		return Place{ls, t.base.inode.Layout, fl.sync && len(ls) == 1, t.base.session, size, fl.promised, mayLog}
 	}
 	if fl.sync && !t.syncDone {
@@ -254,6 +259,11 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 		return a
 	}
 	fl.gathers = false
+	if !t.syncDone && (fl.overwrites || at.SyncFirst && !f.closed) {
+		if at := fl.locations(); len(at) > 0 {
+			return Sync{at, fl.since()}
+		}
+	}
 	return f.propose(at, fl)
 }
 
@@ -303,9 +313,10 @@ func (fl *Flush) look(at EventContext, l Looked) {
 		fl.move() // fl.try.built stays false, so the next action is another Look
 		return
 	}
-	t.built, t.base = true, base{l.Index, l.Inode, at.Session}
+	t.built, t.base = true, base{l.Index, l.Inode, at.Session, l.MayGrow}
 	unplaceExpired(fl.parts, at.Session, fl.from)
-	// The first bytes after a truncation are synced before their commit; File.Replaces says why.
+	// A program that truncates and rewrites a file replaces contents that may have been safe on disk. So the first
+	// bytes after a truncation are synced before their commit.
 	fl.sync = fl.sync || l.Shortened && (len(fl.tail) > 0 || fl.end > size)
 	if len(fl.tail) > 0 {
 		fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutAt(size, fl.tail))...)
@@ -369,9 +380,9 @@ func (fl *Flush) place(p Placed) error {
 		}
 		ls[i].placed(es, t.base.session, p.Since)
 	}
-	if p.Err == nil && fl.sync && len(ls) == 1 { // Place.Hard was set, so the extents are synced
-		t.syncDone, fl.synced = true, fl.synced || !again
-	}
+	// Place.Hard syncs the new extents, but not those that an earlier try has stored.
+	fl.synced = p.Err == nil && fl.sync && len(ls) == 1 && (fl.synced || !again)
+	t.syncDone = fl.synced
 	return p.Err
 }
 

@@ -4,8 +4,32 @@ import (
 	"slices"
 
 	"dfs/blockstore/placement"
+	"dfs/fs/meta"
 	"dfs/net/cluster"
+	"dfs/net/fault"
 )
+
+// protect makes a flush sync before its commit if it writes to a block before the end of the file, which has the given
+// committed size. A power cut could otherwise take the new bytes, when the file no longer has the old ones. Full
+// windows gather first, so that they share the sync as they share the commit.
+func (f *File) protect(fl *Flush, size int64) {
+	for _, earlier := range f.flushes[:slices.Index(f.flushes, fl)] {
+		size = max(size, earlier.end)
+	}
+	if slices.ContainsFunc(fl.parts, func(x *part) bool { return !x.committed && x.off < size }) {
+		fl.overwrites, fl.sync = true, fl.sync || !fl.window
+	}
+}
+
+// LostEnd returns an error, once, if a power cut has shortened the file st since this mount left unsynced bytes in it.
+// This mount has then outlived its session, and its programs must not go on as if the bytes were there.
+func (f *File) LostEnd(st meta.Inode) error {
+	if f.unsynced.Since == 0 || !st.LostEnd() {
+		return nil
+	}
+	f.unsynced.Unsynced = Unsynced{}
+	return fault.New("vfs flush", fault.Damaged, "a power cut has taken the unsynced end of inode %d", f.Ino)
+}
 
 // unsyncedState says whether peers have bytes of the file that they have not synced.
 type unsyncedState struct {

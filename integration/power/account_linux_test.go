@@ -6,11 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"testing"
 )
-
-// none is the version of a block whose read returns an I/O error.
-const none = ^uint64(0)
 
 // file is the possible state of one file. Each life is one possibility.
 type file struct {
@@ -20,7 +16,7 @@ type file struct {
 // life is the possible content of a file. Blocks in neither map are holes.
 type life struct {
 	safe map[uint64]uint64 // block: version that must be there, unless later has the block
-	// Block: versions written since; the block may have any of them, or be an error.
+	// Block: versions written since; the block may have any of them.
 	later map[uint64]map[uint64]struct{}
 }
 
@@ -55,7 +51,6 @@ type account struct {
 	// State of the process that runs.
 	listening *process // the process whose output is read
 	found     map[string]map[uint64]uint64
-	damaged   int
 	promises  int // number of promised fsyncs, renames and names
 	volatile  int // number of unsynced blocks that were lost
 	stripes   int // number of stripes that were made
@@ -91,22 +86,15 @@ func (a *account) hear(line string) (ready bool, err error) {
 	case "present":
 		a.found[w[1]] = map[uint64]uint64{}
 	case "holds":
-		version := none
 		if strings.HasPrefix(w[4], "bad ") {
 			return false, fmt.Errorf("%s has, at block %s, %s", w[1], w[2], w[4][4:])
 		}
-		if w[4] != "eio" {
-			if version, err = strconv.ParseUint(w[4], 10, 64); err != nil {
-				return false, err
-			}
-		}
+		version := num(4)
 		for at := num(2); at < num(2)+num(3); at++ {
 			if version != 0 {
 				a.found[w[1]][at] = version
 			}
 		}
-	case "damaged":
-		a.damaged = int(num(1))
 	case "ready":
 		return true, a.judge()
 	case "create?":
@@ -152,7 +140,6 @@ func (a *account) hear(line string) (ready bool, err error) {
 // judge compares the found state with the promises, and then takes the found state as the new truth: a process that has
 // opened its disk has synced everything that it found.
 func (a *account) judge() error {
-	lost := 0
 	for _, name := range slices.Sorted(maps.Keys(a.files)) {
 		f := a.files[name]
 		found, present := a.found[name]
@@ -172,10 +159,12 @@ func (a *account) judge() error {
 		if present {
 			f.lives = []*life{{safe: found, later: map[uint64]map[uint64]struct{}{}}}
 		}
-		for at, v := range found {
-			if v == none && (old == nil || old.safe[at] != none) {
-				a.volatile++
-				lost++
+		if old != nil {
+			old.sync()
+			for at, newest := range old.safe {
+				if found[at] != newest {
+					a.volatile++
+				}
 			}
 		}
 	}
@@ -183,10 +172,6 @@ func (a *account) judge() error {
 		if a.files[name] == nil {
 			return fmt.Errorf("%s is there, and nobody made it", name)
 		}
-	}
-	// The reverse is allowed: the damaged file may be the source of a rename, or have no name any more.
-	if lost > 0 && a.damaged == 0 {
-		return fmt.Errorf("%d more blocks are errors, and no extent was found to be damaged", lost)
 	}
 	return nil
 }
@@ -201,11 +186,7 @@ func (l *life) fits(found map[uint64]uint64, present bool) error {
 	}
 	for at := range blocksMax + uint64(runMax) {
 		got, want := found[at], l.safe[at]
-		_, late := l.later[at][got]
-		switch {
-		case got == want, late:
-		case got == none && len(l.later[at]) > 0: // not synced, and lost
-		default:
+		if _, late := l.later[at][got]; got != want && !late {
 			return fmt.Errorf("block %d is %s, promised %s, %d later", at, text(got), text(want), len(l.later[at]))
 		}
 	}
@@ -213,32 +194,8 @@ func (l *life) fits(found map[uint64]uint64, present bool) error {
 }
 
 func text(v uint64) string {
-	switch v {
-	case none:
-		return "an error"
-	case 0:
+	if v == 0 {
 		return "a hole"
 	}
 	return fmt.Sprintf("version %d of round %d", v&(1<<32-1), v>>32)
-}
-
-// A block that a cut has lost stays an error. It is counted once, even if a later cut interrupts the removal of its
-// file.
-func TestAnErrorIsCountedOnce(t *testing.T) {
-	a := newAccount()
-	for _, life := range []string{
-		"damaged 0;ready;create? f;created f;write? f 0 1 7",
-		"present f 1;holds f 0 1 eio;damaged 1;ready;remove? f",
-		"present f 1;holds f 0 1 eio;damaged 0;ready",
-	} {
-		a.begin()
-		for _, line := range strings.Split(life, ";") {
-			if _, err := a.hear(line); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	if a.volatile != 1 {
-		t.Errorf("%d blocks were lost", a.volatile)
-	}
 }

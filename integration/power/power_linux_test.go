@@ -95,7 +95,7 @@ func powerCuts(t *testing.T, fs string, cuts int, layout string) *account {
 	}
 	p.kill()
 	d.Unplug(t)
-	t.Logf("%d cuts, %d promises, %d volatile blocks lost and said so, %d stripes", cuts, a.promises, a.volatile,
+	t.Logf("%d cuts, %d promises, %d unsynced blocks lost, %d stripes", cuts, a.promises, a.volatile,
 		a.stripes)
 	if a.promises < 20*cuts {
 		t.Errorf("only %d promises: the load is too small to prove anything", a.promises)

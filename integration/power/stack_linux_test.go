@@ -1,6 +1,7 @@
 package power
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
@@ -9,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -208,15 +210,29 @@ func (s *stack) begin(ctx context.Context, layout placement.Layout) error {
 	return err
 }
 
-// verify finds the replicas that the cut has lost.
-func (s *stack) verify(ctx context.Context) (lost, damaged int, err error) {
+// verify finds the replicas that the cut has lost, and shortens the files whose ends are gone.
+func (s *stack) verify(ctx context.Context) error {
+	for _, h := range slices.Repeat(s.peers, 2) { // a later peer may begin a check that waits for an earlier one
+		ends := repair.EndChecker{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply,
+			Whole: func() bool { return true }}
+		if err := ends.Begin(ctx); err != nil {
+			return err
+		}
+		if _, err := ends.Continue(ctx); err != nil {
+			return err
+		}
+	}
 	for _, h := range s.peers {
 		v := repair.Verifier{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply}
-		l, d, e := v.Run(ctx)
-		lost, damaged, err = lost+l, damaged+d, errors.Join(err, e)
+		if _, damaged, err := v.Run(ctx); err != nil || damaged > 0 {
+			return cmp.Or(err, fmt.Errorf("%d extents have no replica", damaged))
+		}
 	}
-	return lost, damaged, err
+	return nil
 }
+
+// Level implements level.Source.
+func (s *stack) Level() uint32 { return s.machine.Level() }
 
 // chores runs the background work of a peer and its leader at a high rate: it marks synced extents as stable and
 // deletes replaced ones. It also makes stripes, if the layout has parity, and says how many.

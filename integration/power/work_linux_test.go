@@ -64,8 +64,7 @@ func work(dir string, round uint64, layout placement.Layout, readOnly bool) erro
 	if err != nil {
 		return err
 	}
-	_, damaged, err := s.verify(ctx)
-	if err != nil {
+	if err := s.verify(ctx); err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}
 	for w := range workers {
@@ -75,7 +74,6 @@ func work(dir string, round uint64, layout placement.Layout, readOnly bool) erro
 			}
 		}
 	}
-	l.say("damaged %d", damaged)
 	l.say("ready")
 	if readOnly {
 		return nil
@@ -124,10 +122,7 @@ func (s *stack) describe(ctx context.Context, l *lines, name string) error {
 		what := "end"
 		if at < blocks {
 			n, err := s.fs.Read(ctx, o.Handle, int64(at)*blockBytes, p)
-			switch k := fault.KindOf(err); {
-			case err != nil && (k == fault.NotExist || k == fault.Damaged || k == fault.Corrupt ||
-				k == fault.Unreachable):
-				what = "eio"
+			switch {
 			case err != nil || n != blockBytes:
 				return fmt.Errorf("read %s block %d: %d bytes, %w", name, at, n, err)
 			default:

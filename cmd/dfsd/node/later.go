@@ -129,6 +129,10 @@ func (l later) moveShard(ctx context.Context, shard extent.Extent) error {
 	return l.n.lead.keeper.MoveShard(ctx, shard)
 }
 
+func (l later) recall(ctx context.Context, session uint64, ino meta.Ino) error {
+	return l.n.mounted.Recalls.Recall(ctx, session, ino)
+}
+
 // Gossip announces new reports to the presence, which reads them from it.
 
 func (l later) heard() { l.n.presence.Heard() }

@@ -28,7 +28,7 @@ func (n *Node) openBlocks() (err error) {
 		ID: n.id, Data: n.data, Log: n.log, Events: n.events, KV: n.state.Disk, Checkpoints: n.checkpoints,
 		Store: n.store, Roster: n.roster, Net: n.net, Pool: n.pool, Started: &n.started, Leading: n.leading.Load,
 		Confirmed: n.epochs.Histories.Confirmed, Checked: n.epochs.CountAgain, Quit: n.Quit,
-		Copying: later{n}.copying, MoveShard: later{n}.moveShard,
+		Copying: later{n}.copying, MoveShard: later{n}.moveShard, Recall: later{n}.recall,
 		TasksMark: link.EncryptedFile, SweepEvery: n.cfg.SweepEvery, Hours: n.cfg.UpkeepHours, Now: n.cfg.Machine.Now,
 	}, n.diskOptions())
 	if err != nil {

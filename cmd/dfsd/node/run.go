@@ -123,6 +123,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	})
 	n.session.Begun.Store(true)
 	defer n.session.Begun.Store(false)
+	n.upkeep.CutLostEnds(ctx)
 	sidecar := stage.New(ctx, fail) // needs the log
 	defer sidecar.End()
 	sidecar.Run("control plane", func(ctx context.Context) error { return n.plane.Run(ctx, n.cfg.Machine.ListenLocal) })

@@ -18,6 +18,7 @@ func TestSimNoticesBrokenRules(t *testing.T) {
 		{ReleaseEarly, Options{Shared: true}},
 		{ForgetRecords, Options{Crashes: true}},
 		{ForgetRevoke, Options{Crashes: true}},
+		{SkipSync, Options{Blackouts: true}},
 		{KeepPlaces, Options{Ends: true}},
 		{AppendTwice, Options{Appends: true, Faults: true}},
 		{ReleaseEarly, Options{Raft: true, Shared: true}},

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -49,6 +50,8 @@ type model struct {
 	states []content
 	first  int // number of states[0]
 
+	syncedSize int64 // a blackout leaves at least this size
+
 	records [raftPeers][]record // appended by each mount; see Options.Appends
 	header  string              // before the records
 }
@@ -90,6 +93,24 @@ func (m *model) promise(number int) {
 		m.states = m.states[number-m.first:]
 		m.first = number
 	}
+}
+
+// restart records that the file has the state c for good.
+func (m *model) restart(c content) {
+	m.states = append(m.states, c)
+	m.promise(m.number())
+}
+
+// mixes reports whether the size, the mode and each byte of c are those of some state.
+func (m *model) mixes(c content) bool {
+	some := func(fits func(content) bool) bool { return slices.ContainsFunc(m.states, fits) }
+	for i := range len(c.data) {
+		if !some(func(s content) bool { return s.data[i] == c.data[i] }) {
+			return false
+		}
+	}
+	return some(func(s content) bool { return s.size == c.size }) &&
+		some(func(s content) bool { return s.mode == c.mode })
 }
 
 // found records that a daemon without earlier knowledge has read c. It reports whether the file may have that state.

@@ -32,6 +32,8 @@ type mount struct {
 	flights []*flight
 	journal []entry // survives the daemon
 	split   bool    // a flush became a series of ops, and has not succeeded yet
+	// appendedInPlace says that uncommitted bytes may have been appended under a delegation.
+	appendedInPlace bool
 	*coherent
 	late func() // an op whose caller has ended: it is applied before this mount's next op, or never
 }
@@ -124,7 +126,9 @@ func (m *mount) carry(x *flight) {
 	x.ended, x.err = true, end.Err
 	m.flights = slices.DeleteFunc(m.flights, func(o *flight) bool { return o == x })
 	m.disk.discard(end.Discard)
-	m.disk.sync() // as peers do by themselves
+	if !m.o.Blackouts {
+		m.disk.sync() // as peers do by themselves
+	}
 	if m.o.Break == ReleaseEarly {
 		m.release()
 	}
@@ -142,7 +146,7 @@ func (m *mount) act(x *flight) writeback.Answer {
 	case writeback.Look:
 		v := m.newest()
 		defer v.Close()
-		l := writeback.Looked{Index: v.Index()}
+		l := writeback.Looked{Index: v.Index(), MayGrow: true}
 		l.Inode, _ = v.Stat(m.ino)
 		l.Shortened, _ = v.Shortened(l.Inode)
 		for _, off := range a.Partial(l.Inode.Size) {
@@ -218,7 +222,7 @@ func (m *mount) place(a writeback.Place) writeback.Answer {
 		if m.o.Break == KeepPlaces {
 			session = m.session
 		}
-		p.Payloads = append(p.Payloads, m.disk.put(l.Bytes(), session, a.Hard))
+		p.Payloads = append(p.Payloads, m.disk.put(l.Bytes(), session, a.Hard && m.o.Break != SkipSync))
 	}
 	return p
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"dfs/blockstore"
+	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
@@ -34,7 +35,11 @@ func (s *sim) writer() func() {
 
 // next chooses the next system call on m.
 func (s *sim) next(m *mount) call {
+	m.appendedInPlace = m.appendedInPlace && m.file.Unflushed()
 	off := s.r.Int64N(s.size())
+	if end := extent.Ceil(s.model.newest().size); s.o.Blackouts && end < s.size() && s.chance(2) {
+		off = end
+	}
 	if s.chance(3) {
 		off = off / blockstore.Size * blockstore.Size
 	}
@@ -47,6 +52,7 @@ func (s *sim) next(m *mount) call {
 				return c.write(off, p)
 			})
 	case k < 8 && s.model.newest().size+int64(len(p)) <= s.size() && s.model.newest().size > 0:
+		m.appendedInPlace = m.appendedInPlace || m.file.Delegated()
 		return m.change(func(at writeback.EventContext) bool { return m.file.Append(at, p) }, func(c content) content {
 			return c.write(c.size, p)
 		})
@@ -67,8 +73,7 @@ func (s *sim) next(m *mount) call {
 	case k == 13:
 		m.look()
 	case k == 14 && s.o.Crashes && s.chance(2):
-		m.kill()
-		s.compare(m)
+		m.killAndCompare()
 	case k == 15 && s.o.Ends && s.chance(2):
 		s.note("mount %d: its session ends", m.n)
 		m.renew()
@@ -77,17 +82,22 @@ func (s *sim) next(m *mount) call {
 		}
 		// The program had a lock since its last close. Of a series of ops the first ones may be in the log.
 		if !s.o.Crashes && !m.split && s.chance(3) {
+			apart := m.commitsApart()
 			m.file.LoseLocks(fault.Ended)
 			m.file.EndDelegation()
 			m.writeJournal()
 			m.finish()
-			s.compare(m)
+			s.compareParts(m, apart)
 			return nil
 		}
 		m.file.EndDelegation()
 	case k == 16 && s.o.Cuts && !slices.ContainsFunc(m.flights, func(x *flight) bool { return !x.sync }):
 		s.note("power cut") // all changes that were deliberately not synced may be lost
 		s.disk.cut()
+	case (k == 17 || k == 18) && s.o.Blackouts:
+		m.blackout()
+	case k == 19 && s.o.Blackouts:
+		m.settleCommits()
 	default:
 		return m.check()
 	}
@@ -173,6 +183,7 @@ func (m *mount) truncate(size, off int64) call {
 		if err != nil {
 			m.fail("truncate: %v", err)
 		}
+		m.model.syncedSize = min(m.model.syncedSize, off)
 		m.file.Truncated(m.moment(m), op, was.Size, cutTail)
 		m.writeJournal()
 		m.model.commit(fn)
@@ -289,6 +300,23 @@ func (s *sim) compare(m *mount) {
 	if got, ok := m.read(); s.fault == "" && (!ok || !s.model.found(got)) {
 		s.fail("mount %d finds\n\t%v, want one of\n\t%v", m.n, got, s.model.states)
 	}
+}
+
+// commitsApart reports whether appended bytes may have been divided from the other bytes of their flush.
+func (m *mount) commitsApart() bool { return m.appendedInPlace && !m.file.Delegated() }
+
+func (m *mount) killAndCompare() {
+	apart := m.commitsApart()
+	m.kill()
+	m.compareParts(m, apart)
+}
+
+// compareParts is compare. If apart is set, unclosed writes may also have survived in part.
+func (s *sim) compareParts(m *mount, apart bool) {
+	if got, ok := m.read(); ok && apart && s.model.mixes(got) {
+		s.model.restart(got)
+	}
+	s.compare(m)
 }
 
 // appender returns a program that appends records to the file through m, and sometimes closes it. While the file is

@@ -13,7 +13,8 @@
 // model has every state that the file had since the last promise. Its rules:
 //
 //   - The mount that writes reads the newest state.
-//   - Another mount, or the next daemon, finds one of these states, and finds it complete.
+//   - Another mount, or the next daemon, finds one of these states, and finds it complete. There is one exception.
+//     Appended bytes that lose their delegation are committed apart. After a kill, each byte is then of some state.
 //   - When there are no more faults, the log has the newest state, and no unneeded extent is stored.
 //
 // With Options.Appends two programs append to the file, each through its own mount. At the end every record must be
@@ -60,18 +61,20 @@ const (
 	AppendTwice   Break = "an append with an unknown outcome is taken for refused"
 	AckEarly      Break = "a mount acknowledges a change before its kernel has dropped the old bytes"
 	CloseEarly    Break = "a close returns before its commit is released"
+	SkipSync      Break = "an overwrite is committed before it is synced"
 	IgnoreLease   Break = "a mount answers without a lease"
 )
 
 // Options are the options of a run. The zero value is a history without faults from seed 0.
 type Options struct {
-	Seed    uint64
-	Faults  bool // there is no space for bytes, ops are refused, answers are lost
-	Crashes bool // daemons are killed
-	Ends    bool // sessions end
-	Cuts    bool // peers lose power; every flush syncs
-	Appends bool // both mounts append, and nothing else happens
-	Shared  bool // both mounts write to the file, see cells.go
+	Seed      uint64
+	Faults    bool // there is no space for bytes, ops are refused, answers are lost
+	Crashes   bool // daemons are killed
+	Ends      bool // sessions end
+	Cuts      bool // peers lose power; every flush syncs
+	Blackouts bool // all machines lose power, and flushes sync only if they must; see blackout.go
+	Appends   bool // both mounts append, and nothing else happens
+	Shared    bool // both mounts write to the file, see cells.go
 	// The log is real, see joined.go. Crashes then causes all faults of package rafttest.
 	// A seed repeats only if the caller fixes the election timeouts, see raft.Core.
 	Raft  bool
@@ -85,13 +88,14 @@ type Options struct {
 
 // Report is the result of a run.
 type Report struct {
-	Fault   string // a broken promise; empty if there is none
-	Hash    uint64 // of the history
-	Commits int
-	Reads   int // states compared with the model
-	Crashes int
-	Inline  int // times that the bytes went to the inode
-	Logged  int // commits that carried an extent
+	Fault     string // a broken promise; empty if there is none
+	Hash      uint64 // of the history
+	Commits   int
+	Reads     int // states compared with the model
+	Crashes   int
+	Inline    int // times that the bytes went to the inode
+	Shortened int // ends that a blackout has taken
+	Logged    int // commits that carried an extent
 
 	// With Options.Raft:
 	Raft     rafttest.Counts

@@ -25,6 +25,8 @@ var kinds = []struct {
 	{"Sessions", Options{Ends: true}},
 	{"SessionsAndFaults", Options{Ends: true, Faults: true}},
 	{"PowerCuts", Options{Cuts: true}},
+	{"Blackouts", Options{Blackouts: true, Logs: true}},
+	{"BlackoutsAndFaults", Options{Blackouts: true, Crashes: true, Ends: true, Faults: true}},
 	{"Everything", Options{Cuts: true, Crashes: true, Ends: true, Faults: true}},
 	{"Tiny", Options{Tiny: true, Faults: true}},
 	{"TinyAndCrashes", Options{Tiny: true, Crashes: true, Ends: true, Faults: true, Cuts: true}},
@@ -85,7 +87,7 @@ func TestSim(t *testing.T) {
 				sum.Commits, sum.Reads, sum.Crashes = sum.Commits+r.Commits, sum.Reads+r.Reads, sum.Crashes+r.Crashes
 				sum.Inline, sum.Cached = sum.Inline+r.Inline, sum.Cached+r.Cached
 				sum.Prepared, sum.Unknown = sum.Prepared+r.Prepared, sum.Unknown+r.Unknown
-				sum.Logged += r.Logged
+				sum.Logged, sum.Shortened = sum.Logged+r.Logged, sum.Shortened+r.Shortened
 				sum.Raft.Add(r.Raft)
 				if r.Fault != "" {
 					t.Errorf("seed %d: %s\n\tgo test ./fs/writeback/sim -run TestSim/%s$ -sim.seed=%d -sim.runs=1 -v",
@@ -98,13 +100,17 @@ func TestSim(t *testing.T) {
 					t.Fatalf("seed %d: two runs of the same seed differ", o.Seed)
 				}
 			}
-			if k.o.Tiny && sum.Inline < n {
+			if k.o.Tiny && n > 1 && sum.Inline < n {
 				t.Errorf("the file was in its inode only %d times", sum.Inline)
+			}
+			if k.o.Blackouts && n >= 200 && sum.Shortened == 0 {
+				t.Error("no blackout has shortened the file")
 			}
 			if k.o.Logs && sum.Logged < n {
 				t.Errorf("only %d commits carried an extent", sum.Logged)
 			}
-			t.Logf("%d histories: %d commits, %d states compared, %d crashes", n, sum.Commits, sum.Reads, sum.Crashes)
+			t.Logf("%d histories: %d commits, %d states compared, %d crashes, %d ends lost", n, sum.Commits, sum.Reads,
+				sum.Crashes, sum.Shortened)
 			if k.o.Raft {
 				checkReached(t, k.o, n, sum)
 			}

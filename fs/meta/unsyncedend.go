@@ -1,0 +1,154 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/extent"
+	"dfs/net/cluster"
+	"dfs/net/wire"
+)
+
+// Only bytes beyond the end of a file are committed before they are synced (Commit.Grows). So a power cut can take only
+// the unsynced end of a file, and a truncation makes the file whole again (lostend.go). This file keeps track of where
+// that end begins.
+
+// addition is the entry of an unsynced commit by inode. The commit has added [from, to) to the file, and no fsync has
+// covered that range. It is empty for other commits.
+type addition struct {
+	key      []byte
+	peers    []cluster.PeerID
+	from, to int64
+}
+
+func (g addition) encode() []byte {
+	b := appendPeers(nil, g.peers)
+	if g.from < g.to { // since level.Programs
+		b = wire.AppendInt(wire.AppendInt(b, g.from), g.to)
+	}
+	return b
+}
+
+func decodeAddition(b []byte) (addition, error) {
+	d := wire.NewReader(b)
+	g := addition{peers: readPeers(d, peersMax)}
+	if d.Fields().More(false) {
+		g.from, g.to = d.Int(), d.Int()
+	}
+	return g, corrupt("unsynced commit", d.Done())
+}
+
+// additionsOf returns the entries of a file that have a range, oldest first.
+func additionsOf(r reader, ino Ino) (list []addition, err error) {
+	err = scan(r, unsyncedOf(ino), nil, func(k, b []byte) (more bool, err error) {
+		g, err := decodeAddition(b)
+		if g.from < g.to {
+			g.key = slices.Clone(k)
+			list = append(list, g)
+		}
+		return true, err
+	})
+	return list, err
+}
+
+// unsyncedEnd returns up to limit entries, newest first, that together have added all pieces from some offset on. Bytes
+// that a stable commit has added, and all before them, are never part of the unsynced end.
+func unsyncedEnd(r reader, n *Inode, limit int) (end []addition, err error) {
+	all, err := additionsOf(r, n.Ino)
+	if err != nil || len(all) == 0 {
+		return nil, err
+	}
+	cs, err := loadCuts(r, n)
+	from, other := n.Size, false
+	for _, g := range slices.Backward(all) {
+		if gap := extent.Ceil(g.to); err == nil && gap < from {
+			err = scanRecords(r, n, gap, func(rec record) bool {
+				other = rec.Off < from && !cs.doomed(rec)
+				return rec.Off < from && !other
+			})
+		}
+		if err != nil || other || len(end) == limit {
+			break
+		}
+		if g.from < from {
+			end, from = append(end, g), g.from
+		}
+	}
+	return end, err
+}
+
+// extendEnd lets the unsynced end of n include the bytes that op is about to put behind it. The mount has synced them,
+// for example because they begin inside a block, but they are of no use if earlier bytes are lost.
+func (a *apply) extendEnd(n *node, op Commit) error {
+	onlyReplaces := op.End <= n.Size && int64(n.Blocks)*blockstore.Size >= n.Size
+	if op.Grows || onlyReplaces || n.Size == 0 || len(op.Extents) == 0 {
+		return nil
+	}
+	end, err := unsyncedEnd(a.tx, &n.Inode, 1)
+	if size := max(n.Size, op.End); err == nil && len(end) > 0 && end[0].to < size {
+		end[0].to = size
+		return a.tx.Set(end[0].key, end[0].encode())
+	}
+	return err
+}
+
+// Fsynced records that an fsync is about to succeed for the first Size bytes of a file. If they are missing later,
+// reads fail, and the file is not shortened. Repeat the op while Result.More.
+type Fsynced struct {
+	Ino  Ino
+	Size int64
+}
+
+func (Fsynced) kind() *kind { return fsyncedOp }
+
+var fsyncedOp = describe(spec[Fsynced]{
+	number: 105, name: "record an fsync", level: level.Programs, Traits: upkeep,
+	sender: users, readerMay: func(Fsynced, state.Context) bool { return true },
+	touches: func(o Fsynced) Touched { return Touched{Inos: []Ino{o.Ino}} }, // it must follow the file's queued commits
+	fields: func(f *wire.Fields, o *Fsynced) {
+		wire.Uints(f, &o.Ino)
+		wire.Ints(f, &o.Size)
+	},
+	apply: (*apply).fsynced,
+})
+
+func (a *apply) fsynced(op Fsynced) (Result, error) {
+	all, err := additionsOf(a.tx, op.Ino)
+	if err != nil {
+		return Result{}, err
+	}
+	all = slices.DeleteFunc(all, func(g addition) bool { return g.from >= op.Size })
+	for _, g := range all[:min(len(all), DropMax)] {
+		g.from = op.Size
+		if err := a.tx.Set(g.key, g.encode()); err != nil {
+			return Result{}, err
+		}
+	}
+	if _, there, err := a.tx.Get(endCheckKey(op.Ino)); err != nil || !there {
+		return Result{More: len(all) > DropMax}, err
+	}
+	return Result{More: len(all) > DropMax}, a.tx.Delete(endCheckKey(op.Ino))
+}
+
+// EndState says whether a file could still be shortened after a power cut.
+type EndState uint8
+
+const (
+	EndFirm     EndState = iota // no
+	EndUnsynced                 // yes, until an Fsynced
+	EndSuspect                  // likewise, and some bytes may be lost already: there is an EndCheck
+)
+
+// EndState implements View.
+func (v *Image) EndState(st Inode) (EndState, error) {
+	if _, open, err := getEndCheck(v.r, &st); err != nil || open {
+		return EndSuspect, err
+	}
+	all, err := additionsOf(v.r, st.Ino)
+	if slices.ContainsFunc(all, func(g addition) bool { return g.from < st.Size }) {
+		return EndUnsynced, err
+	}
+	return EndFirm, err
+}

@@ -1,0 +1,68 @@
+package sim
+
+import (
+	"context"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+)
+
+// With Options.Blackouts all machines lose power at once, and with it any of the unsynced extents. The real
+// repair.EndChecker runs afterwards. Then the file must be readable, and must be its last committed state or a
+// beginning of that. It must not end before the bytes that it had when the peers last synced.
+
+// settleCommits lets the peers sync by themselves, and the leader record that.
+func (m *mount) settleCommits() {
+	v := m.newest()
+	defer v.Close()
+	st, _ := v.Stat(m.ino)
+	m.disk.sync()
+	m.model.syncedSize = st.Size - m.region.Off
+	if _, err := m.log.Apply(bg, meta.Stable{Marks: []meta.Mark{{Peer: onlyPeer[0], Index: v.Index()}}}); err != nil {
+		m.fail("stable: %v", err)
+	}
+}
+
+// blackout cuts the power while m has the file.
+func (m *mount) blackout() {
+	m.note("blackout")
+	for _, each := range m.mounts {
+		each.journal = nil
+		each.kill()
+	}
+	m.look()
+	committed, _ := m.read()
+	m.disk.syncSome(m.r.Uint64() & m.r.Uint64())
+	m.disk.cut()
+	ends := repair.EndChecker{Self: onlyPeer[0], Store: m.disk, Whole: func() bool { return true },
+		Propose: m.log.Apply, View: func() (*meta.Image, error) { return meta.NewView(m.log.Machine().At(0)), nil }}
+	if err := ends.Begin(bg); err != nil {
+		m.fail("begin the check: %v", err)
+	}
+	shortened, err := ends.Continue(bg)
+	m.report.Shortened += len(shortened)
+	m.look()
+	got, _ := m.read()
+	if err != nil || got.size < m.model.syncedSize || got != committed.truncate(min(got.size, committed.size)) {
+		m.fail("the blackout leaves (%v)\n\t%v, want at least %d bytes of\n\t%v", err, got, m.model.syncedSize,
+			committed)
+	}
+	m.model.restart(got)
+}
+
+// syncSome syncs the extents that the bits select.
+func (d *disk) syncSome(bits uint64) {
+	for id, x := range d.extents {
+		x.synced = x.synced || bits>>(id[7]%64)&1 == 1
+	}
+}
+
+// Live implements repair.Indexed.
+func (d *disk) Live(_ context.Context, id blockstore.ID) (blockset.Set, error) {
+	if d.extents[id] == nil {
+		return nil, nil
+	}
+	return blockset.Of(0, blockstore.MaxBlocks), nil
+}

@@ -1,0 +1,217 @@
+//go:build linux
+
+package home
+
+import (
+	"bytes"
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/cluster/absence"
+	"dfs/cmd/dfsd/node"
+	"dfs/net/testenv"
+)
+
+// These stories cut the power of both servers, while closed files are not synced.
+
+func oldBytes(n int) []byte { return bytes.Repeat([]byte("o"), n) }
+func newBytes(n int) []byte { return bytes.Repeat([]byte("n"), n) }
+
+// writes returns a program that writes new bytes, and does not sync them.
+func writes(off, n int) func(File) error {
+	return func(f File) error { return f.WriteAt(newBytes(n), off) }
+}
+
+// serversOnOneFuse returns the voter and the other server of a healthy drive. Their link takes no time, so
+// no background sync falls between a close and the cut.
+func serversOnOneFuse(h *Home) (a, b *Machine) {
+	a = h.Add(Hardware{Capacity: 1 << 30}, nil)
+	b = h.Add(a.Hardware, a)
+	h.Await("the drive is healthy", b.Healthy)
+	return a, b
+}
+
+func powerReturns(h *Home, machines ...*Machine) {
+	for _, m := range machines {
+		m.Start()
+	}
+	for _, m := range machines {
+		h.Await(m.Name+" serves", m.Ready)
+	}
+}
+
+func (m *Machine) contentOf(path string) (data []byte, err error) {
+	err = m.Use(func(d Mount) (err error) { data, err = d.ReadFile(path); return err })
+	return data, err
+}
+
+func (m *Machine) mustHave(path string, want []byte) {
+	if got, err := m.contentOf(path); err != nil || !bytes.Equal(got, want) {
+		m.home.Failf("%s reads %d bytes of %s, %d of them new, and not the expected %d: %v", m, len(got), path,
+			bytes.Count(got, newBytes(1)), len(want), err)
+	}
+}
+
+func (m *Machine) mustFailToRead(path string) {
+	if got, err := m.contentOf(path); err == nil {
+		m.home.Failf("%s reads %d bytes of %s, and should get an error", m, len(got), path)
+	}
+}
+
+func TestPowerCutLeavesOldOrNewBytes(t *testing.T) {
+	const n, file = 64 * kiB, "/file"
+	for name, c := range map[string]struct {
+		old    int
+		change func(Mount) error
+		want   []byte
+	}{
+		"overwrite": {2 * n, func(d Mount) error { return d.Edit(file, writes(n, n)) },
+			slices.Concat(oldBytes(n), newBytes(n))},
+		"append": {n, func(d Mount) error { return d.Edit(file, writes(n, n)) }, oldBytes(n)},
+		"append to a partial block": {1000, func(d Mount) error { return d.Edit(file, writes(1000, 9)) },
+			slices.Concat(oldBytes(1000), newBytes(9))},
+		"logged append behind a lost one": {n, func(d Mount) error {
+			return cmp.Or(d.Edit(file, writes(n, 1000)), d.Edit(file, writes(n+1000, 9)))
+		}, oldBytes(n)},
+		"hole": {0, func(d Mount) error { return cmp.Or(d.Truncate(file, 2*n), d.Edit(file, writes(0, n))) },
+			slices.Concat(newBytes(n), make([]byte, n))},
+		"rename": {n, func(d Mount) error { return cmp.Or(d.Create("/new", writes(0, n)), d.Rename("/new", file, 0)) },
+			newBytes(n)},
+		"clone": {16 * n, func(d Mount) error {
+			return cmp.Or(d.Create("/new", writes(0, 16*n)), d.Open("/new", func(from File) error {
+				return d.Edit(file, func(to File) error { return to.CopyFrom(from) })
+			}))
+		}, newBytes(16 * n)},
+		"new file of a new directory": {0, func(d Mount) error {
+			return cmp.Or(d.Unlink(file), d.Mkdir("/dir"), d.Create("/dir/new", writes(0, n)), d.SyncDir("/dir"),
+				d.Link("/dir/new", file))
+		}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if name != "overwrite" && name != "append" {
+				testenv.NeedAll(t, "starts four daemons")
+			}
+			Run(t, func(h *Home) {
+				a, b := serversOnOneFuse(h)
+				h.Must(b.Use(func(d Mount) error { return d.SaveFile(file, oldBytes(c.old)) }))
+				h.Must(b.Use(c.change))
+				h.CutPower(a, b)
+				powerReturns(h, a, b)
+				a.mustHave(file, c.want)
+				b.mustHave(file, c.want)
+				h.Await("the drive is healthy", a.Healthy)
+			})
+		})
+	}
+}
+
+// appendAndLosePower lets a writer extend a synced file of 64 KiB, and then cuts the power of the servers.
+func appendAndLosePower(writer *Machine, servers ...*Machine) {
+	h := writer.home
+	h.Must(writer.Use(func(d Mount) error { return d.SaveFile("/file", oldBytes(64*kiB)) }))
+	h.Must(writer.Use(func(d Mount) error { return d.Edit("/file", writes(64*kiB, 64*kiB)) }))
+	h.CutPower(servers...)
+}
+
+func TestLostEndWaitsForAnAbsentHolder(t *testing.T) {
+	testenv.NeedAll(t, "waits beyond the grace time")
+	for name, kept := range map[string]int{"it lacks the bytes": 0, "it has them": 64 * kiB} {
+		t.Run(name, func(t *testing.T) {
+			Run(t, func(h *Home) {
+				a, b := serversOnOneFuse(h)
+				if kept == 0 {
+					appendAndLosePower(a, a, b)
+				} else {
+					appendAndLosePower(a, a)
+					b.Crash()
+				}
+				a.Configure = func(c *node.Config) { c.Grace = absence.Grace{Vanished: time.Minute} }
+				powerReturns(h, a)
+				time.Sleep(3 * time.Minute)
+				a.mustFailToRead("/file")
+				if a.Use(func(d Mount) error { return d.Edit("/file", File.Sync) }) == nil {
+					h.Failf("an fsync succeeds for bytes that may be lost")
+				}
+				powerReturns(h, b)
+				b.mustHave("/file", slices.Concat(oldBytes(64*kiB), newBytes(kept)))
+			})
+		})
+	}
+}
+
+// The disks lose bytes whose fsync has returned, before the leader has learned of their sync.
+func TestMissingSyncedBytesStayAnError(t *testing.T) {
+	testenv.NeedAll(t, "starts four daemons")
+	Run(t, func(h *Home) {
+		a, b := serversOnOneFuse(h)
+		h.Must(a.Use(func(d Mount) error {
+			return cmp.Or(d.Create("/file", writes(0, 64*kiB)), d.Edit("/file", File.Sync))
+		}))
+		h.CutPower(a, b)
+		for _, m := range []*Machine{a, b} {
+			segments, _ := filepath.Glob(filepath.Join(m.dir, "data", "blocks", "*.seg"))
+			for _, s := range segments {
+				h.Must(os.Truncate(s, 32*kiB))
+			}
+		}
+		powerReturns(h, a, b)
+		h.Await("the status names the damage", func() error {
+			s, err := a.Status()
+			if err == nil && s.Repair.DamagedReplicas == 0 {
+				err = os.ErrNotExist
+			}
+			return err
+		})
+		a.mustFailToRead("/file")
+	})
+}
+
+// A laptop runs on its battery. Its programs have seen the append succeed.
+func TestWriterThatOutlivesAPowerCutGetsErrors(t *testing.T) {
+	testenv.NeedAll(t, "starts six daemons")
+	Run(t, func(h *Home) {
+		a, b := serversOnOneFuse(h)
+		laptop := h.Add(Hardware{}, a)
+		appendAndLosePower(laptop, a, b)
+		powerReturns(h, a, b)
+		h.Await("the laptop is back", laptop.Ready)
+		b.mustFailToRead("/file")
+		laptop.mustFailToRead("/file")
+		laptop.Stop()
+		powerReturns(h, laptop)
+		laptop.mustHave("/file", oldBytes(64*kiB))
+		h.Await("the drive is healthy", a.Healthy)
+	})
+}
+
+// The laptop sleeps until its session has ended and the file is shortened. Further writes must not leave a gap.
+func TestSleeperLearnsOfItsLostEnd(t *testing.T) {
+	testenv.NeedAll(t, "waits for the end of a session")
+	Run(t, func(h *Home) {
+		a, b := serversOnOneFuse(h)
+		laptop := h.Add(Hardware{}, a)
+		h.Must(laptop.Use(func(d Mount) error { return d.SaveFile("/file", nil) }))
+		err := laptop.Use(func(d Mount) error {
+			return d.Edit("/file", func(f File) error {
+				h.Must(d.Edit("/file", writes(0, 64*kiB)))
+				h.CutPower(a, b)
+				a.Configure = func(c *node.Config) { c.SessionExpiry = 30 * time.Second }
+				wake := laptop.Sleep(false, 0)
+				powerReturns(h, a, b)
+				time.Sleep(time.Minute)
+				a.mustHave("/file", nil)
+				wake()
+				h.Await("the laptop is back", func() error { return d.Chmod("/", 0o777) })
+				return writes(64*kiB, kiB)(f)
+			})
+		})
+		if err == nil {
+			h.Failf("the program has got no error")
+		}
+		a.mustHave("/file", nil)
+	})
+}
