@@ -262,7 +262,7 @@ func (k *Keeper) Jobs() []job.Job {
 			Step: func(ctx context.Context) (job.Result, error) { return job.Done, k.remind(ctx, time.Now()) }},
 		{Name: "passwords of backups", Failure: "cannot delete the password of a removed backup", Every: checkEvery,
 			Level: level.Safety, EveryPeer: true,
-			Step: func(context.Context) (job.Result, error) { return job.Done, k.eraseUnused() }},
+			Step: func(ctx context.Context) (job.Result, error) { return job.Done, k.eraseUnused(ctx) }},
 	}
 }
 
@@ -274,7 +274,7 @@ func (k *Keeper) remind(ctx context.Context, now time.Time) error {
 			continue
 		}
 		switch err := k.change(ctx, state.BackupReminded, state.Backup{ID: b.ID, Good: b.Good}); {
-		case err == nil:
+		case job.Count(ctx, err) == nil:
 			s := k.describe(b, now).BackupStatus
 			k.Event("backup overdue", fmt.Sprintf("backup %s by %s is overdue: %s", s.ID, s.Peer, LastGood(s)))
 		case !errors.Is(err, fault.Conflict) && !errors.Is(err, fault.NotExist):
@@ -285,7 +285,7 @@ func (k *Keeper) remind(ctx context.Context, now time.Time) error {
 }
 
 // eraseUnused deletes the secrets of schedules that were removed on another peer.
-func (k *Keeper) eraseUnused() error {
+func (k *Keeper) eraseUnused(ctx context.Context) error {
 	k.changing.Lock()
 	defer k.changing.Unlock()
 	ids := Scheduled(k.Secrets.Data)
@@ -295,7 +295,7 @@ func (k *Keeper) eraseUnused() error {
 	all, err := k.records()
 	for _, id := range ids {
 		if err == nil && !slices.ContainsFunc(all, func(b state.Backup) bool { return idText(b.ID) == id }) {
-			err = k.Secrets.erase(id)
+			err = job.Count(ctx, k.Secrets.erase(id))
 		}
 	}
 	return err

@@ -133,10 +133,10 @@ func TestLifeOfABackup(t *testing.T) {
 		t.Errorf("events %q, want %q", *events, want)
 	}
 
-	if must(a.eraseUnused()); len(Scheduled(a.Secrets.Data)) != 1 {
+	if must(a.eraseUnused(t.Context())); len(Scheduled(a.Secrets.Data)) != 1 {
 		t.Error("the secrets of a schedule are gone")
 	}
-	if must(b.RemoveBackup(ctx, id), a.eraseUnused()); len(Scheduled(a.Secrets.Data)) != 0 {
+	if must(b.RemoveBackup(ctx, id), a.eraseUnused(t.Context())); len(Scheduled(a.Secrets.Data)) != 0 {
 		t.Error("the secrets outlive the schedule")
 	}
 	if err := a.ReportBackup(ctx, failure); !errors.Is(err, fault.NotExist) {

@@ -17,6 +17,7 @@
 //     fs/rewrite (if it stores sound data in another way). fs/rewrite/defrag_job.go is a short example.
 //  2. Add it to the list that the method Jobs of that package returns, in jobs.go.
 //  3. Test it. The tests of both packages are in fs/repair, which has a cluster without a network (rig_test.go).
+//  4. Give it a chore in integration/home/jobs_test.go.
 package job
 
 import (
@@ -83,6 +84,8 @@ type Runner struct {
 	Serving func() bool   // this peer has started, and is not stopping
 	Log     *slog.Logger
 
+	work sync.Map // an *atomic.Int64 for the name of each job
+
 	mu   sync.Mutex
 	term context.Context // ends with this peer's leadership; nil if it does not lead
 	end  context.CancelFunc
@@ -104,7 +107,7 @@ func (r *Runner) Lead(leading bool) {
 func (r *Runner) Run(ctx context.Context, jobs ...Job) {
 	var all sync.WaitGroup
 	for _, j := range jobs {
-		all.Go(func() { r.run(ctx, &j) })
+		all.Go(func() { r.run(r.counting(ctx, &j), &j) })
 	}
 	all.Wait()
 }
@@ -147,7 +150,7 @@ func (r *Runner) run(ctx context.Context, j *Job) {
 
 // lead runs the steps of a job until the term or the runner ends.
 func (r *Runner) lead(runner, term context.Context, j *Job, wait func(context.Context) bool) {
-	ctx, cancel := context.WithCancel(term)
+	ctx, cancel := context.WithCancel(r.counting(term, j))
 	defer cancel()
 	defer context.AfterFunc(runner, cancel)()
 	if j.Begin != nil {

@@ -72,7 +72,7 @@ func (j *Jobs) reportStuck() {
 }
 
 // reportEnd records an event when a repair by this peer has ended.
-func (j *Jobs) reportEnd(context.Context) (job.Result, error) {
+func (j *Jobs) reportEnd(ctx context.Context) (job.Result, error) {
 	members := j.c.Roster().Peers
 	j.mu.Lock()
 	n := j.episode.look(members, func() bool { return !j.Copying() && j.c.Safety().Repairable.Extents == 0 })
@@ -82,6 +82,7 @@ func (j *Jobs) reportEnd(context.Context) (job.Result, error) {
 	} else if n > 0 {
 		j.k.o.Log.Info("the repair is done", "extents", n)
 		j.c.Event("repair done", fmt.Sprintf("%d extents were copied: all have their copies again", n))
+		return job.Done, job.Count(ctx, nil)
 	}
 	return job.Done, nil
 }

@@ -63,7 +63,10 @@ func (j *Jobs) Jobs() []job.Job {
 	}
 }
 
-func (j *Jobs) measure(context.Context) (job.Result, error) {
-	j.Progress.Look(time.Now(), j.c.Safety().Below.Bytes())
-	return job.Done, nil
+func (j *Jobs) measure(ctx context.Context) (job.Result, error) {
+	left := j.c.Safety().Below.Bytes()
+	if j.Progress.Look(time.Now(), left); left == 0 {
+		return job.Done, nil
+	}
+	return job.Done, job.Count(ctx, nil)
 }

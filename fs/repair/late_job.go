@@ -269,6 +269,7 @@ func (j *Jobs) behindJob() job.Job {
 			}
 			if since != p.BehindSince && err == nil {
 				_, err = j.c.Record(ctx, state.SetMember{ID: p.ID, Mask: state.SetBehindSince, BehindSince: since})
+				err = job.Count(ctx, err)
 			}
 		}
 		return job.Done, err

@@ -128,7 +128,7 @@ func (s *Scheduler) follow(ctx context.Context, p plan) error {
 		}
 		return meta.TakeSnapshot{Dir: p.Dir, Path: path, Scheduled: true}, err
 	})
-	if err == nil || ctx.Err() != nil {
+	if job.Count(ctx, err) == nil || ctx.Err() != nil {
 		delete(s.failed, p.Dir)
 		if missed := Expected(s.Members(), taken.Missed); err == nil && len(missed) > 0 {
 			s.Event("snapshot incomplete", fmt.Sprintf("the scheduled snapshot %s may lack the newest changes of %s",

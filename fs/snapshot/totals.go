@@ -73,10 +73,10 @@ func (c *Counter) count(ctx context.Context) (job.Result, error) {
 	}
 	if err != nil || len(all) == 0 {
 		c.held.Store(nil)
-	} else {
-		c.held.Store(new(c.sum))
+		return job.Done, err
 	}
-	return job.Done, err
+	c.held.Store(new(c.sum))
+	return job.Done, job.Count(ctx, nil)
 }
 
 // recount counts the groups of the changed shadows, which are in order, or else all.

@@ -86,7 +86,7 @@ func (s *Size) recount(ctx context.Context, v *meta.Image, below meta.Amount) er
 		c.again += again
 		return true, errors.Join(err, f.File(st))
 	})
-	if c.freed, c.took = f.Bytes, time.Since(c.began); err == nil {
+	if c.freed, c.took = f.Bytes, time.Since(c.began); job.Count(ctx, err) == nil {
 		s.last.Store(c)
 	}
 	return err

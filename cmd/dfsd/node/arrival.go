@@ -161,18 +161,10 @@ func (a *arrival) create(ctx context.Context) error {
 	if err := a.proposeUntilLogged(ctx, genesis); err != nil {
 		return err
 	}
-	if err := a.proposeUntilLogged(ctx, state.SetLevel{Level: level.Newest}); err != nil {
-		return err
-	}
-	var firstKey state.Fact
-	if err := a.store.Facts(func(v state.View) (err error) {
-		firstKey, err = member.NewDataKey(a.id, v)
-		return err
-	}); err != nil {
-		return err
-	}
-	if err := a.proposeUntilLogged(ctx, firstKey); err != nil {
-		return err
+	if !a.cfg.BeginOld {
+		if err := a.setLevelAndKey(ctx); err != nil {
+			return err
+		}
 	}
 	root := meta.Format{Mode: 0o755, UID: a.cfg.IDs.Users.Drive(uint32(max(os.Getuid(), 0))),
 		GID: a.cfg.IDs.Groups.Drive(uint32(max(os.Getgid(), 0))), Time: meta.Time(time.Now().UnixNano())}
@@ -193,6 +185,21 @@ func (a *arrival) create(ctx context.Context) error {
 		return err
 	}
 	return a.data.MarkParts(a.blocks)
+}
+
+// setLevelAndKey gives a new cluster the newest format level, and its first data key.
+func (a *arrival) setLevelAndKey(ctx context.Context) error {
+	if err := a.proposeUntilLogged(ctx, state.SetLevel{Level: level.Newest}); err != nil {
+		return err
+	}
+	var firstKey state.Fact
+	if err := a.store.Facts(func(v state.View) (err error) {
+		firstKey, err = member.NewDataKey(a.id, v)
+		return err
+	}); err != nil {
+		return err
+	}
+	return a.proposeUntilLogged(ctx, firstKey)
 }
 
 // openSession opens the first session. It ends the session of the previous daemon, which may have been killed while the

@@ -110,6 +110,7 @@ type Config struct {
 	SweepEvery  time.Duration // between two looks for orphaned extents; default 1 h (tests)
 	UpkeepHours clock.Hours   // of the daily scrub and sweep; zero: upkeep.DefaultHours
 	Existing    bool          // a peer has lived in Data before: do not create a new one there
+	BeginOld    bool          // a new cluster begins at the first format level, without encryption (tests)
 	Record      io.Writer     // receives everything that other members send, decrypted (tests)
 	Machine     *Machine      // nil: the one on which this process runs
 	Version     string

@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"dfs/cluster/backups"
+	"dfs/cluster/job"
 	"dfs/fs/drive"
+	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
 )
@@ -15,8 +17,8 @@ func (n *Node) openJobs() {
 	keeper := repair.New(repair.Options{
 		Session:      n.session.ID.Load(),
 		View:         n.store.NewestImage,
-		Propose:      n.store.Apply,
-		ProposeUnder: n.store.ApplyUnder,
+		Propose:      n.applyForJob,
+		ProposeUnder: n.applyForJobUnder,
 		Recall:       n.mounted.Recalls.Recall,
 		Members:      n.pool.View,
 		Pool:         n.pool,
@@ -45,4 +47,17 @@ func (n *Node) openJobs() {
 func (n *Node) runJobs(ctx context.Context) error {
 	n.lead.jobs.Run(ctx, slices.Concat(n.Keeper.Jobs(), n.repairs.Jobs(), n.rewrites.Jobs(), n.snapshotJobs())...)
 	return nil
+}
+
+// JobWork returns how much each job has worked in this daemon.
+func (n *Node) JobWork() map[string]int64 { return n.lead.jobs.Work() }
+
+func (n *Node) applyForJob(ctx context.Context, op meta.Op) (meta.Result, error) {
+	r, err := n.store.Apply(ctx, op)
+	return r, job.Count(ctx, err)
+}
+
+func (n *Node) applyForJobUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
+	r, err := n.store.ApplyUnder(ctx, session, op)
+	return r, job.Count(ctx, err)
 }

@@ -1,0 +1,32 @@
+package job
+
+import (
+	"context"
+	"sync/atomic"
+)
+
+type workKey struct{}
+
+// Count returns the outcome of a piece of work, and counts a success for the job whose step has ctx. The ops of
+// fs/repair and fs/rewrite count by themselves.
+func Count(ctx context.Context, outcome error) error {
+	if count, ok := ctx.Value(workKey{}).(*atomic.Int64); ok && outcome == nil {
+		count.Add(1)
+	}
+	return outcome
+}
+
+// counting returns the context for the steps of a job.
+func (r *Runner) counting(ctx context.Context, j *Job) context.Context {
+	count, _ := r.work.LoadOrStore(j.Name, new(atomic.Int64))
+	return context.WithValue(ctx, workKey{}, count)
+}
+
+// Work returns the pieces of work of all jobs, by their names. It tells tests whether they have reached a job.
+func (r *Runner) Work() map[string]int64 {
+	work := map[string]int64{}
+	for name, count := range r.work.Range {
+		work[name.(string)] = count.(*atomic.Int64).Load()
+	}
+	return work
+}
