@@ -33,11 +33,8 @@ func (s *story) checkFilesStay() {
 	for _, f := range s.folders() {
 		seen, err := read(m, f.path)
 		s.Must(err)
-		if f.unsure {
-			err = seen.explainedBy(append(f.earlier, f.files)...)
+		if err = f.mayEndAs(seen); f.unsure {
 			f.files = seen
-		} else {
-			err = seen.explainedBy(f.files)
 		}
 		if f.synced(); err != nil {
 			s.Failf("files do not stay: %s on %s: %v", f.path, m, err)

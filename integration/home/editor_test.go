@@ -27,6 +27,14 @@ func (e editor) change() error {
 	return pick(e.dice, changes...)(e, pick(e.dice, e.files.names()...))
 }
 
+// confirm notes that the program has seen its changes succeed, unless there is an error, which it returns.
+func (e editor) confirm(err error) error {
+	if err == nil && !e.drive.d.killed.Load() {
+		e.confirmed = len(e.earlier)
+	}
+	return err
+}
+
 func (e editor) log(format string, args ...any) { e.Logf("    "+e.on.Name+": "+format, args...) }
 
 // content draws bytes for each way to store them: in the metadata, in the log, in one extent and in several. Large

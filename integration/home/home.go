@@ -21,11 +21,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/cmd/dfsd/node"
 	"dfs/net/memnet"
 )
 
 // Home is a set of machines with one drive. One goroutine directs the machines; any number may use their mounts.
 type Home struct {
+	Configure func(*node.Config) // becomes that of each new Machine
+
 	history
 	t        *testing.T
 	dir      string

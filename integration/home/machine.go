@@ -82,6 +82,7 @@ func (h *Home) Add(w Hardware, sponsor *Machine) *Machine {
 			return err
 		}))
 	}
+	m.Configure = h.Configure
 	h.machines = append(h.machines, m)
 	m.Start()
 	h.Await(name+" serves", m.Ready)

@@ -3,12 +3,10 @@
 package home
 
 import (
-	"bytes"
 	"fmt"
 	"hash/crc32"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -22,6 +20,11 @@ type folder struct {
 	since   int64   // the weather at the first of these changes
 	unsure  bool    // a change has failed, or a machine is lost: earlier states may stay for good
 	removed []trashed
+
+	// These say which earlier states may stay.
+	confirmed int  // so many changes have succeeded, and survive a crash
+	lost      bool // a machine has lost power or died, perhaps with confirmed changes
+	crossed   bool // a machine may have made changes without knowing the earlier ones
 
 	trash     []trashed
 	snapshots map[string]files
@@ -71,6 +74,7 @@ func (f *folder) synced() {
 		f.trash = append(f.trash, f.removed...)
 	}
 	f.earlier, f.removed, f.unsure = nil, nil, false
+	f.confirmed, f.lost, f.crossed = 0, false, false
 }
 
 func (fs files) names() []string { return slices.Sorted(maps.Keys(fs)) }
@@ -82,56 +86,6 @@ func (fs files) links(id string) (n int) {
 		}
 	}
 	return n
-}
-
-// explainedBy returns an error unless each name, mode and byte is as in one of the states. Where the outcome is open,
-// an absent machine may have added conflict copies.
-func (fs files) explainedBy(states ...files) error {
-	if fs == nil && states[0] != nil {
-		return fmt.Errorf("the directory is missing")
-	}
-	for name := range states[0] {
-		if _, ok := fs[name]; !ok && len(versions(name, states)) == len(states) {
-			return fmt.Errorf("%s is missing", name)
-		}
-	}
-	for name, f := range fs {
-		all := versions(name, states)
-		if all == nil && len(states) > 1 && strings.Contains(name, ".conflict-") {
-			continue // it has only the bytes that came too late
-		}
-		if !f.mixOf(all) {
-			return fmt.Errorf("%s is %v, and should be of %v", name, f, all)
-		}
-	}
-	return nil
-}
-
-func versions(name string, states []files) (all []file) {
-	for _, state := range states {
-		if f, ok := state[name]; ok {
-			all = append(all, f)
-		}
-	}
-	return all
-}
-
-// mixOf reports whether f is one of the versions, or can come from a write between them that is partly done.
-func (f file) mixOf(versions []file) bool {
-	some := func(fits func(v file) bool) bool { return slices.ContainsFunc(versions, fits) }
-	if !some(func(v file) bool { return v.mode == f.mode }) {
-		return false
-	}
-	if some(func(v file) bool { return bytes.Equal(v.data, f.data) }) {
-		return true
-	}
-	for i, b := range f.data {
-		if !some(func(v file) bool { return i < len(v.data) && v.data[i] == b || i >= len(v.data) && b == 0 }) {
-			return false
-		}
-	}
-	return some(func(v file) bool { return len(v.data) <= len(f.data) }) &&
-		some(func(v file) bool { return len(v.data) >= len(f.data) })
 }
 
 func (f file) String() string {

@@ -38,6 +38,9 @@ func (p *person) work(ctx context.Context) {
 		if f.files == nil {
 			run = (*person).edit
 		}
+		if p.hasLeft(m) {
+			continue
+		}
 		err := run(p, m, f)
 		if err == nil && !p.dice.oneIn(3) { // otherwise the folder may stay delegated
 			m = pick(p.dice, p.machines...)
@@ -53,7 +56,7 @@ func (p *person) work(ctx context.Context) {
 
 // knownServers returns the servers among the machines that the person uses.
 func (p *person) knownServers() []*Machine {
-	return slices.DeleteFunc(slices.Clone(p.machines), func(m *Machine) bool { return !isServer(m) })
+	return slices.DeleteFunc(slices.Clone(p.machines), func(m *Machine) bool { return !isServer(m) || p.hasLeft(m) })
 }
 
 // chooseFolder returns a folder whose contents are certain, or a new one.
@@ -80,7 +83,7 @@ func (s *story) certain(f *folder) bool {
 func (p *person) edit(m *Machine, f *folder) error {
 	return p.session(m, f, !p.dice.oneIn(3), func(e editor) (err error) {
 		for n := 1 + p.dice.IntN(3); n > 0 && err == nil; n-- {
-			err = e.change()
+			err = e.confirm(e.change())
 		}
 		return err
 	})
@@ -92,26 +95,24 @@ func (p *person) session(m *Machine, f *folder, sync bool, change func(editor) e
 	if len(f.earlier) == 0 {
 		f.since = p.weather.now()
 	}
-	select {
-	case p.editing <- m:
-	default:
-	}
+	p.announce(m)
 	inherits := len(f.earlier) > 0 // changes that another machine may not have sent yet
 	err := m.Use(func(d Mount) (err error) {
 		e := editor{p, f, d, m}
 		if f.files == nil {
-			err = e.mkdir()
+			err = e.confirm(e.mkdir())
 		}
 		if err == nil {
-			err = change(e)
+			err = e.confirm(change(e))
 		}
 		if err == nil && sync {
 			err = e.sync()
 		}
 		return err
 	})
+	f.crossed = f.crossed || inherits && !p.certain(f)
 	switch {
-	case err != nil, inherits && !p.certain(f):
+	case err != nil, f.crossed:
 		f.unsure = len(f.earlier) > 0
 	case sync:
 		p.Logf("    %s: %s is synced", m, f.path)

@@ -32,13 +32,23 @@ type story struct {
 	editing chan *Machine // gets the machine on which changes begin, if somebody waits for that
 	weather weather
 	off     sync.Map // since when a Machine has been off
+	left    sync.Map // has the machines that began to leave while people used them
 }
 
+// newStory draws the machines of a home.
 func newStory(h *Home, d dice, machines int) *story {
+	all := []Hardware{d.hardware(true)}
+	for len(all) < machines {
+		all = append(all, d.newcomer())
+	}
+	return storyOf(h, d, all...)
+}
+
+func storyOf(h *Home, d dice, machines ...Hardware) *story {
 	s := &story{Home: h, dice: d, played: map[string]int{}, editing: make(chan *Machine)}
-	s.members = []*Machine{h.Add(d.hardware(true), nil)}
-	for len(s.members) < machines {
-		s.add()
+	s.members = []*Machine{h.Add(machines[0], nil)}
+	for _, w := range machines[1:] {
+		s.members = append(s.members, h.Add(w, s.members[0]))
 	}
 	s.people = []*person{{story: s}, {story: s}}
 	s.awaitHealth()
@@ -46,10 +56,11 @@ func newStory(h *Home, d dice, machines int) *story {
 	return s
 }
 
-// add lets a machine join. One in four is a laptop that stores nothing.
-func (s *story) add() {
-	s.members = append(s.members, s.Add(s.dice.hardware(!s.dice.oneIn(4)), s.members[0]))
-}
+// newcomer draws a further machine. One in four is a laptop that stores nothing.
+func (d dice) newcomer() Hardware { return d.hardware(!d.oneIn(4)) }
+
+// add lets a machine join.
+func (s *story) add() { s.members = append(s.members, s.Add(s.dice.newcomer(), s.members[0])) }
 
 // play lets an event happen, and checks the drive afterwards.
 func (s *story) play(e event) {
@@ -107,6 +118,19 @@ func (s *story) busy(meanwhile func()) {
 	meanwhile()
 }
 
+// announce tells a mishap that waits for a victim that a machine makes changes.
+func (s *story) announce(m *Machine) {
+	select {
+	case s.editing <- m:
+	default:
+	}
+}
+
+func (s *story) hasLeft(m *Machine) bool {
+	_, left := s.left.Load(m)
+	return left
+}
+
 // guest returns a person whom an event directs.
 func (s *story) guest() *person { return &person{story: s, dice: s.dice.fork(), machines: s.members} }
 
@@ -123,6 +147,7 @@ func (s *story) folders() (all []*folder) {
 func (s *story) doubtUnsynced() {
 	for _, f := range s.folders() {
 		f.unsure = len(f.earlier) > 0
+		f.lost = f.unsure
 	}
 }
 
