@@ -103,6 +103,14 @@ func fill(s *story) {
 		time.Sleep(5 * time.Second)
 	})
 	s.discard(dir)
+	s.awaitRoom()
+	s.scheduled = nil
+	for _, f := range s.folders() {
+		f.trash, f.removed = nil, nil
+	}
+}
+
+func (s *story) awaitRoom() {
 	s.Await("there is room again", func() error {
 		for _, m := range s.members {
 			if status, err := m.Status(); err != nil || status.Space == nil || status.Space.FreeBytes < 8*miB {
@@ -111,8 +119,16 @@ func fill(s *story) {
 		}
 		return nil
 	})
-	s.scheduled = nil
-	for _, f := range s.folders() {
-		f.trash, f.removed = nil, nil
-	}
+}
+
+// download lets another program fill a server's disks for a while. Nobody waits for room, so the trash must stay.
+func download(s *story) {
+	m := pick(s.dice, s.servers()...)
+	s.weather.trouble()
+	s.Logf("a download fills the disks of %s", m)
+	empty := m.disks.Fill(m.dir, pick[int64](s.dice, 0, miB, 100*miB))
+	time.Sleep(pick(s.dice, 10*time.Second, noticedWithin))
+	s.Logf("the download is deleted")
+	empty()
+	s.awaitRoom()
 }

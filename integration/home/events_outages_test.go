@@ -144,3 +144,16 @@ func chmodBeforeReplay(s *story) {
 	f.files = files{"secret": {id: path, data: data, mode: 0o600, born: time.Now()}}
 	m.Start()
 }
+
+// crashAfterClose kills a daemon whose journal alone has some changes.
+func crashAfterClose(s *story) {
+	m, f := s.anyone(), s.people[0].newFolder()
+	s.Must(s.guest().session(m, f, false, func(e editor) error {
+		data := e.dice.bytes(5 * kiB)
+		return cmp.Or(e.create(""), e.change(), e.change(),
+			e.drive.Create(e.newFile(data), func(f File) error { return f.WriteAt(data, 0) }))
+	}))
+	s.weather.trouble()
+	m.Crash()
+	m.Start()
+}

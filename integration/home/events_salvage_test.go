@@ -1,0 +1,66 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"dfs/cmd/dfsd/node"
+	"dfs/fs/salvage"
+)
+
+// salvageDrill stops all machines, and copies the files out of their disks. Of a server with a further disk, sometimes
+// only that disk's checkpoint supplies the names.
+func salvageDrill(s *story) {
+	ordinaryDay(s)
+	s.settle()
+	o := salvage.Options{To: filepath.Join(s.dir, s.newName("salvaged")), Parts: node.StateParts()}
+	for _, m := range s.members {
+		m.Stop()
+	}
+	for _, m := range s.servers() {
+		o.Data = append(o.Data, filepath.Join(m.dir, "data"))
+		if m.Disk > 0 {
+			o.Data = append(o.Data, m.disk())
+			o.MetadataFrom = pick(s.dice, o.MetadataFrom, m.disk(), m.disk())
+		}
+	}
+	s.Logf("salvage, with the metadata of %s", cmp.Or(o.MetadataFrom, "all"))
+	report, err := salvage.Run(context.Background(), o)
+	if s.Must(err); len(report.Missing) > 0 {
+		s.Failf("salvage misses files: %+v", report)
+	}
+	for _, f := range s.folders() {
+		seen, err := readLocal(o.To + f.path)
+		if err = cmp.Or(err, seen.isOneOf(f.files)); err != nil {
+			s.Failf("salvage does not give %s: %v; %+v", f.path, err, report)
+		}
+	}
+	s.Must(os.RemoveAll(o.To))
+	s.startAll()
+}
+
+// readLocal is read for a directory outside the drive.
+func readLocal(dir string) (files, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, except(err, fs.ErrNotExist)
+	}
+	seen := files{}
+	for _, e := range entries {
+		if path := filepath.Join(dir, e.Name()); !e.IsDir() {
+			var st syscall.Stat_t
+			data, readErr := os.ReadFile(path)
+			err = errors.Join(err, readErr, syscall.Stat(path, &st))
+			seen[e.Name()] = file{id: fmt.Sprint(st.Ino), data: data, mode: st.Mode & 0o7777}
+		}
+	}
+	return seen, err
+}
