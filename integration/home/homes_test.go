@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"regexp"
+	"sync"
 	"testing"
 	"time"
 
+	"dfs/net/cluster"
 	"dfs/net/memnet"
 	"dfs/net/testenv"
 )
@@ -41,6 +43,38 @@ func TestHomes(t *testing.T) {
 		})
 	}
 }
+
+// TestEachEvent plays the events that the random homes of this run have not drawn, each in the smallest home that fits.
+func TestEachEvent(t *testing.T) {
+	testenv.NeedAll(t, "it plays a home for each event")
+	withDisk, spare := plainServer, plainServer
+	withDisk.Capacity, withDisk.Disk, spare.Vote = roomy, roomy, cluster.VoteSpare
+	for _, e := range events {
+		if _, done := everPlayed.Load(e.name); done {
+			continue
+		}
+		t.Run(e.name, func(t *testing.T) {
+			dice := newDice(testenv.Seed(t))
+			Run(t, func(h *Home) {
+				s := storyOf(h, dice, withDisk)
+				s.play(opening[0])
+				for _, w := range []Hardware{spare, plainServer} {
+					if !e.fits(s) {
+						s.members = append(s.members, s.Add(w, s.members[0]))
+						s.settle()
+					}
+				}
+				if !e.fits(s) {
+					s.Failf("the event fits none of the homes")
+				}
+				s.play(e)
+			})
+		})
+	}
+}
+
+// everPlayed has the names of the events of all homes so far.
+var everPlayed sync.Map
 
 const (
 	kiB  = 1 << 10

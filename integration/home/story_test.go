@@ -66,6 +66,7 @@ func (s *story) add() { s.members = append(s.members, s.Add(s.dice.newcomer(), s
 func (s *story) play(e event) {
 	s.Logf("======== %s", e.name)
 	s.played[e.name]++
+	everPlayed.Store(e.name, true)
 	e.play(s)
 	s.settle()
 }

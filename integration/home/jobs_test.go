@@ -1,0 +1,249 @@
+//go:build linux
+
+package home
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+	"dfs/net/memnet"
+	"dfs/net/testenv"
+)
+
+// A chore gives work to some background jobs. Random homes are too short for most of them.
+type chore struct {
+	name    string
+	servers int // 0: one, with a drive of the first release
+	jobs    []string
+	play    func(*story)
+}
+
+var chores = []chore{
+	{"files are removed", 1, []string{"size of the trash", "trash", "orphans"}, filesExpire},
+	{"snapshots come and go", 1, []string{"snapshots", "size of snapshots", "history"}, snapshotsComeAndGo},
+	{"a quota is set", 1, []string{"quotas"}, quotaIsSet},
+	{"a file is patched", 1, []string{"fragmented windows", "defragmentation"}, fileIsPatched},
+	{"a backup is forgotten", 2, []string{"overdue backups", "passwords of backups"}, backupIsForgotten},
+	{"a server is lost", 2, []string{"missing copies", "logged extents", "progress of repair", "end of a repair"},
+		serverIsLost},
+	{"a server is added", 2, []string{"balancing"}, serverIsAdded},
+	{"copies change", 3, []string{"moved files", "surplus copies"}, copiesChange},
+	{"stripes change", 4, []string{"requested conversions", "conversion", "moved stripes"}, stripesChange},
+	{"a far peer lags", 1, []string{"late copies", "age of late copies"}, farPeerLags},
+	{"an old drive is encrypted", 0, []string{"backlinks", "encryption"}, oldDriveIsEncrypted},
+}
+
+// TestEachJobWorks plays each chore until its jobs have worked. Then all checkers must be content.
+func TestEachJobWorks(t *testing.T) {
+	testenv.NeedAll(t, "it plays a home for each chore")
+	for _, c := range chores {
+		t.Run(c.name, func(t *testing.T) {
+			dice := newDice(testenv.Seed(t))
+			Run(t, func(h *Home) {
+				h.Configure = func(cfg *node.Config) { // idle hours would cost more than all stories
+					cfg.StripeAfter, cfg.SurplusAfter, cfg.BalanceAfter = time.Minute, 20*time.Second, 20*time.Second
+					cfg.RepairRate = 512 * kiB // a repair lasts long enough to be measured
+					if c.servers == 0 {
+						cfg.BeginOld, cfg.Trash = true, 0
+					}
+				}
+				s := storyOf(h, dice, slices.Repeat([]Hardware{plainServer}, max(1, c.servers))...)
+				s.album = s.guest().newFolder()
+				s.addToAlbum(12, 512*kiB)
+				s.play(event{c.name, always, func(s *story) { c.play(s); s.awaitWork(c.jobs...) }})
+			})
+		})
+	}
+}
+
+// TestReplayWorks fails if the event no longer reaches the replay of files, or if that loses one.
+func TestReplayWorks(t *testing.T) {
+	dice := newDice(testenv.Seed(t))
+	Run(t, func(h *Home) {
+		s := storyOf(h, dice, plainServer, plainServer)
+		s.album = s.guest().newFolder()
+		s.play(event{"a crash after a close", always, crashAfterClose})
+		var history strings.Builder
+		if s.print(&history); !regexp.MustCompile(`had journaled" ops=\d+ files=[1-9]`).MatchString(history.String()) {
+			s.Failf("no file was replayed")
+		}
+	})
+}
+
+func TestEachJobHasAChore(t *testing.T) {
+	Run(t, func(h *Home) {
+		work := storyOf(h, newDice(0), plainServer).work()
+		for _, c := range chores {
+			for _, name := range c.jobs {
+				if _, ok := work[name]; !ok {
+					h.Failf("there is no job %q", name)
+				}
+				delete(work, name)
+			}
+		}
+		if len(work) > 0 {
+			h.Failf("these jobs work in no home; add them to chores: %v", work)
+		}
+	})
+}
+
+var plainServer = Hardware{Capacity: 90 * miB, Link: memnet.Link{Rate: 100 * mbit, Delay: time.Millisecond}}
+
+// work returns how much each job has worked in the present daemons.
+func (s *story) work() map[string]int64 {
+	sum := map[string]int64{}
+	for _, m := range s.members {
+		for name, n := range m.daemon.Load().node.JobWork() {
+			sum[name] += n
+		}
+	}
+	return sum
+}
+
+func (s *story) awaitWork(jobs ...string) {
+	for _, name := range jobs {
+		s.Await("the job for "+name+" has worked", func() error { return unless(s.work()[name] > 0) })
+	}
+}
+
+func (s *story) editAlbum(change func(editor) error) {
+	s.Must(s.guest().session(s.members[0], s.album, true, change))
+}
+
+func (s *story) addToAlbum(files, size int) {
+	for range files {
+		s.editAlbum(func(e editor) error { return e.createWith(e.dice.bytes(size)) })
+	}
+}
+
+func (s *story) giveLayout(dir, layout string) {
+	s.Logf("layout set %s %s", dir, layout)
+	ask(s.members[0], func(ctx context.Context, n *node.Node) (admin.Layout, error) {
+		return n.SetLayout(ctx, dir, layout)
+	})
+}
+
+// moveAlbumBelow moves the album into a new directory with a layout.
+func (s *story) moveAlbumBelow(layout string) {
+	dir, from := s.newName("/safe"), s.album.path
+	s.album.path = dir + "/album"
+	s.Must(s.members[0].Use(func(d Mount) error { return d.Mkdir(dir) }))
+	s.giveLayout(dir, layout)
+	s.Must(s.anyone().Use(func(d Mount) error { return d.Rename(from, s.album.path, 0) }))
+}
+
+func filesExpire(s *story) {
+	s.editAlbum(func(e editor) error { return e.remove(e.files.names()[0]) })
+	night(s)
+	s.awaitHealth()
+	s.editAlbum(func(e editor) error { return e.remove(e.files.names()[0]) })
+}
+
+func snapshotsComeAndGo(s *story) {
+	for _, name := range []string{"kept", "deleted"} {
+		s.Must(s.guest().takeNamedSnapshot(s.anyone(), s.album, name))
+		s.editAlbum(func(e editor) error { return e.overwrite(e.files.names()[0]) })
+	}
+	delete(s.album.snapshots, "deleted")
+	ask(s.anyone(), func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
+		return n.DeleteSnapshots(ctx, s.album.path, []string{"deleted"}, false)
+	})
+	scheduleSnapshots(s)
+}
+
+// quotaIsSet limits a tree that is too large for one op.
+func quotaIsSet(s *story) {
+	s.Must(s.anyone().Use(func(d Mount) error {
+		err := d.Mkdir("/tree")
+		for i := 0; i < 1500 && err == nil; i++ {
+			err = d.Mkdir(s.newName("/tree/"))
+		}
+		return err
+	}))
+	ask(s.anyone(), func(ctx context.Context, n *node.Node) (admin.DirQuotas, error) {
+		return n.SetQuota(ctx, "/tree", admin.QuotaLimits{Files: new(int64(5000))})
+	})
+}
+
+// fileIsPatched changes every other block of one file, and fewer of a second one, which only the leader's walk finds.
+func fileIsPatched(s *story) {
+	for _, patches := range []int{1500, 300} {
+		s.editAlbum(func(e editor) error {
+			old := e.dice.bytes(patches * kiB)
+			patched := bytes.Clone(old)
+			for i := range patches {
+				patched[i*kiB]++
+			}
+			path := e.newFile(patched)
+			return cmp.Or(e.drive.SaveFile(path, old), e.drive.Edit(path, func(f File) (err error) {
+				for off := 0; off < len(patched) && err == nil; off += kiB {
+					err = f.WriteAt(patched[off:off+512], off)
+				}
+				return err
+			}))
+		})
+	}
+}
+
+func backupIsForgotten(s *story) {
+	b := ask(s.members[0], func(ctx context.Context, n *node.Node) (admin.Backup, error) {
+		return n.SetBackup(ctx, admin.BackupPlan{Path: "/", Repository: "/usb", Every: time.Second})
+	})
+	s.awaitWork("overdue backups")
+	s.Must(s.members[1].Ctl(func(ctx context.Context, n *node.Node) error { return n.RemoveBackup(ctx, b.ID) }))
+}
+
+// serverIsLost destroys a machine that has not stored the last small files yet.
+func serverIsLost(s *story) {
+	large := plainServer
+	large.Capacity = 1024 * miB // it gets a copy of each new file
+	m := s.Add(large, s.members[0])
+	time.Sleep(5 * time.Second)
+	s.addToAlbum(6, 512*kiB)
+	for range 3 {
+		s.Must(s.members[0].Use(func(d Mount) error { return d.SaveFile(s.newName("/note"), s.dice.bytes(4*kiB)) }))
+	}
+	m.Crash()
+	s.removePeer(admin.RemoveAsk{Peer: m.Name})
+}
+
+func serverIsAdded(s *story) {
+	s.addToAlbum(12, 512*kiB)
+	s.members = append(s.members, s.Add(plainServer, s.members[0]))
+	s.busy(func() { s.awaitWork("balancing") })
+}
+
+func copiesChange(s *story) {
+	s.moveAlbumBelow("copies=3")
+	s.awaitWork("moved files")
+	s.settle()
+	s.giveLayout(s.album.path, "copies=2")
+}
+
+func stripesChange(s *story) {
+	s.convertToStripes("/")
+	s.awaitWork("requested conversions")
+	time.Sleep(10 * time.Second) // the request ends, and leaves the next files to the leader's walk
+	s.addToAlbum(2, 512*kiB)
+	s.awaitWork("conversion")
+	s.moveAlbumBelow("ec=2+2")
+}
+
+func farPeerLags(s *story) {
+	w := plainServer
+	w.Zone, w.CopyLater = farAway.Zone, 64*kiB
+	s.members = append(s.members, s.Add(w, s.members[0]))
+}
+
+func oldDriveIsEncrypted(s *story) {
+	s.awaitWork("backlinks")
+	ask(s.anyone(), func(ctx context.Context, n *node.Node) (admin.Encryption, error) { return n.Encrypt(ctx, false) })
+}
