@@ -85,8 +85,7 @@ func (k *Keeper) CopyProblem() error {
 // RenewCopies replaces the copies on all further disks now, and so wakes them. CopyProblem tells of failures.
 func (k *Keeper) RenewCopies(ctx context.Context) { k.renewCopies(ctx, time.Now().UTC(), always) }
 
-// FinishCopies brings the copies up to date at a clean stop, after Run has returned. A copy that is not complete when
-// ctx ends stays as it was.
+// FinishCopies brings the copies up to date at a clean stop. A copy that is not complete when ctx ends stays as it was.
 func (k *Keeper) FinishCopies(ctx context.Context) { k.renewCopies(ctx, time.Now().UTC(), atStop) }
 
 // runCopies keeps the copies recent until ctx ends.

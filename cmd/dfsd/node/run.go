@@ -52,12 +52,8 @@ func (n *Node) runToEnd(ctx context.Context) error {
 }
 
 func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error) {
-	var stopped time.Time // when a person has stopped the serving peer
-	defer func() {
-		if !stopped.IsZero() {
-			n.finishCopies(stopped)
-		}
-	}()
+	lastStep := func() {}
+	defer func() { lastStep() }()
 	guard := stage.New(ctx, fail)
 	defer guard.End()
 	guard.Run("data directory", n.data.GuardParts)
@@ -157,14 +153,35 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	n.mounted.Ending.Store(true)
 	n.started.Store(false)
 	if errors.Is(context.Cause(ctx), context.Canceled) && !n.mounted.HandedOver.Load() {
-		stopped = time.Now()
+		lastStep = n.planCopies(time.Now())
 		n.absences.Leave()
 	}
 	return nil
 }
 
-// copiesWithin counts from the request to stop. It leaves time for the closing, before the daemon is killed.
-const copiesWithin = 6 * time.Second
+// These times count from the request to stop.
+const (
+	copiesAfter  = 3 * time.Second
+	copiesWithin = 6 * time.Second // leaves time for the closing, before the daemon is killed
+)
+
+// planCopies returns the last step of a clean stop. A stop that waits for absent voters may get there too late, so a
+// slow one also takes that step beside the others.
+func (n *Node) planCopies(stopped time.Time) (lastStep func()) {
+	done := make(chan struct{})
+	slow := time.AfterFunc(copiesAfter, func() {
+		defer close(done)
+		n.finishCopies(stopped)
+	})
+	return func() {
+		if !slow.Stop() {
+			<-done
+		}
+		if time.Since(stopped) < copiesWithin {
+			n.finishCopies(stopped)
+		}
+	}
+}
 
 // finishCopies writes the last state to the further disks. The blocks are synced first, in case the time runs out.
 func (n *Node) finishCopies(stopped time.Time) {
