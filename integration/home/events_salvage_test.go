@@ -22,7 +22,7 @@ func salvageDrill(s *story) {
 	ordinaryDay(s)
 	s.settle()
 	o := salvage.Options{To: filepath.Join(s.dir, s.newName("salvaged")), Parts: node.StateParts()}
-	for _, m := range s.members {
+	for _, m := range s.members { // the voter often goes first, and the others wait for it
 		m.Stop()
 	}
 	for _, m := range s.servers() {

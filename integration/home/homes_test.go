@@ -81,7 +81,8 @@ const (
 	miB  = 1 << 20
 	mbit = 1_000_000
 
-	roomy = 40 * miB // holds all that the people of a story write
+	roomy = 40 * miB   // holds all that the people of a story write
+	vast  = 2048 * miB // only so large a drive does not count as nearly full, and delays the flushes of closed files
 )
 
 // hardware draws a machine.
@@ -94,7 +95,7 @@ func (d dice) hardware(stores bool) Hardware {
 		Skew: pick(d, 0, 0, 5*time.Second, -5*time.Second, 25*time.Second),
 	}
 	if stores {
-		w.Capacity = pick[int64](d, roomy, 64*miB, 1024*miB)
+		w.Capacity = pick[int64](d, roomy, 64*miB, vast, vast)
 		if d.oneIn(2) {
 			w.Capacity, w.Disk = pick[int64](d, 8*miB, 11*miB, roomy, roomy), w.Capacity
 		}

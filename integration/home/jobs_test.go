@@ -68,7 +68,9 @@ func TestEachJobWorks(t *testing.T) {
 func TestReplayWorks(t *testing.T) {
 	dice := newDice(testenv.Seed(t))
 	Run(t, func(h *Home) {
-		s := storyOf(h, dice, plainServer, plainServer)
+		w := plainServer
+		w.Capacity = vast
+		s := storyOf(h, dice, w, w)
 		s.album = s.guest().newFolder()
 		s.play(event{"a crash after a close", always, crashAfterClose})
 		var history strings.Builder
