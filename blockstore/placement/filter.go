@@ -20,6 +20,9 @@ const (
 	FilterFull        = "not enough room above its reserve"
 )
 
+// ErrorsMax is the default of Options.MaxErrors.
+const ErrorsMax = 0.5
+
 // filter returns the reason why peer cannot take an extent of blocks, or "" if it can. A suspect peer can: one lost
 // probe is no failure, and policies choose it only when there are not enough others.
 func filter(peer *cluster.Peer, blocks uint32, maxErrors float64, avoid []cluster.PeerID) string {

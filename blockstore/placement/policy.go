@@ -20,7 +20,7 @@ type Options struct {
 	Name      Name             // "" or an unknown name is Balanced
 	Goal      Goal             // says how far apart the chosen peers should be
 	Have      []cluster.PeerID // peers that have a replica already: their hosts and zones count as used
-	MaxErrors float64          // a peer with a larger share of failed requests is not eligible; 0 = 0.5
+	MaxErrors float64          // a peer with a larger share of failed requests is not eligible; 0 = ErrorsMax
 }
 
 // Options returns the options of the policy that l asks for. The given peers have a replica or shard already.
@@ -34,7 +34,7 @@ func For(name Name, rng *rand.Rand) Policy { return New(Options{Name: name}, rng
 
 // New returns the policy that o describes. It draws from rng.
 func New(o Options, rng *rand.Rand) Policy {
-	o.MaxErrors = cmp.Or(o.MaxErrors, 0.5)
+	o.MaxErrors = cmp.Or(o.MaxErrors, ErrorsMax)
 	return &policy{o, rng}
 }
 

@@ -280,6 +280,9 @@ func (p *Pool) pick(
 			trustReports(&v, span(d).Bytes())
 		}
 		picked, _, e := policy.Pick(v, n, blocks, slices.Concat(d.have, d.failed))
+		if p.forgive(v, w, d.have, picked) {
+			picked, _, e = policy.Pick(v, n, blocks, slices.Concat(d.have, d.failed))
+		}
 		if e != nil && len(d.have) == 0 { // no replica yet, so also accept peers with many recent errors
 			for i := range v.Peers {
 				v.Peers[i].Errors = 0
@@ -306,6 +309,24 @@ func (p *Pool) pick(
 		}
 	}
 	return want, anyChosen, err
+}
+
+// forgive clears the recent errors of the peers in v that seem well again, if an extent would be unsafe with only the
+// holders that it has and the picked ones. It reports whether it has cleared any.
+func (p *Pool) forgive(v cluster.View, w placement.Layout, have, picked []cluster.PeerID) bool {
+	back := func(q cluster.Peer) bool {
+		return q.Errors > placement.ErrorsMax && q.Trouble == "" && (q.Seen == cluster.Alive || p.o.Answers(q.ID))
+	}
+	if !slices.ContainsFunc(v.Peers, back) ||
+		placement.JudgeOf(v).Verdict(w.Goal(), slices.Concat(have, picked)).Safe() {
+		return false
+	}
+	for i := range v.Peers {
+		if back(v.Peers[i]) {
+			v.Peers[i].Errors = 0
+		}
+	}
+	return true
 }
 
 // putAll sends every draft to the peers chosen for it, one request for each peer. It records which peers have each
