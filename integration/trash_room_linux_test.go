@@ -138,7 +138,11 @@ func TestTrashOnBtrfs(t *testing.T) {
 		b.must(writeSynced(p.Path(fmt.Sprint(i)), part), os.Remove(p.Path(fmt.Sprint(i))))
 	}
 	files := 0
-	write := func() error { files++; return writeSynced(p.Path(fmt.Sprint("new", files)), part) }
+	write := func() error {
+		files++
+		b.must(exec.Command("sync", "-f", disk.Dir).Run()) // or btrfs lets the store overdraw by a varying amount
+		return writeSynced(p.Path(fmt.Sprint("new", files)), part)
+	}
 	for p.Status().Trash.GaveWay == nil {
 		b.must(write())
 	}
@@ -148,7 +152,7 @@ func TestTrashOnBtrfs(t *testing.T) {
 	for err == nil {
 		err = write()
 	}
-	if left := p.Status().Trash.Entries; !errors.Is(err, unix.ENOSPC) || before < 6 || left < before-2 {
+	if left := p.Status().Trash.Entries; !errors.Is(err, unix.ENOSPC) || before < 7 || left < 3 {
 		t.Fatalf("%d of %d entries are left: %v", left, before, err)
 	}
 	until(t, "an event names the cause", func() bool {

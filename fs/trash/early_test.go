@@ -109,6 +109,19 @@ func TestNothingMoreGoesIfDeletionsBringNoRoom(t *testing.T) {
 	}
 }
 
+func TestLateCountOfWritesIsNoLossOfRoom(t *testing.T) {
+	r := newKept(t)
+	r.discard(40, "/1", "/2", "/3")
+	r.leaves("/1 /2 /3")
+	r.peer(0).Capacity += 40 * mib
+	r.lack(4)
+	r.leaves("/2 /3")
+	r.reap()
+	r.peer(0).Capacity -= 40 * mib
+	r.lack(4)
+	r.leaves("/3")
+}
+
 func TestAbsentCapacityIsNotFullness(t *testing.T) {
 	for name, away := range map[string]func(*cluster.Peer){
 		"disk":    func(p *cluster.Peer) { p.DiskAway = true },

@@ -45,6 +45,7 @@ type memory struct {
 	wantedAt  meta.Time                // of the last WantRoom
 	streak    int                      // batches that were freed in a row
 	yields    map[cluster.PeerID]*yield
+	lows      lows
 
 	// by the clock Running
 	wanted                                     map[placement.Layout]time.Duration // when writes have asked for room

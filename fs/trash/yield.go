@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"time"
@@ -18,10 +19,36 @@ const (
 
 // yield follows what early deletions bring on one peer.
 type yield struct {
-	before cluster.Peer
-	freed  int64         // as predicted
-	at     time.Duration // of the last deletion, by the clock Running
-	told   bool
+	before   cluster.Peer
+	capacity int64         // the lowest just before
+	freed    int64         // as predicted
+	at       time.Duration // of the last deletion, by the clock Running
+	told     bool
+}
+
+// capacityOf returns the capacity of p without the bytes that it has in excess.
+func capacityOf(p *cluster.Peer) int64 { return p.Capacity + min(0, placement.Room(p)) }
+
+// lows has the lowest recent capacity of each peer. btrfs counts written bytes late, so one report may be too high.
+type lows struct {
+	periods [2]map[cluster.PeerID]int64 // the present one, and the one before
+	began   time.Duration
+}
+
+func (l *lows) note(members cluster.View, now time.Duration) {
+	if l.periods[0] == nil || now-l.began > yieldLate {
+		l.periods, l.began = [2]map[cluster.PeerID]int64{{}, l.periods[0]}, now
+	}
+	for _, p := range members.Peers {
+		if low, noted := l.periods[0][p.ID]; placement.Known(&p) && (!noted || capacityOf(&p) < low) {
+			l.periods[0][p.ID] = capacityOf(&p)
+		}
+	}
+}
+
+func (l *lows) of(p *cluster.Peer) int64 {
+	now := capacityOf(p)
+	return min(cmp.Or(l.periods[0][p.ID], now), cmp.Or(l.periods[1][p.ID], now))
 }
 
 // poor reports whether p has got little of the freed bytes. Room that was used again counts.
@@ -33,8 +60,7 @@ func (y *yield) poor(p *cluster.Peer) bool {
 // barren reports whether p is still full, because the freed bytes have left its store but not its file system. While
 // they wait for a compaction, the yield is poor too, but the capacity stays.
 func (y *yield) barren(p *cluster.Peer) bool {
-	capacity := func(p *cluster.Peer) int64 { return p.Capacity + min(0, placement.Room(p)) }
-	return placement.Room(p) < extentBytes && y.poor(p) && capacity(&y.before)-capacity(p) >= max(y.freed/2, yieldNoise)
+	return placement.Room(p) < extentBytes && y.poor(p) && y.capacity-capacityOf(p) >= max(y.freed/2, yieldNoise)
 }
 
 // expectYield notes that a deletion will free bytes on p.
@@ -44,7 +70,7 @@ func (k *Keeper) expectYield(p *cluster.Peer, bytes int64) {
 	}
 	y := k.yields[p.ID]
 	if y == nil || !y.poor(p) {
-		y = &yield{before: *p}
+		y = &yield{before: *p, capacity: k.lows.of(p)}
 		k.yields[p.ID] = y
 	}
 	y.freed, y.at = y.freed+bytes, k.running
@@ -52,6 +78,7 @@ func (k *Keeper) expectYield(p *cluster.Peer, bytes int64) {
 
 // checkYields returns the peers on which deletions bring no room, and reports each of them once.
 func (k *Keeper) checkYields(members cluster.View) (barren []cluster.PeerID) {
+	k.lows.note(members, k.running)
 	for id, y := range k.yields {
 		switch p, age := members.Find(id), k.running-y.at; {
 		case p == nil || age > barrenFor:
