@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"dfs/cluster/admin"
 	"dfs/integration/harness"
@@ -224,24 +223,6 @@ func TestDisksOfASinglePeer(t *testing.T) {
 	t.Log(harness.Shell(t, "/", `"$0" salvage "$1" --to "$2" || test $? = 6`,
 		harness.Program("dfsd"), s.nas.Data, saved))
 	s.check(saved)
-}
-
-// Writes go on when a disk hangs, and the disk is used again once it answers.
-func TestFurtherDiskHangs(t *testing.T) {
-	s := newShelf(t, 2)
-	s.write(10)
-	thaw := s.b.Freeze(t)
-	for s.disk(s.b).State == admin.DiskOK {
-		s.write(1)
-		time.Sleep(time.Second) // limits the data that is written during the minute
-	}
-	s.write(10)
-	s.ctl(6, "status")
-	s.check(s.Peer(2).Mount)
-	thaw()
-	s.await(s.b, admin.DiskOK)
-	s.WaitHealthy()
-	s.ctl(0, "fsck")
 }
 
 // metricSum adds up all series of a metric.

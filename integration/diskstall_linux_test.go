@@ -17,6 +17,7 @@ import (
 const diskStall = 2 * time.Second
 
 // The leader's disk stalls, and after the thaw that of a follower. Programs on the other machines go on.
+// This real stall checks the imitation in integration/home.
 func TestStalledDiskIsAvoided(t *testing.T) {
 	var disks []*harness.LoopDisk
 	for range 3 {

@@ -25,6 +25,7 @@ type daemon struct {
 	unmount context.CancelFunc
 	end     context.CancelFunc
 	killed  atomic.Bool
+	mayFail atomic.Bool // a disk has given it an error
 
 	door     sync.Mutex // orders new requests and the unmount
 	requests sync.WaitGroup

@@ -5,15 +5,20 @@ package home
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"slices"
 	"time"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+	"dfs/net/clock"
 )
 
 // plugIsPulled cuts the power of one machine. The others have the bytes that it has not synced, but not its journal.
 func plugIsPulled(s *story) {
 	m := s.anyone()
+	m.Luck = s.dice.luck()
 	s.busy(func() {
 		s.weather.trouble()
 		s.victim([]*Machine{m})
@@ -35,6 +40,9 @@ func blackout(s *story) {
 		s.Must(s.guest().session(m, s.fullestFolder(), true, pick(s.dice, create, editor.change)))
 	}
 	s.Must(m.Use(func(d Mount) error { return d.Create(path, func(f File) error { return f.WriteAt(data, 0) }) }))
+	for _, m := range s.members {
+		m.Luck = s.dice.luck()
+	}
 	s.CutPower(s.members...)
 	s.startAll()
 	for _, m := range s.members {
@@ -53,4 +61,49 @@ func blackout(s *story) {
 		return err
 	})
 	s.discard(dir)
+}
+
+// luck draws the chance of unsynced sectors and names.
+func (d dice) luck() float64 { return pick(d, 0, 0, 0.5, 0.9) }
+
+// cutDuring lets a machine lose power at some call to its disks while an event goes on. It starts again by itself.
+func (s *story) cutDuring(m *Machine, play func(*story)) {
+	calls := s.dice.IntN(pick(s.dice, 20, 60, 150))
+	m.Luck = s.dice.luck()
+	s.weather.trouble()
+	disarm := m.CutPowerAt(func(c disk.Call) bool {
+		if c.Op != disk.OpRead {
+			calls--
+		}
+		return calls < 0
+	}, s.dice.upTo(6*time.Second))
+	if play(s); disarm() {
+		s.doubtUnsynced()
+	}
+}
+
+// powerFailsDuring adds a power cut to an event, which must repeat the commands that fail.
+func powerFailsDuring(play func(*story)) func(*story) {
+	return func(s *story) { s.cutDuring(s.anyone(), play) }
+}
+
+func powerFailsDuringRemoval(s *story) {
+	m := pick(s.dice, s.withSpareDisks()...)
+	s.cutDuring(m, func(*story) { m.RemoveDisk() })
+}
+
+// powerFailsDuringLeave hits a server that stays.
+func powerFailsDuringLeave(s *story) {
+	m := s.anyone()
+	s.Logf("%s leaves", m)
+	s.members = s.allBut(m)
+	s.cutDuring(pick(s.dice, s.servers()...), func(*story) {
+		s.Await(m.Name+" has left", func() error {
+			if clock.Closed(m.stopped) {
+				return nil
+			}
+			return m.Ctl(func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) })
+		})
+		m.Stop()
+	})
 }

@@ -56,7 +56,14 @@ var events = []event{
 	{"a move of the vote is disturbed", hasPartners, voteIsDropped},
 	{"an older copy", twoServers, olderCopy},
 	{"a disk dies", func(s *story) bool { return twoServers(s) && len(s.withSpareDisks()) > 0 }, diskDies},
-	{"a disk is removed", func(s *story) bool { return len(s.withSpareDisks()) > 0 }, diskIsRemoved},
+	{"a disk is removed", spareDisk, diskIsRemoved},
+	{"disks are slow", always, disksAreSlow},
+	{"a disk hangs", always, diskHangs},
+	{"a sync fails", twoServers, syncFails},
+	{"the power fails during work", twoServers, powerFailsDuring(ordinaryDay)},
+	{"the power fails during a stop or a start", always, powerFailsDuring(night)},
+	{"the power fails while a disk is removed", spareDisk, powerFailsDuringRemoval},
+	{"the power fails while a machine leaves", spareServer, powerFailsDuringLeave},
 	{"one copy rots", twoServers, oneCopyRots},
 	{"all copies rot", always, allCopiesRot},
 	{"the drive fills", smallAndFast, fill},
@@ -70,6 +77,7 @@ func always(*story) bool        { return true }
 func twoMachines(s *story) bool { return len(s.members) > 1 }
 func twoServers(s *story) bool  { return len(s.servers()) > 1 }
 func someFiles(s *story) bool   { return len(s.fullestFolder().files) > 0 }
+func spareDisk(s *story) bool   { return len(s.withSpareDisks()) > 0 }
 func furtherDisk(s *story) bool { return len(s.withDisks()) > 0 }
 
 // spareServer reports whether all layouts can be met with one server less. Stripes fall back to two copies.

@@ -69,12 +69,21 @@ type Machine struct {
 // Add starts a new machine and waits until it serves. It joins with a token of sponsor, or creates the drive if that is
 // nil.
 func (h *Home) Add(w Hardware, sponsor *Machine) *Machine {
+	m := h.Build(w, sponsor)
+	m.Start()
+	h.Await(m.Name+" serves", m.Ready)
+	return m
+}
+
+// Build is Add without the Start, which must follow.
+func (h *Home) Build(w Hardware, sponsor *Machine) *Machine {
 	name := fmt.Sprint("m", len(h.machines)+1)
 	m := &Machine{Hardware: w, Name: name, home: h, dir: filepath.Join(h.dir, name), host: h.network.Add(w.Link)}
 	h.Logf("%s is new: %s, a further disk of %s, %d Mbit with %v, a clock %v ahead", m, cluster.Bytes(w.Capacity),
 		cluster.Bytes(w.Disk), w.Link.Rate/1e6, w.Link.Delay, w.Skew)
 	h.Must(os.MkdirAll(m.disk(), 0o700))
-	m.disks, m.chance = disktest.NewDriver(m.dir), rand.New(rand.NewPCG(testenv.Seed(h.t), uint64(len(h.machines))))
+	m.disks = disktest.NewDriver(m.dir)
+	m.chance = rand.New(rand.NewPCG(testenv.FirstSeed(), uint64(len(h.machines))))
 	if sponsor != nil {
 		h.Must(sponsor.Ctl(func(ctx context.Context, n *node.Node) error {
 			token, err := n.CreateToken(ctx, admin.TokenAsk{})
@@ -84,8 +93,6 @@ func (h *Home) Add(w Hardware, sponsor *Machine) *Machine {
 	}
 	m.Configure = h.Configure
 	h.machines = append(h.machines, m)
-	m.Start()
-	h.Await(name+" serves", m.Ready)
 	return m
 }
 
@@ -120,7 +127,8 @@ func (m *Machine) restarts(ctx context.Context, err error) bool {
 		m.revive(f.left)
 		return clock.Sleep(ctx, f.off)
 	}
-	return errors.Is(err, recovery.ErrAgain) && clock.Sleep(ctx, 100*time.Millisecond)
+	again := errors.Is(err, recovery.ErrAgain) || err != nil && m.newest.Load().mayFail.Load()
+	return again && clock.Sleep(ctx, 100*time.Millisecond)
 }
 
 // run runs one daemon.

@@ -1,0 +1,178 @@
+//go:build linux
+
+package home
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
+	"dfs/cmd/dfsd/node"
+	"dfs/net/testenv"
+)
+
+// shelf is a server whose blocks are on its further disk.
+var shelf = Hardware{Capacity: 1, Disk: 1 << 30, Link: server.Link}
+
+func mustStatus(m *Machine) admin.Status {
+	s, err := m.Status()
+	m.home.Must(err)
+	return s
+}
+
+func awaitAllHealthy(h *Home) {
+	for _, m := range h.machines {
+		h.Await(m.Name+" is healthy", m.Healthy)
+	}
+}
+
+// The leader's disk stalls, and later that of a follower. Programs on the other machines go on.
+func TestStalledDiskIsAvoided(t *testing.T) {
+	const promised = 2 * time.Second
+	Run(t, func(h *Home) {
+		first := h.Add(server, nil)
+		all, saved := []*Machine{first, h.Add(server, first), h.Add(server, first)}, new(savedFiles)
+		h.Await("all vote", func() error {
+			if slices.ContainsFunc(mustStatus(first).Peers, func(p admin.PeerStatus) bool { return !p.Voter }) {
+				return errors.New("a peer has no vote")
+			}
+			return nil
+		})
+		for _, leads := range []bool{true, false} {
+			awaitAllHealthy(h)
+			i := slices.IndexFunc(all, func(m *Machine) bool {
+				s := mustStatus(m)
+				return leads == (s.Cluster.Leader == s.Self.ID)
+			})
+			sick, well := all[i], slices.Delete(slices.Clone(all), i, i+1)
+			saved.save(sick, 100*kiB)
+			answer := sick.SystemDisk().Hang()
+			defer answer()
+			for n := range 8 {
+				began := time.Now()
+				if saved.save(well[n%2], 100*kiB); time.Since(began) > promised {
+					h.Failf("a program has waited for %v", time.Since(began))
+				}
+			}
+			for _, m := range all {
+				h.Await(m.Name+" reports the disk", func() error {
+					c := mustStatus(m).Cluster
+					if c.Health == admin.Healthy || !strings.Contains(c.Reason, datadir.NoAnswer) ||
+						c.Leader == "" || c.Leader == mustStatus(sick).Self.ID {
+						return fmt.Errorf("%+v", c)
+					}
+					return nil
+				})
+			}
+			h.Must(readBack(well[0], saved.soFar()))
+			answer()
+			awaitAllHealthy(h)
+			h.Must(readBack(sick, saved.soFar()))
+			saved.save(sick, 100*kiB)
+		}
+	})
+}
+
+// Writes go on when a disk hangs, and the disk is used again once it answers.
+func TestFurtherDiskHangs(t *testing.T) {
+	testenv.NeedAll(t, "lets minutes pass")
+	Run(t, func(h *Home) {
+		a := h.Add(Hardware{Capacity: roomy, Disk: 1 << 30, Link: server.Link}, nil)
+		b, saved := h.Add(server, a), new(savedFiles)
+		state := func() string { return mustStatus(a).Self.Disks[1].State }
+		saved.save(a, 100*kiB, 100*kiB, 100*kiB)
+		answer := a.FurtherDisk().Hang()
+		defer answer()
+		h.Await("the disk is out of use", func() error {
+			if saved.save(a, 100*kiB); state() == admin.DiskOK {
+				return errors.New("it is in use")
+			}
+			return nil
+		})
+		if saved.save(a, 100*kiB, 100*kiB); a.Healthy() == nil {
+			h.Failf("the status hides the disk")
+		}
+		h.Must(readBack(b, saved.soFar()))
+		answer()
+		if awaitAllHealthy(h); state() != admin.DiskOK {
+			h.Failf("the disk is %s", state())
+		}
+		found := ask(a, func(ctx context.Context, n *node.Node) (admin.Fsck, error) { return n.Fsck(ctx, "/", false) })
+		if found.Bad > 0 || len(found.Damaged) > 0 {
+			h.Failf("fsck finds %+v", found)
+		}
+	})
+}
+
+// motor is a sleeping disk, which needs ten seconds to wake up.
+type motor struct {
+	start                   sync.Once
+	up                      time.Time
+	requests, read, written atomic.Int64
+}
+
+func (m *motor) request(c disk.Call) error {
+	m.start.Do(func() { m.up = time.Now().Add(10 * time.Second) })
+	if m.requests.Add(1); c.Op == disk.OpRead {
+		m.read.Add(c.N)
+	} else {
+		m.written.Add(c.N)
+	}
+	time.Sleep(time.Until(m.up))
+	return nil
+}
+
+// The further disks of both servers get no request while a laptop comes and goes. Then programs wake them, and get
+// their bytes and all copies.
+func TestFurtherDisksSleepAndWake(t *testing.T) {
+	testenv.NeedAll(t, "lets minutes pass")
+	Run(t, func(h *Home) {
+		a := h.Add(shelf, nil)
+		servers := map[*Machine]*motor{a: {}, h.Add(shelf, a): {}}
+		laptop, saved := h.Add(Hardware{Link: server.Link}, a), new(savedFiles)
+		awaitAllHealthy(h)
+		saved.save(laptop, miB)
+		old := saved.soFar()
+		time.Sleep(150 * time.Second)
+		for m, motor := range servers {
+			m.FurtherDisk().OnRequest(motor.request)
+		}
+		laptop.Stop()
+		laptop.Start()
+		awaitAllHealthy(h)
+		for m, motor := range servers {
+			if motor.requests.Load() > 0 {
+				h.Failf("the laptop has woken the disk of %s", m)
+			}
+		}
+		var programs sync.WaitGroup
+		for _, m := range h.machines {
+			programs.Go(func() { saved.save(m, miB) })
+			programs.Go(func() { h.Must(readBack(m, old)) })
+		}
+		programs.Wait()
+		for m, motor := range servers {
+			if read, written := motor.read.Load(), motor.written.Load(); read == 0 || written < 3*miB {
+				h.Failf("the disk of %s was left out: it has read %d bytes, and written %d", m, read, written)
+			}
+		}
+		for _, f := range saved.soFar() {
+			if e := extentsOf(laptop, f.path)[0]; len(e.Replicas) != 2 {
+				h.Failf("%s has %+v", f.path, e)
+			}
+		}
+		var log strings.Builder
+		if h.print(&log); strings.Contains(log.String(), "put failed") || strings.Contains(log.String(), "out of use") {
+			h.Failf("a daemon takes a waking disk for a faulty one")
+		}
+	})
+}

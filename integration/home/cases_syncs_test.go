@@ -1,0 +1,213 @@
+//go:build linux
+
+package home
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cmd/dfsd/node"
+	"dfs/net/testenv"
+)
+
+// savedFiles lists the files whose fsync has returned. It is safe for concurrent use.
+type savedFiles struct {
+	names atomic.Uint64
+	mu    sync.Mutex
+	all   []savedFile
+}
+
+type savedFile struct {
+	path string
+	data []byte
+}
+
+// save writes and syncs a new file of each size.
+func (s *savedFiles) save(m *Machine, sizes ...int) {
+	for _, size := range sizes {
+		n := s.names.Add(1)
+		f := savedFile{fmt.Sprint("/saved", n), newDice(n).bytes(size)}
+		m.home.Must(m.Use(func(d Mount) error { return d.SaveFile(f.path, f.data) }))
+		s.mu.Lock()
+		s.all = append(s.all, f)
+		s.mu.Unlock()
+	}
+}
+
+func (s *savedFiles) soFar() []savedFile {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.all)
+}
+
+func readBack(m *Machine, files []savedFile) error {
+	return m.Use(func(d Mount) error {
+		for _, f := range files {
+			if got, err := d.ReadFile(f.path); err != nil || !bytes.Equal(got, f.data) {
+				return fmt.Errorf("%s reads %d bytes that are not %s: %v", m, len(got), f.path, err)
+			}
+		}
+		return nil
+	})
+}
+
+// moment has the disks that a blackout would have left, and the files that must be on them.
+type moment struct {
+	name  string
+	disks []Backup
+	saved []savedFile
+}
+
+// moments plays a story, and returns the moments before each sync and at the end. Those in between add nothing: with
+// some luck, the next one leaves the same disks.
+func moments(h *Home, saved *savedFiles, lucks func() []float64, story func()) (all []moment) {
+	var mu sync.Mutex // holds the syncs of the other machines
+	note := func(name string, lucks func() []float64) {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, luck := range lucks() {
+			at := moment{name: fmt.Sprintf("%s, with a luck of %v", name, luck), saved: saved.soFar()}
+			for _, m := range h.machines {
+				at.disks = append(at.disks, m.AfterPowerCut(luck))
+			}
+			all = append(all, at)
+		}
+	}
+	for _, m := range h.machines {
+		defer m.BeforeCalls(func(c disk.Call) {
+			if isSync(c) {
+				note(fmt.Sprintf("before %s on %s", m.describe(c), m), lucks)
+			}
+		})()
+	}
+	story()
+	note("at the end", everyMoment)
+	return
+}
+
+// everyMoment returns the lucks with which a moment of a short story is tried.
+func everyMoment() []float64 { return []float64{0, 0.5, 0.9, 1}[:testenv.ByTier(1, 1, 4)] }
+
+// someMoments is everyMoment for a long story. Only a long run tries all its moments.
+func someMoments(t *testing.T) func() []float64 {
+	d := newDice(testenv.Seed(t))
+	return func() []float64 {
+		if !d.oneIn(testenv.ByTier(5, 5, 1)) {
+			return nil
+		}
+		return []float64{d.luck()}
+	}
+}
+
+// cutDuringStory starts the machines from each moment of a story. They must become healthy, with all saved files.
+func cutDuringStory(h *Home, saved *savedFiles, lucks func() []float64, story func()) {
+	tokens := map[*Machine]string{}
+	for _, m := range h.machines {
+		tokens[m] = m.token
+	}
+	for i, at := range moments(h, saved, lucks, story) {
+		h.Logf("======== moment %d: the power fails %s", i, at.name)
+		for _, m := range slices.Backward(h.machines) {
+			m.halt()
+		}
+		for i, m := range h.machines {
+			m.revive(at.disks[i])
+			m.token = tokens[m]
+		}
+		for _, m := range h.machines {
+			m.Start()
+			h.Await(m.Name+" serves", m.Ready)
+		}
+		for _, m := range h.machines {
+			h.Must(readBack(m, at.saved))
+		}
+		awaitAllHealthy(h)
+	}
+}
+
+// Sizes of files whose bytes are in their op, in the log for a while, and in the stores at once.
+var eachWay = []int{100, 10 * kiB, 100 * kiB}
+
+func TestPowerCutWhileFilesAreSaved(t *testing.T) {
+	Run(t, func(h *Home) {
+		m, saved := h.Add(server, nil), new(savedFiles)
+		cutDuringStory(h, saved, everyMoment, func() {
+			saved.save(m, 100*kiB, 10*kiB)
+			time.Sleep(3 * time.Second)
+		})
+	})
+}
+
+func TestPowerCutWhileADiskIsRemoved(t *testing.T) {
+	Run(t, func(h *Home) {
+		m, saved := h.Add(Hardware{Capacity: roomy, Disk: 1 << 30}, nil), new(savedFiles)
+		for mustStatus(m).Self.Disks[1].StoredBytes == 0 {
+			saved.save(m, 100*kiB)
+		}
+		cutDuringStory(h, saved, everyMoment, m.RemoveDisk)
+	})
+}
+
+func TestPowerCutWhileADriveIsCreated(t *testing.T) {
+	testenv.NeedAll(t, "starts many daemons")
+	Run(t, func(h *Home) {
+		m, saved := h.Build(shelf, nil), new(savedFiles)
+		cutDuringStory(h, saved, someMoments(t), func() {
+			m.Start()
+			h.Await("it serves", m.Ready)
+			saved.save(m, 100*kiB)
+		})
+	})
+}
+
+func TestPowerCutDuringARestart(t *testing.T) {
+	testenv.NeedAll(t, "starts many daemons")
+	Run(t, func(h *Home) {
+		m, saved := h.Add(shelf, nil), new(savedFiles)
+		saved.save(m, eachWay...)
+		cutDuringStory(h, saved, someMoments(t), func() {
+			m.Stop()
+			m.Start()
+			h.Await("it serves", m.Ready)
+		})
+	})
+}
+
+func TestPowerCutWhileAMachineJoins(t *testing.T) {
+	testenv.NeedAll(t, "starts many daemons")
+	Run(t, func(h *Home) {
+		a, saved := h.Add(server, nil), new(savedFiles)
+		saved.save(a, eachWay...)
+		b := h.Build(server, a)
+		cutDuringStory(h, saved, someMoments(t), func() {
+			b.Start()
+			h.Await("it serves", b.Ready)
+			saved.save(b, 100*kiB)
+		})
+	})
+}
+
+// The machine that leaves has the only copies, and is wiped afterwards.
+func TestPowerCutAfterALeave(t *testing.T) {
+	Run(t, func(h *Home) {
+		a, saved := h.Add(server, nil), new(savedFiles)
+		h.Must(a.Ctl(func(ctx context.Context, n *node.Node) error {
+			_, err := n.SetLayout(ctx, "/", "copies=1")
+			return err
+		}))
+		saved.save(a, eachWay...)
+		b := h.Add(server, a)
+		h.Must(a.Ctl(func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) }))
+		h.CutPower(a, b)
+		b.Start()
+		h.Await("it serves", b.Ready)
+		h.Must(readBack(b, saved.soFar()))
+	})
+}
