@@ -127,6 +127,7 @@ func cutDuringStory(h *Home, saved *savedFiles, lucks func() []float64, story fu
 		}
 		for _, m := range h.machines {
 			h.Must(readBack(m, at.saved))
+			m.RemoveAside()
 		}
 		awaitAllHealthy(h)
 	}
@@ -209,5 +210,75 @@ func TestPowerCutAfterALeave(t *testing.T) {
 		b.Start()
 		h.Await("it serves", b.Ready)
 		h.Must(readBack(b, saved.soFar()))
+	})
+}
+
+// A file that was only closed outlasts a power cut as soon as anything has promised that.
+func TestPowerCutAfterAPromise(t *testing.T) {
+	for name, promise := range map[string]func(m *Machine, path string){
+		"a later fsync": func(m *Machine, path string) {
+			m.home.Must(m.Use(func(d Mount) error { return d.Edit(path, File.Sync) }))
+		},
+		"a snapshot": func(m *Machine, _ string) {
+			m.home.Must(m.Ctl(func(ctx context.Context, n *node.Node) error {
+				_, err := n.CreateSnapshot(ctx, "/", "now", false)
+				return err
+			}))
+		},
+		"wait durable": func(m *Machine, path string) {
+			for end := time.Now().Add(time.Minute); !durable(m, path); time.Sleep(10 * time.Millisecond) {
+				if time.Now().After(end) {
+					m.home.Failf("%s does not become durable", path)
+				}
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			Run(t, func(h *Home) {
+				a := h.Add(shelf, nil)
+				laptop, f := h.Add(Hardware{Link: server.Link}, a), savedFile{"/closed", newDice(1).bytes(100 * kiB)}
+				awaitAllHealthy(h)
+				end := a.FurtherDisk().Slow(3 * time.Second) // or a regular sync could come first
+				h.Must(laptop.Use(func(d Mount) error {
+					return d.Create(f.path, func(file File) error { return file.WriteAt(f.data, 0) })
+				}))
+				promise(laptop, f.path)
+				end()
+				h.CutPower(laptop, a)
+				a.Start()
+				h.Await("it serves", a.Ready)
+				h.Must(readBack(a, []savedFile{f}))
+			})
+		})
+	}
+}
+
+// The notes that ask for a recovery and a rejoin must not come back, and undo the work that was done since.
+func TestPowerCutAfterARecovery(t *testing.T) {
+	testenv.NeedAll(t, "starts many daemons")
+	Run(t, func(h *Home) {
+		a, saved := h.Add(server, nil), new(savedFiles)
+		b := h.Add(server, a)
+		saved.save(a, eachWay...)
+		awaitAllHealthy(h)
+		a.Stop()
+		s := &story{Home: h, members: []*Machine{b}}
+		s.recoverFrom(s.members)
+		saved.save(b, eachWay...)
+		h.CutPower(b)
+		a.Start()
+		b.Start()
+		h.Await("it rejoins", func() error {
+			return a.Ctl(func(ctx context.Context, n *node.Node) error {
+				_, err := n.Rejoin(ctx, "", true)
+				return err
+			})
+		})
+		slices.Reverse(h.machines) // the voter starts first
+		cutDuringStory(h, saved, someMoments(t), func() {
+			time.Sleep(2 * time.Second)
+			h.Await("it serves", a.Ready)
+			saved.save(a, 100*kiB)
+		})
 	})
 }

@@ -1,0 +1,21 @@
+package cache
+
+import (
+	"path/filepath"
+	"testing"
+
+	"dfs/blockstore/disk/disktest"
+)
+
+func TestSoundPiecesOutlastAPowerCut(t *testing.T) {
+	r, s := newRig(t, three), span(1, 0, 7)
+	m := disktest.Attach(t, filepath.Dir(r.o.Dir))
+	r.Hold(s.Extent)
+	r.add(span(1, 0, 3))
+	must(t, r.keep(s))
+	must(t, r.Sync(t.Context()))
+	m.CutPower(func() {})
+	if r.restart(three); !r.has(s) {
+		t.Error("the blocks are lost")
+	}
+}

@@ -1,0 +1,70 @@
+package disk_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func text(path string) string {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return "none"
+	}
+	return string(b)
+}
+
+func TestPowerCutLeavesTheOldFileOrTheNewOne(t *testing.T) {
+	m := disktest.Attach(t, t.TempDir())
+	dir := filepath.Join(m.Root(), "a", "b")
+	step := func(file, before, after string, change func() error) {
+		m.CutEverywhere(func() { must(t, change()) }, func(left string, done bool) {
+			if got := text(filepath.Join(left, "a", "b", file)); got != after && (done || got != before) {
+				t.Fatalf("%s is %q on its way from %q to %q; done: %v", file, got, before, after, done)
+			}
+		})
+	}
+	must(t, disk.MkdirAll(dir))
+	step("f", "none", "old", func() error { return disk.Replace(dir, "f", []byte("old")) })
+	step("f", "old", "new", func() error { return disk.Replace(dir, "f", []byte("new")) })
+	step("damaged-1/f", "none", "new", func() error { _, err := disk.PutAside(dir, "f"); return err })
+	step("kept-1/f", "none", "new", func() error { return disk.KeepAsides(dir) })
+	step("kept-1/f", "new", "none", func() error { return disk.RemoveSynced(dir + "/kept-1/f") })
+	for _, sync := range []func(disk.File) error{disk.File.Sync, disk.File.Refresh} {
+		step("g", "none", "new", func() error {
+			d := &disk.Watched{Dir: disk.Dir(dir)}
+			f, err := d.Open("h", true)
+			must(t, err)
+			return errors.Join(f.WriteAll(0, []byte("new")), sync(f), f.Close(), disk.Rename(dir+"/h", dir+"/g"),
+				d.Sync())
+		})
+	}
+}
+
+func TestNoRenameFollowsAFailedSync(t *testing.T) {
+	m := disktest.Attach(t, t.TempDir())
+	must(t, disk.Replace(m.Root(), "f", []byte("old")))
+	m.Before(func(c disk.Call) error {
+		if c.Op == disk.OpSync {
+			return syscall.EIO
+		}
+		return nil
+	})
+	err := disk.Replace(m.Root(), "f", []byte("new"))
+	names, _ := disk.Dir(m.Root()).Names()
+	if got := text(m.Root() + "/f"); !errors.Is(err, syscall.EIO) || got != "old" || len(names) != 1 {
+		t.Errorf("%v; the file is %q among %v", err, got, names)
+	}
+}

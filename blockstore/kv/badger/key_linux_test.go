@@ -1,0 +1,45 @@
+package badger
+
+import (
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
+)
+
+func plainStore(t *testing.T) disktest.Machine {
+	m := disktest.Attach(t, t.TempDir())
+	s := open(t, m.Root(), Options{})
+	commit(t, s, 1)
+	s.Close()
+	return m
+}
+
+func TestEncryptedCopyIsNotUsedAfterAFailedSync(t *testing.T) {
+	m := plainStore(t)
+	m.Before(func(c disk.Call) error {
+		if c.Op == disk.OpSyncDir && filepath.Ext(c.Path) == ".new" {
+			return syscall.EIO
+		}
+		return nil
+	})
+	if s, err := Open(m.Root(), encrypting); err == nil {
+		s.Close()
+	}
+	if all, _ := filepath.Glob(m.Root() + "/0*"); len(all) != 1 || filepath.Base(all[0]) != "000001" {
+		t.Errorf("the generations are %v", all)
+	}
+}
+
+func TestPowerCutDuringEncryptionLeavesAGeneration(t *testing.T) {
+	m := plainStore(t)
+	m.Before(func(disk.Call) error {
+		if tables, _ := filepath.Glob(m.Left(disktest.Luck{}) + "/00000[12]/*.sst"); len(tables) == 0 {
+			t.Error("no table is left")
+		}
+		return nil
+	})
+	open(t, m.Root(), encrypting).Close()
+}

@@ -1,0 +1,23 @@
+package checkpoint
+
+import (
+	"path/filepath"
+	"testing"
+
+	"dfs/blockstore/disk/disktest"
+)
+
+func TestPowerCutLeavesAWholeCheckpoint(t *testing.T) {
+	m := disktest.Attach(t, t.TempDir())
+	write := func(index uint64) {
+		dir := filepath.Join(m.Root(), "checkpoint")
+		must(t, writeFresh(dir, Head{Owner: "peer", Index: index}, nil, chunks("a name"), anyRoom))
+		must(t, promote(dir))
+	}
+	write(1)
+	m.CutEverywhere(func() { write(2) }, func(left string, done bool) {
+		if head, err := Verify(Path(filepath.Join(left, "checkpoint")), nil); err != nil || done && head.Index != 2 {
+			t.Fatalf("%+v, %v; done: %v", head, err, done)
+		}
+	})
+}
