@@ -393,7 +393,7 @@ func removeStore(dir string) error {
 	for _, name := range names {
 		err = errors.Join(err, disk.Dir(dir).Remove(name))
 	}
-	return errors.Join(err, disk.Remove(dir))
+	return errors.Join(err, disk.RemoveSynced(dir))
 }
 
 // retire closes an empty disk without counting it as lost. It reports whether that has succeeded.

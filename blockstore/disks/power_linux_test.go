@@ -1,0 +1,87 @@
+package disks
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/blockstore/disk/disktest"
+	"dfs/blockstore/storetest"
+)
+
+// rigWithPlug returns a filled rig, and a function that cuts its power and starts it again.
+func rigWithPlug(t *testing.T) (r *rig, cut func()) {
+	t.Parallel()
+	m := disktest.Attach(t, filepath.Dir(t.TempDir()))
+	r = newRig(t)
+	r.fill()
+	return r, func() {
+		m.CutPower(func() { must(t, r.Close()) })
+		r.Store = nil
+		r.reopen()
+	}
+}
+
+func TestRemovalOutlastsAPowerCut(t *testing.T) {
+	r, cut := rigWithPlug(t)
+	must(t, r.Remove(r.info(r.b).ID, false))
+	r.doChores(t.Context())
+	cut()
+	if left, _ := os.ReadDir(r.b); len(left) > 0 || len(r.Disks()) != 2 {
+		t.Errorf("the disk has %v: %+v", left, r.Disks())
+	}
+	r.lacks(0)
+}
+
+func TestRescueOutlastsAPowerCut(t *testing.T) {
+	r, cut := rigWithPlug(t)
+	r.lose(r.openOf(r.at(r.b)), Failed, "a test")
+	for _, b := range r.all {
+		must(t, r.Rescue(t.Context(), b.ID))
+	}
+	cut()
+	r.unmount(r.b)
+	r.lookAtAll()
+	r.lacks(0)
+}
+
+func TestEachKindOfSyncOutlastsAPowerCut(t *testing.T) {
+	r, cut := rigWithPlug(t)
+	keep := func(s *Store, ctx context.Context) error { return s.Keep(ctx, r.all[len(r.all)-1].ID) }
+	for i, sync := range []func(*Store, context.Context) error{(*Store).SyncPatiently, keep} {
+		r.all = append(r.all, storetest.Extent(uint64(100+i), 20))
+		must(t, r.Put(t.Context(), r.all[len(r.all)-1]))
+		must(t, sync(r.Store, t.Context()))
+		cut()
+		r.lacks(0)
+	}
+}
+
+// With another stamp, the disk would pass for a clone, and all of it would be read for a new index.
+func TestIndexOutlastsAPowerCut(t *testing.T) {
+	r, cut := rigWithPlug(t)
+	r.reopen()
+	witness := filepath.Join(r.home(r.at(r.b).id), "index", "witness")
+	must(t, os.WriteFile(witness, nil, 0o600))
+	cut()
+	must(t, os.Remove(witness))
+}
+
+func TestMissedDeletesOutlastAPowerCut(t *testing.T) {
+	r, cut := rigWithPlug(t)
+	ctx, d := t.Context(), r.openOf(r.at(r.b))
+	list, err := page(ctx, d.Store, blockstore.ID{})
+	must(t, err)
+	r.lose(d, Failed, "a test")
+	for _, b := range r.all {
+		must(t, r.Delete(ctx, whole(b)))
+	}
+	r.reopen()
+	must(t, r.Keep(ctx, list[0].id))
+	cut()
+	r.doChores(ctx)
+	cut()
+	r.lacks(len(r.all) - 1)
+}
