@@ -1,0 +1,27 @@
+package main
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestEachSyncGetsASwitch(t *testing.T) {
+	_, got, err := addSwitches("a.go", []byte(`package a; func f() { g(dir(x).Sync(), (*T).Refresh, o.Sync) }`))
+	const want = `package a; func f() { g(unlessRemoved("a.go:f", dir(x).Sync)(), ` +
+		`unlessRemoved("a.go:f#2", (*T).Refresh), o.Sync) }`
+	if err != nil || string(got) != want {
+		t.Errorf("%s, %v", got, err)
+	}
+}
+
+func TestListedSyncsExist(t *testing.T) {
+	sites, _, err := findSites("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name := range reasons() {
+		if !slices.ContainsFunc(sites, func(s site) bool { return s.name == name }) {
+			t.Errorf("unnoticed.txt lists %s, which is no sync", name)
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+)
+
+// tests builds and runs the tests of packages, with switches at their syncs.
+type tests struct {
+	dir   string          // has the overlay and the programs
+	sound map[string]bool // tests that have passed with all syncs
+}
+
+func newTests(dir string, files map[string][]byte) (*tests, error) {
+	t, replace := &tests{dir, map[string]bool{}}, map[string]string{}
+	for name, source := range files {
+		replace[name] = t.at(name)
+		if err := os.WriteFile(t.at(name), source, 0o600); err != nil {
+			return nil, err
+		}
+	}
+	overlay, _ := json.Marshal(map[string]any{"Replace": replace}) // plain data
+	return t, os.WriteFile(t.at("overlay"), overlay, 0o600)
+}
+
+func (t *tests) at(name string) string { return filepath.Join(t.dir, url.PathEscape(name)) }
+
+// failure finds the name of a test that has failed, or has run out of time.
+var failure = regexp.MustCompile(`(?m)^(?:--- FAIL: |\trunning tests:\s+)(Test\w+)`)
+
+// without returns a test of a package that fails without a sync, and passes with it. It returns "" if all pass.
+func (t *tests) without(s site, pkg, pattern string) (string, error) {
+	program := t.at(pkg + ".test")
+	if _, err := os.Stat(program); err != nil {
+		build := exec.Command("go", "test", "-c", "-vet=off", "-overlay", t.at("overlay"), "-o", program, "./"+pkg)
+		if out, err := build.CombinedOutput(); err != nil {
+			return "", fmt.Errorf("build the tests of %s: %w\n%s", pkg, err, out)
+		}
+	}
+	run := func(removed, pattern string) ([]byte, error) {
+		cmd := exec.Command(program, "-test.failfast", "-test.timeout=5m", "-test.run="+pattern)
+		cmd.Dir, cmd.Env = pkg, append(os.Environ(), switchName+"="+removed)
+		return cmd.CombinedOutput()
+	}
+	out, err := run(s.name, pattern)
+	if err == nil || errors.Is(err, os.ErrNotExist) { // a package without tests has no program
+		return "", nil
+	}
+	found := failure.FindSubmatch(out)
+	if found == nil {
+		return "", fmt.Errorf("the tests of %s: %w\n%s", pkg, err, out)
+	}
+	name := fmt.Sprintf("%s in %s", found[1], pkg)
+	if !t.sound[name] {
+		if out, err := run("", fmt.Sprintf("^%s$", found[1])); err != nil {
+			return "", fmt.Errorf("%s also fails with the sync:\n%s", name, out)
+		}
+		t.sound[name] = true
+	}
+	return name, nil
+}
