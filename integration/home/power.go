@@ -33,11 +33,6 @@ func (h *Home) CutPower(machines ...*Machine) {
 	}
 }
 
-// ExpectPowerCut returns a function that calls CutPower.
-func (h *Home) ExpectPowerCut(machines ...*Machine) (cut func()) {
-	return func() { h.CutPower(machines...) }
-}
-
 // BeforeCalls runs fn before each call to the machine's disks, one at a time, until stop is called. fn must not wait.
 func (m *Machine) BeforeCalls(fn func(disk.Call)) (stop func()) {
 	var mu sync.Mutex
