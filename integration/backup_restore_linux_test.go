@@ -1,7 +1,9 @@
 package integration
 
 import (
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -72,4 +74,51 @@ func TestBackupIntoANewCluster(t *testing.T) {
 	run(p.Mount, `mkdir -p small/part; $ctl quota set small bytes=100K
 		if $ctl backup restore small/part --from $repository; then exit 1; fi
 		grep zeros small/part/RESTORE-INCOMPLETE-*`)
+	run(p.Mount, `$ctl quota set small bytes=1G; cd small
+		echo mine >part/letter; $ctl backup restore part --from $repository 2>&1 | grep 'was changed'
+		mv part/letter .; $ctl backup restore part --from $repository`)
+	harness.Same(t, "the resumed restore", details(t, p.Path("small", "part"), false), files)
+}
+
+// The files need 84 % of the drive as stripes, and 112 % as copies. The restore is killed on the way.
+func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
+	harness.Need(t, "restic", "restic")
+	harness.Together(t)
+	b := bin{harness.Start(t, 3, harness.Options{Args: []string{"--capacity", "120M"}}), t}
+	p, old := b.Peer(1), harness.Start(t, 1, harness.Options{}).Peer(1)
+	b.WaitHealthy()
+	b.ctl(1, 0, "", "layout", "set", p.Mount, "ec=2+1")
+	const files = 6
+	size := int(p.Status().Space.FreeBytes) / 100 * 112 / files
+	for i := range files {
+		b.save(old.Path(fmt.Sprint(i)), content(uint64(i), size))
+	}
+	harness.Shell(t, old.Mount, `mkdir keys; $0 layout set keys copies=3`, harness.Program("dfsctl"))
+	repository, env := filepath.Join(t.TempDir(), "backup"), []string{backupPassword}
+	backUp(t, env, old.Mount, "--to", repository)
+	old.Terminate()
+
+	restore := func() *exec.Cmd {
+		c := exec.CommandContext(t.Context(), harness.Program("dfsctl"), "backup", "restore", p.Mount, "--from",
+			repository)
+		c.Env = append(os.Environ(), env...)
+		return c
+	}
+	first := restore()
+	first.Stderr = t.Output()
+	b.must(first.Start())
+	until(t, "a part is converted", func() bool {
+		c, _ := p.Admin.Conversion(t.Context(), "/")
+		return c.Stripes > 0
+	})
+	b.must(first.Process.Kill())
+	first.Wait()
+	out, err := restore().CombinedOutput()
+	if t.Logf("%s", out); err != nil {
+		t.Fatal(err)
+	}
+	for i := range files {
+		b.has(b.Peer(2).Path(fmt.Sprint(i)), content(uint64(i), size))
+	}
+	b.ctl(1, 0, "copies=3", "layout", "get", p.Path("keys"))
 }

@@ -33,7 +33,7 @@ func actOf(verb string, q question) (a act, ok bool) {
 		a = act{what: "layout set " + q.Text, on: string(q.Path), own: true, routine: true}
 	case "setquota":
 		a = act{what: "quota set " + q.Quota.String(), on: string(q.Path)}
-	case "convert":
+	case "convert", "apply-layouts":
 		a = act{what: "layout convert", on: string(q.Path), own: true}
 	case "backup":
 		return q.Backup.act()

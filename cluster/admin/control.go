@@ -86,6 +86,11 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 					string(q.Path))
 			}))
 		},
+		"apply-layouts": func(ctx context.Context, q question) (any, error) {
+			return withSchema(optional(n, func(s Striper) (Conversion, error) {
+				return s.ApplyLayouts(ctx, string(q.Path))
+			}))
+		},
 		"conversion": func(ctx context.Context, q question) (any, error) {
 			return withSchema(optional(n, func(s Striper) (Conversion, error) {
 				return s.Conversion(ctx,

@@ -7,6 +7,8 @@ type Striper interface {
 	// ConvertLayout gives everything below a directory its number of copies or shards, and begins to convert the files.
 	// It does not wait until the files have been idle for a while. It returns fault.NotDir.
 	ConvertLayout(ctx context.Context, path string) (Conversion, error)
+	// ApplyLayouts is like ConvertLayout for the files whose layouts have parity. It changes no layout.
+	ApplyLayouts(ctx context.Context, path string) (Conversion, error)
 	// Conversion returns the progress of a directory's last conversion. It returns fault.NotExist if there was none
 	// since this peer started.
 	Conversion(ctx context.Context, path string) (Conversion, error)
@@ -43,6 +45,10 @@ type LayoutPlan struct {
 
 func (c *Client) ConvertLayout(ctx context.Context, path string) (d Conversion, err error) {
 	return d, c.ask(ctx, "convert", question{Path: Path(path)}, &d)
+}
+
+func (c *Client) ApplyLayouts(ctx context.Context, path string) (d Conversion, err error) {
+	return d, c.ask(ctx, "apply-layouts", question{Path: Path(path)}, &d)
 }
 
 func (c *Client) Conversion(ctx context.Context, path string) (d Conversion, err error) {

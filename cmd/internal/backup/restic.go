@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"dfs/cluster/admin"
@@ -52,6 +53,8 @@ type restic struct {
 
 	input []byte    // for standard input
 	raw   io.Writer // gets standard output, unless it is nil
+
+	beside func(context.Context, *os.Process) // runs until the process ends, and may pause it; may be nil
 }
 
 // FindProgram returns the path of restic. It prefers the one that a schedule has stored, because a service may have
@@ -199,12 +202,12 @@ func (t *restic) call(
 	if dir != nil {
 		c.Dir, c.Env = cli.PathOfOpen(dir), append(c.Env, "PWD="+dir.Name())
 	}
-	c.WaitDelay, c.SysProcAttr = endWithin, endWithParent()
+	c.WaitDelay, c.SysProcAttr = endWithin, endWithParent(t.beside != nil)
 	if runtime.GOOS != "windows" {
 		c.Cancel = func() error { return c.Process.Signal(os.Interrupt) }
 	}
 	runtime.LockOSThread() // the kernel signals restic when the thread that started it ends
-	err := c.Run()
+	err := t.run(ctx, c)
 	runtime.UnlockOSThread()
 	stdout.flush()
 	stderr.flush()
@@ -219,6 +222,20 @@ func (t *restic) call(
 		return out, t.explain(exit.ExitCode(), cmp.Or(out.lastWords(), exit.String()), out)
 	}
 	return out, failed(causeProgram, fault.Because("start restic", fault.Other, err))
+}
+
+func (t *restic) run(ctx context.Context, c *exec.Cmd) error {
+	if err := c.Start(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var beside sync.WaitGroup
+	defer beside.Wait()
+	defer cancel()
+	if t.beside != nil {
+		beside.Go(func() { t.beside(ctx, c.Process) })
+	}
+	return c.Wait()
 }
 
 // explain returns the error for an exit code and the last messages of restic.

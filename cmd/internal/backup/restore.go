@@ -1,9 +1,9 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,7 +21,7 @@ const opRestore = "backup restore"
 // RestoreJob is a request to put a backup into a drive.
 type RestoreJob struct {
 	Client     *admin.Client
-	Dir        string // within the drive; it must be missing or empty
+	Dir        string // within the drive; it must be missing or empty, or have an interrupted restore
 	Repository Repository
 	Snapshot   string // the beginning of its id in the repository; "": the newest complete one
 
@@ -45,8 +45,9 @@ type restoration struct {
 	RestoreJob
 	settings
 	self     admin.SelfStatus
-	sameRun  bool // the settings and the files are from one run
-	failures int  // of settings
+	sameRun  bool   // the settings and the files are from one run
+	resumed  string // the snapshot of an interrupted restore in the directory, see markedSnapshot
+	failures int    // of settings
 }
 
 // Restore copies the files and the settings of a backup into a drive. It only reads the repository.
@@ -77,18 +78,15 @@ func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
 		Settings: append([]admin.DirSettings{}, r.Directories...), EverySeconds: r.EverySeconds}, err
 }
 
-// checkTarget returns an error unless the drive serves, and the directory is missing or empty.
+// checkTarget returns an error unless the drive serves, and the directory is missing or empty, or has a mark.
 func (r *restoration) checkTarget() error {
 	if !r.self.Ready {
 		return cli.Hint(fault.New(opRestore, fault.Unreachable, "the mount does not serve: %s", r.self.Reason),
 			"dfsctl wait ready")
 	}
-	dir, err := os.Open(r.target())
-	if err == nil {
-		defer dir.Close()
-		_, err = dir.Readdirnames(1)
-	}
-	if err == io.EOF || errors.Is(err, os.ErrNotExist) {
+	entries, err := os.ReadDir(r.target())
+	r.resumed = markedSnapshot(entries)
+	if err == nil && (len(entries) == 0 || r.resumed != "") || errors.Is(err, os.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return cli.Hint(fault.Because(opRestore, fault.Invalid, err), "give a new or empty directory")
@@ -116,7 +114,7 @@ func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err 
 		err = tool.read(ctx, &all, "snapshots")
 	}
 	if err == nil {
-		files, err = choose(all, r.RestoreJob.Snapshot)
+		files, err = choose(all, cmp.Or(r.RestoreJob.Snapshot, r.resumed))
 	}
 	if err != nil {
 		return nil, files, err
@@ -139,8 +137,8 @@ func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err 
 	return tool, files, err
 }
 
-// fill does the work. Meanwhile the directory is closed to other users: they must not see files that the top's mode
-// protects, nor lay links for restic. Layouts come first, so that files are stored once and in the right way. Quotas
+// fill does the work. Until it is complete, the directory is closed to other users: they must not see files that the
+// top's mode protects, nor lay links for restic. Layouts come first, so that files are stored in the right way. Quotas
 // come last, because a directory may have been over its limit.
 func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error {
 	unlock, err := r.lock()
@@ -157,38 +155,68 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 	if err = errors.Join(err, r.keepChosen(ctx)); err != nil {
 		return err
 	}
-	if err = closeToOthers(dir); err == nil {
-		err = r.checkTarget()
+	if r.resumed != "" {
+		err = r.checkResumed(files)
+	} else if err = r.claim(dir); err != nil {
+		err = errors.Join(err, before.put(dir))
 	}
 	if err != nil {
-		return errors.Join(err, before.put(dir))
+		return err
 	}
-	if r.sameRun {
-		r.putLayouts(ctx)
-	}
-	if !r.sameRun || !r.Empty {
-		err = markIncomplete(r.target(), files.ID, func() error { return r.copyFiles(ctx, tool, files) })
+	err = markIncomplete(ctx, markOf(r.target(), files.ID), func() error { return r.putFiles(ctx, tool, files) })
+	if err == nil {
+		ctx = context.WithoutCancel(ctx) // without the mark, the rest could not be resumed
 	}
 	if !r.sameRun {
 		r.putLayouts(ctx)
 	}
-	r.putLimits(ctx) // also after an error, which may concern a single file
-	if r.Top == nil {
-		r.Top = before
-	}
-	r.noteFailure(".", "its mode, owner and attributes", r.Top.put(dir))
 	if ctx.Err() != nil {
 		err = fault.New(opRestore, fault.Canceled, "it was interrupted")
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return cli.Hint(fault.Wrap("the restore is incomplete, and some files may lack bytes", fault.Plain(err)),
-			"empty %s, and try again", cli.Quoted(r.target()))
-	case r.failures > 0:
+			"repeat the command to go on; until then %s is closed to other users", cli.Quoted(r.target()))
+	}
+	r.putLimits(ctx)
+	if r.noteFailure(".", "its mode, owner and attributes", cmp.Or(r.Top, before).put(dir)); r.failures > 0 {
 		return cli.Hint(fault.New(opRestore, fault.Other, "the files are back, but %s failed",
 			cli.Count(r.failures, "setting")), "set those by hand")
 	}
 	return nil
+}
+
+// claim closes the directory to other users, and checks that it is still empty.
+func (r *restoration) claim(dir *os.File) error {
+	err := cmp.Or(closeToOthers(dir), r.checkTarget())
+	if err == nil && r.resumed != "" {
+		return fault.New(opRestore, fault.NotEmpty, "another restore has begun in %s", cli.Printable(r.target()))
+	}
+	return err
+}
+
+// checkResumed returns an error unless the interrupted restore can go on with these files.
+func (r *restoration) checkResumed(files saved) error {
+	if !strings.HasPrefix(files.ID, r.resumed) {
+		return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s has a part of the snapshot %s",
+			cli.Printable(r.target()), r.resumed), "leave --snapshot out, or give a new or empty directory")
+	}
+	return checkRemains(markOf(r.target(), files.ID))
+}
+
+// putFiles does the part of the work that needs the mark.
+func (r *restoration) putFiles(ctx context.Context, tool *restic, files saved) error {
+	if r.resumed != "" {
+		r.Note("resuming the interrupted restore; a restic older than 0.17 fetches the finished files again")
+		if err := reopenRemains(r.target()); err != nil {
+			return err
+		}
+	}
+	if r.sameRun {
+		if r.putLayouts(ctx); r.Empty {
+			return ctx.Err()
+		}
+	}
+	return r.copyFiles(ctx, tool, files)
 }
 
 // lock keeps a second restore from finding the same directory empty.
@@ -226,6 +254,12 @@ func (r *restoration) copyFiles(ctx context.Context, tool *restic, files saved) 
 			}
 		}
 	})
+	if r.striped(ctx) {
+		if r.resumed != "" {
+			r.makeRoom(ctx, tool.note)
+		}
+		tool.beside = func(ctx context.Context, p *os.Process) { r.convertInRounds(ctx, p, tool.note) }
+	}
 	args := []string{"restore", "--no-lock", "--verify", "--target=" + r.target(), files.ID}
 	out, err := tool.call(ctx, nil, nil, append(args, "--sparse")...)
 	if err != nil && strings.Contains(out.lastWords(), "unknown flag: --sparse") { // before 0.15

@@ -1,25 +1,57 @@
 package backup
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
+	"sync"
+	"time"
 
+	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
+// An unfinished restore has a warning file, its mark. restic gives each file its whole size at first, so the remains of
+// a killed restore look complete. The name has the id of the snapshot, so that the snapshot cannot contain it. The
+// mark's mtime is the time until which the restore may have changed files.
+
 const incompleteText = `dfsctl backup restore has not completed this directory.
 Files may be missing, and files of the right size may contain zeros instead of their data.
-If the restore no longer runs, empty the directory and restore again.
+If the restore no longer runs, repeat its command. Change nothing here until it is complete.
 `
 
-// markIncomplete runs work with a warning file in dir, which stays unless work succeeds. restic gives each file its
-// whole size at first, so the remains of a killed restore look complete. The name has the id of the snapshot, so that
-// the snapshot cannot contain it.
-func markIncomplete(dir, snapshot string, work func() error) error {
-	mark := filepath.Join(dir, fmt.Sprintf("RESTORE-INCOMPLETE-%.8s.txt", snapshot))
-	f, err := os.OpenFile(mark, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+const (
+	markEvery = 2 * time.Second
+	markAhead = 5 * time.Second // covers the writes between the last renewal and a kill
+)
+
+var markName = regexp.MustCompile(`^RESTORE-INCOMPLETE-([0-9a-f]{8})\.txt$`)
+
+func markOf(dir, snapshot string) string {
+	return filepath.Join(dir, fmt.Sprintf("RESTORE-INCOMPLETE-%.8s.txt", snapshot))
+}
+
+// markedSnapshot returns the beginning of the id in the newest mark, or "". Older ones are files of the backup.
+func markedSnapshot(entries []fs.DirEntry) (id string) {
+	var newest time.Time
+	for _, e := range entries {
+		if m := markName.FindStringSubmatch(e.Name()); m != nil && e.Type().IsRegular() {
+			if info, err := e.Info(); err == nil && info.ModTime().After(newest) {
+				id, newest = m[1], info.ModTime()
+			}
+		}
+	}
+	return id
+}
+
+// markIncomplete runs work with a mark, which stays unless work succeeds.
+func markIncomplete(ctx context.Context, mark string, work func() error) error {
+	f, err := os.OpenFile(mark, os.O_WRONLY|os.O_CREATE, 0o644)
 	if err == nil {
 		_, err = f.WriteString(incompleteText)
 		err = errors.Join(err, f.Sync(), f.Close())
@@ -27,11 +59,74 @@ func markIncomplete(dir, snapshot string, work func() error) error {
 	if err != nil {
 		return fault.Because(opRestore, fault.Other, err)
 	}
-	if err := work(); err != nil {
+	// After a failure the next restore takes more files for changed ones, which is safe.
+	renew := func(ahead time.Duration) { _ = os.Chtimes(mark, time.Time{}, time.Now().Add(ahead)) }
+	ctx, cancel := context.WithCancel(ctx)
+	var renewing sync.WaitGroup
+	renewing.Go(func() {
+		for renew(markAhead); clock.Sleep(ctx, markEvery); renew(markAhead) {
+		}
+	})
+	err = work()
+	cancel()
+	if renewing.Wait(); err != nil {
+		renew(0)
 		return err
 	}
 	if err := os.Remove(mark); !errors.Is(err, os.ErrNotExist) {
 		return fault.Because(opRestore, fault.Other, err)
 	}
 	return nil
+}
+
+// checkRemains returns an error unless an interrupted restore is as it was left. Going on would overwrite later work.
+func checkRemains(mark string) error {
+	dir := filepath.Dir(mark)
+	top, err := os.Stat(dir)
+	left, markErr := os.Lstat(mark)
+	if err = errors.Join(err, markErr); err != nil {
+		return fault.Because(opRestore, fault.Other, err)
+	}
+	if !closedToOthers(top) {
+		return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s has an incomplete restore, but other users may have "+
+			"changed it", cli.Printable(dir)), "give a new or empty directory")
+	}
+	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() || path == mark {
+			return fault.Because(opRestore, fault.Other, err)
+		}
+		info, err := e.Info()
+		if err == nil && changeTime(info).After(left.ModTime()) {
+			return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s was changed after the restore stopped",
+				cli.Printable(path)), "move it out of %s, and repeat the command", cli.Quoted(dir))
+		}
+		return fault.Because(opRestore, fault.Other, err)
+	})
+}
+
+// reopenRemains lets restic write over an interrupted restore. Before 0.17 it fails at names that are write-protected,
+// symbolic links, special files, or further names of a file.
+func reopenRemains(dir string) error {
+	seen := map[uint64]bool{}
+	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if !e.IsDir() && !e.Type().IsRegular() {
+			return os.Remove(path)
+		}
+		info, err := e.Info()
+		if err != nil {
+			return err
+		}
+		if ino := linkedInode(info); seen[ino] {
+			return os.Remove(path)
+		} else if ino != 0 {
+			seen[ino] = true
+		}
+		if info.Mode()&0o600 == 0o600 {
+			return nil
+		}
+		return os.Chmod(path, info.Mode()|0o600)
+	})
 }

@@ -1,8 +1,10 @@
 package backup
 
 import (
+	"io/fs"
 	"os"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -31,5 +33,32 @@ func sameDisk(a, b string) bool {
 	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
 }
 
-// endWithParent interrupts restic if this process is killed.
-func endWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGINT} }
+// endWithParent interrupts restic if this process is killed. One that may be paused would not notice that.
+func endWithParent(pausable bool) *syscall.SysProcAttr {
+	if pausable {
+		return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	}
+	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGINT}
+}
+
+// pause stops a process, unless it has ended.
+func pause(p *os.Process) (resume func()) {
+	_ = p.Signal(syscall.SIGSTOP)
+	return func() { _ = p.Signal(syscall.SIGCONT) }
+}
+
+func closedToOthers(dir fs.FileInfo) bool {
+	return int(dir.Sys().(*syscall.Stat_t).Uid) == os.Geteuid() && dir.Mode()&0o077 == 0
+}
+
+func changeTime(info fs.FileInfo) time.Time {
+	return time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix())
+}
+
+// linkedInode returns the number of a file with several names, or 0.
+func linkedInode(info fs.FileInfo) uint64 {
+	if st := info.Sys().(*syscall.Stat_t); !info.IsDir() && st.Nlink > 1 {
+		return st.Ino
+	}
+	return 0
+}

@@ -3,9 +3,11 @@
 package backup
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 )
 
 // checkOwner accepts every caller who can open the control socket.
@@ -15,10 +17,18 @@ func sameDisk(a, b string) bool {
 	return filepath.VolumeName(a) != "" && filepath.VolumeName(a) == filepath.VolumeName(b)
 }
 
-func endWithParent() *syscall.SysProcAttr { return nil }
+func endWithParent(bool) *syscall.SysProcAttr { return nil }
+
+// pause lets the process go on, because nothing would end a paused one after a kill of this process.
+func pause(*os.Process) (resume func()) { return func() {} }
+
+func linkedInode(fs.FileInfo) uint64 { return 0 }
+
+func changeTime(info fs.FileInfo) time.Time { return info.ModTime() }
 
 // Only Linux saves and restores the attributes of the top directory.
 
 func attributesOf(*os.File) (*attributes, error) { return nil, nil }
 func closeToOthers(*os.File) error               { return nil }
+func closedToOthers(fs.FileInfo) bool            { return true }
 func (*attributes) put(*os.File) error           { return nil }

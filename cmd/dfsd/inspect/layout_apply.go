@@ -1,0 +1,31 @@
+package inspect
+
+import (
+	"context"
+
+	"dfs/cluster/admin"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// ApplyLayouts implements admin.Striper.
+func (in *Inspector) ApplyLayouts(ctx context.Context, path string) (admin.Conversion, error) {
+	if role := in.Roster.Role(); role != cluster.Admin {
+		return admin.Conversion{}, fault.New("convert", fault.Permission, "this peer has the role %s", role)
+	}
+	top, err := in.directory(ctx, path)
+	if err != nil {
+		return admin.Conversion{}, err
+	}
+	files := []meta.Ino{} // nil would convert the whole drive
+	_, err = in.below(ctx, top, func(i meta.Inode, _ bool) {
+		if i.Type == meta.File && i.Layout.Striped() {
+			files = append(files, i.Ino)
+		}
+	})
+	if err != nil {
+		return admin.Conversion{}, err
+	}
+	return conversionOf(in.Rewrites.Request(path, files))
+}

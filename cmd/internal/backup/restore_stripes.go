@@ -1,0 +1,85 @@
+package backup
+
+import (
+	"context"
+	"os"
+	"slices"
+	"time"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/admin"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// Files with parity are first stored as copies, which take up to twice the room of their stripes. So restic writes in
+// rounds, and pauses while each round is converted.
+const (
+	roundShare = 3       // a round is this part of the free space
+	roundMin   = 2 << 20 // a drive with smaller rounds is full
+	fastest    = 1 << 30 // bytes a second that restic may write
+	lookMin    = 10 * time.Millisecond
+	freedAfter = 3 * time.Second // the peers delete copies and report their room within this time
+)
+
+// striped reports whether a layout in the directory has parity, or may have.
+func (r *restoration) striped(ctx context.Context) bool {
+	tree, err := r.Client.TreeSettings(ctx, r.Dir, false)
+	return err != nil || slices.ContainsFunc(tree.Directories, func(d admin.DirSettings) bool {
+		w, err := placement.ParseLayout(d.Layout)
+		return err == nil && w.Striped()
+	})
+}
+
+// convertInRounds accompanies restic until ctx ends.
+func (r *restoration) convertInRounds(ctx context.Context, restic *os.Process, note func(string)) {
+	for r.awaitRound(ctx) {
+		resume := pause(restic)
+		r.makeRoom(ctx, note)
+		resume()
+	}
+}
+
+// awaitRound waits until the mount has written a round. It returns false if ctx has ended.
+func (r *restoration) awaitRound(ctx context.Context) bool {
+	var begin, end uint64
+	for wait := time.Duration(0); clock.Sleep(ctx, wait) && ctx.Err() == nil; {
+		st, err := r.Client.Status(ctx)
+		if wait = time.Second; err != nil || st.Space == nil {
+			continue
+		}
+		written, round := st.Self.WrittenBytes, st.Space.FreeBytes/roundShare
+		switch {
+		case end == 0 && round < roundMin:
+			continue
+		case end == 0:
+			end = written + uint64(round)
+		case written >= end, written < begin: // a new daemon counts from zero
+			return true
+		}
+		begin, wait = written, max(lookMin, time.Duration(float64(end-written)/fastest*float64(time.Second)))
+	}
+	return false
+}
+
+// makeRoom converts the restored files, and waits for the room. Errors are only noted: the rest may fit anyway.
+func (r *restoration) makeRoom(ctx context.Context, note func(string)) {
+	note("converting the restored files to stripes, to make room for the rest")
+	c, err := r.Client.ApplyLayouts(ctx, r.Dir)
+	for err == nil && c.Running && clock.Sleep(ctx, time.Second/4) {
+		c, err = r.Client.Conversion(ctx, r.Dir)
+	}
+	if err != nil {
+		c.Note = fault.Text(err)
+	}
+	if c.Note != "" && (err != nil || c.Left > 0) && ctx.Err() == nil {
+		note("some files stay as copies: " + c.Note)
+	}
+	for free := int64(-1); c.Bytes > 0; clock.Sleep(ctx, freedAfter) {
+		st, err := r.Client.Status(ctx)
+		if err != nil || st.Space == nil || st.Space.FreeBytes <= free+free/roundShare {
+			return
+		}
+		free = st.Space.FreeBytes
+	}
+}
