@@ -66,6 +66,7 @@ func TestWebDAVLoginsAndLinks(t *testing.T) {
 	t.Run("rights of the account", h.rightsOfTheAccount)
 	t.Run("every method by every row", h.everyMethodByEveryRow)
 	t.Run("share button", h.shareButton)
+	t.Run("links end with their objects", h.linksEndWithTheirObjects)
 	t.Run("litmus", func(t *testing.T) {
 		litmus, s := harness.Need(t, "litmus", "litmus"), h.serve(t, "user add nobody litmus")
 		out := harness.Shell(t, t.TempDir(), `"$0" "$@"`, litmus, s.url, s.user, s.password)

@@ -72,10 +72,7 @@ With --upload, visitors can only add files to the folder PATH. They list, read a
 		if err != nil {
 			return err
 		}
-		err = d.tryAs(row.Account, func(f *os.File) (err error) {
-			row.Kind, err = webdav.LinkKind(f, *upload)
-			return err
-		})
+		err = d.tryAs(row.Account, func(f *os.File) error { return webdav.LinkTo(&row, f, *upload) })
 		if err != nil {
 			return err
 		}
@@ -156,11 +153,22 @@ func listLinks(c *cobra.Command, _ []string) error {
 			}
 			if r.Ended(time.Now()) {
 				until += " (ended)"
+			} else if objectGone(r) {
+				until += " (ended: removed or moved)"
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", r.Name, kind, until, cmp.Or(r.Maker, "-"), r.Account,
 				cli.Printable(string(r.Path)))
 		}
 	})
+}
+
+func objectGone(link listedRow) bool {
+	top, err := os.OpenRoot(string(link.Server))
+	if err != nil {
+		return false
+	}
+	defer top.Close()
+	return webdav.ObjectGone(top, string(link.Server), link.Row)
 }
 
 func removeLink(c *cobra.Command, args []string) error {

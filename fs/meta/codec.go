@@ -55,6 +55,9 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.replay != (replayMarks{}) {
 		b = n.replay.append(append(b, fieldReplay))
 	}
+	if n.lineage != (lineage{}) {
+		b = n.lineage.append(append(b, fieldLineage))
+	}
 	return b
 }
 
@@ -72,6 +75,7 @@ const (
 	fieldTree     = 8
 	fieldTrash    = 9
 	fieldReplay   = 10
+	fieldLineage  = 11
 )
 
 // readFields reads fields up to the end of d.
@@ -104,6 +108,8 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.trash = readTrashMarks(d)
 		case f == fieldReplay:
 			n.replay = readReplayMarks(d)
+		case f == fieldLineage:
+			n.lineage = readLineage(d)
 		default:
 			return fault.New("decode inode", fault.Invalid, "field %d", f)
 		}

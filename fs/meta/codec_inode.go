@@ -51,8 +51,9 @@ const (
 
 	hasTree
 	hasTrash
-	hasReplay // since level.Homes
-	allFields = 1<<iota - 1
+	hasReplay  // since level.Homes
+	hasLineage // since level.Programs
+	allFields  = 1<<iota - 1
 )
 
 // usual returns the number of names of a new inode, and of blocks in a file without holes.
@@ -142,6 +143,9 @@ func appendShort(to []byte, n *Inode) []byte {
 	if has(hasReplay, n.replay != replayMarks{}) {
 		b = n.replay.append(b)
 	}
+	if has(hasLineage, n.lineage != lineage{}) {
+		b = n.lineage.append(b)
+	}
 	if inline && format == backlinkFormat {
 		b = append(binary.BigEndian.AppendUint32(b, n.salt), n.inline...)
 	}
@@ -226,6 +230,9 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	}
 	if set&hasReplay != 0 {
 		n.replay = readReplayMarks(d)
+	}
+	if set&hasLineage != 0 {
+		n.lineage = readLineage(d)
 	}
 	if set&hasInline != 0 && format == backlinkFormat {
 		n.salt, n.inline = binary.BigEndian.Uint32(d.Fixed(4)), string(d.Rest())

@@ -107,8 +107,9 @@ type Inode struct {
 
 	back backlink // leads to one of its names
 
-	trash  trashMarks
-	replay replayMarks
+	trash   trashMarks
+	replay  replayMarks
+	lineage lineage
 
 	// A truncation of a large file deletes only some of the records beyond the new end. The others are called doomed:
 	// reads skip them, and later Trim ops delete them. This field counts their blocks.
@@ -347,7 +348,8 @@ const (
 // empty directories replace directories, two names of one inode stay as they are, and a directory never moves below
 // itself. If the field Ino is not 0, the old name must refer to that inode. If the field Over is not 0, the new name
 // must refer to that inode; the special value Nothing requires that the new name does not exist.
-// With RenameWhiteout, the old name gets a new whiteout (see IsWhiteout) that belongs to UID and GID.
+// With RenameWhiteout, the old name gets a new whiteout (see IsWhiteout) that belongs to UID and GID. Since
+// level.Programs, UID also names the mover (see vacancyKey).
 //
 // Errors: fault.NotExist (also if the field Ino does not match), Exist (with RenameNoReplace), NotDir, IsDir, NotEmpty,
 // Loop, Conflict (the field Over does not match).

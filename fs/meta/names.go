@@ -109,6 +109,7 @@ func (a *apply) create(op Create) error {
 		return a.orphan(n)
 	}
 	e.ino, e.typ = n.Ino, n.Type
+	a.refill(dir, n, e, n.UID, op.Time)
 	return a.enter(dir, e, op.Time)
 }
 
@@ -174,6 +175,7 @@ func (a *apply) link(op Link) error {
 		return err
 	}
 	e.ino, e.typ = n.Ino, n.Type
+	a.refill(dir, n, e, n.UID, op.Time)
 	return a.enter(dir, e, op.Time)
 }
 

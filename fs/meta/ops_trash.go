@@ -271,6 +271,9 @@ func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
 	}
 	n.Ctime = at
 	a.touch(n)
+	if err := a.renewIdentity(n); err != nil {
+		return err
+	}
 	var from *node // the directory as it was: no Relayout has reached n since
 	if e.inherited {
 		from = &node{Inode: Inode{Ino: e.Dir, Layout: n.Layout}}

@@ -79,6 +79,9 @@ func (a *apply) replaceable(n, target *node) error {
 }
 
 func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target *node) error {
+	if err := a.passIdentities(op, oldDir, newDir, old, place, n, target); err != nil {
+		return err
+	}
 	if err := a.leave(oldDir, old, op.Time); err != nil {
 		return err
 	}
@@ -114,6 +117,9 @@ func (a *apply) move(op Rename, oldDir, newDir *node, old, place dent, n, target
 }
 
 func (a *apply) exchange(op Rename, oldDir, newDir *node, old, place dent, n, target *node) error {
+	if err := a.passIdentities(op, oldDir, newDir, old, place, n, target); err != nil {
+		return err
+	}
 	if err := a.dropBacklink(n, backlink{oldDir.Ino, old.at}); err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"strings"
 
+	"dfs/cluster/level"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
@@ -28,6 +29,9 @@ func (f *FS) Getxattr(ctx context.Context, ino meta.Ino, name string) ([]byte, e
 	}
 	if name == meta.PathXattr {
 		return f.pathOf(ctx, ino)
+	}
+	if name == meta.IdentityXattr && f.hasIdentities() {
+		return f.identityOf(ctx, ino)
 	}
 	var value []byte
 	var missing error
@@ -63,6 +67,22 @@ func (f *FS) pathOf(ctx context.Context, ino meta.Ino) ([]byte, error) {
 		return nil, fault.New("path", fault.Stale, "inode %d has no name", ino)
 	}
 	return []byte(paths[0]), nil
+}
+
+func (f *FS) hasIdentities() bool {
+	cluster, ok := f.store.(level.Source)
+	return ok && cluster.Level() >= level.Programs
+}
+
+// identityOf returns the value of meta.IdentityXattr.
+func (f *FS) identityOf(ctx context.Context, ino meta.Ino) ([]byte, error) {
+	var root meta.Inode
+	var failed error
+	a, err := f.stat(ctx, ino, nil, func(v meta.View) { root, failed = v.Stat(meta.Root) })
+	if err = cmp.Or(err, failed); err != nil {
+		return nil, err
+	}
+	return a.Inode.Identity(&root), nil
 }
 
 // Listxattr returns the names of an inode's extended attributes that c may see. It may fail with fault.Stale.

@@ -43,8 +43,15 @@ func (l ownLinks) use(fn func(*access.Table) error) error {
 	return err
 }
 
-// LinkKind returns the kind of a link to an open file or folder. It checks the rights of the calling goroutine.
-func LinkKind(f *os.File, upload bool) (access.Kind, error) {
+// LinkTo sets the kind and the object of a link to an open file or folder. It checks the calling goroutine's rights.
+func LinkTo(link *access.Row, f *os.File, upload bool) (err error) {
+	if link.Kind, err = linkKind(f, upload); err == nil {
+		link.Object, err = identityOf(f)
+	}
+	return err
+}
+
+func linkKind(f *os.File, upload bool) (access.Kind, error) {
 	info, err := f.Stat()
 	switch {
 	case err != nil:
@@ -76,7 +83,7 @@ func (l ownLinks) Add(name string, until time.Time, upload bool) (filepage.Link,
 		return link, err
 	}
 	defer f.Close()
-	if row.Kind, err = LinkKind(f, upload); err != nil {
+	if err = LinkTo(&row, f, upload); err != nil {
 		return link, err
 	}
 	err = l.use(func(t *access.Table) error {
@@ -87,11 +94,17 @@ func (l ownLinks) Add(name string, until time.Time, upload bool) (filepage.Link,
 	return link, err
 }
 
+// works reports whether a link may still open something. That of a folder does if the folder moves back.
+func (l ownLinks) works(r access.Row) bool {
+	q := l.q
+	return !r.Ended(q.o.Now()) && (r.Kind != access.File || !ObjectGone(q.root, path.Join(q.o.Path, q.dir), r))
+}
+
 func (l ownLinks) List() (links []filepage.Link, err error) {
 	err = l.use(func(t *access.Table) error {
 		rows, err := t.Rows()
 		for _, r := range rows.Where(l.owns) {
-			if name, ok := r.Below(path.Join(l.q.o.Path, l.q.dir)); ok && !r.Ended(l.q.o.Now()) {
+			if name, ok := r.Below(path.Join(l.q.o.Path, l.q.dir)); ok && l.works(r) {
 				links = append(links,
 					filepage.Link{ID: r.Name, Name: name, Until: r.Until, Upload: r.Kind == access.Upload})
 			}

@@ -8,7 +8,7 @@ import (
 // scope tells the page what the visitor may do.
 func (q *request) scope() filepage.Scope {
 	s := filepage.Scope{Root: q.root, Prefix: q.prefix + "/", Title: q.title(), ReadOnly: !q.writes(),
-		History: q.history(), File: q.file, Until: q.row.Until, Account: q.account}
+		History: q.history(), File: q.file, Shared: q.shared, Until: q.row.Until, Account: q.account}
 	if s.UploadOnly = q.row.Kind == access.Upload; s.UploadOnly {
 		s.Room = q.row.Limit - q.budgets.of(q.row).Load()
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/internal/cli"
+	"dfs/fs/meta"
 )
 
 const renamesOpenFiles = true
@@ -100,6 +101,12 @@ func propertiesOf(f *os.File) ([]byte, error) {
 // propertiesAt is propertiesOf without the cost of opening the file. It does not follow a link.
 func propertiesAt(dir *os.File, base string) ([]byte, error) {
 	return attribute(func(b []byte) (int, error) { return unix.Lgetxattr(pathOf(dir)+"/"+base, propertiesAttr, b) })
+}
+
+// identityOf returns meta.IdentityXattr, or "" if the drive has no identities yet.
+func identityOf(f *os.File) (string, error) {
+	id, err := attribute(func(b []byte) (int, error) { return unix.Fgetxattr(int(f.Fd()), meta.IdentityXattr, b) })
+	return string(id), err
 }
 
 func setProperties(f *os.File, text []byte) error {

@@ -38,6 +38,8 @@ func propertiesOf(*os.File) ([]byte, error) { return nil, nil }
 
 func propertiesAt(*os.File, string) ([]byte, error) { return nil, nil }
 
+func identityOf(*os.File) (string, error) { return "", nil }
+
 func setProperties(*os.File, []byte) error { return errors.ErrUnsupported }
 
 func inherit(f, _ *os.File, info fs.FileInfo) error { return f.Chmod(info.Mode().Perm()) }

@@ -17,9 +17,10 @@ import (
 type visitor struct {
 	row     access.Row
 	account *access.Account
-	prefix  string // of a link's URLs, without the last slash
-	dir     string // the visitor's root, below the served directory
-	file    string // for a link to a file: the only name in that root
+	prefix  string      // of a link's URLs, without the last slash
+	dir     string      // the visitor's root, below the served directory
+	file    string      // for a link to a file: the only name in that root
+	shared  fs.FileInfo // the object of a link, if it is bound to one
 }
 
 func (v *visitor) isOwner() bool { return v.row.Kind == "" }
@@ -85,13 +86,20 @@ func (q *request) enter(handle func(*request) error) error {
 		q.root = top
 		return handle(q)
 	}
-	return inRoot(top, q.dir, q.account, func(root *os.Root) error {
+	err = inRoot(top, q.dir, q.account, func(root *os.Root) error {
 		if _, err := os.Stat(q.o.Path); err != nil { // the account must also get through the folders above
 			return notOpened(err)
 		}
 		q.root = root
+		if err := q.checkObject(); err != nil {
+			return err
+		}
 		return handle(q)
 	})
+	if q.root == nil && ObjectGone(top, q.o.Path, q.row) {
+		return errEnded
+	}
+	return err
 }
 
 // notOpened is not 404, which would tell programs that synchronise to delete their files.
@@ -151,6 +159,9 @@ func (q *request) reach(name string) error {
 // hides reports whether the visitor must not see a file. Unlike reach, it holds while symbolic links are changed.
 func (q *request) hides(info fs.FileInfo) bool {
 	if q.file != "" {
+		if q.shared != nil && !os.SameFile(q.shared, info) {
+			return true
+		}
 		if shared, err := q.root.Lstat(q.file); err != nil || info.IsDir() || !os.SameFile(shared, info) {
 			return true
 		}

@@ -83,7 +83,9 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	defer ending.Wait()
 	defer cancel()
 	go func() { // not awaited, because the drive may hang
-		for s.sweep(); clock.Sleep(ctx, sweepEvery); s.sweep() {
+		for again := true; again; again = clock.Sleep(ctx, sweepEvery) {
+			s.bindLinks()
+			s.sweep()
 		}
 	}()
 	ending.Go(func() {

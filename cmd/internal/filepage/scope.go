@@ -24,12 +24,13 @@ type Scope struct {
 	Prefix     string   // the path of Root in URLs, with a slash at both ends
 	Title      string   // the name of Root on the page
 	ReadOnly   bool
-	History    bool      // .snapshots can be opened; without ReadOnly also the trash and the snapshots above Root
-	UploadOnly bool      // nothing is shown
-	File       string    // if it is set, no other name in Root is shown
-	Until      time.Time // the end of a link, for its visitors to read
-	Room       int64     // the bytes that an upload link still takes, likewise
-	Links      Links     // nil: nothing can be shared
+	History    bool        // .snapshots can be opened; without ReadOnly also the trash and the snapshots above Root
+	UploadOnly bool        // nothing is shown
+	File       string      // if it is set, no other name in Root is shown
+	Shared     fs.FileInfo // if it is set, File must be this file
+	Until      time.Time   // the end of a link, for its visitors to read
+	Room       int64       // the bytes that an upload link still takes, likewise
+	Links      Links       // nil: nothing can be shared
 	// Dashboard says that the user works on this machine. Lists then have its paths, special and unfinished files, and
 	// the targets of symbolic links. The routes are directly below Prefix.
 	Dashboard bool
@@ -79,6 +80,9 @@ func (s Scope) admitOpened(info fs.FileInfo) error {
 		return fs.ErrNotExist
 	}
 	if s.File != "" && !info.IsDir() {
+		if s.Shared != nil && !os.SameFile(s.Shared, info) {
+			return fs.ErrNotExist
+		}
 		if named, err := s.Root.Lstat(s.File); err != nil || !os.SameFile(named, info) {
 			return fs.ErrNotExist
 		}

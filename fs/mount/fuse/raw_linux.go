@@ -256,7 +256,8 @@ func (r *raw) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName stri
 	case in.Flags&meta.RenameWhiteout != 0:
 		err = r.renameWhiteout(ctx, in, oldName, newName)
 	default:
-		err = r.fs.Rename(ctx, meta.Ino(in.NodeId), oldName, meta.Ino(in.Newdir), newName, in.Flags)
+		err = r.fs.RenameAs(ctx, r.callerOf(&in.InHeader), meta.Ino(in.NodeId), oldName, meta.Ino(in.Newdir), newName,
+			in.Flags)
 	}
 	return r.nameChangeStatus(err, entry{in.NodeId, oldName}, entry{in.Newdir, newName})
 }

@@ -138,7 +138,7 @@ func (h *host) Rename3(from, to string, flags uint32) int {
 	if currentRequest().keepsTarget(caller().UID) {
 		flags |= meta.RenameNoReplace
 	}
-	return errc(h.rename(from, to, flags))
+	return errc(h.rename(caller(), from, to, flags))
 }
 
 func (h *host) Chmod(path string, mode uint32) int { return h.Chmod3(path, mode, noHandle) }

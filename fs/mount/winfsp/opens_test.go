@@ -18,21 +18,21 @@ func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
 	f.write("/a", "open")
 	fh, _, err := f.open("/a", vfs.Mode{Read: true})
 	f.ok("open", err)
-	f.ok("rename", f.rename("/a", "/b", meta.RenameNoReplace))
+	f.ok("rename", f.rename(vfs.Caller{}, "/a", "/b", meta.RenameNoReplace))
 	other.write("/a", "new")
 	f.ok("hide", f.setFlags("/a", meta.Hidden))
 	if other.attrs("/a").Flags != 0 || other.attrs("/b").Flags != meta.Hidden {
 		t.Error("the wrong file was hidden")
 	}
-	f.ok("rename again", f.rename("/a", "/c", meta.RenameNoReplace))
-	f.ok("rename to the same name", f.rename("/a", "/c", meta.RenameNoReplace))
+	f.ok("rename again", f.rename(vfs.Caller{}, "/a", "/c", meta.RenameNoReplace))
+	f.ok("rename to the same name", f.rename(vfs.Caller{}, "/a", "/c", meta.RenameNoReplace))
 	f.ok("unlink", f.unlink("/a"))
 	if got := f.names("/"); !slices.Equal(got, []string{"a"}) {
 		t.Fatalf("listed %q", got)
 	}
 	other.write("/c", "new, too")
 	f.want("unlink of a replaced file", f.unlink("/a"), fault.Stale)
-	f.want("rename of a replaced file", f.rename("/a", "/d", 0), fault.Stale)
+	f.want("rename of a replaced file", f.rename(vfs.Caller{}, "/a", "/d", 0), fault.Stale)
 
 	second, _, err := f.open("/a", vfs.Mode{Read: true})
 	f.ok("open", err)
@@ -109,7 +109,7 @@ func TestDeletionThroughARenamedHandleKeepsTheNewFile(t *testing.T) {
 	f.write("/doc", "old")
 	_, _, err := f.open("/doc", vfs.Mode{Read: true})
 	f.ok("open", err)
-	f.ok("rename", f.rename("/doc", "/backup", 0))
+	f.ok("rename", f.rename(vfs.Caller{}, "/doc", "/backup", 0))
 	f.write("/doc", "new")
 	_, _, err = f.open("/doc", vfs.Mode{Read: true})
 	f.ok("open", err)

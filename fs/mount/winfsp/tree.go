@@ -206,7 +206,7 @@ func (t *tree) rmdir(path string) error {
 
 // rename renames a file, by the rules and flags of meta.Rename. If the target exists in another spelling, that spelling
 // stays. If a file is renamed to another spelling of its own name, it gets that spelling.
-func (t *tree) rename(from, to string, flags uint32) error {
+func (t *tree) rename(c vfs.Caller, from, to string, flags uint32) error {
 	a, err := t.named(from)
 	if err != nil {
 		return err
@@ -225,7 +225,7 @@ func (t *tree) rename(from, to string, flags uint32) error {
 			return nil
 		}
 	}
-	if err = t.fs.Rename(t.ctx, a.dir.Ino, a.name, b.dir.Ino, b.name, flags); err == nil {
+	if err = t.fs.RenameAs(t.ctx, c, a.dir.Ino, a.name, b.dir.Ino, b.name, flags); err == nil {
 		t.renamed(from, a.node.Ino, b)
 	}
 	return err

@@ -138,21 +138,22 @@ func TestSeveralSpellingsOfAName(t *testing.T) {
 func TestRenameOnWindows(t *testing.T) {
 	f := newForest(t, true)
 	f.write("/name", "1")
-	f.ok("another case", f.rename("/NAME", "/Name", 0))
+	f.ok("another case", f.rename(vfs.Caller{}, "/NAME", "/Name", 0))
 	f.real("/name", "/Name")
 	f.write("/Other", "2")
-	f.ok("over another case", f.rename("/name", "/OTHER", 0))
+	f.ok("over another case", f.rename(vfs.Caller{}, "/name", "/OTHER", 0))
 	if got := f.names("/"); !slices.Equal(got, []string{"Other"}) {
 		t.Fatalf("listed %q", got)
 	}
 	if got := f.read("/other"); got != "1" {
 		t.Fatalf("read %q", got)
 	}
-	f.want("exchange with a missing name", f.rename("/other", "/OTHER2", meta.RenameExchange), fault.NotExist)
-	f.want("onto the root", f.rename("/other", "/", 0), fault.Busy)
-	f.want("to an invalid name", f.rename("/other", "/\uf041", 0), fault.Invalid)
+	f.want("exchange with a missing name", f.rename(vfs.Caller{}, "/other", "/OTHER2", meta.RenameExchange),
+		fault.NotExist)
+	f.want("onto the root", f.rename(vfs.Caller{}, "/other", "/", 0), fault.Busy)
+	f.want("to an invalid name", f.rename(vfs.Caller{}, "/other", "/\uf041", 0), fault.Invalid)
 	f.ok("mkdir", f.mkdir(vfs.Caller{}, "/dir", 0))
-	f.ok("into", f.rename("/other", "/DIR/new:name", 0))
+	f.ok("into", f.rename(vfs.Caller{}, "/other", "/DIR/new:name", 0))
 	f.real("/dir/NEW:NAME", "/dir/new\uf03aname")
 }
 

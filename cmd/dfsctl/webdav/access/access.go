@@ -44,11 +44,12 @@ const (
 // Row is a login or a link.
 type Row struct {
 	Kind    Kind       `json:"kind"`
-	Name    string     `json:"name"`            // of a link: its id
-	Hash    string     `json:"hash,omitempty"`  // secrets are random and long, so a fast hash is enough
-	Path    admin.Path `json:"path"`            // absolute, so that a state directory opens nothing in another DIR
-	Account string     `json:"account"`         // for Lookup
-	Maker   string     `json:"maker,omitempty"` // the login that made a link
+	Name    string     `json:"name"`             // of a link: its id
+	Hash    string     `json:"hash,omitempty"`   // secrets are random and long, so a fast hash is enough
+	Path    admin.Path `json:"path"`             // absolute, so that a state directory opens nothing in another DIR
+	Account string     `json:"account"`          // for Lookup
+	Maker   string     `json:"maker,omitempty"`  // the login that made a link
+	Object  string     `json:"object,omitempty"` // of a link: meta.IdentityXattr; "" while the drive has none
 	Until   time.Time  `json:"until,omitzero"`
 	Limit   int64      `json:"limit_bytes,omitempty"`
 	Used    int64      `json:"used_bytes,omitempty"`

@@ -178,3 +178,17 @@ func (t *Table) Charge(link Row, bytes int64) error {
 		return rows, nil
 	})
 }
+
+// Bind gives links their objects, by their hashes. A link whose object is "" ends now.
+func (t *Table) Bind(objects map[string]string, now time.Time) error {
+	return t.update(func(rows Rows) (Rows, error) {
+		for i, r := range rows {
+			if object, found := objects[r.Hash]; object != "" {
+				rows[i].Object = object
+			} else if found {
+				rows[i].Until = now.UTC()
+			}
+		}
+		return rows, nil
+	})
+}

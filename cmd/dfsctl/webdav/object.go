@@ -1,0 +1,91 @@
+package webdav
+
+import (
+	"cmp"
+	"io/fs"
+	"os"
+	"syscall"
+
+	"dfs/cmd/dfsctl/webdav/access"
+)
+
+// A link works while its path has the object that was shared. The drive decides that (meta.IdentityXattr).
+
+// objectAt returns the identity and the attributes of the file or folder at a name. Both are zero if there is none.
+func objectAt(root *os.Root, name string) (string, fs.FileInfo, error) {
+	var f *os.File
+	info, err := root.Lstat(name)
+	if err == nil && served(info) {
+		f, err = root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	}
+	if missing(err) {
+		return "", nil, nil
+	} else if f == nil {
+		return "", nil, err
+	}
+	defer f.Close()
+	if info, err = f.Stat(); err != nil {
+		return "", nil, err
+	}
+	object, err := identityOf(f)
+	return object, info, err
+}
+
+// checkObject fails if the visitor's link has lost its object. The request may then open no other file under that name.
+func (q *request) checkObject() error {
+	if q.row.Object == "" {
+		return nil
+	}
+	object, info, err := objectAt(q.root, cmp.Or(q.file, "."))
+	if q.shared = info; err == nil && object != q.row.Object {
+		return errEnded
+	}
+	return err
+}
+
+// ObjectGone reports whether a link has certainly lost its object. root is the open directory dir.
+func ObjectGone(root *os.Root, dir string, link access.Row) bool {
+	name, inside := link.Below(dir)
+	if !inside || link.Object == "" || !hasIdentities(root) {
+		return false
+	}
+	object, _, err := objectAt(root, name)
+	return err == nil && object != link.Object
+}
+
+// hasIdentities is false while the drive has older peers, or is not mounted.
+func hasIdentities(root *os.Root) bool {
+	object, _, _ := objectAt(root, ".")
+	return object != ""
+}
+
+// bindLinks gives the links from before an update their present objects. After a failure the next call tries again.
+func (s *Server) bindLinks() {
+	rows, _ := s.o.Table.Rows()
+	rows = rows.Where(func(r access.Row) bool { return r.Kind.IsLink() && r.Object == "" && !r.Ended(s.o.Now()) })
+	if len(rows) == 0 {
+		return
+	}
+	top, err := s.o.Open()
+	if err != nil {
+		return
+	}
+	defer top.Close()
+	if !hasIdentities(top) {
+		return
+	}
+	objects := map[string]string{}
+	for _, r := range rows {
+		if name, inside := r.Below(s.o.Path); inside {
+			if object, _, err := objectAt(top, name); err == nil {
+				objects[r.Hash] = object
+			}
+		}
+	}
+	if len(objects) == 0 {
+		return
+	}
+	if err := s.o.Table.Bind(objects, s.o.Now()); err != nil {
+		s.o.Log.Warn("cannot bind older links to their files", "error", err)
+	}
+}

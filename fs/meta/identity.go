@@ -1,0 +1,139 @@
+package meta
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// An identity tells whether a path still has the object that somebody has shared. That of a directory is its inode. But
+// editors save a file as a new inode, so a file takes the identity of the one that it replaces.
+
+// IdentityXattr can only be read, and is not listed. It has the identity of a file or directory, since level.Programs.
+const IdentityXattr = ReservedXattrs + "identity"
+
+const (
+	refillWithin = 5 * time.Second // an editor that has moved a file aside fills its name again
+	vacanciesMax = 4               // in one directory
+)
+
+// identity is an inode, and the number of moves after which it had the name.
+type identity struct {
+	ino   Ino
+	moves uint32
+}
+
+// lineage is the part of an inode from which identities follow.
+type lineage struct {
+	moves     uint32   // of a file: its renames and restores
+	inherited identity // of a file that has replaced another one
+	vacancies string   // of a directory, the oldest first; encoded, so that inodes can be compared
+}
+
+// vacancy is a name from which a file has just moved away.
+type vacancy struct {
+	key uint64 // see vacancyKey
+	at  Time
+	was identity
+}
+
+func (l *lineage) append(b []byte) []byte {
+	b = appendUints(b, uint64(l.moves), uint64(l.inherited.ino), uint64(l.inherited.moves))
+	return wire.AppendString(b, l.vacancies)
+}
+
+func readLineage(d *wire.Reader) lineage {
+	return lineage{d.Uint32(), identity{Ino(d.Uint()), d.Uint32()}, d.String(64 * vacanciesMax)}
+}
+
+// recent returns the vacancies that can still be filled.
+func (l *lineage) recent(now Time) (list []vacancy) {
+	for d := wire.NewReader([]byte(l.vacancies)); d.Len() > 0 && d.Err() == nil; {
+		v := vacancy{d.Uint(), Time(d.Int()), identity{Ino(d.Uint()), d.Uint32()}}
+		if time.Duration(now-v.at).Abs() <= refillWithin {
+			list = append(list, v)
+		}
+	}
+	return list
+}
+
+func (l *lineage) setVacancies(list []vacancy) {
+	b := make([]byte, 0, 64*vacanciesMax)
+	for _, v := range list[max(0, len(list)-vacanciesMax):] {
+		b = appendUints(wire.AppendInt(wire.AppendUint(b, v.key), int64(v.at)), uint64(v.was.ino), uint64(v.was.moves))
+	}
+	l.vacancies = string(b)
+}
+
+func (n *Inode) identity() identity {
+	if n.lineage.inherited.ino != 0 {
+		return n.lineage.inherited
+	}
+	return identity{n.Ino, n.lineage.moves + n.trash.restores}
+}
+
+// Identity returns the value of IdentityXattr. The root tells drives apart.
+func (n *Inode) Identity(root *Inode) []byte {
+	id := n.identity()
+	return fmt.Appendf(nil, "%x-%d-%d", root.Btime, id.ino, id.moves)
+}
+
+// hasLineage reports whether ops maintain the identity of n.
+func (a *apply) hasLineage(n *node) (bool, error) {
+	now, err := a.form.levelIn(a.tx)
+	return n.Type == File && now >= level.Programs, err
+}
+
+// vacancyKey mixes the hash of a name with its mover, which is a user on one mount.
+func (a *apply) vacancyKey(e dent, uid uint32) uint64 {
+	const odd = 0x9e3779b97f4a7c15
+	return (uint64(e.at>>8)*odd+a.c.Session)*odd + uint64(uid)
+}
+
+// refill gives n the identity of the file that the same mover has just moved away from its new name.
+func (a *apply) refill(dir, n *node, e dent, uid uint32, at Time) {
+	if dir.lineage.vacancies == "" {
+		return
+	}
+	dir.lineage.setVacancies(slices.DeleteFunc(dir.lineage.recent(at), func(v vacancy) bool {
+		fills := v.key == a.vacancyKey(e, uid)
+		if fills && n.Type == File {
+			n.lineage.inherited = v.was
+		}
+		return fills
+	}))
+}
+
+// renewIdentity gives a file with a new name an identity that it never had. One with further names keeps theirs.
+func (a *apply) renewIdentity(n *node) error {
+	has, err := a.hasLineage(n)
+	if has && n.Nlink == 1 {
+		n.lineage = lineage{moves: n.lineage.moves + 1}
+	}
+	return err
+}
+
+// passIdentities leaves the identities of files with their names, before a rename. target may be nil.
+func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent, n, target *node) error {
+	if has, err := a.hasLineage(n); !has {
+		return err
+	}
+	was := n.identity()
+	if err := a.renewIdentity(n); err != nil {
+		return err
+	}
+	a.refill(newDir, n, place, op.UID, op.Time)
+	if target != nil && target.Type == File {
+		if n.lineage.inherited = target.identity(); op.Flags == RenameExchange {
+			target.lineage.inherited = was
+		}
+	}
+	if op.Flags != RenameExchange {
+		left := vacancy{a.vacancyKey(old, op.UID), op.Time, was}
+		oldDir.lineage.setVacancies(append(oldDir.lineage.recent(op.Time), left))
+	}
+	return nil
+}

@@ -1,0 +1,66 @@
+package meta
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/level"
+)
+
+func TestIdentityOfAName(t *testing.T) {
+	for script, stays := range map[string]bool{
+		"new t, mv t f":                         true,
+		"new t, swap t f":                       true,
+		"new t, swap f t":                       true,
+		"mv f old, new f, rm old":               true,
+		"new t, mv f old, mv t f":               true,
+		"new t, mv f old, ln t f":               true,
+		"ln f g, mv g old, new t, mv t f":       true,
+		"mv f old, new f, mv f old, new f":      true,
+		"rm f, new f":                           false,
+		"new t, rm f, mv t f":                   false,
+		"mv f old, wait, new f":                 false,
+		"mv f old, su, new f":                   false,
+		"mv f old, new f, rm f, new f":          false,
+		"mv f g, wait, new t, mv t g, mv g f":   false,
+		"mv f old, new g, wait, mv g f, rm old": false,
+	} {
+		d, _ := driveOfCopies(t, level.Programs)
+		inos := map[string]Ino{"f": d.fileIn(Root, "f")}
+		before, now, uid := d.stat(inos["f"]), Time(0), uint32(0)
+		for line := range strings.SplitSeq(script, ", ") {
+			w := append(strings.Fields(line), "", "")
+			move := Rename{OldDir: Root, OldName: w[1], NewDir: Root, NewName: w[2], UID: uid, Time: now}
+			switch w[0] {
+			case "new":
+				inos[w[1]] = d.do(Create{Dir: Root, Name: w[1], Type: File, UID: uid, Time: now}).Inode.Ino
+			case "swap":
+				move.Flags, inos[w[1]] = RenameExchange, inos[w[2]]
+				fallthrough
+			case "mv":
+				inos[w[2]] = d.do(move).Inode.Ino
+			case "ln":
+				inos[w[2]] = d.do(Link{Ino: inos[w[1]], Dir: Root, Name: w[2], Time: now}).Inode.Ino
+			case "rm":
+				d.do(Unlink{Dir: Root, Name: w[1], Time: now})
+			case "wait":
+				now += Time(6 * time.Second)
+			case "su":
+				uid++
+			}
+		}
+		if after := d.stat(inos["f"]); (after.identity() == before.identity()) != stays {
+			t.Errorf("%s: %v became %v", script, before.identity(), after.identity())
+		}
+	}
+}
+
+func TestIdentitiesWaitForTheirLevel(t *testing.T) {
+	d, dirs := driveOfCopies(t, level.Homes)
+	f := d.fileIn(dirs[1], "f")
+	d.move(dirs[1], dirs[2], "f")
+	if d.stat(f).lineage != (lineage{}) || d.stat(dirs[1]).lineage != (lineage{}) {
+		t.Error("older peers cannot read the inodes")
+	}
+}
