@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -67,9 +68,39 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 	if out, code := home.Ctl("wait", "durable", home.Path(), "--timeout", "3m"); code != 0 {
 		t.Fatal(out)
 	}
+	ctl(home, "peer-2 has the drive as it is now", "status")
+
+	far.Terminate()
+	must(t, os.WriteFile(filepath.Join(far.Data, "dfsd.toml"), []byte("zone = 'away'\ncopy-later = '64K'\n"), 0o600))
+	far.Restart() // the new photo needs more than a minute
+	save("photo", bytes.Repeat([]byte("new"), 2<<20))
+	must(t, os.Remove(home.Path("note")))
+	ctl(home, "of it stay in the far copy", "trash", "empty", "--yes")
+	if _, err := os.Stat(far.Path("note")); !os.IsNotExist(err) {
+		t.Fatalf("the far peer does not know of the removal: %v", err)
+	}
+	ctl(home, "peer-2 has the drive as it was", "status")
 	home.Kill()
 	home.Forget()
+
+	far.Terminate()
+	newest, earlier := t.TempDir(), t.TempDir()
+	out, _ := (&wreck{T: t}).run(6, far.Data, "--to", newest)
+	state := regexp.MustCompile(`/\.snapshots/far-\S+`).FindString(out)
+	if _, err := os.Stat(filepath.Join(newest, "photo")); err == nil || state == "" {
+		t.Fatalf("salvage mixes the states, or offers no earlier one:\n%s", out)
+	}
+	out, _ = (&wreck{T: t}).run(6, far.Data, "--to", earlier, "--only", state)
+	if got, _ := os.ReadFile(filepath.Join(earlier, "photo")); !bytes.Equal(got, photo) ||
+		!strings.Contains(out, "1 file is missing") { // the one with copies=1
+		t.Fatalf("the earlier photo has %d bytes:\n%s", len(got), out)
+	}
+
+	far.Up()
 	recoverAlone(t, far)
+	for _, name := range []string{"photo", "note"} {
+		ctl(far, "restored", "snapshot", "restore", far.Path(name), filepath.Base(state))
+	}
 	for name, want := range map[string][]byte{"photo": photo, "note": []byte("tiny")} {
 		if got, err := os.ReadFile(far.Path(name)); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%s has %d bytes: %v", name, len(got), err)

@@ -3,6 +3,7 @@ package placement
 import (
 	"slices"
 
+	"dfs/blockstore"
 	"dfs/net/cluster"
 )
 
@@ -40,8 +41,8 @@ func OwnReplica(v cluster.View, w Layout, blocks uint32) bool {
 // Far returns the far members, also the absent ones. The caller must not change the list.
 func (j *Judge) Far() []cluster.PeerID { return j.far }
 
-// FarFor returns Far, or nothing if the goal keeps data from the far members: it asks for one copy, for one zone, or
-// for a stripe.
+// FarFor returns Far, or nothing if the goal keeps data from the far members: it asks for one copy or for one zone.
+// They get no place in a stripe either; see Location.Far.
 func (j *Judge) FarFor(g Goal) []cluster.PeerID {
 	if g.Parity > 0 || g.Copies == 1 || g.Zones == 1 && !j.NeedsFar(g) {
 		return nil
@@ -62,4 +63,12 @@ func (j *Judge) FarAmong(g Goal, peers []cluster.PeerID) (far []cluster.PeerID) 
 		}
 	}
 	return far
+}
+
+// MayStayNear reports whether a goal of replicas keeps data from far members, if the near ones are enough.
+func (g Goal) MayStayNear() bool { return g.Copies == 1 || g.Zones == 1 }
+
+// HasFarCopy reports whether a peer has a shard as a part of the far copy of its stripe.
+func (l Location) HasFarCopy(shard blockstore.ID, peer cluster.PeerID) bool {
+	return ShardNumber(shard) < int(l.Data) && slices.Contains(l.Far, peer)
 }

@@ -24,6 +24,9 @@ type Location struct {
 
 	Key    uint32 // number of the key that the extent is sealed with (crypt.Number); 0: it is not encrypted
 	Blocks uint32 // if it is sealed: the number of blocks in the whole extent, which ends its last run
+
+	// Far lists the peers that have all data shards of the stripe. Views of the metadata add it; it is not encoded.
+	Far []cluster.PeerID `json:",omitempty"`
 }
 
 // Sealed reports whether the extent is encrypted.

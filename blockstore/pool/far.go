@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/progress"
@@ -36,6 +37,20 @@ func (p *Pool) readCopy(ctx context.Context, o Order, to cluster.PeerID, dst []b
 		progress.Report(ctx)
 	}
 	return nil
+}
+
+// readShardOrFar is readShard with the far copies of the stripe. This peer's own comes first, and the others last.
+func (p *Pool) readShardOrFar(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
+	if l.HasFarCopy(s.Extent, p.o.Self) && p.get(ctx, p.o.Self, s, dst) == nil {
+		return nil
+	}
+	err := p.readShard(ctx, s, l, dst)
+	for i := 0; i < len(l.Far) && err != nil; i++ {
+		if v := p.o.View(); l.HasFarCopy(s.Extent, l.Far[i]) && v.Find(l.Far[i]) != nil {
+			err = lostShard(ctx, err, p.readWhole(ctx, s, l.Far[i:i+1], dst, blockstore.Store.Get))
+		}
+	}
+	return err
 }
 
 // Written returns when an extent was written, by the clock of its writer.

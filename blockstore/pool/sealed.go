@@ -172,7 +172,7 @@ func (p *Pool) readStored(ctx context.Context, s blockstore.Span, l placement.Lo
 	}
 	var err error
 	if l.Striped() {
-		err = p.readShard(ctx, s, l, dst)
+		err = p.readShardOrFar(ctx, s, l, dst)
 	} else {
 		err = p.readWhole(ctx, s, l.Peers, dst, by)
 	}

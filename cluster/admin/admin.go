@@ -185,6 +185,10 @@ type FarStatus struct {
 	BehindSince    *time.Time `json:"behind_since,omitempty"` // absent until some have waited for a minute
 	ExcludedBytes  int64      `json:"excluded_bytes"`         // their layouts keep them from it
 	Full           bool       `json:"full,omitempty"`         // bytes wait, and it has no room for them
+
+	State        *time.Time `json:"state,omitempty"`         // it has the whole drive as it was then
+	StateCurrent bool       `json:"state_current,omitempty"` // nothing has changed since
+	NoState      string     `json:"no_state,omitempty"`      // why State is absent
 }
 
 // SpaceStatus is the space of the drive in bytes of files. Copies are not counted, and the trash counts as free.

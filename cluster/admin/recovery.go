@@ -38,6 +38,15 @@ type Recovery struct {
 
 	Different []string `json:"different,omitempty"` // names of the members with a different history
 	Restored  string   `json:"restored,omitempty"`  // name of the member that began the second history, if known
+
+	FarState *FarOffer `json:"far_state,omitempty"`
+}
+
+// FarOffer is an earlier state of the whole drive that a far peer has, and that a recovery turns into a snapshot.
+type FarOffer struct {
+	Time     time.Time `json:"time"`
+	Snapshot string    `json:"snapshot"`       // its name; its directory is the top of the drive
+	Gaps     bool      `json:"gaps,omitempty"` // the far peer may have lost some of its bytes
 }
 
 // Survivor is another member that answers.

@@ -111,6 +111,8 @@ type Emptied struct {
 	Entries int    `json:"entries"`
 	Bytes   int64  `json:"bytes"`
 	Left    int    `json:"left"` // entries that belong to others, and their directories
+
+	FarBytes int64 `json:"far_bytes,omitempty"` // the part of Bytes in files that far states still contain
 }
 
 // TrashStatus is the state of the trash of the whole drive.

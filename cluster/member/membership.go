@@ -19,6 +19,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 
+	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
 	"dfs/cluster/raft"
@@ -103,4 +104,6 @@ type Holdings interface {
 	FilesLostWith(id cluster.PeerID, limit int) ([]string, error)
 	// LostWithout returns the data that only the members in gone have, and the paths of up to limit of its files.
 	LostWithout(gone, stay []cluster.PeerID, limit int) (Amount, []string, error)
+	// FarOffer returns the earlier state that people get if only the members in stay remain, or nil.
+	FarOffer(stay []cluster.PeerID) (*admin.FarOffer, error)
 }

@@ -139,6 +139,9 @@ func (e *Epochs) loss(r *admin.Recovery, gone, stay []cluster.PeerID) error {
 		return nil
 	}
 	r.LostExtents, r.LostBytes, r.Files = only.Extents, int64(only.Blocks)*blockstore.Size, files
+	if err == nil {
+		r.FarState, err = e.Members.Holdings.FarOffer(stay)
+	}
 	return err
 }
 

@@ -33,6 +33,8 @@ Run it on a surviving peer. Without --yes it changes nothing. It shows since whe
 the data that would be lost. With --yes this peer becomes the only voter and serves the drive in that state. The
 command refuses while a reachable peer has a leader or a newer log.
 
+On a peer with --copy-later, the newest files may lack bytes. Its last whole state of the drive becomes a snapshot.
+
 If the other peers still run somewhere, there will be two separate drives, and they can never be merged.
 
 The lost peers remain members until "dfsctl peer remove". If one comes back, it neither serves nor deletes data until
@@ -59,6 +61,7 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 			if r.Epoch, err = awaitEpoch(c.Context(), client, later, d); err != nil {
 				return err
 			}
+			awaitFarOffer(c.Context(), client, r.FarState)
 		}
 		if err := x.answer(c, r, func(w io.Writer) { recoveryText(w, r) }); err != nil {
 			return err
@@ -107,6 +110,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 		func(name string) bool { return slices.Contains(r.Different, name) })
 	if r.Begun {
 		fmt.Fprintf(w, "%s serves the drive again, as it was at entry %d (epoch %s)\n", r.Peer, r.Index, r.Epoch)
+		farOfferText(w, r)
 		if len(r.Unreachable) > 0 {
 			fmt.Fprintf(w, "lost peers stay members, marked as dead: dfsctl peer remove ends that for %s\n",
 				strings.Join(r.Unreachable, ", "))
@@ -151,6 +155,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 		fmt.Fprintln(w, "the files that this peer knows have all their data here or on a peer that answers")
 	}
 	if r.Refused == "" {
+		farOfferText(w, r)
 		if r.Rival != "" {
 			fmt.Fprintf(w, "%s\n", r.Rival)
 		}
@@ -158,6 +163,37 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 			fmt.Fprintln(w, "warning: if the others still run, there will be two drives, and they can never be merged")
 		}
 		fmt.Fprintln(w, "to continue with this peer alone: dfsctl cluster recover --yes")
+	}
+}
+
+// farOfferText tells of the earlier state that a far peer has beside the newest one.
+func farOfferText(w io.Writer, r admin.Recovery) {
+	s := r.FarState
+	if s == nil {
+		return
+	}
+	what := "the whole drive"
+	if s.Gaps {
+		what = "the drive, perhaps with gaps,"
+	}
+	fmt.Fprintf(w, "the far copy also has %s as it was at %s (%s ago)\n", what, s.Time.Local().Format(time.DateTime),
+		age(s.Time))
+	if !r.Begun {
+		fmt.Fprintf(w, "  a recovery keeps that state beside the newest, in /.snapshots/%s\n", s.Snapshot)
+		return
+	}
+	fmt.Fprintf(w, "  to take a file or folder from it: dfsctl snapshot restore PATH %s\n", s.Snapshot)
+}
+
+// awaitFarOffer gives the new leader a moment to list the snapshot. The recovery has succeeded in any case.
+func awaitFarOffer(ctx context.Context, client *admin.Client, offer *admin.FarOffer) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	for offer != nil && clock.Sleep(ctx, 100*time.Millisecond) {
+		all, _ := client.Snapshots(ctx, "/")
+		if slices.ContainsFunc(all.Snapshots, func(s admin.Snapshot) bool { return s.Name == offer.Snapshot }) {
+			return
+		}
 	}
 }
 

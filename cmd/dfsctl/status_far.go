@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/level"
 	"dfs/net/cluster"
 )
 
@@ -42,8 +43,20 @@ func farText(w io.Writer, st admin.Status, p admin.PeerStatus) {
 		}
 	}
 	fmt.Fprintln(w)
+	switch {
+	case f.NoState != "":
+		fmt.Fprintf(w, "%s has no whole state of the drive: %s\n", p.Name, f.NoState)
+	case f.StateCurrent:
+		fmt.Fprintf(w, "%s has the drive as it is now, unchanged for %s\n", p.Name, age(*f.State))
+	case f.State != nil:
+		fmt.Fprintf(w, "%s has the drive as it was %s ago (%s)\n", p.Name, age(*f.State),
+			f.State.Local().Format("2006-01-02 15:04"))
+	}
 	if f.ExcludedBytes > 0 {
-		fmt.Fprintf(w, "note: layouts with copies=1, zones=1 or ec keep %s from %s\n", cluster.Bytes(f.ExcludedBytes),
-			p.Name)
+		layouts := "copies=1 or zones=1"
+		if st.Cluster.FormatLevel < level.Programs {
+			layouts = "copies=1, zones=1 or ec"
+		}
+		fmt.Fprintf(w, "note: layouts with %s keep %s from %s\n", layouts, cluster.Bytes(f.ExcludedBytes), p.Name)
 	}
 }

@@ -317,6 +317,10 @@ than root delete only their own files, and those from their own directories. Wit
 			if fmt.Fprintf(w, "deleted %s\n", what); e.Left > 0 {
 				fmt.Fprintf(w, "left in the trash because of other users' files: %s\n", entryCount(e.Left))
 			}
+			if e.FarBytes > 0 {
+				fmt.Fprintf(w, "%s of it stay in the far copy until that has a newer state of the drive; "+
+					"dfsctl wait durable asks for one now\n", cluster.Bytes(e.FarBytes))
+			}
 		})
 	}
 	return c

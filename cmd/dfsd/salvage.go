@@ -102,6 +102,10 @@ func salvageText(w io.Writer, r salvage.Report, to string) {
 	for _, note := range r.Notes {
 		fmt.Fprintln(w, "note:", cli.PrintableText(note))
 	}
+	for _, s := range r.FarStates {
+		fmt.Fprintf(w, "the far copy also has the files as they were at %s: run again with another --to, and "+
+			"--only %s\n", s.Time.Local().Format(time.DateTime), s.Path)
+	}
 	if r.List != "" {
 		fmt.Fprintf(w, "next: keep the data directories, and run again if you find others; the list is in %s\n",
 			cli.Printable(r.List))

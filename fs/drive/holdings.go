@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"dfs/blockstore"
+	"dfs/cluster/admin"
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/fs/meta"
@@ -52,6 +53,21 @@ func (h *Holdings) LostWithout(gone, stay []cluster.PeerID, limit int) (member.A
 	}
 	paths, err := filesWithoutReplica(v, stay, limit)
 	return member.Amount(e.Only), paths, err
+}
+
+// FarOffer implements member.Holdings.
+func (h *Holdings) FarOffer(stay []cluster.PeerID) (*admin.FarOffer, error) {
+	v, err := h.Store.NewestImage()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	offers, err := v.FarOffers(stay)
+	if len(offers) == 0 {
+		return nil, err
+	}
+	s := &offers[len(offers)-1]
+	return &admin.FarOffer{Time: s.Taken(), Snapshot: s.PublicName(), Gaps: !slices.ContainsFunc(stay, s.WholeOn)}, nil
 }
 
 // FilesLostWith implements member.Holdings.

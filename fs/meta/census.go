@@ -95,6 +95,11 @@ func (c *Census) sameSafety(v *Image) (bool, error) {
 	c.mu.Lock()
 	follows, keys := c.followsLocked(c.judged, v.index), slices.Collect(maps.Keys(c.changed))
 	c.mu.Unlock()
+	if follows && c.safety.stripesStayNear {
+		if copied, err := v.StripesGoFar(); err != nil || copied {
+			return false, err
+		}
+	}
 	if !follows || len(keys) == 0 {
 		return follows, nil
 	}
@@ -102,6 +107,9 @@ func (c *Census) sameSafety(v *Image) (bool, error) {
 	return err == nil && !slices.ContainsFunc(keys, func(k string) bool {
 		goal, peers := splitBucketKey([]byte(k))
 		verdict := j.Verdict(goal, peers)
+		if goal.Parity > 0 && len(peers) > verdict.Want { // stripes with a far copy
+			return true
+		}
 		return !verdict.Safe() || verdict.Far < len(j.Far()) || leftover(verdict, peers)
 	}), err
 }

@@ -48,7 +48,7 @@ func (v *Image) FragmentedWindows(
 		if err != nil {
 			return false, err
 		}
-		if last = here; rec.striped() { // its extent is shared with others, so it stays
+		if last = here; rec.striped() || rec.farOnly() { // these stay
 			return true, nil
 		}
 		at.Pieces++

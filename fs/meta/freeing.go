@@ -38,8 +38,9 @@ func (v *Image) Freeing(without []Snapshot) (*Freeing, error) {
 		live: map[blockstore.ID]uint32{}, missing: map[string]int{}}, err
 }
 
+// reachWithout leaves out the far states too, because they keep no room on the near peers that is needed.
 func (v *Image) reachWithout(gone []Snapshot) (*reach, error) {
-	all, err := readSnapshots(v.r)
+	all, err := v.Snapshots()
 	return newReach(v.r, slices.DeleteFunc(all, func(s Snapshot) bool {
 		return slices.ContainsFunc(gone, func(x Snapshot) bool { return x.Number == s.Number })
 	})), err
@@ -61,7 +62,7 @@ func (f *Freeing) CountMissing(j *placement.Judge) error {
 	err := eachBucket(f.v.r, func(b bucket) { add(bucketKey(b.goal, b.peers), b.goal, b.peers, b.blocks) })
 	if err == nil {
 		err = eachStripes(f.v.r, func(b stripes) {
-			key := stripesKey(&Stripe{Data: b.data, Parity: b.parity, Peers: b.peers})
+			key := stripesKey(&Stripe{Data: b.data, Parity: b.parity, Peers: b.peers, Far: b.far})
 			add(key, placement.Goal{Data: b.data, Parity: b.parity}, b.peers, b.blocks)
 		})
 	}
@@ -165,7 +166,7 @@ func (f *Freeing) unseen(n *Inode, fn func(record) error) error {
 
 func (f *Freeing) bornSince(n *Inode, snapshot uint64, fn func(record) error) (failed error) {
 	if err := scanRecords(f.v.r, n, 0, func(rec record) bool {
-		if rec.Inline == "" && rec.born >= snapshot {
+		if rec.Inline == "" && !rec.farOnly() && rec.born >= snapshot {
 			failed = fn(rec)
 		}
 		return failed == nil

@@ -82,7 +82,7 @@ func bucketKey(g placement.Goal, peers []cluster.PeerID) []byte {
 	return b
 }
 
-// splitBucketKey is the inverse of bucketKey and of stripesKey.
+// splitBucketKey is the inverse of bucketKey and of stripesKey. The far peers of stripes follow the others.
 func splitBucketKey(k []byte) (g placement.Goal, peers []cluster.PeerID) {
 	if k[1] == 'j' {
 		g, k = placement.Goal{Data: k[2], Parity: k[3]}, k[4:]
@@ -121,6 +121,10 @@ func readMembers(r reader) ([]cluster.PeerID, error) {
 func isMember(members []cluster.PeerID, p cluster.PeerID) bool {
 	_, ok := slices.BinarySearchFunc(members, p, cluster.PeerID.Compare)
 	return ok
+}
+
+func anyMember(members, ps []cluster.PeerID) bool {
+	return slices.ContainsFunc(ps, func(p cluster.PeerID) bool { return isMember(members, p) })
 }
 
 // sortPeers sorts ps in place and returns it without duplicates.

@@ -50,9 +50,10 @@ import (
 //	'Q' dir                      a quota's tree: the tree around it, its usage and its limits
 //	'G' ino                      a file without a name that counts for its quota: session, exempt blocks, tree, blocks
 //	'y' dir                      its tree number changed: how far its entries have followed
-//	'j' data parity peers        histogram: stripes of this shape on this set of peers, and blocks per shard
+//	'j' data parity peers far    histogram: stripes of this shape on this set of peers, and blocks per shard
 //	'S'                          the numbers of the last and of the newest snapshot
 //	'S' slot                     snapshot: its number, directory, name and time
+//	'F'                          the snapshots that are far states, and the peers that have them (far_state.go)
 //	'H' key 0 number             an old value of a key under 'a', 'b', 'd', 'i' or 't' (history.go)
 //	'Y' ino number               the shadow of a file for a snapshot (shadow.go)
 //

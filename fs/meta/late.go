@@ -1,14 +1,46 @@
 package meta
 
 import (
+	"cmp"
 	"slices"
 
 	"dfs/blockstore/placement"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
 	"dfs/net/cluster"
 )
 
-func (s *Safety) addFar(j *placement.Judge, g placement.Goal, peers []cluster.PeerID, a Amount) {
-	far := j.FarFor(g)
+// StripesGoFar reports whether the format level allows far copies of stripes.
+func (v *Image) StripesGoFar() (bool, error) {
+	now, err := state.NewView(v.r).Level()
+	return now >= level.Programs, err
+}
+
+// farFor returns the far members that should have the bytes of rec.
+func (rec record) farFor(j *placement.Judge) []cluster.PeerID {
+	if rec.striped() {
+		return j.Far()
+	}
+	return j.FarFor(rec.goal)
+}
+
+// waitsFor reports whether a far member has yet to get the bytes of rec.
+func (v *Image) waitsFor(far cluster.PeerID, rec record) (bool, error) {
+	have, err := v.wholeCopies(rec)
+	if err != nil || rec.farOnly() || slices.Contains(have, far) {
+		return false, err
+	}
+	if j, err := v.Judge(); err != nil || !slices.Contains(rec.farFor(j), far) {
+		return false, err
+	}
+	if rec.striped() {
+		return v.StripesGoFar()
+	}
+	return true, nil
+}
+
+// addFar counts data that the members in far should have, and that the given peers have.
+func (s *Safety) addFar(j *placement.Judge, far, peers []cluster.PeerID, a Amount) {
 	if len(far) < len(j.Far()) {
 		s.KeptNear.plus(a)
 	}
@@ -41,13 +73,15 @@ func (v *Image) LateFor(far cluster.PeerID, after Place, examine int) (late []Sh
 		return nil, after, false, err
 	}
 	var found []short
+	var failed error
 	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
-		peers := rec.Location.Peers
-		if !rec.striped() && !slices.Contains(peers, far) && slices.Contains(j.FarFor(rec.goal), far) {
-			found = append(found, short{Short{ino, rec.Extent, rec.goal, j.Verdict(rec.goal, peers)}, rec})
+		waits, err := v.waitsFor(far, rec)
+		if failed = cmp.Or(failed, err); waits {
+			verdict := j.Verdict(rec.goal, rec.Location.Peers)
+			found = append(found, short{Short{ino, rec.Extent, rec.goal, rec.born, verdict}, rec})
 		}
 	})
-	if err != nil {
+	if err = cmp.Or(err, failed); err != nil {
 		return nil, after, false, err
 	}
 	late, err = v.withoutDoomed(found)

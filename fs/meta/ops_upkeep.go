@@ -164,6 +164,9 @@ func (MakeStripe) kind() *kind { return makeStripeOp }
 var makeStripeOp = describe(spec[MakeStripe]{
 	number: 26, name: "make a stripe", Traits: upkeep, sender: admins,
 	level: level.Stripes, levelOf: func(o MakeStripe) uint32 {
+		if len(o.Stripe.Far) > 0 {
+			return level.Programs
+		}
 		if o.Stripe.Key != 0 {
 			return level.Sealed
 		}

@@ -67,6 +67,9 @@ func applyOne(a *apply, op Op) (Result, *Change, error) {
 		err = a.checkNotAcquired(op)
 	}
 	if err == nil {
+		err = a.outdateFarState(op.kind().Effect)
+	}
+	if err == nil {
 		err = a.finish()
 	}
 	if err == nil {

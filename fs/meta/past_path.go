@@ -8,7 +8,7 @@ import (
 // snapshotPath is Path for an inode that is not in the live drive. For a shadow it returns the path of its file in the
 // newest snapshot that reads it. The path begins with the one that the top directory had when that snapshot was taken.
 func (v *Image) snapshotPath(ino Ino) (string, error) {
-	all, err := readSnapshots(v.r)
+	all, err := v.Snapshots()
 	if err != nil {
 		return "", err
 	}

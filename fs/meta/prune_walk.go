@@ -207,7 +207,7 @@ func (v *Image) Held(of []Snapshot) (size int64, err error) {
 			return true, err
 		}
 		return true, scanRecords(v.r, &n, 0, func(rec record) bool {
-			if rec.born >= into {
+			if rec.born >= into && !rec.farOnly() {
 				size += rec.Span.Bytes()
 			}
 			return true

@@ -81,7 +81,8 @@ func scanRecords(r reader, n *Inode, off int64, fn func(record) bool) error {
 	if n.inline != "" && off < blockstore.Size && !fn(n.inlineRecord()) || n.allInline() {
 		return nil
 	}
-	if n.Blocks+n.doomed == 0 && n.cuts == 0 { // the first commit of each file comes here, and a scan is slow
+	// The first commit of each file comes here, and a scan is slow. Far-only records have no part in Blocks.
+	if n.Blocks+n.doomed == 0 && n.cuts == 0 && !n.Ino.IsShadow() {
 		return nil
 	}
 	return scan(r, extentsOf(n.Ino), extentKey(n.Ino, off+1), func(k, v []byte) (more bool, err error) {
@@ -120,7 +121,7 @@ func (a *apply) dropDoomed(n *node, rec record) error {
 }
 
 func (a *apply) putRecord(n *node, rec record, count uint64, err error) error {
-	if err != nil {
+	if n.dirty = true; err != nil || rec.farOnly() {
 		return err
 	}
 	c, err := a.counters()
@@ -131,7 +132,6 @@ func (a *apply) putRecord(n *node, rec record, count uint64, err error) error {
 	n.Blocks += blocks
 	c.blocks += blocks
 	c.extents += count
-	n.dirty = true
 	a.count.add(rec, count)
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 
@@ -225,7 +226,7 @@ func (a *apply) recount(op Recount) error {
 			return err
 		}
 		for _, rec := range list {
-			if cs.doomed(rec) || rec.Inline != "" || rec.goal == goal {
+			if cs.doomed(rec) || rec.Inline != "" || rec.goal == goal || rec.farOnly() {
 				continue
 			}
 			if err := a.setGoal(n, rec, goal); err != nil {
@@ -242,6 +243,12 @@ func (a *apply) recount(op Recount) error {
 func (a *apply) setGoal(n *node, rec record, goal placement.Goal) error {
 	if err := a.dropRecord(n, rec); err != nil {
 		return err
+	}
+	if !rec.striped() && rec.goal.MayStayNear() { // far peers may be owed a copy now
+		lacks := func(id cluster.PeerID) bool { return !slices.Contains(rec.Location.Peers, id) }
+		if err := a.noteFarGaps(rec, lacks); err != nil {
+			return err
+		}
 	}
 	rec.goal = goal
 	return a.addRecord(n, rec)

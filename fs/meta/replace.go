@@ -44,7 +44,7 @@ func (a *apply) replace(op Replace, add func(*node, record) error, remains bool)
 		if err != nil {
 			return err
 		}
-		if !ok || !rec.is(e) || cs.doomed(rec) {
+		if !ok || !rec.is(e) || cs.doomed(rec) || rec.farOnly() && find(op.New, e) < 0 {
 			return fault.New("replace", fault.Conflict, "inode %d changed at %d", n.Ino, e.Off)
 		}
 		old[i] = rec
@@ -53,7 +53,7 @@ func (a *apply) replace(op Replace, add func(*node, record) error, remains bool)
 		return err
 	}
 	for _, rec := range old {
-		if err := a.dropRecord(n, rec); err != nil {
+		if err := cmp.Or(a.noteReplaced(rec, op), a.dropRecord(n, rec)); err != nil {
 			return err
 		}
 		gone := rec.freed()
@@ -146,8 +146,10 @@ func (rec record) is(e extent.Extent) bool {
 	return rec.Same(e)
 }
 
-func (a *apply) record(ino Ino, end int64) (record, bool, error) {
-	b, ok, err := a.tx.Get(extentKey(ino, end))
+func (a *apply) record(ino Ino, end int64) (record, bool, error) { return getRecord(a.tx, ino, end) }
+
+func getRecord(r reader, ino Ino, end int64) (record, bool, error) {
+	b, ok, err := r.Get(extentKey(ino, end))
 	if err != nil || !ok {
 		return record{}, false, err
 	}

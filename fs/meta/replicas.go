@@ -23,7 +23,7 @@ func (v *Image) Replicas(
 ) (list []MapEntry, next Place, done bool, err error) {
 	var found []short
 	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
-		if !rec.striped() && (of.IsZero() || slices.Contains(rec.Location.Peers, of)) {
+		if !rec.striped() && !rec.nowhere() && (of.IsZero() || slices.Contains(rec.Location.Peers, of)) {
 			found = append(found, short{Short{Ino: ino, Extent: rec.Extent}, rec})
 		}
 	})
@@ -38,9 +38,9 @@ func (v *Image) Replicas(
 		return list, next, done, err
 	}
 	next, done, err = v.eachStripe(next, examine, func(s Stripe) {
-		for i, p := range s.Peers {
-			if of.IsZero() || p == of {
-				list = append(list, MapEntry{Striped, s.Shard(i)})
+		for i := range s.Peers {
+			if shard, has := s.ShardOn(i, of); has || of.IsZero() {
+				list = append(list, MapEntry{Striped, shard})
 			}
 		}
 	})
@@ -56,19 +56,23 @@ func (k MapEntry) Place() Place {
 }
 
 // Pieces returns the pieces of an extent in a file's map within [off, off+n). A deleted file has none. For the file
-// Striped it returns the whole shard, while its stripe exists.
+// Striped it returns the whole shard for each peer that has it, while its stripe exists.
 func (v *Image) Pieces(id blockstore.ID, ino Ino, off, n int64) (list []MapEntry, err error) {
 	if ino == Striped {
 		s, ok, err := v.Stripe(id)
 		if i := placement.ShardNumber(id); ok && err == nil && i < len(s.Peers) {
-			list = append(list, MapEntry{Striped, s.Shard(i)})
+			for _, p := range slices.Concat(s.Peers[i:i+1], s.Far) {
+				if shard, has := s.ShardOn(i, p); has {
+					list = append(list, MapEntry{Striped, shard})
+				}
+			}
 		}
 		return list, err
 	}
 	if _, ok, err := getInode(v.r, ino); err != nil || !ok {
 		return nil, err
 	}
-	m, err := v.Extents(ino, max(0, off), n)
+	m, err := v.extents(ino, max(0, off), n, true)
 	for _, e := range m {
 		if e.Span.Extent == id {
 			list = append(list, MapEntry{ino, e})

@@ -35,6 +35,8 @@ type Safety struct {
 	// The amounts above are about the near members.
 	Late     map[cluster.PeerID]Amount // data that waits for each far member; the map must not be changed
 	KeptNear Amount                    // data that its layout keeps from the far members, if there are any
+
+	stripesStayNear bool // there are far members, but the format level is too low
 }
 
 // Safety judges all data. It reads the histogram, not the extents.
@@ -45,15 +47,21 @@ func (v *Image) Safety() (s Safety, err error) {
 	}
 	err = eachBucket(v.r, func(b bucket) {
 		s.add(j.Verdict(b.goal, b.peers), b.peers, Amount{b.extents, b.blocks})
-		s.addFar(j, b.goal, b.peers, Amount{b.extents, b.blocks})
+		s.addFar(j, j.FarFor(b.goal), b.peers, Amount{b.extents, b.blocks})
 	})
 	if err != nil {
 		return s, err
 	}
+	far := j.Far()
+	if copied, err := v.StripesGoFar(); err != nil {
+		return s, err
+	} else if !copied {
+		far, s.stripesStayNear = nil, len(far) > 0
+	}
 	err = eachStripes(v.r, func(b stripes) {
 		goal := placement.Goal{Data: b.data, Parity: b.parity}
 		verdict := j.Verdict(goal, b.peers)
-		s.addFar(j, goal, b.peers, b.lacking(int(b.data)))
+		s.addFar(j, far, b.far, b.lacking(int(b.data)))
 		s.add(verdict, b.peers, b.lacking(verdict.Want-verdict.Have+verdict.Crowded))
 	})
 	if err == nil {

@@ -101,6 +101,8 @@ type era struct {
 	index  uint64 // log index at which that happened
 	slot   slot   // and its slot
 	newest uint64 // number of the newest snapshot that exists; 0: there is none
+
+	farCurrent bool // see FarStates.Current
 }
 
 var eraKey = []byte{tag, 'S'}
@@ -114,10 +116,17 @@ func readEra(r reader) (era, error) {
 	}
 	d := wire.NewReader(b)
 	e := era{last: d.Uint(), index: d.Uint(), slot: slot(d.Uint()), newest: d.Uint()}
+	e.farCurrent = d.Len() > 0 && d.Bool()
 	return e, corrupt("snapshots", d.Done())
 }
 
-func (e era) encode() []byte { return appendUints(nil, e.last, e.index, uint64(e.slot), e.newest) }
+func (e era) encode() []byte {
+	b := appendUints(nil, e.last, e.index, uint64(e.slot), e.newest)
+	if e.farCurrent {
+		b = wire.AppendBool(b, true)
+	}
+	return b
+}
 
 func (s Snapshot) encode() []byte {
 	b := wire.AppendInt(appendUints(nil, s.Number, uint64(s.Dir), uint64(s.shown)), int64(s.Time))
@@ -150,8 +159,11 @@ func readSnapshots(r reader) (all []Snapshot, err error) {
 	return all, err
 }
 
-// Snapshots returns all snapshots of the drive, the oldest first.
-func (v *Image) Snapshots() ([]Snapshot, error) { return readSnapshots(v.r) }
+// Snapshots returns all snapshots of the drive but the far states, the oldest first.
+func (v *Image) Snapshots() ([]Snapshot, error) {
+	all, err := readSnapshots(v.r)
+	return slices.DeleteFunc(all, Snapshot.internal), err
+}
 
 func (a *apply) takeSnapshot(op TakeSnapshot) error {
 	if err := checkName(op.Name); err != nil {
@@ -168,14 +180,9 @@ func (a *apply) takeSnapshot(op TakeSnapshot) error {
 	if err := op.checkOwner(dir, all); err != nil {
 		return err
 	}
-	e, err := readEra(a.tx)
+	s, err := a.beginEra(Snapshot{Dir: op.Dir, Name: op.Name, Path: op.Path, Time: op.Time, Scheduled: op.Scheduled,
+		Owner: op.Owner}, all)
 	if err != nil {
-		return err
-	}
-	s := Snapshot{Number: e.last + 1, Dir: op.Dir, Name: op.Name, Path: op.Path, Time: op.Time,
-		Scheduled: op.Scheduled, Owner: op.Owner, slot: e.slot.nextFree(all)}
-	s.shown = s.slot
-	if s.backlinked, err = allBacklinked(a.tx); err != nil {
 		return err
 	}
 	shelf, err := a.shelf(dir, op.Time)
@@ -193,15 +200,32 @@ func (a *apply) takeSnapshot(op TakeSnapshot) error {
 	case len(all) >= SnapshotsMax:
 		return fault.New("snapshot", fault.TooBig, "the drive has %d snapshots", len(all))
 	}
-	name, err := a.vacant(shelf, op.Name)
+	return a.shelve(shelf, s, op.Time)
+}
+
+// beginEra gives a new snapshot its number and its slot. Later ops save history for it.
+func (a *apply) beginEra(s Snapshot, all []Snapshot) (Snapshot, error) {
+	e, err := readEra(a.tx)
+	if err != nil {
+		return s, err
+	}
+	s.Number, s.slot = e.last+1, e.slot.nextFree(all)
+	s.shown = s.slot
+	s.backlinked, err = allBacklinked(a.tx)
+	e.last, e.index, e.slot, e.newest = s.Number, a.c.Index, s.slot, s.Number
+	return s, cmp.Or(err, a.tx.Set(eraKey, e.encode()))
+}
+
+// shelve stores the record and the name of s.
+func (a *apply) shelve(shelf *node, s Snapshot, now Time) error {
+	name, err := a.vacant(shelf, s.Name)
 	if err != nil {
 		return err
 	}
 	name.ino, name.typ = s.Root(), Dir
 	a.subject = shelf
-	a.countOnShelf(shelf, name, 1, op.Time)
-	return cmp.Or(a.tx.Set(dentKey(shelf.Ino, name.at), name.encode()), a.tx.Set(snapshotKey(s.slot), s.encode()),
-		a.tx.Set(eraKey, era{last: s.Number, index: a.c.Index, slot: s.slot, newest: s.Number}.encode()))
+	a.countOnShelf(shelf, name, 1, now)
+	return cmp.Or(a.tx.Set(dentKey(shelf.Ino, name.at), name.encode()), a.tx.Set(snapshotKey(s.slot), s.encode()))
 }
 
 // snapshotTop returns a directory of which a snapshot may be taken. It is not loaded as a node, because the op does not
@@ -227,7 +251,7 @@ func (a *apply) snapshotTop(ino Ino) (Inode, error) {
 }
 
 func findSnapshot(all []Snapshot, dir Ino, name string) int {
-	return slices.IndexFunc(all, func(s Snapshot) bool { return s.Dir == dir && s.Name == name })
+	return slices.IndexFunc(all, func(s Snapshot) bool { return s.Dir == dir && s.Name == name && !s.internal() })
 }
 
 // shelf returns the directory that lists the snapshots of dir, and creates it if there is none. It is stored like any
@@ -290,13 +314,20 @@ func (a *apply) dropSnapshot(op DropSnapshot) error {
 	if shelf.gone = shelf.Size == 0; shelf.gone {
 		a.ch.Names = append(a.ch.Names, Name{Dir: op.Dir, Name: SnapshotsName, Child: shelf.Ino})
 	}
+	return a.leaveEra(all[i], all)
+}
+
+// leaveEra stops the saving of history for a dropped snapshot.
+func (a *apply) leaveEra(dropped Snapshot, all []Snapshot) error {
 	e, err := readEra(a.tx)
 	if err != nil {
 		return err
 	}
 	e.newest = 0
-	if all = slices.Delete(all, i, i+1); len(all) > 0 {
-		e.newest = all[len(all)-1].Number
+	for _, s := range all {
+		if s.Number != dropped.Number {
+			e.newest = s.Number
+		}
 	}
 	return a.tx.Set(eraKey, e.encode())
 }

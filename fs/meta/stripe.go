@@ -22,11 +22,13 @@ type Stripe struct {
 	Peers        []cluster.PeerID // one for each shard, all different
 	Live         uint32           // blocks of the data shards that files name
 	Key          uint32           // that the data shards are sealed with, see placement.Location; 0: they are not
+
+	Far []cluster.PeerID `json:",omitempty"` // further peers that have all data shards (far_stripe.go)
 }
 
 // Location returns the location of extents in s.
 func (s *Stripe) Location() placement.Location {
-	l := placement.Location{Data: s.Data, Parity: s.Parity, Peers: s.Peers, Key: s.Key}
+	l := placement.Location{Data: s.Data, Parity: s.Parity, Peers: s.Peers, Far: s.Far, Key: s.Key}
 	if l.Sealed() {
 		l.Blocks = s.Blocks
 	}
@@ -73,34 +75,44 @@ type MoveShard struct {
 	From, To cluster.PeerID
 }
 
-// The first byte of a stored stripe is its format. In the second one the key follows the peers.
+// The first byte of a stored stripe is its format. In the second one the key follows the peers. In the third
+// one the key and the far peers do.
 const (
 	stripeFormat = 1
 	stripeSealed = 2
+	stripeFar    = 3
 )
 
 func (s *Stripe) append(b []byte) []byte {
 	format := byte(stripeFormat)
-	if s.Key != 0 {
+	if len(s.Far) > 0 {
+		format = stripeFar
+	} else if s.Key != 0 {
 		format = stripeSealed
 	}
 	b = appendUints(append(b, format, s.Data, s.Parity), uint64(s.Blocks), uint64(s.Live))
 	b = appendPeers(b, s.Peers)
-	if s.Key != 0 {
+	if format >= stripeSealed {
 		b = wire.AppendUint(b, uint64(s.Key))
+	}
+	if format == stripeFar {
+		b = appendPeers(b, s.Far)
 	}
 	return b
 }
 
 func readStripe(d *wire.Reader) (s Stripe, err error) {
 	f := d.Byte()
-	if d.Err() == nil && f != stripeFormat && f != stripeSealed {
+	if d.Err() == nil && (f < stripeFormat || f > stripeFar) {
 		return s, fault.New("decode stripe", fault.Invalid, "format %d", f)
 	}
 	s = Stripe{Data: d.Byte(), Parity: d.Byte(), Blocks: d.Uint32(), Live: d.Uint32()}
 	s.Peers = readPeers(d, placement.MaxData+placement.MaxParity)
-	if f == stripeSealed {
+	if f >= stripeSealed {
 		s.Key = d.Uint32()
+	}
+	if f == stripeFar {
+		s.Far = readPeers(d, peersMax)
 	}
 	return s, d.Err()
 }
@@ -196,14 +208,17 @@ func (a *apply) leaveShard(gone blockstore.Span) error {
 		for i, p := range s.Peers {
 			a.free(s.Shard(i).Span, []cluster.PeerID{p})
 		}
+		for i := 0; i < int(s.Data) && err == nil; i++ {
+			err = a.release(s.Shard(i).Span, s.Far)
+		}
 	}
-	return nil
+	return err
 }
 
 // writeStripes writes the changed stripes, and deletes those that nothing names.
 func (a *apply) writeStripes() error {
 	for _, s := range a.stripes {
-		if s.was != nil && s.was.Live == s.Live && slices.Equal(s.was.Peers, s.Peers) {
+		if s.was != nil && s.was.Live == s.Live && slices.Equal(s.was.Peers, s.Peers) && len(s.was.Far) == len(s.Far) {
 			continue
 		}
 		if s.was != nil {
@@ -225,7 +240,7 @@ func (a *apply) writeStripes() error {
 
 func (a *apply) makeStripe(op MakeStripe) error {
 	s := &stripe{Stripe: op.Stripe}
-	s.Live = 0
+	s.Live, s.Far = 0, nil
 	if err := s.check(); err != nil {
 		return err
 	}
@@ -243,8 +258,12 @@ func (a *apply) makeStripe(op MakeStripe) error {
 		return fault.New("pack", fault.Exist, "the stripe %v", s.ID)
 	}
 	a.keepStripe(s)
+	leftOut, err := a.farWithout(op.Stripe)
+	if err != nil {
+		return err
+	}
 	for _, p := range op.Pieces {
-		if err := a.stripeOne(s, p); err != nil {
+		if err := a.stripeOne(s, p, leftOut); err != nil {
 			return err
 		}
 	}
@@ -258,6 +277,11 @@ func (a *apply) makeStripe(op MakeStripe) error {
 	}
 	for i := range s.Peers {
 		a.ch.Added = append(a.ch.Added, MapEntry{Striped, s.Shard(i)})
+	}
+	for _, id := range op.Stripe.Far {
+		if err := a.addFarShards(s, id); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -303,7 +327,8 @@ func (a *apply) packable(p Packed) (*node, record, error) {
 	}
 	old := extent.Extent{Off: p.Off, Span: p.Span, Tail: p.Tail}
 	rec, ok, err := a.record(n.Ino, old.End())
-	if err != nil || !ok || rec.Off != p.Off || rec.Span != p.Span || rec.Tail != p.Tail || cs.doomed(rec) {
+	if err != nil || !ok || rec.Off != p.Off || rec.Span != p.Span || rec.Tail != p.Tail || cs.doomed(rec) ||
+		rec.farOnly() {
 		return nil, rec, err
 	}
 	if waits, err := isUnsynced(a.tx, n.Ino); err != nil || waits {
@@ -312,10 +337,13 @@ func (a *apply) packable(p Packed) (*node, record, error) {
 	return n, rec, nil
 }
 
-// stripeOne makes a file name s for one of its pieces, if the piece has not changed.
-func (a *apply) stripeOne(s *stripe, p Packed) error {
+// stripeOne makes a file name s for one of its pieces, if it has not changed and no peer in leftOut has it.
+func (a *apply) stripeOne(s *stripe, p Packed, leftOut []cluster.PeerID) error {
 	n, rec, err := a.packable(p)
 	if err != nil || n == nil {
+		return err
+	}
+	if have, err := a.wholeCopies(rec); err != nil || len(without(have, leftOut)) < len(have) {
 		return err
 	}
 	if err := a.dropRecord(n, rec); err != nil {
@@ -363,7 +391,7 @@ func (a *apply) moveShard(op MoveShard) error {
 		return err
 	}
 	i := placement.ShardNumber(op.Shard)
-	if s == nil || i >= len(s.Peers) || s.Peers[i] != op.From || slices.Contains(s.Peers, op.To) {
+	if s == nil || i >= len(s.Peers) || s.Peers[i] != op.From || slices.Contains(slices.Concat(s.Peers, s.Far), op.To) {
 		return fault.New("move shard", fault.Conflict, "%v changed", op.Shard)
 	}
 	s.Peers[i] = op.To
@@ -376,7 +404,7 @@ func (a *apply) moveShard(op MoveShard) error {
 // stripes counts the stripes of one shape on one set of peers, like bucket for replicas.
 type stripes struct {
 	data, parity uint8
-	peers        []cluster.PeerID // sorted
+	peers, far   []cluster.PeerID // sorted
 	n            uint64
 	blocks       uint64 // blocks on each of the peers
 }
@@ -398,7 +426,7 @@ func (b stripes) lacking(n int) Amount {
 
 func stripesKey(s *Stripe) []byte {
 	b := append(prefix('j'), s.Data, s.Parity)
-	for _, p := range sortPeers(slices.Clone(s.Peers)) {
+	for _, p := range append(sortPeers(slices.Clone(s.Peers)), s.Far...) {
 		b = append(b, p[:]...)
 	}
 	return b
@@ -408,7 +436,8 @@ func eachStripes(r reader, fn func(stripes)) error {
 	return scan(r, prefix('j'), nil, func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
 		g, peers := splitBucketKey(k)
-		fn(stripes{data: g.Data, parity: g.Parity, peers: peers, n: d.Uint(), blocks: d.Uint()})
+		n := min(len(peers), int(g.Data)+int(g.Parity))
+		fn(stripes{data: g.Data, parity: g.Parity, peers: peers[:n:n], far: peers[n:], n: d.Uint(), blocks: d.Uint()})
 		return true, corrupt("stripes", d.Done())
 	})
 }

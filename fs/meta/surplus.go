@@ -48,8 +48,8 @@ func (v *Image) SurplusIn(
 	var found []short
 	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
 		verdict := j.Verdict(rec.goal, rec.Location.Peers)
-		if surplus(j, rec.goal, verdict, rec.Location.Peers, leave) > 0 {
-			found = append(found, short{Short{ino, rec.Extent, rec.goal, verdict}, rec})
+		if !rec.farOnly() && surplus(j, rec.goal, verdict, rec.Location.Peers, leave) > 0 {
+			found = append(found, short{Short{ino, rec.Extent, rec.goal, rec.born, verdict}, rec})
 		}
 	})
 	if err != nil {
@@ -77,13 +77,13 @@ func (v *Image) CountsOf(ino Ino) (extra []Short, lacking int, err error) {
 	var shards extent.Map
 	err = scanRecords(v.r, &file, 0, func(rec record) bool {
 		switch verdict := j.Verdict(rec.goal, rec.Location.Peers); {
-		case rec.Inline != "" || cs.doomed(rec):
+		case rec.Inline != "" || cs.doomed(rec) || rec.farOnly():
 		case rec.striped():
 			shards = append(shards, rec.Extent)
 		case verdict.Repairable:
 			lacking++
 		case verdict.Have > verdict.Want:
-			extra = append(extra, Short{ino, rec.Extent, rec.goal, verdict})
+			extra = append(extra, Short{ino, rec.Extent, rec.goal, rec.born, verdict})
 		}
 		return true
 	})
@@ -106,7 +106,7 @@ func (v *Image) SharedIn(after Place, examine int) (list []MapEntry, next Place,
 	}
 	var found []short
 	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
-		if rec.shared && !rec.striped() {
+		if rec.shared && !rec.striped() && !rec.farOnly() {
 			found = append(found, short{Short{Ino: ino, Extent: rec.Extent}, rec})
 		}
 	})

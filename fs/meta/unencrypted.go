@@ -33,7 +33,7 @@ func (v *Image) Unencrypted(after Place, examine int) (list []Convertible, next 
 
 // plain returns rec if its blocks are not encrypted. The records of a stripe do not tell that.
 func (u *convertibles) plain(rec record) (Convertible, bool, error) {
-	if u.file.Orphan() || u.cs.doomed(rec) { // they are deleted soon
+	if u.file.Orphan() || u.cs.doomed(rec) || rec.farOnly() { // they are deleted soon
 		return Convertible{}, false, nil
 	}
 	m := extent.Map{rec.Extent}

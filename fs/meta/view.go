@@ -149,7 +149,12 @@ func (v *Image) directory(dir Ino) (Inode, error) {
 	return n, err
 }
 
+// Extents implements View. Of a shadow it leaves out the far-only records, which no layout concerns.
 func (v *Image) Extents(ino Ino, off, n int64) (extent.Map, error) {
+	return v.extents(ino, off, n, !ino.IsShadow())
+}
+
+func (v *Image) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map, error) {
 	node, err := v.Stat(ino)
 	if err != nil || n <= 0 {
 		return nil, err
@@ -160,7 +165,9 @@ func (v *Image) Extents(ino Ino, off, n int64) (extent.Map, error) {
 	}
 	var m extent.Map
 	err = v.r.records(&node, max(off, 0), end, func(rec mapped) bool {
-		m = append(m, rec.Extent)
+		if withFarOnly || !rec.farOnly() {
+			m = append(m, rec.Extent)
+		}
 		return true
 	})
 	if err != nil {

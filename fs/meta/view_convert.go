@@ -129,7 +129,7 @@ func (u *convertibles) enter(ino Ino) (err error) {
 }
 
 func (u *convertibles) look(rec record) error {
-	if u.file.Orphan() || u.cs.doomed(rec) {
+	if u.file.Orphan() || u.cs.doomed(rec) || rec.farOnly() {
 		return nil
 	}
 	u.found.Plain = u.found.Plain || !rec.striped() && !rec.Location.Sealed()
@@ -190,7 +190,11 @@ func (u *convertibles) fits(rec record) (bool, error) {
 		if err != nil || !ok {
 			return false, err
 		}
-		sparse = s.Sparse()
+		j, err := u.v.Judge()
+		if err != nil {
+			return false, err
+		}
+		sparse = s.Sparse() || slices.ContainsFunc(s.Far, j.Counts) // the far copy on a near peer wastes room, too
 	}
 	return striping.Fits(u.file.Layout, rec.Location, sparse), nil
 }

@@ -61,12 +61,15 @@ func (v *Image) Without(gone, stay []cluster.PeerID) (p RemovalEffect, err error
 				going++
 			}
 		}
+		if going == 0 && !b.readable(stay) && len(without(b.far, gone)) < len(b.far) {
+			going = int(b.data)
+		}
 		if going == 0 {
 			return
 		}
 		p.Held.plus(b.lacking(going))
 		have, want := b.state(stay)
-		if have < int(b.data) {
+		if !b.readable(stay) {
 			p.Only.plus(b.lacking(int(b.data))) // nothing of it can be read, or only the shards on the remaining peers
 		}
 		if have < want { // a stripe with too many shards for the remaining peers must become replicas again
@@ -99,7 +102,10 @@ func (v *Image) Sole(there []cluster.PeerID) (map[cluster.PeerID]Amount, error) 
 		return nil, err
 	}
 	err = eachStripes(v.r, func(b stripes) {
-		if have, _ := b.state(there); have == int(b.data) {
+		far, _ := stripes{peers: b.far}.state(there)
+		if have, _ := b.state(there); have < int(b.data) && far == 1 {
+			need(b.far, b.lacking(int(b.data)))
+		} else if have == int(b.data) && far == 0 {
 			gone := len(b.peers) - have // these are rebuilt now, and could not be any more
 			need(b.peers, b.lacking(min(gone+1, int(b.data))))
 		}
@@ -120,7 +126,7 @@ func (v *Image) Unreadable(there []cluster.PeerID) (a Amount, err error) {
 		return a, err
 	}
 	err = eachStripes(v.r, func(b stripes) {
-		if have, all := b.state(there); have < int(b.data) {
+		if have, all := b.state(there); !b.readable(there) {
 			a.plus(b.lacking(min(all-have, int(b.data))))
 		}
 	})
@@ -131,14 +137,14 @@ func (v *Image) Unreadable(there []cluster.PeerID) (a Amount, err error) {
 // to rebuild them.
 func (v *Image) readable(rec record, stay []cluster.PeerID) (bool, error) {
 	if !rec.striped() {
-		return slices.ContainsFunc(rec.Location.Peers, func(id cluster.PeerID) bool { return isMember(stay, id) }), nil
+		return anyMember(stay, rec.Location.Peers), nil
 	}
 	m := extent.Map{rec.Extent}
 	if err := v.locate(m); err != nil {
 		return false, err
 	}
-	have, _ := stripes{peers: m[0].Location.Peers}.state(stay)
-	return have >= int(rec.Location.Data) || isMember(stay, m[0].Holders()[0]), nil
+	l := m[0].Location
+	return stripes{data: l.Data, peers: l.Peers, far: l.Far}.readable(stay) || isMember(stay, m[0].Holders()[0]), nil
 }
 
 // WithoutReplicaOn returns up to limit files with an extent that has no replica on any of the given peers. It checks up
@@ -159,7 +165,7 @@ func (v *Image) WithoutReplicaOn(stay []cluster.PeerID, after Place, examine, li
 			return false, err
 		}
 		home, err := v.readable(rec, stay)
-		if err == nil && !home && !slices.Contains(inos, next.Ino) {
+		if err == nil && !home && !rec.farOnly() && !slices.Contains(inos, next.Ino) {
 			inos = append(inos, next.Ino)
 		}
 		return err == nil, err

@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"cmp"
+
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/fs/extent"
@@ -19,6 +21,7 @@ type Short struct {
 	Ino    Ino
 	Extent extent.Extent
 	Goal   placement.Goal
+	Born   uint64 // snapshots with higher numbers may see it
 	placement.Verdict
 }
 
@@ -32,12 +35,19 @@ func (v *Image) Repairs(after Place, examine int) (below []Short, next Place, do
 		return nil, after, false, err
 	}
 	var list []short
+	var failed error
+	needsFarCopy := func(rec record) bool {
+		s, _, err := v.Stripe(rec.Span.Extent)
+		failed = cmp.Or(failed, err)
+		return s.needsFarCopy(j)
+	}
 	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec record) {
-		s := Short{Ino: ino, Extent: rec.Extent, Goal: rec.goal}
+		s := Short{Ino: ino, Extent: rec.Extent, Goal: rec.goal, Born: rec.born}
 		switch l := rec.Location; {
+		case rec.farOnly():
 		case !rec.striped():
 			s.Verdict = j.Verdict(rec.goal, l.Peers)
-		case int(l.Data)+int(l.Parity) > j.Members():
+		case int(l.Data)+int(l.Parity) > j.Members() || needsFarCopy(rec):
 			want := min(int(l.Parity)+1, j.Members())
 			s.Verdict = placement.Verdict{Have: want - 1, Want: want, Need: int(l.Data), Repairable: true}
 		}
@@ -45,7 +55,7 @@ func (v *Image) Repairs(after Place, examine int) (below []Short, next Place, do
 			list = append(list, short{s, rec})
 		}
 	})
-	if err != nil {
+	if err = cmp.Or(err, failed); err != nil {
 		return nil, after, false, err
 	}
 	if below, err = v.withoutDoomed(list); err != nil || !done {
@@ -55,11 +65,11 @@ func (v *Image) Repairs(after Place, examine int) (below []Short, next Place, do
 	return below, next, done, err
 }
 
-// repairs returns the missing shards of s, or else a crowded one. It returns none if s is too wide for the members.
+// repairs returns the missing shards of s, or else a crowded one. It returns none if s must become replicas.
 func (s *Stripe) repairs(j *placement.Judge) (list []Short) {
 	goal := placement.Goal{Data: s.Data, Parity: s.Parity}
 	verdict := j.Verdict(goal, s.Peers)
-	if verdict.Safe() || len(s.Peers) > j.Members() {
+	if verdict.Safe() || len(s.Peers) > j.Members() || s.needsFarCopy(j) {
 		return nil
 	}
 	crowded, _ := j.Relief(goal, s.Peers)

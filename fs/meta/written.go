@@ -35,6 +35,9 @@ func OrphanOfKey(k string) (ino Ino, is bool) {
 	return Ino(number([]byte(k), 2)), true
 }
 
+// IsSnapshotKey reports whether a key is the record of a snapshot.
+func IsSnapshotKey(k string) bool { return kindOfKey(k) == 'S' && len(k) > len(eraKey) }
+
 // IsShareKey reports whether a key counts the names of the blocks of a pack, a stripe or a clone.
 func IsShareKey(k string) bool { return kindOfKey(k) == 's' }
 

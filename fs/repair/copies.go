@@ -325,6 +325,15 @@ func (k *Keeper) rewrite(ctx context.Context, p *Plan, note blockstore.Note, fil
 		if len(picked) <= p.Have {
 			return fault.New("raise", fault.NoSpace, "only %d peers can take a replica", len(picked))
 		}
+		p.far = placement.JudgeOf(k.o.Members()).FarAmong(file.Layout.Goal(), e.Location.Far)
+		if p.Repairable {
+			err = k.spareLine(p, k.room(p))
+		} else { // only its layout has changed
+			err = k.allTake(p.far, e.Span.Count)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	if err := k.Recall(ctx, file); err != nil {
 		return err
@@ -371,6 +380,11 @@ func (k *Keeper) mayRewrite(p *Plan, w placement.Layout) error {
 	if _, _, err := k.o.Pick(w, have).Pick(members, 1, blocks, slices.Concat(have, p.useless)); err != nil {
 		return err // there are only the peers that have it
 	}
+	return k.spareLine(p, members)
+}
+
+// spareLine takes the peers out of p.far for which no repair waits. It returns an error if p must wait for the others.
+func (k *Keeper) spareLine(p *Plan, members cluster.View) error {
 	p.far = slices.DeleteFunc(p.far, func(id cluster.PeerID) bool {
 		far := members.Find(id) // a full one would keep the near peers from their replicas for ever
 		return !far.Counts() || far.Available() && placement.Lacks(far, p.Extent.Span.Bytes())
@@ -378,7 +392,7 @@ func (k *Keeper) mayRewrite(p *Plan, w placement.Layout) error {
 	if p.urgent && len(p.far) > 0 {
 		return errOverLine
 	}
-	return k.allTake(p.far, blocks)
+	return k.allTake(p.far, p.Extent.Span.Count)
 }
 
 // writePart writes the bytes at note.Off as new extents, and adds these to p.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -87,7 +88,7 @@ func (k *Keeper) allTake(far []cluster.PeerID, blocks uint32) error {
 func (k *Keeper) FarHolders(w placement.Layout, old extent.Map) ([]cluster.PeerID, error) {
 	var holders []cluster.PeerID
 	for _, e := range old {
-		holders = append(holders, e.Location.Peers...)
+		holders = append(append(holders, e.Location.Peers...), e.Location.Far...)
 	}
 	far := placement.JudgeOf(k.o.Members()).FarAmong(w.Goal(), holders)
 	return far, k.allTake(far, uint32(old.Bytes()/blockstore.Size))
@@ -109,12 +110,7 @@ func (k *Keeper) CopyFar(ctx context.Context, pieces []pool.Piece, note blocksto
 			x.Location.Peers = append(slices.Clip(x.Location.Peers), id)
 		}
 	})
-	for id, synced := range k.Sync(ctx, []Plan{{New: far}}, since) {
-		if !synced {
-			errs = append(errs, fault.New("far copy", fault.Unreachable, "%s could not sync it", id.Short()))
-		}
-	}
-	err := errors.Join(errs...)
+	err := errors.Join(append(errs, k.syncFar(ctx, far, since))...)
 	if err != nil {
 		for _, x := range pieces {
 			k.o.Pool.Forget(x.Span, x.Location.Peers...)
@@ -145,4 +141,70 @@ func (k *Keeper) copyLate(
 	p.New = []cluster.PeerID{p.late}
 	k.nameNew(p)
 	return nil
+}
+
+// StripeHolders returns the far peers that must get the stripe which replaces some pieces. It fails if one cannot take
+// it now.
+func (k *Keeper) StripeHolders(w placement.Layout, pieces []meta.Convertible) ([]cluster.PeerID, error) {
+	v, err := k.o.View()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	if copied, err := v.StripesGoFar(); err != nil || !copied {
+		return nil, err
+	}
+	var old extent.Map
+	for _, u := range pieces {
+		old = append(old, u.Extent)
+	}
+	return k.FarHolders(w, old)
+}
+
+// SendStripe copies the data shards of a stripe to far peers, and syncs them there.
+func (k *Keeper) SendStripe(ctx context.Context, s *meta.Stripe, note blockstore.Note, far ...cluster.PeerID) error {
+	since := k.o.Pool.Moment()
+	for _, id := range far {
+		for i := range int(s.Data) {
+			e := s.Shard(i)
+			if err := k.send(ctx, pool.Order{Span: e.Span, Note: note, From: e.Location}, id); err != nil {
+				return err
+			}
+		}
+	}
+	return k.syncFar(ctx, far, since)
+}
+
+func (k *Keeper) syncFar(ctx context.Context, far []cluster.PeerID, since uint64) error {
+	for id, synced := range k.Sync(ctx, []Plan{{New: far}}, since) {
+		if !synced {
+			return fault.New("far copy", fault.Unreachable, "%s could not sync it", id.Short())
+		}
+	}
+	return nil
+}
+
+// copyStripe gives a far peer its copy of an existing stripe.
+func (k *Keeper) copyStripe(ctx context.Context, id blockstore.ID, to cluster.PeerID) error {
+	v, err := k.o.View()
+	if err != nil {
+		return err
+	}
+	s, there, err := v.Stripe(id)
+	p, shards := new(Plan), map[blockstore.ID][]*Plan{}
+	for i := range int(s.Data) {
+		shards[placement.ShardOf(id, i)] = []*Plan{p}
+	}
+	err = errors.Join(err, FindDropping(v, to, shards))
+	if v.Close(); err != nil || !there {
+		return err
+	}
+	if len(p.Dropping) > 0 || slices.Contains(s.Peers, to) {
+		return fault.New("far copy", fault.Busy, "%s must first give up its shard", to.Short())
+	}
+	note := blockstore.Note{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()} // see copyShard
+	if err = k.SendStripe(ctx, &s, note, to); err == nil {
+		_, err = k.o.Propose(ctx, meta.AddFarShards{Stripe: id, Peer: to})
+	}
+	return err
 }

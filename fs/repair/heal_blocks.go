@@ -220,8 +220,8 @@ func (h *Healer) piecesOf(v *meta.Image, s *suspect, c blockstore.Condition) ([]
 		return nil, err
 	}
 	if isShard { // other shards are rebuilt from all of it, whatever files name
-		if i := placement.ShardNumber(s.id); i < len(shard.Peers) && shard.Peers[i] == h.Self {
-			return []meta.MapEntry{{Ino: meta.Striped, Extent: shard.Shard(i)}}, nil
+		if e, has := shard.ShardOn(placement.ShardNumber(s.id), h.Self); has {
+			return []meta.MapEntry{{Ino: meta.Striped, Extent: e}}, nil
 		}
 		return nil, nil
 	}
@@ -327,7 +327,7 @@ func (h *Healer) others(l placement.Location) placement.Location {
 // leaveOut returns l without some peers. The shards of a stripe keep their numbers.
 func leaveOut(l placement.Location, out func(cluster.PeerID) bool) placement.Location {
 	if l.Striped() {
-		l.Peers = slices.Clone(l.Peers)
+		l.Peers, l.Far = slices.Clone(l.Peers), slices.DeleteFunc(slices.Clone(l.Far), out)
 		for i := range l.Peers {
 			if out(l.Peers[i]) {
 				l.Peers[i] = cluster.PeerID{}
@@ -402,6 +402,9 @@ func (h *Healer) recheck(ctx context.Context, s *suspect, set blockset.Set) erro
 // retire removes this peer from the locations of the pieces, including those of other files. Before that it reads every
 // block from another peer. A shard moves to another peer.
 func (h *Healer) retire(ctx context.Context, v *meta.Image, s *suspect, pieces []meta.MapEntry) (outcome, error) {
+	if pieces[0].Extent.Location.HasFarCopy(s.id, h.Self) {
+		return again, fault.New("heal", fault.NoSpace, "no other peer can take the far copy of %v", s.id)
+	}
 	if pieces[0].Extent.Location.Striped() {
 		if err := h.MoveShard(ctx, pieces[0].Extent); err != nil {
 			return again, err // readers rebuild the shard meanwhile

@@ -24,6 +24,9 @@ type Cluster struct {
 	Sessions func() ([]state.Session, error)
 	Reports  func() []PeerReport              // the peers' latest reports in this term
 	Unseen   func() map[cluster.PeerID]uint64 // Absent.Unseen of each member; 0 if it is not absent
+
+	Hold   func(context.Context, func() error) (missed []string, err error)         // drive.Flushes.Hold
+	Logged func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) // drive.LogCopies.Await
 }
 
 // Jobs is the background work of a Keeper.
@@ -54,6 +57,8 @@ func (j *Jobs) Jobs() []job.Job {
 		j.copiesJob(),
 		j.lateJob(),
 		j.behindJob(),
+		j.farStateJob(),
+		j.farOnlyJob(),
 		j.loggedJob(),
 		j.orphansJob(),
 		j.pruneJob(),

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/cluster/job"
@@ -25,6 +26,7 @@ const (
 	lateBatch   = 5                // seconds of a peer's rate that are committed together
 	latePause   = time.Second      // between two passes for one peer
 	behindAfter = time.Minute      // a shorter wait is not worth an entry in the log
+	stallAfter  = time.Minute      // a far state of which nothing is copied for this time no longer comes first
 )
 
 // Backlogs is the leader's memory of the data that waits for each far peer. The zero value is ready, and safe for
@@ -32,6 +34,8 @@ const (
 type Backlogs struct {
 	mu sync.Mutex
 	by map[cluster.PeerID]*backlog
+
+	shadows job.Places[meta.Place] // records that farOnlyJob has yet to judge
 }
 
 var _ state.Subscriber = (*Backlogs)(nil)
@@ -42,23 +46,40 @@ type backlog struct {
 	awaited int                    // members at the last pass; their number decides about data with zones=1
 	pass    *latePass              // in progress, or nil
 	ended   time.Time              // of the last step
+
+	// The bytes of a far state come first, so that it arrives however much is written meanwhile.
+	state   uint64        // number of the state that the peer has yet to get, or 0
+	moved   time.Time     // when some of its bytes were last copied
+	checked time.Time     // when its arrival was last checked
+	stalled atomic.Uint64 // its number, if the peer is present but gets no further
 }
 
 // Applied implements state.Subscriber.
 func (s *Backlogs) Applied(e state.Applied) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, b := range s.by {
-		for _, k := range e.Keys {
-			if at, is := meta.PlaceOfKey(k); is {
-				b.records.Add(at)
+	for _, k := range e.Keys {
+		at, is := meta.PlaceOfKey(k)
+		if !is {
+			if meta.IsSnapshotKey(k) || state.IsMemberKey(k) {
+				s.shadows.Forget()
 			}
+			continue
+		}
+		if at.Ino.IsShadow() {
+			s.shadows.Add(at)
+		}
+		for _, b := range s.by {
+			b.records.Add(at)
 		}
 	}
 }
 
 // Reset implements state.Subscriber.
-func (s *Backlogs) Reset(uint64) { s.keep(nil) }
+func (s *Backlogs) Reset(uint64) {
+	s.keep(nil)
+	s.shadows.Forget()
+}
 
 // keep forgets all peers but the given ones.
 func (s *Backlogs) keep(far []cluster.PeerID) {
@@ -114,21 +135,56 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 			b.awaited = awaited
 			b.records.Forget()
 		}
-		if (b.pass != nil || time.Since(b.ended) >= latePause) && j.k.allTake([]cluster.PeerID{id}, 1) == nil {
-			err = cmp.Or(err, b.advance(ctx, j.k, members.Find(id)))
-			more, b.ended = more || b.pass != nil, time.Now()
+		if b.pass != nil || time.Since(b.ended) >= latePause {
+			going, failed := j.serve(ctx, b, members.Find(id))
+			more, err, b.ended = more || going, cmp.Or(err, failed), time.Now()
 		}
 	}
 	return more, err
 }
 
+// serve takes one step for a far peer, and reports whether its pass goes on.
+func (j *Jobs) serve(ctx context.Context, b *backlog, to *cluster.Peer) (more bool, err error) {
+	awaited, err := j.k.awaitedState(to.ID)
+	if awaited != b.state || !to.Available() {
+		b.state = awaited
+		b.noteProgress()
+	}
+	if err != nil || !to.Available() {
+		return false, err
+	}
+	if j.k.allTake([]cluster.PeerID{to.ID}, 1) == nil {
+		if err = b.advance(ctx, j, to); b.pass != nil {
+			return true, err
+		}
+	}
+	if b.state == 0 {
+		return false, err
+	}
+	if time.Since(b.moved) >= stallAfter {
+		b.stalled.Store(b.state)
+	}
+	// A check may walk over all maps. So the checks become rarer while nothing moves.
+	if time.Since(b.checked) >= min(time.Since(b.moved)/4, stallAfter) {
+		err, b.checked = cmp.Or(j.noteArrival(ctx, to.ID), err), time.Now()
+	}
+	return false, err
+}
+
+func (b *backlog) noteProgress() {
+	b.moved = time.Now()
+	b.stalled.Store(0)
+}
+
+func comparePlaces(x, y meta.Place) int {
+	return cmp.Or(cmp.Compare(x.Ino, y.Ino), cmp.Compare(x.End, y.End))
+}
+
 // advance takes one step of the pass, which it begins if there is none.
-func (b *backlog) advance(ctx context.Context, k *Keeper, to *cluster.Peer) error {
+func (b *backlog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error {
 	if b.pass == nil {
-		b.pass = &latePass{Keeper: k, records: &b.records, began: time.Now()}
-		b.pass.places, b.pass.everything = b.records.Take(func(x, y meta.Place) int {
-			return cmp.Or(cmp.Compare(x.Ino, y.Ino), cmp.Compare(x.End, y.End))
-		})
+		b.pass = &latePass{Keeper: j.k, backlog: b, shadows: &j.Late.shadows, began: time.Now()}
+		b.pass.places, b.pass.everything = b.records.Take(comparePlaces)
 	}
 	l := b.pass
 	l.to = to
@@ -140,7 +196,7 @@ func (b *backlog) advance(ctx context.Context, k *Keeper, to *cluster.Peer) erro
 	if !l.done() {
 		return nil
 	}
-	if b.pass = nil; l.failed == nil {
+	if b.pass = nil; l.failed == nil && !l.deferred {
 		b.cleared.Store(l.began.UnixNano())
 	}
 	return l.failed
@@ -149,10 +205,12 @@ func (b *backlog) advance(ctx context.Context, k *Keeper, to *cluster.Peer) erro
 // latePass copies the data that waits for one far peer.
 type latePass struct {
 	*Keeper
-	records *job.Places[meta.Place] // for the next pass
-	to      *cluster.Peer
-	began   time.Time
-	failed  error // of the first extent that could not be copied
+	*backlog // its records are those for the next pass
+	shadows  *job.Places[meta.Place]
+	to       *cluster.Peer
+	began    time.Time
+	failed   error // of the first extent that could not be copied
+	deferred bool  // some extents were left for after the far state
 
 	everything bool // all records after at are still to be checked
 	at         meta.Place
@@ -162,7 +220,7 @@ type latePass struct {
 
 func (l *latePass) done() bool { return !l.everything && len(l.places)+len(l.found) == 0 }
 
-// step copies one batch. It leaves young extents for the next pass.
+// step copies one batch. It leaves young extents for a later pass, and those that are newer than the far state.
 func (l *latePass) step(ctx context.Context) error {
 	var batch []meta.Place
 	for len(l.found) == 0 {
@@ -174,7 +232,10 @@ func (l *latePass) step(ctx context.Context) error {
 		}
 	}
 	for bytes := int64(0); len(l.found) > 0 && len(batch) < Batch && bytes/lateBatch < l.to.CopyLater; {
-		if s := l.found[0]; time.Since(pool.Written(s.Extent.Span.Extent)).Abs() < lateAfter {
+		if s := l.found[0]; s.Born >= l.state && l.state != l.stalled.Load() {
+			l.deferred = true
+			l.records.Add(placeOf(s))
+		} else if time.Since(pool.Written(s.Extent.Span.Extent)).Abs() < lateAfter {
 			l.records.Add(placeOf(s))
 		} else {
 			batch, bytes = append(batch, placeOf(s)), bytes+s.Extent.Span.Bytes()
@@ -239,8 +300,15 @@ func (l *latePass) copyBatch(ctx context.Context, batch []meta.Place) error {
 	for i := range plans {
 		plans[i].late = l.to.ID
 	}
+	striped := func(p Plan) bool { return p.Extent.Location.Striped() }
+	inStripes := slices.DeleteFunc(slices.Clone(plans), func(p Plan) bool { return !striped(p) })
+	plans = slices.DeleteFunc(plans, striped)
 	l.RaiseSome(ctx, plans)
-	for _, p := range plans {
+	l.copyStripes(ctx, inStripes)
+	for _, p := range append(plans, inStripes...) {
+		if p.Born < l.state && (p.Err == nil || errors.Is(p.Err, fault.Conflict)) {
+			l.noteProgress()
+		}
 		if p.Err != nil {
 			l.records.Add(placeOf(p.Short))
 		}
@@ -249,6 +317,20 @@ func (l *latePass) copyBatch(ctx context.Context, batch []meta.Place) error {
 		}
 	}
 	return nil
+}
+
+// copyStripes copies the stripes of some pieces, and sets the errors of their plans.
+func (l *latePass) copyStripes(ctx context.Context, plans []Plan) {
+	errs := map[blockstore.ID]error{}
+	for i := range plans {
+		id := placement.ShardOf(plans[i].Extent.Span.Extent, 0)
+		if _, tried := errs[id]; !tried {
+			errs[id] = l.copyStripe(ctx, id, l.to.ID)
+		}
+		if plans[i].Err = errs[id]; errs[id] == nil {
+			l.shadows.Forget() // the op writes no record
+		}
+	}
 }
 
 // behindJob records since when data has waited for each far peer, so that all peers and later leaders know it.

@@ -103,7 +103,8 @@ func (o *Outdated) release(ctx context.Context, plans []*Plan) (free []blockstor
 	var asked []*Plan
 	var list []*Release
 	for _, p := range plans {
-		if holders := p.Extent.Holders(); slices.Contains(holders, o.Self) {
+		holders := p.Extent.Holders()
+		if slices.Contains(holders, o.Self) || p.Extent.Location.HasFarCopy(p.Extent.Span.Extent, o.Self) {
 			kept.add(p.Extent.Span)
 		} else {
 			asked = append(asked, p)

@@ -81,6 +81,9 @@ func (p *Plan) Whole(shared []meta.Holding) bool {
 	}
 	var all blockset.Set
 	for _, h := range shared {
+		if h.Peer.IsZero() { // the far copy of a shard: a replica could meet the shard itself on its new peer
+			return false
+		}
 		all = all.Union(h.Blocks)
 	}
 	return span.First == 0 && all.Len() == span.Count && all.Covers(blockset.Run{End: span.Count})

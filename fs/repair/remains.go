@@ -143,6 +143,7 @@ func (h *Healer) gatherRemains(
 // their loss is certain.
 func (g *Gate) readRemains(ctx context.Context, e extent.Extent, data []byte) (lost blockset.Set, err error) {
 	e, peers := withoutRemoved(e, g.Members())
+	peers = append(peers, e.Location.Far...)
 	if err = g.allDisks(ctx, peers); err == nil {
 		lost, err = g.readAround(ctx, e, data)
 	}

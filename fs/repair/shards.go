@@ -66,7 +66,7 @@ func (k *Keeper) copyShard(ctx context.Context, p *Plan, taken *chosen) error {
 	rest := Without(e.Location.Peers, e.Holders())
 	to, err := taken.pick(placement.ShardOf(e.Span.Extent, 0), func(avoid []cluster.PeerID) (cluster.PeerID, error) {
 		policy := k.o.Pick(shape, slices.Concat(rest, avoid))
-		avoid = slices.Concat(avoid, e.Location.Peers, p.Dropping, p.useless)
+		avoid = slices.Concat(avoid, e.Location.Peers, e.Location.Far, p.Dropping, p.useless)
 		picked, _, err := policy.Pick(members, 1, e.Span.Count, avoid)
 		if err != nil {
 			return cluster.PeerID{}, err

@@ -209,7 +209,7 @@ func movable(v *meta.Image, kept meta.MapEntry) (balance.Extent, error) {
 	e := kept.Extent
 	item := balance.Extent{Bytes: e.Span.Bytes(), Holders: e.Holders()}
 	if kept.Ino == meta.Striped {
-		item.Others, item.Goal = e.Location.Peers, placement.Layout{}.GoalOf(e.Location)
+		item.Others, item.Goal = slices.Concat(e.Location.Peers, e.Location.Far), placement.Layout{}.GoalOf(e.Location)
 		return item, nil
 	}
 	file, err := v.Stat(kept.Ino)

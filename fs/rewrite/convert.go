@@ -281,6 +281,10 @@ func (rw *Rewriter) makeStripe(
 	ctx context.Context, load striping.Load[meta.Convertible], relieved []cluster.PeerID,
 ) (int64, error) {
 	w, pieces := load.Layout, load.Pieces
+	far, err := rw.keeper.StripeHolders(w, pieces)
+	if err != nil {
+		return 0, err
+	}
 	if err := rw.recallAll(ctx, pieces); err != nil {
 		return 0, err
 	}
@@ -297,6 +301,11 @@ func (rw *Rewriter) makeStripe(
 		return 0, err
 	}
 	op.Stripe = meta.Stripe{ID: s.ID, Data: w.Data, Parity: w.Parity, Blocks: s.Blocks, Peers: s.Peers, Key: s.Key}
+	err = rw.keeper.SendStripe(ctx, &op.Stripe, note, far...)
+	if op.Stripe.Far = far; err != nil {
+		rw.forgetStripe(&op.Stripe)
+		return 0, err
+	}
 	if _, err := rw.o.ProposeUnder(ctx, session, op); err != nil {
 		if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
 			rw.forgetStripe(&op.Stripe)
@@ -366,6 +375,6 @@ func (rw *Rewriter) readPieces(ctx context.Context, pieces []meta.Convertible, d
 
 func (rw *Rewriter) forgetStripe(s *meta.Stripe) {
 	for i, p := range s.Peers {
-		rw.o.Pool.Forget(s.Shard(i).Span, p)
+		rw.o.Pool.Forget(s.Shard(i).Span, append(slices.Clone(s.Far), p)...)
 	}
 }

@@ -105,7 +105,7 @@ func anywhere(e extent.Extent) placement.Location {
 	if !l.Striped() {
 		return l.At(self)
 	}
-	l.Peers = make([]cluster.PeerID, int(l.Data)+int(l.Parity))
+	l.Peers, l.Far = make([]cluster.PeerID, int(l.Data)+int(l.Parity)), nil
 	for i := range l.Peers {
 		if l.Peers[i] = (cluster.PeerID{1, byte(i)}); i == placement.ShardNumber(e.Span.Extent) {
 			l.Peers[i] = self

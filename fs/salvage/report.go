@@ -20,6 +20,8 @@ type Report struct {
 	Checkpoint time.Time `json:"checkpoint,omitzero"`
 	// OtherHistories are the directories whose files need a run of their own, with Options.MetadataFrom.
 	OtherHistories []string `json:"other_histories,omitempty"`
+	// FarStates are not copied either. The newest comes first.
+	FarStates []FarState `json:"far_states,omitempty"`
 
 	Files       int64 `json:"files"` // names of whole files, links and other things except directories
 	Directories int64 `json:"directories"`
@@ -29,6 +31,12 @@ type Report struct {
 	Doubts  []string `json:"doubts"`         // reasons why changes may be missing that cannot be listed
 	Notes   []string `json:"notes"`          // things that have cost no bytes and no names
 	List    string   `json:"list,omitempty"` // a file in the target with Missing and Doubts
+}
+
+// FarState is an earlier state of which a peer with --copy-later has got all bytes.
+type FarState struct {
+	Time time.Time `json:"time"`
+	Path string    `json:"path"` // for Options.Only
 }
 
 // Loss is a file that was not copied whole.

@@ -131,6 +131,7 @@ func (r *run) copyAll(ctx context.Context) (root attributes, err error) {
 	if top.Ino == meta.Root {
 		r.noteSnapshots(d)
 	}
+	r.offerFarStates(d)
 	c := &copier{run: r, drive: d, links: map[meta.Ino]*staged{}}
 	d.beginWalk(top.Ino)
 	if c.total, err = d.measure(ctx, top.Ino, map[meta.Ino]bool{}); err != nil {

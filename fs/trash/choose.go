@@ -38,6 +38,7 @@ type chooser struct {
 type choice struct {
 	entries   []meta.Trashed
 	snapshots []meta.Snapshot
+	farState  uint64                   // if set, only the far state with this number goes
 	freed     map[cluster.PeerID]int64 // with the bytes that are freed anyway
 }
 
@@ -107,7 +108,7 @@ func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err er
 		return choice{}, false, err
 	}
 	entries, err := c.helpful(t)
-	return choice{entries, t.snapshots, t.Bytes}, true, err
+	return choice{entries: entries, snapshots: t.snapshots, freed: t.Bytes}, true, err
 }
 
 // expendable returns the snapshots of ordinary users, and the scheduled ones except the newest of each directory. The

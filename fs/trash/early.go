@@ -62,6 +62,9 @@ func (k *Keeper) giveWay(ctx context.Context, t meta.Trash, now time.Time) (drop
 	if err != nil {
 		return false, err
 	}
+	if c.farState != 0 {
+		return true, k.dropFarState(ctx, c.farState)
+	}
 	if len(c.entries) > 0 && cause == meta.GaveWay && now.Sub(time.Unix(0, int64(t.GaveWayAt))).Abs() > time.Hour {
 		k.Event("trash", "space is short, so entries of the trash go early")
 	}
@@ -75,7 +78,11 @@ func (k *Keeper) giveWay(ctx context.Context, t meta.Trash, now time.Time) (drop
 // reports of the peers may be outdated. vain says that another look will probably choose nothing either.
 func (k *Keeper) look(ctx context.Context, c *chooser, needs []need, t meta.Trash) (_ choice, vain bool, err error) {
 	earlier := k.coming
-	if snapshots, err := expendable(c.v); err != nil || t.Entries == 0 && len(snapshots) == 0 {
+	farState, err := costlyFarState(c.v)
+	if err != nil {
+		return choice{}, false, err
+	}
+	if snapshots, err := expendable(c.v); err != nil || t.Entries == 0 && len(snapshots) == 0 && farState == 0 {
 		k.coming = nil
 		return choice{}, false, err
 	}
@@ -87,6 +94,9 @@ func (k *Keeper) look(ctx context.Context, c *chooser, needs []need, t meta.Tras
 	}
 	for _, n := range needs {
 		chosen, ok, err := c.choose(ctx, n)
+		if ok && farState != 0 {
+			return choice{farState: farState}, false, err
+		}
 		if err == nil && !ok && n.metadata && len(c.barren) == 0 { // the entries themselves may be enough
 			if entries := lackOfState(c.members, c.anyway.freed)/entryBytes + 1; entries <= int64(t.Entries) {
 				chosen.entries, err = c.order.take(ctx, int(entries))

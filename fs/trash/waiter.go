@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -58,7 +59,11 @@ func (w *Waiter) read() (t meta.Trash, s supply, err error) {
 		return t, s, err
 	}
 	snapshots, err := expendable(v)
-	return t, supply{t.Blocks, len(snapshots), t.DroppedAt}, err
+	farState, farErr := unfinishedFarState(v)
+	if s = (supply{t.Blocks, len(snapshots), t.DroppedAt}); farState != 0 {
+		s.snapshots++
+	}
+	return t, s, cmp.Or(err, farErr)
 }
 
 // Await waits a moment, and reports whether the write should be tried again. That is so while something may give way,

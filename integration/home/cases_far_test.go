@@ -374,6 +374,9 @@ func TestFullFarPeerStopsNoRepair(t *testing.T) {
 		c.removePeer(admin.RemoveAsk{Peer: dead.Name})
 		c.until("the new server has the file", func() bool { return peerStatus(c.a, third).StoredBytes >= 2*miB })
 		c.checkSaved(third)
+		c.until("the status claims no whole state", func() bool {
+			return strings.Contains(peerStatus(c.a, far).Far.NoState, "gaps")
+		})
 		c.save(c.a, "/film", 2*miB)
 		c.until("the status warns", func() bool {
 			return strings.Contains(fmt.Sprint(c.a.Healthy()), "is full and gets no more copies")

@@ -204,6 +204,9 @@ func (s *story) checkAllIsFreed() {
 	}
 	s.Must(m.Use(func(d Mount) error { return cmp.Or(removeBelow(d, "/"), d.SyncDir("/")) }))
 	emptyTrash(m, "/")
+	if len(s.those((*Machine).Far)) > 0 {
+		s.awaitHealth() // asks for a far state without the files
+	}
 	if s.freesAllWithin(15 * time.Second) {
 		return
 	}

@@ -3,9 +3,13 @@
 package home
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -47,13 +51,24 @@ var farPeerJoins = event{"a far peer joins", always, func(s *story) {
 var fire = event{"a fire", allIsFar, func(s *story) {
 	s.busy(func() { time.Sleep(3 * time.Second) })
 	s.awaitHealth()
-	s.burn()
+	offered := s.burnLosing(false)
+	same := func(a, b file) bool { return a.mode == b.mode && bytes.Equal(a.data, b.data) }
+	for _, f := range s.folders() {
+		newest, err := read(s.fastest(), f.path)
+		earlier, earlierErr := read(s.fastest(), offered+f.path)
+		if err = cmp.Or(err, earlierErr); err != nil || !maps.EqualFunc(newest, earlier, same) {
+			s.Failf("%s was durable, but differs in the far state: %v", f.path, err)
+		}
+	}
 }}
 
-func allIsFar(s *story) bool { return len(s.those((*Machine).Far)) > 0 && !s.striped }
+func allIsFar(s *story) bool { return len(s.those((*Machine).Far)) > 0 }
 
 // burn follows docs/network.md after the loss of all near machines.
-func (s *story) burn() {
+func (s *story) burn() { s.burnLosing(false) }
+
+// burnLosing is burn, which accepts the loss of data if the far peer is behind. It returns the path of the far state.
+func (s *story) burnLosing(behind bool) (offered string) {
 	far := s.those((*Machine).Far)[0]
 	lost := s.allBut(far)
 	far.Move(1)
@@ -66,11 +81,20 @@ func (s *story) burn() {
 	far.CopyLater = 0
 	far.Start()
 	for _, m := range lost {
-		s.removePeer(admin.RemoveAsk{Peer: m.Name})
+		s.removePeer(admin.RemoveAsk{Peer: m.Name, ForceLost: behind})
 	}
+	s.Await("the far state is offered", func() error {
+		for _, snapshot := range s.snapshots().Snapshots {
+			if strings.HasPrefix(snapshot.Name, "far-") {
+				offered = "/.snapshots/" + snapshot.Name
+			}
+		}
+		return unless(offered != "")
+	})
+	return offered
 }
 
-// checkFarHasAll: a far peer has all that is not in stripes, beside the copies at home, and has no vote.
+// checkFarHasAll: a far peer has all replicated data, beside the copies at home, and has no vote.
 func (s *story) checkFarHasAll() {
 	for _, far := range s.those((*Machine).Far) {
 		p := peerStatus(s.fastest(), far)

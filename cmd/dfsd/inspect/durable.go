@@ -26,6 +26,9 @@ func (in *Inspector) Durable(ctx context.Context, path string) (ok bool, err err
 		if ok, err = d.below(ctx, i); err != nil || !ok {
 			return err
 		}
+		if ok, err = d.inFarState(ctx); err != nil || !ok {
+			return err
+		}
 		if ok, err = d.shadows(ctx, i); err != nil || !ok {
 			return err
 		}
@@ -50,6 +53,7 @@ type durability struct {
 	named   bool                    // two storing members are known to have the log up to v
 	sent    bool                    // so are the far members
 	inlined map[placement.Goal]bool // goals that the peers with that log are known to meet
+	changed uint64                  // index of the last change of the inodes seen that far peers get
 }
 
 func (in *Inspector) durability(v *meta.Image) *durability {
@@ -93,6 +97,9 @@ func (d *durability) inlineSafe(ctx context.Context, w placement.Layout) bool {
 func (d *durability) below(ctx context.Context, top meta.Inode) (bool, error) {
 	walk := descent{list: d.v.List}
 	return walk.run(meta.Dentry{Inode: top}, func(e meta.Dentry) (bool, error) {
+		if len(d.judge.FarFor(e.Inode.Layout.Goal())) > 0 {
+			d.changed = max(d.changed, e.Inode.Changed)
+		}
 		switch i := e.Inode; {
 		case ctx.Err() != nil:
 			return false, fault.Because("durable", fault.Timeout, ctx.Err())
@@ -158,7 +165,7 @@ func (d *durability) file(ctx context.Context, i meta.Inode) (bool, error) {
 			p := d.members.Find(e.Location.Peers[k])
 			return p != nil && p.Seen != cluster.Dead
 		}
-		if stranded(e, answers) || unsafeBecause(d.judge, i.Layout, e, has) != "" {
+		if stranded(e, answers) || unsafeBecause(d.judge, i.Layout, e, has) != "" || d.lateShard(ctx, e) {
 			return false, nil
 		}
 	}
@@ -197,6 +204,9 @@ func (d *durability) judgeExtents(ctx context.Context, w *admin.Where, layout pl
 		})
 		if why == "" && stranded(e, func(k int) bool { return x.Replicas[k].State == "ok" }) {
 			why = "depends on peers that do not answer"
+		}
+		if why == "" && d.lateShard(ctx, e) {
+			why = notFarYet
 		}
 		if e.Inline != "" && !d.inlineSafe(ctx, layout) {
 			why = "is in the metadata, and too few peers confirm that they have it"
@@ -244,7 +254,7 @@ func unsafeBecause(j *placement.Judge, w placement.Layout, e extent.Extent, has 
 	case !v.Safe():
 		return fmt.Sprintf("has its %s in too few machines or zones", pieces)
 	case v.Late > 0:
-		return "has not reached a peer with --copy-later yet"
+		return notFarYet
 	case v.Spare() < j.Target(w)-1:
 		return "is in a stripe with less parity than the layout asks for"
 	}

@@ -1,12 +1,16 @@
 package inspect
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
 	"dfs/net/cluster"
 )
 
@@ -22,7 +26,63 @@ func (o *Observer) farStatus(p cluster.Peer) *admin.FarStatus {
 	if s.BehindBytes > 0 && p.BehindSince != 0 {
 		s.BehindSince = new(time.Unix(0, p.BehindSince).UTC())
 	}
+	o.describeFarState(s, p)
 	return s
+}
+
+// describeFarState sets the time of the whole state that a far peer has, or the reason why it has none.
+func (o *Observer) describeFarState(s *admin.FarStatus, p cluster.Peer) {
+	v := o.Store.Image(0)
+	defer v.Close()
+	f, err := v.FarStates()
+	switch held := f.On(p.ID); {
+	case err != nil:
+		s.NoState = "the metadata cannot be read here"
+	case held != nil && held.WholeOn(p.ID):
+		s.State, s.StateCurrent = new(held.Taken()), f.Current && held == f.Newest()
+	case held != nil:
+		s.NoState = "its last one may have gaps, after lost copies or a change of a layout"
+	case o.Store.Machine.Level() < level.Programs:
+		s.NoState = "all peers must be updated first"
+	case s.Full:
+		s.NoState = "it is too full for the first one"
+	case !p.Available():
+		s.NoState = "it is away, and has not got the first one"
+	case len(f.List) == 0 && f.Last != 0:
+		s.NoState = "the last one has given way or become a snapshot; the next begins within an hour"
+	default:
+		s.NoState = "the first one is still being copied"
+	}
+}
+
+// inFarState reports whether all far peers have a whole state with the changes that d has seen. If none is on its way,
+// it asks for one.
+func (d *durability) inFarState(ctx context.Context) (bool, error) {
+	if d.changed == 0 || d.Machine.Level() < level.Programs {
+		return true, nil
+	}
+	f, err := d.v.FarStates()
+	covers := func(s *meta.FarState) bool { return s != nil && (d.changed < s.Index || f.Current && s == f.Newest()) }
+	if err != nil || !slices.ContainsFunc(d.judge.Far(), func(id cluster.PeerID) bool {
+		return !covers(f.On(id)) || !f.On(id).WholeOn(id)
+	}) {
+		return err == nil, err
+	}
+	if s := f.Newest(); !f.Wanted && !f.Current && (!covers(s) || len(s.Gapped) > 0) {
+		_, _ = d.Store.Apply(ctx, meta.WantFarState{}) // the caller asks again
+	}
+	return false, nil
+}
+
+const notFarYet = "has not reached a peer with --copy-later yet"
+
+// lateShard reports whether e is in a stripe, and a far peer lacks its copy.
+func (d *durability) lateShard(ctx context.Context, e extent.Extent) bool {
+	lacks := func(id cluster.PeerID) bool {
+		far := extent.Extent{Span: e.Span, Location: e.Location.At(id)}
+		return !slices.Contains(e.Location.Far, id) || !d.confirms(ctx, far, 0)
+	}
+	return e.Location.Striped() && d.Machine.Level() >= level.Programs && slices.ContainsFunc(d.judge.Far(), lacks)
 }
 
 // farTrouble says why a far peer makes the cluster degraded, or returns "".
@@ -31,7 +91,7 @@ func farTrouble(peers []admin.PeerStatus) string {
 		switch f := p.Far; {
 		case f == nil:
 		case f.Full:
-			return p.Name + " is full and gets no more copies: give it more room, or delete files"
+			return p.Name + " is full and gets no more copies: give it more room, or delete new files"
 		case f.BehindSince != nil && time.Since(*f.BehindSince) > 24*time.Hour:
 			return "data has waited for " + p.Name + " for more than a day"
 		}
@@ -40,7 +100,8 @@ func farTrouble(peers []admin.PeerStatus) string {
 }
 
 // keepsNear reports whether there are far peers, and data with the layout w will not be on them in the end.
-func keepsNear(j *placement.Judge, w placement.Layout) bool {
+func (in *Inspector) keepsNear(j *placement.Judge, w placement.Layout) bool {
 	becomesStripes := w.Striped() && int(w.Data)+int(w.Parity) <= j.Members()
-	return len(j.Far()) > 0 && (becomesStripes || len(j.FarFor(w.Goal())) == 0)
+	stripesStay := in.Machine.Level() < level.Programs
+	return len(j.Far()) > 0 && (becomesStripes && stripesStay || len(j.FarFor(w.Goal())) == 0)
 }

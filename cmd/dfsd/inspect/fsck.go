@@ -161,6 +161,11 @@ func (f *fsck) extent(ctx context.Context, e extent.Extent) (lost blockset.Set, 
 func (f *fsck) shard(ctx context.Context, e extent.Extent) (lost blockset.Set, state string) {
 	own := e
 	own.Location = placement.Location{Data: 1, Peers: e.Holders()} // is not read
+	for _, id := range e.Location.Far {
+		if _, is := f.in.Roster.Member(id); is {
+			own.Location.Peers = append(own.Location.Peers, id)
+		}
+	}
 	if lost, state = f.extent(ctx, own); len(lost) == 0 {
 		return nil, state
 	}

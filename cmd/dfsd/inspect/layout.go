@@ -83,7 +83,7 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	}
 	judge := placement.JudgeOf(in.Roster.View())
 	p := planOf(w, judge.Members())
-	if far := len(judge.Far()); !keepsNear(judge, w) {
+	if far := len(judge.Far()); !in.keepsNear(judge, w) {
 		p.Space, p.Failures = p.Space+float64(far), p.Failures+far
 	}
 	p.Path, p.Layout = path, in.layoutOf(w)

@@ -179,7 +179,7 @@ func (in *Inspector) unfulfilled(w placement.Layout) string {
 	judge := placement.JudgeOf(in.Roster.View())
 	all, far := judge.Members(), len(judge.Far())
 	var notes []string
-	if keepsNear(judge, w) {
+	if in.keepsNear(judge, w) {
 		notes = append(notes, "this layout keeps the data from peers with --copy-later")
 	}
 	if want := int(w.Copies); want > all+far {

@@ -252,11 +252,14 @@ func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admi
 	var drop []meta.Trashed
 	err = in.inBin(ctx, func(v *meta.Image, b *trash.Bin) (err error) {
 		drop, e.Left, err = b.Empty(ctx, e.Path)
-		counted := map[meta.Ino]bool{}
+		counted, afar := map[meta.Ino]bool{}, v.InFarStates()
 		for i := 0; i < len(drop) && err == nil; i++ {
 			var st meta.Inode
 			if st, err = v.Stat(drop[i].Ino); !counted[st.Ino] {
 				counted[st.Ino], e.Bytes = true, e.Bytes+trashBytes(st)
+				if afar(st) {
+					e.FarBytes += trashBytes(st)
+				}
 			}
 		}
 		return err

@@ -57,8 +57,8 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.openMount(); err != nil {
 		return err
 	}
-	n.openJobs()
 	n.openSnapshots()
+	n.openJobs()
 	if err := n.openAdmin(); err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func (n *Node) openJobs() {
 	})
 	n.lead = n.newLeadership(keeper)
 	c := repair.Cluster{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
-		Cramped: n.store.Cramped.Load, Record: n.store.Propose,
+		Cramped: n.store.Cramped.Load, Record: n.store.Propose, Hold: n.Snapshotter.Flushes.Hold, Logged: n.logs.Await,
 		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen}
 	n.repairs = repair.NewJobs(keeper, c)
 	n.demand = &drive.Demand{Mount: n.mounted}

@@ -1,0 +1,160 @@
+package meta
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// Old bytes that only far states need take no room at home, once the far peers have them. Their records in the shadows
+// are then far-only: they name only far peers, count in no total, and are neither repaired nor rewritten. If a layout
+// keeps the bytes from the far peers, the record names no peer at all, so that a read fails and shows no zeros.
+
+// farOnlyGoal marks such a record. No layout asks for so many copies.
+var farOnlyGoal = placement.Goal{Copies: math.MaxUint8}
+
+func (rec record) farOnly() bool { return rec.goal == farOnlyGoal }
+func (rec record) nowhere() bool { return rec.farOnly() && len(rec.Location.Peers) == 0 }
+
+// KeepFarOnly makes the records of shadows at Leave far-only, and those at Return ordinary again. It skips records that
+// a far peer lacks. Errors: fault.Conflict if the far states are no longer those in States, because one of them may
+// have been published.
+type KeepFarOnly struct {
+	States        []uint64
+	Leave, Return []Place
+}
+
+// FarOnlyMax is the most places in each list of a KeepFarOnly.
+const FarOnlyMax = DropMax / 4
+
+func (KeepFarOnly) kind() *kind { return keepFarOnlyOp }
+
+var keepFarOnlyOp = describe(spec[KeepFarOnly]{
+	number: 118, name: "leave old bytes to far peers", level: level.Programs, Traits: upkeep, sender: admins,
+	fields: func(f *wire.Fields, o *KeepFarOnly) {
+		wire.List(f, &o.States, farStatesMax, func(n *uint64) { wire.Uints(f, n) })
+		for _, list := range []*[]Place{&o.Leave, &o.Return} {
+			wire.List(f, list, FarOnlyMax, func(p *Place) {
+				wire.Uints(f, &p.Ino)
+				wire.Ints(f, &p.End)
+			})
+		}
+	},
+	apply: plain((*apply).keepFarOnly),
+})
+
+func (a *apply) judge() (*placement.Judge, error) {
+	members, err := state.NewView(a.tx).Members()
+	return placement.NewJudge(members), err
+}
+
+func (a *apply) keepFarOnly(op KeepFarOnly) error {
+	f, err := readFarStates(a.tx)
+	if err != nil {
+		return err
+	}
+	if !slices.EqualFunc(f.List, op.States, func(s FarState, n uint64) bool { return s.Number == n }) {
+		return fault.New("far state", fault.Conflict, "the states have changed")
+	}
+	j, err := a.judge()
+	if err != nil {
+		return err
+	}
+	for i, at := range slices.Concat(op.Leave, op.Return) {
+		n, nodeErr := a.node(at.Ino)
+		rec, there, err := a.record(at.Ino, at.End)
+		switch leaves := i < len(op.Leave); {
+		case err != nil || n == nil || !there || !at.Ino.IsShadow() || rec.farOnly() == leaves:
+		case leaves:
+			err = a.leaveToFar(n, rec, j)
+		default:
+			err = a.setGoal(n, rec, n.Layout.Goal())
+		}
+		if err = cmp.Or(nodeErr, err); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// leaveToFar makes rec far-only. A piece of a stripe then names the far copy of its shard as a replica.
+func (a *apply) leaveToFar(n *node, rec record, j *placement.Judge) error {
+	have, err := a.wholeCopies(rec)
+	far := rec.farFor(j)
+	if err != nil || len(j.Far()) == 0 || len(without(far, have)) > 0 {
+		return err
+	}
+	next := rec
+	if rec.striped() {
+		s, err := a.stripe(rec.Span.Extent)
+		if err != nil {
+			return err
+		}
+		next.Location = s.Location().At(far[0])
+	}
+	next.goal, next.Location.Peers = farOnlyGoal, far
+	gone := rec.freed()
+	if rec.shared {
+		err = a.hold(rec.Span, far)
+	} else {
+		gone.Peers = without(gone.Peers, far)
+	}
+	return cmp.Or(err, a.dropRecord(n, rec), a.freeBlocks(gone), a.addRecord(n, next))
+}
+
+// ShadowPlaces returns the places of the next FarOnlyMax records of shadows.
+func (v *Image) ShadowPlaces(after Place) (list []Place, err error) {
+	from := extentKey(max(after.Ino, shadows.of(0)), after.End+1)
+	err = v.r.Scan(prefix('x'), from, func(k, _ []byte) bool {
+		list = append(list, Place{Ino: Ino(number(k, 2)), End: int64(number(k, 10))})
+		return len(list) < FarOnlyMax
+	})
+	return list, err
+}
+
+// FarOnlyAmong returns the op for up to FarOnlyMax places in shadows, which are in order.
+func (v *Image) FarOnlyAmong(places []Place) (op KeepFarOnly, err error) {
+	f, farErr := v.FarStates()
+	j, judgeErr := v.Judge()
+	listed, err := v.reachWithout(nil)
+	if err = cmp.Or(err, farErr, judgeErr); err != nil {
+		return op, err
+	}
+	for _, s := range f.List {
+		op.States = append(op.States, s.Number)
+	}
+	var shadow Ino
+	var seenBy uint64 // the newest listed snapshot that reads the shadow
+	for _, at := range places {
+		rec, there, err := getRecord(v.r, at.Ino, at.End)
+		if there && at.Ino != shadow {
+			var file Ino
+			if file, seenBy, err = v.fileOf(at.Ino); err == nil {
+				seenBy, err = listed.newest(file, 0, seenBy)
+			}
+			shadow = at.Ino
+		}
+		switch needed := rec.born < seenBy; {
+		case err != nil:
+			return op, err
+		case !there || rec.nowhere():
+		case needed && rec.farOnly():
+			op.Return = append(op.Return, at)
+		case !needed && !rec.farOnly() && len(f.List) > 0:
+			have, err := v.wholeCopies(rec)
+			if err != nil {
+				return op, err
+			}
+			if len(without(rec.farFor(j), have)) == 0 {
+				op.Leave = append(op.Leave, at)
+			}
+		}
+	}
+	return op, nil
+}

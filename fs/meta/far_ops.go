@@ -1,0 +1,191 @@
+package meta
+
+import (
+	"cmp"
+	"slices"
+
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// TakeFarState takes a far state. Errors: fault.Conflict if there are two.
+type TakeFarState struct{ Time Time }
+
+// WantFarState asks the leader for a far state before its time.
+type WantFarState struct{}
+
+// SettleFarState takes one step in the life of a far state. Errors: fault.NotExist; Conflict (see FarYields).
+type SettleFarState struct {
+	Number uint64
+	Step   FarStep
+	Peer   cluster.PeerID // for FarArrived
+}
+
+// FarStep is such a step.
+type FarStep uint8
+
+const (
+	FarArrived   FarStep = iota + 1 // the peer has all its bytes; the older state goes with its last holder
+	FarObsolete                     // it is dropped
+	FarYields                       // it is dropped if it is still FarStates.Unfinished
+	FarPublished                    // it becomes an ordinary snapshot of the root, under its PublicName
+)
+
+func (TakeFarState) kind() *kind   { return takeFarStateOp }
+func (WantFarState) kind() *kind   { return wantFarStateOp }
+func (SettleFarState) kind() *kind { return settleFarStateOp }
+
+var takeFarStateOp = describe(spec[TakeFarState]{
+	number: 115, name: "take a far state", level: level.Programs, Traits: Traits{Bookkeeping, NeedsRoom, Proposed},
+	sender: admins,
+	fields: func(f *wire.Fields, o *TakeFarState) { wire.Ints(f, &o.Time) },
+	apply:  onFarStates((*apply).takeFarState),
+})
+
+var wantFarStateOp = describe(spec[WantFarState]{
+	number: 116, name: "ask for a far state", level: level.Programs, Traits: upkeep, sender: users,
+	readerMay: func(WantFarState, state.Context) bool { return true },
+	fields:    func(*wire.Fields, *WantFarState) {},
+	apply: onFarStates(func(_ *apply, f *FarStates, _ WantFarState) error {
+		f.Wanted = !f.Current
+		return nil
+	}),
+})
+
+var settleFarStateOp = describe(spec[SettleFarState]{
+	number: 117, name: "settle a far state", level: level.Programs, Traits: upkeep, sender: admins,
+	fields: func(f *wire.Fields, o *SettleFarState) {
+		wire.Uints(f, &o.Number)
+		wire.Byte(f, &o.Step)
+		wire.Fixed(f, o.Peer[:])
+	},
+	apply: onFarStates((*apply).settleFarState),
+})
+
+// onFarStates adapts the function of an op that changes the far states.
+func onFarStates[T Op](fn func(*apply, *FarStates, T) error) func(*apply, T) (Result, error) {
+	return plain(func(a *apply, op T) error {
+		f, err := readFarStates(a.tx)
+		if err == nil {
+			err = fn(a, &f, op)
+		}
+		if err != nil {
+			return err
+		}
+		e, err := readEra(a.tx)
+		e.farCurrent = f.Current
+		return cmp.Or(err, a.tx.Set(eraKey, e.encode()), a.tx.Set(farKey, f.encode()))
+	})
+}
+
+func (a *apply) takeFarState(f *FarStates, op TakeFarState) error {
+	if len(f.List) == farStatesMax {
+		return fault.New("far state", fault.Conflict, "the drive has %d", farStatesMax)
+	}
+	if _, err := a.snapshotTop(Root); err != nil {
+		return err
+	}
+	all, err := readSnapshots(a.tx)
+	if err != nil {
+		return err
+	}
+	s, err := a.beginEra(Snapshot{Dir: Root, Path: "/", Time: op.Time}, all)
+	*f = FarStates{List: append(f.List, FarState{Snapshot: s, Index: a.c.Index}), Last: op.Time, Current: true}
+	return cmp.Or(err, a.tx.Set(snapshotKey(s.slot), s.encode()))
+}
+
+func (a *apply) settleFarState(f *FarStates, op SettleFarState) error {
+	i := slices.IndexFunc(f.List, func(s FarState) bool { return s.Number == op.Number })
+	if i < 0 {
+		return fault.New("far state", fault.NotExist, "number %d", op.Number)
+	}
+	s := &f.List[i]
+	all, err := readSnapshots(a.tx)
+	switch {
+	case err != nil:
+	case op.Step == FarArrived:
+		s.Holders, s.Gapped = sortPeers(append(s.Holders, op.Peer)), without(s.Gapped, []cluster.PeerID{op.Peer})
+		if older := f.List[0]; i > 0 && len(without(older.Holders, without(s.Holders, s.Gapped))) == 0 {
+			return a.settleFarState(f, SettleFarState{Number: older.Number, Step: FarObsolete})
+		}
+		return nil
+	case op.Step == FarYields && s != f.Unfinished():
+		err = fault.New("far state", fault.Conflict, "number %d has arrived", op.Number)
+	case op.Step == FarYields || op.Step == FarObsolete:
+		err = cmp.Or(a.tx.Delete(snapshotKey(s.slot)), a.leaveEra(s.Snapshot, all))
+	case op.Step == FarPublished:
+		err = a.publish(s, all)
+	default:
+		err = fault.New("far state", fault.Invalid, "step %d", op.Step)
+	}
+	f.Current = f.Current && s != f.Newest()
+	f.List = slices.Delete(f.List, i, i+1)
+	return err
+}
+
+func (a *apply) publish(s *FarState, all []Snapshot) error {
+	root, err := a.snapshotTop(Root)
+	if err != nil {
+		return err
+	}
+	shelf, err := a.shelf(root, Time(a.c.Time))
+	if err != nil {
+		return err
+	}
+	for s.Name = s.PublicName(); findSnapshot(all, Root, s.Name) >= 0; {
+		s.Name += "+"
+	}
+	return a.shelve(shelf, s.Snapshot, Time(a.c.Time))
+}
+
+// outdateFarState notes that a program has changed the drive since the newest far state.
+func (a *apply) outdateFarState(by Effect) error {
+	if by == Bookkeeping || by == AccessTime {
+		return nil
+	}
+	if e, err := a.history.now(); err != nil || !e.farCurrent {
+		return err
+	}
+	a.history.era.farCurrent = false
+	return a.tx.Set(eraKey, a.history.era.encode())
+}
+
+// noteFarGaps marks the far states that may contain rec as gapped on the holders for which lacks is true. The leader
+// then checks them again.
+func (a *apply) noteFarGaps(rec record, lacks func(cluster.PeerID) bool) error {
+	if seen, err := a.seen(rec); err != nil || !seen {
+		return err
+	}
+	f, err := readFarStates(a.tx)
+	changed := false
+	for i := range f.List {
+		s := &f.List[i]
+		for _, id := range without(s.Holders, s.Gapped) {
+			if rec.born < s.Number && lacks(id) {
+				s.Gapped, changed = append(s.Gapped, id), true
+			}
+		}
+	}
+	if err != nil || !changed {
+		return err
+	}
+	return a.tx.Set(farKey, f.encode())
+}
+
+// noteReplaced is noteFarGaps for the peers that have rec, but not all of the extents that replace it.
+func (a *apply) noteReplaced(rec record, by Replace) error {
+	had, err := a.wholeCopies(rec)
+	var lost []cluster.PeerID
+	for _, e := range by.New {
+		if e.Off < rec.End() && rec.Off < e.End() {
+			lost = append(lost, without(had, e.Location.Peers)...)
+		}
+	}
+	if err != nil || len(lost) == 0 {
+		return err
+	}
+	return a.noteFarGaps(rec, func(id cluster.PeerID) bool { return slices.Contains(lost, id) })
+}

@@ -1,0 +1,193 @@
+package meta
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/wire"
+)
+
+// The log reaches a far peer at once, and the bytes later. So its newest tree may have neither version of a file. A far
+// state is an internal snapshot of the whole drive, which stays until the far peers have all bytes of the next one.
+// far_ops.go changes the states, and far_only.go keeps their old bytes off the near peers.
+
+// FarState is an internal snapshot, and the far peers that have it.
+type FarState struct {
+	Snapshot
+	Index   uint64           // of the log entry that took it
+	Holders []cluster.PeerID // they have received and synced all its bytes
+	Gapped  []cluster.PeerID // the holders that may have lost some since
+}
+
+// WholeOn reports whether a peer has all bytes of s, apart from those that layouts keep from it.
+func (s *FarState) WholeOn(id cluster.PeerID) bool {
+	return slices.Contains(s.Holders, id) && !slices.Contains(s.Gapped, id)
+}
+
+// Taken returns the moment that s shows.
+func (s *FarState) Taken() time.Time { return time.Unix(0, int64(s.Time)).UTC() }
+
+// PublicName returns the name under which s is offered after a loss.
+func (s *FarState) PublicName() string { return "far-" + s.Taken().Format("2006-01-02T15-04-05Z") }
+
+// FarStates describes the far states of a drive.
+type FarStates struct {
+	List    []FarState // at most farStatesMax, the older first
+	Last    Time       // when the last one was taken, which may be gone; 0: there never was one
+	Wanted  bool       // somebody waits for another one
+	Current bool       // programs have changed nothing since the newest in List was taken
+}
+
+const farStatesMax = 2
+
+var farKey = []byte{tag, 'F'}
+
+// internal reports whether s is a far state. No directory lists these.
+func (s Snapshot) internal() bool { return s.Name == "" }
+
+func (f *FarStates) encode() []byte {
+	b := wire.AppendUint(wire.AppendBool(wire.AppendInt(nil, int64(f.Last)), f.Wanted), uint64(len(f.List)))
+	for _, s := range f.List {
+		b = appendPeers(appendPeers(appendUints(b, uint64(s.slot), s.Index), s.Holders), s.Gapped)
+	}
+	return b
+}
+
+func readFarStates(r reader) (f FarStates, err error) {
+	b, there, err := r.Get(farKey)
+	if err != nil || !there {
+		return f, err
+	}
+	d := wire.NewReader(b)
+	f.Last, f.Wanted = Time(d.Int()), d.Bool()
+	for range d.Count(farStatesMax) {
+		f.List = append(f.List, FarState{Snapshot: Snapshot{slot: slot(d.Uint())}, Index: d.Uint(),
+			Holders: readPeers(d, peersMax), Gapped: readPeers(d, peersMax)})
+	}
+	for i, s := range f.List {
+		if b, _, err = r.Get(snapshotKey(s.slot)); err == nil {
+			f.List[i].Snapshot, err = decodeSnapshot(s.slot, b)
+		}
+		if err != nil {
+			return FarStates{}, err
+		}
+	}
+	e, err := readEra(r)
+	f.Current = e.farCurrent
+	return f, cmp.Or(err, corrupt("far states", d.Done()))
+}
+
+// FarStates returns the far states.
+func (v *Image) FarStates() (FarStates, error) { return readFarStates(v.r) }
+
+// Newest returns the newest state, or nil.
+func (f *FarStates) Newest() *FarState {
+	if len(f.List) == 0 {
+		return nil
+	}
+	return &f.List[len(f.List)-1]
+}
+
+// On returns the newest state of which a peer is a holder, or nil.
+func (f *FarStates) On(id cluster.PeerID) *FarState {
+	for i, s := range slices.Backward(f.List) {
+		if slices.Contains(s.Holders, id) {
+			return &f.List[i]
+		}
+	}
+	return nil
+}
+
+// Unfinished returns the state that is still being copied, if dropping it leaves no peer without one. Otherwise it
+// returns nil.
+func (f *FarStates) Unfinished() *FarState {
+	s := f.Newest()
+	if s == nil || len(s.Holders) == 0 {
+		return s
+	}
+	older := &f.List[0]
+	needed := slices.ContainsFunc(s.Holders, func(id cluster.PeerID) bool { return !older.WholeOn(id) })
+	if needed || len(without(older.Holders, s.Holders)) == 0 {
+		return nil
+	}
+	return s
+}
+
+// HasFarState reports whether a far peer has synced all bytes that are older than s, and that it should get. It walks
+// over all maps unless nothing waits for the peer. One view must serve the whole walk, because records move between
+// maps.
+func (v *Image) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
+	if lowest, any, err := v.UnsyncedCommits(); err != nil || any && lowest <= s.Index {
+		return false, err
+	}
+	if missed, err := v.Missed(id, 0, 1); err != nil || len(missed) > 0 {
+		return false, err
+	}
+	sum, err := v.Safety()
+	if err != nil {
+		return false, err
+	}
+	f, err := v.FarStates()
+	if err != nil {
+		return false, err
+	}
+	// A peer cannot withdraw the only replica. So after a loss its far-only records prove nothing, and another state
+	// must follow, if there is room for one.
+	doubted := slices.Contains(s.Gapped, id) && len(f.List) < farStatesMax
+	from, lacks := extentsOf(0), false
+	if sum.Late[id].Extents == 0 { // the histogram leaves out only records of shadows
+		from = extentsOf(shadows.of(0))
+	}
+	err = scan(v.r, prefix('x'), from, func(k, b []byte) (bool, error) {
+		rec, err := decodeRecord(int64(number(k, 10)), b)
+		switch {
+		case err != nil || rec.born >= s.Number:
+		case !rec.farOnly():
+			lacks, err = v.waitsFor(id, rec)
+		case !rec.nowhere() && (doubted || !slices.Contains(rec.Location.Peers, id)):
+			var seenUpto uint64
+			_, seenUpto, err = v.fileOf(Ino(number(k, 2)))
+			lacks = seenUpto >= s.Number
+		}
+		return !lacks, err
+	})
+	return !lacks && err == nil, err
+}
+
+// FarOffers returns the states that people need if only the given peers are left, the older first. They need them if
+// the home is gone, or if bytes were lost before they reached a far peer.
+func (v *Image) FarOffers(left []cluster.PeerID) ([]FarState, error) {
+	f, err := v.FarStates()
+	left = sortPeers(slices.Clone(left))
+	held := slices.DeleteFunc(f.List, func(s FarState) bool { return !anyMember(left, s.Holders) })
+	if err != nil || len(held) == 0 {
+		return nil, err
+	}
+	members, err := state.NewView(v.r).Members()
+	needed := !slices.ContainsFunc(members, func(m cluster.Member) bool {
+		wasFar := slices.ContainsFunc(held, func(s FarState) bool { return slices.Contains(s.Holders, m.ID) })
+		return m.CopyLater == 0 && !wasFar && !m.NoStore && isMember(left, m.ID)
+	})
+	err = cmp.Or(err, eachBucket(v.r, func(b bucket) {
+		needed = needed || !b.goal.MayStayNear() && !anyMember(left, b.peers)
+	}), eachStripes(v.r, func(b stripes) { needed = needed || !b.readable(left) }))
+	if err != nil || !needed {
+		return nil, err
+	}
+	return held, nil
+}
+
+// InFarStates returns a function that reports whether far peers keep a file for a far state. In doubt they do.
+func (v *Image) InFarStates() func(Inode) bool {
+	all, listErr := readSnapshots(v.r)
+	j, judgeErr := v.Judge()
+	r := newReach(v.r, slices.DeleteFunc(all, func(s Snapshot) bool { return !s.internal() }))
+	return func(n Inode) bool {
+		in, err := r.newest(n.Ino, 0, math.MaxUint64)
+		return cmp.Or(listErr, judgeErr, err) != nil || in != 0 && len(j.FarFor(n.Layout.Goal())) > 0
+	}
+}

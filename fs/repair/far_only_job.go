@@ -1,0 +1,73 @@
+package repair
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"dfs/cluster/job"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+)
+
+// farOnlyJob frees the near copies of old bytes that only far states need, and has those of a published state repaired
+// again. It needs no Gate: without the far states these copies would be gone already.
+func (j *Jobs) farOnlyJob() job.Job {
+	return job.Job{Name: "old bytes of far states", Failure: "old bytes of far states stay on the near peers",
+		Level: level.Programs, Every: time.Second, Pause: time.Second, PauseMax: time.Minute,
+		Begin: j.Late.shadows.Forget, Step: func(ctx context.Context) (job.Result, error) {
+			err := j.k.keepFarOnly(ctx, &j.Late.shadows)
+			if err != nil {
+				j.Late.shadows.Forget()
+			}
+			return retryAfter(err)
+		}}
+}
+
+func (k *Keeper) keepFarOnly(ctx context.Context, changed *job.Places[meta.Place]) error {
+	places, everything := changed.Take(comparePlaces)
+	for some := range slices.Chunk(places, meta.FarOnlyMax) {
+		if err := k.judgeShadows(ctx, func(*meta.Image) ([]meta.Place, error) { return some, nil }); err != nil {
+			return err
+		}
+	}
+	for at := (meta.Place{}); everything; {
+		everything = false
+		if err := k.judgeShadows(ctx, func(v *meta.Image) ([]meta.Place, error) {
+			some, err := v.ShadowPlaces(at)
+			if len(some) > 0 {
+				at, everything = some[len(some)-1], true
+			}
+			return some, err
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// judgeShadows proposes the op for the records that find returns, unless the drive has never had a far state.
+func (k *Keeper) judgeShadows(ctx context.Context, find func(*meta.Image) ([]meta.Place, error)) error {
+	began := time.Now()
+	v, err := k.o.View()
+	if err != nil {
+		return err
+	}
+	var places []meta.Place
+	var op meta.KeepFarOnly
+	f, err := v.FarStates()
+	if err == nil && f.Last != 0 {
+		places, err = find(v)
+	}
+	if err == nil && len(places) > 0 {
+		op, err = v.FarOnlyAmong(places)
+	}
+	if v.Close(); err != nil {
+		return err
+	}
+	if len(op.Leave)+len(op.Return) == 0 {
+		return job.Rest(ctx, began)
+	}
+	_, err = k.o.Propose(ctx, op)
+	return err
+}

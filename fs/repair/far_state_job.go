@@ -1,0 +1,150 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/job"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// farStateEvery is the least time between two far states for which nobody waits.
+const farStateEvery = time.Hour
+
+// farStateJob takes, drops and publishes the far states. The late copies report their arrival.
+func (j *Jobs) farStateJob() job.Job {
+	return job.Job{Name: "far states", Failure: "the state on the far peers is not renewed", Level: level.Programs,
+		Every: time.Second, Pause: time.Second, PauseMax: time.Minute,
+		Step: func(ctx context.Context) (job.Result, error) { return retryAfter(j.keepFarStates(ctx)) }}
+}
+
+// retryAfter returns the result of a step. An op that another one has overtaken is no failure.
+func retryAfter(err error) (job.Result, error) {
+	if err != nil && !errors.Is(err, fault.Conflict) && !errors.Is(err, fault.NotExist) {
+		return job.Retry, err
+	}
+	return job.Done, nil
+}
+
+func (j *Jobs) keepFarStates(ctx context.Context) error {
+	members := j.c.Roster()
+	f, offers, err := j.farStates(members)
+	if err != nil {
+		return err
+	}
+	if len(offers) > 0 {
+		return j.publish(ctx, &offers[0])
+	}
+	if s := obsolete(f, members); s != nil {
+		return j.settle(ctx, s, meta.FarObsolete)
+	}
+	if f.Current || !f.Wanted && time.Since(time.Unix(0, int64(f.Last))).Abs() < farStateEvery {
+		return nil
+	}
+	far := Present(members, placement.JudgeOf(members).Far())
+	switch s := f.Unfinished(); {
+	case len(far) == 0 || s == nil && len(f.List) > 1:
+		return nil
+	case s != nil:
+		// A state that cannot arrive makes way, because the files that hinder it may have been deleted since.
+		moves := func(id cluster.PeerID) bool { return j.Late.of(id).stalled.Load() != s.Number }
+		if slices.ContainsFunc(far, moves) {
+			return nil
+		}
+		return j.settle(ctx, s, meta.FarYields)
+	}
+	_, err = j.c.Hold(ctx, func() error {
+		_, err := j.k.o.Propose(ctx, meta.TakeFarState{Time: meta.Time(time.Now().UnixNano())})
+		return err
+	})
+	return err
+}
+
+// farStates returns the states, and those of them that people need now.
+func (j *Jobs) farStates(members cluster.View) (f meta.FarStates, offers []meta.FarState, err error) {
+	v, err := j.k.o.View()
+	if err != nil {
+		return f, nil, err
+	}
+	defer v.Close()
+	if f, err = v.FarStates(); err != nil || len(f.List) == 0 {
+		return f, nil, err
+	}
+	var left []cluster.PeerID
+	for _, p := range members.Peers {
+		if p.State != cluster.Dead && p.State != cluster.Lost {
+			left = append(left, p.ID)
+		}
+	}
+	offers, err = v.FarOffers(left)
+	return f, offers, err
+}
+
+// obsolete returns a state that no member with --copy-later needs, or nil.
+func obsolete(f meta.FarStates, members cluster.View) *meta.FarState {
+	for i := range f.List {
+		s, newest := &f.List[i], f.Newest()
+		if !slices.ContainsFunc(members.Peers, func(p cluster.Peer) bool {
+			keeps := slices.Contains(s.Holders, p.ID) && (s == newest || !newest.WholeOn(p.ID))
+			return p.CopyLater > 0 && p.Awaited() && (keeps || s == newest && members.Far(p.ID))
+		}) {
+			return s
+		}
+	}
+	return nil
+}
+
+func (j *Jobs) settle(ctx context.Context, s *meta.FarState, step meta.FarStep) error {
+	_, err := j.k.o.Propose(ctx, meta.SettleFarState{Number: s.Number, Step: step})
+	return err
+}
+
+func (j *Jobs) publish(ctx context.Context, s *meta.FarState) error {
+	err := j.settle(ctx, s, meta.FarPublished)
+	if err == nil {
+		j.c.Event("far state offered", fmt.Sprintf("the newest files may lack bytes; the far copy's earlier state of "+
+			"the whole drive stays in /%s/%s until you delete that snapshot", meta.SnapshotsName, s.PublicName()))
+	}
+	return err
+}
+
+// awaitedState returns the number of the far state that a peer has yet to get, or 0.
+func (k *Keeper) awaitedState(id cluster.PeerID) (uint64, error) {
+	v, err := k.o.View()
+	if err != nil {
+		return 0, err
+	}
+	defer v.Close()
+	f, err := v.FarStates()
+	if s := f.Newest(); s != nil && !s.WholeOn(id) {
+		return s.Number, err
+	}
+	return 0, err
+}
+
+// noteArrival records that a peer has the newest far state, if it has all its bytes, and the log that names them.
+func (j *Jobs) noteArrival(ctx context.Context, id cluster.PeerID) error {
+	v, err := j.k.o.View()
+	if err != nil {
+		return err
+	}
+	f, err := v.FarStates()
+	s, index, has := f.Newest(), v.Index(), false
+	if err == nil && s != nil {
+		has, err = v.HasFarState(id, s)
+	}
+	if v.Close(); has {
+		has, err = j.c.Logged(ctx, index, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
+	}
+	if has {
+		_, err = j.k.o.Propose(ctx, meta.SettleFarState{Number: s.Number, Step: meta.FarArrived, Peer: id})
+	}
+	return err
+}

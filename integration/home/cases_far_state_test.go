@@ -1,0 +1,213 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+	"dfs/net/testenv"
+)
+
+// rewrite saves other bytes in place.
+func (c *farCase) rewrite(path string) {
+	data := c.dice.bytes(len(c.saved[path]))
+	c.saved[path] = data
+	c.Must(c.a.Use(func(d Mount) error {
+		return d.Edit(path, func(f File) error { return cmp.Or(f.WriteAt(data, 0), f.Sync()) })
+	}))
+}
+
+// discard removes a file for good.
+func (c *farCase) discard(path string) {
+	delete(c.saved, path)
+	c.Must(c.a.Use(func(d Mount) error { return cmp.Or(d.Unlink(path), d.SyncDir("/")) }))
+	emptyTrash(c.a, "/")
+}
+
+// loseHome burns the home, and expects the given files in the state that the recovery offers. It returns its path.
+func (c *farCase) loseHome(files map[string][]byte) string {
+	if listed := c.snapshots().Snapshots; len(listed) > 0 {
+		c.Failf("far states are listed before the loss: %+v", listed)
+	}
+	top := c.burnLosing(peerStatus(c.a, c.those((*Machine).Far)[0]).Far.BehindBytes > 0)
+	c.a = c.members[0]
+	c.a.Move(0)
+	c.saved = map[string][]byte{}
+	for path, data := range files {
+		c.saved[top+path] = data
+	}
+	c.checkSaved(c.a)
+	return top
+}
+
+func (c *farCase) checkUnreadable(path string) {
+	if c.a.Use(func(d Mount) error { _, err := d.ReadFile(path); return err }) == nil {
+		c.Failf("%s can be read", path)
+	}
+}
+
+func (c *farCase) storedAtHome() (bytes int64) {
+	for _, m := range c.servers() {
+		bytes += peerStatus(m, m).StoredBytes
+	}
+	return bytes
+}
+
+// anHourLater lets the time pass while all are off, because idle minutes are costly.
+func (c *farCase) anHourLater() {
+	for _, m := range slices.Backward(c.members) {
+		m.Stop()
+	}
+	time.Sleep(time.Hour)
+	c.startAll()
+	c.Await("the drive works", c.a.Healthy)
+}
+
+func TestHomeIsLostWhileFarCopyIsBehind(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		slow := farAway
+		slow.CopyLater = 64 * kiB
+		far := c.join(slow)
+		c.save(c.a, "/thesis", 200*kiB)
+		c.save(c.a, "/tiny", 100)
+		c.save(c.a, "/draft", 100*kiB)
+		c.awaitHealth()
+		earlier := maps.Clone(c.saved)
+		for i := range 8 {
+			c.save(c.a, fmt.Sprint("/photo", i), miB)
+		}
+		time.Sleep(15 * time.Second)
+		c.rewrite("/thesis")
+		c.rewrite("/tiny")
+		c.discard("/draft")
+		time.Sleep(40 * time.Second)
+		if s := peerStatus(c.a, far).Far; s.State == nil || s.StateCurrent || s.BehindBytes == 0 {
+			c.Failf("the status is %+v", s)
+		}
+		top := c.loseHome(earlier)
+		for _, path := range []string{"/thesis", "/draft", top + "/photo0"} { // the states are not mixed
+			c.checkUnreadable(path)
+		}
+	})
+}
+
+// The program writes twice as fast as the far peer copies, and overwrites parts of the state before they are sent.
+func TestFarStateAdvancesUnderSteadyWrites(t *testing.T) {
+	testenv.NeedAll(t, "it plays minutes of a home")
+	runFarCase(t, 1, func(c *farCase) {
+		far := c.join(farAway)
+		c.save(c.a, "/database", 200*kiB)
+		c.awaitHealth()
+		first := *peerStatus(c.a, far).Far.State
+		c.anHourLater()
+		if time.Sleep(10 * time.Second); !peerStatus(c.a, far).Far.State.Equal(first) {
+			c.Failf("a state was taken without a change")
+		}
+		c.rewrite("/database")
+		second := maps.Clone(c.saved)
+		c.saved["/database"] = slices.Clone(second["/database"])
+		time.Sleep(3 * time.Second) // the state is taken
+		for i := range 30 {
+			c.scatter("/database", 1+i%4)
+			c.save(c.a, fmt.Sprint("/recording", i), miB)
+			time.Sleep(time.Second)
+		}
+		c.loseHome(second)
+	})
+}
+
+func TestOldBytesOfFarStateLeaveHome(t *testing.T) {
+	testenv.NeedAll(t, "it plays minutes of a home")
+	runFarCase(t, 2, func(c *farCase) {
+		far := c.join(farAway)
+		c.save(c.a, "/film", 2*miB)
+		earlier := maps.Clone(c.saved)
+		c.Must(c.a.Use(func(d Mount) error { return cmp.Or(d.Mkdir("/scratch"), d.SyncDir("/")) }))
+		ask(c.a, func(ctx context.Context, n *node.Node) (admin.Layout, error) {
+			return n.SetLayout(ctx, "/scratch", "copies=1")
+		})
+		c.save(c.a, "/scratch/file", miB)
+		c.awaitHealth()
+		c.discard("/film")
+		c.discard("/scratch/file")
+		c.until("the room is free", func() bool { return c.storedAtHome() == 0 })
+		c.Must(c.a.Healthy())
+		if f := c.fsck(); len(f.Damaged) > 0 {
+			c.Failf("fsck finds %+v", f)
+		}
+		c.checkUnreadable(c.loseHome(earlier) + "/scratch/file")
+
+		next := c.join(server)
+		c.awaitHealth()
+		c.until("the offered state has two copies", func() bool { return peerStatus(far, next).StoredBytes >= 2*miB })
+		c.checkAllIsFreed()
+	})
+}
+
+func TestStripesHaveFarCopy(t *testing.T) {
+	testenv.NeedAll(t, "it plays minutes of a home")
+	runFarCase(t, 3, func(c *farCase) {
+		stripe := func(path string) {
+			c.save(c.a, path, miB)
+			c.awaitHealth()
+			c.convertToStripes("/")
+			c.until(path+" is in a stripe", func() bool { return len(extentsOf(c.a, path)) == 2 })
+		}
+		stripe("/before")
+		stripe("/removed")
+		far := c.join(farAway)
+		stripe("/after")
+		if s := peerStatus(c.a, far).Far; s.BehindBytes+s.ExcludedBytes > 0 || s.State == nil {
+			c.Failf("the conversion has taken bytes from the far peer: %+v", s)
+		}
+		if !far.Rot(extentsOf(c.a, "/before")[0].ID) || c.fsck().Bad == 0 {
+			c.Failf("fsck finds no rot in the far copy")
+		}
+		c.until("the far copy is healed", func() bool { return c.fsck().Bad == 0 })
+		earlier := maps.Clone(c.saved)
+		c.discard("/removed")
+		newest := c.saved
+		c.until("the room is free", func() bool { return c.storedAtHome() < 4*miB })
+		c.loseHome(earlier)
+		maps.Copy(c.saved, newest)
+		c.checkSaved(far)
+
+		next := c.join(server)
+		c.awaitHealth()
+		c.checkSaved(next)
+		c.checkAllIsFreed()
+	})
+}
+
+func TestUnfinishedFarStateYieldsBeforeTrash(t *testing.T) {
+	testenv.NeedAll(t, "it fills a drive")
+	runFarCase(t, 1, func(c *farCase) {
+		c.a.Stop()
+		c.a.Capacity = 64 * miB
+		c.a.Start()
+		c.awaitHealth()
+		c.save(c.a, "/film", 32*miB)
+		slow := farAway
+		slow.CopyLater = 64 * kiB
+		far := c.join(slow)
+		time.Sleep(5 * time.Second) // the state is taken
+		c.discard("/film")
+		c.save(c.a, "/letters", 12*miB)
+		c.Must(c.a.Use(func(d Mount) error { return d.Unlink("/letters") }))
+		c.save(c.a, "/other film", 24*miB)
+		s, err := c.a.Status()
+		c.Must(err)
+		if why := peerStatus(c.a, far).Far.NoState; s.Trash.Entries != 1 || !strings.Contains(why, "given way") {
+			c.Failf("the trash has %d entries, and of the far state the status says %q", s.Trash.Entries, why)
+		}
+	})
+}
