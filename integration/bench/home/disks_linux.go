@@ -41,12 +41,14 @@ func (t *trial) count(d *harness.ModelDisk, work func()) harness.DiskWork {
 	return done
 }
 
-func streamOnDisk(t *trial) { diskTime(t, largeFile("film", 512), "GiB", 1<<30) }
-func photosOnDisk(t *trial) { diskTime(t, photos("photos", 100), "photo", photoSize) }
+func streamOnDisk(t *trial) { diskTime(t, largeFile("film", 512), "GiB", 1<<30, false) }
+func photosOnDisk(t *trial) { diskTime(t, photos("photos", 100), "photo", photoSize, false) }
+func imageOnDisk(t *trial)  { diskTime(t, largeFile("image", 512), "GiB", 1<<30, true) }
+func editsOnDisk(t *trial)  { diskTime(t, files{"letters", scaled(200), 64 << 10}, "file", 64<<10, true) }
 
 // diskTime counts the work of the writer's disk until all is synced. dfs has three peers on hard disks. MooseFS does
 // not prefer the writer's disk, so it has two machines: then that disk gets all bytes, too.
-func diskTime(t *trial, s files, unit string, unitSize float64) {
+func diskTime(t *trial, s files, unit string, unitSize float64, overwrite bool) {
 	writer := t.withDisk(harness.HardDisk)
 	var d drive
 	switch t.system {
@@ -56,7 +58,10 @@ func diskTime(t *trial, s files, unit string, unitSize float64) {
 		d = t.start(writer, t.withDisk(harness.HardDisk))
 	default:
 		d = t.start(writer, t.withDisk(harness.HardDisk), t.withDisk(harness.HardDisk))
-		d.mkdir(s)
+		if d.mkdir(s); overwrite {
+			t.check(s.blank(d.machines[1].mount))
+			d.durable(writer, s)
+		}
 		time.Sleep(settleTime)
 	}
 	for _, m := range d.machines {

@@ -65,13 +65,24 @@ func (s files) each(root string, flags int, use func(f *os.File, name string) er
 	return nil
 }
 
-// write creates the files like cp, without fsync.
+// blank creates the files, and fills them with zeros.
+func (s files) blank(root string) error {
+	if err := os.MkdirAll(filepath.Join(root, s.dir), 0o755); err != nil {
+		return err
+	}
+	return s.each(root, os.O_WRONLY|os.O_CREATE, func(f *os.File, _ string) error {
+		_, err := f.Write(make([]byte, s.size))
+		return err
+	})
+}
+
+// write creates the files like cp, or overwrites them in place. It does not sync.
 func (s files) write(root string) error {
 	if err := os.MkdirAll(filepath.Join(root, s.dir), 0o755); err != nil {
 		return err
 	}
 	buf := bytes.Clone(noise)
-	return s.each(root, os.O_WRONLY|os.O_CREATE|os.O_EXCL, func(f *os.File, name string) (err error) {
+	return s.each(root, os.O_WRONLY|os.O_CREATE, func(f *os.File, name string) (err error) {
 		for off := 0; off < s.size && err == nil; off += callSize {
 			_, err = f.Write(s.content(buf, name, off))
 		}

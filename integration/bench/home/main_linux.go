@@ -53,6 +53,8 @@ var rows = []row{
 	{"convert", "conversion to stripes of 2+1 on three peers", []string{"tcp"}, conversion},
 	{"stream", "a large file on the writer's hard disk", []string{"ext4", "moosefs"}, streamOnDisk},
 	{"photo", "photos on the writer's hard disk", []string{"ext4", "moosefs"}, photosOnDisk},
+	{"overwrite", "a large file on the writer's hard disk is overwritten", nil, imageOnDisk},
+	{"edit", "files of 64 KiB on the writer's hard disk are overwritten", nil, editsOnDisk},
 	{"rename", "renames while another peer streams to a hard disk", nil, renames(harness.HardDisk)},
 	{"rename-sd", "renames while another peer streams to an SD card", nil, renames(harness.SDCard)},
 	{"sweep", "a sweep of a hard disk", nil, sweep},
