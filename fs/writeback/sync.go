@@ -21,20 +21,22 @@ func (f *File) protect(fl *Flush, size int64) {
 	}
 }
 
-// LostEnd returns an error, once, if a power cut has shortened the file st since this mount left unsynced bytes in it.
+// LostEnd returns an error, once, if a power cut has taken bytes from the file st that this mount left unsynced.
 // This mount has then outlived its session, and its programs must not go on as if the bytes were there.
 func (f *File) LostEnd(st meta.Inode) error {
-	if f.unsynced.Since == 0 || !st.LostEnd() {
+	known := st.TruncGen <= f.unsynced.truncGen
+	f.unsynced.truncGen = max(f.unsynced.truncGen, st.TruncGen)
+	if known || !st.LostEnd() || f.unsynced.Since == 0 || st.Size >= f.maxLogSize {
 		return nil
 	}
-	f.unsynced.Unsynced = Unsynced{}
 	return fault.New("vfs flush", fault.Damaged, "a power cut has taken the unsynced end of inode %d", f.Ino)
 }
 
 // unsyncedState says whether peers have bytes of the file that they have not synced.
 type unsyncedState struct {
 	Unsynced
-	commits uint64 // number of commits that left unsynced bytes
+	commits  uint64 // number of commits that left unsynced bytes
+	truncGen uint64 // the newest Inode.TruncGen that LostEnd has seen
 }
 
 // Earlier returns the earlier of two timestamps (see vfs.Syncer.Moment). It ignores an argument that is 0.

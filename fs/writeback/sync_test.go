@@ -1,6 +1,11 @@
 package writeback
 
-import "testing"
+import (
+	"math"
+	"testing"
+
+	"dfs/fs/meta"
+)
 
 // Windows are synced together, and only if they replace bytes or a snapshot is being taken.
 func TestSyncsOfAStream(t *testing.T) {
@@ -19,6 +24,26 @@ func TestSyncsOfAStream(t *testing.T) {
 		}
 		if err := l.carry(l.gathered(7)); err != nil || len(l.ops) != 1 || syncs != c.syncs {
 			t.Errorf("%+v: %d commits, %d syncs, %v", c, len(l.ops), syncs, err)
+		}
+	}
+}
+
+func TestLostEndConcernsOnlyItsWriter(t *testing.T) {
+	for name, c := range map[string]struct {
+		size         int64
+		before, want bool
+	}{
+		"its bytes are cut off":   {want: true},
+		"later bytes are cut off": {size: 4},
+		"it wrote after the cut":  {before: true},
+	} {
+		l, cut := newLab(t), meta.Inode{Size: c.size, TruncGen: 1, Writer: math.MaxUint64}
+		if c.before && l.f.LostEnd(cut) != nil {
+			t.Errorf("%s: an error before the first write", name)
+		}
+		l.write(0, "mine")
+		if err := l.flush(How{}); err != nil || (l.f.LostEnd(cut) != nil) != c.want || l.f.LostEnd(cut) != nil {
+			t.Errorf("%s: want one error: %v; the flush returns %v", name, c.want, err)
 		}
 	}
 }

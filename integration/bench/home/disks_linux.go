@@ -44,7 +44,9 @@ func (t *trial) count(d *harness.ModelDisk, work func()) harness.DiskWork {
 func streamOnDisk(t *trial) { diskTime(t, largeFile("film", 512), "GiB", 1<<30, false) }
 func photosOnDisk(t *trial) { diskTime(t, photos("photos", 100), "photo", photoSize, false) }
 func imageOnDisk(t *trial)  { diskTime(t, largeFile("image", 512), "GiB", 1<<30, true) }
-func editsOnDisk(t *trial)  { diskTime(t, files{"letters", scaled(200), 64 << 10}, "file", 64<<10, true) }
+func editsOnDisk(t *trial) {
+	diskTime(t, files{"letters", scaled(200), 64 << 10}, "file", 64<<10, true)
+}
 
 // diskTime counts the work of the writer's disk until all is synced. dfs has three peers on hard disks. MooseFS does
 // not prefer the writer's disk, so it has two machines: then that disk gets all bytes, too.
