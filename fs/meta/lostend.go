@@ -63,7 +63,7 @@ func endCheckOf(r reader, n *Inode) (c EndCheck, open bool, err error) {
 	end, err := unsyncedEnd(r, n, DropMax)
 	c = EndCheck{From: n.Size, Lost: SizeMax}
 	for _, g := range end {
-		c.From, c.Waiting = g.from, sortPeers(append(c.Waiting, g.peers...))
+		c.From, c.Waiting = min(c.From, g.from), sortPeers(append(c.Waiting, g.peers...))
 	}
 	return c, false, err
 }

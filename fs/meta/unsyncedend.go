@@ -72,24 +72,27 @@ func unsyncedEnd(r reader, n *Inode, limit int) (end []addition, err error) {
 		if err != nil || other || len(end) == limit {
 			break
 		}
-		if g.from < from {
-			end, from = append(end, g), g.from
-		}
+		end, from = append(end, g), min(from, g.from)
 	}
 	return end, err
 }
 
-// extendEnd lets the unsynced end of n include the bytes that op is about to put behind it. The mount has synced them,
-// for example because they begin inside a block, but they are of no use if earlier bytes are lost.
+// extendMax limits the writes of extendEnd. It is part of the format.
+const extendMax = 32
+
+// extendEnd lets the unsynced end of n include the bytes that op is about to put behind it, or into its holes. The
+// mount has synced them, for example because they begin inside a block. But they go if earlier bytes are lost.
 func (a *apply) extendEnd(n *node, op Commit) error {
 	onlyReplaces := op.End <= n.Size && int64(n.Blocks)*blockstore.Size >= n.Size
 	if op.Grows || onlyReplaces || n.Size == 0 || len(op.Extents) == 0 {
 		return nil
 	}
-	end, err := unsyncedEnd(a.tx, &n.Inode, 1)
-	if size := max(n.Size, op.End); err == nil && len(end) > 0 && end[0].to < size {
-		end[0].to = size
-		return a.tx.Set(end[0].key, end[0].encode())
+	end, err := unsyncedEnd(a.tx, &n.Inode, extendMax)
+	for _, g := range end {
+		if size := max(n.Size, op.End); err == nil && g.to < size {
+			g.to = size
+			err = a.tx.Set(g.key, g.encode())
+		}
 	}
 	return err
 }

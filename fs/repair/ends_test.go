@@ -125,6 +125,20 @@ func TestStableBytesShieldAnEarlierEnd(t *testing.T) {
 	r.expect(3, 0)
 }
 
+func TestFilledHoleBelongsToTheEnd(t *testing.T) {
+	r := newEndRig(t, two)
+	r.do(r.growth())
+	filling := r.growth()
+	filling.Grows, filling.Synced = false, true
+	r.do(meta.SetAttr{Ino: r.ino, Mask: meta.SetSize, Size: filling.End})
+	r.do(r.growth())
+	r.do(filling)
+	r.cutPower()
+	r.start(0, true)
+	r.start(1, true)
+	r.expect(1, 0)
+}
+
 func TestUnsyncedBytesReplaceNoOthers(t *testing.T) {
 	r := newEndRig(t, two)
 	late := r.growth()
