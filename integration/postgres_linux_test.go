@@ -27,42 +27,6 @@ type database struct {
 	server *exec.Cmd
 }
 
-// killADatabase kills a database server on the drive while clients write, and in every second round also the peer on
-// whose mount it runs. A server on the next mount continues each time. No acknowledged row is lost, the account
-// balances agree, and no page or index is damaged.
-func killADatabase(t *testing.T, c *harness.Cluster) {
-	d := newDatabase(t, c)
-	rounds, scale := 2, "1"
-	if harness.Soak() {
-		rounds, scale = 20, "10"
-	}
-	d.do("initdb", "-D", c.Peer(1).Path("db"), "-U", "owner", "-A", "trust", "--data-checksums", "--no-locale",
-		"--no-instructions")
-	d.start(c.Peer(1).Path("db"))
-	d.do("pgbench", "-i", "-q", "-s", scale)
-	d.ask("create table told(round int, n int)")
-	for round := range rounds {
-		here, next := c.Peer(round%3+1), c.Peer((round+1)%3+1)
-		told := d.work(round)
-		for d.ask(fmt.Sprintf("select count(*) > 0 from told where round = %d", round)) != "t" {
-			after(50 * time.Millisecond)
-		}
-		after(time.Second)
-		if round%2 == 1 {
-			here.Kill()
-		}
-		d.kill()
-		rows := told()
-		d.start(next.Path("db"))
-		d.check(round, rows)
-		if round%2 == 1 && round+1 < rounds {
-			here.Restart()
-			c.WaitHealthy()
-		}
-	}
-	d.do("pg_amcheck", "--install-missing", "--heapallindexed", "postgres")
-}
-
 // check tests that all acknowledged rows of a round exist, and that the other tables are consistent.
 func (d *database) check(round, rows int) {
 	d.t.Helper()

@@ -15,8 +15,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// Common programs work on the drive, also when one mount continues the work of another. The test of locks covers
-// SQLite.
+// Common programs work on the drive, also when one mount continues the work of another. Package programs covers
+// databases.
 func TestPrograms(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
@@ -29,7 +29,6 @@ func TestPrograms(t *testing.T) {
 	t.Run("go build", func(t *testing.T) { buildAProgram(t, mounts) })
 	t.Run("fio", func(t *testing.T) { writeAndVerify(t, mounts) })
 	t.Run("stress-ng", func(t *testing.T) { stress(t, mounts) })
-	t.Run("PostgreSQL", func(t *testing.T) { killADatabase(t, c) })
 }
 
 // do runs a program in a directory and returns its output.

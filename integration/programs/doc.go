@@ -1,0 +1,15 @@
+// Package programs lets real programs judge the drive. PostgreSQL, MariaDB, SQLite, LMDB, git and qemu-io work with
+// their default settings in the guide's home of two machines, while random faults hit it. make programs runs it.
+//
+// Only a power cut stops the programs of a machine. Otherwise a program is started again only after it has ended or
+// reported an error, because the dangerous program is the one that goes on after its bytes were lost.
+//
+// Each program stores numbered records, and never removes one, so later work cannot hide a loss. The test demands:
+//
+//	after each fault, every program confirms a new record
+//	at the end, the program's own check passes on the other machine
+//	that check finds every confirmed record, once and unchanged
+//
+// A script in testdata drives each program; driver.py has the protocol. The test's own process never touches a mount,
+// so no fault can block it. A seed repeats the faults, but not the calls that they interrupt.
+package programs

@@ -1,0 +1,129 @@
+package programs
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// nobody is the user of all programs.
+const nobody = 65534
+
+// files is a program in one home.
+type files struct {
+	program
+	home    *home
+	local   string   // working directory of its scripts, outside the drive
+	log     *os.File // of all its processes
+	writers []*writer
+	failed  bool
+}
+
+func (h *home) add(p program, near *machine) {
+	f := &files{program: p, home: h, local: filepath.Join(h.dir, p.name)}
+	var err error
+	f.log, err = os.OpenFile(f.local+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	h.must(err, os.Mkdir(f.local, 0o755), os.Chown(f.local, nobody, nobody))
+	h.t.Cleanup(func() { f.log.Close() })
+	for range p.near {
+		f.addWriter(near, false)
+	}
+	for range p.far {
+		f.addWriter(near.other, false)
+	}
+	if p.idle {
+		f.addWriter(near, true)
+	}
+	h.files, h.writers = append(h.files, f), append(h.writers, f.writers...)
+}
+
+// command returns the program's script, for a verb of driver.py.
+func (f *files) command(ctx context.Context, m *machine, verb string) *exec.Cmd {
+	args := []string{filepath.Join(f.home.dir, "scripts", f.script), verb, m.Path(f.name)}
+	cmd := exec.CommandContext(ctx, python, append(args, f.args...)...)
+	cmd.Dir, cmd.Stderr = f.local, f.log
+	cmd.Env = []string{"PATH=/usr/bin:/usr/sbin:" + os.Getenv("PATH"), "HOME=" + f.local, "TMPDIR=" + f.local,
+		"TZ=UTC", fmt.Sprint("WRITERS=", len(f.writers))}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+	if f.forks { // its processes and their shared memory end with the script
+		cmd.SysProcAttr.Cloneflags = syscall.CLONE_NEWPID | syscall.CLONE_NEWIPC
+	}
+	return cmd
+}
+
+func (f *files) run(m *machine, verb string) (string, error) {
+	ctx, cancel := context.WithTimeout(f.home.t.Context(), patience)
+	defer cancel()
+	f.logf("%s on the %s", verb, m.name)
+	out, err := f.command(ctx, m, verb).Output()
+	if err != nil {
+		return "", fmt.Errorf("%s on the %s: %w", verb, m.name, err)
+	}
+	return string(out), nil
+}
+
+func (f *files) create() error {
+	m := f.writers[0].machine
+	if err := f.home.tool("install", "-d", "-m", "700", "-o", strconv.Itoa(nobody), m.Path(f.name)); err != nil {
+		return err
+	}
+	_, err := f.run(m, "create")
+	return err
+}
+
+// check runs the program's own check, and compares the records that it finds with the confirmed ones. The writers must
+// have ended.
+func (f *files) check() error {
+	out, err := f.run(f.writers[0].machine.other, "check")
+	if err != nil {
+		return err
+	}
+	found := map[string]bool{}
+	for n := range strings.FieldsSeq(out) {
+		if found[n] {
+			return fmt.Errorf("record %s is there twice", n)
+		}
+		found[n] = true
+	}
+	var lost []string
+	confirmed, starts := 0, 0
+	for _, w := range f.writers {
+		confirmed, starts = confirmed+len(w.confirmed), starts+w.starts
+		for n, c := range w.confirmed {
+			if !found[strconv.Itoa(n)] {
+				lost = append(lost, fmt.Sprintf("%s record %d of %v", c.at.UTC().Format(timeOfDay), n, w))
+			}
+		}
+	}
+	if slices.Sort(lost); len(lost) > 0 {
+		return fmt.Errorf("%d of %d confirmed records are lost, first:\n%s", len(lost), confirmed,
+			strings.Join(lost[:min(len(lost), 10)], "\n"))
+	}
+	f.home.t.Logf("%s has all %d confirmed records, after %d starts", f.name, confirmed, starts)
+	return nil
+}
+
+// fail reports a failure, and keeps a copy of the program's files beside its log. The other programs go on.
+func (f *files) fail(err error) {
+	f.failed = true
+	for _, w := range f.writers {
+		w.stop()
+	}
+	log, _ := os.ReadFile(f.log.Name())
+	f.home.t.Errorf("%s FAILS after fault %d: %v\nits log ends with:\n%s", f.name, f.home.faults, err,
+		log[max(0, len(log)-1500):])
+	if err := f.home.tool("cp", "-aT", f.writers[0].machine.Path(f.name), f.local+".files"); err != nil {
+		f.home.t.Logf("copy of the files of %s: %.500v", f.name, err)
+	}
+}
+
+func (f *files) logf(format string, args ...any) {
+	fmt.Fprintln(f.log, time.Now().UTC().Format(timeOfDay), fmt.Sprintf(format, args...))
+}

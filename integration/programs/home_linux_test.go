@@ -1,0 +1,190 @@
+package programs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"dfs/integration/harness"
+)
+
+const (
+	patience  = 4 * time.Minute // for anything that must happen
+	timeOfDay = "15:04:05.000"
+)
+
+type machine struct {
+	*harness.Peer
+	name  string
+	disk  *harness.LoopDisk
+	other *machine
+}
+
+// home is a server and a desktop as in the guide, with all programs at work.
+type home struct {
+	t        *testing.T
+	rng      *rand.Rand
+	dir      string // local: scripts, sockets and logs. It stays after a failure
+	cluster  *harness.Cluster
+	machines []*machine // the server first
+	files    []*files
+	writers  []*writer
+	faults   int // so far
+	history  strings.Builder
+}
+
+func newHome(t *testing.T, seed uint64, from string) *home {
+	dir, err := os.MkdirTemp("", fmt.Sprintf("dfs-programs-%d-", seed))
+	h := &home{t: t, rng: rand.New(rand.NewPCG(seed, 0)), dir: dir}
+	h.must(err)
+	t.Cleanup(func() { h.report(seed) })
+	h.must(os.Chmod(dir, 0o755), os.Chmod(filepath.Dir(t.TempDir()), 0o755),
+		os.CopyFS(filepath.Join(dir, "scripts"), os.DirFS("testdata")))
+	h.startMachines(from)
+	for _, p := range programs {
+		if near := h.machines[h.rng.IntN(2)]; regexp.MustCompile(*only).MatchString(p.name) {
+			h.add(p, near)
+		}
+	}
+	if len(h.files) == 0 {
+		t.Fatalf("no program matches %q", *only)
+	}
+	if h.eachProgram((*files).create); t.Failed() {
+		t.FailNow()
+	}
+	server := h.machines[0]
+	h.ctl("wait", "durable", server.Mount, "--timeout", patience.String())
+	h.ctl("snapshot", "schedule", server.Mount, "hourly=24,daily=7,monthly=12")
+	h.note("the programs start")
+	for _, w := range h.writers {
+		w.start()
+	}
+	t.Cleanup(func() {
+		h.cluster.KillAll() // a program cannot end while it waits for a daemon
+		for _, w := range h.writers {
+			w.kill()
+		}
+	})
+	h.awaitProgress()
+	return h
+}
+
+func (h *home) startMachines(from string) {
+	server := &machine{name: "server", disk: harness.NewLoopDisk(h.t, "ext4", 2<<30)}
+	desktop := &machine{name: "desktop", disk: harness.NewLoopDisk(h.t, "ext4", 2<<30), other: server}
+	server.other, h.machines = desktop, []*machine{server, desktop}
+	h.cluster = harness.Start(h.t, 1, harness.Options{Net: true, From: from,
+		DataOf: func(n int) string { return filepath.Join(h.machines[n-1].disk.Dir, "dfs") }})
+	server.Peer, desktop.Peer = h.cluster.Peer(1), h.cluster.AddWithFlags("--vote", "spare")
+	for _, m := range h.machines {
+		h.must(os.Link(m.Log, filepath.Join(h.dir, m.name+".log")))
+	}
+	h.cluster.WaitHealthy()
+}
+
+// eachProgram runs step at once for all programs that have not failed.
+func (h *home) eachProgram(step func(*files) error) {
+	var all sync.WaitGroup
+	for _, f := range h.files {
+		if f.failed {
+			continue
+		}
+		all.Go(func() {
+			if err := step(f); err != nil {
+				f.fail(err)
+			}
+		})
+	}
+	all.Wait()
+}
+
+// awaitProgress waits until each busy writer has confirmed a record that it began after this call.
+func (h *home) awaitProgress() {
+	for _, m := range h.machines {
+		m.WaitReady()
+	}
+	h.eachProgram(func(f *files) error {
+		for _, w := range f.writers {
+			w.expectProgress()
+		}
+		for _, w := range f.writers {
+			if err := w.awaitProgress(); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// judge ends the programs in the orderly way, and lets them check their files.
+func (h *home) judge() {
+	h.note("the programs end and check their files")
+	h.eachProgram(func(f *files) error {
+		for _, w := range f.writers {
+			if err := w.finish(); err != nil {
+				return err
+			}
+		}
+		return f.check()
+	})
+}
+
+func (h *home) note(format string, args ...any) {
+	fmt.Fprintf(&h.history, "%s %2d  %s\n", time.Now().UTC().Format(timeOfDay), h.faults, fmt.Sprintf(format, args...))
+	h.must(os.WriteFile(filepath.Join(h.dir, "faults.log"), []byte(h.history.String()), 0o644))
+}
+
+func (h *home) report(seed uint64) {
+	h.t.Logf("the faults:\n%s", &h.history)
+	if h.t.Failed() {
+		h.t.Logf("make programs SEED=%d FAULTS=%d repeats them. The logs are in %s", seed, max(h.faults, 1), h.dir)
+	} else {
+		h.must(os.RemoveAll(h.dir))
+	}
+}
+
+// retry repeats a step of a fault that the drive may refuse for a while.
+func (h *home) retry(step func() error) {
+	for end := time.Now().Add(patience); ; time.Sleep(time.Second) {
+		err := step()
+		if err == nil || time.Now().After(end) {
+			h.must(err)
+			return
+		}
+		h.note("once more: %v", err)
+	}
+}
+
+func (h *home) ctl(args ...string) {
+	if out, code := h.machines[0].Ctl(args...); code != 0 {
+		h.t.Fatalf("dfsctl %q: %s", args, out)
+	}
+}
+
+// tool runs a command as root.
+func (h *home) tool(name string, args ...string) error {
+	ctx, cancel := context.WithTimeout(h.t.Context(), patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, name, args...)
+	cmd.Env = []string{"LC_ALL=C"}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	return nil
+}
+
+func (h *home) must(errs ...error) {
+	h.t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		h.t.Fatal(err)
+	}
+}

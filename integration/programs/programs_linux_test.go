@@ -1,0 +1,98 @@
+package programs
+
+import (
+	"flag"
+	"fmt"
+	"os/exec"
+	"testing"
+
+	"dfs/fs/fstest"
+	"dfs/integration/harness"
+	"dfs/net/testenv"
+)
+
+var (
+	faultCount = flag.Int("faults", harness.Size(len(everyKind), 100), "number of faults, in all homes together")
+	only       = flag.String("only", "", "run only the programs that match this regular expression")
+	release    = flag.String("release", "", "run the peers of this release, such as 0.4.0")
+)
+
+func TestMain(m *testing.M) {
+	fstest.Apart()
+	if flag.Parse(); testenv.OnlyQuick() { // the test skips, so it needs no programs
+		m.Run()
+		return
+	}
+	harness.Main(m)
+}
+
+// program is a set of files, and the processes that write them.
+type program struct {
+	name   string   // also that of its directory on the drive
+	script string   // in testdata
+	args   []string // for the script
+
+	near, far int  // writers on a machine that is drawn for the program, and on the other one
+	idle      bool // a further near writer keeps the files open, and seldom uses them
+	forks     bool // the script starts further processes
+}
+
+var programs = []program{
+	{name: "postgresql", script: "use_postgresql.py", near: 1, forks: true},
+	{name: "mariadb", script: "use_mariadb.py", near: 1, forks: true},
+	{name: "sqlite-delete-full", script: "use_sqlite.py", args: []string{"delete", "full"}, near: 2, far: 1},
+	{name: "sqlite-delete-normal", script: "use_sqlite.py", args: []string{"delete", "normal"}, near: 1, far: 1},
+	{name: "sqlite-wal-full", script: "use_sqlite.py", args: []string{"wal", "full"}, near: 2},
+	{name: "sqlite-wal-normal", script: "use_sqlite.py", args: []string{"wal", "normal"}, near: 1, idle: true},
+	{name: "sqlite-wal-turns", script: "use_sqlite.py", args: []string{"wal", "full", "turns"}, near: 1, far: 1},
+	{name: "lmdb", script: "use_lmdb.py", near: 2},
+	{name: "git", script: "use_git.py", near: 1, forks: true},
+	{name: "qemu", script: "use_qemu.py", near: 1, forks: true},
+	{name: "reopen", script: "use_reopen.py", near: 1, far: 1},
+}
+
+// python is Debian's interpreter. Another one in PATH would not find Debian's modules.
+const python = "/usr/bin/python3"
+
+func needPrograms(t *testing.T) {
+	harness.NeedFUSE(t)
+	harness.NeedNet(t)
+	for program, pkg := range map[string]string{
+		"initdb": "postgresql", "mariadb-install-db": "mariadb-server", "git": "git", "qemu-io": "qemu-utils",
+	} {
+		harness.Need(t, program, pkg)
+	}
+	if exec.Command(python, "-c", "import lmdb").Run() != nil {
+		harness.Lacks(t, "Python's module lmdb is missing: apt-get install python3-lmdb")
+	}
+}
+
+// peerPrograms returns the directory for harness.Options.From.
+func peerPrograms(t *testing.T) string {
+	for _, r := range harness.Releases {
+		if r.Version == *release {
+			return r.Programs(t)
+		}
+	}
+	if *release != "" {
+		t.Fatalf("there is no release %s", *release)
+	}
+	return ""
+}
+
+// The faults are divided among homes with consecutive seeds. Homes mostly wait, so several run side by side.
+func TestProgramsLoseNothing(t *testing.T) {
+	testenv.NeedAll(t, "runs databases through faults")
+	needPrograms(t)
+	from, perHome := peerPrograms(t), len(everyKind)+len(further)
+	for left, seed := *faultCount, testenv.FirstSeed(); left > 0; left, seed = left-perHome, seed+1 {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			harness.Together(t)
+			h := newHome(t, seed, from)
+			for _, f := range drawFaults(h.rng)[:min(left, perHome)] {
+				h.suffer(f)
+			}
+			h.judge()
+		})
+	}
+}

@@ -1,0 +1,62 @@
+"""The common part of the scripts. The test calls each as: use_NAME.py VERB DIRECTORY [ARGUMENT...]
+
+create   makes the program's files in DIRECTORY, which is on the drive.
+check    runs the program's own check, and prints the number of each sound record.
+work     stores records until its input ends, or until the first error. A line of input makes it hurry. It prints:
+             begin N     before it touches record N
+             stored N    if only a power cut of this machine may take the record
+             durable N   if nothing may take it
+
+The working directory is local. The test creates the file power-cut there when the machine has lost power.
+"""
+import itertools
+import os
+import random
+import select
+import sys
+import time
+
+verb, directory, *arguments = sys.argv[1:]
+writers = int(os.environ["WRITERS"])
+first = int(os.getenv("FIRST", 0))
+
+
+def say(word, *numbers):
+    for n in numbers:
+        os.write(1, f"{word} {n}\n".encode())
+
+
+def records():
+    """Yields the numbers of new records. The pauses between them save processor time."""
+    hurry_until = 0
+    for n in itertools.count(first, writers):
+        say("begin", n)
+        yield n
+        pause = 6 if os.environ["IDLE"] == "true" else random.uniform(0, 1.5)
+        if select.select([0], [], [], 0.01 if time.monotonic() < hurry_until else pause)[0]:
+            if not os.read(0, 100):
+                return
+            hurry_until = time.monotonic() + 0.5
+
+
+def body(n):
+    """The text of a record. Some are too large to travel in the drive's log."""
+    return random.Random(n).randbytes((20, 300, 100, 2500, 50, 700, 20000)[n % 7]).hex()
+
+
+def one_in(n):
+    return random.randrange(n) == 0
+
+
+def fsync(path):
+    fd = os.open(path, os.O_RDONLY)
+    os.fsync(fd)
+    os.close(fd)
+
+
+def main(create, work, check):
+    random.seed(first)
+    if verb == "check":
+        print(*check())
+    else:
+        {"create": create, "work": work}[verb]()

@@ -1,0 +1,39 @@
+"""LMDB. It reads through a map, and its processes coordinate through a mapped lock file."""
+import tempfile
+
+import lmdb
+
+from driver import body, directory, main, records, say
+
+
+def environment():
+    return lmdb.open(directory, map_size=1 << 30, create=False)
+
+
+def create():
+    with environment() as env, env.begin(write=True) as txn:
+        txn.put(b"total", b"0")
+
+
+def work():
+    with environment() as env:
+        for n in records():
+            with env.begin(write=True) as txn:
+                txn.put(b"%d" % n, body(n).encode())
+                txn.put(b"total", b"%d" % (int(txn.get(b"total")) + n))
+            say("durable", n)
+
+
+def check():
+    with environment() as env, tempfile.TemporaryDirectory() as copy:
+        env.copy(copy, compact=True)  # fails unless the used and the free pages add up
+        with env.begin() as txn:
+            found = dict(txn.cursor())
+    total = int(found.pop(b"total"))
+    assert total == sum(map(int, found)), "the total does not match the records"
+    for n, text in found.items():
+        assert text.decode() == body(int(n)), f"record {n} has changed"
+        yield int(n)
+
+
+main(create, work, check)

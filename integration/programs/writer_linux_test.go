@@ -1,0 +1,199 @@
+package programs
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"dfs/net/clock"
+)
+
+// writer keeps one process of a program running, as a service manager would, and records its confirmations.
+type writer struct {
+	files   *files
+	id      int // within its program. Its records have the numbers id, id+len(files.writers), ...
+	idle    bool
+	machine *machine // changes only while the writer is stopped
+
+	stop  context.CancelFunc // ends the restarts, and asks the process to end
+	ended chan struct{}
+
+	mu        sync.Mutex
+	process   *os.Process // nil between two starts
+	input     io.Writer
+	starts    int
+	next      int // the first record that it has not begun
+	expected  int // the first record that counts as progress
+	newest    int // of the confirmed records
+	confirmed map[int]confirmation
+}
+
+type confirmation struct {
+	at      time.Time
+	durable bool // otherwise a power cut of the writer's machine may take the record
+}
+
+func (f *files) addWriter(m *machine, idle bool) {
+	id := len(f.writers)
+	f.writers = append(f.writers, &writer{files: f, id: id, idle: idle, machine: m, next: id, newest: -1,
+		confirmed: map[int]confirmation{}, stop: func() {}})
+}
+
+func (w *writer) String() string { return fmt.Sprintf("writer %d on the %s", w.id, w.machine.name) }
+
+func (w *writer) start() {
+	ctx, stop := context.WithCancel(context.Background())
+	w.stop, w.ended = stop, make(chan struct{})
+	go func() {
+		defer close(w.ended)
+		const pauseMin, pauseMax = 100 * time.Millisecond, 2 * time.Second
+		for pause := time.Duration(0); clock.Sleep(ctx, pause); pause = min(pauseMin+3*pause, pauseMax) {
+			before := w.newest
+			w.files.logf("%v starts", w)
+			w.files.logf("%v has ended: %v", w, w.runOnce(ctx))
+			if w.newest > before {
+				pause = 0
+			}
+		}
+	}()
+}
+
+func (w *writer) runOnce(ctx context.Context) error {
+	cmd, output, err := w.launch(ctx)
+	if err != nil {
+		return err
+	}
+	for lines := bufio.NewScanner(output); lines.Scan(); {
+		w.hear(lines.Text())
+	}
+	w.mu.Lock()
+	w.process = nil
+	w.mu.Unlock()
+	return cmd.Wait()
+}
+
+func (w *writer) launch(ctx context.Context) (*exec.Cmd, io.Reader, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	cmd := w.files.command(ctx, w.machine, "work")
+	cmd.Env = append(cmd.Env, fmt.Sprint("FIRST=", w.next), fmt.Sprint("IDLE=", w.idle))
+	input, inErr := cmd.StdinPipe()
+	output, outErr := cmd.StdoutPipe()
+	cmd.Cancel = func() error { return input.Close() }
+	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
+		return nil, nil, err
+	}
+	w.process, w.input = cmd.Process, input
+	w.starts++
+	return cmd, output, nil
+}
+
+func (w *writer) hear(line string) {
+	w.files.logf("%v: %s", w, line)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	word, number, _ := strings.Cut(line, " ")
+	switch n, err := strconv.Atoi(number); {
+	case err == nil && word == "begin":
+		w.next = n + len(w.files.writers)
+	case err == nil && (word == "stored" || word == "durable"):
+		w.confirmed[n], w.newest = confirmation{time.Now(), word == "durable"}, max(w.newest, n)
+	default:
+		w.files.home.t.Errorf("%s prints %q", w.files.script, line)
+	}
+}
+
+func (w *writer) expectProgress() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.expected = w.next
+}
+
+// awaitProgress waits for a record that was begun after expectProgress.
+func (w *writer) awaitProgress() error {
+	const startsMax = 30 // they take a minute, which is longer than the locks of a dead machine last
+	_, before := w.progress()
+	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+		switch made, starts := w.progress(); {
+		case made || w.idle:
+			return nil
+		case starts-before > startsMax || time.Since(began) > patience:
+			return fmt.Errorf("%v has confirmed nothing in %v and %d starts", w, time.Since(began).Round(time.Second),
+				starts-before)
+		}
+	}
+}
+
+func (w *writer) progress() (made bool, starts int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.newest >= w.expected, w.starts
+}
+
+// hurry lets a busy writer work without pauses for a moment.
+func (w *writer) hurry() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.process != nil && !w.idle {
+		_, _ = io.WriteString(w.input, "\n") // it may just have ended
+	}
+}
+
+// finish lets the process close its files and end.
+func (w *writer) finish() error {
+	w.stop()
+	select {
+	case <-w.ended:
+		return nil
+	case <-time.After(patience):
+		return fmt.Errorf("%v does not end", w)
+	}
+}
+
+func (w *writer) kill() {
+	w.stop()
+	w.signal(syscall.SIGKILL)
+	if err := w.finish(); err != nil {
+		w.files.home.t.Fatalf("%s: %v", w.files.name, err)
+	}
+}
+
+func (w *writer) losePower() {
+	w.kill()
+	maps.DeleteFunc(w.confirmed, func(_ int, c confirmation) bool { return !c.durable })
+	w.files.home.must(os.WriteFile(filepath.Join(w.files.local, "power-cut"), nil, 0o644))
+}
+
+// signal sends s to the process and its descendants.
+func (w *writer) signal(s syscall.Signal) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.process != nil {
+		signalTree(w.process.Pid, s)
+	}
+}
+
+// signalTree does not use a process group, because the children of PostgreSQL leave theirs.
+func signalTree(pid int, s syscall.Signal) {
+	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
+	for _, list := range lists {
+		children, _ := os.ReadFile(list)
+		for child := range strings.FieldsSeq(string(children)) {
+			if id, err := strconv.Atoi(child); err == nil {
+				signalTree(id, s)
+			}
+		}
+	}
+	_ = syscall.Kill(pid, s) // it may just have ended
+}
