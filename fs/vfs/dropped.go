@@ -1,6 +1,8 @@
 package vfs
 
 import (
+	"time"
+
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/net/fault"
@@ -10,12 +12,62 @@ import (
 // on as if they were there. So the open handles of their file break: all calls fail. And the file's next fsync fails
 // through any handle, because programs like PostgreSQL open a file again to sync it.
 
-// failNextFsync records that ino has lost bytes.
+// failNextFsync records that ino has lost bytes. Call it before the node that has dropped them is unlocked.
 func (f *FS) failNextFsync(ino meta.Ino) {
+	f.lostBytes.Store(true)
 	f.keepUnreported(ino, f.o.Ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: unreported}))
 }
 
+// breakHandles makes the open handles of ino fail for good. The caller holds no lock.
+func (f *FS) breakHandles(ino meta.Ino) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, h := range f.handles {
+		if h.n != nil && h.n.ino == ino {
+			h.lost.Store(true)
+			h.broken.Store(true)
+			h.record.Mark(lost|broken, true)
+		}
+	}
+}
+
+// dropAtEnd records the loss of the bytes that the last flush of a daemon has left.
+func (f *FS) dropAtEnd() {
+	for _, n := range f.pinAll() {
+		n.mu.Lock()
+		if n.file.AtRisk() {
+			f.failNextFsync(n.ino)
+		}
+		n.mu.Unlock()
+		f.unpin(n)
+	}
+}
+
+// loadUnreported learns of the losses that earlier mounts have not reported.
+func (f *FS) loadUnreported() {
+	if f.o.Journal == nil {
+		return
+	}
+	inos, err := f.o.Journal.Dropped(time.Now().Add(-f.o.Boot()))
+	if err != nil {
+		f.o.Log.Warn("cannot list the files that have lost bytes", "err", err)
+	}
+	for _, ino := range inos {
+		f.keepUnreported(meta.Ino(ino), nil)
+	}
+}
+
+func (f *FS) storeUnreported(ino meta.Ino, on bool) {
+	if f.o.Journal == nil {
+		return
+	}
+	if err := f.o.Journal.MarkDropped(uint64(ino), on); err != nil {
+		f.o.Log.Warn("cannot store whether a file has lost bytes", "ino", ino, "err", err)
+	}
+}
+
 func (f *FS) keepUnreported(ino meta.Ino, r *ledger.Record) {
+	f.storeUnreported(ino, true)
 	if _, twice := f.unreported.LoadOrStore(ino, r); twice {
 		f.o.Ledger.Remove(r)
 	}
@@ -26,6 +78,7 @@ func (f *FS) reportDropped(h *handle) error {
 	r, first := f.unreported.LoadAndDelete(h.n.ino)
 	if first {
 		f.o.Ledger.Remove(r.(*ledger.Record))
+		f.storeUnreported(h.n.ino, false)
 	}
 	if first || h.broken.Load() {
 		return bytesLost(h.n.ino)

@@ -552,5 +552,5 @@ func (f *FS) appliedUnderLocks(ctx context.Context, op meta.Op, through ...*hand
 }
 
 func lockLost(ino meta.Ino) error {
-	return fault.New("vfs lock", fault.Ended, "locks on inode %d were lost in an absence or a crash", ino)
+	return fault.New("vfs lock", fault.Ended, "locks or written bytes of inode %d were lost", ino)
 }

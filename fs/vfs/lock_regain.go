@@ -318,10 +318,14 @@ func (f *FS) dropUnflushed(ino meta.Ino) {
 	}
 	defer f.unpin(n)
 	f.lockNode(n)
-	defer f.unlockNode(n)
-	if bytes := n.file.Cost(); n.file.LoseLocks(lockLost(ino)) {
-		f.lostBytes.Store(true)
-		f.o.Log.Error("bytes dropped: the locks under which they were written are lost", "ino", ino, "bytes", bytes)
+	bytes, dropped := n.file.Cost(), n.file.LoseLocks(lockLost(ino))
+	if dropped {
+		f.failNextFsync(ino)
 		n.progress.Send()
+	}
+	f.unlockNode(n)
+	if dropped {
+		f.breakHandles(ino)
+		f.o.Log.Error("bytes dropped: the locks under which they were written are lost", "ino", ino, "bytes", bytes)
 	}
 }

@@ -218,7 +218,7 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	if err == nil {
 		err = f.checkInherited(ctx, h.n)
 	}
-	return cmp.Or(h.report(err), f.reportDropped(h))
+	return cmp.Or(f.reportDropped(h), h.report(err))
 }
 
 // report returns err if that is not nil. Otherwise it returns the file's newest error, such as that of a background

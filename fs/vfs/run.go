@@ -50,6 +50,7 @@ func (f *FS) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			f.FlushAll(context.WithoutCancel(ctx))
 			f.tasks.end()
+			f.dropAtEnd()
 			return nil
 		}
 	}
@@ -87,7 +88,7 @@ func (f *FS) abandon(n *node) bool {
 	if n.refs > 1 || !n.file.Abandon() {
 		return false
 	}
-	f.lostBytes.Store(true)
+	f.failNextFsync(n.ino)
 	_, err := n.file.Failures()
 	f.o.Log.Error("bytes dropped: every flush failed, and the file was closed with an error", "ino", n.ino,
 		"bytes", bytes, "err", err)

@@ -155,6 +155,9 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 		// Record the unsynced extents while n is still locked. Otherwise a concurrent syncRecent could find neither a
 		// flush in progress nor these extents, and would return without syncing them.
 		f.noteUnsynced(n.ino, a.Unsynced)
+		if a.Dropped {
+			f.failNextFsync(n.ino)
+		}
 		n.progress.Send()
 	default:
 		if ok { // an op was answered; readers may be waiting to learn whether their view contains it
@@ -171,7 +174,7 @@ func (f *FS) afterFlush(n *node, e writeback.End) error {
 	f.forgetReleased(n)
 	switch {
 	case e.Dropped:
-		f.lostBytes.Store(true)
+		f.breakHandles(n.ino)
 		f.o.Log.Error("flush failed; its bytes are dropped", "ino", n.ino, "err", e.Err)
 	case e.Err != nil:
 		f.o.Log.Warn("flush failed; the bytes stay in memory", "ino", n.ino, "err", e.Err)

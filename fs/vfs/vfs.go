@@ -396,6 +396,7 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	f.endings.recalled = map[meta.Ino]bool{}
 	f.recent.files = map[meta.Ino]unsyncedAt{}
 	f.inherit()
+	f.loadUnreported()
 	return f
 }
 

@@ -21,12 +21,26 @@ func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv
 	if err := f.o.Leaving(); err != nil {
 		return 0, err
 	}
-	return f.WriteMapped(ctx, id, off, p, killPriv)
+	return f.writeHandle(ctx, id, off, p, killPriv)
 }
 
 // WriteMapped is like Write, for pages that a program has changed earlier through a memory map. It works even while
-// this peer is leaving the cluster, because the program has already made the change.
+// this peer is leaving the cluster, because the program has already made the change. After an error the kernel
+// drops the pages.
 func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
+	n, err := f.writeHandle(ctx, id, off, p, killPriv)
+	// Even the readers of a database change its shared memory, and must go on while the mount is read-only.
+	if n < len(p) && !errors.Is(err, fault.ReadOnly) {
+		if h, _ := f.handle(id); h != nil && h.n != nil && !h.lost.Load() {
+			f.o.Log.Error("bytes dropped: mapped pages cannot be written", "ino", h.n.ino, "err", err)
+			f.failNextFsync(h.n.ino)
+			f.breakHandles(h.n.ino)
+		}
+	}
+	return n, err
+}
+
+func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
 	h, err := f.handle(id)
 	if err != nil {
 		return 0, err

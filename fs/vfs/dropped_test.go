@@ -1,0 +1,87 @@
+package vfs_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/delegate/journal"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/fault"
+)
+
+// fsyncAnew syncs a file through a new handle.
+func fsyncAnew(t *testing.T, fs *vfs.FS, ino meta.Ino) error {
+	o, err := fs.Open(bg, ino, update)
+	must(t, err)
+	defer fs.Release(o.Handle)
+	return fs.Fsync(bg, o.Handle)
+}
+
+func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
+	for name, drop := range map[string]func(*mates, meta.Ino, vfs.Handle){
+		"lost locks": func(m *mates, _ meta.Ino, h vfs.Handle) {
+			must(t, m.a.Lock(bg, h, excl(1), false, nil))
+			m.a.LoseLocks()
+		},
+		"refused pages": func(m *mates, _ meta.Ino, h vfs.Handle) {
+			_, err := m.a.WriteMapped(bg, h, meta.SizeMax, []byte("x"), false)
+			isKind(t, err, fault.TooBig)
+		},
+		"a recall on a full drive": func(m *mates, ino meta.Ino, h vfs.Handle) {
+			m.blocks.OnWrite = func([]byte) error { return fault.NoSpace }
+			o, err := m.b.Open(bg, ino, update)
+			must(t, err)
+			m.blocks.OnWrite = nil
+			put(t, m.b, o.Handle, 0, "newer")
+			must(t, m.b.Flush(bg, o.Handle))
+			isKind(t, m.a.Flush(bg, h), fault.NoSpace)
+		},
+	} {
+		t.Log(name)
+		m := newMates(t)
+		ino, h := create(t, m.a, "f")
+		idle, err := m.a.Open(bg, ino, update)
+		must(t, err)
+		put(t, m.a, h, 0, "dropped")
+		drop(m, ino, h)
+		isKind(t, fsyncAnew(t, m.a, ino), fault.Ended)
+		must(t, fsyncAnew(t, m.a, ino))
+		for _, h := range []vfs.Handle{h, idle.Handle, h, idle.Handle} {
+			_, err := m.a.Write(bg, h, 0, []byte("x"), false)
+			isKind(t, err, fault.Ended)
+			isKind(t, m.a.Fsync(bg, h), fault.Ended)
+			isKind(t, m.a.Flush(bg, h), fault.Ended)
+		}
+	}
+}
+
+// The drive is full. The bytes of a closed file are given up after some minutes, or when the peer stops.
+func TestDroppedBytesFailAnFsyncAfterARestart(t *testing.T) {
+	for _, runs := range []time.Duration{time.Second, 10 * time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			d, dir := fstest.NewDrive(t, vfs.Options{}), t.TempDir()
+			start := func() *vfs.FS {
+				j, _, err := journal.Open(dir, d.Meta.Session(), journal.Options{})
+				must(t, err)
+				return vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+					vfs.Options{Session: d.Meta.Session(), Journal: j})
+			}
+			fs := start()
+			ino, h := create(t, fs, "f")
+			d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
+			put(t, fs, h, 0, "dropped")
+			isKind(t, fs.Flush(bg, h), fault.NoSpace)
+			fs.Release(h)
+			ctx, stop := context.WithTimeout(bg, runs)
+			defer stop()
+			must(t, fs.Run(ctx))
+			isKind(t, fsyncAnew(t, start(), ino), fault.Ended)
+			must(t, fsyncAnew(t, start(), ino))
+		})
+	}
+}
