@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/cluster/level"
 	"dfs/integration/harness"
 )
 
@@ -135,7 +136,32 @@ func TestReloadIsRefusedWithBytesThatCannotBeStored(t *testing.T) {
 	mustRead(t, server.Path("f"), []byte("ab"))
 }
 
-// Releases can neither reload nor take a mount over.
+// reloadWithOpenFiles updates the peer p of a release, goes back, and updates it again.
+func reloadWithOpenFiles(t *testing.T, p, other *harness.Peer, release *harness.Release) {
+	y, rival := pythonIn(t, p.Mount), pythonIn(t, other.Mount)
+	y.Must(t, `
+f, log = rw("f"), rw("log", os.O_APPEND)
+fcntl.flock(f, fcntl.LOCK_EX); os.write(f, b"...."); m = mmap.mmap(f, 4)`)
+	for i, programs := range []string{harness.Program(""), release.Programs(t), harness.Program("")} {
+		installPrograms(t, programs, p.From)
+		y.Must(t, fmt.Sprintf(`os.write(log, b"%d"); m[%[1]d] = ord("x"); m.flush()`, i))
+		p.Reload()
+	}
+	rival.Want(t, `fcntl.flock(rw("f"), fcntl.LOCK_SH|fcntl.LOCK_NB)`, "EAGAIN")
+	y.Must(t, `os.write(log, b"3"); os.fsync(log); os.fsync(f)`)
+	rival.Want(t, `open("f").read() + open("log").read()`, "xxx.0123")
+}
+
+func TestAReloadThatEndsTheMountSaysSo(t *testing.T) {
+	harness.Together(t)
+	p := harness.Start(t, 1, harness.Options{Args: patientCalls}).Peer(1)
+	must(t, os.WriteFile(filepath.Join(p.Data, "journal", "journal.00000009"), content(1, 500), 0o600))
+	if out, code := p.Dfsd("reload"); code != 1 || !strings.Contains(out, "its mount has ended") {
+		t.Errorf("exit code %d: %s", code, out)
+	}
+}
+
+// Releases before 0.4.0 can neither reload nor take a mount over.
 func TestReloadFromAndToReleases(t *testing.T) {
 	harness.Together(t)
 	harness.EachRelease(t, func(t *testing.T, release *harness.Release) {
@@ -146,6 +172,10 @@ func TestReloadFromAndToReleases(t *testing.T) {
 		p.From = programs
 		p.Up(patientCalls...)
 		p.WaitReady()
+		if release.Level >= level.Homes {
+			reloadWithOpenFiles(t, p, c.Peer(1), release)
+			return
+		}
 		installPrograms(t, harness.Program(""), programs)
 		refusedReload(t, p, 4, "the running version cannot reload")
 		p.Terminate()

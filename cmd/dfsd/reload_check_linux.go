@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/fs/mount/fuse"
 	"dfs/fs/mount/ledger"
 	"dfs/net/fault"
 )
@@ -27,8 +29,9 @@ const (
 
 // reloadCheck is the question of `dfsd up` to the installed program, which may be another version.
 type reloadCheck struct {
-	Config cli.Config // of the running daemon
-	Ledger int        // its ledger.Format
+	Config   cli.Config // of the running daemon
+	Ledger   int        // its ledger.Format
+	Protocol string     // its fuse.Protocol
 }
 
 // reloadVerdict is the answer.
@@ -41,7 +44,7 @@ type reloadVerdict struct {
 func (r *reloader) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
-	question, err := json.Marshal(reloadCheck{r.s.daemonSettings(), ledger.Format})
+	question, err := json.Marshal(reloadCheck{r.s.daemonSettings(), ledger.Format, fuse.Protocol()})
 	if err != nil {
 		return err
 	}
@@ -86,7 +89,8 @@ func (running reloadCheck) judge(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if running.Ledger != ledger.Format && old.Mount != "" {
+	same := running.Ledger == ledger.Format && cmp.Or(running.Protocol, fuse.FirstProtocol) == fuse.Protocol()
+	if !same && old.Mount != "" {
 		return fault.New("reload", fault.Unsupported, "the installed version cannot take over this version's mount")
 	}
 	if _, err := newSupervisor(c, cfg, "", slog.New(slog.DiscardHandler)); err != nil {

@@ -260,5 +260,13 @@ func (r *reloader) outcome(ctx context.Context, ask reloadRequest) (done reloadO
 	if why := r.retreated.Load(); why != nil {
 		err = r.s.refusal(*why)
 	}
+	if r.s.holder.Dropped() {
+		what := "the peer has been reloaded"
+		if why := r.retreated.Load(); why != nil {
+			what = reloadCause(*why) + "; the peer has its old settings"
+		}
+		err = cli.Hint(fault.New("reload", fault.Other, "%s, but its mount has ended, and open files give errors",
+			what), "restart the programs that were using the drive; the peer's log has the cause")
+	}
 	return reloadOutcome{cli.Version, r.s.ready.Load()}, err
 }

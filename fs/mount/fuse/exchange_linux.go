@@ -29,6 +29,7 @@ const (
 	opGetxattr    = 22
 	opListxattr   = 23
 	opFlush       = 25
+	opInit        = 26
 	opReaddir     = 28
 	opReleaseDir  = 29
 	opCreate      = 35

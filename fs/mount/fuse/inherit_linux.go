@@ -2,10 +2,7 @@ package fuse
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
-	"fmt"
-	"os"
 	"sync"
 	"time"
 
@@ -29,12 +26,6 @@ const (
 	dropWait    = 100 * time.Millisecond // before requests are read: a drop may need the answer to one
 	endWait     = 3 * time.Second        // until a connection that was given up has ended
 )
-
-// sum returns ledger.Terms.Sum.
-func (s *Server) sum(initReply []byte) [32]byte {
-	return sha256.Sum256(fmt.Appendf(nil, "%q %q %q %t %x", s.point, s.device, s.o.Identity,
-		s.o.AllowOther || os.Geteuid() == 0, initReply))
-}
 
 // entrust gives a new mount to the holder, with a new ledger. ended is that of the last mount, or nil.
 func (s *Server) entrust(t ledger.Terms, ended *ledger.Ledger) error {
@@ -147,7 +138,7 @@ func (s *Server) inherit(l *ledger.Ledger) error {
 		return err
 	}
 	terms := l.Terms()
-	if reply, err := s.initialize(terms.Init); err != nil || !s.cloned || s.sum(reply) != terms.Sum {
+	if reply, err := s.initialize(terms.Init); err != nil || !s.cloned || s.sum(terms.Init[:], reply) != terms.Sum {
 		return errors.Join(err, errors.New("the mount or its options have changed"))
 	}
 	s.useLedger(l)

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -174,16 +173,16 @@ func (s *Server) connect() (t ledger.Terms, err error) {
 	x.dropRequest()
 	reply, err := s.initialize(t.Init)
 	if err == nil {
+		t.Sum = s.sum(t.Init[:], reply)
 		_, err = unix.Write(s.loop.device, reply)
 	}
-	t.Sum = s.sum(reply)
 	return t, err
 }
 
 // initialize learns the kernel's abilities from its INIT request, and returns the reply.
 func (s *Server) initialize(request [256]byte) (reply []byte, err error) {
 	var in fuse.InitIn
-	copy(unsafe.Slice((*byte)(unsafe.Pointer(&in)), unsafe.Sizeof(in)), request[:])
+	copy(bytesOf(&in), request[:])
 	reply = make([]byte, smallBytes)
 	n, st := s.loop.protocol.HandleRequest([][]byte{request[:min(int(in.Length), len(request))]}, [][]byte{reply})
 	if !st.Ok() || n <= outHeaderBytes {

@@ -24,6 +24,7 @@ type Holder struct {
 	mu       sync.Mutex
 	mount    *Mount    // nil: there is none
 	ended    *Mount    // the last one, while there is none
+	dropped  bool      // see Dropped
 	unserved time.Time // since when nobody answers its requests; zero: a daemon does
 	taken    bool      // the present daemon has it, and limits the wait of programs itself
 	daemon   *line     // nil unless the present daemon has said hello
@@ -128,9 +129,16 @@ func (h *Holder) Drop() {
 func (h *Holder) dropLocked() {
 	if m := h.mount; m != nil {
 		unix.Close(m.Device)
-		h.ended = &Mount{Ledger: m.Ledger, Below: m.Below}
+		h.ended, h.dropped = &Mount{Ledger: m.Ledger, Below: m.Below}, true
 	}
 	h.mount, h.unserved = nil, time.Time{}
+}
+
+// Dropped reports whether any mount has ended in the hands of this Holder.
+func (h *Holder) Dropped() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.dropped
 }
 
 // Release gives the descriptors to the caller, or returns nil.
