@@ -26,7 +26,19 @@ start() {
   until "$1/dfsctl" wait ready --timeout 30s --data data 2>/dev/null; do kill -0 $up; done
 }
 mkdir mnt
-exec 7<mnt # leads below the mount, as the path does for a moment of a restart
+if unshare --user --mount true; then
+  start "$1"
+  while [ ! -e done ]; do true >>mnt/busy || true; done 2>/dev/null &
+  until "$1/dfsctl" events --data data 2>/dev/null | grep -q "mount ended"; do
+    head -c 500 /dev/urandom >data/journal/journal.00000009 # so the mount must end
+    "$1/dfsd" reload --data data >>log 2>&1 || "$1/dfsctl" wait ready --data data >>log
+  done
+  : >done; wait $!
+  "$1/dfsd" stop --data data >>log 2>&1
+  wait $up
+  rmdir mnt; mkdir mnt; rm -r data
+fi
+exec 7<mnt # leads below the mount, as the path may for a moment of a restart
 start "$1"
 echo kept > mnt/file
 mkdir mnt/dir
@@ -62,8 +74,10 @@ grep -c " $PWD/mnt " /proc/mounts || true
 `
 
 // A user without privileges mounts through fusermount3 and owns the new files. After a crash the mount returns, and a
-// stop unmounts it. Status and an event name the files that programs wrote below the mount, also after a reload, and
-// their advice works.
+// stop unmounts it. With user namespaces, no program can write below a mount that is being replaced.
+//
+// Status and an event name the files that programs wrote below the mount, also after a reload, and their advice
+// works.
 func TestMountWithoutPrivileges(t *testing.T) {
 	harness.Together(t)
 	harness.NeedFUSE(t)

@@ -7,11 +7,12 @@ import (
 	"sync"
 )
 
-// Covered is the local directory below a mount, which programs could reach for a moment. It stays open, because they
+// Covered is the local directory below a mount, which programs may reach for a moment. It stays open, because they
 // may go on writing there. A nil Covered is empty. It is safe for concurrent use.
 type Covered struct {
-	mu  sync.Mutex
-	dir *os.File
+	mu    sync.Mutex
+	dir   *os.File
+	point string
 }
 
 // CoveredFrom takes over the Descriptor of another process.
@@ -19,7 +20,7 @@ func CoveredFrom(descriptor int, point string) *Covered {
 	if descriptor == 0 {
 		return nil
 	}
-	return &Covered{dir: os.NewFile(uintptr(descriptor), point)}
+	return &Covered{dir: os.NewFile(uintptr(descriptor), point), point: point}
 }
 
 // Descriptor returns the directory's file descriptor, or 0 if c is nil.
@@ -44,10 +45,9 @@ func (c *Covered) Problem() string {
 	if len(names) == 0 {
 		return ""
 	}
-	point := c.dir.Name()
 	return fmt.Sprintf("during a restart, programs wrote to the local disk below the mount, not to the drive: %s; "+
 		"to get the files: dfsd stop, mv %s %s, start again, and copy them from there into the drive",
-		quoteNames(names), word(point), word(freeName(point)))
+		quoteNames(names), word(c.point), word(freeName(c.point)))
 }
 
 // Close releases the directory.

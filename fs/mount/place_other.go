@@ -14,6 +14,9 @@ import (
 
 const advice = "choose another --mount, or --no-mount"
 
+// barredMode is the mode of a mount point while a user's mount is being replaced.
+const barredMode = os.ModeDir | os.ModeSticky
+
 func check(point string) error {
 	const op = "mount point"
 	if !filepath.IsAbs(point) {
@@ -33,6 +36,8 @@ func check(point string) error {
 		return fault.Because(op, fault.Other, err)
 	case !fi.IsDir():
 		return fault.New(op, fault.NotDir, "%s is not a directory", point)
+	case fi.Mode() == barredMode: // a daemon has died at that moment
+		_ = os.Chmod(point, 0o700) // or the open fails
 	}
 	d, err := os.Open(point)
 	if err != nil {

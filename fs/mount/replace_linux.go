@@ -43,25 +43,14 @@ func Dead(point, subtype string) (bool, error) {
 // under the dead one and then removes the dead one. Kernels before 6.5 cannot do that. There the new mount covers the
 // dead one, which stays until both are unmounted.
 //
-// Users other than root need fusermount3, which cannot handle a dead mount. So the dead mount is removed first, and for
-// some milliseconds programs see the directory. Replace then returns it, and the caller closes it.
-func Replace(point string, o Options) (fd int, below *Covered, err error) {
-	if os.Geteuid() == 0 {
-		fd, err = replaceRoot(point, o)
-		return fd, nil, err
+// Users other than root have other means, see replaceHelper. covered is the directory below the dead mount, or nil. The
+// caller closes it, and the result below.
+func Replace(point string, covered *Covered, o Options) (fd int, below *Covered, err error) {
+	if os.Geteuid() != 0 {
+		return replaceHelper(point, covered, o)
 	}
-	if err := detachHelper(point, true); err != nil {
-		return -1, nil, err
-	}
-	beneath, err := os.Open(point)
-	if err != nil {
-		return -1, nil, fault.Because("mount "+point, kindOf(err), err)
-	}
-	if fd, err = attachHelper(point, o); err != nil {
-		beneath.Close()
-		return -1, nil, err
-	}
-	return fd, &Covered{dir: beneath}, nil
+	fd, err = replaceRoot(point, o)
+	return fd, nil, err
 }
 
 func replaceRoot(point string, o Options) (fd int, err error) {

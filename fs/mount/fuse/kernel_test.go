@@ -371,7 +371,7 @@ func TestDeadMount(t *testing.T) {
 	})
 	var landed string
 	replace := func(point string, o mount.Options) (fd int, err error) {
-		fd, below, err := mount.Replace(point, o)
+		fd, below, err := mount.Replace(point, nil, o)
 		defer below.Close()
 		landed = below.Problem()
 		return fd, err

@@ -40,7 +40,7 @@ type Server struct {
 	canExpire bool
 	guard     *guard.Guard   // nil if there is none
 	refuser   *refuser       // until Run; nil if requests wait without a limit
-	below     *mount.Covered // nil unless the mount point was uncovered during a restart
+	below     *mount.Covered // nil for root
 
 	disconnected atomic.Bool // by Disconnect: Run must not unmount
 	handedOver   atomic.Bool // by HandOver: Run must leave the connection alone
@@ -88,7 +88,7 @@ func mountAnew(point string, last predecessor, fs *vfs.FS, o Options) (*Server, 
 		}
 	}
 	root := os.Geteuid() == 0
-	fd, below, err := attach(point, dead, mount.Options{
+	fd, below, err := attach(point, dead, last.below, mount.Options{
 		Source: o.Source, Subtype: Subtype, AllowOther: o.AllowOther || root, MaxRead: requestBytes,
 	}, o.Log)
 	if err != nil {
@@ -197,13 +197,14 @@ func (s *Server) initialize(request [256]byte) (reply []byte, err error) {
 }
 
 // attach mounts a device at point. It replaces a dead mount if there is one.
-func attach(point string, dead bool, o mount.Options, log *slog.Logger) (fd int, below *mount.Covered, err error) {
+func attach(
+	point string, dead bool, covered *mount.Covered, o mount.Options, log *slog.Logger,
+) (fd int, below *mount.Covered, err error) {
 	if !dead {
-		fd, err = mount.Attach(point, o)
-		return fd, nil, err
+		return mount.Cover(point, o)
 	}
 	log.Info("replacing the mount of a dead daemon", "point", point)
-	fd, below, err = mount.Replace(point, o)
+	fd, below, err = mount.Replace(point, covered, o)
 	if problem := below.Problem(); problem != "" {
 		log.Error(problem)
 	}

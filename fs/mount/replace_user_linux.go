@@ -1,0 +1,106 @@
+package mount
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// replaceHelper is Replace for users other than root. fusermount3 cannot mount over a dead mount, so that is removed
+// first. Meanwhile the directory below it has no permissions. If attachBeside is impossible, the directory is writable
+// while fusermount3 runs, and Covered finds the files that programs put there.
+func replaceHelper(point string, covered *Covered, o Options) (fd int, below *Covered, err error) {
+	mode, barred := covered.bar()
+	if err = detachHelper(point, true); err == nil && covered == nil {
+		covered = openCovered(point)
+		defer covered.Close()
+		mode, barred = covered.bar()
+	}
+	if err == nil && barred {
+		if fd, below, err := attachBeside(point, mode, o); err == nil {
+			return fd, below, nil
+		}
+	}
+	if barred {
+		err = errors.Join(err, covered.dir.Chmod(mode))
+	}
+	if err != nil {
+		return -1, nil, err
+	}
+	return Cover(point, o)
+}
+
+// Cover is Attach. For users other than root it also returns the directory below the mount, which Replace needs.
+func Cover(point string, o Options) (fd int, below *Covered, err error) {
+	if os.Geteuid() != 0 {
+		below = openCovered(point)
+	}
+	if fd, err = Attach(point, o); err != nil {
+		below.Close()
+		return -1, nil, err
+	}
+	return fd, below, nil
+}
+
+// openCovered opens a directory on which nothing is mounted yet, or returns nil.
+func openCovered(point string) *Covered {
+	dir, err := os.Open(point)
+	if err != nil {
+		return nil
+	}
+	return &Covered{dir: dir, point: point}
+}
+
+// bar takes all permissions from the directory, and returns its former mode. It fails unless this user is the owner.
+func (c *Covered) bar() (mode fs.FileMode, ok bool) {
+	if c == nil {
+		return 0, false
+	}
+	info, err := c.dir.Stat()
+	if err != nil {
+		return 0, false
+	}
+	return info.Mode() | 0o700, c.dir.Chmod(barredMode) == nil // a daemon may have died at this point before
+}
+
+// attachBeside mounts at an empty directory that is not writable, which fusermount3 refuses. So it mounts on a new
+// directory, and renames that to point. The kernel lets a process rename a directory only if no mount of its own
+// namespace is on it. So a child does that, whose namespace is older than the mount.
+func attachBeside(point string, mode fs.FileMode, o Options) (fd int, below *Covered, err error) {
+	beside, err := os.MkdirTemp(filepath.Dir(point), ".dfs-mount-")
+	if err != nil {
+		return -1, nil, err
+	}
+	defer os.Remove(beside)
+	if err := os.Chmod(beside, mode); err != nil {
+		return -1, nil, err
+	}
+	mover := exec.Command("sh", "-c", `read -r _ && exec mv -fT "$0" "$1"`, beside, point)
+	mover.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWUSER, Unshareflags: unix.CLONE_NEWNS}
+	signal, err := mover.StdinPipe()
+	if err == nil {
+		err = mover.Start()
+	}
+	if err != nil {
+		return -1, nil, err
+	}
+	if fd, below, err = Cover(beside, o); err == nil {
+		_, _ = io.WriteString(signal, "\n") // if this fails, so does the child
+	}
+	signal.Close()
+	if moved := mover.Wait(); err == nil && moved != nil {
+		unix.Close(fd)
+		below.Close()
+		return -1, nil, errors.Join(moved, detachHelper(beside, true))
+	}
+	if below != nil {
+		below.point = point
+	}
+	return fd, below, err
+}
