@@ -59,6 +59,57 @@ subprocess.run(["flock", "0"], stdin=mine, check=True)`)
 	rival.Must(t, `fcntl.flock(rw("mine"), fcntl.LOCK_EX)`)
 }
 
+// Another machine takes a name that is only in the journal.
+func TestACrashThatLosesANameEndsTheMount(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Args: patientCalls})
+	p, round := c.Peer(2), 0
+	y, rival := pythonIn(t, p.Mount), pythonIn(t, c.Peer(1).Mount)
+	until(t, "the daemon dies before it has sent the name", func() bool {
+		round++
+		y.Must(t, fmt.Sprintf(`
+import signal
+d = "%d/"; os.mkdir(d); f = rw(d + "f"); os.fsync(f)
+os.link(d + "f", d + "name"); os.kill(%d, signal.SIGSTOP)`, round, p.Daemon()))
+		restart := p.CrashAndWait()
+		_, err := rival.Run(fmt.Sprintf(`os.mkdir("%d/name")`, round))
+		restart()
+		p.WaitReady()
+		return err == nil
+	})
+	mustHaveEnded(t, y, `os.fsync(f)`)
+}
+
+func TestSmallWritesOutliveACrash(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Args: patientCalls})
+	other, p := c.Peer(1), c.Peer(2)
+	y, rival := pythonIn(t, p.Mount), pythonIn(t, other.Mount)
+	rival.Must(t, `
+def put(name, text, more=0): f = rw(name, more); os.write(f, text); os.close(f)
+put("old", b"...."); put("log", b"0")`)
+	y.Must(t, `os.mkdir("d"); files = rw("old"), rw("log", os.O_APPEND), rw("new"), rw("d/log", os.O_APPEND)`)
+	for _, digit := range "12" {
+		y.Must(t, fmt.Sprintf(`for f in files: os.write(f, b"%c")`, digit))
+		p.Crash()
+	}
+	y.Must(t, `for f in files: os.write(f, b"3"); os.fsync(f)`)
+	rival.Want(t, `" ".join(open(name).read() for name in ("old", "log", "new", "d/log"))`, "123. 0123 123 123")
+
+	// They never replace newer bytes.
+	until(t, "the daemon dies before its flush", func() bool {
+		y.Must(t, `os.pwrite(files[0], b"mine", 0)`)
+		restart := p.CrashAndWait()
+		flushed := rival.Must(t, `before = open("old").read(); put("old", b"last"); before`) == "mine"
+		restart()
+		p.WaitReady()
+		_, err := y.Run(`os.fsync(files[0])`)
+		return !flushed || err != nil
+	})
+	mustHaveEnded(t, y, `os.fsync(files[0])`)
+	mustRead(t, p.Path("old"), []byte("last"))
+}
+
 // crashes are the two ways in which a crash may go. The second one always ends the mount.
 var crashes = []func(*testing.T, *harness.Peer){
 	func(_ *testing.T, p *harness.Peer) { p.Crash(); p.WaitReady() },

@@ -159,9 +159,10 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 		s.check(t, reader)
 	}
 	for _, p := range c.Peers() {
-		replaced += p.Logged("replacing the mount")
+		replaced += p.Logged("replacing the mount") - p.Logged("were lost with that daemon") -
+			p.Logged("programs have lost their file locks")
 	}
-	if t.Logf("%d of %d kills ended the mount", replaced, kills); replaced > max(kills/10, 2) {
+	if t.Logf("%d of %d kills ended the mount without a loss", replaced, kills); replaced > max(kills/10, 2) {
 		t.Fail()
 	}
 }

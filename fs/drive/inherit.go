@@ -155,7 +155,8 @@ func (d *Mount) awaitInherited(ctx context.Context) (bool, error) {
 		case <-tick.C:
 		}
 	}
-	if !d.Early.ledger().Valid() || d.FS.LacksLocks(nil) || d.continues() && d.Unsent() != (delegate.Unsent{}) {
+	unsent := d.FS.HasSpools() || d.continues() && d.Unsent() != (delegate.Unsent{})
+	if unsent || d.FS.LacksLocks(nil) || !d.Early.ledger().Valid() {
 		return false, d.giveUp("its changes and locks cannot be restored while this peer is cut off")
 	}
 	return true, nil

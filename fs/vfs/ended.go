@@ -22,7 +22,7 @@ const firstOrphan = 1 << 63
 // LostWrites reports whether written bytes were lost with the last daemon of a ledger.
 func LostWrites(l *ledger.Ledger) bool {
 	for _, e := range l.All(ledger.File) {
-		if e.Has(atRisk) {
+		if e.Has(atRisk) && !e.Has(spooled) {
 			return true
 		}
 	}

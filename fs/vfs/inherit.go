@@ -32,16 +32,18 @@ const (
 
 // Flags of ledger.File.
 const (
-	atRisk     ledger.Flags = 1 << iota // a crash would lose changes
+	atRisk     ledger.Flags = 1 << iota // it has changes that are neither committed nor in the journal
 	unsynced                            // peers may not have synced some committed bytes
 	unreported                          // changes were lost, and the next fsync must say so
+	spooled                             // its spool has all those changes
 )
 
 // inheritance is what remains to be done about the files of the last daemon.
 type inheritance struct {
-	fresh    chan struct{} // closed by OpenPagesDropped; nil if nothing was inherited
-	allFresh chan struct{} // closed by AllPagesDropped; likewise
-	ending   clock.Mutex   // held while orphans are given up
+	fresh    chan struct{}               // closed by OpenPagesDropped; nil if nothing was inherited
+	allFresh chan struct{}               // closed by AllPagesDropped; likewise
+	ending   clock.Mutex                 // held while orphans are given up
+	spools   map[meta.Ino]*ledger.Record // the records of the files that were spooled; never changed
 
 	mu      sync.Mutex
 	locks   map[holder]*lockOwner // until InheritLocks
@@ -66,7 +68,7 @@ func (f *FS) recordFile(n *node) {
 	}
 	errs, _ := n.file.Failures()
 	left, _ := n.file.Unsynced()
-	flags := atRisk.If(n.file.AtRisk()) | unsynced.If(left.Since != 0 || n.unchecked)
+	flags := (atRisk | spooled.If(f.checkSpool(n))).If(n.file.AtRisk()) | unsynced.If(left.Since != 0 || n.unchecked)
 	if n.record == nil && (flags != 0 || errs > 0) {
 		n.record = f.o.Ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(n.ino)})
 	}
@@ -93,6 +95,7 @@ func (f *FS) inherit() {
 		}
 		f.inheritHandle(r, e)
 	}
+	f.inherited.spools = map[meta.Ino]*ledger.Record{}
 	for r, e := range l.All(ledger.File) {
 		f.inheritFile(r, e)
 	}
@@ -128,16 +131,23 @@ func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {
 	switch n := f.nodes[meta.Ino(e.Ino)]; {
 	case e.Has(unreported):
 		f.keepUnreported(meta.Ino(e.Ino), r)
+	case e.Has(spooled):
+		f.inherited.spools[meta.Ino(e.Ino)] = r
+		if r.SetCount(0); n != nil && e.Has(unsynced) {
+			n.unchecked = true
+		}
 	case n == nil:
 		f.o.Ledger.Remove(r)
 	default:
-		n.record, n.unchecked = r, e.Has(unsynced)
+		n.record, n.unchecked = r, n.unchecked || e.Has(unsynced)
 		f.recordFile(n)
 	}
 }
 
 // Resume finishes the work of the last daemon. Call it after the replay of the journal, and before the mount is served.
+// If changes turn out to be lost, the ledger becomes void.
 func (f *FS) Resume(ctx context.Context) error {
+	f.repeatSpools(ctx)
 	f.endOrphans(ownerless)
 	// The shared locks of an ended mount must be gone. SQLite would take them as proof that its index is valid.
 	for f.sendUnlocks(ctx) != nil {

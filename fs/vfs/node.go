@@ -39,7 +39,8 @@ type node struct {
 	pushed    pushState
 	created   *meta.Inode    // the new inode, if this mount created the file; nil after the last close
 	record    *ledger.Record // nil until the file is written
-	unchecked bool           // an earlier daemon has left unsynced bytes, which peers may have lost
+	spool     spool
+	unchecked bool // an earlier daemon has left unsynced bytes, which peers may have lost
 
 	// The last result of afterCtime, guarded by mu. A write drops an uncommitted change of the mtime with its ctime.
 	dated meta.Time

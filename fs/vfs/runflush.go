@@ -143,6 +143,10 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 	}
 	_, waited := t.next.(writeback.Await)
 	t.next = n.file.Step(at, t.flush, answer)
+	_, ended := t.next.(writeback.End)
+	if p, _ := t.next.(writeback.Propose); ok || ended || p.Op.Append && n.file.Appending() {
+		f.renewSpool(n)
+	}
 	switch a := t.next.(type) {
 	case writeback.Await:
 		if !waited { // the flush before this one may be gathering

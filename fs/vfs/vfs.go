@@ -350,6 +350,7 @@ type FS struct {
 	dirty      atomic.Int64 // memory that the buffers of all files use, in bytes
 	lostBytes  atomic.Bool  // written bytes were dropped; the kernel may still show them
 	unreported sync.Map     // the inodes whose next fsync must fail, each with its *ledger.Record
+	spooling   atomic.Bool  // set by Resume: small writes are copied into the ledger
 	loggedRead atomic.Int64 // when a failed read was last logged
 	tasks      tasks
 	ahead      *ahead

@@ -10,7 +10,7 @@ import (
 )
 
 // AtEnd is a special offset for Write. The bytes are appended at the end that the file has when they are committed.
-const AtEnd = int64(-1)
+const AtEnd = writeback.AtEnd
 
 // Write copies p into the file's buffer at off, or to the end if the handle appends or off is AtEnd. Usually Write
 // returns at once, and a later failure of the flush is reported at close (FS.Flush) or by Fsync. Write waits if the
@@ -105,15 +105,32 @@ func (f *FS) put(ctx context.Context, n *node, off int64, p []byte) error {
 		return err
 	}
 	defer f.written(n.ino, charged)
-	write := func(at writeback.EventContext) bool { return n.file.Write(at, off, p) }
-	if off == AtEnd {
-		write = func(at writeback.EventContext) bool { return n.file.Append(at, p) }
-	}
-	if err := f.change(ctx, n, write); err != nil {
+	if err := f.buffer(ctx, n, off, p); err != nil {
 		return err
 	}
 	f.flushFull(n)
 	return nil
+}
+
+// buffer is put without the checks for room.
+func (f *FS) buffer(ctx context.Context, n *node, off int64, p []byte) error {
+	var applied uint64
+	if f.o.Applied != nil {
+		applied = f.o.Applied()
+	}
+	return f.change(ctx, n, func(at writeback.EventContext) (done bool) {
+		place := off
+		if off == AtEnd {
+			place = n.file.AppendOffset()
+			done = n.file.Append(at, p)
+		} else {
+			done = n.file.Write(at, off, p)
+		}
+		if done {
+			f.copyWrite(n, applied, place, p)
+		}
+		return done
+	})
 }
 
 // change calls fn with n locked. fn changes n.file, or returns false if earlier changes must be flushed first. In that

@@ -29,6 +29,7 @@ type File struct {
 	// retries has older changes that must be committed separately, in order, before those in the field "buffered". Most
 	// of them come from failed flushes.
 	retries  []change
+	edits    uint64     // see Edits
 	last     time.Time  // time of the last change
 	first    time.Time  // time of the oldest buffered change, or earlier; zero: none
 	flushes  []*Flush   // in the order of their commits; a failed flush stays here until the others have ended
@@ -208,9 +209,8 @@ func (f *File) Write(at EventContext, off int64, p []byte) bool {
 // try again.
 func (f *File) Append(at EventContext, p []byte) bool {
 	c := &f.buffered
-	switch {
-	case f.delegated && !f.ending():
-		place := max(f.committedSize, f.uncommittedEnd())
+	switch place := f.AppendOffset(); {
+	case place != AtEnd:
 		c.appended(place, place+int64(len(p)))
 		c.bytes.write(place, p)
 	case c.bytes.empty() && len(f.flushes) == 0 && c.extend == 0 && len(c.tail)+len(p) <= max(tailMax, len(p)):
@@ -263,6 +263,7 @@ func (f *File) touch(at EventContext) {
 }
 
 func (f *File) changed(at EventContext) {
+	f.edits++
 	f.last = at.Now
 	if f.first.IsZero() {
 		f.first = at.Now

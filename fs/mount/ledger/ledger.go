@@ -1,7 +1,7 @@
 // Package ledger records what a daemon has told its kernel, so that the next daemon can serve the same mount: open
-// handles, their locks, known inodes, and which files have bytes that a crash would lose.
+// handles, their locks, known inodes, which files have unflushed bytes, and a copy of small unflushed writes.
 //
-// A ledger is shared memory that outlives the daemon (fs/mount/holder). It has no names and no bytes of files. Only one
+// A ledger is shared memory that outlives the daemon (fs/mount/holder). It has no names of files. Only one
 // daemon uses it at a time, and that daemon may die between any two instructions. So a record is written before the
 // reply that it describes, and one store of its first word makes it valid.
 //
@@ -39,6 +39,7 @@ const (
 	Reader                   // Count open requests have no inbox; ID is the FirstNumber of the daemon
 	Orphan                   // like Handle, for locks from an ended mount; they last while process PID or Count runs
 	Unserved                 // the mount has not accepted changes yet; Count is 1 if it replaces one that has ended
+	Chunk                    // part ID of the Spool of Ino is the first Count bytes of chunk End
 )
 
 // Flags are defined by the package that writes a kind of records.
@@ -114,20 +115,24 @@ type header struct {
 type Ledger struct {
 	*header
 	records []Record
+	chunks  []byte
 	lent    atomic.Uint64 // the inboxes in use
 	reader  *Record       // of this daemon
 
-	mu   sync.Mutex
-	free []*Record // among the used ones
+	mu         sync.Mutex
+	free       []*Record // among the used ones
+	freeChunks []uint64
 }
 
-// Bytes returns the size of a ledger with so many records.
+// Bytes returns the size of a ledger with so many records. A large ledger uses a part of that for spools.
 func Bytes(records int) int {
 	return int(unsafe.Sizeof(header{})) + records*int(unsafe.Sizeof(Record{}))
 }
 
 func in(memory []byte) *Ledger {
+	memory, chunks := splitChunks(memory)
 	return &Ledger{
+		chunks:  chunks,
 		header:  (*header)(unsafe.Pointer(&memory[0])),
 		records: unsafe.Slice((*Record)(unsafe.Pointer(&memory[Bytes(0)])), (len(memory)-Bytes(0))/(Bytes(1)-Bytes(0))),
 	}
@@ -137,6 +142,7 @@ func in(memory []byte) *Ledger {
 func New(memory []byte, t Terms) *Ledger {
 	l := in(memory)
 	l.terms = t
+	l.findFreeChunks()
 	l.format.Store(Format)
 	return l
 }
@@ -156,6 +162,7 @@ func Open(memory []byte) *Ledger {
 		}
 	}
 	l.daemons.Add(1)
+	l.findFreeChunks()
 	for r := range l.All(0) {
 		l.free = append(l.free, r)
 	}

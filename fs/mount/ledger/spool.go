@@ -1,0 +1,108 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+)
+
+const (
+	chunkBytes = 16 << 10
+	chunkShare = 16 // chunks are the last sixteenth of a ledger: 40 MiB, or 2.5 MiB with 32-bit addresses
+)
+
+// Spool is a series of bytes in a ledger that belongs to a file. The zero value is empty. It is not safe for concurrent
+// use.
+type Spool struct {
+	parts []*Record // all but the last are full
+	bytes int
+}
+
+// Len returns the number of bytes.
+func (s *Spool) Len() int { return s.bytes }
+
+func splitChunks(memory []byte) (rest, chunks []byte) {
+	at := len(memory) - len(memory)/chunkShare/chunkBytes*chunkBytes
+	return memory[:at], memory[at:]
+}
+
+func (l *Ledger) findFreeChunks() {
+	used := map[uint64]bool{}
+	for _, e := range l.All(Chunk) {
+		used[e.End] = true
+	}
+	for i := range uint64(len(l.chunks) / chunkBytes) {
+		if !used[i] {
+			l.freeChunks = append(l.freeChunks, i)
+		}
+	}
+}
+
+// takeChunk returns the chunk that was freed last, so that few pages of memory are ever touched.
+func (l *Ledger) takeChunk() (chunk uint64, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	last := len(l.freeChunks) - 1
+	if last >= 0 {
+		chunk, l.freeChunks = l.freeChunks[last], l.freeChunks[:last]
+	}
+	return chunk, last >= 0
+}
+
+func (l *Ledger) chunkOf(r *Record) []byte { return l.chunks[r.end*chunkBytes:][:chunkBytes] }
+
+// Append adds p to the spool of ino. If there is no room, it returns false. Then, and after a crash, the spool may end
+// with the beginning of p.
+func (l *Ledger) Append(s *Spool, ino uint64, p []byte) bool {
+	for len(p) > 0 {
+		at := s.bytes % chunkBytes
+		if at == 0 && !l.addPart(s, ino) {
+			return false
+		}
+		r := s.parts[len(s.parts)-1]
+		n := copy(l.chunkOf(r)[at:], p)
+		r.SetCount(uint64(at + n))
+		s.bytes, p = s.bytes+n, p[n:]
+	}
+	return true
+}
+
+func (l *Ledger) addPart(s *Spool, ino uint64) bool {
+	chunk, ok := l.takeChunk()
+	if !ok {
+		return false
+	}
+	r := l.Add(Entry{Kind: Chunk, Ino: ino, ID: uint64(len(s.parts)), End: chunk})
+	if r != nil {
+		s.parts = append(s.parts, r)
+	}
+	return r != nil
+}
+
+// Clear empties a spool. A crash meanwhile may leave any of its parts.
+func (l *Ledger) Clear(s *Spool) {
+	if len(s.parts) == 0 {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range slices.Backward(s.parts) {
+		r.head.Store(0)
+		l.free, l.freeChunks = append(l.free, r), append(l.freeChunks, r.end)
+	}
+	*s = Spool{parts: s.parts[:0]}
+}
+
+// TakeSpools removes the spools of earlier daemons, and returns their bytes by inode. Call it before Append.
+func (l *Ledger) TakeSpools() map[uint64][]byte {
+	var all Spool
+	for r := range l.All(Chunk) {
+		all.parts = append(all.parts, r)
+	}
+	slices.SortFunc(all.parts, func(a, b *Record) int { return cmp.Compare(a.id, b.id) })
+	spools := map[uint64][]byte{}
+	for _, r := range all.parts {
+		spools[r.ino] = append(spools[r.ino], l.chunkOf(r)[:r.count.Load()]...)
+	}
+	l.Clear(&all)
+	return spools
+}

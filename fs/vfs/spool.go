@@ -1,0 +1,156 @@
+package vfs
+
+import (
+	"context"
+	"encoding/binary"
+
+	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
+	"dfs/fs/writeback"
+	"dfs/net/fault"
+)
+
+// Databases and logs nearly always have unflushed bytes, so nearly every crash would end their mount. Therefore small
+// writes are also copied into the ledger, and the next daemon repeats them. Streams are left alone: a copy would slow
+// them down.
+//
+// A file's spool has either all its uncommitted writes or none. It never has a write whose commit is known, because
+// another mount may have replaced those bytes since. It consists of pairs of numbers: first the session and a log index
+// from before the writes, and then the offset and the length of each write, followed by its bytes.
+
+const (
+	spoolWrite = 64 << 10 // the largest write that is copied
+	spoolBytes = 8 << 20  // the longest spool
+	pairBytes  = 16
+)
+
+// spool is the copy of a node's uncommitted writes. node.mu guards it.
+type spool struct {
+	ledger.Spool
+	lacking bool   // there are changes, and no copy
+	edits   uint64 // the file's count that the copy includes
+	since   uint64 // the log index
+}
+
+// copyWrite copies a write that has just gone into the buffer of n. applied is a log index from before the write.
+func (f *FS) copyWrite(n *node, applied uint64, off int64, p []byte) {
+	s := &n.spool
+	if s.Len() == 0 && !s.lacking {
+		s.since = applied
+	}
+	switch {
+	case s.lacking || !f.spooling.Load():
+	case len(p) > spoolWrite:
+		f.clearSpool(n)
+	case s.Len() > spoolBytes: // many of its writes may have replaced each other
+		f.renewSpool(n)
+	default:
+		f.addToSpool(n, off, p)
+		s.edits++
+	}
+}
+
+func (f *FS) addToSpool(n *node, off int64, p []byte) {
+	s, l, native := &n.spool, f.o.Ledger, binary.NativeEndian
+	head := make([]byte, 0, 2*pairBytes)
+	if s.Len() == 0 {
+		head = native.AppendUint64(native.AppendUint64(head, f.session.Load()), s.since)
+	}
+	head = native.AppendUint64(native.AppendUint64(head, uint64(off)), uint64(len(p)))
+	if s.lacking || !l.Append(&s.Spool, uint64(n.ino), head) || !l.Append(&s.Spool, uint64(n.ino), p) {
+		f.clearSpool(n)
+	}
+}
+
+func (f *FS) clearSpool(n *node) {
+	n.record.Mark(spooled, false) // first, so that nobody repeats a part
+	f.o.Ledger.Clear(&n.spool.Spool)
+	n.spool.lacking = true
+}
+
+// renewSpool replaces an existing copy, after a flush has committed some writes or has given them an offset.
+func (f *FS) renewSpool(n *node) {
+	if n.spool.Len() > 0 {
+		f.fillSpool(n, spoolBytes/2)
+	}
+}
+
+// fillSpool copies all uncommitted writes anew, unless they exceed limit.
+func (f *FS) fillSpool(n *node, limit int64) {
+	f.clearSpool(n)
+	if !n.file.Unflushed() || f.spooling.Load() && n.file.Cost() <= limit && n.file.Repeatable() {
+		n.spool.lacking, n.spool.edits = false, n.file.Edits()
+		n.file.Writes(func(off int64, p []byte) { f.addToSpool(n, off, p) })
+	}
+}
+
+// checkSpool brings the copy up to date after any event, and reports whether it has all changes.
+func (f *FS) checkSpool(n *node) bool {
+	s := &n.spool
+	if s.lacking || s.edits != n.file.Edits() || !n.file.Unflushed() || !n.file.Repeatable() {
+		f.fillSpool(n, spoolWrite)
+	}
+	return !s.lacking
+}
+
+// HasSpools reports whether writes of the last daemon wait for Resume.
+func (f *FS) HasSpools() bool { return len(f.inherited.spools) > 0 && !f.spooling.Load() }
+
+// repeatSpools repeats the writes of the last daemon. If that fails, or this daemon dies meanwhile, the mount ends.
+func (f *FS) repeatSpools(ctx context.Context) {
+	l := f.o.Ledger
+	if !l.Valid() { // the writes may build on a lost change
+		return
+	}
+	for _, r := range f.inherited.spools {
+		r.Mark(spooled, false)
+	}
+	spools := l.TakeSpools()
+	f.spooling.Store(true)
+	for ino, r := range f.inherited.spools {
+		if err := f.repeat(ctx, ino, spools[uint64(ino)]); err != nil {
+			f.o.Log.Error("cannot repeat the unflushed writes of the last daemon", "ino", ino, "err", err)
+			l.Void()
+		} else {
+			l.Remove(r)
+		}
+	}
+}
+
+// repeat repeats the writes in a spool. As with the journal, they never replace newer bytes of another mount.
+func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
+	if len(spool) < pairBytes {
+		return nil
+	}
+	pair := func() (a, b uint64) {
+		a, b = binary.NativeEndian.Uint64(spool), binary.NativeEndian.Uint64(spool[pairBytes/2:])
+		spool = spool[pairBytes:]
+		return a, b
+	}
+	session, since := pair()
+	n := f.pin(ino)
+	defer f.unpin(n)
+	var st meta.Inode
+	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
+		st, err = v.Stat(ino)
+		return err
+	})
+	overtaken := st.DataGen > since && st.Writer != 0 && st.Writer != session && st.Writer != f.session.Load()
+	for err == nil && len(spool) >= pairBytes {
+		switch off, size := pair(); {
+		case size > uint64(len(spool)): // the crash has ended this write, and its program got an error
+			spool = nil
+		case overtaken && int64(off) != AtEnd:
+			err = fault.New("repeat", fault.Conflict, "inode %d was written by another mount since", ino)
+		case size == 0:
+			err = f.change(ctx, n, func(at writeback.EventContext) bool { return n.file.Grow(at, int64(off), false) })
+		default:
+			err = f.buffer(ctx, n, int64(off), spool[:size])
+			spool = spool[size:]
+		}
+	}
+	if err == nil {
+		_ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) // Run retries it, and the handles get the error
+	}
+	return err
+}

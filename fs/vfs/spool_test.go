@@ -1,0 +1,90 @@
+package vfs_test
+
+import (
+	"bytes"
+	"context"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs"
+	"dfs/net/testenv"
+)
+
+// mortal is a store whose caller can die just before or after a commit.
+type mortal struct {
+	meta.Store
+	dies func() bool
+}
+
+func (m *mortal) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+	_, commit := op.(meta.Commit)
+	if commit && m.dies() {
+		runtime.Goexit()
+	}
+	r, err := m.Store.Apply(ctx, op)
+	if commit && m.dies() {
+		runtime.Goexit()
+	}
+	return r, err
+}
+
+// After each crash the file has every write once, or the loss is noticed.
+func TestWritesAreRepeatedOnce(t *testing.T) {
+	rng, crashes, losses := testenv.PCG(t, 1, 1), 0, 0
+	for range testenv.ByTier(30, 200, 5000) {
+		d, memory, never := fstest.NewDrive(t, vfs.Options{}), make([]byte, 2<<20), func() bool { return false }
+		store, l := &mortal{d.Meta, never}, ledger.New(memory, ledger.Terms{})
+		start := func() {
+			d.FS = vfs.New(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+				vfs.Options{Session: d.Meta.Session(), Ledger: l})
+			must(t, d.FS.Resume(bg))
+		}
+		start()
+		ino, h := create(t, d.FS, "f")
+		var want []byte
+		resize := func(size int) { want = append(want, make([]byte, size)...)[:size] }
+		for step := 0; step < 40 && l.Valid(); step++ {
+			off, text := rng.IntN(30000), strings.Repeat(string(rune('A'+step)), 1+rng.IntN(1<<rng.IntN(18)))
+			switch rng.IntN(8) {
+			case 0, 1, 2:
+				put(t, d.FS, h, int64(off), text)
+				resize(max(len(want), off+len(text)))
+				copy(want[off:], text)
+			case 3, 4:
+				put(t, d.FS, h, vfs.AtEnd, text)
+				want = append(want, text...)
+			case 5:
+				_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: int64(off), Time: 1})
+				must(t, err)
+				resize(off)
+			case 6:
+				store.dies = func() bool { return rng.IntN(2) == 0 }
+				done := make(chan struct{})
+				go func() {
+					defer close(done)
+					_ = d.FS.Fsync(bg, h)
+				}()
+				<-done
+				store.dies = never
+				fallthrough
+			default:
+				crashes, memory = crashes+1, slices.Clone(memory)
+				if l = ledger.Open(memory); vfs.LostWrites(l) {
+					losses++
+					l.Void()
+				} else if start(); !l.Valid() || !bytes.Equal(whole(t, d.FS, ino, len(want)+1), want) {
+					t.Fatalf("step %d: the file differs after a crash", step)
+				}
+			}
+		}
+	}
+	if t.Logf("%d losses in %d crashes", losses, crashes); losses > crashes/3 {
+		t.Fail()
+	}
+}

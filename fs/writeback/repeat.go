@@ -1,0 +1,55 @@
+package writeback
+
+import "slices"
+
+// The next daemon can repeat uncommitted writes from a copy (fs/vfs/spool.go). It does not learn whether the last
+// commit was applied, so the repetition must give the same file in both cases.
+
+// AtEnd stands for the offset of appended bytes that have none yet.
+const AtEnd = int64(-1)
+
+// Edits counts the writes, and the changes of the size and the attributes, that have gone into the buffer.
+func (f *File) Edits() uint64 { return f.edits }
+
+// AppendOffset returns the offset that Append would give its bytes now, or AtEnd.
+func (f *File) AppendOffset() int64 {
+	if f.delegated && !f.ending() {
+		return max(f.committedSize, f.uncommittedEnd())
+	}
+	return AtEnd
+}
+
+// Repeatable reports whether Writes describes all uncommitted changes, except for the mtime.
+func (f *File) Repeatable() bool {
+	plain := func(c *change) bool {
+		return c.attrs.Mask == 0 && c.unknown == nil && c.handover == nil && (f.delegated || len(c.appends) == 0)
+	}
+	return !f.resizing && !f.Recorded() && len(f.retries) == 0 && plain(&f.buffered) &&
+		!slices.ContainsFunc(f.flushes, func(fl *Flush) bool {
+			return !plain(&fl.change) || fl.lost != nil || fl.from > 0 || len(fl.moved) > 0
+		})
+}
+
+// Writes calls write for the uncommitted changes, in order. A write without bytes extends the file to its offset.
+// Appended bytes have an offset while their commit is being proposed, so they cannot land twice.
+func (f *File) Writes(write func(off int64, p []byte)) {
+	each := func(c *change, tailAt int64) {
+		if len(c.tail) > 0 {
+			write(tailAt, c.tail)
+		}
+		for _, r := range c.bytes.all() {
+			write(r.off, r.data)
+		}
+		if c.extend > 0 {
+			write(c.extend, nil)
+		}
+	}
+	for _, fl := range f.flushes {
+		if p := fl.try.proposal; p != nil {
+			each(&fl.change, p.op.AppendAt)
+		} else {
+			each(&fl.change, AtEnd)
+		}
+	}
+	each(&f.buffered, AtEnd)
+}
