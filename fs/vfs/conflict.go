@@ -55,7 +55,7 @@ func (f *FS) Overtaken(ctx context.Context, commits []meta.Commit, wait bool, do
 			})
 		}
 	}
-	f.lostBytes.Store(true)
+	f.dropIfOpen(c.ino)
 	if wait {
 		f.copyNowOrLater(ctx, c)
 	} else {

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"slices"
 	"time"
 
 	"dfs/fs/meta"
@@ -28,6 +29,35 @@ func (f *FS) breakHandles(ino meta.Ino) {
 			h.broken.Store(true)
 			h.record.Mark(lost|broken, true)
 		}
+	}
+}
+
+// checkEnd notices if a power cut has shortened the file st, in which this mount has left unsynced bytes, also under an
+// earlier daemon. Later writes are then dropped too, because they would leave a hole.
+func (f *FS) checkEnd(n *node, st meta.Inode) {
+	if !st.LostEnd() {
+		return
+	}
+	f.lockNode(n)
+	lost := n.file.LostEnd(st) != nil || n.unchecked
+	if lost {
+		n.unchecked = false
+		n.file.LoseLocks(bytesLost(n.ino))
+		f.failNextFsync(n.ino)
+	}
+	f.unlockNode(n)
+	if lost {
+		f.breakHandles(n.ino)
+	}
+}
+
+// dropIfOpen is called when bytes of ino have gone into a conflict copy. For a program that is still writing the file,
+// they are lost.
+func (f *FS) dropIfOpen(ino meta.Ino) {
+	f.lostBytes.Store(true)
+	if slices.Contains(f.openForWriting(), ino) {
+		f.failNextFsync(ino)
+		f.breakHandles(ino)
 	}
 }
 

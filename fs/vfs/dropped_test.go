@@ -2,6 +2,7 @@ package vfs_test
 
 import (
 	"context"
+	"math"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
@@ -27,6 +29,9 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 		"lost locks": func(m *mates, _ meta.Ino, h vfs.Handle) {
 			must(t, m.a.Lock(bg, h, excl(1), false, nil))
 			m.a.LoseLocks()
+		},
+		"a conflict copy": func(m *mates, ino meta.Ino, _ vfs.Handle) {
+			m.a.Overtaken(bg, []meta.Commit{{Ino: ino}}, true, func() {})
 		},
 		"refused pages": func(m *mates, _ meta.Ino, h vfs.Handle) {
 			_, err := m.a.WriteMapped(bg, h, meta.SizeMax, []byte("x"), false)
@@ -83,5 +88,35 @@ func TestDroppedBytesFailAnFsyncAfterARestart(t *testing.T) {
 			isKind(t, fsyncAnew(t, start(), ino), fault.Ended)
 			must(t, fsyncAnew(t, start(), ino))
 		})
+	}
+}
+
+// shortening is a store in which a power cut has taken the ends of all files.
+type shortening struct{ meta.Store }
+
+func (s shortening) At(index uint64) (meta.View, error) {
+	v, err := s.Store.At(index)
+	return shortView{v}, err
+}
+
+type shortView struct{ meta.View }
+
+func (v shortView) Stat(ino meta.Ino) (meta.Inode, error) {
+	st, err := v.View.Stat(ino)
+	st.Size, st.Writer = 0, math.MaxUint64
+	return st, err
+}
+
+func TestAnEndThatIsLostAfterACrashBreaksHandles(t *testing.T) {
+	for _, later := range []string{"", "later"} {
+		d := newHeirs(t)
+		_, h := create(t, d.FS, "f")
+		put(t, d.FS, h, 0, "bytes")
+		must(t, d.FS.Flush(bg, h))
+		fs := vfs.New(shortening{d.Meta}, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+			vfs.Options{Session: d.Meta.Session(), Ledger: ledger.Open(d.memory)})
+		put(t, fs, h, 5, later)
+		isKind(t, fs.Fsync(bg, h), fault.Ended)
+		isKind(t, fs.Flush(bg, h), fault.Ended)
 	}
 }

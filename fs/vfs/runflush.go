@@ -78,12 +78,16 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 		happened, index, err := a.Commit.Outcome(ctx)
 		return writeback.Asked{Happened: happened, Index: index, Err: err}
 	case writeback.Look:
-		return f.look(ctx, t.n.ino, a)
+		answer = f.look(ctx, t.n.ino, a)
+		if l, ok := answer.(writeback.Looked); ok {
+			f.checkEnd(t.n, l.Inode)
+		}
+		return answer
 	case writeback.Divert:
 		if err := f.copyConflict(ctx, conflictOf(a.Changes)); err != nil {
 			return writeback.Stopped{Err: err}
 		}
-		f.lostBytes.Store(true)
+		f.dropIfOpen(t.n.ino)
 		return writeback.Diverted{}
 	case writeback.Fetch:
 		return f.fetchOldBlocks(ctx, t.n.ino, a.Blocks)

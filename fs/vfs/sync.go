@@ -197,11 +197,9 @@ func (f *FS) syncAll(ctx context.Context, n *node) error {
 			f.reportError(n, err)
 		}
 	}
+	f.checkEnd(n, st)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if lost := n.file.LostEnd(st); lost != nil {
-		n.file.ReportError(lost)
-	}
 	// Synced returns false if another commit has left unsynced bytes during the sync.
 	if n.file.Synced(st.DataGen, commits) {
 		f.recent.forget(n.ino)
