@@ -88,11 +88,15 @@ func TestSmallWritesOutliveACrash(t *testing.T) {
 	rival.Must(t, `
 def put(name, text, more=0): f = rw(name, more); os.write(f, text); os.close(f)
 put("old", b"...."); put("log", b"0")`)
-	y.Must(t, `os.mkdir("d"); files = rw("old"), rw("log", os.O_APPEND), rw("new"), rw("d/log", os.O_APPEND)`)
-	for _, digit := range "12" {
-		y.Must(t, fmt.Sprintf(`for f in files: os.write(f, b"%c")`, digit))
-		p.Crash()
-	}
+	y.Must(t, fmt.Sprintf(`
+import signal
+os.mkdir("d"); files = [rw("old"), rw("log", os.O_APPEND), rw("new")]
+for f in files: os.write(f, b"1")
+files.append(rw("d/log", os.O_APPEND)); os.write(files[3], b"1")
+os.kill(%d, signal.SIGSTOP) # while only the journal has that file`, p.Daemon()))
+	p.Crash()
+	y.Must(t, `for f in files: os.write(f, b"2")`)
+	p.Crash()
 	y.Must(t, `for f in files: os.write(f, b"3"); os.fsync(f)`)
 	rival.Want(t, `" ".join(open(name).read() for name in ("old", "log", "new", "d/log"))`, "123. 0123 123 123")
 

@@ -121,7 +121,7 @@ func (d *Mount) resume(ctx context.Context) error {
 	if l == nil {
 		return nil
 	}
-	if err := d.FS.Resume(ctx); err != nil {
+	if err := d.Delegations.Replaying(func() error { return d.FS.Resume(ctx) }); err != nil {
 		return err
 	}
 	d.Early.server.(heritable).KeepWaiting() // first, because the refusal of mapped pages is a loss, too
