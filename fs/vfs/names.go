@@ -163,20 +163,16 @@ func (f *FS) openNew(st meta.Inode, m Mode, refs Refs) Opened {
 	return f.opened(n, m)
 }
 
-// openExisting handles a Create whose name exists: it opens the existing file.
+// openExisting handles a Create whose name exists: it opens the existing file. It adds the inode to refs only after the
+// open, which may wait for a release, as every truncation does (see FS.stat).
 func (f *FS) openExisting(
 	ctx context.Context, c Caller, dir meta.Ino, name string, m Mode, refs Refs,
-) (_ Entry, _ Opened, err error) {
+) (Entry, Opened, error) {
 	lease := f.coh.Lease()
-	e, err := f.lookup(ctx, dir, name, refs)
+	e, err := f.lookup(ctx, dir, name, nil)
 	if err != nil {
 		return Entry{}, Opened{}, err
 	}
-	defer func() {
-		if err != nil {
-			drop(refs, e.Inode.Ino)
-		}
-	}()
 	switch {
 	case e.Inode.Ino == 0:
 		return Entry{}, Opened{}, fault.New("vfs create", fault.NotExist, "%q", name)
@@ -185,12 +181,19 @@ func (f *FS) openExisting(
 	case e.Inode.Type != meta.File || !ownerMay(c, e.Inode, m):
 		return Entry{}, Opened{}, fault.New("vfs create", fault.Stale, "%q has been made by somebody else", name)
 	}
-	o, err := f.Open(ctx, e.Inode.Ino, m) // may wait
+	o, err := f.Open(ctx, e.Inode.Ino, m)
+	if err != nil {
+		return Entry{}, Opened{}, err
+	}
+	a, err := f.stat(ctx, e.Inode.Ino, refs, nil)
+	if err != nil {
+		f.Release(o.Handle)
+		return Entry{}, Opened{}, err
+	}
 	if f.coh.Lease() != lease {
 		e.EntryUntil = 0
 	}
-	e.AttrUntil = 0
-	return e, o, err
+	return Entry{Inode: a.Inode, EntryUntil: e.EntryUntil}, o, nil
 }
 
 // ownerMay reports whether c is the owner of st and may open it in the mode m. The rights of other users depend on
