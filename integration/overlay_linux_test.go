@@ -102,7 +102,7 @@ func TestDriveUnderAnOverlay(t *testing.T) {
 		cat second/kept' "$0"`, c.Peer(1).Path("root", "lower"))
 }
 
-// Conflicts with another mount and a lost lease make a daemon expire all names, unless that would break an overlay.
+// An expiry of all names would break an overlay. So not even a lost lease causes one.
 func TestOverlayOutlivesConflictsAndLeases(t *testing.T) {
 	harness.Together(t)
 	needOverlay(t)

@@ -36,11 +36,13 @@
 // another mount, still needs a notify. The notify waits for the directory's lock, so it waits for the creation. And the
 // creation cannot be acknowledged before the earlier change. Neither can finish.
 //
-// To break this deadlock, the driver expires all names of the mount at once, which needs no lock
-// (FUSE_NOTIFY_INC_EPOCH, Linux 6.16). On older kernels, names are cached only briefly, and the driver waits until they
-// have expired; after that, the directory's names are not cached while the conflicts go on (core_contended.go). The
-// driver also uses these remedies whenever a notify for a name takes long, because the notify may be waiting for a
-// directory lock that the daemon does not know of.
+// To break this deadlock, names are cached only briefly, and the driver waits until they have timed out. After that,
+// the directory's names are not cached while the conflicts go on (core_contended.go). The driver also uses this remedy
+// whenever a notify for a name takes long, because the notify may be waiting for a directory lock that the daemon does
+// not know of.
+//
+// Linux 6.16 can expire all names of a mount without a lock (FUSE_NOTIFY_INC_EPOCH). But it then drops each name at its
+// next use instead of checking it, and getcwd fails for all programs below. So no conflict is resolved that way.
 //
 // The reply to an op that failed or changed nothing can reveal earlier changes. For example, EEXIST reveals that a name
 // exists. The caller must not learn of a change while another mount still shows the old state. So such an op is
@@ -58,9 +60,9 @@ package coherence
 import "time"
 
 const (
-	// OldKernelValidity limits the validity of names on kernels that cannot expire all names at once. A validity is the
-	// time for which the kernel may cache an answer.
-	OldKernelValidity = 250 * time.Millisecond
+	// NameValidity limits the validity of names. A validity is the time for which the kernel may cache an answer. A
+	// conflict waits for it, so it must be well below lease.Budget.
+	NameValidity = 250 * time.Millisecond
 	// DeliverySlack is the longest time a reply may need to reach the kernel. A validity begins only when the reply
 	// arrives.
 	DeliverySlack = 50 * time.Millisecond

@@ -12,11 +12,10 @@ import (
 type NotifyKind uint8
 
 const (
-	InvalAttr   NotifyKind = iota // drop the inode's attributes; never waits
-	InvalBytes                    // drop attributes and pages; waits for pages that a read has locked
-	InvalEntry                    // drop a name; waits for requests that lock the directory
-	InvalNames                    // drop nothing, but wait until no request locks the directory (core_acquire.go)
-	ExpireNames                   // drop every name; never waits
+	InvalAttr  NotifyKind = iota // drop the inode's attributes; never waits
+	InvalBytes                   // drop attributes and pages; waits for pages that a read has locked
+	InvalEntry                   // drop a name; waits for requests that lock the directory
+	InvalNames                   // drop nothing, but wait until no request locks the directory (core_acquire.go)
 	// Moved never reaches the kernel. It tells package fs/mount/fuse that another mount has renamed an inode. It never
 	// waits.
 	Moved
@@ -45,9 +44,7 @@ type Decision struct {
 
 // Core records which changes one mount's kernel has acknowledged. It is not safe for concurrent use.
 type Core struct {
-	session    uint64
-	canExpire  bool
-	namesUntil time.Duration // names that were answered while canExpire was true may be cached until this time, or 0
+	session uint64
 	// cacheEmpty is true from the moment at which the kernel has dropped its whole cache until the mount gets its next
 	// lease. Nothing is cached in that time.
 	cacheEmpty bool
@@ -67,10 +64,8 @@ type Core struct {
 	showEarlier []uint64            // unacknowledged ops that have showsEarlier set, by ascending index
 	waiting     map[uint64]*notify  // notifies that are not done
 	dirs        map[meta.Ino]*dir
-	named       recentDirs
 	lastID      uint64
 	out         []Notify
-	expiry      uint64 // ID of the ExpireNames in progress; 0 none
 }
 
 // op is a log entry whose changes are not released yet, or not acknowledged yet.
@@ -93,9 +88,8 @@ type notify struct {
 	again    bool          // a request has read old bytes since the notify was sent, so it must be sent again
 	waits    bool          // Core.Tick has seen it unfinished at least once
 	since    time.Duration // when Core.Tick first saw it unfinished
-	expiring bool          // an expiry of all names is in progress, and will do this notify's work
 	obsolete bool          // the op no longer waits for it
-	returned bool          // InvalNames only: the kernel has handled it, but the names must still expire
+	returned bool          // InvalNames only: the kernel has handled it, but the names must still time out
 }
 
 // dir is a directory that the kernel has locked for a request in progress, or whose names the kernel may have cached.
@@ -109,25 +103,11 @@ type dir struct {
 }
 
 // NewCore returns the state of a mount with an empty kernel cache and a replica at index applied. session identifies
-// the mount's own changes. canExpire says that the kernel can expire all names without a lock.
-func NewCore(session, applied uint64, canExpire bool) *Core {
-	m := &Core{session: session, canExpire: canExpire, cacheEmpty: true}
+// the mount's own changes.
+func NewCore(session, applied uint64) *Core {
+	m := &Core{session: session, cacheEmpty: true}
 	m.Reset(applied)
 	return m
-}
-
-// CanExpire sets whether the kernel can expire all names without a lock. Names must not be expired while another file
-// system is mounted inside the drive, because the kernel would detach that file system. namesUntil is the time by which
-// all names answered so far will have expired.
-func (m *Core) CanExpire(ok bool, namesUntil time.Duration) {
-	if m.canExpire && !ok {
-		m.namesUntil = namesUntil
-		m.expiry = 0 // a queued expiry will not be sent, so its notifies wait until the names have timed out
-		for _, n := range m.waiting {
-			n.expiring = false
-		}
-	}
-	m.canExpire = ok
 }
 
 // Reset restarts Core at index, with an empty kernel cache. Core does not learn what the changes up to index were.
@@ -144,7 +124,7 @@ func (m *Core) Reset(index uint64) {
 		d.pending = 0
 		m.prune(ino)
 	}
-	m.out, m.expiry = nil, 0
+	m.out = nil
 }
 
 // Apply records the changes of the next log entry, after the replica has applied it. An entry may have ops of several
@@ -228,7 +208,7 @@ func (m *Core) begin(o *op, cs []meta.Change) {
 		m.showEarlier = append(m.showEarlier, o.index)
 	}
 	m.settle(o)
-	m.unblock()
+	m.skipUncached()
 }
 
 // add records one change and queues its notifies.
@@ -302,14 +282,6 @@ func (m *Core) addLocal(o *op, c meta.Change) {
 // valid as long as it would have in the old one. So carryValidity copies what Core knows about cached names from each
 // of the two directories to the other.
 func (m *Core) carryValidity(names []meta.Name) {
-	if slices.ContainsFunc(names, func(n meta.Name) bool { return m.named.has(n.Dir) }) {
-		for _, n := range names {
-			m.named.add(n.Dir)
-		}
-	}
-	if m.canExpire {
-		return
-	}
 	var until time.Duration
 	for _, n := range names {
 		if d := m.dirs[n.Dir]; d != nil {

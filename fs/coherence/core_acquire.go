@@ -1,10 +1,6 @@
 package coherence
 
-import (
-	"time"
-
-	"dfs/fs/meta"
-)
+import "dfs/fs/meta"
 
 // When another mount acquires a directory (fs/delegate), its later changes there cause no notifies. So this
 // mount's kernel must first drop all cached names of the directory, including names that are cached as absent. The
@@ -13,8 +9,8 @@ import (
 // First it invalidates a name that cannot exist (InvalNames). That notify waits for the directory's lock, so afterwards
 // no reply with a name is on its way.
 //
-// Then it expires all names of the mount, or on an old kernel waits until they time out. This step is skipped if no
-// name of the directory was answered recently, which is the usual case.
+// Then it waits until the names time out. This step is skipped if no name of the directory was answered recently, which
+// is the usual case.
 
 // names is the object that stands for all names of a directory. It changes when another mount acquires the directory.
 // Only Clean uses it.
@@ -57,51 +53,9 @@ func (m *Core) beingAcquired(inos []meta.Ino) bool {
 	return false
 }
 
-// recentDirs is the set of directories whose names the kernel may still have cached.
-type recentDirs struct {
-	now, before map[meta.Ino]bool // directories with names answered in the current and in the previous period
-	rotated     time.Duration
-}
-
-func (l *recentDirs) add(dir meta.Ino) {
-	if l.now == nil {
-		l.now = map[meta.Ino]bool{}
-	}
-	l.now[dir] = true
-}
-
-func (l *recentDirs) has(dir meta.Ino) bool { return l.now[dir] || l.before[dir] }
-
-// rotate starts a new period, once all names answered in the previous period have expired.
-func (l *recentDirs) rotate(now time.Duration) {
-	if now-l.rotated > GuardedValidity+DeliverySlack {
-		l.now, l.before, l.rotated = nil, l.now, now
-	}
-}
-
 // waited handles an InvalNames notify that has returned. It returns true if the kernel has no cached name of the
-// directory. Otherwise n is done after the next ExpireNames, or when Tick finds that the names have timed out.
+// directory. Otherwise n is done when Tick finds that the names have timed out.
 func (m *Core) waited(n *notify) (done bool) {
-	if n.obsolete || !m.named.has(n.Ino) || m.uncached(n.Ino) {
-		return true
-	}
-	n.returned = true
-	m.queueExpiry()
-	return false
-}
-
-// queueExpiry queues an ExpireNames for the InvalNames notifies that have returned. An ExpireNames that is already in
-// progress does not count, because it may have run before they returned.
-func (m *Core) queueExpiry() {
-	if !m.canExpire || m.expiry != 0 {
-		return
-	}
-	for _, n := range m.waiting {
-		if n.returned && !n.obsolete {
-			if m.expiry == 0 {
-				m.expire()
-			}
-			n.expiring = true
-		}
-	}
+	n.returned = !n.obsolete && m.dirOf(n.Ino).until != 0
+	return !n.returned
 }

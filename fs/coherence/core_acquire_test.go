@@ -27,14 +27,11 @@ func has(ns []Notify, kind NotifyKind) bool {
 	return slices.ContainsFunc(ns, func(n Notify) bool { return n.Kind == kind })
 }
 
-// Another mount acquires a directory. All its names are dropped before that counts as acknowledged, also if an epoch
-// was being expired meanwhile. No answer read before that may be cached.
+// Another mount acquires a directory. All its names time out before that counts as acknowledged. No answer read before
+// that may be cached.
 func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
-	m := leased(me, 0, true)
-	m.Named(dirD, GuardedValidity)
-	m.Hold(dirE)
-	m.Apply(meta.Change{Index: 1, Session: other, Names: []meta.Name{{Dir: dirE, Name: "x"}}})
-	epoch := m.Notifies() // one for the name in the locked directory, and an epoch
+	m := leased(me, 1)
+	m.Named(dirD, NameValidity)
 	m.Apply(acquire(2, other))
 	if m.Clean(Entry(dirD, "a")) || m.Clean(Attr(fileF)) || m.Clean(Bytes(fileF)) {
 		t.Error("answers from before may be cached")
@@ -42,14 +39,12 @@ func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 	if ns := step(m); !has(ns, InvalNames) || !has(ns, InvalBytes) || !has(ns, Moved) || m.Acked().Has(2) {
 		t.Fatalf("%v; acknowledged: %v", ns, m.Acked())
 	}
-	for _, n := range epoch { // it may have been carried out before the requests ended
-		m.Done(n.ID)
+	m.Tick(0)
+	if m.Tick(NameValidity); m.Acked().Has(2) {
+		t.Fatal("acknowledged before the names have timed out")
 	}
-	if m.Acked().Has(2) {
-		t.Fatal("acknowledged before the names were dropped")
-	}
-	if ns := step(m); !has(ns, ExpireNames) || !m.Acked().Has(2) || len(m.waiting) > 0 {
-		t.Fatalf("%v; acknowledged: %v, waiting: %v", ns, m.Acked(), m.waiting)
+	if m.Tick(NameValidity + DeliverySlack + 1); !m.Acked().Has(2) || len(m.waiting) > 0 {
+		t.Fatalf("acknowledged: %v, waiting: %v", m.Acked(), m.waiting)
 	}
 	m.Release(lease.NewSeen(2, nil))
 	if !m.Clean(Entry(dirD, "a")) {
@@ -60,8 +55,8 @@ func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 // The holder's change may follow its acquisition in the log before other kernels have dropped the directory's names.
 // Then it is an ordinary change: it is neither acknowledged nor shown before they have.
 func TestChangeBeforeTheReleaseOfItsAcquisition(t *testing.T) {
-	m := leased(me, 0, true)
-	m.Named(dirD, GuardedValidity)
+	m := leased(me, 0)
+	m.Named(dirD, NameValidity)
 	change := func(index uint64) {
 		m.Apply(meta.Change{
 			Index: index, Session: other, Local: true,
@@ -73,8 +68,9 @@ func TestChangeBeforeTheReleaseOfItsAcquisition(t *testing.T) {
 	if d := m.Read(Entry(dirD, "a")); m.Acked().Has(2) || d.At >= 2 {
 		t.Fatalf("acknowledged: %v; the answer: %+v", m.Acked(), d)
 	}
-	for len(step(m)) > 0 {
-	}
+	step(m)
+	m.Tick(0)
+	m.Tick(time.Second)
 	if d := m.Read(Entry(dirD, "a")); !m.Acked().Has(2) || !d.Wait {
 		t.Fatalf("acknowledged: %v; the answer: %+v", m.Acked(), d)
 	}
@@ -85,39 +81,23 @@ func TestChangeBeforeTheReleaseOfItsAcquisition(t *testing.T) {
 	}
 }
 
-// Nobody has looked into the directory for a while. Then the names of others stay.
-func TestQuietDirectoryIsAcquiredWithoutAnEpoch(t *testing.T) {
-	m := leased(me, 0, true)
-	m.Named(dirD, GuardedValidity)
+// Nobody has looked into the directory for a while.
+func TestQuietDirectoryIsAcquiredAtOnce(t *testing.T) {
+	m := leased(me, 0)
+	m.Named(dirD, NameValidity)
 	for now := range 4 {
 		m.Named(dirE, time.Duration(now+1)*11*time.Second)
 		m.Sweep(time.Duration(now+1) * 11 * time.Second)
 	}
 	m.Apply(acquire(1, other))
-	if ns := step(m); !m.Acked().Has(1) || has(append(ns, m.Notifies()...), ExpireNames) {
+	if ns := step(m); !m.Acked().Has(1) {
 		t.Errorf("%v; acknowledged: %v", ns, m.Acked())
-	}
-}
-
-func TestAcquiredDirectoryWaitsForValiditiesOfOldKernels(t *testing.T) {
-	m := leased(me, 0, false)
-	m.Named(dirD, OldKernelValidity)
-	m.Apply(acquire(1, other))
-	step(m)
-	m.Tick(10 * time.Millisecond)
-	m.Tick(OldKernelValidity)
-	if m.Acked().Has(1) {
-		t.Error("acknowledged before the validities have passed")
-	}
-	m.Tick(OldKernelValidity + DeliverySlack + 1)
-	if !m.Acked().Has(1) || len(m.waiting) > 0 {
-		t.Errorf("acknowledged: %v, waiting: %v", m.Acked(), m.waiting)
 	}
 }
 
 // The session that acquires a directory sees the newest state from the release on. So earlier changes must be released.
 func TestOwnAcquireComesAfterEarlierChanges(t *testing.T) {
-	m := leased(me, 0, true)
+	m := leased(me, 0)
 	m.Apply(create(1, other, "a"))
 	m.Apply(acquire(2, me))
 	if m.Acked().Has(2) {

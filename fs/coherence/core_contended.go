@@ -7,9 +7,9 @@ import (
 )
 
 // A directory is contended if a name notify had to wait there for a request of this mount: two mounts change it at the
-// same time. A kernel that cannot expire names then delays the other mount's change until the cached names of the
-// directory have timed out. To pay that only once, such a kernel caches no names in a contended directory. Then the
-// notify has nothing to drop, and a change need not wait for it.
+// same time. This mount then delays the other mount's change until the cached names of the directory have timed out. To
+// pay that only once, the kernel caches no names in a contended directory. Then the notify has nothing to drop, and a
+// change need not wait for it.
 //
 // A directory that this mount only reads is never contended, however often others change it. Its notifies get the lock.
 
@@ -35,18 +35,17 @@ func (d *dir) cool(now time.Duration) {
 func (m *Core) MayCacheNames(ino meta.Ino) bool {
 	// A pending notify may have to wait until the cached names time out. Another name would prolong that wait.
 	d := m.dirs[ino]
-	return m.canExpire || d == nil || d.pending == 0 && !d.contended()
+	return d == nil || d.pending == 0 && !d.contended()
 }
 
 // uncached reports whether the kernel has no valid name in the directory, and gets none from a reply on its way.
 func (m *Core) uncached(ino meta.Ino) bool {
 	d := m.dirs[ino]
-	return !m.canExpire && m.namesUntil == 0 && d != nil && d.contended() && d.until == 0
+	return d != nil && d.contended() && d.until == 0
 }
 
-// skipUncached is unblock for a kernel that cannot expire names. It marks the directories in which notifies are blocked
-// as contended, and stops waiting for the notifies that have nothing to drop. They are still sent, so that the kernel
-// lets go of removed files.
+// skipUncached marks the directories in which notifies are blocked (see Hold) as contended, and stops waiting for the
+// notifies that have nothing to drop. They are still sent, so that the kernel lets go of removed files.
 func (m *Core) skipUncached() (skipped bool) {
 	var needless []*notify
 	for _, n := range m.waiting {

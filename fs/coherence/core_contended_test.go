@@ -9,8 +9,8 @@ import (
 // contended returns an old kernel's mount on which a first conflict in dirD has ended, and the time.
 func contended(t *testing.T) (*Core, time.Duration) {
 	t.Helper()
-	m := leased(me, 0, false)
-	m.Named(dirD, OldKernelValidity)
+	m := leased(me, 0)
+	m.Named(dirD, NameValidity)
 	m.Hold(dirD)
 	m.Apply(create(1, other, "a"))
 	finish(m, dirD)
@@ -19,7 +19,7 @@ func contended(t *testing.T) (*Core, time.Duration) {
 		m.Tick(now)
 		m.Sweep(now)
 	}
-	if now < OldKernelValidity+DeliverySlack {
+	if now < NameValidity+DeliverySlack {
 		t.Fatalf("acknowledged after %v, while a name is cached", now)
 	}
 	m.Free(dirD)
@@ -68,33 +68,22 @@ func TestNamesAreCachedAgainAfterTheConflicts(t *testing.T) {
 }
 
 func TestChangesOfOthersAloneAreNoConflict(t *testing.T) {
-	m := leased(me, 0, false)
+	m := leased(me, 0)
 	m.Apply(create(1, other, "a"))
 	if finish(m); !m.MayCacheNames(dirD) {
 		t.Fatal("a mount that only reads caches no names")
 	}
 }
 
-// These names are cached although no reply about the directory has allowed that since the conflict began.
-func TestConflictWaitsForNamesFromEarlier(t *testing.T) {
-	for name, cache := range map[string]func(*Core){
-		"before a mount inside the drive": func(m *Core) {
-			m.CanExpire(true, 0)
-			m.CanExpire(false, GuardedValidity)
-		},
-		"before a snapshot": func(m *Core) {
-			m.Named(dirD, OldKernelValidity)
-			m.Reset(0)
-		},
-	} {
-		m := leased(me, 0, false)
-		cache(m)
-		m.Sweep(OldKernelValidity)
-		m.Hold(dirD)
-		m.Apply(create(1, other, "a"))
-		if finish(m, dirD); m.Acked().Has(1) {
-			t.Errorf("acknowledged while a name from %s is cached", name)
-		}
+func TestConflictWaitsForNamesFromBeforeASnapshot(t *testing.T) {
+	m := leased(me, 0)
+	m.Named(dirD, NameValidity)
+	m.Reset(0)
+	m.Sweep(NameValidity)
+	m.Hold(dirD)
+	m.Apply(create(1, other, "a"))
+	if finish(m, dirD); m.Acked().Has(1) {
+		t.Error("acknowledged while a name is cached")
 	}
 }
 
@@ -102,7 +91,6 @@ func TestConflictWaitsForNamesFromEarlier(t *testing.T) {
 func TestDriverReportsAnUncachedConflictAtOnce(t *testing.T) {
 	drive(t, Options{}, false, func(b *bench) {
 		b.lease(2 * time.Second)
-		time.Sleep(3 * poll) // names from before Attach time out
 		b.k.stuck["name 10 a"] = make(chan struct{})
 		b.Applied(create(5, other, "a"))
 		synctest.Wait()

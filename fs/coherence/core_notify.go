@@ -40,10 +40,6 @@ func (m *Core) Begun(id uint64) {
 
 // Done reports that the kernel has acted on a notify.
 func (m *Core) Done(id uint64) {
-	if id == m.expiry && id != 0 {
-		m.expiryDone()
-		return
-	}
 	n := m.waiting[id]
 	if n == nil {
 		return
@@ -91,7 +87,7 @@ func (m *Core) Dropped() {
 	for _, d := range m.dirs {
 		*d = dir{held: d.held}
 	}
-	m.out, m.expiry = nil, 0
+	m.out = nil
 	for _, i := range slices.Clone(m.order) {
 		if o := m.ops[i]; o != nil {
 			o.open = 0
@@ -106,7 +102,7 @@ func (m *Core) Hold(dirs ...meta.Ino) (work bool) {
 	for _, ino := range dirs {
 		m.dirOf(ino).held++
 	}
-	return m.unblock() || len(m.out) > 0
+	return m.skipUncached() || len(m.out) > 0
 }
 
 // Free undoes one Hold.
@@ -117,90 +113,23 @@ func (m *Core) Free(dirs ...meta.Ino) {
 	}
 }
 
-// unblock expires all names if a name notify waits for a directory that the kernel has locked for a request in progress
-// (see Hold). It reports whether it has counted a notify as done.
-func (m *Core) unblock() (completed bool) {
-	if !m.canExpire {
-		return m.skipUncached()
-	}
-	if m.expiry != 0 || !m.blocked() {
-		return false
-	}
-	m.expire()
-	// The expiry makes the pending notifies of a directory unnecessary, but only if a request has locked that
-	// directory. In any other directory, the reply to a listing may still be on its way. The kernel would cache its old
-	// names after the expiry, as if they were new.
-	for _, n := range m.waiting {
-		if n.Kind.locks() && !n.obsolete && m.dirOf(n.Ino).held > 0 {
-			n.expiring = true
-		}
-	}
-	return false
-}
-
-// expire queues a notify that makes the kernel forget all names.
-func (m *Core) expire() {
-	m.lastID++
-	m.expiry = m.lastID
-	m.out = append(m.out, Notify{ID: m.expiry, Kind: ExpireNames})
-}
-
-func (m *Core) blocked() bool {
-	for _, d := range m.dirs {
-		if d.held > 0 && d.pending > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-func (m *Core) expiryDone() {
-	var settled []*notify
-	for _, n := range m.waiting {
-		if n.expiring {
-			n.expiring = false
-			settled = append(settled, n)
-		}
-	}
-	m.expiry = 0
-	for _, n := range inOrder(settled) {
-		m.complete(n)
-	}
-	m.unblock()
-	m.queueExpiry()
-}
-
-// Tick handles name notifies that have not returned for a while. Such a notify waits for a directory lock that the
-// daemon does not know of, which could be a deadlock. (For example, a rename locks one directory while it waits for a
-// second one.) So Tick stops waiting for the notify. It expires all names instead, after DeliverySlack, when older
-// replies have reached the kernel. If the kernel cannot expire names, Tick waits until the cached names of the
-// directory have timed out.
+// Tick handles name notifies that have not returned for a while. Such a notify waits for a directory lock, which could
+// be a deadlock. The daemon may not even know of that lock: a rename locks one directory while it waits for a second
+// one. So Tick stops waiting for the notify once the cached names of the directory have timed out.
 func (m *Core) Tick(now time.Duration) {
 	var over []*notify
 	for _, n := range m.waiting {
 		switch {
-		case !n.Kind.locks() || n.obsolete || n.expiring:
+		case !n.Kind.locks() || n.obsolete:
 		case !n.waits:
 			n.waits, n.since = true, now
-		case m.canExpire && now-n.since > DeliverySlack:
-			over = append(over, n)
-			// n.since is included because a reply with a new validity may have been on its way at that time.
-		case !m.canExpire && now > max(m.namesUntil, m.dirOf(n.Ino).until, n.since)+DeliverySlack:
+		case now > max(m.dirOf(n.Ino).until, n.since)+DeliverySlack: // a reply may have been on its way at n.since
 			over = append(over, n)
 		}
 	}
-	switch {
-	case len(over) == 0:
-	case !m.canExpire:
-		for _, n := range inOrder(over) {
-			m.dirOf(n.Ino).conflict = true
-			m.complete(n)
-		}
-	case m.expiry == 0:
-		m.expire()
-		for _, n := range over {
-			n.expiring = true
-		}
+	for _, n := range inOrder(over) {
+		m.dirOf(n.Ino).conflict = true
+		m.complete(n)
 	}
 }
 

@@ -99,10 +99,6 @@ func (m *Core) Clean(obj Object) bool {
 
 // Named records that a reply has allowed the kernel to cache a name in dir until the given time.
 func (m *Core) Named(dir meta.Ino, until time.Duration) {
-	m.named.add(dir)
-	if m.canExpire {
-		return
-	}
 	d := m.dirOf(dir)
 	d.until = max(d.until, until)
 }
@@ -117,8 +113,7 @@ func (m *Core) dirOf(ino meta.Ino) *dir {
 }
 
 // prune forgets a directory once no request locks it, no notify for it is pending, it is not contended, and none of its
-// names is recorded as cached. The last two are recorded only for kernels that cannot expire all names; Sweep clears
-// them when their time has passed.
+// names is recorded as cached. Sweep clears the last two when their time has passed.
 func (m *Core) prune(ino meta.Ino) {
 	if d := m.dirs[ino]; d != nil && d.held == 0 && d.pending == 0 && d.until == 0 && !d.contended() {
 		delete(m.dirs, ino)
@@ -127,10 +122,6 @@ func (m *Core) prune(ino meta.Ino) {
 
 // Sweep clears the records of cached names whose validity has ended, and of conflicts that are long past.
 func (m *Core) Sweep(now time.Duration) {
-	m.named.rotate(now)
-	if now > m.namesUntil+DeliverySlack {
-		m.namesUntil = 0
-	}
 	for ino, d := range m.dirs {
 		if now > d.until+DeliverySlack {
 			d.until = 0

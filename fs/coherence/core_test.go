@@ -22,8 +22,8 @@ func create(index, session uint64, name string) meta.Change {
 }
 
 // leased returns a mount that has a lease.
-func leased(session, applied uint64, canExpire bool) *Core {
-	m := NewCore(session, applied, canExpire)
+func leased(session, applied uint64) *Core {
+	m := NewCore(session, applied)
 	m.Leased()
 	return m
 }
@@ -47,7 +47,7 @@ func finish(m *Core, stuck ...meta.Ino) (held []Notify) {
 }
 
 func TestAnswersBeforeAndAfterRelease(t *testing.T) {
-	m := leased(me, 4, true)
+	m := leased(me, 4)
 	m.Release(lease.NewSeen(4, nil))
 	obj := Entry(dirD, "a")
 	if d := m.Read(obj); d != (Decision{At: 4, Cache: true}) {
@@ -70,9 +70,9 @@ func TestAnswersBeforeAndAfterRelease(t *testing.T) {
 	}
 }
 
-func TestExpiryReplacesNotifyOfLockedDirectory(t *testing.T) {
+func TestLockedDirectoryWithoutNamesDelaysNothing(t *testing.T) {
 	for _, holdFirst := range []bool{true, false} {
-		m := leased(me, 0, true)
+		m := leased(me, 0)
 		if holdFirst {
 			m.Hold(dirD)
 		}
@@ -95,8 +95,8 @@ func TestExpiryReplacesNotifyOfLockedDirectory(t *testing.T) {
 	}
 }
 
-func TestOldKernelWaitsForValidities(t *testing.T) {
-	m := leased(me, 0, false)
+func TestConflictWaitsForValidities(t *testing.T) {
+	m := leased(me, 0)
 	m.Named(dirD, 250*time.Millisecond)
 	m.Hold(dirD)
 	m.Apply(create(1, other, "a"))
@@ -113,7 +113,7 @@ func TestOldKernelWaitsForValidities(t *testing.T) {
 }
 
 func TestRenameMovesTheValidity(t *testing.T) {
-	m := leased(me, 0, false)
+	m := leased(me, 0)
 	m.Named(dirD, 250*time.Millisecond)
 	m.Hold(dirD, dirE)
 	m.Apply(meta.Change{Index: 1, Session: me, Names: []meta.Name{{Dir: dirD, Name: "a"}, {Dir: dirE, Name: "a"}}})
@@ -126,14 +126,14 @@ func TestRenameMovesTheValidity(t *testing.T) {
 	}
 }
 
-func TestExpiryReplacesNotifyThatDoesNotReturn(t *testing.T) {
-	m := leased(me, 0, true)
+func TestNotifyThatDoesNotReturnIsGivenUp(t *testing.T) {
+	m := leased(me, 0)
 	m.Apply(create(1, other, "a"))
 	finish(m, dirD)
 	m.Tick(0)
 	m.Tick(DeliverySlack)
-	if ns := m.Notifies(); len(ns) > 0 {
-		t.Fatalf("notifies %v while the reply to a listing may be in flight", ns)
+	if m.Acked().Has(1) {
+		t.Fatal("acknowledged while the reply to a listing may be in flight")
 	}
 	m.Tick(DeliverySlack + 1)
 	finish(m, dirD)
@@ -143,7 +143,7 @@ func TestExpiryReplacesNotifyThatDoesNotReturn(t *testing.T) {
 }
 
 func TestChangesOfAnObjectAreTakenInInOrder(t *testing.T) {
-	m := leased(me, 0, true)
+	m := leased(me, 0)
 	m.Apply(create(1, other, "a"))
 	first := m.Notifies()
 	m.Apply(create(2, other, "b"))
@@ -165,7 +165,7 @@ func TestChangesOfAnObjectAreTakenInInOrder(t *testing.T) {
 }
 
 func TestOldBytesReadDuringInvalidationAreDroppedAgain(t *testing.T) {
-	m := leased(me, 0, true)
+	m := leased(me, 0)
 	m.Apply(meta.Change{Index: 1, Session: other, Data: []meta.Data{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
 	n := m.Notifies()[0]
 	m.Begun(n.ID)
@@ -183,7 +183,7 @@ func TestOldBytesReadDuringInvalidationAreDroppedAgain(t *testing.T) {
 }
 
 func TestOldBytesReadAfterInvalidationAreDroppedAgain(t *testing.T) {
-	m := leased(me, 0, true)
+	m := leased(me, 0)
 	m.Apply(create(1, other, "a"))
 	held := m.Notifies()
 	m.Apply(meta.Change{Index: 2, Session: other, Data: []meta.Data{{Ino: fileF}}, Attrs: []meta.Ino{fileF, dirD}})
@@ -205,7 +205,7 @@ func TestOldBytesReadAfterInvalidationAreDroppedAgain(t *testing.T) {
 
 // An answer is older than every change from the first one on that is not acknowledged.
 func TestOldBytesBehindAnOwnChangeAreDroppedAgain(t *testing.T) {
-	m := leased(me, 0, true)
+	m := leased(me, 0)
 	m.Apply(meta.Change{Index: 1, Session: me, Data: []meta.Data{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
 	own := m.Notifies()[0]
 	m.Apply(meta.Change{
@@ -226,7 +226,7 @@ func TestOldBytesBehindAnOwnChangeAreDroppedAgain(t *testing.T) {
 }
 
 func TestOwnChangesDropNoNamesOrPages(t *testing.T) {
-	m := leased(me, 0, true)
+	m := leased(me, 0)
 	m.Hold(dirD)
 	m.Apply(create(1, me, "a"))
 	m.Apply(meta.Change{Index: 2, Session: me, Data: []meta.Data{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
@@ -238,7 +238,7 @@ func TestOwnChangesDropNoNamesOrPages(t *testing.T) {
 }
 
 func TestNoAnswerUntilAResetIsReleased(t *testing.T) {
-	m := leased(me, 0, true)
+	m := leased(me, 0)
 	m.Reset(9)
 	if d := m.Read(Attr(fileF)); !d.Wait {
 		t.Fatalf("%+v", d)
@@ -250,7 +250,7 @@ func TestNoAnswerUntilAResetIsReleased(t *testing.T) {
 }
 
 func TestFloorIsTheLowestReadableIndex(t *testing.T) {
-	m := leased(me, 3, true)
+	m := leased(me, 3)
 	m.Apply(create(4, other, "a"))
 	m.Apply(create(5, other, "b"))
 	if f := m.Floor(); f != 3 {
@@ -267,7 +267,7 @@ func TestFloorIsTheLowestReadableIndex(t *testing.T) {
 }
 
 func TestNoNotifiesWithoutALease(t *testing.T) {
-	m := NewCore(me, 0, true)
+	m := NewCore(me, 0)
 	m.Apply(create(1, other, "a"))
 	if ns := m.Notifies(); len(ns) > 0 || !m.Acked().Has(1) {
 		t.Fatalf("notifies %v before there is a lease; acknowledged %v", ns, m.Acked())
@@ -283,7 +283,7 @@ func TestNoNotifiesWithoutALease(t *testing.T) {
 
 // A prepared entry is acknowledged like a change. Nothing is answered about its objects until its fate is known.
 func TestPreparedEntryIsTakenInEarly(t *testing.T) {
-	m := leased(me, 4, true)
+	m := leased(me, 4)
 	m.Release(lease.NewSeen(4, nil))
 	obj := Entry(dirD, "a")
 	m.Prepare(create(5, other, "a"))
@@ -315,7 +315,7 @@ func TestPreparedEntryIsTakenInEarly(t *testing.T) {
 }
 
 func TestUnprepareRemovesTheEntry(t *testing.T) {
-	m := leased(me, 4, true)
+	m := leased(me, 4)
 	m.Release(lease.NewSeen(4, nil))
 	m.Prepare(meta.Change{
 		Index: 5, Session: other, Attrs: []meta.Ino{fileF}, Names: []meta.Name{{Dir: dirD, Name: "a"}},
@@ -346,7 +346,7 @@ func TestUnprepareRemovesTheEntry(t *testing.T) {
 
 // If another entry takes the place of the prepared one, the prepared one is forgotten.
 func TestAppliedEntryReplacesThePreparedOne(t *testing.T) {
-	m := leased(me, 4, true)
+	m := leased(me, 4)
 	m.Release(lease.NewSeen(4, nil))
 	m.Prepare(create(5, other, "a"))
 	finish(m)

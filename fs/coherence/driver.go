@@ -141,7 +141,7 @@ func NewDriver(applied uint64, o Options) *Driver {
 	return &Driver{
 		o:      o,
 		early:  o.Early,
-		core:   NewCore(o.Session, applied, true),
+		core:   NewCore(o.Session, applied),
 		pushes: pushes{},
 		rest:   restState{since: o.Now()},
 		lostAt: o.Now(),
@@ -155,7 +155,6 @@ func (d *Driver) Attach(k Kernel, canExpire bool, g Guard) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.kernel, d.canExpire, d.guard, d.guarded = k, canExpire, g, g != nil && g.Working()
-	d.core.CanExpire(canExpire, d.o.Now())
 	d.updateGuard()
 }
 
@@ -223,7 +222,7 @@ func (d *Driver) notifyNow() (left bool) {
 			// inode up.
 			k.Moved(n.Ino)
 			d.core.Done(n.ID)
-		case k == nil || n.Kind != ExpireNames && !k.Has(n.Ino) && d.pushes[n.Ino] == nil:
+		case k == nil || !k.Has(n.Ino) && d.pushes[n.Ino] == nil:
 			d.core.Begun(n.ID)
 			d.core.Done(n.ID)
 		case n.Kind == InvalAttr:

@@ -84,7 +84,7 @@ func (d *Driver) lose() {
 			d.dropAt += DeliverySlack
 			d.urgent = true
 			if !d.canExpire {
-				d.dropAt += OldKernelValidity
+				d.dropAt += NameValidity
 			}
 		}
 	}
@@ -196,10 +196,6 @@ func (d *Driver) ForgetAll() {
 	epoch := d.mayExpire()
 	d.mu.Lock()
 	k := d.kernel
-	if d.o.Now() < d.namesUntil { // only the end of the lease puts these names out of reach
-		d.lose()
-		d.wakeRun()
-	}
 	d.dropAgainAt = d.o.Now() + deliveredAfter
 	d.mu.Unlock()
 	if k != nil {

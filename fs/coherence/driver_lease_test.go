@@ -180,7 +180,7 @@ func TestLostLeaseDropsEveryCache(t *testing.T) {
 			b.lease(time.Second) // a late grant: there may be no answer before the caches are dropped
 			slack := DeliverySlack
 			if !expires {
-				slack += OldKernelValidity
+				slack += NameValidity
 			}
 			time.Sleep(slack - time.Millisecond)
 			synctest.Wait()

@@ -9,9 +9,9 @@ import (
 // An expiry of all names detaches every file system that is mounted inside the drive, and its programs then write into
 // the drive. So while there is one, the mount behaves as on kernels that cannot expire names.
 //
-// The names that were cached before stay valid for GuardedValidity. But the kernel checks the mode of a directory
-// before it uses a name in it. So once the attributes last no longer than the lease, these names are out of reach
-// without a lease. If the lease is lost, the mount takes no new one until they have timed out.
+// The names that were cached before may outlast the lease. But the kernel checks the mode of a directory before it uses
+// a name in it. So once the attributes last no longer than the lease, these names are out of reach without a lease. If
+// the lease is lost, the mount takes no new one until they have timed out.
 
 // Nester is a Kernel on whose names other file systems can depend.
 type Nester interface {
@@ -32,10 +32,9 @@ func (d *Driver) CanExpire(ok bool) {
 	now := d.o.Now()
 	d.canExpire, d.shorten, d.namesUntil = ok, !ok && d.validUntil > 0, 0
 	if d.shorten {
-		d.namesUntil = now + GuardedValidity + DeliverySlack
+		d.namesUntil = now + NameValidity + DeliverySlack
 		d.wakeRun()
 	}
-	d.core.CanExpire(ok, max(d.until, d.namesUntil, now))
 	d.updateGuard()
 }
 

@@ -230,9 +230,7 @@ func (d *Driver) grantValidity(obj Object, now time.Duration) time.Duration {
 		if !d.core.MayCacheNames(obj.ino) {
 			return 0
 		}
-		if !d.canExpire {
-			valid = min(valid, OldKernelValidity)
-		}
+		valid = min(valid, NameValidity)
 		d.core.Named(obj.ino, now+valid)
 	}
 	return valid

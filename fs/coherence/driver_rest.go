@@ -18,11 +18,8 @@ import (
 // RestAfter is the default of Options.RestAfter.
 const RestAfter = 5 * time.Minute
 
-// validityMax is the longest time for which a kernel uses a name after the daemon has answered it.
-const validityMax = max(GuardedValidity, lease.Longest) + deliveredAfter
-
-// RestSoon is the shortest Options.RestAfter with which names time out, and need not be expired.
-const RestSoon = validityMax
+// RestSoon is the shortest Options.RestAfter by which all answers have timed out.
+const RestSoon = max(GuardedValidity, lease.Longest) + deliveredAfter
 
 // restPhase is a step on a mount's way to a rest and back.
 type restPhase uint8
@@ -99,9 +96,9 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 		return
 	}
 	r.phase = emptying
-	k, expire := d.kernel, d.canExpire && now-r.since < validityMax
+	k := d.kernel
 	senders.Go(func() {
-		ok := d.o.Unused(ctx) && d.empty(ctx, k, expire)
+		ok := d.o.Unused(ctx) && d.empty(ctx, k)
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if r.used = r.used || !ok; r.phase == emptying {
@@ -111,8 +108,7 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 	})
 }
 
-// mayRest reports whether the mount has a lease, and nothing is on its way to the kernel. If names cannot be expired,
-// they must have timed out. The caller holds mu.
+// mayRest reports whether the mount has a lease, and nothing is on its way to the kernel. The caller holds mu.
 func (d *Driver) mayRest(now time.Duration) bool {
 	if d.kernel == nil || !d.held || now >= d.until || d.dropAgainAt > 0 || len(d.pushes) > 0 {
 		return false
@@ -122,15 +118,12 @@ func (d *Driver) mayRest(now time.Duration) bool {
 			return false
 		}
 	}
-	return d.canExpire || d.core.namesUntil == 0
+	return true
 }
 
-// empty makes the kernel drop all attributes and pages, and all names if expire is set. It stops at the first request,
-// and reports whether it has finished. Names are not expired without need, because that breaks some programs.
-func (d *Driver) empty(ctx context.Context, k Kernel, expire bool) (done bool) {
-	if expire && (!d.mayExpire() || k.ExpireNames() != nil) {
-		return false
-	}
+// empty makes the kernel drop all attributes and pages; the names have timed out by now. It stops at the first request,
+// and reports whether it has finished.
+func (d *Driver) empty(ctx context.Context, k Kernel) (done bool) {
 	for _, ino := range k.Remembered() {
 		d.mu.Lock()
 		used := d.rest.used

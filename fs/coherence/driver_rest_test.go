@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -66,15 +65,6 @@ func TestUnusedMountRestsAndWakes(t *testing.T) {
 			t.Fatalf("%+v", a)
 		}
 		b.pass(61*time.Second, true, "it is unused again")
-	})
-}
-
-func TestEarlyRestExpiresNames(t *testing.T) {
-	driveRests(t, Options{RestAfter: time.Second}, func(b *restBench) {
-		b.pass(2*time.Second, true, "it is unused")
-		if told := b.k.heard(); !slices.Contains(told, "expire") {
-			t.Fatalf("the kernel was told %q", told)
-		}
 	})
 }
 

@@ -63,19 +63,14 @@ func (d *Driver) Run(ctx context.Context) error {
 			jobs, quick = nil, nil
 		}
 		for _, n := range d.notifies() {
-			switch n.Kind {
-			case ExpireNames:
-				if d.mayExpire() {
-					d.send(n)
-				}
-			case InvalAttr:
+			if n.Kind == InvalAttr {
 				quick = append(quick, n)
-			default:
+			} else {
 				jobs = append(jobs, func() { d.send(n) })
 			}
 		}
-		// This loop must never wait for the kernel. Only this loop can unblock a stuck notify, by expiring the names or
-		// by ending the lease.
+		// This loop must never wait for the kernel. Only this loop can unblock a stuck notify, by noticing that the
+		// names have timed out or by ending the lease.
 		for len(jobs) > 0 && len(slots) < cap(slots) {
 			d.start(jobs[0], slots, &senders)
 			jobs = jobs[1:]
@@ -152,8 +147,7 @@ func (d *Driver) notify(k Kernel, n Notify) error {
 			return nester.InvalOwnEntry(n.Ino, n.Name)
 		}
 		return k.InvalEntry(n.Ino, n.Name)
-	case InvalNames:
+	default: // InvalNames
 		return k.InvalEntry(n.Ino, meta.Nameless)
 	}
-	return k.ExpireNames()
 }

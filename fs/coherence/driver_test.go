@@ -40,7 +40,7 @@ func TestReadWaitsForRelease(t *testing.T) {
 			t.Fatalf("another object: %+v", a)
 		}
 		b.Released(lease.NewSeen(5, nil))
-		if a := b.got(ch); a.index != 5 || a.valid != 2*time.Second-DeliverySlack {
+		if a := b.got(ch); a.index != 5 || a.valid != NameValidity {
 			t.Fatalf("%+v", a)
 		}
 	})
@@ -187,15 +187,15 @@ func TestValidityNeverOutlivesTheLease(t *testing.T) {
 	})
 }
 
-func TestOldKernelsCacheNamesBriefly(t *testing.T) {
+func TestNamesAreCachedBriefly(t *testing.T) {
 	drive(t, Options{}, false, func(b *bench) {
 		b.lease(2 * time.Second)
 		for _, c := range []struct {
 			obj  Object
 			want time.Duration
 		}{
-			{Entry(dirD, "a"), OldKernelValidity},
-			{List(dirD), OldKernelValidity},
+			{Entry(dirD, "a"), NameValidity},
+			{List(dirD), NameValidity},
 			{Attr(fileF), 2*time.Second - DeliverySlack},
 			{Bytes(fileF), 2*time.Second - DeliverySlack},
 		} {
@@ -207,7 +207,7 @@ func TestOldKernelsCacheNamesBriefly(t *testing.T) {
 }
 
 // A locked directory with more changed names than there are sender goroutines delays neither other objects nor the
-// ExpireNames that frees it.
+// tick that frees it.
 func TestStuckNotifiesDelayNoOthers(t *testing.T) {
 	drive(t, Options{}, false, func(b *bench) {
 		b.lease(2 * time.Second)
@@ -228,35 +228,13 @@ func TestStuckNotifiesDelayNoOthers(t *testing.T) {
 		if acked := b.Acked(); !acked.Has(index) || acked.Has(5) {
 			t.Fatalf("acknowledged %d and %d exceptions", acked.Prefix, len(acked.Above))
 		}
-		time.Sleep(OldKernelValidity + DeliverySlack + 3*poll) // all validities have passed
+		time.Sleep(NameValidity + DeliverySlack + 3*poll) // all validities have passed
 		synctest.Wait()
 		if acked := b.Acked(); acked.Prefix != index {
 			t.Fatalf("acknowledged %d of %d", acked.Prefix, index)
 		}
 		close(stuck)
 		b.stop()
-	})
-}
-
-// A name notify would wait for our own request that holds the directory. So all names are expired instead.
-func TestExpiryReplacesNotifiesOfLockedDirectory(t *testing.T) {
-	drive(t, Options{}, true, func(b *bench) {
-		b.lease(2 * time.Second)
-		b.k.stuck["name 10 a"] = make(chan struct{})
-		end := b.Hold(true, dirD)
-		b.Applied(create(5, other, "a"))
-		synctest.Wait()
-		if acked := b.Acked(); acked.Prefix != 5 || !slices.Contains(b.k.heard(), "expire") {
-			t.Fatalf("acknowledged %+v", acked)
-		}
-		close(b.k.stuck["name 10 a"])
-		end()
-		b.Hold(false, dirD)()
-		b.Applied(create(6, other, "b"))
-		synctest.Wait()
-		if told := b.k.heard(); b.Acked().Prefix != 6 || slices.Contains(told, "expire") {
-			t.Fatalf("notifies %v with no directory locked", told)
-		}
 	})
 }
 

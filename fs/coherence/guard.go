@@ -21,8 +21,8 @@ import (
 // a cached listing (Listings), so a new listing waits for the daemon.
 
 const (
-	// GuardedValidity is how long a kernel may cache names and attributes under a guard. A program that returns to a
-	// file within this time causes no request.
+	// GuardedValidity is how long a kernel may cache attributes and listings under a guard. Up to release 0.4.0 it also
+	// held for names, which a daemon may inherit.
 	GuardedValidity = 10 * time.Second
 	// GuardMargin is how long before the end of a lease the guard acts, because its process may be woken late. Answers
 	// that are given within this margin may be cached only until the lease ends.
@@ -64,7 +64,7 @@ func GuardDue(now, leaseEnd time.Duration) (expire bool, wait time.Duration) {
 }
 
 // Validity returns how long a kernel may cache an answer about obj that is given now, under a lease that ends at
-// leaseEnd.
+// leaseEnd. Names are also limited to NameValidity.
 func Validity(obj Object, now, leaseEnd time.Duration, guarded bool) time.Duration {
 	left := leaseEnd - now
 	if guarded && left > GuardMargin && (obj.kind == entry || obj.kind == attr && obj.ino != meta.Root) {

@@ -88,8 +88,8 @@ func TestValidityOutlastsTheLeaseUnderAGuard(t *testing.T) {
 		}
 		for obj, want := range map[Object]time.Duration{
 			Attr(fileF):      GuardedValidity,
-			Entry(dirD, "a"): GuardedValidity,
-			List(dirD):       GuardedValidity,
+			Entry(dirD, "a"): NameValidity,
+			List(dirD):       NameValidity,
 			Attr(meta.Root):  time.Second - DeliverySlack,
 		} {
 			if a := b.got(b.ask(obj, 0)); a.valid != want {
@@ -226,7 +226,7 @@ func TestMountInsideEndsTheGuardsWork(t *testing.T) {
 	guarded(t, func(b *bench, g *guard) {
 		b.lease(time.Second)
 		b.CanExpire(false)
-		if a := b.got(b.ask(Entry(dirD, "a"), 0)); a.valid != OldKernelValidity {
+		if a := b.got(b.ask(Attr(fileF), 0)); a.valid != time.Second-DeliverySlack {
 			t.Fatalf("valid for %v", a.valid)
 		}
 		synctest.Wait()
@@ -238,7 +238,7 @@ func TestMountInsideEndsTheGuardsWork(t *testing.T) {
 			t.Fatalf("still watches %v at %v", g.lease(), b.now())
 		}
 		b.CanExpire(true)
-		if a := b.got(b.ask(Entry(dirD, "a"), 0)); a.valid != GuardedValidity || g.lease() != b.until {
+		if a := b.got(b.ask(Attr(fileF), 0)); a.valid != GuardedValidity || g.lease() != b.until {
 			t.Fatalf("valid for %v, and the guard watches %v of %v", a.valid, g.lease(), b.until)
 		}
 	})
@@ -248,11 +248,14 @@ func TestMountInsideEndsTheGuardsWork(t *testing.T) {
 func TestMountInsideDelaysTheNextLease(t *testing.T) {
 	guarded(t, func(b *bench, _ *guard) {
 		b.lease(time.Second)
+		b.Leased(0)
+		synctest.Wait()
+		b.k.heard()
 		b.CanExpire(false)
 		for _, c := range []struct {
 			pause  time.Duration
 			serves bool
-		}{{GuardedValidity, false}, {time.Second, true}} {
+		}{{NameValidity, false}, {time.Second, true}} {
 			time.Sleep(c.pause)
 			if b.lease(time.Second); b.Serves() != c.serves {
 				t.Fatalf("serves at %v: %v", b.now(), !c.serves)
@@ -262,4 +265,25 @@ func TestMountInsideDelaysTheNextLease(t *testing.T) {
 			t.Fatalf("notifies: %q", told)
 		}
 	})
+}
+
+// An expiry would break getcwd. So changes wait for the names of their directory, even under a guard.
+func TestConflictsExpireNoNames(t *testing.T) {
+	for _, change := range []meta.Change{create(5, other, "a"), acquire(5, other)} {
+		guarded(t, func(b *bench, _ *guard) {
+			b.lease(2 * time.Second)
+			valid := b.got(b.ask(Entry(dirD, "a"), 0)).valid
+			b.k.stuck["name 10 a"] = make(chan struct{})
+			defer close(b.k.stuck["name 10 a"])
+			defer b.Hold(true, dirD)()
+			b.Applied(change)
+			if time.Sleep(valid); b.Acked().Has(5) {
+				t.Error("acknowledged while the name is cached")
+			}
+			time.Sleep(DeliverySlack + 2*poll)
+			if told := b.k.heard(); !b.Acked().Has(5) || slices.Contains(told, "expire") {
+				t.Errorf("acknowledged %+v after the notifies %q", b.Acked(), told)
+			}
+		})
+	}
 }

@@ -21,8 +21,8 @@ import (
 //   - After such a notify the handle may still fill the pages from an old state. So they are dropped again before each
 //     reply that ends its listing.
 //
-// A listing from the pages brings no attributes. Once those of the last real listing have expired, `ls -l` would need a
-// look-up for each name. So the pages are kept only for as long as attributes are valid.
+// The pages are kept for as long as attributes are valid. A listing from them brings no attributes, so `ls -l` then
+// needs a look-up for each name that has timed out.
 
 // DirState identifies the listing of a directory. Unlike meta.Inode.Changed, it stays the same when a listing updates
 // the access time.

@@ -101,18 +101,20 @@ func (p *peer) validity(obj coherence.Object, cache bool) (until time.Duration, 
 	if p.s.o.Guard && !nameless(obj) {
 		until = max(until, now+coherence.Validity(obj, now, p.until, true))
 	}
-	if p.s.o.Break == LongValidity {
-		until += 5 * time.Second
-	}
-	if dir, ok := dirOf(obj); ok && p.s.o.OldKernel {
+	if dir, ok := dirOf(obj); ok {
 		may := p.mount.MayCacheNames(dir)
 		if !may && p.s.o.Break != CacheContended {
 			return 0, true
 		}
-		until = min(until, now+coherence.OldKernelValidity)
+		if !p.s.o.LongNames {
+			until = min(until, now+coherence.NameValidity)
+		}
 		if may {
 			p.mount.Named(dir, until)
 		}
+	}
+	if p.s.o.Break == LongValidity {
+		until += 5 * time.Second
 	}
 	return until, true
 }
@@ -136,7 +138,7 @@ func (p *peer) left(until time.Duration) time.Duration { return max(0, until-p.c
 
 // leftOf is left for an answer that was read under a lease, which may have ended since.
 func (p *peer) leftOf(lease int, until time.Duration) time.Duration {
-	if p.leases != lease && p.s.o.Break != OutlastLease {
+	if p.leases != lease {
 		return 0
 	}
 	return p.left(until)

@@ -374,8 +374,6 @@ func (k *kernel) tell(n coherence.Notify) bool {
 		return k.invalInode(n.Ino, n.Kind == coherence.InvalBytes)
 	case coherence.InvalEntry:
 		k.invalEntry(n.Ino, n.Name)
-	case coherence.ExpireNames:
-		k.epoch++
 	}
 	return true
 }

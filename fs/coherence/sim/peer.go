@@ -71,7 +71,7 @@ func newPeer(s *sim, n int, mounted bool) *peer {
 		sent: map[uint64]coherence.Notify{},
 	}
 	if mounted {
-		p.mount = coherence.NewCore(p.session, 0, !s.o.OldKernel)
+		p.mount = coherence.NewCore(p.session, 0)
 		p.kernel = newKernel(p)
 	}
 	return p
@@ -293,7 +293,7 @@ func (p *peer) lose() {
 	p.leases++
 	p.dropAt = p.clock() + coherence.DeliverySlack
 	if p.s.o.OldKernel {
-		p.dropAt += coherence.OldKernelValidity
+		p.dropAt += coherence.NameValidity
 	}
 	if p.s.o.Break == DropAtOnce {
 		p.dropAt = 0

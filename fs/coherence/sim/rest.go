@@ -14,7 +14,7 @@ import (
 // driver_rest.go. It does so after the shortest time that is safe, so that calls often arrive in the middle of it.
 
 // restAfter lets replies arrive, and the names of an old kernel time out.
-const restAfter = coherence.DeliverySlack + coherence.OldKernelValidity
+const restAfter = coherence.DeliverySlack + coherence.NameValidity
 
 // resting is the part of a peer that lets its mount rest.
 type resting struct {
@@ -94,9 +94,6 @@ func (p *peer) watchUse() {
 func (p *peer) beginRest() {
 	r, broken := &p.rests, p.s.o.Break
 	defer func() { r.emptying = false }()
-	if !p.s.o.OldKernel && broken != RestWithNames {
-		p.kernel.epoch++
-	}
 	inos := slices.Concat(directories, slices.Collect(maps.Keys(p.count)))
 	slices.Sort(inos)
 	for _, ino := range slices.Compact(inos) {

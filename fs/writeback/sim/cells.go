@@ -60,7 +60,7 @@ func (s *sim) share() {
 	for _, m := range s.mounts {
 		m.look()
 		m.coherent = &coherent{
-			core: coherence.NewCore(m.session, at, true), begun: map[uint64]bool{}, released: lease.NewSeen(at, nil),
+			core: coherence.NewCore(m.session, at), begun: map[uint64]bool{}, released: lease.NewSeen(at, nil),
 		}
 		m.core.Leased()
 		m.core.Release(m.released)

@@ -88,7 +88,7 @@ func (d *daemon) Crashed(power bool) {
 func (d *daemon) Started() {
 	m := d.m
 	m.file = &writeback.File{Ino: m.ino}
-	m.coherent = &coherent{core: coherence.NewCore(d.Session, d.machine.Applied(), true), begun: map[uint64]bool{}}
+	m.coherent = &coherent{core: coherence.NewCore(d.Session, d.machine.Applied()), begun: map[uint64]bool{}}
 	d.entry, d.ended, d.reported, d.pages, d.leaseUntil = nil, nil, lease.Seen{}, nil, 0
 	d.proposals, d.opening, d.program = map[uint64]*proposal{}, nil, nil
 	m.session = d.Session

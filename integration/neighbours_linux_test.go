@@ -1,0 +1,74 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// onBoth runs work for both peers of c at once.
+func onBoth(t *testing.T, c *harness.Cluster, work func(*harness.Peer) error) {
+	var both sync.WaitGroup
+	for _, p := range c.Peers() {
+		both.Go(func() {
+			if err := work(p); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	both.Wait()
+}
+
+// Both peers run "echo x > name" for the same new names.
+func TestTwoMountsCreateAndTruncate(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{})
+	for i := range 12 {
+		onBoth(t, c, func(p *harness.Peer) error { return put(p.Path(fmt.Sprint(i)), []byte("x")) })
+	}
+	for _, p := range c.Peers() {
+		if n := p.Logged("kernel refused an invalidation"); n > 0 {
+			t.Errorf("%s: %d invalidations waited for a reply that waited for them", p.Name(), n)
+		}
+	}
+}
+
+// Both peers change one folder, while a program in another one asks for its working directory.
+func TestConflictsLeaveWorkingDirectoriesAlone(t *testing.T) {
+	c := harness.Start(t, 2, harness.Options{})
+	must(t, os.MkdirAll(c.Peer(1).Path("repo", "sub"), 0o755))
+	must(t, os.Mkdir(c.Peer(1).Path("busy"), 0o755))
+	y := pythonIn(t, c.Peer(1).Path("repo", "sub"))
+	y.Must(t, `import threading, time
+here, failed = os.getcwd(), 0
+def walk():
+    while True: os.stat(here); time.sleep(.002)
+def ask():
+    global failed
+    while True:
+        try: os.getcwd()
+        except OSError: failed += 1
+        time.sleep(.0005)
+for loop in walk, ask: threading.Thread(target=loop, daemon=True).start()`)
+	// A late lease still breaks getcwd, and an overloaded machine has some. Conflicts would spoil every round.
+	for range 8 {
+		y.Must(t, "failed = 0")
+		onBoth(t, c, func(p *harness.Peer) (err error) {
+			for i := 0; i < 40 && err == nil; i++ {
+				name := p.Path("busy", fmt.Sprint(p.Name(), i))
+				err = errors.Join(put(name, nil), os.Remove(name))
+			}
+			return err
+		})
+		failed := y.Must(t, "failed")
+		if failed == "0" {
+			return
+		}
+		t.Logf("getcwd failed %s times", failed)
+	}
+	t.Error("getcwd failed in every round")
+}
