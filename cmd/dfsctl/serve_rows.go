@@ -154,8 +154,9 @@ func serverFor(c *cobra.Command, row access.Row) (knownServer, error) {
 // tryAs opens the path of a new row with the rights of its account, and calls check with these rights.
 func (d *servedDir) tryAs(name string, check func(*os.File) error) error {
 	shown := cli.Printable(d.path)
-	if filepage.InSnapshots(path.Clean("./" + d.inside)) {
-		return cli.Hint(fault.New("serve", fault.Refused, "%s lies in a snapshot", shown), "copy it out first")
+	if filepage.InHistory(path.Clean("./" + d.inside)) {
+		return cli.Hint(fault.New("serve", fault.Refused, "%s lies in a snapshot or among rescued files", shown),
+			"copy it out first")
 	}
 	if real, err := filepath.EvalSymlinks(d.path); err == nil && real != d.path {
 		return cli.Hint(fault.New("serve", fault.Invalid, "the way to %s has a symbolic link in the drive", shown),

@@ -9,67 +9,138 @@ import (
 	"dfs/net/fault"
 )
 
-// keepRefused keeps the files of a late batch as conflict copies, if another mount has taken their names or has written
-// to them. The callers of these ops have been told of success. wait is passed to Options.Overtaken.
+// withRemoved returns the failures of a batch of n ops, and among them the commits that went into a file which others
+// had removed. The log accepts these while the file is in the trash or open.
+func (m *Manager) withRemoved(failures []meta.Failure, n int, op func(int) meta.Op) (all []meta.Failure) {
+	m.lock()
+	defer m.mu.Unlock()
+	if len(m.lost) == 0 {
+		return failures
+	}
+	for i := range n {
+		if len(failures) > 0 && failures[0].At == i {
+			all, failures = append(all, failures[0]), failures[1:]
+		} else if c, is := op(i).(meta.Commit); is && m.lost[c.Ino].Name != "" && m.namelessInLog(c.Ino) {
+			all = append(all, meta.Failure{At: i, Err: fault.New("batch", fault.Stale, "inode %d was removed", c.Ino)})
+		}
+	}
+	return all
+}
+
+func (m *Manager) namelessInLog(ino meta.Ino) bool {
+	return nameless(meta.NewView(m.metadata.Newest()), ino)
+}
+
+// rescue keeps the files of one late batch.
+type rescue struct {
+	m       *Manager
+	apply   func(meta.Op) (meta.Result, error)
+	names   map[meta.Ino]meta.Entry // of the inodes that were created after all
+	asked   map[meta.Ino]meta.Entry // the names that programs gave them
+	commits map[meta.Ino][]meta.Commit
+}
+
+// keepRefused keeps the files of a late batch, whatever other mounts have done to them or their directories. The
+// callers of these ops have been told of success. wait is passed to Options.Overtaken.
 func (m *Manager) keepRefused(ctx context.Context, refused []refusal, wait bool) {
-	if m.o.Overtaken == nil {
+	if m.o.Overtaken == nil || len(refused) == 0 {
 		return
 	}
-	names := map[meta.Ino]meta.Entry{} // of the inodes that were created after all
-	asked := map[meta.Ino]meta.Entry{} // the names that their creators gave them
-	commits := map[meta.Ino][]meta.Commit{}
-	apply := func(op meta.Op) (meta.Result, error) { return m.applyPatiently(ctx, op) }
+	k := rescue{m, func(op meta.Op) (meta.Result, error) { return m.applyPatiently(ctx, op) },
+		map[meta.Ino]meta.Entry{}, map[meta.Ino]meta.Entry{}, map[meta.Ino][]meta.Commit{}}
+	wanted := map[meta.Ino]meta.Entry{} // the last name of each inode that the log has refused
 	for _, r := range refused {
-		var err error
-		create, creates := r.op.(meta.Create)
-		commit, writes := r.op.(meta.Commit)
-		if creates {
-			asked[create.Ino] = meta.Entry{Dir: create.Dir, Name: create.Name}
-		} else if o, is := r.op.(meta.Link); is {
-			delete(asked, o.Ino) // the new name may be taken too, so the copy must stay
-		}
-		switch op, follows := followCopies(r.op, asked, names); {
-		case r.awaited && !(writes && follows): // the caller is told, unless the file of a commit seems gone
-			continue
-		case creates && errors.Is(r.err, fault.Exist):
-			create.Name, _, err = meta.CreateConflictCopy(create, apply)
-			m.o.Log.Warn("another mount has taken a name; making a conflict copy", "ino", create.Ino)
-		case follows:
-			_, err = apply(op)
-		case writes && errors.Is(r.err, fault.Conflict):
-			commits[commit.Ino] = append(commits[commit.Ino], commit)
-		default:
-			continue
-		}
-		if err != nil {
+		if err := k.keep(r); err != nil {
 			m.o.Log.Error("a conflict copy lacks a change", "op", meta.Describe(r.op), "err", err)
-		} else if creates {
-			names[create.Ino] = meta.Entry{Dir: create.Dir, Name: create.Name}
-		} else if o, is := r.op.(meta.Rename); is && names[o.Ino].Dir != 0 {
-			names[o.Ino] = meta.Entry{Dir: o.NewDir, Name: o.NewName}
+		}
+		if ino, name := nameGivenBy(r.op); ino != 0 && !r.awaited {
+			wanted[ino] = name
 		}
 	}
-	for _, some := range commits {
-		m.copyOvertaken(ctx, some, wait)
+	for ino, some := range k.commits {
+		m.copyOvertaken(ctx, m.Label(ino), some, wait)
+	}
+	for ino, name := range wanted {
+		if m.o.Rescued != nil && k.names[ino] != name && !m.namelessInLog(ino) {
+			m.o.Rescued(ino, false)
+		}
 	}
 }
 
-// followCopies reports whether op needs one of the inodes in names, and adapts it to the name of that inode.
-func followCopies(op meta.Op, asked, names map[meta.Ino]meta.Entry) (_ meta.Op, follows bool) {
-	has := func(ino meta.Ino) bool { return names[ino].Dir != 0 }
-	switch o := op.(type) {
-	case meta.Create:
-		o.Delegate = false
-		return o, has(o.Dir)
-	case meta.Unlink:
-		same := asked[o.Ino] == meta.Entry{Dir: o.Dir, Name: o.Name}
-		o.Name = names[o.Ino].Name
-		return o, has(o.Ino) && same
-	case meta.Rename: // outside a batch nothing would protect a replaced file that others have written to
-		o.OldDir, o.OldName = names[o.Ino].Dir, names[o.Ino].Name
-		return o, has(o.Ino) && (o.Over == meta.Nothing || has(o.Over))
+// keep carries out a refused op in another place, or notes it for a copy.
+func (k *rescue) keep(r refusal) (err error) {
+	commit, writes := r.op.(meta.Commit)
+	if r.awaited && !(writes && k.has(commit.Ino)) { // the caller is told, unless the file of a commit seems gone
+		return nil
 	}
-	return op, slices.ContainsFunc(meta.Touches(op).Inos, has)
+	switch o := r.op.(type) {
+	case meta.Create:
+		return k.create(o, r.err)
+	case meta.Rename:
+		return k.rename(o)
+	case meta.Unlink:
+		if k.has(o.Ino) && k.asked[o.Ino] == (meta.Entry{Dir: o.Dir, Name: o.Name}) {
+			o.Dir, o.Name = k.names[o.Ino].Dir, k.names[o.Ino].Name
+			_, err = k.apply(o)
+		}
+		return err
+	case meta.Link:
+		delete(k.asked, o.Ino) // the new name may be taken too, so the copy must stay
+	}
+	if slices.ContainsFunc(meta.Touches(r.op).Inos, k.has) {
+		_, err = k.apply(r.op)
+	} else if writes && (errors.Is(r.err, fault.Conflict) || placeIsGone(r.err)) {
+		k.commits[commit.Ino] = append(k.commits[commit.Ino], commit)
+	}
+	return err
+}
+
+func (k *rescue) has(ino meta.Ino) bool { return k.names[ino].Dir != 0 }
+
+// placeIsGone reports whether an op has failed because others have removed its inode, or closed it to this peer.
+func placeIsGone(err error) bool {
+	kind := fault.KindOf(err)
+	return kind == fault.NotExist || kind == fault.Stale || kind == fault.Permission
+}
+
+// create creates an inode that the log has refused for the given reason.
+func (k *rescue) create(op meta.Create, why error) (err error) {
+	at := meta.Entry{Dir: op.Dir, Name: op.Name}
+	k.asked[op.Ino], op.Delegate = at, false
+	switch {
+	case errors.Is(why, fault.Exist):
+		at.Name, _, err = meta.CreateConflictCopy(op, k.apply)
+	case k.has(op.Dir):
+		_, err = k.apply(op)
+	case placeIsGone(why):
+		at, _, err = meta.CreateInLostFound(op, k.m, k.apply)
+	default:
+		return nil
+	}
+	if err == nil {
+		k.names[op.Ino] = at
+	}
+	return err
+}
+
+// rename renames an inode that was created after all. If the new directory is gone, it stays in its present one.
+func (k *rescue) rename(op meta.Rename) error {
+	if !k.has(op.Ino) {
+		return nil
+	}
+	k.asked[op.Ino] = meta.Entry{Dir: op.NewDir, Name: op.NewName}
+	op.OldDir, op.OldName = k.names[op.Ino].Dir, k.names[op.Ino].Name
+	if k.m.namelessInLog(op.NewDir) {
+		op.NewDir = op.OldDir
+	}
+	if !k.has(op.Over) { // outside a batch nothing would protect a replaced file that others have written to
+		op.Over = meta.Nothing
+	}
+	_, err := k.apply(op)
+	if err == nil {
+		k.names[op.Ino] = meta.Entry{Dir: op.NewDir, Name: op.NewName}
+	}
+	return err
 }
 
 // applyPatiently sends op to the log, past the queue. It waits while this mount is cut off, as just after a sleep.

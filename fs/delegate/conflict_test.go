@@ -136,3 +136,29 @@ func TestLateChmodOutlastsOtherChanges(t *testing.T) {
 		}
 	})
 }
+
+// The late commit has stored extents, and its file is gone or has no name.
+func TestCommitOfARemovedFileIsRescued(t *testing.T) {
+	for _, reaped := range []bool{false, true} {
+		eachSleeper(t, fmt.Sprint("reaped ", reaped), func(t *testing.T, s sleeper) {
+			late := strings.Repeat("late", 4000)
+			write(t, s, "f", "")
+			s.files.FlushAll(t.Context())
+			s.log.freeze()
+			overwrite(t, s, "f", late, 0)
+			ended, cancel := context.WithCancel(t.Context())
+			cancel()
+			s.files.FlushAll(ended) // queues the commit
+			other := s.sleep(t, func(other fstest.Tree, log meta.Store) {
+				ino := inoOf(t, other, "f")
+				if must(t, other.Remove("f")); reaped {
+					_, err := log.Apply(t.Context(), meta.Reap{Inos: []meta.Ino{ino}})
+					must(t, err)
+				}
+			})
+			if got := text(t, other.(below).Tree, "lost+found-0/f"); got != late {
+				t.Errorf("the copy has %.20q", got)
+			}
+		})
+	}
+}

@@ -121,9 +121,12 @@ type Options struct {
 	// NotRedone is called when Redo leaves out a change of ino; 0: of any file. It may be nil.
 	NotRedone func(ino meta.Ino)
 	Peer      cluster.PeerID // the owner of the journal
-	// Overtaken makes a conflict copy from the refused commits of a file to which another mount has written. Unless
-	// wait is set, it must not block. It calls done when a later daemon need not try again. nil: there are no copies.
-	Overtaken func(ctx context.Context, commits []meta.Commit, wait bool, done func())
+	UID, GID  uint32         // own a rescued file whose owner nobody knows any more
+	// Overtaken makes a copy from the late commits of a file that another mount has written to or removed. Unless wait
+	// is set, it must not block. It calls done when a later daemon need not try again. nil: there are no copies.
+	Overtaken func(ctx context.Context, file meta.Label, commits []meta.Commit, wait bool, done func())
+	// Rescued is called for an inode that is kept under another name than programs have given it. It may be nil.
+	Rescued func(ino meta.Ino, partial bool)
 	// InUse reports whether a file is open, or has bytes that are not committed. nil means never.
 	InUse func(meta.Ino) bool
 	// DelegatedMax limits the number of delegated inodes. Near the limit, the least recently used delegations end.
@@ -153,18 +156,19 @@ type Manager struct {
 	session     uint64 // the current session; the journal and the batches always use the first one, Options.Session
 	replaying   bool   // an earlier daemon's journal is being replayed; nothing counts as delegated
 	delegations map[meta.Ino]*delegation
-	busy        map[meta.Ino]int    // number of ops that go through the log, by inode
-	overlay     *meta.Overlay       // writes of the ops that the log has not applied yet
-	wrote       map[string]uint64   // for each key of the overlay: number of the newest op that wrote it
-	touched     map[meta.Ino]uint64 // for each inode with unapplied ops: number of the newest one
-	queue       []queued            // ops that must be sent, in order
-	bytes       int                 // size of the ops that are not applied yet
-	last        uint64              // number of the newest op
-	applied     uint64              // the log has applied all ops up to this number
-	outdated    uint64              // the overlay is outdated until this op is applied; see retreed
-	oldest      time.Time           // time of the oldest op that is not applied yet
-	progress    clock.Signal        // sent when the field "applied" has grown
-	waits       map[*waiter]bool    // callers that wait for ops
+	lost        map[meta.Ino]meta.Label // of files whose delegations were taken away; see labels.go
+	busy        map[meta.Ino]int        // number of ops that go through the log, by inode
+	overlay     *meta.Overlay           // writes of the ops that the log has not applied yet
+	wrote       map[string]uint64       // for each key of the overlay: number of the newest op that wrote it
+	touched     map[meta.Ino]uint64     // for each inode with unapplied ops: number of the newest one
+	queue       []queued                // ops that must be sent, in order
+	bytes       int                     // size of the ops that are not applied yet
+	last        uint64                  // number of the newest op
+	applied     uint64                  // the log has applied all ops up to this number
+	outdated    uint64                  // the overlay is outdated until this op is applied; see retreed
+	oldest      time.Time               // time of the oldest op that is not applied yet
+	progress    clock.Signal            // sent when the field "applied" has grown
+	waits       map[*waiter]bool        // callers that wait for ops
 	ends        ends
 	slots       slots
 	tries       uint64 // number of ops that were tried here
@@ -201,6 +205,7 @@ type delegation struct {
 	// directory in which this mount created the inode, or to which it moved the inode; 0 if that is not known
 	dir      meta.Ino
 	lastUsed time.Duration // time of the last op on it (see Manager.now)
+	label    meta.Label    // of a file in a new directory
 }
 
 // queued is a local op that the log has not applied yet.
@@ -243,6 +248,7 @@ func New(below Metadata, coh Coherence, o Options) *Manager {
 }
 
 func (m *Manager) clear() {
+	m.lost = map[meta.Ino]meta.Label{}
 	m.delegations, m.busy = map[meta.Ino]*delegation{}, map[meta.Ino]int{}
 	m.overlay, m.wrote, m.touched = new(meta.Overlay), map[string]uint64{}, map[meta.Ino]uint64{}
 }
@@ -297,6 +303,9 @@ func (m *Manager) process(c meta.Change) {
 		}
 	}
 	for _, ino := range c.Ended {
+		if h := m.delegations[ino]; h != nil && !(h.ending && c.Session == m.session) {
+			m.keepLabel(ino, h)
+		}
 		delete(m.delegations, ino)
 	}
 	for _, ino := range c.Gone {
@@ -341,6 +350,7 @@ func (m *Manager) Reset() error {
 		m.delegations[ino] = h
 	}
 	for ino, h := range old {
+		m.keepLabel(ino, h)
 		if m.touched[ino] == 0 || m.delegations[ino] != nil {
 			continue
 		}
@@ -396,6 +406,9 @@ func (m *Manager) End(ctx context.Context) error {
 func (m *Manager) Renew(session uint64) {
 	m.lock()
 	defer m.mu.Unlock()
+	for ino, h := range m.delegations {
+		m.keepLabel(ino, h)
+	}
 	m.session, m.delegations = session, map[meta.Ino]*delegation{}
 }
 

@@ -201,7 +201,7 @@ func newRigAt(t testing.TB, dir string, format uint32) *rig {
 
 // options are those of a file system on m.
 func options(m *delegate.Manager, session uint64, j *journal.Journal) vfs.Options {
-	return vfs.Options{Session: session, Journal: j, Proposer: m, Delegations: m, Pusher: m}
+	return vfs.Options{Session: session, Journal: j, Proposer: m, Delegations: m, Labels: m, Pusher: m}
 }
 
 func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
@@ -217,8 +217,8 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 	var flushClosed func()
 	r.m = delegate.New(l, leased{coherencetest.SingleMount{Store: l}},
 		delegate.Options{Session: l.Session(), Peer: l.Peers()[0], Journal: r.j, FlushClosed: func() { flushClosed() },
-			Overtaken: func(ctx context.Context, cs []meta.Commit, wait bool, done func()) {
-				r.fs.Overtaken(ctx, cs, wait, done)
+			Overtaken: func(ctx context.Context, file meta.Label, cs []meta.Commit, wait bool, done func()) {
+				r.fs.Overtaken(ctx, file, cs, wait, done)
 			},
 			Now: l.now})
 	l.Machine().Subscribe(follow{r.m})

@@ -318,7 +318,14 @@ func (m *Manager) tryLocally(
 		}
 	}
 	q.bytes = len(enc)
-	return res, m.enqueue(q, ch, fillsSlot), nil
+	stale = m.enqueue(q, ch, fillsSlot)
+	m.relabel(op, &res.Inode)
+	for _, ino := range ch.Orphaned { // a rename has replaced it
+		if h := m.delegations[ino]; h != nil {
+			h.label.Name = ""
+		}
+	}
+	return res, stale, nil
 }
 
 // enqueue adds the writes of the last try to the overlay and queues its op. It returns the inodes whose attributes the
@@ -407,9 +414,11 @@ func (m *Manager) throughLog(ctx context.Context, op meta.Op, t touches, err err
 		}
 	}
 	m.mu.Unlock()
+	var r meta.Result
 	defer func() {
 		m.lock()
 		defer m.mu.Unlock()
+		m.relabel(op, &r.Inode)
 		for _, ino := range t.inos {
 			if m.busy[ino]--; m.busy[ino] == 0 {
 				delete(m.busy, ino)
@@ -419,7 +428,8 @@ func (m *Manager) throughLog(ctx context.Context, op meta.Op, t touches, err err
 	if err := m.waitApplied(ctx, after); err != nil {
 		return meta.Result{}, err
 	}
-	return below(ctx, op)
+	r, err = below(ctx, op)
+	return r, err
 }
 
 // directExtents is the number of extents from which a commit fills much of a batch by itself.

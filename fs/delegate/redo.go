@@ -84,6 +84,7 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 		return err
 	}
 	left.Records = intoSlots(left.Records)
+	m.readLabels(left, files)
 	last := newestRecords(left, files)
 	changed, marked, err := m.changedSince(left, sessions, files)
 	if err != nil {
@@ -373,7 +374,7 @@ func (a *redo) send(ctx context.Context) error {
 		return err
 	}
 	var refused []refusal
-	for _, f := range failures {
+	for _, f := range a.m.withRemoved(failures, len(a.b.Ops), func(i int) meta.Op { return a.b.Ops[i] }) {
 		op := a.b.Ops[f.At]
 		refused = append(refused, refusal{queued{op: op}, f.Err, a.wasAwaited(op)})
 		a.m.o.Log.Warn("a change from before a crash is no longer possible",

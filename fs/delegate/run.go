@@ -208,10 +208,11 @@ func (m *Manager) nextBatch(most int) (b []queued, stopped bool) {
 // error, and may try again.
 func (m *Manager) finishBatch(ctx context.Context, b []queued, failures []meta.Failure) {
 	refused := m.refusals(b, failures)
-	m.keepRefused(ctx, refused, false) // a copy may wait for the queue, which only this goroutine sends
+	late := m.refusals(b, m.withRemoved(failures, len(b), func(i int) meta.Op { return b[i].op }))
+	m.keepRefused(ctx, late, false) // a copy may wait for the queue, which only this goroutine sends
 	refused = slices.DeleteFunc(refused, func(r refusal) bool {
 		_, commit := r.op.(meta.Commit)
-		return commit && errors.Is(r.err, fault.Stale) // the file is gone, and with it its bytes
+		return commit && errors.Is(r.err, fault.Stale) // the file is gone, so nobody can be told
 	})
 	for _, r := range refused {
 		if r.awaited {
@@ -226,6 +227,7 @@ func (m *Manager) finishBatch(ctx context.Context, b []queued, failures []meta.F
 		}
 	}
 	m.drop(b, refused)
+	m.forgetLabels()
 	if len(refused) > 0 {
 		m.coh.ForgetAll() // the kernel has cached the effects of the refused ops
 	}
@@ -274,6 +276,7 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 		if o, ok := q.op.(meta.Create); ok {
 			// The log has not delegated the new inode: the op was refused, or the directory's layout has changed.
 			if h := m.delegations[o.Ino]; h != nil && !h.confirmed {
+				m.keepLabel(o.Ino, h)
 				delete(m.delegations, o.Ino)
 			}
 		}

@@ -47,6 +47,16 @@ func (d *Mount) databaseEvents() func(meta.Ino, lock.Lock) {
 	}
 }
 
+// rescued raises the event for late changes that are kept under another name.
+func (d *Mount) rescued(ino meta.Ino, partial bool) {
+	text := "while this machine was away, others changed or removed a file or folder that it had just written; " +
+		"its version is kept under another name, which dfsctl events shows on this machine"
+	if partial {
+		text += "; it may be partial, without the bytes that had arrived earlier"
+	}
+	d.Events.Add("file rescued", text, "file", d.pathOf(ino))
+}
+
 // machineOf names the peer of a session for people.
 func (d *Mount) machineOf(session uint64) string {
 	var s state.Session

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
 	"sync/atomic"
 
 	"dfs/blockstore/cache"
@@ -109,12 +110,15 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		Log:     d.Log,
 
 		NotRedone: d.notRedone,
+		Rescued:   d.rescued,
+		UID:       d.Config.IDs.Users.Drive(uint32(max(os.Getuid(), 0))),
+		GID:       d.Config.IDs.Groups.Drive(uint32(max(os.Getgid(), 0))),
 
 		// A cycle: the file system is built on the delegations.
 		InUse:   func(ino meta.Ino) bool { return d.FS.InUse(ino) },
 		Refused: func(ino meta.Ino, err error) { d.FS.Refused(ino, err) },
-		Overtaken: func(ctx context.Context, cs []meta.Commit, wait bool, done func()) {
-			d.FS.Overtaken(ctx, cs, wait, done)
+		Overtaken: func(ctx context.Context, file meta.Label, cs []meta.Commit, wait bool, done func()) {
+			d.FS.Overtaken(ctx, file, cs, wait, done)
 		},
 		FlushClosed: func() { d.FS.FlushClosed() },
 	})
@@ -122,7 +126,7 @@ func (d *Mount) newDelegations() *delegate.Manager {
 
 func (d *Mount) newFS(o vfs.Options) *vfs.FS {
 	o.Barrier, o.Past = d.Store.Barrier, d.Store
-	o.DatabaseInUse = d.databaseEvents()
+	o.DatabaseInUse, o.Labels, o.Rescued = d.databaseEvents(), d.Delegations, d.rescued
 	o.Self, o.Session, o.Log = d.ID.ID(), d.Store.Session.ID.Load(), d.Log
 	o.Proposer, o.Delegations, o.Pusher = d.Delegations, d.Delegations, d.Delegations
 	o.Journal, o.Ledger, o.Recall = d.Journal, d.Early.ledger(), d.Recalls.Recall

@@ -44,6 +44,9 @@ func (a *apply) mayCreate(op Create) (bool, error) {
 	if ok, err := a.mayCreateType(op); err != nil || !ok || op.UID == 0 {
 		return false, err
 	}
+	if ok, err := a.makesLostFound(op); err != nil || ok {
+		return ok, err
+	}
 	if ok, err := a.open(op.Dir, acl.MayWrite|acl.MaySearch); err != nil || !ok || op.GID != 0 {
 		return ok, err
 	}

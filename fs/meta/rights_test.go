@@ -173,3 +173,21 @@ func TestReplicasThatRolesMayWithdraw(t *testing.T) {
 		}
 	}
 }
+
+func TestUserMayRescueIntoTheRootOfRoot(t *testing.T) {
+	g := newGuarded(t)
+	user := g.roles[cluster.User]
+	apply := func(op Op) (Result, error) { return user.Apply(t.Context(), op) }
+	g.must(Create{Dir: Root, Name: "lost+found-7", Type: Dir, Mode: 0o700, UID: 8, GID: 8})
+	for _, want := range []string{"/lost+found-7-2/f", "/lost+found-7-2/f.conflict-1"} {
+		_, r, err := CreateInLostFound(Create{Name: "f", Type: File, UID: 7, GID: 7}, user, apply)
+		if err != nil {
+			t.Fatal(err)
+		}
+		v, _ := user.At(0)
+		if paths, err := v.Paths(r.Inode.Ino); err != nil || paths[0] != want {
+			t.Errorf("it is in %q, want %s (%v)", paths, want, err)
+		}
+		v.Close()
+	}
+}

@@ -13,11 +13,22 @@ import (
 )
 
 // A close in a new directory succeeds before its bytes are in the log. If this mount then loses its delegation, another
-// one may write to the file first. The file keeps these newer bytes, and the older ones go into a conflict copy.
+// one may write to the file first. The file keeps these newer bytes, and the older ones go into a conflict copy. If
+// the other mount has removed the file, the copy goes into its owner's lost+found directory.
+
+// Labels remembers the files in new directories beyond the loss of their delegation. fs/delegate implements it.
+type Labels interface {
+	// Label returns the label of a file. It has no name if the file is unknown, or if this mount has removed it.
+	Label(ino meta.Ino) meta.Label
+	// RemovedByOthers reports whether a file has lost its last name since this mount lost its delegation.
+	RemovedByOthers(ino meta.Ino) bool
+}
 
 // conflict has bytes of one file that wait for their copy.
 type conflict struct {
 	ino, copy meta.Ino // copy is 0 until it is created
+	label     meta.Label
+	whole     int64 // the copy has all bytes before this offset
 	attrs     meta.SetAttr
 	rightsSet bool   // on the original; a further try must not undo a later chmod
 	done      func() // called when the copy has the bytes, or can never get them
@@ -30,17 +41,61 @@ const (
 	conflictTries = 600 // for errors that no wait is known to cure
 )
 
-func conflictOf(r writeback.Replay) *conflict {
-	c := &conflict{ino: r.Ino, attrs: r.Attrs(), done: func() {}}
+func (f *FS) conflictOf(r writeback.Replay) *conflict {
+	c := &conflict{ino: r.Ino, label: f.labelOf(r.Ino), attrs: r.Attrs(), done: func() {}}
 	if r.HasBytes() {
 		c.parts = append(c.parts, func(context.Context) (writeback.Replay, error) { return r, nil })
 	}
 	return c
 }
 
+func (f *FS) labelOf(ino meta.Ino) meta.Label {
+	if f.o.Labels == nil {
+		return meta.Label{}
+	}
+	return f.o.Labels.Label(ino)
+}
+
+func (f *FS) removedByOthers(ino meta.Ino) bool {
+	return f.o.Labels != nil && f.o.Labels.RemovedByOthers(ino)
+}
+
+// rescue sees each answer to a flush, and copies the bytes of a closed file that others have removed. If that fails and
+// the file is gone, it returns another answer, with which the flush keeps its bytes.
+func (f *FS) rescue(ctx context.Context, t *flushRun, answer writeback.Answer) writeback.Answer {
+	stopped, _ := answer.(writeback.Stopped)
+	proposed, is := answer.(writeback.Proposed)
+	asked, _ := answer.(writeback.Asked)
+	gone, committed := stopped.Gone || proposed.Gone, is && proposed.Err == nil || asked.Happened
+	if !gone && !committed || t.rescued || !f.removedByOthers(t.n.ino) {
+		return answer
+	}
+	size := f.labelOf(t.n.ino).Size
+	if size == meta.SizeMax {
+		size = 0
+	}
+	t.n.mu.Lock()
+	r, promised := t.n.file.Promised(t.flush, size)
+	t.n.mu.Unlock()
+	if t.rescued = true; !promised {
+		return answer
+	}
+	c := f.conflictOf(r)
+	if err := f.copyConflict(ctx, c); err != nil && gone {
+		t.rescued = false
+		if is {
+			return writeback.Proposed{Err: fault.New("vfs rescue", fault.Other, "%v", err)}
+		}
+		return writeback.Stopped{Err: err}
+	} else if err != nil {
+		f.copyLater(c)
+	}
+	return answer
+}
+
 // Overtaken implements delegate.Options.Overtaken. The extents are copied, because their notes name the original file.
-func (f *FS) Overtaken(ctx context.Context, commits []meta.Commit, wait bool, done func()) {
-	c := &conflict{ino: commits[0].Ino, done: done}
+func (f *FS) Overtaken(ctx context.Context, file meta.Label, commits []meta.Commit, wait bool, done func()) {
+	c := &conflict{ino: commits[0].Ino, label: file, done: done}
 	for _, op := range commits {
 		c.attrs = c.attrs.Then(op.Attrs)
 		for _, e := range op.Extents {
@@ -110,7 +165,7 @@ func mayPass(err error) bool {
 }
 
 // copyConflict returns when the bytes are changes of the copy, which are journaled and retried like those of any closed
-// file. A file that was removed meanwhile gets no copy.
+// file. A file that this mount has removed gets no copy.
 func (f *FS) copyConflict(ctx context.Context, c *conflict) error {
 	ctx, cancel := progress.WithPatience(ctx, f.o.Stretch(f.o.FlushTimeout))
 	defer cancel()
@@ -130,11 +185,23 @@ func (f *FS) copyConflict(ctx context.Context, c *conflict) error {
 			return err
 		}
 		c.parts = c.parts[1:]
+		r.Each(c.copied)
 		if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil && len(c.parts) > 0 {
 			return err
 		}
 	}
+	if f.o.Rescued != nil {
+		f.o.Rescued(c.copy, c.whole < c.label.Size)
+	}
 	return nil
+}
+
+// copied notes that the copy has got some bytes.
+func (c *conflict) copied(off int64, data []byte) {
+	end := off + int64(len(data))
+	if c.label.Size = max(c.label.Size, end); off <= c.whole {
+		c.whole = max(c.whole, end)
+	}
 }
 
 // beginCopy gives the original file the rights in c, and creates the copy if one is needed. Only the owner may use the
@@ -148,12 +215,27 @@ func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 		}
 		return err
 	})
-	if errors.Is(err, fault.NotExist) {
-		return nil
-	} else if err != nil {
+	if err != nil && !errors.Is(err, fault.NotExist) {
 		return err
 	}
 	apply := func(op meta.Op) (meta.Result, error) { return f.proposer.ApplyUnreleased(ctx, op) }
+	if len(names) > 0 {
+		if err := f.beginCopyBeside(c, st, names[0], apply); !errors.Is(err, fault.Permission) {
+			return err
+		}
+	}
+	l := c.label
+	if l.Set(c.attrs); len(c.parts) == 0 || l.Name == "" {
+		return nil
+	}
+	_, r, err := meta.CreateInLostFound(meta.Create{Name: l.Name, Type: meta.File, Mode: 0o600, UID: l.UID, GID: l.GID,
+		Time: f.now()}, f.store, apply)
+	c.copy = r.Inode.Ino
+	return err
+}
+
+// beginCopyBeside is beginCopy for an original st that still has a name.
+func (f *FS) beginCopyBeside(c *conflict, st meta.Inode, e meta.Entry, apply func(meta.Op) (meta.Result, error)) error {
 	rights := c.attrs
 	rights.Ino, rights.Mask = c.ino, rights.Mask&meta.SetRights
 	if cluster, ok := f.store.(level.Source); ok && cluster.Level() >= level.Homes && rights.Mask != 0 && !c.rightsSet {
@@ -167,16 +249,9 @@ func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 	if len(c.parts) == 0 {
 		return nil
 	}
-	if len(names) == 0 {
-		f.o.Log.Warn("bytes dropped: another mount has written to the file, and it has no name", "ino", c.ino)
-		return nil
-	}
 	rights.On(&st)
-	_, r, err := meta.CreateConflictCopy(meta.Create{Dir: names[0].Dir, Name: names[0].Name, Type: meta.File,
+	_, r, err := meta.CreateConflictCopy(meta.Create{Dir: e.Dir, Name: e.Name, Type: meta.File,
 		Mode: st.Mode & 0o700, UID: st.UID, GID: st.GID, Time: f.now()}, apply)
-	if err == nil {
-		c.copy = r.Inode.Ino
-		f.o.Log.Warn("another mount has written to a closed file; making a conflict copy", "ino", c.ino, "copy", c.copy)
-	}
+	c.copy = r.Inode.Ino
 	return err
 }

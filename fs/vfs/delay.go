@@ -168,7 +168,7 @@ func (f *FS) discard(n *node) bool {
 		st, err = v.Stat(n.ino)
 		return err
 	})
-	if err != nil || !st.Orphan() || !n.tryTurn() {
+	if err != nil || !st.Orphan() || f.removedByOthers(n.ino) || !n.tryTurn() {
 		return false
 	}
 	defer n.endTurn()

@@ -107,8 +107,8 @@ func (f *FS) FileOf(r journal.Record) (meta.Ino, bool) {
 // daemons. On success, the bytes are either committed, or are in this daemon's journal and Run retries the flush. If
 // changed is true, another mount has set attributes of the file since, and Redo does not overwrite them.
 //
-// fault.Conflict: another mount has written the file since, so the bytes go into a conflict copy. fault.Stale: the file
-// is gone. fault.Corrupt: the record is unreadable. After other errors, replay the record again.
+// fault.Conflict: another mount has written the file since, so the bytes go into a conflict copy. fault.Stale: this
+// mount has deleted the file. fault.Corrupt: the record is unreadable. After other errors, replay the record again.
 func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed bool) error {
 	r, err := writeback.ReadReplay(body)
 	if err != nil {
@@ -120,13 +120,15 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 		return err
 	})
 	if errors.Is(err, fault.NotExist) {
-		return fault.Because("journal", fault.Stale, err)
-	}
-	if err != nil {
+		if !f.removedByOthers(r.Ino) {
+			return fault.Because("journal", fault.Stale, err)
+		}
+		// The flush below rescues the bytes, and the journal has them until then.
+	} else if err != nil {
 		return err
 	}
 	if st.Writer != 0 && !slices.Contains(append(sessions, r.Writer, f.session.Load()), st.Writer) {
-		if f.copyNowOrLater(ctx, conflictOf(r.Over(st))); ctx.Err() != nil {
+		if f.copyNowOrLater(ctx, f.conflictOf(r.Over(st))); ctx.Err() != nil {
 			return ctx.Err()
 		}
 		return fault.New("journal", fault.Conflict, "inode %d was written by another mount since", r.Ino)

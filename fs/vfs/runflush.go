@@ -27,6 +27,7 @@ type flushRun struct {
 	// progress is set when the next action is writeback.Await or Gather. It is closed when another flush of the file
 	// has made progress.
 	progress <-chan struct{}
+	rescued  bool // see FS.rescue
 }
 
 // runFlush carries out a flush, and returns when its commit is applied here. It never waits for the release.
@@ -76,15 +77,15 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 	switch a := t.next.(type) {
 	case writeback.Ask:
 		happened, index, err := a.Commit.Outcome(ctx)
-		return writeback.Asked{Happened: happened, Index: index, Err: err}
+		return f.rescue(ctx, t, writeback.Asked{Happened: happened, Index: index, Err: err})
 	case writeback.Look:
 		answer = f.look(ctx, t.n.ino, a)
 		if l, ok := answer.(writeback.Looked); ok {
 			f.checkEnd(t.n, l.Inode)
 		}
-		return answer
+		return f.rescue(ctx, t, answer)
 	case writeback.Divert:
-		if err := f.copyConflict(ctx, conflictOf(a.Changes)); err != nil {
+		if err := f.copyConflict(ctx, f.conflictOf(a.Changes)); err != nil {
 			return writeback.Stopped{Err: err}
 		}
 		f.dropIfOpen(t.n.ino)
@@ -101,7 +102,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 		if err := f.mayCommit(ctx, t); err != nil {
 			return writeback.Proposed{Err: err}
 		}
-		return f.propose(ctx, t.n.ino, a)
+		return f.rescue(ctx, t, f.propose(ctx, t.n.ino, a))
 	}
 	return nil
 }

@@ -231,6 +231,10 @@ type Options struct {
 	Proposer Proposer
 	// Delegations are this mount's delegated directories. nil: only new files are delegated, until their close.
 	Delegations Delegations
+	// Labels knows the files of lost delegations. nil: late bytes of removed files are dropped.
+	Labels Labels
+	// Rescued is called when a copy has the late bytes of a file. partial says that it may lack others. nil: no calls.
+	Rescued func(copy meta.Ino, partial bool)
 	// Pusher puts pages into the kernel's cache before programs ask for them. nil: pages enter the cache only on
 	// request.
 	Pusher coherence.Pusher

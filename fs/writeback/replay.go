@@ -41,3 +41,22 @@ func (r Replay) AfterOthers(st meta.Inode, sessions []uint64) Replay {
 	r.change.attrs.Mask &= meta.SetRights
 	return r
 }
+
+// Promised returns a copy of the flush's changes, if a close has reported success for them. Appended bytes without an
+// offset follow the given size.
+func (f *File) Promised(fl *Flush, size int64) (_ Replay, ok bool) {
+	r := Replay{Ino: f.Ino, change: change{extend: fl.extend, mtime: fl.mtime, attrs: fl.attrs}}
+	if !fl.promised || fl.lost != nil {
+		return r, false
+	}
+	if len(fl.tail) > 0 {
+		r.change.bytes.write(size, fl.tail)
+	}
+	for _, run := range fl.bytes.all() {
+		r.change.bytes.write(run.off, run.data)
+	}
+	if len(fl.moved) > 0 {
+		r.change.bytes.write(max(size, r.change.end()), fl.moved)
+	}
+	return r, true
+}

@@ -46,6 +46,8 @@ var events = []event{
 	{"a crash after a close", always, crashAfterClose},
 	{"a download fills a disk", always, download},
 	{"a salvage is tried", always, salvageDrill},
+	{"two writers share a folder", twoMachines, twoWriters},
+	{"a letter comes late", twoMachines, lateLetter},
 	{"all crash", twoMachines, allCrash},
 	{"a chmod before a replay", twoMachines, chmodBeforeReplay},
 	{"a machine joins", func(s *story) bool { return len(s.members) < 5 }, join},

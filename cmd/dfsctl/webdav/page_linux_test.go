@@ -64,3 +64,13 @@ func TestAReadOnlyPasswordOpensOnlyTheSnapshotsInItsDirectory(t *testing.T) {
 		f.ask(403, "GET /.dfs-page/"+route, "")
 	}
 }
+
+func TestLinksDoNotReachRescuedFiles(t *testing.T) {
+	f := newFixture(t)
+	f.write("lost+found-1000/letter", "text")
+	folder := f.link(access.Folder, ".", 0)
+	f.says(f.ask(200, "GET "+folder, ""), "!found")
+	f.ask(404, "GET "+folder+"lost+found-1000/letter", "")
+	f.ask(404, "GET "+folder+".dfs-page/file/lost+found-1000/letter", "")
+	f.ask(200, "GET /lost+found-1000/letter", "")
+}

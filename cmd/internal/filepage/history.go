@@ -157,7 +157,7 @@ func (q *request) restoreRemoved() error {
 	}
 	ask := admin.TrashAsk{Path: admin.Path(p.path), ID: q.query("id")}
 	if as := q.query("as"); as != "" {
-		if as != path.Base(Relative(as)) || as == "." || isSnapshots(as) || cluster.IsStaged(as) {
+		if as != path.Base(Relative(as)) || as == "." || isHistory(as) || cluster.IsStaged(as) {
 			return Refusal("no file can have this name")
 		}
 		ask.To = admin.Path(path.Join(path.Dir(p.path), as))

@@ -59,8 +59,8 @@ func (q *request) addLink() error {
 	switch {
 	case err != nil || until.Before(time.Now()) || until.UTC().Year() > 9999:
 		return Refusal("the link needs an end in the future")
-	case InSnapshots(name):
-		return Refusal("a snapshot cannot be shared; restore its files first")
+	case InHistory(name):
+		return Refusal("snapshots and rescued files cannot be shared; restore or move the files first")
 	case upload && (q.ReadOnly || !info.IsDir()):
 		return Refusal("only a folder that you may change can collect uploads")
 	}

@@ -52,7 +52,7 @@ func (s Scope) base() string {
 
 // hides reports whether an element of a path is outside of the scope.
 func (s Scope) hides(base string) bool {
-	return !s.Dashboard && cluster.IsStaged(base) || !s.History && isSnapshots(base)
+	return !s.Dashboard && cluster.IsStaged(base) || !s.History && isHistory(base)
 }
 
 // admit returns an error unless a clean name is within the scope.
@@ -90,16 +90,17 @@ func (s Scope) admitOpened(info fs.FileInfo) error {
 	return nil
 }
 
-func isSnapshots(base string) bool {
+// isHistory reports whether a directory has earlier or rescued files, which visitors of today's files must not see.
+func isHistory(base string) bool {
 	if runtime.GOOS == "windows" {
 		base = strings.ToLower(strings.TrimRight(base, ". "))
 	}
 	number, ofRemoved := strings.CutPrefix(base, meta.SnapshotsName+"-") // see meta.ShelfName
-	return base == meta.SnapshotsName || ofRemoved && strings.Trim(number, "0123456789") == ""
+	return base == meta.SnapshotsName || meta.IsLostFound(base) || ofRemoved && strings.Trim(number, "0123456789") == ""
 }
 
-// InSnapshots reports whether a resolved name leads through the snapshots of a directory.
-func InSnapshots(name string) bool { return slices.ContainsFunc(strings.Split(name, "/"), isSnapshots) }
+// InHistory reports whether a resolved name leads through snapshots or rescued files.
+func InHistory(name string) bool { return slices.ContainsFunc(strings.Split(name, "/"), isHistory) }
 
 const mostLinks = 8 // symbolic links in one path, as in os.Root
 

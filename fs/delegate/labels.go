@@ -1,0 +1,135 @@
+package delegate
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"dfs/fs/delegate/journal"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// While this mount is away, others may remove a file whose last bytes only this mount has. The state then no longer
+// says whose they are. So each file in a new directory has a label, which outlasts the loss of its delegation. A file
+// that this mount has removed itself has a label without a name, and its bytes are not rescued.
+
+// relabel updates the label of the file that op has changed to st. The caller holds mu.
+func (m *Manager) relabel(op meta.Op, st *meta.Inode) {
+	h := m.delegations[st.Ino]
+	if h == nil || !h.newDir || st.Type != meta.File {
+		return
+	}
+	h.label.UID, h.label.GID, h.label.Size = st.UID, st.GID, st.Size
+	if _, e := nameGivenBy(op); e.Name != "" || st.Nlink == 0 {
+		h.label.Name = e.Name
+	}
+}
+
+// nameGivenBy returns the name that op gives to an inode, if any. Only a tried op always says which inode that is.
+func nameGivenBy(op meta.Op) (meta.Ino, meta.Entry) {
+	switch o := op.(type) {
+	case meta.Create:
+		return o.Ino, meta.Entry{Dir: o.Dir, Name: o.Name}
+	case meta.Link:
+		return o.Ino, meta.Entry{Dir: o.Dir, Name: o.Name}
+	case meta.Rename:
+		return o.Ino, meta.Entry{Dir: o.NewDir, Name: o.NewName}
+	}
+	return 0, meta.Entry{}
+}
+
+// keepLabel keeps the label of a delegation that is taken from this mount. The caller holds mu.
+func (m *Manager) keepLabel(ino meta.Ino, h *delegation) {
+	if h.label.Name != "" {
+		m.lost[ino] = h.label
+	}
+}
+
+// forgetLabels drops the labels of lost files whose changes have all reached the log.
+func (m *Manager) forgetLabels() {
+	m.lock()
+	inos := slices.Collect(maps.Keys(m.lost))
+	m.mu.Unlock()
+	if len(inos) == 0 || m.o.InUse == nil {
+		return
+	}
+	inos = slices.DeleteFunc(inos, m.o.InUse) // first, because a flush queues its commit before it ends
+	m.lock()
+	defer m.mu.Unlock()
+	for _, ino := range inos {
+		if m.touched[ino] == 0 {
+			delete(m.lost, ino)
+		}
+	}
+}
+
+// Label implements vfs.Labels.
+func (m *Manager) Label(ino meta.Ino) meta.Label {
+	m.lock()
+	defer m.mu.Unlock()
+	if h := m.delegations[ino]; h != nil && h.newDir {
+		return h.label
+	}
+	return m.lost[ino]
+}
+
+// RemovedByOthers implements vfs.Labels.
+func (m *Manager) RemovedByOthers(ino meta.Ino) bool {
+	m.lock()
+	defer m.mu.Unlock()
+	return m.lost[ino].Name != "" && nameless(m.view(), ino)
+}
+
+// nameless reports whether ino is gone in v or has no name there. It closes v.
+func nameless(v *meta.Image, ino meta.Ino) bool {
+	defer v.Close()
+	st, err := v.Stat(ino)
+	return v.Index() > 0 && (errors.Is(err, fault.NotExist) || err == nil && st.Nlink == 0)
+}
+
+// readLabels restores the labels of the files that a journal writes to. It may no longer have the creation of a file.
+// Such a file gets a name by its number, and the owner in the Options.
+func (m *Manager) readLabels(left journal.Leftover, files Files) {
+	m.lock()
+	defer m.mu.Unlock()
+	links := map[meta.Ino]int{} // beyond the first name
+	change := func(ino meta.Ino, fn func(*meta.Label)) {
+		l, known := m.lost[ino]
+		if !known {
+			l = meta.Label{Name: fmt.Sprint("file-", ino), UID: m.o.UID, GID: m.o.GID, Size: meta.SizeMax}
+		}
+		fn(&l)
+		m.lost[ino] = l
+	}
+	for _, rec := range left.Records {
+		if ino, kept := files.FileOf(rec); kept {
+			change(ino, func(*meta.Label) {})
+		}
+		if rec.Kind != KindOp {
+			continue
+		}
+		_, op, _ := readOp(rec)
+		switch o := op.(type) {
+		case meta.Create:
+			m.lost[o.Ino] = meta.Label{UID: o.UID, GID: o.GID}
+		case meta.Commit:
+			change(o.Ino, func(l *meta.Label) { l.Set(o.Attrs); l.Size = max(l.Size, o.End) })
+		case meta.SetAttr:
+			change(o.Ino, func(l *meta.Label) { l.Set(o) })
+		case meta.Link:
+			links[o.Ino]++
+		case meta.Unlink:
+			links[o.Ino]--
+		case meta.Rename:
+			if o.Flags&meta.RenameExchange == 0 {
+				links[o.Over]--
+			}
+		}
+		if ino, e := nameGivenBy(op); ino != 0 {
+			change(ino, func(l *meta.Label) { l.Name = e.Name })
+		}
+	}
+	maps.DeleteFunc(m.lost, func(ino meta.Ino, _ meta.Label) bool { return links[ino] < 0 })
+}

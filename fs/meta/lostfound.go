@@ -1,0 +1,83 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"dfs/cluster/level"
+	"dfs/net/fault"
+)
+
+// Late bytes whose file or directory is gone go into a directory like /lost+found-1000, which only that user may open.
+// Any directory nearer to their old place might have more readers than that place had.
+
+const lostFoundPrefix = "lost+found-"
+
+// IsLostFound reports whether a name is that of such a directory.
+func IsLostFound(name string) bool {
+	numbers, is := strings.CutPrefix(name, lostFoundPrefix)
+	return is && numbers != "" && strings.Trim(numbers, "0123456789-") == ""
+}
+
+// Label is what a mount remembers of a file, in case others remove it.
+type Label struct {
+	Name     string
+	UID, GID uint32
+	Size     int64 // committed by that mount; SizeMax if it is unknown
+}
+
+// Set applies a change of the owner or the size.
+func (l *Label) Set(s SetAttr) {
+	if s.Mask&SetUID != 0 {
+		l.UID = s.UID
+	}
+	if s.Mask&SetGID != 0 {
+		l.GID = s.GID
+	}
+	if s.Mask&SetSize != 0 {
+		l.Size = s.Size
+	}
+}
+
+// CreateInLostFound applies op in the lost+found directory of its owner, and returns its place there. It reads the
+// newest state of s.
+func CreateInLostFound(op Create, s Store, apply func(Op) (Result, error)) (_ Entry, r Result, err error) {
+	if op.Dir, err = lostFoundOf(op, s, apply); err != nil {
+		return Entry{}, r, err
+	}
+	op.Delegate = false
+	if r, err = apply(op); errors.Is(err, fault.Exist) {
+		op.Name, r, err = CreateConflictCopy(op, apply)
+	}
+	return Entry{op.Dir, op.Name}, r, err
+}
+
+// lostFoundOf finds or creates the directory for a file. It passes over names that others could open.
+func lostFoundOf(file Create, s Store, apply func(Op) (Result, error)) (Ino, error) {
+	first := fmt.Sprint(lostFoundPrefix, file.UID)
+	op := Create{Dir: Root, Name: first, Type: Dir, Mode: 0o700, UID: file.UID, GID: file.GID, Time: file.Time}
+	for n := 2; ; n++ {
+		if r, err := apply(op); !errors.Is(err, fault.Exist) {
+			return r.Inode.Ino, err
+		}
+		v, err := s.At(0)
+		if err != nil {
+			return 0, err
+		}
+		st, err := v.Lookup(Root, op.Name)
+		if v.Close(); err != nil || st.Type == Dir && st.UID == op.UID && st.Mode&0o077 == 0 {
+			return st.Ino, err
+		}
+		op.Name = fmt.Sprint(first, "-", n)
+	}
+}
+
+// makesLostFound reports whether op creates such a directory. A peer with the role User may do that in any root.
+func (a *apply) makesLostFound(op Create) (bool, error) {
+	if op.Dir != Root || op.Type != Dir || op.Mode != 0o700 || op.GID == 0 || !IsLostFound(op.Name) {
+		return false, nil
+	}
+	now, err := a.form.levelIn(a.tx)
+	return now >= level.Programs, err
+}

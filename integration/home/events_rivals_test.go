@@ -1,0 +1,136 @@
+//go:build linux
+
+package home
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/net/clock"
+)
+
+// In these events two machines change one folder. Their changes have no order, so the model of a folder does not apply.
+// The promise is that the bytes of each closed file keep some name, unless somebody has seen and then removed them.
+
+// twoWriters lets two machines create files in one new folder, often under the same names, while one has a mishap.
+func twoWriters(s *story) {
+	first, dir := s.anyone(), s.newName("/shared")
+	both := []*Machine{first, pick(s.dice, s.allBut(first)...)}
+	s.Must(first.Use(func(d Mount) error { return d.Mkdir(dir) }))
+	s.weather.trouble()
+	ctx, done := context.WithCancel(context.Background())
+	defer done()
+	var writers sync.WaitGroup
+	var closed [2][][]byte
+	for i, m := range both {
+		dice := s.dice.fork()
+		writers.Go(func() {
+			time.Sleep(time.Duration(i) * dice.upTo(6*time.Second)) // until then the folder stays delegated
+			for n := 1; clock.Sleep(ctx, dice.upTo(time.Duration(n)*100*time.Millisecond)); n++ {
+				path, data := fmt.Sprint(dir, "/scan", n), dice.bytes(pick(dice, 100, 3*kiB, 40*kiB))
+				err := m.Use(func(d Mount) error { return closeNew(d, path, data) })
+				if s.Logf("    %s: create %s with %v: %v", m, path, file{data: data}, err); err == nil {
+					closed[i] = append(closed[i], data)
+					s.announce(m)
+				}
+			}
+		})
+	}
+	time.Sleep(s.dice.upTo(3 * time.Second))
+	_, end := pick(s.dice, crash, stop, sleep, partition)(s, both)
+	time.Sleep(s.absence())
+	end()
+	time.Sleep(3 * time.Second)
+	done()
+	writers.Wait()
+	s.awaitNamesFor(slices.Concat(closed[:]...)...)
+	s.discard(dir)
+}
+
+func closeNew(d Mount, path string, data []byte) error {
+	return d.Create(path, func(f File) error { return f.WriteAt(data, 0) })
+}
+
+// rivalries are changes of dir/work/letter, which the rival may repeat.
+var rivalries = map[string]func(d Mount, work string) error{
+	"leaves it alone": func(Mount, string) error { return nil },
+	"overwrites it": func(d Mount, work string) error {
+		return d.Edit(work+"/letter", func(f File) error { return f.WriteAt([]byte("mine"), 0) })
+	},
+	"removes it":         removeBelow,
+	"removes its folder": func(d Mount, work string) error { return cmp.Or(removeBelow(d, work), d.Rmdir(work)) },
+	"moves its folder":   func(d Mount, work string) error { return d.Rename(work, work+"-old", 0) },
+	"replaces it": func(d Mount, work string) error {
+		return cmp.Or(removeBelow(d, work), d.SaveFile(work+"/letter", []byte("mine")))
+	},
+}
+
+// lateLetter takes a machine away just after a close, so that only its journal has the bytes. Another machine changes
+// the folder meanwhile.
+func lateLetter(s *story) {
+	m, dir := pick(s.dice, s.those(func(m *Machine) bool { return !s.votesAlone(m) })...), s.newName("/desk")
+	rival, work, data := pick(s.dice, s.allBut(m)...), dir+"/work", s.dice.bytes(pick(s.dice, 100, 3*kiB, 100*kiB))
+	s.Must(m.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.Mkdir(work), d.SyncDir(work)) }))
+	s.weather.trouble()
+	err := m.Use(func(d Mount) error {
+		return d.Create(work+"/letter", func(f File) error {
+			time.Sleep(pick(s.dice, 0, 500*time.Millisecond)) // the name may reach the log
+			m.Move(1)
+			return f.WriteAt(data, 0)
+		})
+	})
+	s.Logf("%s has closed %s/letter with %v: %v", m, work, file{data: data}, err)
+	back := m.Start
+	if s.dice.oneIn(2) {
+		m.Crash()
+		m.Move(0)
+	} else {
+		m.Move(0)
+		back = m.Sleep(false, 0)
+	}
+	deed := pick(s.dice, slices.Sorted(maps.Keys(rivalries))...)
+	s.Logf("%s %s", rival, deed)
+	s.Await(rival.Name+" "+deed, func() error {
+		return except(rival.Use(func(d Mount) error { return rivalries[deed](d, work) }), fs.ErrNotExist)
+	})
+	time.Sleep(s.absence())
+	if back(); err == nil {
+		s.awaitNamesFor(data)
+	}
+	s.awaitHealth()
+	s.discard(dir)
+}
+
+// awaitNamesFor waits until the drive has a file with each of the contents, wherever that is.
+func (s *story) awaitNamesFor(contents ...[]byte) {
+	var search func(d Mount, dir string) error
+	search = func(d Mount, dir string) error {
+		return each(d, dir, func(path string, st meta.Inode) error {
+			if st.Type == meta.Dir {
+				return search(d, path)
+			}
+			if !slices.ContainsFunc(contents, func(c []byte) bool { return int64(len(c)) == st.Size }) {
+				return nil
+			}
+			data, err := d.ReadFile(path)
+			contents = slices.DeleteFunc(contents, func(c []byte) bool { return bytes.Equal(c, data) })
+			return err
+		})
+	}
+	s.awaitHealth()
+	s.Await("all closed files have names", func() error {
+		err := s.fastest().Use(func(d Mount) error { return search(d, "/") })
+		if err == nil && len(contents) > 0 {
+			return fmt.Errorf("%d are missing, such as %v", len(contents), file{data: contents[0]})
+		}
+		return err
+	})
+}
