@@ -72,7 +72,7 @@ func (d *Mount) machineOf(session uint64) string {
 
 // pathOf names a file for people.
 func (d *Mount) pathOf(ino meta.Ino) string {
-	if v, err := d.Delegations.At(0); err == nil {
+	if v, err := d.Store.NewestImage(); err == nil {
 		defer v.Close()
 		if paths, err := v.Paths(ino); err == nil && paths[0] != "" {
 			return paths[0]

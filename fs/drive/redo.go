@@ -16,6 +16,9 @@ func (d *Mount) beginJournal(ctx context.Context) error {
 	return d.Delegations.Begin(ctx, d.Store.Session.ID.Load())
 }
 
+// ofRedo marks the context of a replay. It may create conflict copies, although programs cannot change names yet.
+type ofRedo struct{}
+
 // redo replays the changes that this peer's last daemon had journalled and not logged when it died. It waits for the
 // cluster. After an error the drive must not be served: the remaining changes would be replayed later, over newer ones.
 func (d *Mount) redo(ctx context.Context) error {
@@ -29,7 +32,7 @@ func (d *Mount) redo(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := d.Delegations.Redo(ctx, d.undone, d.FS, skip); err != nil {
+		if err := d.Delegations.Redo(context.WithValue(ctx, ofRedo{}, true), d.undone, d.FS, skip); err != nil {
 			return err
 		}
 		d.undone = nil

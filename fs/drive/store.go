@@ -123,7 +123,11 @@ func (s *Store) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (met
 // fault.Conflict when that session has ended. Other callers pass 0.
 func (s *Store) apply(ctx context.Context, onlySession uint64, op meta.Op,
 	propose func(context.Context, []byte) ([]byte, error)) (meta.Result, error) {
-	if err := s.Admit(op); err != nil {
+	admit := s.Admit
+	if ctx.Value(ofRedo{}) != nil {
+		admit = s.grows
+	}
+	if err := admit(op); err != nil {
 		return meta.Result{}, err
 	}
 	ctx, end, err := s.CutOff.Within(ctx)
