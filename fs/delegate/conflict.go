@@ -31,12 +31,18 @@ func (m *Manager) namelessInLog(ino meta.Ino) bool {
 	return nameless(meta.NewView(m.metadata.Newest()), ino)
 }
 
+// rescued has the inodes that were created after all. Their later ops may come in further batches. Only the sender of
+// batches uses it.
+type rescued struct {
+	names map[meta.Ino]meta.Entry // where they are
+	asked map[meta.Ino]meta.Entry // where programs have put them
+}
+
 // rescue keeps the files of one late batch.
 type rescue struct {
+	rescued
 	m       *Manager
 	apply   func(meta.Op) (meta.Result, error)
-	names   map[meta.Ino]meta.Entry // of the inodes that were created after all
-	asked   map[meta.Ino]meta.Entry // the names that programs gave them
 	commits map[meta.Ino][]meta.Commit
 }
 
@@ -46,8 +52,11 @@ func (m *Manager) keepRefused(ctx context.Context, refused []refusal, wait bool)
 	if m.o.Overtaken == nil || len(refused) == 0 {
 		return
 	}
-	k := rescue{m, func(op meta.Op) (meta.Result, error) { return m.applyPatiently(ctx, op) },
-		map[meta.Ino]meta.Entry{}, map[meta.Ino]meta.Entry{}, map[meta.Ino][]meta.Commit{}}
+	if m.rescued.names == nil {
+		m.rescued = rescued{map[meta.Ino]meta.Entry{}, map[meta.Ino]meta.Entry{}}
+	}
+	apply := func(op meta.Op) (meta.Result, error) { return m.applyPatiently(ctx, op) }
+	k := rescue{m.rescued, m, apply, map[meta.Ino][]meta.Commit{}}
 	wanted := map[meta.Ino]meta.Entry{} // the last name of each inode that the log has refused
 	for _, r := range refused {
 		if err := k.keep(r); err != nil {
@@ -70,8 +79,8 @@ func (m *Manager) keepRefused(ctx context.Context, refused []refusal, wait bool)
 // keep carries out a refused op in another place, or notes it for a copy.
 func (k *rescue) keep(r refusal) (err error) {
 	commit, writes := r.op.(meta.Commit)
-	if r.awaited && !(writes && k.has(commit.Ino)) { // the caller is told, unless the file of a commit seems gone
-		return nil
+	if r.awaited && !(writes && placeIsGone(r.err) && k.has(commit.Ino)) {
+		return nil // the caller is told, unless the file of a commit seems gone
 	}
 	switch o := r.op.(type) {
 	case meta.Create:
@@ -87,15 +96,17 @@ func (k *rescue) keep(r refusal) (err error) {
 	case meta.Link:
 		delete(k.asked, o.Ino) // the new name may be taken too, so the copy must stay
 	}
-	if slices.ContainsFunc(meta.Touches(r.op).Inos, k.has) {
-		_, err = k.apply(r.op)
-	} else if writes && (errors.Is(r.err, fault.Conflict) || placeIsGone(r.err)) {
+	if placeIsGone(r.err) && slices.ContainsFunc(meta.Touches(r.op).Inos, k.has) {
+		_, r.err = k.apply(r.op)
+		err = r.err
+	}
+	if writes && (errors.Is(r.err, fault.Conflict) || placeIsGone(r.err)) {
 		k.commits[commit.Ino] = append(k.commits[commit.Ino], commit)
 	}
 	return err
 }
 
-func (k *rescue) has(ino meta.Ino) bool { return k.names[ino].Dir != 0 }
+func (k *rescue) has(ino meta.Ino) bool { return k.names[ino].Dir != 0 && !k.m.namelessInLog(ino) }
 
 // placeIsGone reports whether an op has failed because others have removed its inode, or closed it to this peer.
 func placeIsGone(err error) bool {

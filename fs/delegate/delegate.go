@@ -151,6 +151,7 @@ type Manager struct {
 	coh      Coherence
 	o        Options
 	began    time.Time
+	rescued  rescued
 
 	mu          sync.Mutex
 	session     uint64 // the current session; the journal and the batches always use the first one, Options.Session

@@ -299,6 +299,8 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 	m.applied = last
 	if len(m.queue) > 0 {
 		m.oldest = m.queue[0].at
+	} else {
+		m.rescued = rescued{}
 	}
 	m.progress.Send()
 }
