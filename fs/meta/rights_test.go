@@ -9,6 +9,7 @@ import (
 
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
+	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/cluster/state/statetest"
 	"dfs/fs/acl"
@@ -178,6 +179,9 @@ func TestUserMayRescueIntoTheRootOfRoot(t *testing.T) {
 	g := newGuarded(t)
 	user := g.roles[cluster.User]
 	apply := func(op Op) (Result, error) { return user.Apply(t.Context(), op) }
+	if _, err := g.roles[cluster.Admin].Propose(state.Encode(state.SetLevel{Level: level.Programs})); err != nil {
+		t.Fatal(err)
+	}
 	g.must(Create{Dir: Root, Name: "lost+found-7", Type: Dir, Mode: 0o700, UID: 8, GID: 8})
 	for _, want := range []string{"/lost+found-7-2/f", "/lost+found-7-2/f.conflict-1"} {
 		_, r, err := CreateInLostFound(Create{Name: "f", Type: File, UID: 7, GID: 7}, user, apply)
