@@ -59,7 +59,7 @@ func (o *overlays) prune(known *refs) {
 // renameWhiteout answers a RENAME with the flag RENAME_WHITEOUT.
 func (r *raw) renameWhiteout(ctx *call, in *fuse.RenameIn, oldName, newName string) error {
 	dir := meta.Ino(in.NodeId)
-	err := r.fs.RenameWhiteout(ctx, r.callerOf(&in.InHeader), dir, oldName, meta.Ino(in.Newdir), newName, in.Flags)
+	err := r.fs.RenameAs(ctx, r.callerOf(&in.InHeader), dir, oldName, meta.Ino(in.Newdir), newName, in.Flags)
 	if fault.KindOf(err) == fault.Unsupported { // the format level is too low; EINVAL means "no such flag"
 		return fault.Because("rename", fault.Invalid, err)
 	}
