@@ -28,19 +28,16 @@ func checkSystem(cfg cli.Config) []finding {
 // later.
 func checkNetworkManager(root fs.FS, cfg cli.Config) []finding {
 	has := func(path string) bool { _, err := fs.Stat(root, path); return err == nil }
-	const (
-		problem = "NetworkManager ends the network before this peer is ready to sleep"
-		fix     = "dfsd service unit --network-manager | sudo install -D /dev/stdin /etc/" + suspend.NetworkScriptPath
-	)
+	const problem = "NetworkManager ends the network before this peer is ready to sleep"
 	switch {
 	case !has("run/NetworkManager"):
 		return nil
 	case has("etc/"+suspend.NetworkScriptPath) || has("usr/lib/"+suspend.NetworkScriptPath):
 		return []finding{good("sleep", "NetworkManager waits until this peer is ready")}
 	case cfg.Vote == cluster.VoteSpare:
-		return []finding{bad("sleep", fix, problem)}
+		return []finding{bad("sleep", installSleepScript, problem)}
 	}
-	return []finding{good("sleep", "%s; to change that: %s", problem, fix)}
+	return []finding{good("sleep", "%s; to change that: %s", problem, installSleepScript)}
 }
 
 // timeshift is the part of Timeshift's settings that says which files a rollback replaces.

@@ -61,12 +61,7 @@ dfsd.`,
 	program := printed.Flags().String("program", "/usr/bin/dfsd", "path of dfsd on the machine")
 	user := printed.Flags().Bool("user", false, "the unit of a user's own manager")
 	ready := printed.Flags().Bool("ready", false, "the unit that waits until the drive works")
-	network := printed.Flags().Bool("network-manager", false, "the script that keeps the network before a suspension")
 	printed.RunE = func(c *cobra.Command, _ []string) error {
-		if *network {
-			_, err := fmt.Fprint(c.OutOrStdout(), suspend.NetworkScript)
-			return err
-		}
 		data := admin.MachineData
 		if *user {
 			data = "%h/.local/share/dfs"
@@ -79,7 +74,23 @@ dfsd.`,
 		return err
 	}
 	return cli.Group(&cobra.Command{Use: "service", Short: "run this peer as a service of the machine or the user"},
-		install, remove, status, printed, awaitOthersCommand())
+		install, remove, status, printed, sleepScriptCommand(), awaitOthersCommand())
+}
+
+const installSleepScript = "dfsd service sleep-script | sudo install -D /dev/stdin /etc/" + suspend.NetworkScriptPath
+
+func sleepScriptCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "sleep-script", Short: "print the script that makes NetworkManager wait before a suspension",
+		Long: `sleep-script prints a script for NetworkManager. Before a suspension, it keeps the network up until all
+peers of this machine have saved their files and handed their vote over. The packages install it.`,
+		Example: "  " + installSleepScript,
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			_, err := fmt.Fprint(c.OutOrStdout(), suspend.NetworkScript)
+			return err
+		},
+	}
 }
 
 // prepare stores in data the flags with which the service starts, and the token to join with. main is the process of a
