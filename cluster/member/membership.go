@@ -96,6 +96,9 @@ type RemovalEffect struct {
 	Less Amount // the part with fewer replicas than wanted, although the remaining peers are enough for more
 }
 
+// FarOffer is a whole earlier state of the drive that a recovery can offer.
+type FarOffer = admin.FarOffer
+
 // Holdings tells which data depends on which member. The file system knows that.
 type Holdings interface {
 	// Without returns the effect of removing a member if all others remain, and if only the present ones do.
@@ -105,5 +108,5 @@ type Holdings interface {
 	// LostWithout returns the data that only the members in gone have, and the paths of up to limit of its files.
 	LostWithout(gone, stay []cluster.PeerID, limit int) (Amount, []string, error)
 	// FarOffer returns the earlier state that people get if only the members in stay remain, or nil.
-	FarOffer(stay []cluster.PeerID) (*admin.FarOffer, error)
+	FarOffer(stay []cluster.PeerID) (*FarOffer, error)
 }

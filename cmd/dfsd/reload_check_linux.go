@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
-	"dfs/fs/mount/fuse"
+	"dfs/fs/drive"
 	"dfs/fs/mount/ledger"
 	"dfs/net/fault"
 )
@@ -31,7 +30,7 @@ const (
 type reloadCheck struct {
 	Config   cli.Config // of the running daemon
 	Ledger   int        // its ledger.Format
-	Protocol string     // its fuse.Protocol
+	Protocol string     // its drive.Protocol
 }
 
 // reloadVerdict is the answer.
@@ -44,7 +43,7 @@ type reloadVerdict struct {
 func (r *reloader) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
-	question, err := json.Marshal(reloadCheck{r.s.daemonSettings(), ledger.Format, fuse.Protocol()})
+	question, err := json.Marshal(reloadCheck{r.s.daemonSettings(), ledger.Format, drive.Protocol()})
 	if err != nil {
 		return err
 	}
@@ -89,7 +88,7 @@ func (running reloadCheck) judge(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	same := running.Ledger == ledger.Format && cmp.Or(running.Protocol, fuse.FirstProtocol) == fuse.Protocol()
+	same := running.Ledger == ledger.Format && drive.SpeaksProtocol(running.Protocol)
 	if !same && old.Mount != "" {
 		return fault.New("reload", fault.Unsupported, "the installed version cannot take over this version's mount")
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster/admin"
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/fs/meta"
@@ -56,7 +55,7 @@ func (h *Holdings) LostWithout(gone, stay []cluster.PeerID, limit int) (member.A
 }
 
 // FarOffer implements member.Holdings.
-func (h *Holdings) FarOffer(stay []cluster.PeerID) (*admin.FarOffer, error) {
+func (h *Holdings) FarOffer(stay []cluster.PeerID) (*member.FarOffer, error) {
 	v, err := h.Store.NewestImage()
 	if err != nil {
 		return nil, err
@@ -67,7 +66,7 @@ func (h *Holdings) FarOffer(stay []cluster.PeerID) (*admin.FarOffer, error) {
 		return nil, err
 	}
 	s := &offers[len(offers)-1]
-	return &admin.FarOffer{Time: s.Taken(), Snapshot: s.PublicName(), Gaps: !slices.ContainsFunc(stay, s.WholeOn)}, nil
+	return &member.FarOffer{Time: s.Taken(), Snapshot: s.PublicName(), Gaps: !slices.ContainsFunc(stay, s.WholeOn)}, nil
 }
 
 // FilesLostWith implements member.Holdings.

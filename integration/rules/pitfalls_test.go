@@ -22,8 +22,8 @@ var pitfalls = []struct {
 		"fs/coherence TestStuckNotifiesDelayNoOthers",
 		"fs/coherence TestOldBytesReadDuringInvalidationAreDroppedAgain"}},
 	{"two mounts that create names in one directory wait for each other's directory lock", []string{
-		"fs/coherence TestExpiryReplacesNotifiesOfLockedDirectory",
-		"fs/coherence TestExpiryReplacesNotifyThatDoesNotReturn", "integration TestContention"}},
+		"fs/coherence TestConflictsExpireNoNames",
+		"fs/coherence TestNotifyThatDoesNotReturnIsGivenUp", "integration TestContention"}},
 	{"the kernel shows attributes from before another mount's close", []string{
 		"fs/coherence/sim TestSim", "fs/coherence/sim TestSimNoticesBrokenRules",
 		"fs/mount/fuse TestInvalidateReplyInFlight", "integration TestFreshness"}},
