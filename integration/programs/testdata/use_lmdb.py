@@ -1,4 +1,5 @@
 """LMDB. It reads through a map, and its processes coordinate through a mapped lock file."""
+import signal
 import tempfile
 
 import lmdb
@@ -18,7 +19,9 @@ def create():
 def work():
     with environment() as env:
         for n in records():
+            signal.alarm(30)  # if the lock file fails under the holder of its mutex, nothing wakes those who wait
             with env.begin(write=True) as txn:
+                signal.alarm(0)
                 txn.put(b"%d" % n, body(n).encode())
                 txn.put(b"total", b"%d" % (int(txn.get(b"total")) + n))
             say("durable", n)
