@@ -28,6 +28,7 @@ const (
 	lost   // handle.lost
 	broken // handle.broken
 	_      // used by 0.4.0
+	untold // handle.untold
 )
 
 // Flags of ledger.File.
@@ -84,13 +85,14 @@ func (f *FS) inherit() {
 		f.last = Handle(l.FirstNumber())
 		f.inherited.fresh, f.inherited.allFresh = make(chan struct{}), make(chan struct{})
 	}
-	errs := map[uint64]uint64{}
+	errs, dropped := map[uint64]uint64{}, map[uint64]bool{}
 	for _, e := range l.All(ledger.File) {
 		errs[e.Ino] = max(errs[e.Ino], e.Count)
+		dropped[e.Ino] = dropped[e.Ino] || e.Has(unreported)
 	}
 	for r, e := range l.All(ledger.Handle) {
 		if e.Has(writes) && e.Count < errs[e.Ino] { // it has yet to report an error, whose kind is unknown
-			e.Flags |= lost | broken
+			e.Flags |= untold | (lost | broken).If(dropped[e.Ino]) // the daemon may have died before breakHandles
 			r.Mark(e.Flags, true)
 		}
 		f.inheritHandle(r, e)
@@ -121,6 +123,7 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
 	h.n = f.pin(meta.Ino(e.Ino))
 	h.lost.Store(e.Has(lost))
 	h.broken.Store(e.Has(broken))
+	h.untold = e.Has(untold)
 	h.overwrites.Store(h.mode.Write)
 	if h.mode.Write {
 		h.n.writers++

@@ -122,6 +122,27 @@ func TestAnErrorThatWasNotReportedBeforeACrash(t *testing.T) {
 	isKind(t, d.FS.Flush(bg, untold.Handle), fault.Ended)
 }
 
+// LMDB never syncs its mapped lock file, so its handle may carry an error for weeks.
+func TestAFlushThatFailedOnceBreaksNoInheritedHandle(t *testing.T) {
+	d := newHeirs(t)
+	ino, h := create(t, d.FS, "f")
+	idle, err := d.FS.Open(bg, ino, update)
+	must(t, err)
+	d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
+	put(t, d.FS, h, 0, "stored later")
+	isKind(t, d.FS.Flush(bg, h), fault.NoSpace)
+	d.Blocks.OnWrite = nil
+	must(t, d.FS.Fsync(bg, h))
+	d.crash(t)
+	d.crash(t)
+	_, err = d.FS.Read(bg, idle.Handle, 0, make([]byte, 1))
+	must(t, err)
+	isKind(t, d.FS.Fsync(bg, idle.Handle), fault.Ended)
+	must(t, d.FS.Fsync(bg, idle.Handle))
+	d.crash(t)
+	must(t, d.FS.Fsync(bg, idle.Handle))
+}
+
 func TestLossesAndExclusiveLocksOutliveTheirMount(t *testing.T) {
 	d := newHeirs(t)
 	ino, h := create(t, d.FS, "f")

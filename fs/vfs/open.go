@@ -57,6 +57,7 @@ type handle struct {
 
 	record *ledger.Record
 	broken atomic.Bool // it is lost because its file has lost bytes, so close and fsync fail too
+	untold bool        // it has yet to report an error from the time of an earlier daemon; guarded by node.mu
 }
 
 func (f *FS) newHandle(h *handle) Handle {
@@ -229,6 +230,12 @@ func (h *handle) report(err error) error {
 	seen, newest := h.n.file.Failures()
 	if err == nil && h.errSeen < seen {
 		err = newest
+	}
+	if h.untold {
+		if h.untold = false; err == nil {
+			err = fault.New("vfs", fault.Ended, "a change of inode %d failed under an earlier daemon", h.n.ino)
+		}
+		h.record.Mark(untold, false)
 	}
 	h.errSeen = seen
 	h.record.SetCount(seen)
