@@ -76,6 +76,7 @@ func (u *Upkeep) tellShortened(files []meta.Ino) {
 	if more := len(names) - endsNamed; more > 0 {
 		names = append(names[:endsNamed], fmt.Sprintf("and %d more in this peer's log", more))
 	}
-	u.Events.Add("files shortened", "a power cut has taken the unsynced end of "+strings.Join(names, ", "),
-		"files", len(files))
+	// The text reaches other peers and their hooks, so the names are a detail.
+	u.Events.Add("files shortened", "a power cut has taken the unsynced ends of files; dfsctl events on this machine "+
+		"names them", "files", len(files), "names", strings.Join(names, ", "))
 }
