@@ -56,6 +56,12 @@ func (a *apply) putEndCheck(n *node, c EndCheck) error {
 // EndCheck returns the open check of a file, or else the one that a ReportEnd would begin.
 func (v *Image) EndCheck(st Inode) (c EndCheck, open bool, err error) { return endCheckOf(v.r, &st) }
 
+// EndChecked implements View.
+func (v *Image) EndChecked(st Inode) (bool, error) {
+	_, open, err := getEndCheck(v.r, &st)
+	return open, err
+}
+
 func endCheckOf(r reader, n *Inode) (c EndCheck, open bool, err error) {
 	if c, open, err = getEndCheck(r, n); open || err != nil {
 		return c, open, err
@@ -176,19 +182,21 @@ func (a *apply) cutEnd(op CutEnd) error {
 	if !open || c.Lost >= n.Size || !ended || n.DelegatedTo != 0 {
 		return fault.New("cut", fault.Conflict, "inode %d has no lost end, or is in use", n.Ino)
 	}
+	writer := CutWriter(n.Writer)
 	if err := a.setSize(n, SetAttr{Size: c.Lost, Time: n.Mtime}); err != nil {
 		return err
 	}
 	a.setWriteTimes(n, n.Mtime, Time(a.c.Time))
-	n.Writer, n.replay.holder = powerCut, 0
+	n.Writer, n.replay.holder = writer, 0
 	return a.putEndCheck(n, c) // another holder may have lost an earlier piece
 }
 
-// powerCut is the Writer of a file after a CutEnd. Every mount takes it for another one.
-const powerCut = math.MaxUint64
+// CutWriter returns the Writer that CutEnd gives to a file of this session. Every mount takes it for another session,
+// but the writer can recognize its loss.
+func CutWriter(session uint64) uint64 { return math.MaxUint32<<32 | session }
 
 // LostEnd reports whether the last change of the file's bytes was a CutEnd.
-func (n *Inode) LostEnd() bool { return n.Writer == powerCut }
+func (n *Inode) LostEnd() bool { return n.Writer == CutWriter(n.Writer) }
 
 // WriterEnded reports whether the session that last wrote to a file has ended. Until then its programs may count on
 // the bytes, and must get an error instead of a shorter file.

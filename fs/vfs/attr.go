@@ -171,6 +171,11 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 			return Attr{}, err
 		}
 	}
+	if s.Mask&meta.SetSize != 0 && s.Size > 0 { // zeros may take the place of a lost end
+		if err := f.lookAtEnd(ctx, n); err != nil {
+			return Attr{}, err
+		}
+	}
 	if s.Mask&meta.SetSize != 0 {
 		end, err := n.blockPushes(ctx)
 		if err != nil {

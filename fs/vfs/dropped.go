@@ -32,25 +32,6 @@ func (f *FS) breakHandles(ino meta.Ino) {
 	}
 }
 
-// checkEnd notices if a power cut has shortened the file st, in which this mount has left unsynced bytes, also under an
-// earlier daemon. Later writes are then dropped too, because they would leave a hole.
-func (f *FS) checkEnd(n *node, st meta.Inode) {
-	if !st.LostEnd() {
-		return
-	}
-	f.lockNode(n)
-	lost := n.file.LostEnd(st) != nil || n.unchecked
-	if lost {
-		n.unchecked = false
-		n.file.LoseLocks(bytesLost(n.ino))
-		f.failNextFsync(n.ino)
-	}
-	f.unlockNode(n)
-	if lost {
-		f.breakHandles(n.ino)
-	}
-}
-
 // dropIfOpen is called when bytes of ino have gone into a conflict copy. For a program that is still writing the file,
 // they are lost.
 func (f *FS) dropIfOpen(ino meta.Ino) {
@@ -103,14 +84,19 @@ func (f *FS) keepUnreported(ino meta.Ino, r *ledger.Record) {
 	}
 }
 
+// takeUnreported reports whether ino has lost bytes of which no program has been told. The caller must tell one.
+func (f *FS) takeUnreported(ino meta.Ino) bool {
+	r, there := f.unreported.LoadAndDelete(ino)
+	if there {
+		f.o.Ledger.Remove(r.(*ledger.Record))
+		f.storeUnreported(ino, false)
+	}
+	return there
+}
+
 // reportDropped returns the error for an fsync, if the file has lost bytes.
 func (f *FS) reportDropped(h *handle) error {
-	r, first := f.unreported.LoadAndDelete(h.n.ino)
-	if first {
-		f.o.Ledger.Remove(r.(*ledger.Record))
-		f.storeUnreported(h.n.ino, false)
-	}
-	if first || h.broken.Load() {
+	if f.takeUnreported(h.n.ino) || h.broken.Load() {
 		return bytesLost(h.n.ino)
 	}
 	return nil

@@ -2,7 +2,6 @@ package vfs_test
 
 import (
 	"context"
-	"math"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -103,7 +102,7 @@ type shortView struct{ meta.View }
 
 func (v shortView) Stat(ino meta.Ino) (meta.Inode, error) {
 	st, err := v.View.Stat(ino)
-	st.Size, st.Writer = 0, math.MaxUint64
+	st.Size, st.Writer = 0, meta.CutWriter(st.Writer)
 	return st, err
 }
 
@@ -118,5 +117,24 @@ func TestAnEndThatIsLostAfterACrashBreaksHandles(t *testing.T) {
 		put(t, fs, h, 5, later)
 		isKind(t, fs.Fsync(bg, h), fault.Ended)
 		isKind(t, fs.Flush(bg, h), fault.Ended)
+	}
+}
+
+// A reload ends the writer's session, so the file is shortened below a mount that goes on.
+func TestLostEndOfAClosedFileFailsOneFsync(t *testing.T) {
+	d := newHeirs(t)
+	ino, h := create(t, d.FS, "f")
+	put(t, d.FS, h, 0, "bytes")
+	must(t, d.FS.Flush(bg, h))
+	d.FS.Release(h)
+	for reload := range uint64(2) {
+		fs := vfs.New(shortening{d.Meta}, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+			vfs.Options{Session: d.Meta.Session() + 1 + reload, Ledger: ledger.Open(d.memory)})
+		o, err := fs.Open(bg, ino, vfs.Mode{Write: true})
+		must(t, err)
+		if reload == 0 {
+			isKind(t, fs.Fsync(bg, o.Handle), fault.Ended)
+		}
+		must(t, fs.Fsync(bg, o.Handle))
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // A mount ends if a crash has lost something that a program saw succeed. Its programs live on, and may reach the next
-// mount by path. So that mount takes over two things: the files whose next fsync must fail, and the exclusive locks.
+// mount by path. So that mount takes over two things: the notes on lost bytes, and the exclusive locks.
 //
 // Such a lock is an orphan. It hangs on a handle that no kernel knows, and which is released when the lock's process
 // ends. Until then it is inherited, regained and evicted like any other lock.
@@ -49,6 +49,11 @@ func Bequeath(ended, next *ledger.Ledger) {
 	for _, e := range ended.All(ledger.File) {
 		if e.Has(atRisk | unreported) {
 			next.Add(ledger.Entry{Kind: ledger.File, Ino: e.Ino, Flags: unreported})
+		}
+	}
+	for _, kind := range endKinds {
+		for _, e := range ended.All(kind) {
+			next.Add(e)
 		}
 	}
 	openers, adopted := lockOpeners(ended), map[holder]bool{}

@@ -359,6 +359,9 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 		if err := f.syncRecent(ctx, source.Ino); err != nil {
 			return err
 		}
+		if err := f.checkWhole(ctx, source.Ino); err != nil {
+			return err
+		}
 	}
 	op.Time = f.now()
 	_, err := f.store.Apply(ctx, op)

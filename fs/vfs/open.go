@@ -90,6 +90,9 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	// (see OpenOrphans).
 	n := f.pin(ino)
 	a, err := f.Getattr(ctx, ino)
+	if err == nil {
+		err = f.checkEndAtOpen(ctx, n, a.Inode, m)
+	}
 	if err != nil {
 		f.unpin(n)
 		return Opened{}, err

@@ -215,7 +215,7 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback
 			e, _ := blockAt(m, off)
 			l.Blocks = append(l.Blocks, e)
 		}
-		return nil
+		return f.endNotes.noteSuspect(v, l.Inode)
 	})
 	switch {
 	case errors.Is(err, fault.NotExist):

@@ -66,8 +66,11 @@ func (f *FS) syncForGood(ctx context.Context, n *node) error {
 	if err == nil || errors.Is(err, fault.NotExist) {
 		err = f.syncAll(ctx, n)
 	}
-	if err == nil && end == meta.EndSuspect {
-		err = f.checkLost(ctx, n.ino, writeback.Outcome{AnyRestarted: true})
+	if end == meta.EndSuspect {
+		f.endNotes.add(suspectNote(n.ino))
+	}
+	if err == nil {
+		err = f.checkSuspect(ctx, n.ino)
 	}
 	for r := (meta.Result{More: end != meta.EndFirm}); r.More && err == nil; {
 		r, err = f.proposer.ApplyUnreleased(ctx, meta.Fsynced{Ino: n.ino, Size: st.Size})

@@ -356,6 +356,7 @@ type FS struct {
 	unreported sync.Map     // the inodes whose next fsync must fail, each with its *ledger.Record
 	spooling   atomic.Bool  // set by Resume: small writes are copied into the ledger
 	loggedRead atomic.Int64 // when a failed read was last logged
+	endNotes   endNotes
 	tasks      tasks
 	ahead      *ahead
 	pushing    pushing
@@ -394,6 +395,8 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	f.locks = newLocks()
 	f.locks.ledger = o.Ledger
 	f.reserved = reservations{all: map[lockKind]*reservation{}, contended: map[lockKind]time.Time{}}
+	f.endNotes.inherit(o.Ledger)
+	f.endNotes.add(writerNote(o.Session))
 	f.sessions.Store(o.Session, nil)
 	f.session.Store(o.Session)
 	f.records.Store(uint64(o.Now().UnixNano())) // above the record numbers of earlier daemons

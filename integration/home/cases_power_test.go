@@ -215,3 +215,42 @@ func TestSleeperLearnsOfItsLostEnd(t *testing.T) {
 		a.mustHave("/file", nil)
 	})
 }
+
+// The laptop has closed the file long ago. Like PostgreSQL, its program opens the file again for each step.
+func TestLostEndOfAClosedFileIsReported(t *testing.T) {
+	testenv.NeedAll(t, "waits for the end of a session")
+	for name, next := range map[string]func(Mount) error{
+		"fsync":  func(d Mount) error { return d.Edit("/file", File.Sync) },
+		"rename": func(d Mount) error { return d.Rename("/file", "/old", 0) },
+		"append and fsync": func(d Mount) error {
+			err := d.Edit("/file", writes(128*kiB, kiB))
+			time.Sleep(10 * time.Second) // until the next checkpoint
+			return cmp.Or(err, d.Edit("/file", File.Sync))
+		},
+	} {
+		for state, sleeps := range map[string]bool{"awake": false, "asleep": true} {
+			t.Run(name+" "+state, func(t *testing.T) {
+				Run(t, func(h *Home) {
+					a, b := serversOnOneFuse(h)
+					laptop, wake := h.Add(Hardware{}, a), func() {}
+					h.Must(a.Use(func(d Mount) error { return d.SaveFile("/old", oldBytes(kiB)) }))
+					appendAndLosePower(laptop, a, b)
+					if sleeps {
+						a.Configure = func(c *node.Config) { c.SessionExpiry = 30 * time.Second }
+						wake = laptop.Sleep(false, 0)
+					}
+					powerReturns(h, a, b)
+					time.Sleep(time.Minute)
+					wake()
+					h.Await("the laptop is back", func() error {
+						return laptop.Use(func(d Mount) error { return d.Chmod("/", 0o777) })
+					})
+					if laptop.Use(next) == nil {
+						h.Failf("the program has got no error")
+					}
+					a.mustHave("/old", oldBytes(kiB))
+				})
+			})
+		}
+	}
+}
