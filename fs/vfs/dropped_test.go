@@ -30,7 +30,7 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 			m.a.LoseLocks()
 		},
 		"a conflict copy": func(m *mates, ino meta.Ino, _ vfs.Handle) {
-			m.a.Overtaken(bg, []meta.Commit{{Ino: ino}}, true, func() {})
+			m.a.Overtaken(bg, meta.Label{}, []meta.Commit{{Ino: ino}}, true, func() {})
 		},
 		"refused pages": func(m *mates, _ meta.Ino, h vfs.Handle) {
 			_, err := m.a.WriteMapped(bg, h, meta.SizeMax, []byte("x"), false)
@@ -128,7 +128,7 @@ func TestLostEndOfAClosedFileFailsOneFsync(t *testing.T) {
 	must(t, d.FS.Flush(bg, h))
 	d.FS.Release(h)
 	for reload := range uint64(2) {
-		fs := vfs.New(shortening{d.Meta}, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+		fs := vfs.New(shortening{d.Meta}, d.Blocks, coherencetest.SingleMount{Store: shortening{d.Meta}},
 			vfs.Options{Session: d.Meta.Session() + 1 + reload, Ledger: ledger.Open(d.memory)})
 		o, err := fs.Open(bg, ino, vfs.Mode{Write: true})
 		must(t, err)

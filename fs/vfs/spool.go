@@ -130,6 +130,7 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 	session, since := pair()
 	n := f.pin(ino)
 	defer f.unpin(n)
+	_, droppedBefore := f.unreported.Load(ino)
 	var st meta.Inode
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		st, err = v.Stat(ino)
@@ -142,6 +143,10 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 			spool = nil
 		case overtaken && int64(off) != AtEnd:
 			err = fault.New("repeat", fault.Conflict, "inode %d was written by another mount since", ino)
+		case int64(off) == AtEnd:
+			f.yieldToOthers(n, st)
+			err = f.buffer(ctx, n, AtEnd, spool[:size])
+			spool = spool[size:]
 		case size == 0:
 			err = f.change(ctx, n, func(at writeback.EventContext) bool { return n.file.Grow(at, int64(off), false) })
 		default:
@@ -150,7 +155,21 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 		}
 	}
 	if err == nil {
+		f.yieldToOthers(n, st)
 		_ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) // Run retries it, and the handles get the error
 	}
+	if _, dropped := f.unreported.Load(ino); dropped && !droppedBefore {
+		return bytesLost(ino)
+	}
 	return err
+}
+
+// yieldToOthers makes the flush drop the buffered writes of n if another mount has written since the state st. Appended
+// bytes without an offset replace nothing, and stay.
+func (f *FS) yieldToOthers(n *node, st meta.Inode) {
+	f.lockNode(n)
+	defer f.unlockNode(n)
+	if !n.file.Appending() {
+		n.file.HandOver(st.DataGen)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"dfs/fs/coherence/coherencetest"
@@ -86,5 +87,37 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 	}
 	if t.Logf("%d losses in %d crashes", losses, crashes); losses > crashes/3 {
 		t.Fail()
+	}
+}
+
+// An append has its offset when the daemon dies. Another mount appends there while the next daemon repeats the write.
+func TestRepeatedWriteSparesAnAppendOfAnotherMount(t *testing.T) {
+	for _, size := range []int{5, 4096} {
+		d, memory, theirs := fstest.NewDrive(t, vfs.Options{}), make([]byte, 2<<20), strings.Repeat("t", size)
+		ino, h := create(t, d.FS, "log")
+		must(t, d.FS.AnswerRecall(bg, ino))
+		start := func(l *ledger.Ledger, dies func() bool) *vfs.FS {
+			fs := vfs.New(&mortal{d.Meta, dies}, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+				vfs.Options{Session: 99, Ledger: l})
+			must(t, fs.Resume(bg))
+			return fs
+		}
+		first := start(ledger.New(memory, ledger.Terms{}), func() bool { return true })
+		o, err := first.Open(bg, ino, vfs.Mode{Write: true, Append: true})
+		must(t, err)
+		put(t, first, o.Handle, vfs.AtEnd, strings.Repeat("m", size))
+		var dying sync.WaitGroup
+		dying.Go(func() { _ = first.Fsync(bg, o.Handle) })
+		dying.Wait()
+
+		l := ledger.Open(slices.Clone(memory))
+		start(l, sync.OnceValue(func() bool {
+			put(t, d.FS, h, vfs.AtEnd, theirs)
+			must(t, d.FS.Fsync(bg, h))
+			return false
+		}))
+		if got := string(whole(t, d.FS, ino, 2*size)); got != theirs || l.Valid() {
+			t.Errorf("%d bytes: the file begins with %.5q; the mount goes on: %v", size, got, l.Valid())
+		}
 	}
 }

@@ -84,6 +84,9 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		// fs/meta refuses the op if the file no longer has the size AppendAt. But AppendAt 0 normally means "no check".
 		// So for an empty file, set Append to force the check.
 		op.Append = op.AppendAt == 0
+	case fl.handover != nil && fl.from == 0 && fl.end > t.base.inode.Size:
+		// Another mount may append at these offsets before the op arrives. The next try then finds it overtaken.
+		op.Append, op.AppendAt = t.base.inode.Size == 0, t.base.inode.Size
 	}
 	if last {
 		op.Mtime, op.Attrs, op.EndDelegation = fl.mtime, fl.attrs, fl.endDelegation

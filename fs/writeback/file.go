@@ -104,6 +104,7 @@ type handover struct {
 // HandOver ends the delegation of a file whose changes cannot be flushed because the drive is full. The changes stay in
 // memory, and their flush is retried. But if another mount writes to the file first, they are dropped, so that they
 // cannot overwrite newer bytes. dataGen is the file's current Inode.DataGen, which will reveal such a write.
+// Writes that are repeated after a crash get the same protection.
 func (f *File) HandOver(dataGen uint64) {
 	f.EndDelegation()
 	if !f.buffered.empty() {
