@@ -6,11 +6,9 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"dfs/blockstore/disk"
-	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
 	"dfs/net/clock"
 )
@@ -30,7 +28,7 @@ func plugIsPulled(s *story) {
 	s.doubtUnsynced()
 }
 
-// blackout cuts all power just after a sync. A file that was only closed may be lost, but not silently.
+// blackout cuts all power just after a sync. A file that was only closed may become shorter.
 func blackout(s *story) {
 	m, dir, data := s.anyone(), s.newName("/unsaved"), s.dice.bytes(50*kiB)
 	path := dir + "/file"
@@ -40,23 +38,14 @@ func blackout(s *story) {
 		s.Must(s.guest().session(m, s.fullestFolder(), true, pick(s.dice, create, editor.change)))
 	}
 	s.Must(m.Use(func(d Mount) error { return d.Create(path, func(f File) error { return f.WriteAt(data, 0) }) }))
-	for _, m := range s.members {
-		m.Luck = s.dice.luck()
-	}
-	s.CutPower(s.members...)
-	s.startAll()
+	s.cutAllPower()
 	for _, m := range s.members {
 		s.Await(m.Name+" serves", m.Ready)
 	}
-	s.Await(path+" can be read, or fsck names it", func() error {
+	s.Await(path+" can be read", func() error {
 		seen, err := read(s.fastest(), dir)
 		if err == nil && !bytes.HasPrefix(data, seen["file"].data) {
 			s.Failf("%s has bytes that were never written", path)
-		}
-		named := func(d admin.DamagedFile) bool { return d.Path == path }
-		if err != nil && slices.ContainsFunc(s.fsck().Damaged, named) {
-			s.Logf("%s is lost", path)
-			return nil
 		}
 		return err
 	})
@@ -106,4 +95,22 @@ func powerFailsDuringLeave(s *story) {
 		})
 		m.Stop()
 	})
+}
+
+// blackoutDuringWork cuts all power while programs write.
+func blackoutDuringWork(s *story) {
+	s.busy(func() {
+		s.weather.trouble()
+		s.victim(s.members)
+		s.cutAllPower()
+	})
+	s.doubtUnsynced()
+}
+
+func (s *story) cutAllPower() {
+	for _, m := range s.members {
+		m.Luck = s.dice.luck()
+	}
+	s.CutPower(s.members...)
+	s.startAll()
 }

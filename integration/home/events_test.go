@@ -38,6 +38,7 @@ var events = []event{
 	{"nobody is home", func(s *story) bool { return len(s.members) <= testenv.ByTier(0, 1, 3) }, nobodyIsHome},
 	{"a plug is pulled", twoServers, plugIsPulled},
 	{"a blackout", always, blackout},
+	{"a blackout during work", always, blackoutDuringWork},
 	{"a partition", twoMachines, outage(partition)},
 	{"a disk vanishes", furtherDisk, outage(unplugDisk)},
 	{"a note while a server is off", func(s *story) bool { return len(s.servers()) == 2 }, noteOnOneServer},
