@@ -69,10 +69,7 @@ func run(only, homes string) error {
 			fmt.Printf("listed   %s: %s\n", s, reason)
 			continue
 		}
-		failed, err := tests.without(s, s.dir, "^Test")
-		if failed == "" && err == nil && homes != "" {
-			failed, err = tests.without(s, "integration/home", homes)
-		}
+		failed, err := tests.notice(s, homes)
 		switch tried++; {
 		case err != nil:
 			return fmt.Errorf("%s: %w", s, err)

@@ -31,6 +31,18 @@ func newTests(dir string, files map[string][]byte) (*tests, error) {
 
 func (t *tests) at(name string) string { return filepath.Join(t.dir, url.PathEscape(name)) }
 
+// notice returns a test that needs a sync, or "". It tries the likely and cheap ones first.
+func (t *tests) notice(s site, homes string) (failed string, err error) {
+	for _, try := range []struct{ pkg, pattern string }{
+		{s.dir, "^Test.*PowerCut"}, {s.dir, "^Test"}, {"integration/home", homes},
+	} {
+		if failed == "" && err == nil && try.pattern != "" {
+			failed, err = t.without(s, try.pkg, try.pattern)
+		}
+	}
+	return failed, err
+}
+
 // failure finds the name of a test that has failed, or has run out of time.
 var failure = regexp.MustCompile(`(?m)^(?:--- FAIL: |\trunning tests:\s+)(Test\w+)`)
 

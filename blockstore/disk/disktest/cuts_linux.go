@@ -1,7 +1,10 @@
 package disktest
 
 import (
+	"errors"
 	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 
 	"dfs/blockstore/disk"
@@ -63,4 +66,37 @@ func (m Machine) CutEverywhere(change func(), check func(left string, done bool)
 	change()
 	remove()
 	cut(true)
+}
+
+// MustBeDurable fails the test if a power cut could undo any change.
+func (m Machine) MustBeDurable() {
+	m.t.Helper()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, f := range m.files {
+		path, _ := os.Readlink(pathOf(f.File))
+		m.t.Errorf("the bytes of %s are not synced", path)
+	}
+	for _, e := range slices.Concat(m.names...) {
+		m.t.Errorf("the name %s in %s is not synced", e.name, e.parent.Name())
+	}
+}
+
+// Unsync writes the files in the root anew, like a process that is killed before it syncs anything.
+func (m Machine) Unsync() {
+	d := disk.Dir(m.root)
+	names, _ := d.Names()
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return name == "LOCK" }) {
+		b, err := disk.ReadOnly(d).ReadAll(name)
+		if err = errors.Join(err, os.Remove(filepath.Join(m.root, name))); err != nil {
+			m.t.Fatal(err)
+		}
+		f, err := d.Open(name, true)
+		if err == nil {
+			err = errors.Join(f.WriteAll(0, b), f.Close())
+		}
+		if err != nil {
+			m.t.Fatal(err)
+		}
+	}
 }

@@ -1,0 +1,24 @@
+package pin
+
+import (
+	"context"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/blockstore/disk/disktest"
+	"dfs/fs/meta"
+)
+
+func TestCompletePinOutlastsAPowerCut(t *testing.T) {
+	r := newRig(t, 3*page)
+	m := disktest.Attach(t, r.dir)
+	r.file(r.mkdir(meta.Root, "top"), "f")
+	must(t, r.Add(t.Context(), Pin{Path: "/top"}))
+	r.expect("fetched", Complete)
+	late := r.extent(0).Span // stands for a piece that the background has not synced yet
+	r.o.Cache.Hold(late.Extent)
+	must(t, r.o.Cache.Keep(t.Context(), late, func(context.Context, blockstore.Span, []byte) error { return nil }))
+	_, err := r.List(t.Context(), all)
+	must(t, err)
+	m.MustBeDurable()
+}
