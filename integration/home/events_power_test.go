@@ -114,3 +114,11 @@ func (s *story) cutAllPower() {
 	s.CutPower(s.members...)
 	s.startAll()
 }
+
+// upToTwoServers reports whether every writer has a copy of its own. Otherwise a power cut beside another outage can
+// take all copies of a closed file from a writer that goes on, and reading the file then fails.
+func upToTwoServers(s *story) bool { return len(s.members) <= 2 && len(s.servers()) == len(s.members) }
+
+func powerFailsDuringTrouble(s *story) {
+	s.cutDuring(s.anyone(), pick(s.dice, outage(crash), outage(stop), allCrash, disksAreSlow))
+}

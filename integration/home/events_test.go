@@ -64,6 +64,7 @@ var events = []event{
 	{"a disk hangs", always, diskHangs},
 	{"a sync fails", twoServers, syncFails},
 	{"the power fails during work", twoServers, powerFailsDuring(ordinaryDay)},
+	{"the power fails during other trouble", upToTwoServers, powerFailsDuringTrouble},
 	{"the power fails during a stop or a start", always, powerFailsDuring(night)},
 	{"the power fails while a disk is removed", spareDisk, powerFailsDuringRemoval},
 	{"the power fails while a machine leaves", spareServer, powerFailsDuringLeave},
