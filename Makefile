@@ -71,6 +71,10 @@ vulncheck: ## known vulnerabilities in the code that the programs call; needs th
 stress: tally ## make test ROUNDS=10 times, under load and with pauses; IN=./fs/... ONLY=regexp
 	@$(TALLY) -stress $(or $(ROUNDS),10) $(if $(ONLY),-run '$(ONLY)') $(IN)
 
+.PHONY: syncs
+syncs: ## remove each sync of the storage packages in turn, and name a test that fails; ONLY=regexp
+	@CGO_ENABLED=0 $(GO) run ./integration/syncs -only '$(ONLY)'
+
 # race and soak note in bin/ what has passed, and run it again only after its sources have changed.
 LONG = DFS_SEED=$(or $(DFS_SEED),new) $(TALLY) -resume $(BIN)/$@.passed $(if $(ONLY),-run '$(ONLY)')
 race: tally ## all tests but the simulators under the race detector, with new seeds; resumes; IN=./fs/... ONLY=regexp

@@ -1,4 +1,4 @@
-// Syncs removes each sync of the storage packages in turn, and names a test that notices. It needs no root.
+// Command syncs removes each sync of the storage packages in turn, and names a test that notices. It needs no root.
 //
 // The tree stays as it is. The tests are built once, from an overlay in which an environment variable switches any one
 // sync off. A sync is tried against the tests of its own package, and then against the power cuts of whole homes. It is
