@@ -147,6 +147,7 @@ func TestPowerCutWhileFilesAreSaved(t *testing.T) {
 }
 
 func TestPowerCutWhileADiskIsRemoved(t *testing.T) {
+	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
 		m, saved := h.Add(Hardware{Capacity: roomy, Disk: 1 << 30}, nil), new(savedFiles)
 		for mustStatus(m).Self.Disks[1].StoredBytes == 0 {
@@ -197,6 +198,7 @@ func TestPowerCutWhileAMachineJoins(t *testing.T) {
 
 // The machine that leaves has the only copies, and is wiped afterwards.
 func TestPowerCutAfterALeave(t *testing.T) {
+	testenv.NeedAll(t, "starts many daemons")
 	Run(t, func(h *Home) {
 		a, saved := h.Add(server, nil), new(savedFiles)
 		h.Must(a.Ctl(func(ctx context.Context, n *node.Node) error {
@@ -215,6 +217,7 @@ func TestPowerCutAfterALeave(t *testing.T) {
 
 // A file that was only closed outlasts a power cut as soon as anything has promised that.
 func TestPowerCutAfterAPromise(t *testing.T) {
+	testenv.NeedAll(t, "starts many daemons")
 	for name, promise := range map[string]func(m *Machine, path string){
 		"a later fsync": func(m *Machine, path string) {
 			m.home.Must(m.Use(func(d Mount) error { return d.Edit(path, File.Sync) }))
