@@ -126,9 +126,11 @@ func download(s *story) {
 	m := pick(s.dice, s.servers()...)
 	s.weather.trouble()
 	s.Logf("a download fills the disks of %s", m)
-	empty := m.disks.Fill(m.dir, pick[int64](s.dice, 0, miB, 100*miB))
+	emptySystem := m.disks.Fill(m.SystemDisk().dir, 120*miB) // with less than 96 MiB, the daemon stops
+	emptyFurther := m.disks.Fill(m.FurtherDisk().dir, pick[int64](s.dice, 0, miB, 100*miB))
 	time.Sleep(pick(s.dice, 10*time.Second, noticedWithin))
 	s.Logf("the download is deleted")
-	empty()
+	emptySystem()
+	emptyFurther()
 	s.awaitRoom()
 }
