@@ -152,6 +152,8 @@ type Manager struct {
 	o        Options
 	began    time.Time
 	rescued  rescued
+	// unsettled says why the sender has left a rescue to the next daemon. It must not send that batch again.
+	unsettled error
 
 	mu          sync.Mutex
 	session     uint64 // the current session; the journal and the batches always use the first one, Options.Session

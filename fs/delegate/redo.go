@@ -98,6 +98,9 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 		return ctx.Err()
 	}
 	again := redo{m: m, sessions: sessions, b: meta.Batch{For: left.Session, Upto: upto}}
+	if err := again.copySetbacks(ctx, left); err != nil {
+		return err
+	}
 	for at, rec := range left.Records {
 		if rec.Kind == KindOp {
 			n, op, err := readOp(rec)
@@ -256,16 +259,14 @@ func (m *Manager) continueJournal(ctx context.Context, journal uint64) error {
 	return nil
 }
 
-// sendUntilDone sends a batch to the log and retries for as long as necessary. It splits a batch that exceeds one log
-// entry. An op that the log can never accept is a failure. An error says that ctx or the log has ended.
+// sendUntilDone sends a batch to the log and retries for as long as necessary. An error is permanent, or says that
+// ctx or the log has ended.
 func (m *Manager) sendUntilDone(ctx context.Context, b meta.Batch) (failures []meta.Failure, err error) {
 	for told := false; ; told = true {
 		failures, err = m.sendBatch(ctx, b)
 		switch {
-		case err == nil, ctx.Err() != nil, errors.Is(err, fault.Closed):
+		case err == nil, ctx.Err() != nil, errors.Is(err, fault.Closed), permanent(err):
 			return failures, err
-		case permanent(err):
-			return m.sendHalves(ctx, b, err)
 		case !told:
 			m.o.Log.Warn("changes of the last daemon are not in the log yet; trying again", "err", err)
 		}
@@ -274,26 +275,6 @@ func (m *Manager) sendUntilDone(ctx context.Context, b meta.Batch) (failures []m
 }
 
 func pause(ctx context.Context) { clock.Sleep(ctx, retryAfter) }
-
-// sendHalves sends a batch in two parts, after it was refused with why.
-func (m *Manager) sendHalves(ctx context.Context, b meta.Batch, why error) ([]meta.Failure, error) {
-	if len(b.Ops) < 2 {
-		return []meta.Failure{{Err: why}}, nil
-	}
-	k := len(b.Ops) / 2
-	first, second := b, b
-	first.Ops, first.Upto = b.Ops[:k], b.Upto-uint64(len(b.Ops)-k)
-	second.Ops = b.Ops[k:]
-	failures, err := m.sendUntilDone(ctx, first)
-	if err != nil {
-		return failures, err
-	}
-	more, err := m.sendUntilDone(ctx, second)
-	for _, f := range more {
-		failures = append(failures, meta.Failure{At: k + f.At, Err: f.Err})
-	}
-	return failures, err
-}
 
 func readOp(rec journal.Record) (n uint64, op meta.Op, err error) {
 	d := wire.NewReader(rec.Body)
@@ -369,22 +350,39 @@ func (a *redo) send(ctx context.Context) error {
 		return nil
 	}
 	a.m.recallLostFor(ctx, a.b.Ops)
-	failures, err := a.m.sendUntilDone(ctx, a.b)
-	if err != nil {
+	b := a.b
+	a.b.Ops, a.bytes = nil, 0
+	return a.sendAndRescue(ctx, b)
+}
+
+// sendAndRescue splits a batch that exceeds one log entry. An op that the log can never accept counts as refused.
+func (a *redo) sendAndRescue(ctx context.Context, b meta.Batch) error {
+	failures, err := a.m.sendUntilDone(ctx, b)
+	switch k := len(b.Ops) / 2; {
+	case permanent(err) && k > 0:
+		first := meta.Batch{For: b.For, Upto: b.Upto - uint64(len(b.Ops)-k), Ops: b.Ops[:k]}
+		if err := a.sendAndRescue(ctx, first); err != nil {
+			return err
+		}
+		return a.sendAndRescue(ctx, meta.Batch{For: b.For, Upto: b.Upto, Ops: b.Ops[k:]})
+	case permanent(err):
+		failures = []meta.Failure{{Err: err}}
+	case err != nil:
 		return err
 	}
 	var refused []refusal
-	for _, f := range a.m.withRemoved(failures, len(a.b.Ops), func(i int) meta.Op { return a.b.Ops[i] }) {
-		op := a.b.Ops[f.At]
+	for _, f := range a.m.withRemoved(failures, len(b.Ops), func(i int) meta.Op { return b.Ops[i] }) {
+		op := b.Ops[f.At]
 		refused = append(refused, refusal{queued{op: op}, f.Err, a.wasAwaited(op)})
 		a.m.o.Log.Warn("a change from before a crash is no longer possible",
 			"op", meta.Describe(op), "err", f.Err)
 		a.m.notRedone(meta.Touches(op).Overwrites)
 	}
+	if a.ops += len(b.Ops) - len(failures); len(refused) == 0 {
+		return nil
+	}
 	a.m.keepRefused(ctx, refused, true)
-	a.ops += len(a.b.Ops) - len(failures)
-	a.b.Ops, a.bytes = nil, 0
-	return nil
+	return a.m.settle(ctx, b.For, b.Upto)
 }
 
 // wasAwaited reports whether op creates or writes a file in an old directory. Its caller was still waiting at the

@@ -119,6 +119,9 @@ func (m *Manager) Syncing() (end func()) {
 // send sends the queued ops to the log, one batch at a time. It stops at an empty slot. After an error the rest stays
 // queued, and in the journal. If mayPause is set, it may leave the ops that come meanwhile, and return a pause.
 func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause time.Duration, err error) {
+	if m.unsettled != nil {
+		return false, 0, m.unsettled
+	}
 	for most := meta.BatchMax; ; {
 		_, last := m.reached()
 		b, stopped := m.nextBatch(most)
@@ -132,9 +135,14 @@ func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause 
 		}
 		began := time.Now()
 		failures, err := m.sendBatch(ctx, meta.Batch{For: m.o.Session, Upto: b[len(b)-1].n, Ops: ops})
+		if permanent(err) && len(b) == 1 { // the log can never accept it
+			failures, err = []meta.Failure{{Err: err}}, nil
+		}
+		if err == nil {
+			err = m.finishBatch(ctx, b, failures)
+		}
 		switch {
 		case err == nil:
-			m.finishBatch(ctx, b, failures)
 			// A quick log would get a batch for every few ops, and each costs all peers a sync.
 			took := time.Since(began)
 			if pause := pauseAfter(b, took); (pause > 0 || took < batchEvery) && mayPause && b[len(b)-1].n >= last {
@@ -142,10 +150,6 @@ func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause 
 			}
 			most = meta.BatchMax
 		case permanent(err):
-			if len(b) == 1 { // the log can never accept it
-				m.finishBatch(ctx, b, []meta.Failure{{Err: err}})
-				continue
-			}
 			m.putBack(b)
 			most = len(b) / 2
 		default:
@@ -205,11 +209,17 @@ func (m *Manager) nextBatch(most int) (b []queued, stopped bool) {
 
 // finishBatch removes a batch from the overlay after the log has applied it. It first reports the refused ops, so that
 // a waiting fsync sees the error. An op whose own caller is still waiting is not reported here: that caller gets the
-// error, and may try again.
-func (m *Manager) finishBatch(ctx context.Context, b []queued, failures []meta.Failure) {
+// error, and may try again. An error says that ctx or the log has ended.
+func (m *Manager) finishBatch(ctx context.Context, b []queued, failures []meta.Failure) error {
 	refused := m.refusals(b, failures)
 	late := m.refusals(b, m.withRemoved(failures, len(b), func(i int) meta.Op { return b[i].op }))
 	m.keepRefused(ctx, late, false) // a copy may wait for the queue, which only this goroutine sends
+	if len(late) > 0 {
+		if err := m.settle(ctx, m.o.Session, b[len(b)-1].n); err != nil {
+			m.unsettled = err
+			return err
+		}
+	}
 	refused = slices.DeleteFunc(refused, func(r refusal) bool {
 		_, commit := r.op.(meta.Commit)
 		return commit && errors.Is(r.err, fault.Stale) // the file is gone, so nobody can be told
@@ -231,6 +241,7 @@ func (m *Manager) finishBatch(ctx context.Context, b []queued, failures []meta.F
 	if len(refused) > 0 {
 		m.coh.ForgetAll() // the kernel has cached the effects of the refused ops
 	}
+	return nil
 }
 
 // refusal is an op that was carried out here and refused by the log.

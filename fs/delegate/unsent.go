@@ -23,6 +23,11 @@ func UnsentIn(
 		if err != nil {
 			return u, err
 		}
+		setbacks, err := meta.SetbacksOf(r, left.Session)
+		if err != nil {
+			return u, err
+		}
+		u.Ops += uint64(len(setbacks))
 		u.Unknown = u.Unknown || left.Gaps || upto == 0 && len(left.Records) > 0
 		u.Files += uint64(len(owedCopies(left)))
 		last := newestRecords(left, files)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"dfs/blockstore/kv"
+	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -121,8 +122,13 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if b.Upto > 0 && number(known, 0) >= b.Upto {
-		return wire.AppendUint(nil, 0), nil, nil // it was already applied under another session
+	known, earlier := cutSetbacks(known)
+	setbacks, failed := b.repeated(earlier)
+	if b.Upto > 0 && number(known, 0) >= b.Upto { // it was already applied under another session
+		if len(earlier) > 0 && len(b.Ops) == 0 && number(known, 0) == b.Upto {
+			err = tx.Set(key, slices.Clone(known))
+		}
+		return encodeFailures(failed), nil, err
 	}
 	whose := known[min(uptoLen, len(known)):]
 	if !b.Peer.IsZero() {
@@ -138,7 +144,6 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 		Index: c.Index, Session: c.Session, Local: true,
 		Attrs: make([]Ino, 0, 2*len(b.Ops)), Names: make([]Name, 0, len(b.Ops)), Events: make([]Event, 0, len(b.Ops)),
 	}
-	var failed []Failure
 	if tx, err = aheadOfInodes(tx, b.subjects()); err != nil {
 		return nil, nil, err
 	}
@@ -157,7 +162,8 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 		whose = append(be(j.Peer[:], j.In), 1)
 	}
 	for i, op := range b.Ops {
-		if b.Upto > 0 && first+uint64(i)+1 <= done {
+		n := first + uint64(i) + 1
+		if b.Upto > 0 && n <= done {
 			continue
 		}
 		// The keys of unsynced commits and of freed blocks contain the number of the op in its entry. Bit 31 separates
@@ -166,38 +172,55 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 		one := c
 		one.Op = 1<<31 | c.Op<<12 | uint32(i)
 		l.reset()
+		var r Result
 		var ch *Change
 		op, err := late.fence(l, op)
 		if err == nil {
 			a.begin(l, one)
 			a.late = true
 			a.history.era, a.history.known = snapshots, true
-			_, ch, err = applyOne(a, op)
+			r, ch, err = applyOne(a, op)
 		}
 		if err != nil { // also for an error of the store: then the replica stops, whatever the answer is
 			failed = append(failed, Failure{i, err})
+			setbacks = append(setbacks, Setback{n, true, fault.KindOf(err)})
 			sum.ShowsEarlier = true
 			continue
 		}
 		if err := l.flush(); err != nil {
 			return nil, nil, err
 		}
+		if c, is := op.(Commit); is && r.Inode.Ino == c.Ino && r.Inode.Nlink == 0 && r.Inode.DelegatedTo == 0 {
+			setbacks = append(setbacks, Setback{Op: n})
+		}
 		sum.Local = sum.Local && ch.Local
 		sum.add(ch)
+	}
+	record := append(be(nil, b.Upto), whose...)
+	if len(setbacks) > 0 && len(record) == setbacksAt {
+		if now, err := a.form.levelIn(tx); err != nil {
+			return nil, nil, err
+		} else if now >= level.Programs {
+			record = appendSetbacks(record, setbacks)
+		}
 	}
 	if b.Upto == 0 {
 		err = tx.Delete(key)
 	} else {
-		err = tx.Set(key, append(be(nil, b.Upto), whose...))
+		err = tx.Set(key, record)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
+	return encodeFailures(failed), sum.orNil(), nil
+}
+
+func encodeFailures(failed []Failure) []byte {
 	out := wire.AppendUint(nil, uint64(len(failed)))
 	for _, f := range failed {
 		out = wire.AppendBytes(wire.AppendUint(out, uint64(f.At)), state.EncodeResult(nil, f.Err))
 	}
-	return out, sum.orNil(), nil
+	return out
 }
 
 // lateness says how the ops of a batch are checked against the changes of other mounts.

@@ -1,0 +1,102 @@
+package delegate_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// The daemon dies after each of the entries that it proposes, from a late batch to the end of the rescue.
+func TestCrashAfterARefusalKeepsTheBytes(t *testing.T) {
+	for deed, entries := range map[string]int{"written": 2, "removed": 2, "reaped": 2, "name taken": 4} {
+		for n := 1; n <= entries; n++ {
+			t.Run(fmt.Sprint(deed, ", entry ", n), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { crashInRescue(t, deed, n) })
+			})
+		}
+	}
+}
+
+func crashInRescue(t *testing.T, deed string, entries int) {
+	ctx, dir, late := t.Context(), t.TempDir(), strings.Repeat("late", 4000)
+	r := newRig(t, dir)
+	synctest.Wait()
+	r.begun(t)
+	files := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j)) // without flushes in the background
+	tree := below{fstest.Paths(files), "own"}
+	if deed == "name taken" {
+		r.log.freeze()
+		write(t, tree, "f", late)
+	} else {
+		write(t, tree, "f", "")
+		files.FlushAll(ctx)
+		r.log.freeze()
+		overwrite(t, tree, "f", late, 0)
+	}
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	files.FlushAll(ended) // queues the commit
+	r.fs.Run(ended)       // this daemon makes no copies
+
+	_, err := r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
+	must(t, err)
+	two, err := r.log.Local.Join(77, 1)
+	must(t, err)
+	top := fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two}, vfs.Options{Session: 77}))
+	written := deed == "written" || deed == "name taken"
+	if written {
+		write(t, top, "own/f", "newer")
+	} else {
+		ino := inoOf(t, top, "own/f")
+		if must(t, top.Remove("own/f")); deed == "reaped" {
+			_, err := two.Apply(ctx, meta.Reap{Inos: []meta.Ino{ino}})
+			must(t, err)
+		}
+	}
+
+	dead := make(chan struct{})
+	step := func() {
+		if entries--; entries == 0 {
+			close(dead)
+			<-ctx.Done()
+		}
+	}
+	r.log.mu.Lock()
+	r.log.carried, r.log.after, r.log.closed = step, func(meta.Op) { step() }, false
+	r.log.mu.Unlock()
+	<-dead
+	next := r.successor(dir)
+	redo(t, next, next.undone)
+
+	if written && text(t, top, "own/f") != "newer" {
+		t.Error("the newer bytes are gone")
+	}
+	for _, dir := range []string{"own", "lost+found-0"} {
+		names, _ := top.List(dir) // it may not exist
+		for _, name := range names {
+			if text(t, top, dir+"/"+name) == late {
+				return
+			}
+		}
+	}
+	t.Error("the late bytes have no name")
+}
+
+// The answer to a batch may be lost with its session. Until the batch is settled, a repetition gets the same one.
+func TestRepeatedBatchReportsItsRefusals(t *testing.T) {
+	l := newRig(t, "").log.Local
+	gone := meta.Unlink{Dir: meta.Root, Name: "gone"}
+	for i, step := range []struct{ upto, ops, failures int }{{1, 1, 1}, {1, 1, 1}, {2, 2, 2}, {2, 0, 0}, {2, 2, 0}} {
+		b := meta.Batch{For: l.Session(), Upto: uint64(step.upto), Ops: []meta.Op{gone, gone}[:step.ops]}
+		if failures, err := l.ApplyBatch(b); err != nil || len(failures) != step.failures {
+			t.Errorf("batch %d has the failures %v, want %d (%v)", i, failures, step.failures, err)
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package meta
+
+import (
+	"dfs/blockstore/kv"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// Setback is an op of a Batch that was refused, or a commit that went into a file without a name. Its mount must rescue
+// the bytes, but may die first or miss the answer. So from level.Programs on, the record of a journal ends with the
+// setbacks of its last batch. The next batch replaces them, and an empty one with the same Upto removes them.
+type Setback struct {
+	Op      uint64 // its number in the journal
+	Refused bool
+	Why     fault.Kind
+}
+
+// setbacksAt is the length of the record of a marked journal without setbacks.
+const setbacksAt = uptoLen + len(cluster.PeerID{}) + 8 + 1
+
+// Err returns the error of a refused op.
+func (s Setback) Err() error { return fault.New("batch", s.Why, "op %d was refused earlier", s.Op) }
+
+// SetbacksOf returns the setbacks that the state r has for the journal of session, in order.
+func SetbacksOf(r kv.Reader, session uint64) ([]Setback, error) {
+	b, _, err := r.Get(uptoKey(session))
+	_, all := cutSetbacks(b)
+	return all, err
+}
+
+// cutSetbacks divides the record of a journal.
+func cutSetbacks(record []byte) (head []byte, all []Setback) {
+	if len(record) <= setbacksAt {
+		return record, nil
+	}
+	d := wire.NewReader(record[setbacksAt:])
+	for range d.Count(BatchMax) {
+		all = append(all, Setback{d.Uint(), d.Bool(), fault.Kind(d.Uint())})
+	}
+	return record[:setbacksAt:setbacksAt], all
+}
+
+func appendSetbacks(head []byte, all []Setback) []byte {
+	b := wire.AppendUint(head, uint64(len(all)))
+	for _, s := range all {
+		b = wire.AppendUint(wire.AppendBool(wire.AppendUint(b, s.Op), s.Refused), uint64(s.Why))
+	}
+	return b
+}
+
+// repeated returns the setbacks of ops that b repeats, and the failures among them.
+func (b Batch) repeated(all []Setback) (some []Setback, failed []Failure) {
+	first := b.Upto - uint64(len(b.Ops)) + 1
+	for _, s := range all {
+		if s.Op < first || s.Op > b.Upto {
+			continue
+		}
+		if some = append(some, s); s.Refused {
+			failed = append(failed, Failure{int(s.Op - first), s.Err()})
+		}
+	}
+	return some, failed
+}
