@@ -20,13 +20,18 @@ func (f *FS) Unflushed(ino meta.Ino) bool {
 }
 
 // AnyUnflushed reports whether any file has uncommitted changes of this mount.
-func (f *FS) AnyUnflushed() bool {
-	uncommitted := false
+func (f *FS) AnyUnflushed() bool { return len(f.AllUnflushed()) > 0 }
+
+// AllUnflushed returns the files with uncommitted changes of this mount.
+func (f *FS) AllUnflushed() map[meta.Ino]bool {
+	inos := map[meta.Ino]bool{}
 	for _, n := range f.pinAll() {
-		uncommitted = uncommitted || n.unflushed()
+		if n.unflushed() {
+			inos[n.ino] = true
+		}
 		f.unpin(n)
 	}
-	return uncommitted
+	return inos
 }
 
 // InUse reports whether ino is open or has uncommitted changes. fs/delegate ends the delegation of such a file only if

@@ -51,11 +51,6 @@ func twoWriters(s *story) {
 	time.Sleep(3 * time.Second)
 	done()
 	writers.Wait()
-	for _, m := range both { // this ends the delegations, of which each question about durability would end only one
-		s.Await(m.Name+" looks at the folder", func() error {
-			return m.Use(func(d Mount) error { return each(d, dir, func(string, meta.Inode) error { return nil }) })
-		})
-	}
 	s.awaitNamesFor(slices.Concat(closed[:]...)...)
 	s.discard(dir)
 }

@@ -18,11 +18,16 @@ import (
 
 // Durable implements admin.Node.
 func (in *Inspector) Durable(ctx context.Context, path string) (ok bool, err error) {
+	var unflushed map[meta.Ino]bool
+	if in.FS != nil { // before the view is taken, which lacks the bytes of a later flush
+		unflushed = in.FS.AllUnflushed()
+	}
 	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
 		if dirs, err := v.Moved(meta.MovedDirs, 0, 1); err != nil || len(dirs) > 0 {
 			return err // the files in a moved directory do not have its new layout yet
 		}
 		d := in.durability(v)
+		d.unflushed = unflushed
 		if ok, err = d.below(ctx, i); err != nil || !ok {
 			return err
 		}
@@ -49,6 +54,8 @@ type durability struct {
 	members cluster.View
 	judge   *placement.Judge
 	hints   map[cluster.PeerID]roster.Hints
+
+	unflushed map[meta.Ino]bool // files of this mount whose bytes v may lack
 
 	named   bool                    // two storing members are known to have the log up to v
 	sent    bool                    // so are the far members
@@ -104,7 +111,7 @@ func (d *durability) below(ctx context.Context, top meta.Inode) (bool, error) {
 		case ctx.Err() != nil:
 			return false, fault.Because("durable", fault.Timeout, ctx.Err())
 		case i.DelegatedTo != 0 && !d.ours(i):
-			return false, d.ask(ctx, i)
+			return false, d.recallBelow(ctx, top)
 		case i.Type != meta.Dir:
 			return d.file(ctx, i)
 		}
@@ -133,7 +140,7 @@ func (d *durability) shadows(ctx context.Context, dir meta.Inode) (bool, error) 
 }
 
 func (d *durability) file(ctx context.Context, i meta.Inode) (bool, error) {
-	if d.FS != nil && d.FS.Unflushed(i.Ino) || !d.namesSafe(ctx, i.Layout) {
+	if d.unflushed[i.Ino] || d.FS != nil && d.FS.Unflushed(i.Ino) || !d.namesSafe(ctx, i.Layout) {
 		return false, nil
 	}
 	unsynced, err := d.v.Unsynced(i.Ino)
