@@ -48,6 +48,7 @@ var breaks = []struct {
 	{RestDespiteUse, Options{Rests: true, Guard: true}, 100, 0},
 	{ShowPrepared, Options{Prepare: true}, 20, 0},
 	{HideMoves, Options{}, 60, 80},
+	{OutlastLease, Options{Rough: true, Straddle: true}, 60, 0},
 	{CacheContended, Options{OldKernel: true}, 50, 0},
 	{DropAtOnce, Options{Rough: true, OldKernel: true}, 400, 150},
 }

@@ -138,7 +138,7 @@ func (p *peer) left(until time.Duration) time.Duration { return max(0, until-p.c
 
 // leftOf is left for an answer that was read under a lease, which may have ended since.
 func (p *peer) leftOf(lease int, until time.Duration) time.Duration {
-	if p.leases != lease {
+	if p.leases != lease && p.s.o.Break != OutlastLease {
 		return 0
 	}
 	return p.left(until)
@@ -216,6 +216,11 @@ func (p *peer) readdirplus(dir meta.Ino) (r listReply) {
 	})
 	for i := range r.entries {
 		p.count[r.entries[i].ino]++
+	}
+	if p.s.o.Straddle && until > 0 && len(r.entries) > 0 {
+		p.s.note("peer %d will need a snapshot", p.n)
+		p.behind = true
+		p.rest(p.s.between(0, coherence.DeliverySlack))
 	}
 	for i := range r.entries {
 		r.entries[i].attr = p.attrs(r.entries[i].ino, false)

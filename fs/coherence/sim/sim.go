@@ -75,6 +75,7 @@ const (
 	KeepOwn           Break = "a mount's own append does not drop its kernel's pages"
 	ShowPrepared      Break = "answers do not wait for prepared changes"
 	HideMoves         Break = "a rename gets no fake number for a renamed inode"
+	OutlastLease      Break = "an answer is cached although its lease ended while it waited"
 	CacheContended    Break = "the kernel caches names in a contended directory"
 	RestWithPages     Break = "a resting mount keeps its pages"
 	RestDespiteUse    Break = "a mount rests although it answered while its cache was emptied"
@@ -91,6 +92,7 @@ type Options struct {
 	Crowd     int           // further peers, with mounts that no program uses
 	Rough     bool          // with faults
 	LongNames bool          // names last as long as attributes, which shows rare faults; conflicts then cost leases
+	Straddle  bool          // with Rough: snapshots end leases between the names and the attributes of listings
 	OldKernel bool          // names cannot be expired without a lock
 	Guard     bool          // validities outlast leases, and a guard ends them
 	Explicit  bool          // the kernel has no AUTO_INVAL_DATA
@@ -122,9 +124,9 @@ type Report struct {
 const (
 	calmLength  = 3 * time.Second
 	roughLength = 9 * time.Second
-	patience    = 20 * time.Second // after the last fault every call must end within this time
-	programs    = 4                // on each mount
-	calmMax     = 4 * time.Second  // longest call in a history without faults; a conflict takes 0.3 s
+	patience    = 20 * time.Second        // after the last fault every call must end within this time
+	programs    = 4                       // on each mount
+	calmMax     = 2500 * time.Millisecond // longest call in a history without faults; a conflict takes 0.3 s
 )
 
 type sim struct {

@@ -31,6 +31,7 @@ var weathers = []struct {
 	{"RoughEarlyMachine", Options{Prepare: true, Machine: true, Rough: true}},
 	{"CalmGuarded", Options{Guard: true, Listings: true}},
 	{"RoughGuarded", Options{Guard: true, Rough: true, LongNames: true}},
+	{"RoughStraddling", Options{Rough: true, Straddle: true}},
 	{"RoughGuardedEarlyMachine", Options{Guard: true, Prepare: true, Machine: true, Rough: true}},
 	{"RoughLongGuardedEarly", Options{Long: true, Guard: true, Prepare: true, Rough: true, Listings: true}},
 	{"RoughLongOldKernel", Options{Long: true, OldKernel: true, Rough: true, Listings: true}},
