@@ -6,6 +6,7 @@ import (
 	"os"
 	"sync"
 	"testing"
+	"time"
 
 	"dfs/integration/harness"
 )
@@ -54,8 +55,20 @@ def ask():
         except OSError: failed += 1
         time.sleep(.0005)
 for loop in walk, ask: threading.Thread(target=loop, daemon=True).start()`)
-	// A late lease still breaks getcwd, and an overloaded machine has some. Conflicts would spoil every round.
-	for range 8 {
+	// A late or lost lease still breaks getcwd, and a busy machine has some. Only the daemon's log excuses a round.
+	const aftermath = 2 * time.Second // names are dropped once more, a second after a loss
+	var lapses int
+	var lapsed time.Time
+	readLog := func() {
+		p := c.Peer(1)
+		must(t, put(p.Path("leased"), nil)) // a lapse is logged when it is over
+		if n := p.Logged("the lease was renewed late") + p.Logged("because its lease had ended"); n > lapses {
+			lapses, lapsed = n, time.Now()
+		}
+	}
+	readLog()
+	for clean, round := 0, 1; clean < 3; round++ {
+		began := time.Now()
 		y.Must(t, "failed = 0")
 		onBoth(t, c, func(p *harness.Peer) (err error) {
 			for i := 0; i < 40 && err == nil; i++ {
@@ -65,10 +78,15 @@ for loop in walk, ask: threading.Thread(target=loop, daemon=True).start()`)
 			return err
 		})
 		failed := y.Must(t, "failed")
-		if failed == "0" {
-			return
+		switch readLog(); {
+		case failed == "0":
+			clean++
+		case began.Sub(lapsed) > aftermath:
+			t.Fatalf("getcwd failed %s times, although every lease came in time", failed)
+		case round >= 30:
+			t.Fatalf("%d leases were late or lost in %d rounds", lapses, round)
+		default:
+			t.Logf("getcwd failed %s times after a late or lost lease", failed)
 		}
-		t.Logf("getcwd failed %s times", failed)
 	}
-	t.Error("getcwd failed in every round")
 }

@@ -124,6 +124,7 @@ type Driver struct {
 	namesUntil   time.Duration // end of the validity of names that were cached under a guard, and cannot be expired
 	shorten      bool          // the attributes that were cached under a guard must be dropped
 	revoked      time.Duration // end of the last lease that nearly ran out, so that all names were expired
+	renewedLate  bool          // the guard was due before a renewal came; Run logs that
 	dropAgainAt  time.Duration // when to drop the caches once more, because of replies that were in flight; 0 never
 }
 

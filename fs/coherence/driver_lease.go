@@ -57,11 +57,16 @@ func (d *Driver) leased(until time.Duration) {
 		d.noStaleUntil = d.dropAt + d.o.Stretch(lease.Length)
 		d.wakeRun()
 	case until > 0 && !d.drop:
+		before := d.until
 		d.until, d.held, d.lostAt = until, true, until
 		if d.rest.phase == waking {
 			d.rest.phase = awake
 		}
 		d.updateGuard()
+		if d.guarded && before > 0 && until > before && d.o.Now() >= before-GuardMargin {
+			d.renewedLate = true
+			d.wakeRun()
+		}
 		d.core.Leased()
 		d.recheck()
 	case until == 0 && (d.held || !d.drop):
@@ -145,7 +150,12 @@ func (d *Driver) revokeLong(senders *sync.WaitGroup) {
 	if due {
 		d.revoked = d.until
 	}
+	late := d.renewedLate
+	d.renewedLate = false
 	d.mu.Unlock()
+	if late {
+		d.o.Log.Info("the lease was renewed late, so the kernel may have dropped all names")
+	}
 	if !due {
 		return
 	}
