@@ -35,9 +35,10 @@ type lineage struct {
 
 // vacancy is a name from which a file has just moved away.
 type vacancy struct {
-	key uint64 // see vacancyKey
-	at  Time
-	was identity
+	key   uint64 // see vacancyKey
+	at    Time
+	was   identity
+	moved Ino
 }
 
 func (l *lineage) append(b []byte) []byte {
@@ -52,7 +53,7 @@ func readLineage(d *wire.Reader) lineage {
 // recent returns the vacancies that can still be filled.
 func (l *lineage) recent(now Time) (list []vacancy) {
 	for d := wire.NewReader([]byte(l.vacancies)); d.Len() > 0 && d.Err() == nil; {
-		v := vacancy{d.Uint(), Time(d.Int()), identity{Ino(d.Uint()), d.Uint32()}}
+		v := vacancy{d.Uint(), Time(d.Int()), identity{Ino(d.Uint()), d.Uint32()}, Ino(d.Uint())}
 		if time.Duration(now-v.at).Abs() <= refillWithin {
 			list = append(list, v)
 		}
@@ -63,7 +64,8 @@ func (l *lineage) recent(now Time) (list []vacancy) {
 func (l *lineage) setVacancies(list []vacancy) {
 	b := make([]byte, 0, 64*vacanciesMax)
 	for _, v := range list[max(0, len(list)-vacanciesMax):] {
-		b = appendUints(wire.AppendInt(wire.AppendUint(b, v.key), int64(v.at)), uint64(v.was.ino), uint64(v.was.moves))
+		b = wire.AppendInt(wire.AppendUint(b, v.key), int64(v.at))
+		b = appendUints(b, uint64(v.was.ino), uint64(v.was.moves), uint64(v.moved))
 	}
 	l.vacancies = string(b)
 }
@@ -93,18 +95,28 @@ func (a *apply) vacancyKey(e dent, uid uint32) uint64 {
 	return (uint64(e.at>>8)*odd+a.c.Session)*odd + uint64(uid)
 }
 
-// refill gives n the identity of the file that the same mover has just moved away from its new name.
-func (a *apply) refill(dir, n *node, e dent, uid uint32, at Time) {
+// refill gives n the identity of the file that the same mover has just moved away from its new name, unless that file
+// has been removed since. An editor keeps it until the new one is written.
+func (a *apply) refill(dir, n *node, e dent, uid uint32, at Time) error {
 	if dir.lineage.vacancies == "" {
-		return
+		return nil
 	}
+	var filled vacancy
 	dir.lineage.setVacancies(slices.DeleteFunc(dir.lineage.recent(at), func(v vacancy) bool {
 		fills := v.key == a.vacancyKey(e, uid)
-		if fills && n.Type == File {
-			n.lineage.inherited = v.was
+		if fills {
+			filled = v
 		}
 		return fills
 	}))
+	if filled.moved == 0 || n.Type != File {
+		return nil
+	}
+	moved, exists, err := getInode(a.tx, filled.moved)
+	if exists && moved.Nlink > 0 {
+		n.lineage.inherited = filled.was
+	}
+	return err
 }
 
 // renewIdentity gives a file with a new name an identity that it never had. One with further names keeps theirs.
@@ -125,14 +137,16 @@ func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent,
 	if err := a.renewIdentity(n); err != nil {
 		return err
 	}
-	a.refill(newDir, n, place, op.UID, op.Time)
+	if err := a.refill(newDir, n, place, op.UID, op.Time); err != nil {
+		return err
+	}
 	if target != nil && target.Type == File {
 		if n.lineage.inherited = target.identity(); op.Flags == RenameExchange {
 			target.lineage.inherited = was
 		}
 	}
 	if op.Flags != RenameExchange {
-		left := vacancy{a.vacancyKey(old, op.UID), op.Time, was}
+		left := vacancy{a.vacancyKey(old, op.UID), op.Time, was, n.Ino}
 		oldDir.lineage.setVacancies(append(oldDir.lineage.recent(op.Time), left))
 	}
 	return nil

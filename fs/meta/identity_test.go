@@ -20,6 +20,7 @@ func TestIdentityOfAName(t *testing.T) {
 		"mv f old, new f, mv f old, new f":      true,
 		"rm f, new f":                           false,
 		"new t, rm f, mv t f":                   false,
+		"mv f old, rm old, new f":               false,
 		"mv f old, wait, new f":                 false,
 		"mv f old, su, new f":                   false,
 		"mv f old, new f, rm f, new f":          false,

@@ -109,7 +109,9 @@ func (a *apply) create(op Create) error {
 		return a.orphan(n)
 	}
 	e.ino, e.typ = n.Ino, n.Type
-	a.refill(dir, n, e, n.UID, op.Time)
+	if err := a.refill(dir, n, e, n.UID, op.Time); err != nil {
+		return err
+	}
 	return a.enter(dir, e, op.Time)
 }
 
@@ -175,7 +177,9 @@ func (a *apply) link(op Link) error {
 		return err
 	}
 	e.ino, e.typ = n.Ino, n.Type
-	a.refill(dir, n, e, n.UID, op.Time)
+	if err := a.refill(dir, n, e, n.UID, op.Time); err != nil {
+		return err
+	}
 	return a.enter(dir, e, op.Time)
 }
 
