@@ -167,9 +167,6 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 	if err == nil {
 		ctx = context.WithoutCancel(ctx) // without the mark, the rest could not be resumed
 	}
-	if !r.sameRun {
-		r.putLayouts(ctx)
-	}
 	if ctx.Err() != nil {
 		err = fault.New(opRestore, fault.Canceled, "it was interrupted")
 	}
@@ -216,7 +213,11 @@ func (r *restoration) putFiles(ctx context.Context, tool *restic, files saved) e
 			return ctx.Err()
 		}
 	}
-	return r.copyFiles(ctx, tool, files)
+	err := r.copyFiles(ctx, tool, files)
+	if !r.sameRun {
+		r.putLayouts(ctx)
+	}
+	return cmp.Or(err, ctx.Err())
 }
 
 // lock keeps a second restore from finding the same directory empty.

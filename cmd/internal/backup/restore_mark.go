@@ -92,16 +92,23 @@ func checkRemains(mark string) error {
 			"changed it", cli.Printable(dir)), "give a new or empty directory")
 	}
 	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-		if err != nil || e.IsDir() || path == mark {
+		if err != nil || path == dir || path == mark {
 			return fault.Because(opRestore, fault.Other, err)
 		}
 		info, err := e.Info()
-		if err == nil && changeTime(info).After(left.ModTime()) {
+		if err == nil && changedAfter(info, left.ModTime()) {
 			return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s was changed after the restore stopped",
 				cli.Printable(path)), "move it out of %s, and repeat the command", cli.Quoted(dir))
 		}
 		return fault.Because(opRestore, fault.Other, err)
 	})
+}
+
+// changedAfter reports whether a file has changed after t, or a directory has moved. Moving a file out of a directory
+// does not count, and sets both of its times.
+func changedAfter(info fs.FileInfo, t time.Time) bool {
+	changed := changeTime(info)
+	return changed.After(t) && !(info.IsDir() && changed.Equal(info.ModTime()))
 }
 
 // reopenRemains lets restic write over an interrupted restore. Before 0.17 it fails at names that are write-protected,

@@ -1,0 +1,27 @@
+package backup
+
+import (
+	"os/exec"
+	"testing"
+)
+
+// A move keeps the times of the files inside a folder. A resumed restore would overwrite them, and remove their links.
+func TestARestoreDoesNotResumeOverAMovedFolder(t *testing.T) {
+	const interrupted = `mkdir -m 700 top top/restored mine; echo >top/restored/file; ln -s target mine/link; echo >$0
+		until [ clock -nt $0 ]; do touch clock; done; `
+	for script, resumes := range map[string]bool{
+		"mv top/restored/file .":                true,
+		"mv mine top":                           false,
+		"mv top/restored top/renamed":           false,
+		"mv mine top/restored; mv top/*/mine .": true,
+	} {
+		t.Chdir(t.TempDir())
+		mark := markOf("top", "0123abcd")
+		if out, err := exec.Command("bash", "-ec", interrupted+script, mark).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v: %s", script, err, out)
+		}
+		if err := checkRemains(mark); (err == nil) != resumes {
+			t.Errorf("%s: %v", script, err)
+		}
+	}
+}
