@@ -80,6 +80,29 @@ func TestBackupIntoANewCluster(t *testing.T) {
 	harness.Same(t, "the resumed restore", details(t, p.Path("small", "part"), false), files)
 }
 
+// A restore pauses restic in the middle of its files. The conversion must not miss their buffered bytes.
+func TestApplyLayoutsConvertsOpenFiles(t *testing.T) {
+	harness.Together(t)
+	b := bin{harness.Start(t, 3, harness.Options{}), t}
+	p := b.Peer(1)
+	b.WaitHealthy()
+	b.ctl(1, 0, "", "layout", "set", p.Mount, "ec=2+1")
+	f, err := os.Create(p.Path("open"))
+	b.must(err)
+	defer f.Close()
+	n, err := f.Write(content(1, 1<<20))
+	b.must(err)
+	c, err := p.Admin.ApplyLayouts(t.Context(), "/")
+	b.must(err)
+	until(t, "the conversion has ended", func() bool {
+		c, err = p.Admin.Conversion(t.Context(), "/")
+		return err == nil && !c.Running
+	})
+	if c.Bytes < int64(n) {
+		t.Errorf("%d bytes were written, but: %+v", n, c)
+	}
+}
+
 // The files need 84 % of the drive as stripes, and 112 % as copies. The restore is killed on the way.
 func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
 	harness.Need(t, "restic", "restic")
@@ -107,12 +130,17 @@ func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
 	first := restore()
 	first.Stderr = t.Output()
 	b.must(first.Start())
+	ended := make(chan error, 1)
+	go func() { ended <- first.Wait() }()
 	until(t, "a part is converted", func() bool {
+		if len(ended) > 0 {
+			t.Fatalf("the restore of %d bytes has ended before a conversion: %v", files*size, <-ended)
+		}
 		c, _ := p.Admin.Conversion(t.Context(), "/")
 		return c.Stripes > 0
 	})
 	b.must(first.Process.Kill())
-	first.Wait()
+	<-ended
 	out, err := restore().CombinedOutput()
 	if t.Logf("%s", out); err != nil {
 		t.Fatal(err)

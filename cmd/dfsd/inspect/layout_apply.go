@@ -14,6 +14,9 @@ func (in *Inspector) ApplyLayouts(ctx context.Context, path string) (admin.Conve
 	if role := in.Roster.Role(); role != cluster.Admin {
 		return admin.Conversion{}, fault.New("convert", fault.Permission, "this peer has the role %s", role)
 	}
+	if in.FS != nil { // a paused writer has open files, and a conversion sees only their committed bytes
+		_ = in.FS.LogAll(ctx) // a flush that fails may need the room that the conversion makes
+	}
 	top, err := in.directory(ctx, path)
 	if err != nil {
 		return admin.Conversion{}, err
