@@ -65,6 +65,7 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 
 	far.Restart()
 	save("note", []byte("tiny"))
+	save("scratch/too small to share blocks", photo[:100<<10])
 	if out, code := home.Ctl("wait", "durable", home.Path(), "--timeout", "3m"); code != 0 {
 		t.Fatal(out)
 	}
@@ -92,15 +93,15 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 	}
 	out, _ = (&wreck{T: t}).run(6, far.Data, "--to", earlier, "--only", state)
 	if got, _ := os.ReadFile(filepath.Join(earlier, "photo")); !bytes.Equal(got, photo) ||
-		!strings.Contains(out, "1 file is missing") { // the one with copies=1
+		!strings.Contains(out, "2 files are missing") { // those with copies=1
 		t.Fatalf("the earlier photo has %d bytes:\n%s", len(got), out)
 	}
 
 	far.Up()
 	recoverAlone(t, far)
-	for _, name := range []string{"photo", "note"} {
-		ctl(far, "restored", "snapshot", "restore", far.Path(name), filepath.Base(state))
-	}
+	restore := []string{"snapshot", "restore", far.Path(), filepath.Base(state)}
+	ctl(far, "--skip-damaged restores the others", restore...)
+	ctl(far, "cannot read them: 2", append(restore, "--skip-damaged")...)
 	for name, want := range map[string][]byte{"photo": photo, "note": []byte("tiny")} {
 		if got, err := os.ReadFile(far.Path(name)); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%s has %d bytes: %v", name, len(got), err)

@@ -195,7 +195,7 @@ func snapshotsOfAnotherUser(t *testing.T, c *harness.Cluster) {
 		{"diff home s", 0, "modified    mine/f\nunreadable  theirs/\n"},
 		{"restore gone/f secret --to home/mine/x", 3, ""},
 		{"restore home/mine/roots s --to home/mine/x", 4, "permission denied"},
-		{"restore home/mine s", 4, "may not read them: 1"},
+		{"restore home/mine s", 4, "cannot read them: 1"},
 	} {
 		out, code := as(program, append([]string{"snapshot"}, strings.Fields(try.args)...)...)
 		leaks := func(name string) bool { return strings.Contains(out, name) && !strings.Contains(try.args, name) }

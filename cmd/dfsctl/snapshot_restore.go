@@ -52,13 +52,14 @@ links and holes. It overwrites nothing: the present version becomes PATH.before-
 PATH first. Directories keep their quotas, schedules and trash settings. If there is no room for both versions,
 unchanged files stay in place.
 
-It copies with your rights. If you may not read some files, it restores the others, and the exit code is 4.` +
-			snapshotTimes,
+It copies with your rights. If you may not read some files, it restores the others, and the exit code is 4.
+With --skip-damaged, the same goes for files whose bytes are lost.` + snapshotTimes,
 		Example: "  dfsctl snapshot restore ~/dfs/thesis/main.tex before-review\n" +
 			"  dfsctl snapshot restore ~/dfs/thesis before-review --to ~/dfs/old-thesis",
 		Args: cobra.ExactArgs(2),
 	}
 	to := cli.Path(c.Flags(), "to", "", "restore to this new path, also outside the drive, and leave PATH alone")
+	skipDamaged := c.Flags().Bool("skip-damaged", false, "read each file first, and leave it out if that fails")
 	c.RunE = x.onDrivePath(false, func(c *cobra.Command, p drivePath, args []string) error {
 		if c.Flags().Changed("to") && *to == "" {
 			return cli.Hint(fault.New("snapshot restore", fault.Invalid, "--to is empty"), "give it a new path")
@@ -79,7 +80,7 @@ It copies with your rights. If you may not read some files, it restores the othe
 			return err
 		}
 		_, absent := os.Lstat(p.local(admin.Path(p.path)))
-		doc, err := restoreVersion(c, p, v, *to)
+		doc, err := restoreVersion(c, p, v, *to, *skipDamaged)
 		if err != nil {
 			return restoreError(err, p.local(v.At), doc.left)
 		}
@@ -104,10 +105,12 @@ It copies with your rights. If you may not read some files, it restores the othe
 }
 
 // restoreVersion copies v to a path, or if that is "" to its own place.
-func restoreVersion(c *cobra.Command, p drivePath, v admin.Version, to string) (doc snapshotRestored, err error) {
+func restoreVersion(
+	c *cobra.Command, p drivePath, v admin.Version, to string, skipDamaged bool,
+) (doc snapshotRestored, err error) {
 	told := time.Now()
 	o := restore.Options{InPlace: to == "", Depth: strings.Count(string(v.At[len(v.Snapshot.At):]), "/"),
-		Mount: p.point, Ino: v.Ino, Anchored: v.Anchored, Progress: func(r restore.Result) {
+		Mount: p.point, Ino: v.Ino, Anchored: v.Anchored, SkipDamaged: skipDamaged, Progress: func(r restore.Result) {
 			if time.Since(told) >= 5*time.Second {
 				told = time.Now()
 				fmt.Fprintf(c.ErrOrStderr(), "%s, %s so far\n", cli.Count(r.Files, "file"), cluster.Bytes(r.Bytes))
@@ -149,6 +152,8 @@ func restoreError(err error, from string, left restore.Leftovers) error {
 		kind, next = fault.Exist, "give --to a path that does not exist"
 	case errors.Is(err, fs.ErrPermission):
 		kind, next = fault.Permission, "the same command with sudo, or with --to and a place where you may write"
+	case oserr.Is(err, syscall.EIO):
+		next += "; if files are lost for good, --skip-damaged restores the others"
 	case oserr.Is(err, syscall.EROFS):
 		kind, next = fault.ReadOnly, "give --to a place where you may write"
 	case oserr.Is(err, syscall.EDQUOT):
@@ -229,7 +234,7 @@ func snapshotRestoredText(w io.Writer, doc snapshotRestored) {
 		fmt.Fprintf(w, "note: %s could not be restored for %s\n", what, cli.Count(doc.Unset[what], "file"))
 	}
 	if doc.Unreadable > 0 {
-		fmt.Fprintf(w, "left out, because you may not read them: %d\n", doc.Unreadable)
+		fmt.Fprintf(w, "left out, because you cannot read them: %d\n", doc.Unreadable)
 	}
 	for _, path := range doc.Skipped {
 		fmt.Fprintf(w, "  %s\n", cli.Printable(string(path)))

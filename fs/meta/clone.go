@@ -119,6 +119,9 @@ func (a *apply) pieces(src, dst *node, op Clone) (copies []record, err error) {
 		if rec.Inline != "" && op.DstOff != 0 {
 			return nil, fault.New("clone", fault.Unsupported, "the first block of inode %d is in it", src.Ino)
 		}
+		if rec.nowhere() { // the caller then reads the bytes, and learns that they are gone
+			return nil, fault.New("clone", fault.Unsupported, "no peer has the bytes of inode %d", src.Ino)
+		}
 		if err = a.markShared(rec.in, &rec.record); err != nil {
 			return nil, err
 		}

@@ -135,7 +135,7 @@ func TestOldBytesOfFarStateLeaveHome(t *testing.T) {
 		ask(c.a, func(ctx context.Context, n *node.Node) (admin.Layout, error) {
 			return n.SetLayout(ctx, "/scratch", "copies=1")
 		})
-		c.save(c.a, "/scratch/file", miB)
+		c.save(c.a, "/scratch/file", 2*miB)
 		c.awaitHealth()
 		c.discard("/film")
 		c.discard("/scratch/file")
@@ -144,7 +144,11 @@ func TestOldBytesOfFarStateLeaveHome(t *testing.T) {
 		if f := c.fsck(); len(f.Damaged) > 0 {
 			c.Failf("fsck finds %+v", f)
 		}
-		c.checkUnreadable(c.loseHome(earlier) + "/scratch/file")
+		excluded := c.loseHome(earlier) + "/scratch/file"
+		c.checkUnreadable(excluded)
+		if c.a.Use(func(d Mount) error { return d.CopyFile(excluded, "/scratch/copy") }) == nil {
+			c.Failf("a file without bytes can be copied")
+		}
 
 		next := c.join(server)
 		c.awaitHealth()

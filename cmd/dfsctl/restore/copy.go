@@ -45,12 +45,12 @@ type xattr struct {
 	value []byte
 }
 
-// errUnreadable marks a source that this user may not read.
+// errUnreadable marks a source that is left out: this user may not read it, or see Options.SkipDamaged.
 var errUnreadable = errors.New("unreadable")
 
-// unreadable returns the error for a source that could not be opened.
+// unreadable returns the error for a source that could not be read.
 func (c *copier) unreadable(e entry, err error) error {
-	if c.begun && errors.Is(err, fs.ErrPermission) {
+	if c.begun && (errors.Is(err, fs.ErrPermission) || c.SkipDamaged && oserr.Is(err, syscall.EIO)) {
 		return errUnreadable
 	}
 	return e.failed(err)
@@ -161,6 +161,11 @@ func (c *copier) copyFile(from, to entry, size int64) (err error) {
 		return c.unreadable(from, err)
 	}
 	defer src.Close()
+	if c.SkipDamaged { // a copy that shares blocks does not read them
+		if err := c.readThrough(src); err != nil {
+			return c.unreadable(from, err)
+		}
+	}
 	dst, err := os.OpenFile(to.at(), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return to.failed(err)
@@ -185,6 +190,15 @@ func (c *copier) copyFile(from, to entry, size int64) (err error) {
 		c.Bytes += at - begin
 	}
 	return nil
+}
+
+func (c *copier) readThrough(f *os.File) (err error) {
+	for buf := make([]byte, 128<<10); err == nil; err = cmp.Or(c.ctx.Err(), err) {
+		if _, err = f.Read(buf); err == io.EOF {
+			return nil
+		}
+	}
+	return err
 }
 
 func seek(f *os.File, to int64) error {

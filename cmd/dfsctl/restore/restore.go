@@ -47,7 +47,9 @@ type Options struct {
 	Ino uint64
 	// Anchored has the sorted inode numbers of the present directories that must stay in place, for their settings.
 	Anchored []uint64
-	Progress func(Result) // if set, it is called after each file
+	// SkipDamaged leaves out the files of a tree that give an I/O error. Otherwise such an error ends the restore.
+	SkipDamaged bool
+	Progress    func(Result) // if set, it is called after each file
 }
 
 // Result describes a copy.
@@ -59,7 +61,7 @@ type Result struct {
 	Sparing    bool           // there was no room for both versions, so Aside lacks the unchanged files
 	Unchanged  int            // those of Files that have stayed in place
 	Displaced  []string       // the new paths of entries that programs created during the restore
-	Unreadable int            // files and directories that were left out, because this user may not read them
+	Unreadable int            // files and directories that were left out, because they could not be read
 	Skipped    []string       // the first of them
 	Unset      map[string]int // by kind: attributes that could not be set, and special files that could not be made
 	Left       Leftovers      // it is also set after an error
