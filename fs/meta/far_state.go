@@ -168,17 +168,23 @@ func (v *Image) FarOffers(left []cluster.PeerID) ([]FarState, error) {
 		return nil, err
 	}
 	members, err := state.NewView(v.r).Members()
-	needed := !slices.ContainsFunc(members, func(m cluster.Member) bool {
+	homeStays := slices.ContainsFunc(members, func(m cluster.Member) bool {
 		wasFar := slices.ContainsFunc(held, func(s FarState) bool { return slices.Contains(s.Holders, m.ID) })
 		return m.CopyLater == 0 && !wasFar && !m.NoStore && isMember(left, m.ID)
 	})
-	err = cmp.Or(err, eachBucket(v.r, func(b bucket) {
-		needed = needed || !b.goal.MayStayNear() && !anyMember(left, b.peers)
-	}), eachStripes(v.r, func(b stripes) { needed = needed || !b.readable(left) }))
-	if err != nil || !needed {
+	lost, lostErr := v.LostForFar(left)
+	if err = cmp.Or(err, lostErr); err != nil || homeStays && !lost {
 		return nil, err
 	}
 	return held, nil
+}
+
+// LostForFar reports whether the given peers, which are sorted, lack some data that far peers should get.
+func (v *Image) LostForFar(left []cluster.PeerID) (lost bool, err error) {
+	err = cmp.Or(
+		eachBucket(v.r, func(b bucket) { lost = lost || !b.goal.MayStayNear() && !anyMember(left, b.peers) }),
+		eachStripes(v.r, func(b stripes) { lost = lost || !b.readable(left) }))
+	return lost, err
 }
 
 // InFarStates returns a function that reports whether far peers keep a file for a far state. In doubt they do.

@@ -55,7 +55,7 @@ func (j *Jobs) keepFarStates(ctx context.Context) error {
 	case s != nil:
 		// A state that cannot arrive makes way, because the files that hinder it may have been deleted since.
 		moves := func(id cluster.PeerID) bool { return j.Late.of(id).stalled.Load() != s.Number }
-		if slices.ContainsFunc(far, moves) {
+		if lacking := slices.DeleteFunc(far, s.WholeOn); len(lacking) == 0 || slices.ContainsFunc(lacking, moves) {
 			return nil
 		}
 		return j.settle(ctx, s, meta.FarYields)

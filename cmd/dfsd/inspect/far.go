@@ -35,9 +35,12 @@ func (o *Observer) describeFarState(s *admin.FarStatus, p cluster.Peer) {
 	v := o.Store.Image(0)
 	defer v.Close()
 	f, err := v.FarStates()
+	h := o.Roster.AllHints()[p.ID] // the log never learns of a bad copy that is the only one
 	switch held := f.On(p.ID); {
 	case err != nil:
 		s.NoState = "the metadata cannot be read here"
+	case held != nil && (h.Bad > 0 || h.Surveying && h.DiskTrouble != ""):
+		s.NoState = "its last one may have gaps, because some of its copies are rotten or missing"
 	case held != nil && held.WholeOn(p.ID):
 		s.State, s.StateCurrent = new(held.Taken()), f.Current && held == f.Newest()
 	case held != nil:
@@ -48,11 +51,25 @@ func (o *Observer) describeFarState(s *admin.FarStatus, p cluster.Peer) {
 		s.NoState = "it is too full for the first one"
 	case !p.Available():
 		s.NoState = "it is away, and has not got the first one"
+	case lostForFar(v, o.Roster.View()):
+		s.NoState = "lost bytes hold it up; dfsctl fsck names the files"
 	case len(f.List) == 0 && f.Last != 0:
 		s.NoState = "the last one has given way or become a snapshot; the next begins within an hour"
 	default:
 		s.NoState = "the first one is still being copied"
 	}
+}
+
+// lostForFar reports whether far peers wait for data that only dead and removed peers have.
+func lostForFar(v *meta.Image, members cluster.View) bool {
+	var left []cluster.PeerID
+	for _, p := range members.Peers {
+		if p.State != cluster.Dead {
+			left = append(left, p.ID)
+		}
+	}
+	lost, _ := v.LostForFar(left) // it only chooses between reasons
+	return lost
 }
 
 // inFarState reports whether all far peers have a whole state with the changes that d has seen. If none is on its way,
@@ -68,7 +85,11 @@ func (d *durability) inFarState(ctx context.Context) (bool, error) {
 	}) {
 		return err == nil, err
 	}
-	if s := f.Newest(); !f.Wanted && !f.Current && (!covers(s) || len(s.Gapped) > 0) {
+	s := f.Newest()
+	joinedLater := func(id cluster.PeerID) bool { // it has all that it can get: the old bytes of s have left the home
+		return len(s.Holders) > 0 && f.On(id) == nil && d.Store.Safety().Late[id].Extents == 0
+	}
+	if !f.Wanted && !f.Current && (!covers(s) || len(s.Gapped) > 0 || slices.ContainsFunc(d.judge.Far(), joinedLater)) {
 		_, _ = d.Store.Apply(ctx, meta.WantFarState{}) // the caller asks again
 	}
 	return false, nil
