@@ -83,3 +83,6 @@ func numberAt(k []byte) uint64 {
 
 // IsMemberKey reports whether a member is stored under a key.
 func IsMemberKey(k string) bool { return strings.HasPrefix(k, string(memberPrefix)) }
+
+// IsLevelKey reports whether a key holds the format level.
+func IsLevelKey(k string) bool { return k == string(levelKey) }

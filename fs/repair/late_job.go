@@ -64,6 +64,11 @@ func (s *Backlogs) Applied(e state.Applied) {
 			if meta.IsSnapshotKey(k) || state.IsMemberKey(k) {
 				s.shadows.Forget()
 			}
+			if state.IsLevelKey(k) { // far peers may be owed the existing stripes now
+				for _, b := range s.by {
+					b.records.Forget()
+				}
+			}
 			continue
 		}
 		if at.Ino.IsShadow() {
