@@ -13,7 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -40,19 +41,6 @@ may contain a secret. "dfsd up --help" explains the settings.`,
 	return c
 }
 
-// configDoc is the output of `dfsd config`.
-type configDoc struct {
-	Schema   int                     `json:"schema"`
-	InEffect bool                    `json:"in_effect"` // the running peer has answered
-	Settings map[string]shownSetting `json:"settings"`
-	Problem  string                  `json:"problem,omitempty"` // with the stored settings
-}
-
-type shownSetting struct {
-	cli.Value
-	Pending *cli.Value `json:"pending,omitempty"` // applies after a reload or a restart
-}
-
 // configuredPeer returns the data directory, and whether `dfsd up` answers there. That process has the peer's flags,
 // variables and rights. Without it, this process becomes the peer's user.
 func configuredPeer(c *cobra.Command) (data string, answers bool, err error) {
@@ -66,7 +54,7 @@ func configuredPeer(c *cobra.Command) (data string, answers bool, err error) {
 		return "", false, cli.Hint(fault.New("config", fault.NotExist, "there is no peer in %s", data),
 			"name its directory with --data; a new peer takes its settings as flags of dfsd up or dfsd join")
 	}
-	if runs(data) && upAnswers(c.Context(), data) {
+	if peerdir.Runs(data) && upsocket.Answers(c.Context(), data) {
 		return data, true, nil
 	}
 	return data, false, becomeOwner(data)
@@ -87,27 +75,27 @@ func showConfig(c *cobra.Command, names []string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.Context(), answerWithin)
+	ctx, cancel := context.WithTimeout(c.Context(), upsocket.AnswerWithin)
 	defer cancel()
-	var doc configDoc
+	var doc upsocket.Settings
 	var in *cli.Sources
 	if answers {
 		err = cli.UpClient(data).Ask(ctx, "config", struct{}{}, &doc)
 	} else if in, err = storedSources(data); err == nil {
-		doc = describeSettings(in.Values(), in, nil)
+		doc = upsocket.DescribeSettings(in.Values(), in, nil)
 	}
 	if err != nil {
 		return err
 	}
 	if doc.InEffect = answers; len(names) > 0 {
-		maps.DeleteFunc(doc.Settings, func(name string, _ shownSetting) bool { return name != names[0] })
+		maps.DeleteFunc(doc.Settings, func(name string, _ upsocket.Setting) bool { return name != names[0] })
 	} else {
 		secret := doc.Settings[cli.SecretSetting]
 		hide(&secret.Value)
 		hide(secret.Pending)
 		doc.Settings[cli.SecretSetting] = secret
 	}
-	return cli.Answer(c, doc, doc.print)
+	return cli.Answer(c, doc, func(w io.Writer) { printSettings(w, doc) })
 }
 
 func hide(v *cli.Value) {
@@ -116,49 +104,7 @@ func hide(v *cli.Value) {
 	}
 }
 
-func (s *supervisor) sources() (*cli.Sources, error) {
-	return cli.ReadSources(s.cfg.Data, s.flags, os.LookupEnv)
-}
-
-func (s *supervisor) valuesInEffect() map[string]cli.Value {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.values
-}
-
-// howToSet returns the step that changes a setting. `dfsd config set` refuses one that a flag or variable overrides.
-func (s *supervisor) howToSet(name, value string) string {
-	if from := s.valuesInEffect()[name].Source; from == cli.FromFlag || from == cli.FromVariable {
-		return "start it with --" + name + "=" + value
-	}
-	return "dfsd config set " + name + " " + value
-}
-
-func (s *supervisor) showSettings(context.Context, struct{}) (configDoc, error) {
-	in, err := s.sources()
-	return describeSettings(s.valuesInEffect(), in, err), nil
-}
-
-// describeSettings compares values with their sources. err is the error of reading those.
-func describeSettings(values map[string]cli.Value, in *cli.Sources, err error) configDoc {
-	doc, stored := configDoc{Schema: admin.Schema, Settings: map[string]shownSetting{}}, values
-	if err == nil {
-		stored = in.Values()
-		_, err = in.Config()
-	}
-	if err != nil {
-		doc.Problem = fault.Text(err)
-	}
-	for name, next := range stored {
-		doc.Settings[name] = shownSetting{Value: next}
-		if now, known := values[name]; known && now.Text != next.Text && !cli.OnlyAtCreation(name) {
-			doc.Settings[name] = shownSetting{now, &next}
-		}
-	}
-	return doc
-}
-
-func (doc configDoc) print(w io.Writer) {
+func printSettings(w io.Writer, doc upsocket.Settings) {
 	fmt.Fprintln(w, "NAME\tVALUE\tSOURCE")
 	pending := false
 	for _, name := range slices.Sorted(maps.Keys(doc.Settings)) {

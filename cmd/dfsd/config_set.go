@@ -9,13 +9,13 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount"
 	"dfs/net/fault"
@@ -60,27 +60,15 @@ func configUnsetCommand() *cobra.Command {
 	}
 }
 
-type changeRequest struct {
-	Reload reloadRequest
-	Change cli.Change
-}
-
-type changeOutcome struct {
-	Values   map[string]cli.Value // all, as stored now
-	Warnings []string
-	Reloads  bool   // the reload has begun
-	Restart  string // why only a restart puts the values into effect
-}
-
 func changeConfig(c *cobra.Command, ch cli.Change) error {
 	data, answers, err := configuredPeer(c)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.Context(), reloadWithin)
+	ctx, cancel := context.WithTimeout(c.Context(), upsocket.ReloadWithin)
 	defer cancel()
-	ask := changeRequest{reloadRequest{time.Now().UnixNano()}, ch}
-	var done changeOutcome
+	ask := upsocket.ChangeRequest{Reload: upsocket.ReloadRequest{ID: time.Now().UnixNano()}, Change: ch}
+	var done upsocket.ChangeOutcome
 	if answers {
 		err = cli.UpClient(data).Ask(ctx, "set", ask, &done)
 	} else {
@@ -92,9 +80,9 @@ func changeConfig(c *cobra.Command, ch cli.Change) error {
 	case !answers:
 		fmt.Fprintf(&effect, "this applies from the peer's next start\nnext: %s\n", cli.StartCommand(data))
 	case done.Restart != "":
-		fmt.Fprintf(&effect, "a restart is needed, because %s\nnext: %s\n", done.Restart, mountAgain(data))
+		fmt.Fprintf(&effect, "a restart is needed, because %s\nnext: %s\n", done.Restart, peerdir.MountAgain(data))
 	case done.Reloads:
-		err = awaitReload(ctx, &effect, data, ask.Reload)
+		err = upsocket.AwaitReload(ctx, &effect, data, ask.Reload)
 	default:
 		effect.WriteString("this is in effect already\n")
 	}
@@ -117,10 +105,10 @@ func changeConfig(c *cobra.Command, ch cli.Change) error {
 }
 
 // changeStopped changes the settings of a peer that does not run.
-func changeStopped(ctx context.Context, data string, ch cli.Change) (done changeOutcome, err error) {
+func changeStopped(ctx context.Context, data string, ch cli.Change) (done upsocket.ChangeOutcome, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	lock, err := cli.TakeWithin(ctx, filepath.Join(data, upLock))
+	lock, err := cli.TakeWithin(ctx, filepath.Join(data, cli.UpLock))
 	if errors.Is(err, fault.Busy) {
 		err = cli.Hint(fault.New("config", fault.Busy, "the peer is starting, stopping, or an older version"),
 			"try again, if need be after dfsd stop --data %s", data)
@@ -136,54 +124,8 @@ func changeStopped(ctx context.Context, data string, ch cli.Change) (done change
 	return done, err
 }
 
-// changeSettings stores a change and begins a reload. If that is refused, now or by the next daemon, `dfsd up` restores
-// the files, because the client may be gone by then.
-func (s *supervisor) changeSettings(ctx context.Context, ask changeRequest) (done changeOutcome, err error) {
-	s.turn.Lock()
-	defer s.turn.Unlock()
-	if err := s.mayReload(ctx); err != nil {
-		return done, s.refusal(err)
-	}
-	if err := checkNewName(ctx, s.cfg.Data, ask.Change.Set["name"]); err != nil {
-		return done, err
-	}
-	in, err := s.sources()
-	if err != nil {
-		return done, err
-	}
-	done, edits, err := storeChange(in, ask.Change)
-	differs := func(name string) bool { return done.Values[name].Text != s.valuesInEffect()[name].Text }
-	if err != nil || !slices.ContainsFunc(ask.Change.Names(), differs) {
-		return done, err
-	}
-	switch err := s.reloader.begin(ctx, ask.Reload, edits); {
-	case errors.Is(err, fault.Unsupported):
-		done.Restart = reloadCause(err)
-	case err != nil:
-		return done, s.refusal(s.restore(edits, err))
-	default:
-		done.Reloads = true
-	}
-	return done, nil
-}
-
-// restore undoes the edits of a change that was refused, and adds the result to the refusal.
-func (s *supervisor) restore(edits cli.Edits, refused error) error {
-	if len(edits) == 0 {
-		return refused
-	}
-	result, next := "nothing was stored", fault.NextStep(refused)
-	if err := edits.Undo(); err != nil {
-		s.log.Error("the refused settings are still stored; see dfsd config", "err", err)
-		result, next = "the old settings could not be restored", "dfsd config"
-	} else if next == "" && errors.Is(refused, fault.Invalid) {
-		next = "choose another value"
-	}
-	return cli.Hint(fault.New("reload", fault.KindOf(refused), "%s; %s", reloadCause(refused), result), "%s", next)
-}
-
 // storeChange checks a change as far as that is possible without a daemon, and writes it.
-func storeChange(in *cli.Sources, ch cli.Change) (done changeOutcome, edits cli.Edits, err error) {
+func storeChange(in *cli.Sources, ch cli.Change) (done upsocket.ChangeOutcome, edits cli.Edits, err error) {
 	if edits, err = in.Apply(ch); err != nil {
 		return done, nil, err
 	}
@@ -191,7 +133,7 @@ func storeChange(in *cli.Sources, ch cli.Change) (done changeOutcome, edits cli.
 	if err != nil {
 		return done, nil, err
 	}
-	done = changeOutcome{Values: in.Values(), Warnings: cfg.Warnings(false)}
+	done = upsocket.ChangeOutcome{Values: in.Values(), Warnings: cfg.Warnings(false)}
 	for _, name := range ch.Names() {
 		switch name {
 		case "mount", "no-mount":
@@ -203,7 +145,7 @@ func storeChange(in *cli.Sources, ch cli.Change) (done changeOutcome, edits cli.
 		case "unlock-file":
 			err = checkNewKeyFile(cfg)
 		case "disk":
-			err = checkNewDisks(cfg)
+			err = peerdir.CheckNewDisks(cfg)
 			done.Warnings = append(done.Warnings, "this setting only adds disks; dfsctl disk remove takes one away")
 		}
 		if err != nil {
@@ -211,22 +153,6 @@ func storeChange(in *cli.Sources, ch cli.Change) (done changeOutcome, edits cli.
 		}
 	}
 	return done, edits, edits.Do()
-}
-
-// checkNewName refuses the name of another peer, to which the cluster would add a number.
-func checkNewName(ctx context.Context, data, name string) error {
-	if name == "" {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
-	defer cancel()
-	st, _ := admin.NewClient(data).Status(ctx) // the number does no harm
-	for _, p := range st.Peers {
-		if p.Name == name && name != st.Self.Name {
-			return cli.Hint(fault.New("name", fault.Invalid, "another peer is called %s", name), "choose another one")
-		}
-	}
-	return nil
 }
 
 func checkNewMount(cfg cli.Config, ch cli.Change) error {
@@ -265,7 +191,7 @@ func checkNewKeyFile(cfg cli.Config) error {
 	if cfg.UnlockFile == "" {
 		return nil
 	}
-	d := identityOf(cfg.Data)
+	d := peerdir.Identity(cfg.Data)
 	if locked, err := d.Locked(); err != nil {
 		return err
 	} else if !locked {

@@ -5,15 +5,14 @@ import (
 	"log/slog"
 	"strconv"
 	"strings"
-	"time"
 
-	"dfs/blockstore/disk"
 	"dfs/cluster/absence"
 	"dfs/cluster/admin"
 	"dfs/cluster/people"
 	"dfs/cmd/dfsd/node"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/cli"
-	"dfs/fs/mount/holder"
 	"dfs/net/fault"
 )
 
@@ -26,30 +25,8 @@ type Daemon interface {
 	Run(ctx context.Context) error
 }
 
-// Config is a daemon's configuration.
-type Config struct {
-	cli.Config
-	Token     string   // join with this token; "": start again, or create a cluster if there is no identity
-	Lock      [32]byte // key of the locked identity; zero if it is not locked
-	Existing  bool     // this peer has served before: do not create a new one if the directory lacks its identity
-	KeepMount bool     // after a failure the mount stays in place for the next daemon
-	OldKernel bool     // behave as on kernels before 6.16
-	Version   string
-	Pin       disk.Pin     // of the data directory's mount, held by the supervisor
-	Holder    *holder.Link `json:"-"`
-
-	// For tests: shorter times and smaller sizes.
-	VoterGrace    time.Duration // DFS_VOTER_GRACE
-	SessionExpiry time.Duration // DFS_SESSION_EXPIRY
-	RestAfter     time.Duration // DFS_REST_AFTER
-	LogKeep       uint64        // DFS_LOG_KEEP
-	Calm          time.Duration // DFS_DEFRAG_AFTER
-	StripeAfter   time.Duration // DFS_STRIPE_AFTER
-	SurplusAfter  time.Duration // DFS_SURPLUS_AFTER
-}
-
 // readTuning reads the variables without a flag.
-func (c *Config) readTuning(env cli.Env) (err error) {
+func readTuning(c *supervisor.DaemonConfig, env cli.Env) (err error) {
 	if text, ok := env("DFS_VOTER_GRACE"); ok {
 		if c.VoterGrace, err = cli.ParseDuration(text); err != nil {
 			return fault.Wrap("DFS_VOTER_GRACE", err)
@@ -89,7 +66,7 @@ func (c *Config) readTuning(env cli.Env) (err error) {
 }
 
 // newDaemon opens the peer. With a token, it first joins the cluster. It is a variable for tests.
-var newDaemon = func(ctx context.Context, cfg Config, log *slog.Logger) (Daemon, error) {
+var newDaemon = func(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.Logger) (Daemon, error) {
 	ids, err := people.ParseIDs(cfg.MapUser, cfg.MapGroup)
 	if err != nil {
 		return nil, err
@@ -107,7 +84,7 @@ var newDaemon = func(ctx context.Context, cfg Config, log *slog.Logger) (Daemon,
 		NoStore:       cfg.NoStore,
 		CopyLater:     cfg.CopyLater,
 		Vote:          cfg.Vote,
-		Disks:         diskSettings(cfg.Config),
+		Disks:         peerdir.DiskSettings(cfg.Config),
 		Cache:         cfg.Cache,
 		Zone:          cfg.Zone,
 		Copies:        cfg.Copies,

@@ -20,6 +20,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/child"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -115,7 +118,7 @@ func (d *dev) run(ctx context.Context, n int) error {
 func (d *dev) start(ctx, peers context.Context, n int) error {
 	var known, fresh []int
 	for i := 1; i <= n; i++ {
-		if hasIdentity(d.data(i)) && cli.KnownPeer(d.data(i)) {
+		if peerdir.HasIdentity(d.data(i)) && cli.KnownPeer(d.data(i)) {
 			known = append(known, i)
 		} else {
 			fresh = append(fresh, i)
@@ -171,7 +174,7 @@ func (d *dev) start(ctx, peers context.Context, n int) error {
 
 // needsPassphrase reports whether a peer is locked and no key file opens it.
 func needsPassphrase(data string) bool {
-	dir := identityOf(data)
+	dir := peerdir.Identity(data)
 	if locked, err := dir.Locked(); err != nil || !locked {
 		return false // the peer itself reports an error
 	}
@@ -193,8 +196,8 @@ func (d *dev) up(ctx context.Context, i int, token string) error {
 		return fault.Because("dev", fault.Permission, err)
 	}
 	args := append([]string{"up", "--data", d.data(i)}, d.flags...)
-	if !hasIdentity(d.data(i)) || !cli.KnownPeer(d.data(i)) {
-		if token != "" && !hasIdentity(d.data(i)) {
+	if !peerdir.HasIdentity(d.data(i)) || !cli.KnownPeer(d.data(i)) {
+		if token != "" && !peerdir.HasIdentity(d.data(i)) {
 			args[0] = "join"
 			args = append(args, "-")
 		}
@@ -220,8 +223,8 @@ func (d *dev) up(ctx context.Context, i int, token string) error {
 		cmd := exec.CommandContext(ctx, d.self, args...)
 		cmd.Stdout, cmd.Stderr = logFile, logFile
 		cmd.Stdin = strings.NewReader(token + "\n")
-		cmd.SysProcAttr = endWithParent()
-		cmd.Cancel = func() error { return tellToEnd(cmd.Process) }
+		cmd.SysProcAttr = child.EndWithParent()
+		cmd.Cancel = func() error { return child.TellToEnd(cmd.Process) }
 		cmd.WaitDelay = devStopWithin
 		err := cmd.Start()
 		started <- err
@@ -247,7 +250,7 @@ func (d *dev) await(ctx context.Context, i int) error {
 	d.mu.Unlock()
 	ready := make(chan error, 1)
 	go func() {
-		_, err := awaitReady(ctx, admin.NewClient(d.data(i)), d.out, func(bool) {})
+		_, err := supervisor.AwaitReady(ctx, admin.NewClient(d.data(i)), d.out, func(bool) {})
 		ready <- err
 	}()
 	var err error
@@ -343,7 +346,7 @@ func (d *dev) found(n int) []int {
 func (d *dev) detach() {
 	mounts, _ := cli.Mounts()
 	for _, m := range mounts {
-		if strings.HasPrefix(m.Data, d.dir+string(filepath.Separator)) && m.Point == usualPoint(m.Data) {
+		if strings.HasPrefix(m.Data, d.dir+string(filepath.Separator)) && m.Point == peerdir.UsualPoint(m.Data) {
 			if err := cli.Detach(m.Point); err != nil {
 				fmt.Fprintln(d.out, fault.Text(err))
 			}
@@ -353,7 +356,7 @@ func (d *dev) detach() {
 
 // stopPeer ends the processes that run on data, however they were started.
 func stopPeer(data string) error {
-	for _, lock := range []string{upLock, serveLock} {
+	for _, lock := range []string{cli.UpLock, peerdir.ServeLock} {
 		path := filepath.Join(data, lock)
 		pid := cli.HolderToSignal(path)
 		if pid == 0 {
@@ -363,7 +366,7 @@ func stopPeer(data string) error {
 		if err != nil {
 			continue
 		}
-		if tellToEnd(p) != nil {
+		if child.TellToEnd(p) != nil {
 			p.Kill()
 		}
 		if runtime.GOOS == "windows" {

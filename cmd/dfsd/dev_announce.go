@@ -34,7 +34,8 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time) {
 	if err != nil {
 		return // ctx ended, or the peer did
 	}
-	fmt.Fprintf(d.out, "cluster %s: %s, %s after %.1f s\n", st.Cluster.Name, peers(len(st.Peers)), st.Cluster.Health,
+	fmt.Fprintf(d.out, "cluster %s: %s, %s after %.1f s\n", st.Cluster.Name, cli.Count(len(st.Peers), "peer"),
+		st.Cluster.Health,
 		time.Since(started).Seconds())
 	if werr != nil && st.Cluster.Reason != "" {
 		fmt.Fprintf(d.out, "note: %s\n", st.Cluster.Reason)

@@ -13,6 +13,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/admin/admintest"
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -51,15 +52,15 @@ func TestDev(t *testing.T) {
 	}
 
 	// A killed peer stays away until it is started again. It is stopped together with the others.
-	kill(t, holder(2, upLock))
+	kill(t, holder(2, cli.UpLock))
 	eventually(t, "the word on peer 2", func() bool { return strings.Contains(r.stdout(), "peer 2 has ended") })
-	eventually(t, "the end of its daemon", func() bool { return holder(2, serveLock) == 0 })
+	eventually(t, "the end of its daemon", func() bool { return holder(2, peerdir.ServeLock) == 0 })
 	apart := start(t, programs, "", "up", "--data", data(2))
 	eventually(t, "its second start", func() bool { return strings.HasPrefix(apart.stdout(), "started peer-2") })
 
 	var pids []int
 	for i := 1; i <= 3; i++ {
-		pids = append(pids, holder(i, upLock), holder(i, serveLock))
+		pids = append(pids, holder(i, cli.UpLock), holder(i, peerdir.ServeLock))
 	}
 	r.cmd.Process.Signal(syscall.SIGINT)
 	if code := r.end(t); code != 0 {
@@ -81,7 +82,7 @@ func TestDev(t *testing.T) {
 	r = start(t, programs, "", devArgs...)
 	eventually(t, "the same cluster again", func() bool { return strings.Contains(r.stdout(), "Ctrl-C") })
 	if out := r.stdout(); !strings.Contains(out, "peer 1 is locked") || strings.Count(out, "status page http") != 2 ||
-		holder(1, upLock) != 0 || holder(3, upLock) == 0 {
+		holder(1, cli.UpLock) != 0 || holder(3, cli.UpLock) == 0 {
 		t.Errorf("with a locked peer it printed %q", out)
 	}
 	r.cmd.Process.Signal(syscall.SIGTERM)

@@ -9,29 +9,12 @@ import (
 
 	"dfs/blockstore/disks"
 	"dfs/cluster/admin"
-	"dfs/cluster/datadir"
 	"dfs/cmd/dfsd/inspect"
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
-
-// diskSettings returns the further disks of a configuration.
-func diskSettings(cfg cli.Config) (all []disks.Setting) {
-	for _, d := range cfg.DiskList() {
-		all = append(all, disks.Setting{Path: d.Path, Limit: d.Bytes})
-	}
-	return all
-}
-
-// checkNewDisks refuses the settings of disks that the peer does not have yet, and cannot use.
-func checkNewDisks(cfg cli.Config) error {
-	o := datadir.DiskOptions(cfg.Data, cfg.Mount)
-	if _, err := disks.Listed(cfg.Data); err == nil && cli.Existing(cfg.Data) != cfg.Data {
-		o.Data = cli.Existing(cfg.Data) // the data directory will be on its file system
-	}
-	return disks.Check(o, diskSettings(cfg))
-}
 
 // tellOfDisks tells a user who creates a second peer on this machine that one peer can have several disks.
 func tellOfDisks(out io.Writer, cfg cli.Config) {
@@ -45,7 +28,7 @@ func tellOfDisks(out io.Writer, cfg cli.Config) {
 
 // checkDisks returns the doctor's findings about the further disks. It asks the peer if that runs.
 func checkDisks(ctx context.Context, cfg cli.Config, running bool) (found []finding) {
-	if err := checkNewDisks(cfg); err != nil {
+	if err := peerdir.CheckNewDisks(cfg); err != nil {
 		found = append(found, bad("disk", fault.NextStep(err), "%v", fault.Plain(err)))
 	}
 	var all []admin.Disk
@@ -55,7 +38,7 @@ func checkDisks(ctx context.Context, cfg cli.Config, running bool) (found []find
 		st, _ := admin.NewClient(cfg.Data).Status(ctx) // checkPeer reports the error
 		all = st.Self.Disks
 	} else {
-		listed, _ := disks.Listed(cfg.Data) // checkNewDisks has reported the error
+		listed, _ := disks.Listed(cfg.Data) // peerdir.CheckNewDisks has reported the error
 		for _, i := range listed {
 			all = append(all, inspect.DiskOf(i))
 		}

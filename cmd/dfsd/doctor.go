@@ -19,6 +19,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -145,7 +146,7 @@ func printFindings(out io.Writer, found []finding, problems int) {
 
 // examine runs all checks. It leaves nothing changed.
 func examine(ctx context.Context, cfg cli.Config) []finding {
-	running := cli.Holder(filepath.Join(cfg.Data, serveLock)) != 0
+	running := cli.Holder(filepath.Join(cfg.Data, peerdir.ServeLock)) != 0
 	found := []finding{checkData(cfg.Data), checkDisk(cfg.Data), checkMemory(), checkFiles(cfg), checkClock()}
 	found = append(found, checkDisks(ctx, cfg, running)...)
 	found = append(found, checkSystem(cfg)...)
@@ -156,7 +157,7 @@ func examine(ctx context.Context, cfg cli.Config) []finding {
 		found = append(found, checkPrograms(ctx, cfg, running))
 	}
 	if !running && cfg.Mount != "" {
-		if err := cli.CheckMount(cfg.Data, cfg.Mount, hasIdentity(cfg.Data)); err != nil {
+		if err := cli.CheckMount(cfg.Data, cfg.Mount, peerdir.HasIdentity(cfg.Data)); err != nil {
 			found = append(found, bad("mount", fault.NextStep(err), "%v", fault.Plain(err)))
 		} else {
 			found = append(found, checkPoint(cfg.Mount))
@@ -184,7 +185,7 @@ func checkPeer(ctx context.Context, data string) finding {
 	case err != nil:
 		return bad("peer", "look into its log; or end it, then dfsd up", "it runs and does not answer: %v", err)
 	case st.Self.Unmounted:
-		return bad("peer", mountAgain(data), "somebody has unmounted its drive")
+		return bad("peer", peerdir.MountAgain(data), "somebody has unmounted its drive")
 	case st.Self.Advice != "":
 		next := "start the machines that it waits for; " + st.Self.Advice
 		if st.Self.Next != "" {

@@ -13,6 +13,7 @@ import (
 
 	"dfs/blockstore/disks"
 	"dfs/cluster/datadir"
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount"
 	"dfs/net/cluster"
@@ -135,7 +136,7 @@ func checkMounts() finding {
 // leftBehind reports whether the daemon of a mount has ended. The locks of other users' peers cannot be read, so the
 // mount itself is tried, too.
 func leftBehind(m cli.Mount) bool {
-	return cli.Holder(filepath.Join(m.Data, serveLock)) == 0 && cli.Dead(m.Point)
+	return cli.Holder(filepath.Join(m.Data, peerdir.ServeLock)) == 0 && cli.Dead(m.Point)
 }
 
 func checkMemory() finding {
@@ -171,7 +172,8 @@ const otherFiles = 1024
 // limit counts, because Go raises the soft one.
 func checkFiles(cfg cli.Config) finding {
 	var r unix.Rlimit
-	if unix.Prlimit(cli.HolderToSignal(filepath.Join(cfg.Data, serveLock)), unix.RLIMIT_NOFILE, nil, &r) != nil &&
+	if unix.Prlimit(cli.HolderToSignal(filepath.Join(cfg.Data, peerdir.ServeLock)), unix.RLIMIT_NOFILE, nil,
+		&r) != nil &&
 		unix.Getrlimit(unix.RLIMIT_NOFILE, &r) != nil {
 		return good("files", "no limit known")
 	}
@@ -185,7 +187,8 @@ func judgeFiles(cfg cli.Config, limit uint64) finding {
 			bytes, _ := datadir.FreeSpace(cli.Existing(dir)) // other checks report the error
 			return bytes
 		}
-		need += uint64(disks.Descriptors(disks.Setting{Path: cfg.Data, Limit: cfg.Capacity}, diskSettings(cfg), free))
+		need += uint64(disks.Descriptors(disks.Setting{Path: cfg.Data, Limit: cfg.Capacity}, peerdir.DiskSettings(cfg),
+			free))
 	}
 	if limit >= need {
 		return good("files", "at most %d open; about %d are needed", limit, need)

@@ -12,7 +12,12 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cluster/admin"
+	"dfs/cluster/backups"
+	"dfs/cmd/dfsd/supervisor"
+	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 	"dfs/net/localrpc"
 	"dfs/sched/control"
 )
@@ -99,5 +104,21 @@ func trySandbox(ctx context.Context, weaker bool) ([]byte, error) {
 	if weaker {
 		args = append(args, "--weaker-sandbox")
 	}
-	return exec.CommandContext(ctx, sidecarBeside(self), args...).Output()
+	return exec.CommandContext(ctx, supervisor.SidecarBeside(self), args...).Output()
+}
+
+// checkRestic is a problem only for a peer that has a schedule of backups.
+func checkRestic(ctx context.Context, data string) finding {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	for _, id := range backups.Scheduled(data) {
+		access, _ := admin.NewClient(data).BackupAccess(ctx, id) // without a daemon, PATH is searched
+		if _, err := backup.FindProgram(access.Program); err != nil {
+			return bad("backup", fault.NextStep(err), "this peer has a schedule of backups, and restic is missing")
+		}
+	}
+	if _, err := backup.FindProgram(""); err != nil {
+		return good("backup", "dfsctl backup needs the package restic, which is not in PATH")
+	}
+	return good("backup", "restic is installed")
 }

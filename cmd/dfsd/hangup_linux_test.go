@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 )
 
@@ -62,7 +63,7 @@ func TestClosingTheTerminalEndsUp(t *testing.T) {
 	if err := up.Wait(); err != nil {
 		t.Errorf("dfsd up: %v", err)
 	}
-	if pid := cli.Holder(filepath.Join(data, serveLock)); pid != 0 {
+	if pid := cli.Holder(filepath.Join(data, peerdir.ServeLock)); pid != 0 {
 		t.Errorf("the daemon %d still runs", pid)
 	}
 }
@@ -77,7 +78,7 @@ func TestNohup(t *testing.T) {
 	}
 	defer up.Process.Kill()
 	eventually(t, "it serves", func() bool { return remembersPort(data) })
-	for _, lock := range []string{upLock, serveLock} {
+	for _, lock := range []string{cli.UpLock, peerdir.ServeLock} {
 		if pid := cli.Holder(filepath.Join(data, lock)); !ignoresHangups(t, pid) {
 			t.Errorf("the holder of %s, process %d, ends on SIGHUP", lock, pid)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -77,7 +78,7 @@ func isMember(data, token, next string) error {
 
 // ofCluster says of which cluster the peer in data is a member.
 func ofCluster(data, token string) error {
-	id, name, err := identityOf(data).Cluster()
+	id, name, err := peerdir.Identity(data).Cluster()
 	if err != nil {
 		return fault.New("join", fault.Conflict, "%s belongs to a member of a cluster already", data)
 	}

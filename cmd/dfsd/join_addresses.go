@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"strings"
 	"time"
@@ -14,8 +13,8 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
-	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
@@ -29,7 +28,7 @@ func addressesFor(data, token string) []string {
 	if err != nil || datadir.Left(data) != nil {
 		return nil
 	}
-	if id, _, err := identityOf(data).Cluster(); err != nil || id != t.Cluster {
+	if id, _, err := peerdir.Identity(data).Cluster(); err != nil || id != t.Cluster {
 		return nil
 	}
 	return t.Addrs
@@ -50,7 +49,7 @@ func giveAddresses(c *cobra.Command, data string, addrs []string, keep map[strin
 	case err != nil:
 		return err
 	}
-	printFound(c.OutOrStdout(), found)
+	cli.PrintFound(c.OutOrStdout(), found)
 	fmt.Fprintf(c.OutOrStdout(), "the peer in %s runs already, and connects now\n", cli.Printable(data))
 	if before, err := cli.Remembered(data); err == nil && differ(before, keep) {
 		fmt.Fprintln(c.OutOrStdout(), "note: other flags have no effect on a peer that runs")
@@ -65,28 +64,4 @@ func differ(before, keep map[string]string) bool {
 		keep["listen"] = before["listen"]
 	}
 	return !maps.Equal(before, keep)
-}
-
-func printFound(w io.Writer, found []admin.Found) {
-	for _, f := range found {
-		fmt.Fprintf(w, "found %s at %s\n", cli.Printable(f.Name), cli.Printable(f.Addr))
-	}
-}
-
-// findMembers passes the addresses of a token to the daemon, as soon as it answers.
-func (s *supervisor) findMembers(ctx context.Context) {
-	if len(s.addrs) == 0 {
-		return
-	}
-	client := admin.NewClient(s.cfg.Data)
-	for !s.answered.Load() {
-		if !clock.Sleep(ctx, readyPoll) {
-			return
-		}
-	}
-	found, err := client.FindMembers(ctx, s.addrs)
-	if err != nil && ctx.Err() == nil {
-		s.log.Warn("the token did not help; this peer keeps its old addresses", "err", err, "next", fault.NextStep(err))
-	}
-	printFound(s.out, found)
 }

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -13,12 +14,12 @@ import (
 // of any mount.
 func checkKeyPlace(cfg cli.Config, file string, joins bool) error {
 	mounts, _ := cli.Drives() // without the list, the peer's own mount point is still known
-	own, _, err := identityOf(cfg.Data).Cluster()
+	own, _, err := peerdir.Identity(cfg.Data).Cluster()
 	if err != nil && !joins {
 		mounts = nil // a new cluster
 	}
 	mounts = slices.DeleteFunc(mounts, func(m cli.Mount) bool {
-		other, _, otherErr := identityOf(m.Data).Cluster()
+		other, _, otherErr := peerdir.Identity(m.Data).Cluster()
 		return err == nil && otherErr == nil && other != own
 	})
 	if cfg.Mount != "" {
@@ -39,7 +40,7 @@ func checkKeyAtStart(cfg cli.Config, fresh, joins bool, log *slog.Logger) error 
 		return nil
 	}
 	err := checkKeyPlace(cfg, cfg.UnlockFile, joins)
-	if locked, _ := identityOf(cfg.Data).Locked(); err == nil || fresh && !locked {
+	if locked, _ := peerdir.Identity(cfg.Data).Locked(); err == nil || fresh && !locked {
 		return err
 	}
 	log.Warn("copy the key file to another device, and name the copy with --unlock-file", "err", err)

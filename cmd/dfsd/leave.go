@@ -12,6 +12,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -108,7 +109,7 @@ func mayLeave(ctx context.Context, client *admin.Client, st admin.Status) error 
 func awaitStop(ctx context.Context, data string) error {
 	ctx, cancel := context.WithTimeout(ctx, devStopWithin)
 	defer cancel()
-	for _, name := range []string{serveLock, upLock} {
+	for _, name := range []string{peerdir.ServeLock, cli.UpLock} {
 		lock, err := cli.TakeWithin(ctx, filepath.Join(data, name))
 		if err != nil {
 			return cli.Hint(err, "the peer has left the cluster, but its process still runs; end it by hand")

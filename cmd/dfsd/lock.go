@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -45,7 +46,7 @@ The peer must be stopped when its key is locked for the first time, and for --re
 		if err != nil {
 			return err
 		}
-		if !hasIdentity(data) {
+		if !peerdir.HasIdentity(data) {
 			return cli.Hint(fault.New("lock", fault.NotExist, "no peer is in %s", data), "dfsd up --unlock --data %s",
 				data)
 		}
@@ -75,7 +76,7 @@ type locking struct {
 }
 
 func newLocking(c *cobra.Command, data string) (*locking, error) {
-	l := &locking{c: c, data: data, dir: identityOf(data), talk: newDialogue(c)}
+	l := &locking{c: c, data: data, dir: peerdir.Identity(data), talk: newDialogue(c)}
 	var err error
 	if l.cfg, _, err = cli.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv); err != nil {
 		return nil, err
@@ -107,7 +108,7 @@ func (l *locking) end() {
 
 // stopped makes sure that no process runs the peer while the files change: it would not know their key.
 func (l *locking) stopped() error {
-	for _, name := range []string{upLock, serveLock} {
+	for _, name := range []string{cli.UpLock, peerdir.ServeLock} {
 		if err := l.hold(filepath.Join(l.data, name), "dfsd stop --data "+l.data+", then try again"); err != nil {
 			return err
 		}

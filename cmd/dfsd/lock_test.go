@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 )
 
@@ -127,7 +128,8 @@ func TestLockOutlivesMissingSecrets(t *testing.T) {
 	if _, err := unlock(&cobra.Command{}, cfg, false, true); err != nil {
 		t.Fatal(err)
 	}
-	if now, err := open(identityOf(data), secret{text: []byte("words")}); err != nil || now != key || key.IsZero() {
+	if now, err := open(peerdir.Identity(data), secret{text: []byte("words")}); err != nil || now != key ||
+		key.IsZero() {
 		t.Errorf("the lock holds another key: %v", err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/cli"
 )
 
@@ -51,6 +52,6 @@ in the data directory, the flags of the last start. Use dfsctl to work with a ru
 	cli.Section(c, "This machine's peer", upCommand(), joinCommand(), lockCommand(), leaveCommand(), stopCommand(),
 		reloadCommand(), configCommand(), serviceCommand())
 	cli.Section(c, "Help", devCommand(), doctorCommand(), salvageCommand(), cli.VersionCommand())
-	c.AddCommand(reloadCheckCommands()...)
-	return cli.Group(c, serveCommand(), guardCommand(), backupCommand())
+	c.AddCommand(supervisor.ReloadCheckCommands()...)
+	return cli.Group(c, serveCommand(), guardCommand(), supervisor.BackupCommand())
 }

@@ -23,6 +23,7 @@ import (
 	"dfs/cluster/admin/admintest"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
+	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/systemd"
 	"dfs/fs/mount"
 	"dfs/net/fault"
@@ -75,7 +76,7 @@ const planeCrash = "TEST_PLANE_CRASH"
 // fakeDaemon is a peer in memory that keeps an identity on disk.
 type fakeDaemon struct{ *admintest.Fake }
 
-func newFake(ctx context.Context, cfg Config, log *slog.Logger) (Daemon, error) {
+func newFake(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.Logger) (Daemon, error) {
 	dir := identity.Dir{Path: filepath.Join(cfg.Data, "identity"), Lock: cfg.Lock}
 	_, err := dir.Load(nil)
 	if cfg.Mount != "" {

@@ -15,6 +15,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/child"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/dfsd/supervisor"
+	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -69,7 +73,7 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 			up.Set("data", args[0])
 		}
 		// mount(8) passes no HOME either. It matters only if the machine has no peer of its own.
-		if u, err := user.Current(); err == nil && os.Getenv("HOME") == "" && !hasIdentity(admin.MachineData) {
+		if u, err := user.Current(); err == nil && os.Getenv("HOME") == "" && !peerdir.HasIdentity(admin.MachineData) {
 			os.Setenv("HOME", u.HomeDir)
 		}
 		data, err := cli.ResolveData(up, os.LookupEnv)
@@ -91,7 +95,7 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 // namesData reports whether the first argument of a mount is a data directory. If the current directory of mount(8)
 // contains a file "dfs", the word "dfs" arrives as the path of that file.
 func namesData(word, point string) bool {
-	return filepath.IsAbs(word) && word != point && (filepath.Base(word) != "dfs" || hasIdentity(word))
+	return filepath.IsAbs(word) && word != point && (filepath.Base(word) != "dfs" || peerdir.HasIdentity(word))
 }
 
 // ours lists options that mount(8) or systemd handle, or that always hold for this drive.
@@ -126,13 +130,13 @@ func mountSettings(options []string, sloppy bool) (flags []string, err error) {
 
 // mountPeer returns when the drive of the peer in data is mounted at point.
 func mountPeer(ctx context.Context, data, point string, settings []string) error {
-	if !hasIdentity(data) {
+	if !peerdir.HasIdentity(data) {
 		return cli.Hint(fault.New("mount", fault.NotExist, "no peer lives in %s", data),
 			"dfsd service install --mount %s", point)
 	}
 	ctx, cancel := context.WithTimeout(ctx, mountWithin)
 	defer cancel()
-	if runs(data) {
+	if peerdir.Runs(data) {
 		switch at := awaitMount(ctx, data); at {
 		case point:
 			return nil
@@ -148,7 +152,7 @@ func mountPeer(ctx context.Context, data, point string, settings []string) error
 	}
 	serves := make(chan error, 1)
 	go func() {
-		_, err := awaitReady(ctx, admin.NewClient(data), os.Stderr, func(bool) {})
+		_, err := supervisor.AwaitReady(ctx, admin.NewClient(data), os.Stderr, func(bool) {})
 		serves <- err
 	}()
 	select {
@@ -176,7 +180,7 @@ func mountPeer(ctx context.Context, data, point string, settings []string) error
 // While the machine starts, the peer may be about to mount it.
 func awaitMount(ctx context.Context, data string) string {
 	client := admin.NewClient(data)
-	tick := time.NewTicker(readyPoll)
+	tick := time.NewTicker(upsocket.ReadyPoll)
 	defer tick.Stop()
 	for {
 		if at := servedAt(data); at != "" {
@@ -226,14 +230,14 @@ func startMounted(ctx context.Context, data, point string, settings []string) (e
 				return nil, err
 			}
 			verb := "start" // no change if the service already starts with the machine
-			if runs(data) {
+			if peerdir.Runs(data) {
 				verb = "restart"
 			}
 			_, err := manager.Ask(ctx, verb, "--no-block", unitName)
 			return nil, cli.Hint(err, "%s", manager.Log())
 		}
 	}
-	if runs(data) {
+	if peerdir.Runs(data) {
 		if err := stopPeer(data); err != nil {
 			return nil, err
 		}
@@ -259,7 +263,7 @@ func startDetached(data string, args []string) (<-chan error, error) {
 	}
 	defer log.Close()
 	cmd := exec.Command(self, args...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = "/", log, log, detached()
+	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = "/", log, log, child.Detached()
 	if err := cmd.Start(); err != nil {
 		return nil, fault.Because("mount", fault.Other, err)
 	}

@@ -42,7 +42,7 @@ func askForToken(c *cobra.Command) (string, error) {
 	for _, line := range clusters {
 		fmt.Fprintf(out, "  %s\n", line)
 	}
-	if in, ok := c.InOrStdin().(*os.File); !ok || !isTerminal(in) || c.Context().Err() != nil {
+	if in, ok := c.InOrStdin().(*os.File); !ok || !cli.IsTerminal(in) || c.Context().Err() != nil {
 		return "", missing
 	}
 	fmt.Fprint(out, "On one of these machines, `dfsctl token create` prints a token.\ntoken: ")

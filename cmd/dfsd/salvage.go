@@ -56,7 +56,7 @@ that list in DIR. The exit code is then 6.`,
 		}
 		lines := &salvageLines{out: c.ErrOrStderr()}
 		if f, ok := lines.out.(*os.File); ok {
-			lines.terminal = isTerminal(f)
+			lines.terminal = cli.IsTerminal(f)
 		}
 		r, err := salvage.Run(c.Context(), salvage.Options{Data: args, To: *to, Only: *only, MetadataFrom: *from,
 			Parts: node.StateParts(), Unlock: keys.unlock, Progress: lines.show, Trash: *trash})
@@ -167,7 +167,7 @@ type salvageLines struct {
 func (l *salvageLines) show(p salvage.Progress) {
 	now, every := time.Now(), 10*time.Second
 	if l.terminal {
-		every = progressEvery
+		every = cli.ProgressEvery
 	}
 	if p.Step != l.step {
 		l.step, l.began = p.Step, now
@@ -180,7 +180,7 @@ func (l *salvageLines) show(p salvage.Progress) {
 		line += fmt.Sprintf(": %s of %s", cluster.Bytes(p.Done), cluster.Bytes(p.Total))
 	}
 	if p.Total > 0 {
-		line += "  " + progressLine(p.Total, p.Total-p.Done, now.Sub(l.began))
+		line += "  " + cli.ProgressLine(p.Total, p.Total-p.Done, now.Sub(l.began))
 	}
 	if l.terminal {
 		fmt.Fprintf(l.out, "\r%s\x1b[K", line)

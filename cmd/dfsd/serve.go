@@ -19,6 +19,10 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
 	"dfs/cluster/recovery"
+	"dfs/cmd/dfsd/child"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/dfsd/supervisor"
+	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount/holder"
 	"dfs/net/clock"
@@ -26,7 +30,6 @@ import (
 )
 
 const (
-	serveLock  = "serve.lock"
 	endWithin  = 8500 * time.Millisecond // time limit for the daemon's end
 	lockWithin = 5 * time.Second         // time in which a killed predecessor releases its lock
 )
@@ -49,28 +52,24 @@ func serveCommand() *cobra.Command {
 		boundHeap(ctx, os.LookupEnv)
 		cfg.Version, cfg.KeepMount, cfg.Holder = cli.Version, *supervised, link
 		cfg.OldKernel = os.Getenv("DFS_FORCE_OLD_KERNEL") == "1"
-		if err := cfg.readTuning(os.LookupEnv); err != nil {
+		if err := readTuning(&cfg, os.LookupEnv); err != nil {
 			return err
 		}
-		log := newLog(cfg.LogLevel)
+		log := cli.NewLog(cfg.LogLevel)
 		if clock.CountResumes() {
 			log.Info("the hypervisor reports restored snapshots and migrations of this machine")
 		}
 		if err = serve(ctx, stop, cfg, log); errors.Is(err, recovery.ErrAgain) {
-			return cli.Code(againCode)
+			return cli.Code(child.AgainCode)
 		} else if err != nil && cfg.Existing {
-			reportFailure(cfg.Data, err)
+			upsocket.ReportFailure(cfg.Data, err)
 		}
 		return err
 	}
 	return c
 }
 
-func newLog(level slog.Level) *slog.Logger {
-	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level}))
-}
-
-func serveConfig(c *cobra.Command, supervised bool, ended func()) (cfg Config, err error) {
+func serveConfig(c *cobra.Command, supervised bool, ended func()) (cfg supervisor.DaemonConfig, err error) {
 	if !supervised {
 		data, err := cli.ResolveData(c.Flags(), os.LookupEnv)
 		if err == nil {
@@ -95,9 +94,9 @@ func serveConfig(c *cobra.Command, supervised bool, ended func()) (cfg Config, e
 }
 
 // serve runs the peer and its admin server until ctx ends or one of them fails.
-func serve(ctx context.Context, stop func(), cfg Config, log *slog.Logger) error {
+func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *slog.Logger) error {
 	patience, cancel := context.WithTimeout(ctx, lockWithin)
-	lock, err := cli.TakeWithin(patience, filepath.Join(cfg.Data, serveLock))
+	lock, err := cli.TakeWithin(patience, filepath.Join(cfg.Data, peerdir.ServeLock))
 	cancel()
 	if err != nil {
 		return cli.Hint(err, "dfsctl status --data %s", cfg.Data)
@@ -145,7 +144,7 @@ func serve(ctx context.Context, stop func(), cfg Config, log *slog.Logger) error
 }
 
 // awaitEnd returns the peer's result. If a peer does not end in time, awaitEnd abandons it.
-func awaitEnd(ctx context.Context, ended <-chan error, cfg Config, log *slog.Logger) error {
+func awaitEnd(ctx context.Context, ended <-chan error, cfg supervisor.DaemonConfig, log *slog.Logger) error {
 	select {
 	case err := <-ended:
 		return err
@@ -159,7 +158,7 @@ func awaitEnd(ctx context.Context, ended <-chan error, cfg Config, log *slog.Log
 	case <-late.C:
 		log.Error("the peer did not end in time; unflushed bytes are lost", "after", endWithin)
 		if !cfg.KeepMount {
-			detachOwn(cfg.Data, cfg.Mount, log)
+			peerdir.DetachOwn(cfg.Data, cfg.Mount, log)
 		}
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/suspend"
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount"
 	"dfs/net/fault"
@@ -107,12 +108,12 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 		return nil, cli.Hint(fault.New("service install", fault.Invalid, "no mount point was given"),
 			"%s --mount /dfs, or --no-mount", c.CommandPath())
 	}
-	if pid := cli.Holder(filepath.Join(data, upLock)); pid != 0 && strconv.Itoa(pid) != main {
+	if pid := cli.Holder(filepath.Join(data, cli.UpLock)); pid != 0 && strconv.Itoa(pid) != main {
 		return nil, cli.Hint(fault.New("service install", fault.Busy, "process %d runs the peer in %s already", pid,
 			data),
 			"dfsd stop --data %s", data)
 	}
-	if hasIdentity(data) {
+	if peerdir.HasIdentity(data) {
 		if token != "" {
 			next := c.CommandPath() + " without a token"
 			if len(addressesFor(data, token)) > 0 {
@@ -124,11 +125,11 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 		return nil, err
 	}
 	if mountedAt(data) != cfg.Mount { // a look into the drive would wait while the peer has no majority
-		if err := cli.CheckMount(data, cfg.Mount, hasIdentity(data)); err != nil {
+		if err := cli.CheckMount(data, cfg.Mount, peerdir.HasIdentity(data)); err != nil {
 			return nil, err
 		}
 	}
-	if err := checkNewDisks(cfg); err != nil {
+	if err := peerdir.CheckNewDisks(cfg); err != nil {
 		return nil, err
 	}
 	// On Windows the service runs as the system, and the drive is for the person who installs it.
@@ -163,7 +164,7 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 		if known {
 			return cli.Remember(data, before) == nil
 		}
-		if !hasIdentity(data) { // otherwise the flags were good enough to create a peer
+		if !peerdir.HasIdentity(data) { // otherwise the flags were good enough to create a peer
 			// the next install replaces both
 			_ = errors.Join(cli.Forget(data), os.Remove(filepath.Join(data, cli.TokenFile)))
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/mount"
 )
@@ -89,8 +90,8 @@ func TestService(t *testing.T) {
 	}
 	run(cli.Conflict, "belongs to a member", append(flags, "dfs1other")...)
 	run(cli.OK, "membership stay", "remove")
-	if left, _ := os.ReadDir(units); len(left) > 0 || runs(data) {
-		t.Errorf("left behind: %v, a process: %v", left, runs(data))
+	if left, _ := os.ReadDir(units); len(left) > 0 || peerdir.Runs(data) {
+		t.Errorf("left behind: %v, a process: %v", left, peerdir.Runs(data))
 	}
 
 	other := start(t, dir, "", "up", "--data", data)

@@ -19,6 +19,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/dfsd/supervisor"
+	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -59,7 +62,7 @@ func installService(c *cobra.Command, token string) error {
 	began := time.Now()
 	verb := "restart"
 	if keepsMount(known, data) {
-		if err := reloadPeer(c.Context(), io.Discard, data); err == nil {
+		if err := upsocket.Reload(c.Context(), io.Discard, data); err == nil {
 			verb = "start"
 		} else if !errors.Is(err, fault.Refused) {
 			undo()
@@ -75,7 +78,7 @@ func installService(c *cobra.Command, token string) error {
 		case now["ActiveState"] != "failed":
 		case undo(): // systemd has given up, so the flags are wrong, or the token
 			_, _ = manager.Ask(c.Context(), "restart", unitName) // the peer ran before
-		case !enabled(known) && !hasIdentity(data):
+		case !enabled(known) && !peerdir.HasIdentity(data):
 			_ = manager.remove(c.Context()) // the first error says more
 		}
 		if why != nil {
@@ -116,7 +119,7 @@ func (s peerUnit) start(ctx context.Context, verb, data string, out io.Writer) (
 	}
 	client, process, told := admin.NewClient(data), "", false
 	for {
-		asking, cancel := context.WithTimeout(ctx, answerWithin)
+		asking, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
 		st, err := client.Status(asking)
 		cancel()
 		if err == nil && st.Self.Ready {
@@ -125,7 +128,7 @@ func (s peerUnit) start(ctx context.Context, verb, data string, out io.Writer) (
 		if err == nil && !told {
 			told = true
 			fmt.Fprintf(out, "the service runs, and is %s\nwaiting until it serves; Ctrl-C leaves it running\n",
-				statusText(st.Self))
+				supervisor.StatusText(st.Self))
 		}
 		now, err := s.Properties(ctx)
 		if err != nil {

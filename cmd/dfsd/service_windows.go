@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/windows/svc/mgr"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -193,7 +194,7 @@ func installService(c *cobra.Command, token string) error {
 		case err == nil:
 		case refused && undo():
 			_ = s.Start() // with the earlier flags; fails if the manager was faster
-		case refused && !hasIdentity(data):
+		case refused && !peerdir.HasIdentity(data):
 			_ = errors.Join(s.Delete(), firewall("delete")) // the first error says more
 		default:
 			fmt.Fprintln(c.ErrOrStderr(), "the service is installed and tries again until dfsd service remove")

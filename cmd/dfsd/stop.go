@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -31,11 +32,11 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 		if err != nil {
 			return err
 		}
-		point := usualPoint(data)
-		if !runs(data) {
-			if ownMounts(data, point) > 0 && cli.Dead(point) {
+		point := peerdir.UsualPoint(data)
+		if !peerdir.Runs(data) {
+			if peerdir.OwnMounts(data, point) > 0 && cli.Dead(point) {
 				fmt.Fprintf(c.OutOrStdout(), "unmounting %s, which a failed peer has left\n", cli.Printable(point))
-				detachOwn(data, point, newLog(slog.LevelWarn))
+				peerdir.DetachOwn(data, point, cli.NewLog(slog.LevelWarn))
 			}
 			return cli.Hint(fault.New("stop", fault.NotExist, "no peer runs in %s", data), findPeers)
 		}
@@ -48,10 +49,10 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 			fmt.Fprintf(c.ErrOrStderr(), "note: %s\n", cost)
 		}
 		// The signal kills a `dfsd up` that a reload has only just executed. All data is written by then.
-		if !runs(data) && ownMounts(data, point) > 0 && cli.Dead(point) {
-			detachOwn(data, point, newLog(slog.LevelWarn))
+		if !peerdir.Runs(data) && peerdir.OwnMounts(data, point) > 0 && cli.Dead(point) {
+			peerdir.DetachOwn(data, point, cli.NewLog(slog.LevelWarn))
 		}
-		if ownMounts(data, point) > 0 {
+		if peerdir.OwnMounts(data, point) > 0 {
 			return cli.Hint(fault.New("stop", fault.Busy, "%s is still mounted, but no longer works", point),
 				"findmnt %s shows the mounts there, and umount removes the top one", point)
 		}
@@ -89,7 +90,7 @@ func controlledData(c *cobra.Command) (string, error) {
 
 // mayControl checks whether this user can see the processes that run on data.
 func mayControl(command, data string) error {
-	f, err := os.Open(filepath.Join(data, upLock))
+	f, err := os.Open(filepath.Join(data, cli.UpLock))
 	if errors.Is(err, fs.ErrPermission) {
 		return cli.Hint(fault.New(command, fault.Permission, "the peer in %s belongs to another user", data),
 			"sudo dfsd %s --data %s", command, data)
@@ -98,9 +99,4 @@ func mayControl(command, data string) error {
 		f.Close()
 	}
 	return nil
-}
-
-// runs reports whether a peer, or a remaining process of one, runs in data.
-func runs(data string) bool {
-	return cli.Holder(filepath.Join(data, upLock)) != 0 || cli.Holder(filepath.Join(data, serveLock)) != 0
 }

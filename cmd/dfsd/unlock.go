@@ -15,6 +15,7 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -37,7 +38,7 @@ type secret struct {
 // otherwise it reads the key file, if there is one. The identity of a new peer is locked from the start if either was
 // given.
 func unlock(c *cobra.Command, cfg cli.Config, asks, fresh bool) (k keylock.Key, err error) {
-	d := identityOf(cfg.Data)
+	d := peerdir.Identity(cfg.Data)
 	locked, err := d.Locked()
 	if err != nil {
 		return k, err
@@ -85,8 +86,6 @@ func unlock(c *cobra.Command, cfg cli.Config, asks, fresh bool) (k keylock.Key, 
 	k = keylock.NewKey()
 	return k, d.SaveSlots(keylock.Slots{}.With(k, s.way, s.text, cost, time.Now()))
 }
-
-func identityOf(data string) identity.Dir { return identity.Dir{Path: filepath.Join(data, "identity")} }
 
 // open returns the key of a locked identity.
 func open(d identity.Dir, s secret) (k keylock.Key, err error) {

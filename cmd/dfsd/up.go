@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -15,12 +16,14 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
+	"dfs/cluster/identity/keylock"
+	"dfs/cmd/dfsd/hook"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 	"dfs/sched/runner/cgroup"
 )
-
-const upLock = cli.UpLock
 
 func upCommand() *cobra.Command {
 	c := &cobra.Command{
@@ -39,7 +42,7 @@ ends, it writes all data and unmounts the drive. The peer remains a member of it
 	cli.Flags(c.Flags())
 	unlockFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		if is, err := continueReload(c); is {
+		if is, err := supervisor.ContinueReload(c, storeChange); is {
 			return err
 		}
 		return up(c, "")
@@ -70,12 +73,12 @@ func asksToUnlock(c *cobra.Command) (bool, error) {
 
 // up runs the peer and returns when it has ended.
 func up(c *cobra.Command, token string) (err error) {
-	defer boundBoot()()
+	defer supervisor.BoundBoot()()
 	data, err := cli.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil {
 		return err
 	}
-	started := watchStart(c, data)
+	started := hook.WatchStart(c, data)
 	defer func() { started(err) }()
 	if err := cli.CheckData(data); err != nil {
 		return err
@@ -85,8 +88,8 @@ func up(c *cobra.Command, token string) (err error) {
 		return err
 	}
 	addrs := addressesFor(data, token)
-	if len(addrs) > 0 && hasIdentity(data) {
-		if runs(data) {
+	if len(addrs) > 0 && peerdir.HasIdentity(data) {
+		if peerdir.Runs(data) {
 			return giveAddresses(c, data, addrs, keep)
 		}
 		token = ""
@@ -94,7 +97,7 @@ func up(c *cobra.Command, token string) (err error) {
 	if err := requireMountChoice(c, cfg, token); err != nil {
 		return err
 	}
-	fresh := !hasIdentity(data)
+	fresh := !peerdir.HasIdentity(data)
 	if fresh {
 		token, err = checkNewPeer(data, cfg, token)
 	} else if token != "" {
@@ -106,7 +109,7 @@ func up(c *cobra.Command, token string) (err error) {
 	if err := cli.CheckMount(data, cfg.Mount, !fresh); err != nil {
 		return err
 	}
-	if err := checkNewDisks(cfg); err != nil {
+	if err := peerdir.CheckNewDisks(cfg); err != nil {
 		return err
 	}
 	lock, err := lockDataDir(c, data)
@@ -119,18 +122,22 @@ func up(c *cobra.Command, token string) (err error) {
 			return err
 		}
 	}
-	s, err := prepareSupervisor(c, cfg, keep, token, fresh)
+	log := cli.NewLog(cfg.LogLevel)
+	s, err := supervisor.New(c, cfg, storeChange, log)
 	if err != nil {
 		return err
 	}
-	s.dataLock = lock
+	with := supervisor.Start{DataLock: lock, Fresh: fresh, Token: token, Flags: keep, JoinWarning: loginsWarning}
+	if with.Key, err = prepareStart(c, cfg, token, fresh, log); err != nil {
+		return err
+	}
 	if fresh {
 		tellOfDisks(c.ErrOrStderr(), cfg)
 	} else {
-		s.addrs = addrs
+		with.Addrs = addrs
 	}
 	started(nil)
-	return runAndRememberFlags(c.Context(), s, data)
+	return s.Run(c.Context(), with)
 }
 
 // requireMountChoice returns an error if the user has given neither a mount point nor --no-mount.
@@ -182,7 +189,7 @@ func lockDataDir(c *cobra.Command, data string) (*cli.Lock, error) {
 	if err := makeData(data); err != nil {
 		return nil, cli.Hint(fault.Because("data directory", fault.Permission, err), "choose another --data")
 	}
-	path := filepath.Join(data, upLock)
+	path := filepath.Join(data, cli.UpLock)
 	ctx, cancel := context.WithTimeout(c.Context(), time.Second)
 	lock, err := cli.TakeWithin(ctx, path)
 	cancel()
@@ -196,68 +203,32 @@ func lockDataDir(c *cobra.Command, data string) (*cli.Lock, error) {
 	return lock, nil
 }
 
-// prepareSupervisor returns a supervisor that is ready to run. It unlocks the peer's private key, which may ask for a
-// passphrase, and sets up the control groups for tasks. keep has the flags to remember for later starts.
-func prepareSupervisor(
-	c *cobra.Command, cfg cli.Config, keep map[string]string, token string, fresh bool,
-) (*supervisor, error) {
-	s, err := newSupervisor(c, cfg, token, newLog(cfg.LogLevel))
-	if err != nil {
-		return nil, err
-	}
+// prepareStart unlocks the peer's private key, which may ask for a passphrase. It also logs warnings about the
+// settings, and sets up the control groups for tasks.
+func prepareStart(
+	c *cobra.Command, cfg cli.Config, token string, fresh bool, log *slog.Logger,
+) (key keylock.Key, err error) {
 	asks, err := asksToUnlock(c)
 	if err != nil {
-		return nil, err
+		return key, err
 	}
-	if err := checkKeyAtStart(cfg, fresh, token != "", s.log); err != nil {
-		return nil, err
+	if err := checkKeyAtStart(cfg, fresh, token != "", log); err != nil {
+		return key, err
 	}
-	if s.lock, err = unlock(c, cfg, asks, fresh); err != nil {
-		return nil, err
+	if key, err = unlock(c, cfg, asks, fresh); err != nil {
+		return key, err
 	}
 	for _, warning := range cfg.Warnings(fresh && token == "") {
-		s.log.Warn(warning)
+		log.Warn(warning)
 	}
 	if cfg.TinyCapacity() {
-		s.log.Warn("this peer's capacity is too small for files: give --capacity with a unit, such as 200G",
+		log.Warn("this peer's capacity is too small for files: give --capacity with a unit, such as 200G",
 			"bytes", cfg.Capacity)
 	}
-	s.keep, s.fresh = keep, fresh
 	if err := cgroup.Settle("memory", "pids"); err != nil { // before there are other processes
-		s.log.Warn("tasks may get no control groups", "err", err)
+		log.Warn("tasks may get no control groups", "err", err)
 	}
-	return s, nil
-}
-
-// runAndRememberFlags runs the supervisor until the peer has ended. The flags of this start become the defaults of the
-// next start, unless the peer refused them or no peer was created.
-func runAndRememberFlags(ctx context.Context, s *supervisor, data string) error {
-	known := cli.KnownPeer(data)
-	before, err := cli.Remembered(data)
-	if err != nil {
-		return err
-	}
-	if old := usualPoint(data); old != s.cfg.Mount && ownMounts(data, old) > 0 && cli.Dead(old) {
-		s.log.Warn("a crashed daemon left its mount behind: detached", "mount", old)
-		detachOwn(data, old, s.log)
-	}
-	if s.token == "" { // store the flags now, because the daemon may be killed as soon as it serves
-		s.remember()
-	}
-	err = s.run(ctx)
-	var refused cli.Code
-	switch {
-	case known && errors.As(err, &refused) && !s.ready.Load():
-		// An existing peer has refused the new flags. Restore the old ones, so that the next start does not fail too.
-		if rerr := cli.Remember(data, before); rerr != nil {
-			s.log.Warn("the flags of this failed start stay the defaults of the next one", "err", rerr)
-		}
-	case !known && !hasIdentity(data): // no peer was created
-		if ferr := cli.Forget(data); err == nil {
-			err = ferr
-		}
-	}
-	return err
+	return key, nil
 }
 
 // besideRunning returns the advice for a user who starts a peer that is already running.
@@ -265,18 +236,7 @@ func besideRunning(ctx context.Context, data string) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	if st, err := admin.NewClient(data).Status(ctx); err == nil && st.Self.Unmounted {
-		return mountAgain(data)
+		return peerdir.MountAgain(data)
 	}
 	return "dfsctl status --data " + data
-}
-
-// mountAgain is the next step if a peer runs, and somebody has unmounted its drive.
-func mountAgain(data string) string {
-	return fmt.Sprintf("dfsd stop --data %s, then %s", data, cli.StartCommand(data))
-}
-
-// hasIdentity reports whether data belongs to a member of a cluster.
-func hasIdentity(data string) bool {
-	_, err := identityOf(data).Load(nil)
-	return !errors.Is(err, fault.NotExist) // an unreadable or locked identity counts too
 }

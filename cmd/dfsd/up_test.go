@@ -2,17 +2,16 @@ package main
 
 import (
 	"context"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"syscall"
 	"testing"
 
 	"dfs/cluster/admin"
 	"dfs/cluster/admin/admintest"
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 )
 
@@ -33,7 +32,7 @@ func TestUpCreatesAndStartsAgain(t *testing.T) {
 			"    dfsd join dfs1secret1 --mount ~/dfs\n\n" {
 		t.Errorf("it printed %q", lines)
 	}
-	daemon := cli.Holder(filepath.Join(data, serveLock))
+	daemon := cli.Holder(filepath.Join(data, peerdir.ServeLock))
 	cmdline, err := os.ReadFile(filepath.Join("/proc", itoa(daemon), "cmdline"))
 	if err == nil && !strings.Contains(string(cmdline), data) {
 		t.Errorf("the daemon's command line %q does not name its data", cmdline)
@@ -42,7 +41,7 @@ func TestUpCreatesAndStartsAgain(t *testing.T) {
 	if code := r.end(t); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
-	if pid := cli.Holder(filepath.Join(data, serveLock)); pid != 0 {
+	if pid := cli.Holder(filepath.Join(data, peerdir.ServeLock)); pid != 0 {
 		t.Errorf("the daemon %d still runs", pid)
 	}
 
@@ -156,11 +155,11 @@ func TestCrashedDaemonIsStartedAgain(t *testing.T) {
 	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "", args("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
-	first := cli.Holder(filepath.Join(data, serveLock))
+	first := cli.Holder(filepath.Join(data, peerdir.ServeLock))
 	kill(t, first)
 	client := admin.NewClient(data)
 	eventually(t, "another daemon", func() bool {
-		pid := cli.Holder(filepath.Join(data, serveLock))
+		pid := cli.Holder(filepath.Join(data, peerdir.ServeLock))
 		st, err := client.Status(t.Context())
 		return pid != 0 && pid != first && err == nil && st.Self.Ready
 	})
@@ -200,7 +199,7 @@ func TestADaemonKilledWhileItWaits(t *testing.T) {
 		_, err := os.Stat(filepath.Join(data, askedTwice))
 		return err == nil
 	})
-	kill(t, cli.Holder(filepath.Join(data, serveLock)))
+	kill(t, cli.Holder(filepath.Join(data, peerdir.ServeLock)))
 	eventually(t, "another daemon that serves", func() bool { return strings.HasPrefix(r.stdout(), "joined ") })
 	r.cmd.Process.Signal(syscall.SIGTERM)
 	if code := r.end(t); code != 0 {
@@ -208,41 +207,11 @@ func TestADaemonKilledWhileItWaits(t *testing.T) {
 	}
 }
 
-// If a restart fails for a moment, it is repeated until it works.
-func TestAStartThatFailsForAMoment(t *testing.T) {
-	program := filepath.Join(t.TempDir(), "program")
-	script := func(text string) {
-		if err := os.WriteFile(program+".new", []byte("#!/bin/sh\n"+text), 0o700); err != nil {
-			t.Error(err)
-		}
-		if err := os.Rename(program+".new", program); err != nil {
-			t.Error(err)
-		}
-	}
-	if runtime.GOOS == "windows" {
-		t.Skip("there is no /bin/sh")
-	}
-	script("rm $0; exit 1\n")
-	p := process{name: "test", path: program, out: io.Discard, final: func(code int) bool { return code == 7 }}
-	said := slog.New(slog.NewTextHandler(onWrite(func(line string) {
-		if strings.Contains(line, "no such file") {
-			script("exit 7\n")
-		}
-	}), nil))
-	if code, err := p.run(t.Context(), said); code != 7 || err != nil {
-		t.Errorf("%d, %v", code, err)
-	}
-}
-
-type onWrite func(string)
-
-func (f onWrite) Write(p []byte) (int, error) { f(string(p)); return len(p), nil }
-
 func TestKilledSupervisorLeavesNoProcess(t *testing.T) {
 	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "", args("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
-	daemon := cli.Holder(filepath.Join(data, serveLock))
+	daemon := cli.Holder(filepath.Join(data, peerdir.ServeLock))
 	r.cmd.Process.Kill()
 	r.end(t)
 	eventually(t, "the daemon's end", func() bool { return !alive(daemon) })

@@ -1,8 +1,0 @@
-//go:build !windows
-
-package main
-
-import "os/exec"
-
-// leaveConsole does nothing: only Windows kills all processes of a closed terminal.
-func leaveConsole(*exec.Cmd) {}

@@ -1,9 +1,0 @@
-//go:build !linux
-
-package main
-
-import "os/exec"
-
-func watchCrashes(*exec.Cmd, func() error) (ended func() (diskFull bool)) {
-	return func() bool { return false }
-}

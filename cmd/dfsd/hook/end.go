@@ -1,0 +1,111 @@
+package hook
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// This file tells the hook that its peer has ended, or cannot start.
+
+// Findings of diskTrouble. Each begins a sentence.
+const (
+	diskDead = "the disk of its data directory has failed, and "
+	diskHung = "the disk of its data directory does not answer, and "
+)
+
+const probeWithin = 10 * time.Second // a disk that takes longer counts as hung
+
+// diskTrouble returns diskDead, diskHung or "".
+func diskTrouble(data string) string {
+	dead := make(chan bool, 1)
+	go func() { dead <- peerdir.DiskIsDead(data) }() // owned by the process, because the disk may hang
+	select {
+	case is := <-dead:
+		if is {
+			return diskDead
+		}
+		return ""
+	case <-time.After(probeWithin):
+		return diskHung
+	}
+}
+
+// Ended tells the hook that the peer has ended by itself.
+func (h *Hook) Ended(ctx context.Context, code int, served bool) {
+	if h.target != "" {
+		h.tellEnd(ctx, diskTrouble(h.data), fmt.Sprintf("it has ended with exit code %d", code), served)
+	}
+}
+
+// tellEnd calls the hook. A service manager repeats a failed start every few seconds, so a peer that has not served is
+// reported only once in loopCalm. A failed call does not count, because the network may be down during a boot.
+func (h *Hook) tellEnd(ctx context.Context, trouble, text string, served bool) {
+	note := h.endNote(trouble)
+	if info, err := os.Stat(note); !served && err == nil && time.Since(info.ModTime()).Abs() < loopCalm {
+		return
+	}
+	if h.fail(ctx, trouble+text) && note != "" && os.MkdirAll(filepath.Dir(note), 0o755) == nil {
+		os.WriteFile(note, nil, 0o600) // otherwise the next start is reported too
+	}
+}
+
+// endNote returns the file whose mtime says when the hook last heard of such an end, or "". It lies outside the data
+// directory, whose disk may be dead or full.
+func (h *Hook) endNote(trouble string) string {
+	sum := sha256.Sum256([]byte(trouble + h.data))
+	name := fmt.Sprintf("%x.failed", sum[:8])
+	if dir := os.Getenv("XDG_RUNTIME_DIR"); dir != "" {
+		return filepath.Join(dir, "dfs", name)
+	}
+	if os.Geteuid() == 0 {
+		return filepath.Join(filepath.Dir(admin.MachineSocket), name)
+	}
+	if dir, err := os.UserCacheDir(); err == nil && trouble != diskHung { // it may be on the same disk
+		return filepath.Join(dir, "dfs", name)
+	}
+	return ""
+}
+
+// WatchStart tells the hook of a start that hangs or fails before the supervisor runs. The first call of end gives the
+// result of the start.
+func WatchStart(c *cobra.Command, data string) (end func(error)) {
+	tell := func(ctx context.Context, trouble, text string) {
+		cfg := cli.HookSettings(data, trouble != diskHung, c.Flags(), os.LookupEnv)
+		New(cfg, cli.NewLog(slog.LevelWarn)).tellEnd(ctx, trouble, text, false)
+	}
+	ctx, cancel := context.WithCancel(c.Context())
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		if clock.Sleep(ctx, silentAfter) && diskTrouble(data) == diskHung { // otherwise it waits for a passphrase
+			tell(ctx, diskHung, "it cannot start")
+		}
+	})
+	return func(err error) {
+		over := ctx.Err() != nil
+		cancel()
+		watching.Wait()
+		if over || err == nil {
+			return
+		}
+		trouble := diskTrouble(data)
+		if trouble == "" && (c.Name() == "join" || term.IsTerminal(int(os.Stderr.Fd())) || peerdir.Runs(data)) {
+			return // a person reads the error
+		}
+		tell(c.Context(), trouble, "it cannot start: "+admin.Plain(fault.Plain(err).Error()))
+	}
+}

@@ -1,0 +1,245 @@
+// Package hook passes events to the command or web address of the setting on-event. It repeats failed calls, and
+// also reports the failures of its own peer, which cannot reach the log.
+package hook
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"log/slog"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+)
+
+const (
+	hookFile   = "hook.json"      // records the last event that the hook got, and the waiting ones
+	hookEvery  = 2 * time.Second  // time between two checks for events
+	hookWithin = 30 * time.Second // time limit for one call
+	hookTries  = 3
+	hookAgain  = 5 * time.Second // pause between two tries
+)
+
+// withinGrace lists the kinds of events that a closed laptop causes. They are not passed on: if its absence outlasts
+// the grace time, "peer away" follows.
+var withinGrace = []string{"peer silent", "peer stopped", "peer back", "cut off", "connected", majorityAway}
+
+// majorityAway is the kind of an event that gets no number while it holds, because the log has stopped.
+const majorityAway = "majority away"
+
+// Hook passes the cluster's events to a program or a web address. It runs beside the daemon, which starts no programs,
+// and remembers across restarts which events it has passed on.
+type Hook struct {
+	target string // a command or an http address; "": there is no hook
+	name   string // of this peer; "": that of the machine
+	data   string
+	log    *slog.Logger
+	events func(ctx context.Context, after uint64) (admin.Events, error)
+	grace  time.Duration // how long a majority must be away before the hook is called
+	again  time.Duration // pause between two tries
+
+	outage  outage
+	waiting alerts
+	mark    atomic.Pointer[hookMark] // holds even if hookFile cannot be written; nil before the first look
+	looping atomic.Bool              // a crash loop is still to be reported
+
+	mu        sync.Mutex
+	claimed   []admin.Event // see claim
+	crashes   int           // in a row
+	lastCrash time.Time
+}
+
+// New returns the hook of a peer. Without the setting on-event it does nothing.
+func New(cfg cli.Config, log *slog.Logger) *Hook {
+	return &Hook{target: cfg.OnEvent, name: cfg.Name, data: cfg.Data, log: log,
+		events: admin.NewClient(cfg.Data).Events, grace: cfg.RepairAfter, again: hookAgain}
+}
+
+// outage is the newest loss of the majority that this peer has reported.
+type outage struct {
+	event time.Time // of its event
+	seen  time.Time // when the hook first saw that
+	told  bool
+}
+
+// hookMark is the content of hookFile.
+type hookMark struct {
+	Schema int    `json:"schema"`
+	Told   uint64 `json:"told"` // number of the last event
+
+	Waiting []alert `json:"waiting,omitempty"`
+}
+
+// Run passes on events until ctx ends.
+func (h *Hook) Run(ctx context.Context) {
+	if h.target == "" {
+		return
+	}
+	var watching sync.WaitGroup
+	defer h.saveAlerts() // after an error, an event is repeated or skipped
+	defer watching.Wait()
+	watching.Go(func() { h.retry(ctx) })
+	watching.Go(func() { h.watch(ctx) })
+	tick := time.NewTicker(hookEvery)
+	defer tick.Stop()
+	for {
+		if err := errors.Join(h.look(ctx), h.saveAlerts()); err != nil && ctx.Err() == nil {
+			h.log.Debug("cannot read the events for the hook", "err", err)
+		}
+		if !clock.Await(ctx, tick.C) {
+			return
+		}
+	}
+}
+
+// look passes on the events since the last check, except those from before the hook was set.
+func (h *Hook) look(ctx context.Context) error {
+	mark, known := h.read()
+	doc, err := h.events(ctx, 0)
+	if err != nil {
+		return err
+	}
+	h.lookAtOutage(ctx, doc.Events, time.Now())
+	// A peer lists its own events before the log numbers them, so they may precede others with lower numbers.
+	slices.SortStableFunc(doc.Events, func(a, b admin.Event) int { return cmp.Compare(a.Number, b.Number) })
+	next := mark
+	for _, e := range doc.Events {
+		if e.Number <= next.Told {
+			continue
+		}
+		if known && !slices.Contains(withinGrace, e.Kind) && h.claim(e) {
+			h.tell(ctx, e)
+			if ctx.Err() != nil {
+				return ctx.Err() // these events are passed on again after the next start
+			}
+		}
+		next.Told = e.Number
+		if known {
+			err = h.write(next)
+		}
+	}
+	if !known {
+		return h.write(next)
+	}
+	return err
+}
+
+// lookAtOutage passes on this peer's event that most voters are away, once they have been for the grace time. Without
+// them no peer can be declared dead, so no other event would tell of it.
+func (h *Hook) lookAtOutage(ctx context.Context, events []admin.Event, now time.Time) {
+	for _, e := range slices.Backward(events) {
+		if e.Number != 0 {
+			return // the log has worked since the earlier events
+		}
+		if e.Kind != majorityAway {
+			continue
+		}
+		if !e.Time.Equal(h.outage.event) {
+			h.outage = outage{event: e.Time, seen: now}
+		}
+		if !h.outage.told && now.Sub(h.outage.seen) >= h.grace {
+			h.outage.told = true
+			h.tell(ctx, e)
+		}
+		return
+	}
+}
+
+// read returns the mark, and takes up the waiting events of the last run. An unreadable file counts as none, because it
+// must not silence the hook.
+func (h *Hook) read() (m hookMark, known bool) {
+	if kept := h.mark.Load(); kept != nil {
+		return *kept, true
+	}
+	text, err := os.ReadFile(filepath.Join(h.data, hookFile))
+	if err != nil || json.Unmarshal(text, &m) != nil {
+		return hookMark{}, false
+	}
+	h.mark.Store(&hookMark{Told: m.Told})
+	for _, a := range m.Waiting {
+		h.waiting.add(a)
+	}
+	return m, true
+}
+
+func (h *Hook) write(m hookMark) error {
+	m.Schema, m.Waiting = 1, h.waiting.toSave()
+	h.mark.Store(&m)
+	text, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	return disk.Replace(h.data, hookFile, append(text, '\n'))
+}
+
+// tell calls the hook, and repeats the call if it fails. It reports whether a call has succeeded. Otherwise a
+// warning or an error is left to retry.
+func (h *Hook) tell(ctx context.Context, e admin.Event) bool {
+	err := h.call(ctx, e, nil)
+	for try := 1; err != nil && try < hookTries && clock.Sleep(ctx, h.again); try++ {
+		err = h.call(ctx, e, nil)
+	}
+	if err != nil {
+		h.log.Warn("an event did not reach the hook", "kind", e.Kind, "text", e.Text, "err", err,
+			"next", "dfsctl events test")
+	}
+	again := ctx.Err() != nil && e.Number != 0 // look passes it on after the next start
+	if err != nil && e.Severity != admin.SeverityInfo && !again {
+		h.waiting.add(alert{Event: e})
+	}
+	return err == nil
+}
+
+// call calls the hook once. The output of a command goes to out, which may be nil.
+func (h *Hook) call(ctx context.Context, e admin.Event, out io.Writer) error {
+	e.Peer = cmp.Or(e.Peer, h.peer()) // only the log adds the name
+	text, err := json.Marshal(e)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, hookWithin)
+	defer cancel()
+	if !strings.HasPrefix(h.target, "http://") && !strings.HasPrefix(h.target, "https://") {
+		c := exec.CommandContext(ctx, "/bin/sh", "-c", h.target)
+		if runtime.GOOS == "windows" {
+			c = exec.CommandContext(ctx, "cmd", "/C", h.target)
+		}
+		c.Stdin, c.Stdout, c.Stderr = bytes.NewReader(text), out, out
+		c.Env = append(os.Environ(), "DFS_EVENT_KIND="+e.Kind, "DFS_EVENT_TEXT="+e.Text, "DFS_EVENT_PEER="+e.Peer,
+			"DFS_EVENT_SEVERITY="+e.Severity)
+		c.WaitDelay = time.Second
+		if err := c.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) { // it may leave a child behind
+			return cmp.Or(ctx.Err(), err)
+		}
+		return nil
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, h.target, bytes.NewReader(text))
+	if err != nil {
+		return err
+	}
+	r.Header.Set("Content-Type", "application/json")
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return cmp.Or(errors.Unwrap(err), err) // without the address, which may be a secret
+	}
+	answer.Body.Close()
+	if answer.StatusCode >= 300 {
+		return errors.New("the server answered " + answer.Status)
+	}
+	return nil
+}

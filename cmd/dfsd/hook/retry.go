@@ -1,0 +1,107 @@
+package hook
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/net/clock"
+)
+
+// This file repeats the warnings and errors that have not reached the hook. After a power cut, for example, the
+// internet often comes back long after the peer.
+
+const (
+	retryFirst = 10 * time.Second // the pause doubles, and begins anew with each start
+	retryMost  = time.Hour
+	retriesMax = 32 // they take a day. A count leaves out the time for which the machine is off
+	alertsMax  = 100
+)
+
+// alert is an event that waits for another call.
+type alert struct {
+	Event   admin.Event `json:"event"`
+	Retries int         `json:"retries"`
+
+	pause time.Duration
+	due   time.Time
+}
+
+// alerts is the list of waiting events, the oldest first.
+type alerts struct {
+	mu      sync.Mutex
+	list    []*alert
+	unsaved bool
+}
+
+// add appends an alert. A full list gives up its oldest warning, or else the new alert: first errors name the cause.
+func (q *alerts) add(a alert) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	a.pause, a.due = retryFirst, time.Now().Add(retryFirst)
+	if q.list, q.unsaved = append(q.list, &a), true; len(q.list) > alertsMax {
+		i := slices.IndexFunc(q.list, func(b *alert) bool { return b.Event.Severity != admin.SeverityError || b == &a })
+		q.list = slices.Delete(q.list, i, i+1)
+	}
+}
+
+func (q *alerts) due() []*alert {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(q.list), func(a *alert) bool { return time.Now().Before(a.due) })
+}
+
+// tried records a call, and reports whether it was the last one.
+func (q *alerts) tried(a *alert, arrived bool) (last bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	a.Retries, a.pause, q.unsaved = a.Retries+1, min(2*a.pause, retryMost), true
+	a.due = time.Now().Add(a.pause)
+	if last = arrived || a.Retries >= retriesMax; last {
+		q.list = slices.DeleteFunc(q.list, func(b *alert) bool { return b == a })
+	}
+	return last
+}
+
+func (q *alerts) changed() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.unsaved
+}
+
+// toSave returns the list for hookFile.
+func (q *alerts) toSave() (all []alert) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, a := range q.list {
+		all = append(all, *a)
+	}
+	q.unsaved = false
+	return all
+}
+
+// retry repeats failed calls until ctx ends. It delays no new event, and never waits for the data directory.
+func (h *Hook) retry(ctx context.Context) {
+	for clock.Sleep(ctx, hookEvery) {
+		for _, a := range h.waiting.due() {
+			err := h.call(ctx, a.Event, nil)
+			if err != nil && ctx.Err() != nil {
+				return
+			}
+			if h.waiting.tried(a, err == nil) && err != nil {
+				h.log.Warn("an event has not reached the hook for a day, and is given up", "kind", a.Event.Kind,
+					"text", a.Event.Text, "err", err)
+			}
+		}
+	}
+}
+
+// saveAlerts writes hookFile if the waiting events have changed.
+func (h *Hook) saveAlerts() error {
+	if mark := h.mark.Load(); mark != nil && h.waiting.changed() {
+		return h.write(*mark)
+	}
+	return nil
+}

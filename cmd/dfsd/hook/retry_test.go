@@ -1,0 +1,56 @@
+package hook
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+)
+
+func TestAlertsWaitForTheInternet(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("the command is one of a Unix shell")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		data := t.TempDir()
+		out := filepath.Join(data, "out")
+		var events []admin.Event
+		runFor := func(d time.Duration, command string) string {
+			h := New(cli.Config{Data: data, OnEvent: command}, slog.New(slog.DiscardHandler))
+			h.events = func(context.Context, uint64) (admin.Events, error) {
+				return admin.Events{Events: slices.Clone(events)}, nil
+			}
+			ctx, stop := context.WithTimeout(t.Context(), d)
+			defer stop()
+			h.Run(ctx)
+			got, _ := os.ReadFile(out)
+			return string(got)
+		}
+		online := "echo $DFS_EVENT_SEVERITY >> " + out
+		runFor(time.Minute, online)
+		for i, severity := range []string{admin.SeverityError, admin.SeverityInfo, admin.SeverityWarning} {
+			events = append(events, admin.Event{Number: uint64(i + 1), Severity: severity})
+		}
+		runFor(time.Second, "exit 1") // it is stopped between two calls
+		runFor(5*time.Minute, "exit 1")
+		for range 2 {
+			if got := runFor(time.Minute, online); got != "error\nwarning\n" {
+				t.Fatalf("the hook got %q", got)
+			}
+		}
+		events = []admin.Event{{Number: 4, Severity: admin.SeverityError}}
+		got := runFor(26*time.Hour, "echo refused >> "+out+"; exit 1")
+		if calls := strings.Count(got, "refused"); calls != 35 || runFor(time.Minute, online) != got {
+			t.Errorf("%d calls in a day, or more afterwards", calls)
+		}
+	})
+}

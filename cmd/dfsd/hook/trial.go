@@ -1,0 +1,42 @@
+package hook
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/net/fault"
+)
+
+// Trial answers `dfsctl events test`. dfsctl does not call the hook itself, because a service has other variables and
+// rights than a shell.
+func (h *Hook) Trial(ctx context.Context, severity string) (admin.Event, error) {
+	if h.target == "" {
+		return admin.Event{}, fault.New("hook", fault.NotExist, "this peer has none")
+	}
+	e := admin.Event{Time: time.Now().UTC(), Kind: "test", Severity: severity, Peer: h.peer(),
+		Text: "this is a test of the alert"}
+	return e, h.try(ctx, e)
+}
+
+// try calls the hook once. Its error includes the last output of a command.
+func (h *Hook) try(ctx context.Context, e admin.Event) error {
+	var out lastOutput
+	err := h.call(ctx, e, &out)
+	if err == nil {
+		return nil
+	}
+	why := strings.TrimSuffix(err.Error()+": "+strings.Join(strings.Fields(string(out)), " "), ": ")
+	return fault.Advise(fault.New("hook", fault.Other, "%s", admin.Plain(why)), "dfsd config set on-event COMMAND")
+}
+
+// lastOutput keeps the end of a command's output.
+type lastOutput []byte
+
+func (o *lastOutput) Write(p []byte) (int, error) {
+	const kept = 500
+	all := append(*o, p...)
+	*o = all[max(0, len(all)-kept):]
+	return len(p), nil
+}

@@ -1,0 +1,126 @@
+package hook
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/net/clock"
+)
+
+// Events reach the hook through the daemon and the log. This file reports the failures that block that path. Its calls
+// of the hook never wait for the data directory, whose disk may be dead or hang.
+
+const (
+	peerFailed = "peer failed" // the kind of the events that only this peer's hook gets
+
+	stuckAfter  = 10 * time.Second // an event about a disk waits so long for the log
+	silentAfter = 2 * time.Minute  // a daemon is reported if it does not answer for so long
+	openWithin  = 15 * time.Minute // likewise before its first answer, because it may be rebuilding its state
+	loopCrashes = 3                // so many crashes in a row are a loop
+	loopCalm    = time.Hour        // time without a crash that ends a row
+)
+
+// fail tells the hook of a failure of this peer, and reports whether that has succeeded.
+func (h *Hook) fail(ctx context.Context, text string) bool {
+	return h.target != "" && h.tell(ctx, admin.Event{Time: time.Now().UTC(), Kind: peerFailed,
+		Severity: admin.SeverityError, Text: text + "; next: read its log, and run dfsd doctor --data " + h.data})
+}
+
+func (h *Hook) peer() string {
+	host, _ := os.Hostname()
+	return cmp.Or(h.name, host)
+}
+
+// Crashed notes that the daemon has ended and will be restarted.
+func (h *Hook) Crashed() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if time.Since(h.lastCrash) > loopCalm {
+		h.crashes = 0
+	}
+	h.crashes, h.lastCrash = h.crashes+1, time.Now()
+	if h.crashes == loopCrashes {
+		h.looping.Store(true)
+	}
+}
+
+// watch reports crash loops, a silent daemon and stuck events about disks, until ctx ends. It counts ticks instead of
+// reading the clock, so that a machine's sleep is no silence.
+func (h *Hook) watch(ctx context.Context) {
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	answers := make(chan []admin.Event)
+	asking.Go(func() { h.poll(ctx, answers) }) // even the look-up of the socket can hang
+	tick := time.NewTicker(hookEvery)
+	defer tick.Stop()
+	var waiting map[int64]time.Duration
+	for silent, limit := time.Duration(0), openWithin; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case events := <-answers:
+			silent, limit = 0, silentAfter
+			waiting = h.tellStuck(ctx, events, waiting)
+		case <-tick.C:
+			if h.looping.Swap(false) {
+				h.fail(ctx, fmt.Sprintf("its daemon has crashed %d times, and is restarted again", loopCrashes))
+			}
+			if silent += hookEvery; silent == limit {
+				h.fail(ctx, fmt.Sprintf("its daemon has not answered for %.0f minutes", limit.Minutes()))
+			}
+		}
+	}
+}
+
+// poll sends the daemon's events whenever it answers.
+func (h *Hook) poll(ctx context.Context, answers chan<- []admin.Event) {
+	for clock.Sleep(ctx, hookEvery) {
+		if doc, err := h.events(ctx, 0); err == nil {
+			select {
+			case answers <- doc.Events:
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// tellStuck passes on the events about disks that look has not reached in time. It takes and returns how long each
+// has waited, by its time.
+func (h *Hook) tellStuck(
+	ctx context.Context, events []admin.Event, before map[int64]time.Duration,
+) map[int64]time.Duration {
+	waiting, mark := map[int64]time.Duration{}, h.mark.Load()
+	for _, e := range events {
+		if e.Kind != "disk" || e.Number != 0 && (mark == nil || e.Number <= mark.Told) {
+			continue
+		}
+		at := e.Time.UnixNano()
+		if waiting[at] = before[at] + hookEvery; waiting[at] == stuckAfter && h.claim(e) {
+			h.tell(ctx, e)
+		}
+	}
+	return waiting
+}
+
+// claim reports whether the caller is the first to pass on e. Both look and watch pass on events about disks.
+func (h *Hook) claim(e admin.Event) bool {
+	const remembered = 1024 // as many as the daemon lists
+	if e.Kind != "disk" {
+		return true
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if slices.ContainsFunc(h.claimed, func(c admin.Event) bool {
+		return c.Time.Equal(e.Time) && (c.Number == 0 || e.Number == 0 || c.Number == e.Number)
+	}) {
+		return false
+	}
+	h.claimed = append(h.claimed[max(0, len(h.claimed)-remembered):], e)
+	return true
+}

@@ -1,0 +1,38 @@
+package peerdir
+
+import (
+	"errors"
+	"os"
+	"syscall"
+
+	"dfs/blockstore/disks"
+	"dfs/cluster/datadir"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault/oserr"
+)
+
+// DiskSettings returns the further disks of a configuration.
+func DiskSettings(cfg cli.Config) (all []disks.Setting) {
+	for _, d := range cfg.DiskList() {
+		all = append(all, disks.Setting{Path: d.Path, Limit: d.Bytes})
+	}
+	return all
+}
+
+// CheckNewDisks refuses the settings of disks that the peer does not have yet, and cannot use.
+func CheckNewDisks(cfg cli.Config) error {
+	o := datadir.DiskOptions(cfg.Data, cfg.Mount)
+	if _, err := disks.Listed(cfg.Data); err == nil && cli.Existing(cfg.Data) != cfg.Data {
+		o.Data = cli.Existing(cfg.Data) // the data directory will be on its file system
+	}
+	return disks.Check(o, DiskSettings(cfg))
+}
+
+// DiskIsDead reports whether the file system of a directory has failed.
+func DiskIsDead(dir string) bool {
+	f, err := os.CreateTemp(dir, "probe")
+	if err == nil {
+		err = errors.Join(f.Sync(), f.Close(), os.Remove(f.Name()))
+	}
+	return oserr.Is(err, syscall.EIO, syscall.EROFS, syscall.ENXIO)
+}

@@ -1,0 +1,232 @@
+package supervisor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/dfsd/upsocket"
+	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+)
+
+// announce waits until the daemon serves, and then prints the first lines.
+func (s *Supervisor) announce(ctx context.Context) {
+	client := admin.NewClient(s.cfg.Data)
+	member := s.token == ""
+	st, err := AwaitReady(ctx, client, s.out, func(answers bool) {
+		s.answered.Store(s.answered.Load() || answers)
+		// Store the flags as soon as the peer is a member; it may be killed.
+		if !member && peerdir.HasIdentity(s.cfg.Data) {
+			member = true
+			s.remember()
+		}
+	})
+	if err != nil {
+		return // ctx ended
+	}
+	s.ready.Store(true)
+	if !s.reloaded {
+		s.rememberStart(st)
+	}
+	close(s.served)
+	switch {
+	case s.token != "":
+		s.joined(ctx, client, st)
+	case s.fresh:
+		s.created(ctx, client, st)
+	default:
+		fmt.Fprintf(s.out, "started %s of cluster %s (%s)\n", st.Self.Name, st.Cluster.Name, cli.Count(len(st.Peers),
+			"peer"))
+		io.WriteString(s.out, s.place(st))
+	}
+}
+
+// rememberStart stores the flags. If the port was chosen automatically, it stores that port, because the other peers
+// know this peer by it.
+func (s *Supervisor) rememberStart(st admin.Status) {
+	if strings.HasSuffix(s.cfg.Listen, ":0") && st.Self.Listen != "" {
+		if s.keep == nil {
+			s.keep, _ = cli.Remembered(s.cfg.Data) // the next start reports an error
+		}
+		if s.keep != nil {
+			s.keep["listen"] = st.Self.Listen
+		}
+		s.mu.Lock()
+		s.settings.Listen = st.Self.Listen
+		s.mu.Unlock()
+	}
+	s.remember()
+}
+
+// AwaitReady polls the daemon's status until the daemon serves, and returns that status. Before each poll it calls
+// meanwhile, with true if the previous poll was answered. It prints to out how far the peer has caught up, and any
+// decision that the user must make first.
+func AwaitReady(ctx context.Context, client *admin.Client, out io.Writer, meanwhile func(answers bool)) (admin.Status,
+	error) {
+	told, answers, catchUp := "", false, catchUpLines{out: out}
+	tick := time.NewTicker(upsocket.ReadyPoll)
+	defer tick.Stop()
+	for {
+		meanwhile(answers)
+		st, err := client.Status(ctx)
+		answers = err == nil
+		switch {
+		case err != nil:
+		case st.Self.Ready:
+			return st, nil
+		case st.Self.Next != "" && st.Self.Next != told:
+			told = st.Self.Next
+			fmt.Fprintf(out, "%s does not serve: %s\nnext: %s --data %s\n", st.Self.Name, st.Self.Reason, told,
+				client.Data())
+		default:
+			catchUp.see(st)
+		}
+		if !clock.Await(ctx, tick.C) {
+			return admin.Status{}, ctx.Err()
+		}
+	}
+}
+
+func (s *Supervisor) created(ctx context.Context, client *admin.Client, st admin.Status) {
+	copies := "copies 1 until a second peer joins" // not from st, which may already list a second peer
+	if s.cfg.NoStore {
+		copies = "no room for data until a peer joins that stores"
+	} else if s.cfg.Copies == 1 {
+		copies = "copies 1"
+	} else if s.cfg.Copies > 1 {
+		copies = fmt.Sprintf("1 of %d copies until more join", s.cfg.Copies)
+	}
+	// The log goes to the same terminal. One write and empty lines keep its records out of this text.
+	text := fmt.Sprintf("created cluster %s (1 peer, %s)\n", st.Cluster.Name, copies) + s.place(st) +
+		s.invitation(ctx, client)
+	if sharesLog(s.out) {
+		text = "\n" + text
+	}
+	io.WriteString(s.out, text)
+}
+
+// sharesLog reports whether out is the terminal, pipe or file that also gets the log.
+func sharesLog(out io.Writer) bool {
+	f, ok := out.(*os.File)
+	if !ok {
+		return false
+	}
+	a, aerr := f.Stat()
+	b, berr := os.Stderr.Stat()
+	return cli.IsTerminal(f) || aerr == nil && berr == nil && os.SameFile(a, b)
+}
+
+// invitation tells how to join. The command has a line of its own, so that it can be copied as a whole.
+func (s *Supervisor) invitation(ctx context.Context, client *admin.Client) string {
+	token, about := "TOKEN", "a token"
+	if !toJournal(s.out, os.LookupEnv) { // a token must not end up in the system's journal
+		if t, err := client.CreateToken(ctx, admin.TokenAsk{}); err != nil {
+			s.log.Warn("no token could be created", "err", err)
+		} else {
+			token, about = t.Text, "valid 24 h; new one"
+		}
+	}
+	return fmt.Sprintf("join from another machine (%s: dfsctl token create):\n\n    dfsd join %s --mount %s\n\n",
+		about, token, cli.Home(s.mountForOthers()))
+}
+
+func (s *Supervisor) mountForOthers() string {
+	if s.cfg.Mount == "" {
+		return "~/dfs"
+	}
+	return s.cfg.Mount
+}
+
+func (s *Supervisor) joined(ctx context.Context, client *admin.Client, st admin.Status) {
+	line := fmt.Sprintf("joined %s as %s", st.Cluster.Name, st.Self.Name)
+	if below := st.Repair.BytesBelowTarget; below > 0 && st.Cluster.Copies > 1 && !s.cfg.NoStore &&
+		s.cfg.CopyLater == 0 {
+		line += fmt.Sprintf("; raising copies %d -> %d for %s", st.Cluster.Copies-1, st.Cluster.Copies,
+			cluster.Bytes(below))
+	}
+	fmt.Fprintln(s.out, line)
+	io.WriteString(s.out, s.place(st))
+	io.WriteString(s.out, s.joinWarning(ctx, s.cfg.Data))
+	if st.Cluster.VoteAdvice != "" {
+		fmt.Fprintln(s.out, st.Cluster.VoteAdvice)
+	}
+	if s.cfg.NoStore || s.cfg.CopyLater > 0 {
+		return
+	}
+	storing := slices.DeleteFunc(st.Peers, func(p admin.PeerStatus) bool { return p.NoStore || p.Far != nil })
+	if need, room := roomForCopies(st, storing); need > room {
+		fmt.Fprintf(s.out, "warning: the further copies need up to %s, and there is room for %s. When that is used, "+
+			"writes to the drive fail.\nnext: dfsctl disk add DIR; or dfsd config set capacity SIZE, or "+
+			"dfsd config set no-store true\n", cluster.Bytes(need), cluster.Bytes(room))
+	}
+	if len(storing) == 2 && st.Cluster.FormatLevel < level.Homes { // --vote does not work yet
+		for _, p := range storing {
+			if p.Voter && !slices.ContainsFunc(storing, func(p admin.PeerStatus) bool { return p.Role != "admin" }) {
+				fmt.Fprintf(s.out, "note: two peers have one voter (%s). A third storing peer removes this limit.\n",
+					p.Name)
+			}
+		}
+	}
+	if below := st.Repair.BytesBelowTarget; below > 0 && cli.IsTerminal(os.Stderr) {
+		progress(ctx, os.Stderr, client, below)
+	}
+}
+
+// roomForCopies estimates the bytes of the missing copies, and the room for them. The peers with the most data have the
+// present copies, so the room of only the others counts.
+func roomForCopies(st admin.Status, storing []admin.PeerStatus) (need, room int64) {
+	storing = slices.DeleteFunc(slices.Clone(storing), func(p admin.PeerStatus) bool {
+		if p.ID == st.Self.ID {
+			room = roomOf(p)
+		}
+		return p.ID == st.Self.ID || p.State == cluster.Dead.String()
+	})
+	slices.SortFunc(storing, func(a, b admin.PeerStatus) int { return cmp.Compare(b.StoredBytes, a.StoredBytes) })
+	for i, p := range storing {
+		if i >= st.Cluster.Copies-1 {
+			room += roomOf(p)
+		}
+	}
+	// This counts shared blocks again for each file. The peers' stored bytes are no limit for it, because gossip lags.
+	return st.Repair.BytesBelowTarget - st.Repair.CrowdedBytes, room
+}
+
+// roomOf returns about how many more bytes a peer takes. Its store needs a part of the capacity for itself.
+func roomOf(p admin.PeerStatus) int64 {
+	return max(0, p.CapacityBytes-p.CapacityBytes/20-p.StoredBytes)
+}
+
+// place tells where the drive is mounted and where the status page is.
+func (s *Supervisor) place(st admin.Status) (lines string) {
+	var parts []string
+	if st.Self.Mount != "" {
+		parts = append(parts, "mounted  "+st.Self.Mount)
+	}
+	if st.Self.HTTP != "" {
+		parts = append(parts, "status page http://"+st.Self.HTTP+"/")
+	}
+	if len(parts) > 0 {
+		lines = strings.Join(parts, "      ") + "\n"
+	}
+	if s.cfg.NoStore {
+		lines += "this peer stores nothing; to change that: " + s.howToSet("no-store", "false") + "\n"
+	}
+	if s.cfg.Vote == cluster.VoteSpare && st.Cluster.VotersTarget == 1 {
+		lines += "this peer is a spare: the machine that went off last must come on first\n"
+	}
+	if s.cfg.CopyLater > 0 {
+		lines += fmt.Sprintf("this peer gets its copies later, at %s/s; to change that: %s\n",
+			cluster.Bytes(s.cfg.CopyLater), s.howToSet("copy-later", "0"))
+	}
+	return lines
+}

@@ -1,0 +1,55 @@
+package supervisor
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"dfs/cluster/admin"
+)
+
+// planeWithin is the time limit for the sidecar's end, before the daemon is told to end.
+const planeWithin = 4500 * time.Millisecond
+
+// driveUsers are the processes of a supervisor that use the drive: the sidecar and backups. They end before the daemon.
+type driveUsers struct {
+	s *Supervisor
+
+	mu    sync.Mutex
+	stop  context.CancelFunc
+	ended chan struct{}
+	over  bool // they are not started again
+}
+
+// start starts them, as soon as the earlier ones have ended.
+func (u *driveUsers) start() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.over {
+		return
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	s, earlier, ended := u.s, u.ended, make(chan struct{})
+	u.stop, u.ended = stop, ended
+	go func() {
+		defer close(ended)
+		if earlier != nil {
+			<-earlier
+		}
+		var sidecar sync.WaitGroup
+		defer sidecar.Wait()
+		if cfg := s.daemonSettings(); cfg.Plane != "off" {
+			sidecar.Go(func() { s.sidecar(cfg).Run(ctx, s.log) })
+		}
+		(&backupStarter{self: s.self, client: admin.NewClient(s.cfg.Data), log: s.log}).run(ctx)
+	}()
+}
+
+// end tells them to end, for good or until the next start. The channel is closed when they have.
+func (u *driveUsers) end(forGood bool) <-chan struct{} {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.over = u.over || forGood
+	u.stop()
+	return u.ended
+}

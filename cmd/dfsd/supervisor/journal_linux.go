@@ -1,0 +1,25 @@
+package supervisor
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"syscall"
+
+	"dfs/cmd/internal/cli"
+)
+
+// toJournal reports whether out is the journal of systemd, which names it in the environment of services.
+func toJournal(out io.Writer, env cli.Env) bool {
+	journal, _ := env("JOURNAL_STREAM")
+	f, ok := out.(*os.File)
+	if !ok || journal == "" {
+		return false
+	}
+	st, err := f.Stat()
+	if err != nil {
+		return false
+	}
+	sys, ok := st.Sys().(*syscall.Stat_t)
+	return ok && journal == fmt.Sprintf("%d:%d", sys.Dev, sys.Ino)
+}

@@ -1,0 +1,31 @@
+package supervisor
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// A service writes no token into the journal. Whoever sends the output to a file finds it there.
+func TestToJournal(t *testing.T) {
+	f, err := os.Create(filepath.Join(t.TempDir(), "out"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	var st syscall.Stat_t
+	if err := syscall.Fstat(int(f.Fd()), &st); err != nil {
+		t.Fatal(err)
+	}
+	for journal, want := range map[string]bool{
+		fmt.Sprintf("%d:%d", st.Dev, st.Ino): true, fmt.Sprintf("%d:%d", st.Dev, st.Ino+1): false, "": false,
+	} {
+		env := func(string) (string, bool) { return journal, journal != "" }
+		if toJournal(f, env) != want || toJournal(&strings.Builder{}, env) {
+			t.Errorf("JOURNAL_STREAM=%q: %v, want %v", journal, !want, want)
+		}
+	}
+}

@@ -1,0 +1,93 @@
+package supervisor
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/upsocket"
+	"dfs/cmd/internal/systemd"
+)
+
+const (
+	startWithin = 15 * time.Second // the meaning of --cut-off-after 0
+	bootWithin  = 30 * time.Second // the longest that the boot, and so every login, waits for this peer
+	reportEvery = 2 * time.Second  // interval at which the status text is renewed
+)
+
+// manager is the socket on which a service manager such as systemd receives messages from this process (sd_notify(3));
+// "": there is none.
+type manager string
+
+// serviceManager returns the manager of this process. Child processes do not inherit it.
+func serviceManager() manager {
+	m := manager(os.Getenv("NOTIFY_SOCKET"))
+	os.Unsetenv("NOTIFY_SOCKET")
+	return m
+}
+
+func (m manager) tell(state string) { systemd.Notify(string(m), state) }
+
+// BoundBoot reports the start as complete after bootWithin, whatever it waits for: a disk, a key, or the majority.
+func BoundBoot() (stop func() bool) {
+	m := manager(os.Getenv("NOTIFY_SOCKET"))
+	return time.AfterFunc(bootWithin, func() { m.tell("READY=1") }).Stop
+}
+
+// report keeps the unit's status text up to date until ctx ends. It reports the start as complete when served is
+// closed, or at the latest after within. The machine's boot waits for that, and must end without a majority too.
+func (m manager) report(ctx context.Context, client *admin.Client, served <-chan struct{}, within time.Duration) {
+	if m == "" {
+		return
+	}
+	late := time.AfterFunc(cmp.Or(within, startWithin), func() { m.tell("READY=1") }) // even if the daemon hangs
+	defer late.Stop()
+	tick := time.NewTicker(reportEvery)
+	defer tick.Stop()
+	told, answered := "starting", false
+	m.tell("STATUS=" + told)
+	defer m.tell("STATUS=") // systemd would keep showing the last text
+	for {
+		ready := false
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		case <-served:
+			served, ready = nil, true
+		}
+		asking, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
+		self, err := client.Serving(asking)
+		cancel()
+		text := told
+		if err == nil {
+			text, answered = StatusText(self), true
+		} else if answered {
+			text = "the daemon does not answer"
+		}
+		if text != told && ctx.Err() == nil {
+			m.tell("STATUS=" + text)
+			told = text
+		}
+		if ready && late.Stop() {
+			m.tell("READY=1")
+		}
+	}
+}
+
+// StatusText says in one line whether the peer serves, or why not.
+func StatusText(self admin.SelfStatus) string {
+	text := "serving"
+	switch {
+	case !self.Ready && self.Next != "":
+		text = "not serving: " + self.Reason + "; next: " + self.Next
+	case !self.Ready:
+		text = "not serving: " + self.Reason
+	case self.Mount != "":
+		text += " " + self.Mount
+	}
+	return strings.ReplaceAll(text, "\n", " ") // another line would be another message
+}

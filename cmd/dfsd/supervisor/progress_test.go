@@ -1,0 +1,25 @@
+package supervisor
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+)
+
+func TestCatchUpLines(t *testing.T) {
+	var out strings.Builder
+	lines := catchUpLines{out: &out}
+	for _, percent := range []int{-1, 3, 5, 9, 10, 31, 39, 99, 99} {
+		st := admin.Status{}
+		if st.Self.Reason = "starting"; percent >= 0 {
+			st.Self.Reason, st.Self.CatchUpPercent = fmt.Sprintf("catching up, %d %%", percent), &percent
+		}
+		lines.see(st)
+	}
+	want := "catching up, 3 %\ncatching up, 10 %\ncatching up, 31 %\ncatching up, 99 %\n"
+	if out.String() != want {
+		t.Errorf("%q, want %q", out.String(), want)
+	}
+}

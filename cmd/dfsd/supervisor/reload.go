@@ -1,0 +1,49 @@
+package supervisor
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/dfsd/upsocket"
+	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// mayReload refuses a reload or a change of settings at the wrong time. The caller holds s.turn.
+func (s *Supervisor) mayReload(ctx context.Context) error {
+	switch {
+	case ctx.Err() != nil || s.reloader.due():
+		return fault.New("reload", fault.Busy, "the peer is stopping or reloading")
+	case s.fresh && !peerdir.HasIdentity(s.cfg.Data):
+	case !s.fresh || s.servesSoon(ctx):
+		return nil
+	}
+	return fault.New("reload", fault.Busy, "the peer has not joined or created its cluster yet")
+}
+
+// servesSoon waits a moment for announce, because a script may see earlier that the daemon serves.
+func (s *Supervisor) servesSoon(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
+	defer cancel()
+	clock.Await(ctx, s.served)
+	return s.ready.Load()
+}
+
+func reloadCause(err error) string { return strings.TrimPrefix(fault.Text(err), "reload: ") }
+
+// refusal returns the answer to a refused reload.
+func (s *Supervisor) refusal(err error) error {
+	why, next := reloadCause(err), "dfsctl status, then try again"
+	s.log.Warn("a reload was refused", "why", why)
+	switch fault.KindOf(err) {
+	case fault.Unsupported:
+		return upsocket.NeedsRestart(s.cfg.Data, why)
+	case fault.Invalid:
+		next = "correct the setting, then dfsd reload"
+	}
+	return cli.Hint(fault.New("reload", fault.KindOf(err), "%s%s", why, upsocket.RunsOn), "%s",
+		cmp.Or(fault.NextStep(err), next))
+}

@@ -1,0 +1,134 @@
+package supervisor
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/drive"
+	"dfs/fs/mount/ledger"
+	"dfs/net/fault"
+)
+
+const (
+	checkName   = "check-reload"
+	checkWithin = 20 * time.Second
+)
+
+// reloadCheck is the question of `dfsd up` to the installed program, which may be another version.
+type reloadCheck struct {
+	Config   cli.Config // of the running daemon
+	Ledger   int        // its ledger.Format
+	Protocol string     // its drive.Protocol
+}
+
+// reloadVerdict is the answer.
+type reloadVerdict struct {
+	Refusal, Next string
+	Restart       bool // the settings are valid, but need a restart
+}
+
+// check asks the installed program whether it could continue this peer.
+func (r *reloader) check(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, checkWithin)
+	defer cancel()
+	question, err := json.Marshal(reloadCheck{r.s.daemonSettings(), ledger.Format, drive.Protocol()})
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, r.program(), append([]string{checkName}, r.flags...)...)
+	cmd.Stdin = bytes.NewReader(question)
+	answer, err := cmd.Output()
+	var v reloadVerdict
+	switch {
+	case cmd.ProcessState.ExitCode() == cli.Usage:
+		return fault.New("reload", fault.Unsupported, "the installed version is too old to take over")
+	case err != nil || json.Unmarshal(answer, &v) != nil:
+		return cli.Hint(fault.New("reload", fault.Other, "%s does not work (%v)", r.program(), err),
+			"install dfs again")
+	case v.Restart:
+		return fault.New("reload", fault.Unsupported, "%s", v.Refusal)
+	case v.Refusal != "":
+		return cli.Hint(fault.New("reload", fault.Invalid, "%s", v.Refusal), "%s", v.Next)
+	}
+	return nil
+}
+
+// ReloadCheckCommands returns the hidden commands by which the running version asks this one before a reload.
+func ReloadCheckCommands() []*cobra.Command {
+	c := &cobra.Command{Use: checkName, Short: "the first step of a reload; dfsd up starts it", Hidden: true}
+	cli.Flags(c.Flags())
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		var running reloadCheck
+		if err := json.NewDecoder(c.InOrStdin()).Decode(&running); err != nil {
+			return fault.Because(checkName, fault.Invalid, err)
+		}
+		var v reloadVerdict
+		if err := running.judge(c); err != nil {
+			v = reloadVerdict{reloadCause(err), fault.NextStep(err), errors.Is(err, fault.Unsupported)}
+		}
+		return json.NewEncoder(c.OutOrStdout()).Encode(v)
+	}
+	return []*cobra.Command{c}
+}
+
+func (running reloadCheck) judge(c *cobra.Command) error {
+	old := running.Config
+	cfg, err := reloadedSettings(c, old)
+	if err != nil {
+		return err
+	}
+	same := running.Ledger == ledger.Format && drive.SpeaksProtocol(running.Protocol)
+	if !same && old.Mount != "" {
+		return fault.New("reload", fault.Unsupported, "the installed version cannot take over this version's mount")
+	}
+	if _, err := New(c, cfg, nil, slog.New(slog.DiscardHandler)); err != nil {
+		return err
+	}
+	for _, addr := range [][2]string{{old.Listen, cfg.Listen}, {old.HTTP, cfg.HTTP}, {old.Plane, cfg.Plane}} {
+		if err := checkNewAddress(addr[0], addr[1]); err != nil {
+			return err
+		}
+	}
+	return peerdir.CheckNewDisks(cfg)
+}
+
+// reloadedSettings returns the current settings of a peer that runs with the old ones. The error is fault.Unsupported
+// if they need another mount.
+func reloadedSettings(c *cobra.Command, old cli.Config) (cli.Config, error) {
+	cfg, _, err := cli.Resolve(old.Data, c.Flags(), os.LookupEnv)
+	if strings.HasSuffix(cfg.Listen, ":0") { // the others know the port that was chosen
+		cfg.Listen = old.Listen
+	}
+	if err == nil && (cfg.Mount != old.Mount || cfg.AllowOther != old.AllowOther && cfg.Mount != "") {
+		err = fault.New("reload", fault.Unsupported, "the settings mount, no-mount and allow-other need a new mount")
+	}
+	return cfg, err
+}
+
+// checkNewAddress checks that a server can move from one address to another.
+func checkNewAddress(from, to string) error {
+	if to == from || to == "off" {
+		return nil
+	}
+	l, err := net.Listen("tcp", to)
+	if err == nil {
+		return l.Close()
+	}
+	if _, port, _ := net.SplitHostPort(from); errors.Is(err, syscall.EADDRINUSE) && strings.HasSuffix(to, ":"+port) {
+		return nil // the server itself has the port
+	}
+	return fault.Because("reload", fault.Invalid, err)
+}

@@ -1,0 +1,275 @@
+package supervisor
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"strconv"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"golang.org/x/sys/unix"
+
+	"dfs/blockstore/disk"
+	"dfs/cmd/dfsd/child"
+	"dfs/cmd/dfsd/upsocket"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/mount/holder"
+	"dfs/net/fault"
+)
+
+// A reload has these steps. Until the fourth, any of them can refuse, and the peer runs on.
+//
+//  1. The installed program checks the settings (reload_check_linux.go).
+//  2. The daemon flushes. Then tasks and backups end, because they need the mount for that.
+//  3. The daemon stops serving at a quiet moment.
+//  4. The daemon ends, and `dfsd up` executes the installed program, which keeps its process id and descriptors.
+//  5. That program starts a daemon, as after a crash. If the daemon refuses the settings, it gets the old ones.
+
+// batonVariable has the descriptor from which the next program reads its baton.
+const batonVariable = "DFS_BATON"
+
+// baton is the state that `dfsd up` passes to the program that it becomes. That may be a later version.
+type baton struct {
+	Reload  upsocket.ReloadRequest
+	Program string
+	Config  cli.Config           // with which the last daemon ran
+	Values  map[string]cli.Value // the same for `dfsd config`
+	Edits   cli.Edits            // of `dfsd config set` since then
+	Key     [32]byte             // of a locked identity
+	Lock    int                  // descriptor of the locked up.lock
+	Pin     disk.Pin
+	Mount   *holder.Mount
+	Failure string // why the installed program could not be executed
+}
+
+// reloader is the part of a supervisor that answers `dfsd reload`.
+type reloader struct {
+	s     *Supervisor
+	path  string   // see startedAs
+	flags []string // the settings on the command line
+	from  baton    // of the reload that has started this program; zero: none has
+
+	next      atomic.Pointer[upsocket.ReloadRequest]
+	edits     cli.Edits                             // that next puts into effect; written before next
+	failure   atomic.Pointer[upsocket.StartFailure] // of the last daemon that has reported one
+	retreated atomic.Pointer[error]                 // why the daemon runs with from.Config
+}
+
+func newReloader(s *Supervisor, c *cobra.Command) *reloader {
+	r := &reloader{s: s, path: startedAs(), flags: []string{"--data", s.cfg.Data}}
+	c.Flags().Visit(func(f *pflag.Flag) {
+		values := []string{f.Value.String()}
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		}
+		for _, v := range values {
+			if f.Name != "data" && f.Name != "unlock" {
+				r.flags = append(r.flags, "--"+f.Name+"="+v)
+			}
+		}
+	})
+	return r
+}
+
+// routes adds the verbs of a reload. ctx is that of the supervisor.
+func (r *reloader) routes(ctx context.Context, mux *http.ServeMux) {
+	handle(mux, "reload", func(_ context.Context, ask upsocket.ReloadRequest) (upsocket.ReloadRequest, error) {
+		r.s.turn.Lock()
+		defer r.s.turn.Unlock()
+		err := r.s.mayReload(ctx)
+		if err == nil {
+			err = r.begin(ctx, ask, nil)
+		}
+		if err != nil {
+			err = r.s.refusal(err)
+		}
+		return ask, err
+	})
+	handle(mux, "reloaded", r.outcome)
+	handle(mux, "failed", func(_ context.Context, f upsocket.StartFailure) (struct{}, error) {
+		r.failure.Store(&f)
+		return struct{}{}, nil
+	})
+}
+
+// begin takes the first three steps, and stops the supervisor. The caller holds s.turn.
+func (r *reloader) begin(ctx context.Context, ask upsocket.ReloadRequest, edits cli.Edits) error {
+	s, users := r.s, r.s.users
+	if err := r.check(ctx); err != nil {
+		return err
+	}
+	if err := s.holder.PrepareHandOver(); err != nil {
+		return err
+	}
+	defer users.start()
+	select {
+	case <-users.end(false):
+	case <-time.After(child.KillAfter + time.Second):
+		return fault.New("reload", fault.Busy, "a task or a backup does not end")
+	}
+	if err := s.holder.HandOver(); err != nil {
+		return err
+	}
+	users.end(true)
+	s.log.Info("reloading")
+	r.edits = edits
+	r.next.Store(&ask)
+	s.stop()
+	return nil
+}
+
+// due reports whether the daemon has handed its mount over.
+func (r *reloader) due() bool { return r.next.Load() != nil }
+
+// execute replaces this program. All other processes of the peer have ended. It returns only after an error.
+func (r *reloader) execute() error {
+	s := r.s
+	b := baton{Reload: *r.next.Load(), Program: r.program(), Config: s.daemonSettings(), Key: s.lock,
+		Lock: int(s.dataLock.File().Fd()), Pin: s.pin,
+		Mount: s.holder.Release(), Values: s.valuesInEffect(), Edits: r.edits}
+	if s.reloaded && !s.ready.Load() && r.retreated.Load() == nil { // no daemon has accepted these settings yet
+		b.Config, b.Values, b.Edits = r.from.Config, r.from.Values, append(r.from.Edits, r.edits...)
+	}
+	defer b.Mount.Close()
+	b.Failure = r.pass(b.Program, b).Error()
+	return fault.Because("reload", fault.Other, r.pass("/proc/self/exe", b))
+}
+
+// startedAs returns the path by which this program was started. An update may change the target of a link there.
+func startedAs() string {
+	path, _ := exec.LookPath(os.Args[0])
+	named, err := os.Stat(path)
+	if self, serr := os.Stat("/proc/self/exe"); err != nil || serr != nil || !os.SameFile(named, self) {
+		return ""
+	}
+	return path
+}
+
+// program returns the installed program.
+func (r *reloader) program() string { return cmp.Or(r.from.Program, r.path, r.s.self) }
+
+func (r *reloader) pass(program string, b baton) error {
+	fd, err := unix.MemfdCreate("dfs-baton", 0)
+	if err != nil {
+		return err
+	}
+	f := os.NewFile(uintptr(fd), "baton")
+	defer f.Close()
+	err = json.NewEncoder(f).Encode(b)
+	_, serr := f.Seek(0, 0)
+	if err := errors.Join(err, serr, b.setFlags(0)); err != nil {
+		return err
+	}
+	env := append(os.Environ(), fmt.Sprint(batonVariable, "=", fd))
+	if r.s.manager != "" {
+		env = append(env, "NOTIFY_SOCKET="+string(r.s.manager))
+	}
+	return syscall.Exec(program, append([]string{b.Program, "up"}, r.flags...), env)
+}
+
+// setFlags sets or clears FD_CLOEXEC on the descriptors of b.
+func (b *baton) setFlags(flags int) (err error) {
+	for _, fd := range append(b.Mount.Descriptors(), b.Lock) {
+		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, flags); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ContinueReload is `dfsd up` in a program that a reload has executed. It must not touch the mount, which nobody
+// serves.
+func ContinueReload(c *cobra.Command, store StoreFunc) (is bool, err error) {
+	fd, err := strconv.Atoi(os.Getenv(batonVariable))
+	if err != nil {
+		return false, nil
+	}
+	os.Unsetenv(batonVariable)
+	var b baton
+	f := os.NewFile(uintptr(fd), "baton")
+	if err := errors.Join(json.NewDecoder(f).Decode(&b), f.Close()); err != nil {
+		return true, fault.Because("reload", fault.Other, err)
+	}
+	if err := b.setFlags(unix.FD_CLOEXEC); err != nil {
+		return true, fault.Because("reload", fault.Other, err)
+	}
+	cfg, err := reloadedSettings(c, b.Config)
+	if err != nil { // they have changed since the check
+		b.Failure = cmp.Or(b.Failure, fault.Text(err))
+	}
+	if b.Failure != "" {
+		cfg = b.Config
+	}
+	s, err := New(c, cfg, store, cli.NewLog(cfg.LogLevel))
+	if err != nil {
+		return true, err
+	}
+	s.dataLock = cli.HeldLock(os.NewFile(uintptr(b.Lock), cli.UpLock))
+	defer s.dataLock.Release()
+	s.lock, s.reloaded, s.reloader.from = b.Key, true, b
+	if b.Failure != "" {
+		s.reloader.useOldSettings(upsocket.StartFailure{Why: b.Failure})
+	}
+	s.pin = b.Pin
+	s.answered.Store(true)
+	s.holder.Adopt(b.Mount)
+	for _, warning := range cfg.Warnings(false) {
+		s.log.Warn(warning)
+	}
+	return true, s.run(c.Context())
+}
+
+// retreat gives the daemon the settings from before the reload, once. It reports whether it did.
+func (r *reloader) retreat() bool {
+	if !r.s.reloaded || r.retreated.Load() != nil {
+		return false
+	}
+	r.s.log.Error("the daemon has not started after the reload; it gets the old settings")
+	r.useOldSettings(*cmp.Or(r.failure.Load(),
+		&upsocket.StartFailure{Why: "the new daemon has failed, and logged why"}))
+	r.s.users.end(false) // the sidecar must have the daemon's maps of users
+	r.s.users.start()
+	return true
+}
+
+func (r *reloader) useOldSettings(f upsocket.StartFailure) {
+	err := r.s.restore(r.from.Edits, cli.Hint(fault.New("reload", fault.Invalid, "%s", f.Why), "%s", f.Next))
+	r.retreated.Store(&err)
+	r.s.mu.Lock()
+	defer r.s.mu.Unlock()
+	r.s.settings, r.s.values = r.from.Config, r.from.Values
+}
+
+// outcome waits until the daemon serves after a reload, but not for a cluster that is out of reach.
+func (r *reloader) outcome(ctx context.Context, ask upsocket.ReloadRequest) (done upsocket.ReloadOutcome, err error) {
+	if next := r.next.Load(); !r.s.reloaded || next != nil && *next == ask {
+		return done, fault.New("reload", fault.NotExist, "the peer has not been reloaded")
+	}
+	select {
+	case <-r.s.served:
+	case <-time.After(startWithin):
+	case <-ctx.Done():
+		return done, fault.New("reload", fault.Unreachable, "the peer is stopping")
+	}
+	if why := r.retreated.Load(); why != nil {
+		err = r.s.refusal(*why)
+	}
+	if r.s.holder.Dropped() {
+		what := "the peer has been reloaded"
+		if why := r.retreated.Load(); why != nil {
+			what = reloadCause(*why) + "; the peer has its old settings"
+		}
+		err = cli.Hint(fault.New("reload", fault.Other, "%s, but its mount has ended, and open files give errors",
+			what), "restart the programs that were using the drive; the peer's log has the cause")
+	}
+	return upsocket.ReloadOutcome{Version: cli.Version, Serves: r.s.ready.Load()}, err
+}

@@ -1,0 +1,34 @@
+//go:build !linux
+
+package supervisor
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfsd/upsocket"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+// reloader does nothing on this system.
+type reloader struct{}
+
+func newReloader(*Supervisor, *cobra.Command) *reloader { return &reloader{} }
+
+func (*reloader) begin(context.Context, upsocket.ReloadRequest, cli.Edits) error {
+	return fault.New("reload", fault.Unsupported, upsocket.OnlyLinux)
+}
+
+func (*reloader) routes(context.Context, *http.ServeMux) {}
+func (*reloader) due() bool                              { return false }
+func (*reloader) execute() error                         { return nil }
+func (*reloader) retreat() bool                          { return false }
+
+// ContinueReload reports false on this system.
+func ContinueReload(*cobra.Command, StoreFunc) (is bool, err error) { return false, nil }
+
+// ReloadCheckCommands returns none on this system.
+func ReloadCheckCommands() []*cobra.Command { return nil }

@@ -1,0 +1,103 @@
+package supervisor
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/upsocket"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+// StoreFunc checks a change of settings, and writes it. The edits can undo it.
+type StoreFunc func(*cli.Sources, cli.Change) (upsocket.ChangeOutcome, cli.Edits, error)
+
+func (s *Supervisor) sources() (*cli.Sources, error) {
+	return cli.ReadSources(s.cfg.Data, s.flags, os.LookupEnv)
+}
+
+func (s *Supervisor) valuesInEffect() map[string]cli.Value {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.values
+}
+
+// howToSet returns the step that changes a setting. `dfsd config set` refuses one that a flag or variable overrides.
+func (s *Supervisor) howToSet(name, value string) string {
+	if from := s.valuesInEffect()[name].Source; from == cli.FromFlag || from == cli.FromVariable {
+		return "start it with --" + name + "=" + value
+	}
+	return "dfsd config set " + name + " " + value
+}
+
+func (s *Supervisor) showSettings(context.Context, struct{}) (upsocket.Settings, error) {
+	in, err := s.sources()
+	return upsocket.DescribeSettings(s.valuesInEffect(), in, err), nil
+}
+
+// changeSettings stores a change and begins a reload. If that is refused, now or by the next daemon, `dfsd up` restores
+// the files, because the client may be gone by then.
+func (s *Supervisor) changeSettings(
+	ctx context.Context, ask upsocket.ChangeRequest,
+) (done upsocket.ChangeOutcome, err error) {
+	s.turn.Lock()
+	defer s.turn.Unlock()
+	if err := s.mayReload(ctx); err != nil {
+		return done, s.refusal(err)
+	}
+	if err := checkNewName(ctx, s.cfg.Data, ask.Change.Set["name"]); err != nil {
+		return done, err
+	}
+	in, err := s.sources()
+	if err != nil {
+		return done, err
+	}
+	done, edits, err := s.store(in, ask.Change)
+	differs := func(name string) bool { return done.Values[name].Text != s.valuesInEffect()[name].Text }
+	if err != nil || !slices.ContainsFunc(ask.Change.Names(), differs) {
+		return done, err
+	}
+	switch err := s.reloader.begin(ctx, ask.Reload, edits); {
+	case errors.Is(err, fault.Unsupported):
+		done.Restart = reloadCause(err)
+	case err != nil:
+		return done, s.refusal(s.restore(edits, err))
+	default:
+		done.Reloads = true
+	}
+	return done, nil
+}
+
+// restore undoes the edits of a change that was refused, and adds the result to the refusal.
+func (s *Supervisor) restore(edits cli.Edits, refused error) error {
+	if len(edits) == 0 {
+		return refused
+	}
+	result, next := "nothing was stored", fault.NextStep(refused)
+	if err := edits.Undo(); err != nil {
+		s.log.Error("the refused settings are still stored; see dfsd config", "err", err)
+		result, next = "the old settings could not be restored", "dfsd config"
+	} else if next == "" && errors.Is(refused, fault.Invalid) {
+		next = "choose another value"
+	}
+	return cli.Hint(fault.New("reload", fault.KindOf(refused), "%s; %s", reloadCause(refused), result), "%s", next)
+}
+
+// checkNewName refuses the name of another peer, to which the cluster would add a number.
+func checkNewName(ctx context.Context, data, name string) error {
+	if name == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
+	defer cancel()
+	st, _ := admin.NewClient(data).Status(ctx) // the number does no harm
+	for _, p := range st.Peers {
+		if p.Name == name && name != st.Self.Name {
+			return cli.Hint(fault.New("name", fault.Invalid, "another peer is called %s", name), "choose another one")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,45 @@
+package supervisor
+
+import (
+	"context"
+	"net"
+	"net/http"
+
+	"dfs/cmd/dfsd/hook"
+	"dfs/cmd/dfsd/upsocket"
+	"dfs/cmd/internal/cli"
+	"dfs/net/localrpc"
+)
+
+// answer serves cli.UpSocket until listening ends. ctx is that of the supervisor.
+func (s *Supervisor) answer(ctx, listening context.Context, h *hook.Hook) {
+	mux := http.NewServeMux()
+	handle(mux, "test", h.Trial)
+	handle(mux, "config", s.showSettings)
+	handle(mux, "set", func(_ context.Context, ask upsocket.ChangeRequest) (upsocket.ChangeOutcome, error) {
+		return s.changeSettings(ctx, ask) // it goes on without the client
+	})
+	s.reloader.routes(ctx, mux)
+	server := &http.Server{Handler: mux, BaseContext: func(net.Listener) context.Context { return ctx }}
+	localrpc.Bound(server)
+	l, err := localrpc.Listen(s.cfg.Data, cli.UpSocket)
+	if err == nil {
+		err = localrpc.Serve(listening, []*http.Server{server}, []net.Listener{l})
+	}
+	if err != nil && ctx.Err() == nil {
+		s.log.Warn("dfsd reload, dfsd config and dfsctl events test will not work", "err", err)
+	}
+}
+
+func handle[Ask, Doc any](mux *http.ServeMux, verb string, answer func(context.Context, Ask) (Doc, error)) {
+	mux.HandleFunc("POST /v1/"+verb, func(w http.ResponseWriter, r *http.Request) {
+		var ask Ask
+		var doc Doc
+		_, err := localrpc.Read(w, r, verb, 32<<10, &ask)
+		if err == nil {
+			doc, err = answer(r.Context(), ask)
+		}
+		w.Header().Set("Connection", "close")
+		localrpc.Answer(w, doc, err)
+	})
+}

@@ -1,0 +1,79 @@
+package supervisor
+
+import (
+	"context"
+	"errors"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/identity/keylock"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/dfsd/upsocket"
+	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// Start has the things that `dfsd up` or `dfsd join` has prepared for a supervisor.
+type Start struct {
+	DataLock *cli.Lock         // the caller releases it after Run
+	Key      keylock.Key       // of a locked identity
+	Fresh    bool              // no peer has lived here before
+	Token    string            // a fresh peer joins with it
+	Addrs    []string          // where an existing peer looks for members
+	Flags    map[string]string // to remember for later starts
+
+	// JoinWarning returns further lines to print after a join. A Token needs it.
+	JoinWarning func(ctx context.Context, data string) string
+}
+
+// Run runs the supervisor until the peer has ended. The flags of this start become the defaults of the
+// next start, unless the peer refused them or no peer was created.
+func (s *Supervisor) Run(ctx context.Context, with Start) error {
+	s.dataLock, s.lock, s.fresh, s.keep = with.DataLock, with.Key, with.Fresh, with.Flags
+	s.token, s.addrs, s.joinWarning = with.Token, with.Addrs, with.JoinWarning
+	data := s.cfg.Data
+	known := cli.KnownPeer(data)
+	before, err := cli.Remembered(data)
+	if err != nil {
+		return err
+	}
+	if old := peerdir.UsualPoint(data); old != s.cfg.Mount && peerdir.OwnMounts(data, old) > 0 && cli.Dead(old) {
+		s.log.Warn("a crashed daemon left its mount behind: detached", "mount", old)
+		peerdir.DetachOwn(data, old, s.log)
+	}
+	if s.token == "" { // store the flags now, because the daemon may be killed as soon as it serves
+		s.remember()
+	}
+	err = s.run(ctx)
+	var refused cli.Code
+	switch {
+	case known && errors.As(err, &refused) && !s.ready.Load():
+		// An existing peer has refused the new flags. Restore the old ones, so that the next start does not fail too.
+		if rerr := cli.Remember(data, before); rerr != nil {
+			s.log.Warn("the flags of this failed start stay the defaults of the next one", "err", rerr)
+		}
+	case !known && !peerdir.HasIdentity(data): // no peer was created
+		if ferr := cli.Forget(data); err == nil {
+			err = ferr
+		}
+	}
+	return err
+}
+
+// findMembers passes the addresses of a token to the daemon, as soon as it answers.
+func (s *Supervisor) findMembers(ctx context.Context) {
+	if len(s.addrs) == 0 {
+		return
+	}
+	client := admin.NewClient(s.cfg.Data)
+	for !s.answered.Load() {
+		if !clock.Sleep(ctx, upsocket.ReadyPoll) {
+			return
+		}
+	}
+	found, err := client.FindMembers(ctx, s.addrs)
+	if err != nil && ctx.Err() == nil {
+		s.log.Warn("the token did not help; this peer keeps its old addresses", "err", err, "next", fault.NextStep(err))
+	}
+	cli.PrintFound(s.out, found)
+}

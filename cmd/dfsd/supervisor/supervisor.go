@@ -1,0 +1,272 @@
+// Package supervisor is the process `dfsd up`. It runs the daemon, the sidecar, scheduled backups and the hook, and
+// holds the mount between two daemons. It never uses the drive, so their failures do not affect it.
+//
+// A start calls New and Run. A reload replaces the program, which then calls ContinueReload (reload_linux.go).
+package supervisor
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
+	"dfs/cluster/identity/keylock"
+	"dfs/cmd/dfsd/child"
+	"dfs/cmd/dfsd/hook"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/mount/holder"
+	"dfs/net/fault"
+)
+
+// Supervisor is `dfsd up`. It keeps the daemon and the sidecar running, and prints messages for people.
+type Supervisor struct {
+	cfg   cli.Config
+	token string
+	addrs []string    // where to look for members; from a token of the peer's own cluster
+	lock  keylock.Key // of the identity
+	log   *slog.Logger
+	self  string // this program
+	flags *pflag.FlagSet
+	keep  map[string]string // flags that are still to be stored
+	fresh bool              // no peer has lived here before
+	out   io.Writer
+
+	store       StoreFunc
+	joinWarning func(ctx context.Context, data string) string
+
+	pin      disk.Pin
+	dataLock *cli.Lock
+	holder   *holder.Holder
+	reloader *reloader
+	reloaded bool // this program continues another one
+	users    *driveUsers
+	stop     func()     // ends run
+	turn     sync.Mutex // held during a request for a reload or a change of settings
+
+	manager manager
+	served  chan struct{} // closed when ready is set
+
+	answered atomic.Bool // the daemon has answered since this start, so its settings are valid
+	ready    atomic.Bool // the daemon has served since this start
+	// Number of successive ends with a locked data directory; used only by the goroutine that runs the daemon.
+	conflicts int
+
+	mu       sync.Mutex
+	settings cli.Config           // of the daemon: cfg with the actual port once that is known, or see reloader.retreat
+	values   map[string]cli.Value // the same for `dfsd config`
+}
+
+// New returns a supervisor for the command c. It fails if the sidecar is missing.
+func New(c *cobra.Command, cfg cli.Config, store StoreFunc, log *slog.Logger) (*Supervisor, error) {
+	s := &Supervisor{cfg: cfg, store: store, log: log, manager: serviceManager(), served: make(chan struct{}),
+		settings: cfg, out: c.OutOrStdout(), holder: holder.New(cmp.Or(cfg.CutOffAfter, startWithin), log)}
+	s.reloader, s.flags = newReloader(s, c), c.Flags()
+	if in, err := s.sources(); err == nil { // the caller has handled errors when it read cfg
+		s.values = in.Values()
+	}
+	var err error
+	if s.self, err = os.Executable(); err != nil {
+		return nil, fault.Because("start", fault.Other, err)
+	}
+	if cfg.Plane == "off" {
+		return s, nil
+	}
+	plane := SidecarBeside(s.self)
+	if _, err := exec.LookPath(plane); err != nil {
+		if errors.Is(err, fs.ErrNotExist) {
+			err = fault.New("start", fault.NotExist, "there is no control plane at %s", plane)
+		}
+		return nil, cli.Hint(err,
+			"put dfsplane into the same directory (make build makes both), or dfsd up --plane off")
+	}
+	return s, nil
+}
+
+// SidecarBeside returns the sidecar that belongs to a program of dfs.
+func SidecarBeside(self string) string {
+	name := filepath.Join(filepath.Dir(self), "dfsplane")
+	if runtime.GOOS == "windows" {
+		name += ".exe"
+	}
+	return name
+}
+
+// run returns when all processes have ended. The sidecar and backups are told to end first, because they use the drive.
+func (s *Supervisor) run(wanted context.Context) error {
+	h := hook.New(s.cfg, s.log)
+	ctx, stop := context.WithCancel(wanted)
+	defer stop()
+	serving, release := context.WithCancel(context.WithoutCancel(ctx))
+	defer release()
+	users := &driveUsers{s: s}
+	s.users, s.stop = users, stop
+	users.start()
+	late, kill := context.WithCancel(context.WithoutCancel(ctx))
+	defer kill()
+	defer context.AfterFunc(ctx, func() {
+		time.AfterFunc(child.KillAfter, kill)
+		select {
+		case <-users.end(true):
+		case <-time.After(planeWithin):
+		}
+		release()
+	})()
+	var parts sync.WaitGroup
+	parts.Go(func() { s.manager.report(ctx, admin.NewClient(s.cfg.Data), s.served, s.cfg.CutOffAfter) })
+	parts.Go(func() { h.Run(ctx) })
+	parts.Go(func() { s.findMembers(ctx) })
+	parts.Go(func() { s.announce(ctx) })
+	// Without the socket, `dfsd reload` would take a slow end of the daemon for a version that needs a restart.
+	listening, hangUp := context.WithCancel(context.WithoutCancel(ctx))
+	parts.Go(func() { s.answer(ctx, listening, h) })
+	reloads := func() bool { return s.reloader.due() && wanted.Err() == nil }
+	context.AfterFunc(ctx, func() {
+		if !reloads() {
+			s.manager.tell("STOPPING=1")
+		}
+	})
+	pin, unpin := disk.PinMount(s.cfg.Data)
+	defer unpin()
+	s.pin = cmp.Or(s.pin, pin) // during a reload, dataLock has kept the disk mounted
+	daemon := s.daemon()
+	daemon.Late, daemon.Crashed = late, h.Crashed
+	inherited := s.reloaded || s.cfg.Mount != "" && cli.Dead(s.cfg.Mount)
+	code, err := daemon.Run(serving, s.log)
+	switch {
+	case err != nil || code == 0:
+	case code < 0: // a signal ended it before it answered, so it could not give a reason
+		err = cli.Hint(fault.New("start", fault.Other, "the daemon was killed before it served"),
+			"dfsd doctor; dmesg tells whether memory was short")
+	default:
+		err = cli.Code(code) // the daemon has printed the reason
+	}
+	stop()
+	hangUp()
+	if reloads() {
+		if parts.Wait(); reloads() {
+			err = s.reloader.execute()
+		}
+	}
+	s.holder.Drop()
+	var telling sync.WaitGroup // beside the rest, which may wait for the disk
+	defer telling.Wait()
+	if err != nil && (!s.fresh || s.answered.Load()) {
+		telling.Go(func() { h.Ended(wanted, cli.ExitCode(err), s.ready.Load()) })
+	}
+	parts.Wait()
+	<-users.end(true)
+	// A disk may die after programs have begun to use the drive, and before announce has seen that it serves.
+	s.endMount(err != nil && (inherited || s.ready.Load() || peerdir.DiskIsDead(s.cfg.Data)))
+	return err
+}
+
+// daemon describes the daemon's process. It is restarted whenever it ends, unless final says otherwise.
+func (s *Supervisor) daemon() child.Process {
+	return child.Process{
+		Name: "daemon", Path: s.self, Args: []string{"serve", "--supervised", "--data", s.cfg.Data}, Out: os.Stderr,
+		Stdin: func() []byte {
+			cfg := DaemonConfig{Config: s.daemonSettings(), Lock: s.lock, Pin: s.pin,
+				Existing: s.ready.Load() || s.reloaded}
+			if !peerdir.HasIdentity(s.cfg.Data) && !cfg.Existing {
+				cfg.Token = s.token
+			}
+			line, err := json.Marshal(cfg)
+			if err != nil {
+				panic(err) // plain data
+			}
+			return append(line, '\n')
+		},
+		Holder:    s.holder,
+		NoConsole: true,
+		Final:     s.final,
+		CheckRoom: func() error { return datadir.CheckRoom(s.cfg.Data) },
+	}
+}
+
+func (s *Supervisor) daemonSettings() cli.Config {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.settings
+}
+
+// conflictsMax is how many starts in a row may find the data directory locked before the supervisor gives up. The
+// previous daemon releases the lock within these tries, so after them another process owns the directory.
+const conflictsMax = 3
+
+// final reports whether the daemon must not be restarted: it was told to end, it has never served, the cluster has
+// refused it, or its data directory belongs to another process or has lost its identity.
+func (s *Supervisor) final(code int) bool {
+	if code < 0 && s.answered.Load() || code > 0 && !s.ready.Load() && s.reloader.retreat() {
+		return false
+	}
+	if code != cli.Conflict {
+		s.conflicts = 0
+		return code == 0 || !s.ready.Load() || code == cli.Refused
+	}
+	s.conflicts++
+	return !s.ready.Load() || s.conflicts >= conflictsMax || !peerdir.HasIdentity(s.cfg.Data)
+}
+
+func (s *Supervisor) sidecar(cfg cli.Config) child.Process {
+	args := []string{"--supervised", "--data", cfg.Data, "--listen", cfg.Plane}
+	if cfg.PlaneOpen {
+		args = append(args, "--open")
+	}
+	if cfg.MapUser+cfg.MapGroup != "" {
+		args = append(args, "--map-user="+cfg.MapUser, "--map-group="+cfg.MapGroup)
+	}
+	if cfg.Weaker {
+		args = append(args, "--weaker-sandbox")
+	}
+	var in func() []byte
+	if !s.lock.IsZero() {
+		args, in = append(args, "--locked"), func() []byte { return s.lock[:] }
+	}
+	return child.Process{
+		Name: "control plane", Path: SidecarBeside(s.self), Args: args, Stdin: in, Out: os.Stderr,
+		Final: func(int) bool { return false }, // a usage error has the same exit code as a panic, so no code is final
+	}
+}
+
+// remember stores the flags as the defaults of the next start.
+func (s *Supervisor) remember() {
+	if s.keep == nil { // a second time would undo `dfsd config set`
+		return
+	}
+	if err := cli.Remember(s.cfg.Data, s.keep); err != nil {
+		s.log.Warn("the flags could not be stored; the next start needs them again", "err", err)
+	} else {
+		s.keep = nil
+	}
+	if s.token != "" { // the peer is a member now
+		os.Remove(filepath.Join(s.cfg.Data, cli.TokenFile))
+	}
+}
+
+// endMount unmounts the drive, in case the daemon has not. failed says that the peer has ended by itself while programs
+// may count on the drive. The mount then stays, unless the peer was removed from its cluster.
+func (s *Supervisor) endMount(failed bool) {
+	if !failed || datadir.Farewell(s.cfg.Data) != "" {
+		peerdir.DetachOwn(s.cfg.Data, s.cfg.Mount, s.log)
+	} else if peerdir.OwnMounts(s.cfg.Data, s.cfg.Mount) > 0 {
+		s.log.Warn("the mount stays and gives errors, so that programs do not write to the local disk; "+
+			"the next start replaces it, and fusermount3 -uz removes it", "mount", s.cfg.Mount)
+	}
+}

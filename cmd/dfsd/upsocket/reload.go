@@ -1,0 +1,85 @@
+package upsocket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"runtime"
+	"time"
+
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// OnlyLinux is the reason why other systems refuse a reload.
+const OnlyLinux = "only on Linux can a mount outlive its daemon"
+
+// ReloadRequest names a reload, so that its outcome is not confused with that of another.
+type ReloadRequest struct{ ID int64 }
+
+// ReloadOutcome is the answer of the new `dfsd up`.
+type ReloadOutcome struct {
+	Version string
+	Serves  bool
+}
+
+// StartFailure says why the peer runs with the settings from before a reload.
+type StartFailure struct{ Why, Next string }
+
+// ReportFailure tells `dfsd up` why its daemon ends.
+func ReportFailure(data string, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	_ = cli.UpClient(data).Ask(ctx, "failed", StartFailure{fault.Text(err), fault.NextStep(err)}, nil) // it is logged
+}
+
+// Reload reloads the peer that runs in data. It returns fault.Refused if the peer needs a restart instead.
+func Reload(ctx context.Context, out io.Writer, data string) error {
+	if runtime.GOOS != "linux" {
+		return NeedsRestart(data, OnlyLinux)
+	}
+	ctx, cancel := context.WithTimeout(ctx, ReloadWithin)
+	defer cancel()
+	if !Answers(ctx, data) {
+		return NeedsRestart(data, "the running version cannot reload")
+	}
+	ask := ReloadRequest{time.Now().UnixNano()}
+	if err := cli.UpClient(data).Ask(ctx, "reload", ask, nil); err != nil {
+		return err
+	}
+	return AwaitReload(ctx, out, data, ask)
+}
+
+// AwaitReload waits for the outcome of a reload that has begun.
+func AwaitReload(ctx context.Context, out io.Writer, data string, ask ReloadRequest) error {
+	var done ReloadOutcome
+	for {
+		err := cli.UpClient(data).Ask(ctx, "reloaded", ask, &done)
+		switch {
+		case err == nil && done.Serves:
+			fmt.Fprintf(out, "reloaded the peer in %s: dfs %s\n", cli.Printable(data), done.Version)
+			return nil
+		case err == nil:
+			fmt.Fprintf(out, "reloaded the peer in %s: dfs %s; it does not serve yet\nnext: dfsctl status\n",
+				cli.Printable(data), done.Version)
+			return nil
+		case !peerdir.Runs(data):
+			return cli.Hint(fault.New("reload", fault.Other, "the peer was stopped or has failed; see its log"), "%s",
+				cli.StartCommand(data))
+		case !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Unreachable), !clock.Sleep(ctx, ReadyPoll):
+			return err
+		}
+	}
+}
+
+// RunsOn ends the text of each refusal.
+const RunsOn = "; the peer runs on as before"
+
+// NeedsRestart returns the refusal of a reload whose job only a restart can do.
+func NeedsRestart(data, why string) error {
+	return cli.Hint(fault.New("reload", fault.Refused, "%s%s", why, RunsOn),
+		"restart it, which ends open files: %s", peerdir.MountAgain(data))
+}

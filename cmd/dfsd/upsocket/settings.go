@@ -1,0 +1,54 @@
+package upsocket
+
+import (
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+// Settings is the output of `dfsd config`.
+type Settings struct {
+	Schema   int                `json:"schema"`
+	InEffect bool               `json:"in_effect"` // the running peer has answered
+	Settings map[string]Setting `json:"settings"`
+	Problem  string             `json:"problem,omitempty"` // with the stored settings
+}
+
+// Setting is one value with its source.
+type Setting struct {
+	cli.Value
+	Pending *cli.Value `json:"pending,omitempty"` // applies after a reload or a restart
+}
+
+// DescribeSettings compares values with their sources. err is the error of reading those.
+func DescribeSettings(values map[string]cli.Value, in *cli.Sources, err error) Settings {
+	doc, stored := Settings{Schema: admin.Schema, Settings: map[string]Setting{}}, values
+	if err == nil {
+		stored = in.Values()
+		_, err = in.Config()
+	}
+	if err != nil {
+		doc.Problem = fault.Text(err)
+	}
+	for name, next := range stored {
+		doc.Settings[name] = Setting{Value: next}
+		if now, known := values[name]; known && now.Text != next.Text && !cli.OnlyAtCreation(name) {
+			doc.Settings[name] = Setting{now, &next}
+		}
+	}
+	return doc
+}
+
+// ChangeRequest asks to store settings, and to reload the peer.
+type ChangeRequest struct {
+	Reload ReloadRequest
+	Change cli.Change
+}
+
+// ChangeOutcome is the answer to a ChangeRequest.
+type ChangeOutcome struct {
+	Values   map[string]cli.Value // all, as stored now
+	Warnings []string
+	Reloads  bool   // the reload has begun
+	Restart  string // why only a restart puts the values into effect
+}

@@ -1,0 +1,33 @@
+// Package upsocket has the messages of the socket on which `dfsd up` answers, and the client of a reload. Package
+// supervisor has the server. The two sides may be different versions, so the fields keep their names.
+package upsocket
+
+import (
+	"context"
+	"time"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/localrpc"
+)
+
+// Times for those who wait for a peer.
+const (
+	ReadyPoll    = 50 * time.Millisecond // between two checks whether it is ready
+	AnswerWithin = 10 * time.Second      // limit for a simple request
+	ReloadWithin = 80 * time.Second      // limit for a whole reload
+)
+
+// Answers reports whether `dfsd up` has its socket. That is missing for a moment at the start, and in a reload.
+func Answers(ctx context.Context, data string) bool {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	for {
+		if c, err := localrpc.Dial(ctx, data, cli.UpSocket); err == nil {
+			return c.Close() == nil
+		}
+		if !clock.Sleep(ctx, ReadyPoll) {
+			return false
+		}
+	}
+}

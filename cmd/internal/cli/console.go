@@ -1,0 +1,55 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+	"time"
+
+	"golang.org/x/term"
+
+	"dfs/cluster/admin"
+)
+
+// NewLog returns a log on standard error.
+func NewLog(level slog.Level) *slog.Logger {
+	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level}))
+}
+
+// ProgressEvery is the time between two updates of a ProgressLine.
+const ProgressEvery = 500 * time.Millisecond
+
+const barWidth = 16
+
+// ProgressLine is "[####------------]  14 s left".
+func ProgressLine(total, left int64, spent time.Duration) string {
+	done := total - left
+	filled := barWidth
+	if total > 0 {
+		filled = int(float64(done) / float64(total) * barWidth)
+	}
+	line := "[" + strings.Repeat("#", filled) + strings.Repeat("-", barWidth-filled) + "]"
+	switch {
+	case left == 0:
+		return line + "  done"
+	case done <= 0:
+		return line
+	}
+	rest := time.Duration(float64(spent) / float64(done) * float64(left)).Round(time.Second)
+	if rest < time.Minute {
+		return fmt.Sprintf("%s  %d s left", line, int(rest/time.Second))
+	}
+	return fmt.Sprintf("%s  %s left", line, rest)
+}
+
+// IsTerminal reports whether f is a terminal.
+func IsTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
+
+// PrintFound lists the members that were found at the addresses of a token.
+func PrintFound(w io.Writer, found []admin.Found) {
+	for _, f := range found {
+		fmt.Fprintf(w, "found %s at %s\n", Printable(f.Name), Printable(f.Addr))
+	}
+}
