@@ -52,8 +52,8 @@ func TestSchedules(t *testing.T) {
 	}
 }
 
-// keepers returns the keepers of two peers, and the kinds of their events.
-func keepers(t *testing.T, at uint32) (a, b *Keeper, events *[]string) {
+// registries returns the registries of two peers, and the kinds of their events.
+func registries(t *testing.T, at uint32) (a, b *Registry, events *[]string) {
 	t.Helper()
 	log, err := statetest.New(mem.New(), nil, 2, 1, time.Now)
 	if err != nil {
@@ -70,8 +70,8 @@ func keepers(t *testing.T, at uint32) (a, b *Keeper, events *[]string) {
 		t.Fatal(err)
 	}
 	events = new([]string)
-	keeper := func(i int) *Keeper {
-		return &Keeper{Self: log.Peers()[i], Levels: log.Machine(), Propose: propose,
+	registry := func(i int) *Registry {
+		return &Registry{Self: log.Peers()[i], Levels: log.Machine(), Propose: propose,
 			Facts: func(fn func(state.View) error) error {
 				r, _ := log.Machine().At(0)
 				defer r.Close()
@@ -86,14 +86,14 @@ func keepers(t *testing.T, at uint32) (a, b *Keeper, events *[]string) {
 			},
 		}
 	}
-	return keeper(0), keeper(1), events
+	return registry(0), registry(1), events
 }
 
 var plan = admin.BackupPlan{Path: "/photos", Repository: "/mnt/usb", Every: day,
 	Access: admin.BackupAccess{Password: []byte("open sesame"), Env: []string{"AWS_SECRET_ACCESS_KEY=hidden"}}}
 
 func TestLifeOfABackup(t *testing.T) {
-	a, b, events := keepers(t, level.Safety)
+	a, b, events := registries(t, level.Safety)
 	ctx := t.Context()
 	must := func(errs ...error) {
 		t.Helper()
@@ -145,7 +145,7 @@ func TestLifeOfABackup(t *testing.T) {
 }
 
 func TestBackupsWaitForAllPeers(t *testing.T) {
-	a, _, _ := keepers(t, level.Safety-1)
+	a, _, _ := registries(t, level.Safety-1)
 	if _, err := a.SetBackup(t.Context(), plan); !errors.Is(err, fault.Unsupported) ||
 		Scheduled(a.Secrets.Data) != nil {
 		t.Errorf("%v, with the secrets %v", err, Scheduled(a.Secrets.Data))
@@ -153,10 +153,11 @@ func TestBackupsWaitForAllPeers(t *testing.T) {
 }
 
 func TestABackupThatMissedALaptopIsNoAlarm(t *testing.T) {
-	k, _, events := keepers(t, level.Safety)
-	doc, err := k.SetBackup(t.Context(), plan)
+	reg, _, events := registries(t, level.Safety)
+	doc, err := reg.SetBackup(t.Context(), plan)
 	if err == nil {
-		err = k.ReportBackup(t.Context(), admin.BackupReport{ID: doc.ID, Taken: time.Now(), Missed: []string{"laptop"}})
+		err = reg.ReportBackup(t.Context(), admin.BackupReport{ID: doc.ID, Taken: time.Now(),
+			Missed: []string{"laptop"}})
 	}
 	if err != nil || !slices.Equal(*events, []string{"backup done"}) {
 		t.Errorf("events %q, %v", *events, err)
@@ -164,10 +165,10 @@ func TestABackupThatMissedALaptopIsNoAlarm(t *testing.T) {
 }
 
 func TestABackupThatMissedAMountIsAnEvent(t *testing.T) {
-	k, _, events := keepers(t, level.Safety)
-	doc, err := k.SetBackup(t.Context(), plan)
+	reg, _, events := registries(t, level.Safety)
+	doc, err := reg.SetBackup(t.Context(), plan)
 	if err == nil {
-		err = k.ReportBackup(t.Context(), admin.BackupReport{ID: doc.ID, Taken: time.Now(), Missed: []string{"b"}})
+		err = reg.ReportBackup(t.Context(), admin.BackupReport{ID: doc.ID, Taken: time.Now(), Missed: []string{"b"}})
 	}
 	if err != nil || !slices.Equal(*events, []string{"snapshot incomplete", "backup done"}) {
 		t.Errorf("events %q, %v", *events, err)

@@ -31,9 +31,9 @@ type Disk interface {
 	Use(ctx context.Context, fn func() error) error
 }
 
-// copies is the part of a Keeper that serves further disks.
+// copies is the part of a Saver that serves further disks.
 type copies struct {
-	mu      clock.Mutex // held for a round over the disks; taken before Keeper.mu
+	mu      clock.Mutex // held for a round over the disks; taken before Saver.mu
 	on      map[Disk]*diskCopy
 	busy    sync.Map // the directories that are being written, perhaps by a call that Disk.Use has abandoned
 	problem atomic.Pointer[error]
@@ -75,91 +75,91 @@ func (c *diskCopy) due(now time.Time, index uint64, daily bool) bool {
 }
 
 // CopyProblem returns why a further disk lacks a recent copy of the checkpoint, or nil.
-func (k *Keeper) CopyProblem() error {
-	if err := k.copies.problem.Load(); err != nil {
+func (sv *Saver) CopyProblem() error {
+	if err := sv.copies.problem.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
 // RenewCopies replaces the copies on all further disks now, and so wakes them. CopyProblem tells of failures.
-func (k *Keeper) RenewCopies(ctx context.Context) { k.renewCopies(ctx, time.Now().UTC(), always) }
+func (sv *Saver) RenewCopies(ctx context.Context) { sv.renewCopies(ctx, time.Now().UTC(), always) }
 
 // FinishCopies brings the copies up to date at a clean stop. A copy that is not complete when ctx ends stays as it was.
-func (k *Keeper) FinishCopies(ctx context.Context) { k.renewCopies(ctx, time.Now().UTC(), atStop) }
+func (sv *Saver) FinishCopies(ctx context.Context) { sv.renewCopies(ctx, time.Now().UTC(), atStop) }
 
 // runCopies keeps the copies recent until ctx ends.
-func (k *Keeper) runCopies(ctx context.Context) {
+func (sv *Saver) runCopies(ctx context.Context) {
 	for range clock.Ticks(ctx, lookEvery) {
-		k.renewCopies(ctx, time.Now().UTC(), whenDue)
+		sv.renewCopies(ctx, time.Now().UTC(), whenDue)
 	}
 }
 
 // renewCopies writes the copies of an occasion. now has no monotonic reading, so that a suspension counts.
-func (k *Keeper) renewCopies(ctx context.Context, now time.Time, on occasion) {
-	if k.o.Disks == nil || !k.o.Serves() && on != atStop || k.Applied() == 0 {
+func (sv *Saver) renewCopies(ctx context.Context, now time.Time, on occasion) {
+	if sv.o.Disks == nil || !sv.o.Serves() && on != atStop || sv.Applied() == 0 {
 		return
 	}
-	k.copies.mu.Lock()
-	defer k.copies.mu.Unlock()
-	disks := k.o.Disks()
-	maps.DeleteFunc(k.copies.on, func(d Disk, _ *diskCopy) bool { return !slices.Contains(disks, d) })
-	renew := sync.OnceValue(func() error { return k.renew(ctx, false) })
-	burst, open := k.o.Burst()
+	sv.copies.mu.Lock()
+	defer sv.copies.mu.Unlock()
+	disks := sv.o.Disks()
+	maps.DeleteFunc(sv.copies.on, func(d Disk, _ *diskCopy) bool { return !slices.Contains(disks, d) })
+	renew := sync.OnceValue(func() error { return sv.renew(ctx, false) })
+	burst, open := sv.o.Burst()
 	for _, d := range disks {
-		c := k.copies.on[d]
+		c := sv.copies.on[d]
 		if c == nil {
 			c = &diskCopy{used: true, moved: now, burst: burst}
-			k.copies.on[d] = c
+			sv.copies.on[d] = c
 		}
 		if mark := d.Mark(); mark != c.mark {
 			c.used, c.mark, c.moved = true, mark, now
-		} else if c.index == k.Applied() && now.Sub(c.moved) >= copyInUse {
+		} else if c.index == sv.Applied() && now.Sub(c.moved) >= copyInUse {
 			c.used = false // the copy knows all its blocks, and it may be asleep by now
 		}
 	}
 	// A stop has little time, so the disks that may have to wake up come last.
-	slices.SortStableFunc(disks, func(a, b Disk) int { return k.copies.on[b].moved.Compare(k.copies.on[a].moved) })
+	slices.SortStableFunc(disks, func(a, b Disk) int { return sv.copies.on[b].moved.Compare(sv.copies.on[a].moved) })
 	var problem error
 	var kept string
 	for _, d := range disks {
-		c := k.copies.on[d]
+		c := sv.copies.on[d]
 		daily := on == atStop || open && !c.burst.Equal(burst)
-		due := func() bool { return on == always || c.due(now, k.Applied(), daily) }
+		due := func() bool { return on == always || c.due(now, sv.Applied(), daily) }
 		if due() {
 			c.burst = burst
 		}
-		if err := k.renewCopy(ctx, d, c, now, due, renew); ctx.Err() != nil {
+		if err := sv.renewCopy(ctx, d, c, now, due, renew); ctx.Err() != nil {
 			return
 		} else if err != nil {
 			c.err = fmt.Errorf("%s has no recent copy of the metadata: %s", d.Dir(), fault.Text(err))
 			if c.retry == 0 {
-				k.o.Log.Warn("cannot copy the checkpoint to a disk", "dir", d.Dir(), "err", err)
-				k.o.OnProblem(c.err)
+				sv.o.Log.Warn("cannot copy the checkpoint to a disk", "dir", d.Dir(), "err", err)
+				sv.o.OnProblem(c.err)
 			}
 			c.tried, c.used, c.retry = now, false, min(max(2*c.retry, copyRetry), copyIdle)
 		}
 		problem, kept = cmp.Or(problem, c.err), cmp.Or(kept, c.kept)
 	}
-	k.copies.kept.Store(&kept)
-	k.copies.problem.Store(&problem)
+	sv.copies.kept.Store(&kept)
+	sv.copies.problem.Store(&problem)
 }
 
 // renewCopy does the work of renewCopies for one disk. renew brings the checkpoint itself up to date.
-func (k *Keeper) renewCopy(
+func (sv *Saver) renewCopy(
 	ctx context.Context, d Disk, c *diskCopy, now time.Time, due func() bool, renew func() error,
 ) error {
 	if !c.read && due() {
-		head, err := k.findCopy(ctx, d)
+		head, err := sv.findCopy(ctx, d)
 		if err == nil {
-			err = k.findKept(ctx, d, c)
+			err = sv.findKept(ctx, d, c)
 		}
 		if err != nil {
 			return err
 		}
 		c.read, c.index, c.tried, c.err = true, head.Index, time.Unix(0, head.Taken), nil
 	} else if c.kept != "" {
-		_ = k.findKept(ctx, d, c) // after an error the finding stands
+		_ = sv.findKept(ctx, d, c) // after an error the finding stands
 	}
 	if !due() {
 		return nil
@@ -167,7 +167,7 @@ func (k *Keeper) renewCopy(
 	if err := renew(); err != nil {
 		return err
 	}
-	index, err := k.writeCopy(ctx, d, now)
+	index, err := sv.writeCopy(ctx, d, now)
 	if err == nil {
 		*c = diskCopy{read: true, index: index, tried: now, mark: c.mark, burst: c.burst, kept: c.kept}
 	}
@@ -176,11 +176,11 @@ func (k *Keeper) renewCopy(
 
 // findCopy returns the head of the copy on a disk, or zero if it has none that can be used. A copy that is newer than
 // the state moves aside: the data directory was restored from a backup, and no other peer has the later changes.
-func (k *Keeper) findCopy(ctx context.Context, d Disk) (Head, error) {
+func (sv *Saver) findCopy(ctx context.Context, d Disk) (Head, error) {
 	var head Head
-	lost, alone := k.lostEntries(), k.o.Alone()
+	lost, alone := sv.lostEntries(), sv.o.Alone()
 	err := d.Use(ctx, func() error {
-		r, err := Open(Path(d.Dir()), k.o.Cipher)
+		r, err := Open(Path(d.Dir()), sv.o.Cipher)
 		if errors.Is(err, fault.NotExist) || errors.Is(err, fault.Corrupt) {
 			return nil
 		} else if err != nil {
@@ -189,9 +189,9 @@ func (k *Keeper) findCopy(ctx context.Context, d Disk) (Head, error) {
 		switch r.Close(); {
 		case lost(r.Head) && alone:
 			to, err := disk.KeepAside(d.Dir(), fileName)
-			k.o.Log.Warn("the checkpoint on a disk is newer than the state, and is put aside", "to", to, "err", err)
+			sv.o.Log.Warn("the checkpoint on a disk is newer than the state, and is put aside", "to", to, "err", err)
 			return err
-		case !lost(r.Head) && r.Owner == k.o.Owner:
+		case !lost(r.Head) && r.Owner == sv.o.Owner:
 			head = r.Head
 		}
 		return nil
@@ -203,18 +203,18 @@ func (k *Keeper) findCopy(ctx context.Context, d Disk) (Head, error) {
 }
 
 // writeCopy copies the checkpoint to a disk, and returns its index. The copy is encrypted even if the cluster is not.
-func (k *Keeper) writeCopy(ctx context.Context, d Disk, now time.Time) (uint64, error) {
-	k.mu.Lock()
-	r, err := Open(Path(k.o.Dir), k.o.Cipher)
-	k.copies.source.Store(r)
-	k.mu.Unlock() // the disk may hang; a newer checkpoint is another file
-	defer k.copies.source.Store(nil)
+func (sv *Saver) writeCopy(ctx context.Context, d Disk, now time.Time) (uint64, error) {
+	sv.mu.Lock()
+	r, err := Open(Path(sv.o.Dir), sv.o.Cipher)
+	sv.copies.source.Store(r)
+	sv.mu.Unlock() // the disk may hang; a newer checkpoint is another file
+	defer sv.copies.source.Store(nil)
 	if err != nil {
 		return 0, err
 	}
 	defer r.Close() // that also ends an abandoned copy
 	head := Head{Owner: r.Owner, Index: r.Index, Encrypted: true, Taken: now.UnixNano()}
-	k.copies.first = min(cmp.Or(k.copies.first, head.Taken), head.Taken)
+	sv.copies.first = min(cmp.Or(sv.copies.first, head.Taken), head.Taken)
 	room := func(more int64) error {
 		left, err := d.Room()
 		if err == nil && left < more {
@@ -223,11 +223,11 @@ func (k *Keeper) writeCopy(ctx context.Context, d Disk, now time.Time) (uint64, 
 		return errors.Join(err, ctx.Err())
 	}
 	return head.Index, d.Use(ctx, func() error {
-		if _, busy := k.copies.busy.LoadOrStore(d.Dir(), true); busy {
+		if _, busy := sv.copies.busy.LoadOrStore(d.Dir(), true); busy {
 			return fault.New("checkpoint", fault.Busy, "an earlier write to the disk has not returned")
 		}
-		defer k.copies.busy.Delete(d.Dir())
-		if err := writeFreshIn(d.Dir(), head, k.o.Cipher, r.Next, room); err != nil {
+		defer sv.copies.busy.Delete(d.Dir())
+		if err := writeFreshIn(d.Dir(), head, sv.o.Cipher, r.Next, room); err != nil {
 			return err
 		}
 		return promote(d.Dir())

@@ -11,8 +11,8 @@ import (
 
 // RolledBack returns a directory on a further disk with metadata that the state has lost, or "". It does so until a
 // person removes that directory.
-func (k *Keeper) RolledBack() string {
-	if kept := k.copies.kept.Load(); kept != nil {
+func (sv *Saver) RolledBack() string {
+	if kept := sv.copies.kept.Load(); kept != nil {
 		return *kept
 	}
 	return ""
@@ -20,16 +20,16 @@ func (k *Keeper) RolledBack() string {
 
 // lostEntries returns a function that reports whether a copy has entries that the data directory has lost. The log uses
 // their indexes again, so the copy of an earlier run is compared with the log's end at the start. copies.mu is held.
-func (k *Keeper) lostEntries() func(Head) bool {
-	applied, first := k.Applied(), k.copies.first
+func (sv *Saver) lostEntries() func(Head) bool {
+	applied, first := sv.Applied(), sv.copies.first
 	return func(h Head) bool {
 		earlier := first == 0 || h.Taken < first
-		return h.Index > applied || earlier && h.Owner == k.o.Owner && k.began > 0 && h.Index > k.began
+		return h.Index > applied || earlier && h.Owner == sv.o.Owner && sv.began > 0 && h.Index > sv.began
 	}
 }
 
 // findKept updates c.kept, and reports a new finding.
-func (k *Keeper) findKept(ctx context.Context, d Disk, c *diskCopy) error {
+func (sv *Saver) findKept(ctx context.Context, d Disk, c *diskCopy) error {
 	var kept string
 	if err := d.Use(ctx, func() error {
 		if all := disk.Asides(d.Dir()); len(all) > 0 {
@@ -40,7 +40,7 @@ func (k *Keeper) findKept(ctx context.Context, d Disk, c *diskCopy) error {
 		return err
 	}
 	if kept != "" && c.kept == "" {
-		k.o.OnRollback(kept)
+		sv.o.OnRollback(kept)
 	}
 	c.kept = kept
 	return nil

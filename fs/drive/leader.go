@@ -68,7 +68,7 @@ func (l *Leader) Reported(from cluster.PeerID, w message.Note) {
 }
 
 // Round does the short tasks once, and passes their errors to warn.
-func (l *Leader) Round(ctx context.Context, keeper *repair.Keeper, warn func(what string, err error)) {
+func (l *Leader) Round(ctx context.Context, repairer *repair.Repairer, warn func(what string, err error)) {
 	reports := l.AllReports()
 	view := l.Roster.View()
 	var absent []cluster.PeerID
@@ -78,16 +78,16 @@ func (l *Leader) Round(ctx context.Context, keeper *repair.Keeper, warn func(wha
 		}
 	}
 	if began := time.Now(); began.After(l.settling) {
-		warn("commits are not settled", keeper.Settle(ctx, reports, absent))
+		warn("commits are not settled", repairer.Settle(ctx, reports, absent))
 		l.settling = time.Now().Add(min(settleShare*time.Since(began), settleLater))
 	}
 	sessions, err := l.Store.Sessions()
 	warn("cannot read the sessions", err)
-	l.EndDelegations(ctx, keeper)
+	l.EndDelegations(ctx, repairer)
 	lockers, over, err := l.lockers()
 	warn("locks cannot be read", err)
 	warn("sessions are not ended", l.expire(ctx, sessions, lockers))
-	warn("locks of ended sessions are not freed", keeper.EndLocks(ctx, over))
+	warn("locks of ended sessions are not freed", repairer.EndLocks(ctx, over))
 }
 
 // Unseen implements repair.Cluster.Unseen.

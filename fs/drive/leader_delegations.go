@@ -23,7 +23,7 @@ const (
 type lapse struct{ began, silentSince time.Time }
 
 // EndDelegations ends the delegations of mounts that stay without a lease.
-func (l *Leader) EndDelegations(ctx context.Context, keeper *repair.Keeper) {
+func (l *Leader) EndDelegations(ctx context.Context, repairer *repair.Repairer) {
 	over, files, err := l.overDelegations()
 	for _, op := range files {
 		if err == nil {
@@ -31,7 +31,7 @@ func (l *Leader) EndDelegations(ctx context.Context, keeper *repair.Keeper) {
 		}
 	}
 	if err == nil {
-		err = keeper.EndDelegations(ctx, over)
+		err = repairer.EndDelegations(ctx, over)
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, statelog.ErrFetching) {
 		l.Log.Warn("cannot end the delegations of lost mounts", "err", err)

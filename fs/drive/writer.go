@@ -12,7 +12,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// Pins tells which files are pinned. See pin.Keeper.
+// Pins tells which files are pinned. See pin.Set.
 type Pins interface {
 	Covers(view func() (meta.View, error), ino meta.Ino) (covered, fits bool)
 }

@@ -9,17 +9,17 @@ type places struct {
 	beside map[meta.Ino]bool
 }
 
-func (k *Keeper) publishPlaces() {
-	if len(k.trees) == 0 {
-		k.places.Store(nil)
+func (set *Set) publishPlaces() {
+	if len(set.trees) == 0 {
+		set.places.Store(nil)
 		return
 	}
 	p := &places{roots: map[meta.Ino]bool{}, beside: map[meta.Ino]bool{}}
-	for _, t := range k.trees {
+	for _, t := range set.trees {
 		p.roots[t.root] = p.roots[t.root] || t.fits
 		p.beside[t.beside] = p.beside[t.beside] || t.fits
 	}
-	k.places.Store(p)
+	set.places.Store(p)
 }
 
 // ancestorsMax limits the directories that Covers reads.
@@ -28,8 +28,8 @@ const ancestorsMax = 256
 // Covers reports whether a pin will probably hold the bytes that are now written to a file, and whether that pin fits
 // into the cache. It does not wait for the trees, which lag behind, and lack the files that are not in the log yet.
 // Instead it looks for a pin above the file, in a view of the writer.
-func (k *Keeper) Covers(view func() (meta.View, error), ino meta.Ino) (covered, fits bool) {
-	p := k.places.Load()
+func (set *Set) Covers(view func() (meta.View, error), ino meta.Ino) (covered, fits bool) {
+	p := set.places.Load()
 	if p == nil {
 		return false, false
 	}

@@ -33,21 +33,21 @@ type try struct {
 }
 
 // fetchAll fetches the wanted files, and repeats failed tries.
-func (k *Keeper) fetchAll(ctx context.Context) {
+func (set *Set) fetchAll(ctx context.Context) {
 	var again <-chan time.Time // nil if no try has failed since the last repetition
 	pause, failed, told := retryFirst, 0, false
 	for ctx.Err() == nil {
-		tries := k.nextTries(ctx)
-		k.fetch(ctx, tries)
-		n, err := k.record(ctx, tries)
+		tries := set.nextTries(ctx)
+		set.fetch(ctx, tries)
+		n, err := set.record(ctx, tries)
 		if failed += n; err != nil && !told && ctx.Err() == nil {
-			k.o.Log.Warn("pinned files cannot be fetched yet; see dfsctl pin list", "err", err)
+			set.o.Log.Warn("pinned files cannot be fetched yet; see dfsctl pin list", "err", err)
 			told = true
 		}
 		if len(tries) == 0 {
-			_ = k.o.Cache.Sync(ctx) // after a failure the cache doubts its pieces
+			_ = set.o.Cache.Sync(ctx) // after a failure the cache doubts its pieces
 		} else {
-			clock.Wake(k.wanted)
+			clock.Wake(set.wanted)
 		}
 		switch {
 		case again != nil:
@@ -58,20 +58,20 @@ func (k *Keeper) fetchAll(ctx context.Context) {
 			pause, told = retryFirst, false
 		}
 		select {
-		case <-k.wanted:
+		case <-set.wanted:
 		case <-again:
 			again = nil
-			_ = k.inTurn(ctx, func() error { k.retry(false); return nil })
-		case <-k.o.Cache.Doubted():
-			_ = k.inTurn(ctx, func() error { k.retry(true); return nil })
+			_ = set.inTurn(ctx, func() error { set.retry(false); return nil })
+		case <-set.o.Cache.Doubted():
+			_ = set.inTurn(ctx, func() error { set.retry(true); return nil })
 		case <-ctx.Done():
 		}
 	}
 }
 
 // retry queues the files that are known to lack blocks, or looks at all files.
-func (k *Keeper) retry(all bool) {
-	for _, t := range k.trees {
+func (set *Set) retry(all bool) {
+	for _, t := range set.trees {
 		if all {
 			for ino := range t.nodes {
 				t.want(ino)
@@ -85,21 +85,21 @@ func (k *Keeper) retry(all bool) {
 }
 
 // forgetFailures makes the files that lack blocks count as untried.
-func (k *Keeper) forgetFailures() {
-	for _, t := range k.trees {
+func (set *Set) forgetFailures() {
+	for _, t := range set.trees {
 		for ino := range t.lacking {
 			t.lacking[ino] = nil
 		}
 	}
-	k.retry(false)
+	set.retry(false)
 }
 
 // nextTries takes some wanted files of each tree. It takes none before the cache may evict, because room could be
 // missing only for that reason.
-func (k *Keeper) nextTries(ctx context.Context) (tries []*try) {
-	_ = k.inTurn(ctx, func() error {
-		for _, t := range k.trees {
-			for i := 0; k.known && i < batchFiles && len(t.wanted) > 0; i++ {
+func (set *Set) nextTries(ctx context.Context) (tries []*try) {
+	_ = set.inTurn(ctx, func() error {
+		for _, t := range set.trees {
+			for i := 0; set.known && i < batchFiles && len(t.wanted) > 0; i++ {
 				if n := t.nodes[t.wanted[0]]; n != nil {
 					n.wanted = false
 					tries = append(tries, &try{tree: t, ino: t.wanted[0]})
@@ -113,7 +113,7 @@ func (k *Keeper) nextTries(ctx context.Context) (tries []*try) {
 }
 
 // fetch carries the tries out. It reads the maps again, because replicas move without a change of the spans.
-func (k *Keeper) fetch(ctx context.Context, tries []*try) {
+func (set *Set) fetch(ctx context.Context, tries []*try) {
 	var all errgroup.Group
 	all.SetLimit(fetchers)
 	var mu sync.Mutex // guards the errors of the tries
@@ -124,14 +124,14 @@ func (k *Keeper) fetch(ctx context.Context, tries []*try) {
 			t.err = cmp.Or(t.err, err)
 		}
 		for from := int64(0); from >= 0 && ctx.Err() == nil; {
-			m, next, err := k.extents(t.ino, from)
+			m, next, err := set.extents(t.ino, from)
 			if from = next; !errors.Is(err, fault.NotExist) {
 				fail(err)
 			}
 			for _, e := range m {
 				all.Go(func() error {
-					fail(k.o.Cache.Keep(ctx, e.Span, func(ctx context.Context, s blockstore.Span, dst []byte) error {
-						return k.o.Fetch(ctx, s, e.Location, dst)
+					fail(set.o.Cache.Keep(ctx, e.Span, func(ctx context.Context, s blockstore.Span, dst []byte) error {
+						return set.o.Fetch(ctx, s, e.Location, dst)
 					}))
 					return nil
 				})
@@ -141,8 +141,8 @@ func (k *Keeper) fetch(ctx context.Context, tries []*try) {
 	all.Wait()
 }
 
-func (k *Keeper) extents(ino meta.Ino, from int64) (m extent.Map, next int64, err error) {
-	v, err := k.o.View()
+func (set *Set) extents(ino meta.Ino, from int64) (m extent.Map, next int64, err error) {
+	v, err := set.o.View()
 	if err != nil {
 		return nil, -1, err
 	}
@@ -151,8 +151,8 @@ func (k *Keeper) extents(ino meta.Ino, from int64) (m extent.Map, next int64, er
 }
 
 // record notes the results of tries. It returns the number of files that still lack blocks, and one of their errors.
-func (k *Keeper) record(ctx context.Context, tries []*try) (failed int, why error) {
-	_ = k.inTurn(ctx, func() error {
+func (set *Set) record(ctx context.Context, tries []*try) (failed int, why error) {
+	_ = set.inTurn(ctx, func() error {
 		for _, t := range tries {
 			switch n := t.tree.nodes[t.ino]; {
 			case n == nil:
@@ -160,7 +160,7 @@ func (k *Keeper) record(ctx context.Context, tries []*try) (failed int, why erro
 				delete(t.tree.lacking, t.ino)
 			case !n.wanted: // otherwise its map has changed, and the error may concern the old one
 				t.tree.lacking[t.ino] = t.err
-				k.noRoom = k.noRoom || errors.Is(t.err, fault.NoSpace)
+				set.noRoom = set.noRoom || errors.Is(t.err, fault.NoSpace)
 				failed, why = failed+1, cmp.Or(why, t.err)
 			}
 		}

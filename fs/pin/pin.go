@@ -1,12 +1,12 @@
 // Package pin keeps trees of the drive complete in this peer's cache, so that they can be read without any other peer.
 //
 // A pin is a path and a user. It is a matter of this machine alone: nothing about it is in the log. For each pin, the
-// Keeper has a tree with the directories and the spans of the files, and holds their extents in the cache. One
+// Set has a tree with the directories and the spans of the files, and holds their extents in the cache. One
 // goroutine reads those inodes again that the log has touched (tree.go). Another fetches the missing spans (fetch.go).
 // A Status is always counted from the cache itself. Pins that do not fit give way to the others (room.go), and the
 // mount asks which of its own writes belong into the cache (covers.go).
 //
-// Keeper.turn guards the trees. It is a channel with one slot, because it is held while the local state is read. It is
+// Set.turn guards the trees. It is a channel with one slot, because it is held while the local state is read. It is
 // never held while other peers are asked.
 package pin
 
@@ -45,7 +45,7 @@ type Rights interface {
 	MayRead(v *meta.Image, n meta.Inode) (bool, error)
 }
 
-// Options are the parts that a Keeper uses. All are required.
+// Options are the parts that a Set uses. All are required.
 type Options struct {
 	File     string // the list of pins
 	Cipher   *crypt.Local
@@ -62,8 +62,8 @@ type Options struct {
 // pinsMax limits the pins of one machine, because each of their paths is looked up after every change of the drive.
 const pinsMax = 256
 
-// Keeper keeps the pins of one peer. It is safe for concurrent use.
-type Keeper struct {
+// Set has the pins of one peer. It is safe for concurrent use.
+type Set struct {
 	o       Options
 	changed chan struct{} // wakes follow
 	wanted  chan struct{} // wakes fetchAll
@@ -82,96 +82,97 @@ type Keeper struct {
 }
 
 // Open reads the list of pins. If that fails, List says so.
-func Open(o Options) *Keeper {
-	k := &Keeper{o: o, changed: make(chan struct{}, 1), wanted: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+func Open(o Options) *Set {
+	set := &Set{o: o, changed: make(chan struct{}, 1), wanted: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 	var pins []Pin
-	if pins, k.unread = load(o.File, o.Cipher); k.unread != nil {
-		o.Log.Error("cannot read the list of pins: no files are kept for reading without the cluster", "err", k.unread)
+	if pins, set.unread = load(o.File, o.Cipher); set.unread != nil {
+		o.Log.Error("cannot read the list of pins: no files are kept for reading without the cluster", "err",
+			set.unread)
 	}
 	for _, p := range pins {
-		k.trees = append(k.trees, k.newTree(p))
+		set.trees = append(set.trees, set.newTree(p))
 	}
-	k.listChanged()
-	return k
+	set.listChanged()
+	return set
 }
 
 // Run follows the drive and fetches, until ctx ends.
-func (k *Keeper) Run(ctx context.Context) error {
+func (set *Set) Run(ctx context.Context) error {
 	var all sync.WaitGroup
-	all.Go(func() { k.fetchAll(ctx) })
-	k.follow(ctx)
+	all.Go(func() { set.fetchAll(ctx) })
+	set.follow(ctx)
 	all.Wait()
 	return nil
 }
 
 // inTurn runs fn while no other goroutine uses the trees.
-func (k *Keeper) inTurn(ctx context.Context, fn func() error) error {
+func (set *Set) inTurn(ctx context.Context, fn func() error) error {
 	select {
-	case k.turn <- struct{}{}:
-		defer func() { <-k.turn }()
+	case set.turn <- struct{}{}:
+		defer func() { <-set.turn }()
 	case <-ctx.Done():
 		return fault.Because("pin", fault.EndOf(ctx), ctx.Err())
 	}
 	err := fn()
 	pending := 0
-	for _, t := range k.trees {
+	for _, t := range set.trees {
 		pending += len(t.stale) + len(t.lacking)
 	}
-	k.pending.Store(int64(pending))
+	set.pending.Store(int64(pending))
 	return err
 }
 
 // Counts returns the number of pins, and of their inodes that must still be read or fetched. It does not wait.
-func (k *Keeper) Counts() (pins, pending int64) { return k.pins.Load(), k.pending.Load() }
+func (set *Set) Counts() (pins, pending int64) { return set.pins.Load(), set.pending.Load() }
 
 // Add adds a pin, or replaces that of the same path and user. The caller has checked that the user may read the path.
-func (k *Keeper) Add(ctx context.Context, p Pin) error {
-	return k.inTurn(ctx, func() error {
+func (set *Set) Add(ctx context.Context, p Pin) error {
+	return set.inTurn(ctx, func() error {
 		same := func(q Pin) bool { return q.Path == p.Path && q.UID == p.UID }
-		i := slices.IndexFunc(k.trees, func(t *tree) bool { return same(t.Pin) })
-		if i < 0 && len(k.trees) >= pinsMax {
+		i := slices.IndexFunc(set.trees, func(t *tree) bool { return same(t.Pin) })
+		if i < 0 && len(set.trees) >= pinsMax {
 			return fault.Advise(fault.New("pin", fault.Quota, "this machine has %d pins already", pinsMax),
 				"pin a directory instead of its files")
 		}
-		if err := k.save(append(k.without(same), p)); err != nil {
+		if err := set.save(append(set.without(same), p)); err != nil {
 			return err
 		}
 		if i < 0 {
-			k.trees = append(k.trees, k.newTree(p))
+			set.trees = append(set.trees, set.newTree(p))
 		} else {
-			k.trees[i].Pin, k.trees[i].rights = p, k.o.RightsOf(p)
-			k.trees[i].touch(nil, true)
-			k.forgetFailures()
+			set.trees[i].Pin, set.trees[i].rights = p, set.o.RightsOf(p)
+			set.trees[i].touch(nil, true)
+			set.forgetFailures()
 		}
-		k.listChanged()
+		set.listChanged()
 		return nil
 	})
 }
 
 // Remove removes the pins for which match is true, and returns their number. Their data stays until room is needed.
-func (k *Keeper) Remove(ctx context.Context, match func(Pin) bool) (removed int, err error) {
-	err = k.inTurn(ctx, func() error {
-		rest := k.without(match)
-		if removed = len(k.trees) - len(rest); removed == 0 {
-			return k.unread
+func (set *Set) Remove(ctx context.Context, match func(Pin) bool) (removed int, err error) {
+	err = set.inTurn(ctx, func() error {
+		rest := set.without(match)
+		if removed = len(set.trees) - len(rest); removed == 0 {
+			return set.unread
 		}
-		if err := k.save(rest); err != nil {
+		if err := set.save(rest); err != nil {
 			return err
 		}
-		k.trees = slices.DeleteFunc(k.trees, func(t *tree) bool {
+		set.trees = slices.DeleteFunc(set.trees, func(t *tree) bool {
 			if match(t.Pin) {
 				t.clear()
 			}
 			return match(t.Pin)
 		})
-		k.listChanged()
+		set.listChanged()
 		return nil
 	})
 	return removed, err
 }
 
-func (k *Keeper) without(match func(Pin) bool) (rest []Pin) {
-	for _, t := range k.trees {
+func (set *Set) without(match func(Pin) bool) (rest []Pin) {
+	for _, t := range set.trees {
 		if !match(t.Pin) {
 			rest = append(rest, t.Pin)
 		}
@@ -180,28 +181,28 @@ func (k *Keeper) without(match func(Pin) bool) (rest []Pin) {
 }
 
 // save writes the list of pins. It replaces a damaged one, but none that may become readable again.
-func (k *Keeper) save(pins []Pin) error {
-	if k.unread != nil && !errors.Is(k.unread, fault.Corrupt) {
-		return fault.Advise(k.unread, "make the file readable, then dfsd reload")
+func (set *Set) save(pins []Pin) error {
+	if set.unread != nil && !errors.Is(set.unread, fault.Corrupt) {
+		return fault.Advise(set.unread, "make the file readable, then dfsd reload")
 	}
-	err := store(k.o.File, k.o.Cipher, pins)
+	err := store(set.o.File, set.o.Cipher, pins)
 	if err == nil {
-		k.unread = nil
+		set.unread = nil
 	}
 	return err
 }
 
-func (k *Keeper) listChanged() {
-	slices.SortFunc(k.trees, func(a, b *tree) int {
+func (set *Set) listChanged() {
+	slices.SortFunc(set.trees, func(a, b *tree) int {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.UID, b.UID))
 	})
-	k.pins.Store(int64(len(k.trees)))
-	if len(k.trees) > 0 {
-		k.o.Touched.Follow(k.changed)
+	set.pins.Store(int64(len(set.trees)))
+	if len(set.trees) > 0 {
+		set.o.Touched.Follow(set.changed)
 	} else {
-		k.o.Touched.Follow(nil)
+		set.o.Touched.Follow(nil)
 	}
-	clock.Wake(k.changed)
+	clock.Wake(set.changed)
 }
 
 const (
@@ -211,13 +212,13 @@ const (
 )
 
 // follow keeps the trees equal to the state.
-func (k *Keeper) follow(ctx context.Context) {
-	for clock.Await(ctx, k.changed) {
+func (set *Set) follow(ctx context.Context) {
+	for clock.Await(ctx, set.changed) {
 		began := time.Now()
 		var more, save bool
-		err := k.inTurn(ctx, func() (err error) {
-			if more, err = k.step(); err == nil && !more {
-				save, k.dirty = k.dirty, false
+		err := set.inTurn(ctx, func() (err error) {
+			if more, err = set.step(); err == nil && !more {
+				save, set.dirty = set.dirty, false
 			}
 			return err
 		})
@@ -228,10 +229,10 @@ func (k *Keeper) follow(ctx context.Context) {
 		case more:
 			pause = 0
 		case save:
-			_ = k.o.SaveState(ctx) // it fails only when the peer ends
+			_ = set.o.SaveState(ctx) // it fails only when the peer ends
 		}
 		if more {
-			clock.Wake(k.changed)
+			clock.Wake(set.changed)
 		}
 		clock.Sleep(ctx, pause)
 	}
@@ -241,37 +242,37 @@ func (k *Keeper) follow(ctx context.Context) {
 const stepInodes = 2048
 
 // step brings the trees nearer to the newest state, and reports whether more steps are needed.
-func (k *Keeper) step() (more bool, err error) {
-	if len(k.trees) > 0 {
-		inos, all := k.o.Touched.Take()
-		for _, t := range k.trees {
+func (set *Set) step() (more bool, err error) {
+	if len(set.trees) > 0 {
+		inos, all := set.o.Touched.Take()
+		for _, t := range set.trees {
 			t.touch(inos, all)
 		}
-		v, err := k.o.View()
+		v, err := set.o.View()
 		if err != nil {
 			return true, err
 		}
 		defer v.Close()
-		for _, t := range k.trees {
+		for _, t := range set.trees {
 			if err := t.update(v, stepInodes); err != nil {
 				return true, err
 			}
 			more = more || len(t.stale) > 0
 		}
 	}
-	if k.known || !more {
-		k.shareRoom()
+	if set.known || !more {
+		set.shareRoom()
 	}
-	k.publishPlaces()
-	if k.noRoom && k.freed {
-		k.noRoom = false
-		k.forgetFailures()
+	set.publishPlaces()
+	if set.noRoom && set.freed {
+		set.noRoom = false
+		set.forgetFailures()
 	}
-	k.freed = false
-	if !more && !k.known {
-		k.known = true
-		k.o.Cache.BeginEvicting()
-		k.retry(true) // a smaller cache has lost held extents
+	set.freed = false
+	if !more && !set.known {
+		set.known = true
+		set.o.Cache.BeginEvicting()
+		set.retry(true) // a smaller cache has lost held extents
 	}
 	return more, nil
 }

@@ -11,17 +11,17 @@ import (
 //
 // Trees that fitted before come first, so a new pin displaces none. Among them, the one that has grown most comes last.
 // After a start that history is unknown, and the trees that lack least come first.
-func (k *Keeper) shareRoom() {
-	if len(k.trees) == 0 {
+func (set *Set) shareRoom() {
+	if len(set.trees) == 0 {
 		return
 	}
 	var old, others, fitting []*tree
 	asks := map[*tree]int64{}
-	for _, t := range k.trees {
+	for _, t := range set.trees {
 		switch {
 		case t.fits:
 			old, asks[t] = append(old, t), t.need-t.needed
-		case !k.known:
+		case !set.known:
 			others, asks[t] = append(others, t), t.absent()
 		case len(t.stale) == 0: // otherwise its size is not known yet
 			others, asks[t] = append(others, t), t.need
@@ -30,7 +30,7 @@ func (k *Keeper) shareRoom() {
 	modest := func(a, b *tree) int { return cmp.Or(cmp.Compare(asks[a], asks[b]), cmp.Compare(a.need, b.need)) }
 	slices.SortStableFunc(old, modest)
 	slices.SortStableFunc(others, modest)
-	left := k.o.Cache.Capacity()
+	left := set.o.Cache.Capacity()
 	for _, t := range append(old, others...) {
 		t.needed = t.need
 		if slices.ContainsFunc(fitting, t.within) {
@@ -57,7 +57,7 @@ func (t *tree) within(outer *tree) bool { return t.need <= outer.need && outer.n
 func (t *tree) absent() (bytes int64) {
 	for _, n := range t.nodes {
 		for _, s := range n.spans {
-			present, _ := t.k.o.Cache.Has(s)
+			present, _ := t.set.o.Cache.Has(s)
 			bytes += int64(s.Count-present) * blockstore.Size
 		}
 	}

@@ -39,22 +39,22 @@ var errCrowded = fault.New("pin", fault.TooBig, "the pins of this machine have m
 
 // List describes the pins for which match is true, as of the changes that this peer has applied. It takes time for each
 // of their files.
-func (k *Keeper) List(ctx context.Context, match func(Pin) bool) (list []Status, err error) {
-	err = k.inTurn(ctx, func() error {
-		_, problem := k.step()
-		for _, t := range k.trees {
+func (set *Set) List(ctx context.Context, match func(Pin) bool) (list []Status, err error) {
+	err = set.inTurn(ctx, func() error {
+		_, problem := set.step()
+		for _, t := range set.trees {
 			if match(t.Pin) {
 				list = append(list, t.status(problem))
 			}
 		}
-		if errors.Is(k.unread, fault.Corrupt) {
-			return fault.Advise(k.unread, "add the pins again with dfsctl pin add")
+		if errors.Is(set.unread, fault.Corrupt) {
+			return fault.Advise(set.unread, "add the pins again with dfsctl pin add")
 		}
-		return k.unread
+		return set.unread
 	})
 	for _, s := range list {
 		if err == nil && s.Whole() {
-			return list, cmp.Or(k.o.Cache.Sync(ctx), k.o.SaveState(ctx))
+			return list, cmp.Or(set.o.Cache.Sync(ctx), set.o.SaveState(ctx))
 		}
 	}
 	return list, err
@@ -76,7 +76,7 @@ func (t *tree) status(problem error) Status {
 		}
 		var lacking int64
 		for _, span := range n.spans {
-			present, sound := t.k.o.Cache.Has(span)
+			present, sound := t.set.o.Cache.Has(span)
 			lacking += int64(span.Count-sound) * blockstore.Size
 			absent = absent || present < span.Count
 		}

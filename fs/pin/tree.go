@@ -20,7 +20,7 @@ const inodesMax = 1 << 21
 // names it. So renames and hard links need no paths: it is enough to list each touched directory again.
 type tree struct {
 	Pin
-	k      *Keeper
+	set    *Set
 	rights Rights
 	root   meta.Ino // 0: there is none
 	lost   error    // why there is no root
@@ -49,8 +49,9 @@ type node struct {
 	wanted   bool // it is in tree.wanted
 }
 
-func (k *Keeper) newTree(p Pin) *tree {
-	return &tree{Pin: p, k: k, rights: k.o.RightsOf(p), nodes: map[meta.Ino]*node{}, lacking: map[meta.Ino]error{}}
+func (set *Set) newTree(p Pin) *tree {
+	return &tree{Pin: p, set: set, rights: set.o.RightsOf(p), nodes: map[meta.Ino]*node{},
+		lacking: map[meta.Ino]error{}}
 }
 
 // touch notes that some inodes must be read again, or all.
@@ -84,7 +85,7 @@ func (t *tree) update(v *meta.Image, limit int) error {
 	if root != t.root {
 		unnamed, t.root = append(unnamed, t.root), root
 		t.name(root)
-		t.k.dirty = true
+		t.set.dirty = true
 	}
 	for ; limit > 0 && len(t.stale) > 0; limit-- {
 		ino := t.stale[0]
@@ -159,7 +160,7 @@ func (t *tree) read(v *meta.Image, ino meta.Ino, had int) (n node, err error) {
 		}
 		return n, err
 	}
-	if n.crowded = st.Size-int64(had) > int64(inodesMax-t.k.inodes); n.crowded {
+	if n.crowded = st.Size-int64(had) > int64(inodesMax-t.set.inodes); n.crowded {
 		return n, nil
 	}
 	list, err := v.Entries(ino, 0, inodesMax)
@@ -206,7 +207,7 @@ func (t *tree) replace(ino meta.Ino, n *node, now node, unnamed []meta.Ino) []me
 		delete(t.lacking, ino)
 		t.want(ino)
 	}
-	t.k.dirty = true
+	t.set.dirty = true
 	return append(unnamed, was...)
 }
 
@@ -217,7 +218,7 @@ func (t *tree) name(ino meta.Ino) {
 	}
 	if t.nodes[ino] == nil {
 		t.nodes[ino] = &node{}
-		t.k.inodes++
+		t.set.inodes++
 		t.touchOne(ino)
 	}
 	t.nodes[ino].names++
@@ -234,7 +235,7 @@ func (t *tree) unname(inos []meta.Ino) {
 			t.release(n.spans)
 			delete(t.nodes, inos[0])
 			delete(t.lacking, inos[0])
-			t.k.inodes--
+			t.set.inodes--
 			inos = append(inos, n.children...)
 		}
 	}
@@ -245,16 +246,16 @@ func (t *tree) clear() {
 	for _, n := range t.nodes {
 		t.release(n.spans)
 	}
-	t.k.inodes -= len(t.nodes)
+	t.set.inodes -= len(t.nodes)
 	t.nodes, t.lacking = nil, nil
 }
 
 func (t *tree) hold(spans []blockstore.Span, fits bool) {
 	for _, s := range spans {
 		if t.need += cache.Room(s); fits {
-			t.k.o.Cache.Hold(s.Extent)
+			t.set.o.Cache.Hold(s.Extent)
 		} else {
-			t.k.o.Cache.HoldLoosely(s.Extent)
+			t.set.o.Cache.HoldLoosely(s.Extent)
 		}
 	}
 }
@@ -262,11 +263,11 @@ func (t *tree) hold(spans []blockstore.Span, fits bool) {
 func (t *tree) release(spans []blockstore.Span) {
 	for _, s := range spans {
 		if t.need -= cache.Room(s); t.fits {
-			t.k.o.Cache.Release(s.Extent)
+			t.set.o.Cache.Release(s.Extent)
 		} else {
-			t.k.o.Cache.ReleaseLoose(s.Extent)
+			t.set.o.Cache.ReleaseLoose(s.Extent)
 		}
-		t.k.freed = true
+		t.set.freed = true
 	}
 }
 
@@ -284,12 +285,12 @@ func (t *tree) want(ino meta.Ino) {
 		n.wanted = true
 		t.wanted = append(t.wanted, ino)
 	}
-	clock.Wake(t.k.wanted)
+	clock.Wake(t.set.wanted)
 }
 
 func (t *tree) whole(n *node) bool {
 	return !slices.ContainsFunc(n.spans, func(s blockstore.Span) bool {
-		_, sound := t.k.o.Cache.Has(s)
+		_, sound := t.set.o.Cache.Has(s)
 		return sound < s.Count
 	})
 }

@@ -180,7 +180,7 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 		return r.propose(ctx, op)
 	}
 	k := repair.New(o)
-	r.machine.Subscribe(repair.NewFiles{Keeper: k, Leading: func() bool { return true }})
+	r.machine.Subscribe(repair.NewFiles{Repairer: k, Leading: func() bool { return true }})
 	absent := []repair.Absent{{Session: 7, Unseen: unseen}}
 	away := repair.PeerReport{Session: 7, Acked: unseen - 1}
 	passes := func(what string, left int, held ...meta.Ino) {

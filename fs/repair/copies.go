@@ -32,13 +32,13 @@ const (
 // how many extents it has raised, and how many it could not. It walks over all extents once for each degree of danger,
 // the most endangered first. If another failure leaves extents in more danger meanwhile, it begins again. Pieces that
 // must cross the line to a far peer come last.
-func (k *Keeper) Raise(ctx context.Context) (raised, left int, err error) {
+func (rp *Repairer) Raise(ctx context.Context) (raised, left int, err error) {
 	for again := true; again && err == nil; {
 		var spares []int
-		if spares, err = k.lossMargins(); err != nil {
+		if spares, err = rp.lossMargins(); err != nil {
 			return raised, 0, err
 		}
-		r := raising{Keeper: k, known: spares}
+		r := raising{Repairer: rp, known: spares}
 		for i := 0; i < len(spares)-1 && !r.worse && err == nil; i++ {
 			_, err = r.walk(ctx, spares[i])
 		}
@@ -47,7 +47,7 @@ func (k *Keeper) Raise(ctx context.Context) (raised, left int, err error) {
 		}
 		if r.postponed && !r.worse && err == nil {
 			r.overLine = true
-			if r.known, err = k.lossMargins(); err == nil {
+			if r.known, err = rp.lossMargins(); err == nil {
 				left, err = r.walk(ctx, math.MaxInt)
 			}
 		}
@@ -58,8 +58,8 @@ func (k *Keeper) Raise(ctx context.Context) (raised, left int, err error) {
 
 // lossMargins returns how many more replicas or shards the extents below their target can lose, the lowest number
 // first.
-func (k *Keeper) lossMargins() ([]int, error) {
-	v, err := k.o.View()
+func (rp *Repairer) lossMargins() ([]int, error) {
+	v, err := rp.o.View()
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (k *Keeper) lossMargins() ([]int, error) {
 
 // raising is one round of Raise.
 type raising struct {
-	*Keeper
+	*Repairer
 	known  []int // spares at its beginning
 	raised int
 	worse  bool // some extents are in more danger than any was at its beginning
@@ -114,8 +114,8 @@ func (r *raising) walk(ctx context.Context, spare int) (left int, err error) {
 }
 
 // look returns the next extents with missing copies that survive the loss of at most so many replicas.
-func (k *Keeper) look(at meta.Place, spare int) ([]Plan, meta.Place, bool, error) {
-	v, err := k.o.View()
+func (rp *Repairer) look(at meta.Place, spare int) ([]Plan, meta.Place, bool, error) {
+	v, err := rp.o.View()
 	if err != nil {
 		return nil, at, false, err
 	}
@@ -125,12 +125,12 @@ func (k *Keeper) look(at meta.Place, spare int) ([]Plan, meta.Place, bool, error
 	if err != nil || len(below) == 0 {
 		return nil, next, done, err
 	}
-	plans, err := k.plansFor(v, below)
+	plans, err := rp.plansFor(v, below)
 	return plans, next, done, err
 }
 
 // plansFor returns the plans for extents of v, which are in the order of the maps.
-func (k *Keeper) plansFor(v *meta.Image, below []meta.Short) (_ []Plan, err error) {
+func (rp *Repairer) plansFor(v *meta.Image, below []meta.Short) (_ []Plan, err error) {
 	plans, byID := make([]Plan, len(below)), map[blockstore.ID][]*Plan{}
 	var around PieceCounts
 	for i, s := range below {
@@ -143,7 +143,7 @@ func (k *Keeper) plansFor(v *meta.Image, below []meta.Short) (_ []Plan, err erro
 		byID[s.Extent.Span.Extent] = append(byID[s.Extent.Span.Extent], &plans[i])
 	}
 	var away []cluster.PeerID
-	members := k.o.Members()
+	members := rp.o.Members()
 	for i := range plans {
 		plans[i].around = slices.ContainsFunc(plans[i].Extent.Location.Peers, func(id cluster.PeerID) bool {
 			m := members.Find(id)
@@ -166,22 +166,22 @@ func (k *Keeper) plansFor(v *meta.Image, below []meta.Short) (_ []Plan, err erro
 }
 
 // RaiseSome copies a batch of extents, syncs the peers that received copies, and commits the successful ones.
-func (k *Keeper) RaiseSome(ctx context.Context, plans []Plan) (raised int) {
-	since := k.o.Pool.Moment()
-	width := int64(min(max(len(k.o.Members().Peers)/peersPerCopyBytes, 1), widest))
+func (rp *Repairer) RaiseSome(ctx context.Context, plans []Plan) (raised int) {
+	since := rp.o.Pool.Moment()
+	width := int64(min(max(len(rp.o.Members().Peers)/peersPerCopyBytes, 1), widest))
 	size := func(i int) int64 { return plans[i].Extent.Span.Bytes() / width }
 	var taken chosen
 	EachCopy(len(plans), size, func(i int) {
 		p := &plans[i]
-		if p.Err = k.copy(ctx, p, &taken); k.metDamage(p.Extent, p.Err) && !p.Extent.Location.Striped() {
-			p.Err = k.raiseRemains(ctx, p)
+		if p.Err = rp.copy(ctx, p, &taken); rp.metDamage(p.Extent, p.Err) && !p.Extent.Location.Striped() {
+			p.Err = rp.raiseRemains(ctx, p)
 		}
 	})
-	synced := k.Sync(ctx, plans, since)
-	k.checkReplacements(ctx, plans)
+	synced := rp.Sync(ctx, plans, since)
+	rp.checkReplacements(ctx, plans)
 	EachCopy(len(plans), func(int) int64 { return 0 }, func(i int) {
 		if p := &plans[i]; p.Err == nil {
-			p.Err = k.Commit(ctx, p, synced)
+			p.Err = rp.Commit(ctx, p, synced)
 		}
 	})
 	for i := range plans {
@@ -189,7 +189,7 @@ func (k *Keeper) RaiseSome(ctx context.Context, plans []Plan) (raised int) {
 		case p.Err == nil:
 			raised++
 		case !errors.Is(p.Err, fault.Conflict) && ctx.Err() == nil:
-			k.o.Log.Debug("extent still has too few copies",
+			rp.o.Log.Debug("extent still has too few copies",
 				"ino", p.Ino, "extent", p.Extent.Span.Extent, "err", p.Err)
 		}
 	}
@@ -198,8 +198,8 @@ func (k *Keeper) RaiseSome(ctx context.Context, plans []Plan) (raised int) {
 
 // checkReplacements asks the Gate about the plans whose commits free copies: shards that move, and pieces that were
 // written anew.
-func (k *Keeper) checkReplacements(ctx context.Context, plans []Plan) {
-	k.Check(ctx, len(plans), func(i int) (p *Plan, list []*Release) {
+func (rp *Repairer) checkReplacements(ctx context.Context, plans []Plan) {
+	rp.Check(ctx, len(plans), func(i int) (p *Plan, list []*Release) {
 		if p = &plans[i]; p.Ino == meta.Striped {
 			list = append(list, ReleaseOf(p.Extent, p.New...))
 		}
@@ -208,11 +208,11 @@ func (k *Keeper) checkReplacements(ctx context.Context, plans []Plan) {
 }
 
 // copy makes the missing replicas of p on peers that the file's layout selects. One new replica counts as a success.
-func (k *Keeper) copy(ctx context.Context, p *Plan, taken *chosen) error {
+func (rp *Repairer) copy(ctx context.Context, p *Plan, taken *chosen) error {
 	if p.Ino == meta.Striped {
-		return k.copyShard(ctx, p, taken)
+		return rp.copyShard(ctx, p, taken)
 	}
-	v, err := k.o.View()
+	v, err := rp.o.View()
 	if err != nil {
 		return err
 	}
@@ -224,61 +224,61 @@ func (k *Keeper) copy(ctx context.Context, p *Plan, taken *chosen) error {
 	note := blockstore.Note{Ino: uint64(p.Ino), Off: p.Extent.Off, Time: int64(file.Mtime)}
 	e := p.Extent
 	if e.Location.Striped() { // there are too few peers for its stripe
-		return k.rewrite(ctx, p, note, file)
+		return rp.rewrite(ctx, p, note, file)
 	}
 	shared, err := v.Shared(e.Span.Extent)
 	if err != nil {
 		return err
 	}
 	if !p.late.IsZero() {
-		return k.copyLate(ctx, p, note, file, shared)
+		return rp.copyLate(ctx, p, note, file, shared)
 	}
 	p.Goal.Zones = file.Layout.Goal().Zones // the record may not have followed the layout yet
-	if err := k.findRelief(p); err != nil {
+	if err := rp.findRelief(p); err != nil {
 		return err
 	}
-	have, policy := e.Location.Peers, k.o.Pick(file.Layout, e.Location.Peers)
-	p.New = k.sharers(policy, p, shared)
+	have, policy := e.Location.Peers, rp.o.Pick(file.Layout, e.Location.Peers)
+	p.New = rp.sharers(policy, p, shared)
 	missing := p.missing() - len(p.New)
 	whole := p.Whole(shared)
 	if !whole && len(p.New) == 0 {
-		return k.rewrite(ctx, p, note, file)
+		return rp.rewrite(ctx, p, note, file)
 	}
 	var picked []cluster.PeerID
 	if whole && missing > 0 {
 		// Leave out peers that have, or had, a part of the extent for other files, because a store accepts an extent
 		// only once.
-		picked, _, err = policy.Pick(k.room(p), missing, e.Span.Count,
+		picked, _, err = policy.Pick(rp.room(p), missing, e.Span.Count,
 			slices.Concat(have, PeersOf(shared), p.Dropping, p.useless))
 		switch {
 		case err == nil || len(p.New) > 0:
 		case len(shared) > 0:
-			return k.rewrite(ctx, p, note, file)
+			return rp.rewrite(ctx, p, note, file)
 		default:
 			return err
 		}
 	}
 	for _, to := range picked {
-		if err = k.rate.Wait(ctx, e.Span.Bytes()); err != nil {
+		if err = rp.rate.Wait(ctx, e.Span.Bytes()); err != nil {
 			return err
 		}
-		if err = k.o.Pool.Copy(ctx, e.Span, note, e.Location, to); err == nil {
+		if err = rp.o.Pool.Copy(ctx, e.Span, note, e.Location, to); err == nil {
 			p.New = append(p.New, to)
 		}
 	}
 	if len(p.New) == 0 { // err has the reason
 		if errors.Is(err, fault.Exist) { // an earlier try has left more of the extent there than the map shows
-			return k.rewrite(ctx, p, note, file)
+			return rp.rewrite(ctx, p, note, file)
 		}
 		return err
 	}
-	k.nameNew(p)
+	rp.nameNew(p)
 	return nil
 }
 
 // nameNew sets p.Next to the old extent with its new replicas.
-func (k *Keeper) nameNew(p *Plan) {
-	e, members := p.Extent, k.o.Members()
+func (rp *Repairer) nameNew(p *Plan) {
+	e, members := p.Extent, rp.o.Members()
 	e.Location.Peers = slices.DeleteFunc(slices.Concat(e.Location.Peers, p.New),
 		func(id cluster.PeerID) bool { return members.Find(id) == nil })
 	p.Next = []extent.Extent{e}
@@ -286,9 +286,9 @@ func (k *Keeper) nameNew(p *Plan) {
 
 // sharers returns peers that already hold the whole extent for another file. Their replicas only need to be added to
 // the layout.
-func (k *Keeper) sharers(policy placement.Policy, p *Plan, shared []meta.Holding) []cluster.PeerID {
+func (rp *Repairer) sharers(policy placement.Policy, p *Plan, shared []meta.Holding) []cluster.PeerID {
 	run := blockset.Run{First: p.Extent.Span.First, End: p.Extent.Span.First + p.Extent.Span.Count}
-	members := k.room(p)
+	members := rp.room(p)
 	avoid, any := slices.Concat(p.Extent.Location.Peers, p.useless), false
 	for _, m := range members.Peers {
 		i := slices.IndexFunc(shared, func(h meta.Holding) bool { return h.Peer == m.ID })
@@ -309,53 +309,53 @@ func (k *Keeper) sharers(policy placement.Policy, p *Plan, shared []meta.Holding
 }
 
 // rewrite writes a piece of an extent as new extents.
-func (k *Keeper) rewrite(ctx context.Context, p *Plan, note blockstore.Note, file meta.Inode) error {
+func (rp *Repairer) rewrite(ctx context.Context, p *Plan, note blockstore.Note, file meta.Inode) error {
 	e := p.Extent
 	var picked []cluster.PeerID
 	if !e.Location.Striped() {
-		if err := k.mayRewrite(p, file.Layout); err != nil {
+		if err := rp.mayRewrite(p, file.Layout); err != nil {
 			return err
 		}
 	} else {
 		var err error
-		picked, _, err = k.o.Pick(file.Layout, nil).Pick(k.room(p), p.Want, e.Span.Count, nil)
+		picked, _, err = rp.o.Pick(file.Layout, nil).Pick(rp.room(p), p.Want, e.Span.Count, nil)
 		if err != nil {
 			return err
 		}
 		if len(picked) <= p.Have {
 			return fault.New("raise", fault.NoSpace, "only %d peers can take a replica", len(picked))
 		}
-		p.far = placement.JudgeOf(k.o.Members()).FarAmong(file.Layout.Goal(), e.Location.Far)
+		p.far = placement.JudgeOf(rp.o.Members()).FarAmong(file.Layout.Goal(), e.Location.Far)
 		if p.Repairable {
-			err = k.spareLine(p, k.room(p))
+			err = rp.spareLine(p, rp.room(p))
 		} else { // only its layout has changed
-			err = k.allTake(p.far, e.Span.Count)
+			err = rp.allTake(p.far, e.Span.Count)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if err := k.Recall(ctx, file); err != nil {
+	if err := rp.Recall(ctx, file); err != nil {
 		return err
 	}
-	if err := k.rate.Wait(ctx, e.Span.Bytes()); err != nil {
+	if err := rp.rate.Wait(ctx, e.Span.Bytes()); err != nil {
 		return err
 	}
 	data := make([]byte, e.Span.Bytes())
 	var lost blockset.Set
-	err := k.o.Pool.Read(ctx, e.Span, e.Location, data)
-	if k.metDamage(e, err) && e.Location.Striped() {
-		lost, err = k.o.Gate.readRemains(ctx, e, data)
+	err := rp.o.Pool.Read(ctx, e.Span, e.Location, data)
+	if rp.metDamage(e, err) && e.Location.Striped() {
+		lost, err = rp.o.Gate.readRemains(ctx, e, data)
 	}
 	if err != nil {
 		return err
 	}
-	note.Session = k.Session()
+	note.Session = rp.Session()
 	for _, run := range blocksOf(e).Minus(lost) {
 		part := partOf(e, run)
 		note.Off = part.Off
-		if err := k.writePart(ctx, p, data[part.Off-e.Off:part.End()-e.Off], part.Tail, note, file); err != nil {
-			k.Discard(p)
+		if err := rp.writePart(ctx, p, data[part.Off-e.Off:part.End()-e.Off], part.Tail, note, file); err != nil {
+			rp.Discard(p)
 			return err
 		}
 	}
@@ -366,25 +366,25 @@ func (k *Keeper) rewrite(ctx context.Context, p *Plan, note blockstore.Note, fil
 }
 
 // mayRewrite returns an error unless new extents could be safer than the replicated piece of p. It sets p.far.
-func (k *Keeper) mayRewrite(p *Plan, w placement.Layout) error {
-	members, have, blocks := k.room(p), p.Extent.Location.Peers, p.Extent.Span.Count
+func (rp *Repairer) mayRewrite(p *Plan, w placement.Layout) error {
+	members, have, blocks := rp.room(p), p.Extent.Location.Peers, p.Extent.Span.Count
 	p.far = placement.JudgeOf(members).FarAmong(p.Goal, have)
 	if !p.late.IsZero() {
 		p.far = append(p.far, p.late)
-		picked, _, _ := k.o.Pick(w, nil).Pick(members, p.Want, blocks, nil)
-		if !k.improves(p, append(picked, p.far...)) {
+		picked, _, _ := rp.o.Pick(w, nil).Pick(members, p.Want, blocks, nil)
+		if !rp.improves(p, append(picked, p.far...)) {
 			return fault.New("raise", fault.Unreachable, "fewer peers are available than it has now")
 		}
-		return k.allTake(p.far, blocks)
+		return rp.allTake(p.far, blocks)
 	}
-	if _, _, err := k.o.Pick(w, have).Pick(members, 1, blocks, slices.Concat(have, p.useless)); err != nil {
+	if _, _, err := rp.o.Pick(w, have).Pick(members, 1, blocks, slices.Concat(have, p.useless)); err != nil {
 		return err // there are only the peers that have it
 	}
-	return k.spareLine(p, members)
+	return rp.spareLine(p, members)
 }
 
 // spareLine takes the peers out of p.far for which no repair waits. It returns an error if p must wait for the others.
-func (k *Keeper) spareLine(p *Plan, members cluster.View) error {
+func (rp *Repairer) spareLine(p *Plan, members cluster.View) error {
 	p.far = slices.DeleteFunc(p.far, func(id cluster.PeerID) bool {
 		far := members.Find(id) // a full one would keep the near peers from their replicas for ever
 		return !far.Counts() || far.Available() && placement.Lacks(far, p.Extent.Span.Bytes())
@@ -392,27 +392,27 @@ func (k *Keeper) spareLine(p *Plan, members cluster.View) error {
 	if p.urgent && len(p.far) > 0 {
 		return errOverLine
 	}
-	return k.allTake(p.far, p.Extent.Span.Count)
+	return rp.allTake(p.far, p.Extent.Span.Count)
 }
 
 // writePart writes the bytes at note.Off as new extents, and adds these to p.
-func (k *Keeper) writePart(
+func (rp *Repairer) writePart(
 	ctx context.Context, p *Plan, data []byte, tail uint16, note blockstore.Note, file meta.Inode,
 ) error {
-	write := k.o.Pool.Write
+	write := rp.o.Pool.Write
 	if p.around {
-		write = k.o.Pool.WriteKeepingFree
+		write = rp.o.Pool.WriteKeepingFree
 	}
 	pieces, err := write(ctx, data, note, file.Layout)
 	if err == nil {
-		err = k.CopyFar(ctx, pieces, note, p.far)
+		err = rp.CopyFar(ctx, pieces, note, p.far)
 	}
 	if err != nil {
 		return err
 	}
 	p.Written(note.Session, pieces, note.Off, tail)
 	for _, piece := range pieces {
-		if !k.improves(p, piece.Location.Peers) {
+		if !rp.improves(p, piece.Location.Peers) {
 			return fault.New("raise", fault.Unreachable, "a piece found no further peer")
 		}
 	}
@@ -420,11 +420,11 @@ func (k *Keeper) writePart(
 }
 
 // room returns the members that may take p's missing copies. A repair around a dead member leaves a tenth of each free.
-func (k *Keeper) room(p *Plan) cluster.View {
+func (rp *Repairer) room(p *Plan) cluster.View {
 	if !p.around {
-		return k.o.Members()
+		return rp.o.Members()
 	}
-	return placement.KeepFree(k.o.Members())
+	return placement.KeepFree(rp.o.Members())
 }
 
 // Drained returns the members that are being emptied, or are to stay empty.

@@ -34,7 +34,7 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.Result, error) {
 		return job.More, nil
 	}
 	if raised > 0 || err != nil {
-		j.k.o.Log.Info("made missing copies", "extents", raised, "left", left,
+		j.rp.o.Log.Info("made missing copies", "extents", raised, "left", left,
 			"took", time.Since(began).Round(time.Millisecond), "err", err)
 	}
 	j.stuck.Store(raised == 0)
@@ -50,23 +50,24 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.Result, error) {
 	return job.More, nil
 }
 
-// raise is Keeper.Raise, repeated once if the pool has noticed a restart of a store meanwhile. New copies on that store
-// were not counted, even if the restart came long before them. Such a failure does not mean that the repair is stuck.
+// raise is Repairer.Raise, repeated once if the pool has noticed a restart of a store meanwhile. New copies on that
+// store were not counted, even if the restart came long before them. Such a failure does not mean that the repair is
+// stuck.
 func (j *Jobs) raise(ctx context.Context) (raised, left int, err error) {
-	since := j.k.o.Pool.Moment()
-	restarted := func(p cluster.Peer) bool { return j.k.o.Pool.StartedSince(p.ID, since) }
-	raised, left, err = j.k.Raise(ctx)
-	if left == 0 || err != nil || !slices.ContainsFunc(j.k.o.Members().Peers, restarted) {
+	since := j.rp.o.Pool.Moment()
+	restarted := func(p cluster.Peer) bool { return j.rp.o.Pool.StartedSince(p.ID, since) }
+	raised, left, err = j.rp.Raise(ctx)
+	if left == 0 || err != nil || !slices.ContainsFunc(j.rp.o.Members().Peers, restarted) {
 		return raised, left, err
 	}
-	more, left, err := j.k.Raise(ctx)
+	more, left, err := j.rp.Raise(ctx)
 	return raised + more, left, err
 }
 
 // reportStuck records an event for a repair that cannot go on.
 func (j *Jobs) reportStuck() {
 	if below := j.c.Safety().Below.Bytes(); below > 0 {
-		j.k.o.Log.Warn("the repair is stuck", "bytes", below)
+		j.rp.o.Log.Warn("the repair is stuck", "bytes", below)
 		j.c.Event("repair stuck", cluster.Bytes(below)+" cannot be copied: the other peers are too few, full or away")
 	}
 }
@@ -80,7 +81,7 @@ func (j *Jobs) reportEnd(ctx context.Context) (job.Result, error) {
 	if n > 0 && j.c.Safety().Below.Extents > 0 {
 		j.reportStuck()
 	} else if n > 0 {
-		j.k.o.Log.Info("the repair is done", "extents", n)
+		j.rp.o.Log.Info("the repair is done", "extents", n)
 		j.c.Event("repair done", fmt.Sprintf("%d extents were copied: all have their copies again", n))
 		return job.Done, job.Count(ctx, nil)
 	}

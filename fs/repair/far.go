@@ -52,13 +52,13 @@ func (s *lines) to(p *cluster.Peer) *line {
 }
 
 // send copies a whole extent to a far peer, at its rate.
-func (k *Keeper) send(ctx context.Context, o pool.Order, to cluster.PeerID) error {
-	members := k.o.Members()
+func (rp *Repairer) send(ctx context.Context, o pool.Order, to cluster.PeerID) error {
+	members := rp.o.Members()
 	p := members.Find(to)
 	if !placement.Takes(p, o.Span.Count) {
 		return takesNothing(to)
 	}
-	l := k.lines.to(p)
+	l := rp.lines.to(p)
 	weight := min(o.Span.Bytes(), l.window)
 	if err := l.sending.Acquire(ctx, weight); err != nil {
 		return err
@@ -67,7 +67,7 @@ func (k *Keeper) send(ctx context.Context, o pool.Order, to cluster.PeerID) erro
 	if err := l.rate.Wait(ctx, o.Span.Bytes()); err != nil {
 		return err
 	}
-	return k.o.Pool.Copy(ctx, o.Span, o.Note, o.From, to)
+	return rp.o.Pool.Copy(ctx, o.Span, o.Note, o.From, to)
 }
 
 func takesNothing(id cluster.PeerID) error {
@@ -75,9 +75,9 @@ func takesNothing(id cluster.PeerID) error {
 }
 
 // allTake returns an error unless each of the far peers can take so many blocks now.
-func (k *Keeper) allTake(far []cluster.PeerID, blocks uint32) error {
+func (rp *Repairer) allTake(far []cluster.PeerID, blocks uint32) error {
 	for _, id := range far {
-		if members := k.o.Members(); !placement.Takes(members.Find(id), blocks) {
+		if members := rp.o.Members(); !placement.Takes(members.Find(id), blocks) {
 			return takesNothing(id)
 		}
 	}
@@ -85,68 +85,70 @@ func (k *Keeper) allTake(far []cluster.PeerID, blocks uint32) error {
 }
 
 // FarHolders returns the far peers that must get the extents which replace old. It fails if one cannot take them now.
-func (k *Keeper) FarHolders(w placement.Layout, old extent.Map) ([]cluster.PeerID, error) {
+func (rp *Repairer) FarHolders(w placement.Layout, old extent.Map) ([]cluster.PeerID, error) {
 	var holders []cluster.PeerID
 	for _, e := range old {
 		holders = append(append(holders, e.Location.Peers...), e.Location.Far...)
 	}
-	far := placement.JudgeOf(k.o.Members()).FarAmong(w.Goal(), holders)
-	return far, k.allTake(far, uint32(old.Bytes()/blockstore.Size))
+	far := placement.JudgeOf(rp.o.Members()).FarAmong(w.Goal(), holders)
+	return far, rp.allTake(far, uint32(old.Bytes()/blockstore.Size))
 }
 
 // CopyFar copies new extents to far peers, syncs them there, and adds these peers to their locations. If it fails, it
 // deletes the extents on all peers.
-func (k *Keeper) CopyFar(ctx context.Context, pieces []pool.Piece, note blockstore.Note, far []cluster.PeerID) error {
+func (rp *Repairer) CopyFar(
+	ctx context.Context, pieces []pool.Piece, note blockstore.Note, far []cluster.PeerID,
+) error {
 	if len(far) == 0 {
 		return nil
 	}
-	since, errs := k.o.Pool.Moment(), make([]error, len(pieces))
+	since, errs := rp.o.Pool.Moment(), make([]error, len(pieces))
 	EachCopy(len(pieces), func(i int) int64 { return pieces[i].Span.Bytes() }, func(i int) {
 		x := &pieces[i]
 		o := pool.Order{Span: x.Span, Note: note, From: x.Location}
 		o.Note.Off += x.Off
 		for _, id := range Without(far, x.Location.Peers) {
-			errs[i] = errors.Join(errs[i], k.send(ctx, o, id))
+			errs[i] = errors.Join(errs[i], rp.send(ctx, o, id))
 			x.Location.Peers = append(slices.Clip(x.Location.Peers), id)
 		}
 	})
-	err := errors.Join(append(errs, k.syncFar(ctx, far, since))...)
+	err := errors.Join(append(errs, rp.syncFar(ctx, far, since))...)
 	if err != nil {
 		for _, x := range pieces {
-			k.o.Pool.Forget(x.Span, x.Location.Peers...)
+			rp.o.Pool.Forget(x.Span, x.Location.Peers...)
 		}
 	}
 	return err
 }
 
 // copyLate is copy for the replica of the far peer p.late.
-func (k *Keeper) copyLate(
+func (rp *Repairer) copyLate(
 	ctx context.Context, p *Plan, note blockstore.Note, file meta.Inode, shared []meta.Holding,
 ) error {
 	e := p.Extent
 	switch i := slices.Index(PeersOf(shared), p.late); {
 	case i >= 0 && len(blocksOf(e).Minus(shared[i].Blocks)) == 0: // it has them for another file
 	case i >= 0 || !p.Whole(shared):
-		return k.rewrite(ctx, p, note, file)
+		return rp.rewrite(ctx, p, note, file)
 	case slices.Contains(p.Dropping, p.late):
 		return fault.New("far copy", fault.Busy, "%s must first delete an earlier copy", p.late.Short())
 	default:
-		err := k.send(ctx, pool.Order{Span: e.Span, Note: note, From: e.Location}, p.late)
+		err := rp.send(ctx, pool.Order{Span: e.Span, Note: note, From: e.Location}, p.late)
 		if errors.Is(err, fault.Exist) { // see copy
-			return k.rewrite(ctx, p, note, file)
+			return rp.rewrite(ctx, p, note, file)
 		} else if err != nil {
 			return err
 		}
 	}
 	p.New = []cluster.PeerID{p.late}
-	k.nameNew(p)
+	rp.nameNew(p)
 	return nil
 }
 
 // StripeHolders returns the far peers that must get the stripe which replaces some pieces. It fails if one cannot take
 // it now.
-func (k *Keeper) StripeHolders(w placement.Layout, pieces []meta.Convertible) ([]cluster.PeerID, error) {
-	v, err := k.o.View()
+func (rp *Repairer) StripeHolders(w placement.Layout, pieces []meta.Convertible) ([]cluster.PeerID, error) {
+	v, err := rp.o.View()
 	if err != nil {
 		return nil, err
 	}
@@ -158,25 +160,25 @@ func (k *Keeper) StripeHolders(w placement.Layout, pieces []meta.Convertible) ([
 	for _, u := range pieces {
 		old = append(old, u.Extent)
 	}
-	return k.FarHolders(w, old)
+	return rp.FarHolders(w, old)
 }
 
 // SendStripe copies the data shards of a stripe to far peers, and syncs them there.
-func (k *Keeper) SendStripe(ctx context.Context, s *meta.Stripe, note blockstore.Note, far ...cluster.PeerID) error {
-	since := k.o.Pool.Moment()
+func (rp *Repairer) SendStripe(ctx context.Context, s *meta.Stripe, note blockstore.Note, far ...cluster.PeerID) error {
+	since := rp.o.Pool.Moment()
 	for _, id := range far {
 		for i := range int(s.Data) {
 			e := s.Shard(i)
-			if err := k.send(ctx, pool.Order{Span: e.Span, Note: note, From: e.Location}, id); err != nil {
+			if err := rp.send(ctx, pool.Order{Span: e.Span, Note: note, From: e.Location}, id); err != nil {
 				return err
 			}
 		}
 	}
-	return k.syncFar(ctx, far, since)
+	return rp.syncFar(ctx, far, since)
 }
 
-func (k *Keeper) syncFar(ctx context.Context, far []cluster.PeerID, since uint64) error {
-	for id, synced := range k.Sync(ctx, []Plan{{New: far}}, since) {
+func (rp *Repairer) syncFar(ctx context.Context, far []cluster.PeerID, since uint64) error {
+	for id, synced := range rp.Sync(ctx, []Plan{{New: far}}, since) {
 		if !synced {
 			return fault.New("far copy", fault.Unreachable, "%s could not sync it", id.Short())
 		}
@@ -185,8 +187,8 @@ func (k *Keeper) syncFar(ctx context.Context, far []cluster.PeerID, since uint64
 }
 
 // copyStripe gives a far peer its copy of an existing stripe.
-func (k *Keeper) copyStripe(ctx context.Context, id blockstore.ID, to cluster.PeerID) error {
-	v, err := k.o.View()
+func (rp *Repairer) copyStripe(ctx context.Context, id blockstore.ID, to cluster.PeerID) error {
+	v, err := rp.o.View()
 	if err != nil {
 		return err
 	}
@@ -203,8 +205,8 @@ func (k *Keeper) copyStripe(ctx context.Context, id blockstore.ID, to cluster.Pe
 		return fault.New("far copy", fault.Busy, "%s must first give up its shard", to.Short())
 	}
 	note := blockstore.Note{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()} // see copyShard
-	if err = k.SendStripe(ctx, &s, note, to); err == nil {
-		_, err = k.o.Propose(ctx, meta.AddFarShards{Stripe: id, Peer: to})
+	if err = rp.SendStripe(ctx, &s, note, to); err == nil {
+		_, err = rp.o.Propose(ctx, meta.AddFarShards{Stripe: id, Peer: to})
 	}
 	return err
 }

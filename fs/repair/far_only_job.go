@@ -16,7 +16,7 @@ func (j *Jobs) farOnlyJob() job.Job {
 	return job.Job{Name: "old bytes of far states", Failure: "old bytes of far states stay on the near peers",
 		Level: level.Programs, Every: time.Second, Pause: time.Second, PauseMax: time.Minute,
 		Begin: j.Late.shadows.Forget, Step: func(ctx context.Context) (job.Result, error) {
-			err := j.k.keepFarOnly(ctx, &j.Late.shadows)
+			err := j.rp.keepFarOnly(ctx, &j.Late.shadows)
 			if err != nil {
 				j.Late.shadows.Forget()
 			}
@@ -24,16 +24,16 @@ func (j *Jobs) farOnlyJob() job.Job {
 		}}
 }
 
-func (k *Keeper) keepFarOnly(ctx context.Context, changed *job.Places[meta.Place]) error {
+func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.Places[meta.Place]) error {
 	places, everything := changed.Take(comparePlaces)
 	for some := range slices.Chunk(places, meta.FarOnlyMax) {
-		if err := k.judgeShadows(ctx, func(*meta.Image) ([]meta.Place, error) { return some, nil }); err != nil {
+		if err := rp.judgeShadows(ctx, func(*meta.Image) ([]meta.Place, error) { return some, nil }); err != nil {
 			return err
 		}
 	}
 	for at := (meta.Place{}); everything; {
 		everything = false
-		if err := k.judgeShadows(ctx, func(v *meta.Image) ([]meta.Place, error) {
+		if err := rp.judgeShadows(ctx, func(v *meta.Image) ([]meta.Place, error) {
 			some, err := v.ShadowPlaces(at)
 			if len(some) > 0 {
 				at, everything = some[len(some)-1], true
@@ -47,9 +47,9 @@ func (k *Keeper) keepFarOnly(ctx context.Context, changed *job.Places[meta.Place
 }
 
 // judgeShadows proposes the op for the records that find returns, unless the drive has never had a far state.
-func (k *Keeper) judgeShadows(ctx context.Context, find func(*meta.Image) ([]meta.Place, error)) error {
+func (rp *Repairer) judgeShadows(ctx context.Context, find func(*meta.Image) ([]meta.Place, error)) error {
 	began := time.Now()
-	v, err := k.o.View()
+	v, err := rp.o.View()
 	if err != nil {
 		return err
 	}
@@ -68,6 +68,6 @@ func (k *Keeper) judgeShadows(ctx context.Context, find func(*meta.Image) ([]met
 	if len(op.Leave)+len(op.Return) == 0 {
 		return job.Rest(ctx, began)
 	}
-	_, err = k.o.Propose(ctx, op)
+	_, err = rp.o.Propose(ctx, op)
 	return err
 }

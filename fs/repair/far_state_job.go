@@ -61,7 +61,7 @@ func (j *Jobs) keepFarStates(ctx context.Context) error {
 		return j.settle(ctx, s, meta.FarYields)
 	}
 	_, err = j.c.Hold(ctx, func() error {
-		_, err := j.k.o.Propose(ctx, meta.TakeFarState{Time: meta.Time(time.Now().UnixNano())})
+		_, err := j.rp.o.Propose(ctx, meta.TakeFarState{Time: meta.Time(time.Now().UnixNano())})
 		return err
 	})
 	return err
@@ -69,7 +69,7 @@ func (j *Jobs) keepFarStates(ctx context.Context) error {
 
 // farStates returns the states, and those of them that people need now.
 func (j *Jobs) farStates(members cluster.View) (f meta.FarStates, offers []meta.FarState, err error) {
-	v, err := j.k.o.View()
+	v, err := j.rp.o.View()
 	if err != nil {
 		return f, nil, err
 	}
@@ -102,7 +102,7 @@ func obsolete(f meta.FarStates, members cluster.View) *meta.FarState {
 }
 
 func (j *Jobs) settle(ctx context.Context, s *meta.FarState, step meta.FarStep) error {
-	_, err := j.k.o.Propose(ctx, meta.SettleFarState{Number: s.Number, Step: step})
+	_, err := j.rp.o.Propose(ctx, meta.SettleFarState{Number: s.Number, Step: step})
 	return err
 }
 
@@ -116,8 +116,8 @@ func (j *Jobs) publish(ctx context.Context, s *meta.FarState) error {
 }
 
 // awaitedState returns the number of the far state that a peer has yet to get, or 0.
-func (k *Keeper) awaitedState(id cluster.PeerID) (uint64, error) {
-	v, err := k.o.View()
+func (rp *Repairer) awaitedState(id cluster.PeerID) (uint64, error) {
+	v, err := rp.o.View()
 	if err != nil {
 		return 0, err
 	}
@@ -131,7 +131,7 @@ func (k *Keeper) awaitedState(id cluster.PeerID) (uint64, error) {
 
 // noteArrival records that a peer has the newest far state, if it has all its bytes, and the log that names them.
 func (j *Jobs) noteArrival(ctx context.Context, id cluster.PeerID) error {
-	v, err := j.k.o.View()
+	v, err := j.rp.o.View()
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (j *Jobs) noteArrival(ctx context.Context, id cluster.PeerID) error {
 		has, err = j.c.Logged(ctx, index, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
 	}
 	if has {
-		_, err = j.k.o.Propose(ctx, meta.SettleFarState{Number: s.Number, Step: meta.FarArrived, Peer: id})
+		_, err = j.rp.o.Propose(ctx, meta.SettleFarState{Number: s.Number, Step: meta.FarArrived, Peer: id})
 	}
 	return err
 }

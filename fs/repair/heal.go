@@ -50,7 +50,7 @@ type Healer struct {
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 	// Intact is Holders.Intact.
 	Intact func(context.Context, cluster.PeerID, blockstore.ID) (blockset.Set, error)
-	// MoveShard rebuilds a shard on another peer, see Keeper.MoveShard.
+	// MoveShard rebuilds a shard on another peer, see Repairer.MoveShard.
 	MoveShard func(context.Context, extent.Extent) error
 
 	Log   *slog.Logger                         // nil discards

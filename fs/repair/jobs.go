@@ -29,7 +29,7 @@ type Cluster struct {
 	Logged func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) // drive.LogCopies.Await
 }
 
-// Jobs is the background work of a Keeper.
+// Jobs is the background work of a Repairer.
 type Jobs struct {
 	// Progress measures the bytes that lack copies. Every peer sees them in its own state, so each can report the
 	// progress of the repair, whoever leads.
@@ -37,7 +37,7 @@ type Jobs struct {
 	Trash    trash.Changes // must be subscribed to the state
 	Late     Backlogs      // likewise
 
-	k       *Keeper
+	rp      *Repairer
 	c       Cluster
 	copying atomic.Bool
 	stuck   atomic.Bool
@@ -46,8 +46,8 @@ type Jobs struct {
 	episode episode
 }
 
-// NewJobs returns the jobs of k.
-func NewJobs(k *Keeper, c Cluster) *Jobs { return &Jobs{k: k, c: c} }
+// NewJobs returns the jobs of rp.
+func NewJobs(rp *Repairer, c Cluster) *Jobs { return &Jobs{rp: rp, c: c} }
 
 // Jobs lists the jobs for the runner.
 func (j *Jobs) Jobs() []job.Job {

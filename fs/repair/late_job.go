@@ -150,7 +150,7 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 
 // serve takes one step for a far peer, and reports whether its pass goes on.
 func (j *Jobs) serve(ctx context.Context, b *backlog, to *cluster.Peer) (more bool, err error) {
-	awaited, err := j.k.awaitedState(to.ID)
+	awaited, err := j.rp.awaitedState(to.ID)
 	if awaited != b.state || !to.Available() {
 		b.state = awaited
 		b.noteProgress()
@@ -158,7 +158,7 @@ func (j *Jobs) serve(ctx context.Context, b *backlog, to *cluster.Peer) (more bo
 	if err != nil || !to.Available() {
 		return false, err
 	}
-	if j.k.allTake([]cluster.PeerID{to.ID}, 1) == nil {
+	if j.rp.allTake([]cluster.PeerID{to.ID}, 1) == nil {
 		if err = b.advance(ctx, j, to); b.pass != nil {
 			return true, err
 		}
@@ -188,7 +188,7 @@ func comparePlaces(x, y meta.Place) int {
 // advance takes one step of the pass, which it begins if there is none.
 func (b *backlog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error {
 	if b.pass == nil {
-		b.pass = &latePass{Keeper: j.k, backlog: b, shadows: &j.Late.shadows, began: time.Now()}
+		b.pass = &latePass{Repairer: j.rp, backlog: b, shadows: &j.Late.shadows, began: time.Now()}
 		b.pass.places, b.pass.everything = b.records.Take(comparePlaces)
 	}
 	l := b.pass
@@ -209,7 +209,7 @@ func (b *backlog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error 
 
 // latePass copies the data that waits for one far peer.
 type latePass struct {
-	*Keeper
+	*Repairer
 	*backlog // its records are those for the next pass
 	shadows  *job.Places[meta.Place]
 	to       *cluster.Peer

@@ -126,21 +126,21 @@ func confirm(
 func (j *Jobs) loggedJob() job.Job {
 	return job.Job{Name: "logged extents", Level: level.Safety, Every: 10 * time.Second,
 		Failure: "logged extents still wait for former members",
-		Step:    func(ctx context.Context) (job.Result, error) { return job.Done, j.k.ExcuseFormer(ctx) }}
+		Step:    func(ctx context.Context) (job.Result, error) { return job.Done, j.rp.ExcuseFormer(ctx) }}
 }
 
 // ExcuseFormer stops waiting for removed and lost peers to store logged extents. But if no peer has stored an extent,
 // the state may have its only copy, and keeps it for as long as a file uses it.
-func (k *Keeper) ExcuseFormer(ctx context.Context) error {
-	excused, err := k.excused()
+func (rp *Repairer) ExcuseFormer(ctx context.Context) error {
+	excused, err := rp.excused()
 	for p, ids := range excused {
-		err = errors.Join(err, confirm(ctx, k.o.Propose, p, ids))
+		err = errors.Join(err, confirm(ctx, rp.o.Propose, p, ids))
 	}
 	return err
 }
 
-func (k *Keeper) excused() (map[cluster.PeerID][]blockstore.ID, error) {
-	v, err := k.o.View()
+func (rp *Repairer) excused() (map[cluster.PeerID][]blockstore.ID, error) {
+	v, err := rp.o.View()
 	if err != nil {
 		return nil, err
 	}

@@ -24,16 +24,16 @@ type Absent struct{ Session, Unseen uint64 }
 // and not have reported that yet. So one pass only notes an orphan. A later pass deletes it, once every session has
 // sent a report that is newer than the state in which the orphan was noted, and no report lists the file as open.
 //
-// An absent session need not report for files that it has never seen (Keeper.Applied), nor for files that
+// An absent session need not report for files that it has never seen (Repairer.Applied), nor for files that
 // were already in the trash at its last report. The list of absent sessions must be newer than the previous pass.
-func (k *Keeper) ReapOrphans(ctx context.Context, words []PeerReport, sessions []uint64, absent ...Absent) error {
+func (rp *Repairer) ReapOrphans(ctx context.Context, words []PeerReport, sessions []uint64, absent ...Absent) error {
 	absent = slices.DeleteFunc(slices.Clone(absent), func(a Absent) bool { return !hasMount(words, a.Session) })
 	sessions = slices.DeleteFunc(slices.Clone(sessions), func(s uint64) bool { return !hasMount(words, s) })
 	seen := seenByAll(words, sessions, absent)
-	k.births.keep(seen, len(absent) > 0)
-	silent, ready := unreported(words, sessions, absent, k.orphansAt)
-	k.waitFor(silent, words)
-	v, err := k.o.View()
+	rp.births.keep(seen, len(absent) > 0)
+	silent, ready := unreported(words, sessions, absent, rp.orphansAt)
+	rp.waitFor(silent, words)
+	v, err := rp.o.View()
 	if err != nil {
 		return err
 	}
@@ -42,46 +42,46 @@ func (k *Keeper) ReapOrphans(ctx context.Context, words []PeerReport, sessions [
 		return slices.ContainsFunc(silent, func(a Absent) bool {
 			since, _ := v.NamelessSince(ino) // 0 after an error
 			w, _ := reportOf(words, a.Session)
-			return !k.births.unknownTo(a, ino) && (since == 0 || w.Acked <= since)
+			return !rp.births.unknownTo(a, ino) && (since == 0 || w.Acked <= since)
 		})
 	}
 	if ready {
 		held := heldIn(words, sessions)
-		free := slices.DeleteFunc(k.orphans, func(ino meta.Ino) bool {
-			k.unjudged.Add(ino) // it may be open, or its Reap may fail
+		free := slices.DeleteFunc(rp.orphans, func(ino meta.Ino) bool {
+			rp.unjudged.Add(ino) // it may be open, or its Reap may fail
 			return held[ino] || mayBeOpen(ino)
 		})
-		k.orphans = nil
+		rp.orphans = nil
 		for some := range slices.Chunk(free, listMax) {
-			if err := k.repeat(ctx, meta.Reap{Inos: some}); err != nil {
+			if err := rp.repeat(ctx, meta.Reap{Inos: some}); err != nil {
 				return err
 			}
 		}
 	}
 	var listed []meta.Ino
 	all := true
-	if len(k.orphans) == 0 && k.lastOrphan == 0 {
-		listed, all = k.unjudged.Take(cmp.Compare[meta.Ino])
-		k.births.keep(seen, len(absent) > 0) // of the files that were created during this pass
+	if len(rp.orphans) == 0 && rp.lastOrphan == 0 {
+		listed, all = rp.unjudged.Take(cmp.Compare[meta.Ino])
+		rp.births.keep(seen, len(absent) > 0) // of the files that were created during this pass
 	}
-	newer, err := k.o.View()
+	newer, err := rp.o.View()
 	if err != nil {
-		k.unjudged.Forget()
+		rp.unjudged.Forget()
 		return err
 	}
 	v.Close()
 	v = newer
-	if len(k.orphans) == 0 {
-		if k.orphans, err = k.nextOrphans(v, listed, all, mayBeOpen); err != nil {
-			k.unjudged.Forget()
+	if len(rp.orphans) == 0 {
+		if rp.orphans, err = rp.nextOrphans(v, listed, all, mayBeOpen); err != nil {
+			rp.unjudged.Forget()
 			return err
 		}
-		k.orphansAt = v.Index()
+		rp.orphansAt = v.Index()
 	}
 	pending, err := v.TrimPending(0, listMax)
 	for _, ino := range pending {
 		if err == nil {
-			err = k.repeat(ctx, meta.Trim{Ino: ino})
+			err = rp.repeat(ctx, meta.Trim{Ino: ino})
 		}
 	}
 	return err
@@ -95,25 +95,25 @@ type silentMount struct {
 
 // waitFor notes the mounts for which orphans wait. These orphans may be many, and are not read again until the mounts
 // change. Without such mounts each pass reads all orphans.
-func (k *Keeper) waitFor(absent []Absent, words []PeerReport) {
+func (rp *Repairer) waitFor(absent []Absent, words []PeerReport) {
 	var silent []silentMount
 	for _, a := range absent {
 		w, _ := reportOf(words, a.Session)
 		silent = append(silent, silentMount{a, w.Acked})
 	}
-	if len(silent) == 0 || !slices.Equal(silent, k.silent) {
-		k.unjudged.Forget()
+	if len(silent) == 0 || !slices.Equal(silent, rp.silent) {
+		rp.unjudged.Forget()
 	}
-	k.silent = silent
+	rp.silent = silent
 }
 
 // nextOrphans returns the next orphans to check, without those to skip. They are among the listed inodes, unless it
 // must read all.
-func (k *Keeper) nextOrphans(
+func (rp *Repairer) nextOrphans(
 	v *meta.Image, listed []meta.Ino, all bool, skip func(meta.Ino) bool,
 ) (list []meta.Ino, err error) {
 	if all {
-		list, err = k.followingOrphans(v)
+		list, err = rp.followingOrphans(v)
 	} else {
 		list, err = listedOrphans(v, listed)
 	}
@@ -128,7 +128,7 @@ func (k *Keeper) nextOrphans(
 		}
 		st, err := v.Stat(ino)
 		if err == nil && st.NewNameless() {
-			k.unjudged.Add(ino)
+			rp.unjudged.Add(ino)
 			return true
 		}
 		return false
@@ -136,10 +136,10 @@ func (k *Keeper) nextOrphans(
 }
 
 // followingOrphans continues after the last orphan and then starts again, so that open orphans do not block the others.
-func (k *Keeper) followingOrphans(v *meta.Image) ([]meta.Ino, error) {
-	list, err := v.Orphans(k.lastOrphan, orphansMax)
-	if k.lastOrphan = 0; err == nil && len(list) == orphansMax {
-		k.lastOrphan = list[len(list)-1]
+func (rp *Repairer) followingOrphans(v *meta.Image) ([]meta.Ino, error) {
+	list, err := v.Orphans(rp.lastOrphan, orphansMax)
+	if rp.lastOrphan = 0; err == nil && len(list) == orphansMax {
+		rp.lastOrphan = list[len(list)-1]
 	}
 	return list, err
 }
@@ -226,11 +226,11 @@ type birth struct {
 }
 
 // Applied notes the inodes that a change has created. The leader calls it for each change. It does not block.
-func (k *Keeper) Applied(c *meta.Change) {
+func (rp *Repairer) Applied(c *meta.Change) {
 	if len(c.Delegated) == 0 || c.Session == 0 { // a mount has each of its new files delegated to it
 		return
 	}
-	b := &k.births
+	b := &rp.births
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, ino := range c.Delegated[:min(len(c.Delegated), birthsMax-len(b.recent))] {

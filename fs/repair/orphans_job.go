@@ -32,14 +32,14 @@ func (j *Jobs) reap(ctx context.Context) (job.Result, error) {
 			absent = append(absent, Absent{Session: s.ID, Unseen: unseen[s.Peer]})
 		}
 	}
-	return job.More, j.k.ReapOrphans(ctx, reports, ids, absent...)
+	return job.More, j.rp.ReapOrphans(ctx, reports, ids, absent...)
 }
 
-// NewFiles tells the Keeper of each change, so that it learns of new orphans, and which files an absent mount cannot
+// NewFiles tells the Repairer of each change, so that it learns of new orphans, and which files an absent mount cannot
 // know.
 type NewFiles struct {
-	Keeper  *Keeper
-	Leading func() bool
+	Repairer *Repairer
+	Leading  func() bool
 }
 
 var _ state.Subscriber = NewFiles{}
@@ -48,15 +48,15 @@ var _ state.Subscriber = NewFiles{}
 func (f NewFiles) Applied(e state.Applied) {
 	for _, c := range e.Changes {
 		if what, ok := c.What.(*meta.Change); ok && f.Leading() {
-			f.Keeper.Applied(what)
+			f.Repairer.Applied(what)
 		}
 	}
 	for _, k := range e.Keys {
 		if ino, is := meta.OrphanOfKey(k); is {
-			f.Keeper.unjudged.Add(ino)
+			f.Repairer.unjudged.Add(ino)
 		}
 	}
 }
 
 // Reset implements state.Subscriber.
-func (f NewFiles) Reset(uint64) { f.Keeper.unjudged.Forget() }
+func (f NewFiles) Reset(uint64) { f.Repairer.unjudged.Forget() }

@@ -134,18 +134,18 @@ func (p *Plan) Written(session uint64, pieces []pool.Piece, off int64, tail uint
 }
 
 // Discard deletes the extents that were written for p. Call it only if the commit has certainly failed.
-func (k *Keeper) Discard(p *Plan) {
+func (rp *Repairer) Discard(p *Plan) {
 	if p.Session == 0 {
 		return // the map may already name the extent with its new replica; if not, the sweep finds it
 	}
 	for _, e := range p.Next {
-		k.o.Pool.Forget(e.Span, e.Location.Peers...)
+		rp.o.Pool.Forget(e.Span, e.Location.Peers...)
 	}
 }
 
 // Sync syncs every peer that received a copy since the given moment, once. It returns the peers that have their copies
 // on disk.
-func (k *Keeper) Sync(ctx context.Context, plans []Plan, since uint64) map[cluster.PeerID]bool {
+func (rp *Repairer) Sync(ctx context.Context, plans []Plan, since uint64) map[cluster.PeerID]bool {
 	var peers []cluster.PeerID
 	for _, p := range plans {
 		for _, id := range p.New {
@@ -155,15 +155,15 @@ func (k *Keeper) Sync(ctx context.Context, plans []Plan, since uint64) map[clust
 		}
 	}
 	synced := map[cluster.PeerID]bool{}
-	for i, err := range k.o.Pool.SyncEach(ctx, peers) {
-		synced[peers[i]] = err == nil && !k.o.Pool.StartedSince(peers[i], since)
+	for i, err := range rp.o.Pool.SyncEach(ctx, peers) {
+		synced[peers[i]] = err == nil && !rp.o.Pool.StartedSince(peers[i], since)
 	}
 	return synced
 }
 
 // Check takes n plans through the Gate, except those that have failed. nth returns a plan and its releases. Extents
 // that were written for a plan are verified, too. A plan that is refused gets its Err, and is discarded.
-func (k *Keeper) Check(ctx context.Context, n int, nth func(int) (*Plan, []*Release)) {
+func (rp *Repairer) Check(ctx context.Context, n int, nth func(int) (*Plan, []*Release)) {
 	var all []*Release
 	var owners []*Plan
 	for i := range n {
@@ -183,48 +183,48 @@ func (k *Keeper) Check(ctx context.Context, n int, nth func(int) (*Plan, []*Rele
 	if len(all) == 0 {
 		return
 	}
-	k.o.Gate.Check(ctx, all...)
+	rp.o.Gate.Check(ctx, all...)
 	for i, p := range owners {
 		if p.Err == nil && all[i].Err != nil {
 			p.Err = all[i].Err
-			k.Discard(p)
+			rp.Discard(p)
 		}
 	}
 }
 
 // Commit replaces the old record by the new ones if all new replicas are on disk.
-func (k *Keeper) Commit(ctx context.Context, p *Plan, synced map[cluster.PeerID]bool) error {
+func (rp *Repairer) Commit(ctx context.Context, p *Plan, synced map[cluster.PeerID]bool) error {
 	for _, id := range p.New {
 		if !synced[id] {
-			k.Discard(p)
+			rp.Discard(p)
 			return fault.New("raise", fault.Unreachable, "%s could not sync its copy", id.Short())
 		}
 	}
 	if p.Ino == meta.Striped {
-		return k.commitShard(ctx, p)
+		return rp.commitShard(ctx, p)
 	}
 	op := meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: slices.Concat(p.Next, p.lost)}
 	slices.SortFunc(op.New, func(a, b extent.Extent) int { return cmp.Compare(a.Off, b.Off) })
 	if p.remains {
-		return k.Replace(ctx, p, meta.NameRemains{Replace: op})
+		return rp.Replace(ctx, p, meta.NameRemains{Replace: op})
 	}
-	return k.Replace(ctx, p, op)
+	return rp.Replace(ctx, p, op)
 }
 
 // Replace proposes that p.Next replaces the old extents. If the session in which they were written has ended, they may
 // have been swept, and no map may name them.
-func (k *Keeper) Replace(ctx context.Context, p *Plan, op meta.Op) (err error) {
+func (rp *Repairer) Replace(ctx context.Context, p *Plan, op meta.Op) (err error) {
 	if err := ctx.Err(); err != nil { // the sweep would spare the extents for as long as this peer's session lasts
-		k.Discard(p)
+		rp.Discard(p)
 		return err
 	}
 	if p.Session == 0 {
-		_, err = k.o.Propose(ctx, op)
+		_, err = rp.o.Propose(ctx, op)
 	} else {
-		_, err = k.o.ProposeUnder(ctx, p.Session, op)
+		_, err = rp.o.ProposeUnder(ctx, p.Session, op)
 	}
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) {
-		k.Discard(p)
+		rp.Discard(p)
 	}
 	return err
 }

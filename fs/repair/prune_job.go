@@ -19,7 +19,7 @@ const (
 
 // pruning is the leader's work on the history of snapshots.
 type pruning struct {
-	k       *Keeper
+	rp      *Repairer
 	judged  uint64 // count of the history's changes before the last pass
 	index   uint64 // of the state when the pruner was new
 	layouts uint64 // count of changed layouts at that time
@@ -30,18 +30,18 @@ type pruning struct {
 
 // pruneJob drops the history that no snapshot needs, and so frees the space of deleted snapshots.
 func (j *Jobs) pruneJob() job.Job {
-	p := &pruning{k: j.k}
+	p := &pruning{rp: j.rp}
 	return job.Job{Name: "history", Level: level.Safety, Every: time.Second, Begin: p.forget,
 		Step: p.step, Pause: time.Second, PauseMax: time.Minute, Failure: "the history of snapshots is not pruned"}
 }
 
 func (p *pruning) forget() {
-	*p = pruning{k: p.k, since: time.Now(), index: p.now(), layouts: p.k.o.History.Layouts()}
+	*p = pruning{rp: p.rp, since: time.Now(), index: p.now(), layouts: p.rp.o.History.Layouts()}
 }
 
 // now returns the index of the newest state, or 0.
 func (p *pruning) now() uint64 {
-	v, err := p.k.o.View()
+	v, err := p.rp.o.View()
 	if err != nil {
 		return 0
 	}
@@ -50,7 +50,7 @@ func (p *pruning) now() uint64 {
 }
 
 func (p *pruning) step(ctx context.Context) (job.Result, error) {
-	began, history := time.Now(), p.k.o.History
+	began, history := time.Now(), p.rp.o.History
 	if age := began.Sub(p.since); age > rejudgeEvery && history.Layouts() != p.layouts ||
 		age > job.WholeWalkAfter && p.now() != p.index {
 		p.forget()
@@ -63,7 +63,7 @@ func (p *pruning) step(ctx context.Context) (job.Result, error) {
 		return job.More, nil
 	}
 	p.pruner.Follow(history)
-	if err := p.k.Prune(ctx, &p.pruner); err != nil {
+	if err := p.rp.Prune(ctx, &p.pruner); err != nil {
 		p.forget()
 		return job.Retry, err
 	}
@@ -72,7 +72,7 @@ func (p *pruning) step(ctx context.Context) (job.Result, error) {
 }
 
 func (p *pruning) outdated() bool {
-	v, err := p.k.o.View()
+	v, err := p.rp.o.View()
 	if err != nil {
 		return true // the pass reports the error
 	}
@@ -82,10 +82,10 @@ func (p *pruning) outdated() bool {
 }
 
 // Prune takes p through one pass. After an error p is of no further use.
-func (k *Keeper) Prune(ctx context.Context, p *meta.Pruner) error {
+func (rp *Repairer) Prune(ctx context.Context, p *meta.Pruner) error {
 	for {
 		began := time.Now()
-		v, err := k.o.View()
+		v, err := rp.o.View()
 		if err != nil {
 			return err
 		}
@@ -95,7 +95,7 @@ func (k *Keeper) Prune(ctx context.Context, p *meta.Pruner) error {
 			err = job.Rest(ctx, began)
 		}
 		for r := (meta.Result{More: !op.Empty()}); err == nil && r.More; {
-			r, err = k.o.Propose(ctx, op)
+			r, err = rp.o.Propose(ctx, op)
 		}
 		if err != nil || done {
 			return err

@@ -20,7 +20,7 @@ func (j *Jobs) quotasJob() job.Job {
 // countTrees goes round the listed directories until none is left. One of them may have to wait for the others.
 func (j *Jobs) countTrees(ctx context.Context) (job.Result, error) {
 	for after := meta.Ino(0); ; {
-		v, err := j.k.o.View()
+		v, err := j.rp.o.View()
 		if err != nil {
 			return job.Retry, err
 		}
@@ -35,7 +35,7 @@ func (j *Jobs) countTrees(ctx context.Context) (job.Result, error) {
 			after = 0
 			continue
 		}
-		if _, err := j.k.o.Propose(ctx, meta.WalkTrees{Dirs: list}); err != nil {
+		if _, err := j.rp.o.Propose(ctx, meta.WalkTrees{Dirs: list}); err != nil {
 			return job.Retry, err
 		}
 		after = list[len(list)-1]

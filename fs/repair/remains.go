@@ -21,12 +21,12 @@ import (
 // on reports the rest as damaged, like the other holders.
 
 // metDamage reports whether a copy of e may have failed because of a bad block.
-func (k *Keeper) metDamage(e extent.Extent, err error) bool {
+func (rp *Repairer) metDamage(e extent.Extent, err error) bool {
 	switch {
 	case errors.Is(err, fault.Damaged), errors.Is(err, fault.Corrupt):
 		return true
 	case errors.Is(err, fault.NotExist):
-		_, peers := withoutRemoved(e, k.o.Members())
+		_, peers := withoutRemoved(e, rp.o.Members())
 		return len(peers) < len(e.Location.Peers)
 	}
 	return false
@@ -40,21 +40,21 @@ func withoutRemoved(e extent.Extent, members cluster.View) (extent.Extent, []clu
 }
 
 // copyRemains makes a peer store the readable blocks of p. It refuses if the others may only be out of reach.
-func (k *Keeper) copyRemains(ctx context.Context, p *Plan, to cluster.PeerID) error {
-	e, peers := withoutRemoved(p.Extent, k.o.Members())
+func (rp *Repairer) copyRemains(ctx context.Context, p *Plan, to cluster.PeerID) error {
+	e, peers := withoutRemoved(p.Extent, rp.o.Members())
 	held := slices.ContainsFunc(e.Holders(), func(id cluster.PeerID) bool { return !id.IsZero() })
 	if !held && len(peers) < max(1, int(e.Location.Data)) {
 		return fault.New("raise", fault.Damaged, "no member holds %v", e.Span.Extent)
 	}
-	if err := k.o.Gate.allDisks(ctx, peers); err != nil {
+	if err := rp.o.Gate.allDisks(ctx, peers); err != nil {
 		return err
 	}
-	return k.o.Gate.Holders.Adopt(ctx, to, meta.MapEntry{Ino: p.Ino, Extent: p.Extent})
+	return rp.o.Gate.Holders.Adopt(ctx, to, meta.MapEntry{Ino: p.Ino, Extent: p.Extent})
 }
 
 // raiseRemains gives a damaged piece one more replica.
-func (k *Keeper) raiseRemains(ctx context.Context, p *Plan) error {
-	v, err := k.o.View()
+func (rp *Repairer) raiseRemains(ctx context.Context, p *Plan) error {
+	v, err := rp.o.View()
 	if err != nil {
 		return err
 	}
@@ -63,17 +63,17 @@ func (k *Keeper) raiseRemains(ctx context.Context, p *Plan) error {
 		return err
 	}
 	have := p.Extent.Location.Peers
-	picked, _, err := k.o.Pick(file.Layout, have).Pick(k.room(p), 1, p.Extent.Span.Count,
+	picked, _, err := rp.o.Pick(file.Layout, have).Pick(rp.room(p), 1, p.Extent.Span.Count,
 		slices.Concat(have, p.Dropping, p.useless))
 	if !p.late.IsZero() {
 		picked, err = []cluster.PeerID{p.late}, nil
 	}
 	if err == nil {
-		err = k.copyRemains(ctx, p, picked[0])
+		err = rp.copyRemains(ctx, p, picked[0])
 	}
 	if err == nil {
 		p.New, p.remains = picked, true
-		k.nameNew(p)
+		rp.nameNew(p)
 	}
 	return err
 }

@@ -6,9 +6,9 @@
 // it is done. Unfinished work shows in the next view. So every step may be interrupted, repeated, or continued by a new
 // leader.
 //
-// Keeper does this for the whole drive, on the leader, and Jobs says when. The other types handle the peer's own store,
-// and package upkeep runs them. Verifier and Claims find extents that a power cut has removed, Dropper deletes freed
-// blocks, Sweeper deletes extents that were never committed, Scrubber finds rot, and Healer repairs it.
+// Repairer does this for the whole drive, on the leader, and Jobs says when. The other types handle the peer's own
+// store, and package upkeep runs them. Verifier and Claims find extents that a power cut has removed, Dropper deletes
+// freed blocks, Sweeper deletes extents that were never committed, Scrubber finds rot, and Healer repairs it.
 //
 // Whoever gives up a copy of data that is still needed asks the Gate first.
 package repair
@@ -46,7 +46,7 @@ type Pool interface {
 	Forget(s blockstore.Span, peers ...cluster.PeerID)
 }
 
-// Options are the options of a Keeper.
+// Options are the options of a Repairer.
 type Options struct {
 	Session uint64                      // session of this peer, recorded with everything that it writes
 	View    func() (*meta.Image, error) // the newest state
@@ -66,8 +66,8 @@ type Options struct {
 	Log  *slog.Logger
 }
 
-// Keeper runs the leader's passes. Two passes of one kind must not run at the same time.
-type Keeper struct {
+// Repairer runs the leader's passes. Two passes of one kind must not run at the same time.
+type Repairer struct {
 	o       Options
 	session atomic.Uint64
 	rate    job.Rate // of Raise
@@ -81,12 +81,12 @@ type Keeper struct {
 	births     births
 }
 
-// New returns a Keeper.
-func New(o Options) *Keeper {
+// New returns a Repairer.
+func New(o Options) *Repairer {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	k := &Keeper{o: o, rate: job.Rate{Limit: o.Rate}}
-	k.Renew(o.Session)
-	return k
+	rp := &Repairer{o: o, rate: job.Rate{Limit: o.Rate}}
+	rp.Renew(o.Session)
+	return rp
 }
 
 // recallWait is how long a pass waits for a mount's answer. A slower mount continues its flush, and the next pass finds
@@ -94,20 +94,20 @@ func New(o Options) *Keeper {
 const recallWait = time.Second
 
 // Recall ends the delegation of a file, because a delegated file cannot be rewritten.
-func (k *Keeper) Recall(ctx context.Context, file meta.Inode) error {
+func (rp *Repairer) Recall(ctx context.Context, file meta.Inode) error {
 	if file.DelegatedTo == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, recallWait)
 	defer cancel()
-	return k.o.Recall(ctx, file.DelegatedTo, file.Ino)
+	return rp.o.Recall(ctx, file.DelegatedTo, file.Ino)
 }
 
-// Options returns the options of k.
-func (k *Keeper) Options() Options { return k.o }
+// Options returns the options of rp.
+func (rp *Repairer) Options() Options { return rp.o }
 
 // Session returns the present session of this peer.
-func (k *Keeper) Session() uint64 { return k.session.Load() }
+func (rp *Repairer) Session() uint64 { return rp.session.Load() }
 
 // Renew sets a new session of this peer.
-func (k *Keeper) Renew(session uint64) { k.session.Store(session) }
+func (rp *Repairer) Renew(session uint64) { rp.session.Store(session) }

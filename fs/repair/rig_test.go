@@ -31,9 +31,9 @@ import (
 var ctx = context.Background()
 
 // rig is a cluster without a network: one replica of the state, a store for each member, a pool over the stores, and
-// the leader's Keeper. Members come and go.
+// the leader's Repairer. Members come and go.
 type rig struct {
-	*repair.Keeper
+	*repair.Repairer
 	*rewrite.Rewriter
 	t       *testing.T
 	machine *state.Machine
@@ -54,8 +54,8 @@ type rig struct {
 	seqs    map[uint64]uint64
 	session uint64 // session in which ops are proposed
 	away    map[cluster.PeerID]bool
-	before  func(meta.Op) // called before an op of the keeper is applied
-	ops     []meta.Op     // ops of the keeper
+	before  func(meta.Op) // called before an op of the repairer is applied
+	ops     []meta.Op     // ops of the repairer
 	owed    func()        // what a mount flushes before the delegation of a file ends
 }
 
@@ -98,11 +98,11 @@ func keys(t *testing.T) pool.Keys {
 func (r *rig) elect() { r.electWith(r.gate()) }
 
 func (r *rig) electWith(g *repair.Gate) {
-	r.Keeper = repair.New(repair.Options{
+	r.Repairer = repair.New(repair.Options{
 		Session: 1, View: r.newest, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
 		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: g,
 	})
-	r.Rewriter = rewrite.New(r.Keeper)
+	r.Rewriter = rewrite.New(r.Repairer)
 }
 
 // join adds a member with an empty store.
@@ -249,7 +249,7 @@ func (r *rig) do(op meta.Op) meta.Result {
 	return res
 }
 
-// propose proposes an op for the keeper.
+// propose proposes an op for the repairer.
 func (r *rig) propose(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return r.proposeUnder(ctx, 0, op)
 }

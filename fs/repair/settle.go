@@ -22,8 +22,8 @@ type PeerReport struct {
 
 // Settle proposes that commits are stable, as far as the peers have synced them, and removes the records of freed
 // blocks that they have deleted. It does not wait for peers in absent.
-func (k *Keeper) Settle(ctx context.Context, words []PeerReport, absent []cluster.PeerID) error {
-	v, err := k.o.View()
+func (rp *Repairer) Settle(ctx context.Context, words []PeerReport, absent []cluster.PeerID) error {
+	v, err := rp.o.View()
 	if err != nil {
 		return err
 	}
@@ -49,24 +49,24 @@ func (k *Keeper) Settle(ctx context.Context, words []PeerReport, absent []cluste
 			ops = append(ops, meta.Confirm{Peer: w.Peer, Index: w.Dropped})
 		}
 	}
-	return k.repeatAll(ctx, ops)
+	return rp.repeatAll(ctx, ops)
 }
 
 // repeatAll calls repeat for all ops at once, because a change of a program takes longer while earlier entries are on
 // their way.
-func (k *Keeper) repeatAll(ctx context.Context, ops []meta.Op) error {
+func (rp *Repairer) repeatAll(ctx context.Context, ops []meta.Op) error {
 	errs := make([]error, len(ops))
 	var all sync.WaitGroup
 	for i, op := range ops {
-		all.Go(func() { errs[i] = k.repeat(ctx, op) })
+		all.Go(func() { errs[i] = rp.repeat(ctx, op) })
 	}
 	all.Wait()
 	return errors.Join(errs...)
 }
 
 // EndDelegations ends the delegations of sessions whose mounts are gone, so that nobody waits for them.
-func (k *Keeper) EndDelegations(ctx context.Context, sessions []uint64) error {
-	v, err := k.o.View()
+func (rp *Repairer) EndDelegations(ctx context.Context, sessions []uint64) error {
+	v, err := rp.o.View()
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (k *Keeper) EndDelegations(ctx context.Context, sessions []uint64) error {
 			return err
 		}
 		if len(delegated) > 0 {
-			if err := k.repeat(ctx, meta.EndDelegation{Session: s}); err != nil {
+			if err := rp.repeat(ctx, meta.EndDelegation{Session: s}); err != nil {
 				return err
 			}
 		}
@@ -86,9 +86,9 @@ func (k *Keeper) EndDelegations(ctx context.Context, sessions []uint64) error {
 }
 
 // EndLocks removes the remaining locks of ended sessions. The end of a session itself removes only a bounded number.
-func (k *Keeper) EndLocks(ctx context.Context, sessions []uint64) error {
+func (rp *Repairer) EndLocks(ctx context.Context, sessions []uint64) error {
 	for _, s := range sessions {
-		if err := k.repeat(ctx, meta.EndLocks{Session: s}); err != nil {
+		if err := rp.repeat(ctx, meta.EndLocks{Session: s}); err != nil {
 			return err
 		}
 	}
@@ -98,9 +98,9 @@ func (k *Keeper) EndLocks(ctx context.Context, sessions []uint64) error {
 const roundsMax = 64 // repetitions of one op in one pass
 
 // repeat proposes a bounded op until it has no work left, or up to roundsMax times. The next pass continues.
-func (k *Keeper) repeat(ctx context.Context, op meta.Op) error {
+func (rp *Repairer) repeat(ctx context.Context, op meta.Op) error {
 	for range roundsMax {
-		r, err := k.o.Propose(ctx, op)
+		r, err := rp.o.Propose(ctx, op)
 		if err != nil || !r.More {
 			return err
 		}

@@ -39,33 +39,33 @@ func (t *chosen) pick(
 
 // MoveShard rebuilds a whole shard on another peer, because its own can neither read nor heal it. It is safe for
 // concurrent use.
-func (k *Keeper) MoveShard(ctx context.Context, shard extent.Extent) error {
+func (rp *Repairer) MoveShard(ctx context.Context, shard extent.Extent) error {
 	plans := []Plan{{Short: meta.Short{Ino: meta.Striped, Extent: shard}}}
-	v, err := k.o.View()
+	v, err := rp.o.View()
 	if err != nil {
 		return err
 	}
-	for _, m := range k.o.Members().Peers {
+	for _, m := range rp.o.Members().Peers {
 		err = cmp.Or(err, FindDropping(v, m.ID, map[blockstore.ID][]*Plan{shard.Span.Extent: {&plans[0]}}))
 	}
 	v.Close()
 	if err != nil {
 		return err
 	}
-	k.RaiseSome(ctx, plans)
+	rp.RaiseSome(ctx, plans)
 	return plans[0].Err
 }
 
 // copyShard rebuilds a shard on a peer without another shard of the stripe.
-func (k *Keeper) copyShard(ctx context.Context, p *Plan, taken *chosen) error {
+func (rp *Repairer) copyShard(ctx context.Context, p *Plan, taken *chosen) error {
 	e := p.Extent
-	if err := k.findRelief(p); err != nil {
+	if err := rp.findRelief(p); err != nil {
 		return err
 	}
-	members, shape := k.room(p), placement.Layout{Data: e.Location.Data, Parity: e.Location.Parity}
+	members, shape := rp.room(p), placement.Layout{Data: e.Location.Data, Parity: e.Location.Parity}
 	rest := Without(e.Location.Peers, e.Holders())
 	to, err := taken.pick(placement.ShardOf(e.Span.Extent, 0), func(avoid []cluster.PeerID) (cluster.PeerID, error) {
-		policy := k.o.Pick(shape, slices.Concat(rest, avoid))
+		policy := rp.o.Pick(shape, slices.Concat(rest, avoid))
 		avoid = slices.Concat(avoid, e.Location.Peers, e.Location.Far, p.Dropping, p.useless)
 		picked, _, err := policy.Pick(members, 1, e.Span.Count, avoid)
 		if err != nil {
@@ -76,13 +76,13 @@ func (k *Keeper) copyShard(ctx context.Context, p *Plan, taken *chosen) error {
 	if err != nil {
 		return err
 	}
-	if err := k.rate.Wait(ctx, int64(e.Location.Data)*e.Span.Bytes()); err != nil {
+	if err := rp.rate.Wait(ctx, int64(e.Location.Data)*e.Span.Bytes()); err != nil {
 		return err
 	}
 	// Without a session, so that the sweep deletes an uncommitted copy as soon as its stripe is gone.
 	note := blockstore.Note{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()}
-	if err = k.o.Pool.Copy(ctx, e.Span, note, e.Location, to); k.metDamage(e, err) {
-		err = k.copyRemains(ctx, p, to)
+	if err = rp.o.Pool.Copy(ctx, e.Span, note, e.Location, to); rp.metDamage(e, err) {
+		err = rp.copyRemains(ctx, p, to)
 	}
 	if err != nil {
 		return err
@@ -92,7 +92,7 @@ func (k *Keeper) copyShard(ctx context.Context, p *Plan, taken *chosen) error {
 }
 
 // commitShard records the new peer of a shard. That frees the old copy.
-func (k *Keeper) commitShard(ctx context.Context, p *Plan) error {
-	_, err := k.o.Propose(ctx, meta.MoveShard{Shard: p.Extent.Span.Extent, From: p.Extent.Holders()[0], To: p.New[0]})
+func (rp *Repairer) commitShard(ctx context.Context, p *Plan) error {
+	_, err := rp.o.Propose(ctx, meta.MoveShard{Shard: p.Extent.Span.Extent, From: p.Extent.Holders()[0], To: p.New[0]})
 	return err
 }

@@ -21,11 +21,11 @@ func (p *Plan) missing() int {
 }
 
 // findRelief notes the peers that would not help a crowded extent. It fails if no member would.
-func (k *Keeper) findRelief(p *Plan) error {
+func (rp *Repairer) findRelief(p *Plan) error {
 	if p.Crowded == 0 {
 		return nil
 	}
-	members := k.o.Members()
+	members := rp.o.Members()
 	from, to := placement.JudgeOf(members).Relief(p.Goal, p.Extent.Location.Peers)
 	if len(to) == 0 || !slices.Contains(p.Extent.Holders(), from) {
 		return fault.New("spread", fault.Unreachable, "no member is a better place")
@@ -39,13 +39,13 @@ func (k *Keeper) findRelief(p *Plan) error {
 }
 
 // improves reports whether replicas on the given peers are safer than those that p has.
-func (k *Keeper) improves(p *Plan, peers []cluster.PeerID) bool {
+func (rp *Repairer) improves(p *Plan, peers []cluster.PeerID) bool {
 	if !p.late.IsZero() {
-		return !placement.JudgeOf(k.o.Members()).Weakens(p.Goal, p.Extent.Location.Peers, peers)
+		return !placement.JudgeOf(rp.o.Members()).Weakens(p.Goal, p.Extent.Location.Peers, peers)
 	}
 	if peers = Without(peers, p.far); p.Crowded == 0 {
 		return len(peers) > p.Have
 	}
-	next := placement.JudgeOf(k.o.Members()).Verdict(p.Goal, peers)
+	next := placement.JudgeOf(rp.o.Members()).Verdict(p.Goal, peers)
 	return next.Have >= next.Want && next.Crowded < p.Crowded
 }

@@ -13,18 +13,18 @@ import (
 // trashJob turns entries of the trash into orphans when their time has come.
 func (j *Jobs) trashJob() job.Job {
 	began := time.Now()
-	k := &trash.Keeper{Running: func() time.Duration { return time.Since(began) },
-		View: j.k.o.View, Members: j.c.Roster, Cramped: j.c.Cramped, Open: j.openFiles,
+	rp := &trash.Purger{Running: func() time.Duration { return time.Since(began) },
+		View: j.rp.o.View, Members: j.c.Roster, Cramped: j.c.Cramped, Open: j.openFiles,
 		Propose: func(ctx context.Context, op meta.Op) (meta.Result, error) {
 			ctx, cancel := context.WithTimeout(ctx, reapWithin)
 			defer cancel()
-			return j.k.o.Propose(ctx, op)
+			return j.rp.o.Propose(ctx, op)
 		},
 		Stuck: func() bool { return j.stuck.Load() && j.c.Safety().Repairable.Extents > 0 },
 		Event: j.c.Event, Now: time.Now, Changes: &j.Trash}
-	return job.Job{Name: "trash", Level: level.Safety, Begin: k.Begin, Failure: "the trash is not cleared",
+	return job.Job{Name: "trash", Level: level.Safety, Begin: rp.Begin, Failure: "the trash is not cleared",
 		Step: func(ctx context.Context) (job.Result, error) {
-			_, err := k.Step(ctx)
+			_, err := rp.Step(ctx)
 			return job.More, err
 		}}
 }

@@ -272,7 +272,7 @@ func (rw *Rewriter) moveSome(ctx context.Context, o Balancing, moves []*move) {
 		}
 	})
 	members := rw.o.Members()
-	rw.keeper.Check(ctx, len(moves), func(i int) (*repair.Plan, []*repair.Release) {
+	rw.repairer.Check(ctx, len(moves), func(i int) (*repair.Plan, []*repair.Release) {
 		m := moves[i]
 		if m.packed {
 			return &m.Plan, nil
@@ -324,7 +324,7 @@ func (rw *Rewriter) copyOver(ctx context.Context, m *move) error {
 func (rw *Rewriter) handOver(ctx context.Context, m *move) error {
 	e := m.Extent
 	if m.packed {
-		return rw.keeper.Replace(ctx, &m.Plan, meta.Replace{Ino: m.Ino, Old: []extent.Extent{e}, New: m.Next})
+		return rw.repairer.Replace(ctx, &m.Plan, meta.Replace{Ino: m.Ino, Old: []extent.Extent{e}, New: m.Next})
 	}
 	if m.Ino == meta.Striped {
 		_, err := rw.o.Propose(ctx, meta.MoveShard{Shard: e.Span.Extent, From: m.from, To: m.to})

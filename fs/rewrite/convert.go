@@ -247,7 +247,7 @@ func (c *converting) replicate(ctx context.Context, list []meta.Convertible) err
 	}
 	for len(plans) > 0 && ctx.Err() == nil {
 		n := repair.BatchOf(plans)
-		c.keeper.RaiseSome(ctx, plans[:n])
+		c.repairer.RaiseSome(ctx, plans[:n])
 		for _, p := range plans[:n] {
 			switch {
 			case p.Err == nil:
@@ -281,7 +281,7 @@ func (rw *Rewriter) makeStripe(
 	ctx context.Context, load striping.Load[meta.Convertible], relieved []cluster.PeerID,
 ) (int64, error) {
 	w, pieces := load.Layout, load.Pieces
-	far, err := rw.keeper.StripeHolders(w, pieces)
+	far, err := rw.repairer.StripeHolders(w, pieces)
 	if err != nil {
 		return 0, err
 	}
@@ -294,14 +294,14 @@ func (rw *Rewriter) makeStripe(
 	if len(op.Pieces) == 0 {
 		return 0, fault.New("convert", fault.Unreachable, "none of %d pieces can be read", len(pieces))
 	}
-	session := rw.keeper.Session()
+	session := rw.repairer.Session()
 	note := blockstore.Note{Ino: uint64(meta.Striped), Session: session, Time: time.Now().UnixNano()}
 	s, err := rw.o.Pool.WriteStripe(ctx, data, note, w, relieved...)
 	if err != nil {
 		return 0, err
 	}
 	op.Stripe = meta.Stripe{ID: s.ID, Data: w.Data, Parity: w.Parity, Blocks: s.Blocks, Peers: s.Peers, Key: s.Key}
-	err = rw.keeper.SendStripe(ctx, &op.Stripe, note, far...)
+	err = rw.repairer.SendStripe(ctx, &op.Stripe, note, far...)
 	if op.Stripe.Far = far; err != nil {
 		rw.forgetStripe(&op.Stripe)
 		return 0, err
@@ -328,7 +328,7 @@ func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.Convertible) er
 			continue
 		}
 		last = u.Ino
-		if err := rw.keeper.Recall(ctx, meta.Inode{Ino: u.Ino, DelegatedTo: u.DelegatedTo}); err != nil &&
+		if err := rw.repairer.Recall(ctx, meta.Inode{Ino: u.Ino, DelegatedTo: u.DelegatedTo}); err != nil &&
 			ctx.Err() != nil {
 			return err
 		}

@@ -95,7 +95,7 @@ func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (byt
 	began := time.Now()
 	file, todo, err := rw.crowded(ino, off)
 	if err == nil && len(todo) > 0 && file.DelegatedTo != 0 {
-		if err = rw.keeper.Recall(ctx, file); err == nil {
+		if err = rw.repairer.Recall(ctx, file); err == nil {
 			file, todo, err = rw.crowded(ino, off) // including the flushed bytes
 		}
 	}
@@ -147,7 +147,7 @@ func (rw *Rewriter) crowded(ino meta.Ino, off int64) (meta.Inode, []extent.Map, 
 	todo = slices.DeleteFunc(todo, func(run extent.Map) bool {
 		want := placement.Target(file.Layout, counted(&members))
 		picked, _, err := policy.Pick(members, want, file.Layout.Unit(), nil)
-		far, away := rw.keeper.FarHolders(file.Layout, run)
+		far, away := rw.repairer.FarHolders(file.Layout, run)
 		return err != nil || away != nil || !mayReplace(members, file.Layout, run, append(picked, far...))
 	})
 	return file, todo, nil
@@ -203,7 +203,7 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, old extent.Map)
 	if err := rw.readAll(ctx, old, data); err != nil {
 		return err
 	}
-	note := blockstore.Note{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.keeper.Session(),
+	note := blockstore.Note{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.repairer.Session(),
 		Time: int64(file.Mtime)}
 	since := rw.o.Pool.Moment()
 	pieces, err := rw.writeInstead(ctx, old, data, note, file.Layout)
@@ -215,24 +215,24 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, old extent.Map)
 	members := rw.o.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, old, x.Location.Peers) {
-			rw.keeper.Discard(&p)
+			rw.repairer.Discard(&p)
 			return fault.New("defragment", fault.Unreachable, "fewer peers are available than it has now")
 		}
 	}
-	for id, synced := range rw.keeper.Sync(ctx, []repair.Plan{p}, since) {
+	for id, synced := range rw.repairer.Sync(ctx, []repair.Plan{p}, since) {
 		if !synced {
-			rw.keeper.Discard(&p)
+			rw.repairer.Discard(&p)
 			return fault.New("defragment", fault.Unreachable, "%s could not sync it", id.Short())
 		}
 	}
-	return rw.keeper.Replace(ctx, &p, meta.Replace{Ino: file.Ino, Old: old, New: p.Next})
+	return rw.repairer.Replace(ctx, &p, meta.Replace{Ino: file.Ino, Old: old, New: p.Next})
 }
 
 // writeInstead writes the extents that are to replace old, also to the far peers that have any of it.
 func (rw *Rewriter) writeInstead(
 	ctx context.Context, old extent.Map, data []byte, note blockstore.Note, w placement.Layout,
 ) ([]pool.Piece, error) {
-	far, err := rw.keeper.FarHolders(w, old)
+	far, err := rw.repairer.FarHolders(w, old)
 	if err != nil {
 		return nil, err
 	}
@@ -240,7 +240,7 @@ func (rw *Rewriter) writeInstead(
 	if err != nil {
 		return nil, err
 	}
-	return pieces, rw.keeper.CopyFar(ctx, pieces, note, far)
+	return pieces, rw.repairer.CopyFar(ctx, pieces, note, far)
 }
 
 // counted returns the number of near members whose replicas count.

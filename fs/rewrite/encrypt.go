@@ -157,7 +157,7 @@ func (e *encrypting) renewSome(ctx context.Context, list []meta.Convertible) (la
 	for _, r := range all {
 		plans = append(plans, r.Plan)
 	}
-	synced := e.keeper.Sync(ctx, plans, since)
+	synced := e.repairer.Sync(ctx, plans, since)
 	repair.EachCopy(len(all), func(int) int64 { return 0 }, func(i int) {
 		if r := all[i]; r.Err == nil {
 			r.Err = e.commit(ctx, r, synced)
@@ -205,7 +205,7 @@ func (e *encrypting) write(ctx context.Context, r *renewal) error {
 	file, err := v.Stat(r.Ino)
 	v.Close()
 	if err == nil {
-		err = e.keeper.Recall(ctx, file)
+		err = e.repairer.Recall(ctx, file)
 	}
 	if err != nil || r.again {
 		return err
@@ -218,7 +218,7 @@ func (e *encrypting) write(ctx context.Context, r *renewal) error {
 	if err := e.Rewriter.o.Pool.Read(ctx, old.Span, old.Location, data); err != nil {
 		return err
 	}
-	note := blockstore.Note{Ino: uint64(r.Ino), Off: old.Off, Session: e.keeper.Session(), Time: int64(file.Mtime)}
+	note := blockstore.Note{Ino: uint64(r.Ino), Off: old.Off, Session: e.repairer.Session(), Time: int64(file.Mtime)}
 	pieces, err := e.writeInstead(ctx, extent.Map{old}, data, note, file.Layout)
 	if err != nil {
 		return err
@@ -227,7 +227,7 @@ func (e *encrypting) write(ctx context.Context, r *renewal) error {
 	members := e.Rewriter.o.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, extent.Map{old}, x.Location.Peers) || !x.Location.Sealed() {
-			e.keeper.Discard(&r.Plan)
+			e.repairer.Discard(&r.Plan)
 			return fault.New("encrypt", fault.Unreachable, "fewer peers are available than it has now")
 		}
 	}
@@ -238,13 +238,13 @@ func (e *encrypting) write(ctx context.Context, r *renewal) error {
 func (e *encrypting) commit(ctx context.Context, r *renewal, synced map[cluster.PeerID]bool) error {
 	for _, id := range r.New {
 		if !synced[id] {
-			e.keeper.Discard(&r.Plan)
+			e.repairer.Discard(&r.Plan)
 			return fault.New("encrypt", fault.Unreachable, "%s could not sync it", id.Short())
 		}
 	}
 	op := meta.Replace{Ino: r.Ino, Old: []extent.Extent{r.Extent}, New: r.Next}
 	if r.shared {
-		return e.keeper.Replace(ctx, &r.Plan, meta.Renew{Replace: op, Again: r.again})
+		return e.repairer.Replace(ctx, &r.Plan, meta.Renew{Replace: op, Again: r.again})
 	}
-	return e.keeper.Replace(ctx, &r.Plan, op)
+	return e.repairer.Replace(ctx, &r.Plan, op)
 }

@@ -132,7 +132,7 @@ func (rw *Rewriter) packSmall(ctx context.Context, l *load) (int, error) {
 	if len(pieces) == 0 {
 		return 0, fault.New("pack", fault.Unreachable, "none of %d pieces can be read", len(l.pieces))
 	}
-	note := blockstore.Note{Ino: uint64(meta.InPack), Session: rw.keeper.Session(), Time: time.Now().UnixNano()}
+	note := blockstore.Note{Ino: uint64(meta.InPack), Session: rw.repairer.Session(), Time: time.Now().UnixNano()}
 	x, err := rw.writeTo(ctx, data, note, l.peers)
 	if err != nil {
 		return 0, err
@@ -201,7 +201,7 @@ func (rw *Rewriter) writeTo(
 		}
 	}
 	pieces := []pool.Piece{x}
-	err = rw.keeper.CopyFar(ctx, pieces, note, far)
+	err = rw.repairer.CopyFar(ctx, pieces, note, far)
 	return pieces[0], err
 }
 
@@ -209,14 +209,14 @@ func (rw *Rewriter) writeTo(
 // later walk packs it on its new peers.
 func (rw *Rewriter) unpack(ctx context.Context, m *move) error {
 	e := m.Extent
-	if err := rw.keeper.Recall(ctx, m.file); err != nil {
+	if err := rw.repairer.Recall(ctx, m.file); err != nil {
 		return err
 	}
 	data := make([]byte, e.Span.Bytes())
 	if err := rw.o.Pool.Read(ctx, e.Span, e.Location, data); err != nil {
 		return err
 	}
-	note := blockstore.Note{Ino: uint64(m.Ino), Off: e.Off, Session: rw.keeper.Session(), Time: time.Now().UnixNano()}
+	note := blockstore.Note{Ino: uint64(m.Ino), Off: e.Off, Session: rw.repairer.Session(), Time: time.Now().UnixNano()}
 	x, err := rw.writeTo(ctx, data, note, m.peers())
 	if err != nil {
 		return err

@@ -27,17 +27,17 @@ import (
 
 // Rewriter does the walks. Two walks of one kind must not run at the same time.
 type Rewriter struct {
-	keeper     *repair.Keeper
+	repairer   *repair.Repairer
 	o          repair.Options
 	moving     job.Rate     // of Balance, Align and Thin
 	encryption job.Rate     // of Encrypt
 	courtesy   job.Courtesy // of Defragment and Convert
 }
 
-// New returns a Rewriter with the options and the session of k.
-func New(k *repair.Keeper) *Rewriter {
-	o := k.Options()
-	return &Rewriter{keeper: k, o: o, moving: job.Rate{Limit: o.Rate}, encryption: job.Rate{Limit: o.Rate}}
+// New returns a Rewriter with the options and the session of rp.
+func New(rp *repair.Repairer) *Rewriter {
+	o := rp.Options()
+	return &Rewriter{repairer: rp, o: o, moving: job.Rate{Limit: o.Rate}, encryption: job.Rate{Limit: o.Rate}}
 }
 
 // walk goes over all extents once. For each part, find reads a view and returns the next place and whether that is the

@@ -98,7 +98,7 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.Plan, fail
 		batch := plans[:repair.BatchOf(plans)]
 		plans = plans[len(batch):]
 		judge := placement.JudgeOf(rw.o.Members())
-		rw.keeper.Check(ctx, len(batch), func(i int) (*repair.Plan, []*repair.Release) {
+		rw.repairer.Check(ctx, len(batch), func(i int) (*repair.Plan, []*repair.Release) {
 			p := &batch[i]
 			if p.Err == nil {
 				p.Err = rw.moving.Wait(ctx, p.Extent.Span.Bytes())
@@ -111,7 +111,8 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.Plan, fail
 		})
 		repair.EachCopy(len(batch), func(int) int64 { return 0 }, func(i int) {
 			if p := &batch[i]; p.Err == nil {
-				p.Err = rw.keeper.Replace(ctx, p, meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: p.Next})
+				p.Err = rw.repairer.Replace(ctx, p, meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent},
+					New: p.Next})
 			}
 		})
 		for _, p := range batch {

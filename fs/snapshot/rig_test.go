@@ -26,7 +26,7 @@ type rig struct {
 	free    int64 // of the peer's GiB
 	events  []string
 	extents int
-	keeper  *trash.Keeper // it drops snapshots when space is short
+	purger  *trash.Purger // it drops snapshots when space is short
 	waits   bool          // a write
 }
 
@@ -56,7 +56,7 @@ func newRig(t *testing.T) *rig {
 			View:    func() (*meta.Image, error) { return meta.NewView(r.log.Machine().At(0)), nil },
 			Stretch: func(d time.Duration) time.Duration { return d }}}
 	no := func() bool { return false }
-	r.keeper = &trash.Keeper{View: r.Taker.View, Propose: r.log.Apply, Members: r.Members, Stuck: no, Cramped: no,
+	r.purger = &trash.Purger{View: r.Taker.View, Propose: r.log.Apply, Members: r.Members, Stuck: no, Cramped: no,
 		Open: func() map[meta.Ino]bool { return nil }, Event: r.Event, Now: now, Changes: &trash.Changes{},
 		Running: func() time.Duration { return time.Duration(r.now.UnixNano()) }}
 	r.begin()
@@ -111,7 +111,7 @@ func (r *rig) run(d, every time.Duration) {
 		if r.waits {
 			r.do(meta.WantRoom{Time: meta.Time(r.now.UnixNano())})
 		}
-		_, err := r.keeper.Step(r.Context())
+		_, err := r.purger.Step(r.Context())
 		r.must(err)
 	}
 }

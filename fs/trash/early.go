@@ -24,18 +24,18 @@ const (
 )
 
 // giveWay drops entries and expendable snapshots before their time if that is needed, and reports whether it has.
-func (k *Keeper) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dropped bool, err error) {
-	most := cmp.Or(k.entriesMax, EntriesMax)
-	members := k.Members()
-	needs, barren := k.needs(members), k.checkYields(members)
+func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dropped bool, err error) {
+	most := cmp.Or(pg.entriesMax, EntriesMax)
+	members := pg.Members()
+	needs, barren := pg.needs(members), pg.checkYields(members)
 	if len(needs) == 0 && t.Entries <= most {
-		k.coming = nil
+		pg.coming = nil
 		return false, nil
 	}
-	if k.running < k.nextLook || k.running < k.restUntil && len(k.wanted) == 0 {
+	if pg.running < pg.nextLook || pg.running < pg.restUntil && len(pg.wanted) == 0 {
 		return false, nil
 	}
-	o, err := k.openOrder(ctx, t.Entries)
+	o, err := pg.openOrder(ctx, t.Entries)
 	if err != nil {
 		return false, err
 	}
@@ -44,49 +44,49 @@ func (k *Keeper) giveWay(ctx context.Context, t meta.Trash, now time.Time) (drop
 		cause = meta.OverLimit
 		c.entries, err = o.take(ctx, int(min(t.Entries-most+most/entriesSlack, 8*stepMax)))
 	} else if err == nil {
-		among := &chooser{v: o.v, members: members, order: o, open: k.Open(), barren: barren}
-		c, vain, err = k.look(ctx, among, needs, t)
+		among := &chooser{v: o.v, members: members, order: o, open: pg.Open(), barren: barren}
+		c, vain, err = pg.look(ctx, among, needs, t)
 	}
 	var held int64
 	if err == nil {
 		held, err = o.v.Held(c.snapshots)
 	}
 	o.v.Close()
-	took := k.Running() - k.running
-	if k.nextLook = k.running + took + reportedAfter; vain || err != nil {
-		k.restUntil = k.running + restShare*took
+	took := pg.Running() - pg.running
+	if pg.nextLook = pg.running + took + reportedAfter; vain || err != nil {
+		pg.restUntil = pg.running + restShare*took
 	}
-	if k.restUntil > k.nextLook && len(k.wanted) == 0 && len(c.entries)+len(c.snapshots) == 0 {
-		k.coming = nil // it will be outdated
+	if pg.restUntil > pg.nextLook && len(pg.wanted) == 0 && len(c.entries)+len(c.snapshots) == 0 {
+		pg.coming = nil // it will be outdated
 	}
 	if err != nil {
 		return false, err
 	}
 	if c.farState != 0 {
-		return true, k.dropFarState(ctx, c.farState)
+		return true, pg.dropFarState(ctx, c.farState)
 	}
 	if len(c.entries) > 0 && cause == meta.GaveWay && now.Sub(time.Unix(0, int64(t.GaveWayAt))).Abs() > time.Hour {
-		k.Event("trash", "space is short, so entries of the trash go early")
+		pg.Event("trash", "space is short, so entries of the trash go early")
 	}
-	if err = k.Propose.Drop(ctx, c.entries, cause, meta.Time(now.UnixNano())); err == nil {
-		err = k.dropSnapshots(ctx, c.snapshots, held)
+	if err = pg.Propose.Drop(ctx, c.entries, cause, meta.Time(now.UnixNano())); err == nil {
+		err = pg.dropSnapshots(ctx, c.snapshots, held)
 	}
 	return len(c.entries)+len(c.snapshots) > 0, err
 }
 
 // look chooses for the first need that deletions can meet. The first look at a shortage only notes it, because the
 // reports of the peers may be outdated. vain says that another look will probably choose nothing either.
-func (k *Keeper) look(ctx context.Context, c *chooser, needs []need, t meta.Trash) (_ choice, vain bool, err error) {
-	earlier := k.coming
+func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Trash) (_ choice, vain bool, err error) {
+	earlier := pg.coming
 	farState, err := costlyFarState(c.v)
 	if err != nil {
 		return choice{}, false, err
 	}
 	if snapshots, err := expendable(c.v); err != nil || t.Entries == 0 && len(snapshots) == 0 && farState == 0 {
-		k.coming = nil
+		pg.coming = nil
 		return choice{}, false, err
 	}
-	if k.coming, err = c.begin(earlier); err != nil || earlier == nil {
+	if pg.coming, err = c.begin(earlier); err != nil || earlier == nil {
 		return choice{}, false, err
 	}
 	if c.surplus, err = c.order.surplus(ctx); err != nil {
@@ -110,22 +110,22 @@ func (k *Keeper) look(ctx context.Context, c *chooser, needs []need, t meta.Tras
 		}
 		for _, p := range c.members.Peers {
 			if bytes := chosen.freed[p.ID] - c.anyway.freed[p.ID]; bytes > 0 {
-				k.coming[p.ID] += bytes
-				k.expectYield(&p, bytes)
+				pg.coming[p.ID] += bytes
+				pg.expectYield(&p, bytes)
 			}
 		}
-		if len(k.wanted) > 0 {
-			k.streak, k.batchAt = min(k.streak+1, streakMax), k.running
+		if len(pg.wanted) > 0 {
+			pg.streak, pg.batchAt = min(pg.streak+1, streakMax), pg.running
 		}
 		if n.metadata {
-			k.crampedUntil = k.running + crampedRest
+			pg.crampedUntil = pg.running + crampedRest
 		}
 		return chosen, false, nil
 	}
 	return choice{}, true, nil
 }
 
-func (k *Keeper) dropSnapshots(ctx context.Context, list []meta.Snapshot, held int64) error {
+func (pg *Purger) dropSnapshots(ctx context.Context, list []meta.Snapshot, held int64) error {
 	if len(list) > 0 {
 		newest := time.Unix(0, int64(list[len(list)-1].Time)).UTC()
 		kind := "scheduled snapshots"
@@ -134,11 +134,11 @@ func (k *Keeper) dropSnapshots(ctx context.Context, list []meta.Snapshot, held i
 		} else if slices.ContainsFunc(list, func(s meta.Snapshot) bool { return s.Owner != 0 }) {
 			kind += " and those of users"
 		}
-		k.Event("snapshots dropped", fmt.Sprintf("the drive is nearly full, so %s go early: "+
+		pg.Event("snapshots dropped", fmt.Sprintf("the drive is nearly full, so %s go early: "+
 			"%d up to %s, which hold %s", kind, len(list), newest.Format(time.RFC3339), cluster.Bytes(held)))
 	}
 	for _, s := range list {
-		_, err := k.Propose(ctx, meta.DropSnapshot{Dir: s.Dir, Name: s.Name, Number: s.Number})
+		_, err := pg.Propose(ctx, meta.DropSnapshot{Dir: s.Dir, Name: s.Name, Number: s.Number})
 		if err != nil && !errors.Is(err, fault.NotExist) {
 			return err
 		}

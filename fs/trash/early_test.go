@@ -51,7 +51,7 @@ func TestTrashGivesWay(t *testing.T) {
 	r.lack(4)
 	r.after(0, five) // the reports may be outdated
 	r.leaves("/2 /3 /4 /5")
-	r.k.Begin()
+	r.pg.Begin()
 	r.lack(4)
 	r.leaves("/2 /3 /4 /5") // the first is not freed yet
 	r.reap()
@@ -250,7 +250,7 @@ func TestOrderOfGivingWay(t *testing.T) {
 
 func TestEntriesAreBounded(t *testing.T) {
 	r := newKept(t)
-	r.k.entriesMax = 3
+	r.pg.entriesMax = 3
 	r.discard(0, "/1", "/2", "/3", "/4", "/5")
 	r.leaves("/3 /4 /5")
 	if s, _ := r.view().Trash(); s.OverLimitAt == 0 || s.GaveWayAt != 0 {
@@ -280,7 +280,7 @@ func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, refusal := withFive(t), &Refusal{}
 		waits := func(bytes int) bool {
-			began, w := time.Now(), Waiter{View: r.k.View, Propose: r.Apply, Refusal: refusal, Bytes: bytes}
+			began, w := time.Now(), Waiter{View: r.pg.View, Propose: r.Apply, Refusal: refusal, Bytes: bytes}
 			for w.Await(t.Context()) {
 			}
 			return time.Since(began) >= awaitIdle

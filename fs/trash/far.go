@@ -32,10 +32,10 @@ func costlyFarState(v *meta.Image) (uint64, error) {
 	return number, nil
 }
 
-func (k *Keeper) dropFarState(ctx context.Context, number uint64) error {
-	_, err := k.Propose(ctx, meta.SettleFarState{Number: number, Step: meta.FarYields})
+func (pg *Purger) dropFarState(ctx context.Context, number uint64) error {
+	_, err := pg.Propose(ctx, meta.SettleFarState{Number: number, Step: meta.FarYields})
 	if err == nil {
-		k.Event("far state dropped", "space is short, so the unfinished state for the far copy is given up")
+		pg.Event("far state dropped", "space is short, so the unfinished state for the far copy is given up")
 	} else if errors.Is(err, fault.NotExist) || errors.Is(err, fault.Conflict) { // it has gone or arrived meanwhile
 		return nil
 	}

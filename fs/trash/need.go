@@ -65,25 +65,25 @@ type need struct {
 }
 
 // needs returns all that waits for room, the most urgent first. A full peer alone is no need.
-func (k *Keeper) needs(members cluster.View) (list []need) {
+func (pg *Purger) needs(members cluster.View) (list []need) {
 	refused := func(p cluster.Peer) bool { return p.Available() && p.Waits&cluster.MetadataWaits != 0 }
-	if k.cramped() && slices.ContainsFunc(members.Peers, refused) {
+	if pg.cramped() && slices.ContainsFunc(members.Peers, refused) {
 		list = append(list, need{metadata: true, goal: func(o outcome) bool {
 			return lackOfState(members, o.freed) <= 0
 		}})
 	}
-	if k.running-k.batchAt > streakFor {
-		k.streak = 0
+	if pg.running-pg.batchAt > streakFor {
+		pg.streak = 0
 	}
 	smallFirst := func(a, b placement.Layout) int { return cmp.Compare(a.Unit(), b.Unit()) }
-	for _, w := range slices.SortedFunc(maps.Keys(k.wanted), smallFirst) {
-		if n := needOfWrite(members, w, k.streak); n.goal(outcome{}) {
-			delete(k.wanted, w) // if another write takes the room, it asks again
+	for _, w := range slices.SortedFunc(maps.Keys(pg.wanted), smallFirst) {
+		if n := needOfWrite(members, w, pg.streak); n.goal(outcome{}) {
+			delete(pg.wanted, w) // if another write takes the room, it asks again
 		} else {
 			list = append(list, n)
 		}
 	}
-	if k.Stuck() && settled(members) { // otherwise the shortage may end by itself
+	if pg.Stuck() && settled(members) { // otherwise the shortage may end by itself
 		list = append(list, needOfRepair(members))
 	}
 	for _, p := range members.Peers {
@@ -151,7 +151,7 @@ func needOfDiskRemoval(p cluster.Peer) need {
 	return need{goal: room(0), ample: []goal{room(extentBytes)}}
 }
 
-func (k *Keeper) cramped() bool { return k.Cramped() && k.running >= k.crampedUntil }
+func (pg *Purger) cramped() bool { return pg.Cramped() && pg.running >= pg.crampedUntil }
 
 // lackOfState returns how many bytes a majority of the voters lacks on the disks of their metadata, after they have
 // freed some blocks.
@@ -173,15 +173,15 @@ func lackOfState(members cluster.View, freed map[cluster.PeerID]int64) int64 {
 }
 
 // noteWants follows the WantRoom ops.
-func (k *Keeper) noteWants(t meta.Trash, now time.Time) {
+func (pg *Purger) noteWants(t meta.Trash, now time.Time) {
 	// A new leader cannot tell a recent op from an old one, except by the proposer's clock.
-	recent := k.wanted != nil || now.Sub(time.Unix(0, int64(t.WantedAt))).Abs() < clock.SkewMax
-	if k.wanted == nil {
-		k.wanted = map[placement.Layout]time.Duration{}
+	recent := pg.wanted != nil || now.Sub(time.Unix(0, int64(t.WantedAt))).Abs() < clock.SkewMax
+	if pg.wanted == nil {
+		pg.wanted = map[placement.Layout]time.Duration{}
 	}
-	if t.WantedAt != k.wantedAt && recent {
-		k.wanted[t.Wanted] = k.running
+	if t.WantedAt != pg.wantedAt && recent {
+		pg.wanted[t.Wanted] = pg.running
 	}
-	k.wantedAt = t.WantedAt
-	maps.DeleteFunc(k.wanted, func(_ placement.Layout, at time.Duration) bool { return k.running-at >= wantedFor })
+	pg.wantedAt = t.WantedAt
+	maps.DeleteFunc(pg.wanted, func(_ placement.Layout, at time.Duration) bool { return pg.running-at >= wantedFor })
 }

@@ -1,7 +1,7 @@
 // Package trash decides what happens to the entries of the trash. fs/meta stores them, and carries out the ops.
 //
 //	Bin     the trash as one user sees it: paths, rights, and plans to restore or to empty
-//	Keeper  the leader's work: expiry, and giving way when space is short, which scheduled snapshots do too
+//	Purger  the leader's work: expiry, and giving way when space is short, which scheduled snapshots do too
 //	Size    the space that the trash really takes
 //	Waiter  lets a write wait while the trash gives way
 //

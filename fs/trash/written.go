@@ -47,10 +47,10 @@ type intruder struct {
 }
 
 // openOrder returns the order of a trash with about so many entries. The caller must close its view.
-func (k *Keeper) openOrder(ctx context.Context, entries uint64) (*order, error) {
-	s := &k.intruders
-	changed, everything := k.Changes.files.Take(cmp.Compare[meta.Ino])
-	v, err := k.View() // the view of the step may be older than these changes
+func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*order, error) {
+	s := &pg.intruders
+	changed, everything := pg.Changes.files.Take(cmp.Compare[meta.Ino])
+	v, err := pg.View() // the view of the step may be older than these changes
 	if err != nil {
 		s.files = nil
 		return nil, err

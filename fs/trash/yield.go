@@ -64,35 +64,36 @@ func (y *yield) barren(p *cluster.Peer) bool {
 }
 
 // expectYield notes that a deletion will free bytes on p.
-func (k *Keeper) expectYield(p *cluster.Peer, bytes int64) {
-	if k.yields == nil {
-		k.yields = map[cluster.PeerID]*yield{}
+func (pg *Purger) expectYield(p *cluster.Peer, bytes int64) {
+	if pg.yields == nil {
+		pg.yields = map[cluster.PeerID]*yield{}
 	}
-	y := k.yields[p.ID]
+	y := pg.yields[p.ID]
 	if y == nil || !y.poor(p) {
-		y = &yield{before: *p, capacity: k.lows.of(p)}
-		k.yields[p.ID] = y
+		y = &yield{before: *p, capacity: pg.lows.of(p)}
+		pg.yields[p.ID] = y
 	}
-	y.freed, y.at = y.freed+bytes, k.running
+	y.freed, y.at = y.freed+bytes, pg.running
 }
 
 // checkYields returns the peers on which deletions bring no room, and reports each of them once.
-func (k *Keeper) checkYields(members cluster.View) (barren []cluster.PeerID) {
-	k.lows.note(members, k.running)
-	for id, y := range k.yields {
-		switch p, age := members.Find(id), k.running-y.at; {
+func (pg *Purger) checkYields(members cluster.View) (barren []cluster.PeerID) {
+	pg.lows.note(members, pg.running)
+	for id, y := range pg.yields {
+		switch p, age := members.Find(id), pg.running-y.at; {
 		case p == nil || age > barrenFor:
-			delete(k.yields, id)
+			delete(pg.yields, id)
 		case !placement.Known(p):
 		case y.barren(p):
 			if barren = append(barren, id); age >= yieldLate && !y.told {
 				y.told = true
-				k.Event("trash", fmt.Sprintf("deleting %s has brought no room on %s, so the trash and snapshots stay: "+
-					"a snapshot of its own file system (btrfs, ZFS) probably keeps the bytes, or another program "+
-					"fills the disk", cluster.Bytes(y.freed), p.Name))
+				pg.Event("trash",
+					fmt.Sprintf("deleting %s has brought no room on %s, so the trash and snapshots stay: "+
+						"a snapshot of its own file system (btrfs, ZFS) probably keeps the bytes, or another program "+
+						"fills the disk", cluster.Bytes(y.freed), p.Name))
 			}
 		case age > yieldWithin:
-			delete(k.yields, id)
+			delete(pg.yields, id)
 		}
 	}
 	return barren

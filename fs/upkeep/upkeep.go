@@ -44,7 +44,7 @@ type Parts struct {
 	Log         *slog.Logger
 	Events      *events.List
 	KV          *badger.Store // the replicated state on disk
-	Checkpoints *checkpoint.Keeper
+	Checkpoints *checkpoint.Saver
 	Store       *drive.Store
 	Roster      *roster.Roster
 	Net         *peer.Net
@@ -57,7 +57,7 @@ type Parts struct {
 	Quit      func(error)           // ends the daemon
 	Checked   func(context.Context) // called whenever the store is known to have all data that the state expects
 
-	MoveShard func(context.Context, extent.Extent) error    // see repair.Keeper.MoveShard
+	MoveShard func(context.Context, extent.Extent) error    // see repair.Repairer.MoveShard
 	Recall    func(context.Context, uint64, meta.Ino) error // see repair.Options.Recall
 
 	TasksMark  string        // name of the file among the tasks' data which says that they are encrypted

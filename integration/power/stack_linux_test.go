@@ -38,14 +38,14 @@ import (
 // Its files are small, so that even a short load fills segments and memtables and causes compactions. With a layout
 // other than the default it has the block stores of further peers on the same disk, which lose power together.
 type stack struct {
-	kv      *badger.Store
-	machine *state.Machine
-	group   *raft.Group
-	peers   []*holder // the first is the peer itself
-	fs      *vfs.FS
-	keeper  *repair.Keeper
-	self    cluster.Member
-	session uint64
+	kv       *badger.Store
+	machine  *state.Machine
+	group    *raft.Group
+	peers    []*holder // the first is the peer itself
+	fs       *vfs.FS
+	repairer *repair.Repairer
+	self     cluster.Member
+	session  uint64
 }
 
 // holder is the block store of one peer.
@@ -117,7 +117,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 
 		Logged: s,
 	})
-	s.keeper = repair.New(repair.Options{
+	s.repairer = repair.New(repair.Options{
 		Session: s.session, View: s.view, Propose: s.Apply, Members: p.View, Pool: p, Pick: p.Policy, Log: log,
 		ProposeUnder: func(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) { return s.Apply(ctx, op) },
 		Recall:       func(ctx context.Context, _ uint64, ino meta.Ino) error { return s.fs.AnswerRecall(ctx, ino) },
@@ -252,8 +252,8 @@ func (s *stack) chores(ctx context.Context, l *lines) {
 			words = append(words, repair.PeerReport{Peer: h.ID, Acked: at, Synced: h.synced, Dropped: h.dropped})
 		}
 		words[0].Session = s.session
-		_ = s.keeper.Settle(ctx, words, nil)
-		_ = s.keeper.ReapOrphans(ctx, words, []uint64{s.session})
+		_ = s.repairer.Settle(ctx, words, nil)
+		_ = s.repairer.ReapOrphans(ctx, words, []uint64{s.session})
 		for _, h := range s.peers {
 			deletable, _ := h.storer.Pass(ctx)
 			if d, err := h.dropper.Pass(ctx, min(at, deletable)); err == nil {
@@ -285,7 +285,7 @@ func (s *stack) convert(ctx context.Context) int {
 	if err != nil || len(inos) == 0 {
 		return 0
 	}
-	done, _ := rewrite.New(s.keeper).Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
+	done, _ := rewrite.New(s.repairer).Convert(ctx, rewrite.Conversion{Before: time.Now(), Rate: 1 << 40, Files: inos})
 	return done.Stripes
 }
 

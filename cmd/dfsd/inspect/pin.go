@@ -22,7 +22,7 @@ type Pinner struct {
 	Files   *Inspector
 	Mounted *drive.Mount
 	Cache   *cache.Cache
-	Pins    *pin.Keeper
+	Pins    *pin.Set
 }
 
 var _ admin.Pinner = (*Pinner)(nil)

@@ -47,7 +47,7 @@ type Observer struct {
 	Plane     *planehost.Host
 	Rewrites  *rewrite.Jobs
 	Balancer  *Balancer
-	Keeper    *backups.Keeper
+	Registry  *backups.Registry
 	Holdings  member.Holdings
 	Absences  *member.Absences
 	Repairs   *repair.Jobs
@@ -135,7 +135,7 @@ func (o *Observer) Status(context.Context) (admin.Status, error) {
 	s.Repair.DoneBytes, s.Repair.SecondsLeft = o.Repairs.Progress.Estimate()
 	s.Space, s.Trash = o.spaceStatus(), o.trashStatus(v)
 	s.Rebalance = o.Balancer.Progress()
-	s.Backups = o.Keeper.BackupStatus()
+	s.Backups = o.Registry.BackupStatus()
 	s.Encryption = o.Encrypter.Progress()
 	s.Snapshots = o.Snapshotter.SnapshotStatus()
 	s.FullQuotas = fullQuotas(o.Store)

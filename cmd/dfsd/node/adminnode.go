@@ -17,7 +17,7 @@ type adminNode struct {
 	*member.Membership
 	*member.Maintenance
 	*inspect.Balancer
-	*backups.Keeper
+	*backups.Registry
 	*member.Beacons
 	*inspect.Auditor
 	admin.Recovering

@@ -45,7 +45,7 @@ func (l later) followLog(o raft.Options) raft.Options {
 	return o
 }
 
-// The keeper of the checkpoint lies below the log. It announces snapshots, and uses the disks of the block store.
+// The saver of the checkpoint lies below the log. It announces snapshots, and uses the disks of the block store.
 
 func (l later) catchingUp()        { l.n.mounted.Driver.CatchingUp() }
 func (l later) beforeSnapshot()    { l.n.upkeep.Leftovers.BeforeSnapshot() }
@@ -126,7 +126,7 @@ func (l later) copying() bool                      { return l.n.repairs.Copying(
 func (l later) fragmented(ino meta.Ino, off int64) { l.n.rewrites.Fragmented(ino, off) }
 
 func (l later) moveShard(ctx context.Context, shard extent.Extent) error {
-	return l.n.lead.keeper.MoveShard(ctx, shard)
+	return l.n.lead.repairer.MoveShard(ctx, shard)
 }
 
 func (l later) recall(ctx context.Context, session uint64, ino meta.Ino) error {

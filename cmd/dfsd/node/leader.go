@@ -20,9 +20,9 @@ import (
 
 // leadership is the leader's work for all peers, with its memory while it leads.
 type leadership struct {
-	log    *slog.Logger
-	keeper *repair.Keeper
-	jobs   *job.Runner
+	log      *slog.Logger
+	repairer *repair.Repairer
+	jobs     *job.Runner
 
 	leading *atomic.Bool
 	lapsed  chan struct{} // capacity 1: the lease of some mount has certainly ended
@@ -31,8 +31,8 @@ type leadership struct {
 	mounts  *drive.Leader
 }
 
-func (n *Node) newLeadership(keeper *repair.Keeper) *leadership {
-	l := &leadership{log: n.log, keeper: keeper, leading: &n.leading, lapsed: make(chan struct{}, 1)}
+func (n *Node) newLeadership(repairer *repair.Repairer) *leadership {
+	l := &leadership{log: n.log, repairer: repairer, leading: &n.leading, lapsed: make(chan struct{}, 1)}
 	l.jobs = &job.Runner{Levels: n.store.Machine, Serving: n.started.Load, Log: n.log, Index: func() uint64 {
 		v := n.store.Image(0)
 		defer v.Close()
@@ -58,7 +58,7 @@ func (l *leadership) run(ctx context.Context) error {
 			return nil
 		case <-l.lapsed: // others wait for the delegations of such a mount
 			if l.leading.Load() {
-				l.mounts.EndDelegations(ctx, l.keeper)
+				l.mounts.EndDelegations(ctx, l.repairer)
 			}
 		case <-l.members.Absences.Moving:
 			l.moveVote(ctx)
@@ -100,7 +100,7 @@ func (l *leadership) round(ctx context.Context) {
 		}
 	}
 	l.members.Round(ctx, warn)
-	l.mounts.Round(ctx, l.keeper, warn)
+	l.mounts.Round(ctx, l.repairer, warn)
 }
 
 // leads is called when this peer becomes the leader or stops leading.

@@ -144,7 +144,7 @@ type Node struct {
 	// The log and the state.
 	ownLog      *recovery.OwnLog
 	state       *datadir.State
-	checkpoints *checkpoint.Keeper
+	checkpoints *checkpoint.Saver
 	store       *drive.Store
 	subscriber  *drive.Subscriber
 	logs        *drive.LogCopies

@@ -95,7 +95,7 @@ func (n *Node) subscribe() {
 	n.store.Recent.Reset(n.store.Machine.Applied())
 	for _, s := range []state.Subscriber{
 		&n.upkeep.Leftovers, n.subscriber, &n.store.Recent, &n.store.Touched, n.plane,
-		repair.NewFiles{Keeper: n.lead.keeper, Leading: n.leading.Load},
+		repair.NewFiles{Repairer: n.lead.repairer, Leading: n.leading.Load},
 		&n.store.Census, &n.store.History, &n.repairs.Trash, &n.repairs.Late, n.demand, &n.rewrites.Changes,
 	} {
 		n.store.Machine.Subscribe(s)

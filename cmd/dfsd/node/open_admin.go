@@ -45,7 +45,7 @@ func (n *Node) openAdmin() (err error) {
 		Members: n.Membership, Net: n.net, Addresses: at, Levels: n.levels, Keys: n.keys, Pool: n.pool,
 		Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane, Snapshotter: n.Snapshotter, Pinner: n.Pinner,
 		Rewrites: n.rewrites, Balancer: n.Balancer, Holdings: n.Membership.Holdings, Absences: n.absences,
-		Repairs: n.repairs, Keeper: n.Keeper, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,
+		Repairs: n.repairs, Registry: n.Registry, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,
 		Logins: n.Logins,
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 
 // openJobs creates the background work for the whole drive.
 func (n *Node) openJobs() {
-	keeper := repair.New(repair.Options{
+	repairer := repair.New(repair.Options{
 		Session:      n.session.ID.Load(),
 		View:         n.store.NewestImage,
 		Propose:      n.applyForJob,
@@ -28,24 +28,25 @@ func (n *Node) openJobs() {
 		Log:          n.log,
 		History:      &n.store.History,
 	})
-	n.lead = n.newLeadership(keeper)
+	n.lead = n.newLeadership(repairer)
 	c := repair.Cluster{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
 		Cramped: n.store.Cramped.Load, Record: n.store.Propose, Hold: n.Snapshotter.Flushes.Hold, Logged: n.logs.Await,
 		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen}
-	n.repairs = repair.NewJobs(keeper, c)
+	n.repairs = repair.NewJobs(repairer, c)
 	n.demand = &drive.Demand{Mount: n.mounted}
-	n.rewrites = rewrite.NewJobs(rewrite.New(keeper), rewrite.Options{
+	n.rewrites = rewrite.NewJobs(rewrite.New(repairer), rewrite.Options{
 		Cluster: c, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
 		SurplusAfter: n.cfg.SurplusAfter, BalanceAfter: n.cfg.BalanceAfter,
 		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: n.demand.Requests,
 	})
-	n.Keeper = &backups.Keeper{Self: n.id.ID(), Levels: n.store.Machine, Facts: n.store.Facts, Propose: n.store.Propose,
-		Member: n.roster.Member, Serving: n.started.Load, Event: n.events.Add, Expected: n.expectedPeers,
+	n.Registry = &backups.Registry{Self: n.id.ID(), Levels: n.store.Machine, Facts: n.store.Facts,
+		Propose: n.store.Propose,
+		Member:  n.roster.Member, Serving: n.started.Load, Event: n.events.Add, Expected: n.expectedPeers,
 		Secrets: backups.Secrets{Data: n.data.Path, Cipher: n.data.Cipher}}
 }
 
 func (n *Node) runJobs(ctx context.Context) error {
-	n.lead.jobs.Run(ctx, slices.Concat(n.Keeper.Jobs(), n.repairs.Jobs(), n.rewrites.Jobs(), n.snapshotJobs())...)
+	n.lead.jobs.Run(ctx, slices.Concat(n.Registry.Jobs(), n.repairs.Jobs(), n.rewrites.Jobs(), n.snapshotJobs())...)
 	return nil
 }
 

@@ -72,7 +72,7 @@ func (n *Node) tryState(mayBeEmpty bool) error {
 		return &unusableState{errNoState}
 	}
 	n.data.WatchDisks(n.roster, m, n.net)
-	n.checkpoints = n.newKeeper(m)
+	n.checkpoints = n.newSaver(m)
 	group, err := n.openGroup(m)
 	if err != nil {
 		return err

@@ -28,9 +28,9 @@ func checkpointOwner(id *identity.Identity) string {
 	return id.Cluster.String() + "/" + id.ID().String() + "/" + id.Epoch.String()
 }
 
-// newKeeper returns the keeper of the machine's checkpoint.
-func (n *Node) newKeeper(m *state.Machine) *checkpoint.Keeper {
-	return checkpoint.NewKeeper(m, checkpoint.Options{
+// newSaver returns the saver of the machine's checkpoint.
+func (n *Node) newSaver(m *state.Machine) *checkpoint.Saver {
+	return checkpoint.NewSaver(m, checkpoint.Options{
 		Dir: n.data.At(datadir.CheckpointDir), Owner: checkpointOwner(n.id), Cipher: n.data.Cipher, Log: n.log,
 		Free:  func() (int64, error) { return n.data.Free(datadir.CheckpointDir) },
 		Spare: datadir.GrowReserve, SpareLeast: datadir.StartReserve,

@@ -48,7 +48,7 @@ func (n *Node) waits() (w cluster.Waits) {
 
 // round renews this daemon's session, does the regular checks, and reports to the leader.
 func (n *Node) round(ctx context.Context) error {
-	if err := n.mounted.KeepSession(ctx, n.lead.keeper.Renew); err != nil {
+	if err := n.mounted.KeepSession(ctx, n.lead.repairer.Renew); err != nil {
 		return err
 	}
 	n.mounted.Watch()

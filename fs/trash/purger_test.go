@@ -18,16 +18,16 @@ import (
 
 const mib = 1 << 20
 
-// kept is a rig with a Keeper, and three peers of 400 MiB. So the drive has some 600 MiB.
+// kept is a rig with a Purger, and three peers of 400 MiB. So the drive has some 600 MiB.
 type kept struct {
 	*rig
-	k              *Keeper
+	pg             *Purger
 	members        cluster.View
 	running        time.Duration
 	cramped, stuck bool
 	open           map[meta.Ino]bool
 	events         int
-	reads          int // keys that the Keeper has read
+	reads          int // keys that the Purger has read
 }
 
 func newKept(t *testing.T) *kept {
@@ -37,25 +37,25 @@ func newKept(t *testing.T) *kept {
 			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 400 * mib}})
 	}
 	r.members = cluster.NewView(cluster.PeerID{}, 0, r.members.Peers)
-	r.k = &Keeper{View: func() (*meta.Image, error) { return metatest.Counting(r.Machine(), &r.reads), nil },
+	r.pg = &Purger{View: func() (*meta.Image, error) { return metatest.Counting(r.Machine(), &r.reads), nil },
 		Propose: r.Apply, Changes: &Changes{},
 		Members: func() cluster.View { return r.members }, Now: func() time.Time { return r.now },
 		Stuck: func() bool { return r.stuck }, Cramped: func() bool { return r.cramped },
 		Open:    func() map[meta.Ino]bool { return r.open },
 		Running: func() time.Duration { return r.running },
 		Event:   func(string, string, ...any) { r.events++ }}
-	r.Machine().Subscribe(r.k.Changes)
+	r.Machine().Subscribe(r.pg.Changes)
 	return r
 }
 
-// after lets time pass and the Keeper work, and checks what is left.
+// after lets time pass and the Purger work, and checks what is left.
 func (r *kept) after(d time.Duration, want string) {
 	r.t.Helper()
 	r.now = r.now.Add(d)
 	r.running += d
 	for dropped := true; dropped; {
 		var err error
-		dropped, err = r.k.Step(r.t.Context())
+		dropped, err = r.pg.Step(r.t.Context())
 		r.must(err)
 	}
 	r.lists(root, "/", want)
@@ -70,7 +70,7 @@ func (r *kept) leaveRoom(rooms ...int64) {
 
 // lack lets a write wait, for which the two peers with the files lack so many MiB. It is no part of a streak.
 func (r *kept) lack(mibs int64) {
-	r.k.streak, r.now = 0, r.now.Add(1)
+	r.pg.streak, r.now = 0, r.now.Add(1)
 	r.leaveRoom(4-mibs, 4-mibs, 0)
 	r.waits(2, 4)
 }
@@ -78,12 +78,12 @@ func (r *kept) lack(mibs int64) {
 // peer returns a member. The first two have the files.
 func (r *kept) peer(i int) *cluster.Peer { return r.members.Find(r.Peers()[i]) }
 
-// leaves lets the Keeper look several times, and checks what is left.
+// leaves lets the Purger look several times, and checks what is left.
 func (r *kept) leaves(want string) {
 	r.t.Helper()
 	for range 4 {
 		r.now, r.running = r.now.Add(reportedAfter), r.running+reportedAfter
-		_, err := r.k.Step(r.t.Context())
+		_, err := r.pg.Step(r.t.Context())
 		r.must(err)
 	}
 	r.lists(root, "/", want)
@@ -158,20 +158,20 @@ func TestFullTrashIsNotReadAgain(t *testing.T) {
 		add(0)
 	}
 	r.lack(1)
-	_, err := r.k.Step(t.Context())
+	_, err := r.pg.Step(t.Context())
 	r.must(err)
 	for i := range int64(5) {
 		add(1)
 		r.lack(1 + i)
 		r.reads, r.running = 0, r.running+reportedAfter
-		dropped, err := r.k.Step(t.Context())
+		dropped, err := r.pg.Step(t.Context())
 		if err != nil || !dropped || r.reads > 2*page {
 			t.Errorf("step %d has read %d keys, dropped: %v, %v", i, r.reads, dropped, err)
 		}
 	}
 }
 
-// After random changes of files and names, a Keeper knows the same intruders as a new one.
+// After random changes of files and names, a Purger knows the same intruders as a new one.
 func TestSearchesFindAllIntruders(t *testing.T) {
 	r, rng := newKept(t), testenv.Rand(t)
 	r.make(0, 0o755, "/short/")
@@ -216,13 +216,13 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 		if rng.IntN(3) > 0 {
 			continue
 		}
-		search := func(k *Keeper) any {
-			o, err := k.openOrder(t.Context(), 100)
+		search := func(pg *Purger) any {
+			o, err := pg.openOrder(t.Context(), 100)
 			r.must(err)
 			o.v.Close()
 			return o.first
 		}
-		got, want := search(r.k), search(&Keeper{View: r.k.View, Changes: &Changes{}})
+		got, want := search(r.pg), search(&Purger{View: r.pg.View, Changes: &Changes{}})
 		if !reflect.DeepEqual(got, want) {
 			t.Fatalf("step %d: the intruders are %v, want %v", i, got, want)
 		}
@@ -241,7 +241,7 @@ func TestWrongClocksExpireNothing(t *testing.T) {
 
 	r.now = r.now.Add(400 * day) // the leader's clock jumps
 	r.after(time.Hour, "/first /thesis")
-	r.k.Begin() // a new leader is as far ahead
+	r.pg.Begin() // a new leader is as far ahead
 	r.after(3*day, "/first /thesis")
 	r.after(day, "/thesis")
 	r.after(3*day, "")

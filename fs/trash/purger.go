@@ -16,9 +16,9 @@ const (
 	uptimeEvery = 10 * time.Minute // how often the uptime is logged
 )
 
-// Keeper drops the entries whose time has come, and lets entries and scheduled snapshots give way. It runs on the
+// Purger drops the entries whose time has come, and lets entries and scheduled snapshots give way. It runs on the
 // leader.
-type Keeper struct {
+type Purger struct {
 	View    func() (*meta.Image, error)
 	Propose Propose
 	Members func() cluster.View
@@ -34,7 +34,7 @@ type Keeper struct {
 	memory
 }
 
-// memory is what a Keeper knows in one term.
+// memory is what a Purger knows in one term.
 type memory struct {
 	running time.Duration // at the last step
 	uptime  time.Duration // meta.Trash.Uptime, with the part that is not logged yet
@@ -53,12 +53,12 @@ type memory struct {
 }
 
 // Begin forgets earlier terms.
-func (k *Keeper) Begin() { k.memory = memory{running: k.Running()} }
+func (pg *Purger) Begin() { pg.memory = memory{running: pg.Running()} }
 
 // Step drops the entries that are due, and reports whether it has dropped any.
-func (k *Keeper) Step(ctx context.Context) (dropped bool, err error) {
-	now := k.Now()
-	v, err := k.View()
+func (pg *Purger) Step(ctx context.Context) (dropped bool, err error) {
+	now := pg.Now()
+	v, err := pg.View()
 	if err != nil {
 		return false, err
 	}
@@ -67,34 +67,34 @@ func (k *Keeper) Step(ctx context.Context) (dropped bool, err error) {
 		v.Close()
 		return false, err
 	}
-	k.countUptime(t)
-	k.noteWants(t, now)
+	pg.countUptime(t)
+	pg.noteWants(t, now)
 	var due []meta.Trashed
-	if t.Entries > 0 && now.Sub(k.expired).Abs() >= expireEvery {
-		if due, err = expired(v, now, k.uptime); err == nil && len(due) < stepMax {
-			k.expired = now
+	if t.Entries > 0 && now.Sub(pg.expired).Abs() >= expireEvery {
+		if due, err = expired(v, now, pg.uptime); err == nil && len(due) < stepMax {
+			pg.expired = now
 		}
 	}
 	v.Close()
-	if err == nil && k.uptime-t.Uptime >= uptimeEvery {
-		_, err = k.Propose(ctx, meta.DropTrash{Cause: meta.Expired, Uptime: k.uptime})
+	if err == nil && pg.uptime-t.Uptime >= uptimeEvery {
+		_, err = pg.Propose(ctx, meta.DropTrash{Cause: meta.Expired, Uptime: pg.uptime})
 	}
 	switch {
 	case err != nil:
 		return false, err
 	case len(due) > 0:
-		return true, k.Propose.Drop(ctx, due, meta.Expired, meta.Time(now.UnixNano()))
+		return true, pg.Propose.Drop(ctx, due, meta.Expired, meta.Time(now.UnixNano()))
 	}
-	return k.giveWay(ctx, t, now)
+	return pg.giveWay(ctx, t, now)
 }
 
 // countUptime adds the time since the last step. An empty trash needs no uptime, and so causes no log entries.
-func (k *Keeper) countUptime(t meta.Trash) {
-	running := k.Running()
-	k.uptime = max(k.uptime, t.Uptime) + running - k.running
-	k.running = running
+func (pg *Purger) countUptime(t meta.Trash) {
+	running := pg.Running()
+	pg.uptime = max(pg.uptime, t.Uptime) + running - pg.running
+	pg.running = running
 	if t.Entries == 0 {
-		k.uptime = t.Uptime
+		pg.uptime = t.Uptime
 	}
 }
 

@@ -25,7 +25,7 @@ const (
 	flushLooks = 30 // between two flushes of the state of a cluster's only member
 )
 
-// Options of a Keeper. All but Disks and Burst are required.
+// Options of a Saver. All but Disks and Burst are required.
 type Options struct {
 	Dir    string
 	Owner  string // see Head
@@ -62,8 +62,8 @@ type Options struct {
 	OnRollback func(kept string)
 }
 
-// Keeper is a state machine with its checkpoint. Give it to raft.Open in place of the machine, call Open, and then Run.
-type Keeper struct {
+// Saver is a state machine with its checkpoint. Give it to raft.Open in place of the machine, call Open, and then Run.
+type Saver struct {
 	*state.Machine
 	o     Options
 	asked chan struct{} // one slot
@@ -82,89 +82,89 @@ type Keeper struct {
 }
 
 var (
-	_ raft.Machine      = (*Keeper)(nil)
-	_ raft.Checkpointer = (*Keeper)(nil)
+	_ raft.Machine      = (*Saver)(nil)
+	_ raft.Checkpointer = (*Saver)(nil)
 )
 
-// NewKeeper returns the keeper of m's checkpoint. It does not look at the disk.
-func NewKeeper(m *state.Machine, o Options) *Keeper {
+// NewSaver returns the saver of m's checkpoint. It does not look at the disk.
+func NewSaver(m *state.Machine, o Options) *Saver {
 	o.Parts = append(slices.Clone(o.Parts), o.Dir)
-	return &Keeper{Machine: m, o: o, asked: make(chan struct{}, 1), copies: copies{on: map[Disk]*diskCopy{}}}
+	return &Saver{Machine: m, o: o, asked: make(chan struct{}, 1), copies: copies{on: map[Disk]*diskCopy{}}}
 }
 
 // Open finds the checkpoint of an earlier run. One beyond the log's last entry is from before a backup of log and state
 // was put back, and must never be joined with that log. It moves aside.
-func (k *Keeper) Open(last uint64) error {
-	k.began = last
-	defer func() { k.damaged.Store(slices.ContainsFunc(k.o.Parts, disk.HasDamaged)) }()
-	r, err := Open(Path(k.o.Dir), k.o.Cipher)
+func (sv *Saver) Open(last uint64) error {
+	sv.began = last
+	defer func() { sv.damaged.Store(slices.ContainsFunc(sv.o.Parts, disk.HasDamaged)) }()
+	r, err := Open(Path(sv.o.Dir), sv.o.Cipher)
 	if err != nil { // Run reports that, and writes a new one
-		k.plain.Store(!errors.Is(err, fault.NotExist))
+		sv.plain.Store(!errors.Is(err, fault.NotExist))
 		return nil
 	}
 	r.Close()
-	if r.Owner == k.o.Owner && r.Index > last {
-		move, alone := disk.PutAside, k.o.Alone()
+	if r.Owner == sv.o.Owner && r.Index > last {
+		move, alone := disk.PutAside, sv.o.Alone()
 		if alone { // nothing else has the later changes
 			move = disk.KeepAside
 		}
-		to, err := move(k.o.Dir, fileName)
+		to, err := move(sv.o.Dir, fileName)
 		if err == nil {
-			k.o.Log.Warn("the checkpoint is newer than the log, and was put aside", "index", r.Index, "to", to)
+			sv.o.Log.Warn("the checkpoint is newer than the log, and was put aside", "index", r.Index, "to", to)
 		}
 		if err == nil && alone {
-			k.o.OnRollback(to)
+			sv.o.OnRollback(to)
 		}
 		return err
 	}
-	k.plain.Store(!r.Encrypted)
-	if r.Owner == k.o.Owner {
-		k.index.Store(r.Index)
+	sv.plain.Store(!r.Encrypted)
+	if r.Owner == sv.o.Owner {
+		sv.index.Store(r.Index)
 	}
 	return nil
 }
 
 // Checkpointed implements raft.Checkpointer.
-func (k *Keeper) Checkpointed() uint64 { return max(k.index.Load(), k.waived.Load()) }
+func (sv *Saver) Checkpointed() uint64 { return max(sv.index.Load(), sv.waived.Load()) }
 
 // AskCheckpoint implements raft.Checkpointer.
-func (k *Keeper) AskCheckpoint() { clock.Wake(k.asked) }
+func (sv *Saver) AskCheckpoint() { clock.Wake(sv.asked) }
 
 // Index returns the index of the checkpoint, or 0 if there is none that can be used.
-func (k *Keeper) Index() uint64 { return k.index.Load() }
+func (sv *Saver) Index() uint64 { return sv.index.Load() }
 
 // Problem returns the error of the last attempt to write a checkpoint.
-func (k *Keeper) Problem() error {
-	if err := k.problem.Load(); err != nil {
+func (sv *Saver) Problem() error {
+	if err := sv.problem.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
 // Encrypted reports whether neither the checkpoint nor a damaged part that waits for its removal can be plain.
-func (k *Keeper) Encrypted() bool { return !k.plain.Load() && !k.damaged.Load() }
+func (sv *Saver) Encrypted() bool { return !sv.plain.Load() && !sv.damaged.Load() }
 
 // Run verifies the checkpoint, and then writes new ones as they are needed, until ctx ends. A failure is no reason to
 // stop the peer: see Problem.
-func (k *Keeper) Run(ctx context.Context) error {
-	k.check(ctx)
+func (sv *Saver) Run(ctx context.Context) error {
+	sv.check(ctx)
 	var copier sync.WaitGroup
 	defer copier.Wait()
-	copier.Go(func() { k.runCopies(ctx) })
+	copier.Go(func() { sv.runCopies(ctx) })
 	tick := clock.NewTicker(ctx, lookEvery)
 	defer tick.Stop()
 	for looks, pause, asked := 0, 0, false; ; {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-k.asked:
+		case <-sv.asked:
 			asked = true
 		case <-tick.C:
 			looks, pause = looks+1, pause-1
-			k.follow(ctx, looks%flushLooks == 0)
+			sv.follow(ctx, looks%flushLooks == 0)
 		}
-		if pause <= 0 && (asked || k.lacking()) {
-			if k.renew(ctx, asked) != nil {
+		if pause <= 0 && (asked || sv.lacking()) {
+			if sv.renew(ctx, asked) != nil {
 				pause = retryLooks
 			}
 			asked = false
@@ -174,178 +174,178 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 // follow keeps the files of the state close to the log if the cluster has no other member. An entry that they lack has
 // its only copy in the log.
-func (k *Keeper) follow(ctx context.Context, flush bool) {
-	applied := k.Applied()
-	if applied == k.followed && (!flush || k.Durable() >= applied) {
+func (sv *Saver) follow(ctx context.Context, flush bool) {
+	applied := sv.Applied()
+	if applied == sv.followed && (!flush || sv.Durable() >= applied) {
 		return
 	}
-	if k.followed = applied; !k.o.Alone() {
+	if sv.followed = applied; !sv.o.Alone() {
 		return
 	}
-	err := k.o.Drain()
+	err := sv.o.Drain()
 	if err == nil && flush {
-		err = k.Flush(ctx)
+		err = sv.Flush(ctx)
 	}
 	if err != nil && flush && ctx.Err() == nil {
-		k.o.Log.Warn("cannot flush the state", "err", err)
+		sv.o.Log.Warn("cannot flush the state", "err", err)
 	}
 }
 
 // Scrub reads the whole checkpoint, and replaces it if it is missing or cannot be read.
-func (k *Keeper) Scrub(ctx context.Context) error {
-	if k.check(ctx); !k.lacking() {
+func (sv *Saver) Scrub(ctx context.Context) error {
+	if sv.check(ctx); !sv.lacking() {
 		return nil
 	}
-	return k.renew(ctx, false)
+	return sv.renew(ctx, false)
 }
 
 // check gives up a checkpoint that cannot be read. The file stays until a new one replaces it.
-func (k *Keeper) check(ctx context.Context) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	r, err := Open(Path(k.o.Dir), k.o.Cipher)
+func (sv *Saver) check(ctx context.Context) {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
+	r, err := Open(Path(sv.o.Dir), sv.o.Cipher)
 	if err == nil {
 		defer r.Close()
 		for b := []byte{}; b != nil && ctx.Err() == nil; {
 			b, err = r.Next()
 		}
 	}
-	if err != nil && (k.index.Swap(0) > 0 || !errors.Is(err, fault.NotExist)) {
-		k.o.Log.Warn("the checkpoint cannot be used; a new one is written", "err", err)
+	if err != nil && (sv.index.Swap(0) > 0 || !errors.Is(err, fault.NotExist)) {
+		sv.o.Log.Warn("the checkpoint cannot be used; a new one is written", "err", err)
 	}
 }
 
 // lacking reports whether a new checkpoint is needed although the log has not asked for one.
-func (k *Keeper) lacking() bool {
-	return k.o.Serves() && (k.index.Load() == 0 || k.stalePlain() || k.damaged.Load() || k.Problem() != nil)
+func (sv *Saver) lacking() bool {
+	return sv.o.Serves() && (sv.index.Load() == 0 || sv.stalePlain() || sv.damaged.Load() || sv.Problem() != nil)
 }
 
-func (k *Keeper) stalePlain() bool { return k.plain.Load() && k.o.Cipher.On() }
+func (sv *Saver) stalePlain() bool { return sv.plain.Load() && sv.o.Cipher.On() }
 
 // renew writes a checkpoint of the newest state, and then removes the damaged parts that it replaces.
-func (k *Keeper) renew(ctx context.Context, asked bool) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	replaces, applied := k.damaged.Load() && k.o.Serves(), k.Applied()
-	if applied == 0 || applied == k.index.Load() && !k.lacking() {
+func (sv *Saver) renew(ctx context.Context, asked bool) error {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
+	replaces, applied := sv.damaged.Load() && sv.o.Serves(), sv.Applied()
+	if applied == 0 || applied == sv.index.Load() && !sv.lacking() {
 		return nil
 	}
 	var err error
 	if replaces {
-		err = k.Flush(ctx)
+		err = sv.Flush(ctx)
 	}
 	if err == nil {
-		err = k.write(ctx)
+		err = sv.write(ctx)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	// Deleting files needs room in the log, so a full disk must not keep the log from being cut.
-	if asked && errors.Is(err, fault.NoSpace) && k.o.Verify() == nil {
-		k.waived.Store(applied)
+	if asked && errors.Is(err, fault.NoSpace) && sv.o.Verify() == nil {
+		sv.waived.Store(applied)
 	}
-	k.report(err)
+	sv.report(err)
 	if err == nil && replaces {
-		k.dropDamaged()
+		sv.dropDamaged()
 	}
 	return err
 }
 
-func (k *Keeper) write(ctx context.Context) error {
-	if err := k.room(k.o.Spare)(k.Size() / 2); err != nil { // the size includes dead entries
+func (sv *Saver) write(ctx context.Context) error {
+	if err := sv.room(sv.o.Spare)(sv.Size() / 2); err != nil { // the size includes dead entries
 		return err
 	}
-	s, err := k.Snapshot()
+	s, err := sv.Snapshot()
 	if err != nil {
 		return err
 	}
-	head := k.head(s.Index())
-	err = writeFresh(k.o.Dir, head, k.o.Cipher, func() ([]byte, error) {
+	head := sv.head(s.Index())
+	err = writeFresh(sv.o.Dir, head, sv.o.Cipher, func() ([]byte, error) {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 		return s.Next()
-	}, k.room(k.o.Spare))
+	}, sv.room(sv.o.Spare))
 	s.Close()
 	if err == nil {
-		err = k.o.Verify()
+		err = sv.o.Verify()
 	}
 	if err != nil {
-		removeFresh(k.o.Dir)
+		removeFresh(sv.o.Dir)
 		return err
 	}
-	return k.promote(head)
+	return sv.promote(head)
 }
 
-func (k *Keeper) head(index uint64) Head {
-	return Head{Owner: k.o.Owner, Index: index, Encrypted: k.o.Cipher.On()}
+func (sv *Saver) head(index uint64) Head {
+	return Head{Owner: sv.o.Owner, Index: index, Encrypted: sv.o.Cipher.On()}
 }
 
-func (k *Keeper) promote(h Head) error {
-	if r := k.copies.source.Load(); r != nil && runtime.GOOS == "windows" {
+func (sv *Saver) promote(h Head) error {
+	if r := sv.copies.source.Load(); r != nil && runtime.GOOS == "windows" {
 		r.Close() // an open file cannot be replaced there; the copy fails, and is tried again
 	}
-	if err := promote(k.o.Dir); err != nil {
+	if err := promote(sv.o.Dir); err != nil {
 		return err
 	}
-	k.index.Store(h.Index)
-	k.plain.Store(!h.Encrypted)
+	sv.index.Store(h.Index)
+	sv.plain.Store(!h.Encrypted)
 	return nil
 }
 
 // room returns a function that refuses to use the last spare bytes of the disk.
-func (k *Keeper) room(spare int64) func(more int64) error {
+func (sv *Saver) room(spare int64) func(more int64) error {
 	return func(more int64) error {
-		free, err := k.o.Free()
+		free, err := sv.o.Free()
 		if err == nil && free < spare+more {
 			return fault.New("checkpoint", fault.NoSpace, "the disk of %s has %d MiB left, and more than %d are needed",
-				k.o.Dir, free>>20, (spare+more)>>20)
+				sv.o.Dir, free>>20, (spare+more)>>20)
 		}
 		return err
 	}
 }
 
-func (k *Keeper) report(err error) {
+func (sv *Saver) report(err error) {
 	if err == nil {
-		if k.problem.Swap(nil) != nil {
-			k.o.Log.Info("the metadata has its second copy again")
+		if sv.problem.Swap(nil) != nil {
+			sv.o.Log.Info("the metadata has its second copy again")
 		}
-	} else if k.problem.Swap(&err) == nil {
-		k.o.Log.Error("cannot write a checkpoint; the metadata may have no second copy on this peer", "err", err)
-		k.o.OnProblem(err)
+	} else if sv.problem.Swap(&err) == nil {
+		sv.o.Log.Error("cannot write a checkpoint; the metadata may have no second copy on this peer", "err", err)
+		sv.o.OnProblem(err)
 	}
 }
 
-func (k *Keeper) dropDamaged() {
-	k.damaged.Store(false)
-	for _, dir := range k.o.Parts {
+func (sv *Saver) dropDamaged() {
+	sv.damaged.Store(false)
+	for _, dir := range sv.o.Parts {
 		if !disk.HasDamaged(dir) {
 			continue
 		}
 		if err := disk.DropAsides(dir); err != nil { // the next start tries again
-			k.o.Log.Warn("cannot remove damaged files that were replaced", "dir", dir, "err", err)
+			sv.o.Log.Warn("cannot remove damaged files that were replaced", "dir", dir, "err", err)
 		} else {
-			k.o.Log.Info("damaged files are replaced, and were removed", "dir", dir)
+			sv.o.Log.Info("damaged files are replaced, and were removed", "dir", dir)
 		}
 	}
 }
 
 // Restore implements raft.Machine. The old state stays until the whole snapshot is on this disk. The snapshot then
 // becomes the checkpoint.
-func (k *Keeper) Restore(index uint64, next func() ([]byte, error)) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	head := k.head(index)
-	if err := writeFresh(k.o.Dir, head, k.o.Cipher, next, k.room(k.o.SpareLeast)); err != nil {
+func (sv *Saver) Restore(index uint64, next func() ([]byte, error)) error {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
+	head := sv.head(index)
+	if err := writeFresh(sv.o.Dir, head, sv.o.Cipher, next, sv.room(sv.o.SpareLeast)); err != nil {
 		return err
 	}
-	if k.o.OnReplace != nil {
-		k.o.OnReplace()
+	if sv.o.OnReplace != nil {
+		sv.o.OnReplace()
 	}
-	if err := Install(filepath.Join(k.o.Dir, freshName), k.o.Cipher, k.Machine, k.o.OnChunk); err != nil {
+	if err := Install(filepath.Join(sv.o.Dir, freshName), sv.o.Cipher, sv.Machine, sv.o.OnChunk); err != nil {
 		return err
 	}
-	return k.promote(head)
+	return sv.promote(head)
 }
 
 // Install replaces the state of m with the checkpoint at path. It calls onChunk for each chunk.

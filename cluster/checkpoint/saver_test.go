@@ -15,9 +15,9 @@ import (
 	"dfs/net/fault"
 )
 
-// rig is a keeper whose surroundings a test can change.
+// rig is a saver whose surroundings a test can change.
 type rig struct {
-	*Keeper
+	*Saver
 	t        *testing.T
 	part     string
 	rot      error
@@ -30,7 +30,7 @@ func newRig(t *testing.T, dir string) *rig {
 	m, err := state.New(mem.New(), state.Options{})
 	must(t, err)
 	r := &rig{t: t, part: t.TempDir(), free: 1 << 30}
-	r.Keeper = NewKeeper(m, Options{
+	r.Saver = NewSaver(m, Options{
 		Dir: dir, Owner: "me", Cipher: crypt.NewLocal(crypt.Key{1}), Log: slog.New(slog.DiscardHandler),
 		Verify: func() error { return r.rot }, Free: func() (int64, error) { return r.free, nil }, Spare: 1 << 20,
 		Serves: func() bool { return !r.starting }, Alone: func() bool { return true }, Parts: []string{r.part},
