@@ -32,6 +32,7 @@ type log struct {
 	mu         sync.Mutex
 	closed     bool // batches wait
 	dead       bool // the daemon has died
+	full       bool // ops without a batch fail
 	batches    int
 	ops        int
 	throughLog int           // ops that came without a batch
@@ -56,8 +57,11 @@ func (l *log) Newest() (kv.Reader, uint64)            { return l.Machine().At(0)
 func (l *log) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	l.mu.Lock()
 	l.throughLog++
-	before, after := l.before, l.after
+	before, after, full := l.before, l.after, l.full
 	l.mu.Unlock()
+	if full {
+		return meta.Result{}, fault.NoSpace
+	}
 	if before != nil {
 		before(op)
 	}

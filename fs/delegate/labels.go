@@ -104,6 +104,9 @@ func (m *Manager) readLabels(left journal.Leftover, files Files) {
 		m.lost[ino] = l
 	}
 	for _, rec := range left.Records {
+		if rec.Kind == kindOutdated {
+			rec = readOutdated(rec)
+		}
 		if ino, kept := files.FileOf(rec); kept {
 			change(ino, func(*meta.Label) {})
 		}

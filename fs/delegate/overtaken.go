@@ -9,6 +9,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
+	"dfs/fs/writeback"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -17,24 +18,56 @@ import (
 // keeps it in the journal. These kinds exist since level.Homes.
 const (
 	kindOvertaken = 2 // a random number, then ops: the label of a file as a Create (level.Programs), and its commits
-	kindCopied    = 3 // the number of a kindOvertaken record that is no longer needed
+	kindCopied    = 3 // the number of a record of the other two kinds that is no longer needed
+	kindOutdated  = 4 // a random number, then a record for which Files.Redo has reported a conflict (level.Programs)
 )
+
+// Copier is implemented by Files that can make conflict copies.
+type Copier interface {
+	// CopyRecord copies the bytes of a record, if necessary in the background, and then calls done. With rights, the
+	// original gets the rights in the record. An error says that the record cannot be read.
+	CopyRecord(ctx context.Context, body []byte, rights bool, done func()) error
+}
+
+// owe journals a conflict copy until done is called. The kind of record exists since the given level.
+func (m *Manager) owe(kind byte, since uint32, body []byte) (done func()) {
+	j := m.o.Journal
+	if j == nil || m.Level() < since {
+		return func() {}
+	}
+	number := wire.AppendUint(nil, rand.Uint64())
+	owed, err := j.Append(kind, number, body)
+	if err != nil {
+		m.o.Log.Warn("cannot journal a conflict copy; a crash would lose it", "err", err)
+		return func() {}
+	}
+	return func() {
+		copied, _ := j.Append(kindCopied, number) // without it, a crash only leads to a second copy
+		j.Done(owed, copied)
+	}
+}
 
 // copyOvertaken journals the refused commits of one file, and passes them to Options.Overtaken.
 func (m *Manager) copyOvertaken(ctx context.Context, file meta.Label, commits []meta.Commit, wait bool) {
-	done := func() {}
-	if j := m.o.Journal; j != nil && m.Level() >= level.Homes {
-		number := wire.AppendUint(nil, rand.Uint64())
-		if owed, err := j.Append(kindOvertaken, number, m.encodeOvertaken(file, commits)); err != nil {
-			m.o.Log.Warn("cannot journal a conflict copy; a crash would lose it", "ino", commits[0].Ino, "err", err)
-		} else {
-			done = func() {
-				copied, _ := j.Append(kindCopied, number) // without it, a crash only leads to a second copy
-				j.Done(owed, copied)
-			}
+	m.o.Overtaken(ctx, file, commits, wait, m.owe(kindOvertaken, level.Homes, m.encodeOvertaken(file, commits)))
+}
+
+// copyOutdated journals a record of an earlier daemon anew, because its copy may take longer than the replay.
+func (m *Manager) copyOutdated(ctx context.Context, files Files, body []byte, rights bool) {
+	if c, ok := files.(Copier); ok {
+		done := m.owe(kindOutdated, level.Programs, body)
+		if err := c.CopyRecord(ctx, body, rights, done); err != nil {
+			m.o.Log.Error("bytes dropped: the record of a conflict copy cannot be read", "err", err)
+			done()
 		}
 	}
-	m.o.Overtaken(ctx, file, commits, wait, done)
+}
+
+// readOutdated returns the record inside a kindOutdated record.
+func readOutdated(rec journal.Record) journal.Record {
+	d := wire.NewReader(rec.Body)
+	d.Uint()
+	return journal.Record{Kind: writeback.KindChanges, Body: d.Rest()}
 }
 
 func (m *Manager) encodeOvertaken(file meta.Label, commits []meta.Commit) []byte {
@@ -74,13 +107,13 @@ func readOvertaken(rec journal.Record) (file meta.Label, commits []meta.Commit, 
 	return file, commits, d.Done()
 }
 
-// owedCopies returns the kindOvertaken records that are still needed.
+// owedCopies returns the records of copies that are still needed.
 func owedCopies(left journal.Leftover) (owed []journal.Record) {
 	number := func(rec journal.Record) uint64 { return wire.NewReader(rec.Body).Uint() }
 	copied := map[uint64]bool{}
 	for _, rec := range left.Records {
 		switch rec.Kind {
-		case kindOvertaken:
+		case kindOvertaken, kindOutdated:
 			owed = append(owed, rec)
 		case kindCopied:
 			copied[number(rec)] = true
@@ -90,9 +123,11 @@ func owedCopies(left journal.Leftover) (owed []journal.Record) {
 }
 
 // redoCopies makes the conflict copies that an earlier daemon has not finished.
-func (m *Manager) redoCopies(ctx context.Context, left journal.Leftover) {
+func (m *Manager) redoCopies(ctx context.Context, left journal.Leftover, files Files) {
 	for _, rec := range owedCopies(left) {
-		if file, commits, err := readOvertaken(rec); err != nil {
+		if rec.Kind == kindOutdated {
+			m.copyOutdated(ctx, files, readOutdated(rec).Body, false) // this mount may have set other rights since
+		} else if file, commits, err := readOvertaken(rec); err != nil {
 			m.o.Log.Error("bytes dropped: the record of a conflict copy cannot be read", "err", err)
 		} else if m.o.Overtaken != nil && ctx.Err() == nil {
 			m.copyOvertaken(ctx, cmp.Or(file, m.Label(commits[0].Ino)), commits, true)

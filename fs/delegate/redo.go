@@ -94,7 +94,7 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 	if marked {
 		keep.Mask |= meta.SetRights // the log checks them, like ops that only set attributes
 	}
-	if m.redoCopies(ctx, left); ctx.Err() != nil {
+	if m.redoCopies(ctx, left, files); ctx.Err() != nil {
 		return ctx.Err()
 	}
 	again := redo{m: m, sessions: sessions, b: meta.Batch{For: left.Session, Upto: upto}}
@@ -139,6 +139,9 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 		switch err := files.Redo(ctx, sessions, rec.Body, changed[ino]); fault.KindOf(err) {
 		case fault.Stale:
 		case fault.Conflict:
+			if m.copyOutdated(ctx, files, rec.Body, true); ctx.Err() != nil {
+				return ctx.Err()
+			}
 			m.o.Log.Warn("a file closed before a crash was changed by another mount since", "err", err)
 			m.notRedone(ino)
 		case fault.Corrupt:

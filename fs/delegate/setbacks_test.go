@@ -13,6 +13,15 @@ import (
 	"dfs/fs/vfs"
 )
 
+// rival ends the delegations of r, and returns another mount.
+func (r *rig) rival(t *testing.T) (fstest.Tree, meta.Store) {
+	_, err := r.log.Local.Apply(t.Context(), meta.EndDelegation{Session: r.log.Session()})
+	must(t, err)
+	two, err := r.log.Local.Join(77, 1)
+	must(t, err)
+	return fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two}, vfs.Options{Session: 77})), two
+}
+
 // The daemon dies after each of the entries that it proposes, from a late batch to the end of the rescue.
 func TestCrashAfterARefusalKeepsTheBytes(t *testing.T) {
 	for deed, entries := range map[string]int{"written": 2, "removed": 2, "reaped": 2, "name taken": 4} {
@@ -45,11 +54,7 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 	files.FlushAll(ended) // queues the commit
 	r.fs.Run(ended)       // this daemon makes no copies
 
-	_, err := r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
-	must(t, err)
-	two, err := r.log.Local.Join(77, 1)
-	must(t, err)
-	top := fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two}, vfs.Options{Session: 77}))
+	top, two := r.rival(t)
 	written := deed == "written" || deed == "name taken"
 	if written {
 		write(t, top, "own/f", "newer")
@@ -87,6 +92,38 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 		}
 	}
 	t.Error("the late bytes have no name")
+}
+
+// The daemon that replays a closed file has no room for its conflict copy, and dies too.
+func TestReplayedConflictOutlastsASecondCrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, dir := t.Context(), t.TempDir()
+		r := newRig(t, dir)
+		synctest.Wait()
+		r.begun(t)
+		files := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j)) // without flushes in the background
+		write(t, fstest.Paths(files), "own/f", "")
+		files.FlushAll(ctx)
+		r.log.freeze()
+		overwrite(t, fstest.Paths(files), "own/f", "older", 0)
+		top, _ := r.rival(t)
+		write(t, top, "own/f", "newer")
+
+		second := r.successor(dir)
+		synctest.Wait()
+		second.log.full = true
+		must(t, second.m.Begin(ctx, second.log.Session()))
+		redo(t, second, second.undone)
+		must(t, second.j.Forget())
+		if _, err := top.Stat("own/f.conflict-1"); err == nil {
+			t.Fatal("the copy was made without room")
+		}
+		third := second.successor(dir)
+		redo(t, third, third.undone)
+		if f, kept := text(t, top, "own/f"), text(t, top, "own/f.conflict-1"); f != "newer" || kept != "older" {
+			t.Errorf("the file has %q, and its copy %q", f, kept)
+		}
+	})
 }
 
 // The answer to a batch may be lost with its session. Until the batch is settled, a repetition gets the same one.

@@ -118,6 +118,25 @@ func (f *FS) Overtaken(ctx context.Context, file meta.Label, commits []meta.Comm
 	}
 }
 
+// CopyRecord implements delegate.Copier.
+func (f *FS) CopyRecord(ctx context.Context, body []byte, rights bool, done func()) error {
+	r, err := writeback.ReadReplay(body)
+	if err != nil {
+		return err
+	}
+	if !rights || f.awaitNewest(ctx, func(v meta.View) error {
+		st, err := v.Stat(r.Ino)
+		r = r.Over(st)
+		return err
+	}) != nil {
+		r = r.WithoutAttrs()
+	}
+	c := f.conflictOf(r)
+	c.done = done
+	f.copyNowOrLater(ctx, c)
+	return nil
+}
+
 // copyNowOrLater makes a conflict copy. After an error it continues in the background.
 func (f *FS) copyNowOrLater(ctx context.Context, c *conflict) {
 	if f.copyConflict(ctx, c) == nil {

@@ -107,7 +107,7 @@ func (f *FS) FileOf(r journal.Record) (meta.Ino, bool) {
 // daemons. On success, the bytes are either committed, or are in this daemon's journal and Run retries the flush. If
 // changed is true, another mount has set attributes of the file since, and Redo does not overwrite them.
 //
-// fault.Conflict: another mount has written the file since, so the bytes go into a conflict copy. fault.Stale: this
+// fault.Conflict: another mount has written the file since, so the caller must use CopyRecord. fault.Stale: this
 // mount has deleted the file. fault.Corrupt: the record is unreadable. After other errors, replay the record again.
 func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed bool) error {
 	r, err := writeback.ReadReplay(body)
@@ -128,9 +128,6 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 		return err
 	}
 	if st.Writer != 0 && !slices.Contains(append(sessions, r.Writer, f.session.Load()), st.Writer) {
-		if f.copyNowOrLater(ctx, f.conflictOf(r.Over(st))); ctx.Err() != nil {
-			return ctx.Err()
-		}
 		return fault.New("journal", fault.Conflict, "inode %d was written by another mount since", r.Ino)
 	}
 	if r = r.Over(st); changed {
