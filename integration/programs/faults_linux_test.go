@@ -51,7 +51,9 @@ func (h *home) suffer(f fault) {
 	busy := h.rng.Uint64()
 	for i, w := range h.writers {
 		if busy>>i&1 == 1 { // the fault meets these within a call, and the others between two
-			w.hurry()
+			w.tell("hurry")
+		} else {
+			w.tell("wake")
 		}
 	}
 	time.Sleep(h.between(0, 0.4))

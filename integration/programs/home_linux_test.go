@@ -115,6 +115,7 @@ func (h *home) awaitProgress() {
 	h.eachProgram(func(f *files) error {
 		for _, w := range f.writers {
 			w.expectProgress()
+			w.tell("wake")
 		}
 		for _, w := range f.writers {
 			if err := w.awaitProgress(); err != nil {

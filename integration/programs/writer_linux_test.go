@@ -141,12 +141,12 @@ func (w *writer) progress() (made bool, starts int) {
 	return w.newest >= w.expected, w.starts
 }
 
-// hurry lets a busy writer work without pauses for a moment.
-func (w *writer) hurry() {
+// tell sets the pace of a busy writer: see records in driver.py.
+func (w *writer) tell(word string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.process != nil && !w.idle {
-		_, _ = io.WriteString(w.input, "\n") // it may just have ended
+		_, _ = fmt.Fprintln(w.input, word) // it may just have ended
 	}
 }
 

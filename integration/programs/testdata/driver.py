@@ -2,7 +2,7 @@
 
 create   makes the program's files in DIRECTORY, which is on the drive.
 check    runs the program's own check, and prints the number of each sound record.
-work     stores records until its input ends, or until the first error. A line of input makes it hurry. It prints:
+work     stores records until its input ends, or until the first error. It prints:
              begin N     before it touches record N
              stored N    if only a power cut of this machine may take the record
              durable N   if nothing may take it
@@ -27,16 +27,27 @@ def say(word, *numbers):
 
 
 def records():
-    """Yields the numbers of new records. The pauses between them save processor time."""
-    hurry_until = 0
+    """Yields the numbers of new records. The pauses between them save processor time.
+
+    The input "wake" ends a pause, and "hurry" also leaves out the next ones. Without input the pauses grow: the test
+    is then waiting for another writer, which on a slow machine might never get SQLite's unfair lock.
+    """
+    heard, hurry = time.monotonic(), False
     for n in itertools.count(first, writers):
         say("begin", n)
         yield n
-        pause = 6 if os.environ["IDLE"] == "true" else random.uniform(0, 1.5)
-        if select.select([0], [], [], 0.01 if time.monotonic() < hurry_until else pause)[0]:
-            if not os.read(0, 100):
+        silence = time.monotonic() - heard
+        if os.environ["IDLE"] == "true":
+            pause = 6
+        elif hurry and silence < 0.5:
+            pause = 0.01
+        else:
+            pause = random.uniform(0, max(1.5, silence / 2))
+        if select.select([0], [], [], pause)[0]:
+            words = os.read(0, 1000)
+            if not words:
                 return
-            hurry_until = time.monotonic() + 0.5
+            heard, hurry = time.monotonic(), b"hurry" in words
 
 
 def body(n):
