@@ -147,7 +147,8 @@ func moveVote(h *home, _ *machine, lasts time.Duration) {
 			h.t.Fatalf("dfsd stop: %s", out)
 		}
 		server.Ended()
-		defer server.Restart()
+		defer h.awaitPeers()
+		defer server.Up()
 		time.Sleep(lasts)
 		if st := desktop.Status(); st.Cluster.Leader != st.Self.ID {
 			return errors.New("the vote has not moved")
@@ -166,7 +167,8 @@ func cutPower(h *home, m *machine, lasts time.Duration) {
 		}
 	}
 	time.Sleep(lasts)
-	m.Restart()
+	m.Up()
+	h.awaitPeers()
 	for _, w := range stopped {
 		w.start()
 	}
@@ -177,8 +179,8 @@ func cutAllPower(h *home, first *machine, lead time.Duration) {
 	stopped := h.powerOff(h.cluster.KillAll, h.machines...)
 	first.Up()
 	time.Sleep(lead)
-	first.other.Restart()
-	first.WaitReady()
+	first.other.Up()
+	h.awaitPeers()
 	for _, w := range stopped {
 		w.start()
 	}

@@ -62,8 +62,8 @@ func newHome(t *testing.T, seed uint64, from string) *home {
 		t.FailNow()
 	}
 	server := h.machines[0]
-	h.ctl("wait", "durable", server.Mount, "--timeout", patience.String())
-	h.ctl("snapshot", "schedule", server.Mount, "hourly=24,daily=7,monthly=12")
+	h.ctl(server, "wait", "durable", server.Mount, "--timeout", patience.String())
+	h.ctl(server, "snapshot", "schedule", server.Mount, "hourly=24,daily=7,monthly=12")
 	h.note("the programs start")
 	for _, w := range h.writers {
 		w.start()
@@ -107,11 +107,16 @@ func (h *home) eachProgram(step func(*files) error) {
 	all.Wait()
 }
 
+// awaitPeers has more patience than the harness, because after a power cut a peer replays minutes of its log.
+func (h *home) awaitPeers() {
+	for _, m := range h.machines {
+		h.ctl(m, "wait", "ready", "--timeout", patience.String())
+	}
+}
+
 // awaitProgress waits until each busy writer has confirmed a record that it began after this call.
 func (h *home) awaitProgress() {
-	for _, m := range h.machines {
-		m.WaitReady()
-	}
+	h.awaitPeers()
 	h.eachProgram(func(f *files) error {
 		for _, w := range f.writers {
 			w.expectProgress()
@@ -165,9 +170,9 @@ func (h *home) retry(step func() error) {
 	}
 }
 
-func (h *home) ctl(args ...string) {
-	if out, code := h.machines[0].Ctl(args...); code != 0 {
-		h.t.Fatalf("dfsctl %q: %s", args, out)
+func (h *home) ctl(m *machine, args ...string) {
+	if out, code := m.Ctl(args...); code != 0 {
+		h.t.Fatalf("dfsctl %q on the %s: %s", args, m.name, out)
 	}
 }
 
