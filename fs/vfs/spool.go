@@ -170,6 +170,6 @@ func (f *FS) yieldToOthers(n *node, st meta.Inode) {
 	f.lockNode(n)
 	defer f.unlockNode(n)
 	if !n.file.Appending() {
-		n.file.HandOver(st.DataGen)
+		n.file.Yield(st.DataGen)
 	}
 }

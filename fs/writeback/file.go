@@ -99,19 +99,29 @@ func (u *unknownCommit) appendedIn(st meta.Inode) int64 {
 // handover is the state of a file when its delegation ended with uncommitted changes.
 type handover struct {
 	written uint64 // Inode.DataGen
+	cause   error  // for the programs, if the changes are dropped
 }
 
 // HandOver ends the delegation of a file whose changes cannot be flushed because the drive is full. The changes stay in
 // memory, and their flush is retried. But if another mount writes to the file first, they are dropped, so that they
 // cannot overwrite newer bytes. dataGen is the file's current Inode.DataGen, which will reveal such a write.
-// Writes that are repeated after a crash get the same protection.
 func (f *File) HandOver(dataGen uint64) {
+	f.handOver(&handover{dataGen, fault.New("vfs flush", fault.NoSpace,
+		"inode %d: there was no room for some bytes, and another mount has written to the file since", f.Ino)})
+}
+
+// Yield is HandOver for writes that are repeated after a crash.
+func (f *File) Yield(dataGen uint64) {
+	f.handOver(&handover{dataGen, fault.New("vfs flush", fault.Damaged,
+		"inode %d: a crash of the daemon delayed some bytes, and another mount has written to the file since", f.Ino)})
+}
+
+func (f *File) handOver(h *handover) {
 	f.EndDelegation()
 	if !f.buffered.empty() {
 		f.retries = append(f.retries, f.buffered)
 		f.buffered, f.first = change{}, time.Time{}
 	}
-	h := &handover{dataGen}
 	for i := range f.retries {
 		if f.retries[i].handover == nil {
 			f.retries[i].handover = h
@@ -125,8 +135,7 @@ func (c *change) overtaken(session uint64, st meta.Inode) error {
 	if c.handover == nil || st.DataGen <= c.handover.written || st.Writer == session {
 		return nil
 	}
-	return fault.New("vfs flush", fault.NoSpace,
-		"inode %d: there was no room for some bytes, and another mount has written to the file since", st.Ino)
+	return c.handover.cause
 }
 
 // outdated reports whether a delayed flush would replace newer bytes of another mount. That happens if this machine
