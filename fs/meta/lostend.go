@@ -14,79 +14,16 @@ import (
 	"dfs/net/wire"
 )
 
-// EndCheck collects the holders' reports on the unsynced end of a file (unsyncedend.go). It outlasts the file's
-// unsynced commits, because a holder may stay off for days. A change of the file's bytes makes it void.
-type EndCheck struct {
-	From    int64            // where the unsynced end begins
-	Lost    int64            // offset of the first piece that all its holders lack; SizeMax: none
-	Waiting []cluster.PeerID // peers that have not reported
-	dataGen uint64
-}
-
-func endCheckKey(i Ino) []byte { return be(prefix('U'), uint64(i)) }
-
-// getEndCheck returns the check of a file, unless it is void or has no work left.
-func getEndCheck(r reader, n *Inode) (c EndCheck, open bool, err error) {
-	b, there, err := r.Get(endCheckKey(n.Ino))
-	if err != nil || !there {
-		return c, false, err
-	}
-	d := wire.NewReader(b)
-	c = EndCheck{From: d.Int(), Lost: d.Int(), dataGen: d.Uint(), Waiting: readPeers(d, peersMax)}
-	members, err := readMembers(r)
-	if err == nil {
-		members, err = withDead(r, members)
-	}
-	c.Waiting = slices.DeleteFunc(c.Waiting, func(p cluster.PeerID) bool { return !isMember(members, p) })
-	return c, c.dataGen == n.DataGen && c.unfinished(n), cmp.Or(err, corrupt("check of an end", d.Done()))
-}
-
-func (c EndCheck) unfinished(n *Inode) bool {
-	return c.Lost < n.Size || c.From < n.Size && len(c.Waiting) > 0
-}
-
-func (a *apply) putEndCheck(n *node, c EndCheck) error {
-	if !c.unfinished(&n.Inode) {
-		return a.tx.Delete(endCheckKey(n.Ino))
-	}
-	b := wire.AppendUint(wire.AppendInt(wire.AppendInt(nil, c.From), c.Lost), n.DataGen)
-	return a.tx.Set(endCheckKey(n.Ino), appendPeers(b, c.Waiting))
-}
-
-// EndCheck returns the open check of a file, or else the one that a ReportEnd would begin.
-func (v *Image) EndCheck(st Inode) (c EndCheck, open bool, err error) { return endCheckOf(v.r, &st) }
-
-// EndChecked implements View.
-func (v *Image) EndChecked(st Inode) (bool, error) {
-	_, open, err := getEndCheck(v.r, &st)
-	return open, err
-}
-
-func endCheckOf(r reader, n *Inode) (c EndCheck, open bool, err error) {
-	if c, open, err = getEndCheck(r, n); open || err != nil {
-		return c, open, err
-	}
-	end, err := unsyncedEnd(r, n, DropMax)
-	c = EndCheck{From: n.Size, Lost: SizeMax}
-	for _, g := range end {
-		c.From, c.Waiting = min(c.From, g.from), sortPeers(append(c.Waiting, g.peers...))
-	}
-	return c, false, err
-}
-
-// CheckedEnds returns, in order, up to limit inodes after the given one that have an EndCheck, also a void one.
-func (v *Image) CheckedEnds(after Ino, limit int) ([]Ino, error) {
-	return v.inos(prefix('U'), endCheckKey(after+1), 2, limit)
-}
-
-// ReportEnd says which pieces of a file's unsynced end a peer lacks. It begins the file's EndCheck, or drops a void
-// one. The peer leaves the locations of the pieces. If it is the last holder of one, that piece is lost.
+// ReportEnd says which pieces of an EndCheck a peer lacks, and begins the check if necessary. The peer leaves the
+// locations of the pieces. If it is the last holder of one, that piece is lost. In a shadow it becomes a hole at once,
+// and in the file it waits for a CutEnd or a PunchEnd.
 //
 // fault.Conflict: the file has changed since the peer has looked.
 type ReportEnd struct {
 	Ino     Ino
-	DataGen uint64
+	DataGen uint64 // of the check
 	Peer    cluster.PeerID
+	In      Ino             // the file, or its shadow that has the pieces
 	Missing []extent.Extent // at most ReportMax
 	Final   bool            // the peer has nothing more to report
 }
@@ -100,7 +37,7 @@ var reportEndOp = describe(spec[ReportEnd]{
 	number: 106, name: "report on an unsynced end", level: level.Programs, Traits: upkeep,
 	sender: admins, readerMay: func(o ReportEnd, c state.Context) bool { return o.Peer == c.Peer },
 	fields: func(f *wire.Fields, o *ReportEnd) {
-		wire.Uints(f, &o.Ino)
+		wire.Uints(f, &o.Ino, &o.In)
 		wire.Uints(f, &o.DataGen)
 		wire.Fixed(f, o.Peer[:])
 		wire.Field(f, &o.Missing, appendExtents, readExtents)
@@ -110,44 +47,74 @@ var reportEndOp = describe(spec[ReportEnd]{
 })
 
 func (a *apply) reportEnd(op ReportEnd) error {
-	n, err := a.node(op.Ino)
-	switch {
-	case err != nil:
-		return err
-	case n == nil:
-		return a.tx.Delete(endCheckKey(op.Ino))
-	case len(op.Missing) > ReportMax:
+	if len(op.Missing) > ReportMax {
 		return fault.New("report", fault.TooBig, "%d pieces", len(op.Missing))
-	case n.DataGen != op.DataGen:
-		return fault.New("report", fault.Conflict, "inode %d has changed", n.Ino)
 	}
-	c, _, err := endCheckOf(a.tx, &n.Inode)
+	all, err := a.endChecksWith(op.Ino, op.DataGen)
 	if err != nil {
 		return err
 	}
-	reporter := []cluster.PeerID{op.Peer}
+	c, reporter := all.named(op.DataGen), []cluster.PeerID{op.Peer}
 	for _, e := range op.Missing {
-		rec, there, err := a.record(n.Ino, e.End())
+		n, rec, err := a.checkedPiece(op.Ino, c, MapEntry{op.In, e}, op.Peer)
 		if err != nil {
 			return err
 		}
-		if !there || rec.Span != e.Span || rec.Off < c.From || !slices.Contains(rec.Location.Peers, op.Peer) {
-			return fault.New("report", fault.Conflict, "inode %d changed at %d", n.Ino, e.Off)
-		}
 		rest := rec.Extent
-		if rest.Location.Peers = without(rest.Location.Peers, reporter); len(rest.Location.Peers) == 0 {
-			c.Lost = min(c.Lost, rec.Off)
-			continue
+		switch rest.Location.Peers = without(rest.Location.Peers, reporter); {
+		case len(rest.Location.Peers) > 0:
+			err = a.replace(Replace{Ino: n.Ino, Old: extent.Map{rec.Extent}, New: extent.Map{rest}}, a.addNew, false)
+		case n.Ino.IsShadow():
+			err = a.dropLost(n, rec)
+		default:
+			c.Lost, op.Final = min(c.Lost, rec.Off), false
 		}
-		withdraw := Replace{Ino: n.Ino, Old: extent.Map{rec.Extent}, New: extent.Map{rest}}
-		if err := a.replace(withdraw, a.addNew, false); err != nil {
+		if err != nil {
 			return err
 		}
 	}
 	if op.Final {
 		c.Waiting = without(c.Waiting, reporter)
 	}
-	return a.putEndCheck(n, c)
+	return a.putEndChecks(op.Ino, all)
+}
+
+// endChecksWith returns the checks of a file. It adds the one with the given DataGen, if that has not begun.
+func (a *apply) endChecksWith(ino Ino, dataGen uint64) (EndChecks, error) {
+	all, err := getEndChecks(a.tx, ino)
+	if err != nil || all.named(dataGen) != nil {
+		return all, err
+	}
+	n, err := a.node(ino)
+	if err != nil || n == nil || n.DataGen != dataGen {
+		return nil, cmp.Or[error](err, fault.New("report", fault.Conflict, "inode %d has changed", ino))
+	}
+	c, err := all.next(a.tx, &n.Inode)
+	return slices.Insert(all, 0, c), err
+}
+
+// checkedPiece returns the record of m and the inode that has it, if a check of the file covers it and names the peer.
+func (a *apply) checkedPiece(file Ino, c *EndCheck, m MapEntry, holder cluster.PeerID) (*node, record, error) {
+	changed := fault.New("report", fault.Conflict, "inode %d changed at %d", m.Ino, m.Extent.Off)
+	n, err := a.node(m.Ino)
+	if err != nil || n == nil || n.Ino != file && !(n.Ino.IsShadow() && n.Parent == file) {
+		return nil, record{}, cmp.Or[error](err, changed)
+	}
+	cs, err := loadCuts(a.tx, &n.Inode)
+	if err != nil {
+		return nil, record{}, err
+	}
+	rec, there, err := a.record(n.Ino, m.Extent.End())
+	if !there || rec.Span != m.Extent.Span || cs.doomed(rec) || !c.covers(n.Ino, rec) ||
+		!slices.Contains(rec.Location.Peers, holder) {
+		return nil, record{}, cmp.Or[error](err, changed)
+	}
+	return n, rec, nil
+}
+
+// dropLost makes a hole of a lost piece, also in the snapshots that see it.
+func (a *apply) dropLost(n *node, rec record) error {
+	return cmp.Or(a.dropRecord(n, rec), a.freeBlocks(rec.freed()))
 }
 
 // CutEnd truncates a file at EndCheck.Lost. The state has all the proof, so every peer may propose it.
@@ -166,44 +133,117 @@ var cutEndOp = describe(spec[CutEnd]{
 })
 
 func (a *apply) cutEnd(op CutEnd) error {
-	n, err := a.file(op.Ino)
+	n, all, err := a.checkedFile(op.Ino)
 	if err != nil {
 		return err
 	}
-	a.subject = n
-	c, open, err := getEndCheck(a.tx, &n.Inode)
-	if err != nil {
+	c := all.named(n.DataGen)
+	if err := a.checkAbandoned(n, c); err != nil {
 		return err
 	}
-	ended, err := writerEnded(a.tx, &n.Inode)
-	if err != nil {
-		return err
+	if !c.Cuts(n.Inode) {
+		return fault.New("cut", fault.Conflict, "inode %d has no lost end", n.Ino)
 	}
-	if !open || c.Lost >= n.Size || !ended || n.DelegatedTo != 0 {
-		return fault.New("cut", fault.Conflict, "inode %d has no lost end, or is in use", n.Ino)
-	}
-	writer := CutWriter(n.Writer)
 	if err := a.setSize(n, SetAttr{Size: c.Lost, Time: n.Mtime}); err != nil {
 		return err
 	}
+	a.markLoss(n, c)
+	c.DataGen = n.DataGen // another holder may have lost an earlier piece
+	return a.putEndChecks(n.Ino, all)
+}
+
+// PunchEnd makes holes of pieces of an EndCheck that Peer, their last holder, lacks. It takes the place of CutEnd if a
+// program has written to the file since the power cut.
+//
+// fault.Conflict: the pieces have changed, the file is delegated, or the writer of the pieces has not ended.
+type PunchEnd struct {
+	Ino     Ino
+	DataGen uint64 // of the check
+	Peer    cluster.PeerID
+	Missing []extent.Extent // at most ReportMax
+}
+
+func (PunchEnd) kind() *kind { return punchEndOp }
+
+var punchEndOp = describe(spec[PunchEnd]{
+	number: 108, name: "punch out a lost end", level: level.Programs, Traits: Traits{Contents, FitsAlways, Proposed},
+	sender: admins, readerMay: func(o PunchEnd, c state.Context) bool { return o.Peer == c.Peer },
+	touches: func(o PunchEnd) Touched { return Touched{Inos: []Ino{o.Ino}} },
+	fields: func(f *wire.Fields, o *PunchEnd) {
+		wire.Uints(f, &o.Ino)
+		wire.Uints(f, &o.DataGen)
+		wire.Fixed(f, o.Peer[:])
+		wire.Field(f, &o.Missing, appendExtents, readExtents)
+	},
+	apply: plain((*apply).punchEnd),
+})
+
+func (a *apply) punchEnd(op PunchEnd) error {
+	if len(op.Missing) == 0 || len(op.Missing) > ReportMax {
+		return fault.New("punch", fault.Invalid, "%d pieces", len(op.Missing))
+	}
+	n, all, err := a.checkedFile(op.Ino)
+	if err != nil {
+		return err
+	}
+	c := all.named(op.DataGen)
+	if err := a.checkAbandoned(n, c); err != nil {
+		return err
+	}
+	for _, e := range op.Missing {
+		_, rec, err := a.checkedPiece(n.Ino, c, MapEntry{n.Ino, e}, op.Peer)
+		if err != nil || len(rec.Location.Peers) > 1 {
+			return cmp.Or[error](err, fault.New("punch", fault.Conflict, "%v has other holders", e.Span.Extent))
+		}
+		if err := a.dropLost(n, rec); err != nil {
+			return err
+		}
+	}
+	a.wrote(n, false)
+	a.markLoss(n, c)
+	return nil
+}
+
+// checkedFile returns the file that the op is about, and its checks.
+func (a *apply) checkedFile(ino Ino) (*node, EndChecks, error) {
+	n, err := a.file(ino)
+	if err != nil {
+		return nil, nil, err
+	}
+	a.subject = n
+	all, err := getEndChecks(a.tx, ino)
+	return n, all, err
+}
+
+// checkAbandoned returns fault.Conflict if c is nil, or a program may count on its pieces.
+func (a *apply) checkAbandoned(n *node, c *EndCheck) error {
+	if c != nil && n.DelegatedTo == 0 {
+		if ended, err := writerEnded(a.tx, *c); err != nil || ended {
+			return err
+		}
+	}
+	return fault.New("cut", fault.Conflict, "inode %d has no lost end, or is in use", n.Ino)
+}
+
+// markLoss shows to the writer of c's pieces that n has lost some.
+func (a *apply) markLoss(n *node, c *EndCheck) {
 	a.setWriteTimes(n, n.Mtime, Time(a.c.Time))
-	n.Writer, n.replay.holder = writer, 0
-	return a.putEndCheck(n, c) // another holder may have lost an earlier piece
+	n.Writer, n.replay.holder = CutWriter(c.Writer), 0
 }
 
 // CutWriter returns the Writer that CutEnd gives to a file of this session. Every mount takes it for another session,
 // but the writer can recognize its loss.
 func CutWriter(session uint64) uint64 { return math.MaxUint32<<32 | session }
 
-// LostEnd reports whether the last change of the file's bytes was a CutEnd.
+// LostEnd reports whether the last change of the file's bytes was a CutEnd or a PunchEnd.
 func (n *Inode) LostEnd() bool { return n.Writer == CutWriter(n.Writer) }
 
-// WriterEnded reports whether the session that last wrote to a file has ended. Until then its programs may count on
+// WriterEnded reports whether the session that wrote the pieces of c has ended. Until then its programs may count on
 // the bytes, and must get an error instead of a shorter file.
-func (v *Image) WriterEnded(st Inode) (bool, error) { return writerEnded(v.r, &st) }
+func (v *Image) WriterEnded(c EndCheck) (bool, error) { return writerEnded(v.r, c) }
 
-func writerEnded(r reader, n *Inode) (bool, error) {
-	_, err := state.NewView(r).Session(n.Writer)
+func writerEnded(r reader, c EndCheck) (bool, error) {
+	_, err := state.NewView(r).Session(c.Writer)
 	if errors.Is(err, fault.NotExist) {
 		return true, nil
 	}

@@ -23,9 +23,15 @@ func (a *apply) nameRemains(op NameRemains) error {
 	if err := a.replace(op.Replace, a.addNew, true); err != nil {
 		return err
 	}
-	c, open, err := getEndCheck(a.tx, &a.subject.Inode)
-	if err == nil && open && len(c.Waiting) > 0 && op.Old[len(op.Old)-1].Off >= c.From {
-		err = fault.New("replace", fault.Conflict, "the end of inode %d is being checked", op.Ino)
+	file := op.Ino
+	if file.IsShadow() {
+		file = a.subject.Parent
+	}
+	checks, err := getEndChecks(a.tx, file)
+	for _, c := range checks {
+		if err == nil && len(c.Waiting) > 0 && op.Old[len(op.Old)-1].Off >= c.from && op.Old[0].Off < c.to {
+			err = fault.New("replace", fault.Conflict, "the end of inode %d is being checked", file)
+		}
 	}
 	return err
 }

@@ -23,6 +23,9 @@ type addition struct {
 	from, to int64
 }
 
+// index returns the log index of the commit.
+func (g addition) index() uint64 { return number(g.key, 10) }
+
 func (g addition) encode() []byte {
 	b := appendPeers(nil, g.peers)
 	if g.from < g.to { // since level.Programs
@@ -129,10 +132,14 @@ func (a *apply) fsynced(op Fsynced) (Result, error) {
 			return Result{}, err
 		}
 	}
-	if _, there, err := a.tx.Get(endCheckKey(op.Ino)); err != nil || !there {
-		return Result{More: len(all) > DropMax}, err
+	checks, err := getEndChecks(a.tx, op.Ino)
+	if err == nil && len(checks) > 0 {
+		for i := range checks {
+			checks[i].fsynced = true
+		}
+		err = a.putEndChecks(op.Ino, checks)
 	}
-	return Result{More: len(all) > DropMax}, a.tx.Delete(endCheckKey(op.Ino))
+	return Result{More: len(all) > DropMax}, err
 }
 
 // EndState says whether a file could still be shortened after a power cut.
@@ -146,7 +153,7 @@ const (
 
 // EndState implements View.
 func (v *Image) EndState(st Inode) (EndState, error) {
-	if _, open, err := getEndCheck(v.r, &st); err != nil || open {
+	if checked, err := v.EndChecked(st); err != nil || checked {
 		return EndSuspect, err
 	}
 	all, err := additionsOf(v.r, st.Ino)

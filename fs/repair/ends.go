@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"dfs/fs/extent"
@@ -12,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-// EndChecker does a peer's part in shortening the files whose unsynced ends a power cut has taken; see meta.EndCheck.
+// EndChecker does a peer's part in mending the files whose unsynced ends a power cut has taken; see meta.EndCheck.
 // All fields are required.
 type EndChecker struct {
 	Self    cluster.PeerID
@@ -27,21 +28,34 @@ type EndChecker struct {
 // has synced anything. Afterwards the state no longer knows which bytes were unsynced.
 func (c *EndChecker) Begin(ctx context.Context) error {
 	_, err := c.each((*meta.Image).UnsyncedInos, func(ino meta.Ino) (bool, error) {
-		return false, c.report(ctx, ino, false)
+		_, err := c.step(ctx, ino, c.firstReports)
+		if errors.Is(err, fault.Conflict) {
+			err = nil // another peer has begun the check, or a program is writing to the file
+		}
+		return false, err
 	})
 	return err
 }
 
-// Continue answers the checks that wait for this peer, and shortens the files whose ends are lost. It returns those
+// endSteps is the number of steps that a check usually needs at most: to report, to cut, to report the pieces that the
+// cut has moved to a shadow, and to finish.
+const endSteps = 4
+
+// Continue answers the checks that wait for this peer, and removes lost pieces from their files. It returns those
 // files, also after an error.
 func (c *EndChecker) Continue(ctx context.Context) (shortened []meta.Ino, err error) {
-	return c.each((*meta.Image).CheckedEnds, func(ino meta.Ino) (bool, error) {
-		if err := c.report(ctx, ino, true); err != nil {
-			return false, err
+	return c.each((*meta.Image).CheckedEnds, func(ino meta.Ino) (changed bool, _ error) {
+		for range endSteps {
+			done, err := c.step(ctx, ino, c.nextOps)
+			if changed = changed || slices.ContainsFunc(done, changesFile); err != nil || len(done) == 0 {
+				return changed, err
+			}
 		}
-		return c.cut(ctx, ino)
+		return changed, nil
 	})
 }
+
+func changesFile(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.Contents }
 
 // each returns the listed files for which fn returns true. It makes many calls at once, so that their ops share the
 // syncs of the log.
@@ -67,105 +81,140 @@ func (c *EndChecker) each(
 	}
 }
 
-// report proposes this peer's reports on a file. listed says that the state has a check of it.
-func (c *EndChecker) report(ctx context.Context, ino meta.Ino, listed bool) error {
-	ops, err := c.reports(ctx, ino, listed)
-	for i := 0; i < len(ops) && err == nil; i++ {
-		_, err = c.Propose(ctx, ops[i])
-	}
-	if errors.Is(err, fault.Conflict) && !listed {
-		return nil // another peer has shortened the file, or a program writes to it and would make a check void
-	}
-	return err
+// checkedFile is a file in one view. If the file is gone, st has only its number.
+type checkedFile struct {
+	v      *meta.Image
+	st     meta.Inode
+	checks meta.EndChecks
 }
 
-func (c *EndChecker) reports(ctx context.Context, ino meta.Ino, listed bool) (ops []meta.ReportEnd, _ error) {
-	v, err := c.View()
+// step proposes the ops that plan returns for a file, and returns those that have succeeded.
+func (c *EndChecker) step(
+	ctx context.Context, ino meta.Ino, plan func(context.Context, checkedFile) ([]meta.Op, error),
+) (ops []meta.Op, err error) {
+	var f checkedFile
+	if f.v, err = c.View(); err != nil {
+		return nil, err
+	}
+	if f.st, err = f.v.Stat(ino); err == nil || errors.Is(err, fault.NotExist) {
+		f.st.Ino = ino
+		f.checks, err = f.v.EndChecks(ino)
+	}
+	if err == nil {
+		ops, err = plan(ctx, f)
+	}
+	if f.v.Close(); err == nil && f.st.DelegatedTo != 0 && slices.ContainsFunc(ops, changesFile) {
+		err = c.Recall(ctx, f.st.DelegatedTo, ino)
+	}
 	if err != nil {
 		return nil, err
 	}
-	defer v.Close()
-	st, check, open, err := endOf(v, ino)
-	op := meta.ReportEnd{Ino: ino, DataGen: st.DataGen, Peer: c.Self}
-	if listed && !open {
-		return append(ops, op), err // drops the void check
-	}
-	if err != nil || !slices.Contains(check.Waiting, c.Self) {
-		return nil, err
-	}
-	wasWhole := c.Whole()
-	missing, others, err := c.lacks(ctx, v, st, check.From)
-	if err != nil {
-		return nil, err
-	}
-	if !open && len(missing) == 0 {
-		// This peer's sync will make the commits stable, although an absent peer may have lost other pieces.
-		if ended, err := v.WriterEnded(st); err != nil || !ended || !others {
-			return nil, err
+	for i, op := range ops {
+		if _, err := c.Propose(ctx, op); err != nil {
+			return ops[:i], err
 		}
-	}
-	if len(missing) > 0 && !(wasWhole && c.Whole()) {
-		if open {
-			return nil, nil
-		}
-		return append(ops, op), nil // the check waits for the disk
-	}
-	for !op.Final {
-		n := min(len(missing), meta.ReportMax)
-		op.Missing, op.Final, missing = missing[:n], n == len(missing), missing[n:]
-		ops = append(ops, op)
 	}
 	return ops, nil
 }
 
-// endOf returns a file and its check. Both are zero if the file is gone.
-func endOf(v *meta.Image, ino meta.Ino) (st meta.Inode, check meta.EndCheck, open bool, err error) {
-	if st, err = v.Stat(ino); err == nil {
-		check, open, err = v.EndCheck(st)
-	} else if errors.Is(err, fault.NotExist) {
-		err = nil
+// firstReports returns the ops that begin a check, if the file needs one.
+func (c *EndChecker) firstReports(ctx context.Context, f checkedFile) ([]meta.Op, error) {
+	check, err := f.v.NextEndCheck(f.st, f.checks)
+	if err != nil || !slices.Contains(check.Waiting, c.Self) {
+		return nil, err
 	}
-	return st, check, open, err
+	found, err := c.look(ctx, f, check)
+	// With others, this peer's sync will make the commits stable, although an absent peer may have lost its pieces.
+	if err != nil || len(found.missing) == 0 && !(found.writerEnded && found.others) {
+		return nil, err
+	}
+	if ops := c.reports(f, check, found); len(ops) > 0 {
+		return ops, nil
+	}
+	return []meta.Op{c.emptyReport(f, check)}, nil
 }
 
-// lacks returns the pieces from an offset on that this peer should have and does not. others says that there are pieces
-// which only other peers hold.
-func (c *EndChecker) lacks(
-	ctx context.Context, v *meta.Image, st meta.Inode, from int64,
-) (missing extent.Map, others bool, _ error) {
-	m, err := v.Extents(st.Ino, from, st.Size-from)
-	if err != nil {
-		return nil, false, err
-	}
-	for _, e := range m {
-		if e.Off < from || e.Inline != "" || e.Location.Striped() {
-			continue
+// nextOps returns the ops of the first check that this peer can advance.
+func (c *EndChecker) nextOps(ctx context.Context, f checkedFile) ([]meta.Op, error) {
+	for _, check := range f.checks {
+		if check.Cuts(f.st) {
+			if ended, err := f.v.WriterEnded(check); err != nil || ended {
+				return []meta.Op{meta.CutEnd{Ino: f.st.Ino}}, err
+			}
 		}
-		others = others || !slices.Contains(e.Holders(), c.Self)
-		if lost, err := hasLost(ctx, v, c.Store, c.Self, e); err != nil {
-			return nil, false, err
+		if len(check.Waiting) == 0 { // its peers were removed, and any report drops it
+			return []meta.Op{c.emptyReport(f, check)}, nil
+		}
+		if slices.Contains(check.Waiting, c.Self) {
+			found, err := c.look(ctx, f, check)
+			if ops := c.reports(f, check, found); err != nil || len(ops) > 0 {
+				return ops, err
+			}
+		}
+	}
+	return nil, nil
+}
+
+func (c *EndChecker) emptyReport(f checkedFile, check meta.EndCheck) meta.ReportEnd {
+	return meta.ReportEnd{Ino: f.st.Ino, DataGen: check.DataGen, Peer: c.Self}
+}
+
+// endFindings are the result of looking for the pieces of a check in this peer's store.
+type endFindings struct {
+	missing     []meta.MapEntry
+	certain     bool // the missing pieces will not come back with a disk
+	others      bool // there are pieces that only other peers hold
+	more        bool // see meta.Image.CheckedPieces
+	writerEnded bool
+}
+
+func (c *EndChecker) look(ctx context.Context, f checkedFile, check meta.EndCheck) (found endFindings, _ error) {
+	wasWhole := c.Whole()
+	pieces, more, err := f.v.CheckedPieces(f.st.Ino, check)
+	if err != nil {
+		return found, err
+	}
+	for _, m := range pieces {
+		found.others = found.others || !slices.Contains(m.Extent.Holders(), c.Self)
+		if lost, err := hasLost(ctx, f.v, c.Store, c.Self, m.Extent); err != nil {
+			return found, err
 		} else if lost {
-			missing = append(missing, e)
+			found.missing = append(found.missing, m)
 		}
 	}
-	return missing, others, nil
+	found.more, found.certain = more, len(found.missing) == 0 || wasWhole && c.Whole()
+	found.writerEnded, err = f.v.WriterEnded(check)
+	return found, err
 }
 
-// cut shortens a file if its end is lost, and reports whether it did.
-func (c *EndChecker) cut(ctx context.Context, ino meta.Ino) (due bool, _ error) {
-	v, err := c.View()
-	if err != nil {
-		return false, err
+// reports returns the ops that tell the state of the findings. It returns none while the check has to wait.
+func (c *EndChecker) reports(f checkedFile, check meta.EndCheck, found endFindings) (ops []meta.Op) {
+	if !found.certain {
+		return nil
 	}
-	st, check, open, err := endOf(v, ino)
-	if err == nil && open && check.Lost < st.Size {
-		due, err = v.WriterEnded(st)
+	var holes extent.Map
+	news := map[meta.Ino]extent.Map{}
+	for _, m := range found.missing {
+		switch e := m.Extent; {
+		case len(e.Holders()) > 1 || m.Ino.IsShadow() || check.DataGen == f.st.DataGen && e.Off < check.Lost:
+			news[m.Ino] = append(news[m.Ino], e)
+		case check.DataGen != f.st.DataGen && found.writerEnded:
+			holes = append(holes, e)
+		}
 	}
-	if v.Close(); due && st.DelegatedTo != 0 {
-		err = c.Recall(ctx, st.DelegatedTo, ino)
+	op := c.emptyReport(f, check)
+	if op.Final = len(found.missing) == 0 && !found.more; op.Final {
+		return []meta.Op{op}
 	}
-	if due && err == nil {
-		_, err = c.Propose(ctx, meta.CutEnd{Ino: ino})
+	for _, op.In = range slices.Sorted(maps.Keys(news)) {
+		for part := range slices.Chunk(news[op.In], meta.ReportMax) {
+			// After several ops the peer looks again, because it may have become the last holder in an earlier one.
+			op.Missing, op.Final = part, len(part) == len(found.missing) && !found.more
+			ops = append(ops, op)
+		}
 	}
-	return due && err == nil, err
+	for part := range slices.Chunk(holes, meta.ReportMax) {
+		ops = append(ops, meta.PunchEnd{Ino: op.Ino, DataGen: op.DataGen, Peer: op.Peer, Missing: part})
+	}
+	return ops
 }

@@ -44,8 +44,9 @@ func (r endRig) growth() meta.Commit {
 }
 
 func (r endRig) cutPower() {
+	writer := r.session
 	r.session = 1
-	r.fact(state.EndSession{Session: 2})
+	r.fact(state.EndSession{Session: writer})
 	for _, s := range r.stores {
 		s.Crash()
 	}
@@ -108,8 +109,50 @@ func TestBytesWrittenAfterAPowerCutAreNotCutOff(t *testing.T) {
 	later := r.growth()
 	later.Grows, later.Synced = false, true
 	r.do(later)
+	r.start(1, false)
+	r.expectData(3)
 	r.start(1, true)
 	r.expect(3, 0)
+	r.expectData(2)
+}
+
+// expectData compares the number of commits whose bytes are no holes.
+func (r endRig) expectData(commits uint64) {
+	r.t.Helper()
+	if got := r.stat(r.ino).Blocks; got != commits*endBlocks {
+		r.t.Errorf("%d blocks have data, want %d", got, commits*endBlocks)
+	}
+}
+
+func TestMissingOverwriteOfALostEndIsNoHole(t *testing.T) {
+	r := newEndRig(t, two)
+	lost := r.growth()
+	r.do(lost)
+	r.cutPower()
+	r.start(0, true)
+	lost.Grows, lost.Synced = false, true
+	lost.Extents[0].Span.Extent[0]++ // a later extent, which no store has
+	lost.Extents[0].Location.Peers = r.ids[1:]
+	r.do(lost)
+	r.start(1, true)
+	r.expect(2, 0)
+	r.expectData(2)
+}
+
+func TestSecondPowerCutWhileAHolderIsOff(t *testing.T) {
+	r := newEndRig(t, placement.Layout{UnitBlocks: 1})
+	r.do(r.growth())
+	r.cutPower()
+	r.start(0, true)
+	r.session = 3
+	r.fact(state.OpenSession{Peer: r.ids[1]})
+	r.do(r.growth())
+	r.cutPower()
+	r.start(0, true)
+	r.start(1, true)
+	r.start(1, true)
+	r.expect(2, 0)
+	r.expectData(1)
 }
 
 func TestStableBytesShieldAnEarlierEnd(t *testing.T) {

@@ -5,6 +5,7 @@ package home
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -253,4 +254,73 @@ func TestLostEndOfAClosedFileIsReported(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The server is in use for a long time before the desktop returns, and shows that the appended bytes are lost.
+func TestLostEndOfAFileInUse(t *testing.T) {
+	testenv.NeedAll(t, "waits beyond the grace time")
+	const n, file = 64 * kiB, "/file"
+	old, hole := oldBytes(n), make([]byte, n)
+	appends := func(d Mount) error { return d.Edit(file, writes(2*n, n)) }
+	for name, c := range map[string]struct {
+		use  func(Mount) error
+		away time.Duration
+		want []byte
+	}{
+		"snapshot alone":      {func(Mount) error { return nil }, 0, old},
+		"append":              {appends, 3 * time.Minute, slices.Concat(old, hole, newBytes(n))},
+		"append, a short gap": {appends, 0, slices.Concat(old, hole, newBytes(n))},
+		"overwrite": {func(d Mount) error { return d.Edit(file, writes(n+n/4, n/4)) }, 0,
+			slices.Concat(old, hole[:n/4], newBytes(n/4), hole[:n/2])},
+		"overwrite and fsync": {func(d Mount) error {
+			return cmp.Or(d.Edit(file, writes(n, n)), d.Edit(file, File.Sync))
+		}, 0, slices.Concat(old, newBytes(n))},
+		"replace": {func(d Mount) error {
+			return cmp.Or(d.SaveFile("/new", newBytes(n)), d.Rename("/new", file, 0))
+		}, 3 * time.Minute, newBytes(n)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			Run(t, func(h *Home) {
+				a, b := serversOnOneFuse(h)
+				appendAndLosePower(a, a, b)
+				a.Configure = func(c *node.Config) { c.Grace = absence.Grace{Vanished: time.Minute} }
+				powerReturns(h, a)
+				ask(a, func(ctx context.Context, n *node.Node) (any, error) {
+					return n.CreateSnapshot(ctx, "/", "hourly", false)
+				})
+				h.Must(a.Use(c.use))
+				time.Sleep(c.away)
+				a.mustFailToRead("/.snapshots/hourly/file")
+				powerReturns(h, b)
+				for _, m := range []*Machine{b, a} {
+					m.mustHave(file, c.want)
+					m.mustHave("/.snapshots/hourly/file", slices.Concat(old, hole))
+				}
+				h.Must(a.Use(func(d Mount) error { return d.Edit(file, File.Sync) }))
+				h.Await("the drive is healthy", a.Healthy)
+			})
+		})
+	}
+}
+
+// A logger's next line belongs into a block that only the absent desktop may have.
+func TestLineBehindALostEnd(t *testing.T) {
+	testenv.NeedAll(t, "starts four daemons")
+	Run(t, func(h *Home) {
+		a, b := serversOnOneFuse(h)
+		h.Must(a.Use(func(d Mount) error { return cmp.Or(d.SaveFile("/log", nil), d.Edit("/log", writes(0, 1000))) }))
+		h.CutPower(a, b)
+		powerReturns(h, a)
+		if a.Use(func(d Mount) error { return d.Edit("/log", writes(1000, 9)) }) == nil {
+			h.Failf("the program has got no error")
+		}
+		powerReturns(h, b)
+		h.Await("the line is in the log", func() error {
+			if got, err := b.contentOf("/log"); err != nil || !bytes.HasSuffix(got, newBytes(9)) {
+				return cmp.Or(err, os.ErrNotExist)
+			}
+			return nil
+		})
+		a.mustHave("/log", slices.Concat(make([]byte, 1000), newBytes(9)))
+	})
 }
