@@ -21,6 +21,8 @@ const (
 
 // accessed has the times of reads that the state does not have yet.
 type accessed struct {
+	fs *FS
+
 	some atomic.Bool // times is not empty
 	mu   sync.Mutex
 	// times has at most accessMax entries. Beyond that, reads are not recorded until there is room.
@@ -70,13 +72,12 @@ func accessCounts(atime, mtime, ctime, now meta.Time) bool {
 	return atime <= mtime || atime <= ctime || now-atime >= meta.Time(accessAge)
 }
 
-// noteAccess records a read of an inode. st includes all changes of this mount.
-func (f *FS) noteAccess(st *meta.Inode) {
-	now := f.now()
-	if !accessCounts(st.Atime, st.Mtime, st.Ctime, now) || st.Ino.InSnapshot() || f.Writable() != nil {
+// note records a read of an inode. st includes all changes of this mount.
+func (a *accessed) note(st *meta.Inode) {
+	now := a.fs.now()
+	if !accessCounts(st.Atime, st.Mtime, st.Ctime, now) || st.Ino.InSnapshot() || a.fs.Writable() != nil {
 		return
 	}
-	a := &f.accessed
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t, there := a.times[st.Ino]
@@ -90,16 +91,16 @@ func (f *FS) noteAccess(st *meta.Inode) {
 	a.some.Store(true)
 }
 
-// noteFileAccess is noteAccess of a file whose attributes are st in the view with the given index.
-func (f *FS) noteFileAccess(n *node, st meta.Inode, at uint64) {
+// noteFile is like note, for a file whose attributes are st in the view with the given index.
+func (a *accessed) noteFile(n *node, st meta.Inode, at uint64) {
 	n.mu.Lock()
 	n.file.Stat(at, &st)
 	n.mu.Unlock()
-	f.noteAccess(&st)
+	a.note(&st)
 }
 
-// noteDirtyAccess is noteAccess of a file that was read from the buffer. It reads the state only once after each write.
-func (f *FS) noteDirtyAccess(n *node) {
+// noteDirty is like note, for a file that was read from the buffer. It reads the state only once after each write.
+func (a *accessed) noteDirty(n *node) {
 	n.mu.Lock()
 	written := n.file.Written()
 	noted := written != 0 && n.read > written
@@ -107,30 +108,29 @@ func (f *FS) noteDirtyAccess(n *node) {
 	if noted {
 		return
 	}
-	st, err := f.localAttrs(noWait, n)
+	st, err := a.fs.localAttrs(noWait, n)
 	if err != nil {
 		return
 	}
-	f.noteAccess(&st)
+	a.note(&st)
 	n.mu.Lock()
-	n.read = f.now()
+	n.read = a.fs.now()
 	n.mu.Unlock()
 }
 
-// sendAccessed commits the recorded times, in one op for delegated inodes and one for others.
-func (f *FS) sendAccessed() {
-	ops := f.takeAccessed()
+// send commits the recorded times, in one op for delegated inodes and one for others.
+func (a *accessed) send() {
+	ops := a.takeOps()
 	if ops == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), f.o.Stretch(f.o.FlushTimeout))
+	ctx, cancel := context.WithTimeout(context.Background(), a.fs.o.Stretch(a.fs.o.FlushTimeout))
 	defer cancel()
 	for _, op := range ops {
 		if len(op.Inos) > 0 {
-			_, _ = f.store.Apply(ctx, op) // a lost atime breaks no promise
+			_, _ = a.fs.store.Apply(ctx, op) // a lost atime breaks no promise
 		}
 	}
-	a := &f.accessed
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, op := range ops {
@@ -145,17 +145,16 @@ func (f *FS) sendAccessed() {
 	a.sending, a.sent = nil, nil
 }
 
-// takeAccessed returns these ops, or nil if there are no times or others are being sent.
-func (f *FS) takeAccessed() []meta.Accessed {
-	a := &f.accessed
-	if !a.some.Load() || f.o.CutOff() != nil {
+// takeOps returns these ops, or nil if there are no times or others are being sent.
+func (a *accessed) takeOps() []meta.Accessed {
+	if !a.some.Load() || a.fs.o.CutOff() != nil {
 		return nil
 	}
 	taken := a.take()
 	ops := make([]meta.Accessed, 2)
 	for ino, t := range taken {
 		op := &ops[0]
-		if f.delegations != nil && f.delegations.Delegated(ino) {
+		if a.fs.delegations != nil && a.fs.delegations.Delegated(ino) {
 			op = &ops[1]
 		}
 		op.Inos, op.Times = append(op.Inos, ino), append(op.Times, t)

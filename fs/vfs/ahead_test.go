@@ -10,7 +10,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/fs/extent"
-	"dfs/fs/meta"
 	"dfs/net/cluster"
 )
 
@@ -48,8 +47,8 @@ func newLab(t *testing.T, extents int, aheadBytes int64) *lab {
 	l.f = &FS{blocks: &l.peers}
 	l.f.o.Self[0] = 9
 	l.f.ahead = newAhead(&l.peers, aheadBytes, &l.f.tasks)
-	l.f.nodes = map[meta.Ino]*node{}
-	l.h = &handle{n: l.f.pin(7)}
+	l.f.files, l.f.pushing.fs = newOpenFiles(l.f), l.f
+	l.h = &handle{n: l.f.files.pin(7)}
 	for i := range extents {
 		l.m = append(l.m, extent.Extent{Off: int64(i) * labExtent,
 			Span:     blockstore.Span{Extent: blockstore.ID{byte(i)}, Count: labExtent / blockstore.Size},
@@ -143,7 +142,7 @@ func TestReadAheadIsBounded(t *testing.T) {
 	if l.f.ahead.bytes == 0 {
 		t.Error("nothing was read ahead")
 	}
-	l.f.unpin(l.h.n)
+	l.f.files.unpin(l.h.n)
 	if l.f.ahead.bytes != 0 || len(l.f.ahead.steps) != 0 {
 		t.Errorf("%d bytes of a closed file are kept", l.f.ahead.bytes)
 	}

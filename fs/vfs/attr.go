@@ -112,11 +112,11 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs Refs, onView func(meta
 // The case matters while open(2) is creating the file, because the kernel asks for the attributes before that call
 // returns. If the request failed, the kernel would restart open(2), and the program would get an error or another file.
 func (f *FS) lastKnown(ino meta.Ino) (Attr, bool) {
-	n := f.pinExisting(ino)
+	n := f.files.pinExisting(ino)
 	if n == nil {
 		return Attr{}, false
 	}
-	defer f.unpin(n)
+	defer f.files.unpin(n)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.created == nil {
@@ -137,7 +137,7 @@ func (f *FS) Setattr(ctx context.Context, ino meta.Ino, s meta.SetAttr) (Attr, e
 // Fsetattr is Setattr through an open file, like ftruncate(2). It returns fault.Ended if file locks that were taken
 // through the handle have been lost.
 func (f *FS) Fsetattr(ctx context.Context, id Handle, s meta.SetAttr) (Attr, error) {
-	h, err := f.handle(id)
+	h, err := f.files.handle(id)
 	switch {
 	case err != nil:
 		return Attr{}, err
@@ -161,8 +161,8 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 	// If ino is a directory, the kernel keeps it locked during this request. Hold tells fs/coherence of that lock, so
 	// that it can avoid a deadlock. For a file the call has no effect.
 	defer f.coh.Hold(true, ino)()
-	n := f.pin(ino)
-	defer f.unpin(n)
+	n := f.files.pin(ino)
+	defer f.files.unpin(n)
 	if s.Mask&meta.SetMtime != 0 && s.Time != 0 {
 		s.Time = f.afterCtime(n, s.Time)
 	}
@@ -201,7 +201,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 			return Attr{}, asStale(err)
 		}
 	}
-	if f.pendingWithoutWriter(n) && !f.delay(n) {
+	if f.pendingWithoutWriter(n) && !f.delayed.add(n) {
 		if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 			return Attr{}, err
 		}
@@ -300,7 +300,7 @@ func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, 
 	})
 	var res meta.Result
 	if err == nil || errors.Is(err, fault.NotExist) { // if the file is gone, the op reports that
-		res, err = f.appliedUnderLocks(ctx, *s, h)
+		res, err = f.locks.applyUnreleased(ctx, *s, h)
 		err = asStale(err)
 	}
 	at := f.lockNode(n)

@@ -14,14 +14,14 @@ func (f *FS) blocksOf(v meta.View, st meta.Inode) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	n := f.pinExisting(st.Ino)
+	n := f.files.pinExisting(st.Ino)
 	if n == nil {
 		return held, nil
 	}
 	n.mu.Lock()
 	list := n.file.Blocks(v.Index(), st)
 	n.mu.Unlock()
-	f.unpin(n)
+	f.files.unpin(n)
 	blocks := int64(held)
 	for len(list) > 0 {
 		k := 1

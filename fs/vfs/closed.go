@@ -18,11 +18,11 @@ func (f *FS) LogClosed(ctx context.Context) error {
 		return nil // every close has committed its file
 	}
 	var owing []*node
-	for _, n := range f.pinAll() {
+	for _, n := range f.files.pinAll() {
 		if n.owesFlush() { // it takes the node's lock, so a close that has missed WriteThrough has its slot by now
 			owing = append(owing, n)
 		} else {
-			f.unpin(n)
+			f.files.unpin(n)
 		}
 	}
 	f.FlushClosed()
@@ -31,7 +31,7 @@ func (f *FS) LogClosed(ctx context.Context) error {
 		if ctx.Err() == nil && n.owesFlush() {
 			err = cmp.Or(err, f.flushNode(ctx, n, flushOptions{skipRelease: true}))
 		}
-		f.unpin(n)
+		f.files.unpin(n)
 	}
 	return cmp.Or(err, ctx.Err(), f.delegations.WaitLogged(ctx))
 }
@@ -46,8 +46,8 @@ func (n *node) owesFlush() bool {
 // LogAll is LogClosed, and also commits the bytes of open files. When ctx ends, the flushes continue in the background.
 func (f *FS) LogAll(ctx context.Context) error {
 	flushes := []func() error{func() error { return f.LogClosed(ctx) }}
-	for _, n := range f.pinAll() {
-		defer f.unpin(n)
+	for _, n := range f.files.pinAll() {
+		defer f.files.unpin(n)
 		if n.unflushed() && !n.owesFlush() {
 			flushes = append(flushes, func() error {
 				_ = f.flushNode(ctx, n, flushOptions{}) // the next close or fsync reports an error

@@ -193,8 +193,8 @@ func (f *FS) copyConflict(ctx context.Context, c *conflict) error {
 			return err
 		}
 	}
-	n := f.pin(c.copy)
-	defer f.unpin(n)
+	n := f.files.pin(c.copy)
+	defer f.files.unpin(n)
 	for len(c.parts) > 0 {
 		r, err := c.parts[0](ctx)
 		if err == nil {

@@ -71,10 +71,10 @@ func (f *FS) CopyRange(
 
 // ends returns the handles of both files if a copy may use them.
 func (f *FS) ends(from, to Handle) (src, dst *handle, err error) {
-	if src, err = f.handle(from); err != nil {
+	if src, err = f.files.handle(from); err != nil {
 		return nil, nil, err
 	}
-	if dst, err = f.handle(to); err != nil {
+	if dst, err = f.files.handle(to); err != nil {
 		return nil, nil, err
 	}
 	if src.n == nil || dst.n == nil || !src.mode.Read || !dst.mode.Write || dst.mode.Append {
@@ -168,7 +168,7 @@ func (c *copying) clone(ctx context.Context, fromOff, toOff, size int64) (done i
 		if err != nil || op.N == 0 {
 			return done, err
 		}
-		res, err := c.f.underLocks(ctx, op, c.ends...)
+		res, err := c.f.locks.applyUnder(ctx, op, c.ends...)
 		switch {
 		case err == nil:
 			c.cloned(res.Inode.Size, at)

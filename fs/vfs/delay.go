@@ -19,6 +19,8 @@ const (
 
 // delayedFlushes is the queue of closed files that must be flushed, in the order of their closes.
 type delayedFlushes struct {
+	fs *FS
+
 	mu      sync.Mutex
 	nodes   []closedFile
 	workers int
@@ -46,64 +48,65 @@ type closedFile struct {
 // such a file need not commit it; see Delegations.InNewDir.
 func (f *FS) inNewDir(n *node) bool { return f.delegations != nil && f.delegations.InNewDir(n.ino) }
 
-// delay writes a closed file to the journal and queues its flush. It returns false if the caller must flush the file
+// add writes a closed file to the journal and queues its flush. It returns false if the caller must flush the file
 // now. The flush of a file with locks (flock, fcntl) is never delayed. If this mount lost the locks, it would drop the
 // file's uncommitted bytes, although close had already reported success for them.
-func (f *FS) delay(n *node) bool {
-	if f.o.Journal == nil || !f.inNewDir(n) || f.locks.any(n.ino) || f.flushesInline(n) || f.nearlyFull(n.ino) {
+func (d *delayedFlushes) add(n *node) bool {
+	if d.fs.o.Journal == nil || !d.fs.inNewDir(n) || d.fs.locks.any(n.ino) || d.fs.flushesInline(n) ||
+		d.fs.nearlyFull(n.ino) {
 		return false
 	}
-	at := f.lockNode(n)
-	delayed := f.delayed.off.Load() == 0 && n.file.Delay(at) && f.writeRecords(n)
+	at := d.fs.lockNode(n)
+	delayed := d.off.Load() == 0 && n.file.Delay(at) && d.fs.writeRecords(n)
 	add := delayed && n.file.Queue()
-	c := closedFile{node: n, at: f.o.Now()}
+	c := closedFile{node: n, at: d.fs.o.Now()}
 	if add {
-		c.slot = f.delegations.ReserveSlot(n.ino) // under the node's lock, so that no flush begins first
+		c.slot = d.fs.delegations.ReserveSlot(n.ino) // under the node's lock, so that no flush begins first
 	}
-	f.unlockNode(n)
+	d.fs.unlockNode(n)
 	switch {
 	case !delayed:
 		return false // the journal lacks the changes, so the caller must flush them
 	case !add:
 		// The file is queued already, or has no changes. But the caller must flush if the delegation has ended
 		// meanwhile, as after a lost lease.
-		return f.inNewDir(n)
+		return d.fs.inNewDir(n)
 	}
-	f.mu.Lock()
+	d.fs.files.mu.Lock()
 	n.refs++
-	f.mu.Unlock()
-	f.delayed.mu.Lock()
-	f.delayed.nodes = append(f.delayed.nodes, c)
-	f.delayed.mu.Unlock()
-	if f.dirty.Load() > f.o.DirtyBytes/delayShare {
-		f.flushDelayed()
+	d.fs.files.mu.Unlock()
+	d.mu.Lock()
+	d.nodes = append(d.nodes, c)
+	d.mu.Unlock()
+	if d.fs.dirty.Load() > d.fs.o.DirtyBytes/delayShare {
+		d.flushDue()
 	}
-	return f.inNewDir(n)
+	return d.fs.inNewDir(n)
 }
 
-// flushDelayed starts workers for the delayed flushes that are due.
-func (f *FS) flushDelayed() {
+// flushDue starts workers for the delayed flushes that are due.
+func (d *delayedFlushes) flushDue() {
 	for {
-		f.delayed.mu.Lock()
-		start := f.delayed.workers < delayWorkers && len(f.delayed.nodes) > f.delayed.workers*delayFiles &&
-			f.due(f.delayed.nodes[0], delayAfter)
+		d.mu.Lock()
+		start := d.workers < delayWorkers && len(d.nodes) > d.workers*delayFiles &&
+			d.due(d.nodes[0], delayAfter)
 		if start {
-			f.delayed.workers++
+			d.workers++
 		}
-		f.delayed.mu.Unlock()
+		d.mu.Unlock()
 		if !start {
 			return
 		}
-		if !f.tasks.start(f.delayedWorker) {
-			f.delayedWorker()
+		if !d.fs.tasks.start(d.work) {
+			d.work()
 		}
 	}
 }
 
 // due reports whether c must be flushed now: c has waited for the given delay, memory is short, or FlushClosed was
 // called after its close. The caller holds f.delayed.mu.
-func (f *FS) due(c closedFile, delay time.Duration) bool {
-	return f.dirty.Load() > f.o.DirtyBytes/delayShare || f.o.Now().Sub(c.at) >= delay || !c.at.After(f.delayed.wanted)
+func (d *delayedFlushes) due(c closedFile, delay time.Duration) bool {
+	return d.fs.dirty.Load() > d.fs.o.DirtyBytes/delayShare || d.fs.o.Now().Sub(c.at) >= delay || !c.at.After(d.wanted)
 }
 
 // FlushClosed starts all delayed flushes now. It is called when an operation cannot proceed before these flushes have
@@ -112,33 +115,33 @@ func (f *FS) FlushClosed() {
 	f.delayed.mu.Lock()
 	f.delayed.wanted = f.o.Now()
 	f.delayed.mu.Unlock()
-	f.tasks.start(f.flushDelayed) // does nothing once FS.Run has ended; all files are flushed by then
+	f.tasks.start(f.delayed.flushDue) // does nothing once FS.Run has ended; all files are flushed by then
 }
 
-// delayedWorker carries out delayed flushes, many at a time, until none is due.
-func (f *FS) delayedWorker() {
+// work carries out delayed flushes, many at a time, until none is due.
+func (d *delayedFlushes) work() {
 	for {
-		files := f.takeDelayed()
+		files := d.take()
 		if len(files) == 0 {
 			return
 		}
-		f.flushTogether(context.Background(), files) // FS.Run retries the flushes that fail
+		d.fs.flushTogether(context.Background(), files) // FS.Run retries the flushes that fail
 		for _, c := range files {
-			f.delegations.FreeSlot(c.ino, c.slot)
-			f.unpin(c.node)
+			d.fs.delegations.FreeSlot(c.ino, c.slot)
+			d.fs.files.unpin(c.node)
 		}
 	}
 }
 
-// takeDelayed takes the worker's next files from the queue. If no file is due, the worker must end, and takeDelayed
+// take takes the worker's next files from the queue. If no file is due, the worker must end, and take
 // lowers the number of workers.
-func (f *FS) takeDelayed() (files []closedFile) {
-	f.delayed.mu.Lock()
-	defer f.delayed.mu.Unlock()
+func (d *delayedFlushes) take() (files []closedFile) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	bytes := int64(0)
-	more := len(f.delayed.nodes) > 0 && f.due(f.delayed.nodes[0], delayAfter)
+	more := len(d.nodes) > 0 && d.due(d.nodes[0], delayAfter)
 	for more && len(files) < delayFiles {
-		c := f.delayed.nodes[0]
+		c := d.nodes[0]
 		n := c.node
 		n.mu.Lock()
 		cost := n.file.Cost()
@@ -151,12 +154,12 @@ func (f *FS) takeDelayed() (files []closedFile) {
 			break
 		}
 		bytes += cost
-		files, f.delayed.nodes = append(files, c), f.delayed.nodes[1:]
+		files, d.nodes = append(files, c), d.nodes[1:]
 		// Also take files that have waited for half of the delay, to make the batch larger.
-		more = len(f.delayed.nodes) > 0 && f.due(f.delayed.nodes[0], delayAfter/2)
+		more = len(d.nodes) > 0 && d.due(d.nodes[0], delayAfter/2)
 	}
 	if len(files) == 0 {
-		f.delayed.workers--
+		d.workers--
 	}
 	return files
 }
@@ -172,8 +175,8 @@ func (f *FS) discard(n *node) bool {
 		return false
 	}
 	defer n.endTurn()
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.files.mu.Lock()
+	defer f.files.mu.Unlock()
 	f.lockNode(n)
 	defer f.unlockNode(n)
 	return n.refs <= 1 && n.file.Discard()

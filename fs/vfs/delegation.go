@@ -124,12 +124,12 @@ func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
 		// instead of leaving them to a delayed flush.
 		f.delegations.Ending(ino)
 	}
-	if err := f.handOverAll(ctx, ino); err != nil {
+	if err := f.reserved.handOverAll(ctx, ino); err != nil {
 		return err
 	}
-	n := f.pinExisting(ino)
+	n := f.files.pinExisting(ino)
 	if n != nil {
-		defer f.unpin(n)
+		defer f.files.unpin(n)
 		if ended, err := f.flushToEnd(ctx, n); ended || err != nil {
 			return err
 		}
@@ -195,7 +195,7 @@ func (f *FS) endDespiteNoSpace(ctx context.Context, n *node, err error) error {
 // LoseDelegations marks all files as not delegated, and starts their flushes. Call it when this mount has lost its
 // lease, because the leader may then have ended its delegations.
 func (f *FS) LoseDelegations() {
-	for _, n := range f.pinAll() {
+	for _, n := range f.files.pinAll() {
 		f.lockNode(n)
 		was := n.file.Delegated()
 		n.file.EndDelegation()
@@ -204,7 +204,7 @@ func (f *FS) LoseDelegations() {
 		if was && uncommitted {
 			f.background(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) })
 		}
-		f.unpin(n)
+		f.files.unpin(n)
 	}
 }
 
@@ -226,9 +226,9 @@ func (f *FS) queueEnd(n *node) {
 	if !leaves {
 		return
 	}
-	f.mu.Lock()
+	f.files.mu.Lock()
 	n.refs++
-	f.mu.Unlock()
+	f.files.mu.Unlock()
 	f.endings.mu.Lock()
 	f.endings.ends = append(f.endings.ends, n)
 	full := len(f.endings.ends) >= endsMax
@@ -260,7 +260,7 @@ func (f *FS) sendEnds() {
 		}
 	}
 	for _, n := range nodes {
-		f.unpin(n)
+		f.files.unpin(n)
 	}
 }
 

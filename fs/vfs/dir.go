@@ -45,7 +45,7 @@ func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.L
 	if st.Type != meta.Dir {
 		return d, fault.New("vfs opendir", fault.NotDir, "inode %d", ino)
 	}
-	d.Handle = f.newHandle(&handle{dir: ino})
+	d.Handle = f.files.newHandle(&handle{dir: ino})
 	f.origins.Lists(threadOf(ctx), uint64(d.Handle), ino, st.Size == 0)
 	if claim != nil && !ino.InSnapshot() { // snapshots come and go without a notify for each of their directories
 		d.UseCache, d.KeepCache = claim.Open(coherence.DirState{
@@ -62,7 +62,7 @@ func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.L
 func (f *FS) Readdir(
 	ctx context.Context, id Handle, after meta.Cursor, max int, attributes bool, refs Refs,
 ) ([]Listed, error) {
-	h, err := f.handle(id)
+	h, err := f.files.handle(id)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +88,7 @@ func (f *FS) Readdir(
 		return nil, asStale(err)
 	}
 	h.listed.Store(at)
-	f.noteAccess(&st)
+	f.accessed.note(&st)
 	out := make([]Listed, len(ds))
 	for i, d := range ds {
 		out[i] = Listed{Name: d.Name, Cursor: d.Cursor, Entry: Entry{Inode: d.Inode}}
@@ -216,7 +216,7 @@ func (f *FS) Fsyncdir(ctx context.Context, id Handle) error {
 	if f.delegations != nil { // otherwise every operation has waited for the log
 		err = f.delegations.WaitLogged(ctx)
 	}
-	h, bad := f.handle(id)
+	h, bad := f.files.handle(id)
 	if bad != nil {
 		return bad
 	}

@@ -20,10 +20,10 @@ func (f *FS) failNextFsync(ino meta.Ino) {
 }
 
 // breakHandles makes the open handles of ino fail for good. The caller holds no lock.
-func (f *FS) breakHandles(ino meta.Ino) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, h := range f.handles {
+func (of *openFiles) breakHandles(ino meta.Ino) {
+	of.mu.Lock()
+	defer of.mu.Unlock()
+	for _, h := range of.handles {
 		if h.n != nil && h.n.ino == ino {
 			h.lost.Store(true)
 			h.broken.Store(true)
@@ -36,21 +36,21 @@ func (f *FS) breakHandles(ino meta.Ino) {
 // they are lost.
 func (f *FS) dropIfOpen(ino meta.Ino) {
 	f.lostBytes.Store(true)
-	if slices.Contains(f.openForWriting(), ino) {
+	if slices.Contains(f.files.openForWriting(), ino) {
 		f.failNextFsync(ino)
-		f.breakHandles(ino)
+		f.files.breakHandles(ino)
 	}
 }
 
 // dropAtEnd records the loss of the bytes that the last flush of a daemon has left.
 func (f *FS) dropAtEnd() {
-	for _, n := range f.pinAll() {
+	for _, n := range f.files.pinAll() {
 		n.mu.Lock()
 		if n.file.AtRisk() {
 			f.failNextFsync(n.ino)
 		}
 		n.mu.Unlock()
-		f.unpin(n)
+		f.files.unpin(n)
 	}
 }
 

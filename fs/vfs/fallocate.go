@@ -28,7 +28,7 @@ const (
 // fault.Invalid: an empty range, or a handle that cannot write; TooBig; NoSpace and Quota, from Allocate and Zero;
 // Ended: the handle has lost locks.
 func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int64, keep, killPriv bool) error {
-	h, err := f.handle(id)
+	h, err := f.files.handle(id)
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 		return err
 	}
 	if what != Punch {
-		if _, err := f.checkQuotas(ctx, n, off, size, false); err != nil {
+		if _, err := f.charges.checkQuotas(ctx, n, off, size, false); err != nil {
 			return err
 		}
 		if err := f.checkRoom(ctx, n.ino, off, off+size); err != nil {
@@ -135,7 +135,8 @@ func (f *FS) zero(ctx context.Context, h *handle, off, end int64) error {
 		}
 	}
 	for more := from < to; more; {
-		res, err := f.underLocks(ctx, meta.Punch{Ino: n.ino, Off: from, N: to - from, Mtime: f.now(), Time: f.now()}, h)
+		res, err := f.locks.applyUnder(ctx, meta.Punch{Ino: n.ino, Off: from, N: to - from, Mtime: f.now(),
+			Time: f.now()}, h)
 		if err != nil {
 			return asStale(err)
 		}

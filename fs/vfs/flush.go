@@ -25,12 +25,12 @@ func (f *FS) flushNode(ctx context.Context, n *node, opts flushOptions) error {
 	if ctx.Done() == nil {
 		return f.flushNow(work, n, opts)
 	}
-	f.mu.Lock()
+	f.files.mu.Lock()
 	n.refs++
-	f.mu.Unlock()
+	f.files.mu.Unlock()
 	done := make(chan error, 1)
 	f.tasks.run(func() {
-		defer f.unpin(n)
+		defer f.files.unpin(n)
 		done <- f.flushNow(work, n, opts)
 	})
 	select {
@@ -46,7 +46,7 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 	if opts.endDelegation {
 		// This mount may have granted locks on the file without an op. Enter them in the log before the delegation
 		// ends, so that other mounts respect them.
-		if err := f.handOverAll(ctx, n.ino); err != nil {
+		if err := f.reserved.handOverAll(ctx, n.ino); err != nil {
 			return err
 		}
 	}
@@ -145,13 +145,13 @@ func (f *FS) flushFull(n *node) {
 // background calls fn in a new goroutine, and keeps n pinned meanwhile. (If FS.Run is not running, it calls fn
 // directly.) After fn has returned, it starts flushes of the windows of n that are full by then.
 func (f *FS) background(n *node, fn func(context.Context)) {
-	f.mu.Lock()
+	f.files.mu.Lock()
 	n.refs++
-	f.mu.Unlock()
+	f.files.mu.Unlock()
 	f.tasks.run(func() {
 		fn(context.Background())
 		f.flushFull(n)
-		f.unpin(n)
+		f.files.unpin(n)
 	})
 }
 
@@ -202,10 +202,10 @@ func (f *FS) awaitWindows(ctx context.Context, n *node, bytes int64) (fits bool,
 // all flushes fail, it returns the last error. The result "found" reports whether there was a file to flush. The freed
 // space is not reserved for the caller.
 func (f *FS) flushLargest(ctx context.Context) (found bool, err error) {
-	nodes := f.pinAll()
+	nodes := f.files.pinAll()
 	defer func() {
 		for _, n := range nodes {
-			f.unpin(n)
+			f.files.unpin(n)
 		}
 	}()
 	left := slices.Clone(nodes)
@@ -224,13 +224,13 @@ func (f *FS) flushLargest(ctx context.Context) (found bool, err error) {
 
 // lastFailure returns the error of a file whose last flush failed.
 func (f *FS) lastFailure() (err error) {
-	for _, n := range f.pinAll() {
+	for _, n := range f.files.pinAll() {
 		n.mu.Lock()
 		if n.file.Failing() {
 			_, err = n.file.Failures()
 		}
 		n.mu.Unlock()
-		f.unpin(n)
+		f.files.unpin(n)
 	}
 	return err
 }

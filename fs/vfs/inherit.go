@@ -82,7 +82,7 @@ func (f *FS) recordFile(n *node) {
 func (f *FS) inherit() {
 	l := f.o.Ledger
 	if l.Inherited() {
-		f.last = Handle(l.FirstNumber())
+		f.files.last = Handle(l.FirstNumber())
 		f.inherited.fresh, f.inherited.allFresh = make(chan struct{}), make(chan struct{})
 	}
 	errs, dropped := map[uint64]uint64{}, map[uint64]bool{}
@@ -101,26 +101,26 @@ func (f *FS) inherit() {
 	for r, e := range l.All(ledger.File) {
 		f.inheritFile(r, e)
 	}
-	for _, h := range f.handles {
+	for _, h := range f.files.handles {
 		h.record.SetCount(0) // like the counts of the files
 	}
 	f.inherited.orphans = map[Handle]ledger.Entry{}
 	for r, e := range l.All(ledger.Orphan) {
 		f.inherited.orphans[Handle(e.ID)] = e
-		f.handles[Handle(e.ID)] = &handle{n: f.pin(meta.Ino(e.Ino)), record: r}
+		f.files.handles[Handle(e.ID)] = &handle{n: f.files.pin(meta.Ino(e.Ino)), record: r}
 	}
-	f.inherited.locks = f.recordedLocks()
+	f.inherited.locks = f.locks.recorded()
 }
 
 func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
 	h := &handle{record: r, mode: Mode{Read: e.Has(reads), Write: e.Has(writes),
 		Append: e.Has(appends), Sync: e.Has(syncs), NoAtime: e.Has(noAtime), Uncached: e.Has(uncached), PID: e.PID}}
-	f.handles[Handle(e.ID)] = h
+	f.files.handles[Handle(e.ID)] = h
 	if e.Has(isDir) {
 		h.dir = meta.Ino(e.Ino)
 		return
 	}
-	h.n = f.pin(meta.Ino(e.Ino))
+	h.n = f.files.pin(meta.Ino(e.Ino))
 	h.lost.Store(e.Has(lost))
 	h.broken.Store(e.Has(broken))
 	h.untold = e.Has(untold)
@@ -131,7 +131,7 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
 }
 
 func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {
-	switch n := f.nodes[meta.Ino(e.Ino)]; {
+	switch n := f.files.nodes[meta.Ino(e.Ino)]; {
 	case e.Has(unreported):
 		f.keepUnreported(meta.Ino(e.Ino), r)
 	case e.Has(spooled):
@@ -153,7 +153,7 @@ func (f *FS) Resume(ctx context.Context) error {
 	f.repeatSpools(ctx)
 	f.endOrphans(ownerless)
 	// The shared locks of an ended mount must be gone. SQLite would take them as proof that its index is valid.
-	for f.sendUnlocks(ctx) != nil {
+	for f.locks.sendUnlocks(ctx) != nil {
 		if !clock.Sleep(ctx, statePoll) {
 			return ctx.Err()
 		}
@@ -206,7 +206,7 @@ func (f *FS) Settle(ctx context.Context) error {
 		err = f.LogAll(ctx)
 		f.syncOpen(ctx)
 		for _, k := range f.reserved.kinds() {
-			err = cmp.Or(err, f.handOver(ctx, k))
+			err = cmp.Or(err, f.reserved.handOver(ctx, k))
 		}
 	}
 	if f.AnyUnflushed() {
@@ -218,8 +218,8 @@ func (f *FS) Settle(ctx context.Context) error {
 // syncOpen saves the next daemon the check of whole files. It has to make that check after an error.
 func (f *FS) syncOpen(ctx context.Context) {
 	var syncs []func() error
-	for _, n := range f.pinAll() {
-		defer f.unpin(n)
+	for _, n := range f.files.pinAll() {
+		defer f.files.unpin(n)
 		n.mu.Lock()
 		if left, _ := n.file.Unsynced(); left.Since != 0 && n.writers > 0 {
 			syncs = append(syncs, func() error { return f.syncAll(ctx, n) })

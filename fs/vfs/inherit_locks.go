@@ -57,12 +57,12 @@ func (k *locks) unrecord(x *lockOwner) {
 // holderOf returns the holder in a record of ledger.Lock or ledger.Locker.
 func holderOf(e ledger.Entry) holder { return holder{meta.Ino(e.Ino), ownerOf{e.ID, e.Has(wholeFile)}} }
 
-// recordedLocks returns the owners in the ledger that still have an open handle.
-func (f *FS) recordedLocks() map[holder]*lockOwner {
+// recorded returns the owners in the ledger that still have an open handle.
+func (lk *locker) recorded() map[holder]*lockOwner {
 	owners := map[holder]*lockOwner{}
-	for r, e := range f.o.Ledger.All(ledger.Locker) {
-		if f.handles[Handle(e.Count)] == nil {
-			f.o.Ledger.Remove(r)
+	for r, e := range lk.fs.o.Ledger.All(ledger.Locker) {
+		if lk.fs.files.handles[Handle(e.Count)] == nil {
+			lk.fs.o.Ledger.Remove(r)
 			continue
 		}
 		if owners[holderOf(e)] == nil {
@@ -71,19 +71,19 @@ func (f *FS) recordedLocks() map[holder]*lockOwner {
 		}
 		owners[holderOf(e)].through[Handle(e.Count)] = r
 	}
-	for r, e := range f.o.Ledger.All(ledger.Lock) {
+	for r, e := range lk.fs.o.Ledger.All(ledger.Lock) {
 		l := lock.Lock{Owner: lock.Owner{ID: e.ID}, PID: e.PID, Whole: e.Has(wholeFile), Write: e.Has(exclusive),
 			From: e.Count, End: e.End}
 		if x := owners[holderOf(e)]; x != nil {
 			x.take(l)
 			x.records[l] = r
 		} else {
-			f.o.Ledger.Remove(r)
+			lk.fs.o.Ledger.Remove(r)
 		}
 	}
 	for h, x := range owners {
 		if !x.holds {
-			f.locks.unrecord(x)
+			lk.unrecord(x)
 			delete(owners, h)
 		}
 	}
@@ -123,15 +123,15 @@ func (f *FS) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
 			delete(owners, h)
 			continue
 		}
-		if !covered(x.table.Held, logged[h.ino], true) { // a call that has failed made a lock shared; see cancelLock
-			f.failHandles(slices.Collect(maps.Keys(x.through)))
+		if !covered(x.table.Held, logged[h.ino], true) { // a call that has failed made a lock shared; see cancel
+			f.files.failHandles(slices.Collect(maps.Keys(x.through)))
 		}
 		f.locks.adopt(h, x)
 	}
 	for ino, held := range logged {
 		for _, l := range held {
 			if l.Owner.ID == lock.Reservation {
-				f.inheritReservation(lockKind{ino, l.Whole}, owners)
+				f.reserved.inherit(lockKind{ino, l.Whole}, owners)
 				continue
 			}
 			var wanted []lock.Lock
@@ -139,7 +139,7 @@ func (f *FS) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
 				wanted = x.table.Held
 			}
 			for _, l := range without(l, wanted) {
-				f.queueUnlock(meta.Unlock{Ino: ino, Owner: l.Owner.ID, Whole: l.Whole, From: l.From, End: l.End})
+				f.locks.queueUnlock(meta.Unlock{Ino: ino, Owner: l.Owner.ID, Whole: l.Whole, From: l.From, End: l.End})
 			}
 		}
 	}
@@ -179,9 +179,9 @@ func (k *locks) adopt(h holder, x *lockOwner) {
 	k.record(h.ino, x)
 }
 
-// inheritReservation restores a reservation. Its delegation has ended, so Run replaces it.
-func (f *FS) inheritReservation(k lockKind, owners map[holder]*lockOwner) {
-	r := &reservation{session: f.session.Load(), leaving: true}
+// inherit restores a reservation. Its delegation has ended, so Run replaces it.
+func (rs *reservations) inherit(k lockKind, owners map[holder]*lockOwner) {
+	r := &reservation{session: rs.fs.session.Load(), leaving: true}
 	for h, x := range owners {
 		if h.ino == k.ino && h.whole == k.whole {
 			for _, l := range x.table.Held {
@@ -189,9 +189,9 @@ func (f *FS) inheritReservation(k lockKind, owners map[holder]*lockOwner) {
 			}
 		}
 	}
-	f.reserved.mu.Lock()
-	defer f.reserved.mu.Unlock()
-	f.reserved.all[k] = r
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.all[k] = r
 }
 
 // CanPassLocks returns the reason why the next daemon could not inherit the locks of this mount's programs, or nil.

@@ -133,8 +133,8 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	if r = r.Over(st); changed {
 		r = r.AfterOthers(st, sessions)
 	}
-	n := f.pin(r.Ino)
-	defer f.unpin(n)
+	n := f.files.pin(r.Ino)
+	defer f.files.unpin(n)
 	kept, err := f.replay(ctx, n, r)
 	if err != nil || kept && f.delayed.stuck.Load() {
 		return err

@@ -38,6 +38,12 @@ const (
 	lockTry = 10 * time.Second
 )
 
+// locker takes and frees the file locks of this mount through the log, and regains them after an absence.
+type locker struct {
+	locks
+	fs *FS
+}
+
 // Lock takes a lock on the handle's file for l.Owner.ID in this mount's session. With wait it waits until the lock is
 // granted or interrupt is closed (nil: until ctx ends). It replaces the locks that the owner has on these bytes, also
 // an exclusive lock by a shared one. If a flock cannot be converted to the other mode, the owner loses the old lock, as
@@ -46,7 +52,7 @@ const (
 // Errors: fault.Locked (with wait only for a mapped database), fault.Deadlock, fault.TooManyLocks, fault.Canceled
 // (interrupted), and fault.Ended if the handle has lost locks.
 func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interrupt <-chan struct{}) error {
-	h, err := f.lockable(id)
+	h, err := f.locks.lockable(id)
 	if err != nil {
 		return err
 	}
@@ -57,20 +63,20 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 	}
 	f.endOrphansFor(h.n.ino, l)
 	if !l.Write && f.locks.has(h.n.ino, ownerOf{l.Owner.ID, l.Whole}) { // it becomes shared: others may read
-		if err := f.publish(ctx, h.n); err != nil {
+		if err := f.locks.publish(ctx, h.n); err != nil {
 			return err
 		}
 	}
 	for try := 0; ; try++ {
-		a, err := f.newLockRequest(ctx, h, id, l, interrupt)
+		a, err := f.locks.newRequest(ctx, h, id, l, interrupt)
 		if err != nil {
 			return err
 		}
 		if try == 0 && !a.offline {
 			f.commitClosed(ctx, h.n)
 		}
-		if err = f.checkRivals(ctx, id, a.ino, l, wait); err == nil {
-			err = f.requestLock(ctx, a, wait, interrupt)
+		if err = f.locks.checkRivals(ctx, id, a.ino, l, wait); err == nil {
+			err = f.locks.request(ctx, a, wait, interrupt)
 		}
 		if f.locks.retired.Load() {
 			return await(ctx, nil)
@@ -79,15 +85,15 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 			err = errLockAgain // the session that got the lock has ended
 		}
 		if l.Whole && errors.Is(err, fault.Locked) { // flock(2) gives up the old lock first
-			_ = f.unlock(ctx, h.n, ownerOf{l.Owner.ID, true}, 0, lock.EndOfAll) // a failed unlock is queued
+			_ = f.locks.unlock(ctx, h.n, ownerOf{l.Owner.ID, true}, 0, lock.EndOfAll) // a failed unlock is queued
 		}
 		switch {
 		case err == errLockAgain:
-			f.queueUnlock(meta.Unlock{Ino: a.ino, Owner: l.Owner.ID, Cancel: a.id})
+			f.locks.queueUnlock(meta.Unlock{Ino: a.ino, Owner: l.Owner.ID, Cancel: a.id})
 			continue
-		case !a.offline && !l.Write && errors.Is(err, fault.ReadOnly) && f.grantsOffline(): // cut off meanwhile
+		case !a.offline && !l.Write && errors.Is(err, fault.ReadOnly) && f.locks.grantsOffline(): // cut off meanwhile
 			continue
-		case try == 0 && errors.Is(err, fault.Locked) && l.Whole && f.holdsLocally(h.n.ino, l):
+		case try == 0 && errors.Is(err, fault.Locked) && l.Whole && f.locks.holdsLocally(h.n.ino, l):
 			time.Sleep(conflictAgain)
 			continue
 		}
@@ -109,32 +115,32 @@ func (f *FS) commitClosed(ctx context.Context, n *node) {
 // Unlock flushes the file, and then gives up the locks that l's owner has on l's bytes. It is no error if there are
 // none. If the flush fails, Unlock returns its error but gives up the locks all the same.
 func (f *FS) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
-	h, err := f.lockable(id)
+	h, err := f.locks.lockable(id)
 	if err != nil {
 		return err
 	}
-	return f.unlock(ctx, h.n, ownerOf{l.Owner.ID, l.Whole}, l.From, l.End)
+	return f.locks.unlock(ctx, h.n, ownerOf{l.Owner.ID, l.Whole}, l.From, l.End)
 }
 
 // Locked returns a lock that keeps l's owner from getting l now. Its PID is 0 if the program runs on another mount.
 func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock, locked bool, err error) {
-	h, err := f.lockable(id)
+	h, err := f.locks.lockable(id)
 	if err != nil {
 		return lock.Lock{}, false, err
 	}
-	if held, locked, here := f.lockedHere(h.n.ino, l); here {
+	if held, locked, here := f.reserved.locked(h.n.ino, l); here {
 		return held, locked, nil
 	}
-	if err = f.awaitConfirmed(ctx); err == nil && f.o.Barrier != nil && !f.grantsOffline() {
+	if err = f.locks.awaitConfirmed(ctx); err == nil && f.o.Barrier != nil && !f.locks.grantsOffline() {
 		err = f.o.Barrier(ctx)
 	}
-	if err == nil || f.grantsOffline() {
-		if rival, found, err := f.rivalOf(ctx, h.n.ino, l); found || err != nil {
+	if err == nil || f.locks.grantsOffline() {
+		if rival, found, err := f.locks.rivalOf(ctx, h.n.ino, l); found || err != nil {
 			return rival, found, err
 		}
 	}
-	if f.grantsOffline() {
-		list, _, err := f.blockersOffline(h.n.ino, l)
+	if f.locks.grantsOffline() {
+		list, _, err := f.locks.blockersOffline(h.n.ino, l)
 		if err != nil || len(list) == 0 {
 			return lock.Lock{}, false, err
 		}
@@ -145,7 +151,7 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 	}
 	session := f.session.Load()
 	l.Owner.Session = session
-	t, err := f.lockTable(h.n.ino)
+	t, err := f.locks.table(h.n.ino)
 	if err != nil {
 		return lock.Lock{}, false, err
 	}
@@ -162,16 +168,16 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 // Closed records that owner has closed a descriptor of the handle's file. As POSIX demands, all its range locks on the
 // file end.
 func (f *FS) Closed(ctx context.Context, id Handle, owner uint64) error {
-	h, err := f.handle(id)
+	h, err := f.files.handle(id)
 	if err != nil || h.n == nil || !f.locks.has(h.n.ino, ownerOf{id: owner}) {
 		return err
 	}
-	return f.unlock(ctx, h.n, ownerOf{id: owner}, 0, lock.EndOfAll)
+	return f.locks.unlock(ctx, h.n, ownerOf{id: owner}, 0, lock.EndOfAll)
 }
 
 // lockable returns the handle if it is a file's.
-func (f *FS) lockable(id Handle) (*handle, error) {
-	h, err := f.handle(id)
+func (lk *locker) lockable(id Handle) (*handle, error) {
+	h, err := lk.fs.files.handle(id)
 	if err == nil && h.n == nil {
 		err = fault.New("vfs lock", fault.Invalid, "handle %d is not a file's", id)
 	}
@@ -181,24 +187,24 @@ func (f *FS) lockable(id Handle) (*handle, error) {
 // errLockAgain means that a request ended with its session. Repeat it in the next one.
 var errLockAgain = errors.New("ask again")
 
-// newLockRequest registers a request as soon as no unlock of the same owner is pending.
-func (f *FS) newLockRequest(
+// newRequest registers a request as soon as no unlock of the same owner is pending.
+func (lk *locker) newRequest(
 	ctx context.Context, h *handle, id Handle, l lock.Lock, interrupt <-chan struct{},
 ) (*lockRequest, error) {
 	for {
-		session := f.session.Load() // read it first: the locks become unconfirmed before the next session
-		err := cmp.Or(f.o.CutOff(), f.awaitConfirmed(ctx))
+		session := lk.fs.session.Load() // read it first: the locks become unconfirmed before the next session
+		err := cmp.Or(lk.fs.o.CutOff(), lk.awaitConfirmed(ctx))
 		if h.lost.Load() {
 			return nil, lockLost(h.n.ino)
 		}
-		if err == nil && f.locks.unlockQueued(h.n.ino, l) {
-			err = f.sendUnlocks(ctx)
+		if err == nil && lk.unlockQueued(h.n.ino, l) {
+			err = lk.sendUnlocks(ctx)
 		}
-		offline := !l.Write && f.grantsDespite(err)
+		offline := !l.Write && lk.grantsDespite(err)
 		if err != nil && !offline {
 			return nil, err
 		}
-		a, before := f.locks.begin(h.n.ino, id, l, offline)
+		a, before := lk.begin(h.n.ino, id, l, offline)
 		if a != nil {
 			a.under = session
 			return a, nil
@@ -215,54 +221,54 @@ func (f *FS) newLockRequest(
 
 func interrupted() error { return fault.New("vfs lock", fault.Canceled, "interrupted") }
 
-// requestLock sends one request, and returns when the lock is granted.
-func (f *FS) requestLock(ctx context.Context, a *lockRequest, wait bool, interrupt <-chan struct{}) error {
+// request sends one request, and returns when the lock is granted.
+func (lk *locker) request(ctx context.Context, a *lockRequest, wait bool, interrupt <-chan struct{}) error {
 	if a.offline {
-		return f.lockOffline(a)
+		return lk.lockOffline(a)
 	}
-	if decided, err := f.lockHere(ctx, a, wait); decided {
+	if decided, err := lk.fs.reserved.lock(ctx, a, wait); decided {
 		return err
 	}
 	if a.hadLocks && !a.lock.Whole {
-		t, err := f.lockTable(a.ino)
+		t, err := lk.table(a.ino)
 		if err != nil {
 			return err
 		}
-		mine := lock.Owner{Session: f.session.Load(), ID: a.lock.Owner.ID}
+		mine := lock.Owner{Session: lk.fs.session.Load(), ID: a.lock.Owner.ID}
 		a.held = slices.DeleteFunc(t.Held, func(l lock.Lock) bool {
 			return l.Owner != mine || l.Whole || l.End <= a.lock.From || a.lock.End <= l.From
 		})
 	}
 	op := meta.Lock{Ino: a.ino, Lock: a.lock, Wait: wait, ID: a.id}
-	res, err := f.proposer.ApplyUnder(ctx, a.under, op)
+	res, err := lk.fs.proposer.ApplyUnder(ctx, a.under, op)
 	if errors.Is(err, fault.Conflict) {
 		return errLockAgain
 	}
 	reserved := (err == nil && res.More || errors.Is(err, fault.Locked)) &&
-		f.reserved.hasKind(lockKind{a.ino, a.lock.Whole})
+		lk.fs.reserved.hasKind(lockKind{a.ino, a.lock.Whole})
 	if reserved && err != nil {
 		return errLockAgain // another program here has just caused a reservation
 	}
 	if err != nil {
 		if !refused(err) {
-			f.cancelLock(a)
+			lk.cancel(a)
 		}
 		return err
 	}
 	index := res.Index
 	if res.More {
 		if reserved {
-			if err := f.handOver(ctx, lockKind{a.ino, a.lock.Whole}); err != nil {
-				f.cancelLock(a)
+			if err := lk.fs.reserved.handOver(ctx, lockKind{a.ino, a.lock.Whole}); err != nil {
+				lk.cancel(a)
 				return err
 			}
 		}
-		if index, err = f.awaitLock(ctx, a, interrupt); err != nil {
+		if index, err = lk.await(ctx, a, interrupt); err != nil {
 			return err
 		}
 	}
-	if err := f.caughtUp(ctx, a.ino, index); err != nil {
-		f.cancelLock(a)
+	if err := lk.caughtUp(ctx, a.ino, index); err != nil {
+		lk.cancel(a)
 		return err
 	}
 	return nil
@@ -277,10 +283,10 @@ func refused(err error) bool {
 	return false
 }
 
-// awaitLock waits until a queued request is granted, and returns the index of the op that granted it.
-func (f *FS) awaitLock(ctx context.Context, a *lockRequest, interrupt <-chan struct{}) (index uint64, err error) {
-	f.locks.queued.Add(1)
-	defer f.locks.queued.Add(-1)
+// await waits until a queued request is granted, and returns the index of the op that granted it.
+func (lk *locker) await(ctx context.Context, a *lockRequest, interrupt <-chan struct{}) (index uint64, err error) {
+	lk.queued.Add(1)
+	defer lk.queued.Add(-1)
 	var over <-chan struct{}
 	if interrupt == nil {
 		over = ctx.Done() // with interrupt, ctx need not be watched, which is expensive
@@ -299,12 +305,12 @@ func (f *FS) awaitLock(ctx context.Context, a *lockRequest, interrupt <-chan str
 	if interrupt == nil { // otherwise the end of ctx asks for an answer at once, and Run withdraws the request
 		ctx = context.WithoutCancel(ctx)
 	}
-	work, cancel := context.WithTimeout(ctx, f.o.Stretch(lockTry))
+	work, cancel := context.WithTimeout(ctx, lk.fs.o.Stretch(lockTry))
 	defer cancel()
-	res, cerr := f.proposer.ApplyUnreleased(work, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
+	res, cerr := lk.fs.proposer.ApplyUnreleased(work, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
 	switch {
 	case cerr != nil:
-		f.cancelLock(a)
+		lk.cancel(a)
 	case !res.More:
 		select {
 		case index, ok := <-a.granted: // it was granted before the request was withdrawn
@@ -319,67 +325,67 @@ func (f *FS) awaitLock(ctx context.Context, a *lockRequest, interrupt <-chan str
 
 // caughtUp returns when this mount's kernel has dropped everything about the file that is older than the state at
 // index.
-func (f *FS) caughtUp(ctx context.Context, ino meta.Ino, index uint64) error {
-	if f.delegations != nil && f.delegations.Delegated(ino) ||
-		f.coh.Clean(coherence.Attr(ino)) && f.coh.Clean(coherence.Bytes(ino)) {
+func (lk *locker) caughtUp(ctx context.Context, ino meta.Ino, index uint64) error {
+	if lk.fs.delegations != nil && lk.fs.delegations.Delegated(ino) ||
+		lk.fs.coh.Clean(coherence.Attr(ino)) && lk.fs.coh.Clean(coherence.Bytes(ino)) {
 		return nil
 	}
-	return f.proposer.Released(ctx, index)
+	return lk.fs.proposer.Released(ctx, index)
 }
 
 // publish flushes the file and returns when every mount sees the bytes. It does nothing for a delegated file.
-func (f *FS) publish(ctx context.Context, n *node) error {
+func (lk *locker) publish(ctx context.Context, n *node) error {
 	n.mu.Lock()
 	_, unreleased := n.file.Unreleased()
 	uncommitted, delegated := n.file.Unflushed() || unreleased != 0, n.file.Delegated()
 	n.mu.Unlock()
-	if !uncommitted || delegated && (f.delegations == nil || f.delegations.Delegated(n.ino)) {
+	if !uncommitted || delegated && (lk.fs.delegations == nil || lk.fs.delegations.Delegated(n.ino)) {
 		return nil
 	}
-	return f.flushNode(ctx, n, flushOptions{})
+	return lk.fs.flushNode(ctx, n, flushOptions{})
 }
 
 // unlock gives up the locks that an owner has on the bytes [from, end) of n.
-func (f *FS) unlock(ctx context.Context, n *node, o ownerOf, from, end uint64) error {
-	seen, has := f.locks.state(n.ino, o)
+func (lk *locker) unlock(ctx context.Context, n *node, o ownerOf, from, end uint64) error {
+	seen, has := lk.state(n.ino, o)
 	if !has {
 		return nil
 	}
-	flushed := f.publish(ctx, n)
+	flushed := lk.publish(ctx, n)
 	if flushed != nil && ctx.Err() != nil { // the program is dying: keep the lock until the flush has ended
-		f.locks.beginUnlock(holder{n.ino, o})
-		f.background(n, func(ctx context.Context) {
-			defer f.locks.endUnlock(holder{n.ino, o})
-			if err := f.unlock(ctx, n, o, from, end); err != nil {
-				f.o.Log.Info("cannot give up the lock of a dead program yet", "ino", n.ino, "err", err)
+		lk.beginUnlock(holder{n.ino, o})
+		lk.fs.background(n, func(ctx context.Context) {
+			defer lk.endUnlock(holder{n.ino, o})
+			if err := lk.unlock(ctx, n, o, from, end); err != nil {
+				lk.fs.o.Log.Info("cannot give up the lock of a dead program yet", "ino", n.ino, "err", err)
 			}
 		})
 		return flushed
 	}
 	op := meta.Unlock{Ino: n.ino, Owner: o.id, Whole: o.whole, From: from, End: end}
-	if logged := f.locks.release(n.ino, o, from, end); !logged {
+	if logged := lk.release(n.ino, o, from, end); !logged {
 		return flushed
 	}
-	here, err := false, f.awaitConfirmed(ctx) // a Regain that is on its way may have these locks
+	here, err := false, lk.awaitConfirmed(ctx) // a Regain that is on its way may have these locks
 	if err == nil {
-		here, err = f.unlockHere(ctx, n.ino, o, from, end)
+		here, err = lk.fs.reserved.unlock(ctx, n.ino, o, from, end)
 	}
 	if err == nil && !here {
-		_, err = f.proposer.ApplyUnreleased(ctx, op)
+		_, err = lk.fs.proposer.ApplyUnreleased(ctx, op)
 	}
 	if err != nil {
 		if !refused(err) {
-			f.queueUnlock(op)
+			lk.queueUnlock(op)
 		}
-		if flushed == nil && f.grantsOffline() {
-			f.locks.queuedAll(n.ino, o)
+		if flushed == nil && lk.grantsOffline() {
+			lk.queuedAll(n.ino, o)
 			return nil
 		}
 		return err
 	}
-	t, err := f.lockTable(n.ino)
-	if err == nil && !t.Holds(lock.Owner{Session: f.session.Load(), ID: o.id}, o.whole) {
-		f.locks.holdsNothing(n.ino, o, seen)
+	t, err := lk.table(n.ino)
+	if err == nil && !t.Holds(lock.Owner{Session: lk.fs.session.Load(), ID: o.id}, o.whole) {
+		lk.holdsNothing(n.ino, o, seen)
 	}
 	return flushed
 }
@@ -387,30 +393,30 @@ func (f *FS) unlock(ctx context.Context, n *node, o ownerOf, from, end uint64) e
 // closeLocks gives up the locks that were taken through a closed handle: flocks, locks of the open file, and those of a
 // process whose close was not reported (see Opened.NoFlush). That may be long after the close. A process that has since
 // locked the file through another handle keeps all its locks.
-func (f *FS) closeLocks(id Handle, h *handle) {
-	for _, o := range f.locks.closeHandle(h.n.ino, id) {
-		ctx, cancel := context.WithTimeout(context.Background(), f.o.Stretch(f.o.FlushTimeout))
-		if err := f.unlock(ctx, h.n, o, 0, lock.EndOfAll); err != nil {
-			f.o.Log.Info("cannot give up the locks of a closed file yet", "ino", h.n.ino, "err", err)
+func (lk *locker) closeLocks(id Handle, h *handle) {
+	for _, o := range lk.closeHandle(h.n.ino, id) {
+		ctx, cancel := context.WithTimeout(context.Background(), lk.fs.o.Stretch(lk.fs.o.FlushTimeout))
+		if err := lk.unlock(ctx, h.n, o, 0, lock.EndOfAll); err != nil {
+			lk.fs.o.Log.Info("cannot give up the locks of a closed file yet", "ino", h.n.ino, "err", err)
 		}
 		cancel()
-		f.locks.endUnlock(holder{h.n.ino, o})
+		lk.endUnlock(holder{h.n.ino, o})
 	}
 }
 
-// cancelLock withdraws a request that may or may not have been granted. As fcntl(2) demands, the owner keeps the locks
+// cancel withdraws a request that may or may not have been granted. As fcntl(2) demands, the owner keeps the locks
 // that it had before. If the request has made them exclusive, they stay exclusive. If it may have made an exclusive
 // lock shared, another program may have got a shared lock meanwhile. In that case the owner's handles fail.
-func (f *FS) cancelLock(a *lockRequest) {
-	f.queueUnlock(meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Whole: a.lock.Whole, Cancel: a.id})
+func (lk *locker) cancel(a *lockRequest) {
+	lk.queueUnlock(meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Whole: a.lock.Whole, Cancel: a.id})
 	keep := a.held
 	if !a.lock.Write && slices.ContainsFunc(keep, func(l lock.Lock) bool { return l.Write }) {
-		f.failHandles(f.locks.through(a))
+		lk.fs.files.failHandles(lk.through(a))
 		keep = nil
 	}
 	giveUp := func(from, end uint64) {
 		if from < end {
-			f.queueUnlock(meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Whole: a.lock.Whole, From: from, End: end})
+			lk.queueUnlock(meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Whole: a.lock.Whole, From: from, End: end})
 		}
 	}
 	from := a.lock.From
@@ -421,76 +427,64 @@ func (f *FS) cancelLock(a *lockRequest) {
 	giveUp(from, a.lock.End)
 }
 
-// failHandles makes handles fail from now on, because the locks taken through them are lost.
-func (f *FS) failHandles(ids []Handle) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, id := range ids {
-		if h := f.handles[id]; h != nil {
-			h.lost.Store(true)
-			h.record.Mark(lost, true)
-		}
-	}
-}
-
 // queueUnlock queues op for Run, which repeats it until the log takes it.
-func (f *FS) queueUnlock(op meta.Unlock) {
-	f.locks.mu.Lock()
-	defer f.locks.mu.Unlock()
-	if !slices.Contains(f.locks.unlocks[min(1, len(f.locks.unlocks)):], op) { // the first may have been sent
-		f.locks.unlocks = append(f.locks.unlocks, op)
+func (lk *locker) queueUnlock(op meta.Unlock) {
+	lk.mu.Lock()
+	defer lk.mu.Unlock()
+	if !slices.Contains(lk.unlocks[min(1, len(lk.unlocks)):], op) { // the first may have been sent
+		lk.unlocks = append(lk.unlocks, op)
 	}
 }
 
 // sendQueuedUnlocks sends the queued unlocks unless somebody is doing so or the mount is cut off.
-func (f *FS) sendQueuedUnlocks() {
-	if f.o.CutOff() == nil && len(f.locks.sending) == 0 {
-		_ = f.sendUnlocks(context.Background()) // Run tries again
+func (lk *locker) sendQueuedUnlocks() {
+	if lk.fs.o.CutOff() == nil && len(lk.sending) == 0 {
+		_ = lk.sendUnlocks(context.Background()) // Run tries again
 	}
 }
 
 // sendUnlocks sends the queued unlocks in order. An unlock that fails stays in the queue.
-func (f *FS) sendUnlocks(ctx context.Context) error {
+func (lk *locker) sendUnlocks(ctx context.Context) error {
 	select {
-	case f.locks.sending <- struct{}{}:
-		defer func() { <-f.locks.sending }()
+	case lk.sending <- struct{}{}:
+		defer func() { <-lk.sending }()
 	case <-ctx.Done():
 		return fault.Because("vfs lock", fault.EndOf(ctx), ctx.Err())
 	}
 	for {
-		f.locks.mu.Lock()
-		if len(f.locks.unlocks) == 0 {
-			f.locks.mu.Unlock()
+		lk.mu.Lock()
+		if len(lk.unlocks) == 0 {
+			lk.mu.Unlock()
 			return nil
 		}
-		op := f.locks.unlocks[0]
-		f.locks.mu.Unlock()
-		ctx, cancel := context.WithTimeout(ctx, f.o.Stretch(lockTry))
-		_, err := f.proposer.ApplyUnreleased(ctx, op)
+		op := lk.unlocks[0]
+		lk.mu.Unlock()
+		ctx, cancel := context.WithTimeout(ctx, lk.fs.o.Stretch(lockTry))
+		_, err := lk.fs.proposer.ApplyUnreleased(ctx, op)
 		cancel()
 		if err != nil && !refused(err) {
 			return err
 		}
-		f.locks.mu.Lock()
-		f.locks.unlocks = f.locks.unlocks[1:]
-		f.locks.mu.Unlock()
+		lk.mu.Lock()
+		lk.unlocks = lk.unlocks[1:]
+		lk.mu.Unlock()
 	}
 }
 
-// lockTable returns the locks on a file in the newest applied state.
-func (f *FS) lockTable(ino meta.Ino) (t lock.Table, err error) {
-	err = f.newest(func(v meta.View) (err error) {
+// table returns the locks on a file in the newest applied state.
+func (lk *locker) table(ino meta.Ino) (t lock.Table, err error) {
+	err = lk.fs.newest(func(v meta.View) (err error) {
 		t, err = v.Locks(ino)
 		return err
 	})
-	f.reserved.merge(&t, ino, f.session.Load())
+	lk.fs.reserved.merge(&t, ino, lk.fs.session.Load())
 	return t, err
 }
 
 // holdsLocally reports whether a program of this mount has a lock that conflicts with l.
-func (f *FS) holdsLocally(ino meta.Ino, l lock.Lock) bool {
-	l.Owner.Session = f.session.Load()
-	t, err := f.lockTable(ino)
+func (lk *locker) holdsLocally(ino meta.Ino, l lock.Lock) bool {
+	l.Owner.Session = lk.fs.session.Load()
+	t, err := lk.table(ino)
 	return err == nil && slices.ContainsFunc(t.Blockers(l), func(b lock.Lock) bool {
 		return b.Owner.Session == l.Owner.Session
 	})
@@ -510,7 +504,7 @@ func (f *FS) Applied(cs ...meta.Change) {
 // was granted.
 func (f *FS) Reset() {
 	for _, a := range f.locks.allRequests() {
-		t, err := f.lockTable(a.ino)
+		t, err := f.locks.table(a.ino)
 		if err != nil {
 			f.o.Log.Error("cannot read the locks of a file", "ino", a.ino, "err", err)
 			continue
@@ -522,21 +516,21 @@ func (f *FS) Reset() {
 	}
 }
 
-// underLocks is like Apply, for an op that changes bytes which may be locked through the given handles. Some handles
+// applyUnder is like Apply, for an op that changes bytes which may be locked through the given handles. Some handles
 // may be nil. The log applies the op only in the session that has the locks. Otherwise a mount whose session has ended
 // could overwrite the bytes of the lock's next holder. It returns fault.Ended if the locks are lost.
-func (f *FS) underLocks(ctx context.Context, op meta.Op, through ...*handle) (res meta.Result, err error) {
-	if res, err = f.appliedUnderLocks(ctx, op, through...); err == nil {
-		err = f.proposer.Released(ctx, res.Index)
+func (lk *locker) applyUnder(ctx context.Context, op meta.Op, through ...*handle) (res meta.Result, err error) {
+	if res, err = lk.applyUnreleased(ctx, op, through...); err == nil {
+		err = lk.fs.proposer.Released(ctx, res.Index)
 	}
 	return res, err
 }
 
-// appliedUnderLocks is underLocks without the wait for the release. The caller may wait with Released.
-func (f *FS) appliedUnderLocks(ctx context.Context, op meta.Op, through ...*handle) (res meta.Result, err error) {
+// applyUnreleased is applyUnder without the wait for the release. The caller may wait with Released.
+func (lk *locker) applyUnreleased(ctx context.Context, op meta.Op, through ...*handle) (res meta.Result, err error) {
 	for range 2 { // if the op is refused because its session has ended, the next one is open
-		session := f.session.Load() // read it first: the locks become unconfirmed before the next session
-		if err := f.awaitConfirmed(ctx); err != nil {
+		session := lk.fs.session.Load() // read it first: the locks become unconfirmed before the next session
+		if err := lk.awaitConfirmed(ctx); err != nil {
 			return meta.Result{}, err
 		}
 		for _, h := range through {
@@ -544,7 +538,7 @@ func (f *FS) appliedUnderLocks(ctx context.Context, op meta.Op, through ...*hand
 				return meta.Result{}, lockLost(h.n.ino)
 			}
 		}
-		if res, err = f.proposer.ApplyUnder(ctx, session, op); !errors.Is(err, fault.Conflict) {
+		if res, err = lk.fs.proposer.ApplyUnder(ctx, session, op); !errors.Is(err, fault.Conflict) {
 			break
 		}
 	}

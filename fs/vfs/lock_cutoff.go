@@ -13,32 +13,32 @@ import (
 // are unconfirmed until the mount is back (lock_regain.go).
 
 // grantsOffline reports whether this mount now grants shared locks by itself.
-func (f *FS) grantsOffline() bool { return f.grantsDespite(f.o.CutOff()) }
+func (lk *locker) grantsOffline() bool { return lk.grantsDespite(lk.fs.o.CutOff()) }
 
 // grantsDespite is grantsOffline for a request that the log cannot get because of err.
-func (f *FS) grantsDespite(err error) bool {
-	return errors.Is(err, fault.ReadOnly) && f.o.Past != nil && f.o.Past.CanRegain()
+func (lk *locker) grantsDespite(err error) bool {
+	return errors.Is(err, fault.ReadOnly) && lk.fs.o.Past != nil && lk.fs.o.Past.CanRegain()
 }
 
 // blockersOffline returns the locks that conflict with l: those of programs here, and the last known ones of other
 // mounts. It also returns the index of that knowledge.
-func (f *FS) blockersOffline(ino meta.Ino, l lock.Lock) (list []lock.Lock, index uint64, err error) {
+func (lk *locker) blockersOffline(ino meta.Ino, l lock.Lock) (list []lock.Lock, index uint64, err error) {
 	var t lock.Table
-	err = f.newest(func(v meta.View) (err error) {
+	err = lk.fs.newest(func(v meta.View) (err error) {
 		index = v.Index()
 		t, err = v.Locks(ino)
 		return err
 	})
 	t.Held = slices.DeleteFunc(t.Held, func(l lock.Lock) bool {
-		_, own := f.sessions.Load(l.Owner.Session)
+		_, own := lk.fs.sessions.Load(l.Owner.Session)
 		return own
 	})
 	for i := range t.Held {
 		t.Held[i].PID = 0
 	}
-	f.locks.mu.Lock()
-	defer f.locks.mu.Unlock()
-	for _, x := range f.locks.files[ino] {
+	lk.mu.Lock()
+	defer lk.mu.Unlock()
+	for _, x := range lk.files[ino] {
 		t.Held = append(t.Held, x.table.Held...)
 	}
 	l.Owner.Session = 0
@@ -46,24 +46,24 @@ func (f *FS) blockersOffline(ino meta.Ino, l lock.Lock) (list []lock.Lock, index
 }
 
 // lockOffline grants a shared lock without the log. It never waits, because the holder of a lock may be out of reach.
-func (f *FS) lockOffline(a *lockRequest) error {
-	blockers, index, err := f.blockersOffline(a.ino, a.lock)
+func (lk *locker) lockOffline(a *lockRequest) error {
+	blockers, index, err := lk.blockersOffline(a.ino, a.lock)
 	if err != nil {
 		return err
 	}
 	if len(blockers) > 0 {
 		return fault.New("vfs lock", fault.Locked, "inode %d", a.ino)
 	}
-	written, k := f.openForWriting(), &f.locks
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if a.session != k.sessions {
+	written := lk.fs.files.openForWriting()
+	lk.mu.Lock()
+	defer lk.mu.Unlock()
+	if a.session != lk.sessions {
 		return errLockAgain
 	}
-	if u := k.unconfirmLocked(written); u.shown[a.ino] == 0 {
+	if u := lk.unconfirmLocked(written); u.shown[a.ino] == 0 {
 		u.shown[a.ino] = index
 	}
-	k.files[a.ino][ownerOf{a.lock.Owner.ID, a.lock.Whole}].take(a.lock) // now, so that no attempt lacks it
+	lk.files[a.ino][ownerOf{a.lock.Owner.ID, a.lock.Whole}].take(a.lock) // now, so that no attempt lacks it
 	return nil
 }
 

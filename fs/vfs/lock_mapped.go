@@ -16,25 +16,25 @@ import (
 
 // rivalOf returns the lock by which another mount keeps l's program out of a mapped database, and reports that mount to
 // Options.DatabaseInUse. The lock is described as exclusive, so that SQLite does not go on to the shared lock.
-func (f *FS) rivalOf(ctx context.Context, ino meta.Ino, l lock.Lock) (rival lock.Lock, found bool, err error) {
+func (lk *locker) rivalOf(ctx context.Context, ino meta.Ino, l lock.Lock) (rival lock.Lock, found bool, err error) {
 	look := func(v meta.View) (err error) {
-		l.Owner.Session = f.session.Load()
+		l.Owner.Session = lk.fs.session.Load()
 		if rival, found, err = v.Rival(ino, l); found {
-			_, own := f.sessions.Load(rival.Owner.Session)
+			_, own := lk.fs.sessions.Load(rival.Owner.Session)
 			found = !own
 		}
 		return err
 	}
-	if err = f.newest(look); found && f.o.Barrier != nil && !f.grantsOffline() {
-		if err = f.o.Barrier(ctx); err == nil { // the rival may just have left
-			err = f.newest(look)
+	if err = lk.fs.newest(look); found && lk.fs.o.Barrier != nil && !lk.grantsOffline() {
+		if err = lk.fs.o.Barrier(ctx); err == nil { // the rival may just have left
+			err = lk.fs.newest(look)
 		}
 	}
 	if err != nil || !found {
 		return lock.Lock{}, false, err
 	}
-	if f.o.DatabaseInUse != nil {
-		f.o.DatabaseInUse(ino, rival)
+	if lk.fs.o.DatabaseInUse != nil {
+		lk.fs.o.DatabaseInUse(ino, rival)
 	}
 	rival.Write, rival.PID = true, 0
 	return rival, true, nil
@@ -42,17 +42,17 @@ func (f *FS) rivalOf(ctx context.Context, ino meta.Ino, l lock.Lock) (rival lock
 
 // checkRivals returns fault.Locked if the request would let its program trust the map of another machine. LMDB tries an
 // exclusive lock, and then waits for a shared one.
-func (f *FS) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lock.Lock, wait bool) error {
+func (lk *locker) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lock.Lock, wait bool) error {
 	if !meta.MayBePresence(l) {
 		return nil
 	}
-	_, met := f.locks.metRival.LoadAndDelete(id)
+	_, met := lk.metRival.LoadAndDelete(id)
 	if l.Write && wait {
 		return nil
 	}
-	_, found, err := f.rivalOf(ctx, ino, l)
+	_, found, err := lk.rivalOf(ctx, ino, l)
 	if found && l.Write {
-		f.locks.metRival.Store(id, nil)
+		lk.metRival.Store(id, nil)
 	}
 	if found || met && wait {
 		return fault.New("vfs lock", fault.Locked, "another machine uses the database of inode %d", ino)
@@ -62,22 +62,22 @@ func (f *FS) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lock.Lo
 
 // addMappedWriters adds the handles that can write to the data files of this mount's mapped databases. Their programs
 // count on the presence lock, and would overwrite whatever the next machine writes.
-func (f *FS) addMappedWriters(handles map[meta.Ino][]Handle) {
-	f.locks.mu.Lock()
-	locked := slices.Collect(maps.Keys(f.locks.files))
-	f.locks.mu.Unlock()
+func (lk *locker) addMappedWriters(handles map[meta.Ino][]Handle) {
+	lk.mu.Lock()
+	locked := slices.Collect(maps.Keys(lk.files))
+	lk.mu.Unlock()
 	data := map[meta.Ino]bool{}
 	for _, ino := range locked {
-		err := f.newest(func(v meta.View) error {
+		err := lk.fs.newest(func(v meta.View) error {
 			file, err := v.MappedData(ino)
 			data[file] = true
 			return err
 		})
 		if err != nil {
-			f.o.Log.Error("cannot tell whether a lost lock has protected a database", "ino", ino, "err", err)
+			lk.fs.o.Log.Error("cannot tell whether a lost lock has protected a database", "ino", ino, "err", err)
 		}
 	}
-	for id, h := range f.writers() {
+	for id, h := range lk.fs.files.writers() {
 		if data[h.n.ino] {
 			handles[h.n.ino] = append(handles[h.n.ino], id)
 		}

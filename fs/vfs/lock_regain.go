@@ -62,7 +62,7 @@ func (f *FS) SessionEnded(session uint64) {
 		return
 	}
 	f.reserved.lose()
-	written, k := f.openForWriting(), &f.locks
+	written, k := f.files.openForWriting(), &f.locks
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.restartRequestsLocked(); len(k.files) > 0 {
@@ -71,32 +71,16 @@ func (f *FS) SessionEnded(session uint64) {
 	}
 }
 
-func (f *FS) openForWriting() (inos []meta.Ino) {
-	for _, h := range f.writers() {
-		inos = append(inos, h.n.ino)
-	}
-	return inos
-}
-
-// writers returns the handles that can write.
-func (f *FS) writers() map[Handle]*handle {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	all := maps.Clone(f.handles)
-	maps.DeleteFunc(all, func(_ Handle, h *handle) bool { return !h.mode.Write || h.lost.Load() })
-	return all
-}
-
 // awaitConfirmed returns when the locks are no longer unconfirmed. They may be lost then.
-func (f *FS) awaitConfirmed(ctx context.Context) error {
-	u := f.locks.unconfirmed.Load()
+func (lk *locker) awaitConfirmed(ctx context.Context) error {
+	u := lk.unconfirmed.Load()
 	if u == nil {
 		return nil
 	}
 	tick := clock.NewTicker(ctx, statePoll)
 	defer tick.Stop()
 	for {
-		if err := f.o.CutOff(); err != nil {
+		if err := lk.fs.o.CutOff(); err != nil {
 			return err
 		}
 		select {
@@ -118,15 +102,15 @@ func (k *locks) protects(ino meta.Ino) bool {
 }
 
 // mayShow returns nil if a read through h may return the bytes of st.
-func (f *FS) mayShow(ctx context.Context, h *handle, st *meta.Inode) error {
-	if k := &f.locks; k.unconfirmed.Load() != nil {
-		k.mu.Lock()
-		u := k.unconfirmed.Load()
-		waits := u != nil && len(k.files[st.Ino]) > 0 && st.DataGen > u.shown[st.Ino] &&
+func (lk *locker) mayShow(ctx context.Context, h *handle, st *meta.Inode) error {
+	if lk.unconfirmed.Load() != nil {
+		lk.mu.Lock()
+		u := lk.unconfirmed.Load()
+		waits := u != nil && len(lk.files[st.Ino]) > 0 && st.DataGen > u.shown[st.Ino] &&
 			(len(u.ended) > 0 || u.shown[st.Ino] > 0)
-		k.mu.Unlock()
+		lk.mu.Unlock()
 		if waits {
-			if err := f.awaitConfirmed(ctx); err != nil {
+			if err := lk.awaitConfirmed(ctx); err != nil {
 				return fault.Because("vfs read", fault.CutOff, err)
 			}
 		}
@@ -182,9 +166,9 @@ func (f *FS) RegainLocks(ctx context.Context) (lost error) {
 	if !ok {
 		return nil
 	}
-	switch err := f.regain(ctx, &c); {
+	switch err := f.locks.regain(ctx, &c); {
 	case refused(err), errors.Is(err, fault.TooBig), errors.Is(err, fault.Permission):
-		f.loseLocks(f.overtakenWriters(&c))
+		f.locks.lose(f.locks.overtakenWriters(&c))
 		return err
 	case err != nil:
 		f.o.Log.Info("cannot regain the locks yet", "err", err)
@@ -200,11 +184,11 @@ func (f *FS) RegainLocks(ctx context.Context) (lost error) {
 }
 
 // regain completes c and proposes it.
-func (f *FS) regain(ctx context.Context, c *attempt) error {
+func (lk *locker) regain(ctx context.Context, c *attempt) error {
 	const op = "regain locks"
 	evicted := false
 	for i, session := range c.ended {
-		index, silent, err := f.o.Past.SessionEnd(session)
+		index, silent, err := lk.fs.o.Past.SessionEnd(session)
 		if err != nil {
 			return err
 		}
@@ -214,50 +198,50 @@ func (f *FS) regain(ctx context.Context, c *attempt) error {
 		// A waiting request gets its lock in the very entry that ends the session.
 		c.Since, evicted = min(c.Since, max(index, 1)-1), evicted || !silent
 	}
-	c.Files = slices.DeleteFunc(c.Files, func(file meta.FileLocks) bool { return f.wasTemporary(file.Ino) })
+	c.Files = slices.DeleteFunc(c.Files, func(file meta.FileLocks) bool { return lk.wasTemporary(file.Ino) })
 	switch {
 	case evicted:
 		return fault.New(op, fault.Locked, "the session was evicted, or ended long ago or before an update")
 	case len(c.Files) > meta.RegainMax:
 		return fault.New(op, fault.TooManyLocks, "%d files are locked or open for writing", len(c.Files))
 	}
-	for _, k := range f.reserved.kinds() {
-		if err := f.handOver(ctx, k); err != nil {
+	for _, k := range lk.fs.reserved.kinds() {
+		if err := lk.fs.reserved.handOver(ctx, k); err != nil {
 			return err
 		}
 	}
-	if err := f.sendUnlocks(ctx); err != nil {
+	if err := lk.sendUnlocks(ctx); err != nil {
 		return err
 	}
-	_, err := f.proposer.ApplyUnder(ctx, f.session.Load(), c.Regain)
+	_, err := lk.fs.proposer.ApplyUnder(ctx, lk.fs.session.Load(), c.Regain)
 	return err
 }
 
 // wasTemporary reports whether a file had no name before the absence, and was deleted because the session ended.
-func (f *FS) wasTemporary(ino meta.Ino) bool {
-	n := f.pinExisting(ino)
+func (lk *locker) wasTemporary(ino meta.Ino) bool {
+	n := lk.fs.files.pinExisting(ino)
 	if n == nil {
 		return false
 	}
-	defer f.unpin(n)
-	return n.nameless.Load() && f.gone(ino)
+	defer lk.fs.files.unpin(n)
+	return n.nameless.Load() && lk.fs.gone(ino)
 }
 
 // overtakenWriters returns the handles through which programs would overwrite newer bytes of another mount. One of c's
 // locks may have protected such a file, as those of SQLite protect its write-ahead log.
-func (f *FS) overtakenWriters(c *attempt) map[meta.Ino][]Handle {
+func (lk *locker) overtakenWriters(c *attempt) map[meta.Ino][]Handle {
 	listed := map[meta.Ino]bool{}
 	for _, file := range c.Files {
 		listed[file.Ino] = true
 	}
 	found := map[meta.Ino][]Handle{}
-	for id, h := range f.writers() {
+	for id, h := range lk.fs.files.writers() {
 		var st meta.Inode
-		err := f.newest(func(v meta.View) (err error) {
+		err := lk.fs.newest(func(v meta.View) (err error) {
 			st, err = v.Stat(h.n.ino)
 			return err
 		})
-		_, own := f.sessions.Load(st.Writer)
+		_, own := lk.fs.sessions.Load(st.Writer)
 		if err == nil && !own && st.DataGen > c.Since && listed[st.Ino] && h.overwrites.Load() {
 			found[st.Ino] = append(found[st.Ino], id)
 		}
@@ -266,57 +250,57 @@ func (f *FS) overtakenWriters(c *attempt) map[meta.Ino][]Handle {
 }
 
 // LoseLocks gives up all locks. Their handles fail from now on, and the bytes that were written under them are dropped.
-func (f *FS) LoseLocks() { f.loseLocks(map[meta.Ino][]Handle{}) }
+func (f *FS) LoseLocks() { f.locks.lose(map[meta.Ino][]Handle{}) }
 
-// loseLocks is LoseLocks, which also makes the given handles fail.
-func (f *FS) loseLocks(failing map[meta.Ino][]Handle) {
-	for _, k := range f.reserved.kinds() {
-		f.queueUnlock(unreserve(k))
+// lose is LoseLocks, which also makes the given handles fail.
+func (lk *locker) lose(failing map[meta.Ino][]Handle) {
+	for _, k := range lk.fs.reserved.kinds() {
+		lk.queueUnlock(unreserve(k))
 	}
-	f.reserved.lose()
-	f.addMappedWriters(failing)
-	k, dropping := &f.locks, slices.Collect(maps.Keys(failing))
-	k.mu.Lock()
-	for _, a := range k.requests { // first, or an unlock below could grant one
-		k.unlocks = append(k.unlocks, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
+	lk.fs.reserved.lose()
+	lk.addMappedWriters(failing)
+	dropping := slices.Collect(maps.Keys(failing))
+	lk.mu.Lock()
+	for _, a := range lk.requests { // first, or an unlock below could grant one
+		lk.unlocks = append(lk.unlocks, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
 	}
-	k.restartRequestsLocked()
-	for ino, owners := range k.files {
+	lk.restartRequestsLocked()
+	for ino, owners := range lk.files {
 		for o, x := range owners {
 			failing[ino] = slices.AppendSeq(failing[ino], maps.Keys(x.through))
 			if x.writable {
 				dropping = append(dropping, ino)
 			}
 			// The session may live, and have some of the locks.
-			k.unlocks = append(k.unlocks, meta.Unlock{Ino: ino, Owner: o.id, Whole: o.whole, End: lock.EndOfAll})
+			lk.unlocks = append(lk.unlocks, meta.Unlock{Ino: ino, Owner: o.id, Whole: o.whole, End: lock.EndOfAll})
 		}
 	}
-	k.mu.Unlock()
+	lk.mu.Unlock()
 	for _, handles := range failing {
-		f.failHandles(handles)
+		lk.fs.files.failHandles(handles)
 	}
 	for _, ino := range dropping {
-		f.dropUnflushed(ino)
+		lk.fs.dropUnflushed(ino)
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.restartRequestsLocked()
+	lk.mu.Lock()
+	defer lk.mu.Unlock()
+	lk.restartRequestsLocked()
 	for ino := range failing {
-		for _, x := range k.files[ino] {
-			k.unrecord(x)
+		for _, x := range lk.files[ino] {
+			lk.unrecord(x)
 		}
-		delete(k.files, ino)
+		delete(lk.files, ino)
 	}
-	k.decideLocked()
+	lk.decideLocked()
 }
 
 // dropUnflushed drops the bytes that were written to a file under locks that are lost.
 func (f *FS) dropUnflushed(ino meta.Ino) {
-	n := f.pinExisting(ino)
+	n := f.files.pinExisting(ino)
 	if n == nil {
 		return
 	}
-	defer f.unpin(n)
+	defer f.files.unpin(n)
 	f.lockNode(n)
 	bytes, dropped := n.file.Cost(), n.file.LoseLocks(lockLost(ino))
 	if dropped {
@@ -325,7 +309,7 @@ func (f *FS) dropUnflushed(ino meta.Ino) {
 	}
 	f.unlockNode(n)
 	if dropped {
-		f.breakHandles(ino)
+		f.files.breakHandles(ino)
 		f.o.Log.Error("bytes dropped: the locks under which they were written are lost", "ino", ino, "bytes", bytes)
 	}
 }

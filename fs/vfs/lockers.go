@@ -22,7 +22,7 @@ type locks struct {
 	unconfirmed atomic.Pointer[unconfirmed] // nil while the log has all locks; changed under mu
 	queued      atomic.Int32                // see FS.LockWaits
 	retired     atomic.Bool                 // see FS.GrantNoMore
-	metRival    sync.Map                    // has handles as keys; see FS.checkRivals
+	metRival    sync.Map                    // has handles as keys; see locker.checkRivals
 	ledger      *ledger.Ledger
 
 	mu             sync.Mutex

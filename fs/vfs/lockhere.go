@@ -47,31 +47,33 @@ type reservation struct {
 
 // reservations are those of one mount.
 type reservations struct {
+	fs *FS
+
 	mu        sync.Mutex
 	all       map[lockKind]*reservation
 	contended map[lockKind]time.Time // programs here had to wait; at most reservedMax
 }
 
 // contend notes that a program had to wait for a lock.
-func (r *reservations) contend(k lockKind, now time.Time) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.contended) < reservedMax {
-		r.contended[k] = now
+func (rs *reservations) contend(k lockKind, now time.Time) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if len(rs.contended) < reservedMax {
+		rs.contended[k] = now
 	}
 }
 
 // get returns the reservation of k, once no change of it is under way; nil if there is none.
-func (r *reservations) get(ctx context.Context, k lockKind) (*reservation, error) {
+func (rs *reservations) get(ctx context.Context, k lockKind) (*reservation, error) {
 	for {
-		r.mu.Lock()
-		x := r.all[k]
+		rs.mu.Lock()
+		x := rs.all[k]
 		if x == nil || x.changing == nil {
-			r.mu.Unlock()
+			rs.mu.Unlock()
 			return x, nil
 		}
 		over := x.changing
-		r.mu.Unlock()
+		rs.mu.Unlock()
 		select {
 		case <-over:
 		case <-ctx.Done():
@@ -82,23 +84,23 @@ func (r *reservations) get(ctx context.Context, k lockKind) (*reservation, error
 
 // make begins to make a reservation. The result is nil if there is one, or too many, or if programs wait for locks of
 // this file. The caller must call end.
-func (r *reservations) make(k lockKind, now time.Time) *reservation {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	maps.DeleteFunc(r.contended, func(_ lockKind, at time.Time) bool { return now.Sub(at) >= contendedFor })
-	if _, waits := r.contended[k]; waits || r.all[k] != nil || len(r.all) >= reservedMax {
+func (rs *reservations) make(k lockKind, now time.Time) *reservation {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	maps.DeleteFunc(rs.contended, func(_ lockKind, at time.Time) bool { return now.Sub(at) >= contendedFor })
+	if _, waits := rs.contended[k]; waits || rs.all[k] != nil || len(rs.all) >= reservedMax {
 		return nil
 	}
 	x := &reservation{changing: make(chan struct{})}
-	r.all[k] = x
+	rs.all[k] = x
 	return x
 }
 
 // leave begins to replace a reservation. The result is nil if it has changed meanwhile. The caller must call end.
-func (r *reservations) leave(k lockKind, x *reservation) *reservation {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.all[k] != x || x.changing != nil {
+func (rs *reservations) leave(k lockKind, x *reservation) *reservation {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if rs.all[k] != x || x.changing != nil {
 		return nil
 	}
 	x.changing, x.leaving = make(chan struct{}), true
@@ -106,21 +108,21 @@ func (r *reservations) leave(k lockKind, x *reservation) *reservation {
 }
 
 // end ends a change that make or leave has begun. "there" says whether the reservation exists afterwards.
-func (r *reservations) end(k lockKind, x *reservation, there bool, now time.Time) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !there && r.all[k] == x {
-		delete(r.all, k)
+func (rs *reservations) end(k lockKind, x *reservation, there bool, now time.Time) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if !there && rs.all[k] == x {
+		delete(rs.all, k)
 	}
 	close(x.changing)
 	x.changing, x.used = nil, now
 }
 
 // change runs fn on the locks granted here, if locks of k are granted here now.
-func (r *reservations) change(k lockKind, fn func(*reservation)) (done bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	x := r.all[k]
+func (rs *reservations) change(k lockKind, fn func(*reservation)) (done bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	x := rs.all[k]
 	if x == nil || x.changing != nil || x.leaving {
 		return false
 	}
@@ -129,25 +131,25 @@ func (r *reservations) change(k lockKind, fn func(*reservation)) (done bool) {
 }
 
 // lose forgets all reservations, because their session has ended.
-func (r *reservations) lose() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	clear(r.all)
+func (rs *reservations) lose() {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	clear(rs.all)
 }
 
 // kinds returns what is reserved.
-func (r *reservations) kinds() (all []lockKind) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return slices.Collect(maps.Keys(r.all))
+func (rs *reservations) kinds() (all []lockKind) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return slices.Collect(maps.Keys(rs.all))
 }
 
 // merge puts the locks granted here into t, the locks of an inode in the log, in place of this mount's reservations.
-func (r *reservations) merge(t *lock.Table, ino meta.Ino, session uint64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (rs *reservations) merge(t *lock.Table, ino meta.Ino, session uint64) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
 	for _, whole := range []bool{false, true} {
-		if x := r.all[lockKind{ino, whole}]; x != nil {
+		if x := rs.all[lockKind{ino, whole}]; x != nil {
 			t.Release(lock.Owner{Session: session, ID: lock.Reservation}, whole, 0, lock.EndOfAll)
 			for _, l := range x.Held {
 				l.Owner.Session = session
@@ -157,54 +159,54 @@ func (r *reservations) merge(t *lock.Table, ino meta.Ino, session uint64) {
 	}
 }
 
-// lockHere decides a request here if the file is delegated to this mount. If decided is false, the log must decide, and
+// lock decides a request here if the file is delegated to this mount. If decided is false, the log must decide, and
 // has all locks that were granted here.
-func (f *FS) lockHere(ctx context.Context, a *lockRequest, wait bool) (decided bool, err error) {
+func (rs *reservations) lock(ctx context.Context, a *lockRequest, wait bool) (decided bool, err error) {
 	k := lockKind{a.ino, a.lock.Whole}
-	x, err := f.reserved.get(ctx, k)
+	x, err := rs.get(ctx, k)
 	if err != nil {
 		return true, err
 	}
-	if x == nil && (f.delegations == nil || !f.delegations.InNewDir(a.ino) || !f.reserve(ctx, k, a)) {
+	if x == nil && (rs.fs.delegations == nil || !rs.fs.delegations.InNewDir(a.ino) || !rs.reserve(ctx, k, a)) {
 		return false, nil
 	}
 	l, granted := a.lock, false
 	l.Owner.Session = 0
-	f.reserved.change(k, func(x *reservation) {
+	rs.change(k, func(x *reservation) {
 		granted, _ = x.Take(l)
-		x.used = f.o.Now()
+		x.used = rs.fs.o.Now()
 	})
 	switch {
-	case granted && f.delegations.InNewDir(a.ino): // a recall that begins from now on brings this lock into the log
+	case granted && rs.fs.delegations.InNewDir(a.ino): // a recall that begins from now on brings this lock into the log
 		return true, nil
 	case !granted:
-		if _, locked, _ := f.lockedHere(a.ino, l); locked && !wait {
+		if _, locked, _ := rs.locked(a.ino, l); locked && !wait {
 			return true, fault.New("vfs lock", fault.Locked, "inode %d", a.ino)
 		} else if locked {
-			f.reserved.contend(k, f.o.Now())
+			rs.contend(k, rs.fs.o.Now())
 		}
 	}
-	err = f.handOver(ctx, k)
+	err = rs.handOver(ctx, k)
 	return err != nil, err
 }
 
 // reserve makes a reservation, and reports whether it could.
-func (f *FS) reserve(ctx context.Context, k lockKind, a *lockRequest) (done bool) {
-	x := f.reserved.make(k, f.o.Now())
+func (rs *reservations) reserve(ctx context.Context, k lockKind, a *lockRequest) (done bool) {
+	x := rs.make(k, rs.fs.o.Now())
 	if x == nil {
 		return false
 	}
-	defer func() { f.reserved.end(k, x, done, f.o.Now()) }()
-	t, err := f.lockTable(k.ino)
+	defer func() { rs.end(k, x, done, rs.fs.o.Now()) }()
+	t, err := rs.fs.locks.table(k.ino)
 	l := reservationOf(k, a.lock.PID, true)
 	same := func(l lock.Lock) bool { return l.Whole == k.whole }
-	if err != nil || slices.ContainsFunc(t.Held, same) || len(t.Waits) > 0 || f.locks.unlockQueued(k.ino, l) {
+	if err != nil || slices.ContainsFunc(t.Held, same) || len(t.Waits) > 0 || rs.fs.locks.unlockQueued(k.ino, l) {
 		return false // locks of the file are in the log
 	}
 	x.session = a.under
-	_, err = f.proposer.ApplyUnder(ctx, x.session, meta.Lock{Ino: k.ino, Lock: l, ID: f.locks.number()})
+	_, err = rs.fs.proposer.ApplyUnder(ctx, x.session, meta.Lock{Ino: k.ino, Lock: l, ID: rs.fs.locks.number()})
 	if err != nil && !refused(err) {
-		f.queueUnlock(unreserve(k))
+		rs.fs.locks.queueUnlock(unreserve(k))
 	}
 	return err == nil
 }
@@ -219,19 +221,19 @@ func unreserve(k lockKind) meta.Unlock {
 }
 
 // handOver replaces a reservation by the locks that were granted here. After an error the reservation is still there.
-func (f *FS) handOver(ctx context.Context, k lockKind) error {
+func (rs *reservations) handOver(ctx context.Context, k lockKind) error {
 	for {
-		x, err := f.reserved.get(ctx, k)
+		x, err := rs.get(ctx, k)
 		if x == nil || err != nil {
 			return err
 		}
-		if f.reserved.leave(k, x) == nil {
+		if rs.leave(k, x) == nil {
 			continue // somebody else replaces it
 		}
-		if err = f.replace(ctx, k, x.session, x.Held); errors.Is(err, fault.Conflict) {
+		if err = rs.replace(ctx, k, x.session, x.Held); errors.Is(err, fault.Conflict) {
 			err = nil // the reservation has ended with its session
 		}
-		f.reserved.end(k, x, err != nil, f.o.Now())
+		rs.end(k, x, err != nil, rs.fs.o.Now())
 		return err
 	}
 }
@@ -244,29 +246,29 @@ func (f *FS) handOver(ctx context.Context, k lockKind) error {
 // An exclusive lock would conflict with the reservation, so one meta.Regain does both. Below its format level the
 // reservation ends first. A mount that waits for it, because this one was cut off, could then get its lock before ours
 // are in the log. This mount then treats its locks as lost.
-func (f *FS) replace(ctx context.Context, k lockKind, session uint64, held []lock.Lock) error {
+func (rs *reservations) replace(ctx context.Context, k lockKind, session uint64, held []lock.Lock) error {
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
-	if !shared && len(held) > 0 && f.o.Past != nil && f.o.Past.CanRegain() {
+	if !shared && len(held) > 0 && rs.fs.o.Past != nil && rs.fs.o.Past.CanRegain() {
 		op := meta.Regain{Since: math.MaxUint64, Files: []meta.FileLocks{{Ino: k.ino, Held: held}}}
-		if _, err := f.proposer.ApplyUnder(ctx, session, op); !refused(err) {
+		if _, err := rs.fs.proposer.ApplyUnder(ctx, session, op); !refused(err) {
 			return err
 		}
 	}
 	if shared {
-		op := meta.Lock{Ino: k.ino, Lock: reservationOf(k, held[0].PID, false), ID: f.locks.number()}
-		if _, err := f.proposer.ApplyUnder(ctx, session, op); err != nil && !refused(err) {
+		op := meta.Lock{Ino: k.ino, Lock: reservationOf(k, held[0].PID, false), ID: rs.fs.locks.number()}
+		if _, err := rs.fs.proposer.ApplyUnder(ctx, session, op); err != nil && !refused(err) {
 			return err
 		}
-	} else if _, err := f.proposer.ApplyUnder(ctx, session, unreserve(k)); err != nil && !refused(err) {
+	} else if _, err := rs.fs.proposer.ApplyUnder(ctx, session, unreserve(k)); err != nil && !refused(err) {
 		return err
 	}
 	for _, l := range held {
-		_, err := f.proposer.ApplyUnder(ctx, session, meta.Lock{Ino: k.ino, Lock: l, ID: f.locks.number()})
+		_, err := rs.fs.proposer.ApplyUnder(ctx, session, meta.Lock{Ino: k.ino, Lock: l, ID: rs.fs.locks.number()})
 		switch {
 		case err == nil, errors.Is(err, fault.Stale): // Stale: the file is gone
 		case refused(err):
-			f.o.Log.Warn("a lock was lost: another machine has it", "ino", k.ino, "err", err)
-			f.failHandles(f.locks.handlesOf(k.ino, ownerOf{l.Owner.ID, l.Whole}))
+			rs.fs.o.Log.Warn("a lock was lost: another machine has it", "ino", k.ino, "err", err)
+			rs.fs.files.failHandles(rs.fs.locks.handlesOf(k.ino, ownerOf{l.Owner.ID, l.Whole}))
 		default:
 			return err
 		}
@@ -274,7 +276,7 @@ func (f *FS) replace(ctx context.Context, k lockKind, session uint64, held []loc
 	if !shared {
 		return nil
 	}
-	_, err := f.proposer.ApplyUnder(ctx, session, unreserve(k))
+	_, err := rs.fs.proposer.ApplyUnder(ctx, session, unreserve(k))
 	if refused(err) {
 		return nil
 	}
@@ -282,35 +284,35 @@ func (f *FS) replace(ctx context.Context, k lockKind, session uint64, held []loc
 }
 
 // handOverAll replaces all reservations of an inode.
-func (f *FS) handOverAll(ctx context.Context, ino meta.Ino) error {
+func (rs *reservations) handOverAll(ctx context.Context, ino meta.Ino) error {
 	for _, whole := range []bool{false, true} {
-		if err := f.handOver(ctx, lockKind{ino, whole}); err != nil {
+		if err := rs.handOver(ctx, lockKind{ino, whole}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// unlockHere gives up locks that were granted here. If it returns false, they are in the log.
-func (f *FS) unlockHere(ctx context.Context, ino meta.Ino, o ownerOf, from, end uint64) (done bool, err error) {
+// unlock gives up locks that were granted here. If it returns false, they are in the log.
+func (rs *reservations) unlock(ctx context.Context, ino meta.Ino, o ownerOf, from, end uint64) (done bool, err error) {
 	k := lockKind{ino, o.whole}
-	if _, err := f.reserved.get(ctx, k); err != nil {
+	if _, err := rs.get(ctx, k); err != nil {
 		return false, err
 	}
-	done = f.reserved.change(k, func(x *reservation) {
+	done = rs.change(k, func(x *reservation) {
 		x.Release(lock.Owner{ID: o.id}, o.whole, from, end)
-		x.used = f.o.Now()
+		x.used = rs.fs.o.Now()
 	})
 	if done {
 		return true, nil
 	}
-	return false, f.handOver(ctx, k)
+	return false, rs.handOver(ctx, k)
 }
 
-// lockedHere returns a lock that keeps l's owner from getting l, if locks of the file are granted here.
-func (f *FS) lockedHere(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, here bool) {
+// locked returns a lock that keeps l's owner from getting l, if locks of the file are granted here.
+func (rs *reservations) locked(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, here bool) {
 	l.Owner.Session = 0
-	here = f.delegations != nil && f.delegations.InNewDir(ino) && f.reserved.change(lockKind{ino, l.Whole},
+	here = rs.fs.delegations != nil && rs.fs.delegations.InNewDir(ino) && rs.change(lockKind{ino, l.Whole},
 		func(x *reservation) {
 			if list := x.Blockers(l); len(list) > 0 {
 				held, locked = list[0], true
@@ -319,38 +321,38 @@ func (f *FS) lockedHere(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, here
 	return held, locked, here
 }
 
-// expireReservations ends the reservations that are not used any more, and replaces those of files that are no longer
+// expire ends the reservations that are not used any more, and replaces those of files that are no longer
 // delegated to this mount.
-func (f *FS) expireReservations() {
-	if f.o.CutOff() != nil {
+func (rs *reservations) expire() {
+	if rs.fs.o.CutOff() != nil {
 		return
 	}
-	for _, k := range f.reserved.kinds() {
-		over := !f.delegations.InNewDir(k.ino)
-		f.reserved.change(k, func(x *reservation) {
-			over = over || x.Empty() && f.o.Now().Sub(x.used) >= reservedFor
+	for _, k := range rs.kinds() {
+		over := !rs.fs.delegations.InNewDir(k.ino)
+		rs.change(k, func(x *reservation) {
+			over = over || x.Empty() && rs.fs.o.Now().Sub(x.used) >= reservedFor
 		})
 		if !over {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), f.o.Stretch(lockTry))
-		if err := f.handOver(ctx, k); err != nil {
-			f.o.Log.Info("cannot write the locks of a file to the log yet", "ino", k.ino, "err", err)
+		ctx, cancel := context.WithTimeout(context.Background(), rs.fs.o.Stretch(lockTry))
+		if err := rs.handOver(ctx, k); err != nil {
+			rs.fs.o.Log.Info("cannot write the locks of a file to the log yet", "ino", k.ino, "err", err)
 		}
 		cancel()
 	}
 }
 
 // has reports whether there is a reservation of an inode.
-func (r *reservations) has(ino meta.Ino) bool {
-	return r.hasKind(lockKind{ino, false}) || r.hasKind(lockKind{ino, true})
+func (rs *reservations) has(ino meta.Ino) bool {
+	return rs.hasKind(lockKind{ino, false}) || rs.hasKind(lockKind{ino, true})
 }
 
-func (r *reservations) hasKind(k lockKind) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.all[k] != nil
+func (rs *reservations) hasKind(k lockKind) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return rs.all[k] != nil
 }
 
 // Locks returns the locks on an inode as this mount knows them: those in the log, and those granted here.
-func (f *FS) Locks(ino meta.Ino) (lock.Table, error) { return f.lockTable(ino) }
+func (f *FS) Locks(ino meta.Ino) (lock.Table, error) { return f.locks.table(ino) }

@@ -124,7 +124,7 @@ func (f *FS) checkEnd(n *node, st meta.Inode) {
 	}
 	f.unlockNode(n)
 	if lost {
-		f.breakHandles(n.ino)
+		f.files.breakHandles(n.ino)
 	}
 }
 
@@ -142,8 +142,8 @@ func (f *FS) checkEndAtOpen(ctx context.Context, n *node, st meta.Inode, m Mode)
 
 // checkWhole keeps a file that has lost bytes from replacing another. Like an fsync, it reports dropped bytes once.
 func (f *FS) checkWhole(ctx context.Context, ino meta.Ino) error {
-	n := f.pin(ino)
-	defer f.unpin(n)
+	n := f.files.pin(ino)
+	defer f.files.unpin(n)
 	if err := f.lookAtEnd(ctx, n); err != nil {
 		return err
 	}

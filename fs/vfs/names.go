@@ -151,8 +151,8 @@ func (f *FS) Tmpfile(
 // and openNew makes the matching call of endCreate.
 func (f *FS) openNew(st meta.Inode, m Mode, refs Refs) Opened {
 	add(refs, st.Ino)
-	n := f.pin(st.Ino)
-	f.inheritQuotas(n, st)
+	n := f.files.pin(st.Ino)
+	f.charges.inheritQuotas(n, st)
 	recalled := f.endings.endCreate(st.Ino)
 	n.mu.Lock()
 	if st.DelegatedTo != 0 && st.DelegatedTo == f.session.Load() && !recalled {
@@ -256,14 +256,14 @@ func (f *FS) Readlink(ctx context.Context, ino meta.Ino) (string, error) {
 	if a.Inode.Type != meta.Symlink {
 		return "", fault.New("vfs readlink", fault.Invalid, "inode %d is no symbolic link", ino)
 	}
-	f.noteAccess(&a.Inode)
+	f.accessed.note(&a.Inode)
 	return a.Inode.Target, nil
 }
 
 // Link gives ino another name. It may fail with fault.Exist, IsDir or TooManyLinks.
 func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs) (Entry, error) {
 	defer f.coh.Hold(true, dir)()
-	if err := f.flushBeforeCrossing(ctx, ino, dir); err != nil {
+	if err := f.charges.flushBeforeCrossing(ctx, ino, dir); err != nil {
 		return Entry{}, err
 	}
 	add(refs, ino)
@@ -351,7 +351,7 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 		return err
 	}
 	if op.OldDir != op.NewDir {
-		if err := f.flushBeforeCrossing(ctx, source.Ino, op.NewDir); err != nil {
+		if err := f.charges.flushBeforeCrossing(ctx, source.Ino, op.NewDir); err != nil {
 			return err
 		}
 	}

@@ -29,32 +29,32 @@ func (s *sequence) pushed(n int64) {
 }
 
 // pushStep pushes a step of e that was read ahead for h. The pushed bytes then count as read.
-func (f *FS) pushStep(h *handle, e extent.Extent, x *fetched) {
-	page := int64(f.o.PageBytes)
+func (ps *pushing) pushStep(h *handle, e extent.Extent, x *fetched) {
+	page := int64(ps.fs.o.PageBytes)
 	off := e.Off + int64(x.span.First-e.Span.First)*blockstore.Size
 	from, to := (off/page+1)*page, min(off+x.span.Bytes(), e.Shown())/page*page
 	if to-from < hotSmall {
 		return
 	}
 	var given int64
-	f.pushWith(x.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
-		if same, err := f.stillHas(ctx, n, e, from, to); err != nil || !same {
+	ps.pushWith(x.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
+		if same, err := ps.stillHas(ctx, n, e, from, to); err != nil || !same {
 			return 0, nil, err
 		}
 		given = to - from
 		h.seq.pushed(given)
 		return from, x.data[from-off : to-off], nil
 	})
-	f.ahead.taken(x, int(given))
+	ps.fs.ahead.taken(x, int(given))
 }
 
 // stillHas reports whether a read of [from, to) would now return the bytes of e.
-func (f *FS) stillHas(ctx context.Context, n *node, e extent.Extent, from, to int64) (bool, error) {
+func (ps *pushing) stillHas(ctx context.Context, n *node, e extent.Extent, from, to int64) (bool, error) {
 	var m extent.Map
 	var st meta.Inode
 	var at uint64
-	mergeCount := f.merged.of(n.ino)
-	_, err := f.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
+	mergeCount := ps.fs.merged.of(n.ino)
+	_, err := ps.fs.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
 		at = v.Index()
 		if st, err = v.Stat(n.ino); err == nil {
 			m, err = v.Extents(n.ino, from, to-from)
@@ -68,6 +68,6 @@ func (f *FS) stillHas(ctx context.Context, n *node, e extent.Extent, from, to in
 		return false, nil
 	}
 	// The file has no unflushed bytes during a push, but the view may still lack a commit.
-	over, err := f.overlayOf(ctx, n, at, st, from, to-from)
-	return len(over.Committed) == 0 && mergeCount == f.merged.of(n.ino), err
+	over, err := ps.fs.overlayOf(ctx, n, at, st, from, to-from)
+	return len(over.Committed) == 0 && mergeCount == ps.fs.merged.of(n.ino), err
 }

@@ -20,7 +20,7 @@ import (
 type node struct {
 	ino  meta.Ino
 	turn chan struct{} // a lock that orders the file's flushes and truncations; see takeTurn
-	refs int           // number of handles, requests and flushes that use the node; guarded by FS.mu
+	refs int           // number of handles, requests and flushes that use the node; guarded by openFiles.mu
 
 	quotas atomic.Pointer[knownQuotas]
 	logged atomic.Pointer[placement.Layout] // under which the last extent was logged; nil: none was
@@ -99,79 +99,6 @@ func await(ctx context.Context, signal <-chan struct{}) error {
 	case <-ctx.Done():
 		return fault.Because("wait for a flush", fault.EndOf(ctx), ctx.Err())
 	}
-}
-
-// pin returns the node of ino, and creates it if necessary. The node stays in FS.nodes at least until the caller calls
-// unpin.
-func (f *FS) pin(ino meta.Ino) *node {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	n := f.nodes[ino]
-	if n == nil {
-		n = &node{ino: ino, turn: make(chan struct{}, 1), file: writeback.File{Ino: ino}}
-		n.fsyncs.turn = make(chan struct{}, 1)
-		f.nodes[ino] = n
-	}
-	n.refs++
-	return n
-}
-
-// pinExisting is like pin, but returns nil if ino has no node.
-func (f *FS) pinExisting(ino meta.Ino) *node {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	n := f.nodes[ino]
-	if n != nil {
-		n.refs++
-	}
-	return n
-}
-
-// unpin undoes pin, and removes the node if it is unused and has no changes left. The node of a delegated file stays,
-// because it records the delegation. In a new delegated directory, FS.delegations has that record, so the node is
-// removed.
-func (f *FS) unpin(n *node) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	n.refs--
-	if n.refs > 0 {
-		return
-	}
-	f.ahead.forget(n.ino)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.created = nil
-	if n.file.Idle() && (!n.file.Delegated() || f.delegations != nil && f.delegations.InNewDir(n.ino)) {
-		delete(f.nodes, n.ino)
-		f.o.Ledger.Remove(n.record)
-		n.record = nil
-	}
-}
-
-// forgetIfUnused forgets the delegation of n, whose file has no name, if nothing else but the caller's pin keeps n. It
-// reports whether it did. The delegation would otherwise last as long as that of the directory.
-func (f *FS) forgetIfUnused(n *node) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	unused := n.refs == 1 && n.file.Idle()
-	if unused {
-		n.file.EndDelegation()
-	}
-	return unused
-}
-
-// pinAll returns all nodes, pinned.
-func (f *FS) pinAll() []*node {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	out := make([]*node, 0, len(f.nodes))
-	for _, n := range f.nodes {
-		n.refs++
-		out = append(out, n)
-	}
-	return out
 }
 
 // unflushed reports whether n has uncommitted changes.

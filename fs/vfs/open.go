@@ -60,24 +60,6 @@ type handle struct {
 	untold bool        // it has yet to report an error from the time of an earlier daemon; guarded by node.mu
 }
 
-func (f *FS) newHandle(h *handle) Handle {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.last++
-	f.handles[f.last], h.record = h, f.o.Ledger.Add(h.entry(f.last))
-	return f.last
-}
-
-func (f *FS) handle(id Handle) (*handle, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	h := f.handles[id]
-	if h == nil {
-		return nil, fault.New("vfs", fault.Invalid, "handle %d is not open", id)
-	}
-	return h, nil
-}
-
 // Open opens a file. If the file is delegated to another mount, Open recalls the delegation first. It may fail with
 // fault.Stale or IsDir.
 func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
@@ -88,13 +70,13 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	}
 	// Pin before reading the attributes. If the file loses its last name meanwhile, the pin protects it from deletion
 	// (see OpenOrphans).
-	n := f.pin(ino)
+	n := f.files.pin(ino)
 	a, err := f.Getattr(ctx, ino)
 	if err == nil {
 		err = f.checkEndAtOpen(ctx, n, a.Inode, m)
 	}
 	if err != nil {
-		f.unpin(n)
+		f.files.unpin(n)
 		return Opened{}, err
 	}
 	if m.Trunc {
@@ -103,14 +85,14 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 			s.Mask |= meta.KillPriv
 		}
 		if _, err := f.Setattr(ctx, ino, s); err != nil {
-			f.unpin(n)
+			f.files.unpin(n)
 			return Opened{}, err
 		}
 	}
 	if m.Write {
 		end, err := n.blockPushes(ctx)
 		if err != nil {
-			f.unpin(n)
+			f.files.unpin(n)
 			return Opened{}, err
 		}
 		defer end()
@@ -156,7 +138,7 @@ func (f *FS) opened(n *node, m Mode) Opened {
 		n.writers++
 	}
 	n.mu.Unlock()
-	return Opened{Handle: f.newHandle(h), Direct: m.Append, NoFlush: !m.Write && f.locks.neverRangeLocked(n.ino)}
+	return Opened{Handle: f.files.newHandle(h), Direct: m.Append, NoFlush: !m.Write && f.locks.neverRangeLocked(n.ino)}
 }
 
 // Flush implements close(2). It can be called several times for one handle, because dup and fork make descriptors that
@@ -165,7 +147,7 @@ func (f *FS) opened(n *node, m Mode) Opened {
 // machine's journal, and a read on another mount waits until they are committed. If a background flush has failed, the
 // next Flush or Fsync of each handle returns that error.
 func (f *FS) Flush(ctx context.Context, id Handle) error {
-	h, err := f.handle(id)
+	h, err := f.files.handle(id)
 	if err != nil || h.n == nil {
 		return err
 	}
@@ -176,7 +158,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	if h.mode.Write {
 		defer f.origins.Closes(threadOf(ctx), uint64(id))
 	}
-	if h.mode.Write && f.delay(n) {
+	if h.mode.Write && f.delayed.add(n) {
 		return h.report(nil)
 	}
 	clean := !n.unflushed()
@@ -202,7 +184,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 
 // Fsync flushes the file now and syncs its bytes on their peers, including bytes that other mounts have written.
 func (f *FS) Fsync(ctx context.Context, id Handle) error {
-	h, err := f.handle(id)
+	h, err := f.files.handle(id)
 	if err != nil || h.n == nil {
 		return err
 	}
@@ -249,10 +231,10 @@ func (h *handle) report(err error) error {
 // have written through a memory map after its last close. Release flushes such bytes in the background.
 func (f *FS) Release(id Handle) {
 	f.origins.Released(uint64(id))
-	f.mu.Lock()
-	h := f.handles[id]
-	delete(f.handles, id)
-	f.mu.Unlock()
+	f.files.mu.Lock()
+	h := f.files.handles[id]
+	delete(f.files.handles, id)
+	f.files.mu.Unlock()
 	if h == nil {
 		return
 	}
@@ -261,13 +243,13 @@ func (f *FS) Release(id Handle) {
 	if n == nil {
 		return
 	}
-	defer f.unpin(n)
-	f.closeLocks(id, h)
+	defer f.files.unpin(n)
+	f.locks.closeLocks(id, h)
 	if h.mode.Write {
 		n.mu.Lock()
 		n.writers--
 		n.mu.Unlock()
-		if f.delay(n) {
+		if f.delayed.add(n) {
 			return
 		}
 	}
@@ -285,10 +267,10 @@ func (f *FS) Release(id Handle) {
 
 // Opened returns the inodes of all open files and directories.
 func (f *FS) Opened() []meta.Ino {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	open := make(map[meta.Ino]bool, len(f.handles))
-	for _, h := range f.handles {
+	f.files.mu.Lock()
+	defer f.files.mu.Unlock()
+	open := make(map[meta.Ino]bool, len(f.files.handles))
+	for _, h := range f.files.handles {
 		if h.n != nil {
 			open[h.n.ino] = true
 		} else {
@@ -302,10 +284,10 @@ func (f *FS) Opened() []meta.Ino {
 // deleted yet.
 func (f *FS) OpenOrphans() []meta.Ino {
 	var out []meta.Ino
-	nodes := f.pinAll()
+	nodes := f.files.pinAll()
 	err := f.newest(func(v meta.View) error {
 		for _, n := range nodes {
-			if st, err := v.Stat(n.ino); err == nil && st.Nlink == 0 && !f.forgetIfUnused(n) {
+			if st, err := v.Stat(n.ino); err == nil && st.Nlink == 0 && !f.files.forgetIfUnused(n) {
 				n.nameless.CompareAndSwap(false, f.locks.unconfirmed.Load() == nil)
 				out = append(out, n.ino)
 			}
@@ -316,7 +298,7 @@ func (f *FS) OpenOrphans() []meta.Ino {
 		if err != nil { // the state is unreadable, so protect every inode that is in use
 			out = append(out, n.ino)
 		}
-		f.unpin(n)
+		f.files.unpin(n)
 	}
 	return out
 }

@@ -15,8 +15,8 @@ type Opener struct {
 
 // Openers lists the opens of ino in this mount, in any order.
 func (f *FS) Openers(ino meta.Ino) (all []Opener) {
-	f.mu.Lock()
-	for _, h := range f.handles {
+	f.files.mu.Lock()
+	for _, h := range f.files.handles {
 		switch {
 		case h.n != nil && h.n.ino == ino:
 			all = append(all, Opener{h.mode.PID, h.mode.Read, h.mode.Write})
@@ -24,7 +24,7 @@ func (f *FS) Openers(ino meta.Ino) (all []Opener) {
 			all = append(all, Opener{Read: true})
 		}
 	}
-	f.mu.Unlock()
+	f.files.mu.Unlock()
 	for i := range all {
 		if all[i].PID != 0 {
 			all[i].PID = cmp.Or(origin.Describe(all[i].PID).ID, all[i].PID)

@@ -39,8 +39,8 @@ func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, l writeback.Overlay
 // overlay returns the attributes with this mount's uncommitted changes added. viewIndex is the log index of the view
 // from which the attributes were read. If there are such changes, the kernel must not cache the result.
 func (f *FS) overlay(ctx context.Context, a Attr, viewIndex uint64) (Attr, error) {
-	if n := f.pinExisting(a.Inode.Ino); n != nil {
-		defer f.unpin(n)
+	if n := f.files.pinExisting(a.Inode.Ino); n != nil {
+		defer f.files.unpin(n)
 		if err := n.waitUntil(ctx, func() bool { return n.addChanges(&a, viewIndex) }); err != nil {
 			return a, err
 		}
@@ -51,8 +51,8 @@ func (f *FS) overlay(ctx context.Context, a Attr, viewIndex uint64) (Attr, error
 
 // tryOverlay is like overlay, but returns false instead of waiting.
 func (f *FS) tryOverlay(a Attr, at uint64) (over Attr, ok bool) {
-	if n := f.pinExisting(a.Inode.Ino); n != nil {
-		defer f.unpin(n)
+	if n := f.files.pinExisting(a.Inode.Ino); n != nil {
+		defer f.files.unpin(n)
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if !n.addChanges(&a, at) {

@@ -34,6 +34,8 @@ type stretch struct {
 
 // pushing has the state of all pushes.
 type pushing struct {
+	fs *FS
+
 	mu     sync.Mutex
 	heat   heat[stretch]
 	active int
@@ -41,64 +43,64 @@ type pushing struct {
 }
 
 // takeBuffer returns a buffer for a push, or nil if there are too many pushes.
-func (p *pushing) takeBuffer() []byte {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.active == pushMax {
+func (ps *pushing) takeBuffer() []byte {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.active == pushMax {
 		return nil
 	}
-	p.active++
-	if n := len(p.free); n > 0 {
-		b := p.free[n-1]
-		p.free = p.free[:n-1]
+	ps.active++
+	if n := len(ps.free); n > 0 {
+		b := ps.free[n-1]
+		ps.free = ps.free[:n-1]
 		return b
 	}
 	return make([]byte, pushBytes)
 }
 
 // putBuffer returns a buffer. Free buffers are kept only while other pushes are in progress.
-func (p *pushing) putBuffer(b []byte) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.free = append(p.free, b)
-	if p.active--; p.active == 0 {
-		p.free = nil
+func (ps *pushing) putBuffer(b []byte) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.free = append(ps.free, b)
+	if ps.active--; ps.active == 0 {
+		ps.free = nil
 	}
 }
 
 // noteScattered counts a small read that is not sequential. After pushReads such reads, their stretch is pushed.
-func (f *FS) noteScattered(h *handle, off int64, size int) {
-	if f.o.Pusher == nil || h.mode.Uncached || !f.small(size) || h.seq.proven() {
+func (ps *pushing) noteScattered(h *handle, off int64, size int) {
+	if ps.fs.o.Pusher == nil || h.mode.Uncached || !ps.fs.small(size) || h.seq.proven() {
 		return
 	}
 	s := stretch{h.n.ino, off / pushBytes}
-	f.pushing.mu.Lock()
-	hot := f.pushing.heat.read(s, pushReads)
-	f.pushing.mu.Unlock()
+	ps.mu.Lock()
+	hot := ps.heat.read(s, pushReads)
+	ps.mu.Unlock()
 	if hot {
-		f.tasks.start(func() { f.push(s) })
+		ps.fs.tasks.start(func() { ps.push(s) })
 	}
 }
 
 // push puts the whole pages of a stretch into the kernel's cache, unless there are too many pushes or programs here may
 // write the file.
-func (f *FS) push(s stretch) {
-	buf := f.pushing.takeBuffer()
+func (ps *pushing) push(s stretch) {
+	buf := ps.takeBuffer()
 	if buf == nil {
 		return
 	}
-	defer f.pushing.putBuffer(buf)
-	f.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
+	defer ps.putBuffer(buf)
+	ps.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
 		h := &handle{n: n, mode: Mode{Read: true, NoAtime: true}, seq: sequence{next: math.MinInt64 / 2}}
-		got, err := f.readUnder(ctx, h, s.n*pushBytes, buf, nil)
-		return s.n * pushBytes, buf[:got-got%f.o.PageBytes], err
+		got, err := ps.fs.readUnder(ctx, h, s.n*pushBytes, buf, nil)
+		return s.n * pushBytes, buf[:got-got%ps.fs.o.PageBytes], err
 	})
 }
 
 // pushWith pushes the whole pages that read returns, unless programs here may write the file.
-func (f *FS) pushWith(ino meta.Ino, read func(context.Context, *node) (off int64, p []byte, err error)) {
-	n := f.pin(ino) // keep the node even if the file is closed, so that a new writer finds this push
-	defer f.unpin(n)
+func (ps *pushing) pushWith(ino meta.Ino, read func(context.Context, *node) (off int64, p []byte, err error)) {
+	n := ps.fs.files.pin(ino) // keep the node even if the file is closed, so that a new writer finds this push
+	defer ps.fs.files.unpin(n)
 	wanted, ok := n.beginPush()
 	if !ok {
 		return
@@ -106,9 +108,9 @@ func (f *FS) pushWith(ino meta.Ino, read func(context.Context, *node) (off int64
 	defer n.endPush()
 	ctx, cancel := progress.WithPatience(wanted, aheadWait)
 	defer cancel()
-	err := f.o.Pusher.Push(ino, func() (int64, []byte, error) { return read(ctx, n) })
+	err := ps.fs.o.Pusher.Push(ino, func() (int64, []byte, error) { return read(ctx, n) })
 	if err != nil {
-		f.o.Log.Debug("cannot push pages into the kernel's cache", "ino", ino, "err", err)
+		ps.fs.o.Log.Debug("cannot push pages into the kernel's cache", "ino", ino, "err", err)
 	}
 }
 

@@ -29,6 +29,8 @@ const (
 
 // charges is the account of this mount's writes below directories with a limit on bytes.
 type charges struct {
+	fs *FS
+
 	turn     chan struct{} // a lock for settling
 	settled  atomic.Uint64 // how often charges were lowered; changed under mu
 	unlogged atomic.Uint64 // changes of files without a name that the log index may not show
@@ -50,8 +52,8 @@ type charge struct {
 	writing int64 // the part of bytes that is not in the file's buffer yet
 }
 
-func newCharges() charges {
-	return charges{turn: make(chan struct{}, 1), files: map[meta.Ino]*charge{}, dirs: map[meta.Ino]int64{},
+func newCharges(f *FS) charges {
+	return charges{fs: f, turn: make(chan struct{}, 1), files: map[meta.Ino]*charge{}, dirs: map[meta.Ino]int64{},
 		nameless: map[meta.Ino]*nameless{}}
 }
 
@@ -92,11 +94,10 @@ func (c *charges) add(ino meta.Ino, quotas []meta.Quota, bytes int64) {
 }
 
 // written ends a write for which bytes were charged.
-func (f *FS) written(ino meta.Ino, bytes int64) {
+func (c *charges) written(ino meta.Ino, bytes int64) {
 	if bytes == 0 {
 		return
 	}
-	c := &f.charges
 	c.mu.Lock()
 	c.files[ino].writing -= bytes
 	due := c.fresh >= settleEvery && len(c.turn) == 0
@@ -105,28 +106,27 @@ func (f *FS) written(ino meta.Ino, bytes int64) {
 	}
 	c.mu.Unlock()
 	if due {
-		f.settleLater()
+		c.settleLater()
 	}
 }
 
-func (f *FS) settleLater() {
-	f.tasks.run(func() {
+func (c *charges) settleLater() {
+	c.fs.tasks.run(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), logWaitMax)
 		defer cancel()
-		_ = f.settle(ctx, nil) // after an error the charges stay, and a later write settles them
+		_ = c.settle(ctx, nil) // after an error the charges stay, and a later write settles them
 	})
 }
 
 // chargeWrite returns fault.Quota unless the quotas of n have room for a write; off may be AtEnd. Otherwise it returns
-// the charge, which the caller must pass to FS.written.
-func (f *FS) chargeWrite(ctx context.Context, n *node, off, size int64) (int64, error) {
-	return f.checkQuotas(ctx, n, off, size, true)
+// the charge, which the caller must pass to charges.written.
+func (c *charges) chargeWrite(ctx context.Context, n *node, off, size int64) (int64, error) {
+	return c.checkQuotas(ctx, n, off, size, true)
 }
 
 // checkQuotas returns fault.Quota unless the quotas of n have room for the holes in a range. If write is true, it also
 // charges the file.
-func (f *FS) checkQuotas(ctx context.Context, n *node, off, size int64, write bool) (charged int64, err error) {
-	c := &f.charges
+func (c *charges) checkQuotas(ctx context.Context, n *node, off, size int64, write bool) (charged int64, err error) {
 	from, end := extent.Floor(off), extent.Ceil(off+size)
 	need := end - from
 	if off == AtEnd {
@@ -135,7 +135,7 @@ func (f *FS) checkQuotas(ctx context.Context, n *node, off, size int64, write bo
 	exact := off == AtEnd // need cannot be lowered
 	for full, crowded := 0, 0; ; {
 		seen := c.settled.Load()
-		quotas, err := f.byteQuotas(ctx, n)
+		quotas, err := c.byteQuotas(ctx, n)
 		if err != nil || len(quotas) == 0 {
 			return 0, err
 		}
@@ -154,22 +154,22 @@ func (f *FS) checkQuotas(ctx context.Context, n *node, off, size int64, write bo
 			return charged, nil
 		case stale:
 		case over == nil:
-			if err := f.settleCrowded(ctx, crowded); err != nil {
+			if err := c.settleCrowded(ctx, crowded); err != nil {
 				return 0, err
 			}
 			crowded++
 		case !exact:
-			if need, err = f.holes(ctx, n.ino, from, end, 0); err != nil || need == 0 {
+			if need, err = c.fs.holes(ctx, n.ino, from, end, 0); err != nil || need == 0 {
 				return 0, err // an overwrite needs no room
 			}
 			exact = true
 		case final:
 			return 0, fault.New("vfs write", fault.Quota, "directory %d may hold %d bytes", over.Dir, over.MaxBytes)
 		default:
-			err := f.settle(ctx, func(file *charge) bool {
+			err := c.settle(ctx, func(file *charge) bool {
 				return slices.ContainsFunc(file.quotas, func(q meta.Quota) bool { return q.Dir == over.Dir })
 			})
-			if err != nil && (ctx.Err() != nil || f.o.CutOff() != nil) { // else a flush failed, and stays charged
+			if err != nil && (ctx.Err() != nil || c.fs.o.CutOff() != nil) { // else a flush failed, and stays charged
 				return 0, err
 			}
 			full, exact = full+1, off == AtEnd
@@ -178,14 +178,14 @@ func (f *FS) checkQuotas(ctx context.Context, n *node, off, size int64, write bo
 }
 
 // settleCrowded lowers charges that have reached chargedMax. Each further try does more.
-func (f *FS) settleCrowded(ctx context.Context, try int) error {
+func (c *charges) settleCrowded(ctx context.Context, try int) error {
 	if try == 0 {
-		return f.settle(ctx, nil)
+		return c.settle(ctx, nil)
 	}
 	if try > settleTries && !clock.Sleep(ctx, time.Millisecond) { // for writes that are under way
 		return fault.Because("wait for a flush", fault.EndOf(ctx), ctx.Err())
 	}
-	err := f.settle(ctx, func(*charge) bool { return true })
+	err := c.settle(ctx, func(*charge) bool { return true })
 	if try < settleTries { // the flushes of other files may have made room
 		return nil
 	}
@@ -193,18 +193,18 @@ func (f *FS) settleCrowded(ctx context.Context, try int) error {
 }
 
 // byteQuotas returns the quotas that limit the bytes of n.
-func (f *FS) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err error) {
+func (c *charges) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err error) {
 	var index uint64
-	unlogged := f.charges.unlogged.Load()
-	if f.o.Applied != nil {
-		index = f.o.Applied()
+	unlogged := c.unlogged.Load()
+	if c.fs.o.Applied != nil {
+		index = c.fs.o.Applied()
 		known := n.quotas.Load()
 		if known != nil && known.index == index && (known.unlogged == unlogged || len(known.list) == 0) {
 			return known.list, nil
 		}
 	}
 	var st meta.Inode
-	err = f.awaitNewest(ctx, func(v meta.View) (err error) {
+	err = c.fs.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(n.ino); err == nil {
 			quotas, err = v.QuotasOf(st)
 		}
@@ -212,9 +212,9 @@ func (f *FS) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err 
 		return err
 	})
 	if len(quotas) > 0 && st.Nlink == 0 {
-		err = f.noteNameless(st, quotas)
+		err = c.noteNameless(st, quotas)
 	} else if len(quotas) > 0 {
-		f.charges.named(n.ino)
+		c.named(n.ino)
 	}
 	if err != nil && !errors.Is(err, fault.NotExist) { // the flush reports a file that is gone
 		return nil, err
@@ -222,7 +222,7 @@ func (f *FS) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err 
 	known := &knownQuotas{index, unlogged, st.Tree, quotas}
 	n.quotas.Store(known)
 	if st.Nlink > 0 {
-		f.charges.newest.Store(known)
+		c.newest.Store(known)
 	}
 	return quotas, nil
 }
@@ -235,16 +235,15 @@ type knownQuotas struct {
 }
 
 // inheritQuotas saves a new file the reading of its quotas, if the last file has had the same.
-func (f *FS) inheritQuotas(n *node, st meta.Inode) {
-	if known := f.charges.newest.Load(); known != nil && known.tree == st.Tree && st.Nlink > 0 {
+func (c *charges) inheritQuotas(n *node, st meta.Inode) {
+	if known := c.newest.Load(); known != nil && known.tree == st.Tree && st.Nlink > 0 {
 		n.quotas.Store(known)
 	}
 }
 
 // settle lowers the charges to the bytes that the state lacks, and brings queued removals into the state. It first
 // flushes the files that the function flush selects; that function may be nil.
-func (f *FS) settle(ctx context.Context, flush func(*charge) bool) (failed error) {
-	c := &f.charges
+func (c *charges) settle(ctx context.Context, flush func(*charge) bool) (failed error) {
 	select {
 	case c.turn <- struct{}{}:
 		defer func() { <-c.turn }()
@@ -264,26 +263,26 @@ func (f *FS) settle(ctx context.Context, flush func(*charge) bool) (failed error
 	c.fresh = 0
 	c.mu.Unlock()
 	if flush != nil {
-		f.FlushClosed() // many at a time
+		c.fs.FlushClosed() // many at a time
 	}
 	for i, r := range refunds {
-		n := f.pinExisting(r.ino)
+		n := c.fs.files.pinExisting(r.ino)
 		if n == nil {
 			continue
 		}
 		if r.flush && n.unflushed() {
-			failed = cmp.Or(failed, f.flushNode(ctx, n, flushOptions{skipRelease: true}))
+			failed = cmp.Or(failed, c.fs.flushNode(ctx, n, flushOptions{skipRelease: true}))
 		}
-		refunds[i].bytes -= min(r.bytes, f.growth(n))
-		f.unpin(n)
+		refunds[i].bytes -= min(r.bytes, c.growth(n))
+		c.fs.files.unpin(n)
 	}
-	news := f.namelessNews(true)
-	if f.delegations != nil {
-		if err := f.delegations.WaitLogged(ctx); err != nil {
+	news := c.namelessNews(true)
+	if c.fs.delegations != nil {
+		if err := c.fs.delegations.WaitLogged(ctx); err != nil {
 			return err
 		}
 	}
-	if err := f.countNameless(ctx, news); err != nil {
+	if err := c.countNameless(ctx, news); err != nil {
 		return err
 	}
 	c.mu.Lock()
@@ -299,12 +298,12 @@ func (f *FS) settle(ctx context.Context, flush func(*charge) bool) (failed error
 }
 
 // growth returns the bytes by which the uncommitted writes of n will raise its blocks, or more.
-func (f *FS) growth(n *node) (bytes int64) {
+func (c *charges) growth(n *node) (bytes int64) {
 	if !n.unflushed() {
 		return 0
 	}
-	merges := f.merged.of(n.ino)
-	err := f.newest(func(v meta.View) error {
+	merges := c.fs.merged.of(n.ino)
+	err := c.fs.newest(func(v meta.View) error {
 		st, err := v.Stat(n.ino)
 		if err != nil {
 			return err
@@ -313,11 +312,11 @@ func (f *FS) growth(n *node) (bytes int64) {
 		if err != nil {
 			return err
 		}
-		then, err := f.blocksOf(v, st)
+		then, err := c.fs.blocksOf(v, st)
 		bytes = int64(then-now) * blockstore.Size
 		return err
 	})
-	if err != nil || merges != f.merged.of(n.ino) {
+	if err != nil || merges != c.fs.merged.of(n.ino) {
 		return math.MaxInt64
 	}
 	return bytes
@@ -325,15 +324,15 @@ func (f *FS) growth(n *node) (bytes int64) {
 
 // flushBeforeCrossing commits a file that is about to get a name below another quota, so that the log checks the quota
 // with all of the file's bytes.
-func (f *FS) flushBeforeCrossing(ctx context.Context, ino, dir meta.Ino) error {
-	n := f.pinExisting(ino)
+func (c *charges) flushBeforeCrossing(ctx context.Context, ino, dir meta.Ino) error {
+	n := c.fs.files.pinExisting(ino)
 	if n == nil {
 		return nil
 	}
-	defer f.unpin(n)
+	defer c.fs.files.unpin(n)
 	crosses := false
 	if n.unflushed() {
-		_ = f.newest(func(v meta.View) error { // the op reports errors
+		_ = c.fs.newest(func(v meta.View) error { // the op reports errors
 			file, _ := v.Stat(ino)
 			to, err := v.Stat(dir)
 			crosses = to.Tree != 0 && (file.Tree != to.Tree || file.Nlink == 0)
@@ -343,7 +342,7 @@ func (f *FS) flushBeforeCrossing(ctx context.Context, ino, dir meta.Ino) error {
 	if !crosses {
 		return nil
 	}
-	return f.flushNode(ctx, n, flushOptions{skipRelease: true})
+	return c.fs.flushNode(ctx, n, flushOptions{skipRelease: true})
 }
 
 // limit makes s describe the quotas with the least room.

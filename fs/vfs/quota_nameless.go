@@ -23,20 +23,19 @@ type nameless struct {
 
 // noteNameless remembers a file without a name before its first write. It adds the bytes that the log has refused to
 // count to the quotas.
-func (f *FS) noteNameless(st meta.Inode, quotas []meta.Quota) (err error) {
+func (c *charges) noteNameless(st meta.Inode, quotas []meta.Quota) (err error) {
 	file := &nameless{}
 	for again := st.Parent == 0; again && err == nil; { // it had a name
-		merges := f.merged.of(st.Ino)
-		err = f.newest(func(v meta.View) error {
+		merges := c.fs.merged.of(st.Ino)
+		err = c.fs.newest(func(v meta.View) error {
 			now, err := v.Stat(st.Ino)
 			if err == nil {
-				file.exempt, err = f.blocksOf(v, now)
+				file.exempt, err = c.fs.blocksOf(v, now)
 			}
 			return err
 		})
-		again = merges != f.merged.of(st.Ino)
+		again = merges != c.fs.merged.of(st.Ino)
 	}
-	c := &f.charges
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if known := c.nameless[st.Ino]; known == nil && err == nil {
@@ -58,15 +57,14 @@ func (c *charges) named(ino meta.Ino) {
 
 // namelessNews returns what the log must learn. With again, that includes the counted files that were written since:
 // the mount that had asked first may have closed them.
-func (f *FS) namelessNews(again bool) (op meta.CountNameless) {
-	c := &f.charges
+func (c *charges) namelessNews(again bool) (op meta.CountNameless) {
 	c.mu.Lock()
 	files := slices.Collect(maps.Keys(c.nameless))
 	c.mu.Unlock()
 	if len(files) == 0 {
 		return op
 	}
-	open := f.Opened()
+	open := c.fs.Opened()
 	slices.Sort(open)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,7 +76,7 @@ func (f *FS) namelessNews(again bool) (op meta.CountNameless) {
 			op.Closed = append(op.Closed, ino)
 		case !isOpen:
 			delete(c.nameless, ino)
-		case !file.counted || file.session != f.session.Load() || again && c.files[ino] != nil:
+		case !file.counted || file.session != c.fs.session.Load() || again && c.files[ino] != nil:
 			op.Open, file.asked = append(op.Open, meta.Growing{Ino: ino, Exempt: file.exempt}), true
 		}
 	}
@@ -86,13 +84,13 @@ func (f *FS) namelessNews(again bool) (op meta.CountNameless) {
 }
 
 // countNameless tells the log the news. The caller has the turn to settle, and the log has all queued ops.
-func (f *FS) countNameless(ctx context.Context, news meta.CountNameless) error {
-	c, session := &f.charges, f.session.Load()
+func (c *charges) countNameless(ctx context.Context, news meta.CountNameless) error {
+	session := c.fs.session.Load()
 	for len(news.Open)+len(news.Closed) > 0 {
 		op := meta.CountNameless{Open: news.Open[:min(len(news.Open), meta.NamelessMax)],
 			Closed: news.Closed[:min(len(news.Closed), meta.NamelessMax)]}
 		news.Open, news.Closed = news.Open[len(op.Open):], news.Closed[len(op.Closed):]
-		_, err := f.store.Apply(ctx, op)
+		_, err := c.fs.store.Apply(ctx, op)
 		refused := errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission)
 		if err != nil && !refused {
 			return err
@@ -113,8 +111,8 @@ func (f *FS) countNameless(ctx context.Context, news meta.CountNameless) error {
 }
 
 // checkNameless lets other mounts see such files, and their end.
-func (f *FS) checkNameless() {
-	if news := f.namelessNews(false); len(news.Open)+len(news.Closed) > 0 && len(f.charges.turn) == 0 {
-		f.settleLater()
+func (c *charges) checkNameless() {
+	if news := c.namelessNews(false); len(news.Open)+len(news.Closed) > 0 && len(c.turn) == 0 {
+		c.settleLater()
 	}
 }

@@ -27,7 +27,7 @@ func (f *FS) Read(ctx context.Context, id Handle, off int64, p []byte) (int, err
 // ReadLending is Read, but may add some of the bytes to loan instead of p. The caller must return the loan, also after
 // an error.
 func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, loan *Loan) (int, error) {
-	h, err := f.handle(id)
+	h, err := f.files.handle(id)
 	if err != nil {
 		return 0, err
 	}
@@ -43,11 +43,11 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 	}
 	if done, err := f.readDirty(ctx, n, off, p); done || err != nil {
 		if err == nil && !h.mode.NoAtime {
-			f.noteDirtyAccess(n)
+			f.accessed.noteDirty(n)
 		}
 		return len(p), err
 	}
-	f.noteScattered(h, off, len(p))
+	f.pushing.noteScattered(h, off, len(p))
 	return f.readUnder(ctx, h, off, p, loan)
 }
 
@@ -94,7 +94,7 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 		if err != nil {
 			return 0, asStale(err)
 		}
-		if err := f.mayShow(ctx, h, &st); err != nil {
+		if err := f.locks.mayShow(ctx, h, &st); err != nil {
 			return 0, err
 		}
 		over, err := f.overlayOf(ctx, n, at, st, off, int64(len(p)))
@@ -120,7 +120,7 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 		}
 		if err == nil {
 			if !h.mode.NoAtime {
-				f.noteFileAccess(n, st, at)
+				f.accessed.noteFile(n, st, at)
 			}
 			return got, nil
 		}
@@ -171,7 +171,7 @@ func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []b
 	steady, narrow := h.seq.steady()
 	var then afterFetch
 	if narrow && f.o.Pusher != nil && !h.mode.Uncached {
-		then = func(e extent.Extent, x *fetched) { f.pushStep(h, e, x) }
+		then = func(e extent.Extent, x *fetched) { f.pushing.pushStep(h, e, x) }
 	}
 	// A read of this peer's own disk waits less, so reading it ahead must be more likely to pay.
 	readAhead := func(e extent.Extent) {

@@ -13,8 +13,8 @@ import (
 // waits for other mounts: a front checks rights with it, while the kernel holds locks for the request. It may fail with
 // fault.Stale.
 func (f *FS) Access(ctx context.Context, ino meta.Ino) (st meta.Inode, list acl.ACL, err error) {
-	n := f.pin(ino)
-	defer f.unpin(n)
+	n := f.files.pin(ino)
+	defer f.files.unpin(n)
 	if st, err = f.localAttrs(ctx, n); err != nil || st.Special&meta.HasAccessACL == 0 {
 		return st, nil, asStale(err)
 	}

@@ -30,22 +30,22 @@ func (f *FS) Run(ctx context.Context) error {
 				f.tasks.run(f.sendEnds)
 			}
 			ends.Rest(!ending && !f.delayed.any())
-			f.flushDelayed()
+			f.delayed.flushDue()
 		case <-idle.C:
 			f.flushIdle(f.o.Now())
 			f.checkSpace()
-			f.checkNameless()
+			f.charges.checkNameless()
 			if f.locks.anyUnlocks() {
-				f.tasks.run(f.sendQueuedUnlocks)
+				f.tasks.run(f.locks.sendQueuedUnlocks)
 			}
 			if len(f.reserved.kinds()) > 0 {
-				f.tasks.run(f.expireReservations)
+				f.tasks.run(f.reserved.expire)
 			}
 			if slices.ContainsFunc(f.inherited.liveOrphans(), ownerless) && f.o.CutOff() == nil {
 				f.tasks.run(func() { f.endOrphans(ownerless) })
 			}
 			if f.accessed.some.Load() {
-				f.tasks.run(f.sendAccessed)
+				f.tasks.run(f.accessed.send)
 			}
 		case <-ctx.Done():
 			f.FlushAll(context.WithoutCancel(ctx))
@@ -61,7 +61,7 @@ func (f *FS) flushIdle(now time.Time) {
 	if f.o.CutOff() != nil {
 		return // no commit can succeed, so a flush would only leave orphaned extents
 	}
-	for _, n := range f.pinAll() {
+	for _, n := range f.files.pinAll() {
 		f.forgetReleased(n)
 		n.mu.Lock()
 		due, failing := n.file.Due(now, f.o.Idle)
@@ -74,14 +74,14 @@ func (f *FS) flushIdle(now time.Time) {
 		case due:
 			f.background(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) })
 		}
-		f.unpin(n)
+		f.files.unpin(n)
 	}
 }
 
 // abandon drops the uncommitted bytes of a closed file whose flushes keep failing. It reports whether it did.
 func (f *FS) abandon(n *node) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.files.mu.Lock()
+	defer f.files.mu.Unlock()
 	f.lockNode(n)
 	defer f.unlockNode(n)
 	bytes := n.file.Cost()
@@ -98,12 +98,12 @@ func (f *FS) abandon(n *node) bool {
 // FlushAll flushes every file, and ends the delegations that closed files no longer need. If the flush of a file fails,
 // the next close or fsync of that file reports the error.
 func (f *FS) FlushAll(ctx context.Context) {
-	for _, n := range f.pinAll() {
+	for _, n := range f.files.pinAll() {
 		_ = f.flushNode(ctx, n, flushOptions{endDelegation: !f.inNewDir(n) && !f.inOldDir(n)})
-		f.unpin(n)
+		f.files.unpin(n)
 	}
 	f.sendEnds()
-	f.sendAccessed()
+	f.accessed.send()
 	if f.delegations != nil {
 		ctx, cancel := context.WithTimeout(ctx, logWaitMax)
 		defer cancel()

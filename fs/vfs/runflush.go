@@ -111,7 +111,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 // next try ends the flush.
 func (f *FS) mayCommit(ctx context.Context, t *flushRun) error {
 	if f.locks.protects(t.n.ino) {
-		if err := f.awaitConfirmed(ctx); err != nil {
+		if err := f.locks.awaitConfirmed(ctx); err != nil {
 			return err
 		}
 	}
@@ -183,7 +183,7 @@ func (f *FS) afterFlush(n *node, e writeback.End) error {
 	f.forgetReleased(n)
 	switch {
 	case e.Dropped:
-		f.breakHandles(n.ino)
+		f.files.breakHandles(n.ino)
 		f.o.Log.Error("flush failed; its bytes are dropped", "ino", n.ino, "err", e.Err)
 	case e.Err != nil:
 		f.o.Log.Warn("flush failed; the bytes stay in memory", "ino", n.ino, "err", e.Err)

@@ -13,7 +13,7 @@ import (
 // counts as a hole. It returns fault.NotExist if there is none, and for a negative offset, like local file systems. It
 // first flushes the file and waits for the release: then the map has all bytes.
 func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, error) {
-	h, err := f.handle(id)
+	h, err := f.files.handle(id)
 	if err != nil {
 		return 0, err
 	}

@@ -128,8 +128,8 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 		return a, b
 	}
 	session, since := pair()
-	n := f.pin(ino)
-	defer f.unpin(n)
+	n := f.files.pin(ino)
+	defer f.files.unpin(n)
 	_, droppedBefore := f.unreported.Load(ino)
 	var st meta.Inode
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {

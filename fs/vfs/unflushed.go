@@ -11,11 +11,11 @@ func (f *FS) Dirty() int64 { return f.dirty.Load() }
 
 // Unflushed reports whether ino has uncommitted changes of this mount.
 func (f *FS) Unflushed(ino meta.Ino) bool {
-	n := f.pinExisting(ino)
+	n := f.files.pinExisting(ino)
 	if n == nil {
 		return false
 	}
-	defer f.unpin(n)
+	defer f.files.unpin(n)
 	return n.unflushed()
 }
 
@@ -25,11 +25,11 @@ func (f *FS) AnyUnflushed() bool { return len(f.AllUnflushed()) > 0 }
 // AllUnflushed returns the files with uncommitted changes of this mount.
 func (f *FS) AllUnflushed() map[meta.Ino]bool {
 	inos := map[meta.Ino]bool{}
-	for _, n := range f.pinAll() {
+	for _, n := range f.files.pinAll() {
 		if n.unflushed() {
 			inos[n.ino] = true
 		}
-		f.unpin(n)
+		f.files.unpin(n)
 	}
 	return inos
 }
@@ -37,27 +37,27 @@ func (f *FS) AllUnflushed() map[meta.Ino]bool {
 // InUse reports whether ino is open or has uncommitted changes. fs/delegate ends the delegation of such a file only if
 // the file itself is recalled.
 func (f *FS) InUse(ino meta.Ino) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.nodes[ino] != nil || f.reserved.has(ino)
+	f.files.mu.Lock()
+	defer f.files.mu.Unlock()
+	return f.files.nodes[ino] != nil || f.reserved.has(ino)
 }
 
 // Refused is called when the log refuses a change of ino after the program was told that it had succeeded. If ino is a
 // file, its next close or fsync returns err. If it is a directory, its next fsync does. 0 stands for all open files.
 func (f *FS) Refused(ino meta.Ino, err error) {
 	if ino == 0 {
-		for _, ino := range f.openForWriting() {
+		for _, ino := range f.files.openForWriting() {
 			f.Refused(ino, err)
 		}
 		return
 	}
 	f.refusals.add(ino, err)
-	n := f.pinExisting(ino)
+	n := f.files.pinExisting(ino)
 	if n == nil {
 		return
 	}
 	f.reportError(n, err)
-	f.unpin(n)
+	f.files.unpin(n)
 }
 
 // reportError reports err to every open handle of n: the next close or fsync returns it.

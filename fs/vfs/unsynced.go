@@ -111,8 +111,8 @@ func (f *FS) unsyncedSince(n *node) (since uint64, here writeback.Unsynced, comm
 
 // syncRecent syncs what this mount has written to ino lately.
 func (f *FS) syncRecent(ctx context.Context, ino meta.Ino) error {
-	if n := f.pinExisting(ino); n != nil {
-		defer f.unpin(n)
+	if n := f.files.pinExisting(ino); n != nil {
+		defer f.files.unpin(n)
 		if n.unflushed() {
 			if err := f.flushNode(ctx, n, flushOptions{sync: true}); err != nil {
 				return err

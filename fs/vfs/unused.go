@@ -2,8 +2,8 @@ package vfs
 
 // Unused reports whether no program has a file or directory open or locked, and no bytes wait for a flush.
 func (f *FS) Unused() bool {
-	f.mu.Lock()
-	open := len(f.handles)
-	f.mu.Unlock()
+	f.files.mu.Lock()
+	open := len(f.files.handles)
+	f.files.mu.Unlock()
 	return open == 0 && !f.AnyUnflushed() && !f.locks.anyUnlocks() && len(f.reserved.kinds()) == 0
 }

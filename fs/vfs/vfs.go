@@ -35,12 +35,15 @@
 //     (journal.go). The flush follows a tenth of a second later, or when another mount recalls the file (delay.go).
 //     Such delayed flushes of many files share their requests to the peers (flushbatch.go).
 //
+// FS has the calls of the mount. Parts with a state of their own have their own types: openFiles (nodes and handles),
+// locker and reservations (file locks), charges (quotas), accessed (atimes), delayedFlushes, ahead and pushing.
+//
 // The table shows the lock order, outer first. node.turn is held while a flush takes bytes from the buffer, and during
 // a whole truncation. The other locks are mutexes. No mutex is held during a call of the interfaces meta.Store, Blocks
 // and Coherence.
 //
 //	node.turn             a one-slot channel: the order of flushes and truncations of one file
-//	  FS.mu               tables of nodes and handles
+//	  openFiles.mu        tables of nodes and handles
 //	    node.mu           one file's state
 //	      ahead.mu, endings.mu, locks.mu, pushing.mu
 //
@@ -367,16 +370,12 @@ type FS struct {
 	charges    charges
 	records    atomic.Uint64 // number of the newest journal record
 	merged     mergeCounters
-	locks      locks
+	locks      locker
 	reserved   reservations
 	accessed   accessed
 	origins    *origin.Tracker
 	inherited  inheritance
-
-	mu      sync.Mutex
-	nodes   map[meta.Ino]*node
-	handles map[Handle]*handle
-	last    Handle
+	files      openFiles
 }
 
 // New returns a file system on metadata m and blocks b. c decides which state of the metadata may answer a request.
@@ -387,14 +386,13 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	}
 	f := &FS{
 		store: m, proposer: o.Proposer, delegations: o.Delegations, blocks: b, coh: c, o: o,
-		nodes:   map[meta.Ino]*node{},
-		handles: map[Handle]*handle{},
-		charges: newCharges(),
 		origins: origin.New(time.Now, origin.Describe),
 	}
-	f.locks = newLocks()
+	f.accessed.fs, f.delayed.fs, f.pushing.fs = f, f, f
+	f.files, f.charges = newOpenFiles(f), newCharges(f)
+	f.locks = locker{fs: f, locks: newLocks()}
 	f.locks.ledger = o.Ledger
-	f.reserved = reservations{all: map[lockKind]*reservation{}, contended: map[lockKind]time.Time{}}
+	f.reserved = reservations{fs: f, all: map[lockKind]*reservation{}, contended: map[lockKind]time.Time{}}
 	f.endNotes.inherit(o.Ledger)
 	f.endNotes.add(writerNote(o.Session))
 	f.sessions.Store(o.Session, nil)

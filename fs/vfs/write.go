@@ -31,17 +31,17 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 	n, err := f.writeHandle(ctx, id, off, p, killPriv)
 	// Even the readers of a database change its shared memory, and must go on while the mount is read-only.
 	if n < len(p) && !errors.Is(err, fault.ReadOnly) {
-		if h, _ := f.handle(id); h != nil && h.n != nil && !h.lost.Load() {
+		if h, _ := f.files.handle(id); h != nil && h.n != nil && !h.lost.Load() {
 			f.o.Log.Error("bytes dropped: mapped pages cannot be written", "ino", h.n.ino, "err", err)
 			f.failNextFsync(h.n.ino)
-			f.breakHandles(h.n.ino)
+			f.files.breakHandles(h.n.ino)
 		}
 	}
 	return n, err
 }
 
 func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
-	h, err := f.handle(id)
+	h, err := f.files.handle(id)
 	if err != nil {
 		return 0, err
 	}
@@ -100,11 +100,11 @@ func (f *FS) put(ctx context.Context, n *node, off int64, p []byte) error {
 	if err := f.makeRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil {
 		return err
 	}
-	charged, err := f.chargeWrite(ctx, n, off, int64(len(p)))
+	charged, err := f.charges.chargeWrite(ctx, n, off, int64(len(p)))
 	if err != nil {
 		return err
 	}
-	defer f.written(n.ino, charged)
+	defer f.charges.written(n.ino, charged)
 	if err := f.buffer(ctx, n, off, p); err != nil {
 		return err
 	}

@@ -134,8 +134,8 @@ func (f *FS) changeXattr(ctx context.Context, ino meta.Ino, name string, now met
 		return err
 	}
 	defer f.coh.Hold(true, ino)() // the kernel has locked a directory meanwhile; for files this has no effect
-	n := f.pin(ino)
-	defer f.unpin(n)
+	n := f.files.pin(ino)
+	defer f.files.unpin(n)
 	if set, ok := op.(meta.SetXattr); ok && f.setModeLocally(ctx, n, set) {
 		return nil
 	}

@@ -1,0 +1,143 @@
+package vfs
+
+import (
+	"maps"
+	"sync"
+
+	"dfs/fs/meta"
+	"dfs/fs/writeback"
+	"dfs/net/fault"
+)
+
+// openFiles has the handles of a mount, and the nodes of the inodes that are open, pinned or not yet flushed.
+type openFiles struct {
+	fs *FS
+
+	mu      sync.Mutex
+	nodes   map[meta.Ino]*node
+	handles map[Handle]*handle
+	last    Handle
+}
+
+func newOpenFiles(f *FS) openFiles {
+	return openFiles{fs: f, nodes: map[meta.Ino]*node{}, handles: map[Handle]*handle{}}
+}
+
+// pin returns the node of ino, and creates it if necessary. The node stays in openFiles.nodes at least until the caller
+// calls unpin.
+func (of *openFiles) pin(ino meta.Ino) *node {
+	of.mu.Lock()
+	defer of.mu.Unlock()
+	n := of.nodes[ino]
+	if n == nil {
+		n = &node{ino: ino, turn: make(chan struct{}, 1), file: writeback.File{Ino: ino}}
+		n.fsyncs.turn = make(chan struct{}, 1)
+		of.nodes[ino] = n
+	}
+	n.refs++
+	return n
+}
+
+// pinExisting is like pin, but returns nil if ino has no node.
+func (of *openFiles) pinExisting(ino meta.Ino) *node {
+	of.mu.Lock()
+	defer of.mu.Unlock()
+	n := of.nodes[ino]
+	if n != nil {
+		n.refs++
+	}
+	return n
+}
+
+// unpin undoes pin, and removes the node if it is unused and has no changes left. The node of a delegated file stays,
+// because it records the delegation. In a new delegated directory, FS.delegations has that record, so the node is
+// removed.
+func (of *openFiles) unpin(n *node) {
+	of.mu.Lock()
+	defer of.mu.Unlock()
+	n.refs--
+	if n.refs > 0 {
+		return
+	}
+	of.fs.ahead.forget(n.ino)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.created = nil
+	if n.file.Idle() && (!n.file.Delegated() || of.fs.delegations != nil && of.fs.delegations.InNewDir(n.ino)) {
+		delete(of.nodes, n.ino)
+		of.fs.o.Ledger.Remove(n.record)
+		n.record = nil
+	}
+}
+
+// forgetIfUnused forgets the delegation of n, whose file has no name, if nothing else but the caller's pin keeps n. It
+// reports whether it did. The delegation would otherwise last as long as that of the directory.
+func (of *openFiles) forgetIfUnused(n *node) bool {
+	of.mu.Lock()
+	defer of.mu.Unlock()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	unused := n.refs == 1 && n.file.Idle()
+	if unused {
+		n.file.EndDelegation()
+	}
+	return unused
+}
+
+// pinAll returns all nodes, pinned.
+func (of *openFiles) pinAll() []*node {
+	of.mu.Lock()
+	defer of.mu.Unlock()
+	out := make([]*node, 0, len(of.nodes))
+	for _, n := range of.nodes {
+		n.refs++
+		out = append(out, n)
+	}
+	return out
+}
+
+func (of *openFiles) newHandle(h *handle) Handle {
+	of.mu.Lock()
+	defer of.mu.Unlock()
+	of.last++
+	of.handles[of.last], h.record = h, of.fs.o.Ledger.Add(h.entry(of.last))
+	return of.last
+}
+
+func (of *openFiles) handle(id Handle) (*handle, error) {
+	of.mu.Lock()
+	defer of.mu.Unlock()
+	h := of.handles[id]
+	if h == nil {
+		return nil, fault.New("vfs", fault.Invalid, "handle %d is not open", id)
+	}
+	return h, nil
+}
+
+// failHandles makes handles fail from now on, because the locks taken through them are lost.
+func (of *openFiles) failHandles(ids []Handle) {
+	of.mu.Lock()
+	defer of.mu.Unlock()
+	for _, id := range ids {
+		if h := of.handles[id]; h != nil {
+			h.lost.Store(true)
+			h.record.Mark(lost, true)
+		}
+	}
+}
+
+func (of *openFiles) openForWriting() (inos []meta.Ino) {
+	for _, h := range of.writers() {
+		inos = append(inos, h.n.ino)
+	}
+	return inos
+}
+
+// writers returns the handles that can write.
+func (of *openFiles) writers() map[Handle]*handle {
+	of.mu.Lock()
+	defer of.mu.Unlock()
+	all := maps.Clone(of.handles)
+	maps.DeleteFunc(all, func(_ Handle, h *handle) bool { return !h.mode.Write || h.lost.Load() })
+	return all
+}
