@@ -24,7 +24,8 @@ func (r *rig) rival(t *testing.T) (fstest.Tree, meta.Store) {
 
 // The daemon dies after each of the entries that it proposes, from a late batch to the end of the rescue.
 func TestCrashAfterARefusalKeepsTheBytes(t *testing.T) {
-	for deed, entries := range map[string]int{"written": 2, "removed": 2, "reaped": 2, "name taken": 4} {
+	deeds := map[string]int{"written": 2, "removed": 2, "reaped": 2, "name taken": 4, "removed before the flush": 3}
+	for deed, entries := range deeds {
 		for n := 1; n <= entries; n++ {
 			t.Run(fmt.Sprint(deed, ", entry ", n), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { crashInRescue(t, deed, n) })
@@ -51,8 +52,11 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 	}
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
-	files.FlushAll(ended) // queues the commit
-	r.fs.Run(ended)       // this daemon makes no copies
+	queued := deed != "removed before the flush"
+	if queued {
+		files.FlushAll(ended)
+	}
+	r.fs.Run(ended) // this daemon makes no copies
 
 	top, two := r.rival(t)
 	written := deed == "written" || deed == "name taken"
@@ -76,6 +80,12 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 	r.log.mu.Lock()
 	r.log.carried, r.log.after, r.log.closed = step, func(meta.Op) { step() }, false
 	r.log.mu.Unlock()
+	if !queued {
+		go func() {
+			files.LoseDelegations()
+			files.FlushAll(ctx)
+		}()
+	}
 	<-dead
 	next := r.successor(dir)
 	redo(t, next, next.undone)

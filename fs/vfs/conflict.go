@@ -67,8 +67,32 @@ func (f *FS) rescue(ctx context.Context, t *flushRun, answer writeback.Answer) w
 	proposed, is := answer.(writeback.Proposed)
 	asked, _ := answer.(writeback.Asked)
 	gone, committed := stopped.Gone || proposed.Gone, is && proposed.Err == nil || asked.Happened
-	if !gone && !committed || t.rescued || !f.removedByOthers(t.n.ino) {
+	if !gone && !committed {
 		return answer
+	}
+	switch c, err := f.copyIfRemoved(ctx, t); {
+	case err == nil:
+	case !gone:
+		t.rescued = true
+		f.copyLater(c)
+	case is:
+		return unrescued(err)
+	default:
+		return writeback.Stopped{Err: err}
+	}
+	return answer
+}
+
+// unrescued returns the answer to a Propose with which the flush keeps its bytes, whatever the kind of err is.
+func unrescued(err error) writeback.Proposed {
+	return writeback.Proposed{Err: fault.New("vfs rescue", fault.Other, "%v", err)}
+}
+
+// copyIfRemoved copies the closed bytes of a flush once, if others have removed its file. With an error it returns the
+// unfinished copy.
+func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflict, error) {
+	if t.rescued || !f.removedByOthers(t.n.ino) {
+		return nil, nil
 	}
 	size := f.labelOf(t.n.ino).Size
 	if size == meta.SizeMax {
@@ -77,20 +101,14 @@ func (f *FS) rescue(ctx context.Context, t *flushRun, answer writeback.Answer) w
 	t.n.mu.Lock()
 	r, promised := t.n.file.Promised(t.flush, size)
 	t.n.mu.Unlock()
-	if t.rescued = true; !promised {
-		return answer
-	}
-	c := f.conflictOf(r)
-	if err := f.copyConflict(ctx, c); err != nil && gone {
-		t.rescued = false
-		if is {
-			return writeback.Proposed{Err: fault.New("vfs rescue", fault.Other, "%v", err)}
+	if promised {
+		c := f.conflictOf(r)
+		if err := f.copyConflict(ctx, c); err != nil {
+			return c, err
 		}
-		return writeback.Stopped{Err: err}
-	} else if err != nil {
-		f.copyLater(c)
 	}
-	return answer
+	t.rescued = true
+	return nil, nil
 }
 
 // Overtaken implements delegate.Options.Overtaken. The extents are copied, because their notes name the original file.

@@ -102,6 +102,9 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 		if err := f.mayCommit(ctx, t); err != nil {
 			return writeback.Proposed{Err: err}
 		}
+		if _, err := f.copyIfRemoved(ctx, t); err != nil { // first, because the commit ends the record in the journal
+			return unrescued(err)
+		}
 		return f.rescue(ctx, t, f.propose(ctx, t.n.ino, a))
 	}
 	return nil
