@@ -109,6 +109,14 @@ const (
 	Homes uint32 = 19
 
 	// Programs adds rules that keep files whole which programs change in place, such as databases.
+	//   - The state knows the unsynced ends of files: Commit.Grows, and the ops Fsynced, ReportEnd, CutEnd, PunchEnd.
+	//   - The locks of different machines on a mapped database conflict.
+	//   - Far peers keep a whole earlier state (meta.FarState), and the data shards of stripes.
+	//   - Inodes carry the identities to which shared links bind, and Rename names its user.
+	//   - Restricted members may create lost+found-UID, and conflict copies in the journal have a name and an owner.
+	//   - The state lists the refused ops of a batch until its sender has rescued their bytes.
+	//   - An absence records its log index.
+	//   - The removal of a disk counts on room from the trash.
 	Programs uint32 = 20
 
 	Newest = Programs // the highest level that this program understands
