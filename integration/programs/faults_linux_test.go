@@ -2,6 +2,7 @@ package programs
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -107,28 +108,37 @@ func sleep(h *home, m *machine, lasts time.Duration) {
 	h.cluster.Heal()
 }
 
-// fillDisks leaves the peers less than their reserve, so that the drive is full at once.
+// fillDrive copies a film to a nearly full drive. Writes could live on the trash for minutes, so fillDisks follows.
+func fillDrive(h *home, m *machine, lasts time.Duration) {
+	h.note("the %s fills the drive", m.name)
+	defer h.takeDisks(340 << 20)()
+	_ = h.writeFilm(m, 10*time.Second) // it runs out of either room or time
+	fillDisks(h, m, lasts)
+}
+
+// takeDisks allocates all but left bytes of both disks, which is cheaper than writing them.
+func (h *home) takeDisks(left int64) (release func()) {
+	take := func(d *harness.LoopDisk) *os.File {
+		f, err := os.Create(filepath.Join(d.Dir, "ballast"))
+		h.must(err)
+		h.must(os.Remove(f.Name()), unix.Fallocate(int(f.Fd()), 0, 0, max(1, d.Free(h.t)-left)))
+		return f
+	}
+	a, b := take(h.machines[0].disk), take(h.machines[1].disk)
+	return func() { h.must(a.Close(), b.Close()) }
+}
+
+func (h *home) writeFilm(m *machine, limit time.Duration) error {
+	return h.tool("timeout", fmt.Sprint(limit.Seconds()),
+		"dd", "if=/dev/urandom", "of="+m.Path("film"), "bs=1M", "oflag=append,dsync", "conv=notrunc")
+}
+
+// fillDisks leaves the peers less than their reserve.
 func fillDisks(h *home, m *machine, lasts time.Duration) {
 	h.note("other files fill both disks for %v", lasts)
-	h.fill(m, 230<<20, lasts)
-}
-
-// fillDrive leaves some room. The writes that find none take it from the trash, until that has no more.
-func fillDrive(h *home, m *machine, lasts time.Duration) {
-	h.note("the %s fills the drive for %v", m.name, lasts)
-	h.fill(m, 340<<20, lasts)
-}
-
-// fill takes all but left bytes of both disks, which is cheap, and then writes to the drive until it is full.
-func (h *home) fill(m *machine, left int64, lasts time.Duration) {
-	for _, each := range h.machines {
-		f, err := os.Create(filepath.Join(each.disk.Dir, "ballast"))
-		h.must(err)
-		defer f.Close() // frees the space
-		h.must(os.Remove(f.Name()), unix.Fallocate(int(f.Fd()), 0, 0, each.disk.Free(h.t)-left))
-	}
+	defer h.takeDisks(230 << 20)()
 	h.retry(func() error {
-		err := h.tool("dd", "if=/dev/urandom", "of="+m.Path("film"), "bs=1M", "oflag=append,dsync", "conv=notrunc")
+		err := h.writeFilm(m, patience)
 		if err != nil && strings.Contains(err.Error(), "No space left") {
 			return nil
 		}
