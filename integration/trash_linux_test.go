@@ -178,7 +178,8 @@ func TestTrashGivesWayToWrites(t *testing.T) {
 	for i := range int(offered/mib-2) / 2 {
 		b.save(p.Path(fmt.Sprint("new-", i)), content(uint64(i), 2*mib))
 	}
-	eventually(t, "the trash to give way", func() error { // fast writes end before the peers report their room
+	eventually(t, "the trash to give way", func() error {
+		b.save(p.Path("last"), content(0, 4096)) // fast writes end before the peers report that they are full
 		if out, _ := p.Ctl("status"); !strings.Contains(out, "space was short") {
 			return errors.New(out)
 		}
