@@ -27,6 +27,7 @@ import (
 // renamed has today's names of packages and documents.
 var renamed = map[string]string{
 	"cmd/internal/window": "cmd/internal/dashboard",
+	"cmd/dfsd":            "cmd/dfsd/supervisor", // it serves up.sock
 }
 
 // private lists directories that offer nothing. The JSON of a jail goes between processes of one program.

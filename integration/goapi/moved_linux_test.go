@@ -19,6 +19,9 @@ var moved = map[string]string{"cluster": "net/cluster", "cluster/fault": "net/fa
 // relocated returns the source of a release with today's import paths, because apidiff follows no alias into another
 // package.
 func relocated(t *testing.T, files fs.FS) fs.FS {
+	if _, err := fs.Stat(files, moved["cluster"]); err == nil {
+		return files // the release has them already
+	}
 	now := fstest.MapFS{}
 	must(t, fs.WalkDir(files, ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -39,7 +42,7 @@ func relocated(t *testing.T, files fs.FS) fs.FS {
 
 // The types and typed constants of the moved packages are still found at their released paths.
 func TestMovedTypesHaveAliases(t *testing.T) {
-	r := harness.Releases[len(harness.Releases)-1]
+	r := harness.Releases[2] // the last one before the move
 	old, today := load(t, untar(t, r.Source(t))), load(t, os.DirFS("../.."))
 	for from, to := range moved {
 		was, aliases := old.checked["dfs/"+from].Scope(), today.checked["dfs/"+from].Scope()
