@@ -1,6 +1,7 @@
 """LMDB. It reads through a map, and its processes coordinate through a mapped lock file."""
 import signal
 import tempfile
+import time
 
 import lmdb
 
@@ -19,7 +20,9 @@ def create():
 def work():
     with environment() as env:
         for n in records():
-            signal.alarm(30)  # if the lock file fails under the holder of its mutex, nothing wakes those who wait
+            # If the lock file fails under the holder of its mutex, only the end of all processes frees the mutex. So
+            # those who wait give up together, at each half minute of the clock.
+            signal.setitimer(signal.ITIMER_REAL, 35 - (time.time() + 5) % 30)
             with env.begin(write=True) as txn:
                 signal.alarm(0)
                 txn.put(b"%d" % n, body(n).encode())
