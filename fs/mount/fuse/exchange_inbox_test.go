@@ -5,6 +5,7 @@ package fuse
 import (
 	"encoding/binary"
 	"os"
+	"syscall"
 	"testing"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -79,6 +80,38 @@ func TestRequestsWhoseLossEndsTheMount(t *testing.T) {
 		l = ledger.Open(memory)
 		if emptyInboxes(l); l.Valid() == c.ends {
 			t.Errorf("%s: the mount goes on: %v", name, l.Valid())
+		}
+	}
+}
+
+func TestInterruptedUnlockFailsItsHandle(t *testing.T) {
+	device, kernel, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer device.Close()
+	defer kernel.Close()
+	memory := make([]byte, ledger.Bytes(100))
+	l := ledger.New(memory, ledger.Terms{})
+	l.BeginReading()
+	const interrupted, finished, locking = 0, 1, 2
+	for id, kind := range []uint32{interrupted: syscall.F_UNLCK, finished: syscall.F_UNLCK, locking: syscall.F_RDLCK} {
+		l.Add(ledger.Entry{Kind: ledger.Handle, ID: uint64(id)})
+		request := fuse.LkIn{InHeader: fuse.InHeader{Opcode: opSetLk}, Fh: uint64(id), Lk: fuse.FileLock{Typ: kind}}
+		binary.Write(kernel, binary.NativeEndian, request)
+		var x exchange
+		if err := x.read(int(device.Fd()), l); err != nil {
+			t.Fatal(err)
+		}
+		if id == finished {
+			x.dropRequest()
+		}
+	}
+	l = ledger.Open(memory)
+	emptyInboxes(l)
+	for _, e := range l.All(ledger.Handle) {
+		if fails := e.Flags != 0; fails != (e.ID == interrupted) || !l.Valid() {
+			t.Errorf("handle %d fails: %v; the mount goes on: %v", e.ID, fails, l.Valid())
 		}
 	}
 }

@@ -32,6 +32,7 @@ const (
 	opInit        = 26
 	opReaddir     = 28
 	opReleaseDir  = 29
+	opSetLk       = 32
 	opCreate      = 35
 	opInterrupt   = 36
 	opIoctl       = 39
@@ -77,7 +78,7 @@ func (x *exchange) read(device int, l *ledger.Ledger) error {
 	for err == unix.EINTR || err == unix.ENOENT { // ENOENT: the request's program was killed
 		n, err = readThrough(device, inbox, b[:])
 	}
-	if err == nil && (closes(b[:]) || writesPages(b[:])) {
+	if err == nil && (closes(b[:]) || writesPages(b[:]) || unlocks(b[:])) {
 		x.ledger, x.loan = l, loan
 	} else {
 		l.Return(loan)

@@ -3,6 +3,7 @@ package fuse
 import (
 	"context"
 	"encoding/binary"
+	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
@@ -26,6 +27,13 @@ func writesPages(request []byte) bool {
 	return native.Uint32(request[4:]) == opWrite && native.Uint32(request[60:])&fuse.WRITE_CACHE != 0
 }
 
+// unlocks reports whether a request gives up a range lock. An inbox is too short to tell.
+func unlocks(request []byte) bool {
+	native := binary.NativeEndian
+	return native.Uint32(request[4:]) == opSetLk && native.Uint32(request[72:]) == syscall.F_UNLCK &&
+		native.Uint32(request[80:])&fuse.FUSE_LK_FLOCK == 0
+}
+
 // flushOnly marks the ledger.Closed of a FLUSH.
 const flushOnly ledger.Flags = 1
 
@@ -46,6 +54,9 @@ func emptyInboxes(l *ledger.Ledger) {
 	for _, request := range mail.Inboxes {
 		if !mail.Stale || closes(request[:]) {
 			noteUndone(l, request[:])
+		}
+		if native := binary.NativeEndian; !mail.Stale && native.Uint32(request[4:]) == opSetLk {
+			vfs.NoteFailedUnlock(l, vfs.Handle(native.Uint64(request[40:])))
 		}
 	}
 	if mail.Untraced {
