@@ -37,7 +37,8 @@ var chores = []chore{
 	{"a server is added", 2, []string{"balancing"}, serverIsAdded},
 	{"copies change", 3, []string{"moved files", "surplus copies"}, copiesChange},
 	{"stripes change", 4, []string{"requested conversions", "conversion", "moved stripes"}, stripesChange},
-	{"a far peer lags", 1, []string{"late copies", "age of late copies"}, farPeerLags},
+	{"a far peer lags", 1, []string{"late copies", "age of late copies", "far states", "old bytes of far states"},
+		farPeerLags},
 	{"an old drive is encrypted", 0, []string{"backlinks", "encryption"}, oldDriveIsEncrypted},
 }
 
@@ -243,6 +244,9 @@ func farPeerLags(s *story) {
 	w := plainServer
 	w.Zone, w.CopyLater = farAway.Zone, 64*kiB
 	s.members = append(s.members, s.Add(w, s.members[0]))
+	s.settle()
+	s.editAlbum(func(e editor) error { return e.truncate(e.files.names()[0]) })
+	s.editAlbum(func(e editor) error { return e.overwrite(e.files.names()[1]) })
 }
 
 func oldDriveIsEncrypted(s *story) {
