@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
@@ -56,6 +57,8 @@ func (s sleeper) sleep(t *testing.T, meanwhile func(other fstest.Tree, log meta.
 	_ = s.m.WaitLogged(ctx) // it may report the refusals
 	s.files.LoseDelegations()
 	s.files.FlushAll(ctx)
+	// A copy that begins while the overlay still has the refused batch fails, and is repeated after a second.
+	time.Sleep(1500 * time.Millisecond)
 	s.stop() // waits for the conflict copies
 	return other
 }
