@@ -163,6 +163,7 @@ func TestTrashGivesWayToWrites(t *testing.T) {
 	harness.Together(t)
 	b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "300M"}}), t}
 	p := b.Peer(1)
+	_, empty := df(t, p.Mount)
 	for i := range 5 {
 		b.save(p.Path(fmt.Sprint(i)), content(uint64(i), 4*mib))
 		b.must(os.Remove(p.Path(fmt.Sprint(i))))
@@ -170,8 +171,8 @@ func TestTrashGivesWayToWrites(t *testing.T) {
 	var offered int64
 	eventually(t, "the trash to count as free", func() error {
 		used, available := df(t, p.Mount)
-		if offered = available; used > mib || p.Status().Trash.Bytes != 20*mib {
-			return fmt.Errorf("%d bytes are used", used)
+		if offered = available; used > mib || offered < empty-mib || p.Status().Trash.Bytes != 20*mib {
+			return fmt.Errorf("%d bytes are used, and %d of %d are available", used, available, empty)
 		}
 		return nil
 	})
@@ -179,7 +180,6 @@ func TestTrashGivesWayToWrites(t *testing.T) {
 		b.save(p.Path(fmt.Sprint("new-", i)), content(uint64(i), 2*mib))
 	}
 	eventually(t, "the trash to give way", func() error {
-		b.save(p.Path("last"), content(0, 4096)) // fast writes end before the peers report that they are full
 		if out, _ := p.Ctl("status"); !strings.Contains(out, "space was short") {
 			return errors.New(out)
 		}
