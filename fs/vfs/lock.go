@@ -113,13 +113,17 @@ func (f *FS) commitClosed(ctx context.Context, n *node) {
 }
 
 // Unlock flushes the file, and then gives up the locks that l's owner has on l's bytes. It is no error if there are
-// none. If the flush fails, Unlock returns its error but gives up the locks all the same.
+// none, or if the log learns of it only later. If the flush fails, Unlock returns its error but gives up the locks all
+// the same. The handle of a range lock then fails for good, because SQLite would go on counting on that lock.
 func (f *FS) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
 	h, err := f.locks.lockable(id)
 	if err != nil {
 		return err
 	}
-	return f.locks.unlock(ctx, h.n, ownerOf{l.Owner.ID, l.Whole}, l.From, l.End)
+	if err = f.locks.unlock(ctx, h.n, ownerOf{l.Owner.ID, l.Whole}, l.From, l.End); err != nil && !l.Whole {
+		f.files.failHandles([]Handle{id})
+	}
+	return err
 }
 
 // Locked returns a lock that keeps l's owner from getting l now. Its PID is 0 if the program runs on another mount.
@@ -373,15 +377,14 @@ func (lk *locker) unlock(ctx context.Context, n *node, o ownerOf, from, end uint
 	if err == nil && !here {
 		_, err = lk.fs.proposer.ApplyUnreleased(ctx, op)
 	}
-	if err != nil {
-		if !refused(err) {
-			lk.queueUnlock(op)
-		}
-		if flushed == nil && lk.grantsOffline() {
-			lk.queuedAll(n.ino, o)
-			return nil
-		}
+	if refused(err) {
 		return err
+	}
+	if err != nil {
+		if lk.queueUnlock(op); flushed == nil && lk.grantsOffline() {
+			lk.queuedAll(n.ino, o)
+		}
+		return flushed
 	}
 	t, err := lk.table(n.ino)
 	if err == nil && !t.Holds(lock.Owner{Session: lk.fs.session.Load(), ID: o.id}, o.whole) {

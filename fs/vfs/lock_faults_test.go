@@ -145,6 +145,27 @@ func TestUnknownOutcomesOfASecondLock(t *testing.T) {
 	}
 }
 
+// SQLite takes a failed unlock to mean that it still has the lock.
+func TestUnlockSucceedsOrFailsItsHandle(t *testing.T) {
+	m := newMates(t)
+	ino, _, b := m.shared(t, "f")
+	must(t, m.b.Lock(bg, b, excl(1), false, nil))
+	m.refuse = func() error { return fault.Timeout }
+	must(t, m.b.Unlock(bg, b, excl(1)))
+	m.refuse = nil
+
+	must(t, m.b.Lock(bg, b, excl(1), false, nil))
+	put(t, m.b, b, 0, "unflushed")
+	m.refuse = func() error { return fault.Timeout }
+	isKind(t, m.b.Unlock(bg, b, excl(1)), fault.Timeout)
+	m.refuse = nil
+	_, err := m.b.Read(bg, b, 0, make([]byte, 1))
+	isKind(t, err, fault.Ended)
+	if !emptyTable(m, t, ino) {
+		t.Error("the lock has stayed")
+	}
+}
+
 // A snapshot reports no grants, so waiting requests look into the new state.
 func TestWaitersLookAfterASnapshot(t *testing.T) {
 	m := newMates(t)

@@ -120,7 +120,7 @@ func TestLocksOutlastTheirProgramsFlush(t *testing.T) {
 	<-placing
 	die()
 	isKind(t, <-closed, fault.Canceled)
-	isKind(t, m.a.Closed(dying, other, 1), fault.Canceled)
+	must(t, m.a.Closed(dying, other, 1))
 	for !emptyTable(m, t, quiet) {
 		runtime.Gosched() // until the queued unlocks were sent
 	}
@@ -255,7 +255,7 @@ func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
 		ino, _, b := m.shared(t, "f")
 		must(t, m.b.Lock(bg, b, excl(1), false, nil))
 		m.refuse = func() error { return fault.Timeout }
-		isKind(t, m.b.Unlock(bg, b, excl(1)), fault.Timeout)
+		must(t, m.b.Unlock(bg, b, excl(1)))
 		isKind(t, m.b.Lock(bg, b, excl(1), false, nil), fault.Timeout)
 		m.refuse = nil
 		must(t, m.b.Lock(bg, b, excl(1), false, nil))

@@ -166,7 +166,11 @@ func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error)
 	if as[fuse.InHeader](x).Opcode == opRead {
 		lent = takeLoan(out)
 	}
-	x.dropRequest()
+	if as[fuse.InHeader](x).Opcode == opSetLk { // until its reply, an unlock can still fail in a crash
+		defer x.dropRequest()
+	} else {
+		x.dropRequest()
+	}
 	if lent != nil {
 		defer lent.Return()
 		if n > outHeaderBytes {
