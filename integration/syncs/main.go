@@ -15,6 +15,7 @@ import (
 	"log"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -51,6 +52,9 @@ func run(only, homes string) error {
 	if err != nil {
 		return err
 	}
+	if sites = slices.DeleteFunc(sites, func(s site) bool { return !wanted.MatchString(s.name) }); len(sites) == 0 {
+		return fmt.Errorf("no sync matches %q; names look like cluster/checkpoint/file.go:promote", only)
+	}
 	dir, err := os.MkdirTemp("", "dfs-syncs-")
 	if err != nil {
 		return err
@@ -62,9 +66,6 @@ func run(only, homes string) error {
 	}
 	var tried, missed int
 	for _, s := range sites {
-		if !wanted.MatchString(s.name) {
-			continue
-		}
 		if reason, ok := reasons()[s.name]; ok {
 			fmt.Printf("listed   %s: %s\n", s, reason)
 			continue

@@ -25,3 +25,10 @@ func TestListedSyncsExist(t *testing.T) {
 		}
 	}
 }
+
+func TestMistypedSelectionFails(t *testing.T) {
+	t.Chdir("../..")
+	if run("no such sync", "") == nil {
+		t.Error("a run that has removed no sync has passed")
+	}
+}
