@@ -100,8 +100,9 @@ func (k *rescue) keep(r refusal) (err error) {
 		_, r.err = k.apply(r.op)
 		err = r.err
 	}
-	if writes && (errors.Is(r.err, fault.Conflict) || placeIsGone(r.err)) {
+	if writes && r.err != nil {
 		k.commits[commit.Ino] = append(k.commits[commit.Ino], commit)
+		return nil
 	}
 	return err
 }
@@ -158,6 +159,9 @@ func (k *rescue) rename(op meta.Rename) error {
 func (m *Manager) applyPatiently(ctx context.Context, op meta.Op) (meta.Result, error) {
 	for {
 		r, err := m.withRecalls(m.metadata.ApplyUnreleased)(ctx, op)
+		if _, unknown := errors.AsType[*meta.UnknownOutcome](err); unknown { // no extent may be committed twice
+			return r, err
+		}
 		if ctx.Err() != nil || !errors.Is(err, fault.CutOff) && (m.leased() || !errors.Is(err, fault.ReadOnly)) {
 			return r, err
 		}

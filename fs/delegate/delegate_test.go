@@ -42,6 +42,8 @@ type log struct {
 	most       int                // refuses a batch with more ops; 0: none
 	carried    func()             // called after each batch
 	frozenAt   time.Time          // see freeze
+
+	failCommit func(meta.Commit) error // replaces the next commit without a batch
 }
 
 func (l *log) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
@@ -57,8 +59,15 @@ func (l *log) Newest() (kv.Reader, uint64)            { return l.Machine().At(0)
 func (l *log) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	l.mu.Lock()
 	l.throughLog++
-	before, after, full := l.before, l.after, l.full
+	before, after, full, fail := l.before, l.after, l.full, l.failCommit
+	commit, writes := op.(meta.Commit)
+	if writes {
+		l.failCommit = nil
+	}
 	l.mu.Unlock()
+	if writes && fail != nil {
+		return meta.Result{}, fail(commit)
+	}
 	if full {
 		return meta.Result{}, fault.NoSpace
 	}
@@ -455,7 +464,7 @@ func (r *rig) successor(dir string) *rig {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return newRigOn(r.t, &log{Local: next}, r.blocks, dir)
+	return newRigOn(r.t, &log{Local: next, failCommit: r.log.failCommit}, r.blocks, dir)
 }
 
 // redo sends the journal of an earlier daemon, as the next daemon does at its start.

@@ -307,6 +307,10 @@ func (m *Manager) tryLocally(
 	if err != nil {
 		return res, nil, err
 	}
+	if o, is := op.(meta.Unlink); is && res.Inode.Nlink > 0 && m.Level() >= level.Programs {
+		o.NotLast = true
+		op = o
+	}
 	if !fillsSlot && !commutes(op) {
 		m.freeSlots(t.inos...)
 	}

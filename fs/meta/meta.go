@@ -327,6 +327,9 @@ type Unlink struct {
 	// bypasses the trash, so that the mount may drop them. Since level.Safety.
 	Unflushed bool
 	Origin    Origin
+	// NotLast makes the op fail with fault.Conflict if the file has no other name. The log may have refused the Link
+	// that came before it in a late batch. Since level.Programs.
+	NotLast bool
 }
 
 // Rmdir removes an empty directory. Ino has the same meaning as in Unlink. Errors: fault.NotExist, NotDir, NotEmpty.

@@ -191,6 +191,9 @@ func (a *apply) unlink(op Unlink) error {
 	if n.Type == Dir {
 		return fault.New("unlink", fault.IsDir, "%q", op.Name)
 	}
+	if op.NotLast && n.Nlink == 1 {
+		return fault.New("unlink", fault.Conflict, "%q has become the last name of its file", op.Name)
+	}
 	a.subject = n
 	a.event(EventRemove, n, Entry{dir.Ino, e.name}, Entry{})
 	if err := a.leave(dir, e, op.Time); err != nil {

@@ -70,13 +70,19 @@ var unlinkOp = describe(spec[Unlink]{
 	fields: func(f *wire.Fields, o *Unlink) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
-		if f.More(o.Ino != 0 || o.Unflushed || o.Origin.recorded()) {
+		more := o.Unflushed || o.Origin.recorded() || o.NotLast
+		if f.More(o.Ino != 0 || more) {
 			wire.Uints(f, &o.Ino)
 		}
-		if f.More(o.Unflushed || o.Origin.recorded()) { // since level.Safety
+		if f.More(more) { // since level.Safety
 			wire.Bools(f, &o.Unflushed)
 		}
-		o.Origin.fields(f)
+		if f.More(o.Origin.recorded() || o.NotLast) {
+			o.Origin.fields(f)
+		}
+		if f.More(o.NotLast) { // since level.Programs
+			wire.Bools(f, &o.NotLast)
+		}
 	},
 	apply: plain((*apply).unlink),
 })
@@ -94,7 +100,9 @@ var rmdirOp = describe(spec[Rmdir]{
 		if f.More(o.Ino != 0 || o.Origin.recorded()) {
 			wire.Uints(f, &o.Ino)
 		}
-		o.Origin.fields(f)
+		if f.More(o.Origin.recorded()) {
+			o.Origin.fields(f)
+		}
 	},
 	apply: plain((*apply).rmdir),
 })

@@ -136,6 +136,9 @@ func trashKeyFields(f *wire.Fields, k *TrashKey) {
 }
 
 func levelOfUnlink(op Unlink) uint32 {
+	if op.NotLast {
+		return level.Programs
+	}
 	if op.Unflushed {
 		return max(level.Safety, op.Origin.level())
 	}

@@ -39,12 +39,9 @@ func (o Origin) level() uint32 {
 	return level.First
 }
 
-// fields come last in an op.
 func (o *Origin) fields(f *wire.Fields) {
-	if f.More(o.recorded()) {
-		wire.Uint32s(f, &o.Removal)
-		wire.Byte(f, &o.Kind)
-	}
+	wire.Uint32s(f, &o.Removal)
+	wire.Byte(f, &o.Kind)
 }
 
 // supersede is unnameToTrash for the target of a rename.
