@@ -120,5 +120,9 @@ func (s *story) cutAllPower() {
 func upToTwoServers(s *story) bool { return len(s.members) <= 2 && len(s.servers()) == len(s.members) }
 
 func powerFailsDuringTrouble(s *story) {
-	s.cutDuring(s.anyone(), pick(s.dice, outage(crash), outage(stop), allCrash, disksAreSlow))
+	troubles := []func(*story){outage(crash), outage(stop), outage(sleep), allCrash, disksAreSlow, diskHangs, download}
+	if twoMachines(s) {
+		troubles = append(troubles, outage(partition), twoOutages)
+	}
+	s.cutDuring(s.anyone(), pick(s.dice, troubles...))
 }

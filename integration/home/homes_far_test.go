@@ -32,6 +32,10 @@ func TestHomesWithFarPeer(t *testing.T) {
 				for range 4 {
 					s.play(s.drawEvent(wanted))
 				}
+				if fire.fits(s) && i%3 == 1 {
+					fireWhileBehind(s)
+					return
+				}
 				if fire.fits(s) {
 					s.play(fire)
 				}
@@ -52,15 +56,42 @@ var fire = event{"a fire", allIsFar, func(s *story) {
 	s.busy(func() { time.Sleep(3 * time.Second) })
 	s.awaitHealth()
 	offered := s.burnLosing(false)
-	same := func(a, b file) bool { return a.mode == b.mode && bytes.Equal(a.data, b.data) }
 	for _, f := range s.folders() {
 		newest, err := read(s.fastest(), f.path)
 		earlier, earlierErr := read(s.fastest(), offered+f.path)
-		if err = cmp.Or(err, earlierErr); err != nil || !maps.EqualFunc(newest, earlier, same) {
+		if err = cmp.Or(err, earlierErr); err != nil || !maps.EqualFunc(newest, earlier, sameContent) {
 			s.Failf("%s was durable, but differs in the far state: %v", f.path, err)
 		}
 	}
 }}
+
+// fireWhileBehind destroys the home while photos and changes of durable files wait for the line. The far state must be
+// the last durable one. The newest state has lost bytes, so the story ends here.
+func fireWhileBehind(s *story) {
+	s.Logf("======== a fire while the far copy is behind")
+	m, guest := s.fastest(), s.guest()
+	s.Must(m.Use(func(d Mount) error { return d.SaveFile("/diary", s.dice.bytes(kiB)) }))
+	s.awaitHealth() // takes a far state, so the next one is due in an hour
+	durable := map[*folder]files{}
+	for _, f := range s.folders() {
+		seen, err := read(m, f.path)
+		s.Must(err)
+		durable[f] = seen
+	}
+	s.Must(m.Use(func(d Mount) error { return d.SaveFile("/photos", s.dice.bytes(4*miB)) }))
+	for range 12 {
+		s.Must(guest.session(m, pick(s.dice, s.folders()...), false, editor.change))
+	}
+	time.Sleep(s.dice.upTo(pick(s.dice, 3*time.Second, 40*time.Second)))
+	offered := s.burnLosing(true)
+	for f, want := range durable {
+		if seen, err := read(s.fastest(), offered+f.path); err != nil || !maps.EqualFunc(seen, want, sameContent) {
+			s.Failf("%s differs between the last durable state and the far state: %v", f.path, err)
+		}
+	}
+}
+
+func sameContent(a, b file) bool { return a.mode == b.mode && bytes.Equal(a.data, b.data) }
 
 func allIsFar(s *story) bool { return len(s.those((*Machine).Far)) > 0 }
 
