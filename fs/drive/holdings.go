@@ -66,7 +66,8 @@ func (h *Holdings) FarOffer(stay []cluster.PeerID) (*member.FarOffer, error) {
 		return nil, err
 	}
 	s := &offers[len(offers)-1]
-	return &member.FarOffer{Time: s.Taken(), Snapshot: s.PublicName(), Gaps: !slices.ContainsFunc(stay, s.WholeOn)}, nil
+	whole := slices.ContainsFunc(stay, func(id cluster.PeerID) bool { return slices.Contains(s.Stored, id) })
+	return &member.FarOffer{Time: s.Taken(), Snapshot: s.PublicName(), Gaps: !whole}, nil
 }
 
 // FilesLostWith implements member.Holdings.

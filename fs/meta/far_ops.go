@@ -21,17 +21,19 @@ type WantFarState struct{}
 type SettleFarState struct {
 	Number uint64
 	Step   FarStep
-	Peer   cluster.PeerID // for FarArrived
+	Peer   cluster.PeerID // for FarStored and FarArrived
 }
 
 // FarStep is such a step.
 type FarStep uint8
 
 const (
-	FarArrived   FarStep = iota + 1 // the peer has all its bytes; the older state goes with its last holder
+	FarArrived   FarStep = iota + 1 // the peer knows of FarStored; the older state goes with its last holder
 	FarObsolete                     // it is dropped
 	FarYields                       // it is dropped if it is still FarStates.Unfinished
 	FarPublished                    // it becomes an ordinary snapshot of the root, under its PublicName
+	FarStored                       // the peer has all its bytes
+	FarCommitted                    // changes nothing: a peer learns only with a later entry that FarStored is committed
 )
 
 func (TakeFarState) kind() *kind   { return takeFarStateOp }
@@ -106,6 +108,13 @@ func (a *apply) settleFarState(f *FarStates, op SettleFarState) error {
 	all, err := readSnapshots(a.tx)
 	switch {
 	case err != nil:
+	case op.Step == FarStored:
+		s.Stored = sortPeers(append(s.Stored, op.Peer))
+		return nil
+	case op.Step == FarCommitted:
+		return nil
+	case op.Step == FarArrived && !slices.Contains(s.Stored, op.Peer): // it has lost a copy since
+		return nil
 	case op.Step == FarArrived:
 		s.Holders, s.Gapped = sortPeers(append(s.Holders, op.Peer)), without(s.Gapped, []cluster.PeerID{op.Peer})
 		if older := f.List[0]; i > 0 && len(without(older.Holders, without(s.Holders, s.Gapped))) == 0 {
@@ -163,9 +172,12 @@ func (a *apply) noteFarGaps(rec record, lacks func(cluster.PeerID) bool) error {
 	changed := false
 	for i := range f.List {
 		s := &f.List[i]
-		for _, id := range without(s.Holders, s.Gapped) {
+		for _, id := range slices.Clone(s.Stored) {
 			if rec.born < s.Number && lacks(id) {
-				s.Gapped, changed = append(s.Gapped, id), true
+				if s.WholeOn(id) {
+					s.Gapped = append(s.Gapped, id)
+				}
+				s.Stored, changed = without(s.Stored, []cluster.PeerID{id}), true
 			}
 		}
 	}

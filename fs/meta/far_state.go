@@ -21,6 +21,14 @@ type FarState struct {
 	Index   uint64           // of the log entry that took it
 	Holders []cluster.PeerID // they have received and synced all its bytes
 	Gapped  []cluster.PeerID // the holders that may have lost some since
+	// Stored has the peers that have all its bytes. They become holders once they know that themselves, because their
+	// own log decides which states are offered after the loss of the home.
+	Stored []cluster.PeerID
+}
+
+// Reached returns the peers from which s is offered.
+func (s *FarState) Reached() []cluster.PeerID {
+	return slices.Concat(s.Holders, without(s.Stored, s.Holders))
 }
 
 // WholeOn reports whether a peer has all bytes of s, apart from those that layouts keep from it.
@@ -53,6 +61,7 @@ func (f *FarStates) encode() []byte {
 	b := wire.AppendUint(wire.AppendBool(wire.AppendInt(nil, int64(f.Last)), f.Wanted), uint64(len(f.List)))
 	for _, s := range f.List {
 		b = appendPeers(appendPeers(appendUints(b, uint64(s.slot), s.Index), s.Holders), s.Gapped)
+		b = appendPeers(b, s.Stored)
 	}
 	return b
 }
@@ -66,7 +75,7 @@ func readFarStates(r reader) (f FarStates, err error) {
 	f.Last, f.Wanted = Time(d.Int()), d.Bool()
 	for range d.Count(farStatesMax) {
 		f.List = append(f.List, FarState{Snapshot: Snapshot{slot: slot(d.Uint())}, Index: d.Uint(),
-			Holders: readPeers(d, peersMax), Gapped: readPeers(d, peersMax)})
+			Holders: readPeers(d, peersMax), Gapped: readPeers(d, peersMax), Stored: readPeers(d, peersMax)})
 	}
 	for i, s := range f.List {
 		if b, _, err = r.Get(snapshotKey(s.slot)); err == nil {
@@ -163,13 +172,13 @@ func (v *Image) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 func (v *Image) FarOffers(left []cluster.PeerID) ([]FarState, error) {
 	f, err := v.FarStates()
 	left = sortPeers(slices.Clone(left))
-	held := slices.DeleteFunc(f.List, func(s FarState) bool { return !anyMember(left, s.Holders) })
+	held := slices.DeleteFunc(f.List, func(s FarState) bool { return !anyMember(left, s.Reached()) })
 	if err != nil || len(held) == 0 {
 		return nil, err
 	}
 	members, err := state.NewView(v.r).Members()
 	homeStays := slices.ContainsFunc(members, func(m cluster.Member) bool {
-		wasFar := slices.ContainsFunc(held, func(s FarState) bool { return slices.Contains(s.Holders, m.ID) })
+		wasFar := slices.ContainsFunc(held, func(s FarState) bool { return slices.Contains(s.Reached(), m.ID) })
 		return m.CopyLater == 0 && !wasFar && !m.NoStore && isMember(left, m.ID)
 	})
 	lost, lostErr := v.LostForFar(left)

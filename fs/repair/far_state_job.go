@@ -39,8 +39,10 @@ func (j *Jobs) keepFarStates(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(offers) > 0 {
-		return j.publish(ctx, &offers[0])
+	for i := range offers {
+		if err := j.publish(ctx, &offers[i]); err != nil || i == len(offers)-1 {
+			return err
+		}
 	}
 	if s := obsolete(f, members); s != nil {
 		return j.settle(ctx, s, meta.FarObsolete)
@@ -140,11 +142,18 @@ func (j *Jobs) noteArrival(ctx context.Context, id cluster.PeerID) error {
 	if err == nil && s != nil {
 		has, err = v.HasFarState(id, s)
 	}
-	if v.Close(); has {
-		has, err = j.c.Logged(ctx, index, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
-	}
-	if has {
-		_, err = j.rp.o.Propose(ctx, meta.SettleFarState{Number: s.Number, Step: meta.FarArrived, Peer: id})
+	v.Close()
+	// Each step waits until the peer's log has the one before.
+	for _, step := range []meta.FarStep{meta.FarStored, meta.FarCommitted, meta.FarArrived} {
+		if has && err == nil {
+			has, err = j.c.Logged(ctx, index, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
+		}
+		if !has || err != nil {
+			break
+		}
+		var r meta.Result
+		r, err = j.rp.o.Propose(ctx, meta.SettleFarState{Number: s.Number, Step: step, Peer: id})
+		index = r.Index
 	}
 	return err
 }

@@ -53,7 +53,7 @@ func (r *run) offerFarStates(d *drive) {
 	far, _ := d.view.FarStates()
 	for _, s := range slices.Backward(far.List) {
 		at := path.Join(pathOf(published(s)), r.o.Only)
-		if _, err := d.directory(at); err == nil && len(s.Holders) > 0 {
+		if _, err := d.directory(at); err == nil && len(s.Reached()) > 0 {
 			r.report.FarStates = append(r.report.FarStates, FarState{Time: s.Taken(), Path: printable(at)})
 		}
 	}

@@ -85,3 +85,25 @@ func TestLostFileHoldsNextFarStateUp(t *testing.T) {
 		c.awaitHealth()
 	})
 }
+
+// The far peer never gets the entry of the log after which the status names the state.
+func TestFarStateIsOfferedAsSoonAsItIsNamed(t *testing.T) {
+	testenv.NeedAll(t, "it plays minutes of a home")
+	runFarCase(t, 1, func(c *farCase) {
+		far := c.join(farAway)
+		c.awaitHealth()
+		c.save(c.a, "/note", 100)
+		durable(c.a, "/note") // asks for a state
+		for began := time.Now(); !peerStatus(c.a, far).Far.StateCurrent; time.Sleep(farAway.Link.Delay / 4) {
+			c.Must(unless(time.Since(began) < time.Minute))
+		}
+		far.Move(1)
+		far.Crash()
+		far.Start()
+		named := peerStatus(c.a, far).Far.State.Format("/.snapshots/far-2006-01-02T15-04-05Z")
+		c.burn()
+		c.Await(named+" is offered", func() error {
+			return far.Use(func(d Mount) error { _, err := d.ReadFile(named + "/note"); return err })
+		})
+	})
+}
