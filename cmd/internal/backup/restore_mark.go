@@ -80,6 +80,7 @@ func markIncomplete(ctx context.Context, mark string, work func() error) error {
 }
 
 // checkRemains returns an error unless an interrupted restore is as it was left. Going on would overwrite later work.
+// A folder that has only lost an entry counts too: its times no longer show whether it was moved here.
 func checkRemains(mark string) error {
 	dir := filepath.Dir(mark)
 	top, err := os.Stat(dir)
@@ -96,19 +97,12 @@ func checkRemains(mark string) error {
 			return fault.Because(opRestore, fault.Other, err)
 		}
 		info, err := e.Info()
-		if err == nil && changedAfter(info, left.ModTime()) {
+		if err == nil && changeTime(info).After(left.ModTime()) {
 			return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s was changed after the restore stopped",
 				cli.Printable(path)), "move it out of %s, and repeat the command", cli.Quoted(dir))
 		}
 		return fault.Because(opRestore, fault.Other, err)
 	})
-}
-
-// changedAfter reports whether a file has changed after t, or a directory has moved. Moving a file out of a directory
-// does not count, and sets both of its times.
-func changedAfter(info fs.FileInfo, t time.Time) bool {
-	changed := changeTime(info)
-	return changed.After(t) && !(info.IsDir() && changed.Equal(info.ModTime()))
 }
 
 // reopenRemains lets restic write over an interrupted restore. Before 0.17 it fails at names that are write-protected,

@@ -7,13 +7,14 @@ import (
 
 // A move keeps the times of the files inside a folder. A resumed restore would overwrite them, and remove their links.
 func TestARestoreDoesNotResumeOverAMovedFolder(t *testing.T) {
-	const interrupted = `mkdir -m 700 top top/restored mine; echo >top/restored/file; ln -s target mine/link; echo >$0
-		until [ clock -nt $0 ]; do touch clock; done; `
+	const interrupted = `mkdir -m 700 top top/restored mine; echo >top/restored/file; ln -s target mine/link
+		echo >mine/other; echo >$0; until [ clock -nt $0 ]; do touch clock; done; `
 	for script, resumes := range map[string]bool{
-		"mv top/restored/file .":                true,
-		"mv mine top":                           false,
-		"mv top/restored top/renamed":           false,
-		"mv mine top/restored; mv top/*/mine .": true,
+		"mv top/restored .":              true,
+		"mv mine top; mv top/mine .":     true,
+		"mv mine top":                    false,
+		"mv mine top; rm top/mine/other": false,
+		"mv top/restored top/renamed":    false,
 	} {
 		t.Chdir(t.TempDir())
 		mark := markOf("top", "0123abcd")
