@@ -18,6 +18,7 @@ import (
 
 // Durable implements admin.Node.
 func (in *Inspector) Durable(ctx context.Context, path string) (ok bool, err error) {
+	in.catchUp(ctx)
 	var unflushed map[meta.Ino]bool
 	if in.FS != nil { // before the view is taken, which lacks the bytes of a later flush
 		unflushed = in.FS.AllUnflushed()

@@ -31,6 +31,8 @@ const linksMax = 40
 // askAgain is the pause before the state is checked again, after another mount was asked to end a delegation.
 const askAgain = 10 * time.Millisecond
 
+const catchUpWithin = 2 * time.Second
+
 // walk finds the inode at the end of a path. It stops at an inode that is delegated to a mount, unless the given
 // function returns true for that inode.
 func walk(v meta.View, path string, through func(meta.Inode) bool) (meta.Inode, error) {
@@ -90,7 +92,7 @@ func (in *Inspector) At(ctx context.Context, path string, fn func(*meta.Image, m
 
 // atFor is At for a user, who must have the right to search the directories on the way.
 func (in *Inspector) atFor(ctx context.Context, who caller, path string, fn func(*meta.Image, meta.Inode) error) error {
-	for {
+	for caughtUp := false; ; {
 		if in.Delegations != nil {
 			if err := in.Delegations.WaitLogged(ctx); err != nil {
 				return err
@@ -107,6 +109,11 @@ func (in *Inspector) atFor(ctx context.Context, who caller, path string, fn func
 			return err
 		}
 		v.Close()
+		if errors.Is(err, fault.NotExist) && !caughtUp {
+			in.catchUp(ctx)
+			caughtUp = true
+			continue
+		}
 		if err == nil {
 			err = in.ask(ctx, ino)
 		}
@@ -114,6 +121,17 @@ func (in *Inspector) atFor(ctx context.Context, who caller, path string, fn func
 			return err
 		}
 	}
+}
+
+// catchUp waits for changes that have returned on other machines. They wait only until this mount has dropped its
+// caches, and not until the state has them. A peer that is cut off goes on with the state that it has.
+func (in *Inspector) catchUp(ctx context.Context) {
+	if in.Store.Group.Status().Leader.IsZero() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, in.Net.Stretch(catchUpWithin))
+	defer cancel()
+	_ = in.Store.Barrier(ctx)
 }
 
 // ours reports whether an inode is delegated to this daemon's own mount. If so, the state has all its flushed changes
@@ -216,6 +234,7 @@ func (in *Inspector) Layout(ctx context.Context, path string) (l admin.Layout, e
 // SetLayout implements admin.Node. New files and directories in it get the whole layout. Existing ones follow its
 // number of copies or shards: see meta.Relayout.
 func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.Layout, error) {
+	in.catchUp(ctx) // the path may just have got another directory
 	var set meta.SetAttr
 	var rule *meta.SetTrash
 	var was placement.Redundancy
