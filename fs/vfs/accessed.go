@@ -124,7 +124,7 @@ func (a *accessed) send() {
 	if ops == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), a.fs.o.Stretch(a.fs.o.FlushTimeout))
+	ctx, cancel := context.WithTimeout(a.fs.chores, a.fs.o.Stretch(a.fs.o.FlushTimeout))
 	defer cancel()
 	for _, op := range ops {
 		if len(op.Inos) > 0 {

@@ -253,7 +253,7 @@ func (f *FS) sendEnds() {
 		n.mu.Unlock()
 	}
 	if len(inos) > 0 {
-		ctx, cancel := context.WithTimeout(context.Background(), f.o.Stretch(f.o.FlushTimeout))
+		ctx, cancel := context.WithTimeout(f.chores, f.o.Stretch(f.o.FlushTimeout))
 		defer cancel()
 		if err := f.endDelegations(ctx, inos); err != nil {
 			f.o.Log.Warn("cannot give up delegations; other mounts will recall them", "files", len(inos), "err", err)

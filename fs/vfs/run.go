@@ -12,6 +12,9 @@ import (
 // the next daemon sends them.
 const logWaitMax = 5 * time.Second
 
+// choresWaitMax is how long the end of Run waits for ops whose loss breaks no promise.
+const choresWaitMax = 2 * time.Second
+
 // Run does the background work. It flushes files that are no longer being written or whose changes have waited too
 // long, retries failed flushes, and gives up delegations in batches. When ctx ends, it flushes everything once more. It
 // returns when its last goroutine has ended.
@@ -48,8 +51,10 @@ func (f *FS) Run(ctx context.Context) error {
 				f.tasks.run(f.accessed.send)
 			}
 		case <-ctx.Done():
+			late := time.AfterFunc(f.o.Stretch(choresWaitMax), f.endChores)
 			f.FlushAll(context.WithoutCancel(ctx))
 			f.tasks.end()
+			late.Stop()
 			f.dropAtEnd()
 			return nil
 		}

@@ -361,6 +361,8 @@ type FS struct {
 	loggedRead atomic.Int64 // when a failed read was last logged
 	endNotes   endNotes
 	tasks      tasks
+	chores     context.Context // of access times and queued ends of delegations; see choresWaitMax
+	endChores  context.CancelFunc
 	ahead      *ahead
 	pushing    pushing
 	endings    endings
@@ -388,6 +390,7 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 		store: m, proposer: o.Proposer, delegations: o.Delegations, blocks: b, coh: c, o: o,
 		origins: origin.New(time.Now, origin.Describe),
 	}
+	f.chores, f.endChores = context.WithCancel(context.Background())
 	f.accessed.fs, f.delayed.fs, f.pushing.fs = f, f, f
 	f.files, f.charges = newOpenFiles(f), newCharges(f)
 	f.locks = locker{fs: f, locks: newLocks()}

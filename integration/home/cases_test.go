@@ -4,6 +4,8 @@ package home
 
 import (
 	"bytes"
+	"context"
+	"fmt"
 	"testing"
 	"time"
 
@@ -64,6 +66,50 @@ func stopJustAfterLossOfVoter(t *testing.T, whenCutOff string) {
 		began := time.Now()
 		if other.Stop(); time.Since(began) > stopWithin/2 {
 			h.Failf("the stop took %v", time.Since(began))
+		}
+	})
+}
+
+// Neither an access time nor the end of a delegation is worth the wait for an absent voter.
+func TestStopJustAfterStopOfVoter(t *testing.T) {
+	for name, last := range map[string]func(Mount) error{
+		"read":   func(d Mount) error { _, err := d.ReadFile("/letter"); return err },
+		"create": func(d Mount) error { return d.Create("/empty", func(File) error { return nil }) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			Run(t, func(h *Home) {
+				voter := h.Add(server, nil)
+				other := h.Add(server, voter)
+				h.Must(voter.Use(func(d Mount) error { return d.SaveFile("/letter", []byte("dear all")) }))
+				h.Must(other.Use(last))
+				voter.Move(1)
+				voter.Stop()
+				began := time.Now()
+				if other.Stop(); time.Since(began) > 8*time.Second {
+					h.Failf("the stop took %v", time.Since(began))
+				}
+			})
+		})
+	}
+}
+
+// A change returns once the other mounts have dropped their caches. Their peers may apply it later.
+func TestCommandFindsNewDirectoryOfAnotherPeer(t *testing.T) {
+	Run(t, func(h *Home) {
+		a := h.Add(server, nil)
+		others := []*Machine{h.Add(server, a), h.Add(server, a)}
+		h.Await("the drive is healthy", a.Healthy)
+		for i := range 40 {
+			dir := fmt.Sprint("/", i)
+			h.Must(a.Use(func(d Mount) error { return d.Mkdir(dir) }))
+			h.Must(others[i%2].Ctl(func(ctx context.Context, n *node.Node) (err error) {
+				if i%4 < 2 {
+					_, err = n.SetLayout(ctx, dir, "copies=3")
+				} else {
+					_, err = n.Layout(ctx, dir)
+				}
+				return err
+			}))
 		}
 	})
 }
