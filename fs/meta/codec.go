@@ -58,6 +58,9 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.lineage != (lineage{}) {
 		b = n.lineage.append(append(b, fieldLineage))
 	}
+	if n.Loss != (EndLoss{}) {
+		b = n.Loss.append(append(b, fieldLoss))
+	}
 	return b
 }
 
@@ -76,6 +79,7 @@ const (
 	fieldTrash    = 9
 	fieldReplay   = 10
 	fieldLineage  = 11
+	fieldLoss     = 12
 )
 
 // readFields reads fields up to the end of d.
@@ -110,6 +114,8 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.replay = readReplayMarks(d)
 		case f == fieldLineage:
 			n.lineage = readLineage(d)
+		case f == fieldLoss:
+			n.Loss = readEndLoss(d)
 		default:
 			return fault.New("decode inode", fault.Invalid, "field %d", f)
 		}

@@ -53,6 +53,7 @@ const (
 	hasTrash
 	hasReplay  // since level.Homes
 	hasLineage // since level.Programs
+	hasLoss    // likewise
 	allFields  = 1<<iota - 1
 )
 
@@ -146,6 +147,9 @@ func appendShort(to []byte, n *Inode) []byte {
 	if has(hasLineage, n.lineage != lineage{}) {
 		b = n.lineage.append(b)
 	}
+	if has(hasLoss, n.Loss != EndLoss{}) {
+		b = n.Loss.append(b)
+	}
 	if inline && format == backlinkFormat {
 		b = append(binary.BigEndian.AppendUint32(b, n.salt), n.inline...)
 	}
@@ -233,6 +237,9 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	}
 	if set&hasLineage != 0 {
 		n.lineage = readLineage(d)
+	}
+	if set&hasLoss != 0 {
+		n.Loss = readEndLoss(d)
 	}
 	if set&hasInline != 0 && format == backlinkFormat {
 		n.salt, n.inline = binary.BigEndian.Uint32(d.Fixed(4)), string(d.Rest())

@@ -18,6 +18,9 @@ func (a *apply) commit(op Commit) error {
 	if err := checkCommit(n, op); err != nil {
 		return err
 	}
+	if op.YieldsFrom != 0 && n.DataGen >= op.YieldsFrom && n.Writer != a.c.Session {
+		return fault.New("commit", fault.Conflict, "inode %d was written by another mount", n.Ino)
+	}
 	cs, err := loadCuts(a.tx, &n.Inode)
 	if err != nil {
 		return err

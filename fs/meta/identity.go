@@ -24,13 +24,22 @@ const (
 type identity struct {
 	ino   Ino
 	moves uint32
+	// It has had several names, and may have ended at one of them. So a file inherits it only for a single name.
+	linked bool
 }
+
+func (id identity) append(b []byte) []byte {
+	return wire.AppendBool(appendUints(b, uint64(id.ino), uint64(id.moves)), id.linked)
+}
+
+func readIdentity(d *wire.Reader) identity { return identity{Ino(d.Uint()), d.Uint32(), d.Bool()} }
 
 // lineage is the part of an inode from which identities follow.
 type lineage struct {
 	moves     uint32   // of a file: its renames and restores
 	inherited identity // of a file that has replaced another one
 	vacancies string   // of a directory, the oldest first; encoded, so that inodes can be compared
+	unlinked  bool     // of a file that has lost one of several names
 }
 
 // vacancy is a name from which a file has just moved away.
@@ -42,18 +51,18 @@ type vacancy struct {
 }
 
 func (l *lineage) append(b []byte) []byte {
-	b = appendUints(b, uint64(l.moves), uint64(l.inherited.ino), uint64(l.inherited.moves))
-	return wire.AppendString(b, l.vacancies)
+	b = l.inherited.append(wire.AppendUint(b, uint64(l.moves)))
+	return wire.AppendBool(wire.AppendString(b, l.vacancies), l.unlinked)
 }
 
 func readLineage(d *wire.Reader) lineage {
-	return lineage{d.Uint32(), identity{Ino(d.Uint()), d.Uint32()}, d.String(64 * vacanciesMax)}
+	return lineage{d.Uint32(), readIdentity(d), d.String(64 * vacanciesMax), d.Bool()}
 }
 
 // recent returns the vacancies that can still be filled.
 func (l *lineage) recent(now Time) (list []vacancy) {
 	for d := wire.NewReader([]byte(l.vacancies)); d.Len() > 0 && d.Err() == nil; {
-		v := vacancy{d.Uint(), Time(d.Int()), identity{Ino(d.Uint()), d.Uint32()}, Ino(d.Uint())}
+		v := vacancy{d.Uint(), Time(d.Int()), readIdentity(d), Ino(d.Uint())}
 		if time.Duration(now-v.at).Abs() <= refillWithin {
 			list = append(list, v)
 		}
@@ -65,16 +74,25 @@ func (l *lineage) setVacancies(list []vacancy) {
 	b := make([]byte, 0, 64*vacanciesMax)
 	for _, v := range list[max(0, len(list)-vacanciesMax):] {
 		b = wire.AppendInt(wire.AppendUint(b, v.key), int64(v.at))
-		b = appendUints(b, uint64(v.was.ino), uint64(v.was.moves), uint64(v.moved))
+		b = wire.AppendUint(v.was.append(b), uint64(v.moved))
 	}
 	l.vacancies = string(b)
 }
 
 func (n *Inode) identity() identity {
-	if n.lineage.inherited.ino != 0 {
-		return n.lineage.inherited
+	id := n.lineage.inherited
+	if id.ino == 0 {
+		id = identity{ino: n.Ino, moves: n.lineage.moves + n.trash.restores}
 	}
-	return identity{n.Ino, n.lineage.moves + n.trash.restores}
+	id.linked = id.linked || n.lineage.unlinked || n.Nlink > 1
+	return id
+}
+
+// takeIdentity gives n the identity of a file that it replaces, unless that could revive it at another name of n.
+func (n *Inode) takeIdentity(id identity) {
+	if !id.linked || n.Nlink == 1 {
+		n.lineage.inherited = id
+	}
 }
 
 // Identity returns the value of IdentityXattr. The root tells drives apart.
@@ -114,15 +132,16 @@ func (a *apply) refill(dir, n *node, e dent, uid uint32, at Time) error {
 	}
 	moved, exists, err := getInode(a.tx, filled.moved)
 	if exists && moved.Nlink > 0 {
-		n.lineage.inherited = filled.was
+		n.takeIdentity(filled.was)
 	}
 	return err
 }
 
-// renewIdentity gives a file with a new name an identity that it never had. One with further names keeps theirs.
+// renewIdentity gives a file with a new name an identity that it never had. One with further names keeps theirs,
+// unless it has inherited that for a single name.
 func (a *apply) renewIdentity(n *node) error {
 	has, err := a.hasLineage(n)
-	if has && n.Nlink == 1 {
+	if has && (n.Nlink == 1 || n.lineage.inherited.linked) {
 		n.lineage = lineage{moves: n.lineage.moves + 1}
 	}
 	return err
@@ -141,8 +160,8 @@ func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent,
 		return err
 	}
 	if target != nil && target.Type == File {
-		if n.lineage.inherited = target.identity(); op.Flags == RenameExchange {
-			target.lineage.inherited = was
+		if n.takeIdentity(target.identity()); op.Flags == RenameExchange {
+			target.takeIdentity(was)
 		}
 	}
 	if op.Flags != RenameExchange {

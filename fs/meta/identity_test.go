@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 	"time"
@@ -10,22 +11,30 @@ import (
 
 func TestIdentityOfAName(t *testing.T) {
 	for script, stays := range map[string]bool{
-		"new t, mv t f":                         true,
-		"new t, swap t f":                       true,
-		"new t, swap f t":                       true,
-		"mv f old, new f, rm old":               true,
-		"new t, mv f old, mv t f":               true,
-		"new t, mv f old, ln t f":               true,
-		"ln f g, mv g old, new t, mv t f":       true,
-		"mv f old, new f, mv f old, new f":      true,
-		"rm f, new f":                           false,
-		"new t, rm f, mv t f":                   false,
-		"mv f old, rm old, new f":               false,
-		"mv f old, wait, new f":                 false,
-		"mv f old, su, new f":                   false,
-		"mv f old, new f, rm f, new f":          false,
-		"mv f g, wait, new t, mv t g, mv g f":   false,
-		"mv f old, new g, wait, mv g f, rm old": false,
+		"new t, mv t f":                               true,
+		"new t, swap t f":                             true,
+		"new t, swap f t":                             true,
+		"mv f old, new f, rm old":                     true,
+		"new t, mv f old, mv t f":                     true,
+		"new t, mv f old, ln t f":                     true,
+		"ln f g, mv g old, new t, mv t f":             true,
+		"mv f old, new f, mv f old, new f":            true,
+		"new t, mv t f, ln f h, rm h":                 true,
+		"ln f h, rm h, new t, mv t f, new t, mv t f":  true,
+		"ln f h, rm f, new t, mv t h, ln h f":         false,
+		"ln f h, new t, mv t h, rm f, ln h f":         false,
+		"ln f h, rm f, mv h old, new h, ln h f":       false,
+		"ln f h, rm f, new f, ln f t, mv t h":         false,
+		"ln f h, rm f, new f, ln f t, swap h t":       false,
+		"ln f h, rm f, new t, mv t h, ln h g, mv g f": false,
+		"rm f, new f":                                 false,
+		"new t, rm f, mv t f":                         false,
+		"mv f old, rm old, new f":                     false,
+		"mv f old, wait, new f":                       false,
+		"mv f old, su, new f":                         false,
+		"mv f old, new f, rm f, new f":                false,
+		"mv f g, wait, new t, mv t g, mv g f":         false,
+		"mv f old, new g, wait, mv g f, rm old":       false,
 	} {
 		d, _ := driveOfCopies(t, level.Programs)
 		inos := map[string]Ino{"f": d.fileIn(Root, "f")}
@@ -51,7 +60,7 @@ func TestIdentityOfAName(t *testing.T) {
 				uid++
 			}
 		}
-		if after := d.stat(inos["f"]); (after.identity() == before.identity()) != stays {
+		if after := d.stat(inos["f"]); bytes.Equal(after.Identity(&Inode{}), before.Identity(&Inode{})) != stays {
 			t.Errorf("%s: %v became %v", script, before.identity(), after.identity())
 		}
 	}

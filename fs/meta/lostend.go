@@ -229,7 +229,15 @@ func (a *apply) checkAbandoned(n *node, c *EndCheck) error {
 func (a *apply) markLoss(n *node, c *EndCheck) {
 	a.setWriteTimes(n, n.Mtime, Time(a.c.Time))
 	n.Writer, n.replay.holder = CutWriter(c.Writer), 0
+	n.Loss = EndLoss{n.Writer, n.DataGen}
 }
+
+// EndLoss has the fields of a file just after a CutEnd or a PunchEnd.
+type EndLoss struct{ Writer, DataGen uint64 }
+
+func (l EndLoss) append(b []byte) []byte { return appendUints(b, l.Writer, l.DataGen) }
+
+func readEndLoss(d *wire.Reader) EndLoss { return EndLoss{d.Uint(), d.Uint()} }
 
 // CutWriter returns the Writer that CutEnd gives to a file of this session. Every mount takes it for another session,
 // but the writer can recognize its loss.

@@ -96,6 +96,7 @@ type Inode struct {
 	Changed     uint64           // log index of the last change of these attributes
 	DataGen     uint64           // log index of the last change of the file's bytes
 	Writer      uint64           // session that last changed the file's bytes
+	Loss        EndLoss          // the last one; it outlasts later writes
 	DelegatedTo uint64           // session to which it is delegated; 0: none
 	Parent      Ino              // parent directory, of a directory or of a file that never had a name; otherwise 0
 	Target      string           // of a symlink
@@ -483,6 +484,9 @@ type Commit struct {
 	// Grows says that the extents are unsynced, and must lie beyond the end of the file (fault.Conflict). If a power
 	// cut takes them, the file gets shorter again; see unsyncedend.go.
 	Grows bool
+	// YieldsFrom is a log index, or 0. If the file's last write has this index or a higher one, and is another
+	// session's, the commit is refused (fault.Conflict).
+	YieldsFrom uint64
 }
 
 // Appends reports whether c requires that the file ends at AppendAt.

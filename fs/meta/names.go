@@ -176,6 +176,9 @@ func (a *apply) link(op Link) error {
 	if err := a.arrive(n, nil, dir); err != nil {
 		return err
 	}
+	if err := a.renewIdentity(n); err != nil {
+		return err
+	}
 	e.ino, e.typ = n.Ino, n.Type
 	if err := a.refill(dir, n, e, n.UID, op.Time); err != nil {
 		return err
@@ -358,7 +361,9 @@ func (a *apply) unname(n *node, at Time) error {
 	}
 	a.touch(n)
 	if n.Nlink > 0 {
-		return nil
+		has, err := a.hasLineage(n)
+		n.lineage.unlinked = has
+		return err
 	}
 	return a.orphan(n)
 }

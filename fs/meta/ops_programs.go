@@ -199,7 +199,7 @@ var commitOp = describe(spec[Commit]{
 })
 
 func levelOfCommit(o Commit) uint32 {
-	if o.Grows {
+	if o.Grows || o.YieldsFrom != 0 {
 		return level.Programs
 	}
 	if o.Numbered() {

@@ -52,9 +52,9 @@ func (n *Inode) RightsSetByOthers(sessions ...uint64) bool {
 // Numbered reports whether c says what it means for the journal record of its file.
 func (c Commit) Numbered() bool { return c.Record != 0 || c.Partial }
 
-// commitOptions encodes Attrs, Record, Partial and Grows. Before level.Homes their set was a boolean for Attrs.
+// commitOptions encodes Attrs and the fields from Record on. Before level.Homes their set was a boolean for Attrs.
 func commitOptions(f *wire.Fields, o *Commit) {
-	const hasAttrs, hasRecord, grows = 1, 2, 4
+	const hasAttrs, hasRecord, grows, yields = 1, 2, 4, 8
 	var set byte
 	if o.Attrs.Mask != 0 {
 		set |= hasAttrs
@@ -65,9 +65,12 @@ func commitOptions(f *wire.Fields, o *Commit) {
 	if o.Grows {
 		set |= grows
 	}
+	if o.YieldsFrom != 0 {
+		set |= yields
+	}
 	wire.Checked(f, &set, func(s byte, b []byte) []byte { return append(b, s) }, func(d *wire.Reader) (byte, error) {
 		s := d.Byte()
-		if s > hasAttrs|hasRecord|grows {
+		if s > hasAttrs|hasRecord|grows|yields {
 			return 0, fault.New("decode commit", fault.Invalid, "fields %x", s)
 		}
 		return s, nil
@@ -79,6 +82,9 @@ func commitOptions(f *wire.Fields, o *Commit) {
 	if set&hasRecord != 0 {
 		wire.Uints(f, &o.Record)
 		wire.Bools(f, &o.Partial)
+	}
+	if set&yields != 0 {
+		wire.Uints(f, &o.YieldsFrom)
 	}
 }
 

@@ -103,6 +103,7 @@ type shortView struct{ meta.View }
 func (v shortView) Stat(ino meta.Ino) (meta.Inode, error) {
 	st, err := v.View.Stat(ino)
 	st.Size, st.Writer = 0, meta.CutWriter(st.Writer)
+	st.Loss = meta.EndLoss{Writer: st.Writer, DataGen: st.DataGen}
 	return st, err
 }
 

@@ -12,8 +12,8 @@ import (
 )
 
 // A mount may outlive a power cut that takes its unsynced bytes from other peers (meta.EndCheck). Its programs must get
-// an error, even if they have closed the file meanwhile. The state shows the loss only until the file's next change, so
-// the mount looks before each change, and takes notes.
+// an error, even if they have closed the file meanwhile. The state shows the file's last loss. The mount looks before
+// each change, and takes notes.
 
 // endKinds are the kinds of these notes.
 var endKinds = []ledger.Kind{ledger.Writer, ledger.Suspect, ledger.Cut}
@@ -62,11 +62,17 @@ func suspectNote(ino meta.Ino) ledger.Entry {
 	return ledger.Entry{Kind: ledger.Suspect, Ino: uint64(ino)}
 }
 
-// noteCut reports, once, that a power cut has shortened the file st after this mount wrote it.
-func (s *endNotes) noteCut(st meta.Inode) bool {
-	return st.LostEnd() && !st.Ino.InSnapshot() && s.has(writerNote(st.Writer)) &&
-		s.add(ledger.Entry{Kind: ledger.Cut, Ino: uint64(st.Ino), ID: st.DataGen})
+func cutNote(st meta.Inode) ledger.Entry {
+	return ledger.Entry{Kind: ledger.Cut, Ino: uint64(st.Ino), ID: st.Loss.DataGen}
 }
+
+// newCut reports whether a power cut has shortened the file st after this mount wrote it, and there is no note of that.
+func (s *endNotes) newCut(st meta.Inode) bool {
+	return st.Loss.Writer != 0 && !st.Ino.InSnapshot() && s.has(writerNote(st.Loss.Writer)) && !s.has(cutNote(st))
+}
+
+// noteCut is newCut, and takes the note.
+func (s *endNotes) noteCut(st meta.Inode) bool { return s.newCut(st) && s.add(cutNote(st)) }
 
 // noteSuspect takes a note if the peers are checking the end of the file st.
 func (s *endNotes) noteSuspect(v meta.View, st meta.Inode) error {
@@ -111,7 +117,7 @@ func (f *FS) lookAtEnd(ctx context.Context, n *node) error {
 // checkEnd notices if a power cut has shortened the file st, in which this mount has left unsynced bytes, also under an
 // earlier daemon. Later writes are then dropped too, because they would leave a hole.
 func (f *FS) checkEnd(n *node, st meta.Inode) {
-	if !st.LostEnd() {
+	if !st.LostEnd() && !f.endNotes.newCut(st) {
 		return
 	}
 	f.lockNode(n)
@@ -134,7 +140,7 @@ func (f *FS) checkEndAtOpen(ctx context.Context, n *node, st meta.Inode, m Mode)
 	if m.Trunc {
 		f.endNotes.noteCut(st)
 	}
-	if !st.LostEnd() {
+	if !st.LostEnd() && !f.endNotes.newCut(st) {
 		return nil
 	}
 	return f.lookAtEnd(ctx, n)

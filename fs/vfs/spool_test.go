@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 
+	"dfs/cluster/level"
+	"dfs/cluster/state"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -119,5 +121,39 @@ func TestRepeatedWriteSparesAnAppendOfAnotherMount(t *testing.T) {
 		if got := string(whole(t, d.FS, ino, 2*size)); got != theirs || l.Valid() {
 			t.Errorf("%d bytes: the file begins with %.5q; the mount goes on: %v", size, got, l.Valid())
 		}
+	}
+}
+
+// Another mount overwrites the same blocks, after the next daemon has looked for other writers.
+func TestRepeatedWriteSparesAnOverwriteOfAnotherMount(t *testing.T) {
+	const size = 4096
+	m, memory, theirs := newMates(t), make([]byte, 2<<20), strings.Repeat("t", size)
+	_, err := m.am.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
+	must(t, err)
+	ino, h := create(t, m.a, "f")
+	put(t, m.a, h, 0, strings.Repeat("o", size))
+	must(t, m.a.AnswerRecall(bg, ino))
+	start := func(l *ledger.Ledger, atCommit func()) *vfs.FS {
+		store := struct {
+			meta.Store
+			level.Source
+		}{&mortal{m.bm, func() bool { atCommit(); return false }}, m.am.Machine()}
+		fs := vfs.New(store, m.blocks, coherencetest.SingleMount{Store: m.bm},
+			vfs.Options{Session: mateSession, Ledger: l, Applied: m.am.Machine().Applied})
+		must(t, fs.Resume(bg))
+		return fs
+	}
+	first := start(ledger.New(memory, ledger.Terms{}), func() {})
+	o, err := first.Open(bg, ino, vfs.Mode{Write: true})
+	must(t, err)
+	put(t, first, o.Handle, 0, strings.Repeat("m", size))
+
+	l := ledger.Open(slices.Clone(memory))
+	start(l, sync.OnceFunc(func() {
+		put(t, m.a, h, 0, theirs)
+		must(t, m.a.Fsync(bg, h))
+	}))
+	if got := string(whole(t, m.a, ino, size)); got != theirs || l.Valid() {
+		t.Errorf("the file begins with %.5q; the mount goes on: %v", got, l.Valid())
 	}
 }

@@ -70,6 +70,9 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		op.Synced = false
 	}
 	op.Grows = t.base.mayGrow && !t.syncDone && len(op.Extents) > 0 && op.Extents[0].Inline == ""
+	if fl.handover != nil && t.base.mayGrow && t.base.inode.DelegatedTo == 0 {
+		op.YieldsFrom = t.base.inode.DataGen + 1 // after a refusal, the next try finds the change overtaken
+	}
 	from = infinity
 	if !all {
 		from = op.Extents[len(op.Extents)-1].End()

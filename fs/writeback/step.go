@@ -112,7 +112,7 @@ type (
 		Inode     meta.Inode
 		Foreign   bool            // another mount has written last
 		Shortened bool            // the file was truncated, and has not grown since
-		MayGrow   bool            // the cluster knows meta.Commit.Grows
+		MayGrow   bool            // the cluster knows meta.Commit.Grows and YieldsFrom
 		Blocks    []extent.Extent // the current extent of each block that Look.Partial lists; zero for a hole
 	}
 

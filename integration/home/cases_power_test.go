@@ -229,7 +229,7 @@ func TestLostEndOfAClosedFileIsReported(t *testing.T) {
 			return cmp.Or(err, d.Edit("/file", File.Sync))
 		},
 	} {
-		for state, sleeps := range map[string]bool{"awake": false, "asleep": true} {
+		for state, sleeps := range map[string]bool{"awake": false, "asleep": true, "overtaken": true} {
 			t.Run(name+" "+state, func(t *testing.T) {
 				Run(t, func(h *Home) {
 					a, b := serversOnOneFuse(h)
@@ -242,6 +242,10 @@ func TestLostEndOfAClosedFileIsReported(t *testing.T) {
 					}
 					powerReturns(h, a, b)
 					time.Sleep(time.Minute)
+					if state == "overtaken" {
+						a.mustHave("/file", oldBytes(64*kiB))
+						h.Must(a.Use(func(d Mount) error { return d.Edit("/file", writes(0, kiB)) }))
+					}
 					wake()
 					h.Await("the laptop is back", func() error {
 						return laptop.Use(func(d Mount) error { return d.Chmod("/", 0o777) })
