@@ -33,7 +33,7 @@ const (
 	FarYields                       // it is dropped if it is still FarStates.Unfinished
 	FarPublished                    // it becomes an ordinary snapshot of the root, under its PublicName
 	FarStored                       // the peer has all its bytes
-	FarCommitted                    // changes nothing: a peer learns only with a later entry that FarStored is committed
+	FarCommitted                    // changes nothing: only a later entry tells a peer that FarStored is committed
 )
 
 func (TakeFarState) kind() *kind   { return takeFarStateOp }
