@@ -72,7 +72,11 @@ func (s *emptyOutputs) rewriteLocked() error {
 	if text != "" {
 		text += "\n"
 	}
-	if err := errors.Join(os.WriteFile(fresh, []byte(text), 0o600), os.Rename(fresh, s.path)); err != nil {
+	err := os.WriteFile(fresh, []byte(text), 0o600)
+	if err == nil {
+		err = os.Rename(fresh, s.path)
+	}
+	if err != nil {
 		return fault.Because("task output", fault.NoSpace, err)
 	}
 	f, err := os.OpenFile(s.path, os.O_APPEND|os.O_WRONLY, 0o600)
