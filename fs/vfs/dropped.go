@@ -19,7 +19,18 @@ func (f *FS) failNextFsync(ino meta.Ino) {
 	f.keepUnreported(ino, f.o.Ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: unreported}))
 }
 
-// breakHandles makes the open handles of ino fail for good. The caller holds no lock.
+// breakHandles makes the open handles of ino fail for good. The map and the data file of a mapped database fail
+// together, because one describes the other. The caller holds no lock.
+func (f *FS) breakHandles(ino meta.Ino) {
+	f.files.breakHandles(ino)
+	for data, shared := range f.locks.mapsByData() {
+		if ino == data || ino == shared {
+			f.files.breakHandles(data)
+			f.files.breakHandles(shared)
+		}
+	}
+}
+
 func (of *openFiles) breakHandles(ino meta.Ino) {
 	of.mu.Lock()
 	defer of.mu.Unlock()
@@ -32,13 +43,20 @@ func (of *openFiles) breakHandles(ino meta.Ino) {
 	}
 }
 
+func (of *openFiles) anyBroken(ids []Handle) bool {
+	return slices.ContainsFunc(ids, func(id Handle) bool {
+		h, err := of.handle(id)
+		return err == nil && h.broken.Load()
+	})
+}
+
 // dropIfOpen is called when bytes of ino have gone into a conflict copy. For a program that is still writing the file,
 // they are lost.
 func (f *FS) dropIfOpen(ino meta.Ino) {
 	f.lostBytes.Store(true)
 	if slices.Contains(f.files.openForWriting(), ino) {
 		f.failNextFsync(ino)
-		f.files.breakHandles(ino)
+		f.breakHandles(ino)
 	}
 }
 

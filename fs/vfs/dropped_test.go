@@ -6,9 +6,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/cluster/level"
+	"dfs/cluster/state"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/fstest"
+	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
@@ -36,6 +39,15 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 			_, err := m.a.WriteMapped(bg, h, meta.SizeMax, []byte("x"), false)
 			isKind(t, err, fault.TooBig)
 		},
+		"pages through a failed handle": func(m *mates, ino meta.Ino, h vfs.Handle) {
+			must(t, m.a.Fsync(bg, h))
+			o, err := m.a.Open(bg, ino, update)
+			must(t, err)
+			must(t, m.a.Lock(bg, o.Handle, excl(1), false, nil))
+			m.a.LoseLocks()
+			_, err = m.a.WriteMapped(bg, o.Handle, 0, []byte("x"), false)
+			isKind(t, err, fault.Ended)
+		},
 		"a recall on a full drive": func(m *mates, ino meta.Ino, h vfs.Handle) {
 			m.blocks.OnWrite = func([]byte) error { return fault.NoSpace }
 			o, err := m.b.Open(bg, ino, update)
@@ -61,6 +73,35 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 			isKind(t, m.a.Fsync(bg, h), fault.Ended)
 			isKind(t, m.a.Flush(bg, h), fault.Ended)
 		}
+	}
+}
+
+// SQLite would trust the outdated index, and write over committed frames.
+func TestBrokenMapKeepsNewcomersOut(t *testing.T) {
+	presence := func(l lock.Lock) lock.Lock {
+		l.From, l.End = 128, 129
+		return l
+	}
+	for _, loser := range []string{"db-shm", "db-wal"} {
+		m := newMates(t)
+		_, err := m.am.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
+		must(t, err)
+		_, log := create(t, m.a, "db-wal")
+		ino, idle := create(t, m.a, "db-shm")
+		must(t, m.a.Lock(bg, idle, presence(shar(1)), false, nil))
+		lost := map[string]vfs.Handle{"db-shm": idle, "db-wal": log}[loser]
+		_, err = m.a.WriteMapped(bg, lost, meta.SizeMax, []byte("x"), false)
+		isKind(t, err, fault.TooBig)
+		isKind(t, m.a.Flush(bg, log), fault.Ended)
+
+		next, err := m.a.Open(bg, ino, update)
+		must(t, err)
+		if held, _, err := m.a.Locked(bg, next.Handle, presence(excl(2))); err != nil || !held.Write {
+			t.Errorf("after a loss in %s, the newcomer is told of %+v, %v", loser, held, err)
+		}
+		isKind(t, m.a.Lock(bg, next.Handle, presence(shar(2)), false, nil), fault.Locked)
+		m.a.Release(idle)
+		must(t, m.a.Lock(bg, next.Handle, presence(excl(2)), false, nil))
 	}
 }
 

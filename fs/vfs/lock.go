@@ -120,7 +120,13 @@ func (f *FS) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
 	if err != nil {
 		return err
 	}
-	if err = f.locks.unlock(ctx, h.n, ownerOf{l.Owner.ID, l.Whole}, l.From, l.End); err != nil && !l.Whole {
+	o := ownerOf{l.Owner.ID, l.Whole}
+	onlyReads := f.locks.grantsOffline() && !f.locks.hasExclusive(h.n.ino, o)
+	err = f.locks.unlock(ctx, h.n, o, l.From, l.End)
+	if onlyReads && errors.Is(err, fault.ReadOnly) { // the unflushed bytes are older than its lock
+		return nil
+	}
+	if err != nil && !l.Whole {
 		f.files.failHandles([]Handle{id})
 	}
 	return err
@@ -131,6 +137,9 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 	h, err := f.locks.lockable(id)
 	if err != nil {
 		return lock.Lock{}, false, err
+	}
+	if rival, found, err := f.locks.brokenRival(h.n.ino, l); found || err != nil {
+		return rival, found, err
 	}
 	if held, locked, here := f.reserved.locked(h.n.ino, l); here {
 		return held, locked, nil

@@ -40,8 +40,37 @@ func (lk *locker) rivalOf(ctx context.Context, ino meta.Ino, l lock.Lock) (rival
 	return rival, true, nil
 }
 
-// checkRivals returns fault.Locked if the request would let its program trust the map of another machine. LMDB tries an
-// exclusive lock, and then waits for a shared one.
+// brokenRival is like rivalOf, for a program on this mount whose map has lost bytes. While it has its presence lock, no
+// newcomer would build the map anew.
+func (lk *locker) brokenRival(ino meta.Ino, l lock.Lock) (rival lock.Lock, found bool, err error) {
+	if l.Whole || !meta.MayBePresence(l) {
+		return lock.Lock{}, false, nil
+	}
+	t, err := lk.table(ino)
+	i := slices.IndexFunc(t.Held, func(held lock.Lock) bool {
+		return held.Owner.Session == lk.fs.session.Load() && !held.Whole && held.End == l.End &&
+			(lk.unlockQueued(ino, held) || lk.fs.files.anyBroken(lk.handlesOf(ino, ownerOf{id: held.Owner.ID})))
+	})
+	if err != nil || i < 0 {
+		return lock.Lock{}, false, err
+	}
+	data, err := lk.mappedData(ino)
+	rival = t.Held[i]
+	rival.Write = true
+	return rival, data != 0, err
+}
+
+// mappedData returns the data file of a map file, and 0 for other files.
+func (lk *locker) mappedData(ino meta.Ino) (data meta.Ino, err error) {
+	err = lk.fs.newest(func(v meta.View) (err error) {
+		data, err = v.MappedData(ino)
+		return err
+	})
+	return data, err
+}
+
+// checkRivals returns fault.Locked if the request would let its program trust the map of another machine, or a broken
+// one. LMDB tries an exclusive lock, and then waits for a shared one.
 func (lk *locker) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lock.Lock, wait bool) error {
 	if !meta.MayBePresence(l) {
 		return nil
@@ -50,12 +79,15 @@ func (lk *locker) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lo
 	if l.Write && wait {
 		return nil
 	}
-	_, found, err := lk.rivalOf(ctx, ino, l)
+	_, found, err := lk.brokenRival(ino, l)
+	if !found && err == nil {
+		_, found, err = lk.rivalOf(ctx, ino, l)
+	}
 	if found && l.Write {
 		lk.metRival.Store(id, nil)
 	}
 	if found || met && wait {
-		return fault.New("vfs lock", fault.Locked, "another machine uses the database of inode %d", ino)
+		return fault.New("vfs lock", fault.Locked, "the database of inode %d is in use", ino)
 	}
 	return err
 }
@@ -63,23 +95,26 @@ func (lk *locker) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lo
 // addMappedWriters adds the handles that can write to the data files of this mount's mapped databases. Their programs
 // count on the presence lock, and would overwrite whatever the next machine writes.
 func (lk *locker) addMappedWriters(handles map[meta.Ino][]Handle) {
-	lk.mu.Lock()
-	locked := slices.Collect(maps.Keys(lk.files))
-	lk.mu.Unlock()
-	data := map[meta.Ino]bool{}
-	for _, ino := range locked {
-		err := lk.fs.newest(func(v meta.View) error {
-			file, err := v.MappedData(ino)
-			data[file] = true
-			return err
-		})
-		if err != nil {
-			lk.fs.o.Log.Error("cannot tell whether a lost lock has protected a database", "ino", ino, "err", err)
-		}
-	}
+	mapOf := lk.mapsByData()
 	for id, h := range lk.fs.files.writers() {
-		if data[h.n.ino] {
+		if mapOf[h.n.ino] != 0 {
 			handles[h.n.ino] = append(handles[h.n.ino], id)
 		}
 	}
+}
+
+// mapsByData returns the map files that have locks here, by their data files.
+func (lk *locker) mapsByData() map[meta.Ino]meta.Ino {
+	lk.mu.Lock()
+	locked := slices.Collect(maps.Keys(lk.files))
+	lk.mu.Unlock()
+	mapOf := map[meta.Ino]meta.Ino{}
+	for _, ino := range locked {
+		if data, err := lk.mappedData(ino); err != nil {
+			lk.fs.o.Log.Error("cannot tell whether a lock protects a database", "ino", ino, "err", err)
+		} else if data != 0 {
+			mapOf[data] = ino
+		}
+	}
+	return mapOf
 }

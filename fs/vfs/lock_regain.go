@@ -309,7 +309,7 @@ func (f *FS) dropUnflushed(ino meta.Ino) {
 	}
 	f.unlockNode(n)
 	if dropped {
-		f.files.breakHandles(ino)
+		f.breakHandles(ino)
 		f.o.Log.Error("bytes dropped: the locks under which they were written are lost", "ino", ino, "bytes", bytes)
 	}
 }

@@ -130,7 +130,7 @@ func (f *FS) checkEnd(n *node, st meta.Inode) {
 	}
 	f.unlockNode(n)
 	if lost {
-		f.files.breakHandles(n.ino)
+		f.breakHandles(n.ino)
 	}
 }
 

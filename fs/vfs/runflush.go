@@ -186,7 +186,7 @@ func (f *FS) afterFlush(n *node, e writeback.End) error {
 	f.forgetReleased(n)
 	switch {
 	case e.Dropped:
-		f.files.breakHandles(n.ino)
+		f.breakHandles(n.ino)
 		f.o.Log.Error("flush failed; its bytes are dropped", "ino", n.ino, "err", e.Err)
 	case e.Err != nil:
 		f.o.Log.Warn("flush failed; the bytes stay in memory", "ino", n.ino, "err", e.Err)

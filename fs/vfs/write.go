@@ -3,6 +3,7 @@ package vfs
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
@@ -26,16 +27,17 @@ func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv
 
 // WriteMapped is like Write, for pages that a program has changed earlier through a memory map. It works even while
 // this peer is leaving the cluster, because the program has already made the change. After an error the kernel
-// drops the pages.
+// drops the pages. It sends them through any handle that has mapped the file, so they may be another program's.
 func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
 	n, err := f.writeHandle(ctx, id, off, p, killPriv)
-	// Even the readers of a database change its shared memory, and must go on while the mount is read-only.
-	if n < len(p) && !errors.Is(err, fault.ReadOnly) {
-		if h, _ := f.files.handle(id); h != nil && h.n != nil && !h.lost.Load() {
-			f.o.Log.Error("bytes dropped: mapped pages cannot be written", "ino", h.n.ino, "err", err)
-			f.failNextFsync(h.n.ino)
-			f.files.breakHandles(h.n.ino)
-		}
+	if n == len(p) {
+		return n, err
+	}
+	h, _ := f.files.handle(id)
+	if h != nil && h.n != nil && (!h.broken.Load() || slices.Contains(f.files.openForWriting(), h.n.ino)) {
+		f.o.Log.Error("bytes dropped: mapped pages cannot be written", "ino", h.n.ino, "err", err)
+		f.failNextFsync(h.n.ino)
+		f.breakHandles(h.n.ino)
 	}
 	return n, err
 }
