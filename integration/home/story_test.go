@@ -5,6 +5,7 @@ package home
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"dfs/cmd/dfsd/node"
+	"dfs/net/fault"
 )
 
 // story is one home, and all that its drive should contain.
@@ -74,10 +76,32 @@ func (s *story) play(e event) {
 // settle waits until the drive has got over all trouble, and runs the checkers.
 func (s *story) settle() {
 	s.awaitHealth()
+	if !s.weather.calmSince(s.weather.now()) {
+		s.hearOfDroppedBytes()
+	}
 	s.weather.clear()
 	s.Logf("all is well")
 	for _, check := range checkers {
 		check(s)
+	}
+}
+
+// hearOfDroppedBytes takes the one error that the next fsync of a file gets after its machine has dropped bytes.
+func (s *story) hearOfDroppedBytes() {
+	for _, m := range s.members {
+		if marks, _ := filepath.Glob(filepath.Join(m.dir, "data", "journal", "dropped.*")); len(marks) == 0 {
+			continue
+		}
+		paths := []string{counterPath}
+		for _, f := range s.folders() {
+			seen, _ := read(m, f.path) // the checkers judge its errors
+			for name := range seen {
+				paths = append(paths, f.at(name))
+			}
+		}
+		for _, path := range paths {
+			s.Must(except(m.Use(func(d Mount) error { return d.Edit(path, File.Sync) }), fault.Ended))
+		}
 	}
 }
 
