@@ -5,6 +5,8 @@ import sys
 import time
 from subprocess import PIPE
 
+from driver import verb
+
 
 def run(*command):
     subprocess.run(command, stdin=subprocess.DEVNULL, stdout=sys.stderr, check=True)
@@ -32,7 +34,7 @@ def serve(command, ready, client_command, stop_signal):
         client = subprocess.Popen(client_command, stdin=PIPE, stdout=PIPE, text=True)
         yield ask
         client.communicate()
-        patience = None
+        patience = 30 if verb == "work" else None  # InnoDB repeats a failed write for ever
     finally:
         server.send_signal(stop_signal)
         server.wait(patience)
