@@ -8,6 +8,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -106,6 +107,27 @@ func (a *apply) leaveToFar(n *node, rec record, j *placement.Judge) error {
 		gone.Peers = without(gone.Peers, far)
 	}
 	return cmp.Or(err, a.dropRecord(n, rec), a.freeBlocks(gone), a.addRecord(n, next))
+}
+
+// OnlyInFarStates returns a function that reports whether nothing but far states needs a piece: it has no near holder,
+// although the near peers have all other data. That also decides for shared blocks, whose records are unknown.
+func (v *Image) OnlyInFarStates() (func(MapEntry) bool, error) {
+	members, err := state.NewView(v.r).Members()
+	far := placement.NewJudge(members).Far()
+	var near []cluster.PeerID
+	for _, m := range members {
+		if m.State != cluster.Dead && m.State != cluster.Lost && !slices.Contains(far, m.ID) {
+			near = append(near, m.ID)
+		}
+	}
+	var lacking Amount
+	if err == nil && len(far) > 0 {
+		lacking, err = v.Unreadable(near)
+	}
+	whole := err == nil && len(far) > 0 && lacking.Blocks == 0
+	return func(k MapEntry) bool {
+		return whole && k.Ino != Striped && len(without(k.Extent.Location.Peers, far)) == 0
+	}, err
 }
 
 // ShadowPlaces returns the places of the next FarOnlyMax records of shadows.

@@ -82,7 +82,7 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 		return again, err
 	case len(gone) > 0:
 		h.reportDamage(s, pieces, gone)
-		return damaged, nil
+		return damaged, h.renewFarState(ctx, v, s, pieces)
 	}
 	h.tell(s, Healed, pieces, bad)
 	return mended, nil

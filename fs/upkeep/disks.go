@@ -159,11 +159,14 @@ func (u *Upkeep) RemoveDisk(ctx context.Context, d disks.Info, force bool) error
 const auditTries = 4
 
 // perhapsOnLostDisk is repair.Audit.Find for a disk that is out of use. It finds the pieces that this peer lacks, if
-// the maps still place them here, or if they wait for repair because it has given them up.
+// the maps still place them here, or if they wait for repair because it has given them up. It leaves out the old bytes
+// of far states: they never have a near copy, and their loss only brings the next state forward.
 func (u *Upkeep) perhapsOnLostDisk(
 	ctx context.Context, v *meta.Image, at meta.Place,
 ) ([]*repair.Release, meta.Place, bool, error) {
 	held, next, done, err := v.Replicas(u.ID.ID(), at, repair.WalkStep)
+	old, oldErr := v.OnlyInFarStates()
+	held = slices.DeleteFunc(held, old)
 	below, _, _, belowErr := v.Repairs(at, repair.WalkStep)
 	for _, s := range below {
 		if l := s.Extent.Location; s.Have < s.Want && !l.Striped() && !slices.Contains(l.Peers, u.ID.ID()) {
@@ -175,7 +178,7 @@ func (u *Upkeep) perhapsOnLostDisk(
 		has, err := u.Holds(ctx, u.ID.ID(), Examine{Extent: s.Extent, Quick: true})
 		return err == nil && has.Live.Covers(blockset.Run{First: s.First, End: s.First + s.Count})
 	})
-	return u.releases(u.ID.ID(), held), next, done, cmp.Or(err, belowErr)
+	return u.releases(u.ID.ID(), held), next, done, cmp.Or(err, oldErr, belowErr)
 }
 
 // troubleMax is the length of a report's text that gossip carries.

@@ -35,6 +35,42 @@ func TestRottenFarStateIsNotCalledWhole(t *testing.T) {
 	})
 }
 
+// Nobody waits for "durable" here, which would ask for the next state.
+func TestDamagedFarStateIsReplacedEarly(t *testing.T) {
+	testenv.NeedAll(t, "it plays minutes of a home")
+	runFarCase(t, 1, func(c *farCase) {
+		far := c.join(farAway)
+		c.save(c.a, "/thesis", 200*kiB)
+		c.awaitHealth()
+		id := extentsOf(c.a, "/thesis")[0].ID
+		c.Must(unless(c.a.Rot(id) && far.Rot(id) && len(c.fsck().Damaged) == 1))
+		c.until("the rot is known", func() bool { s, _ := c.a.Status(); return s.Repair.DamagedReplicas == 2 })
+		c.discard("/thesis")
+		c.until("the next state is whole", func() bool { return peerStatus(c.a, far).Far.StateCurrent })
+		c.Await("the drive is healthy", c.a.Healthy)
+	})
+}
+
+func TestDeletedFileDoesNotKeepDeadFarDisk(t *testing.T) {
+	testenv.NeedAll(t, "it plays minutes of a home")
+	runFarCase(t, 1, func(c *farCase) {
+		withDisk := farAway
+		withDisk.Capacity, withDisk.Disk = 40*miB, 2<<30
+		far := c.join(withDisk)
+		c.save(c.a, "/thesis", 200*kiB)
+		c.save(c.a, "/film", 2*miB)
+		c.awaitHealth()
+		c.discard("/film")
+		c.until("the old bytes have left the home", func() bool { return c.storedAtHome() < miB })
+		far.UnplugDisk()
+		c.until("the disk is missed", func() bool { return peerStatus(c.a, far).DiskTrouble != "" })
+		far.RemoveDisk()
+		c.until("the next state is whole", func() bool { return peerStatus(c.a, far).Far.StateCurrent })
+		c.Await("the drive is healthy", c.a.Healthy)
+		c.loseHome(c.saved)
+	})
+}
+
 // The new peer cannot get the present state, because its old bytes have left the home.
 func TestDurableAsksForStateOfNewFarPeer(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")

@@ -1,0 +1,35 @@
+package repair
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// renewAfter is the time for which old bytes of a far state must have been lost, before the state is replaced.
+const renewAfter = 5 * time.Second
+
+// renewFarState asks for the next far state if a suspect has lost blocks that only the present one needs. Nothing else
+// ends that damage: no peer has the blocks, and no file is left that people could delete.
+func (h *Healer) renewFarState(ctx context.Context, v *meta.Image, s *suspect, pieces []meta.MapEntry) error {
+	due, err := h.spoilsFarState(v, s, pieces)
+	if due && err == nil {
+		_, err = h.Propose(ctx, meta.WantFarState{})
+	}
+	return err
+}
+
+func (h *Healer) spoilsFarState(v *meta.Image, s *suspect, pieces []meta.MapEntry) (bool, error) {
+	lost := h.Lost(s.id, renewAfter)
+	h.reading.Lock()
+	defer h.reading.Unlock()
+	if f, err := v.FarStates(); err != nil || len(f.List) != 1 || f.Wanted || f.Current {
+		return false, err // there is none, or the next one is on its way or would be the same
+	}
+	old, err := v.OnlyInFarStates()
+	return slices.ContainsFunc(pieces, func(k meta.MapEntry) bool {
+		return old(k) && len(lost.And(blocksOf(k.Extent))) > 0
+	}), err
+}
