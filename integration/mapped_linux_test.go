@@ -109,6 +109,49 @@ func TestMappedDatabaseOfASleeper(t *testing.T) {
 	}
 }
 
+// The kernel sends the pages of all programs through the descriptor that has mapped the file last. Here a crash during
+// an unlock has made that one fail.
+func TestMappedDatabaseBesideAFailedDescriptor(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Args: patientCalls})
+	voter, p := c.Peer(1), c.Peer(2)
+	start := func() *harness.Python { return systemPython(t, p.Mount, mappedDatabases[0].program) }
+	writer, idle, failed, newcomer := start(), start(), start(), start()
+	writer.Must(t, "db = connect(); add(1)")
+	idle.Must(t, "db = connect(); rows()")
+	failed.Must(t, `
+import mmap, threading
+f = open("db-shm", "r+b"); m = mmap.mmap(f.fileno(), 0); m.flush()`)
+	harness.ReadTree(t, voter.Mount) // ends the delegations, whose unsent changes could end the mount
+	until(t, "a crash interrupts an unlock", func() bool {
+		failed.Must(t, "fcntl.lockf(f, fcntl.LOCK_SH, 1, 999)")
+		voter.Freeze()
+		failed.Must(t, `
+u = threading.Thread(target=fcntl.lockf, args=(f, fcntl.LOCK_UN, 1, 999)); u.start(); u.join(0.1)`)
+		restart := p.CrashAndWait()
+		voter.Thaw()
+		restart()
+		p.WaitReady()
+		_, err := failed.Run("u.join(); fcntl.lockf(f, fcntl.LOCK_SH, 1, 999)")
+		return err != nil
+	})
+	writer.Must(t, "add(2)")
+	confirmed := "1, 2"
+	try := func(y *harness.Python, before string, row int) {
+		if _, err := y.Run(fmt.Sprintf("%sadd(%d)", before, row)); err == nil {
+			confirmed += fmt.Sprint(", ", row)
+		}
+	}
+	p.Crash() // the next daemon makes the kernel write and drop its pages
+	p.WaitReady()
+	try(newcomer, "db = connect(); ", 3)
+	try(writer, "", 4)
+	for _, y := range []*harness.Python{writer, idle, failed, newcomer} {
+		y.Kill()
+	}
+	start().Want(t, "db = connect(); sorted({"+confirmed+"} - set(rows()))", "[]")
+}
+
 // TDB holds no lock by which the drive could recognize it. These are the uses that the manual allows.
 func TestTDBOnTwoMachines(t *testing.T) {
 	harness.Together(t)

@@ -54,15 +54,9 @@ func (k *locks) unrecord(x *lockOwner) {
 	}
 }
 
-// NoteFailedUnlock makes a handle fail in the next FS, because a crash has interrupted an unlock. SQLite ignores that
-// error. It would go on with a lock that blocks its checkpoints, or count on one that is gone.
-func NoteFailedUnlock(l *ledger.Ledger, id Handle) {
-	for r, e := range l.All(ledger.Handle) {
-		if Handle(e.ID) == id {
-			r.Mark(lost, true)
-		}
-	}
-}
+// UnlockFailed makes a handle fail, because its program got an error for an unlock between two daemons. SQLite ignores
+// that error. It would go on with a lock that blocks its checkpoints, or count on one that is gone.
+func (f *FS) UnlockFailed(id Handle) { f.files.failHandles([]Handle{id}) }
 
 // holderOf returns the holder in a record of ledger.Lock or ledger.Locker.
 func holderOf(e ledger.Entry) holder { return holder{meta.Ino(e.Ino), ownerOf{e.ID, e.Has(wholeFile)}} }

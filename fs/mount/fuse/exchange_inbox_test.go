@@ -96,7 +96,6 @@ func TestInterruptedUnlockFailsItsHandle(t *testing.T) {
 	l.BeginReading()
 	const interrupted, finished, locking = 0, 1, 2
 	for id, kind := range []uint32{interrupted: syscall.F_UNLCK, finished: syscall.F_UNLCK, locking: syscall.F_RDLCK} {
-		l.Add(ledger.Entry{Kind: ledger.Handle, ID: uint64(id)})
 		request := fuse.LkIn{InHeader: fuse.InHeader{Opcode: opSetLk}, Fh: uint64(id), Lk: fuse.FileLock{Typ: kind}}
 		binary.Write(kernel, binary.NativeEndian, request)
 		var x exchange
@@ -109,9 +108,13 @@ func TestInterruptedUnlockFailsItsHandle(t *testing.T) {
 	}
 	l = ledger.Open(memory)
 	emptyInboxes(l)
-	for _, e := range l.All(ledger.Handle) {
-		if fails := e.Flags != 0; fails != (e.ID == interrupted) || !l.Valid() {
-			t.Errorf("handle %d fails: %v; the mount goes on: %v", e.ID, fails, l.Valid())
+	var failing []uint64
+	for _, e := range l.All(ledger.Closed) {
+		if e.Flags == unlockOnly {
+			failing = append(failing, e.ID)
 		}
+	}
+	if len(failing) != 1 || failing[0] != interrupted || !l.Valid() {
+		t.Errorf("the handles %v fail; the mount goes on: %v", failing, l.Valid())
 	}
 }

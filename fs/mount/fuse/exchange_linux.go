@@ -33,6 +33,7 @@ const (
 	opReaddir     = 28
 	opReleaseDir  = 29
 	opSetLk       = 32
+	opSetLkw      = 33
 	opCreate      = 35
 	opInterrupt   = 36
 	opIoctl       = 39
@@ -166,7 +167,7 @@ func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error)
 	if as[fuse.InHeader](x).Opcode == opRead {
 		lent = takeLoan(out)
 	}
-	if as[fuse.InHeader](x).Opcode == opSetLk { // until its reply, an unlock can still fail in a crash
+	if setsLock(x.request) { // until its reply, an unlock can still fail in a crash
 		defer x.dropRequest()
 	} else {
 		x.dropRequest()

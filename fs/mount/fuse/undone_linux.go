@@ -27,15 +27,24 @@ func writesPages(request []byte) bool {
 	return native.Uint32(request[4:]) == opWrite && native.Uint32(request[60:])&fuse.WRITE_CACHE != 0
 }
 
-// unlocks reports whether a request gives up a range lock. An inbox is too short to tell.
-func unlocks(request []byte) bool {
-	native := binary.NativeEndian
-	return native.Uint32(request[4:]) == opSetLk && native.Uint32(request[72:]) == syscall.F_UNLCK &&
-		native.Uint32(request[80:])&fuse.FUSE_LK_FLOCK == 0
+func setsLock(request []byte) bool {
+	op := binary.NativeEndian.Uint32(request[4:])
+	return op == opSetLk || op == opSetLkw
 }
 
-// flushOnly marks the ledger.Closed of a FLUSH.
-const flushOnly ledger.Flags = 1
+// unlocks reports whether a request gives up a range lock. An inbox is too short to tell, but keeps no other request
+// about locks.
+func unlocks(request []byte) bool {
+	native := binary.NativeEndian
+	return setsLock(request) && (len(request) == len(ledger.Inbox{}) ||
+		native.Uint32(request[72:]) == syscall.F_UNLCK && native.Uint32(request[80:])&fuse.FUSE_LK_FLOCK == 0)
+}
+
+// Flags of ledger.Closed. The record of a RELEASE has none.
+const (
+	flushOnly ledger.Flags = 1 << iota
+	unlockOnly
+)
 
 // noteUndone records a request that may not have been carried out.
 func noteUndone(l *ledger.Ledger, request []byte) {
@@ -45,6 +54,8 @@ func noteUndone(l *ledger.Ledger, request []byte) {
 			Flags: flushOnly.If(native.Uint32(request[4:]) == opFlush)})
 	case writesPages(request):
 		vfs.NoteLoss(l, meta.Ino(native.Uint64(request[16:])))
+	case unlocks(request):
+		l.Add(ledger.Entry{Kind: ledger.Closed, ID: native.Uint64(request[40:]), Flags: unlockOnly})
 	}
 }
 
@@ -54,9 +65,6 @@ func emptyInboxes(l *ledger.Ledger) {
 	for _, request := range mail.Inboxes {
 		if !mail.Stale || closes(request[:]) {
 			noteUndone(l, request[:])
-		}
-		if native := binary.NativeEndian; !mail.Stale && native.Uint32(request[4:]) == opSetLk {
-			vfs.NoteFailedUnlock(l, vfs.Handle(native.Uint64(request[40:])))
 		}
 	}
 	if mail.Untraced {
@@ -68,9 +76,12 @@ func emptyInboxes(l *ledger.Ledger) {
 // finishCloses carries out the recorded requests. No lock may be granted meanwhile, because a FLUSH would end it.
 func (r *raw) finishCloses(ctx context.Context) {
 	for record, e := range r.ledger.All(ledger.Closed) {
-		if e.Has(flushOnly) {
+		switch {
+		case e.Has(flushOnly):
 			_ = r.fs.Closed(ctx, vfs.Handle(e.ID), e.Count) // a failed unlock is queued
-		} else {
+		case e.Has(unlockOnly):
+			r.fs.UnlockFailed(vfs.Handle(e.ID))
+		default:
 			r.release(e.ID)
 		}
 		r.ledger.Remove(record)
