@@ -2,6 +2,8 @@ package vfs_test
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -76,21 +78,53 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 	}
 }
 
+func presence(l lock.Lock) lock.Lock {
+	l.From, l.End = 128, 129
+	return l
+}
+
+// withMappedDatabase returns mates of which a has the presence lock on db-shm.
+func withMappedDatabase(t *testing.T) (*mates, meta.Ino, vfs.Handle) {
+	m := newMates(t)
+	_, err := m.am.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
+	must(t, err)
+	ino, h := create(t, m.a, "db-shm")
+	must(t, m.a.Lock(bg, h, presence(shar(1)), false, nil))
+	return m, ino, h
+}
+
+// The bytes are flushed with the unlock, or never.
+func TestNoBytesOutliveTheirLock(t *testing.T) {
+	for _, name := range []string{"locked", "db-wal"} {
+		for _, refusal := range []error{nil, fault.NoSpace} {
+			m, _, locked := withMappedDatabase(t)
+			ino, first, next := m.shared(t, name)
+			if name == "locked" {
+				locked = first
+				must(t, m.a.Lock(bg, locked, excl(1), false, nil))
+			}
+			put(t, m.a, first, 0, strings.Repeat("1", 4096))
+			m.blocks.OnWrite = func([]byte) error { return refusal }
+			if err := m.a.Closed(bg, locked, 1); !errors.Is(err, refusal) {
+				t.Errorf("%s: the unlock gave %v, want %v", name, err, refusal)
+			}
+			m.blocks.OnWrite = nil
+			put(t, m.b, next, 0, strings.Repeat("2", 4096))
+			must(t, m.b.Fsync(bg, next))
+			if strings.Contains(content(t, m.a, ino), "1") {
+				t.Errorf("%s, %v: older bytes hide those of the next holder", name, refusal)
+			}
+		}
+	}
+}
+
 // SQLite would trust the outdated index, and write over committed frames.
 func TestBrokenMapKeepsNewcomersOut(t *testing.T) {
-	presence := func(l lock.Lock) lock.Lock {
-		l.From, l.End = 128, 129
-		return l
-	}
 	for _, loser := range []string{"db-shm", "db-wal"} {
-		m := newMates(t)
-		_, err := m.am.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
-		must(t, err)
+		m, ino, idle := withMappedDatabase(t)
 		_, log := create(t, m.a, "db-wal")
-		ino, idle := create(t, m.a, "db-shm")
-		must(t, m.a.Lock(bg, idle, presence(shar(1)), false, nil))
 		lost := map[string]vfs.Handle{"db-shm": idle, "db-wal": log}[loser]
-		_, err = m.a.WriteMapped(bg, lost, meta.SizeMax, []byte("x"), false)
+		_, err := m.a.WriteMapped(bg, lost, meta.SizeMax, []byte("x"), false)
 		isKind(t, err, fault.TooBig)
 		isKind(t, m.a.Flush(bg, log), fault.Ended)
 

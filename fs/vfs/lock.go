@@ -25,6 +25,9 @@ import (
 // A file that is delegated to this mount is not flushed with an unlock: another mount that looks at it recalls the
 // delegation first.
 //
+// If the flush of an unlock fails, the bytes that the lock has protected are dropped. A later flush would write them
+// over those of the next holder.
+//
 // The locks of a session end with the session. Programs may outlive it, if the daemon was frozen or cut off. The mount
 // then tries to regain their locks (lock_regain.go). If that fails, unflushed bytes that were written under the locks
 // are dropped, and the handles through which the locks were taken fail with fault.Ended.
@@ -121,7 +124,7 @@ func (f *FS) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
 		return err
 	}
 	o := ownerOf{l.Owner.ID, l.Whole}
-	onlyReads := f.locks.grantsOffline() && !f.locks.hasExclusive(h.n.ino, o)
+	onlyReads := f.locks.grantsOffline() && !f.locks.holdsAny(h.n.ino, o, isExclusive)
 	err = f.locks.unlock(ctx, h.n, o, l.From, l.End)
 	if onlyReads && errors.Is(err, fault.ReadOnly) { // the unflushed bytes are older than its lock
 		return nil
@@ -346,11 +349,13 @@ func (lk *locker) caughtUp(ctx context.Context, ino meta.Ino, index uint64) erro
 	return lk.fs.proposer.Released(ctx, index)
 }
 
-// publish flushes the file and returns when every mount sees the bytes. It does nothing for a delegated file.
+// publish flushes the file and returns when every mount sees the bytes. It does nothing for a delegated file,
+// unless a flush has failed: a recall on a full drive would not wait for those bytes.
 func (lk *locker) publish(ctx context.Context, n *node) error {
 	n.mu.Lock()
 	_, unreleased := n.file.Unreleased()
-	uncommitted, delegated := n.file.Unflushed() || unreleased != 0, n.file.Delegated()
+	failures, _ := n.file.Failures()
+	uncommitted, delegated := n.file.Unflushed() || unreleased != 0, n.file.Delegated() && failures == 0
 	n.mu.Unlock()
 	if !uncommitted || delegated && (lk.fs.delegations == nil || lk.fs.delegations.Delegated(n.ino)) {
 		return nil
@@ -364,7 +369,8 @@ func (lk *locker) unlock(ctx context.Context, n *node, o ownerOf, from, end uint
 	if !has {
 		return nil
 	}
-	flushed := lk.publish(ctx, n)
+	data, flushed := lk.publishMappedData(ctx, n.ino, o, from, end)
+	flushed = cmp.Or(flushed, lk.publish(ctx, n))
 	if flushed != nil && ctx.Err() != nil { // the program is dying: keep the lock until the flush has ended
 		lk.beginUnlock(holder{n.ino, o})
 		lk.fs.background(n, func(ctx context.Context) {
@@ -374,6 +380,10 @@ func (lk *locker) unlock(ctx context.Context, n *node, o ownerOf, from, end uint
 			}
 		})
 		return flushed
+	}
+	if flushed != nil && (data != 0 || lk.holdsAny(n.ino, o, isExclusive)) {
+		lk.fs.dropUnflushed(n.ino)
+		lk.fs.dropUnflushed(data)
 	}
 	op := meta.Unlock{Ino: n.ino, Owner: o.id, Whole: o.whole, From: from, End: end}
 	if logged := lk.release(n.ino, o, from, end); !logged {
@@ -422,7 +432,7 @@ func (lk *locker) closeLocks(id Handle, h *handle) {
 func (lk *locker) cancel(a *lockRequest) {
 	lk.queueUnlock(meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Whole: a.lock.Whole, Cancel: a.id})
 	keep := a.held
-	if !a.lock.Write && slices.ContainsFunc(keep, func(l lock.Lock) bool { return l.Write }) {
+	if !a.lock.Write && slices.ContainsFunc(keep, isExclusive) {
 		lk.fs.files.failHandles(lk.through(a))
 		keep = nil
 	}

@@ -69,6 +69,20 @@ func (lk *locker) mappedData(ino meta.Ino) (data meta.Ino, err error) {
 	return data, err
 }
 
+// publishMappedData flushes and returns the data file, if an unlock of [from, end) ends a presence lock. SQLite closes
+// that file only afterwards, when the next machine may already be writing to it.
+func (lk *locker) publishMappedData(ctx context.Context, ino meta.Ino, o ownerOf, from, end uint64) (meta.Ino, error) {
+	if !lk.holdsAny(ino, o, func(l lock.Lock) bool { return meta.MayBePresence(l) && from < l.End && l.End <= end }) {
+		return 0, nil
+	}
+	data, err := lk.mappedData(ino)
+	if n := lk.fs.files.pinExisting(data); n != nil {
+		defer lk.fs.files.unpin(n)
+		err = lk.fs.flushNode(ctx, n, flushOptions{})
+	}
+	return data, err
+}
+
 // checkRivals returns fault.Locked if the request would let its program trust the map of another machine, or a broken
 // one. LMDB tries an exclusive lock, and then waits for a shared one.
 func (lk *locker) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lock.Lock, wait bool) error {

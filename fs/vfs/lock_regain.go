@@ -294,7 +294,7 @@ func (lk *locker) lose(failing map[meta.Ino][]Handle) {
 	lk.decideLocked()
 }
 
-// dropUnflushed drops the bytes that were written to a file under locks that are lost.
+// dropUnflushed drops the bytes that were written to a file under locks that have ended.
 func (f *FS) dropUnflushed(ino meta.Ino) {
 	n := f.files.pinExisting(ino)
 	if n == nil {
@@ -310,6 +310,6 @@ func (f *FS) dropUnflushed(ino meta.Ino) {
 	f.unlockNode(n)
 	if dropped {
 		f.breakHandles(ino)
-		f.o.Log.Error("bytes dropped: the locks under which they were written are lost", "ino", ino, "bytes", bytes)
+		f.o.Log.Error("bytes dropped: the locks under which they were written have ended", "ino", ino, "bytes", bytes)
 	}
 }

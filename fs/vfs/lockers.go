@@ -266,12 +266,14 @@ func (k *locks) has(ino meta.Ino, o ownerOf) bool {
 	return has
 }
 
-func (k *locks) hasExclusive(ino meta.Ino, o ownerOf) bool {
+func (k *locks) holdsAny(ino meta.Ino, o ownerOf, fits func(lock.Lock) bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	x := k.files[ino][o]
-	return x != nil && slices.ContainsFunc(x.table.Held, func(l lock.Lock) bool { return l.Write })
+	return x != nil && slices.ContainsFunc(x.table.Held, fits)
 }
+
+func isExclusive(l lock.Lock) bool { return l.Write }
 
 // closeHandle forgets a closed handle. It returns the owners that have asked for locks through no other open handle.
 // The caller must give up their locks, and then call endUnlock for each.
