@@ -285,11 +285,16 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs
 }
 
 // Unlink removes the name of a file. It may fail with fault.NotExist or IsDir.
-func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) error {
+func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) {
 	defer f.charges.unlogged.Add(1)
 	defer f.coh.Hold(true, dir)()
 	o, done := f.removing(ctx, origin.Name{Dir: dir, Ino: func() meta.Ino { return f.inoOf(dir, name) }})
-	_, err := f.store.Apply(ctx, meta.Unlink{Dir: dir, Name: name, Time: f.now(), Origin: o})
+	op := meta.Unlink{Dir: dir, Name: name, Time: f.now(), Origin: o}
+	if database := f.locks.databaseOf(ctx, dir, name); database != nil {
+		_, err = f.locks.applyUnder(ctx, op, database)
+	} else {
+		_, err = f.store.Apply(ctx, op)
+	}
 	done(err)
 	return err
 }

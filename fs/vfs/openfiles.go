@@ -114,6 +114,18 @@ func (of *openFiles) handle(id Handle) (*handle, error) {
 	return h, nil
 }
 
+func (of *openFiles) handlesOf(ino meta.Ino) map[Handle]*handle {
+	of.mu.Lock()
+	defer of.mu.Unlock()
+	found := map[Handle]*handle{}
+	for id, h := range of.handles {
+		if h.n != nil && h.n.ino == ino {
+			found[id] = h
+		}
+	}
+	return found
+}
+
 // failHandles makes handles fail from now on, because the locks taken through them are lost.
 func (of *openFiles) failHandles(ids []Handle) {
 	of.mu.Lock()
