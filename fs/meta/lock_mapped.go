@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -102,19 +103,23 @@ func (t *lockTable) checkRivals(l lock.Lock) error {
 }
 
 // MappedData implements View.
-func (v *Image) MappedData(ino Ino) (Ino, error) {
+func (v *Image) MappedData(ino Ino) (files []Ino, err error) {
 	for _, m := range mapFiles {
 		data, err := m.dataName(v, ino)
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		if data.Dir != 0 {
-			st, err := v.Lookup(data.Dir, data.Name)
-			if errors.Is(err, fault.NotExist) {
-				return 0, nil
+		if data.Dir == 0 {
+			continue
+		}
+		// A checkpoint of SQLite also writes the database itself, under a shared lock.
+		for _, name := range slices.Compact([]string{data.Name, strings.TrimSuffix(data.Name, "-wal")}) {
+			if st, err := v.Lookup(data.Dir, cmp.Or(name, data.Name)); err == nil {
+				files = append(files, st.Ino)
+			} else if !errors.Is(err, fault.NotExist) {
+				return nil, err
 			}
-			return st.Ino, err
 		}
 	}
-	return 0, nil
+	return files, nil
 }

@@ -19,23 +19,22 @@ func (f *FS) failNextFsync(ino meta.Ino) {
 	f.keepUnreported(ino, f.o.Ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: unreported}))
 }
 
-// breakHandles makes the open handles of ino fail for good. The map and the data file of a mapped database fail
-// together, because one describes the other. The caller holds no lock.
+// breakHandles makes the open handles of ino fail for good. The files of a mapped database fail together, because its
+// map describes the others. The caller holds no lock.
 func (f *FS) breakHandles(ino meta.Ino) {
 	f.files.breakHandles(ino)
-	for data, shared := range f.locks.mapsByData() {
-		if ino == data || ino == shared {
-			f.files.breakHandles(data)
-			f.files.breakHandles(shared)
+	for _, files := range f.locks.mappedDatabases() {
+		if slices.Contains(files, ino) {
+			f.files.breakHandles(files...)
 		}
 	}
 }
 
-func (of *openFiles) breakHandles(ino meta.Ino) {
+func (of *openFiles) breakHandles(inos ...meta.Ino) {
 	of.mu.Lock()
 	defer of.mu.Unlock()
 	for _, h := range of.handles {
-		if h.n != nil && h.n.ino == ino {
+		if h.n != nil && slices.Contains(inos, h.n.ino) {
 			h.lost.Store(true)
 			h.broken.Store(true)
 			h.record.Mark(lost|broken, true)
@@ -48,6 +47,21 @@ func (of *openFiles) anyBroken(ids []Handle) bool {
 		h, err := of.handle(id)
 		return err == nil && h.broken.Load()
 	})
+}
+
+// dropUnclosed drops the unflushed bytes of files, unless a close has confirmed them. Those go into a conflict copy if
+// they come too late.
+func (f *FS) dropUnclosed(inos ...meta.Ino) {
+	for _, ino := range inos {
+		if n := f.files.pinExisting(ino); n != nil {
+			n.mu.Lock()
+			unclosed := n.file.AtRisk()
+			n.mu.Unlock()
+			if f.files.unpin(n); unclosed {
+				f.dropUnflushed(ino)
+			}
+		}
+	}
 }
 
 // dropIfOpen is called when bytes of ino have gone into a conflict copy. For a program that is still writing the file,

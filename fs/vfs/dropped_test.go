@@ -95,7 +95,7 @@ func withMappedDatabase(t *testing.T) (*mates, meta.Ino, vfs.Handle) {
 
 // The bytes are flushed with the unlock, or never.
 func TestNoBytesOutliveTheirLock(t *testing.T) {
-	for _, name := range []string{"locked", "db-wal"} {
+	for _, name := range []string{"locked", "db-wal", "db"} {
 		for _, refusal := range []error{nil, fault.NoSpace} {
 			m, _, locked := withMappedDatabase(t)
 			ino, first, next := m.shared(t, name)
@@ -116,6 +116,30 @@ func TestNoBytesOutliveTheirLock(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestBytesStayWhileAProgramIsPresent(t *testing.T) {
+	m, _, shared := withMappedDatabase(t)
+	must(t, m.a.Lock(bg, shared, presence(shar(2)), false, nil))
+	_, log, _ := m.shared(t, "db-wal")
+	put(t, m.a, log, 0, strings.Repeat("1", 4096))
+	m.blocks.OnWrite = func([]byte) error { return fault.NoSpace }
+	isKind(t, m.a.Closed(bg, shared, 2), fault.NoSpace)
+	if !strings.HasPrefix(read(t, m.a, log), "1") {
+		t.Error("the end of a reader has dropped the bytes of the writer")
+	}
+}
+
+func TestNoJournalIsRemovedWithoutItsLock(t *testing.T) {
+	m := newMates(t)
+	ino, h := create(t, m.a, "db")
+	must(t, m.a.Lock(bg, h, excl(1), false, nil))
+	m.a.LoseLocks()
+	m.shared(t, "db-journal")
+	isKind(t, m.a.Unlink(bg, meta.Root, "db-journal"), fault.Ended)
+	_, err := m.a.Open(bg, ino, update)
+	must(t, err)
+	must(t, m.a.Unlink(bg, meta.Root, "db-journal"))
 }
 
 // SQLite would trust the outdated index, and write over committed frames.

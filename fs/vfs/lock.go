@@ -354,8 +354,7 @@ func (lk *locker) caughtUp(ctx context.Context, ino meta.Ino, index uint64) erro
 func (lk *locker) publish(ctx context.Context, n *node) error {
 	n.mu.Lock()
 	_, unreleased := n.file.Unreleased()
-	failures, _ := n.file.Failures()
-	uncommitted, delegated := n.file.Unflushed() || unreleased != 0, n.file.Delegated() && failures == 0
+	uncommitted, delegated := n.file.Unflushed() || unreleased != 0, n.file.Delegated() && !n.file.Failing()
 	n.mu.Unlock()
 	if !uncommitted || delegated && (lk.fs.delegations == nil || lk.fs.delegations.Delegated(n.ino)) {
 		return nil
@@ -369,9 +368,9 @@ func (lk *locker) unlock(ctx context.Context, n *node, o ownerOf, from, end uint
 	if !has {
 		return nil
 	}
-	data, flushed := lk.publishMappedData(ctx, n.ino, o, from, end)
-	flushed = cmp.Or(flushed, lk.publish(ctx, n))
-	if flushed != nil && ctx.Err() != nil { // the program is dying: keep the lock until the flush has ended
+	data, flushErr := lk.flushMappedData(ctx, n.ino, o, from, end)
+	flushErr = cmp.Or(flushErr, lk.publish(ctx, n))
+	if flushErr != nil && ctx.Err() != nil { // the program is dying: keep the lock until the flush has ended
 		lk.beginUnlock(holder{n.ino, o})
 		lk.fs.background(n, func(ctx context.Context) {
 			defer lk.endUnlock(holder{n.ino, o})
@@ -379,15 +378,18 @@ func (lk *locker) unlock(ctx context.Context, n *node, o ownerOf, from, end uint
 				lk.fs.o.Log.Info("cannot give up the lock of a dead program yet", "ino", n.ino, "err", err)
 			}
 		})
-		return flushed
+		return flushErr
 	}
-	if flushed != nil && (data != 0 || lk.holdsAny(n.ino, o, isExclusive)) {
-		lk.fs.dropUnflushed(n.ino)
-		lk.fs.dropUnflushed(data)
+	if flushErr != nil && lk.holdsAny(n.ino, o, isExclusive) {
+		lk.fs.dropUnclosed(n.ino)
 	}
 	op := meta.Unlock{Ino: n.ino, Owner: o.id, Whole: o.whole, From: from, End: end}
-	if logged := lk.release(n.ino, o, from, end); !logged {
-		return flushed
+	logged := lk.release(n.ino, o, from, end)
+	if flushErr != nil && len(data) > 0 && !lk.present(n.ino) {
+		lk.fs.dropUnclosed(append(data, n.ino)...)
+	}
+	if !logged {
+		return flushErr
 	}
 	here, err := false, lk.awaitConfirmed(ctx) // a Regain that is on its way may have these locks
 	if err == nil {
@@ -400,16 +402,16 @@ func (lk *locker) unlock(ctx context.Context, n *node, o ownerOf, from, end uint
 		return err
 	}
 	if err != nil {
-		if lk.queueUnlock(op); flushed == nil && lk.grantsOffline() {
+		if lk.queueUnlock(op); flushErr == nil && lk.grantsOffline() {
 			lk.queuedAll(n.ino, o)
 		}
-		return flushed
+		return flushErr
 	}
 	t, err := lk.table(n.ino)
 	if err == nil && !t.Holds(lock.Owner{Session: lk.fs.session.Load(), ID: o.id}, o.whole) {
 		lk.holdsNothing(n.ino, o, seen)
 	}
-	return flushed
+	return flushErr
 }
 
 // closeLocks gives up the locks that were taken through a closed handle: flocks, locks of the open file, and those of a

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -57,11 +58,11 @@ func (lk *locker) brokenRival(ino meta.Ino, l lock.Lock) (rival lock.Lock, found
 	data, err := lk.mappedData(ino)
 	rival = t.Held[i]
 	rival.Write = true
-	return rival, data != 0, err
+	return rival, len(data) > 0, err
 }
 
-// mappedData returns the data file of a map file, and 0 for other files.
-func (lk *locker) mappedData(ino meta.Ino) (data meta.Ino, err error) {
+// mappedData returns the data files of a map file, and none for other files.
+func (lk *locker) mappedData(ino meta.Ino) (data []meta.Ino, err error) {
 	err = lk.fs.newest(func(v meta.View) (err error) {
 		data, err = v.MappedData(ino)
 		return err
@@ -69,18 +70,32 @@ func (lk *locker) mappedData(ino meta.Ino) (data meta.Ino, err error) {
 	return data, err
 }
 
-// publishMappedData flushes and returns the data file, if an unlock of [from, end) ends a presence lock. SQLite closes
-// that file only afterwards, when the next machine may already be writing to it.
-func (lk *locker) publishMappedData(ctx context.Context, ino meta.Ino, o ownerOf, from, end uint64) (meta.Ino, error) {
+// flushMappedData flushes and returns the data files, if an unlock of [from, end) ends a presence lock. SQLite closes
+// them only afterwards, when the next machine may already be writing to them.
+func (lk *locker) flushMappedData(ctx context.Context, ino meta.Ino, o ownerOf, from, end uint64) ([]meta.Ino, error) {
 	if !lk.holdsAny(ino, o, func(l lock.Lock) bool { return meta.MayBePresence(l) && from < l.End && l.End <= end }) {
-		return 0, nil
+		return nil, nil
 	}
 	data, err := lk.mappedData(ino)
-	if n := lk.fs.files.pinExisting(data); n != nil {
-		defer lk.fs.files.unpin(n)
-		err = lk.fs.flushNode(ctx, n, flushOptions{})
+	for _, file := range data {
+		if n := lk.fs.files.pinExisting(file); n != nil {
+			err = cmp.Or(err, lk.fs.flushNode(ctx, n, flushOptions{}))
+			lk.fs.files.unpin(n)
+		}
 	}
 	return data, err
+}
+
+// present reports whether some program of this mount has a presence lock on a map file.
+func (k *locks) present(ino meta.Ino) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, x := range k.files[ino] {
+		if slices.ContainsFunc(x.table.Held, meta.MayBePresence) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkRivals returns fault.Locked if the request would let its program trust the map of another machine, or a broken
@@ -109,26 +124,25 @@ func (lk *locker) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lo
 // addMappedWriters adds the handles that can write to the data files of this mount's mapped databases. Their programs
 // count on the presence lock, and would overwrite whatever the next machine writes.
 func (lk *locker) addMappedWriters(handles map[meta.Ino][]Handle) {
-	mapOf := lk.mapsByData()
+	files := slices.Concat(lk.mappedDatabases()...)
 	for id, h := range lk.fs.files.writers() {
-		if mapOf[h.n.ino] != 0 {
+		if slices.Contains(files, h.n.ino) {
 			handles[h.n.ino] = append(handles[h.n.ino], id)
 		}
 	}
 }
 
-// mapsByData returns the map files that have locks here, by their data files.
-func (lk *locker) mapsByData() map[meta.Ino]meta.Ino {
+// mappedDatabases returns the files of each mapped database that has locks here.
+func (lk *locker) mappedDatabases() (all [][]meta.Ino) {
 	lk.mu.Lock()
 	locked := slices.Collect(maps.Keys(lk.files))
 	lk.mu.Unlock()
-	mapOf := map[meta.Ino]meta.Ino{}
 	for _, ino := range locked {
 		if data, err := lk.mappedData(ino); err != nil {
 			lk.fs.o.Log.Error("cannot tell whether a lock protects a database", "ino", ino, "err", err)
-		} else if data != 0 {
-			mapOf[data] = ino
+		} else if len(data) > 0 {
+			all = append(all, append(data, ino))
 		}
 	}
-	return mapOf
+	return all
 }
