@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -292,6 +293,9 @@ func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) 
 	op := meta.Unlink{Dir: dir, Name: name, Time: f.now(), Origin: o}
 	if database := f.locks.databaseOf(ctx, dir, name); database != nil {
 		_, err = f.locks.applyUnder(ctx, op, database)
+		if errors.Is(err, fault.NotExist) && f.o.CatchUp != nil { // the error reveals a removal that may be unreleased
+			err = cmp.Or(f.o.CatchUp(ctx), err)
+		}
 	} else {
 		_, err = f.store.Apply(ctx, op)
 	}
