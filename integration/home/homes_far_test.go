@@ -60,7 +60,7 @@ var fire = event{"a fire", allIsFar, func(s *story) {
 		newest, err := read(s.fastest(), f.path)
 		earlier, earlierErr := read(s.fastest(), offered+f.path)
 		if err = cmp.Or(err, earlierErr); err != nil || !maps.EqualFunc(newest, earlier, sameContent) {
-			s.Failf("%s was durable, but differs in the far state: %v", f.path, err)
+			s.Failf("%s was durable, but differs in %s: %v", f.path, offered, cmp.Or(err, earlier.explainedBy(newest)))
 		}
 	}
 }}
@@ -102,6 +102,7 @@ func (s *story) burn() { s.burnLosing(false) }
 func (s *story) burnLosing(behind bool) (offered string) {
 	far := s.those((*Machine).Far)[0]
 	lost := s.allBut(far)
+	before := s.snapshots().Snapshots // an earlier recovery may have offered a state too
 	far.Move(1)
 	for _, m := range lost {
 		m.Crash()
@@ -116,7 +117,8 @@ func (s *story) burnLosing(behind bool) (offered string) {
 	}
 	s.Await("the far state is offered", func() error {
 		for _, snapshot := range s.snapshots().Snapshots {
-			if strings.HasPrefix(snapshot.Name, "far-") {
+			old := slices.ContainsFunc(before, func(b admin.Snapshot) bool { return b.ID == snapshot.ID })
+			if strings.HasPrefix(snapshot.Name, "far-") && !old {
 				offered = "/.snapshots/" + snapshot.Name
 			}
 		}
