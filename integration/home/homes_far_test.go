@@ -63,6 +63,10 @@ var fire = event{"a fire", allIsFar, func(s *story) {
 			s.Failf("%s was durable, but differs in %s: %v", f.path, offered, cmp.Or(err, earlier.explainedBy(newest)))
 		}
 	}
+	if s.striped { // such a layout asks for two copies at least, so one machine stays degraded
+		s.members[0].Move(0)
+		s.members = append(s.members, s.Add(server, s.members[0]))
+	}
 }}
 
 // fireWhileBehind destroys the home while photos and changes of durable files wait for the line. The far state must be
