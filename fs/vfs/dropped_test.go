@@ -159,7 +159,9 @@ func TestBrokenMapKeepsNewcomersOut(t *testing.T) {
 		}
 		isKind(t, m.a.Lock(bg, next.Handle, presence(shar(2)), false, nil), fault.Locked)
 		m.a.Release(idle)
+		isKind(t, m.a.Lock(bg, next.Handle, presence(shar(2)), false, nil), fault.Locked) // it may have seen that one
 		must(t, m.a.Lock(bg, next.Handle, presence(excl(2)), false, nil))
+		must(t, m.a.Lock(bg, next.Handle, presence(shar(2)), false, nil))
 	}
 }
 

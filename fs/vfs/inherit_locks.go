@@ -131,6 +131,11 @@ func (f *FS) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
 			f.files.failHandles(slices.Collect(maps.Keys(x.through)))
 		}
 		f.locks.adopt(h, x)
+		if f.files.anyBroken(f.locks.handlesOf(h.ino, h.ownerOf)) {
+			if data, _ := f.locks.mappedData(h.ino); len(data) > 0 {
+				f.locks.brokenMaps.Store(h.ino, nil)
+			}
+		}
 	}
 	for ino, held := range logged {
 		for _, l := range held {

@@ -87,6 +87,9 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 		if kept := f.locks.end(a, err == nil); !kept && err == nil {
 			err = errLockAgain // the session that got the lock has ended
 		}
+		if err == nil && l.Write && !h.lost.Load() && f.locks.brokenMap(a.ino, l) {
+			f.locks.brokenMaps.Delete(a.ino)
+		}
 		if l.Whole && errors.Is(err, fault.Locked) { // flock(2) gives up the old lock first
 			_ = f.locks.unlock(ctx, h.n, ownerOf{l.Owner.ID, true}, 0, lock.EndOfAll) // a failed unlock is queued
 		}
@@ -141,9 +144,9 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 	if err != nil {
 		return lock.Lock{}, false, err
 	}
-	if rival, found, err := f.locks.brokenRival(h.n.ino, l); found || err != nil {
-		return rival, found, err
-	}
+	defer func() { // as in rivalOf
+		held.Write = held.Write || locked && f.locks.brokenMap(h.n.ino, l)
+	}()
 	if held, locked, here := f.reserved.locked(h.n.ino, l); here {
 		return held, locked, nil
 	}

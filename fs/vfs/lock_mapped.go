@@ -41,24 +41,14 @@ func (lk *locker) rivalOf(ctx context.Context, ino meta.Ino, l lock.Lock) (rival
 	return rival, true, nil
 }
 
-// brokenRival is like rivalOf, for a program on this mount whose map has lost bytes. While it has its presence lock, no
-// newcomer would build the map anew.
-func (lk *locker) brokenRival(ino meta.Ino, l lock.Lock) (rival lock.Lock, found bool, err error) {
-	if l.Whole || !meta.MayBePresence(l) {
-		return lock.Lock{}, false, nil
+// brokenMap reports whether l is a presence lock on a map that has lost bytes, or whose data files have. Nobody may
+// trust that map until a program has got the exclusive lock, under which it builds the map anew.
+func (k *locks) brokenMap(ino meta.Ino, l lock.Lock) bool {
+	if !meta.MayBePresence(l) {
+		return false
 	}
-	t, err := lk.table(ino)
-	i := slices.IndexFunc(t.Held, func(held lock.Lock) bool {
-		return held.Owner.Session == lk.fs.session.Load() && !held.Whole && held.End == l.End &&
-			(lk.unlockQueued(ino, held) || lk.fs.files.anyBroken(lk.handlesOf(ino, ownerOf{id: held.Owner.ID})))
-	})
-	if err != nil || i < 0 {
-		return lock.Lock{}, false, err
-	}
-	data, err := lk.mappedData(ino)
-	rival = t.Held[i]
-	rival.Write = true
-	return rival, len(data) > 0, err
+	_, broken := k.brokenMaps.Load(ino)
+	return broken
 }
 
 // mappedData returns the data files of a map file, and none for other files.
@@ -108,23 +98,24 @@ func (lk *locker) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lo
 	if l.Write && wait {
 		return nil
 	}
-	_, found, err := lk.brokenRival(ino, l)
-	if !found && err == nil {
-		_, found, err = lk.rivalOf(ctx, ino, l)
-	}
+	_, found, err := lk.rivalOf(ctx, ino, l)
 	if found && l.Write {
 		lk.metRival.Store(id, nil)
 	}
-	if found || met && wait {
+	if found || met && wait || !l.Write && lk.brokenMap(ino, l) {
 		return fault.New("vfs lock", fault.Locked, "the database of inode %d is in use", ino)
 	}
 	return err
 }
 
 // addMappedWriters adds the handles that can write to the data files of this mount's mapped databases. Their programs
-// count on the presence lock, and would overwrite whatever the next machine writes.
+// count on the presence lock, and would overwrite whatever the next machine writes. Their maps count as broken.
 func (lk *locker) addMappedWriters(handles map[meta.Ino][]Handle) {
-	files := slices.Concat(lk.mappedDatabases()...)
+	var files []meta.Ino
+	for _, database := range lk.mappedDatabases() {
+		lk.brokenMaps.Store(database[0], nil)
+		files = append(files, database...)
+	}
 	for id, h := range lk.fs.files.writers() {
 		if slices.Contains(files, h.n.ino) {
 			handles[h.n.ino] = append(handles[h.n.ino], id)
@@ -132,7 +123,7 @@ func (lk *locker) addMappedWriters(handles map[meta.Ino][]Handle) {
 	}
 }
 
-// mappedDatabases returns the files of each mapped database that has locks here.
+// mappedDatabases returns the files of each mapped database that has locks here, the map file first.
 func (lk *locker) mappedDatabases() (all [][]meta.Ino) {
 	lk.mu.Lock()
 	locked := slices.Collect(maps.Keys(lk.files))
@@ -141,7 +132,7 @@ func (lk *locker) mappedDatabases() (all [][]meta.Ino) {
 		if data, err := lk.mappedData(ino); err != nil {
 			lk.fs.o.Log.Error("cannot tell whether a lock protects a database", "ino", ino, "err", err)
 		} else if len(data) > 0 {
-			all = append(all, append(data, ino))
+			all = append(all, slices.Insert(data, 0, ino))
 		}
 	}
 	return all

@@ -23,6 +23,7 @@ type locks struct {
 	queued      atomic.Int32                // see FS.LockWaits
 	retired     atomic.Bool                 // see FS.GrantNoMore
 	metRival    sync.Map                    // has handles as keys; see locker.checkRivals
+	brokenMaps  sync.Map                    // has inodes as keys; see locks.brokenMap
 	ledger      *ledger.Ledger
 
 	mu             sync.Mutex
