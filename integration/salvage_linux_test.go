@@ -402,7 +402,7 @@ func TestSalvageFromACheckpoint(t *testing.T) {
 	until(t, "there is a new checkpoint", func() bool { _, err := os.Stat(saved); return err == nil })
 	f, err := os.OpenFile(p.Path("grows"), os.O_WRONLY|os.O_APPEND, 0)
 	must(t, err)
-	_, err = f.Write(content(2, 5000))
+	_, err = f.Write(content(2, 1<<20)) // a small append may still be only in the log, and leave no trace without it
 	must(t, errors.Join(err, f.Close()))
 	w := wreckOf(t, c)
 	p.Terminate()
