@@ -144,7 +144,7 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 	if err != nil {
 		return lock.Lock{}, false, err
 	}
-	defer func() { // as in rivalOf
+	defer func() { // SQLite trusts a map whose holder has a shared lock, so report it as exclusive
 		held.Write = held.Write || locked && f.locks.brokenMap(h.n.ino, l)
 	}()
 	if held, locked, here := f.reserved.locked(h.n.ino, l); here {

@@ -35,7 +35,7 @@ const (
 	Locker                   // owner ID has asked for locks on Ino through the handle Count
 	Direct                   // the kernel does not cache the pages of handle ID
 	Listing                  // handle ID uses the kernel's cached listing of Ino
-	Closed                   // no daemon has carried out the close of handle ID, by the lock owner Count
+	Closed                   // no daemon has carried out an unlock of handle ID, or its close by the owner Count
 	Reader                   // Count open requests have no inbox; ID is the FirstNumber of the daemon
 	Orphan                   // like Handle, for locks from an ended mount; they last while process PID or Count runs
 	Unserved                 // the mount has not accepted changes yet; Count is 1 if it replaces one that has ended
