@@ -20,7 +20,7 @@ func allocate(f *os.File, now, size int64) error {
 // syncData syncs f. It fails for a removed file: its bytes go when the process ends, so syncing them promises
 // nothing.
 func syncData(f *os.File) error {
-	err := again(func() error { return unix.Fdatasync(int(f.Fd())) })
+	err := confirmed(f, func() error { return unix.Fdatasync(int(f.Fd())) })
 	var st unix.Stat_t
 	if err == nil {
 		err = unix.Fstat(int(f.Fd()), &st)
@@ -29,6 +29,18 @@ func syncData(f *os.File) error {
 		err = fault.New("sync", fault.NotExist, "%s was removed under this process", f.Name())
 	}
 	return err
+}
+
+// confirmed runs a sync of f, and repeats it if the file system has stopped meanwhile. ext4 stops when its disk is
+// unplugged. A sync that is under way may then succeed although its bytes are lost, and only later calls fail.
+func confirmed(f *os.File, sync func() error) error {
+	if err := again(sync); err != nil {
+		return err
+	}
+	if _, err := unix.Fgetxattr(int(f.Fd()), "user.dfs.absent", nil); errors.Is(err, unix.EIO) {
+		return again(sync)
+	}
+	return nil
 }
 
 // forget drops the clean pages of f. Some file systems keep no pages; that is no error.

@@ -6,7 +6,9 @@ import "os"
 
 func allocate(f *os.File, _, size int64) error { return f.Truncate(size) }
 
-func syncData(f *os.File) error { return f.Sync() }
+func syncData(f *os.File) error { return confirmed(f, f.Sync) }
+
+func confirmed(_ *os.File, sync func() error) error { return sync() }
 
 // forget does nothing: there is no portable call. Here only the sums of the data reveal that a failed sync lost it.
 func forget(*os.File) error { return nil }
