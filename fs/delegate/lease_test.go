@@ -3,6 +3,7 @@ package delegate_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -297,5 +298,33 @@ func closedBesideALock(t *testing.T, first bool) {
 	r.fs.FlushAll(t.Context())
 	if got := text(t, tree, "f"); got != "closed" {
 		t.Errorf("close succeeded, and the file has %q", got)
+	}
+}
+
+// The end of that lock could drop them.
+func TestNoLockWhileClosedBytesFindNoRoom(t *testing.T) {
+	r := newRig(t, t.TempDir())
+	tree := r.own()
+	var room atomic.Bool
+	r.blocks.OnWrite = func([]byte) error {
+		if room.Load() {
+			return nil
+		}
+		return fault.NoSpace
+	}
+	closed := strings.Repeat("closed", 1000)
+	write(t, tree, "f", closed)
+	st, _ := tree.Stat("f")
+	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.Mode{Read: true, Write: true})
+	must(t, err)
+	l := lock.Lock{Owner: lock.Owner{ID: 1}, Whole: true, Write: true, End: lock.EndOfAll}
+	if err := r.fs.Lock(t.Context(), o.Handle, l, false, nil); !errors.Is(err, fault.NoSpace) {
+		t.Errorf("the lock gave %v", err)
+	}
+	r.fs.LoseLocks()
+	room.Store(true)
+	must(t, r.fs.Lock(t.Context(), o.Handle, l, false, nil))
+	if got := text(t, tree, "f"); got != closed {
+		t.Errorf("close succeeded, and the file has %d bytes", len(got))
 	}
 }

@@ -132,7 +132,7 @@ func (f *FS) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
 		}
 		f.locks.adopt(h, x)
 		if f.files.anyBroken(f.locks.handlesOf(h.ino, h.ownerOf)) {
-			if data, _ := f.locks.mappedData(h.ino); len(data) > 0 {
+			if data, err := f.locks.mappedData(h.ino); len(data) > 0 || err != nil {
 				f.locks.brokenMaps.Store(h.ino, nil)
 			}
 		}

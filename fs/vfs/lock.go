@@ -76,9 +76,12 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 			return err
 		}
 		if try == 0 && !a.offline {
-			f.commitClosed(ctx, h.n)
+			err = f.commitClosed(ctx, h.n)
 		}
-		if err = f.locks.checkRivals(ctx, id, a.ino, l, wait); err == nil {
+		if err == nil {
+			err = f.locks.checkRivals(ctx, id, a.ino, l, wait)
+		}
+		if err == nil {
 			err = f.locks.request(ctx, a, wait, interrupt)
 		}
 		if f.locks.retired.Load() {
@@ -109,13 +112,15 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 
 // commitClosed runs before a request for a lock. It flushes the bytes of earlier closes whose flush was delayed.
 // Otherwise a loss of the lock would drop these bytes, although their close had reported success.
-func (f *FS) commitClosed(ctx context.Context, n *node) {
+// So no lock is granted while that flush fails.
+func (f *FS) commitClosed(ctx context.Context, n *node) error {
 	n.mu.Lock()
 	closed := n.file.Recorded()
 	n.mu.Unlock()
-	if closed {
-		_ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) // the next close or fsync reports an error
+	if !closed {
+		return nil
 	}
+	return f.flushNode(ctx, n, flushOptions{skipRelease: true})
 }
 
 // Unlock flushes the file, and then gives up the locks that l's owner has on l's bytes. It is no error if there are
