@@ -150,6 +150,9 @@ func (a *apply) renewIdentity(n *node) error {
 // passIdentities leaves the identities of files with their names, before a rename. target may be nil.
 func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent, n, target *node) error {
 	if has, err := a.hasLineage(n); !has {
+		if err == nil && op.Flags == RenameExchange {
+			err = a.renewIdentity(target)
+		}
 		return err
 	}
 	was := n.identity()

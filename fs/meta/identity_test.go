@@ -11,30 +11,31 @@ import (
 
 func TestIdentityOfAName(t *testing.T) {
 	for script, stays := range map[string]bool{
-		"new t, mv t f":                               true,
-		"new t, swap t f":                             true,
-		"new t, swap f t":                             true,
-		"mv f old, new f, rm old":                     true,
-		"new t, mv f old, mv t f":                     true,
-		"new t, mv f old, ln t f":                     true,
-		"ln f g, mv g old, new t, mv t f":             true,
-		"mv f old, new f, mv f old, new f":            true,
-		"new t, mv t f, ln f h, rm h":                 true,
-		"ln f h, rm h, new t, mv t f, new t, mv t f":  true,
-		"ln f h, rm f, new t, mv t h, ln h f":         false,
-		"ln f h, new t, mv t h, rm f, ln h f":         false,
-		"ln f h, rm f, mv h old, new h, ln h f":       false,
-		"ln f h, rm f, new f, ln f t, mv t h":         false,
-		"ln f h, rm f, new f, ln f t, swap h t":       false,
-		"ln f h, rm f, new t, mv t h, ln h g, mv g f": false,
-		"rm f, new f":                                 false,
-		"new t, rm f, mv t f":                         false,
-		"mv f old, rm old, new f":                     false,
-		"mv f old, wait, new f":                       false,
-		"mv f old, su, new f":                         false,
-		"mv f old, new f, rm f, new f":                false,
-		"mv f g, wait, new t, mv t g, mv g f":         false,
-		"mv f old, new g, wait, mv g f, rm old":       false,
+		"new t, mv t f":                                true,
+		"new t, swap t f":                              true,
+		"new t, swap f t":                              true,
+		"mv f old, new f, rm old":                      true,
+		"new t, mv f old, mv t f":                      true,
+		"new t, mv f old, ln t f":                      true,
+		"ln f g, mv g old, new t, mv t f":              true,
+		"mv f old, new f, mv f old, new f":             true,
+		"new t, mv t f, ln f h, rm h":                  true,
+		"ln f h, rm h, new t, mv t f, new t, mv t f":   true,
+		"ln f h, rm f, new t, mv t h, ln h f":          false,
+		"ln f h, new t, mv t h, rm f, ln h f":          false,
+		"ln f h, rm f, mv h old, new h, ln h f":        false,
+		"ln f h, rm f, new f, ln f t, mv t h":          false,
+		"ln f h, rm f, new f, ln f t, swap h t":        false,
+		"ln f h, rm f, new t, mv t h, ln h g, mv g f":  false,
+		"sym s, swap s f, rm f, new f, ln f t, mv t s": false,
+		"rm f, new f":                                  false,
+		"new t, rm f, mv t f":                          false,
+		"mv f old, rm old, new f":                      false,
+		"mv f old, wait, new f":                        false,
+		"mv f old, su, new f":                          false,
+		"mv f old, new f, rm f, new f":                 false,
+		"mv f g, wait, new t, mv t g, mv g f":          false,
+		"mv f old, new g, wait, mv g f, rm old":        false,
 	} {
 		d, _ := driveOfCopies(t, level.Programs)
 		inos := map[string]Ino{"f": d.fileIn(Root, "f")}
@@ -45,6 +46,8 @@ func TestIdentityOfAName(t *testing.T) {
 			switch w[0] {
 			case "new":
 				inos[w[1]] = d.do(Create{Dir: Root, Name: w[1], Type: File, UID: uid, Time: now}).Inode.Ino
+			case "sym":
+				d.do(Create{Dir: Root, Name: w[1], Type: Symlink, Target: "x", UID: uid, Time: now})
 			case "swap":
 				move.Flags, inos[w[1]] = RenameExchange, inos[w[2]]
 				fallthrough
