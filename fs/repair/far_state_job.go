@@ -131,29 +131,45 @@ func (rp *Repairer) awaitedState(id cluster.PeerID) (uint64, error) {
 	return 0, err
 }
 
+// storedState returns the number of the newest far state if a peer has all its bytes, or else 0, as of a log index.
+func (rp *Repairer) storedState(id cluster.PeerID) (number, index uint64, err error) {
+	v, err := rp.o.View()
+	if err != nil {
+		return 0, 0, err
+	}
+	defer v.Close()
+	f, err := v.FarStates()
+	if err != nil || f.Newest() == nil {
+		return 0, 0, err
+	}
+	if has, err := v.HasFarState(id, f.Newest()); !has {
+		return 0, 0, err
+	}
+	return f.Newest().Number, v.Index(), nil
+}
+
 // noteArrival records that a peer has the newest far state, if it has all its bytes, and the log that names them.
 func (j *Jobs) noteArrival(ctx context.Context, id cluster.PeerID) error {
-	v, err := j.rp.o.View()
-	if err != nil {
+	number, index, err := j.rp.storedState(id)
+	if number == 0 {
 		return err
 	}
-	f, err := v.FarStates()
-	s, index, has := f.Newest(), v.Index(), false
-	if err == nil && s != nil {
-		has, err = v.HasFarState(id, s)
-	}
-	v.Close()
 	// Each step waits until the peer's log has the one before.
 	for _, step := range []meta.FarStep{meta.FarStored, meta.FarCommitted, meta.FarArrived} {
-		if has && err == nil {
-			has, err = j.c.Logged(ctx, index, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
-		}
+		has, err := j.c.Logged(ctx, index, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
 		if !has || err != nil {
-			break
+			return err
 		}
-		var r meta.Result
-		r, err = j.rp.o.Propose(ctx, meta.SettleFarState{Number: s.Number, Step: step, Peer: id})
+		if step == meta.FarArrived { // the log notes a lost copy only from FarStored on
+			if still, _, err := j.rp.storedState(id); still != number {
+				return err
+			}
+		}
+		r, err := j.rp.o.Propose(ctx, meta.SettleFarState{Number: number, Step: step, Peer: id})
+		if err != nil {
+			return err
+		}
 		index = r.Index
 	}
-	return err
+	return nil
 }
