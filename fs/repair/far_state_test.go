@@ -1,0 +1,41 @@
+package repair_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+	"dfs/net/cluster"
+)
+
+// The far peer withdraws a copy during each of the three waits for its log, and then during none.
+func TestFarStateDoesNotArriveWithAGap(t *testing.T) {
+	for at, arrives := range []bool{false, false, false, true} {
+		r := newRig(t, 2)
+		ino, far := r.file("f", placement.Layout{Copies: 2}), r.ids[1]
+		r.mustWrite(ino, 0, blocks(8, 1))
+		r.settle()
+		r.fact(state.SetMember{ID: far, Mask: state.SetCopyLater, CopyLater: int64(time.Hour)})
+		r.do(meta.TakeFarState{Time: 1})
+		waits := 0
+		logged := func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) {
+			if waits == at {
+				near := r.extents(ino)
+				near[0].Location.Peers = r.ids[:1]
+				r.do(meta.Replace{Ino: ino, Old: r.extents(ino), New: near})
+			}
+			waits++
+			return true, nil
+		}
+		if err := repair.NoteArrival(repair.NewJobs(r.Repairer, repair.Cluster{Logged: logged}), ctx, far); err != nil {
+			t.Fatal(err)
+		}
+		if f, err := r.image().FarStates(); err != nil || f.Newest().WholeOn(far) != arrives {
+			t.Errorf("a loss in wait %d: %+v, %v", at, f, err)
+		}
+	}
+}
