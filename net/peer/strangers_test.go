@@ -168,32 +168,39 @@ func TestGarbageEndsOnlyItsConnection(t *testing.T) {
 }
 
 func TestSlowSendersTimeOut(t *testing.T) {
-	nets := newGroup(t, 2, func(_ int, o *Options) {
-		o.Ping, o.FrameTime, o.Idle, o.Handshake = 5*time.Millisecond, 100*time.Millisecond, 500*time.Millisecond,
-			300*time.Millisecond
-	})
-	run(t, nets[1])
-	id := nets[0].o.Identity
+	try := func(name string, send func(t *testing.T, from, to *Net) net.Conn) {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				nets := newGroupInMemory(t, 2, func(_ int, o *Options) {
+					o.Ping, o.FrameTime = 5*time.Millisecond, 100*time.Millisecond
+					o.Idle, o.Handshake = 500*time.Millisecond, 300*time.Millisecond
+				})
+				run(t, nets[1])
+				c := send(t, nets[0], nets[1])
+				defer c.Close()
+				mustClose(t, c)
+			})
+		})
+	}
 	frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 1},
 		text(strings.Repeat("x", 1000)), wire.Limit{Fields: 1000})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, cut := range map[string]int{"in the header": 1, "in the fields": 100, "between frames": len(frame)} {
-		t.Run(name, func(t *testing.T) {
-			c := dialRaw(t, id, nets[1], protoControl)
+		try(name, func(t *testing.T, from, to *Net) net.Conn {
+			c := dialRaw(t, from.o.Identity, to, protoControl)
 			c.Write(frame[:cut])
-			mustClose(t, c)
+			return c
 		})
 	}
-	t.Run("in the handshake", func(t *testing.T) {
-		c, err := net.Dial("tcp", nets[1].Addr())
+	try("in the handshake", func(t *testing.T, from, to *Net) net.Conn {
+		c, err := from.o.Network.Dial(t.Context(), to.Addr())
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer c.Close()
 		c.Write([]byte{22, 3, 1}) // the start of a TLS hello
-		mustClose(t, c)
+		return c
 	})
 }
 
