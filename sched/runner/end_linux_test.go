@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"dfs/net/clock"
 )
 
 // survivors returns the processes of an attempt, seen from outside.
@@ -125,6 +127,14 @@ func TestSignals(t *testing.T) {
 	}
 }
 
+// age adds to the time that an attempt has run.
+func age(p *Process, by time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.ran += by
+	clock.Wake(p.changed)
+}
+
 // A program that is to end can clean up, and its exit code counts. One that does not end is killed.
 func TestProgramsEndInTheirOwnWay(t *testing.T) {
 	r := sandboxed(t)
@@ -141,17 +151,19 @@ func TestProgramsEndInTheirOwnWay(t *testing.T) {
 	}{
 		{Job{Command: polite}, time.Minute, Killed, 5, "hi\nbye\n"},
 		{Job{Code: Code{Program: []byte(python)}, Runtime: Native}, time.Minute, Killed, 5, "hi\nbye\n"},
-		{Job{Command: polite, Limits: Limits{Time: time.Second}}, 0, TimedOut, 5, "hi\nbye\n"},
+		{Job{Command: polite, Limits: Limits{Time: time.Hour}}, 0, TimedOut, 5, "hi\nbye\n"},
 		{Job{Command: stubborn}, 50 * time.Millisecond, Killed, 137, "hi\n"},
-		{Job{Command: stubborn, Limits: Limits{Time: time.Second}, Grace: 50 * time.Millisecond}, 0, TimedOut, 137,
+		{Job{Command: stubborn, Limits: Limits{Time: time.Hour}, Grace: 50 * time.Millisecond}, 0, TimedOut, 137,
 			"hi\n"},
 	} {
 		var text buffer
 		c.job.Stdout = &text
 		p := begin(t, r, c.job)
+		await(t, "its start", func() bool { return text.String() != "" })
 		if c.stop > 0 {
-			await(t, "its start", func() bool { return text.String() != "" })
 			p.Stop(c.stop)
+		} else {
+			age(p, c.job.Limits.Time)
 		}
 		out := p.Wait()
 		if out.Cause != c.cause || out.ExitCode != c.code || text.String() != c.out {
