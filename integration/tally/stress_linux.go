@@ -50,7 +50,8 @@ func pauseBelow(root int) (resume func()) {
 	var paused []int
 	for queue := children[root]; len(queue) > 0; queue = append(queue[1:], children[queue[0]]...) {
 		pid := queue[0]
-		if p := readProcess(pid); p.stopped || p.stopping || p.traced || syscall.Kill(pid, syscall.SIGSTOP) != nil {
+		if p := readProcess(pid); p.stopped || p.stopping || p.traced || inFreezer(pid) ||
+			syscall.Kill(pid, syscall.SIGSTOP) != nil {
 			continue
 		}
 		paused = append(paused, pid)
@@ -64,6 +65,12 @@ func pauseBelow(root int) (resume func()) {
 			_ = syscall.Kill(paused[i], syscall.SIGCONT) // it may have been killed
 		}
 	}
+}
+
+// inFreezer reports whether a process is frozen by its control group. A signal would make it use processor time.
+func inFreezer(pid int) bool {
+	waitsIn, _ := os.ReadFile(fmt.Sprintf("/proc/%d/wchan", pid))
+	return string(waitsIn) == "do_freezer_trap"
 }
 
 func childrenByParent() map[int][]int {
