@@ -167,26 +167,28 @@ func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
 
 // Removals that the log did not have are made by the next daemon.
 func TestRemovalsSurviveACrash(t *testing.T) {
-	dir := t.TempDir()
-	r := newRig(t, dir)
-	must(t, r.m.Begin(t.Context(), r.log.Session()))
-	d := old(t, r.log.Local, 25)
-	tree := fstest.Paths(r.fs)
-	for i := 0; !r.m.Delegated(d); i++ {
-		must(t, tree.Remove(fmt.Sprint("old/", i)))
-		time.Sleep(10 * time.Millisecond)
-	}
-	r.log.freeze()
-	names, err := tree.List("old")
-	must(t, err)
-	for _, n := range names {
-		must(t, tree.Remove("old/"+n))
-	}
-	next := r.successor("")
-	redo(t, next, r.left(dir))
-	if left, err := fstest.Paths(next.fs).List("old"); err != nil || len(left) != 0 {
-		t.Errorf("%d of %d files are back, %v", len(left), len(names), err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		r := newRig(t, dir)
+		must(t, r.m.Begin(t.Context(), r.log.Session()))
+		d := old(t, r.log.Local, 25)
+		tree := fstest.Paths(r.fs)
+		for i := 0; !r.m.Delegated(d); i++ {
+			must(t, tree.Remove(fmt.Sprint("old/", i)))
+			time.Sleep(10 * time.Millisecond)
+		}
+		r.log.freeze()
+		names, err := tree.List("old")
+		must(t, err)
+		for _, n := range names {
+			must(t, tree.Remove("old/"+n))
+		}
+		next := r.successor("")
+		redo(t, next, r.left(dir))
+		if left, err := fstest.Paths(next.fs).List("old"); err != nil || len(left) != 0 {
+			t.Errorf("%d of %d files are back, %v", len(left), len(names), err)
+		}
+	})
 }
 
 // Mounts are cut off again and again, and lose their leases, while they acquire a directory from each other. In the end

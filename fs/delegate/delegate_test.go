@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/blockstore/kv"
@@ -424,26 +425,29 @@ func TestDelegatedOpsTravelInBatches(t *testing.T) {
 
 // A crash of the daemon loses no op that was not sent. The next daemon finds them in the journal.
 func TestCrashOfTheDaemonLosesNothing(t *testing.T) {
-	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.own()
-	write(t, tree, "first", "")
-	if err := r.m.Begin(t.Context(), r.log.Session()); err != nil {
-		t.Fatal(err)
-	}
-	for round := range 3 {
-		r.log.hold(round > 0) // the first round reaches the log, the others do not
-		work(t, below{tree, mkdir(t, tree, fmt.Sprintf("r%d", round))})
-	}
-	want := snap(t, tree, ".")
-	// The daemon dies here. Its journal stays, but nothing more of it may reach the log or the disk.
-	left := r.left(dir)
-	next := r.successor("")
-	redo(t, next, left)
-	got := snap(t, below{fstest.Paths(next.fs), "own"}, ".")
-	if !slices.Equal(got, want) {
-		t.Errorf("after the crash:\n%s\nbefore:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		r := newRig(t, dir)
+		tree := r.own()
+		write(t, tree, "first", "")
+		if err := r.m.Begin(t.Context(), r.log.Session()); err != nil {
+			t.Fatal(err)
+		}
+		for round := range 3 {
+			time.Sleep(300 * time.Millisecond) // the closed files of the last round are flushed
+			r.log.hold(round > 0)              // the first round reaches the log, the others do not
+			work(t, below{tree, mkdir(t, tree, fmt.Sprintf("r%d", round))})
+		}
+		want := snap(t, tree, ".")
+		// The daemon dies here. Its journal stays, but nothing more of it may reach the log or the disk.
+		left := r.left(dir)
+		next := r.successor("")
+		redo(t, next, left)
+		got := snap(t, below{fstest.Paths(next.fs), "own"}, ".")
+		if !slices.Equal(got, want) {
+			t.Errorf("after the crash:\n%s\nbefore:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+		}
+	})
 }
 
 func mkdir(t *testing.T, tree fstest.Tree, p string) string {
