@@ -8,6 +8,7 @@ import (
 	"os/user"
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/cmd/internal/cli"
 	"dfs/sched/control"
@@ -209,9 +210,13 @@ func TestQueues(t *testing.T) {
 	}
 	// A message that is not acknowledged in time goes to another receiver.
 	s.want(0, "", "queue", "send", "q", "slow")
+	began := time.Now()
 	s.want(0, "slow\n", "queue", "receive", "q", "--visible", "1s")
-	s.want(cli.TimedOut, "", "queue", "receive", "q", "--timeout", "0")
 	s.want(0, "slow\n", "queue", "receive", "q", "--timeout", "20s")
+	if took := time.Since(began); took < time.Second {
+		t.Errorf("the message came back after %v", took)
+	}
+	s.want(cli.TimedOut, "", "queue", "receive", "q", "--timeout", "0")
 	s.want(cli.Conflict, "", "queue", "delete", "q")
 	s.want(0, "deleted q\n", "queue", "delete", "q", "--force")
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // attached is a dfsctl that runs as a process of its own.
@@ -59,6 +60,7 @@ def main():
 			a.Process.Signal(syscall.SIGTERM)
 		}, []string{"--memory", "100T"}},
 	} {
+		began := time.Now()
 		a := s.start(append(append([]string{"run", "--function", "main"}, x.args...), talks)...)
 		if x.args == nil {
 			a.out.Read(make([]byte, 1))
@@ -69,6 +71,9 @@ def main():
 		io.Copy(io.Discard, a.out) // an error: it is closed
 		a.Wait()
 		said := a.errs.text.String()
+		if x.args == nil {
+			said = withoutLateStart(said, began)
+		}
 		if code := a.ProcessState.ExitCode(); code != x.code || strings.Count(said, "\n") != len(x.args) {
 			t.Errorf("%s: exit code %d: %s", x.name, code, said)
 		}

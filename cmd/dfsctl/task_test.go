@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/cmd/dfsctl/simcmd"
 	"dfs/cmd/internal/cli"
@@ -16,6 +18,14 @@ import (
 
 // The exit codes of `dfsctl run` for a task that could not be submitted, and for a cancelled one.
 const runFailed, runCancelled = 125, 130
+
+// withoutLateStart removes the note that `dfsctl run` prints when its task starts late, unless the run was quick.
+func withoutLateStart(errs string, began time.Time) string {
+	if time.Since(began) < 1500*time.Millisecond {
+		return errs
+	}
+	return regexp.MustCompile(`^dfsctl: task \d+ waits:\n(  .*\n)*`).ReplaceAllString(errs, "")
+}
 
 // script writes a program and returns its path.
 func script(t *testing.T, text string) string {
@@ -70,7 +80,9 @@ func TestRunPrintsADocument(t *testing.T) {
 		{0, `done 0 5`, []string{"--function", "main", "--args", "[2]", program}},
 		{1, `failed 1 null`, []string{"--function", "main", "--args", "[0]", program}},
 	} {
+		began := time.Now()
 		code, out, errs := s.ctl(append([]string{"run", "--json"}, x.args...)...)
+		errs = withoutLateStart(errs, began)
 		var d control.TaskInfo
 		if err := json.Unmarshal([]byte(out), &d); err != nil || d.Schema != 1 || d.ExitCode == nil || code != x.code {
 			t.Fatalf("%q: %d %v: %s", x.args, code, err, out)
