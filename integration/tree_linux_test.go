@@ -49,9 +49,9 @@ func TestPeerDiesDuringACopy(t *testing.T) {
 	})
 	c.Peer(3).Restart()
 	c.WaitHealthy()
-	if code := c.Peer(1).CtlJSON(&st, "status"); code != 0 {
-		t.Errorf("status after its return: exit code %d, %s", code, st.Cluster.Reason)
-	}
+	until(t, "the cluster says that it is healthy", func() bool { // a pause of this machine interrupts the lease
+		return c.Peer(1).CtlJSON(&st, "status") == 0 && st.Cluster.Health == admin.Healthy
+	})
 	harness.Same(t, "mount 3 after its return", harness.ReadTree(t, c.Peer(3).Path("tree")), want)
 	if n := harness.Copies(t, c.Peer(2), "tree", 2); n == 0 {
 		t.Error("the stores hold no extents")
