@@ -1,6 +1,7 @@
 package jail
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -287,7 +289,11 @@ func (b *Sandbox) Freeze() error {
 	if b.group.unified != "" {
 		return b.group.freeze()
 	}
-	return b.signal(unix.SIGSTOP)
+	err := b.signal(unix.SIGSTOP)
+	for start := time.Now(); time.Since(start) < freezeMax && slices.ContainsFunc(family(b.first.Pid), running); {
+		time.Sleep(50 * time.Microsecond)
+	}
+	return err
 }
 
 // Thaw lets them continue.
@@ -353,11 +359,20 @@ func family(pid int) []int {
 	return all
 }
 
+// statFields returns the fields of proc_pid_stat(5) that follow the name, which may contain anything.
+func statFields(pid int) []string {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	return strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
+}
+
+func running(pid int) bool {
+	f := statFields(pid)
+	return len(f) > 0 && f[0] == "R"
+}
+
 // ticks returns the CPU time of a process and of its reaped children.
 func ticks(pid int) time.Duration {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	_, after, _ := strings.Cut(string(text), ") ")
-	f := strings.Fields(after)
+	f := statFields(pid)
 	if len(f) < 15 {
 		return 0
 	}
