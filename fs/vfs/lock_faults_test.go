@@ -46,6 +46,7 @@ func TestLocksLostWithTheSession(t *testing.T) {
 	}
 	m.b.Release(b)
 
+	running(t, m.b) // it withdraws a request that was repeated too early, while the locks were being given up
 	m.queued(t, two, 1)
 	must(t, m.a.Unlock(bg, a2, excl(1)))
 	must(t, <-waiting)

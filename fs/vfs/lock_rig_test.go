@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/state"
@@ -107,8 +108,10 @@ func (m *mates) shared(t *testing.T, name string) (ino meta.Ino, a, b vfs.Handle
 // queued waits until n requests for locks on ino are waiting.
 func (m *mates) queued(t *testing.T, ino meta.Ino, n int) {
 	t.Helper()
-	for len(m.table(t, ino).Waits) != n {
-		runtime.Gosched()
+	for began := time.Now(); len(m.table(t, ino).Waits) != n; runtime.Gosched() {
+		if time.Since(began) > time.Minute {
+			t.Fatalf("want %d requests: %+v", n, m.table(t, ino))
+		}
 	}
 }
 
