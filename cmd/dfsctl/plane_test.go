@@ -40,7 +40,10 @@ type sidecar struct {
 	data string
 }
 
-func newSidecar(t *testing.T) sidecar {
+func newSidecar(t *testing.T) sidecar { return newSlowSidecar(t, "") }
+
+// newSlowSidecar returns a sidecar that is late in reading the requests of one verb.
+func newSlowSidecar(t *testing.T, verb string) sidecar {
 	t.Helper()
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("DFS_DATA", "")
@@ -71,7 +74,12 @@ func newSidecar(t *testing.T) sidecar {
 	service.Work(tasks)
 	mux := http.NewServeMux()
 	service.Register(mux)
-	srv := &http.Server{Handler: localrpc.LimitRequestTime(mux)}
+	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/"+verb {
+			time.Sleep(300 * time.Millisecond)
+		}
+		localrpc.LimitRequestTime(mux).ServeHTTP(w, r)
+	})}
 	for _, run := range []func(context.Context) error{service.Run, tasks.Run, programs.Run} {
 		wg.Go(func() {
 			if err := run(ctx); err != nil {

@@ -37,7 +37,7 @@ func (s sidecar) start(args ...string) *attached {
 
 // A task does not outlive the dfsctl that shows its output, however that ends. If it waits, dfsctl says why, once.
 func TestTaskEndsWithItsRun(t *testing.T) {
-	s := newSidecar(t)
+	s := newSlowSidecar(t, "task/attach")
 	talks := script(t, `
 def main():
     for i in range(1000000000):

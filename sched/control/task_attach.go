@@ -2,11 +2,13 @@ package control
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"strconv"
 	"time"
 
 	"dfs/net/clock"
+	"dfs/net/localrpc"
 	"dfs/sched/plane"
 )
 
@@ -21,19 +23,30 @@ type Attach struct {
 	PID int      `json:"pid"`
 }
 
-// attach cancels tasks if their client is killed. The client keeps this request open while it shows the tasks' output,
-// and attach blocks until the request ends. That also happens if the client withdraws the request, or if the sidecar
-// shuts down. So attach then watches process a.PID for diesWithin, and cancels the unfinished tasks only if the process
-// dies.
-func (t *tasks) attach(ctx context.Context, a Attach) (Done, error) {
+// attach cancels tasks if their client is killed. The client keeps this request open while it shows the tasks' output.
+// An interim answer tells it that it is being watched.
+func (t *tasks) attach(w http.ResponseWriter, r *http.Request) {
+	var a Attach
+	if _, err := localrpc.Read(w, r, "plane", askMax, &a); err != nil {
+		localrpc.Refuse(w, err)
+		return
+	}
 	start := started(a.PID)
-	<-ctx.Done()
+	w.WriteHeader(http.StatusContinue)
+	<-r.Context().Done()
+	t.cancelIfKilled(r.Context(), a, start)
+	localrpc.Answer(w, Done{Schema: Schema}, nil)
+}
+
+// cancelIfKilled cancels the unfinished tasks if process a.PID dies within diesWithin. The end of its request proves
+// nothing: the client may have withdrawn it, or the sidecar may be shutting down.
+func (t *tasks) cancelIfKilled(ctx context.Context, a Attach, start string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
 	left := slices.DeleteFunc(a.IDs, func(id string) bool { return t.hasEnded(ctx, id) })
 	for late := time.Now().Add(diesWithin); len(left) > 0 && started(a.PID) == start; {
 		if time.Now().After(late) || !clock.Sleep(ctx, diesLook) {
-			return Done{Schema: Schema}, nil
+			return
 		}
 	}
 	for _, id := range slices.Backward(left) { // the last one first, so that waiting tasks of an array do not start
@@ -41,7 +54,6 @@ func (t *tasks) attach(ctx context.Context, a Attach) (Done, error) {
 			t.log.logger.Warn("cannot cancel the task of a killed process", "task", id, "pid", a.PID, "err", err)
 		}
 	}
-	return Done{Schema: Schema}, nil
 }
 
 // hasEnded reports whether this replica knows that a task has ended.

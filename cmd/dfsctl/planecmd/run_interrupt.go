@@ -2,6 +2,8 @@ package planecmd
 
 import (
 	"context"
+	"net/http/httptrace"
+	"net/textproto"
 	"os"
 	"os/signal"
 	"slices"
@@ -18,6 +20,7 @@ import (
 
 const (
 	cancelWithin = 10 * time.Second       // time limit for the requests that cancel all tasks of a command
+	attachWithin = 3 * time.Second        // sidecars up to 0.4.0 do not confirm that they watch
 	sameSignal   = 500 * time.Millisecond // signals this close together count as one: timeout(1) sends two
 )
 
@@ -69,21 +72,28 @@ func (i *interrupt) killOnAnother(c *cobra.Command, ids []string) {
 }
 
 // attach asks the sidecar to watch this process, and to cancel the tasks if the process dies. That covers SIGKILL,
-// after which dfsctl cannot cancel them itself. Calling detach withdraws the request.
+// after which dfsctl cannot cancel them itself. It waits for the confirmation. detach withdraws the request.
 func attach(c *cobra.Command, ids []string) (detach func()) {
 	client, err := planeClient(c)
 	if err != nil {
 		return func() {} // the next request to the sidecar reports the error
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(c.Context()))
+	waiting, answered := context.WithTimeout(c.Context(), attachWithin)
+	defer answered()
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		Got1xxResponse: func(int, textproto.MIMEHeader) error { answered(); return nil },
+	})
 	var asks sync.WaitGroup
 	asks.Go(func() {
 		for ctx.Err() == nil { // a restarted sidecar has to be asked again
 			var doc control.Done
 			_ = client.Ask(ctx, "task/attach", control.Attach{IDs: ids, PID: os.Getpid()}, &doc)
+			answered()
 			clock.Sleep(ctx, time.Second)
 		}
 	})
+	<-waiting.Done()
 	return func() {
 		cancel()
 		asks.Wait()
