@@ -103,8 +103,9 @@ func (t *lockTable) checkRivals(l lock.Lock) error {
 }
 
 // MappedData implements View.
-func (v *Image) MappedData(ino Ino) (files []Ino, err error) {
+func (v *Image) MappedData(ino Ino, written bool) (files []Ino, err error) {
 	for _, m := range mapFiles {
+		m.common = m.common && !written
 		data, err := m.dataName(v, ino)
 		if err != nil {
 			return nil, err

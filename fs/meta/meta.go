@@ -190,9 +190,9 @@ type View interface {
 	// Locks returns the locks of the file and the waiting requests.
 	Locks(ino Ino) (lock.Table, error)
 	// Rival returns a lock of another session that conflicts with l because ino is the map file of a database.
-	// MappedData returns the data files of that database. See lock_mapped.go.
+	// MappedData returns the data files of that database; with written, ino counts as not empty. See lock_mapped.go.
 	Rival(ino Ino, l lock.Lock) (rival lock.Lock, found bool, err error)
-	MappedData(ino Ino) ([]Ino, error)
+	MappedData(ino Ino, written bool) ([]Ino, error)
 	// QuotasOf returns the quotas that limit st, the innermost first.
 	QuotasOf(st Inode) ([]Quota, error)
 	Paths(inos ...Ino) ([]string, error)  // see Image.Paths

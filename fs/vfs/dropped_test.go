@@ -240,3 +240,21 @@ func TestLostEndOfAClosedFileFailsOneFsync(t *testing.T) {
 		must(t, fs.Fsync(bg, o.Handle))
 	}
 }
+
+// Only its size tells the map of LMDB from an ordinary lock file, and a delegated file keeps that from the state.
+func TestDataFailsWithAMapThatWasNeverFlushed(t *testing.T) {
+	for size, want := range map[int64]error{0: nil, 8192: fault.Ended} {
+		m, _, _ := withMappedDatabase(t)
+		_, shared := create(t, m.a, "keys-lock")
+		_, data := create(t, m.a, "keys")
+		first, then := excl(1), shar(1)
+		first.End, then.End = 1, 1
+		must(t, m.a.Lock(bg, shared, first, false, nil))
+		put(t, m.a, shared, 0, string(make([]byte, size)))
+		must(t, m.a.Lock(bg, shared, then, false, nil))
+		m.a.LoseLocks()
+		if _, err := m.a.Write(bg, data, 0, []byte("late"), false); !errors.Is(err, want) {
+			t.Errorf("beside a lock file of %d bytes, a write gave %v", size, err)
+		}
+	}
+}

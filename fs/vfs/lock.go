@@ -65,6 +65,9 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 		}
 	}
 	f.endOrphansFor(h.n.ino, l)
+	if meta.MayBePresence(l) {
+		h.n.noteWritten()
+	}
 	if !l.Write && f.locks.has(h.n.ino, ownerOf{l.Owner.ID, l.Whole}) { // it becomes shared: others may read
 		if err := f.locks.publish(ctx, h.n); err != nil {
 			return err

@@ -51,10 +51,24 @@ func (k *locks) brokenMap(ino meta.Ino, l lock.Lock) bool {
 	return broken
 }
 
+// noteWritten reports whether n has unflushed changes, or had some at an earlier call. The state may show a new map
+// file as empty, and does so for good if its bytes are dropped.
+func (n *node) noteWritten() bool {
+	if n.unflushed() {
+		n.written.Store(true)
+	}
+	return n.written.Load()
+}
+
 // mappedData returns the data files of a map file, and none for other files.
 func (lk *locker) mappedData(ino meta.Ino) (data []meta.Ino, err error) {
+	written := false
+	if n := lk.fs.files.pinExisting(ino); n != nil {
+		written = n.noteWritten()
+		lk.fs.files.unpin(n)
+	}
 	err = lk.fs.newest(func(v meta.View) (err error) {
-		data, err = v.MappedData(ino)
+		data, err = v.MappedData(ino, written)
 		return err
 	})
 	return data, err

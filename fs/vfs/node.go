@@ -27,6 +27,7 @@ type node struct {
 	fsyncs fsyncs
 
 	nameless atomic.Bool // it was seen without a name while the log had all locks of this mount
+	written  atomic.Bool // see node.noteWritten
 
 	mu        sync.Mutex
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
