@@ -250,11 +250,23 @@ func TestDataFailsWithAMapThatWasNeverFlushed(t *testing.T) {
 		first, then := excl(1), shar(1)
 		first.End, then.End = 1, 1
 		must(t, m.a.Lock(bg, shared, first, false, nil))
-		put(t, m.a, shared, 0, string(make([]byte, size)))
+		_, err := m.a.Fsetattr(bg, shared, meta.SetAttr{Mask: meta.SetSize, Size: size})
+		must(t, err)
 		must(t, m.a.Lock(bg, shared, then, false, nil))
 		m.a.LoseLocks()
 		if _, err := m.a.Write(bg, data, 0, []byte("late"), false); !errors.Is(err, want) {
 			t.Errorf("beside a lock file of %d bytes, a write gave %v", size, err)
 		}
 	}
+}
+
+// Somebody takes the map of a sleeper for a stale lock file.
+func TestDataFailsWithAMapThatHasLostItsName(t *testing.T) {
+	m, _, shared := withMappedDatabase(t)
+	_, log, _ := m.shared(t, "db-wal")
+	must(t, m.a.Lock(bg, shared, presence(shar(2)), false, nil))
+	must(t, m.b.Unlink(bg, meta.Root, "db-shm"))
+	m.a.LoseLocks()
+	_, err := m.a.Write(bg, log, 0, []byte("late"), false)
+	isKind(t, err, fault.Ended)
 }

@@ -130,6 +130,9 @@ func (f *FS) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
 		if !covered(x.table.Held, logged[h.ino], true) { // a call that has failed made a lock shared; see cancel
 			f.files.failHandles(slices.Collect(maps.Keys(x.through)))
 		}
+		if slices.ContainsFunc(x.table.Held, meta.MayBePresence) {
+			f.locks.rememberData(h.ino)
+		}
 		f.locks.adopt(h, x)
 		if f.files.anyBroken(f.locks.handlesOf(h.ino, h.ownerOf)) {
 			if data, err := f.locks.mappedData(h.ino); len(data) > 0 || err != nil {

@@ -65,9 +65,6 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 		}
 	}
 	f.endOrphansFor(h.n.ino, l)
-	if meta.MayBePresence(l) {
-		h.n.noteWritten()
-	}
 	if !l.Write && f.locks.has(h.n.ino, ownerOf{l.Owner.ID, l.Whole}) { // it becomes shared: others may read
 		if err := f.locks.publish(ctx, h.n); err != nil {
 			return err
@@ -92,6 +89,9 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 		}
 		if kept := f.locks.end(a, err == nil); !kept && err == nil {
 			err = errLockAgain // the session that got the lock has ended
+		}
+		if err == nil && meta.MayBePresence(l) {
+			f.locks.rememberData(a.ino)
 		}
 		if err == nil && l.Write && !h.lost.Load() && f.locks.brokenMap(a.ino, l) {
 			f.locks.brokenMaps.Delete(a.ino)

@@ -51,27 +51,23 @@ func (k *locks) brokenMap(ino meta.Ino, l lock.Lock) bool {
 	return broken
 }
 
-// noteWritten reports whether n has unflushed changes, or had some at an earlier call. The state may show a new map
-// file as empty, and does so for good if its bytes are dropped.
-func (n *node) noteWritten() bool {
-	if n.unflushed() {
-		n.written.Store(true)
-	}
-	return n.written.Load()
-}
-
 // mappedData returns the data files of a map file, and none for other files.
 func (lk *locker) mappedData(ino meta.Ino) (data []meta.Ino, err error) {
-	written := false
-	if n := lk.fs.files.pinExisting(ino); n != nil {
-		written = n.noteWritten()
-		lk.fs.files.unpin(n)
-	}
+	var here meta.Inode // the state shows a new map as empty until its first flush
+	lk.fs.files.withNode(ino, func(n *node) { n.file.Stat(0, &here) })
 	err = lk.fs.newest(func(v meta.View) (err error) {
-		data, err = v.MappedData(ino, written)
+		data, err = v.MappedData(ino, here.Size > 0)
 		return err
 	})
 	return data, err
+}
+
+// rememberData notes the data files of a map file at a presence lock. By the time that this lock is lost, another
+// machine may have renamed or removed some of the files.
+func (lk *locker) rememberData(ino meta.Ino) {
+	if data, err := lk.mappedData(ino); err == nil { // otherwise mappedDatabases goes by the later names
+		lk.fs.files.withNode(ino, func(n *node) { n.mapped = data })
+	}
 }
 
 // flushMappedData flushes and returns the data files, if an unlock of [from, end) ends a presence lock. SQLite closes
@@ -143,9 +139,12 @@ func (lk *locker) mappedDatabases() (all [][]meta.Ino) {
 	locked := slices.Collect(maps.Keys(lk.files))
 	lk.mu.Unlock()
 	for _, ino := range locked {
-		if data, err := lk.mappedData(ino); err != nil {
+		data, err := lk.mappedData(ino)
+		if err != nil {
 			lk.fs.o.Log.Error("cannot tell whether a lock protects a database", "ino", ino, "err", err)
-		} else if len(data) > 0 {
+		}
+		lk.fs.files.withNode(ino, func(n *node) { data = append(data, n.mapped...) })
+		if len(data) > 0 {
 			all = append(all, slices.Insert(data, 0, ino))
 		}
 	}

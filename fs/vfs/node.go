@@ -27,10 +27,10 @@ type node struct {
 	fsyncs fsyncs
 
 	nameless atomic.Bool // it was seen without a name while the log had all locks of this mount
-	written  atomic.Bool // see node.noteWritten
 
 	mu        sync.Mutex
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
+	mapped    []meta.Ino     // see locker.rememberData
 	charged   int64          // the file's part of FS.dirty
 	progress  clock.Signal   // signalled when a flush ends, begins to wait, or gets the answer to its op
 	tickets   []ticket       // the file's journal records that are still needed, in order

@@ -49,6 +49,16 @@ func (of *openFiles) pinExisting(ino meta.Ino) *node {
 	return n
 }
 
+// withNode calls fn under the mutex of ino's node, if there is one.
+func (of *openFiles) withNode(ino meta.Ino, fn func(*node)) {
+	if n := of.pinExisting(ino); n != nil {
+		defer of.unpin(n)
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		fn(n)
+	}
+}
+
 // unpin undoes pin, and removes the node if it is unused and has no changes left. The node of a delegated file stays,
 // because it records the delegation. In a new delegated directory, FS.delegations has that record, so the node is
 // removed.
