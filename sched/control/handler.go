@@ -24,7 +24,7 @@ func handle[A, D any](mux *http.ServeMux, path string, fn func(context.Context, 
 
 // handleUpTo is like handle, but with a different limit on the bytes of a request.
 func handleUpTo[A, D any](mux *http.ServeMux, path string, most int64, fn func(context.Context, A) (D, error)) {
-	mux.HandleFunc("POST /v1/"+path, func(w http.ResponseWriter, r *http.Request) {
+	handleRaw(mux, path, func(w http.ResponseWriter, r *http.Request) {
 		var a A
 		if _, err := localrpc.Read(w, r, "plane", most, &a); err != nil {
 			localrpc.Refuse(w, err)
@@ -33,6 +33,11 @@ func handleUpTo[A, D any](mux *http.ServeMux, path string, most int64, fn func(c
 		doc, err := fn(r.Context(), a)
 		localrpc.Answer(w, doc, err)
 	})
+}
+
+// handleRaw registers a function that reads the request and answers by itself.
+func handleRaw(mux *http.ServeMux, path string, fn http.HandlerFunc) {
+	mux.HandleFunc("POST /v1/"+path, fn)
 }
 
 // handleOp registers a handler that proposes one op. The function op returns that op and the Name for the answer.

@@ -36,7 +36,7 @@ func (t *tasks) routes(mux *http.ServeMux) {
 	handle(mux, "task/stats", t.stats)
 	handle(mux, "task/wait", t.wait)
 	handle(mux, "task/cancel", t.cancel)
-	mux.HandleFunc("POST /v1/task/attach", t.attach)
+	handleRaw(mux, "task/attach", t.attach)
 	handle(mux, "task/retry", t.retry)
 	handle(mux, "task/move", t.move)
 }
