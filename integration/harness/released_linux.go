@@ -19,6 +19,8 @@ type Release struct {
 	Commit  string
 	Level   uint32 // the newest format level that it knows
 
+	prepare string // a shell command that runs in its source before the build
+
 	once     sync.Once
 	programs string
 	err      error
@@ -26,11 +28,15 @@ type Release struct {
 
 // Releases lists the releases, oldest first.
 var Releases = []*Release{
-	{Version: "0.1.0", Commit: "eaff0cf", Level: level.First},
+	{Version: "0.1.0", Commit: "eaff0cf", Level: level.First, prepare: renameGroups},
 	{Version: "0.2.0", Commit: "a364db3", Level: level.Packs},
 	{Version: "0.3.0", Commit: "b0aa4cbd", Level: level.Safety},
 	{Version: "0.4.0", Commit: "e54a43e9", Level: level.Homes},
 }
+
+// renameGroups hides the control groups of 0.1.0 from other tests. A sidecar that starts in another pid namespace takes
+// a new, empty group for a leftover, and removes it. Later releases make the group again, but in 0.1.0 the task hangs.
+const renameGroups = `sed -i 's/"dfs-task\."/"dfs-first-task."/' sched/runner/jail/cgroup_linux.go`
 
 // EachRelease runs test as a subtest for each release.
 func EachRelease(t *testing.T, test func(*testing.T, *Release)) {
@@ -56,7 +62,7 @@ func (r *Release) Programs(t testing.TB) string {
 	archive := r.Source(t)
 	r.once.Do(func() {
 		r.programs = filepath.Join(bin, "release-"+r.Version)
-		r.err = buildArchive(archive, r.programs)
+		r.err = buildArchive(archive, r.prepare, r.programs)
 	})
 	if r.err != nil {
 		t.Fatalf("build of release %s: %v", r.Version, r.err)
@@ -64,15 +70,16 @@ func (r *Release) Programs(t testing.TB) string {
 	return r.programs
 }
 
-func buildArchive(archive []byte, to string) error {
+func buildArchive(archive []byte, prepare, to string) error {
 	src := to + "-src"
 	if err := os.Mkdir(src, 0o755); err != nil {
 		return err
 	}
 	defer os.RemoveAll(src)
 	// With -trimpath, results in the build cache do not depend on the directory.
-	const script = `tar -x && go build -trimpath -ldflags=-w -o "$0/" ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl`
-	build := exec.Command("sh", "-c", script, to)
+	const script = `tar -x && eval "$1" &&
+		go build -trimpath -ldflags=-w -o "$0/" ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl`
+	build := exec.Command("sh", "-c", script, to, prepare)
 	build.Dir, build.Env, build.Stdin = src, append(os.Environ(), "CGO_ENABLED=0"), bytes.NewReader(archive)
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w\n%s", err, out)
