@@ -3,13 +3,11 @@ package harness
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -253,41 +251,6 @@ func (c *Cluster) WaitHealthy() {
 			c.t.Fatalf("peer %d does not find the cluster healthy: %s", p.n, out)
 		}
 	}
-}
-
-// Ctl runs dfsctl against the peer and returns its output and exit code.
-func (p *Peer) Ctl(args ...string) (string, int) {
-	p.c.t.Helper()
-	cmd := exec.Command(p.program("dfsctl"), append([]string{"--data", p.Data}, args...)...)
-	out, err := cmd.CombinedOutput()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
-		p.c.t.Fatal(err)
-	}
-	return WithoutWaits(string(out)), cmd.ProcessState.ExitCode()
-}
-
-var waits = regexp.MustCompile(`(?m)^dfsctl: task \d+ waits:\r?\n(  .*\n)*`)
-
-// WithoutWaits returns the output of dfsctl run without its explanation why the task waits, which depends on how busy
-// the machine is.
-func WithoutWaits(output string) string { return waits.ReplaceAllString(output, "") }
-
-// CtlJSON runs dfsctl --json, decodes its output into doc, and returns its exit code.
-func (p *Peer) CtlJSON(doc any, args ...string) int {
-	p.c.t.Helper()
-	cmd := exec.Command(p.program("dfsctl"), append([]string{"--json", "--data", p.Data}, args...)...)
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
-		p.c.t.Fatal(err)
-	}
-	if err := json.Unmarshal(out, doc); err != nil {
-		p.c.t.Fatalf("dfsctl %v printed %q and %s: %v", args, out, &stderr, err)
-	}
-	return cmd.ProcessState.ExitCode()
 }
 
 // Kill ends the peer like a power switch: it kills `dfsd up` and the processes that it started. The mount stays behind.

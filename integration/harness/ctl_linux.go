@@ -1,0 +1,82 @@
+package harness
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"os"
+	"os/exec"
+	"regexp"
+	"syscall"
+	"time"
+)
+
+// ctlWithin is the time after which dfsctl counts as hung. It exceeds every --timeout that a test waits for.
+func ctlWithin() time.Duration {
+	if Soak() {
+		return 2 * time.Hour
+	}
+	return 12 * time.Minute
+}
+
+// Ctl runs dfsctl against the peer and returns its output and exit code.
+func (p *Peer) Ctl(args ...string) (string, int) {
+	p.c.t.Helper()
+	var out bytes.Buffer
+	code := p.ctl(&out, &out, args)
+	return WithoutWaits(out.String()), code
+}
+
+var waits = regexp.MustCompile(`(?m)^dfsctl: task \d+ waits:\r?\n(  .*\n)*`)
+
+// WithoutWaits returns the output of dfsctl run without its explanation why the task waits, which depends on how busy
+// the machine is.
+func WithoutWaits(output string) string { return waits.ReplaceAllString(output, "") }
+
+// CtlJSON runs dfsctl --json, decodes its output into doc, and returns its exit code.
+func (p *Peer) CtlJSON(doc any, args ...string) int {
+	p.c.t.Helper()
+	var out, stderr bytes.Buffer
+	code := p.ctl(&out, &stderr, append([]string{"--json"}, args...))
+	if err := json.Unmarshal(out.Bytes(), doc); err != nil {
+		p.c.t.Fatalf("dfsctl %v printed %q and %s: %v", args, &out, &stderr, err)
+	}
+	return code
+}
+
+// ctl runs dfsctl and returns its exit code. If it hangs, the test fails with the stacks of dfsctl and of all peers.
+func (p *Peer) ctl(stdout io.Writer, stderr *bytes.Buffer, args []string) int {
+	p.c.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), ctlWithin())
+	defer cancel()
+	cmd := exec.CommandContext(ctx, p.program("dfsctl"), append([]string{"--data", p.Data}, args...)...)
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = stdout, stderr, endWithin
+	cmd.Cancel = func() error {
+		err := cmd.Process.Signal(syscall.SIGQUIT)
+		for _, q := range p.c.peers {
+			q.logStacks("sidecar", q.Sidecar())
+			q.logStacks("daemon", q.Daemon())
+		}
+		return err
+	}
+	err := cmd.Run()
+	if ctx.Err() != nil {
+		p.c.t.Fatalf("dfsctl %q on peer %d has not ended after %v:\n%s", args, p.n, ctlWithin(), stderr)
+	}
+	if cmd.ProcessState == nil {
+		p.c.t.Fatal(err)
+	}
+	return cmd.ProcessState.ExitCode()
+}
+
+// logStacks ends a process of the peer with SIGQUIT, and copies the stacks that it prints to the test's log.
+func (p *Peer) logStacks(name string, pid int) {
+	before, _ := os.ReadFile(p.Log)
+	if pid == 0 || syscall.Kill(pid, syscall.SIGQUIT) != nil {
+		return
+	}
+	p.gone(pid)
+	after, _ := os.ReadFile(p.Log)
+	p.c.t.Logf("stacks of the %s of peer %d:\n%s", name, p.n, bytes.TrimPrefix(after, before))
+}
