@@ -169,9 +169,12 @@ func (r *Replica) rebuild() bool {
 		if err != nil || from.machine.Applied() > from.Through { // its snapshot was newer than its log
 			continue
 		}
+		conf := from.Core.Conf()
+		if conf.Index < from.Through { // it has just started, and its configuration is still older than its state
+			continue
+		}
 		r.copyState(from)
 		if from.Through > r.log.Last() {
-			conf := from.Core.Conf()
 			r.save(wal.Batch{Base: &wal.Mark{Index: from.Through, Term: term}, Conf: &conf})
 		}
 		r.c.Counts.Rebuilt++
