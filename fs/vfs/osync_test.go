@@ -1,6 +1,7 @@
 package vfs_test
 
 import (
+	"context"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -34,5 +35,23 @@ func TestChangesWithOSyncLeaveNothingToAPowerCut(t *testing.T) {
 		if must(t, change(d.FS, o.Handle)); !synced.Load() {
 			t.Errorf("the %s has not synced the file", name)
 		}
+	}
+}
+
+// Shared blocks are synced before they are shared. What remains for O_SYNC is the log's entry that shares them.
+func TestSharingBlocksWithOSyncSecuresTheLog(t *testing.T) {
+	const size = 1 << 20
+	var secured atomic.Bool
+	d := fstest.NewDrive(t, vfs.Options{
+		Applied:     func() uint64 { return 1 },
+		SecureNames: func(context.Context, uint64, placement.Layout) error { secured.Store(true); return nil },
+	})
+	ino, h := create(t, d.FS, "f")
+	put(t, d.FS, h, 0, strings.Repeat("x", size))
+	o, err := d.FS.Open(bg, ino, vfs.Mode{Write: true, Sync: true})
+	must(t, err)
+	n, err := d.FS.CopyRange(bg, h, 0, o.Handle, size, size, false)
+	if n != size || err != nil || !secured.Load() {
+		t.Errorf("copied %d bytes, %v; the log was secured: %v", n, err, secured.Load())
 	}
 }
