@@ -18,12 +18,14 @@ import (
 	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/disks"
 	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
 	"dfs/cluster/recovery"
 	"dfs/cluster/suspend"
 	"dfs/cmd/dfsd/node"
 	"dfs/fs/trash"
 	"dfs/net/clock"
 	"dfs/net/cluster"
+	"dfs/net/fault"
 	"dfs/net/memnet"
 	"dfs/net/testenv"
 )
@@ -126,6 +128,9 @@ func (m *Machine) restarts(ctx context.Context, err error) bool {
 	if f := m.flicker.Swap(nil); f != nil {
 		m.revive(f.left)
 		return clock.Sleep(ctx, f.off)
+	}
+	if errors.Is(err, fault.NoSpace) && m.disks.Free(m.SystemDisk().dir) < datadir.StartReserve {
+		return clock.Sleep(ctx, time.Second) // the service is started again until there is room
 	}
 	again := errors.Is(err, recovery.ErrAgain) || err != nil && m.newest.Load().mayFail.Load()
 	return again && clock.Sleep(ctx, 100*time.Millisecond)
