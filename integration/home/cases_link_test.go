@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -144,4 +145,37 @@ func TestLeaveToASlowPeerThatHasRestarted(t *testing.T) {
 		s.letLeave(leaver)
 		s.awaitHealth()
 	})
+}
+
+// The first burst on a thin link delays the pings to all peers, before any frame is seen to crawl. It is one put that
+// is too small to count as load, or the probes before a large one.
+func TestSyncHasItsCopiesDuringFirstBurst(t *testing.T) {
+	for _, size := range []int{400 << 10, miB} {
+		for phase := time.Duration(0); phase < 100*time.Millisecond; phase += 25 * time.Millisecond {
+			Run(t, func(h *Home) {
+				thin := server
+				thin.Link = memnet.Link{Rate: 2 * mbit, Delay: 10 * time.Millisecond}
+				a := h.Add(thin, nil)
+				for range 3 {
+					h.Add(thin, a)
+				}
+				h.Await("the drive is healthy", a.Healthy)
+				save := func(path string, size int, after time.Duration) {
+					err := a.Use(func(d Mount) error {
+						return d.Create(path, func(f File) error {
+							time.Sleep(after)
+							return cmp.Or(f.WriteAt(newDice(1).bytes(size), 0), f.Sync())
+						})
+					})
+					if extents := extentsOf(a, path); err != nil || len(extents[0].Replicas) != 2 {
+						t.Errorf("%d bytes at %v: %v, %+v", size, after, err, extents)
+					}
+				}
+				var both sync.WaitGroup
+				both.Go(func() { save("/photo", size, phase) })
+				save("/letter", 40_000, phase+600*time.Millisecond)
+				both.Wait()
+			})
+		}
+	}
 }

@@ -27,6 +27,7 @@ const (
 	loadBytes     = 512 << 10 // on their way at once may fill a link
 	streamBytes   = 4 << 10   // in one tick on a control connection; a sixth of what 2 Mbit/s carry
 	streamFor     = 2 * time.Second
+	queuedFor     = time.Second // long enough for a frame to crawl
 
 	// A full link drops and delays pings before they can measure that. So for congestedFor after a frame has crawled,
 	// the limits of all connections are at least those for congestedDelay.
@@ -65,6 +66,9 @@ func (c *conn) watchFlow() {
 		c.wire.tally.streamed.Store(c.net.clock())
 	}
 	f.received, f.frame = received, frame
+	if c.pingIsQueued() {
+		c.net.queued.Store(c.net.clock())
+	}
 
 	moved := c.lastMoved()
 	if moved == f.moved {
@@ -80,6 +84,18 @@ func (c *conn) watchFlow() {
 	for _, ctx := range waiting {
 		progress.Report(ctx)
 	}
+}
+
+// pingIsQueued reports whether a ping waits behind bulk bytes: these still move, well after the ping has left.
+func (c *conn) pingIsQueued() bool {
+	pinged, moved := c.pinged.Load(), c.wire.tally.moved.Load()
+	return !c.bulk && pinged != 0 && time.Duration(moved-pinged) >= c.stretch(c.net.o.Quiet)/4 &&
+		c.net.lately(moved, c.net.o.Quiet)
+}
+
+// lately reports whether a time of Net.clock is set, and less than limit ago.
+func (n *Net) lately(at int64, limit time.Duration) bool {
+	return at != 0 && time.Duration(n.clock()-at) < limit
 }
 
 // lastMoved returns when bytes last moved for which a call on c may have to wait. The bulk connections of two peers
@@ -139,15 +155,13 @@ func (c *conn) withReceipts(ctx context.Context, id uint64) context.Context {
 }
 
 // congested reports whether a link of this peer has lately been full.
-func (n *Net) congested() bool {
-	at := n.crawled.Load()
-	return at != 0 && time.Duration(n.clock()-at) < congestedFor
-}
+func (n *Net) congested() bool { return n.lately(n.crawled.Load(), congestedFor) }
 
 // loaded reports whether the link may be full. The first burst on a link that has become thin stops all its connections
 // for seconds, before any frame is seen to crawl.
 func (l *link) loaded() bool {
-	return l.sending.Load()+l.fetching.Load() >= loadBytes || l.control.net.congested()
+	n := l.control.net
+	return l.sending.Load()+l.fetching.Load() >= loadBytes || n.congested() || n.lately(n.queued.Load(), queuedFor)
 }
 
 // Loaded reports whether the link to a peer is up and may be full. Silent then proves little. If the peer is dead, the
@@ -164,11 +178,7 @@ func (n *Net) Loaded(id cluster.PeerID) bool {
 // Streams reports whether a peer has just sent many bytes of messages, so that its next ones may wait behind others.
 // Small messages can fill a link while no frame crawls and pings stay fast.
 func (n *Net) Streams(id cluster.PeerID) bool {
-	if n.known(id) == nil {
-		return false
-	}
-	at := n.tallies.of(id).streamed.Load()
-	return at != 0 && time.Duration(n.clock()-at) < streamFor
+	return n.known(id) != nil && n.lately(n.tallies.of(id).streamed.Load(), streamFor)
 }
 
 // orCongested returns the delay by which the limits of a connection grow, given the measured one.

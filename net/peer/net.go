@@ -64,6 +64,7 @@ type Net struct {
 	looked   atomic.Int64  // when watch last checked the connections; clock
 	slowest  atomic.Int64  // see Slowest
 	crawled  atomic.Int64  // when a frame last crawled, see idCrawling; clock
+	queued   atomic.Int64  // when a ping last waited behind bulk bytes; clock
 	moves    atomic.Uint64 // see Moves
 	fetched  atomic.Uint64 // see Fetched
 	lending  atomic.Int32  // dials in progress for peers that asked for them
