@@ -9,6 +9,7 @@
 #   make bench ONLY=cache [ROUNDS=5 MIB=256 FILES=2000]       pinned files and local copies, see cache.sh
 #   make bench ONLY=scale [PEERS="3 8" FILES=50000]           more peers and more files, see scale.sh
 #   make bench ONLY=home [ROWS=write,read BASE=b0aa4cbd ROUNDS=3]    slow links and hard disks, see home/
+#   make bench ONLY=home ROWS=cost [BASE=e54a43e9 ROUNDS=3]   only the rows for an idle, far or old drive
 #   make bench ONLY=rounds [BASE=b0aa4cbd ROUNDS=3]           medians beside MooseFS, see rounds.sh
 #   make bench RTT=10ms [ONLY=tree]    round trips between machines that are so far apart, see far.sh
 #

@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -21,6 +22,9 @@ func (c *Cluster) Distance(delay time.Duration, loss float64) {
 	c.net.distance.Store(&distance{delay, loss})
 }
 
+// Delay changes the delay of the host's cable, in each direction. The cable must have begun with a delay.
+func (h Host) Delay(d time.Duration) { h.net.lengths[h.n].Store(int64(d)) }
+
 // longCable is like cable, but this process carries the packets, because not every kernel can delay them (netem).
 func (n *Net) longCable(near space, nearName string, far space, farName, addr string) {
 	n.t.Helper()
@@ -28,14 +32,17 @@ func (n *Net) longCable(near space, nearName string, far space, farName, addr st
 	n.t.Cleanup(work.Wait)
 	a, b := n.tap(near, nearName), n.tap(far, farName)
 	random := rand.New(rand.NewPCG(1, uint64(len(n.spaces))))
-	own := n.delays[len(n.spaces)]
-	work.Go(func() { carry(a, b, func() (time.Duration, bool) { return own, false }) })
+	length := new(atomic.Int64)
+	length.Store(int64(n.delays[len(n.spaces)]))
+	n.lengths[len(n.spaces)] = length
+	own := func() time.Duration { return time.Duration(length.Load()) }
+	work.Go(func() { carry(a, b, func() (time.Duration, bool) { return own(), false }) })
 	work.Go(func() {
 		carry(b, a, func() (time.Duration, bool) {
 			if d := n.distance.Load(); d != nil {
-				return own + d.delay, random.Float64() < d.loss
+				return own() + d.delay, random.Float64() < d.loss
 			}
-			return own, false
+			return own(), false
 		})
 	})
 	n.connect(near, nearName, far, farName, addr)

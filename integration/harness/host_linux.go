@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 )
 
 // Host is a machine of a Net: a network namespace with its cable.
@@ -14,10 +15,11 @@ type Host struct {
 	n   int
 }
 
-// Hosts creates a Net for other programs than dfs.
-func Hosts(t testing.TB, count int) (hosts []Host) {
+// Hosts creates a Net for other programs than dfs. For delays, see Options.Delay.
+func Hosts(t testing.TB, count int, delays map[int]time.Duration) (hosts []Host) {
 	t.Helper()
 	net := newNet(t)
+	net.delays = delays
 	for i := range count {
 		net.plug(0)
 		hosts = append(hosts, Host{net, i + 1})
@@ -47,7 +49,13 @@ func (h Host) Shape(mbit int) {
 }
 
 // Traffic returns the bytes that the cable has carried since it was plugged in.
-func (h Host) Traffic() (sent, received int64) {
+func (h Host) Traffic() (sent, received int64) { return h.carried(0) }
+
+// Packets is like Traffic, but counts packets.
+func (h Host) Packets() (sent, received int64) { return h.carried(1) }
+
+// carried returns a column of the kernel's counters for each direction.
+func (h Host) carried(column int) (sent, received int64) {
 	h.net.t.Helper()
 	var table []byte
 	err := h.Do(func() (err error) {
@@ -59,8 +67,8 @@ func (h Host) Traffic() (sent, received int64) {
 	if len(counters) < 16 {
 		h.net.t.Fatalf("no counters of eth0 in %q: %v", table, err)
 	}
-	received, _ = strconv.ParseInt(counters[0], 10, 64)
-	sent, _ = strconv.ParseInt(counters[8], 10, 64)
+	received, _ = strconv.ParseInt(counters[column], 10, 64)
+	sent, _ = strconv.ParseInt(counters[8+column], 10, 64)
 	return sent, received
 }
 

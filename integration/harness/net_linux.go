@@ -28,6 +28,7 @@ type Net struct {
 
 	far      bool                  // the cables to the switch are long ones
 	delays   map[int]time.Duration // see Options.Delay
+	lengths  map[int]*atomic.Int64 // the present delay of each long cable, see Host.Delay
 	distance atomic.Pointer[distance]
 }
 
@@ -55,7 +56,7 @@ func NeedNet(t testing.TB) {
 func newNet(t testing.TB) *Net {
 	t.Helper()
 	NeedNet(t)
-	n := &Net{t: t}
+	n := &Net{t: t, lengths: map[int]*atomic.Int64{}}
 	n.middle = n.newSpace()
 	n.run(n.middle, "ip", "link", "add", "switch", "type", "bridge")
 	n.run(n.middle, "ip", "link", "set", "switch", "up")

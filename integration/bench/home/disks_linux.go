@@ -113,7 +113,6 @@ func renames(model harness.DiskModel) func(*trial) {
 		t.syncDisk(slow.disk)
 		slow.disk.Pace(true)
 		var took []float64
-		var sum float64
 		var streamed time.Duration
 		t.count(slow.disk, func() {
 			ctx, cancel := context.WithCancel(t.ctx)
@@ -132,13 +131,12 @@ func renames(model harness.DiskModel) func(*trial) {
 				began := time.Now()
 				t.check(os.Rename(name(i), name(i+1)))
 				took = append(took, time.Since(began).Seconds()*1000)
-				sum += took[i]
 			}
 			t.check(<-stored)
 			streamed = time.Since(start)
 		})
 		t.report("ms, median", median(took))
-		t.report("ms, mean", sum/float64(len(took)))
+		t.report("ms, mean", mean(took))
 		t.report("ms, longest", slices.Max(took))
 		t.report("renames", float64(len(took)))
 		t.report("MB/s of the stream", s.bytes()/1e6/streamed.Seconds())

@@ -21,6 +21,7 @@ type machine struct {
 	delay  time.Duration      // of its link, in each direction
 	disk   *harness.ModelDisk // nil: memory
 	laptop bool               // stores nothing
+	noAES  bool               // dfs does not use the AES instructions of its processor
 	flags  []string           // for dfsd
 
 	// These are set at the start.
@@ -43,6 +44,21 @@ func (m *machine) plug(h harness.Host) {
 	}
 }
 
+func delays(machines []*machine) map[int]time.Duration {
+	all := map[int]time.Duration{}
+	for i, m := range machines {
+		all[i+1] = m.delay
+	}
+	return all
+}
+
+// plugAll connects the machines for another system than dfs.
+func (t *trial) plugAll(machines []*machine) {
+	for i, h := range harness.Hosts(t, len(machines), delays(machines)) {
+		machines[i].plug(h)
+	}
+}
+
 // drive is a file system that is mounted on several machines.
 type drive struct {
 	t        *trial
@@ -53,30 +69,68 @@ type drive struct {
 
 // start runs the trial's system on the machines. The first one leads.
 func (t *trial) start(machines ...*machine) drive {
-	if t.system == "moosefs" {
+	switch t.system {
+	case "sshfs":
+		t.startSSHFS(machines)
+		return drive{t: t, machines: machines}
+	case "syncthing":
+		t.startSyncthing(machines)
+		return drive{t: t, machines: machines}
+	case "moosefs":
 		t.startMooseFS(machines)
 		return drive{t, machines, t.lackingChunks}
 	}
-	o := harness.Options{Net: true, From: t.programs(), Delay: map[int]time.Duration{},
+	o := harness.Options{Net: true, From: t.programs(), Delay: delays(machines),
 		DataOf: func(n int) string { return machines[n-1].dataDir(t) }}
 	if t.system == "dfs" {
 		o.Args = strings.Fields(*flags)
-	}
-	for i, m := range machines {
-		o.Delay[i+1] = m.delay
 	}
 	c := harness.Start(t, 0, o)
 	for _, m := range machines {
 		if m.laptop {
 			m.flags = slices.Concat(m.flags, []string{"--no-store"})
 		}
+		if m.noAES {
+			t.check(os.Setenv("GODEBUG", "cpu.aes=off"))
+		}
 		m.peer = c.AddWithFlags(m.flags...)
+		t.check(os.Unsetenv("GODEBUG"))
 		m.mount = m.peer.Mount
 		m.plug(m.peer.Host())
 		t.saveLog(m.peer.Name(), m.peer.Log)
 	}
 	c.WaitHealthy()
 	return drive{t, machines, t.lackingExtents}
+}
+
+// startHome starts the home of docs/guide.md, and a laptop. Only the server votes.
+func (t *trial) startHome(server, desktop, laptop *machine) drive {
+	laptop.laptop = true
+	d := t.start(server, desktop, laptop)
+	if server.peer != nil && server.peer.Status().Cluster.Voters != 1 {
+		t.Fatal("the home has more than one vote")
+	}
+	return d
+}
+
+// shorten sets a waiting time of the daemons that start from now on, unless -patient is given. It returns the time
+// that applies.
+func (t *trial) shorten(variable string, shipped, short time.Duration) time.Duration {
+	if *patient {
+		return shipped
+	}
+	t.check(os.Setenv(variable, short.String()))
+	return short
+}
+
+// storeOld stores files on the second machine, and lists them on the first. No mount has them to itself afterwards.
+func (d drive) storeOld(s files) {
+	d.t.check(s.write(d.machines[1].mount))
+	d.durable(d.machines[1], s)
+	d.t.await("the files", func() bool {
+		list, _ := os.ReadDir(filepath.Join(d.machines[0].mount, s.dir))
+		return len(list) == s.count
+	})
 }
 
 // programs returns the directory with the trial's version of dfs.

@@ -31,7 +31,7 @@ func watch(h harness.Host, bytes float64, work func()) flow {
 
 // rawTCP measures one connection between two machines for about two seconds.
 func rawTCP(t *trial) {
-	hosts := harness.Hosts(t, 2)
+	hosts := harness.Hosts(t, 2, nil)
 	for _, h := range hosts {
 		h.Shape(*mbit)
 	}

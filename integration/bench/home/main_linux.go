@@ -1,11 +1,12 @@
 // Command home measures dfs on the hardware of a home: shaped links and modelled disks. Raw TCP and ext4 show the limit
-// of that hardware, and MooseFS runs on it too. `make bench ONLY=home` calls it, and -help lists the rows.
+// of that hardware, and MooseFS, sshfs and Syncthing run on it too. `make bench ONLY=home` calls it, and -help lists
+// the rows.
 //
 // A trial is one row for one system. It is a process with its own mounts, networks and process ids, so several may run
-// at once. Its files are in memory, so that only the shaped or modelled hardware is slow. Each trial verifies the bytes
-// that it has written, and their copies.
+// at once. Its files are in memory, so that only the shaped or modelled hardware is slow. Trials verify the bytes
+// that they move.
 //
-// It needs root, 4 GiB of memory, /dev/fuse, loop devices, iproute2, nftables and e2fsprogs.
+// It needs root, 4 GiB of memory, /dev/fuse, loop devices, iproute2, nftables, e2fsprogs and sqlite3.
 package main
 
 import (
@@ -18,6 +19,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -28,10 +30,14 @@ var (
 	bin      = flag.String("bin", "bin", "`directory` with the programs to measure")
 	base     = flag.String("base", "", "`directory` with the programs to compare with")
 	rowNames = flag.String("rows", "", "rows to measure, with commas (default all)")
-	systems  = flag.String("systems", "tcp,ext4,moosefs,base,dfs", "systems to measure, in the rows that have them")
+	systems  = flag.String("systems", "tcp,ext4,moosefs,sshfs,syncthing,base,dfs", "systems, in the rows that have them")
 	rounds   = flag.Int("rounds", 1, "rounds, in which the systems alternate")
 	scale    = flag.Float64("scale", 1, "factor for the amounts of data")
 	mbit     = flag.Int("mbit", 100, "rate of the links")
+	rtt      = flag.Duration("rtt", 80*time.Millisecond, "round trip in the rows sqlite and save")
+	window   = flag.Duration("window", time.Minute, "time for which an idle laptop is watched")
+	patient  = flag.Bool("patient", false, "keep the shipped waits before a mount rests and a file is defragmented")
+	ages     = flag.Int("snapshots", 10, "snapshots in the rows aged and fsck")
 	oldDir   = flag.Bool("old-dir", false, "write into directories that another machine has created")
 	flags    = flag.String("flags", "", "further flags for each dfsd of -bin")
 	keep     = flag.String("keep", "", "`directory` for the logs and the disk's requests of each trial")
@@ -45,7 +51,9 @@ type row struct {
 	measure     func(*trial)
 }
 
-var rows = []row{
+var rows = slices.Concat(hardwareRows, costRows)
+
+var hardwareRows = []row{
 	{"write", "a laptop writes photos to two servers", []string{"tcp", "moosefs"}, laptopWrites},
 	{"read", "a laptop reads a large file", []string{"tcp", "moosefs"}, laptopReads},
 	{"slow", "writes beside a third peer on a tenth of the link", nil, besideSlowPeer},
@@ -62,6 +70,36 @@ var rows = []row{
 	{"scrub", "a requested scrub of a hard disk", nil, scrub},
 }
 
+var mounted, allOthers = []string{"sshfs", "moosefs"}, []string{"sshfs", "moosefs", "syncthing"}
+
+// costRows run in the home of docs/guide.md.
+var costRows = []row{
+	{"idle", "an idle laptop", allOthers, idleLaptop},
+	{"idle-open", "an idle laptop with an open file and a shell in the drive", mounted, idleWithOpenFile},
+	{"idle-log", "an idle laptop while the server appends a line each second", allOthers, idleBesideLog},
+	{"commit", "SQLite (WAL) on the server, in an old directory", []string{"ext4"}, commitsOnServer},
+	{"aged", "an image with 1 % overwritten after each snapshot", nil, agedImage},
+	{"fsck", "checks of such an image, and of small files", nil, checks},
+	{"sqlite", "SQLite (WAL) on the laptop", mounted, databaseFromAfar},
+	{"save", "the laptop saves a document in place", mounted, savesFromAfar},
+	{"small", "the laptop reads 1,000 small files in a row", mounted, smallFilesFromAfar},
+	{"seek", "the laptop seeks in a video at 40 ms", mounted, seeksFromAfar},
+	{"cipher", "a peer without AES instructions reads a PC's new file", nil, readsWithoutAES},
+}
+
+// together lists rows that only count, or mostly wait. All trials of such a list run at once in each round.
+var together = [][]string{
+	{"idle", "idle-open", "idle-log"}, {"commit", "aged", "fsck"}, {"sqlite", "save"}, {"small", "seek"},
+}
+
+// rivals lists the programs that the other systems need, and their Debian packages.
+var rivals = []struct{ system, program, packages string }{
+	{"moosefs", "mfsmaster", "moosefs-{master,chunkserver,client}"},
+	{"sshfs", "sshfs", "sshfs openssh-server"},
+	{"sshfs", "sshd", "openssh-server"},
+	{"syncthing", "syncthing", "syncthing"},
+}
+
 func main() {
 	flag.Usage = func() {
 		flag.PrintDefaults()
@@ -69,6 +107,7 @@ func main() {
 		for _, r := range rows {
 			fmt.Fprintf(os.Stderr, "  %-10s %s\n", r.name, r.about)
 		}
+		fmt.Fprintf(os.Stderr, "  %-10s all rows from %s on\n", "cost", costRows[0].name)
 	}
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
@@ -99,35 +138,78 @@ func compare(ctx context.Context) (failures error) {
 	for s := range strings.SplitSeq(*systems, ",") {
 		wanted[s] = s != "base" || *base != ""
 	}
-	if _, err := exec.LookPath("mfsmaster"); err != nil && wanted["moosefs"] {
-		fmt.Println("MooseFS is left out: apt install moosefs-{master,chunkserver,client}")
-		wanted["moosefs"] = false
+	for _, r := range rivals {
+		if _, err := exec.LookPath(r.program); err != nil && wanted[r.system] {
+			fmt.Printf("%s is left out: apt install %s\n", r.system, r.packages)
+			wanted[r.system] = false
+		}
 	}
+	var tables []*table
 	for _, r := range chosen {
 		order := slices.Concat(r.others, []string{"base", "dfs"})
 		if order = slices.DeleteFunc(order, func(s string) bool { return !wanted[s] }); len(order) == 0 {
 			return fmt.Errorf("the row %s has none of the systems %s; see -help", r.name, *systems)
 		}
-		results := newTable(order)
+		tables = append(tables, newTable(r, order))
+	}
+	for rest := tables; len(rest) > 0; {
+		n := 1
+		for n < len(rest) && runTogether(rest[0].row, rest[n].row) {
+			n++
+		}
 		for round := 1; round <= *rounds; round++ {
-			for _, system := range order {
-				name, began := fmt.Sprint(r.name, ".", system, ".", round), time.Now()
-				figures, err := spawnTrial(ctx, name)
-				if ctx.Err() != nil {
-					return context.Cause(ctx)
-				}
-				if err != nil {
-					failures = errors.Join(failures, fmt.Errorf("%s: %w", name, err))
-					figures = []figure{{"FAILED in round", float64(round)}}
-				}
-				fmt.Fprintf(os.Stderr, "%s took %.0f s: %s %.4g\n", name, time.Since(began).Seconds(),
-					figures[0].Name, figures[0].Value)
-				results.add(system, figures)
+			if failures = errors.Join(failures, runRound(ctx, rest[:n], round)); ctx.Err() != nil {
+				return context.Cause(ctx)
 			}
+		}
+		for _, results := range rest[:n] {
+			results.print(os.Stdout)
+		}
+		rest = rest[n:]
+	}
+	printSummary(os.Stdout, tables)
+	return failures
+}
+
+func runTogether(a, b row) bool {
+	return slices.ContainsFunc(together, func(names []string) bool {
+		return slices.Contains(names, a.name) && slices.Contains(names, b.name)
+	})
+}
+
+// runRound adds one trial of each system to the tables.
+func runRound(ctx context.Context, tables []*table, round int) (failures error) {
+	var running sync.WaitGroup
+	var mu sync.Mutex
+	run := func(results *table, system string) {
+		name, began := fmt.Sprint(results.row.name, ".", system, ".", round), time.Now()
+		figures, err := spawnTrial(ctx, name)
+		if ctx.Err() != nil {
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if err != nil {
+			failures = errors.Join(failures, fmt.Errorf("%s: %w", name, err))
+			figures = []figure{{Name: "FAILED in round", Value: float64(round), Headline: true}}
+		}
+		fmt.Fprintf(os.Stderr, "%s took %.0f s: %s %.4g\n", name, time.Since(began).Seconds(),
+			figures[0].Name, figures[0].Value)
+		results.add(system, figures)
+	}
+	for _, results := range tables {
+		order := slices.Clone(results.systems)
+		if round%2 == 0 {
 			slices.Reverse(order)
 		}
-		results.print(os.Stdout, r.name+": "+r.about)
+		for _, system := range order {
+			running.Go(func() { run(results, system) })
+			if !runTogether(results.row, results.row) {
+				running.Wait()
+			}
+		}
 	}
+	running.Wait()
 	return failures
 }
 
@@ -137,6 +219,10 @@ func findRows(list string) (found []row, err error) {
 		return rows, nil
 	}
 	for name := range strings.SplitSeq(list, ",") {
+		if name == "cost" {
+			found = append(found, costRows...)
+			continue
+		}
 		i := slices.IndexFunc(rows, func(r row) bool { return r.name == name })
 		if i < 0 {
 			return nil, fmt.Errorf("there is no row %q; see -help", name)

@@ -16,9 +16,7 @@ import (
 // startMooseFS runs a master on the first machine, a chunk server on each that stores, and a mount on all. As in
 // ../moosefs.sh, files have two copies, and all other settings are the defaults.
 func (t *trial) startMooseFS(machines []*machine) {
-	for i, h := range harness.Hosts(t, len(machines)) {
-		machines[i].plug(h)
-	}
+	t.plugAll(machines)
 	master := machines[0]
 	for _, m := range machines {
 		data := m.dataDir(t)
@@ -90,10 +88,10 @@ func listens(h harness.Host, port string) bool {
 
 // daemon runs a program on a machine until the scope ends.
 func (t *trial) daemon(m *machine, program string, args ...string) {
-	log, err := os.CreateTemp("", program)
+	log, err := os.CreateTemp("", "log")
 	t.check(err)
 	defer log.Close()
-	t.saveLog(program+"-"+m.host.IP(), log.Name())
+	t.saveLog(filepath.Base(program)+"-"+m.host.IP(), log.Name())
 	cmd := exec.Command(program, args...)
 	cmd.Stdout, cmd.Stderr = log, log
 	t.check(m.host.Do(cmd.Start))

@@ -4,41 +4,48 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 )
 
 // figure is one result of a trial.
 type figure struct {
-	Name  string
-	Value float64
+	Name     string
+	Value    float64
+	Headline bool // belongs in the summary
 }
 
 // table collects the figures of one row.
 type table struct {
-	systems []string
-	names   []string
-	values  map[string]map[string][]float64 // by name and system, one for each round
+	row       row
+	systems   []string
+	names     []string
+	headlines []string                        // some of the names
+	values    map[string]map[string][]float64 // by name and system, one for each round
 }
 
-func newTable(systems []string) *table {
-	return &table{systems: slices.Clone(systems), values: map[string]map[string][]float64{}}
+func newTable(r row, systems []string) *table {
+	return &table{row: r, systems: systems, values: map[string]map[string][]float64{}}
 }
 
 func (t *table) add(system string, figures []figure) {
 	for _, f := range figures {
 		if t.values[f.Name] == nil {
 			t.names, t.values[f.Name] = append(t.names, f.Name), map[string][]float64{}
+			if f.Headline {
+				t.headlines = append(t.headlines, f.Name)
+			}
 		}
 		t.values[f.Name][system] = append(t.values[f.Name][system], f.Value)
 	}
 }
 
 // print writes the median of each figure and its range. The first figure is also divided by that of the limit.
-func (t *table) print(to io.Writer, title string) {
+func (t *table) print(to io.Writer) {
 	w := tabwriter.NewWriter(to, 0, 0, 3, ' ', 0)
 	defer w.Flush()
-	fmt.Fprintf(w, "\n%s\t%s\n", title, strings.Join(t.systems, "\t"))
+	fmt.Fprintf(w, "\n%s: %s\t%s\n", t.row.name, t.row.about, strings.Join(t.systems, "\t"))
 	line := func(label string, values map[string][]float64, unit float64) {
 		fmt.Fprint(w, "  ", label)
 		for _, system := range t.systems {
@@ -55,10 +62,47 @@ func (t *table) print(to io.Writer, title string) {
 	}
 	for i, name := range t.names {
 		line(name, t.values[name], 1)
-		if limit := t.systems[0]; i == 0 && (limit == "tcp" || limit == "ext4") {
+		if limit := t.systems[0]; i == 0 && t.values[name][limit] != nil && (limit == "tcp" || limit == "ext4") {
 			line("the same, to "+limit, t.values[name], median(t.values[name][limit]))
 		}
 	}
+}
+
+// printSummary writes the medians of the headlines as a table for docs/performance.md, which shows no older version.
+func printSummary(to io.Writer, tables []*table) {
+	columns := []string{"dfs", "sshfs", "MooseFS", "Syncthing", "ext4"}
+	head := "\n| | " + strings.Join(columns, " | ") + " |\n|---|" + strings.Repeat("--:|", len(columns)) + "\n"
+	for _, t := range tables {
+		subject := t.row.about
+		for _, name := range t.headlines {
+			fmt.Fprintf(to, "%s| %s: %s |", head, subject, name)
+			head, subject = "", "the same"
+			for _, system := range columns {
+				if v := t.values[name][strings.ToLower(system)]; len(v) > 0 {
+					fmt.Fprint(to, " ", rounded(median(v)))
+				}
+				fmt.Fprint(to, " |")
+			}
+			fmt.Fprintln(to)
+		}
+	}
+}
+
+// rounded formats a figure with at most three digits and two decimals, and with commas between thousands.
+func rounded(v float64) string {
+	v, _ = strconv.ParseFloat(fmt.Sprintf("%.3g", v), 64)
+	text := fmt.Sprintf("%.2f", v)
+	for i := strings.Index(text, ".") - 3; i > 0; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
+}
+
+func mean(values []float64) (m float64) {
+	for _, v := range values {
+		m += v / float64(len(values))
+	}
+	return m
 }
 
 func median(values []float64) float64 {

@@ -159,7 +159,12 @@ func (t *trial) check(err error) {
 }
 
 func (t *trial) report(name string, value float64) {
-	t.figures = append(t.figures, figure{name, value})
+	t.figures = append(t.figures, figure{Name: name, Value: value})
+}
+
+// headline reports a figure that also belongs in the summary.
+func (t *trial) headline(name string, value float64) {
+	t.figures = append(t.figures, figure{Name: name, Value: value, Headline: true})
 }
 
 // await polls until done, for at most two minutes.

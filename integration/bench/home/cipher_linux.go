@@ -1,0 +1,27 @@
+package main
+
+import "path/filepath"
+
+// readsWithoutAES reads two files in turn on a storing peer: its own, and one that the server has written.
+func readsWithoutAES(t *trial) {
+	pc, board := &machine{}, &machine{noAES: true}
+	d := t.startHome(pc, board, &machine{})
+	t.ctl(pc, "scrub", "pause")
+	own, foreign := largeFile("own", 64), largeFile("foreign", 64)
+	t.check(own.store(board.mount))
+	d.durable(board, own)
+	t.check(foreign.store(pc.mount))
+	d.durable(pc, foreign)
+	cost := map[files][]float64{}
+	for range 5 {
+		for _, s := range []files{own, foreign} {
+			t.evict(filepath.Join(board.mount, s.dir))
+			busy := t.meter(board, nanoseconds)
+			t.check(s.read(board.mount))
+			cost[s] = append(cost[s], busy()/1e9/(s.bytes()/(1<<30)))
+		}
+	}
+	t.headline("processor time, to that for its own", median(cost[foreign])/median(cost[own]))
+	t.report("processor seconds for a GiB of the PC", median(cost[foreign]))
+	t.report("processor seconds for a GiB of its own", median(cost[own]))
+}

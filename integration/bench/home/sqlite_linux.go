@@ -1,0 +1,99 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"dfs/integration/harness"
+)
+
+// converse runs a program until the scope ends. The result sends it a line, and checks the line that it answers.
+func (t *trial) converse(cmd *exec.Cmd) func(line, want string) {
+	in, err := cmd.StdinPipe()
+	t.check(err)
+	out, err := cmd.StdoutPipe()
+	t.check(err)
+	cmd.Stderr = os.Stderr
+	t.check(cmd.Start())
+	t.Cleanup(func() {
+		in.Close()
+		if err := cmd.Wait(); err != nil {
+			t.Errorf("%s: %v", cmd, err)
+		}
+	})
+	answers := bufio.NewScanner(out)
+	return func(line, want string) {
+		_, err := fmt.Fprintln(in, line)
+		if t.check(err); !answers.Scan() || answers.Text() != want {
+			t.Fatalf("%s: got %q, want %q", line, answers.Text(), want)
+		}
+	}
+}
+
+// database is a connection to SQLite.
+type database struct {
+	ask  func(line, want string)
+	rows int
+}
+
+func (db *database) commit() {
+	db.ask("insert into notes values (randomblob(200)); select changes();", "1")
+	db.rows++
+}
+
+func (db *database) query() { db.ask("select count(*) from notes;", fmt.Sprint(db.rows)) }
+
+// withDatabase creates a database on one machine, uses it on another, and checks it on the first.
+func (t *trial) withDatabase(creator, user *machine, use func(*database)) {
+	harness.Need(t, "sqlite3", "sqlite3")
+	t.check(os.Mkdir(filepath.Join(creator.mount, "notes"), 0o755))
+	var db database
+	session := func(m *machine, work func()) {
+		t.scope(func() {
+			db.ask = t.converse(exec.Command("sqlite3", "-bail", filepath.Join(m.mount, "notes", "db")))
+			db.ask("pragma synchronous=full; pragma journal_mode=wal;", "wal")
+			work()
+			db.query()
+		})
+		time.Sleep(settleTime) // MooseFS caches attributes for a second
+	}
+	session(creator, func() { db.ask("create table notes (body); select 1;", "1") })
+	session(user, func() {
+		db.commit() // creates the WAL
+		use(&db)
+	})
+	session(creator, func() { db.ask("pragma integrity_check;", "ok") })
+}
+
+func commitsOnServer(t *trial) {
+	server, desktop := t.withDisk(harness.HardDisk), &machine{}
+	if t.system == "ext4" {
+		server.mount, desktop.mount = server.disk.Dir, server.disk.Dir
+	} else {
+		t.startHome(server, desktop, &machine{})
+	}
+	t.withDatabase(desktop, server, func(db *database) {
+		t.syncDisk(server.disk)
+		commits := scaled(200)
+		work := t.count(server.disk, func() {
+			for range commits {
+				db.commit()
+			}
+			time.Sleep(settleTime)
+		})
+		t.headline("flushes for a commit", float64(work.Flushes)/float64(commits))
+		t.report("KiB written for a commit", float64(work.Written)/1024/float64(commits))
+	})
+}
+
+func databaseFromAfar(t *trial) {
+	_, desktop, laptop := t.startAfar()
+	t.withDatabase(desktop, laptop, func(db *database) {
+		t.reportTrips(laptop, "round trips for a commit", db.commit)
+		t.reportTrips(laptop, "round trips for a query", db.query)
+	})
+}

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// counter is a number that the kernel keeps for each thread: its file in /proc, and the text before it.
+type counter struct{ file, label string }
+
+var (
+	wakeUps     = counter{"status", "\nvoluntary_ctxt_switches:"}
+	nanoseconds = counter{"schedstat", ""} // on a processor
+	bytesRead   = counter{"io", "rchar:"}  // also from the page cache and from sockets
+)
+
+// meter returns a function that tells how much a counter has grown for all processes of a machine. It misses the
+// threads that have ended.
+func (t *trial) meter(m *machine, c counter) func() float64 {
+	before := t.readCounters(m, c)
+	return func() (sum float64) {
+		for thread, value := range t.readCounters(m, c) {
+			sum += value - before[thread]
+		}
+		return sum
+	}
+}
+
+func (t *trial) readCounters(m *machine, c counter) map[string]float64 {
+	var network string
+	t.check(m.host.Do(func() (err error) {
+		network, err = os.Readlink("/proc/thread-self/ns/net")
+		return err
+	}))
+	threads, err := filepath.Glob("/proc/[0-9]*/task/*")
+	t.check(err)
+	values := map[string]float64{}
+	for _, thread := range threads {
+		if in, _ := os.Readlink(thread + "/ns/net"); in != network || strings.HasPrefix(thread, "/proc/1/") {
+			continue
+		}
+		text, _ := os.ReadFile(filepath.Join(thread, c.file)) // the thread may have ended
+		_, after, _ := strings.Cut(string(text), c.label)
+		var value float64
+		if _, err := fmt.Sscan(after, &value); err == nil {
+			values[thread] = value
+		}
+	}
+	if len(values) == 0 {
+		t.Fatalf("no thread of %s has a counter in its file %s", m.host.IP(), c.file)
+	}
+	return values
+}
