@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"slices"
 
-	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/cluster/roster"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
-	"dfs/fs/upkeep"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -55,6 +53,7 @@ type durability struct {
 	members cluster.View
 	judge   *placement.Judge
 	hints   map[cluster.PeerID]roster.Hints
+	known   verified
 
 	unflushed map[meta.Ino]bool // files of this mount whose bytes v may lack
 
@@ -197,8 +196,8 @@ func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool 
 	if h.Seen == cluster.Dead {
 		return false
 	}
-	has, err := d.Upkeep.Holds(ctx, id, upkeep.Examine{Extent: span.Extent, Quick: h.Bad == 0})
-	return err == nil && has.Live.Minus(has.Bad).Covers(blockset.Run{First: span.First, End: span.First + span.Count})
+	lacks, err := d.known.lacking(ctx, d.Upkeep, id, span, h.Bad == 0)
+	return err == nil && len(lacks) == 0
 }
 
 // judgeExtents says which extents of w are safe. m has the same extents.

@@ -10,7 +10,6 @@ import (
 	"dfs/cluster/admin"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
-	"dfs/fs/upkeep"
 	"dfs/net/cluster"
 )
 
@@ -19,6 +18,7 @@ type fsck struct {
 	in    *Inspector
 	quick bool
 	out   admin.Fsck
+	known verified
 	away  map[cluster.PeerID]bool // peers that did not answer; this walk does not ask them again
 }
 
@@ -140,18 +140,17 @@ func (f *fsck) extent(ctx context.Context, e extent.Extent) (lost blockset.Set, 
 			state = "unreachable"
 			continue
 		}
-		has, err := f.in.Upkeep.Holds(ctx, p, upkeep.Examine{Extent: e.Span.Extent, Quick: f.quick})
+		lacks, err := f.known.lacking(ctx, f.in.Upkeep, p, e.Span, f.quick)
 		if err != nil {
 			f.away[p] = ctx.Err() == nil
 			state = "unreachable"
 			continue
 		}
-		good := has.Live.Minus(has.Bad)
-		if len(blockset.Of(e.Span.First, e.Span.Count).Minus(good)) > 0 {
+		if len(lacks) > 0 {
 			f.out.Bad++
 			f.in.Upkeep.SuspectAt(p, e.Span.Extent)
 		}
-		lost = lost.Minus(good)
+		lost = lost.And(lacks)
 	}
 	return lost, state
 }

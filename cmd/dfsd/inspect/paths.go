@@ -298,6 +298,12 @@ const (
 	whereLogs  = 5 * time.Second        // time limit for the logs of other peers, which have the bytes of tiny files
 )
 
+// askedPiece is a piece of a file on one peer. The pieces of one extent share a request.
+type askedPiece struct {
+	span   blockstore.Span
+	answer *admin.Replica
+}
+
 // WhereFrom implements admin.Pager.
 func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w admin.Where, err error) {
 	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
@@ -314,9 +320,8 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 			w.Next = m[wherePage].Off
 			m = m[:wherePage]
 		}
-		var asked errgroup.Group
-		asked.SetLimit(whereAsked)
-		var silent sync.Map // peers that did not answer any attempt
+		var replicas []replica // in the order of the file, which suits the disks
+		pieces := map[replica][]askedPiece{}
 		members := in.Roster.View()
 		for n, e := range m {
 			e = withoutReplaced(e, i.Layout, &members)
@@ -327,16 +332,28 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 				x.Replicas = in.everywhere()
 			}
 			for k, p := range e.Location.Peers {
-				span := e.Span
+				r := replica{p, e.Span.Extent}
 				if e.Location.Striped() {
-					span.Extent = placement.ShardOf(span.Extent, k)
+					r.extent = placement.ShardOf(r.extent, k)
 				}
-				asked.Go(func() error {
-					x.Replicas[k] = admin.Replica{Peer: p.String(), State: in.replicaState(ctx, p, span, &silent)}
-					return ctx.Err()
-				})
+				if pieces[r] == nil {
+					replicas = append(replicas, r)
+				}
+				pieces[r] = append(pieces[r], askedPiece{e.Span, &x.Replicas[k]})
 			}
 			w.Extents = append(w.Extents, x)
+		}
+		var asked errgroup.Group
+		asked.SetLimit(whereAsked)
+		var silent sync.Map // peers that did not answer any attempt
+		for _, r := range replicas {
+			asked.Go(func() error {
+				has := in.examine(ctx, r.peer, r.extent, &silent)
+				for _, piece := range pieces[r] {
+					*piece.answer = admin.Replica{Peer: r.peer.String(), State: replicaState(has, piece.span)}
+				}
+				return ctx.Err()
+			})
 		}
 		if err := asked.Wait(); err != nil {
 			return err
@@ -367,27 +384,34 @@ func storing(v *cluster.View) (n int) {
 	return n
 }
 
-// replicaState asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
-// answer. If a member does not answer, the state is unknown. Former members are not asked.
-func (in *Inspector) replicaState(ctx context.Context, p cluster.PeerID, span blockstore.Span,
-	silent *sync.Map) string {
-	has, err := in.Upkeep.Holds(ctx, p, upkeep.Examine{Extent: span.Extent})
+// examine asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
+// answer. If a member does not answer, it returns nil. Former members are not asked.
+func (in *Inspector) examine(ctx context.Context, p cluster.PeerID, id blockstore.ID,
+	silent *sync.Map) *upkeep.Examined {
+	has, err := in.Upkeep.Holds(ctx, p, upkeep.Examine{Extent: id})
 	for again := 1; err != nil && again < whereTries && ctx.Err() == nil; again++ {
 		if _, is := silent.Load(p); is || !in.hears(p) {
 			break
 		}
 		clock.Sleep(ctx, whereAgain)
-		has, err = in.Upkeep.Holds(ctx, p, upkeep.Examine{Extent: span.Extent})
+		has, err = in.Upkeep.Holds(ctx, p, upkeep.Examine{Extent: id})
 	}
 	if err != nil {
 		silent.Store(p, true)
 		if _, ok := in.Roster.Member(p); ok {
-			return "unreachable"
+			return nil
 		}
-		return "missing"
+		return &upkeep.Examined{}
 	}
+	return has
+}
+
+// replicaState describes some blocks of a replica, given the result of examine.
+func replicaState(has *upkeep.Examined, span blockstore.Span) string {
 	want := blockset.Of(span.First, span.Count)
 	switch {
+	case has == nil:
+		return "unreachable"
 	case len(want.And(has.Bad)) > 0:
 		return "rotten"
 	case len(want.Minus(has.Live)) > 0:

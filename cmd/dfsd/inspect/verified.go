@@ -1,0 +1,64 @@
+package inspect
+
+import (
+	"context"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/fs/upkeep"
+	"dfs/net/cluster"
+)
+
+const (
+	verifiedBytes = 16 << 20 // memory of one generation of answers
+	answerBytes   = 128      // of an answer without its runs
+	runBytes      = 8
+)
+
+// replica identifies an extent on one peer.
+type replica struct {
+	peer   cluster.PeerID
+	extent blockstore.ID
+}
+
+// holder is upkeep.Upkeep.
+type holder interface {
+	Holds(context.Context, cluster.PeerID, upkeep.Examine) (*upkeep.Examined, error)
+}
+
+// verified remembers the good blocks of replicas during one walk. A peer examines an extent as a whole, and hundreds of
+// small files or pieces of a file may share that extent.
+type verified struct {
+	young, old map[replica]blockset.Set // old is dropped when young is full
+	bytes      int                      // of young
+}
+
+// lacking returns the blocks of s that are missing or rotten on a peer. Such a result always comes from a new answer,
+// because the peer may have got the blocks since an earlier one.
+func (v *verified) lacking(
+	ctx context.Context, h holder, p cluster.PeerID, s blockstore.Span, quick bool,
+) (blockset.Set, error) {
+	r, want := replica{p, s.Extent}, blockset.Run{First: s.First, End: s.First + s.Count}
+	if v.young[r].Covers(want) || v.old[r].Covers(want) {
+		return nil, nil
+	}
+	delete(v.young, r)
+	delete(v.old, r)
+	has, err := h.Holds(ctx, p, upkeep.Examine{Extent: s.Extent, Quick: quick})
+	if err != nil {
+		return nil, err
+	}
+	good, wanted := has.Live.Minus(has.Bad), blockset.Set{want}
+	if len(good.Minus(wanted)) > 0 { // most extents are one piece of one file, and need no room here
+		v.remember(r, good)
+	}
+	return wanted.Minus(good), nil
+}
+
+func (v *verified) remember(r replica, good blockset.Set) {
+	if v.young == nil || v.bytes >= verifiedBytes {
+		v.young, v.old, v.bytes = map[replica]blockset.Set{}, v.young, 0
+	}
+	v.young[r] = good
+	v.bytes += answerBytes + runBytes*cap(good)
+}
