@@ -133,6 +133,7 @@ func (d *Mount) newFS(o vfs.Options) *vfs.FS {
 	o.CatchUp, o.Applied = d.Store.CatchUp, d.Store.Machine.Applied
 	o.CutOff, o.Leaving, o.Stretch = d.cutOffErr, d.Members.LeavingErr, d.Net.Stretch
 	o.Carrier = mountCarrier{Carrier{Pool: d.Pool, Store: d.Store}, d.Blocks}
+	o.Cached = d.Blocks.cached
 	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
 	o.Space = func(w placement.Layout) placement.Space { return placement.SpaceOf(d.Pool.View(), w) }
 	o.ShownSpace = func(w placement.Layout) placement.Space { return d.Store.SpaceWithoutTrash(d.Pool.View(), w) }

@@ -42,6 +42,15 @@ func (b *MountBlocks) Read(ctx context.Context, s blockstore.Span, l placement.L
 	return err
 }
 
+// cached reports whether the cache has all of s.
+func (b *MountBlocks) cached(s blockstore.Span) bool {
+	if b.Cache == nil {
+		return false
+	}
+	present, _ := b.Cache.Has(s)
+	return present == s.Count
+}
+
 var errNotHere = fault.New("read", fault.CutOff, "the bytes are not on this machine, and no peer that has them answers")
 
 // Fetch is Read without the cache, and does not wait for a peer that restarts.

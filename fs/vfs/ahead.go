@@ -3,7 +3,9 @@ package vfs
 import (
 	"container/list"
 	"context"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/blockstore"
@@ -19,7 +21,7 @@ const (
 	provenBytes = 256 << 10 // a reader that has read so much in sequence will go on
 	steadyBytes = 1 << 20   // see steady; a kernel that may send large requests has done so after so many bytes
 	headerBytes = 1 << 20   // media servers and file managers read so much of a large file, and then stop or seek
-	headerAhead = 2 << 20   // nothing after this part of a sequence is read ahead for such a program
+	headerAhead = 2 << 20   // nothing after this part of a file is read ahead for such a program
 	aheadMax    = 12 << 20  // limit on the distance to a sequential reader
 	lendMin     = 32 << 10  // smaller parts are copied, so a reply has far fewer than writev(2) takes
 	nearMax     = 2 << 20   // the same for this peer's disk; bytes that wait longer leave the processor's caches
@@ -38,28 +40,32 @@ type sequence struct {
 	asked   int64 // bytes before this offset were read ahead already
 	near    int64 // the same for the extents that are read ahead only by nearMax
 	until   int64 // steps that begin before this offset may be read ahead
+	pace    pace
 }
 
 // ahead records a read and returns how many bytes after it should be read ahead: none until 256 KiB were read in
-// sequence, then twice what was read, up to aheadMax. The kernel asks for up to two reads more than its program, so
-// only reads beyond that show that the program wants more than a header.
+// sequence, then twice what was read, within its pace. The kernel asks for up to two reads more than its program, so
+// only reads beyond that show that the program wants more than a header. After a seek, nothing is read ahead until
+// then, because the next seek would wait for it.
 func (s *sequence) ahead(off int64, n int) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	end := off + int64(n)
 	if off > s.next+slackBytes || off < s.next-slackBytes || off < s.next && s.run == 0 {
 		s.start, s.next, s.run, s.asked, s.near, s.until, s.largest = off, end, 0, 0, 0, 0, 0
+		s.pace = pace{}
 		return 0
 	}
 	s.largest = max(s.largest, int64(n))
 	s.run += min(int64(n), max(0, end-s.next)) // skipped bytes do not count
+	s.pace.add(time.Now(), max(0, end-s.next))
 	s.next = max(s.next, end)
 	if s.run < provenBytes {
 		return 0
 	}
-	s.until = s.next + min(2*s.run, aheadMax)
+	s.until = s.next + min(2*s.run, s.pace.distance())
 	if s.next-s.start <= headerBytes+2*s.largest {
-		s.until = min(s.until, s.start+headerAhead)
+		s.until = min(s.until, headerAhead)
 	}
 	return max(0, s.until-end)
 }
@@ -104,17 +110,20 @@ type ahead struct {
 	blocks Blocks
 	limit  int64
 	tasks  *tasks
+	some   atomic.Bool // steps is not empty
 
-	mu    sync.Mutex
-	steps map[step]*list.Element // of *fetched
-	order *list.List             // most recently used first
-	bytes int64
-	jobs  int
-	heat  heat[step]
+	mu     sync.Mutex
+	steps  map[step]*list.Element // of *fetched
+	order  *list.List             // most recently used first
+	bytes  int64
+	jobs   int
+	coming int64 // bytes that the jobs read
+	heat   heat[step]
 }
 
 // step identifies a part of an extent that is read ahead as a whole: stepBlocks blocks.
 type step struct {
+	ino    meta.Ino // small files share extents
 	extent blockstore.ID
 	n      uint32 // number of the step in its extent
 }
@@ -122,7 +131,6 @@ type step struct {
 // fetched is the part of a step that one extent of a file's map covers.
 type fetched struct {
 	step
-	ino   meta.Ino
 	span  blockstore.Span
 	left  int64         // bytes not read yet; guarded by ahead.mu
 	users int           // the cache, the job that fills data, and readers; guarded by ahead.mu
@@ -147,7 +155,7 @@ func (a *ahead) want(ino meta.Ino, e extent.Extent, from, until int64, then afte
 		next := min((k+1)*stepBlocks, end)
 		span := blockstore.Span{Extent: e.Span.Extent, First: first, Count: next - first}
 		off := e.Off + int64(first-e.Span.First)*blockstore.Size
-		if off >= until || !a.begin(ino, e, step{e.Span.Extent, k}, span, then) {
+		if off >= until || !a.begin(e, step{ino, e.Span.Extent, k}, span, then) {
 			return off
 		}
 		first = next
@@ -157,7 +165,7 @@ func (a *ahead) want(ino meta.Ino, e extent.Extent, from, until int64, then afte
 
 // begin starts to read one step unless it is cached. It returns false if there are too many reads already. then may be
 // nil.
-func (a *ahead) begin(ino meta.Ino, e extent.Extent, s step, span blockstore.Span, then afterFetch) bool {
+func (a *ahead) begin(e extent.Extent, s step, span blockstore.Span, then afterFetch) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.steps[s] != nil {
@@ -166,7 +174,7 @@ func (a *ahead) begin(ino meta.Ino, e extent.Extent, s step, span blockstore.Spa
 	if a.jobs >= aheadJobs {
 		return false
 	}
-	x := &fetched{step: s, ino: ino, span: span, left: span.Bytes(), users: 2, done: make(chan struct{})}
+	x := &fetched{step: s, span: span, left: span.Bytes(), users: 2, done: make(chan struct{})}
 	started := a.tasks.start(func() {
 		ctx, cancel := progress.WithPatience(context.Background(), aheadWait)
 		defer cancel()
@@ -180,6 +188,7 @@ func (a *ahead) begin(ino meta.Ino, e extent.Extent, s step, span blockstore.Spa
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		a.jobs--
+		a.coming -= span.Bytes()
 		if x.err != nil {
 			a.dropLocked(x)
 		}
@@ -191,12 +200,40 @@ func (a *ahead) begin(ino meta.Ino, e extent.Extent, s step, span blockstore.Spa
 	a.steps[s] = a.order.PushFront(x)
 	a.bytes += span.Bytes()
 	a.jobs++
-	a.shrinkLocked()
+	a.coming += span.Bytes()
+	a.some.Store(true)
+	a.shrinkLocked(a.limit)
 	return true
 }
 
-func (a *ahead) shrinkLocked() {
-	for a.bytes > a.limit {
+// busy reports whether no further step can begin, or so many bytes are being read.
+func (a *ahead) busy(bytes int64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.jobs >= aheadJobs || a.coming >= bytes
+}
+
+// has reports whether the first step of a piece of m is cached or being read.
+func (a *ahead) has(ino meta.Ino, m extent.Map) bool {
+	if !a.some.Load() {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.ContainsFunc(m, func(e extent.Extent) bool {
+		return a.steps[step{ino, e.Span.Extent, e.Span.First / stepBlocks}] != nil
+	})
+}
+
+// empty drops all steps.
+func (a *ahead) empty() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.shrinkLocked(0)
+}
+
+func (a *ahead) shrinkLocked(limit int64) {
+	for a.bytes > limit {
 		a.dropLocked(a.order.Back().Value.(*fetched))
 	}
 }
@@ -208,6 +245,7 @@ func (a *ahead) dropLocked(x *fetched) {
 	}
 	a.order.Remove(el)
 	delete(a.steps, x.step)
+	a.some.Store(len(a.steps) > 0)
 	a.bytes -= x.span.Bytes()
 	x.leaveLocked()
 }
@@ -222,13 +260,18 @@ func (x *fetched) leaveLocked() {
 
 // read fills p from file offset off inside e, as far as the bytes are cached or being read. It returns their number.
 // If loan is not nil, the bytes are added to it instead.
-func (a *ahead) read(ctx context.Context, e extent.Extent, off int64, p []byte, loan *Loan) (got int, err error) {
+func (a *ahead) read(
+	ctx context.Context, ino meta.Ino, e extent.Extent, off int64, p []byte, loan *Loan,
+) (got int, err error) {
+	if !a.some.Load() {
+		return 0, nil
+	}
 	pos := int64(e.Span.First)*blockstore.Size + off - e.Off // inside the extent
 	end := pos + int64(len(p))
 	var have []*fetched
 	a.mu.Lock()
 	for at := pos; at < end; {
-		el := a.steps[step{e.Span.Extent, uint32(at / (stepBlocks * blockstore.Size))}]
+		el := a.steps[step{ino, e.Span.Extent, uint32(at / (stepBlocks * blockstore.Size))}]
 		if el == nil {
 			break
 		}

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
@@ -47,6 +48,7 @@ func newLab(t *testing.T, extents int, aheadBytes int64) *lab {
 	l.f = &FS{blocks: &l.peers}
 	l.f.o.Self[0] = 9
 	l.f.ahead = newAhead(&l.peers, aheadBytes, &l.f.tasks)
+	l.f.siblings.cache = newAhead(&l.peers, siblingsBytes, &l.f.tasks)
 	l.f.files, l.f.pushing.fs = newOpenFiles(l.f), l.f
 	l.h = &handle{n: l.f.files.pin(7)}
 	for i := range extents {
@@ -150,7 +152,9 @@ func TestReadAheadIsBounded(t *testing.T) {
 
 // A program that reads a film's first MiB and its end causes little more than the kernel's requests. One that goes on
 // gets the whole read-ahead.
-func TestHeaderOfAFilmCostsLittle(t *testing.T) {
+func TestHeaderOfAFilmCostsLittle(t *testing.T) { synctest.Test(t, testHeaderOfAFilm) }
+
+func testHeaderOfAFilm(t *testing.T) {
 	for name, requests := range map[string][]int{ // in KiB, as Linux sends them
 		"root, reads of 4 KiB":  {16, 64, 128, 256, 512, 960, 960},
 		"root, reads of 64 KiB": {128, 256, 512, 960, 960},

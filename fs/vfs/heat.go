@@ -66,11 +66,11 @@ func (f *FS) missed(ino meta.Ino, e extent.Extent, off int64, n int) {
 	if int64(end-first)*blockstore.Size < hotSmall {
 		return
 	}
-	s := step{e.Span.Extent, k}
+	s := step{ino, e.Span.Extent, k}
 	f.ahead.mu.Lock()
 	hot := f.ahead.heat.read(s, hotReads)
 	f.ahead.mu.Unlock()
 	if hot {
-		f.ahead.begin(ino, e, s, blockstore.Span{Extent: e.Span.Extent, First: first, Count: end - first}, nil)
+		f.ahead.begin(e, s, blockstore.Span{Extent: e.Span.Extent, First: first, Count: end - first}, nil)
 	}
 }

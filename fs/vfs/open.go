@@ -54,6 +54,7 @@ type handle struct {
 	lost    atomic.Bool // the handle's locks were lost, because the mount's session ended
 
 	overwrites atomic.Bool // it has written at an offset, and not only appended
+	sibling    atomic.Bool // FS.siblings has counted its read
 
 	record *ledger.Record
 	broken atomic.Bool // it is lost because its file has lost bytes, so close and fsync fail too
@@ -244,6 +245,9 @@ func (f *FS) Release(id Handle) {
 		return
 	}
 	defer f.files.unpin(n)
+	if h.sibling.Load() {
+		f.siblings.cache.forget(n.ino)
+	}
 	f.locks.closeLocks(id, h)
 	if h.mode.Write {
 		n.mu.Lock()

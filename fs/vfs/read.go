@@ -112,7 +112,11 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 		if loan.Return(); !over.Empty() || st.Size < off+int64(got) {
 			loan = nil // some of the map's bytes are replaced below
 		}
-		if err = f.fill(ctx, h, m, off, p[:got], loan); err == nil {
+		waits := f.siblings.reading(h, &st, m)
+		if err = f.fill(ctx, h, m, off, p[:got], loan); waits {
+			f.siblings.waiting.Add(-1)
+		}
+		if err == nil {
 			if st.Size < off+int64(got) {
 				clear(p[max(0, st.Size-off):got]) // the last block may still have truncated bytes
 			}
@@ -247,7 +251,10 @@ func (f *FS) lendExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off 
 		e.CopyInline(off, p)
 		return nil
 	}
-	got, err := f.ahead.read(ctx, e, off, p, loan)
+	got, err := f.ahead.read(ctx, ino, e, off, p, loan)
+	if got == 0 && err == nil {
+		got, err = f.siblings.cache.read(ctx, ino, e, off, p, nil)
+	}
 	hide(e, off, p[:got])
 	if err != nil || got == len(p) {
 		return err

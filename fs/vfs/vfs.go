@@ -19,7 +19,7 @@
 // Costs: a WRITE of 1 MiB is one copy into the buffer, without a round trip. The flush of a full window, or of a small
 // file, costs one request to each peer that stores a replica, and at most one Commit op. A READ opens one view of the
 // local metadata. It needs no round trip if the bytes were read ahead, or if programs read the same megabyte again and
-// again (heat.go, push.go).
+// again (heat.go, push.go). Small files that are read in a row share their round trips (siblings.go).
 //
 // A flush ends when this peer has applied its Commit, which is usually before the release. Some calls promise that
 // other mounts see the bytes, so they also wait for the release: close, fsync, locks, Seek, Fallocate and AnswerRecall.
@@ -45,7 +45,7 @@
 //	node.turn             a one-slot channel: the order of flushes and truncations of one file
 //	  openFiles.mu        tables of nodes and handles
 //	    node.mu           one file's state
-//	      ahead.mu, endings.mu, locks.mu, pushing.mu
+//	      ahead.mu, endings.mu, locks.mu, pushing.mu, siblings.mu
 //
 // sequence.mu (of a handle) is taken before ahead.mu, delayed.mu before node.mu, and accessed.mu last. charges.turn and
 // fsyncs.turn are taken before node.turn, and charges.mu alone.
@@ -241,6 +241,8 @@ type Options struct {
 	// Pusher puts pages into the kernel's cache before programs ask for them. nil: pages enter the cache only on
 	// request.
 	Pusher coherence.Pusher
+	// Cached reports whether Blocks can read a span from a cache on this machine. nil: never.
+	Cached func(blockstore.Span) bool
 	// Journal has the bytes of closed files that are not flushed yet. nil: every close flushes.
 	Journal *journal.Journal
 	// Ledger records the handles for the next daemon, and has those of the last one. nil: they end with this FS.
@@ -364,6 +366,7 @@ type FS struct {
 	chores     context.Context // of access times and queued ends of delegations; see choresWaitMax
 	endChores  context.CancelFunc
 	ahead      *ahead
+	siblings   siblings
 	pushing    pushing
 	endings    endings
 	recent     recentUnsynced
@@ -402,6 +405,7 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	f.session.Store(o.Session)
 	f.records.Store(uint64(o.Now().UnixNano())) // above the record numbers of earlier daemons
 	f.ahead = newAhead(b, o.AheadBytes, &f.tasks)
+	f.siblings.fs, f.siblings.cache = f, newAhead(b, siblingsBytes, &f.tasks)
 	f.endings.recalled = map[meta.Ino]bool{}
 	f.recent.files = map[meta.Ino]unsyncedAt{}
 	f.inherit()

@@ -1,0 +1,134 @@
+package vfs
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"dfs/fs/meta"
+)
+
+const (
+	rowGap   = 16 // files that are read one after the other are in a row if they are no further apart in some order
+	rowReach = 32 // so many files after the last one may be fetched
+)
+
+// row follows the reads of one directory's files, and predicts the next ones. Files are numbered by their inodes.
+type row struct {
+	dir   meta.Ino
+	busy  bool     // a read works with the fields below; guarded by siblings.mu
+	last  meta.Ino // the file that was read last
+	reads int
+
+	inos   []meta.Ino // ascending; nil until the directory is listed
+	marks  []fileMark
+	orders [4]fileOrder
+	order  int // which of them the reader seems to follow
+}
+
+type fileMark uint8
+
+const (
+	untouched  fileMark = iota
+	considered          // it was fetched ahead, or need not be
+	consumed            // a program has read it
+)
+
+// fileOrder has the numbers of a row's files in one order, and the place of each file in that list.
+type fileOrder struct{ files, places []int32 }
+
+// rowFile has the keys by which programs sort a file.
+type rowFile struct {
+	ino           meta.Ino
+	cursor        meta.Cursor
+	name, letters string
+}
+
+// collated approximates the locales, which sort without regard to case and punctuation.
+func collated(c rune) rune {
+	if unicode.IsLetter(c) || unicode.IsDigit(c) {
+		return unicode.ToLower(c)
+	}
+	return -1
+}
+
+// list reads the directory.
+func (r *row) list(v meta.View) error {
+	const page = 256
+	var files []rowFile
+	for after, more := meta.Cursor(0), true; more; {
+		entries, err := v.ListBare(r.dir, after, page)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if after = e.Cursor; e.Inode.Type == meta.File {
+				files = append(files, rowFile{e.Inode.Ino, e.Cursor, e.Name, strings.Map(collated, e.Name)})
+			}
+		}
+		more = len(entries) == page
+	}
+	slices.SortFunc(files, func(a, b rowFile) int { return cmp.Compare(a.ino, b.ino) })
+	r.inos, r.marks = make([]meta.Ino, len(files)), make([]fileMark, len(files))
+	for i := range files {
+		r.inos[i] = files[i].ino
+	}
+	r.orders = [...]fileOrder{
+		orderBy(len(files), func(i int32) meta.Cursor { return files[i].cursor }), // tar, find, grep -r
+		orderBy(len(files), func(i int32) meta.Ino { return files[i].ino }),       // cp -r
+		orderBy(len(files), func(i int32) string { return files[i].name }),        // rsync, git
+		orderBy(len(files), func(i int32) string { return files[i].letters }),     // cat *
+	}
+	return nil
+}
+
+func orderBy[K cmp.Ordered](n int, key func(file int32) K) fileOrder {
+	o := fileOrder{make([]int32, n), make([]int32, n)}
+	for i := range o.files {
+		o.files[i] = int32(i)
+	}
+	slices.SortFunc(o.files, func(a, b int32) int { return cmp.Compare(key(a), key(b)) })
+	for place, file := range o.files {
+		o.places[file] = int32(place)
+	}
+	return o
+}
+
+// next records that ino was read after the file before, which is 0 for the first one. It returns the files that will
+// probably follow.
+func (r *row) next(before, ino meta.Ino) []int32 {
+	to, listed := slices.BinarySearch(r.inos, ino)
+	if !listed { // the directory has changed
+		r.inos, r.reads = nil, 0
+		return nil
+	}
+	if r.marks[to] == consumed { // the directory is read once more
+		clear(r.marks)
+	}
+	r.marks[to] = consumed
+	if from, listed := slices.BinarySearch(r.inos, before); listed {
+		if r.marks[from] = consumed; !r.chooseOrder(from, to) {
+			return nil
+		}
+	}
+	o := r.orders[r.order]
+	rest := o.files[o.places[to]+1:]
+	return rest[:min(len(rest), rowReach)]
+}
+
+// chooseOrder finds the order in which one file follows another most closely, and reports whether they are in a row.
+func (r *row) chooseOrder(from, to int) bool {
+	gap := func(k int) uint32 { return uint32(r.orders[k].places[to] - r.orders[k].places[from]) } // huge if backwards
+	best := r.order
+	for k := range r.orders {
+		if gap(k) < gap(best) {
+			best = k
+		}
+	}
+	if gap(best) > rowGap {
+		return false
+	}
+	r.order = best
+	return true
+}

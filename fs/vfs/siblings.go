@@ -1,0 +1,180 @@
+package vfs
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+)
+
+// A program that reads small files from other peers would wait a round trip for each. So if it reads the files of a
+// directory in a row (row.go), the next ones are fetched ahead.
+//
+// Predictions use the newest state, and neither wait for a lease nor recall a delegation. That is safe because only
+// parts of extents are kept: a read gets the file's map as always, and finds nothing here if the map has changed.
+//
+// Each fetch costs credit, and the read of a fetched file earns three times as much. So fetching goes on only while
+// programs use a third of it. Other reads in a row earn a little, which pays for a new attempt now and then.
+
+const (
+	siblingMax    = 256 << 10        // size of the largest file that is fetched ahead
+	siblingsBytes = 4 << 20          // limit on the fetched bytes that wait for their reads
+	siblingsBusy  = 512 << 10        // no fetch begins while so many bytes are on their way
+	siblingsIdle  = 10 * time.Second // after this time without reads, everything is forgotten
+
+	fetchCost   = 16 << 10  // credit for a file, besides its bytes
+	creditFirst = 128 << 10 // with more credit, the first read in a directory counts as a row
+	creditMax   = 1 << 20
+
+	rowsMax        = 8       // directories that are followed
+	entriesMax     = 100_000 // larger directories are not listed
+	entriesPerRead = 512     // others are listed after a read for so many entries, which limits the wasted work
+)
+
+// siblings fetches small files ahead.
+type siblings struct {
+	fs      *FS
+	cache   *ahead
+	waiting atomic.Int32 // reads of larger files from other peers; no fetch begins meanwhile
+
+	mu     sync.Mutex
+	rows   []*row // the most recently used one is last
+	order  int    // with which a new row begins
+	credit int64
+	idle   *time.Timer // nil before the first read, and after forget
+}
+
+// elsewhere reports whether a read of e needs another peer.
+func (f *FS) elsewhere(e extent.Extent) bool {
+	return e.Inline == "" && !slices.Contains(e.Holders(), f.o.Self) && (f.o.Cached == nil || !f.o.Cached(e.Span))
+}
+
+// reading announces a read of m, a part of the file st. If it returns true, the caller must decrease s.waiting after
+// the read.
+func (s *siblings) reading(h *handle, st *meta.Inode, m extent.Map) (waits bool) {
+	if st.Size > siblingMax {
+		if waits = len(m) > 0 && s.fs.elsewhere(m[0]); waits {
+			s.waiting.Add(1)
+		}
+		return waits
+	}
+	fetched := s.cache.has(st.Ino, m) // Options.Cached is true for such a file, too
+	if (fetched || slices.ContainsFunc(m, s.fs.elsewhere)) && !h.sibling.Swap(true) {
+		_ = s.fs.newest(func(v meta.View) error { return s.follow(v, st, fetched) }) // the read does without
+	}
+	return false
+}
+
+// follow records the read of a small file, and fetches the next ones.
+func (s *siblings) follow(v meta.View, st *meta.Inode, fetched bool) error {
+	dir := st.FirstDir()
+	if st.Ino.InSnapshot() {
+		names, _, err := v.Names(st.Ino)
+		if err != nil || len(names) == 0 {
+			return err
+		}
+		dir = names[0].Dir
+	}
+	r, proven := s.takeRow(dir)
+	if fetched {
+		s.earn(3 * (fetchCost + st.Size))
+	}
+	if r == nil {
+		return nil
+	}
+	defer s.returnRow(r)
+	before := r.last
+	if before == st.Ino {
+		return nil
+	}
+	r.last = st.Ino
+	if r.reads++; before == 0 && !proven {
+		return nil
+	}
+	if r.inos == nil {
+		d, err := v.Stat(dir)
+		if err != nil || d.Size > min(entriesMax, int64(r.reads)*entriesPerRead) {
+			return err
+		}
+		if err := r.list(v); err != nil {
+			return err
+		}
+	}
+	next := r.next(before, st.Ino)
+	if len(next) > 0 && !fetched {
+		s.earn((fetchCost + st.Size) / 8)
+	}
+	for _, file := range next {
+		if r.marks[file] == untouched {
+			if !s.fetch(v, r.inos[file]) {
+				break
+			}
+			r.marks[file] = considered
+		}
+	}
+	return nil
+}
+
+// fetch starts to read a file, if that is small and on other peers. It returns false if the file must wait.
+func (s *siblings) fetch(v meta.View, ino meta.Ino) bool {
+	if s.earn(0) <= 0 || s.waiting.Load() > 0 || s.cache.busy(siblingsBusy) {
+		return false
+	}
+	st, err := v.Stat(ino)
+	if err != nil || st.Size > siblingMax || s.fs.delegatedElsewhere(st) {
+		return true
+	}
+	m, _ := v.Extents(ino, 0, st.Size) // a program's read reports the error
+	if m = slices.DeleteFunc(m, func(e extent.Extent) bool { return !s.fs.elsewhere(e) }); len(m) > 0 {
+		s.earn(-fetchCost - st.Size)
+	}
+	for _, e := range m {
+		s.cache.want(ino, e, e.Off, e.End(), nil)
+	}
+	return true
+}
+
+// earn changes the credit, and returns it.
+func (s *siblings) earn(n int64) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.credit = min(s.credit+n, creditMax)
+	return s.credit
+}
+
+// takeRow returns the row of a directory, or nil if another read has it. proven says that recent fetches were used.
+func (s *siblings) takeRow(dir meta.Ino) (r *row, proven bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.idle == nil {
+		s.credit, s.idle = creditFirst, time.AfterFunc(siblingsIdle, s.forget)
+	}
+	s.idle.Reset(siblingsIdle)
+	if i := slices.IndexFunc(s.rows, func(r *row) bool { return r.dir == dir }); i < 0 {
+		r = &row{dir: dir, order: s.order}
+		s.rows = slices.Delete(s.rows, 0, max(0, len(s.rows)+1-rowsMax))
+	} else if r = s.rows[i]; r.busy {
+		return nil, false
+	} else {
+		s.rows = slices.Delete(s.rows, i, i+1)
+	}
+	r.busy, s.rows = true, append(s.rows, r)
+	return r, s.credit > creditFirst
+}
+
+func (s *siblings) returnRow(r *row) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.busy, s.order = false, r.order
+}
+
+// forget frees all memory.
+func (s *siblings) forget() {
+	s.mu.Lock()
+	s.rows, s.idle = nil, nil
+	s.mu.Unlock()
+	s.cache.empty()
+}
