@@ -42,20 +42,22 @@ func (Key) MarshalText() ([]byte, error) { return []byte(redacted), nil }
 // ChaCha20-Poly1305 instead of AES-256-GCM. 0 means that the extent is not encrypted.
 type Number uint32
 
+const chaCha Number = 1
+
 // Generation returns the generation of the data key. The first one is 1.
 func (n Number) Generation() uint32 { return uint32(n) / 2 }
 
 // NumberOf returns the number for a generation with the cipher that is faster on this machine.
 func NumberOf(generation uint32) Number {
 	n := Number(generation * 2)
-	if !hasAES() {
-		n++
+	if !HasAES() {
+		n |= chaCha
 	}
 	return n
 }
 
-// hasAES reports whether the processor has instructions for AES-GCM.
-func hasAES() bool {
+// HasAES reports whether the processor has instructions for AES-GCM.
+func HasAES() bool {
 	switch runtime.GOARCH {
 	case "amd64", "386":
 		return cpu.X86.HasAES && cpu.X86.HasPCLMULQDQ
@@ -84,7 +86,7 @@ func (k Key) Extent(n Number, id blockstore.ID) (*Extent, error) {
 	}
 	x := &Extent{}
 	copy(x.place[:], id[:])
-	if n%2 == 1 {
+	if n&chaCha != 0 {
 		x.aead, err = chacha20poly1305.New(own)
 	} else {
 		var block cipher.Block

@@ -8,6 +8,9 @@ import (
 
 // Ring knows the data keys of the cluster by their generations. It is safe for concurrent use.
 type Ring struct {
+	// AvoidAES reports whether some reader has no instructions for AES. It may be set before the first use.
+	AvoidAES func() bool
+
 	load func() (map[uint32]Key, error)
 
 	mu      sync.Mutex
@@ -33,12 +36,16 @@ func (r *Ring) Current() (Number, Key, error) {
 	if err := r.refresh(false); err != nil {
 		return 0, Key{}, err
 	}
+	var cipher Number
+	if r.AvoidAES != nil && r.AvoidAES() {
+		cipher = chaCha
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.newest == 0 {
 		return 0, Key{}, nil
 	}
-	return NumberOf(r.newest), r.keys[r.newest], nil
+	return NumberOf(r.newest) | cipher, r.keys[r.newest], nil
 }
 
 // Key returns the data key of n.

@@ -186,6 +186,18 @@ func (r *Roster) Tick() (cut bool) {
 	return cut
 }
 
+// AnyLacksAES reports whether the processor of some member, present or not, has no instructions for AES.
+func (r *Roster) AnyLacksAES() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id := range r.members {
+		if r.members[id].NoAES {
+			return true
+		}
+	}
+	return false
+}
+
 // SetVoters replaces the set of voters.
 func (r *Roster) SetVoters(ids []cluster.PeerID) {
 	r.mu.Lock()

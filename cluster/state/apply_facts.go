@@ -239,6 +239,9 @@ func (a *factApplier) setMember(f SetMember) ([]byte, error) {
 	if f.Mask&SetNoStore != 0 {
 		m.NoStore = f.NoStore
 	}
+	if f.Mask&SetNoAES != 0 {
+		m.NoAES = f.NoAES
+	}
 	if f.Mask&SetVote != 0 {
 		if f.Vote > cluster.VoteNo {
 			return nil, invalid("vote %d", f.Vote)

@@ -61,6 +61,7 @@ const (
 	SetCopyLater
 	SetBehindSince
 	SetVote
+	SetNoAES
 )
 
 // SetMember changes facts of a member. The result is the current member. It returns fault.NotExist if there is none.
@@ -76,6 +77,7 @@ type SetMember struct {
 	Others   []string      // replaces the further addresses together with Addr
 	NoStore  bool
 	Vote     cluster.Vote
+	NoAES    bool
 
 	CopyLater, BehindSince int64
 }
@@ -237,7 +239,7 @@ func (s *SetMember) fields(f *wire.Fields) {
 	wire.String(f, &s.Host, textMax)
 	wire.Ints(f, &s.Capacity)
 	wire.Byte(f, &s.State)
-	homes := s.CopyLater != 0 || s.BehindSince != 0 || s.Vote != cluster.VoteAuto
+	homes := s.CopyLater != 0 || s.BehindSince != 0 || s.Vote != cluster.VoteAuto || s.NoAES
 	if f.More(len(s.Others) > 0 || s.NoStore || homes) { // since level.Addresses
 		othersFields(f, &s.Others)
 	}
@@ -247,8 +249,11 @@ func (s *SetMember) fields(f *wire.Fields) {
 	if f.More(homes) { // since level.Homes
 		wire.Ints(f, &s.CopyLater, &s.BehindSince)
 	}
-	if f.More(s.Vote != cluster.VoteAuto) { // likewise
+	if f.More(s.Vote != cluster.VoteAuto || s.NoAES) { // likewise
 		wire.Byte(f, &s.Vote)
+	}
+	if f.More(s.NoAES) { // since level.Programs
+		wire.Bools(f, &s.NoAES)
 	}
 }
 
@@ -300,7 +305,7 @@ func memberFields(f *wire.Fields, m *cluster.Member) {
 	wire.Ints(f, &m.Capacity)
 	wire.Byte(f, &m.State)
 	wire.Uints(f, &m.Joined)
-	homes := m.CopyLater != 0 || m.BehindSince != 0 || m.Vote != cluster.VoteAuto
+	homes := m.CopyLater != 0 || m.BehindSince != 0 || m.Vote != cluster.VoteAuto || m.NoAES
 	if f.More(len(m.Others) > 0 || m.Role != cluster.Admin || m.NoStore || homes) { // since level.Addresses
 		othersFields(f, &m.Others)
 	}
@@ -313,8 +318,11 @@ func memberFields(f *wire.Fields, m *cluster.Member) {
 	if f.More(homes) { // since level.Homes
 		wire.Ints(f, &m.CopyLater, &m.BehindSince)
 	}
-	if f.More(m.Vote != cluster.VoteAuto) { // likewise
+	if f.More(m.Vote != cluster.VoteAuto || m.NoAES) { // likewise
 		wire.Byte(f, &m.Vote)
+	}
+	if f.More(m.NoAES) { // since level.Programs
+		wire.Bools(f, &m.NoAES)
 	}
 }
 
@@ -331,6 +339,9 @@ func levelOfAddrs(others []string) uint32 {
 }
 
 func levelOfMember(m cluster.Member) uint32 {
+	if m.NoAES {
+		return level.Programs
+	}
 	if m.CopyLater != 0 || m.BehindSince != 0 || m.Vote != cluster.VoteAuto {
 		return level.Homes
 	}
@@ -347,6 +358,9 @@ func (f Genesis) level() uint32 { return levelOfMember(f.First) }
 func (f Admit) level() uint32   { return levelOfMember(f.Member) }
 
 func (f SetMember) level() uint32 {
+	if f.NoAES || f.Mask&SetNoAES != 0 {
+		return level.Programs
+	}
 	if f.CopyLater != 0 || f.BehindSince != 0 || f.Vote != cluster.VoteAuto ||
 		f.Mask&(SetCopyLater|SetBehindSince|SetVote) != 0 {
 		return level.Homes

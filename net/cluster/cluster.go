@@ -105,6 +105,7 @@ type Member struct {
 	Role     Role              // Admin unless its token or an op says otherwise
 	NoStore  bool              // it runs with --no-store: it is to hold no replicas, and may come and go
 	Vote     Vote              // its --vote
+	NoAES    bool              // its processor has no instructions for AES
 
 	CopyLater   int64 // bytes a second of its --copy-later, see View.Far; 0: it runs without
 	BehindSince int64 // when the oldest data began to wait for it, in UTC nanoseconds; 0: no data has waited for long

@@ -108,6 +108,26 @@ func (a *arrival) begin(ctx context.Context) error {
 	return a.proposeUntilLogged(ctx, set)
 }
 
+// announceProcessor records whether this machine lacks instructions for AES, so that writers know it also while the
+// machine is off. During an update it waits for the level.
+func (a *arrival) announceProcessor(ctx context.Context) error {
+	const again = 10 * time.Second
+	set := state.SetMember{ID: a.id.ID(), Mask: state.SetNoAES, NoAES: a.cfg.Machine.NoAES}
+	for {
+		if m, ok := a.roster.Member(set.ID); !ok || m.NoAES == set.NoAES {
+			return nil
+		}
+		if a.store.Machine.Level() >= level.Programs {
+			try, cancel := context.WithTimeout(ctx, again)
+			_, _ = a.store.Propose(try, set) // the roster shows the result
+			cancel()
+		}
+		if !clock.Sleep(ctx, again) {
+			return nil
+		}
+	}
+}
+
 // proposeUntilLogged proposes a fact until it is in the log or ctx ends.
 func (a *arrival) proposeUntilLogged(ctx context.Context, f state.Fact) error {
 	return a.persist(ctx, func(ctx context.Context) error {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/blockstore/disk"
 	"dfs/cluster/suspend"
 	"dfs/fs/drive"
@@ -23,6 +24,7 @@ type Machine struct {
 	Now     func() time.Time // the wall clock that stamps files, log entries and scheduled snapshots
 	Kernel  drive.Kernel     // nil: the operating system mounts the drive
 	Disks   disk.Driver      // nil: files are on the disks of the operating system
+	NoAES   bool             // the processor has no instructions for AES
 
 	FollowAddrs func(context.Context, func([]netip.Addr))    // see addr.Follow
 	WatchSleep  func(context.Context, suspend.Sleeper) error // see suspend.Watch
@@ -31,7 +33,7 @@ type Machine struct {
 
 // thisMachine returns the machine on which this process runs.
 func thisMachine() *Machine {
-	return &Machine{ID: hostID(), Network: peer.System{}, Now: time.Now,
+	return &Machine{ID: hostID(), Network: peer.System{}, Now: time.Now, NoAES: !crypt.HasAES(),
 		FollowAddrs: addr.Follow, WatchSleep: suspend.Watch, ListenLocal: localrpc.Listen}
 }
 

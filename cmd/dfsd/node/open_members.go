@@ -20,6 +20,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	self, facts := n.id.ID(), n.store.Client
 	n.levels = &roster.Levels{Roster: n.roster, Now: facts.Machine}
 	n.keys = member.NewRing(n.id, facts)
+	n.keys.AvoidAES = n.roster.AnyLacksAES
 	n.introductions = &member.Introductions{Self: self, Net: n.net, State: facts, Roster: n.roster}
 	n.sharer = &events.Sharer{Self: self, Log: n.log, State: facts, Levels: facts.Machine, Roster: n.roster,
 		Events: n.events}

@@ -112,6 +112,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		return err
 	}
 	n.upkeep.AddDisks(ctx, n.cfg.Disks, false)
+	chores.Run("processor", n.arrival().announceProcessor)
 	chores.Run("logins", n.Logins.Run)
 	chores.Run("new disks", func(ctx context.Context) error {
 		n.upkeep.AddDisks(ctx, n.cfg.Disks, true)

@@ -1,0 +1,203 @@
+//go:build linux
+
+package home
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/blockstore/crypt"
+	"dfs/blockstore/disk"
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+	"dfs/fs/meta"
+	"dfs/net/memnet"
+	"dfs/net/testenv"
+)
+
+const hotelTrip = 40 * time.Millisecond
+
+// homeAndHotel returns one of two servers, and a laptop that is a hotelTrip away from them.
+func homeAndHotel(h *Home, rate int64) (pc, laptop *Machine) {
+	fast := server
+	fast.Link.Rate = 1000 * mbit
+	pc = h.Add(fast, nil)
+	h.Add(fast, pc)
+	laptop = h.Add(Hardware{Link: memnet.Link{Rate: rate, Delay: hotelTrip/2 - fast.Link.Delay}}, pc)
+	h.Await("the drive is healthy", laptop.Healthy)
+	return pc, laptop
+}
+
+const letterBytes = 4000
+
+func letter(name string) []byte { return bytes.Repeat([]byte(name), letterBytes)[:letterBytes] }
+
+// packedLetters writes small files into /letters, and waits until they share extents.
+func packedLetters(m *Machine, count int) (names []string) {
+	m.home.Must(m.Use(func(d Mount) error {
+		err := d.Mkdir("/letters")
+		for i := 0; i < count && err == nil; i++ {
+			names = append(names, fmt.Sprint(i*7919%count, ".txt"))
+			err = d.Create("/letters/"+names[i], func(f File) error { return f.WriteAt(letter(names[i]), 0) })
+		}
+		return err
+	}))
+	time.Sleep(5 * time.Second)
+	m.home.Await("the letters are packed", func() error {
+		ask(m, func(ctx context.Context, n *node.Node) (admin.Conversion, error) {
+			return n.ConvertLayout(ctx, "/letters")
+		})
+		if a, b := extentsOf(m, "/letters/"+names[0]), extentsOf(m, "/letters/"+names[1]); a[0].ID != b[0].ID {
+			return fmt.Errorf("%v, %v", a, b)
+		}
+		return nil
+	})
+	return names
+}
+
+func TestSmallFilesInARowShareRoundTrips(t *testing.T) {
+	testenv.NeedAll(t, "it writes 1,000 files")
+	Run(t, func(h *Home) {
+		pc, laptop := homeAndHotel(h, 50*mbit)
+		created := packedLetters(pc, 1000)
+		h.Must(laptop.Use(func(d Mount) error {
+			listed, err := d.List("/letters")
+			for i, names := range [][]string{created, listed, slices.Sorted(slices.Values(listed))} {
+				began := time.Now()
+				for _, name := range names {
+					if got, err := d.ReadFile("/letters/" + name); err != nil || !bytes.Equal(got, letter(name)) {
+						h.Failf("%s has other bytes: %v", name, err)
+					}
+				}
+				trips := float64(time.Since(began)) / float64(hotelTrip) / float64(len(names))
+				if t.Logf("order %d: %.3f round trips for each file", i, trips); trips > 0.15 {
+					t.Fail()
+				}
+			}
+			return err
+		}))
+	})
+}
+
+// A seek waits for the bytes that are on their way, so these must be few. Yet a long read must fill the link.
+func TestReadAheadFitsTheLink(t *testing.T) {
+	testenv.NeedAll(t, "it sends 100 MiB")
+	for _, rate := range []int64{50 * mbit, 500 * mbit} {
+		Run(t, func(h *Home) {
+			pc, laptop := homeAndHotel(h, rate)
+			h.Must(pc.Use(func(d Mount) error { return d.SaveFile("/film", make([]byte, 64*miB)) }))
+			part := make([]byte, 128<<10)
+			onLink := func(n int) time.Duration { return time.Duration(n) * 8 * time.Second / time.Duration(rate) }
+			play := func(f File, off, size int, mayWait time.Duration) {
+				began := time.Now()
+				for at := off; at < off+size; at += len(part) {
+					_, err := f.ReadAt(part, at)
+					h.Must(err)
+				}
+				waited := time.Since(began) - onLink(size)
+				if t.Logf("%d Mbit: %d KiB took %v more than the link", rate/mbit, size>>10, waited); waited > mayWait {
+					t.Fail()
+				}
+			}
+			h.Must(laptop.Use(func(d Mount) error {
+				return d.Open("/film", func(f File) error {
+					play(f, 30*miB, len(part), time.Second) // opens the connections
+					for _, off := range []int{50, 20, 40} {
+						play(f, off*miB, 4*len(part), 5*hotelTrip)
+					}
+					before := linkBytes(laptop, "received")
+					play(f, 0, 40*miB, 15*hotelTrip+onLink(5*miB)) // bytes beyond its end share the link
+					time.Sleep(5 * time.Second)
+					if more := linkBytes(laptop, "received") - before - 40*miB; more > float64(rate/8) {
+						t.Errorf("%.0f further bytes were on their way, which take more than a second", more)
+					}
+					return nil
+				})
+			}))
+		})
+	}
+}
+
+func TestChecksReadEachExtentOnce(t *testing.T) {
+	Run(t, func(h *Home) {
+		m := h.Add(server, nil)
+		s := &story{Home: h, members: []*Machine{m}}
+		var read atomic.Int64
+		defer m.SystemDisk().OnRequest(func(c disk.Call) error {
+			if c.Op == disk.OpRead {
+				read.Add(c.N)
+			}
+			return nil
+		})()
+		once := func(what string, size int, check func()) {
+			read.Store(0)
+			check()
+			each := float64(read.Load()) / float64(size)
+			if t.Logf("%s: %.2f bytes for each byte", what, each); each < 1 || each > 1.1 {
+				t.Fail()
+			}
+		}
+		letters := packedLetters(m, 100)
+		once("fsck of a pack", len(letters)*letterBytes, func() { s.fsck() })
+		h.Must(m.Use(func(d Mount) error {
+			h.Must(d.SaveFile("/image", make([]byte, 4*miB)))
+			return d.Edit("/image", func(f File) error {
+				for i := range 20 {
+					h.Must(f.WriteAt(make([]byte, 4096), (i+1)<<17))
+				}
+				return f.Sync()
+			})
+		}))
+		once("fsck", 4*miB+len(letters)*letterBytes, func() { s.fsck() })
+		once("where", 4*miB, func() { extentsOf(m, "/image") })
+
+		m.Rot(extentsOf(m, "/image")[0].ID)
+		m.Rot(extentsOf(m, "/letters/"+letters[0])[0].ID)
+		if found := s.fsck().Damaged; len(found) != 2 {
+			t.Errorf("fsck names %+v", found)
+		}
+		for i, e := range extentsOf(m, "/image") {
+			if (e.Replicas[0].State == "ok") == (i == 0) {
+				t.Errorf("piece %d: %+v", i, e)
+			}
+		}
+	})
+}
+
+func TestWritersAvoidAESForAMemberThatIsOff(t *testing.T) {
+	Run(t, func(h *Home) {
+		pc := h.Add(server, nil)
+		expect := func(path string, chaCha bool) {
+			h.Must(pc.Use(func(d Mount) error { return d.SaveFile(path, letter(path)) }))
+			h.Must(pc.Ctl(func(ctx context.Context, n *node.Node) error {
+				return n.At(ctx, path, func(v *meta.Image, st meta.Inode) error {
+					m, err := v.Extents(st.Ino, 0, st.Size)
+					if err == nil && (m[0].Location.Key%2 == 1) != chaCha {
+						t.Errorf("%s has the key %d", path, m[0].Location.Key)
+					}
+					return err
+				})
+			}))
+		}
+		board := h.Build(server, pc)
+		start := func(noAES bool) {
+			board.Configure = func(c *node.Config) { c.Machine.NoAES = noAES }
+			board.Start()
+			h.Await("the drive is healthy", board.Healthy)
+			time.Sleep(time.Second)
+		}
+		start(true)
+		board.Stop()
+		pc.Stop()
+		pc.Start()
+		h.Await("the PC serves", pc.Ready)
+		expect("/for the board", true)
+		start(false)
+		expect("/for its successor", !crypt.HasAES())
+	})
+}
