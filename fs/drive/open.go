@@ -125,7 +125,7 @@ func (d *Mount) newDelegations() *delegate.Manager {
 }
 
 func (d *Mount) newFS(o vfs.Options) *vfs.FS {
-	o.Barrier, o.Past = d.Store.Barrier, d.Store
+	o.Barrier, o.Past, o.MayReserve = d.Store.Barrier, d.Store, d.mayReserve
 	o.DatabaseInUse, o.Labels, o.Rescued = d.databaseEvents(), d.Delegations, d.rescued
 	o.Self, o.Session, o.Log = d.ID.ID(), d.Store.Session.ID.Load(), d.Log
 	o.Proposer, o.Delegations, o.Pusher = d.Delegations, d.Delegations, d.Delegations

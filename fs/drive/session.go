@@ -11,6 +11,7 @@ import (
 	"dfs/cluster/statelog"
 	"dfs/fs/drive/message"
 	"dfs/fs/vfs"
+	"dfs/net/cluster"
 	"dfs/net/fault"
 )
 
@@ -89,6 +90,12 @@ func (d *Mount) regainLocks(ctx context.Context) {
 		d.Log.Warn(loss, "why", why)
 		d.Events.Add("locks lost", loss)
 	}
+}
+
+// mayReserve implements vfs.Options.MayReserve.
+func (d *Mount) mayReserve() bool {
+	_, leased := d.Driver.LeaseUntil()
+	return leased && d.Store.Machine.Level() >= level.Programs && d.Roster.Role() != cluster.Reader
 }
 
 var _ vfs.Past = (*Store)(nil)

@@ -146,6 +146,23 @@ func (t *Table) Drop(session uint64) (woken []Wait) {
 	return t.wake()
 }
 
+// Ranges returns the held range locks, in order.
+func (t *Table) Ranges() []Lock {
+	return slices.DeleteFunc(slices.Clone(t.Held), func(h Lock) bool { return h.Whole })
+}
+
+// Reserve replaces all range locks by an exclusive reservation, and reports whether it did. There must be some, they
+// must belong to programs of the session, and no request may wait.
+func (t *Table) Reserve(session uint64, pid uint32) bool {
+	other := func(h Lock) bool { return h.Owner.Session != session || h.Owner.ID == Reservation }
+	if held := t.Ranges(); len(held) == 0 || len(t.Waits) > 0 || slices.ContainsFunc(held, other) {
+		return false
+	}
+	t.Held = slices.DeleteFunc(t.Held, func(h Lock) bool { return !h.Whole })
+	t.insert(Lock{Owner: Owner{session, Reservation}, PID: pid, Write: true, End: EndOfAll})
+	return true
+}
+
 // Exchange replaces an exclusive reservation of a session by those of the given locks that have its kind, so that no
 // waiting request gets in between. It does nothing if there is no such reservation.
 func (t *Table) Exchange(session uint64, whole bool, locks []Lock) (woken []Wait) {

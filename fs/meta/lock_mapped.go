@@ -36,8 +36,12 @@ func MayBePresence(l lock.Lock) bool {
 	return slices.ContainsFunc(mapFiles, func(m mapFile) bool { return l.End == m.end })
 }
 
-// rivals reports whether two locks on such a file conflict, whatever their modes are.
+// rivals reports whether two locks on such a file conflict, whatever their modes are. If b is a reservation, it
+// stands for a presence lock.
 func (m mapFile) rivals(a, b lock.Lock) bool {
+	if b.Owner.ID == lock.Reservation {
+		b.End = m.end
+	}
 	return a.Owner.Session != b.Owner.Session && !a.Whole && !b.Whole &&
 		min(a.End, b.End) == m.end && max(a.From, b.From) < m.end
 }

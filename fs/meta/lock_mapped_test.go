@@ -26,6 +26,7 @@ func TestPresenceLocksOfTwoSessionsConflict(t *testing.T) {
 			{"db-shm", shared(128, 129), shared(128, 129), true},
 			{"merged-shm", shared(127, 129), shared(128, 129), true},
 			{"reserved-shm", reservation, shared(128, 129), true},
+			{"all-reserved-shm", reservation, shared(0, lock.EndOfAll), true},
 			{"lock.mdb", shared(0, 1), shared(0, 1), true},
 			{"beside-shm", shared(128, 129), shared(127, 128), false},
 			{"whole-shm", shared(0, lock.EndOfAll), shared(0, lock.EndOfAll), false},

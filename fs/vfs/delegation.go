@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -76,6 +77,7 @@ func (f *FS) delegatedElsewhere(st meta.Inode) bool {
 // recaller recalls the delegation of one file until the other mount has given it up. The leader ends the delegations of
 // a mount without a lease, so a dead holder does not block for long.
 type recaller struct {
+	limit time.Duration // replaces Options.RecallWait unless it is 0
 	tries int
 	since time.Duration
 }
@@ -87,7 +89,7 @@ func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 	now := f.o.Boot()
 	if r.tries++; r.tries == 1 {
 		r.since = now
-	} else if waited := now - r.since; waited >= f.o.Stretch(f.o.RecallWait) {
+	} else if waited := now - r.since; waited >= f.o.Stretch(cmp.Or(r.limit, f.o.RecallWait)) {
 		return fault.New("vfs recall", fault.CutOff, "another mount has not given up inode %d after %v", st.Ino,
 			waited.Round(time.Second))
 	}
@@ -116,7 +118,7 @@ func (r *recaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 }
 
 // AnswerRecall flushes ino and gives up its delegation, because another mount wants to look at it. When it returns nil,
-// the file is not delegated.
+// the file is not delegated. It also replaces the file's reservations.
 func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
 	f.endings.noteRecall(ino)
 	if f.delegations != nil {
@@ -124,7 +126,7 @@ func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
 		// instead of leaving them to a delayed flush.
 		f.delegations.Ending(ino)
 	}
-	if err := f.reserved.handOverAll(ctx, ino); err != nil {
+	if err := cmp.Or(f.reserved.untie(ctx, ino), f.reserved.handOverAll(ctx, ino)); err != nil {
 		return err
 	}
 	n := f.files.pinExisting(ino)

@@ -191,13 +191,15 @@ func (k *locks) adopt(h holder, x *lockOwner) {
 	k.record(h.ino, x)
 }
 
-// inherit restores a reservation. Its delegation has ended, so Run replaces it.
+// inherit restores a reservation. Run replaces it.
 func (rs *reservations) inherit(k lockKind, owners map[holder]*lockOwner) {
 	r := &reservation{session: rs.fs.session.Load(), leaving: true}
 	for h, x := range owners {
 		if h.ino == k.ino && h.whole == k.whole {
 			for _, l := range x.table.Held {
-				r.Take(l)
+				if ok, _ := r.Take(l); !ok { // the ledger lacks a call that made another owner's lock shared
+					rs.fs.files.failHandles(slices.Collect(maps.Keys(x.through)))
+				}
 			}
 		}
 	}

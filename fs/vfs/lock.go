@@ -39,6 +39,8 @@ const (
 	conflictAgain = 10 * time.Millisecond
 	// lockTry is the time limit of lock ops for which no program waits, such as the withdrawal of a request.
 	lockTry = 10 * time.Second
+	// lockRepeats limits the repetitions of a refused request whose range then turns out to be free.
+	lockRepeats = 3
 )
 
 // locker takes and frees the file locks of this mount through the log, and regains them after an absence.
@@ -176,17 +178,11 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 	if err != nil {
 		return lock.Lock{}, false, err
 	}
-	session := f.session.Load()
-	l.Owner.Session = session
-	t, err := f.locks.table(h.n.ino)
-	if err != nil {
+	list, err := f.locks.blockers(ctx, h.n.ino, l)
+	if err != nil || len(list) == 0 {
 		return lock.Lock{}, false, err
 	}
-	list := t.Blockers(l)
-	if len(list) == 0 {
-		return lock.Lock{}, false, nil
-	}
-	if held = list[0]; held.Owner.Session != session {
+	if held = list[0]; held.Owner.Session != f.session.Load() {
 		held.PID = 0
 	}
 	return held, true, nil
@@ -253,42 +249,20 @@ func (lk *locker) request(ctx context.Context, a *lockRequest, wait bool, interr
 	if a.offline {
 		return lk.lockOffline(a)
 	}
-	if decided, err := lk.fs.reserved.lock(ctx, a, wait); decided {
-		return err
-	}
-	if a.hadLocks && !a.lock.Whole {
-		t, err := lk.table(a.ino)
-		if err != nil {
-			return err
+	res, here, err := lk.decide(ctx, a, wait)
+	for range lockRepeats {
+		if here || a.lock.Whole || !errors.Is(err, fault.Locked) || !lk.freeAfterRecall(ctx, a) {
+			break
 		}
-		mine := lock.Owner{Session: lk.fs.session.Load(), ID: a.lock.Owner.ID}
-		a.held = slices.DeleteFunc(t.Held, func(l lock.Lock) bool {
-			return l.Owner != mine || l.Whole || l.End <= a.lock.From || a.lock.End <= l.From
-		})
+		res, here, err = lk.decide(ctx, a, wait)
 	}
-	op := meta.Lock{Ino: a.ino, Lock: a.lock, Wait: wait, ID: a.id}
-	res, err := lk.fs.proposer.ApplyUnder(ctx, a.under, op)
-	if errors.Is(err, fault.Conflict) {
-		return errLockAgain
-	}
-	reserved := (err == nil && res.More || errors.Is(err, fault.Locked)) &&
-		lk.fs.reserved.hasKind(lockKind{a.ino, a.lock.Whole})
-	if reserved && err != nil {
-		return errLockAgain // another program here has just caused a reservation
-	}
-	if err != nil {
-		if !refused(err) {
-			lk.cancel(a)
-		}
+	if here || err != nil {
 		return err
 	}
 	index := res.Index
 	if res.More {
-		if reserved {
-			if err := lk.fs.reserved.handOver(ctx, lockKind{a.ino, a.lock.Whole}); err != nil {
-				lk.cancel(a)
-				return err
-			}
+		if !a.lock.Whole { // if this recall fails, the holder of a reservation learns of the request from the log
+			lk.fs.tasks.run(func() { _, _ = lk.blockers(lk.fs.chores, a.ino, a.lock) })
 		}
 		if index, err = lk.await(ctx, a, interrupt); err != nil {
 			return err
@@ -299,6 +273,41 @@ func (lk *locker) request(ctx context.Context, a *lockRequest, wait bool, interr
 		return err
 	}
 	return nil
+}
+
+// decide grants, refuses or queues a request, here or in the log.
+func (lk *locker) decide(ctx context.Context, a *lockRequest, wait bool) (res meta.Result, here bool, err error) {
+	rs, k := &lk.fs.reserved, lockKind{a.ino, a.lock.Whole}
+	for {
+		if here, err = rs.lock(ctx, a, wait); !here && wait {
+			err = rs.beforeQueue(ctx, a)
+		}
+		if here || err != nil || rs.unlessReserved(k, func() { res, err = lk.propose(ctx, a, wait) }) {
+			return res, here, err
+		}
+	}
+}
+
+// propose sends a request to the log.
+func (lk *locker) propose(ctx context.Context, a *lockRequest, wait bool) (meta.Result, error) {
+	if a.hadLocks && !a.lock.Whole {
+		t, err := lk.table(a.ino)
+		if err != nil {
+			return meta.Result{}, err
+		}
+		mine := lock.Owner{Session: lk.fs.session.Load(), ID: a.lock.Owner.ID}
+		a.held = slices.DeleteFunc(t.Held, func(l lock.Lock) bool {
+			return l.Owner != mine || l.Whole || l.End <= a.lock.From || a.lock.End <= l.From
+		})
+	}
+	res, err := lk.fs.proposer.ApplyUnder(ctx, a.under, meta.Lock{Ino: a.ino, Lock: a.lock, Wait: wait, ID: a.id})
+	if errors.Is(err, fault.Conflict) {
+		return res, errLockAgain
+	}
+	if err != nil && !refused(err) {
+		lk.cancel(a)
+	}
+	return res, err
 }
 
 // refused reports whether an op that failed with err has certainly changed nothing.
@@ -402,12 +411,9 @@ func (lk *locker) unlock(ctx context.Context, n *node, o ownerOf, from, end uint
 	if !logged {
 		return flushErr
 	}
-	here, err := false, lk.awaitConfirmed(ctx) // a Regain that is on its way may have these locks
+	err := lk.awaitConfirmed(ctx) // a Regain that is on its way may have these locks
 	if err == nil {
-		here, err = lk.fs.reserved.unlock(ctx, n.ino, o, from, end)
-	}
-	if err == nil && !here {
-		_, err = lk.fs.proposer.ApplyUnreleased(ctx, op)
+		err = lk.applyUnlock(ctx, op)
 	}
 	if refused(err) {
 		return err
@@ -423,6 +429,21 @@ func (lk *locker) unlock(ctx context.Context, n *node, o ownerOf, from, end uint
 		lk.holdsNothing(n.ino, o, seen)
 	}
 	return flushErr
+}
+
+// applyUnlock applies op where its locks are: here or in the log.
+func (lk *locker) applyUnlock(ctx context.Context, op meta.Unlock) (err error) {
+	send := func() { _, err = lk.fs.proposer.ApplyUnreleased(ctx, op) }
+	if op.Cancel != 0 || op.Owner == lock.Reservation {
+		send()
+		return err
+	}
+	for !lk.fs.reserved.unlessReserved(lockKind{op.Ino, op.Whole}, send) {
+		if here, err := lk.fs.reserved.unlock(ctx, op); here || err != nil {
+			return err
+		}
+	}
+	return err
 }
 
 // closeLocks gives up the locks that were taken through a closed handle: flocks, locks of the open file, and those of a
@@ -495,7 +516,7 @@ func (lk *locker) sendUnlocks(ctx context.Context) error {
 		op := lk.unlocks[0]
 		lk.mu.Unlock()
 		ctx, cancel := context.WithTimeout(ctx, lk.fs.o.Stretch(lockTry))
-		_, err := lk.fs.proposer.ApplyUnreleased(ctx, op)
+		err := lk.applyUnlock(ctx, op)
 		cancel()
 		if err != nil && !refused(err) {
 			return err
@@ -508,11 +529,16 @@ func (lk *locker) sendUnlocks(ctx context.Context) error {
 
 // table returns the locks on a file in the newest applied state.
 func (lk *locker) table(ino meta.Ino) (t lock.Table, err error) {
-	err = lk.fs.newest(func(v meta.View) (err error) {
-		t, err = v.Locks(ino)
-		return err
-	})
-	lk.fs.reserved.merge(&t, ino, lk.fs.session.Load())
+	own := lock.Owner{Session: lk.fs.session.Load(), ID: lock.Reservation}
+	for range 2 { // the reservation may be replaced between the two steps
+		err = lk.fs.newest(func(v meta.View) (err error) {
+			t, err = v.Locks(ino)
+			return err
+		})
+		if lk.fs.reserved.merge(&t, ino, own.Session); !t.Holds(own, false) {
+			break
+		}
+	}
 	return t, err
 }
 
@@ -532,12 +558,20 @@ func (f *FS) Applied(cs ...meta.Change) {
 		for _, w := range c.Woken {
 			f.locks.grant(w, c.Index)
 		}
+		for _, ino := range c.Locked {
+			if c.Session != f.session.Load() {
+				f.reserved.contend(lockKind{ino: ino})
+			}
+		}
 	}
 }
 
 // Reset reports that a snapshot has replaced the state. Each waiting request checks in the new state whether its lock
 // was granted.
 func (f *FS) Reset() {
+	for _, k := range f.reserved.kinds() {
+		f.reserved.contend(k) // another mount may have begun to wait
+	}
 	for _, a := range f.locks.allRequests() {
 		t, err := f.locks.table(a.ino)
 		if err != nil {

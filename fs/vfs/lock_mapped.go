@@ -87,11 +87,14 @@ func (lk *locker) flushMappedData(ctx context.Context, ino meta.Ino, o ownerOf, 
 }
 
 // present reports whether some program of this mount has a presence lock on a map file.
-func (k *locks) present(ino meta.Ino) bool {
+func (k *locks) present(ino meta.Ino) bool { return k.anyHolds(ino, meta.MayBePresence) }
+
+// anyHolds reports whether some program of this mount has a fitting lock on a file.
+func (k *locks) anyHolds(ino meta.Ino, fits func(lock.Lock) bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, x := range k.files[ino] {
-		if slices.ContainsFunc(x.table.Held, meta.MayBePresence) {
+		if slices.ContainsFunc(x.table.Held, fits) {
 			return true
 		}
 	}

@@ -26,6 +26,7 @@ type mates struct {
 	blocks *fstest.Blocks
 	ops    atomic.Int32  // locks and unlocks that b asked for
 	deaf   atomic.Bool   // applied changes are not reported
+	tying  atomic.Bool   // see Options.MayReserve
 	hold   func(meta.Op) // of b's store: comes before each op
 	refuse func() error  // its ops happen, and this is what is heard of them
 }
@@ -50,8 +51,8 @@ func newMatesWith(t *testing.T, alone func(*mates) vfs.Delegations) *mates {
 		return func(ctx context.Context, _ uint64, ino meta.Ino) error { return (*fs).AnswerRecall(ctx, ino) }
 	}
 	m.a = vfs.New(am, blocks, coherencetest.SingleMount{Store: am},
-		vfs.Options{Session: am.Session(), Recall: recall(&m.b)})
-	o := vfs.Options{Session: mateSession, Recall: recall(&m.a)}
+		vfs.Options{Session: am.Session(), Recall: recall(&m.b), MayReserve: m.tying.Load})
+	o := vfs.Options{Session: mateSession, Recall: recall(&m.a), MayReserve: m.tying.Load}
 	if alone != nil {
 		o.Delegations = alone(m)
 	}
@@ -67,7 +68,7 @@ type mate struct {
 
 func (s mate) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	switch op.(type) {
-	case meta.Lock, meta.Unlock:
+	case meta.Lock, meta.Unlock, meta.ReserveLocks, meta.Regain:
 		s.m.ops.Add(1)
 	}
 	if s.m.hold != nil {

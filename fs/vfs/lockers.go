@@ -86,6 +86,7 @@ type lockRequest struct {
 	offline  bool   // the mount is cut off, and decides by itself
 	ino      meta.Ino
 	lock     lock.Lock
+	mayQueue atomic.Bool // it goes to the log, and may wait there
 	hadLocks bool        // its owner had locks on the file
 	held     []lock.Lock // the range locks that its owner had on these bytes, sorted
 	granted  chan uint64 // one slot: index of the op that granted it, if it had to wait; closed: repeat the request

@@ -11,6 +11,7 @@ import (
 
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
@@ -22,11 +23,13 @@ import (
 //
 // Before another mount may look at the file, the locks granted here replace the reservation in the log. The same
 // happens when a program here has to wait for a lock, because the log has the queue and finds deadlocks.
+//
+// Files in other directories have reservations with stricter rules (lock_tied.go).
 
 const (
-	reservedFor = time.Second // a reservation without locks ends after so long
+	reservedFor = time.Second // an unused reservation ends after so long
 	reservedMax = 1024        // maximum reservations: beyond that, locks are taken in the log
-	// after a program had to wait for a lock, there is no reservation of the file for so long
+	// after a program had to wait for a lock, or another mount wanted one, the file is not reserved for so long
 	contendedFor = 10 * time.Second
 )
 
@@ -43,6 +46,10 @@ type reservation struct {
 	used       time.Time     // last request
 	changing   chan struct{} // it is being made or replaced; closed when that is over
 	leaving    bool          // it was not replaced completely: no more locks are granted here
+
+	tied     bool      // it depends on locks, not on a delegation
+	presence lock.Lock // to which it is tied, if that is valid
+	index    uint64    // of the op that made a tied reservation
 }
 
 // reservations are those of one mount.
@@ -51,15 +58,62 @@ type reservations struct {
 
 	mu        sync.Mutex
 	all       map[lockKind]*reservation
-	contended map[lockKind]time.Time // programs here had to wait; at most reservedMax
+	contended map[lockKind]time.Time // see contendedFor; at most reservedMax
+	sending   map[lockKind]int       // locks and unlocks on their way to the log
+	sent      clock.Signal           // the last of them for some file has returned
 }
 
-// contend notes that a program had to wait for a lock.
-func (rs *reservations) contend(k lockKind, now time.Time) {
+func newReservations(f *FS) reservations {
+	return reservations{fs: f, all: map[lockKind]*reservation{}, contended: map[lockKind]time.Time{},
+		sending: map[lockKind]int{}}
+}
+
+// contend notes that k is not worth a reservation for a while.
+func (rs *reservations) contend(k lockKind) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if len(rs.contended) < reservedMax {
-		rs.contended[k] = now
+	if len(rs.contended) >= reservedMax {
+		clear(rs.contended)
+	}
+	rs.contended[k] = rs.fs.o.Now()
+	if x := rs.all[k]; x != nil && x.tied {
+		x.leaving = true
+	}
+}
+
+// unlessReserved calls send, unless there is a reservation of k. A new reservation waits until send has returned.
+func (rs *reservations) unlessReserved(k lockKind, send func()) (called bool) {
+	rs.mu.Lock()
+	if rs.all[k] != nil {
+		rs.mu.Unlock()
+		return false
+	}
+	rs.sending[k]++
+	rs.mu.Unlock()
+	send()
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if rs.sending[k]--; rs.sending[k] == 0 {
+		delete(rs.sending, k)
+		rs.sent.Send()
+	}
+	return true
+}
+
+// awaitSent waits for the calls of unlessReserved. It returns false if ctx ends first.
+func (rs *reservations) awaitSent(ctx context.Context, k lockKind) bool {
+	for {
+		rs.mu.Lock()
+		n, sent := rs.sending[k], rs.sent.C()
+		rs.mu.Unlock()
+		if n == 0 {
+			return true
+		}
+		select {
+		case <-sent:
+		case <-ctx.Done():
+			return false
+		}
 	}
 }
 
@@ -82,16 +136,15 @@ func (rs *reservations) get(ctx context.Context, k lockKind) (*reservation, erro
 	}
 }
 
-// make begins to make a reservation. The result is nil if there is one, or too many, or if programs wait for locks of
-// this file. The caller must call end.
-func (rs *reservations) make(k lockKind, now time.Time) *reservation {
+// make begins to make a reservation. The result is nil if there is one, or too many, or if the file is contended.
+// The caller must call end.
+func (rs *reservations) make(k lockKind, session uint64, tied bool) *reservation {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	maps.DeleteFunc(rs.contended, func(_ lockKind, at time.Time) bool { return now.Sub(at) >= contendedFor })
-	if _, waits := rs.contended[k]; waits || rs.all[k] != nil || len(rs.all) >= reservedMax {
+	if rs.fs.o.Now().Sub(rs.contended[k]) < contendedFor || rs.all[k] != nil || len(rs.all) >= reservedMax {
 		return nil
 	}
-	x := &reservation{changing: make(chan struct{})}
+	x := &reservation{session: session, tied: tied, changing: make(chan struct{})}
 	rs.all[k] = x
 	return x
 }
@@ -159,52 +212,80 @@ func (rs *reservations) merge(t *lock.Table, ino meta.Ino, session uint64) {
 	}
 }
 
-// lock decides a request here if the file is delegated to this mount. If decided is false, the log must decide, and
-// has all locks that were granted here.
+// usable reports whether this mount may now answer from a reservation of k.
+func (rs *reservations) usable(k lockKind, tied bool) bool {
+	if tied {
+		return rs.fs.o.MayReserve() && rs.fs.locks.unconfirmed.Load() == nil
+	}
+	return rs.fs.delegations != nil && rs.fs.delegations.InNewDir(k.ino)
+}
+
+// lock decides a request here if the file is reserved, or can be. If decided is false, the log must decide, and has all
+// locks that were granted here.
 func (rs *reservations) lock(ctx context.Context, a *lockRequest, wait bool) (decided bool, err error) {
 	k := lockKind{a.ino, a.lock.Whole}
 	x, err := rs.get(ctx, k)
 	if err != nil {
 		return true, err
 	}
-	if x == nil && (rs.fs.delegations == nil || !rs.fs.delegations.InNewDir(a.ino) || !rs.reserve(ctx, k, a)) {
-		return false, nil
+	if x == nil {
+		if x = rs.reserve(ctx, k, a, wait); x == nil {
+			return false, nil
+		}
+	}
+	if x.index != 0 {
+		if err := rs.fs.locks.caughtUp(ctx, a.ino, x.index); err != nil {
+			return true, err
+		}
 	}
 	l, granted := a.lock, false
 	l.Owner.Session = 0
-	rs.change(k, func(x *reservation) {
-		granted, _ = x.Take(l)
-		x.used = rs.fs.o.Now()
-	})
+	if rs.usable(k, x.tied) { // a recall that begins from now on brings this lock into the log
+		rs.change(k, func(now *reservation) {
+			if decided = now == x && x.session == a.under && (!x.tied || x.Len() < tiedMax); decided {
+				granted, _ = x.Take(l)
+				x.used = rs.fs.o.Now()
+			}
+		})
+	}
 	switch {
-	case granted && rs.fs.delegations.InNewDir(a.ino): // a recall that begins from now on brings this lock into the log
+	case granted:
 		return true, nil
-	case !granted:
-		if _, locked, _ := rs.locked(a.ino, l); locked && !wait {
-			return true, fault.New("vfs lock", fault.Locked, "inode %d", a.ino)
-		} else if locked {
-			rs.contend(k, rs.fs.o.Now())
-		}
+	case decided && !wait:
+		return true, fault.New("vfs lock", fault.Locked, "inode %d", a.ino)
+	case decided:
+		rs.contend(k)
 	}
 	err = rs.handOver(ctx, k)
 	return err != nil, err
 }
 
-// reserve makes a reservation, and reports whether it could.
-func (rs *reservations) reserve(ctx context.Context, k lockKind, a *lockRequest) (done bool) {
-	x := rs.make(k, rs.fs.o.Now())
-	if x == nil {
-		return false
+// reserve makes a reservation. The result is nil if it could not.
+func (rs *reservations) reserve(ctx context.Context, k lockKind, a *lockRequest, wait bool) *reservation {
+	tied := rs.mayTie(a)
+	if !tied && !rs.usable(k, false) {
+		return nil
 	}
-	defer func() { rs.end(k, x, done, rs.fs.o.Now()) }()
+	x := rs.make(k, a.under, tied)
+	if x == nil {
+		return nil
+	}
+	done := rs.awaitSent(ctx, k) && (tied && rs.tie(ctx, k, x, a, wait) || !tied && rs.reserveUnlocked(ctx, k, a))
+	if rs.end(k, x, done, rs.fs.o.Now()); !done {
+		return nil
+	}
+	return x
+}
+
+// reserveUnlocked enters the reservation of a file without locks in the log, and reports whether it could.
+func (rs *reservations) reserveUnlocked(ctx context.Context, k lockKind, a *lockRequest) bool {
 	t, err := rs.fs.locks.table(k.ino)
 	l := reservationOf(k, a.lock.PID, true)
 	same := func(l lock.Lock) bool { return l.Whole == k.whole }
 	if err != nil || slices.ContainsFunc(t.Held, same) || len(t.Waits) > 0 || rs.fs.locks.unlockQueued(k.ino, l) {
 		return false // locks of the file are in the log
 	}
-	x.session = a.under
-	_, err = rs.fs.proposer.ApplyUnder(ctx, x.session, meta.Lock{Ino: k.ino, Lock: l, ID: rs.fs.locks.number()})
+	_, err = rs.fs.proposer.ApplyUnder(ctx, a.under, meta.Lock{Ino: k.ino, Lock: l, ID: rs.fs.locks.number()})
 	if err != nil && !refused(err) {
 		rs.fs.locks.queueUnlock(unreserve(k))
 	}
@@ -230,7 +311,7 @@ func (rs *reservations) handOver(ctx context.Context, k lockKind) error {
 		if rs.leave(k, x) == nil {
 			continue // somebody else replaces it
 		}
-		if err = rs.replace(ctx, k, x.session, x.Held); errors.Is(err, fault.Conflict) {
+		if err = rs.replace(ctx, k, x); errors.Is(err, fault.Conflict) {
 			err = nil // the reservation has ended with its session
 		}
 		rs.end(k, x, err != nil, rs.fs.o.Now())
@@ -245,10 +326,11 @@ func (rs *reservations) handOver(ctx context.Context, k lockKind) error {
 //
 // An exclusive lock would conflict with the reservation, so one meta.Regain does both. Below its format level the
 // reservation ends first. A mount that waits for it, because this one was cut off, could then get its lock before ours
-// are in the log. This mount then treats its locks as lost.
-func (rs *reservations) replace(ctx context.Context, k lockKind, session uint64, held []lock.Lock) error {
+// are in the log. This mount then treats its locks as lost. A tied reservation always uses meta.Regain.
+func (rs *reservations) replace(ctx context.Context, k lockKind, x *reservation) error {
+	session, held := x.session, x.Held
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
-	if !shared && len(held) > 0 && rs.fs.o.Past != nil && rs.fs.o.Past.CanRegain() {
+	if len(held) > 0 && (x.tied || !shared && rs.fs.o.Past != nil && rs.fs.o.Past.CanRegain()) {
 		op := meta.Regain{Since: math.MaxUint64, Files: []meta.FileLocks{{Ino: k.ino, Held: held}}}
 		if _, err := rs.fs.proposer.ApplyUnder(ctx, session, op); !refused(err) {
 			return err
@@ -283,10 +365,13 @@ func (rs *reservations) replace(ctx context.Context, k lockKind, session uint64,
 	return err
 }
 
-// handOverAll replaces all reservations of an inode.
+// handOverAll replaces the reservations that depend on the delegation of an inode.
 func (rs *reservations) handOverAll(ctx context.Context, ino meta.Ino) error {
-	for _, whole := range []bool{false, true} {
-		if err := rs.handOver(ctx, lockKind{ino, whole}); err != nil {
+	for _, k := range []lockKind{{ino, false}, {ino, true}} {
+		if rs.isTied(k) {
+			continue
+		}
+		if err := rs.handOver(ctx, k); err != nil {
 			return err
 		}
 	}
@@ -294,45 +379,57 @@ func (rs *reservations) handOverAll(ctx context.Context, ino meta.Ino) error {
 }
 
 // unlock gives up locks that were granted here. If it returns false, they are in the log.
-func (rs *reservations) unlock(ctx context.Context, ino meta.Ino, o ownerOf, from, end uint64) (done bool, err error) {
-	k := lockKind{ino, o.whole}
+func (rs *reservations) unlock(ctx context.Context, op meta.Unlock) (done bool, err error) {
+	k, stays := lockKind{op.Ino, op.Whole}, false
 	if _, err := rs.get(ctx, k); err != nil {
 		return false, err
 	}
 	done = rs.change(k, func(x *reservation) {
-		x.Release(lock.Owner{ID: o.id}, o.whole, from, end)
-		x.used = rs.fs.o.Now()
+		x.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
+		x.used, x.leaving = rs.fs.o.Now(), x.loose() || x.tied && x.Len() > tiedMax
+		stays = !x.leaving
 	})
-	if done {
+	if stays {
 		return true, nil
 	}
-	return false, rs.handOver(ctx, k)
+	return done, rs.handOver(ctx, k)
 }
 
 // locked returns a lock that keeps l's owner from getting l, if locks of the file are granted here.
 func (rs *reservations) locked(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, here bool) {
+	k := lockKind{ino, l.Whole}
 	l.Owner.Session = 0
-	here = rs.fs.delegations != nil && rs.fs.delegations.InNewDir(ino) && rs.change(lockKind{ino, l.Whole},
-		func(x *reservation) {
-			if list := x.Blockers(l); len(list) > 0 {
-				held, locked = list[0], true
-			}
-		})
+	here = rs.usable(k, rs.isTied(k)) && rs.change(k, func(x *reservation) {
+		if list := x.Blockers(l); len(list) > 0 {
+			held, locked = list[0], true
+		}
+	})
 	return held, locked, here
 }
 
-// expire ends the reservations that are not used any more, and replaces those of files that are no longer
-// delegated to this mount.
+// over reports whether the reservation of k is unused, is wanted by others, or has lost its reason.
+func (rs *reservations) over(k lockKind) bool {
+	delegated := rs.usable(k, false)
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	x := rs.all[k]
+	if x == nil || x.changing != nil {
+		return false
+	}
+	unused := rs.fs.o.Now().Sub(x.used) >= reservedFor
+	if x.tied {
+		return x.leaving || x.loose() || unused && !x.presence.Valid()
+	}
+	return x.leaving || !delegated || unused && x.Empty()
+}
+
+// expire replaces the reservations that are over.
 func (rs *reservations) expire() {
 	if rs.fs.o.CutOff() != nil {
 		return
 	}
 	for _, k := range rs.kinds() {
-		over := !rs.fs.delegations.InNewDir(k.ino)
-		rs.change(k, func(x *reservation) {
-			over = over || x.Empty() && rs.fs.o.Now().Sub(x.used) >= reservedFor
-		})
-		if !over {
+		if !rs.over(k) {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), rs.fs.o.Stretch(lockTry))

@@ -283,6 +283,8 @@ type Options struct {
 
 	// Past lets the mount regain its locks after an absence. nil: they end with their session.
 	Past Past
+	// MayReserve reports whether the mount has a lease and may propose meta.ReserveLocks. nil: never.
+	MayReserve func() bool
 	// DatabaseInUse is called when a lock of another mount keeps a program out of a mapped database. nil: no calls.
 	DatabaseInUse func(ino meta.Ino, holder lock.Lock)
 	// Barrier returns when the newest state has all ops that any mount has seen applied. nil: it always has them.
@@ -336,6 +338,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.CutOff == nil {
 		o.CutOff = func() error { return nil }
+	}
+	if o.MayReserve == nil {
+		o.MayReserve = func() bool { return false }
 	}
 	if o.Leaving == nil {
 		o.Leaving = func() error { return nil }
@@ -398,7 +403,7 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	f.files, f.charges = newOpenFiles(f), newCharges(f)
 	f.locks = locker{fs: f, locks: newLocks()}
 	f.locks.ledger = o.Ledger
-	f.reserved = reservations{fs: f, all: map[lockKind]*reservation{}, contended: map[lockKind]time.Time{}}
+	f.reserved = newReservations(f)
 	f.endNotes.inherit(o.Ledger)
 	f.endNotes.add(writerNote(o.Session))
 	f.sessions.Store(o.Session, nil)

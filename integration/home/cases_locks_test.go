@@ -80,8 +80,9 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 			program := func(first, second, third File) error {
 				own := []byte("own")
 				c.Must(cmp.Or(first.Lock(), second.Lock(), first.WriteAt(own, 0), third.WriteAt(own, 0)))
+				c.Must(first.Lock()) // so this file is reserved
 				nap()
-				c.Must(second.UnlockByte()) // before the laptop knows that its session has ended
+				c.Must(second.UnlockAt(0)) // before the laptop knows that its session has ended
 				time.Sleep(5 * time.Second)
 				if _, err := second.ReadAll(); (err == nil) != (tc.first == "own") {
 					c.Failf("%s: a read under the rest of the lock ends with %v", tc.name, err)

@@ -49,6 +49,7 @@ var events = []event{
 	{"a salvage is tried", always, salvageDrill},
 	{"two writers share a folder", twoMachines, twoWriters},
 	{"a letter comes late", twoMachines, lateLetter},
+	{"a database changes hands", twoMachines, databaseChangesHands},
 	{"all crash", twoMachines, allCrash},
 	{"a chmod before a replay", twoMachines, chmodBeforeReplay},
 	{"a machine joins", func(s *story) bool { return len(s.members) < 5 }, join},

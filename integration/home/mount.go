@@ -269,9 +269,18 @@ func (f File) Sync() error { return f.m.call().fs.Fsync(f.m.ctx, f.handle) }
 // Lock waits for an exclusive lock on all bytes, which lasts until the file is closed.
 func (f File) Lock() error { return f.lock(true) }
 
-// UnlockByte gives up the lock on the first byte.
-func (f File) UnlockByte() error {
-	return f.m.call().fs.Unlock(f.m.ctx, f.handle, lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, End: 1})
+// TryLockAt locks one byte, and does not wait.
+func (f File) TryLockAt(off uint64, write bool) error {
+	return f.m.call().fs.Lock(f.m.ctx, f.handle, f.byteAt(off, write), false, nil)
+}
+
+// UnlockAt gives up the lock on one byte.
+func (f File) UnlockAt(off uint64) error {
+	return f.m.call().fs.Unlock(f.m.ctx, f.handle, f.byteAt(off, false))
+}
+
+func (f File) byteAt(off uint64, write bool) lock.Lock {
+	return lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, Write: write, From: off, End: off + 1}
 }
 
 // LockShared is Lock for a shared lock.

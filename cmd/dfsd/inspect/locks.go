@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"dfs/cluster/admin"
 	"dfs/cluster/state"
@@ -13,8 +14,13 @@ import (
 	"dfs/net/fault"
 )
 
-// reservationLooks is how often a mount is asked for the locks that it granted itself.
-const reservationLooks = 5
+const (
+	reservationLooks  = 5           // how often a mount is asked for the locks that it granted itself
+	reservationWithin = time.Second // time limit of its answer
+)
+
+// silentSessions have not answered during one listing, and are not asked again.
+type silentSessions map[uint64]bool
 
 // Locks implements admin.Locking.
 func (in *Inspector) Locks(ctx context.Context, path string) (doc admin.Locks, err error) {
@@ -26,7 +32,7 @@ func (in *Inspector) Locks(ctx context.Context, path string) (doc admin.Locks, e
 		if i.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it, or none for all")
 		}
-		f, err := in.locksOf(ctx, v, i.Ino)
+		f, err := in.locksOf(ctx, v, i.Ino, silentSessions{})
 		f.Path = path
 		doc.Files = append(doc.Files, f)
 		return err
@@ -47,8 +53,9 @@ func (in *Inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks
 	if doc.More = len(inos) > admin.LockedMax; doc.More {
 		inos = inos[:admin.LockedMax]
 	}
+	silent := silentSessions{}
 	for _, ino := range inos {
-		f, err := in.locksOf(ctx, v, ino)
+		f, err := in.locksOf(ctx, v, ino, silent)
 		if err != nil {
 			return doc, err
 		}
@@ -59,11 +66,13 @@ func (in *Inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks
 	return doc, nil
 }
 
-func (in *Inspector) locksOf(ctx context.Context, v *meta.Image, ino meta.Ino) (f admin.LockedFile, err error) {
+func (in *Inspector) locksOf(
+	ctx context.Context, v *meta.Image, ino meta.Ino, silent silentSessions,
+) (f admin.LockedFile, err error) {
 	f = admin.LockedFile{Ino: uint64(ino), Held: []admin.Lock{}, Waiting: []admin.Lock{}}
 	t, err := v.Locks(ino)
 	if err == nil && in.FS != nil {
-		t, err = in.ungranted(ctx, ino, t)
+		t, err = in.ungranted(ctx, ino, t, silent)
 	}
 	if err != nil {
 		return f, err
@@ -90,16 +99,18 @@ func (in *Inspector) locksOf(ctx context.Context, v *meta.Image, ino meta.Ino) (
 
 // ungranted returns the locks of an inode that programs have. In t, which is from the log, a mount may have a
 // reservation instead of locks that it granted itself. This mount knows its own, and others bring theirs into the log.
-func (in *Inspector) ungranted(ctx context.Context, ino meta.Ino, t lock.Table) (lock.Table, error) {
+func (in *Inspector) ungranted(
+	ctx context.Context, ino meta.Ino, t lock.Table, silent silentSessions,
+) (lock.Table, error) {
 	for range reservationLooks {
 		at := slices.IndexFunc(t.Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation })
 		if at < 0 {
 			return t, nil
 		}
-		if session := t.Held[at].Owner.Session; session != in.Session.ID.Load() {
-			if err := in.ask(ctx, meta.Inode{Ino: ino, DelegatedTo: session}); err != nil {
-				return t, err
-			}
+		if session := t.Held[at].Owner.Session; session != in.Session.ID.Load() && !silent[session] {
+			short, cancel := context.WithTimeout(ctx, in.Net.Stretch(reservationWithin))
+			silent[session] = in.ask(short, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
+			cancel()
 		}
 		var err error
 		if t, err = in.FS.Locks(ino); err != nil {

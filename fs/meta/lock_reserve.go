@@ -1,0 +1,55 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/cluster/level"
+	"dfs/fs/lock"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// ReserveLocks replaces the range locks of the proposal's session on a file by a reservation (lock.Reservation). Regain
+// is its inverse. Held must be all range locks of the file, in order, and no request may wait. On the map file of a
+// database, one of them must be a presence lock, because other mounts take the reservation for one.
+//
+// Errors: fault.Locked.
+type ReserveLocks struct {
+	Ino  Ino
+	PID  uint32 // of the reservation
+	Held []lock.Lock
+}
+
+func (ReserveLocks) kind() *kind { return reserveLocksOp }
+
+var reserveLocksOp = describe(spec[ReserveLocks]{
+	number: 124, name: "reserve locks", level: level.Programs, Traits: Traits{Bookkeeping, FitsAlways, Proposed},
+	sender: users,
+	fields: func(f *wire.Fields, o *ReserveLocks) {
+		wire.Uints(f, &o.Ino)
+		wire.Uint32s(f, &o.PID)
+		wire.List(f, &o.Held, LocksOfFile, func(l *lock.Lock) { wire.Checked(f, l, lock.Lock.Append, lock.ReadLock) })
+	},
+	apply: plain((*apply).reserveLocks),
+})
+
+func (a *apply) reserveLocks(op ReserveLocks) error {
+	t, err := a.lockTable(op.Ino)
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(t.Ranges(), op.Held) || !t.Reserve(a.c.Session, op.PID) {
+		return fault.New("reserve locks", fault.Locked, "inode %d has other locks", op.Ino)
+	}
+	for _, m := range mapFiles {
+		data, err := m.dataName(imageOf(a.tx, 0), op.Ino)
+		if err != nil {
+			return err
+		}
+		if data.Dir != 0 && !slices.ContainsFunc(op.Held, func(l lock.Lock) bool { return l.End == m.end }) {
+			return fault.New("reserve locks", fault.Locked, "the database of inode %d is not open", op.Ino)
+		}
+	}
+	t.locker = a.c.Session
+	return t.save(nil)
+}

@@ -1,0 +1,141 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// Outside its new directories, a mount reserves the ranges of a file on which it already holds locks, if no other mount
+// locks that file. Such a reservation is tied to the locks: it ends with the last one, so a machine that holds no lock
+// blocks nobody. On a mapped database it is tied to one presence lock, which keeps other machines out anyway. On other
+// files it begins with a request for an exclusive lock, so readers do not disturb each other, and it ends when unused.
+//
+// Other mounts use the file as usual. They recall the reservation when it is in the way of a lock.
+
+const (
+	tiedMax = 64 // locks under a tied reservation: one meta.Regain must hold them
+	// lockRecallWait limits the wait for another mount's reservation. Afterwards it counts as a lock on all bytes.
+	lockRecallWait = 2 * time.Second
+)
+
+// mayTie reports whether a request is a reason for a tied reservation.
+func (rs *reservations) mayTie(a *lockRequest) bool {
+	fits := func(l lock.Lock) bool { return !l.Whole && (a.lock.Write || meta.MayBePresence(l)) }
+	return !a.lock.Whole && rs.fs.locks.anyHolds(a.ino, fits) && rs.fs.o.MayReserve() && !rs.fs.locks.anyUnlocks()
+}
+
+// tie replaces this mount's locks in the log by the reservation x. It reports whether the log may have x.
+func (rs *reservations) tie(ctx context.Context, k lockKind, x *reservation, a *lockRequest, wait bool) bool {
+	var t lock.Table
+	var presence lock.Lock
+	err := rs.fs.newest(func(v meta.View) (err error) {
+		if t, err = v.Locks(k.ino); err == nil {
+			presence, _, err = v.Rival(k.ino, lock.Lock{End: lock.EndOfAll})
+		}
+		return err
+	})
+	op, l := meta.ReserveLocks{Ino: k.ino, PID: a.lock.PID, Held: t.Ranges()}, a.lock
+	if presence.Valid() {
+		op.PID = presence.PID
+	}
+	if err != nil || len(op.Held) == 0 {
+		return false
+	}
+	l.Owner.Session = x.session
+	if !l.Write && !presence.Valid() || len(op.Held) >= tiedMax || wait && len(t.Blockers(l)) > 0 ||
+		rs.fs.locks.anyMayQueue(op.Held) || !t.Reserve(x.session, op.PID) {
+		rs.contend(k)
+		return false
+	}
+	rs.mu.Lock()
+	for _, l := range op.Held {
+		l.Owner.Session = 0
+		x.Take(l)
+	}
+	rs.mu.Unlock()
+	res, err := rs.fs.proposer.ApplyUnder(ctx, x.session, op)
+	if refused(err) || errors.Is(err, fault.Conflict) {
+		rs.contend(k)
+		return false
+	}
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	x.presence, x.index = presence, res.Index
+	x.leaving = x.leaving || err != nil // meta.Regain undoes either outcome
+	return true
+}
+
+// loose reports whether the locks to which x is tied have ended.
+func (x *reservation) loose() bool {
+	return x.tied && !slices.ContainsFunc(x.Held, func(l lock.Lock) bool {
+		return !x.presence.Valid() || l.Owner.ID == x.presence.Owner.ID && l.End == x.presence.End
+	})
+}
+
+// untie replaces the tied reservation of a file, if there is one, and prevents another for a while.
+func (rs *reservations) untie(ctx context.Context, ino meta.Ino) error {
+	k := lockKind{ino: ino}
+	if !rs.isTied(k) {
+		return nil
+	}
+	rs.contend(k)
+	return rs.handOver(ctx, k)
+}
+
+func (rs *reservations) isTied(k lockKind) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return rs.all[k] != nil && rs.all[k].tied
+}
+
+// beforeQueue puts the range locks of a request's owner into the log, which needs them to find deadlocks.
+func (rs *reservations) beforeQueue(ctx context.Context, a *lockRequest) error {
+	a.mayQueue.Store(true)
+	for _, k := range rs.kinds() {
+		if rs.fs.locks.has(k.ino, ownerOf{id: a.lock.Owner.ID}) {
+			if err := rs.untie(ctx, k.ino); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// anyMayQueue reports whether the owner of one of these locks has a request that may wait in the log.
+func (k *locks) anyMayQueue(held []lock.Lock) bool {
+	return slices.ContainsFunc(k.allRequests(), func(a *lockRequest) bool {
+		return a.mayQueue.Load() &&
+			slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Owner.ID == a.lock.Owner.ID })
+	})
+}
+
+// blockers returns the locks that conflict with l. It first recalls another mount's reservation among them.
+func (lk *locker) blockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
+	l.Owner.Session = lk.fs.session.Load()
+	for r := (recaller{limit: lockRecallWait}); ; {
+		t, err := lk.table(ino)
+		list := t.Blockers(l)
+		i := slices.IndexFunc(list, func(b lock.Lock) bool {
+			return b.Owner.ID == lock.Reservation && b.Owner.Session != l.Owner.Session
+		})
+		if i < 0 || lk.fs.o.Recall == nil ||
+			r.recall(ctx, lk.fs, meta.Inode{Ino: ino, DelegatedTo: list[i].Owner.Session}) != nil {
+			return list, err
+		}
+	}
+}
+
+// freeAfterRecall reports whether a range that the log has refused is free once the reservations are recalled.
+func (lk *locker) freeAfterRecall(ctx context.Context, a *lockRequest) bool {
+	if list, err := lk.blockers(ctx, a.ino, a.lock); err != nil || len(list) > 0 {
+		return false
+	}
+	_, found, err := lk.rivalOf(ctx, a.ino, a.lock)
+	return err == nil && !found
+}

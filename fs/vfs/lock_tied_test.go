@@ -1,0 +1,183 @@
+package vfs_test
+
+import (
+	"cmp"
+	"errors"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/fault"
+	"dfs/net/testenv"
+)
+
+// withTies runs a test on a fake clock, with two mounts that may tie reservations.
+func withTies(t *testing.T, test func(*testing.T, *mates)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMates(t)
+		_, err := m.am.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
+		must(t, err)
+		m.tying.Store(true)
+		running(t, m.a)
+		running(t, m.b)
+		test(t, m)
+	})
+}
+
+func (m *mates) isReserved(t *testing.T, ino meta.Ino) bool {
+	return slices.ContainsFunc(m.table(t, ino).Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation })
+}
+
+// tied returns a file that b has reserved. Its owner 1 has locked the bytes 0 and 1.
+func (m *mates) tied(t *testing.T, name string) (ino meta.Ino, a, b vfs.Handle) {
+	t.Helper()
+	ino, a, b = m.shared(t, name)
+	must(t, cmp.Or(m.b.Lock(bg, b, part(1, 0, 1), false, nil), m.b.Lock(bg, b, part(1, 1, 2), false, nil)))
+	if !m.isReserved(t, ino) {
+		t.Fatalf("not reserved: %+v", m.table(t, ino))
+	}
+	return ino, a, b
+}
+
+// Two mounts answer as one table does, and the log is empty whenever that table is.
+func TestTiedReservationsAgainstOneTable(t *testing.T) {
+	r := rand.New(rand.NewPCG(testenv.Seed(t), 2))
+	withTies(t, func(t *testing.T, m *mates) {
+		ino, a, b := m.shared(t, "f")
+		var model lock.Table
+		side, reserved := 0, 0
+		for step := range testenv.ByTier(1000, 5000, 100000) {
+			if r.IntN(10) == 0 {
+				side = 1 - side
+			} else if r.IntN(10) == 0 {
+				time.Sleep(11 * time.Second)
+			}
+			m.tying.Store(r.IntN(30) > 0)
+			fs, h := []*vfs.FS{m.a, m.b}[side], []vfs.Handle{a, b}[side]
+			l := part(1+r.Uint64N(2), r.Uint64N(20), 0)
+			l.End, l.Write, l.Owner.Session = l.From+1+r.Uint64N(6), r.IntN(3) > 0, uint64(side)
+			switch r.IntN(6) {
+			case 0, 1:
+				if r.IntN(4) > 0 {
+					l.From, l.End = 0, lock.EndOfAll
+				}
+				model.Release(l.Owner, false, l.From, l.End)
+				must(t, fs.Unlock(bg, h, l))
+			case 2:
+				if _, locked, err := fs.Locked(bg, h, l); err != nil || locked != (len(model.Blockers(l)) > 0) {
+					t.Fatalf("step %d: %+v is locked: %v, %v; the model has %+v", step, l, locked, err, model)
+				}
+			default:
+				free, _ := model.Take(l)
+				if err := fs.Lock(bg, h, l, false, nil); free && err != nil || !free && !errors.Is(err, fault.Locked) {
+					t.Fatalf("step %d: %+v: %v; the model has %+v", step, l, err, model)
+				}
+			}
+			if model.Empty() != emptyTable(m, t, ino) {
+				t.Fatalf("step %d: the log has %+v, and the model %+v", step, m.table(t, ino), model)
+			}
+			if m.isReserved(t, ino) {
+				reserved++
+			}
+		}
+		if reserved == 0 {
+			t.Error("the file was never reserved")
+		}
+	})
+}
+
+// Reservations begin and end while other requests are on their way to the log.
+func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
+	withTies(t, func(t *testing.T, m *mates) {
+		ino, a, b := m.shared(t, "f")
+		m.hold = func(meta.Op) { runtime.Gosched() }
+		var inside atomic.Int32
+		work := func(fs *vfs.FS, h vfs.Handle, owner uint64, wait bool) {
+			for range 4 {
+				own := fs.Lock(bg, h, part(owner, owner, owner+1), false, nil)
+				if fs.Lock(bg, h, part(owner, 0, 1), wait, nil) == nil {
+					if inside.Add(1) > 1 {
+						t.Error("two programs have the lock")
+					}
+					runtime.Gosched()
+					inside.Add(-1)
+				}
+				if err := cmp.Or(own, fs.Unlock(bg, h, excl(owner))); err != nil {
+					t.Error(err)
+				}
+			}
+		}
+		for round := range testenv.ByTier(40, 300, 3000) {
+			var all sync.WaitGroup
+			for owner := range uint64(3) {
+				all.Go(func() { work(m.b, b, 1+owner, round%3 == 0) })
+			}
+			for range round % 40 {
+				runtime.Gosched()
+			}
+			work(m.a, a, 9, round%2 == 0)
+			if all.Wait(); !emptyTable(m, t, ino) {
+				t.Fatalf("round %d has left %+v", round, m.table(t, ino))
+			}
+			time.Sleep(11 * time.Second)
+		}
+	})
+}
+
+func TestUnusedTiedReservationEnds(t *testing.T) {
+	withTies(t, func(t *testing.T, m *mates) {
+		ino, _, _ := m.tied(t, "f")
+		time.Sleep(2 * time.Second)
+		if held := m.table(t, ino).Held; len(held) != 1 || held[0].End != 2 {
+			t.Fatalf("%+v", held)
+		}
+	})
+}
+
+func TestFileThatOthersLockIsNotReserved(t *testing.T) {
+	withTies(t, func(t *testing.T, m *mates) {
+		ino, a, b := m.shared(t, "f")
+		must(t, cmp.Or(m.a.Lock(bg, a, excl(1), false, nil), m.a.Unlock(bg, a, excl(1))))
+		must(t, cmp.Or(m.b.Lock(bg, b, shar(1), false, nil), m.b.Lock(bg, b, excl(1), false, nil)))
+		if m.isReserved(t, ino) || m.ops.Load() != 2 {
+			t.Fatalf("%d ops: %+v", m.ops.Load(), m.table(t, ino))
+		}
+	})
+}
+
+func TestDeadlockThroughATiedReservation(t *testing.T) {
+	withTies(t, func(t *testing.T, m *mates) {
+		_, af, bf := m.tied(t, "f")
+		_, ag, bg2 := m.shared(t, "g")
+		must(t, m.a.Lock(bg, ag, excl(2), false, nil))
+		got := begin(func() error { return m.b.Lock(bg, bg2, excl(1), true, nil) })
+		synctest.Wait()
+		isKind(t, m.a.Lock(bg, af, excl(2), true, nil), fault.Deadlock)
+		must(t, cmp.Or(m.a.Unlock(bg, ag, excl(2)), <-got, m.b.Unlock(bg, bf, excl(1))))
+	})
+}
+
+// The owner keeps exactly the locks that it had.
+func TestUnknownOutcomeOfATiedReservation(t *testing.T) {
+	withTies(t, func(t *testing.T, m *mates) {
+		ino, _, b := m.shared(t, "f")
+		must(t, m.b.Lock(bg, b, part(1, 0, 1), false, nil))
+		m.refuse = func() error { return fault.Timeout }
+		isKind(t, m.b.Lock(bg, b, excl(1), false, nil), fault.Timeout)
+		m.refuse = nil
+		time.Sleep(time.Second)
+		if held := m.table(t, ino).Held; len(held) != 1 || held[0].End != 1 {
+			t.Fatalf("%+v", held)
+		}
+	})
+}

@@ -1,0 +1,99 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+	"dfs/net/fault"
+)
+
+// The bytes of its map file that SQLite locks in WAL mode.
+const writerByte, readerByte, presenceByte = 120, 124, 128
+
+// useDatabase opens a map file as the first program of a database does.
+func useDatabase(m *Machine, path string, use func(File) error) error {
+	return m.Use(func(d Mount) error {
+		return d.Edit(path, func(f File) error {
+			if err := cmp.Or(f.TryLockAt(presenceByte, true), f.TryLockAt(presenceByte, false)); err != nil {
+				return err
+			}
+			return use(f)
+		})
+	})
+}
+
+// transact takes and frees the locks of a transaction.
+func transact(f File) error {
+	return cmp.Or(f.TryLockAt(readerByte, false), f.TryLockAt(writerByte, true),
+		f.UnlockAt(writerByte), f.UnlockAt(readerByte))
+}
+
+// databaseChangesHands takes a machine away that grants the locks of a database by itself. If another machine gets the
+// database meanwhile, the first must grant no further lock.
+func databaseChangesHands(s *story) {
+	m, dir := s.anyone(), s.newName("/data")
+	other, path := pick(s.dice, s.allBut(m)...), dir+"/db-shm"
+	s.Must(other.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SaveFile(path, nil)) }))
+	err := useDatabase(m, path, func(f File) error {
+		s.Must(transact(f))
+		if err := useDatabase(other, path, transact); !errors.Is(err, fault.Locked) {
+			s.Failf("%s opens the database of %s: %v", other, m, err)
+		}
+		s.weather.trouble()
+		_, end := pick(s.dice, sleep, partition)(s, []*Machine{m})
+		time.Sleep(s.absence())
+		taken := useDatabase(other, path, transact) == nil
+		end()
+		err := transact(f)
+		if taken && err == nil {
+			s.Failf("%s goes on with the database after %s has used it", m, other)
+		}
+		return err
+	})
+	s.Logf("%s has closed the database: %v", m, err)
+	s.awaitHealth()
+	s.Await(other.Name+" uses the database", func() error { return useDatabase(other, path, transact) })
+	s.discard(dir)
+}
+
+// The fake clock advances with each round trip. The locks of an open database need none, and nothing outlasts them.
+func TestDatabaseLocksNeedNoRoundTrip(t *testing.T) {
+	runFarCase(t, 2, func(c *farCase) {
+		const path = "/db-shm"
+		laptop := c.join(Hardware{Link: server.Link})
+		c.save(c.a, path, 10)
+		c.Must(useDatabase(laptop, path, func(f File) error {
+			check := func(when string) {
+				began := time.Now()
+				if c.Must(transact(f)); time.Since(began) > 0 {
+					c.Failf("%s: the locks of a transaction take %v", when, time.Since(began))
+				}
+			}
+			check("at first")
+			time.Sleep(15 * time.Second)
+			check("after a pause")
+			wake := laptop.Sleep(false, 0)
+			time.Sleep(time.Second)
+			doc := ask(c.a, func(ctx context.Context, n *node.Node) (admin.Locks, error) { return n.Locks(ctx, path) })
+			if len(doc.Files[0].Held) != 1 {
+				c.Failf("the sleeper is not listed: %+v", doc)
+			}
+			c.wantLocks("listed", 1)
+			time.Sleep(40 * time.Second)
+			wake()
+			time.Sleep(15 * time.Second)
+			c.Must(transact(f))
+			check("after a sleep")
+			return nil
+		}))
+		defer laptop.Sleep(false, 0)()
+		c.Must(useDatabase(c.a, path, transact))
+	})
+}
