@@ -14,9 +14,12 @@ const (
 	awayTrip = 40 * time.Millisecond
 )
 
+// startAfar starts a home whose laptop has a delay line. There is no delay until moveTo.
 func (t *trial) startAfar() (d drive, desktop, laptop *machine) {
 	desktop, laptop = &machine{}, &machine{mbit: awayMbit, delay: awayTrip / 2}
-	return t.startHome(&machine{}, desktop, laptop), desktop, laptop
+	d = t.startHome(&machine{}, desktop, laptop)
+	laptop.host.Delay(0)
+	return d, desktop, laptop
 }
 
 // moveTo changes the machine's round trip, and gives the system time to notice.
@@ -84,8 +87,8 @@ func smallFilesFromAfar(t *trial) {
 		})
 		return float64(s.size) / 1e6 / f.rate, f.received
 	}
-	far, received := read("far", awayTrip)
 	near, _ := read("near", 0)
+	far, received := read("far", awayTrip)
 	t.headline("round trips for each", max(0, far-near)/awayTrip.Seconds())
 	t.report("ms for each at 40 ms", far*1000)
 	t.report("ms for each without a delay", near*1000)
@@ -99,6 +102,7 @@ func seeksFromAfar(t *trial) {
 	d, _, laptop := t.startAfar()
 	s := files{"film", 1, (len(places) + 1) * stride}
 	d.storeOld(s)
+	laptop.moveTo(awayTrip)
 	var took []float64
 	got, want := make([]byte, size), bytes.Clone(noise)
 	seek := func(f *os.File, name string) error {

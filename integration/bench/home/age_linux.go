@@ -11,11 +11,9 @@ import (
 	"dfs/integration/harness"
 )
 
-var image = files{"image", 1, 32 << 20}
-
 // age takes snapshots of the image. After each it overwrites 1 % in random pages, and pauses. It returns the bytes
 // that the image has then.
-func (d drive) age(m *machine, pause time.Duration) []byte {
+func (d drive) age(m *machine, image files, pause time.Duration) []byte {
 	const page = 4096
 	t, path := d.t, filepath.Join(m.mount, image.names()[0])
 	content, err := os.ReadFile(path)
@@ -42,7 +40,7 @@ func (d drive) age(m *machine, pause time.Duration) []byte {
 func agedImage(t *trial) {
 	pause := 6 * t.shorten("DFS_DEFRAG_AFTER", time.Minute, time.Second/2)
 	server, desktop := t.withDisk(harness.HardDisk), t.withDisk(harness.HardDisk)
-	d := t.startHome(server, desktop, &machine{})
+	d, image := t.startHome(server, desktop, &machine{}), largeFile("image", 32)
 	t.ctl(server, "scrub", "pause")
 	t.check(image.store(server.mount))
 	d.durable(server, image)
@@ -62,7 +60,7 @@ func agedImage(t *trial) {
 	}
 	time.Sleep(settleTime)
 	fresh := cold(func() { t.check(image.read(server.mount)) })
-	content := d.age(server, pause)
+	content := d.age(server, image, pause)
 	rewritten := func() float64 { return server.peer.Metric("dfs_defragmented_bytes_total") }
 	t.await("the end of defragmentation", func() bool {
 		before := rewritten()
@@ -79,11 +77,12 @@ func agedImage(t *trial) {
 // checks measures before the image is defragmented. The small files share extents.
 func checks(t *trial) {
 	server, desktop := &machine{}, &machine{}
-	d, small := t.startHome(server, desktop, &machine{}), files{"small", scaled(1000), 4000}
+	d := t.startHome(server, desktop, &machine{})
+	image, small := largeFile("image", 8), files{"small", scaled(500), 4000}
 	t.ctl(server, "scrub", "pause")
 	d.storeOld(small)
 	d.storeOld(image)
-	d.age(server, 0)
+	d.age(server, image, 0)
 	read := func(command, name string, s files) float64 {
 		a, b := t.meter(server, bytesRead), t.meter(desktop, bytesRead)
 		t.ctl(server, command, filepath.Join(server.mount, name))
