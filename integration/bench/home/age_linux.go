@@ -38,7 +38,7 @@ func (d drive) age(m *machine, image files, pause time.Duration) []byte {
 
 // agedImage leaves time for defragmentation between the snapshots, as a schedule does.
 func agedImage(t *trial) {
-	pause := 6 * t.shorten("DFS_DEFRAG_AFTER", time.Minute, time.Second/2)
+	pause := 4 * t.shorten("DFS_DEFRAG_AFTER", time.Minute, time.Second/2)
 	server, desktop := t.withDisk(harness.HardDisk), t.withDisk(harness.HardDisk)
 	d, image := t.startHome(server, desktop, &machine{}), largeFile("image", 32)
 	t.ctl(server, "scrub", "pause")
@@ -74,13 +74,17 @@ func agedImage(t *trial) {
 	t.report("bytes defragmented for each byte", rewritten()/image.bytes())
 }
 
-// checks measures before the image is defragmented. The small files share extents.
+// checks measures before the image is defragmented.
 func checks(t *trial) {
 	server, desktop := &machine{}, &machine{}
 	d := t.startHome(server, desktop, &machine{})
-	image, small := largeFile("image", 8), files{"small", scaled(500), 4000}
+	image, small := largeFile("image", 8), files{"small", 256, 4000}
 	t.ctl(server, "scrub", "pause")
 	d.storeOld(small)
+	t.ctl(server, "layout", "convert", "--wait", filepath.Join(server.mount, small.dir))
+	if t.extents(server, small.names()[0])[0].ID != t.extents(server, small.names()[1])[0].ID {
+		t.Fatal("the small files were not packed")
+	}
 	d.storeOld(image)
 	d.age(server, image, 0)
 	read := func(command, name string, s files) float64 {

@@ -30,7 +30,7 @@ var (
 	bin      = flag.String("bin", "bin", "`directory` with the programs to measure")
 	base     = flag.String("base", "", "`directory` with the programs to compare with")
 	rowNames = flag.String("rows", "", "rows to measure, with commas (default all)")
-	systems  = flag.String("systems", "tcp,ext4,moosefs,sshfs,syncthing,base,dfs", "systems, in the rows that have them")
+	systems  = flag.String("systems", "tcp,ext4,moosefs,sshfs,syncthing,base,dfs", "systems, if a row has them")
 	rounds   = flag.Int("rounds", 1, "rounds, in which the systems alternate")
 	scale    = flag.Float64("scale", 1, "factor for the amounts of data")
 	mbit     = flag.Int("mbit", 100, "rate of the links")
@@ -79,7 +79,7 @@ var costRows = []row{
 	{"idle-log", "an idle laptop while the server appends a line each second", allOthers, idleBesideLog},
 	{"commit", "SQLite (WAL) on the server, in an old directory", []string{"ext4"}, commitsOnServer},
 	{"aged", "an image with 1 % overwritten after each snapshot", nil, agedImage},
-	{"fsck", "checks of such an image, and of small files", nil, checks},
+	{"fsck", "checks of such an image, and of packed small files", nil, checks},
 	{"sqlite", "SQLite (WAL) on the laptop", mounted, databaseFromAfar},
 	{"save", "the laptop saves a document in place", mounted, savesFromAfar},
 	{"small", "the laptop reads 1,000 small files in a row", mounted, smallFilesFromAfar},
