@@ -6,12 +6,14 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/level"
 	"dfs/integration/harness"
 )
 
@@ -109,6 +111,73 @@ func TestMountRestsUnderOlderLeader(t *testing.T) {
 	})
 }
 
+func TestLaptopOnStandby(t *testing.T) {
+	harness.Together(t)
+	c := startResting(t, 2, harness.Options{})
+	idleWithOpenFiles(t, c, c.AddWithFlags("--no-store"), true)
+}
+
+func TestLaptopRestsBesideServersWithoutStandby(t *testing.T) {
+	harness.Together(t)
+	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Homes })
+	c := startResting(t, 2, harness.Options{From: harness.Releases[i].Programs(t)})
+	laptop := c.AddWithFlags("--no-store")
+	laptop.Terminate()
+	laptop.From = ""
+	laptop.Restart()
+	idleWithOpenFiles(t, c, laptop, false)
+}
+
+// idleWithOpenFiles lets a laptop rest with an open file and a mapped one. Both must show what others write meanwhile,
+// the stores into the map must arrive, and tasks must reach the laptop.
+func idleWithOpenFiles(t *testing.T, c *harness.Cluster, laptop *harness.Peer, standby bool) {
+	server := c.Peer(1)
+	overwrite := func(name, text string) {
+		f, err := os.OpenFile(server.Path(name), os.O_WRONLY|os.O_CREATE, 0o644)
+		must(t, err)
+		_, err = f.WriteString(text)
+		must(t, errors.Join(err, f.Close(), os.Chtimes(f.Name(), time.Unix(1e9, 0), time.Unix(1e9, 0))))
+	}
+	overwrite("open", "old")
+	overwrite("mapped", "old...")
+	program := exec.Command(harness.Need(t, "python3", "python3"), "-uc", `import mmap, os, sys
+os.chdir(sys.argv[1])
+f, m = os.open("open", os.O_RDONLY), mmap.mmap(os.open("mapped", os.O_RDWR), 0)
+m[3:] = b"own"
+while input() == "": print((m[:] + os.pread(f, 3, 0)).decode(), end="")`, laptop.Mount)
+	in, err := program.StdinPipe()
+	must(t, err)
+	out, err := program.StdoutPipe()
+	must(t, err)
+	must(t, program.Start())
+	defer func() { _, _ = in.Close(), program.Wait() }()
+	shows := func(want string) {
+		t.Helper()
+		got := make([]byte, len(want))
+		_, err := io.WriteString(in, "\n")
+		must(t, err)
+		if _, err := io.ReadFull(out, got); err != nil || string(got) != want {
+			t.Fatalf("%q instead of %q: %v", got, want, err)
+		}
+	}
+	shows("oldownold")
+	awaitRest(t, c, laptop)
+	if standby {
+		until(t, "it is on standby", func() bool { return leaderKnows(t, c, laptop).Batched })
+	}
+	mustRead(t, server.Path("mapped"), []byte("oldown"))
+	overwrite("open", "new")
+	overwrite("mapped", "new")
+	until(t, "it takes a task", func() bool { // at the latest when the servers are full
+		if out, code := server.Ctl("run", "--detach", "--", "sleep", "600"); code != 0 {
+			t.Fatal(out)
+		}
+		tasks, _ := server.Ctl("task", "list")
+		return strings.Contains(tasks, laptop.Name())
+	})
+	shows("newownnew")
+}
+
 func TestMountWithLockDoesNotRest(t *testing.T) {
 	harness.Together(t)
 	c := startResting(t, 2, harness.Options{})
@@ -121,7 +190,7 @@ func TestMountWithLockDoesNotRest(t *testing.T) {
 		_, err := os.Stat(other.Path("locked"))
 		must(t, err)
 		if awaitRest(t, c, other); p.Status().Self.Resting {
-			t.Fatal("it rests with an open file")
+			t.Fatal("it rests with a lock")
 		}
 	}
 	must(t, f.Close())

@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"slices"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -12,7 +11,10 @@ import (
 
 // delegate receives memberlist's callbacks. memberlist makes some of them under its own lock, so they must not wait
 // or call it back.
-type delegate struct{ g *Gossip }
+type delegate struct {
+	g    *Gossip
+	stay *stay
+}
 
 var (
 	_ memberlist.Delegate      = delegate{}
@@ -33,7 +35,7 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	if err != nil {
 		return err
 	}
-	if id != d.g.o.Self && !slices.Contains(d.g.o.Members(), id) {
+	if id != d.g.o.Self && !d.g.isMember(id) {
 		return fault.New("gossip", fault.Refused, "%s is no member", id.Short())
 	}
 	return nil
@@ -44,7 +46,7 @@ func (d delegate) NotifyUpdate(n *memberlist.Node) { d.note(n, true) }
 func (d delegate) NotifyLeave(n *memberlist.Node)  { d.note(n, false) }
 
 func (d delegate) note(n *memberlist.Node, up bool) {
-	if id, err := cluster.ParsePeerID(n.Name); err == nil {
+	if id, err := cluster.ParsePeerID(n.Name); err == nil && !d.stay.over.Load() {
 		d.g.note(id, up, n.Meta)
 	}
 }

@@ -8,7 +8,8 @@
 // transport's port number and are encrypted with the cluster's gossip key; longer exchanges use the transport's TLS
 // streams. Messages from non-members are ignored.
 //
-// The load is some five packets of a few hundred bytes each way, for each peer and second.
+// The load is some five packets of a few hundred bytes each way, for each peer and second. A peer on standby takes
+// no part in that (standby.go).
 package gossip
 
 import (
@@ -57,6 +58,8 @@ type Options struct {
 	// probes find, because their time limits are fixed. It must not block. Default: no peer is slow.
 	Slow func(cluster.PeerID) bool
 
+	Links Links // required if any member goes on standby
+
 	// OnChange is called after hints have changed. Calls never overlap, and one call may cover several changes.
 	OnChange func()
 
@@ -72,6 +75,8 @@ type Gossip struct {
 	transport *transport
 	changed   chan struct{} // capacity 1
 	urgent    chan struct{} // capacity 1: send the report now
+	switched  chan struct{} // capacity 1: standby has changed
+	owed      chan struct{} // capacity 1: call startCheckIns now
 	returning atomic.Bool
 
 	// guards the fields below; never call memberlist under it, because memberlist calls back under its own lock
@@ -81,6 +86,9 @@ type Gossip struct {
 	reported time.Time // when report was set
 	fresh    bool      // report has not been sent yet
 	heard    map[cluster.PeerID]*heard
+	standby  bool
+	leaving  bool             // it is leaving the group for a standby, which may be over already
+	losses   []cluster.PeerID // deaths that the peers on standby have yet to learn of
 }
 
 // New returns a Gossip that owns o.Packets. The caller must call Run or Close on it.
@@ -105,6 +113,7 @@ func New(o Options) (*Gossip, error) {
 	}
 	g := &Gossip{
 		o: o, changed: make(chan struct{}, 1), urgent: make(chan struct{}, 1), heard: map[cluster.PeerID]*heard{},
+		switched: make(chan struct{}, 1), owed: make(chan struct{}, 1),
 	}
 	g.transport = newTransport(o.Self, o.Packets, g.addrs, g.dial)
 	g.transport.link, g.transport.slow = o.Link, o.Slow
@@ -130,6 +139,11 @@ func (g *Gossip) Close() { g.transport.Shutdown() }
 // Accept takes over a gossip stream that a member opened. It never blocks; it closes a stream that memberlist cannot
 // take.
 func (g *Gossip) Accept(conn net.Conn, from cluster.PeerID) {
+	if g.OnStandby(g.o.Self) { // that member does not know it
+		g.edit(from, func(h *heard) { h.owed = true })
+		conn.Close()
+		return
+	}
 	if g.o.Slow(from) {
 		conn = patientConn{conn, time.Now().Add(streamWithin * latency.StretchMax)}
 	}
@@ -147,34 +161,29 @@ func (g *Gossip) Receive(from cluster.PeerID, packet []byte) {
 func (g *Gossip) Run(ctx context.Context) error {
 	defer g.Close()
 	g.transport.start(ctx)
-	list, err := memberlist.Create(g.config())
-	if err != nil {
-		return fault.Because("gossip", fault.Other, err)
-	}
-	defer list.Shutdown()
-	g.mu.Lock()
-	g.list = list
-	g.mu.Unlock()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { g.announce(ctx, list) })
-	wg.Go(func() { g.rejoin(ctx) })
-	g.notify(ctx)
-	if !g.returning.Load() {
-		list.Leave(2 * g.o.Probe) // tells the others to stop probing; after an error some may still wait for this peer
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	wg.Go(func() { g.notify(ctx) })
+	for {
+		if err := g.stayInGroup(ctx, &wg); err != nil || !g.awaitStandby(ctx, false) {
+			return err
+		}
+		g.transport.drain()
 	}
-	return nil
 }
 
 // Returning makes Run end without telling the others, because this peer's next daemon follows at once.
 func (g *Gossip) Returning() { g.returning.Store(true) }
 
-func (g *Gossip) config() *memberlist.Config {
+func (g *Gossip) config(s *stay) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
 	c.Name = g.o.Self.String()
-	c.Transport = g.transport
+	c.Transport = s
 	c.SecretKey = g.o.Key
-	c.Delegate, c.Events, c.Alive, c.Ping = delegate{g}, delegate{g}, delegate{g}, delegate{g}
+	d := delegate{g, s}
+	c.Delegate, c.Events, c.Alive, c.Ping = d, d, d, d
 	c.ProbeInterval, c.ProbeTimeout = g.o.Probe, g.o.Probe*3/5
 	c.SuspicionMult, c.SuspicionMaxTimeoutMult = 4, 2 // dead after 4 to 8 probes without an answer
 	c.AwarenessMaxMultiplier = 4
@@ -198,6 +207,9 @@ func (g *Gossip) SetReport(r Report) {
 	if old := g.report; r.NoLeader != old.NoLeader || r.Stalled != old.Stalled || r.Surveying != old.Surveying ||
 		(r.Bad > 0) != (old.Bad > 0) || r.DiskTrouble != old.DiskTrouble {
 		clock.Wake(g.urgent)
+	}
+	if g.standby && !r.alike(g.report) {
+		g.checkInWithAllLocked()
 	}
 	if r != g.report && !(r.near(g.report) && time.Since(g.reported) < driftRounds*g.o.Refresh) {
 		g.report, g.fresh, g.reported = r, true, time.Now()
@@ -268,6 +280,8 @@ func (g *Gossip) rejoin(ctx context.Context) {
 // joinsAtOnce is the number of members that rejoin first tries at once: a machine that is off takes two seconds.
 const joinsAtOnce = 8
 
+func (g *Gossip) isMember(id cluster.PeerID) bool { return slices.Contains(g.o.Members(), id) }
+
 // lost returns the members that do not answer.
 func (g *Gossip) lost() []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(g.o.Members()), func(id cluster.PeerID) bool {
@@ -275,8 +289,10 @@ func (g *Gossip) lost() []cluster.PeerID {
 	})
 }
 
-// notify calls OnChange and looks for new suspect peers, until ctx ends.
+// notify calls OnChange, looks for new suspect peers and starts check-ins, until ctx ends.
 func (g *Gossip) notify(ctx context.Context) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
 	tick := clock.NewTicker(ctx, g.o.Probe)
 	defer tick.Stop()
 	for {
@@ -285,6 +301,9 @@ func (g *Gossip) notify(ctx context.Context) {
 			return
 		case <-tick.C:
 			g.suspect()
+			g.startCheckIns(ctx, &calls)
+		case <-g.owed:
+			g.startCheckIns(ctx, &calls)
 		case <-g.changed:
 			g.o.OnChange()
 		}

@@ -3,6 +3,7 @@ package gossip
 import (
 	"time"
 
+	"dfs/net/clock"
 	"dfs/net/cluster"
 )
 
@@ -20,6 +21,11 @@ type heard struct {
 	rtt      time.Duration
 	report   Report
 	reports  uint64
+
+	standby bool // it said so at its last check-in
+	direct  bool // check-ins watch it instead of the group, and the last one has succeeded
+	owed    bool // a check-in is due at once
+	calling bool // a check-in is in progress
 }
 
 // Hints returns a hint for every member, this one included.
@@ -43,7 +49,7 @@ func (g *Gossip) Hints() map[cluster.PeerID]Hint {
 
 func (h *heard) seen() cluster.State {
 	switch {
-	case h.slow:
+	case h.slow, h.direct:
 		return cluster.Alive
 	case !h.up:
 		return cluster.Dead
@@ -67,28 +73,50 @@ func (g *Gossip) alive(id cluster.PeerID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	h := g.heard[id]
-	return h != nil && h.up
+	return h != nil && (h.up || h.standby)
 }
 
 // note records whether a peer is up, and its report.
 func (g *Gossip) note(id cluster.PeerID, up bool, meta []byte) {
 	report, err := decodeReport(meta)
-	now := time.Now()
+	g.edit(id, func(h *heard) {
+		if h.up != up {
+			h.up, h.answered, h.suspect = up, time.Now(), false
+			switch {
+			case up && h.standby: // it has restarted, or the news is old
+				h.owed = true
+			case up:
+				h.direct = h.direct && g.standby
+			case !h.standby && id != g.o.Self:
+				h.direct, g.losses = false, append(g.losses, id)
+			}
+		}
+		if err == nil && (up || !h.direct) {
+			h.setReport(report)
+		}
+	})
+}
+
+// edit changes the hints about a peer, under mu.
+func (g *Gossip) edit(id cluster.PeerID, change func(*heard)) {
 	g.mu.Lock()
+	defer g.mu.Unlock()
 	h := g.heard[id]
 	if h == nil {
 		h = &heard{}
 		g.heard[id] = h
 	}
-	if h.up != up {
-		h.update(now, func() { h.up, h.answered, h.suspect = up, now, false })
+	h.update(time.Now(), func() { change(h) })
+	if g.change(); h.owed || len(g.losses) > 0 {
+		clock.Wake(g.owed)
 	}
-	if err == nil && report != h.report {
-		h.report = report
+}
+
+func (h *heard) setReport(r Report) {
+	if r != h.report {
+		h.report = r
 		h.reports++
 	}
-	g.mu.Unlock()
-	g.change()
 }
 
 // pong records an answer of a peer, and the round-trip time if that was measured.

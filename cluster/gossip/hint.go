@@ -47,15 +47,19 @@ type Report struct {
 	Waits cluster.Waits
 }
 
+// alike reports whether two reports differ only in load and free space.
+func (r Report) alike(old Report) bool {
+	r.Free, r.Capacity, r.Reserve, r.Load = old.Free, old.Capacity, old.Reserve, old.Load
+	r.Work.Busy, r.Work.Memory = old.Work.Busy, old.Work.Memory
+	return r == old
+}
+
 // near reports whether two reports differ only in load and free space, and by little.
 func (r Report) near(old Report) bool {
 	bytes := func(a, b int64) bool { return max(a, b)-min(a, b) <= min(a, b)/200 }
 	load := func(a, b float64) bool { return max(a, b)-min(a, b) <= 0.05 }
-	same := r
-	same.Free, same.Capacity, same.Reserve, same.Load = old.Free, old.Capacity, old.Reserve, old.Load
-	same.Work.Busy, same.Work.Memory = old.Work.Busy, old.Work.Memory
 	room := func(r Report) int64 { return r.Capacity - r.Reserve - r.Stored }
-	return same == old && bytes(r.Free, old.Free) && bytes(room(r), room(old)) &&
+	return r.alike(old) && bytes(r.Free, old.Free) && bytes(room(r), room(old)) &&
 		bytes(int64(r.Work.Memory), int64(old.Work.Memory)) && load(r.Load, old.Load) &&
 		load(float64(r.Work.Busy)/1000, float64(old.Work.Busy)/1000)
 }

@@ -114,10 +114,11 @@ func (t *transport) accept(conn net.Conn) {
 
 func (t *transport) closed() bool { return clock.Closed(t.done) }
 
-// drain closes the streams that memberlist has not taken.
+// drain closes the streams and drops the packets that memberlist has not taken.
 func (t *transport) drain() {
 	for {
 		select {
+		case <-t.in:
 		case conn := <-t.streams:
 			conn.Close()
 		default:

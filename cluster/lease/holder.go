@@ -44,6 +44,7 @@ type Holder struct {
 	abstains                bool // see Abstain
 	waking                  bool // this lease follows a rest
 	batches                 bool // see WantBatches
+	standby, eager          bool // see SetStandby
 }
 
 // NewHolder returns a Joining holder. Leases are numbered upwards. The first number is given, and must be above every
@@ -81,7 +82,7 @@ func (h *Holder) Abstain(on bool) { h.abstains = on }
 // LeaderChanged makes the next Report due at once: a new leader waits for a report from every member. Grants that
 // are still on their way no longer count, because the new leader relies on that report.
 func (h *Holder) LeaderChanged() {
-	h.lastRenewal, h.dirty, h.prepared = -RestReport, true, 0
+	h.lastRenewal, h.dirty, h.prepared = -StandbyReport, true, 0
 	clear(h.sent)
 }
 
@@ -114,7 +115,7 @@ func (h *Holder) Report(now time.Duration) (Report, bool) {
 		return Report{}, false
 	}
 	h.lastReport, h.dirty, h.mustReport, h.renewEarly = now, false, false, false
-	r := Report{Seen: h.seen, Note: h.note, Batches: h.batches}
+	r := Report{Seen: h.seen, Note: h.note, Batches: h.batches, Standby: h.standby, Eager: h.eager}
 	h.note = nil
 	if !leases {
 		if renew {

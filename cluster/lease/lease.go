@@ -152,6 +152,8 @@ type Report struct {
 	Seen    Seen   // changes that its kernel has acknowledged
 	Note    []byte // extra data for the leader, which this package does not read; empty: no change
 	Batches bool   // the peer rests, and needs the log only in batches; only from level.Safety on
+	Standby bool   // with Batches: it reports only every StandbyReport; only from level.Programs on
+	Eager   bool   // with Standby: it still needs each change within RestReport
 }
 
 // Grant answers a renewal.
@@ -200,6 +202,9 @@ func (m *Report) fields(f *wire.Fields) {
 	wire.Bytes(f, &m.Note, noteMax)
 	if f.More(m.Batches) {
 		wire.Bools(f, &m.Batches)
+		if f.More(m.Standby) {
+			wire.Bools(f, &m.Standby, &m.Eager)
+		}
 	}
 }
 

@@ -249,7 +249,8 @@ func TestMessagesRoundTrip(t *testing.T) {
 func TestDecodeSkipsLaterFields(t *testing.T) {
 	seen := Seen{5, []uint64{7}}
 	for _, m := range []struct{ sent, got wire.Message }{
-		{&Report{Lease: 3, Seq: 9, Holding: true, Seen: seen, Note: []byte("n"), Batches: true}, &Report{}},
+		{&Report{Lease: 3, Seq: 9, Holding: true, Seen: seen, Note: []byte("n"), Batches: true,
+			Standby: true, Eager: true}, &Report{}},
 		{&Grant{Lease: 3, Seq: 9, Refused: true, Released: seen, Extra: Length}, &Grant{}},
 		{&Release{seen}, &Release{}},
 		{&Prepared{Lease: 3, Index: 9, Term: 2}, &Prepared{}},

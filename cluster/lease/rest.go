@@ -2,8 +2,11 @@ package lease
 
 import "time"
 
-// RestReport is the time between two reports of a peer that rests.
-const RestReport = time.Second
+// The time between two reports of a peer that rests, and of one on standby.
+const (
+	RestReport    = time.Second
+	StandbyReport = 15 * time.Second
+)
 
 // Rest gives up a held lease until Rejoin. The mount must have stopped its answers and dropped every cache. Its reports
 // are then those of a peer without a mount, so no change waits for it.
@@ -31,11 +34,20 @@ func (h *Holder) WantBatches(on bool) {
 	h.batches = on
 }
 
+// SetStandby sets Report.Standby and Report.Eager. A change is reported at once.
+func (h *Holder) SetStandby(on, eager bool) {
+	h.mustReport = h.mustReport || on != h.standby || eager != h.eager
+	h.standby, h.eager = on, eager
+}
+
 // Unused reports whether no mount has a lease or asks for one.
 func (t *Table) Unused() bool { return t.ready && len(t.holders) == 0 && len(t.renewals) == 0 }
 
 // period returns the time between two regular reports.
 func (h *Holder) period() time.Duration {
+	if h.standby {
+		return StandbyReport
+	}
 	if h.state == Resting || h.batches {
 		return RestReport
 	}

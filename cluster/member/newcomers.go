@@ -44,7 +44,7 @@ func (in *Introductions) Run(ctx context.Context) error {
 	tick := clock.NewTicker(ctx, newcomersEvery)
 	defer tick.Stop()
 	for {
-		if from, ok := in.peerToAsk(); ok {
+		if from, ok := in.peerToAsk(); ok && !clock.OnStandby(ctx) { // a standby ends when the leader is lost
 			call, cancel := context.WithTimeout(ctx, newcomersWithin)
 			ask, reply := roster.JoinedSince{Index: in.State.Machine.Applied()}, roster.Newcomers{}
 			if err := in.Net.Call(call, from, &ask, &reply); err == nil {

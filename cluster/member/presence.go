@@ -184,6 +184,13 @@ func (p *Presence) trouble(free int64) string {
 // Heard updates the roster from the newest reports.
 func (p *Presence) Heard() { p.hint(p.own()) }
 
+// Refresh renews the hints that are old because of a standby.
+func (p *Presence) Refresh(ctx context.Context) {
+	if p.Gossip.Refresh(ctx) {
+		p.Heard()
+	}
+}
+
 // hint updates the roster from the newest reports, and from this peer's own condition.
 func (p *Presence) hint(own roster.Hints) {
 	all := map[cluster.PeerID]roster.Hints{}

@@ -18,7 +18,7 @@ const (
 	batchEntries = 64
 	batchBytes   = 256 << 10
 	// batchVoters is the least number of voters for batches. With fewer, the learners have the only other copies of
-	// the log.
+	// the log, and only those on standby get batches.
 	batchVoters = 3
 	// wakeGap replaces the least time between two lease rounds while a mount wakes.
 	wakeGap = 2 * time.Millisecond
@@ -39,14 +39,19 @@ type sleeper struct {
 	beaten   time.Duration // its last heartbeat
 	told     uint64        // it was sent the entries up to this index, and their commit
 	reads    uint64        // the index of its newest read
+
+	standby, eager bool          // see lease.Report
+	seen           uint64        // it has reported on the entries up to this index
+	asked          uint64        // see AskForReports
+	askedAt        time.Duration // since then seen is below asked
 }
 
 // noteRest records at the leader whether a peer rests.
 func (c *Core) noteRest(from cluster.PeerID, r lease.Report) {
 	id := from.Raft()
 	s := c.sleepers.all[id]
-	if s != nil && s.batches && !r.Batches {
-		c.heard[id] = c.now // its last heartbeat may be a second old
+	if s != nil && (s.batches && !r.Batches || s.standby && !r.Standby) {
+		c.heard[id] = c.now // its last heartbeat may be old
 		c.out.Send = append(c.out.Send, c.takeDelayed(from, nil)...)
 	}
 	switch {
@@ -61,6 +66,7 @@ func (c *Core) noteRest(from cluster.PeerID, r lease.Report) {
 		c.sleepers.all[id] = s
 	}
 	s.reported, s.batches = c.now, r.Batches
+	s.standby, s.eager, s.seen = r.Standby, r.Eager, r.Seen.Prefix
 }
 
 // rouse makes the leader serve a resting peer like any other for a while, because that peer waits for something.
@@ -75,7 +81,8 @@ func (c *Core) rouse(id cluster.PeerID) {
 // must know at each moment which peers answer.
 func (c *Core) dormant(id uint64) *sleeper {
 	s := c.sleepers.all[id]
-	if s == nil || !s.batches || c.change != nil || c.now-s.reported >= restSilence || !c.learns(id) {
+	if s == nil || !s.batches || c.change != nil || !c.learns(id) ||
+		c.now-s.reported >= restSilence+extraSilence(s.standby) {
 		return nil
 	}
 	return s
@@ -89,7 +96,8 @@ func (c *Core) patient(id uint64) bool {
 
 // batched reports whether a peer's entries are delayed, too.
 func (c *Core) batched(id uint64) bool {
-	return c.patient(id) && c.dormant(id) != nil && len(c.conf.state.GetVoters()) >= batchVoters
+	s := c.dormant(id)
+	return s != nil && c.patient(id) && (len(c.conf.state.GetVoters()) >= batchVoters || s.standby && c.logHasCopy())
 }
 
 // noteUrgent finds the urgent ones among the leader's new entries.
@@ -117,8 +125,12 @@ func (c *Core) sendToSleeper(to cluster.PeerID, m *pb.Message) (done bool) {
 	}
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
-		if c.dormant(m.GetTo()) != nil && c.now >= s.prompt && c.now-s.beaten < lease.RestReport-Tick {
+		dormant := c.dormant(m.GetTo()) != nil
+		if dormant && c.now >= s.prompt && c.now-s.beaten < c.beatFor(s)-Tick {
 			return true
+		}
+		if dormant && s.standby { // the answer to its next report may be a whole period later
+			c.delayedFor(to).release = &lease.Release{Released: c.holder.Released()}
 		}
 		s.beaten = c.now
 	case pb.MsgReadIndexResp:

@@ -39,7 +39,7 @@ func (c *Core) delayedFor(to cluster.PeerID) *delayed {
 	n := slices.IndexFunc(c.delayed, func(w *delayed) bool { return w.to == to })
 	if n < 0 {
 		n = len(c.delayed)
-		c.delayed = append(c.delayed, &delayed{to: to, due: c.now + lease.RestReport})
+		c.delayed = append(c.delayed, &delayed{to: to, due: c.now + c.holdFor(to.Raft())})
 	}
 	w := c.delayed[n]
 	if !c.patient(to.Raft()) {

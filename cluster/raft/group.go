@@ -83,6 +83,7 @@ type Options struct {
 	OnLease      func(until time.Duration) // 0: the lease is lost; drop every cache, then call Rejoin
 	OnLeader     func(term uint64, leading bool)
 	OnNote       func(from cluster.PeerID, note []byte) // on the leader
+	OnStandby    func(on bool)                          // see standby.go
 	OnLapse      func()                                 // on the leader: some peer has certainly lost its lease
 }
 
@@ -144,6 +145,7 @@ type Group struct {
 	until    time.Duration
 	term     uint64
 	leading  bool
+	standby  bool
 
 	mu     sync.Mutex
 	status Status

@@ -322,6 +322,10 @@ func (g *Group) tellHooks() {
 		}
 	}
 	g.state, g.until = state, until
+	if on := g.core.Standby(); on != g.standby && g.o.OnStandby != nil {
+		g.standby = on
+		g.o.OnStandby(on)
+	}
 	if g.core.term != g.term || g.core.leading != g.leading {
 		g.term, g.leading = g.core.term, g.core.leading
 		if g.core.leader.IsZero() {

@@ -28,6 +28,10 @@ type Rests interface {
 	Urgent(body []byte) bool
 	// Unmounted returns how long after its start a peer without a mount rests.
 	Unmounted() time.Duration
+	// Standby reports whether this peer may go on standby, and whether it sets lease.Report.Eager then.
+	Standby() (may, eager bool)
+	// StandbyAfter returns how long a resting peer must have been without proposals and commands before its standby.
+	StandbyAfter() time.Duration
 }
 
 // rest is the part of a Core that lets this peer rest.
@@ -37,6 +41,8 @@ type rest struct {
 	attended int           // callers that need every entry at once
 	resigned bool
 	batches  bool // this peer asks for the log in batches
+	standby  bool
+	needed   time.Duration // the last time at which a standby was ruled out
 
 	beaten  time.Duration // when the leader's last heartbeat arrived
 	dozed   time.Duration // the last call of Doze
@@ -119,6 +125,7 @@ func (c *Core) watchRest() {
 	}
 	c.rest.batches = resting && c.rest.attended == 0 && c.o.Rests != nil && c.o.Rests.Batches()
 	c.holder.WantBatches(c.rest.batches)
+	c.watchStandby()
 }
 
 // inTouch reports whether the leader answers this peer's reports, and this peer can follow its log.
@@ -126,7 +133,7 @@ func (c *Core) inTouch() bool {
 	if c.leader.IsZero() || c.installing() || c.o.Stalls != nil && c.o.Stalls.LogStalled() {
 		return false
 	}
-	return c.leading || c.now-c.rest.answered < c.stretch(restSilence)
+	return c.leading || c.now-c.rest.answered < c.restLimit(c.rest.standby)
 }
 
 // learns reports whether a peer is a member without a vote.
@@ -163,5 +170,8 @@ func (g *Group) Attend(catchUp func() error) (end func()) {
 // rests reports whether a peer has just told this leader that it needs no lease.
 func (c *Core) rests(id cluster.PeerID) bool {
 	s := c.sleepers.all[id.Raft()]
-	return s != nil && c.now-s.reported < c.stretch(restSilence)
+	if s == nil || s.seen < s.asked && c.now-max(s.askedAt, s.reported) >= c.restLimit(false) {
+		return false
+	}
+	return c.now-s.reported < c.restLimit(s.standby)
 }

@@ -16,18 +16,20 @@ import (
 )
 
 // simRests makes proposals urgent whose bodies end with 00.
-type simRests struct{}
+type simRests struct{ standby, eager bool }
 
-func (simRests) Batches() bool            { return true }
-func (simRests) Urgent(body []byte) bool  { return strings.HasSuffix(string(body), "00") }
-func (simRests) Unmounted() time.Duration { return 0 }
+func (simRests) Batches() bool                { return true }
+func (simRests) Urgent(body []byte) bool      { return strings.HasSuffix(string(body), "00") }
+func (simRests) Unmounted() time.Duration     { return 0 }
+func (r simRests) Standby() (may, eager bool) { return r.standby, r.eager }
+func (simRests) StandbyAfter() time.Duration  { return 0 }
 
 // newRestingSim returns a simulation of five replicas that may rest.
 func newRestingSim(t *testing.T, seed uint64) *sim {
 	cryptotest.SetGlobalRandom(t, seed)
 	s := &sim{t: t, told: map[string]uint64{}}
 	s.Cluster = rafttest.New(rand.New(rand.NewPCG(seed, 99)), s.failf)
-	s.Rests = simRests{}
+	s.Rests = &simRests{}
 	for n := range 5 {
 		r := &simReplica{s: s, machine: newJournal(), kept: newJournal()}
 		r.Replica = s.Add(peerID(n), r)
@@ -39,13 +41,17 @@ func newRestingSim(t *testing.T, seed uint64) *sim {
 
 // TestSimulationWithRests is TestSimulation with mounts that rest and wake.
 func TestSimulationWithRests(t *testing.T) {
-	batched := 0
+	batched, standby := 0, 0
 	for i := range max(*simRuns/12, 1) {
 		seed := *simSeed + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newRestingSim(t, seed)
+			s.Rests.(*simRests).standby = true
 			var disturb func()
 			disturb = func() {
+				if s.Rand.IntN(10) == 0 {
+					*s.Rests.(*simRests) = simRests{standby: s.Rand.IntN(4) > 0, eager: s.Rand.IntN(3) == 0}
+				}
 				for _, r := range s.all {
 					switch {
 					case r.Core == nil:
@@ -57,6 +63,9 @@ func TestSimulationWithRests(t *testing.T) {
 					if r.Core != nil && r.Core.Pause() == lease.RestReport {
 						batched++
 					}
+					if r.Core != nil && r.Core.Standby() {
+						standby++
+					}
 				}
 				if !s.Quiet {
 					s.After(s.Between(0, 400*time.Millisecond), disturb)
@@ -66,8 +75,8 @@ func TestSimulationWithRests(t *testing.T) {
 			s.run()
 		})
 	}
-	if batched == 0 {
-		t.Error("no learner has rested")
+	if batched == 0 || standby == 0 {
+		t.Errorf("learners were found resting %d times, and on standby %d times", batched, standby)
 	}
 }
 
@@ -196,5 +205,28 @@ func TestRestingLearnerIsCutOff(t *testing.T) {
 	s.Net.Heal()
 	if s.Until(s.Now + time.Second); learner.state() != lease.Held {
 		t.Fatalf("the learner is %v", learner.state())
+	}
+}
+
+// A learner on standby gets an entry late, unless there is a reason. Then a lost message is repeated, too.
+func TestLearnerOnStandby(t *testing.T) {
+	for _, reason := range []string{"none", "eager", "asked", "urgent00"} {
+		s, leader, learner := restingLearner(t)
+		*s.Rests.(*simRests) = simRests{standby: true, eager: reason == "eager"}
+		s.Until(s.Now + 3*lease.StandbyReport + 3*time.Second)
+		s.Net.Cut(leader.ID, learner.ID)
+		index := leader.commit(reason)
+		if reason == "asked" {
+			leader.After(0, func() { leader.Core.AskForReports(leader.Clock(), index) })
+		}
+		s.Until(s.Now + time.Second/2)
+		s.Net.Heal()
+		if s.Until(s.Now + 3*time.Second); (learner.Through == index) != (reason != "none") {
+			t.Errorf("%s: it has applied %d of %d", reason, learner.Through, index)
+		}
+		s.Until(s.Now + lease.StandbyReport)
+		if m := leader.seenBy(learner); learner.Through != index || !learner.Core.Standby() || !m.Recent || !m.Rests {
+			t.Errorf("%s: the leader knows %+v, and the learner is %v", reason, m, learner.state())
+		}
 	}
 }

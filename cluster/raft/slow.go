@@ -54,8 +54,8 @@ func (c *Core) stretch(limit time.Duration) time.Duration {
 func (c *Core) answers(id uint64) bool {
 	at, ok := c.heard[id]
 	limit := electionTicks * Tick
-	if c.dormant(id) != nil {
-		limit = restSilence
+	if s := c.dormant(id); s != nil {
+		limit, at = restSilence, at+extraSilence(s.standby)
 	}
 	return ok && c.now-at < latency.Stretch(limit, c.delayOf(c.names[id]))
 }

@@ -38,7 +38,14 @@ type restState struct {
 	phase restPhase
 	used  bool          // there was a request after the time "since"
 	since time.Duration // the mount has been unused since about then
+
+	// A program can work on the cached pages of a mapped file without any request, and must fetch them again after each
+	// attempt to rest. So the wait of a mount with open files doubles whenever a request follows an attempt closely.
+	tried   time.Duration // when the cache was last emptied while files were open; 0: a request has followed
+	doubled int           // only Run uses it
 }
+
+const doubledMax = 5 // see restState.doubled
 
 // use notes a request. It ends a rest. The caller holds mu.
 func (d *Driver) use() {
@@ -47,6 +54,22 @@ func (d *Driver) use() {
 		d.endRest(called)
 		d.lostAt += d.o.Stretch(lease.Length) // a mount in use would have had its lease for so long
 		d.wakeRun()
+	}
+}
+
+// Use notes a use of the mount that reads no metadata. It ends a rest, and reports whether the lease is still missing.
+func (d *Driver) Use() (waking bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.use()
+	return d.rest.phase > asleep
+}
+
+// Wake must precede a write or a lock through an open file. After a rest it waits for the lease, without which the
+// kernel would not be told to drop the written pages. The caller applies the rules for a mount that is cut off.
+func (d *Driver) Wake(ctx context.Context) {
+	if d.Use() {
+		_ = d.Ready(ctx)
 	}
 }
 
@@ -83,6 +106,9 @@ func (d *Driver) Waking() bool {
 
 // watchUse begins to empty the kernel's cache when the mount has been unused for long.
 func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
+	if d.rest.doubled > 0 && !d.anyOpen() {
+		d.rest.doubled = 0
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r, now := &d.rest, d.o.Now()
@@ -91,22 +117,35 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 	}
 	if r.used || d.early {
 		r.used, r.since = false, now
+		if r.tried != 0 && now-r.tried < d.o.RestAfter/5 {
+			r.doubled = min(r.doubled+1, doubledMax)
+		} else if r.tried != 0 {
+			r.doubled = 0
+		}
+		r.tried = 0
 	}
-	if now-r.since < d.o.RestAfter || !d.mayRest(now) {
+	if now-r.since < d.o.RestAfter<<r.doubled || !d.mayRest(now) {
 		return
 	}
 	r.phase = emptying
 	k := d.kernel
 	senders.Go(func() {
-		ok := d.o.Unused(ctx) && d.empty(ctx, k)
+		unused := d.o.Unused(ctx)
+		open := unused && d.anyOpen()
+		ok := unused && d.empty(ctx, k)
 		d.mu.Lock()
 		defer d.mu.Unlock()
+		if open {
+			r.tried = d.o.Now()
+		}
 		if r.used = r.used || !ok; r.phase == emptying {
 			r.phase = emptied
 			d.wakeRun()
 		}
 	})
 }
+
+func (d *Driver) anyOpen() bool { return d.o.Open != nil && len(d.o.Open()) > 0 }
 
 // mayRest reports whether the mount has a lease, and nothing is on its way to the kernel. The caller holds mu.
 func (d *Driver) mayRest(now time.Duration) bool {

@@ -16,14 +16,14 @@ import (
 // restBench is a bench whose mount may rest. Its kernel knows fileF.
 type restBench struct {
 	*bench
-	rests atomic.Int32
-	open  atomic.Bool // a program has a file open
+	rests  atomic.Int32
+	locked atomic.Bool // a program has a lock
 }
 
 func driveRests(t *testing.T, o Options, test func(*restBench)) {
 	b := &restBench{}
 	o.Rest = func() { b.rests.Add(1) }
-	o.Unused = func(context.Context) bool { return !b.open.Load() }
+	o.Unused = func(context.Context) bool { return !b.locked.Load() }
 	drive(t, o, true, func(plain *bench) {
 		b.bench, plain.k.knows = plain, []meta.Ino{fileF}
 		b.lease(24 * time.Hour)
@@ -68,15 +68,15 @@ func TestUnusedMountRestsAndWakes(t *testing.T) {
 	})
 }
 
-func TestOpenFilePreventsRest(t *testing.T) {
+func TestLockPreventsRest(t *testing.T) {
 	driveRests(t, Options{RestAfter: time.Minute}, func(b *restBench) {
-		b.open.Store(true)
-		b.pass(150*time.Second, false, "a file is open")
+		b.locked.Store(true)
+		b.pass(150*time.Second, false, "a file is locked")
 		if told := b.k.heard(); len(told) > 0 {
 			t.Fatalf("the kernel was told %q", told)
 		}
-		b.open.Store(false)
-		b.pass(time.Minute, true, "the file is closed")
+		b.locked.Store(false)
+		b.pass(time.Minute, true, "the lock has ended")
 	})
 }
 
@@ -117,4 +117,21 @@ func TestRestingMountIsCutOff(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A program that works on a mapped file asks for its pages right after each rest.
+func TestBusyMapMakesRestsRarer(t *testing.T) {
+	driveRests(t, Options{RestAfter: time.Minute, Open: func() []meta.Ino { return []meta.Ino{fileF} }},
+		func(b *restBench) {
+			for _, minutes := range []time.Duration{1, 2, 4, 1} {
+				b.pass(minutes*time.Minute-time.Second, false, "it is too early")
+				if b.pass(2*time.Second, true, "there was no request"); minutes == 4 {
+					b.pass(time.Minute, true, "the program is idle")
+				}
+				ch := b.ask(Attr(fileF), 0)
+				b.pending(ch, "there is no lease")
+				b.lease(time.Hour)
+				b.got(ch)
+			}
+		})
 }

@@ -102,6 +102,7 @@ type Coherence interface {
 	Ready(ctx context.Context) error
 	LeaseUntil() (until time.Duration, ok bool)
 	Lease() uint64
+	Wake(ctx context.Context)
 	// InvalidateAttrs makes the kernel drop an inode's attributes, including those in replies that are on their way.
 	InvalidateAttrs(ino meta.Ino)
 	// ForgetAll makes the kernel drop all names and attributes.

@@ -88,6 +88,9 @@ func (m *Manager) Hold(exclusive bool, dirs ...meta.Ino) (end func()) {
 // Lease implements the method of coherence.Driver.
 func (m *Manager) Lease() uint64 { return m.coh.Lease() }
 
+// Wake implements vfs.Coherence.
+func (m *Manager) Wake(ctx context.Context) { m.coh.Wake(ctx) }
+
 // InvalidateAttrs implements the method of coherence.Driver.
 func (m *Manager) InvalidateAttrs(ino meta.Ino) { m.coh.InvalidateAttrs(ino) }
 

@@ -2,6 +2,7 @@ package drive
 
 import (
 	"context"
+	"runtime"
 	"time"
 
 	"dfs/cluster/level"
@@ -17,7 +18,8 @@ const (
 // Rests implements raft.Rests.
 type Rests struct {
 	Levels level.Source
-	After  time.Duration // see coherence.Options.RestAfter
+	After  time.Duration            // see coherence.Options.RestAfter
+	May    func() (may, eager bool) // see Standby
 }
 
 var _ raft.Rests = Rests{}
@@ -31,15 +33,33 @@ func (Rests) Urgent(body []byte) bool { return len(body) == 0 || body[0] != stat
 // Unmounted implements raft.Rests.
 func (r Rests) Unmounted() time.Duration { return r.After }
 
+// Standby implements raft.Rests.
+func (r Rests) Standby() (may, eager bool) { return r.May() }
+
+// StandbyAfter implements raft.Rests. A standby's beginning and end cost some messages, so a peer that is polled
+// several times a minute does without.
+func (Rests) StandbyAfter() time.Duration { return 20 * time.Second }
+
 // unused implements coherence.Options.Unused. The mount ends its delegations itself. If the leader ended them, the
 // mount could wake just before that, and answer changes under a delegation that is about to end.
 func (d *Mount) unused(ctx context.Context) bool {
 	if d.FS == nil || !d.Started.Load() || !d.FS.Unused() {
 		return false
 	}
+	if runtime.GOOS != "linux" && len(d.FS.Opened()) > 0 { // programs may watch open directories for changes
+		return false
+	}
 	ctx, cancel := context.WithTimeout(ctx, giveUpWithin)
 	defer cancel()
 	d.FS.FlushAll(ctx)
+	if d.Delegations.GiveUpAll(ctx) {
+		return true
+	}
+	for _, ino := range d.FS.Opened() { // only a recall ends their delegations
+		if d.FS.AnswerRecall(ctx, ino) != nil {
+			return false
+		}
+	}
 	return d.Delegations.GiveUpAll(ctx)
 }
 
@@ -53,6 +73,13 @@ func (d *Mount) Attend(ctx context.Context) (end func()) {
 		}
 		return nil // the caller has gone, which says nothing about the cluster
 	})
+}
+
+// watchRest wakes a resting mount when another mount has removed the last name of one of its open files.
+func (d *Mount) watchRest() {
+	if d.Driver.Resting() && !d.FS.Unused() {
+		d.Driver.Use()
+	}
 }
 
 // watchWaking keeps the requests of a waking mount from failing while it applies a long backlog. No change has waited

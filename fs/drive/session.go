@@ -130,6 +130,7 @@ func (d *Mount) Note(synced, dropped uint64, leaving bool) message.Note {
 func (d *Mount) Watch() {
 	d.Store.Machine.SetFloor(d.Driver.Floor())
 	d.watchMounts()
+	d.watchRest()
 	d.watchWaking()
 	d.watchCutOff()
 }

@@ -25,6 +25,8 @@ type Cluster struct {
 	Reports  func() []PeerReport              // the peers' latest reports in this term
 	Unseen   func() map[cluster.PeerID]uint64 // Absent.Unseen of each member; 0 if it is not absent
 
+	AskForReports func(index uint64) // raft.Group.AskForReports
+
 	Hold   func(context.Context, func() error) (missed []string, err error)         // drive.Flushes.Hold
 	Logged func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) // drive.LogCopies.Await
 }

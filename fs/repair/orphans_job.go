@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"dfs/cluster/job"
@@ -32,7 +33,22 @@ func (j *Jobs) reap(ctx context.Context) (job.Result, error) {
 			absent = append(absent, Absent{Session: s.ID, Unseen: unseen[s.Peer]})
 		}
 	}
-	return job.More, j.rp.ReapOrphans(ctx, reports, ids, absent...)
+	err = j.rp.ReapOrphans(ctx, reports, ids, absent...)
+	held := heldIn(reports, ids)
+	if slices.ContainsFunc(j.rp.orphans, func(ino meta.Ino) bool { return !held[ino] }) {
+		j.c.AskForReports(j.rp.orphansAt) // their room must not wait for peers on standby
+	} else {
+		j.rp.skipOpenOrphans()
+	}
+	return job.More, err
+}
+
+// skipOpenOrphans gives up the noted orphans, which are all open. New ones would have to wait behind them for reports.
+func (rp *Repairer) skipOpenOrphans() {
+	for _, ino := range rp.orphans {
+		rp.unjudged.Add(ino)
+	}
+	rp.orphans = nil
 }
 
 // NewFiles tells the Repairer of each change, so that it learns of new orphans, and which files an absent mount cannot

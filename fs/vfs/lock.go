@@ -61,6 +61,7 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 	if err != nil {
 		return err
 	}
+	f.coh.Wake(ctx)
 	if pending(f.inherited.fresh) {
 		if err := await(ctx, f.inherited.fresh); err != nil {
 			return err

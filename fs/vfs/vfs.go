@@ -129,6 +129,8 @@ type Coherence interface {
 	// Lease returns the number of the current lease. If the number has changed since an answer was read, the kernel
 	// must not cache that answer.
 	Lease() uint64
+	// Wake ends a rest of the mount. Requests through a handle call it, unless they begin with Read.
+	Wake(ctx context.Context)
 }
 
 // Proposer changes the metadata without waiting for the release. A background flush must not wait for the release,

@@ -66,6 +66,7 @@ func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, ki
 	if off != AtEnd {
 		h.overwrites.Store(true)
 	}
+	f.coh.Wake(ctx)
 	if err := f.o.CutOff(); err != nil {
 		return 0, err
 	}

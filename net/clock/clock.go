@@ -6,10 +6,14 @@ import (
 	"time"
 )
 
-// Sleep waits for d. It returns false if ctx ended first.
+// Sleep waits for d. It returns false if ctx ended first. On standby, a wait of a second or more lasts until the
+// following tick.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil
+	}
+	if d >= time.Second && OnStandby(ctx) {
+		d = time.Until(time.Now().Add(d).Truncate(StandbyTick).Add(StandbyTick))
 	}
 	t := time.NewTimer(d)
 	defer t.Stop()

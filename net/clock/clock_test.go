@@ -95,3 +95,20 @@ func TestRestingTickerLeavesOutOddTicks(t *testing.T) {
 		}
 	})
 }
+
+func TestStandbySlowsTickers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s Standby
+		tick := NewTicker(WithStandby(t.Context(), &s), 100*time.Millisecond)
+		defer tick.Stop()
+		s.Set(true)
+		if first := <-tick.C; (<-tick.C).Sub(first) != StandbyTick {
+			t.Error("the ticker is not slow")
+		}
+		time.Sleep(time.Second / 4)
+		now := time.Now()
+		if s.Set(false); !(<-tick.C).Equal(now) || !tick.Slowed() || tick.Slowed() {
+			t.Error("the end of the standby has not caused one late tick at once")
+		}
+	})
+}

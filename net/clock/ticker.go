@@ -14,18 +14,23 @@ type Ticker struct {
 	ticks   chan time.Time
 	every   time.Duration
 	freezer *Freezer // may be nil
+	standby *Standby // may be nil
 
 	mu      sync.Mutex
 	timer   *time.Timer // nil after Stop
 	last    time.Time   // of the last tick, or of the start
 	resting bool
+	slowed  bool // see Slowed
 }
 
 // NewTicker returns a ticker. Like time.Ticker it drops ticks for a slow receiver, and runs until Stop. It obeys the
-// Freezer of ctx.
+// Freezer and the Standby of ctx.
 func NewTicker(ctx context.Context, every time.Duration) *Ticker {
 	t := &Ticker{ticks: make(chan time.Time, 1), every: every, freezer: freezerOf(ctx), last: time.Now()}
-	t.C = t.ticks
+	t.C, t.standby = t.ticks, standbyOf(ctx)
+	if t.standby != nil {
+		t.standby.tickers.Store(t, nil)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.timer = time.AfterFunc(t.leftLocked(), t.tick)
@@ -54,6 +59,19 @@ func (t *Ticker) Rest(resting bool) {
 		return
 	}
 	t.resting = resting
+	t.rearmLocked()
+}
+
+// Slowed reports whether a standby may have delayed a tick since the last call.
+func (t *Ticker) Slowed() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	was := t.slowed
+	t.slowed = t.standby.On()
+	return was
+}
+
+func (t *Ticker) rearmLocked() {
 	if t.timer != nil && t.timer.Stop() { // otherwise tick is about to set the timer
 		t.timer.Reset(t.leftLocked())
 	}
@@ -65,6 +83,9 @@ func (t *Ticker) leftLocked() time.Duration {
 	every, least := t.every, t.every/4
 	if t.resting {
 		every *= 2
+	}
+	if t.standby.On() {
+		every, t.slowed = max(every, StandbyTick), true
 	}
 	return every + least - time.Duration((t.last.UnixNano()+int64(least))%int64(every)) - time.Since(t.last)
 }
@@ -86,6 +107,9 @@ func (t *Ticker) tick() {
 
 // Stop ends the ticks.
 func (t *Ticker) Stop() {
+	if t.standby != nil {
+		t.standby.tickers.Delete(t)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.timer != nil {

@@ -121,12 +121,16 @@ func (d *Discover) Run(ctx context.Context) error {
 	return nil
 }
 
-// every calls fn now and then every Options.Every, until ctx ends.
+// every calls fn now and then every Options.Every, until ctx ends. On standby it does so just often enough for the
+// others to remember this peer.
 func (d *Discover) every(ctx context.Context, fn func()) {
-	tick := time.NewTicker(d.o.Every)
+	tick := clock.NewTicker(ctx, d.o.Every)
 	defer tick.Stop()
-	for {
-		fn()
+	for last := (time.Time{}); ; {
+		if !clock.OnStandby(ctx) || time.Since(last) > forgetAfter/2 {
+			fn()
+			last = time.Now()
+		}
 		if !clock.Await(ctx, tick.C) {
 			return
 		}

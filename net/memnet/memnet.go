@@ -37,12 +37,13 @@ type Host struct {
 	ip   netip.Addr
 	link Link
 
-	side      int
-	up, down  time.Time // until then the link is busy
-	lastPort  uint16
-	listeners map[uint16]*listener
-	sockets   map[uint16]*socket
-	conns     map[*conn]struct{}
+	side            int
+	up, down        time.Time // until then the link is busy
+	bytes, messages int       // sent and received
+	lastPort        uint16
+	listeners       map[uint16]*listener
+	sockets         map[uint16]*socket
+	conns           map[*conn]struct{}
 }
 
 // Add returns a new host on side 0. Its address is of the range for documentation, so there are 254 at most.
@@ -94,7 +95,16 @@ func (h *Host) delay(to *Host) time.Duration { return h.link.Delay + to.link.Del
 
 // transmit reserves both links for some bytes, and returns the time until they have passed.
 func (h *Host) transmit(to *Host, bytes int) time.Duration {
+	h.bytes, h.messages = h.bytes+bytes, h.messages+1
+	to.bytes, to.messages = to.bytes+bytes, to.messages+1
 	return max(h.link.reserve(&h.up, bytes), to.link.reserve(&to.down, bytes))
+}
+
+// Traffic returns the bytes that h has sent and received, with so many bytes of headers for each packet or write.
+func (h *Host) Traffic(headers int) int {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	return h.bytes + h.messages*headers
 }
 
 func (l Link) reserve(busy *time.Time, bytes int) time.Duration {

@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"net"
+	"time"
 )
 
 // Network opens the sockets of one machine. Addresses are HOST:PORT. Tests on a fake clock use net/memnet.
@@ -17,13 +18,18 @@ type System struct{}
 
 var _ Network = System{}
 
+// keepAlive is the silence after which TCP probes a connection. Links are pinged earlier, so they need no such packets.
+const keepAlive = 30 * time.Second
+
 // Dial implements Network.
 func (System) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+	return (&net.Dialer{KeepAlive: keepAlive}).DialContext(ctx, "tcp", addr)
 }
 
 // Listen implements Network.
-func (System) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
+func (System) Listen(addr string) (net.Listener, error) {
+	return (&net.ListenConfig{KeepAlive: keepAlive}).Listen(context.Background(), "tcp", addr)
+}
 
 // ListenPacket implements Network.
 func (System) ListenPacket(addr string) (net.PacketConn, error) { return net.ListenPacket("udp", addr) }

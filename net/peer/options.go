@@ -44,6 +44,10 @@ type Options struct {
 	// block. Default: no peer is doubted.
 	Doubted func(cluster.PeerID) bool
 
+	// Standby reports whether this peer or the given one is on standby. Their link is then pinged only to keep it open,
+	// and while a call waits. It must not block. Default: no peer is.
+	Standby func(cluster.PeerID) bool
+
 	Epoch cluster.Epoch // the cluster's epoch, as this peer knows it
 
 	Limits wire.Limits  // default wire.DefaultLimits
@@ -107,6 +111,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Doubted == nil {
 		o.Doubted = func(cluster.PeerID) bool { return false }
+	}
+	if o.Standby == nil {
+		o.Standby = func(cluster.PeerID) bool { return false }
 	}
 	if o.Members == nil {
 		o.Members = func() []cluster.PeerID { return nil }

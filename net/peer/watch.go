@@ -27,9 +27,13 @@ func (n *Net) watch(ctx context.Context) {
 		links := len(n.links)
 		n.mu.Unlock()
 		now := n.clock()
+		late := time.Duration(now-last) - n.o.Ping
+		if tick.Slowed() {
+			late = max(0, late-clock.StandbyTick)
+		}
 		// After this process itself was stopped, silence proves nothing about the other peers.
-		stopped := time.Duration(now-last) > n.o.Silence/2+n.o.Ping
-		n.measureDelays(now, time.Duration(now-last)-n.o.Ping)
+		stopped := late > n.o.Silence/2
+		n.measureDelays(now, late)
 		last = now
 		n.looked.Store(now)
 		all := stopped || lost // the cause may have broken resting connections, too

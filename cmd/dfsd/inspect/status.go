@@ -30,6 +30,8 @@ import (
 
 // Observer describes this peer and the cluster for people and for monitoring. It changes nothing.
 type Observer struct {
+	RefreshHints func(context.Context) // member.Presence.Refresh
+
 	Name      string // of this peer, until the state names it
 	ID        *identity.Identity
 	Data      *datadir.Dir
@@ -63,7 +65,8 @@ type Observer struct {
 }
 
 // Status implements admin.Node.
-func (o *Observer) Status(context.Context) (admin.Status, error) {
+func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
+	o.RefreshHints(ctx)
 	v := o.Roster.View()
 	g := o.Store.Group.Status()
 	// The hints come before the state, because a peer withdraws lost replicas before it ends its survey.
@@ -249,7 +252,8 @@ func (o *Observer) peerStatus(p cluster.Peer) admin.PeerStatus {
 }
 
 // PeerInfo implements admin.Node.
-func (o *Observer) PeerInfo(_ context.Context, who string) (i admin.PeerInfo, err error) {
+func (o *Observer) PeerInfo(ctx context.Context, who string) (i admin.PeerInfo, err error) {
+	o.RefreshHints(ctx)
 	p, err := o.Roster.Find("peer info", who)
 	if err != nil {
 		return i, err

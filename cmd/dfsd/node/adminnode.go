@@ -54,7 +54,12 @@ var (
 )
 
 // Attend implements admin.Attender.
-func (n *Node) Attend(ctx context.Context) (end func()) { return n.mounted.Attend(ctx) }
+func (n *Node) Attend(ctx context.Context) (end func()) {
+	if n.standby.On() {
+		defer n.presence.Refresh(ctx)
+	}
+	return n.mounted.Attend(ctx)
+}
 
 // Unmount implements admin.Node.
 func (n *Node) Unmount(ctx context.Context) error { return n.mounted.Unmount(ctx) }

@@ -40,6 +40,7 @@ func (l later) followLog(o raft.Options) raft.Options {
 	o.OnReleased = func(s lease.Seen) { n.mounted.Driver.Released(s); n.store.Releases.Open(s) }
 	o.OnLease = func(until time.Duration) { n.mounted.Driver.Leased(until) }
 	o.OnLeader = func(term uint64, leading bool) { n.lead.leads(term, leading) }
+	o.OnStandby = l.setStandby
 	o.OnLapse = func() { n.lead.lapse() }
 	o.OnNote = func(from cluster.PeerID, note []byte) { n.lead.reported(from, note) }
 	return o
@@ -135,4 +136,5 @@ func (l later) recall(ctx context.Context, session uint64, ino meta.Ino) error {
 
 // Gossip announces new reports to the presence, which reads them from it.
 
-func (l later) heard() { l.n.presence.Heard() }
+func (l later) heard()                      { l.n.presence.Heard() }
+func (l later) refresh(ctx context.Context) { l.n.presence.Refresh(ctx) }

@@ -167,6 +167,7 @@ type Node struct {
 	events  *events.List
 	started atomic.Bool // this peer serves
 	leading atomic.Bool
+	standby clock.Standby
 	stage.Exit
 }
 

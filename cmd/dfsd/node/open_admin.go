@@ -46,7 +46,7 @@ func (n *Node) openAdmin() (err error) {
 		Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane, Snapshotter: n.Snapshotter, Pinner: n.Pinner,
 		Rewrites: n.rewrites, Balancer: n.Balancer, Holdings: n.Membership.Holdings, Absences: n.absences,
 		Repairs: n.repairs, Registry: n.Registry, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,
-		Logins: n.Logins,
+		Logins: n.Logins, RefreshHints: later{n}.refresh,
 	}
 	return nil
 }

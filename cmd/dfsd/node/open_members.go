@@ -81,6 +81,7 @@ func (n *Node) openGossip() error {
 		Dial:     n.net.DialGossip,
 		Link:     n.net.SendPacket,
 		Slow:     n.net.Slow,
+		Links:    n.net,
 		OnChange: later{n}.heard,
 		Log:      n.log,
 	})
@@ -93,6 +94,7 @@ func (n *Node) openGossip() error {
 		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Awaits: n.upkeep.Blocks.Awaits, Round: n.round,
 		Trash: n.upkeep.RoomOfTrash,
 	}
+	n.net.Serve(gossip.KindCheckIn, gossip.KindLoss, g.Serve)
 	n.net.OnGossip(g.Accept)
 	n.net.OnPacket(g.Receive)
 	n.net.OnJoin(identity.NewAdmission(identity.AdmissionOptions{

@@ -115,6 +115,7 @@ func (n *Node) logOptions() raft.Options {
 // openGroup opens the log.
 func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 	files, links := n.logOptions(), delays{n.net, m}
+	rests := drive.Rests{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.RestAfter), May: later{n}.mayStandBy}
 	group, err := raft.Open(later{n}.followLog(raft.Options{
 		Self:      files.Self,
 		Cluster:   files.Cluster,
@@ -137,7 +138,7 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 		DiskNearlyFull: n.data.Scarce,
 		Far:            links.far,
 		Delays:         links,
-		Rests:          drive.Rests{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.RestAfter)},
+		Rests:          rests,
 		Lost:           n.ownLog.Lost.Load(),
 		Readmit:        n.ownLog.Ask,
 		Members:        n.roster.Everyone,

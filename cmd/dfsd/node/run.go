@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/statelog"
 	"dfs/cluster/suspend"
 	"dfs/fs/drive"
+	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
@@ -20,7 +21,7 @@ import (
 // the mount is gone, lease and leadership are given up, and everything is closed.
 func (n *Node) Run(ctx context.Context) error {
 	defer n.detach()
-	return n.data.DiskFailed(n.runToEnd(ctx))
+	return n.data.DiskFailed(n.runToEnd(clock.WithStandby(ctx, &n.standby)))
 }
 
 func (n *Node) runToEnd(ctx context.Context) error {

@@ -34,3 +34,6 @@ func (SingleMount) InvalidateAttrs(meta.Ino) {}
 
 // Lease returns 0: the lease never changes.
 func (SingleMount) Lease() uint64 { return 0 }
+
+// Wake does nothing: the mount never rests.
+func (SingleMount) Wake(context.Context) {}

@@ -351,6 +351,7 @@ func (c *client) setattr(ino meta.Ino, n *inode) *applied {
 func (c *client) write(at place) {
 	l := c.begin("write %d/%s", at.dir, at.name)
 	ino := c.open(l, at)
+	l = c.keepOpen(l, ino)
 	n := c.k.inodes[ino]
 	if ino == 0 || n == nil {
 		c.end(l, nil)
@@ -387,6 +388,7 @@ func (c *client) write(at place) {
 func (c *client) read(at place) {
 	l := c.begin("read %d/%s", at.dir, at.name)
 	ino := c.open(l, at)
+	l = c.keepOpen(l, ino)
 	var mine [blocks]*write
 	for b := range blocks {
 		mine[b] = c.floors.local[localKey{c.k.p.n, blockKey{ino, b}}]

@@ -253,9 +253,10 @@ func (p *peer) read(ino meta.Ino) (got page) {
 	return got
 }
 
-// write stores a write until the file is flushed. It never waits.
+// write stores a write until the file is flushed. It waits only after a rest.
 func (p *peer) write(w *write) {
 	p.pass()
+	p.wake()
 	f := p.files[w.ino]
 	if f == nil {
 		f = &file{}

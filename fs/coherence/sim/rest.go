@@ -8,6 +8,7 @@ import (
 
 	"dfs/cluster/lease"
 	"dfs/fs/coherence"
+	"dfs/fs/meta"
 )
 
 // With Options.Rests the programs of a mount pause together, and the mount then rests as in the driver's
@@ -15,6 +16,9 @@ import (
 
 // restAfter lets replies arrive, and the names of an old kernel time out.
 const restAfter = coherence.DeliverySlack + coherence.NameValidity
+
+// pauseWithin is the longest time between two pauses.
+const pauseWithin = 400 * time.Millisecond
 
 // resting is the part of a peer that lets its mount rest.
 type resting struct {
@@ -29,7 +33,7 @@ type resting struct {
 // pauses makes the programs of the mount pause from time to time.
 func (p *peer) pauses() {
 	for s := p.s; !s.stopping; {
-		s.sleep(s.between(50*time.Millisecond, 400*time.Millisecond))
+		s.sleep(s.between(50*time.Millisecond, pauseWithin))
 		d := restAfter + s.between(0, 150*time.Millisecond)
 		if s.chance(3) {
 			d += s.between(0, time.Second)
@@ -56,8 +60,30 @@ func (p *peer) use() {
 	}
 }
 
-// hasOpenFile reports whether a program reads or writes a file, or lists a directory.
-func (p *peer) hasOpenFile() bool {
+// wake is Driver.Wake.
+func (p *peer) wake() {
+	for p.use(); p.s.o.Rests && p.holder.Waking(); p.pass() {
+		p.s.waitFor(&p.look, time.Second)
+	}
+}
+
+// keepOpen sometimes lets a program idle with the file that call l has opened, until a pause of the mount is over. It
+// returns the call that goes on.
+func (c *client) keepOpen(l *call, ino meta.Ino) *call {
+	n := c.k.inodes[ino]
+	if !c.o.Rests || n == nil || !c.chance(20) {
+		return l
+	}
+	n.used++
+	defer func() { n.used-- }()
+	c.end(l, nil)
+	c.sleep(pauseWithin)
+	c.awaitTurn()
+	return c.begin("%s", l.what)
+}
+
+// usesFile reports whether a program reads or writes a file, or lists a directory.
+func (p *peer) usesFile() bool {
 	return len(p.files) > 0 || slices.ContainsFunc(p.s.clients, func(c *client) bool {
 		if c.k.p != p || c.doing == nil {
 			return false
@@ -81,7 +107,7 @@ func (p *peer) watchUse() {
 	if r.looked = now; r.emptying {
 		return
 	}
-	if r.used || frozen || len(p.calls) > 0 || p.hasOpenFile() {
+	if r.used || frozen || len(p.calls) > 0 || p.usesFile() {
 		r.used, r.since = false, now
 	}
 	if now-r.since >= restAfter && p.held && !p.dropping {

@@ -1,0 +1,81 @@
+package gossip
+
+import (
+	"context"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"dfs/net/fault"
+)
+
+// stay is one stay of this peer in memberlist's group. It lends the transport to one Memberlist, whose last goroutines
+// outlive it.
+type stay struct {
+	*transport
+	over atomic.Bool
+}
+
+// Shutdown ends the stay, and leaves the socket open for the next one.
+func (s *stay) Shutdown() error {
+	s.over.Store(true)
+	return nil
+}
+
+func (s *stay) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
+	if s.over.Load() {
+		return time.Now(), nil
+	}
+	return s.transport.WriteToAddress(b, to)
+}
+
+func (s *stay) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	if s.over.Load() {
+		return nil, net.ErrClosed
+	}
+	return s.transport.DialAddressTimeout(to, timeout)
+}
+
+// stayInGroup takes part in memberlist's group until ctx ends or a standby begins. Its goroutines end in wg.
+func (g *Gossip) stayInGroup(ctx context.Context, wg *sync.WaitGroup) error {
+	list, err := memberlist.Create(g.config(&stay{transport: g.transport}))
+	if err != nil {
+		return fault.Because("gossip", fault.Other, err)
+	}
+	g.mu.Lock()
+	g.list = list
+	g.mu.Unlock()
+	inGroup, leave := context.WithCancel(ctx)
+	defer leave()
+	wg.Go(func() { g.announce(inGroup, list) })
+	wg.Go(func() { g.rejoin(inGroup) })
+	standby := g.awaitStandby(ctx, true)
+	if leave(); standby { // otherwise the others would take this peer for dead
+		g.mu.Lock()
+		g.leaving = true
+		g.mu.Unlock()
+		g.checkInWith(ctx, func(h *heard) bool { return h.up || h.slow })
+	}
+	if !g.returning.Load() {
+		list.Leave(2 * g.o.Probe) // tells the others to stop probing; after an error some may still wait for this peer
+	}
+	list.Shutdown()
+	if standby {
+		g.forgetGroup()
+	}
+	return nil
+}
+
+// forgetGroup leaves it to check-ins to watch the peers that the group has watched.
+func (g *Gossip) forgetGroup() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.list, g.leaving = nil, false
+	for _, h := range g.heard {
+		h.owed = h.owed || h.up && !h.direct
+		h.up, h.direct = false, h.direct || h.up
+	}
+}

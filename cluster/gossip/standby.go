@@ -1,0 +1,221 @@
+package gossip
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/latency"
+	"dfs/net/wire"
+)
+
+// A peer on standby leaves memberlist's group, whose pace is the same for all. Instead it checks in with each member
+// now and then: one call exchanges the reports of both. The two regard each other as alive until a check-in fails.
+
+const (
+	checkInEvery = 15 * time.Second
+	checkInLate  = 3 * time.Second // after this further time, the other side calls
+	checkInTries = 2               // the first may only find that an old connection is dead
+)
+
+// Kinds of the messages for Serve. They need level.Programs.
+const (
+	KindCheckIn = wire.KindAdmin + 50
+	KindLoss    = wire.KindAdmin + 51
+)
+
+// Links is the part of the transport that check-ins need; see package peer.
+type Links interface {
+	Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error
+	Send(to cluster.PeerID, ms ...wire.Message)
+	Silent(cluster.PeerID) bool
+}
+
+// SetStandby begins or ends this peer's standby, and tells all members. It does not block.
+func (g *Gossip) SetStandby(on bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.standby = on
+	g.checkInWithAllLocked()
+	clock.Wake(g.switched)
+}
+
+// OnStandby reports whether a member, which may be this one, is on standby.
+func (g *Gossip) OnStandby(id cluster.PeerID) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if id == g.o.Self {
+		return g.standby
+	}
+	h := g.heard[id]
+	return h != nil && h.standby
+}
+
+// awaitStandby waits until this peer's standby is on or off. It returns false if ctx has ended.
+func (g *Gossip) awaitStandby(ctx context.Context, on bool) bool {
+	for g.OnStandby(g.o.Self) != on && clock.Await(ctx, g.switched) {
+	}
+	return ctx.Err() == nil
+}
+
+// Refresh renews the hints that are old because of a standby, and reports whether there were any.
+func (g *Gossip) Refresh(ctx context.Context) bool {
+	return g.checkInWith(ctx, func(h *heard) bool {
+		return h.direct && (h.standby || !h.slow) && time.Since(h.answered) > g.o.Refresh
+	})
+}
+
+// checkInWith checks in with the chosen peers, waits for the results, and reports whether there were any.
+func (g *Gossip) checkInWith(ctx context.Context, chosen func(*heard) bool) (some bool) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for id, h := range g.heard {
+		if id != g.o.Self && chosen(h) {
+			some = true
+			calls.Go(func() { g.checkIn(ctx, id) })
+		}
+	}
+	return some
+}
+
+func (g *Gossip) checkInWithAllLocked() {
+	for _, h := range g.heard {
+		h.owed = h.owed || h.direct
+	}
+	clock.Wake(g.owed)
+}
+
+// startCheckIns starts the check-ins that are due, and passes losses on to the peers on standby.
+func (g *Gossip) startCheckIns(ctx context.Context, calls *sync.WaitGroup) {
+	var watched, sleepers []cluster.PeerID
+	g.mu.Lock()
+	losses := g.losses
+	g.losses = nil
+	for id, h := range g.heard {
+		if id != g.o.Self && (h.direct || h.owed) {
+			watched = append(watched, id)
+		}
+		if h.standby {
+			sleepers = append(sleepers, id)
+		}
+	}
+	g.mu.Unlock()
+	for _, lost := range losses {
+		for _, id := range sleepers {
+			g.o.Links.Send(id, &loss{lost})
+		}
+	}
+	for _, id := range watched {
+		silent := g.o.Links.Silent(id)
+		g.mu.Lock()
+		if h := g.heard[id]; h != nil && !h.calling && (h.owed || silent || g.checkInIsDue(h)) {
+			h.calling, h.owed = true, false
+			calls.Go(func() {
+				g.checkIn(ctx, id)
+				g.mu.Lock()
+				defer g.mu.Unlock()
+				h.calling = false
+			})
+		}
+		g.mu.Unlock()
+	}
+}
+
+// checkInIsDue reports whether the last check-in with a peer is too old. The caller holds mu.
+func (g *Gossip) checkInIsDue(h *heard) bool {
+	age := time.Since(h.answered)
+	switch {
+	case g.standby:
+		return age >= checkInEvery
+	case h.standby:
+		return age >= checkInEvery+checkInLate
+	}
+	return age >= g.o.Probe // one of the two is on its way back into the group
+}
+
+func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
+	began, within := time.Now(), streamWithin
+	if g.o.Slow(id) {
+		within *= latency.StretchMax
+	}
+	call, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	for range checkInTries {
+		var reply checkIn
+		if g.o.Links.Call(call, id, g.ownCheckIn(), &reply) == nil {
+			g.checkedIn(id, &reply)
+			return
+		}
+	}
+	g.edit(id, func(h *heard) {
+		if ctx.Err() == nil && !h.answered.After(began) {
+			h.direct, h.standby = false, false
+		}
+	})
+}
+
+func (g *Gossip) ownCheckIn() *checkIn {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return &checkIn{g.standby || g.leaving, g.report}
+}
+
+func (g *Gossip) checkedIn(id cluster.PeerID, m *checkIn) {
+	g.edit(id, func(h *heard) {
+		h.standby, h.direct = m.standby, m.standby || g.standby || !h.up
+		h.answered, h.suspect = time.Now(), false
+		h.setReport(m.report)
+	})
+}
+
+// Serve is the transport's handler for KindCheckIn and KindLoss.
+func (g *Gossip) Serve(_ context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
+	if kind == KindLoss {
+		var m loss
+		err := body.Into(&m)
+		if err == nil && g.OnStandby(g.o.Self) && g.isMember(m.peer) {
+			g.edit(m.peer, func(h *heard) { h.direct, h.standby, h.owed = false, false, true })
+		}
+		return nil, err
+	}
+	var m checkIn
+	if err := body.Into(&m); err != nil {
+		return nil, err
+	}
+	g.checkedIn(from, &m)
+	return g.ownCheckIn(), nil
+}
+
+// checkIn is the request KindCheckIn, and its answer.
+type checkIn struct {
+	standby bool
+	report  Report
+}
+
+func (*checkIn) Kind() wire.Kind          { return KindCheckIn }
+func (m *checkIn) Append(b []byte) []byte { return m.report.append(wire.AppendBool(b, m.standby)) }
+
+func (m *checkIn) Decode(b []byte) (err error) {
+	r := wire.NewReader(b)
+	if m.standby = r.Bool(); r.Err() != nil {
+		return r.Err()
+	}
+	m.report, err = decodeReport(r.Rest())
+	return err
+}
+
+// loss is the notice that the group has found a peer dead.
+type loss struct{ peer cluster.PeerID }
+
+func (*loss) Kind() wire.Kind          { return KindLoss }
+func (m *loss) Append(b []byte) []byte { return append(b, m.peer[:]...) }
+
+func (m *loss) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	copy(m.peer[:], r.Fixed(len(m.peer)))
+	return r.Err()
+}

@@ -1,0 +1,88 @@
+package raft
+
+import (
+	"slices"
+	"time"
+
+	"dfs/cluster/lease"
+	"dfs/net/cluster"
+)
+
+// Standby is the deepest rest, for a learner on which no data depends. Its reports, heartbeats and batches are
+// lease.StandbyReport apart. DESIGN.md has the reasons.
+
+// restLimit is restSilence for slow machines and links, and for a standby.
+func (c *Core) restLimit(standby bool) time.Duration {
+	return c.stretch(restSilence) + extraSilence(standby)
+}
+
+func extraSilence(standby bool) time.Duration {
+	if standby {
+		return lease.StandbyReport
+	}
+	return 0
+}
+
+// watchStandby begins and ends this peer's standby.
+func (c *Core) watchStandby() {
+	r := &c.rest
+	var may, eager bool
+	if r.batches && c.learns(c.id) && len(c.window) == 0 {
+		may, eager = c.o.Rests.Standby()
+	}
+	if !may {
+		r.needed = c.now
+	}
+	on := may && c.now-r.needed >= c.o.Rests.StandbyAfter()
+	if r.standby && !on {
+		r.answered = c.now // the shorter silence counts from now
+	}
+	r.standby = on
+	c.holder.SetStandby(on, on && eager)
+}
+
+// Standby reports whether this peer is on standby.
+func (c *Core) Standby() bool { return c.rest.standby }
+
+// beatFor returns the time between two heartbeats for a dormant learner. Each takes the learner's batch along, and
+// reveals a lost one.
+func (c *Core) beatFor(s *sleeper) time.Duration {
+	lacks := s.seen < max(c.sleepers.urgent, s.asked) || s.eager && s.seen < c.commit
+	if s.standby && !lacks && c.logHasCopy() {
+		return lease.StandbyReport
+	}
+	return lease.RestReport
+}
+
+// holdFor returns the longest delay of a message for a peer.
+func (c *Core) holdFor(id uint64) time.Duration {
+	if s := c.sleepers.all[id]; s != nil && s.standby && !s.eager {
+		return lease.StandbyReport
+	}
+	return lease.RestReport
+}
+
+// logHasCopy reports whether a follower answers that is not on standby.
+func (c *Core) logHasCopy() bool {
+	return slices.ContainsFunc(c.conf.peers, func(id cluster.PeerID) bool {
+		s := c.sleepers.all[id.Raft()]
+		return id != c.o.Self && (s == nil || !s.standby) && c.answers(id.Raft())
+	})
+}
+
+// AskForReports makes the leader serve the peers on standby like other resting peers, until they have reported on the
+// entries up to index.
+func (c *Core) AskForReports(now time.Duration, index uint64) {
+	c.now = now
+	for _, s := range c.sleepers.all {
+		if s.seen >= s.asked {
+			s.askedAt = now
+		}
+		s.asked = max(s.asked, index)
+	}
+}
+
+// AskForReports calls Core.AskForReports. It does not wait.
+func (g *Group) AskForReports(index uint64) {
+	g.inbox.post(func() { g.core.AskForReports(g.now, index) })
+}

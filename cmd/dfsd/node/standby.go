@@ -1,0 +1,25 @@
+package node
+
+import (
+	"dfs/cluster/level"
+	"dfs/net/cluster"
+)
+
+// mayStandBy implements raft.Rests.Standby. Pins must follow each change within a second.
+func (l later) mayStandBy() (may, eager bool) {
+	n := l.n
+	pins, pending := n.Pinner.Pins.Counts()
+	return pending == 0 && n.started.Load() && n.store.Machine.Level() >= level.Programs && n.roster.Dispensable(),
+		pins > 0
+}
+
+// setStandby passes the log's decision on to the timers and to gossip.
+func (l later) setStandby(on bool) {
+	l.n.standby.Set(on)
+	l.n.presence.Gossip.SetStandby(on)
+}
+
+// linkOnStandby reports whether either end of the link to a peer is on standby.
+func (l later) linkOnStandby(id cluster.PeerID) bool {
+	return l.n.standby.On() || l.n.presence.Gossip.OnStandby(id)
+}

@@ -1,0 +1,286 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+	"dfs/fs/coherence"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/testenv"
+)
+
+// standbyCase is the guide's home: two servers with one vote, and a laptop that stores nothing.
+type standbyCase struct {
+	*farCase
+	b, laptop *Machine
+}
+
+// soon replaces the five minutes before a rest in the cases that need many rests.
+const soon = 5 * time.Second
+
+func runStandbyCase(t *testing.T, restAfter time.Duration, play func(*standbyCase)) {
+	testenv.NeedAll(t, "its machines idle for minutes")
+	runFarCase(t, 2, func(f *farCase) {
+		f.Configure = func(c *node.Config) { c.RestAfter, c.Cache = restAfter, 64*miB }
+		c := &standbyCase{f, f.members[1], f.join(Hardware{Link: server.Link})}
+		c.awaitHealth()
+		c.put("/file", "old")
+		play(c)
+	})
+}
+
+func (c *standbyCase) put(path, text string) {
+	c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(path, []byte(text)) }))
+}
+
+// info returns what the leader knows of the laptop.
+func (c *standbyCase) info() admin.PeerInfo {
+	return ask(c.a, func(ctx context.Context, n *node.Node) (admin.PeerInfo, error) {
+		return n.PeerInfo(ctx, c.laptop.Name)
+	})
+}
+
+func (c *standbyCase) awaitStandby() {
+	c.within(coherence.RestAfter+time.Minute, "the laptop is on standby", func() bool { return c.info().Batched })
+	time.Sleep(2 * time.Second)
+}
+
+func (c *standbyCase) within(limit time.Duration, what string, done func() bool) {
+	for began := time.Now(); !done(); time.Sleep(min(limit/50, time.Second)) {
+		if time.Since(began) > limit {
+			c.Failf("not within %v: %s", limit, what)
+		}
+	}
+}
+
+// seen returns what m thinks of another machine. Unlike a command, it disturbs neither.
+func seen(m, other *Machine) cluster.State {
+	p, err := m.daemon.Load().node.Observer.Roster.Find("test", other.Name)
+	m.home.Must(err)
+	return p.Seen
+}
+
+// allSeen lets the time pass, and fails if any machine misses another meanwhile.
+func (c *standbyCase) allSeen(last time.Duration) {
+	for began := time.Now(); time.Since(began) < last; time.Sleep(50 * time.Millisecond) {
+		for _, m := range c.members {
+			for _, other := range c.members {
+				if state := seen(m, other); state != cluster.Alive {
+					c.Failf("%s sees %s as %v", m, other, state)
+				}
+			}
+		}
+	}
+}
+
+func (c *standbyCase) wantText(f File, want string) {
+	if got, err := f.ReadAll(); err != nil || string(got) != want {
+		c.Failf("the laptop reads %q instead of %q: %v", got, want, err)
+	}
+}
+
+func (c *standbyCase) withFile(use func(File)) {
+	c.Must(c.laptop.Use(func(d Mount) error { return d.Edit("/file", func(f File) error { use(f); return nil }) }))
+}
+
+func TestIdleLaptopIsCheap(t *testing.T) {
+	const minutesADay = 24 * 60
+	runStandbyCase(t, 0, func(c *standbyCase) {
+		c.withFile(func(f File) {
+			c.wantText(f, "old")
+			c.awaitStandby()
+			const headers = 2 * 52 // of a TCP packet and of its acknowledgement
+			before := c.laptop.host.Traffic(headers)
+			c.allSeen(time.Minute)
+			if mb := (c.laptop.host.Traffic(headers) - before) * minutesADay / 1e6; mb > 35 {
+				c.Failf("%d MB a day", mb)
+			}
+
+			var syncs atomic.Int64
+			stop := c.laptop.BeforeCalls(func(call disk.Call) {
+				if isSync(call) {
+					syncs.Add(1)
+				}
+			})
+			text := "old"
+			for range 60 {
+				time.Sleep(time.Second)
+				c.Must(c.a.Use(func(d Mount) error {
+					return d.Edit("/file", func(f File) error { return f.WriteAt([]byte("a line\n"), len(text)) })
+				}))
+				text += "a line\n"
+			}
+			if stop(); syncs.Load()*minutesADay > 17_000 {
+				c.Failf("%d syncs a day", syncs.Load()*minutesADay)
+			}
+			began := time.Now()
+			if c.wantText(f, text); time.Since(began) > 100*time.Millisecond {
+				c.Failf("the first call has waited %v for a timer", time.Since(began))
+			}
+		})
+	})
+}
+
+// No machine seems to fail because of a standby, even if that ends at once or another machine restarts.
+func TestStandbyLooksLikeNoFailure(t *testing.T) {
+	runStandbyCase(t, soon, func(c *standbyCase) {
+		for _, last := range []time.Duration{0, 100 * time.Millisecond, time.Second, 40 * time.Second} {
+			for began := time.Now(); !c.info().Batched; c.allSeen(time.Millisecond) {
+				if time.Since(began) > time.Minute {
+					c.Failf("the laptop does not go on standby")
+				}
+			}
+			c.allSeen(last)
+			c.Must(c.laptop.Healthy())
+			c.allSeen(time.Second)
+		}
+		c.awaitStandby()
+		c.laptop.Crash()
+		c.laptop.Start()
+		c.awaitHealth()
+		c.join(Hardware{Link: server.Link})
+		c.awaitStandby()
+		c.allSeen(30 * time.Second)
+		c.members[3].Stop()
+		c.members[3].Start()
+		time.Sleep(3 * time.Second)
+		c.allSeen(20 * time.Second)
+	})
+}
+
+func TestDeathsAreNoticedDespiteStandby(t *testing.T) {
+	const usual = 3 * time.Second
+	runStandbyCase(t, soon, func(c *standbyCase) {
+		unplug := func(m *Machine) {
+			m.Move(1)
+			c.within(usual, "all miss "+m.Name, func() bool {
+				others := c.allBut(m)
+				return seen(others[0], m) == cluster.Dead && seen(others[1], m) == cluster.Dead
+			})
+		}
+		for _, m := range []*Machine{c.a, c.b} {
+			c.awaitStandby()
+			if unplug(m); m == c.b && c.info().Batched {
+				c.Failf("the only other copy of the log gets batches")
+			}
+			m.Move(0)
+			c.awaitHealth()
+		}
+
+		c.awaitStandby()
+		c.laptop.Move(1)
+		if _, err := c.b.Status(); err != nil || seen(c.b, c.laptop) != cluster.Dead {
+			c.Failf("status shows an absent laptop as %v: %v", seen(c.b, c.laptop), err)
+		}
+		c.within(30*time.Second, "it is missed unasked", func() bool { return seen(c.a, c.laptop) == cluster.Dead })
+		c.laptop.Move(0)
+		c.awaitHealth()
+
+		c.awaitStandby()
+		c.laptop.Move(1)
+		called := make(chan error, 1)
+		go func() { called <- c.laptop.Use(func(d Mount) error { _, err := d.Stat("/file"); return err }) }()
+		c.within(usual, "its first call probes", func() bool { return seen(c.laptop, c.b) != cluster.Alive })
+		c.laptop.Move(0)
+		c.Must(<-called)
+
+		c.withFile(func(f File) {
+			c.awaitStandby()
+			c.Must(f.Lock())
+			time.Sleep(100 * time.Millisecond)
+			unplug(c.laptop)
+			c.laptop.Move(0)
+			c.awaitHealth()
+		})
+	})
+}
+
+func TestWhichOpenFilesPreventRest(t *testing.T) {
+	runStandbyCase(t, soon, func(c *standbyCase) {
+		staysAwake := func(why string) {
+			for range 20 {
+				if time.Sleep(time.Second); !c.info().Lease {
+					c.Failf("the laptop rests with %s", why)
+				}
+			}
+		}
+		c.Must(c.laptop.Use(func(d Mount) error {
+			return cmp.Or(d.Mkdir("/new"), d.Create("/new/locked", func(f File) error {
+				c.Must(f.Lock())
+				staysAwake("a reserved lock")
+				return nil
+			}), d.Create("/new/open", func(f File) error {
+				c.Must(f.WriteAt([]byte("one"), 0))
+				c.awaitStandby()
+				if c.Must(f.WriteAt([]byte("two"), 3)); !c.info().Lease {
+					return errors.New("a write was answered without a lease")
+				}
+				c.wantText(f, "onetwo")
+				return nil
+			}))
+		}))
+		c.withFile(func(f File) {
+			c.Must(f.LockShared())
+			staysAwake("a lock")
+		})
+		text := string(c.dice.bytes(100 * kiB))
+		c.Must(c.a.Use(func(d Mount) error { return d.Unlink("/file") }))
+		c.put("/file", text)
+		c.withFile(func(f File) {
+			c.awaitStandby()
+			c.Must(c.a.Use(func(d Mount) error { return d.Unlink("/file") }))
+			emptyTrash(c.a, "/")
+			c.within(5*time.Second, "the laptop wakes", func() bool { return c.info().Lease })
+			staysAwake("a file without a name")
+			c.wantText(f, text)
+		})
+	})
+}
+
+func TestRoomDoesNotWaitForStandby(t *testing.T) {
+	runStandbyCase(t, soon, func(c *standbyCase) {
+		c.awaitStandby()
+		for range 4 { // at several moments between two reports
+			c.save(c.a, "/large", miB)
+			var st meta.Inode
+			c.Must(c.a.Use(func(d Mount) (err error) {
+				st, err = d.Stat("/large")
+				return cmp.Or(err, d.Unlink("/large"))
+			}))
+			emptyTrash(c.a, "/")
+			c.within(4*time.Second, "the file is deleted", func() bool {
+				v := c.a.daemon.Load().node.Observer.Store.Image(0)
+				defer v.Close()
+				_, err := v.Stat(st.Ino)
+				return err != nil
+			})
+		}
+	})
+}
+
+func TestPinsFollowOnStandby(t *testing.T) {
+	runStandbyCase(t, soon, func(c *standbyCase) {
+		ask(c.laptop, func(ctx context.Context, n *node.Node) (admin.Pins, error) {
+			return n.Pin(ctx, admin.PinAsk{Do: admin.PinAdd, Path: "/"})
+		})
+		for i := range 3 {
+			c.awaitStandby()
+			before := c.laptop.host.Traffic(0)
+			c.save(c.a, fmt.Sprint("/pinned", i), 100*kiB)
+			c.within(1200*time.Millisecond, "the file is fetched", func() bool {
+				return c.laptop.host.Traffic(0)-before > 100*kiB
+			})
+		}
+	})
+}
