@@ -70,6 +70,12 @@ func (e Extent) Same(o Extent) bool {
 	return e.Off == o.Off && e.Span == o.Span && e.Tail == o.Tail && e.Location.Equal(o.Location)
 }
 
+// Continues reports whether e follows o both in the file and in one replicated extent, so that one read gets both.
+func (e Extent) Continues(o Extent) bool {
+	return e.Span.Extent == o.Span.Extent && e.Span.First == o.Span.First+o.Span.Count && e.Off == o.End() &&
+		o.Tail == 0 && !e.Location.Striped() && e.Location.Equal(o.Location)
+}
+
 // Floor rounds off down to a block boundary.
 func Floor(off int64) int64 { return off &^ (blockstore.Size - 1) }
 

@@ -73,6 +73,27 @@ func (m Map) Split(off int64) Map {
 	return append(next, m[i+1:]...)
 }
 
+// Joined returns m with one piece for each row of pieces that continue each other. Snapshots divide an extent into such
+// rows. The result is for reading: an op must name the pieces of m.
+func (m Map) Joined() Map {
+	apart := 1
+	for apart < len(m) && !m[apart].Continues(m[apart-1]) {
+		apart++
+	}
+	if apart >= len(m) {
+		return m
+	}
+	next := slices.Clone(m[:apart])
+	for _, e := range m[apart:] {
+		if last := &next[len(next)-1]; e.Continues(*last) {
+			last.Span.Count, last.Tail = last.Span.Count+e.Span.Count, e.Tail
+		} else {
+			next = append(next, e)
+		}
+	}
+	return next
+}
+
 // Bytes returns the number of bytes in the pieces, without holes.
 func (m Map) Bytes() int64 {
 	var n int64

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/net/cluster"
 	"dfs/net/testenv"
 )
 
@@ -193,5 +194,26 @@ func TestShownEndsWithTheTail(t *testing.T) {
 	}
 	if e.Tail = 7; e.Shown() != 1024+7 {
 		t.Errorf("an extent with a tail shows bytes up to %d", e.Shown())
+	}
+}
+
+func TestJoinedShowsTheSameBlocks(t *testing.T) {
+	whole := Extent{Span: blockstore.Span{Extent: blockstore.ID{1}, Count: 9}, Tail: 7}
+	parts := Map{whole}.Split(3 * blockstore.Size).Split(6 * blockstore.Size)
+	if m := parts.Joined(); len(m) != 1 || !m[0].Same(whole) || parts[0].Span.Count != 3 {
+		t.Errorf("%v became %v", parts, m)
+	}
+	for name, change := range map[string]func(Map){
+		"a tail":           func(m Map) { m[1].Tail = 1 },
+		"a hole":           func(m Map) { m[2].Off += blockstore.Size },
+		"other blocks":     func(m Map) { m[2].Span.First++ },
+		"another extent":   func(m Map) { m[2].Span.Extent[0]++ },
+		"another location": func(m Map) { m[2].Location.Peers = []cluster.PeerID{{1}} },
+	} {
+		m := slices.Clone(parts)
+		change(m)
+		if got := m.Joined(); len(got) != 2 || !got[1].Same(m[2]) {
+			t.Errorf("%s: %v", name, got)
+		}
 	}
 }

@@ -57,7 +57,7 @@ func (ps *pushing) stillHas(ctx context.Context, n *node, e extent.Extent, from,
 	_, err := ps.fs.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
 		at = v.Index()
 		if st, err = v.Stat(n.ino); err == nil {
-			m, err = v.Extents(n.ino, from, to-from)
+			m, err = piecesToRead(v, &st, from, to-from, 0)
 		}
 		return err
 	})

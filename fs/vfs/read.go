@@ -85,10 +85,7 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 			if st, err = v.Stat(n.ino); err != nil {
 				return err
 			}
-			// The map has nothing beyond the committed size.
-			if k := min(off+int64(len(p))+far, st.Size) - off; k > 0 {
-				m, err = v.Extents(n.ino, off, k)
-			}
+			m, err = piecesToRead(v, &st, off, int64(len(p)), far)
 			return err
 		})
 		if err != nil {
