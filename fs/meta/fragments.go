@@ -12,7 +12,7 @@ import (
 // largest extent.
 const WindowBytes = blockstore.MaxBlocks * blockstore.Size
 
-// FragmentedWindow is a fragmented window of a file.
+// FragmentedWindow is a fragmented window of a file. Records that only a seam divides count as one piece.
 type FragmentedWindow struct {
 	Ino    Ino
 	Off    int64     // of the window
@@ -29,6 +29,8 @@ func (v *Image) FragmentedWindows(
 	next, done = after, true
 	before, last := after, after // the place where the window began; the last extent seen
 	var at FragmentedWindow
+	var previous record
+	g := ages{r: v.r}
 	end := func() {
 		if at.Pieces > limit {
 			list = append(list, at)
@@ -51,7 +53,15 @@ func (v *Image) FragmentedWindows(
 		if last = here; rec.striped() || rec.farOnly() { // these stay
 			return true, nil
 		}
-		at.Pieces++
+		seam := false
+		if g.shadow = here.Ino.IsShadow(); at.Pieces > 0 && rec.Continues(previous.Extent) {
+			if seam, err = g.seam(previous, rec); err != nil {
+				return false, err
+			}
+		}
+		if previous = rec; !seam {
+			at.Pieces++
+		}
 		if t := writtenAt(rec.Span.Extent); t.After(at.Newest) {
 			at.Newest = t
 		}

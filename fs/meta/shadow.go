@@ -195,9 +195,21 @@ func (g *ages) seam(x, y record) (_ bool, err error) {
 }
 
 // Seams returns the offsets in [off, off+n) at which a file's piece is of another age than the piece before it. A
-// Replace divides its new extents there, so it gains nothing by joining these pieces.
-func (v *Image) Seams(ino Ino, off, n int64) (seams []int64, err error) {
-	g := ages{r: v.r, shadow: ino.IsShadow()}
+// Replace divides the records of its new extents there.
+func (v *Image) Seams(ino Ino, off, n int64) ([]int64, error) {
+	return v.seams(ages{r: v.r, shadow: ino.IsShadow()}, ino, off, n)
+}
+
+// FarSeams returns those of the Seams that far states cause.
+func (v *Image) FarSeams(ino Ino, off, n int64) ([]int64, error) {
+	all, err := readSnapshots(v.r)
+	if all = slices.DeleteFunc(all, func(s Snapshot) bool { return !s.internal() }); err != nil || len(all) == 0 {
+		return nil, err
+	}
+	return v.seams(ages{all: all, known: true}, ino, off, n)
+}
+
+func (v *Image) seams(g ages, ino Ino, off, n int64) (seams []int64, err error) {
 	var last *record
 	err = scan(v.r, extentsOf(ino), extentKey(ino, off+1), func(k, b []byte) (more bool, err error) {
 		rec, err := decodeRecord(int64(number(k, 10)), b)

@@ -82,6 +82,16 @@ func (ts tallies) blocks() (s blockset.Set) {
 	return s
 }
 
+// repeated returns the number of blocks in [first, end) that have several references.
+func (ts tallies) repeated(first, end uint32) (n uint32) {
+	for _, t := range ts {
+		if from, to := max(t.first, first), min(t.end, end); from < to && t.refs > 1 {
+			n += to - from
+		}
+	}
+	return n
+}
+
 func (ts tallies) encode() (b []byte) {
 	at := uint32(0)
 	for _, t := range ts {
@@ -343,4 +353,28 @@ func (v *Image) Shared(id blockstore.ID) (list []Holding, err error) {
 		return true, err
 	})
 	return list, err
+}
+
+// Cloned returns how many bytes of m, which has no stripes, other records name too. A Replace of m does not free them.
+func (v *Image) Cloned(m extent.Map) (int64, error) {
+	var blocks int64
+	known := map[extentOn]tallies{}
+	for _, e := range m {
+		var most uint32
+		for _, p := range e.Location.Peers {
+			at := extentOn{e.Span.Extent, p}
+			if _, is := known[at]; !is {
+				b, _, err := v.r.Get(shareKey(at.id, p))
+				if err == nil {
+					known[at], err = decodeTallies(b)
+				}
+				if err != nil {
+					return 0, err
+				}
+			}
+			most = max(most, known[at].repeated(e.Span.First, e.Span.First+e.Span.Count))
+		}
+		blocks += int64(most)
+	}
+	return blocks * blockstore.Size, nil
 }

@@ -54,6 +54,7 @@ type rig struct {
 	seqs    map[uint64]uint64
 	session uint64 // session in which ops are proposed
 	away    map[cluster.PeerID]bool
+	stored  int64         // bytes that each member reports
 	before  func(meta.Op) // called before an op of the repairer is applied
 	ops     []meta.Op     // ops of the repairer
 	owed    func()        // what a mount flushes before the delegation of a file ends
@@ -178,6 +179,7 @@ func (r *rig) view() cluster.View {
 	var peers []cluster.Peer
 	for _, m := range r.members {
 		p := cluster.Peer{Member: m}
+		p.Stored = r.stored
 		if r.away[m.ID] {
 			p.Seen = cluster.Dead
 		}

@@ -80,6 +80,21 @@ func (y *yesterday) pack() {
 	}
 }
 
+// gather defragments all shadows and a file, however few pieces they have.
+func (y *yesterday) gather(name string) {
+	v := y.image()
+	inos, err := v.AllShadows(0, 1000)
+	if v.Close(); y.files[name] != 0 {
+		inos = append(inos, y.files[name])
+	}
+	for i := 0; i < len(inos) && err == nil; i++ {
+		_, err = y.DefragmentWindow(ctx, inos[i], 0)
+	}
+	if err != nil {
+		y.t.Fatal(err)
+	}
+}
+
 // take takes a snapshot, and returns the inodes of its files.
 func (y *yesterday) take(name string) (inos []meta.Ino) {
 	shelf := y.do(meta.TakeSnapshot{Dir: meta.Root, Name: name}).Inode.Ino
@@ -173,6 +188,9 @@ func TestBackgroundWorkKeepsSnapshotsAndTrash(t *testing.T) {
 			y.emptyTrash()
 		case n < 16:
 			y.undelete()
+		case n < 22:
+			y.gather(name)
+			y.sameAll(y.want)
 		case n < 60:
 			y.set(name, []placement.Layout{two, two, twoAndOne}[i%3], rng.IntN(40), blocks(1+rng.IntN(20), byte(step)))
 		case n < 66 && y.files[name] != 0:

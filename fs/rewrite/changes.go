@@ -20,6 +20,7 @@ type Changes struct {
 	windows job.Places[fileWindow] // that may be fragmented
 	files   job.Places[meta.Ino]   // that may not be stored as their layouts ask
 	shares  atomic.Uint64          // changes of shared blocks since Convert has covered everything
+	aside   map[meta.Ino]bool      // removed files with fragmented windows; only Defragment uses it
 }
 
 var _ state.Subscriber = (*Changes)(nil)

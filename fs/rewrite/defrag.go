@@ -1,10 +1,10 @@
 package rewrite
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"dfs/blockstore"
@@ -43,6 +43,7 @@ const CrowdMax = crowdMax
 func (rw *Rewriter) Defragment(
 	ctx context.Context, changes *Changes, calm time.Duration, rate int64,
 ) (bytes int64, young bool, err error) {
+	rw.noteRestored(changes)
 	todo, everything := changes.windows.Take(fileWindow.compare)
 	find := func(v *meta.Image, at meta.Place) ([]meta.FragmentedWindow, meta.Place, bool, error) {
 		if !everything {
@@ -56,6 +57,9 @@ func (rw *Rewriter) Defragment(
 	}
 	err = walk(ctx, rw, find, func(list []meta.FragmentedWindow) error {
 		for _, c := range list {
+			if rw.setAside(changes, c.Ino) {
+				continue
+			}
 			if c.Pieces <= crowdMax && time.Since(c.Newest) < calm {
 				changes.windows.Add(fileWindow{c.Ino, c.Off})
 				young = true
@@ -81,6 +85,40 @@ func (rw *Rewriter) Defragment(
 	return bytes, young, err
 }
 
+// setAside reports whether a file is removed, and then remembers it for noteRestored.
+func (rw *Rewriter) setAside(changes *Changes, ino meta.Ino) bool {
+	if file, err := rw.stat(ino); err != nil || !removed(&file) {
+		return false
+	}
+	if changes.aside == nil {
+		changes.aside = map[meta.Ino]bool{}
+	}
+	changes.aside[ino] = true
+	return true
+}
+
+// noteRestored makes the next walk cover everything if a file that was set aside has a name again.
+func (rw *Rewriter) noteRestored(changes *Changes) {
+	for ino := range changes.aside {
+		switch file, err := rw.stat(ino); {
+		case err == nil && file.Nlink > 0:
+			changes.windows.Forget()
+			delete(changes.aside, ino)
+		case errors.Is(err, fault.NotExist) || errors.Is(err, fault.Stale):
+			delete(changes.aside, ino)
+		}
+	}
+}
+
+func (rw *Rewriter) stat(ino meta.Ino) (meta.Inode, error) {
+	v, err := rw.o.View()
+	if err != nil {
+		return meta.Inode{}, err
+	}
+	defer v.Close()
+	return v.Stat(ino)
+}
+
 // DefragmentWindow rewrites the window of ino at off if that leaves much fewer pieces. It returns the number of
 // rewritten bytes. Parts that change meanwhile are not rewritten; the error is then fault.Conflict. It is safe for
 // concurrent use.
@@ -92,28 +130,36 @@ func (rw *Rewriter) DefragmentWindow(ctx context.Context, ino meta.Ino, off int6
 // gatherAll is DefragmentWindow. It also returns the number of bytes that it tried to rewrite. It yields to programs
 // only at the end, because they may overwrite the pieces that it has listed.
 func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (bytes, tried int64, err error) {
+	select {
+	case rw.gathering <- struct{}{}:
+		defer func() { <-rw.gathering }()
+	case <-ctx.Done():
+		return 0, 0, ctx.Err()
+	}
 	began := time.Now()
-	file, todo, err := rw.crowded(ino, off)
-	if err == nil && len(todo) > 0 && file.DelegatedTo != 0 {
-		if err = rw.repairer.Recall(ctx, file); err == nil {
-			file, todo, err = rw.crowded(ino, off) // including the flushed bytes
+	w, todo, err := rw.crowded(ino, off)
+	if err == nil && len(todo) > 0 && w.file.DelegatedTo != 0 {
+		if err = rw.repairer.Recall(ctx, w.file); err == nil {
+			w, todo, err = rw.crowded(ino, off) // including the flushed bytes
 		}
 	}
 	if err != nil {
 		return 0, 0, err
 	}
 	for len(todo) > 0 && ctx.Err() == nil {
-		run := todo[0]
+		s := todo[0]
 		todo = todo[1:]
-		tried += run.Bytes()
-		e := rw.gather(ctx, file, run)
+		tried += s.old.Bytes()
+		e := rw.gather(ctx, w.file, s)
 		switch {
 		case e == nil:
-			bytes += run.Bytes()
-		case errors.Is(e, fault.Conflict) && len(run) >= crowdMin*quarters:
+			bytes += s.old.Bytes()
+		case errors.Is(e, fault.Conflict) && len(s.old) >= crowdMin*quarters:
 			// Another writer is active here, but perhaps not in the whole stretch.
-			for part := range slices.Chunk(run, (len(run)+quarters-1)/quarters) {
-				todo = append(todo, stretches(part, file.Layout.Unit())...)
+			for part := range slices.Chunk(s.old, (len(s.old)+quarters-1)/quarters) {
+				for _, run := range w.stretches(part) {
+					todo = append(todo, stretch{run, s.price})
+				}
 			}
 		default:
 			err = e
@@ -122,83 +168,53 @@ func (rw *Rewriter) gatherAll(ctx context.Context, ino meta.Ino, off int64) (byt
 	return bytes, tried, errors.Join(err, rw.courtesy.Yield(ctx, began))
 }
 
-// crowded returns a file and the stretches of its window at off that are worth rewriting. It leaves out stretches for
-// which there are too few peers.
-func (rw *Rewriter) crowded(ino meta.Ino, off int64) (meta.Inode, []extent.Map, error) {
+// crowded returns the window at off, and its stretches that are worth rewriting. It leaves out stretches for which
+// there are too few peers, or too little room.
+func (rw *Rewriter) crowded(ino meta.Ino, off int64) (w window, todo []stretch, err error) {
 	v, err := rw.o.View()
 	if err != nil {
-		return meta.Inode{}, nil, err
+		return w, nil, err
 	}
 	defer v.Close()
-	file, m, err := window(v, ino, off)
+	if w, err = readWindow(v, ino, off); err != nil || len(w.pieces) == 0 {
+		return w, nil, err
+	}
+	cuts, err := v.FarSeams(ino, off, meta.WindowBytes) // so older bytes cross the line only once for each far state
 	if err != nil {
-		return file, nil, err
+		return w, nil, err
 	}
-	seams, err := v.Seams(ino, off, meta.WindowBytes)
-	if err != nil {
-		return file, nil, err
+	layout := w.file.Layout
+	policy, members := rw.o.Pick(layout, nil), placement.SpareMaintenance(rw.o.Members())
+	for _, run := range w.stretchesBetween(cuts) {
+		s := stretch{old: run}
+		if s.price, err = w.priceOf(v, run); err != nil {
+			return w, nil, err
+		}
+		picked, _, err := policy.Pick(members, placement.Target(layout, counted(&members)), layout.Unit(), nil)
+		far, away := rw.repairer.FarHolders(layout, run)
+		peers := append(picked, far...)
+		if err == nil && away == nil && mayReplace(members, layout, run, peers) && s.fits(members, peers) {
+			todo = append(todo, s)
+		}
 	}
-	var todo []extent.Map
-	for _, seam := range append(seams, meta.SizeMax) { // pieces that different snapshots see stay apart
-		k, _ := slices.BinarySearchFunc(m, seam, func(e extent.Extent, at int64) int { return cmp.Compare(e.Off, at) })
-		todo, m = append(todo, stretches(m[:k], file.Layout.Unit())...), m[k:]
-	}
-	policy, members := rw.o.Pick(file.Layout, nil), placement.SpareMaintenance(rw.o.Members())
-	todo = slices.DeleteFunc(todo, func(run extent.Map) bool {
-		want := placement.Target(file.Layout, counted(&members))
-		picked, _, err := policy.Pick(members, want, file.Layout.Unit(), nil)
-		far, away := rw.repairer.FarHolders(file.Layout, run)
-		return err != nil || away != nil || !mayReplace(members, file.Layout, run, append(picked, far...))
-	})
-	return file, todo, nil
+	return w, todo, nil
 }
 
-// mayGain reports whether a window would be rewritten if no snapshots or absent peers prevented that. A layout with a
-// small unit keeps its windows fragmented for ever.
+// mayGain reports whether a window would be rewritten if no removal, far state, absent peer or lack of room prevented
+// that. A layout with a small unit keeps its windows fragmented for ever.
 func (rw *Rewriter) mayGain(ino meta.Ino, off int64) bool {
 	v, err := rw.o.View()
 	if err != nil {
 		return true
 	}
 	defer v.Close()
-	file, m, err := window(v, ino, off)
-	return err != nil || len(stretches(m, file.Layout.Unit())) > 0
-}
-
-// window returns a file and its pieces that lie completely in the window at off.
-func window(v meta.View, ino meta.Ino, off int64) (file meta.Inode, m extent.Map, err error) {
-	if file, err = v.Stat(ino); err != nil {
-		return file, nil, err
-	}
-	all, err := v.Extents(ino, off, meta.WindowBytes)
-	for _, e := range all {
-		if e.Off >= off && e.End() <= off+meta.WindowBytes && !e.Location.Striped() && e.Inline == "" {
-			m = append(m, e)
-		}
-	}
-	return file, m, err
-}
-
-// stretches returns the runs of adjacent pieces that are worth rewriting as extents of at most unit blocks. A run has
-// no gap or tail inside and at most oldMax pieces, and its number of extents must fall by the factor gain.
-func stretches(m extent.Map, unit uint32) (list []extent.Map) {
-	for len(m) > 0 {
-		n := 1
-		for n < len(m) && n < oldMax && m[n-1].End() == m[n].Off && m[n-1].Tail == 0 {
-			n++
-		}
-		run := m[:n]
-		m = m[n:]
-		blocks := run.Bytes() / blockstore.Size
-		if after := (blocks + int64(unit) - 1) / int64(unit); int64(n) >= gain*after && n > 1 {
-			list = append(list, run)
-		}
-	}
-	return list
+	w, err := readWindow(v, ino, off)
+	return err != nil || removed(&w.file) || len(w.stretches(w.pieces)) > 0
 }
 
 // gather rewrites one stretch.
-func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, old extent.Map) error {
+func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, s stretch) error {
+	old, before := s.old, rw.o.Members()
 	data := make([]byte, old.Bytes())
 	if err := rw.readAll(ctx, old, data); err != nil {
 		return err
@@ -217,6 +233,10 @@ func (rw *Rewriter) gather(ctx context.Context, file meta.Inode, old extent.Map)
 		if !mayReplace(members, file.Layout, old, x.Location.Peers) {
 			rw.repairer.Discard(&p)
 			return fault.New("defragment", fault.Unreachable, "fewer peers are available than it has now")
+		}
+		if !s.fits(before, x.Location.Peers) { // the pool may pick other peers than crowded has
+			rw.repairer.Discard(&p)
+			return fault.New("defragment", fault.NoSpace, "a peer has too little room to spare")
 		}
 	}
 	for id, synced := range rw.repairer.Sync(ctx, []repair.Plan{p}, since) {
@@ -253,13 +273,21 @@ func counted(v *cluster.View) (members int) {
 	return members
 }
 
-// readAll reads adjacent pieces into data.
+// readAll reads adjacent pieces into data. It stops at the first error: if the pieces were replaced meanwhile, each
+// further read would make the holders search their maps for a lost replica.
 func (rw *Rewriter) readAll(ctx context.Context, m extent.Map, data []byte) error {
+	m = m.Joined()
 	errs := make([]error, len(m))
+	var failed atomic.Bool
 	repair.Each(len(m), func(i int) {
+		if failed.Load() {
+			return
+		}
 		e := m[i]
 		from := e.Off - m[0].Off
-		errs[i] = rw.o.Pool.Read(ctx, e.Span, e.Location, data[from:from+e.Span.Bytes()])
+		if errs[i] = rw.o.Pool.Read(ctx, e.Span, e.Location, data[from:from+e.Span.Bytes()]); errs[i] != nil {
+			failed.Store(true)
+		}
 	})
 	for _, err := range errs {
 		if err != nil {

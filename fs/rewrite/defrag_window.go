@@ -1,0 +1,131 @@
+package rewrite
+
+import (
+	"cmp"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+)
+
+// Limits on the space that defragmentation takes on a drive with snapshots. DESIGN.md has the reasons.
+const (
+	spareShare = 10 // each receiver keeps this part of its capacity free
+	keptShare  = 64 // a rewrite is costly if more than this part of the old bytes stays on the disks
+)
+
+// window is a window of a file in one view.
+type window struct {
+	file   meta.Inode
+	pieces extent.Map // that lie completely in it, and have replicas
+	seams  []int64    // see meta.Image.Seams
+}
+
+// readWindow returns the window at off. That of a removed file has no pieces.
+func readWindow(v *meta.Image, ino meta.Ino, off int64) (w window, err error) {
+	if w.file, err = v.Stat(ino); err != nil || removed(&w.file) {
+		return w, err
+	}
+	all, err := v.Extents(ino, off, meta.WindowBytes)
+	if err != nil {
+		return w, err
+	}
+	w.pieces = slices.DeleteFunc(all, func(e extent.Extent) bool {
+		return e.Off < off || e.End() > off+meta.WindowBytes || e.Location.Striped() || e.Inline != ""
+	})
+	w.seams, err = v.Seams(ino, off, meta.WindowBytes)
+	return w, err
+}
+
+// removed reports whether a file has lost its last name, and has not been written since.
+func removed(file *meta.Inode) bool { return file.Nlink == 0 && file.DataGen < file.Changed }
+
+func (w *window) seamAt(off int64) bool {
+	_, is := slices.BinarySearch(w.seams, off)
+	return is
+}
+
+// stretches returns the runs of adjacent records in m that are worth rewriting. A run has no gap or tail inside and at
+// most oldMax records, and its number of pieces must fall by the factor gain. Records that only a seam divides are one
+// piece, because a rewrite would leave them as they are.
+func (w *window) stretches(m extent.Map) (list []extent.Map) {
+	unit := int64(w.file.Layout.Unit()) * blockstore.Size
+	for len(m) > 0 {
+		n, pieces := 1, int64(1)
+		for ; n < len(m) && n < oldMax && m[n-1].End() == m[n].Off && m[n-1].Tail == 0; n++ {
+			if !m[n].Continues(m[n-1]) || !w.seamAt(m[n].Off) {
+				pieces++
+			}
+		}
+		if after := (m[:n].Bytes() + unit - 1) / unit; pieces >= gain*after {
+			list = append(list, m[:n])
+		}
+		m = m[n:]
+	}
+	return list
+}
+
+// stretchesBetween returns the stretches of the window that cross none of the given offsets, which are sorted.
+func (w *window) stretchesBetween(cuts []int64) (list []extent.Map) {
+	m := w.pieces
+	for _, cut := range cuts {
+		k, _ := slices.BinarySearchFunc(m, cut, func(e extent.Extent, at int64) int { return cmp.Compare(e.Off, at) })
+		list, m = append(list, w.stretches(m[:k])...), m[k:]
+	}
+	return append(list, w.stretches(m)...)
+}
+
+// price says how much free space the rewrite of a stretch asks of its receivers.
+type price int
+
+const (
+	unlimited price = iota // the drive has no snapshots
+	cheap                  // compaction gives the space back
+	costly                 // the old blocks stay
+)
+
+// priceOf returns the price of a stretch. Its old blocks stay if clones name them, or if they are in one encrypted run
+// with blocks of a snapshot.
+func (w *window) priceOf(v *meta.Image, m extent.Map) (price, error) {
+	if len(w.seams) == 0 {
+		if all, err := v.Snapshots(); err != nil || len(all) == 0 {
+			return unlimited, err
+		}
+	}
+	kept, err := v.Cloned(m)
+	for _, e := range m.Joined() {
+		var blocks uint32
+		if e.Location.Sealed() && w.seamAt(e.Off) {
+			blocks += (blockstore.RunBlocks - e.Span.First%blockstore.RunBlocks) % blockstore.RunBlocks
+		}
+		if end := e.Span.First + e.Span.Count; end < e.Location.Blocks && w.seamAt(e.End()) {
+			blocks += end % blockstore.RunBlocks
+		}
+		kept += int64(min(blocks, e.Span.Count)) * blockstore.Size
+	}
+	if kept > m.Bytes()/keptShare {
+		return costly, err
+	}
+	return cheap, err
+}
+
+// stretch is a run of records that is to be rewritten.
+type stretch struct {
+	old   extent.Map
+	price price
+}
+
+// fits reports whether all the given peers have enough free space for s.
+func (s stretch) fits(members cluster.View, peers []cluster.PeerID) bool {
+	return s.price == unlimited || !slices.ContainsFunc(peers, func(id cluster.PeerID) bool {
+		p, bytes := members.Find(id), s.old.Bytes()
+		if p == nil {
+			return true
+		}
+		left := placement.Room(p) - bytes
+		return left < p.Capacity/spareShare || s.price == costly && left < p.Stored+bytes
+	})
+}
