@@ -5,7 +5,7 @@ import "time"
 // The time between two reports of a peer that rests, and of one on standby.
 const (
 	RestReport    = time.Second
-	StandbyReport = 15 * time.Second
+	StandbyReport = 18 * time.Second
 )
 
 // Rest gives up a held lease until Rejoin. The mount must have stopped its answers and dropped every cache. Its reports

@@ -17,6 +17,8 @@ const (
 	// A batch is small, because a mount that wakes must apply it before its first answer.
 	batchEntries = 64
 	batchBytes   = 256 << 10
+	// standbyEntries replaces batchEntries on standby. Each entry may count as a message in flight.
+	standbyEntries = inflightMessages - 8
 	// batchVoters is the least number of voters for batches. With fewer, the learners have the only other copies of
 	// the log, and only those on standby get batches.
 	batchVoters = 3
@@ -166,7 +168,11 @@ func (c *Core) addToBatch(to cluster.PeerID, m *pb.Message) {
 	for _, e := range m.GetEntries() {
 		w.bytes += len(e.GetData())
 	}
-	if len(w.app.GetEntries()) >= batchEntries || w.bytes >= batchBytes {
+	most := batchEntries
+	if c.sleepers.all[m.GetTo()].standby {
+		most = standbyEntries
+	}
+	if len(w.app.GetEntries()) >= most || w.bytes >= batchBytes {
 		c.out.Send = append(c.out.Send, c.takeDelayed(to, nil)...)
 	}
 }

@@ -121,8 +121,8 @@ func TestIdleLaptopIsCheap(t *testing.T) {
 				}))
 				text += "a line\n"
 			}
-			if stop(); syncs.Load()*minutesADay > 17_000 {
-				c.Failf("%d syncs a day", syncs.Load()*minutesADay)
+			if stop(); syncs.Load() > 4 { // on ext4, each costs three flushes
+				c.Failf("%d syncs in a minute", syncs.Load())
 			}
 			began := time.Now()
 			if c.wantText(f, text); time.Since(began) > 100*time.Millisecond {

@@ -60,7 +60,7 @@ func idleBesideLog(t *trial) {
 		}
 	}
 	t.syncDisk(laptop.disk)
-	appendFor(wait)
+	appendFor(wait + calmTime) // past the sweep that follows a minute after each start
 	t.watchIdle(laptop, t.report, func(d time.Duration) {
 		began := time.Now()
 		work := t.count(laptop.disk, func() { appendFor(d) })
