@@ -31,6 +31,7 @@ const (
 	kindSnapNext   = wire.KindRaft + 3 // request: one chunk of the snapshot
 	kindCopyTo     = wire.KindRaft + 4 // notice: acknowledge an entry to its proposer, too
 	kindConditions = wire.KindRaft + 5 // notice: the peers that must acknowledge an entry
+	kindMatch      = wire.KindRaft + 6 // notice: how far another follower has synced the log
 	kindLast       = wire.KindRaft + 15
 )
 

@@ -20,7 +20,7 @@ func FuzzMessages(f *testing.F) {
 	f.Add((&snapOpened{id: 1, index: 2, term: 3, conf: []byte("c")}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, m := range []wire.Message{&message{}, &forward{}, &snapOpen{}, &snapOpened{}, &snapNext{},
-			&snapChunk{}, &copyTo{}, &conditions{}} {
+			&snapChunk{}, &copyTo{}, &conditions{}, &match{}} {
 			if m.Decode(b) == nil {
 				if err := m.Decode(m.Append(nil)); err != nil {
 					t.Fatalf("%T: %v", m, err)

@@ -102,6 +102,7 @@ type Core struct {
 	preparedSynced bool      // this peer has told the leader that it has synced the prepared entry
 	prepareSeq     uint64
 	shortcut       shortcuts
+	matches        matches
 
 	reads    []uint64 // tokens that wait for a round
 	rounds   []*round
@@ -216,6 +217,7 @@ func NewCore(o CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		hurried:        map[cluster.PeerID]bool{},
 
 		proposed: map[cluster.PeerID]uint64{},
+		matches:  newMatches(),
 		rest:     rest{began: now, dozed: -1},
 		sleepers: sleepers{all: map[uint64]*sleeper{}},
 	}
@@ -386,6 +388,8 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 			c.shortcut.conditions = &m
 		}
 		return err
+	case kindMatch:
+		return c.receiveMatch(from, body)
 	}
 	return c.receiveLease(from, kind, body)
 }
@@ -439,6 +443,7 @@ func (c *Core) step(from cluster.PeerID, m *pb.Message) error {
 		}
 		if c.leading {
 			c.view.from = c.balance.first(c.node, m, c.applied)
+			c.passOnMatch(m)
 		}
 	}
 	_ = c.node.Step(m) // it returns errors only for messages that arrive too late

@@ -185,7 +185,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	}
 	if changed {
 		c.delayed, c.acked, c.preparedSynced = nil, 0, false
-		c.heartbeatTick = c.ticks
+		c.heartbeatTick, c.matches = c.ticks, newMatches()
 	}
 	if fresh {
 		removedLately := c.now-c.removed < lease.Span(lease.Longest)

@@ -5,25 +5,82 @@ import (
 
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/wire"
 
 	etcd "go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// AwaitMatch waits until a peer has synced the log up to index, or until ctx ends. In both cases it returns the newest
-// entry that the peer has acknowledged. It returns fault.NotLeader unless this peer leads, or fault.Closed.
+// With a sole voter, a commit proves only that one disk has the entry. A proposer that needs more waits for the logs of
+// other followers. The leader passes their acknowledgements on to a distant proposer, which saves it a question.
+
+// MatchGate is an optional part of Delays. Without it, no acknowledgements are passed on.
+type MatchGate interface {
+	// PassesMatches reports whether all members understand acknowledgements that the leader passes on.
+	PassesMatches() bool
+}
+
+// matches records the acknowledgements that are passed on, for one leader and term.
+type matches struct {
+	synced   map[uint64]uint64         // the newest entry that each follower has acknowledged
+	proposed map[cluster.PeerID]uint64 // at the leader: the newest entry with a proposal of each follower
+}
+
+func newMatches() matches { return matches{map[uint64]uint64{}, map[cluster.PeerID]uint64{}} }
+
+// passOnMatch sends a follower's acknowledgement to the distant proposers whose entries that follower lacked so far.
+func (c *Core) passOnMatch(m *pb.Message) {
+	if m.GetType() != pb.MsgAppResp || m.GetReject() || m.GetTerm() != c.term ||
+		len(c.conf.state.GetVoters()) != 1 || !c.hasShortcuts() {
+		return
+	}
+	before := c.matches.synced[m.GetFrom()]
+	if gate, ok := c.o.Delays.(MatchGate); !ok || m.GetIndex() <= before || !gate.PassesMatches() {
+		return
+	}
+	c.matches.synced[m.GetFrom()] = m.GetIndex()
+	for _, id := range c.conf.peers {
+		if id.Raft() != m.GetFrom() && c.matches.proposed[id] > before && c.o.Far(id) {
+			c.out.Send = append(c.out.Send, Outgoing{id, &match{c.term, m.GetFrom(), m.GetIndex()}})
+		}
+	}
+}
+
+func (c *Core) receiveMatch(from cluster.PeerID, body wire.Body) error {
+	var m match
+	err := body.Into(&m)
+	if _, known := c.names[m.peer]; err == nil && known && from == c.leader && m.term == c.term {
+		c.matches.synced[m.peer] = max(c.matches.synced[m.peer], m.index)
+	}
+	return err
+}
+
+// Match returns the index up to which a peer is known to have synced the present leader's log. A follower knows only
+// the acknowledgements that were passed on to it.
+func (c *Core) Match(peer cluster.PeerID) (index uint64) {
+	if !c.leading {
+		return c.matches.synced[peer.Raft()]
+	}
+	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
+		if id == peer.Raft() {
+			index = pr.Match
+		}
+	})
+	return index
+}
+
+// AwaitMatch waits until Core.Match of a peer reaches index, or until ctx ends. In both cases it returns that value. On
+// a follower it may never get there. AwaitMatch returns fault.Closed unless the replica runs.
 func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint64) (uint64, error) {
 	const op = "wait for another log"
-	var match uint64
-	var leading bool
+	if !g.looping.Load() {
+		return 0, fault.New(op, fault.Closed, "")
+	}
+	var reached uint64
 	w := &watch{done: make(chan struct{}), met: func() bool {
-		g.core.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
-			if id == peer.Raft() {
-				match = pr.Match
-			}
-		})
-		leading = g.core.leading
-		return !leading || match >= index || ctx.Err() != nil
+		reached = g.core.Match(peer)
+		return reached >= index || ctx.Err() != nil
 	}}
 	g.inbox.post(func() {
 		g.core.rouse(peer)
@@ -32,11 +89,23 @@ func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint6
 	defer context.AfterFunc(ctx, func() { g.inbox.post(func() {}) })() // a turn calls met
 	select {
 	case <-w.done:
+		return reached, nil
 	case <-g.closed:
 		return 0, fault.New(op, fault.Closed, "")
 	}
-	if !leading {
-		return 0, fault.New(op, fault.NotLeader, "")
-	}
-	return match, nil
+}
+
+// match is the leader's message that a follower has synced the log of this term up to index.
+type match struct{ term, peer, index uint64 }
+
+func (*match) Kind() wire.Kind { return kindMatch }
+
+func (m *match) Append(b []byte) []byte {
+	return wire.AppendUint(wire.AppendUint(wire.AppendUint(b, m.term), m.peer), m.index)
+}
+
+func (m *match) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	*m = match{term: r.Uint(), peer: r.Uint(), index: r.Uint()}
+	return r.Err()
 }

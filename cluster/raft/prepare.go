@@ -55,6 +55,7 @@ func (c *Core) recordProposers(es []*pb.Entry) {
 			from, ok := c.origin[p.Session]
 			if n := len(c.awaitedBy[from]); ok && (n == 0 || c.awaitedBy[from][n-1] != e.GetIndex()) {
 				c.awaitedBy[from] = append(c.awaitedBy[from], e.GetIndex())
+				c.matches.proposed[from] = e.GetIndex()
 			}
 		}
 	}

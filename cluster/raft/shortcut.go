@@ -25,6 +25,9 @@ import (
 //
 // A voter without a mount has no lease and sends no lease.Prepared, so the proposer cannot count it.
 //
+// A sole voter has committed the entry in step 2 already. The shortcut then saves the way of the proposer's own
+// acknowledgement. If all other holders are near the leader, the proposal takes one round trip.
+//
 // The leader still commits and releases the entry as usual. So if a message of the shortcut is lost, the proposal only
 // takes the normal time. DESIGN.md says why shortcuts are safe.
 
@@ -50,12 +53,14 @@ type offer struct {
 	index     uint64
 	to        cluster.PeerID
 	committed bool // the list of voters was sent
+	releases  bool // so was a list of holders
 }
+
+func (c *Core) hasShortcuts() bool { return c.o.Far != nil && len(c.conf.peers) <= shortcutPeersMax }
 
 // offerShortcut begins a shortcut at the leader, for an entry whose predecessors are committed.
 func (c *Core) offerShortcut(index uint64) {
-	c.shortcut.offered = nil
-	if c.o.Far == nil || len(c.conf.peers) > shortcutPeersMax {
+	if !c.hasShortcuts() {
 		return
 	}
 	n := slices.IndexFunc(c.conf.peers, func(id cluster.PeerID) bool {
@@ -75,13 +80,14 @@ func (c *Core) offerShortcut(index uint64) {
 
 // sendConditions sends the proposer the list of voters, once the leader has synced the offered entry. The same message
 // lists the holders of leases, if the leader's own kernel has acknowledged the entry by then. Otherwise the holders
-// follow in a second message.
+// follow in a second message. A holder that applies the entry before its kernel has acknowledged it reports only to the
+// leader. So a last message says when the release waits for the proposer alone.
 func (c *Core) sendConditions() {
 	o := c.shortcut.offered
 	if o == nil {
 		return
 	}
-	if !c.leading || c.commit >= o.index || c.changing() {
+	if !c.leading || c.holder.Released().Has(o.index) || c.changing() {
 		c.shortcut.offered = nil
 		return
 	}
@@ -97,12 +103,12 @@ func (c *Core) sendConditions() {
 			t.holders = append(t.holders, holder{h.Peer.Raft(), h.Lease})
 		}
 	}
-	if t.releases {
+	if t.releases && !slices.ContainsFunc(t.holders, func(h holder) bool { return h.peer != o.to.Raft() }) {
 		c.shortcut.offered = nil
-	} else if o.committed {
+	} else if o.committed && (o.releases || !t.releases) {
 		return
 	}
-	o.committed, c.shortcut.promised = true, o.index
+	o.committed, o.releases, c.shortcut.promised = true, t.releases, o.index
 	c.out.Send = append(c.out.Send, Outgoing{o.to, t})
 }
 

@@ -46,6 +46,7 @@ func TestShortcutsSaveTrips(t *testing.T) {
 		{3, 3, true, 2, 3},
 		{5, 5, true, 3, 3},
 		{4, 3, true, 3, 3}, // the proposer has no vote
+		{2, 1, true, 2, 2},
 	} {
 		t.Run(fmt.Sprintf("%d peers, %d voters, far %v", c.peers, c.voters, c.far), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {

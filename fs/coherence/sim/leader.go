@@ -19,6 +19,7 @@ type leader struct {
 	own   uint64 // index of the first entry of the term; 0 if it is not committed
 	busy  time.Duration
 	taken map[proposal]bool // proposals of this term that are committed or being appended
+	offer *applied          // the newest committed change, until its proposer has got a shortcut
 }
 
 // proposal identifies an op for ever.
@@ -130,6 +131,7 @@ func (s *sim) commit(l *leader, a *applied) {
 		l.learnLimit()
 	}
 	l.table.Committed(l.p.clock(), index, l.own)
+	l.offer = a
 	for _, q := range s.peers {
 		s.send(l.p.n, q.n, func() { q.deliver(index) })
 	}
@@ -203,6 +205,7 @@ func (l *leader) act() {
 		to := s.find(letter.To)
 		s.send(l.p.n, to.n, func() { to.granted(g) })
 	}
+	l.offerShortcut()
 	if seen, grown := l.table.Released(); grown {
 		for _, q := range s.peers {
 			s.send(l.p.n, q.n, func() { q.release(seen) })

@@ -34,6 +34,7 @@ type peer struct {
 	prepared     *applied // the prepared entry
 	preparedBy   *leader
 	preparedTold bool // the leader knows that prepared is acknowledged
+	shortcut     shortcut
 
 	holder   *lease.Holder
 	mount    *coherence.Core // nil if there is no mount
@@ -342,6 +343,7 @@ func (p *peer) run() {
 			told = seen
 			p.holder.Acked(seen, nil)
 		}
+		p.takeShortcut()
 		if p.leader < 0 {
 			continue
 		}

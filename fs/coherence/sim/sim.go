@@ -99,6 +99,7 @@ type Options struct {
 	Machine   bool          // the mounts follow the real machine, which also recognises repeats
 	Appends   bool          // all mounts append to one file
 	Prepare   bool          // changes are prepared before they are committed, and some are never committed
+	Shortcuts bool          // proposers release their committed changes themselves
 	Listings  bool          // the kernel caches listings
 	Long      bool          // the lengths of leases vary
 	Rests     bool          // unused mounts give up their leases

@@ -27,6 +27,8 @@ var weathers = []struct {
 	{"CalmMachineAppends", Options{Appends: true, Machine: true}},
 	{"CalmEarly", Options{Prepare: true}},
 	{"RoughEarly", Options{Prepare: true, Rough: true}},
+	{"CalmShortcuts", Options{Shortcuts: true, Prepare: true}},
+	{"RoughShortcuts", Options{Shortcuts: true, Prepare: true, Guard: true, Rough: true}},
 	{"CalmEarlyOldKernel", Options{Prepare: true, OldKernel: true}},
 	{"RoughEarlyMachine", Options{Prepare: true, Machine: true, Rough: true}},
 	{"CalmGuarded", Options{Guard: true, Listings: true}},

@@ -79,7 +79,11 @@ func (s *sim) beginJoined() {
 	first := s.mounts[0]
 	d := first.daemon
 	s.await("the first session", nil, d.hasSession)
-	if _, err := d.Core.SetMembers(d.Clock(), ids, nil); err != nil {
+	voters := raftPeers
+	if s.o.Sole {
+		voters = 1
+	}
+	if _, err := d.Core.SetMembers(d.Clock(), ids[:voters], ids[voters:]); err != nil {
 		s.fail("set members: %v", err)
 	}
 	apply := func(body []byte) []byte {

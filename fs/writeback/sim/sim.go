@@ -79,6 +79,7 @@ type Options struct {
 	// A seed repeats only if the caller fixes the election timeouts, see raft.Core.
 	Raft  bool
 	Long  bool // with Raft: the lengths of leases vary
+	Sole  bool // with Raft: only the first peer votes
 	Tiny  bool // the file is often so small that it lives in its inode
 	Logs  bool // small synced writes often travel in their commits
 	Break Break

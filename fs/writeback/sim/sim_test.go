@@ -40,6 +40,7 @@ var kinds = []struct {
 	{"RaftShared", Options{Raft: true, Shared: true, Crashes: true}},
 	{"RaftEverything", Options{Raft: true, Shared: true, Crashes: true, Faults: true, Ends: true, Cuts: true}},
 	{"RaftLogged", Options{Raft: true, Logs: true, Shared: true, Crashes: true, Faults: true, Cuts: true}},
+	{"RaftSole", Options{Raft: true, Sole: true, Logs: true, Shared: true, Crashes: true, Faults: true, Cuts: true}},
 	// Without Ends: an append may be repeated if its session ends while a snapshot hides its outcome.
 	{"RaftLongLeases", Options{Raft: true, Long: true, Shared: true, Crashes: true}},
 	{"RaftCrashes", Options{Raft: true, Crashes: true, Faults: true, Cuts: true}},

@@ -1,0 +1,27 @@
+package rafttest
+
+import "dfs/cluster/raft"
+
+var _ raft.MatchGate = (*Replica)(nil)
+
+// PassesMatches implements raft.MatchGate.
+func (r *Replica) PassesMatches() bool { return true }
+
+// CheckMatches checks that other replicas have the applied entries that this follower believes to be in their logs. It
+// returns the number of replicas compared. No replica may have lost its log.
+func (r *Replica) CheckMatches() (compared int) {
+	s := r.Core.Status(r.Clock())
+	for _, other := range r.c.Replicas {
+		index := min(r.Core.Match(other.ID), s.Applied)
+		if s.Leading || other.Core == nil || index < max(1, s.First, other.log.First()) {
+			continue
+		}
+		compared++
+		want, _ := r.log.Term(index)
+		if got, err := other.log.Term(index); err != nil || got != want {
+			r.c.failf("replica %d counts on entry %d of term %d at replica %d: %d, %v",
+				r.N, index, want, other.N, got, err)
+		}
+	}
+	return compared
+}

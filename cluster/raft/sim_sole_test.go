@@ -1,0 +1,53 @@
+package raft_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/cryptotest"
+	"time"
+)
+
+// TestSimulationOfASoleVoter has the faults and checks of TestSimulation, and one vote that moves now and then.
+func TestSimulationOfASoleVoter(t *testing.T) {
+	var ahead, matches int
+	for i := range uint64(max(1, *simRuns/3)) {
+		t.Run(fmt.Sprint(*simSeed+i), func(t *testing.T) {
+			cryptotest.SetGlobalRandom(t, *simSeed+i)
+			s := newSimWith(t, *simSeed+i, 2)
+			s.giveOnlyVote(func() int { return int(min(s.Now, *simFor) / (15 * time.Second)) })
+			s.After(time.Second, s.Disturb)
+			for s.Now < *simFor {
+				s.Until(s.Now + 5*time.Millisecond)
+				for _, r := range s.all {
+					if r.Core != nil {
+						matches += r.CheckMatches()
+					}
+				}
+				ahead += s.releasedAhead()
+			}
+			s.Calm()
+			s.Until(s.Now + 30*time.Second)
+			s.whole()
+		})
+	}
+	t.Logf("%d releases ahead of the voter, %d logs compared", ahead, matches)
+	if *simRuns >= 40 && (ahead == 0 || matches == 0) {
+		t.Error("a state that must be reached was not")
+	}
+}
+
+// releasedAhead counts the followers that have released an entry which their leader has not.
+func (s *sim) releasedAhead() (n int) {
+	for _, leader := range s.all {
+		if leader.Core == nil {
+			continue
+		}
+		st := leader.Core.Status(leader.Clock())
+		for _, r := range s.all {
+			if st.HoldersKnown && r.Core != nil && r.Core.Released().Prefix > st.Released.Prefix {
+				n++
+			}
+		}
+	}
+	return n
+}

@@ -1,0 +1,33 @@
+package sim
+
+import "dfs/cluster/lease"
+
+// shortcut lets a proposer release the changes up to index, once it has acknowledged them under this lease.
+type shortcut struct{ index, lease uint64 }
+
+// offerShortcut tells a proposer that the release of its change waits for no other mount.
+func (l *leader) offerShortcut() {
+	s, a := l.p.s, l.offer
+	if !s.o.Shortcuts || a == nil {
+		return
+	}
+	holders, _ := l.table.AllowShortcut(a.did.Index)
+	if len(holders) != 1 {
+		return
+	}
+	l.offer = nil
+	if q := s.find(holders[0].Peer); q.session == a.session {
+		s.send(l.p.n, q.n, func() {
+			q.shortcut = shortcut{a.did.Index, holders[0].Lease}
+			q.takeShortcut()
+		})
+	}
+}
+
+func (p *peer) takeShortcut() {
+	if t := p.shortcut; t.index > 0 && p.holder.Acknowledged(p.clock(), t.lease, t.index) {
+		p.s.note("mount %d releases %d by a shortcut", p.n, t.index)
+		p.shortcut = shortcut{}
+		p.release(lease.NewSeen(t.index, nil))
+	}
+}
