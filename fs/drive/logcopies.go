@@ -121,14 +121,11 @@ func (l *LogCopies) follow(ctx context.Context, id cluster.PeerID, index uint64,
 			cancel()
 			has = last >= index
 		} else {
-			var tail raft.Tail
 			short, cancel := context.WithTimeout(ctx, within)
-			if tail, err = l.TailOf(short, id); short.Err() != nil {
+			if last, has, err = l.ask(short, id, index, term); short.Err() != nil {
 				within = min(2*within, l.Stretch(logStuckAfter))
 			}
 			cancel()
-			// A log that ends in an older term may have another entry at this index.
-			last, has = tail.Last, tail.Last >= index && tail.Term >= term
 		}
 		if has || errors.Is(err, fault.Unsupported) {
 			break
@@ -151,6 +148,33 @@ func (l *LogCopies) follow(ctx context.Context, id cluster.PeerID, index uint64,
 	}
 	l.forget(id)
 	return has, nil
+}
+
+// ask asks a peer whether it has synced the entry at index, which was committed in term or before. It does without the
+// answer if the leader passes on that peer's acknowledgement first.
+func (l *LogCopies) ask(ctx context.Context, id cluster.PeerID, index, term uint64) (last uint64, has bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	var listener sync.WaitGroup
+	listener.Go(func() {
+		if last, _ = l.Log.AwaitMatch(ctx, id, index); last >= index {
+			cancel()
+		}
+	})
+	tail, err := l.TailOf(ctx, id)
+	cancel()
+	if listener.Wait(); last >= index {
+		return last, true, nil
+	}
+	// A log that ends in an older term may have another entry at this index.
+	return tail.Last, tail.Last >= index && tail.Term >= term, err
+}
+
+// skips reports whether an fsync would do without the log of a peer now.
+func (l *LogCopies) skips(id cluster.PeerID) bool {
+	l.mu.Lock()
+	waited := l.lagging[id].waited
+	l.mu.Unlock()
+	return waited >= l.Stretch(logStuckAfter) || l.away(id)
 }
 
 func (l *LogCopies) away(id cluster.PeerID) bool {

@@ -15,12 +15,14 @@ import (
 )
 
 // laptopLog is the log as a third peer sees it, which does not lead.
-type laptopLog struct {
-	ReplicatedLog
-	status raft.Status
-}
+type laptopLog struct{ status raft.Status }
 
 func (l laptopLog) Status() raft.Status { return l.status }
+
+func (laptopLog) AwaitMatch(ctx context.Context, _ cluster.PeerID, _ uint64) (uint64, error) {
+	<-ctx.Done()
+	return 0, nil
+}
 
 // An fsync on a laptop awaits entry 10 of term 2 on the second server.
 func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {

@@ -27,6 +27,7 @@ const (
 type Carrier struct {
 	Pool  *pool.Pool
 	Store *Store
+	Logs  *LogCopies
 }
 
 var _ vfs.Carrier = Carrier{}
@@ -36,10 +37,14 @@ func (c Carrier) Seal(data []byte, note blockstore.Note, w placement.Layout) (*b
 	if c.Store.Machine.Level() < level.Safety || c.Store.Cramped.Load() {
 		return nil, extent.Extent{}
 	}
-	if n, err := c.logged(); err != nil || n >= meta.LoggedMax || !c.logMeets(w) {
+	meets, awaited := c.logMeets(w)
+	if n, err := c.logged(); err != nil || n >= meta.LoggedMax || !meets {
 		return nil, extent.Extent{}
 	}
 	x, piece := c.Pool.Seal(data, note, w)
+	if awaited && slices.ContainsFunc(piece.Location.Peers, c.Logs.skips) {
+		return nil, extent.Extent{}
+	}
 	return x, extent.Extent{Span: piece.Span, Location: piece.Location}
 }
 
@@ -49,10 +54,28 @@ func (c Carrier) logged() (blocks uint64, err error) {
 	return v.LoggedBlocks()
 }
 
-// logMeets reports whether an entry that this peer has applied is certainly on enough disks for the layout w.
-func (c Carrier) logMeets(w placement.Layout) bool {
-	s := c.Store.Group.Status()
-	return !s.Joint && majoritiesMeet(placement.JudgeOf(c.Pool.View()), w.Goal(), s.Self, s.Voters)
+// logMeets reports whether the entries of an fsync are on enough disks for the layout w when it returns. awaited says
+// that this takes a log for which LogCopies.SecureNames waits; otherwise the commit is enough.
+func (c Carrier) logMeets(w placement.Layout) (meets, awaited bool) {
+	s, members := c.Store.Group.Status(), c.Pool.View()
+	if s.Joint {
+		return false, false
+	}
+	if majoritiesMeet(placement.JudgeOf(members), w.Goal(), s.Self, s.Voters) {
+		return true, false
+	}
+	sole := len(s.Voters) == 1 && c.Store.Machine.Level() >= level.Programs
+	return sole && secondLogMeets(members, w, s.Voters[0]), true
+}
+
+// secondLogMeets reports whether an fsync awaits a second log beside that of the only voter, and the two meet the
+// layout w. Any other mount may call that fsync, and any storing peer may answer first.
+func secondLogMeets(members cluster.View, w placement.Layout, voter cluster.PeerID) bool {
+	j := placement.JudgeOf(members)
+	return j.Counts(voter) && j.Members() > 1 && j.Target(w) == 2 &&
+		!slices.ContainsFunc(members.Peers, func(p cluster.Peer) bool {
+			return p.ID != voter && j.Counts(p.ID) && !j.Verdict(w.Goal(), []cluster.PeerID{voter, p.ID}).Safe()
+		})
 }
 
 // majoritiesMeet reports whether every majority of the voters, together with self, meets a goal.
@@ -85,7 +108,7 @@ func everyMajority(self cluster.PeerID, voters []cluster.PeerID, enough func([]c
 // Secure implements vfs.Carrier. Like any fsync, it does without peers that are away or do not sync in time: this
 // peer's own log has the bytes.
 func (c Carrier) Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error {
-	if c.logMeets(w) {
+	if meets, _ := c.logMeets(w); meets {
 		return nil
 	}
 	for end := time.Now().Add(secureWithin); time.Now().Before(end); {

@@ -39,3 +39,28 @@ func TestTheLogMeetsALayout(t *testing.T) {
 		}
 	}
 }
+
+func TestASecondLogMeetsALayout(t *testing.T) {
+	for _, c := range []struct {
+		name, zones string // a letter for each member, or - if it stores nothing; the first one votes
+		copies      uint8
+		want        bool
+	}{
+		{"two servers and a laptop", "aa-", 0, true},
+		{"one server", "a-", 2, false},
+		{"the voter stores nothing", "-aa", 2, false},
+		{"three copies", "aaa", 3, false},
+		{"all others are in another zone", "abb", 2, true},
+		{"the voter's zone may answer first", "aab", 2, false},
+	} {
+		var peers []cluster.Peer
+		for i, zone := range c.zones {
+			m := cluster.Member{ID: cluster.PeerID{byte(i + 1)}, Zone: string(zone), NoStore: zone == '-'}
+			peers = append(peers, cluster.Peer{Member: m})
+		}
+		voter, w := peers[0].ID, placement.Layout{Copies: c.copies}
+		if got := secondLogMeets(cluster.NewView(voter, 1, peers), w, voter); got != c.want {
+			t.Errorf("%s: %v", c.name, got)
+		}
+	}
+}

@@ -37,6 +37,7 @@ type Parts struct {
 	Roster  *roster.Roster
 	Members *member.Membership
 	Store   *Store
+	Logs    *LogCopies
 	Recalls *Recalls
 	Pool    *pool.Pool
 	Cache   *cache.Cache // nil: there is none
@@ -132,8 +133,8 @@ func (d *Mount) newFS(o vfs.Options) *vfs.FS {
 	o.Journal, o.Ledger, o.Recall = d.Journal, d.Early.ledger(), d.Recalls.Recall
 	o.CatchUp, o.Applied = d.Store.CatchUp, d.Store.Machine.Applied
 	o.CutOff, o.Leaving, o.Stretch = d.cutOffErr, d.Members.LeavingErr, d.Net.Stretch
-	o.Carrier = mountCarrier{Carrier{Pool: d.Pool, Store: d.Store}, d.Blocks}
 	o.Cached = d.Blocks.cached
+	o.Carrier = mountCarrier{Carrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
 	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
 	o.Space = func(w placement.Layout) placement.Space { return placement.SpaceOf(d.Pool.View(), w) }
 	o.ShownSpace = func(w placement.Layout) placement.Space { return d.Store.SpaceWithoutTrash(d.Pool.View(), w) }

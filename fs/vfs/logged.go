@@ -16,8 +16,8 @@ type Carrier interface {
 	// Seal returns data as an extent for the log, and as a piece at offset 0. The extent is nil if the bytes must be
 	// stored at peers first.
 	Seal(data []byte, note blockstore.Note, w placement.Layout) (*blockstore.Extent, extent.Extent)
-	// Secure returns when the committed logged extents of a file are on as many disks as the layout w asks for. That is
-	// at once, unless the members have changed since Seal.
+	// Secure returns when the committed logged extents of a file are on as many disks as the layout w asks for. It
+	// leaves out the wait of Options.SecureNames. So it returns at once, unless the members have changed since Seal.
 	Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error
 }
 

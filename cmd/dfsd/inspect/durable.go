@@ -60,13 +60,14 @@ type durability struct {
 	named   bool                    // two storing members are known to have the log up to v
 	sent    bool                    // so are the far members
 	inlined map[placement.Goal]bool // goals that the peers with that log are known to meet
+	hasLog  map[cluster.PeerID]bool // the answers of single peers about that log
 	changed uint64                  // index of the last change of the inodes seen that far peers get
 }
 
 func (in *Inspector) durability(v *meta.Image) *durability {
 	members := in.Roster.View()
 	return &durability{Inspector: in, v: v, members: members, judge: placement.JudgeOf(members).WithAbsent(),
-		hints: in.Roster.AllHints(), inlined: map[placement.Goal]bool{}}
+		hints: in.Roster.AllHints(), inlined: map[placement.Goal]bool{}, hasLog: map[cluster.PeerID]bool{}}
 }
 
 // logged reports whether enough peers have the log up to d.v. It waits for those that are present. If that wait fails,
@@ -207,6 +208,12 @@ func (d *durability) judgeExtents(ctx context.Context, w *admin.Where, layout pl
 	for n, e := range m {
 		x := &w.Extents[n]
 		why := unsafeBecause(d.judge, layout, e, func(k int) bool {
+			if d.onItsWay(ctx, e, k) {
+				if x.Replicas[k].State == "ok" {
+					x.Replicas[k].State = "writing"
+				}
+				return false
+			}
 			return x.Replicas[k].State == "ok" || x.Replicas[k].State == "unreachable"
 		})
 		if why == "" && stranded(e, func(k int) bool { return x.Replicas[k].State == "ok" }) {
@@ -222,6 +229,18 @@ func (d *durability) judgeExtents(ctx context.Context, w *admin.Where, layout pl
 			w.Unsafe = fmt.Sprintf("the extent at %d %s", e.Off, why)
 		}
 	}
+}
+
+// onItsWay reports whether e is a logged extent that the peer at place k is not known to have, even in its log.
+func (d *durability) onItsWay(ctx context.Context, e extent.Extent, k int) bool {
+	id := e.Location.Peers[k]
+	if !d.Upkeep.Pool.Awaits(e.Span.Extent, id) {
+		return false
+	}
+	if _, asked := d.hasLog[id]; !asked {
+		d.hasLog[id] = d.logged(ctx, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
+	}
+	return !d.hasLog[id]
 }
 
 // stranded reports whether too few of an extent's peers answer to restore it. A peer that is away still counts for the

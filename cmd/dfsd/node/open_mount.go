@@ -3,7 +3,9 @@ package node
 import (
 	"dfs/blockstore/cache"
 	"dfs/blockstore/crypt"
+	"dfs/cluster/level"
 	"dfs/cluster/member"
+	"dfs/cluster/raft"
 	"dfs/fs/drive"
 	"dfs/fs/rewrite"
 	"dfs/fs/vfs"
@@ -17,7 +19,7 @@ func (n *Node) openMount() (err error) {
 		Silent: n.net.Silent, Loaded: n.net.Loaded, CutOff: n.store.CutOff.Err, Stretch: n.net.Stretch}
 	p := drive.Parts{
 		Config: n.cfg.mount(), Early: n.early, ID: n.id, Data: n.data, Log: n.log, Events: n.events, Net: n.net,
-		Roster: n.roster, Members: n.Membership, Store: n.store, Pool: n.pool, Started: &n.started,
+		Roster: n.roster, Members: n.Membership, Store: n.store, Logs: n.logs, Pool: n.pool, Started: &n.started,
 		Recalls: &drive.Recalls{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster},
 	}
 	if n.cfg.Cache > 0 {
@@ -33,3 +35,7 @@ func (n *Node) openMount() (err error) {
 	})
 	return err
 }
+
+var _ raft.MatchGate = delays{}
+
+func (d delays) PassesMatches() bool { return d.levels.Level() >= level.Programs }
