@@ -15,12 +15,6 @@ import (
 // With a sole voter, a commit proves only that one disk has the entry. A proposer that needs more waits for the logs of
 // other followers. The leader passes their acknowledgements on to a distant proposer, which saves it a question.
 
-// MatchGate is an optional part of Delays. Without it, no acknowledgements are passed on.
-type MatchGate interface {
-	// PassesMatches reports whether all members understand acknowledgements that the leader passes on.
-	PassesMatches() bool
-}
-
 // matches records the acknowledgements that are passed on, for one leader and term.
 type matches struct {
 	synced   map[uint64]uint64         // the newest entry that each follower has acknowledged
@@ -36,7 +30,7 @@ func (c *Core) passOnMatch(m *pb.Message) {
 		return
 	}
 	before := c.matches.synced[m.GetFrom()]
-	if gate, ok := c.o.Delays.(MatchGate); !ok || m.GetIndex() <= before || !gate.PassesMatches() {
+	if m.GetIndex() <= before || c.o.Delays == nil || !c.o.Delays.PassesMatches() {
 		return
 	}
 	c.matches.synced[m.GetFrom()] = m.GetIndex()

@@ -15,6 +15,8 @@ type Delays interface {
 	Delay(cluster.PeerID) time.Duration
 	// LongLeases reports whether all members understand leases that are longer than lease.Length.
 	LongLeases() bool
+	// PassesMatches reports whether all members understand acknowledgements that the leader passes on (match.go).
+	PassesMatches() bool
 }
 
 // pace is the part of a Core that follows the delays.

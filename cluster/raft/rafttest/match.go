@@ -1,10 +1,6 @@
 package rafttest
 
-import "dfs/cluster/raft"
-
-var _ raft.MatchGate = (*Replica)(nil)
-
-// PassesMatches implements raft.MatchGate.
+// PassesMatches implements raft.Delays.
 func (r *Replica) PassesMatches() bool { return true }
 
 // CheckMatches checks that other replicas have the applied entries that this follower believes to be in their logs. It

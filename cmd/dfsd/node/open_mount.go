@@ -3,9 +3,7 @@ package node
 import (
 	"dfs/blockstore/cache"
 	"dfs/blockstore/crypt"
-	"dfs/cluster/level"
 	"dfs/cluster/member"
-	"dfs/cluster/raft"
 	"dfs/fs/drive"
 	"dfs/fs/rewrite"
 	"dfs/fs/vfs"
@@ -35,7 +33,3 @@ func (n *Node) openMount() (err error) {
 	})
 	return err
 }
-
-var _ raft.MatchGate = delays{}
-
-func (d delays) PassesMatches() bool { return d.levels.Level() >= level.Programs }

@@ -167,6 +167,8 @@ type delays struct {
 
 func (d delays) LongLeases() bool { return d.levels.Level() >= level.Safety }
 
+func (d delays) PassesMatches() bool { return d.levels.Level() >= level.Programs }
+
 // far reports whether the proposals of a peer take shortcuts.
 func (d delays) far(id cluster.PeerID) bool {
 	return d.levels.Level() >= level.Shortcuts && d.Distance(id) >= farFrom
