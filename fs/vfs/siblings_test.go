@@ -123,6 +123,27 @@ func TestSiblingsAreFetchedOnceInEachOrder(t *testing.T) {
 	})
 }
 
+func TestSiblingsInASnapshot(t *testing.T) {
+	withArchive(t, vfs.Options{}, func(t *testing.T, a *archive) {
+		dir, inos := a.folder(100, 1000)
+		_, err := a.Meta.Apply(bg, meta.TakeSnapshot{Dir: dir, Name: "backup", Path: "/"})
+		must(t, err)
+		find := func(dir meta.Ino, name string) meta.Ino {
+			e, err := a.reader.Lookup(bg, dir, name, nil)
+			must(t, err)
+			return e.Inode.Ino
+		}
+		dir = find(find(dir, meta.SnapshotsName), "backup")
+		for i, live := range inos {
+			inos[i] = find(dir, a.texts[live][:len("f0000")])
+			a.texts[inos[i]] = a.texts[live]
+		}
+		if trips, _ := a.read(inos...); trips > 0.15 {
+			t.Errorf("%.2f round trips for each file", trips)
+		}
+	})
+}
+
 func TestSiblingsHaveABudgetAndExpire(t *testing.T) {
 	for size, most := range map[int]int{1000: 32, 128 << 10: 8, 257 << 10: 0} {
 		withArchive(t, vfs.Options{}, func(t *testing.T, a *archive) {
