@@ -133,7 +133,7 @@ func (d *Mount) newFS(o vfs.Options) *vfs.FS {
 	o.Journal, o.Ledger, o.Recall = d.Journal, d.Early.ledger(), d.Recalls.Recall
 	o.CatchUp, o.Applied = d.Store.CatchUp, d.Store.Machine.Applied
 	o.CutOff, o.Leaving, o.Stretch = d.cutOffErr, d.Members.LeavingErr, d.Net.Stretch
-	o.Cached = d.Blocks.cached
+	o.Cached, o.Distance = d.Blocks.cached, d.distance
 	o.Carrier = mountCarrier{Carrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
 	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
 	o.Space = func(w placement.Layout) placement.Space { return placement.SpaceOf(d.Pool.View(), w) }

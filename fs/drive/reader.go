@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/cache"
@@ -64,4 +65,13 @@ func (b *MountBlocks) Fetch(ctx context.Context, s blockstore.Span, l placement.
 		return errNotHere
 	}
 	return err
+}
+
+// distance implements vfs.Options.Distance. Net.Distance ignores load, but takes minutes to follow a machine that
+// travels, as those without a store do.
+func (d *Mount) distance(to cluster.PeerID) time.Duration {
+	if self, _ := d.Roster.Member(d.ID.ID()); self.NoStore {
+		return d.Net.RTT(to)
+	}
+	return d.Net.Distance(to)
 }

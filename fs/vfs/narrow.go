@@ -2,6 +2,8 @@ package vfs
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/fs/coherence"
@@ -18,6 +20,35 @@ import (
 
 // narrowBytes is the largest request of a narrow reader: POSIX_FADV_SEQUENTIAL doubles the 128 KiB.
 const narrowBytes = 256 << 10
+
+// With large requests, the kernel reads 2 MiB after each seek, and the program waits for much of that. So readers of a
+// file of distantBytes or more are made narrow if its peers are distantTrip away.
+const (
+	distantBytes = 16 << 20
+	distantTrip  = 10 * time.Millisecond
+)
+
+// distant reports whether st is such a file. It judges by the middle, because a cache often has only the header.
+func (f *FS) distant(st *meta.Inode) bool {
+	if st.Size < distantBytes || f.o.Distance == nil {
+		return false
+	}
+	var m extent.Map
+	err := f.newest(func(v meta.View) (err error) {
+		m, err = v.ExtentsFrom(st.Ino, st.Size/2, 1)
+		return err
+	})
+	if err != nil || len(m) == 0 || !f.elsewhere(m[0]) {
+		return false
+	}
+	var trips []time.Duration
+	for _, p := range m[0].Holders() {
+		if trip := f.o.Distance(p); trip > 0 {
+			trips = append(trips, trip)
+		}
+	}
+	return len(trips) > 0 && slices.Min(trips) >= distantTrip
+}
 
 // pushed counts bytes that the reader gets without a request.
 func (s *sequence) pushed(n int64) {

@@ -36,6 +36,7 @@ type Opened struct {
 	Handle    Handle
 	Direct    bool // the kernel must not cache this open's reads and writes
 	KeepCache bool // the kernel may keep the file's pages in its cache
+	Distant   bool // the file is large and far away, so the kernel should read little ahead (narrow.go)
 	// NoFlush tells the kernel not to send FLUSH when the program closes the file, which saves a request. For a file
 	// that is opened read-only, the only job of FLUSH is to end the program's range locks (fcntl). So NoFlush is set if
 	// the open is read-only and no program on this mount has locked a range of the file so far. If the program locks a
@@ -108,7 +109,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	if m.Write {
 		f.origins.Writes(threadOf(ctx), uint64(o.Handle), ino, a.Inode.FirstDir(), false)
 	}
-	o.Direct = o.Direct || bypass
+	o.Direct, o.Distant = o.Direct || bypass, m.Read && f.distant(&a.Inode)
 	// The kernel may keep its cached pages of the file if it may cache the attributes. These pages are current, because
 	// the kernel is told to drop them before a change is released, and when the lease is lost. There is one exception.
 	// If this mount has ever discarded written bytes after a failed flush, cached pages may still show them. From then

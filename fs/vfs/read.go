@@ -109,11 +109,7 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 		if loan.Return(); !over.Empty() || st.Size < off+int64(got) {
 			loan = nil // some of the map's bytes are replaced below
 		}
-		waits := f.siblings.reading(h, &st, m)
-		if err = f.fill(ctx, h, m, off, p[:got], loan); waits {
-			f.siblings.waiting.Add(-1)
-		}
-		if err == nil {
+		if err = f.fillInTurn(ctx, h, &st, m, off, p[:got], loan); err == nil {
 			if st.Size < off+int64(got) {
 				clear(p[max(0, st.Size-off):got]) // the last block may still have truncated bytes
 			}
@@ -162,6 +158,19 @@ func (f *FS) overlayOf(
 		return ok
 	})
 	return l, err
+}
+
+// fillInTurn is fill for the file st. It makes fetching ahead yield to the reads that programs wait for.
+func (f *FS) fillInTurn(
+	ctx context.Context, h *handle, st *meta.Inode, m extent.Map, off int64, p []byte, loan *Loan,
+) error {
+	if st.Size <= siblingMax {
+		f.siblings.reading(h, st, m)
+	} else if len(m) > 0 && f.elsewhere(m[0]) {
+		f.siblings.waiting.Add(1)
+		defer f.siblings.waiting.Add(-1)
+	}
+	return f.fill(ctx, h, m, off, p, loan)
 }
 
 // fill reads [off, off+len(p)) of m into p, several extents at once and holes as zeros. It also starts the read-ahead.

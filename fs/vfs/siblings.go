@@ -52,20 +52,12 @@ func (f *FS) elsewhere(e extent.Extent) bool {
 	return e.Inline == "" && !slices.Contains(e.Holders(), f.o.Self) && (f.o.Cached == nil || !f.o.Cached(e.Span))
 }
 
-// reading announces a read of m, a part of the file st. If it returns true, the caller must decrease s.waiting after
-// the read.
-func (s *siblings) reading(h *handle, st *meta.Inode, m extent.Map) (waits bool) {
-	if st.Size > siblingMax {
-		if waits = len(m) > 0 && s.fs.elsewhere(m[0]); waits {
-			s.waiting.Add(1)
-		}
-		return waits
-	}
+// reading announces a read of m, a part of the small file st.
+func (s *siblings) reading(h *handle, st *meta.Inode, m extent.Map) {
 	fetched := s.cache.has(st.Ino, m) // Options.Cached is true for such a file, too
 	if (fetched || slices.ContainsFunc(m, s.fs.elsewhere)) && !h.sibling.Swap(true) {
 		_ = s.fs.newest(func(v meta.View) error { return s.follow(v, st, fetched) }) // the read does without
 	}
-	return false
 }
 
 // follow records the read of a small file, and fetches the next ones.

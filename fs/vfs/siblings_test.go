@@ -18,6 +18,7 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/cluster"
 )
 
 const archiveTrip = 40 * time.Millisecond
@@ -219,6 +220,30 @@ func TestSiblingsRecallNothing(t *testing.T) {
 		if trips, fetches := a.read(inos...); trips == 1 || fetches != len(inos) || recalls.Load() > 0 {
 			t.Errorf("%.2f round trips for each file, %d fetches, %d recalls", trips, fetches, recalls.Load())
 		}
+	})
+}
+
+func TestOnlyLargeFilesOnFarPeersAreDistant(t *testing.T) {
+	trip, cached := archiveTrip, false
+	o := vfs.Options{
+		Distance: func(cluster.PeerID) time.Duration { return trip },
+		Cached:   func(blockstore.Span) bool { return cached },
+	}
+	withArchive(t, o, func(t *testing.T, a *archive) {
+		expect := func(ino meta.Ino, want bool) {
+			t.Helper()
+			if o, err := a.reader.Open(bg, ino, vfs.Mode{Read: true}); err != nil || o.Distant != want {
+				t.Errorf("%+v, %v", o, err)
+			}
+		}
+		_, photo := a.folder(1, 1<<20)
+		_, film := a.folder(1, 16<<20)
+		expect(photo[0], false)
+		expect(film[0], true)
+		cached = true
+		expect(film[0], false)
+		trip, cached = time.Millisecond, false
+		expect(film[0], false)
 	})
 }
 

@@ -243,6 +243,8 @@ type Options struct {
 	// Pusher puts pages into the kernel's cache before programs ask for them. nil: pages enter the cache only on
 	// request.
 	Pusher coherence.Pusher
+	// Distance returns the round trip to a peer, or 0 if it is unknown. nil: all peers are near.
+	Distance func(cluster.PeerID) time.Duration
 	// Cached reports whether Blocks can read a span from a cache on this machine. nil: never.
 	Cached func(blockstore.Span) bool
 	// Journal has the bytes of closed files that are not flushed yet. nil: every close flushes.

@@ -48,6 +48,8 @@ type raw struct {
 	forgetName  func(dir meta.Ino, name string) error
 	forgetPages func(ino meta.Ino) error
 	forgetting  sync.WaitGroup
+
+	window window
 }
 
 var _ fuse.RawFileSystem = (*raw)(nil)

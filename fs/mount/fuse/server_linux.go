@@ -70,6 +70,11 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (_ *Server,
 			return nil, err
 		}
 	}
+	if os.Geteuid() == 0 && s.device != "" {
+		if err := s.raw.window.begin(s.device, o.Readahead); err != nil {
+			o.Log.Warn("the kernel reads ahead only 128 KiB", "err", err)
+		}
+	}
 	s.beginGuard(ctx)
 	if o.Patience > 0 {
 		s.refuser = newRefuser(s.loop.device, o.Patience-waited, s.raw.ledger, o.Log)
@@ -105,11 +110,6 @@ func mountAnew(point string, last predecessor, fs *vfs.FS, o Options) (*Server, 
 	if o.Holder != nil {
 		if err := s.entrust(terms, last.ledger); err != nil {
 			o.Log.Warn("the mount will end with this daemon", "why", err)
-		}
-	}
-	if root && s.device != "" {
-		if err := mount.Readahead(s.device, o.Readahead); err != nil {
-			o.Log.Warn("the kernel reads ahead only 128 KiB", "err", err)
 		}
 	}
 	return s, nil

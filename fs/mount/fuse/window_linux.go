@@ -1,0 +1,46 @@
+package fuse
+
+import (
+	"sync"
+
+	"dfs/fs/mount"
+)
+
+// distantBytes is the kernel's own default for the window, which the mounts of ordinary users always have.
+const distantBytes = 128 << 10
+
+// window chooses how far the kernel reads ahead in each open file. There is only a setting for the whole mount, but the
+// kernel copies it at the end of each open. Concurrent opens may get each other's window, which only costs speed.
+type window struct {
+	mu      sync.Mutex
+	device  string // "": the setting cannot be changed
+	usual   int
+	distant bool // the setting is distantBytes
+}
+
+// begin sets the usual window. Only root may.
+func (w *window) begin(device string, usual int) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	err := mount.Readahead(device, usual)
+	if err == nil {
+		w.device, w.usual = device, usual
+	}
+	return err
+}
+
+// prepare must come before the reply to an open.
+func (w *window) prepare(distant bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.device == "" || distant == w.distant {
+		return
+	}
+	bytes := w.usual
+	if distant {
+		bytes = min(bytes, distantBytes)
+	}
+	if mount.Readahead(w.device, bytes) == nil {
+		w.distant = distant
+	}
+}
