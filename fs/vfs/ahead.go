@@ -22,6 +22,8 @@ const (
 	steadyBytes = 1 << 20   // see steady; a kernel that may send large requests has done so after so many bytes
 	headerBytes = 1 << 20   // media servers and file managers read so much of a large file, and then stop or seek
 	headerAhead = 2 << 20   // nothing after this part of a file is read ahead for such a program
+	seekProven  = 128 << 10 // a reader that goes on for so long after a seek...
+	seekAhead   = 640 << 10 // ...gets this part of its sequence in one short step
 	aheadMax    = 12 << 20  // limit on the distance to a sequential reader
 	lendMin     = 32 << 10  // smaller parts are copied, so a reply has far fewer than writev(2) takes
 	nearMax     = 2 << 20   // the same for this peer's disk; bytes that wait longer leave the processor's caches
@@ -45,8 +47,8 @@ type sequence struct {
 
 // ahead records a read and returns how many bytes after it should be read ahead: none until 256 KiB were read in
 // sequence, then twice what was read, within its pace. The kernel asks for up to two reads more than its program, so
-// only reads beyond that show that the program wants more than a header. After a seek, nothing is read ahead until
-// then, because the next seek would wait for it.
+// only reads beyond that show that the program wants more than a header. After a seek, only seekAhead is read until
+// then, because the program or its next seek would wait for more.
 func (s *sequence) ahead(off int64, n int) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,6 +62,10 @@ func (s *sequence) ahead(off int64, n int) int64 {
 	s.run += min(int64(n), max(0, end-s.next)) // skipped bytes do not count
 	s.pace.add(time.Now(), max(0, end-s.next))
 	s.next = max(s.next, end)
+	if passed := s.next - s.start; s.start > 0 && passed < seekAhead && s.run >= max(seekProven, passed/2) {
+		s.until = s.start + seekAhead
+		return s.until - end
+	}
 	if s.run < provenBytes {
 		return 0
 	}
@@ -95,6 +101,9 @@ func (s *sequence) want(a *ahead, ino meta.Ino, e extent.Extent, near bool, then
 			s.near = a.want(ino, e, from, until, then)
 		}
 		return true
+	}
+	if s.until == s.start+seekAhead && e.Off < s.until { // the short step
+		e.Span.Count = min(e.Span.Count, uint32((s.until-e.Off)/blockstore.Size))
 	}
 	if from := max(e.Off, s.next, s.asked); from < e.End() {
 		s.asked = max(s.asked, a.want(ino, e, from, s.until, then))

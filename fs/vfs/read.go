@@ -207,7 +207,7 @@ func (f *FS) fill(ctx context.Context, h *handle, m extent.Map, off int64, p []b
 		at = to
 		dst := p[from-off : to-off]
 		reads = append(reads, func() error { return f.lendExtent(ctx, h.n.ino, e, from, dst, loan) })
-		if to < e.End() && h.seq.proven() {
+		if to < e.End() {
 			readAhead(e)
 		}
 	}

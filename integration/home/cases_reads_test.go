@@ -106,8 +106,8 @@ func TestReadAheadFitsTheLink(t *testing.T) {
 			}
 			h.Must(laptop.Use(func(d Mount) error {
 				return d.Open("/film", func(f File) error {
-					play(f, 30*miB, len(part), time.Second) // opens the connections
-					for _, off := range []int{50, 20, 40} {
+					play(f, 63*miB, len(part), time.Second) // opens the connections
+					for _, off := range []int{48, 58, 53} {
 						play(f, off*miB, 4*len(part), 5*hotelTrip)
 					}
 					before := linkBytes(laptop, "received")
