@@ -61,3 +61,36 @@ func TestAReadFindsAReplicaThatWasJustAdded(t *testing.T) {
 		}
 	}
 }
+
+// healing answers so many reads with a rotten replica, while the other holder is away.
+type healing struct {
+	*fstest.Blocks
+	rotten int
+}
+
+func (h *healing) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+	if h.rotten--; h.rotten >= 0 {
+		return fault.Because("read", fault.Unreachable, fault.Corrupt)
+	}
+	return h.Blocks.Read(ctx, s, l, p)
+}
+
+// While rotten bytes cross a slow link, their replica may be healed and the other holder may leave.
+func TestAReadFindsAReplicaThatWasJustHealed(t *testing.T) {
+	for rotten, want := range map[int]error{1: nil, 2: fault.Unreachable} {
+		m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
+		must(t, err)
+		blocks := &healing{Blocks: fstest.NewBlocks()}
+		blocks.Peer = m.Peers()[0]
+		fs := vfs.New(m, blocks, coherencetest.SingleMount{Store: m},
+			vfs.Options{Session: m.Session(), CatchUp: func(context.Context) error { return nil }})
+		_, h := create(t, fs, "f")
+		_, err = fs.Write(bg, h, 0, make([]byte, 4096), false)
+		must(t, err)
+		must(t, fs.Fsync(bg, h))
+		blocks.rotten = rotten
+		if _, err := fs.Read(bg, h, 0, make([]byte, 4096)); !errors.Is(err, want) {
+			t.Errorf("after %d rotten answers: %v, want %v", rotten, err, want)
+		}
+	}
+}

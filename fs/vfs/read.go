@@ -69,7 +69,7 @@ func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done 
 
 // readUnder fills p from the committed map and this mount's overlay, and returns the number of bytes. If an extent is
 // missing, a newer change may have replaced it, so readUnder reads the map again. If its peers do not answer, a change
-// that this mount does not show yet may have added a replica.
+// that this mount does not show yet may have added a replica, or a bad one may have been healed meanwhile.
 func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan *Loan) (int, error) {
 	n := h.n
 	far := h.seq.ahead(off, len(p))
@@ -101,7 +101,8 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 		if mergeCount != f.merged.of(n.ino) {
 			continue // read a newer view
 		}
-		if unreachable != nil && len(m) > 0 && slices.EqualFunc(m, last, extent.Extent.Same) {
+		mayBeHealed := errors.Is(unreachable, fault.Corrupt) || errors.Is(unreachable, fault.NotExist)
+		if unreachable != nil && !mayBeHealed && len(m) > 0 && slices.EqualFunc(m, last, extent.Extent.Same) {
 			f.logReadError(ctx, n, unreachable)
 			return 0, fault.Wrap("vfs read", unreachable)
 		}
