@@ -117,6 +117,10 @@ const (
 	//   - The state lists the refused ops of a batch until its sender has rescued their bytes.
 	//   - An absence records its log index.
 	//   - The removal of a disk counts on room from the trash.
+	//   - The op ReserveLocks. The reservation of a database's map file counts as its presence lock.
+	//   - A sole voter passes acknowledgements on, and its logged extents await a second log.
+	//   - Peers go on standby: lease.Report.Standby and Eager, check-ins and notices of loss.
+	//   - Members say that they lack AES instructions: NoAES in members and in SetMember.
 	Programs uint32 = 20
 
 	Newest = Programs // the highest level that this program understands
