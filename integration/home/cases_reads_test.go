@@ -4,6 +4,7 @@ package home
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -199,5 +200,42 @@ func TestWritersAvoidAESForAMemberThatIsOff(t *testing.T) {
 		expect("/for the board", true)
 		start(false)
 		expect("/for its successor", !crypt.HasAES())
+	})
+}
+
+// Programs and defragmentation change a large file during every check of it.
+func TestFsckFindsDamageInAFileThatChanges(t *testing.T) {
+	Run(t, func(h *Home) {
+		pc := h.Add(server, nil)
+		laptop := h.Add(Hardware{Link: memnet.Link{Rate: 50 * mbit, Delay: hotelTrip}}, pc)
+		h.Await("the laptop serves", laptop.Ready)
+		overwrite := func(from, to int) error {
+			return pc.Use(func(d Mount) error {
+				return d.Edit("/image", func(f File) (err error) {
+					for i := from; i < to && err == nil; i++ {
+						err = f.WriteAt(make([]byte, 4096), miB-(i+1)*16*kiB)
+					}
+					return cmp.Or(err, f.Sync())
+				})
+			})
+		}
+		h.Must(pc.Use(func(d Mount) error { return d.SaveFile("/image", make([]byte, miB)) }))
+		for i := range 30 { // each costs fsck a round trip
+			h.Must(overwrite(i, i+1))
+		}
+		time.Sleep(5 * time.Second)
+		h.Must(unless(pc.Rot(extentsOf(pc, "/image")[0].ID)))
+		written := make(chan error, 1)
+		time.AfterFunc(10*hotelTrip, func() { written <- overwrite(0, 40) }) // also divides the damaged piece
+		found := ask(laptop, func(ctx context.Context, n *node.Node) (admin.Fsck, error) {
+			return n.Fsck(ctx, "/image", false)
+		})
+		if len(written) == 0 {
+			t.Error("fsck ended too early for this test")
+		}
+		h.Must(<-written)
+		if d := found.Damaged; found.Bad != 1 || len(d) != 1 || len(d[0].Ranges) != 1 || d[0].Ranges[0].Offset != 0 {
+			t.Errorf("fsck finds %+v", found)
+		}
 	})
 }

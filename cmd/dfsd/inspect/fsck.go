@@ -91,14 +91,12 @@ func (f *fsck) walk(ctx context.Context, name string, top meta.Inode) error {
 // file checks one file. It asks for the path only if the file is damaged.
 func (f *fsck) file(ctx context.Context, path func() string, i meta.Inode) error {
 	f.out.Files++
-	v := f.in.Store.Image(0)
-	m, err := v.Extents(i.Ino, 0, meta.SizeMax)
-	v.Close()
+	m, err := f.mapOf(i.Ino)
 	if err != nil {
 		return ignoreNotExist(err)
 	}
-	var bad []admin.DamagedRange
-	members, before := f.in.Roster.View(), f.out.Bad
+	var found []finding
+	members := f.in.Roster.View()
 	for _, e := range m {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -108,18 +106,18 @@ func (f *fsck) file(ctx context.Context, path func() string, i meta.Inode) error
 		if e.Inline != "" { // its bytes came with the map
 			continue
 		}
+		before := f.out.Bad
 		lost, state := f.extent(ctx, withoutReplaced(e, i.Layout, &members))
-		for _, r := range lost {
-			bad = append(bad, admin.DamagedRange{State: state,
-				Offset: e.Off + int64(r.First-e.Span.First)*blockstore.Size, Bytes: int64(
-					r.End-r.First) * blockstore.Size})
+		if len(lost) > 0 || f.out.Bad > before {
+			found = append(found, finding{e, lost, state, f.out.Bad - before})
 		}
 	}
-	if (len(bad) > 0 || f.out.Bad > before) && f.changed(i, m) { // the blocks were deleted, not lost
-		f.out.Bad, bad = before, nil
-	}
-	if len(bad) == 0 {
+	if len(found) == 0 {
 		return nil
+	}
+	bad, err := f.confirm(ctx, i.Ino, m, found)
+	if len(bad) == 0 {
+		return err
 	}
 	if len(f.out.Damaged) >= admin.DamagedMax {
 		f.out.More = true
@@ -191,10 +189,51 @@ func (f *fsck) shard(ctx context.Context, e extent.Extent) (lost blockset.Set, s
 	return lost.And(lacking[spare]), state
 }
 
-// changed reports whether a file's map has changed since, because overwritten blocks are not damaged.
-func (f *fsck) changed(i meta.Inode, m extent.Map) bool {
+func (f *fsck) mapOf(ino meta.Ino) (extent.Map, error) {
 	v := f.in.Store.Image(0)
 	defer v.Close()
-	now, err := v.Extents(i.Ino, 0, meta.SizeMax)
-	return err != nil || !slices.EqualFunc(m, now, extent.Extent.Same)
+	return v.Extents(ino, 0, meta.SizeMax)
+}
+
+// finding is a piece of a file that some peers lack.
+type finding struct {
+	piece extent.Extent
+	lost  blockset.Set
+	state string
+	bad   uint64 // its part of admin.Fsck.Bad
+}
+
+// confirm returns the lost ranges that a file still has. Blocks that have left its map m during the check were deleted,
+// not lost, so their replicas no longer count as bad.
+func (f *fsck) confirm(
+	ctx context.Context, ino meta.Ino, m extent.Map, found []finding,
+) (ranges []admin.DamagedRange, err error) {
+	now, err := f.mapOf(ino)
+	if err == nil && !slices.EqualFunc(m, now, extent.Extent.Same) {
+		f.in.catchUp(ctx) // the stores may have applied further changes
+		now, err = f.mapOf(ino)
+	}
+	for _, x := range found {
+		e := x.piece
+		kept := stillNamed(now, e)
+		lost := x.lost.And(kept)
+		if len(lost) == 0 && kept.Len() < e.Span.Count {
+			f.out.Bad -= x.bad
+		}
+		for _, r := range lost {
+			ranges = append(ranges, admin.DamagedRange{State: x.state, Bytes: int64(r.End-r.First) * blockstore.Size,
+				Offset: e.Off + int64(r.First-e.Span.First)*blockstore.Size})
+		}
+	}
+	return ranges, ignoreNotExist(err)
+}
+
+// stillNamed returns the blocks of e that m has at the same offsets and on the same peers.
+func stillNamed(m extent.Map, e extent.Extent) (kept blockset.Set) {
+	for _, part := range m.Slice(e.Off, e.Span.Bytes()) {
+		if part.Block(part.Off) == e.Block(part.Off) && part.Location.Equal(e.Location) {
+			kept = kept.Union(blockset.Of(part.Span.First, part.Span.Count))
+		}
+	}
+	return kept
 }
