@@ -99,6 +99,34 @@ func TestLocksThatTheLogLacksAfterACrash(t *testing.T) {
 	}
 }
 
+// Under a reservation, one owner has made its lock shared and another has got it. The ledger lacks the first call.
+func TestConflictingLocksUnderAnInheritedReservation(t *testing.T) {
+	d := newHeirs(t)
+	ino, first := create(t, d.FS, "f")
+	second, err := d.FS.Open(bg, ino, update)
+	must(t, err)
+	must(t, d.FS.Lock(bg, first, bytesLock(1, 0, 20, true), false, nil))
+	d.inFlight(t, meta.Unlock{Ino: ino, Owner: 1, End: 20})
+	must(t, d.FS.Lock(bg, second.Handle, bytesLock(2, 0, 20, false), false, nil))
+	d.inFlight(t, meta.Unlock{Ino: ino, Owner: 2, End: 20})
+	d.inFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: bytesLock(lock.Reservation, 0, lock.EndOfAll, true)})
+	if d.crash(t) {
+		t.Fatal("the locks are lost")
+	}
+	must(t, d.FS.Settle(bg))
+	held := d.logged(t)[ino]
+	if len(held) != 1 {
+		t.Fatalf("the log has %v", held)
+	}
+	for owner, h := range map[uint64]vfs.Handle{1: first, 2: second.Handle} {
+		if _, err := d.FS.Write(bg, h, 0, []byte("x"), false); owner == held[0].Owner.ID {
+			must(t, err)
+		} else {
+			isKind(t, err, fault.Ended)
+		}
+	}
+}
+
 // The peers lose power before they have synced, and the daemon that knew of these bytes is gone.
 func TestUnsyncedBytesOfTheLastDaemonAreChecked(t *testing.T) {
 	d := newHeirs(t)
