@@ -67,8 +67,8 @@ func (b *MountBlocks) Fetch(ctx context.Context, s blockstore.Span, l placement.
 	return err
 }
 
-// distance implements vfs.Options.Distance. Net.Distance ignores load, but takes minutes to follow a machine that
-// travels, as those without a store do.
+// distance implements vfs.Options.Distance. Net.Distance ignores load, but is slow to follow a machine that keeps its
+// connections while it travels, as a laptop in a VPN does.
 func (d *Mount) distance(to cluster.PeerID) time.Duration {
 	if self, _ := d.Roster.Member(d.ID.ID()); self.NoStore {
 		return d.Net.RTT(to)

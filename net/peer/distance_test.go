@@ -2,7 +2,11 @@ package peer
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"dfs/net/memnet"
+	"dfs/net/wire"
 )
 
 func TestDistanceIgnoresLoadAndFollowsAMove(t *testing.T) {
@@ -23,4 +27,21 @@ func TestDistanceIgnoresLoadAndFollowsAMove(t *testing.T) {
 	if least != far {
 		t.Errorf("%v after a move", time.Duration(least))
 	}
+}
+
+func TestNewConnectionMeasuresTheDistanceAnew(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var network memnet.Network
+		nets := newGroup(t, 2, func(_ int, o *Options) {
+			o.Network = network.Add(memnet.Link{Delay: 10 * time.Millisecond})
+		})
+		a, b := nets[0], nets[1]
+		b.Serve(wire.KindAdmin, wire.KindAdmin, empty)
+		a.link(b.self).least.Store(int64(600 * time.Microsecond)) // from a connection at home
+		run(t, nets...)
+		mustCall(t, a, b)
+		if got := a.Distance(b.self); got < 20*time.Millisecond {
+			t.Errorf("%v after a move", got)
+		}
+	})
 }

@@ -441,12 +441,14 @@ func (p *pipe) untilSilent(ctx context.Context) (context.Context, context.Cancel
 // measure returns a function to call for each answer to a ping, with the clock time at which the ping was sent. That
 // function updates the round-trip time and then calls first.
 func (p *pipe) measure(first func()) func(sent int64) {
+	var least int64 // of this connection alone, because a machine may have moved since the last one
 	return func(sent int64) {
 		if p.lead == nil {
 			now := p.net.clock()
 			took := max(now-sent, 1)
 			p.link.pings.Took(time.Duration(now), time.Duration(took))
-			p.link.least.Store(nextLeast(p.link.least.Load(), took))
+			least = nextLeast(least, took)
+			p.link.least.Store(least)
 			if old := p.link.rtt.Load(); old != 0 {
 				took = max(old+(took-old)/8, 1)
 			}
