@@ -115,9 +115,19 @@ type backupAsk struct {
 	Access string        `json:"access,omitempty"`
 	Report *BackupReport `json:"report,omitempty"`
 	Remove string        `json:"remove,omitempty"`
+
+	Snapshots bool `json:"snapshots,omitempty"`
+}
+
+// SnapshotCounter is a Node that counts the snapshots in its own state.
+type SnapshotCounter interface {
+	SnapshotStatus() SnapshotStatus
 }
 
 func (c *control) backup(ctx context.Context, q question) (any, error) {
+	if q.Backup != nil && q.Backup.Snapshots {
+		return optional(c.node, func(n SnapshotCounter) (any, error) { return n.SnapshotStatus(), nil })
+	}
 	return optional(c.node, func(k BackupKeeper) (any, error) {
 		switch ask := q.Backup; {
 		case ask == nil:
@@ -171,6 +181,11 @@ var _ BackupKeeper = (*Client)(nil)
 
 func (c *Client) Backups(ctx context.Context) (b Backups, err error) {
 	return b, c.askNewer(ctx, "backup", question{}, &b)
+}
+
+// SnapshotStatus returns Status.Snapshots. Unlike Status it disturbs no peer's standby, so the result may be old.
+func (c *Client) SnapshotStatus(ctx context.Context) (s SnapshotStatus, err error) {
+	return s, c.ask(ctx, "backup", question{Backup: &backupAsk{Snapshots: true}}, &s)
 }
 
 func (c *Client) SetBackup(ctx context.Context, plan BackupPlan) (b Backup, err error) {

@@ -48,9 +48,10 @@ var (
 )
 
 var (
-	_ admin.BackupKeeper  = (*Node)(nil)
-	_ admin.LoginComparer = (*Node)(nil)
-	_ admin.Attender      = (*Node)(nil)
+	_ admin.BackupKeeper    = (*Node)(nil)
+	_ admin.LoginComparer   = (*Node)(nil)
+	_ admin.SnapshotCounter = (*Node)(nil)
+	_ admin.Attender        = (*Node)(nil)
 )
 
 // Attend implements admin.Attender.

@@ -52,6 +52,9 @@ func UncoverVersions(ctx context.Context, c *admin.Client, done int) int {
 	if len(locks) == 0 {
 		return 0
 	}
+	if s, err := c.SnapshotStatus(ctx); err == nil && s.Count == done { // Status would end a standby
+		return done
+	}
 	st, err := c.Status(ctx)
 	if err != nil || !st.Self.Ready || st.Snapshots.Count == done {
 		return done

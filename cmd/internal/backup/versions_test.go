@@ -1,0 +1,46 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/admin/admintest"
+)
+
+// sleeper is a peer with three snapshots. It counts the questions that would end its standby.
+type sleeper struct {
+	admin.Node
+	woken atomic.Int64
+}
+
+func (*sleeper) SnapshotStatus() admin.SnapshotStatus { return admin.SnapshotStatus{Count: 3} }
+
+func (s *sleeper) Attend(context.Context) (end func()) {
+	s.woken.Add(1)
+	return func() {}
+}
+
+func TestOnlyNewSnapshotsEndStandby(t *testing.T) {
+	data := t.TempDir()
+	c, peer := admin.NewClient(data), &sleeper{Node: admintest.New(data, "/mnt/dfs")}
+	server, err := admin.NewServer(admin.Options{Data: data})
+	lock := filepath.Join(folderOf(c), "0123456789abcdef"+lockSuffix)
+	if err = errors.Join(err, os.Mkdir(folderOf(c), 0o700), os.WriteFile(lock, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error)
+	go func() { ended <- server.Run(t.Context(), peer) }()
+	t.Cleanup(func() { <-ended })
+
+	if done := UncoverVersions(t.Context(), c, 3); done != 3 || peer.woken.Load() > 0 {
+		t.Errorf("without a new snapshot: result %d, woken %d times", done, peer.woken.Load())
+	}
+	if UncoverVersions(t.Context(), c, 2); peer.woken.Load() == 0 {
+		t.Error("a new snapshot is ignored")
+	}
+}
