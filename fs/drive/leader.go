@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"dfs/cluster/lease"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/fs/drive/message"
@@ -192,11 +193,12 @@ func (l *Leader) lastReport(session uint64) time.Time {
 }
 
 // ReportsOnOpenFiles is AllReports for the deletion of files without a name. The last report of a member that stores
-// nothing and is away counts as current. So only the files that it lists wait for that member.
+// nothing and is away counts as current. So only the files that it lists wait for that member. On standby, its
+// silence may have begun lease.StandbyReport before its absence.
 func (l *Leader) ReportsOnOpenFiles() []repair.PeerReport {
 	members := l.Roster.View()
 	return withoutWaiting(l.AllReports(), &members, func(session uint64) bool {
-		return time.Since(l.lastReport(session)) >= l.Stretch(lockExpiry)
+		return time.Since(l.lastReport(session)) >= l.Stretch(lockExpiry)+lease.StandbyReport
 	})
 }
 
