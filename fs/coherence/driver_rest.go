@@ -65,8 +65,9 @@ func (d *Driver) Use() (waking bool) {
 	return d.rest.phase > asleep
 }
 
-// Wake must precede a write or a lock through an open file. After a rest it waits for the lease, without which the
-// kernel would not be told to drop the written pages. The caller applies the rules for a mount that is cut off.
+// Wake must precede a change, a sync or a lock through an open file. After a rest it waits for the lease. Without it,
+// the state may be old, and the kernel would not be told to drop written pages. The caller applies the rules for a
+// mount that is cut off.
 func (d *Driver) Wake(ctx context.Context) {
 	if d.Use() {
 		_ = d.Ready(ctx)

@@ -146,6 +146,7 @@ func (f *FS) Fsetattr(ctx context.Context, id Handle, s meta.SetAttr) (Attr, err
 	case h.lost.Load():
 		return Attr{}, lockLost(h.n.ino)
 	}
+	f.coh.Wake(ctx)
 	return f.setattr(ctx, h.n.ino, h, s)
 }
 

@@ -43,6 +43,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 	case h.lost.Load():
 		return lockLost(n.ino)
 	}
+	f.coh.Wake(ctx)
 	if err := f.Writable(); err != nil {
 		return err
 	}

@@ -190,6 +190,7 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	if err != nil || h.n == nil {
 		return err
 	}
+	f.coh.Wake(ctx)
 	if f.delegations != nil {
 		defer f.delegations.Syncing()()
 	}

@@ -16,6 +16,7 @@ import (
 	"dfs/cmd/dfsd/node"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
+	"dfs/fs/vfs"
 	"dfs/net/cluster"
 	"dfs/net/testenv"
 )
@@ -97,6 +98,7 @@ func (c *standbyCase) withFile(use func(File)) {
 func TestIdleLaptopIsCheap(t *testing.T) {
 	const minutesADay = 24 * 60
 	runStandbyCase(t, 0, func(c *standbyCase) {
+		c.put("/trashed", "the trash needs no reports")
 		c.withFile(func(f File) {
 			c.wantText(f, "old")
 			c.awaitStandby()
@@ -113,6 +115,7 @@ func TestIdleLaptopIsCheap(t *testing.T) {
 					syncs.Add(1)
 				}
 			})
+			c.Must(c.a.Use(func(d Mount) error { return d.Unlink("/trashed") }))
 			text := "old"
 			for range 60 {
 				time.Sleep(time.Second)
@@ -244,6 +247,47 @@ func TestWhichOpenFilesPreventRest(t *testing.T) {
 			c.within(5*time.Second, "the laptop wakes", func() bool { return c.info().Lease })
 			staysAwake("a file without a name")
 			c.wantText(f, text)
+		})
+	})
+}
+
+// These calls depend on the file's map, and the kernel need not ask for attributes before them.
+func TestFirstCallOnOpenFileIsFresh(t *testing.T) {
+	runStandbyCase(t, soon, func(c *standbyCase) {
+		c.withFile(func(f File) {
+			writeElsewhere := func(data []byte) {
+				c.awaitStandby()
+				c.Must(c.a.Use(func(d Mount) error {
+					return d.Edit("/file", func(f File) error { return f.WriteAt(data, len("old")) })
+				}))
+			}
+			writeElsewhere([]byte(" and new"))
+			c.Must(f.m.call().fs.Fallocate(f.m.ctx, f.handle, vfs.Punch, 4, 3, true, false))
+			c.wantText(f, "old \x00\x00\x00 new")
+
+			writeElsewhere(c.dice.bytes(miB))
+			applied := func(m *Machine) uint64 { return m.daemon.Load().node.Observer.Store.Machine.Applied() }
+			written := applied(c.a)
+			if c.Must(f.Sync()); applied(c.laptop) < written {
+				c.Failf("fsync has succeeded without knowing the bytes of another mount")
+			}
+		})
+	})
+}
+
+func TestOpenFileOutlastsShortAbsenceOnStandby(t *testing.T) {
+	runStandbyCase(t, soon, func(c *standbyCase) {
+		c.withFile(func(f File) {
+			c.awaitStandby()
+			time.Sleep(12 * time.Second) // its last report grows old
+			c.laptop.Move(1)
+			back := time.After(28 * time.Second)
+			c.Must(c.a.Use(func(d Mount) error { return d.Unlink("/file") }))
+			emptyTrash(c.a, "/")
+			<-back
+			c.laptop.Move(0)
+			c.awaitHealth()
+			c.wantText(f, "old")
 		})
 	})
 }
