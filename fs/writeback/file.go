@@ -67,6 +67,7 @@ type change struct {
 	attrs    meta.SetAttr   // attributes that programs on this mount have set
 	leading  meta.SetAttr   // the value of "attrs" at the last write; see takeLeadingAttrs
 	follows  uint64         // the newest journal record at the last write; "leading" supersedes its attributes
+	covers   uint64         // the journal records up to this number have nothing of later changes
 	replaces bool           // written after a truncation, so synced before the commit; see Flush.look
 	promised bool           // a close has reported success for some of it
 	handover *handover      // set by HandOver; otherwise nil

@@ -166,6 +166,7 @@ func (f *File) Take(h How) *Flush {
 	}
 	fl.change = *c
 	if len(f.retries) > 0 {
+		fl.record = f.recordUpTo(fl.covers)
 		if f.retries = f.retries[1:]; !f.Pending() {
 			fl.record = f.lastRecord()
 		}
@@ -329,11 +330,14 @@ func (f *File) requeueFailed() {
 	for _, fl := range failed {
 		if fl.lost == nil { // otherwise the bytes are dropped; the open handles already have the error
 			fl.replaces = fl.replaces || fl.sync
+			covers := fl.covers
+			fl.covers = 0 // only the last part completes a record
 			f.add(fl.change, fl.from)
 			if len(fl.moved) > 0 {
 				f.add(change{tail: fl.moved, mtime: fl.mtime, replaces: fl.replaces, promised: fl.promised,
 					handover: fl.handover}, 0)
 			}
+			f.buffered.covers = max(f.buffered.covers, covers)
 		}
 		f.buffered.replaces = f.buffered.replaces || fl.sync
 	}
@@ -371,7 +375,7 @@ func (f *File) add(c change, from int64) {
 	if o.unknown == nil { // keep the oldest unanswered commit
 		o.unknown = c.unknown
 	}
-	o.extend = max(o.extend, c.extend)
+	o.extend, o.covers = max(o.extend, c.extend), max(o.covers, c.covers)
 	o.replaces, o.promised = o.replaces || c.replaces, o.promised || c.promised
 	o.addAttrs(&c)
 }

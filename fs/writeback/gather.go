@@ -84,7 +84,7 @@ func (f *File) join(fl, next *Flush) {
 	c := fl.change
 	maps.Copy(c.bytes.windows, next.bytes.windows)
 	c.bytes.cost += next.bytes.cost
-	c.extend, c.promised = next.extend, c.promised || next.promised
+	c.extend, c.covers, c.promised = next.extend, next.covers, c.promised || next.promised
 	c.addAttrs(&next.change)
 	next.change, next.size, next.end = c, fl.size, max(fl.end, next.end)
 	next.parts, next.stored = append(fl.parts, next.parts...), append(fl.stored, next.stored...)

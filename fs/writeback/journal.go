@@ -92,6 +92,7 @@ func (f *File) record(at EventContext) bool {
 	parts[0] = head
 	f.journal = append(f.journal, Record{Kind: KindChanges, Parts: parts, Number: at.Record})
 	f.records, f.recorded = append(f.records, at.Record), true
+	f.buffered.covers = at.Record
 	return true
 }
 
@@ -140,11 +141,16 @@ func intentRecord(ino meta.Ino, number uint64, last extent.Extent) Record {
 	return Record{Kind: KindIntent, Parts: [][]byte{head, last.Span.Extent[:]}, Number: number}
 }
 
-func (f *File) lastRecord() uint64 {
-	if len(f.records) == 0 {
-		return 0
+func (f *File) lastRecord() uint64 { return f.recordUpTo(infinity) }
+
+// recordUpTo returns the newest valid record whose number is at most limit, or 0.
+func (f *File) recordUpTo(limit uint64) uint64 {
+	for _, number := range slices.Backward(f.records) {
+		if number <= limit {
+			return number
+		}
 	}
-	return f.records[len(f.records)-1]
+	return 0
 }
 
 // Recorded reports whether the journal has a valid record of the file.

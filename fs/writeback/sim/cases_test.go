@@ -2,10 +2,13 @@ package sim
 
 import (
 	"bytes"
+	"context"
 	"math/rand/v2"
 	"testing"
 
+	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 // A write covers old and appended bytes. The session ends, so the appended bytes need a commit of their own, and the
@@ -40,5 +43,41 @@ func TestKillBetweenTheCommitsOfOneWrite(t *testing.T) {
 		if got, _ := m.read(); s.fault != "" || got != want {
 			t.Errorf("closed %v: the next daemon finds %v, want %v; %s", closed, got, want, s.fault)
 		}
+	}
+}
+
+// A closed file is overwritten, and the answer to that commit is lost. A third write waits while the commit is
+// repeated. The next daemon must not lay the journal's older bytes over the committed ones.
+func TestKillAfterARepeatedCommit(t *testing.T) {
+	s := &sim{r: rand.New(rand.NewPCG(0, 0)), disk: newDisk(), hash: func(string) {}}
+	if err := s.begin(); err != nil {
+		t.Fatal(err)
+	}
+	m := s.mounts[0]
+	write := func(off int64, text string) {
+		m.file.Write(s.moment(m), off, []byte(text))
+		s.model.change(func(c content) content { return c.write(off, []byte(text)) })
+	}
+	write(0, "closed")
+	m.close(true)
+	write(3, "committed")
+	want := s.model.newest()
+	never := func(context.Context) (bool, uint64, error) { return false, 0, nil }
+	for x := m.flush(writeback.How{}); !x.ended; m.carry(x) {
+		if _, ok := x.action.(writeback.Propose); ok {
+			x.answer = writeback.Proposed{Err: &meta.UnknownOutcome{Err: fault.Timeout, Outcome: never}}
+		}
+	}
+	x := m.flush(writeback.How{})
+	write(20, "waiting")
+	m.carry(x)
+	x.answer = writeback.Asked{Err: fault.Timeout}
+	m.carry(x)
+	for x = m.flush(writeback.How{}); !x.ended; {
+		m.carry(x)
+	}
+	m.killAndCompare()
+	if got, _ := m.read(); s.fault != "" || got != want {
+		t.Errorf("the next daemon finds %v, want %v; %s", got, want, s.fault)
 	}
 }
