@@ -103,6 +103,7 @@ type Driver struct {
 	guarded      bool   // the guard was working when Run last checked
 	core         *Core
 	pushes       pushes
+	oldPages     []*oldPages
 	rest         restState
 	early        bool          // Options.Early is set, and Serve has not been called yet
 	newest       time.Duration // end of the newest granted lease, even if it is still ignored; 0 none

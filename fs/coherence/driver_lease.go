@@ -283,8 +283,7 @@ func (d *Driver) checkLease() {
 // false if no drop was due.
 //
 // It always expires names and attributes, because under a guard they may be valid for longer than the lease. Pages are
-// dropped in the background, because a read that waits for the new lease may have locked one. That delay is safe: a
-// read first fetches the expired attributes, and the kernel then drops the pages of a changed file.
+// dropped in the background (driver_pages.go).
 func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	d.mu.Lock()
 	k, drop := d.kernel, d.drop && (d.kernel == nil || d.o.Now() >= d.dropAt)
@@ -297,14 +296,7 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 		return false
 	}
 	if k != nil {
-		inos := d.forget(k, epoch)
-		senders.Add(1)
-		go func() {
-			defer senders.Done()
-			for _, ino := range inos {
-				_ = d.forgetBytes(k, ino) // an error is harmless, because the attributes are already gone
-			}
-		}()
+		d.dropPages(k, d.forget(k, epoch), senders)
 	}
 	d.mu.Lock()
 	d.drop, d.stale, d.due = false, false, nil

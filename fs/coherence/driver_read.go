@@ -28,6 +28,9 @@ func (d *Driver) Read(ctx context.Context, obj Object, fn func(meta.View) error)
 			return 0, err
 		}
 		if valid, ok := d.validity(q.about, cache); ok {
+			if valid == 0 && err == nil {
+				err = d.awaitPages(ctx, obj)
+			}
 			return valid, err
 		}
 	}
@@ -60,6 +63,9 @@ func (d *Driver) ReadDelegated(ctx context.Context, obj Object, fn func() error)
 		}
 		d.mu.Unlock()
 		if leased {
+			if valid == 0 && err == nil {
+				err = d.awaitPages(ctx, obj)
+			}
 			return valid, err
 		}
 	}
@@ -225,6 +231,9 @@ func (d *Driver) validity(obj Object, cache bool) (time.Duration, bool) {
 // caller holds mu.
 func (d *Driver) grantValidity(obj Object, now time.Duration) time.Duration {
 	d.use()
+	if d.hasOldPages(obj) {
+		return 0
+	}
 	valid := Validity(obj, now, d.until, d.guarded && d.canExpire)
 	if obj.kind == entry || obj.kind == list {
 		if !d.core.MayCacheNames(obj.ino) {
@@ -240,5 +249,5 @@ func (d *Driver) grantValidity(obj Object, now time.Duration) time.Duration {
 func (d *Driver) Clean(obj Object) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.core.Clean(obj) && !d.stalePages(obj)
+	return d.core.Clean(obj) && !d.stalePages(obj) && !d.hasOldPages(obj)
 }

@@ -146,7 +146,7 @@ func TestPagesThatLandAfterTheLeaseAreNeverRead(t *testing.T) {
 			}
 			b.k.heard()
 			close(busy)
-			if a := b.got(ch); a.index != 5 || a.valid == 0 {
+			if a := b.got(ch); a.index != 5 || b.got(b.ask(Attr(fileF), 0)).valid == 0 {
 				t.Fatalf("%+v", a)
 			}
 			if told := b.k.heard(); !slices.Contains(told, "bytes 11") {

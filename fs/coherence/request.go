@@ -8,3 +8,9 @@ type NameChange interface {
 	// dir. If it is not, the caller must invalidate them before that reply. Call it once new reads see the change.
 	ReplyInvalidates(dir meta.Ino) bool
 }
+
+// PageCheck may be implemented by the context of a request for attributes.
+type PageCheck interface {
+	// ChecksPages reports whether the kernel may read cached pages after the reply. It locks none for such a request.
+	ChecksPages() bool
+}

@@ -138,10 +138,6 @@ func (c *client) append() {
 func (c *client) readLog() {
 	l := c.begin("read all records")
 	v, _ := c.k.attr(logIno)
-	// A real kernel drops the pages in the same microsecond as the attributes. Here the two are apart.
-	for c.k.p.dropping && v != c.k.inodes[logIno].version {
-		v, _ = c.k.attr(logIno)
-	}
 	got, _ := c.k.read(logIno)
 	text, order := got[0].text, c.world.order
 	size := len(c.world.at(logAttr, v).text)

@@ -29,7 +29,7 @@ var breaks = []struct {
 	{NeverAgain, Options{Explicit: true}, 100, 0},
 	{NoEvictions, Options{}, 40, 790},
 	{ForgetParents, Options{Machine: true}, 20, 0},
-	{SameMtime, Options{Rough: true}, 60, 1345},
+	{TrustMtime, Options{Rough: true}, 60, 1345},
 	{CountLate, Options{}, 100, 0},
 	{ValidTooEarly, Options{Rough: true}, 300, 0},
 	{LookAhead, Options{}, 100, 0},
@@ -43,14 +43,14 @@ var breaks = []struct {
 	{IgnoreLease, Options{Rough: true}, 100, 0},
 	{NoHoldOff, Options{Rough: true}, 100, 0},
 	{ShortHoldOff, Options{Rough: true, Long: true}, 100, 0},
-	{NoQuorumRound, Options{Rough: true}, 60, 50},
+	{NoQuorumRound, Options{Rough: true}, 60, 100},
 	{RestWithPages, Options{Rests: true, Explicit: true}, 100, 0},
 	{RestDespiteUse, Options{Rests: true, Guard: true}, 100, 0},
 	{ShowPrepared, Options{Prepare: true}, 20, 0},
 	{HideMoves, Options{}, 60, 80},
 	{OutlastLease, Options{Rough: true, Straddle: true}, 60, 0},
 	{CacheContended, Options{OldKernel: true}, 50, 0},
-	{DropAtOnce, Options{Rough: true, OldKernel: true}, 400, 150},
+	{DropAtOnce, Options{Rough: true, OldKernel: true}, 400, 230},
 }
 
 // TestSimNoticesBrokenRules switches off one rule at a time, and expects a broken promise within a few histories.

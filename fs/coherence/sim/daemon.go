@@ -97,6 +97,9 @@ func (p *peer) validity(obj coherence.Object, cache bool) (until time.Duration, 
 	if !cache || !p.mount.Clean(obj) && p.s.o.Break != CacheOld && p.s.o.Break != ReadApplied {
 		return 0, true
 	}
+	if obj.IsAttr() && p.hasOldPages(obj.Ino()) {
+		return 0, true
+	}
 	until = p.until
 	if p.s.o.Guard && !nameless(obj) {
 		until = max(until, now+coherence.Validity(obj, now, p.until, true))
@@ -182,7 +185,11 @@ func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 
 func (p *peer) getattr(ino meta.Ino) attrReply {
 	p.pass()
-	return p.attrs(ino, true)
+	r := p.attrs(ino, true)
+	for p.hasOldPages(ino) {
+		p.rest(time.Millisecond)
+	}
+	return r
 }
 
 // attrs reads attributes. If they must not be shown yet, it waits. Replies that hold a directory's lock must not wait:

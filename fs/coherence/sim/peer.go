@@ -43,7 +43,7 @@ type peer struct {
 	work     gate
 	held     bool
 	drop     bool
-	dropping bool          // attributes are dropped, and the pages are being dropped
+	oldPages []meta.Ino    // their attributes are dropped, and their pages are being dropped
 	dropAt   time.Duration // time at which the caches are dropped
 	until    time.Duration
 	watched  time.Duration    // newest end of a lease that the guard knows
@@ -419,19 +419,25 @@ func (p *peer) dropCaches() {
 	for _, ino := range inos {
 		p.kernel.invalInode(ino, false)
 	}
-	p.dropping = true
+	p.oldPages = append(p.oldPages, inos...)
 	p.s.start(func() {
 		for _, ino := range inos {
 			p.s.sleep(p.s.between(0, 20*time.Millisecond))
 			p.pass()
 			p.kernel.invalInode(ino, true)
+			i := slices.Index(p.oldPages, ino)
+			p.oldPages = slices.Delete(p.oldPages, i, i+1)
 		}
-		p.dropping = false
 	})
 	p.drop = false
 	p.mount.Dropped()
 	p.holder.State(p.clock())
 	p.holder.Rejoin()
+}
+
+// hasOldPages reports whether the kernel may have pages of a file from an earlier lease. All files count as open.
+func (p *peer) hasOldPages(ino meta.Ino) bool {
+	return ino >= firstIno && slices.Contains(p.oldPages, ino) && p.s.o.Break != TrustMtime
 }
 
 // guard is a process of its own, which continues while the daemon is frozen. It may be woken late.

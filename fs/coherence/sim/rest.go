@@ -110,7 +110,7 @@ func (p *peer) watchUse() {
 	if r.used || frozen || len(p.calls) > 0 || p.usesFile() {
 		r.used, r.since = false, now
 	}
-	if now-r.since >= restAfter && p.held && !p.dropping {
+	if now-r.since >= restAfter && p.held && len(p.oldPages) == 0 {
 		r.emptying = true
 		p.s.start(p.beginRest)
 	}

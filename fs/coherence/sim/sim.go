@@ -67,7 +67,7 @@ const (
 	LookAhead         Break = "a change is refused by the newest state, without the log"
 	NoEvictions       Break = "the kernel does not tell an inode from its next life (before Linux 6.13)"
 	ForgetParents     Break = "the machine does not list changed attributes of directories"
-	SameMtime         Break = "a commit may keep the old mtime"
+	TrustMtime        Break = "only a new mtime keeps reads from the pages of a lost lease"
 	NoHold            Break = "locked directories are not recorded"
 	WaitForLocks      Break = "the mount waits for name notifies that do not return"
 	DropAtOnce        Break = "caches are dropped while replies are in flight"
@@ -162,7 +162,7 @@ func Run(o Options) Report {
 	if o.Appends {
 		s.world.nextIno++
 	}
-	s.world.dull, s.world.kept = o.Break == SameMtime, o.Break == KeepOwn
+	s.world.dull, s.world.kept = o.Break == TrustMtime, o.Break == KeepOwn
 	s.floors.author = func(index uint64) int { return int(s.world.log[index-1].session) - 1 }
 	s.network = network{queue: newQueue(o.Seed), cut: map[way]bool{}, last: map[way]time.Duration{}}
 	s.trace = o.Trace

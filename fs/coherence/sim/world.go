@@ -120,7 +120,7 @@ type world struct {
 	real    *machine  // lists the changes; if it is nil, the world does
 	differs error     // a difference between the two
 	order   []*record // in the order of their commits
-	dull    bool      // the second change of a file has the same time as its first (SameMtime)
+	dull    bool      // the second change of a file has the same time as its first (TrustMtime)
 	kept    bool      // the mount's own appends do not drop its pages (KeepOwn)
 }
 

@@ -150,11 +150,19 @@ func (r *raw) Forget(nodeid, n uint64) {
 	r.releaseIfForgotten(meta.Ino(nodeid))
 }
 
+// pageCheck is a GETATTR, which comes before a read from the kernel's cache.
+type pageCheck struct{ *call }
+
+var _ coherence.PageCheck = pageCheck{}
+
+// ChecksPages implements coherence.PageCheck.
+func (pageCheck) ChecksPages() bool { return true }
+
 // GetAttr answers GETATTR, which the kernel sends when it has no valid cached attributes of the inode.
 func (r *raw) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
 	ctx := r.call(&in.InHeader)
 	defer ctx.end()
-	a, err := r.fs.Getattr(ctx, meta.Ino(in.NodeId))
+	a, err := r.fs.Getattr(pageCheck{ctx}, meta.Ino(in.NodeId))
 	if err != nil {
 		return r.status(err)
 	}

@@ -1,0 +1,97 @@
+package coherence
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// After a lost lease the kernel's pages are dropped in the background, because a read that waits for the next lease may
+// have locked one. A new mtime does not keep programs from the old pages meanwhile: the kernel ignores attributes that
+// a notify or a write has overtaken, and reads on.
+//
+// So until a file's pages are gone, the kernel may not cache its attributes. Then each open drops the pages (fs/vfs),
+// and each read asks for the attributes first. If the file was open already, that request waits.
+
+// oldPages has the inodes whose pages must still be dropped after one lost lease. The value is true for open files.
+type oldPages struct{ left map[meta.Ino]bool }
+
+// dropPages starts to drop the pages of inos. Open files do not wait for one another.
+func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
+	old := &oldPages{left: make(map[meta.Ino]bool, len(inos))}
+	var open, others []meta.Ino
+	if d.o.Open != nil {
+		open = d.o.Open()
+	}
+	for _, ino := range open {
+		old.left[ino] = true
+	}
+	for _, ino := range inos {
+		if !old.left[ino] {
+			old.left[ino], others = false, append(others, ino)
+		}
+	}
+	d.mu.Lock()
+	d.oldPages = append(d.oldPages, old)
+	d.mu.Unlock()
+
+	drop := func(ino meta.Ino) {
+		_ = d.forgetBytes(k, ino) // fails if the kernel does not know the file; then it has no pages of it either
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if old.left[ino] {
+			d.recheck()
+		}
+		delete(old.left, ino)
+	}
+	senders.Go(func() {
+		var dropping sync.WaitGroup
+		slots := make(chan struct{}, notifyMax)
+		for _, ino := range open {
+			slots <- struct{}{}
+			dropping.Go(func() {
+				drop(ino)
+				<-slots
+			})
+		}
+		for _, ino := range others {
+			drop(ino)
+		}
+		dropping.Wait()
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.oldPages = slices.DeleteFunc(d.oldPages, func(o *oldPages) bool { return o == old })
+	})
+}
+
+// hasOldPages reports whether obj is the attributes of an inode that may have pages of an earlier lease. The caller
+// holds mu.
+func (d *Driver) hasOldPages(obj Object) bool {
+	return obj.kind == attr && slices.ContainsFunc(d.oldPages, func(o *oldPages) bool {
+		_, left := o.left[obj.ino]
+		return left
+	})
+}
+
+// awaitPages makes a PageCheck wait until the old pages of its open file are gone. Other requests must not wait: the
+// drop may wait for them.
+func (d *Driver) awaitPages(ctx context.Context, obj Object) error {
+	if request, ok := ctx.(PageCheck); !ok || !request.ChecksPages() {
+		return nil
+	}
+	for {
+		d.mu.Lock()
+		if !slices.ContainsFunc(d.oldPages, func(o *oldPages) bool { return o.left[obj.ino] }) {
+			d.mu.Unlock()
+			return nil
+		}
+		changed := d.changed.C()
+		d.mu.Unlock()
+		if err := await(ctx, changed, time.Second); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,52 @@
+package coherence
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+type pageCheck struct{ context.Context }
+
+func (pageCheck) ChecksPages() bool { return true }
+
+// The next lease begins while the kernel still has pages of the last one. No program may get to them.
+func TestPagesOfALostLeaseAreNotRead(t *testing.T) {
+	const open, closed = fileF, fileF + 1
+	drive(t, Options{Open: func() []meta.Ino { return []meta.Ino{open} }}, true, func(b *bench) {
+		locked, unlock := make(chan struct{}), make(chan struct{})
+		b.k.knows = []meta.Ino{closed, open}
+		b.k.stuck[fmt.Sprintf("bytes %d", closed)], b.k.stuck[fmt.Sprintf("bytes %d", open)] = locked, unlock
+		b.lease(time.Second)
+		time.Sleep(2 * time.Second)
+		b.lease(time.Minute)
+
+		checks := make(chan error, 2)
+		ctx := pageCheck{b.t.Context()}
+		done := func(_ time.Duration, err error) { checks <- err }
+		go func() { done(b.Read(ctx, Attr(open), func(meta.View) error { return nil })) }()
+		go func() { done(b.ReadDelegated(ctx, Attr(open), func() error { return nil })) }()
+		expectCached := func(ino meta.Ino, want bool) {
+			if a := b.got(b.ask(Attr(ino), 0)); a.err != nil || (a.valid > 0) != want || b.Clean(Attr(ino)) != want {
+				b.t.Errorf("inode %d: %+v, want cached: %v", ino, a, want)
+			}
+		}
+		expectCached(open, false)
+		expectCached(closed, false)
+		if len(checks) > 0 {
+			b.t.Error("a read went on to the old pages")
+		}
+		close(unlock)
+		if synctest.Wait(); len(checks) < 2 || <-checks != nil || <-checks != nil {
+			b.t.Error("a read does not go on after the drop")
+		}
+		expectCached(open, true)
+		close(locked)
+		synctest.Wait()
+		expectCached(closed, true)
+	})
+}
