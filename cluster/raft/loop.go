@@ -99,7 +99,7 @@ func (g *Group) prepare(ctx context.Context) error {
 // loop drives the ticks until the replica ends.
 func (g *Group) loop(ctx, work context.Context) error {
 	tick, every := clock.NewTicker(ctx, Tick), Tick
-	defer func() { tick.Stop() }()
+	defer tick.Stop()
 	ticks, last, resting := 0, time.Now(), false // used only in turns
 	stopping, patience := ctx.Done(), (<-chan time.Time)(nil)
 	g.alarm = time.AfterFunc(time.Hour, func() {
@@ -115,11 +115,10 @@ func (g *Group) loop(ctx, work context.Context) error {
 	for {
 		select {
 		case <-g.repace:
-			tick.Stop()
 			every = time.Duration(g.pause.Load())
-			tick = clock.NewTicker(ctx, every)
+			tick.SetPeriod(every)
 		case at := <-tick.C:
-			ticker, pause := tick, every
+			pause := every
 			g.inbox.post(func() {
 				switch {
 				case pause != Tick:
@@ -137,7 +136,7 @@ func (g *Group) loop(ctx, work context.Context) error {
 					g.compact()
 				}
 				last, resting = at, pause == Tick && g.core.Steady()
-				ticker.Rest(resting)
+				tick.Rest(resting)
 			})
 			g.served.expire(g.o.Now())
 		case <-stopping:

@@ -328,3 +328,20 @@ func TestPinsFollowOnStandby(t *testing.T) {
 		}
 	})
 }
+
+// Each command changes the pace of a resting leader's ticks twice. Its heartbeats must go on.
+func TestCommandsInARowDoNotSilenceARestingLeader(t *testing.T) {
+	runStandbyCase(t, soon, func(c *standbyCase) {
+		time.Sleep(coherence.RestAfter) // the servers rest, too
+		c.awaitStandby()
+		for i := range 400 {
+			c.Must(c.a.Ctl(func(context.Context, *node.Node) error {
+				time.Sleep(time.Millisecond)
+				return nil
+			}))
+			if time.Sleep(20 * time.Millisecond); i%50 == 0 && !c.info().Batched {
+				c.Failf("after %d commands, the leader has lost touch with the others", i)
+			}
+		}
+	})
+}

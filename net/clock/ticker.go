@@ -12,11 +12,11 @@ import (
 type Ticker struct {
 	C       <-chan time.Time
 	ticks   chan time.Time
-	every   time.Duration
 	freezer *Freezer // may be nil
 	standby *Standby // may be nil
 
 	mu      sync.Mutex
+	every   time.Duration
 	timer   *time.Timer // nil after Stop
 	last    time.Time   // of the last tick, or of the start
 	resting bool
@@ -59,6 +59,15 @@ func (t *Ticker) Rest(resting bool) {
 		return
 	}
 	t.resting = resting
+	t.rearmLocked()
+}
+
+// SetPeriod changes the period, and ends a Rest. The next tick counts from the last one, so frequent changes cannot
+// put it off for ever.
+func (t *Ticker) SetPeriod(every time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.every, t.resting = every, false
 	t.rearmLocked()
 }
 
