@@ -132,13 +132,19 @@ func (p *Pool) spares(v cluster.View, w *placement.Layout, peer cluster.PeerID, 
 }
 
 // demoteBypassed gives the peers that were lately bypassed the rank of relayed ones: policies choose them only if no
-// other peer keeps the replicas as far apart.
+// other peer keeps the replicas as far apart. They keep their rank if they are the only way to the relayed ones.
 func (p *Pool) demoteBypassed(v cluster.View) {
 	now := p.o.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	bypassed := func(id cluster.PeerID) bool { return now.Sub(p.gaugeLocked(id).bypassed) < bypassedFor }
+	relayed := func(q cluster.Peer) bool { return q.Relayed }
+	otherWay := func(q cluster.Peer) bool { return q.ID != v.Self && q.Available() && !q.Relayed && !bypassed(q.ID) }
+	if slices.ContainsFunc(v.Peers, relayed) && !slices.ContainsFunc(v.Peers, otherWay) {
+		return
+	}
 	for i := range v.Peers {
-		if peer := &v.Peers[i]; now.Sub(p.gaugeLocked(peer.ID).bypassed) < bypassedFor {
+		if peer := &v.Peers[i]; bypassed(peer.ID) {
 			peer.Relayed = true
 		}
 	}

@@ -119,3 +119,15 @@ func TestPutsOverThinLink(t *testing.T) {
 		}
 	})
 }
+
+func TestBypassedRelayComesBeforeThePeerBehindIt(t *testing.T) {
+	var r *rig
+	r = newRig(3, 1, func(o *Options) { o.Relayed = func(id cluster.PeerID) bool { return id == r.ids[2] } })
+	r.peers[1].Stored = 1 << 29
+	r.gaugeLocked(r.ids[1]).bypassed = r.o.Now()
+	x, err := r.Write(t.Context(), blocks(64, 1), blockstore.Note{},
+		placement.Layout{Copies: 2, Policy: placement.LeastStored})
+	if err != nil || !slices.Contains(x[0].Location.Peers, r.ids[1]) {
+		t.Errorf("%+v, %v", x, err)
+	}
+}
