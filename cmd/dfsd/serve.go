@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -87,7 +86,7 @@ func serveConfig(c *cobra.Command, supervised bool, ended func()) (cfg superviso
 	}
 	// Owned by the process: it ends with standard input, and so with the supervisor.
 	go func() {
-		io.Copy(io.Discard, in)
+		child.AwaitEnd(in)
 		ended()
 	}()
 	return cfg, nil

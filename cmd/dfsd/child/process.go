@@ -140,3 +140,14 @@ func (p Process) Once(ctx context.Context) (code int, err error) {
 	}
 	return 0, nil
 }
+
+// AwaitEnd is for a Process itself. It reads its standard input, and returns when the process must end in order.
+//
+// Linux closes the files of a killed parent before it kills the child, and a daemon must not unmount in between. So
+// there the end of the input counts only if no signal follows, as in a program with file capabilities.
+func AwaitEnd(stdin io.Reader) {
+	io.Copy(io.Discard, stdin)
+	if runtime.GOOS == "linux" {
+		time.Sleep(KillAfter)
+	}
+}
