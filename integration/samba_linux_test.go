@@ -15,13 +15,14 @@ import (
 )
 
 // startSamba serves shares to the user nobody, and returns a function that runs commands of smbclient in dir. As under
-// inetd, each connection gets its own smbd, so that the kernel can choose the port.
+// inetd, each connection gets its own smbd, so that the kernel can choose the port. Notifications are off, because
+// a new smbd refuses connections to shares until its notify daemon has registered.
 func startSamba(t *testing.T, dir, shares string) (client func(share, commands string) (string, error)) {
 	smbd := harness.Need(t, "smbd", "samba samba-vfs-modules")
 	smbclient := harness.Need(t, "smbclient", "smbclient")
 	config := filepath.Join(dir, "smb.conf")
 	global := "[global]\nlog file = " + dir + "/log\nload printers = no\ndisable spoolss = yes\n" +
-		"interfaces = 127.0.0.1\nbind interfaces only = yes\n"
+		"interfaces = 127.0.0.1\nbind interfaces only = yes\nchange notify = no\n"
 	for _, kind := range []string{"private dir", "lock directory", "state directory", "cache directory",
 		"pid directory", "ncalrpc dir"} {
 		place := filepath.Join(dir, strings.Fields(kind)[0])
