@@ -2,6 +2,8 @@ package clock
 
 import (
 	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,29 +19,68 @@ type Hours struct {
 	Length time.Duration
 }
 
-// ParseHours reads a text such as 2-5, 22:30-1 or 0-24.
+var (
+	timeOfDay = regexp.MustCompile(`^(\d\d?)(?:[:.](\d\d))?\p{Zs}*(?:([ap])\.?m\.?)?$`)
+	halfOfDay = regexp.MustCompile(`(?i)[ap]\.?m|noon|midnight`)
+	fromTo    = regexp.MustCompile(`(?i)[-–—]| to `)
+)
+
+// ParseTimeOfDay reads 03:00, 23, 3am, 11:30 PM, noon or midnight as a time on the face of the clock, less than Day.
+// The error is fault.Invalid.
+func ParseTimeOfDay(text string) (time.Duration, error) {
+	t, ok := sinceMidnight(text)
+	if !ok {
+		return 0, fault.New("time of day", fault.Invalid, "%q: write 03:00, 23:30, 3am or 11:30pm", text)
+	}
+	return t % Day, nil
+}
+
+// sinceMidnight is ParseTimeOfDay, but 24:00 is Day.
+func sinceMidnight(text string) (_ time.Duration, ok bool) {
+	switch text = strings.ToLower(strings.TrimSpace(text)); text {
+	case "midnight":
+		return 0, true
+	case "noon":
+		return Day / 2, true
+	}
+	m := timeOfDay.FindStringSubmatch(text)
+	if m == nil {
+		return 0, false
+	}
+	hour, _ := strconv.Atoi(m[1])
+	minute, _ := strconv.Atoi(m[2]) // 0 if there is none
+	if half := m[3]; half != "" {
+		if hour < 1 || hour > 12 {
+			return 0, false
+		}
+		if hour %= 12; half == "p" {
+			hour += 12
+		}
+	}
+	t := time.Duration(hour)*time.Hour + time.Duration(minute)*time.Minute
+	return t, minute < 60 && t <= Day
+}
+
+// TimeOfDayText is the inverse of ParseTimeOfDay, as in 03:00.
+func TimeOfDayText(t time.Duration) string {
+	return fmt.Sprintf("%02d:%02d", t/time.Hour, t/time.Minute%60)
+}
+
+// ParseHours reads two times of day, such as 2-5, 22:30-1, 11pm to 5am or 0-24. The error is fault.Invalid.
 func ParseHours(text string) (Hours, error) {
-	a, b, _ := strings.Cut(strings.ReplaceAll(text, "–", "-"), "-")
-	from, okFrom := timeOfDay(a)
-	to, okTo := timeOfDay(b)
+	ends := append(fromTo.Split(text, 2), "")
+	from, okFrom := sinceMidnight(ends[0])
+	to, okTo := sinceMidnight(ends[1])
 	if to < from {
 		to += Day
 	}
-	if !okFrom || !okTo || from == to {
-		return Hours{}, fault.New("hours", fault.Invalid, "%q: write FROM-TO, such as 2-5, 22:30-1 or 0-24", text)
+	switch {
+	case !okFrom || !okTo || from == to:
+		return Hours{}, fault.New("hours", fault.Invalid, "%q: write FROM-TO, such as 2-5, 11pm-5am or 0-24", text)
+	case to-from > Day/2 && halfOfDay.MatchString(ends[0]) != halfOfDay.MatchString(ends[1]): // as in 1-5pm
+		return Hours{}, fault.New("hours", fault.Invalid, "%q is ambiguous: write am or pm after both times", text)
 	}
 	return Hours{from % Day, to - from}, nil
-}
-
-func timeOfDay(text string) (_ time.Duration, ok bool) {
-	if text = strings.TrimSpace(text); !strings.Contains(text, ":") {
-		text += ":00"
-	}
-	if text == "24:00" {
-		return Day, true
-	}
-	t, err := time.Parse("15:04", text)
-	return time.Duration(t.Hour())*time.Hour + time.Duration(t.Minute())*time.Minute, err == nil
 }
 
 // String returns a text such as 22:30-1:00.

@@ -114,3 +114,6 @@ func Used(used, limit int64) string {
 
 // ParseDuration is clock.ParseDuration.
 func ParseDuration(s string) (time.Duration, error) { return clock.ParseDuration(s) }
+
+// ParseTimeOfDay is clock.ParseTimeOfDay.
+func ParseTimeOfDay(s string) (time.Duration, error) { return clock.ParseTimeOfDay(s) }

@@ -1,0 +1,31 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+
+	"dfs/net/fault"
+)
+
+var (
+	onWords  = []string{"on", "yes", "true"}
+	offWords = []string{"off", "no", "false", "none"}
+)
+
+// word returns a keyword as the parsers compare it.
+func word(text string) string { return strings.ToLower(strings.TrimSpace(text)) }
+
+// IsOff reports whether a text is off, no, false or none. A value that says how much is kept must not use it: "none"
+// may mean "no limit" as well as "keep nothing".
+func IsOff(text string) bool { return slices.Contains(offWords, word(text)) }
+
+// ParseSwitch reads yes, on, true, y, t or 1, and no, off, false, none, n, f or 0. The error is fault.Invalid.
+func ParseSwitch(text string) (bool, error) {
+	switch w := word(text); {
+	case slices.Contains(onWords, w), w == "y", w == "t", w == "1":
+		return true, nil
+	case IsOff(w), w == "n", w == "f", w == "0":
+		return false, nil
+	}
+	return false, fault.New("switch", fault.Invalid, "%q: write yes or no, on or off, true or false", text)
+}
