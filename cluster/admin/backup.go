@@ -45,6 +45,15 @@ type BackupStatus struct {
 	Next         *time.Time `json:"next,omitempty"`  // when the schedule wants the next run; may have passed
 
 	Running *BackupProgress `json:"running,omitempty"` // only the peer that makes the backup knows it
+
+	BackupRules // likewise
+}
+
+// BackupRules are the parts of a schedule that stay on its peer.
+type BackupRules struct {
+	At     string `json:"at,omitempty"`               // that peer's time of day, such as "03:00"; absent: any
+	Keep   int    `json:"keep,omitempty"`             // number of the schedule's complete runs that stay; absent: all
+	Paused string `json:"retention_paused,omitempty"` // why no run is removed until a person confirms
 }
 
 // InTrouble reports whether the backup needs a person's attention.
@@ -80,8 +89,9 @@ type BackupProgress struct {
 type BackupPlan struct {
 	Path       Path          `json:"path"`
 	Repository Path          `json:"repository"`
-	Every      time.Duration `json:"every_ns"` // 0: no schedule
-	Access     BackupAccess  `json:"access"`   // stored only for a schedule, and only on this peer
+	Every      time.Duration `json:"every_ns"`       // 0: no schedule
+	Access     BackupAccess  `json:"access"`         // stored only for a schedule, and only on this peer
+	Rules      BackupRules   `json:"rules,omitzero"` // likewise
 }
 
 // BackupAccess is all that a run needs to open a repository.
@@ -107,6 +117,9 @@ type BackupReport struct {
 	Bytes int64     `json:"bytes,omitempty"`
 
 	Missed []string `json:"missed,omitempty"` // peers whose newest changes the snapshot may lack
+
+	Retention bool   `json:"retention,omitempty"` // the removal of old runs has ended; Cause is its failure
+	Pause     string `json:"pause,omitempty"`     // a cause for BackupRules.Paused
 }
 
 // backupAsk is the question of the verb "backup". One field is set, or none for the list.
@@ -151,7 +164,11 @@ func (ask *backupAsk) act() (act, bool) {
 	case ask == nil:
 		return act{}, false
 	case ask.Set != nil && ask.Set.Every > 0:
-		return act{what: "backup run --every " + ask.Set.Every.String(), on: Plain(string(ask.Set.Path))}, true
+		what := "backup run --every " + ask.Set.Every.String()
+		if keep := ask.Set.Rules.Keep; keep > 0 {
+			what += fmt.Sprint(" --keep ", keep)
+		}
+		return act{what: what, on: Plain(string(ask.Set.Path))}, true
 	case ask.Set != nil:
 		return act{what: "backup run", on: Plain(string(ask.Set.Path))}, true
 	}

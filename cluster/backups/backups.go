@@ -117,7 +117,11 @@ func (reg *Registry) describe(b state.Backup, now time.Time) admin.Backup {
 	if m, ok := reg.Member(b.Peer); ok {
 		peer = m.Name
 	}
-	doc := admin.Backup{BackupStatus: judge(b, peer, now), Path: admin.Path(b.Dir),
+	var rules admin.BackupRules
+	if b.Peer == reg.Self {
+		rules = reg.Secrets.rules(idText(b.ID))
+	}
+	doc := admin.Backup{BackupStatus: judge(b, rules, peer, now), Path: admin.Path(b.Dir),
 		Repository: admin.Path(b.Repository), Here: b.Peer == reg.Self, Files: b.Files, Bytes: b.Bytes}
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -160,6 +164,9 @@ func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc adm
 	case max(len(b.Dir), len(b.Repository)) > state.BackupPathMax:
 		return doc, fault.New("backup", fault.NameTooLong, "a path has more than %d bytes", state.BackupPathMax)
 	}
+	if err := CheckRules(p.Rules, p.Every); err != nil {
+		return doc, err
+	}
 	id := ID(reg.Self.String(), b.Dir, b.Repository)
 	if _, err := hex.Decode(b.ID[:], []byte(id)); err != nil {
 		return doc, err
@@ -175,9 +182,12 @@ func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc adm
 		return doc, err
 	}
 	if p.Every == 0 {
-		if err := reg.Secrets.erase(id); err != nil {
-			return doc, err
-		}
+		err = reg.Secrets.erase(id)
+	} else {
+		err = reg.Secrets.saveRules(id, p.Rules)
+	}
+	if err != nil {
+		return doc, err
 	}
 	b, err = reg.record(id)
 	return reg.describe(b, time.Now()), err
@@ -199,6 +209,17 @@ func (reg *Registry) ReportBackup(ctx context.Context, r admin.BackupReport) err
 	}
 	now := time.Now()
 	if reg.note(b.ID, r, now); r.Progress != nil {
+		return nil
+	}
+	if r.Pause != "" {
+		if err := reg.pause(r.ID, r.Pause); err != nil {
+			return err
+		}
+	}
+	if r.Retention {
+		if r.Cause != "" {
+			reg.Event(eventKept, fmt.Sprintf("backup %s is good, but old runs stay: %s", r.ID, admin.Plain(r.Cause)))
+		}
 		return nil
 	}
 	before := reg.describe(b, now).BackupStatus

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 	"time"
+	_ "time/tzdata"
 
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv/mem"
@@ -19,8 +20,6 @@ import (
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
-
-const day = 24 * time.Hour
 
 func TestSchedules(t *testing.T) {
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -42,12 +41,12 @@ func TestSchedules(t *testing.T) {
 		"wrong clock": {state.Backup{Good: ago(-300 * day)}, admin.BackupOverdue, 0},
 	} {
 		x.b.Every = int64(day)
-		if s := judge(x.b, "a", now); s.State != x.state || s.Next.Sub(now) != x.next {
+		if s := judge(x.b, admin.BackupRules{}, "a", now); s.State != x.state || s.Next.Sub(now) != x.next {
 			t.Errorf("%s: %s, next in %v; want %s, %v", name, s.State, s.Next.Sub(now), x.state, x.next)
 		}
 	}
-	if s := judge(state.Backup{Good: ago(400 * day)}, "a", now); s.State != admin.BackupGood || s.Next != nil ||
-		LastGood(s) != "the last good one is 400d old" {
+	s := judge(state.Backup{Good: ago(400 * day)}, admin.BackupRules{}, "a", now)
+	if s.State != admin.BackupGood || s.Next != nil || LastGood(s) != "the last good one is 400d old" {
 		t.Errorf("without a schedule: %+v", s)
 	}
 }
@@ -172,5 +171,30 @@ func TestABackupThatMissedAMountIsAnEvent(t *testing.T) {
 	}
 	if err != nil || !slices.Equal(*events, []string{"snapshot incomplete", "backup done"}) {
 		t.Errorf("events %q, %v", *events, err)
+	}
+}
+
+func TestATimeOfDayGivesOneRunEachDay(t *testing.T) {
+	for zone, at := range map[string]string{"Europe/Berlin": "02:30", "America/Havana": "00:30", "UTC": "23:59"} {
+		place, err := time.LoadLocation(zone)
+		if err != nil {
+			t.Fatal(err)
+		}
+		first := time.Date(2030, 1, 1, 12, 0, 0, 0, place)
+		last := timeAfter(first, day, at)
+		if wait := last.Sub(first); wait <= 0 || wait > day || timeAfter(first, 7*day, at).Sub(last) != 6*day {
+			t.Errorf("%s: the second run is at %v", zone, last)
+		}
+		for range 365 {
+			b := state.Backup{Every: int64(day), Good: last.Add(time.Minute).UnixNano()}
+			next := nextRun(b, at, last).In(place)
+			if (next.Sub(last)-day).Abs() > time.Hour || overdue(b, next) {
+				t.Fatalf("%s: %v follows %v", zone, next, last)
+			}
+			last = next
+		}
+		if last.Format(AtLayout) != at {
+			t.Errorf("%s: after a year, the run is at %v", zone, last)
+		}
 	}
 }

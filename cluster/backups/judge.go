@@ -25,9 +25,9 @@ func believed(ns int64, now time.Time) time.Time {
 }
 
 // nextRun returns when a schedule wants its next run, which is now if it has missed one.
-func nextRun(b state.Backup, now time.Time) time.Time {
+func nextRun(b state.Backup, at string, now time.Time) time.Time {
 	every := time.Duration(b.Every)
-	next := believed(b.Good, now).Add(every)
+	next := timeAfter(believed(b.Good, now).In(now.Location()), every, at).UTC()
 	if b.Failures > 0 {
 		next = believed(b.Failed, now).Add(min(retryMin<<min(b.Failures-1, 16), retryMax, every))
 	}
@@ -46,7 +46,7 @@ func overdue(b state.Backup, now time.Time) bool {
 }
 
 // judge returns the status of a backup that the named peer makes.
-func judge(b state.Backup, peer string, now time.Time) admin.BackupStatus {
+func judge(b state.Backup, rules admin.BackupRules, peer string, now time.Time) admin.BackupStatus {
 	s := admin.BackupStatus{ID: idText(b.ID), Peer: peer, State: admin.BackupNone,
 		EverySeconds: time.Duration(b.Every).Seconds(), Failures: int(b.Failures), Cause: b.Cause}
 	if good := believed(b.Good, now); good.UnixNano() != 0 {
@@ -56,7 +56,7 @@ func judge(b state.Backup, peer string, now time.Time) admin.BackupStatus {
 		s.State, s.FailedAt = admin.BackupFailed, new(time.Unix(0, b.Failed).UTC())
 	}
 	if b.Every > 0 {
-		s.Next = new(nextRun(b, now))
+		s.Next, s.BackupRules = new(nextRun(b, rules.At, now)), rules
 	}
 	if overdue(b, now) {
 		s.State = admin.BackupOverdue

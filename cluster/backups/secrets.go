@@ -61,6 +61,12 @@ func (s Secrets) load(id string) (a admin.BackupAccess, err error) {
 		"give it again: dfsctl backup run DIR --to REPOSITORY --every 24h --password-file FILE")
 }
 
+// erase deletes the files of a schedule. A later schedule then removes none of its runs.
 func (s Secrets) erase(id string) error {
+	for _, suffix := range []string{rulesSuffix, RunsSuffix} {
+		if err := disk.RemoveSynced(filepath.Join(s.Data, Folder, id+suffix)); err != nil {
+			return fault.Because("delete the retention of the backup", fault.Other, err)
+		}
+	}
 	return fault.Because("delete the password of the backup", fault.Other, disk.RemoveSynced(s.path(id)))
 }

@@ -76,10 +76,28 @@ func backupsText(w io.Writer, all []admin.Backup) {
 			}
 			fmt.Fprintf(w, "%s failed at %s: %s\n", b.ID, b.FailedAt.Local().Format(time.DateTime), why)
 		}
+		if rules := backupRulesText(b.BackupRules); rules != "" {
+			fmt.Fprintf(w, "%s %s\n", b.ID, rules)
+		}
 		if b.Running != nil {
 			fmt.Fprintf(w, "%s is running: %s\n", b.ID, backupProgressText(*b.Running))
 		}
 	}
+}
+
+// backupRulesText describes a time of day and a retention, or returns "" if there are none.
+func backupRulesText(r admin.BackupRules) string {
+	var parts []string
+	if r.At != "" {
+		parts = append(parts, "runs at "+r.At)
+	}
+	if r.Paused != "" {
+		parts = append(parts, "removes no old runs, because "+r.Paused+
+			"; if no file is missing, repeat dfsctl backup run with --resume-retention")
+	} else if r.Keep > 0 {
+		parts = append(parts, "keeps its last "+cli.Count(r.Keep, "scheduled run"))
+	}
+	return strings.Join(parts, " and ")
 }
 
 // backupLines prints the backups in the status. Only the peer's owner learns their directories.
@@ -101,6 +119,9 @@ func backupLines(ctx context.Context, w io.Writer, client *admin.Client, all []a
 			fmt.Fprintf(w, "failed, because %s; ", s.Cause)
 		}
 		fmt.Fprint(w, backups.LastGood(s))
+		if s.Paused != "" {
+			fmt.Fprintf(w, "; it removes no old runs, because %s", s.Paused)
+		}
 		if s.Running != nil {
 			fmt.Fprintf(w, "; running: %s", backupProgressText(*s.Running))
 		}

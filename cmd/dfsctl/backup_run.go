@@ -28,25 +28,39 @@ func (x *ctl) backupRun() *cobra.Command {
 		Short: "back up a directory now, and with --every from now on",
 		Long: `run takes a snapshot of DIR and copies it to the repository. The first run creates the repository. Later
 runs read only new and changed files. With --every, this peer stores the password and the keys, and repeats the backup
-by itself, also after restarts.
+by itself, also after restarts. With --keep, it then removes the schedule's older runs from the repository. Runs that
+you start by hand stay.
 
 The password comes from --password-file, from restic's variables such as RESTIC_PASSWORD, from the backup's schedule, or
 from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`,
 		Example: `  dfsctl backup run ~/dfs --to /mnt/usb/dfs
-  dfsctl backup run ~/dfs/photos --to s3:https://s3.example.com/bucket --every 24h`,
+  dfsctl backup run ~/dfs/photos --to s3:https://s3.example.com/bucket --every 24h --at 03:00 --keep 30`,
 		Args: cobra.ExactArgs(1),
 	}
 	to := cli.Path(c.Flags(), "to", "", "the repository: a directory, s3:https://HOST/BUCKET, or another of restic")
 	every := c.Flags().String("every", "", "repeat it at this interval, such as 24h or 7d; off ends that")
+	at := c.Flags().String("at", "", "repeat it at this time of day, such as 03:00 or 3am; off: at any time")
+	keep := c.Flags().String("keep", "", "keep this number of the schedule's runs, and remove older ones; or forever")
+	resume := c.Flags().Bool("resume-retention", false, "confirm that no file is missing, so that --keep applies again")
 	file := cli.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
 	create := c.Flags().Bool("create", false, "create a missing repository, also if its disk seems to be absent")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		job := backup.Job{Create: *create, PasswordFile: backup.PasswordFile(*file)}
+		job := backup.Job{Create: *create, Resume: *resume, PasswordFile: backup.PasswordFile(*file)}
 		if job.Repository, err = backup.ParseRepository("--to", *to); err != nil {
 			return err
 		}
 		if c.Flags().Changed("every") {
 			if job.Every, err = parseEvery(*every); err != nil {
+				return err
+			}
+		}
+		if c.Flags().Changed("at") {
+			if job.At, err = backup.ParseAt(*at); err != nil {
+				return err
+			}
+		}
+		if c.Flags().Changed("keep") {
+			if job.Keep, err = backup.ParseKeep(*keep); err != nil {
 				return err
 			}
 		}
@@ -177,5 +191,11 @@ func backupResultText(w io.Writer, r backup.Result) {
 	if r.EverySeconds > 0 {
 		fmt.Fprintf(w, "this peer repeats it at intervals of %s; dfsctl backup remove %s ends that\n",
 			clock.InWords(backups.Span(r.EverySeconds)), r.ID)
+	}
+	if rules := backupRulesText(r.BackupRules); rules != "" {
+		fmt.Fprintln(w, "it", rules)
+	}
+	if r.Removed > 0 {
+		fmt.Fprintln(w, "removed", cli.Count(r.Removed, "old run"), "from the repository")
 	}
 }

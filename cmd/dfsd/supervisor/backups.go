@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -72,19 +73,24 @@ func (s *backupStarter) run(ctx context.Context) {
 	defer s.runs.Wait()
 	s.runs.Go(func() { s.uncoverVersions(ctx) })
 	turns := make(chan struct{}, backupsAtOnce)
+	repositories := map[admin.Path]*sync.Mutex{} // a run that removes old ones would fail the others
 	for clock.Sleep(ctx, backupsEvery) {
 		s.reportUnfinished(ctx)
 		for _, b := range s.due(ctx) {
 			if _, busy := s.busy.LoadOrStore(b.ID, true); busy {
 				continue
 			}
+			repository := cmp.Or(repositories[b.Repository], new(sync.Mutex))
+			repositories[b.Repository] = repository
 			s.runs.Go(func() {
 				defer s.busy.Delete(b.ID)
+				repository.Lock()
 				turns <- struct{}{} // the other runs end with ctx
 				pause := min(backupPauseMax, time.Duration(b.EverySeconds*float64(time.Second)))
 				next := time.Now().Add(pause)
 				s.start(ctx, b.ID)
 				<-turns
+				repository.Unlock()
 				clock.Sleep(ctx, time.Until(next))
 			})
 		}

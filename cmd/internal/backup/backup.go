@@ -72,6 +72,10 @@ type Job struct {
 	Create     bool           // create the repository also if its disk seems to be missing
 	IfDue      bool           // do nothing unless the schedule wants a run now
 
+	At     *string // the new admin.BackupRules.At; nil: as it is
+	Keep   *int    // likewise
+	Resume bool    // a person confirms that a paused retention may go on
+
 	PasswordFile string // that Access reads, or ""
 
 	// Access returns the secrets. stored says that the schedule has some, and unchecked that the repository may be new,
@@ -97,6 +101,9 @@ type Result struct {
 	EverySeconds float64    `json:"every_seconds"` // 0: there is no schedule
 
 	Missed []string `json:"missed,omitempty"` // peers whose newest changes it may lack
+
+	admin.BackupRules
+	Removed int `json:"removed_runs,omitempty"` // by the retention
 }
 
 // run is the state of one run.
@@ -108,6 +115,9 @@ type run struct {
 	progress atomic.Pointer[admin.BackupProgress]
 
 	failedCheck bool // the last run has ended with causeCheck
+	begins      bool // there was no schedule before this run
+	tool        *restic
+	record      record // of this run, once it is complete
 }
 
 // ErrRunning is the error of a run while another one is in progress.
@@ -148,13 +158,19 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 	if j.IfDue && !Due(own) {
 		return r.result, nil
 	}
+	if err := r.planSchedule(own); err != nil {
+		return r.result, err
+	}
 	r.recorded.Store(known)
 	r.result.EverySeconds, r.failedCheck = own.EverySeconds, own.Failures > 0 && own.Cause == causeCheck
 	used := slices.ContainsFunc(all.Backups, func(b admin.Backup) bool {
 		return b.Here && Repository(b.Repository) == j.Repository
 	})
 	err = r.whileReporting(ctx, func(ctx context.Context) error { return r.backUp(ctx, used) })
-	return r.result, r.finish(ctx, err)
+	if err = r.finish(ctx, err); err == nil && r.result.EverySeconds > 0 {
+		err = r.applyRetention(ctx)
+	}
+	return r.result, err
 }
 
 // Find returns the backup with an id.
@@ -251,17 +267,9 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	if err != nil {
 		return err
 	}
-	if !r.recorded.Load() || r.Every != nil {
-		plan := admin.BackupPlan{Path: r.result.Path, Repository: r.result.Repository}
-		if r.Every != nil && *r.Every > 0 {
-			plan.Every, plan.Access = *r.Every, tool.access
-		}
-		b, err := r.Client.SetBackup(ctx, plan)
-		if err != nil {
-			return err
-		}
-		r.recorded.Store(true)
-		r.result.EverySeconds = b.EverySeconds
+	r.tool = tool
+	if err := r.storeSchedule(ctx); err != nil {
+		return err
 	}
 	r.mark()
 	snap, err := r.takeSnapshot(ctx)
@@ -287,7 +295,8 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 		return failed(causeSettings, fault.Wrap(causeSettings, unread))
 	}
 	settings.Snapshot, settings.Empty = sum.Snapshot, sum.empty
-	if err := tool.saveSettings(ctx, settings, r.status.Cluster.Name, r.result.ID, began); err != nil {
+	r.record = record{Snapshot: sum.Snapshot, Files: sum.Files, Bytes: sum.Bytes, Resumed: r.Resume}
+	if r.record.Settings, err = tool.saveSettings(ctx, settings, r.status.Cluster.Name, r.result.ID, began); err != nil {
 		return err
 	}
 	if err := r.checkIfDue(ctx, tool); err != nil {
@@ -381,6 +390,9 @@ func (r *run) finish(ctx context.Context, err error) error {
 		return err
 	case err != nil:
 		report.Cause, report.Detail = causeOf(err), fault.Text(err)
+		if report.Cause == causeCheck {
+			report.Pause = causeCheck
+		}
 	}
 	switch unheard := r.report(ctx, report); {
 	case unheard == nil:

@@ -66,8 +66,9 @@ func noDirectory(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR)
 }
 
-// saveSettings stores s with a time before that of the files, so that restic's "latest" always means the files.
-func (t *restic) saveSettings(ctx context.Context, s settings, host, id string, began time.Time) (err error) {
+// saveSettings stores s with a time before that of the files, so that restic's "latest" always means the files. It
+// returns the id of their snapshot.
+func (t *restic) saveSettings(ctx context.Context, s settings, host, id string, began time.Time) (_ string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, t.stallMax)
 	defer cancel()
 	once := *t
@@ -75,9 +76,9 @@ func (t *restic) saveSettings(ctx context.Context, s settings, host, id string, 
 		once.env, began = append(slices.Clone(t.env), "TZ=UTC"), began.UTC()
 	}
 	if once.input, err = json.MarshalIndent(s, "", "  "); err != nil {
-		return err
+		return "", err
 	}
-	_, err = once.callLocking(ctx, nil, nil, "backup", "--json", "--force", "--host="+host, "--tag="+settingsTag,
+	out, err := once.callLocking(ctx, nil, nil, "backup", "--json", "--force", "--host="+host, "--tag="+settingsTag,
 		"--time="+began.Format(time.DateTime), "--stdin", "--stdin-filename="+settingsFile(id))
-	return err
+	return out.summary.Snapshot, err
 }

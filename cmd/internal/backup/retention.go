@@ -1,0 +1,173 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/admin"
+	"dfs/cluster/backups"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+const (
+	// KeepMax is the largest retention.
+	KeepMax = 10_000
+
+	recordsMax   = 2 * KeepMax // older runs stay in the repository
+	forgetAtOnce = 100         // runs in one command line
+
+	causeHalved = "the directory has lost half of its files or bytes"
+)
+
+// record is a complete run of a schedule. Retention removes only snapshots that a record names.
+type record struct {
+	Snapshot string `json:"snapshot"` // old versions of restic give only the beginning of an id
+	Settings string `json:"settings"`
+	Files    int64  `json:"files"`
+	Bytes    int64  `json:"bytes"`
+	Resumed  bool   `json:"resumed,omitempty"` // a person has accepted its size
+}
+
+// halved reports whether a run has at most half the size of an earlier one, and nobody has accepted that.
+func halved(runs []record) (found bool) {
+	var files, bytes int64
+	for _, r := range runs {
+		if r.Resumed {
+			files, bytes, found = 0, 0, false
+		}
+		found = found || files > 0 && r.Files <= files/2 || bytes > 0 && r.Bytes <= bytes/2
+		files, bytes = max(files, r.Files), max(bytes, r.Bytes)
+	}
+	return found
+}
+
+// surplus returns the runs beyond the newest ones to keep, and the whole ids of their two snapshots. Only runs that are
+// complete in this repository count, because people remove runs by hand and take turns with several disks.
+func surplus(runs []record, all []saved, backup string, keep int) (old []record, ids []string) {
+	all = slices.DeleteFunc(slices.Clone(all), func(s saved) bool { return s.backup() != backup })
+	slices.SortFunc(all, func(a, b saved) int { return strings.Compare(a.ID, b.ID) })
+	whole := func(prefix, tag string) string {
+		i, _ := slices.BinarySearchFunc(all, prefix, func(s saved, p string) int { return strings.Compare(s.ID, p) })
+		fits := func(i int) bool { return i < len(all) && strings.HasPrefix(all[i].ID, prefix) }
+		if prefix == "" || !fits(i) || fits(i+1) || !slices.Equal(all[i].Tags, []string{tag}) {
+			return ""
+		}
+		return all[i].ID
+	}
+	for _, r := range slices.Backward(runs) {
+		files, settings := whole(r.Snapshot, "dfs"), whole(r.Settings, settingsTag)
+		if files == "" || settings == "" {
+			continue
+		}
+		if keep--; keep < 0 {
+			old, ids = append(old, r), append(ids, files, settings)
+		}
+	}
+	return old, ids
+}
+
+// applyRetention follows a run that the cluster has recorded as good. Only a failed check fails the backup. After other
+// errors the schedule would repeat the run within minutes, and the repetitions would push out the runs of earlier days.
+func (r *run) applyRetention(ctx context.Context) error {
+	runs, err := r.addRecord()
+	if r.result.Keep == 0 || r.result.Paused != "" {
+		return nil
+	}
+	report := admin.BackupReport{ID: r.result.ID, Retention: true}
+	if halved(append(slices.Clip(runs), r.record)) {
+		r.result.Paused, report.Pause = causeHalved, causeHalved
+	} else if err == nil {
+		err = r.whileReporting(ctx, func(ctx context.Context) error { return r.thin(ctx, runs) })
+	}
+	switch {
+	case err == errRemoved || ctx.Err() != nil:
+		return nil
+	case causeOf(err) == causeCheck:
+		return r.finish(ctx, err)
+	case err != nil:
+		report.Cause = cmp.Or(causeOf(err), "the list of its runs cannot be used")
+		r.Note("old runs stay in the repository: " + fault.Text(err))
+	}
+	_ = r.report(ctx, report) // the next run meets the same cause
+	return nil
+}
+
+// addRecord records this run if it belongs to the schedule, and returns all records.
+func (r *run) addRecord() ([]record, error) {
+	runs, err := r.loadRecords()
+	if err != nil || !r.IfDue && !r.begins && !r.Resume {
+		return runs, err
+	}
+	runs = append(runs[max(0, len(runs)-recordsMax):], r.record)
+	return runs, r.saveRecords(runs)
+}
+
+// thin removes the runs beyond the retention.
+func (r *run) thin(ctx context.Context, runs []record) error {
+	ctx, cancel := context.WithTimeout(ctx, checkWithin)
+	defer cancel()
+	var all []saved
+	if err := r.tool.read(ctx, &all, "snapshots"); err != nil {
+		return err
+	}
+	old, ids := surplus(runs, all, r.result.ID, r.result.Keep)
+	if len(old) == 0 {
+		return nil
+	}
+	r.Note("checking the repository, to remove " + cli.Count(len(old), "old run"))
+	if err := r.tool.check(ctx); err != nil { // an old run may be the only sound one
+		return err
+	}
+	for some := range slices.Chunk(ids, 2*forgetAtOnce) {
+		if _, err := r.tool.callLocking(ctx, nil, nil, append([]string{"forget", "--"}, some...)...); err != nil {
+			return err
+		}
+	}
+	r.result.Removed = len(old)
+	if err := r.saveRecords(without(runs, old)); err != nil {
+		return err
+	}
+	_, err := r.tool.callLocking(ctx, nil, nil, "prune")
+	return err
+}
+
+// without drops removed runs. Earlier records stay for another disk, but their sizes no longer matter.
+func without(runs, removed []record) (left []record) {
+	newest := slices.Index(runs, removed[0])
+	for i, r := range runs {
+		if slices.Contains(removed, r) {
+			continue
+		}
+		if i < newest {
+			r.Files, r.Bytes = 0, 0
+		}
+		left = append(left, r)
+	}
+	return left
+}
+
+// loadRecords returns the runs of the schedule, the oldest first. The runs of a damaged list stay in the repository.
+func (r *run) loadRecords() (runs []record, err error) {
+	raw, err := os.ReadFile(filepath.Join(r.folder(), r.result.ID+backups.RunsSuffix))
+	if errors.Is(err, fs.ErrNotExist) || err == nil && json.Unmarshal(raw, &runs) != nil {
+		return nil, nil
+	}
+	return runs, err
+}
+
+func (r *run) saveRecords(runs []record) error {
+	raw, err := json.Marshal(runs)
+	if err != nil {
+		return err
+	}
+	return disk.Replace(r.folder(), r.result.ID+backups.RunsSuffix, raw)
+}

@@ -1,0 +1,52 @@
+package backup
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestAHalvedSourceIsRememberedUntilItIsAccepted(t *testing.T) {
+	for name, x := range map[string]struct {
+		sizes []int64 // negative: accepted
+		want  bool
+	}{
+		"growing":       {[]int64{0, 0, 10, 100}, false},
+		"a bit smaller": {[]int64{100, 51}, false},
+		"step by step":  {[]int64{100, 80, 60, 45}, true},
+		"filled again":  {[]int64{100, 0, 100}, true},
+		"accepted":      {[]int64{100, 10, -10, 9}, false},
+		"once more":     {[]int64{100, -10, 5}, true},
+	} {
+		var byFiles, byBytes []record
+		for _, n := range x.sizes {
+			byFiles = append(byFiles, record{Files: max(n, -n), Bytes: 7, Resumed: n < 0})
+			byBytes = append(byBytes, record{Files: 7, Bytes: max(n, -n), Resumed: n < 0})
+		}
+		if halved(byFiles) != x.want || halved(byBytes) != x.want {
+			t.Errorf("%s: want %v", name, x.want)
+		}
+	}
+}
+
+func TestOnlyRecordedAndPresentRunsCount(t *testing.T) {
+	var all []saved
+	add := func(id, backup string, tags ...string) {
+		all = append(all,
+			saved{ID: id + "0", Paths: []string{"/.snapshots/backup-" + backup}, Tags: append(tags, "dfs")},
+			saved{ID: "s" + id + "0", Paths: []string{"/" + settingsFile(backup)}, Tags: []string{settingsTag}})
+	}
+	for id := range strings.FieldsSeq("old manual twin twin2 kept new") {
+		add(id, "ab")
+	}
+	add("foreign", "cd")
+	add("tagged", "ab", "wedding")
+	var runs []record
+	for id := range strings.FieldsSeq("foreign tagged twin old kept elsewhere new") {
+		runs = append(runs, record{Snapshot: id, Settings: "s" + id})
+	}
+	old, ids := surplus(runs, all, "ab", 2)
+	if !slices.Equal(ids, []string{"old0", "sold0"}) || len(without(runs, old)) != len(runs)-1 {
+		t.Errorf("it would remove %q", ids)
+	}
+}
