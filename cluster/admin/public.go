@@ -69,8 +69,8 @@ func sweepSockets(dir string) {
 	}
 }
 
-// listenPublic opens a socket at path to which every user can connect. It creates the directory if necessary.
-func listenPublic(path string) (net.Listener, error) {
+// ListenPublic opens a socket at path to which every user can connect. It creates the directory if necessary.
+func ListenPublic(path string) (net.Listener, error) {
 	dir, name := filepath.Split(path)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, fault.Because("public socket", fault.Permission, err)
@@ -92,7 +92,7 @@ type userKey struct{}
 
 func withUser(ctx context.Context, c net.Conn) context.Context {
 	ctx = localrpc.WithAccount(ctx, c)
-	user, groups := userOf(c)
+	user, groups := UserOf(c)
 	return context.WithValue(context.WithValue(ctx, userKey{}, user), groupsKey{}, groups)
 }
 

@@ -7,8 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// userOf returns the user id and the groups of the process at the other end of a unix socket, or -1.
-func userOf(c net.Conn) (user int, groups []uint32) {
+// UserOf returns the user id and the groups of the process at the other end of a unix socket, or -1. The primary group
+// comes last.
+func UserOf(c net.Conn) (user int, groups []uint32) {
 	user = -1
 	s, ok := c.(*net.UnixConn)
 	if !ok {

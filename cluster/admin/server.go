@@ -53,7 +53,7 @@ func NewServer(o Options) (*Server, error) {
 		}
 	}
 	if o.Public != "" {
-		if s.public, err = listenPublic(o.Public); err != nil { // the peer works without it
+		if s.public, err = ListenPublic(o.Public); err != nil { // the peer works without it
 			o.Log.Warn("other users cannot ask this peer for its status", "err", err)
 		}
 	}

@@ -54,6 +54,8 @@ type Config struct {
 	Plane       string        // HOST:PORT of the sidecar, or "off"
 	PlaneOpen   bool          // clients of the sidecar's port need no token
 	Weaker      bool          // commands run also if a layer of their sandbox is missing
+	TaskGroup   string        // name or number of the group whose members may run tasks; "": none
+	TaskNetwork bool          // members' tasks may use this machine's network
 	AllowOther  bool          // other users see the mount, with the kernel's permission checks
 	MountUser   string        // on Windows, the account or group that may use the drive; "": the daemon's user
 	MapUser     string        // see people.Parse; it has only numbers
@@ -132,6 +134,10 @@ var settings = []setting{
 	{name: "weaker-sandbox", flag: true,
 		usage: "run the programs of tasks even if this machine lacks control groups or Landlock",
 		set:   toBool(func(c *Config) *bool { return &c.Weaker })},
+	{name: "task-group", usage: "group whose members may run tasks with their own rights, or off; for root's peer",
+		set: setTaskGroup},
+	{name: "task-network", flag: true, usage: "let tasks of such members use this machine's network",
+		set: toBool(func(c *Config) *bool { return &c.TaskNetwork })},
 	{name: "allow-other", flag: true, usage: "let other users use the mount (the default for root)",
 		set: toBool(func(c *Config) *bool { return &c.AllowOther })},
 	{name: "mount-user", usage: "on Windows, the account or group that may use the drive beside administrators " +

@@ -40,6 +40,17 @@ func keepNumbers(keep map[string]string) {
 	}
 }
 
+// setTaskGroup does not look the group up: the peer must still start after the group was deleted.
+func setTaskGroup(c *Config, s string) error {
+	if c.TaskGroup = s; s == "off" {
+		c.TaskGroup = ""
+	}
+	if strings.ContainsAny(s, ",:") {
+		return fault.New("task-group", fault.Invalid, "%q: the name or number of one group, or off", s)
+	}
+	return nil
+}
+
 // commaList is the value of a flag that may be repeated.
 type commaList string
 
