@@ -9,9 +9,10 @@ import (
 )
 
 // Printable returns the name of a file in a form that is safe to print. Names that are not UTF-8, or have unprintable
-// characters, which can control terminals, are quoted.
+// characters, which can control terminals, are quoted. Spaces of all widths stay, and so do the joiners within emoji
+// and Persian words.
 func Printable(name string) string {
-	odd := func(r rune) bool { return !unicode.IsPrint(r) }
+	odd := func(r rune) bool { return !unicode.IsGraphic(r) && !unicode.Is(unicode.Join_Control, r) }
 	if utf8.ValidString(name) && !strings.ContainsFunc(name, odd) {
 		return name
 	}

@@ -112,6 +112,10 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
 	case !route.allowed(s):
 		http.Error(w, "this login or link does not allow that", http.StatusForbidden)
 	default:
+		// A name from the past must not lead to another file of today.
+		if past := first == "earlier" || first == "trash" && method == http.MethodPost; s.lists() && !past {
+			q.name = Respell(s.Root, q.name)
+		}
 		err := s.admit(q.name)
 		if err == nil {
 			err = route.handle(q)

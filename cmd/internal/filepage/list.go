@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,6 +28,8 @@ type entry struct {
 	Shows  string    `json:"shows,omitempty"`  // how a browser can show it: image, video, audio, text
 	Size   int64     `json:"size"`
 	Time   time.Time `json:"time"`
+
+	Version string `json:"version,omitempty"` // of a file that a browser can show; it changes with the bytes
 }
 
 type listing struct {
@@ -59,17 +62,24 @@ func (s Scope) describe(here *os.Root, name string) (e entry, ok bool) {
 			e.Target = cli.Printable(target)
 		}
 		if to, err := s.Root.Stat(name); err == nil && s.admit(name) == nil {
-			e.Dir, e.File = to.IsDir(), to.Mode().IsRegular()
+			e.Dir, e.File, info = to.IsDir(), to.Mode().IsRegular(), to
 			if !s.Dashboard { // as in WebDAV, a link appears as its target
 				e.Size, e.Time = to.Size(), to.ModTime()
 			}
 		}
 	}
-	if e.File {
+	if e.File && !isAppleDouble(base) {
 		e.Shows, _, _ = strings.Cut(s.shownAs(name), "/")
+	}
+	if e.Shows != "" {
+		times := changeOf(info)
+		e.Version = strconv.FormatUint(uint64((times[0]*31+times[1])*31+info.Size()), 36)
 	}
 	return e, s.Dashboard || e.Dir || e.File
 }
+
+// isAppleDouble reports whether a Mac keeps the attributes of another file under this name. "._a.jpg" is no photo.
+func isAppleDouble(base string) bool { return strings.HasPrefix(base, "._") }
 
 // openDir opens a directory. The dot refuses all other files at once: opening a pipe would wait.
 func (s Scope) openDir(name string) (*os.Root, error) {

@@ -10,17 +10,20 @@ import (
 	"time"
 )
 
-// rank is a name in a form that sorts as people expect: folders first, capitals like small letters, and numbers by
-// their value. The name itself follows the last zero byte, so that different names have different ranks.
+// rank is a name in a form that sorts as people expect: folders first, a Mac's "._" files last, letters whatever their
+// case and accents, and numbers by their value. The name itself follows the last zero byte, so that different names
+// have different ranks.
 type rank string
 
 func rankOf(name string, dir bool) rank {
 	b := append(make([]byte, 0, 2*len(name)+16), 'f')
 	if dir {
 		b[0] = 'd'
+	} else if isAppleDouble(name) {
+		b[0] = 'g'
 	}
 	digit := func(c byte) bool { return '0' <= c && c <= '9' }
-	for rest := strings.ToLower(name); rest != ""; {
+	for rest := folded(name); rest != ""; {
 		n := 0
 		for n < len(rest) && digit(rest[n]) {
 			n++

@@ -19,13 +19,16 @@ const (
 	searchWithin = 10 * time.Second
 )
 
-// matcher returns a function that reports whether a name has all words of a text in it, whatever their case. A word may
-// also be a pattern for the whole name, such as *.jpg.
+// matcher returns a function that reports whether a name has all words of a text in it, whatever their case and
+// accents. A word may also be a pattern for the whole name, such as *.jpg.
 func matcher(text string) func(name string) bool {
-	words := strings.Fields(strings.ToLower(text))
+	words := strings.Fields(folded(text))
+	if len(words) == 0 {
+		return func(string) bool { return true }
+	}
 	return func(name string) bool {
+		name = folded(name)
 		return !slices.ContainsFunc(words, func(word string) bool {
-			name = strings.ToLower(name)
 			fits, _ := path.Match(word, name) // a bad pattern is a plain word
 			return !fits && !strings.Contains(name, word)
 		})

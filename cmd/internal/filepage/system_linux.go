@@ -46,9 +46,9 @@ func readNames(in *os.Root, visit func(name string, dir bool) bool) error {
 	}
 }
 
-// changeOf returns a value that changes with the names in a directory, also if a program sets its times back.
-func changeOf(dir os.FileInfo) [2]int64 {
-	st := dir.Sys().(*syscall.Stat_t)
+// changeOf returns a value that changes with a file or a directory, also if a program sets its times back.
+func changeOf(info os.FileInfo) [2]int64 {
+	st := info.Sys().(*syscall.Stat_t)
 	return [2]int64{st.Mtim.Nano(), st.Ctim.Nano()}
 }
 

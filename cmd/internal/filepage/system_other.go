@@ -30,8 +30,8 @@ func readNames(in *os.Root, visit func(name string, dir bool) bool) error {
 	}
 }
 
-// changeOf returns a value that changes with the names in a directory.
-func changeOf(dir os.FileInfo) [2]int64 { return [2]int64{dir.ModTime().UnixNano()} }
+// changeOf returns a value that changes with a file or a directory.
+func changeOf(info os.FileInfo) [2]int64 { return [2]int64{info.ModTime().UnixNano()} }
 
 // pathOf returns the path of an open directory.
 func pathOf(root *os.Root) (string, error) { return filepath.Abs(root.Name()) }

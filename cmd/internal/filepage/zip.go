@@ -39,7 +39,7 @@ func (q *request) zip() error {
 	here.Close()
 	var names []string
 	for _, only := range q.r.URL.Query()["only"] {
-		name := path.Join(q.name, Relative(only))
+		name := Respell(q.Root, path.Join(q.name, Relative(only)))
 		if err := q.admit(path.Dir(name)); err != nil {
 			return err
 		}

@@ -7,7 +7,9 @@ import { snapshots, trash, versions } from './earlier.js'
 import { address, asked, get, host } from './host.js'
 import { icon, sign } from './parts.js'
 import { confined, last, link, parent, readable } from './paths.js'
-import { isMedia, isVisual, thumbnail, view, watch } from './photos.js'
+import { isCompanion, isMedia, isVisual, thumbnail, view, watch } from './photos.js'
+import { enter, leave, reveal, revisits, settle } from './position.js'
+import { passes } from './retry.js'
 import { share } from './share.js'
 import { picker, target, upload } from './upload.js'
 
@@ -35,6 +37,7 @@ const shown = () => (one.doc || one.err ? (one.doc?.entries[0] ?? null) : list?.
 let loading
 let took = 0
 let loaded = 0
+let cutOff = false // the last attempt met a fault that may pass
 async function load(further) {
   if (further && !list?.more) return
   if (further) pages = list.pages + 1
@@ -52,10 +55,12 @@ async function load(further) {
     if (signal.aborted) return
     list = all
     wrong = ''
+    cutOff = false
   } catch (err) {
     if (signal.aborted) return
-    if (err.status) list = undefined // a weak signal must not take the list away
-    wrong = err.message
+    cutOff = passes(err.status)
+    if (!cutOff) list = undefined // a weak signal must not take the list away
+    wrong = err.status ? err.message : 'Waiting for the connection …'
   }
   loading = undefined
   loaded = Date.now()
@@ -92,10 +97,10 @@ export function again() {
   }, 500 + 5 * took)
 }
 
-// update notices the changes of others. It repeats no search, and a long list only after an error.
+// update notices the changes of others. It repeats a search or a long list only after an error.
 function update() {
-  if (loading || (pages > 1 && !wrong) || searching() || mode === 'view') return
-  if (Date.now() - loaded < host.every + 10 * took) return
+  if (loading || (pages > 1 && !wrong) || (!cutOff && (searching() || mode === 'view'))) return
+  if (Date.now() - loaded < (cutOff ? 1500 : host.every + 10 * took)) return
   load()
   one.ask(one.route)
   removed.ask(removed.route)
@@ -122,6 +127,8 @@ export function open(path, query, redraw) {
   path = confined(path)
   refresh = redraw
   const before = mode
+  const viewed = mode === 'view' && chosen
+  const back = revisits()
   mode = ['file', 'view', ...(host.history ? ['earlier'] : [])].find(m => query.has(m))
   chosen = mode && mode !== 'earlier' ? path : ''
   const found = chosen && list?.entries.some(e => e.path === chosen) // a search stays while its results are opened
@@ -129,13 +136,16 @@ export function open(path, query, redraw) {
   above = to === dir && !!mode && (!before || (above && before === 'view'))
   menu = false
   if (to !== dir) {
-    list = wrong = undefined
-    find = ''
-    pages = 1
+    if (list) leave(dir, { list, find })
+    const known = enter(to, back)
+    list = known?.list
+    find = known?.find ?? ''
+    pages = list?.pages ?? 1
+    wrong = undefined
     marked = new Set()
     dir = to
     load()
-  }
+  } else if (viewed && mode !== 'view') reveal(viewed)
   askPanel()
   update()
   const timer = setInterval(update, 1000)
@@ -284,8 +294,10 @@ const orders = { name: 'By name', newest: 'Newest first', oldest: 'Oldest first'
 function entries() {
   const some = list.entries.filter(e => marked.has(e.path))
   const visual = list.entries.filter(isVisual)
-  const tiled = visual.length > 0 && (grid ?? 2 * visual.length >= list.entries.filter(e => !e.dir).length)
-  const rest = tiled ? list.entries.filter(e => !isVisual(e)) : list.entries
+  const others = list.entries.filter(e => !isVisual(e) && !isCompanion(e))
+  const tiled = visual.length > 0 && (grid ?? visual.length >= others.filter(e => !e.dir).length)
+  const names = (key, all) =>
+    all.length > 0 && h('div', { class: 'names by-' + sort, 'data-key': key }, table(null, all.map(row)))
   const resort = (_, at) => {
     sort = at.value
     anew(0)
@@ -311,7 +323,7 @@ function entries() {
             visual.length > 0 && button(tiled ? 'List' : 'Grid', set(() => (grid = !tiled)))
           ]
     ),
-    rest.length > 0 && h('div', { class: 'names by-' + sort, 'data-key': 'names' }, table(null, rest.map(row))),
+    names('names', tiled ? others : list.entries),
     tiled && h('div', { class: 'tiles', 'data-key': 'tiles' }, visual.map(tile)),
     list.more &&
       h(
@@ -319,7 +331,8 @@ function entries() {
         { class: 'further', 'data-key': list.more },
         button('Show more', () => load(true), { 'data-endless': tiled }),
         h('span', { class: 'faint' }, ` ${list.entries.length.toLocaleString()} of `, list.total.toLocaleString())
-      )
+      ),
+    tiled && names('companions', list.entries.filter(isCompanion))
   ]
 }
 
@@ -374,6 +387,7 @@ export function show() {
   const take = items => upload(items, into, () => dir === into && again())
   const beside = side()
   viewer()
+  queueMicrotask(settle)
   queueMicrotask(watch)
   return [
     h('h1', { class: 'place' }, h('span', null, ways(dir)), nameOf(dir)),

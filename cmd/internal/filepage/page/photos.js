@@ -3,24 +3,33 @@
 import { h, draw } from './dom.js'
 import { address } from './host.js'
 import { icon } from './parts.js'
+import { passes, pause, watched } from './retry.js'
 
 export const isVisual = e => e.shows === 'image' || e.shows === 'video'
 export const isMedia = e => isVisual(e) || e.shows === 'audio'
 
+const companions = /\.(3fr|aae|arw|cr[23w]|dng|dop|iiq|lrv|nef|nrw|orf|pef|pp3|raf|raw|rw[2l]|sr[2fw]|thm|x3f|xmp)$/i
+
+// isCompanion reports whether cameras or programs put such a file beside photos: raw data, edits and hidden files.
+export const isCompanion = e =>
+  !e.dir && !isVisual(e) && (companions.test(e.name) || e.name.startsWith('.') || e.name === 'Thumbs.db')
+
 // thumbnail is a picture that loads when it comes into view, after a call of watch.
 export const thumbnail = e =>
-  h('img', { 'data-key': e.time + e.size, 'data-src': address('thumb/' + e.path), alt: '', draggable: 'false' })
+  h('img', { 'data-key': e.version, 'data-src': address('thumb/' + e.path), alt: '', draggable: 'false' })
 
 // The browser's lazy loading would fetch several screens ahead, also fetch those that the user has scrolled past, and
 // occupy all connections.
 const atOnce = 3
 const wanted = new Set()
+const started = new WeakSet()
 let busy = 0
+let failures = 0 // in a row
 const observer = new IntersectionObserver(
   changes => {
     for (const { target, isIntersecting } of changes) {
       if (target.nodeName !== 'IMG') isIntersecting && target.click()
-      else wanted[isIntersecting && !target.src ? 'add' : 'delete'](target)
+      else wanted[isIntersecting && !started.has(target) ? 'add' : 'delete'](target)
     }
     fetchSome()
   },
@@ -33,23 +42,42 @@ function fetchSome() {
     wanted.delete(img)
     observer.unobserve(img)
     busy++
-    img.onload = img.onerror = event => {
-      if (event.type === 'load') img.style.opacity = 1
+    started.add(img)
+    fill(img).finally(() => {
       busy--
       fetchSome()
-    }
-    img.src = img.dataset.src
+    })
   }
+}
+
+// fill fetches a thumbnail. An img alone could not tell a broken connection from a file that has no thumbnail.
+async function fill(img) {
+  const { status, blob } = await watched(async signal => {
+    const r = await fetch(img.dataset.src, { signal })
+    return { status: r.status, blob: await r.blob() }
+  }).catch(() => ({}))
+  if (passes(status)) {
+    await pause(failures++)
+    started.delete(img)
+    return watch() // it is fetched again if it is still in view
+  }
+  failures = 0
+  if (status !== 200) return
+  img.onload = img.onerror = event => {
+    if (event.type === 'load') img.style.opacity = 1
+    URL.revokeObjectURL(img.src)
+  }
+  img.src = URL.createObjectURL(blob)
 }
 
 // watch looks for new thumbnails, and for a button that is to be pressed when it comes into view.
 export function watch() {
-  for (const e of document.querySelectorAll('img[data-src]:not([src]), [data-endless]')) observer.observe(e)
+  for (const e of document.querySelectorAll('img[data-src], [data-endless]')) if (!started.has(e)) observer.observe(e)
 }
 
 // player returns the element that shows a file. It must not be drawn anew, because each new one fetches the file.
 export function player(e, autoplay) {
-  const src = address(`file/${e.path}?show`)
+  const src = address(`file/${e.path}?show&v=${e.version}`) // a page reuses the picture of a known address
   const it =
     e.shows === 'image'
       ? h('img', { src, alt: e.name, draggable: 'false' })

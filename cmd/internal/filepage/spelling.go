@@ -1,0 +1,81 @@
+package filepage
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+)
+
+// Respell returns a clean name as root has it. Unicode can write "ü" as one character or as two, and devices differ in
+// which they send. An element changes only if it does not exist, and exactly one other spelling of it does.
+func Respell(root *os.Root, name string) string {
+	if !hasSpellings(name) {
+		return name
+	}
+	found := "."
+	for base := range strings.SplitSeq(name, "/") {
+		found = path.Join(found, spellingIn(root, found, base))
+	}
+	return found
+}
+
+// RespellTarget is Respell for the new name of from. A rename may change the mere spelling.
+func RespellTarget(root *os.Root, from, to string) string {
+	if found := Respell(root, to); found != from {
+		return found
+	}
+	return path.Join(path.Dir(from), path.Base(to))
+}
+
+func hasSpellings(name string) bool {
+	return !norm.NFC.IsNormalString(name) || !norm.NFD.IsNormalString(name)
+}
+
+// spellingIn is Respell for one element. After an error it returns base, and the caller's own access tells the cause.
+func spellingIn(root *os.Root, dir, base string) string {
+	if !hasSpellings(base) {
+		return base
+	}
+	if _, err := root.Lstat(path.Join(dir, base)); !errors.Is(err, fs.ErrNotExist) {
+		return base
+	}
+	here, err := root.OpenRoot(dir + "/.")
+	if err != nil {
+		return base
+	}
+	defer here.Close()
+	var found []string
+	composed := norm.NFC.String(base)
+	err = readNames(here, func(name string, _ bool) bool {
+		if norm.NFC.String(name) == composed {
+			found = append(found, name)
+		}
+		return len(found) < 2
+	})
+	if err != nil || len(found) != 1 {
+		return base
+	}
+	return found[0]
+}
+
+// plainLetters has the letters that Unicode does not decompose, and one whose mark is no accent.
+var plainLetters = strings.NewReplacer("ß", "ss", "æ", "ae", "œ", "oe", "ø", "o", "ł", "l", "đ", "d",
+	"ı", "i", "ς", "σ", "и\u0306", "й")
+
+// folded returns a text without capitals and accents, for sorting and searching.
+func folded(text string) string {
+	if text = strings.ToLower(text); utf8.RuneCountInString(text) == len(text) {
+		return text
+	}
+	return norm.NFC.String(strings.Map(func(r rune) rune {
+		if '\u0300' <= r && r <= '\u036f' { // the marks of other scripts are vowels, or make other letters
+			return -1
+		}
+		return r
+	}, plainLetters.Replace(norm.NFD.String(text))))
+}
