@@ -91,6 +91,9 @@ func (d *Mount) watchCutOff() {
 		return
 	}
 	p, ok := d.LeaseProblem()
+	if !ok {
+		d.noteOffline()
+	}
 	before, leader := d.watchedIndex, d.Store.Group.Status().Leader
 	d.watchedIndex = d.Store.Applied.Index()
 	switch {

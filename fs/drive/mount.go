@@ -46,6 +46,8 @@ type Mount struct {
 	caughtUp     uint64 // likewise: see watchWaking
 	watchedIndex uint64 // likewise: the applied index at its last call
 
+	returnsBy atomic.Int64 // see latelyOffline
+
 	HandedOver atomic.Bool // the next daemon continues the mount, so this one leaves it and the session alone
 	succeeded  atomic.Bool // the mount has ended, and the next daemon makes a new one
 	beginning  sync.Mutex  // held while an inherited mount begins to answer, and by those that must know whether it has

@@ -50,7 +50,7 @@ func OpenMount(p Parts, files vfs.Options) (_ *Mount, err error) {
 	d := &Mount{Parts: p}
 	d.Driver = d.newDriver()
 	d.Blocks = &MountBlocks{Blocks: Blocks{Pool: p.Pool, Store: p.Store}, Self: p.ID.ID(), Cache: p.Cache,
-		Silent: p.Net.Silent, CutOff: d.outOfPatience, newest: d.newest, retry: d.acrossRestarts}
+		Silent: p.Net.Silent, CutOff: d.outOfPatience, newest: d.newest, retry: d.acrossOutages}
 	if p.Config.Mount == "" {
 		return d, nil
 	}

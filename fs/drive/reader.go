@@ -26,7 +26,7 @@ type MountBlocks struct {
 	Pins   Pins // must be set before the first write, if there is a cache
 
 	newest func() (meta.View, error)
-	retry  func(context.Context, []cluster.PeerID, func() error) error // see Mount.acrossRestarts
+	retry  func(context.Context, []cluster.PeerID, func() error) error // see Mount.acrossOutages
 }
 
 var _ vfs.Blocks = (*MountBlocks)(nil)

@@ -179,3 +179,25 @@ func TestSyncHasItsCopiesDuringFirstBurst(t *testing.T) {
 		}
 	}
 }
+
+// A cut that is shorter than --cut-off-after only delays the programs of a laptop.
+func TestProgramsOutlastAShortCut(t *testing.T) {
+	Run(t, func(h *Home) {
+		_, laptop := homeAndHotel(h, 20*mbit)
+		photo := newDice(1).bytes(miB)
+		saved := 0
+		save := func(d Mount) error { saved++; return d.SaveFile(fmt.Sprint("/photo", saved), photo) }
+		read := func(d Mount) error { _, err := d.ReadFile("/photo1"); return err }
+		for _, cut := range []time.Duration{2 * time.Second, 7 * time.Second, 11 * time.Second} {
+			for i, program := range []func(Mount) error{save, read} {
+				time.AfterFunc(300*time.Millisecond, func() { laptop.host.Move(memnet.Unplugged) })
+				time.AfterFunc(300*time.Millisecond+cut, func() { laptop.host.Move(0) })
+				for end := time.Now().Add(cut + 5*time.Second); time.Now().Before(end); time.Sleep(time.Second / 4) {
+					if err := laptop.Use(program); err != nil {
+						t.Errorf("program %d in a cut of %v: %v", i, cut, err)
+					}
+				}
+			}
+		}
+	})
+}

@@ -12,19 +12,20 @@ import (
 
 const (
 	restartWithin = 10 * time.Second // of another peer's daemon, after a reload or a crash
+	returnWithin  = 4 * time.Second  // of links and gossip, after the lease is back
 	restartPoll   = 100 * time.Millisecond
 )
 
-// acrossRestarts runs a request for blocks, and repeats it while it fails and one of its holders may be restarting.
-// Without holders, the request is a write that any storing peer may take.
-func (d *Mount) acrossRestarts(ctx context.Context, holders []cluster.PeerID, request func() error) error {
+// acrossOutages runs a request for blocks, and repeats it while it fails and one of its holders may be restarting,
+// or this peer's network is briefly gone. Without holders, it is a write that any storing peer may take.
+func (d *Mount) acrossOutages(ctx context.Context, holders []cluster.PeerID, request func() error) error {
 	err := request()
 	if err == nil {
 		return nil
 	}
 	limit := min(restartWithin, d.Config.patience())
 	wasAbsent := true // unknown for the first request
-	for end := clock.Boot() + limit; err != nil && clock.Boot() < end; err = request() {
+	for began := clock.Boot(); err != nil; err = request() {
 		v, kind := d.Pool.View(), fault.KindOf(err)
 		// A write that finds no peer to ask fails with NoSpace.
 		absent := !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Counts() && p.Available() })
@@ -34,14 +35,26 @@ func (d *Mount) acrossRestarts(ctx context.Context, holders []cluster.PeerID, re
 			needed := holders == nil && p.Counts() || slices.Contains(holders, p.ID)
 			return needed && worthAwaiting(v, p) && d.Net.Broke(p.ID, limit)
 		}
-		if !unanswered || !slices.ContainsFunc(v.Peers, restarts) || d.Ending.Load() || d.outOfPatience() ||
-			!clock.Sleep(ctx, restartPoll) {
+		waited := clock.Boot() - began
+		passing := waited < limit && slices.ContainsFunc(v.Peers, restarts) ||
+			waited < d.Driver.Patience()+returnWithin && d.latelyOffline()
+		if !unanswered || !passing || d.Ending.Load() || d.outOfPatience() || !clock.Sleep(ctx, restartPoll) {
 			break
 		}
 		wasAbsent = absent
 	}
 	return err
 }
+
+// latelyOffline reports whether this mount is without its cluster, or was so a moment ago.
+func (d *Mount) latelyOffline() bool {
+	if !d.Driver.Serves() || d.Net.Silent(d.Store.Group.Status().Leader) {
+		d.noteOffline()
+	}
+	return clock.Boot() < time.Duration(d.returnsBy.Load())
+}
+
+func (d *Mount) noteOffline() { d.returnsBy.Store(int64(clock.Boot() + returnWithin)) }
 
 // worthAwaiting reports whether p is not known to be dead, or is the only voter, for which all calls wait anyway.
 func worthAwaiting(v cluster.View, p cluster.Peer) bool {
