@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"net/http"
 	"path"
 	"slices"
@@ -176,8 +177,12 @@ func (a *archive) addFile(name string) error {
 	}
 	defer f.Close()
 	w, err := a.create(name, info)
+	var sent int64
 	if err == nil {
-		_, err = io.CopyBuffer(w, io.LimitReader(f, info.Size()), a.buffer)
+		sent, err = io.CopyBuffer(w, io.LimitReader(f, info.Size()), a.buffer)
+	}
+	if err == nil && needsZip64(sent) != needsZip64(info.Size()) {
+		err = io.ErrUnexpectedEOF // the file has shrunk, so its header is wrong
 	}
 	if err != nil {
 		return errors.New(cause(err)) // without its kind, because a file that has begun cannot be left out
@@ -195,5 +200,23 @@ func (a *archive) create(name string, info fs.FileInfo) (io.Writer, error) {
 	if h.SetMode(info.Mode() & (fs.ModeDir | fs.ModePerm)); !info.IsDir() {
 		h.Method = zip.Deflate
 	}
-	return a.to.CreateHeader(h)
+	if info.IsDir() || !needsZip64(info.Size()) {
+		return a.to.CreateHeader(h)
+	}
+	// This field tells readers that stream that the sizes after the file have 64 bits. Package zip writes it only into
+	// the directory at the end, which must not have it twice.
+	zip64 := [20]byte{0: 1, 2: 16} // its id, its length, and two sizes that are not known yet
+	h.Extra = zip64[:]
+	w, err := a.to.CreateHeader(h)
+	h.Extra = h.Extra[len(zip64):]
+	return w, err
+}
+
+// needsZip64 reports whether package zip will write the sizes of a file with 64 bits.
+func needsZip64(size int64) bool { return deflatedSize(size) >= math.MaxUint32 }
+
+// deflatedSize returns the size after flate.NoCompression, which gives each block a header, and ends with an empty one.
+func deflatedSize(size int64) int64 {
+	const block, header = math.MaxUint16, 5
+	return size + (size+block-1)/block*header + header
 }

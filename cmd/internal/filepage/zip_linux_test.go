@@ -1,0 +1,72 @@
+package filepage
+
+import (
+	"archive/zip"
+	"bytes"
+	"cmp"
+	"compress/flate"
+	"io"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"dfs/net/testenv"
+)
+
+func TestTheDeflatedSizeIsExact(t *testing.T) {
+	for _, size := range []int64{0, 1, 65534, 65535, 65536, 2 * 65535, 1 << 20} {
+		var out bytes.Buffer
+		w, _ := flate.NewWriter(&out, flate.NoCompression)
+		w.Write(make([]byte, size))
+		if w.Close(); int64(out.Len()) != deflatedSize(size) {
+			t.Errorf("%d bytes become %d, not %d", size, out.Len(), deflatedSize(size))
+		}
+	}
+}
+
+// piped is an answer that goes into a pipe. Its last bytes can be read again.
+type piped struct {
+	http.ResponseWriter
+	pipe io.Writer
+	size int64
+	last []byte
+}
+
+func (p *piped) Write(b []byte) (int, error) {
+	tail := func(b []byte) []byte { return b[max(0, len(b)-4096):] }
+	p.size, p.last = p.size+int64(len(b)), append(tail(p.last), tail(b)...)
+	return p.pipe.Write(b)
+}
+
+func (p *piped) ReadAt(b []byte, at int64) (int, error) {
+	return bytes.NewReader(p.last).ReadAt(b, at-p.size+int64(len(p.last)))
+}
+
+func TestAnArchiveWithAHugeFileCanBeStreamed(t *testing.T) {
+	testenv.NeedAll(t, "it sends 4 GiB")
+	bsdtar := exec.Command("bsdtar", "-xvOf", "-")
+	if bsdtar.Err != nil {
+		t.Skip("needs bsdtar")
+	}
+	const size = math.MaxUint32 - 1000 // only the headers of its blocks take it over the limit
+	p := serve(t)
+	p.create("a", "huge", "z")
+	var said strings.Builder
+	bsdtar.Stderr = &said
+	pipe, err := bsdtar.StdinPipe()
+	if err = cmp.Or(err, os.Truncate(p.drive+"/huge", size), bsdtar.Start()); err != nil {
+		t.Fatal(err)
+	}
+	w := &piped{ResponseWriter: httptest.NewRecorder(), pipe: pipe}
+	p.s.Serve(w, httptest.NewRequest("GET", "/zip/?only=a&only=huge&only=z", nil), p.scope)
+	if err := cmp.Or(pipe.Close(), bsdtar.Wait()); err != nil || !strings.Contains(said.String(), "files/z") {
+		t.Errorf("bsdtar: %v: %s", err, &said)
+	}
+	if z, err := zip.NewReader(w, w.size); err != nil || z.File[1].UncompressedSize64 != size {
+		t.Errorf("the directory at the end is wrong: %v", err)
+	}
+}
