@@ -12,6 +12,7 @@ description: |-
 license: Apache-2.0
 depends: [fuse3]
 recommends: [restic] # for dfsctl backup
+suggests: [heif-thumbnailer, ffmpeg] # for the thumbnails of HEIC, AVIF and videos
 overrides:
   rpm:
     depends: [fuse3, /bin/sh] # the scripts need it before they run

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -19,7 +20,7 @@ import (
 // media has the types that browsers show by themselves and that cannot carry scripts.
 var media = map[string]string{
 	".jpg": "image/jpeg", ".jpeg": "image/jpeg", ".png": "image/png", ".gif": "image/gif", ".webp": "image/webp",
-	".bmp": "image/bmp", ".avif": "image/avif", ".heic": "image/heic",
+	".bmp": "image/bmp", ".avif": "image/avif", ".heic": "image/heic", ".heif": "image/heif",
 	".mp4": "video/mp4", ".m4v": "video/mp4", ".mov": "video/quicktime", ".webm": "video/webm",
 	".mp3": "audio/mpeg", ".m4a": "audio/mp4", ".ogg": "audio/ogg", ".oga": "audio/ogg", ".opus": "audio/ogg",
 	".wav": "audio/wav", ".flac": "audio/flac",
@@ -88,14 +89,23 @@ func (q *request) download() error {
 	return nil
 }
 
-// thumb sends the thumbnail of a photo, or nothing if it can have none. Opening the photo proves the right to read it.
+// thumb sends the tile of a photo or a video, or with ?size=PIXELS a preview. It sends nothing if there can be none.
+// Opening the file proves the right to read it.
 func (q *request) thumb() error {
 	f, info, err := q.openFile(q.name)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	small, err := q.thumbnails.Of(q.r.Context(), f, info)
+	size := thumbnail.Tile
+	if text := q.query("size"); text != "" {
+		pixels, err := strconv.Atoi(text)
+		if err != nil {
+			return Refusal("the size must be a number of pixels")
+		}
+		size = thumbnail.Preview(pixels)
+	}
+	small, err := q.thumbnails.Of(q.r.Context(), f, info, size)
 	if errors.Is(err, thumbnail.ErrNone) {
 		q.w.WriteHeader(http.StatusNoContent)
 		return nil

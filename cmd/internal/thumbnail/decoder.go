@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	side       = 288    // pixels of a thumbnail
-	mostBytes  = 13_000 // of a thumbnail, so that a screen of them stays below a megabyte
+	side       = 288    // pixels of a tile
+	mostBytes  = 13_000 // of a tile, so that a screen of them stays below a megabyte
 	mostRead   = 64 << 20
 	mostPixels = 120_000_000
 	mostMemory = 512 << 20
@@ -26,14 +26,24 @@ const (
 	crashed     = 2               // the exit code of a Go program that panics, or gets no more memory
 )
 
+// order is the argument of a decoder.
+type order struct {
+	size   Size
+	turned bool // the picture is upright, whatever its EXIF data says
+}
+
 // Every program that can start a decoder must also be able to be one, so this is not left to its main function.
 func init() {
-	if len(os.Args) != 1 || os.Args[0] != decoderName {
+	if len(os.Args) == 0 || os.Args[0] != decoderName {
 		return
 	}
+	var o order
 	err := confine()
+	if err == nil && len(os.Args) > 1 { // a server from before an update gives none
+		_, err = fmt.Sscan(os.Args[1], &o.size, &o.turned)
+	}
 	if err == nil {
-		err = convert(os.Stdout, bufio.NewReader(os.Stdin))
+		err = convert(os.Stdout, bufio.NewReader(os.Stdin), o)
 	}
 	if err != nil {
 		fmt.Fprint(os.Stderr, err)
@@ -43,7 +53,7 @@ func init() {
 }
 
 // convert writes the thumbnail of a photo, or nothing if it can have none.
-func convert(to io.Writer, from io.Reader) error {
+func convert(to io.Writer, from io.Reader, o order) error {
 	var photo bytes.Buffer
 	size, format, err := image.DecodeConfig(io.TeeReader(from, &photo))
 	if pixels := int64(size.Width) * int64(size.Height); err != nil || pixels <= 0 || pixels > mostPixels {
@@ -52,24 +62,54 @@ func convert(to io.Writer, from io.Reader) error {
 	if _, err := photo.ReadFrom(from); err != nil {
 		return err
 	}
-	turn := orientation(exifOf(format, photo.Bytes()))
-	whole, _, err := image.Decode(&photo)
+	whole, _, err := image.Decode(bytes.NewReader(photo.Bytes()))
 	if err != nil {
 		return nil
 	}
-	small := upright(shrink(whole), turn)
+	turn := 0
+	if !o.turned {
+		turn = orientation(exifOf(format, photo.Bytes()))
+	}
+	var out []byte
+	if o.size == Tile {
+		out, err = encode(upright(shrink(whole), turn), 78, 62, 45, 30, 18, 8)
+	} else if out, err = encode(upright(fit(whole, int(o.size)), turn), 82); err == nil {
+		out = withProfile(out, profileOf(format, photo.Bytes()))
+	}
+	if err == nil {
+		_, err = to.Write(out)
+	}
+	return err
+}
+
+// encode returns a JPEG of the first quality that keeps to mostBytes, or else of the last one.
+func encode(picture image.Image, qualities ...int) ([]byte, error) {
 	var out bytes.Buffer
-	for _, quality := range []int{78, 62, 45, 30, 18, 8} {
+	for _, quality := range qualities {
 		out.Reset()
-		if err := jpeg.Encode(&out, small, &jpeg.Options{Quality: quality}); err != nil {
-			return err
+		if err := jpeg.Encode(&out, picture, &jpeg.Options{Quality: quality}); err != nil {
+			return nil, err
 		}
 		if out.Len() <= mostBytes {
 			break
 		}
 	}
-	_, err = out.WriteTo(to)
-	return err
+	return out.Bytes(), nil
+}
+
+// fit scales a whole picture down to the length of its longer edge. A step mixes only four pixels, so a much larger
+// picture takes several steps. A proper filter would need hundreds of megabytes.
+func fit(whole image.Image, edge int) *image.RGBA {
+	size := whole.Bounds().Size()
+	longer := max(size.X, size.Y)
+	if longer > 3*edge {
+		whole = fit(whole, 2*edge)
+	}
+	size = size.Mul(min(edge, longer)).Div(longer)
+	small := image.NewRGBA(image.Rect(0, 0, max(size.X, 1), max(size.Y, 1)))
+	draw.Draw(small, small.Rect, image.White, image.Point{}, draw.Src)
+	draw.ApproxBiLinear.Scale(small, small.Rect, whole, whole.Bounds(), draw.Over, nil)
+	return small
 }
 
 // shrink scales the square in the middle of a picture. The first step only samples, because the filter would take
@@ -94,10 +134,14 @@ func upright(stored *image.RGBA, orientation int) *image.RGBA {
 	if orientation < 2 || orientation > 8 {
 		return stored
 	}
-	shown := image.NewRGBA(stored.Rect)
-	for y := range side {
-		for x := range side {
-			u, v := side-1-x, side-1-y
+	width, height := stored.Rect.Dx(), stored.Rect.Dy()
+	if orientation >= 5 {
+		width, height = height, width
+	}
+	shown := image.NewRGBA(image.Rect(0, 0, width, height))
+	for y := range height {
+		for x := range width {
+			u, v := width-1-x, height-1-y
 			from := [...][2]int{2: {u, y}, {u, v}, {x, v}, {y, x}, {y, u}, {v, u}, {v, x}}[orientation]
 			shown.SetRGBA(x, y, stored.RGBAAt(from[0], from[1]))
 		}

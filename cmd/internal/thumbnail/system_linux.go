@@ -8,8 +8,10 @@ import (
 	"syscall"
 )
 
-// self returns a path of this program that stays right after an update has replaced its file.
-func self() (string, error) { return "/proc/self/exe", nil }
+// ownProgram stays right after an update has replaced the program's file.
+const ownProgram = "/proc/self/exe"
+
+func self() (string, error) { return ownProgram, nil }
 
 // versionOf returns a text that differs between files, and changes with their bytes.
 func versionOf(_ *os.File, info fs.FileInfo) string {

@@ -3,8 +3,10 @@
 package thumbnail
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"runtime/debug"
@@ -23,4 +25,8 @@ func confine() error {
 		return errors.New("root decodes no pictures")
 	}
 	return nil
+}
+
+func sandboxed(_ context.Context, argv []string, _ *io.SectionReader, _ []span) ([]byte, error) {
+	return nil, fmt.Errorf("%w: only Linux has the whole sandbox for %s", errCannotRun, argv[0])
 }

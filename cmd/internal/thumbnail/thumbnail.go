@@ -1,10 +1,12 @@
-// Package thumbnail makes small, square, upright pictures of photos.
+// Package thumbnail makes small, upright pictures of photos and videos.
 //
 // A photo is untrusted input. So each one is decoded by a new process of this program, which gives up root's rights and
-// limits its memory before it reads the first byte. Thumbnails are kept only in memory.
+// limits its memory before it reads the first byte. HEIC, AVIF and videos first pass through an installed program in
+// the sandbox of tasks. Thumbnails are kept only in memory.
 package thumbnail
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -18,40 +20,53 @@ import (
 
 const (
 	mostDecoders = 2
-	mostKept     = 64 << 20 // bytes of thumbnails
-	keptCost     = 200      // bytes of an entry without its thumbnail
+	keptTiles    = 64 << 20 // bytes
+	keptPreviews = 32 << 20
 	decodeWithin = 2 * time.Minute
 )
 
-// ErrNone says that a file is no picture of a known format, is damaged, or exceeds a limit.
+// Size is Tile, or the most pixels on the longer edge of a preview, which shows the whole picture.
+type Size int
+
+// Tile is the small square for a grid.
+const Tile Size = 0
+
+// Preview returns the size for a screen. There are only a few, so that similar screens share their previews.
+func Preview(pixels int) Size {
+	const step, most = 640, 3840
+	return Size((min(max(pixels, 1), most) + step - 1) / step * step)
+}
+
+// ErrNone says that this machine has no decoder for a file, or that the file is damaged or exceeds a limit.
 var ErrNone = errors.New("the file has no thumbnail")
 
 // Maker makes thumbnails and keeps the newest ones. Its methods may be called concurrently.
 type Maker struct {
-	decoders chan struct{} // one token for each process
-
-	mu    sync.Mutex
-	kept  map[string][]byte // by versionOf; empty for ErrNone
-	order []string          // the keys, oldest first
-	bytes int
+	decoders        chan struct{} // one token for each process
+	tiles, previews *cache        // apart, because one preview would displace dozens of tiles
+	failed          sync.Map      // by program: the last time at which it could not be started
 }
 
 // NewMaker returns a Maker.
 func NewMaker() *Maker {
-	return &Maker{decoders: make(chan struct{}, mostDecoders), kept: map[string][]byte{}}
+	return &Maker{decoders: make(chan struct{}, mostDecoders), tiles: newCache(keptTiles),
+		previews: newCache(keptPreviews)}
 }
 
 // Of returns the thumbnail of a file as JPEG. The file is open for reading, and info describes it.
-func (m *Maker) Of(ctx context.Context, f *os.File, info fs.FileInfo) (small []byte, err error) {
-	key := versionOf(f, info)
-	m.mu.Lock()
-	small, known := m.kept[key]
-	m.mu.Unlock()
-	if !known && info.Size() <= mostRead {
-		if small, err = m.decode(ctx, io.NewSectionReader(f, 0, info.Size())); err != nil {
+func (m *Maker) Of(ctx context.Context, f *os.File, info fs.FileInfo, size Size) (small []byte, err error) {
+	key, kept := fmt.Sprintln(size, versionOf(f, info)), m.previews
+	if size == Tile {
+		kept = m.tiles
+	}
+	small, known := kept.get(key)
+	if !known {
+		var other sync.WaitGroup // the caller's thread may act for an account, and a child of it could not give up root
+		other.Go(func() { small, err = m.render(ctx, io.NewSectionReader(f, 0, info.Size()), size) })
+		if other.Wait(); err != nil {
 			return nil, err
 		}
-		m.keep(key, small)
+		kept.keep(key, small)
 	}
 	if len(small) == 0 {
 		return nil, ErrNone
@@ -59,8 +74,8 @@ func (m *Maker) Of(ctx context.Context, f *os.File, info fs.FileInfo) (small []b
 	return small, nil
 }
 
-// decode runs a decoder. It returns neither bytes nor an error for a file that can have no thumbnail.
-func (m *Maker) decode(ctx context.Context, photo io.Reader) ([]byte, error) {
+// render returns neither bytes nor an error for a file that can never have a thumbnail.
+func (m *Maker) render(ctx context.Context, file *io.SectionReader, size Size) ([]byte, error) {
 	select {
 	case m.decoders <- struct{}{}:
 		defer func() { <-m.decoders }()
@@ -69,15 +84,28 @@ func (m *Maker) decode(ctx context.Context, photo io.Reader) ([]byte, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, decodeWithin)
 	defer cancel()
-	c, err := decoder(ctx)
+	f, err := formatOf(file)
+	switch {
+	case err != nil, file.Size() > mostRead && (f == "" || f == heif):
+		return nil, err
+	case f == "":
+		return decode(ctx, file, order{size: size})
+	}
+	picture, err := m.decodeOutside(ctx, f, file, size)
+	if err != nil || len(picture) == 0 {
+		return nil, err
+	}
+	return decode(ctx, bytes.NewReader(picture), order{size: size, turned: true})
+}
+
+// decode runs this program as a decoder.
+func decode(ctx context.Context, photo io.Reader, o order) ([]byte, error) {
+	c, err := decoder(ctx, o)
 	if err != nil {
 		return nil, err
 	}
 	c.Stdin = photo
-	var small []byte
-	var other sync.WaitGroup // the caller's thread may act for an account, and a child of it could not give up root
-	other.Go(func() { small, err = c.Output() })
-	other.Wait()
+	small, err := c.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		if exit.ExitCode() == crashed {
 			return nil, nil
@@ -87,24 +115,11 @@ func (m *Maker) decode(ctx context.Context, photo io.Reader) ([]byte, error) {
 	return small, err
 }
 
-func decoder(ctx context.Context) (*exec.Cmd, error) {
+func decoder(ctx context.Context, o order) (*exec.Cmd, error) {
 	program, err := self()
 	c := exec.CommandContext(ctx, program)
-	c.Args = []string{decoderName}
+	c.Args = []string{decoderName, fmt.Sprint(o.size, o.turned)}
 	// With cgo, glibc would reserve addresses for each thread. The race detector has its own exit code for no memory.
 	c.Env = []string{"GOMAXPROCS=1", "MALLOC_ARENA_MAX=1", fmt.Sprint("GORACE=atexit_sleep_ms=0 exitcode=", crashed)}
 	return c, err
-}
-
-func (m *Maker) keep(key string, small []byte) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if _, known := m.kept[key]; known {
-		return
-	}
-	m.kept[key], m.order = append([]byte(nil), small...), append(m.order, key)
-	for m.bytes += len(small) + keptCost; m.bytes > mostKept; m.order = m.order[1:] {
-		m.bytes -= len(m.kept[m.order[0]]) + keptCost
-		delete(m.kept, m.order[0])
-	}
 }

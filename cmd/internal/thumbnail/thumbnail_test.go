@@ -2,6 +2,7 @@ package thumbnail
 
 import (
 	"bytes"
+	"compress/zlib"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
@@ -49,20 +50,32 @@ func quartersOf(t *testing.T, small []byte) (names string) {
 	m, err := jpeg.Decode(bytes.NewReader(small))
 	must(t, err)
 	for i := range 4 {
-		light, _, _, _ := m.At(side/4+i%2*side/2, side/4+i/2*side/2).RGBA()
+		light, _, _, _ := m.At(m.Bounds().Dx()*(1+i%2*2)/4, m.Bounds().Dy()*(1+i/2*2)/4).RGBA()
 		names += string(rune('a' + light>>14))
 	}
 	return names
 }
 
+func shows(t *testing.T, small []byte, want string, size image.Point) {
+	t.Helper()
+	c, err := jpeg.DecodeConfig(bytes.NewReader(small))
+	if must(t, err); quartersOf(t, small) != want || image.Pt(c.Width, c.Height) != size {
+		t.Errorf("%s in %dx%d, want %s in %v", quartersOf(t, small), c.Width, c.Height, want, size)
+	}
+}
+
 func of(t *testing.T, m *Maker, name string, photo []byte) ([]byte, error) {
 	must(t, os.WriteFile(name, photo, 0o600))
+	return ofFile(t, m, name, Tile)
+}
+
+func ofFile(t *testing.T, m *Maker, name string, size Size) ([]byte, error) {
 	f, err := os.Open(name)
 	must(t, err)
 	defer f.Close()
 	info, err := f.Stat()
 	must(t, err)
-	return m.Of(t.Context(), f, info)
+	return m.Of(t.Context(), f, info, size)
 }
 
 func TestThumbnailsAreUprightAndFollowTheirFile(t *testing.T) {
@@ -73,6 +86,13 @@ func TestThumbnailsAreUprightAndFollowTheirFile(t *testing.T) {
 			if must(t, err); quartersOf(t, small) != want {
 				t.Errorf("%.4q with orientation %d shows %s, want %s", photo, turn, quartersOf(t, small), want)
 			}
+			preview, err := ofFile(t, m, name, 16)
+			size := image.Pt(16, 8)
+			if 5 <= turn && turn <= 8 {
+				size = image.Pt(8, 16)
+			}
+			must(t, err)
+			shows(t, preview, want, size)
 		}
 	}
 }
@@ -85,15 +105,15 @@ func TestDamagedFilesHaveNoThumbnail(t *testing.T) {
 		}
 	}
 	unreadable := io.MultiReader(bytes.NewReader(photo[:40]), iotest.ErrReader(os.ErrClosed))
-	if _, err := NewMaker().decode(t.Context(), unreadable); !errors.Is(err, os.ErrClosed) {
+	if _, err := decode(t.Context(), unreadable, order{}); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("a read error must not count as damage: %v", err)
 	}
 }
 
 func TestOldThumbnailsGiveWay(t *testing.T) {
-	m := NewMaker()
+	m := newCache(3000)
 	for _, key := range []string{"a", "b", "b", "c"} {
-		m.keep(key, make([]byte, mostKept/3))
+		m.keep(key, make([]byte, 1000))
 	}
 	if !slices.Equal(m.order, []string{"b", "c"}) || len(m.kept) != 2 {
 		t.Errorf("kept %q", m.order)
@@ -110,4 +130,48 @@ func TestCutExifIsHarmless(t *testing.T) {
 			}
 		}
 	}
+}
+
+var someProfile = []byte("\x00\x00\x00\x18............RGB wide")
+
+func photosWithProfile(t testing.TB) [][]byte {
+	photos, packed := quarters(t, 1), bytes.NewBufferString("name\x00\x00")
+	w := zlib.NewWriter(packed)
+	_, err := w.Write(someProfile)
+	must(t, errors.Join(err, w.Close()))
+	return [][]byte{withProfile(photos[0], someProfile),
+		slices.Concat(photos[1][:33], chunk("iCCP", packed.Bytes()), photos[1][33:])}
+}
+
+func TestPreviewsKeepTheirColoursAndDoNotGrow(t *testing.T) {
+	for _, photo := range photosWithProfile(t) {
+		preview, err := decode(t.Context(), bytes.NewReader(photo), order{size: Preview(1)})
+		must(t, err)
+		if shows(t, preview, "abcd", image.Pt(64, 32)); !bytes.Contains(preview, someProfile) {
+			t.Errorf("%.4q has lost its profile", photo)
+		}
+	}
+}
+
+func FuzzContainers(f *testing.F) {
+	for _, photo := range photosWithProfile(f) {
+		f.Add(photo)
+	}
+	f.Add([]byte("\x00\x00\x00\x0cftypqt  \x00\x00\x00\x01mdat\x7f\xff\xff\xff\xff\xff\xff\xff"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		profileOf("jpeg", b)
+		profileOf("png", b)
+		file := io.NewSectionReader(bytes.NewReader(b), 0, 1<<40)
+		kind, err := formatOf(file)
+		must(t, err)
+		spans, err := kind.needed(file)
+		must(t, err)
+		var end, sum int64
+		for _, s := range spans {
+			if sum += s.length; s.at < end || s.length < 0 || s.at+s.length > file.Size() || sum > mostRead {
+				t.Fatal(spans)
+			}
+			end = s.at + s.length
+		}
+	})
 }

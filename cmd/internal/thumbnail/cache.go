@@ -1,0 +1,37 @@
+package thumbnail
+
+import "sync"
+
+const keptCost = 200 // bytes of an entry without its picture
+
+// cache keeps the newest pictures. An empty one stands for ErrNone.
+type cache struct {
+	most int // bytes
+
+	mu    sync.Mutex
+	kept  map[string][]byte
+	order []string // the keys, oldest first
+	bytes int
+}
+
+func newCache(most int) *cache { return &cache{most: most, kept: map[string][]byte{}} }
+
+func (c *cache) get(key string) (picture []byte, known bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	picture, known = c.kept[key]
+	return picture, known
+}
+
+func (c *cache) keep(key string, picture []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, known := c.kept[key]; known {
+		return
+	}
+	c.kept[key], c.order = append([]byte(nil), picture...), append(c.order, key)
+	for c.bytes += len(picture) + keptCost; c.bytes > c.most; c.order = c.order[1:] {
+		c.bytes -= len(c.kept[c.order[0]]) + keptCost
+		delete(c.kept, c.order[0])
+	}
+}

@@ -1,0 +1,127 @@
+package thumbnail
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"time"
+)
+
+// format is a kind of file that only an installed program can decode. For a video it is the name of ffmpeg's demuxer.
+// None of these demuxers reads playlists.
+type format string
+
+const (
+	heif     format = "heif" // HEIC and AVIF
+	mov      format = "mov"  // also MP4
+	matroska format = "matroska"
+)
+
+const (
+	videoStart = 8 << 20 // bytes of frames that a decoder gets; about a second of a phone's best video
+	mostBoxes  = 16
+	retryAfter = time.Minute // for a program that could not be started
+)
+
+// errCannotRun says that this machine lacks a program, or a layer of the sandbox.
+var errCannotRun = errors.New("cannot run a decoder")
+
+// formatOf judges by the first bytes, because apps often give photos the wrong extension. It returns "" for all others.
+func formatOf(file io.ReaderAt) (format, error) {
+	head := make([]byte, 64)
+	if _, err := file.ReadAt(head, 0); err != nil && err != io.EOF {
+		return "", err
+	}
+	switch string(head[4:8]) {
+	case "ftyp":
+		brands := head[:min(binary.BigEndian.Uint32(head), uint32(len(head)))]
+		for _, brand := range []string{"mif1", "heic", "heix", "avif"} {
+			if bytes.Contains(brands, []byte(brand)) {
+				return heif, nil
+			}
+		}
+		return mov, nil
+	case "moov", "mdat", "wide", "free":
+		return mov, nil
+	}
+	if string(head[:4]) == "\x1a\x45\xdf\xa3" {
+		return matroska, nil
+	}
+	return "", nil
+}
+
+// command returns a command that turns its standard input into an upright PNG.
+func (f format) command(size Size) []string {
+	edge, primary := size, "-p"
+	if size == Tile {
+		edge, primary = 3*side, "" // takes the small picture within the file, if there is one
+	}
+	if f == heif {
+		return strings.Fields(fmt.Sprintf("heif-thumbnailer -s %d %s /dev/stdin /dev/stdout", edge, primary))
+	}
+	return strings.Fields(fmt.Sprintf("ffmpeg -nostdin -v quiet -filter_threads 1 -threads 1 "+
+		"-protocol_whitelist file -f %s -i /dev/stdin -map 0:V:0 -frames:v 1 "+
+		"-vf scale=w='min(iw*sar,%d*min(1,dar))':h=ow/dar "+
+		"-threads 1 -c:v png -pix_fmt rgb24 -compression_level 0 -f image2pipe pipe:1", f, edge))
+}
+
+// span is a range of a file.
+type span struct{ at, length int64 }
+
+// needed returns the ranges that the first picture needs. Together they have at most mostRead bytes.
+func (f format) needed(file *io.SectionReader) (spans []span, err error) {
+	switch f {
+	case heif:
+		return []span{{0, min(file.Size(), mostRead)}}, nil
+	case matroska:
+		return []span{{0, min(file.Size(), videoStart)}}, nil
+	}
+	// The file is a row of boxes. Its index, "moov", may lie before or after its frames, "mdat".
+	seen, room := map[string]bool{}, int64(mostRead)
+	for at := int64(0); at < file.Size() && len(spans) < mostBoxes && !(seen["moov"] && seen["mdat"]); {
+		var head [16]byte
+		if _, err := file.ReadAt(head[:], at); err != nil && err != io.EOF {
+			return nil, err
+		}
+		length, kind := int64(binary.BigEndian.Uint32(head[:])), string(head[4:8])
+		if length == 1 {
+			length = int64(binary.BigEndian.Uint64(head[8:]))
+		}
+		if length < 8 || length > file.Size()-at {
+			length = file.Size() - at
+		}
+		taken := min(length, room)
+		if kind != "moov" {
+			taken = min(taken, videoStart)
+		}
+		spans, seen[kind] = append(spans, span{at, taken}), true
+		at, room = at+length, room-taken
+	}
+	return spans, nil
+}
+
+// decodeOutside returns the output of the format's program, which is untrusted. It is empty if the program has failed.
+// If the program cannot be started, the error is ErrNone, and the log says why once.
+func (m *Maker) decodeOutside(ctx context.Context, f format, file *io.SectionReader, size Size) ([]byte, error) {
+	argv := f.command(size)
+	if last, failed := m.failed.Load(argv[0]); failed && time.Since(last.(time.Time)) < retryAfter {
+		return nil, ErrNone
+	}
+	spans, err := f.needed(file)
+	if err != nil {
+		return nil, err
+	}
+	picture, err := sandboxed(ctx, argv, file, spans)
+	if !errors.Is(err, errCannotRun) {
+		return picture, err
+	}
+	if _, told := m.failed.Swap(argv[0], time.Now()); !told {
+		slog.Warn("some photos or videos get only an icon", "error", err)
+	}
+	return nil, ErrNone
+}

@@ -1,0 +1,95 @@
+package thumbnail
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/sched/runner/jail"
+)
+
+const (
+	sandboxMemory = 768 << 20
+	sandboxTime   = time.Minute
+	notFound      = 127 // the exit code for a missing program
+)
+
+// sandboxed runs a program in the sandbox of tasks, without the drive and the network. Its only input is a copy of
+// some ranges of a file. The output is nil if the program fails or exceeds a limit.
+func sandboxed(ctx context.Context, argv []string, file *io.SectionReader, spans []span) ([]byte, error) {
+	input, err := sealedCopy(file, spans)
+	if err != nil {
+		return nil, err
+	}
+	defer input.Close()
+	output, theirs, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer output.Close()
+	box, err := startSandbox(argv, input, theirs)
+	if theirs.Close(); err != nil {
+		return nil, err
+	}
+	limited, cancel := context.WithTimeout(ctx, sandboxTime)
+	defer cancel()
+	defer context.AfterFunc(limited, box.Kill)()
+	picture, err := io.ReadAll(io.LimitReader(output, mostRead))
+	output.Close() // a program that writes more fails
+	switch end := box.Wait(); {
+	case end.Refused != "" && end.Code == notFound:
+		return nil, fmt.Errorf("%w: install %s", errCannotRun, argv[0])
+	case end.Refused != "":
+		return nil, fmt.Errorf("%w: %s", errCannotRun, end.Refused)
+	case end.Code != 0:
+		return nil, ctx.Err()
+	}
+	return picture, err
+}
+
+func startSandbox(argv []string, input, output *os.File) (*jail.Sandbox, error) {
+	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer null.Close()
+	spec := jail.Spec{Argv: argv, View: jail.View{Env: []string{"PATH=" + jail.Path}, Dir: "/"},
+		Memory: sandboxMemory, Scratch: 1 << 20, Processes: 512} // some codecs start threads for each processor
+	if os.Getuid() == 0 {
+		spec.As = &jail.Identity{UID: nobody, GID: nobody}
+	}
+	box, err := jail.Start(ownProgram, spec, jail.Pipes{Stdin: input, Stdout: output, Stderr: null})
+	if err != nil { // the advice in err is for dfsd
+		return nil, fmt.Errorf("%w: %s; run this server as a service, and see dfsd doctor", errCannotRun,
+			cmp.Or(jail.SandboxMissing(ownProgram, false).Problem, err.Error()))
+	}
+	return box, nil
+}
+
+// sealedCopy returns a file in memory that nobody can change. It has holes outside the spans.
+func sealedCopy(file *io.SectionReader, spans []span) (*os.File, error) {
+	fd, err := unix.MemfdCreate("input", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
+	if err != nil {
+		return nil, os.NewSyscallError("memfd_create", err)
+	}
+	sealed, buffer := os.NewFile(uintptr(fd), "input"), make([]byte, 256<<10)
+	err = sealed.Truncate(file.Size())
+	for _, s := range spans {
+		if err == nil {
+			_, err = io.CopyBuffer(io.NewOffsetWriter(sealed, s.at), io.NewSectionReader(file, s.at, s.length), buffer)
+		}
+	}
+	if err == nil {
+		_, err = unix.FcntlInt(uintptr(fd), unix.F_ADD_SEALS, unix.F_SEAL_WRITE|unix.F_SEAL_GROW|unix.F_SEAL_SHRINK)
+	}
+	if err != nil {
+		sealed.Close()
+		return nil, err
+	}
+	return sealed, nil
+}

@@ -1,0 +1,106 @@
+package thumbnail
+
+import (
+	"context"
+	"errors"
+	"image"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/sched/runner/jail"
+)
+
+func needSandbox(t *testing.T) {
+	if lack := jail.SandboxMissing(ownProgram, false); lack.Problem != "" {
+		t.Skip("needs the whole sandbox: ", lack.Problem)
+	}
+}
+
+// samples runs a script in a new working directory, which has the picture of quarters as q.png.
+func samples(t *testing.T, script string) {
+	for _, program := range []string{"ffmpeg", "heif-enc", "heif-thumbnailer"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip("needs ", program)
+		}
+	}
+	t.Chdir(t.TempDir())
+	must(t, os.WriteFile("q.png", quarters(t, 1)[1], 0o600))
+	if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+}
+
+func TestPhotosAndVideosOfPhones(t *testing.T) {
+	needSandbox(t)
+	samples(t, `each='-s 256x128 -pix_fmt yuv420p -frames:v'
+		ffmpeg -loop 1 -i q.png -s 256x128 -pix_fmt rgb24 -frames:v 1 rgb.png $each 2 a.webm \
+			$each 2 -c:v libx265 hevc.mov $each 2 -movflags frag_keyframe+empty_moov fragments.mp4 \
+			-s 256x128 -pix_fmt rgb24 -frames:v 700 -c:v rawvideo large.mov
+		ffmpeg -display_rotation 90 -i hevc.mov -c copy turned.mov ||
+			ffmpeg -i hevc.mov -c copy -metadata:s:v rotate=90 turned.mov
+		heif-enc -t 128 -o a.heic rgb.png
+		heif-enc -A -o a.avif rgb.png
+		head -c 300 a.heic >cut.heic
+		head -c 300 hevc.mov >cut.mov
+		printf 'ffconcat version 1.0\nfile hevc.mov\n' >playlist.mp4`)
+	m := NewMaker()
+	for _, name := range []string{"a.heic", "a.avif", "a.webm", "fragments.mp4", "large.mov", "turned.mov"} {
+		t.Run(name, func(t *testing.T) {
+			want, whole := "abcd", image.Pt(256, 128)
+			if name == "turned.mov" {
+				want, whole = "bdac", image.Pt(128, 256)
+			}
+			for size, pixels := range map[Size]image.Point{Tile: {side, side}, Preview(1): whole} {
+				small, err := ofFile(t, m, name, size)
+				must(t, err)
+				shows(t, small, want, pixels)
+			}
+		})
+	}
+	for _, name := range []string{"cut.heic", "cut.mov", "playlist.mp4"} {
+		if _, err := ofFile(t, m, name, Tile); !errors.Is(err, ErrNone) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+
+	m = NewMaker()
+	for _, c := range []struct {
+		ago  time.Duration
+		want error
+	}{{0, ErrNone}, {retryAfter, nil}} {
+		m.failed.Store("heif-thumbnailer", time.Now().Add(-c.ago))
+		if _, err := ofFile(t, m, "a.heic", Tile); err != c.want {
+			t.Errorf("%v after the decoder was missing: %v", c.ago, err)
+		}
+	}
+}
+
+func TestAnOutsideDecoderHasOnlyItsInput(t *testing.T) {
+	needSandbox(t)
+	run := func(ctx context.Context, argv ...string) ([]byte, error) {
+		return sandboxed(ctx, argv, io.NewSectionReader(strings.NewReader("photo"), 0, 5), []span{{0, 2}, {4, 1}})
+	}
+	for script, want := range map[string]string{
+		"echo x >&0; echo x >/dev/stdin; cat /dev/stdin": "ph\x00\x00o",
+		"test $(id -u) != 0 && echo user":                "user\n",
+		"test -e /var || echo hidden":                    "hidden\n",
+		"echo half; exit 1":                              "",
+		"cat /dev/zero":                                  "",
+	} {
+		if got, err := run(t.Context(), "sh", "-c", script); string(got) != want || err != nil {
+			t.Errorf("%s: %.40q, %v", script, got, err)
+		}
+	}
+	if _, err := run(t.Context(), "no-such-decoder"); !errors.Is(err, errCannotRun) {
+		t.Errorf("a missing program: %v", err)
+	}
+	gone, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := run(gone, "sleep", "infinity"); !errors.Is(err, context.Canceled) {
+		t.Errorf("a client that has gone must not count as damage: %v", err)
+	}
+}
