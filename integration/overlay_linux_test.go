@@ -83,7 +83,7 @@ func needOverlay(t *testing.T) {
 func TestDriveUnderAnOverlay(t *testing.T) {
 	harness.Together(t)
 	needOverlay(t)
-	// On newer kernels a late lease breaks an overlay in its first seconds (docs/limits.md).
+	// On newer kernels a late lease breaks an overlay in its first seconds (fs/mount/DESIGN.md).
 	c := harness.Start(t, 2, harness.Options{Env: oldKernel})
 	for name, rootless := range map[string]bool{"root": false, "rootless": true} {
 		useOverlay(t, c.Peer(1).Path(name), rootless, func() {})

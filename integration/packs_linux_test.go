@@ -119,7 +119,7 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 }
 
 // TestRoomOfSmallFiles measures what small files take over three peers, before and after they are packed.
-// docs/performance.md has its figures.
+// bench/DESIGN.md has its figures.
 func TestRoomOfSmallFiles(t *testing.T) {
 	harness.Together(t)
 	const files = 10_000

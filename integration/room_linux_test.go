@@ -17,7 +17,7 @@ import (
 )
 
 // TestRoomOfTinyFiles measures what a file of 100 bytes takes over three peers, with all its copies and metadata.
-// docs/performance.md has its figures.
+// bench/DESIGN.md has its figures.
 func TestRoomOfTinyFiles(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})

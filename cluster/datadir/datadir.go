@@ -14,7 +14,7 @@
 //	control.sock  the control socket
 //	machine.sock  the control plane's state, for the sidecar
 //
-// The sidecar adds tasks/ and plane.sock. docs/formats.md lists all files.
+// The sidecar adds tasks/ and plane.sock. docs/formats.md and DESIGN.md list all files.
 package datadir
 
 import (

@@ -60,7 +60,7 @@ func checkFUSE() finding {
 }
 
 // kernelFeatures lists the releases of Linux that brought something a mount uses, the newest first. docs/limits.md says
-// more of each.
+// more, and so does fs/coherence/DESIGN.md.
 var kernelFeatures = []struct {
 	major, minor int
 	what         string

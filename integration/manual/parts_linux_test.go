@@ -17,6 +17,11 @@ const (
 	firstPartWords = 15000
 )
 
+// manualWords limits the pages in docs/, without the catalogues of commands and of messages.
+const manualWords = 36000
+
+var catalogues = []string{"docs/commands.md", "docs/json-protocol.md"}
+
 var link = regexp.MustCompile(`\]\(([^)]+)\)`)
 
 func pageNamed(t *testing.T, name string) page {
@@ -50,8 +55,21 @@ func TestPartsOfTheManual(t *testing.T) {
 	}
 	t.Logf("%q has %d pages and %d words", firstPart, count, words)
 	if count == 0 || count > firstPartPages || words > firstPartWords {
-		t.Errorf("want 1 to %d pages and at most %d words: move rare cases to docs/rules.md", firstPartPages,
+		t.Errorf("want 1 to %d pages and at most %d words: move rare cases to a DESIGN.md", firstPartPages,
 			firstPartWords)
+	}
+}
+
+func TestManualStaysShort(t *testing.T) {
+	words := 0
+	for _, p := range pages(t) {
+		if strings.HasPrefix(p.name, "docs/") && !slices.Contains(catalogues, p.name) {
+			words += len(strings.Fields(p.text))
+		}
+	}
+	t.Logf("the manual has %d words", words)
+	if words == 0 || words > manualWords {
+		t.Errorf("want 1 to %d words: give each topic one place, and move how it works to a DESIGN.md", manualWords)
 	}
 }
 
