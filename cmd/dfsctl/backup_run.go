@@ -135,11 +135,16 @@ func terminalOf(stream any) *os.File {
 
 // askPassword reads the password of a repository from the terminal.
 func askPassword(ctx context.Context, c *cobra.Command, twice bool) ([]byte, error) {
-	tty := terminalOf(c.InOrStdin())
-	if tty == nil {
+	if terminalOf(c.InOrStdin()) == nil {
 		return nil, cli.Hint(fault.New("backup", fault.Invalid, "the repository needs a password"),
 			"add --password-file FILE, or set RESTIC_PASSWORD")
 	}
+	return typePassword(ctx, c, "backup", "password of the repository: ", twice)
+}
+
+// typePassword asks for a password that is not shown. Standard input must be a terminal.
+func typePassword(ctx context.Context, c *cobra.Command, op, question string, twice bool) ([]byte, error) {
+	tty := terminalOf(c.InOrStdin())
 	before, err := term.MakeRaw(int(tty.Fd()))
 	if err != nil {
 		return nil, fault.Because("terminal", fault.Other, err)
@@ -162,12 +167,12 @@ func askPassword(ctx context.Context, c *cobra.Command, twice bool) ([]byte, err
 			return nil
 		}
 	}
-	password := ask("password of the repository: ")
+	password := ask(question)
 	switch {
 	case len(password) == 0:
-		return nil, cli.Hint(fault.New("backup", fault.Invalid, "no password was given"), "try again")
+		return nil, cli.Hint(fault.New(op, fault.Invalid, "no password was given"), "try again")
 	case twice && !bytes.Equal(password, ask("once more: ")):
-		return nil, cli.Hint(fault.New("backup", fault.Invalid, "the two passwords differ"), "try again")
+		return nil, cli.Hint(fault.New(op, fault.Invalid, "the two passwords differ"), "try again")
 	}
 	return password, nil
 }

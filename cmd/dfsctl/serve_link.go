@@ -32,11 +32,13 @@ func (x *ctl) serveLinkAdd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add PATH",
 		Short: "make a link, and print its address",
-		Long: `add makes a secret address on your WebDAV server, at which anybody can read PATH without a password. The
+		Long: `add makes a secret address on your WebDAV server, at which anybody can read PATH without a login. The
 address is printed only now. Visitors see neither snapshots nor the trash. They have at most your rights; with sudo,
 those of the user who typed it.
 
-With --upload, visitors can only add files to the folder PATH. They list, read and replace nothing.`,
+With --upload, visitors can only add files to the folder PATH. They list, read and replace nothing.
+
+With --ask-password or --password-file, visitors also need a password. Programs give it with any user name.`,
 		Example: `  dfsctl serve link add ~/dfs/photos/wedding --for 30d
   dfsctl serve link add ~/dfs/photos/inbox --upload --limit 2G`,
 		Args: cobra.ExactArgs(1),
@@ -47,6 +49,8 @@ With --upload, visitors can only add files to the folder PATH. They list, read a
 	upload := f.Bool("upload", false, "collect uploads")
 	limit := f.String("limit", "", "size of all uploads together (default "+cli.Limit(access.DefaultLimit)+")")
 	account := f.String("account", "", "for root: the account whose rights apply, or UID:GID")
+	ask := f.Bool("ask-password", false, "ask for a password that visitors must give")
+	cli.Path(f, "password-file", "", "file with a password that visitors must give")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		row, now := access.Row{Account: cmp.Or(*account, linkMaker())}, time.Now()
 		switch {
@@ -54,6 +58,8 @@ With --upload, visitors can only add files to the folder PATH. They list, read a
 			return fault.New("link", fault.Invalid, "--for and --until exclude each other")
 		case *limit != "" && !*upload:
 			return fault.New("link", fault.Invalid, "--limit needs --upload")
+		case *ask && f.Changed("password-file"):
+			return fault.New("link", fault.Invalid, "--ask-password and --password-file exclude each other")
 		case *upload:
 			row.Kind = access.Upload
 			if row.Limit, err = uploadLimit(*limit); err != nil {
@@ -76,13 +82,36 @@ With --upload, visitors can only add files to the folder PATH. They list, read a
 		if err != nil {
 			return err
 		}
-		var secret string
-		if row.Name, secret, err = s.table.AddLink(row, access.Row{}, now); err != nil {
+		password, err := linkPassword(c, s, *ask)
+		if err != nil {
 			return err
 		}
-		return announceLink(c, s, row, secret)
+		var secret string
+		if row.Name, secret, err = s.table.AddLink(row, access.Row{}, password, now); err != nil {
+			return err
+		}
+		return announceLink(c, s, listedRow{row, s.Path, password != ""}, secret)
 	}
 	return c
+}
+
+// linkPassword returns the password for a new link, or "" if none is wanted. No flag takes the password itself, because
+// all users can read the arguments of a process.
+func linkPassword(c *cobra.Command, s knownServer, ask bool) (string, error) {
+	switch file := c.Flag("password-file"); {
+	case !ask && !file.Changed:
+		return "", nil
+	case !s.LinkPasswords && s.runs():
+		return "", cli.Hint(fault.New("link", fault.Refused, "the running server is too old for passwords"),
+			"restart it")
+	case file.Changed:
+		return readPassword(file.Value.String())
+	case terminalOf(c.InOrStdin()) == nil:
+		return "", cli.Hint(fault.New("link", fault.Invalid, "--ask-password needs a terminal"),
+			"use --password-file FILE, or --password-file /dev/stdin")
+	}
+	password, err := typePassword(c.Context(), c, "link", "password of the link: ", true)
+	return string(password), err
 }
 
 // linkMaker returns the account of the person who has typed the command.
@@ -117,18 +146,22 @@ func linkEnd(lasts, lastDay string, now time.Time) (time.Time, error) {
 	return day.AddDate(0, 0, 1).Add(-time.Second).UTC(), nil
 }
 
-func announceLink(c *cobra.Command, s knownServer, row access.Row, secret string) error {
-	urls := s.urls()
+func announceLink(c *cobra.Command, s knownServer, row listedRow, secret string) error {
+	urls := s.urls(c)
 	for i := range urls {
 		urls[i] = strings.TrimSuffix(urls[i], "/") + access.LinkPath(secret)
 	}
-	return cli.Answer(c, map[string]any{"schema": 1, "link": s.listed(row), "urls": urls}, func(w io.Writer) {
+	return cli.Answer(c, map[string]any{"schema": 1, "link": row, "urls": urls}, func(w io.Writer) {
 		does := "shares"
 		if row.Kind == access.Upload {
 			does = "collects up to " + cli.Limit(row.Limit) + " in"
 		}
-		fmt.Fprintf(w, "%s\nlink %s %s %s until %s, as the account %s\n", strings.Join(urls, "\n"), row.Name, does,
+		fmt.Fprintln(w, strings.Join(namesFirst(urls), "\n"))
+		fmt.Fprintf(w, "link %s %s %s until %s, as the account %s\n", row.Name, does,
 			cli.Printable(string(row.Path)), row.Until.Local().Format(linkEndLayout), row.Account)
+		if row.HasPassword {
+			fmt.Fprintln(w, "Visitors need the password. Send it by another way than the address.")
+		}
 		if m := bareMinutes.FindStringSubmatch(c.Flag("for").Value.String()); m != nil {
 			fmt.Fprintf(w, "note: m means minutes; for months: --for %smo\n", m[1])
 		}
@@ -150,6 +183,9 @@ func listLinks(c *cobra.Command, _ []string) error {
 			kind, until := string(r.Kind), r.Until.Local().Format(linkEndLayout)
 			if r.Kind == access.Upload {
 				kind += ", " + cli.UsedOf(r.Used, r.Limit)
+			}
+			if r.HasPassword {
+				kind += ", with password"
 			}
 			if r.Ended(time.Now()) {
 				until += " (ended)"

@@ -20,7 +20,6 @@ import (
 	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/filepage"
-	"dfs/net/addr"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
 )
@@ -33,11 +32,20 @@ type serverNote struct {
 	Listen   string     `json:"listen"`
 	NoTLS    bool       `json:"no_tls"`
 	ReadOnly bool       `json:"read_only"`
+
+	Certificate    admin.Path `json:"certificate,omitempty"` // its file
+	OwnCertificate bool       `json:"own_certificate,omitempty"`
+	LinkPasswords  bool       `json:"link_passwords"` // false if an older version has written the note
 }
 
 func (s *webdavSetup) note(port string) serverNote {
 	host, _, _ := net.SplitHostPort(s.listen)
-	return serverNote{admin.Path(s.dir.path), net.JoinHostPort(host, port), s.noTLS, s.readOnly}
+	n := serverNote{Path: admin.Path(s.dir.path), Listen: net.JoinHostPort(host, port), NoTLS: s.noTLS,
+		ReadOnly: s.readOnly, LinkPasswords: true}
+	if s.certificate != nil {
+		n.Certificate, n.OwnCertificate = admin.Path(s.certificate.File), s.cert == ""
+	}
+	return n
 }
 
 func (s *webdavSetup) leaveNote(port string) error {
@@ -46,18 +54,6 @@ func (s *webdavSetup) leaveNote(port string) error {
 		return err
 	}
 	return disk.Replace(s.state, serverNoteFile, text)
-}
-
-// urls returns the present addresses of the server.
-func (n serverNote) urls() (all []string) {
-	scheme := "https://"
-	if n.NoTLS {
-		scheme = "http://"
-	}
-	for _, at := range addr.Of(n.Listen, addr.Own()) {
-		all = append(all, scheme+at+"/")
-	}
-	return all
 }
 
 // knownServer is a WebDAV server that this user has started at least once.
@@ -191,12 +187,14 @@ func (d *servedDir) tryAs(name string, check func(*os.File) error) error {
 // listedRow is a row in an answer.
 type listedRow struct {
 	access.Row
-	Server admin.Path `json:"server"` // the served directory
+	Server      admin.Path `json:"server"` // the served directory
+	HasPassword bool       `json:"protected,omitempty"`
 }
 
 func (s knownServer) listed(r access.Row) listedRow {
-	r.Hash = ""
-	return listedRow{r, s.Path}
+	l := listedRow{r, s.Path, r.Protected()}
+	l.Hash = ""
+	return l
 }
 
 // gatherRows returns the rows that get returns for the tables of all servers.

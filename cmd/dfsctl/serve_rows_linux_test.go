@@ -50,6 +50,13 @@ func TestCommandsForLoginsAndLinks(t *testing.T) {
 	run(cli.Usage, "in the future", "link add top --for 0")
 	run(cli.OK, "until 2999-01-31 23:59", "link add top/file --until 2999-01-31")
 	run(cli.OK, "for months: --for 6mo", "link add top --for 6m")
+	succeed(t, os.WriteFile("word", []byte("\uFEFFlong enough\r\n"), 0o600))
+	run(cli.Usage, "8 to 1024", "link add top --password-file top/file")
+	run(cli.Usage, "password-file", "link add top --password-file=")
+	run(cli.Usage, "needs a terminal", "link add top --ask-password")
+	protected := strings.Fields(run(cli.OK, "need the password", "link add top --password-file word"))[0]
+	run(cli.OK, "folder, with password", "link list")
+	run(cli.OK, "removed the link", "link remove "+protected)
 	address := strings.Fields(run(cli.OK, "collects up to 10", "link add top --upload"))[0]
 	if out := run(cli.OK, `"limit_bytes":10737418240`, "link list --json"); strings.Contains(out, "hash") {
 		t.Error(out)

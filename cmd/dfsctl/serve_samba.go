@@ -15,6 +15,7 @@ import (
 
 	"dfs/cluster/mountinfo"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/firewall"
 	"dfs/net/fault"
 )
 
@@ -53,6 +54,9 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 		}
 		if closedToOthers(dir.point) {
 			fmt.Fprintln(c.ErrOrStderr(), "note: Samba cannot enter this mount until its peer runs with --allow-other")
+		}
+		if open := firewall.Command("445/tcp"); open != "" {
+			fmt.Fprintln(c.ErrOrStderr(), "note: if the firewall is on:", open)
 		}
 		return x.answer(c, map[string]any{"schema": 1, "name": s.name, "path": s.path, "config": text},
 			func(w io.Writer) { io.WriteString(w, text) })
@@ -121,6 +125,7 @@ func (s share) check() error {
 
 const shareText = `
 # Printed by dfsctl serve samba.
+# Under SELinux, Samba needs: sudo setsebool -P samba_share_fusefs on
 [%s]
    path = %s
    valid users = %s

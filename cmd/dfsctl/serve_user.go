@@ -74,9 +74,10 @@ server it has the rights of the server's user.`,
 		} else if err != nil {
 			return err
 		}
-		doc := map[string]any{"schema": 1, "user": s.listed(row), "password": password, "urls": s.urls()}
+		urls := s.urls(c)
+		doc := map[string]any{"schema": 1, "user": s.listed(row), "password": password, "urls": urls}
 		return cli.Answer(c, doc, func(w io.Writer) {
-			fmt.Fprintf(w, "address\t%s\nuser name\t%s\n", strings.Join(s.urls(), " or "), name)
+			fmt.Fprintf(w, "address\t%s\nuser name\t%s\n", strings.Join(namesFirst(urls), " or "), name)
 			fmt.Fprintf(w, "password\t%s (shown only now)\n", password)
 			fmt.Fprintf(w, "directory\t%s, %s, as the account %s\n", cli.Printable(d.path), row.Kind, row.Account)
 			if !writable && !*readOnly {

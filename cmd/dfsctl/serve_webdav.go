@@ -17,7 +17,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -26,15 +25,13 @@ import (
 	"dfs/cmd/dfsctl/webdav"
 	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/firewall"
 	"dfs/cmd/internal/systemd"
 	"dfs/net/addr"
 	"dfs/net/fault"
 )
 
-const (
-	webdavPort  = "7422" // if --listen names none
-	passwordMin = 8
-)
+const webdavPort = "7422" // if --listen names none
 
 // webdavSetup has the settings of one server.
 type webdavSetup struct {
@@ -132,7 +129,7 @@ func (s *webdavSetup) check() (err error) {
 	}
 	host, _, _ := net.SplitHostPort(s.listen)
 	switch {
-	case s.noTLS && host != "localhost" && !net.ParseIP(host).IsLoopback():
+	case s.noTLS && !isLoopback(host):
 		return cli.Hint(fault.New("serve", fault.Invalid, "--no-tls would send the password over the network"),
 			"add --listen 127.0.0.1:%s, or leave --no-tls out", webdavPort)
 	case s.noTLS && s.cert != "":
@@ -196,33 +193,37 @@ func (s *webdavSetup) loadSecrets() (err error) {
 }
 
 func readPassword(file string) (string, error) {
-	const most = 1024
 	var text []byte
 	f, err := os.Open(file)
 	if err == nil {
 		defer f.Close()
-		text, err = io.ReadAll(io.LimitReader(f, most+1))
+		text, err = io.ReadAll(io.LimitReader(f, access.PasswordMax+1))
 	}
 	if err != nil { // without the file's name, which may be the password by mistake
 		return "", cli.Hint(fault.Because("password file", fault.Invalid, errors.Unwrap(err)),
 			"give the path of a file after --password-file")
 	}
 	password := strings.TrimSpace(strings.TrimPrefix(string(text), "\uFEFF"))
-	if len(password) < passwordMin || len(text) > most || strings.ContainsFunc(password, unicode.IsControl) {
-		return "", cli.Hint(fault.New("password", fault.Invalid, "it must be one line of %d to %d characters",
-			passwordMin, most), "write another one into %s", cli.Printable(file))
+	if len(text) > access.PasswordMax {
+		password = "" // it was not read to its end
 	}
-	return password, nil
+	return password, cli.Hint(access.CheckPassword(password), "write another one into %s", cli.Printable(file))
 }
 
 var hostName = regexp.MustCompile(`^[a-zA-Z0-9.:-]+$`)
 
+// localName returns the name of this machine in multicast DNS.
+func localName() string {
+	name, _ := os.Hostname()
+	short, _, _ := strings.Cut(name, ".")
+	return short + ".local"
+}
+
 // hosts returns the names and addresses for a new certificate.
 func (s *webdavSetup) hosts() (all []string) {
 	name, _ := os.Hostname()
-	short, _, _ := strings.Cut(name, ".")
 	given, _, _ := net.SplitHostPort(s.listen)
-	hosts := []string{name, short + ".local", given, "localhost", "127.0.0.1", "::1"}
+	hosts := []string{name, localName(), given, "localhost", "127.0.0.1", "::1"}
 	for _, ip := range addr.Own() {
 		hosts = append(hosts, ip.String())
 	}
@@ -269,6 +270,7 @@ func (s *webdavSetup) run(c *cobra.Command) error {
 	}
 	ctx, stop := cli.UntilSignal(c.Context()) // a closed log must not end the server
 	defer stop()
+	go s.watchCertificate(ctx, s.note(port))
 	if os.Getenv("GOGC") == "" { // the heap is a few MiB, so listings would spend a fifth of their time collecting it
 		debug.SetGCPercent(400)
 	}
@@ -286,12 +288,12 @@ func (s *webdavSetup) announce(c *cobra.Command, port, service string) error {
 		CertificateFile string   `json:"certificate_file,omitempty"`
 		Fingerprint     string   `json:"sha256,omitempty"`
 		Service         string   `json:"service,omitempty"`
-	}{1, s.dir.path, s.note(port).urls(), s.passwordFile, s.cert, s.fingerprint, service}
+	}{1, s.dir.path, s.note(port).urls(c), s.passwordFile, s.cert, s.fingerprint, service}
 	if !s.noTLS && s.cert == "" {
 		doc.CertificateFile = filepath.Join(s.state, webdav.PublicFile)
 	}
 	return cli.Answer(c, doc, func(w io.Writer) {
-		fmt.Fprintf(w, "serving %s at %s\n", cli.Printable(s.dir.path), strings.Join(doc.URLs, " and "))
+		fmt.Fprintf(w, "serving %s at %s\n", cli.Printable(s.dir.path), strings.Join(namesFirst(doc.URLs), " and "))
 		fmt.Fprintln(w, "user name\tany")
 		if out, ok := c.OutOrStdout().(*os.File); ok && s.ownPassword && term.IsTerminal(int(out.Fd())) {
 			fmt.Fprintf(w, "password\t%s (in %s)\n", s.password, cli.Printable(s.passwordFile))
@@ -304,6 +306,10 @@ func (s *webdavSetup) announce(c *cobra.Command, port, service string) error {
 		}
 		if service != "" {
 			fmt.Fprintf(w, "service\t%s\n", service)
+		}
+		host, _, _ := net.SplitHostPort(s.listen)
+		if open := firewall.Command(port + "/tcp"); open != "" && !isLoopback(host) {
+			fmt.Fprintf(w, "firewall\tif it is on: %s\n", open)
 		}
 		switch uid := os.Geteuid(); {
 		case uid == 0:

@@ -21,6 +21,7 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/firewall"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/peer"
@@ -218,7 +219,11 @@ func checkBeacons(ctx context.Context, data string) finding {
 	case doc.Off:
 		return good("nearby", "this peer uses no beacons")
 	case doc.Sent >= 6 && doc.Received == 0: // its own come back, unless something drops them
-		return bad("nearby", "open UDP port 9050 in the firewall",
+		fix := "open UDP port 9050 in the firewall"
+		if open := firewall.Command("9050/udp"); open != "" {
+			fix += ": " + open
+		}
+		return bad("nearby", fix,
 			"%d beacons were sent and none came back: machines nearby do not find each other by themselves", doc.Sent)
 	}
 	return good("nearby", "%d other peers heard", len(doc.Peers))

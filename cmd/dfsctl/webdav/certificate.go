@@ -43,7 +43,7 @@ type Certificate struct {
 // Load reads the files, and returns the certificate's fingerprint. It must have succeeded before Config is used.
 func (c *Certificate) Load() (fingerprint string, err error) {
 	err = c.read()
-	ending := err == nil && c.current.Load().Leaf.NotAfter.Sub(c.Now()) < renewBefore
+	ending := err == nil && c.Now().After(Renewal(c.current.Load().Leaf))
 	if c.Hosts != nil && (ending || errors.Is(err, fs.ErrNotExist)) {
 		if err = c.create(); err == nil {
 			err = c.read()
@@ -53,6 +53,20 @@ func (c *Certificate) Load() (fingerprint string, err error) {
 		return "", fault.Because("certificate", fault.Invalid, err)
 	}
 	return certificate.Fingerprint(c.current.Load()), nil
+}
+
+// Renewal returns the time at which the server replaces its own certificate and authority.
+func Renewal(own *x509.Certificate) time.Time { return own.NotAfter.Add(-renewBefore) }
+
+// ReadCertificate returns the first certificate in a file, or nil if none can be read.
+func ReadCertificate(file string) *x509.Certificate {
+	text, _ := os.ReadFile(file)
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if leaf, err := x509.ParseCertificate(block.Bytes); err == nil {
+			return leaf
+		}
+	}
+	return nil
 }
 
 // SHA1 returns the older kind of fingerprint, which is the only one that davfs2 shows.

@@ -46,8 +46,8 @@ func (r rate) charge(forgiven, now time.Time) time.Time {
 
 // gate checks passwords, and slows guessing.
 type gate struct {
-	sum       [sha256.Size]byte
 	mu        sync.Mutex
+	sum       [sha256.Size]byte // zero while the password is not known
 	sources   map[netip.Addr]source
 	strangers time.Time
 }
@@ -59,7 +59,35 @@ type source struct {
 }
 
 func newGate(password string) *gate {
-	return &gate{sum: digest(password), sources: map[netip.Addr]source{}}
+	g := closedGate()
+	g.learn(password)
+	return g
+}
+
+// closedGate returns a gate that refuses all passwords until it learns the right one.
+func closedGate() *gate { return &gate{sources: map[netip.Addr]source{}} }
+
+func (g *gate) learn(password string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.sum = digest(password)
+}
+
+// undecided reports whether try would need the right password, which the gate has not learnt yet.
+func (g *gate) undecided(from netip.Addr, password string, now time.Time) bool {
+	sum := digest(password)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s := g.sources[from]
+	return g.sum == [sha256.Size]byte{} && g.wait(s, now) == 0 && !slices.Contains(s.last[:], sum)
+}
+
+// wait returns the time until a source may try again. The caller holds mu.
+func (g *gate) wait(s source, now time.Time) time.Duration {
+	if s.known {
+		return ofOne.wait(s.forgiven, now)
+	}
+	return max(ofOne.wait(s.forgiven, now), ofStrangers.wait(g.strangers, now))
 }
 
 // digest is the same for composed and decomposed accents, because devices differ in which they send.
@@ -75,10 +103,7 @@ func (g *gate) try(from netip.Addr, password string, ofLogin bool, now time.Time
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s, seen := g.sources[from]
-	if wait = ofOne.wait(s.forgiven, now); !s.known {
-		wait = max(wait, ofStrangers.wait(g.strangers, now))
-	}
-	switch {
+	switch wait = g.wait(s, now); {
 	case wait > 0:
 		return false, false, wait
 	case ofLogin || subtle.ConstantTimeCompare(sum[:], g.sum[:]) == 1:
@@ -130,12 +155,20 @@ func (q *request) authenticate() error {
 		case fresh:
 			q.o.Log.Warn("wrong password", "from", q.r.RemoteAddr)
 		case wait > 0:
-			seconds := int((wait + time.Second - 1) / time.Second)
-			q.w.Header().Set("Retry-After", strconv.Itoa(seconds))
-			return refusal{http.StatusTooManyRequests,
-				fmt.Sprintf("too many wrong passwords; try again in %d s", seconds)}
+			return q.slowDown(wait)
 		}
 	}
-	q.w.Header().Set("WWW-Authenticate", `Basic realm="dfs", charset="UTF-8"`)
+	return q.challenge("dfs")
+}
+
+func (q *request) slowDown(wait time.Duration) error {
+	seconds := int((wait + time.Second - 1) / time.Second)
+	q.w.Header().Set("Retry-After", strconv.Itoa(seconds))
+	return refusal{http.StatusTooManyRequests, fmt.Sprintf("too many wrong passwords; try again in %d s", seconds)}
+}
+
+// challenge asks for a password. Devices store one for each realm.
+func (q *request) challenge(realm string) error {
+	q.w.Header().Set("WWW-Authenticate", fmt.Sprintf(`Basic realm=%q, charset="UTF-8"`, realm))
 	return refusal{http.StatusUnauthorized, "the password is missing or wrong"}
 }

@@ -2,6 +2,7 @@ package webdav
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -68,8 +69,12 @@ func linkKind(f *os.File, upload bool) (access.Kind, error) {
 	return access.File, nil
 }
 
-func (l ownLinks) Add(name string, until time.Time, upload bool) (filepage.Link, error) {
-	q, link := l.q, filepage.Link{Name: name, Until: until, Upload: upload}
+func (l ownLinks) Add(name string, until time.Time, upload bool, password string) (filepage.Link, error) {
+	q, link := l.q, filepage.Link{Name: name, Until: until, Upload: upload, Protected: password != ""}
+	if err := access.CheckPassword(password); link.Protected && err != nil {
+		return link, filepage.Refusal(fmt.Sprintf("a password has %d to %d characters", access.PasswordMin,
+			access.PasswordMax))
+	}
 	row := access.Row{Path: admin.Path(path.Join(q.o.Path, q.fromTop(name))), Account: q.row.Account,
 		Until: until.UTC()}
 	if q.isOwner() {
@@ -87,7 +92,7 @@ func (l ownLinks) Add(name string, until time.Time, upload bool) (filepage.Link,
 		return link, err
 	}
 	err = l.use(func(t *access.Table) error {
-		id, secret, err := t.AddLink(row, q.row, q.o.Now())
+		id, secret, err := t.AddLink(row, q.row, password, q.o.Now())
 		link.ID, link.URL = id, access.LinkPath(secret)
 		return err
 	})
@@ -105,8 +110,8 @@ func (l ownLinks) List() (links []filepage.Link, err error) {
 		rows, err := t.Rows()
 		for _, r := range rows.Where(l.owns) {
 			if name, ok := r.Below(path.Join(l.q.o.Path, l.q.dir)); ok && l.works(r) {
-				links = append(links,
-					filepage.Link{ID: r.Name, Name: name, Until: r.Until, Upload: r.Kind == access.Upload})
+				links = append(links, filepage.Link{ID: r.Name, Name: name, Until: r.Until,
+					Upload: r.Kind == access.Upload, Protected: r.Protected()})
 			}
 		}
 		return err

@@ -42,7 +42,7 @@ func (f *fixture) login(kind access.Kind, name, dir, account string) string {
 // link adds a link for an hour, and returns its path.
 func (f *fixture) link(kind access.Kind, name string, limit int64) string {
 	_, secret, err := f.table().AddLink(access.Row{Kind: kind, Path: admin.Path(f.path(name)), Account: access.Own(),
-		Until: f.now.Add(time.Hour), Limit: limit}, access.Row{}, f.now)
+		Until: f.now.Add(time.Hour), Limit: limit}, access.Row{}, "", f.now)
 	f.must(err)
 	return access.LinkPath(secret)
 }

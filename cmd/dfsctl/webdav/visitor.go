@@ -57,6 +57,11 @@ func (q *request) identify() error {
 		return errEnded
 	}
 	q.prefix = strings.TrimSuffix(access.LinkPath(secret), "/")
+	if row.Protected() {
+		if err := q.demandPassword(q.ofLinks.of(row, rows), row, secret); err != nil {
+			return err
+		}
+	}
 	return q.admit(row)
 }
 

@@ -54,6 +54,7 @@ type Options struct {
 type Server struct {
 	o       Options
 	gate    *gate
+	ofLinks linkGates
 	locks   lockTable
 	turns   turns
 	pending pending
@@ -159,7 +160,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q := &request{Server: s, w: &response{ResponseWriter: w}, r: limitBody(w, r)}
 	q.w.conn, _ = r.Context().Value(batchKey{}).(*batchConn)
 	defer q.w.extend() // for the bytes that net/http still buffers
-	if err := q.serve(); err != nil {
+	if err := q.serve(); err != nil && err != errAnswered {
 		q.fail(err)
 	}
 }

@@ -45,7 +45,7 @@ const (
 type Row struct {
 	Kind    Kind       `json:"kind"`
 	Name    string     `json:"name"`             // of a link: its id
-	Hash    string     `json:"hash,omitempty"`   // secrets are random and long, so a fast hash is enough
+	Hash    string     `json:"hash,omitempty"`   // fast, because secrets are random and long; but see password.go
 	Path    admin.Path `json:"path"`             // absolute, so that a state directory opens nothing in another DIR
 	Account string     `json:"account"`          // for Lookup
 	Maker   string     `json:"maker,omitempty"`  // the login that made a link
@@ -73,7 +73,7 @@ func (rows Rows) Login(name, password string) (Row, bool) {
 	return r, ok && r.Kind.IsLogin() && strings.EqualFold(r.Name, name)
 }
 
-// Link returns the link with this secret, even if it has ended.
+// Link returns the link with this secret, even if it has ended or is Protected.
 func (rows Rows) Link(secret string) (Row, bool) {
 	r, ok := rows.find(secret)
 	return r, ok && r.Kind.IsLink()
@@ -82,7 +82,7 @@ func (rows Rows) Link(secret string) (Row, bool) {
 func (rows Rows) find(secret string) (Row, bool) {
 	sum := []byte(hash(secret))
 	for _, r := range rows {
-		if subtle.ConstantTimeCompare(sum, []byte(r.Hash)) == 1 {
+		if ofSecret, _, _ := strings.Cut(r.Hash, ":"); subtle.ConstantTimeCompare(sum, []byte(ofSecret)) == 1 {
 			return r, true
 		}
 	}

@@ -128,12 +128,16 @@ func Named(name string) func(Row) bool {
 }
 
 // AddLink stores a link, and returns its new id and secret. maker is the login that asks for it, or the zero Row.
-func (t *Table) AddLink(r, maker Row, now time.Time) (id, secret string, err error) {
+// The password may be "".
+func (t *Table) AddLink(r, maker Row, password string, now time.Time) (id, secret string, err error) {
 	if r.Ended(now) {
 		return "", "", fault.New("link", fault.Invalid, "its end must be in the future")
 	}
 	secret = randomText(26)
-	r.Name, r.Hash, r.Maker = randomText(8), hash(secret), maker.Name
+	if r.Hash, err = linkHash(secret, password); err != nil {
+		return "", "", err
+	}
+	r.Name, r.Maker = randomText(8), maker.Name
 	return r.Name, secret, t.update(func(rows Rows) (Rows, error) {
 		if r.Maker != "" && !slices.ContainsFunc(rows, func(o Row) bool { return o.Hash == maker.Hash }) {
 			return nil, fault.New("link", fault.Refused, "the login has been removed")

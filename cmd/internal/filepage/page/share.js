@@ -11,12 +11,14 @@ export function share(e) {
   const route = 'links/' + e.path
   let until = inDays(7)
   let upload = false
+  let password = ''
   let made, wrong, busy, copied
   const links = asked(() => redraw())
-  const change = async (method, query) => {
+  const change = async (method, query, body) => {
     busy = true
     redraw()
-    const a = await get(`${route}?${new URLSearchParams(query)}`, { method }).catch(err => ({ wrong: err.message }))
+    const to = `${route}?${new URLSearchParams(query)}`
+    const a = await get(to, { method, body }).catch(err => ({ wrong: err.message }))
     if (a.url) made = { ...a, url: new URL(a.url, location.origin).href }
     else if (!a.wrong && query.id === made?.id) made = undefined
     wrong = a.wrong
@@ -26,7 +28,11 @@ export function share(e) {
   }
   const make = () =>
     box.firstChild.reportValidity() &&
-    change('POST', { until: new Date(until + 'T23:59:59').toISOString(), ...(upload && { upload }) })
+    change(
+      'POST',
+      { until: new Date(until + 'T23:59:59').toISOString(), ...(upload && { upload }) },
+      password ? new URLSearchParams({ password }) : undefined
+    )
   const copy = async () => {
     box.querySelector('#address').select()
     const written = navigator.clipboard?.writeText(made.url).then(() => true) // there is none without encryption
@@ -47,17 +53,40 @@ export function share(e) {
           choice(false, 'Show this folder', 'Visitors see and download everything in it.'),
           choice(true, 'Collect files', 'Visitors upload into it, and see nothing.')
         ]
-      : h('p', { class: 'faint' }, 'Everybody who has the link can download it.'),
+      : h('p', { class: 'faint' }, 'Visitors can download it without a login.'),
     h(
       'label',
       { class: 'until' },
       'Until',
       h('input', { type: 'date', required: true, min: inDays(0), value: until, oninput: (_, at) => (until = at.value) })
+    ),
+    h(
+      'label',
+      { class: 'password' },
+      'Password',
+      // It is visible: its maker must pass it on, and a browser would fill a hidden field with the login's password.
+      h('input', {
+        class: 'wide',
+        placeholder: 'optional',
+        minlength: 8,
+        autocomplete: 'off',
+        autocapitalize: 'none',
+        autocorrect: 'off',
+        spellcheck: 'false',
+        value: password,
+        oninput: (_, at) => (password = at.value),
+        onkeydown: event => {
+          if (event.key !== 'Enter') return
+          event.preventDefault()
+          if (!busy) make()
+        }
+      })
     )
   ]
   const result = () => [
     h('input', { id: 'address', readonly: true, value: made.url, 'aria-label': 'the link' }),
     h('p', { class: 'small faint' }, 'Copy it now: it is shown only once. Visitors must be able to reach this server.'),
+    made.protected && h('p', { class: 'small faint' }, 'Send the password by another way than the link.'),
     h(
       'div',
       { class: 'row' },
@@ -73,7 +102,8 @@ export function share(e) {
         'td',
         { class: 'long' },
         l.name || e.name,
-        h('div', { class: 'small faint' }, `${l.upload ? 'collects files' : 'shared'} until ${day(l.until)}`)
+        h('div', { class: 'small faint' }, `${l.upload ? 'collects files' : 'shared'} until ${day(l.until)}`),
+        l.protected && h('div', { class: 'small faint' }, 'with a password')
       ),
       h('td', { class: 'n' }, button('Remove', () => change('DELETE', { id: l.id }), 'small danger'))
     )

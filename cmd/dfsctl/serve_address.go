@@ -1,0 +1,124 @@
+package main
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfsctl/webdav"
+	"dfs/cmd/internal/cli"
+	"dfs/net/addr"
+	"dfs/net/clock"
+)
+
+const (
+	warnOfRenewal = 30 * 24 * time.Hour
+	reviewEvery   = 10 * time.Minute
+)
+
+// urls returns the present addresses of the server, and prints the warnings about its certificate.
+func (n serverNote) urls(c *cobra.Command) (all []string) {
+	scheme := "https://"
+	if n.NoTLS {
+		scheme = "http://"
+	}
+	addresses, warnings := n.review(addr.Own(), time.Now())
+	for _, text := range warnings {
+		c.PrintErrln("warning:", text)
+	}
+	for _, at := range addresses {
+		all = append(all, scheme+at+"/")
+	}
+	return all
+}
+
+// namesFirst orders URLs for people, because a name outlasts a change of address. Scripts get the numbers first, which
+// work without a resolver for .local.
+func namesFirst(urls []string) []string {
+	var names, numbers []string
+	for _, text := range urls {
+		if u, err := url.Parse(text); err == nil && net.ParseIP(u.Hostname()) == nil {
+			names = append(names, text)
+		} else {
+			numbers = append(numbers, text)
+		}
+	}
+	return append(names, numbers...)
+}
+
+// review returns each HOST:PORT that the server's certificate covers, or all if it covers none. own has the addresses
+// of this machine.
+func (n serverNote) review(own []netip.Addr, now time.Time) (covered, warnings []string) {
+	all := addr.Of(n.Listen, own)
+	leaf := webdav.ReadCertificate(string(n.Certificate))
+	if leaf == nil {
+		return all, nil
+	}
+	var missed []string
+	for _, at := range slices.Concat(all, n.names(leaf)) {
+		switch host, _, _ := net.SplitHostPort(at); {
+		case slices.Contains(covered, at):
+		case leaf.VerifyHostname(host) == nil:
+			covered = append(covered, at)
+		case !strings.Contains(host, ":") || at == all[0]: // further addresses of IPv6 change every day
+			missed = append(missed, host)
+		}
+	}
+	uncovered := "the certificate does not cover " + strings.Join(missed, ", ")
+	if n.OwnCertificate && missed != nil {
+		warnings = append(warnings, fmt.Sprintf("%s. For a new one, which each device must trust again, remove %s",
+			uncovered, cli.Printable(string(n.Certificate))))
+	} else if covered == nil {
+		warnings = append(warnings, uncovered+"; clients must use one of its names instead")
+	}
+	if renewal := webdav.Renewal(leaf); n.OwnCertificate && renewal.Sub(now) < warnOfRenewal {
+		warnings = append(warnings, fmt.Sprintf("the certificate will be replaced on %s; each device must then trust "+
+			"the new one", renewal.Local().Format(time.DateOnly)))
+	}
+	if covered == nil {
+		return all, warnings
+	}
+	return covered, warnings
+}
+
+// names returns HOST:PORT for the names by which other devices may find the server.
+func (n serverNote) names(leaf *x509.Certificate) (all []string) {
+	host, port, _ := net.SplitHostPort(n.Listen)
+	names := leaf.DNSNames
+	if n.OwnCertificate {
+		names = []string{localName()}
+	}
+	if isLoopback(host) || n.OwnCertificate && host != "" && !net.ParseIP(host).IsUnspecified() {
+		return nil
+	}
+	for _, name := range names {
+		if hostName.MatchString(name) && !isLoopback(name) {
+			all = append(all, net.JoinHostPort(name, port))
+		}
+	}
+	return all
+}
+
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
+
+// watchCertificate logs the warnings that arise while the server runs, until ctx ends.
+func (s *webdavSetup) watchCertificate(ctx context.Context, n serverNote) {
+	_, told := n.review(addr.Own(), time.Now())
+	for clock.Sleep(ctx, reviewEvery) {
+		_, warnings := n.review(addr.Own(), time.Now())
+		for _, text := range warnings {
+			if !slices.Contains(told, text) {
+				s.log.Warn(text)
+			}
+		}
+		told = warnings
+	}
+}

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"net/netip"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/webdav"
+)
+
+func TestOnlyCoveredAddressesArePrinted(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "private.pem")
+	made := &webdav.Certificate{File: file, KeyFile: file, Now: time.Now,
+		Hosts: func() []string { return []string{"nas.example", "*.example", localName(), "192.0.2.1"} }}
+	if _, err := made.Load(); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		listen, own string
+		days        int
+		given       bool
+		want, warns string
+	}{
+		{":1", "192.0.2.1 2001:db8::1", 775, false, "192.0.2.1:1 LOCAL:1", ""},
+		{":1", "192.0.2.1", 777, false, "192.0.2.1:1 LOCAL:1", "will be replaced on"},
+		{":1", "192.0.2.2", 0, false, "LOCAL:1", "does not cover 192.0.2.2. "},
+		{"192.0.2.2:1", "", 0, false, "192.0.2.2:1", "remove "},
+		{":1", "192.0.2.2", 777, true, "nas.example:1 LOCAL:1", ""},
+		{"127.0.0.1:1", "", 0, true, "127.0.0.1:1", "one of its names"},
+	} {
+		var own []netip.Addr
+		for text := range strings.FieldsSeq(c.own) {
+			own = append(own, netip.MustParseAddr(text))
+		}
+		n := serverNote{Listen: c.listen, Certificate: admin.Path(file), OwnCertificate: !c.given}
+		got, warnings := n.review(own, time.Now().AddDate(0, 0, c.days))
+		if strings.Join(got, " ") != strings.ReplaceAll(c.want, "LOCAL", localName()) ||
+			(warnings == nil) != (c.warns == "") || !strings.Contains(strings.Join(warnings, " "), c.warns) {
+			t.Errorf("%+v: %q, %q", c, got, warnings)
+		}
+	}
+	if got := namesFirst([]string{"https://[::1]:1/", "https://a.local:1/"}); got[0] != "https://a.local:1/" {
+		t.Error(got)
+	}
+}

@@ -1,0 +1,120 @@
+package webdav
+
+import (
+	"crypto/hmac"
+	"errors"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"dfs/cmd/dfsctl/webdav/access"
+	"dfs/cmd/internal/filepage"
+)
+
+const ticketCookie = "dfs-link"
+
+var (
+	errAnswered      = errors.New("the request has been answered")
+	errNeedsPassword = refusal{http.StatusForbidden, "this link needs its password; load the page again"}
+	errWrongPassword = refusal{http.StatusForbidden, "that is not the password"}
+)
+
+// linkGates has a gate for each link with a password. So its visitors can lock out neither logins nor other links.
+type linkGates struct {
+	mu     sync.Mutex
+	byHash map[string]*linkGate
+}
+
+// linkGate learns its password from the first visitor who gives it. Only until then does it need the slow hash.
+type linkGate struct {
+	*gate
+	turn chan struct{} // held during an attempt, so that parallel ones cannot start more slow hashes than the limit
+}
+
+// of returns the gate of a link, which is among rows.
+func (l *linkGates) of(link access.Row, rows access.Rows) *linkGate {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.byHash == nil {
+		l.byHash = map[string]*linkGate{}
+	}
+	if l.byHash[link.Hash] == nil {
+		maps.DeleteFunc(l.byHash, func(hash string, _ *linkGate) bool {
+			return !slices.ContainsFunc(rows, func(r access.Row) bool { return r.Hash == hash })
+		})
+		l.byHash[link.Hash] = &linkGate{closedGate(), make(chan struct{}, 1)}
+	}
+	return l.byHash[link.Hash]
+}
+
+// demandPassword returns nil only if the visitor of a protected link has given its password. Programs send it with each
+// request. Browsers send it once from a form, and get a cookie.
+func (q *request) demandPassword(g *linkGate, link access.Row, secret string) error {
+	try := func(password string) error { return q.tryPassword(g, link, secret, strings.TrimSpace(password)) }
+	if q.r.Method == http.MethodPost && q.r.Header.Get("Content-Type") == "application/x-www-form-urlencoded" &&
+		otherPages.Check(q.r) == nil {
+		typed, _ := filepage.PostedPassword(q.r)
+		if err := try(typed); err != nil {
+			return q.askPassword(statusOf(err), err.Error())
+		}
+		return q.giveTicket(link.Ticket(secret))
+	}
+	for _, cookie := range q.r.CookiesNamed(ticketCookie) {
+		if hmac.Equal([]byte(cookie.Value), []byte(link.Ticket(secret))) {
+			return nil
+		}
+	}
+	_, password, _ := q.r.BasicAuth()
+	switch err := try(password); {
+	case err == nil:
+		return nil
+	case filepage.ServeStyle(q.w, q.r, q.prefix+"/"):
+		return errAnswered
+	case q.r.Method == http.MethodGet && strings.Contains(q.r.Header.Get("Accept"), "text/html"):
+		return q.askPassword(http.StatusForbidden, "")
+	case err != errWrongPassword:
+		return err
+	case q.r.Header.Get("Sec-Fetch-Site") != "": // after 401, the browser would ask for a user name
+		return errNeedsPassword
+	}
+	return q.challenge("dfs link " + link.Name)
+}
+
+func (q *request) tryPassword(g *linkGate, link access.Row, secret, password string) error {
+	if password == "" {
+		return errWrongPassword
+	}
+	g.turn <- struct{}{}
+	from, now := sourceOf(q.r.RemoteAddr), q.o.Now()
+	if g.undecided(from, password, now) && link.OpensWith(secret, password) {
+		g.learn(password)
+	}
+	ok, fresh, wait := g.try(from, password, false, now)
+	<-g.turn
+	switch {
+	case ok:
+		return nil
+	case wait > 0:
+		return q.slowDown(wait)
+	case fresh:
+		q.o.Log.Warn("wrong password", "from", q.r.RemoteAddr, "link", link.Name)
+	}
+	return errWrongPassword
+}
+
+func (q *request) askPassword(status int, problem string) error {
+	filepage.AskPassword(q.w, q.prefix+"/", status, problem)
+	return errAnswered
+}
+
+// giveTicket sets the cookie, and sends the browser back to the address that it wanted.
+func (q *request) giveTicket(ticket string) error {
+	encrypted := q.r.TLS != nil || strings.HasPrefix(q.r.Header.Get("Origin"), "https:") // up to a proxy
+	http.SetCookie(q.w, &http.Cookie{Name: ticketCookie, Value: ticket, Path: q.prefix, Secure: encrypted,
+		HttpOnly: true, SameSite: http.SameSiteLaxMode})
+	q.w.Header().Set("Location", q.r.URL.RequestURI())
+	q.w.WriteHeader(http.StatusSeeOther)
+	return errAnswered
+}
