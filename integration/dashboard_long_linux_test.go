@@ -40,7 +40,7 @@ func large(streams *atomic.Int64) http.Handler {
 			"steps": slices.Delete(steps, n/3, n/2)}
 	}
 	docs := map[string]doc{
-		"status": {"cluster": doc{"name": "amber-otter", "health": "degraded", "reason": "peer-7 is dead", "copies": 2},
+		"status": {"cluster": doc{"name": "amber-otter", "health": "degraded", "reason": "peer-7 is away", "copies": 2},
 			"self": doc{"name": "peer-0", "ready": true, "mount": "/mnt", "read_bytes": 1, "written_bytes": 1},
 			"peers": list(100, func(i int) doc {
 				p := doc{"id": name("id", i), "name": name("peer", i), "state": "alive", "stored_bytes": 5e9 * i,

@@ -39,7 +39,7 @@ func TestAllMachinesMoveWhileAllAreOff(t *testing.T) {
 	began = time.Now()
 	now := c.Peer(2).Move(2) + ":9001"
 	lists(t, c.Peer(1), "peer 2 at "+now, func(out string) bool {
-		return strings.Contains(out, now) && !strings.Contains(out, "dead")
+		return strings.Contains(out, now) && !strings.Contains(out, "away")
 	})
 	t.Logf("the others have the new address of a running peer after %v", time.Since(began))
 }

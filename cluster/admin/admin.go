@@ -200,12 +200,15 @@ type SpaceStatus struct {
 // Optional reports whether the cluster is complete without p: see cluster.Peer.Optional.
 func (p PeerStatus) Optional() bool { return p.NoStore && !p.Voter }
 
-// StateText returns the state for people. An optional peer is not dead, but away.
-func (p PeerStatus) StateText() string {
-	if p.Optional() && p.State == "dead" {
+// StateText returns the state of p for people.
+func (p PeerStatus) StateText() string { return StateText(p.State) }
+
+// StateText returns a member's state for people. One that JSON calls dead has usually just been switched off.
+func StateText(state string) string {
+	if state == "dead" {
 		return "away"
 	}
-	return p.State
+	return state
 }
 
 // RepairStatus describes extents that are not where their layouts want them.

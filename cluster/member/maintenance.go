@@ -68,7 +68,8 @@ func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Dra
 	case ask.Undo && p.State != cluster.Draining:
 		return ask, fault.New("peer undrain", fault.Invalid, "%s is not being drained", p.Name)
 	case !ask.Undo && p.State != cluster.Alive:
-		return ask, fault.Advise(fault.New(op, fault.Refused, "%s is %s", p.Name, p.State), "dfsctl status")
+		return ask, fault.Advise(fault.New(op, fault.Refused, "%s is %s", p.Name, admin.StateText(p.State.String())),
+			"dfsctl status")
 	case !ask.Undo && !roster.OthersAcceptData(&members, p.ID):
 		return ask, fault.Advise(fault.New(op, fault.Refused, "no other peer is there to take what %s holds", p.Name),
 			"start another peer, then try again")

@@ -63,7 +63,7 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 		return r, nil
 	case live && !ask.Yes:
 		return r, fault.Advise(fault.New(op, fault.Refused,
-			"%s is %s: it would lose its mount and its place in the cluster", p.Name, roster.StateOf(p)),
+			"%s is %s: it would lose its mount and its place in the cluster", p.Name, admin.StateText(r.State)),
 			"dfsd leave, on %s; or dfsctl peer remove %s --yes", p.Name, p.Name)
 	case live:
 		err = mb.retire(ctx, p.ID, 0)

@@ -42,7 +42,7 @@ func (l *Leader) setVoters(ctx context.Context) error {
 		}
 		return l.State.Group.SetMembers(ctx, vote, learn) // withdraws a request that still waits for some member
 	}
-	l.Log.Info("voters change", "from", len(st.Voters), "to", len(vote), "learners", len(learn))
+	l.Log.Info("voters change", "from", len(st.Voters), "to", len(vote), "non_voters", len(learn))
 	if err := l.State.Group.SetMembers(ctx, vote, learn); !errors.Is(err, fault.NotLeader) {
 		return err
 	}

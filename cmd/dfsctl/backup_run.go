@@ -40,6 +40,8 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 	to := cli.Path(c.Flags(), "to", "", "the repository: a directory, s3:https://HOST/BUCKET, or another of restic")
 	every := c.Flags().String("every", "", "repeat it at this interval, such as 24h or 7d; off ends that")
 	at := c.Flags().String("at", "", "repeat it at this time of day, such as 03:00 or 3am; off: at any time")
+	cli.Duration.OrOff("off").Mark(c.Flags(), "every")
+	cli.TimeOfDay.OrOff("off").Mark(c.Flags(), "at")
 	keep := c.Flags().String("keep", "", "keep this number of the schedule's runs, and remove older ones; or forever")
 	resume := c.Flags().Bool("resume-retention", false, "confirm that no file is missing, so that --keep applies again")
 	file := cli.Path(c.Flags(), "password-file", "", "a file with the password of the repository")

@@ -143,7 +143,7 @@ remove refuses that if some data has no other good copy. Nothing on such a disk 
 	}
 	force := c.Flags().Bool("force-lost", false, "give up data that has no other copy and cannot be read from the disk")
 	noWait := c.Flags().Bool("no-wait", false, "return once the removal has begun")
-	timeout := c.Flags().String("timeout", "0", "how long to wait; 0 for ever")
+	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		patience, err := cli.ParseDuration(*timeout)
 		if err != nil {

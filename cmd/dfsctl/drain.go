@@ -32,7 +32,7 @@ wait for the end. "peer undrain PEER" stops the draining.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames,
 	}
 	wait := c.Flags().Bool("wait", false, "return when the peer is empty, and print the progress")
-	timeout := c.Flags().String("timeout", "0", "how long to wait; 0 for ever")
+	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		patience, err := cli.ParseDuration(*timeout)
 		if err != nil {
@@ -97,7 +97,7 @@ func followDrain(
 func drainText(w io.Writer, d admin.Drain) {
 	switch {
 	case d.State != "draining":
-		fmt.Fprintf(w, "%s is %s and takes data\n", d.Peer, d.State)
+		fmt.Fprintf(w, "%s is %s and takes data\n", d.Peer, admin.StateText(d.State))
 	case d.HeldExtents == 0:
 		fmt.Fprintf(w, "%s is empty\n", d.Peer)
 	default:

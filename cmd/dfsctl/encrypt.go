@@ -30,7 +30,7 @@ wrapped anew, under a key that only the present members get. No file is written 
 	}
 	rotate := c.Flags().Bool("rotate", false, "add another key, and wrap the older ones anew")
 	wait := c.Flags().Bool("wait", false, "return when nothing plain is left on any disk, and print the progress")
-	timeout := c.Flags().String("timeout", "0", "with --wait: how long to wait; 0 for ever")
+	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		patience, err := cli.ParseDuration(*timeout)
 		if err != nil {

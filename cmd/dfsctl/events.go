@@ -60,7 +60,7 @@ func (x *ctl) events() *cobra.Command {
 func (x *ctl) eventsTest() *cobra.Command {
 	c := &cobra.Command{Use: "test", Short: "make this peer call its hook once, and show the result",
 		Args: cobra.NoArgs}
-	severity := c.Flags().String("severity", admin.SeverityError, "of the event: info, warning or error")
+	severity := cli.Keyword.Flag(c.Flags(), "severity", admin.SeverityError, "of the event: info, warning or error")
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if !slices.Contains([]string{admin.SeverityInfo, admin.SeverityWarning, admin.SeverityError}, *severity) {
 			return fault.New("--severity", fault.Invalid, "%q: write info, warning or error", *severity)

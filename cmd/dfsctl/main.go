@@ -26,7 +26,9 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), cli.EndSignals()...)
-	code := cli.Main(ctx, root(&ctl{mounts: cli.Drives, daemons: cli.Daemons}), os.Stderr)
+	program := root(&ctl{mounts: cli.Drives, daemons: cli.Daemons})
+	program.SetArgs(cli.JoinUnits(program, os.Args[1:]))
+	code := cli.Main(ctx, program, os.Stderr)
 	stop()
 	os.Exit(code)
 }

@@ -64,7 +64,7 @@ func TestStatus(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &st); err != nil || code != 0 || st.Schema != 1 {
 		t.Errorf("%d %v %s", code, err, out)
 	}
-	b.fake.Change(func(s *admin.Status) { s.Cluster.Health, s.Cluster.Reason = admin.Degraded, "host-b is dead" })
+	b.fake.Change(func(s *admin.Status) { s.Cluster.Health, s.Cluster.Reason = admin.Degraded, "host-b is away" })
 	code, out, errs = b.ctl(t, "status", "--data", b.data, "--json")
 	if err := json.Unmarshal([]byte(out), &st); err != nil || code != cli.Degraded || st.Cluster.Reason == "" ||
 		errs != "" {

@@ -125,7 +125,7 @@ after it was stopped (--repair-after and --repair-after-stop of dfsd). The peer 
 but gets new data only if that data would be less safe without it.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames,
 	}
-	last := c.Flags().String("for", "2h", "how long, from now; 0 ends the maintenance")
+	last := cli.Duration.OrOff("0").Flag(c.Flags(), "for", "2h", "how long, from now; 0 ends the maintenance")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		d, err := cli.ParseDuration(*last)
 		if err != nil {
@@ -160,9 +160,9 @@ func (x *ctl) peerRemove() *cobra.Command {
 		Long: `remove ends the membership of a peer, with its name, its sessions and its vote. New copies of its data
 are made from the other peers' replicas.
 
-A dead member is removed without reading any data. The command only waits for peers that still check their stores after
-a start. It refuses if some data may exist only on that member. With --force-lost it neither waits nor refuses, and
-that data is lost.
+A member that is away is removed without reading any data. The command only waits for peers that still check their
+stores after a start. It refuses if some data may exist only on that member. With --force-lost it neither waits nor
+refuses, and that data is lost.
 
 For a living member --yes is needed. It leaves as with "dfsd leave": first all its data is copied and verified, and
 another member gets its vote. Meanwhile the drive is read-only on its mount. Ctrl-C and --timeout cancel the removal.
@@ -177,8 +177,8 @@ A removed peer that comes back learns that it was removed. It can join again as 
 	c.Flags().BoolVar(&ask.ForceLost, "force-lost", false, "accept the loss of data that only this member has")
 	c.Flags().BoolVar(&ask.DryRun, "dry-run", false, "change nothing, and list the data that would be lost")
 	c.Flags().BoolVar(&ask.Cancel, "cancel", false, "cancel a removal that was interrupted")
-	timeout := c.Flags().String("timeout", "0",
-		"how long copying the data of a living member may take; 0 for ever")
+	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "0",
+		"how long copying the data of a living member may take (default, or 0: for ever)")
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		d, err := cli.ParseDuration(*timeout)
 		if err != nil {
@@ -210,7 +210,7 @@ func removalText(w io.Writer, ask admin.RemoveAsk, r admin.Removal) {
 	case r.Removed:
 		fmt.Fprintf(w, "removed %s\n", r.Name)
 	default:
-		fmt.Fprintf(w, "%s is %s and was not removed\n", r.Name, r.State)
+		fmt.Fprintf(w, "%s is %s and was not removed\n", r.Name, admin.StateText(r.State))
 	}
 	if ask.Cancel {
 		return

@@ -36,7 +36,7 @@ counts as a copy.`,
 		Args:    cobra.ExactArgs(1),
 	}
 	noWait := c.Flags().Bool("no-wait", false, "return at once")
-	timeout := c.Flags().String("timeout", "0", "how long to wait; 0 for ever")
+	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		patience, err := cli.ParseDuration(*timeout)
 		if err != nil {
@@ -66,7 +66,7 @@ func (x *ctl) pinList() *cobra.Command {
 	}
 	wait := c.Flags().Bool("wait", false, "return when the pins are complete, and fail if one cannot become so")
 	check := c.Flags().Bool("check", false, "read all pinned data to find damage, and wait")
-	timeout := c.Flags().String("timeout", "0", "how long to wait; 0 for ever")
+	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		patience, err := cli.ParseDuration(*timeout)
 		if err != nil {

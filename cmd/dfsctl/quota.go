@@ -44,11 +44,11 @@ Its limits concern the control plane, and are no limits on files:
 		Example: `  dfsctl quota set ./photos bytes=100G,files=50000
   dfsctl quota set user:ann tasks=100/1h,keys=1000,bytes=4M
   dfsctl quota set 'user:*' tasks=1000/1d`,
-		Args: cobra.ExactArgs(2), ValidArgsFunction: completeQuota,
+		Args: cobra.MinimumNArgs(2), ValidArgsFunction: completeQuota,
 	}
 	set.RunE = orAccount(planecmd.SetQuota,
 		x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
-			return x.setQuota(c, client, path, args[0], args[1])
+			return x.setQuota(c, client, path, args[0], strings.Join(args[1:], " ")) // "bytes=200 GB" needs no quotes
 		}))
 	remove := &cobra.Command{Use: "remove DIR|ACCOUNT", Short: "remove all limits of a directory or an account",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQuota}
@@ -99,7 +99,7 @@ func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 			limit = nil
 		}
 		n := int64(admin.NoLimit)
-		if value = strings.TrimSpace(value); value != "none" {
+		if value = strings.TrimSpace(value); !cli.IsNoLimit(value) {
 			n, err = parse(value)
 		}
 		if errors.Is(err, cli.ErrFraction) && limit != nil {

@@ -46,7 +46,7 @@ func (x *ctl) rebalance() *cobra.Command {
 	}
 	start := verb(admin.RebalanceStart, "move data now, and allow automatic moves again", "")
 	start.Flags().Bool("wait", false, "return when the peers are equally full, and print the progress")
-	start.Flags().String("timeout", "0", "with --wait: how long to wait; 0 for ever")
+	cli.Timeout.Flag(start.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
 	return cli.Group(&cobra.Command{
 		Use:   "rebalance",
 		Short: "even out how full the peers are",

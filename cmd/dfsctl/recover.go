@@ -42,7 +42,7 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 		Args: cobra.NoArgs,
 	}
 	yes := c.Flags().Bool("yes", false, "recover the cluster")
-	timeout := c.Flags().String("timeout", "2m", "how long to wait until the drive works again")
+	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "2m", "how long to wait until the drive works again")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		d, err := cli.ParseDuration(*timeout)
 		if err != nil {
@@ -112,7 +112,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 		fmt.Fprintf(w, "%s serves the drive again, as it was at entry %d (epoch %s)\n", r.Peer, r.Index, r.Epoch)
 		farOfferText(w, r)
 		if len(r.Unreachable) > 0 {
-			fmt.Fprintf(w, "lost peers stay members, marked as dead: dfsctl peer remove ends that for %s\n",
+			fmt.Fprintf(w, "lost peers stay members, shown as away: dfsctl peer remove ends that for %s\n",
 				strings.Join(r.Unreachable, ", "))
 		}
 		for _, s := range r.Survivors {
@@ -236,7 +236,7 @@ exists. Those of files that it has deleted or changed are freed: to keep them, r
 	yes := c.Flags().Bool("yes", false, "rejoin the cluster")
 	epoch := c.Flags().String("epoch", "",
 		"epoch of the cluster to rejoin, if several peers were recovered separately")
-	timeout := c.Flags().String("timeout", "2m", "how long to wait until the drive works here")
+	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "2m", "how long to wait until the drive works here")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		d, err := cli.ParseDuration(*timeout)
 		if err != nil {

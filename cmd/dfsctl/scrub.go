@@ -34,7 +34,7 @@ func (x *ctl) scrub() *cobra.Command {
 	}
 	start := verb("start", admin.ScrubStart, "verify all data on all peers now")
 	start.Flags().Bool("wait", false, "return when all data is verified and repaired")
-	start.Flags().String("timeout", "0", "with --wait: how long to wait; 0 for ever")
+	cli.Timeout.Flag(start.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
 	return cli.Group(&cobra.Command{
 		Use:   "scrub",
 		Short: "verify the peers' data, and repair it",

@@ -44,10 +44,10 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		Args: cobra.ExactArgs(1),
 	}
 	f := c.Flags()
-	lasts := f.String("for", "7d", "how long the link works")
-	until := f.String("until", "", "the last day on which the link works, as YYYY-MM-DD")
+	lasts := cli.Duration.Flag(f, "for", "7d", "how long the link works")
+	until := f.String("until", "", `the link's last day or minute: today, friday, 2026-12-28 or "tomorrow 6pm"`)
 	upload := f.Bool("upload", false, "collect uploads")
-	limit := f.String("limit", "", "size of all uploads together (default "+cli.Limit(access.DefaultLimit)+")")
+	limit := cli.Size.Flag(f, "limit", "", "size of all uploads together (default "+cli.Limit(access.DefaultLimit)+")")
 	account := f.String("account", "", "for root: the account whose rights apply, or UID:GID")
 	ask := f.Bool("ask-password", false, "ask for a password that visitors must give")
 	cli.Path(f, "password-file", "", "file with a password that visitors must give")
@@ -134,16 +134,32 @@ func uploadLimit(text string) (int64, error) {
 	return limit, err
 }
 
-func linkEnd(lasts, lastDay string, now time.Time) (time.Time, error) {
-	if lastDay == "" {
+func linkEnd(lasts, until string, now time.Time) (time.Time, error) {
+	if until == "" {
 		d, err := cli.ParseDuration(lasts)
 		return now.Add(d).Truncate(time.Second).UTC(), err
 	}
-	day, err := time.ParseInLocation(time.DateOnly, lastDay, now.Location())
-	if err != nil {
-		return day, fault.New("link", fault.Invalid, "--until needs a date such as %s", now.Format(time.DateOnly))
+	end, ok := cli.EndOf(withDate(until, now), now)
+	if !ok {
+		return end, fault.New("link", fault.Invalid,
+			"--until needs a date such as %s, or today, friday or 18:00; a length of time goes with --for",
+			now.Format(time.DateOnly))
 	}
-	return day.AddDate(0, 0, 1).Add(-time.Second).UTC(), nil
+	return end.Add(-time.Second).UTC(), nil
+}
+
+// withDate replaces a day of the week by its next date, and puts today before a time of day.
+func withDate(text string, now time.Time) string {
+	first, rest, _ := strings.Cut(strings.TrimSpace(text), " ")
+	for i := range 7 {
+		if day := now.AddDate(0, 0, i); strings.EqualFold(first, day.Weekday().String()) {
+			return day.Format(time.DateOnly) + " " + rest
+		}
+	}
+	if _, err := cli.ParseTimeOfDay(text); err == nil && strings.Trim(text, "0123456789. ") != "" { // 23.12 is a date
+		return "today " + text
+	}
+	return text
 }
 
 func announceLink(c *cobra.Command, s knownServer, row listedRow, secret string) error {

@@ -60,27 +60,12 @@ func (p drivePath) chooseSnapshot(ctx context.Context, arg string) (snapshotChoi
 	return s, err
 }
 
-// endOf returns the first moment after the day, minute or second that a text names, in the zone of now.
+// endOf is cli.EndOf with the word "latest".
 func endOf(text string, now time.Time) (end time.Time, ok bool) {
-	dayAfter := func(t time.Time, days int) time.Time {
-		return time.Date(t.Year(), t.Month(), t.Day()+days, 0, 0, 0, 0, now.Location())
-	}
-	switch strings.ToLower(text) {
-	case "latest":
+	if strings.EqualFold(text, "latest") {
 		return now.AddDate(1000, 0, 0), true // the clock of another peer may be ahead
-	case "today":
-		return dayAfter(now, 1), true
-	case "yesterday":
-		return dayAfter(now, 0), true
 	}
-	if t, err := time.Parse("2006-1-2", text); err == nil {
-		return dayAfter(t, 1), true
-	}
-	if t, err := time.ParseInLocation("2006-1-2 15:04", text, now.Location()); err == nil {
-		return t.Add(time.Minute), true
-	}
-	t, err := time.ParseInLocation("2006-1-2 15:04:05", text, now.Location())
-	return t.Add(time.Second), err == nil
+	return cli.EndOf(text, now)
 }
 
 // newestBefore returns the last snapshot before end that has the listed path. It returns nil if typed is a name: also

@@ -194,7 +194,7 @@ func voteOf(p admin.PeerStatus, leads bool) string {
 	case p.Vote == cluster.VoteSpare.String() && p.Role == cluster.Admin.String():
 		return "spare"
 	}
-	return "learner"
+	return "non-voter"
 }
 
 // linkText says how a peer is reached.

@@ -29,9 +29,10 @@ func (x *ctl) token() *cobra.Command {
 "dfsctl peer role" changes the role of a member.`,
 		Args: cobra.NoArgs,
 	}
-	ttl := create.Flags().String("ttl", "24h", "how long it is valid")
+	ttl := cli.Duration.Flag(create.Flags(), "ttl", "24h", "how long it is valid")
 	uses := create.Flags().Int("uses", 0, "how many peers may join with it; 0 for any number")
-	role := create.Flags().String("role", "", "what these peers may do: admin, user or reader (default admin)")
+	role := cli.Keyword.Flag(create.Flags(), "role", "",
+		"what these peers may do: admin, user or reader (default admin)")
 	_ = create.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(roleNames, cobra.ShellCompDirectiveNoFileComp))
 	create.RunE = func(c *cobra.Command, _ []string) error {
 		d, err := cli.ParseDuration(*ttl)

@@ -200,7 +200,8 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 	}
 	to := c.Flags().String("to", "", "restore under this path, or into this directory")
 	id := c.Flags().String("id", "", "restore this one of several entries with the same path")
-	within := c.Flags().String("within", "", "undo all removals that are so recent, such as 10m, and no others")
+	within := cli.Duration.Flag(c.Flags(), "within", "",
+		"undo all removals that are so recent, such as 10m, and no others")
 	all := c.Flags().Bool("all", false, "also restore the names that were removed earlier")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, path, err := x.inTrash(c, args)

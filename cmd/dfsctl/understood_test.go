@@ -9,6 +9,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/cli/clitest"
 	"dfs/net/fault"
 )
 
@@ -28,11 +29,12 @@ func TestRemoveIsAlsoDelete(t *testing.T) {
 }
 
 func TestVotesAndRolesHaveTheirOwnColumns(t *testing.T) {
-	st := admin.Status{Peers: []admin.PeerStatus{{ID: "a", Voter: true}, {ID: "b", Role: "reader"}}}
+	st := admin.Status{Peers: []admin.PeerStatus{{ID: "a", Voter: true}, {ID: "b", Role: "reader", State: "dead"}}}
 	st.Cluster.Leader = "a"
 	var out strings.Builder
 	peersText(&out, st)
-	if !regexp.MustCompile("\tVOTE\tROLE\t.*\n.*\tleader\tadmin\t.*\n.*\tlearner\treader\t").MatchString(out.String()) {
+	want := regexp.MustCompile("\tVOTE\tROLE\t.*\n.*\tleader\tadmin\t.*\n.*\taway\tnon-voter\treader\t")
+	if !want.MatchString(out.String()) {
 		t.Error(&out)
 	}
 }
@@ -41,6 +43,7 @@ func TestQuotaIsShownAsTyped(t *testing.T) {
 	for text, want := range map[string]string{
 		"bytes=100G,files=50,000": "100 GiB (107,374,182,400 bytes) and 50,000 files",
 		"bytes=1.5gb,files=none":  "1.5 GB (1,500,000,000 bytes)",
+		"bytes=2 GB,files=off":    "2 GB (2,000,000,000 bytes)",
 		"bytes=100":               "100 bytes",
 	} {
 		if got := limitsInWords(text); got != want {
@@ -70,7 +73,7 @@ func TestTrashKeep(t *testing.T) {
 		}
 	}
 	b := serve(t)
-	for _, args := range [][]string{{"30d"}, {b.mnt, ""}, {b.mnt, "1d,copies=1"}} {
+	for _, args := range [][]string{{"30d"}, {b.mnt, ""}, {b.mnt, "none"}, {b.mnt, "no"}, {b.mnt, "1d,copies=1"}} {
 		code, _, errs := b.ctl(t, append([]string{"trash", "keep"}, args...)...)
 		if code != cli.Usage || !strings.HasPrefix(errs, "dfsctl: trash") {
 			t.Errorf("%q: %d %s", args, code, errs)
@@ -90,7 +93,7 @@ func TestSnapshotByTime(t *testing.T) {
 	all := append([]admin.Snapshot{{Dir: "/", Name: "2026-12-30"}, {Dir: "/ab", Name: "today"}}, listed.Snapshots...)
 	for typed, want := range map[string]string{
 		"latest": "@3", "today": "@3", "Yesterday": "@2", "2026-12-28": "@2", "2026-12-27": "@1",
-		"2026-12-28 22:59": "@1", "2026-12-28 23:00:00": "@2", "2026-12-19": "",
+		"2026-12-28 22:59": "@1", "2026-12-28 23:00:00": "@2", "2026-12-19": "", "yesterday 3pm": "@1",
 
 		"2026-12-31": "2026-12-31", "2026-12-30": "2026-12-30", "2026-02-30": "2026-02-30", "monday": "monday",
 	} {
@@ -129,5 +132,21 @@ func TestCountInFlag(t *testing.T) {
 	_, out, errs := b.ctl(t, "token", "create", "--uses", "1,000", "--json", "--data", b.data)
 	if !strings.Contains(out, ":1000") {
 		t.Error(out, errs)
+	}
+}
+
+func TestEverySpelling(t *testing.T) { clitest.Flags(t, root(&ctl{})) }
+
+func TestLinkUntil(t *testing.T) {
+	now := time.Date(2026, 12, 30, 17, 0, 0, 0, time.FixedZone("", -8*3600)) // a Wednesday
+	for typed, want := range map[string]string{
+		"today": "12-30 23:59", "Tomorrow": "12-31 23:59", "friday": "01-01 23:59", "Friday at 6 pm": "01-01 18:00",
+		"18:30": "12-30 18:30", "midnight": "12-30 23:59", "2027-01-05": "01-05 23:59", "2027-1-5T9:00": "01-05 09:00",
+		"7d": "", "23": "", "23.12": "", "1/2/2027": "", "never": "", "2027-02-30": "", "today 25:00": "",
+	} {
+		end, err := linkEnd("7d", typed, now)
+		if (err != nil) != (want == "") || err == nil && end.In(now.Location()).Format("01-02 15:04") != want {
+			t.Errorf("%s: %v, %v; want %s", typed, end, err, want)
+		}
 	}
 }

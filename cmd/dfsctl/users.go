@@ -34,7 +34,7 @@ ends with its daemon, or after the daemon has been silent for long. Then its loc
 			fmt.Fprintf(w, "%d sessions\n", len(doc.Sessions))
 			fmt.Fprintln(w, "PEER\tSTATE\tSINCE\tLOCKS\tALONE\tSESSION")
 			for _, s := range doc.Sessions {
-				fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\n", peerName(names, s.Peer), dash(s.State),
+				fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\n", peerName(names, s.Peer), dash(admin.StateText(s.State)),
 					s.Since.Local().Format(time.DateTime), s.Locks, s.Alone, s.ID)
 			}
 		})

@@ -28,7 +28,7 @@ func (x *ctl) wait() *cobra.Command {
 ready also waits for a daemon that is just starting.`,
 		Args: cobra.RangeArgs(1, 2),
 	}
-	timeout := c.Flags().String("timeout", "60s", "how long to wait; 0 for ever")
+	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "60s", "how long to wait; 0 for ever")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		d, err := cli.ParseDuration(*timeout)
 		if err != nil {

@@ -40,7 +40,7 @@ With --from it begins at an earlier index. If events were missed, it says so and
 	var w watcher
 	c.Flags().Uint64Var(&w.ask.From, "from", 0, "from this index on (0: from now on)")
 	c.Flags().IntVar(&w.count, "count", 0, "end after this many changes")
-	timeout := c.Flags().String("timeout", "", "end with exit code 5 when nothing has changed for this time")
+	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "", "end with exit code 5 when nothing has changed for this time")
 	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
 		if w.count < 0 {
 			return fault.New("watch", fault.Invalid, "--count is not negative")

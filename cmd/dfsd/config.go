@@ -99,7 +99,7 @@ func showConfig(c *cobra.Command, names []string) error {
 }
 
 func hide(v *cli.Value) {
-	if v != nil && v.Text != "" {
+	if v != nil && cli.Hook(v.Text) != "" {
 		v.Text = "(hidden)"
 	}
 }

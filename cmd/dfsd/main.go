@@ -30,6 +30,7 @@ func main() {
 	if filepath.Base(os.Args[0]) == mountHelperName {
 		program = mountHelper()
 	}
+	program.SetArgs(cli.JoinUnits(program, os.Args[1:]))
 	code := cli.Main(ctx, program, os.Stderr)
 	stop()
 	os.Exit(code)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"strconv"
 	"strings"
 	"time"
 
@@ -64,11 +63,8 @@ func asksToUnlock(c *cobra.Command) (bool, error) {
 	if !ok {
 		return false, nil
 	}
-	asks, err := strconv.ParseBool(v)
-	if err != nil {
-		err = fault.New("DFS_UNLOCK", fault.Invalid, "%q: true or false", v)
-	}
-	return asks, err
+	asks, err := cli.ParseSwitch(v)
+	return asks, fault.Wrap("DFS_UNLOCK", err)
 }
 
 // up runs the peer and returns when it has ended.
@@ -149,7 +145,7 @@ func requireMountChoice(c *cobra.Command, cfg cli.Config, token string) error {
 	if token != "" {
 		command += " TOKEN"
 	}
-	next := command + " --mount ~/dfs, or --no-mount"
+	next := command + " --mount " + cli.FreeMount(cfg.Data) + ", or --no-mount"
 	if service := cli.MachineService(); service != "" && token != "" {
 		if runtime.GOOS != "windows" {
 			command = "sudo " + command

@@ -223,6 +223,7 @@ func TestKilledSupervisorLeavesNoProcess(t *testing.T) {
 
 func TestErrorsAtTheStart(t *testing.T) {
 	dir := programs(t)
+	t.Setenv("HOME", t.TempDir()) // so that ~/dfs is free
 	if r := start(t, dir, "", "up", "--data", t.TempDir()); r.end(t) != cli.Usage ||
 		!strings.Contains(r.err.String(), "next: dfsd up --mount ~/dfs, or --no-mount") {
 		t.Errorf("no mount: %s", &r.err)

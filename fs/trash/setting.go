@@ -26,7 +26,7 @@ func ParseKeep(text string) (meta.Keep, error) {
 	d, err := clock.ParseDuration(text)
 	if err != nil || d > keepMax*time.Second {
 		return 0, fault.New("trash", fault.Invalid,
-			"%q: want off, or a time of up to 10 years, such as 12h, 30d, 6mo or 1y", text)
+			"%q: want a time of up to 10 years, such as 12h, 30d, 6mo or 1y; off keeps nothing", text)
 	}
 	return meta.Keep((d + time.Second - 1) / time.Second), nil
 }

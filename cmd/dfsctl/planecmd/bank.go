@@ -144,7 +144,7 @@ func bankRequest() *cobra.Command {
 		Short: "request units, and wait until they are available; exit code 4 if it would be unsafe",
 		Args:  cobra.MinimumNArgs(2), ValidArgsFunction: completeBanker,
 	}
-	timeout := c.Flags().String("timeout", "", "how long to wait (default: for ever)")
+	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	try := c.Flags().Bool("try", false, "do not wait")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		m, err := amounts(args[1:])

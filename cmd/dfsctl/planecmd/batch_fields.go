@@ -50,13 +50,13 @@ var batchFields = map[string]batchField{
 	"priority": {read: literal, want: wantWhole}, "retries": {read: literal, want: wantWhole + " from 0 on"},
 	"columns": {want: wantWhole}, "rows": {want: wantWhole}, "parent": {want: wantWhole},
 
-	"network": {read: literal, want: wantBool}, "confidential": {read: literal, want: wantBool},
-	"cached": {read: literal, want: wantBool}, "fed": {want: wantBool}, "at_most_once": {want: wantBool},
-	"at-most-once": {as: "at_most_once", read: literal, want: wantBool},
+	"network": {read: onOff, want: wantBool}, "confidential": {read: onOff, want: wantBool},
+	"cached": {read: onOff, want: wantBool}, "fed": {want: wantBool}, "at_most_once": {want: wantBool},
+	"at-most-once": {as: "at_most_once", read: onOff, want: wantBool},
 
 	"estimate": {as: "estimate_ns", read: read(duration), want: wantTime}, "estimate_ns": {want: wantNanos},
-	"timeout": {as: "timeout_ns", read: read(duration), want: wantTime}, "timeout_ns": {want: wantNanos},
-	"cpu": {as: "cpu_ns", read: read(duration), want: wantTime}, "cpu_ns": {want: wantNanos},
+	"timeout": {as: "timeout_ns", read: read(timeLimit), want: wantTime}, "timeout_ns": {want: wantNanos},
+	"cpu": {as: "cpu_ns", read: read(timeLimit), want: wantTime}, "cpu_ns": {want: wantNanos},
 	"grace": {as: "grace_ns", read: read(graceTime), want: wantTime}, "grace_ns": {want: wantNanos},
 
 	"memory": {read: read(cli.ParseSize), want: wantSize}, "output": {read: read(cli.ParseSize), want: wantSize},
@@ -70,11 +70,14 @@ func read[T any](parse func(string) (T, error)) func(string) (any, error) {
 }
 
 func literal(text string) (any, error) { return json.RawMessage(text), nil }
+func onOff(text string) (any, error)   { return cli.ParseSwitch(text) }
 func source(text string) (any, error)  { return sourceOf(text), nil }
 func alone(text string) (any, error)   { return bytetext.Words{text}, nil }
 func listed(text string) (any, error)  { return strings.Split(text, ","), nil }
 
 func claimed(text string) (map[string]int64, error) { return amounts(cli.SplitSettings(text)) }
+
+func timeLimit(text string) (time.Duration, error) { return duration(cli.Timeout.Respell(text)) }
 
 // graceTime reads the flag --grace. In a request 0 is the default, and a negative time is none.
 func graceTime(text string) (time.Duration, error) {

@@ -99,7 +99,7 @@ type bindings struct {
 
 func addBindings(c *cobra.Command) bindings {
 	return bindings{
-		c.Flags().String("ttl", "", "delete the key after this time, such as 30s"),
+		cli.Timeout.Flag(c.Flags(), "ttl", "", "delete the key after this time, such as 30s"),
 		c.Flags().Uint64("lease", 0, "delete the key when this lease ends, such as that of a semaphore's grant"),
 		c.Flags().String("fence", "", "SEMAPHORE:TOKEN: change the key only while that grant lasts"),
 	}

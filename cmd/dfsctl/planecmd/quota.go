@@ -32,9 +32,9 @@ func GetQuota(c *cobra.Command, args []string) error {
 	})
 }
 
-// SetQuota gives the account args[0] the limits args[1].
+// SetQuota gives the account args[0] the limits in the other arguments.
 func SetQuota(c *cobra.Command, args []string) error {
-	limits, err := parseLimits(args[1])
+	limits, err := parseLimits(strings.Join(args[1:], " "))
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 			return nil, cli.Hint(fault.New("quota", fault.Invalid, "an account has no limit on files"),
 				"dfsctl quota set DIR %s", cli.Printable(part))
 		}
-		if strings.EqualFold(value, "none") {
+		if cli.IsNoLimit(value) {
 			limits[of] = nil
 			continue
 		}

@@ -59,6 +59,10 @@ func (f *taskFlags) add(c *cobra.Command) {
 	f.text(s, "cpu", "", "CPU time it may use (default: no limit)", into(&a.CPU, duration))
 	f.text(s, "memory", "", "memory it may use, such as 2G (default: 512M)", into(&a.Memory, cli.ParseSize))
 	f.text(s, "output", "", "bytes it may write to its output (default: 64M)", into(&a.Output, cli.ParseSize))
+	cli.Keyword.Mark(s, "runtime")
+	cli.Duration.Mark(s, "estimate", "grace")
+	cli.Timeout.Mark(s, "timeout", "cpu")
+	cli.Size.Mark(s, "memory", "output")
 	s.BoolVar(&a.Network, "network", false, "let it use the network")
 	s.BoolVar(&a.Once, "at-most-once", false, "if its peer is lost, fail instead of running again")
 	s.BoolVar(&a.Confidential, "confidential", false,

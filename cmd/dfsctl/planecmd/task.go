@@ -135,7 +135,8 @@ func taskCancel() *cobra.Command {
 or --grace, is killed.`,
 		ValidArgsFunction: completeTask,
 	}
-	grace := c.Flags().String("grace", "", "time between SIGTERM and SIGKILL, such as 30s; 0s kills at once")
+	grace := cli.Duration.Flag(c.Flags(), "grace", "",
+		"time between SIGTERM and SIGKILL, such as 30s; 0s kills at once")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ask := control.TaskName{ID: args[0]}
 		if *grace != "" {
@@ -180,7 +181,7 @@ func taskMove() *cobra.Command {
 func taskWait() *cobra.Command {
 	c := &cobra.Command{Use: "wait ID", Short: "wait until a task has ended; the exit code is the task's",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeTask}
-	timeout := c.Flags().String("timeout", "", "how long to wait (default: for ever)")
+	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		within, err := duration(*timeout)
 		if err != nil {

@@ -136,3 +136,17 @@ func TestAnUnknownNameAtThePlaceOfTheArrival(t *testing.T) {
 		t.Errorf("%s%s\nwant %s", errs, got, want)
 	}
 }
+
+func TestNumberUnderAUnit(t *testing.T) {
+	for cell, want := range map[string]string{
+		"1,500": "is ambiguous: write 1500 or 1.5", "2,000": "is ambiguous: write 2000 or 2",
+		"1,5": "1.5GB", "1'500": "1500GB", "1,500,000": "1500000GB", "2TB": "2TB",
+	} {
+		for _, column := range []string{"Size (GB)", "Value (GB)"} {
+			lines, err := eventLines("Day,Event," + column + "\n1,join,\"" + cell + "\"")
+			if err != nil && !strings.Contains(err.Error(), want) || err == nil && lines[0].Word(2) != want {
+				t.Errorf("%s under %s: %v, %v", cell, column, lines, err)
+			}
+		}
+	}
+}

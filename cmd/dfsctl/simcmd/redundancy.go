@@ -45,15 +45,15 @@ failures.`,
 	f.SortFlags = false
 	f.Int("peers", 10, "number of peers at the start, up to 1000")
 	f.String("layout", "copies=2", "layout of all data, as for dfsctl layout set")
-	f.String("capacity", "4T", "bytes that each peer offers")
+	cli.Size.Flag(f, "capacity", "4T", "bytes that each peer offers")
 	f.Float64("fill", 50, "percent of the capacity that the data takes")
 	f.Float64("years", 1, "years to simulate")
 	f.Float64("failures", 4, "percent of the peers that are lost in a year")
-	f.String("replace-after", "1d", "time after which a lost peer is replaced by an empty one; 0: never")
+	cli.Timeout.Flag(f, "replace-after", "1d", "time after which a lost peer is replaced by an empty one; 0: never")
 	f.Int("zones", 1, "number of zones, with equally many peers")
-	f.String("rate", "100M", "bytes copied per second, as --repair-rate of dfsd")
-	f.String("repair-after", "10m", "as for dfsd")
-	f.String("repair-after-stop", "24h", "as for dfsd")
+	cli.Rate.Flag(f, "rate", "100M", "bytes copied per second, as --repair-rate of dfsd")
+	cli.Duration.Flag(f, "repair-after", "10m", "as for dfsd")
+	cli.Duration.Flag(f, "repair-after-stop", "24h", "as for dfsd")
 	f.Int("runs", 1000, "number of simulated clusters for the probability of data loss; 0: none")
 	f.Uint64("seed", 1, "number that determines the random failures")
 	cli.Path(f, "trace", "", "file with the events, - is standard input")
@@ -168,7 +168,7 @@ func redundancyConfig(c *cobra.Command, f *pflag.FlagSet) (o redundancy.Config, 
 	if o.Capacity, err = cli.ParseSize(text("capacity")); err != nil {
 		return o, err
 	}
-	if o.Rate, err = cli.ParseSize(text("rate")); err != nil {
+	if o.Rate, err = cli.ParseRate(text("rate")); err != nil {
 		return o, err
 	}
 	o.Grace = absence.Default

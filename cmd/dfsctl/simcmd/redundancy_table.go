@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"dfs/cmd/internal/cli"
 	"dfs/osmodel/trace"
 )
 
@@ -28,7 +29,8 @@ var eventForm = trace.Form{
 
 var (
 	plainNumber = regexp.MustCompile(`^([\d.]+|\d+,\d\d?|\d+([.,]\d+)?[eE][+-]?\d\d?)$`)
-	unitInName  = regexp.MustCompile(`(?i)[(\[_ ]([kmgt]i?b|days?|hours?|[dh])[)\]]?$|^(days?|hours?)$`)
+	commaNumber = regexp.MustCompile(`^[1-9]\d{0,2},\d{3}$`) // its comma may be a decimal one
+	unitInName  = regexp.MustCompile(`(?i)[(\[_ /]([kmgtp]i?b|days?|hours?|[dh])[)\]]?$|^(days?|hours?)$`)
 )
 
 // eventLines returns the events of a trace as TIME VERB [PEER or SIZE].
@@ -42,34 +44,48 @@ func eventLines(text string) ([]trace.Line, error) {
 		return trace.Lines(strings.NewReader(text))
 	}
 	for i, l := range t.Lines {
-		// cell gives a plain number the unit of its column, as in "Size (GB)".
-		cell := func(column int) string {
-			unit := unitInName.FindStringSubmatch(t.Header.Word(column))
-			if unit == nil || !plainNumber.MatchString(l.Word(column)) {
-				return l.Word(column)
-			}
-			if column == at {
-				return decimal(l.Word(column)) + strings.ToLower((unit[1] + unit[2])[:1])
-			}
-			return decimal(l.Word(column)) + unit[1]
-		}
 		column, event := peer, strings.ToLower(l.Word(verb))
 		if slices.Contains([]string{"join", "write", "delete"}, event) {
 			column = size
 		}
-		argument := cmp.Or(cell(column), l.Word(either))
+		from := column
+		if l.Word(column) == "" {
+			from = either
+		}
+		when, err := withUnit(t.Header, l, at)
+		argument := l.Word(from)
+		if err == nil && column == size {
+			argument, err = withUnit(t.Header, l, from)
+		}
+		if err != nil {
+			return nil, err
+		}
 		if column == size && t.Header.Word(size) == "" && !plainNumber.MatchString(l.Word(peer)) {
 			argument = cmp.Or(argument, l.Word(peer))
 		}
 		if argument == "" && event != "join" && t.Header.Word(column)+t.Header.Word(either) == "" {
 			return nil, t.Header.Missing(eventForm.Columns[column])
 		}
-		t.Lines[i].Words = []string{cell(at), event}
+		t.Lines[i].Words = []string{when, event}
 		if argument != "" {
 			t.Lines[i].Words = append(t.Lines[i].Words, argument)
 		}
 	}
 	return t.Lines, nil
+}
+
+// withUnit returns a cell. A plain number gets the unit of its column, as in "Size (GB)".
+func withUnit(header, l trace.Line, column int) (string, error) {
+	cell, unit := l.Word(column), unitInName.FindStringSubmatch(header.Word(column))
+	number := cli.Ungrouped(cell)
+	switch {
+	case unit == nil || !plainNumber.MatchString(number):
+		return cell, nil
+	case commaNumber.MatchString(cell):
+		return "", l.Errorf("%q under %q is ambiguous: write %s or %s", cell, header.Word(column), number,
+			strings.TrimSuffix(strings.TrimRight(decimal(cell), "0"), "."))
+	}
+	return decimal(number) + unit[1] + unit[2], nil
 }
 
 // decimal returns a plainNumber without a decimal comma and without an exponent.

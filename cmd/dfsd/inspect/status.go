@@ -92,7 +92,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 			Index:        g.Applied,
 			FormatLevel:  o.Store.Machine.Level(),
 			FormatReason: o.Levels.HeldBack(),
-			Note:         strings.Trim(o.Logins.note(v)+"; "+sharedMachines(v), "; "),
+			Note:         joinNotes(o.Logins.note(v), sharedMachines(v), similarZones(v)),
 		},
 		Self: admin.SelfStatus{
 			ID:     o.ID.ID().String(),
@@ -339,14 +339,14 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 		switch st := roster.StateOf(p); st {
 		case cluster.Alive, cluster.Draining:
 			if p.Seen == cluster.Dead {
-				away = append(away, p.Name+" is dead")
+				away = append(away, p.Name+" is away")
 			} else if p.Trouble != "" {
 				away = append(away, p.Name+": "+p.Trouble)
 			}
 		case cluster.Lost: // it is removed once nothing depends on it
 			away = append(away, p.Name+" is leaving")
 		default:
-			away = append(away, p.Name+" is "+st.String())
+			away = append(away, p.Name+" is "+admin.StateText(st.String()))
 		}
 	}
 	for _, p := range s.Peers {

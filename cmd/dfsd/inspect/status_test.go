@@ -41,7 +41,7 @@ func TestHealth(t *testing.T) {
 		{"not ready", well, status(func(s *admin.Status) { s.Self.Ready, s.Self.Reason = false, "starting" }),
 			admin.Unavailable, "starting"},
 		{"away", []cluster.Peer{well[0], peer("b", cluster.Alive, cluster.Dead),
-			peer("c", cluster.Lost, cluster.Alive)}, status(), admin.Degraded, "b is dead, c is leaving"},
+			peer("c", cluster.Lost, cluster.Alive)}, status(), admin.Degraded, "b is away, c is leaving"},
 		{"voters", well, status(func(s *admin.Status) { s.Cluster.VotersTarget = 3 }), admin.Degraded, "1 of 3 voters"},
 		{"copies", well, status(func(s *admin.Status) { s.Repair.ExtentsBelowTarget = 4 }), admin.Degraded,
 			"4 extents are below"},
@@ -56,7 +56,7 @@ func TestHealth(t *testing.T) {
 func TestADrainedPeerThatIsAwayDegradesTheCluster(t *testing.T) {
 	gone := cluster.Peer{Member: cluster.Member{Name: "c", State: cluster.Draining}, Seen: cluster.Dead}
 	s := admin.Status{Self: admin.SelfStatus{Ready: true}, Cluster: admin.ClusterStatus{Leader: "a"}}
-	if h, why := health(cluster.View{Peers: []cluster.Peer{gone}}, s, nil); h != admin.Degraded || why != "c is dead" {
+	if h, why := health(cluster.View{Peers: []cluster.Peer{gone}}, s, nil); h != admin.Degraded || why != "c is away" {
 		t.Errorf("%s: %s", h, why)
 	}
 }

@@ -288,7 +288,7 @@ func TestAMemberThatNeverCameIsRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.until("it is missed",
-			func() bool { s, _ := a.Status(t.Context()); return s.Cluster.Reason == "ghost is dead" })
+			func() bool { s, _ := a.Status(t.Context()); return s.Cluster.Reason == "ghost is away" })
 		r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "ghost"})
 		if err != nil || !r.Removed || r.HeldExtents != 0 {
 			t.Fatalf("%+v, %v", r, err)

@@ -1,14 +1,10 @@
 package cli
 
-import (
-	"strings"
-
-	"dfs/net/fault"
-)
+import "dfs/net/fault"
 
 // setCache refuses a size below 1 MiB, because its unit was probably forgotten.
 func setCache(c *Config, s string) (err error) {
-	if strings.EqualFold(strings.TrimSpace(s), "off") {
+	if IsOff(s) {
 		s = "0"
 	}
 	if c.Cache, err = ParseSize(s); err == nil && c.Cache > 0 && c.Cache < 1<<20 {

@@ -150,7 +150,7 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 	})
 	root.AddCommand(manualCommand())
 	nameArguments(root)
-	acceptGroups(root)
+	markByType(root)
 	started := false
 	mark(root, &started)
 	ran, err := root.ExecuteContextC(ctx)

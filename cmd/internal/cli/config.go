@@ -85,6 +85,8 @@ type setting struct {
 	name, text, usage string // text is the default
 	flag              bool   // a switch
 	list              bool   // its flag may be repeated
+	kind              Kind   // of its value, unless it is a switch
+	zero              string // the meaning of 0, for answers
 	set               func(c *Config, text string) error
 }
 
@@ -106,28 +108,34 @@ var settings = []setting{
 		set: setTrackers},
 	{name: "no-beacon", flag: true, usage: "do not announce this peer on the local network, nor listen for others",
 		set: toBool(func(c *Config) *bool { return &c.NoBeacon })},
-	{name: "capacity",
+	{name: "capacity", kind: Size.with("0", "auto"), zero: "the free space",
 		usage: "bytes this peer offers, such as 200G (default, or 0: what is free; for none use --no-store)",
-		set:   toSize(func(c *Config) *int64 { return &c.Capacity })},
+		set:   setCapacity},
 	{name: "disk", usage: "DIR or DIR:SIZE on a further disk that stores data; may be repeated", set: setDisks},
 	{name: "no-store", flag: true, usage: "hold no copies, so that this machine may come and go, like a laptop",
 		set: toBool(func(c *Config) *bool { return &c.NoStore })},
-	{name: "cache", text: "0", usage: "bytes of this disk for recently read and pinned files, such as 20G; 0: none",
-		set: setCache},
+	{name: "cache", text: "0", kind: Size.OrOff("off"), zero: "off",
+		usage: "bytes of this disk for recently read and pinned files, such as 20G; 0: none",
+		set:   setCache},
 	{name: "zone", usage: "failure zone of this peer, such as a room or a site",
 		set: func(c *Config, s string) error { c.Zone = s; return nil }},
-	{name: "copy-later", text: "0", set: setCopyLater,
+	{name: "copy-later", text: "0", kind: Rate.OrOff("off"), zero: "off",
+		set:   setCopyLater,
 		usage: "get copies in the background, at these bytes per second, such as 1M; for a peer in another building"},
-	{name: "vote", text: "auto",
+	{name: "vote", text: "auto", kind: Keyword.OrOff("no").with("yes", onWords...),
 		usage: "auto; yes: also with --no-store; spare: while the only voter is stopped or asleep; no: often off",
 		set:   func(c *Config, s string) (err error) { c.Vote, err = cluster.ParseVote(s); return err }},
-	{name: "copies", text: "0", usage: "copies of each file (0: as many as peers, at most 2)", set: setCopies},
-	{name: "trash", text: trash.KeepText(trash.Default), usage: "how long a new cluster keeps removed files, or off",
-		set: func(c *Config, s string) (err error) { c.Trash, err = trash.ParseKeep(s); return err }},
-	{name: "http", text: "127.0.0.1:7420", usage: "HOST:PORT of status page and metrics, or off",
-		set: toAddress(true, func(c *Config) *string { return &c.HTTP })},
-	{name: "plane", text: "127.0.0.1:9000", usage: "HOST:PORT of the JSON protocol, or off for no control plane",
-		set: toAddress(true, func(c *Config) *string { return &c.Plane })},
+	{name: "copies", text: "0", kind: Keyword.with("0", "auto"),
+		usage: "copies of each file (0: as many as peers, at most 2)", set: setCopies},
+	{name: "trash", text: trash.KeepText(trash.Default), kind: Retention,
+		usage: "how long a new cluster keeps removed files, or off",
+		set:   func(c *Config, s string) (err error) { c.Trash, err = trash.ParseKeep(s); return err }},
+	{name: "http", text: "127.0.0.1:7420", kind: textOrOff,
+		usage: "HOST:PORT of status page and metrics, or off",
+		set:   toAddress(true, func(c *Config) *string { return &c.HTTP })},
+	{name: "plane", text: "127.0.0.1:9000", kind: textOrOff,
+		usage: "HOST:PORT of the JSON protocol, or off for no control plane",
+		set:   toAddress(true, func(c *Config) *string { return &c.Plane })},
 	{name: "plane-open", flag: true,
 		usage: "let programs use the JSON protocol without a token; only with a loopback address",
 		set:   toBool(func(c *Config) *bool { return &c.PlaneOpen })},
@@ -144,42 +152,52 @@ var settings = []setting{
 		"(default: who starts or installs dfsd)",
 		set: func(c *Config, s string) error { c.MountUser = s; return nil }},
 	mapSetting(people.User), mapSetting(people.Group),
-	{name: "when-cut-off", text: "fail",
+	{name: "when-cut-off", text: "fail", kind: Keyword,
 		usage: "what file operations do while the cluster cannot be reached: wait, fail or read", set: setWhenCutOff},
-	{name: "cut-off-after", text: "15s",
+	{name: "cut-off-after", text: "15s", kind: Duration, zero: "15 seconds",
 		usage: "how long file operations wait for the cluster before --when-cut-off applies; 0 means 15s",
 		set:   setCutOffAfter},
-	{name: "repair-after", text: "10m",
+	{name: "repair-after", text: "10m", kind: Duration,
 		usage: "time after which the copies of a vanished peer are made on others; the leader's setting applies",
 		set:   toDuration(func(c *Config) *time.Duration { return &c.RepairAfter })},
-	{name: "repair-after-stop", text: "24h", usage: "the same for a peer that was stopped or is suspended",
-		set: toDuration(func(c *Config) *time.Duration { return &c.StoppedFor })},
-	{name: "repair-rate", text: "100M", usage: "bytes per second for repair and for moving data; 0: no limit",
-		set: setRate},
-	{name: "rebalance-after", text: "10m",
+	{name: "repair-after-stop", text: "24h", kind: Duration,
+		usage: "the same for a peer that was stopped or is suspended",
+		set:   toDuration(func(c *Config) *time.Duration { return &c.StoppedFor })},
+	{name: "repair-rate", text: "100M", kind: Rate.OrNoLimit("0"), zero: "no limit",
+		usage: "bytes per second for repair and for moving data; 0: no limit",
+		set:   setRate},
+	{name: "rebalance-after", text: "10m", kind: Duration,
 		usage: "time for which peers must be unequally full before data is moved; the leader's setting applies",
 		set:   toDuration(func(c *Config) *time.Duration { return &c.BalanceIn })},
-	{name: "upkeep-hours", text: "2-5",
+	{name: "upkeep-hours", text: "2-5", kind: hoursKind,
 		usage: "local hours in which stored data is verified and swept; a machine that was off makes up for them",
 		set:   func(c *Config, s string) (err error) { c.UpkeepHours, err = clock.ParseHours(s); return err }},
-	{name: "on-event", usage: "command to run, or web address to call, for each event of the cluster",
-		set: func(c *Config, s string) error { c.OnEvent = s; return nil }},
+	{name: "on-event", usage: "command to run, or web address to call, for each event of the cluster, or off",
+		set: func(c *Config, s string) error { c.OnEvent = Hook(s); return nil }},
 	{name: "unlock-file", usage: "file that unlocks this peer's private key (dfsd lock)",
 		set: func(c *Config, s string) error { c.UnlockFile = s; return nil }},
-	{name: "log-level", text: "info", usage: "debug, info, warn or error", set: func(c *Config, s string) error {
-		if err := c.LogLevel.UnmarshalText([]byte(s)); err != nil {
-			return fault.New("log-level", fault.Invalid, "%q: debug, info, warn or error", s)
-		}
-		return nil
-	}},
+	{name: "log-level", text: "info", kind: Keyword.with("warn", "warning"),
+		usage: "debug, info, warn or error",
+		set: func(c *Config, s string) error {
+			if err := c.LogLevel.UnmarshalText([]byte(s)); err != nil {
+				return fault.New("log-level", fault.Invalid, "%q: debug, info, warn or error", s)
+			}
+			return nil
+		}},
+}
+
+// respell returns the plain spelling of a value.
+func (s setting) respell(text string) string {
+	if s.flag {
+		return switchKind.Respell(text)
+	}
+	return s.kind.Respell(text)
 }
 
 func toBool(field func(*Config) *bool) func(*Config, string) error {
 	return func(c *Config, s string) (err error) {
-		if *field(c), err = strconv.ParseBool(s); err != nil {
-			return fault.New("switch", fault.Invalid, "%q: true or false", s)
-		}
-		return nil
+		*field(c), err = ParseSwitch(s)
+		return err
 	}
 }
 
@@ -195,19 +213,17 @@ func toDuration(field func(*Config) *time.Duration) func(*Config, string) error 
 }
 
 func setRate(c *Config, s string) (err error) {
-	if s == "0" {
-		c.RepairRate = 0
-		return nil
-	}
-	c.RepairRate, err = ParseSize(s)
+	c.RepairRate, err = ParseRate(s)
 	return err
 }
 
-func toSize(field func(*Config) *int64) func(*Config, string) error {
-	return func(c *Config, s string) (err error) {
-		*field(c), err = ParseSize(s)
-		return err
+func setCapacity(c *Config, s string) (err error) {
+	if IsNoLimit(s) {
+		return Hint(fault.New("size", fault.Invalid, "%q is no number of bytes", s),
+			"write 0 to offer all free space, or set no-store to offer nothing")
 	}
+	c.Capacity, err = ParseSize(s)
+	return err
 }
 
 func checkName(s string) error {
@@ -248,12 +264,14 @@ func Flags(f *pflag.FlagSet) {
 	for _, s := range settings {
 		if s.flag {
 			f.Bool(s.name, false, s.usage)
+			switchKind.Mark(f, s.name)
 		} else if s.list {
 			f.Var(new(commaList), s.name, s.usage)
+			s.kind.Mark(f, s.name)
 		} else if s.name == "disk" {
 			f.StringArray(s.name, nil, s.usage)
 		} else {
-			f.String(s.name, s.text, s.usage)
+			s.kind.Flag(f, s.name, s.text, s.usage)
 		}
 	}
 }
@@ -310,7 +328,7 @@ func (in *Sources) Config() (c Config, err error) {
 		if v.Text == "" {
 			continue
 		}
-		if err := s.set(&c, v.Text); err != nil {
+		if err := s.set(&c, s.respell(v.Text)); err != nil {
 			return c, fault.Wrap(from, err)
 		}
 		// A peer that has run with such a capacity must still start. Its files may have had the setting all along.

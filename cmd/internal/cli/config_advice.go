@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/BurntSushi/toml"
 
+	"dfs/cluster/people"
 	"dfs/fs/trash"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -55,8 +57,11 @@ func correctLine(line string) string {
 	case i < 0 && name != "data", value == "" && strings.Contains(line, "="), strings.HasPrefix(value, "#"):
 		return ""
 	case i >= 0 && settings[i].flag:
-		value = map[string]string{"": "true", "true": "true", "yes": "true", "on": "true",
-			"false": "false", "no": "false", "off": "false"}[strings.ToLower(value)]
+		on, err := ParseSwitch(cmp.Or(value, "true"))
+		if err != nil {
+			return ""
+		}
+		value = strconv.FormatBool(on)
 	case name == "disk" && strings.HasPrefix(value, "["):
 		list, closed := strings.CutSuffix(value[1:], "]")
 		if !closed {
@@ -96,8 +101,22 @@ func (c *Config) Warnings(creates bool) (all []string) {
 		all = append(all, fmt.Sprintf("--trash means %s; for months: dfsctl trash keep DIR %dmo",
 			clock.InWords(trash.KeepText(c.Trash)), c.Trash/60))
 	}
+	for _, k := range []people.Kind{people.User, people.Group} {
+		if err := ambiguousPair(k, *c.mapOf(k)); err != nil {
+			all = append(all, fault.Text(err)+"; "+fault.NextStep(err))
+		}
+	}
+	for _, s := range []struct{ name, text string }{
+		{"advertise", c.Advertise}, {"tracker", c.Trackers}, {"zone", c.Zone},
+	} {
+		if IsOff(s.text) {
+			all = append(all, fmt.Sprintf("--%s takes %q as a name; for none: dfsd config unset %[1]s", s.name, s.text))
+		}
+	}
 	switch hook := strings.TrimSpace(c.OnEvent); {
 	case strings.HasPrefix(c.OnEvent, "http://"), strings.HasPrefix(c.OnEvent, "https://"):
+	case IsOff(hook), slices.Contains(onWords, word(hook)):
+		all = append(all, "--on-event looks like a switch, but is run as a command: for no alerts write --on-event off")
 	case mailAddress.MatchString(hook):
 		all = append(all, "--on-event looks like a mail address, but is run as a command, so no mail is sent: "+
 			"write --on-event 'mail -s dfs ADDRESS'")

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -15,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/blockstore/disk"
-	"dfs/net/clock"
+	"dfs/cluster/people"
 	"dfs/net/fault"
 )
 
@@ -38,54 +37,43 @@ type Change struct {
 func (ch Change) Names() []string { return append(slices.Sorted(maps.Keys(ch.Set)), ch.Unset...) }
 
 // ParseChange reads pairs of name and value. Relative paths begin in the current directory.
-func ParseChange(pairs []string) (Change, error) {
+func ParseChange(args []string) (Change, error) {
 	ch, f := Change{Set: map[string]string{}}, pflag.NewFlagSet("", pflag.ContinueOnError)
 	Flags(f)
-	for pair := range slices.Chunk(splitAssignments(pairs), 2) {
-		s, err := settingNamed(pair[0])
-		switch {
-		case err != nil:
+	for len(args) > 0 {
+		args = append(strings.SplitN(args[0], "=", 2), args[1:]...) // NAME=VALUE, as in layouts and quotas
+		s, err := settingNamed(args[0])
+		if err != nil {
 			return ch, err
-		case len(pair) == 1 || pair[1] == "" && (s.text != "" || s.flag):
+		}
+		if len(args) == 1 || args[1] == "" && (s.text != "" || s.flag) {
 			return ch, Hint(fault.New(s.name, fault.Invalid, "the value is missing"),
 				"add it; for the default: dfsd config unset %s", s.name)
-		case !utf8.ValidString(pair[1]):
+		}
+		var text string
+		switch text, args = s.kind.cutValue(args[1:]); {
+		case !utf8.ValidString(text):
 			return ch, fault.New(s.name, fault.Invalid, "the value is not UTF-8")
 		case f.Changed(s.name) && !s.list && s.name != "disk":
 			return ch, fault.New(s.name, fault.Invalid, "it takes only one value")
-		case f.Set(s.name, pair[1]) != nil: // only switches check their value here
-			return ch, fault.New(s.name, fault.Invalid, "%q: true or false", pair[1])
+		case f.Set(s.name, text) != nil: // only switches check their value here
+			return ch, badSwitch(s.name, text)
 		}
 		if ch.Set[s.name], err = absolute(s.name, f.Lookup(s.name).Value.String(), f); err != nil {
 			return ch, err
 		}
 	}
-	return ch, nil
-}
-
-// splitAssignments turns NAME=VALUE, the spelling of layouts and quotas, into two words. Values may contain "=".
-func splitAssignments(args []string) (pairs []string) {
-	for _, arg := range args {
-		if len(pairs)%2 == 0 {
-			pairs = append(pairs, strings.SplitN(arg, "=", 2)...)
-		} else {
-			pairs = append(pairs, arg)
-		}
-	}
-	return pairs
+	return ch, cmp.Or(ambiguousPair(people.User, ch.Set["map-user"]), ambiguousPair(people.Group, ch.Set["map-group"]))
 }
 
 // SettingInWords says how a setting understands a valid text: "6m" is "6 minutes". Texts without a unit stay.
 func SettingInWords(name, text string) string {
-	size, _ := ParseSize(text)
-	switch {
-	case slices.Contains([]string{"cut-off-after", "rebalance-after", "repair-after", "repair-after-stop"}, name):
-		return clock.InWords(text)
-	case size == 0:
-	case name == "cache", name == "capacity":
-		return SizeInWords(text)
-	case name == "copy-later", name == "repair-rate":
-		return SizeInWords(text) + " per second"
+	s, _ := settingNamed(name)
+	switch text = s.respell(text); {
+	case text == "0" && s.zero != "":
+		return "0 (" + s.zero + ")"
+	case s.kind.inWords != nil && s.kind.valid(text):
+		return s.kind.inWords(text)
 	}
 	return text
 }
@@ -161,7 +149,7 @@ func (in *Sources) mayChange(name string, ch Change) error {
 		return Hint(fault.New(name, fault.Invalid, "the other peers need a fixed port"), "name one, such as :9001")
 	}
 	c := Config{Data: in.data}
-	if err := s.set(&c, text); err != nil {
+	if err := s.set(&c, s.respell(text)); err != nil {
 		if strings.HasPrefix(fault.Text(err), name+": ") {
 			return err
 		}
@@ -177,7 +165,7 @@ func (in *Sources) mayChange(name string, ch Change) error {
 func statement(name, text string) string {
 	var value any = text
 	if s, _ := settingNamed(name); s.flag {
-		value, _ = strconv.ParseBool(text) // mayChange has checked both
+		value, _ = ParseSwitch(text) // mayChange has checked both
 	} else if name == "disk" {
 		value = strings.Split(text, "\n")
 	}

@@ -62,7 +62,7 @@ func ReadSources(data string, f *pflag.FlagSet, env Env) (_ *Sources, err error)
 		}
 		if given {
 			in.givenBy[s.name] = by
-			if in.given[s.name], err = absolute(s.name, text, f); err != nil {
+			if in.given[s.name], err = absolute(s.name, s.respell(text), f); err != nil {
 				return nil, fault.Wrap(by, err)
 			}
 		}

@@ -10,12 +10,12 @@ import (
 const copyLaterMin = 64 << 10
 
 func setCopyLater(c *Config, s string) (err error) {
-	size := strings.TrimSuffix(strings.TrimSpace(s), "/s")
-	if strings.EqualFold(size, "off") {
-		size = "0"
+	if IsOff(s) {
+		s = "0"
 	}
-	c.CopyLater, err = ParseSize(size)
-	if bits := strings.HasSuffix(size, "b"); bits || err != nil || c.CopyLater != 0 && c.CopyLater < copyLaterMin {
+	c.CopyLater, err = ParseRate(s)
+	maybeBits := strings.HasSuffix(strings.TrimSpace(s), "b")
+	if maybeBits || err != nil || c.CopyLater != 0 && c.CopyLater < copyLaterMin {
 		return fault.New("rate", fault.Invalid, "%q: write off, or 64K or more bytes per second; 1M suits 10 Mbit/s", s)
 	}
 	return nil

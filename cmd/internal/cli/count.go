@@ -2,11 +2,7 @@ package cli
 
 import (
 	"regexp"
-	"slices"
 	"strings"
-
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 )
 
 var (
@@ -47,23 +43,3 @@ func JoinNumbers(divided []string) (parts []string) {
 	}
 	return parts
 }
-
-// idFlags lists the flags whose number names something. There "12,345" is more likely a list.
-var idFlags = []string{"pid", "parent", "lease", "token"}
-
-// acceptGroups lets the counts in the flags of c, and of all commands below it, have separators of thousands.
-func acceptGroups(c *cobra.Command) {
-	c.Flags().VisitAll(func(f *pflag.Flag) {
-		whole := slices.Contains([]string{"int", "int64", "uint", "uint64"}, f.Value.Type())
-		if whole && !slices.Contains(idFlags, f.Name) {
-			f.Value = countValue{f.Value}
-		}
-	})
-	for _, sub := range c.Commands() {
-		acceptGroups(sub)
-	}
-}
-
-type countValue struct{ pflag.Value }
-
-func (v countValue) Set(text string) error { return v.Value.Set(Ungrouped(text)) }

@@ -6,6 +6,14 @@ import (
 	"github.com/spf13/pflag"
 )
 
+// Hook returns the command or address in a value of on-event. Only "off" means none, because "false" is a command.
+func Hook(text string) string {
+	if word(text) == "off" {
+		return ""
+	}
+	return text
+}
+
 // HookSettings returns Data, Name and OnEvent for a start that has failed. Unlike Resolve, it skips the sources that it
 // cannot read. It looks into the data directory only if readData is set.
 func HookSettings(data string, readData bool, f *pflag.FlagSet, env Env) Config {
@@ -32,5 +40,5 @@ func HookSettings(data string, readData bool, f *pflag.FlagSet, env Env) Config 
 		}
 		return old[name]
 	}
-	return Config{Data: data, Name: value("name"), OnEvent: value("on-event")}
+	return Config{Data: data, Name: value("name"), OnEvent: Hook(value("on-event"))}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"regexp"
 	"runtime"
 	"strings"
 
@@ -10,7 +11,7 @@ import (
 
 // mapSetting returns --map-user or --map-group.
 func mapSetting(k people.Kind) setting {
-	return setting{name: k.Setting(), list: true,
+	return setting{name: k.Setting(), list: true, kind: textOrOff,
 		usage: "HERE=DRIVE: give a " + string(k) + " of this machine another number on the drive, as in ann=1000; " +
 			"may be repeated",
 		set: func(c *Config, s string) error {
@@ -21,6 +22,27 @@ func mapSetting(k people.Kind) setting {
 			}
 			return err
 		}}
+}
+
+// numberAsAlias matches a pair such as ann=1000:1002.
+var numberAsAlias = regexp.MustCompile(`([^,\s=]+)=(\d+):([^,\s]+)`)
+
+// ambiguousPair returns an error if a map has a pair that looks like the UID:GID of chown. people.Parse reads it as
+// ALIAS:NUMBER, which gives the account's files to somebody else. A peer that has such a map must still start.
+func ambiguousPair(k people.Kind, text string) error {
+	m := numberAsAlias.FindStringSubmatch(text)
+	if m == nil {
+		return nil
+	}
+	pair, here, first, second := m[0], m[1], m[2], m[3]
+	err := fault.New(k.Setting(), fault.Invalid,
+		"%s looks like user %s with group %s, but means %s %[3]s of the drive, whose name elsewhere is %[2]q",
+		pair, first, second, k)
+	if k == people.Group {
+		return Hint(err, "write only the group's number: map-group %s=%s", here, second)
+	}
+	return Hint(err, "for a user and a group write map-user %s=%s map-group GROUP=%s; "+
+		"for user %[3]s write map-user %[1]s=%[3]s", here, first, second)
 }
 
 func (c *Config) mapOf(k people.Kind) *string {

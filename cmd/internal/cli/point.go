@@ -4,13 +4,34 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"dfs/fs/mount"
 	"dfs/net/fault"
 )
 
-const otherMount = "choose another --mount, such as ~/dfs"
+// FreeMount returns a mount point to advise: ~/dfs, or another one if that is in use, as by a clone of the source.
+func FreeMount(taken ...string) string {
+	mounts, _ := Mounts() // without the list, an empty drive looks free
+	for _, m := range mounts {
+		taken = append(taken, m.Point)
+	}
+	for _, name := range []string{"~/dfs", "~/drive", "~/dfs-drive", "~/dfs-drive-2"} {
+		path, err := expandHome(name)
+		if err != nil {
+			break
+		}
+		path = RealMount(path)
+		if slices.ContainsFunc(taken, func(t string) bool { return t == path || within(path, t) }) {
+			continue
+		}
+		if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) || mount.Check(path) == nil {
+			return name
+		}
+	}
+	return "NEW-DIRECTORY"
+}
 
 // CheckMount refuses mount points that would hide the peer's data or the user's files, with fault.Conflict or NotEmpty.
 // member says that a peer already lives in data. Both paths are absolute, and point is as Resolve returns it.
@@ -24,13 +45,14 @@ func CheckMount(data, point string, member bool) error {
 	}
 	const op = "mount point"
 	data = RealMount(data)
+	refuse := func(err error) error { return Hint(err, "choose another --mount, such as %s", FreeMount(data, point)) }
 	switch {
 	case point == filepath.Dir(point):
-		return Hint(fault.New(op, fault.Conflict, "%s is the root of the file system", point), otherMount)
+		return refuse(fault.New(op, fault.Conflict, "%s is the root of the file system", point))
 	case point == data:
-		return Hint(fault.New(op, fault.Conflict, "%s is the data directory", point), otherMount)
+		return refuse(fault.New(op, fault.Conflict, "%s is the data directory", point))
 	case within(point, data):
-		return Hint(fault.New(op, fault.Conflict, "the drive would hide the data directory, %s", data), otherMount)
+		return refuse(fault.New(op, fault.Conflict, "the drive would hide the data directory, %s", data))
 	}
 	full := mount.Check(point)
 	if !errors.Is(full, fault.NotEmpty) {
@@ -43,13 +65,13 @@ func CheckMount(data, point string, member bool) error {
 	home, err := os.UserHomeDir()
 	switch {
 	case within(data, point):
-		return Hint(fault.New(op, fault.Conflict, "%s lies in the data directory", point), otherMount)
+		return refuse(fault.New(op, fault.Conflict, "%s lies in the data directory", point))
 	case err == nil && point == RealMount(home):
-		return Hint(fault.New(op, fault.Conflict, "%s is the home directory", point), otherMount)
-	case used:
+		return refuse(fault.New(op, fault.Conflict, "%s is the home directory", point))
+	case used, full == nil:
 		return nil
 	}
-	return Hint(full, otherMount)
+	return refuse(full)
 }
 
 // within reports whether path lies below dir.

@@ -35,6 +35,7 @@ func TestCheckMount(t *testing.T) {
 		{filepath.Join(home, "letters"), false, "has files in it"},
 		{filepath.Join(home, "letters"), true, "has files in it"},
 		{filepath.Join(home, "dfs"), true, ""}, // the daemon says how to save the files
+		{filepath.Join(home, "dfs"), false, "has files in it"},
 		{filepath.Join(home, "new"), false, ""},
 		{"", false, ""},
 	} {
@@ -43,7 +44,7 @@ func TestCheckMount(t *testing.T) {
 		}
 		err := CheckMount(data, c.point, c.member)
 		if (err == nil) != (c.says == "") || err != nil && (!strings.Contains(err.Error(), c.says) ||
-			fault.NextStep(err) != otherMount || ExitCode(err) != Conflict) {
+			fault.NextStep(err) != "choose another --mount, such as ~/drive" || ExitCode(err) != Conflict) {
 			t.Errorf("%s, member %v: %v, next: %s", c.point, c.member, err, fault.NextStep(err))
 		}
 	}

@@ -10,6 +10,8 @@ import (
 var (
 	onWords  = []string{"on", "yes", "true"}
 	offWords = []string{"off", "no", "false", "none"}
+
+	noLimitWords = append([]string{"unlimited", "no limit"}, offWords...)
 )
 
 // word returns a keyword as the parsers compare it.
@@ -19,6 +21,9 @@ func word(text string) string { return strings.ToLower(strings.TrimSpace(text)) 
 // may mean "no limit" as well as "keep nothing".
 func IsOff(text string) bool { return slices.Contains(offWords, word(text)) }
 
+// IsNoLimit reports whether a text removes a limit: it is "unlimited", "no limit", or a word of IsOff.
+func IsNoLimit(text string) bool { return slices.Contains(noLimitWords, word(text)) }
+
 // ParseSwitch reads yes, on, true, y, t or 1, and no, off, false, none, n, f or 0. The error is fault.Invalid.
 func ParseSwitch(text string) (bool, error) {
 	switch w := word(text); {
@@ -27,5 +32,9 @@ func ParseSwitch(text string) (bool, error) {
 	case IsOff(w), w == "n", w == "f", w == "0":
 		return false, nil
 	}
-	return false, fault.New("switch", fault.Invalid, "%q: write yes or no, on or off, true or false", text)
+	return false, badSwitch("switch", text)
+}
+
+func badSwitch(op, text string) error {
+	return fault.New(op, fault.Invalid, "%q: write yes or no, on or off, true or false", text)
 }

@@ -14,6 +14,8 @@ const copies = n => (n > 1 ? `each file on ${n} of them` : 'one copy of each fil
 
 export const byName = peers => peers.toSorted((a, b) => a.name.localeCompare(b.name, undefined, { numeric: true }))
 const gone = p => ['dead', 'lost'].includes(p.state)
+export const stateText = p => (p.state === 'dead' ? 'away' : p.state)
+// stateOf chooses the colour: the cluster does not miss a machine that neither stores nor votes.
 const stateOf = p => (p.no_store && !p.voter && p.state === 'dead' ? 'away' : p.state)
 
 // away says what happens to the copies of a machine that is not there.
@@ -39,7 +41,7 @@ export const machine = (p, leader, ...more) =>
       'div',
       { class: 'row apart' },
       h('b', null, h('i', { class: 'dot ' + stateOf(p) }), h('a', { href: '#/machines/' + p.id }, p.name)),
-      h('span', { class: 'faint small' }, stateOf(p), role(p, leader))
+      h('span', { class: 'faint small' }, stateText(p), role(p, leader))
     ),
     !p.no_store && bar(p.stored_bytes, p.capacity_bytes),
     h(

@@ -1,7 +1,7 @@
 import { h, bytes, count, table, dash } from './dom.js'
 import { act, line, repeat, run, said, same, shell } from './ask.js'
 import { disksOf } from './disks.js'
-import { byName, machine } from './home.js'
+import { byName, machine, stateText } from './home.js'
 
 let chosen = ''
 let about // the answer of peer info for the chosen machine
@@ -44,8 +44,8 @@ const facts = p =>
       ['version', p.version || unheard],
       ['format level', p.format_level || '-'],
       ['zone', dash(p.zone)],
-      ['state', p.state + (p.trouble ? ': ' + p.trouble : '')],
-      ['vote', p.leader ? 'leader' : p.voter ? 'voter' : 'learner'],
+      ['state', stateText(p) + (p.trouble ? ': ' + p.trouble : '')],
+      ['vote', p.leader ? 'leader' : p.voter ? 'voter' : 'non-voter'],
       ['role', p.role || 'admin'],
       ['stored', `${bytes(p.held_bytes)} in ${count(p.held_extents ?? 0, 'piece')}`],
       ['only there', p.only_bytes ? bytes(p.only_bytes) : 'nothing'],

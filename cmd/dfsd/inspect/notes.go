@@ -1,0 +1,33 @@
+package inspect
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/text/unicode/norm"
+
+	"dfs/net/cluster"
+)
+
+func joinNotes(notes ...string) string {
+	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
+}
+
+// similarZones warns of zones that differ only in case, spaces, hyphens or the encoding of accents. Placement takes
+// them for two places.
+func similarZones(v cluster.View) string {
+	var notes []string
+	first, separators := map[string]cluster.Peer{}, strings.NewReplacer("-", " ", "_", " ")
+	for _, p := range v.Peers {
+		key := strings.Join(strings.Fields(separators.Replace(strings.ToLower(norm.NFC.String(p.Zone)))), "")
+		if other, ok := first[key]; !ok {
+			first[key] = p
+		} else if other.Zone != p.Zone {
+			notes = append(notes, fmt.Sprintf("the zones %q of %s and %q of %s count as two places; "+
+				"if they are one, give both the same name: dfsd config set zone NAME",
+				other.Zone, other.Name, p.Zone, p.Name))
+		}
+	}
+	return joinNotes(notes...)
+}

@@ -1,0 +1,23 @@
+package inspect
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/net/cluster"
+)
+
+func TestSimilarZones(t *testing.T) {
+	for zones, want := range map[string]int{
+		"Cellar,attic,cellar": 1, "cellar,cellar\r": 1, "living room,Living-Room": 1, "B\u00fcro,Bu\u0308ro": 1,
+		"a,A,b,B": 2, "cellar,cellar,,": 0, "room1,room2": 0,
+	} {
+		var v cluster.View
+		for zone := range strings.SplitSeq(zones, ",") {
+			v.Peers = append(v.Peers, cluster.Peer{Member: cluster.Member{Zone: zone}})
+		}
+		if got := similarZones(v); strings.Count(got, "count as two") != want {
+			t.Errorf("%q: %q", zones, got)
+		}
+	}
+}

@@ -1,0 +1,177 @@
+// Package clitest gives every spelling of a kind of value to every flag and setting of that kind. It finds them in the
+// tree of commands, so a new one is covered at once.
+package clitest
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+)
+
+// spellings has texts of one meaning in each row, with "|" between them. Different rows have different meanings.
+var spellings = map[string][]string{
+	"switch":      {"true|yes|on|1|Y|TRUE| On\r", "false|no|off|none|0|n|Off|None"},
+	"count":       {"12000|12,000|12'000"},
+	"size":        {"200000000000|200GB|200 GB|200 gb|0.2TB|200,000,000,000", "1536M|1.5G|1.5 GiB|1.5g\r"},
+	"rate":        {"50000000|50MB|50MB/s|50 MB/s|50 MBps|50MB/sec|400Mbit/s|400 Mbps|0.4Gbit", "2M|2MiB/s|2 M/s"},
+	"duration":    {"90m|1h30m|1.5h|90 min|90 Minutes|1 hour 30 min", "336h|14d|2 weeks|2W"},
+	"retention":   {"336h|14d|2 weeks|2W"},
+	"time of day": {"23|23:00|11pm|11:00 PM", "03:00|3|3am|3 a.m."},
+	"hours":       {"23-5|11pm-5am|23:00–05:00|11 PM to 5 AM|11pm - 5", "2-5|2-5am"},
+	"off":         {"off|none|no|false|OFF|None"},
+	"no limit":    {"off|none|no|false|Unlimited"},
+}
+
+// refused has texts that could mean two things.
+var refused = map[string][]string{
+	"switch":    {"perhaps"},
+	"size":      {"1,500 GB", "1.5"},
+	"rate":      {"50Mb/s", "50MB/h"},
+	"duration":  {"5", "6M"},
+	"retention": {"none", "no", "false", "never", "forever", "unlimited"},
+	"hours":     {"1-5pm"},
+}
+
+// parsers has the parsers that commands apply to their flags.
+var parsers = map[string]func(string) (any, error){
+	"size":        func(s string) (any, error) { return cli.ParseSize(s) },
+	"rate":        func(s string) (any, error) { return cli.ParseRate(s) },
+	"duration":    func(s string) (any, error) { return cli.ParseDuration(s) },
+	"retention":   func(s string) (any, error) { return cli.ParseDuration(s) },
+	"time of day": func(s string) (any, error) { return cli.ParseTimeOfDay(s) },
+	"hours":       func(s string) (any, error) { return clock.ParseHours(s) },
+}
+
+// hasUnit matches the default and the help of a flag that needs a kind.
+var hasUnit = regexp.MustCompile(`(^|such as )\d+([smhdKMGT]|:00)\b|how long|this time|\sbytes\s`)
+
+// check gives the spellings of a flag's kind to read, which returns their meanings.
+func check(t *testing.T, where string, f *pflag.Flag, read func(text string) (any, error)) {
+	t.Helper()
+	var meanings []any
+	for kind := range strings.SplitSeq(cli.KindOf(f).String(), " or ") {
+		rows := spellings[kind]
+		if kind == "keyword" && f.DefValue != "" {
+			rows = []string{f.DefValue + "|" + strings.ToUpper(f.DefValue) + " "}
+		}
+		for _, row := range rows {
+			texts := strings.Split(row, "|")
+			want, _ := read(texts[0])
+			if slices.Contains(meanings, want) {
+				t.Errorf("%s %s: %q makes no difference", where, f.Name, texts[0])
+			}
+			meanings = append(meanings, want)
+			for _, text := range texts {
+				if got, err := read(text); err != nil || got != want {
+					t.Errorf("%s %s: %q is %v (%v), but %q is %v", where, f.Name, text, got, err, texts[0], want)
+				}
+			}
+		}
+		for _, text := range refused[kind] {
+			if got, err := read(text); err == nil {
+				t.Errorf("%s %s: %q is taken for %v", where, f.Name, text, got)
+			}
+		}
+	}
+}
+
+// Flags tests the flags of all commands of a program. It runs none of them.
+func Flags(t *testing.T, root *cobra.Command) {
+	root.SetOut(io.Discard)
+	root.SetArgs([]string{"--version"})
+	cli.Main(t.Context(), root, io.Discard) // it completes the commands
+	for todo := []*cobra.Command{root}; len(todo) > 0; todo = append(todo[1:], todo[0].Commands()...) {
+		if c := todo[0]; c.IsAvailableCommand() && !strings.Contains(c.CommandPath(), "completion") {
+			c.LocalFlags().VisitAll(func(f *pflag.Flag) { checkFlag(t, c, f) })
+		}
+	}
+}
+
+func checkFlag(t *testing.T, c *cobra.Command, f *pflag.Flag) {
+	kind, _, _ := strings.Cut(cli.KindOf(f).String(), " or ")
+	switch typ := f.Value.Type(); {
+	case f.Name == "help", f.Name == "version", typ == "strings": // cobra's own, and settings that add up
+		return
+	case kind == "" && (typ == "bool" || typ == "duration"),
+		kind == "" && typ == "string" && hasUnit.MatchString(f.DefValue+" "+f.Usage):
+		t.Errorf("%s --%s has no kind: define it with cli.Kind.Flag", c.CommandPath(), f.Name)
+	}
+	path := strings.Fields(c.CommandPath())[1:]
+	check(t, c.CommandPath(), f, func(text string) (any, error) {
+		args := []string{"--" + f.Name + "=" + text}
+		if words := strings.Fields(text); len(words) == 2 {
+			args = append([]string{"--" + f.Name}, words...)
+		}
+		err := c.ParseFlags(cli.JoinUnits(c.Root(), slices.Concat(path, args))[len(path):])
+		if plain := f.Value.String(); err == nil && parsers[kind] != nil && plain != "" && plain != "off" {
+			return parsers[kind](plain)
+		}
+		return f.Value.String(), err
+	})
+}
+
+// Settings tests all settings of a peer: as flags, as variables, in dfsd.toml, and with `dfsd config set`.
+func Settings(t *testing.T) {
+	for _, name := range []string{"HOME", "XDG_CONFIG_HOME", "APPDATA"} {
+		t.Setenv(name, t.TempDir())
+	}
+	for where, give := range sources {
+		newPeer("").flags.VisitAll(func(f *pflag.Flag) {
+			data := t.TempDir()
+			check(t, where, f, func(text string) (any, error) {
+				p := newPeer(data)
+				if err := give(p, f.Name, text); err != nil {
+					return nil, err
+				}
+				c, _, err := cli.Resolve(data, p.flags, p.lookup)
+				return c, err
+			})
+		})
+	}
+}
+
+var sources = map[string]func(p peer, name, text string) error{
+	"flag": func(p peer, name, text string) error { return p.flags.Set(name, text) },
+	"variable": func(p peer, name, text string) error {
+		p.env["DFS_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_"))] = text
+		return nil
+	},
+	"dfsd.toml": peer.write,
+	"config set": func(p peer, name, text string) error {
+		ch, err := cli.ParseChange(slices.Concat([]string{name}, strings.Fields(text), []string{"zone", "attic"}))
+		if err != nil {
+			return err
+		}
+		return p.write(name, ch.Set[name])
+	},
+}
+
+// peer has the sources of settings.
+type peer struct {
+	data  string
+	flags *pflag.FlagSet
+	env   map[string]string
+}
+
+func newPeer(data string) peer {
+	p := peer{data, pflag.NewFlagSet("up", pflag.ContinueOnError), map[string]string{}}
+	cli.Flags(p.flags)
+	return p
+}
+
+func (p peer) lookup(name string) (string, bool) { return p.env[name], p.env[name] != "" }
+
+func (p peer) write(name, text string) error {
+	return os.WriteFile(filepath.Join(p.data, "dfsd.toml"), fmt.Appendf(nil, "%s = %q\n", name, text), 0o600)
+}
