@@ -296,7 +296,8 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	}
 	settings.Snapshot, settings.Empty = sum.Snapshot, sum.empty
 	r.record = record{Snapshot: sum.Snapshot, Files: sum.Files, Bytes: sum.Bytes, Resumed: r.Resume}
-	if r.record.Settings, err = tool.saveSettings(ctx, settings, r.status.Cluster.Name, r.result.ID, began); err != nil {
+	r.record.Settings, err = tool.saveSettings(ctx, settings, r.status.Cluster.Name, r.result.ID, began)
+	if err != nil {
 		return err
 	}
 	if err := r.checkIfDue(ctx, tool); err != nil {
