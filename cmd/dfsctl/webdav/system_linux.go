@@ -4,12 +4,12 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/internal/cli"
+	"dfs/fs/drafts"
 	"dfs/fs/meta"
 )
 
@@ -58,54 +58,24 @@ func exclude(f *os.File) error {
 	return err
 }
 
-// checkRoom fails if so many bytes will not fit into a new file. They would push files out of the trash in vain.
-func checkRoom(f *os.File, bytes int64) error {
-	if bytes < 1<<20 {
-		return nil // not worth a request
-	}
-	if available, _, err := spaceOf(f); err != nil || bytes <= int64(available) {
-		return nil // the writes report errors
-	}
-	// Unlike statfs, this knows of the latest removals.
-	err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, bytes)
-	if err == unix.EDQUOT || err == unix.ENOSPC || err == unix.EFBIG {
-		return err
-	}
-	return nil
-}
-
 func spaceOf(dir *os.File) (available, used uint64, err error) {
 	var st unix.Statfs_t
 	err = unix.Fstatfs(int(dir.Fd()), &st)
 	return st.Bavail * uint64(st.Frsize), (st.Blocks - st.Bfree) * uint64(st.Frsize), err
 }
 
-// attribute returns the bytes that a call like getxattr(2) gets, or none if there is no such attribute.
-func attribute(get func([]byte) (int, error)) ([]byte, error) {
-	value := make([]byte, 512)
-	n, err := get(value)
-	if err == unix.ERANGE {
-		value = make([]byte, propertiesMax)
-		n, err = get(value)
-	}
-	if err == unix.ENODATA || err == unix.EOPNOTSUPP {
-		return nil, nil
-	}
-	return value[:max(n, 0)], err
-}
-
 func propertiesOf(f *os.File) ([]byte, error) {
-	return attribute(func(b []byte) (int, error) { return unix.Fgetxattr(int(f.Fd()), propertiesAttr, b) })
+	return drafts.Attribute(func(b []byte) (int, error) { return unix.Fgetxattr(int(f.Fd()), propertiesAttr, b) })
 }
 
 // propertiesAt is propertiesOf without the cost of opening the file. It does not follow a link.
 func propertiesAt(dir *os.File, base string) ([]byte, error) {
-	return attribute(func(b []byte) (int, error) { return unix.Lgetxattr(pathOf(dir)+"/"+base, propertiesAttr, b) })
+	return drafts.Attribute(func(b []byte) (int, error) { return unix.Lgetxattr(pathOf(dir)+"/"+base, propertiesAttr, b) })
 }
 
 // identityOf returns meta.IdentityXattr, or "" if the drive has no identities yet.
 func identityOf(f *os.File) (string, error) {
-	id, err := attribute(func(b []byte) (int, error) { return unix.Fgetxattr(int(f.Fd()), meta.IdentityXattr, b) })
+	id, err := drafts.Attribute(func(b []byte) (int, error) { return unix.Fgetxattr(int(f.Fd()), meta.IdentityXattr, b) })
 	return string(id), err
 }
 
@@ -113,36 +83,6 @@ func setProperties(f *os.File, text []byte) error {
 	return unix.Fsetxattr(int(f.Fd()), propertiesAttr, text, 0)
 }
 
-const accessACL = "system.posix_acl_access"
+func checkRoom(f *os.File, bytes int64) error { return drafts.CheckRoom(f, bytes) }
 
-// inherit gives a new file the users' attributes, the ACL and the mode of the one that it replaces, and its owner and
-// group as far as this user may.
-func inherit(f, old *os.File, info fs.FileInfo) error {
-	fd, oldFD := int(f.Fd()), int(old.Fd())
-	names, err := attribute(func(b []byte) (int, error) { return unix.Flistxattr(oldFD, b) })
-	if err != nil {
-		return err
-	}
-	if !strings.Contains(string(names), accessACL) { // the folder may have given the new file one
-		if err := unix.Fremovexattr(fd, accessACL); err != nil && err != unix.ENODATA && err != unix.EOPNOTSUPP {
-			return err
-		}
-	}
-	for name := range strings.SplitSeq(string(names), "\x00") {
-		if !strings.HasPrefix(name, "user.") && name != accessACL {
-			continue
-		}
-		value, err := attribute(func(b []byte) (int, error) { return unix.Fgetxattr(oldFD, name, b) })
-		if err == nil {
-			err = unix.Fsetxattr(fd, name, value, 0)
-		}
-		if err != nil && !os.IsPermission(err) {
-			return err
-		}
-	}
-	st, perm := info.Sys().(*syscall.Stat_t), info.Mode().Perm()
-	if f.Chown(int(st.Uid), int(st.Gid)) != nil && f.Chown(-1, int(st.Gid)) != nil {
-		perm &= 0o707 | perm<<3 // the new group gets no more than everybody
-	}
-	return f.Chmod(perm)
-}
+func inherit(f, old *os.File, info fs.FileInfo) error { return drafts.Inherit(f, old, info) }

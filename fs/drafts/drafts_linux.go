@@ -1,0 +1,78 @@
+package drafts
+
+import (
+	"io/fs"
+	"os"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	accessACL    = "system.posix_acl_access"
+	attributeMax = 64 << 10
+)
+
+// CheckRoom fails if so many bytes will not fit into a new file. They would push files out of the trash in vain.
+func CheckRoom(f *os.File, bytes int64) error {
+	if bytes < 1<<20 {
+		return nil // not worth a request
+	}
+	var st unix.Statfs_t
+	if unix.Fstatfs(int(f.Fd()), &st) != nil || uint64(bytes) <= st.Bavail*uint64(st.Frsize) {
+		return nil // the writes report errors
+	}
+	// Unlike statfs, this knows of the latest removals.
+	err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, bytes)
+	if err == unix.EDQUOT || err == unix.ENOSPC || err == unix.EFBIG {
+		return err
+	}
+	return nil
+}
+
+// Attribute returns the bytes that a call like getxattr(2) gets, or none if there is no such attribute.
+func Attribute(get func([]byte) (int, error)) ([]byte, error) {
+	value := make([]byte, 512)
+	n, err := get(value)
+	if err == unix.ERANGE {
+		value = make([]byte, attributeMax)
+		n, err = get(value)
+	}
+	if err == unix.ENODATA || err == unix.EOPNOTSUPP {
+		return nil, nil
+	}
+	return value[:max(n, 0)], err
+}
+
+// Inherit gives a new file the users' attributes, the ACL and the mode of the one that it replaces, and its owner and
+// group as far as this user may.
+func Inherit(f, old *os.File, info fs.FileInfo) error {
+	fd, oldFD := int(f.Fd()), int(old.Fd())
+	names, err := Attribute(func(b []byte) (int, error) { return unix.Flistxattr(oldFD, b) })
+	if err != nil {
+		return err
+	}
+	if !strings.Contains(string(names), accessACL) { // the folder may have given the new file one
+		if err := unix.Fremovexattr(fd, accessACL); err != nil && err != unix.ENODATA && err != unix.EOPNOTSUPP {
+			return err
+		}
+	}
+	for name := range strings.SplitSeq(string(names), "\x00") {
+		if !strings.HasPrefix(name, "user.") && name != accessACL {
+			continue
+		}
+		value, err := Attribute(func(b []byte) (int, error) { return unix.Fgetxattr(oldFD, name, b) })
+		if err == nil {
+			err = unix.Fsetxattr(fd, name, value, 0)
+		}
+		if err != nil && !os.IsPermission(err) {
+			return err
+		}
+	}
+	st, perm := info.Sys().(*syscall.Stat_t), info.Mode().Perm()
+	if f.Chown(int(st.Uid), int(st.Gid)) != nil && f.Chown(-1, int(st.Gid)) != nil {
+		perm &= 0o707 | perm<<3 // the new group gets no more than everybody
+	}
+	return f.Chmod(perm)
+}
