@@ -1,0 +1,213 @@
+package synced
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"io"
+
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// The file of the base is a row of records. Each begins with its length, the checksum of the length, and the checksum
+// of the rest. A save appends one record.
+
+const (
+	baseFormat = 1
+	headBytes  = 12
+	textMax    = 1 << 20
+)
+
+var (
+	errDamaged   = errors.New("the base is damaged")
+	errNewerBase = fault.Advise(errors.New("a newer version of dfs has synced this folder"), "update dfs")
+)
+
+// baseFile describes the file from which a base can be loaded.
+type baseFile struct {
+	ino     uint64
+	size    int64
+	changes int
+	torn    bool // its end is unknown, so nothing can be appended
+}
+
+type record struct {
+	serial  uint64
+	era     string
+	changes []change
+}
+
+func (r *record) fields(f *wire.Fields) {
+	wire.Uints(f, &r.serial)
+	wire.String(f, &r.era, textMax)
+	wire.List(f, &r.changes, 1<<20, func(c *change) {
+		wire.String(f, &c.path, textMax)
+		wire.String(f, &c.from, textMax)
+		wire.Byte(f, &c.phase)
+		wire.Byte(f, &c.target)
+		if c.phase > abandoned || c.target > drive {
+			f.Fail(errDamaged)
+		}
+		wire.Fixed(f, c.hash[:])
+		for s := range c.info {
+			i, perm := &c.info[s], uint32(c.info[s].Perm)
+			wire.Byte(f, &i.Kind)
+			wire.Uints(f, &i.Ino)
+			wire.Ints(f, &i.Size, &i.Mtime, &i.Ctime)
+			wire.Uint32s(f, &perm)
+			wire.Bools(f, &i.Foreign)
+			i.Perm = uint16(perm)
+		}
+	})
+}
+
+func (r record) encode() []byte {
+	return seal(wire.AppendFields(append(make([]byte, headBytes), baseFormat), r.fields))
+}
+
+// seal fills in the head of a record.
+func seal(b []byte) []byte {
+	binary.BigEndian.PutUint32(b, uint32(len(b)-headBytes))
+	binary.BigEndian.PutUint32(b[4:], crc32.ChecksumIEEE(b[:4]))
+	binary.BigEndian.PutUint32(b[8:], crc32.ChecksumIEEE(b[headBytes:]))
+	return b
+}
+
+// bodyLength returns the length in the head with which b begins, or 0 if it has no sound head.
+func bodyLength(b []byte) int64 {
+	if len(b) < headBytes || binary.BigEndian.Uint32(b[4:]) != crc32.ChecksumIEEE(b[:4]) {
+		return 0
+	}
+	return int64(binary.BigEndian.Uint32(b))
+}
+
+func beginsWithRecord(b []byte) bool {
+	n := bodyLength(b)
+	return n > 0 && headBytes+n <= int64(len(b)) &&
+		binary.BigEndian.Uint32(b[8:]) == crc32.ChecksumIEEE(b[headBytes:headBytes+n])
+}
+
+func (b *base) applyRecord(r record) {
+	b.serial, b.era = r.serial, r.era
+	b.file.changes += len(r.changes) + 1
+	for _, c := range r.changes {
+		b.apply(c)
+	}
+}
+
+// readBase returns errDamaged only for bytes that it could read.
+func readBase(file io.Reader) (*base, error) {
+	b, in := newBase([2]Info{}, ""), bufio.NewReader(file)
+	var next bytes.Buffer
+	for {
+		_, err := io.CopyN(&next, in, headBytes)
+		if err == nil {
+			_, err = io.CopyN(&next, in, bodyLength(next.Bytes()))
+		}
+		if err != nil && err != io.EOF {
+			return nil, err
+		}
+		if !beginsWithRecord(next.Bytes()) {
+			break
+		}
+		var r record
+		if body := next.Bytes()[headBytes:]; body[0] != baseFormat {
+			return nil, errNewerBase
+		} else if wire.ReadFields(body[1:], r.fields) != nil {
+			return nil, errDamaged
+		}
+		b.applyRecord(r)
+		b.file.size += int64(next.Len())
+		next.Reset()
+	}
+	if _, err := next.ReadFrom(in); err != nil {
+		return nil, err
+	}
+	b.file.torn = next.Len() > 0
+	for rest := next.Bytes(); len(rest) > 0; rest = rest[1:] {
+		if beginsWithRecord(rest) { // so the bad record was not the last one
+			return nil, errDamaged
+		}
+	}
+	if b.top.kind() != Dir {
+		return nil, errDamaged
+	}
+	return b, nil
+}
+
+// append makes changes durable, and then applies them.
+func (b *base) append(t Tree, serial uint64, changes []change) error {
+	if b.file.torn || b.file.changes > 3*b.nodes+4*batchFiles {
+		if err := b.rewrite(t); err != nil && b.file.torn { // a full disk may still have room for one record
+			return err
+		}
+	}
+	r := record{serial, b.era, changes}
+	data := r.encode()
+	b.file.torn = true
+	if err := t.WriteAt(basePath, data, b.file.size); err != nil {
+		return err
+	}
+	if err := syncAll(t, basePath); err != nil {
+		return err
+	}
+	b.file.torn = false
+	b.file.size += int64(len(data))
+	b.applyRecord(r)
+	return nil
+}
+
+// rewrite replaces the file by one without history.
+func (b *base) rewrite(t Tree) error {
+	const draft = basePath + ".new"
+	if err := unlessAbsent(t.Unlink(draft)); err != nil {
+		return err
+	}
+	info, err := b.writeTo(t, draft)
+	if err != nil {
+		t.Unlink(draft) // or else the next try does
+		return err
+	}
+	b.file.torn = true
+	if err := t.Rename(draft, basePath, Replace); err != nil {
+		return err
+	}
+	if err := syncAll(t, StateDir); err != nil {
+		return err
+	}
+	b.file = baseFile{ino: info.Ino, size: info.Size, changes: b.nodes}
+	return nil
+}
+
+func (b *base) writeTo(t Tree, name string) (Info, error) {
+	err := t.Create(name, Info{Kind: File, Perm: 0o600}, "", bytes.NewReader(nil))
+	r, size := record{serial: b.serial, era: b.era}, int64(0)
+	flush := func() {
+		if err == nil {
+			data := r.encode()
+			err = t.WriteAt(name, data, size)
+			size += int64(len(data))
+		}
+		r.changes = r.changes[:0]
+	}
+	b.top.walk(".", func(path string, n *node) {
+		if r.changes = append(r.changes, change{path: path, entry: n.entry}); len(r.changes) == batchFiles {
+			flush()
+		}
+	})
+	for _, c := range b.intents {
+		r.changes = append(r.changes, c)
+	}
+	if flush(); err == nil {
+		err = syncAll(t, name)
+	}
+	if err != nil {
+		return Info{}, err
+	}
+	return t.Stat(name)
+}
+
+func syncAll(t Tree, paths ...string) error { return errors.Join(t.Sync(paths)...) }

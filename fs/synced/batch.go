@@ -1,0 +1,188 @@
+package synced
+
+import (
+	"cmp"
+	"context"
+	"slices"
+)
+
+// The steps of a batch share their syncs, their questions for writers, and their records in the base. A batch that is
+// interrupted is copied again, so batches shrink while the link keeps failing.
+const (
+	batchFiles    = 1024
+	batchBytesMax = 256 << 20
+	batchBytesMin = 1 << 20
+)
+
+func (r *round) execute(p *plan) error {
+	var total Amount
+	for _, steps := range p {
+		for _, s := range steps {
+			total.add(s.amount())
+		}
+	}
+	r.count(&r.counts.Total, total)
+	// Documents do not wait for the videos of the same round.
+	slices.SortStableFunc(p[copying], func(a, b step) int {
+		return cmp.Compare(a.amount().Bytes/(16*largeBytes), b.amount().Bytes/(16*largeBytes))
+	})
+	for st, steps := range p {
+		for len(steps) > 0 {
+			b := r.newBatch(stage(st), steps)
+			clear(steps[:len(b.jobs)])
+			steps = steps[len(b.jobs):]
+			if err := b.finish(b.run()); err != nil {
+				r.batchBytes = max(r.batchBytes/4, batchBytesMin)
+				return err
+			}
+			r.batchBytes = min(r.batchBytes+b.bytes, batchBytesMax)
+		}
+	}
+	return nil
+}
+
+type batch struct {
+	*round
+	stage stage
+	jobs  []*job
+	bytes int64
+}
+
+// newBatch takes as many of the first steps as fit, and at least one.
+func (r *round) newBatch(st stage, steps []step) *batch {
+	b := &batch{round: r, stage: st}
+	for _, s := range steps[:min(len(steps), batchFiles)] {
+		if len(b.jobs) > 0 && b.bytes+s.amount().Bytes > r.batchBytes {
+			break
+		}
+		b.jobs, b.bytes = append(b.jobs, newJob(r, s)), b.bytes+s.amount().Bytes
+	}
+	return b
+}
+
+// run fails only if the round cannot go on. A job that fails drops out, and leaves its intent to round.settle.
+func (b *batch) run() error {
+	b.each((*job).prepare)
+	b.ask((*job).syncBefore, Tree.Sync)
+	if err := b.record((*job).intent); err != nil {
+		return err
+	}
+	b.ask((*job).findWriters, Tree.Writers)
+	b.checkRepositories()
+	b.each((*job).apply)
+	b.lookAtDisplaced()
+	b.ask((*job).syncAfter, Tree.Sync)
+	return b.record((*job).result)
+}
+
+// live yields the jobs that have not failed.
+func (b *batch) live(yield func(*job) bool) {
+	for _, j := range b.jobs {
+		if j.err == nil && !yield(j) {
+			return
+		}
+	}
+}
+
+func (b *batch) each(work func(*job) error) {
+	b.noteFailures()
+	workers, ordered := b.o.Workers, b.stage == makingDirs || b.stage == removingDirs
+	if ordered {
+		workers = 1
+	}
+	InParallel(workers, len(b.jobs), func(i int) {
+		j := b.jobs[i]
+		if j.err = cmp.Or(j.err, context.Cause(b.ctx), j.obstacle()); j.err == nil {
+			j.err = b.noticed(work(j))
+		}
+		if ordered {
+			j.noteFailure()
+		}
+	})
+}
+
+func (b *batch) noteFailures() {
+	for _, j := range b.jobs {
+		j.noteFailure()
+	}
+}
+
+func (b *batch) ask(gather func(*job, *questions), call func(Tree, []string) []error) {
+	var q questions
+	for j := range b.live {
+		gather(j, &q)
+	}
+	q.ask(b.round, call)
+}
+
+func (b *batch) record(changeOf func(*job) (c *change, newSerial bool)) error {
+	if err := context.Cause(b.ctx); err != nil {
+		return err
+	}
+	var changes []change
+	newSerial := false
+	for j := range b.live {
+		if c, needs := changeOf(j); c != nil {
+			changes, newSerial = append(changes, *c), newSerial || needs
+		}
+	}
+	return b.save(changes, newSerial)
+}
+
+// checkRepositories stops the jobs in repositories that have changed. Further objects can do no harm.
+func (b *batch) checkRepositories() {
+	results := map[*repository]error{}
+	for j := range b.live {
+		if j.repo == nil || b.stage < copying {
+			continue
+		}
+		if _, known := results[j.repo]; !known {
+			results[j.repo] = b.checkRepository(j.repo)
+		}
+		j.err = results[j.repo]
+	}
+}
+
+// lookAtDisplaced finds the files that a program has reached between their last check and their displacement.
+func (b *batch) lookAtDisplaced() {
+	var displaced []*leftover
+	for j := range b.live {
+		if j.staged != nil {
+			displaced = append(displaced, j.staged)
+		}
+	}
+	b.examine(displaced)
+	for j := range b.live {
+		if j.staged != nil {
+			j.err = j.putBackIfNeeded()
+		}
+	}
+}
+
+// finish clears up after run, notes the stuck files, and returns the error of the round.
+func (b *batch) finish(err error) error {
+	b.noteFailures()
+	var leftovers []*leftover
+	for _, j := range b.jobs {
+		if j.draft != "" {
+			leftovers = append(leftovers, &leftover{side: j.target, path: j.draft})
+		}
+		if j.staged != nil {
+			leftovers = append(leftovers, j.staged)
+		}
+		j.err = cmp.Or(j.err, err)
+		switch {
+		case j.err == nil:
+			j.followUp()
+		case j.op == move && patienceOfFile(j.err) == failurePatience:
+			b.unmovable[j.change.from] = true
+			j.followUp()
+		case j.op == move:
+			b.stuck[j.path], b.stuck[j.change.from] = j.err, j.err
+		case !j.it.parent.within((*item).isHeld): // or else the directory is listed, and tried again as a whole
+			b.stuck[j.path] = j.err
+		}
+	}
+	b.clearAway(leftovers)
+	return cmp.Or(context.Cause(b.ctx), err)
+}

@@ -1,0 +1,116 @@
+package synced
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"path"
+	"slices"
+
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// leftover is a draft or a staged file of this pair. One that a crash has left is treated like any other.
+type leftover struct {
+	side  side
+	path  string
+	known Info  // a state in which it is known to have nothing new
+	err   error // nil if it has nothing new; ErrWriter or errChanged if it needs a name; or else that is unknown
+}
+
+func (l *leftover) needsName() bool {
+	return errors.Is(l.err, ErrWriter) || errors.Is(l.err, errChanged)
+}
+
+// examine asks for the writers of staged files, and compares them only then. In the other order, a program could write
+// and close in between.
+func (r *round) examine(list []*leftover) {
+	var q questions
+	var staged []*leftover
+	for _, l := range list {
+		l.err = context.Cause(r.ctx)
+		if _, tags := parseStaged(l.path); tags == nil || l.err != nil {
+			continue
+		}
+		staged = append(staged, l)
+		if info, err := r.trees[l.side].Stat(l.path); err != nil {
+			l.err = r.noticed(on(l.side, err))
+		} else if info.Kind == File {
+			q.add(l.side, l.path, &l.err)
+		}
+	}
+	q.ask(r, Tree.Writers)
+	InParallel(r.o.Workers, len(staged), func(i int) {
+		if l := staged[i]; l.err == nil {
+			l.err = on(l.side, r.compare(l))
+		}
+	})
+}
+
+func (r *round) compare(l *leftover) error {
+	now, err := r.trees[l.side].Stat(l.path)
+	if err != nil || now.sameButRenamed(l.known) {
+		return err
+	}
+	if !now.hasBytes() {
+		return errChanged
+	}
+	of, tags := parseStaged(l.path)
+	hash, err := r.hashFile(l.side, l.path, of)
+	if err != nil {
+		return err
+	}
+	if !slices.Contains(tags, hash.tag()) {
+		return errChanged
+	}
+	l.known = now
+	return nil
+}
+
+// clearAway removes leftovers, or makes them conflict copies. Those that it cannot judge stay, and are stuck.
+func (r *round) clearAway(list []*leftover) {
+	for list := range slices.Chunk(list, batchFiles) {
+		r.examine(list)
+		InParallel(r.o.Workers, len(list), func(i int) { list[i].err = r.noticed(unlessAbsent(r.dispose(list[i]))) })
+		for _, l := range list {
+			if l.err != nil {
+				r.stuck[l.path] = on(l.side, l.err)
+			}
+		}
+	}
+}
+
+func (r *round) dispose(l *leftover) error {
+	switch of, tags := parseStaged(l.path); {
+	case r.ctx.Err() != nil:
+		return context.Cause(r.ctx)
+	case l.needsName():
+		return r.makeConflictCopy(l.side, l.path, of)
+	case l.err != nil:
+		return l.err
+	case l.side == local && tags != nil:
+		return r.keepOld(l, of)
+	}
+	return r.trees[l.side].Unlink(l.path) // the drive has its trash
+}
+
+// makeConflictCopy renames a file to the first name for a conflict copy of "of" that is free on both sides.
+func (r *round) makeConflictCopy(s side, file, of string) error {
+	_, _, err := meta.CreateConflictCopy(meta.Create{Name: path.Base(of)}, func(op meta.Op) (meta.Result, error) {
+		name := join(path.Dir(of), op.(meta.Create).Name)
+		other, err := r.stat(s.other(), name)
+		if _, intended := r.base.intents[name]; other.Kind != Absent || r.base.find(name) != nothing || intended {
+			return meta.Result{}, fault.Exist
+		}
+		if err == nil {
+			err = r.trees[s].Rename(file, name, NoReplace)
+		}
+		if errors.Is(err, fs.ErrExist) {
+			return meta.Result{}, fault.Exist
+		}
+		r.revisit(name) // a rename that reports an error may have happened
+		return meta.Result{}, err
+	})
+	return on(s, err)
+}

@@ -1,0 +1,244 @@
+package folder
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/synced"
+)
+
+// syncsAtOnce lets many fsyncs share one commit of a disk's journal, or of the drive's log.
+const syncsAtOnce = 64
+
+// tree has the calls that are the same on both sides.
+type tree struct {
+	ctx        context.Context
+	root       int
+	dev        uint64
+	uid        uint32
+	joinsGroup bool  // new files get the group of their directory
+	reserve    int64 // bytes that WriteAt allocates ahead, so that the base can grow on a full disk
+}
+
+func openTree(ctx context.Context, dir string) (*tree, error) {
+	t := &tree{ctx: ctx, uid: uint32(os.Geteuid())}
+	err := again(func() (err error) {
+		t.root, err = unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+		return err
+	})
+	if err != nil {
+		return nil, failed("open", dir, err)
+	}
+	var st unix.Stat_t
+	if err := again(func() error { return unix.Fstat(t.root, &st) }); err != nil {
+		t.Close()
+		return nil, failed("stat", dir, err)
+	}
+	t.dev = uint64(st.Dev)
+	return t, nil
+}
+
+func (t *tree) Close() error { return unix.Close(t.root) }
+
+// again repeats a call that a signal has interrupted. That must do no harm if the first call took effect.
+func again(call func() error) error {
+	for {
+		if err := call(); err != unix.EINTR {
+			return err
+		}
+	}
+}
+
+func failed(op, name string, err error) error {
+	if _, bare := err.(unix.Errno); bare {
+		return &fs.PathError{Op: op, Path: name, Err: err}
+	}
+	return err
+}
+
+// open takes a symbolic link on the way for an absent name.
+func (t *tree) open(name string, flags int) (fd int, err error) {
+	if err := context.Cause(t.ctx); err != nil {
+		return -1, err
+	}
+	how := unix.OpenHow{Flags: uint64(flags | unix.O_CLOEXEC),
+		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_XDEV}
+	if flags&unix.O_PATH == 0 {
+		how.Flags |= unix.O_LARGEFILE
+	}
+	err = again(func() (err error) {
+		fd, err = unix.Openat2(t.root, name, &how)
+		return err
+	})
+	if err == unix.ELOOP || err == unix.ENOTDIR {
+		err = unix.ENOENT
+	}
+	return fd, failed("open", name, err)
+}
+
+func (t *tree) with(op, name string, flags int, use func(fd int) error) error {
+	fd, err := t.open(name, flags)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	return failed(op, name, use(fd))
+}
+
+// withFile is like with, and reports an error of the close. It does not wait for the writer of a pipe.
+func (t *tree) withFile(name string, flags int, use func(*os.File) error) error {
+	fd, err := t.open(name, flags|unix.O_NONBLOCK)
+	if err != nil {
+		return err
+	}
+	unix.SetNonblock(fd, false) // or else Go would offer the file to epoll, which asks the daemon
+	return useFile(fd, name, use)
+}
+
+func useFile(fd int, name string, use func(*os.File) error) error {
+	f := os.NewFile(uintptr(fd), name)
+	if err := use(f); err != nil {
+		f.Close()
+		return err
+	}
+	return f.Close()
+}
+
+// at calls use with the directory of a path, and its last name.
+func (t *tree) at(op, name string, use func(dir int, base string) error) error {
+	return t.with(op, path.Dir(name), unix.O_PATH|unix.O_DIRECTORY, func(dir int) error {
+		return failed(op, name, use(dir, path.Base(name)))
+	})
+}
+
+func (t *tree) Stat(name string) (info synced.Info, err error) {
+	err = t.at("stat", name, func(dir int, base string) (err error) {
+		info, err = t.statAt(dir, base)
+		return err
+	})
+	return info, err
+}
+
+func (t *tree) statAt(dir int, base string) (synced.Info, error) {
+	var st unix.Statx_t
+	if err := again(func() error {
+		return unix.Statx(dir, base, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT, unix.STATX_BASIC_STATS, &st)
+	}); err != nil {
+		return synced.Info{Kind: synced.Unknown}, err
+	}
+	info := synced.Info{Ino: st.Ino, Size: int64(st.Size), Perm: st.Mode & 0o777, Foreign: t.uid != 0 && st.Uid != t.uid,
+		Mtime: st.Mtime.Sec*1e9 + int64(st.Mtime.Nsec), Ctime: st.Ctime.Sec*1e9 + int64(st.Ctime.Nsec)}
+	switch format := st.Mode & unix.S_IFMT; {
+	case base != "." && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0,
+		format == unix.S_IFDIR && unix.Mkdev(st.Dev_major, st.Dev_minor) != t.dev:
+		info.Kind = synced.Mount
+	case format == unix.S_IFDIR:
+		info.Kind = synced.Dir
+	case format == unix.S_IFREG:
+		info.Kind = synced.File
+	case format == unix.S_IFLNK:
+		info.Kind = synced.Symlink
+	default:
+		info.Kind = synced.Special
+	}
+	return info, nil
+}
+
+func (t *tree) List(dir string) (entries map[string]synced.Info, err error) {
+	entries = map[string]synced.Info{}
+	err = t.withFile(dir, unix.O_RDONLY|unix.O_DIRECTORY, func(f *os.File) error {
+		for t.ctx.Err() == nil {
+			names, err := f.Readdirnames(64) // the kernel caches the drive's names only briefly
+			if err != nil {
+				return err
+			}
+			for _, name := range names {
+				entries[name], _ = t.statAt(int(f.Fd()), name) // the caller gets the error from Stat
+			}
+		}
+		return t.ctx.Err()
+	})
+	if err != io.EOF {
+		return nil, err
+	}
+	return entries, nil
+}
+
+func (t *tree) Read(name string, use func(io.Reader) error) error {
+	opened := false
+	err := t.withFile(name, unix.O_RDONLY, func(f *os.File) error {
+		opened = true
+		return use(f)
+	})
+	if opened || !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return t.at("readlink", name, func(dir int, base string) error {
+		target := make([]byte, unix.PathMax)
+		n, err := unix.Readlinkat(dir, base, target)
+		if err != nil {
+			return err
+		}
+		return use(strings.NewReader(string(target[:n])))
+	})
+}
+
+func (t *tree) WriteAt(name string, data []byte, off int64) error {
+	return t.withFile(name, unix.O_WRONLY, func(f *os.File) error {
+		if t.reserve > 0 {
+			unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, off, t.reserve) // the write reports a lack of room
+		}
+		_, err := f.WriteAt(data, off)
+		return err
+	})
+}
+
+func (t *tree) SetAttrs(name string, perm uint16, mtime int64) error {
+	err := t.withFile(name, unix.O_RDONLY, func(f *os.File) error {
+		info, err := f.Stat()
+		if err != nil || !info.Mode().IsRegular() || info.Mode().Perm() == fs.FileMode(perm) {
+			return err
+		}
+		return f.Chmod(fs.FileMode(perm))
+	})
+	if err != nil {
+		return err
+	}
+	return t.at("set the time of", name, func(dir int, base string) error { return setMtime(dir, base, mtime) })
+}
+
+func setMtime(dir int, base string, mtime int64) error {
+	times := []unix.Timespec{{Nsec: unix.UTIME_OMIT}, unix.NsecToTimespec(mtime)}
+	return again(func() error { return unix.UtimesNanoAt(dir, base, times, unix.AT_SYMLINK_NOFOLLOW) })
+}
+
+func (t *tree) Sync(paths []string) []error {
+	errs := make([]error, len(paths))
+	synced.InParallel(syncsAtOnce, len(paths), func(i int) {
+		errs[i] = t.withFile(paths[i], unix.O_RDONLY, (*os.File).Sync)
+	})
+	return errs
+}
+
+func (t *tree) Rename(from, to string, how synced.Renaming) error {
+	return t.at("rename", from, func(fromDir int, from string) error {
+		return t.at("rename to", to, func(toDir int, to string) error {
+			return unix.Renameat2(fromDir, from, toDir, to, uint(how))
+		})
+	})
+}
+
+func (t *tree) Unlink(name string) error {
+	return t.at("remove", name, func(dir int, base string) error { return unix.Unlinkat(dir, base, 0) })
+}
+
+func (t *tree) Rmdir(name string) error {
+	return t.at("remove", name, func(dir int, base string) error { return unix.Unlinkat(dir, base, unix.AT_REMOVEDIR) })
+}

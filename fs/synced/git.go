@@ -1,0 +1,144 @@
+package synced
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+const (
+	gitDir   = ".git"
+	gitHead  = "HEAD"
+	gitIndex = "index"
+)
+
+// gitObject matches loose objects and packs, also those of submodules and of LFS.
+var gitObject = regexp.MustCompile(`(^|/)objects/([0-9a-f]{2}/|pack/pack-)`)
+
+func isGitDir(kindOf func(name string) Kind) bool {
+	return kindOf(gitHead) == File && kindOf("objects") == Dir && kindOf("refs") == Dir
+}
+
+func (n *node) isGitDir() bool { return isGitDir(func(name string) Kind { return n.kid(name).kind() }) }
+
+func (l listing) isGitDir(s side) bool {
+	return isGitDir(func(name string) Kind { return l[s][name].Kind })
+}
+
+func gitLocked(lock string) error { return fmt.Errorf("%w (%s)", errGitLocked, lock) }
+
+// repository is a git directory with differences.
+type repository struct {
+	git    *item
+	failed bool // a step in the git directory has failed, so the later ones must wait
+	// It has a new pack. Then the removal of most of its files is the work of "git gc", and no accident.
+	repacked bool
+}
+
+// gitDirOf returns the git directory of a work tree or a bare repository, if it has differences.
+func gitDirOf(it *item) *item {
+	if it.git && it.name != gitDir {
+		return it
+	}
+	if git := it.kid(gitDir); git != nil && git.git {
+		return git
+	}
+	return nil
+}
+
+// holdRepositories holds each work tree whose git directory is in use, or is not known completely.
+func holdRepositories(top *item) {
+	for it := range top.all() {
+		if git := gitDirOf(it); git != nil && it.held == nil {
+			for part := range git.all() {
+				if part.blocked() {
+					it.held = part.held
+					break
+				}
+			}
+		}
+	}
+}
+
+// judgeRepositories decides on the repositories that both sides have changed.
+func (p *planner) judgeRepositories(top *item) error {
+	for it := range top.all() {
+		git := gitDirOf(it)
+		if git == nil || it.held != nil || !git.hasOwnFiles(local) || !git.hasOwnFiles(drive) {
+			continue
+		}
+		lacks := func(it *item) bool { return it.now[local].Kind == Absent || it.now[drive].Kind == Absent }
+		switch {
+		case lacks(it): // the changed repository stays, and all of it
+			p.decided[it] = step{op: forget}
+		case lacks(git):
+			p.decided[git] = step{op: forget}
+		case it == top:
+			return &Pause{RepositoryConflict, "both sides have changed the git repository at the top of the folder",
+				"move the local .git out of the folder; the drive's takes its place, and git fetch gets your " +
+					"commits from the moved one"}
+		default:
+			p.decided[it] = step{op: setAside}
+		}
+	}
+	return nil
+}
+
+// hasOwnFiles reports whether a side has changed a file below the item in a way that the other side has not.
+func (it *item) hasOwnFiles(s side) bool {
+	return it.has(func(it *item) bool { return it.held == nil && it.hasBytes() && it.changed(s) && !it.equal() })
+}
+
+// gitStage returns the stage for a copy or a removal in a git directory. No reference may ever lack its objects, and
+// git finds a pack by its index.
+func gitStage(op op, path string) stage {
+	object := gitObject.MatchString(path)
+	index := object && strings.HasSuffix(path, ".idx")
+	switch {
+	case op == remove && index:
+		return removingPackIndexes
+	case op == remove && object:
+		return removingObjects
+	case op == remove:
+		return removing
+	case index:
+		return copyingPackIndexes
+	case object:
+		return copyingObjects
+	}
+	return copying
+}
+
+// checkRepository fails if git has worked on either side since the scan.
+func (r *round) checkRepository(repo *repository) (err error) {
+	path := repo.git.path()
+	again := &item{name: repo.git.name, base: r.base.find(path)}
+	for _, s := range sides {
+		if again.now[s], err = r.stat(s, path); err != nil {
+			return err
+		}
+	}
+	if err := r.scanner(r.base).scanDir(again, path, nil); err != nil {
+		return err
+	}
+	return foreseen(again, repo.git)
+}
+
+// foreseen fails unless an earlier scan has found all the files that a later one finds.
+func foreseen(later, earlier *item) error {
+	if earlier == nil {
+		earlier = &item{}
+	}
+	if later.blocked() {
+		return later.held
+	}
+	if later.hasBytes() && !(later.now[local].same(earlier.now[local]) && later.now[drive].same(earlier.now[drive])) {
+		return errChanged
+	}
+	for _, kid := range later.kids {
+		if err := foreseen(kid, earlier.kid(kid.name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

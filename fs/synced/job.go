@@ -1,0 +1,303 @@
+package synced
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"io/fs"
+	"strings"
+)
+
+// Many small files at once hide the round trips. Many large ones would only make a hard disk seek.
+const (
+	largeBytes  = 1 << 20
+	largeAtOnce = 4
+)
+
+// job is a step that is being run. Its methods follow in the order in which batch.run calls them.
+type job struct {
+	step
+	r        *round
+	path     string
+	change   change // of the base, if the job succeeds
+	draft    string // while that name may exist
+	staged   *leftover
+	database bool
+	err      error
+}
+
+func newJob(r *round, s step) *job {
+	j := &job{step: s, r: r, path: s.it.path()}
+	c := change{path: j.path, target: s.target}
+	switch s.op {
+	case agree, copyFile:
+		c.entry = entry{s.it.now, s.it.hash(s.source())}
+	case makeDir:
+		c.info[s.source()], c.info[s.target] = s.it.now[s.source()], Info{Kind: Dir}
+	case setAttrs:
+		c.entry = entry{s.it.now, s.it.hash(s.source())}
+		c.info[s.target] = s.it.wantedAttrs(s.target)
+		c.info[s.target].Ctime = 0 // a write at the same moment would leave no other trace
+	case move:
+		c.from, c.entry = s.from.path(), s.from.base.entry
+	}
+	j.change = c
+	return j
+}
+
+func (j *job) tree() Tree { return j.r.trees[j.target] }
+
+// obstacle fails if a step on which this one depends has failed.
+func (j *job) obstacle() error {
+	if j.it.parent.within((*item).isHeld) || j.it.inGit && j.repo.failed {
+		return errTurn
+	}
+	return nil
+}
+
+func (j *job) noteFailure() {
+	if j.err == nil {
+		return
+	}
+	j.it.held = j.err
+	if j.it.inGit && j.op != removeDir {
+		j.repo.failed = true
+	}
+}
+
+// prepare writes the draft of a copy.
+func (j *job) prepare() error {
+	source := j.it.now[j.source()]
+	if j.op == forget || j.op == setAside {
+		return j.check() // their intents take effect at once
+	}
+	if j.op != copyFile {
+		return nil
+	}
+	if source.Size >= largeBytes {
+		j.r.large <- struct{}{}
+		defer func() { <-j.r.large }()
+	}
+	if err := j.r.expect(j.source(), j.path, source); err != nil {
+		return err
+	}
+	replaces := ""
+	if j.it.now[j.target].Kind == File && source.Kind == File && !j.it.madePrivate(j.source()) {
+		replaces = j.path
+	}
+	var written error
+	read := j.r.trees[j.source()].Read(j.path, func(in io.Reader) error {
+		h := newHasher(j.r.ctx, j.path, io.LimitReader(in, source.Size+1))
+		h.progress = func(n int) { j.r.count(&j.r.counts.Done, Amount{Bytes: int64(n)}) }
+		j.draft = j.r.draftPath(j.path)
+		written = j.tree().Create(j.draft, source, replaces, h)
+		j.change.hash, j.database = h.digest(), strings.HasPrefix(string(h.head), sqliteMagic)
+		return h.err
+	})
+	if err := cmp.Or(on(j.source(), read), on(j.target, written)); err != nil {
+		return err
+	}
+	draft, err := j.tree().Stat(j.draft)
+	if err == nil && draft.Size != source.Size {
+		return on(j.source(), errChanged)
+	}
+	draft.Ctime = 0
+	j.change.info[j.target] = draft
+	j.r.count(&j.r.counts.Done, Amount{Files: 1})
+	return on(j.target, err)
+}
+
+// syncBefore covers the draft, and the source. If a power cut undid a change that has travelled, the old state would
+// travel after it.
+func (j *job) syncBefore(q *questions) {
+	j.syncOn(j.source(), q, j.it.now[j.source()].Kind == File)
+	if j.op == copyFile && j.it.now[j.source()].Kind == File {
+		q.add(j.target, j.draft, &j.err)
+	} else if j.op == agree {
+		j.syncOn(j.target, q, j.it.now[j.target].Kind == File)
+	}
+}
+
+func (j *job) syncOn(s side, q *questions, withFile bool) {
+	q.add(s, j.it.dirOn(s), &j.err)
+	if j.op == move {
+		q.add(s, j.from.dirOn(s), &j.err)
+	}
+	if withFile {
+		q.add(s, j.path, &j.err)
+	}
+}
+
+func (j *job) intent() (c *change, newSerial bool) {
+	switch j.op {
+	case agree:
+		return nil, false
+	case forget, setAside: // with a base, a name that was set aside would look like a removal
+		return &j.change, false
+	}
+	c = new(j.change)
+	c.phase = intended
+	return c, j.source() == drive
+}
+
+func (j *job) findWriters(q *questions) {
+	for _, s := range sides {
+		if j.it.now[s].Kind == File {
+			q.add(s, j.path, &j.err)
+		}
+		if j.op == move && j.from.now[s].Kind == File {
+			q.add(s, j.change.from, &j.err)
+		}
+	}
+}
+
+// check fails unless both sides are as the scan saw them. The target comes last, right before its change.
+func (j *job) check() error {
+	for _, s := range [...]side{j.source(), j.target} {
+		for _, it := range [...]*item{j.from, j.it} {
+			if it == nil {
+				continue
+			}
+			path := it.path()
+			if j.database || it.now[j.target].Kind == File && !it.inGit {
+				if err := j.r.checkJournals(s, path); err != nil {
+					return err
+				}
+			}
+			if err := j.r.expect(s, path, it.now[s]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// apply changes the target.
+func (j *job) apply() (err error) {
+	if err := j.check(); err != nil {
+		return err
+	}
+	t, want := j.tree(), &j.change.info[j.target]
+	switch j.op {
+	case agree, forget:
+		return nil
+	case setAside:
+		return j.r.makeConflictCopy(local, j.path, j.path)
+	case makeDir:
+		err = t.Create(j.path, j.it.now[j.source()], "", nil)
+	case move:
+		err = t.Rename(j.change.from, j.path, NoReplace)
+	case copyFile:
+		err = j.publish()
+	case setAttrs:
+		err = t.SetAttrs(j.path, want.Perm, want.Mtime)
+	case remove:
+		err = t.Rename(j.path, j.stageName(), NoReplace)
+	case removeDir:
+		err = j.removeDir()
+	}
+	var now Info
+	if err == nil && want.Kind != Absent {
+		now, err = t.Stat(j.path)
+	}
+	if err != nil {
+		return on(j.target, err)
+	}
+	switch {
+	case j.op == makeDir && now.Kind != Dir:
+		return on(j.target, errChanged)
+	case j.op == setAttrs:
+		want.Perm, want.Mtime = now.Perm, now.Mtime // as far as the file system can store them
+	case j.op == makeDir, now.sameButRenamed(*want):
+		*want = now
+	default:
+		return nil // a program has changed the file already, which the next scan finds
+	}
+	j.it.now[j.target] = now
+	return nil
+}
+
+func (j *job) stageName() string {
+	name := j.r.stagedPath(j.path, j.it.hash(j.target), j.change.hash)
+	j.staged = &leftover{side: j.target, path: name, known: j.it.now[j.target]}
+	return name
+}
+
+// publish gives the draft its name.
+func (j *job) publish() error {
+	// The drive shortens a closed file if all its holders lose power before the sync.
+	if draft, err := j.tree().Stat(j.draft); err != nil || draft.Size != j.change.info[j.target].Size {
+		return cmp.Or(err, errChanged)
+	}
+	name := j.path
+	if j.it.now[j.target].Kind != Absent {
+		name = j.stageName()
+	}
+	if err := j.tree().Rename(j.draft, name, NoReplace); err != nil {
+		return err
+	}
+	if j.draft = ""; j.staged == nil {
+		return nil
+	}
+	if err := j.r.expect(j.target, j.path, j.it.now[j.target]); err != nil { // the rename took a round trip
+		return err
+	}
+	return j.tree().Rename(name, j.path, Exchange)
+}
+
+func (j *job) removeDir() error {
+	err := j.tree().Rmdir(j.path)
+	switch {
+	case !errors.Is(err, fs.ErrExist):
+		return err
+	case j.it.now[j.source()].Kind == Absent:
+		return errRemains
+	}
+	return errNotEmpty
+}
+
+// putBackIfNeeded undoes the displacement of a part of a database or a repository that is in use. As a conflict copy
+// it would lose its other parts, and these would join the wrong file.
+func (j *job) putBackIfNeeded() error {
+	reason := j.staged.err
+	if reason != nil && !j.it.inGit && !j.database {
+		if is, _ := j.r.isDatabase(j.target, j.staged.path); !is {
+			reason = nil
+		}
+	}
+	if reason == nil && !j.it.inGit {
+		reason = j.r.checkJournals(j.target, j.path)
+	}
+	if reason == nil {
+		return nil
+	}
+	how := Exchange
+	if j.op == remove {
+		how = NoReplace
+	}
+	j.staged.err = nil
+	return cmp.Or(on(j.target, j.tree().Rename(j.staged.path, j.path, how)), reason)
+}
+
+func (j *job) syncAfter(q *questions) {
+	if j.op != agree && j.op != forget {
+		j.syncOn(j.target, q, j.op == setAttrs)
+	}
+}
+
+func (j *job) result() (c *change, newSerial bool) {
+	if j.op == forget || j.op == setAside {
+		return nil, false
+	}
+	return &j.change, j.target == drive || j.op == agree
+}
+
+// followUp hints the work that the step has left to the next pass.
+func (j *job) followUp() {
+	if j.op == move {
+		j.r.revisit(j.change.from)
+	}
+	if j.op == move || j.change.info != j.it.now {
+		j.r.revisit(j.path)
+	}
+}

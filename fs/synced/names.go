@@ -1,0 +1,145 @@
+package synced
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// StateDir is the directory in the local folder that has the base and the old versions. No name that begins like it
+// travels. The other such names consist of StateDir, a dash, and:
+//
+//	ID                     the marker in the drive's folder
+//	ID NONCE               a draft, which has never had a user's name
+//	ID NONCE TAG TAG.NAME  a staged file, which is about to become NAME, or was NAME. The tags begin the hashes of both
+const StateDir = ".dfs-sync"
+
+const (
+	basePath = StateDir + "/base"
+	oldDir   = StateDir + "/old"
+	tagBytes = 6
+)
+
+var (
+	validID      = regexp.MustCompile(`^[0-9a-f]{8}$`)
+	leftoverName = regexp.MustCompile(`(?s)^\.dfs-sync-[0-9a-f]{16}(?:([0-9a-f]{12})([0-9a-f]{12})\.(.+))?$`)
+	conflictName = regexp.MustCompile(`\.conflict-[0-9]+(\.[^.]*)?$`)
+)
+
+// NewID returns the id for a new pair.
+func NewID() string {
+	var id [4]byte
+	rand.Read(id[:])
+	return hex.EncodeToString(id[:])
+}
+
+func (p *Pair) marker() string { return StateDir + "-" + p.o.ID }
+
+// draftPath returns a new name beside a file.
+func (p *Pair) draftPath(of string) string {
+	return join(path.Dir(of), fmt.Sprintf("%s%08x", p.marker(), p.nonce.Add(1)))
+}
+
+// stagedPath returns a new name beside a file, which tells the two contents that need no conflict copy.
+func (p *Pair) stagedPath(of string, old, next digest) string {
+	return shortened(p.draftPath(of)+old.tag()+next.tag()+".", path.Base(of))
+}
+
+// owns reports whether a name is a draft or a staged file of this pair.
+func (p *Pair) owns(name string) bool {
+	return strings.HasPrefix(name, p.marker()) && leftoverName.MatchString(name)
+}
+
+// parseStaged undoes stagedPath. A draft has no tags.
+func parseStaged(staged string) (of string, tags []string) {
+	m := leftoverName.FindStringSubmatch(path.Base(staged))
+	if m == nil || m[3] == "" {
+		return "", nil
+	}
+	return join(path.Dir(staged), m[3]), m[1:3]
+}
+
+// shortened appends as much of a name to a path as fits into its last element, and keeps the extension.
+func shortened(prefix, name string) string {
+	room := meta.NameMax - len(path.Base(prefix))
+	if len(name) <= room {
+		return prefix + name
+	}
+	ext := path.Ext(name)
+	if len(ext) > room/2 {
+		ext = ""
+	}
+	return prefix + strings.ToValidUTF8(name[:room-len(ext)], "_") + ext
+}
+
+// join is path.Join for clean paths.
+func join(dir, name string) string {
+	if dir == "." {
+		return name
+	}
+	return dir + "/" + name
+}
+
+func outside(clean string) bool { return path.IsAbs(clean) || strings.HasPrefix(clean+"/", "../") }
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+// patterns select the names that are left alone.
+type patterns struct{ names, paths []string }
+
+// editorFiles are the lock and swap files of Vim, Emacs, Kate, GNOME, LibreOffice and Microsoft Office.
+var editorFiles = []string{
+	".*.sw[a-px]", ".#*", "#*#", ".*.kate-swp", ".goutputstream-*", ".~lock.*#", "~$*",
+}
+
+func parsePatterns(list []string) (patterns, error) {
+	ps := patterns{names: slices.Clone(editorFiles)}
+	for _, given := range list {
+		pattern := strings.TrimPrefix(path.Clean(given), "/")
+		_, err := path.Match(pattern, "")
+		if pattern == "" || pattern == "." || outside(pattern) {
+			err = errors.New("it matches nothing in the folder")
+		}
+		switch {
+		case err != nil:
+			return ps, fault.Advise(fmt.Errorf("cannot ignore %q: %w", given, err),
+				"give a name like node_modules or '*.o', or a path in the folder like photos/raw")
+		case strings.Contains(strings.TrimRight(given, "/"), "/"):
+			ps.paths = append(ps.paths, pattern)
+		default:
+			ps.names = append(ps.names, pattern)
+		}
+	}
+	return ps, nil
+}
+
+// match looks only at the path itself, not at its parents.
+func (ps patterns) match(p string) bool {
+	return matchAny(ps.names, path.Base(p)) || matchAny(ps.paths, p)
+}
+
+func matchAny(patterns []string, name string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		is, _ := path.Match(pattern, name)
+		return is
+	})
+}
+
+// cover reports whether a path or one of its parents is left alone. Patterns take nothing out of a git directory.
+func (ps patterns) cover(p string) bool {
+	for ; p != "." && p != "/"; p = path.Dir(p) {
+		if strings.HasPrefix(path.Base(p), StateDir) || !strings.Contains(p, gitDir+"/") && ps.match(p) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,75 @@
+package synced
+
+import "slices"
+
+// findMoves decides on the renames of one side at whose two names the other side has done nothing.
+func (p *planner) findMoves(top *item, unmovable map[string]bool) {
+	type inode struct {
+		side side
+		ino  uint64
+	}
+	gone := map[inode]*item{}
+	p.movable(top, func(it *item, lacking side) {
+		if it.base != nothing {
+			gone[inode{lacking, it.base.info[lacking].Ino}] = it
+		}
+	})
+	var dirs, files []step
+	p.movable(top, func(it *item, target side) {
+		source := target.other()
+		from := gone[inode{source, it.now[source].Ino}]
+		if from == nil || it.base != nothing || !resembles(it, from.base, source) || unmovable[from.path()] {
+			return
+		}
+		if s := (step{op: move, target: target, it: it, from: from}); it.hasBytes() {
+			files = append(files, s)
+		} else {
+			dirs = append(dirs, s)
+		}
+	})
+	for _, s := range append(dirs, files...) {
+		p.considerMove(s)
+	}
+}
+
+// movable visits the items that only one side has. A git directory moves only as a whole.
+func (p *planner) movable(it *item, visit func(it *item, lacking side)) {
+	if p.isDecided(it) {
+		return
+	}
+	for _, s := range sides {
+		if it.now[s].Kind == Absent && it.now[s.other()].Kind != Absent {
+			visit(it, s)
+		}
+	}
+	if it.held == nil && !it.git && !it.hasBytes() {
+		for _, kid := range it.kids {
+			p.movable(kid, visit)
+		}
+	}
+}
+
+// resembles reports whether an item is the file or directory of a node. Numbers of inodes are used again, so they alone
+// prove nothing: a directory must still have one of its files.
+func resembles(it *item, n *node, s side) bool {
+	return n != nothing && it.now[s].sameButRenamed(n.info[s]) &&
+		(n.kind() != Dir || slices.ContainsFunc(it.kids, func(k *item) bool { return resembles(k, n.kid(k.name), s) }))
+}
+
+// considerMove accepts a move, leaves it to a later pass, or drops it. The moves of one pass do not overlap.
+func (p *planner) considerMove(s step) {
+	moves := func(it *item) bool { return p.leaving[it] || p.decided[it].op == move }
+	taken := func(it *item) bool { return moves(it) || it.held == errTurn }
+	switch {
+	case p.leaving[s.from]: // a further hard link
+	case inUse(s.from.held), inUse(s.it.held), s.from.within(taken), s.it.within(taken), s.from.has(moves):
+		for _, end := range []*item{s.from, s.it} {
+			if end.held == nil && !end.within(taken) {
+				end.held = errTurn
+			}
+		}
+	case s.it.has((*item).blocked), s.from.has(func(it *item) bool { return it.held != nil || it.changed(s.target) }):
+	default:
+		p.decided[s.it], p.leaving[s.from] = s, true
+	}
+}

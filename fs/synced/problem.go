@@ -1,0 +1,154 @@
+package synced
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"syscall"
+	"time"
+
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
+)
+
+// The reasons for which a path stays as it is, each with its cure.
+var (
+	errChanged = reason("it is still changing", "it travels once it stays the same for two seconds")
+	errTurn    = reason("it waits for another file of the same rename or repository", "it follows by itself")
+	errJournal = reason("the database has changes in its -wal or -journal file",
+		"close the program that uses it; after a crash, open and close the database once. Do not delete these files")
+	errGitLocked = reason("git is working in the repository",
+		"let git finish; if no git runs, remove the lock file")
+	errInUseBelow = reason("both sides have changed the folder, and a file in it is in use",
+		"close the programs that work in it; then the local folder becomes a conflict copy")
+	errNotEmpty = reason("the other side has removed the folder, but it still has files that do not travel",
+		"look into it with ls -A, and remove it")
+	errRemains = fmt.Errorf("%w", errNotEmpty) // and no file waits for its name
+	errSpecial = reason("sockets, pipes and devices do not travel", "nothing is needed")
+	errMount   = reason("another file system is mounted there", "move its files into the folder if they should travel")
+)
+
+func reason(text, cure string) error { return fault.Advise(errors.New(text), "%s", cure) }
+
+// skipped reports whether a reason leaves no work unsent.
+func skipped(err error) bool {
+	return errors.Is(err, errSpecial) || errors.Is(err, errMount) || errors.Is(err, errRemains)
+}
+
+func inUse(err error) bool {
+	return errors.Is(err, ErrWriter) || errors.Is(err, errJournal) || errors.Is(err, errGitLocked)
+}
+
+// raced reports whether a program has changed a file or a name during a step.
+func raced(err error) bool {
+	return errors.Is(err, errChanged) || absent(err) || errors.Is(err, fs.ErrExist)
+}
+
+// sideError is an error with the side on which it happened.
+type sideError struct {
+	side side
+	err  error
+}
+
+func (e *sideError) Unwrap() error { return e.err }
+
+func (e *sideError) Error() string {
+	cause := e.err
+	if raced(cause) {
+		cause = errChanged
+	} else if withPath, is := errors.AsType[*fs.PathError](cause); is {
+		cause = withPath.Err // the path may be that of a draft
+	}
+	return fmt.Sprintf("%v: %v", e.side, cause)
+}
+
+func on(s side, err error) error {
+	if _, has := err.(*sideError); has || err == nil {
+		return err
+	}
+	return &sideError{s, err}
+}
+
+// cureOf returns "" for an error of unknown cause.
+func cureOf(err error) string {
+	where, _ := errors.AsType[*sideError](err)
+	onDrive := where != nil && where.side == drive
+	switch {
+	case fault.NextStep(err) != "":
+		return fault.NextStep(err)
+	case raced(err):
+		return fault.NextStep(errChanged)
+	case errors.Is(err, ErrWriter) && onDrive:
+		return "close it; dfsctl lsof shows who has it open"
+	case errors.Is(err, ErrWriter):
+		return "close it in that program"
+	case oserr.Is(err, syscall.EDQUOT) && onDrive:
+		return "remove files, or ask for a larger quota; dfsctl quota shows it"
+	case oserr.Is(err, syscall.ENOSPC) && onDrive:
+		return "remove files from the drive, or add a disk"
+	case oserr.Is(err, syscall.ENOSPC, syscall.EDQUOT):
+		return "make room on the disk; the earlier versions in " + oldDir + " may be deleted"
+	case oserr.Is(err, syscall.ENAMETOOLONG):
+		return "give it or its folders shorter names"
+	case oserr.Is(err, syscall.EFBIG):
+		return "split the file, or move it out of the folder"
+	case errors.Is(err, fs.ErrPermission):
+		return "get the right to read and change it and its folder (chmod, chown), or move it out of the folder"
+	}
+	return ""
+}
+
+// The time between two tries doubles up to a limit, the patience.
+const (
+	firstRetry      = 500 * time.Millisecond
+	waitPatience    = time.Minute
+	failurePatience = 10 * time.Minute
+	untilHinted     = 0 // the cure is a change of a name, which an event reports
+)
+
+func patienceOfFile(err error) time.Duration {
+	switch {
+	case errors.Is(err, errSpecial), errors.Is(err, errMount):
+		return untilHinted
+	case errors.Is(err, errJournal), errors.Is(err, errGitLocked), errors.Is(err, errRemains):
+		return scanEvery // likewise, but the event may have come while the round ran
+	case errors.Is(err, ErrWriter), errors.Is(err, errTurn), errors.Is(err, errInUseBelow), raced(err):
+		return waitPatience
+	}
+	return failurePatience
+}
+
+func patienceOfRound(err error) time.Duration {
+	if p, is := errors.AsType[*Pause](err); is && p.Cause != RootMissing && p.Cause != RootReplaced {
+		return scanEvery // it needs a person
+	}
+	return waitPatience
+}
+
+// problem is the reason why a path or a round is stuck.
+type problem struct {
+	err          error
+	since, retry time.Time
+	delay        time.Duration
+}
+
+func (p problem) due(now time.Time) bool { return p.delay != untilHinted && !now.Before(p.retry) }
+
+// repeated returns the problem after a further failure. Tries that hints have caused do not lengthen the delay.
+func (p problem) repeated(err error, now time.Time, patience time.Duration) problem {
+	if p.err == nil {
+		p.since = now
+	}
+	if p.due(now) {
+		p.delay *= 2
+	}
+	p.err, p.delay = err, min(max(p.delay, firstRetry), patience)
+	p.retry = now.Add(p.delay)
+	return p
+}
+
+func (p problem) describe(path string) Stuck {
+	return Stuck{Path: path, Reason: p.err.Error(), Since: p.since, Skipped: skipped(p.err),
+		Cure: cmp.Or(cureOf(p.err), "it is tried again; if it stays, check the disk and dfsctl status")}
+}

@@ -1,0 +1,131 @@
+package synced
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+)
+
+// State sums up a pair in one word.
+type State string
+
+// The states.
+const (
+	Equal   State = "equal"
+	Copying State = "copying" // or looking for changes
+	Offline State = "offline"
+	Waiting State = "waiting" // all is equal but the stuck files
+	Paused  State = "paused"
+)
+
+// Cause is the kind of a pause.
+type Cause string
+
+// The causes.
+const (
+	RootMissing        Cause = "root_missing"
+	RootReplaced       Cause = "root_replaced"
+	WentBack           Cause = "went_back"
+	TooManyRemovals    Cause = "too_many_removals"
+	RepositoryConflict Cause = "repository_conflict"
+)
+
+// Pause is the error of a round that would have had to guess. It is not stored: each round finds it again, until its
+// cause is gone. In the cure, DIR stands for the local folder.
+type Pause struct {
+	Cause        Cause
+	Reason, Cure string
+}
+
+func (p *Pause) Error() string { return p.Reason }
+
+// Amount counts files and their bytes.
+type Amount struct {
+	Files int   `json:"files"`
+	Bytes int64 `json:"bytes"`
+}
+
+func (a *Amount) add(o Amount) { a.Files, a.Bytes = a.Files+o.Files, a.Bytes+o.Bytes }
+
+// Stuck is a path that is left as it is, with all below it.
+type Stuck struct {
+	Path    string    `json:"path"`
+	Reason  string    `json:"reason"`
+	Cure    string    `json:"cure"`
+	Since   time.Time `json:"since"`   // or since the pair is online again
+	Skipped bool      `json:"skipped"` // it is not meant to travel
+}
+
+// Preview is the work of a first round.
+type Preview struct {
+	Upload    Amount   `json:"upload"`
+	Download  Amount   `json:"download"`
+	Equal     int      `json:"equal"`
+	Conflicts []string `json:"conflicts,omitempty"` // whose local side will become a conflict copy
+	Stuck     []Stuck  `json:"stuck,omitempty"`
+}
+
+// Report describes a pair.
+type Report struct {
+	State  State  `json:"state"`
+	Cause  Cause  `json:"cause,omitempty"`  // of a pause
+	Reason string `json:"reason,omitempty"` // why it is offline or paused
+	Cure   string `json:"cure,omitempty"`
+
+	Files int    `json:"files"` // on which both sides agree
+	Done  Amount `json:"done"`  // of the copies of the latest round
+	Total Amount `json:"total"`
+
+	Stuck      []Stuck  `json:"stuck,omitempty"`     // up to 1000, the oldest first, skipped ones last
+	StuckCount int      `json:"stuck_count"`         // without the skipped ones
+	Conflicts  []string `json:"conflicts,omitempty"` // the conflict copies that both sides have
+}
+
+const stuckListed = 1000
+
+func (p *Pair) count(sum *Amount, more Amount) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	sum.add(more)
+}
+
+// Report touches no folder.
+func (p *Pair) Report() Report {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := p.counts
+	r.Stuck, r.Conflicts = slices.Clone(r.Stuck), slices.Clone(r.Conflicts)
+	switch pause, paused := errors.AsType[*Pause](p.failure.err); {
+	case paused:
+		r.State, r.Cause, r.Reason, r.Cure = Paused, pause.Cause, pause.Reason, pause.Cure
+	case p.failure.err != nil:
+		r.State, r.Reason, r.Cure = Offline, p.failure.err.Error(), cureOf(p.failure.err)
+	case p.running || !p.hints.empty():
+		r.State = Copying
+	case r.StuckCount > 0:
+		r.State = Waiting
+	default:
+		r.State = Equal
+	}
+	return r
+}
+
+// listStuck prepares that part of the report, after a change of the problems. The caller holds p.mu.
+func (p *Pair) listStuck() {
+	var unsent, others []string
+	for _, path := range sortedKeys(p.problems) {
+		if skipped(p.problems[path].err) {
+			others = append(others, path)
+		} else {
+			unsent = append(unsent, path)
+		}
+	}
+	slices.SortFunc(unsent, func(a, b string) int {
+		return cmp.Or(p.problems[a].since.Compare(p.problems[b].since), cmp.Compare(a, b))
+	})
+	p.counts.Stuck, p.counts.StuckCount = nil, len(unsent)
+	for _, path := range append(unsent, others...)[:min(len(p.problems), stuckListed)] {
+		p.counts.Stuck = append(p.counts.Stuck, p.problems[path].describe(path))
+	}
+}

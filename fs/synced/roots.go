@@ -1,0 +1,186 @@
+package synced
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strconv"
+	"strings"
+)
+
+// This file ensures that a round works on the same two folders as the last one, and that neither went back in time.
+
+const cureKeep = "dfsctl sync resume DIR --keep unites both sides, and removes nothing"
+
+// withTrees opens both sides for the time of work.
+func (p *Pair) withTrees(ctx context.Context, work func(*round) error) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	r := &round{Pair: p, ctx: ctx, stop: stop, stuck: map[string]error{}, large: make(chan struct{}, largeAtOnce)}
+	for s, open := range [...]Side{p.o.Local, p.o.Drive} {
+		t, err := open(ctx)
+		if absent(err) {
+			return &Pause{RootMissing, fmt.Sprintf("the folder %v is missing", side(s)),
+				"bring it back, or create an empty one; then " + cureKeep}
+		}
+		if err != nil {
+			return err
+		}
+		defer t.Close()
+		r.trees[s] = t
+		if r.roots[s], err = t.Stat("."); err != nil {
+			return err
+		}
+	}
+	return work(r)
+}
+
+func replaced(s side) error {
+	return &Pause{RootReplaced, fmt.Sprintf("the folder %v was replaced or emptied, or its disk is not mounted", s),
+		"bring it back; or else " + cureKeep}
+}
+
+// load reads the base, unless it is in memory and its file is unchanged.
+func (r *round) load() error {
+	t := r.trees[local]
+	info, err := t.Stat(basePath)
+	if absent(err) {
+		return replaced(local)
+	}
+	if b := r.base; err != nil || b != nil && b.file.ino == info.Ino && (b.file.torn || b.file.size == info.Size) {
+		return err
+	}
+	r.base = nil
+	r.revisit(".")
+	if err := syncAll(t, basePath, StateDir); err != nil { // the last process may have died before its sync
+		return err
+	}
+	err = t.Read(basePath, func(in io.Reader) (err error) {
+		if r.base, err = readBase(in); err == nil {
+			r.base.file.ino = info.Ino
+		}
+		return err
+	})
+	if !errors.Is(err, errDamaged) {
+		return err
+	}
+	if _, err := r.readMarker(); err != nil {
+		return err
+	}
+	return r.unite()
+}
+
+func (r *round) checkRoots() error {
+	if r.trees[drive].Era() != r.base.era {
+		return &Pause{WentBack, "the drive was recovered or replaced, and may lack the latest changes", cureKeep}
+	}
+	for _, s := range sides {
+		if !r.roots[s].same(r.base.top.info[s]) {
+			return replaced(s)
+		}
+	}
+	return r.checkSerial()
+}
+
+func (r *round) checkSerial() error {
+	serial, err := r.readMarker()
+	switch {
+	case err != nil || serial == r.base.serial:
+		return err
+	case serial < r.base.serial:
+		return &Pause{WentBack, "the folder on the drive went back to an earlier state", cureKeep}
+	case serial > r.base.serial+1:
+		return &Pause{WentBack, "the folder on this machine went back to an earlier state", cureKeep}
+	}
+	// A save was interrupted. Its number must not be used for a later state of the drive.
+	if err := r.writeMarker(serial); err != nil {
+		return err
+	}
+	return r.base.append(r.trees[local], serial, nil)
+}
+
+// readMarker returns 0 if the marker has no number.
+func (r *round) readMarker() (serial uint64, err error) {
+	head, err := readHead(r.trees[drive], r.marker(), 20)
+	if absent(err) {
+		return 0, replaced(drive)
+	}
+	if n, bad := strconv.ParseUint(head, 10, 63); bad == nil {
+		serial = n
+	}
+	return serial, err
+}
+
+// writeMarker overwrites the number in place. That is atomic on the drive, and leaves nothing in its trash.
+func (r *round) writeMarker(serial uint64) error {
+	if err := r.trees[drive].WriteAt(r.marker(), fmt.Appendf(nil, "%020d\n", serial), 0); err != nil {
+		return err
+	}
+	return syncAll(r.trees[drive], r.marker())
+}
+
+// save advances the base. It needs a new serial number if the changes rely on a state of the drive that is newer than
+// the marker.
+func (r *round) save(changes []change, newSerial bool) error {
+	if len(changes) == 0 {
+		return nil
+	}
+	if !newSerial {
+		return r.base.append(r.trees[local], r.base.serial, changes)
+	}
+	if err := r.checkSerial(); err != nil {
+		return err
+	}
+	if err := r.writeMarker(r.base.serial + 1); err != nil {
+		return err
+	}
+	return r.base.append(r.trees[local], r.base.serial+1, changes)
+}
+
+// unite replaces the base by an empty one.
+func (r *round) unite() error {
+	r.base = nil
+	r.revisit(".")
+	now := r.o.Now()
+	if err := ensure(r.trees[local], StateDir, Info{Kind: Dir, Perm: 0o700}); err != nil {
+		return err
+	}
+	if err := ensure(r.trees[drive], r.marker(), Info{Kind: File, Perm: 0o644, Mtime: now.UnixNano()}); err != nil {
+		return err
+	}
+	serial, err := r.readMarker()
+	if err != nil {
+		return err
+	}
+	// The new number is far from all that a backup of either side may have, and from that of the old base.
+	b := newBase(r.roots, r.trees[drive].Era())
+	b.serial = max(serial+2, uint64(max(now.UnixMicro(), 0)))
+	if err := errors.Join(r.writeMarker(b.serial), syncAll(r.trees[drive], "."), syncAll(r.trees[local], ".")); err != nil {
+		return err
+	}
+	if err := b.rewrite(r.trees[local]); err != nil {
+		return err
+	}
+	r.base = b
+	return nil
+}
+
+// ensure creates an empty file or directory, unless the name exists.
+func ensure(t Tree, path string, as Info) error {
+	if err := t.Create(path, as, "", strings.NewReader("")); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+// readHead returns up to n bytes from the beginning of a file.
+func readHead(t Tree, path string, n int64) (head string, err error) {
+	err = t.Read(path, func(in io.Reader) error {
+		b, err := io.ReadAll(io.LimitReader(in, n))
+		head = string(b)
+		return err
+	})
+	return head, err
+}

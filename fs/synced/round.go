@@ -1,0 +1,281 @@
+package synced
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+)
+
+// round is a pair whose sides are open.
+type round struct {
+	*Pair
+	ctx   context.Context
+	stop  context.CancelCauseFunc
+	trees [2]Tree
+	roots [2]Info
+	large chan struct{} // has a value for each large file that is being copied
+
+	stuck map[string]error // the problems of this pass, by path
+	again atomic.Bool      // this pass leaves work to another one
+}
+
+func (r *round) run() error {
+	if err := r.load(); err != nil {
+		return err
+	}
+	if err := r.checkRoots(); err != nil {
+		return err
+	}
+	defer clear(r.unmovable)
+	for range passesMax {
+		unsettled, err := r.settle()
+		if err != nil {
+			return err
+		}
+		r.again.Store(false)
+		h := r.takeHints()
+		err = r.pass(h, unsettled)
+		if r.endPass(h, err); err != nil || !r.again.Load() {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *round) takeHints() *hints {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := r.hints
+	r.hints = &hints{}
+	return h
+}
+
+// revisit makes another pass look at a path.
+func (r *round) revisit(path string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.hints.add(path)
+	r.again.Store(true)
+}
+
+// pass scans the hinted paths, plans, and runs the steps.
+func (r *round) pass(h *hints, unsettled map[string]error) error {
+	if h.all {
+		if err := r.sweepOld(); err != nil {
+			r.stuck[oldDir] = on(local, err)
+		}
+	}
+	s := r.scanner(r.base)
+	s.unsettled = unsettled
+	top := s.scan(h)
+	scanned := r.o.Now()
+	r.clearAway(s.leftovers)
+	r.holdOpenFiles(top)
+	holdRepositories(top)
+	if top.has(func(it *item) bool { return it.held == nil && !it.untouched() }) {
+		// Each step checks that its file is still as the scan saw it. So the file was quiet for this time.
+		r.o.Sleep(r.ctx, min(quietTime, quietTime-r.o.Now().Sub(scanned)))
+	}
+	plan, err := r.hashAndPlan(top)
+	if err == nil && !r.mayRemove {
+		err = plan.checkRemovals(r.base.files)
+	}
+	if err != nil {
+		return err
+	}
+	r.resume()
+	release(top)
+	return r.execute(plan)
+}
+
+// endPass replaces the problems of the scanned paths. A pass that has failed gives its hints back instead.
+func (r *round) endPass(h *hints, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	defer clear(r.stuck)
+	if err != nil {
+		r.hints.merge(h)
+		for path := range r.stuck {
+			r.hints.add(path)
+		}
+		return
+	}
+	for path := range r.problems {
+		if r.stuck[path] == nil && h.covers(path) {
+			delete(r.problems, path)
+		}
+	}
+	for path, err := range r.stuck {
+		r.problems[path] = r.problems[path].repeated(err, r.o.Now(), patienceOfFile(err))
+	}
+	r.listStuck()
+}
+
+func (r *round) holdOpenFiles(top *item) {
+	for _, s := range sides {
+		var files []*item
+		for it := range top.all() {
+			if it.held == nil && it.now[s].Kind == File {
+				files = append(files, it)
+			}
+		}
+		var q questions
+		for batch := range slices.Chunk(files, batchFiles) {
+			for _, it := range batch {
+				q.add(s, it.path(), &it.held)
+			}
+			q.ask(r, Tree.Writers)
+		}
+	}
+}
+
+// hashAndPlan reads the files whose hashes the plan needs, and notes the held items as stuck.
+func (r *round) hashAndPlan(top *item) (*plan, error) {
+	var files []*item
+	for it := range top.all() {
+		if it.held == nil && (it.needsHash(local) || it.needsHash(drive)) {
+			files = append(files, it)
+		}
+	}
+	InParallel(r.o.Workers, len(files), func(i int) { files[i].held = r.noticed(r.hashItem(files[i])) })
+	if err := context.Cause(r.ctx); err != nil {
+		return nil, err
+	}
+	plan, err := makePlan(top, r.unmovable)
+	for it := range top.all() {
+		if it.held != nil {
+			r.stuck[it.path()] = it.held
+		}
+	}
+	return plan, err
+}
+
+func (r *round) hashItem(it *item) error {
+	it.hashes = new([2]digest)
+	path, err := it.path(), context.Cause(r.ctx)
+	for _, s := range sides {
+		if err == nil && it.needsHash(s) {
+			if it.hashes[s], err = r.hashFile(s, path, path); err == nil {
+				err = r.expect(s, path, it.now[s])
+			}
+		}
+	}
+	return err
+}
+
+// release lets the memory of each item go with its step. Git directories stay for checkRepository.
+func release(it *item) {
+	if !it.git {
+		for _, kid := range it.kids {
+			release(kid)
+		}
+		it.kids = nil
+	}
+}
+
+func (r *round) preview() (v Preview, err error) {
+	plan, err := r.hashAndPlan(r.scanner(newBase(r.roots, "")).scan(nil))
+	if err != nil {
+		return v, err
+	}
+	for _, s := range slices.Concat(plan[:]...) {
+		switch {
+		case s.op == setAside:
+			v.Conflicts = append(v.Conflicts, s.it.path())
+		case s.op == copyFile && s.target == drive:
+			v.Upload.add(s.amount())
+		case s.op == copyFile:
+			v.Download.add(s.amount())
+		case s.it.hasBytes():
+			v.Equal++
+		}
+	}
+	for _, path := range sortedKeys(r.stuck) {
+		v.Stuck = append(v.Stuck, problem{err: r.stuck[path], since: r.o.Now()}.describe(path))
+	}
+	return v, nil
+}
+
+// stat is Tree.Stat, for which an absent name is no error.
+func (r *round) stat(s side, path string) (Info, error) {
+	info, err := r.trees[s].Stat(path)
+	if err != nil {
+		return Info{}, on(s, unlessAbsent(err))
+	}
+	return info, nil
+}
+
+// expect fails unless a path is as it was.
+func (r *round) expect(s side, path string, was Info) error {
+	now, err := r.stat(s, path)
+	if err == nil && !now.same(was) {
+		return on(s, errChanged)
+	}
+	return err
+}
+
+// noticed returns err, and ends the round if the drive has gone offline. Otherwise each further file would wait for
+// its own failure.
+func (r *round) noticed(err error) error {
+	if err != nil && r.ctx.Err() == nil && cureOf(err) == "" {
+		if t, offline := r.o.Drive(r.ctx); offline != nil {
+			r.stop(offline)
+		} else {
+			t.Close()
+		}
+	}
+	return err
+}
+
+// questions gathers paths for one call on each side, and the places for their errors.
+type questions [2]map[string][]*error
+
+func (q *questions) add(s side, path string, result *error) {
+	if q[s] == nil {
+		q[s] = map[string][]*error{}
+	}
+	q[s][path] = append(q[s][path], result)
+}
+
+// ask makes the calls, and empties q. A result keeps its first error.
+func (q *questions) ask(r *round, call func(Tree, []string) []error) {
+	var answers [2][]error
+	paths := [2][]string{sortedKeys(q[local]), sortedKeys(q[drive])}
+	InParallel(r.o.Workers, len(sides), func(s int) {
+		if err := context.Cause(r.ctx); err != nil {
+			answers[s] = slices.Repeat([]error{err}, len(paths[s]))
+		} else if len(paths[s]) > 0 {
+			answers[s] = call(r.trees[s], paths[s])
+		}
+	})
+	var last error
+	for _, s := range sides {
+		for i, path := range paths[s] {
+			for _, result := range q[s][path] {
+				if *result == nil && answers[s][i] != nil {
+					last = on(s, answers[s][i])
+					*result = last
+				}
+			}
+		}
+	}
+	r.noticed(last)
+	*q = questions{}
+}
+
+// InParallel calls work for each number below n, in up to so many goroutines. One worker keeps the order.
+func InParallel(workers, n int, work func(int)) {
+	var next atomic.Int64
+	worker := func() {
+		for i := int(next.Add(1)); i <= n; i = int(next.Add(1)) {
+			work(i - 1)
+		}
+	}
+	var others sync.WaitGroup
+	for range min(workers, n) - 1 {
+		others.Go(worker)
+	}
+	worker()
+	others.Wait()
+}

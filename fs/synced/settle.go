@@ -1,0 +1,88 @@
+package synced
+
+import "path"
+
+// settle finds out which intended changes have happened, after a crash or an error. Otherwise the pair's own copy would
+// look like the work of a second writer. It returns the paths for which it could not tell.
+func (r *round) settle() (unsettled map[string]error, err error) {
+	paths := sortedKeys(r.base.intents) // parents first
+	changes, errs := make([]change, len(paths)), make([]error, len(paths))
+	var q questions
+	for i, name := range paths {
+		c := r.base.intents[name]
+		happened, err := r.happened(&c)
+		if c.phase = abandoned; happened && err == nil {
+			c.phase = agreed
+			err = r.syncChange(c, &q, &errs[i])
+		}
+		changes[i], errs[i] = c, r.noticed(err)
+	}
+	q.ask(r, Tree.Sync)
+	unsettled = map[string]error{}
+	var settled []change
+	anyAgreed := false
+	for i, c := range changes {
+		if errs[i] == nil {
+			errs[i] = unsettled[path.Dir(c.path)]
+		}
+		if errs[i] == nil {
+			settled, anyAgreed = append(settled, c), anyAgreed || c.phase == agreed
+		}
+		for _, name := range c.paths() {
+			if unsettled[name] = errs[i]; errs[i] != nil || c.phase == agreed {
+				r.revisit(name)
+			}
+		}
+	}
+	return unsettled, r.save(settled, anyAgreed)
+}
+
+func (c change) paths() []string {
+	if c.from == "" {
+		return []string{c.path}
+	}
+	return []string{c.path, c.from}
+}
+
+// happened reports whether the target shows an intended change, and completes the change. Only positive evidence
+// counts: a change that is wrongly taken as not done costs at most a conflict copy.
+func (r *round) happened(c *change) (bool, error) {
+	if err := r.ctx.Err(); err != nil {
+		return false, err
+	}
+	want := c.info[c.target]
+	now, err := r.stat(c.target, c.path)
+	switch {
+	case err != nil || now.Kind != want.Kind:
+		return false, err
+	case c.from != "":
+		old, err := r.stat(c.target, c.from)
+		return now.sameButRenamed(want) && old.Ino != now.Ino, err
+	case !now.hasBytes():
+		c.info[c.target] = now
+		return true, nil
+	case c.hash == r.base.find(c.path).hash && !now.sameButRenamed(want): // only attributes were to change
+		return false, nil
+	}
+	hash, err := r.hashFile(c.target, c.path, c.path)
+	return hash == c.hash, err
+}
+
+// syncChange adds the syncs that the interrupted step may have missed.
+func (r *round) syncChange(c change, q *questions, result *error) error {
+	if c.kind() == File {
+		q.add(c.target, c.path, result)
+	}
+	for _, dir := range c.paths() {
+		for found := false; !found && dir != "."; {
+			dir = path.Dir(dir)
+			info, err := r.stat(c.target, dir)
+			if err != nil {
+				return err
+			}
+			found = info.Kind == Dir
+		}
+		q.add(c.target, dir, result)
+	}
+	return nil
+}

@@ -1,0 +1,134 @@
+package synced
+
+import (
+	"context"
+	"errors"
+	"io"
+)
+
+// Side opens one of the two folders for a round. An error that is fs.ErrNotExist means that the folder is missing, and
+// pauses the pair. Any other error means that it is offline.
+type Side func(context.Context) (Tree, error)
+
+// Tree is an open folder. Paths are relative to it, with slashes; the folder itself is ".". No method follows a
+// symbolic link or enters another mount. All may be called concurrently.
+//
+// An error is fs.ErrNotExist only if the name is certainly absent, which includes that a parent is no directory. It is
+// fs.ErrExist if a new name is taken, or a directory is not empty. Other causes are told by syscall.Errno.
+type Tree interface {
+	Reader
+	Writer
+	Namer
+	// Era names the history of the file system: the cluster and its epoch, or "" for a local disk.
+	Era() string
+	Close() error
+}
+
+// Reader is the part of a Tree that changes nothing.
+type Reader interface {
+	Stat(path string) (Info, error)
+	// List returns all entries of a directory, or an error.
+	List(dir string) (map[string]Info, error)
+	// Read calls use with the bytes of a file, or the target of a symbolic link.
+	Read(path string, use func(io.Reader) error) error
+	// Writers answers for each file: nil, ErrWriter, or the reason why that is unknown.
+	Writers(paths []string) []error
+}
+
+// Writer is the part of a Tree that changes files. Only Sync makes a change durable.
+type Writer interface {
+	// Create makes a file, a directory or a symbolic link under a free name. It uses the Kind, Perm and Mtime of as,
+	// and may refuse its Size early. A directory has no content. If replaces is not "", a new file inherits the rights
+	// of that file, except for the executable bit. A failure may leave a part of the file.
+	Create(path string, as Info, replaces string, content io.Reader) error
+	// WriteAt writes into a file that exists.
+	WriteAt(path string, data []byte, off int64) error
+	// SetAttrs sets the permissions and the mtime of a file.
+	SetAttrs(path string, perm uint16, mtime int64) error
+	// Sync is fsync(2) of files and directories, and answers for each.
+	Sync(paths []string) []error
+}
+
+// Namer is the part of a Tree that changes names.
+type Namer interface {
+	Rename(from, to string, how Renaming) error
+	Unlink(path string) error
+	Rmdir(path string) error
+}
+
+// Renaming has the values of the flags of renameat2(2).
+type Renaming uint32
+
+// The ways to treat the target of a rename.
+const (
+	Replace Renaming = iota
+	NoReplace
+	Exchange
+)
+
+// ErrWriter says that a program has a file open for writing.
+var ErrWriter = errors.New("a program has it open for writing")
+
+// Kind is the type of a file.
+type Kind uint8
+
+// The kinds. Their numbers are stored in the base.
+const (
+	Absent Kind = iota
+	File
+	Dir
+	Symlink
+	Special // a socket, a pipe or a device
+	Mount   // the top of another file system
+	Unknown // List could not examine the entry
+)
+
+// Info is the result of lstat(2). Times are in nanoseconds.
+type Info struct {
+	Ino          uint64
+	Size         int64
+	Mtime, Ctime int64
+	Perm         uint16 // the nine bits
+	Kind         Kind
+	Foreign      bool // another user owns it, so SetAttrs would fail
+}
+
+func (i Info) hasBytes() bool   { return i.Kind == File || i.Kind == Symlink }
+func (i Info) executable() bool { return i.Perm&0o100 != 0 }
+func (i Info) private() bool    { return i.Perm&0o077 == 0 }
+
+// same reports whether nothing has happened between two looks at a name. The entries of a directory do not count.
+func (i Info) same(o Info) bool {
+	return i == o || i.Kind == Dir && o.Kind == Dir && i.Ino == o.Ino
+}
+
+// sameButRenamed is like same, but allows for a rename, which moves the ctime.
+func (i Info) sameButRenamed(o Info) bool {
+	i.Ctime = o.Ctime
+	return i.same(o)
+}
+
+// WithExecutable returns perm with the executable bit of like, for all who may read.
+func WithExecutable(perm uint16, like Info) uint16 {
+	switch {
+	case !like.executable():
+		return perm &^ 0o111
+	case perm&0o100 == 0:
+		return perm | 0o100 | perm&0o044>>2
+	}
+	return perm
+}
+
+// side is an index into the arrays that have a value for each folder.
+type side uint8
+
+const (
+	local side = iota
+	drive
+)
+
+var sides = [...]side{local, drive}
+
+func (s side) other() side { return 1 - s }
+
+func (s side) String() string { return [...]string{"on this machine", "on the drive"}[s] }

@@ -1,0 +1,239 @@
+// Package synced keeps an ordinary local folder equal to a folder of the drive, so that its files can be changed
+// without a network. It uses both folders as any program would, through the interface Tree.
+//
+// The base is the last state on which both sides agreed (base.go, basefile.go). A round compares the hinted paths with
+// it (scan.go), and waits until they are quiet (round.go). A pure function turns the differences into steps (plan.go),
+// which run in batches (batch.go, job.go). No step overwrites or unlinks a user's file: the file is moved aside, and
+// examined there (displaced.go). DESIGN.md has the rules and their reasons.
+//
+// A Pair has no goroutine and no timer. Its owner passes on events with Hint, and calls Round when it is Due.
+package synced
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"path"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+const (
+	quietTime = 2 * time.Second // for which a change must last before it travels
+	scanEvery = 24 * time.Hour
+	passesMax = 8 // of one round; the next round does the rest
+)
+
+// Options describe a pair of folders.
+type Options struct {
+	ID           string // from NewID; it stays the same for the life of the pair
+	Local, Drive Side
+	// Ignore has patterns of path.Match. One with a slash matches a path from the top, any other a name.
+	Ignore []string
+
+	Now     func() time.Time                          // time.Now by default
+	Sleep   func(context.Context, time.Duration) bool // clock.Sleep by default
+	Workers int                                       // files that are copied at once; 16 by default
+}
+
+// Pair is a synced folder. Hint, Ignores, Due and Report may be called at any time, the other methods one at a time.
+// Only one process may use a pair.
+type Pair struct {
+	o          Options
+	ignore     patterns
+	nonce      atomic.Uint32
+	base       *base           // nil until it is loaded
+	unmovable  map[string]bool // paths whose rename has failed, and which are copied instead
+	mayRemove  bool            // see AllowRemovals
+	batchBytes int64
+
+	mu       sync.Mutex
+	hints    *hints
+	problems map[string]problem // by path; only a round changes it
+	running  bool
+	failure  problem // of the last round as a whole
+	nextScan time.Time
+	counts   Report // without the state and its reason
+}
+
+// New returns a pair whose first round scans everything. It touches no folder.
+func New(o Options) (*Pair, error) {
+	if !validID.MatchString(o.ID) {
+		return nil, fault.New("sync", fault.Invalid, "%q is not the id of a synced folder", o.ID)
+	}
+	ignore, err := parsePatterns(o.Ignore)
+	if err != nil {
+		return nil, err
+	}
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	if o.Sleep == nil {
+		o.Sleep = clock.Sleep
+	}
+	o.Workers = cmp.Or(o.Workers, 16)
+	p := &Pair{o: o, ignore: ignore, batchBytes: batchBytesMax, hints: &hints{all: true},
+		unmovable: map[string]bool{}, problems: map[string]problem{}}
+	p.nonce.Store(uint32(o.Now().UnixMicro()))
+	return p, nil
+}
+
+// Hint makes the next round look at a path and all below it. It reports whether the path is of interest.
+func (p *Pair) Hint(name string) bool {
+	if name = path.Clean(name); outside(name) {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.Ignores(name) {
+		if name = path.Dir(name); !errors.Is(p.problems[name].err, errNotEmpty) {
+			return false
+		}
+	}
+	p.hints.add(name)
+	return true
+}
+
+// Ignores reports whether a path is left alone, with all below it.
+func (p *Pair) Ignores(name string) bool { return p.ignore.cover(name) }
+
+// Due returns the time of the next round, unless a hint comes first.
+func (p *Pair) Due() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.failure.err != nil:
+		return p.failure.retry
+	case !p.hints.empty():
+		return p.o.Now()
+	}
+	due := p.nextScan
+	for _, pr := range p.problems {
+		if pr.due(due) {
+			due = pr.retry
+		}
+	}
+	return due
+}
+
+// Round makes the hinted paths equal, and tries stuck files again if they are due. A stuck file is no error. The error
+// is a *Pause, or else the reason why the pair is offline.
+func (p *Pair) Round(ctx context.Context) error {
+	if !p.beginRound() {
+		return nil
+	}
+	err := p.withTrees(ctx, (*round).run)
+	p.endRound(err)
+	return err
+}
+
+// beginRound turns the work that is due into hints, and reports whether there is any work.
+func (p *Pair) beginRound() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := p.o.Now()
+	if !now.Before(p.nextScan) {
+		p.hints.add(".")
+		p.nextScan = now.Add(scanEvery)
+	}
+	for name, pr := range p.problems {
+		if pr.due(now) {
+			p.hints.add(name)
+		}
+	}
+	if p.running = !p.hints.empty() || p.failure.err != nil; p.running {
+		p.counts.Done, p.counts.Total = Amount{}, Amount{}
+	}
+	return p.running
+}
+
+func (p *Pair) endRound(err error) {
+	p.mayRemove = false
+	if err == nil {
+		p.resume()
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.running = false
+	if err != nil {
+		p.failure = p.failure.repeated(err, p.o.Now(), patienceOfRound(err))
+	}
+	if p.base != nil {
+		p.counts.Files, p.counts.Conflicts = p.base.files, sortedKeys(p.base.conflicts)
+	}
+}
+
+// resume ends the state of being offline or paused. That time does not count for the age of stuck files.
+func (p *Pair) resume() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.failure.err == nil {
+		return
+	}
+	p.failure = problem{}
+	for name, pr := range p.problems {
+		pr.since = p.o.Now()
+		p.problems[name] = pr
+	}
+	p.listStuck()
+}
+
+// Unite starts with an empty base, so that the next round gives each side the files of the other and removes nothing.
+// A new pair needs it once. It also ends a pause.
+func (p *Pair) Unite(ctx context.Context) error {
+	err := p.withTrees(ctx, (*round).unite)
+	if err == nil {
+		p.resume()
+	}
+	return err
+}
+
+// AllowRemovals lets the next round do the removals for which the last one has paused.
+func (p *Pair) AllowRemovals() error {
+	if p.Report().Cause != TooManyRemovals {
+		return fault.Advise(errors.New("no removals wait for a decision"), "dfsctl sync list shows the folder's state")
+	}
+	p.mayRemove = true
+	p.resume()
+	return nil
+}
+
+// Preview returns the work that would follow Unite. It changes nothing.
+func (p *Pair) Preview(ctx context.Context) (v Preview, err error) {
+	err = p.withTrees(ctx, func(r *round) (err error) {
+		v, err = r.preview()
+		return err
+	})
+	return v, err
+}
+
+// Detach removes the pair's own files from both folders, except for the old versions of local files.
+func (p *Pair) Detach(ctx context.Context) error {
+	return p.withTrees(ctx, func(r *round) error {
+		p.base = newBase(r.roots, "")
+		defer func() { p.base = nil }()
+		s := r.scanner(p.base)
+		if top := s.scan(nil); top.held != nil {
+			return top.held
+		}
+		r.clearAway(s.leftovers)
+		for _, err := range r.stuck {
+			return err
+		}
+		return errors.Join(unlessAbsent(r.trees[local].Unlink(basePath)), unlessAbsent(r.trees[drive].Unlink(r.marker())))
+	})
+}
+
+func absent(err error) bool { return errors.Is(err, fs.ErrNotExist) }
+
+func unlessAbsent(err error) error {
+	if absent(err) {
+		return nil
+	}
+	return err
+}
