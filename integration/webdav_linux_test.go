@@ -176,10 +176,10 @@ func aRefusedMoveKeepsItsTarget(t *testing.T, s *davServer, p *harness.Peer) {
 		s.ask(201, "MKCOL", dir, nil)
 	}
 	s.ask(201, "PUT", "d/quota/album/kept", nil)
-	if out, code := p.Ctl("quota", "set", p.Path("d/quota"), "bytes=1M"); code != 0 {
+	if out, code := p.Ctl("quota", "set", p.Path("d/quota"), "files=2"); code != 0 {
 		t.Fatal(out)
 	}
-	s.ask(409, "MOVE", "d/album", nil, "Destination: /d/quota/album")
+	s.ask(507, "MOVE", "d/album", nil, "Destination: /d/quota/album")
 	s.ask(200, "GET", "d/quota/album/kept", nil)
 	s.ask(204, "DELETE", "d/album", nil)
 	s.ask(204, "DELETE", "d", nil)

@@ -164,7 +164,7 @@ func (x *ctl) setQuota(c *cobra.Command, client *admin.Client, path, arg, limits
 		}
 		quotasOfText(w, arg, doc)
 		if limitsInWords(limits) != "" {
-			fmt.Fprintln(w, "note: through Samba or WebDAV, move a folder in or out by copying it and then deleting it")
+			fmt.Fprintln(w, "note: through Samba, move a folder in or out by copying it and then deleting it")
 		}
 	})
 }

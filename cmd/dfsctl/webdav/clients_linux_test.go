@@ -26,9 +26,9 @@ func TestAnswersForAMac(t *testing.T) {
 
 	r, w := httptest.NewRequest("MOVE", "/a", nil), httptest.NewRecorder()
 	r.Header.Set("User-Agent", agent)
-	(&request{Server: f.Server, w: &response{ResponseWriter: w}, r: r}).fail(errBorder)
-	if f.says(w, "copy it"); w.Code != 403 {
-		t.Errorf("status %d at the border of a quota", w.Code)
+	(&request{Server: f.Server, w: &response{ResponseWriter: w}, r: r}).fail(refusal{409, "use mv"})
+	if f.says(w, "use mv"); w.Code != 403 {
+		t.Errorf("status %d for a refused move", w.Code)
 	}
 
 	f.must(os.Remove(f.dir))

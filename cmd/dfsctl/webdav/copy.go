@@ -53,7 +53,10 @@ func (q *request) copy() error {
 	if t, err = q.mayTransfer(to); err != nil {
 		return err
 	}
-	return q.finish(t, put)
+	if err = q.finish(t, put); err == nil {
+		q.answerMade(t.target != nil)
+	}
+	return err
 }
 
 // fill gives a new file or folder the bytes and properties of another one, and syncs it. Within the drive, io.Copy lets

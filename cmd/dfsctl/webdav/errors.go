@@ -28,7 +28,6 @@ var (
 	errIsDir     = refusal{http.StatusMethodNotAllowed, "a folder has this name"}
 	errTop       = refusal{http.StatusForbidden, "the served directory itself cannot be removed or replaced"}
 	errNoParent  = refusal{http.StatusConflict, "the folder above does not exist"}
-	errBorder    = refusal{http.StatusConflict, "it would enter or leave a quota: copy it, and then delete it"}
 )
 
 // missing reports whether err says that a name does not exist.
@@ -85,8 +84,7 @@ func statusOf(err error) int {
 // fail answers with err. If the answer has begun, it cuts the connection, so that no client takes a part for the whole.
 func (q *request) fail(err error) {
 	status := statusOf(err)
-	border := errors.Is(err, errBorder) // many clients do not show the text of an answer
-	if border || status >= 500 && !q.w.broken && !errors.Is(err, context.Canceled) {
+	if status >= 500 && !q.w.broken && !errors.Is(err, context.Canceled) {
 		q.o.Log.Warn("request failed", "method", q.r.Method, "name", q.name, "error", err)
 	}
 	// A Mac takes 409, and every 5xx but 507, for "no such file".

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"dfs/cmd/internal/carry"
 	"dfs/net/fault/oserr"
 )
 
@@ -35,9 +36,7 @@ func (q *request) rename(from, to string, replace bool) error {
 		return needParent(err)
 	}
 	defer target.Close()
-	if err := renameAt(q.root, source, from, target, to, replace); oserr.Is(err, syscall.EXDEV) {
-		return errBorder
-	} else if err != nil {
+	if err := renameAt(q.root, source, from, target, to, replace); err != nil {
 		return err
 	}
 	if path.Dir(from) != path.Dir(to) {
@@ -181,7 +180,7 @@ func (q *request) liesIn(name string, dir fs.FileInfo) (bool, error) {
 	return false, err
 }
 
-// finish puts the source in its place with put, and answers.
+// finish puts the source in its place with put.
 func (q *request) finish(t transfer, put func(replace bool) error) error {
 	replace := t.target != nil
 	if t.removesTarget() {
@@ -191,13 +190,11 @@ func (q *request) finish(t transfer, put func(replace bool) error) error {
 		q.locks.forget(q.fromTop(t.to))
 		replace = false
 	}
-	if err := put(replace); errors.Is(err, fs.ErrExist) {
+	err := put(replace)
+	if errors.Is(err, fs.ErrExist) {
 		return refusal{http.StatusPreconditionFailed, "the destination exists"}
-	} else if err != nil {
-		return err
 	}
-	q.answerMade(t.target != nil)
-	return nil
+	return err
 }
 
 func (q *request) move() error {
@@ -220,20 +217,46 @@ func (q *request) move() error {
 	if err := q.unlocked(q.name, true); err != nil {
 		return err
 	}
-	from := q.name
+	if err = q.moveByRename(t); oserr.Is(err, syscall.EXDEV) {
+		err = q.moveByCopy(t)
+	}
+	if err == nil {
+		q.locks.forget(q.fromTop(q.name))
+		q.answerMade(t.target != nil)
+	}
+	return err
+}
+
+// moveByCopy crosses the border of a quota or of a shared folder.
+func (q *request) moveByCopy(t transfer) error {
+	staged, end, err := q.stage(t.to)
+	if err != nil {
+		return err
+	}
+	defer end()
+	err = carry.Move(q.r.Context(), q.root, q.name, staged, func() error {
+		t, err := q.mayTransfer(t.to) // the copy may have taken long
+		if err != nil {
+			return err
+		}
+		return q.finish(t, func(replace bool) error { return q.rename(staged, t.to, replace) })
+	})
+	if why, is := errors.AsType[carry.Refusal](err); is {
+		q.o.Log.Warn("move failed", "name", q.name, "error", err) // many clients do not show the text of an answer
+		return refusal{http.StatusConflict, string(why)}
+	}
+	return err
+}
+
+func (q *request) moveByRename(t transfer) error {
+	from, to := q.name, t.to
 	if t.removesTarget() { // only a rename tells whether the source can move, and a refusal must not cost the target
 		from = path.Join(path.Dir(to), movingPrefix+rand.Text())
 		if err := q.rename(q.name, from, false); err != nil {
 			return err
 		}
 	}
-	err = q.finish(t, func(replace bool) error {
-		err := q.rename(from, to, replace)
-		if err == nil {
-			q.locks.forget(q.fromTop(q.name))
-		}
-		return err
-	})
+	err := q.finish(t, func(replace bool) error { return q.rename(from, to, replace) })
 	if err != nil && from != q.name {
 		if back := q.rename(from, q.name, false); back != nil {
 			q.o.Log.Warn("cannot give a source its name back", "name", q.name, "now", from, "error", back)

@@ -1,15 +1,19 @@
 package dashboard
 
 import (
+	"crypto/rand"
 	"errors"
 	"io/fs"
 	"net/http"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 	"syscall"
 
+	"dfs/cmd/internal/carry"
 	"dfs/cmd/internal/filepage"
+	"dfs/net/cluster"
 	"dfs/net/fault/oserr"
 )
 
@@ -46,23 +50,34 @@ func (s *Server) move(w http.ResponseWriter, r *http.Request) {
 		case to == from:
 			return nil
 		}
-		err := renameAnew(root, from, to)
-		if errors.Is(err, fs.ErrExist) {
-			if isDir(root, from) || isDir(root, to) {
-				return filepage.Refusal("the name is taken, and folders are neither replaced nor merged")
-			}
-			if leadsTo(root, from, to) {
-				return filepage.Refusal("both names are the same file")
-			}
-			if q.Has("replace") {
-				err = root.Rename(from, to)
-			}
+		err := rename(root, from, to, q.Has("replace"))
+		if !oserr.Is(err, syscall.EXDEV) {
+			return err
 		}
-		if oserr.Is(err, syscall.EXDEV) {
-			return filepage.Refusal("it would enter or leave a quota or a snapshot, so it must be copied: use mv")
+		staged := path.Join(path.Dir(to), cluster.UploadPrefix+rand.Text())
+		defer root.RemoveAll(staged)
+		err = carry.Move(r.Context(), root, from, staged, func() error {
+			return rename(root, staged, to, q.Has("replace"))
+		})
+		if why, is := errors.AsType[carry.Refusal](err); is {
+			return filepage.Refusal(why)
 		}
 		return err
 	})
+}
+
+func rename(root *os.Root, from, to string, replace bool) error {
+	switch err := renameAnew(root, from, to); {
+	case !errors.Is(err, fs.ErrExist):
+		return err
+	case isDir(root, from) || isDir(root, to):
+		return filepage.Refusal("the name is taken, and folders are neither replaced nor merged")
+	case leadsTo(root, from, to):
+		return filepage.Refusal("both names are the same file")
+	case !replace:
+		return err
+	}
+	return root.Rename(from, to)
 }
 
 func isDir(root *os.Root, name string) bool {
