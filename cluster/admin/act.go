@@ -33,6 +33,11 @@ func actOf(verb string, q question) (a act, ok bool) {
 		a = act{what: "layout set " + q.Text, on: string(q.Path), own: true, routine: true}
 	case "setquota":
 		a = act{what: "quota set " + q.Quota.String(), on: string(q.Path)}
+	case "share":
+		if q.Share.DryRun {
+			return act{}, false
+		}
+		a = act{what: q.Share.command(), on: string(q.Path)}
 	case "convert", "apply-layouts":
 		a = act{what: "layout convert", on: string(q.Path), own: true}
 	case "backup":

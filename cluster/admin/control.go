@@ -51,6 +51,7 @@ type question struct {
 	Timeout time.Duration `json:"timeout_ns,omitempty"` // for wait; 0: for ever
 
 	Disk     DiskAsk     `json:"disk,omitzero"`
+	Share    ShareAsk    `json:"share,omitzero"`
 	Snapshot snapshotAsk `json:"snapshot,omitzero"`
 }
 
@@ -128,7 +129,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			}
 			return withSchema(n.CreateToken(ctx, *q.Token))
 		},
-		"quotas": c.quotas, "setquota": c.setQuota, "pin": c.pin,
+		"quotas": c.quotas, "setquota": c.setQuota, "pin": c.pin, "shared-list": c.sharedFolders, "share": c.share,
 		"trash-list":    trashVerb(n, Trasher.ListTrash),
 		"trash-restore": trashVerb(n, Trasher.RestoreTrash),
 		"trash-empty":   trashVerb(n, Trasher.EmptyTrash),

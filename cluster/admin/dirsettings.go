@@ -21,7 +21,8 @@ type DirSettings struct {
 	Layout   string      `json:"layout,omitempty"` // "": that of the directory above
 	Trash    string      `json:"trash,omitempty"`  // likewise
 	Quota    QuotaLimits `json:"quota,omitzero"`
-	Schedule string      `json:"schedule,omitempty"` // of snapshots
+	Schedule string      `json:"schedule,omitempty"`  // of snapshots
+	SharedBy *uint32     `json:"shared_by,omitempty"` // the group of a shared folder, as files show it here
 }
 
 func (c *control) treeSettings(ctx context.Context, q question) (any, error) {

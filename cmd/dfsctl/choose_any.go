@@ -17,7 +17,7 @@ import (
 var clusterCommands = []string{
 	"status", "top", "events", "explain", "dashboard", "wait", "peer", "token", "session", "repair", "rebalance",
 	"scrub", "cluster encrypt", "backup list", "backup remove",
-	"where", "stat", "du", "watch", "layout", "lock", "lsof", "fsck", "trash", "snapshot", "quota",
+	"where", "stat", "du", "watch", "layout", "lock", "lsof", "fsck", "trash", "snapshot", "quota", "shared",
 	"run", "task", "sched", "plane", "kv", "queue", "sem", "bank", "deadlock", "proc", "mem",
 }
 

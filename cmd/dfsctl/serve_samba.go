@@ -134,7 +134,7 @@ const shareText = `
    create mask = %s
    directory mask = %s
    map archive = no
-   # Clients cannot move a folder into or out of a quota. Copy it, and then delete it.
+   # Clients cannot move a folder into or out of a quota or shared folder. Copy it, and then delete it.
    # Other machines change the files too, so clients must not cache them.
    oplocks = no
    level2 oplocks = no

@@ -93,7 +93,8 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + snapshotTi
 			from.explain(w)
 			movedSettingsText(c.Context(), w, p, string(doc.Aside))
 			if absent != nil && *to == "" && v.Type == "directory" {
-				fmt.Fprintln(w, "note: it is a new directory, without the quota, schedule and snapshots of the old one")
+				fmt.Fprintln(w,
+					"note: it is a new directory, without the quota, sharing, schedule and snapshots of the old one")
 			}
 		})
 		if err != nil || doc.Unreadable == 0 {
@@ -221,7 +222,8 @@ func snapshotRestoredText(w io.Writer, doc snapshotRestored) {
 		fmt.Fprintf(w, "the version that was there is now %s\n", cli.Printable(string(doc.Aside)))
 	}
 	for _, path := range doc.AsideToo {
-		fmt.Fprintf(w, "a part of it could not leave its quota, and is now %s\n", cli.Printable(string(path)))
+		fmt.Fprintf(w, "a part of it could not leave its quota or shared folder, and is now %s\n",
+			cli.Printable(string(path)))
 	}
 	if doc.Unchanged > 0 {
 		fmt.Fprintf(w, "note: there is no room for both versions, so %s stayed in place\n",

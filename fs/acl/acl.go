@@ -156,6 +156,21 @@ func (a ACL) Inherit(mode uint32) (ACL, uint32) {
 	return b, b.Mode()
 }
 
+// ForGroup returns a list in which only the mask limits the owning group. Named users and groups lose the rights that
+// the present mask withholds, so that they gain nothing from a wider one.
+func (a ACL) ForGroup() ACL {
+	b, mask := slices.Clone(a), uint16(a.Mode()>>3&7)
+	for i, e := range b {
+		switch e.Tag {
+		case User, Group:
+			b[i].Perm &= mask
+		case GroupObj:
+			b[i].Perm = 7
+		}
+	}
+	return b
+}
+
 // Renumber returns a with other numbers for its named users and groups, sorted by these numbers.
 func (a ACL) Renumber(user, group func(uint32) uint32) ACL {
 	b := slices.Clone(a)

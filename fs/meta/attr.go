@@ -64,12 +64,14 @@ func (s SetAttr) on(n *Inode, ctime Time) {
 		n.Mode = WithoutPriv(n.Mode)
 	}
 	if s.Mask&SetMode != 0 {
-		n.Mode = s.Mode & modeBits
+		if n.Mode = s.Mode & modeBits; n.Shared != 0 {
+			n.Mode = n.SharedMode()
+		}
 	}
 	if s.Mask&SetUID != 0 {
 		n.UID = s.UID
 	}
-	if s.Mask&SetGID != 0 {
+	if s.Mask&SetGID != 0 && n.Shared == 0 {
 		n.GID = s.GID
 	}
 	if s.Mask&SetAtime != 0 {

@@ -61,6 +61,9 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.Loss != (EndLoss{}) {
 		b = n.Loss.append(append(b, fieldLoss))
 	}
+	if n.Shared != 0 {
+		b = wire.AppendUint(append(b, fieldShared), uint64(n.Shared))
+	}
 	return b
 }
 
@@ -80,6 +83,7 @@ const (
 	fieldReplay   = 10
 	fieldLineage  = 11
 	fieldLoss     = 12
+	fieldShared   = 13
 )
 
 // readFields reads fields up to the end of d.
@@ -116,6 +120,8 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.lineage = readLineage(d)
 		case f == fieldLoss:
 			n.Loss = readEndLoss(d)
+		case f == fieldShared:
+			n.Shared = Ino(d.Uint())
 		default:
 			return fault.New("decode inode", fault.Invalid, "field %d", f)
 		}

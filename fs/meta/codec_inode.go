@@ -54,6 +54,7 @@ const (
 	hasReplay  // since level.Homes
 	hasLineage // since level.Programs
 	hasLoss    // likewise
+	hasShared  // likewise
 	allFields  = 1<<iota - 1
 )
 
@@ -150,6 +151,7 @@ func appendShort(to []byte, n *Inode) []byte {
 	if has(hasLoss, n.Loss != EndLoss{}) {
 		b = n.Loss.append(b)
 	}
+	number(hasShared, uint64(n.Shared), 0)
 	if inline && format == backlinkFormat {
 		b = append(binary.BigEndian.AppendUint32(b, n.salt), n.inline...)
 	}
@@ -241,6 +243,7 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 	if set&hasLoss != 0 {
 		n.Loss = readEndLoss(d)
 	}
+	n.Shared = Ino(number(hasShared, 0))
 	if set&hasInline != 0 && format == backlinkFormat {
 		n.salt, n.inline = binary.BigEndian.Uint32(d.Fixed(4)), string(d.Rest())
 		if d.Err() == nil && (n.inline == "" || len(n.inline) > extent.InlineMax) {

@@ -66,6 +66,9 @@ func (a *apply) applyAndTell(op Op) (Result, error) {
 		was = a.dirAccess(n)
 	}
 	r, err := k.apply(a, op)
+	if len(a.ch.Events) > 0 { // it has changed several inodes, and has listed them
+		return r, err
+	}
 	for _, n := range a.nodes {
 		if slices.Contains(a.ch.Attrs, n.Ino) && n.Nlink > 0 {
 			a.event(EventChange, n, Entry{}, Entry{})

@@ -50,6 +50,7 @@ import (
 //	'Q' dir                      a quota's tree: the tree around it, its usage and its limits
 //	'G' ino                      a file without a name that counts for its quota: session, exempt blocks, tree, blocks
 //	'y' dir                      its tree number changed: how far its entries have followed
+//	'E'                          the shared folders, their groups, and how far their files are converted
 //	'j' data parity peers far    histogram: stripes of this shape on this set of peers, and blocks per shard
 //	'S'                          the numbers of the last and of the newest snapshot
 //	'S' slot                     snapshot: its number, directory, name and time

@@ -105,6 +105,7 @@ type Inode struct {
 	Special     Special          // marks its extended attributes that dfs itself interprets, such as ACLs
 	Flags       Flags
 	Tree        Ino // the nearest directory with a quota, for which it counts; 0: none
+	Shared      Ino // the shared folder whose rules hold for it; 0: none
 
 	back backlink // leads to one of its names
 

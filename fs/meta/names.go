@@ -92,6 +92,9 @@ func (a *apply) create(op Create) error {
 	if err := a.inheritACL(dir, n, op.Mode); err != nil {
 		return err
 	}
+	if err := a.shareNew(n, dir, op.Name); err != nil {
+		return err
+	}
 	if op.Delegate && a.c.Session != 0 && (n.Type != Dir || !n.Layout.CommitClose) {
 		n.DelegatedTo = a.c.Session
 		a.ch.Delegated = append(a.ch.Delegated, n.Ino)
@@ -158,6 +161,9 @@ func (a *apply) link(op Link) error {
 		return err
 	}
 	if err := a.checkLinkBorder(n, dir); err != nil {
+		return err
+	}
+	if err := a.checkSharedLink(n, dir, op.Time); err != nil {
 		return err
 	}
 	if n.Nlink >= LinkMax {

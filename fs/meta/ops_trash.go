@@ -22,6 +22,7 @@ type SetTrash struct {
 
 // Restore gives names to the inodes of entries of the trash, in order. It skips an entry that is gone, whose new name
 // is taken, or whose new directory is not in the tree. The op is bounded: repeat it while Result.More is true.
+// An inode becomes shared like its new directory. It is skipped if it has a name in another shared folder.
 //
 // Errors: fault.Delegated (one of the inodes is delegated to any session), NameTooLong, Invalid (a name).
 type Restore struct {
@@ -259,6 +260,9 @@ func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
 	} else if err != nil {
 		return err
 	}
+	if n.StaysInside(dir.Shared) {
+		return nil
+	}
 	// A mount changes its delegated inodes without asking the log, so it might take the name at the same moment.
 	if n.DelegatedTo != 0 || dir.DelegatedTo != 0 {
 		return fault.New("restore", fault.Delegated, "inode %d or its directory", n.Ino)
@@ -275,6 +279,9 @@ func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
 	n.Ctime = at
 	a.touch(n)
 	if err := a.renewIdentity(n); err != nil {
+		return err
+	}
+	if err := a.followSharing(n, dir, at); err != nil {
 		return err
 	}
 	var from *node // the directory as it was: no Relayout has reached n since
@@ -333,8 +340,10 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 	return Result{}, lost.write(a)
 }
 
-// mayRestore permits what a rename from the old name to the new one would be permitted.
+// mayRestore permits what a rename from the old name to the new one would be permitted. Into a shared folder it
+// permits only what could be copied.
 func (a *apply) mayRestore(op Restore) (bool, error) {
+	intoShared := false
 	for _, r := range op.Names {
 		e, n, err := a.trashed(r.Key)
 		if err != nil {
@@ -345,6 +354,14 @@ func (a *apply) mayRestore(op Restore) (bool, error) {
 		}
 		if e.DirUID == 0 && e.DirMode&acl.Sticky != 0 && n.UID == 0 {
 			return false, nil
+		}
+		if dir, err := a.peek(r.To.Dir); err != nil {
+			return false, err
+		} else if dir.Shared != 0 || dir.Nlink == 0 && intoShared { // an earlier name may bring that directory in
+			intoShared = true
+			if ok, err := a.open(n.Ino, acl.MayRead); err != nil || !ok {
+				return false, err
+			}
 		}
 		for _, dir := range []Ino{e.Dir, r.To.Dir} {
 			if ok, err := a.open(dir, acl.MayWrite|acl.MaySearch); err != nil || !ok {

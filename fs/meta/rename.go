@@ -148,6 +148,9 @@ func (a *apply) moved(n, from, to *node, at Time) error {
 	if err := a.checkBorder(n, from, to); err != nil {
 		return err
 	}
+	if err := a.checkSharedBorder(n, from, to); err != nil {
+		return err
+	}
 	n.Ctime = at
 	a.touch(n)
 	if n.Type == Dir && from != to {

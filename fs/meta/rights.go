@@ -51,7 +51,7 @@ func (a *apply) mayCreate(op Create) (bool, error) {
 		return ok, err
 	}
 	dir, err := a.node(op.Dir)
-	return dir == nil || dir.Mode&setgid != 0, err // then the directory decides the group
+	return dir == nil || dir.Mode&setgid != 0 || dir.Shared != 0, err // then the directory decides the group
 }
 
 func (a *apply) mayRename(op Rename) (bool, error) {

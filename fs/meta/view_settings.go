@@ -6,13 +6,18 @@ import (
 	"slices"
 )
 
-// SettingsBelow returns the directories below top that have a quota, a schedule, snapshots or a rule for the trash, and
-// those on the way to them. It reads the settings, not the tree.
+// SettingsBelow returns the directories below top that are shared or have a quota, a schedule, snapshots or a rule for
+// the trash, and those on the way to them. It reads the settings, not the tree.
 func (v *Image) SettingsBelow(top Ino) ([]Ino, error) {
 	var dirs []Ino
 	snapshots, err := v.Snapshots()
 	for _, s := range snapshots {
 		dirs = append(dirs, s.Dir)
+	}
+	folders, ferr := v.SharedFolders()
+	err = errors.Join(err, ferr)
+	for _, f := range folders {
+		dirs = append(dirs, f.Dir)
 	}
 	for _, kind := range []byte{'Q', 'N', 'R'} {
 		err = errors.Join(err, v.r.Scan(prefix(kind), nil, func(k, _ []byte) bool {

@@ -133,6 +133,10 @@ func (a *apply) takeACL(n *node, op SetXattr) ([]byte, error) {
 	if op.KillSetgid {
 		n.Mode &^= setgid
 	}
+	if n.Shared != 0 {
+		n.Mode = n.SharedMode()
+		list = list.ForGroup().Chmod(n.Mode)
+	}
 	if list.Trivial() {
 		return nil, nil
 	}
@@ -269,6 +273,9 @@ func (a *apply) inheritACL(dir, n *node, mode uint32) error {
 	list, err := acl.Parse(value)
 	if err != nil {
 		return corrupt("acl", err)
+	}
+	if dir.Shared != 0 {
+		list = list.ForGroup()
 	}
 	access, perm := list.Inherit(mode)
 	n.Mode = n.Mode&^0o777 | perm

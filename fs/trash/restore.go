@@ -48,7 +48,8 @@ type Left struct {
 type planner struct {
 	*Bin
 	Plan
-	below map[meta.Ino]map[string]Item // the chosen entry of each name in each directory
+	below  map[meta.Ino]map[string]Item // the chosen entry of each name in each directory
+	shared map[meta.Ino]meta.Ino        // the shared folder that each planned directory will be part of, or 0
 }
 
 // Restore plans to bring back the entry at a path, with the tree that it had before its removal. If the path has no
@@ -56,7 +57,7 @@ type planner struct {
 //
 // Errors: fault.NotExist (also for an entry that the user may not see), Exist, Permission, NotDir, Invalid.
 func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
-	p := planner{Bin: b, below: map[meta.Ino]map[string]Item{}}
+	p := planner{Bin: b, below: map[meta.Ino]map[string]Item{}, shared: map[meta.Ino]meta.Ino{}}
 	var top Item
 	var items []Item
 	fromLive := false // something was removed from a directory that is still in the tree
@@ -229,8 +230,42 @@ func (p *planner) step(it Item, to meta.Entry, at string) error {
 			return err
 		}
 	}
+	if err := p.checkBorder(it, to.Dir, at); err != nil {
+		return err
+	}
 	p.Steps = append(p.Steps, Step{it, to})
 	return nil
+}
+
+// checkBorder lets an entry into a shared folder only if the user could also copy it there.
+func (p *planner) checkBorder(it Item, dir meta.Ino, at string) error {
+	folder, planned := p.shared[dir]
+	if !planned {
+		folder = p.dirs[dir].shared
+	}
+	if folder == 0 && it.in.shared == 0 && it.Type != meta.Dir {
+		return nil
+	}
+	st, err := p.v.Stat(it.Ino)
+	if err != nil {
+		return err
+	}
+	if st.StaysInside(folder) {
+		return fault.Advise(fault.New("restore", fault.Permission, "%q has another name in a shared folder", at),
+			"restore it within that folder, and copy it from there")
+	}
+	want := uint32(acl.MayRead)
+	if st.Type == meta.Dir {
+		if want, p.shared[st.Ino] = want|acl.MaySearch, folder; folder == 0 && st.Shared == st.Ino {
+			p.shared[st.Ino] = st.Ino
+		}
+	}
+	f, err := p.v.Access(st)
+	if err == nil && folder != 0 && !p.allowed(f, want) {
+		err = fault.Advise(fault.New("restore", fault.Permission, "you may not read %q, so you cannot share it", at),
+			"ask its owner, or an admin")
+	}
+	return err
 }
 
 // entriesOf plans the chosen entries of a directory, under the old names.

@@ -39,7 +39,8 @@ type directory struct {
 	path    string // without a slash at its end, so "" for the root
 	live    bool
 	access  acl.File
-	reached bool // the user may search all directories above it
+	shared  meta.Ino // its shared folder
+	reached bool     // the user may search all directories above it
 }
 
 // Item is an entry of the trash with the path that it would get back.
@@ -187,6 +188,7 @@ func (b *Bin) read(ino meta.Ino, d *directory) (name meta.Entry, err error) {
 	}
 	if err == nil {
 		d.access, err = b.v.Access(st)
+		d.shared = st.Shared
 	}
 	switch d.live = st.Nlink > 0; {
 	case err != nil:

@@ -244,11 +244,14 @@ func (c *conflict) copied(off int64, data []byte) {
 // beginCopy gives the original file the rights in c, and creates the copy if one is needed. Only the owner may use the
 // copy, because it lacks the ACL of the original.
 func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
-	var st meta.Inode
+	var st, dir meta.Inode
 	var names []meta.Entry
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(c.ino); err == nil {
 			names, _, err = v.Names(c.ino)
+		}
+		if len(names) > 0 {
+			dir, err = v.Stat(names[0].Dir)
 		}
 		return err
 	})
@@ -257,7 +260,7 @@ func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 	}
 	apply := func(op meta.Op) (meta.Result, error) { return f.proposer.ApplyUnreleased(ctx, op) }
 	if len(names) > 0 {
-		if err := f.beginCopyBeside(c, st, names[0], apply); !errors.Is(err, fault.Permission) {
+		if err := f.beginCopyBeside(c, st, dir, names[0], apply); !errors.Is(err, fault.Permission) {
 			return err
 		}
 	}
@@ -271,8 +274,10 @@ func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 	return err
 }
 
-// beginCopyBeside is beginCopy for an original st that still has a name.
-func (f *FS) beginCopyBeside(c *conflict, st meta.Inode, e meta.Entry, apply func(meta.Op) (meta.Result, error)) error {
+// beginCopyBeside is beginCopy for an original st that still has a name in dir.
+func (f *FS) beginCopyBeside(
+	c *conflict, st, dir meta.Inode, e meta.Entry, apply func(meta.Op) (meta.Result, error),
+) error {
 	rights := c.attrs
 	rights.Ino, rights.Mask = c.ino, rights.Mask&meta.SetRights
 	if cluster, ok := f.store.(level.Source); ok && cluster.Level() >= level.Homes && rights.Mask != 0 && !c.rightsSet {
@@ -285,6 +290,9 @@ func (f *FS) beginCopyBeside(c *conflict, st meta.Inode, e meta.Entry, apply fun
 	}
 	if len(c.parts) == 0 {
 		return nil
+	}
+	if dir.Shared != 0 && !st.Follows(&dir) {
+		return fault.New("conflict copy", fault.Permission, "it would be shared, unlike its original")
 	}
 	rights.On(&st)
 	_, r, err := meta.CreateConflictCopy(meta.Create{Dir: e.Dir, Name: e.Name, Type: meta.File,

@@ -47,6 +47,23 @@ func (e entry) open() (*dir, error) {
 
 // makePrivate makes a directory that no other user can enter, and that passes on no ACL.
 func (e entry) makePrivate() (*dir, error) {
+	if isStage(e.name) {
+		return e.makeStage()
+	}
+	stage := entry{e.in, stageName()} // in a shared folder, only such a name keeps the group out
+	d, err := stage.makeStage()
+	if err != nil {
+		return nil, err
+	}
+	if err := move(stage, e); err != nil {
+		d.Close()
+		return nil, errors.Join(err, unix.Unlinkat(e.in.fd, stage.name, unix.AT_REMOVEDIR))
+	}
+	d.path = e.path()
+	return d, nil
+}
+
+func (e entry) makeStage() (*dir, error) {
 	if err := unix.Mkdirat(e.in.fd, e.name, 0o700); err != nil {
 		return nil, err
 	}

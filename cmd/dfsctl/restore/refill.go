@@ -275,9 +275,12 @@ func (c *copier) finish(s, outer *site) (err error) {
 func (c *copier) gather(s *site, to entry) error {
 	from := s.entryOf(s.aside)
 	err := move(from, to)
-	if oserr.Is(err, syscall.EXDEV) && c.canCross(s.aside) && c.cross(s.aside, to, s.was) == nil &&
-		removeEmptied(from) == nil {
-		return nil
+	if oserr.Is(err, syscall.EXDEV) && c.canCross(s.aside) {
+		if crossErr := c.cross(s.aside, to, s.was); oserr.Is(crossErr, syscall.EXDEV) {
+			_ = removeEmptied(to) // no file leaves a shared folder
+		} else if crossErr == nil && removeEmptied(from) == nil {
+			return nil
+		}
 	}
 	if err != nil {
 		c.AsideToo = append(c.AsideToo, from.path())

@@ -39,6 +39,9 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 			if above = append(above[:depth], dir.Layout); depth == 0 || above[depth-1] != dir.Layout {
 				s.Layout = dir.Layout.String()
 			}
+			if dir.Shared == dir.Ino {
+				s.SharedBy = new(in.IDs.Groups.Here(dir.GID))
+			}
 			if s != (admin.DirSettings{}) {
 				s.Path = admin.Path(d.path(e.Name))
 				doc.Directories = append(doc.Directories, s)

@@ -44,6 +44,7 @@ var (
 	_ admin.Striper     = (*Node)(nil)
 	_ admin.Snapshotter = (*Node)(nil)
 	_ admin.QuotaKeeper = (*Node)(nil)
+	_ admin.Sharer      = (*Node)(nil)
 	_ admin.Encrypter   = (*Node)(nil)
 )
 

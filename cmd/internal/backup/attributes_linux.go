@@ -39,6 +39,11 @@ func closeToOthers(dir *os.File) error {
 	if err == nil {
 		err = unix.Chmod(at, 0o700)
 	}
+	if info, statErr := dir.Stat(); err == nil && statErr == nil && info.Mode()&0o070 != 0 {
+		return cli.Hint(fault.New(cli.Printable(dir.Name()), fault.Refused,
+			"a shared folder cannot be closed to other users during the restore"),
+			"restore into a new directory outside of it, or dfsctl shared remove first")
+	}
 	for _, name := range []string{meta.DefaultACL, meta.AccessACL} {
 		if _, none := unix.Getxattr(at, name, nil); err == nil && none == nil {
 			err = unix.Removexattr(at, name)

@@ -175,7 +175,8 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 			"repeat the command to go on; until then %s is closed to other users", cli.Quoted(r.target()))
 	}
 	r.putLimits(ctx)
-	if r.noteFailure(".", "its mode, owner and attributes", cmp.Or(r.Top, before).put(dir)); r.failures > 0 {
+	r.noteFailure(".", "its mode, owner and attributes", cmp.Or(r.Top, before).put(dir))
+	if r.putSharing(ctx); r.failures > 0 {
 		return cli.Hint(fault.New(opRestore, fault.Other, "the files are back, but %s failed",
 			cli.Count(r.failures, "setting")), "set those by hand")
 	}

@@ -113,6 +113,20 @@ func (r *restoration) putLimits(ctx context.Context) {
 	}
 }
 
+// putSharing declares the shared folders. It opens no file that was private in the backup.
+func (r *restoration) putSharing(ctx context.Context) {
+	for _, d := range r.Directories {
+		if d.SharedBy == nil {
+			continue
+		}
+		s, err := r.Client.Share(ctx, path.Join(r.Dir, string(d.Path)), admin.ShareAsk{GID: *d.SharedBy})
+		if err == nil && !s.Done {
+			err = fault.New("shared", fault.Refused, "it has private files, which dfsctl shared add lists")
+		}
+		r.noteFailure(d.Path, fmt.Sprint("shared by the group ", *d.SharedBy), err)
+	}
+}
+
 // noteFailure reports err, unless it is nil. The files matter more than a setting, so the restore goes on.
 func (r *restoration) noteFailure(dir admin.Path, setting string, err error) {
 	if err != nil {

@@ -63,7 +63,7 @@ var commands = map[string][]string{
 	"dfsctl": {"where", "stat", "layout", "lock", "lsof", "fsck", "du", "watch", "status", "wait", "events", "explain",
 		"peer", "disk", "token", "snapshot", "trash", "pin", "serve", "activity",
 		"session", "repair", "rebalance", "scrub", "cluster", "dashboard", "top", "bundle", "run", "task", "sched",
-		"quota", "plane", "kv", "queue", "sem", "bank", "deadlock", "proc", "mem", "sim", "lab", "backup"},
+		"quota", "shared", "plane", "kv", "queue", "sem", "bank", "deadlock", "proc", "mem", "sim", "lab", "backup"},
 }
 
 // programOf returns the program that has a command, or "".
