@@ -314,7 +314,8 @@ func (f filePage) photos() {
 	f.click(".viewer", "next")
 	f.Wait("the next photo", `document.querySelector('.viewer [alt="IMG_9.jpg"]')`)
 	f.Swipe(300, 100, 300)
-	f.Wait("one more, upright", `document.querySelector('.viewer [alt="IMG_10.jpg"]')?.naturalHeight === 1200`)
+	f.Wait("one more, upright",
+		`(i => i?.naturalHeight > i?.naturalWidth)(document.querySelector('.viewer [alt="IMG_10.jpg"]'))`)
 	pictures(f.Browser, "page-viewer")
 	f.Eval("history.back()", nil)
 	f.Wait("the grid", "!document.querySelector('.viewer')")

@@ -299,6 +299,12 @@ func (b *Browser) LimitUploads(rate int) {
 		map[string]any{"offline": false, "latency": 0, "downloadThroughput": -1, "uploadThroughput": rate}, nil)
 }
 
+// Zoom enlarges the page, as two fingers do.
+func (b *Browser) Zoom(scale float64) {
+	b.t.Helper()
+	b.Ask(b.session, "Emulation.setPageScaleFactor", map[string]any{"pageScaleFactor": scale}, nil)
+}
+
 // Picture writes the page as it looks into a file.
 func (b *Browser) Picture(name string) {
 	b.t.Helper()

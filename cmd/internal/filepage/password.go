@@ -21,7 +21,7 @@ var passwordForm = template.Must(template.New("").Parse(`<!doctype html>
 <main><form method="post" class="card visit">
 <h1>This link has a password</h1>
 <p class="faint">Ask the person who sent it to you.</p>
-<input type="password" name="password" aria-label="password" enterkeyhint="go" required autofocus>
+<input type="password" name="password" aria-label="password" autocomplete="off" enterkeyhint="go" required autofocus>
 {{with .Problem}}<p class="bad" role="alert">{{.}}</p>
 {{end}}<button class="main">Open</button>
 </form></main>

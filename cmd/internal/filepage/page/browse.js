@@ -162,7 +162,8 @@ function viewer() {
   const at = all.findIndex(o => o.path === e.path)
   const go = (to, how) => to && (() => location.replace(link(to.path) + how))
   if (list?.more && at >= 0 && at > all.length - 3 && !loading && !wrong) load(true)
-  view(e, { close, details: go(e, '?file'), previous: go(all[at - 1], '?view'), next: go(all[at + 1], '?view') })
+  const coming = all[at + 1]
+  view(e, { close, details: go(e, '?file'), previous: go(all[at - 1], '?view'), next: go(coming, '?view'), coming })
 }
 
 const button = (label, onclick, props) => h('button', { onclick, ...props }, label)
@@ -283,7 +284,8 @@ const tile = e =>
       { href: hrefOf(e), title: e.name, onclick: tapped },
       sign(e),
       h('span', { class: 'cut' }, e.name),
-      e.shows === 'image' && thumbnail(e)
+      thumbnail(e),
+      e.shows === 'video' && h('i', { class: 'plays' })
     ),
     h('label', null, box([e], 'choose ' + e.name))
   )

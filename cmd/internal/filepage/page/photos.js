@@ -3,6 +3,7 @@
 import { h, draw } from './dom.js'
 import { address } from './host.js'
 import { icon } from './parts.js'
+import { originalOf, paint, prepare, previewOf } from './preview.js'
 import { passes, pause, watched } from './retry.js'
 
 export const isVisual = e => e.shows === 'image' || e.shows === 'video'
@@ -76,17 +77,20 @@ export function watch() {
 }
 
 // player returns the element that shows a file. It must not be drawn anew, because each new one fetches the file.
-export function player(e, autoplay) {
-  const src = address(`file/${e.path}?show&v=${e.version}`) // a page reuses the picture of a known address
-  const it =
-    e.shows === 'image'
-      ? h('img', { src, alt: e.name, draggable: 'false' })
-      : h(e.shows, { src, controls: true, playsinline: true, preload: 'metadata', autoplay })
-  it.onerror = () => it.replaceWith(h('p', null, 'This browser cannot show the file. You can download it.'))
+export function player(e, autoplay, signal = new AbortController().signal) {
+  const fail = it => it.replaceWith(h('p', null, 'This browser cannot show the file. You can download it.'))
+  if (e.shows === 'image') {
+    const img = h('img', { alt: e.name, draggable: 'false' })
+    paint(img, e, signal).then(ok => (ok ? box && prepare(moves.coming) : fail(img)))
+    return img
+  }
+  const it = h(e.shows, { src: originalOf(e), controls: true, playsinline: true, preload: 'metadata', autoplay })
+  if (e.shows === 'video' && !autoplay) it.poster = previewOf(e)
+  it.onerror = () => fail(it)
   return it
 }
 
-let box, shown, moves
+let box, shown, moves, showing
 
 function openViewer() {
   box = document.body.appendChild(h('dialog', { class: 'viewer' }, h('div', { class: 'picture' }), h('div')))
@@ -110,14 +114,17 @@ function openViewer() {
   box.showModal()
 }
 
-// view shows an entry over the whole page, or ends that. to has the functions close, details, previous and next.
+// view shows an entry over the whole page, or ends that. to has the functions close, details, previous and next, and
+// the entry that is coming.
 export function view(e, to) {
   if (e?.path !== shown) {
+    showing?.abort()
+    showing = new AbortController()
     const old = box?.querySelector('[src]')
     old?.removeAttribute('src') // ends its transfer
     old?.load?.()
     if (e && !box) openViewer()
-    if (e) box.firstChild.replaceChildren(player(e, true))
+    if (e) box.firstChild.replaceChildren(player(e, true, showing.signal))
     else box = box.remove()
     shown = e?.path
   }

@@ -1,0 +1,67 @@
+package integration
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"dfs/integration/browser"
+	"dfs/integration/harness"
+)
+
+// A login shares an iPhone's files with a password, and a guest looks at them.
+func TestAGuestWithAPasswordSeesHEICAndVideos(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root, to act as other users")
+	}
+	harness.NeedFUSE(t)
+	harness.Need(t, "ffmpeg", "ffmpeg")
+	harness.Need(t, "heif-enc", "libheif-examples")
+	harness.Need(t, "heif-thumbnailer", "heif-thumbnailer")
+	harness.Together(t)
+	f := filePage{Browser: browser.Open(t), t: t, p: harness.Start(t, 1, harness.Options{}).Peer(1)}
+	harness.Shell(t, f.p.Mount, `chmod 755 ../../..; mkdir home; cd home
+		ffmpeg -v error -f lavfi -i testsrc=1600x400 -frames:v 1 a.png -frames:v 2 -pix_fmt yuv420p IMG_3.MOV
+		heif-enc -p preset=ultrafast -o IMG_1.HEIC a.png; rm a.png; cp IMG_1.HEIC IMG_2.HEIC; chown -R 1:1 .`)
+	h := household{peer: f.p, state: t.TempDir()}
+	h.davServer = startWebDAV(t, f.p.Mount, h.state)
+	f.s = h.serve(t, "user add any home --account 1:1")
+	f.Ask("", "Security.setIgnoreCertificateErrors", map[string]any{"ignore": true}, nil)
+	f.Look(390, 800, false)
+
+	f.login("")
+	f.click(".seek", "Share")
+	f.fill(".password input", "grüne Wiese")
+	pictures(f.Browser, "page-share-password")
+	f.click("dialog", "Make a link")
+	f.Wait("the link", "document.querySelector('dialog table')?.textContent.includes('with a password')")
+	var link string
+	f.Eval("document.getElementById('address').value", &link)
+	f.s.ask(401, "GET", strings.TrimPrefix(link, f.s.url)+".dfs-page/thumb/IMG_1.HEIC", nil)
+
+	f.visit(link)
+	f.fill("[type=password]", "blaue Wiese")
+	f.click("form", "Open")
+	f.Wait("a refusal", "document.querySelector('form [role=alert]') && document.querySelector('form button')")
+	pictures(f.Browser, "page-link-password")
+	f.fill("[type=password]", "grüne Wiese")
+	f.click("form", "Open")
+	f.Wait("three tiles", "[...document.querySelectorAll('.tiles img')].filter(i => i.naturalWidth).length === 3")
+	pictures(f.Browser, "page-link-media")
+
+	const width = "document.querySelector('.viewer img')?.naturalWidth"
+	f.Eval(`const real = fetch
+		let gaps = 2
+		window.fetch = (url, how) => /size=/.test(url) && gaps-- > 0 ? Promise.reject(new TypeError()) : real(url, how)
+		void Object.defineProperty(screen, 'width', { value: 390 })`, nil)
+	f.click(".tiles", "IMG_1.HEIC")
+	f.Wait("a preview of the screen's size, after a gap in the network", width+" === 640")
+	f.Wait("the next one in advance", "performance.getEntries().some(e => e.name.includes('IMG_2.HEIC?size='))")
+	f.Zoom(2)
+	f.Wait("all pixels", width+" === 1600")
+	for _, e := range f.Errors() {
+		if !strings.Contains(e, "status of 403") {
+			t.Error(e)
+		}
+	}
+}
