@@ -67,6 +67,8 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 		"run commands also if a layer of their sandbox is missing")
 	users := c.Flags().String("map-user", "", "as for dfsd up")
 	groups := c.Flags().String("map-group", "", "as for dfsd up")
+	taskGroup := c.Flags().String("task-group", "", "as for dfsd up")
+	taskNetwork := c.Flags().Bool("task-network", false, "as for dfsd up")
 	supervised := c.Flags().Bool("supervised", false, "end when standard input does")
 	locked := c.Flags().Bool("locked", false, "read the key of the peer's locked identity from standard input")
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -76,7 +78,8 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 		}
 		ctx, stop := context.WithCancel(c.Context())
 		defer stop()
-		s := settings{data: data, listen: *listen, open: *open, weaker: *weaker}
+		s := settings{data: data, listen: *listen, open: *open, weaker: *weaker,
+			taskGroup: *taskGroup, taskNetwork: *taskNetwork}
 		if s.ids, err = people.ParseIDs(*users, *groups); err != nil {
 			return err
 		}
@@ -119,6 +122,8 @@ func runtimes(weaker *bool) *cobra.Command {
 type settings struct {
 	data, listen string
 	open, weaker bool
+	taskGroup    string
+	taskNetwork  bool
 	ids          people.IDs
 	lock         keylock.Key // of the peer's identity; zero if it is not locked
 }
@@ -164,6 +169,7 @@ func run(ctx context.Context, c settings) error {
 		Daemon: link.CombineOps(link.Dial(data)), Launcher: launch.New(tasks, service),
 		Dir: filepath.Join(data, "tasks"), Mount: mount, Gate: door.Addr, Logger: logger, IDs: c.ids,
 		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline, Rest: link.Dial(data).Rest,
+		WholeSandbox: tasks.WholeSandbox(), MemberNetwork: c.taskNetwork,
 	})
 	door.changed = work.Changed
 	service.Work(work)
@@ -191,8 +197,31 @@ func run(ctx context.Context, c settings) error {
 		defer release()
 		return work.Run(ctx)
 	})
+	if c.taskGroup != "" {
+		parts.Go(func() {
+			if err := serveMembers(ctx, data, service.Members(c.taskGroup), logger); err != nil {
+				logger.Warn("the members of the task-group cannot run tasks", "err", err)
+			}
+		})
+	}
+	return serve(ctx, l, mux, logger)
+}
+
+func serveMembers(ctx context.Context, data string, h http.Handler, logger *slog.Logger) error {
+	if os.Getuid() != 0 {
+		return fault.New("task-group", fault.Permission, "only a peer of root can act for other users")
+	}
+	l, err := admin.ListenPublic(control.MemberSocket(data))
+	if err != nil {
+		return err
+	}
+	return serve(ctx, l, h, logger)
+}
+
+// serve answers on a socket until ctx ends.
+func serve(ctx context.Context, l net.Listener, h http.Handler, logger *slog.Logger) error {
 	s := &http.Server{
-		Handler: localrpc.LimitRequestTime(mux), BaseContext: func(net.Listener) context.Context { return ctx },
+		Handler: localrpc.LimitRequestTime(h), BaseContext: func(net.Listener) context.Context { return ctx },
 		ConnContext: control.Caller,
 		ErrorLog:    slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}

@@ -73,7 +73,7 @@ func (p *Peer) Refusals(t plane.Ready) iter.Seq[string] {
 			yield("it does not answer, is being emptied, or its control plane takes no tasks")
 			return
 		}
-		if !p.Has(t.Runtime) && !yield("it cannot run "+t.Runtime+" programs") {
+		if why := p.Lacks(t); why != "" && !yield(why) {
 			return
 		}
 		if t.Memory > 0 && uint64(t.Memory) > p.Memory &&

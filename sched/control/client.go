@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"path/filepath"
+	"sync/atomic"
 
 	"dfs/net/fault"
 	"dfs/net/localrpc"
@@ -19,11 +21,28 @@ type Client struct {
 	rpc *localrpc.Client
 }
 
+// dial connects to the sidecar's socket, or to that for members if data belongs to another user. A member cannot tell
+// a restarting sidecar from one without a task group, so wasMember remembers an earlier success.
+func dial(ctx context.Context, data string, wasMember *atomic.Bool) (net.Conn, error) {
+	c, err := localrpc.Dial(ctx, data, SocketName)
+	if !errors.Is(err, fault.Permission) {
+		return c, err
+	}
+	dir, name := filepath.Split(MemberSocket(data))
+	c, second := localrpc.Dial(ctx, dir, name)
+	if second != nil && !wasMember.Load() {
+		return nil, err
+	}
+	wasMember.Store(true)
+	return c, second
+}
+
 // NewClient returns a client, which connects when it sends its first request.
 func NewClient(data string) *Client {
+	var wasMember atomic.Bool
 	return &Client{localrpc.NewClient(localrpc.Options{
 		Host: "plane", Server: "control plane", AnswerMax: answerMax,
-		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, data, SocketName) },
+		Dial: func(ctx context.Context) (net.Conn, error) { return dial(ctx, data, &wasMember) },
 		Explain: func(verb string, err error) error {
 			if !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Unreachable) {
 				return err

@@ -21,7 +21,7 @@
 // types are called keys, semaphores, queues, bank, memories, deadlocks, processes, schedule and quotas, and Service
 // assembles them. The verbs for tasks are divided among four more types. The type submitter creates tasks, the type
 // outputs returns their output, and the type feeder delivers their standard input. The type tasks does the rest, such
-// as listing and cancelling.
+// as listing and cancelling. The members of a task group reach some of these verbs on another socket (members.go).
 //
 // # The JSON protocol
 //

@@ -43,7 +43,7 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
-	l := planeLog{accounted{daemon}, logger}
+	l := planeLog{ownTasks{accounted{daemon}}, logger}
 	s := &Service{log: l, topics: newTopics(), sessions: newSessions(l), audit: &audit{logger: logger}}
 	s.keys = &keys{l, s.topics, s.sessions}
 	s.semaphores = &semaphores{l, s.topics, s.sessions, newSharedReads(l)}
@@ -68,7 +68,7 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 // and output of all tasks that run here. Call Work before Run and Register. Without it, this peer runs no tasks.
 func (s *Service) Work(w *worker.Worker) {
 	s.submitter.secrets, s.tasks.secrets, s.submitter.mount = w, w, w.Mount
-	s.submitter.ids = w.IDs()
+	s.submitter.ids, s.submitter.readable = w.IDs(), w.Readable
 	s.outputs.attempts, s.feeder.attempts, s.signals.attempts = w, w, w
 }
 

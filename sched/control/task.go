@@ -133,7 +133,7 @@ func first(ts []plane.Task) (t plane.Task) {
 func describe(t plane.Task) TaskInfo {
 	doc := TaskInfo{
 		ID: taskID(t.ID), Name: t.Name, Function: t.Function, Command: t.Command, State: t.State.String(),
-		Owner: t.Owner, Home: t.Home, Peer: t.Peer, Attempt: t.Attempt, Priority: t.Priority,
+		Owner: plane.OwnerName(t.Owner), Home: t.Home, Peer: t.Peer, Attempt: t.Attempt, Priority: t.Priority,
 		Confidential: t.Private != "", Cause: t.Cause, Result: t.Result, Error: t.Error,
 		Submitted: time.Unix(0, t.Submitted).UTC(),
 		CPU:       time.Duration(t.Used).Seconds(), Expected: time.Duration(t.Expected).Seconds(), Memory: t.Peak,

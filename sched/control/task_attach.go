@@ -3,13 +3,10 @@ package control
 import (
 	"context"
 	"net/http"
-	"slices"
-	"strconv"
 	"time"
 
 	"dfs/net/clock"
 	"dfs/net/localrpc"
-	"dfs/sched/plane"
 )
 
 const (
@@ -43,25 +40,15 @@ func (t *tasks) attach(w http.ResponseWriter, r *http.Request) {
 func (t *tasks) cancelIfKilled(ctx context.Context, a Attach, start string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endWithin)
 	defer cancel()
-	left := slices.DeleteFunc(a.IDs, func(id string) bool { return t.hasEnded(ctx, id) })
-	for late := time.Now().Add(diesWithin); len(left) > 0 && started(a.PID) == start; {
+	if doc, err := t.endedNow(ctx, a.IDs, false); err == nil && len(doc.Tasks) == len(a.IDs) {
+		return
+	}
+	for late := time.Now().Add(diesWithin); started(a.PID) == start; {
 		if time.Now().After(late) || !clock.Sleep(ctx, diesLook) {
 			return
 		}
 	}
-	for _, id := range slices.Backward(left) { // the last one first, so that waiting tasks of an array do not start
-		if _, err := t.cancel(ctx, TaskName{ID: id, Now: true}); err != nil && !t.hasEnded(ctx, id) {
-			t.log.logger.Warn("cannot cancel the task of a killed process", "task", id, "pid", a.PID, "err", err)
-		}
+	if _, err := t.cancelAll(ctx, TaskSet{IDs: a.IDs}); err != nil {
+		t.log.logger.Warn("cannot cancel the tasks of a killed process", "pid", a.PID, "err", err)
 	}
-}
-
-// hasEnded reports whether this replica knows that a task has ended.
-func (t *tasks) hasEnded(ctx context.Context, id string) bool {
-	n, err := strconv.ParseUint(id, 10, 64)
-	if err != nil {
-		return true // there is no such task
-	}
-	r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: n}, false)
-	return err == nil && first(r.Tasks).State.Ended()
 }

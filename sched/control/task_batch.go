@@ -60,6 +60,7 @@ func (s *submitter) batch(ctx context.Context, b Batch) (Submitted, error) {
 
 // submissions returns the ops for a batch. Neighbours with the same program and owner share an op.
 func (s *submitter) submissions(ctx context.Context, b Batch) (ops []submission, err error) {
+	count := 0
 	for i, t := range b.Tasks {
 		if t.File != "" && len(t.Program) == 0 {
 			t.Program = b.Programs[t.File]
@@ -67,6 +68,9 @@ func (s *submitter) submissions(ctx context.Context, b Batch) (ops []submission,
 		op, err := s.op(ctx, t.TaskAsk)
 		if err != nil {
 			return nil, fault.Wrap(fmt.Sprintf("task %d of the batch", i+1), err)
+		}
+		if count += len(op.Tasks); count > plane.TasksMax && memberOf(ctx) != "" {
+			return nil, fault.New("task batch", fault.Quota, "at most %d tasks", plane.TasksMax)
 		}
 		next := submission{
 			Submit: op, confidential: t.Confidential, alone: t.Confidential || t.Array != nil || t.Key != "",

@@ -41,7 +41,7 @@ func (t *tasks) history(ctx context.Context, f TaskFilter) (Tasks, error) {
 			return doc, err
 		}
 		for _, ended := range slices.Backward(r.Tasks) {
-			if x := t.describe(ended); len(doc.Tasks) < most && f.selects(&x) {
+			if x := t.describe(ended); len(doc.Tasks) < most && visible(ctx, &ended) && f.selects(&x) {
 				if f.Brief {
 					x.Result, x.Error, x.Command = nil, "", nil
 				}

@@ -28,7 +28,8 @@ import (
 //	checkpoint(state)                stores the state that the next attempt gets if this one is lost
 //	spawn(program, function, args)   returns the id of a new task of the same owner; program null: the same program
 //
-// Grants and unacknowledged messages are given back when the attempt ends.
+// Grants and unacknowledged messages are given back when the attempt ends. The task of a task group's member may call
+// only checkpoint and spawn.
 type Host struct {
 	s      *Service
 	job    worker.Job
@@ -79,6 +80,12 @@ func (h *Host) Call(ctx context.Context, name string, args json.RawMessage) (jso
 }
 
 func (h *Host) call(ctx context.Context, name string, a hostAsk) (any, error) {
+	if owner := h.job.Task.Owner; plane.IsMember(owner) {
+		if name != "checkpoint" && name != "spawn" {
+			return nil, notForMembers(name)
+		}
+		ctx = asMember(ctx, owner)
+	}
 	if name == "queue.receive" || name == "sem.wait" {
 		defer h.s.processes.showWaiting(ctx, func(p plane.Process) bool { return uint64(p.PID) == h.job.Task.PID })()
 	}
@@ -193,7 +200,7 @@ func (h *Host) spawn(ctx context.Context, a hostAsk) (any, error) {
 		ask.Program, ask.Name, ask.Runtime = []byte(a.Program), fmt.Sprintf("child of %d", t.ID), ""
 	}
 	orders, _ := t.RunOptions()
-	ask.Grace = orders.Grace
+	ask.Grace, ask.Env = orders.Grace, plane.RunOptions{Umask: orders.Umask}.Variables(nil)
 	doc, err := h.s.submitter.submit(as(ctx, orders.As), ask)
 	if err != nil {
 		return nil, err

@@ -24,6 +24,7 @@ type submitter struct {
 	mount    func() string
 	runtimes *peerRuntimes
 	ids      people.IDs
+	readable func(*plane.Identity, string) error // see worker.Readable
 }
 
 // taskFinder finds a task by its id or a prefix of its id. *tasks implements it.
@@ -49,25 +50,34 @@ func (s *submitter) submit(ctx context.Context, a TaskAsk) (Submitted, error) {
 }
 
 // op builds the Submit op for one task or for an array of tasks, and checks that the op is valid.
-func (s *submitter) op(ctx context.Context, a TaskAsk) (*plane.Submit, error) {
+func (s *submitter) op(ctx context.Context, a TaskAsk) (op *plane.Submit, err error) {
+	member := memberOf(ctx)
+	if member != "" {
+		if a, err = s.restrict(ctx, a); err != nil {
+			return nil, err
+		}
+	}
 	spec, err := s.spec(ctx, a)
 	if err != nil {
 		return nil, err
 	}
-	op := &plane.Submit{Owner: a.Owner, Key: a.Key, Program: a.Program, Tasks: []plane.Spec{spec}}
+	if member != "" {
+		separate(&spec, member)
+	}
+	op = &plane.Submit{Owner: a.Owner, Key: a.Key, Program: a.Program, Tasks: []plane.Spec{spec}}
 	if a.Array != nil {
 		if a.Array.Last < a.Array.First || a.Array.Last-a.Array.First >= plane.TasksAtOnce {
 			return nil, fault.New("task submit", fault.Invalid, "an array has 1 to %d tasks", plane.TasksAtOnce)
 		}
 		op.AtOnce, op.Tasks = a.Array.AtOnce, nil
 		shared := spec.Env
-		for i := a.Array.First; i <= a.Array.Last; i++ {
-			spec.Index = i
-			spec.Env = append(slices.Clip(shared), fmt.Sprintf("DFS_INDEX=%d", i))
+		for i := range a.Array.Last - a.Array.First + 1 {
+			spec.Index = a.Array.First + i
+			spec.Env = append(slices.Clip(shared), fmt.Sprintf("DFS_INDEX=%d", spec.Index))
 			op.Tasks = append(op.Tasks, spec)
 		}
 	}
-	if a.Confidential {
+	if a.Confidential && member == "" {
 		return op, nil // proposeConfidential rewrites op first; the daemon checks it when it is proposed
 	}
 	return op, plane.Check(op)
@@ -80,11 +90,13 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk) (plane.Spec, error) {
 	if err != nil {
 		return plane.Spec{}, err
 	}
-	user := identityOf(ctx).Renumbered(s.ids.Users.Drive, s.ids.Groups.Drive)
+	var options plane.RunOptions
+	options, a.Env = plane.SplitOptions(a.Env) // the client sets the umask and the batch, but never the user
+	options.As, options.Grace = identityOf(ctx).Renumbered(s.ids.Users.Drive, s.ids.Groups.Drive), a.Grace
 	x := plane.Spec{
 		Name: a.Name, Runtime: runtime, Function: a.Function, Args: a.Args, Command: a.Command,
 		Dir: a.Dir, Mount: a.Mount, Out: a.Out,
-		Env:      plane.RunOptions{As: user, Grace: a.Grace}.Variables(a.Env),
+		Env:      options.Variables(a.Env),
 		Priority: a.Priority, Estimate: int64(a.Estimate), Retries: a.Retries, Timeout: int64(a.Timeout),
 		CPU: int64(a.CPU), Memory: a.Memory, Output: a.Output, Network: a.Network, Once: a.Once || a.Fed,
 		Fed: a.Fed, Columns: uint64(a.Columns), Rows: uint64(a.Rows), Home: s.log.Self(), Parent: a.Parent,
@@ -197,7 +209,7 @@ func (s *submitter) proposeConfidential(ctx context.Context, op *plane.Submit) (
 		names = append(names, name)
 		op.Tasks[i] = plane.Spec{
 			Home: spec.Home, Private: name, Priority: spec.Priority, Retries: spec.Retries,
-			Once: spec.Once, After: spec.After,
+			Once: spec.Once, After: spec.After, Network: spec.Network && plane.IsMember(op.Owner),
 		}
 	}
 	op.Program = nil

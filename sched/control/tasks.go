@@ -39,6 +39,9 @@ func (t *tasks) routes(mux *http.ServeMux) {
 	handleRaw(mux, "task/attach", t.attach)
 	handle(mux, "task/retry", t.retry)
 	handle(mux, "task/move", t.move)
+	handle(mux, "task/siblings", t.siblings)
+	handle(mux, "task/ended", t.endedOf)
+	handle(mux, "task/cancel-all", t.cancelAll)
 }
 
 // find returns a task by its id or the beginning of its id. The error is of kind fault.NotExist, or fault.Invalid if
@@ -69,7 +72,7 @@ func (t *tasks) find(ctx context.Context, text string) (plane.Task, error) {
 	return plane.Task{}, fault.New("task", fault.Invalid, "%s begins the ids of %d tasks", text, len(found))
 }
 
-// each calls fn with all tasks whose id is at least the given one.
+// each calls fn with all tasks that the caller can see, from the given id on.
 func (t *tasks) each(ctx context.Context, from uint64, fn func(plane.Task)) error {
 	for {
 		r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskTasks, From: from})
@@ -77,7 +80,9 @@ func (t *tasks) each(ctx context.Context, from uint64, fn func(plane.Task)) erro
 			return err
 		}
 		for _, x := range r.Tasks {
-			fn(x)
+			if visible(ctx, &x) {
+				fn(x)
+			}
 			from = x.ID + 1
 		}
 		if !r.More {

@@ -89,6 +89,7 @@ var verbs = []func() Op{
 	46: func() Op { return &SubmitAll{} },
 	47: func() Op { return &Lose{} },
 	48: func() Op { return &Prolong{} },
+	49: func() Op { return &CancelAll{} },
 }
 
 // Encode returns the body of a proposal: the tag of the part, the number of the op, and its fields.

@@ -23,15 +23,26 @@ const GroupsMax = 64
 type RunOptions struct {
 	As    *Identity     // nil: the user of the daemon
 	Grace time.Duration // between TERM and KILL; 0: the usual time
+	Umask *uint32       // nil: that of the daemon
+	Batch BatchName
+}
+
+// BatchName is common to the tasks that one command has submitted, in however many ops. The zero value is none.
+type BatchName struct {
+	Random uint64
+	Size   int // number of the tasks
 }
 
 const (
 	optionAs    = "DFS_TASK_AS="
 	optionGrace = "DFS_TASK_GRACE="
+	optionUmask = "DFS_TASK_UMASK="
+	optionBatch = "DFS_TASK_BATCH="
 )
 
 func isRunOption(v string) bool {
-	return strings.HasPrefix(v, optionAs) || strings.HasPrefix(v, optionGrace)
+	name := v[:strings.IndexByte(v, '=')+1]
+	return name == optionAs || name == optionGrace || name == optionUmask || name == optionBatch
 }
 
 // Variables returns env with the options added. It first removes any options that env already has, so that a user
@@ -48,16 +59,31 @@ func (o RunOptions) Variables(env []string) []string {
 	if o.Grace != 0 {
 		env = append(env, optionGrace+o.Grace.String())
 	}
+	if o.Umask != nil {
+		env = append(env, fmt.Sprintf("%s%o", optionUmask, *o.Umask))
+	}
+	if o.Batch.Size > 0 {
+		env = append(env, fmt.Sprintf("%s%x/%d", optionBatch, o.Batch.Random, o.Batch.Size))
+	}
 	return env
 }
 
 // RunOptions splits s.Env into the options and the variables for the program.
-func (s *Spec) RunOptions() (o RunOptions, env []string) {
-	for _, v := range s.Env {
+func (s *Spec) RunOptions() (o RunOptions, env []string) { return SplitOptions(s.Env) }
+
+// SplitOptions is the inverse of RunOptions.Variables.
+func SplitOptions(variables []string) (o RunOptions, env []string) {
+	for _, v := range variables {
 		if text, ok := strings.CutPrefix(v, optionAs); ok {
 			o.As = identity(text)
 		} else if text, ok := strings.CutPrefix(v, optionGrace); ok {
 			o.Grace, _ = time.ParseDuration(text) // an error: the usual time
+		} else if text, ok := strings.CutPrefix(v, optionUmask); ok {
+			if mask, err := strconv.ParseUint(text, 8, 9); err == nil {
+				o.Umask = new(uint32(mask))
+			}
+		} else if text, ok := strings.CutPrefix(v, optionBatch); ok {
+			_, _ = fmt.Sscanf(text, "%x/%d", &o.Batch.Random, &o.Batch.Size) // an error: no size, and so no batch
 		} else {
 			env = append(env, v)
 		}

@@ -68,6 +68,8 @@ type machine struct {
 	accounts map[string]*Account // the accounts that the op has used
 	table    *processes          // cached by an op that ends many tasks; nil: each change loads and stores the table
 	err      error
+
+	pruneLater bool // the op ends many tasks, and calls pruneEnded once
 }
 
 // counters are the counters of the whole state.

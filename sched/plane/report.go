@@ -15,7 +15,7 @@ type Report struct {
 	Capacity  uint64
 	OtherLoad uint64 // thousandths of a CPU that are busy with other work than tasks
 	Memory    uint64 // free bytes
-	Runtimes  uint64 // bit n is set if it has Runtimes[n]; or Unmounted
+	Runtimes  uint64 // bit n is set if it has Runtimes[n]; see also Unmounted and WholeSandbox
 	Gate      string // HOST:PORT of its JSON protocol; "" if it has none
 }
 

@@ -87,12 +87,12 @@ func (s *Schedule) rankOf(t *Task) uint64 {
 
 // Ready returns the fields of t that sched/assign needs.
 func (t *Task) Ready() Ready {
-	return Ready{ID: t.ID, Runtime: t.Runtime, Memory: t.Memory, Estimate: t.Expected, OnlyPeer: t.onlyPeer(),
+	return Ready{ID: t.ID, Runtime: t.needs(), Memory: t.Memory, Estimate: t.Expected, OnlyPeer: t.onlyPeer(),
 		Claims: t.Claims, Input: t.Input, Near: t.Near, Terminal: t.HasTerminal()}
 }
 
 func (t *Task) readyKey() []byte {
-	kind := t.Runtime
+	kind := t.needs()
 	if only := t.onlyPeer(); only != "" {
 		kind = "@" + only
 	}

@@ -29,6 +29,13 @@ func (o *Submit) fields(f *wire.Fields) {
 	wire.List(f, &o.Tasks, TasksAtOnce, func(s *Spec) { s.fields(f) })
 }
 
+func (o *Submit) level() uint32 {
+	if IsMember(o.Owner) {
+		return level.Programs
+	}
+	return level.First
+}
+
 func (o *Submit) check() error {
 	if len(o.Tasks) == 0 {
 		return fault.New("task submit", fault.Invalid, "no task")
@@ -65,7 +72,7 @@ func (o *Submit) apply(m *machine) (Result, error) {
 	if err := m.checkClaims(o.Tasks); err != nil {
 		return Result{}, err
 	}
-	if err := m.chargeTasks(o.Owner, o.Tasks[0].Home, uint64(len(o.Tasks))); err != nil {
+	if err := m.chargeTasks(OwnerName(o.Owner), o.Tasks[0].Home, uint64(len(o.Tasks))); err != nil {
 		return Result{}, err
 	}
 	if s.Pending+s.Running+uint64(len(o.Tasks)) > TasksMax {
@@ -124,7 +131,7 @@ func (o *SubmitTo) fields(f *wire.Fields) {
 	wire.String(f, &o.Peer, OwnerMax)
 }
 
-func (*SubmitTo) level() uint32 { return level.Callers }
+func (o *SubmitTo) level() uint32 { return max(level.Callers, o.Submit.level()) }
 
 func (o *SubmitTo) check() error {
 	if err := checkName("task submit", o.Peer); err != nil {

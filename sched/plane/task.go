@@ -87,9 +87,9 @@ const (
 // together.
 //
 // A confidential task keeps its details out of the log. Its Spec in the log has only the fields Home, Private,
-// Priority, Retries, Once and After. The peer that submitted the task stores the full Spec, and later the Ending, in a
-// local JSON file (worker.Secret). Because of these files, the JSON names of the fields of Spec and Ending must not
-// change.
+// Priority, Retries, Once and After, and for a member Network. The peer that submitted the task stores the full Spec,
+// and later the Ending, in a local JSON file (worker.Secret). Because of these files, the JSON names of the fields of
+// Spec and Ending must not change.
 type Spec struct {
 	Name     string   // the program's name, as shown to users
 	Runtime  string   // auto, starlark, native, wasm
@@ -255,7 +255,7 @@ func (e *Ending) OK() bool { return e.Cause == Exited && e.ExitCode == 0 }
 type Task struct {
 	ID    uint64
 	Batch uint64 // id of the first task that the same Submit op created
-	Owner string // the user who submitted it
+	Owner string // the user who submitted it; see MemberOwner
 	Spec
 	State TaskState
 	Waits WaitReason
@@ -327,7 +327,7 @@ func (b *Batch) fields(f *wire.Fields) {
 // Ready has the fields of a ready task that sched/assign needs in order to choose a peer.
 type Ready struct {
 	ID       uint64
-	Runtime  string
+	Runtime  string // for a member's task also its other needs: see Report.Lacks
 	Memory   int64
 	Estimate int64
 	OnlyPeer string // the only peer that may run the task, such as the submitter of a confidential task; "": any

@@ -42,7 +42,14 @@ type SubmitAll struct{ All []Submit }
 func (o *SubmitAll) fields(f *wire.Fields) {
 	wire.List(f, &o.All, TogetherMax, func(s *Submit) { s.fields(f) })
 }
-func (*SubmitAll) level() uint32 { return level.TaskBatches }
+
+func (o *SubmitAll) level() uint32 {
+	needed := level.TaskBatches
+	for i := range o.All {
+		needed = max(needed, o.All[i].level())
+	}
+	return needed
+}
 
 func (o *SubmitAll) check() error {
 	for i := range o.All {
@@ -65,4 +72,28 @@ func (o *SubmitAll) apply(m *machine) (res Result, err error) {
 		res.Tokens = append(res.Tokens, one.ID)
 	}
 	return res, nil
+}
+
+// CancelAll cancels several tasks at once, so that none of them starts in the place of another. It skips tasks that
+// have ended or are forgotten.
+type CancelAll struct{ IDs []uint64 }
+
+func (o *CancelAll) fields(f *wire.Fields) {
+	wire.List(f, &o.IDs, TasksAtOnce, func(v *uint64) { wire.Uints(f, v) })
+}
+func (*CancelAll) level() uint32 { return level.Programs }
+func (*CancelAll) check() error  { return nil }
+
+func (o *CancelAll) apply(m *machine) (Result, error) {
+	m.pruneLater = true
+	for _, id := range o.IDs {
+		if _, err := (&Cancel{ID: id}).apply(m); err != nil && fault.KindOf(err) != fault.NotExist {
+			return Result{}, err
+		}
+	}
+	s := m.schedule()
+	m.pruneEnded(s)
+	m.saveSchedule(s)
+	m.topic(TopicTasks)
+	return Result{}, nil
 }

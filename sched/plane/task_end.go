@@ -28,7 +28,9 @@ func (m *machine) end(s *Schedule, t *Task, how TaskState) {
 	if ks, _ := m.keys(key(keyDependent, t.ID), nil, 1); len(ks) > 0 {
 		m.updateDependents(s, t)
 	}
-	m.pruneEnded(s)
+	if !m.pruneLater {
+		m.pruneEnded(s)
+	}
 }
 
 // nextOfBatch lets another task of a batch start in place of one that has ended.

@@ -120,7 +120,7 @@ func (v View) Work(behind bool) (all []Ready, more bool, err error) {
 				return false
 			}
 			if behind {
-				need := fmt.Sprint(r.Memory, r.Terminal, r.Claims)
+				need := fmt.Sprint(r.Runtime, r.Memory, r.Terminal, r.Claims)
 				if alike[need]++; alike[need] > readyPerList {
 					more = true
 					return true

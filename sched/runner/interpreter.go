@@ -25,7 +25,11 @@ type workerOutcome struct {
 // inWorker runs the program of p in a worker.
 func (r *Runner) inWorker(p *Process, runtime string) workerOutcome {
 	j := &p.job
-	w, err := r.pool.take(key{j.User, j.As.String(), j.Limits.Memory, fmt.Sprint(j.Binds)})
+	rights := j.As.String()
+	if j.Umask != nil {
+		rights += fmt.Sprint(" umask ", *j.Umask)
+	}
+	w, err := r.pool.take(key{j.User, rights, j.Limits.Memory, fmt.Sprint(j.Binds)})
 	if err != nil {
 		return workerOutcome{Outcome: Outcome{Cause: Refused, ExitCode: 1, Err: fault.Text(err), Runtime: runtime}}
 	}

@@ -118,7 +118,7 @@ func readable(size int64) string {
 
 // runMessage returns the Run message for an interpreter, with the fields that all interpreters need.
 func (j *Job) runMessage() *protocol.Run {
-	return &protocol.Run{Code: j.Code, Command: j.Command, Memory: j.Limits.Memory, As: j.As}
+	return &protocol.Run{Code: j.Code, Command: j.Command, Memory: j.Limits.Memory, As: j.As, Umask: j.Umask}
 }
 
 // programMax is small enough that the program, encoded as base64, fits into protocol.ToProgramMax.

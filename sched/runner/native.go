@@ -95,6 +95,10 @@ func (r *Runner) native(p *Process) Outcome {
 		out.Err = fmt.Sprintf("one of its processes was killed: together they may use %d MiB of memory; "+
 			"--memory gives them more", j.Limits.Memory>>20)
 	}
+	if end.LeftFiles && out.Cause == Exited && out.ExitCode == 0 && out.Err == "" {
+		out.Err = "note: the task worked in a temporary directory, so the files that it left there are gone; " +
+			"to keep them, start it from a directory of the drive"
+	}
 	if broken, ok := protocolError(err); ok {
 		out = broken
 	}

@@ -102,6 +102,12 @@ func (r *Runner) Run(ctx context.Context) error {
 // Abilities lists all runtimes, and says for each what this machine lacks to run it, if anything.
 func (r *Runner) Abilities() []Ability { return r.abilities }
 
+// WholeSandbox reports whether programs get every layer of the sandbox of Linux. Call it before Start.
+func (r *Runner) WholeSandbox() bool {
+	return runtime.GOOS == "linux" && r.missing(Native) == "" &&
+		(!r.o.Weaker || jail.SandboxMissing(r.o.Binary, false).Problem == "")
+}
+
 func (r *Runner) missing(runtime string) string {
 	for _, a := range r.abilities {
 		if a.Runtime == runtime {

@@ -119,6 +119,9 @@ func (w *Worker) run(ctx context.Context, a *attempt) *plane.Finish {
 			return refused(op, err)
 		}
 	}
+	if err := w.checkMember(&j.Task); err != nil {
+		return w.redact(private, refused(op, err))
+	}
 	options, env := j.Task.RunOptions()
 	options.As = options.As.Renumbered(w.o.IDs.Users.Here, w.o.IDs.Groups.Here)
 	j.Task.Env = options.Variables(env)

@@ -116,13 +116,9 @@ func (w *Worker) reportCapacity(ctx context.Context) {
 }
 
 func (w *Worker) report() plane.Report {
-	runtimes := plane.RuntimesOf(w.o.Launcher.Runtimes()...)
-	if w.o.Mount() == "" {
-		runtimes |= plane.Unmounted
-	}
 	return plane.Report{
 		Slots: uint64(w.o.Slots), Capacity: w.capacity(), OtherLoad: w.meter.OtherLoad(w.cpuTime()),
-		Memory: machine.MemoryFree(), Runtimes: runtimes, Gate: w.o.Gate(),
+		Memory: machine.MemoryFree(), Runtimes: w.abilities(), Gate: w.o.Gate(),
 	}
 }
 

@@ -37,14 +37,22 @@ func (w *Worker) prepareOutDir(j *Job, token uint64) error {
 	if j.Mount == "" {
 		return fault.New("task output", fault.Unsupported, "the drive is not mounted on this peer")
 	}
-	id, _ := j.Task.RunOptions()
-	return asUser(id.As, func() error { return makeAttemptDir(j, token) })
+	return j.asOwner(func(mount string) error { return makeAttemptDir(j, mount, token) })
 }
 
-func makeAttemptDir(j *Job, token uint64) error {
-	out := j.Task.Out
-	parent := filepath.Join(j.Mount, filepath.FromSlash(path.Dir(out)))
-	if err := os.MkdirAll(parent, 0o755); err != nil {
+// asOwner calls fn with the rights of the task. A member of a task group has none outside the drive.
+func (j *Job) asOwner(fn func(mount string) error) error {
+	o, _ := j.Task.RunOptions()
+	return asUser(o.As, j.Mount, plane.IsMember(j.Task.Owner), fn)
+}
+
+func makeAttemptDir(j *Job, mount string, token uint64) error {
+	out, mode := j.Task.Out, fs.FileMode(0o755)
+	if o, _ := j.Task.RunOptions(); o.Umask != nil {
+		mode = fs.ModePerm &^ fs.FileMode(*o.Umask)
+	}
+	parent := filepath.Join(mount, path.Dir(out))
+	if err := os.MkdirAll(parent, mode); err != nil {
 		return fault.Because("task output", fault.Other, err)
 	}
 	entries, err := os.ReadDir(parent)
@@ -54,8 +62,7 @@ func makeAttemptDir(j *Job, token uint64) error {
 		}
 	}
 	j.Out = attemptDir(out, j.Task.ID, token)
-	return fault.Because("task output", fault.Other, errors.Join(err,
-		os.Mkdir(filepath.Join(j.Mount, filepath.FromSlash(j.Out)), 0o755)))
+	return fault.Because("task output", fault.Other, errors.Join(err, os.Mkdir(filepath.Join(mount, j.Out), mode)))
 }
 
 // publish moves the files of a successful attempt into the output directory, and removes the files of a failed attempt.
@@ -64,22 +71,21 @@ func (w *Worker) publish(ctx context.Context, a *attempt, j *Job, op *plane.Fini
 	if j.Out == "" {
 		return
 	}
-	from, to := filepath.Join(j.Mount, filepath.FromSlash(j.Out)), filepath.Join(j.Mount,
-		filepath.FromSlash(j.Task.Out))
 	var err error
-	id, _ := j.Task.RunOptions()
 	if op.OK() {
 		if !w.awaitSession(ctx, a.Session) {
 			err = fault.New("task output", fault.Stale, "this peer's time was over")
 		} else {
-			err = asUser(id.As, func() error { return moveInto(from, to) })
+			err = j.asOwner(func(mount string) error {
+				return moveInto(filepath.Join(mount, j.Out), filepath.Join(mount, j.Task.Out))
+			})
 		}
 	}
 	if err != nil {
 		refused(op, fault.Wrap("publish "+j.Task.Out, err))
 		op.NoRetry = false
 	}
-	if err := asUser(id.As, func() error { return os.RemoveAll(from) }); err != nil {
+	if err := j.asOwner(func(mount string) error { return os.RemoveAll(filepath.Join(mount, j.Out)) }); err != nil {
 		w.o.Logger.Warn("cannot publish or remove the files of an attempt", "task", j.Task.ID, "dir", j.Out, "err", err)
 	}
 }

@@ -47,6 +47,9 @@ type Options struct {
 	Logger   *slog.Logger  // may be nil
 	IDs      people.IDs    // translate the users of tasks, which have the drive's numbers in the log
 
+	WholeSandbox  bool // no layer of the sandbox is missing, so the tasks of a task group's members may run here
+	MemberNetwork bool // these tasks may use the network
+
 	// Cipher returns the cipher for the files in Dir. If Cipher is nil, the files are not encrypted.
 	Cipher func(context.Context) (*crypt.Local, error)
 	// Deadline kills all programs after a time, without the help of this process. Each call replaces the last one, and

@@ -232,6 +232,12 @@ func (s *Supervisor) sidecar(cfg cli.Config) child.Process {
 	if cfg.MapUser+cfg.MapGroup != "" {
 		args = append(args, "--map-user="+cfg.MapUser, "--map-group="+cfg.MapGroup)
 	}
+	if cfg.TaskGroup != "" {
+		args = append(args, "--task-group="+cfg.TaskGroup)
+	}
+	if cfg.TaskNetwork {
+		args = append(args, "--task-network")
+	}
 	if cfg.Weaker {
 		args = append(args, "--weaker-sandbox")
 	}

@@ -25,7 +25,7 @@ func Main() int {
 		}
 		tree, err := files.Open(string(m.Run.Dir), m.Run.Binds)
 		if err == nil && !confined {
-			err = jail.Confine(m.Run.Binds, m.Run.Memory, m.Run.As)
+			err = jail.Confine(m.Run.Binds, m.Run.Memory, m.Run.As, m.Run.Umask)
 			confined = err == nil
 		}
 		done := protocol.Done{End: protocol.Refused, ExitCode: 1}

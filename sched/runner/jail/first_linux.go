@@ -32,6 +32,8 @@ type report struct {
 	errno int32  // 0: the program has run
 	code  int32
 	start [256]byte // of a file that could not be executed; the kernel reads no more of it
+
+	leftFiles bool // see End
 }
 
 // rights is a control message with descriptors.
@@ -309,6 +311,8 @@ func supervise() {
 				if first.report.code = int32(first.status >> 8 & 0xff); first.status&0x7f != 0 {
 					first.report.code = 128 + int32(first.status&0x7f)
 				}
+				run(first.measure)
+				first.report.leftFiles = *valueOf(first.sizeAfter) > *valueOf(first.sizeBefore)
 				tell()
 				ended = true
 			}

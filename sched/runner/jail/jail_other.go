@@ -31,7 +31,9 @@ func (*Worker) Close()                      {}
 func StartWorker(*exec.Cmd) (*Worker, error) { return nil, fault.New("jail", fault.Unsupported, help) }
 
 // Confine returns an error.
-func Confine([]Bind, int64, *Identity) error { return fault.New("jail", fault.Unsupported, help) }
+func Confine([]Bind, int64, *Identity, *uint32) error {
+	return fault.New("jail", fault.Unsupported, help)
+}
 
 // Peak is unknown on this system.
 func Peak(*os.ProcessState) int64 { return 0 }

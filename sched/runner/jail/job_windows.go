@@ -186,7 +186,7 @@ func PeakSelf() int64 {
 
 // Confine limits the memory of this process for good. The interpreters only give access to given files; Windows has no
 // second layer for this.
-func Confine(_ []Bind, memory int64, _ *Identity) error {
+func Confine(_ []Bind, memory int64, _ *Identity, _ *uint32) error {
 	const runtimeBytes = 64 << 20 // more than the Go runtime has committed by now
 	j, err := newJob(memory+runtimeBytes, 0)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -35,6 +36,7 @@ func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
 	t.buildRoot(s, trees, rules)
 	t.doing("its working directory", string(s.Dir))
 	t.call(unix.SYS_CHDIR, string(s.Dir))
+	t.sizeBefore = t.measureScratch(s)
 
 	// The child shares the descriptors until it executes the program. So its listener gets the number that is freed
 	// here, and stays with process 1.
@@ -54,7 +56,21 @@ func (s *Spec) script(trees []int, c connectorStart, abi int) *script {
 		c.finish(t)
 	}
 	t.call(stopStep)
+	t.measure = uint32(len(t.list))
+	t.sizeAfter = t.measureScratch(s)
+	t.call(stopStep)
 	return t
+}
+
+// measureScratch returns a cell for the size of the working directory, if that is the private /tmp. In a tmpfs this
+// size grows with each name.
+func (s *script) measureScratch(p *Spec) cell {
+	var info unix.Stat_t
+	at := s.put(bytesOf(info))
+	if p.Dir == "/tmp" {
+		s.call(unix.SYS_NEWFSTATAT, cwd, ".", at, 0).tolerate()
+	}
+	return cell(at) + cell(unsafe.Offsetof(info.Size))
 }
 
 // prepareProgram gives the program its limits, its descriptors and its session.
@@ -71,6 +87,9 @@ func (s *script) prepareProgram(p *Spec) {
 	limit(unix.RLIMIT_NOFILE, 1024, 4096)
 	for fd := 0; fd < talkInFD || p.Talk && fd <= talkOutFD; fd++ {
 		s.call(unix.SYS_FCNTL, fd, unix.F_SETFD, 0)
+	}
+	if p.Umask != nil {
+		s.call(unix.SYS_UMASK, int(*p.Umask))
 	}
 	s.call(unix.SYS_SETSID)
 	if p.Terminal {
@@ -135,7 +154,7 @@ func (s *script) execute(argv, env []string) {
 // end explains a report of process 1. reasons are those of its script.
 func (r *report) end(reasons []func(unix.Errno) error) End {
 	if r.errno == 0 {
-		return End{Code: int(r.code)}
+		return End{Code: int(r.code), LeftFiles: r.leftFiles}
 	}
 	err := reasons[r.step](unix.Errno(r.errno))
 	if e := (*startError)(nil); errors.As(err, &e) {

@@ -38,6 +38,7 @@ type View struct {
 	Binds []Bind         // the directories that the program sees
 	Drive *Bind          // one more directory, which is left out if the user may not look at it
 	As    *Identity      // nil: the user of this process. Only root can run programs as another user
+	Umask *uint32        // nil: that of this process
 }
 
 // Spec describes a sandbox.
@@ -69,6 +70,7 @@ type End struct {
 	Code        int    // of the program, or 128 + its signal; -1: the sandbox was killed; with Refused as in a shell
 	OutOfMemory bool   // the kernel killed a process at the limit
 	Peak        int64  // bytes of memory
+	LeftFiles   bool   // the program worked in its private /tmp, and left files there
 }
 
 // programDir has Spec.Program, read-only.

@@ -101,7 +101,10 @@ func switchUser(i *Identity) error {
 // binds, and the system calls of an interpreter, and has the rights of the given identity. Landlock and seccomp are
 // used as far as the kernel has them, because the interpreters give no access without them either. The limit of memory
 // is required.
-func Confine(binds []Bind, memory int64, as *Identity) error {
+func Confine(binds []Bind, memory int64, as *Identity, umask *uint32) error {
+	if umask != nil {
+		unix.Umask(int(*umask))
+	}
 	mapped, err := dataBytes()
 	if err != nil {
 		return err

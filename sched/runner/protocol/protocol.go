@@ -59,7 +59,8 @@ type Run struct {
 	Binds   []files.Bind   `json:"binds,omitempty"`
 	Memory  int64          `json:"memory,omitempty"` // bytes
 	Steps   uint64         `json:"steps,omitempty"`
-	As      *jail.Identity `json:"as,omitempty"` // of a worker, for all its programs
+	As      *jail.Identity `json:"as,omitempty"`    // of a worker, for all its programs
+	Umask   *uint32        `json:"umask,omitempty"` // likewise
 }
 
 // Output is a piece of standard output or of standard error.

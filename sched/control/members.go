@@ -1,0 +1,179 @@
+package control
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"net/http"
+	"os/user"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/net/fault"
+	"dfs/net/localrpc"
+	"dfs/sched/plane"
+	"dfs/sched/plane/link"
+)
+
+// MemberSocket returns the path of the socket on which the members of a task group reach root's sidecar in data.
+func MemberSocket(data string) string {
+	return strings.TrimSuffix(admin.PublicSocket(data), ".sock") + ".tasks.sock"
+}
+
+// memberVerbs are served to members by the usual handlers, which then see only the member's tasks.
+var memberVerbs = []string{"submit", "batch", "info", "list", "history", "wait", "output", "feed", "attach", "cancel",
+	"retry", "cancel-all", "ended", "siblings"}
+
+// Members returns the handler for MemberSocket, whose server must have Caller as its ConnContext. group is a name or a
+// number of this machine.
+func (s *Service) Members(group string) http.Handler {
+	all, allowed := http.NewServeMux(), http.NewServeMux()
+	s.Register(all)
+	for _, verb := range memberVerbs {
+		handleRaw(allowed, "task/"+verb, all.ServeHTTP)
+	}
+	handle(allowed, "proc/list", s.processes.listOwn)
+	handle(allowed, "proc/signal", s.processes.signalOwn)
+	allowed.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		localrpc.Refuse(w, fault.Advise(notForMembers("anything but their own tasks"), "the same command with sudo"))
+	})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		id := identityOf(r.Context())
+		if err := checkGroup(id, group); err != nil {
+			localrpc.Refuse(w, err)
+			return
+		}
+		owner := plane.MemberOwner(s.submitter.ids.Users.Drive(id.UID))
+		allowed.ServeHTTP(w, r.WithContext(asMember(r.Context(), owner)))
+	})
+}
+
+// checkGroup returns an error unless id is an ordinary user in the group.
+func checkGroup(id *plane.Identity, group string) error {
+	number := group
+	if g, err := user.LookupGroup(group); err == nil {
+		number = g.Gid
+	}
+	gid, err := strconv.ParseUint(number, 10, 32)
+	if err != nil {
+		return fault.Advise(fault.New("task-group", fault.Permission, "this machine has no group %q", group),
+			"sudo dfsd config set task-group GROUP")
+	}
+	if id == nil || id.UID == 0 || id.GID != uint32(gid) && !slices.Contains(id.Groups, uint32(gid)) {
+		return fault.Advise(fault.New("task-group", fault.Permission, "only members of %s may run tasks here", group),
+			"sudo usermod -aG %s $USER, then log in again", group)
+	}
+	return nil
+}
+
+func notForMembers(what string) error {
+	return fault.New("task-group", fault.Permission, "its members cannot use %s", what)
+}
+
+type memberKey struct{}
+
+// asMember returns the context for the requests of a member. owner comes from plane.MemberOwner.
+func asMember(ctx context.Context, owner string) context.Context {
+	return context.WithValue(ctx, memberKey{}, owner)
+}
+
+// memberOf returns the member who sent a request, or "" if the caller has all rights.
+func memberOf(ctx context.Context) string {
+	owner, _ := ctx.Value(memberKey{}).(string)
+	return owner
+}
+
+// visible reports whether the caller may know of a task.
+func visible(ctx context.Context, t *plane.Task) bool {
+	member := memberOf(ctx)
+	return member == "" || member == t.Owner
+}
+
+// ownTasks is a link.State in which a member cannot find the tasks of others by their ids. Lists of tasks stay whole,
+// because their readers need them to find the next page. These readers call visible.
+type ownTasks struct{ link.State }
+
+// Ask implements link.State.
+func (l ownTasks) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
+	r, age, err := l.State.Ask(ctx, a, fresh)
+	if err == nil && a.What == plane.AskTask && !visible(ctx, &r.Tasks[0]) {
+		return plane.Reply{}, 0, fault.New("task", fault.NotExist, "%d", a.Number)
+	}
+	return r, age, err
+}
+
+// restrict returns a member's request without the choices that members do not have.
+func (s *submitter) restrict(ctx context.Context, a TaskAsk) (TaskAsk, error) {
+	switch {
+	case s.readable == nil:
+		return a, fault.New("task submit", fault.Refused, "this peer runs no tasks")
+	case len(a.Claims) > 0:
+		return a, fault.Advise(notForMembers("the bank"), "the same command without --claim")
+	case a.Priority > 0:
+		return a, fault.Advise(notForMembers("priorities above 0"), "the same command without --priority")
+	}
+	if spawned := a.Owner == memberOf(ctx); !spawned { // no client can send such an owner
+		// A drive at a place of the member's choice could cover the system's files in the sandbox.
+		a.Owner, a.Mount, a.Parent = memberOf(ctx), s.mount(), 0
+	}
+	if a.Key != "" {
+		a.Key = hex.EncodeToString(scoped(a.Owner, a.Key))
+	}
+	for _, name := range a.Inputs {
+		if !path.IsAbs(name) || path.Clean(name) != name {
+			return a, fault.New("task input", fault.Invalid, "%q is not an absolute path on the drive", name)
+		}
+		if err := s.readable(identityOf(ctx), name); err != nil {
+			return a, fault.Because("task input", fault.Refused, err)
+		}
+	}
+	return a, nil
+}
+
+// separate keeps a member's task from sharing results and run times with the tasks of others.
+func separate(x *plane.Spec, member string) {
+	if len(x.Same) > 0 {
+		x.Same = scoped(member, string(x.Same))
+	}
+	for i, hash := range x.Like {
+		x.Like[i] = binary.BigEndian.Uint64(scoped(member, fmt.Sprint(hash)))
+	}
+}
+
+func scoped(member, key string) []byte {
+	sum := digest(member, key)
+	return sum[:]
+}
+
+// listOwn lists the processes of a member's tasks.
+func (p *processes) listOwn(ctx context.Context, _ struct{}) (ProcessList, error) {
+	doc, err := p.list(ctx, struct{}{})
+	if err != nil {
+		return doc, err
+	}
+	own := map[string]bool{}
+	err = p.tasks.each(ctx, 0, func(t plane.Task) { own[taskID(t.ID)] = true })
+	doc.Processes = slices.DeleteFunc(doc.Processes, func(x ProcessInfo) bool { return !own[x.Task] })
+	doc.Tree = ""
+	for _, x := range doc.Processes {
+		doc.Tree += fmt.Sprintf("%d %s\n", x.PID, x.Name)
+	}
+	return doc, err
+}
+
+// signalOwn signals the process of a member's task.
+func (p *processes) signalOwn(ctx context.Context, a ProcessAsk) (ProcessDone, error) {
+	own, err := p.listOwn(ctx, struct{}{})
+	if err != nil {
+		return ProcessDone{}, err
+	}
+	if !slices.ContainsFunc(own.Processes, func(x ProcessInfo) bool { return x.PID == a.PID }) {
+		return ProcessDone{}, fault.Advise(fault.New("process", fault.NotExist, "%d", a.PID), "dfsctl proc list")
+	}
+	return p.signal(ctx, ProcessAsk{PID: a.PID, Signal: a.Signal}, false)
+}

@@ -1,0 +1,225 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/net/bytetext"
+	"dfs/net/clock"
+	"dfs/net/fault"
+	"dfs/sched/plane"
+)
+
+// The verbs in this file handle many tasks as a whole.
+
+const (
+	endedWithin   = 2 * time.Second        // longest wait of "task/ended"
+	lookupPause   = 200 * time.Microsecond // for each task that "task/ended" has read in vain
+	cancelsAtOnce = 128                    // single Cancel ops that are under way together
+)
+
+// InputVariable begins the variable that names the input of a task of "dfsctl run --each".
+const InputVariable = "DFS_INPUT="
+
+// TaskSet names tasks by their whole ids.
+type TaskSet struct {
+	IDs   []string       `json:"ids"`
+	Grace *time.Duration `json:"grace_ns,omitempty"` // of cancel-all: shortens the time between TERM and KILL
+}
+
+// Siblings are the tasks that one command has submitted.
+type Siblings struct {
+	Schema int       `json:"schema"`
+	Size   int       `json:"size"` // exceeds len(Tasks) if tasks are forgotten, or were not submitted
+	Tasks  []Sibling `json:"tasks"`
+}
+
+// Sibling is one of Siblings.
+type Sibling struct {
+	ID    string        `json:"id"`
+	State string        `json:"state"`
+	Input bytetext.Text `json:"input"` // its file, line or index; else its command line or name
+}
+
+// Ended lists the tasks of a TaskSet that have ended.
+type Ended struct {
+	Schema    int        `json:"schema"`
+	Tasks     []TaskInfo `json:"tasks"`
+	Forgotten []string   `json:"forgotten,omitempty"` // the history no longer has them
+	Running   int        `json:"running"`
+}
+
+// lookup returns the tasks with these ids that the caller can see, in the order of their submission.
+func (t *tasks) lookup(ctx context.Context, texts []string, fresh bool) (found []plane.Task, err error) {
+	var ids []uint64
+	for _, text := range texts {
+		if id, err := strconv.ParseUint(text, 10, 64); err == nil {
+			ids = append(ids, id)
+		}
+	}
+	for slices.Sort(ids); len(ids) > 0; fresh = false {
+		run := 1 // of consecutive ids, which one question covers
+		for run < len(ids) && ids[run] == ids[run-1]+1 {
+			run++
+		}
+		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTasks, From: ids[0], Limit: uint64(run)}, fresh)
+		if err != nil || len(r.Tasks) == 0 {
+			return found, err
+		}
+		for _, x := range r.Tasks {
+			if _, wanted := slices.BinarySearch(ids, x.ID); wanted && visible(ctx, &x) {
+				found = append(found, x)
+			}
+		}
+		next, _ := slices.BinarySearch(ids, r.Tasks[len(r.Tasks)-1].ID+1)
+		ids = ids[next:]
+	}
+	return found, nil
+}
+
+// endedOf serves "task/ended". It waits a short time for the end of any of the tasks.
+func (t *tasks) endedOf(ctx context.Context, a TaskSet) (Ended, error) {
+	changed, off := t.topics.on(plane.TopicTasks)
+	defer off()
+	bound, cancel := context.WithTimeout(ctx, endedWithin)
+	defer cancel()
+	for {
+		doc, err := t.endedNow(ctx, a.IDs, false)
+		if len(doc.Forgotten) > 0 { // or this replica lags
+			doc, err = t.endedNow(ctx, a.IDs, true)
+		}
+		if err != nil || len(doc.Tasks)+len(doc.Forgotten) > 0 ||
+			!clock.Sleep(bound, time.Duration(len(a.IDs))*lookupPause) || !clock.Await(bound, changed) {
+			return doc, err
+		}
+	}
+}
+
+func (t *tasks) endedNow(ctx context.Context, ids []string, fresh bool) (Ended, error) {
+	doc := Ended{Schema: Schema, Tasks: []TaskInfo{}}
+	found, err := t.lookup(ctx, ids, fresh)
+	if err != nil {
+		return doc, err
+	}
+	known := map[string]bool{}
+	for _, x := range found {
+		if known[taskID(x.ID)] = true; x.State.Ended() {
+			doc.Tasks = append(doc.Tasks, t.describe(x))
+		} else if x.State == plane.TaskRunning {
+			doc.Running++
+		}
+	}
+	doc.Forgotten = slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return known[id] })
+	return doc, nil
+}
+
+// siblings serves "task/siblings". A task without the name of a batch has the siblings of its Submit op.
+func (t *tasks) siblings(ctx context.Context, a TaskName) (Siblings, error) {
+	doc := Siblings{Schema: Schema}
+	one, err := t.find(ctx, a.ID)
+	if err != nil {
+		return doc, err
+	}
+	wanted, _ := t.specOf(one).RunOptions()
+	err = t.each(ctx, 0, func(x plane.Task) {
+		spec := t.specOf(x)
+		o, env := spec.RunOptions()
+		// A member could copy the name of another's batch.
+		sameHand := x.Owner == one.Owner || !plane.IsMember(x.Owner) && !plane.IsMember(one.Owner)
+		if sameHand && o.Batch == wanted.Batch && (o.Batch.Size > 0 || x.Batch == one.Batch) {
+			doc.Tasks = append(doc.Tasks, Sibling{taskID(x.ID), x.State.String(), bytetext.Text(inputOf(spec, env))})
+		}
+	})
+	doc.Size = max(wanted.Batch.Size, len(doc.Tasks))
+	return doc, err
+}
+
+// specOf returns the Spec of a task, with its secret fields if this peer has them.
+func (t *tasks) specOf(x plane.Task) *plane.Spec {
+	if x.Private != "" && t.secrets != nil && x.Home == t.log.Self() {
+		if secret, err := t.secrets.Secret(x.Private); err == nil {
+			return &secret.Spec
+		}
+	}
+	return &x.Spec
+}
+
+func inputOf(x *plane.Spec, env []string) string {
+	for _, v := range slices.Backward(env) {
+		if strings.HasPrefix(v, InputVariable) || strings.HasPrefix(v, "DFS_INDEX=") {
+			return strings.TrimPrefix(v, InputVariable)
+		}
+	}
+	return cmp.Or(strings.Join(x.Command, " "), x.Name)
+}
+
+// cancelAll serves "task/cancel-all". It returns when the cancellation is in the log.
+func (t *tasks) cancelAll(ctx context.Context, a TaskSet) (Done, error) {
+	found, err := t.lookup(ctx, a.IDs, true)
+	if err != nil {
+		return Done{}, err
+	}
+	var pending, running []uint64
+	for _, x := range slices.Backward(found) { // the end of an array waits for its beginning
+		switch x.State {
+		case plane.TaskPending:
+			pending = append(pending, x.ID)
+		case plane.TaskRunning:
+			running = append(running, x.ID)
+		}
+	}
+	// If several ops are needed, the running tasks keep their slots until no other task can get one.
+	err = t.cancelTogether(ctx, slices.Concat(pending, running))
+	if fault.KindOf(err) == fault.Unsupported { // a peer has not been updated
+		err = cmp.Or(t.cancelSingly(ctx, pending), t.cancelSingly(ctx, running))
+	}
+	if a.Grace != nil {
+		for _, id := range running {
+			t.signals.setGrace(ctx, id, *a.Grace)
+		}
+	}
+	return Done{Schema: Schema}, err
+}
+
+// cancelTogether cancels tasks with as few ops as the log allows.
+func (t *tasks) cancelTogether(ctx context.Context, ids []uint64) error {
+	for most := plane.TasksAtOnce; len(ids) > 0; {
+		n := min(most, len(ids))
+		switch err := t.proposeCancel(ctx, &plane.CancelAll{IDs: ids[:n]}); {
+		case err == nil:
+			ids = ids[n:]
+		case fault.KindOf(err) == fault.TooBig && n > 1:
+			most = n / 2
+		default:
+			return err
+		}
+	}
+	return nil
+}
+
+// cancelSingly proposes many Cancel ops at the same time, so that they share entries of the log.
+func (t *tasks) cancelSingly(ctx context.Context, ids []uint64) error {
+	for some := range slices.Chunk(ids, cancelsAtOnce) {
+		errs := make([]error, len(some))
+		var ops sync.WaitGroup
+		for i, id := range some {
+			ops.Go(func() { errs[i] = t.proposeCancel(ctx, &plane.Cancel{ID: id}) })
+		}
+		if ops.Wait(); cmp.Or(errs...) != nil {
+			return cmp.Or(errs...)
+		}
+	}
+	return nil
+}
+
+func (t *tasks) proposeCancel(ctx context.Context, op plane.Op) error {
+	ctx, cancel := context.WithTimeout(ctx, opWithin)
+	defer cancel()
+	_, err := t.log.proposeUntilKnown(ctx, op)
+	return err
+}

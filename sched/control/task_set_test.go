@@ -1,0 +1,56 @@
+package control
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"dfs/net/fault"
+	"dfs/sched/plane"
+	"dfs/sched/plane/link"
+)
+
+// countedOps counts the accepted ops. If old is set, it refuses CancelAll as a cluster of an earlier level does.
+type countedOps struct {
+	link.State
+	old bool
+	ops atomic.Int64
+}
+
+func (l *countedOps) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+	if _, is := op.(*plane.CancelAll); is && l.old {
+		return plane.Result{}, fault.New("plane", fault.Unsupported, "")
+	}
+	res, err := l.State.Propose(ctx, op)
+	if err == nil {
+		l.ops.Add(1)
+	}
+	return res, err
+}
+
+func TestCancelAll(t *testing.T) {
+	for _, c := range []struct {
+		old               bool
+		tasks, bytes, ops int
+	}{{false, 1000, 1, 1}, {false, 200, 15_000, 2}, {true, 300, 1, 300}} {
+		l := &countedOps{State: newLog(t), old: c.old}
+		s := New(l, nil)
+		b := Batch{Tasks: make([]BatchTask, c.tasks+1)}
+		for i := range b.Tasks {
+			b.Tasks[i].Command = []string{"echo", strings.Repeat("x", c.bytes)}
+		}
+		ids := must[Submitted](t)(s.submitter.batch(t.Context(), b)).IDs
+		l.ops.Store(0)
+		stranger := asMember(t.Context(), plane.MemberOwner(1000))
+		must[Done](t)(s.tasks.cancelAll(stranger, TaskSet{IDs: ids}))
+		must[Done](t)(s.tasks.cancelAll(t.Context(), TaskSet{IDs: ids[:c.tasks]}))
+		doc := must[Ended](t)(s.tasks.endedOf(t.Context(), TaskSet{IDs: append(ids, "1")}))
+		if len(doc.Tasks) != c.tasks || len(doc.Forgotten) != 1 || l.ops.Load() != int64(c.ops) {
+			t.Errorf("%+v: %d ended by %d ops, %q forgotten", c, len(doc.Tasks), l.ops.Load(), doc.Forgotten)
+		}
+		if doc = must[Ended](t)(s.tasks.endedOf(stranger, TaskSet{IDs: ids})); len(doc.Tasks) > 0 {
+			t.Errorf("a member sees %d tasks of others", len(doc.Tasks))
+		}
+	}
+}

@@ -1,0 +1,63 @@
+package plane
+
+import (
+	"strconv"
+	"strings"
+)
+
+// A member is a user who may run tasks through the setting task-group, and has no other right in the control plane.
+
+// memberMark begins the Owner of a member's task. Clients name owners in JSON, which cannot carry this byte.
+const memberMark = "\xff"
+
+// MemberOwner returns the Owner of the tasks of the member with this number on the drive.
+func MemberOwner(uid uint32) string { return memberMark + strconv.FormatUint(uint64(uid), 10) }
+
+// IsMember reports whether an Owner is a member.
+func IsMember(owner string) bool { return strings.HasPrefix(owner, memberMark) }
+
+// OwnerName returns an Owner as lists and quotas name it. For a member that is the number on the drive.
+func OwnerName(owner string) string { return strings.TrimPrefix(owner, memberMark) }
+
+// withNetwork ends Ready.Runtime if a member's task uses the network.
+const withNetwork = "+network"
+
+// needs returns Ready.Runtime. Each value has its own list of ready tasks, so tasks that no peer accepts hide no
+// others.
+func (t *Task) needs() string {
+	switch {
+	case !IsMember(t.Owner):
+		return t.Runtime
+	case t.Network:
+		return t.Runtime + t.Owner + withNetwork
+	}
+	return t.Runtime + t.Owner
+}
+
+// Bits of Report.Runtimes that concern members' tasks. Earlier versions set none, and so get no such tasks.
+const (
+	WholeSandbox  = 1 << 30 // the peer has Linux and every layer of the sandbox
+	MemberNetwork = 1 << 29 // it has the setting task-network
+	userShift     = 32
+)
+
+// RunBy returns the bits of Report.Runtimes that name the user who runs the peer, by the number on the drive.
+func RunBy(uid uint32) uint64 { return uint64(uid) << userShift }
+
+// Lacks says why the peer cannot run t however idle it is, or returns "".
+func (w *Report) Lacks(t Ready) string {
+	runtime, member, _ := strings.Cut(t.Runtime, memberMark)
+	member, network := strings.CutSuffix(member, withNetwork)
+	switch user := w.Runtimes >> userShift; {
+	case !w.Has(runtime):
+		return "it cannot run " + runtime + " programs"
+	case member == "":
+	case w.Runtimes&WholeSandbox == 0:
+		return "tasks of a task-group need Linux with the whole sandbox: dfsd doctor, on that peer"
+	case user != 0 && strconv.FormatUint(user, 10) != member:
+		return "it is run by neither root nor the task's user"
+	case network && w.Runtimes&MemberNetwork == 0:
+		return "it allows a task-group no --network: dfsd config set task-network true, on that peer"
+	}
+	return ""
+}

@@ -1,0 +1,55 @@
+package worker
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"dfs/net/fault"
+	"dfs/sched/plane"
+)
+
+// abilities returns Report.Runtimes.
+func (w *Worker) abilities() uint64 {
+	bits := plane.RuntimesOf(w.o.Launcher.Runtimes()...)
+	if w.o.Mount() == "" {
+		bits |= plane.Unmounted
+	}
+	if w.o.WholeSandbox {
+		bits |= plane.WholeSandbox | plane.RunBy(w.o.IDs.Users.Drive(uint32(os.Getuid())))
+	}
+	if w.o.MemberNetwork {
+		bits |= plane.MemberNetwork
+	}
+	return bits
+}
+
+// checkMember returns an error if t belongs to a member of a task group, and must not run here. The plan has checked
+// that too, but perhaps with the report of an earlier sidecar.
+func (w *Worker) checkMember(t *plane.Task) error {
+	if !plane.IsMember(t.Owner) {
+		return nil
+	}
+	if o, _ := t.RunOptions(); o.As == nil || o.As.UID == 0 || plane.MemberOwner(o.As.UID) != t.Owner {
+		return fault.New("task", fault.Permission, "it would not run as its owner")
+	}
+	if why := (&plane.Report{Runtimes: w.abilities()}).Lacks(t.Ready()); why != "" {
+		return fault.New(w.o.Daemon.Self(), fault.Refused, "%s", why)
+	}
+	return nil
+}
+
+// Readable returns an error unless a user of this machine may read a path of the drive.
+func (w *Worker) Readable(id *plane.Identity, name string) error {
+	mount := w.o.Mount()
+	if mount == "" {
+		return fault.New("task", fault.Unsupported, "the drive is not mounted on this peer")
+	}
+	return asUser(id, mount, true, func(mount string) error {
+		f, err := os.OpenFile(filepath.Join(mount, name), os.O_RDONLY|syscall.O_NONBLOCK, 0)
+		if err != nil {
+			return err
+		}
+		return f.Close()
+	})
+}
