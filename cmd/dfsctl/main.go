@@ -79,7 +79,11 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 		x.session(), x.repair(),
 		x.rebalance(), x.scrub(), x.backup(), x.cluster(), x.dashboard(), x.top(), x.activity(), x.bundle(),
 		cli.VersionCommand())
-	plane := planecmd.Commands{Mounts: x.mounts, PeerNames: x.peerNames}
+	plane := planecmd.Commands{Mounts: x.mounts, PeerNames: x.peerNames,
+		Progress: func(w io.Writer) (func(string), func()) {
+			line := newProgressLine(w)
+			return line.show, line.clear
+		}}
 	cli.Section(c, "Programs", plane.Programs()...)
 	cli.Section(c, "Shared objects", plane.Objects()...)
 	cli.Section(c, "Models of operating systems", append(plane.Models(), simcmd.Command(), x.lab())...)

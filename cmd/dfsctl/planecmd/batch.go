@@ -51,6 +51,7 @@ begins with / is a path on the drive.`,
 			return err
 		}
 		x.chooseByFile(c, args[0])
+		setVariables(b.Tasks)
 		return planeDo(c, "task/batch", b, func(w io.Writer, d control.Submitted) {
 			for _, id := range d.IDs {
 				fmt.Fprintln(w, id)
@@ -58,6 +59,20 @@ begins with / is a path on the drive.`,
 		})
 	}
 	return c
+}
+
+// setVariables lets the tasks inherit from the caller, and makes them one batch.
+func setVariables(tasks []control.BatchTask) {
+	size := len(tasks)
+	for _, t := range tasks {
+		if t.Array != nil {
+			size += int(t.Array.Last - t.Array.First)
+		}
+	}
+	batch := newBatch(size)
+	for i := range tasks {
+		tasks[i].Env = append(inherit(tasks[i].Env), batch...)
+	}
 }
 
 // readBatch reads all tasks. It reads each program file once.

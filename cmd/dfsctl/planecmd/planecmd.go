@@ -5,6 +5,8 @@
 package planecmd
 
 import (
+	"io"
+
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
@@ -14,6 +16,7 @@ import (
 type Commands struct {
 	Mounts    func() ([]cli.Mount, error)
 	PeerNames cobra.CompletionFunc
+	Progress  func(io.Writer) (show func(string), clear func()) // makes a line of progress
 }
 
 // Programs returns the commands that run tasks and control their scheduling.

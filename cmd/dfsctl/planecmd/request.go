@@ -53,7 +53,8 @@ func planeHint(err error) error {
 	case fault.Timeout:
 		return cli.Hint(err, "dfsctl status; then see whether it was done after all, and if not try again")
 	case fault.Permission:
-		return cli.Hint(err, "the same command with sudo: only root and the daemon's user may use the control plane")
+		return cli.Hint(err, "the same command with sudo: only root and the daemon's user may use the control plane; "+
+			"to let a group's members run tasks as themselves: sudo dfsd config set task-group GROUP")
 	case fault.TooBig:
 		return cli.Hint(err, "put it into a file on the drive, and use the file's path here")
 	}

@@ -14,6 +14,7 @@ import (
 
 	"dfs/cmd/internal/cli"
 	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/sched/control"
 )
 
@@ -49,11 +50,18 @@ the task. COMMAND is a program of the system on that peer, or one on the drive. 
 the drive, the task works in the same directory. Without --data, the first of these that lies in a
 mount chooses the peer to ask: the current directory, --input, --out, the program.
 
+--each runs a task for each input: the words after :::, the lines of the file after ::::, or
+the lines of standard input (also from find -print0). In the arguments, --input and --out, {} is
+the input, {.} the input without its extension, {/} its last part, {//} its directory, and {/.}
+its last part without the extension. Without any, the input is the last argument. The output of
+a task appears when it has ended. At the end, run prints a command that repeats the failed inputs.
+
 With --json the output of the task goes to standard error. When the task has ended, its
 document, as "dfsctl task info" prints it, goes to standard output; with --array it is one
-document with a list of them, "tasks".`,
+document with a list of them, "tasks". With --each that list has input, id, state and exit_code.`,
 		Example: `  dfsctl run --function main --args '[5]' sq.py
   cd ~/dfs/films && dfsctl run -- ffmpeg -i in.mkv out.mp4
+  dfsctl run --each -- ffmpeg -i {} {.}.mp4 ::: *.mkv
   dfsctl run -it -- bash                     a shell on the least loaded peer`,
 	}
 	c.Args = func(c *cobra.Command, args []string) error {
@@ -77,7 +85,18 @@ document with a list of them, "tasks".`,
 		"give it this terminal; Ctrl-C goes to the program")
 	c.MarkFlagsMutuallyExclusive("detach", "stdin")
 	c.MarkFlagsMutuallyExclusive("detach", "terminal")
+	each := c.Flags().Bool("each", false, "run a task for each file or line; {} stands for it")
+	jobs := c.Flags().Uint16P("jobs", "j", 0, "with --each: at most so many tasks at once (default: one for each CPU)")
+	for _, other := range []string{"array", "function", "key", "stdin", "terminal"} {
+		c.MarkFlagsMutuallyExclusive("each", other)
+	}
+	c.MarkFlagsMutuallyExclusive("detach", "jobs")
 	c.RunE = func(c *cobra.Command, args []string) error {
+		if *each {
+			return x.runEach(c, f, args, int(*jobs), *detach)
+		} else if *jobs > 0 {
+			return runError(fault.New("run", fault.Invalid, "--jobs needs --each"))
+		}
 		ask, err := f.request(x, c, args, c.ArgsLenAtDash() == 0)
 		if err != nil {
 			return runError(err)
@@ -90,6 +109,8 @@ document with a list of them, "tasks".`,
 			if termFD, err = connectInput(c, &ask, *terminal); err != nil {
 				return runError(err)
 			}
+		} else {
+			note(c, unreadInput(c.InOrStdin()))
 		}
 		doc, err := submitTask(c, ask)
 		if err != nil {
@@ -99,9 +120,9 @@ document with a list of them, "tasks".`,
 			return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
 		}
 		if ask.Fed {
-			return showWithInput(c, doc.IDs, ask.Function != "", termFD)
+			return x.showWithInput(c, doc.IDs, &ask, termFD)
 		}
-		return showTasks(c, doc.IDs, ask.Function != "", (&viewer{explainWaitAfter}).stream)
+		return x.showTasks(c, doc.IDs, &ask, (&viewer{explainAfter: explainWaitAfter}).stream)
 	}
 	return c
 }
@@ -127,17 +148,17 @@ const submitGrace = 3 * time.Second
 
 // showWithInput is like showTasks, but also sends the standard input of dfsctl to the running task. termFD is the file
 // descriptor of the user's terminal, or -1 if the task has no terminal.
-func showWithInput(c *cobra.Command, ids []string, printResults bool, termFD int) error {
+func (x *Commands) showWithInput(c *cobra.Command, ids []string, ask *control.TaskAsk, termFD int) error {
 	ctx, interrupt := context.WithCancel(c.Context())
 	defer interrupt()
 	c.SetContext(ctx)
-	return showTasks(c, ids, printResults, func(c *cobra.Command, id string) (control.TaskInfo, error) {
+	return x.showTasks(c, ids, ask, func(c *cobra.Command, id string) (control.TaskInfo, error) {
 		a, err := sendInput(c, id, termFD, interrupt)
 		if err != nil {
 			return control.TaskInfo{}, err
 		}
 		defer a.stop()
-		return (&viewer{explainWaitAfter}).stream(c, id) // ids has one entry: -i and -t exclude --array
+		return (&viewer{explainAfter: explainWaitAfter}).stream(c, id) // ids has one entry: -i and -t exclude --array
 	})
 }
 

@@ -86,7 +86,7 @@ func (f *taskFlags) add(c *cobra.Command) {
 		"accept an earlier result of the same program, arguments and inputs; "+
 			"=false: never (default: only if it is certain to be the same)")
 	s.StringVar(&a.Key, "key", "", "submit nothing if a task was submitted under this key before")
-	s.StringArrayVar(&a.Env, "env", nil, "NAME=VALUE for its environment")
+	s.StringArrayVar(&a.Env, "env", nil, "NAME=VALUE for its environment; NAME alone passes your value")
 }
 
 // text adds a flag whose value must be parsed, such as a duration. If cobra parsed the value, a bad value would give
@@ -127,7 +127,10 @@ func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
 		}
 	}
 	ask = f.ask
-	ask.Command, ask.Owner = args, owner()
+	ask.Command, ask.Owner, ask.Env = args, owner(), inherit(ask.Env)
+	if ask.Array != nil {
+		ask.Env = append(ask.Env, newBatch(int(ask.Array.Last-ask.Array.First)+1)...)
+	}
 	liftDefaultLimits(&ask)
 	if c.Flags().Changed("cached") {
 		ask.Cached = &f.cached

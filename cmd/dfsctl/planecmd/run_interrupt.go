@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -36,8 +37,26 @@ type interrupt struct {
 	err       error         // the error of these requests; valid once told is closed
 }
 
+// cancelUnwatched calls watch. If dfsctl gets a signal or watch fails, it cancels the tasks that ids then returns, so
+// that no task keeps running unwatched.
+func cancelUnwatched(c *cobra.Command, ids func() []string, watch func(*interrupt) error) (signalled bool, err error) {
+	// Catch SIGPIPE, so that a write to a closed pipe returns an error instead of killing dfsctl.
+	closed := make(chan os.Signal, 1)
+	signal.Notify(closed, syscall.SIGPIPE)
+	defer signal.Stop(closed)
+	i := cancelOnInterrupt(c, ids)
+	err = watch(i)
+	if e := i.end(c); e != nil && err != nil {
+		err = e
+	}
+	if err != nil && !i.signalled() {
+		_ = cancelTasks(c, ids(), nil) // if this fails too, the user still needs to see the first error
+	}
+	return i.signalled(), err
+}
+
 // cancelOnInterrupt gives c a context that no signal cancels. The caller must call end.
-func cancelOnInterrupt(c *cobra.Command, ids []string) *interrupt {
+func cancelOnInterrupt(c *cobra.Command, ids func() []string) *interrupt {
 	i := &interrupt{parent: c.Context(), requested: make(chan struct{})}
 	i.ctx, i.cancel = context.WithCancel(context.WithoutCancel(i.parent))
 	c.SetContext(i.ctx)
@@ -46,7 +65,7 @@ func cancelOnInterrupt(c *cobra.Command, ids []string) *interrupt {
 		var more sync.WaitGroup
 		defer more.Wait()
 		more.Go(func() { i.killOnAnother(c, ids) })
-		if i.err = cancelTasks(c, ids, nil); i.err != nil {
+		if i.err = cancelTasks(c, ids(), nil); i.err != nil {
 			i.cancel() // the sidecar is unreachable, so dfsctl cannot wait for the tasks to end
 		}
 	})
@@ -54,7 +73,7 @@ func cancelOnInterrupt(c *cobra.Command, ids []string) *interrupt {
 }
 
 // killOnAnother kills the tasks when another signal comes.
-func (i *interrupt) killOnAnother(c *cobra.Command, ids []string) {
+func (i *interrupt) killOnAnother(c *cobra.Command, ids func() []string) {
 	if !clock.Sleep(i.ctx, sameSignal) {
 		return
 	}
@@ -64,7 +83,7 @@ func (i *interrupt) killOnAnother(c *cobra.Command, ids []string) {
 	for {
 		select {
 		case <-again:
-			_ = cancelTasks(c, ids, new(time.Duration)) // after an error, the next signal tries again
+			_ = cancelTasks(c, ids(), new(time.Duration)) // after an error, the next signal tries again
 		case <-i.ctx.Done():
 			return
 		}
@@ -124,12 +143,16 @@ func cancelTasks(c *cobra.Command, ids []string, grace *time.Duration) error {
 	return cancelAll(context.WithoutCancel(c.Context()), client, ids, grace)
 }
 
-// cancelAll cancels tasks, the last one first. In an array the later tasks wait for the earlier ones, so cancelling the
-// first would let another one start. grace is the time between SIGTERM and SIGKILL; nil means the task's own setting.
-// Tasks that have already ended cause no error.
+// cancelAll cancels tasks. grace is the time between SIGTERM and SIGKILL; nil means the task's own setting. Tasks that
+// have already ended cause no error.
 func cancelAll(ctx context.Context, client *control.Client, ids []string, grace *time.Duration) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, cancelWithin)
 	defer cancel()
+	if err := client.Ask(ctx, "task/cancel-all", control.TaskSet{IDs: ids, Grace: grace}, nil); err == nil ||
+		fault.KindOf(err) != fault.Other {
+		return planeHint(err)
+	}
+	// Sidecars up to 0.4.0 lack that verb. The last task comes first, so that it does not get the slot of another.
 	for _, id := range slices.Backward(ids) {
 		var doc control.TaskInfo
 		e := client.Ask(ctx, "task/cancel", control.TaskName{ID: id, Now: true, Grace: grace}, &doc)

@@ -3,8 +3,7 @@ package planecmd
 import (
 	"context"
 	"fmt"
-	"os"
-	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -22,14 +21,14 @@ import (
 // showTasks prints the output of the tasks, one task after the other. It returns nil if all tasks succeed. Otherwise it
 // returns an error that carries the exit code for dfsctl, which comes from the first unsuccessful task in ids.
 //
-// printOutput must print the output of one task, and return when that task has ended. If printResults is true,
-// showTasks also prints the return value of the function that each task has called (dfsctl run --function).
+// printOutput must print the output of one task, and return when that task has ended. If the tasks call a function
+// (dfsctl run --function), showTasks also prints its return values.
 //
 // With --json, the tasks' output goes to standard error, and standard output gets one JSON document that describes the
 // ended tasks.
-func showTasks(c *cobra.Command, ids []string, printResults bool,
+func (x *Commands) showTasks(c *cobra.Command, ids []string, ask *control.TaskAsk,
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) error {
-	out := c.OutOrStdout()
+	out, printResults := c.OutOrStdout(), ask.Function != ""
 	if cli.JSON(c) {
 		printResults = false // the JSON document contains the results
 		c.SetOut(c.ErrOrStderr())
@@ -40,6 +39,14 @@ func showTasks(c *cobra.Command, ids []string, printResults bool,
 		c.SetOut(out)
 		err = cli.Answer(c, endedDoc(ended), nil)
 	}
+	if i := slices.IndexFunc(ended, func(t control.TaskInfo) bool { return t.State == "failed" }); i >= 0 {
+		x.explainFailure(c, ask, ended[i])
+	}
+	return exitWith(code, err)
+}
+
+// exitWith returns the error that gives dfsctl the exit code of its tasks, unless err kept it from watching them.
+func exitWith(code int, err error) error {
 	switch {
 	case oserr.Is(err, syscall.EPIPE): // the reader of the output has exited, as in "dfsctl run ... | head"
 		return cli.Code(runCancelled)
@@ -62,40 +69,30 @@ func endedDoc(ts []control.TaskInfo) any {
 }
 
 // untilEnded does the work of showTasks. It prints the output of each task until the task has ended, and returns the
-// ended tasks and the exit code for dfsctl. If dfsctl gets a signal or cannot print the output, untilEnded cancels the
-// tasks, so that no task keeps running unwatched.
+// ended tasks and the exit code for dfsctl.
 func untilEnded(c *cobra.Command, ids []string, printResults bool,
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) (
 	ended []control.TaskInfo, code int, err error) {
-	// Catch SIGPIPE, so that a write to a closed pipe returns an error instead of killing dfsctl.
-	closed := make(chan os.Signal, 1)
-	signal.Notify(closed, syscall.SIGPIPE)
-	defer signal.Stop(closed)
 	defer attach(c, ids)() // meanwhile the sidecar cancels the tasks if dfsctl is killed
-	i := cancelOnInterrupt(c, ids)
-	defer func() {
-		if e := i.end(c); e != nil && err != nil {
-			err = e
+	signalled, err := cancelUnwatched(c, func() []string { return ids }, func(i *interrupt) error {
+		for _, id := range ids {
+			t, err := printOutput(c, id)
+			if err == nil && !(i.signalled() && t.State == "cancelled") {
+				err = showEnd(c, t, printResults)
+			}
+			if err != nil {
+				return err
+			}
+			if ended = append(ended, t); code == 0 {
+				code = exitCode(t)
+			}
 		}
-		if i.signalled() {
-			code = runCancelled
-		} else if err != nil {
-			_ = cancelTasks(c, ids, nil) // if this fails too, the user still needs to see the first error
-		}
-	}()
-	for _, id := range ids {
-		t, err := printOutput(c, id)
-		if err == nil && !(i.signalled() && t.State == "cancelled") {
-			err = showEnd(c, t, printResults)
-		}
-		if err != nil {
-			return nil, 0, err
-		}
-		if ended = append(ended, t); code == 0 {
-			code = exitCode(t)
-		}
+		return nil
+	})
+	if signalled {
+		code = runCancelled
 	}
-	return ended, code, nil
+	return ended, code, err
 }
 
 // viewer shows the output of tasks.
@@ -103,6 +100,7 @@ type viewer struct {
 	// If the first task has not started after this time, the viewer prints why the task is waiting. It then sets the
 	// field to 0, which turns the explanation off.
 	explainAfter time.Duration
+	client       *control.Client // nil until it is needed
 }
 
 const explainWaitAfter = 1500 * time.Millisecond // most tasks start sooner
@@ -111,11 +109,15 @@ const explainWaitAfter = 1500 * time.Millisecond // most tasks start sooner
 // request names the position from which dfsctl needs output, and the sidecar answers as soon as there is more. If the
 // task starts again, for example because its peer died, the new attempt's output is printed from its beginning.
 func (v *viewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
-	client, err := planeClient(c)
-	if err != nil {
-		return control.TaskInfo{}, err
+	return v.streamFrom(c, control.OutputAsk{ID: id})
+}
+
+func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.TaskInfo, err error) {
+	if v.client == nil {
+		if v.client, err = planeClient(c); err != nil {
+			return control.TaskInfo{}, err
+		}
 	}
-	ask := control.OutputAsk{ID: id}
 	for {
 		ctx, cancel := c.Context(), func() {}
 		if v.explainAfter > 0 {
@@ -123,10 +125,10 @@ func (v *viewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
 			v.explainAfter = 0
 		}
 		var doc control.Output
-		err := client.Ask(ctx, "task/output", ask, &doc)
+		err := v.client.Ask(ctx, "task/output", ask, &doc)
 		timeToExplain := ctx.Err() != nil && c.Context().Err() == nil
 		if cancel(); timeToExplain && err != nil {
-			explainWait(c, client, id)
+			explainWait(c, v.client, ask.ID)
 			continue
 		}
 		if fault.KindOf(err) == fault.Unreachable && c.Context().Err() == nil {

@@ -20,8 +20,9 @@ func (x *Commands) task() *cobra.Command {
 		Long: `task shows and controls the tasks that "dfsctl run" submitted. An id may be cut to its first
 characters if they fit one task only. The cluster remembers the newest 10,000 tasks that have
 ended. Only the peer that ran a task keeps its output.`,
-	}, taskList(), taskInfo(), taskLogs(), TaskWhy(), taskCancel(), taskRetry(), taskMove(), taskWait(),
-		taskHistory(), taskStats(), x.taskBatch())
+	}, taskList(), taskInfo(), taskLogs(), TaskWhy(), orBatch(taskCancel(), x.cancelBatch),
+		orBatch(taskRetry(), retryBatch), taskMove(), orBatch(taskWait(), x.waitBatch), taskHistory(), taskStats(),
+		x.taskBatch())
 }
 
 var completeTask = planeNames("task/list", func(d control.Tasks) (ids []string) {

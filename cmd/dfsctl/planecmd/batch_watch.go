@@ -1,0 +1,189 @@
+package planecmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/bytetext"
+	"dfs/net/clock"
+	"dfs/net/fault"
+	"dfs/sched/control"
+)
+
+// States of a batchResult besides those of ended tasks.
+const (
+	notSubmitted = "not submitted"
+	unknown      = "unknown" // its end was not seen
+)
+
+// batchResult is the fate of one input.
+type batchResult struct {
+	Input    bytetext.Text `json:"input"`
+	ID       string        `json:"id,omitempty"`
+	State    string        `json:"state"`
+	ExitCode *int          `json:"exit_code"` // as that of "dfsctl run"; null unless the task has ended
+}
+
+// batchWatch collects the results of a batch as its tasks end, and shows the progress.
+type batchWatch struct {
+	c      *cobra.Command
+	client *control.Client
+	output *viewer // nil: the output of the tasks is not shown
+	show   func(string)
+	clear  func()
+
+	results   []batchResult
+	counts    map[string]int    // of results, by state
+	failure   *control.TaskInfo // the first failed task
+	explained bool              // it has said why nothing runs
+
+	mu   sync.Mutex
+	open map[string]int // places in results, by the ids of the tasks that have not ended
+}
+
+func (x *Commands) watchBatch(c *cobra.Command, inputs []string) (b *batchWatch, err error) {
+	b = &batchWatch{c: c, results: make([]batchResult, len(inputs)), open: map[string]int{},
+		counts: map[string]int{notSubmitted: len(inputs)}}
+	for i, input := range inputs {
+		b.results[i] = batchResult{Input: bytetext.Text(input), State: notSubmitted}
+	}
+	b.show, b.clear = x.Progress(c.ErrOrStderr())
+	b.client, err = planeClient(c)
+	return b, err
+}
+
+// add watches the tasks of the next inputs. openIDs waits meanwhile, so that a cancellation misses none.
+func (b *batchWatch) add(submit func() (ids []string, err error)) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	ids, err := submit()
+	for _, id := range ids {
+		next := len(b.results) - b.counts[notSubmitted]
+		b.open[id], b.results[next].ID = next, id
+		b.setState(&b.results[next], unknown)
+	}
+	return err
+}
+
+func (b *batchWatch) setState(r *batchResult, state string) {
+	b.counts[r.State]--
+	b.counts[state]++
+	r.State = state
+}
+
+// openIDs may be called by any goroutine.
+func (b *batchWatch) openIDs() []string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Sorted(maps.Keys(b.open))
+}
+
+func (b *batchWatch) close(id string) *batchResult {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	defer delete(b.open, id)
+	return &b.results[b.open[id]]
+}
+
+// collect waits a short time, and reports the tasks that have ended.
+func (b *batchWatch) collect(ctx context.Context) error {
+	var doc control.Ended
+	ids := b.openIDs()
+	err := b.client.Ask(ctx, "task/ended", control.TaskSet{IDs: ids}, &doc)
+	b.clear()
+	if fault.KindOf(err) == fault.Unreachable && ctx.Err() == nil {
+		clock.Sleep(ctx, time.Second) // the sidecar may be restarting; the tasks are safe in the log
+		return nil
+	}
+	if err != nil {
+		return planeHint(err)
+	}
+	for _, id := range doc.Forgotten {
+		b.close(id)
+	}
+	for _, t := range doc.Tasks {
+		if err := b.report(t); err != nil {
+			return err
+		}
+	}
+	if doc.Running+len(doc.Tasks)+len(doc.Forgotten) == 0 && !b.explained {
+		b.explained = true
+		explainWait(b.c, b.client, ids[0])
+	}
+	b.show(fmt.Sprintf("%s, %d running", b.tally("failed", "cancelled"), doc.Running))
+	return nil
+}
+
+// report prints the whole output of an ended task, and names its input if it has failed.
+func (b *batchWatch) report(t control.TaskInfo) (err error) {
+	if b.output != nil && t.Attempt > 0 {
+		if t, err = b.output.streamFrom(b.c, control.OutputAsk{ID: t.ID, Attempt: t.Attempt}); err != nil {
+			return err
+		}
+	}
+	r := b.close(t.ID)
+	r.ExitCode = new(exitCode(t))
+	b.setState(r, t.State)
+	if t.Error != "" && t.State != "cancelled" {
+		fmt.Fprintln(b.c.ErrOrStderr(), cli.PrintableText(strings.TrimSuffix(t.Error, "\n")))
+	}
+	if t.State == "failed" {
+		fmt.Fprintf(b.c.ErrOrStderr(), "failed: %s (task %s, exit code %d)\n", cli.Printable(string(r.Input)), t.ID,
+			*r.ExitCode)
+		if b.failure == nil {
+			b.failure = &t
+		}
+	}
+	return nil
+}
+
+func (b *batchWatch) tally(states ...string) string {
+	text := fmt.Sprintf("%d of %d done", b.counts["done"], len(b.results))
+	for _, state := range states {
+		if n := b.counts[state]; n > 0 {
+			text += fmt.Sprintf(", %d %s", n, state)
+		}
+	}
+	return text
+}
+
+// summarize prints the counts to w, or all results with --json. missing is the number of further tasks in the batch, of
+// which nothing is known.
+func (b *batchWatch) summarize(w io.Writer, missing int) error {
+	b.clear()
+	if cli.JSON(b.c) {
+		return cli.Answer(b.c, map[string]any{"schema": control.Schema, "tasks": b.results, "missing": missing}, nil)
+	}
+	_, err := fmt.Fprintln(w, b.tally("failed", "cancelled", unknown, notSubmitted))
+	return err
+}
+
+func (b *batchWatch) unsuccessful() (inputs []string) {
+	for _, r := range b.results {
+		if r.State != "done" {
+			inputs = append(inputs, string(r.Input))
+		}
+	}
+	return inputs
+}
+
+// exitCode returns the exit code of the first unsuccessful task.
+func (b *batchWatch) exitCode() int {
+	for _, r := range b.results {
+		if r.ExitCode == nil {
+			return runFailed
+		} else if *r.ExitCode != 0 {
+			return *r.ExitCode
+		}
+	}
+	return 0
+}

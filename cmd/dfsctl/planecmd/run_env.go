@@ -1,0 +1,38 @@
+package planecmd
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"sync"
+
+	"dfs/sched/plane"
+)
+
+// inherit returns the variables for a task. A bare NAME gets the caller's value, and the caller's umask is added.
+func inherit(env []string) (all []string) {
+	for _, v := range env {
+		if value, ok := os.LookupEnv(v); ok && !strings.Contains(v, "=") {
+			v += "=" + value
+		}
+		all = append(all, v)
+	}
+	return plane.RunOptions{Umask: umask()}.Variables(all)
+}
+
+// umask returns the umask of this process, or nil on other systems than Linux. The system call would change it.
+var umask = sync.OnceValue(func() *uint32 {
+	status, _ := os.ReadFile("/proc/self/status")
+	_, rest, _ := strings.Cut(string(status), "\nUmask:")
+	var mask uint32
+	if _, err := fmt.Sscanf(rest, "%o", &mask); err != nil {
+		return nil
+	}
+	return &mask
+})
+
+// newBatch returns the variables that make this number of tasks one batch.
+func newBatch(size int) []string {
+	return plane.RunOptions{Batch: plane.BatchName{Random: rand.Uint64(), Size: size}}.Variables(nil)
+}

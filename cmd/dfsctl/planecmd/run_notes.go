@@ -1,0 +1,93 @@
+package planecmd
+
+import (
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+// A task differs from a local program in ways that surprise people. These notes on standard error name the cure. They
+// change no exit code.
+
+// note prints a note, unless text is empty.
+func note(c *cobra.Command, text string) {
+	if text != "" {
+		io.WriteString(c.ErrOrStderr(), "note: "+text+"\n")
+	}
+}
+
+// unreadInput returns a note if in has input, or may get some. It reads nothing, because the input may be meant for the
+// loop of a script.
+func unreadInput(in io.Reader) string {
+	f, ok := in.(*os.File)
+	if !ok {
+		return ""
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return ""
+	}
+	unread := info.Mode()&fs.ModeNamedPipe != 0 && !drained(f)
+	if info.Mode().IsRegular() {
+		at, err := f.Seek(0, io.SeekCurrent)
+		unread = err == nil && at < info.Size()
+	}
+	if !unread {
+		return ""
+	}
+	return "the task does not get this standard input; dfsctl run -i sends it, and <" + os.DevNull + " ends this note"
+}
+
+// explainFailure prints the likely reasons why a task has failed although its command works in the caller's shell.
+func (x *Commands) explainFailure(c *cobra.Command, ask *control.TaskAsk, t control.TaskInfo) {
+	note(c, x.unseenFile(ask, t.Command))
+	note(c, x.unusedVenv(ask))
+	if os.Getuid() == 0 && strings.Contains(t.Error, "working directory") &&
+		strings.Contains(t.Error, "permission denied") {
+		note(c, "root's tasks cannot enter the private folders of others; "+
+			"dfsd config set task-group GROUP lets people run tasks as themselves, without sudo")
+	}
+}
+
+// unseenFile returns a note if a word names a file of the current directory, and that is not on the drive.
+func (x *Commands) unseenFile(ask *control.TaskAsk, words []string) string {
+	if ask.Dir != "" || x.onDrive(".") {
+		return ""
+	}
+	for _, word := range words {
+		if _, err := os.Lstat(word); err == nil && !filepath.IsAbs(word) {
+			return "the task cannot see " + cli.Quoted(word) + ", because this directory is not on the drive; " +
+				"copy the files there, and start it from there"
+		}
+	}
+	return ""
+}
+
+func (x *Commands) unusedVenv(ask *control.TaskAsk) string {
+	venv := os.Getenv("VIRTUAL_ENV")
+	switch {
+	case venv == "":
+		return ""
+	case !x.onDrive(venv):
+		return "tasks cannot see the venv " + cli.Quoted(venv) + "; create one on the drive with /usr/bin/python3, " +
+			"and use dfsctl run -- VENV/bin/python"
+	case strings.Contains(strings.Join(ask.Env, " "), venv),
+		len(ask.Command) > 0 && strings.Contains(ask.Command[0], filepath.Base(venv)+"/bin/"):
+		return ""
+	}
+	return "tasks do not inherit the active venv; use dfsctl run --env PATH -- python"
+}
+
+func (x *Commands) onDrive(name string) bool {
+	mounts, _ := x.Mounts() // after an error, nothing is on the drive
+	abs, _ := filepath.Abs(name)
+	_, _, ok := cli.Containing(mounts, cli.Resolved(abs))
+	return ok
+}

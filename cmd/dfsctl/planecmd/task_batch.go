@@ -1,0 +1,112 @@
+package planecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+	"dfs/sched/control"
+)
+
+// orBatch adds the flag --batch to a command for one task. With the flag, whole runs in place of the command.
+func orBatch(c *cobra.Command, whole func(*cobra.Command, control.Siblings) error) *cobra.Command {
+	batch := c.Flags().Bool("batch", false, "all tasks that were submitted with ID, by --each, --array or task batch")
+	if c.Flags().Lookup("grace") != nil {
+		c.MarkFlagsMutuallyExclusive("batch", "grace")
+	}
+	single := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if !*batch {
+			return single(c, args)
+		}
+		all, err := planeAsk[control.Siblings](c, "task/siblings", control.TaskName{ID: args[0]})
+		if err != nil {
+			return err
+		}
+		if n := missing(all); n > 0 {
+			note(c, fmt.Sprintf("%d of the batch's %d tasks have left the history, or were not submitted", n, all.Size))
+		}
+		return whole(c, all)
+	}
+	return c
+}
+
+func missing(all control.Siblings) int { return all.Size - len(all.Tasks) }
+
+func idsAndInputs(all control.Siblings) (ids, inputs []string) {
+	for _, t := range all.Tasks {
+		ids, inputs = append(ids, t.ID), append(inputs, string(t.Input))
+	}
+	return ids, inputs
+}
+
+// awaitBatch waits until all tasks have ended, and prints how.
+func (x *Commands) awaitBatch(ctx context.Context, c *cobra.Command, all control.Siblings) (*batchWatch, error) {
+	ids, inputs := idsAndInputs(all)
+	b, err := x.watchBatch(c, inputs)
+	if err == nil {
+		err = b.add(func() ([]string, error) { return ids, nil })
+	}
+	for err == nil && len(b.openIDs()) > 0 {
+		err = b.collect(ctx)
+	}
+	if err != nil && ctx.Err() == context.DeadlineExceeded {
+		err = cli.Hint(fault.New("task wait", fault.Timeout, "%s", b.tally("failed", "cancelled")), "dfsctl task list")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return b, b.summarize(c.OutOrStdout(), missing(all))
+}
+
+func (x *Commands) waitBatch(c *cobra.Command, all control.Siblings) error {
+	within, err := duration(c.Flag("timeout").Value.String())
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.Context(), cmp.Or(within, control.Unlimited))
+	defer cancel()
+	b, err := x.awaitBatch(ctx, c, all)
+	if err != nil {
+		return err
+	}
+	if b.failure != nil {
+		fmt.Fprintln(c.ErrOrStderr(), "to repeat only the rest: dfsctl task retry --batch", b.failure.ID)
+	}
+	if missing(all) > 0 { // they may have failed
+		return exitWith(cmp.Or(b.exitCode(), runFailed), nil)
+	}
+	return exitWith(b.exitCode(), nil)
+}
+
+func (x *Commands) cancelBatch(c *cobra.Command, all control.Siblings) error {
+	ids, _ := idsAndInputs(all)
+	_, err := planeAsk[control.Done](c, "task/cancel-all", control.TaskSet{IDs: ids})
+	if err == nil {
+		_, err = x.awaitBatch(c.Context(), c, all)
+	}
+	return err
+}
+
+func retryBatch(c *cobra.Command, all control.Siblings) error {
+	client, err := planeClient(c)
+	if err != nil {
+		return err
+	}
+	doc := control.Submitted{Schema: control.Schema, IDs: []string{}}
+	for _, t := range all.Tasks {
+		if t.State != "failed" && t.State != "cancelled" {
+			continue
+		}
+		if err := client.Ask(c.Context(), "task/retry", control.TaskName{ID: t.ID}, nil); err != nil {
+			return planeHint(err)
+		}
+		doc.IDs = append(doc.IDs, t.ID)
+	}
+	return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, cli.Count(len(doc.IDs), "task"), "will run again") })
+}

@@ -1,0 +1,135 @@
+package integration
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+	"dfs/sched/control"
+)
+
+// taskGroup starts a peer on which Ann and Bob may run tasks. Ann is 3001 there, and 3000 on the drive.
+func taskGroup(t *testing.T) (c *harness.Cluster, ann, bob person) {
+	harness.Together(t)
+	programs := programsForAll(t)
+	c = harness.Start(t, 1, harness.Options{})
+	p := c.AddWithFlags("--task-group", "4000", "--map-user", "3001=3000")
+	harness.Shell(t, c.Peer(1).Mount,
+		"install -d -m 700 -o 3000 ann; install -d -m 700 -o 3001 bob; install -d -m 770 -g 4000 family")
+	eventually(t, "the members' socket", func() error {
+		_, err := os.Stat(control.MemberSocket(p.Data))
+		return err
+	})
+	return c, person{t: t, programs: programs, at: p, id: 3001, groups: []uint32{4000}},
+		person{t: t, programs: programs, at: p, id: 3000, groups: []uint32{4000}}
+}
+
+func TestMembersRunTasksAsThemselves(t *testing.T) {
+	c, ann, bob := taskGroup(t)
+	outsider, elsewhere, root := ann, ann, ann
+	outsider.groups, elsewhere.at, root.id = nil, c.Peer(1), 0
+	outsider.types("dfsctl run -- true", 125, "only members of 4000")
+	elsewhere.types("dfsctl run -- true", 125, "config set task-group")
+	root.types("cd ann; dfsctl run -- true", 126, "config set task-group")
+
+	ann.types(`cd ann; umask 077; dfsctl run --array 1-8 --env DFS_TASK_AS=0:0 -- sh -c 'touch f$DFS_INDEX ../family/f'
+		echo $(stat -c '%u %a' f? ../family/f | sort -u).`, 0, "3001 600.")
+	ann.types(`cd ann; for mask in 077 002; do umask $mask; echo "files.write('s$mask', 'x')" > s.py
+		dfsctl run --runtime starlark s.py; dfsctl run --out o$mask -- touch x; done
+		echo $(stat -c %a s077 s002 o077 o002)`, 0, "600 664 700 775")
+	bob.types("dfsctl run -- cat ann/f1", 1, "Permission denied")
+	bob.types(`echo '{"command": ["true"], "inputs": ["/ann/f1"]}' | dfsctl task batch -`, 4, "permission denied")
+	outside := t.TempDir()
+	harness.Shell(t, outside, "chmod 777 .")
+	bob.types("ln -s "+outside+` bob/link; dfsctl task wait $(echo '{"command": ["true"], "out": "/bob/link/new/o"}' |
+		dfsctl task batch -)`, 126, "failed")
+	harness.Shell(t, outside, "test ! -e new")
+
+	// Keys and cached results belong to one person.
+	for _, flag := range []string{"--key k", "--cached"} {
+		line := "dfsctl run " + flag + " -- cat /proc/sys/kernel/random/uuid 2>/dev/null"
+		roots, anns := root.types(line, 0, "-"), ann.types(line, 0, "-")
+		if ann.types(line, 0, anns); anns == roots || anns == bob.types(line, 0, "-") {
+			t.Errorf("%s shares a result", flag)
+		}
+	}
+	for _, flag := range []string{"", "--confidential"} {
+		id := strings.TrimSpace(ann.types("dfsctl run --detach "+flag+" -- sleep 600 2>/dev/null", 0, ""))
+		for _, verb := range []string{"info", "logs", "wait", "cancel", "retry", "cancel --batch"} {
+			bob.types("dfsctl task "+verb+" "+id, 3, "")
+		}
+		bob.types("dfsctl run --after "+id+" -- true", 125, "does not exist")
+		until(t, "the task runs", func() bool {
+			return strings.Contains(ann.types("dfsctl task info "+id, 0, "sleep 600"), "is running")
+		})
+		pid := strings.TrimSpace(ann.types(`dfsctl proc list | awk '$NF == `+id+` {print $1}'`, 0, ""))
+		bob.types("dfsctl proc signal "+pid+" TERM", 3, "")
+		bob.types("(dfsctl task list; dfsctl task history; dfsctl proc tree) | grep sleep", 1, "")
+		ann.types("dfsctl proc signal "+pid+" TERM; dfsctl task wait "+id, 130, "cancelled")
+	}
+
+	for _, verb := range []string{"kv get a", "sem list", "task stats", "proc terminate 1", "plane resume"} {
+		ann.types("dfsctl "+verb, 4, "their own tasks")
+	}
+	ann.types(`cd ann; printf 'def main():\n  checkpoint(1)\n  return spawn("kv.get(\\"a\\")")\n' > p.py
+		id=$(dfsctl run --function main p.py | tr -d '"'); dfsctl task wait $id || dfsctl task info $id`,
+		0, "cannot use kv.get")
+	id := strings.TrimSpace(ann.types("dfsctl run --detach --network -- true", 0, ""))
+	ann.types("dfsctl task why "+id, 0, "task-network true")
+	c.AddWithFlags("--task-network")
+	ann.types("dfsctl task wait --timeout 1m "+id, 0, "done")
+	root.types("dfsctl quota set user:3000 tasks=1/1h", 0, "")
+	ann.types(`echo '{"command": ["true"], "owner": "x", "array": "1-2"}' | dfsctl task batch - || true`,
+		0, "user:3000")
+}
+
+func TestNotesOfRun(t *testing.T) {
+	_, ann, _ := taskGroup(t)
+	ann.types("cd ann; echo kept > f; { dfsctl run -- cat; cat; } < f", 0, "dfsctl run -i")
+	ann.types("cd ann; { dfsctl run -- true; cat; } < f", 0, "kept")
+	ann.types("echo kept | { dfsctl run -- true 2>&1 | grep -c 'run -i'; cat; }", 0, "1\nkept")
+	outside := "export DFS_DATA=" + ann.at.Data + "; cd /etc; "
+	ann.types(outside+`dfsctl run -- tar czf out.tgz "$0/ann"`, 0, "start it from a directory of the drive")
+	ann.types(outside+"dfsctl run -- cat passwd", 1, "cannot see passwd")
+	ann.types("VIRTUAL_ENV=/home/ann/v dfsctl run -- false", 1, "cannot see the venv")
+	ann.types("VIRTUAL_ENV=$0/ann/v dfsctl run -- false", 1, "--env PATH")
+	quiet := ann.types(`A='x y' VIRTUAL_ENV=/v dfsctl run -i --env A -- printenv A < ann/f; dfsctl run -- touch /tmp/f
+		`+outside+"dfsctl run -- sh -c 'touch f; rm f'", 0, "x y\n")
+	if strings.Contains(quiet, "note") {
+		t.Error(quiet)
+	}
+}
+
+func TestATaskForEachInput(t *testing.T) {
+	_, ann, _ := taskGroup(t)
+	names := []string{"a b", "two\nlines", "-n", "\xff", "$(x)'"}
+	for _, name := range names {
+		if err := os.WriteFile(ann.at.Path("ann", name+".in"), []byte(name), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ann.types("cd ann; dfsctl run --each --input {} -- cp {} {.}.out ::: *.in", 0, "5 of 5 done")
+	for _, name := range names {
+		if got, err := os.ReadFile(ann.at.Path("ann", name+".out")); string(got) != name {
+			t.Errorf("%q: %q, %v", name, got, err)
+		}
+	}
+	out := ann.types(`cd ann; rm a*.out two*.out; find -name '*.in' -print0 |
+		TMPDIR=$PWD dfsctl run --each -j 2 -- cmp {} {.}.out`, 2, "failed: ./a b.in")
+	_, repeat, _ := strings.Cut(out, "3 of 5 done, 2 failed\nto repeat only the rest: ")
+	ann.types(`cd ann; for f in ./*.in; do cp "$f" "${f%in}out"; done; `+repeat, 0, "2 of 2 done")
+	ann.types("cd ann; seq 450 | dfsctl run --each -- echo | sort -u | wc -l", 0, "450 of 450 done\n450\n")
+
+	id := strings.Fields(ann.types("cd ann; dfsctl run --detach --each -- mkdir ::: d e/f 2>/dev/null", 0, "\n"))[0]
+	ann.types("dfsctl task wait --batch "+id, 1, "failed: e/f")
+	ann.types("mkdir ann/e; dfsctl task retry --batch "+id+"; dfsctl task wait --batch "+id, 0, "2 of 2 done")
+	id = strings.Fields(ann.types("seq 601 1800 | dfsctl run --detach --each -- sleep 2>/dev/null", 0, "\n"))[0]
+	ann.types("dfsctl task wait --timeout 1s --batch "+id, 5, "0 of 1200 done")
+	ann.types("dfsctl task cancel --batch "+id, 0, "1200 cancelled")
+
+	ann.types(`cd ann; TMPDIR=$PWD dfsctl run --each -- sh -c 'touch began; sleep 600' ::: $(seq 500) &
+		until test -e began || ! kill -0 $!; do sleep 0.1; done; kill $!; wait $!`,
+		130, "0 of 500 done, 400 cancelled, 100 not submitted")
+	ann.types("dfsctl task list", 0, "0 tasks")
+}
