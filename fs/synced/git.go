@@ -25,14 +25,27 @@ func (l listing) isGitDir(s side) bool {
 	return isGitDir(func(name string) Kind { return l[s][name].Kind })
 }
 
+// inGitDir judges by the path alone, so it misses bare repositories with unusual names.
+func inGitDir(path string) bool { return strings.Contains(path, gitDir+"/") }
+
 func gitLocked(lock string) error { return fmt.Errorf("%w (%s)", errGitLocked, lock) }
 
 // repository is a git directory with differences.
 type repository struct {
 	git    *item
 	failed bool // a step in the git directory has failed, so the later ones must wait
-	// It has a new pack. Then the removal of most of its files is the work of "git gc", and no accident.
-	repacked bool
+}
+
+// hasPacks reports whether a side has packs. Then the removal of most other files is the work of "git gc".
+func (r *repository) hasPacks(s side) bool {
+	objects := r.git.kid("objects")
+	if objects == nil || objects.now[s].Kind != Dir {
+		return false
+	}
+	if packs := objects.kid("pack"); packs != nil {
+		return packs.has(func(it *item) bool { return it.now[s].Kind == File })
+	}
+	return len(objects.base.kid("pack").kids) > 0
 }
 
 // gitDirOf returns the git directory of a work tree or a bare repository, if it has differences.
@@ -122,6 +135,16 @@ func (r *round) checkRepository(repo *repository) (err error) {
 		return err
 	}
 	return foreseen(again, repo.git)
+}
+
+// checkUnlocked fails if git is about to replace a file. Git may have read the file before it was synced. Then the base
+// must not advance, so that both sides count as changed.
+func (r *round) checkUnlocked(s side, path string) error {
+	lock, err := r.stat(s, path+".lock")
+	if lock.Kind == File {
+		return on(s, gitLocked(path+".lock"))
+	}
+	return err
 }
 
 // foreseen fails unless an earlier scan has found all the files that a later one finds.

@@ -9,7 +9,6 @@ import (
 	"hash"
 	"io"
 	"path"
-	"strings"
 )
 
 // indexBytesMax is the size up to which git's index is parsed. Every change of a larger one counts.
@@ -29,7 +28,7 @@ type hasher struct {
 
 func newHasher(ctx context.Context, name string, in io.Reader) *hasher {
 	h := &hasher{ctx: ctx, in: in, sum: sha256.New(), headMax: len(sqliteMagic)}
-	if path.Base(name) == gitIndex && strings.Contains(name, gitDir+"/") {
+	if path.Base(name) == gitIndex && inGitDir(name) {
 		h.headMax = indexBytesMax
 	}
 	return h

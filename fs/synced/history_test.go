@@ -38,7 +38,8 @@ func pick[T any](w *world, from []T) T { return from[w.rng.IntN(len(from))] }
 func (h *history) someplace() *place { return cmp.Or(h.lone, pick(h.world, h.places())) }
 
 func (h *history) somePath() string {
-	return pick(h.world, []string{"", "", "d/", "d/", "e/", "d/e/"}) + pick(h.world, []string{"x", "y.txt", "x", "d", "e"})
+	dir := pick(h.world, []string{"", "", "d/", "d/", "e/", "d/e/"})
+	return dir + pick(h.world, []string{"x", "y.txt", "x", "d", "e"})
 }
 
 // newBytes are unique, and often as long as others.
@@ -221,7 +222,7 @@ func (h *history) end() {
 		for _, l := range h.laptops() {
 			here, there := l.find(name), h.drive.find(name)
 			h.require(here.Kind == there.Kind && (here.Kind != File || here.executable() == there.executable() &&
-				here.Mtime == there.Mtime), "%s is %+v on %s, and %+v on the drive", name, here.Info, l.name, there.Info)
+				here.Mtime == there.Mtime), "%s differs on %s: %+v, %+v", name, l.name, here.Info, there.Info)
 		}
 	}
 }

@@ -1,9 +1,9 @@
 package synced
 
 import (
+	"cmp"
 	"iter"
 	"slices"
-	"strings"
 )
 
 // item is a path at which the two sides and the base are not all the same, or a directory above such a path.
@@ -28,7 +28,7 @@ func (it *item) path() string {
 
 // kid returns nil for a name that has no item.
 func (it *item) kid(name string) *item {
-	i, found := slices.BinarySearchFunc(it.kids, name, func(k *item, n string) int { return strings.Compare(k.name, n) })
+	i, found := slices.BinarySearchFunc(it.kids, name, func(k *item, n string) int { return cmp.Compare(k.name, n) })
 	if !found {
 		return nil
 	}

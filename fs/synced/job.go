@@ -196,20 +196,32 @@ func (j *job) apply() (err error) {
 	case removeDir:
 		err = j.removeDir()
 	}
-	var now Info
-	if err == nil && want.Kind != Absent {
-		now, err = t.Stat(j.path)
+	if err == nil && j.it.inGit && j.stage() == copying {
+		err = j.r.checkUnlocked(j.target, j.path)
 	}
-	if err != nil {
-		return on(j.target, err)
+	if err == nil {
+		err = j.noteTarget(want)
+	}
+	return on(j.target, err)
+}
+
+// noteTarget completes the target's part of the new entry, which has lacked the ctime so far.
+func (j *job) noteTarget(want *Info) (err error) {
+	var now Info
+	if want.Kind != Absent {
+		now, err = j.tree().Stat(j.path)
 	}
 	switch {
+	case err != nil:
+		return err
 	case j.op == makeDir && now.Kind != Dir:
-		return on(j.target, errChanged)
+		return errChanged
 	case j.op == setAttrs:
 		want.Perm, want.Mtime = now.Perm, now.Mtime // as far as the file system can store them
 	case j.op == makeDir, now.sameButRenamed(*want):
 		*want = now
+	case j.it.inGit: // see checkUnlocked
+		return errChanged
 	default:
 		return nil // a program has changed the file already, which the next scan finds
 	}
@@ -260,22 +272,18 @@ func (j *job) removeDir() error {
 // it would lose its other parts, and these would join the wrong file.
 func (j *job) putBackIfNeeded() error {
 	reason := j.staged.err
-	if reason != nil && !j.it.inGit && !j.database {
-		if is, _ := j.r.isDatabase(j.target, j.staged.path); !is {
-			reason = nil
-		}
-	}
-	if reason == nil && !j.it.inGit {
-		reason = j.r.checkJournals(j.target, j.path)
-	}
-	if reason == nil {
+	if !j.staged.needsName() {
 		return nil
+	}
+	if !j.it.inGit && !j.database && j.r.checkJournals(j.target, j.path) == nil {
+		if is, _ := j.r.isDatabase(j.target, j.staged.path); !is {
+			return nil
+		}
 	}
 	how := Exchange
 	if j.op == remove {
 		how = NoReplace
 	}
-	j.staged.err = nil
 	return cmp.Or(on(j.target, j.tree().Rename(j.staged.path, j.path, how)), reason)
 }
 

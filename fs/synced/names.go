@@ -24,9 +24,10 @@ import (
 const StateDir = ".dfs-sync"
 
 const (
-	basePath = StateDir + "/base"
-	oldDir   = StateDir + "/old"
-	tagBytes = 6
+	basePath      = StateDir + "/base"
+	oldDir        = StateDir + "/old"
+	gitIgnorePath = StateDir + "/.gitignore"
+	tagBytes      = 6
 )
 
 var (
@@ -137,7 +138,7 @@ func matchAny(patterns []string, name string) bool {
 // cover reports whether a path or one of its parents is left alone. Patterns take nothing out of a git directory.
 func (ps patterns) cover(p string) bool {
 	for ; p != "." && p != "/"; p = path.Dir(p) {
-		if strings.HasPrefix(path.Base(p), StateDir) || !strings.Contains(p, gitDir+"/") && ps.match(p) {
+		if strings.HasPrefix(path.Base(p), StateDir) || !inGitDir(p) && ps.match(p) {
 			return true
 		}
 	}

@@ -94,9 +94,6 @@ func (p *planner) add(s step) {
 		return
 	}
 	stage := s.stage()
-	if stage == copyingPackIndexes {
-		s.repo.repacked = true
-	}
 	p.plan[stage] = append(p.plan[stage], s)
 }
 
@@ -210,7 +207,7 @@ func (p *plan) checkRemovals(files int) error {
 	for _, steps := range p {
 		for _, s := range steps {
 			emptied := s.op == copyFile && s.it.now[s.source()].Size == 0 && s.it.now[s.target].Size > 0
-			if emptied || s.op == remove && !(s.it.inGit && s.repo.repacked) {
+			if emptied || s.op == remove && !(s.it.inGit && s.repo.hasPacks(s.source())) {
 				lost++
 			}
 		}

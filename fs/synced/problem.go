@@ -128,9 +128,9 @@ func patienceOfRound(err error) time.Duration {
 
 // problem is the reason why a path or a round is stuck.
 type problem struct {
-	err          error
-	since, retry time.Time
-	delay        time.Duration
+	err             error
+	since, retry    time.Time
+	delay, patience time.Duration
 }
 
 func (p problem) due(now time.Time) bool { return p.delay != untilHinted && !now.Before(p.retry) }
@@ -139,6 +139,9 @@ func (p problem) due(now time.Time) bool { return p.delay != untilHinted && !now
 func (p problem) repeated(err error, now time.Time, patience time.Duration) problem {
 	if p.err == nil {
 		p.since = now
+	}
+	if p.patience != patience { // it has another cause now
+		p.patience, p.delay = patience, 0
 	}
 	if p.due(now) {
 		p.delay *= 2

@@ -116,9 +116,9 @@ func (r *round) readMarker() (serial uint64, err error) {
 // writeMarker overwrites the number in place. That is atomic on the drive, and leaves nothing in its trash.
 func (r *round) writeMarker(serial uint64) error {
 	if err := r.trees[drive].WriteAt(r.marker(), fmt.Appendf(nil, "%020d\n", serial), 0); err != nil {
-		return err
+		return on(drive, err)
 	}
-	return syncAll(r.trees[drive], r.marker())
+	return on(drive, syncAll(r.trees[drive], r.marker()))
 }
 
 // save advances the base. It needs a new serial number if the changes rely on a state of the drive that is newer than
@@ -147,8 +147,10 @@ func (r *round) unite() error {
 	if err := ensure(r.trees[local], StateDir, Info{Kind: Dir, Perm: 0o700}); err != nil {
 		return err
 	}
-	if err := ensure(r.trees[drive], r.marker(), Info{Kind: File, Perm: 0o644, Mtime: now.UnixNano()}); err != nil {
-		return err
+	file := Info{Kind: File, Perm: 0o644, Mtime: now.UnixNano()}
+	r.trees[local].Create(gitIgnorePath, file, "", strings.NewReader("*\n")) // a courtesy, and may exist
+	if err := ensure(r.trees[drive], r.marker(), file); err != nil {
+		return on(drive, err)
 	}
 	serial, err := r.readMarker()
 	if err != nil {
@@ -157,7 +159,8 @@ func (r *round) unite() error {
 	// The new number is far from all that a backup of either side may have, and from that of the old base.
 	b := newBase(r.roots, r.trees[drive].Era())
 	b.serial = max(serial+2, uint64(max(now.UnixMicro(), 0)))
-	if err := errors.Join(r.writeMarker(b.serial), syncAll(r.trees[drive], "."), syncAll(r.trees[local], ".")); err != nil {
+	err = errors.Join(r.writeMarker(b.serial), syncAll(r.trees[drive], "."), syncAll(r.trees[local], "."))
+	if err != nil {
 		return err
 	}
 	if err := b.rewrite(r.trees[local]); err != nil {

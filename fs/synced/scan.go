@@ -1,6 +1,7 @@
 package synced
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -116,32 +117,30 @@ func (s *scanner) travels(dir *item, dirPath, name string, list listing, held ma
 		}
 		return false
 	}
-	if !inGit && s.r.ignore.match(path) {
+	database, suffix := cutSidecar(name)
+	ignored := !inGit && s.r.ignore.match(path)
+	if ignored && suffix == "" { // an ignored journal still holds its database
 		return false
 	}
 	if err := s.unsettled[path]; err != nil {
 		held[name] = err
 	}
-	travels := true
+	travels := !ignored
 	for _, side := range sides {
 		info, err := list[side][name], error(nil)
 		if info.Kind == Unknown {
 			info, err = s.r.stat(side, path)
 			list[side][name] = info
 		}
-		if database, suffix := cutSidecar(name); suffix != "" && !inGit && !s.r.ignore.match(join(dirPath, database)) {
+		if suffix != "" && !inGit {
 			var is sidecar
 			if err == nil {
 				is, err = s.r.sidecar(side, path, info)
 			}
 			travels = travels && is == noSidecar
-			if err != nil {
-				held[database] = err
-			} else if is == hotSidecar {
-				held[database] = on(side, errJournal)
+			if (err != nil || is == hotSidecar) && !s.r.ignore.match(join(dirPath, database)) {
+				held[database] = cmp.Or(err, on(side, errJournal))
 			}
-		} else if suffix != "" && !inGit {
-			return false // it is ignored with its database
 		}
 		switch {
 		case err != nil:

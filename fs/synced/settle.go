@@ -50,6 +50,11 @@ func (r *round) happened(c *change) (bool, error) {
 	if err := r.ctx.Err(); err != nil {
 		return false, err
 	}
+	if inGitDir(c.path) {
+		if err := r.checkUnlocked(c.target, c.path); err != nil {
+			return false, err
+		}
+	}
 	want := c.info[c.target]
 	now, err := r.stat(c.target, c.path)
 	switch {

@@ -90,6 +90,9 @@ func (p *Pair) Hint(name string) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if database, suffix := cutSidecar(path.Base(name)); suffix != "" && p.Ignores(name) {
+		name = join(path.Dir(name), database)
+	}
 	if p.Ignores(name) {
 		if name = path.Dir(name); !errors.Is(p.problems[name].err, errNotEmpty) {
 			return false
@@ -225,7 +228,11 @@ func (p *Pair) Detach(ctx context.Context) error {
 		for _, err := range r.stuck {
 			return err
 		}
-		return errors.Join(unlessAbsent(r.trees[local].Unlink(basePath)), unlessAbsent(r.trees[drive].Unlink(r.marker())))
+		if _, err := r.trees[local].Stat(oldDir); absent(err) {
+			r.trees[local].Unlink(gitIgnorePath)
+		}
+		return errors.Join(unlessAbsent(r.trees[local].Unlink(basePath)),
+			unlessAbsent(r.trees[drive].Unlink(r.marker())))
 	})
 }
 

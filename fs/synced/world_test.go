@@ -86,7 +86,8 @@ func (w *world) require(ok bool, format string, args ...any) {
 	for _, p := range w.places() {
 		fmt.Fprintf(&story, "%s: %q\n", p.name, p.files())
 	}
-	w.t.Fatalf("%v: %s\n%s%+v\n%+v", w.story[0], fmt.Sprintf(format, args...), &story, w.a.pair.Report(), w.b.pair.Report())
+	w.t.Fatalf("%v: %s\n%s%+v\n%+v", w.story[0], fmt.Sprintf(format, args...), &story,
+		w.a.pair.Report(), w.b.pair.Report())
 }
 
 func (w *world) must(err error) {
@@ -151,7 +152,7 @@ func (w *world) converge() map[string]string {
 	w.settle()
 	files := w.drive.files()
 	for _, l := range w.laptops() {
-		w.require(l.pair.Report().State == Equal && maps.Equal(l.files(), files), "%s is not equal to the drive", l.name)
+		w.require(l.pair.Report().State == Equal && maps.Equal(l.files(), files), "%s is not equal", l.name)
 	}
 	named := slices.Collect(maps.Values(files))
 	for data := range w.saved {

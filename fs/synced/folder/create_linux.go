@@ -83,7 +83,8 @@ func (t *tree) joinGroup(dir int, base string) {
 // inherit gives f the rights of a file in the same directory.
 func (t *tree) inherit(f *os.File, dir int, replaces string, as synced.Info) error {
 	was, err := t.statAt(dir, path.Base(replaces))
-	if err == nil && was.Foreign && was.Perm&0o200 != 0 { // a rename would also replace a file that only its owner may edit
+	// A rename alone would also replace a file that only its owner may edit.
+	if err == nil && was.Foreign && was.Perm&0o200 != 0 {
 		err = unix.Faccessat(dir, path.Base(replaces), unix.W_OK, 0)
 	}
 	if err != nil {

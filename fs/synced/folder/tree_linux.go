@@ -133,8 +133,9 @@ func (t *tree) statAt(dir int, base string) (synced.Info, error) {
 	}); err != nil {
 		return synced.Info{Kind: synced.Unknown}, err
 	}
-	info := synced.Info{Ino: st.Ino, Size: int64(st.Size), Perm: st.Mode & 0o777, Foreign: t.uid != 0 && st.Uid != t.uid,
-		Mtime: st.Mtime.Sec*1e9 + int64(st.Mtime.Nsec), Ctime: st.Ctime.Sec*1e9 + int64(st.Ctime.Nsec)}
+	info := synced.Info{Ino: st.Ino, Size: int64(st.Size), Perm: st.Mode & 0o777,
+		Foreign: t.uid != 0 && st.Uid != t.uid,
+		Mtime:   st.Mtime.Sec*1e9 + int64(st.Mtime.Nsec), Ctime: st.Ctime.Sec*1e9 + int64(st.Ctime.Nsec)}
 	switch format := st.Mode & unix.S_IFMT; {
 	case base != "." && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0,
 		format == unix.S_IFDIR && unix.Mkdev(st.Dev_major, st.Dev_minor) != t.dev:

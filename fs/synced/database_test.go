@@ -1,0 +1,54 @@
+package synced
+
+import "testing"
+
+func TestDatabaseWaitsForItsJournal(t *testing.T) {
+	for _, suffix := range []string{"-wal", "-journal"} {
+		for _, change := range []func(*place){
+			func(p *place) { p.write("d/notes", sqliteMagic+"2") },
+			func(p *place) { p.move("d/notes", "d/other") },
+			func(p *place) { p.move("d", "e") },
+			func(p *place) { p.remove("d/notes") },
+		} {
+			w := newWorld(t, 1, "*-journal")
+			w.begin("d/notes", sqliteMagic+"1")
+			w.drive.write("d/notes"+suffix, sidecarMagic[suffix][0])
+			change(w.a.place)
+			want := w.a.files()
+			w.settle()
+			w.require(w.drive.files()["d/notes"] == sqliteMagic+"1", "the database has changed")
+			w.require(w.b.find("d/notes"+suffix) == nil, "the journal has travelled")
+			w.a.isStuck("d/notes", "Do not delete")
+			w.drive.remove("d/notes" + suffix)
+			w.require(len(w.converge()) == len(want), "the files should be %q", want)
+		}
+	}
+}
+
+func TestOnlySidecarsStayBehind(t *testing.T) {
+	w := worldWith(t, "db", sqliteMagic, "db-wal", "", "db-shm", "index", "db-journal", string(make([]byte, 512)),
+		"travel", "plans", "travel-journal", "day 1", "old-journal/1", "day 2")
+	w.b.has("db", sqliteMagic, "travel", "plans", "travel-journal", "day 1", "old-journal/1", "day 2")
+}
+
+func TestDatabaseThatIsOpenedAtAnyCallKeepsItsJournal(t *testing.T) {
+	var opened *inode
+	open := accident{"an open", func(w *world, _ *call) {
+		opened = w.drive.find("db")
+		opened.writers++
+		w.drive.write("db-wal", sidecarMagic["-wal"][0])
+	}}
+	atEveryCall(t, 1, []accident{open}, func(w *world) {
+		w.begin("db", sqliteMagic+"1")
+		w.a.write("db", sqliteMagic+"2")
+		opened = nil
+	}, func(w *world) {
+		if w.settle(); opened != nil {
+			w.require(w.drive.find("db") == opened, "the journal is beside another database")
+			w.drive.writeTo(opened, "db", sqliteMagic+"3")
+			w.drive.remove("db-wal")
+			opened.writers--
+		}
+		w.converge()
+	})
+}

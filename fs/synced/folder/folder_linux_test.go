@@ -1,0 +1,172 @@
+package folder
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/synced"
+	"dfs/net/clock"
+)
+
+// rig syncs the directories a and b on a local disk. The tests with a mount are in package integration.
+type rig struct {
+	*testing.T
+	dir  string
+	pair *synced.Pair
+}
+
+func newRig(t *testing.T, programs ...string) *rig {
+	r := &rig{T: t, dir: t.TempDir()}
+	for _, name := range programs {
+		if _, err := exec.LookPath(name); err != nil {
+			t.Skip(name, "is not installed")
+		}
+	}
+	err := Check(r.dir)
+	if err != nil {
+		t.Skip(err)
+	}
+	r.sh("mkdir a b")
+	const tick = 20 * time.Millisecond // of the kernel's timestamps, at most
+	r.pair, err = synced.New(synced.Options{ID: synced.NewID(), Local: Local(r.dir + "/a"), Drive: Local(r.dir + "/b"),
+		Sleep: func(ctx context.Context, _ time.Duration) bool { return clock.Sleep(ctx, tick) }})
+	r.must(err)
+	r.must(r.pair.Unite(t.Context()))
+	return r
+}
+
+func (r *rig) must(err error) {
+	if r.Helper(); err != nil {
+		r.Fatal(err)
+	}
+}
+
+func (r *rig) sh(script string) string {
+	r.Helper()
+	cmd := exec.Command("sh", "-ec", `git() { command git -c user.name=A -c user.email=a@b -c maintenance.auto=0 "$@"; }
+		umask 022; `+script)
+	cmd.Dir, cmd.Env = r.dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + r.dir, "GIT_CONFIG_NOSYSTEM=1"}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		r.Fatalf("%s: %v\n%s", script, err, out)
+	}
+	return strings.Join(strings.Fields(string(out)), " ")
+}
+
+func (r *rig) prints(script, want string) {
+	r.Helper()
+	if got := r.sh(script); got != want {
+		r.Fatalf("%s prints %q, want %q", script, got, want)
+	}
+}
+
+func (r *rig) syncTo(want synced.State) {
+	r.Helper()
+	r.pair.Hint(".")
+	if r.must(r.pair.Round(r.Context())); r.pair.Report().State != want {
+		r.Fatalf("%+v, want %s", r.pair.Report(), want)
+	}
+}
+
+func TestKindsRightsAndOddNames(t *testing.T) {
+	r := newRig(t)
+	for _, data := range []string{"first", "second"} {
+		for _, name := range []string{"new\nline", "\xff", " ", "-wal", "..-wal", strings.Repeat("x", 255)} {
+			r.must(os.WriteFile(filepath.Join(r.dir, "a", name), []byte(data), 0o644))
+		}
+		r.syncTo(synced.Equal)
+	}
+	r.sh(`cd a; mkdir -m 700 d; echo 1 >d/private; chmod 600 d/private; touch -d @42 d/private; ln d/private hard
+		echo 2 >script; ln -s /nowhere link; mkfifo pipe; head -c 3000000 /dev/urandom >large`)
+	r.syncTo(synced.Equal)
+	r.prints("stat -c %a b/d; stat -c '%a %Y %h' b/d/private", "700 600 42 1")
+	tagged := unix.Setxattr(r.dir+"/b/script", "user.tag", []byte("red"), 0) == nil
+	r.sh("chmod 660 b/script; echo 3 >>a/script; chmod +x a/script; rm a/pipe; ln -sfn d b/link; touch -d @43 b/large")
+	r.syncTo(synced.Equal)
+	r.prints("diff -r --no-dereference -x '.dfs-sync*' a b; stat -c %a b/script; stat -c %Y a/large", "770 43")
+	if _, err := unix.Getxattr(r.dir+"/b/script", "user.tag", nil); tagged {
+		r.must(err)
+	}
+}
+
+func TestNoLinkIsFollowed(t *testing.T) {
+	r := newRig(t)
+	r.sh("mkdir a/d; echo 1 >a/d/f; ln -s d a/link; ln -s d/f a/f")
+	tree, err := Local(r.dir + "/a")(t.Context())
+	r.must(err)
+	defer tree.Close()
+	_, listed := tree.List("link")
+	for i, err := range []error{listed, tree.Unlink("link/f"), tree.WriteAt("f", []byte("2"), 0),
+		tree.SetAttrs("f", 0, 0), tree.Create("link/e", synced.Info{Kind: synced.Dir}, "", nil)} {
+		if !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("call %d: %v", i, err)
+		}
+	}
+}
+
+func TestOpenFileWaits(t *testing.T) {
+	r := newRig(t)
+	r.sh("echo 1 >a/f")
+	f, err := os.OpenFile(r.dir+"/a/f", os.O_RDWR, 0)
+	r.must(err)
+	mapped, err := unix.Mmap(int(f.Fd()), 0, 2, unix.PROT_WRITE, unix.MAP_SHARED)
+	r.must(err)
+	r.syncTo(synced.Waiting)
+	r.prints("ls b", "")
+	mapped[0] = '2'
+	r.must(errors.Join(unix.Munmap(mapped), f.Close()))
+	r.syncTo(synced.Equal)
+	r.prints("cat b/f", "2")
+}
+
+type daemonWith struct{ err error }
+
+func (d daemonWith) Era(context.Context) (string, error)     { return "1", d.err }
+func (daemonWith) Writers(context.Context, []string) []error { return nil }
+
+func TestStoppedPeerIsOffline(t *testing.T) {
+	for _, d := range []daemonWith{{fs.ErrNotExist}, {nil}} {
+		if _, err := Drive(t.TempDir(), d)(t.Context()); err == nil || errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("with the answer %v, an empty mount point gives %v", d.err, err)
+		}
+	}
+}
+
+func TestSQLiteAfterACrash(t *testing.T) {
+	r := newRig(t, "sqlite3")
+	r.sh(`sqlite3 a/notes 'pragma journal_mode=wal; create table t(x)'`)
+	r.syncTo(synced.Equal)
+	r.sh(`sqlite3 b/notes '.dbconfig no_ckpt_on_close on' 'insert into t values(1)'
+		sqlite3 a/notes 'insert into t values(2)'`)
+	r.syncTo(synced.Waiting)
+	r.prints(`ls a; sqlite3 b/notes 'select x from t'`, "notes 1")
+	r.syncTo(synced.Equal)
+	r.prints(`for f in a/notes b/notes.conflict-1; do sqlite3 $f 'select x from t'; done`, "1 2")
+}
+
+func TestGit(t *testing.T) {
+	for _, init := range []string{"", "--object-format=sha256; git config index.version 4"} {
+		t.Run("init "+init, func(t *testing.T) {
+			r := newRig(t, "git")
+			r.sh(`mkdir a/r; cd a/r; git init --template= ` + init + `
+				echo 1 >f; echo 1 >f2; git add .; git commit -m one; echo 1 >g; git add -N g`)
+			r.syncTo(synced.Equal)
+			r.sh("git -C b/r status; cd a/r; echo 2 >f; git commit -am two; git gc -q")
+			r.syncTo(synced.Equal)
+			r.prints("ls b; cd b/r; git fsck --no-dangling; git status -s; git log --format=%s", "r two one")
+			r.sh("echo 3 >b/r/f2; git -C b/r add f2; cd a/r; echo 4 >f; git commit -am three")
+			r.syncTo(synced.Equal)
+			r.prints("cd a/r; git fsck --no-dangling; git status -s; git log --format=%s", "M f2 two one")
+			r.prints("cd b/r.conflict-1; git fsck --no-dangling; git status -s; git log --format=%s", "three two one")
+		})
+	}
+}
