@@ -143,6 +143,7 @@ func (b *Bin) all(ctx context.Context, path string, fn func(it Item, visible boo
 }
 
 func (b *Bin) item(e meta.Trashed) (Item, error) {
+	e = asKnown(e)
 	in, err := b.directory(e.Dir)
 	return Item{Trashed: e, Path: in.path + "/" + e.Name, in: in}, err
 }
