@@ -12,7 +12,7 @@ import (
 // asks are the verbs that change nothing, or only this machine.
 var asks = []string{"status", "where", "stat", "layout", "conversion", "planlayout", "tokens", "durable", "wait",
 	"fsck", "locks", "sessions", "users", "events", "nearby", "peer", "audit", "unmount", "stop", "record",
-	"find", "snapshots", "findinsnapshot", "diffsnapshots", "treesettings",
+	"find", "snapshots", "findinsnapshot", "diffsnapshots", "treesettings", "writers",
 	"activity", "pin", "disks", "trash-list", "du", "watch", "quotas", "shared-list", "logins"}
 
 // Every verb of the control socket is either an administrative act or known to be none.

@@ -30,8 +30,9 @@ const (
 // question is the body of every POST on the control socket. Each verb uses some of the fields.
 type question struct {
 	Path    Path          `json:"path,omitempty"`
-	Text    string        `json:"text,omitempty"` // a layout, a token id, or a condition to wait for
-	From    int64         `json:"from,omitempty"` // for where: an offset
+	Paths   []Path        `json:"paths,omitempty"` // for writers
+	Text    string        `json:"text,omitempty"`  // a layout, a token id, or a condition to wait for
+	From    int64         `json:"from,omitempty"`  // for where: an offset
 	Token   *TokenAsk     `json:"token,omitempty"`
 	Trash   *TrashAsk     `json:"trash,omitempty"`
 	Quick   bool          `json:"quick,omitempty"` // for fsck and disks
@@ -80,7 +81,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			return withSchema(n.SetLayout(ctx, string(q.Path), q.Text))
 		},
 		"du":    c.sizes,
-		"watch": c.watch, "activity": c.activity, "logins": c.logins,
+		"watch": c.watch, "activity": c.activity, "logins": c.logins, "writers": c.writers,
 		"convert": func(ctx context.Context, q question) (any, error) {
 			return withSchema(optional(n, func(s Striper) (Conversion, error) {
 				return s.ConvertLayout(ctx,
@@ -261,7 +262,7 @@ func (c *control) handler() http.Handler {
 				localrpc.Refuse(w, err)
 				return
 			}
-			defer c.attend(r.Context(), name)()
+			defer c.attend(r.Context(), name, q)()
 			doc, err := c.carry(r, name, q, answer)
 			localrpc.Answer(w, doc, err)
 		})

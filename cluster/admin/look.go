@@ -53,6 +53,8 @@ type WatchAsk struct {
 	Wait time.Duration `json:"wait_ns,omitempty"` // for the first event
 	// Again says that Path and From are those of an earlier answer. Path then need not exist any more.
 	Again bool `json:"again,omitempty"`
+	// Passive lets the peer rest and go on standby meanwhile. Events may then come a second later.
+	Passive bool `json:"passive,omitempty"`
 }
 
 // FileEvents is the answer to a WatchAsk.

@@ -42,7 +42,7 @@ var (
 	// for files that belong to the user
 	fileVerbs = []string{"where", "stat", "layout", "quotas", "locks", "users", "durable", "wait", "planlayout"}
 	// the node checks the rights of the Caller itself
-	checkedVerbs = []string{"snapshots", "findinsnapshot", "diffsnapshots", "du", "watch", "shared-list",
+	checkedVerbs = []string{"snapshots", "findinsnapshot", "diffsnapshots", "du", "watch", "writers", "shared-list",
 		"pin", "trash-list", "trash-restore", "trash-empty", "createsnapshot", "deletesnapshots", "setlayout"}
 )
 

@@ -42,7 +42,7 @@ type Flushes struct {
 // All returns when the state of this peer has every change that a mount had answered before the call, apart from bytes
 // in open files. missed names the peers for which that is not certain.
 func (f *Flushes) All(ctx context.Context) (missed []string, err error) {
-	peers, err := f.running()
+	peers, err := f.Running()
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (f *Flushes) All(ctx context.Context) (missed []string, err error) {
 // log has a change at some moment of fn, it also has all that were answered before that change began, on any mount.
 // If fn outlasts the hold, all peers are missed. Only admins may hold.
 func (f *Flushes) Hold(ctx context.Context, fn func() error) (missed []string, err error) {
-	peers, err := f.running()
+	peers, err := f.Running()
 	if err != nil {
 		return nil, err
 	}
@@ -82,8 +82,8 @@ func (f *Flushes) missedAfter(held time.Duration, peers []cluster.PeerID, unflus
 	return missed
 }
 
-// running returns the peers with a session. The others have flushed when they stopped, or have been away for long.
-func (f *Flushes) running() (peers []cluster.PeerID, err error) {
+// Running returns the peers with a session. The others have flushed when they stopped, or have been away for long.
+func (f *Flushes) Running() (peers []cluster.PeerID, err error) {
 	err = f.Store.Facts(func(v state.View) error {
 		sessions, err := v.Sessions()
 		for _, s := range sessions {

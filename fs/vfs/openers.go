@@ -32,3 +32,17 @@ func (f *FS) Openers(ino meta.Ino) (all []Opener) {
 	}
 	return all
 }
+
+// BeingWritten returns those of inos that are open for writing, and the closed ones that have uncommitted changes.
+func (f *FS) BeingWritten(inos []meta.Ino) (open, unflushed []meta.Ino) {
+	for _, ino := range inos {
+		f.files.withNode(ino, func(n *node) {
+			if n.writers > 0 {
+				open = append(open, ino)
+			} else if n.file.Unflushed() {
+				unflushed = append(unflushed, ino)
+			}
+		})
+	}
+	return open, unflushed
+}

@@ -15,6 +15,8 @@ package inspect
 import (
 	"context"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"dfs/cluster/identity"
 	"dfs/cluster/people"
@@ -47,6 +49,8 @@ type Inspector struct {
 	FS          *vfs.FS           // nil without a mount
 	Delegations *delegate.Manager // likewise
 	Recall      func(ctx context.Context, session uint64, ino meta.Ino) error
+
+	watchedAt atomic.Pointer[time.Time] // when the latest passive Watch began
 
 	addingOnce sync.Once
 	adding     chan struct{} // has one token for each tree that Sizes adds up

@@ -33,6 +33,9 @@ func (in *Inspector) Watch(ctx context.Context, ask admin.WatchAsk) (doc admin.F
 			return doc, err
 		}
 	}
+	if ask.Passive {
+		in.watchedAt.Store(new(time.Now()))
+	}
 	ctx, end, err := in.Store.CutOff.Within(ctx)
 	if err != nil {
 		return doc, err
@@ -51,6 +54,13 @@ func (in *Inspector) Watch(ctx context.Context, ask admin.WatchAsk) (doc admin.F
 			return doc, statelog.Because(ctx, ctx.Err())
 		}
 	}
+}
+
+// Watched reports whether a passive watcher waits for events. It stays true between two of its questions, because
+// each change costs a message to the leader.
+func (in *Inspector) Watched() bool {
+	at := in.watchedAt.Load()
+	return at != nil && time.Since(*at) < 2*watchWaitMax
 }
 
 // beginWatch returns ask with the path that events have, and with its first index.

@@ -121,6 +121,7 @@ func (n *Node) serveOthers() {
 	n.net.Serve(inspect.KindDisks, inspect.KindDisks, n.ServeDisks)
 	n.net.Serve(inspect.KindLogins, inspect.KindLogins, n.ServeLogins)
 	n.net.Serve(inspect.KindUsers, inspect.KindUsers, n.ServeUsers)
+	n.net.Serve(inspect.KindWriters, inspect.KindWriters, n.ServeWriters)
 	n.net.Serve(planehost.KindLocalDo, planehost.KindLocalDo, roster.Only(may.Changes, n.plane.ServeLocal))
 	n.net.Serve(planehost.KindLocalAsk, planehost.KindLocalAsk, n.plane.ServeLocal)
 	n.net.Serve(planehost.KindRelay, planehost.KindRelay, n.plane.ServeRelay)

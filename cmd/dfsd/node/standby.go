@@ -5,12 +5,12 @@ import (
 	"dfs/net/cluster"
 )
 
-// mayStandBy implements raft.Rests.Standby. Pins must follow each change within a second.
+// mayStandBy implements raft.Rests.Standby. Pins and watchers must follow each change within a second.
 func (l later) mayStandBy() (may, eager bool) {
 	n := l.n
 	pins, pending := n.Pinner.Pins.Counts()
 	return pending == 0 && n.started.Load() && n.store.Machine.Level() >= level.Programs && n.roster.Dispensable(),
-		pins > 0
+		pins > 0 || n.Watched()
 }
 
 // setStandby passes the log's decision on to the timers and to gossip.

@@ -1,0 +1,61 @@
+package admin
+
+import "context"
+
+// WriterFinder is implemented by nodes that can tell whether files are being written.
+type WriterFinder interface {
+	// Writers asks all mounts about files that the Caller may read, and returns one answer for each path. After
+	// WriterNone, this peer's mount shows all writes through descriptors that were opened before the call.
+	Writers(ctx context.Context, paths []string) ([]Writing, error)
+}
+
+// Writing says whether a file has a writer. It names neither the program nor its user.
+type Writing struct {
+	State  string `json:"state"`
+	Reason string `json:"reason,omitempty"` // for people, with WriterUnknown and WriterFailed
+}
+
+// The states of Writing.
+const (
+	WriterNone    = "none"
+	WriterOpen    = "open"    // it is open or mapped for writing, or its last bytes are on their way
+	WriterUnknown = "unknown" // a peer that still has its session does not answer
+	WriterAbsent  = "absent"  // there is no such file
+	WriterDenied  = "denied"  // the caller may not read it
+	WriterFailed  = "failed"
+)
+
+// Writers divides the paths among as many questions as they need.
+func (c *Client) Writers(ctx context.Context, paths []string) (all []Writing, err error) {
+	for {
+		var answers []Writing
+		asked := fittingPaths(paths)
+		if err := c.askNewer(ctx, "writers", question{Paths: asked}, &answers); err != nil {
+			return nil, err
+		}
+		if all, paths = append(all, answers...), paths[len(asked):]; len(paths) == 0 {
+			return all, nil
+		}
+	}
+}
+
+// fittingPaths returns as many of the first paths as fit into a question, and at least one.
+func fittingPaths(paths []string) (first []Path) {
+	room := askMax - len(`{"paths":[]}`)
+	for _, p := range paths {
+		text, _ := Path(p).MarshalJSON() // every path has an encoding
+		if room -= len(text) + len(","); room < 0 && len(first) > 0 {
+			break
+		}
+		first = append(first, Path(p))
+	}
+	return first
+}
+
+func (c *control) writers(ctx context.Context, q question) (any, error) {
+	paths := make([]string, len(q.Paths))
+	for i, p := range q.Paths {
+		paths[i] = string(p)
+	}
+	return optional(c.node, func(f WriterFinder) ([]Writing, error) { return f.Writers(ctx, paths) })
+}

@@ -1,0 +1,173 @@
+package inspect
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/cluster/statelog"
+	"dfs/fs/acl"
+	"dfs/fs/drive/message"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+const (
+	KindWriters  = wire.KindAdmin + 57 // asks a peer which of some files it writes; needs level.Programs
+	writersMax   = 1 << 15             // more than fit into a question on the control socket
+	singlyAtOnce = 32                  // questions to an older peer
+)
+
+// writersMessage has the files in question. In the answer it has those with a writer.
+type writersMessage struct{ Inos []meta.Ino }
+
+func (*writersMessage) Kind() wire.Kind          { return KindWriters }
+func (m *writersMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *writersMessage) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+
+func (m *writersMessage) fields(f *wire.Fields) {
+	wire.List(f, &m.Inos, writersMax, func(ino *meta.Ino) { wire.Uints(f, ino) })
+}
+
+// ServeWriters answers KindWriters.
+func (in *Inspector) ServeWriters(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
+	error) {
+	var m writersMessage
+	if err := body.Into(&m); err != nil {
+		return nil, err
+	}
+	open, unflushed, err := in.writtenHere(m.Inos)
+	return &writersMessage{append(open, unflushed...)}, err
+}
+
+func (in *Inspector) writtenHere(inos []meta.Ino) (open, unflushed []meta.Ino, err error) {
+	if in.FS == nil {
+		return nil, nil, nil
+	}
+	if !in.Flushes.Mounted.Started.Load() { // it may not have the handles of the last daemon yet
+		return nil, nil, fault.New("writers", fault.Busy, "this daemon is starting or stopping")
+	}
+	open, unflushed = in.FS.BeingWritten(inos)
+	return open, unflushed, nil
+}
+
+// Writers implements admin.WriterFinder.
+func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Writing, err error) {
+	ctx, end, err := in.Store.CutOff.Within(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	defer func() { err = statelog.Because(ctx, err) }()
+	if err := in.Store.Barrier(ctx); err != nil { // a name may just have got another file
+		return nil, err
+	}
+	who, answers, places := in.callerOf(ctx), make([]admin.Writing, len(paths)), map[meta.Ino][]int{}
+	for i, path := range paths {
+		answers[i] = afterLookup(in.atFor(ctx, who, path, func(v *meta.Image, n meta.Inode) error {
+			err := who.need(v, n, acl.MayRead, path)
+			if err == nil {
+				places[n.Ino] = append(places[n.Ino], i)
+			}
+			return err
+		}))
+	}
+	written, silent, err := in.writtenAnywhere(ctx, slices.Sorted(maps.Keys(places)))
+	if err != nil {
+		return nil, err
+	}
+	for ino, list := range places {
+		for _, i := range list {
+			if written[ino] {
+				answers[i].State = admin.WriterOpen
+			} else if len(silent) > 0 {
+				answers[i] = admin.Writing{State: admin.WriterUnknown,
+					Reason: "it may be open on a machine that does not answer: " + strings.Join(silent, ", ")}
+			}
+		}
+	}
+	return answers, in.Store.CatchUp(ctx) // with the commits of writers that have just ended
+}
+
+// afterLookup returns the answer for a path before any mount is asked.
+func afterLookup(err error) admin.Writing {
+	switch kind := fault.KindOf(err); {
+	case err == nil:
+		return admin.Writing{State: admin.WriterNone}
+	case kind == fault.NotExist || kind == fault.NotDir:
+		return admin.Writing{State: admin.WriterAbsent}
+	case kind == fault.Permission:
+		return admin.Writing{State: admin.WriterDenied}
+	}
+	return admin.Writing{State: admin.WriterFailed, Reason: fault.Text(err)}
+}
+
+// writtenAnywhere asks the peers that have a session. It also returns the names of those that do not answer.
+func (in *Inspector) writtenAnywhere(ctx context.Context, inos []meta.Ino) (
+	written map[meta.Ino]bool, silent []string, err error,
+) {
+	peers, err := in.Flushes.Running()
+	if err != nil || len(inos) == 0 {
+		return nil, nil, err
+	}
+	here, _, err := in.writtenHere(inos) // this mount shows its own unflushed bytes
+	if err != nil {
+		return nil, nil, err
+	}
+	var mu sync.Mutex
+	written = map[meta.Ino]bool{}
+	found := func(inos ...meta.Ino) {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, ino := range inos {
+			written[ino] = true
+		}
+	}
+	found(here...)
+	peers = slices.DeleteFunc(peers, func(p cluster.PeerID) bool { return p == in.ID.ID() })
+	for i, err := range in.Flushes.Each(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
+		if in.Machine.Level() < level.Programs {
+			return in.askSingly(ctx, p, inos, found)
+		}
+		var reply writersMessage
+		err := in.Net.Call(ctx, p, &writersMessage{inos}, &reply)
+		if err == nil {
+			found(reply.Inos...)
+		}
+		return err
+	}) {
+		if err != nil {
+			silent = append(silent, in.Roster.NameOf(peers[i]))
+		}
+	}
+	slices.Sort(silent)
+	return written, silent, nil
+}
+
+// askSingly asks an older peer as lsof does. That leaves out the unflushed bytes of closed files, so a flush follows.
+func (in *Inspector) askSingly(ctx context.Context, p cluster.PeerID, inos []meta.Ino, found func(...meta.Ino)) error {
+	calls, untilFailure := errgroup.WithContext(ctx)
+	calls.SetLimit(singlyAtOnce)
+	for _, ino := range inos {
+		calls.Go(func() error {
+			var reply usedBy
+			err := in.Net.Call(untilFailure, p, &users{ino}, &reply)
+			if err == nil && slices.ContainsFunc(reply.Users, func(u admin.User) bool { return u.Mode != "r" }) {
+				found(ino)
+			}
+			return err
+		})
+	}
+	if err := calls.Wait(); err != nil || in.Machine.Level() < level.Safety {
+		return err
+	}
+	return in.Net.Call(ctx, p, &message.Flush{}, &message.Flushed{})
+}
