@@ -4,8 +4,8 @@
 // Requests go to a unix socket of the peer's daemon or sidecar. With --json the commands print documents with a stable
 // format for scripts.
 //
-// This package has the commands for the drive and its cluster. Those for the control plane are in planecmd, and the
-// simulators are in simcmd.
+// This package has the commands for the drive and its cluster. Those for the control plane are in planecmd, those
+// for synced folders in synccmd, and the simulators in simcmd.
 package main
 
 import (
@@ -20,6 +20,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/planecmd"
 	"dfs/cmd/dfsctl/simcmd"
+	"dfs/cmd/dfsctl/synccmd"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -74,7 +75,7 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 	c.PersistentFlags().String("data", "", "data directory of the peer to ask (default: the user's)")
 	c.PersistentFlags().BoolVar(&x.json, "json", false, "print JSON")
 	cli.Section(c, "Files", x.where(), x.stat(), x.du(), x.watch(), x.layout(), x.lock(), x.lsof(), x.fsck(),
-		x.trash(), x.snapshot(), x.quota(), x.shared(), x.pin(), x.serve())
+		x.trash(), x.snapshot(), x.quota(), x.shared(), x.pin(), synccmd.Command(syncProgress), x.serve())
 	cli.Section(c, "Cluster", x.status(), x.wait(), x.events(), x.explain(), x.peer(), x.disk(), x.token(),
 		x.session(), x.repair(),
 		x.rebalance(), x.scrub(), x.backup(), x.cluster(), x.dashboard(), x.top(), x.activity(), x.bundle(),

@@ -23,6 +23,12 @@ func newProgressLine(w io.Writer) *progressLine {
 	return &progressLine{w: w, terminal: terminalOf(w) != nil, last: time.Now()}
 }
 
+// syncProgress is a synccmd.Progress.
+func syncProgress(w io.Writer) (show func(string), remove func()) {
+	line := newProgressLine(w)
+	return line.show, line.clear
+}
+
 func (v *progressLine) show(text string) {
 	if v.terminal {
 		fmt.Fprintf(v.w, "\r%s\x1b[K", cli.PrintableText(text))

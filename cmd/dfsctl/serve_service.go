@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -105,42 +104,16 @@ func (s *webdavSetup) install(c *cobra.Command) error {
 		return fault.Because("service", fault.Permission, err)
 	}
 	began := time.Now()
-	if err := startUnit(ctx, service, file, s.unit(program, service.User)); err != nil {
+	if err := service.Install(ctx, file, s.unit(program, service.User)); err != nil {
 		why := cmp.Or(service.Reason(ctx, began), cli.Hint(err, "%s", service.Log()))
 		if earlier != nil { // the first error says more
-			_ = startUnit(ctx, service, file, string(earlier))
+			_ = service.Install(ctx, file, string(earlier))
 		} else {
-			_ = removeUnit(ctx, service, file)
+			_ = service.Remove(ctx, file)
 		}
 		return why
 	}
 	return s.announce(c, port, service.Unit)
-}
-
-// startUnit writes a unit, and returns when its server listens.
-func startUnit(ctx context.Context, service systemd.Service, file, text string) error {
-	err := os.MkdirAll(filepath.Dir(file), 0o755)
-	if err == nil {
-		err = os.WriteFile(file, []byte(text), 0o644)
-	}
-	err = fault.Because("service", fault.Permission, err)
-	for _, args := range [][]string{{"daemon-reload"}, {"enable", service.Unit}, {"restart", service.Unit}} {
-		if err == nil {
-			_, err = service.Ask(ctx, args...)
-		}
-	}
-	return err
-}
-
-func removeUnit(ctx context.Context, service systemd.Service, file string) error {
-	if _, err := service.Ask(ctx, "disable", "--now", service.Unit); err != nil {
-		return cli.Hint(err, "%s", service.Log())
-	}
-	if err := os.Remove(file); err != nil {
-		return fault.Because("service", fault.Permission, err)
-	}
-	_, err := service.Ask(ctx, "daemon-reload")
-	return err
 }
 
 func (s *webdavSetup) uninstall(c *cobra.Command) error {
@@ -154,7 +127,7 @@ func (s *webdavSetup) uninstall(c *cobra.Command) error {
 		return cli.Hint(fault.New("service", fault.NotExist, "this user has none for %s", cli.Printable(s.dir.path)),
 			"grep ExecStart %s", filepath.Join(dir, "dfs-webdav-*"))
 	}
-	if err := removeUnit(c.Context(), service, file); err != nil {
+	if err := service.Remove(c.Context(), file); err != nil {
 		return err
 	}
 	return cli.Answer(c, map[string]any{"schema": 1, "path": s.dir.path, "service": service.Unit}, func(w io.Writer) {

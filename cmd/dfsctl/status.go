@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/synccmd"
 	"dfs/cmd/internal/cli"
 	"dfs/net/clock"
 	"dfs/net/cluster"
@@ -53,12 +54,17 @@ func (x *ctl) showStatus(c *cobra.Command, client *admin.Client) error {
 	if err != nil {
 		return notRunning(client, err)
 	}
-	err = x.answer(c, st, func(w io.Writer) {
+	doc := struct {
+		admin.Status
+		synccmd.Overview
+	}{st, synccmd.ReadOverview(c.Context())}
+	err = x.answer(c, doc, func(w io.Writer) {
 		statusText(w, st)
 		backupLines(ctx, w, client, st.Backups)
 		unprotectedText(w, st)
 		trashText(w, st.Trash, time.Now())
 		privateKeysText(w, st)
+		doc.Overview.Print(w, time.Now())
 	})
 	if err != nil {
 		return err

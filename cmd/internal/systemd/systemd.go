@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -102,6 +103,33 @@ func (s Service) Properties(ctx context.Context) (map[string]string, error) {
 		known[name] = value
 	}
 	return known, err
+}
+
+// Install writes and enables a unit, and returns when its service is ready.
+func (s Service) Install(ctx context.Context, file, text string) error {
+	err := os.MkdirAll(filepath.Dir(file), 0o755)
+	if err == nil {
+		err = os.WriteFile(file, []byte(text), 0o644)
+	}
+	err = fault.Because("service", fault.Permission, err)
+	for _, args := range [][]string{{"daemon-reload"}, {"enable", s.Unit}, {"restart", s.Unit}} {
+		if err == nil {
+			_, err = s.Ask(ctx, args...)
+		}
+	}
+	return err
+}
+
+// Remove undoes Install.
+func (s Service) Remove(ctx context.Context, file string) error {
+	if _, err := s.Ask(ctx, "disable", "--now", s.Unit); err != nil {
+		return cli.Hint(err, "%s", s.Log())
+	}
+	if err := os.Remove(file); err != nil {
+		return fault.Because("service", fault.Permission, err)
+	}
+	_, err := s.Ask(ctx, "daemon-reload")
+	return err
 }
 
 // Notify sends a state to the manager's socket, the value of NOTIFY_SOCKET (sd_notify(3)); "": there is none. If the

@@ -1,0 +1,193 @@
+package synccmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/synced"
+	"dfs/fs/synced/folder"
+	"dfs/net/cluster"
+)
+
+// addition is one run of dfsctl sync add.
+type addition struct {
+	call
+	ignore                    []string
+	dryRun, noService, noWait bool
+
+	doc struct {
+		Schema  int             `json:"schema"`
+		Plan    *synced.Preview `json:"plan,omitempty"` // absent if the folder was synced before
+		Folder  keeper.Report   `json:"folder,omitzero"`
+		Service string          `json:"service,omitempty"`
+		Note    string          `json:"note,omitempty"` // for people: what keeps the folder equal
+	}
+}
+
+func addCommand(p Progress) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "add LOCAL DRIVE",
+		Short: "keep a folder of this machine equal to a folder in the mounted drive",
+		Long: `add shows its plan, gives each folder the files of the other, and installs a service of your user that
+keeps both equal. It deletes nothing, and creates one of the folders if it is missing. It ends with exit code 6 if some
+files cannot travel yet. Repeat it to change --ignore, or to install the service again.
+
+A file travels when it is closed. If both sides have changed it, the local one becomes NAME.conflict-N.EXT.
+The local folder is not encrypted. Databases of several files, other than SQLite and git, do not belong in it.`,
+		Example: "  dfsctl sync add ~/Documents ~/dfs/Documents --ignore node_modules",
+		Args:    cobra.ExactArgs(2),
+	}
+	var a addition
+	c.Flags().StringArrayVar(&a.ignore, "ignore", nil,
+		"leave a name like '*.o', or a path like photos/raw, alone on both sides; may be repeated")
+	c.Flags().BoolVar(&a.dryRun, "dry-run", false, "only show the plan")
+	c.Flags().BoolVar(&a.noService, "no-service", false, "install no service; use dfsctl sync run")
+	c.Flags().BoolVar(&a.noWait, "no-wait", false, "return before the files are copied")
+	c.RunE = body(p, func(c call, args []string) error {
+		a.call, a.doc.Schema = c, admin.Schema
+		return a.run(args[0], args[1])
+	})
+	return c
+}
+
+func (a *addition) run(local, drive string) error {
+	f, err := a.register(local, drive)
+	if err != nil {
+		return err
+	}
+	if a.dryRun {
+		return cli.Answer(a.Command, a.doc, func(w io.Writer) { fmt.Fprintln(w, "nothing was changed") })
+	}
+	a.doc.Service, a.doc.Note = ensureService(a.Context(), a.store, !a.noService)
+	if a.noWait {
+		a.doc.Folder = a.store.Report(a.Context(), f)
+		if a.doc.Folder.State == keeper.Stopped && a.store.Kept(f) { // its keeper is starting
+			a.doc.Folder.Report = synced.Report{State: synced.Copying}
+		}
+	} else if a.doc.Folder, err = a.settle(f, keeper.NoDecision); err != nil {
+		return err
+	}
+	err = cli.Answer(a.Command, a.doc, func(w io.Writer) {
+		printReport(w, a.doc.Folder)
+		fmt.Fprintln(w, a.doc.Note)
+	})
+	if err == nil && !a.noWait && unequal(a.doc.Folder) {
+		return cli.Code(cli.Degraded)
+	}
+	return err
+}
+
+// register checks the folders, shows the plan, and stores the settings.
+func (a *addition) register(local, drive string) (f keeper.Folder, err error) {
+	mounts, err := cli.Mounts()
+	if err != nil {
+		return f, err
+	}
+	if f, err = locate(local, drive, mounts, a.store); err != nil {
+		return f, err
+	}
+	f.ID, f.Ignore = synced.NewID(), slices.DeleteFunc(a.ignore, func(pattern string) bool { return pattern == "" })
+	if _, err := synced.New(f.Options()); err != nil {
+		return f, cli.Coded(err, cli.Usage)
+	}
+	lock, err := a.store.Lock()
+	if err != nil {
+		return f, err
+	}
+	defer lock.Release()
+	others, err := a.store.Folders()
+	if err != nil {
+		return f, err
+	}
+	for _, other := range others {
+		if other.Local == f.Local && other.Drive == f.Drive {
+			return a.change(other, f.Ignore)
+		}
+		if err := checkOverlap(f, other); err != nil {
+			return f, err
+		}
+	}
+	return f, a.begin(f)
+}
+
+func (a *addition) change(f keeper.Folder, ignore []string) (keeper.Folder, error) {
+	if a.dryRun || !a.Flags().Changed("ignore") || slices.Equal(f.Ignore, ignore) {
+		return f, nil
+	}
+	f.Ignore = ignore
+	return f, a.store.Change(a.Context(), f)
+}
+
+func (a *addition) begin(f keeper.Folder) error {
+	if err := f.CheckDaemon(a.Context()); err != nil {
+		return err
+	}
+	missing, mode, err := checkFolders(f)
+	if err != nil {
+		return err
+	}
+	if a.doc.Plan, err = a.preview(f, missing); err != nil {
+		return err
+	}
+	if !cli.JSON(a.Command) {
+		err = cli.Answer(a.Command, nil, func(w io.Writer) { printPlan(w, f, missing, a.doc.Plan) })
+	}
+	if err != nil || a.dryRun {
+		return err
+	}
+	if missing != "" {
+		if err := os.Mkdir(missing, mode); err != nil && !errors.Is(err, fs.ErrExist) {
+			return unusable(missing, err)
+		}
+	}
+	return a.store.Add(a.Context(), f)
+}
+
+// preview lets an empty directory stand in for a missing folder.
+func (a *addition) preview(f keeper.Folder, missing string) (*synced.Preview, error) {
+	empty, err := os.MkdirTemp(a.store.Dir(), "empty")
+	if err != nil {
+		return nil, err
+	}
+	defer os.Remove(empty)
+	o := f.Options()
+	switch missing {
+	case f.Local:
+		o.Local = folder.Local(empty)
+	case f.Drive:
+		o.Drive = folder.Local(empty)
+	}
+	pair, err := synced.New(o)
+	if err != nil {
+		return nil, err
+	}
+	show, remove := a.progress(a.ErrOrStderr())
+	defer remove()
+	show("comparing both folders")
+	plan, err := pair.Preview(a.Context())
+	return &plan, cmp.Or(err, a.Context().Err())
+}
+
+func printPlan(w io.Writer, f keeper.Folder, missing string, plan *synced.Preview) {
+	amount := func(a synced.Amount) string { return cli.Count(a.Files, "file") + ", " + cluster.Bytes(a.Bytes) }
+	fmt.Fprintf(w, "plan for %s <-> %s, which deletes nothing:\n", shown(f.Local), shown(f.Drive))
+	if missing != "" {
+		fmt.Fprintf(w, "  create:\t%s\n", shown(missing))
+	}
+	fmt.Fprintf(w, "  to the drive:\t%s\n  to this machine:\t%s\n  equal already:\t%s\n", amount(plan.Upload),
+		amount(plan.Download), cli.Count(plan.Equal, "file"))
+	if printNames(w, "differs", plan.Conflicts); len(plan.Conflicts) > 0 {
+		fmt.Fprintln(w, "    the drive's version keeps the name, and the local one becomes a conflict copy")
+	}
+	printStuck(w, plan.Stuck)
+}

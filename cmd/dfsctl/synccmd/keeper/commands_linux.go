@@ -1,0 +1,130 @@
+package keeper
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"sync"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/synced"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+const (
+	reportWithin = 5 * time.Second
+	runnerWithin = 3 * time.Second // in which Run takes a folder up
+	stopWithin   = 30 * time.Second
+	askAgain     = 20 * time.Millisecond
+)
+
+// Report returns the present state of a folder. It touches neither side.
+func (s Store) Report(ctx context.Context, f Folder) Report {
+	ctx, cancel := context.WithTimeout(ctx, reportWithin)
+	defer cancel()
+	r, err := s.ask(ctx, f, "report", NoDecision)
+	if err != nil {
+		if r = s.lastReport(f); !unkept(err) {
+			r.Reason = fault.Text(err)
+		}
+	}
+	return r
+}
+
+// lastReport describes a folder without a keeper.
+func (s Store) lastReport(f Folder) (r Report) {
+	_ = s.read(f.ID+reportExt, &r) // the next round finds it all again
+	if r.Folder, r.Note = f, ""; r.State != synced.Paused {
+		r.State, r.Reason = Stopped, "no process keeps it equal"
+		r.Cure = "dfsctl sync run; or for a service: dfsctl sync add " + cli.Quoted(f.Local) + " " + cli.Quoted(f.Drive)
+	}
+	return r
+}
+
+// Kept reports whether a process keeps a folder, or is about to.
+func (s Store) Kept(f Folder) bool { return s.Runner() != 0 || cli.Holder(s.path(f.ID+lockExt)) != 0 }
+
+// Settle returns when all earlier changes of both sides have travelled, or the report says why not. The decision
+// applies if the folder is paused. If no process keeps the folder, this one does meanwhile.
+func (s Store) Settle(ctx context.Context, f Folder, d Decision) (Report, error) {
+	var own sync.WaitGroup
+	defer own.Wait()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	for began := time.Now(); ; {
+		r, err := s.ask(ctx, f, "settle", d)
+		if !unkept(err) && ctx.Err() == nil {
+			return r, err
+		}
+		if !clock.Sleep(ctx, askAgain) {
+			return r, context.Cause(ctx)
+		}
+		if time.Since(began) < runnerWithin && s.Runner() != 0 {
+			continue
+		}
+		if lock, err := cli.Take(s.path(f.ID + lockExt)); err == nil {
+			own.Go(func() {
+				defer lock.Release()
+				stop(s.keep(ctx, f.ID, slog.New(slog.DiscardHandler)))
+			})
+		} else if !errors.Is(err, fault.Busy) {
+			return r, err
+		}
+	}
+}
+
+// Add begins to keep a folder. The caller has the store's lock, as for Change and Remove.
+func (s Store) Add(ctx context.Context, f Folder) error {
+	pair, err := synced.New(f.Options())
+	if err == nil {
+		err = pair.Unite(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return s.write(f.ID+settingsExt, f)
+}
+
+// Change replaces the settings of a folder.
+func (s Store) Change(ctx context.Context, f Folder) error {
+	lock, err := s.takeOver(ctx, f)
+	if err != nil {
+		return err
+	}
+	defer lock.Release()
+	return s.write(f.ID+settingsExt, f)
+}
+
+// Remove forgets a folder. It reports whether it could also clear the pair's own files from both sides.
+func (s Store) Remove(ctx context.Context, f Folder) (cleared bool, err error) {
+	lock, err := s.takeOver(ctx, f)
+	if err != nil {
+		return false, err
+	}
+	defer lock.Release()
+	if err := disk.RemoveSynced(s.path(f.ID + settingsExt)); err != nil {
+		return false, err
+	}
+	for _, ext := range []string{reportExt, socketExt, lockExt} {
+		os.Remove(s.path(f.ID + ext)) // without the settings they mean nothing
+	}
+	pair, err := synced.New(f.Options())
+	return err == nil && pair.Detach(ctx) == nil, nil
+}
+
+// takeOver stops the keeper of a folder, and returns its lock.
+func (s Store) takeOver(ctx context.Context, f Folder) (*cli.Lock, error) {
+	ctx, cancel := context.WithTimeout(ctx, stopWithin)
+	defer cancel()
+	for {
+		_, _ = s.ask(ctx, f, "stop", NoDecision) // the lock shows whether it has ended
+		lock, err := cli.Take(s.path(f.ID + lockExt))
+		if !errors.Is(err, fault.Busy) || !clock.Sleep(ctx, askAgain) {
+			return lock, cli.Hint(err, "it may wait for the drive: see dfsctl status, and try again")
+		}
+	}
+}

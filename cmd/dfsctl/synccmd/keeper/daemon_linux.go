@@ -1,0 +1,212 @@
+package keeper
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/synced"
+	"dfs/fs/synced/folder"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+const (
+	statusWithin = 20 * time.Second
+	firstRetry   = 250 * time.Millisecond
+	offlinePoll  = 4 * time.Second
+	pollEvery    = time.Minute // between two scans where there are no events
+)
+
+// daemon is the peer whose mount has a folder. That peer may stop and start at any time.
+type daemon struct {
+	dir string
+
+	mu     sync.Mutex
+	client *admin.Client
+}
+
+var _ folder.Daemon = (*daemon)(nil)
+
+// Options returns the options for the folder's pair.
+func (f Folder) Options() synced.Options {
+	return synced.Options{ID: f.ID, Ignore: f.Ignore, Local: folder.Local(f.Local),
+		Drive: folder.Drive(f.Drive, &daemon{dir: f.Drive})}
+}
+
+// CheckDaemon fails unless the peer serves, and can answer this user's questions for writers.
+func (f Folder) CheckDaemon(ctx context.Context) error {
+	d := daemon{dir: f.Drive}
+	if _, err := d.Era(ctx); err != nil {
+		return err
+	}
+	_, err := d.writers(ctx, nil)
+	if errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission) {
+		return cli.Hint(fault.New("sync", fault.Unsupported, "the peer of this machine runs an older dfs"),
+			"install the newest dfs, and run dfsd reload")
+	}
+	return err
+}
+
+// find returns the client, and the folder's path within the drive.
+func (d *daemon) find() (*admin.Client, string, error) {
+	mounts, err := cli.Mounts()
+	if err != nil {
+		return nil, "", err
+	}
+	m, below, ok := cli.Containing(mounts, d.dir)
+	if !ok {
+		return nil, "", cli.Hint(errors.New("the drive is not mounted"), "start the peer; dfsctl status says how")
+	}
+	inside, err := m.Locate(below)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.client == nil || d.client.Data() != m.Data {
+		d.client = admin.NewClient(m.Data)
+	}
+	return d.client, inside, err
+}
+
+func (d *daemon) Era(ctx context.Context) (string, error) {
+	client, _, err := d.find()
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusWithin)
+	defer cancel()
+	st, err := client.Status(ctx)
+	switch {
+	case err != nil:
+		return "", cli.Hint(errors.New(fault.Text(err)), "dfsctl status")
+	case !st.Self.Ready:
+		return "", cli.Hint(fmt.Errorf("the drive does not serve: %s", st.Self.Reason), "%s",
+			cmp.Or(st.Self.Next, "go on working; changes travel when the drive is back"))
+	}
+	return st.Cluster.ID + "/" + st.Cluster.Epoch, nil
+}
+
+func (d *daemon) Writers(ctx context.Context, paths []string) []error {
+	answers, err := d.writers(ctx, paths)
+	if err != nil { // not wrapped, because a missing socket is no missing file
+		err = errors.New("cannot ask for writers: " + fault.Text(err))
+		return slices.Repeat([]error{err}, len(paths))
+	}
+	errs := make([]error, len(paths))
+	for i := range errs {
+		errs[i] = writerError(answers[i])
+	}
+	return errs
+}
+
+func (d *daemon) writers(ctx context.Context, paths []string) ([]admin.Writing, error) {
+	client, top, err := d.find()
+	if err != nil {
+		return nil, err
+	}
+	inside := make([]string, len(paths))
+	for i, p := range paths {
+		inside[i] = path.Join(top, strings.TrimPrefix(p, d.dir))
+	}
+	return client.Writers(ctx, inside)
+}
+
+func writerError(w admin.Writing) error {
+	switch w.State {
+	case admin.WriterNone:
+		return nil
+	case admin.WriterOpen:
+		return synced.ErrWriter
+	case admin.WriterAbsent:
+		return fs.ErrNotExist
+	case admin.WriterDenied:
+		return fs.ErrPermission
+	case admin.WriterUnknown:
+		return cli.Hint(errors.New(w.Reason), "it travels when that machine is back, or has been away for ten minutes")
+	}
+	return errors.New(w.Reason)
+}
+
+// listener hears where to look. Paths are relative to the folder.
+type listener interface {
+	changed(path string)       // with all below it
+	rightsChanged(path string) // of a directory, or its other attributes
+}
+
+// follow passes the drive's events on until ctx ends. It reports the whole folder whenever events begin or end.
+func (d *daemon) follow(ctx context.Context, to listener) {
+	for delay := firstRetry; ; delay = min(2*delay, pollEvery) {
+		began := time.Now()
+		d.watch(ctx, to)
+		to.changed(".") // that round finds and reports the cause
+		if d.awaitDrive(ctx) || time.Since(began) > pollEvery {
+			delay = firstRetry
+		}
+		if !clock.Sleep(ctx, delay) {
+			return
+		}
+	}
+}
+
+// awaitDrive returns when the drive serves or ctx ends.
+func (d *daemon) awaitDrive(ctx context.Context) (wasOffline bool) {
+	for delay := firstRetry; ; delay = min(2*delay, offlinePoll) {
+		if _, err := d.Era(ctx); err == nil || !clock.Sleep(ctx, delay) {
+			return delay > firstRetry
+		}
+	}
+}
+
+// watch returns at the first error.
+func (d *daemon) watch(ctx context.Context, to listener) {
+	if _, err := d.Era(ctx); err != nil {
+		return
+	}
+	client, top, err := d.find()
+	if err != nil {
+		return
+	}
+	for ask := (admin.WatchAsk{Path: admin.Path(top)}); ; {
+		doc, err := client.Watch(ctx, ask)
+		if err != nil {
+			return
+		}
+		if doc.Missed || !ask.Again {
+			to.changed(".")
+		}
+		for _, e := range doc.Events {
+			passOn(e, string(doc.Path), to)
+		}
+		ask = admin.WatchAsk{Path: doc.Path, From: doc.Next, Wait: time.Minute, Again: true, Passive: true}
+	}
+}
+
+func passOn(e admin.FileEvent, top string, to listener) {
+	report := to.changed
+	if e.Event == "change" && e.Type == "directory" {
+		report = to.rightsChanged
+	}
+	for _, name := range []string{cmp.Or(string(e.Name), e.Path), cmp.Or(string(e.FromName), e.From)} {
+		switch {
+		case name == "":
+		case Within(top, name):
+			report(".")
+		case Within(name, top):
+			report(strings.TrimPrefix(name[len(top):], "/"))
+		}
+	}
+}
+
+// Within reports whether a clean path is dir or lies below it.
+func Within(name, dir string) bool {
+	rest, ok := strings.CutPrefix(name, dir)
+	return dir == "." || ok && (rest == "" || rest[0] == '/' || dir == "/")
+}

@@ -1,0 +1,197 @@
+package keeper
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/net/clock"
+)
+
+const (
+	nameEvents = unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVE
+	selfEvents = unix.IN_DELETE_SELF | unix.IN_MOVE_SELF | unix.IN_UNMOUNT
+	watchMask  = nameEvents | selfEvents | unix.IN_MODIFY | unix.IN_CLOSE_WRITE | unix.IN_ATTRIB |
+		unix.IN_ONLYDIR | unix.IN_DONT_FOLLOW | unix.IN_EXCL_UNLINK
+
+	readPause = 10 * time.Millisecond // lets the kernel merge the events of a program's many writes
+)
+
+// treeWatch reports the changes in a local tree. A directory is reported after it has got its watch, so no change
+// falls between the two. Directories for which the kernel has no watch left are reported at intervals.
+type treeWatch struct {
+	root    string
+	ignores func(dir string) bool
+	to      listener
+	fd      int
+	events  *os.File // nil if the kernel has refused it
+	lacking atomic.Bool
+
+	mu        sync.Mutex
+	dev, ino  uint64         // of the root; zero while it is missing
+	dirs      map[int]string // by watch descriptor
+	unwatched map[string]bool
+	denied    bool // some directory was unreadable
+}
+
+// newTreeWatch returns a watch that begins with checkRoot.
+func newTreeWatch(root string, ignores func(string) bool, to listener) *treeWatch {
+	w := &treeWatch{root: root, ignores: ignores, to: to, dirs: map[int]string{}, unwatched: map[string]bool{}}
+	var err error
+	if w.fd, err = unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK); err == nil {
+		w.events = os.NewFile(uintptr(w.fd), "inotify")
+	}
+	return w
+}
+
+// note tells people why changes are noticed late, or is empty.
+func (w *treeWatch) note() string {
+	if !w.lacking.Load() {
+		return ""
+	}
+	cure := "sudo sysctl fs.inotify.max_user_watches=1000000"
+	if w.events == nil {
+		cure = "sudo sysctl fs.inotify.max_user_instances=1024, and a restart of the sync service"
+	}
+	return fmt.Sprintf("inotify is at its limit, so some changes are noticed only once a minute; the cure: %s", cure)
+}
+
+// run reports events until ctx ends.
+func (w *treeWatch) run(ctx context.Context) {
+	var reading sync.WaitGroup
+	if w.events != nil {
+		reading.Go(func() { w.read(ctx) })
+	}
+	for clock.Sleep(ctx, pollEvery) {
+		w.poll()
+	}
+	w.mu.Lock()
+	w.fd = -1
+	w.mu.Unlock()
+	w.events.Close()
+	reading.Wait()
+}
+
+func (w *treeWatch) read(ctx context.Context) {
+	buffer := make([]byte, 256<<10)
+	for clock.Sleep(ctx, readPause) {
+		n, err := w.events.Read(buffer)
+		if err != nil { // it is closed
+			return
+		}
+		for b, word := buffer[:n], binary.NativeEndian.Uint32; len(b) > 0; { // the kernel returns whole events
+			end := unix.SizeofInotifyEvent + word(b[12:])
+			w.handle(int(int32(word(b))), word(b[4:]), string(bytes.TrimRight(b[unix.SizeofInotifyEvent:end], "\x00")))
+			b = b[end:]
+		}
+	}
+}
+
+func (w *treeWatch) handle(wd int, mask uint32, name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	dir, known := w.dirs[wd]
+	switch name = path.Join(dir, name); {
+	case mask&unix.IN_Q_OVERFLOW != 0: // not renew, whose own events could fill the queue again
+		w.add(".")
+		w.to.changed(".")
+	case !known:
+	case mask&unix.IN_IGNORED != 0:
+		delete(w.dirs, wd)
+	case mask&selfEvents != 0:
+		if dir == "." {
+			w.dev, w.ino = 0, 0
+			w.to.changed(".")
+		}
+	case mask&unix.IN_ISDIR == 0 || mask&unix.IN_DELETE != 0:
+		w.to.changed(name)
+	case mask&unix.IN_MOVE != 0: // also for the old name, which an exchange gives another directory
+		w.renew(name)
+	case mask&unix.IN_CREATE != 0:
+		w.add(name)
+		w.to.changed(name)
+	default:
+		if w.denied {
+			w.add(name)
+		}
+		w.to.rightsChanged(name)
+	}
+}
+
+// checkRoot starts again if the path leads to another directory than before. No event tells of a disk that is mounted.
+func (w *treeWatch) checkRoot() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var st unix.Stat_t
+	_ = unix.Stat(w.root, &st) // a missing root has zeros
+	if uint64(st.Dev) != w.dev || st.Ino != w.ino {
+		w.dev, w.ino = uint64(st.Dev), st.Ino
+		w.renew(".")
+	}
+}
+
+// poll reports the directories without a watch, and tries to give them one.
+func (w *treeWatch) poll() {
+	w.checkRoot()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, dir := range slices.Collect(maps.Keys(w.unwatched)) {
+		delete(w.unwatched, dir)
+		w.add(dir)
+		w.to.changed(dir)
+	}
+	w.lacking.Store(len(w.unwatched) > 0)
+}
+
+// renew replaces the watches of a tree, and reports it.
+func (w *treeWatch) renew(top string) {
+	for wd, dir := range w.dirs {
+		if Within(dir, top) {
+			_, _ = unix.InotifyRmWatch(w.fd, uint32(wd)) // it may be gone with its directory
+			delete(w.dirs, wd)
+		}
+	}
+	w.add(top)
+	w.to.changed(top)
+}
+
+// add watches a tree, without the file systems that are mounted in it.
+func (w *treeWatch) add(dir string) {
+	var st unix.Stat_t
+	whole := w.root + "/" + dir
+	if w.ignores(dir) || unix.Lstat(whole, &st) == nil && uint64(st.Dev) != w.dev {
+		return
+	}
+	var entries []os.DirEntry
+	wd, err := unix.InotifyAddWatch(w.fd, whole, watchMask)
+	if err == nil {
+		w.dirs[wd] = dir
+		entries, err = os.ReadDir(whole)
+	}
+	switch {
+	case err == nil, errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENOTDIR): // an event follows
+	case errors.Is(err, unix.EACCES):
+		w.denied = true
+	default:
+		w.unwatched[dir] = true
+		if errors.Is(err, unix.ENOSPC) || w.events == nil {
+			w.lacking.Store(true)
+		}
+	}
+	for _, e := range entries {
+		if e.IsDir() {
+			w.add(path.Join(dir, e.Name()))
+		}
+	}
+}

@@ -1,0 +1,88 @@
+package keeper
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+const lockAgain = 500 * time.Millisecond // while a command has a folder
+
+// settingsChanged is the listener for the store's directory.
+type settingsChanged chan struct{}
+
+func (settingsChanged) rightsChanged(string) {}
+
+func (c settingsChanged) changed(name string) {
+	if name == "." || strings.HasSuffix(name, settingsExt) {
+		clock.Wake(c)
+	}
+}
+
+// Run keeps all folders, also those that are added later, until ctx ends. It calls ready once it is the Runner.
+func (s Store) Run(ctx context.Context, log *slog.Logger, ready func()) error {
+	if err := s.create(); err != nil {
+		return err
+	}
+	briefly, cancel := context.WithTimeout(ctx, time.Second) // Runner takes the lock for a moment
+	defer cancel()
+	lock, err := cli.TakeWithin(briefly, s.path(runLock))
+	if errors.Is(err, fault.Busy) {
+		return cli.Hint(fault.New("sync run", fault.Busy, "process %d keeps your folders already", s.Runner()),
+			"dfsctl sync list")
+	} else if err != nil {
+		return err
+	}
+	defer lock.Release()
+	ready()
+
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	changed := make(settingsChanged, 1)
+	watch := newTreeWatch(s.Dir(), func(string) bool { return false }, changed)
+	watch.checkRoot()
+	parts.Go(func() { watch.run(ctx) })
+	var kept sync.Map // by id
+	for clock.Await(ctx, changed) {
+		folders, err := s.Folders()
+		if err != nil {
+			log.Error("a folder is not kept", "err", err)
+		} else if len(folders) == 0 {
+			log.Info("no folder is synced; waiting for dfsctl sync add")
+		}
+		for _, f := range folders {
+			if _, is := kept.LoadOrStore(f.ID, true); !is {
+				parts.Go(func() {
+					defer kept.Delete(f.ID)
+					s.keepUntilRemoved(ctx, f, log)
+				})
+			}
+		}
+	}
+	return nil
+}
+
+func (s Store) keepUntilRemoved(ctx context.Context, f Folder, log *slog.Logger) {
+	for pause := time.Duration(0); clock.Sleep(ctx, pause) && ctx.Err() == nil; {
+		if _, err := s.folder(f.ID); errors.Is(err, fs.ErrNotExist) {
+			return
+		}
+		lock, err := cli.Take(s.path(f.ID + lockExt))
+		if err == nil {
+			err = s.keep(ctx, f.ID, log)
+			lock.Release()
+		}
+		if pause = lockAgain; err != nil && !errors.Is(err, fault.Busy) {
+			log.Error("cannot keep the folder", "folder", f.Local, "err", err)
+			pause = pollEvery
+		}
+	}
+}

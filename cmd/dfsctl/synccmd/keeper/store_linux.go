@@ -1,0 +1,112 @@
+package keeper
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"dfs/blockstore/disk"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+const (
+	settingsExt = ".json"
+	lockExt     = ".lock"
+	socketExt   = ".sock"
+	reportExt   = ".report"
+	runLock     = "run.lock"
+	editLock    = "edit.lock"
+)
+
+// Store has the synced folders of one user. It is not in ~/.config, which people copy to their other machines: two
+// machines must not share the id of a folder.
+type Store struct {
+	StateHome string // the value of XDG_STATE_HOME that leads to it
+}
+
+// UserStore returns the store of this user, which need not exist.
+func UserStore() (Store, error) {
+	for _, dir := range []string{os.Getenv("XDG_STATE_HOME"), filepath.Join(os.Getenv("HOME"), ".local", "state")} {
+		if filepath.IsAbs(dir) {
+			return Store{dir}, nil
+		}
+	}
+	return Store{}, cli.Hint(fault.New("sync", fault.NotExist, "this user has no home directory"),
+		"set HOME or XDG_STATE_HOME")
+}
+
+// Dir returns the directory with the store's files.
+func (s Store) Dir() string { return filepath.Join(s.StateHome, "dfs", "sync") }
+
+func (s Store) path(name string) string { return filepath.Join(s.Dir(), name) }
+
+func (s Store) create() error {
+	return cli.Hint(disk.MkdirAll(s.Dir()), "make it writable, or set XDG_STATE_HOME")
+}
+
+// Folders returns the folders by their local paths. With an error it still returns those that it can read.
+func (s Store) Folders() (all []Folder, err error) {
+	entries, err := os.ReadDir(s.Dir())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		id, is := strings.CutSuffix(e.Name(), settingsExt)
+		if !is {
+			continue
+		}
+		if f, failed := s.folder(id); failed == nil {
+			all = append(all, f)
+		} else if !errors.Is(failed, fs.ErrNotExist) {
+			err = failed
+		}
+	}
+	slices.SortFunc(all, func(a, b Folder) int { return cmp.Compare(a.Local, b.Local) })
+	return all, err
+}
+
+func (s Store) folder(id string) (f Folder, err error) {
+	err = s.read(id+settingsExt, &f)
+	if err == nil && (f.ID != id || !filepath.IsAbs(f.Local) || !filepath.IsAbs(f.Drive)) {
+		err = errors.New("these are not the settings of a synced folder")
+	}
+	if err != nil {
+		err = fmt.Errorf("cannot read %s: %w", s.path(id+settingsExt), err)
+	}
+	return f, cli.Hint(err, "remove that file, and repeat dfsctl sync add, which deletes nothing")
+}
+
+func (s Store) read(name string, doc any) error {
+	text, err := os.ReadFile(s.path(name))
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, doc)
+}
+
+func (s Store) write(name string, doc any) error {
+	text, err := json.Marshal(doc)
+	if err != nil {
+		return err
+	}
+	return disk.Replace(s.Dir(), name, append(text, '\n'))
+}
+
+// Lock keeps other commands from adding or removing folders.
+func (s Store) Lock() (*cli.Lock, error) {
+	if err := s.create(); err != nil {
+		return nil, err
+	}
+	lock, err := cli.Take(s.path(editLock))
+	return lock, cli.Hint(err, "let the other dfsctl sync finish, and try again")
+}
+
+// Runner returns the process that is in Run, or 0.
+func (s Store) Runner() int { return cli.Holder(s.path(runLock)) }

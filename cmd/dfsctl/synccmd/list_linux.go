@@ -1,0 +1,148 @@
+package synccmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/synced"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// namesShown limits each list of names for people.
+const namesShown = 20
+
+// list prints a report of each folder.
+func (c call) list(folders []keeper.Folder, mustBeEqual bool, report func(keeper.Folder) (keeper.Report, error)) error {
+	reports := []keeper.Report{}
+	for _, f := range folders {
+		r, err := report(f)
+		if err != nil {
+			return err
+		}
+		reports = append(reports, r)
+	}
+	err := cli.Answer(c.Command, map[string]any{"schema": admin.Schema, "folders": reports}, func(w io.Writer) {
+		if len(reports) == 0 {
+			fmt.Fprintln(w, "no folder is synced; to begin: dfsctl sync add LOCAL DRIVE")
+		}
+		for _, r := range reports {
+			printReport(w, r)
+		}
+	})
+	if err == nil && mustBeEqual && slices.ContainsFunc(reports, unequal) {
+		return cli.Code(cli.Degraded)
+	}
+	return err
+}
+
+func unequal(r keeper.Report) bool { return r.State != synced.Equal }
+
+func (c call) settleAll(d keeper.Decision, folders ...keeper.Folder) error {
+	return c.list(folders, true, func(f keeper.Folder) (keeper.Report, error) { return c.settle(f, d) })
+}
+
+// settle is Store.Settle with a line of progress.
+func (c call) settle(f keeper.Folder, d keeper.Decision) (keeper.Report, error) {
+	ctx, stop := context.WithCancel(c.Context())
+	var showing sync.WaitGroup
+	defer showing.Wait()
+	defer stop()
+	showing.Go(func() { c.showProgress(ctx, f) })
+	r, err := c.store.Settle(ctx, f, d)
+	if err == nil || ctx.Err() == nil {
+		return r, err
+	}
+	next := "dfsctl sync run --once goes on from here"
+	if c.store.Kept(f) {
+		next = "the copying goes on; dfsctl sync list shows it"
+	}
+	return r, cli.Hint(fault.New("sync", fault.EndOf(ctx), "%s is not equal yet", shown(f.Local)), "%s", next)
+}
+
+func (c call) showProgress(ctx context.Context, f keeper.Folder) {
+	show, remove := c.progress(c.ErrOrStderr())
+	defer remove()
+	var began time.Time
+	var before int64 // bytes that were done then
+	for clock.Sleep(ctx, cli.ProgressEvery) {
+		r := c.store.Report(ctx, f)
+		if began.IsZero() || r.Total.Files == 0 || r.Done.Bytes < before {
+			began, before = time.Now(), r.Done.Bytes
+		}
+		line := progressText(r)
+		if left := r.Total.Bytes - r.Done.Bytes; left > 0 {
+			line += "  " + cli.ProgressLine(r.Total.Bytes-before, left, time.Since(began))
+		}
+		show(line)
+	}
+}
+
+func progressText(r keeper.Report) string {
+	if r.Total.Files == 0 {
+		return "looking for changes"
+	}
+	return fmt.Sprintf("%d of %s, %s of %s", r.Done.Files, cli.Count(r.Total.Files, "file"),
+		cluster.Bytes(r.Done.Bytes), cluster.Bytes(r.Total.Bytes))
+}
+
+func printReport(w io.Writer, r keeper.Report) {
+	detail := r.Reason
+	switch r.State {
+	case synced.Equal:
+		detail = cli.Count(r.Files, "file")
+	case synced.Copying:
+		detail = progressText(r)
+	case synced.Waiting:
+		detail = cli.Count(r.StuckCount, "unsent file")
+	}
+	fmt.Fprintf(w, "%s <-> %s is %s: %s\n", shown(r.Local), shown(r.Drive), r.State, detail)
+	if r.Cure != "" {
+		fmt.Fprintf(w, "  next: %s\n", r.Cure)
+	}
+	if r.Note != "" {
+		fmt.Fprintf(w, "  note: %s\n", r.Note)
+	}
+	printNames(w, "ignored", r.Ignore)
+	printStuck(w, r.Stuck)
+	if printNames(w, "conflict", r.Conflicts); len(r.Conflicts) > 0 {
+		fmt.Fprintln(w, "    next: compare such a copy with the file beside it, then remove or rename the copy")
+	}
+}
+
+// printStuck prints each reason and its cure once, after its files.
+func printStuck(w io.Writer, all []synced.Stuck) {
+	var kinds []synced.Stuck
+	names := map[synced.Stuck][]string{}
+	for _, s := range all {
+		kind := synced.Stuck{Reason: s.Reason, Cure: s.Cure, Skipped: s.Skipped}
+		if names[kind] = append(names[kind], s.Path); len(names[kind]) == 1 {
+			kinds = append(kinds, kind)
+		}
+	}
+	for _, kind := range kinds {
+		label := "unsent"
+		if kind.Skipped {
+			label = "skipped"
+		}
+		printNames(w, label, names[kind])
+		fmt.Fprintf(w, "    %s\n    next: %s\n", kind.Reason, kind.Cure)
+	}
+}
+
+func printNames(w io.Writer, label string, names []string) {
+	for _, name := range names[:min(len(names), namesShown)] {
+		fmt.Fprintf(w, "  %s: %s\n", label, cli.Printable(name))
+	}
+	if more := len(names) - namesShown; more > 0 {
+		fmt.Fprintf(w, "  %s: --json lists %d more\n", label, more)
+	}
+}

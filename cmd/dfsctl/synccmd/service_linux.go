@@ -1,0 +1,111 @@
+package synccmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/internal/systemd"
+	"dfs/net/fault"
+)
+
+// unitText does not depend on the peer's service: the folders wait for the drive. It must not get RestrictSUIDSGID,
+// which blocks openat2.
+const unitText = `# Written by dfsctl sync add.
+[Unit]
+Description=Synced folders of dfs
+Documentation=man:dfsctl(1)
+After=dfsd.service
+StartLimitIntervalSec=0
+
+[Service]
+Type=notify
+ExecStart=%s sync run
+%s
+UMask=%04o
+Restart=on-failure
+RestartSec=5
+TimeoutStopSec=15
+NoNewPrivileges=yes
+
+[Install]
+WantedBy=default.target
+`
+
+func service() systemd.Service {
+	return systemd.Service{Unit: "dfs-sync.service", User: os.Geteuid() != 0, Program: "dfsctl",
+		Foreground: "dfsctl sync run"}
+}
+
+// storeLine is the line of the unit that leads to the store.
+func storeLine(store keeper.Store) string {
+	return "Environment=" + systemd.Listed("XDG_STATE_HOME="+store.StateHome)
+}
+
+// ensureService returns the unit that keeps the folders, if there is one, and says in words what the user can rely on.
+func ensureService(ctx context.Context, store keeper.Store, install bool) (unit, note string) {
+	const byHand = "Changes travel only while \"dfsctl sync run\" runs: add it to the programs that start at your login."
+	s := service()
+	if !install {
+		return "", "No service was installed. " + byHand
+	}
+	known, err := s.Properties(ctx)
+	if pid := store.Runner(); pid != 0 && strconv.Itoa(pid) != known["MainPID"] {
+		return "", fmt.Sprintf("Process %d keeps both equal, but it is no service.\n%s", pid, byHand)
+	} else if err == nil && (pid == 0 || known["UnitFileState"] != "enabled") {
+		err = installService(ctx, s, store)
+	}
+	switch {
+	case err != nil:
+		return "", fmt.Sprintf("No service runs (%s).\n%s", strings.TrimPrefix(fault.Text(err), "service: "), byHand)
+	case s.User:
+		return s.Unit, s.Unit + " keeps both equal while you are logged in, also after a reboot.\n" +
+			"To keep it running after you log out, type once: loginctl enable-linger"
+	}
+	return s.Unit, s.Unit + " keeps both equal, also after a reboot."
+}
+
+// installedFor returns the unit's file, and whether it exists for this store or for another one.
+func installedFor(s systemd.Service, store keeper.Store) (file string, this, other bool, err error) {
+	dir, err := s.Dir()
+	if err != nil {
+		return "", false, false, err
+	}
+	file = filepath.Join(dir, s.Unit)
+	text, _ := os.ReadFile(file) // an unreadable one cannot be replaced either
+	this = strings.Contains(string(text), storeLine(store)+"\n")
+	return file, this, len(text) > 0 && !this, nil
+}
+
+func installService(ctx context.Context, s systemd.Service, store keeper.Store) error {
+	program, unknown := os.Executable()
+	file, _, other, err := installedFor(s, store)
+	if err = cmp.Or(err, unknown); err != nil {
+		return err
+	}
+	if other {
+		return fmt.Errorf("%s is for another XDG_STATE_HOME", file)
+	}
+	umask := unix.Umask(0o077)
+	unix.Umask(umask)
+	began := time.Now()
+	if err = s.Install(ctx, file, fmt.Sprintf(unitText, systemd.Word(program), storeLine(store), umask)); err != nil {
+		return cmp.Or(s.Reason(ctx, began), err)
+	}
+	return nil
+}
+
+func removeService(ctx context.Context, store keeper.Store) error {
+	if file, this, _, _ := installedFor(service(), store); this {
+		return service().Remove(ctx, file)
+	}
+	return nil
+}

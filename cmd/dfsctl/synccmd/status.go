@@ -1,0 +1,47 @@
+package synccmd
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/synced"
+)
+
+// unsentAfter is the time after which status mentions a file. Most files wait only until their program closes them.
+const unsentAfter = time.Hour
+
+// Overview has the synced folders of the user who runs dfsctl status.
+type Overview struct {
+	Folders []keeper.Report `json:"synced_folders,omitempty"`
+	Problem string          `json:"synced_folders_problem,omitempty"` // for people: why some are not listed
+}
+
+// Print writes a line for each matter that needs the user.
+func (s Overview) Print(w io.Writer, now time.Time) {
+	if s.Problem != "" {
+		fmt.Fprintf(w, "synced folders: %s (dfsctl sync list)\n", s.Problem)
+	}
+	for _, r := range s.Folders {
+		say := func(format string, args ...any) {
+			fmt.Fprintf(w, "synced folder %s %s (dfsctl sync list)\n", shown(r.Local), fmt.Sprintf(format, args...))
+		}
+		if r.Reason != "" {
+			say("is %s: %s", r.State, r.Reason)
+		}
+		if n := len(r.Conflicts); n > 0 {
+			say("has %s, such as %s", cli.Count(n, "conflict"), cli.Printable(r.Conflicts[0]))
+		}
+		if r.StuckCount == 0 || len(r.Stuck) == 0 || r.State == synced.Offline {
+			continue
+		}
+		if oldest := r.Stuck[0]; now.Sub(oldest.Since) >= unsentAfter {
+			say("has %s; %s has waited for over an hour: %s", cli.Count(r.StuckCount, "unsent file"),
+				cli.Printable(oldest.Path), oldest.Reason)
+		}
+	}
+}
+
+func shown(path string) string { return cli.Printable(cli.Home(path)) }

@@ -1,0 +1,26 @@
+package synccmd
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/fs/synced"
+)
+
+func TestStatusNamesFilesThatStayUnsent(t *testing.T) {
+	since := time.Now()
+	for _, c := range []struct {
+		state synced.State
+		after time.Duration
+		named bool
+	}{{synced.Waiting, time.Minute, false}, {synced.Waiting, time.Hour, true}, {synced.Offline, time.Hour, false}} {
+		var out strings.Builder
+		r := synced.Report{State: c.state, StuckCount: 1, Stuck: []synced.Stuck{{Path: "a\nb", Since: since}}}
+		Overview{Folders: []keeper.Report{{Report: r}}}.Print(&out, since.Add(c.after))
+		if strings.Contains(out.String(), `1 unsent file; "a\nb"`) != c.named {
+			t.Errorf("%+v: %q", c, &out)
+		}
+	}
+}

@@ -1,0 +1,18 @@
+// Package synccmd has the commands of dfsctl sync, and the part of dfsctl status about synced folders. Package keeper
+// runs the folders, and fs/synced decides what travels.
+package synccmd
+
+import (
+	"io"
+
+	"github.com/spf13/cobra"
+)
+
+// Progress returns the functions that show and remove a line of progress.
+type Progress func(io.Writer) (show func(text string), remove func())
+
+// Command returns dfsctl sync.
+func Command(p Progress) *cobra.Command {
+	return withVerbs(&cobra.Command{Use: "sync",
+		Short: "keep a local folder equal to one on the drive, to work without a network"}, p)
+}

@@ -1,0 +1,24 @@
+//go:build !linux
+
+package synccmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+func withVerbs(c *cobra.Command, _ Progress) *cobra.Command {
+	c.Args, c.DisableFlagParsing = cobra.ArbitraryArgs, true
+	c.RunE = func(*cobra.Command, []string) error {
+		return cli.Hint(fault.New("sync", fault.Unsupported, "synced folders need Linux"),
+			"rclone bisync, with dfsctl serve webdav on a Linux peer")
+	}
+	return c
+}
+
+// ReadOverview returns no folders.
+func ReadOverview(context.Context) Overview { return Overview{} }

@@ -1,0 +1,212 @@
+package synccmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/systemd"
+	"dfs/fs/synced"
+	"dfs/net/fault"
+)
+
+func withVerbs(c *cobra.Command, p Progress) *cobra.Command {
+	return cli.Group(c, addCommand(p), listCommand(p), runCommand(p), resumeCommand(p), removeCommand(p))
+}
+
+// call is one run of a command.
+type call struct {
+	*cobra.Command
+	store    keeper.Store
+	progress Progress
+}
+
+func body(p Progress, run func(c call, args []string) error) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, args []string) error {
+		store, err := keeper.UserStore()
+		if err != nil {
+			return err
+		}
+		return run(call{c, store, p}, args)
+	}
+}
+
+// ReadOverview returns the state of this user's folders.
+func ReadOverview(ctx context.Context) (s Overview) {
+	store, err := keeper.UserStore()
+	if err != nil { // without a home there are none
+		return s
+	}
+	folders, err := store.Folders()
+	if err != nil && !errors.Is(err, fs.ErrPermission) { // after su, HOME may be that of another user
+		s.Problem = err.Error()
+	}
+	for _, f := range folders {
+		s.Folders = append(s.Folders, store.Report(ctx, f))
+	}
+	return s
+}
+
+// find returns the folder that has dir as one of its sides.
+func (c call) find(dir string) (keeper.Folder, error) {
+	folders, unread := c.store.Folders()
+	abs, err := filepath.Abs(dir)
+	for _, spelling := range []func(string) string{filepath.Clean, withoutLinks} { // the second may wait for the drive
+		for _, f := range folders {
+			if path := spelling(abs); dir != "" && (path == f.Local || path == f.Drive) {
+				return f, nil
+			}
+		}
+	}
+	return keeper.Folder{}, cmp.Or(err, unread,
+		cli.Hint(fault.New("sync", fault.NotExist, "%q is not a synced folder of this user", dir), "dfsctl sync list"))
+}
+
+func listCommand(p Progress) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "list [DIR]",
+		Short: "your synced folders, with their unsent files and conflicts",
+		Long: `list shows your synced folders, or only DIR, with the cure for each problem.
+
+  equal    both sides have the same files
+  copying  changes are being looked for, or are on their way
+  waiting  some files cannot travel now; all others are equal
+  offline  the drive is out of reach; changes travel when it is back
+  paused   nothing travels until you decide: see dfsctl sync resume
+  stopped  neither the service nor dfsctl sync run is running`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	wait := c.Flags().Bool("wait", false, "compare all files now, and wait for the copies; exit code 6 unless equal")
+	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
+	c.RunE = body(p, func(c call, args []string) error {
+		patience, err := cli.ParseDuration(*timeout)
+		if err != nil {
+			return err
+		}
+		if patience > 0 {
+			ctx, cancel := context.WithTimeout(c.Context(), patience)
+			defer cancel()
+			c.SetContext(ctx)
+		}
+		folders, unread := c.store.Folders()
+		if len(args) == 1 {
+			f, err := c.find(args[0])
+			if err != nil {
+				return err
+			}
+			folders, unread = []keeper.Folder{f}, nil
+		}
+		return cmp.Or(unread, c.list(folders, *wait, func(f keeper.Folder) (keeper.Report, error) {
+			if *wait && c.store.Kept(f) {
+				return c.settle(f, keeper.NoDecision)
+			}
+			return c.store.Report(c.Context(), f), nil
+		}))
+	})
+	return c
+}
+
+func runCommand(p Progress) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "run",
+		Short: "keep your synced folders equal without systemd; Ctrl-C ends it",
+		Args:  cobra.NoArgs,
+	}
+	once := c.Flags().Bool("once", false, "make them equal and end; exit code 6 if that is not possible")
+	c.RunE = body(p, func(c call, _ []string) error {
+		if *once {
+			folders, unread := c.store.Folders()
+			return cmp.Or(unread, c.settleAll(keeper.NoDecision, folders...))
+		}
+		log := cli.NewLog(slog.LevelInfo)
+		if cli.JSON(c.Command) {
+			log = slog.New(slog.NewJSONHandler(c.OutOrStdout(), nil)).With("schema", admin.Schema)
+		}
+		return c.store.Run(c.Context(), log, func() { systemd.Notify(os.Getenv("NOTIFY_SOCKET"), "READY=1") })
+	})
+	return c
+}
+
+func resumeCommand(p Progress) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "resume DIR",
+		Short: "let a paused folder go on, with --keep or --delete",
+		Long: `A folder pauses if one side is missing, was replaced or went back in time, or if most of its files would
+be removed or emptied. dfsctl sync list says which. For a folder that is not paused, resume only copies the changes.`,
+		Example: "  dfsctl sync resume ~/Documents --keep",
+		Args:    cobra.ExactArgs(1),
+	}
+	keep := c.Flags().Bool("keep", false, "give each side the files of the other, and remove nothing")
+	remove := c.Flags().Bool("delete", false, "remove the files on the other side too")
+	c.RunE = body(p, func(c call, args []string) error {
+		if *keep == *remove {
+			return cli.Hint(fault.New("sync resume", fault.Invalid, "give either --keep or --delete"),
+				"dfsctl sync resume %s --keep, which removes nothing", cli.Quoted(args[0]))
+		}
+		f, err := c.find(args[0])
+		if err != nil {
+			return err
+		}
+		if *remove {
+			return c.settleAll(keeper.Delete, f)
+		}
+		return c.settleAll(keeper.Keep, f)
+	})
+	return c
+}
+
+func removeCommand(p Progress) *cobra.Command {
+	return &cobra.Command{
+		Use:   "remove DIR",
+		Short: "stop syncing a folder; your files stay on both sides",
+		Args:  cobra.ExactArgs(1),
+		RunE:  body(p, call.remove),
+	}
+}
+
+func (c call) remove(args []string) error {
+	f, err := c.find(args[0])
+	if err != nil {
+		return err
+	}
+	lock, err := c.store.Lock()
+	if err != nil {
+		return err
+	}
+	defer lock.Release()
+	last := c.store.Report(c.Context(), f)
+	cleared, err := c.store.Remove(c.Context(), f)
+	if err != nil {
+		return err
+	}
+	state := filepath.Join(f.Local, synced.StateDir)
+	hasOld := errors.Is(os.Remove(state), fs.ErrExist)
+	doc := map[string]any{"schema": admin.Schema, "folder": last, "cleared": cleared}
+	err = cli.Answer(c.Command, doc, func(w io.Writer) {
+		fmt.Fprintf(w, "%s is no longer synced; its files stay, and so do those in %s\n", shown(f.Local),
+			shown(f.Drive))
+		if last.State != synced.Equal {
+			fmt.Fprintf(w, "It was %s, so each side may have changes that the other lacks.\n", last.State)
+		}
+		if !cleared {
+			fmt.Fprintf(w, "Files whose names begin with %s may be left on both sides.\n", synced.StateDir)
+		} else if hasOld {
+			fmt.Fprintf(w, "You may delete %s, which has earlier versions of files.\n", shown(state))
+		}
+	})
+	if left, unread := c.store.Folders(); len(left) == 0 && unread == nil {
+		err = cmp.Or(err, removeService(c.Context(), c.store))
+	}
+	return err
+}
