@@ -41,9 +41,9 @@ func (x *ctl) sharedAdd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add DIR --group GROUP",
 		Short: "let a group read, write, rename and remove everything in a folder",
-		Long: `add gives the group the rights of the owner to everything in DIR, now and in the future. If the group cannot
-read some of the present files, add lists them, and changes nothing without --yes. Files with several names keep their
-rights. Repeat the command after an interruption, or to choose another group.`,
+		Long: `add gives the group the rights of the owner to everything in DIR, now and in the future. If the group
+cannot read some of the present files, add lists them, and changes nothing without --yes. Files with several names
+keep their rights. Repeat the command after an interruption, or to choose another group.`,
 		Example: "  dfsctl shared add /dfs/shared --group family",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -89,7 +89,11 @@ func askToShare(c *cobra.Command, client *admin.Client, path string, ask admin.S
 	defer time.AfterFunc(3*time.Second, func() {
 		fmt.Fprintln(c.ErrOrStderr(), "going through the files; after Ctrl-C, the same command does the rest")
 	}).Stop()
-	return client.Share(c.Context(), path, ask)
+	s, err := client.Share(c.Context(), path, ask)
+	if err != nil && c.Context().Err() != nil {
+		err = cli.Hint(fault.New("shared", fault.Canceled, "it was interrupted"), "the same command again")
+	}
+	return s, err
 }
 
 // sharingText describes the outcome of shared add. dir is the folder as the user has written it.
