@@ -21,7 +21,7 @@ func TestHookHearsOfItsOwnDeadDisk(t *testing.T) {
 	}
 	p.Ended()
 	got, err := os.ReadFile(out)
-	if !strings.Contains(string(got), "peer-1, peer failed: the disk of its data directory has failed") {
+	if !strings.Contains(string(got), "peer-1, peer failed: peer-1: the disk of its data directory has failed") {
 		t.Errorf("the hook got %q, %v", got, err)
 	}
 }
@@ -35,7 +35,7 @@ func TestHookHearsOfADiskThatIsDeadAtTheStart(t *testing.T) {
 	}
 	p.Terminate()
 	disk.Cut(t)
-	env := []string{"XDG_RUNTIME_DIR=" + t.TempDir(),
+	env := []string{"XDG_RUNTIME_DIR=" + t.TempDir(), "DFS_NAME=attic",
 		`DFS_ON_EVENT=echo "$DFS_EVENT_SEVERITY, $DFS_EVENT_KIND: $DFS_EVENT_TEXT" >> ` + out}
 	for range 2 { // as a service manager does
 		if _, errs, code := withEnv(t, env, harness.Program("dfsd"), "up", "--data", p.Data); code == 0 {
@@ -43,7 +43,7 @@ func TestHookHearsOfADiskThatIsDeadAtTheStart(t *testing.T) {
 		}
 	}
 	got, err := os.ReadFile(out)
-	if strings.Count(string(got), "error, peer failed: the disk of its data directory has failed") != 1 {
+	if strings.Count(string(got), "error, peer failed: attic: the disk of its data directory has failed") != 1 {
 		t.Errorf("the hook got %q, %v", got, err)
 	}
 }

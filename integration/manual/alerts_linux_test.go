@@ -75,7 +75,7 @@ func TestAlertsByMailAndNtfy(t *testing.T) {
 		"/etc/dfs/mail-login", login)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--on-event",
 		`[ "$DFS_EVENT_KIND" != test ] || no_proxy='*' CURL_CA_BUNDLE=` + trusted + " sh " + script}}).Peer(1)
-	const text = "|this is a test of the alert"
+	const text = "|peer-1: this is a test of the alert"
 	for _, step := range []struct{ script, severity, password, arrives, failure string }{
 		{"ntfy", "error", "", "high|peer-1: test" + text, ""},
 		{"ntfy", "info", "", "low|peer-1: test" + text, ""},

@@ -102,7 +102,7 @@ func TestGuide(t *testing.T) {
 	c := harness.Start(t, 0, harness.Options{})
 	for i := range alerts {
 		phone := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-			if text, _ := io.ReadAll(r.Body); matches([]string{"backup ... is complete..."}, string(text)) {
+			if text, _ := io.ReadAll(r.Body); matches([]string{"...: backup ... is complete..."}, string(text)) {
 				alerts[i].Store(true)
 			}
 		}))

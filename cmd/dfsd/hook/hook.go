@@ -220,7 +220,8 @@ func (h *Hook) call(ctx context.Context, e admin.Event, out io.Writer) error {
 			c = exec.CommandContext(ctx, "cmd", "/C", h.target)
 		}
 		c.Stdin, c.Stdout, c.Stderr = bytes.NewReader(text), out, out
-		c.Env = append(os.Environ(), "DFS_EVENT_KIND="+e.Kind, "DFS_EVENT_TEXT="+e.Text, "DFS_EVENT_PEER="+e.Peer,
+		message := e.Peer + ": " + e.Text // a person may see nothing else
+		c.Env = append(os.Environ(), "DFS_EVENT_KIND="+e.Kind, "DFS_EVENT_TEXT="+message, "DFS_EVENT_PEER="+e.Peer,
 			"DFS_EVENT_SEVERITY="+e.Severity)
 		c.WaitDelay = time.Second
 		if err := c.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) { // it may leave a child behind
