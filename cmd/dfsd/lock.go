@@ -21,7 +21,8 @@ func lockCommand() *cobra.Command {
 		Use:   "lock",
 		Short: "protect this peer's private key with a passphrase or a key file",
 		Long: `lock encrypts the peer's private key and the cluster's secret in DATA/identity. Whoever has the disk then
-also needs the passphrase to read anything on it. From then on, "dfsd up --unlock" asks for the passphrase.
+also needs the passphrase to read anything on it. From then on, "dfsd up --unlock" asks for the passphrase, and a
+service does not start by itself.
 
 With --unlock-file, the bytes of a file open the key instead, and "dfsd up" finds the file by itself. Both can be set;
 then each of them opens it. Run lock again to change one of them. --only takes the other one away, and --remove both.
@@ -168,8 +169,15 @@ func (l *locking) piped() (secret, error) {
 	return all[len(all)-1], nil
 }
 
+const noStartWarning = `warning: with only a passphrase, the service will not start by itself. After each reboot,
+this peer stays off until somebody types "dfsd up --unlock". A key file avoids that: dfsd lock --unlock-file FILE
+`
+
 // set adds or changes a way to open the key, and locks the identity if it is not locked yet.
 func (l *locking) set(file string, only bool) (err error) {
+	if file == "" && (!l.locked || only) {
+		fmt.Fprint(l.c.ErrOrStderr(), noStartWarning)
+	}
 	if !l.locked {
 		if err := l.stopped(); err != nil {
 			return err

@@ -92,6 +92,7 @@ func TestLock(t *testing.T) {
 	busy = cli.Usage // there is none
 	serves("", up...)
 	run("second\n", cli.Usage, "is not locked", unlock...)
+	run("", cli.Usage, "will not start by itself", "lock", "--data", data) // before it has read a passphrase
 	write("words")
 	run("", cli.OK, "is locked", "lock", "--data", data, "--unlock-file", key)
 	locked(true)
