@@ -58,6 +58,7 @@ func TestInstallationInTheHome(t *testing.T) {
 	if got := harness.Shell(t, home, "find . -name dfs.py -o -path '*/share/dfs'"); got != "./.local/lib/dfs/dfs.py\n" {
 		t.Errorf("the installer made %q", got)
 	}
+	harness.Shell(t, home, "cd .local/share/doc/dfs && test -s README.md && test -s docs/guide.md")
 	firstUp(t, filepath.Join(home, ".local/bin/dfsd"), home)
 	harness.Shell(t, "..", makeInHome, home, programs, "uninstall", os.Getenv("HOME"))
 	const rest = "test -d .local/share/dfs/identity && find .local ! -type d ! -path '*/share/dfs/*'"
