@@ -20,6 +20,8 @@ type Logins struct {
 	Unknown   []string          `json:"unknown,omitempty"` // peers that were not compared
 	// for people: the user who runs this peer cannot create files in the root, and the flags that may help
 	LockedOut string `json:"locked_out,omitempty"`
+
+	Groups map[uint32]string `json:"groups,omitempty"` // the names of the drive's numbers
 }
 
 func (c *control) logins(ctx context.Context, _ question) (any, error) {

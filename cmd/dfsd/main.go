@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cmd/dfsd/setup"
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/cli"
 )
@@ -42,6 +43,7 @@ func root() *cobra.Command {
 		Short: "one drive made of many machines: the daemon for each machine",
 		Long: `dfsd makes this machine a peer of a dfs cluster.
 
+  dfsd setup                        answer a few questions, and get a drive that starts with the machine
   dfsd up --mount ~/dfs             create a cluster, or start this peer again
   dfsd join TOKEN --mount ~/dfs     join a cluster that another machine created
   dfsd dev --peers 3 --dir run      run a whole cluster on this machine, to try dfs
@@ -50,8 +52,8 @@ Each setting is taken from the first of these places that has it: the flags, the
 in the data directory, the flags of the last start. Use dfsctl to work with a running peer.`,
 	}
 	c.CompletionOptions.DisableDefaultCmd = true
-	cli.Section(c, "This machine's peer", upCommand(), joinCommand(), lockCommand(), leaveCommand(), stopCommand(),
-		reloadCommand(), configCommand(), serviceCommand())
+	cli.Section(c, "This machine's peer", setup.Command(here().Service, setupData), upCommand(), joinCommand(),
+		lockCommand(), leaveCommand(), stopCommand(), reloadCommand(), configCommand(), serviceCommand())
 	cli.Section(c, "Help", devCommand(), doctorCommand(), salvageCommand(), cli.VersionCommand())
 	c.AddCommand(supervisor.ReloadCheckCommands()...)
 	return cli.Group(c, serveCommand(), guardCommand(), supervisor.BackupCommand())

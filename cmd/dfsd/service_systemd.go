@@ -48,7 +48,7 @@ func installService(c *cobra.Command, token string) error {
 	if err != nil {
 		return err
 	}
-	data, err := serviceData(c, manager)
+	data, err := unitData(c, manager)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func installService(c *cobra.Command, token string) error {
 	if st.Self.Ready {
 		fmt.Fprint(c.OutOrStdout(), loginsWarning(c.Context(), data))
 	}
-	if manager.User {
+	if !manager.Lingers() {
 		fmt.Fprintln(c.OutOrStdout(), "It ends when you log out. To keep it running, type once: loginctl enable-linger")
 	}
 	return nil
@@ -143,19 +143,6 @@ func (s peerUnit) start(ctx context.Context, verb, data string, out io.Writer) (
 			return st, ctx.Err()
 		}
 	}
-}
-
-// serviceData returns the data directory of a service. The machine's own peer has a fixed one.
-func serviceData(c *cobra.Command, manager peerUnit) (string, error) {
-	data, err := cli.ResolveData(c.Flags(), os.LookupEnv)
-	if err != nil && manager.User {
-		return "", err
-	}
-	own, _ := cli.DataDir()
-	if !manager.User && (err != nil || data == own && !cli.KnownPeer(own)) {
-		return admin.MachineData, nil
-	}
-	return data, nil
 }
 
 // packaged lists the directories for units of packages and of `make install`.

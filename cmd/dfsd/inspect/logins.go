@@ -128,7 +128,14 @@ func (l *Logins) compare(v cluster.View) (doc admin.Logins) {
 			others = append(others, m)
 		}
 	}
-	doc.Conflicts, doc.Fixes = people.Compare(append(admins, others...))
+	machines := append(admins, others...)
+	doc.Conflicts, doc.Fixes = people.Compare(machines)
+	doc.Groups = map[uint32]string{}
+	for _, m := range machines {
+		for _, g := range m.Groups {
+			doc.Groups[g.Drive] = cmp.Or(doc.Groups[g.Drive], g.Alias, g.Name)
+		}
+	}
 	return doc
 }
 

@@ -59,7 +59,8 @@ func wrongArguments(use string, args []string) string {
 
 // commands lists the first words of the two programs that people type, because they mix them up.
 var commands = map[string][]string{
-	"dfsd": {"up", "join", "lock", "leave", "salvage", "stop", "reload", "config", "service", "dev", "doctor"},
+	"dfsd": {"up", "join", "lock", "leave", "salvage", "stop", "reload", "config", "service", "dev", "doctor",
+		"setup"},
 	"dfsctl": {"where", "stat", "layout", "lock", "lsof", "fsck", "du", "watch", "status", "wait", "events", "explain",
 		"peer", "disk", "token", "snapshot", "trash", "pin", "sync", "serve", "activity",
 		"session", "repair", "rebalance", "scrub", "cluster", "dashboard", "top", "bundle", "run", "task", "sched",

@@ -61,7 +61,7 @@ var habits = []struct{ words, next string }{
 	{"start init create new mount daemon", "dfsd up"},
 	{"down shutdown halt quit umount unmount", "dfsd stop"},
 	{"restart", "dfsd reload; or dfsd stop, then dfsd up"},
-	{"enable setup install", "dfsd service install"},
+	{"enable install", "dfsd service install"},
 	{"disable uninstall", "dfsd service remove"},
 	{"configure settings", "dfsd config"},
 	{"info health state show", "dfsctl status"},

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
 	"strings"
 	"time"
@@ -69,6 +70,15 @@ func (s Service) Dir() (string, error) {
 	}
 	config, err := cli.ConfigDir()
 	return filepath.Join(filepath.Dir(config), "systemd", "user"), err
+}
+
+// Lingers reports whether the service's manager also runs without a login.
+func (s Service) Lingers() bool {
+	me, err := user.Current()
+	if err == nil {
+		_, err = os.Stat(filepath.Join("/var/lib/systemd/linger", me.Username))
+	}
+	return !s.User || err == nil
 }
 
 // Log returns the command that shows the service's output.

@@ -1,0 +1,189 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+const (
+	answerMax   = 4096 // bytes; a terminal has no longer lines
+	interrupted = 130  // the exit code after Ctrl-C, as in shells
+)
+
+// dialogue takes answers from the flags, the terminal and the defaults, in this order.
+type dialogue struct {
+	ctx         context.Context
+	out, errOut io.Writer
+	tty         *os.File // nil: nobody is asked
+	dryRun      bool
+	flags       map[*question]string
+	used        map[*question]bool
+}
+
+var _ answerer = (*dialogue)(nil)
+
+// newDialogue parses all flags, so that a wrong one stops setup before its first change.
+func newDialogue(c *cobra.Command) (*dialogue, error) {
+	d := &dialogue{ctx: c.Context(), out: c.OutOrStdout(), errOut: c.ErrOrStderr(), flags: map[*question]string{},
+		used: map[*question]bool{}}
+	d.dryRun, _ = c.Flags().GetBool("dry-run")
+	unattended, _ := c.Flags().GetBool("yes")
+	if in, ok := c.InOrStdin().(*os.File); ok && cli.IsTerminal(in) && !unattended {
+		d.tty = in
+	} else if !unattended && !d.dryRun {
+		return nil, cli.Hint(invalid("there is no terminal for its questions"),
+			"add --dry-run to see the plan, and then --yes to run it")
+	}
+	for _, q := range questions {
+		if !c.Flags().Changed(q.flag) {
+			continue
+		}
+		text, err := c.Flags().GetString(q.flag)
+		if q.secret {
+			text, err = readSecret(text, c.InOrStdin())
+		}
+		if err == nil && text == "" {
+			err = invalid("it is empty")
+		}
+		if err == nil {
+			d.flags[q], err = q.parse(text)
+		}
+		if err != nil {
+			return nil, fault.Wrap("--"+q.flag, err)
+		}
+	}
+	if d.flags[askJoin] == no && d.flags[askToken] != "" {
+		return nil, invalid("--join no and --token-file exclude each other")
+	}
+	return d, nil
+}
+
+// readSecret does not repeat the name in its errors, because people give the secret itself by mistake.
+func readSecret(name string, in io.Reader) (string, error) {
+	if name != "-" {
+		f, err := os.Open(name)
+		if err != nil {
+			return "", invalid("it must name a file that you can read, or be - for standard input")
+		}
+		defer f.Close()
+		in = f
+	}
+	text, err := io.ReadAll(io.LimitReader(in, answerMax+1))
+	if err != nil || len(text) > answerMax {
+		return "", invalid("it must name a text of at most %d bytes", answerMax)
+	}
+	return strings.TrimSpace(strings.TrimPrefix(string(text), "\uFEFF")), nil
+}
+
+func (d *dialogue) present() bool { return d.tty != nil }
+
+func (d *dialogue) flag(q *question) string {
+	d.used[q] = true
+	return d.flags[q]
+}
+
+func (d *dialogue) say(format string, args ...any) {
+	fmt.Fprintln(d.out, cli.PrintableText(fmt.Sprintf(format, args...)))
+}
+
+func (d *dialogue) answer(p prompt) (text string, explicit bool, err error) {
+	if p.check == nil {
+		p.check = func(string) error { return nil }
+	}
+	if given := d.flag(p.question); given != "" || !d.present() {
+		if text = cmp.Or(given, p.fallback); text == "" {
+			return "", false, invalid("--%s is needed (%s)", p.flag, p.usage)
+		}
+		return text, given != "", p.check(text)
+	}
+	line := "\n" + p.text + " "
+	if p.fallback != "" {
+		line += "[" + p.fallback + "] "
+	}
+	for ; ; line = line[strings.LastIndex(line, "\n")+1:] {
+		typed, err := d.readLine(line)
+		if err != nil {
+			return "", false, err
+		}
+		if text = p.fallback; typed != "" {
+			text, err = p.parse(typed)
+		} else if text == "" {
+			err = invalid("this question needs an answer")
+		}
+		if err == nil {
+			err = p.check(text)
+		}
+		if err == nil {
+			return text, typed != "", nil
+		}
+		d.say("%s", strings.TrimPrefix(fault.Text(err), "setup: "))
+	}
+}
+
+// readLine prints a question and reads the answer. A terminal gives one line to each read, so nothing is taken from
+// the commands that read it later.
+func (d *dialogue) readLine(question string) (string, error) {
+	fmt.Fprint(d.out, cli.PrintableText(question))
+	read := make(chan []byte, 1)
+	go func() { // ends with the line, or with the process
+		line := make([]byte, answerMax)
+		n, _ := d.tty.Read(line)
+		read <- line[:n]
+	}()
+	select {
+	case line := <-read:
+		if len(line) > 0 { // otherwise Ctrl-D, or the terminal is gone
+			return strings.TrimSpace(string(line)), nil
+		}
+	case <-d.ctx.Done():
+	}
+	fmt.Fprintln(d.out)
+	return "", stopped("interrupted", interrupted)
+}
+
+func stopped(why string, code int) error {
+	return cli.Hint(cli.Coded(errors.New("setup: "+why), code), "run it again at any time")
+}
+
+func (d *dialogue) show(steps []step, last bool) {
+	d.say("\nThe plan:")
+	for i, s := range steps {
+		if i == 0 || s.why != steps[i-1].why {
+			d.say("  # %s", s.why)
+		}
+		d.say("  %s", s)
+	}
+	if !last {
+		d.say("The further questions depend on the result.")
+	}
+}
+
+// confirm returns an error unless the plan may run.
+func (d *dialogue) confirm() error {
+	if d.present() {
+		discardInput(d.tty) // one Enter too many must not run a plan
+	}
+	text, _, err := d.answer(prompt{&question{parse: parseSwitch}, "Run these commands?", yes, nil})
+	if err == nil && text != yes {
+		return stopped("the plan was not run", cli.Refused)
+	}
+	return err
+}
+
+func (d *dialogue) warnOfUnusedFlags() {
+	for _, q := range questions {
+		if d.flags[q] != "" && !d.used[q] {
+			fmt.Fprintf(d.errOut, "note: --%s had no effect, because its question does not arise here\n", q.flag)
+		}
+	}
+}

@@ -1,0 +1,247 @@
+package setup
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/people"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/dfsd/upsocket"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/systemd"
+	"dfs/net/fault"
+)
+
+const readyWithin = time.Minute
+
+// machine is the source of the state.
+type machine struct {
+	service systemd.Service
+	data    string
+}
+
+// look reads the state. It fails if a part is unknown, because the planner would take that part for absent.
+func (m machine) look(ctx context.Context) (s state, err error) {
+	s = state{root: !m.service.User, data: m.data, member: peerdir.HasIdentity(m.data),
+		ntfy: "https://ntfy.sh/dfs-" + strings.ToLower(rand.Text())}
+	s.running = s.member && peerdir.Runs(m.data)
+	s.cluster, _, _ = peerdir.Identity(m.data).Cluster() // an unknown one matches no token
+	s.readEnvironment()
+	if err := m.lookAtService(ctx, &s); err != nil {
+		return s, err
+	}
+	if s.running {
+		err = s.readPeer(ctx)
+	} else {
+		err = s.readDataDirectory()
+	}
+	return s, err
+}
+
+func (s *state) readEnvironment() {
+	usual := cli.IsDefault(s.data) || s.root && !s.member && s.data == admin.MachineData
+	if !usual || os.Getenv("DFS_DATA") != "" {
+		s.dataFlag = []string{"--data", s.data}
+	}
+	for _, program := range []string{"curl", "restic"} {
+		if _, err := exec.LookPath(program); err != nil {
+			s.missing = append(s.missing, program)
+		}
+	}
+	for _, suffix := range []string{"", "_FILE", "_COMMAND"} {
+		s.hasPassword = s.hasPassword || os.Getenv("RESTIC_PASSWORD"+suffix) != ""
+	}
+}
+
+// lookAtService also refuses a peer that does not run, and that the service cannot start.
+func (m machine) lookAtService(ctx context.Context, s *state) error {
+	unit, err := m.service.Properties(ctx)
+	start := cli.StartCommand(m.data)
+	enabled, own := strings.HasPrefix(unit["UnitFileState"], "enabled"), strings.Contains(start, "systemctl")
+	s.enabled, s.lingers = enabled && own, m.service.Lingers()
+	switch {
+	case s.running:
+		return nil
+	case err != nil:
+	case strings.HasSuffix(start, " --unlock"):
+		err = fault.New("setup", fault.Refused, "the peer does not run, and needs its passphrase")
+	case !own && (enabled || unit["ActiveState"] == "active"):
+		err = fault.New("setup", fault.Conflict, "the service belongs to another peer than that in %s", m.data)
+	}
+	if !s.member {
+		start += " --mount DIR (or dfsd join)"
+	}
+	return cli.Hint(err, "%s; then dfsd setup in another terminal", start)
+}
+
+// readDataDirectory completes the state of a peer that does not run.
+func (s *state) readDataDirectory() error {
+	in, err := cli.ReadSources(s.data, new(pflag.FlagSet), os.LookupEnv)
+	if err != nil {
+		return err
+	}
+	s.settings = map[string]string{}
+	for name, v := range in.Values() {
+		if s.settings[name] = v.Text; v.Source == cli.FromVariable {
+			s.variables = append(s.variables, v.Where)
+		}
+	}
+	slices.Sort(s.variables)
+	cfg, err := in.Config()
+	if err != nil {
+		return err
+	}
+	s.checkMount = func(point string) error { return cli.CheckMount(s.data, point, false) }
+	if s.mount = cfg.Mount; s.mount == "" && !s.member {
+		s.mount = s.freeMount()
+	}
+	token, err := cli.PendingToken(s.data)
+	if s.joining = token != ""; err != nil {
+		return err
+	}
+	_, err = s.readAccounts()
+	return err
+}
+
+// freeMount returns a usual mount point that hides no files, or "".
+func (s *state) freeMount() string {
+	point := "/dfs"
+	if !s.root {
+		point, _ = expandHome(cli.FreeMount())
+	}
+	if !filepath.IsAbs(point) || s.checkMount(point) != nil {
+		return ""
+	}
+	return cli.RealMount(point)
+}
+
+// readPeer completes the state of a peer that runs.
+func (s *state) readPeer(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*readyWithin)
+	defer cancel()
+	client := admin.NewClient(s.data)
+	if err := client.Wait(ctx, "ready", "", readyWithin); err != nil {
+		return cli.Hint(err, "dfsctl status; run setup again when the drive works")
+	}
+	if s.status, err = client.Status(ctx); err != nil {
+		return err
+	}
+	if !s.status.Self.Unmounted {
+		s.mount = s.status.Self.Mount
+	}
+	var doc upsocket.Settings
+	if err := cli.UpClient(s.data).Ask(ctx, "config", struct{}{}, &doc); err != nil {
+		return err
+	}
+	s.settings = map[string]string{}
+	for name, v := range doc.Settings {
+		s.settings[name] = v.Text
+	}
+	if s.logins, err = client.CompareLogins(ctx); err != nil {
+		return err
+	}
+	ids, err := s.readAccounts()
+	if err != nil || !s.administers() {
+		return err
+	}
+	if err := s.readSchedules(ctx, client); err != nil || !s.forFamily() {
+		return err
+	}
+	return s.readFolders(ctx, client, ids)
+}
+
+func (s *state) readSchedules(ctx context.Context, client *admin.Client) error {
+	snapshots, err := client.Snapshots(ctx, "/")
+	if err != nil {
+		return err
+	}
+	for _, schedule := range snapshots.Schedules {
+		if schedule.Dir == "/" {
+			s.snapshots = schedule.Keep
+		}
+	}
+	doc, err := client.Backups(ctx)
+	s.backups = slices.DeleteFunc(doc.Backups, func(b admin.Backup) bool {
+		return b.Path != "/" || b.EverySeconds == 0
+	})
+	return err
+}
+
+func (s *state) readFolders(ctx context.Context, client *admin.Client, ids people.IDs) error {
+	names := []string{sharedFolder, trashFolder}
+	for _, a := range s.accounts {
+		names = append(names, a.folder)
+	}
+	s.folders = map[string]folder{}
+	for _, name := range names {
+		if info, err := os.Lstat(filepath.Join(s.mount, name)); err == nil {
+			s.folders[name] = folderOf(info)
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return fault.Because("setup", fault.Other, err)
+		}
+	}
+	doc, err := client.SharedFolders(ctx)
+	for _, f := range doc.Folders {
+		if gid := s.folders[sharedFolder].gid; f.Path == "/"+sharedFolder && f.State == admin.FolderShared {
+			s.shared = &group{s.logins.Groups[ids.Groups.Drive(gid)], gid}
+		}
+	}
+	if errors.Is(err, fault.Unsupported) { // older peers share nothing
+		return nil
+	}
+	return err
+}
+
+// readAccounts reads the people and the groups of this machine, and returns their translation.
+func (s *state) readAccounts() (people.IDs, error) {
+	ids, err := people.ParseIDs(s.settings[people.User.Setting()], s.settings[people.Group.Setting()])
+	if err != nil || !s.forFamily() {
+		return ids, err
+	}
+	users, usersErr := os.ReadFile("/etc/passwd")
+	groups, groupsErr := os.ReadFile("/etc/group")
+	s.accounts, s.groups = parseAccounts(ids.Local(true).Users, string(users), string(groups))
+	return ids, fault.Because("accounts", fault.Other, errors.Join(usersErr, groupsErr))
+}
+
+// parseAccounts completes logins from the texts of /etc/passwd and /etc/group.
+func parseAccounts(logins []people.Login, users, groups string) (all []account, gids map[string]uint32) {
+	gids, groupsOf := map[string]uint32{}, map[string][]uint32{}
+	for line := range strings.Lines(groups) {
+		if f := strings.Split(strings.TrimSpace(line), ":"); len(f) == 4 {
+			gid, _ := strconv.ParseUint(f[2], 10, 32) // 0 is never offered
+			gids[f[0]] = uint32(gid)
+			for name := range strings.SplitSeq(f[3], ",") {
+				groupsOf[name] = append(groupsOf[name], uint32(gid))
+			}
+		}
+	}
+	for line := range strings.Lines(users) {
+		f := strings.Split(strings.TrimSpace(line), ":")
+		i := slices.IndexFunc(logins, func(l people.Login) bool { return l.Name == f[0] })
+		if len(f) != 7 || i < 0 {
+			continue
+		}
+		gid, _ := strconv.ParseUint(f[3], 10, 32) // a private folder gives its group no rights
+		a := account{name: f[0], folder: f[0], uid: logins[i].Here, gid: uint32(gid),
+			groups:   append(groupsOf[f[0]], uint32(gid)),
+			canLogIn: !slices.Contains([]string{"nologin", "false"}, filepath.Base(f[6]))}
+		if alias := logins[i].Alias; strings.Trim(alias, ".") != "" {
+			a.folder = alias
+		}
+		all = append(all, a)
+	}
+	return all, gids
+}

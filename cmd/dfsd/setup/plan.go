@@ -1,0 +1,140 @@
+package setup
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"dfs/cmd/internal/cli"
+)
+
+// step is one command of a plan.
+type step struct {
+	why      string
+	args     []string
+	secret   string // its standard input, which is never shown
+	asks     bool   // it may read the terminal
+	optional bool   // the plan goes on if it fails
+}
+
+func (s step) String() string {
+	words := make([]string, len(s.args))
+	for i, arg := range s.args {
+		words[i] = cli.Quoted(arg)
+	}
+	return strings.Join(words, " ")
+}
+
+// prompt is a question as it is put in one state.
+type prompt struct {
+	*question
+	text     string
+	fallback string             // the default; "": an answer is needed
+	check    func(string) error // of the parsed answer; may be nil
+}
+
+// answerer is the person or the script that runs setup.
+type answerer interface {
+	// answer returns a parsed and checked answer, and whether it was given explicitly.
+	answer(prompt) (text string, explicit bool, err error)
+	// flag returns the answer of a flag without asking, or "".
+	flag(*question) string
+	// present reports whether a person can be asked.
+	present() bool
+	say(format string, args ...any)
+}
+
+// planner turns states and answers into steps, one topic after the other.
+type planner struct {
+	answerer
+	state
+	topics []func()
+
+	steps     []step
+	lookAgain bool  // the steps change the state on which the next topic depends
+	err       error // the first one; later questions are not asked
+
+	creates, joins bool // in this run; otherwise all defaults are the present values
+	people         []account
+	group          string // of the shared folder; "": none
+	completes      bool   // the people get the folders and the membership that they lack
+	unmapped       bool   // accounts of this machine have wrong numbers on the drive
+	answers        map[*question]string
+}
+
+func newPlanner(a answerer) *planner {
+	p := &planner{answerer: a, answers: map[*question]string{}}
+	p.topics = []func(){p.planUnfinishedJoin, p.planService, p.planVote, p.planNumbers, p.planPeople, p.planNumbers,
+		p.planFolders, p.planTasks, p.planSnapshots, p.planAlert, p.planBackup, p.planInvitation}
+	return p
+}
+
+func (p *planner) done() bool { return len(p.topics) == 0 }
+
+// plan returns the steps of all further topics that can be decided in this state.
+func (p *planner) plan(s state) ([]step, error) {
+	p.state, p.steps, p.lookAgain = s, nil, false
+	for ; !p.done() && !p.lookAgain && p.err == nil; p.topics = p.topics[1:] {
+		p.topics[0]()
+	}
+	return p.steps, p.err
+}
+
+func (p *planner) ask(q prompt) (text string, explicit bool) {
+	if p.err == nil {
+		text, explicit, p.err = p.answer(q)
+	}
+	if p.err != nil {
+		return "", false
+	}
+	if explicit || p.creates || p.joins {
+		p.answers[q.question] = text
+	}
+	return text, explicit
+}
+
+func (p *planner) agrees(q *question, fallback, format string, args ...any) bool {
+	text, _ := p.ask(prompt{q, fmt.Sprintf(format, args...), fallback, nil})
+	return text == yes
+}
+
+// add appends a step, and returns it for further fields.
+func (p *planner) add(why string, args ...string) *step {
+	if isOwn(args[0]) {
+		args = slices.Concat(args, p.dataFlag)
+	}
+	p.steps = append(p.steps, step{why: why, args: args})
+	return &p.steps[len(p.steps)-1]
+}
+
+func isOwn(program string) bool { return program == "dfsd" || program == "dfsctl" }
+
+func (p *planner) onDrive(name string) string { return path.Join(p.mount, name) }
+
+// need returns an error if a program is not installed.
+func (p *planner) need(program string) error {
+	if slices.Contains(p.missing, program) {
+		return invalid("this needs the package %s; answer none, install it, and run setup again", program)
+	}
+	return nil
+}
+
+// resume returns the command that repeats the answers so far, without the secret ones. A plain repetition would find
+// an existing drive, and so have other defaults.
+func (p *planner) resume() string {
+	args := slices.Concat([]string{"dfsd", "setup"}, p.dataFlag)
+	if p.root {
+		args = slices.Insert(args, 0, "sudo")
+	}
+	for _, q := range questions {
+		text, asked := p.answers[q]
+		if !asked {
+			text = p.flag(q)
+		}
+		if text != "" && !q.secret {
+			args = append(args, "--"+q.flag, text)
+		}
+	}
+	return step{args: args}.String()
+}

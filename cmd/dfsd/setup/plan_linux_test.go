@@ -1,0 +1,102 @@
+package setup
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/people"
+)
+
+// settled is the desktop of a family whose setup is complete, with other values than the usual ones.
+func settled() state {
+	s := state{root: true, mount: "/dfs", member: true, running: true, hasPassword: true, snapshots: "weekly=9",
+		settings: map[string]string{"vote": "spare", "on-event": "tell SECRET", "task-group": "3000"},
+		shared:   &group{"home", 3000},
+		folders: map[string]folder{"ann": {true, 1000, 1000}, sharedFolder: {true, 0, 3000},
+			trashFolder: {isDir: true}},
+		backups: []admin.Backup{{Here: true, Repository: "/usb"}}}
+	s.backups[0].Keep = 90
+	s.accounts, s.groups = parseAccounts(
+		[]people.Login{{Name: "ann", Pair: people.Pair{Here: 1000}}, {Name: "bob", Pair: people.Pair{Here: 1001}}},
+		"ann:x:1000:1000::/:/bin/sh\nbob:x:1001:100::/:/bin/sh\n", "sudo:x:27:\nhome:x:3000:ann\n")
+	s.status.Self = admin.SelfStatus{ID: "2", Name: "desktop", ByRoot: true}
+	s.status.Peers = []admin.PeerStatus{{ID: "1", Name: "server", Voter: true}, {ID: "2", Role: "admin"}}
+	return s
+}
+
+func TestPlans(t *testing.T) {
+	type flags = map[*question]string
+	swapped := func(s *state) {
+		s.logins.Fixes = []people.Fix{{Peer: "laptop", Setting: "map-group", Value: "x=7"},
+			{Peer: "desktop", Setting: "map-user", Value: "ann=20000", If: "ann is anna", Instead: "ann=anna:1000"}}
+	}
+	noGroup := func(s *state) { s.groups = map[string]uint32{"other": 3000} }
+	for name, c := range map[string]struct {
+		change func(*state)
+		flags  flags
+		want   string // the commands, or the error
+	}{
+		"defaults change nothing": {},
+		"nor do present values":   {nil, flags{askSnapshots: yes, askKeep: "90", askAlert: "tell SECRET"}, ""},
+		"a new person": {nil, flags{askPeople: "Bob,bob"},
+			"gpasswd -a bob home; install -d -m 700 -o bob -g 100 /dfs/bob"},
+		"a former member stays out": {func(s *state) { s.accounts[0].groups = nil }, nil, ""},
+		"a link is no folder": {func(s *state) { s.folders["ann"] = folder{} },
+			flags{askPeople: "ann", askOwners: yes}, ""},
+		"no folders with wrong numbers": {swapped, flags{askPeople: "bob"}, ""},
+		"a map":                         {swapped, flags{askMap: yes}, "dfsd config set map-user ann=20000"},
+		"an alias": {swapped, flags{askMap: yes, askSame: yes},
+			"dfsd config set map-user ann=anna:1000"},
+		"joining needs an answer": {swapped, flags{askJoin: yes}, "error: --map-accounts is needed"},
+		"a taken number":          {noGroup, flags{askJoin: yes}, "groupadd -g 3001 home; gpasswd -a ann home"},
+		"another peer's group gives no rights here": {func(s *state) { s.shared.name = "sudo" },
+			flags{askJoin: yes}, ""},
+		"another time keeps the retention": {nil, flags{askAt: "04:00"},
+			"dfsctl backup run /dfs --to /usb --at 04:00 --keep 90"},
+		"a new backup removes nothing": {nil, flags{askBackup: "/my disk"},
+			"dfsctl backup run /dfs --to '/my disk' --every 24h --at 03:00 --keep forever"},
+		"no restic":   {func(s *state) { s.missing = []string{"restic"} }, flags{askBackup: "/b"}, "error: restic"},
+		"a new alert": {nil, flags{askAlert: "call SECRET"}, "dfsd config set on-event -; dfsctl events test"},
+		"switching off": {nil, flags{askSpare: no, askTasks: no, askAlert: none, askBackup: none},
+			"dfsd config set vote auto; dfsd config unset task-group; dfsd config unset on-event"},
+		"a token": {func(s *state) { s.member, s.running, s.lingers = false, false, true },
+			flags{askToken: "SECRET"}, "dfsd service install - --mount /dfs"},
+	} {
+		s := settled()
+		if c.change != nil {
+			c.change(&s)
+		}
+		p := newPlanner(&dialogue{out: io.Discard, flags: c.flags, used: map[*question]bool{}})
+		steps, err := p.plan(s)
+		var commands []string
+		for _, s := range steps {
+			commands = append(commands, s.String())
+		}
+		got := strings.Join(commands, "; ")
+		if cause, fails := strings.CutPrefix(c.want, "error: "); fails != (err != nil) ||
+			fails && !strings.Contains(err.Error(), cause) || !fails && got != c.want {
+			t.Errorf("%s: %q, %v; want %q", name, got, err, c.want)
+		}
+		if strings.Contains(p.resume(), "SECRET") {
+			t.Errorf("%s: a secret is in %s", name, p.resume())
+		}
+	}
+}
+
+// The command that resumes a run gives parsed answers to the flags, so parsing must not change them again.
+func FuzzAnswers(f *testing.F) {
+	for _, text := range []string{"Yes", "none", "Ann and Bob", "11pm", "daily=7 hourly=2", "30", "ntfy.sh/it's"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, q := range []*question{askJoin, askPeople, askGroup, askSnapshots, askAlert, askAt, askKeep} {
+			if once, err := q.parse(text); err == nil {
+				if twice, err := q.parse(once); err != nil || twice != once {
+					t.Errorf("--%s %q is %q, and then %q, %v", q.flag, text, once, twice, err)
+				}
+			}
+		}
+	})
+}

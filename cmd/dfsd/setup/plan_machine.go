@@ -1,0 +1,97 @@
+package setup
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/identity"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+// planUnfinishedJoin stops a service that still tries to join. Its success would outdate the next plan.
+func (p *planner) planUnfinishedJoin() {
+	if p.joining && p.enabled && !p.member {
+		p.steps = append(p.steps, step{why: "end the earlier attempt to join",
+			args: []string{"dfsd", "service", "remove"}}) // it takes no --data
+		p.joins, p.lookAgain = true, true
+	}
+}
+
+func (p *planner) planService() {
+	if p.member {
+		if !p.running {
+			p.installService("start the peer, now and with the machine", "")
+			p.lookAgain = true
+		}
+		p.checkSameDrive()
+		return
+	}
+	p.joins = p.flag(askToken) != "" || p.agrees(askJoin, switchText(p.joining),
+		"Begin on the machine that is always on: a drive of two machines works only while the first one runs.\n"+
+			"Does the drive exist on another machine already?")
+	p.creates, p.lookAgain = !p.joins, p.joins
+	token := ""
+	if p.joins {
+		p.answers[askJoin] = yes
+		token, _ = p.ask(prompt{askToken, "\"dfsctl token create\" on the other machine prints a new token.\n" +
+			"Which token did setup print there?", "", nil})
+	}
+	p.mount, _ = p.ask(prompt{askMount, "Where should the drive appear?", p.mount, p.checkMount})
+	if p.joins {
+		p.installService("join with the token, and store data in "+p.data, token, "-", "--mount", p.mount)
+		return
+	}
+	if p.joining {
+		p.add("forget the earlier token", "rm", "-f", path.Join(p.data, cli.TokenFile))
+	}
+	p.installService("create the drive, and store its data in "+p.data, "", "--mount", p.mount)
+}
+
+func (p *planner) installService(why, token string, args ...string) {
+	if !p.lingers && !p.member {
+		p.add("keep the peer running when you log out", "loginctl", "enable-linger").optional = true
+	}
+	if len(p.variables) > 0 {
+		why += "; it also stores " + strings.Join(p.variables, ", ")
+	}
+	p.add(why, slices.Concat([]string{"dfsd", "service", "install"}, args)...).secret = token
+}
+
+// checkSameDrive lets a member repeat the flags of its first run, and refuses those that it cannot fulfil.
+func (p *planner) checkSameDrive() {
+	p.joins = p.flag(askJoin) == yes || p.flag(askToken) != "" || p.joins
+	if token, err := identity.ParseToken(p.flag(askToken)); err == nil && token.Cluster != p.cluster {
+		p.err = cli.Hint(fault.New("setup", fault.Conflict, "this machine belongs to another drive than the token"),
+			"leave the token out, or see dfsd leave --help")
+	}
+	if point := p.flag(askMount); point != "" && point != p.mount {
+		p.err = cli.Hint(fault.New("setup", fault.Conflict, "it does not move an existing drive to %s", point),
+			"dfsd config set mount %s", cli.Quoted(point))
+	}
+}
+
+func (p *planner) planVote() {
+	i := slices.IndexFunc(p.status.Peers, func(x admin.PeerStatus) bool { return x.ID != p.status.Self.ID })
+	self := p.self()
+	spare := p.settings["vote"] == "spare"
+	if len(p.status.Peers) != 2 || self.Role != "admin" || self.Voter && !spare {
+		return
+	}
+	other := p.status.Peers[i].Name
+	switch wanted := p.agrees(askSpare, switchText(spare), "This machine can take the vote when %s shuts down. The "+
+		"machine that went off last must then come on first.\nIs %[1]s sometimes off?", other); {
+	case wanted && !spare:
+		p.add("take the vote when "+other+" shuts down", "dfsd", "config", "set", "vote", "spare")
+	case spare && !wanted:
+		p.add("no longer take the vote", "dfsd", "config", "set", "vote", "auto")
+	}
+}
+
+func (p *planner) planInvitation() {
+	if p.administers() && !p.joins && p.agrees(askInvite, switchText(p.creates), "Will another machine join?") {
+		p.add("print a secret token for dfsd setup on that machine", "dfsctl", "token", "create", "--uses", "1")
+	}
+}

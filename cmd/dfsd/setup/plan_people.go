@@ -1,0 +1,205 @@
+package setup
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"dfs/cluster/people"
+)
+
+const (
+	usualGroup = "family"
+	usualGID   = 2000 // far from the numbers that new accounts get
+	systemGIDs = 1000 // lower numbers give rights on the machine
+
+	conflictsShown = 4
+)
+
+// planNumbers translates this machine's accounts. It comes before planPeople, which needs their names on the drive,
+// and again after it, because a new group may not have got the drive's number.
+func (p *planner) planNumbers() {
+	fixes := slices.DeleteFunc(slices.Clone(p.logins.Fixes), func(f people.Fix) bool {
+		return f.Peer != p.status.Self.Name
+	})
+	if len(fixes) == 0 || p.unmapped {
+		return
+	}
+	p.say("\nFiles belong to numbers, and these differ between the machines, as in:")
+	for _, c := range p.logins.Conflicts[:min(len(p.logins.Conflicts), conflictsShown)] {
+		p.say("  %s", c.Text)
+	}
+	fallback := "" // neither answer is harmless
+	if !p.joins {
+		fallback = no
+	}
+	p.say("Files that these accounts have already stored on the drive keep their numbers, and may need a chown.")
+	if p.unmapped = !p.agrees(askMap, fallback, "Translate this machine's numbers?"); p.unmapped {
+		return
+	}
+	args, guess := []string{"dfsd", "config", "set"}, fixes[0].If
+	same := guess != "" && p.agrees(askSame, no, "Is it true that %s?", guess)
+	for _, f := range fixes {
+		if same && f.If == guess { // an answer about users says nothing of other groups
+			f.Value = f.Instead
+		}
+		args = append(args, f.Setting, f.Value)
+	}
+	p.add("give this machine's accounts their numbers on the drive", args...)
+	p.lookAgain = true
+}
+
+func (p *planner) planPeople() {
+	if !p.forFamily() || !p.administers() {
+		return
+	}
+	if p.unmapped {
+		p.say("Setup leaves people and folders alone until the numbers agree.")
+		return
+	}
+	var all, usual []string
+	for _, a := range p.accounts {
+		if a.canLogIn {
+			all = append(all, a.name)
+		}
+		if p.creates && a.canLogIn || p.folders[a.folder].isDir {
+			usual = append(usual, a.name)
+		}
+	}
+	list := func(names []string) string { return cmp.Or(strings.Join(names, ","), none) }
+	_, explicit := p.ask(prompt{askPeople, "Accounts of this machine: " + list(all) + ".\nWho gets a private folder?",
+		list(usual), p.choosePeople})
+	if p.completes = explicit || p.creates || p.joins; len(p.people) > 0 {
+		p.planGroup()
+	}
+}
+
+func (p *planner) choosePeople(names string) error {
+	if p.people = nil; names == none {
+		return nil
+	}
+	for name := range strings.SplitSeq(names, ",") {
+		i := slices.IndexFunc(p.accounts, func(a account) bool { return a.name == name })
+		if i < 0 {
+			i = slices.IndexFunc(p.accounts, func(a account) bool { return strings.EqualFold(a.name, name) })
+		}
+		switch {
+		case i < 0:
+			return invalid("no person has the account %q here; create it with adduser, and run setup again", name)
+		case p.accounts[i].folder == sharedFolder:
+			return invalid("the account %s has the name of the shared folder; leave it out", name)
+		case !slices.ContainsFunc(p.people, func(a account) bool { return a.uid == p.accounts[i].uid }):
+			p.people = append(p.people, p.accounts[i])
+		}
+	}
+	return nil
+}
+
+func (p *planner) planGroup() {
+	usual, gid := none, uint32(usualGID)
+	if p.shared != nil {
+		if gid = p.shared.gid; p.shared.name != "" && p.checkGroup(p.shared.name) == nil {
+			usual = p.shared.name
+		}
+	} else if p.creates && len(p.people) > 1 {
+		usual = usualGroup
+	}
+	name, explicit := p.ask(prompt{askGroup, "Which group of these people shares " + p.onDrive(sharedFolder) + "?",
+		usual, p.checkGroup})
+	if name == none && explicit && p.shared != nil {
+		p.say("The folder stays shared. \"dfsctl shared remove\" ends that.")
+	}
+	has, exists := p.groups[name]
+	if p.completes = p.completes || explicit; name == none || p.err != nil {
+		return
+	}
+	if !exists && !p.completes {
+		p.say("This machine has no group %s. To create it: dfsd setup --group %[1]s", name)
+		return
+	}
+	if p.group = name; !exists {
+		for has = gid; p.groupTaken(has); {
+			has++
+		}
+		p.add("create the group", "groupadd", "-g", fmt.Sprint(has), name)
+		p.lookAgain = len(p.status.Peers) > 1 && (p.shared == nil || has != gid)
+	}
+	for _, a := range p.people {
+		if p.completes && !slices.Contains(a.groups, has) {
+			p.add("add the people to the group, from their next login on", "gpasswd", "-a", a.name, name)
+		}
+	}
+}
+
+func (p *planner) groupTaken(gid uint32) bool {
+	return slices.Contains(slices.Collect(maps.Values(p.groups)), gid) || p.shared == nil && p.logins.Groups[gid] != ""
+}
+
+func (p *planner) checkGroup(name string) error {
+	gid, exists := p.groups[name]
+	switch {
+	case name == none:
+	case exists && gid < systemGIDs:
+		return invalid("%s is a group of the system; choose another name, such as %s", name, usualGroup)
+	case p.shared != nil && p.shared.name != "" && name != p.shared.name && gid != p.shared.gid:
+		return invalid("the group %s shares the folder already; dfsctl shared changes that", p.shared.name)
+	}
+	return nil
+}
+
+func (p *planner) planFolders() {
+	if len(p.people) == 0 || p.unmapped {
+		return
+	}
+	for _, a := range p.people {
+		dir := p.onDrive(a.folder)
+		switch f, exists := p.folders[a.folder]; {
+		case !exists:
+			p.add("create the private folders", "install", "-d", "-m", "700", "-o", a.name, "-g", fmt.Sprint(a.gid),
+				dir)
+		case !f.isDir:
+			p.say("%s is no folder, and stays as it is.", dir)
+		case f.uid != a.uid && p.agrees(askOwners, no, "%s belongs to user %d. Give it to %s?", dir, f.uid, a.name):
+			p.add("change the owner of the folder, but not of its files", "chown", "-h", a.name+":", dir)
+		}
+	}
+	if _, exists := p.folders[trashFolder]; !exists && p.completes {
+		p.add("let the desktop's trash work", "mkdir", "-m", "1777", p.onDrive(trashFolder))
+	} else if !exists {
+		p.say("The desktop's trash needs %s. To create it: dfsd setup --people NAMES", p.onDrive(trashFolder))
+	}
+	if p.group != "" && p.shared == nil {
+		p.planSharedFolder()
+	}
+}
+
+func (p *planner) planSharedFolder() {
+	const why = "let the group read and change everything in the shared folder"
+	dir := p.onDrive(sharedFolder)
+	switch f, exists := p.folders[sharedFolder]; {
+	case !exists:
+		p.add(why, "mkdir", "-m", "770", dir)
+		p.add(why, "dfsctl", "shared", "add", dir, "--group", p.group)
+	case !f.isDir:
+		p.say("%s is no folder, and stays as it is.", dir)
+	case p.agrees(askShare, no, "%s exists. Open all its files to %s, also private ones?", dir, p.group):
+		p.add(why, "dfsctl", "shared", "add", dir, "--group", p.group, "--yes")
+	}
+}
+
+func (p *planner) planTasks() {
+	if p.group == "" || p.unmapped {
+		return
+	}
+	present := p.settings["task-group"]
+	gid, exists := p.groups[p.group]
+	may := present == p.group || exists && present == fmt.Sprint(gid)
+	switch wanted := p.agrees(askTasks, switchText(may), "May they run programs on the other machines, as tasks?"); {
+	case wanted && !may:
+		p.add("let this group, and no other, run tasks", "dfsd", "config", "set", "task-group", p.group)
+	case may && !wanted:
+		p.add("let only root run tasks", "dfsd", "config", "unset", "task-group")
+	}
+}

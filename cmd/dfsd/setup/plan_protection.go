@@ -1,0 +1,130 @@
+package setup
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+)
+
+func (p *planner) planSnapshots() {
+	if !p.administers() {
+		return
+	}
+	present := cmp.Or(p.snapshots, off)
+	usual, text := present, "Snapshots bring back files that were overwritten."
+	if p.creates {
+		usual = usualSnapshots
+	} else if present == off {
+		text += ` "yes" takes ` + usualSnapshots + "."
+	}
+	wanted, _ := p.ask(prompt{askSnapshots, text + "\nHow many snapshots should be kept?", usual, nil})
+	if wanted == yes {
+		wanted = cmp.Or(p.snapshots, usualSnapshots)
+	}
+	why := "take snapshots, and delete the scheduled ones beyond these numbers"
+	if wanted == off {
+		why = "take no more snapshots; the present ones stay"
+	}
+	if wanted != present {
+		p.add(why, "dfsctl", "snapshot", "schedule", p.mount, wanted)
+	}
+}
+
+func (p *planner) planAlert() {
+	present := cli.Hook(p.settings["on-event"])
+	usual, text := keep, "This machine has an alert. Another web address or command replaces it."
+	if present == "" && p.joins {
+		usual, text = none, "Give the same address or command as on the other machine, so that each reports the other."
+	} else if present == "" {
+		usual, text = none, "Alerts tell you of failures. For your phone, subscribe in the app ntfy to a secret "+
+			"topic, such as\n"+p.ntfy+", and paste its address on each machine. A command works too."
+	}
+	wanted, _ := p.ask(prompt{askAlert, text + "\nWhere should alerts go?", usual, func(command string) error {
+		program, _, _ := strings.Cut(command, " ")
+		return p.need(program)
+	}})
+	switch wanted {
+	case none:
+		if present != "" {
+			p.add("send no more alerts", "dfsd", "config", "unset", "on-event")
+		}
+		return
+	case keep, present:
+		if present == "" || !p.agrees(askTest, no, "Send a test?") {
+			return
+		}
+	default:
+		p.add("store the alert, which is not shown here", "dfsd", "config", "set", "on-event", "-").secret = wanted
+		p.answers[askTest] = cmp.Or(p.flag(askTest), yes)
+		if p.answers[askTest] == no {
+			return
+		}
+	}
+	p.add("send a test; check that it arrives", "dfsctl", "events", "test")
+}
+
+func (p *planner) planBackup() {
+	if !p.administers() {
+		return
+	}
+	usual, text := none, "A daily backup needs another disk, as in /mnt/usb/backup, or s3:https://HOST/BUCKET."
+	for _, b := range p.backups {
+		if b.Here {
+			usual = string(b.Repository)
+		} else {
+			text = b.Peer + " makes a backup already."
+		}
+	}
+	to, _ := p.ask(prompt{askBackup, text + "\nWhere should this machine's backup go?", usual, func(to string) error {
+		if to == none || to == usual {
+			return nil
+		}
+		return p.need("restic")
+	}})
+	if p.err == nil && usual != none && to != usual {
+		p.say("The backup to %s goes on. \"dfsctl backup remove\" ends it.", usual)
+	}
+	i := slices.IndexFunc(p.backups, func(b admin.Backup) bool { return b.Here && string(b.Repository) == to })
+	if i >= 0 {
+		p.changeBackup(p.backups[i])
+	} else if to != none {
+		p.addBackup(to)
+	}
+}
+
+// askRules takes the defaults, and returns the answers.
+func (p *planner) askRules(at, runs string) (string, string) {
+	at, _ = p.ask(prompt{askAt, "At what time of day?", at, nil})
+	runs, _ = p.ask(prompt{askKeep, "Removing old backups keeps the disk from filling.\n" +
+		"How many should stay: a number such as 30, or forever?", runs, nil})
+	return at, runs
+}
+
+func (p *planner) addBackup(to string) {
+	usual := forever
+	if p.present() {
+		usual = "" // both choices have a cost
+	}
+	at, runs := p.askRules("03:00", usual)
+	args := []string{"dfsctl", "backup", "run", p.mount, "--to", to, "--every", "24h", "--at", at, "--keep", runs}
+	if file := p.flag(askPassword); file != "" {
+		args = append(args, "--password-file", file)
+	} else if !p.present() && !p.hasPassword && p.err == nil {
+		p.err = invalid("the backup needs a password: add --password-file FILE")
+	}
+	p.add("back up now and daily. Keep the password outside the drive: without it, nothing can be restored",
+		args...).asks = true
+}
+
+// changeBackup leaves the interval and the password as they are.
+func (p *planner) changeBackup(b admin.Backup) {
+	p.flag(askPassword)
+	args := []string{"dfsctl", "backup", "run", p.mount, "--to", string(b.Repository)}
+	presentAt, presentRuns := cmp.Or(b.At, off), keepText(b.Keep)
+	if at, runs := p.askRules(presentAt, presentRuns); at != presentAt || runs != presentRuns {
+		p.add("back up now, and change the schedule", append(args, "--at", at, "--keep", runs)...)
+	}
+}

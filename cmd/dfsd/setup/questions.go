@@ -1,0 +1,223 @@
+package setup
+
+import (
+	"net/url"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/spf13/pflag"
+
+	"dfs/cluster/identity"
+	"dfs/cmd/internal/backup"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// Answers after parsing.
+const (
+	yes     = "yes"
+	no      = "no"
+	none    = "none"
+	off     = "off"
+	forever = "forever"
+	keep    = "keep" // the present alert, which is not shown
+
+	usualSnapshots = "hourly=24,daily=7,monthly=12"
+)
+
+// question is answered by its flag, or at the terminal.
+type question struct {
+	flag   string
+	parse  func(string) (string, error) // gives all spellings of an answer one form
+	usage  string
+	secret bool // the flag names a file with the answer
+}
+
+var (
+	askJoin  = &question{"join", parseSwitch, "yes: join the drive of another machine; no: create a drive", false}
+	askToken = &question{"token-file", parseToken, "join with the token in this file; - is standard input", true}
+	askMount = &question{"mount", parseMount, "where the drive appears", false}
+	askSpare = &question{"spare", parseSwitch, "yes or no: take the vote while the only voter is shut down", false}
+
+	askPeople = &question{"people", parseNames, "the accounts that get a folder, with commas; or none", false}
+	askGroup  = &question{"group", parseGroup, "their group, which gets the shared folder; or none", false}
+	askMap    = &question{"map-accounts", parseSwitch, "yes or no: give accounts their numbers on the drive", false}
+	askSame   = &question{"same-person", parseSwitch, "yes or no: two names with one number are one person", false}
+	askOwners = &question{"change-owners", parseSwitch, "yes or no: give existing folders to their people", false}
+	askShare  = &question{"share-existing", parseSwitch, "yes or no: open an existing folder to the group", false}
+	askTasks  = &question{"tasks", parseSwitch, "yes or no: the members of the group may run tasks", false}
+
+	askSnapshots = &question{"snapshots", parseSnapshots, "their schedule, such as hourly=24,daily=7; or off", false}
+	askAlert     = &question{"alert-file", parseAlert, "a file with the web address or the command for alerts", true}
+	askTest      = &question{"test-alert", parseSwitch, "yes or no: test the present alert", false}
+	askBackup    = &question{"backup", parseRepository, "the repository of a daily backup; or none", false}
+	askAt        = &question{"at", parseAt, "the backup's time of day, such as 03:00", false}
+	askKeep      = &question{"keep", parseKeep, "the number of backups to keep; or forever", false}
+	askPassword  = &question{"password-file", parsePath, "a file with the password of the repository", false}
+	askInvite    = &question{"invite", parseSwitch, "yes or no: print a token for one more machine", false}
+
+	questions = []*question{askJoin, askToken, askMount, askSpare, askPeople, askGroup, askMap, askSame, askOwners,
+		askShare, askTasks, askSnapshots, askAlert, askTest, askBackup, askAt, askKeep, askPassword, askInvite}
+)
+
+func invalid(format string, args ...any) error {
+	return fault.New("setup", fault.Invalid, format, args...)
+}
+
+func switchText(on bool) string {
+	if on {
+		return yes
+	}
+	return no
+}
+
+func parseSwitch(text string) (string, error) {
+	on, err := cli.ParseSwitch(text)
+	return switchText(on), err
+}
+
+// means reports whether a text is a spelling of yes, or of no.
+func means(text, answer string) bool {
+	parsed, err := parseSwitch(text)
+	return err == nil && parsed == answer
+}
+
+// parseToken also finds the token in a pasted command.
+func parseToken(text string) (string, error) {
+	for word := range strings.FieldsSeq(text) {
+		if _, err := identity.ParseToken(word); err == nil {
+			return word, nil
+		}
+	}
+	return "", invalid("the token is mistyped or cut off; dfsctl token create on the other machine prints a new one")
+}
+
+func expandHome(text string) (string, error) {
+	var f pflag.FlagSet
+	path := cli.Path(&f, "path", "", "")
+	err := f.Set("path", text)
+	return *path, err
+}
+
+func parsePath(text string) (string, error) {
+	if means(text, yes) || means(text, no) {
+		return "", invalid("%q: write a path", text)
+	}
+	path, err := expandHome(text)
+	if err != nil {
+		return "", err
+	}
+	return filepath.Abs(path)
+}
+
+func parseMount(text string) (string, error) {
+	point, err := parsePath(text)
+	if err != nil {
+		return "", err
+	}
+	return cli.RealMount(point), nil
+}
+
+func parseNames(text string) (string, error) {
+	names := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+	if names = slices.DeleteFunc(names, func(name string) bool { return name == "and" }); len(names) == 0 {
+		return "", invalid("write the names of accounts, or none")
+	}
+	if text = strings.Join(names, ","); cli.IsOff(text) {
+		return none, nil
+	}
+	return text, nil
+}
+
+var groupName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9._-]{0,31}$`)
+
+func parseGroup(text string) (string, error) {
+	switch {
+	case means(text, no):
+		return none, nil
+	case means(text, yes), !groupName.MatchString(text):
+		return "", invalid("%q: write the name of a group, such as family; or none", text)
+	}
+	return text, nil
+}
+
+func parseSnapshots(text string) (string, error) {
+	switch {
+	case means(text, yes):
+		return yes, nil
+	case means(text, no):
+		return off, nil
+	}
+	r, err := meta.ParseRetention(text)
+	return r.String(), err
+}
+
+// parseAlert returns a command, none or keep. Its error does not repeat the secret.
+func parseAlert(text string) (string, error) {
+	lower := strings.ToLower(text)
+	switch {
+	case means(text, no):
+		return none, nil
+	case means(text, yes), lower == "ntfy":
+		return "", invalid("write a web address or a command, or none")
+	case lower == keep:
+		return keep, nil
+	case strings.HasPrefix(lower, "ntfy.sh/"):
+		text = "https://" + text
+	case !strings.HasPrefix(lower, "http://") && !strings.HasPrefix(lower, "https://"):
+		return text, nil
+	}
+	address, err := url.Parse(text)
+	if err != nil || address.Host == "" {
+		return "", invalid("write the web address like https://ntfy.sh/TOPIC")
+	}
+	return postCommand(address.String()), nil
+}
+
+// postCommand returns a hook that sends the plain text of an event, as ntfy expects it.
+func postCommand(address string) string {
+	return `curl -fsS --data-raw "$DFS_EVENT_TEXT" ` + cli.Quoted(address)
+}
+
+func parseRepository(text string) (string, error) {
+	switch {
+	case means(text, no):
+		return none, nil
+	case !strings.ContainsAny(text, "/:"):
+		return "", invalid("%q: write a path such as /mnt/usb/backup, or none", text)
+	}
+	text, err := expandHome(text)
+	if err != nil {
+		return "", err
+	}
+	r, err := backup.ParseRepository("--backup", text)
+	return string(r), err
+}
+
+func parseAt(text string) (string, error) {
+	at, err := backup.ParseAt(text)
+	if err != nil || *at == "" {
+		return off, err
+	}
+	return *at, nil
+}
+
+func parseKeep(text string) (string, error) {
+	runs, err := backup.ParseKeep(text)
+	if err != nil {
+		return "", err
+	}
+	return keepText(*runs), nil
+}
+
+func keepText(runs int) string {
+	if runs == 0 {
+		return forever
+	}
+	return strconv.Itoa(runs)
+}

@@ -1,0 +1,89 @@
+// Package setup is the command `dfsd setup`. It changes nothing itself, and only runs other commands that it has shown.
+//
+// A round has three parts: look reads the state, a planner turns the state and the answers into steps, and execute runs
+// them. The planner does no input or output. A new drive needs one round. A machine that joins needs more, because it
+// learns the drive's state only as a member. Nothing is stored between runs, so a run may end at any point.
+package setup
+
+import (
+	"context"
+	"runtime"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/systemd"
+	"dfs/net/fault"
+)
+
+// Command returns `dfsd setup`. findData returns the data directory of the peer that service runs, or would run.
+func Command(service systemd.Service, findData func(*cobra.Command) (string, error)) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "setup",
+		Short: "ask a few questions, and set up the drive on this machine",
+		Long: `setup asks a few questions, shows its plan as commands, and runs them once you agree. It covers the
+service, joining, the vote, people and their folders, snapshots, an alert and a backup. Begin on the machine that is
+always on. Without root, it sets up a drive for one person. It needs Linux.
+
+You can repeat it at any time. On an existing drive the defaults are the present values, so only your answers change
+something. Each flag answers one question. --yes takes the defaults for the others, and runs the plan.`,
+		Example: `  sudo dfsd setup
+  sudo dfsd setup --yes --people ann,bob --backup /mnt/usb/backup --keep 30 --password-file FILE
+  sudo dfsd setup --yes --token-file FILE --map-accounts yes`,
+		Args: cobra.NoArgs,
+	}
+	c.Flags().String("data", "", "the peer's data directory (default: that of dfsd service install)")
+	c.Flags().Bool("yes", false, "ask nothing: take the defaults, and run the plan")
+	c.Flags().Bool("dry-run", false, "show the plan, and change nothing")
+	for _, q := range questions {
+		c.Flags().String(q.flag, "", q.usage)
+	}
+	cli.TimeOfDay.OrOff(off).Mark(c.Flags(), askAt.flag)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if runtime.GOOS != "linux" {
+			return cli.Hint(fault.New("setup", fault.Unsupported, "it needs Linux"), "dfsd service install --help")
+		}
+		d, err := newDialogue(c)
+		if err != nil {
+			return err
+		}
+		data, err := findData(c)
+		if err != nil {
+			return err
+		}
+		return run(c.Context(), d, machine{service, data})
+	}
+	return c
+}
+
+func run(ctx context.Context, d *dialogue, m machine) error {
+	p, changed := newPlanner(d), false
+	if d.present() {
+		d.say("Enter takes the answer in brackets. Nothing changes before you have agreed to a plan.")
+	}
+	for {
+		s, err := m.look(ctx)
+		if err != nil {
+			return err
+		}
+		if p.done() {
+			d.conclude(s, changed)
+			return nil
+		}
+		steps, err := p.plan(s)
+		if err == nil && len(steps) > 0 {
+			d.show(steps, p.done())
+			if d.dryRun {
+				return nil
+			}
+			if err = d.confirm(); err == nil {
+				changed, err = true, execute(ctx, d, steps)
+			}
+		}
+		if err != nil && changed {
+			return cli.Hint(err, "to go on with the same answers: %s", p.resume())
+		} else if err != nil {
+			return err
+		}
+	}
+}

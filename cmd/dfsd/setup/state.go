@@ -1,0 +1,77 @@
+package setup
+
+import (
+	"dfs/cluster/admin"
+	"dfs/cluster/identity"
+)
+
+// Folders at the top of the drive.
+const (
+	sharedFolder = "shared"
+	trashFolder  = ".Trash" // of desktops, as the Trash specification of freedesktop.org names it
+)
+
+// state is all that the planner knows. Numbers of users and groups are those of this machine.
+type state struct {
+	root     bool     // root runs setup
+	data     string   // the data directory
+	dataFlag []string // names it for other commands; nil if they find it by themselves
+	mount    string   // the present mount point; before the first start, a free one
+
+	checkMount func(point string) error // for a new peer
+
+	cluster         identity.ClusterID
+	member, running bool
+	joining         bool     // an earlier run has left a token
+	enabled         bool     // the service starts by itself
+	lingers         bool     // also without a login
+	variables       []string // names of the DFS_* variables that `dfsd service install` would store
+	missing         []string // programs that are not installed
+	hasPassword     bool     // restic's variables have one
+	ntfy            string   // a new secret address for alerts
+
+	accounts []account
+	groups   map[string]uint32
+
+	// The rest is known only while the peer runs.
+	status    admin.Status
+	settings  map[string]string
+	logins    admin.Logins
+	folders   map[string]folder // those that setup would create
+	shared    *group            // nil: sharedFolder is not shared
+	snapshots string            // the schedule of the whole drive; "": none
+	backups   []admin.Backup    // the schedules of the whole drive, of all peers
+}
+
+type account struct {
+	name     string
+	folder   string // the person's name on the drive
+	uid, gid uint32
+	groups   []uint32
+	canLogIn bool
+}
+
+type folder struct {
+	isDir    bool
+	uid, gid uint32
+}
+
+type group struct {
+	name string // "": no running peer knows it
+	gid  uint32
+}
+
+func (s state) self() admin.PeerStatus {
+	for _, p := range s.status.Peers {
+		if p.ID == s.status.Self.ID {
+			return p
+		}
+	}
+	return admin.PeerStatus{}
+}
+
+// administers reports whether commands on this machine can change the drive as a whole.
+func (s state) administers() bool { return s.mount != "" && (!s.running || s.self().Role == "admin") }
+
+// forFamily reports whether other accounts than the peer's own can use the drive.
+func (s state) forFamily() bool { return s.root && (!s.running || s.status.Self.ByRoot) }

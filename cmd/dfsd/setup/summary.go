@@ -1,0 +1,55 @@
+package setup
+
+import (
+	"fmt"
+	"net"
+	"slices"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/firewall"
+	"dfs/net/discover"
+)
+
+// conclude describes the running peer at the end of a run.
+func (d *dialogue) conclude(s state, changed bool) {
+	d.warnOfUnusedFlags()
+	if changed {
+		d.say("\nDone.")
+	} else {
+		d.say("\nNothing to change.")
+	}
+	if s.mount != "" {
+		d.say("The drive is at %s. \"dfsctl status\" says what the next failure would cost.", s.mount)
+	}
+	_, port, _ := net.SplitHostPort(s.status.Self.Listen)
+	tcp, udp, beacons := port+"/tcp", port+"/udp", fmt.Sprint(discover.Port, "/udp")
+	d.say("A firewall must let in %s, %s and %s, and 7422/tcp if you serve phones.", tcp, udp, beacons)
+	if command := firewall.Command(tcp, udp, beacons); command != "" {
+		d.say("  %s", command)
+	}
+	d.warnOfGaps(s)
+}
+
+// warnOfGaps lists the protection that the drive still lacks.
+func (d *dialogue) warnOfGaps(s state) {
+	warn := func(applies bool, format string, args ...any) {
+		if applies {
+			d.say("warning: "+format, args...)
+		}
+	}
+	warn(len(s.status.Peers) == 1, "all files are on one machine; run dfsd setup on a second one")
+	warn(!s.enabled, "the peer does not start with the machine; dfsd service install changes that")
+	warn(s.enabled && !s.lingers, "the peer ends when you log out; loginctl enable-linger changes that")
+	warn(len(s.logins.Conflicts) > 0, "accounts have different numbers on the machines, so people may get "+
+		"each other's files (dfsd doctor)")
+	warn(len(s.logins.Conflicts) == 0 && s.logins.LockedOut != "", "%s", s.logins.LockedOut)
+	for _, peer := range s.logins.Unknown {
+		warn(true, "the accounts of %s were not compared; run dfsd setup again when it runs", peer)
+	}
+	warn(cli.Hook(s.settings["on-event"]) == "", "this machine sends no alerts")
+	warn(s.administers() && s.snapshots == "", "the drive has no schedule for snapshots")
+	warn(s.administers() && len(s.backups) == 0, "the drive has no regular backup")
+	warn(slices.ContainsFunc(s.backups, func(b admin.Backup) bool { return b.State != admin.BackupGood }),
+		"a backup is unfinished, overdue or has failed (dfsctl backup list)")
+}

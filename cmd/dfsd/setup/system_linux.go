@@ -1,0 +1,19 @@
+package setup
+
+import (
+	"io/fs"
+	"os"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+func folderOf(info fs.FileInfo) folder {
+	st := info.Sys().(*syscall.Stat_t)
+	return folder{info.IsDir(), st.Uid, st.Gid}
+}
+
+// discardInput drops the keys that were typed before a question appeared.
+func discardInput(tty *os.File) {
+	_ = unix.IoctlSetInt(int(tty.Fd()), unix.TCFLSH, unix.TCIFLUSH) // the next read reports a broken terminal
+}

@@ -1,0 +1,14 @@
+//go:build !linux
+
+package setup
+
+import (
+	"io/fs"
+	"os"
+)
+
+// The command refuses other systems before it calls these.
+
+func folderOf(fs.FileInfo) folder { return folder{} }
+
+func discardInput(*os.File) {}

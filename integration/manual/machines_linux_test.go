@@ -1,0 +1,177 @@
+package manual
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/integration/harness"
+)
+
+// switchAddress is where the machines reach servers that a test starts on their host.
+const switchAddress = "10.8.0.254"
+
+// bootScript keeps its machines running until its input ends.
+const bootScript = `root=$1 disks=$2 scripts=$3 n=0
+. "$scripts/machines.sh"
+wire
+trap unwire EXIT
+ip addr add ` + switchAddress + `/24 dev switch
+for m in "${@:4}"; do
+	plug $m 10.8.0.$((++n))
+	boot $m
+done
+echo booted
+cat`
+
+// sudo stands in for the program, which needs a terminal of the machine. It gives users the variables of a login.
+const sudo = `sudo() {
+	if [ "$1" != -u ]; then "$@"; return; fi
+	setpriv --reuid "$2" --regid "$2" --init-groups --reset-env env XDG_RUNTIME_DIR=/run/user/$(id -u "$2") "${@:3}"
+}
+trap : INT
+`
+
+// machine is a clean Debian that runs systemd, in namespaces of its own.
+type machine struct {
+	t     *testing.T
+	enter []string // precedes each command
+}
+
+// boot starts machines whose network has no way out of host, and runs `make install` for them.
+func boot(t *testing.T, host harness.Host, names ...string) (all []machine) {
+	t.Helper()
+	harness.NeedFUSE(t)
+	harness.Need(t, "make", "make")
+	debian := harness.DebianRoot(t, "fuse3", "mount", "systemd", "dbus", "libpam-systemd", "restic", "curl",
+		"libglib2.0-bin")
+	made, scripts := t.TempDir(), filepath.Join(root(t), "integration", "testdata")
+	harness.Shell(t, root(t), `umask 022; chmod 755 "$0"; ln -s "$2"/dfs* "$1"; ln -s dfsd "$1/mount.dfs"
+		make -o build install BIN="$1" DESTDIR="$0"; mkdir "$0/src"; cp -r .package docs "$0/src"`,
+		made, t.TempDir(), harness.Program(""))
+	cmd := exec.Command("unshare", append([]string{"--mount", "--pid", "--kill-child", "--mount-proc", "bash", "-euc",
+		bootScript, "boot", made + ":" + debian, t.TempDir(), scripts}, names...)...)
+	in, _ := cmd.StdinPipe() // without descriptors, Start fails too
+	out, _ := cmd.StdoutPipe()
+	cmd.Stderr = os.Stderr
+	if err := host.Do(cmd.Start); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { in.Close(); cmd.Wait() })
+	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
+		t.Fatal("the machines have not booted: ", err)
+	}
+	spaces := fmt.Sprintf("/proc/%d/ns/", cmd.Process.Pid)
+	for _, name := range names {
+		all = append(all, machine{t, []string{"--mount=" + spaces + "mnt", "--pid=" + spaces + "pid_for_children",
+			"bash", "-c", `. "$0/machines.sh"; on "$@"`, scripts, name}})
+	}
+	return all
+}
+
+func (m machine) command(line string, wrapper ...string) *exec.Cmd {
+	ctx, cancel := context.WithTimeout(m.t.Context(), 5*stepWithin)
+	m.t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, "nsenter", m.enter...)
+	cmd.Args = append(append(cmd.Args, wrapper...), "bash", "-eo", "pipefail", "-c", sudo+line)
+	cmd.WaitDelay = time.Second
+	return cmd
+}
+
+// run requires that a command succeeds, and that it prints want if that is given.
+func (m machine) run(line string, want ...string) {
+	m.t.Helper()
+	if out, err := m.command(line).CombinedOutput(); err != nil || !printed(want, string(out)) {
+		m.t.Fatalf("%s: %v\n%s\nwant\n%s", line, err, out, strings.Join(want, "\n"))
+	}
+}
+
+// session is a command with a real terminal.
+type session struct {
+	t      *testing.T
+	cmd    *exec.Cmd
+	pty    *os.File
+	screen string
+	seen   int // bytes of the screen that expect has passed
+}
+
+func (m machine) start(line string) *session {
+	m.t.Helper()
+	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	s := &session{t: m.t, cmd: m.command(line, "setsid", "--ctty", "--wait"), pty: os.NewFile(uintptr(fd), "pty")}
+	m.t.Cleanup(func() { s.pty.Close() })
+	number, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
+	s.check(err)
+	s.check(unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0))
+	tty, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	s.check(err)
+	defer tty.Close()
+	s.cmd.Stdin, s.cmd.Stdout, s.cmd.Stderr = tty, tty, tty
+	s.check(s.cmd.Start())
+	return s
+}
+
+func (s *session) check(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatalf("%v after\n%s", err, s.screen)
+	}
+}
+
+func (s *session) read() error {
+	text := make([]byte, 4096)
+	s.pty.SetReadDeadline(time.Now().Add(2 * stepWithin))
+	n, err := s.pty.Read(text)
+	s.screen += strings.ReplaceAll(string(text[:n]), "\r", "")
+	return err
+}
+
+// expect waits for a text, and then types keys.
+func (s *session) expect(text, keys string) *session {
+	s.t.Helper()
+	for !strings.Contains(s.screen[s.seen:], text) {
+		if err := s.read(); err != nil {
+			s.check(fmt.Errorf("no %q: %w", text, err))
+		}
+	}
+	s.seen += strings.Index(s.screen[s.seen:], text) + len(text)
+	_, err := s.pty.WriteString(keys)
+	s.check(err)
+	return s
+}
+
+var questionAndAnswer = regexp.MustCompile(`(?m)^\s*(.*\?(?: \[.*\])?|.*:) ?(.*)$`)
+
+// answer follows a transcript, whose lines have a question and the typed answer.
+func (s *session) answer(transcript string) *session {
+	s.t.Helper()
+	for _, m := range questionAndAnswer.FindAllStringSubmatch(transcript, -1) {
+		s.expect(m[1], m[2]+"\r")
+	}
+	return s
+}
+
+// end waits for an exit code, and returns the screen.
+func (s *session) end(code int) string {
+	s.t.Helper()
+	for s.read() == nil {
+	}
+	s.pty.Close()
+	if s.cmd.Wait(); s.cmd.ProcessState.ExitCode() != code {
+		s.check(fmt.Errorf("%v, want %d", s.cmd.ProcessState, code))
+	}
+	s.t.Log(s.screen)
+	return s.screen
+}
