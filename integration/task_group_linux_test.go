@@ -3,6 +3,7 @@ package integration
 import (
 	"os"
 	"strings"
+	"sync"
 	"testing"
 
 	"dfs/integration/harness"
@@ -99,6 +100,22 @@ func TestNotesOfRun(t *testing.T) {
 	if strings.Contains(quiet, "note") {
 		t.Error(quiet)
 	}
+}
+
+func TestBatchOutlivesAReload(t *testing.T) {
+	_, ann, _ := taskGroup(t)
+	var batch sync.WaitGroup
+	batch.Go(func() {
+		ann.types(`cd ann; dfsctl run --each -- sh -c 'touch began; until test -e go; do sleep 0.1; done' ::: 1 2 3`,
+			0, "3 of 3 done")
+	})
+	defer batch.Wait()
+	defer ann.types("touch ann/go", 0, "")
+	eventually(t, "a task runs", func() error {
+		_, err := os.Stat(ann.at.Path("ann", "began"))
+		return err
+	})
+	ann.at.Reload()
 }
 
 func TestATaskForEachInput(t *testing.T) {

@@ -8,14 +8,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
 	"dfs/net/bytetext"
-	"dfs/net/clock"
-	"dfs/net/fault"
 	"dfs/sched/control"
 )
 
@@ -100,8 +97,7 @@ func (b *batchWatch) collect(ctx context.Context) error {
 	ids := b.openIDs()
 	err := b.client.Ask(ctx, "task/ended", control.TaskSet{IDs: ids}, &doc)
 	b.clear()
-	if fault.KindOf(err) == fault.Unreachable && ctx.Err() == nil {
-		clock.Sleep(ctx, time.Second) // the sidecar may be restarting; the tasks are safe in the log
+	if awaitRestart(ctx, err) {
 		return nil
 	}
 	if err != nil {

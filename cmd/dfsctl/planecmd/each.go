@@ -2,15 +2,18 @@ package planecmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/sched/control"
 	"dfs/sched/plane"
@@ -21,7 +24,8 @@ const (
 	// peers still have these results, however long the list is, and one op cancels all of them.
 	eachWindow = 400
 
-	retypedMax = 10 // inputs in the command that repeats them; more go into a file
+	outputPatience = 60 // seconds for which a batch waits for the output on one peer, in all
+	retypedMax     = 10 // inputs in the command that repeats them; more go into a file
 )
 
 // eachRun is one "dfsctl run --each".
@@ -32,11 +36,15 @@ type eachRun struct {
 	ask    control.TaskAsk // with placeholders
 	paths  taskFlags       // --input and --out, if they have placeholders
 	inputs []string
+
+	untilSignal context.Context
+	waited      map[string]int // seconds spent on missing output, by peer
+	lostOutput  bool
 }
 
 // runEach runs a task for each input, at most jobs at once. 0 leaves that to the cluster.
 func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, jobs int, detach bool) error {
-	e := &eachRun{Commands: x, c: c}
+	e := &eachRun{Commands: x, c: c, untilSignal: c.Context(), waited: map[string]int{}}
 	if err := e.prepare(f, args); err != nil {
 		return runError(err)
 	}
@@ -54,7 +62,7 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, jobs i
 	if cli.JSON(c) {
 		c.SetOut(c.ErrOrStderr())
 	}
-	b.output = &viewer{client: b.client}
+	b.output = &viewer{client: b.client, askAgain: e.awaitOutput}
 	signalled, err := cancelUnwatched(c, b.openIDs, func(i *interrupt) error { return e.feed(b, i, jobs) })
 	c.SetOut(out)
 	err = cmp.Or(err, b.summarize(c.ErrOrStderr(), 0))
@@ -65,7 +73,22 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, jobs i
 	if signalled {
 		return exitWith(runCancelled, err)
 	}
+	if e.lostOutput && err == nil {
+		err = cli.Hint(fault.New("run", fault.Other, "the output of some tasks is missing"), "dfsctl status")
+	}
 	return exitWith(b.exitCode(), err)
+}
+
+// awaitOutput reports whether to ask again for the missing output of a task, whose peer may be restarting.
+func (e *eachRun) awaitOutput(doc control.Output) bool {
+	if doc.Task.State != "done" {
+		return false
+	}
+	if e.waited[doc.Peer]++; e.waited[doc.Peer] <= outputPatience && clock.Sleep(e.untilSignal, time.Second) {
+		return true
+	}
+	e.lostOutput = true
+	return false
 }
 
 func (e *eachRun) prepare(f *taskFlags, args []string) (err error) {

@@ -100,7 +100,8 @@ type viewer struct {
 	// If the first task has not started after this time, the viewer prints why the task is waiting. It then sets the
 	// field to 0, which turns the explanation off.
 	explainAfter time.Duration
-	client       *control.Client // nil until it is needed
+	client       *control.Client           // nil until it is needed
+	askAgain     func(control.Output) bool // is called if output is missing; may be nil
 }
 
 const explainWaitAfter = 1500 * time.Millisecond // most tasks start sooner
@@ -131,8 +132,7 @@ func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.
 			explainWait(c, v.client, ask.ID)
 			continue
 		}
-		if fault.KindOf(err) == fault.Unreachable && c.Context().Err() == nil {
-			clock.Sleep(c.Context(), time.Second) // the sidecar may be restarting; the task is safe in the log
+		if awaitRestart(c.Context(), err) {
 			continue
 		}
 		if err != nil {
@@ -145,6 +145,9 @@ func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.
 			return control.TaskInfo{}, err
 		}
 		if doc.Task != nil {
+			if doc.Missing != "" && v.askAgain != nil && v.askAgain(doc) {
+				continue
+			}
 			if doc.Missing != "" {
 				fmt.Fprintf(c.ErrOrStderr(), "dfsctl: cannot show the output of the task: %s\n",
 					cli.PrintableText(doc.Missing))
@@ -153,6 +156,12 @@ func (v *viewer) streamFrom(c *cobra.Command, ask control.OutputAsk) (_ control.
 		}
 		ask.Attempt, ask.From = doc.Attempt, doc.Next
 	}
+}
+
+// awaitRestart pauses and returns true if err may come from a sidecar that restarts. Tasks are safe in the log.
+func awaitRestart(ctx context.Context, err error) bool {
+	kind := fault.KindOf(err)
+	return (kind == fault.Unreachable || kind == fault.Canceled) && ctx.Err() == nil && clock.Sleep(ctx, time.Second)
 }
 
 // explainWait prints why a task has not started yet. It prints nothing if the task has started.
