@@ -101,6 +101,6 @@ func TestAnOutsideDecoderHasOnlyItsInput(t *testing.T) {
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := run(gone, "sleep", "infinity"); !errors.Is(err, context.Canceled) {
-		t.Errorf("a client that has gone must not count as damage: %v", err)
+		t.Errorf("the end of the context must not count as damage: %v", err)
 	}
 }

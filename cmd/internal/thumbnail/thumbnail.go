@@ -61,6 +61,15 @@ func (m *Maker) Of(ctx context.Context, f *os.File, info fs.FileInfo, size Size)
 	}
 	small, known := kept.get(key)
 	if !known {
+		select {
+		case m.decoders <- struct{}{}:
+			defer func() { <-m.decoders }()
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		small, known = kept.get(key) // another request may have made it meanwhile
+	}
+	if !known {
 		var other sync.WaitGroup // the caller's thread may act for an account, and a child of it could not give up root
 		other.Go(func() { small, err = m.render(ctx, io.NewSectionReader(f, 0, info.Size()), size) })
 		if other.Wait(); err != nil {
@@ -74,15 +83,10 @@ func (m *Maker) Of(ctx context.Context, f *os.File, info fs.FileInfo, size Size)
 	return small, nil
 }
 
-// render returns neither bytes nor an error for a file that can never have a thumbnail.
+// render returns neither bytes nor an error for a file that can never have a thumbnail. It goes on without its
+// client: the page repeats a slow request, which would otherwise start again and never finish.
 func (m *Maker) render(ctx context.Context, file *io.SectionReader, size Size) ([]byte, error) {
-	select {
-	case m.decoders <- struct{}{}:
-		defer func() { <-m.decoders }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-	ctx, cancel := context.WithTimeout(ctx, decodeWithin)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), decodeWithin)
 	defer cancel()
 	f, err := formatOf(file)
 	switch {
