@@ -25,7 +25,7 @@ var Kernels = []Kernel{{"6.1", "linux-image-cloud-amd64"}, {"6.12", "linux-image
 const User = "ada"
 
 var packages = []string{"fuse3", "mount", "systemd", "systemd-sysv", "udev", "dbus", "dbus-user-session",
-	"libpam-systemd", "kmod", "procps", "python3", "plocate", "iproute2"}
+	"libpam-systemd", "kmod", "procps", "python3", "plocate", "iproute2", "curl", "heif-thumbnailer"}
 
 // files are added to the root.
 var files = map[string]string{
