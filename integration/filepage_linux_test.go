@@ -93,7 +93,8 @@ func (f filePage) downloaded(name string) (got []byte) {
 	return got
 }
 
-func TestFilePage(t *testing.T) {
+// openFilePage starts a peer, its server, and a browser as wide as a phone.
+func openFilePage(t *testing.T) filePage {
 	harness.NeedFUSE(t)
 	harness.Together(t)
 	f := filePage{Browser: browser.Open(t), t: t, downloads: t.TempDir()}
@@ -104,6 +105,11 @@ func TestFilePage(t *testing.T) {
 	f.Ask("", "Security.setIgnoreCertificateErrors", map[string]any{"ignore": true}, nil)
 	f.Ask("", "Browser.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": f.downloads}, nil)
 	f.Look(390, 800, false)
+	return f
+}
+
+func TestFilePage(t *testing.T) {
+	f := openFilePage(t)
 	f.uploads()
 	f.changes()
 	f.historyIsConfined()
@@ -145,14 +151,14 @@ func (f filePage) uploads() {
 	f.tells("Uploaded 2 files.")
 	f.has("Trip/day 1/large", string(large))
 	must(f.t, os.WriteFile(local+"/"+odd, []byte("second"), 0o644))
-	f.Eval("window.confirm = () => false", nil)
 	f.Drop("[data-key=list]", local)
+	f.click("dialog", "Skip")
 	f.tells("Left out: 2 files")
 	f.has("Trip/"+odd, "first")
-	f.Eval("window.confirm = () => true", nil)
 	f.click(".names", "Trip")
 	f.lists("day 1", odd)
 	f.Choose("#pick", local+"/"+odd)
+	f.click("dialog", "Replace")
 	f.tells("Uploaded 1 file.")
 	f.has("Trip/"+odd, "second")
 

@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"dfs/cmd/dfsctl/webdav/access"
+	"dfs/cmd/internal/filepage"
 	"dfs/net/fault"
 )
 
@@ -59,6 +60,9 @@ func (m *meter) reserve(size int64) error {
 	return nil
 }
 
+// release gives back the bytes that were taken but not kept.
+func (m *meter) release() { m.used.Add(-m.taken) }
+
 func (m *meter) Read(p []byte) (int, error) {
 	n, err := m.body.Read(p)
 	m.read += int64(n)
@@ -76,22 +80,29 @@ func (q *request) getCollector() error {
 	return q.page()
 }
 
-// collect is PUT at an upload link. Its answer does not depend on the names in the folder, so it ignores conditions.
-func (q *request) collect() error {
+// mayCollect checks the name of an upload at a link, and takes its size from the budget.
+func (q *request) mayCollect(size int64) (*meter, error) {
 	// Programs obey hidden files such as .profile, and a file named .snapshots would hide the snapshots.
 	if q.name[0] == '.' || strings.Contains(q.name, "/") || len(q.name) > collectedNameMax ||
 		!utf8.ValidString(q.name) || strings.ContainsFunc(q.name, unicode.IsControl) {
-		return refusal{http.StatusForbidden, "this link takes no folders, hidden files, or odd or very long names"}
+		return nil, refusal{http.StatusForbidden, "this link takes no folders, hidden files, or odd or very long names"}
 	}
+	m := &meter{used: q.budgets.of(q.row), limit: q.row.Limit}
+	return m, m.reserve(max(size, access.FileCostMin))
+}
+
+// collect is PUT at an upload link. Its answer does not depend on the names in the folder, so it ignores conditions.
+func (q *request) collect() error {
 	if err := q.wholeFile(); err != nil {
 		return err
 	}
-	m := &meter{body: q.r.Body, used: q.budgets.of(q.row), limit: q.row.Limit}
-	defer func() { m.used.Add(-m.taken) }()
 	want, _ := q.announced()
-	if err := m.reserve(max(want, q.r.ContentLength, access.FileCostMin)); err != nil {
+	m, err := q.mayCollect(max(want, q.r.ContentLength))
+	if err != nil {
 		return err
 	}
+	defer m.release()
+	m.body = q.r.Body
 	d, err := q.newDraft(q.name, 0o666)
 	if err != nil {
 		return err
@@ -100,6 +111,15 @@ func (q *request) collect() error {
 	if _, err := q.receive(d, m); err != nil {
 		return err
 	}
+	if err := q.keepCollected(d, m); err != nil {
+		return err
+	}
+	q.w.WriteHeader(http.StatusCreated)
+	return nil
+}
+
+// keepCollected charges a complete upload to its link, and gives it a free name.
+func (q *request) keepCollected(d *draft, m *meter) (err error) {
 	if err := d.Sync(); err != nil {
 		return err
 	}
@@ -109,9 +129,6 @@ func (q *request) collect() error {
 	// After an error of the drive the file may have its name, so only a refusal gives the bytes back.
 	if err = q.publishFree(d); err == nil || statusOf(err) >= 500 || q.charge(-m.taken) != nil {
 		m.taken = 0
-	}
-	if err == nil {
-		q.w.WriteHeader(http.StatusCreated)
 	}
 	return err
 }
@@ -150,7 +167,7 @@ func (q *request) publishNew(d *draft, name string) error {
 	if err := q.unlocked(".", false); err != nil {
 		return err
 	}
-	if _, err := q.root.Lstat(name); err == nil || q.unlocked(name, true) != nil {
+	if _, err := q.root.Lstat(filepage.Respell(q.root, name)); err == nil || q.unlocked(name, true) != nil {
 		return fs.ErrExist
 	}
 	return q.publish(d, name, false)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"dfs/cmd/internal/filepage"
 )
 
 // etag changes with the bytes of a file. The inode number tells uploads with the same size and time apart, and
@@ -142,11 +144,14 @@ func (q *request) holds(list ifList, info fs.FileInfo) (bool, error) {
 		if err != nil {
 			return false, nil
 		}
+		if q.equatesSpellings() {
+			name = filepage.Respell(q.root, name)
+		}
 		if info, err = q.look(name); err != nil {
 			return false, err
 		}
 		names[0] = name
-	} else if to, err := q.nameOfURL(q.r.Header.Get("Destination")); err == nil {
+	} else if to, err := q.destination(); err == nil {
 		names = append(names, to) // clients also send the destination's token without its URL
 	}
 	var locks []lock

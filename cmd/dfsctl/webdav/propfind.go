@@ -139,7 +139,7 @@ func (q *request) describe(e entry, f query) (string, error) {
 		}
 	}
 	stats := propstat(http.StatusOK, found.String()) + propstat(http.StatusNotFound, absent.String())
-	return "<D:response><D:href>" + q.prefix + href(e.name, e.info.IsDir()) + "</D:href>" +
+	return "<D:response><D:href>" + q.prefix + href(q.asAsked(e.name), e.info.IsDir()) + "</D:href>" +
 		cmp.Or(stats, propstat(http.StatusOK, " ")) + "</D:response>\n", nil
 }
 

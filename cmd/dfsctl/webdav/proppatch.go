@@ -135,7 +135,7 @@ func (q *request) proppatch() error {
 		return err
 	}
 	return q.answerXML(http.StatusMultiStatus, `<D:multistatus xmlns:D="DAV:"><D:response><D:href>`+
-		href(q.name, info.IsDir())+"</D:href>"+stats+"</D:response></D:multistatus>")
+		href(q.asked, info.IsDir())+"</D:href>"+stats+"</D:response></D:multistatus>")
 }
 
 func (q *request) store(f *os.File, p patch, had bool) error {

@@ -121,6 +121,11 @@ func (q *request) receive(d *draft, body io.Reader) (dated bool, err error) {
 	if announced && size != want {
 		return false, badRequest("the upload is not as long as announced")
 	}
+	return q.date(d)
+}
+
+// date gives a complete draft the client's time, if the request has one.
+func (q *request) date(d *draft) (dated bool, err error) {
 	modified, dated := parseTime(q.r.Header.Get("X-OC-Mtime")) // of ownCloud, which rclone and phone apps speak
 	if dated {
 		err = q.setTime(d, modified)
@@ -144,10 +149,7 @@ func (q *request) put() error {
 	if err != nil {
 		return err
 	}
-	info, replaced, err := q.commit(d)
-	if errors.Is(err, fs.ErrExist) { // another program has just created the name
-		info, replaced, err = q.commit(d)
-	}
+	info, replaced, err := q.keep(d)
 	if err != nil {
 		return err
 	}
@@ -164,6 +166,14 @@ func (q *request) setTime(d *draft, t time.Time) error {
 		return q.root.Chtimes(d.staged, time.Time{}, t)
 	}
 	return os.Chtimes(pathOf(d.File), time.Time{}, t)
+}
+
+// keep is commit, with a second attempt if another program has just created the name.
+func (q *request) keep(d *draft) (info fs.FileInfo, replaced bool, err error) {
+	if info, replaced, err = q.commit(d); errors.Is(err, fs.ErrExist) {
+		return q.commit(d)
+	}
+	return info, replaced, err
 }
 
 // commit checks the conditions again, and lets a complete upload take the place of the old file.

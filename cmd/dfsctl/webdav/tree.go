@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"dfs/cmd/internal/carry"
+	"dfs/cmd/internal/filepage"
 	"dfs/net/fault/oserr"
 )
 
@@ -130,6 +131,9 @@ func (q *request) destination() (string, error) {
 	to, err := q.nameOfURL(q.r.Header.Get("Destination"))
 	if err == nil && to == "." {
 		err = errTop
+	}
+	if err == nil && q.equatesSpellings() {
+		to = filepage.RespellTarget(q.root, q.name, to)
 	}
 	return to, err
 }

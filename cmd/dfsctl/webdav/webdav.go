@@ -7,7 +7,7 @@
 // goroutines have the rights of the server, so a handler must not leave its work on files to them.
 //
 // A change is answered when it is on disk. It holds its names (turns) while it checks its conditions and takes effect.
-// No mutex of this package is held together with another one.
+// The mutex of an upload is taken before its turn. No other mutex of this package is held together with another one.
 package webdav
 
 import (
@@ -60,6 +60,7 @@ type Server struct {
 	pending pending
 	bare    bareFiles
 	budgets budgets
+	uploads uploadTable
 	files   *filepage.Handler
 }
 
@@ -86,6 +87,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	go func() { // not awaited, because the drive may hang
 		for again := true; again; again = clock.Sleep(ctx, sweepEvery) {
 			s.bindLinks()
+			s.uploads.expire(s.o.Now())
 			s.sweep()
 		}
 	}()
@@ -107,11 +109,12 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 type request struct {
 	*Server
 	visitor
-	w    *response
-	r    *http.Request
-	root *os.Root
-	name string   // relative to root; "." is root itself
-	ifs  []ifList // of the header If
+	w     *response
+	r     *http.Request
+	root  *os.Root
+	name  string   // relative to root; "." is root itself
+	asked string   // name as the client has spelled it
+	ifs   []ifList // of the header If
 }
 
 // fromMac reports whether the client is the file system behind Finder.
@@ -176,16 +179,23 @@ func (q *request) serve() (err error) {
 		return q.enter((*request).pageRoute)
 	}
 	permitted, why := q.methods()
-	handle := permitted[q.r.Method]
+	method := q.r.Method
+	resumes := method == http.MethodPatch && q.r.URL.Query().Has("upload")
+	if resumes {
+		method = http.MethodPut // it needs the same rights
+	}
+	handle := permitted[method]
 	switch {
-	case q.r.Method == "OPTIONS":
+	case method == "OPTIONS":
 		handle = (*request).options
-	case ofWriters[q.r.Method] == nil:
+	case ofWriters[method] == nil:
 		return refusal{http.StatusMethodNotAllowed, "this is no method of WebDAV"}
 	case handle == nil:
 		return refusal{http.StatusForbidden, why}
 	case otherPages.Check(q.r) != nil:
 		return refusal{http.StatusForbidden, "the request comes from another site"}
+	case resumes:
+		handle = (*request).resume
 	}
 	if q.name, err = nameOf(strings.TrimPrefix(q.r.URL.Path, q.prefix)); err != nil {
 		return err
@@ -193,7 +203,10 @@ func (q *request) serve() (err error) {
 	if q.ifs, err = parseIf(q.r.Header.Get("If")); err != nil {
 		return err
 	}
-	return q.enter(handle)
+	return q.enter(func(q *request) error {
+		q.respell()
+		return handle(q)
+	})
 }
 
 // allowed returns the value of the header Allow.

@@ -41,7 +41,7 @@ func (s *Server) change(w http.ResponseWriter, r *http.Request, fn func(root *os
 func (s *Server) move(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	s.change(w, r, func(root *os.Root, from string) error {
-		to := filepage.Relative(q.Get("to"))
+		to := filepage.RespellTarget(root, from, filepage.Relative(q.Get("to")))
 		switch {
 		case to == ".":
 			return filepage.Refusal("the new name is missing")

@@ -78,7 +78,7 @@ func (s *Server) upload(w http.ResponseWriter, r *http.Request) {
 	defer root.Close()
 	s.uploads.RLock()
 	defer s.uploads.RUnlock()
-	name := inside(r)
+	name := filepage.Respell(root, inside(r))
 	replace := r.URL.Query().Has("replace")
 	old, err := root.Lstat(name)
 	if err == nil && !replace {
@@ -135,7 +135,7 @@ func (s *Server) makeFolder(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer root.Close()
-	if err := root.Mkdir(inside(r), 0o777); err != nil {
+	if err := root.Mkdir(filepage.Respell(root, inside(r)), 0o777); err != nil {
 		filepage.Refuse(w, err)
 		return
 	}

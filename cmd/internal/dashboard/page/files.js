@@ -173,7 +173,7 @@ Object.assign(host, {
   changed: () => outdate(true),
   sizeOf: e => (e.kind === 'dir' ? treeOf(e)?.bytes : e.size),
   onDisk: path => `${status?.self.mount ?? ''}/${readable(path)}`,
-  versionOf: () => 'replace',
+  versionOf: async () => ({ status: 200, tag: 'replace' }),
   put: (path, replace = '', options) => change('PUT', `file/${path}?${replace}`, options),
   makeFolder: path => change('POST', 'folder/' + path),
   move: (from, to, replace = '') =>

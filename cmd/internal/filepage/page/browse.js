@@ -389,7 +389,7 @@ export function show() {
   const take = items => upload(items, into, () => dir === into && again())
   const beside = side()
   viewer()
-  queueMicrotask(settle)
+  if (list) queueMicrotask(settle)
   queueMicrotask(watch)
   return [
     h('h1', { class: 'place' }, h('span', null, ways(dir)), nameOf(dir)),

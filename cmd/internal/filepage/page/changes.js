@@ -2,7 +2,7 @@
 //
 // Each function takes then, and calls it afterwards with the new path of each entry that has changed.
 
-import { h, bytes, count } from './dom.js'
+import { h, bytes, clock, count } from './dom.js'
 import { entryOf, get, host } from './host.js'
 import { dialog, question } from './parts.js'
 import { joined, last, parent, readable } from './paths.js'
@@ -66,20 +66,49 @@ async function fate(entries) {
   return { safe: true, text: `The trash keeps ${it} for ${inWords(keeps[0])}.` }
 }
 
-// replaces asks whether files may lose their places to other ones.
-export async function replaces(old) {
-  const ask = old.length === 1 ? 'is there already. Replace it?' : `are there already. Replace all ${old.length}?`
-  return confirm(`${firstNames(old)} ${ask}\n\n${(await fate(old)).text}`)
-}
+const replaces = async old => confirm(`${old.name} is there already. Replace it?\n\n${(await fate([old])).text}`)
+
+// askAboutTaken asks what becomes of uploads whose names these files have. It resolves to both, replace, or nothing.
+export const askAboutTaken = old =>
+  new Promise(done => {
+    let end
+    const one = old.length === 1
+    const choice = (label, value, props) =>
+      h('button', { type: 'button', onclick: () => [done(value), close()], ...props }, label)
+    const { box, redraw, close } = dialog(() => [
+      question(one ? `${old[0].name} is there already` : `${count(old.length, 'name')} are there already`),
+      h('p', { class: 'faint long' }, one ? `${bytes(old[0].size)}, written ${clock(old[0].time)}` : firstNames(old)),
+      h('p', null, h('b', null, 'Keep both'), ` adds a number to ${one ? 'the' : 'each'} new name.`),
+      h(
+        'p',
+        { class: end && !end.safe && 'bad' },
+        h('b', null, 'Replace'),
+        ` removes the old ${one ? 'file' : 'files'}. `,
+        end?.text ?? 'Asking the trash …'
+      ),
+      h(
+        'div',
+        { class: 'row buttons' },
+        choice('Skip'),
+        choice('Replace', 'replace', { class: 'danger', disabled: !end }),
+        choice('Keep both', 'both', { class: 'main', autofocus: true })
+      )
+    ])
+    box.addEventListener('close', () => done())
+    fate(old).then(known => {
+      end = known
+      redraw()
+    })
+  })
 
 async function moveOne(e, to) {
   const a = to === e.path ? { ok: true } : await host.move(e.path, to)
   if (!a.taken) return { ...a, to }
-  const version = await host.versionOf(to)
+  const { tag } = await host.versionOf(to)
   const old = await entryOf(to).catch(() => {})
   if (e.dir || old?.dir) return { wrong: 'the name is taken, and folders are neither replaced nor merged' }
-  if (!old || !(await replaces([old]))) return { wrong: 'the name is taken, so nothing has changed' }
-  return { ...(await host.move(e.path, to, version)), to }
+  if (!old || !(await replaces(old))) return { wrong: 'the name is taken, so nothing has changed' }
+  return { ...(await host.move(e.path, to, tag)), to }
 }
 
 // askName passes a new name to take. It returns the field.

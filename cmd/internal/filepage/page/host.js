@@ -1,8 +1,8 @@
 // The server that shows the page. The dashboard and webdav.js each fill in host.
 //
-// put, makeFolder, move and remove change files. They resolve to { ok, taken, wrong }, and replace a file only if they
-// get a result of versionOf. report tells the user of a deed { doing, done, command } when it begins, and again with
-// its { errors, notes }.
+// put, makeFolder, move and remove change files. They resolve to { status, ok, taken, wrong }, and replace a file only
+// if they get the tag of versionOf. report tells the user of a deed { doing, done, command } when it begins, and again
+// with its { errors, notes }.
 
 export const host = {
   base: '/', // of the page's routes
@@ -23,7 +23,7 @@ export async function get(route, options) {
   return r.json()
 }
 
-export const entryOf = async path => (await get('entry/' + path)).entries[0]
+export const entryOf = async (path, options) => (await get('entry/' + path, options)).entries[0]
 
 // send makes a request, whose status taken says that a name exists. Only this old interface tells how much has gone.
 export const send = (method, url, taken, { headers = {}, body, progress, signal } = {}) =>
@@ -35,10 +35,12 @@ export const send = (method, url, taken, { headers = {}, body, progress, signal 
     r.onloadend = () => {
       signal?.removeEventListener('abort', abort)
       done({
+        status: r.status,
         ok: r.status >= 200 && r.status < 300,
         taken: r.status === taken,
         wrong: r.responseText.trim() || lost,
-        tag: r.getResponseHeader('ETag')
+        tag: r.getResponseHeader('ETag'),
+        header: name => r.getResponseHeader(name)
       })
     }
     signal?.addEventListener('abort', abort)

@@ -1,10 +1,11 @@
 // Uploads of files and folders. They go on while the user looks at other folders.
 
 import { h, bytes, count, draw } from './dom.js'
-import { replaces } from './changes.js'
+import { askAboutTaken } from './changes.js'
 import { entryOf, host } from './host.js'
 import { notices } from './parts.js'
 import { joined, parent } from './paths.js'
+import { patiently } from './retry.js'
 
 const atOnce = 3 // browsers open six connections, and the page needs some
 
@@ -57,7 +58,7 @@ export const target = take => ({
   }
 })
 
-// progress shows a job { files, size, stored, sent, name } until the returned function is called.
+// progress shows a job { files, size, stored, sent, name, waits } until the returned function is called.
 function progress(job, cancel) {
   const card = notices().appendChild(h('div', { class: 'notice sending' }))
   const show = () =>
@@ -66,7 +67,7 @@ function progress(job, cancel) {
       h(
         'div',
         null,
-        h('div', { class: 'cut' }, job.name ?? 'Waiting …'),
+        h('div', { class: job.waits ? 'warn' : 'cut' }, job.waits || (job.name ?? 'Waiting …')),
         h('progress', { max: job.size + job.files || 1, value: job.sent + job.stored, 'aria-label': 'upload' }),
         h(
           'div',
@@ -89,67 +90,142 @@ function progress(job, cancel) {
   }
 }
 
-let queue // ends with the last upload
+// numbered returns a path like "trip/photo (2).jpg".
+const numbered = (name, n) => name.replace(/([^/])((\.tar)?\.[^./]+)?$/, `$1 (${n})$2`)
 
-// upload sends items into a folder, and calls stored with each one that has arrived. It asks once for all files that it
-// would replace. An upload link tells nothing of names, and its server chooses free ones.
-export async function upload(items, into, stored) {
-  if (!items.length) return
-  const files = items.filter(i => i.file)
-  const job = { files: files.length, size: files.reduce((n, i) => n + i.file.size, 0), stored: 0, sent: 0 }
-  const stop = new AbortController()
-  const end = progress(job, () => stop.abort())
-  const failed = new Map()
-  const taken = []
-  const made = new Map([[into, { taken: true }]])
-  const pathOf = item => joined(into, item.name.split('/').map(encodeURIComponent).join('/'))
-  const folder = async path => {
-    if (!made.has(path)) made.set(path, folder(parent(path)).then(() => host.makeFolder(path)))
-    return made.get(path)
+// Job is the upload of some items into one folder.
+class Job {
+  stored = 0
+  sent = 0
+  stop = new AbortController()
+  patience = { signal: this.stop.signal, waits: why => (this.waits = why) }
+  failed = new Map() // the cause for each item
+  taken = [] // { item, old, tag } of files whose names the folder has
+  renamed = [] // the names that have got a number
+  skipped = 0
+  numbers = new Map() // the last one that was tried for each name
+
+  constructor(items, into, onStored) {
+    const files = items.filter(i => i.file)
+    Object.assign(this, { into, onStored, files: files.length, size: files.reduce((n, i) => n + i.file.size, 0) })
+    this.folders = new Map([[into, { taken: true }]])
   }
-  const put = async (item, version) => {
+
+  pathOf(name) {
+    return joined(this.into, name.split('/').map(encodeURIComponent).join('/'))
+  }
+
+  async folder(path) {
+    const make = () => patiently(signal => host.makeFolder(path, { signal }), this.patience)
+    if (!this.folders.has(path)) this.folders.set(path, this.folder(parent(path)).then(make))
+    return this.folders.get(path)
+  }
+
+  // existing returns the entry with a name. It leaves refusals for the upload to report.
+  async existing(name) {
+    const look = signal =>
+      entryOf(this.pathOf(name), { signal }).then(
+        entry => ({ status: 200, entry }),
+        err => ({ status: err.status, wrong: err.message })
+      )
+    return (await patiently(look, this.patience)).entry
+  }
+
+  // put stores a file under a name. It returns false if another file is in the way.
+  async put(item, name, tag) {
     let sent = 0
-    const progress = n => ([job.sent, sent] = [job.sent + n - sent, n])
-    job.name = item.name
-    const a = await host.put(pathOf(item), version, { body: item.file, progress, signal: stop.signal })
+    const progress = n => ([this.sent, sent] = [this.sent + n - sent, n])
+    this.name = name
+    const a = await host.put(this.pathOf(name), tag, { body: item.file, progress, ...this.patience })
     progress(a.ok ? item.file.size : 0)
-    if (!a.ok) return stop.signal.aborted || failed.set(item, a.wrong)
-    job.stored++
-    stored(item)
+    if (a.taken) return false
+    if (!a.ok) throw new Error(a.wrong)
+    this.stored++
+    this.onStored(item)
+    return true
   }
-  const first = async item => {
-    if (item.wrong) return failed.set(item, item.wrong)
-    const path = pathOf(item)
-    const dir = await folder(item.file ? parent(path) : path)
-    if (!dir.ok && !dir.taken) return failed.set(item, dir.wrong)
-    if (!item.file) return stored(item)
-    const old = dir.taken && !host.collects && (await entryOf(path).catch(() => {})) // the upload reports errors
-    if (!old) return put(item)
-    if (old.dir) return failed.set(item, 'a folder has this name')
-    taken.push({ item, old, version: await host.versionOf(path) })
+
+  // add stores an item if its name is free, and else notes it for the question.
+  async add(item) {
+    if (item.wrong) throw new Error(item.wrong)
+    const path = this.pathOf(item.name)
+    const dir = await this.folder(item.file ? parent(path) : path)
+    if (!dir.ok && !dir.taken) throw new Error(dir.wrong)
+    if (!item.file) return this.onStored(item)
+    let old = dir.taken && !host.collects && (await this.existing(item.name))
+    if (!old && (await this.put(item, item.name))) return
+    old ||= await this.existing(item.name)
+    if (!old || old.dir) throw new Error(old ? 'a folder has this name' : 'the name is taken')
+    const { tag } = await patiently(signal => host.versionOf(old.path, { signal }), this.patience)
+    this.taken.push({ item, old, tag })
   }
-  const all = (list, work) => {
+
+  async addNumbered(item) {
+    for (;;) {
+      const n = (this.numbers.get(item.name) ?? 1) + 1
+      const name = numbered(item.name, n)
+      this.numbers.set(item.name, n)
+      if (!(await this.existing(name)) && (await this.put(item, name))) return this.renamed.push(name)
+    }
+  }
+
+  async replace({ item, tag }) {
+    if (!(await this.put(item, item.name, tag))) throw new Error('the old file has changed meanwhile, so it stays')
+  }
+
+  // each calls a method for some items at once, and notes their failures.
+  each(list, method) {
+    const { signal } = this.stop
     const left = list.values()
     const worker = async () => {
-      for (const x of left) if (!stop.signal.aborted) await work(x).catch(err => failed.set(x.item ?? x, err.message))
+      for (const x of left) {
+        if (signal.aborted) return
+        await method.call(this, x).catch(err => signal.aborted || this.failed.set(x.item ?? x, err.message))
+      }
     }
     return Promise.all(Array.from({ length: atOnce }, worker))
   }
-  const notes = []
-  const run = async before => {
-    await before
-    await all(items, first)
-    if (!taken.length || stop.signal.aborted) return
-    if (await replaces(taken.map(t => t.old))) await all(taken, t => put(t.item, t.version))
-    else notes.push(`Left out: ${count(taken.length, 'file')} that the folder has already.`)
+
+  // run asks once about all names that the folder has. Phones give one name to several photos: these never replace each
+  // other. An upload link tells nothing of names, and its server chooses free ones.
+  async run(items) {
+    const key = item => item.name.normalize()
+    const firsts = new Map([...items].reverse().map(i => [key(i), i]))
+    const isTwin = i => i.file && !host.collects && firsts.get(key(i)) !== i
+    await this.each(items.filter(i => !isTwin(i)), this.add)
+    if (this.stop.signal.aborted) return
+    const choice = this.taken.length > 0 && (await askAboutTaken(this.taken.map(t => t.old)))
+    if (choice === 'replace') await this.each(this.taken, this.replace)
+    if (choice === 'both') await this.each(this.taken.map(t => t.item), this.addNumbered)
+    const skipped = new Set(choice ? [] : this.taken.map(t => key(t.item)))
+    this.skipped = items.filter(i => skipped.has(key(i))).length
+    await this.each(items.filter(i => isTwin(i) && !skipped.has(key(i))), this.addNumbered)
   }
-  await (queue = run(queue))
+
+  notes() {
+    const { stored, files, skipped, renamed } = this
+    return [
+      `Uploaded ${stored < files ? stored + ' of ' : ''}${count(files, 'file')}.`,
+      renamed.length > 0 && `With a number: ${renamed.slice(0, 3).sort().join(', ')}${renamed[3] ? ', …' : ''}`,
+      skipped > 0 && `Left out: ${count(skipped, 'file')} with a name that the folder has already.`
+    ].filter(Boolean)
+  }
+}
+
+let queue = Promise.resolve() // ends with the last upload
+
+// upload sends items into a folder, and calls stored with each one that has arrived.
+export async function upload(items, into, stored) {
+  if (!items.length) return
+  const job = new Job(items, into, stored)
+  const end = progress(job, () => job.stop.abort())
+  await (queue = queue.then(() => job.run(items)))
   end()
   const tops = [...new Set(items.map(i => i.name.split('/')[0]))]
-  const command = ['cp', ...(made.size > 1 ? ['-r'] : []), '--', ...tops, host.onDisk(joined(into, ''))]
-  const errors = [...failed].map(([item, wrong]) => `${item.name}: ${wrong}`)
-  if (stop.signal.aborted) errors.push('The upload was stopped.')
-  notes.unshift(`Uploaded ${job.stored < job.files ? job.stored + ' of ' : ''}${count(job.files, 'file')}.`)
-  const left = [...failed.keys()]
-  host.report({ command }, { errors, notes, retry: left.some(i => !i.wrong) && (() => upload(left, into, stored)) })
+  const command = ['cp', ...(job.folders.size > 1 ? ['-r'] : []), '--', ...tops, host.onDisk(joined(into, ''))]
+  const errors = [...job.failed].map(([item, wrong]) => `${item.name}: ${wrong}`)
+  if (job.stop.signal.aborted) errors.push('The upload was stopped.')
+  const left = [...job.failed.keys()]
+  const retry = left.some(i => !i.wrong) && (() => upload(left, into, stored))
+  host.report({ command }, { errors, notes: job.notes(), retry })
 }

@@ -6,6 +6,7 @@ import { address, entryOf, host, send } from './host.js'
 import { day, icon, notices, sign } from './parts.js'
 import { last, link, readable } from './paths.js'
 import { isMedia, player } from './photos.js'
+import { resumable } from './resume.js'
 import { picker, target, upload } from './upload.js'
 
 const main = document.getElementById('main')
@@ -15,17 +16,17 @@ const url = path => location.origin + host.prefix + path
 // about.
 Object.assign(host, JSON.parse(document.documentElement.dataset.scope), {
   every: 30000,
-  versionOf: async path => (await send('HEAD', url(path))).tag,
+  versionOf: (path, options) => send('HEAD', url(path), null, options),
   put(path, tag, options) {
     const headers = tag ? { 'If-Match': tag } : { 'If-None-Match': '*' }
     headers['X-OC-Mtime'] = Math.floor(options.body.lastModified / 1000)
-    return send('PUT', url(path), 412, { ...options, headers })
+    return resumable(url(path), headers, options)
   },
-  makeFolder: path => send('MKCOL', url(path), 405),
+  makeFolder: (path, options) => send('MKCOL', url(path) + '?any-spelling', 405, options),
   move(from, to, tag) {
     const Destination = host.prefix + to
     const headers = tag ? { Destination, If: `<${Destination}> ([${tag}])` } : { Destination, Overwrite: 'F' }
-    return send('MOVE', url(from), 412, { headers })
+    return send('MOVE', url(from) + '?any-spelling', 412, { headers })
   },
   remove: e => send('DELETE', url(e.path), null, { headers: { Depth: e.dir ? 'infinity' : '0' } }),
   report
@@ -103,8 +104,7 @@ async function oneFile() {
 function collect() {
   const sent = []
   const take = items => {
-    const wrong = file => file?.size > host.room && `too large: the link has room for ${bytes(host.room)}`
-    const flat = i => ({ file: i.file, name: last(i.name), wrong: i.wrong || wrong(i.file) })
+    const flat = i => ({ ...i, name: last(i.name) })
     upload(items.filter(i => i.file || i.wrong).map(flat), '', ({ file }) => {
       sent.unshift(file)
       host.room = Math.max(0, host.room - file.size)

@@ -1,0 +1,185 @@
+package webdav
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"net/http"
+	"strconv"
+
+	"dfs/cmd/dfsctl/webdav/access"
+	"dfs/net/clock"
+)
+
+const uploadIDMin = 16 // characters; the visitors of one link must not guess each other's
+
+var (
+	errGap       = errors.New("earlier bytes are missing")
+	errCancelled = refusal{http.StatusGone, "the upload was stopped"}
+	errTakenOver = refusal{http.StatusConflict, "another page now uploads this name"}
+)
+
+// upload is a file that may arrive in several requests. It outlives its draft, so that a repeated request gets the
+// first answer.
+type upload struct {
+	mu       clock.Mutex // not held while waiting for a client, whose connection may have died unnoticed
+	draft    *draft
+	meter    *meter // of an upload link
+	received int64
+	sum      uint32 // CRC-32 of the received bytes
+	newest   int64  // the greatest ?since
+	ended    bool
+	failure  error
+}
+
+// release frees the draft, and its room in a link.
+func (u *upload) release() {
+	if u.draft != nil {
+		u.draft.discard()
+	}
+	if u.meter != nil {
+		u.meter.release()
+	}
+	u.draft, u.meter, u.received, u.sum = nil, nil, 0, 0
+}
+
+func (u *upload) end(failure error) {
+	u.release()
+	u.ended, u.failure = true, failure
+}
+
+// part is the share of one request in an upload.
+type part struct {
+	*upload
+	at, since int64
+}
+
+// step calls do unless the upload has ended. An error ends it, but while the drive is away it may begin again.
+func (p *part) step(do func() error) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.since < p.newest {
+		return errTakenOver
+	}
+	if p.ended {
+		return p.failure
+	}
+	p.newest = p.since
+	err := do()
+	switch {
+	case err == nil, errors.Is(err, errGap):
+	case statusOf(err) == http.StatusServiceUnavailable:
+		p.release()
+	default:
+		p.end(err)
+	}
+	return err
+}
+
+// Write leaves out the bytes that another request has brought.
+func (p *part) Write(b []byte) (int, error) {
+	err := p.step(func() error {
+		if p.draft == nil || p.at > p.received {
+			return errGap
+		}
+		fresh := b[min(p.received-p.at, int64(len(b))):]
+		_, err := p.draft.Write(fresh)
+		p.received, p.sum = p.received+int64(len(fresh)), crc32.Update(p.sum, crc32.IEEETable, fresh)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	p.at += int64(len(b))
+	return len(b), nil
+}
+
+// resume is PATCH ?upload=ID&size=BYTES&at=OFFSET, the page's form of PUT. It answers 201 once the file is stored, and
+// until then 202 with the number and the checksum of the bytes that have arrived. ?cancel frees these. A page
+// that takes an upload over gives a later time as ?since, and so shuts out the bytes of the earlier page.
+func (q *request) resume() error {
+	query := q.r.URL.Query()
+	size, badSize := strconv.ParseInt(query.Get("size"), 10, 64)
+	at, badOffset := strconv.ParseInt(query.Get("at"), 10, 64)
+	if len(query.Get("upload")) < uploadIDMin || badSize != nil || badOffset != nil || at < 0 || at > size ||
+		q.r.ContentLength > size-at {
+		return badRequest("an upload needs a random id, its size, and bytes within that size")
+	}
+	if err := q.wholeFile(); err != nil {
+		return err
+	}
+	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %d", query.Get("upload"), q.asked, size))
+	u, leave := q.uploads.enter(q.row.Hash, key, q.o.Now)
+	defer leave()
+	since, _ := strconv.ParseInt(query.Get("since"), 10, 64)
+	p := &part{u, at, since}
+	if query.Has("cancel") {
+		if err := p.step(func() error { return errCancelled }); err != nil {
+			q.w.WriteHeader(http.StatusNoContent)
+			return nil
+		}
+	}
+	if err := p.step(func() error { return q.beginUpload(u, size) }); err != nil {
+		return err
+	}
+	if _, err := pump(p, io.LimitReader(q.r.Body, size-at)); err != nil && !errors.Is(err, errGap) {
+		return err
+	}
+	status := http.StatusCreated
+	err := p.step(func() error {
+		if u.draft != nil && u.received == size {
+			return q.finishUpload(u)
+		}
+		status = http.StatusAccepted
+		q.w.Header().Set("Upload-Offset", fmt.Sprint(u.received))
+		q.w.Header().Set("Upload-Crc32", fmt.Sprint(u.sum))
+		return nil
+	})
+	if err == nil {
+		q.w.WriteHeader(status)
+	}
+	return err
+}
+
+// beginUpload makes the checks of PUT and a draft, unless the upload has one.
+func (q *request) beginUpload(u *upload, size int64) (err error) {
+	switch {
+	case u.draft != nil:
+		return nil
+	case q.row.Kind == access.Upload:
+		u.meter, err = q.mayCollect(size)
+	default:
+		_, err = q.mayPut()
+	}
+	if err != nil {
+		return err
+	}
+	d, err := q.newDraft(q.name, 0o666)
+	if err != nil {
+		return err
+	}
+	u.draft = d
+	return checkRoom(d.File, size)
+}
+
+// finishUpload gives a complete upload its name, also if the client has gone meanwhile.
+func (q *request) finishUpload(u *upload) error {
+	q.r = q.r.WithContext(context.WithoutCancel(q.r.Context()))
+	_, err := q.date(u.draft)
+	switch {
+	case err != nil:
+		return err
+	case u.meter != nil:
+		err = q.keepCollected(u.draft, u.meter)
+	default:
+		_, _, err = q.keep(u.draft)
+	}
+	if err != nil && statusOf(err) == http.StatusServiceUnavailable { // a repetition could store the file twice
+		err = refusal{http.StatusInternalServerError, "it is not known whether the file was stored: " + cause(err)}
+	}
+	u.end(err)
+	return err
+}

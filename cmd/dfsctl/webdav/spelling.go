@@ -1,0 +1,31 @@
+package webdav
+
+import (
+	"net/http"
+
+	"dfs/cmd/dfsctl/webdav/access"
+	"dfs/cmd/internal/filepage"
+)
+
+// equatesSpellings reports whether the client takes both spellings of an accent for one name: Finder and the page do.
+func (q *request) equatesSpellings() bool { return q.fromMac() || q.r.URL.Query().Has("any-spelling") }
+
+// respell lets the request's name lead to its other spelling, unless that could mislead the client into deleting the
+// only file. DESIGN.md says how.
+func (q *request) respell() {
+	q.asked = q.name
+	if q.row.Kind == access.File || q.row.Kind == access.Upload {
+		return
+	}
+	if q.equatesSpellings() || !q.writes() || q.r.Method == http.MethodGet || q.r.Method == http.MethodHead {
+		q.name = filepage.Respell(q.root, q.name)
+	}
+}
+
+// asAsked returns the request's name, or one below it, in the client's spelling.
+func (q *request) asAsked(name string) string {
+	if q.asked == q.name {
+		return name
+	}
+	return q.asked + name[len(q.name):]
+}

@@ -1,0 +1,93 @@
+package webdav
+
+import (
+	"crypto/sha256"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Limits of each login and link, for uploads without a request under way. Those that have waited longest go first.
+const (
+	pausedMax   = 64 // each has an open file, and takes room in the drive
+	pausedLasts = time.Hour
+	endedMax    = 4096
+	endedLasts  = 7 * 24 * time.Hour // a phone may fall asleep just before its answer
+)
+
+// uploadTable keeps uploads between their requests.
+type uploadTable struct {
+	mu        sync.Mutex
+	byVisitor map[string][]*keptUpload // in the order of their last use
+}
+
+type keptUpload struct {
+	upload   // while it has no requests, the table's mutex guards it
+	key      [sha256.Size]byte
+	requests int
+	used     time.Time
+}
+
+// enter finds or adds an upload. It stays at least until leave is called.
+func (t *uploadTable) enter(visitor string, key [sha256.Size]byte, now func() time.Time) (_ *upload, leave func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byVisitor == nil {
+		t.byVisitor = map[string][]*keptUpload{}
+	}
+	all, u := t.byVisitor[visitor], &keptUpload{key: key}
+	same := func(other *keptUpload) bool { return other.key == key }
+	if i := slices.IndexFunc(all, same); i >= 0 {
+		u = all[i]
+	} else {
+		t.byVisitor[visitor] = append(all, u)
+	}
+	u.requests++
+	return &u.upload, func() {
+		at := now()
+		t.mu.Lock()
+		u.requests, u.used = u.requests-1, at
+		t.byVisitor[visitor] = append(slices.DeleteFunc(t.byVisitor[visitor], same), u)
+		dropped := t.trim(visitor, at)
+		t.mu.Unlock()
+		releaseAll(dropped)
+	}
+}
+
+// expire frees the uploads that have waited too long.
+func (t *uploadTable) expire(now time.Time) {
+	var dropped []*keptUpload
+	t.mu.Lock()
+	for visitor := range t.byVisitor {
+		dropped = append(dropped, t.trim(visitor, now)...)
+	}
+	t.mu.Unlock()
+	releaseAll(dropped)
+}
+
+// trim removes a visitor's uploads that are beyond the limits, and returns them.
+func (t *uploadTable) trim(visitor string, now time.Time) (dropped []*keptUpload) {
+	all, paused, ended := t.byVisitor[visitor], 0, 0
+	for i, u := range slices.Backward(all) {
+		if u.requests > 0 {
+			continue
+		}
+		count, most, lasts := &paused, pausedMax, pausedLasts
+		if u.ended {
+			count, most, lasts = &ended, endedMax, endedLasts
+		}
+		if *count++; *count > most || now.Sub(u.used) > lasts {
+			dropped, all = append(dropped, u), slices.Delete(all, i, i+1)
+		}
+	}
+	if t.byVisitor[visitor] = all; len(all) == 0 {
+		delete(t.byVisitor, visitor)
+	}
+	return dropped
+}
+
+func releaseAll(uploads []*keptUpload) {
+	for _, u := range uploads {
+		u.release()
+	}
+}
