@@ -57,7 +57,23 @@ func (r *round) newBatch(st stage, steps []step) *batch {
 		}
 		b.jobs, b.bytes = append(b.jobs, newJob(r, s)), b.bytes+s.amount().Bytes
 	}
+	if !st.ordered() {
+		b.interleave()
+	}
 	return b
+}
+
+// interleave lets the workers be in different directories, because the kernel changes one name of a directory at a
+// time. Git directories come first, so that their references change close together.
+func (b *batch) interleave() {
+	turns, inDir := map[*job]int{}, map[*item]int{}
+	for _, j := range b.jobs {
+		if !j.it.inGit {
+			inDir[j.it.parent]++
+			turns[j] = inDir[j.it.parent]
+		}
+	}
+	slices.SortStableFunc(b.jobs, func(x, y *job) int { return turns[x] - turns[y] })
 }
 
 // run fails only if the round cannot go on. A job that fails drops out, and leaves its intent to round.settle.
@@ -86,7 +102,7 @@ func (b *batch) live(yield func(*job) bool) {
 
 func (b *batch) each(work func(*job) error) {
 	b.noteFailures()
-	workers, ordered := b.o.Workers, b.stage == makingDirs || b.stage == removingDirs
+	workers, ordered := b.o.Workers, b.stage.ordered()
 	if ordered {
 		workers = 1
 	}

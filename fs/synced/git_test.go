@@ -120,3 +120,15 @@ func FuzzHashIndex(f *testing.F) {
 	}
 	f.Fuzz(func(_ *testing.T, b []byte) { hashIndex(b) })
 }
+
+func TestRepositoryThatChangesDuringTheCopyIsNotMixed(t *testing.T) {
+	w := worldWith(t, "r/f", "1")
+	w.a.commit("r/.git", "one")
+	w.settle()
+	w.a.write("r/f", "2")
+	w.a.commit("r/.git", "mine")
+	w.before(func(c *call) bool { return c.op == "create" }, func(*call) { w.drive.write("r/.git/HEAD", "other") })
+	w.a.round()
+	files := w.converge()
+	w.require(files["r/f"] == "1" && files["r/.git"+branch] == " one" && files["r.conflict-1/f"] == "2", "it is mixed")
+}

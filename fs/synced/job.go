@@ -164,6 +164,9 @@ func (j *job) check() error {
 					return err
 				}
 			}
+			if j.op == copyFile && it.now[s].Kind == Absent {
+				continue // the rename checks that
+			}
 			if err := j.r.expect(s, path, it.now[s]); err != nil {
 				return err
 			}

@@ -33,6 +33,8 @@ const (
 	stages
 )
 
+func (s stage) ordered() bool { return s == makingDirs || s == removingDirs }
+
 type step struct {
 	op     op
 	target side

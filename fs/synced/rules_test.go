@@ -353,3 +353,20 @@ func TestHintsOutlastAnAbsentDrive(t *testing.T) {
 		w.expect("f", "2")
 	}
 }
+
+func TestFileThatIsOpenedDuringItsCopyWaits(t *testing.T) {
+	w := worldWith(t, "f", "1")
+	w.a.write("f", "2")
+	w.before(func(c *call) bool { return c.op == "create" }, func(*call) { w.drive.find("f").writers++ })
+	w.a.round()
+	w.drive.has("f", "1")
+}
+
+func TestPowerCutAfterACrashUndoesNothing(t *testing.T) {
+	atEveryCall(t, 1, faults[:1], func(w *world) { w.a.write("d/f", "1") }, func(w *world) {
+		w.a.round()
+		w.drive.cutPower(nil)
+		w.drive.notify(".")
+		w.expect("d/f", "1")
+	})
+}
