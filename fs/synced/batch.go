@@ -137,7 +137,11 @@ func (b *batch) record(changeOf func(*job) (c *change, newSerial bool)) error {
 	}
 	var changes []change
 	newSerial := false
+	b.noteFailures()
 	for j := range b.live {
+		if j.err = j.obstacle(); j.err != nil { // the base takes no entry without its directory
+			continue
+		}
 		if c, needs := changeOf(j); c != nil {
 			changes, newSerial = append(changes, *c), newSerial || needs
 		}

@@ -219,8 +219,7 @@ func (j *job) noteTarget(want *Info) (err error) {
 		return err
 	case j.op == makeDir && now.Kind != Dir:
 		return errChanged
-	case j.op == setAttrs:
-		want.Perm, want.Mtime = now.Perm, now.Mtime // as far as the file system can store them
+	case j.op == setAttrs: // the next pass hashes it again
 	case j.op == makeDir, now.sameButRenamed(*want):
 		*want = now
 	case j.it.inGit: // see checkUnlocked
@@ -233,9 +232,13 @@ func (j *job) noteTarget(want *Info) (err error) {
 }
 
 func (j *job) stageName() string {
-	name := j.r.stagedPath(j.path, j.it.hash(j.target), j.change.hash)
-	j.staged = &leftover{side: j.target, path: name, known: j.it.now[j.target]}
-	return name
+	j.staged = &leftover{side: j.target}
+	var old digest
+	if !j.conflict { // or else the displaced file counts as unknown, and so gets a name
+		old, j.staged.known = j.it.hash(j.target), j.it.now[j.target]
+	}
+	j.staged.path = j.r.stagedPath(j.path, old, j.change.hash)
+	return j.staged.path
 }
 
 // publish gives the draft its name.
@@ -275,7 +278,7 @@ func (j *job) removeDir() error {
 // it would lose its other parts, and these would join the wrong file.
 func (j *job) putBackIfNeeded() error {
 	reason := j.staged.err
-	if !j.staged.needsName() {
+	if !j.staged.needsName() || j.conflict && !errors.Is(reason, ErrWriter) {
 		return nil
 	}
 	if !j.it.inGit && !j.database && j.r.checkJournals(j.target, j.path) == nil {

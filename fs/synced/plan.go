@@ -36,11 +36,12 @@ const (
 func (s stage) ordered() bool { return s == makingDirs || s == removingDirs }
 
 type step struct {
-	op     op
-	target side
-	it     *item
-	from   *item
-	repo   *repository // to which the item belongs, or nil
+	op       op
+	target   side
+	conflict bool // the file that a copy replaces becomes a conflict copy
+	it       *item
+	from     *item
+	repo     *repository // to which the item belongs, or nil
 }
 
 func (s step) source() side { return s.target.other() }
@@ -113,6 +114,9 @@ func (p *planner) decide(it *item, repo *repository) {
 	}
 	s := step{it: it, repo: repo}
 	s.op, s.target = p.choose(it)
+	if s.op == setAside && it.now[local].hasBytes() && it.now[drive].hasBytes() {
+		s.op, s.conflict = copyFile, true // so the name is never missing
+	}
 	if s.op != removeDir && !it.untouched() {
 		p.add(s)
 	}
@@ -209,7 +213,7 @@ func (p *plan) checkRemovals(files int) error {
 	for _, steps := range p {
 		for _, s := range steps {
 			emptied := s.op == copyFile && s.it.now[s.source()].Size == 0 && s.it.now[s.target].Size > 0
-			if emptied || s.op == remove && !(s.it.inGit && s.repo.hasPacks(s.source())) {
+			if emptied && !s.conflict || s.op == remove && !(s.it.inGit && s.repo.hasPacks(s.source())) {
 				lost++
 			}
 		}

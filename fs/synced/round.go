@@ -181,7 +181,7 @@ func (r *round) preview() (v Preview, err error) {
 	}
 	for _, s := range slices.Concat(plan[:]...) {
 		switch {
-		case s.op == setAside:
+		case s.op == setAside, s.conflict:
 			v.Conflicts = append(v.Conflicts, s.it.path())
 		case s.op == copyFile && s.target == drive:
 			v.Upload.add(s.amount())

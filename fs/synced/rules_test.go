@@ -362,11 +362,28 @@ func TestFileThatIsOpenedDuringItsCopyWaits(t *testing.T) {
 	w.drive.has("f", "1")
 }
 
+func TestLoneWriterAfterAFaultInNewDirectories(t *testing.T) {
+	atEveryCall(t, 1, faults, func(w *world) { w.a.make("d/e", Dir) }, func(w *world) {
+		w.a.write("d/e", "1")
+		w.expect("d/e", "1")
+	})
+}
+
 func TestPowerCutAfterACrashUndoesNothing(t *testing.T) {
-	atEveryCall(t, 1, faults[:1], func(w *world) { w.a.write("d/f", "1") }, func(w *world) {
+	atEveryCall(t, 1, faults[:1], func(w *world) { w.a.make("d", Dir) }, func(w *world) {
 		w.a.round()
 		w.drive.cutPower(nil)
 		w.drive.notify(".")
-		w.expect("d/f", "1")
+		w.expect("d", "/")
+	})
+}
+
+func TestNameOfAConflictIsNeverMissing(t *testing.T) {
+	atEveryCall(t, 1, faults, func(w *world) {
+		w.a.write("db", sqliteMagic+"1")
+		w.drive.write("db", sqliteMagic+"2")
+	}, func(w *world) {
+		w.require(w.a.find("db") != nil, "the name is missing")
+		w.expect("db", sqliteMagic+"2", "db.conflict-1", sqliteMagic+"1")
 	})
 }
