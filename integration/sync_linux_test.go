@@ -170,6 +170,10 @@ func TestSyncOfTwoAccounts(t *testing.T) {
 	harness.Shell(t, server.Mount, "install -d -m 770 family")
 	ctlOK(t, server, "shared", "add", server.Path("family"), "--group", fmt.Sprint(travellers))
 	bob.types("mkdir family; dfsctl sync add family $D/ann", 4, "permission denied")
+	harness.Shell(t, server.Mount, "touch open closed; chmod 644 open; chmod 600 closed")
+	bob.types(harness.Need(t, "curl", "curl")+` -s -d '{"paths":["/open","/closed","/ann/none"]}' --unix-socket `+
+		admin.PublicSocket(server.Data)+" http://control/v1/writers", 0,
+		`[{"state":"none"},{"state":"denied"},{"state":"denied"}]`)
 	for _, p := range []traveller{ann, bob} {
 		p.runsSync()
 		p.types("dfsctl sync add family $D/family", 0, "is equal")

@@ -12,7 +12,7 @@ type WriterFinder interface {
 // Writing says whether a file has a writer. It names neither the program nor its user.
 type Writing struct {
 	State  string `json:"state"`
-	Reason string `json:"reason,omitempty"` // for people, with WriterUnknown and WriterFailed
+	Reason string `json:"reason,omitempty"` // for people: the silent peers, or the error
 }
 
 // The states of Writing.

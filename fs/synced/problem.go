@@ -113,7 +113,8 @@ func patienceOfFile(err error) time.Duration {
 		return untilHinted
 	case errors.Is(err, errJournal), errors.Is(err, errGitLocked), errors.Is(err, errRemains):
 		return scanEvery // likewise, but the event may have come while the round ran
-	case errors.Is(err, ErrWriter), errors.Is(err, errTurn), errors.Is(err, errInUseBelow), raced(err):
+	case errors.Is(err, ErrWriter), errors.Is(err, ErrMaybeWriter), errors.Is(err, errTurn),
+		errors.Is(err, errInUseBelow), raced(err):
 		return waitPatience
 	}
 	return failurePatience

@@ -69,6 +69,10 @@ const (
 // ErrWriter says that a program has a file open for writing.
 var ErrWriter = errors.New("a program has it open for writing")
 
+// ErrMaybeWriter says that a machine which may have a file open does not answer. The file waits like an open one, but
+// does not become a conflict copy.
+var ErrMaybeWriter = errors.New("it may be open on a machine that does not answer")
+
 // Kind is the type of a file.
 type Kind uint8
 

@@ -89,8 +89,7 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 			if written[ino] {
 				answers[i].State = admin.WriterOpen
 			} else if len(silent) > 0 {
-				answers[i] = admin.Writing{State: admin.WriterUnknown,
-					Reason: "it may be open on a machine that does not answer: " + strings.Join(silent, ", ")}
+				answers[i] = admin.Writing{State: admin.WriterUnknown, Reason: strings.Join(silent, ", ")}
 			}
 		}
 	}

@@ -40,7 +40,8 @@ func (s Store) lastReport(f Folder) (r Report) {
 	_ = s.read(f.ID+reportExt, &r) // the next round finds it all again
 	if r.Folder, r.Note = f, ""; r.State != synced.Paused {
 		r.State, r.Reason = Stopped, "no process keeps it equal"
-		r.Cure = "dfsctl sync run; or for a service: dfsctl sync add " + cli.Quoted(f.Local) + " " + cli.Quoted(f.Drive)
+		r.Cure = "dfsctl sync run; or for a service: dfsctl sync add " + cli.Quoted(f.Local) + " " +
+			cli.Quoted(f.Drive)
 	}
 	return r
 }

@@ -130,7 +130,8 @@ func writerError(w admin.Writing) error {
 	case admin.WriterDenied:
 		return fs.ErrPermission
 	case admin.WriterUnknown:
-		return cli.Hint(errors.New(w.Reason), "it travels when that machine is back, or has been away for ten minutes")
+		return cli.Hint(fmt.Errorf("%w: %s", synced.ErrMaybeWriter, w.Reason),
+			"it travels when that machine is back, or has been away for ten minutes")
 	}
 	return errors.New(w.Reason)
 }
