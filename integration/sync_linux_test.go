@@ -195,11 +195,14 @@ func TestSyncLetsTheLaptopRest(t *testing.T) {
 	programs := programsForAll(t)
 	c := startResting(t, 2, harness.Options{})
 	laptop := c.AddWithFlags("--no-store")
+	harness.Shell(t, c.Peer(1).Mount, "mkdir ann owner")
 	people := map[string]traveller{}
 	for name, id := range map[string]uint32{"ann": 3000, "owner": 0} {
 		people[name] = newTraveller(t, programs, laptop, name, id)
 		people[name].runsSync()
-		people[name].types("dfsctl sync add --no-service docs $D/"+name, 0, "is equal")
+		// So many new files make the laptop take the directory's delegation, which it must give up to rest.
+		people[name].types("mkdir docs; for i in $(seq 40); do seq 999 >docs/$i; done; "+
+			"dfsctl sync add --no-service docs $D/"+name, 0, "is equal")
 	}
 	until(t, "the laptop rests", func() bool {
 		info := leaderKnows(t, c, laptop)

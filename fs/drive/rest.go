@@ -55,7 +55,7 @@ func (d *Mount) unused(ctx context.Context) bool {
 	if d.Delegations.GiveUpAll(ctx) {
 		return true
 	}
-	for _, ino := range d.FS.Opened() { // only a recall ends their delegations
+	for _, ino := range d.FS.Tracked() { // only a recall ends their delegations
 		if d.FS.AnswerRecall(ctx, ino) != nil {
 			return false
 		}

@@ -42,6 +42,17 @@ func (f *FS) InUse(ino meta.Ino) bool {
 	return f.files.nodes[ino] != nil || f.reserved.has(ino)
 }
 
+// Tracked returns the files for which this mount keeps a state. Besides the open ones, these are closed files that it
+// has created in an existing delegated directory.
+func (f *FS) Tracked() (inos []meta.Ino) {
+	f.files.mu.Lock()
+	defer f.files.mu.Unlock()
+	for ino := range f.files.nodes {
+		inos = append(inos, ino)
+	}
+	return inos
+}
+
 // Refused is called when the log refuses a change of ino after the program was told that it had succeeded. If ino is a
 // file, its next close or fsync returns err. If it is a directory, its next fsync does. 0 stands for all open files.
 func (f *FS) Refused(ino meta.Ino, err error) {
