@@ -20,7 +20,7 @@ import (
 //
 //	ID                     the marker in the drive's folder
 //	ID NONCE               a draft, which has never had a user's name
-//	ID NONCE TAG TAG.NAME  a staged file, which is about to become NAME, or was NAME. The tags begin the hashes of both
+//	ID NONCE TAG TAG.NAME  a staged file, which is about to become NAME, or was NAME. The tags begin both hashes
 const StateDir = ".dfs-sync"
 
 const (

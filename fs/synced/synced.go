@@ -1,7 +1,7 @@
 // Package synced keeps an ordinary local folder equal to a folder of the drive, so that its files can be changed
 // without a network. It uses both folders as any program would, through the interface Tree.
 //
-// The base is the last state on which both sides agreed (base.go, basefile.go). A round compares the hinted paths with
+// The base is the last state on which both sides agreed (basetree.go, basefile.go). A round compares hinted paths with
 // it (scan.go), and waits until they are quiet (round.go). A pure function turns the differences into steps (plan.go),
 // which run in batches (batch.go, job.go). No step overwrites or unlinks a user's file: the file is moved aside, and
 // examined there (displaced.go). DESIGN.md has the rules and their reasons.

@@ -70,12 +70,16 @@ func propertiesOf(f *os.File) ([]byte, error) {
 
 // propertiesAt is propertiesOf without the cost of opening the file. It does not follow a link.
 func propertiesAt(dir *os.File, base string) ([]byte, error) {
-	return drafts.Attribute(func(b []byte) (int, error) { return unix.Lgetxattr(pathOf(dir)+"/"+base, propertiesAttr, b) })
+	return drafts.Attribute(func(b []byte) (int, error) {
+		return unix.Lgetxattr(pathOf(dir)+"/"+base, propertiesAttr, b)
+	})
 }
 
 // identityOf returns meta.IdentityXattr, or "" if the drive has no identities yet.
 func identityOf(f *os.File) (string, error) {
-	id, err := drafts.Attribute(func(b []byte) (int, error) { return unix.Fgetxattr(int(f.Fd()), meta.IdentityXattr, b) })
+	id, err := drafts.Attribute(func(b []byte) (int, error) {
+		return unix.Fgetxattr(int(f.Fd()), meta.IdentityXattr, b)
+	})
 	return string(id), err
 }
 
