@@ -52,7 +52,7 @@ func storeLine(store keeper.Store) string {
 
 // ensureService returns the unit that keeps the folders, if there is one, and says in words what the user can rely on.
 func ensureService(ctx context.Context, store keeper.Store, install bool) (unit, note string) {
-	const byHand = "Changes travel only while \"dfsctl sync run\" runs: add it to the programs that start at your login."
+	const byHand = "Changes travel only while \"dfsctl sync run\" runs: add it to the programs that start at login."
 	s := service()
 	if !install {
 		return "", "No service was installed. " + byHand

@@ -105,7 +105,7 @@ func (s Store) Lock() (*cli.Lock, error) {
 		return nil, err
 	}
 	lock, err := cli.Take(s.path(editLock))
-	return lock, cli.Hint(err, "let the other dfsctl sync finish, and try again")
+	return lock, cli.Hint(err, "another command is adding or removing a folder; try again when it has ended")
 }
 
 // Runner returns the process that is in Run, or 0.
