@@ -106,6 +106,7 @@ func (c *Config) Warnings(creates bool) (all []string) {
 			all = append(all, fault.Text(err)+"; "+fault.NextStep(err))
 		}
 	}
+	all = append(all, c.taskGroupWarnings()...)
 	for _, s := range []struct{ name, text string }{
 		{"advertise", c.Advertise}, {"tracker", c.Trackers}, {"zone", c.Zone},
 	} {

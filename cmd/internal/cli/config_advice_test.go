@@ -39,6 +39,7 @@ func TestWrongLineIsCorrected(t *testing.T) {
 func TestWarnings(t *testing.T) {
 	for c, want := range map[Config]string{
 		{RepairRate: 50}:              "50 bytes per second",
+		{TaskGroup: "famly"}:          "no group famly",
 		{Trash: 360}:                  "6 minutes",
 		{OnEvent: "ann@example.test"}: "no mail is sent",
 		{OnEvent: "example.test/dfs"}: "https://",

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"os"
+	"os/user"
 	"regexp"
 	"runtime"
 	"strings"
@@ -71,6 +73,20 @@ func setTaskGroup(c *Config, s string) error {
 		return fault.New("task-group", fault.Invalid, "%q: the name or number of one group, or off", s)
 	}
 	return nil
+}
+
+// taskGroupWarnings says why the task-group lets nobody run tasks.
+func (c *Config) taskGroupWarnings() (all []string) {
+	if c.TaskGroup == "" {
+		return nil
+	}
+	if _, err := user.LookupGroup(c.TaskGroup); err != nil && strings.Trim(c.TaskGroup, "0123456789") != "" {
+		all = append(all, "--task-group: this machine has no group "+Quoted(c.TaskGroup)+"; name another, or write off")
+	}
+	if os.Getuid() != 0 {
+		all = append(all, "--task-group has no effect: only a peer that root runs can act for other users")
+	}
+	return all
 }
 
 // commaList is the value of a flag that may be repeated.
