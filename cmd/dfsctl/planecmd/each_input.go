@@ -99,8 +99,9 @@ func expand(words []string, input string) (expanded []string) {
 }
 
 var (
-	shellName  = regexp.MustCompile(`(^|/)(ba|da|k|z)?sh$`)
-	scriptFlag = regexp.MustCompile(`^-[a-z]*c[a-z]*$`)
+	shellName  = regexp.MustCompile(`(^|/)(a|ba|da|fi|k|z)?sh$`)
+	scriptFlag = regexp.MustCompile(`^-[a-zA-Z]*c[a-zA-Z]*$`)
+	shellFlag  = regexp.MustCompile(`^(--|[-+][a-zA-Z]*)$`)
 )
 
 // checkScript refuses a placeholder in the script of "sh -c". The shell would divide a name there, or run parts of it.
@@ -110,8 +111,16 @@ func checkScript(command []string) error {
 		return nil
 	}
 	args := command[shell:]
-	if i := slices.IndexFunc(args, scriptFlag.MatchString); i < 0 || i+1 == len(args) ||
-		!placeholder.MatchString(args[i+1]) {
+	i := slices.IndexFunc(args, scriptFlag.MatchString)
+	if i < 0 {
+		return nil
+	}
+	for ; i < len(args) && shellFlag.MatchString(args[i]); i++ { // the script is the first word after the flags
+		if strings.ContainsAny(args[i], "oO") { // as in -o pipefail
+			i++
+		}
+	}
+	if i >= len(args) || !placeholder.MatchString(args[i]) {
 		return nil
 	}
 	return cli.Hint(fault.New("run", fault.Invalid, "the shell would read the inputs as a part of its script"),

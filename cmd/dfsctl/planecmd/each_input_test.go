@@ -54,6 +54,8 @@ func TestPlaceholders(t *testing.T) {
 	}
 	for line, refused := range map[string]bool{
 		"sh -c cat<{}": true, "nice /bin/bash -ec {.}": true, "sh -c cat sh {}": false, "gzip -c {}": false,
+		"bash -c -- {}": true, "bash -Ec {}": true, "bash -ceo pipefail {}": true, "sh -c -e cat {}": false,
+		"sh -co": false,
 	} {
 		if err := checkScript(strings.Fields(line)); (err != nil) != refused {
 			t.Errorf("%s: %v", line, err)
