@@ -60,7 +60,7 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 			Output: t.Output},
 		Stdout: j.Output.Writer(worker.Stdout), Stderr: j.Output.Writer(worker.Stderr),
 	}
-	job.Umask = options.Umask
+	job.Umask, job.Notes = options.Umask, options.Notes
 	if job.Limits.CPU >= control.Unlimited {
 		job.Limits.Steps = math.MaxUint64 // without a limit on CPU time, do not limit the interpreter's steps either
 	}

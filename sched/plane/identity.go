@@ -25,6 +25,7 @@ type RunOptions struct {
 	Grace time.Duration // between TERM and KILL; 0: the usual time
 	Umask *uint32       // nil: that of the daemon
 	Batch BatchName
+	Notes bool // the runner may add notes for people to the standard error of the task
 }
 
 // BatchName is common to the tasks that one command has submitted, in however many ops. The zero value is none.
@@ -38,11 +39,12 @@ const (
 	optionGrace = "DFS_TASK_GRACE="
 	optionUmask = "DFS_TASK_UMASK="
 	optionBatch = "DFS_TASK_BATCH="
+	optionNotes = "DFS_TASK_NOTES=1"
 )
 
 func isRunOption(v string) bool {
 	name := v[:strings.IndexByte(v, '=')+1]
-	return name == optionAs || name == optionGrace || name == optionUmask || name == optionBatch
+	return name == optionAs || name == optionGrace || name == optionUmask || name == optionBatch || v == optionNotes
 }
 
 // Variables returns env with the options added. It first removes any options that env already has, so that a user
@@ -65,6 +67,9 @@ func (o RunOptions) Variables(env []string) []string {
 	if o.Batch.Size > 0 {
 		env = append(env, fmt.Sprintf("%s%x/%d", optionBatch, o.Batch.Random, o.Batch.Size))
 	}
+	if o.Notes {
+		env = append(env, optionNotes)
+	}
 	return env
 }
 
@@ -84,6 +89,8 @@ func SplitOptions(variables []string) (o RunOptions, env []string) {
 			}
 		} else if text, ok := strings.CutPrefix(v, optionBatch); ok {
 			_, _ = fmt.Sscanf(text, "%x/%d", &o.Batch.Random, &o.Batch.Size) // an error: no size, and so no batch
+		} else if v == optionNotes {
+			o.Notes = true
 		} else {
 			env = append(env, v)
 		}

@@ -41,6 +41,7 @@ type Job struct {
 	Grace    time.Duration // between TERM and KILL after Limits.Time; 0 is limitGrace, below 0 is none
 	Network  bool          // allow the machine's network, including its loopback services
 	Weaker   bool          // allow this machine to lack a layer of the sandbox
+	Notes    bool          // say on Stderr if a successful program has left files that are lost
 	Terminal *Size         // the program has a terminal: Stdin is its keyboard, Stdout its screen
 	Stdin    io.Reader     // nil: empty. A blocked read does not keep the attempt from ending
 	Stdout   io.Writer     // nil: discarded. Must have no other writer, and must not block for ever

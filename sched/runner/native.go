@@ -95,15 +95,27 @@ func (r *Runner) native(p *Process) Outcome {
 		out.Err = fmt.Sprintf("one of its processes was killed: together they may use %d MiB of memory; "+
 			"--memory gives them more", j.Limits.Memory>>20)
 	}
-	if end.LeftFiles && out.Cause == Exited && out.ExitCode == 0 && out.Err == "" {
-		out.Err = "note: the task worked in a temporary directory, so the files that it left there are gone; " +
-			"to keep them, start it from a directory of the drive"
+	if end.LeftFiles && out.Cause == Exited && out.ExitCode == 0 {
+		j.noteLostFiles()
 	}
 	if broken, ok := protocolError(err); ok {
 		out = broken
 	}
 	out.Runtime, out.MemoryPeak = Native, end.Peak
 	return out
+}
+
+// noteLostFiles writes to Stderr, because scripts take an Outcome.Err for a failure.
+func (j *Job) noteLostFiles() {
+	if !j.Notes || j.Stderr == nil {
+		return
+	}
+	text := "note: the task worked in a temporary directory, so the files that it left there are gone; " +
+		"to keep them, start it from a directory of the drive"
+	if j.Terminal != nil {
+		text += "\r"
+	}
+	fmt.Fprintln(j.Stderr, text)
 }
 
 // sandboxOutcome derives the Outcome from the end of the sandbox and, for python3, from the program's own report.

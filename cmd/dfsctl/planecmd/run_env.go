@@ -18,7 +18,7 @@ func inherit(env []string) (all []string) {
 		}
 		all = append(all, v)
 	}
-	return plane.RunOptions{Umask: umask()}.Variables(all)
+	return plane.RunOptions{Umask: umask(), Notes: true}.Variables(all)
 }
 
 // umask returns the umask of this process, or nil on other systems than Linux. The system call would change it.

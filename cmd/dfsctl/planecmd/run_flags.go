@@ -127,6 +127,7 @@ func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
 		}
 	}
 	ask = f.ask
+	note(c, unsetVariable(ask.Env))
 	ask.Command, ask.Owner, ask.Env = args, owner(), inherit(ask.Env)
 	if ask.Array != nil {
 		ask.Env = append(ask.Env, newBatch(int(ask.Array.Last-ask.Array.First)+1)...)

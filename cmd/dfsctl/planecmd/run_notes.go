@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -45,10 +46,23 @@ func unreadInput(in io.Reader) string {
 	return "the task does not get this standard input; dfsctl run -i sends it, and <" + os.DevNull + " ends this note"
 }
 
+// unsetVariable returns a note if --env names a variable that the caller does not have.
+func unsetVariable(env []string) string {
+	for _, v := range env {
+		if _, ok := os.LookupEnv(v); !ok && !strings.Contains(v, "=") {
+			return "--env " + cli.Quoted(v) + " passes no value; export the variable, or write --env NAME=VALUE"
+		}
+	}
+	return ""
+}
+
 // explainFailure prints the likely reasons why a task has failed although its command works in the caller's shell.
 func (x *Commands) explainFailure(c *cobra.Command, ask *control.TaskAsk, t control.TaskInfo) {
 	note(c, x.unseenFile(ask, t.Command))
 	note(c, x.unusedVenv(ask))
+	if slices.ContainsFunc(ask.Command, isSeparator) {
+		note(c, "the program got ::: as an argument; for a task for each input, use dfsctl run --each")
+	}
 	if os.Getuid() == 0 && strings.Contains(t.Error, "working directory") &&
 		strings.Contains(t.Error, "permission denied") {
 		note(c, "root's tasks cannot enter the private folders of others; "+
