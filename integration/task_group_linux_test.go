@@ -92,6 +92,9 @@ func TestNotesOfRun(t *testing.T) {
 	ann.types("echo kept | { dfsctl run -- true 2>&1 | grep -c 'run -i'; cat; }", 0, "1\nkept")
 	outside := "export DFS_DATA=" + ann.at.Data + "; cd /etc; "
 	ann.types(outside+`dfsctl run -- tar czf out.tgz "$0/ann"`, 0, "start it from a directory of the drive")
+	ann.types(outside+"dfsctl run --json -- touch f", 0, `"error":""`)
+	ann.types("A=1; dfsctl run --env A -- true", 0, "export the variable")
+	ann.types("dfsctl run -- cat {} ::: a", 1, "run --each")
 	ann.types(outside+"dfsctl run -- cat passwd", 1, "cannot see passwd")
 	ann.types("VIRTUAL_ENV=/home/ann/v dfsctl run -- false", 1, "cannot see the venv")
 	ann.types("VIRTUAL_ENV=$0/ann/v dfsctl run -- false", 1, "--env PATH")
@@ -149,4 +152,35 @@ func TestATaskForEachInput(t *testing.T) {
 		until test -e began || ! kill -0 $!; do sleep 0.1; done; kill $!; wait $!`,
 		130, "0 of 500 done, 400 cancelled, 100 not submitted")
 	ann.types("dfsctl task list", 0, "0 tasks")
+}
+
+// The batch is cancelled on another peer, at a moment when none of its tasks waits or runs.
+func TestCancelBetweenTwoPartsOfABatch(t *testing.T) {
+	c, ann, _ := taskGroup(t)
+	root := ann
+	root.id, root.at = 0, c.Peer(1)
+	var batch sync.WaitGroup
+	batch.Go(func() { // the full pipe holds run up
+		ann.types(`cd ann; { dfsctl run --each -j 1 -- head -c {} /dev/zero ::: 2M 1 1 || echo code $? >&2; } |
+			{ head -c 1 > began; until test -e go; do sleep 0.1; done; cat >/dev/null; }`, 0, "::: 1 1\ncode 130")
+	})
+	defer batch.Wait()
+	defer ann.types("touch ann/go", 0, "")
+	until(t, "the first task has ended", func() bool {
+		info, err := os.Stat(ann.at.Path("ann", "began"))
+		return err == nil && info.Size() > 0
+	})
+	root.types(`dfsctl task cancel --batch $(dfsctl task history | awk '/head/ {print $1}')`, 0, "1 of 1 done")
+}
+
+func TestRetryOfABatchKeepsItsCondition(t *testing.T) {
+	_, ann, _ := taskGroup(t)
+	ann.types(`cd ann; touch original
+		copy=$(dfsctl run --detach -- sh -c 'until test -e go; do sleep 0.1; done')
+		id=$(dfsctl run --detach --each --after $copy -- rm ::: original)
+		dfsctl task cancel $copy; dfsctl task wait $id || true
+		dfsctl task retry --batch $id; dfsctl task wait $id || true
+		test -e original || exit 9
+		touch go; dfsctl task retry $copy; dfsctl task wait $copy
+		dfsctl task retry --batch $id; dfsctl task wait $id; test ! -e original`, 0, "has not succeeded")
 }

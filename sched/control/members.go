@@ -27,7 +27,7 @@ func MemberSocket(data string) string {
 
 // memberVerbs are served to members by the usual handlers, which then see only the member's tasks.
 var memberVerbs = []string{"submit", "batch", "info", "list", "history", "wait", "output", "feed", "attach", "cancel",
-	"retry", "cancel-all", "ended", "siblings"}
+	"retry", "cancel-all", "close-batch", "ended", "siblings"}
 
 // Members returns the handler for MemberSocket, whose server must have Caller as its ConnContext. group is a name or a
 // number of this machine.
@@ -129,7 +129,7 @@ func (s *submitter) restrict(ctx context.Context, a TaskAsk) (TaskAsk, error) {
 			return a, fault.New("task input", fault.Invalid, "%q is not an absolute path on the drive", name)
 		}
 		if err := s.readable(identityOf(ctx), name); err != nil {
-			return a, fault.Because("task input", fault.Refused, err)
+			return a, fault.Advise(fault.Because("task input", fault.Refused, err), "name an input that you can read")
 		}
 	}
 	return a, nil

@@ -46,7 +46,7 @@ func (s *submitter) batch(ctx context.Context, b Batch) (Submitted, error) {
 		if op.confidential {
 			propose = s.proposeConfidential
 		}
-		doc, err := propose(ctx, op.Submit)
+		doc, err := s.tasks.unlessClosed(ctx, op.Submit, propose)
 		if all.IDs = append(all.IDs, doc.IDs...); err != nil {
 			if n := len(all.IDs); n > 0 {
 				err = fault.Advise(err, "dfsctl task list: the first %d of the batch were submitted, %s to %s",

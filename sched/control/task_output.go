@@ -66,7 +66,7 @@ type outputs struct {
 
 // taskView is the part of *tasks that outputs needs.
 type taskView interface {
-	taskFinder
+	find(ctx context.Context, id string) (plane.Task, error)
 	describe(plane.Task) TaskInfo
 }
 

@@ -41,9 +41,10 @@ type Siblings struct {
 
 // Sibling is one of Siblings.
 type Sibling struct {
-	ID    string        `json:"id"`
-	State string        `json:"state"`
-	Input bytetext.Text `json:"input"` // its file, line or index; else its command line or name
+	ID     string        `json:"id"`
+	State  string        `json:"state"`
+	Input  bytetext.Text `json:"input"`            // its file, line or index; else its command line or name
+	Awaits string        `json:"awaits,omitempty"` // a task of its --after that is not known to have succeeded
 }
 
 // Ended lists the tasks of a TaskSet that have ended.
@@ -125,17 +126,20 @@ func (t *tasks) siblings(ctx context.Context, a TaskName) (Siblings, error) {
 	if err != nil {
 		return doc, err
 	}
-	wanted, _ := t.specOf(one).RunOptions()
+	wanted, done := batchOf(one.Owner, t.specOf(one)), map[uint64]bool{}
 	err = t.each(ctx, 0, func(x plane.Task) {
+		done[x.ID] = x.State == plane.TaskDone
 		spec := t.specOf(x)
-		o, env := spec.RunOptions()
-		// A member could copy the name of another's batch.
-		sameHand := x.Owner == one.Owner || !plane.IsMember(x.Owner) && !plane.IsMember(one.Owner)
-		if sameHand && o.Batch == wanted.Batch && (o.Batch.Size > 0 || x.Batch == one.Batch) {
-			doc.Tasks = append(doc.Tasks, Sibling{taskID(x.ID), x.State.String(), bytetext.Text(inputOf(spec, env))})
+		if batchOf(x.Owner, spec) != wanted || wanted.name.Size == 0 && x.Batch != one.Batch {
+			return
 		}
+		sibling := Sibling{ID: taskID(x.ID), State: x.State.String(), Input: bytetext.Text(inputOf(spec))}
+		if i := slices.IndexFunc(x.After, func(id uint64) bool { return !done[id] }); i >= 0 && x.Attempt == 0 {
+			sibling.Awaits = taskID(x.After[i])
+		}
+		doc.Tasks = append(doc.Tasks, sibling)
 	})
-	doc.Size = max(wanted.Batch.Size, len(doc.Tasks))
+	doc.Size = max(wanted.name.Size, len(doc.Tasks))
 	return doc, err
 }
 
@@ -149,8 +153,8 @@ func (t *tasks) specOf(x plane.Task) *plane.Spec {
 	return &x.Spec
 }
 
-func inputOf(x *plane.Spec, env []string) string {
-	for _, v := range slices.Backward(env) {
+func inputOf(x *plane.Spec) string {
+	for _, v := range slices.Backward(x.Env) {
 		if strings.HasPrefix(v, InputVariable) || strings.HasPrefix(v, "DFS_INDEX=") {
 			return strings.TrimPrefix(v, InputVariable)
 		}

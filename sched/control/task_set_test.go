@@ -54,3 +54,27 @@ func TestCancelAll(t *testing.T) {
 		}
 	}
 }
+
+func TestClosedBatchGetsNoMoreTasks(t *testing.T) {
+	s, ctx := New(newLog(t), nil), t.Context()
+	part := func(name uint64) Batch {
+		env := plane.RunOptions{Batch: plane.BatchName{Random: name, Size: 9}}.Variables(nil)
+		return Batch{Tasks: []BatchTask{{TaskAsk: TaskAsk{Command: []string{"true"}, Env: env}}}}
+	}
+	one := TaskName{ID: must[Submitted](t)(s.submitter.batch(ctx, part(1))).IDs[0]}
+	if _, err := s.tasks.closeBatch(asMember(ctx, plane.MemberOwner(1000)), one); err == nil {
+		t.Error("a member has closed the batch of another")
+	}
+	op := must[*plane.Submit](t)(s.submitter.op(ctx, part(1).Tasks[0].TaskAsk))
+	late := must[Submitted](t)(s.tasks.unlessClosed(ctx, op, func(context.Context, *plane.Submit) (Submitted, error) {
+		must[Done](t)(s.tasks.closeBatch(ctx, one))
+		return s.submitter.propose(ctx, op)
+	}))
+	if x := must[plane.Task](t)(s.tasks.find(ctx, late.IDs[0])); x.State != plane.TaskCancelled {
+		t.Errorf("a part that was under way is %s", x.State)
+	}
+	if _, err := s.submitter.batch(ctx, part(1)); fault.KindOf(err) != fault.Stale {
+		t.Errorf("a later part: %v", err)
+	}
+	must[Submitted](t)(s.submitter.batch(ctx, part(2)))
+}

@@ -19,17 +19,12 @@ import (
 // submitter serves "task/submit" and "task/batch". It turns the requests into Submit ops, and proposes the ops.
 type submitter struct {
 	log      planeLog
-	tasks    taskFinder
+	tasks    *tasks
 	secrets  secretStore // nil: this peer runs no tasks
 	mount    func() string
 	runtimes *peerRuntimes
 	ids      people.IDs
 	readable func(*plane.Identity, string) error // see worker.Readable
-}
-
-// taskFinder finds a task by its id or a prefix of its id. *tasks implements it.
-type taskFinder interface {
-	find(ctx context.Context, id string) (plane.Task, error)
 }
 
 func (s *submitter) routes(mux *http.ServeMux) {
@@ -91,7 +86,7 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk) (plane.Spec, error) {
 		return plane.Spec{}, err
 	}
 	var options plane.RunOptions
-	options, a.Env = plane.SplitOptions(a.Env) // the client sets the umask and the batch, but never the user
+	options, a.Env = plane.SplitOptions(a.Env) // the client may set options, but never the user
 	options.As, options.Grace = identityOf(ctx).Renumbered(s.ids.Users.Drive, s.ids.Groups.Drive), a.Grace
 	x := plane.Spec{
 		Name: a.Name, Runtime: runtime, Function: a.Function, Args: a.Args, Command: a.Command,

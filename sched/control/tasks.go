@@ -10,6 +10,7 @@ import (
 
 	"dfs/net/fault"
 	"dfs/sched/plane"
+	"dfs/sched/plane/link"
 	"dfs/sched/worker"
 )
 
@@ -19,6 +20,7 @@ type tasks struct {
 	topics  *topics
 	secrets secretStore // nil: this peer runs no tasks
 	signals *signals
+	closed  closedBatches
 }
 
 // secretStore keeps on this peer the parts of confidential tasks that must not enter the log. *worker.Worker is one.
@@ -42,6 +44,8 @@ func (t *tasks) routes(mux *http.ServeMux) {
 	handle(mux, "task/siblings", t.siblings)
 	handle(mux, "task/ended", t.endedOf)
 	handle(mux, "task/cancel-all", t.cancelAll)
+	handle(mux, "task/close-batch", t.closeBatch)
+	handle(mux, link.SidecarVerb+"close-batch", t.closeHere)
 }
 
 // find returns a task by its id or the beginning of its id. The error is of kind fault.NotExist, or fault.Invalid if

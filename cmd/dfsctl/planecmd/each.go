@@ -40,6 +40,7 @@ type eachRun struct {
 	untilSignal context.Context
 	waited      map[string]int // seconds spent on missing output, by peer
 	lostOutput  bool
+	closed      bool // by "task cancel --batch"
 }
 
 // runEach runs a task for each input, at most jobs at once. 0 leaves that to the cluster.
@@ -70,7 +71,7 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, jobs i
 		x.explainFailure(c, &e.ask, *b.failure)
 	}
 	e.adviseRepeat(b.unsuccessful())
-	if signalled {
+	if signalled || e.closed {
 		return exitWith(runCancelled, err)
 	}
 	if e.lostOutput && err == nil {
@@ -157,7 +158,7 @@ func (e *eachRun) feed(b *batchWatch, i *interrupt, jobs int) (refusal error) {
 	for left := e.inputs; ; {
 		room := window - len(b.openIDs())
 		worthIt := room > 0 && jobs > 0 || room > window/2
-		if worthIt && len(left) > 0 && refusal == nil && b.counts["cancelled"] == 0 {
+		if worthIt && len(left) > 0 && refusal == nil && !e.closed && b.counts["cancelled"] == 0 {
 			some := left[:min(room, len(left))]
 			left = left[len(some):]
 			refusal = b.add(func() ([]string, error) { return e.submit(b.client, i, some) })
@@ -181,6 +182,9 @@ func (e *eachRun) submit(client *control.Client, i *interrupt, inputs []string) 
 	}
 	var doc control.Submitted
 	err = client.Ask(e.c.Context(), "task/batch", ask, &doc)
+	if e.closed = fault.KindOf(err) == fault.Stale; e.closed {
+		return nil, nil
+	}
 	return doc.IDs, planeHint(err)
 }
 

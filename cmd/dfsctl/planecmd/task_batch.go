@@ -84,9 +84,18 @@ func (x *Commands) waitBatch(c *cobra.Command, all control.Siblings) error {
 	return exitWith(b.exitCode(), nil)
 }
 
-func (x *Commands) cancelBatch(c *cobra.Command, all control.Siblings) error {
+func (x *Commands) cancelBatch(c *cobra.Command, all control.Siblings) (err error) {
+	if missing(all) > 0 && len(all.Tasks) > 0 { // "run --each" may be about to submit them
+		one := control.TaskName{ID: all.Tasks[len(all.Tasks)-1].ID}
+		if _, err := planeAsk[control.Done](c, "task/close-batch", one); err != nil {
+			note(c, "if its dfsctl run has not ended, press Ctrl-C there: "+cli.PrintableText(fault.Text(err)))
+		}
+		if all, err = planeAsk[control.Siblings](c, "task/siblings", one); err != nil {
+			return err
+		}
+	}
 	ids, _ := idsAndInputs(all)
-	_, err := planeAsk[control.Done](c, "task/cancel-all", control.TaskSet{IDs: ids})
+	_, err = planeAsk[control.Done](c, "task/cancel-all", control.TaskSet{IDs: ids})
 	if err == nil {
 		_, err = x.awaitBatch(c.Context(), c, all)
 	}
@@ -101,6 +110,11 @@ func retryBatch(c *cobra.Command, all control.Siblings) error {
 	doc := control.Submitted{Schema: control.Schema, IDs: []string{}}
 	for _, t := range all.Tasks {
 		if t.State != "failed" && t.State != "cancelled" {
+			continue
+		}
+		if t.Awaits != "" { // a retry drops --after
+			note(c, fmt.Sprintf("task %s follows task %s, which has not succeeded or is forgotten; "+
+				"to run it anyway: dfsctl task retry %[1]s", t.ID, t.Awaits))
 			continue
 		}
 		if err := client.Ask(c.Context(), "task/retry", control.TaskName{ID: t.ID}, nil); err != nil {

@@ -1,0 +1,82 @@
+package control
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"dfs/net/fault"
+	"dfs/sched/plane"
+)
+
+// "dfsctl run --each" submits its batch in parts. To cancel the whole, the sidecar that gets these parts must refuse
+// the rest: it closes the batch.
+
+const closedMax = 1000 // batches that a sidecar remembers
+
+// batchKey identifies a batch. It includes the member, who could copy the name of another's batch.
+type batchKey struct {
+	member string
+	name   plane.BatchName
+}
+
+func batchOf(owner string, x *plane.Spec) batchKey {
+	if !plane.IsMember(owner) {
+		owner = ""
+	}
+	o, _ := x.RunOptions()
+	return batchKey{owner, o.Batch}
+}
+
+// closedBatches are the newest batches that accept no more tasks.
+type closedBatches struct {
+	mu   sync.Mutex
+	keys []batchKey
+}
+
+func (c *closedBatches) add(k batchKey) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.keys = append(c.keys, k)
+	c.keys = c.keys[max(0, len(c.keys)-closedMax):]
+}
+
+func (c *closedBatches) has(k batchKey) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return k.name.Size > 0 && slices.Contains(c.keys, k)
+}
+
+// closeBatch serves "task/close-batch".
+func (t *tasks) closeBatch(ctx context.Context, a TaskName) (Done, error) {
+	ctx, cancel := context.WithTimeout(ctx, endWithin)
+	defer cancel()
+	x, err := t.find(ctx, a.ID)
+	if err != nil {
+		return Done{}, err
+	}
+	return askRemote(ctx, t.log, x.Home, "close-batch", TaskName{ID: taskID(x.ID)}, t.closeHere)
+}
+
+func (t *tasks) closeHere(ctx context.Context, a TaskName) (Done, error) {
+	x, err := t.find(ctx, a.ID)
+	if err == nil {
+		t.closed.add(batchOf(x.Owner, t.specOf(x)))
+	}
+	return Done{Schema: Schema}, err
+}
+
+// unlessClosed calls propose, or returns fault.Stale if the batch of op is closed. If the batch is closed meanwhile, it
+// cancels the new tasks.
+func (t *tasks) unlessClosed(ctx context.Context, op *plane.Submit,
+	propose func(context.Context, *plane.Submit) (Submitted, error)) (Submitted, error) {
+	key := batchOf(op.Owner, &op.Tasks[0])
+	if t.closed.has(key) {
+		return Submitted{}, fault.New("task batch", fault.Stale, "it was cancelled")
+	}
+	doc, err := propose(ctx, op)
+	if err == nil && t.closed.has(key) {
+		_, err = t.cancelAll(ctx, TaskSet{IDs: doc.IDs})
+	}
+	return doc, err
+}
