@@ -25,6 +25,7 @@ var checkers = []func(*story){
 	(*story).checkLocksExclude,
 	(*story).checkTrashLasts,
 	(*story).checkSnapshotsLast,
+	(*story).checkFoldersSync,
 }
 
 // checkFilesStay: every change that has succeeded is there. Where the outcome was open, the model learns it.

@@ -120,6 +120,7 @@ func (m *Machine) Restore(b Backup) {
 	m.home.Must(errors.Join(os.RemoveAll(m.dir), os.Rename(b.dir, m.dir)))
 	if m.disks.Settle(); b.rebooted {
 		m.disks.Reboot()
+		m.boots.Add(1)
 	}
 }
 

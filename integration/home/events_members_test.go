@@ -44,9 +44,10 @@ func (s *story) letLeave(m *Machine) {
 	m.Stop()
 }
 
-// death destroys a machine with its disks.
-func death(s *story) {
-	m := s.anyone()
+func death(s *story) { s.destroy(s.anyone()) }
+
+// destroy ends a machine with its disks.
+func (s *story) destroy(m *Machine) {
 	alone := s.votesAlone(m)
 	s.busy(func() {
 		s.weather.trouble()

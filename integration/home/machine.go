@@ -64,6 +64,7 @@ type Machine struct {
 
 	disks   *disktest.Driver
 	chance  *rand.Rand              // for Luck
+	boots   atomic.Int64            // power cuts so far
 	newest  atomic.Pointer[daemon]  // the last one that was started
 	flicker atomic.Pointer[flicker] // a power cut that is ending the newest daemon
 }

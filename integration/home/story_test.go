@@ -26,6 +26,7 @@ type story struct {
 	people    []*person
 	album     *folder // belongs to none of them
 	counter   counter
+	desks     desks
 	scheduled []string     // snapshots that a schedule has taken
 	striped   bool         // a folder has a layout with parity
 	names     atomic.Int64 // given out so far
@@ -139,6 +140,7 @@ func (s *story) busy(meanwhile func()) {
 		p.dice, p.machines = s.dice.fork(), s.members
 		programs.Go(func() { p.work(ctx) })
 	}
+	s.workAtDesks(ctx, &programs)
 	time.Sleep(s.dice.upTo(3 * time.Second))
 	meanwhile()
 }

@@ -1,0 +1,243 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"dfs/fs/synced"
+	realfolder "dfs/fs/synced/folder"
+	"dfs/net/clock"
+	"dfs/net/testenv"
+)
+
+// TestHomesWithSyncedFolders is TestHomes with two machines that sync one folder, in which a third person works through
+// a mount. Each home has power cuts, and ends with a recovery or with a drive that goes back in time.
+func TestHomesWithSyncedFolders(t *testing.T) {
+	if err := realfolder.Check(scratch(t)); err != nil {
+		t.Skip(err)
+	}
+	wanted := regexp.MustCompile(*only)
+	for i := range testenv.ByTier(1, 4, 40) {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			dice := newDice(testenv.Seed(t))
+			Run(t, func(h *Home) {
+				s := storyOf(h, dice, dice.hardware(true), dice.hardware(i%2 == 1))
+				if i%4 > 1 {
+					s.members = append(s.members, s.Add(dice.hardware(false), s.members[0]))
+					s.awaitHealth()
+				}
+				s.Must(s.anyone().Use(func(d Mount) error { return cmp.Or(d.Mkdir(syncedDir), d.SyncDir("/")) }))
+				s.addLaptop("ann", s.members[len(s.members)-1])
+				s.addLaptop("ben", s.members[len(s.members)-2])
+				s.play(opening[0])
+				for range testenv.ByTier(1, 2, 3) {
+					s.play(s.drawEvent(wanted))
+					s.play(powerFailsDuringSync)
+				}
+				if voterDies.fits(s) {
+					s.play(voterDies)
+				} else {
+					s.play(driveGoesBack)
+				}
+				s.checkAllIsFreed()
+			})
+		})
+	}
+}
+
+// desks have the work in the synced folder. Documents consist of lines, each of which is written only once.
+type desks struct {
+	laptops  []*laptop
+	wanted   sync.Map // true for a line that was saved, and false once a user has overwritten or removed it
+	wentBack bool     // the drive was restored since the last check
+}
+
+func (s *story) newLine(d dice) string {
+	return s.newName("line") + strings.Repeat(" ", pick(d, 0, 2*kiB, 40*kiB)) + "\n"
+}
+
+// workAtDesks starts the laptops and their users. It throws no dice in a home without them.
+func (s *story) workAtDesks(ctx context.Context, programs *sync.WaitGroup) {
+	if len(s.desks.laptops) == 0 {
+		return
+	}
+	for _, l := range s.desks.laptops {
+		syncs, edits := s.dice.fork(), s.dice.fork()
+		programs.Go(func() { l.keepSyncing(ctx, syncs) })
+		programs.Go(func() { l.keepEditing(ctx, edits) })
+	}
+	m, d := s.anyone(), s.dice.fork()
+	programs.Go(func() {
+		for began := time.Now(); clock.Sleep(ctx, d.upTo(2*time.Second+time.Since(began)/4)); {
+			s.appendOnDrive(m, d)
+		}
+	})
+	time.Sleep(2 * time.Second) // nothing travels earlier
+}
+
+// appendOnDrive keeps a document open for a while before it writes. During trouble its machine may count as absent, and
+// then the line may reach only a file in the trash.
+func (s *story) appendOnDrive(m *Machine, d dice) {
+	name, line, weather := d.document("both"), s.newLine(d), s.weather.now()
+	err := m.Use(func(drive Mount) error {
+		return drive.Edit(inSynced(name), func(f File) error {
+			s.Logf("    %s: open %s", m, name)
+			clock.Sleep(drive.ctx, d.upTo(8*time.Second))
+			old, err := f.ReadAll()
+			if err != nil {
+				return err
+			}
+			return cmp.Or(f.WriteAt([]byte("\n"+line), len(old)), f.Sync()) // the last append may be torn
+		})
+	})
+	s.Logf("    %s: append %s to %s: %v", m, strings.Fields(line), name, err)
+	if err == nil && s.weather.calmSince(weather) {
+		s.desks.wanted.LoadOrStore(line, true)
+	}
+}
+
+// powerFailsDuringSync cuts the power of all machines or of one, just after a laptop has begun a rename on the drive.
+var powerFailsDuringSync = event{"the power fails during a sync", always, func(s *story) {
+	ctx, stop := context.WithCancel(context.Background())
+	var programs sync.WaitGroup
+	defer programs.Wait()
+	defer stop()
+	s.workAtDesks(ctx, &programs)
+	time.Sleep(s.dice.upTo(3 * time.Second))
+	s.weather.trouble()
+	if m := s.victim(s.members); s.dice.oneIn(2) {
+		s.CutPower(m)
+		m.Start()
+	} else {
+		s.cutAllPower()
+	}
+}}
+
+var voterDies = event{"the only voter dies",
+	func(s *story) bool { return spareServer(s) && slices.ContainsFunc(s.members, s.votesAlone) },
+	func(s *story) { s.destroy(s.those(s.votesAlone)[0]) }}
+
+// driveGoesBack restores all machines from backups of one moment. Only the laptops have the later work then.
+var driveGoesBack = event{"the drive goes back in time", always, func(s *story) {
+	var backups []Backup
+	for _, m := range s.members {
+		backups = append(backups, m.Backup())
+	}
+	for _, l := range s.desks.laptops {
+		l.edit(s.dice)
+		l.save(l.name+".txt", l.name+".txt", s.newLine(s.dice))
+	}
+	s.checkFoldersSync()
+	s.weather.trouble()
+	for i, m := range s.members {
+		m.Stop()
+		m.Restore(backups[i])
+	}
+	s.desks.wentBack = true
+	s.startAll()
+}}
+
+// checkFoldersSync: all sides become equal and stay so, and every wanted line has a name. The directory of a lone
+// writer is as she left it, unless the sides had to be united.
+func (s *story) checkFoldersSync() {
+	if len(s.desks.laptops) == 0 {
+		return
+	}
+	united := false
+	var agreed documents
+	for _, l := range s.desks.laptops {
+		if !slices.Contains(s.members, l.machine) {
+			l.machine = s.anyone() // she takes her disk along
+			l.restart()
+		}
+	}
+	s.Await("further rounds change nothing", func() (err error) {
+		for _, l := range s.desks.laptops {
+			if err = cmp.Or(err, l.round()); l.pair.Report().State == synced.Paused {
+				l.resume()
+				united = true
+			}
+		}
+		before := agreed
+		if agreed = nil; err == nil {
+			agreed = s.documentsOnDrive()
+		}
+		return cmp.Or(err, unless(before != nil && maps.Equal(before, agreed)))
+	})
+	for _, l := range s.desks.laptops {
+		if local := l.documents(); !maps.Equal(local, agreed) {
+			s.Failf("%s's folder is called equal, but has:%v\nand the drive:%v", l.name, local, agreed)
+		}
+		if own := agreed.filesBelow(l.name); united {
+			l.own = own
+		} else if !maps.Equal(own, l.own) {
+			s.Failf("only %s has changed her directory, to:%v\nbut it has:%v", l.name, l.own, own)
+		}
+	}
+	all := strings.Join(slices.Collect(maps.Values(agreed)), "")
+	for line, wanted := range s.desks.wanted.Range {
+		if wanted.(bool) && !strings.Contains(all, line.(string)) {
+			s.Failf("%s was saved, and is in no document:%v", strings.Fields(line.(string)), agreed)
+		}
+	}
+	s.desks.wentBack = false
+	s.awaitHealth()
+}
+
+// resume is dfsctl sync resume --keep. No crash or power cut may make it necessary.
+func (l *laptop) resume() {
+	status, err := l.machine.Status()
+	l.Must(err)
+	if r := l.pair.Report(); r.Cause != synced.TooManyRemovals && !l.desks.wentBack && status.Cluster.Epoch == l.epoch {
+		l.Failf("%s's folder pauses without need: %s", l.name, r.Reason)
+	}
+	l.Logf("%s: sync resume --keep", l.name)
+	l.Must(l.unite())
+}
+
+func (s *story) documentsOnDrive() documents {
+	found := documents{}
+	s.Must(s.fastest().Use(func(d Mount) error { return found.read(driveTree{m: d}, ".") }))
+	return found
+}
+
+func (l *laptop) documents() documents {
+	found := documents{}
+	t, err := l.openLocal(context.Background())
+	l.Must(err)
+	l.Must(cmp.Or(found.read(t, "."), t.Close()))
+	return found
+}
+
+// syncState matches the base and the markers, but not drafts, which must not remain.
+var syncState = regexp.MustCompile(`^\.dfs-sync(-.{8})?$`)
+
+func (ds documents) read(t synced.Reader, dir string) error {
+	entries, err := t.List(dir)
+	for name, info := range entries {
+		switch name = path.Join(dir, name); {
+		case err != nil, syncState.MatchString(name):
+		case info.Kind == synced.Dir:
+			ds[name], err = "/", ds.read(t, name)
+		default:
+			err = t.Read(name, func(r io.Reader) error {
+				text, err := io.ReadAll(r)
+				ds[name] = string(text)
+				return err
+			})
+		}
+	}
+	return err
+}

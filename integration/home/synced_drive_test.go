@@ -1,0 +1,154 @@
+//go:build linux
+
+package home
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"path"
+	"slices"
+
+	"dfs/cluster/admin"
+	"dfs/fs/meta"
+	"dfs/fs/synced"
+	"dfs/net/fault"
+)
+
+// syncedDir is the folder of the drive that all laptops sync.
+const syncedDir = "/documents"
+
+// driveTree makes the system calls of folder.Drive on a Mount. It knows only files and directories.
+type driveTree struct {
+	m        Mount
+	era      string
+	changing func() // is called before each rename
+}
+
+var _ synced.Tree = driveTree{}
+
+func (l *laptop) openDrive(ctx context.Context) (synced.Tree, error) {
+	status, err := l.mount.d.machine.Status()
+	if err == nil && !status.Self.Ready {
+		err = errors.New(status.Self.Reason)
+	}
+	return driveTree{Mount{ctx, l.mount.d}, status.Cluster.Epoch, func() { l.announce(l.machine) }}, err
+}
+
+func inSynced(p string) string { return path.Join(syncedDir, p) }
+
+// treeError translates the errors that synced.Tree defines.
+func treeError(err error) error {
+	switch {
+	case errors.Is(err, fault.NotExist), errors.Is(err, fault.NotDir):
+		return fs.ErrNotExist
+	case errors.Is(err, fault.Exist), errors.Is(err, fault.NotEmpty):
+		return fs.ErrExist
+	}
+	return err
+}
+
+func (t driveTree) Era() string           { return t.era }
+func (t driveTree) Close() error          { return nil }
+func (t driveTree) Unlink(p string) error { return treeError(t.m.Unlink(inSynced(p))) }
+func (t driveTree) Rmdir(p string) error  { return treeError(t.m.Rmdir(inSynced(p))) }
+
+func (t driveTree) Stat(p string) (synced.Info, error) {
+	st, err := t.m.Stat(inSynced(p))
+	if err != nil {
+		return synced.Info{Kind: synced.Unknown}, treeError(err)
+	}
+	info := synced.Info{Kind: synced.File, Ino: uint64(st.Ino), Size: st.Size, Perm: uint16(st.Mode & 0o777),
+		Mtime: int64(st.Mtime), Ctime: int64(st.Ctime)}
+	if st.Type == meta.Dir {
+		info.Kind = synced.Dir
+	}
+	return info, nil
+}
+
+func (t driveTree) List(dir string) (map[string]synced.Info, error) {
+	names, err := t.m.List(inSynced(dir))
+	if err != nil {
+		return nil, treeError(err)
+	}
+	entries := map[string]synced.Info{}
+	for _, name := range names {
+		entries[name], _ = t.Stat(path.Join(dir, name))
+	}
+	return entries, nil
+}
+
+func (t driveTree) Read(p string, use func(io.Reader) error) error {
+	data, err := t.m.ReadFile(inSynced(p))
+	if err != nil {
+		return treeError(err)
+	}
+	return use(bytes.NewReader(data))
+}
+
+func (t driveTree) Writers(paths []string) []error {
+	var whole []string
+	for _, p := range paths {
+		whole = append(whole, inSynced(p))
+	}
+	t.m.call()
+	answers, err := t.m.d.node.Writers(t.m.ctx, whole)
+	errs := slices.Repeat([]error{err}, len(paths))
+	for i, a := range answers {
+		switch a.State {
+		case admin.WriterNone:
+		case admin.WriterOpen:
+			errs[i] = synced.ErrWriter
+		case admin.WriterAbsent:
+			errs[i] = fs.ErrNotExist
+		default:
+			errs[i] = errors.New(a.Reason)
+		}
+	}
+	return errs
+}
+
+func (t driveTree) Create(p string, as synced.Info, _ string, content io.Reader) error {
+	if as.Kind == synced.Dir {
+		return treeError(t.m.Mkdir(inSynced(p)))
+	}
+	return treeError(t.m.Create(inSynced(p), func(f File) error {
+		data, err := io.ReadAll(content)
+		return cmp.Or(err, f.WriteAt(data, 0), t.SetAttrs(p, as.Perm, as.Mtime))
+	}))
+}
+
+func (t driveTree) WriteAt(p string, data []byte, off int64) error {
+	return treeError(t.m.Edit(inSynced(p), func(f File) error { return f.WriteAt(data, int(off)) }))
+}
+
+func (t driveTree) SetAttrs(p string, perm uint16, mtime int64) error {
+	attrs := meta.SetAttr{Mask: meta.SetMode | meta.SetMtime, Mode: uint32(perm), Mtime: meta.Time(mtime)}
+	return treeError(t.m.setattr(inSynced(p), attrs))
+}
+
+func (t driveTree) Sync(paths []string) []error {
+	errs := make([]error, len(paths))
+	synced.InParallel(len(paths), len(paths), func(i int) {
+		info, err := t.Stat(paths[i])
+		switch info.Kind {
+		case synced.Dir:
+			err = t.m.SyncDir(inSynced(paths[i]))
+		case synced.File:
+			err = t.m.Open(inSynced(paths[i]), File.Sync)
+		}
+		errs[i] = treeError(err)
+	})
+	return errs
+}
+
+func (t driveTree) Rename(from, to string, how synced.Renaming) error {
+	t.changing()
+	defer t.m.d.attrs.dropAll() // a kernel knows that the ctimes have moved
+	err := t.m.Rename(inSynced(from), inSynced(to), uint32(how))
+	t.m.d.machine.home.Logf("    %s: sync renames %s to %s: %v", t.m.d.machine, from, to, err)
+	return treeError(err)
+}

@@ -1,0 +1,159 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/fs/synced"
+	"dfs/net/clock"
+)
+
+// laptop is a local folder with dfsctl sync, and its user. She shares the directory "both", and alone changes the one
+// that has her name.
+type laptop struct {
+	*story
+	name, path string
+	machine    *Machine
+	own        documents // the model of her directory
+
+	id       string
+	pair     *synced.Pair
+	mount    Mount    // of the latest call of the pair
+	boot     int64    // of the machine, when the pair started
+	epoch    string   // of the drive, when the sides were united
+	unsynced sync.Map // the synced sizes of local files that have further bytes, by inode
+}
+
+func (s *story) addLaptop(name string, m *Machine) {
+	l := &laptop{story: s, name: name, path: filepath.Join(s.dir, name), machine: m, own: documents{},
+		id: synced.NewID()}
+	s.Must(os.Mkdir(l.path, 0o755))
+	l.restart()
+	s.Must(l.unite())
+	s.desks.laptops = append(s.desks.laptops, l)
+}
+
+func (l *laptop) at(name string) string { return filepath.Join(l.path, name) }
+
+// restart begins a new process after a power cut.
+func (l *laptop) restart() {
+	l.Logf("%s's sync starts on %s", l.name, l.machine)
+	l.loseUnsynced()
+	pair, err := synced.New(synced.Options{ID: l.id, Local: l.openLocal, Drive: l.openDrive, Now: l.machine.Now})
+	l.Must(err)
+	l.pair, l.boot = pair, l.machine.boots.Load()
+}
+
+// use calls a method of the pair.
+func (l *laptop) use(method func(*synced.Pair, context.Context) error) error {
+	return l.machine.Use(func(d Mount) error {
+		if l.mount = d; l.boot != l.machine.boots.Load() {
+			l.restart()
+		}
+		return method(l.pair, d.ctx)
+	})
+}
+
+func (l *laptop) unite() error {
+	status, err := l.machine.Status()
+	if err = cmp.Or(err, l.use((*synced.Pair).Unite)); err == nil {
+		l.epoch = status.Cluster.Epoch
+	}
+	return err
+}
+
+// round scans everything. It fails unless the pair calls itself equal.
+func (l *laptop) round() error {
+	l.pair.Hint(".")
+	err := l.use((*synced.Pair).Round)
+	r := l.pair.Report()
+	if l.Logf("    %s: %s's round: %v, %+v", l.machine, l.name, err, r); err == nil && r.State != synced.Equal {
+		return errors.New(l.name + "'s folder is " + string(r.State))
+	}
+	return err
+}
+
+func (l *laptop) keepSyncing(ctx context.Context, d dice) {
+	for began := time.Now(); clock.Sleep(ctx, d.upTo(time.Second+time.Since(began)/8)); {
+		_ = l.round() // the checker demands that it succeeds in the end
+	}
+}
+
+// keepEditing goes on without the drive. No fake time passes in an edit, so the pair's calls come before or after it.
+func (l *laptop) keepEditing(ctx context.Context, d dice) {
+	for began := time.Now(); clock.Sleep(ctx, d.upTo(time.Second+time.Since(began)/4)); {
+		l.edit(d)
+	}
+}
+
+func (d dice) document(dir string) string {
+	return path.Join(dir, pick(d, "a", "b", "c.txt", "old/a", "old/b"))
+}
+
+// edit changes a document, and syncs the change.
+func (l *laptop) edit(d dice) {
+	dir, model := l.name, l.own
+	if d.oneIn(2) {
+		dir, model = "both", documents{}
+	}
+	name, other := d.document(dir), d.document(dir)
+	old, err := os.ReadFile(l.at(name))
+	l.Must(except(err, fs.ErrNotExist))
+	switch exists := err == nil; {
+	case exists && d.oneIn(5):
+		l.Logf("    %s removes %s", l.name, name)
+		l.Must(os.Remove(l.at(name)))
+		_ = os.Remove(l.at(dir + "/old")) // if it is empty
+		delete(model, name)
+	case exists && d.oneIn(3) && inodeOf(l.at(other)) == 0:
+		l.Logf("    %s renames %s to %s", l.name, name, other)
+		l.Must(cmp.Or(os.MkdirAll(path.Dir(l.at(other)), 0o755), os.Rename(l.at(name), l.at(other))))
+		model[other] = model[name]
+		delete(model, name)
+		return
+	default:
+		model[name] = l.newLine(d)
+		l.save(name, pick(d, name, name+".new"), model[name])
+	}
+	for line := range strings.Lines(string(old)) {
+		l.desks.wanted.Store(line, false)
+	}
+}
+
+// save writes to a draft and renames it, or in place if both names are the same.
+func (l *laptop) save(name, draft, line string) {
+	l.Logf("    %s saves %s in %s", l.name, strings.Fields(line), draft)
+	draft, now := l.at(draft), l.machine.Now()
+	l.Must(cmp.Or(os.MkdirAll(path.Dir(draft), 0o755), os.WriteFile(draft, []byte(line), 0o644),
+		os.Chtimes(draft, now, now), os.Rename(draft, l.at(name))))
+	l.unsynced.Delete(inodeOf(l.at(name)))
+	l.desks.wanted.Store(line, true)
+}
+
+// documents are the texts of files by their paths. A directory has the text "/".
+type documents map[string]string
+
+func (ds documents) String() (text string) {
+	for _, name := range slices.Sorted(maps.Keys(ds)) {
+		text += "\n\t" + name + ": " + strings.Join(strings.Fields(ds[name]), " ")
+	}
+	return text
+}
+
+func (ds documents) filesBelow(dir string) documents {
+	ds = maps.Clone(ds)
+	maps.DeleteFunc(ds, func(name, text string) bool { return text == "/" || !strings.HasPrefix(name, dir+"/") })
+	return ds
+}
