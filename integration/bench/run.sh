@@ -10,6 +10,7 @@
 #   make bench ONLY=scale [PEERS="3 8" FILES=50000]           more peers and more files, see scale.sh
 #   make bench ONLY=home [ROWS=write,read BASE=b0aa4cbd ROUNDS=3]    slow links and hard disks, see home/
 #   make bench ONLY=home ROWS=cost [BASE=e54a43e9 ROUNDS=3]   only the rows for an idle, far or old drive
+#   make bench ONLY=home ROWS=sync [SCALE=0.1]                synced folders, beside Syncthing and rsync
 #   make bench ONLY=rounds [BASE=b0aa4cbd ROUNDS=3]           medians beside MooseFS, see rounds.sh
 #   make bench RTT=10ms [ONLY=tree]    round trips between machines that are so far apart, see far.sh
 #
@@ -63,7 +64,7 @@ if [ -n "$base" ] && [ ! -d "$base" ]; then
 fi
 if [ "$only" = home ]; then
   (cd "$here" && CGO_ENABLED=0 go build -trimpath -o "$work/" ./home)
-  "$work/home" -bin "$top/bin" -base "$base" -rows "${ROWS:-}" -rounds "${ROUNDS:-1}"
+  "$work/home" -bin "$top/bin" -base "$base" -rows "${ROWS:-}" -rounds "${ROUNDS:-1}" -scale "${SCALE:-1}"
   exit
 fi
 

@@ -72,8 +72,14 @@ func idleBesideLog(t *trial) {
 	})
 }
 
-// watchIdle measures while pass lets the window go by. It asks the laptop nothing, because that would wake it.
+// watchIdle is countIdle for a laptop that must read the letters afterwards.
 func (t *trial) watchIdle(laptop *machine, report func(string, float64), pass func(time.Duration)) {
+	t.countIdle(laptop, report, pass)
+	t.check(letters.read(laptop.mount))
+}
+
+// countIdle measures while pass lets the window go by. It asks the laptop nothing, because that would wake it.
+func (t *trial) countIdle(laptop *machine, report func(string, float64), pass func(time.Duration)) {
 	both := func(sent, received int64) float64 { return float64(sent + received) }
 	woken, busy := t.meter(laptop, wakeUps), t.meter(laptop, nanoseconds)
 	bytes, packets, began := both(laptop.host.Traffic()), both(laptop.host.Packets()), time.Now()
@@ -84,5 +90,4 @@ func (t *trial) watchIdle(laptop *machine, report func(string, float64), pass fu
 	report("wake-ups a second", woken()/took.Seconds())
 	t.report("packets a second", packets/took.Seconds())
 	t.report("% of a core", 100*busy()/float64(took))
-	t.check(letters.read(laptop.mount))
 }

@@ -1,6 +1,6 @@
 // Command home measures dfs on the hardware of a home: shaped links and modelled disks. Raw TCP and ext4 show the limit
-// of that hardware, and MooseFS, sshfs and Syncthing run on it too. `make bench ONLY=home` calls it, and -help lists
-// the rows.
+// of that hardware, and MooseFS, sshfs, Syncthing and rsync run on it too. `make bench ONLY=home` calls it, and -help
+// lists the rows.
 //
 // A trial is one row for one system. It is a process with its own mounts, networks and process ids, so several may run
 // at once. Its files are in memory, so that only the shaped or modelled hardware is slow. Trials verify the bytes
@@ -14,6 +14,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -30,7 +31,7 @@ var (
 	bin      = flag.String("bin", "bin", "`directory` with the programs to measure")
 	base     = flag.String("base", "", "`directory` with the programs to compare with")
 	rowNames = flag.String("rows", "", "rows to measure, with commas (default all)")
-	systems  = flag.String("systems", "tcp,ext4,moosefs,sshfs,syncthing,base,dfs", "systems, if a row has them")
+	systems  = flag.String("systems", "tcp,ext4,moosefs,sshfs,syncthing,rsync,base,dfs", "systems, if a row has them")
 	rounds   = flag.Int("rounds", 1, "rounds, in which the systems alternate")
 	scale    = flag.Float64("scale", 1, "factor for the amounts of data")
 	mbit     = flag.Int("mbit", 100, "rate of the links")
@@ -41,7 +42,7 @@ var (
 	oldDir   = flag.Bool("old-dir", false, "write into directories that another machine has created")
 	flags    = flag.String("flags", "", "further flags for each dfsd of -bin")
 	keep     = flag.String("keep", "", "`directory` for the logs and the disk's requests of each trial")
-	timeout  = flag.Duration("timeout", 10*time.Minute, "time limit of a trial")
+	timeout  = flag.Duration("timeout", 30*time.Minute, "time limit of a trial")
 )
 
 // row is one workload on one kind of hardware.
@@ -51,7 +52,10 @@ type row struct {
 	measure     func(*trial)
 }
 
-var rows = slices.Concat(hardwareRows, costRows)
+var rows = slices.Concat(hardwareRows, costRows, syncRows)
+
+// groups are names for several rows.
+var groups = map[string][]row{"cost": costRows, "sync": syncRows}
 
 var hardwareRows = []row{
 	{"write", "a laptop writes photos to two servers", []string{"tcp", "moosefs"}, laptopWrites},
@@ -87,9 +91,22 @@ var costRows = []row{
 	{"cipher", "a peer without AES instructions reads a PC's new file", nil, readsWithoutAES},
 }
 
+var copiers = []string{"syncthing", "rsync"}
+
+// syncRows have a server, and a laptop with a synced folder.
+var syncRows = []row{
+	{"sync-save", "a document is saved in a synced folder", copiers, syncedSaves},
+	{"sync-move", "a synced folder of 20 photos is renamed", copiers, syncedRename},
+	{"sync-idle", "an idle laptop with a synced folder", []string{"syncthing"}, syncedIdle},
+	{"sync-tree", "the first copy of Go's source tree", copiers, syncedTree},
+	{"sync-photo", "the first copy of 300 photos", copiers, syncedPhotos},
+	{"sync-many", "one change among 200,000 synced files", copiers, syncedCrowd},
+}
+
 // together lists rows that only count, or mostly wait. All trials of such a list run at once in each round.
 var together = [][]string{
 	{"idle", "idle-open", "idle-log"}, {"commit", "aged", "fsck"}, {"sqlite", "save"}, {"small", "seek"},
+	{"sync-save", "sync-move", "sync-idle"},
 }
 
 // rivals lists the programs that the other systems need, and their Debian packages.
@@ -98,6 +115,7 @@ var rivals = []struct{ system, program, packages string }{
 	{"sshfs", "sshfs", "sshfs openssh-server"},
 	{"sshfs", "sshd", "openssh-server"},
 	{"syncthing", "syncthing", "syncthing"},
+	{"rsync", "rsync", "rsync"},
 }
 
 func main() {
@@ -107,7 +125,10 @@ func main() {
 		for _, r := range rows {
 			fmt.Fprintf(os.Stderr, "  %-10s %s\n", r.name, r.about)
 		}
-		fmt.Fprintf(os.Stderr, "  %-10s all rows from %s on\n", "cost", costRows[0].name)
+		for _, name := range slices.Sorted(maps.Keys(groups)) {
+			g := groups[name]
+			fmt.Fprintf(os.Stderr, "  %-10s the rows from %s to %s\n", name, g[0].name, g[len(g)-1].name)
+		}
 	}
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
@@ -147,6 +168,9 @@ func compare(ctx context.Context) (failures error) {
 	var tables []*table
 	for _, r := range chosen {
 		order := slices.Concat(r.others, []string{"base", "dfs"})
+		if strings.HasPrefix(r.name, "sync-") && wanted["base"] && !canSync(*base) {
+			order = append(slices.Clone(r.others), "dfs")
+		}
 		if order = slices.DeleteFunc(order, func(s string) bool { return !wanted[s] }); len(order) == 0 {
 			return fmt.Errorf("the row %s has none of the systems %s; see -help", r.name, *systems)
 		}
@@ -219,8 +243,8 @@ func findRows(list string) (found []row, err error) {
 		return rows, nil
 	}
 	for name := range strings.SplitSeq(list, ",") {
-		if name == "cost" {
-			found = append(found, costRows...)
+		if groups[name] != nil {
+			found = append(found, groups[name]...)
 			continue
 		}
 		i := slices.IndexFunc(rows, func(r row) bool { return r.name == name })

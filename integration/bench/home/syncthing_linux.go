@@ -27,6 +27,13 @@ const syncthingConfig = `<configuration version="36">
 
 // startSyncthing shares one folder between the machines. Each has all files, also a laptop.
 func (t *trial) startSyncthing(machines []*machine) {
+	t.configureSyncthing(machines)
+	for _, m := range machines {
+		t.serveSyncthing(m)
+	}
+}
+
+func (t *trial) configureSyncthing(machines []*machine) {
 	t.plugAll(machines)
 	var devices []byte
 	home := func(m *machine) string { return filepath.Dir(m.mount) }
@@ -40,7 +47,10 @@ func (t *trial) startSyncthing(machines []*machine) {
 	for _, m := range machines {
 		config := fmt.Appendf(nil, syncthingConfig, m.mount, devices, m.host.IP())
 		t.check(os.WriteFile(filepath.Join(home(m), "config.xml"), config, 0o600))
-		t.daemon(m, "syncthing", "serve", "--home", home(m), "--no-browser", "--no-restart", "--no-upgrade")
-		t.await("syncthing", func() bool { return listens(m.host, "22000") })
 	}
+}
+
+func (t *trial) serveSyncthing(m *machine) {
+	t.daemon(m, "syncthing", "serve", "--home", filepath.Dir(m.mount), "--no-browser", "--no-restart", "--no-upgrade")
+	t.await("syncthing", func() bool { return listens(m.host, "22000") })
 }

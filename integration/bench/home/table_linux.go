@@ -70,7 +70,11 @@ func (t *table) print(to io.Writer) {
 
 // printSummary writes the medians of the headlines as a table for docs/performance.md, which shows no older version.
 func printSummary(to io.Writer, tables []*table) {
-	columns := []string{"dfs", "sshfs", "MooseFS", "Syncthing", "ext4"}
+	columns := []string{"dfs", "sshfs", "MooseFS", "Syncthing", "rsync", "ext4"}
+	columns = slices.DeleteFunc(columns, func(name string) bool {
+		name = strings.ToLower(name)
+		return !slices.ContainsFunc(tables, func(t *table) bool { return slices.Contains(t.systems, name) })
+	})
 	head := "\n| | " + strings.Join(columns, " | ") + " |\n|---|" + strings.Repeat("--:|", len(columns)) + "\n"
 	for _, t := range tables {
 		subject := t.row.about

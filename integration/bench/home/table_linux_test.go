@@ -15,10 +15,10 @@ func TestSummaryHasMediansOfHeadlines(t *testing.T) {
 	var got strings.Builder
 	printSummary(&got, []*table{results})
 	const want = `
-| | dfs | sshfs | MooseFS | Syncthing | ext4 |
-|---|--:|--:|--:|--:|--:|
-| idle: flushes | 337,000 | | 0 | | |
-| the same: trips | 0.15 | | | | |
+| | dfs | MooseFS |
+|---|--:|--:|
+| idle: flushes | 337,000 | 0 |
+| the same: trips | 0.15 | |
 `
 	if got.String() != want {
 		t.Errorf("got %s\nwant %s", &got, want)

@@ -11,9 +11,10 @@ import (
 type counter struct{ file, label string }
 
 var (
-	wakeUps     = counter{"status", "\nvoluntary_ctxt_switches:"}
-	nanoseconds = counter{"schedstat", ""} // on a processor
-	bytesRead   = counter{"io", "rchar:"}  // also from the page cache and from sockets
+	wakeUps      = counter{"status", "\nvoluntary_ctxt_switches:"}
+	nanoseconds  = counter{"schedstat", ""} // on a processor
+	bytesRead    = counter{"io", "rchar:"}  // also from the page cache and from sockets
+	bytesWritten = counter{"io", "wchar:"}  // likewise; not through maps
 )
 
 // meter returns a function that tells how much a counter has grown for all processes of a machine. It misses the

@@ -1,0 +1,175 @@
+package main
+
+import (
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/fs/coherence"
+)
+
+const saves = 3 // for each median
+
+// saveDocument overwrites a file in one folder, and returns the seconds until the other folder has the bytes.
+func (p *pair) saveDocument(name, from, to string) float64 {
+	text := strings.Repeat(rand.Text(), 300)
+	p.check(os.WriteFile(filepath.Join(from, name), []byte(text), 0o644))
+	began := time.Now()
+	p.rsync(from)
+	p.await(name, func() bool {
+		got, _ := os.ReadFile(filepath.Join(to, name))
+		return string(got) == text
+	})
+	defer time.Sleep(settleTime)
+	return time.Since(began).Seconds()
+}
+
+// beginWith syncs some files, and waits until the service has done its first scan.
+func (p *pair) beginWith(s files) {
+	p.check(s.write(p.local))
+	p.begin()
+	p.saveDocument("note", p.local, p.remote)
+}
+
+func syncedSaves(t *trial) {
+	p := t.newPair(*mbit)
+	p.beginWith(letters)
+	var up, down []float64
+	for range saves {
+		up = append(up, p.saveDocument(letters.names()[0], p.local, p.remote))
+		down = append(down, p.saveDocument(letters.names()[1], p.remote, p.local))
+	}
+	t.headline("seconds to the server", median(up))
+	t.headline("seconds to the laptop", median(down))
+	t.report("seconds, longest", slices.Max(append(up, down...)))
+	p.verify()
+}
+
+func syncedRename(t *trial) {
+	p, s := t.newPair(*mbit), photos("photos", 20)
+	p.beginWith(s)
+	old, carried, began := s.dir, p.traffic(), time.Now()
+	s.dir = "holiday"
+	t.check(os.Rename(filepath.Join(p.local, old), filepath.Join(p.local, s.dir)))
+	p.rsync(p.local)
+	p.awaitNames(s.names())
+	took := time.Since(began)
+	t.await("the end of the old name", func() bool { return !exists(filepath.Join(p.remote, old)) })
+	time.Sleep(settleTime)
+	t.headline("kB on the link", carried()/1000)
+	t.report("kB in the folder", s.bytes()/1000)
+	t.report("seconds", took.Seconds())
+	p.verify()
+}
+
+// syncedTree copies a part of the top directories if -scale is below 1.
+func syncedTree(t *trial) {
+	p := t.newPair(*mbit)
+	root := strings.TrimSpace(t.output(p.laptop, "go", "env", "GOROOT"))
+	parts, _ := filepath.Glob(filepath.Join(root, "src", "*"))
+	parts = parts[:min(len(parts), scaled(len(parts)))]
+	t.output(p.laptop, "cp", append([]string{"-rL", "--no-preserve=mode", "-t", p.local}, parts...)...)
+	p.timeFirstCopy()
+}
+
+func syncedPhotos(t *trial) {
+	p := t.newPair(*mbit)
+	t.check(photos("photos", 300).write(p.local))
+	p.timeFirstCopy()
+}
+
+func (p *pair) timeFirstCopy() {
+	carried := p.traffic()
+	p.headline("seconds", p.begin().Seconds())
+	p.report("MB on the link", carried()/1e6)
+	p.report("files", float64(len(p.names())))
+	p.verify()
+}
+
+// syncedCrowd measures a change among 20,000 files, and again after the running service has copied 180,000 more.
+func syncedCrowd(t *trial) {
+	p, dirs := t.newPair(0), scaled(200)
+	p.begin()
+	p.addNotes("few", dirs)
+	few := p.costOfChange()
+	p.addNotes("many", 9*dirs)
+	many := p.costOfChange()
+	for i, f := range many {
+		t.headline(f.Name, f.Value)
+		t.report(f.Name+" among a tenth of the files", few[i].Value)
+		t.headline(f.Name+", to a tenth of the files", f.Value/few[i].Value)
+	}
+	if t.system != "rsync" {
+		t.headline("MiB of the service", p.memory("VmRSS:", "dfsctl", "syncthing"))
+		t.headline("MiB at its peak", p.memory("VmHWM:", "dfsctl", "syncthing"))
+	}
+	if p.laptop.peer != nil {
+		t.report("MiB of the laptop's daemon, without mapped files", p.memory("RssAnon:", "dfsd"))
+	}
+	t.report("files", float64(len(p.names())))
+	p.verify()
+}
+
+// addNotes moves a folder in, with 100 small files in each of its directories, and waits until the laptop is calm.
+func (p *pair) addNotes(folder string, dirs int) {
+	stage := p.TempDir()
+	for i := range dirs {
+		dir := filepath.Join(stage, fmt.Sprint(i/50), fmt.Sprint(i%50))
+		p.check(os.MkdirAll(dir, 0o755))
+		for n := range 100 {
+			name := filepath.Join(dir, fmt.Sprintf("note-%06d.txt", 100*i+n))
+			p.check(os.WriteFile(name, []byte(name), 0o644))
+		}
+	}
+	p.check(os.Rename(stage, filepath.Join(p.local, folder)))
+	p.rsync(p.local)
+	p.awaitNames(p.names())
+	for calm := p.system == "rsync"; !calm; {
+		busy := p.meter(p.laptop, nanoseconds)
+		time.Sleep(3 * time.Second)
+		calm = busy() < float64(200*time.Millisecond)
+	}
+}
+
+// costOfChange returns medians. Most of the time is a fixed wait, so the processor's time is given too. rsync has ended
+// before its counters can be read.
+func (p *pair) costOfChange() []figure {
+	var seconds, link, written, busy []float64
+	for range saves {
+		save := func() {
+			carried := p.traffic()
+			seconds = append(seconds, p.saveDocument("few/0/0/note-000000.txt", p.local, p.remote))
+			link = append(link, carried()/1000)
+		}
+		if p.system == "rsync" {
+			save()
+			continue
+		}
+		bytes, ns := p.meter(p.laptop, bytesWritten), p.meter(p.laptop, nanoseconds)
+		save()
+		written, busy = append(written, bytes()/1000), append(busy, ns()/1e6)
+	}
+	cost := []figure{{Name: "seconds", Value: median(seconds)}, {Name: "kB on the link", Value: median(link)}}
+	if written == nil {
+		return cost
+	}
+	return append(cost, figure{Name: "kB written", Value: median(written)},
+		figure{Name: "ms of a processor", Value: median(busy)})
+}
+
+func syncedIdle(t *trial) {
+	rest := t.shorten("DFS_REST_AFTER", coherence.RestAfter, 5*time.Second)
+	p := t.newPair(0)
+	p.beginWith(letters)
+	time.Sleep(rest + calmTime)
+	t.countIdle(p.laptop, t.headline, time.Sleep)
+	if p.laptop.peer != nil && !p.laptop.peer.Status().Self.Resting {
+		t.Errorf("the mount does not rest: %v", t.figures)
+	}
+	t.headline("seconds for the server's next save", p.saveDocument("note", p.remote, p.local))
+	p.verify()
+}
