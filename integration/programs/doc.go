@@ -10,6 +10,10 @@
 //	at the end, the program's own check passes on the other machine
 //	that check finds every confirmed record, once and unchanged
 //
+// Other homes have a server, and a laptop with dfsctl sync. SQLite, git and editors work on both sides while the link
+// is cut again and again. Both sides must become equal, each conflict copy must pass the program's check, and every
+// confirmed record must be in some copy. A program that works on one side only must get no conflict copy.
+//
 // A script in testdata drives each program; driver.py has the protocol. The test's own process never touches a mount,
 // so no fault can block it. A seed repeats the faults, but not the calls that they interrupt.
 package programs

@@ -44,9 +44,11 @@ func (h *home) add(p program, near *machine) {
 	h.files, h.writers = append(h.files, f), append(h.writers, f.writers...)
 }
 
+func (f *files) on(m *machine) string { return filepath.Join(m.folder, f.name) }
+
 // command returns the program's script, for a verb of driver.py.
 func (f *files) command(ctx context.Context, m *machine, verb string) *exec.Cmd {
-	args := []string{filepath.Join(f.home.dir, "scripts", f.script), verb, m.Path(f.name)}
+	args := []string{filepath.Join(f.home.dir, "scripts", f.script), verb, f.on(m)}
 	cmd := exec.CommandContext(ctx, python, append(args, f.args...)...)
 	cmd.Dir, cmd.Stderr = f.local, f.log
 	cmd.Env = []string{"PATH=/usr/bin:/usr/sbin:" + os.Getenv("PATH"), "HOME=" + f.local, "TMPDIR=" + f.local,
@@ -71,7 +73,7 @@ func (f *files) run(m *machine, verb string) (string, error) {
 
 func (f *files) create() error {
 	m := f.writers[0].machine
-	if err := f.home.tool("install", "-d", "-m", "700", "-o", strconv.Itoa(nobody), m.Path(f.name)); err != nil {
+	if err := f.home.tool("install", "-d", "-m", "700", "-o", strconv.Itoa(nobody), f.on(m)); err != nil {
 		return err
 	}
 	_, err := f.run(m, "create")
@@ -81,17 +83,26 @@ func (f *files) create() error {
 // check runs the program's own check, and compares the records that it finds with the confirmed ones. The writers must
 // have ended.
 func (f *files) check() error {
-	out, err := f.run(f.writers[0].machine.other, "check")
+	found, err := f.records(f.writers[0].machine.other)
 	if err != nil {
 		return err
 	}
+	return f.compare(found)
+}
+
+func (f *files) records(m *machine) (map[string]bool, error) {
+	out, err := f.run(m, "check")
 	found := map[string]bool{}
 	for n := range strings.FieldsSeq(out) {
 		if found[n] {
-			return fmt.Errorf("record %s is there twice", n)
+			return nil, fmt.Errorf("record %s is there twice", n)
 		}
 		found[n] = true
 	}
+	return found, err
+}
+
+func (f *files) compare(found map[string]bool) error {
 	var lost []string
 	confirmed, starts := 0, 0
 	for _, w := range f.writers {
@@ -119,7 +130,7 @@ func (f *files) fail(err error) {
 	log, _ := os.ReadFile(f.log.Name())
 	f.home.t.Errorf("%s FAILS after fault %d: %v\nits log ends with:\n%s", f.name, f.home.faults, err,
 		log[max(0, len(log)-1500):])
-	if err := f.home.tool("cp", "-aT", f.writers[0].machine.Path(f.name), f.local+".files"); err != nil {
+	if err := f.home.tool("cp", "-aT", f.on(f.writers[0].machine), f.local+".files"); err != nil {
 		f.home.t.Logf("copy of the files of %s: %.500v", f.name, err)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -24,9 +23,10 @@ const (
 
 type machine struct {
 	*harness.Peer
-	name  string
-	disk  *harness.LoopDisk
-	other *machine
+	name   string
+	folder string // has the directories of the programs
+	disk   *harness.LoopDisk
+	other  *machine
 }
 
 // home is a server and a desktop as in the guide, with all programs at work.
@@ -42,21 +42,24 @@ type home struct {
 	history  strings.Builder
 }
 
-func newHome(t *testing.T, seed uint64, from string) *home {
+// emptyHome has no machines yet. The variables of make that repeat it are a format for the number of its faults.
+func emptyHome(t *testing.T, seed uint64, variables string) *home {
 	dir, err := os.MkdirTemp("", fmt.Sprintf("dfs-programs-%d-", seed))
 	h := &home{t: t, rng: rand.New(rand.NewPCG(seed, 0)), dir: dir}
 	h.must(err)
-	t.Cleanup(func() { h.report(seed) })
+	t.Cleanup(func() { h.report(seed, variables) })
 	h.must(os.Chmod(dir, 0o755), os.Chmod(filepath.Dir(t.TempDir()), 0o755),
 		os.CopyFS(filepath.Join(dir, "scripts"), os.DirFS("testdata")))
+	return h
+}
+
+func newHome(t *testing.T, seed uint64, from string) *home {
+	h := emptyHome(t, seed, "FAULTS=%d CUTS=0")
 	h.startMachines(from)
 	for _, p := range programs {
-		if near := h.machines[h.rng.IntN(2)]; regexp.MustCompile(*only).MatchString(p.name) {
+		if near := h.machines[h.rng.IntN(2)]; p.selected() {
 			h.add(p, near)
 		}
-	}
-	if len(h.files) == 0 {
-		t.Fatalf("no program matches %q", *only)
 	}
 	if h.eachProgram((*files).create); t.Failed() {
 		t.FailNow()
@@ -68,14 +71,18 @@ func newHome(t *testing.T, seed uint64, from string) *home {
 	for _, w := range h.writers {
 		w.start()
 	}
-	t.Cleanup(func() {
-		h.cluster.KillAll() // a program cannot end while it waits for a daemon
-		for _, w := range h.writers {
-			w.kill()
-		}
-	})
+	t.Cleanup(h.killAll)
 	h.awaitProgress()
 	return h
+}
+
+func (h *home) killAll() {
+	h.cluster.KillAll() // a program cannot end while it waits for a daemon
+	for _, w := range h.writers {
+		if w.ended != nil {
+			w.kill()
+		}
+	}
 }
 
 func (h *home) startMachines(from string) {
@@ -86,6 +93,7 @@ func (h *home) startMachines(from string) {
 		DataOf: func(n int) string { return filepath.Join(h.machines[n-1].disk.Dir, "dfs") }})
 	server.Peer, desktop.Peer = h.cluster.Peer(1), h.cluster.AddWithFlags("--vote", "spare")
 	for _, m := range h.machines {
+		m.folder = m.Mount
 		h.must(os.Link(m.Log, filepath.Join(h.dir, m.name+".log")))
 	}
 	h.cluster.WaitHealthy()
@@ -116,6 +124,7 @@ func (h *home) awaitPeers() {
 
 // awaitProgress waits until each busy writer has confirmed a record that it began after this call.
 func (h *home) awaitProgress() {
+	const startsMax = 30 // they take a minute, which is longer than the locks of a dead machine last
 	h.awaitPeers()
 	h.eachProgram(func(f *files) error {
 		for _, w := range f.writers {
@@ -123,7 +132,7 @@ func (h *home) awaitProgress() {
 			w.tell("wake")
 		}
 		for _, w := range f.writers {
-			if err := w.awaitProgress(); err != nil {
+			if err := w.awaitProgress(startsMax); err != nil {
 				return err
 			}
 		}
@@ -149,10 +158,11 @@ func (h *home) note(format string, args ...any) {
 	h.must(os.WriteFile(filepath.Join(h.dir, "faults.log"), []byte(h.history.String()), 0o644))
 }
 
-func (h *home) report(seed uint64) {
+func (h *home) report(seed uint64, variables string) {
 	h.t.Logf("the faults:\n%s", &h.history)
 	if h.t.Failed() {
-		h.t.Logf("make programs SEED=%d FAULTS=%d repeats them. The logs are in %s", seed, max(h.faults, 1), h.dir)
+		h.t.Logf("make programs SEED=%d %s repeats them. The logs are in %s", seed,
+			fmt.Sprintf(variables, max(h.faults, 1)), h.dir)
 	} else {
 		h.must(os.RemoveAll(h.dir))
 	}

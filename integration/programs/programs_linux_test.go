@@ -4,6 +4,8 @@ import (
 	"flag"
 	"fmt"
 	"os/exec"
+	"regexp"
+	"slices"
 	"testing"
 
 	"dfs/fs/fstest"
@@ -51,6 +53,18 @@ var programs = []program{
 	{name: "reopen", script: "use_reopen.py", near: 1, far: 1},
 }
 
+func (p program) selected() bool { return regexp.MustCompile(*only).MatchString(p.name) }
+
+// needSelected skips a test whose programs -only leaves out.
+func needSelected(t *testing.T, list []program) {
+	if !slices.ContainsFunc(slices.Concat(programs, syncedPrograms), program.selected) {
+		t.Fatalf("no program matches %q", *only)
+	}
+	if !slices.ContainsFunc(list, program.selected) {
+		t.Skipf("none of its programs matches %q", *only)
+	}
+}
+
 // python is Debian's interpreter. Another one in PATH would not find Debian's modules.
 const python = "/usr/bin/python3"
 
@@ -83,6 +97,7 @@ func peerPrograms(t *testing.T) string {
 // The faults are divided among homes with consecutive seeds. Homes mostly wait, so several run side by side.
 func TestProgramsLoseNothing(t *testing.T) {
 	testenv.NeedAll(t, "runs databases through faults")
+	needSelected(t, programs)
 	needPrograms(t)
 	from, perHome := peerPrograms(t), len(everyKind)+len(further)
 	for left, seed := *faultCount, testenv.FirstSeed(); left > 0; left, seed = left-perHome, seed+1 {

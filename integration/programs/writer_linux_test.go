@@ -121,8 +121,7 @@ func (w *writer) expectProgress() {
 }
 
 // awaitProgress waits for a record that was begun after expectProgress.
-func (w *writer) awaitProgress() error {
-	const startsMax = 30 // they take a minute, which is longer than the locks of a dead machine last
+func (w *writer) awaitProgress(startsMax int) error {
 	_, before := w.progress()
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		switch made, starts := w.progress(); {

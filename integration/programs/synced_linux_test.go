@@ -1,0 +1,170 @@
+package programs
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/integration/harness"
+	"dfs/net/testenv"
+)
+
+var cutCount = flag.Int("cuts", harness.Size(3, 50), "number of cuts under synced folders, in all homes together")
+
+// Near writers work in the laptop's folder, and far ones on the server's mount.
+var syncedPrograms = []program{
+	{name: "synced-sqlite", script: "use_sqlite.py", args: []string{"wal", "full"}, near: 1},
+	{name: "synced-sqlite-wal-both", script: "use_sqlite.py", args: []string{"wal", "full"}, near: 1, far: 1},
+	{name: "synced-sqlite-delete-both", script: "use_sqlite.py", args: []string{"delete", "full"}, near: 1, far: 1},
+	{name: "synced-git", script: "use_git.py", near: 1, forks: true},
+	{name: "synced-git-both", script: "use_git.py", near: 1, far: 1, forks: true},
+	{name: "synced-vim", script: "use_editor.py", args: []string{"vim"}, near: 1, forks: true},
+	{name: "synced-vim-server", script: "use_editor.py", args: []string{"vim"}, far: 1, forks: true},
+	{name: "synced-editor-both", script: "use_editor.py", args: []string{"in-place"}, near: 1, far: 1},
+}
+
+func TestSyncedFoldersLoseNothing(t *testing.T) {
+	testenv.NeedAll(t, "cuts a link under programs")
+	needSelected(t, syncedPrograms)
+	harness.NeedFUSE(t)
+	harness.NeedNet(t)
+	for program, pkg := range map[string]string{python: "python3", "git": "git", "vim": "vim"} {
+		harness.Need(t, program, pkg)
+	}
+	if *release != "" {
+		t.Skip("no release has synced folders")
+	}
+	const perHome = 17
+	for left, seed := *cutCount, testenv.FirstSeed(); left > 0; left, seed = left-perHome, seed+1 {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			harness.Together(t)
+			h := newSyncedHome(t, seed)
+			for h.faults < min(left, perHome) && !t.Failed() {
+				if h.travel(); h.faults%4 == 0 {
+					h.awaitEqual()
+				}
+			}
+			h.awaitEqual()
+			h.eachProgram(h.checkCopies)
+		})
+	}
+}
+
+// travel cuts the link once. Programs work before and during the cut, and some keep their files open beyond it. In the
+// first cut, all of them work, and those of the server stay.
+func (h *syncedHome) travel() {
+	first := h.faults == 0
+	h.faults++
+	if !first {
+		h.finish(h.work(func(*writer) bool { return h.rng.IntN(3) == 0 }))
+		h.awaitCopying()
+	}
+	lasts := h.upTo(4 * time.Second)
+	if h.faults%5 == 0 {
+		lasts += 10*time.Second + h.upTo(20*time.Second) // outlasts --cut-off-after and the sessions
+	}
+	h.cluster.Cut(1, 2)
+	over, r := time.After(lasts), h.state()
+	h.note("the link is cut for at least %v: %s, %d of %d files", lasts, r.State, r.Done.Files, r.Total.Files)
+	var closing, staying []*writer
+	for _, w := range h.work(func(*writer) bool { return first || h.rng.IntN(2) == 0 }) {
+		if first && w.machine == h.server || !first && h.rng.IntN(3) == 0 {
+			staying = append(staying, w)
+		} else {
+			closing = append(closing, w)
+		}
+	}
+	h.finish(closing)
+	<-over
+	h.cluster.Heal()
+	h.note("the link is back, and %d programs have their files open", len(staying))
+	h.awaitPeers()
+	h.awaitRound()
+	h.confirm(staying)
+	h.finish(staying)
+}
+
+func (h *syncedHome) upTo(most time.Duration) time.Duration {
+	return time.Duration(h.rng.Int64N(int64(most))).Round(time.Millisecond)
+}
+
+// work starts some writers, and lets them confirm a record.
+func (h *syncedHome) work(chosen func(*writer) bool) (started []*writer) {
+	for _, w := range h.writers {
+		if chosen(w) {
+			w.start()
+			started = append(started, w)
+		}
+	}
+	h.confirm(started)
+	return started
+}
+
+// confirm waits for a new record of each writer. One with a rival may fail instead: if a cut falls between the making
+// of a conflict copy and the arrival of the rival's files, the name is missing.
+func (h *syncedHome) confirm(writers []*writer) {
+	for _, w := range writers {
+		w.expectProgress()
+		w.tell("wake")
+	}
+	for _, w := range writers {
+		if err := w.awaitProgress(2); err != nil && (len(w.files.writers) == 1 || h.faults == 1) {
+			w.files.fail(err)
+		} else if err != nil {
+			h.note("%s: %v", w.files.name, err)
+		}
+	}
+}
+
+func (h *syncedHome) finish(writers []*writer) {
+	for _, w := range writers {
+		w.stop()
+	}
+	for _, w := range writers {
+		h.must(w.finish())
+	}
+}
+
+// checkCopies runs the program's check on its files and on each conflict copy. Every confirmed record must be in one.
+func (h *syncedHome) checkCopies(f *files) error {
+	top := filepath.Join(h.laptop.folder, f.name)
+	folders, _ := filepath.Glob(top + ".conflict-*")
+	single, _ := filepath.Glob(top + "/*.conflict-*")
+	if n := len(folders) + len(single); (n > 0) != (len(f.writers) > 1) {
+		return fmt.Errorf("%d writers have %d conflict copies: %q %q", len(f.writers), n, folders, single)
+	}
+	found := map[string]bool{}
+	for _, version := range append(append(folders, single...), top) {
+		scratch := &machine{name: "copy of " + version, folder: filepath.Join(f.local, filepath.Base(version))}
+		if err := h.unpack(version, top, filepath.Join(scratch.folder, f.name)); err != nil {
+			return err
+		}
+		records, err := f.records(scratch)
+		if err != nil {
+			return err
+		}
+		maps.Copy(found, records)
+	}
+	h.t.Logf("%s has %d conflict copies", f.name, len(folders)+len(single))
+	return f.compare(found)
+}
+
+// unpack copies a version of the folder top to a new directory. A conflict copy of one file takes that file's place.
+func (h *syncedHome) unpack(version, top, to string) error {
+	if err := os.MkdirAll(to, 0o755); err != nil {
+		return err
+	}
+	if filepath.Dir(version) != top {
+		return h.tool("cp", "-aT", version, to)
+	}
+	if err := h.tool("cp", "-aT", top, to); err != nil {
+		return err
+	}
+	name, _, _ := strings.Cut(filepath.Base(version), ".conflict-")
+	return h.tool("cp", version, filepath.Join(to, name))
+}
