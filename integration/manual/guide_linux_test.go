@@ -70,6 +70,7 @@ func TestGuide(t *testing.T) {
 	server.run("sudo -u ann cat /dfs/shared/shopping /dfs/ann/diary", "milk", "eggs")
 	desktop.run("! sudo -u bob ls /dfs/ann", "...Permission denied")
 	checkDesktopTrash(desktop)
+	server.run("for u in ann bob; do cd /dfs/$u; sudo -u $u sh -c 'touch note && gio trash note'; done")
 
 	for _, m := range machines {
 		s := m.start("dfsd setup").expect("? [", strings.Repeat("\r", 20)).expect("Nothing to change", "")
@@ -92,8 +93,8 @@ func TestGuide(t *testing.T) {
 func checkDesktopTrash(m machine) {
 	m.t.Helper()
 	m.run("cd /dfs/ann; sudo -u ann mkdir old; sudo -u ann gio trash diary old")
-	m.run("ls /dfs/.Trash/1001/files", "diary", "old")
-	m.run("! sudo -u bob ls /dfs/.Trash/1001", "...Permission denied")
+	m.run("ls /dfs/.Trash-1001/files", "diary", "old")
+	m.run("! sudo -u bob ls /dfs/.Trash-1001", "...Permission denied")
 	m.run("dfsctl quota set /dfs/bob bytes=1G")
 	m.run("cd /dfs/bob; sudo -u bob sh -c 'mkdir old && touch file && gio trash file'")
 	for _, path := range []string{"/dfs/bob/old", "/dfs/shared/shopping"} {
@@ -108,7 +109,8 @@ func TestSetupWithoutRoot(t *testing.T) {
 	m.run("useradd -m ann; systemctl start user@1000; sudo -u ann mkdir -p ~ann/dfs/clone")
 	const setup = "sudo -u ann dfsd setup"
 	m.run("! "+setup, "...no terminal...", "next: ...--yes...")
-	m.run(setup+" --dry-run", "...", "dfsd service install --mount /home/ann/drive", "...")
+	m.run(setup+" --dry-run", "...", "loginctl enable-linger ann", "...",
+		"dfsd service install --mount /home/ann/drive", "...")
 	m.start(setup).expect("already?", "maybe\r").expect("already?", "No\r").expect("appear?", "~/dfs\r").
 		expect("appear?", ctrlC).end(130)
 	m.start(setup).expect("already?", strings.Repeat("\r", 20)).expect("Run these commands?", "n\r").end(4)

@@ -7,10 +7,12 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -51,6 +53,10 @@ func (m machine) look(ctx context.Context) (s state, err error) {
 }
 
 func (s *state) readEnvironment() {
+	s.user = strconv.Itoa(os.Geteuid())
+	if me, err := user.Current(); err == nil {
+		s.user = me.Username
+	}
 	usual := cli.IsDefault(s.data) || s.root && !s.member && s.data == admin.MachineData
 	if !usual || os.Getenv("DFS_DATA") != "" {
 		s.dataFlag = []string{"--data", s.data}
@@ -182,13 +188,13 @@ func (s *state) readSchedules(ctx context.Context, client *admin.Client) error {
 func (s *state) readFolders(ctx context.Context, client *admin.Client, ids people.IDs) error {
 	names := []string{sharedFolder, trashFolder}
 	for _, a := range s.accounts {
-		names = append(names, a.folder)
+		names = append(append(names, a.folder), a.trashes()...)
 	}
 	s.folders = map[string]folder{}
 	for _, name := range names {
 		if info, err := os.Lstat(filepath.Join(s.mount, name)); err == nil {
 			s.folders[name] = folderOf(info)
-		} else if !errors.Is(err, fs.ErrNotExist) {
+		} else if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
 			return fault.Because("setup", fault.Other, err)
 		}
 	}

@@ -14,8 +14,8 @@ func settled() state {
 	s := state{root: true, mount: "/dfs", member: true, running: true, hasPassword: true, snapshots: "weekly=9",
 		settings: map[string]string{"vote": "spare", "on-event": "tell SECRET", "task-group": "3000"},
 		shared:   &group{"home", 3000},
-		folders: map[string]folder{"ann": {true, 1000, 1000}, sharedFolder: {true, 0, 3000},
-			trashFolder: {isDir: true}},
+		folders: map[string]folder{"ann": {true, 1000, 1000, false}, sharedFolder: {true, 0, 3000, false},
+			trashFolder: {isDir: true}, ".Trash/1000": {uid: 1000}},
 		backups: []admin.Backup{{Here: true, Repository: "/usb"}}}
 	s.backups[0].Keep = 90
 	s.accounts, s.groups = parseAccounts(
@@ -41,7 +41,10 @@ func TestPlans(t *testing.T) {
 		"defaults change nothing": {},
 		"nor do present values":   {nil, flags{askSnapshots: yes, askKeep: "90", askAlert: "tell SECRET"}, ""},
 		"a new person": {nil, flags{askPeople: "Bob,bob"},
-			"gpasswd -a bob home; install -d -m 700 -o bob -g 100 /dfs/bob"},
+			"gpasswd -a bob home; install -d -m 700 -o bob -g 100 /dfs/bob; " +
+				"runuser -u bob -- mkdir -m 700 /dfs/.Trash/1001"},
+		"a taken trash": {func(s *state) { s.folders[".Trash/1000"] = folder{uid: 1001} }, flags{askPeople: "ann"},
+			"install -d -m 700 -o ann -g 1000 /dfs/.Trash-1000"},
 		"a former member stays out": {func(s *state) { s.accounts[0].groups = nil }, nil, ""},
 		"a link is no folder": {func(s *state) { s.folders["ann"] = folder{} },
 			flags{askPeople: "ann", askOwners: yes}, ""},
@@ -81,6 +84,28 @@ func TestPlans(t *testing.T) {
 		}
 		if strings.Contains(p.resume(), "SECRET") {
 			t.Errorf("%s: a secret is in %s", name, p.resume())
+		}
+	}
+}
+
+func TestPlansNameTheirCosts(t *testing.T) {
+	var out strings.Builder
+	s, d := settled(), &dialogue{out: &out, flags: map[*question]string{askKeep: "3"}, used: map[*question]bool{}}
+	s.folders["ann"] = folder{true, 1000, 1000, true}
+	steps, err := newPlanner(d).plan(s)
+	d.show(steps, true)
+	for _, want := range []string{"/dfs/ann is not private", "deletes its backups except the last 3"} {
+		if err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("no %q in %q, %v", want, &out, err)
+		}
+	}
+}
+
+func TestAlertsThatCannotWork(t *testing.T) {
+	for text, works := range map[string]bool{"ann@example.org": false, "dfs-topic": false, "example.org/topic": false,
+		"ntfy.sh/topic": true, "cat": true, "~/alert": true, "mail ann@example.org": true} {
+		if _, err := parseAlert(text); (err == nil) != works {
+			t.Errorf("%s: %v", text, err)
 		}
 	}
 }

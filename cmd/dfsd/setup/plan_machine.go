@@ -52,7 +52,8 @@ func (p *planner) planService() {
 
 func (p *planner) installService(why, token string, args ...string) {
 	if !p.lingers && !p.member {
-		p.add("keep the peer running when you log out", "loginctl", "enable-linger").optional = true
+		// Without a name, loginctl takes the owner of the session, who is somebody else after su or sudo.
+		p.add("keep the peer running when you log out", "loginctl", "enable-linger", p.user).optional = true
 	}
 	if len(p.variables) > 0 {
 		why += "; it also stores " + strings.Join(p.variables, ", ")

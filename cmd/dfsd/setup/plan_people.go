@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"dfs/cluster/people"
+	"dfs/cmd/internal/cli"
 )
 
 const (
@@ -157,21 +158,51 @@ func (p *planner) planFolders() {
 		dir := p.onDrive(a.folder)
 		switch f, exists := p.folders[a.folder]; {
 		case !exists:
-			p.add("create the private folders", "install", "-d", "-m", "700", "-o", a.name, "-g", fmt.Sprint(a.gid),
-				dir)
+			p.addPrivateFolder("create the private folders", a, dir)
 		case !f.isDir:
 			p.say("%s is no folder, and stays as it is.", dir)
 		case f.uid != a.uid && p.agrees(askOwners, no, "%s belongs to user %d. Give it to %s?", dir, f.uid, a.name):
 			p.add("change the owner of the folder, but not of its files", "chown", "-h", a.name+":", dir)
 		}
+		if p.folders[a.folder].open {
+			p.say("%s is not private: others may enter it. To close it: chmod 700 %s", dir, cli.Quoted(dir))
+		}
 	}
+	p.planTrash()
+	if p.group != "" && p.shared == nil {
+		p.planSharedFolder()
+	}
+}
+
+func (p *planner) addPrivateFolder(why string, a account, dir string) {
+	p.add(why, "install", "-d", "-m", "700", "-o", a.name, "-g", fmt.Sprint(a.gid), dir)
+}
+
+// planTrash reserves a trash for each person. Its name has this machine's number, which somebody else may have on
+// another machine.
+func (p *planner) planTrash() {
+	const why = "let the desktop's trash work"
 	if _, exists := p.folders[trashFolder]; !exists && p.completes {
-		p.add("let the desktop's trash work", "mkdir", "-m", "1777", p.onDrive(trashFolder))
+		p.add(why, "mkdir", "-m", "1777", p.onDrive(trashFolder))
 	} else if !exists {
 		p.say("The desktop's trash needs %s. To create it: dfsd setup --people NAMES", p.onDrive(trashFolder))
 	}
-	if p.group != "" && p.shared == nil {
-		p.planSharedFolder()
+	if !p.completes {
+		return
+	}
+	for _, a := range p.people {
+		names := a.trashes()
+		first, hasFirst := p.folders[names[0]]
+		second, hasSecond := p.folders[names[1]]
+		switch {
+		case first.uid == a.uid, second.uid == a.uid:
+		case !hasFirst: // not as root, because everybody can put a link there meanwhile
+			p.add(why, "runuser", "-u", a.name, "--", "mkdir", "-m", "700", p.onDrive(names[0])).optional = true
+		case !hasSecond:
+			p.addPrivateFolder(why, a, p.onDrive(names[1]))
+		default:
+			p.say("The desktop's trash will not work for %s: two other people have the number %d.", a.name, a.uid)
+		}
 	}
 }
 

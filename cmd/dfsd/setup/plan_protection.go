@@ -125,6 +125,10 @@ func (p *planner) changeBackup(b admin.Backup) {
 	args := []string{"dfsctl", "backup", "run", p.mount, "--to", string(b.Repository)}
 	presentAt, presentRuns := cmp.Or(b.At, off), keepText(b.Keep)
 	if at, runs := p.askRules(presentAt, presentRuns); at != presentAt || runs != presentRuns {
-		p.add("back up now, and change the schedule", append(args, "--at", at, "--keep", runs)...)
+		why := "back up now, and change the schedule"
+		if runs != presentRuns && runs != forever {
+			why += "; it deletes its backups except the last " + runs
+		}
+		p.add(why, append(args, "--at", at, "--keep", runs)...)
 	}
 }

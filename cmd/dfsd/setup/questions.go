@@ -2,6 +2,7 @@ package setup
 
 import (
 	"net/url"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -170,13 +171,24 @@ func parseAlert(text string) (string, error) {
 	case strings.HasPrefix(lower, "ntfy.sh/"):
 		text = "https://" + text
 	case !strings.HasPrefix(lower, "http://") && !strings.HasPrefix(lower, "https://"):
-		return text, nil
+		return text, checkCommand(text)
 	}
 	address, err := url.Parse(text)
 	if err != nil || address.Host == "" {
 		return "", invalid("write the web address like https://ntfy.sh/TOPIC")
 	}
 	return postCommand(address.String()), nil
+}
+
+var plainWord = regexp.MustCompile(`^[\pL\d_@:./+-]+$`)
+
+// checkCommand refuses a single word that is no program, because it would replace an alert that works.
+func checkCommand(text string) error {
+	if _, err := exec.LookPath(text); err != nil && plainWord.MatchString(text) {
+		return invalid("that is no program, and no web address like https://ntfy.sh/TOPIC; " +
+			`for mail, write a command: echo "$DFS_EVENT_TEXT" | mail -s dfs ADDRESS`)
+	}
+	return nil
 }
 
 // postCommand returns a hook that sends the plain text of an event, as ntfy expects it.

@@ -1,6 +1,8 @@
 package setup
 
 import (
+	"fmt"
+
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
 )
@@ -14,6 +16,7 @@ const (
 // state is all that the planner knows. Numbers of users and groups are those of this machine.
 type state struct {
 	root     bool     // root runs setup
+	user     string   // the name or number of the account that does
 	data     string   // the data directory
 	dataFlag []string // names it for other commands; nil if they find it by themselves
 	mount    string   // the present mount point; before the first start, a free one
@@ -51,9 +54,15 @@ type account struct {
 	canLogIn bool
 }
 
+// trashes returns the folders that the account's desktop tries, in their order.
+func (a account) trashes() []string {
+	return []string{fmt.Sprint(trashFolder, "/", a.uid), fmt.Sprint(trashFolder, "-", a.uid)}
+}
+
 type folder struct {
 	isDir    bool
 	uid, gid uint32
+	open     bool // everybody may enter it
 }
 
 type group struct {

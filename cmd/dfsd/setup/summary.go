@@ -40,7 +40,8 @@ func (d *dialogue) warnOfGaps(s state) {
 	}
 	warn(len(s.status.Peers) == 1, "all files are on one machine; run dfsd setup on a second one")
 	warn(!s.enabled, "the peer does not start with the machine; dfsd service install changes that")
-	warn(s.enabled && !s.lingers, "the peer ends when you log out; loginctl enable-linger changes that")
+	warn(s.enabled && !s.lingers, "the peer ends when you log out; loginctl enable-linger %s changes that, and "+
+		"needs sudo on some systems", s.user)
 	warn(len(s.logins.Conflicts) > 0, "accounts have different numbers on the machines, so people may get "+
 		"each other's files (dfsd doctor)")
 	warn(len(s.logins.Conflicts) == 0 && s.logins.LockedOut != "", "%s", s.logins.LockedOut)

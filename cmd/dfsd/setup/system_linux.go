@@ -10,7 +10,7 @@ import (
 
 func folderOf(info fs.FileInfo) folder {
 	st := info.Sys().(*syscall.Stat_t)
-	return folder{info.IsDir(), st.Uid, st.Gid}
+	return folder{info.IsDir(), st.Uid, st.Gid, info.IsDir() && info.Mode()&0o001 != 0}
 }
 
 // discardInput drops the keys that were typed before a question appeared.
