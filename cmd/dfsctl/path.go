@@ -118,16 +118,17 @@ when it has not changed for an hour, or at once by "dfsctl layout convert".
   ec=DATA+PARITY  erasure coding: any PARITY peers may fail. A file is converted when it has not changed for an hour
   trash=TIME|off|inherit  how long files that are removed from now on, in PATH and below, can be had back`,
 		Example: "  dfsctl layout set ~/dfs/photos copies=3,policy=least-stored",
-		Args:    cobra.ExactArgs(2),
+		Args:    cobra.MinimumNArgs(2),
 	}
 	set.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
-		doc, err := client.SetLayout(c.Context(), path, args[1])
+		layout := plainLayout(args[1:])
+		doc, err := client.SetLayout(c.Context(), path, layout)
 		if err != nil {
 			return x.pathHint(c, client, args[0], err)
 		}
 		return x.answer(c, doc, func(w io.Writer) {
 			layoutLines(w, doc)
-			for _, part := range cli.SplitSettings(args[1]) {
+			for _, part := range cli.SplitSettings(layout) {
 				if name, typed, _ := strings.Cut(part, "="); strings.TrimSpace(name) == "trash" {
 					keepText(w, args[0], typed, doc.Trash)
 				}
@@ -136,6 +137,26 @@ when it has not changed for an hour, or at once by "dfsctl layout convert".
 	})
 	return cli.Group(&cobra.Command{Use: "layout", Short: "copies, parity, policy and unit of a directory"}, get, set,
 		x.layoutPlan(), x.layoutConvert())
+}
+
+// plainLayout returns typed settings in the spelling that the daemon reads. It leaves mistakes for the daemon to name.
+func plainLayout(args []string) string {
+	parts := cli.SplitSettings(cli.JoinSettings(args))
+	for i, part := range parts {
+		name, value, assigned := strings.Cut(part, "=")
+		switch name = cli.Keyword.Respell(name); name {
+		case "unit":
+			if n, err := cli.ParseSize(value); err == nil {
+				value = fmt.Sprint(n)
+			}
+		case "copies", "policy", "commit":
+			value = cli.Keyword.Respell(value)
+		}
+		if assigned {
+			parts[i] = name + "=" + value
+		}
+	}
+	return strings.Join(parts, ",")
 }
 
 func layoutLines(w io.Writer, l admin.Layout) {

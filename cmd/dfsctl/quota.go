@@ -48,7 +48,7 @@ Its limits concern the control plane, and are no limits on files:
 	}
 	set.RunE = orAccount(planecmd.SetQuota,
 		x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
-			return x.setQuota(c, client, path, args[0], strings.Join(args[1:], " ")) // "bytes=200 GB" needs no quotes
+			return x.setQuota(c, client, path, args[0], cli.JoinSettings(args[1:]))
 		}))
 	remove := &cobra.Command{Use: "remove DIR|ACCOUNT", Short: "remove all limits of a directory or an account",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQuota}

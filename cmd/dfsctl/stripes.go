@@ -23,10 +23,10 @@ func (x *ctl) layoutPlan() *cobra.Command {
 		Long: `plan compares the space that the files in DIR take now with the space that they would take with LAYOUT.
 It also shows how many peers may fail at the same time, and how much must be read to restore the data of a lost peer.`,
 		Example: "  dfsctl layout plan ~/dfs/photos ec=4+2",
-		Args:    cobra.ExactArgs(2),
+		Args:    cobra.MinimumNArgs(2),
 	}
 	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
-		doc, err := client.PlanLayout(c.Context(), path, args[1])
+		doc, err := client.PlanLayout(c.Context(), path, plainLayout(args[1:]))
 		if err != nil {
 			return x.pathHint(c, client, args[0], err)
 		}

@@ -137,6 +137,18 @@ func TestCountInFlag(t *testing.T) {
 
 func TestEverySpelling(t *testing.T) { clitest.Flags(t, root(&ctl{})) }
 
+func TestLayoutSpellings(t *testing.T) {
+	for typed, want := range map[string]string{
+		"unit=64 KiB": "unit=65536", "unit=1m, Policy=Balanced": "unit=1048576,policy=balanced",
+		"trash=2 weeks copies=3": "trash=2 weeks,copies=3", "trash=2 weeks,ec=4+2": "trash=2 weeks,ec=4+2",
+		"trash=6M": "trash=6M", "trash=none": "trash=none", "Photos copies=1": "Photos,copies=1",
+	} {
+		if got := plainLayout(strings.Fields(typed)); got != want {
+			t.Errorf("%s is %q, want %q", typed, got, want)
+		}
+	}
+}
+
 func TestLinkUntil(t *testing.T) {
 	now := time.Date(2026, 12, 30, 17, 0, 0, 0, time.FixedZone("", -8*3600)) // a Wednesday
 	for typed, want := range map[string]string{

@@ -34,7 +34,7 @@ func GetQuota(c *cobra.Command, args []string) error {
 
 // SetQuota gives the account args[0] the limits in the other arguments.
 func SetQuota(c *cobra.Command, args []string) error {
-	limits, err := parseLimits(strings.Join(args[1:], " "))
+	limits, err := parseLimits(cli.JoinSettings(args[1:]))
 	if err != nil {
 		return err
 	}

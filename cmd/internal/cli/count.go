@@ -8,6 +8,8 @@ import (
 var (
 	grouped  = regexp.MustCompile(`^[1-9]\d{0,2}([,'’_\p{Zs}]\d{3})+$`)
 	nonDigit = regexp.MustCompile(`\D`)
+
+	settingName = regexp.MustCompile(`^\w+=`)
 )
 
 // Ungrouped returns a whole number such as "50,000" without its separators of thousands, and any other text unchanged.
@@ -30,6 +32,19 @@ func LargeCount(n int64, thing string) string {
 // SplitSettings divides a list such as "bytes=1G, files=50,000" at the commas that are not within a number.
 func SplitSettings(text string) []string {
 	return JoinNumbers(strings.Split(strings.TrimSuffix(strings.TrimSpace(text), ","), ","))
+}
+
+// JoinSettings makes one list of settings that the shell has divided, as in bytes=200 GB files=50k.
+func JoinSettings(args []string) (list string) {
+	for _, arg := range args {
+		if list != "" && !strings.HasSuffix(list, ",") && settingName.MatchString(arg) {
+			list += ","
+		} else if list != "" {
+			list += " "
+		}
+		list += arg
+	}
+	return list
 }
 
 // JoinNumbers puts the numbers together again in a list of settings that was divided at all commas.
