@@ -42,6 +42,7 @@ func manPage(m Manual, section int) string {
 	}
 	w.line(".SH SEE ALSO")
 	w.line(".BR dfsctl (1),\n.BR dfsd (8),\n.BR dfsplane (8),\n.BR mount.dfs (8)")
+	w.prose("\nThe guide and the manual begin at share/doc/dfs/README.md, usually below /usr or /usr/local.")
 	return w.String()
 }
 

@@ -61,7 +61,7 @@ func TestManPage(t *testing.T) {
 		t.Fatalf("groff: %v\n%s", err, out)
 	}
 	for _, part := range []string{"DFSX(8)", "dfsx - an example", "dfsx verb ~/a-b 'c'", ".dots stay.",
-		"-l, --long-flag WORD", "conflict"} {
+		"-l, --long-flag WORD", "conflict", "share/doc/dfs/README.md"} {
 		if !strings.Contains(string(out), part) {
 			t.Errorf("no %q in\n%s", part, out)
 		}
