@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/fs/coherence"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -14,10 +15,12 @@ const (
 	restartWithin = 10 * time.Second // of another peer's daemon, after a reload or a crash
 	returnWithin  = 4 * time.Second  // of links and gossip, after the lease is back
 	restartPoll   = 100 * time.Millisecond
+	waitPoll      = time.Second // with --when-cut-off wait, an outage may last for days
 )
 
 // acrossOutages runs a request for blocks, and repeats it while it fails and one of its holders may be restarting,
-// or this peer's network is briefly gone. Without holders, it is a write that any storing peer may take.
+// or this peer's network is gone and operations still wait. Without holders, it is a write that any storing peer may
+// take.
 func (d *Mount) acrossOutages(ctx context.Context, holders []cluster.PeerID, request func() error) error {
 	err := request()
 	if err == nil {
@@ -35,15 +38,26 @@ func (d *Mount) acrossOutages(ctx context.Context, holders []cluster.PeerID, req
 			needed := holders == nil && p.Counts() || slices.Contains(holders, p.ID)
 			return needed && worthAwaiting(v, p) && d.Net.Broke(p.ID, limit)
 		}
+		pause := restartPoll
+		if d.waitsForLeader() {
+			began, pause = clock.Boot(), waitPoll
+		}
 		waited := clock.Boot() - began
 		passing := waited < limit && slices.ContainsFunc(v.Peers, restarts) ||
 			waited < d.Driver.Patience()+returnWithin && d.latelyOffline()
-		if !unanswered || !passing || d.Ending.Load() || d.outOfPatience() || !clock.Sleep(ctx, restartPoll) {
+		if !unanswered || !passing || d.Ending.Load() || d.outOfPatience() || !clock.Sleep(ctx, pause) {
 			break
 		}
 		wasAbsent = absent
 	}
 	return err
+}
+
+// waitsForLeader reports whether operations wait without limit, and no leader answers. It ignores the lease, whose
+// return may need a page that the request keeps locked.
+func (d *Mount) waitsForLeader() bool {
+	leader := d.Store.Group.Status().Leader
+	return WhenCutOff(d.Config.WhenCutOff) == coherence.Wait && (leader.IsZero() || d.Net.Silent(leader))
 }
 
 // latelyOffline reports whether this mount is without its cluster, or was so a moment ago.

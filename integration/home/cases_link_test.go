@@ -180,6 +180,28 @@ func TestSyncHasItsCopiesDuringFirstBurst(t *testing.T) {
 	}
 }
 
+// With --when-cut-off wait, a cut in the middle of a request for bytes only delays a program.
+func TestWaitingProgramsOutlastALongCut(t *testing.T) {
+	Run(t, func(h *Home) {
+		_, laptop := homeAndHotel(h, 20*mbit)
+		laptop.Configure = func(c *node.Config) { c.WhenCutOff = "wait" }
+		laptop.Stop()
+		laptop.Start()
+		h.Await("the drive is healthy", laptop.Healthy)
+		save := func(d Mount) error { return d.SaveFile("/film", newDice(1).bytes(4*miB)) }
+		read := func(d Mount) error { _, err := d.ReadFile("/film"); return err }
+		for i, program := range []func(Mount) error{save, read} {
+			began := time.Now()
+			time.AfterFunc(500*time.Millisecond, func() { laptop.host.Move(memnet.Unplugged) })
+			time.AfterFunc(90*time.Second, func() { laptop.host.Move(0) })
+			if err := laptop.Use(program); err != nil || time.Since(began) < 90*time.Second {
+				h.Failf("program %d has ended after %v: %v", i, time.Since(began), err)
+			}
+			h.Await("the drive is healthy", laptop.Healthy)
+		}
+	})
+}
+
 // A cut that is shorter than --cut-off-after only delays the programs of a laptop.
 func TestProgramsOutlastAShortCut(t *testing.T) {
 	Run(t, func(h *Home) {
