@@ -57,6 +57,7 @@ type Sharing struct {
 	Linked       int    `json:"linked"` // names of files that keep their rights, because they have several
 	LinkedPaths  []Path `json:"linked_paths"`
 	OpenToOthers bool   `json:"open_to_others"` // the folder's mode lets everybody enter
+	Unreachable  bool   `json:"unreachable"`    // the group may not enter a directory above it
 }
 
 // SharingPaths limits the lists of a Sharing.

@@ -116,6 +116,9 @@ func sharingText(w io.Writer, dir string, s admin.Sharing) {
 	fmt.Fprintf(w, first, cli.Printable(dir), s.Group, entryCount(s.Changed))
 	list(private, s.Private, s.PrivatePaths)
 	list("left out, because they have several names; to share one, replace it by a copy:", s.Linked, s.LinkedPaths)
+	if s.Unreachable {
+		fmt.Fprintln(w, "warning: the group may not enter a directory above it; move the folder out of that directory")
+	}
 	if s.OpenToOthers {
 		fmt.Fprintf(w, "note: people outside the group may enter it; to keep them out: chmod o= %s\n", cli.Quoted(dir))
 	}

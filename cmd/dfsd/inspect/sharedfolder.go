@@ -29,13 +29,16 @@ func (in *Inspector) SharedFolders(ctx context.Context) (l admin.SharedFolders, 
 	who := actorOf(ctx, in.IDs, in.Roster.Role())
 	err = in.At(ctx, "/", func(v *meta.Image, _ meta.Inode) error {
 		all, err := in.sharedFolders(v)
-		l.Folders = slices.DeleteFunc(all, func(f admin.SharedFolder) bool {
-			_, err := walk(searching{v, who}, string(f.Path), func(meta.Inode) bool { return true })
-			return errors.Is(err, fault.Permission)
-		})
+		l.Folders = slices.DeleteFunc(all, func(f admin.SharedFolder) bool { return !reaches(v, who, f.Path) })
 		return err
 	})
 	return l, err
+}
+
+// reaches reports whether a user may enter all directories above a path.
+func reaches(v *meta.Image, who caller, path admin.Path) bool {
+	_, err := walk(searching{v, who}, string(path), func(meta.Inode) bool { return true })
+	return !errors.Is(err, fault.Permission)
 }
 
 // sharedFolders returns the folders that are in the tree, sorted by their paths.
@@ -151,8 +154,14 @@ func (s *sharing) choose(v *meta.Image, dir meta.Inode, path string, ask admin.S
 		return fault.Advise(fault.New("shared", fault.NotExist, "%q is not a shared folder", path),
 			"dfsctl shared list")
 	}
+	s.doc.Unreachable = !reaches(v, s.member(), s.doc.Path)
 	s.doc.OpenToOthers = dir.Mode&acl.MaySearch != 0
 	return nil
+}
+
+// member returns a user who has only the rights of the group.
+func (s *sharing) member() caller {
+	return caller{acl.Subject{UID: acl.NoID, In: func(gid uint32) bool { return gid == s.top.GID }}}
 }
 
 // eachUnconverted calls fn for the inodes that differ from the aim. A directory comes before its entries.
@@ -204,8 +213,10 @@ func (s *sharing) private(v *meta.Image, n meta.Inode) (bool, error) {
 	if n.Type == meta.Dir {
 		want = mayList
 	}
-	member := caller{acl.Subject{UID: acl.NoID, In: func(gid uint32) bool { return gid == s.top.GID }}}
-	may, err := member.may(v, n, want)
+	if n.GID == s.top.GID && n.Mode == n.SharedMode() && n.Mode>>6&want != want {
+		return false, nil // it is closed to its owner too, and keeps its rights
+	}
+	may, err := s.member().may(v, n, want)
 	return !may, err
 }
 
