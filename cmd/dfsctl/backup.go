@@ -61,8 +61,10 @@ func backupsText(w io.Writer, all []admin.Backup) {
 		}
 		if b.Next != nil {
 			every, next = backups.Span(b.EverySeconds), "now"
-			if wait := time.Until(*b.Next); wait >= time.Second {
+			if wait := time.Until(*b.Next); wait >= time.Second && b.Here {
 				next = "in " + backups.Span(wait.Seconds())
+			} else if wait >= time.Second { // only its own peer knows the time of day
+				next = "within " + backups.Span(wait.Seconds())
 			}
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", b.ID, cli.Printable(string(b.Path)),

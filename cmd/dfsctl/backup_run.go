@@ -29,7 +29,7 @@ func (x *ctl) backupRun() *cobra.Command {
 		Long: `run takes a snapshot of DIR and copies it to the repository. The first run creates the repository. Later
 runs read only new and changed files. With --every, this peer stores the password and the keys, and repeats the backup
 by itself, also after restarts. With --keep, it then removes the schedule's older runs from the repository. Runs that
-you start by hand stay.
+you start by hand stay, unless they begin the schedule or have --resume-retention.
 
 The password comes from --password-file, from restic's variables such as RESTIC_PASSWORD, from the backup's schedule, or
 from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`,
