@@ -147,6 +147,24 @@ print(db.execute(sys.argv[2]).fetchall()); db.close()' %s '%s'; `, file, stateme
 	}
 }
 
+func TestSyncKeepsTheWritesOfAPeerThatWasAway(t *testing.T) {
+	harness.Together(t)
+	programs := programsForAll(t)
+	c := harness.Start(t, 1, harness.Options{Env: []string{"DFS_SESSION_EXPIRY=3s"}})
+	ann, sleeper := newTraveller(t, programs, c.Peer(1), "ann", 3000), c.AddWithFlags("--no-store")
+	ann.types("mkdir -p docs/sub; echo old | tee docs/a.txt docs/b docs/sub/c; dfsctl sync add docs $D/ann", 0)
+	program := harness.NewPython(t)
+	program.Must(t, fmt.Sprintf("files = [open(%q + n, 'a') for n in ('/a.txt', '/b', '/sub/c')]", sleeper.Path("ann")))
+	sleeper.Freeze()
+	ann.types("echo new >docs/a.txt; rm -r docs/b docs/sub", 0)
+	ann.awaits("dfsctl sync run --once")
+	sleeper.Thaw()
+	sleeper.WaitReady()
+	program.Must(t, "[(f.write('late'), f.close()) for f in files]")
+	ann.awaits("dfsctl sync run --once; cat docs/a.conflict-1.txt docs/b.conflict-1 $D/lost+found-3000/c")
+	ann.types("cat docs/* $D/lost+found-3000/c", 0, "old\nlatenew\nold\nlateold\nlate")
+}
+
 func TestSyncGoesOnBesideStuckFiles(t *testing.T) {
 	server, ann := annTravels(t)
 	if err := syscall.Mount("tmpfs", ann.home, "tmpfs", 0, "size=16m,uid=3000"); err != nil {

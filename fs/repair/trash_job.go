@@ -14,7 +14,7 @@ import (
 func (j *Jobs) trashJob() job.Job {
 	began := time.Now()
 	rp := &trash.Purger{Running: func() time.Duration { return time.Since(began) },
-		View: j.rp.o.View, Members: j.c.Roster, Cramped: j.c.Cramped, Open: j.openFiles,
+		View: j.rp.o.View, Members: j.c.Roster, Cramped: j.c.Cramped, Open: j.openFiles, Recall: j.rp.Recall,
 		Propose: func(ctx context.Context, op meta.Op) (meta.Result, error) {
 			ctx, cancel := context.WithTimeout(ctx, reapWithin)
 			defer cancel()

@@ -44,7 +44,7 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 		cause = meta.OverLimit
 		c.entries, err = o.take(ctx, int(min(t.Entries-most+most/entriesSlack, 8*stepMax)))
 	} else if err == nil {
-		among := &chooser{v: o.v, members: members, order: o, open: pg.Open(), barren: barren}
+		among := &chooser{v: o.v, members: members, order: o, open: pg.inUse(), barren: barren}
 		c, vain, err = pg.look(ctx, among, needs, t)
 	}
 	var held int64

@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -21,6 +22,7 @@ const (
 type Purger struct {
 	View    func() (*meta.Image, error)
 	Propose Propose
+	Recall  func(context.Context, meta.Inode) error // ends a delegation
 	Members func() cluster.View
 	Stuck   func() bool              // repair cannot make missing copies
 	Cramped func() bool              // the disks of the metadata are so full that new names are refused
@@ -41,6 +43,7 @@ type memory struct {
 
 	expired   time.Time
 	intruders intruders
+	late      lateWrites
 	coming    map[cluster.PeerID]int64 // room that was being freed at the last look; nil: there was no shortage
 	wantedAt  meta.Time                // of the last WantRoom
 	streak    int                      // batches that were freed in a row
@@ -57,6 +60,12 @@ func (pg *Purger) Begin() { pg.memory = memory{running: pg.Running()} }
 
 // Step drops the entries that are due, and reports whether it has dropped any.
 func (pg *Purger) Step(ctx context.Context) (dropped bool, err error) {
+	unrescued := pg.rescue(ctx) // which may need the room that the purge makes
+	dropped, err = pg.purge(ctx)
+	return dropped, cmp.Or(err, unrescued)
+}
+
+func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	now := pg.Now()
 	v, err := pg.View()
 	if err != nil {
@@ -74,6 +83,7 @@ func (pg *Purger) Step(ctx context.Context) (dropped bool, err error) {
 		if due, err = expired(v, now, pg.uptime); err == nil && len(due) < stepMax {
 			pg.expired = now
 		}
+		due = pg.withoutRescuable(v, due)
 	}
 	v.Close()
 	if err == nil && pg.uptime-t.Uptime >= uptimeEvery {

@@ -3,6 +3,9 @@ package trash
 import (
 	"strings"
 	"testing"
+	"time"
+
+	"dfs/fs/meta"
 )
 
 func TestDisplacedFilesHaveTheirOwnNames(t *testing.T) {
@@ -21,4 +24,36 @@ func TestDisplacedFilesHaveTheirOwnNames(t *testing.T) {
 	r.stat("/p/a.txt")
 	_, err := r.restore(root, Ask{Path: "/p/b", To: "/earlier"})
 	r.must(err)
+}
+
+func TestDisplacedFileThatIsWrittenGetsAName(t *testing.T) {
+	staged := "/p/.dfs-sync-" + strings.Repeat("1", 40) + ".a.txt"
+	for name, c := range map[string]struct {
+		meanwhile func(*kept)
+		want      string
+	}{
+		"name taken":        {func(r *kept) { r.make(7, 0o644, "/p/a.conflict-1.txt") }, "/p/a.conflict-2.txt"},
+		"new leader":        {func(r *kept) { r.pg.Begin() }, "/p/a.conflict-1.txt"},
+		"open for long":     {func(r *kept) { r.after(time.Hour, "/p/a.txt") }, "/p/a.conflict-1.txt"},
+		"directory removed": {func(r *kept) { r.remove("/p") }, "/lost+found-7/a.txt"},
+		"directory opened": {func(r *kept) {
+			r.do(meta.SetAttr{Ino: r.stat("/p").Ino, Mask: meta.SetMode, Mode: 0o755})
+		}, "/lost+found-7/a.txt"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newKept(t)
+			r.make(7, 0o700, "/p/", staged, "/p/temporary")
+			file, temporary := r.stat(staged).Ino, r.stat("/p/temporary").Ino
+			r.grow(file, 1)
+			r.remove(staged, "/p/temporary")
+			r.grow(temporary, 1)
+			r.after(time.Second, "/p/a.txt /p/temporary")
+			r.open = map[meta.Ino]bool{file: true}
+			c.meanwhile(r)
+			r.grow(file, 1)
+			if r.after(time.Hour, ""); r.stat(c.want).Ino != file || r.events != 1 {
+				t.Errorf("%s is %+v, after %d events", c.want, r.stat(c.want), r.events)
+			}
+		})
+	}
 }

@@ -13,7 +13,10 @@ import (
 
 // Changes remembers the files that may have become intruders since the last search: those that were written, and those
 // that only the trash keeps since then. It is safe for concurrent use.
-type Changes struct{ files job.Places[meta.Ino] }
+type Changes struct {
+	files   job.Places[meta.Ino]
+	written job.Places[meta.Ino] // since the last search for lateWrites
+}
 
 var _ state.Subscriber = (*Changes)(nil)
 
@@ -23,6 +26,7 @@ func (c *Changes) Applied(e state.Applied) {
 		if what, ok := change.What.(*meta.Change); ok {
 			for _, d := range what.Data {
 				c.files.Add(d.Ino)
+				c.written.Add(d.Ino)
 			}
 			for _, ino := range what.Trashed {
 				c.files.Add(ino)
@@ -32,7 +36,10 @@ func (c *Changes) Applied(e state.Applied) {
 }
 
 // Reset implements state.Subscriber.
-func (c *Changes) Reset(uint64) { c.files.Forget() }
+func (c *Changes) Reset(uint64) {
+	c.files.Forget()
+	c.written.Forget()
+}
 
 // intruders are the files of the trash that were written after their last name was removed. They are temporary files,
 // and must not push others out of the trash.

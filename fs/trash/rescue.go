@@ -1,0 +1,189 @@
+package trash
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// A synced folder cannot see the open files of a peer whose session has ended. If that peer returns and writes to a
+// file that was displaced meanwhile, the file leaves the trash as a conflict copy.
+
+const ordinaryMax = 1 << 16
+
+// lateWrites finds the displaced files that were written in the trash.
+type lateWrites struct {
+	files    map[meta.Ino]meta.Trashed // that wait for a name; nil: unknown
+	ordinary map[meta.Ino]bool         // written files that were not displaced, and need no further search
+	index    uint64                    // of the state in which they were searched
+}
+
+func displaced(e meta.Trashed) bool { return e.Type == meta.File && asKnown(e).Name != e.Name }
+
+// writtenSince returns the file of an entry, and whether only the trash has bytes that are newer than the entry.
+func writtenSince(v *meta.Image, e meta.Trashed) (meta.Inode, bool, error) {
+	st, kept, err := statKept(v, e.Ino)
+	return st, kept && st.DataGen > e.Key.Index, err
+}
+
+func (l *lateWrites) readAll(ctx context.Context, v *meta.Image) error {
+	*l = lateWrites{files: map[meta.Ino]meta.Trashed{}, ordinary: map[meta.Ino]bool{}}
+	return oldestFirst(ctx, v, 0, func(e meta.Trashed) (bool, error) {
+		if !displaced(e) {
+			return true, nil
+		}
+		_, written, err := writtenSince(v, e)
+		if written {
+			l.files[e.Ino] = e
+		}
+		return true, err
+	})
+}
+
+func (l *lateWrites) readWritten(ctx context.Context, v *meta.Image, written []meta.Ino) error {
+	sought := map[meta.Ino]meta.Inode{}
+	for _, ino := range written {
+		if st, kept, err := statKept(v, ino); err != nil {
+			return err
+		} else if kept && !l.ordinary[ino] {
+			sought[ino] = st
+		}
+	}
+	found := intruders{files: map[meta.Ino]intruder{}, index: l.index}
+	err := found.seek(ctx, v, sought)
+	for ino, file := range found.files {
+		if e := file.entries[len(file.entries)-1]; displaced(e) {
+			l.files[ino] = e
+		} else if len(l.ordinary) < ordinaryMax {
+			l.ordinary[ino] = true
+		}
+	}
+	return err
+}
+
+// rescue gives names to the displaced files that were written. After an error the next call tries again.
+func (pg *Purger) rescue(ctx context.Context) error {
+	l := &pg.late
+	written, everything := pg.Changes.written.Take(cmp.Compare[meta.Ino])
+	if everything = everything || l.files == nil; !everything && len(written)+len(l.files) == 0 {
+		return nil
+	}
+	v, err := pg.View()
+	if err != nil {
+		l.files = nil
+		return err
+	}
+	defer v.Close()
+	if everything {
+		err = l.readAll(ctx, v)
+	} else {
+		err = l.readWritten(ctx, v, written)
+	}
+	if l.index = v.Index(); err != nil {
+		l.files = nil
+	}
+	maps.DeleteFunc(l.files, func(_ meta.Ino, e meta.Trashed) bool {
+		failure := pg.rescueFile(ctx, v, e)
+		err = cmp.Or(err, failure)
+		return failure == nil
+	})
+	return err
+}
+
+// rescueFile uses the owner's lost+found directory if the old one is gone, or has other rights now.
+func (pg *Purger) rescueFile(ctx context.Context, v *meta.Image, e meta.Trashed) error {
+	st, written, err := writtenSince(v, e)
+	if !written {
+		return err
+	}
+	dir, err := v.Stat(e.Dir)
+	if err != nil && !errors.Is(err, fault.NotExist) {
+		return err
+	}
+	r := restorer{pg, e}
+	apply := func(op meta.Op) (meta.Result, error) { return r.Apply(ctx, op) }
+	file := meta.Create{Dir: e.Dir, Name: asKnown(e).Name, Type: meta.File, UID: st.UID, GID: st.GID,
+		Time: meta.Time(pg.Now().UnixNano())}
+	if dir.Nlink > 0 && dir.UID == e.DirUID && dir.GID == e.DirGID && dir.Mode == e.DirMode && dir.Shared == st.Shared {
+		_, _, err = meta.CreateConflictCopy(file, apply)
+	} else {
+		_, _, err = meta.CreateInLostFound(file, r, apply)
+	}
+	if err == nil {
+		pg.Event("file rescued", "a machine that was away has written to a file that a synced folder had replaced or "+
+			"removed; its version is kept as a conflict copy, or in its owner's lost+found directory")
+	}
+	return err
+}
+
+// restorer is a store that restores an entry when it is asked to create a file.
+type restorer struct {
+	pg    *Purger
+	entry meta.Trashed
+}
+
+var _ meta.Store = restorer{}
+
+func (r restorer) At(uint64) (meta.View, error) { return r.pg.View() }
+
+func (r restorer) Apply(ctx context.Context, op meta.Op) (none meta.Result, _ error) {
+	file, _ := op.(meta.Create)
+	if file.Type != meta.File {
+		return r.pg.Propose(ctx, op)
+	}
+	v, err := r.pg.View()
+	if err != nil {
+		return none, err
+	}
+	defer v.Close()
+	if _, err := v.Lookup(file.Dir, file.Name); !errors.Is(err, fault.NotExist) {
+		return none, cmp.Or[error](err, fault.Exist)
+	}
+	for _, ino := range []meta.Ino{file.Dir, r.entry.Ino} {
+		st, err := v.Stat(ino)
+		if err == nil && st.DelegatedTo != 0 {
+			err = r.pg.Recall(ctx, st)
+		}
+		if err != nil {
+			return none, err
+		}
+	}
+	done, err := r.pg.Propose(ctx, meta.Restore{Time: file.Time,
+		Names: []meta.Restored{{Key: r.entry.Key, To: meta.Entry{Dir: file.Dir, Name: file.Name}}}})
+	if names, _ := done.Restored(); err == nil && names == 0 {
+		r.pg.Changes.written.Forget() // the file may have another entry now
+		err = fault.New("rescue", fault.Busy, "inode %d or its new name has just changed", r.entry.Ino)
+	}
+	return done, err
+}
+
+// inUse returns the files without a name that are open, or wait for their rescue.
+func (pg *Purger) inUse() map[meta.Ino]bool {
+	files := map[meta.Ino]bool{}
+	maps.Copy(files, pg.Open())
+	for ino := range pg.late.files {
+		files[ino] = true
+	}
+	return files
+}
+
+// withoutRescuable leaves out the displaced files that were written, or may still be.
+func (pg *Purger) withoutRescuable(v *meta.Image, due []meta.Trashed) []meta.Trashed {
+	open := sync.OnceValue(pg.Open)
+	return slices.DeleteFunc(due, func(e meta.Trashed) bool {
+		if !displaced(e) {
+			return false
+		}
+		_, written, err := writtenSince(v, e)
+		if written && pg.late.files != nil {
+			pg.late.files[e.Ino] = e
+		}
+		return written || err != nil || open()[e.Ino]
+	})
+}
