@@ -52,3 +52,55 @@ func TestDatabaseThatIsOpenedAtAnyCallKeepsItsJournal(t *testing.T) {
 		w.converge()
 	})
 }
+
+// afterRace lets a program reach a file of the drive right before its displacement. Then each fault strikes at each
+// later call.
+func afterRace(t *testing.T, name string, prepare func(*world), reach, check func(*world, *inode)) {
+	for _, fault := range faults {
+		for n, struck := 0, true; struck; n++ {
+			w, calls := newWorld(t, uint64(n)), 0
+			prepare(w)
+			file := w.drive.find(name)
+			w.before(renames(name), func(*call) {
+				reach(w, file)
+				w.before(func(*call) bool { calls++; return calls > n }, func(c *call) { fault.strike(w, c) })
+			})
+			w.a.round()
+			struck, w.hook = w.hook == nil, nil
+			w.settle()
+			check(w, file)
+		}
+	}
+}
+
+func TestDisplacedDatabaseKeepsItsJournalAfterAFault(t *testing.T) {
+	journal := sidecarMagic["-wal"][0]
+	for _, change := range []func(*place){
+		func(p *place) { p.write("db", sqliteMagic+"2") },
+		func(p *place) { p.remove("db") },
+	} {
+		for writers := range 2 {
+			afterRace(t, "db", func(w *world) {
+				w.begin("db", sqliteMagic+"1")
+				change(w.a.place)
+			}, func(w *world, db *inode) {
+				db.writers = writers
+				w.drive.write("db-wal", journal)
+			}, func(w *world, db *inode) {
+				name := "db"
+				if db.writers == 0 && w.drive.find(name) != db {
+					name = "db.conflict-1"
+				}
+				w.require(w.drive.find(name) == db && w.drive.files()[name+"-wal"] == journal, "they are parted")
+				w.drive.writeTo(db, name, sqliteMagic+"3")
+				if successor := w.drive.find("db"); successor != nil && successor != db {
+					w.drive.fill(successor, "spoilt by the journal")
+				}
+				w.drive.remove(name + "-wal")
+				w.drive.remove("db-wal")
+				db.writers = 0
+				w.converge()
+			})
+		}
+	}
+}

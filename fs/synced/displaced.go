@@ -1,6 +1,7 @@
 package synced
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -15,12 +16,13 @@ import (
 type leftover struct {
 	side  side
 	path  string
+	inGit bool
 	known Info  // a state in which it is known to have nothing new
-	err   error // nil if it has nothing new; ErrWriter or errChanged if it needs a name; or else that is unknown
+	err   error // nil if it has nothing new; see needsName; after other errors that is unknown
 }
 
 func (l *leftover) needsName() bool {
-	return errors.Is(l.err, ErrWriter) || errors.Is(l.err, errChanged)
+	return errors.Is(l.err, ErrWriter) || errors.Is(l.err, errChanged) || errors.Is(l.err, errStrayJournal)
 }
 
 // examine asks for the writers of staged files, and compares them only then. In the other order, a program could write
@@ -43,9 +45,19 @@ func (r *round) examine(list []*leftover) {
 	q.ask(r, Tree.Writers)
 	InParallel(r.o.Workers, len(staged), func(i int) {
 		if l := staged[i]; l.err == nil {
-			l.err = on(l.side, r.compare(l))
+			if l.err = on(l.side, r.compare(l)); l.err == nil || l.needsName() {
+				l.err = cmp.Or(on(l.side, unsure(r.findStrayJournal(l))), l.err)
+			}
 		}
 	})
+}
+
+// unsure keeps a neighbour that has just vanished from being taken for an absent leftover.
+func unsure(err error) error {
+	if absent(err) {
+		return errTurn
+	}
+	return err
 }
 
 func (r *round) compare(l *leftover) error {
@@ -72,6 +84,11 @@ func (r *round) compare(l *leftover) error {
 func (r *round) clearAway(list []*leftover) {
 	for list := range slices.Chunk(list, batchFiles) {
 		r.examine(list)
+		for _, l := range list {
+			if err := r.putBackLate(l); err != nil {
+				l.err = unsure(err)
+			}
+		}
 		InParallel(r.o.Workers, len(list), func(i int) { list[i].err = r.noticed(unlessAbsent(r.dispose(list[i]))) })
 		for _, l := range list {
 			if l.err != nil {
@@ -85,6 +102,8 @@ func (r *round) dispose(l *leftover) error {
 	switch of, tags := parseStaged(l.path); {
 	case r.ctx.Err() != nil:
 		return context.Cause(r.ctx)
+	case errors.Is(l.err, errStrayJournal):
+		return r.makeConflictCopyAfter(l.side, l.path, of, r.copyJournals)
 	case l.needsName():
 		return r.makeConflictCopy(l.side, l.path, of)
 	case l.err != nil:
@@ -97,11 +116,19 @@ func (r *round) dispose(l *leftover) error {
 
 // makeConflictCopy renames a file to the first name for a conflict copy of "of" that is free on both sides.
 func (r *round) makeConflictCopy(s side, file, of string) error {
+	return r.makeConflictCopyAfter(s, file, of, func(side, string, string) error { return nil })
+}
+
+// makeConflictCopyAfter calls prepare for each name that it tries.
+func (r *round) makeConflictCopyAfter(s side, file, of string, prepare func(s side, of, name string) error) error {
 	_, _, err := meta.CreateConflictCopy(meta.Create{Name: path.Base(of)}, func(op meta.Op) (meta.Result, error) {
 		name := join(path.Dir(of), op.(meta.Create).Name)
 		other, err := r.stat(s.other(), name)
 		if _, intended := r.base.intents[name]; other.Kind != Absent || r.base.find(name) != nothing || intended {
 			return meta.Result{}, fault.Exist
+		}
+		if err == nil {
+			err = unsure(prepare(s, of, name))
 		}
 		if err == nil {
 			err = r.trees[s].Rename(file, name, NoReplace)

@@ -132,3 +132,16 @@ func TestRepositoryThatChangesDuringTheCopyIsNotMixed(t *testing.T) {
 	files := w.converge()
 	w.require(files["r/f"] == "1" && files["r/.git"+branch] == " one" && files["r.conflict-1/f"] == "2", "it is mixed")
 }
+
+func TestDisplacedBranchComesBackAfterAFault(t *testing.T) {
+	const git = "r/.git"
+	afterRace(t, git+branch, func(w *world) {
+		w.a.commit(git, "one")
+		w.settle()
+		w.a.commit(git, "mine")
+	}, func(w *world, _ *inode) { w.drive.commit(git, "theirs") }, func(w *world, _ *inode) {
+		files := w.converge()
+		w.require(files[git+branch] == " one theirs" && files["r.conflict-1/.git"+branch] == " one mine", "it is mixed")
+		w.b.fsck()
+	})
+}

@@ -232,7 +232,7 @@ func (j *job) noteTarget(want *Info) (err error) {
 }
 
 func (j *job) stageName() string {
-	j.staged = &leftover{side: j.target}
+	j.staged = &leftover{side: j.target, inGit: j.it.inGit}
 	var old digest
 	if !j.conflict { // or else the displaced file counts as unknown, and so gets a name
 		old, j.staged.known = j.it.hash(j.target), j.it.now[j.target]
@@ -260,6 +260,11 @@ func (j *job) publish() error {
 	if err := j.r.expect(j.target, j.path, j.it.now[j.target]); err != nil { // the rename took a round trip
 		return err
 	}
+	if j.database && j.it.now[j.target].Kind == File { // the answer to the batch may be seconds old
+		if err := cmp.Or(j.tree().Writers([]string{j.path})[0], j.check()); err != nil {
+			return err
+		}
+	}
 	return j.tree().Rename(name, j.path, Exchange)
 }
 
@@ -272,25 +277,6 @@ func (j *job) removeDir() error {
 		return errRemains
 	}
 	return errNotEmpty
-}
-
-// putBackIfNeeded undoes the displacement of a part of a database or a repository that is in use. As a conflict copy
-// it would lose its other parts, and these would join the wrong file.
-func (j *job) putBackIfNeeded() error {
-	reason := j.staged.err
-	if !j.staged.needsName() || j.conflict && !errors.Is(reason, ErrWriter) {
-		return nil
-	}
-	if !j.it.inGit && !j.database && j.r.checkJournals(j.target, j.path) == nil {
-		if is, _ := j.r.isDatabase(j.target, j.staged.path); !is {
-			return nil
-		}
-	}
-	how := Exchange
-	if j.op == remove {
-		how = NoReplace
-	}
-	return cmp.Or(on(j.target, j.tree().Rename(j.staged.path, j.path, how)), reason)
 }
 
 func (j *job) syncAfter(q *questions) {

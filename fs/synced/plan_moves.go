@@ -1,6 +1,10 @@
 package synced
 
-import "slices"
+import (
+	"cmp"
+	"errors"
+	"slices"
+)
 
 // findMoves decides on the renames of one side at whose two names the other side has done nothing.
 func (p *planner) findMoves(top *item, unmovable map[string]bool) {
@@ -60,16 +64,28 @@ func resembles(it *item, n *node, s side) bool {
 func (p *planner) considerMove(s step) {
 	moves := func(it *item) bool { return p.leaving[it] || p.decided[it].op == move }
 	taken := func(it *item) bool { return moves(it) || it.held == errTurn }
+	silence := cmp.Or(s.from.silence(), s.it.silence())
 	switch {
 	case p.leaving[s.from]: // a further hard link
-	case inUse(s.from.held), inUse(s.it.held), s.from.within(taken), s.it.within(taken), s.from.has(moves):
+	case silence != nil, inUse(s.from.held), inUse(s.it.held),
+		s.from.within(taken), s.it.within(taken), s.from.has(moves):
 		for _, end := range []*item{s.from, s.it} {
 			if end.held == nil && !end.within(taken) {
-				end.held = errTurn
+				end.held = cmp.Or(silence, errTurn)
 			}
 		}
 	case s.it.has((*item).blocked), s.from.has(func(it *item) bool { return it.held != nil || it.changed(s.target) }):
 	default:
 		p.decided[s.it], p.leaving[s.from] = s, true
 	}
+}
+
+// silence returns the ErrMaybeWriter of an item at or below this one. It ends by itself, so a rename can wait for that.
+func (it *item) silence() error {
+	for it := range it.all() {
+		if errors.Is(it.held, ErrMaybeWriter) {
+			return it.held
+		}
+	}
+	return nil
 }

@@ -18,6 +18,8 @@ type round struct {
 
 	stuck map[string]error // the problems of this pass, by path
 	again atomic.Bool      // this pass leaves work to another one
+
+	outlineOnly, outlined bool // this pass works on an outline; some pass has done so
 }
 
 func (r *round) run() error {
@@ -67,9 +69,10 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 		}
 	}
 	s := r.scanner(r.base)
-	s.unsettled = unsettled
+	s.unsettled, s.mayAbridge = unsettled, !r.outlined && r.base.files >= r.outlineFrom
 	top := s.scan(h)
 	scanned := r.o.Now()
+	r.outlineOnly = s.abridged
 	r.clearAway(s.leftovers)
 	r.holdOpenFiles(top)
 	holdRepositories(top)
@@ -78,6 +81,9 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 		r.o.Sleep(r.ctx, min(quietTime, quietTime-r.o.Now().Sub(scanned)))
 	}
 	plan, err := r.hashAndPlan(top)
+	if err == nil && s.abridged {
+		return r.passOverOutline(plan, h)
+	}
 	if err == nil && !r.mayRemove {
 		err = plan.checkRemovals(r.base.files)
 	}
@@ -102,7 +108,7 @@ func (r *round) endPass(h *hints, err error) {
 		return
 	}
 	for path := range r.problems {
-		if r.stuck[path] == nil && h.covers(path) {
+		if r.stuck[path] == nil && h.covers(path) && !r.outlineOnly {
 			delete(r.problems, path)
 		}
 	}

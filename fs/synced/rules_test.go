@@ -387,3 +387,30 @@ func TestNameOfAConflictIsNeverMissing(t *testing.T) {
 		w.expect("db", sqliteMagic+"2", "db.conflict-1", sqliteMagic+"1")
 	})
 }
+
+func TestRenameWaitsForASilentPeer(t *testing.T) {
+	w := worldWith(t, "d/f", "1", "g", "2")
+	w.a.move("d", "e")
+	w.a.move("g", "h")
+	w.hook = func(c *call) {
+		if w.require(c.op != "create", "it copies"); c.op == "writers" && c.side == drive {
+			c.err = ErrMaybeWriter
+		}
+	}
+	w.settle()
+	w.expect("e/f", "1", "h", "2")
+}
+
+func TestRenameOfALargeFolderNeedsFewItems(t *testing.T) {
+	w := worldWith(t, manyFiles("d", 30)...)
+	w.b.move("d", "e")
+	w.must(w.b.pair.withTrees(t.Context(), func(r *round) error {
+		s := r.scanner(r.base)
+		s.mayAbridge = true
+		top := s.scan(nil)
+		p, err := makePlan(top, nil)
+		items := len(slices.Collect(top.all()))
+		w.require(items == 5 && len(p.renamesOfDirs()[moving]) == 1, "%d items, and the plan %v", items, p)
+		return err
+	}))
+}

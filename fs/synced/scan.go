@@ -14,6 +14,9 @@ type scanner struct {
 	base      *base
 	unsettled map[string]error // paths with an intent whose outcome could not be found out
 	leftovers []*leftover
+
+	items                int // see outline.go
+	mayAbridge, abridged bool
 }
 
 func (r *round) scanner(b *base) *scanner { return &scanner{r: r, base: b} }
@@ -55,6 +58,7 @@ func (s *scanner) scanDir(dir *item, path string, h *hints) error {
 			dir.kids = append(dir.kids, it)
 		}
 	}
+	s.abridge(dir)
 	return nil
 }
 
@@ -112,7 +116,7 @@ func (s *scanner) travels(dir *item, dirPath, name string, list listing, held ma
 	if strings.HasPrefix(name, StateDir) {
 		for _, side := range sides {
 			if list[side][name].Kind != Absent && s.r.owns(name) {
-				s.leftovers = append(s.leftovers, &leftover{side: side, path: path})
+				s.leftovers = append(s.leftovers, &leftover{side: side, path: path, inGit: inGit})
 			}
 		}
 		return false

@@ -44,13 +44,14 @@ type Options struct {
 // Pair is a synced folder. Hint, Ignores, Due and Report may be called at any time, the other methods one at a time.
 // Only one process may use a pair.
 type Pair struct {
-	o          Options
-	ignore     patterns
-	nonce      atomic.Uint32
-	base       *base           // nil until it is loaded
-	unmovable  map[string]bool // paths whose rename has failed, and which are copied instead
-	mayRemove  bool            // see AllowRemovals
-	batchBytes int64
+	o           Options
+	ignore      patterns
+	nonce       atomic.Uint32
+	base        *base           // nil until it is loaded
+	unmovable   map[string]bool // paths whose rename has failed, and which are copied instead
+	mayRemove   bool            // see AllowRemovals
+	batchBytes  int64
+	outlineFrom int
 
 	mu       sync.Mutex
 	hints    *hints
@@ -77,7 +78,7 @@ func New(o Options) (*Pair, error) {
 		o.Sleep = clock.Sleep
 	}
 	o.Workers = cmp.Or(o.Workers, 16)
-	p := &Pair{o: o, ignore: ignore, batchBytes: batchBytesMax, hints: &hints{all: true},
+	p := &Pair{o: o, ignore: ignore, batchBytes: batchBytesMax, outlineFrom: outlineFrom, hints: &hints{all: true},
 		unmovable: map[string]bool{}, problems: map[string]problem{}}
 	p.nonce.Store(uint32(o.Now().UnixMicro()))
 	return p, nil

@@ -118,6 +118,9 @@ func (l *laptop) start() {
 	if err != nil {
 		w.t.Fatal(err)
 	}
+	if l == w.b { // so every history covers both kinds of scan
+		l.pair.outlineFrom = 0
+	}
 }
 
 func (l *laptop) unite() { l.w.must(l.pair.Unite(context.Background())) }

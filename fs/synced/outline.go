@@ -1,0 +1,59 @@
+package synced
+
+import "slices"
+
+// A renamed directory is scanned under both names, so each of its files would take two items. A large scan therefore
+// keeps only an outline of the directories that one side lacks. That is enough to rename them, and for nothing else.
+
+// outlineFrom is the number of items from which on a scan does so.
+const outlineFrom = 20_000
+
+// abridge drops the files of a scanned directory that cannot stop its rename, except for one by which to know it.
+func (s *scanner) abridge(dir *item) {
+	has := local
+	if dir.now[local].Kind == Absent {
+		has = drive
+	}
+	s.items += len(dir.kids)
+	if !s.mayAbridge || s.items < s.r.outlineFrom || dir.now[has.other()].Kind != Absent || dir.git || dir.inGit {
+		return
+	}
+	matters := func(it *item) bool {
+		return it.held != nil || !it.hasBytes() || dir.base != nothing && !it.untouchedOn(has)
+	}
+	s.r.holdOpenFiles(&item{kids: slices.DeleteFunc(slices.Clone(dir.kids), matters)})
+	var kept []*item
+	sampled := false
+	for _, it := range dir.kids {
+		if matters(it) || !sampled {
+			kept, sampled = append(kept, it), sampled || !matters(it)
+		}
+	}
+	dir.kids, s.abridged = kept, s.abridged || len(kept) < len(dir.kids)
+}
+
+// renamesOfDirs returns the part of a plan for which an outline is enough: these renames, and their new parents.
+func (p *plan) renamesOfDirs() *plan {
+	var part plan
+	parents := map[*item]bool{}
+	for _, s := range p[moving] {
+		if s.op == move && !s.it.hasBytes() {
+			part[moving] = append(part[moving], s)
+			for dir := s.it.parent; dir != nil; dir = dir.parent {
+				parents[dir] = true
+			}
+		}
+	}
+	part[makingDirs] = slices.DeleteFunc(p[makingDirs], func(s step) bool { return !parents[s.it] })
+	return &part
+}
+
+// passOverOutline renames directories, and leaves all hints to the next pass, which scans in full.
+func (r *round) passOverOutline(p *plan, h *hints) error {
+	r.outlined = true
+	r.again.Store(true)
+	r.mu.Lock()
+	r.hints.merge(h)
+	r.mu.Unlock()
+	return r.execute(p.renamesOfDirs())
+}
