@@ -103,6 +103,8 @@ func TestSyncFromAddToRemove(t *testing.T) {
 	ann.awaits("diff -r -x .dfs-sync -x '.dfs-sync-????????' docs $D/ann/docs")
 	ann.types("dfsctl trash list $D/ann; dfsctl trash restore $D/ann/docs/b", 0, "/ann/docs/b\n")
 	ann.awaits("grep two docs/b")
+	ann.types("chmod go= docs/moved", 0)
+	ann.awaits("stat -c %a $D/ann/docs/moved | grep -x 700")
 
 	ann.at.Terminate()
 	ann.awaits("dfsctl sync list | grep 'is offline'")

@@ -261,6 +261,8 @@ func (d *disk) SetAttrs(p string, perm uint16, mtime int64) error {
 		}
 		if n.Kind == File {
 			n.Perm, n.Mtime, n.Ctime = perm, mtime, d.now()
+		} else if n.Kind == Dir {
+			n.Perm &= perm | 0o700
 		}
 		return nil
 	})

@@ -56,8 +56,11 @@ func (it *item) isHeld() bool { return it.held != nil }
 func (it *item) blocked() bool { return it.held != nil && !skipped(it.held) }
 
 func (it *item) untouchedOn(s side) bool { return it.now[s].same(it.base.info[s]) }
-func (it *item) untouched() bool         { return it.untouchedOn(local) && it.untouchedOn(drive) }
 func (it *item) hasBytes() bool          { return it.now[local].hasBytes() || it.now[drive].hasBytes() }
+
+func (it *item) untouched() bool {
+	return it.untouchedOn(local) && it.untouchedOn(drive) && !it.madePrivate(local) && !it.madePrivate(drive)
+}
 
 func (it *item) hash(s side) digest {
 	switch {
@@ -88,9 +91,11 @@ func (it *item) equal() bool {
 	return it.now[local].Kind == it.now[drive].Kind && (!it.hasBytes() || it.hash(local).equals(it.hash(drive)))
 }
 
-// madePrivate reports whether a side has taken all rights from other users since the base.
+// madePrivate reports whether a side has taken all rights from other users since the base. The top folders keep
+// their own rights.
 func (it *item) madePrivate(s side) bool {
-	return it.base.kind() == File && it.now[s].private() && !it.base.info[s].private()
+	now, was := it.now[s], it.base.info[s]
+	return it.parent != nil && now.Kind == was.Kind && now.private() && !was.private()
 }
 
 // dirOn returns the nearest directory above the item that a side has.

@@ -48,7 +48,7 @@ func (s step) source() side { return s.target.other() }
 
 func (s step) stage() stage {
 	switch {
-	case s.op == makeDir, s.op == agree && !s.it.hasBytes():
+	case s.op == makeDir, (s.op == agree || s.op == setAttrs) && !s.it.hasBytes():
 		return makingDirs
 	case s.op == move, s.op == setAside, s.op == forget:
 		return moving
@@ -120,7 +120,7 @@ func (p *planner) decide(it *item, repo *repository) {
 	if s.op != removeDir && !it.untouched() {
 		p.add(s)
 	}
-	if s.op == agree || s.op == makeDir || s.op == removeDir {
+	if s.op == agree || s.op == setAttrs || s.op == makeDir || s.op == removeDir {
 		for _, kid := range it.kids {
 			p.decide(kid, repo)
 		}
@@ -167,6 +167,11 @@ func (p *planner) hasNews(it *item, s side) bool {
 
 // chooseAttrs is choose for equal bytes.
 func chooseAttrs(it *item) (op, side) {
+	for _, s := range sides {
+		if now := it.now[s]; now.Kind == Dir && it.madePrivate(s.other()) && !now.private() && !now.Foreign {
+			return setAttrs, s
+		}
+	}
 	claim := func(s side) int { // a chmod counts for more than a new mtime
 		switch now, was := it.now[s], it.base.info[s]; {
 		case now.executable() != was.executable(), it.madePrivate(s):
@@ -192,7 +197,7 @@ func chooseAttrs(it *item) (op, side) {
 // wantedAttrs returns the target's file with the attributes of the other side.
 func (it *item) wantedAttrs(target side) Info {
 	want, source := it.now[target], it.now[target.other()]
-	if want.executable() != source.executable() {
+	if want.Kind == File && want.executable() != source.executable() {
 		want.Perm = WithExecutable(want.Perm, source)
 	}
 	if it.madePrivate(target.other()) {

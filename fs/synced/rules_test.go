@@ -414,3 +414,15 @@ func TestRenameOfALargeFolderNeedsFewItems(t *testing.T) {
 		return err
 	}))
 }
+
+func TestDirectoryBecomesPrivateBeforeItsNewFilesTravel(t *testing.T) {
+	atEveryCall(t, 1, faults, func(w *world) {
+		w.begin("d/f", "1")
+		w.a.setAttrs("d", 0o700, 0)
+		w.a.write("d/secret", "2")
+	}, func(w *world) {
+		w.require(w.drive.find("d/secret") == nil || w.drive.find("d").private(), "others can read it")
+		w.expect("d/f", "1", "d/secret", "2")
+		w.require(w.b.find("d").private(), "it is not private")
+	})
+}

@@ -65,7 +65,7 @@ func (r *round) happened(c *change) (bool, error) {
 		return now.sameButRenamed(want) && old.Ino != now.Ino, err
 	case !now.hasBytes():
 		c.info[c.target] = now
-		return true, nil
+		return want.Ino == 0 || now.private(), nil // a directory that existed was to become private
 	case c.hash == r.base.find(c.path).hash && !now.sameButRenamed(want): // only attributes were to change
 		return false, nil
 	}

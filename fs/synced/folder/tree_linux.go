@@ -204,8 +204,11 @@ func (t *tree) WriteAt(name string, data []byte, off int64) error {
 func (t *tree) SetAttrs(name string, perm uint16, mtime int64) error {
 	err := t.withFile(name, unix.O_RDONLY, func(f *os.File) error {
 		info, err := f.Stat()
-		if err != nil || !info.Mode().IsRegular() || info.Mode().Perm() == fs.FileMode(perm) {
+		if err != nil || info.Mode().Type()&^fs.ModeDir != 0 || info.Mode().Perm() == fs.FileMode(perm) {
 			return err
+		}
+		if info.IsDir() { // only others lose rights; the setgid and sticky bits stay
+			return f.Chmod(info.Mode()&^fs.ModePerm | info.Mode()&fs.FileMode(perm|0o700))
 		}
 		return f.Chmod(fs.FileMode(perm))
 	})

@@ -72,9 +72,9 @@ func (k *keeper) changed(path string) {
 	}
 }
 
-// rightsChanged matters only as a cure: the attributes of directories do not travel.
+// rightsChanged may be a cure, or make a directory private. The rights of the top folder do not travel.
 func (k *keeper) rightsChanged(dir string) {
-	if k.saved.Load().State != synced.Equal {
+	if dir != "." || k.saved.Load().State != synced.Equal {
 		k.changed(dir)
 	}
 }
