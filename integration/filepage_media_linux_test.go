@@ -9,6 +9,25 @@ import (
 	"dfs/integration/harness"
 )
 
+// slowPreview fetches a preview of which a byte arrives every ten seconds, by a clock of its own.
+const slowPreview = `void import(location.pathname + '.dfs-page/preview.js').then(async ({ prepare }) => {
+	const timers = new Set()
+	let now = 0, attempts = 0
+	window.clearTimeout = timer => timers.delete(timer)
+	window.setTimeout = (run, ms) => { const timer = { run, at: now + ms }; timers.add(timer); return timer }
+	const slow = signal => new ReadableStream({ pull(to) {
+		now += 10e3
+		for (const timer of [...timers]) if (timer.at <= now && timers.delete(timer)) timer.run()
+		signal.throwIfAborted()
+		now < 100e3 ? to.enqueue(new Uint8Array(1)) : to.close()
+	} }, { highWaterMark: 0 })
+	const before = fetch
+	window.fetch = async (url, how) =>
+		url.includes('slow.heic') && ++attempts ? new Response(slow(how.signal)) : before(url, how)
+	await prepare({ path: 'slow.heic', name: 'slow.heic', shows: 'image' })
+	window.slowAttempts = attempts
+})`
+
 // A login shares an iPhone's files with a password, and a guest looks at them.
 func TestAGuestWithAPasswordSeesHEICAndVideos(t *testing.T) {
 	if os.Geteuid() != 0 {
@@ -59,6 +78,8 @@ func TestAGuestWithAPasswordSeesHEICAndVideos(t *testing.T) {
 	f.Wait("the next one in advance", "performance.getEntries().some(e => e.name.includes('IMG_2.HEIC?size='))")
 	f.Zoom(2)
 	f.Wait("all pixels", width+" === 1600")
+	f.Eval(slowPreview, nil)
+	f.Wait("a slow preview at the first attempt", "window.slowAttempts === 1")
 	for _, e := range f.Errors() {
 		if !strings.Contains(e, "status of 403") {
 			t.Error(e)

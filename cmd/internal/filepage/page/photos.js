@@ -4,7 +4,7 @@ import { h, draw } from './dom.js'
 import { address } from './host.js'
 import { icon } from './parts.js'
 import { originalOf, paint, prepare, previewOf } from './preview.js'
-import { passes, pause, watched } from './retry.js'
+import { fetching, passes, pause, watched } from './retry.js'
 
 export const isVisual = e => e.shows === 'image' || e.shows === 'video'
 export const isMedia = e => isVisual(e) || e.shows === 'audio'
@@ -53,10 +53,7 @@ function fetchSome() {
 
 // fill fetches a thumbnail. An img alone could not tell a broken connection from a file that has no thumbnail.
 async function fill(img) {
-  const { status, blob } = await watched(async signal => {
-    const r = await fetch(img.dataset.src, { signal })
-    return { status: r.status, blob: await r.blob() }
-  }).catch(() => ({}))
+  const { status, blob } = await watched(fetching(img.dataset.src))
   if (passes(status)) {
     await pause(failures++)
     started.delete(img)

@@ -2,7 +2,7 @@
 // Previews of the screen's size. They load faster than the photos, and every browser knows their format.
 
 import { address } from './host.js'
-import { patiently } from './retry.js'
+import { fetching, patiently } from './retry.js'
 
 /** @typedef {{ path: string, name: string, version: string, size: number, shows?: string }} Entry */
 
@@ -29,12 +29,7 @@ const needsPreview = e =>
  * @param {AbortSignal} signal
  */
 async function download(url, signal, method = 'GET') {
-  /** @type {(signal: AbortSignal) => Promise<{ status?: number, blob?: Blob }>} */
-  const attempt = signal =>
-    fetch(url, { signal, method })
-      .then(async r => ({ status: r.status, blob: await r.blob() }))
-      .catch(() => ({}))
-  const { status, blob } = await patiently(attempt, { signal, waits() {} })
+  const { status, blob } = await patiently(fetching(url, method), { signal, waits() {} })
   return status === 200 ? blob : undefined
 }
 

@@ -53,12 +53,31 @@ export async function watched(attempt, signal) {
   }
 }
 
+/**
+ * fetching returns an attempt to fetch a whole answer. Each piece is a sign of life, so a slow connection gets through.
+ * @param {string} url
+ * @returns {(signal: AbortSignal, alive: () => void) => Promise<{ status?: number, blob?: Blob }>}
+ */
+export function fetching(url, method = 'GET') {
+  return async (signal, alive) => {
+    try {
+      const { status, headers, body } = await fetch(url, { signal, method })
+      const reader = body?.getReader()
+      const pieces = []
+      for (let piece; (piece = (await reader?.read())?.value); alive()) pieces.push(piece)
+      return { status, blob: new Blob(pieces, { type: headers.get('Content-Type') ?? '' }) }
+    } catch {
+      return {}
+    }
+  }
+}
+
 /** @typedef {{ signal: AbortSignal, waits: (why: string) => void }} Patience */
 
 /**
  * patiently repeats a request until the server answers it, or the user stops it. A repetition must do no harm.
  * @template {{ status?: number, wrong?: string }} T
- * @param {(signal: AbortSignal) => Promise<T>} attempt
+ * @param {(signal: AbortSignal, alive: () => void) => Promise<T>} attempt
  * @param {Patience} patience waits gets the reason for each pause, and '' at the end
  */
 export async function patiently(attempt, { signal, waits }) {
