@@ -117,6 +117,11 @@ func (m *Maker) decodeOutside(ctx context.Context, f format, file *io.SectionRea
 		return nil, err
 	}
 	picture, err := sandboxed(ctx, argv, file, spans)
+	if f == heif && err == nil && len(picture) == 0 {
+		m.heifHint.Do(func() {
+			slog.Warn("heif-thumbnailer cannot read a photo; those of iOS 18 and later may need libheif 1.18 or newer")
+		})
+	}
 	if !errors.Is(err, errCannotRun) {
 		return picture, err
 	}

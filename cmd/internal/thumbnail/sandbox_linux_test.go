@@ -5,6 +5,7 @@ import (
 	"errors"
 	"image"
 	"io"
+	"log"
 	"os"
 	"os/exec"
 	"strings"
@@ -61,10 +62,16 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 			}
 		})
 	}
+	var logged strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged)
 	for _, name := range []string{"cut.heic", "cut.mov", "playlist.mp4"} {
 		if _, err := ofFile(t, m, name, Tile); !errors.Is(err, ErrNone) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+	if strings.Count(logged.String(), "libheif") != 1 {
+		t.Errorf("the log needs one hint for the unreadable photo: %q", &logged)
 	}
 
 	m = NewMaker()

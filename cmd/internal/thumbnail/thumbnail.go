@@ -45,6 +45,7 @@ type Maker struct {
 	decoders        chan struct{} // one token for each process
 	tiles, previews *cache        // apart, because one preview would displace dozens of tiles
 	failed          sync.Map      // by program: the last time at which it could not be started
+	heifHint        sync.Once
 }
 
 // NewMaker returns a Maker.
