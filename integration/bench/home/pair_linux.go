@@ -25,23 +25,26 @@ func canSync(dir string) bool {
 	return strings.Contains(string(help), "dfsctl sync [command]")
 }
 
-// newPair prepares both machines. Nothing travels before begin.
-func (t *trial) newPair(mbit int) *pair {
+// newPair prepares both machines, and any further servers. Nothing travels before begin.
+func (t *trial) newPair(mbit int, further ...*machine) *pair {
 	p := &pair{trial: t, server: &machine{mbit: mbit}, laptop: &machine{mbit: mbit, laptop: true}}
-	switch both := []*machine{p.server, p.laptop}; t.system {
+	servers := append([]*machine{p.server}, further...)
+	switch all := append(servers, p.laptop); t.system {
 	case "syncthing":
-		t.configureSyncthing(both)
-		t.serveSyncthing(p.server)
+		t.configureSyncthing(all)
+		for _, m := range servers {
+			t.serveSyncthing(m)
+		}
 		p.local, p.remote = p.laptop.mount, p.server.mount
 	case "rsync":
-		t.plugAll(both)
+		t.plugAll(all)
 		p.local, p.remote = t.TempDir(), t.TempDir()
 		config := filepath.Join(t.TempDir(), "config")
 		t.check(os.WriteFile(config, fmt.Appendf(nil, rsyncConfig, p.remote), 0o600))
 		t.daemon(p.server, "rsync", "--daemon", "--no-detach", "--config", config, "--log-file", "/dev/stderr")
 		t.await("rsync", func() bool { return listens(p.server.host, "873") })
 	default:
-		t.start(both...)
+		t.start(all...)
 		p.local, p.remote = t.TempDir(), filepath.Join(p.server.mount, "synced")
 		t.check(os.Mkdir(p.remote, 0o755))
 	}
