@@ -121,6 +121,9 @@ const (
 	//   - A sole voter passes acknowledgements on, and its logged extents await a second log.
 	//   - Peers go on standby: lease.Report.Standby and Eager, check-ins and notices of loss.
 	//   - Members say that they lack AES instructions: NoAES in members and in SetMember.
+	//   - Shared folders: meta.SetSharing, FollowSharing and Inode.Shared.
+	//   - Tasks of the members of a task group (plane.MemberOwner), and the op CancelAll.
+	//   - Peers tell each other which files they write (inspect.KindWriters).
 	Programs uint32 = 20
 
 	Newest = Programs // the highest level that this program understands
