@@ -79,6 +79,9 @@ func (b *batch) interleave() {
 // run fails only if the round cannot go on. A job that fails drops out, and leaves its intent to round.settle.
 func (b *batch) run() error {
 	b.each((*job).prepare)
+	if b.stage != makingDirs {
+		b.awaitQuiet()
+	}
 	b.ask((*job).syncBefore, Tree.Sync)
 	if err := b.record((*job).intent); err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // round is a pair whose sides are open.
@@ -18,6 +19,8 @@ type round struct {
 
 	stuck map[string]error // the problems of this pass, by path
 	again atomic.Bool      // this pass leaves work to another one
+
+	quietAt time.Time // see awaitQuiet
 
 	outlineOnly, outlined bool // this pass works on an outline; some pass has done so
 }
@@ -77,8 +80,12 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 	r.holdOpenFiles(top)
 	holdRepositories(top)
 	if top.has(func(it *item) bool { return it.held == nil && !it.untouched() }) {
-		// Each step checks that its file is still as the scan saw it. So the file was quiet for this time.
-		r.o.Sleep(r.ctx, min(quietTime, quietTime-r.o.Now().Sub(scanned)))
+		r.quietAt = scanned.Add(quietTime)
+		if r.mayDraftEarly(top) {
+			r.o.Sleep(r.ctx, stampTime)
+		} else {
+			r.awaitQuiet()
+		}
 	}
 	plan, err := r.hashAndPlan(top)
 	if err == nil && s.abridged {
@@ -93,6 +100,23 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 	r.resume()
 	release(top)
 	return r.execute(plan)
+}
+
+// awaitQuiet comes before each step checks that its file is still as the scan saw it. So the file was quiet meanwhile.
+func (r *round) awaitQuiet() {
+	if left := r.quietAt.Sub(r.o.Now()); left > 0 {
+		r.o.Sleep(r.ctx, min(quietTime, left))
+	}
+	r.quietAt = time.Time{}
+}
+
+// mayDraftEarly reports whether this is a first copy that only adds names. Its drafts are written during the quiet
+// time, unless a file system counts whole seconds, and so could hide a further write.
+func (r *round) mayDraftEarly(top *item) bool {
+	return r.base.files == 0 && !top.has(func(it *item) bool {
+		return it != top && (it.base != nil || it.now[local].Kind != Absent && it.now[drive].Kind != Absent ||
+			(it.now[local].Ctime+it.now[drive].Ctime)%int64(time.Second) == 0)
+	})
 }
 
 // endPass replaces the problems of the scanned paths. A pass that has failed gives its hints back instead.

@@ -24,7 +24,8 @@ import (
 )
 
 const (
-	quietTime = 2 * time.Second // for which a change must last before it travels
+	quietTime = 2 * time.Second       // for which a change must last before it travels
+	stampTime = 50 * time.Millisecond // after which a write gives a file another ctime
 	scanEvery = 24 * time.Hour
 	passesMax = 8 // of one round; the next round does the rest
 )
