@@ -241,6 +241,24 @@ func TestOnlyQuietFilesTravel(t *testing.T) {
 	w.expect("open here", "new open here", "open there", "new open there", "busy", "again")
 }
 
+func TestAFirstCopyDraftsEarlyAndNamesOnlyQuietFiles(t *testing.T) {
+	w := worldWith(t)
+	w.a.write("calm", "1")
+	w.a.write("busy", "2")
+	began, drafted := w.now, false
+	w.before(func(c *call) bool { return c.op == "create" }, func(*call) { drafted = true })
+	w.onSleep = func() {
+		if w.now.Sub(began) >= quietTime {
+			w.require(drafted, "no draft was written during the wait")
+			w.a.write("busy", "newer")
+		}
+	}
+	w.a.round()
+	w.drive.has("calm", "1")
+	w.onSleep = nil
+	w.expect("calm", "1", "busy", "newer")
+}
+
 func TestWriteToDisplacedFileBecomesAConflictCopy(t *testing.T) {
 	for name, moment := range map[string]func(*world, *call) bool{
 		"after the check": func(_ *world, c *call) bool { return renames("f")(c) },
