@@ -24,6 +24,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/systemd"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 const readyWithin = time.Minute
@@ -194,7 +195,7 @@ func (s *state) readFolders(ctx context.Context, client *admin.Client, ids peopl
 	for _, name := range names {
 		if info, err := os.Lstat(filepath.Join(s.mount, name)); err == nil {
 			s.folders[name] = folderOf(info)
-		} else if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
+		} else if !errors.Is(err, fs.ErrNotExist) && !oserr.Is(err, syscall.ENOTDIR) {
 			return fault.Because("setup", fault.Other, err)
 		}
 	}
