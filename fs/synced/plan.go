@@ -88,6 +88,7 @@ func makePlan(top *item, unmovable map[string]bool) (*plan, error) {
 	}
 	p.findMoves(top, unmovable)
 	p.decide(top, nil)
+	p.holdStrandedMoves()
 	return new(p.plan), nil
 }
 

@@ -67,6 +67,7 @@ func (p *planner) considerMove(s step) {
 	silence := cmp.Or(s.from.silence(), s.it.silence())
 	switch {
 	case p.leaving[s.from]: // a further hard link
+	case s.from.has(func(it *item) bool { return p.decided[it].op == move }): // each would wait for the other
 	case silence != nil, inUse(s.from.held), inUse(s.it.held),
 		s.from.within(taken), s.it.within(taken), s.from.has(moves):
 		for _, end := range []*item{s.from, s.it} {
@@ -77,6 +78,17 @@ func (p *planner) considerMove(s step) {
 	case s.it.has((*item).blocked), s.from.has(func(it *item) bool { return it.held != nil || it.changed(s.target) }):
 	default:
 		p.decided[s.it], p.leaving[s.from] = s, true
+	}
+}
+
+// holdStrandedMoves holds the old name of each move that has got no step, because a directory above its new name must
+// wait. Otherwise only the next whole scan would look at the old name again.
+func (p *planner) holdStrandedMoves() {
+	for _, s := range p.plan[moving] {
+		delete(p.leaving, s.from)
+	}
+	for from := range p.leaving {
+		from.held = errTurn
 	}
 }
 

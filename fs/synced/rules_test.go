@@ -259,6 +259,15 @@ func TestAFirstCopyDraftsEarlyAndNamesOnlyQuietFiles(t *testing.T) {
 	w.expect("calm", "1", "busy", "newer")
 }
 
+func TestRenameIntoANameThatTheOtherSideHasRenamed(t *testing.T) {
+	w := worldWith(t, "d/f", "1", "e", "2")
+	w.drive.move("e", "x")
+	w.a.remove("e")
+	w.a.write("e/g", "3")
+	w.a.move("d", "e/d")
+	w.expect("e/d/f", "1", "e/g", "3", "x", "2")
+}
+
 func TestWriteToDisplacedFileBecomesAConflictCopy(t *testing.T) {
 	for name, moment := range map[string]func(*world, *call) bool{
 		"after the check": func(_ *world, c *call) bool { return renames("f")(c) },
