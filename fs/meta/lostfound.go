@@ -42,8 +42,13 @@ func (l *Label) Set(s SetAttr) {
 
 // CreateInLostFound applies op in the lost+found directory of its owner, and returns its place there. It reads the
 // newest state of s.
-func CreateInLostFound(op Create, s Store, apply func(Op) (Result, error)) (_ Entry, r Result, err error) {
-	if op.Dir, err = lostFoundOf(op, s, apply); err != nil {
+func CreateInLostFound(op Create, s Store, apply func(Op) (Result, error)) (Entry, Result, error) {
+	return CreateInLostFoundOf(Root, op, s, apply)
+}
+
+// CreateInLostFoundOf is CreateInLostFound with another parent than the root.
+func CreateInLostFoundOf(top Ino, op Create, s Store, apply func(Op) (Result, error)) (_ Entry, r Result, err error) {
+	if op.Dir, err = lostFoundOf(top, op, s, apply); err != nil {
 		return Entry{}, r, err
 	}
 	op.Delegate = false
@@ -54,9 +59,9 @@ func CreateInLostFound(op Create, s Store, apply func(Op) (Result, error)) (_ En
 }
 
 // lostFoundOf finds or creates the directory for a file. It passes over names that others could open.
-func lostFoundOf(file Create, s Store, apply func(Op) (Result, error)) (Ino, error) {
+func lostFoundOf(top Ino, file Create, s Store, apply func(Op) (Result, error)) (Ino, error) {
 	first := fmt.Sprint(lostFoundPrefix, file.UID)
-	op := Create{Dir: Root, Name: first, Type: Dir, Mode: 0o700, UID: file.UID, GID: file.GID, Time: file.Time}
+	op := Create{Dir: top, Name: first, Type: Dir, Mode: 0o700, UID: file.UID, GID: file.GID, Time: file.Time}
 	for n := 2; ; n++ {
 		if r, err := apply(op); !errors.Is(err, fault.Exist) {
 			return r.Inode.Ino, err
@@ -65,8 +70,9 @@ func lostFoundOf(file Create, s Store, apply func(Op) (Result, error)) (Ino, err
 		if err != nil {
 			return 0, err
 		}
-		st, err := v.Lookup(Root, op.Name)
-		if v.Close(); err != nil || st.Type == Dir && st.UID == op.UID && st.Mode&0o077 == 0 {
+		st, err := v.Lookup(top, op.Name)
+		private := st.Mode&0o077 == 0 || top != Root && st.Shared != 0 && st.Mode&0o007 == 0
+		if v.Close(); err != nil || st.Type == Dir && st.UID == op.UID && private {
 			return st.Ino, err
 		}
 		op.Name = fmt.Sprint(first, "-", n)

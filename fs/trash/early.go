@@ -42,7 +42,7 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 	c, cause, vain := choice{}, meta.GaveWay, false
 	if t, err = o.v.Trash(); err == nil && t.Entries > most {
 		cause = meta.OverLimit
-		c.entries, err = o.take(ctx, int(min(t.Entries-most+most/entriesSlack, 8*stepMax)))
+		c.entries, err = o.take(ctx, int(min(t.Entries-most+most/entriesSlack, 8*stepMax)), pg.late.protected())
 	} else if err == nil {
 		among := &chooser{v: o.v, members: members, order: o, open: pg.inUse(), barren: barren}
 		c, vain, err = pg.look(ctx, among, needs, t)
@@ -99,7 +99,7 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 		}
 		if err == nil && !ok && n.metadata && len(c.barren) == 0 { // the entries themselves may be enough
 			if entries := lackOfState(c.members, c.anyway.freed)/entryBytes + 1; entries <= int64(t.Entries) {
-				chosen.entries, err = c.order.take(ctx, int(entries))
+				chosen.entries, err = c.order.take(ctx, int(entries), pg.late.protected())
 			}
 		}
 		if err != nil {

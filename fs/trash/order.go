@@ -54,10 +54,12 @@ func (o *order) each(ctx context.Context, fn func(entry) (more bool, err error))
 	})
 }
 
-// take returns the first n entries.
-func (o *order) take(ctx context.Context, n int) (due []meta.Trashed, err error) {
+// take returns the first n entries, except those of some files.
+func (o *order) take(ctx context.Context, n int, except map[meta.Ino]bool) (due []meta.Trashed, err error) {
 	err = o.each(ctx, func(e entry) (bool, error) {
-		due = append(due, meta.Trashed{Key: e.key})
+		if !except[e.ino] {
+			due = append(due, meta.Trashed{Key: e.key})
+		}
 		return len(due) < n, nil
 	})
 	return due, err

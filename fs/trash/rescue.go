@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"dfs/fs/meta"
 	"dfs/net/fault"
@@ -15,13 +16,18 @@ import (
 // A synced folder cannot see the open files of a peer whose session has ended. If that peer returns and writes to a
 // file that was displaced meanwhile, the file leaves the trash as a conflict copy.
 
-const ordinaryMax = 1 << 16
+const (
+	ordinaryMax = 1 << 16
+	quotaRetry  = time.Minute
+)
 
 // lateWrites finds the displaced files that were written in the trash.
 type lateWrites struct {
 	files    map[meta.Ino]meta.Trashed // that wait for a name; nil: unknown
 	ordinary map[meta.Ino]bool         // written files that were not displaced, and need no further search
 	index    uint64                    // of the state in which they were searched
+
+	refused map[meta.Ino]time.Duration // when a full quota last refused a file, by Purger.Running
 }
 
 func displaced(e meta.Trashed) bool { return e.Type == meta.File && asKnown(e).Name != e.Name }
@@ -33,8 +39,10 @@ func writtenSince(v *meta.Image, e meta.Trashed) (meta.Inode, bool, error) {
 }
 
 func (l *lateWrites) readAll(ctx context.Context, v *meta.Image) error {
-	*l = lateWrites{files: map[meta.Ino]meta.Trashed{}, ordinary: map[meta.Ino]bool{}}
+	l.files, l.ordinary = map[meta.Ino]meta.Trashed{}, map[meta.Ino]bool{}
+	l.refused = map[meta.Ino]time.Duration{}
 	return oldestFirst(ctx, v, 0, func(e meta.Trashed) (bool, error) {
+		delete(l.files, e.Ino) // the last name of a file decides
 		if !displaced(e) {
 			return true, nil
 		}
@@ -89,7 +97,18 @@ func (pg *Purger) rescue(ctx context.Context) error {
 		l.files = nil
 	}
 	maps.DeleteFunc(l.files, func(_ meta.Ino, e meta.Trashed) bool {
+		at, refused := l.refused[e.Ino]
+		if refused && pg.Running()-at < quotaRetry {
+			return false
+		}
 		failure := pg.rescueFile(ctx, v, e)
+		if errors.Is(failure, fault.Quota) {
+			if l.refused[e.Ino] = pg.Running(); !refused {
+				pg.Event("trash", "a conflict copy of a synced folder waits in the trash, because its quota is full")
+			}
+			return false
+		}
+		delete(l.refused, e.Ino)
 		err = cmp.Or(err, failure)
 		return failure == nil
 	})
@@ -113,13 +132,28 @@ func (pg *Purger) rescueFile(ctx context.Context, v *meta.Image, e meta.Trashed)
 	if dir.Nlink > 0 && dir.UID == e.DirUID && dir.GID == e.DirGID && dir.Mode == e.DirMode && dir.Shared == st.Shared {
 		_, _, err = meta.CreateConflictCopy(file, apply)
 	} else {
-		_, _, err = meta.CreateInLostFound(file, r, apply)
+		var top meta.Ino
+		if top, err = lostFoundParent(v, st); err == nil {
+			_, _, err = meta.CreateInLostFoundOf(top, file, r, apply)
+		}
 	}
 	if err == nil {
 		pg.Event("file rescued", "a machine that was away has written to a file that a synced folder had replaced or "+
 			"removed; its version is kept as a conflict copy, or in its owner's lost+found directory")
 	}
 	return err
+}
+
+// lostFoundParent keeps a file within its quota, because users could otherwise move any file out of it. It passes over
+// directories that would share the file with further people.
+func lostFoundParent(v *meta.Image, file meta.Inode) (meta.Ino, error) {
+	quotas, err := v.QuotasOf(file)
+	for _, q := range quotas {
+		if dir, err := v.Stat(q.Dir); err != nil || dir.Shared == 0 || dir.Shared == file.Shared {
+			return q.Dir, err
+		}
+	}
+	return meta.Root, err
 }
 
 // restorer is a store that restores an entry when it is asked to create a file.
@@ -165,10 +199,18 @@ func (r restorer) Apply(ctx context.Context, op meta.Op) (none meta.Result, _ er
 
 // inUse returns the files without a name that are open, or wait for their rescue.
 func (pg *Purger) inUse() map[meta.Ino]bool {
-	files := map[meta.Ino]bool{}
+	files := pg.late.protected()
 	maps.Copy(files, pg.Open())
-	for ino := range pg.late.files {
-		files[ino] = true
+	return files
+}
+
+// protected returns the files that must not give way. Those beyond a quota do, or one user could fill the drive.
+func (l *lateWrites) protected() map[meta.Ino]bool {
+	files := map[meta.Ino]bool{}
+	for ino := range l.files {
+		if _, refused := l.refused[ino]; !refused {
+			files[ino] = true
+		}
 	}
 	return files
 }
@@ -180,7 +222,8 @@ func (pg *Purger) withoutRescuable(v *meta.Image, due []meta.Trashed) []meta.Tra
 		if !displaced(e) {
 			return false
 		}
-		_, written, err := writtenSince(v, e)
+		st, written, err := writtenSince(v, e)
+		written = written && (st.TrashEntries() == 1 || pg.late.files[e.Ino].Key == e.Key)
 		if written && pg.late.files != nil {
 			pg.late.files[e.Ino] = e
 		}

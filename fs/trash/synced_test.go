@@ -57,3 +57,39 @@ func TestDisplacedFileThatIsWrittenGetsAName(t *testing.T) {
 		})
 	}
 }
+
+func TestRescuedFileWaitsForRoomInItsQuota(t *testing.T) {
+	staged := "/q/p/.dfs-sync-" + strings.Repeat("1", 40) + ".a.txt"
+	r := newKept(t)
+	r.make(7, 0o700, "/q/")
+	limit := func(files int64) { r.do(meta.SetQuota{Dir: r.stat("/q").Ino, MaxBytes: meta.NoLimit, MaxFiles: files}) }
+	limit(10)
+	r.make(7, 0o700, "/q/p/", staged)
+	file := r.stat(staged).Ino
+	r.grow(file, 1)
+	r.remove(staged)
+	r.do(meta.SetAttr{Ino: r.stat("/q/p").Ino, Mask: meta.SetMode, Mode: 0o755})
+	limit(1)
+	r.grow(file, 1)
+	r.after(time.Hour, "/q/p/a.txt")
+	r.after(time.Hour, "/q/p/a.txt")
+	limit(10)
+	if r.after(time.Hour, ""); r.stat("/q/lost+found-7/a.txt").Ino != file || r.events != 2 {
+		t.Errorf("%d events", r.events)
+	}
+}
+
+func TestFileThatWasDeletedByAnotherNameIsNotRescued(t *testing.T) {
+	staged := "/p/.dfs-sync-" + strings.Repeat("1", 40) + ".a.txt"
+	r := newKept(t)
+	r.make(7, 0o700, "/p/", staged)
+	file := r.stat(staged).Ino
+	r.grow(file, 1)
+	r.do(meta.Link{Ino: file, Dir: meta.Root, Name: "other"})
+	r.remove(staged)
+	r.grow(file, 1)
+	r.remove("/other")
+	if r.after(time.Hour, ""); r.events != 0 {
+		t.Errorf("%d events", r.events)
+	}
+}
