@@ -42,6 +42,7 @@ func TestHomesWithSyncedFolders(t *testing.T) {
 				s.addLaptop("ann", s.members[len(s.members)-1])
 				s.addLaptop("ben", s.members[len(s.members)-2])
 				s.play(opening[0])
+				s.checkOpenFileStays()
 				for range testenv.ByTier(1, 2, 3) {
 					s.play(s.drawEvent(wanted))
 					s.play(powerFailsDuringSync)
@@ -55,6 +56,21 @@ func TestHomesWithSyncedFolders(t *testing.T) {
 			})
 		})
 	}
+}
+
+// checkOpenFileStays checks that a laptop does not replace a file while a program writes it through a mount.
+func (s *story) checkOpenFileStays() {
+	l := s.desks.laptops[0]
+	l.save("held", "held", "x\n")
+	s.checkFoldersSync()
+	s.Must(s.members[0].Use(func(d Mount) error {
+		return d.Edit(inSynced("held"), func(File) error {
+			l.save("held", "held", "x\ny\n")
+			waits := l.round() != nil
+			return unless(waits && s.documentsOnDrive()["held"] == "x\n")
+		})
+	}))
+	s.checkFoldersSync()
 }
 
 // desks have the work in the synced folder. Documents consist of lines, each of which is written only once.
