@@ -173,6 +173,9 @@ func buildsPrograms(pkg string) bool { return strings.HasPrefix(pkg, heavy) }
 // needsIdleCPU is a test that is skipped if anything runs beside it, also with a low priority.
 var needsIdleCPU = key{heavy, "TestTasksAvoidBusyPeers"}
 
+// longest starts first. Its tests run one at a time, and would otherwise leave a processor idle for minutes at the end.
+const longest = "dfs/integration/home"
+
 // oneThread lists simulators that run one process at a time. The race detector would take minutes and find nothing.
 var oneThread = []string{"dfs/fs/coherence/sim", "dfs/fs/writeback/sim"}
 
@@ -193,6 +196,8 @@ func split(ctx context.Context, o options) [][]string {
 		switch {
 		case p == heavy, cached(o) && buildsPrograms(p):
 			last = append(last, p)
+		case p == longest:
+			light = slices.Insert(light, 0, p)
 		case !o.race || !slices.Contains(oneThread, p):
 			light = append(light, p)
 		}
