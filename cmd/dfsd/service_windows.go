@@ -177,14 +177,14 @@ func installService(c *cobra.Command, token string) error {
 				return fault.Because("service", fault.Other, err)
 			}
 		}
-		_ = firewall("delete") // the rules of an earlier install, if there are any
+		_ = firewallRule("delete") // the rules of an earlier install, if there are any
 		again := []mgr.RecoveryAction{{Type: mgr.ServiceRestart, Delay: 5 * time.Second}}
 		if err := errors.Join(
 			s.SetRecoveryActions(again, 3600),
 			s.SetRecoveryActionsOnNonCrashFailures(true), // otherwise an exit code is no reason for a restart
-			firewall("add", "dir=in", "action=allow", "program="+self, "profile=private,domain"),
+			firewallRule("add", "dir=in", "action=allow", "program="+self, "profile=private,domain"),
 			// Windows 11 calls every new network public, also that of a home.
-			firewall("add", "dir=in", "action=allow", "program="+self, "profile=public", "remoteip=localsubnet"),
+			firewallRule("add", "dir=in", "action=allow", "program="+self, "profile=public", "remoteip=localsubnet"),
 			s.Start(),
 		); err != nil {
 			return cli.Hint(fault.Because("service", fault.Other, err), "look into %s", filepath.Join(data, serviceLog))
@@ -195,7 +195,7 @@ func installService(c *cobra.Command, token string) error {
 		case refused && undo():
 			_ = s.Start() // with the earlier flags; fails if the manager was faster
 		case refused && !peerdir.HasIdentity(data):
-			_ = errors.Join(s.Delete(), firewall("delete")) // the first error says more
+			_ = errors.Join(s.Delete(), firewallRule("delete")) // the first error says more
 		default:
 			fmt.Fprintln(c.ErrOrStderr(), "the service is installed and tries again until dfsd service remove")
 		}
@@ -244,8 +244,8 @@ func exitOf(s *mgr.Service) (code int, ended bool) {
 	return int(st.ServiceSpecificExitCode), true
 }
 
-// firewall changes the rules that let other machines reach dfsd.
-func firewall(verb string, rule ...string) error {
+// firewallRule changes the rules that let other machines reach dfsd.
+func firewallRule(verb string, rule ...string) error {
 	args := append([]string{"advfirewall", "firewall", verb, "rule", "name=" + serviceName}, rule...)
 	out, err := exec.Command("netsh", args...).CombinedOutput()
 	if err != nil {
@@ -278,7 +278,7 @@ func removeService(c *cobra.Command) error {
 		if err := stopService(s); err != nil {
 			return err
 		}
-		if err := errors.Join(s.Delete(), firewall("delete")); err != nil {
+		if err := errors.Join(s.Delete(), firewallRule("delete")); err != nil {
 			return fault.Because("service", fault.Other, err)
 		}
 		fmt.Fprintln(c.OutOrStdout(),
