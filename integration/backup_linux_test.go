@@ -125,6 +125,9 @@ func noSecrets(t *testing.T, c *harness.Cluster, env ...string) {
 		all := answers + audit
 		for _, file := range append(files, p.Log) {
 			text, err := os.ReadFile(file)
+			if errors.Is(err, fs.ErrNotExist) && file != p.Log { // a running backup has renamed it
+				continue
+			}
 			must(t, err)
 			all += string(text)
 		}
