@@ -30,7 +30,7 @@ const (
 // reloadCheck is the question of `dfsd up` to the installed program, which may be another version.
 type reloadCheck struct {
 	Config   cli.Config // of the running daemon
-	Ledger   int        // its ledger.Format
+	Ledger   int        // the format of its ledger
 	Protocol string     // its drive.Protocol
 }
 
@@ -44,7 +44,7 @@ type reloadVerdict struct {
 func (r *reloader) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
-	question, err := json.Marshal(reloadCheck{r.s.daemonSettings(), ledger.Format, drive.Protocol()})
+	question, err := json.Marshal(reloadCheck{r.s.daemonSettings(), r.s.holder.Format(), drive.Protocol()})
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (running reloadCheck) judge(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	same := running.Ledger == ledger.Format && drive.SpeaksProtocol(running.Protocol)
+	same := ledger.Readable(running.Ledger) && drive.SpeaksProtocol(running.Protocol)
 	if !same && old.Mount != "" {
 		return fault.New("reload", fault.Unsupported, "the installed version cannot take over this version's mount")
 	}

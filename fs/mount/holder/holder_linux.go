@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/fs/mount/ledger"
 	"dfs/net/fault"
 )
 
@@ -139,6 +140,16 @@ func (h *Holder) Dropped() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.dropped
+}
+
+// Format returns the format of the ledger that the next daemon must read.
+func (h *Holder) Format() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.mount == nil {
+		return ledger.Format
+	}
+	return ledger.FormatOf(h.mount.Ledger)
 }
 
 // Release gives the descriptors to the caller, or returns nil.

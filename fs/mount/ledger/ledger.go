@@ -20,6 +20,12 @@ import (
 // restart. New kinds and flags need no new format if it is safe that older daemons ignore them.
 const Format = 1
 
+// formatEchoes is Format while there are records of the kind Echo. 0.4.0 would take those calls for real.
+const formatEchoes = 2
+
+// Readable reports whether this version can continue a ledger of a format.
+func Readable(format int) bool { return format == Format || format == formatEchoes }
+
 // void is set in the stored format when the mount must end.
 const void = 1 << 63
 
@@ -43,6 +49,7 @@ const (
 	Writer                   // ID is the meta.CutWriter of a session of this mount
 	Suspect                  // a power cut may have taken bytes of Ino, so an fsync must look for them
 	Cut                      // this mount has noticed that Ino lost its end at log index ID
+	Echo                     // thread PID, started at Count, only repeats calls; see RequireEchoes
 )
 
 // Flags are defined by the package that writes a kind of records.
@@ -156,7 +163,7 @@ func Open(memory []byte) *Ledger {
 		return nil
 	}
 	l := in(memory)
-	if l.format.Load()&^void != Format || l.used.Load() > uint64(len(l.records)) {
+	if !Readable(int(l.format.Load()&^void)) || l.used.Load() > uint64(len(l.records)) {
 		return nil
 	}
 	for r, e := range l.All(Reader) {
@@ -183,7 +190,20 @@ func (l *Ledger) Void() {
 }
 
 // Valid reports whether another daemon could take the mount over.
-func (l *Ledger) Valid() bool { return l != nil && l.format.Load() == Format }
+func (l *Ledger) Valid() bool { return l != nil && l.format.Load()&void == 0 }
+
+// RequireEchoes sets whether the next daemon must know the kind Echo. Call it before such a record is added.
+func (l *Ledger) RequireEchoes(on bool) {
+	format := uint64(Format)
+	if on {
+		format = formatEchoes
+	}
+	for l != nil {
+		if old := l.format.Load(); l.format.CompareAndSwap(old, old&void|format) {
+			return
+		}
+	}
+}
 
 // Inherited reports whether another daemon has used the ledger before.
 func (l *Ledger) Inherited() bool { return l.FirstNumber() > 0 }

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"encoding/binary"
 	"math/bits"
 
 	"golang.org/x/sys/unix"
@@ -19,6 +20,13 @@ func Create() (fd int, err error) {
 		return -1, err
 	}
 	return fd, nil
+}
+
+// FormatOf returns the present format of the ledger in that memory, or 0.
+func FormatOf(fd int) int {
+	var word [8]byte
+	_, _ = unix.Pread(fd, word[:], 0)
+	return int(binary.NativeEndian.Uint64(word[:]) &^ void)
 }
 
 // Map maps that memory until unix.Munmap.
