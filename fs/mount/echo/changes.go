@@ -1,0 +1,121 @@
+package echo
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// change is the event of an inode, with the inode's state before its writer was asked.
+type change struct {
+	item
+	dataGen uint64
+	names   []meta.Entry // through which watchers see it
+}
+
+// replayChanges repeats changes of bytes and attributes.
+func (r *Replayer) replayChanges(ctx context.Context, items []item) {
+	written := map[Writer][]change{}
+	for _, it := range items {
+		if r.Queue.awaitsName(it.ino) {
+			r.againIn(2 * passEvery)
+			continue
+		}
+		n, names, err := r.read(it.ino)
+		if err != nil {
+			r.settle(it, err)
+			continue
+		}
+		names, v := r.watchedNames(it, names)
+		switch c := (change{it, n.DataGen, names}); {
+		case !r.ready(ctx, it, v):
+		case it.writer == Writer{} || !Closable(&n):
+			r.settle(it, r.touch(ctx, c))
+		default:
+			written[it.writer] = append(written[it.writer], c)
+		}
+	}
+	for w, files := range written {
+		r.replayCloses(ctx, w, files)
+	}
+}
+
+// read returns the newest state of an inode, and its names.
+func (r *Replayer) read(ino meta.Ino) (n meta.Inode, names []meta.Entry, err error) {
+	v, err := r.State.NewestImage()
+	if err != nil {
+		return n, nil, err
+	}
+	defer v.Close()
+	if n, err = v.Stat(ino); err == nil {
+		names, _, err = v.Names(ino)
+	}
+	if ino == meta.Root {
+		names = []meta.Entry{itself(ino)}
+	}
+	if errors.Is(err, fault.NotExist) || err == nil && len(names) == 0 {
+		err = Outdated
+	}
+	return n, names, err
+}
+
+// watchedNames selects the names of an inode that are in watched directories. Any name serves the inode's own watchers.
+func (r *Replayer) watchedNames(it item, names []meta.Entry) (selected []meta.Entry, v verdict) {
+	for _, name := range names {
+		one := r.judgeParent(name.Dir, it)
+		if v = max(v, one); one == watched {
+			selected = append(selected, name)
+		}
+	}
+	if v == watched {
+		return selected, v
+	}
+	return names[:1], max(v, r.watches.judge(it.ino, it.at))
+}
+
+// replayCloses gives CLOSE_WRITE to the files that w has closed. The others get ATTRIB, and wait.
+func (r *Replayer) replayCloses(ctx context.Context, w Writer, files []change) {
+	inos := make([]meta.Ino, len(files))
+	for i, c := range files {
+		inos[i] = c.ino
+	}
+	closed, unknown := r.Writers.Closed(ctx, w, inos)
+	for _, c := range files {
+		switch {
+		case errors.Is(unknown, fault.Ended):
+			r.settle(c.item, r.touch(ctx, c))
+		case unknown == nil && slices.Contains(closed, c.ino) && r.Queue.newsOf(c.event) == c.news:
+			err := r.repeatAll(ctx, Close, c)
+			if needsTouch(err) {
+				err = r.touch(ctx, c)
+			}
+			r.settle(c.item, err)
+		default:
+			_ = r.touch(ctx, c) // the next try repeats it
+			r.postpone(c.item)
+		}
+	}
+}
+
+// touch gives an inode ATTRIB, if it has changed since the last one.
+func (r *Replayer) touch(ctx context.Context, c change) (err error) {
+	if c.told != c.changes {
+		err = r.repeatAll(ctx, Touch, c)
+	}
+	if err == nil {
+		c.told = c.changes
+	}
+	return err
+}
+
+func (r *Replayer) repeatAll(ctx context.Context, call Call, c change) (err error) {
+	for _, name := range c.names {
+		if one := r.repeat(ctx, call, c.event, meta.Entry{}, name, c.dataGen); one != nil && !transient(err) {
+			err = one
+		}
+	}
+	return err
+}

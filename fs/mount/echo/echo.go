@@ -1,0 +1,81 @@
+// Package echo tells inotify of the changes of other machines.
+//
+// FUSE has no notify for events: the kernel reports only the calls that it has seen. So a process, dfs-echo, repeats
+// each change through the mount, and the daemon answers its requests without any effect (fuse/echo_linux.go).
+//
+//	Queue     the events from the log that wait for their turn
+//	Replayer  finds out which of them are watched, and turns these into steps
+//	Caller    runs dfs-echo, gives it one Step at a time, and recognises its requests
+//	Main      is dfs-echo
+//
+// An event is dropped rather than risk a change or a stale answer. DESIGN.md has the rules.
+package echo
+
+import "dfs/fs/meta"
+
+// The values of the setting that turn events on.
+const (
+	Watched = "watched" // events for the watches that /proc shows
+	All     = "all"     // events for all inodes that the kernel knows
+)
+
+// Call is the kind of a Step.
+type Call uint8
+
+// The calls, with the events that they cause.
+const (
+	Create Call = iota + 1 // CREATE
+	Remove                 // DELETE
+	Move                   // MOVED_FROM and MOVED_TO
+	Touch                  // ATTRIB
+	Close                  // ATTRIB, MODIFY and CLOSE_WRITE
+)
+
+// Attribute is the extended attribute whose removal causes ATTRIB. The kernel checks no rights for such a name, and no
+// file can have it.
+const Attribute = "system.dfs-echo"
+
+// Step is one repeated change.
+type Step struct {
+	Call     Call
+	Ino      meta.Ino
+	Dir      bool   // Ino is a directory
+	From, To Place  // the old name and the present one
+	DataGen  uint64 // for Close: the version of the bytes that is known to be closed
+	Insist   bool   // the way to the places may lead through names that still wait for their own events
+}
+
+// Place is a name. The zero value is none.
+type Place struct {
+	meta.Entry
+	Path string // of its directory, relative to the mount point
+}
+
+// Refusal is the reason why the daemon has refused a Step.
+type Refusal string
+
+// The reasons.
+const (
+	Early    Refusal = "a name on the way waits for its own event"
+	Outdated Refusal = "the event is no longer true"
+	InUse    Refusal = "the event could disturb a program"
+)
+
+func (r Refusal) Error() string { return string(r) }
+
+// Closable reports whether a file may get CLOSE_WRITE.
+func Closable(n *meta.Inode) bool {
+	return n.Type == meta.File &&
+		!Executable(n) && // a program cannot start while it is open for writing
+		n.Size > 0 && // the creator of an empty file may not have its handle yet, and so looks as if it had finished
+		n.Loss.DataGen != n.DataGen // otherwise a power cut has taken its end
+}
+
+// Executable reports whether anybody may run a file.
+func Executable(n *meta.Inode) bool { return n.Type == meta.File && n.Mode&0o111 != 0 }
+
+// Writer names the mounts that may still write to a file.
+type Writer struct {
+	Session uint64 // of the latest change
+	Others  bool   // any other mount may write, too
+}

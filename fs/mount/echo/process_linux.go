@@ -1,0 +1,101 @@
+package echo
+
+import (
+	"cmp"
+	"encoding/gob"
+	"errors"
+	"os"
+	"runtime"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/net/fault"
+)
+
+const processName = "dfs-echo" // shown by ps
+
+// order is the daemon's message to the process. The answer is an error number.
+type order struct {
+	Step
+	Point string // of the mount
+	Token uint64 // see Turn
+}
+
+// Main is dfs-echo. It carries out orders until its daemon has ended.
+func Main() error {
+	runtime.LockOSThread() // the daemon recognises the calls by their thread
+	_ = os.WriteFile("/proc/self/comm", []byte(processName), 0)
+	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) {
+		return fault.New("echo", fault.Unsupported, "/proc belongs to another namespace")
+	}
+	orders, answers := gob.NewDecoder(os.Stdin), gob.NewEncoder(os.Stdout)
+	for err := answers.Encode(uint32(unix.Gettid())); err == nil; {
+		var o order
+		if err = orders.Decode(&o); err == nil {
+			no, _ := errors.AsType[unix.Errno](o.run())
+			err = answers.Encode(uint32(no))
+		}
+	}
+	return nil
+}
+
+// run opens the places of a step, and makes its call if the daemon agrees. It leaves no descriptor open.
+func (o *order) run() error {
+	root, err := unix.Open(o.Point, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(root)
+	paths := []string{cmp.Or(o.From.Path, o.To.Path)}
+	switch o.Call {
+	case Move:
+		paths = append(paths, o.To.Path)
+	case Touch, Close:
+		paths[0] += "/" + o.To.Name
+	}
+	fds := make([]int, len(paths))
+	for i, path := range paths {
+		fds[i], err = unix.Openat2(root, path, &unix.OpenHow{Flags: unix.O_PATH | unix.O_NOFOLLOW | unix.O_CLOEXEC,
+			Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_XDEV | unix.RESOLVE_NO_SYMLINKS})
+		if err != nil {
+			return err
+		}
+		defer unix.Close(fds[i])
+	}
+	var proof unix.Statfs_t
+	if err := unix.Fstatfs(fds[0], &proof); err != nil {
+		return err
+	}
+	if proof.Type != unix.FUSE_SUPER_MAGIC || proof.Files != o.Token { // an overlay passes the token on
+		return unix.EXDEV
+	}
+	return o.call(fds)
+}
+
+func (o *order) call(fds []int) error {
+	switch fd := fds[0]; {
+	case o.Call == Create && o.Dir:
+		return unix.Mkdirat(fd, o.To.Name, 0)
+	case o.Call == Create:
+		return unix.Mknodat(fd, o.To.Name, unix.S_IFREG, 0)
+	case o.Call == Remove && o.Dir:
+		return unix.Unlinkat(fd, o.From.Name, unix.AT_REMOVEDIR)
+	case o.Call == Remove:
+		return unix.Unlinkat(fd, o.From.Name, 0)
+	case o.Call == Move:
+		return unix.Renameat2(fd, o.From.Name, fds[1], o.To.Name, unix.RENAME_NOREPLACE)
+	}
+	file := "/proc/self/fd/" + strconv.Itoa(fds[0])
+	if o.Call == Touch {
+		return unix.Removexattr(file, Attribute)
+	}
+	fd, err := unix.Open(file, unix.O_WRONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0) // it must not wait for a lease
+	if err != nil {
+		return err
+	}
+	// CLOSE_WRITE follows in any case, so their errors must not cause another try.
+	_ = unix.Fremovexattr(fd, Attribute)
+	_ = unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, 0, 1)
+	return unix.Close(fd)
+}

@@ -1,0 +1,8 @@
+//go:build !linux
+
+package echo
+
+import "dfs/net/fault"
+
+// Main returns fault.Unsupported on this system.
+func Main() error { return fault.New("echo", fault.Unsupported, "inotify needs Linux") }

@@ -1,0 +1,235 @@
+package echo
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/net/clock"
+)
+
+// queueMax is the number of events that may wait. They take about 25 MB.
+const queueMax = 1 << 16
+
+// event is a change of one name, or the joined changes of one inode's bytes and attributes.
+type event struct {
+	ino      meta.Ino
+	typ      meta.Type
+	from, to meta.Entry // both are zero for changes of the inode
+
+	// Queue.mu guards these.
+	latest news
+	done   bool
+
+	// Only the Replayer uses these.
+	tries int       // that have failed
+	tried time.Time // when it was last left for another try
+	told  int       // news.changes at its last ATTRIB
+}
+
+func (e *event) ofName() bool { return e.from.Dir != 0 || e.to.Dir != 0 }
+
+// news is the part of an event that further changes of the inode replace.
+type news struct {
+	index   uint64 // in the log
+	at      time.Time
+	changes int
+	writer  Writer // zero: no CLOSE_WRITE is due
+	wrote   bool   // the writer has changed bytes, and not just given the file a name
+}
+
+// name is the state of a name that has events.
+type name struct {
+	events int
+	seen   bool
+}
+
+// Queue has the events that wait for their replay, in the order of the log. It never blocks, and is safe for concurrent
+// use. It takes no events until its Replayer runs. The exported methods of a nil Queue do nothing.
+type Queue struct {
+	wake chan struct{}
+
+	mu      sync.Mutex
+	open    bool
+	events  []*event
+	changed map[meta.Ino]*event
+	named   map[meta.Ino]int // the events of each inode's names
+	names   map[meta.Entry]name
+	added   int  // events since the start
+	lost    bool // events are missing since the last call of waiting
+}
+
+// NewQueue returns an empty Queue.
+func NewQueue() *Queue {
+	return &Queue{wake: make(chan struct{}, 1), changed: map[meta.Ino]*event{}, named: map[meta.Ino]int{},
+		names: map[meta.Entry]name{}}
+}
+
+// Add queues the events of another mount's change. Call it before any request can see that change.
+func (q *Queue) Add(c *meta.Change) {
+	if q == nil || len(c.Events) == 0 {
+		return
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.open {
+		return
+	}
+	now := time.Now()
+	for _, e := range c.Events {
+		switch e.Kind {
+		case meta.EventChange:
+			q.changeLocked(e.Ino, e.Type, c.Index, now).changes++
+		case meta.EventReplace: // the rename that follows tells of it
+		default:
+			q.appendLocked(&event{ino: e.Ino, typ: e.Type, from: e.From, to: e.To,
+				latest: news{index: c.Index, at: now, writer: Writer{Session: c.Session, Others: true}}})
+		}
+	}
+	for _, d := range c.Data {
+		if e := q.changed[d.Ino]; e != nil && e.latest.index == c.Index {
+			e.latest.written(c.Session)
+		}
+	}
+}
+
+func (n *news) written(session uint64) {
+	n.writer = Writer{Session: session, Others: n.wrote && n.writer != Writer{Session: session}}
+	n.wrote = true
+}
+
+// changeLocked returns the news of an inode, for the caller to add to.
+func (q *Queue) changeLocked(ino meta.Ino, typ meta.Type, index uint64, now time.Time) *news {
+	e := q.changed[ino]
+	if e == nil {
+		e = &event{ino: ino, typ: typ}
+		q.appendLocked(e)
+	}
+	e.latest.index, e.latest.at = max(e.latest.index, index), now
+	clock.Wake(q.wake)
+	return &e.latest
+}
+
+func (q *Queue) appendLocked(e *event) {
+	clock.Wake(q.wake)
+	if q.added++; len(q.events) >= queueMax {
+		q.lost = true
+		return
+	}
+	if q.events = append(q.events, e); e.ofName() {
+		q.countLocked(e, 1)
+	} else {
+		q.changed[e.ino] = e
+	}
+}
+
+func (q *Queue) countLocked(e *event, more int) {
+	if q.named[e.ino] += more; q.named[e.ino] == 0 {
+		delete(q.named, e.ino)
+	}
+	for _, entry := range []meta.Entry{e.from, e.to} {
+		n := q.names[entry]
+		if n.events += more; n.events == 0 || entry.Dir == 0 {
+			delete(q.names, entry)
+		} else {
+			q.names[entry] = n
+		}
+	}
+}
+
+// appeared makes a CLOSE_WRITE due for a file that has got CREATE. Importers wait for it, also if the file was written
+// elsewhere or without a name.
+func (q *Queue) appeared(ino meta.Ino, by news) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.changed[ino] == nil {
+		q.changeLocked(ino, meta.File, by.index, by.at)
+	}
+	if e := q.changed[ino]; e != nil && !e.latest.wrote {
+		e.latest.writer = by.writer
+	}
+}
+
+// Lose notes that events are missing.
+func (q *Queue) Lose() {
+	if q == nil {
+		return
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.lost = q.lost || q.open
+	clock.Wake(q.wake)
+}
+
+// Has reports whether a name waits for an event, and whether the kernel has looked it up meanwhile.
+func (q *Queue) Has(entry meta.Entry) (waits, seen bool) {
+	if q == nil {
+		return false, false
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	n, waits := q.names[entry]
+	return waits, n.seen
+}
+
+// See notes the reply to a look-up. If the name waits for an event, the kernel must not cache it.
+func (q *Queue) See(entry meta.Entry) (waits bool) {
+	if q == nil {
+		return false
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	n, waits := q.names[entry]
+	if waits {
+		q.names[entry] = name{n.events, true}
+	}
+	return waits
+}
+
+func (q *Queue) begin(lost bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.open, q.lost = true, lost
+}
+
+// waiting returns the events, and whether some were lost since its last call.
+func (q *Queue) waiting() (events []*event, lost bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.events = slices.DeleteFunc(q.events, func(e *event) bool { return e.done })
+	lost, q.lost = q.lost, false
+	return slices.Clone(q.events), lost
+}
+
+func (q *Queue) newsOf(e *event) news {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return e.latest
+}
+
+// awaitsName reports whether an event of one of the inode's names waits.
+func (q *Queue) awaitsName(ino meta.Ino) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.named[ino] > 0
+}
+
+func (q *Queue) total() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.added
+}
+
+// finish removes an event, unless it has other news than the handled ones.
+func (q *Queue) finish(e *event, handled news) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch e.done = e.latest == handled; {
+	case !e.done:
+	case e.ofName():
+		q.countLocked(e, -1)
+	default:
+		delete(q.changed, e.ino)
+	}
+}

@@ -1,0 +1,270 @@
+package echo
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/net/clock"
+)
+
+const (
+	passEvery  = 50 * time.Millisecond // least time between two passes through the queue
+	retryAfter = 250 * time.Millisecond
+	triesMax   = 4
+	chunkSize  = 128 // events that share a question to their writer
+	// While more events than floodRate arrive in a second, replays get one part in floodShare of the time.
+	floodRate, floodShare = 200, 12
+)
+
+// Mount is the kernel's side of a Replayer.
+type Mount interface {
+	Has(meta.Ino) bool      // the kernel knows the inode
+	Remembered() []meta.Ino // all such inodes
+	// Watches returns the inodes that inotify watches, and the processor time of that search.
+	Watches() (map[meta.Ino]bool, time.Duration)
+	Repeat(context.Context, Step) error // see Caller.Repeat
+}
+
+// State is this peer's metadata.
+type State interface {
+	NewestImage() (*meta.Image, error)
+	Released(ctx context.Context, index uint64) error
+}
+
+// Writers asks the other mounts.
+type Writers interface {
+	// Closed returns the files that w is known to have closed, when their commits are applied here. The error is
+	// fault.Ended if w's session has ended, so that its files may be incomplete.
+	Closed(ctx context.Context, w Writer, inos []meta.Ino) ([]meta.Ino, error)
+}
+
+// Counts are the results of a Replayer.
+type Counts struct {
+	Repeated atomic.Uint64 // steps that have succeeded
+	Gaps     atomic.Uint64 // times that watchers have missed events
+}
+
+// Replayer repeats the events of a Queue that somebody watches.
+type Replayer struct {
+	Queue     *Queue
+	Mount     Mount
+	State     State
+	Writers   Writers
+	All       bool // see the constant
+	Inherited bool // the mount is older than this daemon, so its watchers have missed events
+	Counts    *Counts
+	Log       *slog.Logger
+
+	watches watches
+	next    time.Time // of the pass that the remaining events need; zero: none
+	gap     time.Time // of a loss that the watchers have not heard of; zero: none
+	warned  bool
+
+	undecided map[meta.Ino]bool // directories whose new names this pass has left for a later one
+}
+
+// item is an event with its news at one moment.
+type item struct {
+	*event
+	news
+}
+
+// Run repeats events until ctx ends.
+func (r *Replayer) Run(ctx context.Context) error {
+	r.watches = watches{mount: r.Mount, all: r.All, announced: map[meta.Ino]time.Time{}}
+	r.Queue.begin(r.Inherited)
+	for r.pass(ctx); clock.Sleep(ctx, passEvery); r.pass(ctx) {
+		var due <-chan time.Time
+		if !r.next.IsZero() {
+			due = time.After(time.Until(r.next))
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-r.Queue.wake:
+		case <-due:
+		}
+	}
+	return nil
+}
+
+// pass looks at each waiting event once.
+func (r *Replayer) pass(ctx context.Context) {
+	events, lost := r.Queue.waiting()
+	r.next, r.undecided = time.Time{}, map[meta.Ino]bool{}
+	if lost {
+		r.gap = time.Now()
+	}
+	if len(r.watches.announced) > 0 {
+		r.watches.search()
+	}
+	for chunk := range slices.Chunk(events, chunkSize) {
+		began, total, repeated := time.Now(), r.Queue.total(), r.Counts.Repeated.Load()
+		r.replayNames(ctx, r.due(chunk, true))
+		r.replayChanges(ctx, r.due(chunk, false))
+		if r.Counts.Repeated.Load() > repeated {
+			r.yield(ctx, began, total)
+		}
+		if ctx.Err() != nil {
+			return
+		}
+	}
+	if !r.gap.IsZero() {
+		r.tellGap(ctx)
+	}
+}
+
+// yield pauses during a flood, because a watcher that follows a copy closely ends its delegations. The work began when
+// the queue had the given total.
+func (r *Replayer) yield(ctx context.Context, began time.Time, total int) {
+	for end := began.Add(floodShare * time.Since(began)); time.Now().Before(end); {
+		now := r.Queue.total()
+		if float64(now-total) < floodRate*max(time.Since(began), passEvery).Seconds() {
+			return
+		}
+		if began, total = time.Now(), now; !clock.Sleep(ctx, min(time.Until(end), 2*retryAfter)) {
+			return
+		}
+	}
+}
+
+// due returns the events of names, or the others, without those that wait for their next try.
+func (r *Replayer) due(events []*event, ofNames bool) (items []item) {
+	for _, e := range events {
+		if e.ofName() != ofNames {
+			continue
+		}
+		it := item{e, r.Queue.newsOf(e)}
+		if wait := time.Until(it.tried.Add(it.pause())); wait > 0 {
+			r.againIn(wait)
+		} else {
+			items = append(items, it)
+		}
+	}
+	return items
+}
+
+// pause is the time between two tries. It grows for a file that stays open without changes, such as an idle database.
+func (it item) pause() time.Duration {
+	return min(max(it.tried.Sub(it.at)/40, retryAfter), time.Minute)
+}
+
+func (r *Replayer) againIn(wait time.Duration) {
+	if at := time.Now().Add(wait); r.next.IsZero() || at.Before(r.next) {
+		r.next = at
+	}
+}
+
+// postpone leaves an event for another try.
+func (r *Replayer) postpone(it item) {
+	it.tried = time.Now()
+	r.againIn(it.pause())
+}
+
+// ready reports whether an event may be repeated now. It discards an unwatched one.
+func (r *Replayer) ready(ctx context.Context, it item, v verdict) bool {
+	switch {
+	case v == unwatched:
+		r.Queue.finish(it.event, it.news)
+	case v == unknown:
+		r.againIn(2 * passEvery)
+	case r.State.Released(ctx, it.index) != nil: // until then, the watcher would read the old state
+		r.postpone(it)
+	default:
+		return true
+	}
+	return false
+}
+
+// settle ends an event after its steps, or leaves it for another try.
+func (r *Replayer) settle(it item, err error) {
+	if transient(err) {
+		if it.tries++; it.tries < triesMax {
+			r.postpone(it)
+			return
+		}
+		if r.gap = time.Now(); !r.warned {
+			r.Log.Warn("cannot tell inotify of a change; status counts further gaps", "inode", it.ino, "err", err)
+		}
+		r.warned = true
+	}
+	it.tries = 0
+	r.Queue.finish(it.event, it.news)
+}
+
+// transient reports whether a step has failed, and may succeed later.
+func transient(err error) bool {
+	return err != nil && err != Outdated && err != InUse && !errors.Is(err, errForbidden)
+}
+
+// errForbidden means that the kernel will never accept a step of this daemon's user.
+var errForbidden = errors.New("the kernel refuses the call")
+
+// repeat finds the paths of a step, and runs it.
+func (r *Replayer) repeat(ctx context.Context, call Call, e *event, from, to meta.Entry, dataGen uint64) error {
+	s := Step{Call: call, Ino: e.ino, Dir: e.typ == meta.Dir, From: Place{Entry: from}, To: Place{Entry: to},
+		DataGen: dataGen, Insist: e.tries == triesMax-1}
+	err := r.locate(&s.From, &s.To)
+	if err == nil {
+		err = r.Mount.Repeat(ctx, s)
+	}
+	if err == nil {
+		r.Counts.Repeated.Add(1)
+	}
+	return err
+}
+
+func (r *Replayer) locate(places ...*Place) error {
+	v, err := r.State.NewestImage()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	for _, p := range places {
+		if p.Dir == 0 {
+			continue
+		}
+		path, err := v.Path(p.Dir)
+		if err != nil {
+			return err
+		}
+		if path == "" {
+			return Outdated
+		}
+		p.Path = "." + path
+	}
+	return nil
+}
+
+// tellGap gives ATTRIB to the watched directories.
+func (r *Replayer) tellGap(ctx context.Context) {
+	if r.watches.search(); r.watches.searched.Before(r.gap) {
+		r.againIn(retryAfter)
+		return
+	}
+	inos := slices.Collect(maps.Keys(r.watches.marks))
+	if r.All {
+		inos = r.Mount.Remembered()
+	}
+	if r.gap = (time.Time{}); len(inos) > 0 {
+		r.Counts.Gaps.Add(1)
+	}
+	for _, ino := range inos {
+		if n, _, err := r.read(ino); err == nil && n.Type == meta.Dir && ctx.Err() == nil {
+			_ = r.touchDir(ctx, ino) // the gap is counted
+		}
+	}
+}
+
+func (r *Replayer) touchDir(ctx context.Context, dir meta.Ino) error {
+	return r.repeat(ctx, Touch, &event{ino: dir, typ: meta.Dir}, meta.Entry{}, itself(dir), 0)
+}
+
+// itself is a name that every directory has, even the root.
+func itself(dir meta.Ino) meta.Entry { return meta.Entry{Dir: dir, Name: "."} }

@@ -1,0 +1,64 @@
+package echo
+
+import (
+	"maps"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+const (
+	searchShare = 50                     // searches get one part in so many of a processor's time
+	searchBurst = 500 * time.Millisecond // of that time may be used at once
+	watchWithin = 250 * time.Millisecond // a recursive watcher adds a new directory so soon after its CREATE
+)
+
+// verdict says what to do with an event. Of several, the largest counts.
+type verdict uint8
+
+const (
+	unwatched verdict = iota
+	unknown           // until a later search
+	watched
+)
+
+// watches knows which inodes are watched.
+type watches struct {
+	mount Mount
+	all   bool // every inode that the kernel knows counts as watched
+
+	marks     map[meta.Ino]bool
+	searched  time.Time              // when the search for marks began
+	paid      time.Time              // when the searches so far fit into their share
+	announced map[meta.Ino]time.Time // directories that have just got their event
+}
+
+// judge decides on an event of the inode, or of an entry in it, that was queued at the given time.
+func (w *watches) judge(ino meta.Ino, queued time.Time) verdict {
+	known := ino != 0 && w.mount.Has(ino) // a watch keeps its inode in the kernel
+	if known && w.searched.Before(queued) {
+		w.search()
+	}
+	if known && (w.all || w.marks[ino]) {
+		return watched
+	}
+	_, announced := w.announced[ino]
+	if announced || known && w.searched.Before(queued) {
+		return unknown
+	}
+	return unwatched
+}
+
+// search finds the present watches, if its share of time allows that.
+func (w *watches) search() {
+	now := time.Now()
+	if w.paid.Sub(now) > searchShare*searchBurst {
+		return
+	}
+	var took time.Duration
+	if !w.all {
+		w.marks, took = w.mount.Watches()
+	}
+	w.searched, w.paid = now, now.Add(max(w.paid.Sub(now), 0)+searchShare*took)
+	maps.DeleteFunc(w.announced, func(_ meta.Ino, at time.Time) bool { return now.Sub(at) >= watchWithin })
+}
