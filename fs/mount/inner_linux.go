@@ -33,6 +33,9 @@ func NewInner(point, device string) *Inner { return &Inner{point: point, device:
 // Now searches, unless calls are so frequent that searches would take more than a twentieth of the time.
 func (in *Inner) Now() Nesting { return in.result(20, 0, 250*time.Millisecond) }
 
+// Exactly always searches.
+func (in *Inner) Exactly() Nesting { return in.search() }
+
 // Lately is Now for regular checks. Its result may be a second old, and up to ten on a machine with many processes.
 func (in *Inner) Lately() Nesting { return in.result(500, time.Second, 10*time.Second) }
 

@@ -15,6 +15,7 @@ import (
 const (
 	opLookup      = 1
 	opForget      = 2
+	opGetattr     = 3
 	opReadlink    = 5
 	opSymlink     = 6
 	opMknod       = 8
@@ -23,11 +24,14 @@ const (
 	opRmdir       = 11
 	opRename      = 12
 	opLink        = 13
+	opOpen        = 14
 	opRead        = 15
 	opWrite       = 16
+	opStatfs      = 17
 	opRelease     = 18
 	opGetxattr    = 22
 	opListxattr   = 23
+	opRemovexattr = 24
 	opFlush       = 25
 	opInit        = 26
 	opReaddir     = 28
@@ -39,6 +43,7 @@ const (
 	opIoctl       = 39
 	opNotifyReply = 41
 	opBatchForget = 42
+	opFallocate   = 43
 	opReaddirPlus = 44
 	opRename2     = 45
 )
@@ -181,8 +186,12 @@ func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error)
 	if n == 0 {
 		return nil
 	}
+	return writeReply(device, out[:n])
+}
+
+func writeReply(device int, reply []byte) (err error) {
 	for err = unix.EINTR; err == unix.EINTR; {
-		_, err = unix.Write(device, out[:n])
+		_, err = unix.Write(device, reply)
 	}
 	return err
 }

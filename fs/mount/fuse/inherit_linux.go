@@ -57,6 +57,7 @@ func (s *Server) entrust(t ledger.Terms, ended *ledger.Ledger) error {
 
 func (s *Server) useLedger(l *ledger.Ledger) {
 	s.raw.ledger, s.raw.refs.ledger, s.loop.ledger = l, l, l
+	s.caller.Threads.Use(l)
 	s.raw.moves.last.Store(l.FirstNumber())
 }
 

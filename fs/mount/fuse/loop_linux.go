@@ -27,6 +27,8 @@ type loop struct {
 	halted   atomic.Pointer[halt]
 	ledger   *ledger.Ledger
 
+	intercept func(*exchange) (reply []byte) // answers in place of protocol, or returns nil
+
 	mu     sync.Mutex
 	closed bool // the device
 }
@@ -91,11 +93,21 @@ func (l *loop) work() {
 		from, opcode := x.origin(), as[fuse.InHeader](x).Opcode
 		l.start(l.readers.received(from))
 		began := time.Now()
-		if err := x.answer(l.device, l.protocol); err != nil {
+		if err := l.answer(x); err != nil {
 			l.refused(opcode, err)
 		}
 		next = l.readers.answered(from, began, time.Now())
 	}
+}
+
+func (l *loop) answer(x *exchange) error {
+	if l.intercept != nil {
+		if reply := l.intercept(x); reply != nil {
+			x.dropRequest()
+			return writeReply(l.device, reply)
+		}
+	}
+	return x.answer(l.device, l.protocol)
 }
 
 // growStack gives a new worker the stack that requests need. The runtime would otherwise copy it several times in the

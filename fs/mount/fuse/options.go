@@ -17,6 +17,7 @@ type Options struct {
 	Background int      // maximum asynchronous requests at once; default 64
 	NoExpiry   bool     // behave as on a kernel before 6.16
 	Guard      []string // command of the mount's guard (fs/mount/guard); empty: the mount has no guard
+	Echo       []string // command of dfs-echo (fs/mount/echo); Repeat needs it
 	Debug      bool     // log every request
 	// Patience is how long requests wait for Run before they fail. With 0 they wait until Run is called.
 	Patience time.Duration

@@ -13,6 +13,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
+	"dfs/fs/mount/echo"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
@@ -29,6 +30,7 @@ type raw struct {
 	moves              moves
 	overlays           overlays
 	inner              *mount.Inner
+	events             *echo.Queue // nil: inotify hears nothing of other mounts
 	calls              calls
 	meter              *mount.Meter
 	listings           coherence.Listings
@@ -114,6 +116,9 @@ func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse
 	e, err := r.fs.Lookup(ctx, dir, name, &r.refs)
 	if err != nil {
 		return r.lookupStatus(name, err)
+	}
+	if r.events.See(meta.Entry{Dir: dir, Name: name}) {
+		e.EntryUntil = 0
 	}
 	faked := r.fakeInode(&e, h.Pid, ctx.began)
 	r.fillEntry(ctx.requester, out, &e)

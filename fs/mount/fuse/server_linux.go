@@ -16,6 +16,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
+	"dfs/fs/mount/echo"
 	"dfs/fs/mount/guard"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
@@ -41,6 +42,7 @@ type Server struct {
 	guard     *guard.Guard   // nil if there is none
 	refuser   *refuser       // until Run; nil if requests wait without a limit
 	below     *mount.Covered // nil for root
+	caller    echo.Caller
 
 	disconnected atomic.Bool // by Disconnect: Run must not unmount
 	handedOver   atomic.Bool // by HandOver: Run must leave the connection alone
@@ -120,6 +122,7 @@ func newServer(point string, device int, fs *vfs.FS, o Options) *Server {
 	s := &Server{point: point, o: o, raw: newRaw(fs), dup: device, file: os.NewFile(uintptr(device), "/dev/fuse")}
 	s.notifier.device, _ = s.file.SyscallConn() // fails only for a nil file
 	s.raw.ids = o.IDs
+	s.caller.Point, s.caller.Program = point, o.Echo
 	s.raw.notifier, s.raw.forgetName = &s.notifier, s.InvalEntry
 	s.raw.forgetPages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
 	s.kernel = mount.Device(device)
@@ -156,6 +159,7 @@ func (s *Server) openLoop() error {
 	}
 	ended := sync.OnceFunc(func() { close(s.raw.disconnected) })
 	s.loop = newLoop(device, fuse.NewProtocolServer(answers, s.options()), s.o.Log, ended)
+	s.loop.intercept = s.intercept
 	return nil
 }
 
@@ -281,6 +285,8 @@ func (s *Server) Run(ctx context.Context) error {
 	}()
 	s.o.Holder.Serving()
 	looks.Go(func() { s.raw.calls.run(looking) })
+	looks.Go(func() { s.caller.Threads.Run(looking) })
+	defer s.caller.Close()
 	guarded, unguard := context.WithCancel(context.WithoutCancel(ctx))
 	defer unguard()
 	var guards sync.WaitGroup

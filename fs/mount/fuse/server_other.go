@@ -8,6 +8,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
+	"dfs/fs/mount/echo"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
@@ -23,6 +24,7 @@ func Mount(context.Context, string, *vfs.FS, Options) (*Server, error) { return 
 func unsupported() error { return fault.New("mount", fault.Unsupported, "FUSE mounts need Linux") }
 
 func (*Server) Use(*vfs.FS)                             {}
+func (*Server) UseEvents(*echo.Queue)                   {}
 func (*Server) Run(context.Context) error               { return unsupported() }
 func (*Server) Unmount() error                          { return unsupported() }
 func (*Server) Disconnect() error                       { return unsupported() }

@@ -1,0 +1,199 @@
+package fuse
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"math"
+	"os"
+	"time"
+	"unsafe"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/meta"
+	"dfs/fs/mount/echo"
+)
+
+// This file answers the requests of dfs-echo, and never changes the drive. A ghost is a fake inode whose name the
+// kernel must not cache, so no other program gets to see it. DESIGN.md of fs/mount/echo has the rules.
+
+// dummyHandle is the handle of a repeated open. No daemon knows it, so its RELEASE does nothing.
+const dummyHandle = math.MaxUint64
+
+var _ echo.Mount = (*Server)(nil)
+
+// UseEvents sets the queue of the events that will be repeated. Call it before Run.
+func (s *Server) UseEvents(q *echo.Queue) { s.raw.events = q }
+
+// Watches implements echo.Mount.
+func (s *Server) Watches() (map[meta.Ino]bool, time.Duration) { return echo.Search(s.device) }
+
+// Repeat implements echo.Mount.
+func (s *Server) Repeat(ctx context.Context, step echo.Step) error { return s.caller.Repeat(ctx, step) }
+
+// intercept answers a request of dfs-echo. It returns nil if the request must be answered as usual.
+func (s *Server) intercept(x *exchange) (reply []byte) {
+	h := as[fuse.InHeader](x)
+	if !s.caller.Threads.Has(h.Pid) || harmless(x) {
+		return nil
+	}
+	body, err := []byte(nil), error(unix.EAGAIN)
+	if t := s.caller.TurnOf(h.Pid); t != nil {
+		ctx := &call{raw: s.raw, requester: requester{h.Pid, time.Now()}}
+		defer ctx.release()
+		t.Lock()
+		defer t.Unlock()
+		if body, err = (replay{s, t, ctx}).answer(x); err != nil {
+			t.Refusal = err
+		}
+	}
+	out := fuse.OutHeader{Unique: h.Unique}
+	if err != nil { // after any other error of a look-up, the kernel would drop the real name
+		body, out.Status = nil, -int32(unix.EINTR)
+	}
+	out.Length = uint32(outHeaderBytes + len(body))
+	return append(bytesOf(&out), body...)
+}
+
+// harmless reports whether a request only reads, or is one that the kernel sends for other programs.
+func harmless(x *exchange) bool {
+	switch as[fuse.InHeader](x).Opcode {
+	case opGetattr, opGetxattr, opForget, opBatchForget, opInterrupt, opRelease, opReleaseDir:
+		return true
+	}
+	return writesPages(x.request)
+}
+
+// replay answers one request of a step.
+type replay struct {
+	s *Server
+	*echo.Turn
+	ctx *call
+}
+
+// answer returns the body of the reply. It fails for each request that is not the next one of the step.
+func (r replay) answer(x *exchange) ([]byte, error) {
+	h := as[fuse.InHeader](x)
+	node, op := meta.Ino(h.NodeId), h.Opcode
+	switch {
+	case op == opLookup && !r.Agreed:
+		return r.walk(h, entryOf(x))
+	case op == opStatfs && !r.Agreed:
+		return r.agree(node)
+	case !r.Agreed:
+	case op == opLookup:
+		return r.lookup(entryOf(x))
+	case r.Call == echo.Create && (op == opMknod || op == opMkdir) && r.Absent:
+		return r.ghost(), nil
+	case r.Call == echo.Remove && (op == opUnlink || op == opRmdir) && r.Ghost,
+		r.Call == echo.Move && op == opRename2 && r.Ghost && r.Absent:
+		return nil, nil
+	case node != r.Ino:
+	case op == opRemovexattr && entryOf(x).Name == echo.Attribute,
+		r.Call == echo.Close && (op == opFallocate || op == opFlush):
+		return nil, nil
+	case r.Call == echo.Close && op == opOpen:
+		const leavePages = fuse.FOPEN_DIRECT_IO | fuse.FOPEN_KEEP_CACHE | fuse.FOPEN_NOFLUSH
+		return bytesOf(&fuse.OpenOut{Fh: dummyHandle, OpenFlags: leavePages}), r.checkClosed()
+	}
+	return nil, unix.EAGAIN
+}
+
+// entryOf returns the node of a request, and the name that follows its header.
+func entryOf(x *exchange) meta.Entry {
+	name, _, _ := bytes.Cut(x.request[unsafe.Sizeof(fuse.InHeader{}):], []byte{0})
+	return meta.Entry{Dir: meta.Ino(as[fuse.InHeader](x).NodeId), Name: string(name)}
+}
+
+// walk answers a look-up on the way to a place, truthfully.
+func (r replay) walk(h *fuse.InHeader, e meta.Entry) ([]byte, error) {
+	if waits, _ := r.s.raw.events.Has(e); waits && !r.Insist && e != r.To.Entry {
+		return nil, echo.Early // the name would count as seen, and lose its own event
+	}
+	var out fuse.EntryOut
+	if st := r.s.raw.Lookup(nil, h, e.Name, &out); !st.Ok() {
+		return nil, unix.Errno(st)
+	}
+	if squash := r.s.o.Squash; squash != nil && squash() { // root must not find the name in the cache
+		out.SetEntryTimeout(0)
+	}
+	return bytesOf(&out), nil
+}
+
+// agree lets the process make its call, if it has opened the right inode.
+func (r replay) agree(opened meta.Ino) ([]byte, error) {
+	want := r.Ino
+	if r.Call != echo.Touch && r.Call != echo.Close {
+		want = cmp.Or(r.From.Dir, r.To.Dir)
+	}
+	if opened != want {
+		return nil, unix.EAGAIN
+	}
+	if r.Call == echo.Close { // the kernel blocks the start of a program even before it sends OPEN
+		if err := r.checkClosed(); err != nil {
+			return nil, err
+		}
+	}
+	r.Agreed = true
+	return bytesOf(&fuse.StatfsOut{Files: r.Token}), nil
+}
+
+// checkClosed checks that the file is still as its writer has left it.
+func (r replay) checkClosed() error {
+	n, _, err := r.s.raw.fs.Access(r.ctx, r.Ino)
+	open, _ := r.s.raw.fs.BeingWritten([]meta.Ino{r.Ino})
+	switch {
+	case err != nil:
+		return err
+	case n.DataGen != r.DataGen:
+		return echo.Outdated
+	case !echo.Closable(&n) || len(open) > 0:
+		return echo.InUse
+	}
+	return nil
+}
+
+// lookup shows a name as it was before the event, if the event is still true. The kernel holds the directory's lock
+// from this request to the end of the call.
+func (r replay) lookup(e meta.Entry) ([]byte, error) {
+	if r.Call == echo.Touch || r.Call == echo.Close || e != r.From.Entry && e != r.To.Entry {
+		return nil, unix.EAGAIN
+	}
+	switch n, err := r.s.raw.fs.Entry(r.ctx, e.Dir, e.Name); {
+	case err != nil:
+		return nil, err
+	case e == r.From.Entry && n.Ino == 0:
+		r.Ghost = true
+		return r.ghost(), nil
+	case e == r.From.Entry || n.Ino != r.Ino:
+		return nil, echo.Outdated
+	case r.needsName(&n):
+		return nil, echo.InUse
+	}
+	r.Absent = true
+	return bytesOf(&fuse.EntryOut{}), nil
+}
+
+// needsName reports whether a program may depend on the kernel's entry for the new name, which "absent" drops. That
+// would detach the mounts there, fail getcwd, and take a running program's path from it.
+func (r replay) needsName(n *meta.Inode) bool {
+	if waits, seen := r.s.raw.events.Has(r.To.Entry); waits && !seen || !r.s.Has(n.Ino) {
+		return false
+	}
+	return n.Type == meta.Dir || echo.Executable(n) && r.s.raw.fs.InUse(n.Ino) || r.s.Overlaid() ||
+		r.s.raw.inner.Exactly().Any
+}
+
+// ghost returns the entry of a new ghost. It belongs to this user, so that the kernel lets it be moved and removed.
+func (r replay) ghost() []byte {
+	out := fuse.EntryOut{NodeId: fakeBit | r.s.raw.moves.last.Add(1)}
+	out.Ino, out.Nlink, out.Mode = out.NodeId, 1, unix.S_IFREG|0o600
+	if r.Dir {
+		out.Mode = unix.S_IFDIR | 0o700
+	}
+	out.Uid, out.Gid = uint32(os.Geteuid()), uint32(os.Getegid())
+	out.SetAttrTimeout(time.Hour)
+	return bytesOf(&out)
+}
