@@ -142,6 +142,15 @@ type SelfStatus struct {
 
 	// finished share of a catch-up; absent while this peer lacks few entries
 	CatchUpPercent *int `json:"catch_up_percent,omitempty"`
+
+	Inotify *InotifyStatus `json:"inotify,omitempty"` // absent while that setting is off
+}
+
+// InotifyStatus counts what inotify has heard of other machines since the daemon started.
+type InotifyStatus struct {
+	Mode    string `json:"mode"`    // watched or all
+	Changes uint64 `json:"changes"` // that were reported
+	Gaps    uint64 `json:"gaps"`    // times that watchers may have missed changes
 }
 
 // PeerStatus is one member.

@@ -56,5 +56,5 @@ in the data directory, the flags of the last start. Use dfsctl to work with a ru
 		lockCommand(), leaveCommand(), stopCommand(), reloadCommand(), configCommand(), serviceCommand())
 	cli.Section(c, "Help", devCommand(), doctorCommand(), salvageCommand(), cli.VersionCommand())
 	c.AddCommand(supervisor.ReloadCheckCommands()...)
-	return cli.Group(c, serveCommand(), guardCommand(), supervisor.BackupCommand())
+	return cli.Group(c, serveCommand(), guardCommand(), echoCommand(), supervisor.BackupCommand())
 }

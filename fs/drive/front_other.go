@@ -19,7 +19,7 @@ func appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Log
 		patience = 0
 	}
 	s, err := fuse.Mount(ctx, c.Mount, nil, fuse.Options{
-		Source: c.Data, AllowOther: c.AllowOther, NoExpiry: c.OldKernel, Guard: c.Guard,
+		Source: c.Data, AllowOther: c.AllowOther, NoExpiry: c.OldKernel, Guard: c.Guard, Echo: c.Echo,
 		Patience: patience, Log: log, IDs: c.IDs, Holder: c.Holder, Identity: c.Identity,
 		Squash: func() bool { return members.Role() != cluster.Admin },
 	})
@@ -33,5 +33,6 @@ func appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Log
 func (d *Mount) answer(context.Context) (Front, error) {
 	s := d.Early.server.(*fuse.Server)
 	s.Use(d.FS)
+	s.UseEvents(d.echoes)
 	return s, nil
 }

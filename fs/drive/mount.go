@@ -23,6 +23,7 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
+	"dfs/fs/mount/echo"
 	"dfs/fs/mount/holder"
 	"dfs/fs/vfs"
 )
@@ -37,6 +38,9 @@ type Mount struct {
 	Delegations *delegate.Manager // likewise
 	Journal     *journal.Journal
 	undone      []journal.Leftover // journals of this peer's earlier daemons, until they are replayed
+
+	echoes *echo.Queue // nil unless Config.Inotify is on
+	Echoed echo.Counts
 
 	Ending     atomic.Bool // the mount has served requests
 	Unmounted  atomic.Bool // the mount ended while this peer served
@@ -84,6 +88,8 @@ type Config struct {
 	Holder     *holder.Link  // keeps the mount for the next daemon; nil: it ends with this one
 	Identity   string        // see fuse.Options
 	Guard      []string      // command of the mount's guard; empty: there is none
+	Echo       []string      // command of dfs-echo; likewise
+	Inotify    string        // echo.Watched or echo.All; anything else is off
 	OldKernel  bool          // behave as on kernels before 6.16 (tests)
 	Kernel     Kernel        // nil: that of the operating system
 }

@@ -20,6 +20,7 @@ import (
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
+	"dfs/fs/mount/echo"
 	"dfs/fs/vfs"
 	"dfs/net/clock"
 	"dfs/net/peer"
@@ -63,6 +64,9 @@ func OpenMount(p Parts, files vfs.Options) (_ *Mount, err error) {
 		if err := d.inherit(); err != nil {
 			return nil, errors.Join(err, d.Close())
 		}
+	}
+	if c := p.Config; len(c.Echo) > 0 && (c.Inotify == echo.Watched || c.Inotify == echo.All) {
+		d.echoes = echo.NewQueue()
 	}
 	d.Delegations = d.newDelegations()
 	d.FS = d.newFS(files)

@@ -83,6 +83,7 @@ func (f *Subscriber) OnApplied(index uint64) {
 	if len(cs) == 0 {
 		cs = []meta.Change{{Index: index}}
 	}
+	f.Mounted.queueEvents(cs)
 	f.Mounted.Driver.Applied(cs...)
 	if f.Mounted.FS != nil {
 		f.Mounted.FS.Applied(cs...)
@@ -118,6 +119,7 @@ func (f *Subscriber) OnReset(index uint64) {
 		}
 	}
 	f.Mounted.Driver.Reset(index)
+	f.Mounted.echoes.Lose()
 	if f.Mounted.FS != nil {
 		f.Mounted.FS.Reset()
 	}

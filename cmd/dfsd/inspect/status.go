@@ -123,6 +123,10 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		s.Self.ReadBytes, s.Self.WrittenBytes = f.Read, f.Wrote
 		s.PendingBytes = o.Mounted.FS.Dirty()
 	}
+	if m := o.Mounted; m.Echoes() {
+		s.Self.Inotify = &admin.InotifyStatus{Mode: m.Config.Inotify, Changes: m.Echoed.Repeated.Load(),
+			Gaps: m.Echoed.Gaps.Load()}
+	}
 	if !g.Leader.IsZero() {
 		s.Cluster.Leader = g.Leader.String()
 	}

@@ -117,6 +117,13 @@ func (in *Inspector) writtenAnywhere(ctx context.Context, inos []meta.Ino) (
 	if err != nil || len(inos) == 0 {
 		return nil, nil, err
 	}
+	return in.writtenOn(ctx, peers, inos)
+}
+
+// writtenOn is writtenAnywhere for this peer and the given ones.
+func (in *Inspector) writtenOn(ctx context.Context, peers []cluster.PeerID, inos []meta.Ino) (
+	written map[meta.Ino]bool, silent []string, err error,
+) {
 	here, _, err := in.writtenHere(inos) // this mount shows its own unflushed bytes
 	if err != nil {
 		return nil, nil, err

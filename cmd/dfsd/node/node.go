@@ -94,6 +94,8 @@ type Config struct {
 	KeepMount bool
 	Holder    *holder.Link  // keeps the mount alive for the next daemon; nil: it ends with this one
 	Guard     []string      // command of the mount's guard; empty: there is none
+	Echo      []string      // command of dfs-echo; likewise
+	Inotify   string        // see drive.Config
 	OldKernel bool          // behave as on kernels before 6.16 (tests)
 	Grace     absence.Grace // time after which the copies of an absent member are made elsewhere; zero: the default
 	// Everything must have been well for this time before surplus copies are deleted; default 1 h.
@@ -194,7 +196,8 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 func (c *Config) mount() drive.Config {
 	return drive.Config{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, MountUser: c.MountUser,
 		WhenCutOff: c.WhenCutOff, CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel,
-		RestAfter: c.restAfter(), Kernel: c.Machine.Kernel, IDs: c.IDs, Holder: c.Holder}
+		RestAfter: c.restAfter(), Kernel: c.Machine.Kernel, IDs: c.IDs, Holder: c.Holder,
+		Echo: c.Echo, Inotify: c.Inotify}
 }
 
 // restAfter returns the time after which an unused mount rests. Until then each change waits for the mount's line.

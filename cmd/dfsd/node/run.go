@@ -140,6 +140,9 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		if err := n.mounted.Serve(ctx); err != nil {
 			return err
 		}
+		echoes := stage.New(ctx, fail) // needs the mount
+		defer echoes.End()
+		echoes.Run("inotify", func(ctx context.Context) error { return n.mounted.RunEchoes(ctx, n.Inspector) })
 	}
 	n.upkeep.SurveyBriefly(ctx)
 	n.presence.Heard()

@@ -60,6 +60,7 @@ type Config struct {
 	MountUser   string        // on Windows, the account or group that may use the drive; "": the daemon's user
 	MapUser     string        // see people.Parse; it has only numbers
 	MapGroup    string        // likewise
+	Inotify     string        // off, watched, all
 	WhenCutOff  string        // wait, fail, read
 	CutOffAfter time.Duration // how long an operation waits for the cluster before WhenCutOff applies
 	RepairAfter time.Duration // a member that vanished is repaired around after so long
@@ -152,6 +153,8 @@ var settings = []setting{
 		"(default: who starts or installs dfsd)",
 		set: func(c *Config, s string) error { c.MountUser = s; return nil }},
 	mapSetting(people.User), mapSetting(people.Group),
+	{name: "inotify", text: "off", kind: inotifyKind, set: setInotify,
+		usage: "tell file managers and media servers of other machines' changes: off, watched or all"},
 	{name: "when-cut-off", text: "fail", kind: Keyword,
 		usage: "what file operations do while the cluster cannot be reached: wait, fail or read", set: setWhenCutOff},
 	{name: "cut-off-after", text: "15s", kind: Duration, zero: "15 seconds",
@@ -240,6 +243,25 @@ func setCopies(c *Config, s string) error {
 		return fault.New("copies", fault.Invalid, "%q: 0 (auto) to 16", s)
 	}
 	c.Copies = n
+	return nil
+}
+
+// inotifyKind also takes the words of a switch.
+var inotifyKind = Kind{name: Keyword.name, plain: func(s string) string {
+	switch on, err := ParseSwitch(s); {
+	case err != nil:
+		return word(s)
+	case on:
+		return "watched"
+	}
+	return "off"
+}}
+
+func setInotify(c *Config, s string) error {
+	if s != "off" && s != "watched" && s != "all" {
+		return fault.New("inotify", fault.Invalid, "%q: off, watched or all", s)
+	}
+	c.Inotify = s
 	return nil
 }
 
