@@ -80,8 +80,8 @@ func (of *openFiles) unpin(n *node) {
 	}
 }
 
-// forgetIfUnused forgets the delegation of n, whose file has no name, if nothing else but the caller's pin keeps n. It
-// reports whether it did. The delegation would otherwise last as long as that of the directory.
+// forgetIfUnused forgets the delegation of n if nothing else but the caller's pin keeps n, and reports whether it did.
+// The file must have no name, or FS.delegations must know it. n would otherwise stay until a recall of this very file.
 func (of *openFiles) forgetIfUnused(n *node) bool {
 	of.mu.Lock()
 	defer of.mu.Unlock()

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/fs/coherence/coherencetest"
@@ -86,4 +88,21 @@ func TestADelegationDoesNotHoldARemovedFile(t *testing.T) {
 	if held := d.FS.OpenOrphans(); len(held) != 0 {
 		t.Errorf("after the close, the mount holds %v", held)
 	}
+}
+
+// The mount looks at each tracked file several times a second, and a recall of their directory skips them.
+func TestClosedFilesInAnAcquiredDirectoryAreForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := fstest.NewDrive(t, vfs.Options{Delegations: acquired{}})
+		go d.FS.Run(t.Context())
+		open, _ := create(t, d.FS, "open")
+		_, h := create(t, d.FS, "closed")
+		put(t, d.FS, h, 0, "bytes")
+		must(t, d.FS.Flush(bg, h))
+		d.FS.Release(h)
+		time.Sleep(time.Minute)
+		if tracked := d.FS.Tracked(); len(tracked) != 1 || tracked[0] != open {
+			t.Errorf("the mount tracks %v, but only %d is open", tracked, open)
+		}
+	})
 }

@@ -78,6 +78,8 @@ func (f *FS) flushIdle(now time.Time) {
 			}
 		case due:
 			f.background(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) })
+		case f.inOldDir(n): // not at its close, which rsync follows with changes of the attributes
+			f.files.forgetIfUnused(n)
 		}
 		f.files.unpin(n)
 	}

@@ -43,7 +43,7 @@ func (f *FS) InUse(ino meta.Ino) bool {
 }
 
 // Tracked returns the files for which this mount keeps a state. Besides the open ones, these are closed files that it
-// has created in an existing delegated directory.
+// has just created in an existing delegated directory.
 func (f *FS) Tracked() (inos []meta.Ino) {
 	f.files.mu.Lock()
 	defer f.files.mu.Unlock()
