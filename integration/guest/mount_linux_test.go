@@ -40,6 +40,7 @@ func TestMount(t *testing.T) {
 		run("one directory", test+"'^TestTwoMountsChangeOneDirectory$/this_kernel'")
 		run("locks", test+"'^TestLocksAcrossMounts$/(counter|size|deadlock|listed|killed)'")
 		run("overlay", test+"'^TestDriveUnderAnOverlay$'")
+		run("inotify", test+"'^TestEveryKindOfEventArrives$'")
 		run("thumbnails", thumbnailsOfServices())
 		for _, name := range []string{
 			"ProgramsOutliveTheirDaemon", "WaitsForLocksOutlastAReload", "KillsAndReloadsUnderLoad",

@@ -6,7 +6,7 @@
 // at once. Its files are in memory, so that only the shaped or modelled hardware is slow. Trials verify the bytes
 // that they move.
 //
-// It needs root, 4 GiB of memory, /dev/fuse, loop devices, iproute2, nftables, e2fsprogs and sqlite3.
+// It needs root, 4 GiB of memory, /dev/fuse, loop devices, iproute2, nftables, e2fsprogs, inotify-tools and sqlite3.
 package main
 
 import (
@@ -18,6 +18,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -62,6 +63,7 @@ var hardwareRows = []row{
 	{"read", "a laptop reads a large file", []string{"tcp", "moosefs"}, laptopReads},
 	{"slow", "writes beside a third peer on a tenth of the link", nil, besideSlowPeer},
 	{"far", "writes beside a third copy behind 10 Mbit/s and 40 ms", nil, besideFarPeer},
+	{"watch", "a source tree is copied while another machine watches with inotify", nil, watchedCopy},
 	{"convert", "conversion to stripes of 2+1 on three peers", []string{"tcp"}, conversion},
 	{"stream", "a large file on the writer's hard disk", []string{"ext4", "moosefs"}, streamOnDisk},
 	{"photo", "photos on the writer's hard disk", []string{"ext4", "moosefs"}, photosOnDisk},
@@ -168,7 +170,7 @@ func compare(ctx context.Context) (failures error) {
 	var tables []*table
 	for _, r := range chosen {
 		order := slices.Concat(r.others, []string{"base", "dfs"})
-		if strings.HasPrefix(r.name, "sync-") && wanted["base"] && !canSync(*base) {
+		if wanted["base"] && lacksFeature(*base, r) {
 			order = append(slices.Clone(r.others), "dfs")
 		}
 		if order = slices.DeleteFunc(order, func(s string) bool { return !wanted[s] }); len(order) == 0 {
@@ -193,6 +195,15 @@ func compare(ctx context.Context) (failures error) {
 	}
 	printSummary(os.Stdout, tables)
 	return failures
+}
+
+// lacksFeature reports whether the programs in a directory are too old for a row.
+func lacksFeature(dir string, r row) bool {
+	if r.name == "watch" {
+		help, _ := exec.Command(filepath.Join(dir, "dfsd"), "up", "--help").CombinedOutput()
+		return !strings.Contains(string(help), "--inotify")
+	}
+	return strings.HasPrefix(r.name, "sync-") && !canSync(dir)
 }
 
 func runTogether(a, b row) bool {

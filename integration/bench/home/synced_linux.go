@@ -66,13 +66,17 @@ func syncedRename(t *trial) {
 	p.verify()
 }
 
-// syncedTree copies a part of the top directories if -scale is below 1.
-func syncedTree(t *trial) {
-	p := t.newPair(*mbit)
-	root := strings.TrimSpace(t.output(p.laptop, "go", "env", "GOROOT"))
+// copyGoSources copies a part of the top directories if -scale is below 1.
+func (t *trial) copyGoSources(m *machine, to string) {
+	root := strings.TrimSpace(t.output(m, "go", "env", "GOROOT"))
 	parts, _ := filepath.Glob(filepath.Join(root, "src", "*"))
 	parts = parts[:min(len(parts), scaled(len(parts)))]
-	t.output(p.laptop, "cp", append([]string{"-rL", "--no-preserve=mode", "-t", p.local}, parts...)...)
+	t.output(m, "cp", append([]string{"-rL", "--no-preserve=mode", "-t", to}, parts...)...)
+}
+
+func syncedTree(t *trial) {
+	p := t.newPair(*mbit)
+	t.copyGoSources(p.laptop, p.local)
 	p.timeFirstCopy()
 }
 

@@ -1,0 +1,75 @@
+package integration
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// withInotify turns the setting on for all peers.
+func withInotify(o harness.Options) harness.Options {
+	o.Args = slices.Concat(o.Args, []string{"--inotify", "watched"})
+	return o
+}
+
+// hears waits for events in this order, and returns them with all others that came.
+func hears(t *testing.T, w *harness.TreeWatch, want ...string) (got []string) {
+	t.Helper()
+	defer func() {
+		if len(want) > 0 {
+			t.Logf("the events were %q", got)
+		}
+	}()
+	until(t, fmt.Sprintf("inotify reports %q", want), func() bool {
+		for _, e := range w.Take() {
+			if got = append(got, e); len(want) > 0 && e == want[0] {
+				want = want[1:]
+			}
+		}
+		return len(want) == 0
+	})
+	return got
+}
+
+// Each kind of event arrives. Meanwhile a shell keeps asking for its directory and starting a program, which both get
+// events too. The emulated machines run this test, so it needs no further package.
+func TestEveryKindOfEventArrives(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, withInotify(harness.Options{}))
+	there, here := c.Peer(1), c.Peer(2)
+	w := harness.WatchTree(t, here.Mount)
+	harness.Shell(t, there.Mount, "mkdir busy; cp /bin/pwd busy")
+	var complaints bytes.Buffer
+	loop := exec.CommandContext(t.Context(), "sh", "-ec",
+		`until [ -e done ]; do [ "$(./pwd -P)" = "$0" ]; [ "$(readlink /proc/$$/cwd)" = "$0" ]; done`, here.Path("busy"))
+	loop.Dir, loop.Stderr = here.Path("busy"), &complaints
+	must(t, loop.Start())
+	inside := harness.WatchTree(t, here.Path("busy"))
+	for _, step := range [][]string{
+		{"echo a >file", "CREATE file", "MODIFY file", "CLOSE_WRITE file"},
+		{"echo b >>file", "MODIFY file", "CLOSE_WRITE file"},
+		{"chmod 600 file", "ATTRIB file"},
+		{"mkdir dir; echo c >dir/new", "CREATE dir"},
+		{"mv file dir/moved", "MOVED_FROM file", "MOVED_TO dir/moved"},
+		{"mv dir folder", "MOVED_FROM dir", "MOVED_TO folder"},
+		{"mv folder/moved folder/new", "MOVED_FROM folder/moved", "MOVED_TO folder/new"},
+		{"ln folder/new hard; ln -s hard soft", "CREATE hard", "CREATE soft"},
+		{"rm soft folder/new", "DELETE soft", "DELETE folder/new"},
+		{"rmdir folder", "DELETE folder"},
+	} {
+		harness.Shell(t, there.Mount, "touch busy busy/pwd; "+step[0])
+		hears(t, w, step[1:]...)
+	}
+	hears(t, inside, "ATTRIB pwd")
+	must(t, os.WriteFile(there.Path("busy", "done"), nil, 0o644))
+	if err := loop.Wait(); err != nil {
+		t.Errorf("the shell: %v: %s", err, &complaints)
+	}
+	mustRead(t, here.Path("hard"), []byte("a\nb\n"))
+	harness.Same(t, "the watched mount", harness.ReadTree(t, here.Mount), harness.ReadTree(t, there.Mount))
+}
