@@ -24,6 +24,8 @@ const endPoll = 50 * time.Millisecond
 // Threads has the threads whose requests are repeated calls, also those that earlier daemons have started. It is safe
 // for concurrent use.
 type Threads struct {
+	Disconnected func() bool // reports whether the mount's connection has ended
+
 	ledger    *ledger.Ledger
 	inherited []thread
 
@@ -85,8 +87,12 @@ func (ts *Threads) add(id uint32) (thread, error) {
 	return t, nil
 }
 
-// remove forgets a thread that has ended. No request of it is left then, because a thread waits for its answers.
+// remove forgets a thread that has ended. No request of it is left then, because a thread waits for its answers. But
+// the end of the connection ends that wait, while the daemon may have just read the request.
 func (ts *Threads) remove(t thread) {
+	if ts.Disconnected() {
+		return
+	}
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	all := slices.DeleteFunc(slices.Clone(ts.list()), func(other thread) bool { return other == t })

@@ -50,11 +50,20 @@ func (s *Server) intercept(x *exchange) (reply []byte) {
 		}
 	}
 	out := fuse.OutHeader{Unique: h.Unique}
-	if err != nil { // after any other error of a look-up, the kernel would drop the real name
-		body, out.Status = nil, -int32(unix.EINTR)
+	if err != nil {
+		body, out.Status = nil, -int32(keepingNames(h.Opcode))
 	}
 	out.Length = uint32(outHeaderBytes + len(body))
 	return append(bytesOf(&out), body...)
+}
+
+// keepingNames returns an error for a request after which the kernel keeps its real names. A look-up needs EINTR for
+// that. But a removal or rename with EINTR may have happened, so the kernel would drop them.
+func keepingNames(opcode uint32) unix.Errno {
+	if opcode == opLookup {
+		return unix.EINTR
+	}
+	return unix.EAGAIN
 }
 
 // harmless reports whether a request only reads, or is one that the kernel sends for other programs.
@@ -134,6 +143,11 @@ func (r replay) agree(opened meta.Ino) ([]byte, error) {
 	if r.Call == echo.Close { // the kernel blocks the start of a program even before it sends OPEN
 		if err := r.checkClosed(); err != nil {
 			return nil, err
+		}
+	}
+	if r.From.Dir != 0 { // if a program here has used the name again, it is cached, and no look-up follows
+		if n, err := r.s.raw.fs.Entry(r.ctx, r.From.Dir, r.From.Name); err != nil || n.Ino != 0 {
+			return nil, cmp.Or[error](err, echo.Outdated)
 		}
 	}
 	r.Agreed = true

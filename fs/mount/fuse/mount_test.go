@@ -13,19 +13,23 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
+	"dfs/fs/mount/echo"
 	"dfs/fs/mount/guard"
 	"dfs/fs/vfs"
 	"dfs/net/testenv"
 )
 
-// guardArg makes this program the guard of a mount.
-const guardArg = "guard"
+// These arguments make this program the guard of a mount, or its dfs-echo.
+const guardArg, echoArg = "guard", "echo"
 
 // TestMain also runs the helper processes that touch and start create.
 func TestMain(m *testing.M) {
 	fstest.Child()
 	if len(os.Args) > 1 && os.Args[1] == guardArg {
 		end(guard.Main(os.Args[1:]))
+	}
+	if len(os.Args) > 1 && os.Args[1] == echoArg {
+		end(echo.Main())
 	}
 	if point := os.Getenv(dyingVar); point != "" {
 		end(dyingDaemon(point))

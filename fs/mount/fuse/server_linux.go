@@ -122,7 +122,7 @@ func newServer(point string, device int, fs *vfs.FS, o Options) *Server {
 	s := &Server{point: point, o: o, raw: newRaw(fs), dup: device, file: os.NewFile(uintptr(device), "/dev/fuse")}
 	s.notifier.device, _ = s.file.SyscallConn() // fails only for a nil file
 	s.raw.ids = o.IDs
-	s.caller.Point, s.caller.Program = point, o.Echo
+	s.caller.Point, s.caller.Program, s.caller.Threads.Disconnected = point, o.Echo, s.ended
 	s.raw.notifier, s.raw.forgetName = &s.notifier, s.InvalEntry
 	s.raw.forgetPages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
 	s.kernel = mount.Device(device)

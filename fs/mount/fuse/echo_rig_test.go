@@ -1,0 +1,274 @@
+//go:build linux
+
+package fuse
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/mount/echo"
+	"dfs/fs/vfs"
+)
+
+// echoRig is a mount with a dfs-echo. Its drive begins with d/file, d/dir and e.
+type echoRig struct {
+	*Server
+	t      *testing.T
+	drive  *fstest.Drive
+	other  *vfs.FS     // the kernel does not notice its changes
+	remote fstest.Tree // of other
+
+	thread atomic.Uint32                          // of the latest step
+	hook   atomic.Pointer[func(*exchange) []byte] // replaces Server.intercept
+}
+
+// echoing returns a rig that serves, and whose kernel caches all replies.
+func echoing(t *testing.T, o Options) *echoRig {
+	needsFuse(t)
+	r := newEchoRig(t)
+	r.drive.FS = vfs.New(r.drive.Meta, r.drive.Blocks, keeps{coherencetest.SingleMount{Store: r.drive.Meta}},
+		vfs.Options{Session: r.drive.Meta.Session()})
+	r.mount(t.TempDir(), o)
+	r.openQueue()
+	t.Cleanup(r.serve())
+	touch(t, r.point, r.drive.FS)
+	r.must(r.repeat(echo.Touch, "", "."))
+	return r
+}
+
+func newEchoRig(t *testing.T) *echoRig {
+	d := fstest.NewDrive(t, vfs.Options{})
+	r := &echoRig{t: t, drive: d, other: d.FS, remote: fstest.Paths(d.FS)}
+	r.must(r.remote.Mkdir("d"), r.remote.Mkdir("d/dir"), r.remote.Mkdir("e"))
+	writeFile(t, r.other, "d/file", "whole")
+	return r
+}
+
+func (r *echoRig) mount(point string, o Options) {
+	o.Echo = []string{"/proc/self/exe", echoArg}
+	s, err := Mount(r.t.Context(), point, r.drive.FS, o)
+	r.must(err)
+	r.Server = s
+	s.loop.intercept = func(x *exchange) []byte {
+		if thread := as[fuse.InHeader](x).Pid; s.caller.TurnOf(thread) != nil {
+			r.thread.Store(thread)
+		}
+		if hook := r.hook.Load(); hook != nil {
+			return (*hook)(x)
+		}
+		return s.intercept(x)
+	}
+}
+
+func (r *echoRig) serve() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error)
+	go func() { ended <- r.Run(ctx) }()
+	return func() {
+		cancel()
+		r.must(<-ended)
+	}
+}
+
+// openQueue gives the mount a queue whose events wait for ever.
+func (r *echoRig) openQueue() {
+	ctx, cancel := context.WithCancel(r.t.Context())
+	cancel()
+	r.UseEvents(echo.NewQueue())
+	r.must((&echo.Replayer{Queue: r.raw.events, Mount: r, Counts: &echo.Counts{}}).Run(ctx))
+}
+
+// queue adds the event that has created a name.
+func (r *echoRig) queue(name string) {
+	s := r.step(echo.Create, "", name)
+	r.raw.events.Add(&meta.Change{Events: []meta.Event{{Kind: meta.EventCreate, Ino: s.Ino, To: s.To.Entry}}})
+}
+
+func (r *echoRig) must(errs ...error) {
+	r.t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r *echoRig) refused(err, want error) {
+	r.t.Helper()
+	if !errors.Is(err, want) {
+		r.t.Errorf("the result is %v, want: %v", err, want)
+	}
+}
+
+func (r *echoRig) path(name string) string { return path.Join(r.point, name) }
+
+func (r *echoRig) open(name string, flags int) *os.File {
+	r.t.Helper()
+	f, err := os.OpenFile(r.path(name), flags, 0)
+	r.must(err)
+	r.t.Cleanup(func() { f.Close() })
+	return f
+}
+
+func (r *echoRig) inode(name string) meta.Inode {
+	r.t.Helper()
+	st, err := r.remote.Stat(path.Join("/", name)[1:])
+	r.must(err)
+	n, _, err := r.other.Access(r.t.Context(), meta.Ino(st.Ino))
+	r.must(err)
+	return n
+}
+
+// step describes a change that has led to the present state. The names of directories end with "dir".
+func (r *echoRig) step(call echo.Call, from, to string) echo.Step {
+	place := func(name string) echo.Place {
+		dir := path.Dir(name)
+		return echo.Place{Entry: meta.Entry{Dir: r.inode(dir).Ino, Name: path.Base(name)}, Path: dir}
+	}
+	s := echo.Step{Call: call, Dir: strings.HasSuffix(from+to, "dir")}
+	if from != "" {
+		s.From = place(from)
+	}
+	if to != "" {
+		n := r.inode(to)
+		s.To, s.Ino, s.DataGen = place(to), n.Ino, n.DataGen
+	}
+	return s
+}
+
+func (r *echoRig) repeat(call echo.Call, from, to string) error {
+	return r.Repeat(r.t.Context(), r.step(call, from, to))
+}
+
+func (r *echoRig) setHook(hook func(*exchange) []byte) { r.hook.Store(&hook) }
+
+// during runs a step, and calls fn while the reply to its first request with this code is held back.
+func (r *echoRig) during(s echo.Step, opcode uint32, fn func()) error {
+	r.t.Helper()
+	held, result := make(chan struct{}), make(chan error, 1)
+	holding, release := context.WithCancel(r.t.Context())
+	defer release()
+	hold := sync.OnceFunc(func() { close(held); <-holding.Done() })
+	r.setHook(func(x *exchange) []byte {
+		if h := as[fuse.InHeader](x); h.Opcode == opcode && h.Pid == r.thread.Load() {
+			defer hold()
+		}
+		return r.intercept(x)
+	})
+	go func() { result <- r.Repeat(r.t.Context(), s) }()
+	select {
+	case err := <-result:
+		r.t.Fatalf("the step has ended without request %d: %v", opcode, err)
+	case <-held:
+	}
+	fn()
+	release()
+	return <-result
+}
+
+// unchanged returns a check that the drive's log has not grown since this call.
+func (r *echoRig) unchanged() (check func()) {
+	index := func() uint64 {
+		r.drive.FS.FlushAll(context.Background())
+		v, _ := r.drive.Meta.At(0)
+		defer v.Close()
+		return v.Index()
+	}
+	before := index()
+	return func() {
+		r.t.Helper()
+		if now := index(); now != before {
+			r.t.Fatalf("the drive has got %d changes", now-before)
+		}
+	}
+}
+
+var eventNames = map[uint32]string{
+	unix.IN_CREATE: "CREATE", unix.IN_DELETE: "DELETE", unix.IN_MOVED_FROM: "FROM", unix.IN_MOVED_TO: "TO",
+	unix.IN_ATTRIB: "ATTRIB", unix.IN_MODIFY: "MODIFY", unix.IN_CLOSE_WRITE: "CLOSE", unix.IN_DELETE_SELF: "GONE",
+	unix.IN_MOVE_SELF: "MOVED",
+}
+
+// watch returns a check of the events since the last check. A slash marks directories.
+func (r *echoRig) watch(paths ...string) (expect func(events string)) {
+	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
+	r.must(err)
+	r.t.Cleanup(func() { unix.Close(fd) })
+	for _, p := range paths {
+		_, err := unix.InotifyAddWatch(fd, p, unix.IN_ALL_EVENTS)
+		r.must(err)
+	}
+	return func(want string) {
+		r.t.Helper()
+		var events []string
+		b := make([]byte, 64<<10)
+		n, _ := unix.Read(fd, b)
+		for b = b[:max(n, 0)]; len(b) > 0; {
+			mask, end := binary.NativeEndian.Uint32(b[4:]), unix.SizeofInotifyEvent+binary.NativeEndian.Uint32(b[12:])
+			name := string(bytes.TrimRight(b[unix.SizeofInotifyEvent:end], "\x00"))
+			if b = b[end:]; mask&unix.IN_ISDIR != 0 {
+				name += "/"
+			}
+			if kind, ok := eventNames[mask&^unix.IN_ISDIR]; ok {
+				events = append(events, kind+" "+name)
+			}
+		}
+		if got := strings.Join(events, ", "); got != want {
+			r.t.Errorf("the events are %q, want %q", got, want)
+		}
+	}
+}
+
+// cover mounts a directory or file over another one.
+func (r *echoRig) cover(point, with string) {
+	if os.Geteuid() != 0 {
+		r.t.Skip("needs root, to mount")
+	}
+	r.must(unix.Mount(with, point, "", unix.MS_BIND, ""))
+	r.t.Cleanup(func() { _ = unix.Unmount(point, unix.MNT_DETACH) }) // a failed test may have detached it
+}
+
+func awaitEndOf(t *testing.T, thread uint32) {
+	t.Helper()
+	until(t, "the end of dfs-echo", func() bool {
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", thread))
+		return err != nil || bytes.Contains(stat, []byte(") Z "))
+	})
+}
+
+// echoCalls are steps that are true on a new rig.
+var echoCalls = []struct {
+	name     string
+	call     echo.Call
+	from, to string
+	opcode   uint32 // of the request that would change the drive
+	events   string
+}{
+	{"mknod", echo.Create, "", "d/file", opMknod, "CREATE file"},
+	{"mkdir", echo.Create, "", "d/dir", opMkdir, "CREATE dir/"},
+	{"unlink", echo.Remove, "d/old", "", opUnlink, "DELETE old"},
+	{"rmdir", echo.Remove, "e/olddir", "", opRmdir, "DELETE olddir/"},
+	{"rename", echo.Move, "d/old", "d/file", opRename2, "FROM old, TO file"},
+	{"move", echo.Move, "e/olddir", "d/dir", opRename2, "FROM olddir/, TO dir/"},
+	{"touch", echo.Touch, "", "d/file", opRemovexattr, "ATTRIB file"},
+	{"close", echo.Close, "", "d/file", opFallocate, "ATTRIB file, MODIFY file, CLOSE file"},
+}
+
+// undo gives the old names of echoCalls to real files, and frees the new ones. So the calls would succeed for real.
+func (r *echoRig) undo() (redo func()) {
+	r.must(r.remote.Rename("d/file", "d/old"), r.remote.Rename("d/dir", "e/olddir"))
+	return func() { r.must(r.remote.Rename("d/old", "d/file"), r.remote.Rename("e/olddir", "d/dir")) }
+}

@@ -1,0 +1,359 @@
+//go:build linux
+
+package fuse
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/meta"
+	"dfs/fs/mount/echo"
+	"dfs/net/testenv"
+)
+
+// The numbers of the rules are those in DESIGN.md of fs/mount/echo. echo_crash_test.go has rule 1.
+
+func (r *echoRig) repeatEachCall() {
+	defer r.unchanged()()
+	expect := r.watch(r.path("d"), r.path("e"))
+	for _, c := range echoCalls {
+		r.must(r.repeat(c.call, c.from, c.to))
+		expect(c.events)
+	}
+}
+
+func TestEchoCausesEventsAndNoChange(t *testing.T) {
+	r := echoing(t, Options{})
+	r.repeatEachCall()
+	if got, _ := r.Watches(); !maps.Equal(got, map[meta.Ino]bool{r.inode("d").Ino: true, r.inode("e").Ino: true}) {
+		t.Errorf("the watches are %v", got)
+	}
+	expect := r.watch(r.point)
+	for _, name := range []string{phantomName, "a\n\xff b", strings.Repeat("n", 255)} {
+		writeFile(t, r.other, name, "x")
+		r.must(r.repeat(echo.Create, "", name), r.repeat(echo.Touch, "", name))
+		expect("CREATE " + name + ", ATTRIB " + name)
+	}
+}
+
+func TestEchoOpensNothingForASquashedRoot(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root, to be squashed")
+	}
+	r := echoing(t, Options{Squash: func() bool { return true }})
+	r.must(r.remote.Chmod("d", 0o700), r.remote.Chmod("d/file", 0o600))
+	r.repeatEachCall()
+	r.refused(unix.Stat(r.path("d/file"), &unix.Stat_t{}), unix.EACCES)
+}
+
+// The requests of this test get the thread of dfs-echo, between two steps and within each.
+func TestEchoCannotMakeOtherChanges(t *testing.T) {
+	r := echoing(t, Options{})
+	writeFile(t, r.other, "d/own", "bytes")
+	own, dir, free := r.path("d/own"), r.path("d/owndir"), r.path("d/free")
+	r.must(unix.Mkdir(dir, 0o755), unix.Setxattr(own, "user.a", nil, 0))
+	fd := int(r.open("d/own", os.O_RDWR).Fd())
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	self, failure := uint32(unix.Gettid()), func(_ int, err error) error { return err }
+	try := func() {
+		defer r.unchanged()()
+		defer r.hook.Store(nil)
+		r.setHook(func(x *exchange) []byte {
+			if h := as[fuse.InHeader](x); h.Pid == self && h.Opcode != opLookup {
+				h.Pid = r.thread.Load()
+			}
+			return r.intercept(x)
+		})
+		for i, err := range []error{
+			unix.Chmod(own, 0o600), unix.Truncate(own, 1), unix.Utimes(own, nil), unix.Fallocate(fd, 0, 0, 99),
+			unix.Setxattr(own, "user.b", nil, 0), unix.Removexattr(own, "user.a"),
+			failure(unix.Write(fd, []byte("x"))), opened(own, unix.O_WRONLY|unix.O_TRUNC, 0, ""),
+			opened(free, unix.O_CREAT, 0o644, ""), unix.Mkfifo(free, 0o644), unix.Mkdir(free, 0o755),
+			unix.Symlink("x", free), unix.Link(own, free), unix.Rename(own, free),
+			unix.Renameat2(0, own, 0, dir, unix.RENAME_EXCHANGE), unix.Unlink(own), unix.Rmdir(dir),
+		} {
+			if err == nil {
+				t.Errorf("change %d has succeeded", i)
+			}
+		}
+	}
+	try()
+	for _, c := range echoCalls {
+		r.must(r.during(r.step(c.call, c.from, c.to), opStatfs, try))
+	}
+}
+
+// Rule 2.
+func TestEchoReachesNoOtherFileSystem(t *testing.T) {
+	for name, divert := range map[string]func(r *echoRig, to string){
+		"over the mount": func(r *echoRig, to string) { r.cover(r.point, to) },
+		"inside":         func(r *echoRig, to string) { r.cover(r.path("d"), to+"/d") },
+		"behind a link": func(r *echoRig, to string) {
+			r.must(r.remote.Rename("d", "away"), r.remote.Symlink(to+"/d", "d"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			newer, _ := mounted(t, Options{})
+			for _, outside := range []string{t.TempDir(), newer.point} {
+				r := echoing(t, Options{})
+				r.must(os.Mkdir(outside+"/d", 0o755), os.WriteFile(outside+"/d/old", nil, 0o644),
+					os.WriteFile(outside+"/d/file", nil, 0o644))
+				steps := []echo.Step{r.step(echo.Create, "", "d/dir"), r.step(echo.Move, "d/file", "d/dir"),
+					r.step(echo.Remove, "d/old", ""), r.step(echo.Close, "", "d/file")}
+				expect := r.watch(outside + "/d")
+				divert(r, outside)
+				for _, s := range steps {
+					if r.Repeat(t.Context(), s) == nil {
+						t.Errorf("%+v has succeeded", s)
+					}
+				}
+				expect("")
+			}
+		})
+	}
+}
+
+func TestEchoTouchesALinkAndNotItsTarget(t *testing.T) {
+	r := echoing(t, Options{})
+	expect := r.watch(r.path("d"), r.path("e"))
+	r.must(r.remote.Symlink("../d/file", "e/link"), r.repeat(echo.Touch, "", "e/link"))
+	r.refused(r.repeat(echo.Close, "", "e/link"), echo.InUse)
+	expect("ATTRIB link")
+}
+
+// Rule 3. The kernel still has the old name of a directory.
+func TestEchoRemovesAndRenamesOnlyGhosts(t *testing.T) {
+	r := echoing(t, Options{})
+	writeFile(t, r.other, "d/dir/inside", "x")
+	dir, expect := r.open("d/dir", os.O_RDONLY), r.watch(r.path("d"), r.path("d/dir"))
+	r.must(r.remote.Rename("d/dir", "d/newdir"))
+	r.queue("d/newdir")
+	r.refused(r.repeat(echo.Remove, "d/dir", ""), unix.EAGAIN)
+	r.refused(r.repeat(echo.Move, "d/dir", "d/newdir"), unix.EAGAIN)
+	r.must(r.InvalEntry(r.inode("d").Ino, "dir"), r.repeat(echo.Remove, "d/dir", ""))
+	expect("DELETE dir/")
+	if names, err := dir.Readdirnames(0); len(names) != 1 {
+		t.Errorf("the living directory has %v: %v", names, err)
+	}
+}
+
+// Rule 4. The drive changes when the daemon has already agreed to the step.
+func TestEchoReportsOnlyTrueEvents(t *testing.T) {
+	r := echoing(t, Options{})
+	expect := r.watch(r.path("d"), r.path("e"))
+	for _, c := range echoCalls {
+		if c.call != echo.Touch && c.call != echo.Close {
+			var redo func()
+			r.refused(r.during(r.step(c.call, c.from, c.to), opStatfs, func() { redo = r.undo() }), echo.Outdated)
+			redo()
+		}
+	}
+	create, move := r.step(echo.Create, "", "d/dir"), r.step(echo.Move, "d/olddir", "d/dir")
+	r.must(r.remote.Rmdir("d/dir"), r.remote.Mkdir("d/dir"))
+	successor := r.open("d/dir", os.O_RDONLY)
+	r.refused(r.Repeat(t.Context(), create), echo.Outdated)
+	r.refused(r.Repeat(t.Context(), move), echo.Outdated)
+	r.keepsName(successor)
+	expect("")
+}
+
+// Rule 4. A program here uses a removed name again, so the kernel caches it, and sends no look-up.
+func TestEchoLeavesAReusedNameAlone(t *testing.T) {
+	r := echoing(t, Options{})
+	for _, s := range []echo.Step{r.step(echo.Remove, "e/olddir", ""), r.step(echo.Move, "e/olddir", "d/dir")} {
+		var dir *os.File
+		r.refused(r.during(s, opStatfs, func() {
+			r.must(os.Mkdir(r.path("e/olddir"), 0o755))
+			dir = r.open("e/olddir", os.O_RDONLY)
+		}), unix.EAGAIN)
+		r.keepsName(dir)
+		r.refused(r.Repeat(t.Context(), s), echo.Outdated)
+		r.must(os.Remove(dir.Name()))
+	}
+}
+
+// keepsName checks that the kernel has not dropped the name of an open file.
+func (r *echoRig) keepsName(f *os.File) {
+	r.t.Helper()
+	if name, err := os.Readlink(fmt.Sprint("/proc/self/fd/", f.Fd())); name != f.Name() {
+		r.t.Errorf("%s has become %q: %v", f.Name(), name, err)
+	}
+}
+
+// Rule 5.
+func TestEchoDropsNoNameInUse(t *testing.T) {
+	for kind, name := range map[string]string{"directory": "d/dir", "program": "d/file", "mount": "d/file"} {
+		t.Run(kind, func(t *testing.T) {
+			r := echoing(t, Options{})
+			r.queue(name)
+			switch kind {
+			case "program":
+				r.must(r.remote.Chmod(name, 0o755))
+			case "mount":
+				r.cover(r.path(name), os.DevNull)
+			}
+			f := r.open(name, os.O_RDONLY)
+			r.refused(r.repeat(echo.Create, "", name), echo.InUse)
+			r.refused(r.repeat(echo.Move, "e/old", name), echo.InUse)
+			r.keepsName(f)
+		})
+	}
+}
+
+func TestEchoOfADirectorySurvivesListingsAndStepsBelow(t *testing.T) {
+	r := echoing(t, Options{})
+	r.queue("d/dir")
+	if names, err := os.ReadDir(r.path("d")); len(names) != 2 {
+		t.Errorf("the listing is %v: %v", names, err)
+	}
+	r.refused(r.repeat(echo.Remove, "d/dir/old", ""), echo.Early)
+	r.must(r.repeat(echo.Create, "", "d/dir"))
+}
+
+// Rule 6, as far as this mount can tell.
+func TestEchoClosesNoFileThatIsWrittenAgain(t *testing.T) {
+	r := echoing(t, Options{})
+	expect := r.watch(r.path("d"))
+	closeAfter := func(fn func()) error { return r.during(r.step(echo.Close, "", "d/file"), opStatfs, fn) }
+	r.refused(closeAfter(func() { writeFile(t, r.other, "d/file", "ha") }), echo.Outdated)
+	r.refused(closeAfter(func() { r.open("d/file", os.O_WRONLY) }), echo.InUse)
+	writeFile(t, r.other, "d/empty", "")
+	r.refused(r.repeat(echo.Close, "", "d/empty"), echo.InUse)
+	expect("")
+}
+
+// Rule 7. The program starts at each request of the step.
+func TestEchoNeverBlocksTheStartOfAProgram(t *testing.T) {
+	r := echoing(t, Options{})
+	writeFile(t, r.other, "d/file", "#!/bin/sh\n")
+	r.must(r.remote.Chmod("d/file", 0o755), unix.Access(r.path("d/file"), unix.X_OK))
+	r.setHook(func(x *exchange) []byte {
+		if h := as[fuse.InHeader](x); h.Pid == r.thread.Load() && h.Opcode != opLookup { // that locks the name
+			if out, err := exec.Command("env", r.path("d/file")).CombinedOutput(); err != nil {
+				t.Errorf("at request %d: %v: %s", h.Opcode, err, out)
+			}
+		}
+		return r.intercept(x)
+	})
+	r.refused(r.repeat(echo.Close, "", "d/file"), echo.InUse)
+}
+
+func TestEchoLeavesCachedPagesAlone(t *testing.T) {
+	r := echoing(t, Options{})
+	f, got := r.open("d/file", os.O_RDONLY), make([]byte, 5)
+	_, err := f.ReadAt(got, 0)
+	r.setHook(func(x *exchange) []byte {
+		if as[fuse.InHeader](x).Opcode == opRead {
+			t.Error("the kernel has dropped the page")
+		}
+		return r.intercept(x)
+	})
+	r.must(err, r.repeat(echo.Close, "", "d/file"))
+	if _, err := f.ReadAt(got, 0); string(got) != "whole" || err != nil {
+		t.Errorf("read %q: %v", got, err)
+	}
+}
+
+// A program maps the file just after the daemon's last check for writers.
+func TestEchoLosesNoDirtyPage(t *testing.T) {
+	r := echoing(t, Options{})
+	var page []byte
+	r.must(r.during(r.step(echo.Close, "", "d/file"), opOpen, func() {
+		var err error
+		page, err = unix.Mmap(int(r.open("d/file", os.O_RDWR).Fd()), 0, 5, unix.PROT_WRITE, unix.MAP_SHARED)
+		r.must(err)
+		// The fault must happen in a system call, where it cannot block the runtime that serves it.
+		_, err = unix.Readlink("/proc/self/root", page)
+		r.must(err)
+	}))
+	r.must(unix.Msync(page, unix.MS_SYNC), unix.Munmap(page), r.InvalInode(r.inode("d/file").Ino, 0, 0))
+	if got, err := os.ReadFile(r.path("d/file")); string(got) != "/hole" {
+		t.Errorf("read %q: %v", got, err)
+	}
+}
+
+func TestEchoShowsNoGhostToOtherPrograms(t *testing.T) {
+	r := echoing(t, Options{})
+	writeFile(t, r.other, "d/dir/program", "#!/bin/sh\nexec env pwd -P\n")
+	r.must(r.remote.Chmod("d/dir/program", 0o755))
+	redo := r.undo()
+	r.queue("d/old")
+	r.queue("e/olddir")
+	redo()
+	r.queue("d/dir")
+	program := r.step(echo.Close, "", "d/dir/program")
+	program.Insist = true
+	ctx, stop := context.WithCancel(t.Context())
+	var programs sync.WaitGroup
+	defer programs.Wait()
+	defer stop()
+	loop := func(want string, look func() (any, error)) (rounds *atomic.Int32) {
+		rounds = new(atomic.Int32)
+		_, _ = look() // the first read changes the access time
+		programs.Go(func() {
+			for ; ctx.Err() == nil; rounds.Add(1) {
+				if got, err := look(); fmt.Sprintf("%s", got) != want || err != nil {
+					t.Errorf("a program has got %s, want %s: %v", got, want, err)
+					stop()
+				}
+			}
+		})
+		return rounds
+	}
+	loop("whole", func() (any, error) { return os.ReadFile(r.path("d/file")) })
+	loop("[d dir/ - file]", func() (any, error) { return os.ReadDir(r.path("d")) })
+	for _, name := range []string{"d/old", "e/olddir"} {
+		loop(unix.ENOENT.Error(), func() (any, error) { return unix.Stat(r.path(name), &unix.Stat_t{}), nil })
+	}
+	starts := loop(r.path("d/dir")+"\n", func() (any, error) {
+		return exec.Command("sh", "-c", `cd "$0" && exec ./program`, r.path("d/dir")).CombinedOutput()
+	})
+	defer r.unchanged()()
+	for i := 0; ctx.Err() == nil && (i < testenv.ByTier(4, 10, 300) || starts.Load() < 10); i++ {
+		for _, c := range echoCalls {
+			if err := r.repeat(c.call, c.from, c.to); c.to != "d/dir" || err != echo.InUse {
+				r.must(err)
+			}
+		}
+		r.refused(r.Repeat(t.Context(), program), echo.InUse)
+	}
+}
+
+func TestEchoProcessLastsAndIsReplaced(t *testing.T) {
+	r := echoing(t, Options{})
+	first, long := r.thread.Load(), echo.Step{Call: echo.Touch, To: echo.Place{Path: strings.Repeat("n", 1<<20)}}
+	for range 8 { // enough garbage for several collections
+		r.refused(r.Repeat(t.Context(), long), unix.ENAMETOOLONG)
+	}
+	if r.repeatEachCall(); r.thread.Load() != first {
+		t.Error("dfs-echo has changed its thread")
+	}
+	fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", first))
+	for _, fd := range fds {
+		if file, _ := os.Readlink(fd); file == "/dev/fuse" || strings.HasPrefix(file, r.point) {
+			t.Errorf("dfs-echo keeps %s open", file)
+		}
+	}
+	defer r.unchanged()()
+	err := r.during(r.step(echo.Close, "", "d/file"), opOpen, func() { r.must(unix.Kill(int(first), unix.SIGKILL)) })
+	if !errors.Is(err, io.EOF) {
+		t.Errorf("the step of a killed process: %v", err)
+	}
+	r.must(r.repeat(echo.Remove, "d/old", ""))
+	until(t, "the old thread to be forgotten", func() bool { return !r.caller.Threads.Has(first) })
+}
