@@ -181,6 +181,7 @@ func (d *Mount) Serve(ctx context.Context) error {
 	if problem := d.HiddenFiles(); problem != "" {
 		d.Events.Add("files hidden", problem)
 	}
+	d.Redone.Store(d.Store.Applied.Index())
 	d.Early.phase.Store(serving)
 	d.Driver.Serve()
 	close(d.Early.served)

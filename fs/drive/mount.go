@@ -38,6 +38,7 @@ type Mount struct {
 	Delegations *delegate.Manager // likewise
 	Journal     *journal.Journal
 	undone      []journal.Leftover // journals of this peer's earlier daemons, until they are replayed
+	Redone      atomic.Uint64      // the log index after that replay
 
 	echoes *echo.Queue // nil unless Config.Inotify is on
 	Echoed echo.Counts

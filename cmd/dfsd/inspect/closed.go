@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/mount/echo"
@@ -15,29 +16,45 @@ import (
 var _ echo.Writers = (*Inspector)(nil)
 
 // Closed implements echo.Writers.
-func (in *Inspector) Closed(ctx context.Context, w echo.Writer, inos []meta.Ino) ([]meta.Ino, error) {
+func (in *Inspector) Closed(ctx context.Context, w echo.Writer, inos []meta.Ino) ([]meta.Ino, uint64, error) {
 	peer, err := in.peerOf(w.Session)
 	if err != nil || in.Net.Silent(peer) { // other events would wait for its answer
-		return nil, err
+		return nil, 0, err
 	}
 	peers := []cluster.PeerID{peer}
 	if w.Others {
 		if peers, err = in.Flushes.Running(); err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 	}
 	written, silent, err := in.writtenOn(ctx, peers, inos)
 	closed := slices.DeleteFunc(slices.Clone(inos), func(ino meta.Ino) bool { return written[ino] })
 	if err != nil || len(silent) > 0 || len(closed) == 0 {
-		return nil, err
+		return nil, 0, err
+	}
+	redone, err := in.redoneOn(ctx, peer)
+	if err != nil {
+		return nil, 0, err
 	}
 	if err := in.Store.Barrier(ctx); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	if _, err := in.peerOf(w.Session); err != nil { // a peer that has just had a power cut reports no writer either
-		return nil, err
+		return nil, 0, err
 	}
-	return closed, nil
+	return closed, redone, nil
+}
+
+// redoneOn returns another peer's drive.Mount.Redone, or 0 if that peer may be too old to tell.
+func (in *Inspector) redoneOn(ctx context.Context, peer cluster.PeerID) (uint64, error) {
+	if peer.IsZero() || peer == in.ID.ID() || in.Machine.Level() < level.Programs {
+		return 0, nil
+	}
+	var reply writersMessage
+	errs := in.Flushes.Each(ctx, []cluster.PeerID{peer}, func(ctx context.Context, p cluster.PeerID) error {
+		return in.Net.Call(ctx, p, &writersMessage{}, &reply)
+	})
+	return reply.Redone, errs[0]
 }
 
 // peerOf returns the peer of a session, or fault.Ended.

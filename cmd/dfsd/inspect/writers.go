@@ -27,7 +27,10 @@ const (
 )
 
 // writersMessage has the files in question. In the answer it has those with a writer.
-type writersMessage struct{ Inos []meta.Ino }
+type writersMessage struct {
+	Inos   []meta.Ino
+	Redone uint64 // in the answer; see drive.Mount
+}
 
 func (*writersMessage) Kind() wire.Kind          { return KindWriters }
 func (m *writersMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
@@ -35,6 +38,7 @@ func (m *writersMessage) Decode(b []byte) error  { return wire.ReadFields(b, m.f
 
 func (m *writersMessage) fields(f *wire.Fields) {
 	wire.List(f, &m.Inos, writersMax, func(ino *meta.Ino) { wire.Uints(f, ino) })
+	wire.Uints(f, &m.Redone)
 }
 
 // ServeWriters answers KindWriters.
@@ -45,7 +49,7 @@ func (in *Inspector) ServeWriters(_ context.Context, _ cluster.PeerID, _ wire.Ki
 		return nil, err
 	}
 	open, unflushed, err := in.writtenHere(m.Inos)
-	return &writersMessage{append(open, unflushed...)}, err
+	return &writersMessage{append(open, unflushed...), in.Flushes.Mounted.Redone.Load()}, err
 }
 
 func (in *Inspector) writtenHere(inos []meta.Ino) (open, unflushed []meta.Ino, err error) {
@@ -144,7 +148,7 @@ func (in *Inspector) writtenOn(ctx context.Context, peers []cluster.PeerID, inos
 			return in.askSingly(ctx, p, inos, found)
 		}
 		var reply writersMessage
-		err := in.Net.Call(ctx, p, &writersMessage{inos}, &reply)
+		err := in.Net.Call(ctx, p, &writersMessage{Inos: inos}, &reply)
 		if err == nil {
 			found(reply.Inos...)
 		}

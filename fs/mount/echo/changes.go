@@ -82,10 +82,10 @@ func (r *Replayer) replayCloses(ctx context.Context, w Writer, files []change) {
 	for i, c := range files {
 		inos[i] = c.ino
 	}
-	closed, unknown := r.Writers.Closed(ctx, w, inos)
+	closed, redone, unknown := r.Writers.Closed(ctx, w, inos)
 	for _, c := range files {
 		switch {
-		case errors.Is(unknown, fault.Ended):
+		case errors.Is(unknown, fault.Ended), c.wrote && c.dataGen <= redone:
 			r.settle(c.item, r.touch(ctx, c))
 		case unknown == nil && slices.Contains(closed, c.ino) && r.Queue.newsOf(c.event) == c.news:
 			err := r.repeatAll(ctx, Close, c)

@@ -40,8 +40,9 @@ type State interface {
 // Writers asks the other mounts.
 type Writers interface {
 	// Closed returns the files that w is known to have closed, when their commits are applied here. The error is
-	// fault.Ended if w's session has ended, so that its files may be incomplete.
-	Closed(ctx context.Context, w Writer, inos []meta.Ino) ([]meta.Ino, error)
+	// fault.Ended if w's session has ended, so that its files may be incomplete. So may those that it has written
+	// up to the log index redone, from the journal of an earlier session.
+	Closed(ctx context.Context, w Writer, inos []meta.Ino) (closed []meta.Ino, redone uint64, err error)
 }
 
 // Counts are the results of a Replayer.

@@ -1,0 +1,85 @@
+package echo
+
+import (
+	"testing"
+
+	"dfs/fs/meta"
+)
+
+func writeOf(ino meta.Ino, index, session uint64) *meta.Change {
+	return &meta.Change{Index: index, Session: session, Data: []meta.Data{{Ino: ino}},
+		Events: []meta.Event{{Kind: meta.EventChange, Type: meta.File, Ino: ino}}}
+}
+
+func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
+	q := NewQueue()
+	q.begin(false)
+	chmod := writeOf(7, 3, 2)
+	chmod.Data = nil
+	var handled news
+	for i, c := range []*meta.Change{writeOf(7, 1, 1), writeOf(7, 2, 1), chmod, writeOf(7, 4, 2), writeOf(7, 5, 2)} {
+		q.Add(c)
+		q.finish(q.changed[7], handled) // this change has overtaken the step
+		events, _ := q.waiting()
+		if len(events) != 1 {
+			t.Fatalf("%d events after change %d", len(events), i)
+		}
+		want := Writer{Session: 1}
+		if c.Index > chmod.Index {
+			want = Writer{Session: 2, Others: true}
+		}
+		if handled = q.newsOf(events[0]); handled.writer != want || handled.index != c.Index {
+			t.Errorf("after change %d: %+v", i, handled)
+		}
+	}
+	q.finish(q.changed[7], handled)
+	if events, _ := q.waiting(); len(events)+len(q.changed) > 0 {
+		t.Error("a finished event is left")
+	}
+}
+
+func TestQueueRemembersALookupUntilTheLastEventOfItsName(t *testing.T) {
+	q, entry := NewQueue(), meta.Entry{Dir: meta.Root, Name: "f"}
+	expect := func(wantWaits, wantSeen bool) {
+		t.Helper()
+		if waits, seen := q.Has(entry); waits != wantWaits || seen != wantSeen {
+			t.Errorf("waits: %v, seen: %v", waits, seen)
+		}
+	}
+	q.begin(false)
+	q.See(entry)
+	q.Add(&meta.Change{Events: []meta.Event{{Kind: meta.EventRemove, Ino: 7, From: entry}}})
+	expect(true, false)
+	q.See(entry)
+	q.Add(&meta.Change{Events: []meta.Event{{Kind: meta.EventCreate, Ino: 8, To: entry}}})
+	for _, e := range q.events {
+		expect(true, true)
+		q.finish(e, e.latest)
+	}
+	if expect(false, false); len(q.names)+len(q.named) > 0 {
+		t.Errorf("left: %v, %v", q.names, q.named)
+	}
+}
+
+func TestQueueReportsEachLossOnce(t *testing.T) {
+	q := NewQueue()
+	expect := func(want int, wantLost bool) {
+		t.Helper()
+		if events, lost := q.waiting(); len(events) != want || lost != wantLost {
+			t.Errorf("%d events, lost: %v", len(events), lost)
+		}
+	}
+	q.Add(writeOf(1, 1, 1))
+	q.Lose()
+	expect(0, false)
+	q.begin(true)
+	expect(0, true)
+	for ino := range meta.Ino(queueMax) {
+		q.Add(writeOf(ino, 1, 1))
+	}
+	q.Add(writeOf(1, 2, 1))
+	expect(queueMax, false)
+	q.Add(writeOf(queueMax, 3, 1))
+	expect(queueMax, true)
+	expect(queueMax, false)
+}

@@ -1,0 +1,250 @@
+package echo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/fault"
+)
+
+// rig is the world of a Replayer, on a fake clock. The root is watched at first.
+type rig struct {
+	fstest.Tree
+	t        *testing.T
+	drive    *fstest.Drive
+	replayer Replayer
+
+	mu         sync.Mutex // the test holds it unless it waits
+	marks      map[meta.Ino]bool
+	searchCost time.Duration
+	searches   int
+	unreleased error
+	closed     func() (bool, error) // answers for all files; nil: they are closed
+	redone     uint64
+	refusals   map[Call]error
+	steps      []string
+}
+
+func replaying(t *testing.T, test func(*rig)) {
+	synctest.Test(t, func(t *testing.T) {
+		d := fstest.NewDrive(t, vfs.Options{})
+		if _, err := d.Meta.Propose(state.Encode(state.SetLevel{Level: level.Newest})); err != nil {
+			t.Fatal(err)
+		}
+		r := &rig{Tree: fstest.Paths(d.FS), t: t, drive: d, marks: map[meta.Ino]bool{meta.Root: true}}
+		r.replayer = Replayer{Queue: NewQueue(), Mount: r, State: r, Writers: r, Counts: &Counts{},
+			Log: slog.New(slog.DiscardHandler)}
+		go r.replayer.Run(t.Context())
+		defer r.lock()()
+		r.wait(time.Second)
+		d.Meta.Machine().Subscribe(r)
+		test(r)
+	})
+}
+
+func (r *rig) lock() (unlock func()) {
+	r.mu.Lock()
+	return r.mu.Unlock
+}
+
+func (r *rig) Applied(a state.Applied) { r.replayer.Queue.Add(new(meta.ChangeOf(a))) }
+func (r *rig) Reset(uint64)            {}
+func (r *rig) Has(meta.Ino) bool       { defer r.lock()(); return true }
+func (r *rig) Remembered() []meta.Ino  { return nil }
+
+func (r *rig) Released(context.Context, uint64) error { defer r.lock()(); return r.unreleased }
+
+func (r *rig) NewestImage() (*meta.Image, error) {
+	defer r.lock()()
+	return meta.NewView(r.drive.Meta.Machine().At(0)), nil
+}
+
+func (r *rig) Watches() (map[meta.Ino]bool, time.Duration) {
+	defer r.lock()()
+	r.searches++
+	return maps.Clone(r.marks), r.searchCost
+}
+
+func (r *rig) Closed(_ context.Context, _ Writer, inos []meta.Ino) ([]meta.Ino, uint64, error) {
+	defer r.lock()()
+	if r.closed != nil {
+		if closed, err := r.closed(); !closed {
+			return nil, 0, err
+		}
+	}
+	return inos, r.redone, nil
+}
+
+func (r *rig) Repeat(_ context.Context, s Step) error {
+	defer r.lock()()
+	calls := map[Call]string{Create: "create", Remove: "remove", Move: "move", Touch: "touch", Close: "close"}
+	if r.refusals[s.Call] == nil {
+		r.steps = append(r.steps, calls[s.Call]+" "+strings.TrimSpace(s.From.Name+" "+s.To.Name))
+	}
+	return r.refusals[s.Call]
+}
+
+// wait ends just after a round time, so that no search has the same instant as the next change.
+func (r *rig) wait(d time.Duration) {
+	r.mu.Unlock()
+	defer r.mu.Lock()
+	time.Sleep(d + 1)
+	synctest.Wait()
+}
+
+// expect checks the results of some changes, and the steps of the next minute.
+func (r *rig) expect(want string, changes ...error) {
+	r.t.Helper()
+	r.wait(time.Minute)
+	if got, err := strings.Join(r.steps, ", "), errors.Join(changes...); got != want || err != nil {
+		r.t.Errorf("the steps are %q, want %q; error: %v", got, want, err)
+	}
+	r.steps = nil
+}
+
+func (r *rig) append(name string) error {
+	f, err := r.Open(name, fstest.Log)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Append([]byte("x")), f.Sync(), f.Close())
+}
+
+func TestOnlyWatchedEventsAreRepeatedAndThenNoTimerRuns(t *testing.T) {
+	replaying(t, func(r *rig) {
+		r.expect("create d", r.Mkdir("d"), r.append("d/f"))
+		r.expect("move f g", r.Rename("d/f", "g"))
+		r.expect("close g", r.append("g"))
+		r.expect("touch g", r.Chmod("g", 0o755))
+		r.expect("touch g", r.append("g"))
+		r.expect("remove g", r.Remove("g"))
+		r.replayer.undecided = nil // each pass sets it
+		if r.wait(24 * time.Hour); r.replayer.undecided != nil || len(r.replayer.Queue.events) > 1 {
+			t.Error("an idle replayer has woken up, or has kept events")
+		}
+	})
+}
+
+func TestAnEventIsDiscardedOnlyAfterALaterSearch(t *testing.T) {
+	replaying(t, func(r *rig) {
+		r.marks[meta.Root], r.searchCost = false, searchBurst+150*time.Second/searchShare
+		r.expect("", r.Mkdir("early"))
+		r.marks[meta.Root] = true
+		r.expect("", r.Mkdir("late"))
+		r.expect("create late")
+		if r.expect("create known", r.Mkdir("known")); r.searches != 2 {
+			t.Errorf("%d searches", r.searches)
+		}
+	})
+}
+
+func TestSearchesKeepToTheirShare(t *testing.T) {
+	replaying(t, func(r *rig) {
+		r.marks, r.searchCost = nil, 20*time.Millisecond
+		began := time.Now()
+		for i := range 500 {
+			if err := r.Mkdir(fmt.Sprint(i)); err != nil {
+				t.Fatal(err)
+			}
+			r.wait(100 * time.Millisecond)
+		}
+		used, share := time.Duration(r.searches-1)*r.searchCost, time.Since(began)/searchShare
+		if used < share || used > share+searchBurst {
+			t.Errorf("searches took %v, and their share is %v", used, share)
+		}
+	})
+}
+
+func TestEventsWaitForARecursiveWatcher(t *testing.T) {
+	replaying(t, func(r *rig) {
+		made := errors.Join(r.Mkdir("d"), r.Mkdir("d/e"))
+		r.wait(watchWithin / 2)
+		d, err := r.Stat("d")
+		r.marks[meta.Ino(d.Ino)] = true
+		r.expect("create d, create e", made, err)
+	})
+}
+
+func TestEventsWaitForTheirRelease(t *testing.T) {
+	replaying(t, func(r *rig) {
+		r.unreleased = fault.CutOff
+		r.expect("", r.append("f"))
+		r.unreleased = nil
+		r.expect("create f, close f")
+	})
+}
+
+// Rule 6.
+func TestACommitIsNoClose(t *testing.T) {
+	replaying(t, func(r *rig) {
+		open := func(err error) { r.closed = func() (bool, error) { return false, err } }
+		open(nil)
+		r.expect("create f, touch f", r.append("f"))
+		open(fault.Timeout)
+		r.expect("")
+		r.closed = func() (bool, error) { // the next writer begins while the answer is on its way
+			open(nil)
+			return true, r.append("f")
+		}
+		r.expect("touch f")
+		r.closed = nil
+		r.expect("close f")
+		open(fault.Ended)
+		r.expect("touch f", r.append("f"))
+		r.closed = nil
+		r.expect("")
+	})
+}
+
+func TestFilesThatAPowerCutHasLeftAreNotClosed(t *testing.T) {
+	replaying(t, func(r *rig) {
+		err := r.append("f")
+		r.redone = r.drive.Meta.Index()
+		r.expect("create f, touch f", err)
+		r.expect("close f", r.append("f"))
+	})
+	for dataGen, want := range map[uint64]bool{5: false, 6: true} {
+		if Closable(&meta.Inode{Type: meta.File, Size: 1, DataGen: dataGen, Loss: meta.EndLoss{DataGen: 5}}) != want {
+			t.Errorf("version %d is closable: %v", dataGen, !want)
+		}
+	}
+}
+
+func TestRefusedStepsGiveWayToWeakerOnes(t *testing.T) {
+	replaying(t, func(r *rig) {
+		r.expect("create a", r.Mkdir("a"))
+		r.refusals = map[Call]error{Move: Outdated, Remove: Outdated}
+		r.expect("create b", r.Rename("a", "b"))
+		r.refusals = map[Call]error{Move: InUse, Create: InUse}
+		r.expect("remove b, touch c", r.Rename("b", "c"))
+		r.refusals = map[Call]error{Remove: errForbidden}
+		r.expect("touch .", r.Rmdir("c"))
+	})
+}
+
+func TestWatchedDirectoriesHearOfAGap(t *testing.T) {
+	replaying(t, func(r *rig) {
+		r.replayer.Queue.Lose()
+		r.expect("touch .")
+		r.refusals = map[Call]error{Create: fault.Timeout}
+		r.expect("touch .", r.Mkdir("d"))
+		r.marks = nil
+		r.replayer.Queue.Lose()
+		if r.expect(""); r.replayer.Counts.Gaps.Load() != 2 {
+			t.Errorf("%d gaps", r.replayer.Counts.Gaps.Load())
+		}
+	})
+}
