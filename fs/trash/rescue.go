@@ -21,7 +21,7 @@ const (
 	quotaRetry  = time.Minute
 )
 
-// lateWrites finds the displaced files that were written in the trash.
+// lateWrites finds the files in the trash that were written after their displacement.
 type lateWrites struct {
 	files    map[meta.Ino]meta.Trashed // that wait for a name; nil: unknown
 	ordinary map[meta.Ino]bool         // written files that were not displaced, and need no further search
@@ -32,13 +32,13 @@ type lateWrites struct {
 
 func displaced(e meta.Trashed) bool { return e.Type == meta.File && asKnown(e).Name != e.Name }
 
-// writtenSince returns the file of an entry, and whether only the trash has bytes that are newer than the entry.
-func writtenSince(v *meta.Image, e meta.Trashed) (meta.Inode, bool, error) {
+// writtenSince returns the file of an entry, and whether only the trash has bytes from after its displacement.
+func (s *stagedNames) writtenSince(v *meta.Image, e meta.Trashed) (meta.Inode, bool, error) {
 	st, kept, err := statKept(v, e.Ino)
-	return st, kept && st.DataGen > e.Key.Index, err
+	return st, kept && st.DataGen > s.hiddenAt(e), err
 }
 
-func (l *lateWrites) readAll(ctx context.Context, v *meta.Image) error {
+func (l *lateWrites) readAll(ctx context.Context, v *meta.Image, staged *stagedNames) error {
 	l.files, l.ordinary = map[meta.Ino]meta.Trashed{}, map[meta.Ino]bool{}
 	l.refused = map[meta.Ino]time.Duration{}
 	return oldestFirst(ctx, v, 0, func(e meta.Trashed) (bool, error) {
@@ -46,7 +46,7 @@ func (l *lateWrites) readAll(ctx context.Context, v *meta.Image) error {
 		if !displaced(e) {
 			return true, nil
 		}
-		_, written, err := writtenSince(v, e)
+		_, written, err := staged.writtenSince(v, e)
 		if written {
 			l.files[e.Ino] = e
 		}
@@ -54,7 +54,7 @@ func (l *lateWrites) readAll(ctx context.Context, v *meta.Image) error {
 	})
 }
 
-func (l *lateWrites) readWritten(ctx context.Context, v *meta.Image, written []meta.Ino) error {
+func (l *lateWrites) readWritten(ctx context.Context, v *meta.Image, staged *stagedNames, written []meta.Ino) error {
 	sought := map[meta.Ino]meta.Inode{}
 	for _, ino := range written {
 		if st, kept, err := statKept(v, ino); err != nil {
@@ -63,7 +63,7 @@ func (l *lateWrites) readWritten(ctx context.Context, v *meta.Image, written []m
 			sought[ino] = st
 		}
 	}
-	found := intruders{files: map[meta.Ino]intruder{}, index: l.index}
+	found := intruders{files: map[meta.Ino]intruder{}, index: l.index, staged: staged}
 	err := found.seek(ctx, v, sought)
 	for ino, file := range found.files {
 		if e := file.entries[len(file.entries)-1]; displaced(e) {
@@ -89,9 +89,9 @@ func (pg *Purger) rescue(ctx context.Context) error {
 	}
 	defer v.Close()
 	if everything {
-		err = l.readAll(ctx, v)
+		err = l.readAll(ctx, v, &pg.Changes.staged)
 	} else {
-		err = l.readWritten(ctx, v, written)
+		err = l.readWritten(ctx, v, &pg.Changes.staged, written)
 	}
 	if l.index = v.Index(); err != nil {
 		l.files = nil
@@ -117,7 +117,7 @@ func (pg *Purger) rescue(ctx context.Context) error {
 
 // rescueFile uses the owner's lost+found directory if the old one is gone, or has other rights now.
 func (pg *Purger) rescueFile(ctx context.Context, v *meta.Image, e meta.Trashed) error {
-	st, written, err := writtenSince(v, e)
+	st, written, err := pg.Changes.staged.writtenSince(v, e)
 	if !written {
 		return err
 	}
@@ -222,7 +222,7 @@ func (pg *Purger) withoutRescuable(v *meta.Image, due []meta.Trashed) []meta.Tra
 		if !displaced(e) {
 			return false
 		}
-		st, written, err := writtenSince(v, e)
+		st, written, err := pg.Changes.staged.writtenSince(v, e)
 		written = written && (st.TrashEntries() == 1 || pg.late.files[e.Ino].Key == e.Key)
 		if written && pg.late.files != nil {
 			pg.late.files[e.Ino] = e

@@ -1,8 +1,10 @@
 package trash
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
+	"sync"
 
 	"dfs/fs/meta"
 	"dfs/net/cluster"
@@ -30,3 +32,39 @@ func asKnown(e meta.Trashed) meta.Trashed {
 // internal reports whether a name was no part of the tree that the user knew. A restored folder must also lack the
 // markers of synced folders. These then pause, and do not take files that the trash has dropped for removed.
 func internal(name string) bool { return cluster.IsStaged(name) || strings.HasPrefix(name, syncPrefix) }
+
+const stagedMax = 1 << 13 // several batches of a synced folder
+
+// stagedNames has the log indexes at which the latest names for displaced files have appeared. A synced folder never
+// writes under such a name, and it cannot see a write that comes between its last look and the removal.
+type stagedNames struct {
+	mu           sync.Mutex
+	newer, older map[meta.Entry]uint64
+}
+
+// note reports whether any of the changed names is such a name.
+func (s *stagedNames) note(names []meta.Name, index uint64) (found bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, n := range names {
+		if !strings.HasPrefix(n.Name, syncPrefix) || !displacedName.MatchString(n.Name) {
+			continue
+		}
+		if s.newer == nil || len(s.newer) >= stagedMax {
+			s.newer, s.older = map[meta.Entry]uint64{}, s.newer
+		}
+		e := meta.Entry{Dir: n.Dir, Name: n.Name}
+		s.newer[e], found = cmp.Or(s.newer[e], s.older[e], index), true
+	}
+	return found
+}
+
+// hiddenAt returns the log index at which the file of an entry was displaced, or else that of the entry.
+func (s *stagedNames) hiddenAt(e meta.Trashed) uint64 {
+	if s == nil {
+		return e.Key.Index
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return min(cmp.Or(s.newer[e.Entry], s.older[e.Entry], e.Key.Index), e.Key.Index)
+}

@@ -44,7 +44,6 @@ func TestDisplacedFileThatIsWrittenGetsAName(t *testing.T) {
 			r := newKept(t)
 			r.make(7, 0o700, "/p/", staged, "/p/temporary")
 			file, temporary := r.stat(staged).Ino, r.stat("/p/temporary").Ino
-			r.grow(file, 1)
 			r.remove(staged, "/p/temporary")
 			r.grow(temporary, 1)
 			r.after(time.Second, "/p/a.txt /p/temporary")
@@ -91,5 +90,22 @@ func TestFileThatWasDeletedByAnotherNameIsNotRescued(t *testing.T) {
 	r.remove("/other")
 	if r.after(time.Hour, ""); r.events != 0 {
 		t.Errorf("%d events", r.events)
+	}
+}
+
+func TestWriteJustBeforeTheRemovalOfADisplacedFile(t *testing.T) {
+	prefix := ".dfs-sync-" + strings.Repeat("1", 40) + "."
+	r := newKept(t)
+	r.make(7, 0o700, "/late", "/quiet")
+	file := r.stat("/late").Ino
+	for _, name := range []string{"late", "quiet"} {
+		r.grow(r.stat("/"+name).Ino, 1)
+		r.do(meta.Rename{OldDir: meta.Root, OldName: name, NewDir: meta.Root, NewName: prefix + name})
+	}
+	r.grow(file, 1)
+	r.after(time.Second, "")
+	r.remove("/"+prefix+"late", "/"+prefix+"quiet")
+	if r.after(time.Second, "/quiet"); r.stat("/late.conflict-1").Ino != file {
+		t.Error("the conflict copy is another file")
 	}
 }

@@ -16,6 +16,7 @@ import (
 type Changes struct {
 	files   job.Places[meta.Ino]
 	written job.Places[meta.Ino] // since the last search for lateWrites
+	staged  stagedNames
 }
 
 var _ state.Subscriber = (*Changes)(nil)
@@ -28,8 +29,11 @@ func (c *Changes) Applied(e state.Applied) {
 				c.files.Add(d.Ino)
 				c.written.Add(d.Ino)
 			}
+			anyStaged := c.staged.note(what.Names, e.Index)
 			for _, ino := range what.Trashed {
-				c.files.Add(ino)
+				if c.files.Add(ino); anyStaged {
+					c.written.Add(ino)
+				}
 			}
 		}
 	}
@@ -46,6 +50,8 @@ func (c *Changes) Reset(uint64) {
 type intruders struct {
 	files map[meta.Ino]intruder // nil: unknown
 	index uint64                // of the state in which they were searched
+
+	staged *stagedNames // if not nil, writes under these names count too
 }
 
 type intruder struct {
@@ -78,7 +84,7 @@ func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*order, error)
 
 // judge notes whether a file is an intruder. entries are its newest ones, the oldest first.
 func (s *intruders) judge(st meta.Inode, entries []meta.Trashed) bool {
-	if st.DataGen <= entries[len(entries)-1].Key.Index {
+	if st.DataGen <= s.staged.hiddenAt(entries[len(entries)-1]) {
 		delete(s.files, st.Ino)
 		return false
 	}
