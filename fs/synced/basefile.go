@@ -151,7 +151,7 @@ func (b *base) append(t Tree, serial uint64, changes []change) error {
 	if err := t.WriteAt(basePath, data, b.file.size); err != nil {
 		return err
 	}
-	if err := syncAll(t, basePath); err != nil {
+	if err := syncPaths(t, basePath); err != nil {
 		return err
 	}
 	b.file.torn = false
@@ -175,7 +175,7 @@ func (b *base) rewrite(t Tree) error {
 	if err := t.Rename(draft, basePath, Replace); err != nil {
 		return err
 	}
-	if err := syncAll(t, StateDir); err != nil {
+	if err := syncPaths(t, StateDir); err != nil {
 		return err
 	}
 	b.file = baseFile{ino: info.Ino, size: info.Size, changes: b.nodes}
@@ -202,7 +202,7 @@ func (b *base) writeTo(t Tree, name string) (Info, error) {
 		r.changes = append(r.changes, c)
 	}
 	if flush(); err == nil {
-		err = syncAll(t, name)
+		err = syncPaths(t, name)
 	}
 	if err != nil {
 		return Info{}, err
@@ -210,4 +210,4 @@ func (b *base) writeTo(t Tree, name string) (Info, error) {
 	return t.Stat(name)
 }
 
-func syncAll(t Tree, paths ...string) error { return errors.Join(t.Sync(paths)...) }
+func syncPaths(t Tree, paths ...string) error { return errors.Join(t.Sync(paths)...) }

@@ -119,8 +119,8 @@ func (r *round) copyJournals(s side, of, conflict string) error {
 		if info.Kind == File {
 			r.revisit(draft) // clears it after an error
 			err = t.Read(from, func(in io.Reader) error { return t.Create(draft, info, from, in) })
-			if err = cmp.Or(err, syncAll(t, draft)); err == nil {
-				err = cmp.Or(t.Rename(draft, to, NoReplace), syncAll(t, path.Dir(to)))
+			if err = cmp.Or(err, syncPaths(t, draft)); err == nil {
+				err = cmp.Or(t.Rename(draft, to, NoReplace), syncPaths(t, path.Dir(to)))
 			}
 		}
 		if err != nil {

@@ -54,7 +54,7 @@ func (r *round) load() error {
 	}
 	r.base = nil
 	r.revisit(".")
-	if err := syncAll(t, basePath, StateDir); err != nil { // the last process may have died before its sync
+	if err := syncPaths(t, basePath, StateDir); err != nil { // the last process may have died before its sync
 		return err
 	}
 	err = t.Read(basePath, func(in io.Reader) (err error) {
@@ -118,7 +118,7 @@ func (r *round) writeMarker(serial uint64) error {
 	if err := r.trees[drive].WriteAt(r.marker(), fmt.Appendf(nil, "%020d\n", serial), 0); err != nil {
 		return on(drive, err)
 	}
-	return on(drive, syncAll(r.trees[drive], r.marker()))
+	return on(drive, syncPaths(r.trees[drive], r.marker()))
 }
 
 // save advances the base. It needs a new serial number if the changes rely on a state of the drive that is newer than
@@ -159,7 +159,7 @@ func (r *round) unite() error {
 	// The new number is far from all that a backup of either side may have, and from that of the old base.
 	b := newBase(r.roots, r.trees[drive].Era())
 	b.serial = max(serial+2, uint64(max(now.UnixMicro(), 0)))
-	err = errors.Join(r.writeMarker(b.serial), syncAll(r.trees[drive], "."), syncAll(r.trees[local], "."))
+	err = errors.Join(r.writeMarker(b.serial), syncPaths(r.trees[drive], "."), syncPaths(r.trees[local], "."))
 	if err != nil {
 		return err
 	}

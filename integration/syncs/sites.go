@@ -118,14 +118,22 @@ func addSwitches(file string, source []byte) (sites []site, changed []byte, err 
 func syncIn(n ast.Node) ast.Node {
 	switch n := n.(type) {
 	case *ast.CallExpr:
+		if isName(n.Fun, "syncPaths") { // of fs/synced, like Tree
+			return n.Fun
+		}
 		if f, ok := n.Fun.(*ast.SelectorExpr); ok && syncName.MatchString(f.Sel.Name) && len(n.Args) <= 2 &&
 			syncIn(f) == nil {
 			return f
 		}
 	case *ast.SelectorExpr:
-		if _, ok := n.X.(*ast.ParenExpr); ok && syncName.MatchString(n.Sel.Name) {
+		if _, ok := n.X.(*ast.ParenExpr); (ok || isName(n.X, "Tree")) && syncName.MatchString(n.Sel.Name) {
 			return n
 		}
 	}
 	return nil
+}
+
+func isName(e ast.Expr, name string) bool {
+	id, ok := e.(*ast.Ident)
+	return ok && id.Name == name
 }
