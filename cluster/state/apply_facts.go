@@ -76,6 +76,8 @@ func (a *factApplier) apply(f Fact) ([]byte, error) {
 		return nil, a.openSession(f)
 	case EndSession:
 		return nil, a.endSession(f)
+	case SetNoWriters:
+		return nil, a.setNoWriters(f)
 	case SetLevel:
 		return nil, a.setLevel(f)
 	case AddNotice:

@@ -157,6 +157,7 @@ func init() {
 	register[Rewrap]()
 	register[AdmitWithKey]()
 	register[SetBackup]()
+	register[SetNoWriters]()
 }
 
 func register[T Fact, P interface {

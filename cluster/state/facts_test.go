@@ -26,6 +26,7 @@ func every() []Fact {
 		TokenRevoke{ID: TokenID{8}},
 		OpenSession{Peer: cluster.PeerID{9}, Incarnation: 10},
 		EndSession{Session: 11},
+		SetNoWriters{On: true},
 		SetLevel{Level: level.Newest},
 		AddNotice{Notice{Time: 5, Peer: cluster.PeerID{4}, Kind: "disk", Text: "full"}},
 		SetAbsence{Mask: SetAway | SetUntil, Absence: Absence{Peer: cluster.PeerID{4}, Since: 7,

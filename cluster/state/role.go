@@ -110,6 +110,8 @@ func (a *factApplier) checkRole(f Fact) error {
 		}
 	case SetAbsence:
 		ok = f.Peer == a.c.Peer && f.Mask == SetAway
+	case SetNoWriters:
+		ok = true
 	case AddNotice:
 		ok = f.Peer == a.c.Peer
 	}

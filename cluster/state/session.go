@@ -18,6 +18,7 @@ type Session struct {
 	Opened      uint64 // log index
 	Since       int64  // clock of the peer that opened it
 	Low         uint64 // results below it are deleted
+	NoWriters   bool   // its mount has no file open for writing and no unlogged bytes; false: unknown
 }
 
 func (s Session) encode() []byte {
@@ -25,13 +26,17 @@ func (s Session) encode() []byte {
 	b = wire.AppendUint(b, s.Incarnation)
 	b = wire.AppendUint(b, s.Opened)
 	b = wire.AppendInt(b, s.Since)
-	return wire.AppendUint(b, s.Low)
+	if b = wire.AppendUint(b, s.Low); s.NoWriters {
+		b = wire.AppendBool(b, true)
+	}
+	return b
 }
 
 func decodeSession(id uint64, v []byte) (Session, error) {
 	d := wire.NewReader(v)
 	s := Session{ID: id, Peer: cluster.PeerID(d.Fixed(20)), Incarnation: d.Uint(), Opened: d.Uint(), Since: d.Int(),
 		Low: d.Uint()}
+	s.NoWriters = d.Len() > 0 && d.Bool()
 	return s, corrupt("session", d.Done())
 }
 

@@ -83,11 +83,21 @@ func (f *Flushes) missedAfter(held time.Duration, peers []cluster.PeerID, unflus
 }
 
 // Running returns the peers with a session. The others have flushed when they stopped, or have been away for long.
-func (f *Flushes) Running() (peers []cluster.PeerID, err error) {
+func (f *Flushes) Running() ([]cluster.PeerID, error) {
+	return f.peersWith(func(state.Session) bool { return true })
+}
+
+// MayWrite is Running without the peers that have promised to have no file open for writing. Only after a Barrier is it
+// certain that they have not taken that back.
+func (f *Flushes) MayWrite() ([]cluster.PeerID, error) {
+	return f.peersWith(func(s state.Session) bool { return !s.NoWriters })
+}
+
+func (f *Flushes) peersWith(counts func(state.Session) bool) (peers []cluster.PeerID, err error) {
 	err = f.Store.Facts(func(v state.View) error {
 		sessions, err := v.Sessions()
 		for _, s := range sessions {
-			if !slices.Contains(peers, s.Peer) {
+			if counts(s) && !slices.Contains(peers, s.Peer) {
 				peers = append(peers, s.Peer)
 			}
 		}

@@ -2,12 +2,17 @@ package drive
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
 	"dfs/cluster/suspend"
 	"dfs/fs/coherence"
 	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // logind waits for five seconds by default. Other programs use that time too, and one of them turns the network off.
@@ -46,7 +51,10 @@ func (s *Sleeper) Sleep(ctx context.Context) {
 	s.Wake()
 	d := s.Mounted
 	front := d.front()
+	limited, cancel := context.WithTimeout(ctx, sleepFlush)
+	defer cancel()
 	if front == nil {
+		d.promiseNoWriters(limited)
 		return
 	}
 	d.Log.Info("this machine is about to be suspended")
@@ -57,7 +65,8 @@ func (s *Sleeper) Sleep(ctx context.Context) {
 	} else {
 		close(quiet)
 	}
-	d.flushBeforeSleep(ctx)
+	d.flushBeforeSleep(limited)
+	d.promiseNoWriters(limited)
 	close(flushed)
 	<-quiet
 }
@@ -74,8 +83,6 @@ func (d *Mount) flushBeforeSleep(ctx context.Context) {
 	if !d.Started.Load() || !d.owes() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, sleepFlush)
-	defer cancel()
 	err := d.Driver.Ready(ctx) // a hopeless flush would only give the file's next close an error
 	if err == nil {
 		err = d.FS.LogAll(ctx)
@@ -83,6 +90,34 @@ func (d *Mount) flushBeforeSleep(ctx context.Context) {
 	if err != nil {
 		d.Log.Warn("some changes stay on this machine while it is suspended", "bytes", d.FS.Dirty(), "err", err)
 	}
+}
+
+// promiseNoWriters spares the synced folders of other machines the wait for this one.
+func (d *Mount) promiseNoWriters(ctx context.Context) {
+	var err error
+	switch {
+	case !d.Started.Load() || d.Store.Machine.Level() < level.Programs:
+	case d.FS == nil:
+		err = d.Store.setNoWriters(ctx, true)
+	case d.Driver.Serves():
+		err = d.FS.PromiseNoWriters(ctx, d.owes)
+	}
+	if err != nil {
+		d.Log.Info("cannot tell the others that no file is open for writing", "err", err)
+	}
+}
+
+// setNoWriters implements vfs.Options.SetNoWriters.
+func (s *Store) setNoWriters(ctx context.Context, on bool) error {
+	ctx, end, err := s.CutOff.Within(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	if _, err = s.Propose(ctx, state.SetNoWriters{On: on}); errors.Is(err, fault.Ended) {
+		err = s.Session.Wait(ctx, s.Client) // a new session has promised nothing
+	}
+	return statelog.Because(ctx, err)
 }
 
 // endWaits ends waiting requests until ctx ends or the machine has slept. Programs run again before logind says so, and

@@ -60,7 +60,7 @@ func (f *FS) removedByOthers(ino meta.Ino) bool {
 	return f.o.Labels != nil && f.o.Labels.RemovedByOthers(ino)
 }
 
-// rescue sees each answer to a flush, and copies the bytes of a closed file that others have removed. If that fails and
+// rescue sees each answer to a flush, and copies the bytes of a file that others have removed. If that fails and
 // the file is gone, it returns another answer, with which the flush keeps its bytes.
 func (f *FS) rescue(ctx context.Context, t *flushRun, answer writeback.Answer) writeback.Answer {
 	stopped, _ := answer.(writeback.Stopped)
@@ -70,10 +70,14 @@ func (f *FS) rescue(ctx context.Context, t *flushRun, answer writeback.Answer) w
 	if !gone && !committed {
 		return answer
 	}
-	switch c, err := f.copyIfRemoved(ctx, t); {
+	c, err := f.copyIfRemoved(ctx, t)
+	if err == nil && (gone || f.awaitsDeletion(t.n, proposed.Result.Inode)) {
+		c, err = f.copyUnclosed(ctx, t)
+	}
+	switch {
 	case err == nil:
 	case !gone:
-		t.rescued = true
+		t.rescued, t.copied = true, true
 		f.copyLater(c)
 	case is:
 		return unrescued(err)
@@ -99,7 +103,7 @@ func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflict, error) 
 		size = 0
 	}
 	t.n.mu.Lock()
-	r, promised := t.n.file.Promised(t.flush, size)
+	r, promised := t.n.file.Changes(t.flush, size), t.flush.Promised() && !t.flush.Lost()
 	t.n.mu.Unlock()
 	if promised {
 		c := f.conflictOf(r)

@@ -108,6 +108,10 @@ func (f *FS) Create(
 		return Entry{}, Opened{}, fault.New("vfs create", fault.Invalid, "%q", name)
 	}
 	defer f.coh.Hold(true, dir)()
+	if err := f.beginOpen(ctx, m); err != nil {
+		return Entry{}, Opened{}, err
+	}
+	defer f.endOpen(m)
 	for try := 0; ; try++ {
 		f.endings.beginCreate()
 		res, err := f.store.Apply(ctx, meta.Create{
@@ -115,7 +119,7 @@ func (f *FS) Create(
 			Time: f.now(), Delegate: true,
 		})
 		if err == nil {
-			o := f.openNew(res.Inode, m, refs)
+			o := f.openNew(res.Inode, name, m, refs)
 			f.origins.Writes(threadOf(ctx), uint64(o.Handle), res.Inode.Ino, dir, true)
 			return f.made(dir, name, res.Inode), o, nil
 		}
@@ -136,6 +140,10 @@ func (f *FS) Create(
 func (f *FS) Tmpfile(
 	ctx context.Context, c Caller, dir meta.Ino, perm uint32, m Mode, refs Refs,
 ) (Entry, Opened, error) {
+	if err := f.beginOpen(ctx, m); err != nil {
+		return Entry{}, Opened{}, err
+	}
+	defer f.endOpen(m)
 	f.endings.beginCreate()
 	res, err := f.store.Apply(ctx, meta.Create{
 		Dir: dir, Name: meta.Nameless, Type: meta.File, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
@@ -145,14 +153,17 @@ func (f *FS) Tmpfile(
 		f.endings.endCreate(0)
 		return Entry{}, Opened{}, err
 	}
-	return Entry{Inode: res.Inode}, f.openNew(res.Inode, m, refs), nil
+	return Entry{Inode: res.Inode}, f.openNew(res.Inode, meta.Nameless, m, refs), nil
 }
 
 // openNew opens a file that this mount has just created. The caller has called endings.beginCreate before the creation,
 // and openNew makes the matching call of endCreate.
-func (f *FS) openNew(st meta.Inode, m Mode, refs Refs) Opened {
+func (f *FS) openNew(st meta.Inode, name string, m Mode, refs Refs) Opened {
 	add(refs, st.Ino)
 	n := f.files.pin(st.Ino)
+	if name != meta.Nameless {
+		f.rememberName(n, st, name)
+	}
 	f.charges.inheritQuotas(n, st)
 	recalled := f.endings.endCreate(st.Ino)
 	n.mu.Lock()
@@ -291,13 +302,17 @@ func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) 
 	defer f.coh.Hold(true, dir)()
 	o, done := f.removing(ctx, origin.Name{Dir: dir, Ino: func() meta.Ino { return f.inoOf(dir, name) }})
 	op := meta.Unlink{Dir: dir, Name: name, Time: f.now(), Origin: o}
+	var res meta.Result
 	if database := f.locks.databaseOf(ctx, dir, name); database != nil {
-		_, err = f.locks.applyUnder(ctx, op, database)
+		res, err = f.locks.applyUnder(ctx, op, database)
 		if errors.Is(err, fault.NotExist) && f.o.CatchUp != nil { // the error reveals a removal that may be unreleased
 			err = cmp.Or(f.o.CatchUp(ctx), err)
 		}
 	} else {
-		_, err = f.store.Apply(ctx, op)
+		res, err = f.store.Apply(ctx, op)
+	}
+	if err == nil {
+		f.forgetName(res.Inode)
 	}
 	done(err)
 	return err

@@ -24,6 +24,7 @@ type node struct {
 
 	quotas atomic.Pointer[knownQuotas]
 	logged atomic.Pointer[placement.Layout] // under which the last extent was logged; nil: none was
+	known  atomic.Pointer[knownAs]
 	fsyncs fsyncs
 
 	nameless atomic.Bool // it was seen without a name while the log had all locks of this mount

@@ -70,10 +70,18 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 			return Opened{}, err
 		}
 	}
+	if err := f.beginOpen(ctx, m); err != nil {
+		return Opened{}, err
+	}
+	defer f.endOpen(m)
 	// Pin before reading the attributes. If the file loses its last name meanwhile, the pin protects it from deletion
 	// (see OpenOrphans).
 	n := f.files.pin(ino)
-	a, err := f.Getattr(ctx, ino)
+	a, err := f.stat(ctx, ino, nil, func(v meta.View) {
+		if m.Write {
+			f.findName(v, n)
+		}
+	})
 	if err == nil {
 		err = f.checkEndAtOpen(ctx, n, a.Inode, m)
 	}
@@ -293,6 +301,7 @@ func (f *FS) OpenOrphans() []meta.Ino {
 	nodes := f.files.pinAll()
 	err := f.newest(func(v meta.View) error {
 		for _, n := range nodes {
+			f.findMissingName(v, n)
 			if st, err := v.Stat(n.ino); err == nil && st.Nlink == 0 && !f.files.forgetIfUnused(n) {
 				n.nameless.CompareAndSwap(false, f.locks.unconfirmed.Load() == nil)
 				out = append(out, n.ino)

@@ -28,6 +28,7 @@ type flushRun struct {
 	// has made progress.
 	progress <-chan struct{}
 	rescued  bool // see FS.rescue
+	copied   bool // see FS.copyUnclosed
 }
 
 // runFlush carries out a flush, and returns when its commit is applied here. It never waits for the release.

@@ -147,7 +147,7 @@ func TestAFileThatIsGoneBeforeItsMakerWakes(t *testing.T) {
 	if err != nil || a.Inode.Type != meta.File || a.Inode.Nlink != 0 || a.Until != 0 {
 		t.Fatalf("%+v, %v", a, err)
 	}
-	must(t, d.FS.Flush(bg, h))
+	isKind(t, d.FS.Flush(bg, h), fault.Ended)
 	d.FS.Release(h)
 	if _, err := d.FS.Getattr(bg, ino); !errors.Is(err, fault.Stale) {
 		t.Fatalf("closed: %v", err)

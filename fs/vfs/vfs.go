@@ -240,6 +240,8 @@ type Options struct {
 	Labels Labels
 	// Rescued is called when a copy has the late bytes of a file. partial says that it may lack others. nil: no calls.
 	Rescued func(copy meta.Ino, partial bool)
+	// SetNoWriters logs the promise of FS.PromiseNoWriters, or its end.
+	SetNoWriters func(ctx context.Context, on bool) error
 	// Pusher puts pages into the kernel's cache before programs ask for them. nil: pages enter the cache only on
 	// request.
 	Pusher coherence.Pusher
@@ -360,6 +362,7 @@ type FS struct {
 	delegations Delegations // may be nil; see Options.Delegations
 	blocks      Blocks
 	refusals    refusals
+	noWriters   noWriters
 	coh         Coherence
 	o           Options
 
@@ -416,6 +419,7 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	f.ahead = newAhead(b, o.AheadBytes, &f.tasks)
 	f.siblings.fs, f.siblings.cache = f, newAhead(b, siblingsBytes, &f.tasks)
 	f.endings.recalled = map[meta.Ino]bool{}
+	f.noWriters.turn = make(chan struct{}, 1)
 	f.recent.files = map[meta.Ino]unsyncedAt{}
 	f.inherit()
 	f.loadUnreported()

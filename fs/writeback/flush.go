@@ -284,7 +284,7 @@ func (f *File) end(fl *Flush, err error, gone bool) End {
 		f.LeaveUnsynced(end.Unsynced)
 	}
 	if gone {
-		err = nil // the file is deleted, so losing its bytes is no error
+		err = nil // no retry can succeed; the caller has copied the bytes that are still wanted
 	}
 	fl.ended, fl.err, fl.after = true, err, nil
 	end.Err = err

@@ -42,13 +42,12 @@ func (r Replay) AfterOthers(st meta.Inode, sessions []uint64) Replay {
 	return r
 }
 
-// Promised returns a copy of the flush's changes, if a close has reported success for them. Appended bytes without an
-// offset follow the given size.
-func (f *File) Promised(fl *Flush, size int64) (_ Replay, ok bool) {
+// Promised reports whether a close has reported success for changes of the flush.
+func (fl *Flush) Promised() bool { return fl.promised }
+
+// Changes returns a copy of the flush's changes. Appended bytes without an offset follow the given size.
+func (f *File) Changes(fl *Flush, size int64) Replay {
 	r := Replay{Ino: f.Ino, change: change{extend: fl.extend, mtime: fl.mtime, attrs: fl.attrs}}
-	if !fl.promised || fl.lost != nil {
-		return r, false
-	}
 	if len(fl.tail) > 0 {
 		r.change.bytes.write(size, fl.tail)
 	}
@@ -58,5 +57,5 @@ func (f *File) Promised(fl *Flush, size int64) (_ Replay, ok bool) {
 	if len(fl.moved) > 0 {
 		r.change.bytes.write(max(size, r.change.end()), fl.moved)
 	}
-	return r, true
+	return r
 }

@@ -12,7 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
+	"dfs/fs/drive"
 	"dfs/fs/meta"
 )
 
@@ -102,5 +104,85 @@ func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
 				c.Failf("%s: the bytes of %s have no name", dir, name)
 			}
 		}
+	})
+}
+
+// A laptop sleeps with unflushed bytes in a file, which leaves the tree and the trash meanwhile.
+func TestUnflushedBytesOutlastTheirFile(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.join(Hardware{Link: server.Link})
+		for _, name := range []string{"/temporary", "/deleted", "/still read"} {
+			c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(name, []byte("old")) }))
+			err := laptop.Use(func(d Mount) error {
+				return d.Edit(name, func(f File) error {
+					if name == "/temporary" {
+						c.Must(d.Unlink(name))
+					}
+					c.Must(f.WriteAt([]byte("unflushed"), 0))
+					wake := laptop.Sleep(false, 0)
+					return c.a.Use(func(other Mount) error {
+						deleteAndWake := func(File) error {
+							if name != "/temporary" {
+								c.Must(other.Unlink(name))
+							}
+							emptyTrash(c.a, "/")
+							time.Sleep(drive.SessionExpiry + time.Minute)
+							wake()
+							c.awaitHealth()
+							if f.Sync() == nil {
+								c.Failf("the fsync of %s has succeeded", name)
+							}
+							return nil
+						}
+						if name == "/still read" {
+							return other.Open(name, deleteAndWake)
+						}
+						return deleteAndWake(File{})
+					})
+				})
+			})
+			if err == nil {
+				c.Failf("the close of %s has succeeded", name)
+			}
+			kept := fmt.Sprint("/lost+found-", user.UID, name)
+			c.Must(c.a.Use(func(d Mount) error {
+				got, err := d.ReadFile(kept)
+				_, told := lateFiles(laptop)[kept]
+				if want := name != "/temporary"; told != want || (string(got) == "unflushed") != want {
+					c.Failf("%s has %q (%v); an event names it: %v", kept, got, err, told)
+				}
+				return nil
+			}))
+		}
+	})
+}
+
+func TestSleeperWithoutWritersHoldsNothingBack(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.join(Hardware{Link: server.Link})
+		c.Must(c.a.Use(func(d Mount) error { return d.SaveFile("/f", nil) }))
+		sleep := func(announced bool, length time.Duration, want string) func(File) error {
+			return func(File) error {
+				defer laptop.Sleep(announced, time.Second)()
+				defer time.Sleep(length)
+				return c.a.Ctl(func(ctx context.Context, n *node.Node) error {
+					got, err := n.Writers(ctx, []string{"/f"})
+					if err == nil && got[0].State != want {
+						c.Failf("the writer is %v, want %s", got[0], want)
+					}
+					return err
+				})
+			}
+		}
+		c.Must(laptop.Use(func(d Mount) error {
+			return cmp.Or(
+				d.Edit("/f", sleep(true, time.Second, admin.WriterUnknown)),
+				d.Open("/f", sleep(true, time.Second, admin.WriterNone)),
+				d.Edit("/f", sleep(false, time.Second, admin.WriterUnknown)),
+				d.Open("/f", sleep(true, time.Second, admin.WriterNone)),
+				d.Create("/new", sleep(false, time.Second, admin.WriterUnknown)),
+				d.Open("/f", sleep(true, drive.SessionExpiry+time.Minute, admin.WriterNone)),
+				d.Edit("/f", sleep(false, time.Second, admin.WriterUnknown)))
+		}))
 	})
 }

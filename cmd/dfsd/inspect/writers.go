@@ -113,11 +113,11 @@ func afterLookup(err error) admin.Writing {
 	return admin.Writing{State: admin.WriterFailed, Reason: fault.Text(err)}
 }
 
-// writtenAnywhere asks the peers that have a session. It also returns the names of those that do not answer.
+// writtenAnywhere asks the peers that may write, and also names those that do not answer. A Barrier must precede it.
 func (in *Inspector) writtenAnywhere(ctx context.Context, inos []meta.Ino) (
 	written map[meta.Ino]bool, silent []string, err error,
 ) {
-	peers, err := in.Flushes.Running()
+	peers, err := in.Flushes.MayWrite()
 	if err != nil || len(inos) == 0 {
 		return nil, nil, err
 	}

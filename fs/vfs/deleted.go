@@ -1,0 +1,73 @@
+package vfs
+
+import (
+	"context"
+
+	"dfs/fs/meta"
+	"dfs/fs/writeback"
+)
+
+// The drive does not keep the open files of a mount that is away for long. If others delete such a file, its unflushed
+// bytes go into the owner's lost+found directory. Its programs get errors, because its other bytes are gone.
+
+// knownAs is a name that a file had while it was open for writing, and this mount's session at that time.
+type knownAs struct {
+	meta.Label
+	session uint64
+}
+
+func (f *FS) rememberName(n *node, st meta.Inode, name string) {
+	n.known.Store(&knownAs{meta.Label{Name: name, UID: st.UID, GID: st.GID, Size: meta.SizeMax}, f.session.Load()})
+}
+
+func (f *FS) findName(v meta.View, n *node) {
+	st, err := v.Stat(n.ino)
+	if names, _, _ := v.Names(n.ino); err == nil && len(names) > 0 {
+		f.rememberName(n, st, names[0].Name)
+	}
+}
+
+// findMissingName covers inherited handles, and files that got their first name after the open.
+func (f *FS) findMissingName(v meta.View, n *node) {
+	n.mu.Lock()
+	written := n.writers > 0
+	n.mu.Unlock()
+	if written && n.known.Load() == nil {
+		f.findName(v, n)
+	}
+}
+
+// forgetName is called after this mount has removed a name of st. A temporary file needs no copy.
+func (f *FS) forgetName(st meta.Inode) {
+	if st.Nlink == 0 {
+		f.files.withNode(st.Ino, func(n *node) { n.known.Store(nil) })
+	}
+}
+
+// awaitsDeletion reports whether a file that was open during an absence is neither in the tree nor in the trash.
+func (f *FS) awaitsDeletion(n *node, st meta.Inode) bool {
+	known := n.known.Load()
+	return st.Ino == n.ino && st.Orphan() && known != nil && known.session != f.session.Load()
+}
+
+// copyUnclosed is copyIfRemoved for the bytes of a deleted file that no close has confirmed.
+func (f *FS) copyUnclosed(ctx context.Context, t *flushRun) (*conflict, error) {
+	var r writeback.Replay
+	t.n.mu.Lock()
+	if !t.flush.Promised() {
+		r = t.n.file.Changes(t.flush, 0)
+	}
+	t.n.mu.Unlock()
+	if !r.HasBytes() || t.copied {
+		return nil, nil
+	}
+	f.reportError(t.n, bytesLost(t.n.ino))
+	f.breakHandles(t.n.ino)
+	c := f.conflictOf(r)
+	if known := t.n.known.Load(); known != nil {
+		c.label = known.Label
+	}
+	err := f.copyConflict(ctx, c)
+	t.copied = err == nil
+	return c, err
+}

@@ -1,0 +1,73 @@
+package vfs
+
+import (
+	"context"
+	"sync/atomic"
+
+	"dfs/net/fault"
+)
+
+// noWriters is this mount's promise in the log that it has no file open for writing. The others then need not ask it
+// while it sleeps. The next open for writing first takes the promise back.
+type noWriters struct {
+	turn    chan struct{} // a lock that orders the proposals
+	given   atomic.Bool   // the log may have the promise
+	opening atomic.Int64  // opens for writing that may have no handle yet
+}
+
+func (p *noWriters) inTurn(ctx context.Context, fn func() error) error {
+	select {
+	case p.turn <- struct{}{}:
+		defer func() { <-p.turn }()
+		return fn()
+	case <-ctx.Done():
+		return fault.Because("wait for the log", fault.EndOf(ctx), ctx.Err())
+	}
+}
+
+// PromiseNoWriters gives that promise, unless a file is open for writing or owes reports unlogged changes.
+func (f *FS) PromiseNoWriters(ctx context.Context, owes func() bool) error {
+	p := &f.noWriters
+	return p.inTurn(ctx, func() error {
+		was := p.given.Swap(true) // first, so that each open either sees it or is seen here
+		if p.opening.Load() > 0 || f.anyWriter() || owes() {
+			p.given.Store(was)
+			return nil
+		}
+		return f.o.SetNoWriters(ctx, true)
+	})
+}
+
+func (f *FS) anyWriter() bool {
+	open, _ := f.BeingWritten(f.Tracked())
+	return len(open) > 0
+}
+
+// beginOpen takes the promise back if m allows writes. Unless it fails, endOpen must follow.
+func (f *FS) beginOpen(ctx context.Context, m Mode) error {
+	if !m.Write {
+		return nil
+	}
+	p := &f.noWriters
+	if p.opening.Add(1); !p.given.Load() {
+		return nil
+	}
+	f.coh.Wake(ctx)
+	err := p.inTurn(ctx, func() (err error) {
+		if p.given.Load() {
+			err = f.o.SetNoWriters(ctx, false)
+			p.given.Store(err != nil)
+		}
+		return err
+	})
+	if err != nil {
+		f.endOpen(m)
+	}
+	return err
+}
+
+func (f *FS) endOpen(m Mode) {
+	if m.Write {
+		f.noWriters.opening.Add(-1)
+	}
+}
