@@ -18,7 +18,7 @@ var _ echo.Writers = (*Inspector)(nil)
 // Closed implements echo.Writers.
 func (in *Inspector) Closed(ctx context.Context, w echo.Writer, inos []meta.Ino) ([]meta.Ino, uint64, error) {
 	peer, err := in.peerOf(w.Session)
-	if err != nil || in.Net.Silent(peer) { // other events would wait for its answer
+	if err != nil || !peer.IsZero() && in.Net.Silent(peer) { // other events would wait for its answer
 		return nil, 0, err
 	}
 	peers := []cluster.PeerID{peer}
@@ -57,8 +57,11 @@ func (in *Inspector) redoneOn(ctx context.Context, peer cluster.PeerID) (uint64,
 	return reply.Redone, errs[0]
 }
 
-// peerOf returns the peer of a session, or fault.Ended.
+// peerOf returns the peer of a session, or fault.Ended. The session 0 has no peer, and never ends.
 func (in *Inspector) peerOf(session uint64) (peer cluster.PeerID, err error) {
+	if session == 0 {
+		return peer, nil
+	}
 	err = in.Store.Facts(func(v state.View) error {
 		s, err := v.Session(session)
 		peer = s.Peer

@@ -76,6 +76,6 @@ func Executable(n *meta.Inode) bool { return n.Type == meta.File && n.Mode&0o111
 
 // Writer names the mounts that may still write to a file.
 type Writer struct {
-	Session uint64 // of the latest change
+	Session uint64 // of the latest change; 0 if no mount has made it, as in a restore from the trash
 	Others  bool   // any other mount may write, too
 }
