@@ -151,6 +151,8 @@ type InotifyStatus struct {
 	Mode    string `json:"mode"`    // watched or all
 	Changes uint64 `json:"changes"` // that were reported
 	Gaps    uint64 `json:"gaps"`    // times that watchers may have missed changes
+
+	LastGap *time.Time `json:"last_gap,omitempty"`
 }
 
 // PeerStatus is one member.

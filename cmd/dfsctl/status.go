@@ -93,9 +93,9 @@ func statusText(w io.Writer, st admin.Status) {
 	if st.Cluster.Note != "" {
 		fmt.Fprintf(w, "note: %s\n", st.Cluster.Note)
 	}
-	if in := st.Self.Inotify; in != nil && in.Gaps > 0 {
-		fmt.Fprintf(w, "note: programs that watch the drive may have missed changes (gaps: %d); let them scan again\n",
-			in.Gaps)
+	if in := st.Self.Inotify; in != nil && in.LastGap != nil {
+		fmt.Fprintf(w, "note: programs that watch the drive may have missed changes %s ago; let them scan again\n",
+			age(*in.LastGap))
 	}
 	if st.FullQuotas > 0 {
 		fmt.Fprintf(w, "note: %s\n", admin.FullQuotasText(st.FullQuotas))

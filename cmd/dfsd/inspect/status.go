@@ -125,7 +125,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	}
 	if m := o.Mounted; m.Echoes() {
 		s.Self.Inotify = &admin.InotifyStatus{Mode: m.Config.Inotify, Changes: m.Echoed.Repeated.Load(),
-			Gaps: m.Echoed.Gaps.Load()}
+			Gaps: m.Echoed.Gaps.Load(), LastGap: m.Echoed.LastGap.Load()}
 	}
 	if !g.Leader.IsZero() {
 		s.Cluster.Leader = g.Leader.String()

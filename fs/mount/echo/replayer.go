@@ -49,6 +49,7 @@ type Writers interface {
 type Counts struct {
 	Repeated atomic.Uint64 // steps that have succeeded
 	Gaps     atomic.Uint64 // times that watchers have missed events
+	LastGap  atomic.Pointer[time.Time]
 }
 
 // Replayer repeats the events of a Queue that somebody watches.
@@ -254,6 +255,7 @@ func (r *Replayer) tellGap(ctx context.Context) {
 		inos = r.Mount.Remembered()
 	}
 	if r.gap = (time.Time{}); len(inos) > 0 {
+		r.Counts.LastGap.Store(new(time.Now().UTC()))
 		r.Counts.Gaps.Add(1)
 	}
 	for _, ino := range inos {
