@@ -39,7 +39,7 @@ func content(seed uint64, n int) []byte {
 func TestFreshness(t *testing.T) {
 	harness.Together(t)
 	kernels(t, func(t *testing.T, o harness.Options) {
-		c := harness.Start(t, 3, o)
+		c := startPartlyWatched(t, o)
 		rounds := 1000
 		if harness.Soak() {
 			rounds = 10_000
@@ -260,7 +260,7 @@ func TestContention(t *testing.T) {
 const conflictStall = otherStall + time.Second
 
 func contend(t *testing.T, o harness.Options) {
-	c := harness.Start(t, 3, o)
+	c := startPartlyWatched(t, o)
 	length := 4 * time.Second
 	if harness.Soak() {
 		length = 100 * time.Second

@@ -3,18 +3,40 @@ package integration
 import (
 	"bytes"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // withInotify turns the setting on for all peers.
 func withInotify(o harness.Options) harness.Options {
 	o.Args = slices.Concat(o.Args, []string{"--inotify", "watched"})
 	return o
+}
+
+// startPartlyWatched starts three peers. The first has the shipped settings, and the other mounts are under a
+// recursive watch. The test fails if no change was repeated.
+func startPartlyWatched(t *testing.T, o harness.Options) *harness.Cluster {
+	c := harness.Start(t, 1, o)
+	for range 2 {
+		harness.WatchTree(t, c.AddWithFlags("--inotify", "watched").Mount)
+	}
+	c.WaitHealthy()
+	t.Cleanup(func() {
+		n := c.Peer(2).Repeated() + c.Peer(3).Repeated()
+		if t.Logf("%d changes were repeated for inotify", n); n == 0 {
+			t.Fail()
+		}
+	})
+	return c
 }
 
 // hears waits for events in this order, and returns them with all others that came.
@@ -46,7 +68,8 @@ func TestEveryKindOfEventArrives(t *testing.T) {
 	harness.Shell(t, there.Mount, "mkdir busy; cp /bin/pwd busy")
 	var complaints bytes.Buffer
 	loop := exec.CommandContext(t.Context(), "sh", "-ec",
-		`until [ -e done ]; do [ "$(./pwd -P)" = "$0" ]; [ "$(readlink /proc/$$/cwd)" = "$0" ]; done`, here.Path("busy"))
+		`until [ -e done ]; do [ "$(./pwd -P)" = "$0" ]; [ "$(readlink /proc/$$/cwd)" = "$0" ]; done`,
+		here.Path("busy"))
 	loop.Dir, loop.Stderr = here.Path("busy"), &complaints
 	must(t, loop.Start())
 	inside := harness.WatchTree(t, here.Path("busy"))
@@ -72,4 +95,48 @@ func TestEveryKindOfEventArrives(t *testing.T) {
 	}
 	mustRead(t, here.Path("hard"), []byte("a\nb\n"))
 	harness.Same(t, "the watched mount", harness.ReadTree(t, here.Mount), harness.ReadTree(t, there.Mount))
+}
+
+// Both peers create, rename and remove the same few names. On each, a listing that is kept from events ends right.
+func TestListingKeptFromEvents(t *testing.T) {
+	harness.Together(t)
+	c, random := harness.Start(t, 2, withInotify(harness.Options{})), testenv.Rand(t)
+	watches := []*harness.TreeWatch{harness.WatchTree(t, c.Peer(1).Mount), harness.WatchTree(t, c.Peer(2).Mount)}
+	listings := []map[string]bool{{}, {}}
+	for range harness.Size(5, 100) {
+		var both sync.WaitGroup
+		for _, p := range c.Peers() {
+			own := rand.New(rand.NewPCG(random.Uint64(), 0))
+			both.Go(func() { shuffleNames(t, p, own) })
+		}
+		both.Wait()
+		want := slices.Sorted(strings.FieldsSeq(harness.Shell(t, c.Peer(1).Mount, "ls")))
+		for i, listing := range listings {
+			until(t, fmt.Sprintf("the events of peer %d add up to %q", i+1, want), func() bool {
+				for _, e := range watches[i].Take() {
+					switch kind, name, _ := strings.Cut(e, " "); kind {
+					case "CREATE", "MOVED_TO":
+						listing[name] = true
+					case "DELETE", "MOVED_FROM":
+						delete(listing, name)
+					}
+				}
+				return slices.Equal(slices.Sorted(maps.Keys(listing)), want)
+			})
+		}
+	}
+}
+
+func shuffleNames(t *testing.T, p *harness.Peer, random *rand.Rand) {
+	name := func() string { return p.Path(fmt.Sprint(random.IntN(16))) }
+	changes := []func() error{
+		func() error { return os.WriteFile(name(), []byte("text"), 0o644) },
+		func() error { return os.Rename(name(), name()) },
+		func() error { return os.Remove(name()) },
+	}
+	for range 40 {
+		if err := changes[random.IntN(len(changes))](); err != nil && !os.IsNotExist(err) {
+			t.Error(err)
+		}
+	}
 }

@@ -33,7 +33,7 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 		long = time.Minute
 	}
 	kernels(t, func(t *testing.T, o harness.Options) {
-		c := harness.Start(t, 3, o)
+		c := startPartlyWatched(t, o)
 		name := "pages"
 		if err := os.WriteFile(c.Peer(1).Path(name), make([]byte, pages*page), 0o644); err != nil {
 			t.Fatal(err)

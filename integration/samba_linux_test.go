@@ -14,23 +14,29 @@ import (
 	"dfs/integration/harness"
 )
 
-// startSamba serves shares to the user nobody, and returns a function that runs commands of smbclient in dir. As under
-// inetd, each connection gets its own smbd, so that the kernel can choose the port. Notifications are off, because
-// a new smbd refuses connections to shares until its notify daemon has registered.
-func startSamba(t *testing.T, dir, shares string) (client func(share, commands string) (string, error)) {
-	smbd := harness.Need(t, "smbd", "samba samba-vfs-modules")
-	smbclient := harness.Need(t, "smbclient", "smbclient")
+// configureSamba writes dir/smb.conf, which ends with the given lines, and gives the user nobody a password.
+func configureSamba(t *testing.T, dir, lines string) string {
 	config := filepath.Join(dir, "smb.conf")
 	global := "[global]\nlog file = " + dir + "/log\nload printers = no\ndisable spoolss = yes\n" +
-		"interfaces = 127.0.0.1\nbind interfaces only = yes\nchange notify = no\n"
+		"interfaces = 127.0.0.1\nbind interfaces only = yes\n"
 	for _, kind := range []string{"private dir", "lock directory", "state directory", "cache directory",
 		"pid directory", "ncalrpc dir"} {
 		place := filepath.Join(dir, strings.Fields(kind)[0])
 		must(t, os.Mkdir(place, 0o755))
 		global += kind + " = " + place + "\n"
 	}
-	must(t, os.WriteFile(config, []byte(global+shares), 0o644))
+	must(t, os.WriteFile(config, []byte(global+lines), 0o644))
 	harness.Shell(t, dir, `printf 'secret\nsecret\n' | smbpasswd -c "$0" -s -a nobody`, config)
+	return config
+}
+
+// startSamba serves shares to the user nobody, and returns a function that runs commands of smbclient in dir. As under
+// inetd, each connection gets its own smbd, so that the kernel can choose the port. Notifications are off, because
+// a new smbd refuses connections to shares until its notify daemon has registered.
+func startSamba(t *testing.T, dir, shares string) (client func(share, commands string) (string, error)) {
+	smbd := harness.Need(t, "smbd", "samba samba-vfs-modules")
+	smbclient := harness.Need(t, "smbclient", "smbclient")
+	config := configureSamba(t, dir, "change notify = no\n"+shares)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	var all sync.WaitGroup

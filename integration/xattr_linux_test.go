@@ -53,7 +53,7 @@ func TestXattrsAndACLsAreFresh(t *testing.T) {
 		t.Skip("needs root, to be another user")
 	}
 	const access = "system.posix_acl_access"
-	c := harness.Start(t, 3, harness.Options{})
+	c := startPartlyWatched(t, harness.Options{})
 	rounds := 90
 	if harness.Soak() {
 		rounds = 3000

@@ -27,6 +27,7 @@ type machine struct {
 	folder string // has the directories of the programs
 	disk   *harness.LoopDisk
 	other  *machine
+	watch  *harness.TreeWatch
 }
 
 // home is a server and a desktop as in the guide, with all programs at work.
@@ -40,6 +41,9 @@ type home struct {
 	writers  []*writer
 	faults   int // so far
 	history  strings.Builder
+
+	watched  bool   // with inotify
+	repeated uint64 // the most changes that one daemon has repeated for it
 }
 
 // emptyHome has no machines yet. The variables of make that repeat it are a format for the number of its faults.
@@ -55,6 +59,7 @@ func emptyHome(t *testing.T, seed uint64, variables string) *home {
 
 func newHome(t *testing.T, seed uint64, from string) *home {
 	h := emptyHome(t, seed, "FAULTS=%d CUTS=0")
+	h.watched = seed%2 == 1 && from == ""
 	h.startMachines(from)
 	for _, p := range programs {
 		if near := h.machines[h.rng.IntN(2)]; p.selected() {
@@ -67,6 +72,7 @@ func newHome(t *testing.T, seed uint64, from string) *home {
 	server := h.machines[0]
 	h.ctl(server, "wait", "durable", server.Mount, "--timeout", patience.String())
 	h.ctl(server, "snapshot", "schedule", server.Mount, "hourly=24,daily=7,monthly=12")
+	h.watchAnew()
 	h.note("the programs start")
 	for _, w := range h.writers {
 		w.start()
@@ -89,7 +95,11 @@ func (h *home) startMachines(from string) {
 	server := &machine{name: "server", disk: harness.NewLoopDisk(h.t, "ext4", 2<<30)}
 	desktop := &machine{name: "desktop", disk: harness.NewLoopDisk(h.t, "ext4", 2<<30), other: server}
 	server.other, h.machines = desktop, []*machine{server, desktop}
-	h.cluster = harness.Start(h.t, 1, harness.Options{Net: true, From: from,
+	var flags []string
+	if h.watched {
+		flags = []string{"--inotify", "watched"}
+	}
+	h.cluster = harness.Start(h.t, 1, harness.Options{Net: true, From: from, Args: flags,
 		DataOf: func(n int) string { return filepath.Join(h.machines[n-1].disk.Dir, "dfs") }})
 	server.Peer, desktop.Peer = h.cluster.Peer(1), h.cluster.AddWithFlags("--vote", "spare")
 	for _, m := range h.machines {
@@ -138,6 +148,7 @@ func (h *home) awaitProgress() {
 		}
 		return nil
 	})
+	h.watchAnew()
 }
 
 // judge ends the programs in the orderly way, and lets them check their files.

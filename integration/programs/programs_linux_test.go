@@ -108,6 +108,7 @@ func TestProgramsLoseNothing(t *testing.T) {
 				h.suffer(f)
 			}
 			h.judge()
+			h.checkWatched()
 		})
 	}
 }

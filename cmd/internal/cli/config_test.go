@@ -144,11 +144,24 @@ func TestFlagsAreRememberedAndOverruled(t *testing.T) {
 	}
 }
 
+func TestInotifySpellings(t *testing.T) {
+	data := place(t)
+	for typed, want := range map[string]string{
+		`"Watched"`: "watched", `" ALL "`: "all", `"on"`: "watched", `"yes"`: "watched", "true": "watched",
+		`"Off"`: "off", `"no"`: "off", "false": "off", "0": "off",
+	} {
+		write(t, filepath.Join(data, "dfsd.toml"), "inotify = "+typed)
+		if c, _, err := Resolve(data, flags(t), env()); err != nil || c.Inotify != want {
+			t.Errorf("%s is %q, want %s: %v", typed, c.Inotify, want, err)
+		}
+	}
+}
+
 func TestBadSettings(t *testing.T) {
 	data := place(t)
 	for _, args := range [][]string{
 		{"--listen", "nowhere"}, {"--listen", "h:99999"}, {"--listen", "off"}, {"--capacity", "much"},
-		{"--copies", "-1"},
+		{"--copies", "-1"}, {"--inotify", "some"},
 		{"--when-cut-off", "cry"}, {"--cut-off-after", "x"}, {"--log-level", "loud"}, {"--name", "a b"},
 		{"--http", "h"}, {"--advertise", "a b"}, {"--advertise", "h:0"}, {"--advertise", "0.0.0.0"},
 		{"--tracker", "a,"},

@@ -1,0 +1,79 @@
+package integration
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/integration/harness"
+)
+
+// One peer goes through the values of the setting, under a watch that lasts.
+func TestInotifySetting(t *testing.T) {
+	harness.Together(t)
+	pgrep := harness.Need(t, "pgrep", "procps")
+	c := startResting(t, 2, harness.Options{})
+	there, here := c.Peer(1), c.Peer(2)
+	harness.Shell(t, here.Mount, "mkdir watched other")
+	w := harness.WatchTree(t, here.Path("watched"))
+	link := func(name string) { must(t, os.Symlink("nowhere", there.Path(name))) } // causes exactly one event
+	hasProcess := func() bool { return exec.Command(pgrep, "-P", fmt.Sprint(here.Daemon()), "dfs-echo").Run() == nil }
+	set := func(value string) {
+		if out, code := here.Dfsd("config", "set", "inotify", value); code != 0 {
+			t.Fatal(out)
+		}
+	}
+	isOff := func(name string) {
+		w.Take()
+		link(name)
+		_, err := os.Lstat(here.Path(name))
+		must(t, err)
+		awaitRest(t, c, here) // takes far longer than an event
+		if events, st := w.Take(), here.Status().Self.Inotify; len(events) > 0 || st != nil || hasProcess() {
+			t.Fatalf("while off: events %q, status %+v, a process: %v", events, st, hasProcess())
+		}
+	}
+	isOff("watched/default")
+
+	set("watched")
+	hears(t, w, "ATTRIB .")
+	if out, _ := here.Ctl("status"); !strings.Contains(out, "may have missed changes") || !hasProcess() {
+		t.Errorf("after a reload: a process: %v\n%s", hasProcess(), out)
+	}
+	other, err := os.Open(here.Path("other")) // keeps it in the kernel
+	must(t, err)
+	defer other.Close()
+	awaitRest(t, c, here)
+	before := here.Repeated()
+	link("other/unheard")
+	link("watched/resting")
+	hears(t, w, "CREATE resting")
+	awaitRest(t, c, here)
+	if n := here.Repeated() - before; n != 1 {
+		t.Errorf("%d changes were repeated, but one was watched", n)
+	}
+
+	set("off")
+	isOff("watched/again")
+}
+
+// A peer without root serves the watchers of its user. With "all" it also serves one that it cannot see.
+func TestInotifyWithoutRoot(t *testing.T) {
+	harness.Together(t)
+	harness.Need(t, "fusermount3", "fuse3")
+	harness.Need(t, "inotifywait", "inotify-tools")
+	script, err := filepath.Abs("testdata/inotify-user.sh")
+	must(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "unshare", "--mount", "--pid", "--mount-proc", "--kill-child", "bash", script)
+	cmd.Dir = programsForAll(t)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s\n%s", err, out, harness.Shell(t, cmd.Dir, "tail -n 30 home/*.log"))
+	}
+}
