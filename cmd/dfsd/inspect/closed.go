@@ -17,15 +17,18 @@ var _ echo.Writers = (*Inspector)(nil)
 
 // Closed implements echo.Writers.
 func (in *Inspector) Closed(ctx context.Context, w echo.Writer, inos []meta.Ino) ([]meta.Ino, uint64, error) {
-	peer, err := in.peerOf(w.Session)
-	if err != nil || !peer.IsZero() && in.Net.Silent(peer) { // other events would wait for its answer
-		return nil, 0, err
+	if in.Machine.Level() < level.Programs {
+		return nil, 0, fault.New("writers", fault.Ended, "older peers cannot tell which writers have died")
 	}
+	peer, err := in.peerOf(w.Session)
 	peers := []cluster.PeerID{peer}
-	if w.Others {
-		if peers, err = in.Flushes.Running(); err != nil {
-			return nil, 0, err
+	if err == nil && w.Others {
+		if err = in.Store.Barrier(ctx); err == nil {
+			peers, err = in.Flushes.MayWrite()
 		}
+	}
+	if err != nil || slices.ContainsFunc(peers, in.silent) { // other events would wait for its answer
+		return nil, 0, err
 	}
 	written, silent, err := in.writtenOn(ctx, peers, inos)
 	closed := slices.DeleteFunc(slices.Clone(inos), func(ino meta.Ino) bool { return written[ino] })
@@ -45,9 +48,11 @@ func (in *Inspector) Closed(ctx context.Context, w echo.Writer, inos []meta.Ino)
 	return closed, redone, nil
 }
 
-// redoneOn returns another peer's drive.Mount.Redone, or 0 if that peer may be too old to tell.
+func (in *Inspector) silent(p cluster.PeerID) bool { return p != in.ID.ID() && in.Net.Silent(p) }
+
+// redoneOn returns another peer's drive.Mount.Redone.
 func (in *Inspector) redoneOn(ctx context.Context, peer cluster.PeerID) (uint64, error) {
-	if peer.IsZero() || peer == in.ID.ID() || in.Machine.Level() < level.Programs {
+	if peer.IsZero() || peer == in.ID.ID() {
 		return 0, nil
 	}
 	var reply writersMessage
