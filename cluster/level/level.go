@@ -123,7 +123,8 @@ const (
 	//   - Members say that they lack AES instructions: NoAES in members and in SetMember.
 	//   - Shared folders: meta.SetSharing, FollowSharing and Inode.Shared.
 	//   - Tasks of the members of a task group (plane.MemberOwner), and the op CancelAll.
-	//   - Peers tell each other which files they write (inspect.KindWriters).
+	//   - Peers tell each other which files they write (inspect.KindWriters), or none (state.SetNoWriters).
+	//   - The trash keeps files that are written just before they would go: DropTrash.Seen.
 	Programs uint32 = 20
 
 	Newest = Programs // the highest level that this program understands

@@ -5,6 +5,7 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/level"
+	"dfs/cluster/state"
 	"dfs/fs/acl"
 	"dfs/net/fault"
 	"dfs/net/wire"
@@ -49,6 +50,7 @@ type DropTrash struct {
 	Cause  DropCause
 	Time   Time
 	Uptime time.Duration // raises Trash.Uptime; only from the leader
+	Seen   uint64        // unless it is 0, the op skips files that were written after this log index
 }
 
 // DropCause says why entries leave the trash. The numbers are sent.
@@ -105,16 +107,32 @@ var restoreOp = describe(spec[Restore]{
 func (DropTrash) kind() *kind { return dropTrashOp }
 
 var dropTrashOp = describe(spec[DropTrash]{
-	number: 62, name: "drop trash", level: level.Safety, Traits: upkeep,
+	number: 62, name: "drop trash", level: level.Safety, levelOf: levelOfDropTrash, Traits: upkeep,
 	sender: users, userMay: (*apply).mayDropTrash,
 	fields: func(f *wire.Fields, o *DropTrash) {
 		wire.List(f, &o.Keys, ListMax, func(k *TrashKey) { trashKeyFields(f, k) })
 		wire.Byte(f, &o.Cause)
 		wire.Ints(f, &o.Time)
 		wire.Ints(f, &o.Uptime)
+		if f.More(o.Seen != 0) { // since level.Programs
+			wire.Uints(f, &o.Seen)
+		}
 	},
 	apply: (*apply).dropTrash,
 })
+
+// DropsKnowSeen reports whether the format level allows DropTrash.Seen.
+func (v *Image) DropsKnowSeen() (bool, error) {
+	now, err := state.NewView(v.r).Level()
+	return now >= level.Programs, err
+}
+
+func levelOfDropTrash(o DropTrash) uint32 {
+	if o.Seen != 0 {
+		return level.Programs
+	}
+	return level.Safety
+}
 
 func (WantRoom) kind() *kind { return wantRoomOp }
 
@@ -310,7 +328,7 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
-		if n == nil {
+		if n == nil || op.Seen != 0 && n.DataGen > op.Seen {
 			continue
 		}
 		bytes += n.storedBytes()

@@ -68,7 +68,7 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 	if len(c.entries) > 0 && cause == meta.GaveWay && now.Sub(time.Unix(0, int64(t.GaveWayAt))).Abs() > time.Hour {
 		pg.Event("trash", "space is short, so entries of the trash go early")
 	}
-	if err = pg.Propose.Drop(ctx, c.entries, cause, meta.Time(now.UnixNano())); err == nil {
+	if err = pg.drop(ctx, c.entries, cause, now); err == nil {
 		err = pg.dropSnapshots(ctx, c.snapshots, held)
 	}
 	return len(c.entries)+len(c.snapshots) > 0, err

@@ -45,8 +45,13 @@ func (p Propose) Repeat(ctx context.Context, op meta.Op) error {
 
 // Drop drops entries of the trash.
 func (p Propose) Drop(ctx context.Context, entries []meta.Trashed, cause meta.DropCause, now meta.Time) error {
+	return p.dropLike(ctx, meta.DropTrash{Cause: cause, Time: now}, entries)
+}
+
+// dropLike is Drop with an op that lacks only the keys.
+func (p Propose) dropLike(ctx context.Context, model meta.DropTrash, entries []meta.Trashed) error {
 	for some := range slices.Chunk(entries, meta.ListMax/2) {
-		op := meta.DropTrash{Cause: cause, Time: now}
+		op := model
 		for _, e := range some {
 			op.Keys = append(op.Keys, e.Key)
 		}

@@ -3,6 +3,7 @@ package trash
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"dfs/blockstore/placement"
@@ -44,6 +45,7 @@ type memory struct {
 	expired   time.Time
 	intruders intruders
 	late      lateWrites
+	knowsSeen bool                     // the format level has meta.DropTrash.Seen
 	coming    map[cluster.PeerID]int64 // room that was being freed at the last look; nil: there was no shortage
 	wantedAt  meta.Time                // of the last WantRoom
 	streak    int                      // batches that were freed in a row
@@ -72,6 +74,9 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 		return false, err
 	}
 	t, err := v.Trash()
+	if err == nil && !pg.knowsSeen {
+		pg.knowsSeen, err = v.DropsKnowSeen()
+	}
 	if err != nil {
 		v.Close()
 		return false, err
@@ -93,9 +98,18 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	case err != nil:
 		return false, err
 	case len(due) > 0:
-		return true, pg.Propose.Drop(ctx, due, meta.Expired, meta.Time(now.UnixNano()))
+		return true, pg.drop(ctx, due, meta.Expired, now)
 	}
 	return pg.giveWay(ctx, t, now)
+}
+
+// drop drops entries, except for displaced files that were written since the last rescue.
+func (pg *Purger) drop(ctx context.Context, entries []meta.Trashed, cause meta.DropCause, now time.Time) error {
+	op := meta.DropTrash{Cause: cause, Time: meta.Time(now.UnixNano())}
+	if pg.knowsSeen && slices.ContainsFunc(entries, displaced) {
+		op.Seen = pg.late.seen
+	}
+	return pg.Propose.dropLike(ctx, op, entries)
 }
 
 // countUptime adds the time since the last step. An empty trash needs no uptime, and so causes no log entries.

@@ -26,6 +26,7 @@ type lateWrites struct {
 	files    map[meta.Ino]meta.Trashed // that wait for a name; nil: unknown
 	ordinary map[meta.Ino]bool         // written files that were not displaced, and need no further search
 	index    uint64                    // of the state in which they were searched
+	seen     uint64                    // the last rescue knew the writes up to this log index
 
 	refused map[meta.Ino]time.Duration // when a full quota last refused a file, by Purger.Running
 }
@@ -78,6 +79,7 @@ func (l *lateWrites) readWritten(ctx context.Context, v *meta.Image, staged *sta
 // rescue gives names to the displaced files that were written. After an error the next call tries again.
 func (pg *Purger) rescue(ctx context.Context) error {
 	l := &pg.late
+	l.seen = pg.Changes.applied.Load()
 	written, everything := pg.Changes.written.Take(cmp.Compare[meta.Ino])
 	if everything = everything || l.files == nil; !everything && len(written)+len(l.files) == 0 {
 		return nil

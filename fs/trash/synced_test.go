@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -106,6 +107,24 @@ func TestWriteJustBeforeTheRemovalOfADisplacedFile(t *testing.T) {
 	r.after(time.Second, "")
 	r.remove("/"+prefix+"late", "/"+prefix+"quiet")
 	if r.after(time.Second, "/quiet"); r.stat("/late.conflict-1").Ino != file {
+		t.Error("the conflict copy is another file")
+	}
+}
+
+func TestWriteWhileADisplacedFileExpires(t *testing.T) {
+	staged := "/.dfs-sync-" + strings.Repeat("1", 40) + ".late"
+	r := newKept(t)
+	r.make(7, 0o700, staged)
+	file := r.stat(staged).Ino
+	r.remove(staged)
+	r.after(time.Second, "/late")
+	r.pg.Propose = func(ctx context.Context, op meta.Op) (meta.Result, error) {
+		if drop, _ := op.(meta.DropTrash); len(drop.Keys) > 0 {
+			r.grow(file, 1)
+		}
+		return r.Apply(ctx, op)
+	}
+	if r.after(365*24*time.Hour, ""); r.stat("/late.conflict-1").Ino != file {
 		t.Error("the conflict copy is another file")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"dfs/cluster/job"
 	"dfs/cluster/state"
@@ -17,12 +18,14 @@ type Changes struct {
 	files   job.Places[meta.Ino]
 	written job.Places[meta.Ino] // since the last search for lateWrites
 	staged  stagedNames
+	applied atomic.Uint64 // the log index up to which these are complete
 }
 
 var _ state.Subscriber = (*Changes)(nil)
 
 // Applied implements state.Subscriber.
 func (c *Changes) Applied(e state.Applied) {
+	defer c.applied.Store(e.Index)
 	for _, change := range e.Changes {
 		if what, ok := change.What.(*meta.Change); ok {
 			for _, d := range what.Data {
@@ -40,7 +43,8 @@ func (c *Changes) Applied(e state.Applied) {
 }
 
 // Reset implements state.Subscriber.
-func (c *Changes) Reset(uint64) {
+func (c *Changes) Reset(index uint64) {
+	defer c.applied.Store(index)
 	c.files.Forget()
 	c.written.Forget()
 }
