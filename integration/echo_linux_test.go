@@ -33,22 +33,22 @@ func (im *importer) begin(name string) *harness.Python {
 	return y
 }
 
-// catchUp returns the events up to those of a new file.
-func (im *importer) catchUp() []string {
+// catchUp returns the events up to a new file's event of this kind.
+func (im *importer) catchUp(kind string) []string {
 	im.t.Helper()
 	im.marks++
 	name := fmt.Sprint("mark", im.marks)
 	eventually(im.t, "a file is written", func() error { return put(im.there.Path(name), []byte("x")) })
-	return hears(im.t, im.watch, "CLOSE_WRITE "+name)
+	return hears(im.t, im.watch, kind+" "+name)
 }
 
 // waits checks that files have got no CLOSE_WRITE, although the watching peer has dealt with their latest changes.
 func (im *importer) waits(names ...string) {
 	im.t.Helper()
-	events := im.catchUp()
+	events := im.catchUp("CLOSE_WRITE")
 	for _, name := range names {
 		must(im.t, os.Chmod(im.there.Path(name), 0o640))
-		events = slices.Concat(events, hears(im.t, im.watch, "ATTRIB "+name), im.catchUp())
+		events = slices.Concat(events, hears(im.t, im.watch, "ATTRIB "+name), im.catchUp("CLOSE_WRITE"))
 		if slices.Contains(events, "CLOSE_WRITE "+name) {
 			im.t.Errorf("the importer has got half of %s: %q", name, events)
 		}
@@ -122,7 +122,7 @@ func TestAnImporterGetsNoFileThatHasLostItsEnd(t *testing.T) {
 func echoOf(t *testing.T, p *harness.Peer) (pid int) {
 	t.Helper()
 	stats, _ := filepath.Glob("/proc/[0-9]*/stat")
-	format := fmt.Sprint("%d (dfs-echo) %c ", p.Daemon(), " %d")
+	format := fmt.Sprintf("%%d (dfs-echo) %%c %d %%d", p.Daemon())
 	for _, file := range stats {
 		stat, _ := os.ReadFile(file) // the process may have ended
 		if _, err := fmt.Sscanf(string(stat), format, &pid, new(rune), new(int)); err == nil {
@@ -148,14 +148,14 @@ func TestAnOlderDaemonNeverInheritsRepeatedCalls(t *testing.T) {
 		installPrograms(t, newer, programs)
 		set(`inotify = "watched"`)
 		p.Reload()
-		im.catchUp()
+		im.catchUp("CREATE") // this level has no CLOSE_WRITE
 		set("") // or 0.4.0 would refuse the setting
 		installPrograms(t, older, programs)
 	}
 
 	downgradeWhileEchoing()
 	must(t, syscall.Kill(echoOf(t, p), syscall.SIGKILL))
-	im.catchUp()
+	im.catchUp("CREATE")
 	refusedReload(t, p, 4, "cannot take over")
 	installPrograms(t, newer, programs)
 	p.Reload()
