@@ -12,6 +12,9 @@ import (
 // queueMax is the number of events that may wait. They take about 25 MB.
 const queueMax = 1 << 16
 
+// A flood lasts while floodEvents have arrived within the last floodTime.
+const floodEvents, floodTime = 200, time.Second
+
 // event is a change of one name, or the joined changes of one inode's bytes and attributes.
 type event struct {
 	ino      meta.Ino
@@ -56,8 +59,9 @@ type Queue struct {
 	changed map[meta.Ino]*event
 	named   map[meta.Ino]int // the events of each inode's names
 	names   map[meta.Entry]name
-	added   int  // events since the start
-	lost    bool // events are missing since the last call of waiting
+	added   int                    // events since the start
+	arrived [floodEvents]time.Time // of the latest events, as a ring
+	lost    bool                   // events are missing since the last call of waiting
 }
 
 // NewQueue returns an empty Queue.
@@ -113,6 +117,7 @@ func (q *Queue) changeLocked(ino meta.Ino, typ meta.Type, index uint64, now time
 
 func (q *Queue) appendLocked(e *event) {
 	clock.Wake(q.wake)
+	q.arrived[q.added%floodEvents] = time.Now()
 	if q.added++; len(q.events) >= queueMax {
 		q.lost = true
 		return
@@ -215,10 +220,11 @@ func (q *Queue) awaitsName(ino meta.Ino) bool {
 	return q.named[ino] > 0
 }
 
-func (q *Queue) total() int {
+// floodEnd returns when the flood ends if no further event arrives. Without a flood, that is in the past.
+func (q *Queue) floodEnd() time.Time {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.added
+	return q.arrived[q.added%floodEvents].Add(floodTime)
 }
 
 // finish removes an event, unless it has other news than the handled ones.

@@ -18,8 +18,7 @@ const (
 	retryAfter = 250 * time.Millisecond
 	triesMax   = 4
 	chunkSize  = 128 // events that share a question to their writer
-	// While more events than floodRate arrive in a second, replays get one part in floodShare of the time.
-	floodRate, floodShare = 200, 12
+	floodShare = 30  // during a flood, replays get one part in so many of the time
 )
 
 // Mount is the kernel's side of a Replayer.
@@ -107,11 +106,11 @@ func (r *Replayer) pass(ctx context.Context) {
 		r.watches.search()
 	}
 	for chunk := range slices.Chunk(events, chunkSize) {
-		began, total, repeated := time.Now(), r.Queue.total(), r.Counts.Repeated.Load()
+		began, repeated := time.Now(), r.Counts.Repeated.Load()
 		r.replayNames(ctx, r.due(chunk, true))
 		r.replayChanges(ctx, r.due(chunk, false))
 		if r.Counts.Repeated.Load() > repeated {
-			r.yield(ctx, began, total)
+			r.yield(ctx, began)
 		}
 		if ctx.Err() != nil {
 			return
@@ -122,15 +121,10 @@ func (r *Replayer) pass(ctx context.Context) {
 	}
 }
 
-// yield pauses during a flood, because a watcher that follows a copy closely ends its delegations. The work began when
-// the queue had the given total.
-func (r *Replayer) yield(ctx context.Context, began time.Time, total int) {
-	for end := began.Add(floodShare * time.Since(began)); time.Now().Before(end); {
-		now := r.Queue.total()
-		if float64(now-total) < floodRate*max(time.Since(began), passEvery).Seconds() {
-			return
-		}
-		if began, total = time.Now(), now; !clock.Sleep(ctx, min(time.Until(end), 2*retryAfter)) {
+// yield pauses after some work during a flood, because a watcher that follows a copy closely ends its delegations.
+func (r *Replayer) yield(ctx context.Context, began time.Time) {
+	for end := began.Add(floodShare * time.Since(began)); ; {
+		if wait := min(time.Until(end), time.Until(r.Queue.floodEnd())); wait <= 0 || !clock.Sleep(ctx, wait) {
 			return
 		}
 	}

@@ -30,6 +30,7 @@ type rig struct {
 	mu         sync.Mutex // the test holds it unless it waits
 	marks      map[meta.Ino]bool
 	searchCost time.Duration
+	stepCost   time.Duration
 	searches   int
 	unreleased error
 	closed     func() (bool, error) // answers for all files; nil: they are closed
@@ -89,6 +90,10 @@ func (r *rig) Closed(_ context.Context, _ Writer, inos []meta.Ino) ([]meta.Ino, 
 }
 
 func (r *rig) Repeat(_ context.Context, s Step) error {
+	unlock := r.lock()
+	cost := r.stepCost
+	unlock()
+	time.Sleep(cost)
 	defer r.lock()()
 	calls := map[Call]string{Create: "create", Remove: "remove", Move: "move", Touch: "touch", Close: "close"}
 	if r.refusals[s.Call] == nil {
@@ -164,6 +169,25 @@ func TestSearchesKeepToTheirShare(t *testing.T) {
 		used, share := time.Duration(r.searches-1)*r.searchCost, time.Since(began)/searchShare
 		if used < share || used > share+searchBurst {
 			t.Errorf("searches took %v, and their share is %v", used, share)
+		}
+	})
+}
+
+func TestAFloodInBurstsIsFollowedFromBehind(t *testing.T) {
+	replaying(t, func(r *rig) {
+		const events = 3 * floodEvents
+		r.stepCost = time.Millisecond
+		for i := 1; i <= events; i++ {
+			if err := r.Mkdir(fmt.Sprint(i)); err != nil {
+				t.Fatal(err)
+			}
+			if i%floodEvents == 0 {
+				r.wait(floodTime / 2)
+			}
+		}
+		during := len(r.steps)
+		if r.wait(floodTime + events*r.stepCost); during == 0 || during > 2*chunkSize || len(r.steps) != events {
+			t.Errorf("%d steps during the flood, and %d after it", during, len(r.steps))
 		}
 	})
 }
