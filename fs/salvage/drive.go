@@ -150,7 +150,7 @@ func (d *drive) mapped(ino meta.Ino, e extent.Extent) {
 func (d *drive) doubt(st meta.Inode) string {
 	if d.unflushed[st.Ino] == nil {
 		if _, changed := d.later[st.Ino]; changed {
-			return "it was written after the metadata ends, so it is an old or unfinished version"
+			return "by the clocks it was written after the metadata ends, so it may be an old or unfinished version"
 		}
 		if st.DelegatedTo != 0 && st.Writer == 0 && (d.unsure || d.unread[st.DelegatedTo]) {
 			return "it has no bytes yet; if it had any, they are in a log or journal that is missing or damaged"

@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 
 	"dfs/cmd/dfsd/node"
@@ -34,8 +36,13 @@ func salvageDrill(s *story) {
 	}
 	s.Logf("salvage, with the metadata of %s", cmp.Or(o.MetadataFrom, "all"))
 	report, err := salvage.Run(context.Background(), o)
-	if s.Must(err); len(report.Missing) > 0 {
-		s.Failf("salvage misses files: %+v", report)
+	s.Must(err)
+	skewed := slices.ContainsFunc(s.members, func(m *Machine) bool { return m.Skew != s.members[0].Skew })
+	for _, file := range report.Missing { // without a log, unequal clocks can cast doubt on a file, which must be whole
+		if !skewed || o.MetadataFrom == "" || !strings.HasPrefix(file.Cause, "by the clocks") {
+			s.Failf("salvage misses files: %+v", report)
+		}
+		s.Must(os.Rename(filepath.Join(o.To, file.Partial), o.To+file.Path))
 	}
 	for _, f := range s.folders() {
 		seen, err := readLocal(o.To + f.path)
