@@ -78,14 +78,14 @@ func TestLocksAreLostAtOnce(t *testing.T) {
 func TestALockThatIsLostBeforeItsAnswer(t *testing.T) {
 	m := newMates(t)
 	ino, _, b := m.shared(t, "f")
-	m.refuse = func() error {
-		m.refuse = nil
+	m.refuse.Store(new(func() error {
+		m.refuse.Store(nil)
 		next, err := m.am.Join(mateSession+1, 1)
 		must(t, err)
 		*m.bm = *next
 		m.b.Renew(mateSession + 1)
 		return nil
-	}
+	}))
 	must(t, m.b.Lock(bg, b, excl(1), false, nil))
 	if held := m.table(t, ino).Held; len(held) != 1 || held[0].Owner.Session != mateSession+1 {
 		t.Fatalf("%+v", held)
@@ -100,12 +100,12 @@ func TestALockThatIsLostBeforeItsAnswer(t *testing.T) {
 func TestUnknownOutcomes(t *testing.T) {
 	m := newMates(t)
 	ino, _, b := m.shared(t, "f")
-	m.refuse = func() error { return fault.Timeout }
+	m.refuse.Store(new(func() error { return fault.Timeout }))
 	isKind(t, m.b.Lock(bg, b, excl(1), false, nil), fault.Timeout)
 	if tab := m.table(t, ino); len(tab.Held) != 1 {
 		t.Fatalf("%+v", tab)
 	}
-	m.refuse = nil
+	m.refuse.Store(nil)
 	running(t, m.b)
 	for !emptyTable(m, t, ino) {
 		runtime.Gosched()
@@ -123,9 +123,9 @@ func TestUnknownOutcomesOfASecondLock(t *testing.T) {
 	ino, a, b := m.shared(t, "f")
 	running(t, m.b)
 	must(t, m.b.Lock(bg, b, part(shar(1), 10, 20), false, nil))
-	m.refuse = func() error { return fault.Timeout }
+	m.refuse.Store(new(func() error { return fault.Timeout }))
 	isKind(t, m.b.Lock(bg, b, part(excl(1), 0, 30), false, nil), fault.Timeout)
-	m.refuse = nil
+	m.refuse.Store(nil)
 	for tab := m.table(t, ino); len(tab.Held) != 1 || tab.Held[0].From != 10 ||
 		tab.Held[0].End != 20; tab = m.table(t, ino) {
 		runtime.Gosched()
@@ -136,9 +136,9 @@ func TestUnknownOutcomesOfASecondLock(t *testing.T) {
 	}
 
 	must(t, m.b.Lock(bg, b, part(excl(1), 10, 20), false, nil))
-	m.refuse = func() error { return fault.Timeout }
+	m.refuse.Store(new(func() error { return fault.Timeout }))
 	isKind(t, m.b.Lock(bg, b, part(shar(1), 10, 20), false, nil), fault.Timeout)
-	m.refuse = nil
+	m.refuse.Store(nil)
 	_, err := m.b.Read(bg, b, 0, make([]byte, 1))
 	isKind(t, err, fault.Ended)
 	for !emptyTable(m, t, ino) {
@@ -151,15 +151,15 @@ func TestUnlockSucceedsOrFailsItsHandle(t *testing.T) {
 	m := newMates(t)
 	ino, _, b := m.shared(t, "f")
 	must(t, m.b.Lock(bg, b, excl(1), false, nil))
-	m.refuse = func() error { return fault.Timeout }
+	m.refuse.Store(new(func() error { return fault.Timeout }))
 	must(t, m.b.Unlock(bg, b, excl(1)))
-	m.refuse = nil
+	m.refuse.Store(nil)
 
 	must(t, m.b.Lock(bg, b, excl(1), false, nil))
 	put(t, m.b, b, 0, "unflushed")
-	m.refuse = func() error { return fault.Timeout }
+	m.refuse.Store(new(func() error { return fault.Timeout }))
 	isKind(t, m.b.Unlock(bg, b, excl(1)), fault.Timeout)
-	m.refuse = nil
+	m.refuse.Store(nil)
 	_, err := m.b.Read(bg, b, 0, make([]byte, 1))
 	isKind(t, err, fault.Ended)
 	if !emptyTable(m, t, ino) {

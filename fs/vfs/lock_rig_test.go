@@ -24,11 +24,11 @@ type mates struct {
 	a, b   *vfs.FS
 	am, bm *metatest.Local
 	blocks *fstest.Blocks
-	ops    atomic.Int32  // locks and unlocks that b asked for
-	deaf   atomic.Bool   // applied changes are not reported
-	tying  atomic.Bool   // see Options.MayReserve
-	hold   func(meta.Op) // of b's store: comes before each op
-	refuse func() error  // its ops happen, and this is what is heard of them
+	ops    atomic.Int32                 // locks and unlocks that b asked for
+	deaf   atomic.Bool                  // applied changes are not reported
+	tying  atomic.Bool                  // see Options.MayReserve
+	hold   func(meta.Op)                // of b's store: comes before each op
+	refuse atomic.Pointer[func() error] // its ops happen, and this is what is heard of them
 }
 
 const mateSession = 77
@@ -75,8 +75,8 @@ func (s mate) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 		s.m.hold(op)
 	}
 	r, err := s.Local.Apply(ctx, op)
-	if f := s.m.refuse; f != nil && err == nil {
-		err = f()
+	if f := s.m.refuse.Load(); f != nil && err == nil {
+		err = (*f)()
 	}
 	return r, err
 }

@@ -254,10 +254,10 @@ func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
 		m := newMates(t)
 		ino, _, b := m.shared(t, "f")
 		must(t, m.b.Lock(bg, b, excl(1), false, nil))
-		m.refuse = func() error { return fault.Timeout }
+		m.refuse.Store(new(func() error { return fault.Timeout }))
 		must(t, m.b.Unlock(bg, b, excl(1)))
 		isKind(t, m.b.Lock(bg, b, excl(1), false, nil), fault.Timeout)
-		m.refuse = nil
+		m.refuse.Store(nil)
 		must(t, m.b.Lock(bg, b, excl(1), false, nil))
 		running(t, m.b)
 		time.Sleep(time.Minute) // all that is owed is paid by now

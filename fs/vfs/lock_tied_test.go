@@ -172,9 +172,9 @@ func TestUnknownOutcomeOfATiedReservation(t *testing.T) {
 	withTies(t, func(t *testing.T, m *mates) {
 		ino, _, b := m.shared(t, "f")
 		must(t, m.b.Lock(bg, b, part(1, 0, 1), false, nil))
-		m.refuse = func() error { return fault.Timeout }
+		m.refuse.Store(new(func() error { return fault.Timeout }))
 		isKind(t, m.b.Lock(bg, b, excl(1), false, nil), fault.Timeout)
-		m.refuse = nil
+		m.refuse.Store(nil)
 		time.Sleep(time.Second)
 		if held := m.table(t, ino).Held; len(held) != 1 || held[0].End != 1 {
 			t.Fatalf("%+v", held)
