@@ -149,7 +149,7 @@ func TestAnOlderDaemonNeverInheritsRepeatedCalls(t *testing.T) {
 		set(`inotify = "watched"`)
 		p.Reload()
 		im.catchUp("CREATE") // this level has no CLOSE_WRITE
-		set("") // or 0.4.0 would refuse the setting
+		set("")              // or 0.4.0 would refuse the setting
 		installPrograms(t, older, programs)
 	}
 
