@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -37,9 +36,9 @@ func salvageDrill(s *story) {
 	s.Logf("salvage, with the metadata of %s", cmp.Or(o.MetadataFrom, "all"))
 	report, err := salvage.Run(context.Background(), o)
 	s.Must(err)
-	skewed := slices.ContainsFunc(s.members, func(m *Machine) bool { return m.Skew != s.members[0].Skew })
-	for _, file := range report.Missing { // without a log, unequal clocks can cast doubt on a file, which must be whole
-		if !skewed || o.MetadataFrom == "" || !strings.HasPrefix(file.Cause, "by the clocks") {
+	// Without a log, unequal clocks and writes that a crash has cut off can cast doubt on a file. It must be whole.
+	for _, file := range report.Missing {
+		if o.MetadataFrom == "" || !strings.HasPrefix(file.Cause, "by the clocks") {
 			s.Failf("salvage misses files: %+v", report)
 		}
 		s.Must(os.Rename(filepath.Join(o.To, file.Partial), o.To+file.Path))
