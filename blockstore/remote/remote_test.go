@@ -212,7 +212,12 @@ func FuzzHandler(f *testing.F) {
 		}
 		f.Add(uint16(m.Kind()-wire.KindBlock), body.Fields, body.Payload)
 	}
+	f.Add(uint16(kindBlocks-wire.KindBlock), []byte{0}, []byte{})
+	f.Add(uint16(kindBlocks-wire.KindBlock), []byte{0x80, 0}, []byte{})
 	f.Fuzz(func(t *testing.T, kind uint16, fields, payload []byte) {
+		if len(payload) == 0 {
+			payload = nil // as travel gives it; DeepEqual tells the two apart
+		}
 		store := mem.New()
 		if err := store.Put(context.Background(), b); err != nil {
 			t.Fatal(err)
@@ -233,6 +238,7 @@ func FuzzHandler(f *testing.F) {
 			switch x := other.(type) {
 			case *blocks:
 				x.most = 100
+				m.(*blocks).body = again // the raw bytes may differ, because a number has several encodings
 			case *put:
 				x.hard = m.(*put).hard
 			}
