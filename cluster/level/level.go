@@ -127,7 +127,10 @@ const (
 	//   - The trash keeps files that are written just before they would go: DropTrash.Seen.
 	Programs uint32 = 20
 
-	Newest = Programs // the highest level that this program understands
+	// OnlyCopy adds rules with which the drive can hold the only copy of a file.
+	OnlyCopy uint32 = 21
+
+	Newest = OnlyCopy // the highest level that this program understands
 )
 
 // Source returns the level of the cluster as known to this peer. The level never goes down. state.Machine is a
