@@ -1,21 +1,31 @@
 package fstest
 
 import (
+	"cmp"
+	"context"
 	"os"
 	"testing"
 
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/mem"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
 	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 )
 
-// Drive is a file system without a cluster. Metadata and blocks are in memory.
+// Drive is the daemon's file system without a cluster: it has delegations, a journal, a ledger and the newest level.
+// Metadata and blocks are in memory. Queued ops reach Meta in the background, but FS.Run is left to the test. So are
+// Options.Inline and Options.Carrier, with which small writes would not reach the hooks of Blocks.
 type Drive struct {
 	FS     *vfs.FS
 	Meta   *metatest.Local
 	Blocks *Blocks
+
+	t      testing.TB
+	mounts mounts
 }
 
 // Me is the user who runs the tests; root on Windows. Me owns new drives and the files that Paths creates, so that a
@@ -26,17 +36,45 @@ var Me = vfs.Caller{UID: uint32(max(os.Getuid(), 0)), GID: uint32(max(os.Getgid(
 // o.CloneMin, so that copies of small files share blocks, too.
 func NewDrive(t testing.TB, o vfs.Options) *Drive {
 	t.Helper()
-	m, err := metatest.NewLocal(recent{mem.New()}, metatest.LocalOptions{UID: Me.UID, GID: Me.GID})
+	m, err := metatest.NewLocal(recent{mem.New()}, metatest.LocalOptions{Peers: 2, UID: Me.UID, GID: Me.GID})
+	d := &Drive{Meta: m, Blocks: NewBlocks(), t: t}
+	d.must(err)
+	_, err = m.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	d.must(err)
+	m.Machine().Subscribe(&d.mounts)
+	o.CloneMin = cmp.Or(o.CloneMin, 64<<10)
+	d.FS = d.mount(localLog{Store: m, local: m}, d.Blocks, coherencetest.SingleMount{Store: m}, o)
+	return d
+}
+
+// Join returns a mount of the second machine, with a session of its own. The two recall each other's delegations.
+func (d *Drive) Join(o vfs.Options) *vfs.FS {
+	d.t.Helper()
+	m, err := d.Meta.Join(d.Meta.Index()+100, 1)
+	d.must(err)
+	return d.mount(localLog{Store: m, local: m}, d.Blocks, coherencetest.SingleMount{Store: m}, o)
+}
+
+// Remount replaces FS, and returns the new one. It runs on a test's stand-ins, which wrap Meta and Blocks. The old one
+// must not be used any more.
+func (d *Drive) Remount(s meta.Store, b vfs.Blocks, c vfs.Coherence, o vfs.Options) *vfs.FS {
+	d.t.Helper()
+	ctx, session := context.Background(), d.Meta.Session()
+	d.FS.FlushAll(ctx)
+	old, _ := d.mounts.Load(session)
+	old.(*mounted).stop()
+	_, err := d.Meta.Apply(ctx, meta.EndDelegation{Session: session})
+	d.must(err)
+	d.must(old.(*mounted).delegations.End(ctx))
+	d.FS = d.mount(localLog{Store: s, local: d.Meta}, b, c, o)
+	return d.FS
+}
+
+func (d *Drive) must(err error) {
+	d.t.Helper()
 	if err != nil {
-		t.Fatal(err)
+		d.t.Fatal(err)
 	}
-	b := NewBlocks()
-	b.Peer = m.Peers()[0]
-	o.Session = m.Session()
-	if o.CloneMin == 0 {
-		o.CloneMin = 64 << 10
-	}
-	return &Drive{FS: vfs.New(m, b, coherencetest.SingleMount{Store: m}, o), Meta: m, Blocks: b}
 }
 
 // recent is a store that drops old versions, as a daemon does. Those of a million changes would take over 10 GB.

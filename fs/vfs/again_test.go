@@ -35,7 +35,7 @@ func (s *losing) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 func TestUnheardCommitDoesNotReplaceNewerBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &losing{Local: d.Meta}
-	a := vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	a := d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 	b := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 	ino, h := create(t, a, "f")
 	put(t, a, h, 0, strings.Repeat("0", 1024))

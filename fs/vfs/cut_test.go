@@ -37,8 +37,7 @@ func (s *unreleased) Released(context.Context, uint64) error {
 func TestATruncationThatIsNotReleased(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &unreleased{Store: d.Meta}
-	fs := vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-		vfs.Options{Session: d.Meta.Session(), Proposer: s})
+	fs := d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
 	ino, h := create(t, fs, "f")
 	put(t, fs, h, 0, "0123456789")
 	must(t, fs.Flush(bg, h))

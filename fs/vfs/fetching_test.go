@@ -34,7 +34,7 @@ func newFetching(t *testing.T, o vfs.Options) (*vfs.FS, *fetching) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &fetching{Local: d.Meta}
 	o.Session = d.Meta.Session()
-	return vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o), s
+	return d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o), s
 }
 
 // While the state is being fetched, close, fsync and append wait for it, and no file counts as missing.

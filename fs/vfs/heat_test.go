@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"dfs/blockstore"
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"
 	"dfs/net/cluster"
@@ -48,7 +47,7 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 		if c.self {
 			o.Self = d.Blocks.Peer
 		}
-		fs := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o)
+		fs := d.Join(o)
 		running(t, fs)
 		open, err := fs.Open(bg, ino, vfs.Mode{Read: true})
 		must(t, err)

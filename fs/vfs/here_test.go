@@ -59,7 +59,7 @@ func TestACommitHereWhileSomebodyLooks(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		c := &dawdler{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 		s := here{d.Meta}
-		fs := vfs.New(s, d.Blocks, c, vfs.Options{Session: d.Meta.Session(), Proposer: s})
+		fs := d.Remount(s, d.Blocks, c, vfs.Options{Proposer: s})
 		e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Read: true, Write: true}, nil)
 		must(t, err)
 		ino, want := e.Inode.Ino, bytes.Repeat([]byte("written "), 100)
@@ -87,7 +87,7 @@ func TestACommitThatIsReleasedWhileSomebodyLooks(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			c := &dawdler{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 			s := newSlow(d.Meta)
-			fs := vfs.New(s, d.Blocks, c, vfs.Options{Session: d.Meta.Session(), Proposer: s})
+			fs := d.Remount(s, d.Blocks, c, vfs.Options{Proposer: s})
 			ino, h := create(t, fs, "f")
 			put(t, fs, h, 0, "written")
 			o, err := fs.Open(bg, ino, vfs.Mode{Read: true})
@@ -129,7 +129,7 @@ func TestAnAppendBehindOneThatIsBeingTakenIn(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	store, c := newSlow(d.Meta), &past{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-	fs := vfs.New(store, d.Blocks, c, vfs.Options{Session: d.Meta.Session(), Proposer: store})
+	fs := d.Remount(store, d.Blocks, c, vfs.Options{Proposer: store})
 	ino, h := create(t, other, "log")
 	put(t, other, h, 0, "first ")
 	must(t, other.Flush(bg, h))

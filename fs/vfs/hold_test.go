@@ -33,7 +33,7 @@ func (h *holds) Hold(exclusive bool, dirs ...meta.Ino) func() {
 func TestDirectoriesAreHeld(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	h := &holds{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-	fs := vfs.New(d.Meta, d.Blocks, h, vfs.Options{Session: d.Meta.Session()})
+	fs := d.Remount(d.Meta, d.Blocks, h, vfs.Options{})
 	mkdir := func(in meta.Ino, name string) meta.Ino {
 		e, err := fs.Mkdir(bg, vfs.Caller{}, in, name, 0o755, nil)
 		must(t, err)
@@ -80,8 +80,7 @@ func TestTheLogDecidesAboutNames(t *testing.T) {
 	before := v.Index()
 	v.Close()
 	ino, _ := create(t, d.FS, "f")
-	fs := vfs.New(&lagging{d.Meta, before}, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-		vfs.Options{Session: d.Meta.Session()})
+	fs := d.Remount(&lagging{d.Meta, before}, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 	must(t, fs.Rename(bg, meta.Root, "f", meta.Root, "g", 0))
 	_, err = fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: 700, Time: 1})
 	must(t, err)

@@ -234,7 +234,7 @@ func (p *picky) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 func TestRefusedSizeChangesNothing(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &picky{Local: d.Meta}
-	fs := vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	fs := d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 	ino, h := create(t, fs, "f")
 	resize := func(size int64) error {
 		_, err := fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: size, Time: 1})
@@ -481,8 +481,7 @@ func TestAppendWithUnknownOutcome(t *testing.T) {
 		for _, own := range []bool{true, false} {
 			d := fstest.NewDrive(t, vfs.Options{})
 			s := &cutOffStore{Local: d.Meta, happens: happens}
-			d.FS = vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-				vfs.Options{Session: d.Meta.Session()})
+			d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 			other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
 			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 			must(t, err)
@@ -541,7 +540,7 @@ func TestARemovedFileIsLetGoOnAFullDrive(t *testing.T) {
 func TestAnUnheardAppendIsReadOnce(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &cutOffStore{Local: d.Meta, happens: true}
-	d.FS = vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	d.FS.FlushAll(bg) // not delegated

@@ -51,7 +51,7 @@ func stream(t *testing.T, name string, test func(*streamed)) {
 			s.k = &lateTaker{taker: taker{
 				SingleMount: coherencetest.SingleMount{Store: d.Meta}, got: map[int64][]byte{},
 			}}
-			s.fs = vfs.New(d.Meta, d.Blocks, s.k, vfs.Options{Self: d.Blocks.Peer, Pusher: s.k, PageBytes: 4096})
+			s.fs = d.Remount(d.Meta, d.Blocks, s.k, vfs.Options{Self: d.Blocks.Peer, Pusher: s.k, PageBytes: 4096})
 			running(t, s.fs)
 			synctest.Wait()
 			test(s)

@@ -33,7 +33,7 @@ func (s *forgetful) Apply(ctx context.Context, op meta.Op) (meta.Result, error) 
 func TestAppendWhoseOutcomeStaysUnknown(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &forgetful{Local: d.Meta}
-	d.FS = vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	put(t, d.FS, o.Handle, 0, "one ")

@@ -51,7 +51,7 @@ func (k *taker) taken() map[int64][]byte {
 // scatter returns the file system of a taker on a drive of scattered. Its kernel has pages of the given size.
 func scatter(t *testing.T, page int) (*vfs.FS, *taker, meta.Ino, []byte) {
 	d, k, ino, data := scattered(t)
-	fs := vfs.New(d.Meta, d.Blocks, k, vfs.Options{Self: d.Blocks.Peer, Pusher: k, PageBytes: page})
+	fs := d.Remount(d.Meta, d.Blocks, k, vfs.Options{Self: d.Blocks.Peer, Pusher: k, PageBytes: page})
 	running(t, fs)
 	synctest.Wait()
 	return fs, k, ino, data
@@ -203,7 +203,7 @@ func TestAPushOutlastsItsReader(t *testing.T) {
 func TestNobodyWaitsForAPushThatIsStillReading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, k, ino, _ := scattered(t)
-		fs := vfs.New(d.Meta, hanging{d.Blocks}, k, vfs.Options{Self: d.Blocks.Peer, Pusher: k})
+		fs := d.Remount(d.Meta, hanging{d.Blocks}, k, vfs.Options{Self: d.Blocks.Peer, Pusher: k})
 		running(t, fs)
 		r, err := fs.Open(bg, ino, vfs.Mode{Read: true})
 		must(t, err)

@@ -28,8 +28,7 @@ func (delegated) GiveUp(context.Context, meta.Ino) error { return nil }
 // If the log has refused a change in a directory, the next fsync of the directory reports it, once.
 func TestFsyncOfADirectoryReportsRefusedChanges(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	fs := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-		vfs.Options{Session: d.Meta.Session(), Delegations: delegated{}})
+	fs := d.Remount(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Delegations: delegated{}})
 	h, err := fs.Opendir(bg, meta.Root)
 	must(t, err)
 	must(t, fs.Fsyncdir(bg, h))

@@ -77,8 +77,7 @@ func TestNoExtentIsCommittedTwice(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			s := &interrupted{Store: d.Meta, t: t, drive: d, next: c.next}
-			s.fs = vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-				vfs.Options{Session: d.Meta.Session(), Proposer: s})
+			s.fs = d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
 			ino, h := create(t, s.fs, "f")
 			for _, op := range []meta.Op{meta.EndDelegation{Session: d.Meta.Session()}, // others may use the file
 				meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{UnitBlocks: uint32(c.unit)}}} {

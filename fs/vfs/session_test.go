@@ -109,8 +109,8 @@ func TestNothingIsChangedUnderLostLocks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			s := &turning{Store: d.Meta, next: 4711}
-			s.fs = vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{
-				Session: d.Meta.Session(), Proposer: s, CloneMin: blockstore.Size,
+			s.fs = d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{
+				Proposer: s, CloneMin: blockstore.Size,
 			})
 			ino, h := create(t, s.fs, "f")
 			_, other := create(t, s.fs, "other")
@@ -118,6 +118,7 @@ func TestNothingIsChangedUnderLostLocks(t *testing.T) {
 				put(t, s.fs, h, 0, strings.Repeat(text, size))
 				must(t, s.fs.Fsync(bg, h))
 			}
+			must(t, s.fs.AnswerRecall(bg, ino)) // its delegation would have ended with the lease
 			must(t, s.fs.Lock(bg, h, excl(1), false, nil))
 			s.ended = d.Meta.Session()
 			isKind(t, change(s.fs, h, other), fault.Ended)
@@ -180,7 +181,7 @@ func (b oldBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Loca
 func TestAFlushWaitsForTheLeaseWhenItsStateIsOld(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	r := &returning{Blocks: d.Blocks, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-	fs := vfs.New(d.Meta, oldBlocks{r}, r, vfs.Options{Session: d.Meta.Session()})
+	fs := d.Remount(d.Meta, oldBlocks{r}, r, vfs.Options{})
 	ino, h := create(t, fs, "f")
 	put(t, fs, h, 0, "old bytes")
 	must(t, fs.Fsync(bg, h))

@@ -2,10 +2,12 @@ package vfs_test
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -15,8 +17,16 @@ import (
 func TestStreamSharesCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
-		running(t, d.FS)
+		var commits atomic.Int64
+		s := newSlow(d.Meta)
+		s.applied = func(op meta.Op) {
+			if _, ok := op.(meta.Commit); ok {
+				commits.Add(1)
+			}
+		}
+		running(t, d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: s}, vfs.Options{Proposer: s}))
 		ino, h := create(t, d.FS, "film")
+		must(t, d.FS.AnswerRecall(bg, ino)) // otherwise commits would also wait in the queue of ops
 		var want strings.Builder
 		write := func(mib int) {
 			for range mib {
@@ -27,7 +37,7 @@ func TestStreamSharesCommits(t *testing.T) {
 			}
 			synctest.Wait()
 		}
-		committed := func() (index uint64) {
+		committed := func() int64 {
 			t.Helper()
 			v, err := d.Meta.At(0)
 			must(t, err)
@@ -35,7 +45,7 @@ func TestStreamSharesCommits(t *testing.T) {
 			if st, err := v.Stat(ino); err != nil || st.Size != int64(want.Len()) {
 				t.Fatalf("%d of %d bytes are committed: %v", st.Size, want.Len(), err)
 			}
-			return v.Index()
+			return commits.Load()
 		}
 		first, began := committed(), time.Now()
 		write(36)

@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -45,8 +43,6 @@ func (c countedViews) At(index uint64) (meta.View, error) {
 func withArchive(t *testing.T, o vfs.Options, test func(*testing.T, *archive)) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &archive{Drive: fstest.NewDrive(t, vfs.Options{}), t: t, texts: map[meta.Ino]string{}}
-		_, err := a.Meta.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
-		must(t, err)
 		a.Blocks.OnRead = func(blockstore.Span) error {
 			a.fetches.Add(1)
 			time.Sleep(archiveTrip)
@@ -78,6 +74,9 @@ func (a *archive) folder(files, size int) (dir meta.Ino, inos []meta.Ino) {
 		must(a.t, a.FS.Flush(bg, h))
 		a.FS.Release(h)
 		inos = append(inos, ino)
+	}
+	for _, ino := range append(inos, e.Inode.Ino) {
+		must(a.t, a.FS.AnswerRecall(bg, ino))
 	}
 	return e.Inode.Ino, inos
 }

@@ -43,7 +43,7 @@ func TestLargeFileOverThinLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &thin{Blocks: d.Blocks, turn: make(chan struct{}, 1), rate: 100 << 10}
-		fs := vfs.New(d.Meta, s, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+		fs := d.Remount(d.Meta, s, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 		running(t, fs)
 		_, h := create(t, fs, "f")
 		for n := range int64(64) {

@@ -54,8 +54,7 @@ func (c counted) Drop(ino meta.Ino) { c[ino]-- }
 // under returns a file system like d's that uses c.
 func under(d *fstest.Drive, c *leased) *vfs.FS {
 	c.SingleMount = coherencetest.SingleMount{Store: d.Meta}
-	return vfs.New(d.Meta, d.Blocks, c, vfs.Options{Session: d.Meta.Session(),
-		Boot: func() time.Duration { return c.now }})
+	return d.Remount(d.Meta, d.Blocks, c, vfs.Options{Boot: func() time.Duration { return c.now }})
 }
 
 // The validity of a name ends with the lease under which it was read, however long reading the attributes took.
@@ -147,8 +146,7 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsLinked(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			c := &leased{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 			s := &committing{Local: d.Meta}
-			fs := vfs.New(s, d.Blocks, c, vfs.Options{Session: d.Meta.Session(),
-				Boot: func() time.Duration { return c.now }})
+			fs := d.Remount(s, d.Blocks, c, vfs.Options{Boot: func() time.Duration { return c.now }})
 			ino, h := create(t, fs, "f")
 			put(t, fs, h, 0, "bytes")
 			var e vfs.Entry
@@ -287,7 +285,7 @@ func TestListingsCarryNothingThatChangesMeanwhile(t *testing.T) {
 	d.FS.FlushAll(bg)
 	c := &leased{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	p := &passing{leased: c, Store: d.Meta, ino: ino}
-	fs := vfs.New(p, d.Blocks, p, vfs.Options{Session: d.Meta.Session(), Boot: func() time.Duration { return c.now }})
+	fs := d.Remount(p, d.Blocks, p, vfs.Options{Boot: func() time.Duration { return c.now }})
 	refs := counted{}
 	root, err := fs.Opendir(bg, meta.Root)
 	must(t, err)
@@ -330,8 +328,7 @@ func TestReplyDoesNotWaitForItself(t *testing.T) {
 	d.FS.FlushAll(bg)
 	c := &leased{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	p := &pending{leased: c, t: t, refs: counted{}, ino: ino}
-	fs := vfs.New(d.Meta, d.Blocks, p, vfs.Options{Session: d.Meta.Session(),
-		Boot: func() time.Duration { return c.now }})
+	fs := d.Remount(d.Meta, d.Blocks, p, vfs.Options{Boot: func() time.Duration { return c.now }})
 	e, err := fs.Lookup(bg, meta.Root, "f", p.refs)
 	if err != nil || e.Inode.Ino != ino || p.refs[ino] != 1 || p.hits != 2 {
 		t.Fatalf("%+v, %v, %v, %d looks", e, err, p.refs, p.hits)
@@ -361,8 +358,7 @@ func TestALookupOfWhatChangesAllTheTimeEnds(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := create(t, d.FS, "f")
 	refs := counted{}
-	fs := vfs.New(d.Meta, d.Blocks, &restless{SingleMount: coherencetest.SingleMount{Store: d.Meta}},
-		vfs.Options{Session: d.Meta.Session()})
+	fs := d.Remount(d.Meta, d.Blocks, &restless{SingleMount: coherencetest.SingleMount{Store: d.Meta}}, vfs.Options{})
 	e, err := fs.Lookup(bg, meta.Root, "f", refs)
 	must(t, err)
 	if e.Inode.Ino != ino || e.AttrUntil != 0 || refs[ino] != 1 {

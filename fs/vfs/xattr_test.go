@@ -128,8 +128,7 @@ func TestXattrsOfANewFile(t *testing.T) {
 			}
 			o.fs.Release(o.h)
 			o.want("closed", c.mode, c.want)
-			o.fs = vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-				vfs.Options{Session: d.Meta.Session()})
+			o.fs = d.Join(vfs.Options{})
 			o.want("elsewhere", c.mode, c.want)
 		})
 	}
@@ -232,9 +231,9 @@ func TestACLsThatMayNotBeKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		var inos []meta.Ino
-		fs := vfs.New(d.Meta, d.Blocks,
+		fs := d.Remount(d.Meta, d.Blocks,
 			invalidationRecorder{keepAll{coherencetest.SingleMount{Store: d.Meta}, kept}, &inos},
-			vfs.Options{Session: d.Meta.Session()})
+			vfs.Options{})
 		for _, name := range []string{"user.a", meta.AccessACL, meta.DefaultACL} {
 			_, _ = fs.Getxattr(context.Background(), o.ino, name)
 		}

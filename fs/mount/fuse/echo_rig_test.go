@@ -53,6 +53,8 @@ func echoing(t *testing.T, o Options) *echoRig {
 
 func newEchoRig(t *testing.T) *echoRig {
 	d := fstest.NewDrive(t, vfs.Options{})
+	// Without delegations, each remote change is in the log when its call returns.
+	d.FS = vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
 	r := &echoRig{t: t, drive: d, other: d.FS, remote: fstest.Paths(d.FS)}
 	r.must(r.remote.Mkdir("d"), r.remote.Mkdir("d/dir"), r.remote.Mkdir("e"))
 	writeFile(t, r.other, "d/file", "whole")
