@@ -19,7 +19,8 @@ const (
 
 // delayedFlushes is the queue of closed files that must be flushed, in the order of their closes.
 type delayedFlushes struct {
-	fs *FS
+	fs      *FS
+	backlog backlog
 
 	mu      sync.Mutex
 	nodes   []closedFile
@@ -42,6 +43,7 @@ type closedFile struct {
 	*node // pinned
 	at    time.Time
 	slot  uint64 // the place of its commit in the queue of ops; see Delegations.ReserveSlot
+	debt  *debt
 }
 
 // inNewDir reports whether n is a delegated file in a delegated directory that this mount has created. The close of
@@ -62,6 +64,9 @@ func (d *delayedFlushes) add(n *node) bool {
 	c := closedFile{node: n, at: d.fs.o.Now()}
 	if add {
 		c.slot = d.fs.delegations.ReserveSlot(n.ino) // under the node's lock, so that no flush begins first
+		c.debt = d.backlog.add(n, n.file.Cost(), c.at)
+	} else if delayed {
+		d.backlog.resize(n, n.file.Cost())
 	}
 	d.fs.unlockNode(n)
 	switch {
@@ -78,35 +83,55 @@ func (d *delayedFlushes) add(n *node) bool {
 	d.mu.Lock()
 	d.nodes = append(d.nodes, c)
 	d.mu.Unlock()
-	if d.fs.dirty.Load() > d.fs.o.DirtyBytes/delayShare {
+	if d.pressed() {
 		d.flushDue()
 	}
 	return d.fs.inNewDir(n)
 }
 
-// flushDue starts workers for the delayed flushes that are due.
-func (d *delayedFlushes) flushDue() {
+// awaitBacklog returns when the delayed flush of n has ended, or is likely to end within a second.
+func (d *delayedFlushes) awaitBacklog(ctx context.Context, n *node) error {
 	for {
-		d.mu.Lock()
-		start := d.workers < delayWorkers && len(d.nodes) > d.workers*delayFiles &&
-			d.due(d.nodes[0], delayAfter)
-		if start {
-			d.workers++
+		shrunk := d.backlog.holdsUp(n, d.fs.o.Now())
+		if shrunk == nil {
+			return nil
 		}
-		d.mu.Unlock()
-		if !start {
-			return
-		}
-		if !d.fs.tasks.start(d.work) {
-			d.work()
+		d.startWorker(0) // the queue does not grow while programs wait
+		if err := await(ctx, shrunk); err != nil {
+			return err
 		}
 	}
 }
 
-// due reports whether c must be flushed now: c has waited for the given delay, memory is short, or FlushClosed was
+// pressed reports whether memory or the room in the backlog is getting short.
+func (d *delayedFlushes) pressed() bool {
+	return d.fs.dirty.Load() > d.fs.o.DirtyBytes/delayShare || d.backlog.halfFull()
+}
+
+// flushDue starts workers for the delayed flushes that are due.
+func (d *delayedFlushes) flushDue() {
+	for d.startWorker(delayFiles) {
+	}
+}
+
+// startWorker starts a worker if a flush is due, and the queue has more than so many files for each running one.
+func (d *delayedFlushes) startWorker(files int) bool {
+	d.mu.Lock()
+	start := d.workers < delayWorkers && len(d.nodes) > d.workers*files && d.due(d.nodes[0], delayAfter)
+	if start {
+		d.workers++
+	}
+	d.mu.Unlock()
+	if start {
+		d.fs.tasks.run(d.work)
+	}
+	return start
+}
+
+// due reports whether c must be flushed now: c has waited for the given delay, room is short, or FlushClosed was
 // called after its close. The caller holds f.delayed.mu.
 func (d *delayedFlushes) due(c closedFile, delay time.Duration) bool {
-	return d.fs.dirty.Load() > d.fs.o.DirtyBytes/delayShare || d.fs.o.Now().Sub(c.at) >= delay || !c.at.After(d.wanted)
+	return d.pressed() || d.fs.o.Now().Sub(c.at) >= delay || !c.at.After(d.wanted)
 }
 
 // FlushClosed starts all delayed flushes now. It is called when an operation cannot proceed before these flushes have
@@ -128,8 +153,14 @@ func (d *delayedFlushes) work() {
 		d.fs.flushTogether(context.Background(), files) // FS.Run retries the flushes that fail
 		for _, c := range files {
 			d.fs.delegations.FreeSlot(c.ino, c.slot)
+			c.mu.Lock()
+			if c.file.Failing() {
+				d.backlog.resize(c.node, 0)
+			}
+			c.mu.Unlock()
 			d.fs.files.unpin(c.node)
 		}
+		d.backlog.end(files, d.fs.o.Now())
 	}
 }
 
@@ -179,5 +210,9 @@ func (f *FS) discard(n *node) bool {
 	defer f.files.mu.Unlock()
 	f.lockNode(n)
 	defer f.unlockNode(n)
-	return n.refs <= 1 && n.file.Discard()
+	if n.refs > 1 || !n.file.Discard() {
+		return false
+	}
+	f.delayed.backlog.resize(n, 0) // these bytes say nothing about the link
+	return true
 }

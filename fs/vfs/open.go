@@ -169,7 +169,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		defer f.origins.Closes(threadOf(ctx), uint64(id))
 	}
 	if h.mode.Write && f.delayed.add(n) {
-		return h.report(nil)
+		return h.report(f.delayed.awaitBacklog(ctx, n))
 	}
 	clean := !n.unflushed()
 	if clean && !h.mode.Write {

@@ -1,0 +1,104 @@
+package vfs
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/net/clock"
+)
+
+const (
+	backlogAim    = 750 * time.Millisecond // for flushing the backlog; its commits need the rest of a second
+	backlogLate   = time.Second            // a flush that takes longer shows that the limit is too high
+	backlogFloor  = 256 << 10              // the limit while the rate is unknown, and the lowest one
+	backlogGrowth = 16                     // the limit is at most so many times the bytes that were measured
+	backlogMemory = 10 * time.Second       // an older rate may be that of another network
+)
+
+// backlog counts the bytes of delayed flushes, and learns how many of them the peers take in about a second. Its lock
+// is the innermost one.
+type backlog struct {
+	mu       sync.Mutex
+	debts    []*debt         // in the order of their closes
+	newest   map[*node]*debt // of each file, until it ends
+	bytes    int64           // of all debts
+	stored   int64           // bytes that delayed flushes have stored so far
+	limit    int64
+	measured time.Time
+	shrunk   clock.Signal
+}
+
+// debt is one delayed flush, from the close until the end of the flush.
+type debt struct {
+	bytes  int64
+	closed time.Time
+	stored int64 // backlog.stored at the close
+	ended  bool
+}
+
+func (b *backlog) add(n *node, bytes int64, now time.Time) *debt {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.newest == nil {
+		b.newest = map[*node]*debt{}
+	}
+	if now.Sub(b.measured) > backlogMemory {
+		b.limit = backlogFloor
+	}
+	d := &debt{bytes: bytes, closed: now, stored: b.stored}
+	b.debts, b.newest[n] = append(b.debts, d), d
+	b.bytes += bytes
+	return d
+}
+
+// resize changes the bytes that the delayed flush of n has to store, if there is such a flush.
+func (b *backlog) resize(n *node, bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if d := b.newest[n]; d != nil {
+		b.bytes += bytes - d.bytes
+		d.bytes = bytes
+	}
+}
+
+// end removes files that were flushed together. The rate since the first of their closes corrects the limit. That rate
+// is too low if programs had little to write, so only a late flush lowers the limit.
+func (b *backlog) end(files []closedFile, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, c := range files {
+		c.debt.ended = true
+		b.bytes -= c.debt.bytes
+		b.stored += c.debt.bytes
+		if b.newest[c.node] == c.debt {
+			delete(b.newest, c.node)
+		}
+	}
+	b.debts = slices.DeleteFunc(b.debts, func(d *debt) bool { return d.ended })
+	first := files[0].debt
+	took := max(now.Sub(first.closed), backlogAim/backlogGrowth)
+	fits := int64(float64(b.stored-first.stored) * float64(backlogAim) / float64(took))
+	if fits >= b.limit || took > backlogLate {
+		b.limit = max(fits, backlogFloor)
+	}
+	b.measured = now
+	b.shrunk.Send()
+}
+
+// halfFull reports whether flushes should start at once, so that closes need not wait.
+func (b *backlog) halfFull() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.bytes > b.limit/2
+}
+
+// holdsUp returns nil if the close of n may return. Otherwise ask again when the channel is closed.
+func (b *backlog) holdsUp(n *node, now time.Time) <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.newest[n] == nil || b.bytes <= b.limit && now.Sub(b.debts[0].closed) <= backlogLate {
+		return nil
+	}
+	return b.shrunk.C()
+}
