@@ -95,6 +95,10 @@ func (r *simReplica) wake() {
 
 // restingLearner returns a quiet cluster of three voters and two learners, in which the last replica rests.
 func restingLearner(t *testing.T) (s *sim, leader, learner *simReplica) {
+	return restingLearnerOf(t, 3)
+}
+
+func restingLearnerOf(t *testing.T, voters int) (s *sim, leader, learner *simReplica) {
 	s = newRestingSim(t, 1)
 	s.Calm()
 	s.Net.SetConditions(simnet.Conditions{Min: 100 * time.Microsecond, Max: 500 * time.Microsecond})
@@ -103,12 +107,13 @@ func restingLearner(t *testing.T) (s *sim, leader, learner *simReplica) {
 		ids = append(ids, r.ID)
 	}
 	s.Until(time.Second)
-	s.askLeaders(map[int][]cluster.PeerID{0: ids}, 3)
+	s.askLeaders(map[int][]cluster.PeerID{0: ids}, voters)
 	s.Until(5 * time.Second)
 	leader, learner = s.all[0], s.all[4]
 	learner.After(0, learner.rest)
 	s.Until(s.Now + 3*time.Second)
-	if m := leader.seenBy(learner); !m.Batched || !m.Rests || learner.Core.Pause() != lease.RestReport {
+	if m := leader.seenBy(learner); m.Batched != (voters > 1) || !m.Rests ||
+		learner.Core.Pause() != lease.RestReport {
 		t.Fatalf("the leader knows %+v, and the learner is %v", m, learner.state())
 	}
 	return s, leader, learner
@@ -228,5 +233,27 @@ func TestLearnerOnStandby(t *testing.T) {
 		if m := leader.seenBy(learner); learner.Through != index || !learner.Core.Standby() || !m.Recent || !m.Rests {
 			t.Errorf("%s: the leader knows %+v, and the learner is %v", reason, m, learner.state())
 		}
+	}
+}
+
+// If a learner on standby has the only other log, it gets an entry soon, even if the first message is lost.
+func TestOnlyOtherLogOnStandby(t *testing.T) {
+	s, leader, learner := restingLearnerOf(t, 1)
+	s.Rests.(*simRests).standby = true
+	for _, r := range s.all[1:4] {
+		s.Net.Cut(leader.ID, r.ID)
+	}
+	if s.Until(s.Now + 3*lease.StandbyReport + 3*time.Second); !learner.Core.Standby() {
+		t.Fatalf("the learner is %v", learner.state())
+	}
+	s.Net.Cut(leader.ID, learner.ID)
+	index := leader.commit("entry")
+	s.Until(s.Now + time.Second/2)
+	s.Net.Heal()
+	for _, r := range s.all[1:4] {
+		s.Net.Cut(leader.ID, r.ID)
+	}
+	if s.Until(s.Now + 3*time.Second); learner.Through != index {
+		t.Errorf("it has applied %d of %d", learner.Through, index)
 	}
 }

@@ -67,3 +67,14 @@ func TestChangesFromBeforeAFolderWasShared(t *testing.T) {
 	d.hasRights(moved, 0, 0, 0o644)
 	d.hasRights(inside, 0, family, 0o660)
 }
+
+func TestSharingSkipsAFileWithANameOutside(t *testing.T) {
+	d := newQuotaDrive(t)
+	top := d.dir(Root, "top")
+	linked, single := d.filled(top, "linked", 0), d.filled(top, "single", 0)
+	d.do(Link{Ino: linked, Dir: Root, Name: "outside"})
+	d.sharing(top, SharingBegins)
+	d.do(FollowSharing{Entries: []Name{{top, "linked", linked}, {top, "single", single}}})
+	d.hasRights(linked, 0, 0, 0o644)
+	d.hasRights(single, top, family, 0o664)
+}

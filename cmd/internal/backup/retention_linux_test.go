@@ -1,0 +1,42 @@
+package backup
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"dfs/cluster/admin"
+)
+
+func TestRetentionForgetsNothingAfterAFailedCheck(t *testing.T) {
+	var all []saved
+	var runs []record
+	for _, id := range []string{"old", "new"} {
+		all = append(all, saved{ID: id, Paths: []string{"/.snapshots/backup-ab"}, Tags: []string{"dfs"}},
+			saved{ID: "s" + id, Paths: []string{"/" + settingsFile("ab")}, Tags: []string{settingsTag}})
+		runs = append(runs, record{Snapshot: id, Settings: "s" + id})
+	}
+	const script = `#!/bin/sh
+case "$*" in
+*snapshots*) cat "$0.json" ;;
+*check*) echo "Fatal: repository contains errors" >&2; exit 1 ;;
+*) echo "$*" >>"$0.calls"; exit 1 ;;
+esac`
+	program := filepath.Join(t.TempDir(), "restic")
+	list, err := json.Marshal(all)
+	err = errors.Join(err, os.WriteFile(program, []byte(script), 0o755), os.WriteFile(program+".json", list, 0o644))
+	if err != nil {
+		t.Fatal(err)
+	}
+	note := func(string) {}
+	r := &run{Job: Job{Note: note}, tool: &restic{access: admin.BackupAccess{Program: program}, note: note}}
+	r.result.ID, r.result.Keep = "ab", 1
+	if err := r.thin(t.Context(), runs); causeOf(err) != causeCheck {
+		t.Errorf("the error is %v", err)
+	}
+	if calls, err := os.ReadFile(program + ".calls"); err == nil {
+		t.Errorf("it has called restic %s", calls)
+	}
+}
