@@ -110,6 +110,10 @@ func (f *FS) inherit() {
 		f.files.handles[Handle(e.ID)] = &handle{n: f.files.pin(meta.Ino(e.Ino)), record: r}
 	}
 	f.inherited.locks = f.locks.recorded()
+	for r, e := range l.All(ledger.Append) {
+		f.files.failHandles([]Handle{Handle(e.ID)})
+		l.Remove(r)
+	}
 }
 
 func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {

@@ -107,6 +107,7 @@ func (l *loop) answer(x *exchange) error {
 			return writeReply(l.device, reply)
 		}
 	}
+	defer l.ledger.Remove(noteAppend(l.ledger, x))
 	return x.answer(l.device, l.protocol)
 }
 

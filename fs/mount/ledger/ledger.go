@@ -52,6 +52,11 @@ const (
 	Echo                     // thread PID, started at Count, only repeats calls; see RequireEchoes
 )
 
+// Kinds that keep programs from doing harm after a failure.
+const (
+	Append Kind = iota + 40 // an append through handle ID may have taken effect, and has no reply yet
+)
+
 // Flags are defined by the package that writes a kind of records.
 type Flags uint16
 
