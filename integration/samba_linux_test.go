@@ -30,10 +30,19 @@ func configureSamba(t *testing.T, dir, lines string) string {
 	return config
 }
 
-// startSamba serves shares to the user nobody, and returns a function that runs commands of smbclient in dir. As under
-// inetd, each connection gets its own smbd, so that the kernel can choose the port. Notifications are off, because
-// a new smbd refuses connections to shares until its notify daemon has registered.
-func startSamba(t *testing.T, dir, shares string) (client func(share, commands string) (string, error)) {
+// startSamba serves shares to the user nobody, and returns a function that runs commands of smbclient in dir.
+func startSamba(t *testing.T, dir, shares string) func(share, commands string) (string, error) {
+	client := serveSamba(t, dir, shares)
+	return func(share, commands string) (string, error) {
+		out, err := client(share, "--command", commands).CombinedOutput()
+		return string(out), err
+	}
+}
+
+// serveSamba is startSamba for a caller that starts smbclient itself. As under inetd, each connection gets its own
+// smbd, so that the kernel can choose the port. Notifications are off, because a new smbd refuses connections to shares
+// until its notify daemon has registered.
+func serveSamba(t *testing.T, dir, shares string) (client func(share string, args ...string) *exec.Cmd) {
 	smbd := harness.Need(t, "smbd", "samba samba-vfs-modules")
 	smbclient := harness.Need(t, "smbclient", "smbclient")
 	config := configureSamba(t, dir, "change notify = no\n"+shares)
@@ -68,12 +77,11 @@ func startSamba(t *testing.T, dir, shares string) (client func(share, commands s
 			t.Logf("smbd: %s", log)
 		}
 	})
-	return func(share, commands string) (string, error) {
+	return func(share string, args ...string) *exec.Cmd {
 		cmd := exec.Command(smbclient, "//127.0.0.1/"+share, "--configfile", config, "--user", "nobody%secret",
-			"--port", fmt.Sprint(l.Addr().(*net.TCPAddr).Port), "--command", commands)
-		cmd.Dir = dir
-		out, err := cmd.CombinedOutput()
-		return string(out), err
+			"--port", fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
+		cmd.Dir, cmd.Args = dir, append(cmd.Args, args...)
+		return cmd
 	}
 }
 

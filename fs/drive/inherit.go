@@ -108,7 +108,7 @@ func (d *Mount) InheritLocks(ctx context.Context) error {
 	case d.FS.LacksLocks(held):
 		return d.giveUp("programs have lost their file locks")
 	case d.FS.InheritLocks(held):
-		const loss = "programs on this machine have lost their file locks while its daemon was down; restart them"
+		loss := d.lossOfLocks("its daemon was down")
 		d.Log.Warn(loss)
 		d.Events.Add("locks lost", loss)
 	}

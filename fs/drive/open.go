@@ -20,6 +20,7 @@ import (
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
+	"dfs/fs/mount"
 	"dfs/fs/mount/echo"
 	"dfs/fs/vfs"
 	"dfs/net/clock"
@@ -137,6 +138,9 @@ func (d *Mount) newFS(o vfs.Options) *vfs.FS {
 	o.Journal, o.Ledger, o.Recall = d.Journal, d.Early.ledger(), d.Recalls.Recall
 	o.CatchUp, o.Applied, o.SetNoWriters = d.Store.CatchUp, d.Store.Machine.Applied, d.Store.setNoWriters
 	o.CutOff, o.Leaving, o.Stretch = d.cutOffErr, d.Members.LeavingErr, d.Net.Stretch
+	if d.Config.Mount != "" {
+		o.Processes = mount.Processes{Point: d.Config.Mount}
+	}
 	o.Cached, o.Distance = d.Blocks.cached, d.distance
 	o.Carrier = mountCarrier{Carrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
 	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }

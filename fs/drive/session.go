@@ -3,7 +3,9 @@ package drive
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"dfs/cluster/level"
@@ -86,10 +88,23 @@ func (d *Mount) regainLocks(ctx context.Context) {
 		return
 	}
 	if why := d.FS.RegainLocks(ctx); why != nil {
-		const loss = "programs on this machine have lost their file locks while it was away; restart them"
+		loss := d.lossOfLocks("it was away")
 		d.Log.Warn(loss, "why", why)
 		d.Events.Add("locks lost", loss)
 	}
+}
+
+// lossOfLocks returns the text of the event "locks lost".
+func (d *Mount) lossOfLocks(while string) string {
+	text := "programs on this machine have lost their file locks while " + while + "; restart them"
+	var names []string
+	for _, p := range d.FS.Fenced() {
+		names = append(names, fmt.Sprintf("%q (process %d)", p.Name, p.ID))
+	}
+	if len(names) > 0 {
+		text += "; until then, these cannot change the folders of their locked files: " + strings.Join(names, ", ")
+	}
+	return text
 }
 
 // mayReserve implements vfs.Options.MayReserve.

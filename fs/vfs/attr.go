@@ -162,6 +162,9 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 	// If ino is a directory, the kernel keeps it locked during this request. Hold tells fs/coherence of that lock, so
 	// that it can avoid a deadlock. For a file the call has no effect.
 	defer f.coh.Hold(true, ino)()
+	if err := f.fences.admit(ctx, edit{ino: ino}); err != nil {
+		return Attr{}, err
+	}
 	n := f.files.pin(ino)
 	defer f.files.unpin(n)
 	if s.Mask&meta.SetMtime != 0 && s.Time != 0 {
@@ -198,7 +201,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 				return Attr{}, err
 			}
 		}
-		if _, err := f.store.Apply(ctx, s); err != nil {
+		if _, err := f.fences.apply(ctx, s); err != nil {
 			return Attr{}, asStale(err)
 		}
 	}

@@ -53,6 +53,9 @@ func (f *FS) CopyRange(
 	if err := f.Writable(); err != nil {
 		return 0, err
 	}
+	if err := f.fences.admitWrite(ctx, dst); err != nil {
+		return 0, err
+	}
 	c := copying{f: f, from: from, to: to, ends: []*handle{src, dst}, src: src.n, dst: dst.n, killPriv: killPriv}
 	n, err := c.copy(ctx, fromOff, toOff, size)
 	if n == 0 {

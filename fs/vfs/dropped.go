@@ -22,6 +22,7 @@ func (f *FS) failNextFsync(ino meta.Ino) {
 // breakHandles makes the open handles of ino fail for good. The files of a mapped database fail together, because its
 // map describes the others. The caller holds no lock.
 func (f *FS) breakHandles(ino meta.Ino) {
+	f.locks.fenceHolders(ino)
 	for _, files := range f.locks.mappedDatabases() {
 		if slices.Contains(files, ino) {
 			f.locks.brokenMaps.Store(files[0], nil)

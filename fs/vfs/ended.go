@@ -56,6 +56,7 @@ func Bequeath(ended, next *ledger.Ledger) {
 			next.Add(e)
 		}
 	}
+	bequeathFences(ended, next)
 	openers, adopted := lockOpeners(ended), map[holder]bool{}
 	for _, e := range ended.All(ledger.Lock) {
 		opener, open := openers[holderOf(e)]

@@ -47,6 +47,9 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 	if err := f.Writable(); err != nil {
 		return err
 	}
+	if err := f.fences.admitWrite(ctx, h); err != nil {
+		return err
+	}
 	if what != Punch {
 		if _, err := f.charges.checkQuotas(ctx, n, off, size, false); err != nil {
 			return err

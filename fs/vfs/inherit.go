@@ -107,9 +107,11 @@ func (f *FS) inherit() {
 	f.inherited.orphans = map[Handle]ledger.Entry{}
 	for r, e := range l.All(ledger.Orphan) {
 		f.inherited.orphans[Handle(e.ID)] = e
-		f.files.handles[Handle(e.ID)] = &handle{n: f.files.pin(meta.Ino(e.Ino)), record: r}
+		f.files.handles[Handle(e.ID)] = &handle{n: f.files.pin(meta.Ino(e.Ino)), record: r,
+			mode: Mode{PID: uint32(e.Count)}}
 	}
 	f.inherited.locks = f.locks.recorded()
+	f.fences.inherit(l)
 	for r, e := range l.All(ledger.Append) {
 		f.files.failHandles([]Handle{Handle(e.ID)})
 		l.Remove(r)

@@ -121,6 +121,14 @@ func (f *FS) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	owners := f.inherited.locks
 	f.inherited.locks = nil
 	for h, x := range owners {
+		for id := range x.through {
+			if open, err := f.files.handle(id); err == nil && slices.ContainsFunc(x.table.Held, isExclusive) {
+				f.fences.prepare(id, open)
+			}
+		}
+		if !covered(x.table.Held, logged[h.ino], true) {
+			f.fences.raise(h.ino, x, 0)
+		}
 		if x.orphaned() && !covered(x.table.Held, logged[h.ino], true) {
 			lost = true
 			f.locks.unrecord(x)
@@ -135,11 +143,13 @@ func (f *FS) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
 		}
 		f.locks.adopt(h, x)
 		if f.files.anyBroken(f.locks.handlesOf(h.ino, h.ownerOf)) {
+			f.locks.fenceHolders(h.ino)
 			if data, err := f.locks.mappedData(h.ino); len(data) > 0 || err != nil {
 				f.locks.brokenMaps.Store(h.ino, nil)
 			}
 		}
 	}
+	f.fences.confirm(f.fences.now())
 	for ino, held := range logged {
 		for _, l := range held {
 			if l.Owner.ID == lock.Reservation {

@@ -30,7 +30,8 @@ import (
 //
 // The locks of a session end with the session. Programs may outlive it, if the daemon was frozen or cut off. The mount
 // then tries to regain their locks (lock_regain.go). If that fails, unflushed bytes that were written under the locks
-// are dropped, and the handles through which the locks were taken fail with fault.Ended.
+// are dropped, and the handles through which the locks were taken fail with fault.Ended. The holders of exclusive
+// locks are also kept from the files around them (fence.go).
 
 const (
 	// conflictAgain is the pause before a second try of a flock that conflicts with another program of this mount. That
@@ -68,12 +69,16 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 		}
 	}
 	f.endOrphansFor(h.n.ino, l)
+	if l.Write && l.PID != 0 {
+		f.fences.prepare(id, h)
+	}
 	if !l.Write && f.locks.has(h.n.ino, ownerOf{l.Owner.ID, l.Whole}) { // it becomes shared: others may read
 		if err := f.locks.publish(ctx, h.n); err != nil {
 			return err
 		}
 	}
 	for try := 0; ; try++ {
+		began := f.fences.now()
 		a, err := f.locks.newRequest(ctx, h, id, l, interrupt)
 		if err != nil {
 			return err
@@ -92,6 +97,9 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 		}
 		if kept := f.locks.end(a, err == nil); !kept && err == nil {
 			err = errLockAgain // the session that got the lock has ended
+		}
+		if err == nil && l.Write {
+			f.fences.confirm(began)
 		}
 		if err == nil && meta.MayBePresence(l) {
 			f.locks.rememberData(a.ino)
@@ -468,7 +476,7 @@ func (lk *locker) cancel(a *lockRequest) {
 	lk.queueUnlock(meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Whole: a.lock.Whole, Cancel: a.id})
 	keep := a.held
 	if !a.lock.Write && slices.ContainsFunc(keep, isExclusive) {
-		lk.fs.files.failHandles(lk.through(a))
+		lk.failOwner(holder{a.ino, ownerOf{a.lock.Owner.ID, a.lock.Whole}})
 		keep = nil
 	}
 	giveUp := func(from, end uint64) {
@@ -590,14 +598,31 @@ func (f *FS) Reset() {
 // may be nil. The log applies the op only in the session that has the locks. Otherwise a mount whose session has ended
 // could overwrite the bytes of the lock's next holder. It returns fault.Ended if the locks are lost.
 func (lk *locker) applyUnder(ctx context.Context, op meta.Op, through ...*handle) (res meta.Result, err error) {
-	if res, err = lk.applyUnreleased(ctx, op, through...); err == nil {
-		err = lk.fs.proposer.Released(ctx, res.Index)
+	return lk.applyReleased(ctx, op, editOf(op), through...)
+}
+
+// applyReleased is applyUnder with a description of op for the fences.
+func (lk *locker) applyReleased(ctx context.Context, op meta.Op, e edit, through ...*handle) (meta.Result, error) {
+	res, err := lk.applyEdit(ctx, op, e, through)
+	if err == nil {
+		return res, lk.fs.proposer.Released(ctx, res.Index)
+	}
+	switch fault.KindOf(err) {
+	case fault.NotExist, fault.Exist, fault.NotEmpty, fault.IsDir, fault.NotDir, fault.Loop:
+		if lk.fs.o.CatchUp != nil { // the error reveals a change that may be unreleased
+			err = cmp.Or(lk.fs.o.CatchUp(ctx), err)
+		}
 	}
 	return res, err
 }
 
 // applyUnreleased is applyUnder without the wait for the release. The caller may wait with Released.
 func (lk *locker) applyUnreleased(ctx context.Context, op meta.Op, through ...*handle) (res meta.Result, err error) {
+	return lk.applyEdit(ctx, op, editOf(op), through)
+}
+
+func (lk *locker) applyEdit(ctx context.Context, op meta.Op, e edit, through []*handle) (res meta.Result, err error) {
+	fences := &lk.fs.fences
 	for range 2 { // if the op is refused because its session has ended, the next one is open
 		session := lk.fs.session.Load() // read it first: the locks become unconfirmed before the next session
 		if err := lk.awaitConfirmed(ctx); err != nil {
@@ -608,7 +633,16 @@ func (lk *locker) applyUnreleased(ctx context.Context, op meta.Op, through ...*h
 				return meta.Result{}, lockLost(h.n.ino)
 			}
 		}
-		if res, err = lk.fs.proposer.ApplyUnder(ctx, session, op); !errors.Is(err, fault.Conflict) {
+		p, refusal := fences.check(ctx, threadOf(ctx), e)
+		if refusal != nil {
+			return meta.Result{}, refusal
+		}
+		began := fences.now()
+		if res, err = lk.fs.proposer.ApplyUnder(ctx, session, op); err == nil {
+			fences.confirm(began)
+			fences.done(p, e, createdBy(op, res))
+		}
+		if !errors.Is(err, fault.Conflict) {
 			break
 		}
 	}

@@ -7,26 +7,24 @@ import (
 	"strings"
 
 	"dfs/fs/meta"
-	"dfs/fs/trash/origin"
 )
 
-// SQLite removes the files beside a database by name, under its lock on the database. A program that has slept and
-// lost that lock would remove those of the next holder, and take its own transaction for committed.
-var journalSuffixes = []string{"-journal", "-wal", "-shm"}
+// No fence covers process 0, which stands for all programs outside the daemon's container. But SQLite removes the file
+// NAME-journal under its lock on NAME. If it has lost that lock, it would remove the journal of the next holder, and
+// take its own transaction for committed.
 
-// databaseOf returns the caller's newest handle of the database to which a name belongs, or nil.
+// databaseOf returns the newest handle of the database to which a name belongs, if the caller is process 0. Otherwise
+// it returns nil.
 func (lk *locker) databaseOf(ctx context.Context, dir meta.Ino, name string) *handle {
 	dash := strings.LastIndexByte(name, '-')
-	if dash <= 0 || !slices.Contains(journalSuffixes, name[dash:]) {
+	if dash <= 0 || threadOf(ctx) != 0 {
 		return nil
 	}
-	handles, caller := lk.fs.files.handlesOf(lk.fs.inoOf(dir, name[:dash])), threadOf(ctx)
+	handles := lk.fs.files.handlesOf(lk.fs.inoOf(dir, name[:dash]))
 	for _, id := range slices.Backward(slices.Sorted(maps.Keys(handles))) {
-		if h := handles[id]; h.mode.Write && sameProcess(h.mode.PID, caller) {
+		if h := handles[id]; h.mode.Write && h.mode.PID == 0 {
 			return h
 		}
 	}
 	return nil
 }
-
-func sameProcess(a, b uint32) bool { return a == b || origin.Describe(a).ID == origin.Describe(b).ID }

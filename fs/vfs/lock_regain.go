@@ -168,7 +168,7 @@ func (f *FS) RegainLocks(ctx context.Context) (lost error) {
 	}
 	switch err := f.locks.regain(ctx, &c); {
 	case refused(err), errors.Is(err, fault.TooBig), errors.Is(err, fault.Permission):
-		f.locks.lose(f.locks.overtakenWriters(&c))
+		f.locks.lose(f.locks.overtakenWriters(&c), c.Since)
 		return err
 	case err != nil:
 		f.o.Log.Info("cannot regain the locks yet", "err", err)
@@ -250,16 +250,17 @@ func (lk *locker) overtakenWriters(c *attempt) map[meta.Ino][]Handle {
 }
 
 // LoseLocks gives up all locks. Their handles fail from now on, and the bytes that were written under them are dropped.
-func (f *FS) LoseLocks() { f.locks.lose(map[meta.Ino][]Handle{}) }
+func (f *FS) LoseLocks() { f.locks.lose(map[meta.Ino][]Handle{}, f.fences.now().index) }
 
-// lose is LoseLocks, which also makes the given handles fail.
-func (lk *locker) lose(failing map[meta.Ino][]Handle) {
+// lose is LoseLocks, which also makes the given handles fail. The locks have lasted until the index since.
+func (lk *locker) lose(failing map[meta.Ino][]Handle, since uint64) {
 	for _, k := range lk.fs.reserved.kinds() {
 		lk.queueUnlock(unreserve(k))
 	}
 	lk.fs.reserved.lose()
 	lk.addMappedWriters(failing)
 	dropping := slices.Collect(maps.Keys(failing))
+	var raised []*fence
 	lk.mu.Lock()
 	for _, a := range lk.requests { // first, or an unlock below could grant one
 		lk.unlocks = append(lk.unlocks, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
@@ -268,6 +269,7 @@ func (lk *locker) lose(failing map[meta.Ino][]Handle) {
 	for ino, owners := range lk.files {
 		for o, x := range owners {
 			failing[ino] = slices.AppendSeq(failing[ino], maps.Keys(x.through))
+			raised = append(raised, lk.fs.fences.raise(ino, x, since)...)
 			if x.writable {
 				dropping = append(dropping, ino)
 			}
@@ -282,6 +284,7 @@ func (lk *locker) lose(failing map[meta.Ino][]Handle) {
 	for _, ino := range dropping {
 		lk.fs.dropUnflushed(ino)
 	}
+	lk.fs.fences.stopWriters(raised)
 	lk.mu.Lock()
 	defer lk.mu.Unlock()
 	lk.restartRequestsLocked()

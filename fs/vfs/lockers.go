@@ -158,11 +158,6 @@ func (k *locks) begin(ino meta.Ino, id Handle, l lock.Lock, offline bool) (a *lo
 	return a, nil
 }
 
-// through returns the handles through which a request's owner has asked for locks.
-func (k *locks) through(a *lockRequest) []Handle {
-	return k.handlesOf(a.ino, ownerOf{a.lock.Owner.ID, a.lock.Whole})
-}
-
 // handlesOf returns the handles through which an owner has asked for locks.
 func (k *locks) handlesOf(ino meta.Ino, o ownerOf) []Handle {
 	k.mu.Lock()

@@ -350,7 +350,7 @@ func (rs *reservations) replace(ctx context.Context, k lockKind, x *reservation)
 		case err == nil, errors.Is(err, fault.Stale): // Stale: the file is gone
 		case refused(err):
 			rs.fs.o.Log.Warn("a lock was lost: another machine has it", "ino", k.ino, "err", err)
-			rs.fs.files.failHandles(rs.fs.locks.handlesOf(k.ino, ownerOf{l.Owner.ID, l.Whole}))
+			rs.fs.locks.failOwner(holder{k.ino, ownerOf{l.Owner.ID, l.Whole}})
 		default:
 			return err
 		}

@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -114,7 +113,7 @@ func (f *FS) Create(
 	defer f.endOpen(m)
 	for try := 0; ; try++ {
 		f.endings.beginCreate()
-		res, err := f.store.Apply(ctx, meta.Create{
+		res, err := f.fences.applyCreate(ctx, m.Excl, meta.Create{
 			Dir: dir, Name: name, Type: meta.File, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
 			Time: f.now(), Delegate: true,
 		})
@@ -145,7 +144,7 @@ func (f *FS) Tmpfile(
 	}
 	defer f.endOpen(m)
 	f.endings.beginCreate()
-	res, err := f.store.Apply(ctx, meta.Create{
+	res, err := f.fences.apply(ctx, meta.Create{
 		Dir: dir, Name: meta.Nameless, Type: meta.File, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
 		Time: f.now(), Delegate: true,
 	})
@@ -251,7 +250,7 @@ func (f *FS) Symlink(ctx context.Context, c Caller, dir meta.Ino, name, target s
 func (f *FS) create(ctx context.Context, op meta.Create, refs Refs) (Entry, error) {
 	defer f.coh.Hold(true, op.Dir)()
 	op.Time = f.now()
-	res, err := f.store.Apply(ctx, op)
+	res, err := f.fences.apply(ctx, op)
 	if err != nil {
 		return Entry{}, err
 	}
@@ -279,7 +278,7 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Refs
 		return Entry{}, err
 	}
 	add(refs, ino)
-	res, err := f.store.Apply(ctx, meta.Link{Ino: ino, Dir: dir, Name: name, Time: f.now()})
+	res, err := f.fences.apply(ctx, meta.Link{Ino: ino, Dir: dir, Name: name, Time: f.now()})
 	if err != nil {
 		drop(refs, ino)
 		return Entry{}, err
@@ -305,11 +304,8 @@ func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) 
 	var res meta.Result
 	if database := f.locks.databaseOf(ctx, dir, name); database != nil {
 		res, err = f.locks.applyUnder(ctx, op, database)
-		if errors.Is(err, fault.NotExist) && f.o.CatchUp != nil { // the error reveals a removal that may be unreleased
-			err = cmp.Or(f.o.CatchUp(ctx), err)
-		}
 	} else {
-		res, err = f.store.Apply(ctx, op)
+		res, err = f.fences.apply(ctx, op)
 	}
 	if err == nil {
 		f.forgetName(res.Inode)
@@ -327,7 +323,7 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 	})
 	defer f.coh.Hold(true, alsoDir([]meta.Ino{dir}, st)...)()
 	o, done := f.removing(ctx, origin.Name{Dir: dir, IsDir: true, Ino: func() meta.Ino { return st.Ino }})
-	_, err := f.store.Apply(ctx, meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: o})
+	_, err := f.fences.apply(ctx, meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: o})
 	if done(err); errors.Is(err, fault.NotEmpty) {
 		f.origins.NotEmpty(threadOf(ctx), st.Ino)
 	}
@@ -388,7 +384,7 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 		}
 	}
 	op.Time = f.now()
-	_, err := f.store.Apply(ctx, op)
+	_, err := f.fences.apply(ctx, op)
 	return err
 }
 

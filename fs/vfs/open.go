@@ -54,8 +54,9 @@ type handle struct {
 	seq     sequence
 	lost    atomic.Bool // the handle's locks were lost, because the mount's session ended
 
-	overwrites atomic.Bool // it has written at an offset, and not only appended
-	sibling    atomic.Bool // FS.siblings has counted its read
+	overwrites atomic.Bool   // it has written at an offset, and not only appended
+	sibling    atomic.Bool   // FS.siblings has counted its read
+	writer     atomic.Uint32 // the first process that wrote through it while fences.armed was set
 
 	record *ledger.Record
 	broken atomic.Bool // it is lost because its file has lost bytes, so close and fsync fail too
@@ -84,6 +85,9 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	})
 	if err == nil {
 		err = f.checkEndAtOpen(ctx, n, a.Inode, m)
+	}
+	if err == nil && m.Write {
+		err = f.fences.admit(ctx, edit{ino: ino, opens: true})
 	}
 	if err != nil {
 		f.files.unpin(n)
@@ -249,6 +253,7 @@ func (f *FS) Release(id Handle) {
 	if h == nil {
 		return
 	}
+	f.fences.release(id)
 	f.o.Ledger.Remove(h.record)
 	n := h.n
 	if n == nil {

@@ -289,6 +289,8 @@ type Options struct {
 
 	// Past lets the mount regain its locks after an absence. nil: they end with their session.
 	Past Past
+	// Processes tells who has a descriptor that has lost a lock. nil: the processes that opened and locked it.
+	Processes Processes
 	// MayReserve reports whether the mount has a lease and may propose meta.ReserveLocks. nil: never.
 	MayReserve func() bool
 	// DatabaseInUse is called when a lock of another mount keeps a program out of a mapped database. nil: no calls.
@@ -389,6 +391,7 @@ type FS struct {
 	merged     mergeCounters
 	locks      locker
 	reserved   reservations
+	fences     fences
 	accessed   accessed
 	origins    *origin.Tracker
 	inherited  inheritance
@@ -411,6 +414,7 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	f.locks = locker{fs: f, locks: newLocks()}
 	f.locks.ledger = o.Ledger
 	f.reserved = newReservations(f)
+	f.fences.fs, f.fences.stakes = f, map[Handle]stake{}
 	f.endNotes.inherit(o.Ledger)
 	f.endNotes.add(writerNote(o.Session))
 	f.sessions.Store(o.Session, nil)

@@ -29,7 +29,10 @@ func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv
 // this peer is leaving the cluster, because the program has already made the change. After an error the kernel
 // drops the pages. It sends them through any handle that has mapped the file, so they may be another program's.
 func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
-	n, err := f.writeHandle(ctx, id, off, p, killPriv)
+	n, err := 0, f.fences.admitMapped(ctx, id)
+	if err == nil {
+		n, err = f.writeHandle(ctx, id, off, p, killPriv)
+	}
 	if n == len(p) {
 		return n, err
 	}
@@ -70,6 +73,9 @@ func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, ki
 	if err := f.o.CutOff(); err != nil {
 		return 0, err
 	}
+	if err := f.fences.admitWrite(ctx, h); err != nil {
+		return 0, err
+	}
 	if killPriv || off == AtEnd {
 		if err := f.killPriv(ctx, n, killPriv); err != nil {
 			return 0, err
@@ -108,6 +114,9 @@ func (f *FS) put(ctx context.Context, n *node, off int64, p []byte) error {
 		return err
 	}
 	defer f.charges.written(n.ino, charged)
+	if err := f.fences.admit(ctx, edit{ino: n.ino}); err != nil { // a lock may have ended during these waits
+		return err
+	}
 	if err := f.buffer(ctx, n, off, p); err != nil {
 		return err
 	}

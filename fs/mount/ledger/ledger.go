@@ -54,7 +54,9 @@ const (
 
 // Kinds that keep programs from doing harm after a failure.
 const (
-	Append Kind = iota + 40 // an append through handle ID may have taken effect, and has no reply yet
+	Append    Kind = iota + 40 // an append through handle ID may have taken effect, and has no reply yet
+	Fence                      // process PID has lost its lock on Ino through handle ID, after index Count and time End
+	FenceNote                  // belongs to the Fence of handle ID; the flags say what the other fields mean
 )
 
 // Flags are defined by the package that writes a kind of records.

@@ -1,0 +1,63 @@
+package mount
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"dfs/cluster/mountinfo"
+)
+
+// HasOpen reports whether a thread has a descriptor of an inode of the mount. That is not known before Linux 5.14, for
+// threads that the daemon may not inspect, and for descriptors of mounts that the thread no longer sees.
+func (p Processes) HasOpen(thread uint32, ino uint64) (open, known bool) {
+	dir := fmt.Sprintf("/proc/%d/", thread)
+	descriptors, err := os.ReadDir(dir + "fdinfo")
+	known = err == nil && len(descriptors) > 0
+	for _, d := range descriptors {
+		text, err := os.ReadFile(dir + "fdinfo/" + d.Name())
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		switch infoField(text, "ino") {
+		case "":
+			return false, false
+		case strconv.FormatUint(ino, 10):
+			drive, _ := At(p.Point)
+			table, _ := mountinfo.Read(dir + "mountinfo")
+			i := slices.IndexFunc(table, func(m mountinfo.Mount) bool { return m.ID == infoField(text, "mnt_id") })
+			if drive == nil || i < 0 {
+				known = false
+			} else if table[i].Device == drive.Device {
+				return true, true
+			}
+		}
+	}
+	return false, known
+}
+
+// infoField returns a value of a proc_pid_fdinfo(5), or "".
+func infoField(text []byte, name string) string {
+	_, rest, _ := strings.Cut(string(text), "\n"+name+":\t")
+	value, _, _ := strings.Cut(rest, "\n")
+	return value
+}
+
+// Started returns the time of CLOCK_BOOTTIME at which a process began, rounded down, or 0. It blocks while that process
+// is in execve, which may wait for this daemon.
+func (Processes) Started(process uint32) time.Duration {
+	const tick = 10 * time.Millisecond // USER_HZ
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", process))
+	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:]) // from the third one on
+	if len(fields) < 20 {
+		return 0
+	}
+	ticks, _ := strconv.ParseInt(string(fields[19]), 10, 64)
+	return time.Duration(ticks) * tick
+}

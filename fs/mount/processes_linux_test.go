@@ -1,0 +1,40 @@
+package mount
+
+import (
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+	"time"
+
+	"dfs/net/clock"
+)
+
+func TestProcessesKnowHeirsAndStarts(t *testing.T) {
+	f, err := os.Open("/proc/version")
+	if err != nil {
+		t.Fatal(err)
+	}
+	info, _ := f.Stat()
+	ino, before, child := info.Sys().(*syscall.Stat_t).Ino, clock.Boot(), exec.Command("sleep", "600")
+	child.Stdin = f
+	if err := child.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer child.Wait()
+	defer child.Process.Kill()
+	f.Close()
+	p, heir := Processes{Point: "/proc"}, uint32(child.Process.Pid)
+	if at := p.Started(heir); at < before-10*time.Millisecond || at > clock.Boot() {
+		t.Errorf("it began at %v, not just after %v", at, before)
+	}
+	if text, _ := os.ReadFile("/proc/self/fdinfo/0"); infoField(text, "ino") == "" {
+		t.Skip("needs Linux 5.14")
+	}
+	inherited, _ := p.HasOpen(heir, ino)
+	closed, known := p.HasOpen(uint32(os.Getpid()), ino)
+	elsewhere, _ := Processes{Point: "/"}.HasOpen(heir, ino)
+	if !inherited || closed || !known || elsewhere {
+		t.Errorf("inherited: %v, closed: %v (known: %v), on another mount: %v", inherited, closed, known, elsewhere)
+	}
+}

@@ -1,0 +1,96 @@
+package vfs
+
+import (
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
+)
+
+// enter writes a new fence into the ledger.
+func (x *fence) enter(l *ledger.Ledger) {
+	x.notes = map[noteKey]note{{notedStake, uint64(x.dir)}: {record: l.Add(ledger.Entry{Kind: ledger.FenceNote,
+		Flags: notedStake, ID: uint64(x.handle), PID: x.opener, Ino: uint64(x.dir), Count: uint64(x.asked)})}}
+	x.record = l.Add(ledger.Entry{Kind: ledger.Fence, ID: uint64(x.handle), PID: x.locker, Ino: uint64(x.ino),
+		Count: x.since.index, End: uint64(x.since.time)})
+}
+
+func (fc *fences) note(x *fence, kind ledger.Flags, id, value uint64) {
+	fc.mu.Lock()
+	defer fc.mu.Unlock()
+	n, there := x.notes[noteKey{kind, id}]
+	if !there {
+		if x.notes == nil || len(x.notes) >= notesMax {
+			return
+		}
+		n.record = fc.fs.o.Ledger.Add(ledger.Entry{Kind: ledger.FenceNote, Flags: kind, ID: uint64(x.handle), Ino: id})
+	}
+	n.record.SetCount(value)
+	x.notes[noteKey{kind, id}] = note{value, n.record}
+}
+
+func (fc *fences) noted(x *fence, kind ledger.Flags, id uint64) (value uint64, there bool) {
+	fc.mu.Lock()
+	defer fc.mu.Unlock()
+	n, there := x.notes[noteKey{kind, id}]
+	return n.value, there
+}
+
+// forgetChanged is called when a process that x does not cover changes inodes.
+func (fc *fences) forgetChanged(x *fence, inos []meta.Ino) {
+	fc.mu.Lock()
+	defer fc.mu.Unlock()
+	for _, ino := range inos {
+		key := noteKey{notedChanged, uint64(ino)}
+		fc.fs.o.Ledger.Remove(x.notes[key].record)
+		delete(x.notes, key)
+	}
+}
+
+// inherit restores the fences of the inherited handles.
+func (fc *fences) inherit(l *ledger.Ledger) {
+	byHandle := map[uint64]*fence{}
+	for r, e := range l.All(ledger.Fence) {
+		if _, err := fc.fs.files.handle(Handle(e.ID)); err != nil {
+			l.Remove(r)
+			continue
+		}
+		byHandle[e.ID] = &fence{handle: Handle(e.ID), ino: meta.Ino(e.Ino), locker: e.PID, record: r,
+			since: moment{e.Count, meta.Time(e.End)}, notes: map[noteKey]note{}}
+		fc.all = append(fc.all, byHandle[e.ID])
+		fc.armed.Store(true)
+	}
+	for r, e := range l.All(ledger.FenceNote) {
+		x := byHandle[e.ID]
+		if x == nil {
+			l.Remove(r)
+			continue
+		}
+		x.notes[noteKey{e.Flags, e.Ino}] = note{e.Count, r}
+		if e.Flags == notedStake {
+			x.stake = stake{meta.Ino(e.Ino), e.PID, time.Duration(e.Count)}
+		}
+	}
+}
+
+// bequeathFences hangs the fences of an ended mount on orphans, because their processes may go on by path.
+func bequeathFences(ended, next *ledger.Ledger) {
+	const first = firstOrphan + 1<<32 // above the orphans that have locks
+	fences := map[uint64]ledger.Entry{}
+	for _, e := range ended.All(ledger.Fence) {
+		old := e.ID
+		e.ID = first + uint64(len(fences))
+		fences[old] = e
+		next.Add(e)
+	}
+	for _, e := range ended.All(ledger.FenceNote) {
+		x, there := fences[e.ID]
+		if !there {
+			continue
+		}
+		e.ID = x.ID
+		if next.Add(e); e.Flags == notedStake {
+			next.Add(ledger.Entry{Kind: ledger.Orphan, ID: x.ID, Ino: x.Ino, PID: x.PID, Count: uint64(e.PID)})
+		}
+	}
+}

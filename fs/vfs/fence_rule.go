@@ -1,0 +1,259 @@
+package vfs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// A fence protects the directory of the locked file, its names and its files. Further down it protects the files and
+// directories that others have changed since. Files that a covered process has created exclusively are exempt, and so
+// are their names.
+
+// edit describes a change.
+type edit struct {
+	ino       meta.Ino     // it changes this inode, or gives it a name; may be 0
+	names     []meta.Entry // it adds, removes or replaces these
+	exclusive bool         // it creates a file with O_EXCL, or without a name
+	opens     bool         // it only opens ino for writing
+}
+
+func editOf(op meta.Op) edit {
+	switch op := op.(type) {
+	case meta.Create:
+		if op.Name == meta.Nameless {
+			return edit{exclusive: true}
+		}
+		return edit{names: []meta.Entry{{Dir: op.Dir, Name: op.Name}}}
+	case meta.Link:
+		return edit{ino: op.Ino, names: []meta.Entry{{Dir: op.Dir, Name: op.Name}}}
+	case meta.Unlink:
+		return edit{names: []meta.Entry{{Dir: op.Dir, Name: op.Name}}}
+	case meta.Rmdir:
+		return edit{names: []meta.Entry{{Dir: op.Dir, Name: op.Name}}}
+	case meta.Rename:
+		return edit{names: []meta.Entry{{Dir: op.OldDir, Name: op.OldName}, {Dir: op.NewDir, Name: op.NewName}}}
+	case meta.SetAttr:
+		return edit{ino: op.Ino}
+	case meta.SetXattr:
+		return edit{ino: op.Ino}
+	case meta.RemoveXattr:
+		return edit{ino: op.Ino}
+	case meta.Punch:
+		return edit{ino: op.Ino}
+	case meta.Clone:
+		return edit{ino: op.Dst}
+	}
+	return edit{}
+}
+
+// inodes returns the existing inodes that e changes, and the directories of its names.
+func (e edit) inodes(v meta.View) (subjects, dirs []meta.Inode, failed error) {
+	found := func(st meta.Inode, err error) []meta.Inode {
+		if err == nil {
+			return []meta.Inode{st}
+		}
+		if !errors.Is(err, fault.NotExist) {
+			failed = err
+		}
+		return nil
+	}
+	if e.ino != 0 {
+		subjects = found(v.Stat(e.ino))
+	}
+	for _, n := range e.names {
+		subjects, dirs = append(subjects, found(v.Lookup(n.Dir, n.Name))...), append(dirs, found(v.Stat(n.Dir))...)
+	}
+	return subjects, dirs, failed
+}
+
+// judgement is the answer of a fence to an edit of a covered process.
+type judgement struct {
+	refused bool
+	below   []meta.Ino // the edit's inodes further down that others have not changed
+}
+
+func (fc *fences) judge(x *fence, e edit) (j judgement, err error) {
+	if e.opens && e.ino == x.ino { // the program may want to read, or to ask for the lock
+		return j, nil
+	}
+	err = fc.fs.newest(func(v meta.View) error {
+		subjects, dirs, err := e.inodes(v)
+		exempt := e.exclusive || len(subjects) > 0 && !slices.ContainsFunc(subjects, func(st meta.Inode) bool {
+			_, created := fc.noted(x, notedCreated, uint64(st.Ino))
+			return !created
+		})
+		for _, st := range append(subjects, dirs...) {
+			inside, below, failed := locate(v, st, x.dir)
+			if err = cmp.Or(err, failed); inside || below && fc.changedByOthers(x, st) {
+				j.refused = !exempt
+			} else if below {
+				j.below = append(j.below, st.Ino)
+			}
+		}
+		return err
+	})
+	return j, err
+}
+
+// locate reports whether st is the directory top or one of its files, or else lies further down.
+func locate(v meta.View, st meta.Inode, top meta.Ino) (inside, below bool, err error) {
+	names := []meta.Entry{{Dir: st.FirstDir()}}
+	switch {
+	case st.Nlink == 0 || top == 0:
+		return false, false, nil
+	case st.Type == meta.Dir:
+		names[0].Dir = st.Ino
+	case st.Nlink > 1:
+		names, _, err = v.Names(st.Ino)
+	}
+	for _, n := range names {
+		dir := n.Dir
+		for ; err == nil && dir != top && dir != meta.Root && dir != 0 && !dir.InSnapshot(); dir = st.Parent {
+			st, err = v.Stat(dir)
+		}
+		inside, below = inside || n.Dir == top, below || dir == top
+	}
+	return inside, below, err
+}
+
+// changedByOthers reports whether a process that x does not cover has changed st since the loss of the lock.
+func (fc *fences) changedByOthers(x *fence, st meta.Inode) bool {
+	ctime, own := fc.noted(x, notedChanged, uint64(st.Ino))
+	_, writtenHere := fc.noted(x, notedSession, st.Writer)
+	written := st.Type == meta.File && st.DataGen > x.since.index
+	switch {
+	case own && st.Type == meta.File:
+		return written && !writtenHere && st.Writer != 0 && st.Writer != fc.fs.session.Load()
+	case own:
+		return st.Ctime != meta.Time(ctime)
+	case written:
+		return true
+	case st.Type == meta.File && st.Ctime == st.Mtime && st.Btime <= x.since.time: // an earlier write set the ctime
+		return false
+	}
+	return st.Changed > x.since.index && st.Ctime > x.since.time // reads and delegations change only the index
+}
+
+// noteChanged records that a covered process has changed inodes.
+func (fc *fences) noteChanged(x *fence, inos []meta.Ino) {
+	fc.note(x, notedSession, fc.fs.session.Load(), 0)
+	for _, ino := range inos {
+		_ = fc.fs.newest(func(v meta.View) error { // without a note, the next change is refused
+			st, err := v.Stat(ino)
+			if err == nil {
+				fc.note(x, notedChanged, uint64(ino), uint64(st.Ctime))
+			}
+			return err
+		})
+	}
+}
+
+// permit has the fences that cover the maker of an edit, each with its judgement.below.
+type permit map[*fence][]meta.Ino
+
+// check returns fault.Ended if a fence refuses the edit of a thread.
+func (fc *fences) check(ctx context.Context, thread uint32, e edit) (p permit, err error) {
+	calling := thread == threadOf(ctx)
+	for _, x := range fc.list() {
+		j, err := fc.judge(x, e)
+		switch {
+		case err == nil && !j.refused && !e.exclusive && len(j.below) == 0:
+		case !fc.covers(x, thread, calling):
+			if !e.opens {
+				fc.forgetChanged(x, j.below)
+			}
+		case err != nil:
+			return nil, err
+		case j.refused:
+			clock.Sleep(ctx, conflictAgain) // the program may just have closed the descriptor
+			if fc.keepsOpen(x, thread, calling) {
+				x.logged.Do(func() {
+					fc.fs.o.Log.Warn("changes refused: a process has lost its lock, and must close that file",
+						"process", processOf(thread), "ino", x.ino)
+				})
+				return nil, fault.New("vfs", fault.Ended, "the process has lost its lock on inode %d", x.ino)
+			}
+		case p == nil:
+			p = permit{x: j.below}
+		default:
+			p[x] = j.below
+		}
+	}
+	return p, nil
+}
+
+// createdBy returns the inode that op has created, or 0.
+func createdBy(op meta.Op, res meta.Result) meta.Ino {
+	if _, creates := op.(meta.Create); creates {
+		return res.Inode.Ino
+	}
+	return 0
+}
+
+// done records a permitted edit. made is the inode that it has created, or 0.
+func (fc *fences) done(p permit, e edit, made meta.Ino) {
+	for x, below := range p {
+		if made != 0 && e.exclusive {
+			fc.note(x, notedCreated, uint64(made), 0)
+		} else if made != 0 {
+			below = append(below, made)
+		}
+		fc.noteChanged(x, below)
+	}
+}
+
+// admit returns nil if the caller may make an edit that needs no op of its own.
+func (fc *fences) admit(ctx context.Context, e edit) error { return fc.admitFor(ctx, threadOf(ctx), e) }
+
+func (fc *fences) admitFor(ctx context.Context, thread uint32, e edit) error {
+	if !fc.armed.Load() || thread == 0 {
+		return nil
+	}
+	if err := fc.fs.locks.awaitConfirmed(ctx); err != nil {
+		return err
+	}
+	p, err := fc.check(ctx, thread, e)
+	if !e.opens {
+		fc.done(p, e, 0)
+	}
+	return err
+}
+
+// admitWrite is admit for a change of bytes through h.
+func (fc *fences) admitWrite(ctx context.Context, h *handle) error {
+	if fc.armed.Load() && h.writer.Load() == 0 {
+		h.writer.Store(processOf(threadOf(ctx)))
+	}
+	return fc.admit(ctx, edit{ino: h.n.ino})
+}
+
+// admitMapped is admit for mapped pages. The kernel names no thread for them, so they count as the opener's.
+func (fc *fences) admitMapped(ctx context.Context, id Handle) error {
+	h, err := fc.fs.files.handle(id)
+	if err != nil || h.n == nil {
+		return err
+	}
+	return fc.admitFor(ctx, cmp.Or(h.writer.Load(), h.mode.PID), edit{ino: h.n.ino})
+}
+
+// apply is Store.Apply for the op of a program.
+func (fc *fences) apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+	return fc.applyCreate(ctx, false, op)
+}
+
+// applyCreate is apply for an op that may create a file with O_EXCL. While programs have exclusive locks, the op is
+// bound to its session. Otherwise a machine that wakes would repeat it in the next one, before it has any fence.
+func (fc *fences) applyCreate(ctx context.Context, exclusive bool, op meta.Op) (meta.Result, error) {
+	if !fc.armed.Load() || threadOf(ctx) == 0 {
+		return fc.fs.store.Apply(ctx, op)
+	}
+	e := editOf(op)
+	e.exclusive = e.exclusive || exclusive
+	return fc.fs.locks.applyReleased(ctx, op, e)
+}

@@ -1,0 +1,235 @@
+package vfs_test
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs"
+	"dfs/net/fault"
+)
+
+type callOf struct {
+	context.Context
+	thread uint32
+}
+
+func (c callOf) Thread() uint32 { return c.thread }
+
+var sleeper, bystander = callOf{bg, uint32(os.Getpid())}, callOf{bg, 1 << 30}
+
+// fenced are mates. On a, the sleeper has locked db/LOCK.
+type fenced struct {
+	*mates
+	t       *testing.T
+	memory  []byte
+	db, sub meta.Ino
+	lock    vfs.Handle
+	started time.Duration // of all processes
+	during  func()        // ends the session of the next op
+}
+
+func (m *fenced) HasOpen(uint32, uint64) (open, known bool) { return false, false }
+func (m *fenced) Started(uint32) time.Duration              { return m.started }
+func (m *fenced) Released(context.Context, uint64) error    { return nil }
+
+func (m *fenced) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
+	return m.am.Apply(ctx, op)
+}
+
+func (m *fenced) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
+	if end := m.during; end != nil {
+		m.during = nil
+		end()
+		return meta.Result{}, fault.Conflict
+	}
+	return m.am.Apply(ctx, op)
+}
+
+func newFenced(t *testing.T, exclusive bool) *fenced {
+	m := &fenced{mates: newMates(t), t: t, memory: make([]byte, ledger.Bytes(300))}
+	_, err := m.am.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	must(t, err)
+	ledger.New(m.memory, ledger.Terms{})
+	m.reload()
+	m.db = m.mkdir(meta.Root, "db")
+	m.sub = m.mkdir(m.db, "sub")
+	must(t, m.save(m.a, sleeper, m.db, "data", false))
+	_, m.lock = m.open(m.db, "LOCK")
+	must(t, m.a.Lock(sleeper, m.lock, bytesLock(1, 5, 6, exclusive), false, nil))
+	return m
+}
+
+func (m *fenced) reload() {
+	m.memory = slices.Clone(m.memory)
+	m.a = vfs.New(m.am, m.blocks, coherencetest.SingleMount{Store: m.am}, vfs.Options{Session: m.am.Session(),
+		Ledger: ledger.Open(m.memory), Applied: m.am.Machine().Applied, Processes: m, Proposer: m})
+	m.a.OpenPagesDropped()
+	m.a.InheritLocks(nil)
+}
+
+func (m *fenced) mountAnew() {
+	ended := ledger.Open(m.memory)
+	m.memory = make([]byte, len(m.memory))
+	vfs.Bequeath(ended, ledger.New(m.memory, ledger.Terms{}))
+	m.reload()
+}
+
+func (m *fenced) mkdir(dir meta.Ino, name string) meta.Ino {
+	e, err := m.a.Mkdir(sleeper, vfs.Caller{}, dir, name, 0o755, nil)
+	must(m.t, err)
+	return e.Inode.Ino
+}
+
+func (m *fenced) open(dir meta.Ino, name string) (meta.Ino, vfs.Handle) {
+	mode := vfs.Mode{Read: true, Write: true, PID: sleeper.thread}
+	e, o, err := m.a.Create(sleeper, vfs.Caller{}, dir, name, 0o644, mode, nil)
+	must(m.t, err)
+	return e.Inode.Ino, o.Handle
+}
+
+func (m *fenced) save(fs *vfs.FS, ctx context.Context, dir meta.Ino, name string, excl bool) error {
+	mode := vfs.Mode{Write: true, Trunc: true, Excl: excl}
+	var o vfs.Opened
+	e, err := fs.Lookup(ctx, dir, name, nil)
+	if must(m.t, err); e.Inode.Ino != 0 {
+		o, err = fs.Open(ctx, e.Inode.Ino, mode)
+	} else {
+		_, o, err = fs.Create(ctx, vfs.Caller{}, dir, name, 0o644, mode, nil)
+	}
+	if err != nil {
+		return err
+	}
+	defer fs.Release(o.Handle)
+	_, err = fs.Write(ctx, o.Handle, 0, []byte("saved"), false)
+	return errors.Join(err, fs.Flush(ctx, o.Handle))
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+func TestFenceRefusesEveryChangeOfItsDirectory(t *testing.T) {
+	m := newFenced(t, true)
+	ino, h := m.open(m.db, "data")
+	must(t, m.save(m.a, sleeper, meta.Root, "outside", false))
+	m.a.LoseLocks()
+	m.reload()
+	f, c := m.a, vfs.Caller{}
+	for i, err := range []error{
+		m.save(f, sleeper, m.db, "new", false),
+		errorOf(f.Open(sleeper, ino, update)),
+		errorOf(f.Write(sleeper, h, 0, []byte("x"), false)),
+		errorOf(f.CopyRange(sleeper, h, 0, h, 3, 1, false)),
+		f.Fallocate(sleeper, h, vfs.Allocate, 0, 9, false, false),
+		errorOf(f.Setattr(sleeper, ino, meta.SetAttr{Mask: meta.SetSize})),
+		f.Setxattr(sleeper, c, ino, meta.SetXattr{Name: "user.a"}),
+		errorOf(f.Mkdir(sleeper, c, m.db, "new", 0o755, nil)),
+		errorOf(f.Link(sleeper, ino, m.db, "new", nil)),
+		f.Unlink(sleeper, m.db, "data"),
+		f.Rmdir(sleeper, m.db, "sub"),
+		f.Rename(sleeper, m.db, "data", meta.Root, "new", 0),
+		f.Rename(sleeper, meta.Root, "outside", m.db, "new", 0),
+		f.Rename(sleeper, meta.Root, "db", meta.Root, "new", 0),
+		errorOf(f.WriteMapped(bg, h, 0, []byte("x"), false)),
+	} {
+		if !errors.Is(err, fault.Ended) {
+			t.Errorf("call %d: %v", i, err)
+		}
+	}
+	must(t, m.save(f, sleeper, meta.Root, "outside", false))
+	must(t, m.save(f, bystander, m.db, "other", false))
+	must(t, m.save(f, bg, m.db, "other", false))
+	f.Release(m.lock)
+	must(t, f.Unlink(sleeper, m.db, "data"))
+	if l := ledger.Open(m.memory); l.Any(ledger.Fence) || l.Any(ledger.FenceNote) {
+		t.Error("the ledger still has the fence")
+	}
+}
+
+func TestFenceFollowsEachKindOfLoss(t *testing.T) {
+	for name, lose := range map[string]func(*fenced){
+		"during the call":      func(m *fenced) { m.during = m.a.LoseLocks },
+		"with the mount":       (*fenced).mountAnew,
+		"before the mount":     func(m *fenced) { m.a.LoseLocks(); m.mountAnew(); m.mountAnew() },
+		"with the locked file": func(m *fenced) { must(t, m.b.Unlink(bg, m.db, "LOCK")); m.a.LoseLocks() },
+		"of bytes":             func(m *fenced) { m.a.WriteMapped(bg, m.lock, meta.SizeMax, []byte("x"), false) },
+	} {
+		t.Log(name)
+		m := newFenced(t, false)
+		lose(m)
+		must(t, m.a.Unlink(sleeper, m.db, "data"))
+
+		m = newFenced(t, true)
+		lose(m)
+		isKind(t, m.a.Unlink(sleeper, m.db, "data"), fault.Ended)
+		m.started = 1 << 62 // another process has got the number
+		must(t, m.a.Unlink(sleeper, m.db, "data"))
+	}
+}
+
+func TestFenceSparesExclusiveFiles(t *testing.T) {
+	m := newFenced(t, true)
+	m.a.LoseLocks()
+	must(t, m.save(m.a, sleeper, m.db, "draft", true))
+	must(t, m.save(m.a, bystander, m.db, "theirs", true))
+	m.reload()
+	isKind(t, m.a.Rename(sleeper, m.db, "draft", m.db, "theirs", 0), fault.Ended)
+	must(t, m.a.Rename(sleeper, m.db, "draft", m.db, "copy", 0))
+	must(t, m.save(m.a, sleeper, m.db, "copy", false))
+	must(t, m.a.Unlink(sleeper, m.db, "copy"))
+	e, _, err := m.a.Tmpfile(sleeper, vfs.Caller{}, m.db, 0o644, update, nil)
+	must(t, err)
+	must(t, errorOf(m.a.Link(sleeper, e.Inode.Ino, m.db, "upload", nil)))
+}
+
+func TestFenceProtectsOnlyChangesOfOthersFurtherDown(t *testing.T) {
+	for _, here := range []bool{false, true} {
+		m := newFenced(t, true)
+		rival := func(name string) {
+			must(t, m.save(map[bool]*vfs.FS{true: m.a, false: m.b}[here], bystander, m.sub, name, false))
+		}
+		rival("old")
+		rival("theirs")
+		m.a.LoseLocks()
+		rival("theirs")
+		for _, name := range []string{"first", "second"} {
+			isKind(t, m.save(m.a, sleeper, m.sub, "theirs", false), fault.Ended)
+			isKind(t, m.a.Unlink(sleeper, m.sub, "theirs"), fault.Ended)
+			must(t, m.save(m.a, sleeper, m.sub, "old", false))
+			must(t, m.save(m.a, sleeper, m.mkdir(m.sub, name), "new", false))
+			m.reload()
+		}
+		rival("old")
+		isKind(t, m.save(m.a, sleeper, m.sub, "old", false), fault.Ended)
+		rival("added")
+		must(t, m.save(m.a, sleeper, m.sub, "draft", true))
+		isKind(t, m.a.Rename(sleeper, m.sub, "first", m.sub, "moved", 0), fault.Ended)
+	}
+}
+
+// A machine that wakes accepts writes before it knows of the loss.
+func TestFenceStopsBufferedWrites(t *testing.T) {
+	m := newFenced(t, true)
+	ino, near := m.open(m.db, "data")
+	_, deep := m.open(m.sub, "data")
+	_, removed := m.open(m.db, "log")
+	must(t, m.b.Unlink(bg, m.db, "log"))
+	for _, h := range []vfs.Handle{near, deep, removed} {
+		must(t, errorOf(m.a.Write(sleeper, h, vfs.AtEnd, []byte("late"), false)))
+	}
+	m.a.LoseLocks()
+	isKind(t, m.a.Fsync(sleeper, near), fault.Ended)
+	isKind(t, m.a.Fsync(sleeper, removed), fault.Ended)
+	must(t, m.a.Fsync(sleeper, deep))
+	must(t, errorOf(m.a.Write(sleeper, deep, vfs.AtEnd, []byte("more"), false)))
+	if got := content(t, m.b, ino); got != "saved" {
+		t.Errorf("the file has %q", got)
+	}
+}

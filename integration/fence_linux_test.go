@@ -1,0 +1,138 @@
+package integration
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+func serverAndSleeper(t *testing.T) (server, laptop *harness.Peer) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{Args: patientCalls})
+	return c.Peer(1), c.AddWithFlags("--no-store")
+}
+
+// levelDBIn returns a program in dir. Its function fill makes synced puts, and count returns the number of keys.
+func levelDBIn(t *testing.T, dir string) *harness.Python {
+	y := harness.NewPython(t, "sh", "-c", `exec /usr/bin/python3 "$@"`)
+	if _, err := y.Run("import plyvel"); err != nil {
+		t.Skip("needs the Debian package python3-plyvel")
+	}
+	y.Must(t, fmt.Sprintf(`path = %q
+connect = lambda: plyvel.DB(path, create_if_missing=True, paranoid_checks=True, write_buffer_size=65536)
+fill = lambda name, n: [db.put(name + bytes([i]), os.urandom(9000), sync=True) for i in range(n)]
+count = lambda: len(list(db.iterator(verify_checksums=True)))`, dir))
+	return y
+}
+
+func TestSleeperCannotWreckLevelDB(t *testing.T) {
+	server, laptop := serverAndSleeper(t)
+	sleeper, rival := levelDBIn(t, laptop.Path("db")), levelDBIn(t, server.Path("db"))
+	sleeper.Must(t, `db = connect(); fill(b"a", 5)`)
+	laptop.Freeze()
+	rival.Must(t, `f = open(path + "/LOCK", "r+"); fcntl.lockf(f, fcntl.LOCK_EX); f.close()
+db = connect(); fill(b"b", 20); db.close()`)
+	laptop.Thaw()
+	for range 20 {
+		if _, err := sleeper.Run(`fill(b"c", 1)`); err == nil {
+			t.Fatal("a put without the lock has succeeded")
+		}
+	}
+	awaitEventKind(t, laptop, "locks lost")
+	process := "(process " + sleeper.Must(t, "os.getpid()") + ")"
+	if out, _ := laptop.Ctl("events"); !strings.Contains(out, process) {
+		t.Errorf("no event names %s:\n%s", process, out)
+	}
+	laptop.Reload()
+	sleeper.Want(t, `os.unlink(path + "/CURRENT")`, "EIO")
+	sleeper.Want(t, `db.compact_range(); db.close(); db = connect(); count()`, "25")
+	sleeper.Must(t, `fill(b"d", 1); db.close()`)
+	rival.Want(t, `db = connect(); count()`, "26")
+}
+
+// lockThroughSamba makes an smbd lock a file in the root of p. finish runs commands in the same connection.
+func lockThroughSamba(t *testing.T, p *harness.Peer, name string) (finish func(commands string) string) {
+	dir := t.TempDir()
+	must(t, os.Chmod(filepath.Dir(dir), 0o755)) // also above the mounts
+	must(t, os.WriteFile(filepath.Join(dir, "note"), []byte("smb"), 0o644))
+	share, _ := p.Ctl("serve", "samba", p.Mount, "--print", "--user", "nobody", "--name", "all")
+	// smbclient can lock only with the first version of the protocol.
+	client := serveSamba(t, dir, "server min protocol = NT1\nclient min protocol = NT1\n"+share)("all", "-m", "NT1")
+	cmd := exec.CommandContext(t.Context(), "stdbuf", append([]string{"-oL"}, client.Args...)...)
+	in, err := cmd.StdinPipe()
+	must(t, err)
+	pipe, err := cmd.StdoutPipe()
+	must(t, err)
+	cmd.Dir, cmd.Stderr = dir, cmd.Stdout
+	must(t, cmd.Start())
+	out := bufio.NewReader(pipe)
+	ask := func(command, before string) string {
+		for fmt.Fprintln(in, command); ; {
+			line, err := out.ReadString('\n')
+			if _, answer, found := strings.Cut(line, before); found {
+				return strings.TrimSpace(answer)
+			} else if err != nil || strings.Contains(line, "NT_STATUS") {
+				t.Fatalf("%s: %s, %v", command, line, err)
+			}
+		}
+	}
+	ask("posix", "capabilities")
+	fmt.Fprintln(in, "lock", ask("open "+name, "fnum"), "w 0 1")
+	until(t, "smbd has the lock", func() bool {
+		doc, err := p.Admin.Locks(t.Context(), "/"+name)
+		return err == nil && len(doc.Files) == 1
+	})
+	return func(commands string) string {
+		fmt.Fprintln(in, commands)
+		in.Close()
+		text, _ := io.ReadAll(out)
+		cmd.Wait()
+		return string(text)
+	}
+}
+
+// Each program has lost a lock in the top folder, and keeps its descriptor.
+func TestProgramsStayUsableWithALostLock(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("smbd needs root")
+	}
+	server, laptop := serverAndSleeper(t)
+	harness.Shell(t, server.Mount, `umask 0; chmod 777 .; mkdir sub
+for f in doc sheet job sub/smb sub/dav sub/theirs; do printf old > $f; done`)
+	smb, dav := lockThroughSamba(t, laptop, "sheet"), startWebDAV(t, laptop.Mount, t.TempDir())
+	editor, script := pythonIn(t, laptop.Mount), pythonIn(t, laptop.Mount)
+	editor.Must(t, `import tempfile; doc = rw("doc"); fcntl.lockf(doc, fcntl.LOCK_EX)
+def save(name): f, draft = tempfile.mkstemp(dir="."); os.write(f, b"mine"); os.close(f); os.rename(draft, name)`)
+	script.Must(t, `import subprocess; job = rw("job")
+run = lambda line, *fds: subprocess.call(line, shell=True, pass_fds=fds) == 0`)
+	script.Want(t, `run("flock %d" % job, job)`, "True")
+	_, header, _ := dav.send("GET", "sub/dav", nil)
+	dav.ask(204, "PUT", "sub/dav", []byte("locked"), "If-Match: "+header.Get("ETag"))
+
+	laptop.Freeze()
+	pythonIn(t, server.Mount).Must(t, `fcntl.lockf(rw("doc"), fcntl.LOCK_EX)
+for name in "doc", "sub/theirs": f = rw(name); os.write(f, b"new"); os.close(f)`)
+	laptop.Thaw()
+
+	editor.Want(t, `save("doc")`, "EIO")
+	editor.Must(t, `save("copy"); save("copy")`)
+	script.Want(t, `run("echo bad > doc", job), run("printf free > child")`, "(False, True)")
+	out := smb("put note doc\nput note sub/theirs\nput note fresh\nput note sub/smb\nmkdir sub/new\nls")
+	if strings.Count(out, "NT_STATUS") != 2 {
+		t.Errorf("two commands must fail:\n%s", out)
+	}
+	dav.ask(204, "PUT", "sub/dav", []byte("dav"))
+	dav.ask(204, "PUT", "sheet", []byte("dav"))
+	for name, want := range map[string]string{"doc": "new", "sub/theirs": "new", "copy": "mine", "child": "free",
+		"fresh": "smb", "sub/smb": "smb", "sub/dav": "dav", "sheet": "dav"} {
+		mustRead(t, server.Path(name), []byte(want))
+	}
+	editor.Must(t, `os.close(doc); save("doc")`)
+}
