@@ -128,6 +128,7 @@ const (
 	Programs uint32 = 20
 
 	// OnlyCopy adds rules with which the drive can hold the only copy of a file.
+	//   - Late bytes yield only to writes of the same bytes: Commit.Written and Over.
 	OnlyCopy uint32 = 21
 
 	Newest = OnlyCopy // the highest level that this program understands

@@ -287,6 +287,9 @@ func (m *Manager) tryLocally(
 		o.Ino = t.want
 		o.Unflushed = m.slots.of[t.want] != 0 && o.Origin.Temporary()
 		op = o
+	case meta.Commit:
+		o.YieldsFrom, o.Over = 0, 0 // a batch has its own check, which knows all sessions of this mount
+		op = o
 	case meta.Rmdir:
 		o.Ino = t.want
 		op = o

@@ -14,6 +14,7 @@ type Change struct {
 	Session   uint64     // the proposer; 0 if the entry has ops of several sessions
 	Attrs     []Ino      // inodes with changed attributes, parents included
 	Data      []Data     // files with changed bytes
+	Writes    []Write    // the bytes that programs have replaced
 	Names     []Name     // names that were created or removed, or now refer to another inode
 	Events    []Event    // what programs have done, in order
 	Orphaned  []Ino      // inodes that lost their last name
@@ -96,6 +97,7 @@ func ChangeOf(e state.Applied) Change {
 func (c *Change) add(o *Change) {
 	c.Attrs = append(c.Attrs, o.Attrs...)
 	c.Data = append(c.Data, o.Data...)
+	c.Writes = append(c.Writes, o.Writes...)
 	c.Names = append(c.Names, o.Names...)
 	c.Events = append(c.Events, o.Events...)
 	c.Orphaned = append(c.Orphaned, o.Orphaned...)

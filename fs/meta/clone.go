@@ -72,6 +72,7 @@ func (a *apply) clone(op Clone) error {
 	}
 	dst.Size = max(dst.Size, op.DstOff+op.N)
 	a.wrote(dst, false)
+	a.replaced(dst, Range{op.DstOff, op.DstOff + op.N})
 	a.setWriteTimes(dst, op.Mtime, op.Time)
 	return nil
 }

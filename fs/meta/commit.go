@@ -18,11 +18,11 @@ func (a *apply) commit(op Commit) error {
 	if err := checkCommit(n, op); err != nil {
 		return err
 	}
-	if op.YieldsFrom != 0 && n.DataGen >= op.YieldsFrom && n.Writer != a.c.Session {
-		return fault.New("commit", fault.Conflict, "inode %d was written by another mount", n.Ino)
-	}
 	cs, err := loadCuts(a.tx, &n.Inode)
 	if err != nil {
+		return err
+	}
+	if err := a.checkYield(n, cs, op); err != nil {
 		return err
 	}
 	if err := a.checkBase(n, cs, op); err != nil {
@@ -45,6 +45,7 @@ func (a *apply) commit(op Commit) error {
 	n.Size = max(n.Size, op.End)
 	if len(op.Extents) > 0 || grown {
 		a.wrote(n, op.Append)
+		a.replaced(n, op.Ranges()...)
 	}
 	if len(op.Extents) > 0 || grown || op.Mtime != 0 {
 		a.setWriteTimes(n, op.Mtime, op.Time)
@@ -72,6 +73,8 @@ func checkCommit(n *node, op Commit) error {
 		return fault.New("commit", fault.Invalid, "the attributes of a commit set a size")
 	case op.End < 0:
 		return fault.New("commit", fault.Invalid, "end %d", op.End)
+	case slices.ContainsFunc(op.Written, func(r Range) bool { return r.Off < 0 || r.End <= r.Off || r.End > op.End }):
+		return fault.New("commit", fault.Invalid, "a written range is empty or outside the file")
 	case op.End > SizeMax:
 		return fault.New("commit", fault.TooBig, "end %d", op.End)
 	}

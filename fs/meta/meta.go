@@ -488,6 +488,11 @@ type Commit struct {
 	// YieldsFrom is a log index, or 0. If the file's last write has this index or a higher one, and is another
 	// session's, the commit is refused (fault.Conflict).
 	YieldsFrom uint64
+	// Over is 0, or the Fingerprint of the blocks that Extents replace. Then YieldsFrom refuses the commit only if
+	// these blocks have changed, whoever has written last.
+	Over uint64
+	// Written lists the bytes that the program has written, if the other fields do not show them; see Ranges.
+	Written []Range
 }
 
 // Appends reports whether c requires that the file ends at AppendAt.

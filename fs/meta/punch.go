@@ -54,6 +54,7 @@ func (a *apply) punch(op Punch) (Result, error) {
 	if slices.ContainsFunc(under, func(rec record) bool { return !cs.doomed(rec) }) {
 		a.wrote(n, false)
 	}
+	a.replaced(n, Range{op.Off, op.Off + op.N})
 	a.setWriteTimes(n, op.Mtime, op.Time)
 	return Result{More: more}, nil
 }

@@ -54,7 +54,7 @@ func (c Commit) Numbered() bool { return c.Record != 0 || c.Partial }
 
 // commitOptions encodes Attrs and the fields from Record on. Before level.Homes their set was a boolean for Attrs.
 func commitOptions(f *wire.Fields, o *Commit) {
-	const hasAttrs, hasRecord, grows, yields = 1, 2, 4, 8
+	const hasAttrs, hasRecord, grows, yields, hasOver, hasWritten = 1, 2, 4, 8, 16, 32
 	var set byte
 	if o.Attrs.Mask != 0 {
 		set |= hasAttrs
@@ -68,9 +68,15 @@ func commitOptions(f *wire.Fields, o *Commit) {
 	if o.YieldsFrom != 0 {
 		set |= yields
 	}
+	if o.Over != 0 {
+		set |= hasOver
+	}
+	if len(o.Written) > 0 {
+		set |= hasWritten
+	}
 	wire.Checked(f, &set, func(s byte, b []byte) []byte { return append(b, s) }, func(d *wire.Reader) (byte, error) {
 		s := d.Byte()
-		if s > hasAttrs|hasRecord|grows|yields {
+		if s > hasAttrs|hasRecord|grows|yields|hasOver|hasWritten {
 			return 0, fault.New("decode commit", fault.Invalid, "fields %x", s)
 		}
 		return s, nil
@@ -85,6 +91,12 @@ func commitOptions(f *wire.Fields, o *Commit) {
 	}
 	if set&yields != 0 {
 		wire.Uints(f, &o.YieldsFrom)
+	}
+	if set&hasOver != 0 {
+		wire.Uints(f, &o.Over)
+	}
+	if set&hasWritten != 0 {
+		wire.List(f, &o.Written, WrittenMax, func(r *Range) { wire.Ints(f, &r.Off, &r.End) })
 	}
 }
 

@@ -17,6 +17,7 @@ func (a *apply) setSize(n *node, op SetAttr) error {
 		return fault.New("set size", fault.TooBig, "%d", op.Size)
 	}
 	n.Mtime = op.Time
+	a.replaced(n, Range{op.Size, SizeMax}) // another mount may have uncommitted bytes there
 	if op.Size == n.Size {
 		return nil
 	}
@@ -28,6 +29,7 @@ func (a *apply) setSize(n *node, op SetAttr) error {
 		if err != nil {
 			return err
 		}
+		a.ch.Writes = append(a.ch.Writes, Write{Ino: n.Ino, TruncGen: n.TruncGen})
 	}
 	n.Size = op.Size
 	a.wrote(n, false)

@@ -302,6 +302,7 @@ func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, 
 		st, err = v.Stat(n.ino)
 		return err
 	})
+	f.observe(n, st) // the op hides who has written last
 	var res meta.Result
 	if err == nil || errors.Is(err, fault.NotExist) { // if the file is gone, the op reports that
 		res, err = f.locks.applyUnreleased(ctx, *s, h)
@@ -313,6 +314,7 @@ func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, 
 		n.file.NotTruncated()
 		return 0, err
 	}
+	n.file.Observe(res.Inode, writeback.Writers{})
 	n.file.Truncated(at, *s, st.Size, cutTail)
 	s.Mask = 0
 	return res.Index, nil

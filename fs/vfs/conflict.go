@@ -12,9 +12,8 @@ import (
 	"dfs/net/progress"
 )
 
-// A close in a new directory succeeds before its bytes are in the log. If this mount then loses its delegation, another
-// one may write to the file first. The file keeps these newer bytes, and the older ones go into a conflict copy. If
-// the other mount has removed the file, the copy goes into its owner's lost+found directory.
+// If another mount has overtaken late bytes (late.go), the file keeps the newer bytes, and the late ones go into a
+// conflict copy. If the other mount has removed the file, the copy goes into its owner's lost+found directory.
 
 // Labels remembers the files in new directories beyond the loss of their delegation. fs/delegate implements it.
 type Labels interface {
@@ -30,6 +29,7 @@ type conflict struct {
 	label     meta.Label
 	whole     int64 // the copy has all bytes before this offset
 	attrs     meta.SetAttr
+	more      bool   // further bytes will follow, so the copy is not announced yet
 	rightsSet bool   // on the original; a further try must not undo a later chmod
 	done      func() // called when the copy has the bytes, or can never get them
 	// parts return the bytes that the copy still lacks, in order. So only one part is in memory at a time.
@@ -231,7 +231,7 @@ func (f *FS) copyConflict(ctx context.Context, c *conflict) error {
 			return err
 		}
 	}
-	if f.o.Rescued != nil {
+	if f.o.Rescued != nil && !c.more {
 		f.o.Rescued(c.copy, c.whole < c.label.Size)
 	}
 	return nil
@@ -269,6 +269,9 @@ func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 		}
 	}
 	l := c.label
+	if l.Name == "" && len(names) > 0 {
+		l.Name, l.UID, l.GID = names[0].Name, st.UID, st.GID
+	}
 	if l.Set(c.attrs); len(c.parts) == 0 || l.Name == "" {
 		return nil
 	}

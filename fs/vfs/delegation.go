@@ -178,28 +178,22 @@ func (f *FS) endDespiteNoSpace(ctx context.Context, n *node, err error) error {
 	if serr := f.sendPending(ctx, n); serr != nil {
 		return serr
 	}
-	var st meta.Inode
-	if verr := f.awaitNewest(ctx, func(v meta.View) (err error) {
-		st, err = v.Stat(n.ino)
-		return err
-	}); verr != nil && !errors.Is(verr, fault.NotExist) {
-		return verr
-	}
 	f.lockNode(n)
 	defer f.unlockNode(n)
 	if n.file.Recorded() { // close has reported success, so other mounts must see these bytes
 		return err
 	}
-	n.file.HandOver(st.DataGen)
+	n.file.EndDelegation()
 	return nil
 }
 
 // LoseDelegations marks all files as not delegated, and starts their flushes. Call it when this mount has lost its
-// lease, because the leader may then have ended its delegations.
+// lease, because the leader may then have ended its delegations. All uncommitted changes are late from then on.
 func (f *FS) LoseDelegations() {
 	for _, n := range f.files.pinAll() {
 		f.lockNode(n)
 		was := n.file.Delegated()
+		n.file.MarkLate()
 		n.file.EndDelegation()
 		uncommitted := n.file.Pending()
 		f.unlockNode(n)

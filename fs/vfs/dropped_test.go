@@ -57,7 +57,7 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 			m.blocks.OnWrite = nil
 			put(t, m.b, o.Handle, 0, "newer")
 			must(t, m.b.Flush(bg, o.Handle))
-			isKind(t, m.a.Flush(bg, h), fault.NoSpace)
+			isKind(t, m.a.Flush(bg, h), fault.Conflict)
 		},
 	} {
 		t.Log(name)

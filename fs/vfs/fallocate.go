@@ -65,7 +65,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 		err = f.zero(ctx, h, off, off+size)
 	}
 	if err == nil && what != Punch {
-		err = f.grow(ctx, n, off+size, keep)
+		err = f.grow(ctx, h, off+size, keep)
 	}
 	if err == nil && h.mode.Sync {
 		err = f.Fsync(ctx, id)
@@ -102,8 +102,9 @@ func (f *FS) holes(ctx context.Context, ino meta.Ino, off, end, enough int64) (i
 
 // grow extends the file to at least end, unless keep is set, and updates its times. For a delegated file the change
 // waits for the next commit.
-func (f *FS) grow(ctx context.Context, n *node, end int64, keep bool) error {
-	if err := f.change(ctx, n, func(at writeback.EventContext) bool { return n.file.Grow(at, end, keep) }); err != nil {
+func (f *FS) grow(ctx context.Context, h *handle, end int64, keep bool) error {
+	n := h.n
+	if err := f.change(ctx, h, func(at writeback.EventContext) bool { return n.file.Grow(at, end, keep) }); err != nil {
 		return err
 	}
 	n.mu.Lock()
@@ -128,13 +129,13 @@ func (f *FS) zero(ctx context.Context, h *handle, off, end int64) error {
 	for _, e := range edges {
 		zeros := make([]byte, e.End-e.Off)
 		write := func(at writeback.EventContext) bool { return n.file.Write(at, e.Off, zeros) }
-		if err := f.change(ctx, n, write); err != nil {
+		if err := f.change(ctx, h, write); err != nil {
 			return err
 		}
 	}
 	from, to := extent.Ceil(off), extent.Floor(end)
 	if len(edges) > 0 || from >= to { // in a hole only the times change
-		if err := f.grow(ctx, n, 0, true); err != nil {
+		if err := f.grow(ctx, h, 0, true); err != nil {
 			return err
 		}
 	}

@@ -563,6 +563,7 @@ func (lk *locker) holdsLocally(ino meta.Ino, l lock.Lock) bool {
 // Applied tells the FS of the changes of a log entry. Call it in log order, after the state and the Coherence have got
 // these changes. It does not block.
 func (f *FS) Applied(cs ...meta.Change) {
+	f.hear(cs)
 	for _, c := range cs {
 		for _, w := range c.Woken {
 			f.locks.grant(w, c.Index)
@@ -578,6 +579,7 @@ func (f *FS) Applied(cs ...meta.Change) {
 // Reset reports that a snapshot has replaced the state. Each waiting request checks in the new state whether its lock
 // was granted.
 func (f *FS) Reset() {
+	f.heard.to.Store(0)
 	for _, k := range f.reserved.kinds() {
 		f.reserved.contend(k) // another mount may have begun to wait
 	}

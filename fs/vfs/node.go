@@ -57,8 +57,9 @@ type ticket struct {
 // lockNode locks n for a change of n.file, and returns the time, session and record number that the methods of n.file
 // take as an argument. unlockNode must follow.
 func (f *FS) lockNode(n *node) writeback.EventContext {
+	applied := f.appliedIndex()
 	n.mu.Lock()
-	at := writeback.EventContext{Now: f.o.Now(), Session: f.session.Load(), Record: f.records.Add(1)}
+	at := writeback.EventContext{Now: f.o.Now(), Session: f.session.Load(), Record: f.records.Add(1), Applied: applied}
 	if n.file.Recorded() {
 		cluster, ok := f.store.(level.Source)
 		at.Numbered = ok && cluster.Level() >= level.Homes

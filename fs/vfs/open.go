@@ -93,6 +93,9 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 		f.files.unpin(n)
 		return Opened{}, err
 	}
+	if m.Write {
+		f.observe(n, a.Inode)
+	}
 	if m.Trunc {
 		s := meta.SetAttr{Mask: meta.SetSize, Time: f.now()}
 		if m.KillPriv {

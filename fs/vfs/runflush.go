@@ -85,12 +85,12 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 			f.checkEnd(t.n, l.Inode)
 		}
 		return f.rescue(ctx, t, answer)
+	case writeback.Fence:
+		f.failNextFsync(t.n.ino)
+		f.breakHandles(t.n.ino)
+		return writeback.Fenced{}
 	case writeback.Divert:
-		if err := f.copyConflict(ctx, f.conflictOf(a.Changes)); err != nil {
-			return writeback.Stopped{Err: err}
-		}
-		f.dropIfOpen(t.n.ino)
-		return writeback.Diverted{}
+		return f.divert(ctx, t.n, a)
 	case writeback.Fetch:
 		return f.fetchOldBlocks(ctx, t.n.ino, a.Blocks)
 	case writeback.Sync:
@@ -206,8 +206,15 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback
 		if l.Inode, err = v.Stat(ino); err != nil {
 			return err
 		}
-		_, own := f.sessions.Load(l.Inode.Writer)
-		l.Foreign = l.Inode.Writer != 0 && !own
+		if ok {
+			l.Level = cluster.Level()
+		}
+		if l.Writers, err = f.writersOf(l.Inode); err != nil {
+			return err
+		}
+		if l.Under, err = a.Under(v, l.Inode); err != nil {
+			return err
+		}
 		if l.Shortened, err = v.Shortened(l.Inode); err != nil {
 			return err
 		}

@@ -7,7 +7,6 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/writeback"
-	"dfs/net/fault"
 )
 
 // Databases and logs nearly always have unflushed bytes, so nearly every crash would end their mount. Therefore small
@@ -117,7 +116,7 @@ func (f *FS) repeatSpools(ctx context.Context) {
 	}
 }
 
-// repeat repeats the writes in a spool. As with the journal, they never replace newer bytes of another mount.
+// repeat repeats the writes in a spool. They are late, so they never replace newer bytes of another mount.
 func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 	if len(spool) < pairBytes {
 		return nil
@@ -132,44 +131,35 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 	defer f.files.unpin(n)
 	_, droppedBefore := f.unreported.Load(ino)
 	var st meta.Inode
+	var index uint64
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
+		index = v.Index()
 		st, err = v.Stat(ino)
 		return err
 	})
-	overtaken := st.DataGen > since && st.Writer != 0 && st.Writer != session && st.Writer != f.session.Load()
-	for err == nil && len(spool) >= pairBytes {
-		switch off, size := pair(); {
-		case size > uint64(len(spool)): // the crash has ended this write, and its program got an error
-			spool = nil
-		case overtaken && int64(off) != AtEnd:
-			err = fault.New("repeat", fault.Conflict, "inode %d was written by another mount since", ino)
-		case int64(off) == AtEnd:
-			f.yieldToOthers(n, st)
-			err = f.buffer(ctx, n, AtEnd, spool[:size])
-			spool = spool[size:]
-		case size == 0:
-			err = f.change(ctx, n, func(at writeback.EventContext) bool { return n.file.Grow(at, int64(off), false) })
-		default:
-			err = f.buffer(ctx, n, int64(off), spool[:size])
-			spool = spool[size:]
+	overtaken := st.DataGen > since && st.Writer != 0 && st.Writer != session && f.foreign(st.Writer)
+	f.observe(n, st)
+	for h := (&handle{n: n}); err == nil && len(spool) >= pairBytes; {
+		off, size := pair()
+		if size > uint64(len(spool)) { // the crash has ended this write, and its program got an error
+			break
 		}
+		p := spool[:size]
+		spool = spool[size:]
+		err = f.change(ctx, h, func(at writeback.EventContext) bool {
+			at.Applied = index
+			return n.file.Repeat(at, int64(off), p, overtaken)
+		})
 	}
+	f.lockNode(n)
+	n.spool.since = index
+	f.fillSpool(n, spoolBytes)
+	f.unlockNode(n)
 	if err == nil {
-		f.yieldToOthers(n, st)
 		_ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) // Run retries it, and the handles get the error
 	}
 	if _, dropped := f.unreported.Load(ino); dropped && !droppedBefore {
 		return bytesLost(ino)
 	}
 	return err
-}
-
-// yieldToOthers makes the flush drop the buffered writes of n if another mount has written since the state st. Appended
-// bytes without an offset replace nothing, and stay.
-func (f *FS) yieldToOthers(n *node, st meta.Inode) {
-	f.lockNode(n)
-	defer f.unlockNode(n)
-	if !n.file.Appending() {
-		n.file.Yield(st.DataGen)
-	}
 }

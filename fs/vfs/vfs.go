@@ -389,6 +389,7 @@ type FS struct {
 	charges    charges
 	records    atomic.Uint64 // number of the newest journal record
 	merged     mergeCounters
+	heard      heard
 	locks      locker
 	reserved   reservations
 	fences     fences

@@ -88,7 +88,7 @@ func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, ki
 		if off != AtEnd {
 			place += int64(at)
 		}
-		if err := f.put(ctx, h.n, place, part); err != nil {
+		if err := f.put(ctx, h, place, part); err != nil {
 			if at > 0 {
 				return at, nil
 			}
@@ -105,7 +105,8 @@ func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, ki
 }
 
 // put makes room for p in the file's buffer, and copies p into the buffer at off. If off is AtEnd, it appends p.
-func (f *FS) put(ctx context.Context, n *node, off int64, p []byte) error {
+func (f *FS) put(ctx context.Context, h *handle, off int64, p []byte) error {
+	n := h.n
 	if err := f.makeRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil {
 		return err
 	}
@@ -117,7 +118,7 @@ func (f *FS) put(ctx context.Context, n *node, off int64, p []byte) error {
 	if err := f.fences.admit(ctx, edit{ino: n.ino}); err != nil { // a lock may have ended during these waits
 		return err
 	}
-	if err := f.buffer(ctx, n, off, p); err != nil {
+	if err := f.buffer(ctx, h, off, p); err != nil {
 		return err
 	}
 	f.flushFull(n)
@@ -125,12 +126,13 @@ func (f *FS) put(ctx context.Context, n *node, off int64, p []byte) error {
 }
 
 // buffer is put without the checks for room.
-func (f *FS) buffer(ctx context.Context, n *node, off int64, p []byte) error {
+func (f *FS) buffer(ctx context.Context, h *handle, off int64, p []byte) error {
+	n := h.n
 	var applied uint64
 	if f.o.Applied != nil {
 		applied = f.o.Applied()
 	}
-	return f.change(ctx, n, func(at writeback.EventContext) (done bool) {
+	return f.change(ctx, h, func(at writeback.EventContext) (done bool) {
 		place := off
 		if off == AtEnd {
 			place = n.file.AppendOffset()
@@ -145,11 +147,15 @@ func (f *FS) buffer(ctx context.Context, n *node, off int64, p []byte) error {
 	})
 }
 
-// change calls fn with n locked. fn changes n.file, or returns false if earlier changes must be flushed first. In that
-// case the file is flushed, and fn is called again.
-func (f *FS) change(ctx context.Context, n *node, fn func(writeback.EventContext) bool) error {
-	for {
+// change calls fn with the node of h locked. fn changes the file, or returns false if earlier changes must be flushed
+// first. In that case the file is flushed, and fn is called again.
+func (f *FS) change(ctx context.Context, h *handle, fn func(writeback.EventContext) bool) error {
+	for n := h.n; ; {
 		at := f.lockNode(n)
+		if h.lost.Load() { // the call may have waited for the very flush that failed the handle
+			f.unlockNode(n)
+			return lockLost(n.ino)
+		}
 		done := fn(at)
 		f.unlockNode(n)
 		if done {

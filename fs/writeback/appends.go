@@ -13,7 +13,7 @@ func (c *change) appended(off, end int64) {
 		c.appends[k].End = end
 		return
 	}
-	c.appends = append(c.appends, Range{off, end})
+	c.appends = append(c.appends, Range{Off: off, End: end})
 }
 
 // clipped returns the parts of list in [from, to).
@@ -61,7 +61,7 @@ func (c *change) endsAppended() bool {
 // divide takes the offsets away from the appended bytes of c, by moving these bytes to c.tail. It removes all other
 // bytes from c, and returns them as a change that must be committed before c.
 func (c *change) divide() (first change) {
-	first = change{mtime: c.mtime, replaces: c.replaces, promised: c.promised, handover: c.handover}
+	first = change{mtime: c.mtime, replaces: c.replaces, promised: c.promised, age: c.age}
 	var tail []byte
 	first.bytes, tail = c.bytes.divide(c.appends)
 	c.tail = append(c.tail, tail...)

@@ -55,11 +55,6 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		op.Extents = append(op.Extents, c.extents...)
 		op.Edges = append(op.Edges, c.edges...)
 	}
-	if f.closed && t.first && t.base.inode.Size == 0 && len(op.Extents) > 0 && op.Extents[0].Off == 0 &&
-		!slices.Contains(op.Edges, meta.Edge{}) {
-		// After a sleep the state that was read may be old. So the log checks that the first block is still a hole.
-		op.Edges = append(op.Edges, meta.Edge{})
-	}
 	if x := fl.logged; x != nil &&
 		slices.ContainsFunc(op.Extents, func(e extent.Extent) bool { return e.Span.Extent == x.ID }) {
 		op.Logged = x
@@ -70,9 +65,6 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		op.Synced = false
 	}
 	op.Grows = t.base.mayGrow && !t.syncDone && len(op.Extents) > 0 && op.Extents[0].Inline == ""
-	if fl.handover != nil && t.base.mayGrow && t.base.inode.DelegatedTo == 0 {
-		op.YieldsFrom = t.base.inode.DataGen + 1 // after a refusal, the next try finds the change overtaken
-	}
 	from = infinity
 	if !all {
 		from = op.Extents[len(op.Extents)-1].End()
@@ -87,10 +79,9 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		// fs/meta refuses the op if the file no longer has the size AppendAt. But AppendAt 0 normally means "no check".
 		// So for an empty file, set Append to force the check.
 		op.Append = op.AppendAt == 0
-	case fl.handover != nil && fl.from == 0 && fl.end > t.base.inode.Size:
-		// Another mount may append at these offsets before the op arrives. The next try then finds it overtaken.
-		op.Append, op.AppendAt = t.base.inode.Size == 0, t.base.inode.Size
 	}
+	fl.yield(op)
+	fl.describe(op, from)
 	if last {
 		op.Mtime, op.Attrs, op.EndDelegation = fl.mtime, fl.attrs, fl.endDelegation
 	} else {

@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"dfs/fs/meta"
-	"dfs/net/fault"
 )
 
 // EventContext is what a File needs to know about the outside world when an event happens.
 type EventContext struct {
 	Now      time.Time
 	Session  uint64 // of this mount
+	Applied  uint64 // a log index from before the event
 	Record   uint64 // number for a journal record, larger than those of all earlier records
 	Numbered bool   // commits may name journal records (level.Homes)
 	// SyncFirst says that a snapshot is being taken. It has waited for delayed flushes; all others must sync.
@@ -43,6 +43,9 @@ type File struct {
 	delayed       bool  // the file was closed, and its flush follows in the background
 	closed        bool  // nothing has changed since such a close
 
+	otherWrote uint64 // log index of another mount's last write while this File existed; 0: none
+	truncGen   uint64 // the highest known Inode.TruncGen
+
 	records  []uint64 // numbers of the file's journal records that are not revoked, in order
 	recorded bool     // nothing has changed since the newest record was written
 	journal  []Record // records that fs/vfs has yet to write to the journal
@@ -70,7 +73,7 @@ type change struct {
 	covers   uint64         // the journal records up to this number have nothing of later changes
 	replaces bool           // written after a truncation, so synced before the commit; see Flush.look
 	promised bool           // a close has reported success for some of it
-	handover *handover      // set by HandOver; otherwise nil
+	age
 }
 
 // unknownCommit is a commit whose answer was lost because this mount was cut off. The file's map cannot tell whether
@@ -95,54 +98,6 @@ func (u *unknownCommit) appendedIn(st meta.Inode) int64 {
 		return 0
 	}
 	return u.op.End - u.op.AppendAt
-}
-
-// handover is the state of a file when its delegation ended with uncommitted changes.
-type handover struct {
-	written uint64 // Inode.DataGen
-	cause   error  // for the programs, if the changes are dropped
-}
-
-// HandOver ends the delegation of a file whose changes cannot be flushed because the drive is full. The changes stay in
-// memory, and their flush is retried. But if another mount writes to the file first, they are dropped, so that they
-// cannot overwrite newer bytes. dataGen is the file's current Inode.DataGen, which will reveal such a write.
-func (f *File) HandOver(dataGen uint64) {
-	f.handOver(&handover{dataGen, fault.New("vfs flush", fault.NoSpace,
-		"inode %d: there was no room for some bytes, and another mount has written to the file since", f.Ino)})
-}
-
-// Yield is HandOver for writes that are repeated after a crash.
-func (f *File) Yield(dataGen uint64) {
-	f.handOver(&handover{dataGen, fault.New("vfs flush", fault.Damaged,
-		"inode %d: a crash of the daemon delayed some bytes, and another mount has written to the file since", f.Ino)})
-}
-
-func (f *File) handOver(h *handover) {
-	f.EndDelegation()
-	if !f.buffered.empty() {
-		f.retries = append(f.retries, f.buffered)
-		f.buffered, f.first = change{}, time.Time{}
-	}
-	for i := range f.retries {
-		if f.retries[i].handover == nil {
-			f.retries[i].handover = h
-		}
-	}
-}
-
-// overtaken returns an error if c must be dropped: c was still uncommitted when the file's delegation ended (HandOver),
-// and the inode st shows that another mount has written to the file since.
-func (c *change) overtaken(session uint64, st meta.Inode) error {
-	if c.handover == nil || st.DataGen <= c.handover.written || st.Writer == session {
-		return nil
-	}
-	return c.handover.cause
-}
-
-// outdated reports whether a delayed flush would replace newer bytes of another mount. That happens if this machine
-// sleeps after the close. Appended bytes replace nothing, because they move to the end.
-func (f *File) outdated(fl *Flush, l Looked) bool {
-	return f.closed && l.Foreign && len(fl.appends) == 0 && !fl.bytes.empty() && fl.bytes.all()[0].off < l.Inode.Size
 }
 
 func (c *change) empty() bool {
@@ -208,6 +163,7 @@ func (f *File) Write(at EventContext, off int64, p []byte) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
+	f.date(at)
 	f.buffered.bytes.write(off, p)
 	f.touch(at)
 	return true
@@ -219,6 +175,7 @@ func (f *File) Write(at EventContext, off int64, p []byte) bool {
 // tail has room. If a requirement is not met, Append does nothing and returns false; the caller must flush the file and
 // try again.
 func (f *File) Append(at EventContext, p []byte) bool {
+	f.date(at)
 	c := &f.buffered
 	switch place := f.AppendOffset(); {
 	case place != AtEnd:
@@ -239,6 +196,7 @@ func (f *File) Grow(at EventContext, end int64, keepSize bool) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
+	f.date(at)
 	if !keepSize && (!f.delegated || end > max(f.committedSize, f.uncommittedEnd())) {
 		f.buffered.extend = max(f.buffered.extend, end)
 	}
@@ -329,9 +287,10 @@ func (f *File) Changed(t meta.Time) {
 // The flush is needed for appended bytes that have no offset yet, because it is unknown whether the truncation removes
 // them. It is also needed for changes that are left over from failed flushes (File.retries). A truncation to size 0
 // usually needs no flush, because it removes all bytes anyway. The caller must ensure that no other flush is in
-// progress.
+// progress. Changes that go into a conflict copy are always flushed.
 func (f *File) BeforeTruncate(size int64) *Flush {
-	if f.cutsTail(size) || len(f.retries) == 0 && len(f.buffered.tail) == 0 {
+	diverts := f.conflicts() || len(f.retries) > 0 && f.retries[0].copy != nil
+	if !diverts && (f.cutsTail(size) || len(f.retries) == 0 && len(f.buffered.tail) == 0) {
 		return nil
 	}
 	return f.Take(How{})
@@ -362,6 +321,7 @@ func (f *File) Truncate(at EventContext, size int64) bool {
 		return false
 	}
 	f.cut(size)
+	f.date(at)
 	if size > max(f.committedSize, f.uncommittedEnd()) {
 		f.buffered.extend = size
 	}

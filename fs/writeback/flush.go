@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
@@ -35,7 +36,7 @@ type Flush struct {
 	endDelegation bool   // give up the delegation with the commit
 	record        uint64 // the commit makes the journal records up to this number obsolete; 0: none
 	shared        bool   // a reader may still use the memory of the bytes, so it must not be reused
-	lost          error  // if not nil, the reason why the bytes must be dropped; see LoseLocks and HandOver
+	lost          error  // if not nil, the reason why the bytes must be dropped; see LoseLocks
 	size          int64  // size that the flush's next op expects the file to have
 	moved         []byte // appended bytes that need a new offset, because another mount changed the size
 
@@ -63,6 +64,7 @@ type Flush struct {
 type try struct {
 	n            int          // number of earlier tries
 	first        bool         // no earlier flush was in progress when this try read the file's state
+	contended    bool         // other mounts write to the file, so this try reads Looked.Under
 	built        bool         // this try has read the file's state, and the field "base" is set
 	base         base         // the state on which the commit builds
 	old          []Old        // existing blocks that must still be read
@@ -81,6 +83,8 @@ type base struct {
 	inode   meta.Inode
 	session uint64
 	mayGrow bool // see Looked
+	level   uint32
+	under   extent.Map
 }
 
 // proposal is an op that has been proposed but not answered, so its log index is unknown. The field "over" is the index
@@ -158,7 +162,7 @@ func (f *File) Take(h How) *Flush {
 	fl := &Flush{sync: h.Sync || c.replaces, syncAsked: h.Sync}
 	if len(c.tail) > 0 && (!c.bytes.empty() || c.extend > 0) {
 		fl.change = change{
-			tail: c.tail, unknown: c.unknown, mtime: c.mtime, handover: c.handover, promised: c.promised,
+			tail: c.tail, unknown: c.unknown, mtime: c.mtime, age: c.age, promised: c.promised,
 		}
 		fl.takeLeadingAttrs(c)
 		c.tail, c.unknown = nil, nil
@@ -208,7 +212,7 @@ func (f *File) takeWindow(w int64) *Flush {
 	from, to := w*WindowBytes, (w+1)*WindowBytes
 	fl.change = change{bytes: c.bytes.take(w), appends: clipped(c.appends, from, to), mtime: c.mtime}
 	c.appends = append(clipped(c.appends, 0, from), clipped(c.appends, to, infinity)...)
-	fl.promised = c.promised
+	fl.promised, fl.age = c.promised, c.age
 	fl.takeLeadingAttrs(c)
 	if c.bytes.empty() {
 		c.mtime, c.replaces, c.promised, f.first = 0, false, false, time.Time{}
@@ -307,6 +311,7 @@ func (f *File) end(fl *Flush, err error, gone bool) End {
 	default:
 		f.ReportError(err)
 		f.failures++
+		f.MarkLate()
 	}
 	f.requeueFailed()
 	return end
@@ -335,7 +340,7 @@ func (f *File) requeueFailed() {
 			f.add(fl.change, fl.from)
 			if len(fl.moved) > 0 {
 				f.add(change{tail: fl.moved, mtime: fl.mtime, replaces: fl.replaces, promised: fl.promised,
-					handover: fl.handover}, 0)
+					age: fl.age}, 0)
 			}
 			f.buffered.covers = max(f.buffered.covers, covers)
 		}
@@ -344,6 +349,7 @@ func (f *File) requeueFailed() {
 	for _, c := range append(waiting, newer) {
 		f.add(c, 0)
 	}
+	f.setAside()
 }
 
 // add merges c into f.buffered, as the newer change. It leaves out the bytes before the offset "from", which are
@@ -361,12 +367,16 @@ func (f *File) add(c change, from int64) {
 		}
 	}
 	o := &f.buffered
-	apart := !o.empty() && (o.handover != c.handover || o.unmergeable() || c.unmergeable())
+	apart := !o.empty() && (o.copy != c.copy || o.unmergeable() || c.unmergeable())
 	if apart || len(c.tail) > 0 && (!o.bytes.empty() || o.extend > 0) {
 		f.retries = append(f.retries, *o)
 		*o = change{}
 	}
-	o.handover = c.handover
+	if !o.hasData() {
+		o.age = c.age
+	} else if c.hasData() {
+		o.age = o.with(c.age)
+	}
 	for _, r := range c.bytes.from(from) {
 		o.bytes.write(r.off, r.data)
 	}

@@ -65,7 +65,7 @@ func (f *File) gather(at EventContext, fl *Flush) Action {
 
 // joinable reports whether the flush is a plain write in its first try.
 func (fl *Flush) joinable() bool {
-	return !fl.ended && fl.try.n == 0 && !fl.sync && fl.lost == nil && fl.unknown == nil && fl.handover == nil &&
+	return !fl.ended && fl.try.n == 0 && !fl.sync && fl.lost == nil && fl.unknown == nil && fl.copy == nil &&
 		len(fl.tail)+len(fl.appends)+len(fl.moved) == 0
 }
 
@@ -85,6 +85,12 @@ func (f *File) join(fl, next *Flush) {
 	maps.Copy(c.bytes.windows, next.bytes.windows)
 	c.bytes.cost += next.bytes.cost
 	c.extend, c.covers, c.promised = next.extend, next.covers, c.promised || next.promised
+	if next.hasData() {
+		c.age = c.with(next.age)
+	}
+	next.try.base.under = append(fl.try.base.under, next.try.base.under...)
+	next.try.contended = next.try.contended && fl.try.contended
+	next.try.base.inode.DataGen = min(next.try.base.inode.DataGen, fl.try.base.inode.DataGen)
 	c.addAttrs(&next.change)
 	next.change, next.size, next.end = c, fl.size, max(fl.end, next.end)
 	next.parts, next.stored = append(fl.parts, next.parts...), append(fl.stored, next.stored...)

@@ -228,7 +228,7 @@ func Completed(st meta.Inode, number uint64) bool {
 // may be in progress, because its commit would revoke the new record.
 func (f *File) Replay(at EventContext, r Replay) bool {
 	f.touch(at)
-	r.change.promised = true
+	r.change.promised, r.change.age = true, age{index: at.Applied, truncGen: f.truncGen}
 	r.change.leading = r.change.attrs // the record does not say whether they were set before the bytes
 	f.add(r.change, 0)
 	f.buffered.mtime = r.change.mtime

@@ -30,7 +30,7 @@ type overlay struct {
 func (o *overlay) follows(size int64) bool { return o.after <= size }
 
 // Range is the bytes [Off, End) of a file.
-type Range struct{ Off, End int64 }
+type Range = meta.Range
 
 // applied records that this peer has applied the op in p, which belongs to the flush fl.
 func (f *File) applied(fl *Flush, p *proposal, a Proposed) {
@@ -57,7 +57,7 @@ func (f *File) grown(op *meta.Commit) {
 func (fl *Flush) written(end int64) (list []Range) {
 	for _, r := range fl.bytes.from(fl.from) {
 		if c, ok := r.clip(0, end); ok {
-			list = append(list, Range{c.off, c.end()})
+			list = append(list, Range{Off: c.off, End: c.end()})
 		}
 	}
 	return list
@@ -70,7 +70,7 @@ func (f *File) addOverlay(op *meta.Commit, index uint64, written []Range) {
 		return
 	}
 	if op.Appends() && len(written) == 0 {
-		written = []Range{{op.AppendAt, op.End}}
+		written = []Range{{Off: op.AppendAt, End: op.End}}
 	}
 	o := &overlay{index: index, written: written, extents: op.Extents, end: op.End, mtime: op.Mtime, attrs: op.Attrs}
 	if op.Append {
@@ -205,7 +205,7 @@ func (o *overlay) pieces(off, end int64) (ps []Piece) {
 		}
 		for _, e := range o.extents {
 			if from, to := max(off, w.Off, e.Off), min(end, w.End, e.End()); from < to {
-				ps = append(ps, Piece{Range{from, to}, e})
+				ps = append(ps, Piece{Range{Off: from, End: to}, e})
 			}
 		}
 	}
@@ -274,7 +274,7 @@ func setAttrs(st *meta.Inode, a meta.SetAttr, written meta.Time) {
 func (f *File) Blocks(at uint64, st meta.Inode) []Range {
 	var list []Range
 	size := st.Size
-	add := func(off, end int64) { list = append(list, Range{extent.Floor(off), extent.Ceil(end)}) }
+	add := func(off, end int64) { list = append(list, Range{Off: extent.Floor(off), End: extent.Ceil(end)}) }
 	for _, o := range f.overlays {
 		if o.index <= at {
 			continue

@@ -22,9 +22,9 @@ func (f *File) AppendOffset() int64 {
 // Repeatable reports whether Writes describes all uncommitted changes, except for the mtime.
 func (f *File) Repeatable() bool {
 	plain := func(c *change) bool {
-		return c.attrs.Mask == 0 && c.unknown == nil && c.handover == nil && (f.delegated || len(c.appends) == 0)
+		return c.attrs.Mask == 0 && c.unknown == nil && c.copy == nil && (f.delegated || len(c.appends) == 0)
 	}
-	return !f.resizing && !f.Recorded() && len(f.retries) == 0 && plain(&f.buffered) &&
+	return !f.resizing && !f.Recorded() && !f.conflicts() && len(f.retries) == 0 && plain(&f.buffered) &&
 		!slices.ContainsFunc(f.flushes, func(fl *Flush) bool {
 			return !plain(&fl.change) || fl.lost != nil || fl.from > 0 || len(fl.moved) > 0
 		})
@@ -52,4 +52,23 @@ func (f *File) Writes(write func(off int64, p []byte)) {
 		}
 	}
 	each(&f.buffered, AtEnd)
+}
+
+// Repeat makes a late change from a write that Writes has listed. Its result is that of Write. othersWrote says that
+// another mount has written to unknown bytes of the file between that write and at.Applied.
+func (f *File) Repeat(at EventContext, off int64, p []byte, othersWrote bool) (done bool) {
+	switch {
+	case off == AtEnd:
+		done = f.Append(at, p)
+	case len(p) == 0:
+		done = f.Grow(at, off, false)
+	default:
+		done = f.Write(at, off, p)
+	}
+	if done {
+		othersWrote = othersWrote || f.otherWrote > at.Applied
+		f.buffered.late = true
+		f.buffered.overtaken = f.buffered.overtaken || othersWrote && off != AtEnd
+	}
+	return done
 }

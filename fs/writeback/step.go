@@ -1,7 +1,6 @@
 package writeback
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -62,8 +61,16 @@ type (
 		Session uint64
 	}
 
+	// Fence: make the file's open handles and its next fsync fail, because its uncommitted changes will go into a
+	// conflict copy. Answer with Fenced.
+	Fence struct{}
+
 	// Divert: put the changes into a conflict copy, because the file has newer bytes. Answer with Diverted.
-	Divert struct{ Changes Replay }
+	Divert struct {
+		Changes Replay
+		To      *Copy
+		More    bool // later flushes add to the same copy
+	}
 
 	// End: the flush has ended.
 	End struct {
@@ -82,6 +89,7 @@ func (Fetch) action()   {}
 func (Place) action()   {}
 func (Sync) action()    {}
 func (Propose) action() {}
+func (Fence) action()   {}
 func (Divert) action()  {}
 func (End) action()     {}
 
@@ -110,9 +118,11 @@ type (
 	Looked struct {
 		Index     uint64 // log index of the state that was read
 		Inode     meta.Inode
-		Foreign   bool            // another mount has written last
+		Writers   Writers
+		Level     uint32          // of the cluster
+		Under     extent.Map      // the blocks that the flush replaces; see Look.Under
 		Shortened bool            // the file was truncated, and has not grown since
-		MayGrow   bool            // the cluster knows meta.Commit.Grows and YieldsFrom
+		MayGrow   bool            // the cluster knows meta.Commit.Grows
 		Blocks    []extent.Extent // the current extent of each block that Look.Partial lists; zero for a hole
 	}
 
@@ -129,6 +139,9 @@ type (
 		// Logged is set if no peer was asked. The commit must carry this extent, which counts as synced then.
 		Logged *blockstore.Extent
 	}
+
+	// Fenced answers Fence.
+	Fenced struct{}
 
 	// Diverted answers Divert.
 	Diverted struct{}
@@ -151,6 +164,7 @@ func (Asked) answer()    {}
 func (Looked) answer()   {}
 func (Fetched) answer()  {}
 func (Placed) answer()   {}
+func (Fenced) answer()   {}
 func (Diverted) answer() {}
 func (Synced) answer()   {}
 func (Proposed) answer() {}
@@ -181,21 +195,18 @@ func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 	case Asked:
 		err = f.handleOutcome(fl, a)
 	case Looked:
-		if lost := cmp.Or(fl.overtaken(at.Session, a.Inode), f.LostEnd(a.Inode)); lost != nil {
+		if lost := f.LostEnd(a.Inode); lost != nil {
 			fl.lost = lost
 			f.ReportError(lost)
 			break
 		}
-		if fl.lost == nil && f.outdated(fl, a) {
-			c := change{bytes: fl.bytes, extend: fl.extend, mtime: fl.mtime, attrs: fl.attrs}
-			return Divert{Replay{Ino: f.Ino, change: c}}
-		}
+		f.Observe(a.Inode, a.Writers)
 		fl.look(at, a)
 		f.protect(fl, a.Inode.Size)
+	case Fenced:
+		f.condemn()
 	case Diverted:
-		f.ReportError(fault.New("vfs flush", fault.Conflict, "inode %d was written by another mount since", f.Ino))
-		unplaceAll(fl.parts) // an earlier try may have stored the bytes for this file
-		fl.done, fl.endDelegation = true, false
+		fl.diverted()
 	case Fetched:
 		err = fl.fetched(a)
 	case Placed:
@@ -226,6 +237,15 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 	if fl.done {
 		return f.end(fl, nil, false)
 	}
+	if fl.unknown == nil && (fl.copy != nil || f.conflicts()) {
+		switch {
+		case before != nil:
+			return Await{}
+		case fl.copy == nil:
+			return Fence{}
+		}
+		return f.divert(fl)
+	}
 	if !t.built {
 		switch {
 		case before != nil && (len(fl.tail) > 0 || t.n > 0 || slices.Contains(f.flushes, fl.after)):
@@ -233,7 +253,7 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 		case fl.unknown != nil:
 			return Ask{fl.unknown.UnknownOutcome}
 		}
-		t.first = before == nil
+		t.first, t.contended = before == nil, f.otherWrote != 0
 		return Look{fl}
 	}
 	if len(t.old) > 0 {
@@ -313,7 +333,7 @@ func (fl *Flush) look(at EventContext, l Looked) {
 		fl.move() // fl.try.built stays false, so the next action is another Look
 		return
 	}
-	t.built, t.base = true, base{l.Index, l.Inode, at.Session, l.MayGrow}
+	t.built, t.base = true, base{l.Index, l.Inode, at.Session, l.MayGrow, l.Level, l.Under}
 	unplaceExpired(fl.parts, at.Session, fl.from)
 	// A program that truncates and rewrites a file replaces contents that may have been safe on disk. So the first
 	// bytes after a truncation are synced before their commit.

@@ -1,0 +1,89 @@
+package meta
+
+import (
+	"hash/fnv"
+	"slices"
+	"sort"
+
+	"dfs/fs/extent"
+	"dfs/net/fault"
+)
+
+// A mount that returns must not overwrite newer bytes (fs/writeback/late.go). So each op says which bytes it has
+// changed, and a commit can require that the blocks under it are unchanged.
+
+// Range is the bytes [Off, End) of a file.
+type Range struct{ Off, End int64 }
+
+// WrittenMax limits Commit.Written.
+const WrittenMax = 2 * CommitExtents
+
+// Write says which bytes of a file an op has replaced.
+type Write struct {
+	Ino      Ino
+	Ranges   []Range
+	TruncGen uint64 // the file's new Inode.TruncGen if the op has made it shorter; otherwise 0
+}
+
+func (a *apply) replaced(n *node, ranges ...Range) {
+	a.ch.Writes = append(a.ch.Writes, Write{Ino: n.Ino, Ranges: ranges})
+}
+
+// Ranges returns the bytes that c writes. Without c.Written, they may include the rest of their blocks.
+func (c Commit) Ranges() (list []Range) {
+	if len(c.Written) > 0 {
+		return c.Written
+	}
+	for _, e := range c.Extents {
+		r := Range{e.Off, e.End()}
+		if c.Append {
+			r.Off = max(r.Off, c.AppendAt)
+		}
+		if c.End > r.Off {
+			r.End = min(r.End, c.End)
+		}
+		if k := len(list) - 1; k >= 0 && list[k].End == r.Off {
+			list[k].End = r.End
+		} else {
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
+// Fingerprint identifies the blocks of the map old that lie under the given extents. It is never 0, and is part of the
+// format.
+func Fingerprint(old extent.Map, extents []extent.Extent) uint64 {
+	sum := fnv.New64a()
+	var b []byte
+	for _, e := range extents {
+		first := sort.Search(len(old), func(i int) bool { return old[i].End() > e.Off })
+		for _, o := range old[first:] {
+			under, ok := o.Clip(e.Off, e.End())
+			if !ok {
+				break
+			}
+			b = appendSpan(be(b[:0], uint64(under.Off)), under.Span)
+			sum.Write(b)
+		}
+	}
+	return sum.Sum64() | 1
+}
+
+// checkYield checks Commit.YieldsFrom and Over.
+func (a *apply) checkYield(n *node, cs cuts, op Commit) error {
+	if op.YieldsFrom == 0 || n.DataGen < op.YieldsFrom || op.Over == 0 && n.Writer == a.c.Session {
+		return nil
+	}
+	if op.Over != 0 {
+		records, err := recordsUnder(a.tx, &n.Inode, op.Extents)
+		var old extent.Map
+		for _, rec := range slices.DeleteFunc(records, cs.doomed) {
+			old = append(old, rec.Extent)
+		}
+		if err != nil || Fingerprint(old, op.Extents) == op.Over {
+			return err
+		}
+	}
+	return fault.New("commit", fault.Conflict, "inode %d was written by another mount", n.Ino)
+}

@@ -1,0 +1,95 @@
+package vfs
+
+import (
+	"context"
+	"math"
+	"sync/atomic"
+
+	"dfs/fs/meta"
+	"dfs/fs/writeback"
+	"dfs/net/fault"
+)
+
+// Late bytes never replace newer ones (fs/writeback/late.go). This file tells each node what other mounts write.
+
+// heard is the part (from, to] of the log whose writes the nodes know. A snapshot of the state ends it.
+type heard struct {
+	from atomic.Uint64
+	to   atomic.Uint64 // 0: nothing was heard yet
+}
+
+// hear passes the writes of one log entry to the nodes.
+func (f *FS) hear(cs []meta.Change) {
+	var index uint64
+	for _, c := range cs {
+		if index = c.Index; len(c.Writes) == 0 || !f.foreign(c.Session) {
+			continue
+		}
+		for _, w := range c.Writes {
+			f.files.mu.Lock()
+			n := f.files.nodes[w.Ino]
+			f.files.mu.Unlock()
+			if n != nil {
+				n.mu.Lock()
+				n.file.OtherWrote(index, w)
+				n.mu.Unlock()
+			}
+		}
+	}
+	if f.heard.to.Load() == 0 {
+		f.heard.from.Store(index - 1)
+	}
+	f.heard.to.Store(index)
+}
+
+// foreign reports whether a session is not one of this daemon.
+func (f *FS) foreign(session uint64) bool {
+	_, own := f.sessions.Load(session)
+	return !own
+}
+
+// appliedIndex returns a log index from before the call.
+func (f *FS) appliedIndex() uint64 {
+	index := f.heard.to.Load()
+	if index == 0 {
+		_ = f.newest(func(v meta.View) error { // without a state, all writes count as later ones
+			index = v.Index()
+			return nil
+		})
+	}
+	return index
+}
+
+// writersOf describes the writes that have led to st. It also returns fault.Busy in the moment before the node has
+// heard of the last one.
+func (f *FS) writersOf(st meta.Inode) (writeback.Writers, error) {
+	w := writeback.Writers{Foreign: st.Writer != 0 && f.foreign(st.Writer), HeardFrom: math.MaxUint64}
+	if to := f.heard.to.Load(); to != 0 {
+		if w.HeardFrom = f.heard.from.Load(); w.Foreign && st.DataGen > to {
+			return w, fault.New("vfs", fault.Busy, "a write of inode %d is being applied", st.Ino)
+		}
+	}
+	return w, nil
+}
+
+// observe shows the state st to n.
+func (f *FS) observe(n *node, st meta.Inode) {
+	w, _ := f.writersOf(st) // n hears of the write before its next commit
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.file.Observe(st, w)
+}
+
+// divert carries out the action Divert.
+func (f *FS) divert(ctx context.Context, n *node, a writeback.Divert) writeback.Answer {
+	c := f.conflictOf(a.Changes)
+	if known := n.known.Load(); known != nil && c.label.Name == "" {
+		c.label = known.Label
+	}
+	c.copy, c.more = a.To.Ino, a.More
+	err := f.copyConflict(ctx, c)
+	if a.To.Ino = c.copy; err != nil {
+		return writeback.Stopped{Err: err}
+	}
+	return writeback.Diverted{}
+}

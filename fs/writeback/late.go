@@ -1,0 +1,210 @@
+package writeback
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// A change is late after a failed flush, a lost lease, an ended session, or a close that did not wait for its commit.
+// It is overtaken if another mount has since truncated the file or written some of the same bytes, or if that cannot be
+// ruled out. If one change is both, all uncommitted changes of the file go into one conflict copy.
+
+// yieldTries is the number of tries in which a commit that is not late yields to other mounts.
+const yieldTries = 4
+
+// age relates a change to the writes of other mounts.
+type age struct {
+	index     uint64 // a log index from before the change
+	truncGen  uint64 // Inode.TruncGen at that time, or less
+	late      bool
+	overtaken bool
+	copy      *Copy // if set, the change goes there instead of into the file
+}
+
+// with returns the age of two merged changes.
+func (a age) with(b age) age {
+	return age{min(a.index, b.index), min(a.truncGen, b.truncGen), a.late || b.late, a.overtaken || b.overtaken, a.copy}
+}
+
+// Copy is a conflict copy that several flushes fill, one after the other.
+type Copy struct {
+	Ino  meta.Ino // the caller sets it when it has created the copy
+	size int64    // appended bytes without an offset go here
+}
+
+func (c *change) hasData() bool { return !c.bytes.empty() || len(c.tail) > 0 || c.extend > 0 }
+
+func (c *change) isLate() bool { return c.late || c.promised }
+
+// uncommitted returns the changes that are still meant for the file, and for each whether it has bytes or a size.
+func (f *File) uncommitted() iter.Seq2[*change, bool] {
+	return func(yield func(*change, bool) bool) {
+		for _, fl := range f.flushes {
+			if fl.lost == nil && fl.copy == nil && !yield(&fl.change, fl.hasData() || len(fl.moved) > 0) {
+				return
+			}
+		}
+		for _, c := range f.pendingChanges() {
+			if !c.empty() && c.copy == nil && !yield(c, c.hasData()) {
+				return
+			}
+		}
+	}
+}
+
+// date is called before bytes or a size go into the buffer.
+func (f *File) date(at EventContext) {
+	if !f.buffered.hasData() {
+		f.buffered.age = age{index: at.Applied, truncGen: f.truncGen}
+	}
+}
+
+// MarkLate makes all uncommitted changes late.
+func (f *File) MarkLate() {
+	for c := range f.uncommitted() {
+		c.late = true
+	}
+}
+
+// OtherWrote reports a write of another mount, when this peer applies it.
+func (f *File) OtherWrote(index uint64, w meta.Write) {
+	f.otherWrote, f.truncGen = index, max(f.truncGen, w.TruncGen)
+	for c := range f.uncommitted() {
+		c.overtaken = c.overtaken || w.TruncGen != 0 || c.overlaps(w.Ranges...)
+	}
+}
+
+// overlaps reports whether c writes to one of the ranges. Appended bytes do not count, because they move to the end.
+func (c *change) overlaps(ranges ...Range) (yes bool) {
+	check := func(r run) {
+		yes = yes || !slices.ContainsFunc(c.appends, func(a Range) bool { return a.Off <= r.off && r.end() <= a.End })
+	}
+	for _, r := range ranges {
+		if r.End-r.Off <= WindowBytes {
+			c.bytes.overlap(r.Off, r.End, check)
+			continue
+		}
+		for w := range c.bytes.windows {
+			c.bytes.overlap(max(r.Off, w*WindowBytes), min(r.End, (w+1)*WindowBytes), check)
+		}
+	}
+	return yes
+}
+
+// Writers says what the caller knows about the writes that have led to a state of the file.
+type Writers struct {
+	Foreign   bool   // another mount has written last
+	HeardFrom uint64 // File.OtherWrote has got all writes after this log index
+}
+
+// Observe reports a state of the file. Writes of other mounts that OtherWrote has missed may have been anywhere.
+func (f *File) Observe(st meta.Inode, w Writers) {
+	f.truncGen = max(f.truncGen, st.TruncGen)
+	for c := range f.uncommitted() {
+		if c.index < min(w.HeardFrom, st.DataGen) && (w.Foreign || f.otherWrote != 0) {
+			c.overtaken = c.overtaken || st.TruncGen > c.truncGen || c.overlaps(Range{End: infinity})
+		}
+	}
+}
+
+// conflicts reports whether the uncommitted changes must go into a conflict copy.
+func (f *File) conflicts() bool {
+	for c, hasData := range f.uncommitted() {
+		if hasData && c.overtaken && c.isLate() {
+			return true
+		}
+	}
+	return false
+}
+
+// condemn assigns all uncommitted changes to a new conflict copy. Later changes are for the file again.
+func (f *File) condemn() {
+	to := &Copy{size: f.uncommittedEnd()}
+	for c := range f.uncommitted() {
+		c.copy = to
+	}
+	f.delegated, f.endQueued = false, false
+	f.setAside()
+	f.ReportError(fault.New("vfs flush", fault.Conflict, "inode %d was written by another mount since", f.Ino))
+}
+
+// setAside keeps later writes apart from buffered changes that go into a conflict copy.
+func (f *File) setAside() {
+	if f.buffered.copy != nil {
+		f.retries = append(f.retries, f.buffered)
+		f.buffered, f.first = change{}, time.Time{}
+	}
+}
+
+// divert returns the action that puts the changes of the oldest flush into their conflict copy.
+func (f *File) divert(fl *Flush) Divert {
+	more := slices.ContainsFunc(f.flushes[1:], func(later *Flush) bool { return later.copy == fl.copy }) ||
+		slices.ContainsFunc(f.retries, func(c change) bool { return c.copy == fl.copy })
+	return Divert{f.Changes(fl, fl.copy.size), fl.copy, more}
+}
+
+// diverted handles the answer to Divert.
+func (fl *Flush) diverted() {
+	fl.copy.size += int64(len(fl.tail) + len(fl.moved))
+	unplaceAll(fl.parts) // an earlier try may have stored the bytes for this file
+	fl.done, fl.endDelegation = true, false
+}
+
+// Under returns the value of Looked.Under for the file st in the view v. The caller need not hold its lock on the File.
+func (l Look) Under(v meta.View, st meta.Inode) (under extent.Map, err error) {
+	if !l.flush.try.contended {
+		return nil, nil
+	}
+	read := func(off, n int64) {
+		m, failed := v.Extents(st.Ino, off, n)
+		under, err = append(under, m.Slice(off, n)...), cmp.Or(err, failed)
+	}
+	if len(l.flush.tail) > 0 {
+		read(extent.Floor(st.Size), extent.Ceil(st.Size)-extent.Floor(st.Size))
+		return under, err
+	}
+	for _, x := range l.flush.parts {
+		if !x.committed {
+			read(x.off, x.n)
+		}
+	}
+	return under, err
+}
+
+// yield makes the log refuse op after a write that the flush has not seen. Every commit may become late on its way.
+// But one that is not late yet stops yielding in the end, or a faster writer of the same blocks could starve it.
+func (fl *Flush) yield(op *meta.Commit) {
+	t := &fl.try
+	if len(op.Extents) == 0 || t.n >= yieldTries && !fl.isLate() {
+		return
+	}
+	if size := t.base.inode.Size; t.base.level < level.Programs { // the log can only compare the size
+		if fl.isLate() && !op.Appends() && t.first && fl.from == 0 && fl.end > size {
+			op.Append, op.AppendAt = size == 0, size
+		}
+		return
+	}
+	if op.YieldsFrom = t.base.inode.DataGen + 1; t.base.inode.DataGen > t.base.index { // a queued op has no index yet
+		op.YieldsFrom = fl.index + 1
+	}
+	if t.contended && t.base.level >= level.OnlyCopy {
+		op.Over = meta.Fingerprint(t.base.under, op.Extents)
+	}
+}
+
+// describe lists the written bytes in op, if its extents do not show them. op commits those before the offset end.
+func (fl *Flush) describe(op *meta.Commit, end int64) {
+	if fl.try.base.level < level.OnlyCopy || len(op.Edges) == 0 {
+		return
+	}
+	if written := merge(fl.written(end)); len(written) <= meta.WrittenMax && !slices.Equal(written, op.Ranges()) {
+		op.Written = written
+	}
+}

@@ -1,0 +1,140 @@
+//go:build linux
+
+package home
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"testing"
+	"time"
+
+	"dfs/fs/drive"
+	"dfs/fs/vfs"
+	"dfs/net/testenv"
+)
+
+// wantFile checks the bytes of a file. nil stands for no file.
+func (c *farCase) wantFile(m *Machine, p string, want []byte) {
+	c.Must(m.Use(func(d Mount) error {
+		if got, err := d.ReadFile(p); (err == nil) != (want != nil) || !bytes.Equal(got, want) {
+			c.Failf("%s: %s has %v (%v), want %v", m.Name, p, file{data: got}, err, file{data: want})
+		}
+		return nil
+	}))
+}
+
+// A laptop loses its link during a cp, which fails. The server saves another version. The commit of a small draft is
+// already on its way then.
+func TestFailedDraftYieldsToANewerVersion(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.join(Hardware{Link: server.Link})
+		for _, size := range []int{4 * kiB, 7 << 20} {
+			name, draft, newer := fmt.Sprint("/", size), c.dice.bytes(size), c.dice.bytes(size)
+			c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(name, []byte("old")) }))
+			if laptop.Use(func(d Mount) error {
+				return d.open(name, vfs.Mode{Write: true, Trunc: true}, func(f File) error {
+					laptop.Move(1)
+					return cmp.Or(f.WriteAt(draft, 0), f.Sync())
+				})
+			}) == nil {
+				c.Failf("%s was saved without a link", name)
+			}
+			c.Must(c.a.Use(func(d Mount) error {
+				return d.open(name, vfs.Mode{Write: true, Trunc: true}, func(f File) error {
+					return cmp.Or(f.WriteAt(newer, 0), f.Sync())
+				})
+			}))
+			laptop.Move(0)
+			c.awaitHealth()
+			time.Sleep(20 * time.Second)
+			c.wantFile(c.a, name, newer)
+			c.wantFile(laptop, name, newer)
+			c.wantFile(c.a, name+".conflict-1", draft)
+			c.wantFile(c.a, name+".conflict-2", nil)
+			if _, told := lateFiles(laptop)[name+".conflict-1"]; !told {
+				c.Failf("no event names the copy of %s", name)
+			}
+			for _, fails := range []bool{true, false} {
+				if err := laptop.Use(func(d Mount) error { return d.Edit(name, File.Sync) }); (err != nil) != fails {
+					c.Failf("fsync of %s: %v; want an error: %v", name, err, fails)
+				}
+			}
+		}
+	})
+}
+
+// A laptop is away with unflushed bytes in open files, and the server changes each of these files.
+func TestUnflushedBytesAfterAnAbsence(t *testing.T) {
+	at := func(off int, text string) func(File) error {
+		return func(f File) error { return f.WriteAt([]byte(text), off) }
+	}
+	const end = int(vfs.AtEnd)
+	cases := []struct {
+		name           string
+		laptop, server func(File) error
+		want           string
+		copy           []byte
+	}{
+		{"/disjoint", at(0, "LL"), at(2, "SS"), "LLSS....", nil},
+		{"/appends", at(end, "LL"), at(end, "SS"), "........SSLL", nil},
+		{"/header", at(0, "LL"), at(end, "SS"), "LL......SS", nil},
+		{"/overlap", func(f File) error { return cmp.Or(at(0, "L")(f), at(2, "LL")(f)) }, at(3, "SS"),
+			"...SS...", []byte("L\x00LL")},
+		{"/cut", at(0, "LL"), func(f File) error { return f.m.Truncate("/cut", 4) }, "....", []byte("LL")},
+		{"/rotated", at(end, "LL"), func(f File) error { return f.m.Truncate("/rotated", 1) }, ".", []byte("LL")},
+	}
+	for _, away := range []struct {
+		length time.Duration
+		sleeps bool
+	}{{5 * time.Second, false}, {time.Minute, false}, {time.Minute, true}, {drive.SessionExpiry + time.Minute, true}} {
+		t.Run(fmt.Sprint(away.length, " asleep ", away.sleeps), func(t *testing.T) {
+			if away.length > drive.SessionExpiry {
+				testenv.NeedAll(t, "waits for the end of a session")
+			}
+			runFarCase(t, 1, func(c *farCase) {
+				laptop := c.join(Hardware{Link: server.Link})
+				story := func(Mount) error {
+					back := func() { laptop.Move(0) }
+					if away.sleeps {
+						back = laptop.Sleep(false, 0)
+					} else {
+						laptop.Move(1)
+					}
+					over := time.After(away.length)
+					for _, k := range cases {
+						c.Must(c.a.Use(func(d Mount) error { return d.Edit(k.name, k.server) }))
+					}
+					<-over
+					back()
+					c.awaitHealth()
+					time.Sleep(20 * time.Second)
+					return nil
+				}
+				for _, k := range cases {
+					c.Must(c.a.Use(func(d Mount) error { return d.SaveFile(k.name, []byte("........")) }))
+					inner := story
+					story = func(d Mount) error {
+						err := d.Edit(k.name, func(f File) error {
+							c.Must(cmp.Or(k.laptop(f), inner(d)))
+							_ = f.Sync() // it reports the flushes that have failed
+							if k.copy != nil && (at(0, "X")(f) == nil || f.Sync() == nil) {
+								c.Failf("the descriptor of %s still works", k.name)
+							}
+							return nil
+						})
+						if (err != nil) != (k.copy != nil) {
+							c.Failf("close of %s: %v", k.name, err)
+						}
+						return nil
+					}
+				}
+				c.Must(laptop.Use(story))
+				for _, k := range cases {
+					c.wantFile(c.a, k.name, []byte(k.want))
+					c.wantFile(c.a, k.name+".conflict-1", k.copy)
+				}
+			})
+		})
+	}
+}
