@@ -5,7 +5,7 @@ import (
 	"context"
 )
 
-// WriteThrough makes every close flush its file at once, and every flush sync its bytes, until the caller calls end.
+// WriteThrough makes every close flush its file at once, until the caller calls end.
 func (f *FS) WriteThrough() (end func()) {
 	f.delayed.off.Add(1)
 	return func() { f.delayed.off.Add(-1) }

@@ -11,7 +11,7 @@ import (
 
 // flushOptions selects what a flush does.
 type flushOptions struct {
-	sync          bool // also sync to the peers' disks
+	sync          bool // see writeback.How
 	skipRelease   bool // return when the commits are applied here, without waiting for their release
 	endDelegation bool // the Commit op also ends the file's delegation
 }

@@ -10,7 +10,8 @@ import (
 )
 
 // flushTogether flushes closed files, and does not wait until other mounts see them. The bytes of a small file are
-// usually a single writeback.Payload. All such files are stored together, with one request to each peer.
+// usually a single writeback.Payload. All such files are stored together, with few requests to each peer. All
+// files share one sync.
 func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 	var all []*flushRun
 	var slow []func() error
@@ -27,7 +28,7 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 			continue
 		}
 		f.lockNode(n)
-		fl := n.file.Take(writeback.How{})
+		fl := n.file.Take(writeback.How{Together: true})
 		f.unlockNode(n)
 		n.endTurn()
 		if fl == nil {
@@ -45,6 +46,7 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 		all = append(all, &t)
 	}
 	f.placeTogether(ctx, all)
+	f.syncTogether(ctx, all)
 	for _, t := range all {
 		land := func() error {
 			_ = f.finish(ctx, t) // if it fails, the file's next close or fsync reports the error
@@ -59,33 +61,73 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 	_ = inParallel(slow)
 }
 
-// placeTogether stores the bytes of all flushes that have only one payload, with one WriteAll for each layout. If
-// WriteAll fails, these flushes later store their bytes separately.
+// requestBytes limits the bytes of the files that share one request.
+const requestBytes = 1 << 20
+
+// placeTogether stores the bytes of all flushes that are ready for that.
 func (f *FS) placeTogether(ctx context.Context, all []*flushRun) {
-	shared := map[placement.Layout][]*flushRun{}
+	type request struct {
+		flushes []*flushRun
+		bytes   int64
+	}
+	var puts []func() error
+	filling := map[placement.Layout]*request{}
 	for _, t := range all {
-		if p, ok := t.next.(writeback.Place); ok && len(p.Payloads) == 1 && !p.Hard {
-			shared[p.Layout] = append(shared[p.Layout], t)
+		p, ok := t.next.(writeback.Place)
+		if !ok {
+			continue
+		}
+		r, bytes := filling[p.Layout], p.Size
+		if len(p.Payloads) > 1 {
+			bytes = requestBytes // it goes alone
+		}
+		if r == nil || r.bytes+bytes > requestBytes {
+			r = &request{}
+			filling[p.Layout] = r
+			puts = append(puts, func() error { f.placeAll(ctx, r.flushes, p.Layout); return nil })
+		}
+		r.flushes, r.bytes = append(r.flushes, t), r.bytes+bytes
+	}
+	_ = inParallel(puts)
+}
+
+// placeAll stores the bytes of one flush, or those of several with one payload each. If their shared request fails,
+// these flushes later store their bytes separately.
+func (f *FS) placeAll(ctx context.Context, some []*flushRun, layout placement.Layout) {
+	if len(some) == 1 {
+		f.step(some[0], f.do(ctx, some[0]))
+		return
+	}
+	since := f.blocks.Moment()
+	data, notes := make([][]byte, len(some)), make([]blockstore.Note, len(some))
+	for i, t := range some {
+		p := t.next.(writeback.Place)
+		data[i], notes[i] = p.Payloads[0].Bytes(), f.note(t.n.ino, p.Payloads[0], p.Session)
+	}
+	placed, err := f.blocks.WriteAll(ctx, data, notes, layout)
+	if err != nil {
+		return
+	}
+	for i, t := range some {
+		f.step(t, writeback.Placed{Payloads: [][]extent.Extent{placed[i]}, Notes: notes[i : i+1], Since: since})
+	}
+}
+
+// syncTogether answers the Sync actions of all flushes with one sync. If that fails, each flush later syncs alone.
+func (f *FS) syncTogether(ctx context.Context, all []*flushRun) {
+	var waiting []*flushRun
+	var sum writeback.Sync
+	for _, t := range all {
+		if a, ok := t.next.(writeback.Sync); ok {
+			waiting, sum = append(waiting, t), sum.With(a)
 		}
 	}
-	for layout, some := range shared {
-		if len(some) == 1 {
-			continue
-		}
-		since := f.blocks.Moment()
-		data, notes := make([][]byte, len(some)), make([]blockstore.Note, len(some))
-		for i, t := range some {
-			p := t.next.(writeback.Place)
-			data[i], notes[i] = p.Payloads[0].Bytes(), f.note(t.n.ino, p.Payloads[0], p.Session)
-		}
-		placed, err := f.blocks.WriteAll(ctx, data, notes, layout)
-		if err != nil {
-			continue
-		}
-		for i, t := range some {
-			f.step(t, writeback.Placed{
-				Payloads: [][]extent.Extent{placed[i]}, Notes: notes[i : i+1], Since: since,
-			})
+	if len(waiting) == 0 {
+		return
+	}
+	if synced, ok := f.do(ctx, &flushRun{next: sum}).(writeback.Synced); ok {
+		for _, t := range waiting {
+			f.step(t, synced)
 		}
 	}
 }

@@ -111,6 +111,13 @@ func (n *node) unflushed() bool {
 	return n.file.Unflushed()
 }
 
+// edited reports whether a program has changed n.
+func (n *node) edited() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.file.Edits() > 0
+}
+
 // takeTurn locks n.turn. The caller needs that lock to begin a flush or to truncate the file. endTurn must follow.
 func (n *node) takeTurn(ctx context.Context) error {
 	select {

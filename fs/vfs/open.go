@@ -196,6 +196,9 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		f.queueEnd(n)
 	}
 	err = f.flushNode(ctx, n, flushOptions{endDelegation: true})
+	if err == nil && f.delegations != nil && n.edited() && f.delegations.Delegated(n.ino) {
+		err = f.delegations.WaitLogged(ctx) // a background flush has taken the last bytes, and only queued its commit
+	}
 	return h.report(err)
 }
 

@@ -138,7 +138,6 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 	}()
 	at := f.lockNode(n)
 	defer f.unlockNode(n)
-	at.SyncFirst = f.delayed.off.Load() > 0
 	proposed, ok := answer.(writeback.Proposed)
 	if ok && proposed.Err == nil {
 		if proposed.Visible {
@@ -200,9 +199,8 @@ func (f *FS) afterFlush(n *node, e writeback.End) error {
 func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback.Answer {
 	var l writeback.Looked
 	cluster, ok := f.store.(level.Source)
-	mayGrow := ok && cluster.Level() >= level.Programs
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
-		l = writeback.Looked{Index: v.Index(), MayGrow: mayGrow}
+		l = writeback.Looked{Index: v.Index()}
 		if l.Inode, err = v.Stat(ino); err != nil {
 			return err
 		}
@@ -213,9 +211,6 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback
 			return err
 		}
 		if l.Under, err = a.Under(v, l.Inode); err != nil {
-			return err
-		}
-		if l.Shortened, err = v.Shortened(l.Inode); err != nil {
 			return err
 		}
 		for _, off := range a.Partial(l.Inode.Size) {
@@ -276,6 +271,9 @@ func (f *FS) note(ino meta.Ino, l writeback.Payload, session uint64) blockstore.
 // cluster has ended its session and may have deleted its uncommitted extents. So the op is valid only in the session
 // that stored the extents.
 func (f *FS) propose(ctx context.Context, ino meta.Ino, a writeback.Propose) writeback.Answer {
+	if f.o.Committing != nil {
+		f.o.Committing(a.Op)
+	}
 	var r writeback.Proposed
 	r.Result, r.Err = f.proposer.ApplyUnder(ctx, a.Session, a.Op)
 	r.Visible = r.Result.Index == 0

@@ -277,6 +277,9 @@ type Options struct {
 	// must not block. nil: no calls.
 	LayoutSet func(c Caller, ino meta.Ino, text string, err error)
 
+	// Committing is called before a flush proposes op. nil: no calls.
+	Committing func(op meta.Commit)
+
 	// Origins reports whether removals may have a meta.Origin. nil: never.
 	Origins func() bool
 	// Inline reports whether the bytes of tiny files may be stored in their inodes instead of in extents. nil: never.

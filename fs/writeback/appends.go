@@ -61,7 +61,7 @@ func (c *change) endsAppended() bool {
 // divide takes the offsets away from the appended bytes of c, by moving these bytes to c.tail. It removes all other
 // bytes from c, and returns them as a change that must be committed before c.
 func (c *change) divide() (first change) {
-	first = change{mtime: c.mtime, replaces: c.replaces, promised: c.promised, age: c.age}
+	first = change{mtime: c.mtime, promised: c.promised, age: c.age}
 	var tail []byte
 	first.bytes, tail = c.bytes.divide(c.appends)
 	c.tail = append(c.tail, tail...)

@@ -64,7 +64,6 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		// program has asked for a sync, so avoid that wait.
 		op.Synced = false
 	}
-	op.Grows = t.base.mayGrow && !t.syncDone && len(op.Extents) > 0 && op.Extents[0].Inline == ""
 	from = infinity
 	if !all {
 		from = op.Extents[len(op.Extents)-1].End()

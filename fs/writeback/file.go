@@ -14,8 +14,6 @@ type EventContext struct {
 	Applied  uint64 // a log index from before the event
 	Record   uint64 // number for a journal record, larger than those of all earlier records
 	Numbered bool   // commits may name journal records (level.Homes)
-	// SyncFirst says that a snapshot is being taken. It has waited for delayed flushes; all others must sync.
-	SyncFirst bool
 }
 
 func (at EventContext) time() meta.Time { return meta.Time(at.Now.UnixNano()) }
@@ -71,7 +69,6 @@ type change struct {
 	leading  meta.SetAttr   // the value of "attrs" at the last write; see takeLeadingAttrs
 	follows  uint64         // the newest journal record at the last write; "leading" supersedes its attributes
 	covers   uint64         // the journal records up to this number have nothing of later changes
-	replaces bool           // written after a truncation, so synced before the commit; see Flush.look
 	promised bool           // a close has reported success for some of it
 	age
 }
@@ -342,7 +339,6 @@ func (f *File) Truncated(at EventContext, op meta.SetAttr, oldSize int64, cutTai
 	f.retries = nil // these changes were truncated away, or flushed by BeforeTruncate
 	f.cut(size)
 	f.resizing, f.buffered.appends = false, nil // remaining appended bytes now count as ordinary writes
-	f.buffered.replaces = f.buffered.replaces || size < oldSize
 	f.committedSize, f.maxLogSize = size, size
 	f.renewRecord(at)
 }
@@ -400,7 +396,7 @@ func (f *File) Appending() bool {
 // drop drops all changes that are not in a flush yet.
 func (f *File) drop() {
 	f.revoke(infinity)
-	f.buffered, f.retries, f.first = change{replaces: f.buffered.replaces}, nil, time.Time{}
+	f.buffered, f.retries, f.first = change{}, nil, time.Time{}
 }
 
 // Discard drops all changes. It is for a file that has been removed and closed. While a flush is in progress, it does

@@ -30,9 +30,8 @@ const infinity = math.MaxInt64
 type Flush struct {
 	change
 	end           int64  // the file has at least this size afterwards; 0: no effect on the size
-	sync          bool   // sync the bytes before the commit
-	syncAsked     bool   // the caller asked for a sync (a truncation can also cause one)
-	overwrites    bool   // it begins before the end of the file; see File.protect
+	syncAsked     bool   // see How.Sync
+	together      bool   // see How.Together
 	endDelegation bool   // give up the delegation with the commit
 	record        uint64 // the commit makes the journal records up to this number obsolete; 0: none
 	shared        bool   // a reader may still use the memory of the bytes, so it must not be reused
@@ -68,8 +67,9 @@ type try struct {
 	built        bool         // this try has read the file's state, and the field "base" is set
 	base         base         // the state on which the commit builds
 	old          []Old        // existing blocks that must still be read
-	syncDone     bool         // the sync that was asked for has ended
-	ready        bool         // only the commit is left to do
+	hard         bool         // see Place.Hard
+	syncDone     bool         // at least one holder of each extent has synced it
+	ready        bool         // the bytes are placed, so the flush can join others
 	maybeApplied *meta.Commit // a failed op that may still be applied
 
 	chunks   []chunk // extents that are still to be committed; nil before the first proposal
@@ -82,7 +82,6 @@ type base struct {
 	index   uint64 // log index of that state
 	inode   meta.Inode
 	session uint64
-	mayGrow bool // see Looked
 	level   uint32
 	under   extent.Map
 }
@@ -99,7 +98,8 @@ type proposal struct {
 
 // How selects what a flush does.
 type How struct {
-	Sync          bool // also sync to the peers' disks
+	Sync          bool // a program asks for the bytes to be durable
+	Together      bool // the caller answers the Sync actions of several files with one sync
 	EndDelegation bool // the Commit op also ends the file's delegation
 }
 
@@ -159,7 +159,7 @@ func (f *File) Take(h How) *Flush {
 	if c.empty() {
 		return nil
 	}
-	fl := &Flush{sync: h.Sync || c.replaces, syncAsked: h.Sync}
+	fl := &Flush{syncAsked: h.Sync, together: h.Together}
 	if len(c.tail) > 0 && (!c.bytes.empty() || c.extend > 0) {
 		fl.change = change{
 			tail: c.tail, unknown: c.unknown, mtime: c.mtime, age: c.age, promised: c.promised,
@@ -208,14 +208,14 @@ func (f *File) TakeFull(maxBytes int64) *Flush {
 
 func (f *File) takeWindow(w int64) *Flush {
 	c := &f.buffered
-	fl := &Flush{sync: c.replaces, window: true}
+	fl := &Flush{window: true}
 	from, to := w*WindowBytes, (w+1)*WindowBytes
 	fl.change = change{bytes: c.bytes.take(w), appends: clipped(c.appends, from, to), mtime: c.mtime}
 	c.appends = append(clipped(c.appends, 0, from), clipped(c.appends, to, infinity)...)
 	fl.promised, fl.age = c.promised, c.age
 	fl.takeLeadingAttrs(c)
 	if c.bytes.empty() {
-		c.mtime, c.replaces, c.promised, f.first = 0, false, false, time.Time{}
+		c.mtime, c.promised, f.first = 0, false, time.Time{}
 	}
 	return f.start(fl)
 }
@@ -334,17 +334,14 @@ func (f *File) requeueFailed() {
 	f.retries = nil
 	for _, fl := range failed {
 		if fl.lost == nil { // otherwise the bytes are dropped; the open handles already have the error
-			fl.replaces = fl.replaces || fl.sync
 			covers := fl.covers
 			fl.covers = 0 // only the last part completes a record
 			f.add(fl.change, fl.from)
 			if len(fl.moved) > 0 {
-				f.add(change{tail: fl.moved, mtime: fl.mtime, replaces: fl.replaces, promised: fl.promised,
-					age: fl.age}, 0)
+				f.add(change{tail: fl.moved, mtime: fl.mtime, promised: fl.promised, age: fl.age}, 0)
 			}
 			f.buffered.covers = max(f.buffered.covers, covers)
 		}
-		f.buffered.replaces = f.buffered.replaces || fl.sync
 	}
 	for _, c := range append(waiting, newer) {
 		f.add(c, 0)
@@ -386,7 +383,7 @@ func (f *File) add(c change, from int64) {
 		o.unknown = c.unknown
 	}
 	o.extend, o.covers = max(o.extend, c.extend), max(o.covers, c.covers)
-	o.replaces, o.promised = o.replaces || c.replaces, o.promised || c.promised
+	o.promised = o.promised || c.promised
 	o.addAttrs(&c)
 }
 

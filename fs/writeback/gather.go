@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Every commit makes every peer sync its log, and a hard disk takes as long for that as for a window's bytes. So the
+// Every commit costs a sync of the stores and of the log, and a hard disk takes as long for each as for a window. So the
 // flush of a full window gathers: when its bytes are placed, it waits for the next flush, and joins it. The joined
 // flush is like one that took all these bytes at once. A flush for which a caller waits never joins another one.
 
@@ -65,7 +65,7 @@ func (f *File) gather(at EventContext, fl *Flush) Action {
 
 // joinable reports whether the flush is a plain write in its first try.
 func (fl *Flush) joinable() bool {
-	return !fl.ended && fl.try.n == 0 && !fl.sync && fl.lost == nil && fl.unknown == nil && fl.copy == nil &&
+	return !fl.ended && fl.try.n == 0 && fl.lost == nil && fl.unknown == nil && fl.copy == nil &&
 		len(fl.tail)+len(fl.appends)+len(fl.moved) == 0
 }
 
@@ -95,7 +95,6 @@ func (f *File) join(fl, next *Flush) {
 	next.change, next.size, next.end = c, fl.size, max(fl.end, next.end)
 	next.parts, next.stored = append(fl.parts, next.parts...), append(fl.stored, next.stored...)
 	next.shared, next.gatherUntil = next.shared || fl.shared, fl.gatherUntil
-	next.overwrites = next.overwrites || fl.overwrites
 	for _, later := range f.flushes {
 		if later.after == fl {
 			later.after = next

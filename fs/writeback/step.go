@@ -116,14 +116,12 @@ type (
 
 	// Looked answers Look.
 	Looked struct {
-		Index     uint64 // log index of the state that was read
-		Inode     meta.Inode
-		Writers   Writers
-		Level     uint32          // of the cluster
-		Under     extent.Map      // the blocks that the flush replaces; see Look.Under
-		Shortened bool            // the file was truncated, and has not grown since
-		MayGrow   bool            // the cluster knows meta.Commit.Grows
-		Blocks    []extent.Extent // the current extent of each block that Look.Partial lists; zero for a hole
+		Index   uint64 // log index of the state that was read
+		Inode   meta.Inode
+		Writers Writers
+		Level   uint32          // of the cluster
+		Under   extent.Map      // the blocks that the flush replaces; see Look.Under
+		Blocks  []extent.Extent // the current extent of each block that Look.Partial lists; zero for a hole
 	}
 
 	// Fetched answers Fetch. Missed has the file offsets of the blocks that could not be read, because they were freed
@@ -202,7 +200,6 @@ func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 		}
 		f.Observe(a.Inode, a.Writers)
 		fl.look(at, a)
-		f.protect(fl, a.Inode.Size)
 	case Fenced:
 		f.condemn()
 	case Diverted:
@@ -223,7 +220,7 @@ func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 }
 
 // next returns the next action of a flush. That is the first of these steps that is still to do: read the file's state,
-// read the old bytes of partly overwritten blocks, store the bytes at peers, sync them if required, wait until earlier
+// read the old bytes of partly overwritten blocks, store the bytes at peers, sync them, wait until earlier
 // flushes are committed, and propose the Commit op. DESIGN.md has the details.
 func (f *File) next(at EventContext, fl *Flush) Action {
 	t := &fl.try
@@ -259,30 +256,32 @@ func (f *File) next(at EventContext, fl *Flush) Action {
 	if len(t.old) > 0 {
 		return Fetch{t.old}
 	}
+	shares := fl.gathers || before != nil && before.gathers // flushes that share a commit also share its sync
 	if ls := payloads(fl.parts); len(ls) > 0 {
 		size := max(t.base.inode.Size+int64(len(fl.tail)), fl.end)
+		t.hard = len(ls) == 1 && !shares && !fl.together
 		small := len(ls[0].parts) == len(fl.parts) && ls[0].size <= meta.LoggedBlocks*blockstore.Size
 		// If the log refuses a queued commit, its conflict copy needs the bytes from the peers.
-		mayLog := small && (fl.syncAsked || fl.overwrites && t.base.inode.DelegatedTo == 0)
-		return Place{ls, t.base.inode.Layout, fl.sync && len(ls) == 1, t.base.session, size, fl.promised, mayLog}
+		mayLog := t.hard && small && (fl.syncAsked || t.base.inode.DelegatedTo == 0)
+		return Place{ls, t.base.inode.Layout, t.hard, t.base.session, size, fl.promised, mayLog}
 	}
-	if fl.sync && !t.syncDone {
+	if shares {
+		if t.ready = true; before != nil {
+			return Await{}
+		}
+		if a := f.gather(at, fl); a != nil {
+			return a
+		}
+		fl.gathers = false
+	}
+	if !t.syncDone {
 		if at := fl.locations(); len(at) > 0 {
 			return Sync{at, fl.since()}
 		}
-		t.syncDone, fl.synced = true, true
+		t.syncDone, fl.synced = true, fl.syncAsked
 	}
-	if t.ready = true; before != nil {
+	if before != nil {
 		return Await{}
-	}
-	if a := f.gather(at, fl); a != nil {
-		return a
-	}
-	fl.gathers = false
-	if !t.syncDone && (fl.overwrites || at.SyncFirst && !f.closed) {
-		if at := fl.locations(); len(at) > 0 {
-			return Sync{at, fl.since()}
-		}
 	}
 	return f.propose(at, fl)
 }
@@ -333,11 +332,8 @@ func (fl *Flush) look(at EventContext, l Looked) {
 		fl.move() // fl.try.built stays false, so the next action is another Look
 		return
 	}
-	t.built, t.base = true, base{l.Index, l.Inode, at.Session, l.MayGrow, l.Level, l.Under}
+	t.built, t.base = true, base{l.Index, l.Inode, at.Session, l.Level, l.Under}
 	unplaceExpired(fl.parts, at.Session, fl.from)
-	// A program that truncates and rewrites a file replaces contents that may have been safe on disk. So the first
-	// bytes after a truncation are synced before their commit.
-	fl.sync = fl.sync || l.Shortened && (len(fl.tail) > 0 || fl.end > size)
 	if len(fl.tail) > 0 {
 		fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutAt(size, fl.tail))...)
 	}
@@ -401,7 +397,7 @@ func (fl *Flush) place(p Placed) error {
 		ls[i].placed(es, t.base.session, p.Since)
 	}
 	// Place.Hard syncs the new extents, but not those that an earlier try has stored.
-	fl.synced = p.Err == nil && fl.sync && len(ls) == 1 && (fl.synced || !again)
+	fl.synced = p.Err == nil && t.hard && (fl.synced || !again)
 	t.syncDone = fl.synced
 	return p.Err
 }

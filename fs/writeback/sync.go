@@ -9,18 +9,6 @@ import (
 	"dfs/net/fault"
 )
 
-// protect makes a flush sync before its commit if it writes to a block before the end of the file, which has the given
-// committed size. A power cut could otherwise take the new bytes, when the file no longer has the old ones. Full
-// windows gather first, so that they share the sync as they share the commit.
-func (f *File) protect(fl *Flush, size int64) {
-	for _, earlier := range f.flushes[:slices.Index(f.flushes, fl)] {
-		size = max(size, earlier.end)
-	}
-	if slices.ContainsFunc(fl.parts, func(x *part) bool { return !x.committed && x.off < size }) {
-		fl.overwrites, fl.sync = true, fl.sync || !fl.window
-	}
-}
-
 // LostEnd returns an error, once, if a power cut has taken bytes from the file st that this mount left unsynced.
 // This mount has then outlived its session, and its programs must not go on as if the bytes were there.
 func (f *File) LostEnd(st meta.Inode) error {
@@ -107,4 +95,9 @@ func (o Outcome) PeersToCheck(l placement.Location) (ask []cluster.PeerID) {
 		}
 	}
 	return ask
+}
+
+// With returns one action for the extents of s and other.
+func (s Sync) With(other Sync) Sync {
+	return Sync{Union(s.At, other.At), Earlier(s.Since, other.Since)}
 }

@@ -7,23 +7,18 @@ import (
 	"dfs/fs/meta"
 )
 
-// Windows are synced together, and only if they replace bytes or a snapshot is being taken.
-func TestSyncsOfAStream(t *testing.T) {
-	for _, c := range []struct {
-		size     int64
-		snapshot bool
-		syncs    int
-	}{{0, false, 0}, {1, false, 1}, {9 * WindowBytes, false, 1}, {0, true, 1}} {
+func TestWindowsShareOneSync(t *testing.T) {
+	for _, size := range []int64{0, 1, 9 * WindowBytes} {
 		l, syncs := newLab(t), 0
-		l.size, l.at.SyncFirst = c.size, c.snapshot
+		l.size = size
 		l.answer = func(a Answer) Answer {
 			if _, is := a.(Synced); is {
 				syncs++
 			}
 			return a
 		}
-		if err := l.carry(l.gathered(7)); err != nil || len(l.ops) != 1 || syncs != c.syncs {
-			t.Errorf("%+v: %d commits, %d syncs, %v", c, len(l.ops), syncs, err)
+		if err := l.carry(l.gathered(7)); err != nil || len(l.ops) != 1 || syncs != 1 || !l.ops[0].Synced {
+			t.Errorf("over %d bytes: %d commits, %d syncs, %v", size, len(l.ops), syncs, err)
 		}
 	}
 }

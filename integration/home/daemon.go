@@ -45,6 +45,7 @@ func newDaemon(m *Machine) *daemon {
 func (d *daemon) Mount(fs *vfs.FS) drive.Front {
 	d.kernel = newKernel(fs)
 	d.machine.daemon.Store(d)
+	d.machine.home.daemons.Store(d.node.Inspector.ID.ID(), d)
 	return d
 }
 

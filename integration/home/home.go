@@ -34,6 +34,7 @@ type Home struct {
 	dir      string
 	network  memnet.Network
 	machines []*Machine
+	daemons  sync.Map // the last *daemon that has mounted the drive, by cluster.PeerID
 }
 
 // Run calls play with an empty home, on a fake clock. If the test fails, it prints the history.

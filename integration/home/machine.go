@@ -148,7 +148,7 @@ func (m *Machine) run(ctx context.Context) (err error) {
 		Listen: m.host.Addr(9001), NoBeacon: true, Token: m.token, Zone: m.Zone, CopyLater: m.CopyLater,
 		Capacity: m.Capacity, NoStore: !m.Stores(), Vote: m.Vote, Trash: trash.Default, Log: m.home.logger(m.Name),
 		Machine: &node.Machine{
-			ID: m.Name, Network: m.host, Now: m.Now, Kernel: d, Disks: m.disks,
+			ID: m.Name, Network: m.host, Now: m.Now, Kernel: d, Disks: m.disks, Committing: m.home.checkSynced,
 			FollowAddrs: func(context.Context, func([]netip.Addr)) {},
 			WatchSleep:  func(_ context.Context, s suspend.Sleeper) error { m.sleeper.Store(s); return nil },
 			ListenLocal: func(_, _ string) (net.Listener, error) { return m.host.Listen(m.host.Addr(0)) },

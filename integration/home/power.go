@@ -3,12 +3,16 @@
 package home
 
 import (
+	"context"
+	"slices"
 	"strings"
 	"sync"
 	"testing/synctest"
 	"time"
 
 	"dfs/blockstore/disk"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // AfterPowerCut returns the disks that a power cut would leave at this moment. Each unsynced sector and name survives
@@ -80,4 +84,29 @@ func (m *Machine) CutPowerAt(due func(disk.Call) bool, off time.Duration) (disar
 		d.end()
 	})
 	return func() bool { stop(); return failed }
+}
+
+// checkSynced fails the test if a mount commits an extent that neither the log nor a holder syncs first. A holder that
+// has failed since cannot tell.
+func (h *Home) checkSynced(op meta.Commit) {
+	for _, e := range op.Extents {
+		id := e.Span.Extent
+		mayHaveSynced := func(holder cluster.PeerID) bool {
+			known, _ := h.daemons.Load(holder)
+			d, _ := known.(*daemon)
+			if d == nil || !d.enter() {
+				return true
+			}
+			defer d.requests.Done()
+			store := d.node.Inspector.Upkeep.Blocks
+			live, _ := store.Live(context.Background(), id)
+			safe, err := store.Safe(context.Background(), id)
+			return err != nil || len(live) == 0 || len(safe) > 0
+		}
+		inLog := e.Inline != "" || op.Logged != nil && op.Logged.ID == id
+		if !inLog && !slices.ContainsFunc(e.Location.Peers, mayHaveSynced) {
+			h.Logf("FAILURE: a commit of inode %d names the unsynced extent %v", op.Ino, id)
+			h.t.Errorf("a commit of inode %d names the unsynced extent %v", op.Ino, id)
+		}
+	}
 }

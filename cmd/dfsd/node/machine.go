@@ -11,6 +11,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/cluster/suspend"
 	"dfs/fs/drive"
+	"dfs/fs/meta"
 	"dfs/net/addr"
 	"dfs/net/localrpc"
 	"dfs/net/peer"
@@ -29,6 +30,7 @@ type Machine struct {
 	FollowAddrs func(context.Context, func([]netip.Addr))    // see addr.Follow
 	WatchSleep  func(context.Context, suspend.Sleeper) error // see suspend.Watch
 	ListenLocal func(dir, name string) (net.Listener, error) // see localrpc.Listen
+	Committing  func(meta.Commit)                            // see vfs.Options
 }
 
 // thisMachine returns the machine on which this process runs.

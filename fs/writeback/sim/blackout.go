@@ -10,8 +10,20 @@ import (
 )
 
 // With Options.Blackouts all machines lose power at once, and with it any of the unsynced extents. The real
-// repair.EndChecker runs afterwards. Then the file must be readable, and must be its last committed state or a
-// beginning of that. It must not end before the bytes that it had when the peers last synced.
+// repair.EndChecker runs afterwards. Then the file must be readable, and must be its last committed state. With
+// Options.Older it may be a beginning of that, which has at least the bytes from before the peers last synced.
+
+// leaveUnsynced undoes the sync of a commit that only extends the file.
+func (m *mount) leaveUnsynced(op *meta.Commit) {
+	v := m.newest()
+	defer v.Close()
+	st, _ := v.Stat(m.ino)
+	if len(op.Extents) > 0 && op.Extents[0].Off >= st.Size && op.Extents[0].Inline == "" && op.Logged == nil &&
+		st.TruncGen == 0 {
+		op.Grows, op.Synced = true, false
+		m.disk.note(*op, func(x *stored) { x.synced = x.named })
+	}
+}
 
 // settleCommits lets the peers sync by themselves, and the leader record that.
 func (m *mount) settleCommits() {
@@ -34,6 +46,9 @@ func (m *mount) blackout() {
 	}
 	m.look()
 	committed, _ := m.read()
+	if !m.o.Older {
+		m.model.syncedSize = committed.size
+	}
 	m.disk.syncSome(m.r.Uint64() & m.r.Uint64())
 	m.disk.cut()
 	ends := repair.EndChecker{Self: onlyPeer[0], Store: m.disk, Whole: func() bool { return true },

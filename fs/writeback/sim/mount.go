@@ -90,7 +90,6 @@ func (m *mount) release() {
 
 // flush starts a flush of all changes. It returns nil if there are none.
 func (m *mount) flush(h writeback.How) *flight {
-	h.Sync = h.Sync || m.o.Cuts
 	fl := m.file.Take(h)
 	if fl == nil {
 		return nil
@@ -146,9 +145,8 @@ func (m *mount) act(x *flight) writeback.Answer {
 	case writeback.Look:
 		v := m.newest()
 		defer v.Close()
-		l := writeback.Looked{Index: v.Index(), MayGrow: true}
+		l := writeback.Looked{Index: v.Index()}
 		l.Inode, _ = v.Stat(m.ino)
-		l.Shortened, _ = v.Shortened(l.Inode)
 		for _, off := range a.Partial(l.Inode.Size) {
 			list, _ := v.Extents(m.ino, off, blockstore.Size)
 			l.Blocks = append(l.Blocks, blockAt(list, off))
@@ -170,7 +168,6 @@ func (m *mount) act(x *flight) writeback.Answer {
 		}
 		return writeback.Fetched{Missed: missed}
 	case writeback.Place:
-		a.Hard = a.Hard || m.o.Cuts && !x.sync // the flush before a truncation asks for no sync
 		return m.place(a)
 	case writeback.Sync:
 		var o writeback.Outcome
@@ -182,6 +179,9 @@ func (m *mount) act(x *flight) writeback.Answer {
 	case writeback.Propose:
 		if m.daemon != nil {
 			return m.daemon.commit(x, a)
+		}
+		if m.o.Older && !x.sync {
+			m.leaveUnsynced(&a.Op)
 		}
 		return m.propose(a)
 	}

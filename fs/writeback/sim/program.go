@@ -3,7 +3,6 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"dfs/blockstore"
@@ -91,8 +90,8 @@ func (s *sim) next(m *mount) call {
 			return nil
 		}
 		m.file.EndDelegation()
-	case k == 16 && s.o.Cuts && !slices.ContainsFunc(m.flights, func(x *flight) bool { return !x.sync }):
-		s.note("power cut") // all changes that were deliberately not synced may be lost
+	case k == 16 && s.o.Cuts:
+		s.note("power cut")
 		s.disk.cut()
 	case (k == 17 || k == 18) && s.o.Blackouts:
 		m.blackout()

@@ -61,7 +61,7 @@ const (
 	AppendTwice   Break = "an append with an unknown outcome is taken for refused"
 	AckEarly      Break = "a mount acknowledges a change before its kernel has dropped the old bytes"
 	CloseEarly    Break = "a close returns before its commit is released"
-	SkipSync      Break = "an overwrite is committed before it is synced"
+	SkipSync      Break = "bytes are committed before they are synced"
 	IgnoreLease   Break = "a mount answers without a lease"
 )
 
@@ -71,8 +71,9 @@ type Options struct {
 	Faults    bool // there is no space for bytes, ops are refused, answers are lost
 	Crashes   bool // daemons are killed
 	Ends      bool // sessions end
-	Cuts      bool // peers lose power; every flush syncs
-	Blackouts bool // all machines lose power, and flushes sync only if they must; see blackout.go
+	Cuts      bool // peers lose power
+	Blackouts bool // all machines lose power; see blackout.go
+	Older     bool // mounts commit the ends of files unsynced, as those of 0.5.0 do
 	Appends   bool // both mounts append, and nothing else happens
 	Shared    bool // both mounts write to the file, see cells.go
 	// The log is real, see joined.go. Crashes then causes all faults of package rafttest.

@@ -26,6 +26,7 @@ var kinds = []struct {
 	{"SessionsAndFaults", Options{Ends: true, Faults: true}},
 	{"PowerCuts", Options{Cuts: true}},
 	{"Blackouts", Options{Blackouts: true, Logs: true}},
+	{"BlackoutsOfOlderMounts", Options{Blackouts: true, Older: true, Logs: true, Faults: true}},
 	{"BlackoutsAndFaults", Options{Blackouts: true, Crashes: true, Ends: true, Faults: true}},
 	{"Everything", Options{Cuts: true, Crashes: true, Ends: true, Faults: true}},
 	{"Tiny", Options{Tiny: true, Faults: true}},
@@ -104,7 +105,7 @@ func TestSim(t *testing.T) {
 			if k.o.Tiny && n > 1 && sum.Inline < n {
 				t.Errorf("the file was in its inode only %d times", sum.Inline)
 			}
-			if k.o.Blackouts && n >= 200 && sum.Shortened == 0 {
+			if k.o.Older && n >= 200 && sum.Shortened == 0 {
 				t.Error("no blackout has shortened the file")
 			}
 			if k.o.Logs && sum.Logged < n {
