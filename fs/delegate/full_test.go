@@ -49,7 +49,7 @@ func TestClosedFileIsKeptAsOneCopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = f.WriteAt(make([]byte, 1<<20), 0)
+	_, err = f.WriteAt(make([]byte, 13<<20), 0)
 	if err = errors.Join(err, f.Close()); !errors.Is(err, fault.NoSpace) || b.stored.Load() != 1 {
 		t.Errorf("a file that does not fit: %v; %d writes with one copy", err, b.stored.Load())
 	}

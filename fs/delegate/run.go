@@ -145,8 +145,13 @@ func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause 
 		case err == nil:
 			// A quick log would get a batch for every few ops, and each costs all peers a sync.
 			took := time.Since(began)
-			if pause := pauseAfter(b, took); (pause > 0 || took < batchEvery) && mayPause && b[len(b)-1].n >= last {
-				return false, pause, nil
+			waited := took // by the oldest op that is left
+			if stopped {
+				waited = m.o.Now().Sub(b[len(b)-1].at)
+			}
+			pause := pauseAfter(b, took, waited)
+			if mayPause && (pause > 0 && stopped || (pause > 0 || took < batchEvery) && b[len(b)-1].n >= last) {
+				return stopped, pause, nil
 			}
 			most = meta.BatchMax
 		case permanent(err):

@@ -13,7 +13,7 @@ const (
 	delayAfter   = 100 * time.Millisecond // delay between the close of a file and its flush
 	delayWorkers = 8                      // goroutines that carry out delayed flushes
 	delayFiles   = 64                     // files that a worker flushes together
-	delayBytes   = 1 << 20                // maximum bytes that a worker flushes together; a larger file goes alone
+	delayBytes   = 32 << 20               // maximum bytes that a worker flushes together; a larger file goes alone
 	delayShare   = 4                      // flushes start at once if the buffers exceed 1/delayShare of their limit
 )
 

@@ -125,8 +125,15 @@ func (f *FS) forgetReleased(n *node) {
 	}
 }
 
-// flushFull starts flushes of n's full windows in the background.
+// flushFull starts flushes of n's full windows in the background. In a new directory the first windows wait for the
+// close, so that photos and songs share their syncs like small files.
 func (f *FS) flushFull(n *node) {
+	n.mu.Lock()
+	waits := n.file.Cost() >= writeback.WindowBytes && n.file.MayDelay()
+	n.mu.Unlock()
+	if waits && f.inNewDir(n) {
+		return
+	}
 	for n.tryTurn() {
 		f.lockNode(n)
 		fl := n.file.TakeFull(f.o.FileBytes)

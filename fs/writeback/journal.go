@@ -30,7 +30,7 @@ const (
 )
 
 const (
-	recordBytes = 512 << 10 // maximum bytes in one record; a file with more uncommitted bytes is flushed at its close
+	recordBytes = 3 * WindowBytes // maximum bytes in one record; a file with more uncommitted bytes is flushed at its close
 	recordRuns  = 256
 )
 
@@ -57,6 +57,11 @@ func (f *File) Delay(at EventContext) (ok bool) {
 		return false
 	}
 	return !f.Pending() || f.record(at)
+}
+
+// MayDelay reports whether the file is new, and still so small that its close could leave all bytes to a delayed flush.
+func (f *File) MayDelay() bool {
+	return f.delegated && f.maxLogSize == 0 && len(f.flushes)+len(f.records) == 0 && f.buffered.cost() <= recordBytes
 }
 
 // Queue records that the file waits for its delayed flush. It returns false if it waits already, or has no pending

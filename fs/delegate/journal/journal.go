@@ -45,7 +45,7 @@ const (
 	version    = 2
 	headLen    = 4 + 1 + 8 + 8 + 4
 	recordLen  = 4 + 4 + 1
-	bodyMax    = 4 << 20
+	bodyMax    = 16 << 20
 	rotateAt   = 8 << 20   // a longer file is not continued
 	trimAt     = 256 << 10 // a longer file is truncated when it has no live records
 	defaultMax = 256 << 20
