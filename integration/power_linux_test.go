@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 
+	"dfs/cluster/level"
 	"dfs/integration/harness"
 )
 
@@ -55,58 +56,82 @@ func TestFsyncSurvivesAPowerCut(t *testing.T) {
 	}
 }
 
-// All peers lose power while some closed files are not synced. Overwritten bytes are there afterwards. New files may be
-// shorter, and an event says so. Every file can be read as soon as the peers serve.
-func TestClosedFilesCanBeReadAfterAPowerCut(t *testing.T) {
+// All peers lose power just after some files were closed. Each is whole as soon as the peers serve.
+func TestClosedFilesSurviveAPowerCut(t *testing.T) {
 	harness.Together(t)
+	c, d := peersOnOneDisk(t, "")
+	if closeAndCut(t, c, d, 0) {
+		t.Error("a file is shorter")
+	}
+}
+
+// Files that 0.5.0 has just closed may be shorter when this version starts after the cut, and an event says so.
+func TestUnsyncedFilesOfAReleaseCanBeReadAfterAPowerCut(t *testing.T) {
+	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Programs })
+	harness.Together(t)
+	for try := range 10 { // by chance the peers may have synced just before a cut
+		c, d := peersOnOneDisk(t, harness.Releases[i].Programs(t))
+		if !closeAndCut(t, c, d, try) {
+			c.KillAll()
+			continue
+		}
+		var events [2]json.RawMessage
+		for i, p := range c.Peers() {
+			p.CtlJSON(&events[i], "events")
+		}
+		if all := slices.Concat(events[:]...); !bytes.Contains(all, []byte("files shortened")) {
+			t.Errorf("no event tells of the loss: %s", all)
+		}
+		return
+	}
+	t.Fatal("no power cut has taken a file")
+}
+
+func peersOnOneDisk(t *testing.T, programs string) (*harness.Cluster, *harness.LoopDisk) {
 	harness.NeedFUSE(t)
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
-	c := harness.Start(t, 2, harness.Options{Data: filepath.Join(d.Dir, "peers")})
-	for cut, shortened := 0, false; !shortened; cut++ { // by chance the peers may have synced just before a cut
-		if cut == 10 {
-			t.Fatal("no power cut has taken a file")
+	return harness.Start(t, 2, harness.Options{Data: filepath.Join(d.Dir, "peers"), From: programs}), d
+}
+
+// closeAndCut closes files, cuts the power, and starts this version. It reports whether a file is shorter then.
+func closeAndCut(t *testing.T, c *harness.Cluster, d *harness.LoopDisk, cut int) (shortened bool) {
+	image := content(uint64(cut), 1<<20)
+	if err := writeSynced(c.Peer(1).Path("image"), image); err != nil {
+		t.Fatal(err)
+	}
+	f, err := os.OpenFile(c.Peer(1).Path("image"), os.O_WRONLY, 0)
+	if err == nil {
+		_, err = f.Write(image[:copy(image, content(99, 64<<10))])
+		err = errors.Join(err, f.Close())
+	}
+	written := map[string][]byte{}
+	for k := range 6 {
+		name := fmt.Sprint("f-", cut, "-", k)
+		written[name] = content(uint64(k), 1+k*7919)
+		err = errors.Join(err, put(c.Peer(k%2+1).Path(name), written[name]))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.Cut(t)
+	c.KillAll()
+	d.Replug(t)
+	for _, p := range c.Peers() {
+		p.From = ""
+	}
+	c.RestartAll()
+	if got, err := os.ReadFile(c.Peer(2).Path("image")); err != nil || !bytes.Equal(got, image) {
+		t.Fatalf("the overwritten file has %d bytes, or others: %v", len(got), err)
+	}
+	for name, data := range written {
+		got, err := os.ReadFile(c.Peer(2).Path(name))
+		if err != nil || !bytes.HasPrefix(data, got) {
+			t.Fatalf("%s: %d of %d bytes, or others: %v", name, len(got), len(data), err)
 		}
-		image := content(uint64(cut), 1<<20)
-		if err := writeSynced(c.Peer(1).Path("image"), image); err != nil {
-			t.Fatal(err)
-		}
-		f, err := os.OpenFile(c.Peer(1).Path("image"), os.O_WRONLY, 0)
-		if err == nil {
-			_, err = f.Write(image[:copy(image, content(99, 64<<10))])
-			err = errors.Join(err, f.Close())
-		}
-		written := map[string][]byte{}
-		for k := range 6 {
-			name := fmt.Sprint("f-", cut, "-", k)
-			written[name] = content(uint64(k), 1+k*7919)
-			err = errors.Join(err, put(c.Peer(k%2+1).Path(name), written[name]))
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		d.Cut(t)
-		c.KillAll()
-		d.Replug(t)
-		c.RestartAll()
-		if got, err := os.ReadFile(c.Peer(2).Path("image")); err != nil || !bytes.Equal(got, image) {
-			t.Fatalf("the overwritten file has %d bytes, or others: %v", len(got), err)
-		}
-		for name, data := range written {
-			got, err := os.ReadFile(c.Peer(2).Path(name))
-			if err != nil || !bytes.HasPrefix(data, got) {
-				t.Fatalf("%s: %d of %d bytes, or others: %v", name, len(got), len(data), err)
-			}
-			shortened = shortened || len(got) < len(data)
-		}
+		shortened = shortened || len(got) < len(data)
 	}
 	c.WaitHealthy()
-	var events [2]json.RawMessage
-	for i, p := range c.Peers() {
-		p.CtlJSON(&events[i], "events")
-	}
-	if all := slices.Concat(events[:]...); !bytes.Contains(all, []byte("files shortened")) {
-		t.Errorf("no event tells of the loss: %s", all)
-	}
+	return shortened
 }
 
 func writeSynced(path string, data []byte) error {

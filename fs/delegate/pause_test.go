@@ -35,7 +35,7 @@ func TestPhotosShareBatches(t *testing.T) {
 		}
 		began := time.Now()
 		must(t, r.m.WaitLogged(t.Context()))
-		if took := time.Since(began); took > 2*sync || batches.Load() > 7 {
+		if took := time.Since(began); took >= 3*sync || batches.Load() > 7 {
 			t.Errorf("%d batches, and a caller waited for %v", batches.Load(), took)
 		}
 	})

@@ -175,11 +175,6 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 			return Attr{}, err
 		}
 	}
-	if s.Mask&meta.SetSize != 0 && s.Size > 0 { // zeros may take the place of a lost end
-		if err := f.lookAtEnd(ctx, n); err != nil {
-			return Attr{}, err
-		}
-	}
 	if s.Mask&meta.SetSize != 0 {
 		end, err := n.blockPushes(ctx)
 		if err != nil {
@@ -315,7 +310,7 @@ func (f *FS) truncate(ctx context.Context, n *node, h *handle, s *meta.SetAttr, 
 		return 0, err
 	}
 	n.file.Observe(res.Inode, writeback.Writers{})
-	n.file.Truncated(at, *s, st.Size, cutTail)
+	n.file.Truncated(at, *s, cutTail)
 	s.Mask = 0
 	return res.Index, nil
 }

@@ -1,12 +1,10 @@
 package vfs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
 	"dfs/blockstore"
-	"dfs/blockstore/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
@@ -167,14 +165,14 @@ func (c *copying) clone(ctx context.Context, fromOff, toOff, size int64) (done i
 		return 0, err
 	}
 	for try := 0; done < size; {
-		op, at, err := c.next(ctx, fromOff+done, toOff+done, size-done)
+		op, err := c.next(ctx, fromOff+done, toOff+done, size-done)
 		if err != nil || op.N == 0 {
 			return done, err
 		}
 		res, err := c.f.locks.applyUnder(ctx, op, c.ends...)
 		switch {
 		case err == nil:
-			c.cloned(res.Inode.Size, at)
+			c.f.files.withNode(c.dst.ino, func(n *node) { n.file.Cloned(res.Inode.Size) })
 			done += op.N
 			try = 0
 			continue
@@ -197,18 +195,15 @@ func (c *copying) flushBoth(ctx context.Context) error {
 		if err := c.f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 			return err
 		}
-		if err := c.f.syncAll(ctx, n); err != nil {
+		if err := c.f.syncCommitted(ctx, n.ino); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// next returns the next op. Its N is 0 if less than a block is left, which must be copied through memory. at lists the
-// locations of the shared extents if they may be unsynced.
-func (c *copying) next(
-	ctx context.Context, fromOff, toOff, size int64,
-) (op meta.Clone, at []placement.Location, err error) {
+// next returns the next op. Its N is 0 if less than a block is left, which must be copied through memory.
+func (c *copying) next(ctx context.Context, fromOff, toOff, size int64) (op meta.Clone, err error) {
 	now := c.f.now()
 	op = meta.Clone{Src: c.src.ino, Dst: c.dst.ino, SrcOff: fromOff, DstOff: toOff, Mtime: now, Time: now}
 	err = c.f.awaitNewest(ctx, func(v meta.View) error {
@@ -228,28 +223,24 @@ func (c *copying) next(
 			op.N = 0
 			return nil
 		}
-		op.N, at, err = fitting(v, op)
+		op.N, err = fitting(v, op)
 		return err
 	})
-	return op, at, asStale(err)
+	return op, asStale(err)
 }
 
-// fitting returns how much of op's range one op can clone, and the locations of its extents if they may be unsynced.
-func fitting(v meta.View, op meta.Clone) (size int64, at []placement.Location, err error) {
-	unsynced, err := v.Unsynced(meta.Live(op.Src))
-	if err != nil {
-		return 0, nil, err
-	}
+// fitting returns how much of op's range one op can clone.
+func fitting(v meta.View, op meta.Clone) (size int64, err error) {
 	met := 0
 	for step := int64(writeback.WindowBytes); size < op.N; {
 		n := min(step, op.N-size)
 		src, err := v.Extents(op.Src, op.SrcOff+size, n)
 		if err != nil {
-			return 0, nil, err
+			return 0, err
 		}
 		dst, err := v.Extents(op.Dst, op.DstOff+size, n)
 		if err != nil {
-			return 0, nil, err
+			return 0, err
 		}
 		if met += len(src) + len(dst); met > cloneMax && size > 0 {
 			break
@@ -257,20 +248,7 @@ func fitting(v meta.View, op meta.Clone) (size int64, at []placement.Location, e
 			step, met = extent.Floor(step/2), 0
 			continue
 		}
-		if size += n; len(unsynced) > 0 {
-			at = writeback.Locations(at, src...)
-		}
+		size += n
 	}
-	return size, at, nil
-}
-
-// cloned records an applied op, which has given dst size bytes.
-func (c *copying) cloned(size int64, at []placement.Location) {
-	c.dst.mu.Lock()
-	c.dst.file.Cloned(size)
-	c.dst.mu.Unlock()
-	if len(at) > 0 {
-		since, _, _ := c.f.unsyncedSince(c.src)
-		c.f.markUnsynced(c.dst, at, cmp.Or(since, c.f.blocks.Moment()))
-	}
+	return size, nil
 }

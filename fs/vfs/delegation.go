@@ -207,7 +207,6 @@ func (f *FS) LoseDelegations() {
 // Renew is called when this mount has a new session. The delegations of the old session have ended.
 func (f *FS) Renew(session uint64) {
 	f.SessionEnded(f.session.Load()) // before any op of the new session
-	f.endNotes.add(writerNote(session))
 	f.sessions.Store(session, nil)
 	f.session.Store(session)
 	f.LoseDelegations()

@@ -15,7 +15,6 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
@@ -188,56 +187,6 @@ func TestDroppedBytesFailAnFsyncAfterARestart(t *testing.T) {
 			isKind(t, fsyncAnew(t, start(), ino), fault.Ended)
 			must(t, fsyncAnew(t, start(), ino))
 		})
-	}
-}
-
-// shortening is a store in which a power cut has taken the ends of all files.
-type shortening struct{ meta.Store }
-
-func (s shortening) At(index uint64) (meta.View, error) {
-	v, err := s.Store.At(index)
-	return shortView{v}, err
-}
-
-type shortView struct{ meta.View }
-
-func (v shortView) Stat(ino meta.Ino) (meta.Inode, error) {
-	st, err := v.View.Stat(ino)
-	st.Size, st.Writer = 0, meta.CutWriter(st.Writer)
-	st.Loss = meta.EndLoss{Writer: st.Writer, DataGen: st.DataGen}
-	return st, err
-}
-
-func TestAnEndThatIsLostAfterACrashBreaksHandles(t *testing.T) {
-	for _, later := range []string{"", "later"} {
-		d := newHeirs(t)
-		_, h := create(t, d.FS, "f")
-		put(t, d.FS, h, 0, "bytes")
-		must(t, d.FS.Flush(bg, h))
-		fs := vfs.New(shortening{d.Meta}, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-			vfs.Options{Session: d.Meta.Session(), Ledger: ledger.Open(d.memory)})
-		put(t, fs, h, 5, later)
-		isKind(t, fs.Fsync(bg, h), fault.Ended)
-		isKind(t, fs.Flush(bg, h), fault.Ended)
-	}
-}
-
-// A reload ends the writer's session, so the file is shortened below a mount that goes on.
-func TestLostEndOfAClosedFileFailsOneFsync(t *testing.T) {
-	d := newHeirs(t)
-	ino, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, "bytes")
-	must(t, d.FS.Flush(bg, h))
-	d.FS.Release(h)
-	for reload := range uint64(2) {
-		fs := vfs.New(shortening{d.Meta}, d.Blocks, coherencetest.SingleMount{Store: shortening{d.Meta}},
-			vfs.Options{Session: d.Meta.Session() + 1 + reload, Ledger: ledger.Open(d.memory)})
-		o, err := fs.Open(bg, ino, vfs.Mode{Write: true})
-		must(t, err)
-		if reload == 0 {
-			isKind(t, fs.Fsync(bg, o.Handle), fault.Ended)
-		}
-		must(t, fs.Fsync(bg, o.Handle))
 	}
 }
 

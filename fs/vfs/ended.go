@@ -51,11 +51,6 @@ func Bequeath(ended, next *ledger.Ledger) {
 			next.Add(ledger.Entry{Kind: ledger.File, Ino: e.Ino, Flags: unreported})
 		}
 	}
-	for _, kind := range endKinds {
-		for _, e := range ended.All(kind) {
-			next.Add(e)
-		}
-	}
 	bequeathFences(ended, next)
 	openers, adopted := lockOpeners(ended), map[holder]bool{}
 	for _, e := range ended.All(ledger.Lock) {

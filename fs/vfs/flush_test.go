@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/blockstore/placement"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -212,26 +211,6 @@ func TestDelegationsGivenUp(t *testing.T) {
 	}
 	if ops := after.Index() - before.Index(); ops != 1 {
 		t.Fatalf("%d ops for three delegations", ops)
-	}
-}
-
-// Before a rename replaces an existing file, it syncs the new file's bytes.
-func TestRenameSyncs(t *testing.T) {
-	d := fstest.NewDrive(t, vfs.Options{})
-	syncs := 0
-	d.Blocks.OnSync = func([]placement.Location) { syncs++ }
-	for _, name := range []string{"old", "new"} {
-		_, h := create(t, d.FS, name)
-		put(t, d.FS, h, 0, name)
-		must(t, d.FS.Flush(bg, h))
-		d.FS.Release(h)
-	}
-	if syncs != 0 {
-		t.Fatal("close synced")
-	}
-	must(t, d.FS.Rename(bg, meta.Root, "new", meta.Root, "old", 0))
-	if syncs == 0 {
-		t.Fatal("the rename did not sync")
 	}
 }
 

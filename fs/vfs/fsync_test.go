@@ -61,8 +61,8 @@ func (b *downPeers) Sync(ctx context.Context, at []placement.Location) (failed [
 	return b.down, err
 }
 
-// An fsync reads the file's map only if a peer fails. It then fails if an extent has no other peer.
-func TestFsyncReadsTheMapOnlyAfterAFailure(t *testing.T) {
+// An fsync reads the file's map only for unsynced bytes of older mounts. Their holders must sync.
+func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	store, blocks := mapReads{d.Meta, new(atomic.Int64)}, &downPeers{Blocks: d.Blocks}
 	fs := vfs.New(store, blocks, coherencetest.SingleMount{Store: store}, vfs.Options{Session: d.Meta.Session()})
@@ -92,9 +92,8 @@ func TestFsyncReadsTheMapOnlyAfterAFailure(t *testing.T) {
 	must(t, fs.Fsync(bg, h))
 
 	d.Blocks.Peer, blocks.down = d.Meta.Peers()[0], []cluster.PeerID{d.Blocks.Peer}
-	put(t, fs, h, 4096, "only on the peer that is down")
-	must(t, fs.Flush(bg, h))
-	if err := fs.Fsync(bg, h); !errors.Is(err, fault.Unreachable) {
+	ino, _ = createUnsynced(t, d, "older", "only on the peer that is down")
+	if err := fsyncAnew(t, fs, ino); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("fsync without the only peer of an extent: %v", err)
 	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
-	"dfs/fs/writeback"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -34,7 +33,7 @@ const (
 // Flags of ledger.File.
 const (
 	atRisk     ledger.Flags = 1 << iota // it has changes that are neither committed nor in the journal
-	unsynced                            // peers may not have synced some committed bytes
+	_                                   // used by 0.5.0
 	unreported                          // changes were lost, and the next fsync must say so
 	spooled                             // its spool has all those changes
 )
@@ -68,8 +67,7 @@ func (f *FS) recordFile(n *node) {
 		return
 	}
 	errs, _ := n.file.Failures()
-	left, _ := n.file.Unsynced()
-	flags := (atRisk | spooled.If(f.checkSpool(n))).If(n.file.AtRisk()) | unsynced.If(left.Since != 0 || n.unchecked)
+	flags := (atRisk | spooled.If(f.checkSpool(n))).If(n.file.AtRisk())
 	if n.record == nil && (flags != 0 || errs > 0) {
 		n.record = f.o.Ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(n.ino)})
 	}
@@ -142,13 +140,11 @@ func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {
 		f.keepUnreported(meta.Ino(e.Ino), r)
 	case e.Has(spooled):
 		f.inherited.spools[meta.Ino(e.Ino)] = r
-		if r.SetCount(0); n != nil && e.Has(unsynced) {
-			n.unchecked = true
-		}
+		r.SetCount(0)
 	case n == nil:
 		f.o.Ledger.Remove(r)
 	default:
-		n.record, n.unchecked = r, n.unchecked || e.Has(unsynced)
+		n.record = r
 		f.recordFile(n)
 	}
 }
@@ -164,26 +160,6 @@ func (f *FS) Resume(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	return nil
-}
-
-// checkInherited is the part of an fsync that concerns the unsynced bytes of earlier daemons.
-func (f *FS) checkInherited(ctx context.Context, n *node) error {
-	n.mu.Lock()
-	unchecked := n.unchecked
-	n.mu.Unlock()
-	if !unchecked {
-		return nil
-	}
-	if err := f.checkLost(ctx, n.ino, writeback.Outcome{AnyRestarted: true}); fault.KindOf(err) == fault.Damaged {
-		f.reportError(n, err)
-	} else if err != nil {
-		return err
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.unchecked = false
-	f.recordFile(n)
 	return nil
 }
 
@@ -204,13 +180,12 @@ func pending(c chan struct{}) bool {
 	}
 }
 
-// Settle flushes all files, syncs the open ones, and puts all locks into the log. If it returns nil and no request has
+// Settle flushes all files, and puts all locks into the log. If it returns nil and no request has
 // run meanwhile, the next daemon inherits everything.
 func (f *FS) Settle(ctx context.Context) error {
 	var err error
 	if f.o.CutOff() == nil {
 		err = f.LogAll(ctx)
-		f.syncOpen(ctx)
 		for _, k := range f.reserved.kinds() {
 			err = cmp.Or(err, f.reserved.handOver(ctx, k))
 		}
@@ -219,18 +194,4 @@ func (f *FS) Settle(ctx context.Context) error {
 		return fault.New("flush", fault.Busy, "written bytes are not stored yet")
 	}
 	return err
-}
-
-// syncOpen saves the next daemon the check of whole files. It has to make that check after an error.
-func (f *FS) syncOpen(ctx context.Context) {
-	var syncs []func() error
-	for _, n := range f.files.pinAll() {
-		defer f.files.unpin(n)
-		n.mu.Lock()
-		if left, _ := n.file.Unsynced(); left.Since != 0 && n.writers > 0 {
-			syncs = append(syncs, func() error { return f.syncAll(ctx, n) })
-		}
-		n.mu.Unlock()
-	}
-	_ = inParallel(syncs)
 }

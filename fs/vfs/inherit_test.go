@@ -130,9 +130,7 @@ func TestConflictingLocksUnderAnInheritedReservation(t *testing.T) {
 // The peers lose power before they have synced, and the daemon that knew of these bytes is gone.
 func TestUnsyncedBytesOfTheLastDaemonAreChecked(t *testing.T) {
 	d := newHeirs(t)
-	_, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, "bytes")
-	must(t, d.FS.Flush(bg, h))
+	_, h := createUnsynced(t, d.Drive, "f", "bytes")
 	d.Blocks.Cut()
 	d.crash(t)
 	isKind(t, d.FS.Fsync(bg, h), fault.Damaged)

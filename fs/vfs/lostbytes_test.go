@@ -7,54 +7,77 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/state/statetest"
+	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
-	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
 
-// A peer may lose power after it received bytes, and be back before it is asked to sync them. It then reports no error.
-// The fsync does, once for each open of the file, even if the cluster has already settled that the commit's bytes are
-// lost.
-func TestFsyncFindsLostBytes(t *testing.T) {
-	for name, settled := range map[string]bool{"at once": false, "settled": true} {
-		t.Run(name, func(t *testing.T) {
-			d := fstest.NewDrive(t, vfs.Options{})
-			ino, h := create(t, d.FS, "f")
-			o, err := d.FS.Open(bg, ino, update)
-			must(t, err)
-			put(t, d.FS, h, 0, "bytes")
-			must(t, d.FS.Flush(bg, h))
-			d.Blocks.Cut()
-			if settled {
-				settle(t, d.Meta)
-			}
-			for _, h := range []vfs.Handle{h, o.Handle} {
-				if err := d.FS.Fsync(bg, h); !errors.Is(err, fault.Damaged) {
-					t.Fatalf("fsync of what is gone: %v", err)
-				}
-				must(t, d.FS.Fsync(bg, h))
-			}
-			again := strings.Repeat("again...", blockstore.Size/8)
-			put(t, d.FS, h, 0, again)
-			must(t, d.FS.Fsync(bg, h))
-			if got := content(t, d.FS, ino); got != again {
-				t.Fatalf("%q", got)
-			}
-		})
+// createUnsynced makes a file as a mount of 0.5.0 does, which commits its bytes before any holder has synced them.
+func createUnsynced(t *testing.T, d *fstest.Drive, name, text string) (meta.Ino, vfs.Handle) {
+	t.Helper()
+	ino, h := create(t, d.FS, name)
+	must(t, d.FS.AnswerRecall(bg, ino))
+	data := make([]byte, extent.Ceil(int64(len(text))))
+	copy(data, text)
+	stored, err := d.Blocks.Write(bg, data, blockstore.Note{}, placement.Layout{}, false)
+	must(t, err)
+	_, err = d.Meta.Apply(bg, meta.Commit{Ino: ino, Extents: stored, End: int64(len(text)), Grows: true})
+	must(t, err)
+	return ino, h
+}
+
+func TestClosedBytesSurviveAPowerCut(t *testing.T) {
+	for _, size := range []int{1000, writeback.WindowBytes, 2*writeback.WindowBytes + 1} {
+		d, text := fstest.NewDrive(t, vfs.Options{}), strings.Repeat("x", size)
+		ino, h := create(t, d.FS, "f")
+		put(t, d.FS, h, 0, text)
+		must(t, d.FS.Flush(bg, h))
+		d.Blocks.Cut()
+		if st, _ := logged(t, d, ino); st.Size != int64(size) {
+			t.Errorf("the log has %d of %d bytes", st.Size, size)
+		}
+		_, err := d.FS.Read(bg, h, 0, make([]byte, size))
+		must(t, err)
 	}
 }
 
-// settle records that every commit so far is synced on all its peers.
-func settle(t *testing.T, m *metatest.Local) {
+// logged returns a file as the log has it.
+func logged(t *testing.T, d *fstest.Drive, ino meta.Ino) (meta.Inode, meta.EndState) {
 	t.Helper()
-	v, err := m.At(0)
+	v, err := d.Meta.At(0)
 	must(t, err)
 	defer v.Close()
-	_, err = m.Apply(bg, meta.Stable{Marks: []meta.Mark{{Peer: statetest.Member(0).ID, Index: v.Index()}}})
+	st, err := v.Stat(ino)
 	must(t, err)
+	end, err := v.EndState(st)
+	must(t, err)
+	return st, end
+}
+
+// A peer may lose power after it received bytes, and be back before it is asked to sync them. It then reports no error.
+func TestFsyncFindsLostBytes(t *testing.T) {
+	d := fstest.NewDrive(t, vfs.Options{})
+	ino, h := createUnsynced(t, d, "f", "bytes")
+	d.Blocks.Cut()
+	isKind(t, d.FS.Fsync(bg, h), fault.Damaged)
+	put(t, d.FS, h, 0, "again")
+	must(t, d.FS.Fsync(bg, h))
+	if got := content(t, d.FS, ino); got != "again" {
+		t.Fatalf("%q", got)
+	}
+}
+
+func TestFsyncMakesAnUnsyncedEndFirm(t *testing.T) {
+	d := fstest.NewDrive(t, vfs.Options{})
+	ino, h := createUnsynced(t, d, "f", "bytes")
+	must(t, d.FS.Fsync(bg, h))
+	d.Blocks.Cut()
+	if _, end := logged(t, d, ino); end != meta.EndFirm || content(t, d.FS, ino) != "bytes" {
+		t.Errorf("the end has the state %d", end)
+	}
 }
 
 // If a peer has lost bytes that an fsync still has in memory, they are written again.
@@ -98,9 +121,7 @@ func TestFsyncAfterARestart(t *testing.T) {
 // belongs to the file.
 func TestOverwritingHeals(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, strings.Repeat("old", 300))
-	must(t, d.FS.Flush(bg, h))
+	ino, h := createUnsynced(t, d, "f", strings.Repeat("old", 300))
 	d.Blocks.Cut()
 	put(t, d.FS, h, 0, strings.Repeat("n", 899))
 	if err := d.FS.Flush(bg, h); !errors.Is(err, fault.Damaged) {
@@ -115,19 +136,28 @@ func TestOverwritingHeals(t *testing.T) {
 
 // A file with lost bytes cannot replace another one.
 func TestRenameOfAFileWithLostBytes(t *testing.T) {
-	d := fstest.NewDrive(t, vfs.Options{})
-	old, h := create(t, d.FS, "old")
-	put(t, d.FS, h, 0, "old")
-	must(t, d.FS.Fsync(bg, h))
-	_, h = create(t, d.FS, "new")
-	put(t, d.FS, h, 0, "new")
-	must(t, d.FS.Flush(bg, h))
-	d.FS.Release(h)
-	d.Blocks.Cut()
-	if err := d.FS.Rename(bg, meta.Root, "new", meta.Root, "old", 0); !errors.Is(err, fault.Damaged) {
-		t.Fatalf("rename: %v", err)
-	}
-	if got := content(t, d.FS, old); got != "old" {
-		t.Fatalf("%q", got)
+	for kind, lose := range map[fault.Kind]func(*fstest.Drive){
+		fault.Damaged: func(d *fstest.Drive) {
+			createUnsynced(t, d, "new", "new")
+			d.Blocks.Cut()
+		},
+		fault.Ended: func(d *fstest.Drive) {
+			_, h := create(t, d.FS, "new")
+			must(t, d.FS.Lock(bg, h, excl(1), false, nil))
+			put(t, d.FS, h, 0, "new")
+			d.FS.LoseLocks()
+		},
+	} {
+		for _, r := range []meta.Rename{
+			{OldName: "new", NewName: "old"},
+			{OldName: "new", NewName: "old", Flags: meta.RenameExchange},
+			{OldName: "old", NewName: "new", Flags: meta.RenameExchange},
+		} {
+			d := fstest.NewDrive(t, vfs.Options{})
+			_, h := create(t, d.FS, "old")
+			must(t, d.FS.Fsync(bg, h))
+			lose(d)
+			isKind(t, d.FS.Rename(bg, meta.Root, r.OldName, meta.Root, r.NewName, r.Flags), kind)
+		}
 	}
 }

@@ -330,9 +330,8 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 	return err
 }
 
-// Rename moves a name, with the rules and flags of meta.Rename. If the rename replaces a file, Rename first syncs the
-// bytes that this mount has written to the moved file. So after a power cut the name has either the old or the new
-// content.
+// Rename moves a name, with the rules and flags of meta.Rename. If the rename replaces a file, Rename first flushes the
+// moved file. So after a power cut the name has either the old or the new content.
 func (f *FS) Rename(
 	ctx context.Context, oldDir meta.Ino, oldName string, newDir meta.Ino, newName string, flags uint32,
 ) error {
@@ -375,11 +374,12 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 			return err
 		}
 	}
-	if target.Ino != 0 && source.Type == meta.File {
-		if err := f.syncRecent(ctx, source.Ino); err != nil {
-			return err
+	if target.Ino != 0 {
+		err := f.checkWhole(ctx, source)
+		if err == nil && op.Flags&meta.RenameExchange != 0 {
+			err = f.checkWhole(ctx, target)
 		}
-		if err := f.checkWhole(ctx, source.Ino); err != nil {
+		if err != nil {
 			return err
 		}
 	}

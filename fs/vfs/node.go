@@ -42,7 +42,6 @@ type node struct {
 	created   *meta.Inode    // the new inode, if this mount created the file; nil after the last close
 	record    *ledger.Record // nil until the file is written
 	spool     spool
-	unchecked bool // an earlier daemon has left unsynced bytes, which peers may have lost
 
 	// The last result of afterCtime, guarded by mu. A write drops an uncommitted change of the mtime with its ctime.
 	dated meta.Time

@@ -83,9 +83,6 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 			f.findName(v, n)
 		}
 	})
-	if err == nil {
-		err = f.checkEndAtOpen(ctx, n, a.Inode, m)
-	}
 	if err == nil && m.Write {
 		err = f.fences.admit(ctx, edit{ino: ino, opens: true})
 	}
@@ -221,9 +218,6 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	}
 	if err == nil {
 		err = f.secureNames(ctx, h.n.ino)
-	}
-	if err == nil {
-		err = f.checkInherited(ctx, h.n)
 	}
 	return cmp.Or(f.reportDropped(h), h.report(err))
 }

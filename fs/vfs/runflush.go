@@ -56,7 +56,7 @@ func (f *FS) finish(ctx context.Context, t *flushRun) error {
 
 // do carries out the next action of a flush, which may stand still for FlushTimeout. Some actions have limits of
 // their own: Place, which sends bytes to peers, and Await and Gather, which wait for other flushes of the file.
-func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
+func (f *FS) do(ctx context.Context, t *flushRun) writeback.Answer {
 	switch a := t.next.(type) {
 	case writeback.Await:
 		if err := await(ctx, t.progress); err != nil {
@@ -80,11 +80,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) (answer writeback.Answer) {
 		happened, index, err := a.Commit.Outcome(ctx)
 		return f.rescue(ctx, t, writeback.Asked{Happened: happened, Index: index, Err: err})
 	case writeback.Look:
-		answer = f.look(ctx, t.n.ino, a)
-		if l, ok := answer.(writeback.Looked); ok {
-			f.checkEnd(t.n, l.Inode)
-		}
-		return f.rescue(ctx, t, answer)
+		return f.rescue(ctx, t, f.look(ctx, t.n.ino, a))
 	case writeback.Fence:
 		f.failNextFsync(t.n.ino)
 		f.breakHandles(t.n.ino)
@@ -164,9 +160,6 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 	case writeback.Gather:
 		t.progress = n.progress.C()
 	case writeback.End:
-		// Record the unsynced extents while n is still locked. Otherwise a concurrent syncRecent could find neither a
-		// flush in progress nor these extents, and would return without syncing them.
-		f.noteUnsynced(n.ino, a.Unsynced)
 		if a.Dropped {
 			f.failNextFsync(n.ino)
 		}
@@ -221,7 +214,7 @@ func (f *FS) look(ctx context.Context, ino meta.Ino, a writeback.Look) writeback
 			e, _ := blockAt(m, off)
 			l.Blocks = append(l.Blocks, e)
 		}
-		return f.endNotes.noteSuspect(v, l.Inode)
+		return nil
 	})
 	switch {
 	case errors.Is(err, fault.NotExist):

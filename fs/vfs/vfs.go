@@ -378,7 +378,6 @@ type FS struct {
 	unreported sync.Map     // the inodes whose next fsync must fail, each with its *ledger.Record
 	spooling   atomic.Bool  // set by Resume: small writes are copied into the ledger
 	loggedRead atomic.Int64 // when a failed read was last logged
-	endNotes   endNotes
 	tasks      tasks
 	chores     context.Context // of access times and queued ends of delegations; see choresWaitMax
 	endChores  context.CancelFunc
@@ -386,7 +385,6 @@ type FS struct {
 	siblings   siblings
 	pushing    pushing
 	endings    endings
-	recent     recentUnsynced
 	delayed    delayedFlushes
 	shortage   shortage
 	charges    charges
@@ -419,8 +417,6 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	f.locks.ledger = o.Ledger
 	f.reserved = newReservations(f)
 	f.fences.fs, f.fences.stakes = f, map[Handle]stake{}
-	f.endNotes.inherit(o.Ledger)
-	f.endNotes.add(writerNote(o.Session))
 	f.sessions.Store(o.Session, nil)
 	f.session.Store(o.Session)
 	f.records.Store(uint64(o.Now().UnixNano())) // above the record numbers of earlier daemons
@@ -428,7 +424,6 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	f.siblings.fs, f.siblings.cache = f, newAhead(b, siblingsBytes, &f.tasks)
 	f.endings.recalled = map[meta.Ino]bool{}
 	f.noWriters.turn = make(chan struct{}, 1)
-	f.recent.files = map[meta.Ino]unsyncedAt{}
 	f.inherit()
 	f.loadUnreported()
 	return f

@@ -148,7 +148,7 @@ func TestATruncationOvertakesPendingAttributes(t *testing.T) {
 		t.Fatal("committed bytes were cut off without an op")
 	}
 	op := meta.SetAttr{Ino: l.f.Ino, Mask: meta.SetSize | meta.KillPriv, Size: 10, Time: at.time()}
-	l.f.Truncated(at, op, l.size, 0)
+	l.f.Truncated(at, op, 0)
 	l.size = 10
 	l.flushAll()
 	st, set := meta.Inode{Mode: 0o644, Mtime: at.time()}, l.ops[0].Attrs
@@ -166,7 +166,7 @@ func TestATruncationBeforeASeries(t *testing.T) {
 	splits["an op is too big"](l, func() {
 		l.size = 4 << 20
 		op := meta.SetAttr{Ino: l.f.Ino, Mask: meta.SetSize | meta.SetMtime | meta.SetUID, Size: l.size, Mtime: 5}
-		l.f.Truncated(l.now(), op, 8<<20, 0)
+		l.f.Truncated(l.now(), op, 0)
 	})
 	l.flushAll()
 	if len(l.ops) != 2 {

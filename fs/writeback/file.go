@@ -48,9 +48,6 @@ type File struct {
 	recorded bool     // nothing has changed since the newest record was written
 	journal  []Record // records that fs/vfs has yet to write to the journal
 
-	unsynced unsyncedState
-	synced   uint64 // Inode.DataGen when this mount last synced the whole file
-
 	err      error  // newest error that open handles must report
 	errors   uint64 // number of such errors so far
 	failures int    // failed flushes in a row
@@ -327,10 +324,10 @@ func (f *File) Truncate(at EventContext, size int64) bool {
 	return true
 }
 
-// Truncated records that op has changed the file's size, which was oldSize. cutTail is the number of appended bytes
+// Truncated records that op has changed the file's size. cutTail is the number of appended bytes
 // without an offset that op has made obsolete, as TailCutBy returned it before op. Bytes that were appended during op
 // stay.
-func (f *File) Truncated(at EventContext, op meta.SetAttr, oldSize int64, cutTail int) {
+func (f *File) Truncated(at EventContext, op meta.SetAttr, cutTail int) {
 	size := op.Size
 	cutTail = min(cutTail, len(f.buffered.tail)) // the tail is dropped if the mount loses its locks meanwhile
 	f.buffered.tail = f.buffered.tail[cutTail:]

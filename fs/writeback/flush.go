@@ -283,10 +283,6 @@ func (f *File) Due(now time.Time, idle time.Duration) (due, failing bool) {
 // longer exists.
 func (f *File) end(fl *Flush, err error, gone bool) End {
 	end := End{Discard: fl.unused(err)}
-	if at := fl.locations(); len(at) > 0 && !fl.synced && (err == nil || fl.unknown != nil) {
-		end.Unsynced = Unsynced{at, fl.since()}
-		f.LeaveUnsynced(end.Unsynced)
-	}
 	if gone {
 		err = nil // no retry can succeed; the caller has copied the bytes that are still wanted
 	}

@@ -70,8 +70,8 @@ func TestCloseTakesGatheredWindowsAlong(t *testing.T) {
 		op.Attrs.Mode != 0o600 || op.Attrs.Mtime != 5 || op.Mtime != 0 {
 		t.Errorf("ops %+v", l.ops)
 	}
-	if left, _ := l.f.Unsynced(); len(left.At) == 0 {
-		t.Error("an fsync would miss the windows")
+	if !op.Synced {
+		t.Error("the windows are not synced")
 	}
 }
 
@@ -82,17 +82,13 @@ func TestGatheringEnds(t *testing.T) {
 		"an overwrite":   func(l *lab) { l.reach(l.window(0), Await{}) },
 		"a new session":  func(l *lab) { l.at.Session++; l.reach(l.window(2), Await{}) },
 		"a failed flush": func(l *lab) { l.f.Step(l.now(), l.window(2), Stopped{Err: fault.NoSpace}) },
-		"an fsync": func(l *lab) {
-			l.write(2*WindowBytes, "end")
-			l.reach(l.f.Take(How{Sync: true}), Await{})
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
 			fl := l.gathered(2)
 			l.reach(fl, Gather{})
 			event(l)
-			if l.reach(fl, End{}); len(l.ops) != 1 || len(l.ops[0].Extents) != 2 || l.ops[0].Synced {
+			if l.reach(fl, End{}); len(l.ops) != 1 || len(l.ops[0].Extents) != 2 || !l.ops[0].Synced {
 				t.Errorf("ops %+v", l.ops)
 			}
 		})

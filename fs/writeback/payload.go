@@ -216,15 +216,6 @@ func Locations(at []placement.Location, es ...extent.Extent) []placement.Locatio
 	return at
 }
 
-// Union returns the locations of a and b, each once.
-func Union(a, b []placement.Location) []placement.Location {
-	out := slices.Clone(a)
-	for _, l := range b {
-		out = withLocation(out, l)
-	}
-	return out
-}
-
 func withLocation(all []placement.Location, l placement.Location) []placement.Location {
 	if slices.ContainsFunc(all, func(o placement.Location) bool { return slices.Equal(o.Peers, l.Peers) }) {
 		return all

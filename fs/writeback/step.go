@@ -74,10 +74,9 @@ type (
 
 	// End: the flush has ended.
 	End struct {
-		Err      error
-		Dropped  bool     // the flush failed, and its bytes were dropped instead of being kept for a retry
-		Discard  []Stored // extents that the flush stored but did not commit; the caller deletes them
-		Unsynced Unsynced // extents that are not synced yet
+		Err     error
+		Dropped bool     // the flush failed, and its bytes were dropped instead of being kept for a retry
+		Discard []Stored // extents that the flush stored but did not commit; the caller deletes them
 	}
 )
 
@@ -193,11 +192,6 @@ func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 	case Asked:
 		err = f.handleOutcome(fl, a)
 	case Looked:
-		if lost := f.LostEnd(a.Inode); lost != nil {
-			fl.lost = lost
-			f.ReportError(lost)
-			break
-		}
 		f.Observe(a.Inode, a.Writers)
 		fl.look(at, a)
 	case Fenced:
@@ -409,7 +403,7 @@ func (fl *Flush) syncEnded(o Outcome) error {
 	fl.try.syncDone, fl.synced = true, o.AllSynced()
 	for _, x := range fl.parts {
 		for _, e := range x.extents {
-			if !x.committed && len(o.PeersToCheck(e.Location)) > 0 {
+			if !x.committed && e.Inline == "" && !o.covers(e.Location) {
 				unplaceAll(fl.parts)
 				return fault.New("vfs flush", fault.Conflict, "a peer has restarted before it synced")
 			}
@@ -440,7 +434,7 @@ func (fl *Flush) locations() (at []placement.Location) {
 func (fl *Flush) since() (since uint64) {
 	for _, x := range fl.parts {
 		if len(x.extents) > 0 {
-			since = Earlier(since, x.since)
+			since = earlier(since, x.since)
 		}
 	}
 	return since

@@ -12,12 +12,16 @@ import (
 	"testing"
 	"time"
 
+	"dfs/blockstore"
 	"dfs/cluster/absence"
 	"dfs/cmd/dfsd/node"
+	"dfs/fs/drive"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
 	"dfs/net/testenv"
 )
 
-// These stories cut the power of both servers, while closed files are not synced.
+// These stories cut the power of both servers, just after a close.
 
 func oldBytes(n int) []byte { return bytes.Repeat([]byte("o"), n) }
 func newBytes(n int) []byte { return bytes.Repeat([]byte("n"), n) }
@@ -72,11 +76,13 @@ func TestPowerCutLeavesOldOrNewBytes(t *testing.T) {
 	}{
 		"overwrite": {2 * n, func(d Mount) error { return d.Edit(file, writes(n, n)) },
 			slices.Concat(oldBytes(n), newBytes(n))},
-		"append": {n, func(d Mount) error { return d.Edit(file, writes(n, n)) }, oldBytes(n)},
+		"append": {n, func(d Mount) error { return d.Edit(file, writes(n, n)) },
+			slices.Concat(oldBytes(n), newBytes(n))},
+		"append of 0.5.0": {n, func(d Mount) error { return d.appendUnsynced(file, n) }, oldBytes(n)},
 		"append to a partial block": {1000, func(d Mount) error { return d.Edit(file, writes(1000, 9)) },
 			slices.Concat(oldBytes(1000), newBytes(9))},
 		"logged append behind a lost one": {n, func(d Mount) error {
-			return cmp.Or(d.Edit(file, writes(n, 1000)), d.Edit(file, writes(n+1000, 9)))
+			return cmp.Or(d.appendUnsynced(file, 1000), d.Edit(file, writes(n+1000, 9)))
 		}, oldBytes(n)},
 		"hole": {0, func(d Mount) error { return cmp.Or(d.Truncate(file, 2*n), d.Edit(file, writes(0, n))) },
 			slices.Concat(newBytes(n), make([]byte, n))},
@@ -90,7 +96,10 @@ func TestPowerCutLeavesOldOrNewBytes(t *testing.T) {
 		"new file of a new directory": {0, func(d Mount) error {
 			return cmp.Or(d.Unlink(file), d.Mkdir("/dir"), d.Create("/dir/new", writes(0, n)), d.SyncDir("/dir"),
 				d.Link("/dir/new", file))
-		}, nil},
+		}, newBytes(n)},
+		"new file that ends with a window": {0, func(d Mount) error {
+			return cmp.Or(d.Unlink(file), d.Create(file, writes(0, 64*n)))
+		}, newBytes(64 * n)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name != "overwrite" && name != "append" {
@@ -110,11 +119,33 @@ func TestPowerCutLeavesOldOrNewBytes(t *testing.T) {
 	}
 }
 
-// appendAndLosePower lets a writer extend a synced file of 64 KiB, and then cuts the power of the servers.
+// appendUnsynced commits n new bytes as a mount of 0.5.0 does. The file must end with a whole block.
+func (m Mount) appendUnsynced(path string, n int) error {
+	st, err := m.Stat(path)
+	if err != nil {
+		return err
+	}
+	defer m.d.attrs.drop(st.Ino)
+	peer := m.d.node.Inspector
+	m.d.fs.FlushAll(m.ctx)
+	note := blockstore.Note{Ino: uint64(st.Ino), Off: st.Size, Session: peer.Session.ID.Load()}
+	data := make([]byte, extent.Ceil(int64(n)))
+	copy(data, newBytes(n))
+	stored, err := drive.Blocks{Pool: peer.Upkeep.Pool, Store: peer.Store}.Write(m.ctx, data, note, st.Layout, false)
+	if err != nil {
+		return err
+	}
+	stored[0].Off = st.Size
+	_, err = peer.Delegations.Apply(m.ctx, meta.Commit{Ino: st.Ino, TruncGen: st.TruncGen, Extents: stored,
+		End: st.Size + int64(n), Grows: true, Time: st.Mtime + 1, Mtime: st.Mtime + 1})
+	return err
+}
+
+// appendAndLosePower lets a writer of 0.5.0 extend a synced file of 64 KiB, and then cuts the power of the servers.
 func appendAndLosePower(writer *Machine, servers ...*Machine) {
 	h := writer.home
 	h.Must(writer.Use(func(d Mount) error { return d.SaveFile("/file", oldBytes(64*kiB)) }))
-	h.Must(writer.Use(func(d Mount) error { return d.Edit("/file", writes(64*kiB, 64*kiB)) }))
+	h.Must(writer.Use(func(d Mount) error { return d.appendUnsynced("/file", 64*kiB) }))
 	h.CutPower(servers...)
 }
 
@@ -150,7 +181,7 @@ func TestMissingSyncedBytesStayAnError(t *testing.T) {
 	Run(t, func(h *Home) {
 		a, b := serversOnOneFuse(h)
 		h.Must(a.Use(func(d Mount) error {
-			return cmp.Or(d.Create("/file", writes(0, 64*kiB)), d.Edit("/file", File.Sync))
+			return cmp.Or(d.SaveFile("/file", nil), d.appendUnsynced("/file", 64*kiB), d.Edit("/file", File.Sync))
 		}))
 		h.CutPower(a, b)
 		for _, m := range []*Machine{a, b} {
@@ -182,82 +213,15 @@ func TestWriterThatOutlivesAPowerCutGetsErrors(t *testing.T) {
 		h.Await("the laptop is back", laptop.Ready)
 		b.mustFailToRead("/file")
 		laptop.mustFailToRead("/file")
+		h.Must(a.Use(func(d Mount) error { return d.SaveFile("/old", oldBytes(kiB)) }))
+		if a.Use(func(d Mount) error { return d.Rename("/file", "/old", 0) }) == nil {
+			h.Failf("a file with a lost end replaces a whole one")
+		}
 		laptop.Stop()
 		powerReturns(h, laptop)
 		laptop.mustHave("/file", oldBytes(64*kiB))
 		h.Await("the drive is healthy", a.Healthy)
 	})
-}
-
-// The laptop sleeps until its session has ended and the file is shortened. Further writes must not leave a gap.
-func TestSleeperLearnsOfItsLostEnd(t *testing.T) {
-	testenv.NeedAll(t, "waits for the end of a session")
-	Run(t, func(h *Home) {
-		a, b := serversOnOneFuse(h)
-		laptop := h.Add(Hardware{}, a)
-		h.Must(laptop.Use(func(d Mount) error { return d.SaveFile("/file", nil) }))
-		err := laptop.Use(func(d Mount) error {
-			return d.Edit("/file", func(f File) error {
-				h.Must(d.Edit("/file", writes(0, 64*kiB)))
-				h.CutPower(a, b)
-				a.Configure = func(c *node.Config) { c.SessionExpiry = 30 * time.Second }
-				wake := laptop.Sleep(false, 0)
-				powerReturns(h, a, b)
-				time.Sleep(time.Minute)
-				a.mustHave("/file", nil)
-				wake()
-				h.Await("the laptop is back", func() error { return d.Chmod("/", 0o777) })
-				return writes(64*kiB, kiB)(f)
-			})
-		})
-		if err == nil {
-			h.Failf("the program has got no error")
-		}
-		a.mustHave("/file", nil)
-	})
-}
-
-// The laptop has closed the file long ago. Like PostgreSQL, its program opens the file again for each step.
-func TestLostEndOfAClosedFileIsReported(t *testing.T) {
-	testenv.NeedAll(t, "waits for the end of a session")
-	for name, next := range map[string]func(Mount) error{
-		"fsync":  func(d Mount) error { return d.Edit("/file", File.Sync) },
-		"rename": func(d Mount) error { return d.Rename("/file", "/old", 0) },
-		"append and fsync": func(d Mount) error {
-			err := d.Edit("/file", writes(128*kiB, kiB))
-			time.Sleep(10 * time.Second) // until the next checkpoint
-			return cmp.Or(err, d.Edit("/file", File.Sync))
-		},
-	} {
-		for state, sleeps := range map[string]bool{"awake": false, "asleep": true, "overtaken": true} {
-			t.Run(name+" "+state, func(t *testing.T) {
-				Run(t, func(h *Home) {
-					a, b := serversOnOneFuse(h)
-					laptop, wake := h.Add(Hardware{}, a), func() {}
-					h.Must(a.Use(func(d Mount) error { return d.SaveFile("/old", oldBytes(kiB)) }))
-					appendAndLosePower(laptop, a, b)
-					if sleeps {
-						a.Configure = func(c *node.Config) { c.SessionExpiry = 30 * time.Second }
-						wake = laptop.Sleep(false, 0)
-					}
-					powerReturns(h, a, b)
-					time.Sleep(time.Minute)
-					if state == "overtaken" {
-						a.mustHave("/file", oldBytes(64*kiB))
-						h.Must(a.Use(func(d Mount) error { return d.Edit("/file", writes(0, kiB)) }))
-					}
-					wake()
-					h.Await("the laptop is back", func() error {
-						return laptop.Use(func(d Mount) error { return d.Chmod("/", 0o777) })
-					})
-					if laptop.Use(next) == nil {
-						h.Failf("the program has got no error")
-					}
-					a.mustHave("/old", oldBytes(kiB))
-				})
-			})
-		}
-	}
 }
 
 // The server is in use for a long time before the desktop returns, and shows that the appended bytes are lost.
@@ -312,7 +276,7 @@ func TestLineBehindALostEnd(t *testing.T) {
 	testenv.NeedAll(t, "starts four daemons")
 	Run(t, func(h *Home) {
 		a, b := serversOnOneFuse(h)
-		h.Must(a.Use(func(d Mount) error { return cmp.Or(d.SaveFile("/log", nil), d.Edit("/log", writes(0, 1000))) }))
+		h.Must(a.Use(func(d Mount) error { return cmp.Or(d.SaveFile("/log", nil), d.appendUnsynced("/log", 1000)) }))
 		h.CutPower(a, b)
 		powerReturns(h, a)
 		if a.Use(func(d Mount) error { return d.Edit("/log", writes(1000, 9)) }) == nil {

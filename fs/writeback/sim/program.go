@@ -174,7 +174,7 @@ func (m *mount) truncate(size, off int64) call {
 		}
 		cutTail := m.file.TailCutBy(size)
 		op := meta.SetAttr{Ino: m.ino, Mask: meta.SetSize, Size: size, Time: 1}
-		was, err := m.setattr(op)
+		_, err := m.setattr(op)
 		if errors.Is(err, errKilled) {
 			m.model.mayCommit(fn)
 			return false
@@ -183,7 +183,7 @@ func (m *mount) truncate(size, off int64) call {
 			m.fail("truncate: %v", err)
 		}
 		m.model.syncedSize = min(m.model.syncedSize, off)
-		m.file.Truncated(m.moment(m), op, was.Size, cutTail)
+		m.file.Truncated(m.moment(m), op, cutTail)
 		m.writeJournal()
 		m.model.commit(fn)
 		m.note("mount %d: truncated: %v", m.n, m.model.newest())
