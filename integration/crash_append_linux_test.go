@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"fmt"
 	"os"
 	"testing"
 
@@ -32,4 +33,19 @@ os.write(idle, b"a"); os.write(log, b"b")`)
 	if got, err := os.ReadFile(server.Path("log")); string(got) != "abcd" {
 		t.Errorf("the log has %q, %v", got, err)
 	}
+}
+
+// The program shares a processor with the daemon, and stops it before it returns from sending the reply.
+func TestAnsweredAppendKeepsItsHandle(t *testing.T) {
+	harness.Together(t)
+	p := harness.Start(t, 1, harness.Options{Args: patientCalls}).Peer(1)
+	y := pythonIn(t, p.Mount)
+	y.Must(t, fmt.Sprintf(`import contextlib, signal
+daemon, log, cpu = %d, rw("log", os.O_APPEND), [min(os.sched_getaffinity(0))]
+for thread in [0] + os.listdir(f"/proc/{daemon}/task"):
+    with contextlib.suppress(ProcessLookupError): os.sched_setaffinity(int(thread), cpu)
+with contextlib.suppress(PermissionError): os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
+os.write(log, b"a"); os.kill(daemon, signal.SIGSTOP)`, p.Daemon()))
+	p.Crash()
+	y.Want(t, `os.write(log, b"b"); open("log").read()`, "ab")
 }

@@ -111,7 +111,9 @@ func (f *FS) inherit() {
 	f.inherited.locks = f.locks.recorded()
 	f.fences.inherit(l)
 	for r, e := range l.All(ledger.Append) {
-		f.files.failHandles([]Handle{Handle(e.ID)})
+		if e.Count == 0 {
+			f.files.failHandles([]Handle{Handle(e.ID)})
+		}
 		l.Remove(r)
 	}
 }

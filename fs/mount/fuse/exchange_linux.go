@@ -70,6 +70,8 @@ type exchange struct {
 
 	ledger *ledger.Ledger // has the request until it is carried out; nil unless the kernel would not repeat it
 	loan   uint64
+
+	appending *ledger.Record // see noteAppend
 }
 
 func newExchange() *exchange { return exchanges.Get().(*exchange) }
@@ -183,7 +185,7 @@ func (x *exchange) answer(device int, protocol *fuse.ProtocolServer) (err error)
 			return lent.write(device, out[:n])
 		}
 	}
-	if n == 0 {
+	if n == 0 || x.appending != nil && sendCounted(device, out[:n], x.appending) {
 		return nil
 	}
 	return writeReply(device, out[:n])

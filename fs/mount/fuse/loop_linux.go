@@ -107,8 +107,10 @@ func (l *loop) answer(x *exchange) error {
 			return writeReply(l.device, reply)
 		}
 	}
-	defer l.ledger.Remove(noteAppend(l.ledger, x))
-	return x.answer(l.device, l.protocol)
+	x.appending = noteAppend(l.ledger, x)
+	err := x.answer(l.device, l.protocol)
+	l.ledger.Remove(x.appending) // not deferred, because a panic must leave the record
+	return err
 }
 
 // growStack gives a new worker the stack that requests need. The runtime would otherwise copy it several times in the

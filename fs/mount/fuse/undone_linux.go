@@ -59,16 +59,6 @@ func noteUndone(l *ledger.Ledger, request []byte) {
 	}
 }
 
-// noteAppend records a request that appends, and returns nil for others. The record must stay until the reply is
-// written. If the daemon dies meanwhile, the handle fails for good, because a retry could double the bytes.
-func noteAppend(l *ledger.Ledger, x *exchange) *ledger.Record {
-	if as[fuse.InHeader](x).Opcode != opWrite || writesPages(x.request) ||
-		as[fuse.WriteIn](x).Flags&syscall.O_APPEND == 0 {
-		return nil
-	}
-	return l.Add(ledger.Entry{Kind: ledger.Append, ID: as[fuse.WriteIn](x).Fh})
-}
-
 // emptyInboxes records the requests that the last daemon has left undone.
 func emptyInboxes(l *ledger.Ledger) {
 	mail := l.Mail()

@@ -54,7 +54,7 @@ const (
 
 // Kinds that keep programs from doing harm after a failure.
 const (
-	Append    Kind = iota + 40 // an append through handle ID may have taken effect, and has no reply yet
+	Append    Kind = iota + 40 // an append through handle ID may have taken effect; Count is 0 until its reply
 	Fence                      // process PID has lost its lock on Ino through handle ID, after index Count and time End
 	FenceNote                  // belongs to the Fence of handle ID; the flags say what the other fields mean
 )
@@ -105,6 +105,9 @@ func (r *Record) SetCount(n uint64) {
 		r.count.Store(n)
 	}
 }
+
+// CountForKernel returns the place of Entry.Count, for a system call to write to. r must not be nil.
+func (r *Record) CountForKernel() *int64 { return (*int64)(unsafe.Pointer(&r.count)) }
 
 // AddCount adds n to Entry.Count.
 func (r *Record) AddCount(n int) {
