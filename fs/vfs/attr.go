@@ -143,7 +143,7 @@ func (f *FS) Fsetattr(ctx context.Context, id Handle, s meta.SetAttr) (Attr, err
 		return Attr{}, err
 	case h.n == nil:
 		return f.setattr(ctx, h.dir, nil, s)
-	case h.lost.Load():
+	case h.loss.Failed():
 		return Attr{}, lockLost(h.n.ino)
 	}
 	f.coh.Wake(ctx)

@@ -82,7 +82,7 @@ func (f *FS) ends(from, to Handle) (src, dst *handle, err error) {
 		return nil, nil, fault.New("vfs copy", fault.Invalid, "handles %d and %d do not read and write", from, to)
 	}
 	for _, h := range []*handle{src, dst} {
-		if h.lost.Load() {
+		if h.loss.Failed() {
 			return nil, nil, lockLost(h.n.ino)
 		}
 	}

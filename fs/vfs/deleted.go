@@ -61,7 +61,6 @@ func (f *FS) copyUnclosed(ctx context.Context, t *flushRun) (*conflict, error) {
 	if !r.HasBytes() || t.copied {
 		return nil, nil
 	}
-	f.reportError(t.n, bytesLost(t.n.ino))
 	f.breakHandles(t.n.ino)
 	c := f.conflictOf(r)
 	if known := t.n.known.Load(); known != nil {

@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/loss"
 	"dfs/net/fault"
 )
 
@@ -223,5 +224,5 @@ func (f *FS) Fsyncdir(ctx context.Context, id Handle) error {
 	if err == nil {
 		err = f.secureNames(ctx, h.dir)
 	}
-	return cmp.Or(f.refusals.take(h.dir), err)
+	return f.losses.Report(loss.SyncDir, h.dir, nil, err)
 }

@@ -8,6 +8,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/trash/origin"
+	"dfs/fs/vfs/loss"
 )
 
 // A mount ends if a crash has lost something that a program saw succeed. Its programs live on, and may reach the next
@@ -34,7 +35,7 @@ func LostWrites(l *ledger.Ledger) bool {
 func NoteLoss(l *ledger.Ledger, ino meta.Ino) {
 	l.Void()
 	if ino != 0 {
-		l.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: unreported})
+		l.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: loss.Unreported})
 		return
 	}
 	for _, e := range l.All(ledger.Handle) {
@@ -47,8 +48,8 @@ func NoteLoss(l *ledger.Ledger, ino meta.Ino) {
 // Bequeath enters into the ledger of a new mount the records that outlive an ended one.
 func Bequeath(ended, next *ledger.Ledger) {
 	for _, e := range ended.All(ledger.File) {
-		if e.Has(atRisk | unreported) {
-			next.Add(ledger.Entry{Kind: ledger.File, Ino: e.Ino, Flags: unreported})
+		if e.Has(atRisk | loss.Unreported) {
+			next.Add(ledger.Entry{Kind: ledger.File, Ino: e.Ino, Flags: loss.Unreported})
 		}
 	}
 	bequeathFences(ended, next)

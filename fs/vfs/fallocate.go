@@ -40,7 +40,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 		return fault.New("vfs fallocate", fault.Invalid, "%d bytes at %d", size, off)
 	case off > meta.SizeMax-size:
 		return fault.New("vfs fallocate", fault.TooBig, "%d bytes at %d", size, off)
-	case h.lost.Load():
+	case h.loss.Failed():
 		return lockLost(n.ino)
 	}
 	f.coh.Wake(ctx)

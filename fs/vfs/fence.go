@@ -11,6 +11,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/trash/origin"
+	"dfs/fs/vfs/loss"
 )
 
 // A program may lock one file to protect a whole directory, and never use that descriptor again. So a handle that loses
@@ -176,7 +177,7 @@ func (fc *fences) stopWriters(raised []*fence) {
 				continue
 			}
 			if h.n.known.Load() != nil && f.dirOf(h.n.ino) == 0 { // others have removed it, so nobody would read them
-				f.files.breakHandles(h.n.ino)
+				f.losses.Record(h.n.ino, loss.ForGood, nil)
 			} else if j, err := fc.judge(x, edit{ino: h.n.ino}); err != nil || j.refused {
 				f.dropUnclosed(h.n.ino)
 			} else {

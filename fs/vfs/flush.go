@@ -234,7 +234,7 @@ func (f *FS) lastFailure() (err error) {
 	for _, n := range f.files.pinAll() {
 		n.mu.Lock()
 		if n.file.Failing() {
-			_, err = n.file.Failures()
+			err = n.file.LastError()
 		}
 		n.mu.Unlock()
 		f.files.unpin(n)

@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs/loss"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -14,7 +15,7 @@ import (
 // An FS with a ledger records its handles there, and the FS of the next daemon inherits them. But programs must find
 // all their writes and locks. If a crash has lost one, the mount ends instead (ended.go).
 
-// Flags of ledger.Handle.
+// Flags of ledger.Handle. The next five are those of package loss and of 0.4.0.
 const (
 	isDir ledger.Flags = 1 << iota
 	reads
@@ -23,19 +24,14 @@ const (
 	syncs
 	noAtime
 	uncached
-	_      // used by 0.4.0
-	lost   // handle.lost
-	broken // handle.broken
-	_      // used by 0.4.0
-	untold // handle.untold
 )
 
 // Flags of ledger.File.
 const (
-	atRisk     ledger.Flags = 1 << iota // it has changes that are neither committed nor in the journal
-	_                                   // used by 0.5.0
-	unreported                          // changes were lost, and the next fsync must say so
-	spooled                             // its spool has all those changes
+	atRisk  ledger.Flags = 1 << iota // it has changes that are neither committed nor in the journal
+	_                                // used by 0.5.0
+	_                                // loss.Unreported
+	spooled                          // its spool has all those changes
 )
 
 // inheritance is what remains to be done about the files of the last daemon.
@@ -52,7 +48,7 @@ type inheritance struct {
 
 func (h *handle) entry(id Handle) ledger.Entry {
 	m := h.mode
-	e := ledger.Entry{Kind: ledger.Handle, ID: uint64(id), Ino: uint64(h.dir), PID: m.PID, Count: h.errSeen}
+	e := ledger.Entry{Kind: ledger.Handle, ID: uint64(id), Ino: uint64(h.dir), PID: m.PID}
 	e.Flags = isDir.If(h.n == nil) | reads.If(m.Read) | writes.If(m.Write) | appends.If(m.Append) | syncs.If(m.Sync) |
 		noAtime.If(m.NoAtime) | uncached.If(m.Uncached)
 	if h.n != nil {
@@ -66,12 +62,10 @@ func (f *FS) recordFile(n *node) {
 	if f.o.Ledger == nil {
 		return
 	}
-	errs, _ := n.file.Failures()
 	flags := (atRisk | spooled.If(f.checkSpool(n))).If(n.file.AtRisk())
-	if n.record == nil && (flags != 0 || errs > 0) {
+	if n.record == nil && flags != 0 {
 		n.record = f.o.Ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(n.ino)})
 	}
-	n.record.SetCount(errs)
 	n.record.Mark(flags, true)
 	n.record.Mark(^flags, false) // last, so that the record never promises too much
 }
@@ -83,30 +77,19 @@ func (f *FS) inherit() {
 		f.files.last = Handle(l.FirstNumber())
 		f.inherited.fresh, f.inherited.allFresh = make(chan struct{}), make(chan struct{})
 	}
-	errs, dropped := map[uint64]uint64{}, map[uint64]bool{}
-	for _, e := range l.All(ledger.File) {
-		errs[e.Ino] = max(errs[e.Ino], e.Count)
-		dropped[e.Ino] = dropped[e.Ino] || e.Has(unreported)
-	}
 	for r, e := range l.All(ledger.Handle) {
-		if e.Has(writes) && e.Count < errs[e.Ino] { // it has yet to report an error, whose kind is unknown
-			e.Flags |= untold | (lost | broken).If(dropped[e.Ino]) // the daemon may have died before breakHandles
-			r.Mark(e.Flags, true)
-		}
 		f.inheritHandle(r, e)
 	}
 	f.inherited.spools = map[meta.Ino]*ledger.Record{}
 	for r, e := range l.All(ledger.File) {
 		f.inheritFile(r, e)
 	}
-	for _, h := range f.files.handles {
-		h.record.SetCount(0) // like the counts of the files
-	}
 	f.inherited.orphans = map[Handle]ledger.Entry{}
 	for r, e := range l.All(ledger.Orphan) {
 		f.inherited.orphans[Handle(e.ID)] = e
 		f.files.handles[Handle(e.ID)] = &handle{n: f.files.pin(meta.Ino(e.Ino)), record: r,
 			mode: Mode{PID: uint32(e.Count)}}
+		f.losses.Open(&f.files.handles[Handle(e.ID)].loss, r, ledger.Entry{Ino: e.Ino})
 	}
 	f.inherited.locks = f.locks.recorded()
 	f.fences.inherit(l)
@@ -127,9 +110,7 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
 		return
 	}
 	h.n = f.files.pin(meta.Ino(e.Ino))
-	h.lost.Store(e.Has(lost))
-	h.broken.Store(e.Has(broken))
-	h.untold = e.Has(untold)
+	f.losses.Open(&h.loss, r, e)
 	h.overwrites.Store(h.mode.Write)
 	if h.mode.Write {
 		h.n.writers++
@@ -138,11 +119,9 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
 
 func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {
 	switch n := f.files.nodes[meta.Ino(e.Ino)]; {
-	case e.Has(unreported):
-		f.keepUnreported(meta.Ino(e.Ino), r)
+	case e.Has(loss.Unreported): // FS.losses has it
 	case e.Has(spooled):
 		f.inherited.spools[meta.Ino(e.Ino)] = r
-		r.SetCount(0)
 	case n == nil:
 		f.o.Ledger.Remove(r)
 	default:

@@ -104,7 +104,7 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 		if err == nil && meta.MayBePresence(l) {
 			f.locks.rememberData(a.ino)
 		}
-		if err == nil && l.Write && !h.lost.Load() && f.locks.brokenMap(a.ino, l) {
+		if err == nil && l.Write && !h.loss.Failed() && f.locks.brokenMap(a.ino, l) {
 			f.locks.brokenMaps.Delete(a.ino)
 		}
 		if l.Whole && errors.Is(err, fault.Locked) { // flock(2) gives up the old lock first
@@ -226,7 +226,7 @@ func (lk *locker) newRequest(
 	for {
 		session := lk.fs.session.Load() // read it first: the locks become unconfirmed before the next session
 		err := cmp.Or(lk.fs.o.CutOff(), lk.awaitConfirmed(ctx))
-		if h.lost.Load() {
+		if h.loss.Failed() {
 			return nil, lockLost(h.n.ino)
 		}
 		if err == nil && lk.unlockQueued(h.n.ino, l) {
@@ -631,7 +631,7 @@ func (lk *locker) applyEdit(ctx context.Context, op meta.Op, e edit, through []*
 			return meta.Result{}, err
 		}
 		for _, h := range through {
-			if h != nil && h.lost.Load() {
+			if h != nil && h.loss.Failed() {
 				return meta.Result{}, lockLost(h.n.ino)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/loss"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -115,7 +116,7 @@ func (lk *locker) mayShow(ctx context.Context, h *handle, st *meta.Inode) error 
 			}
 		}
 	}
-	if h.lost.Load() {
+	if h.loss.Failed() {
 		return lockLost(st.Ino)
 	}
 	return nil
@@ -307,7 +308,7 @@ func (f *FS) dropUnflushed(ino meta.Ino) {
 	f.lockNode(n)
 	bytes, dropped := n.file.Cost(), n.file.LoseLocks(lockLost(ino))
 	if dropped {
-		f.failNextFsync(ino)
+		f.losses.Record(ino, loss.NextSync, nil)
 		n.progress.Send()
 	}
 	f.unlockNode(n)

@@ -10,6 +10,7 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs/loss"
 	"dfs/fs/writeback"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -66,8 +67,11 @@ func (f *FS) lockNode(n *node) writeback.EventContext {
 	return at
 }
 
-// unlockNode writes the pending journal records of n.file, updates the count of dirty bytes, and unlocks n.
+// unlockNode passes on the error and journal records of n.file, updates the count of dirty bytes, and unlocks n.
 func (f *FS) unlockNode(n *node) {
+	if err := n.file.TakeError(); err != nil {
+		f.losses.Record(n.ino, loss.Once, err)
+	}
 	f.writeRecords(n)
 	f.recordFile(n)
 	cost := n.file.Cost()

@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs/loss"
 	"dfs/net/fault"
 )
 
@@ -46,21 +46,18 @@ type Opened struct {
 }
 
 type handle struct {
-	n       *node // nil for a directory
-	dir     meta.Ino
-	listed  atomic.Uint64 // log index of the view from which the directory was last listed
-	mode    Mode
-	errSeen uint64 // the file's count of errors when this handle last checked for one; guarded by node.mu
-	seq     sequence
-	lost    atomic.Bool // the handle's locks were lost, because the mount's session ended
+	n      *node // nil for a directory
+	dir    meta.Ino
+	listed atomic.Uint64 // log index of the view from which the directory was last listed
+	mode   Mode
+	seq    sequence
+	loss   loss.Handle
 
 	overwrites atomic.Bool   // it has written at an offset, and not only appended
 	sibling    atomic.Bool   // FS.siblings has counted its read
 	writer     atomic.Uint32 // the first process that wrote through it while fences.armed was set
 
 	record *ledger.Record
-	broken atomic.Bool // it is lost because its file has lost bytes, so close and fsync fail too
-	untold bool        // it has yet to report an error from the time of an earlier daemon; guarded by node.mu
 }
 
 // Open opens a file. If the file is delegated to another mount, Open recalls the delegation first. It may fail with
@@ -127,7 +124,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	// If this mount has ever discarded written bytes after a failed flush, cached pages may still show them. From then
 	// on, every open drops the file's pages.
 	o.KeepCache = !o.Direct && !m.Trunc && f.Remaining(a.Until) > 0 &&
-		f.coh.Clean(coherence.Bytes(ino)) && !f.lostBytes.Load() && !pending(f.inherited.allFresh)
+		f.coh.Clean(coherence.Bytes(ino)) && !f.losses.StalePages() && !pending(f.inherited.allFresh)
 	// A read from cached pages does not reach the daemon, so it does not update the atime. An atime before the file's
 	// creation was set by a program, which may check that a read updates it. So drop the cached pages of such a file.
 	o.KeepCache = o.KeepCache && (a.Inode.Atime >= a.Inode.Btime || ino.InSnapshot())
@@ -146,8 +143,7 @@ func (f *FS) changeable(ino meta.Ino) error {
 // handle ends.
 func (f *FS) opened(n *node, m Mode) Opened {
 	n.mu.Lock()
-	seen, _ := n.file.Failures()
-	h := &handle{n: n, mode: m, errSeen: seen}
+	h := &handle{n: n, mode: m}
 	if m.Write {
 		n.writers++
 	}
@@ -166,14 +162,15 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		return err
 	}
 	n := h.n
-	if h.broken.Load() {
-		return bytesLost(n.ino)
+	report := func(err error) error { return f.losses.Report(loss.Close, n.ino, &h.loss, err) }
+	if h.loss.Broken() {
+		return loss.OfBytes(n.ino)
 	}
 	if h.mode.Write {
 		defer f.origins.Closes(threadOf(ctx), uint64(id))
 	}
 	if h.mode.Write && f.delayed.add(n) {
-		return h.report(f.delayed.awaitBacklog(ctx, n))
+		return report(f.delayed.awaitBacklog(ctx, n))
 	}
 	clean := !n.unflushed()
 	if clean && !h.mode.Write {
@@ -182,12 +179,12 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	if f.inNewDir(n) {
 		// Do not wait for the release. No other mount has the file in its cache, and another mount must recall the
 		// delegation before it can look at the file.
-		return h.report(f.flushNode(ctx, n, flushOptions{skipRelease: true}))
+		return report(f.flushNode(ctx, n, flushOptions{skipRelease: true}))
 	}
 	if f.inOldDir(n) {
 		// Keep the delegation. The commit of a delegated file needs no release. flushNode learns that from the result
 		// of the op, and does not wait.
-		return h.report(f.flushNode(ctx, n, flushOptions{}))
+		return report(f.flushNode(ctx, n, flushOptions{}))
 	}
 	if clean {
 		f.queueEnd(n)
@@ -196,7 +193,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	if err == nil && f.delegations != nil && n.edited() && f.delegations.Delegated(n.ino) {
 		err = f.delegations.WaitLogged(ctx) // a background flush has taken the last bytes, and only queued its commit
 	}
-	return h.report(err)
+	return report(err)
 }
 
 // Fsync flushes the file now and syncs its bytes on their peers, including bytes that other mounts have written.
@@ -219,27 +216,7 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	if err == nil {
 		err = f.secureNames(ctx, h.n.ino)
 	}
-	return cmp.Or(f.reportDropped(h), h.report(err))
-}
-
-// report returns err if that is not nil. Otherwise it returns the file's newest error, such as that of a background
-// flush, if this handle has not reported it yet.
-func (h *handle) report(err error) error {
-	h.n.mu.Lock()
-	defer h.n.mu.Unlock()
-	seen, newest := h.n.file.Failures()
-	if err == nil && h.errSeen < seen {
-		err = newest
-	}
-	if h.untold {
-		if h.untold = false; err == nil {
-			err = fault.New("vfs", fault.Ended, "a change of inode %d failed under an earlier daemon", h.n.ino)
-		}
-		h.record.Mark(untold, false)
-	}
-	h.errSeen = seen
-	h.record.SetCount(seen)
-	return err
+	return f.losses.Report(loss.Sync, h.n.ino, &h.loss, err)
 }
 
 // Release ends a handle, as FUSE's RELEASE does. (It has nothing to do with the release of a change.) A program may
@@ -254,6 +231,7 @@ func (f *FS) Release(id Handle) {
 		return
 	}
 	f.fences.release(id)
+	f.losses.Release(&h.loss)
 	f.o.Ledger.Remove(h.record)
 	n := h.n
 	if n == nil {

@@ -110,7 +110,11 @@ func (of *openFiles) newHandle(h *handle) Handle {
 	of.mu.Lock()
 	defer of.mu.Unlock()
 	of.last++
-	of.handles[of.last], h.record = h, of.fs.o.Ledger.Add(h.entry(of.last))
+	e := h.entry(of.last)
+	of.handles[of.last], h.record = h, of.fs.o.Ledger.Add(e)
+	if h.n != nil {
+		of.fs.losses.Open(&h.loss, h.record, e)
+	}
 	return of.last
 }
 
@@ -142,8 +146,7 @@ func (of *openFiles) failHandles(ids []Handle) {
 	defer of.mu.Unlock()
 	for _, id := range ids {
 		if h := of.handles[id]; h != nil {
-			h.lost.Store(true)
-			h.record.Mark(lost, true)
+			h.loss.Fail()
 		}
 	}
 }
@@ -160,6 +163,6 @@ func (of *openFiles) writers() map[Handle]*handle {
 	of.mu.Lock()
 	defer of.mu.Unlock()
 	all := maps.Clone(of.handles)
-	maps.DeleteFunc(all, func(_ Handle, h *handle) bool { return !h.mode.Write || h.lost.Load() })
+	maps.DeleteFunc(all, func(_ Handle, h *handle) bool { return !h.mode.Write || h.loss.Failed() })
 	return all
 }

@@ -35,7 +35,7 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 	if n == nil || !h.mode.Read {
 		return 0, fault.New("vfs read", fault.Invalid, "handle %d is not open for reading", id)
 	}
-	if h.lost.Load() {
+	if h.loss.Failed() {
 		return 0, lockLost(n.ino)
 	}
 	if off < 0 || len(p) == 0 || off > meta.SizeMax {

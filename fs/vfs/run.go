@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/fs/vfs/loss"
 	"dfs/net/clock"
 )
 
@@ -95,8 +96,8 @@ func (f *FS) abandon(n *node) bool {
 	if n.refs > 1 || !n.file.Abandon() {
 		return false
 	}
-	f.failNextFsync(n.ino)
-	_, err := n.file.Failures()
+	f.losses.Record(n.ino, loss.NextSync, nil)
+	err := n.file.LastError()
 	f.o.Log.Error("bytes dropped: every flush failed, and the file was closed with an error", "ino", n.ino,
 		"bytes", bytes, "err", err)
 	return true

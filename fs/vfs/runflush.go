@@ -9,6 +9,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/loss"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 	"dfs/net/progress"
@@ -82,8 +83,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) writeback.Answer {
 	case writeback.Look:
 		return f.rescue(ctx, t, f.look(ctx, t.n.ino, a))
 	case writeback.Fence:
-		f.failNextFsync(t.n.ino)
-		f.breakHandles(t.n.ino)
+		f.lose(t.n.ino)
 		return writeback.Fenced{}
 	case writeback.Divert:
 		return f.divert(ctx, t.n, a)
@@ -161,7 +161,7 @@ func (f *FS) step(t *flushRun, answer writeback.Answer) {
 		t.progress = n.progress.C()
 	case writeback.End:
 		if a.Dropped {
-			f.failNextFsync(n.ino)
+			f.losses.Record(n.ino, loss.NextSync, nil)
 		}
 		n.progress.Send()
 	default:

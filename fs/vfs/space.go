@@ -11,6 +11,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/loss"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
@@ -106,7 +107,7 @@ func (f *FS) write(
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if n.writers > 0 {
-			n.file.ReportError(full)
+			f.losses.Record(n.ino, loss.Once, full)
 		}
 	}
 	return stored, err

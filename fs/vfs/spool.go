@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs/loss"
 	"dfs/fs/writeback"
 )
 
@@ -129,7 +130,7 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 	session, since := pair()
 	n := f.files.pin(ino)
 	defer f.files.unpin(n)
-	_, droppedBefore := f.unreported.Load(ino)
+	droppedBefore := f.losses.Owes(ino)
 	var st meta.Inode
 	var index uint64
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
@@ -158,8 +159,8 @@ func (f *FS) repeat(ctx context.Context, ino meta.Ino, spool []byte) error {
 	if err == nil {
 		_ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) // Run retries it, and the handles get the error
 	}
-	if _, dropped := f.unreported.Load(ino); dropped && !droppedBefore {
-		return bytesLost(ino)
+	if f.losses.Owes(ino) && !droppedBefore {
+		return loss.OfBytes(ino)
 	}
 	return err
 }

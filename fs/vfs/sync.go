@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/loss"
 	"dfs/fs/writeback"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -62,10 +63,7 @@ func (f *FS) checkWhole(ctx context.Context, st meta.Inode) error {
 			return err
 		}
 	}
-	if f.takeUnreported(n.ino) {
-		return bytesLost(n.ino)
-	}
-	return f.syncCommitted(ctx, n.ino)
+	return f.losses.Report(loss.Sync, n.ino, nil, f.syncCommitted(ctx, n.ino))
 }
 
 // secureNames is the last step of an fsync. The changes of the file or directory must be in the log.

@@ -1,9 +1,8 @@
 package vfs
 
 import (
-	"sync"
-
 	"dfs/fs/meta"
+	"dfs/fs/vfs/loss"
 )
 
 // Dirty returns the number of uncommitted bytes of all files.
@@ -62,44 +61,5 @@ func (f *FS) Refused(ino meta.Ino, err error) {
 		}
 		return
 	}
-	f.refusals.add(ino, err)
-	n := f.files.pinExisting(ino)
-	if n == nil {
-		return
-	}
-	f.reportError(n, err)
-	f.files.unpin(n)
-}
-
-// reportError reports err to every open handle of n: the next close or fsync returns it.
-func (f *FS) reportError(n *node, err error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.file.ReportError(err)
-	f.recordFile(n)
-}
-
-const refusalsMax = 1024 // inodes; beyond that, refusals are forgotten
-
-// refusals has the errors of refused changes until an fsync of the directory returns them. Directories have no node.
-type refusals struct {
-	mu   sync.Mutex
-	errs map[meta.Ino]error
-}
-
-func (u *refusals) add(ino meta.Ino, err error) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.errs == nil || len(u.errs) >= refusalsMax {
-		u.errs = map[meta.Ino]error{}
-	}
-	u.errs[ino] = err
-}
-
-func (u *refusals) take(ino meta.Ino) error {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	err := u.errs[ino]
-	delete(u.errs, ino)
-	return err
+	f.losses.Record(ino, loss.Once|loss.DirSync, err)
 }

@@ -70,6 +70,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/trash/origin"
+	"dfs/fs/vfs/loss"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -366,7 +367,7 @@ type FS struct {
 	proposer    Proposer
 	delegations Delegations // may be nil; see Options.Delegations
 	blocks      Blocks
-	refusals    refusals
+	losses      *loss.Book
 	noWriters   noWriters
 	coh         Coherence
 	o           Options
@@ -374,8 +375,6 @@ type FS struct {
 	session    atomic.Uint64
 	sessions   sync.Map     // has the present session and all earlier ones as keys
 	dirty      atomic.Int64 // memory that the buffers of all files use, in bytes
-	lostBytes  atomic.Bool  // written bytes were dropped; the kernel may still show them
-	unreported sync.Map     // the inodes whose next fsync must fail, each with its *ledger.Record
 	spooling   atomic.Bool  // set by Resume: small writes are copied into the ledger
 	loggedRead atomic.Int64 // when a failed read was last logged
 	tasks      tasks
@@ -424,8 +423,8 @@ func New(m meta.Store, b Blocks, c Coherence, o Options) *FS {
 	f.siblings.fs, f.siblings.cache = f, newAhead(b, siblingsBytes, &f.tasks)
 	f.endings.recalled = map[meta.Ino]bool{}
 	f.noWriters.turn = make(chan struct{}, 1)
+	f.losses = openLosses(&f.o)
 	f.inherit()
-	f.loadUnreported()
 	return f
 }
 

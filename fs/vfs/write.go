@@ -37,10 +37,9 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 		return n, err
 	}
 	h, _ := f.files.handle(id)
-	if h != nil && h.n != nil && (!h.broken.Load() || slices.Contains(f.files.openForWriting(), h.n.ino)) {
+	if h != nil && h.n != nil && (!h.loss.Broken() || slices.Contains(f.files.openForWriting(), h.n.ino)) {
 		f.o.Log.Error("bytes dropped: mapped pages cannot be written", "ino", h.n.ino, "err", err)
-		f.failNextFsync(h.n.ino)
-		f.breakHandles(h.n.ino)
+		f.lose(h.n.ino)
 	}
 	return n, err
 }
@@ -54,7 +53,7 @@ func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, ki
 	if n == nil || !h.mode.Write {
 		return 0, fault.New("vfs write", fault.Invalid, "handle %d is not open for writing", id)
 	}
-	if h.lost.Load() {
+	if h.loss.Failed() {
 		return 0, lockLost(n.ino)
 	}
 	if h.mode.Append {
@@ -152,7 +151,7 @@ func (f *FS) buffer(ctx context.Context, h *handle, off int64, p []byte) error {
 func (f *FS) change(ctx context.Context, h *handle, fn func(writeback.EventContext) bool) error {
 	for n := h.n; ; {
 		at := f.lockNode(n)
-		if h.lost.Load() { // the call may have waited for the very flush that failed the handle
+		if h.loss.Failed() { // the call may have waited for the very flush that failed the handle
 			f.unlockNode(n)
 			return lockLost(n.ino)
 		}

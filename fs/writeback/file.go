@@ -48,9 +48,9 @@ type File struct {
 	recorded bool     // nothing has changed since the newest record was written
 	journal  []Record // records that fs/vfs has yet to write to the journal
 
-	err      error  // newest error that open handles must report
-	errors   uint64 // number of such errors so far
-	failures int    // failed flushes in a row
+	err      error // the newest error
+	untaken  error // see TakeError
+	failures int   // failed flushes in a row
 }
 
 // change holds the writes between two flushes. Its bytes are of two kinds: those with known offsets, and the tail,
@@ -427,16 +427,17 @@ func (f *File) LoseLocks(why error) bool {
 	for _, fl := range f.flushes {
 		fl.lost = why
 	}
-	f.ReportError(why)
+	f.report(why)
 	return true
 }
 
-// ReportError reports err to every open handle of the file.
-func (f *File) ReportError(err error) {
-	f.err = err
-	f.errors++
+func (f *File) report(err error) { f.err, f.untaken = err, err }
+
+// TakeError returns the newest error since its last call, or nil. The caller must report it to every open handle.
+func (f *File) TakeError() (err error) {
+	err, f.untaken = f.untaken, nil
+	return err
 }
 
-// Failures returns the number of errors that the file has had, mostly from failed flushes, and the newest error. A
-// handle has an error to report if the number has grown since its last call.
-func (f *File) Failures() (n uint64, newest error) { return f.errors, f.err }
+// LastError returns the newest error, which is mostly that of a flush.
+func (f *File) LastError() error { return f.err }

@@ -305,7 +305,7 @@ func (f *File) end(fl *Flush, err error, gone bool) End {
 		f.forget(fl)
 		f.revoke(fl.record)
 	default:
-		f.ReportError(err)
+		f.report(err)
 		f.failures++
 		f.MarkLate()
 	}

@@ -132,7 +132,7 @@ func (f *File) condemn() {
 	}
 	f.delegated, f.endQueued = false, false
 	f.setAside()
-	f.ReportError(fault.New("vfs flush", fault.Conflict, "inode %d was written by another mount since", f.Ino))
+	f.report(fault.New("vfs flush", fault.Conflict, "inode %d was written by another mount since", f.Ino))
 }
 
 // setAside keeps later writes apart from buffered changes that go into a conflict copy.

@@ -1,0 +1,202 @@
+// Package loss remembers the errors that a mount owes its programs, because changes have failed after their calls had
+// succeeded. Book.Record notes such a loss, and Book.Report hands it to a program. The ledger passes the notes on to
+// the next daemon. A Book calls nothing under its lock, so its callers may hold any other.
+package loss
+
+import (
+	"cmp"
+	"sync"
+	"sync/atomic"
+
+	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
+	"dfs/net/fault"
+)
+
+// Effect says which calls a loss makes fail. Effects can be combined.
+type Effect uint8
+
+const (
+	Once    Effect = 1 << iota // the next close or fsync of each handle that is open now
+	ForGood                    // all calls of these handles
+	// NextSync fails the next fsync through any handle, because programs like PostgreSQL open a file again to sync it.
+	// It implies Pages.
+	NextSync
+	DirSync // the next fsync of a directory; a crash forgets it
+	Pages   // none, but the kernel may show bytes that the file lacks
+)
+
+// Call is a call that reports losses. A rename over another file counts as a Sync.
+type Call uint8
+
+const (
+	Close Call = iota
+	Sync
+	SyncDir
+)
+
+// Flags in the ledger. fs/vfs defines the others of the same records.
+const (
+	failed ledger.Flags = 1 << 8  // of a Handle: see Handle.Failed
+	broken ledger.Flags = 1 << 9  // of a Handle: see Handle.Broken
+	untold ledger.Flags = 1 << 11 // of a Handle: it has yet to report an error
+
+	Unreported ledger.Flags = 1 << 2 // of a File: see NextSync
+)
+
+const dirsMax = 1024 // beyond that, the errors of directories are forgotten
+
+// Book has the losses of one mount.
+type Book struct {
+	ledger *ledger.Ledger
+	store  func(ino meta.Ino, unreported bool)
+	pages  atomic.Bool
+
+	mu         sync.Mutex
+	open       map[*Handle]meta.Ino
+	unreported map[meta.Ino]*ledger.Record
+	dirs       map[meta.Ino]error
+}
+
+// Handle has the losses of one open file.
+type Handle struct {
+	flags  atomic.Uint32
+	record *ledger.Record
+	untold error // guarded by Book.mu
+}
+
+// New returns a book with the losses in l, which may be nil. A ledger ends with its peer, so store must remember the
+// files whose next fsync fails. stored are those that it has from earlier.
+func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported bool)) *Book {
+	b := &Book{ledger: l, store: store, open: map[*Handle]meta.Ino{}, unreported: map[meta.Ino]*ledger.Record{},
+		dirs: map[meta.Ino]error{}}
+	counts := map[uint64]uint64{} // 0.5.0 counts the errors of each file, and those that each handle has reported
+	for r, e := range l.All(ledger.File) {
+		if counts[e.Ino] = max(counts[e.Ino], e.Count); e.Has(Unreported) {
+			b.keep(meta.Ino(e.Ino), r)
+		}
+	}
+	for r, e := range l.All(ledger.Handle) {
+		if e.Has(untold) || e.Count < counts[e.Ino] { // the daemon may have died before it broke the handle
+			r.Mark(untold|(failed|broken).If(b.Owes(meta.Ino(e.Ino))), true)
+		}
+	}
+	for r := range l.All(ledger.File) {
+		r.SetCount(0)
+	}
+	for _, ino := range stored {
+		b.keep(meta.Ino(ino), nil)
+	}
+	return b
+}
+
+// Open adds a handle, which has the entry e in the record r.
+func (b *Book) Open(h *Handle, r *ledger.Record, e ledger.Entry) {
+	h.record = r
+	if h.flags.Store(uint32(e.Flags)); e.Has(untold) {
+		h.untold = fault.New("vfs", fault.Ended, "a change of inode %d failed under an earlier daemon", e.Ino)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.open[h] = meta.Ino(e.Ino)
+}
+
+// Release removes a handle. Call it before its record is removed.
+func (b *Book) Release(h *Handle) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.open, h)
+	h.record = nil
+}
+
+// Record notes a loss of ino. Only Once and DirSync need err.
+func (b *Book) Record(ino meta.Ino, effect Effect, err error) {
+	if effect&(NextSync|Pages) != 0 {
+		b.pages.Store(true)
+	}
+	if effect&NextSync != 0 {
+		b.keep(ino, b.ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: Unreported}))
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if effect&DirSync != 0 {
+		if len(b.dirs) >= dirsMax {
+			clear(b.dirs)
+		}
+		b.dirs[ino] = err
+	}
+	for h, of := range b.open {
+		if of == ino && effect&Once != 0 {
+			h.untold = err
+			h.record.Mark(untold, true)
+		}
+		if of == ino && effect&ForGood != 0 {
+			h.mark(failed | broken)
+		}
+	}
+}
+
+func (b *Book) keep(ino meta.Ino, r *ledger.Record) {
+	b.store(ino, true)
+	b.mu.Lock()
+	old := b.unreported[ino]
+	b.unreported[ino] = cmp.Or(old, r)
+	if b.mu.Unlock(); old != nil {
+		b.ledger.Remove(r)
+	}
+}
+
+// Report returns the error of a call on ino, whose own result is err. h is nil for a call without an open file.
+func (b *Book) Report(call Call, ino meta.Ino, h *Handle, err error) error {
+	b.mu.Lock()
+	if h != nil && h.untold != nil {
+		err, h.untold = cmp.Or(err, h.untold), nil
+		h.record.Mark(untold, false)
+	}
+	if call == SyncDir {
+		err = cmp.Or(b.dirs[ino], err)
+		delete(b.dirs, ino)
+	}
+	r, owed := b.unreported[ino]
+	if owed = owed && call == Sync; owed {
+		delete(b.unreported, ino)
+	}
+	if b.mu.Unlock(); owed {
+		b.ledger.Remove(r)
+		b.store(ino, false)
+	}
+	if owed || h != nil && h.Broken() && (call == Sync || err == nil) {
+		return OfBytes(ino)
+	}
+	return err
+}
+
+// Owes reports whether the next fsync of ino will fail.
+func (b *Book) Owes(ino meta.Ino) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	_, owed := b.unreported[ino]
+	return owed
+}
+
+// StalePages reports whether any loss had the effect Pages.
+func (b *Book) StalePages() bool { return b.pages.Load() }
+
+// Fail makes one open handle fail, for example because its locks have ended. Its close and fsync still work.
+func (h *Handle) Fail() { h.mark(failed) }
+
+func (h *Handle) mark(f ledger.Flags) {
+	h.flags.Or(uint32(f))
+	h.record.Mark(f, true)
+}
+
+// Failed reports whether reads, writes and locks through h must fail.
+func (h *Handle) Failed() bool { return h.flags.Load()&uint32(failed) != 0 }
+
+// Broken reports whether its close and fsync must fail too.
+func (h *Handle) Broken() bool { return h.flags.Load()&uint32(broken) != 0 }
+
+// OfBytes returns the error for lost bytes of ino.
+func OfBytes(ino meta.Ino) error {
+	return fault.New("vfs", fault.Ended, "written bytes of inode %d were lost", ino)
+}
