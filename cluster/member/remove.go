@@ -148,8 +148,10 @@ func (mb *Membership) Leave(ctx context.Context) error {
 			"try again in a moment")
 	}
 	mb.leaving.Store(true) // from now on no program can write data here that would be lost with the membership
-	mb.Flush(ctx)
-	err := mb.retire(ctx, mb.ID.ID(), leaveStall)
+	err := mb.Flush(ctx)
+	if err == nil {
+		err = mb.retire(ctx, mb.ID.ID(), leaveStall)
+	}
 	mb.leaving.Store(err == nil)
 	if err == nil {
 		err = mb.Data.MarkLeft()

@@ -13,6 +13,7 @@ import (
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/cli"
+	"dfs/fs/drive"
 	"dfs/net/fault"
 )
 
@@ -23,6 +24,8 @@ type Daemon interface {
 	// Run returns when the peer has ended. It returns nil if ctx has ended: then dirty bytes are flushed, the drive is
 	// unmounted, and lease and leadership are given up. It returns an error if the peer cannot continue.
 	Run(ctx context.Context) error
+	// Remainder describes the changes that the stop has not sent so far.
+	Remainder() drive.Remainder
 }
 
 // readTuning reads the variables without a flag.

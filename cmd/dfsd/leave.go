@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -41,7 +42,7 @@ If other peers reach each other only through this one, leave refuses. With --yes
 		client := admin.NewClient(data)
 		st, err := client.Status(c.Context())
 		if err != nil {
-			return unlessLeft(c, data, cli.Hint(err, "%s", startOrFind(data)))
+			return unlessLeft(c, data, cmp.Or(refuseUnsent(data), cli.Hint(err, "%s", startOrFind(data))))
 		}
 		if !*yes {
 			if err := mayLeave(c.Context(), client, st); err != nil {

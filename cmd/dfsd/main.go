@@ -5,8 +5,8 @@
 // it. It holds the mount's device between two daemons.
 //
 // Its files in the data directory are flags.json (the settings of `up`), up.lock and serve.lock (locked by the two
-// processes, with their process ids), up.sock (where `up` answers), and http.key (only if other machines can reach the
-// status page).
+// processes, with their process ids), up.sock (where `up` answers), stop.json (the outcome of the last stop), and
+// http.key (only if other machines can reach the status page).
 package main
 
 import (

@@ -25,6 +25,7 @@ import (
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/systemd"
+	"dfs/fs/drive"
 	"dfs/fs/mount"
 	"dfs/net/fault"
 	"dfs/net/localrpc"
@@ -148,6 +149,7 @@ func (d *waitingDaemon) Status(ctx context.Context) (admin.Status, error) {
 	return d.fakeDaemon.Status(ctx)
 }
 
+func (fakeDaemon) Remainder() drive.Remainder    { return drive.Remainder{Sealed: true} }
 func (fakeDaemon) Run(ctx context.Context) error { <-ctx.Done(); return nil }
 
 // programs returns a directory with dfsd and dfsplane.

@@ -134,7 +134,11 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 	peerEnded := make(chan error, 1)
 	go func() { peerEnded <- d.Run(ctx) }()
 
+	lastReport := reportStop(ctx, d, cfg.Data, log)
 	err = awaitEnd(ctx, peerEnded, cfg, log)
+	if loss := lastReport(); err == nil && !cfg.KeepMount { // a supervisor reads the report, and restarts after errors
+		err = loss
+	}
 	endServer()
 	if serr := <-serverEnded; err == nil {
 		err = serr
@@ -155,7 +159,7 @@ func awaitEnd(ctx context.Context, ended <-chan error, cfg supervisor.DaemonConf
 	case err := <-ended:
 		return err
 	case <-late.C:
-		log.Error("the peer did not end in time; unflushed bytes are lost", "after", endWithin)
+		log.Warn("the peer did not end in time", "after", endWithin)
 		if !cfg.KeepMount {
 			peerdir.DetachOwn(cfg.Data, cfg.Mount, log)
 		}

@@ -23,7 +23,10 @@ func stopCommand() *cobra.Command {
 		Use:   "stop",
 		Short: "stop the peer on this machine",
 		Long: `stop ends the running peer, like Ctrl-C in its terminal. It returns when all data is written and the
-drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts it again.`,
+drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts it again.
+
+If closed files cannot be sent in time, stop says how many bytes stay on this machine, and the next start sends them.
+stop fails if writes are lost, such as those to a file that was still open while the other peers were out of reach.`,
 		Args: cobra.NoArgs,
 	}
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
@@ -51,6 +54,9 @@ drive is unmounted. The peer remains a member of its cluster. "dfsd up" starts i
 		// The signal kills a `dfsd up` that a reload has only just executed. All data is written by then.
 		if !peerdir.Runs(data) && peerdir.OwnMounts(data, point) > 0 && cli.Dead(point) {
 			peerdir.DetachOwn(data, point, cli.NewLog(slog.LevelWarn))
+		}
+		if err := tellOutcome(c.ErrOrStderr(), data); err != nil {
+			return err
 		}
 		if peerdir.OwnMounts(data, point) > 0 {
 			return cli.Hint(fault.New("stop", fault.Busy, "%s is still mounted, but no longer works", point),

@@ -3,10 +3,12 @@ package main
 import (
 	"io"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 
+	"dfs/cmd/dfsd/peerdir"
 	"dfs/net/fault"
 )
 
@@ -17,6 +19,33 @@ func TestAMistypedDirectoryIsNotToBeStarted(t *testing.T) {
 		c.SetErr(io.Discard)
 		if err := c.ExecuteContext(t.Context()); fault.NextStep(err) != findPeers {
 			t.Errorf("%s: %v; next: %s", c.Name(), err, fault.NextStep(err))
+		}
+	}
+}
+
+func TestStopTellsItsOutcome(t *testing.T) {
+	data := t.TempDir()
+	if err := tellOutcome(io.Discard, data); err != nil {
+		t.Errorf("a released daemon leaves no report: %v", err)
+	}
+	for _, c := range []struct {
+		report         peerdir.Stop
+		says           string
+		fails, refuses bool
+	}{
+		{peerdir.Stop{Sealed: true, Bytes: 123, Changes: 2}, "123 B", false, true},
+		{peerdir.Stop{Bytes: 123, Changes: 2}, "", true, true},
+		{peerdir.Stop{Sealed: true, Lost: 1}, "", true, false},
+		{peerdir.Stop{Sealed: true}, "", false, false},
+		{peerdir.Stop{}, "", true, false},
+	} {
+		if err := c.report.Save(data); err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		err, refusal := tellOutcome(&out, data), refuseUnsent(data)
+		if (err != nil) != c.fails || (refusal != nil) != c.refuses || !strings.Contains(out.String(), c.says) {
+			t.Errorf("%+v: stop says %q and %v; leave says %v", c.report, &out, err, refusal)
 		}
 	}
 }

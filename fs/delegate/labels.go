@@ -94,14 +94,23 @@ func nameless(v *meta.Image, ino meta.Ino) bool {
 func (m *Manager) readLabels(left journal.Leftover, files Files) {
 	m.lock()
 	defer m.mu.Unlock()
+	m.updateLabels(m.lost, left, files)
+}
+
+func (m *Manager) unknownLabel(ino meta.Ino) meta.Label {
+	return meta.Label{Name: fmt.Sprint("file-", ino), UID: m.o.UID, GID: m.o.GID, Size: meta.SizeMax}
+}
+
+// updateLabels applies the ops of a journal to labels, and deletes those of the files that they remove.
+func (m *Manager) updateLabels(labels map[meta.Ino]meta.Label, left journal.Leftover, files Files) {
 	links := map[meta.Ino]int{} // beyond the first name
 	change := func(ino meta.Ino, fn func(*meta.Label)) {
-		l, known := m.lost[ino]
+		l, known := labels[ino]
 		if !known {
-			l = meta.Label{Name: fmt.Sprint("file-", ino), UID: m.o.UID, GID: m.o.GID, Size: meta.SizeMax}
+			l = m.unknownLabel(ino)
 		}
 		fn(&l)
-		m.lost[ino] = l
+		labels[ino] = l
 	}
 	for _, rec := range left.Records {
 		if rec.Kind == kindOutdated {
@@ -116,7 +125,7 @@ func (m *Manager) readLabels(left journal.Leftover, files Files) {
 		_, op, _ := readOp(rec)
 		switch o := op.(type) {
 		case meta.Create:
-			m.lost[o.Ino] = meta.Label{UID: o.UID, GID: o.GID}
+			labels[o.Ino] = meta.Label{UID: o.UID, GID: o.GID}
 		case meta.Commit:
 			change(o.Ino, func(l *meta.Label) { l.Set(o.Attrs); l.Size = max(l.Size, o.End) })
 		case meta.SetAttr:
@@ -134,5 +143,5 @@ func (m *Manager) readLabels(left journal.Leftover, files Files) {
 			change(ino, func(l *meta.Label) { l.Name = e.Name })
 		}
 	}
-	maps.DeleteFunc(m.lost, func(ino meta.Ino, _ meta.Label) bool { return links[ino] < 0 })
+	maps.DeleteFunc(labels, func(ino meta.Ino, _ meta.Label) bool { return links[ino] < 0 })
 }

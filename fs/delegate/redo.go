@@ -54,6 +54,9 @@ func (m *Manager) Redo(
 	m.setReplaying(true)
 	defer m.setReplaying(false)
 	for _, left := range lefts {
+		if left.Gaps && len(left.Records) == 0 { // the state must know it until its bytes are rescued
+			continue
+		}
 		err := m.redo(ctx, left, files, skip)
 		if err == nil {
 			err = m.Forget(ctx, left.Session)

@@ -10,6 +10,7 @@ import (
 type Unsent struct {
 	Ops     uint64 // changes in delegated directories
 	Files   uint64 // files that were closed before they were flushed
+	Bytes   int64  // of their records
 	Unknown bool   // there may be more: the state r does not know a journal, or a journal may have gaps
 }
 
@@ -38,6 +39,7 @@ func UnsentIn(
 				}
 			} else if ino, kept := files.FileOf(rec); kept && at >= last[ino] && !skip(rec) {
 				owed[ino] = true
+				u.Bytes += int64(len(rec.Body))
 			}
 		}
 	}

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"dfs/cluster/people"
-	"dfs/cluster/stage"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
@@ -50,6 +49,8 @@ type Mount struct {
 
 	caughtUp     uint64 // likewise: see watchWaking
 	watchedIndex uint64 // likewise: the applied index at its last call
+
+	stop stopping
 
 	returnsBy atomic.Int64 // see latelyOffline
 
@@ -131,16 +132,4 @@ func (d *Mount) Figures() mount.Figures {
 		return mount.Figures{}
 	}
 	return s.Figures()
-}
-
-// flushWithin is the time limit for flushing dirty bytes at the end.
-const flushWithin = 5 * time.Second
-
-// FlushAll ends the files' goroutines, which flush all changes.
-func (d *Mount) FlushAll(files *stage.Stage) {
-	late := time.AfterFunc(flushWithin, func() {
-		d.Log.Error("not everything could be flushed in time", "bytes", d.FS.Dirty())
-	})
-	defer late.Stop()
-	files.End()
 }

@@ -137,7 +137,7 @@ func (d *Mount) newFS(o vfs.Options) *vfs.FS {
 	o.Proposer, o.Delegations, o.Pusher = d.Delegations, d.Delegations, d.Delegations
 	o.Journal, o.Ledger, o.Recall = d.Journal, d.Early.ledger(), d.Recalls.Recall
 	o.CatchUp, o.Applied, o.SetNoWriters = d.Store.CatchUp, d.Store.Machine.Applied, d.Store.setNoWriters
-	o.CutOff, o.Leaving, o.Stretch = d.cutOffErr, d.Members.LeavingErr, d.Net.Stretch
+	o.CutOff, o.Leaving, o.Stretch = d.cutOffErr, d.leavingErr, d.Net.Stretch
 	if d.Config.Mount != "" {
 		o.Processes = mount.Processes{Point: d.Config.Mount}
 	}

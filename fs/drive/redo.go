@@ -3,6 +3,7 @@ package drive
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"dfs/cluster/statelog"
 	"dfs/fs/delegate/journal"
@@ -66,7 +67,12 @@ func (d *Mount) fetched(ctx context.Context) (*meta.Image, error) {
 }
 
 // forgetJournals deletes the records of this peer's earlier journals from the state. They have nothing left to replay.
+// Those that wait for a rescue stay.
 func (d *Mount) forgetJournals(ctx context.Context) error {
+	unsealed, err := d.Journal.Unsealed()
+	if err != nil {
+		return err
+	}
 	v, err := d.fetched(ctx)
 	if err != nil {
 		return err
@@ -74,7 +80,8 @@ func (d *Mount) forgetJournals(ctx context.Context) error {
 	all, err := v.Journals()
 	v.Close()
 	for _, j := range all {
-		if err == nil && j.Peer == d.ID.ID() && j.Session != d.Store.Session.ID.Load() {
+		waits := slices.Contains(unsealed, j.Session) || slices.Contains(unsealed, j.In)
+		if err == nil && !waits && j.Peer == d.ID.ID() && j.Session != d.Store.Session.ID.Load() {
 			err = d.Delegations.Forget(ctx, j.Session)
 		}
 	}

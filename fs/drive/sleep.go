@@ -67,6 +67,9 @@ func (s *Sleeper) Sleep(ctx context.Context) {
 	}
 	d.flushBeforeSleep(limited)
 	d.promiseNoWriters(limited)
+	if err := d.Journal.Sync(); err != nil { // the battery may run out
+		d.Log.Warn("cannot sync the journal", "err", err)
+	}
 	close(flushed)
 	<-quiet
 }

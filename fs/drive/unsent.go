@@ -29,7 +29,14 @@ func (d *Mount) countUnsent() (u delegate.Unsent, err error) {
 		return u, nil // there was never a mount
 	}
 	// Opened for reading: only Append would write.
-	_, lefts, err := journal.Open(dir, 0, journal.Options{Cipher: d.Data.Cipher})
+	j, lefts, err := journal.Open(dir, 0, journal.Options{Cipher: d.Data.Cipher})
+	if err != nil {
+		return u, err
+	}
+	unsealed, err := j.Unsealed()
+	for _, s := range unsealed {
+		lefts = append(lefts, journal.Leftover{Session: s, Gaps: true})
+	}
 	if err != nil || len(lefts) == 0 {
 		return u, err
 	}

@@ -157,3 +157,19 @@ func (f *FS) replay(ctx context.Context, n *node, r writeback.Replay) (kept bool
 	defer f.unlockNode(n)
 	return n.file.Replay(at, r) && f.writeRecords(n), nil
 }
+
+// Unsent returns the number of uncommitted bytes in the journal, and the files with changes that it lacks.
+func (f *FS) Unsent() (journaled int64, atRisk []meta.Ino) {
+	for _, n := range f.files.pinAll() {
+		n.mu.Lock()
+		if n.file.AtRisk() {
+			atRisk = append(atRisk, n.ino)
+		}
+		if n.file.Recorded() {
+			journaled += n.file.Cost()
+		}
+		n.mu.Unlock()
+		f.files.unpin(n)
+	}
+	return journaled, atRisk
+}

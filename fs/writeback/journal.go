@@ -265,3 +265,9 @@ func ReadIntent(body []byte) (p Intent, err error) {
 	copy(p.Span.Extent[:], d.Fixed(len(p.Span.Extent)))
 	return p, d.Done()
 }
+
+// Journaled is a change of a file in a journal: the body of a KindChanges record, or else a commit or a truncation.
+type Journaled struct {
+	Record []byte
+	Op     meta.Op
+}

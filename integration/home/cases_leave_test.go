@@ -3,10 +3,22 @@
 package home
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"dfs/blockstore/disk"
+	"dfs/cmd/dfsd/node"
+	"dfs/fs/drive"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/fault"
 	"dfs/net/memnet"
 )
 
@@ -35,4 +47,147 @@ func TestClosedFilesCrossSlowLinkInAboutASecond(t *testing.T) {
 			c.checkSaved(c.a)
 		})
 	}
+}
+
+// The machine goes down while its daemon still waits for the network.
+func TestStopSealsJournalWithoutNetwork(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.join(slowLaptop)
+		c.awaitHealth()
+		var files *vfs.FS
+		c.Must(laptop.Use(func(d Mount) error {
+			c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/first", nil)))
+			files = d.call().fs
+			_, open, err := files.Create(d.ctx, user, meta.Root, "open", 0o600, vfs.Mode{Write: true}, nil)
+			c.Must(err)
+			laptop.Move(1)
+			for i := range 10 {
+				c.closeFile(d, fmt.Sprint("/new/", i), 20_000)
+			}
+			_, err = files.Write(d.ctx, open.Handle, 0, make([]byte, kiB), false)
+			return err
+		}))
+		laptop.stop()
+		time.Sleep(3 * time.Second)
+		if r := laptop.newest.Load().node.Remainder(); !r.Sealed || r.Bytes < 200_000 || r.Lost != 1 {
+			c.Failf("the stop leaves %+v", r)
+		}
+		if err := files.Writable(); !errors.Is(err, fault.ReadOnly) {
+			c.Failf("a change during the stop: %v", err)
+		}
+		c.CutPower(laptop)
+		time.Sleep(drive.SessionExpiry + time.Minute)
+		laptop.Move(0)
+		laptop.Start()
+		c.awaitHealth()
+		c.checkSaved(c.a)
+	})
+}
+
+var lostFound = fmt.Sprint("/lost+found-", user.UID)
+
+// runFlat closes files on a laptop without a network, which then sleeps until its battery is empty. c.saved has the
+// bytes that must be rescued.
+func (c *farCase) runFlat(laptop *Machine) {
+	c.awaitHealth()
+	c.Must(laptop.Use(func(d Mount) error {
+		write := func(name string, size int) func(File) error {
+			data := c.dice.bytes(size)
+			c.saved[lostFound+name] = data
+			return func(f File) error { return f.WriteAt(data, 0) }
+		}
+		c.Must(d.Mkdir("/new"))
+		c.closeFile(d, "/new/sent", 3*kiB)
+		c.Must(cmp.Or(d.SaveFile("/new/known", nil), d.SyncDir("/new")))
+		c.saved["/new/known"] = nil
+		c.Must(d.Create("/new/large", func(f File) error { // its bytes are stored, and its commit is queued
+			c.Must(write("/large", 600*kiB)(f))
+			ctx, cancel := context.WithCancel(d.ctx)
+			cancel()
+			_ = d.call().fs.LogAll(ctx)
+			for d.call().fs.Unflushed(f.ino) {
+				time.Sleep(100 * time.Microsecond)
+			}
+			laptop.Move(1)
+			return nil
+		}))
+		return cmp.Or(d.Edit("/new/known", write("/known", 100*kiB)), d.Create("/new/tiny", write("/tiny", 9)),
+			d.Create("/new/scrap", func(f File) error { return f.WriteAt([]byte("scrap"), 0) }), d.Unlink("/new/scrap"),
+			d.Create("/new/draft", write("/letter", 3*kiB)), d.Rename("/new/draft", "/new/letter", 0))
+	}))
+	laptop.Sleep(true, 0)
+	c.CutPower(laptop)
+	time.Sleep(drive.SessionExpiry + time.Minute)
+	laptop.Move(0)
+}
+
+func (c *farCase) checkRescued(laptop *Machine, want ...string) {
+	c.Await("the laptop serves", laptop.Ready)
+	c.until("the rescue has ended", func() bool {
+		left, err := filepath.Glob(filepath.Join(laptop.dir, "data", "journal", "unsealed.*"))
+		return err == nil && len(left) == 0
+	})
+	c.checkSaved(c.a)
+	c.Must(c.a.Use(func(d Mount) error {
+		names, err := d.List(lostFound)
+		if slices.Sort(names); !slices.Equal(names, want) {
+			c.Failf("%s has %v, want %v", lostFound, names, want)
+		}
+		return err
+	}))
+}
+
+// The power fails again after the second copy has got its name. The owner has removed the first one by the next start.
+func TestUnsealedBytesAreRescuedOnce(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.join(Hardware{Link: server.Link})
+		c.runFlat(laptop)
+		marks := map[string]bool{}
+		disarm := laptop.CutPowerAt(func(call disk.Call) bool {
+			if strings.Contains(call.Path, ".rescued.") {
+				marks[call.Path] = true
+			}
+			return len(marks) == 2
+		}, time.Minute)
+		laptop.Start()
+		c.Await("the first copy is removed", func() error {
+			return c.a.Use(func(d Mount) error { return d.Unlink(lostFound + "/known") })
+		})
+		delete(c.saved, lostFound+"/known")
+		time.Sleep(2 * time.Minute)
+		c.checkRescued(laptop, "large", "letter", "tiny")
+		text := lateFiles(laptop)[lostFound+"/letter"]
+		if !disarm() || text == "" || strings.Contains(text, "partial") {
+			c.Failf("the event is %q, after %d marks", text, len(marks))
+		}
+	})
+}
+
+func TestUnsealedBytesWaitForRoom(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		a, laptop := c.a, c.join(Hardware{Link: server.Link})
+		c.runFlat(laptop)
+		a.Stop()
+		a.Capacity = 8 * miB // only now, because closes are not delayed on a small drive
+		a.Start()
+		c.Await("the server serves", a.Ready)
+		c.Must(a.Use(func(d Mount) error {
+			c.Must(d.Mkdir("/films"))
+			for i := 0; d.SaveFile(fmt.Sprint("/films/", i), c.dice.bytes(300*kiB)) == nil; i++ {
+			}
+			return nil
+		}))
+		laptop.Start()
+		c.Await("the laptop serves", laptop.Ready)
+		time.Sleep(time.Minute)
+		err := laptop.Ctl(func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) })
+		if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "only on this machine") {
+			c.Failf("leave: %v", err)
+		}
+		laptop.Stop()
+		c.Must(a.Use(func(d Mount) error { return removeBelow(d, "/films") }))
+		emptyTrash(a, "/")
+		laptop.Start()
+		c.checkRescued(laptop, "known", "large", "letter", "tiny")
+	})
 }

@@ -80,11 +80,7 @@ func (l later) Standing(ctx context.Context, id cluster.PeerID) (member.Standing
 	return l.n.upkeep.Standing(ctx, id)
 }
 
-func (l later) flush(ctx context.Context) {
-	if files := l.n.mounted.FS; files != nil {
-		files.FlushAll(ctx)
-	}
-}
+func (l later) flush(ctx context.Context) error { return l.n.mounted.FlushToLeave(ctx) }
 
 // A rejoin tells which changes of the mount it would lose.
 

@@ -24,11 +24,16 @@ func (n *Node) Run(ctx context.Context) error {
 	return n.data.DiskFailed(n.runToEnd(clock.WithStandby(ctx, &n.standby)))
 }
 
+// Remainder describes the changes that a stop has not sent. It may be called during and after Run.
+func (n *Node) Remainder() drive.Remainder { return n.mounted.Remainder() }
+
 func (n *Node) runToEnd(ctx context.Context) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	n.Exit.Set(fail)
+	stopped := n.mounted.SealInTime(ctx)
 	err := n.run(ctx, fail)
+	stopped()
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, context.Canceled) {
 		if err == nil || errors.Is(err, fault.Closed) ||
 			errors.Is(err, context.Canceled) { // err is a consequence of cause
@@ -133,13 +138,14 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		}()
 		own.Run("delegations", n.mounted.Delegations.Run)
 		files := stage.New(ctx, fail)
-		defer n.mounted.FlushAll(files)
+		defer files.End()                  // flushes all changes
 		defer n.mounted.Ending.Store(true) // however this ends, the end does not wait for an absent cluster
 		files.Run("files", n.mounted.FS.Run)
 		defer func() { n.mounted.End(ctx, mount, err) }() // before the parts it needs
 		if err := n.mounted.Serve(ctx); err != nil {
 			return err
 		}
+		files.Run("rescue", n.mounted.RunRescue)
 		echoes := stage.New(ctx, fail) // needs the mount
 		defer echoes.End()
 		echoes.Run("inotify", func(ctx context.Context) error { return n.mounted.RunEchoes(ctx, n.Inspector) })

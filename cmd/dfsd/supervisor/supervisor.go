@@ -148,6 +148,7 @@ func (s *Supervisor) run(wanted context.Context) error {
 	daemon := s.daemon()
 	daemon.Late, daemon.Crashed = late, h.Crashed
 	inherited := s.reloaded || s.cfg.Mount != "" && cli.Dead(s.cfg.Mount)
+	peerdir.ForgetStop(s.cfg.Data)
 	code, err := daemon.Run(serving, s.log)
 	switch {
 	case err != nil || code == 0:
@@ -174,6 +175,10 @@ func (s *Supervisor) run(wanted context.Context) error {
 	<-users.end(true)
 	// A disk may die after programs have begun to use the drive, and before announce has seen that it serves.
 	s.endMount(err != nil && (inherited || s.ready.Load() || peerdir.DiskIsDead(s.cfg.Data)))
+	if err == nil {
+		last, _ := peerdir.LastStop(s.cfg.Data)
+		err = last.Loss(s.cfg.Data)
+	}
 	return err
 }
 

@@ -7,11 +7,11 @@
 //
 // After a power cut, any record may be missing. That is dangerous, because some records revoke earlier ones: without
 // the revoking record, a replay would bring back old data. So each file names the boot of the machine in which it was
-// written, and files from another boot are ignored. Only Close makes a file valid after any boot: it syncs the file,
-// and then clears the boot in its header. For the same reason a journal is given up as a whole if its disk fails
-// (Disable).
+// written, and files from another boot are never replayed (unsealed.go). Only Seal and Close make a file valid after
+// any boot: they sync the file, and then clear the boot in its header. For the same reason a journal is given up as a
+// whole if its disk fails (Disable).
 //
-// On disk, with lengths in bytes: "dfsj" (4), version (1), session (8), checksum of the boot's name, or 0 after Close
+// On disk, with lengths in bytes: "dfsj" (4), version (1), session (8), checksum of the boot's name, or 0 if sealed
 // (8), all little-endian; CRC-32C of these (4). Then records: length of the body (4), CRC-32C of the rest (4), kind
 // (1), body. A truncated or damaged record ends its file, and a damaged file is never deleted. The highest bit of the
 // kind means that the body is encrypted.
@@ -26,6 +26,7 @@ import (
 	"hash/crc32"
 	"hash/fnv"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -97,10 +98,13 @@ type Journal struct {
 	size     int64
 	buf      []byte
 	plain    []byte
-	old      []string // files of earlier sessions
-	valid    []string // the valid ones among them
-	damaged  []string // names of those that have more than could be read
+	old      []string          // files of earlier sessions
+	valid    []string          // the valid ones among them
+	damaged  []string          // names of those that have more than could be read
+	unsealed map[string]uint64 // the old files that Forget keeps for a rescue, with their sessions
 	disabled bool
+	sealed   bool
+	sealErr  error
 }
 
 type file struct {
@@ -128,7 +132,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 	if o.Boot == nil {
 		o.Boot = disk.BootOf
 	}
-	j := &Journal{dir: dir, o: o, boot: o.Boot(dir), session: session}
+	j := &Journal{dir: dir, o: o, boot: o.Boot(dir), session: session, unsealed: map[string]uint64{}}
 	names, err := j.names()
 	if err != nil {
 		return nil, nil, err
@@ -152,6 +156,9 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 		if !ok {
 			continue
 		}
+		if slices.Contains(j.old, path) {
+			j.unsealed[path] = s
+		}
 		gaps := false
 		if valid {
 			j.valid = append(j.valid, path)
@@ -166,6 +173,13 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 			left[k-1].Gaps = left[k-1].Gaps || gaps
 		} else {
 			left = append(left, Leftover{s, rs, info.ModTime(), gaps})
+		}
+	}
+	for i, l := range left {
+		if l.Gaps {
+			left[i].Records = nil // the power may have failed when only the newest files were sealed
+		} else {
+			maps.DeleteFunc(j.unsealed, func(_ string, s uint64) bool { return s == l.Session })
 		}
 	}
 	return j, left, nil
@@ -265,19 +279,23 @@ func (j *Journal) Damaged() []string {
 	return slices.Clone(j.damaged)
 }
 
-// Forget deletes the journals of earlier sessions. Damaged files move into a directory of disk.KeepAside instead.
+// Forget deletes the journals of earlier sessions. Damaged files move into a directory of disk.KeepAside instead, and
+// those with Leftover.Gaps stay for a rescue.
 func (j *Journal) Forget() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	_, err := disk.KeepAside(j.dir, j.damaged...)
 	errs := []error{err}
 	for _, p := range j.old {
+		if _, keep := j.unsealed[p]; keep {
+			continue
+		}
 		if err := disk.Remove(p); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, err)
 		}
 	}
 	j.old, j.valid, j.damaged = nil, nil, nil
-	return errors.Join(errs...)
+	return errors.Join(append(errs, j.moveUnsealed())...)
 }
 
 // Append writes a record whose body consists of the parts. It returns fault.NoSpace if the journal or the disk is full,
@@ -300,7 +318,7 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 		return Ticket{}, fault.New("journal", fault.NoSpace, "%d bytes wait for the log", j.size)
 	}
 	b := j.encode(kind, parts)
-	if err := f.f.WriteAll(f.size, b); err != nil {
+	if err := cmp.Or(f.f.WriteAll(f.size, b), j.syncIfSealed(f.f)); err != nil {
 		_ = f.f.Truncate(f.size) // if this fails, the next record overwrites it
 		return Ticket{}, fault.Because("journal", kindOf(err), err)
 	}
@@ -348,12 +366,12 @@ func kindOf(err error) fault.Kind {
 func (j *Journal) current() (*file, error) {
 	if k := len(j.files); k > 0 {
 		f := j.files[k-1]
-		if k == 1 && f.live == 0 && f.size > min(trimAt, j.o.Max/2) {
+		if k == 1 && f.live == 0 && !j.sealed && f.size > min(trimAt, j.o.Max/2) {
 			if err := j.empty(f); err != nil {
 				return nil, err
 			}
 		}
-		if f.size < rotateAt {
+		if f.size < rotateAt || j.sealed {
 			return f, nil
 		}
 	}
@@ -362,7 +380,11 @@ func (j *Journal) current() (*file, error) {
 	if err != nil {
 		return nil, fault.Because("journal", kindOf(err), err)
 	}
-	if err := f.WriteAll(0, header(j.session, bootSum(j.boot))); err != nil {
+	boot := bootSum(j.boot)
+	if j.sealed {
+		boot = closed
+	}
+	if err := cmp.Or(f.WriteAll(0, header(j.session, boot)), j.syncIfSealed(disk.Dir(j.dir))); err != nil {
 		f.Close()
 		disk.Remove(path)
 		return nil, fault.Because("journal", kindOf(err), err)
@@ -390,7 +412,7 @@ func (j *Journal) empty(f *file) error {
 func (j *Journal) Purge() (left bool, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if len(j.files) == 1 && j.files[0].plain && j.files[0].live == 0 {
+	if len(j.files) == 1 && j.files[0].plain && j.files[0].live == 0 && !j.sealed {
 		err = j.empty(j.files[0])
 	}
 	return slices.ContainsFunc(j.files, func(f *file) bool { return f.plain }), err
@@ -411,7 +433,7 @@ func (j *Journal) Done(ts ...Ticket) {
 // drop deletes files without live records. It deletes only the oldest files, because a newer file may have a record
 // that revokes a record in an older one. The caller holds mu.
 func (j *Journal) drop() {
-	for len(j.files) > 1 && j.files[0].live == 0 {
+	for len(j.files) > 1 && j.files[0].live == 0 && !j.sealed {
 		f := j.files[0]
 		j.files = j.files[1:]
 		j.size -= f.size
@@ -430,6 +452,7 @@ func (j *Journal) Disable() {
 	j.disabled = true
 	for _, f := range j.files {
 		_ = f.f.Truncate(0)
+		_ = j.syncIfSealed(f.f)
 		f.f.Close()
 		disk.Remove(f.path)
 	}
@@ -462,18 +485,12 @@ func (j *Journal) Close() error {
 	for _, f := range j.files {
 		errs = append(errs, f.f.Close())
 	}
-	stay := j.valid
-	for i, f := range j.files {
-		if f.live > 0 {
-			for _, f := range j.files[i:] {
-				stay = append(stay, f.path)
-			}
-			break
-		}
-		errs = append(errs, disk.Remove(f.path))
+	for ; len(j.files) > 0 && j.files[0].live == 0; j.files = j.files[1:] {
+		errs = append(errs, disk.Remove(j.files[0].path), j.syncIfSealed(disk.Dir(j.dir)))
 	}
+	errs = append(errs, j.seal())
 	j.files, j.valid = nil, nil
-	return errors.Join(append(errs, markClosed(j.dir, stay))...)
+	return errors.Join(errs...)
 }
 
 // markClosed syncs files and marks them as closed. It begins with the newest, which may revoke records of the others.

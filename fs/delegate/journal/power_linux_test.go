@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -20,6 +21,55 @@ func TestPowerCutDuringCloseLeavesAllRecordsOrNone(t *testing.T) {
 		}
 		if records != 2 && (done || records != 0) {
 			t.Fatalf("%d records count; closed: %v", records, done)
+		}
+	})
+}
+
+// Flushes go on after the seal. A record must not come back without the one that revokes it.
+func TestSealedJournalKeepsLaterRecords(t *testing.T) {
+	for _, early := range []bool{false, true} {
+		m := disktest.Attach(t, t.TempDir())
+		j, _ := mustOpen(t, m.Root(), 7, Options{})
+		want := 1
+		if early {
+			add(t, j, 1, "first")
+			want++
+		}
+		if err := j.Seal(); err != nil {
+			t.Fatal(err)
+		}
+		m.CutEverywhere(func() { add(t, j, 1, "later") }, func(dir string, done bool) {
+			if _, left := mustOpen(t, dir, 8, Options{}); done && (len(left) != 1 || len(left[0].Records) != want) {
+				t.Fatalf("%+v, want %d records", left, want)
+			}
+		})
+		m.CutEverywhere(j.Disable, func(dir string, done bool) {
+			if _, left := mustOpen(t, dir, 8, Options{}); done && len(left) > 0 {
+				t.Fatalf("a journal that was given up has %+v", left)
+			}
+		})
+	}
+}
+
+func TestSyncedRecordsAreRescuedOnceAndNeverReplayed(t *testing.T) {
+	m := disktest.Attach(t, t.TempDir())
+	j, _ := mustOpen(t, m.Root(), 7, Options{})
+	add(t, j, 1, "closed")
+	m.CutEverywhere(func() { j.Sync() }, func(dir string, done bool) {
+		next, left := mustOpen(t, dir, 8, Options{})
+		if len(left) > 0 && len(left[0].Records) > 0 {
+			t.Fatalf("%+v would be replayed", left)
+		}
+		forgot := next.Forget()
+		if kept, err := next.ReadUnsealed(7); cmp.Or(forgot, err) != nil || done && len(kept.Records) != 1 {
+			t.Fatalf("%+v is kept: %v, %v", kept, forgot, err)
+		}
+	})
+	m.CutEverywhere(func() { j.RescueOnce(6, 1, func() error { return nil }) }, func(dir string, done bool) {
+		next, _ := mustOpen(t, dir, 8, Options{})
+		again := false
+		if err := next.RescueOnce(6, 1, func() error { again = true; return nil }); err != nil || done && again {
+			t.Fatalf("rescued again: %v, %v", again, err)
 		}
 	})
 }

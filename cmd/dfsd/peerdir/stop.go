@@ -1,0 +1,73 @@
+package peerdir
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+const (
+	stopFile  = "stop.json"
+	stopBytes = 256 // the file keeps its length, so that a full disk can take the last report
+)
+
+// Stop is a daemon's report on its end. It is renewed during the stop, because the daemon may be killed at any moment.
+// The zero value says that the daemon has not begun to stop. The fields are those of drive.Remainder.
+type Stop struct {
+	Bytes   int64
+	Changes int
+	Sealed  bool
+	Lost    int
+}
+
+// Save replaces the report in data.
+func (s Stop) Save(data string) error {
+	f, err := os.OpenFile(filepath.Join(data, stopFile), os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	text, _ := json.Marshal(s) // plain data
+	_, err = fmt.Fprintf(f, "%-*s\n", stopBytes-1, text)
+	return err
+}
+
+// LastStop returns the report of the last daemon. Versions up to 0.5.0 leave none.
+func LastStop(data string) (s Stop, ok bool) {
+	text, err := os.ReadFile(filepath.Join(data, stopFile))
+	ok = err == nil && json.Unmarshal(text, &s) == nil
+	return s, ok
+}
+
+// ForgetStop removes the report.
+func ForgetStop(data string) { _ = os.Remove(filepath.Join(data, stopFile)) }
+
+// Unsent describes the contents of the journal, or returns "".
+func (s Stop) Unsent() string {
+	switch {
+	case s.Bytes > 0:
+		return cluster.Bytes(s.Bytes) + " of closed files"
+	case s.Changes > 0:
+		return "the last changes of names and files"
+	}
+	return ""
+}
+
+// Loss returns an error if the stop is known to have lost changes, or a restart of the machine would lose some.
+func (s Stop) Loss(data string) error {
+	switch {
+	case s.Lost > 0:
+		return cli.Hint(fault.New("stop", fault.Other, "the peer has stopped, but could not send the last writes to "+
+			"%d of the files in use; these writes are lost", s.Lost),
+			"%s; then check the files that programs were writing", cli.StartCommand(data))
+	case !s.Sealed && s.Unsent() != "":
+		return cli.Hint(fault.New("stop", fault.Other, "the peer has stopped, but %s are neither sent nor safe on its "+
+			"disk", s.Unsent()), "%s, before this machine shuts down", cli.StartCommand(data))
+	}
+	return nil
+}

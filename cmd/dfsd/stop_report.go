@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"time"
+
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+const (
+	reportEvery  = 250 * time.Millisecond
+	reportWithin = 3 * time.Second // for the last report; the disk may hang
+)
+
+// reportStop keeps the daemon's peerdir.Stop up to date from the end of ctx on. last writes the final one, and returns
+// its loss.
+func reportStop(ctx context.Context, d Daemon, data string, log *slog.Logger) (last func() error) {
+	running, ended := context.WithCancel(context.Background())
+	final := make(chan peerdir.Stop, 1)
+	go func() { // owned by the process
+		_ = peerdir.Stop{}.Save(data)
+		select {
+		case <-ctx.Done():
+		case <-running.Done():
+		}
+		for clock.Sleep(running, reportEvery) {
+			_ = peerdir.Stop(d.Remainder()).Save(data)
+		}
+		s := peerdir.Stop(d.Remainder())
+		if err := s.Save(data); err != nil {
+			log.Warn("cannot record the outcome of the stop", "err", err)
+		}
+		final <- s
+	}()
+	return func() error {
+		ended()
+		select {
+		case s := <-final:
+			if s.Sealed && s.Unsent() != "" {
+				log.Warn("the next start sends the rest of the journal", "bytes", s.Bytes, "records", s.Changes)
+			}
+			return s.Loss(data)
+		case <-time.After(reportWithin):
+			return unsealed(data)
+		}
+	}
+}
+
+func unsealed(data string) error {
+	return cli.Hint(fault.New("stop", fault.Other, "the daemon did not end in order; its last changes may be lost"),
+		"%s, before this machine shuts down", cli.StartCommand(data))
+}
+
+// tellOutcome says which changes a stopped peer keeps for its next start. It returns an error if it may have lost some.
+func tellOutcome(out io.Writer, data string) error {
+	s, ok := peerdir.LastStop(data)
+	if s.Sealed && s.Unsent() != "" {
+		fmt.Fprintf(out, "note: %s are not sent yet; they are safe on this machine, and its next start sends them\n",
+			s.Unsent())
+	}
+	if err := s.Loss(data); err != nil || !ok || s.Sealed {
+		return err
+	}
+	return unsealed(data)
+}
+
+// refuseUnsent returns the refusal to leave if a stopped peer has changes in its journal.
+func refuseUnsent(data string) error {
+	if s, _ := peerdir.LastStop(data); s.Unsent() != "" {
+		return cli.Hint(fault.New("leave", fault.Refused, "%s are only on this machine", s.Unsent()),
+			"%s, which sends them; then try again", cli.StartCommand(data))
+	}
+	return nil
+}

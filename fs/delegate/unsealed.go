@@ -1,0 +1,129 @@
+package delegate
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"dfs/fs/delegate/journal"
+	"dfs/fs/meta"
+	"dfs/fs/writeback"
+	"dfs/net/fault"
+)
+
+// Stranded has the changes of one file that are in an unsealed journal of another boot, and perhaps nowhere else.
+type Stranded struct {
+	Key     int // the same each time that the journal is read
+	Ino     meta.Ino
+	Label   meta.Label
+	Changes []writeback.Journaled // in order
+}
+
+// StrandedIn returns the changes in left that are not known to be committed or revoked.
+func (m *Manager) StrandedIn(left journal.Leftover, files Files) ([]Stranded, error) {
+	r, index := m.metadata.Newest()
+	v := meta.NewView(r, index)
+	defer v.Close()
+	if index == 0 {
+		return nil, fault.New("rescue", fault.Busy, "there is no state")
+	}
+	upto, err := meta.UptoOf(r, left.Session)
+	if err != nil || upto == 0 { // 0: the session has ended cleanly, or its rescue is complete
+		return nil, err
+	}
+	setbacks, err := meta.SetbacksOf(r, left.Session)
+	if err != nil {
+		return nil, err
+	}
+	all := append(uncommitted(left, func(n uint64) bool {
+		return n <= upto && !slices.ContainsFunc(setbacks, func(s meta.Setback) bool { return s.Op == n })
+	}), uncopied(left)...)
+	labels := map[meta.Ino]meta.Label{}
+	for _, s := range all {
+		if st, err := v.Stat(s.Ino); err == nil {
+			l := m.unknownLabel(s.Ino)
+			l.UID, l.GID, l.Size = st.UID, st.GID, st.Size
+			if names, _, _ := v.Names(s.Ino); len(names) > 0 {
+				l.Name = names[0].Name
+			}
+			labels[s.Ino] = l
+		}
+	}
+	inState := maps.Clone(labels)
+	m.updateLabels(labels, left, files)
+	for i, s := range all {
+		all[i].Label = cmp.Or(s.Label, labels[s.Ino])
+		if st, err := v.Stat(s.Ino); err == nil && st.Nlink > 0 { // its removal is lost, or it has a further name
+			all[i].Label = cmp.Or(all[i].Label, inState[s.Ino])
+		}
+	}
+	return slices.DeleteFunc(all, func(s Stranded) bool { return s.Label.Name == "" }), nil // this mount removed them
+}
+
+// uncommitted collects the changes of each file. A record is revoked as soon as its commit is queued. So a commit that
+// is not logged keeps the record, whose bytes its peers may have lost.
+func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stranded) {
+	type file struct {
+		Stranded
+		newest []writeback.Journaled // the record that is not revoked, if any
+		number uint64
+	}
+	files := map[meta.Ino]*file{}
+	for at, rec := range left.Records {
+		of := func(ino meta.Ino) *file {
+			if files[ino] == nil {
+				files[ino] = &file{Stranded: Stranded{Key: at, Ino: ino}}
+			}
+			return files[ino]
+		}
+		switch ino, number, _ := writeback.ReadNumbers(rec.Body); rec.Kind {
+		case writeback.KindChanges:
+			f := of(ino)
+			f.newest, f.number = []writeback.Journaled{{Record: rec.Body}}, number
+		case writeback.KindRevoke:
+			if f := of(ino); f.number <= number {
+				f.newest = nil
+			}
+		case KindOp:
+			n, op, _ := readOp(rec)
+			switch o := op.(type) {
+			case meta.Commit:
+				if f := of(o.Ino); !logged(n) {
+					f.Changes, f.newest = append(append(f.Changes, f.newest...), writeback.Journaled{Op: o}), nil
+				} else if o.Record == f.number && !o.Partial {
+					f.newest = nil
+				}
+			case meta.SetAttr:
+				if f := of(o.Ino); o.Mask&meta.SetSize != 0 && len(f.Changes) > 0 {
+					f.Changes = append(f.Changes, writeback.Journaled{Op: o})
+				}
+			}
+		}
+	}
+	for _, ino := range slices.Sorted(maps.Keys(files)) {
+		f := files[ino]
+		if f.Changes = append(f.Changes, f.newest...); len(f.Changes) > 0 {
+			all = append(all, f.Stranded)
+		}
+	}
+	return all
+}
+
+// uncopied returns the conflict copies that were not finished.
+func uncopied(left journal.Leftover) (all []Stranded) {
+	for i, rec := range owedCopies(left) {
+		s := Stranded{Key: len(left.Records) + i}
+		if rec.Kind == kindOutdated {
+			body := readOutdated(rec).Body
+			s.Ino, _, _ = writeback.ReadNumbers(body)
+			s.Changes = []writeback.Journaled{{Record: body}}
+		} else if label, commits, err := readOvertaken(rec); err == nil {
+			s.Ino, s.Label = commits[0].Ino, label
+			for _, c := range commits {
+				s.Changes = append(s.Changes, writeback.Journaled{Op: c})
+			}
+		}
+		all = append(all, s)
+	}
+	return all
+}

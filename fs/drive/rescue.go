@@ -1,0 +1,78 @@
+package drive
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// Pauses between two tries of a rescue.
+const (
+	rescuePauseMin = 5 * time.Second
+	rescuePauseMax = 5 * time.Minute
+)
+
+const afterPowerCut = "this machine went down before it had sent a file that was just closed; "
+
+// RunRescue copies the bytes in unsealed journals of other boots into lost+found directories, beside the programs that
+// use the mount. It returns when none are left, or ctx ends.
+func (d *Mount) RunRescue(ctx context.Context) error {
+	for pause := rescuePauseMin; ; pause = min(2*pause, rescuePauseMax) {
+		sessions, err := d.Journal.Unsealed()
+		for _, s := range sessions {
+			err = cmp.Or(err, d.rescue(ctx, s))
+		}
+		if err == nil || ctx.Err() != nil {
+			return nil
+		}
+		d.Log.Warn("bytes from before a power cut stay in the journal; trying again", "cause", fault.KindOf(err))
+		if pause == rescuePauseMin {
+			d.Events.Add("rescue waits", afterPowerCut+"its bytes stay on this machine until the drive takes them",
+				"err", err)
+		}
+		if !clock.Sleep(ctx, pause) {
+			return nil
+		}
+	}
+}
+
+// rescue handles one journal. The state knows it until the end, which keeps its extents from being swept.
+func (d *Mount) rescue(ctx context.Context, session uint64) error {
+	left, err := d.Journal.ReadUnsealed(session)
+	if err != nil {
+		return err
+	}
+	files, err := d.Delegations.StrandedIn(left, d.FS)
+	for _, s := range files { // after an error, another file may still fit
+		if err := cmp.Or(ctx.Err(), d.FS.Writable()); err != nil {
+			return err
+		}
+		err = cmp.Or(err, d.Journal.RescueOnce(session, s.Key, func() error {
+			copy, partial, err := d.FS.Rescue(ctx, s.Ino, s.Label, s.Changes)
+			if err == nil && copy != 0 {
+				text := afterPowerCut + "its bytes are kept under another name, which dfsctl events shows there"
+				if partial {
+					text += "; they may be partial"
+				}
+				d.Events.Add("file rescued", text, "file", d.pathOf(copy), "original", d.pathOf(s.Ino))
+			}
+			return err
+		}))
+	}
+	if err == nil {
+		err = d.Delegations.Forget(ctx, session)
+	}
+	if err == nil {
+		err = d.Journal.ForgetUnsealed(session)
+	}
+	return err
+}
+
+// awaitsRescue reports whether RunRescue may have work left.
+func (d *Mount) awaitsRescue() bool {
+	sessions, err := d.Journal.Unsealed()
+	return len(sessions) > 0 || err != nil
+}

@@ -1,0 +1,137 @@
+package drive
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// sealAfter counts from the request to stop. Programs have two seconds until the unmount, and the daemon may be killed
+// after five.
+const sealAfter = 2500 * time.Millisecond
+
+// Remainder describes the changes of a stopping mount that the other peers lack.
+type Remainder struct {
+	Bytes   int64 // of closed files in the journal
+	Changes int   // records in the journal, also of names and attributes
+	Sealed  bool  // the next start sends both, also after a restart of the machine
+	Lost    int   // files with changes that no journal has
+}
+
+// stopping is the state of a mount after the request to stop.
+type stopping struct {
+	refuses atomic.Bool
+
+	mu      sync.Mutex
+	counts  bool // the stop has begun, and the state is still open
+	ended   bool
+	dropped []uint64 // files that had lost bytes before the stop
+	last    Remainder
+}
+
+var errStopping = fault.New("change", fault.ReadOnly, "this peer is stopping")
+
+// leavingErr implements vfs.Options.Leaving.
+func (d *Mount) leavingErr() error {
+	if d.stop.refuses.Load() {
+		return errStopping
+	}
+	return d.Members.LeavingErr()
+}
+
+// SealInTime seals the journal sealAfter after the end of ctx, whatever the rest of the stop waits for. Call end when
+// the peer has stopped, before Close.
+func (d *Mount) SealInTime(ctx context.Context) (end func()) {
+	if d.FS == nil {
+		return func() {}
+	}
+	running, stopped := context.WithCancel(context.Background())
+	var sealing sync.WaitGroup
+	sealing.Go(func() {
+		select {
+		case <-ctx.Done():
+		case <-running.Done():
+		}
+		dropped, _ := d.Journal.Dropped(time.Time{})
+		d.stop.mu.Lock()
+		d.stop.counts, d.stop.dropped = true, dropped
+		d.stop.mu.Unlock()
+		if clock.Sleep(running, sealAfter) {
+			d.stop.refuses.Store(true)
+			if err := d.Journal.Seal(); err != nil {
+				d.Log.Error("cannot seal the journal", "err", err)
+			}
+		}
+	})
+	return func() {
+		stopped()
+		sealing.Wait()
+		d.Remainder()
+		d.stop.mu.Lock()
+		defer d.stop.mu.Unlock()
+		d.stop.counts, d.stop.ended = false, true
+	}
+}
+
+// Remainder returns the outcome that the stop would have if the daemon ended now.
+func (d *Mount) Remainder() Remainder {
+	s := &d.stop
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.counts {
+		bytes, atRisk := d.FS.Unsent()
+		s.last = Remainder{Bytes: bytes, Changes: max(d.Journal.Live(), d.Delegations.Status().Queue)}
+		if !d.Early.Redone() {
+			u := d.Unsent()
+			s.last.Bytes, s.last.Changes = max(bytes, u.Bytes), s.last.Changes+int(u.Ops+u.Files)
+		}
+		dropped, _ := d.Journal.Dropped(time.Time{})
+		for _, ino := range dropped {
+			if !slices.Contains(s.dropped, ino) && !slices.Contains(atRisk, meta.Ino(ino)) {
+				atRisk = append(atRisk, meta.Ino(ino))
+			}
+		}
+		s.last.Lost = len(slices.DeleteFunc(atRisk, d.temporary))
+	}
+	s.last.Sealed = d.FS == nil || d.Journal.Sealed() || s.ended && s.last.Changes == 0 && s.last.Bytes == 0
+	return s.last
+}
+
+// temporary reports whether a file would have ended with the mount anyway.
+func (d *Mount) temporary(ino meta.Ino) bool {
+	v, err := d.Delegations.At(0)
+	if err != nil {
+		return false
+	}
+	defer v.Close()
+	st, err := v.Stat(ino)
+	return err == nil && st.Nlink == 0 || errors.Is(err, fault.NotExist) && v.Index() > 0
+}
+
+// FlushToLeave sends the mount's changes. It returns fault.Refused if bytes remain that only the journal has.
+func (d *Mount) FlushToLeave(ctx context.Context) error {
+	if d.FS == nil {
+		if u := d.Unsent(); u.Ops+u.Files > 0 || u.Unknown {
+			return fault.Advise(fault.New("leave", fault.Refused, "an earlier mount here may have unsent changes"),
+				"start the peer with --mount, which sends them; then try again")
+		}
+		return nil
+	}
+	d.FS.FlushAll(ctx)
+	what := "files from before a power cut"
+	if bytes, _ := d.FS.Unsent(); bytes > 0 {
+		what = cluster.Bytes(bytes) + " of closed files"
+	} else if !d.awaitsRescue() {
+		return nil
+	}
+	return fault.Advise(fault.New("leave", fault.Refused, "%s are only on this machine", what),
+		"dfsctl status shows whether the drive lacks peers or room; then try again")
+}
