@@ -74,8 +74,8 @@ func (s *Store) Remove(id string, force bool) error {
 		return fault.Advise(fault.New(opRemove, fault.NoSpace,
 			"%s has %s, and this peer's other disks have room for %s", path, cluster.Bytes(order.Bytes),
 			cluster.Bytes(room)),
-			"dfsctl disk add another disk; or make room with dfsctl trash empty; or move the data to other peers "+
-				"first, with dfsctl peer drain")
+			"dfsctl disk add another disk; or make room with dfsctl trash empty or dfsctl snapshot remove; "+
+				"or move the data to other peers first, with dfsctl peer drain")
 	}
 	if err := s.update(m, func(e *entry) { e.Removal = order }); err != nil {
 		return err

@@ -20,7 +20,7 @@ var (
 		"connected", "backup done", "repair done", "rebalance began", "rebalance done", "encryption done",
 		"scrub started", "replica healed", "log replaced"}
 	errorKinds = []string{"peer failed", "majority away", "backup failed", "backup overdue", "snapshot failed",
-		"repair stuck", "replica damaged", "state damaged", "log damaged", "journal damaged", "files hidden",
+		"no room", "repair stuck", "replica damaged", "state damaged", "log damaged", "journal damaged", "files hidden",
 		"recovered apart", "different history", "files shortened", "mount ended", "rolled back", "disk"}
 
 	diskInfo = regexp.MustCompile(

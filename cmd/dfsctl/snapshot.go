@@ -127,7 +127,7 @@ func (x *ctl) snapshotCreate() *cobra.Command {
 synced before. Files that are being written look as after a power cut. The default name is the time in UTC.
 
 If root runs the peer, other users can take up to 32 snapshots of their own directories. A nearly full drive deletes
-these before scheduled ones.`,
+these.`,
 		Example: "  dfsctl snapshot create ~/dfs/thesis before-review",
 		Args:    cobra.RangeArgs(1, 2),
 	}
@@ -142,8 +142,8 @@ these before scheduled ones.`,
 			fmt.Fprintf(w, "took the snapshot %s\n", p.shown(doc.At))
 			missedText(w, "the snapshot", doc.Missed)
 			if doc.Owner != 0 {
-				fmt.Fprintf(w, "note: you can keep %d snapshots; a nearly full drive deletes them, before scheduled "+
-					"ones\n", meta.UserSnapshotsMax)
+				fmt.Fprintf(w, "note: you can keep %d snapshots; a nearly full drive deletes them\n",
+					meta.UserSnapshotsMax)
 			}
 			if !doc.Stable {
 				fmt.Fprintln(w, "note: some of its newest bytes are not yet synced on all their peers (dfsctl status)")
@@ -200,9 +200,10 @@ func (x *ctl) snapshotSchedule() *cobra.Command {
 days, weeks and months one is kept, and replaces the earlier schedule:
 
   hourly=N  daily=N  weekly=N  monthly=N    older ones are deleted
+  when-full=delete                          also let a full drive delete all but the newest
   off                                       take no more; the present ones stay
 
-A nearly full drive deletes its oldest scheduled snapshots, but never those that root or the peer's user took.`,
+Without when-full=delete, the snapshots stay on a full drive, and writes fail until you make room.`,
 		Example: "  dfsctl snapshot schedule ~/dfs hourly=24,daily=7",
 		Args:    cobra.ArbitraryArgs,
 	}

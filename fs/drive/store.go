@@ -297,6 +297,9 @@ func (s *Store) BelowBytes() int64 { return s.Safety().Below.Bytes() }
 // grows refuses an op that takes space permanently while the disks of log and state are nearly full. The rest of the
 // space is for deletes. The block stores refuse file data earlier.
 func (s *Store) grows(op meta.Op) error {
+	if take, is := op.(meta.TakeSnapshot); is && take.Scheduled {
+		return nil // a schedule drops an old snapshot only after it has taken the next
+	}
 	if meta.TraitsOf(op).Room == meta.NeedsRoom {
 		return s.Grow("meta")
 	}

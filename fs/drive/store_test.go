@@ -84,6 +84,7 @@ func TestNamesAreRefusedFirst(t *testing.T) {
 	}{
 		{meta.Create{}, true}, {meta.Link{}, true}, {meta.SetXattr{}, true}, {meta.RemoveXattr{},
 			false}, {meta.Unlink{}, false}, {meta.Commit{}, false}, {meta.Rename{}, false}, {meta.Reap{}, false},
+		{meta.TakeSnapshot{}, true}, {meta.TakeSnapshot{Scheduled: true}, false}, {meta.DropSnapshot{}, false},
 	}
 	for _, o := range ops {
 		if err := s.grows(o.op); err != nil {

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -85,12 +86,49 @@ type Schedule struct {
 	Path string // of Dir when the schedule was set
 	Time Time   // and that moment
 	Keep Retention
+	// Yields lets a full drive delete the scheduled snapshots of Dir, except the newest. Since level.OnlyCopy.
+	Yields bool `json:",omitempty"`
+}
+
+var whenFull = regexp.MustCompile(`(?:^|[\s,])when-full\s*=\s*([^\s,]*)`)
+
+// ParseSchedule reads a Retention, and an optional "when-full=delete" or "when-full=keep". The error is fault.Invalid.
+func ParseSchedule(text string) (s Schedule, err error) {
+	lower := strings.ToLower(text)
+	if found := whenFull.FindAllStringSubmatch(lower, 2); found != nil {
+		if s.Yields = found[0][1] == "delete"; len(found) > 1 || !s.Yields && found[0][1] != "keep" {
+			return Schedule{}, fault.New("schedule", fault.Invalid, "when-full is either keep or delete")
+		}
+		text = whenFull.ReplaceAllString(lower, "")
+	}
+	switch s.Keep, err = ParseRetention(text); {
+	case err != nil:
+		return Schedule{}, err
+	case s.Yields && s.Keep == Retention{}:
+		return Schedule{}, fault.New("schedule", fault.Invalid,
+			"when-full needs snapshots to keep, as in hourly=24,when-full=delete")
+	}
+	return s, nil
+}
+
+// Text returns s as ParseSchedule reads it.
+func (s Schedule) Text() string {
+	if s.Yields {
+		return s.Keep.String() + ",when-full=delete"
+	}
+	return s.Keep.String()
 }
 
 func (Schedule) kind() *kind { return scheduleOp }
 
 var scheduleOp = describe(spec[Schedule]{
 	number: 75, name: "schedule snapshots", level: level.Safety, Traits: upkeep, sender: admins,
+	levelOf: func(o Schedule) uint32 {
+		if o.Yields {
+			return level.OnlyCopy
+		}
+		return level.Safety
+	},
 	fields: func(f *wire.Fields, o *Schedule) { o.fields(f) },
 	apply:  plain((*apply).schedule),
 })
@@ -101,6 +139,9 @@ func (s *Schedule) fields(f *wire.Fields) {
 	wire.Ints(f, &s.Time)
 	for p := range s.Keep {
 		wire.Uint32s(f, &s.Keep[p])
+	}
+	if f.More(s.Yields) {
+		wire.Bools(f, &s.Yields)
 	}
 }
 

@@ -13,9 +13,12 @@ func TestRetentionAsPeopleWriteIt(t *testing.T) {
 		"daily=7 hourly=0,": "daily=7", "OFF": "off", "daily=0": "off",
 		"": "", ",": "", "daily": "", "daily=": "", "daily=-1": "", "daily=7d": "", "daily=1001": "", "yearly=1": "",
 		"daily=1,daily=2": "", "off,daily=1": "", "daily==1": "", "24": "", "none": "", "daily=none": "",
+		"When-Full = delete daily=1": "daily=1,when-full=delete", "daily=1,when-full=keep,weekly=2": "daily=1,weekly=2",
+		"when-full=delete": "", "off,when-full=delete": "", "daily=1,when-full=": "", "daily=1,when-full=yes": "",
+		"daily=1,when-full=delete,when-full=keep": "", "daily=1when-full=delete": "",
 	} {
-		r, err := ParseRetention(text)
-		if want == "" && !errors.Is(err, fault.Invalid) || want != "" && (err != nil || r.String() != want) {
+		r, err := ParseSchedule(text)
+		if want == "" && !errors.Is(err, fault.Invalid) || want != "" && (err != nil || r.Text() != want) {
 			t.Errorf("%q is %v, %v", text, r, err)
 		}
 	}
@@ -23,8 +26,8 @@ func TestRetentionAsPeopleWriteIt(t *testing.T) {
 
 // retentionReadsBack checks any text, for FuzzOp.
 func retentionReadsBack(t *testing.T, text string) {
-	r, _ := ParseRetention(text)
-	if again, err := ParseRetention(r.String()); err != nil || again != r {
+	r, _ := ParseSchedule(text)
+	if again, err := ParseSchedule(r.Text()); err != nil || again != r {
 		t.Fatalf("%q is %v, and then %v, %v", text, r, again, err)
 	}
 }

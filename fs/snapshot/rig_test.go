@@ -94,9 +94,10 @@ func (r *rig) write(file meta.Ino) {
 
 func (r *rig) schedule(dir meta.Ino, text string) {
 	r.Helper()
-	keep, err := meta.ParseRetention(text)
+	op, err := meta.ParseSchedule(text)
 	r.must(err)
-	r.do(meta.Schedule{Dir: dir, Keep: keep, Time: meta.Time(r.now.UnixNano())})
+	op.Dir, op.Time = dir, meta.Time(r.now.UnixNano())
+	r.do(op)
 }
 
 // run lets time pass, and takes two steps after each interval.

@@ -146,7 +146,7 @@ func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
 	file := r.create(meta.Root, "f", meta.File)
 	r.write(file)
 	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "named"})
-	r.schedule(meta.Root, "daily=9")
+	r.schedule(meta.Root, "daily=9,when-full=delete")
 	for range 4 {
 		r.write(file)
 		r.run(day, day)
@@ -188,8 +188,10 @@ func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
 }
 
 // overwritten makes a directory with so many files, and takes scheduled snapshots that each hold all of them.
-func (r *rig) overwritten(name string, files, snapshots int) {
+// They may give way.
+func (r *rig) overwritten(name string, files, snapshots int) meta.Ino {
 	dir := r.create(meta.Root, name, meta.Dir)
+	r.schedule(dir, "daily=9,when-full=delete")
 	var all []meta.Ino
 	for i := range files {
 		all = append(all, r.create(dir, fmt.Sprint(i), meta.File))
@@ -199,10 +201,25 @@ func (r *rig) overwritten(name string, files, snapshots int) {
 			r.write(file)
 		}
 		if i < snapshots {
-			r.do(meta.TakeSnapshot{Dir: dir, Name: fmt.Sprint(name, i), Scheduled: true})
+			at := meta.Time(r.now.AddDate(0, 0, i+1-snapshots).UnixNano())
+			r.do(meta.TakeSnapshot{Dir: dir, Name: fmt.Sprint(name, i), Time: at, Scheduled: true})
 		}
 	}
 	r.prune()
+	return dir
+}
+
+func TestOnlySchedulesThatSaySoGiveWay(t *testing.T) {
+	r := newRig(t)
+	r.schedule(r.overwritten("usual", 1, 2), "daily=9")
+	r.schedule(r.overwritten("ended", 1, 2), "off")
+	r.overwritten("yields", 1, 2)
+	r.free, r.waits = needed-3<<20, true
+	for range 3 {
+		r.run(time.Minute, time.Second)
+		r.prune()
+		r.want("usual0 usual1 ended0 ended1 yields1")
+	}
 }
 
 func TestOnlySnapshotsThatHelpGiveWay(t *testing.T) {

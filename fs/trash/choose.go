@@ -111,19 +111,23 @@ func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err er
 	return choice{entries: entries, snapshots: t.snapshots, freed: t.Bytes}, true, err
 }
 
-// expendable returns the snapshots of ordinary users, and the scheduled ones except the newest of each directory. The
-// oldest comes first.
+// expendable returns the snapshots of ordinary users, and those of schedules that yield, except the newest of each
+// directory. The oldest comes first.
 func expendable(v *meta.Image) ([]meta.Snapshot, error) {
 	all, err := v.Snapshots()
-	newest := map[meta.Ino]uint64{}
+	schedules, schedulesErr := v.Schedules()
+	yields, newest := map[meta.Ino]bool{}, map[meta.Ino]uint64{}
+	for _, s := range schedules {
+		yields[s.Dir] = s.Yields
+	}
 	for _, s := range all {
 		if s.Scheduled {
 			newest[s.Dir] = s.Number
 		}
 	}
 	return slices.DeleteFunc(all, func(s meta.Snapshot) bool {
-		return s.Owner == 0 && (!s.Scheduled || s.Number == newest[s.Dir])
-	}), err
+		return s.Owner == 0 && (!s.Scheduled || !yields[s.Dir] || s.Number == newest[s.Dir])
+	}), cmp.Or(err, schedulesErr)
 }
 
 // trial is the prediction for some snapshots, and for as many files of the trash as a goal then needs.

@@ -198,6 +198,7 @@ func TestOnlyFilesThatFreeBlocksGo(t *testing.T) {
 func TestAFileGoesWithTheScheduledSnapshotThatHasIt(t *testing.T) {
 	r := newKept(t)
 	take := func(name string) { r.do(meta.TakeSnapshot{Dir: meta.Root, Name: name, Scheduled: true}) }
+	r.do(meta.Schedule{Dir: meta.Root, Keep: meta.Retention{9}, Yields: true})
 	take("before")
 	r.fill("/f", 10)
 	take("with")
@@ -306,6 +307,7 @@ func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
 		r.do(meta.SetTrash{Dir: meta.Root, Keep: off})
 		r.make(1000, 0o755, "/ann/")
 		dir := r.stat("/ann").Ino
+		r.do(meta.Schedule{Dir: dir, Keep: meta.Retention{9}, Yields: true})
 		for _, op := range []meta.TakeSnapshot{{Name: "a", Scheduled: true}, {Name: "b", Scheduled: true},
 			{Name: "user", Owner: 1000}, {Name: "named"}} {
 			r.fill("/ann/f", 10)

@@ -18,7 +18,7 @@ const (
 	uptimeEvery = 10 * time.Minute // how often the uptime is logged
 )
 
-// Purger drops the entries whose time has come, and lets entries and scheduled snapshots give way. It runs on the
+// Purger drops the entries whose time has come, and lets entries and expendable snapshots give way. It runs on the
 // leader.
 type Purger struct {
 	View    func() (*meta.Image, error)

@@ -4,6 +4,7 @@
 //	Purger  the leader's work: expiry, and giving way when space is short, which scheduled snapshots do too
 //	Size    the space that the trash really takes
 //	Waiter  lets a write wait while the trash gives way
+//	Alarm   tells people when they must make room
 //
 // An entry names its directory by the inode number, so its path follows later renames of the directories above it.
 // DESIGN.md gives the reasons.

@@ -21,7 +21,7 @@ const (
 	refusedFor = time.Minute      // after a wait in vain, like writes fail at once for this time
 )
 
-// Waiter lets a write that has found the drive full wait for the space of the trash and of scheduled snapshots.
+// Waiter lets a write that has found the drive full wait for the space of the trash and of expendable snapshots.
 type Waiter struct {
 	View    func() (*meta.Image, error)
 	Propose Propose
@@ -39,6 +39,7 @@ type supply struct {
 	blocks    uint64
 	snapshots int
 	droppedAt meta.Time
+	listed    int // all snapshots: without one of them, the trash may free more
 }
 
 // Refusal remembers the last Waiter for which nothing gave way. The zero value is ready.
@@ -59,11 +60,12 @@ func (w *Waiter) read() (t meta.Trash, s supply, err error) {
 		return t, s, err
 	}
 	snapshots, err := expendable(v)
+	listed, listErr := v.Snapshots()
 	farState, farErr := unfinishedFarState(v)
-	if s = (supply{t.Blocks, len(snapshots), t.DroppedAt}); farState != 0 {
+	if s = (supply{t.Blocks, len(snapshots), t.DroppedAt, len(listed)}); farState != 0 {
 		s.snapshots++
 	}
-	return t, s, cmp.Or(err, farErr)
+	return t, s, cmp.Or(err, listErr, farErr)
 }
 
 // Await waits a moment, and reports whether the write should be tried again. That is so while something may give way,

@@ -117,7 +117,7 @@ func (s *story) checkSnapshotsLast() {
 	}
 	for _, id := range s.scheduled {
 		if !slices.Contains(present, id) {
-			s.Failf("the scheduled snapshot %s is gone, although there was room", id)
+			s.Failf("the scheduled snapshot %s is gone", id)
 		}
 	}
 	s.scheduled = present

@@ -85,7 +85,7 @@ func allCopiesRot(s *story) {
 	s.discard(dir)
 }
 
-// fill writes until the drive is full. Only the trash and scheduled snapshots may give way.
+// fill writes until the drive is full. Only the trash may give way.
 func fill(s *story) {
 	dir, data := s.newName("/films"), s.dice.bytes(4*miB)
 	s.busy(func() {
@@ -104,7 +104,6 @@ func fill(s *story) {
 	})
 	s.discard(dir)
 	s.awaitRoom()
-	s.scheduled = nil
 	for _, f := range s.folders() {
 		f.trash, f.removed = nil, nil
 	}

@@ -29,6 +29,7 @@ type chore struct {
 var chores = []chore{
 	{"files are removed", 1, []string{"size of the trash", "trash", "orphans"}, filesExpire},
 	{"snapshots come and go", 1, []string{"snapshots", "size of snapshots", "history"}, snapshotsComeAndGo},
+	{"the drive fills", 1, []string{"alerts about room"}, func(s *story) { scheduleSnapshots(s); fill(s) }},
 	{"a quota is set", 1, []string{"quotas"}, quotaIsSet},
 	{"a file is patched", 1, []string{"fragmented windows", "defragmentation"}, fileIsPatched},
 	{"a backup is forgotten", 2, []string{"overdue backups", "passwords of backups"}, backupIsForgotten},

@@ -82,7 +82,7 @@ func indexedSettings(v *meta.Image, top meta.Ino) (map[meta.Ino]admin.DirSetting
 	}
 	for _, plan := range schedules {
 		s := all[plan.Dir]
-		s.Schedule = plan.Keep.String()
+		s.Schedule = plan.Text()
 		all[plan.Dir] = s
 	}
 	return all, nil

@@ -34,11 +34,16 @@ var _ admin.Snapshotter = (*Snapshotter)(nil)
 
 // supported returns an error unless all members know snapshots.
 func (s *Snapshotter) supported(op string) error {
-	if s.Levels.Now.Level() >= level.Safety {
+	return s.needLevel(op, level.Safety, "there are snapshots")
+}
+
+// needLevel returns an error unless the cluster has a format level.
+func (s *Snapshotter) needLevel(op string, least uint32, before string) error {
+	if s.Levels.Now.Level() >= least {
 		return nil
 	}
 	why := cmp.Or(strings.TrimSpace(s.Levels.HeldBack()), "that changes in a moment")
-	err := fault.New(op, fault.Unsupported, "all peers must be updated before there are snapshots: %s", why)
+	err := fault.New(op, fault.Unsupported, "all peers must be updated before %s: %s", before, why)
 	return fault.Advise(err, "install the newest dfs on every machine, then try again")
 }
 
@@ -192,17 +197,21 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 // ScheduleSnapshots implements admin.Snapshotter.
 func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (doc admin.SnapshotSchedule, err error) {
 	const op = "snapshot schedule"
-	keep, err := meta.ParseRetention(text)
+	plan, err := meta.ParseSchedule(text)
 	if err != nil {
 		return doc, fault.Advise(err, "dfsctl snapshot schedule DIR hourly=24,daily=7, or off")
+	}
+	if err := s.needLevel(op, level.OnlyCopy, "a schedule has when-full"); err != nil && plan.Yields {
+		return doc, err
 	}
 	var ops []meta.Schedule
 	_, err = s.read(ctx, op, caller{}, func(c *catalog) error {
 		top, at, topErr := snapshotTop(op, c.v, c.who, dir)
 		if topErr == nil {
-			ops = append(ops, meta.Schedule{Dir: top, Path: at, Time: meta.Time(time.Now().UnixNano()), Keep: keep})
+			plan.Dir, plan.Path, plan.Time = top, at, meta.Time(time.Now().UnixNano())
+			ops = append(ops, plan)
 		}
-		doc = admin.SnapshotSchedule{Dir: admin.Path(cmp.Or(at, path.Clean(dir))), Keep: keep.String()}
+		doc = admin.SnapshotSchedule{Dir: admin.Path(cmp.Or(at, path.Clean(dir))), Keep: plan.Text()}
 		all, err := c.v.Schedules()
 		for _, old := range all { // a directory that was at this path has no further use for its schedule
 			place, err := c.placeOf(old.Dir, old.Path)
@@ -213,7 +222,7 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 				ops = append(ops, meta.Schedule{Dir: old.Dir})
 			}
 		}
-		if keep == (meta.Retention{}) && len(ops) > 0 {
+		if plan.Keep == (meta.Retention{}) && len(ops) > 0 {
 			return err
 		}
 		return cmp.Or(topErr, err)

@@ -82,7 +82,7 @@ func (c *catalog) schedules(at string) ([]admin.SnapshotSchedule, error) {
 		}
 		_, above := relative(p.path, at)
 		if _, below := relative(at, p.path); p.seen && (above || below) {
-			list = append(list, admin.SnapshotSchedule{Dir: admin.Path(p.path), Gone: p.gone, Keep: s.Keep.String()})
+			list = append(list, admin.SnapshotSchedule{Dir: admin.Path(p.path), Gone: p.gone, Keep: s.Text()})
 		}
 	}
 	return list, err

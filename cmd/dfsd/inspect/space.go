@@ -23,6 +23,13 @@ func (o *Observer) spaceStatus() *admin.SpaceStatus {
 	}
 }
 
+// roomNote says how to make room if the drive is nearly full.
+func (o *Observer) roomNote(members cluster.View) string {
+	v := o.Store.Image(0)
+	defer v.Close()
+	return o.Store.TrashSize.Note(v, members, o.Store.Cramped.Load())
+}
+
 // storedOn returns the bytes on a member. One that has been away since this daemon started has reported nothing, so the
 // maps of the files answer for it.
 func (o *Observer) storedOn(p cluster.Peer) int64 {

@@ -5,6 +5,7 @@ import (
 	"dfs/cmd/dfsd/inspect"
 	"dfs/fs/drive"
 	"dfs/fs/snapshot"
+	"dfs/fs/trash"
 )
 
 // openSnapshots creates the parts that take and describe snapshots.
@@ -19,7 +20,10 @@ func (n *Node) openSnapshots() {
 func (n *Node) snapshotJobs() []job.Job {
 	s := &snapshot.Scheduler{Taker: n.Snapshotter.Taker, Members: n.roster.View, Event: n.events.Add,
 		Now: n.cfg.Machine.Now}
-	return []job.Job{s.Job(), n.Snapshotter.Counter.Job(), n.store.TrashSize.Job(n.store.NewestImage, n.store.Safety)}
+	alarm := &trash.Alarm{View: n.store.NewestImage, Members: n.roster.View, Cramped: n.store.Cramped.Load,
+		Size: &n.store.TrashSize, Event: n.events.Add}
+	return []job.Job{s.Job(), n.Snapshotter.Counter.Job(), alarm.Job(),
+		n.store.TrashSize.Job(n.store.NewestImage, n.store.Safety)}
 }
 
 func (n *Node) expectedPeers(missed []string) []string {

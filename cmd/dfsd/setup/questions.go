@@ -154,8 +154,8 @@ func parseSnapshots(text string) (string, error) {
 	case means(text, no):
 		return off, nil
 	}
-	r, err := meta.ParseRetention(text)
-	return r.String(), err
+	r, err := meta.ParseSchedule(text)
+	return r.Text(), err
 }
 
 // parseAlert returns a command, none or keep. Its error does not repeat the secret.

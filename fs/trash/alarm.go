@@ -1,0 +1,130 @@
+package trash
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/job"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+)
+
+const (
+	lowShare    = 10 // a peer is nearly full with less than this part of its room
+	remindAfter = 24 * time.Hour
+	overAfter   = 10 * time.Minute // a shortage that comes back sooner is still the same one
+)
+
+// shortage is the kind of an event, and the beginning of its text.
+type shortage struct{ kind, text string }
+
+var (
+	nearlyFull = shortage{"drive nearly full", "the drive is nearly full, and writes fail once it is full"}
+	forCopies  = shortage{"no room", "a repair or a drain has no room for its copies"}
+	forNames   = shortage{"no room", "the disks of the metadata have no room for new names"}
+)
+
+// Alarm tells people when they must make room, and how. All exported fields are required.
+type Alarm struct {
+	View    func() (*meta.Image, error)
+	Members func() cluster.View
+	Cramped func() bool // see Purger
+	Size    *Size
+	Event   func(kind, text string, pairs ...any)
+
+	last       []shortage // of the step before
+	seen, told map[shortage]time.Time
+}
+
+// Job returns the work of a for the runner.
+func (a *Alarm) Job() job.Job {
+	a.seen, a.told = map[shortage]time.Time{}, map[shortage]time.Time{}
+	return job.Job{Name: "alerts about room", Level: level.Safety, Every: time.Second, PauseMax: time.Minute,
+		Step: a.step, Failure: "the room of the drive is not known"}
+}
+
+// step reports the shortages that it finds twice in a row, because the reports of the peers lag behind the state.
+func (a *Alarm) step(ctx context.Context) (job.Result, error) {
+	v, err := a.View()
+	if err != nil {
+		return job.Done, nil // the state is being fetched
+	}
+	defer v.Close()
+	members, now := a.Members(), time.Now()
+	found := a.Size.shortages(v, members, a.Cramped())
+	lacks, err := a.Size.lacksRoomForCopies(v, members)
+	if lacks {
+		found = append(found, forCopies)
+	}
+	maps.DeleteFunc(a.told, func(s shortage, at time.Time) bool {
+		return now.Sub(at) >= remindAfter || now.Sub(a.seen[s]) >= overAfter
+	})
+	for _, s := range found {
+		if a.seen[s] = now; a.told[s].IsZero() && slices.Contains(a.last, s) {
+			a.told[s] = now
+			a.Event(s.kind, s.advice(v))
+			err = job.Count(ctx, err)
+		}
+	}
+	a.last = found
+	return job.Fruitless, err // during a repair, a step reads all shared blocks
+}
+
+// Note returns the text of the alert that concerns writes now, or "".
+func (s *Size) Note(v *meta.Image, members cluster.View, cramped bool) string {
+	if found := s.shortages(v, members, cramped); len(found) > 0 {
+		return found[0].advice(v)
+	}
+	return ""
+}
+
+// shortages returns those that concern writes, the worst first. The trash counts as free.
+func (s *Size) shortages(v *meta.Image, members cluster.View, cramped bool) (found []shortage) {
+	if cramped {
+		found = append(found, forNames)
+	}
+	low := func(p *cluster.Peer) int64 { return max((p.Capacity-p.Reserve)/lowShare, extentBytes) }
+	members = s.AsFree(members, v)
+	schedules, _ := v.Schedules() // their directories may need more copies than the root
+	for _, plan := range append(schedules, meta.Schedule{Dir: meta.Root}) {
+		if dir, err := v.Stat(plan.Dir); err == nil && full(members, dir.Layout, low) {
+			return append(found, nearlyFull)
+		}
+	}
+	return found
+}
+
+// lacksRoomForCopies predicts whether missing copies will find their peers full. Repair itself may need hours to get
+// that far.
+func (s *Size) lacksRoomForCopies(v *meta.Image, members cluster.View) (bool, error) {
+	if sum, err := v.Safety(); err != nil || sum.Repairable.Extents == 0 {
+		return false, err
+	}
+	f, err := v.Freeing(nil)
+	if err = cmp.Or(err, f.CountMissing(placement.JudgeOf(members))); err != nil {
+		return false, err
+	}
+	if settled(members) { // only then does the trash give way to a repair
+		members = s.AsFree(members, v)
+	}
+	_, left := placement.Repaired(members, f.Missing)
+	return slices.ContainsFunc(left, func(m placement.Missing) bool { return m.Pieces <= len(m.To) }), nil
+}
+
+// advice adds the ways to make room to the text. It names no path, because hooks send it to other services.
+func (s shortage) advice(v *meta.Image) string {
+	text := s.text + "; next: "
+	if all, _ := v.Snapshots(); len(all) > 0 {
+		text += "dfsctl snapshot list, and dfsctl snapshot remove DIR NAME for those that you can spare; or "
+	}
+	text += "delete files, and dfsctl trash empty; or "
+	if s == forNames {
+		return text + "free these disks of other data"
+	}
+	return text + "dfsctl disk add"
+}

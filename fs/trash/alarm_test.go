@@ -1,0 +1,64 @@
+package trash
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore/placement"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+)
+
+func TestAlarmComesEarlyAndSeldom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, events := newRig(t), 0
+		p := cluster.Peer{Member: cluster.Member{ID: r.Peers()[0], State: cluster.Alive, Capacity: 100 << 20},
+			Seen: cluster.Alive}
+		alarm := (&Alarm{View: func() (*meta.Image, error) { return meta.NewView(r.Machine().At(0)), nil },
+			Members: func() cluster.View { return cluster.View{Peers: []cluster.Peer{p}} },
+			Cramped: func() bool { return false }, Size: &Size{},
+			Event: func(string, string, ...any) { events++ }}).Job()
+		expect := func(percent int64, minutes, want int) {
+			t.Helper()
+			p.Stored, events = percent<<20, 0
+			for range minutes {
+				time.Sleep(time.Minute)
+				_, err := alarm.Step(t.Context())
+				r.must(err)
+			}
+			if events != want {
+				t.Errorf("%d events at %d %%, want %d", events, percent, want)
+			}
+		}
+		expect(99, 1, 0) // one outdated report
+		expect(89, 5, 0)
+		expect(91, 5, 1)
+		expect(89, 5, 0)
+		expect(91, 60, 0)
+		expect(91, 24*60, 1)
+		expect(50, 15, 0)
+		expect(91, 5, 1)
+		r.fill("/f", 50)
+		r.remove("/f")
+		expect(99, 25*60, 0) // the trash will give way
+	})
+}
+
+func TestAlarmKnowsTheLayoutsOfSchedules(t *testing.T) {
+	r := newRig(t)
+	var members cluster.View
+	for i, id := range r.Peers() { // only the last is nearly full
+		members.Peers = append(members.Peers, cluster.Peer{Seen: cluster.Alive, Stored: int64(i) * 48 << 20,
+			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 100 << 20}})
+	}
+	r.make(0, 0o755, "/photos/")
+	dir := r.stat("/photos").Ino
+	r.do(meta.SetAttr{Ino: meta.Root, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 2}})
+	r.do(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
+	before := new(Size).Note(r.view(), members, false)
+	r.do(meta.Schedule{Dir: dir, Keep: meta.Retention{1}})
+	if after := new(Size).Note(r.view(), members, false); before != "" || after == "" {
+		t.Errorf("the notes are %q and %q", before, after)
+	}
+}
