@@ -46,6 +46,8 @@ func actOf(verb string, q question) (a act, ok bool) {
 		a = snapshotAct(verb, q)
 	case "trash-restore", "trash-empty":
 		return trashAct(verb, q.Trash)
+	case "drop-state":
+		return q.DropState.act()
 	case "evict":
 		a = act{what: "session evict", on: q.Text}
 	case "leave":

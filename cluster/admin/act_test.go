@@ -20,7 +20,7 @@ func TestEveryVerbHasItsRule(t *testing.T) {
 	full := question{Path: "/d", Text: "start", Yes: true, Token: &TokenAsk{Role: "user"},
 		Remove: &RemoveAsk{Peer: "host-b"}, Care: &Maintenance{Peer: "host-b"}, Backup: &backupAsk{Remove: "1"},
 		Drain: &Drain{Peer: "host-b"}, Role: &PeerRole{Peer: "host-b", Role: "user"},
-		Trash: &TrashAsk{Path: "/d", Yes: true}}
+		Trash: &TrashAsk{Path: "/d", Yes: true}, DropState: DropStateAsk{Yes: true}}
 	for verb := range (&control{}).verbs() {
 		a, acts := actOf(verb, full)
 		if acts == slices.Contains(asks, verb) || acts && a.what == "" {

@@ -54,6 +54,8 @@ type question struct {
 	Disk     DiskAsk     `json:"disk,omitzero"`
 	Share    ShareAsk    `json:"share,omitzero"`
 	Snapshot snapshotAsk `json:"snapshot,omitzero"`
+
+	DropState DropStateAsk `json:"drop_state,omitzero"`
 }
 
 // control serves the control socket for node. The function status extends the node's status, and stop ends the
@@ -120,7 +122,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			return withSchema(optional(n, func(c Maintainer) (Drain, error) { return c.DrainPeer(ctx, *q.Drain) }))
 		},
 		"backup": c.backup, "treesettings": c.treeSettings,
-		"find": c.findMembers,
+		"find": c.findMembers, "drop-state": c.dropFarState,
 		"rebalance": func(ctx context.Context, q question) (any, error) {
 			return withSchema(optional(n, func(b Balancer) (Rebalance, error) { return b.Rebalance(ctx, q.Text) }))
 		},

@@ -38,7 +38,7 @@ func (x *ctl) peer() *cobra.Command {
 		return x.answer(c, doc, func(w io.Writer) { peersText(w, st) })
 	})
 	return cli.Group(&cobra.Command{Use: "peer", Short: "the peers of the cluster"}, list, x.peerInfo(),
-		x.peerMaintenance(),
+		x.peerMaintenance(), x.peerDropState(),
 		x.peerDrain(), x.peerUndrain(), x.peerRole(), x.peerRemove())
 }
 

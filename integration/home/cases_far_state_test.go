@@ -5,6 +5,7 @@ package home
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
+	"dfs/net/fault"
 	"dfs/net/testenv"
 )
 
@@ -212,6 +214,63 @@ func TestUnfinishedFarStateYieldsBeforeTrash(t *testing.T) {
 		c.Must(err)
 		if why := peerStatus(c.a, far).Far.NoState; s.Trash.Entries != 1 || !strings.Contains(why, "given way") {
 			c.Failf("the trash has %d entries, and of the far state the status says %q", s.Trash.Entries, why)
+		}
+	})
+}
+
+// dropState expects a kind of error, or nil.
+func (c *farCase) dropState(ask admin.DropStateAsk, want error) {
+	err := c.a.Ctl(func(ctx context.Context, n *node.Node) error { _, err := n.DropFarState(ctx, ask); return err })
+	if !errors.Is(err, want) {
+		c.Failf("%+v: %v, want %v", ask, err, want)
+	}
+}
+
+func TestFullFarPeerGoesOnWithoutItsState(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		small := farAway
+		small.Capacity, small.CopyLater, small.Link = 20*miB, 8*miB, server.Link
+		far := c.join(small)
+		c.save(c.a, "/old film", 12*miB)
+		c.awaitHealth()
+		c.save(c.a, "/new film", 12*miB)
+		far.Stop()
+		c.a.Stop()
+		time.Sleep(time.Hour) // the next state has both films
+		c.startAll()
+		time.Sleep(10 * time.Second)
+		c.until("the status names the command", func() bool {
+			return strings.Contains(fmt.Sprint(c.a.Healthy()), "dfsctl peer drop-state "+far.Name)
+		})
+		c.discard("/old film")
+		c.dropState(admin.DropStateAsk{Peer: c.a.Name, Yes: true}, fault.NotExist)
+		c.dropState(admin.DropStateAsk{Peer: far.Name}, fault.Refused)
+		c.dropState(admin.DropStateAsk{Peer: far.Name, Force: true}, fault.Refused)
+		time.Sleep(20 * time.Second)
+		if s := peerStatus(c.a, far).Far; !s.Full || s.State == nil {
+			c.Failf("the far peer is not stuck: %+v", s)
+		}
+		c.dropState(admin.DropStateAsk{Peer: far.Name, Yes: true}, nil)
+		c.until("the next state has arrived", func() bool { return peerStatus(c.a, far).Far.StateCurrent })
+		c.loseHome(c.saved)
+	})
+}
+
+func TestFarStateStaysWhileHomeLacksData(t *testing.T) {
+	testenv.NeedAll(t, "it plays minutes of a home")
+	runFarCase(t, 1, func(c *farCase) {
+		far := c.join(farAway)
+		c.save(c.a, "/thesis", 200*kiB)
+		c.awaitHealth()
+		c.rewrite("/thesis")
+		if !c.a.Rot(extentsOf(c.a, "/thesis")[0].ID) || len(c.fsck().Damaged) == 0 {
+			c.Failf("fsck finds no damage")
+		}
+		c.until("the status warns", func() bool { return c.a.Healthy() != nil })
+		c.dropState(admin.DropStateAsk{Peer: far.Name, Yes: true}, fault.Refused)
+		c.dropState(admin.DropStateAsk{Peer: far.Name, Yes: true, Force: true}, nil)
+		if s := peerStatus(c.a, far).Far; s.State != nil {
+			c.Failf("the status still claims a state: %+v", s)
 		}
 	})
 }

@@ -111,6 +111,9 @@ func farTrouble(peers []admin.PeerStatus) string {
 	for _, p := range peers {
 		switch f := p.Far; {
 		case f == nil:
+		case f.Full && f.State != nil:
+			return p.Name + " is full and gets no more copies: give it more room, or delete files and run " +
+				"dfsctl peer drop-state " + p.Name
 		case f.Full:
 			return p.Name + " is full and gets no more copies: give it more room, or delete new files"
 		case f.BehindSince != nil && time.Since(*f.BehindSince) > 24*time.Hour:

@@ -52,6 +52,7 @@ var (
 	_ admin.BackupKeeper    = (*Node)(nil)
 	_ admin.LoginComparer   = (*Node)(nil)
 	_ admin.SnapshotCounter = (*Node)(nil)
+	_ admin.FarStateDropper = (*Node)(nil)
 	_ admin.WriterFinder    = (*Node)(nil)
 	_ admin.Attender        = (*Node)(nil)
 )

@@ -1,0 +1,102 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/admin"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+const opDropState = "peer drop-state"
+
+var _ admin.FarStateDropper = (*Snapshotter)(nil)
+
+// DropFarState implements admin.FarStateDropper.
+func (s *Snapshotter) DropFarState(ctx context.Context, ask admin.DropStateAsk) (doc admin.StateDropped, err error) {
+	p, err := s.Roster.Find(opDropState, ask.Peer)
+	if err != nil {
+		return doc, err
+	}
+	var f meta.FarStates
+	var risk string
+	silent, err := s.Flushes.All(ctx) // gossip needs seconds to notice a dead peer
+	if err == nil {
+		f, risk, err = s.farStatesAndRisk(silent)
+	}
+	if err != nil {
+		return doc, err
+	}
+	doc, ops := planDrop(f, p.ID, s.Roster.View())
+	switch {
+	case f.On(p.ID) == nil:
+		return doc, fault.Advise(fault.New(opDropState, fault.NotExist, "%s has no earlier state of the drive", p.Name),
+			"dfsctl status")
+	case risk != "" && !ask.Force:
+		return doc, fault.Advise(fault.New(opDropState, fault.Refused,
+			"%s, so the state on %s may have the only good version of some files", risk, p.Name),
+			"bring back the peers and disks at home, and run dfsctl fsck; or the same command with --yes --force")
+	case !ask.Yes:
+		return doc, fault.Advise(fault.New(opDropState, fault.Refused, "this deletes the drive's state of %s from %s, "+
+			"for good; until the next has arrived, a loss of the home leaves no version of the files that wait",
+			doc.State.Local().Format("2006-01-02 15:04"), strings.Join(doc.Peers, " and ")),
+			"the same command with --yes")
+	}
+	for _, op := range ops { // a state may have gone or arrived meanwhile
+		if _, err := s.Store.Apply(ctx, op); ignoreNotExist(err) != nil && !errors.Is(err, fault.Conflict) {
+			return doc, err
+		}
+	}
+	return doc, nil
+}
+
+// planDrop returns the ops that free a peer of its states. One that no peer has yet goes too, because it may hold
+// deleted files. Far peers share their states, so others may lose theirs.
+func planDrop(f meta.FarStates, id cluster.PeerID, members cluster.View) (doc admin.StateDropped, ops []meta.Op) {
+	var left meta.FarStates
+	for _, s := range f.List {
+		switch {
+		case slices.Contains(s.Holders, id):
+			doc.State, ops = s.Taken(), append(ops, meta.SettleFarState{Number: s.Number, Step: meta.FarObsolete})
+		case len(s.Reached()) == 0:
+			ops = append(ops, meta.SettleFarState{Number: s.Number, Step: meta.FarYields})
+		default:
+			left.List = append(left.List, s)
+		}
+	}
+	for _, p := range members.Peers {
+		if f.On(p.ID) != nil && left.On(p.ID) == nil {
+			doc.Peers = append(doc.Peers, p.Name)
+		}
+	}
+	return doc, append(ops, meta.WantFarState{})
+}
+
+// farStatesAndRisk returns the far states, and the reason why the near peers may lack data, or "". Only peers count
+// that have answered, and that vouch for all their copies.
+func (s *Snapshotter) farStatesAndRisk(silent []string) (f meta.FarStates, _ string, _ error) {
+	hints := s.Roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
+	var sound []cluster.PeerID
+	for _, p := range placement.Near(s.Roster.View()).Peers {
+		if h := hints[p.ID]; serves(&p) && !slices.Contains(silent, p.Name) && !h.Surveying && h.Bad+h.Damaged == 0 {
+			sound = append(sound, p.ID)
+		}
+	}
+	v, err := s.Store.NewestImage()
+	if err != nil {
+		return f, "", err
+	}
+	defer v.Close()
+	if f, err = v.FarStates(); err != nil {
+		return f, "", err
+	}
+	if lacking, err := v.Unreadable(sound); err != nil || lacking.Blocks == 0 {
+		return f, "", err
+	}
+	return f, "some data at home is unreadable, or not checked yet", nil
+}
