@@ -64,6 +64,9 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 	ctl(home, `"behind_bytes":5242880`, "status", "--json")
 
 	far.Restart()
+	ctl(home, "", "wait", "durable", home.Path(), "--timeout", "3m")
+	ctl(home, "the same command with --yes\n", "peer", "drop-state", "peer-2")
+	ctl(home, "deleted the state of", "peer", "drop-state", "peer-2", "--yes")
 	save("note", []byte("tiny"))
 	save("scratch/too small to share blocks", photo[:100<<10])
 	if out, code := home.Ctl("wait", "durable", home.Path(), "--timeout", "3m"); code != 0 {

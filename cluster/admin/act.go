@@ -48,6 +48,8 @@ func actOf(verb string, q question) (a act, ok bool) {
 		return trashAct(verb, q.Trash)
 	case "drop-state":
 		return q.DropState.act()
+	case "accept":
+		return act{what: "repair accept", on: Plain(string(q.Path))}, q.Yes
 	case "evict":
 		a = act{what: "session evict", on: q.Text}
 	case "leave":

@@ -87,6 +87,7 @@ type Status struct {
 
 	Space     *SpaceStatus   `json:"space,omitempty"` // absent while the state cannot be read
 	Snapshots SnapshotStatus `json:"snapshots"`
+	Shortened Shortened      `json:"shortened,omitzero"`
 
 	Backups []BackupStatus `json:"backups,omitempty"`
 }

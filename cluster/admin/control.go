@@ -47,7 +47,7 @@ type question struct {
 	Drain   *Drain        `json:"drain,omitempty"`
 	Quota   QuotaLimits   `json:"quota,omitzero"`
 	Role    *PeerRole     `json:"role,omitempty"`
-	Yes     bool          `json:"yes,omitempty"` // for evict, recover, rejoin and encrypt
+	Yes     bool          `json:"yes,omitempty"` // for accept, evict, recover, rejoin and encrypt
 	Act     *Act          `json:"act,omitempty"`
 	Timeout time.Duration `json:"timeout_ns,omitempty"` // for wait; 0: for ever
 
@@ -122,7 +122,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			return withSchema(optional(n, func(c Maintainer) (Drain, error) { return c.DrainPeer(ctx, *q.Drain) }))
 		},
 		"backup": c.backup, "treesettings": c.treeSettings,
-		"find": c.findMembers, "drop-state": c.dropFarState,
+		"find": c.findMembers, "drop-state": c.dropFarState, "accept": c.acceptShortened,
 		"rebalance": func(ctx context.Context, q question) (any, error) {
 			return withSchema(optional(n, func(b Balancer) (Rebalance, error) { return b.Rebalance(ctx, q.Text) }))
 		},

@@ -130,6 +130,7 @@ const (
 	// OnlyCopy adds rules with which the drive can hold the only copy of a file.
 	//   - Late bytes yield only to writes of the same bytes: Commit.Written and Over.
 	//   - Schedules say whether their snapshots give way: meta.Schedule.Yields.
+	//   - The state lists the files that have lost their ends: meta.NoteCuts.
 	OnlyCopy uint32 = 21
 
 	Newest = OnlyCopy // the highest level that this program understands

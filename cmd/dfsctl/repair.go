@@ -68,5 +68,6 @@ func (x *ctl) repair() *cobra.Command {
 			}
 		})
 	})
-	return cli.Group(&cobra.Command{Use: "repair", Short: "missing copies and bad replicas"}, status)
+	return cli.Group(&cobra.Command{Use: "repair", Short: "missing copies and bad replicas"}, status,
+		x.repairAccept())
 }

@@ -90,6 +90,7 @@ func statusText(w io.Writer, st admin.Status) {
 		fmt.Fprintln(w, st.Cluster.NextFailure)
 	}
 	caveatText(w, st)
+	shortenedText(w, st)
 	if st.Cluster.Note != "" {
 		fmt.Fprintf(w, "note: %s\n", st.Cluster.Note)
 	}

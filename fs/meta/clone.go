@@ -70,6 +70,9 @@ func (a *apply) clone(op Clone) error {
 	if err := a.retireClone(src, dst, copies, replaced); err != nil {
 		return err
 	}
+	if err := a.settleCutIf(op.DstOff == 0 && op.N >= dst.Size, dst); err != nil {
+		return err
+	}
 	dst.Size = max(dst.Size, op.DstOff+op.N)
 	a.wrote(dst, false)
 	a.replaced(dst, Range{op.DstOff, op.DstOff + op.N})

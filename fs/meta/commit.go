@@ -41,6 +41,9 @@ func (a *apply) commit(op Commit) error {
 	if err := a.retire(n, op, withoutReused(replaced, op.Extents)); err != nil {
 		return err
 	}
+	if err := a.settleCutIf(!op.Append && coverAll(op.Extents, n.Size), n); err != nil {
+		return err
+	}
 	grown := op.End > n.Size
 	n.Size = max(n.Size, op.End)
 	if len(op.Extents) > 0 || grown {

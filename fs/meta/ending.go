@@ -127,6 +127,9 @@ func (a *apply) remove(n *node) error {
 			return err
 		}
 	}
+	if err := a.setCut(&n.Inode, ""); err != nil {
+		return err
+	}
 	if err := a.noLocks(n.Ino); err != nil {
 		return err
 	}

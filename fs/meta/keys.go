@@ -33,6 +33,7 @@ import (
 //	'v' index op n               unsynced commit (n 0), and the pieces that it replaced (all n)
 //	'w' ino index op             the same commit by inode: its peers, and the range that it added to the file
 //	'U' ino                      checks of unsynced ends after power cuts (endcheck.go)
+//	'c' ino                      the file has lost its end: whether people have dealt with that (lostend_list.go)
 //	'u' peer ino                 commits to the file became stable without the peer: the index that it must sync
 //	'L' extent                   a logged extent: its key's number, note, sums and encrypted bytes
 //	'W' extent                   the same without bytes, and the peers that have yet to store it

@@ -147,7 +147,9 @@ func (a *apply) cutEnd(op CutEnd) error {
 	if err := a.setSize(n, SetAttr{Size: c.Lost, Time: n.Mtime}); err != nil {
 		return err
 	}
-	a.markLoss(n, c)
+	if err := a.markLoss(n, c); err != nil {
+		return err
+	}
 	c.DataGen = n.DataGen // another holder may have lost an earlier piece
 	return a.putEndChecks(n.Ino, all)
 }
@@ -200,8 +202,7 @@ func (a *apply) punchEnd(op PunchEnd) error {
 		}
 	}
 	a.wrote(n, false)
-	a.markLoss(n, c)
-	return nil
+	return a.markLoss(n, c)
 }
 
 // checkedFile returns the file that the op is about, and its checks.
@@ -225,11 +226,12 @@ func (a *apply) checkAbandoned(n *node, c *EndCheck) error {
 	return fault.New("cut", fault.Conflict, "inode %d has no lost end, or is in use", n.Ino)
 }
 
-// markLoss shows to the writer of c's pieces that n has lost some.
-func (a *apply) markLoss(n *node, c *EndCheck) {
+// markLoss shows to people and to the writer of c's pieces that n has lost some.
+func (a *apply) markLoss(n *node, c *EndCheck) error {
 	a.setWriteTimes(n, n.Mtime, Time(a.c.Time))
 	n.Writer, n.replay.holder = CutWriter(c.Writer), 0
 	n.Loss = EndLoss{n.Writer, n.DataGen}
+	return a.setCut(&n.Inode, cutOpen)
 }
 
 // EndLoss has the fields of a file just after a CutEnd or a PunchEnd.

@@ -16,6 +16,9 @@ func (a *apply) setSize(n *node, op SetAttr) error {
 	case op.Size > SizeMax:
 		return fault.New("set size", fault.TooBig, "%d", op.Size)
 	}
+	if err := a.settleCutIf(op.Size == 0, n); err != nil {
+		return err
+	}
 	n.Mtime = op.Time
 	a.replaced(n, Range{op.Size, SizeMax}) // another mount may have uncommitted bytes there
 	if op.Size == n.Size {

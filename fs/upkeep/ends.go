@@ -47,6 +47,9 @@ func (u *Upkeep) followEnds(ctx context.Context) error {
 		began := time.Now()
 		if u.Started.Load() {
 			u.continueEnds(ctx)
+			if err := u.followOlderCuts(ctx); err != nil {
+				u.Log.Debug("the list of shortened files is unfinished", "err", err)
+			}
 		}
 		pause = min(max(time.Second, endsShare*time.Since(began)), endsWithin)
 	}
@@ -77,6 +80,6 @@ func (u *Upkeep) tellShortened(files []meta.Ino) {
 		names = append(names[:endsNamed], fmt.Sprintf("and %d more in this peer's log", more))
 	}
 	// The text reaches other peers and their hooks, so the names are a detail.
-	u.Events.Add("files shortened", "a power cut has taken the unsynced ends of files; dfsctl events on this machine "+
+	u.Events.Add(filesShortened, "a power cut has taken the unsynced ends of files; dfsctl events on this machine "+
 		"names them", "files", len(files), "names", strings.Join(names, ", "))
 }

@@ -88,9 +88,10 @@ type Upkeep struct {
 	Dropped   atomic.Uint64 // all blocks freed up to this index are deleted
 	OnlyHere  atomic.Bool   // the block store has stopped, and no other peer has some of its unsynced extents
 	Encrypted atomic.Bool   // the disk has no plain data of users
-	endsBegun atomic.Bool   // repair.EndChecker.Begin has succeeded
-	storing   storing       // used only by run
-	looked    bool          // used only by run: a stopped block store is being read completely
+	olderCuts olderCuts
+	endsBegun atomic.Bool // repair.EndChecker.Begin has succeeded
+	storing   storing     // used only by run
+	looked    bool        // used only by run: a stopped block store is being read completely
 
 	changed    atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
 	changes    atomic.Uint64 // counts the calls of disksChanged

@@ -28,7 +28,7 @@ import (
 	"dfs/net/peer"
 )
 
-// Observer describes this peer and the cluster for people and for monitoring. It changes nothing.
+// Observer describes this peer and the cluster for people and for monitoring. Only AcceptShortened changes anything.
 type Observer struct {
 	RefreshHints func(context.Context) // member.Presence.Refresh
 
@@ -145,6 +145,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	s.Backups = o.Registry.BackupStatus()
 	s.Encryption = o.Encrypter.Progress()
 	s.Snapshots = o.Snapshotter.SnapshotStatus()
+	s.Shortened = o.shortenedStatus(ctx)
 	s.FullQuotas = fullQuotas(o.Store)
 	s.Self.Ready, s.Self.Reason = o.Ready()
 	s.Self.Unmounted, s.Self.Resting = o.Mounted.Unmounted.Load(), o.Mounted.Driver.Resting()

@@ -53,6 +53,7 @@ var (
 	_ admin.LoginComparer   = (*Node)(nil)
 	_ admin.SnapshotCounter = (*Node)(nil)
 	_ admin.FarStateDropper = (*Node)(nil)
+	_ admin.LossAccepter    = (*Node)(nil)
 	_ admin.WriterFinder    = (*Node)(nil)
 	_ admin.Attender        = (*Node)(nil)
 )

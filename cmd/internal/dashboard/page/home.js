@@ -194,6 +194,8 @@ export default {
         { class: 'lead', role: 'status' },
         h('p', { class: s.cluster.unreadable ? 'bad' : null }, sentence(reason, s.peers)),
         s.cluster.next_failure && h('p', { class: fine ? 'faint' : 'warn' }, sentence(s.cluster.next_failure, s.peers)),
+        s.shortened &&
+          h('p', { class: 'warn' }, `A power cut has shortened ${count(s.shortened.count, 'file')} (dfsctl status).`),
         s.cluster.note && h('p', { class: 'faint' }, sentence(s.cluster.note, s.peers)),
         s.self.ready && s.cluster.vote_advice &&
           h('p', { class: 'faint' }, sentence(s.cluster.vote_advice.replace('\n', '; '), s.peers)),

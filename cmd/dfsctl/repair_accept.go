@@ -1,0 +1,58 @@
+package main
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+)
+
+const shortenedShown = 10 // files in the text of a status
+
+func (x *ctl) repairAccept() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "accept PATH",
+		Short: "accept that a power cut has shortened files",
+		Long: `dfsctl status names the files whose ends a power cut has taken, until they are written anew or removed.
+accept takes the files at PATH and below it off that list. It changes no file.`,
+		Args: cobra.ExactArgs(1),
+	}
+	dryRun := c.Flags().Bool("dry-run", false, "only list them")
+	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
+		doc, err := p.client.AcceptShortened(c.Context(), p.path, !*dryRun)
+		if err != nil {
+			return err
+		}
+		return x.answer(c, doc, func(w io.Writer) {
+			verb := "accepted"
+			if *dryRun {
+				verb = "would accept"
+			}
+			fmt.Fprintln(w, verb, cli.Count(doc.Count, "shortened file"))
+			for _, f := range doc.Files {
+				fmt.Fprintf(w, "  %s\n", p.shown(f))
+			}
+		})
+	})
+	return c
+}
+
+// shortenedText prints the lines of the status about shortened files, if there are any.
+func shortenedText(w io.Writer, st admin.Status) {
+	s, p := st.Shortened, drivePath{point: st.Self.Mount}
+	if s.Count == 0 {
+		return
+	}
+	fmt.Fprintf(w, "a power cut has shortened %s; write anew, remove, or dfsctl repair accept PATH:\n",
+		cli.Count(s.Count, "file"))
+	shown := s.Files[:min(len(s.Files), shortenedShown)]
+	for _, f := range shown {
+		fmt.Fprintf(w, "  %s\n", p.shown(f))
+	}
+	if more := s.Count - len(shown); more > 0 {
+		fmt.Fprintf(w, "  %d not shown; dfsctl repair accept --dry-run %s lists all\n", more, p.shown("/"))
+	}
+}

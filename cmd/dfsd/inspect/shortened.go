@@ -1,0 +1,76 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+)
+
+const shortenedNamed = 100 // files in a status
+
+var _ admin.LossAccepter = (*Observer)(nil)
+
+// shortenedStatus returns the files that have lost their ends. It is zero while the state cannot be read.
+func (o *Observer) shortenedStatus(ctx context.Context) admin.Shortened {
+	v := o.Store.Image(0)
+	defer v.Close()
+	files, _ := o.Upkeep.CutFiles(v)
+	return describeShortened(v, actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role()), files)
+}
+
+// describeShortened counts all files. To ordinary users it names only their own, where they can reach them.
+func describeShortened(v *meta.Image, who caller, files []meta.Inode) (s admin.Shortened) {
+	if s.Count = len(files); s.Count > 0 {
+		s.Files = []admin.Path{}
+	}
+	for _, n := range files {
+		if len(s.Files) == shortenedNamed || who.UID != 0 && who.UID != n.UID {
+			continue
+		}
+		at := pathOrNumber(v, n.Ino)
+		if _, err := walk(searching{v, who}, at, func(meta.Inode) bool { return true }); err == nil || who.UID == 0 {
+			s.Files = append(s.Files, admin.Path(at))
+		}
+	}
+	return s
+}
+
+func pathOrNumber(v *meta.Image, ino meta.Ino) string {
+	at, _ := v.Path(ino)
+	return cmp.Or(at, fmt.Sprintf("/(inode %d)", ino))
+}
+
+// AcceptShortened implements admin.LossAccepter.
+func (o *Observer) AcceptShortened(ctx context.Context, top string, yes bool) (doc admin.Shortened, err error) {
+	const op = "repair accept"
+	if err := o.Snapshotter.needLevel(op, level.OnlyCopy, "a loss can be accepted"); err != nil && yes {
+		return doc, err
+	}
+	var inos []meta.Ino
+	var seen uint64
+	doc.Files = []admin.Path{}
+	_, err = o.Snapshotter.read(ctx, op, caller{}, func(c *catalog) error {
+		named, err := walk(c.v, top, func(meta.Inode) bool { return true })
+		files, listErr := o.Upkeep.CutFiles(c.v)
+		for _, n := range files {
+			at := pathOrNumber(c.v, n.Ino)
+			if _, below := relative(path.Clean(top), at); below || n.Ino == named.Ino {
+				inos, doc.Files = append(inos, n.Ino), append(doc.Files, admin.Path(at))
+			}
+		}
+		doc.Count, seen = len(inos), c.v.Index()
+		return cmp.Or(err, listErr)
+	})
+	for part := range slices.Chunk(inos, meta.ReportMax) {
+		if err == nil && yes {
+			_, err = o.Store.Apply(ctx, meta.NoteCuts{Inos: part, Accept: seen})
+		}
+	}
+	return doc, err
+}

@@ -1,0 +1,77 @@
+package upkeep
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+)
+
+const (
+	filesShortened = "files shortened" // the kind of the event
+	cutsPage       = 4096              // inodes that one view reads
+)
+
+// olderCuts has the files that have lost their ends before level.OnlyCopy.
+type olderCuts struct {
+	heard   uint64 // the last event that a search has followed
+	entered bool   // the state lists them
+
+	mu   sync.Mutex
+	inos []meta.Ino
+}
+
+func (c *olderCuts) get() []meta.Ino {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.inos
+}
+
+// CutFiles returns the files with a lost end that nobody has dealt with.
+func (u *Upkeep) CutFiles(v *meta.Image) ([]meta.Inode, error) { return v.CutFiles(u.olderCuts.get()) }
+
+// followOlderCuts finds these files, and enters them in the state once it can. A search reads all inodes, so it follows
+// only the event, which released versions share too, and which each start hears again.
+func (u *Upkeep) followOlderCuts(ctx context.Context) error {
+	c := &u.olderCuts
+	news, due := u.Events.Since(c.heard), false
+	for _, e := range news.Events {
+		due = due || e.Kind == filesShortened
+	}
+	if due {
+		inos, err := u.findOlderCuts(ctx)
+		if err != nil {
+			return err
+		}
+		c.mu.Lock()
+		c.inos, c.entered = inos, false
+		c.mu.Unlock()
+	}
+	if c.heard = news.Next; c.entered || u.Store.Machine.Level() < level.OnlyCopy {
+		return nil
+	}
+	for part := range slices.Chunk(c.get(), meta.ReportMax) {
+		if _, err := u.Store.Apply(ctx, meta.NoteCuts{Inos: part}); err != nil {
+			return err
+		}
+	}
+	c.entered = true
+	return nil
+}
+
+func (u *Upkeep) findOlderCuts(ctx context.Context) (all []meta.Ino, _ error) {
+	for after := meta.Ino(0); ; {
+		v, err := u.Store.NewestImage()
+		if err != nil {
+			return nil, err
+		}
+		found, next, err := v.UnlistedCuts(after, cutsPage)
+		v.Close()
+		if all, after, err = append(all, found...), next, cmp.Or(err, ctx.Err()); err != nil || next == 0 {
+			return all, err
+		}
+	}
+}

@@ -1,0 +1,69 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/integration/harness"
+)
+
+// A power cut empties files of the last release whose commits name unsynced bytes. Then its peers are updated.
+func TestStatusNamesShortenedFiles(t *testing.T) {
+	harness.Together(t)
+	harness.NeedFUSE(t)
+	old := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Programs })
+	d := harness.NewLoopDisk(t, "ext4", 4<<30)
+	c := harness.Start(t, 2,
+		harness.Options{Data: filepath.Join(d.Dir, "peers"), From: harness.Releases[old].Programs(t)})
+	b, p := bin{c, t}, c.Peer(1)
+	var lost []string
+	for cut := 0; len(lost) < 4; cut++ { // by chance the peers may have synced just before a cut
+		if cut == 10 {
+			t.Fatalf("the power cuts have taken only %q", lost)
+		}
+		name := func(k int) string { return fmt.Sprint("f-", cut, "-", k) }
+		for k := range 8 {
+			b.must(put(p.Path(name(k)), content(1, 64<<10)))
+		}
+		d.Cut(t)
+		c.KillAll()
+		d.Replug(t)
+		c.RestartAll()
+		c.WaitHealthy()
+		for k := range 8 {
+			got, err := os.ReadFile(p.Path(name(k)))
+			if b.must(err); len(got) == 0 {
+				lost = append(lost, name(k))
+			}
+		}
+	}
+	update := func(p *harness.Peer) {
+		p.Terminate()
+		p.From = harness.Program("")
+		p.Restart()
+		c.WaitHealthy()
+	}
+	names := func(p *harness.Peer, want []string) {
+		t.Helper()
+		until(t, fmt.Sprintf("%s names %q", p.Name(), want), func() bool {
+			return slices.EqualFunc(p.Status().Shortened.Files, want,
+				func(got admin.Path, name string) bool { return string(got) == "/"+name })
+		})
+	}
+	update(p)
+	names(p, lost)
+	b.ctl(1, 0, "  "+p.Path(lost[0])+"\n", "status")
+	update(c.Peer(2))
+	until(t, "the level rises", func() bool { return p.Status().Cluster.FormatLevel >= level.OnlyCopy })
+	b.must(put(p.Path(lost[0]), content(1, 64<<10)), os.Remove(p.Path(lost[1])))
+	b.ctl(1, 0, "accepted 1 shortened file\n", "repair", "accept", p.Path(lost[2]))
+	b.ctl(1, 0, p.Path(lost[3]), "repair", "accept", "--dry-run", p.Mount)
+	names(c.Peer(2), lost[3:])
+	b.ctl(1, 0, p.Path(lost[3]), "repair", "accept", p.Mount)
+	names(c.Peer(2), nil)
+}
