@@ -118,7 +118,9 @@ func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflict, error) 
 // Overtaken implements delegate.Options.Overtaken. The extents are copied, because their notes name the original file.
 func (f *FS) Overtaken(ctx context.Context, file meta.Label, commits []meta.Commit, wait bool, done func()) {
 	c := &conflict{ino: commits[0].Ino, label: file, done: done}
+	var end int64
 	for _, op := range commits {
+		end = max(end, op.End)
 		c.attrs = c.attrs.Then(op.Attrs)
 		for _, e := range op.Extents {
 			c.parts = append(c.parts, func(ctx context.Context) (writeback.Replay, error) {
@@ -133,6 +135,7 @@ func (f *FS) Overtaken(ctx context.Context, file meta.Label, commits []meta.Comm
 		}
 	}
 	f.dropIfOpen(c.ino)
+	f.takeRestAlong(c, end)
 	if wait {
 		f.copyNowOrLater(ctx, c)
 	} else {
@@ -155,6 +158,7 @@ func (f *FS) CopyRecord(ctx context.Context, body []byte, rights bool, done func
 	}
 	c := f.conflictOf(r)
 	c.done = done
+	f.takeRestAlong(c, r.Commit(meta.Inode{}).End)
 	f.copyNowOrLater(ctx, c)
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"dfs/fs/meta"
+	"dfs/fs/vfs/loss"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
@@ -80,8 +81,37 @@ func (f *FS) observe(n *node, st meta.Inode) {
 	n.file.Observe(st, w)
 }
 
+// takeRestAlong is called for bytes from a queue or a journal that go into the copy c, and end at the given offset.
+// The file's late changes follow them, and its next fsync fails.
+func (f *FS) takeRestAlong(c *conflict, end int64) {
+	if len(c.parts) == 0 || f.removedByOthers(c.ino) || f.gone(c.ino) {
+		return
+	}
+	f.losses.Record(c.ino, loss.NextSync, nil)
+	n := f.files.pinExisting(c.ino)
+	if n == nil {
+		return
+	}
+	defer f.files.unpin(n)
+	copied, done := make(chan struct{}), c.done
+	to := &writeback.Copy{After: copied}
+	c.done = func() {
+		to.Ino = c.copy
+		close(copied)
+		done()
+	}
+	f.lockNode(n)
+	defer f.unlockNode(n)
+	n.file.FollowRefused(to, end)
+}
+
 // divert carries out the action Divert.
 func (f *FS) divert(ctx context.Context, n *node, a writeback.Divert) writeback.Answer {
+	if a.To.After != nil {
+		if err := await(ctx, a.To.After); err != nil {
+			return writeback.Stopped{Err: err}
+		}
+	}
 	c := f.conflictOf(a.Changes)
 	if known := n.known.Load(); known != nil && c.label.Name == "" {
 		c.label = known.Label

@@ -35,8 +35,9 @@ func (a age) with(b age) age {
 
 // Copy is a conflict copy that several flushes fill, one after the other.
 type Copy struct {
-	Ino  meta.Ino // the caller sets it when it has created the copy
-	size int64    // appended bytes without an offset go here
+	Ino   meta.Ino        // the caller sets it when it has created the copy
+	After <-chan struct{} // if not nil, it is closed when the copy has the older bytes of refused commits
+	size  int64           // appended bytes without an offset go here
 }
 
 func (c *change) hasData() bool { return !c.bytes.empty() || len(c.tail) > 0 || c.extend > 0 }
@@ -124,9 +125,21 @@ func (f *File) conflicts() bool {
 	return false
 }
 
-// condemn assigns all uncommitted changes to a new conflict copy. Later changes are for the file again.
-func (f *File) condemn() {
-	to := &Copy{size: f.uncommittedEnd()}
+// FollowRefused is called when the log has refused queued commits, which fill a conflict copy up to the offset end. If
+// the uncommitted changes are late, they belong to the same version, and go there too.
+func (f *File) FollowRefused(to *Copy, end int64) {
+	for c := range f.uncommitted() {
+		if c.isLate() {
+			to.size = end
+			f.condemn(to)
+			return
+		}
+	}
+}
+
+// condemn assigns all uncommitted changes to a conflict copy. Later changes are for the file again.
+func (f *File) condemn(to *Copy) {
+	to.size = max(to.size, f.uncommittedEnd())
 	for c := range f.uncommitted() {
 		c.copy = to
 	}

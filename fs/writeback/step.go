@@ -195,7 +195,7 @@ func (f *File) Step(at EventContext, fl *Flush, answer Answer) Action {
 		f.Observe(a.Inode, a.Writers)
 		fl.look(at, a)
 	case Fenced:
-		f.condemn()
+		f.condemn(&Copy{})
 	case Diverted:
 		fl.diverted()
 	case Fetched:

@@ -37,8 +37,22 @@ func (s *story) checkFilesStay() {
 		if err = f.mayEndAs(seen); f.unsure {
 			f.files = seen
 		}
+		if f.crossed {
+			s.takeFsyncErrors(f)
+		}
 		if f.synced(); err != nil {
 			s.Failf("files do not stay: %s on %s: %v", f.path, m, err)
+		}
+	}
+}
+
+// takeFsyncErrors syncs each file once on each machine. That fails where late bytes have gone into a conflict copy.
+func (s *story) takeFsyncErrors(f *folder) {
+	for _, m := range s.members {
+		for _, name := range f.files.names() {
+			if err := m.Use(func(d Mount) error { return d.Open(f.at(name), File.Sync) }); err != nil {
+				s.Logf("    %s: %s: %v", m, f.at(name), err)
+			}
 		}
 	}
 }

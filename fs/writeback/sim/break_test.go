@@ -19,6 +19,7 @@ func TestSimNoticesBrokenRules(t *testing.T) {
 		{ForgetRecords, Options{Crashes: true}},
 		{ForgetRevoke, Options{Crashes: true}},
 		{SkipSync, Options{Blackouts: true}},
+		{HearNothing, Options{Rivals: true}},
 		{KeepPlaces, Options{Ends: true}},
 		{AppendTwice, Options{Appends: true, Faults: true}},
 		{ReleaseEarly, Options{Raft: true, Shared: true}},

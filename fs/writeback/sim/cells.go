@@ -112,6 +112,7 @@ func (m *mount) applyNext() bool {
 		return false
 	}
 	m.core.Apply(m.changes[m.have])
+	m.hear(m.changes[m.have])
 	m.have++
 	m.sent = append(m.sent, m.core.Notifies()...)
 	return true
@@ -203,13 +204,13 @@ func (m *mount) writeCell(i int) call {
 
 // closeShared flushes, and returns when the other mount sees the bytes.
 func (m *mount) closeShared() call {
-	state := slices.Clone(m.cells)
+	state, fences := slices.Clone(m.cells), m.fences
 	x := m.flushAll()
 	return func() bool {
 		switch {
 		case x != nil && !x.ended:
 			return false
-		case x != nil && x.err != nil:
+		case x != nil && x.err != nil, m.fences != fences:
 			return true // the program gets an error
 		case m.file.Unflushed(): // a flush takes only a part after earlier ones have failed
 			x = m.flushAll()

@@ -91,6 +91,7 @@ func (d *daemon) Started() {
 	m.coherent = &coherent{core: coherence.NewCore(d.Session, d.machine.Applied()), begun: map[uint64]bool{}}
 	d.entry, d.ended, d.reported, d.pages, d.leaseUntil = nil, nil, lease.Seen{}, nil, 0
 	d.proposals, d.opening, d.program = map[uint64]*proposal{}, nil, nil
+	m.heardFrom, m.heardTo = d.machine.Applied(), d.machine.Applied()
 	m.session = d.Session
 	d.After(0, d.keepSession)
 }
@@ -108,6 +109,7 @@ func (d *daemon) keepSession() {
 		d.Session++
 		d.m.session = d.Session
 		d.m.note("mount %d: its session has ended", d.N)
+		d.m.file.MarkLate()
 		d.Core.Renew(d.Clock(), d.Session)
 	}
 	d.opening = d.propose(state.Encode(state.OpenSession{Peer: d.ID, Incarnation: d.Session}))
@@ -175,6 +177,7 @@ func (d *daemon) Applied(e *raft.Entry) {
 	}
 	if e.Index > m.core.Applied() {
 		m.core.Apply(d.entry...)
+		m.hear(d.entry...)
 	}
 	d.entry, d.ended = nil, nil
 	d.acknowledge()
@@ -183,6 +186,7 @@ func (d *daemon) Applied(e *raft.Entry) {
 // Reset implements rafttest.Mount.
 func (d *daemon) Reset(index uint64) {
 	d.skips++
+	d.m.heardFrom, d.m.heardTo = index, index
 	d.m.core.Reset(index)
 	d.m.sent = nil
 }
@@ -191,6 +195,7 @@ func (d *daemon) Reset(index uint64) {
 func (d *daemon) DropCaches() {
 	d.pages, d.m.sent = nil, nil
 	d.m.core.Dropped()
+	d.m.file.MarkLate()
 	d.acknowledge()
 }
 

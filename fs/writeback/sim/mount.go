@@ -35,6 +35,7 @@ type mount struct {
 	// appendedInPlace says that uncommitted bytes may have been appended under a delegation.
 	appendedInPlace bool
 	*coherent
+	hearing
 	late func() // an op whose caller has ended: it is applied before this mount's next op, or never
 }
 
@@ -114,6 +115,9 @@ func (m *mount) carry(x *flight) {
 		}
 	}
 	x.begun = true
+	if _, is := x.answer.(writeback.Fenced); is {
+		m.fenced()
+	}
 	x.action = m.file.Step(m.moment(m), x.fl, x.answer)
 	x.answer = nil
 	m.writeJournal()
@@ -123,6 +127,9 @@ func (m *mount) carry(x *flight) {
 		return
 	}
 	x.ended, x.err = true, end.Err
+	if end.Err != nil {
+		m.delayStakes()
+	}
 	m.flights = slices.DeleteFunc(m.flights, func(o *flight) bool { return o == x })
 	m.disk.discard(end.Discard)
 	if !m.o.Blackouts {
@@ -147,11 +154,16 @@ func (m *mount) act(x *flight) writeback.Answer {
 		defer v.Close()
 		l := writeback.Looked{Index: v.Index()}
 		l.Inode, _ = v.Stat(m.ino)
+		m.describeWriters(a, v, &l)
 		for _, off := range a.Partial(l.Inode.Size) {
 			list, _ := v.Extents(m.ino, off, blockstore.Size)
 			l.Blocks = append(l.Blocks, blockAt(list, off))
 		}
 		return l
+	case writeback.Fence:
+		return writeback.Fenced{}
+	case writeback.Divert:
+		return m.divert(a)
 	case writeback.Fetch:
 		var missed []int64
 		for _, b := range a.Blocks {
@@ -269,6 +281,9 @@ func (s *sim) committed(op meta.Commit) {
 		s.disk.store(op.Logged)
 	}
 	s.disk.note(op, func(x *stored) { x.named = true })
+	if s.o.Rivals {
+		s.judgeRivals(op)
+	}
 }
 
 // lose loses the answer of an op.
@@ -351,6 +366,7 @@ func (m *mount) renew() {
 	m.late = nil
 	m.disk.sweep(m.session)
 	m.session += 2
+	m.file.MarkLate()
 	next, err := m.log.Join(m.session, m.n)
 	if err != nil {
 		m.fail("join: %v", err)

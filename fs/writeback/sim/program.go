@@ -333,6 +333,7 @@ func (s *sim) appender(m *mount) func() {
 			return
 		case m.n == 0 && m.file.Delegated() && s.chance(8):
 			s.note("mount 0: its lease is lost")
+			m.file.MarkLate()
 			m.file.EndDelegation()
 			return
 		case m.n == 0 && len(s.model.header) > 0 && s.chance(4):

@@ -36,6 +36,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -62,6 +63,7 @@ const (
 	AckEarly      Break = "a mount acknowledges a change before its kernel has dropped the old bytes"
 	CloseEarly    Break = "a close returns before its commit is released"
 	SkipSync      Break = "bytes are committed before they are synced"
+	HearNothing   Break = "a mount does not hear what others write"
 	IgnoreLease   Break = "a mount answers without a lease"
 )
 
@@ -76,6 +78,7 @@ type Options struct {
 	Older     bool // mounts commit the ends of files unsynced, as those of 0.5.0 do
 	Appends   bool // both mounts append, and nothing else happens
 	Shared    bool // both mounts write to the file, see cells.go
+	Rivals    bool // both mounts write to the same bytes, see rivals.go
 	// The log is real, see joined.go. Crashes then causes all faults of package rafttest.
 	// A seed repeats only if the caller fixes the election timeouts, see raft.Core.
 	Raft  bool
@@ -95,6 +98,7 @@ type Report struct {
 	Commits   int
 	Reads     int // states compared with the model
 	Crashes   int
+	Conflicts int // conflict copies
 	Inline    int // times that the bytes went to the inode
 	Shortened int // ends that a blackout has taken
 	Logged    int // commits that carried an extent
@@ -117,6 +121,7 @@ type sim struct {
 	region  writeback.Range // the region of the file that programs write
 	model   model
 	cells   []cell        // see Options.Shared
+	stakes  []*stake      // see Options.Rivals
 	changes []meta.Change // of the log since then
 	calm    bool          // there are no more faults
 	fault   string
@@ -162,6 +167,8 @@ func (s *sim) run() {
 		for _, m := range s.mounts {
 			programs = append(programs, s.sharer(m), func() { m.follow() }, func() { m.follow() })
 		}
+	case o.Rivals:
+		programs = append(programs, s.rival(s.mounts[0]), s.rival(s.mounts[1]))
 	case o.Appends:
 		for _, m := range s.mounts {
 			programs = append(programs, s.appender(m))
@@ -194,7 +201,7 @@ func (s *sim) begin() error {
 	}
 	s.mounts = []*mount{{sim: s, n: 0, log: l, session: 1}, {sim: s, n: 1, log: second, session: 2}}
 	res, err := l.Apply(bg, meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Mode: 0o644, Time: 1,
-		Delegate: !s.o.Appends && !s.o.Shared})
+		Delegate: !s.o.Appends && !s.o.Shared && !s.o.Rivals})
 	if err != nil {
 		return err
 	}
@@ -202,7 +209,8 @@ func (s *sim) begin() error {
 	for _, m := range s.mounts {
 		m.restart()
 	}
-	if !s.o.Shared && (!s.o.Appends || s.o.Seed%2 == 1) {
+	l.Machine().Subscribe(listener{s})
+	if !s.o.Shared && !s.o.Rivals && (!s.o.Appends || s.o.Seed%2 == 1) {
 		s.mounts[0].file.Delegate(0)
 	}
 	s.region.End = 8 << 10
@@ -283,6 +291,10 @@ func (s *sim) settle() {
 	if s.fault != "" {
 		return
 	}
+	if s.o.Rivals {
+		s.settleRivals()
+		return
+	}
 	if s.o.Appends {
 		s.compareRecords(s.mounts[0])
 		return
@@ -306,6 +318,9 @@ func (s *sim) moment(m *mount) writeback.EventContext {
 	s.record++
 	skew := time.Duration(m.n) * time.Duration(int(s.o.Seed%3)-1) * 5 * time.Second
 	at := writeback.EventContext{Now: s.clock().Add(skew), Session: m.session, Record: s.record, Numbered: true}
+	if at.Applied = m.heardTo; !slices.Contains(m.sessions, m.session) {
+		m.sessions = append(m.sessions, m.session)
+	}
 	if s.o.Break == KeepPlaces {
 		at.Session = 1
 	}

@@ -35,6 +35,7 @@ var kinds = []struct {
 	{"LoggedAppends", Options{Logs: true, Cuts: true, Appends: true, Faults: true}},
 	{"Shared", Options{Shared: true}},
 	{"SharedAndFaults", Options{Shared: true, Faults: true}},
+	{"Rivals", Options{Rivals: true, Faults: true}},
 	{"Appends", Options{Appends: true}},
 	{"AppendsAndFaults", Options{Appends: true, Faults: true}},
 	{"Raft", Options{Raft: true, Faults: true}},
@@ -90,6 +91,7 @@ func TestSim(t *testing.T) {
 				sum.Inline, sum.Cached = sum.Inline+r.Inline, sum.Cached+r.Cached
 				sum.Prepared, sum.Unknown = sum.Prepared+r.Prepared, sum.Unknown+r.Unknown
 				sum.Logged, sum.Shortened = sum.Logged+r.Logged, sum.Shortened+r.Shortened
+				sum.Conflicts += r.Conflicts
 				sum.Raft.Add(r.Raft)
 				if r.Fault != "" {
 					t.Errorf("seed %d: %s\n\tgo test ./fs/writeback/sim -run TestSim/%s$ -sim.seed=%d -sim.runs=1 -v",
@@ -107,6 +109,9 @@ func TestSim(t *testing.T) {
 			}
 			if k.o.Older && n >= 200 && sum.Shortened == 0 {
 				t.Error("no blackout has shortened the file")
+			}
+			if k.o.Rivals && n > 1 && sum.Conflicts == 0 {
+				t.Error("there was no conflict")
 			}
 			if k.o.Logs && sum.Logged < n {
 				t.Errorf("only %d commits carried an extent", sum.Logged)
