@@ -259,8 +259,10 @@ func (lk *locker) lose(failing map[meta.Ino][]Handle, since uint64) {
 		lk.queueUnlock(unreserve(k))
 	}
 	lk.fs.reserved.lose()
-	lk.addMappedWriters(failing)
-	dropping := slices.Collect(maps.Keys(failing))
+	overtaken, mapped := slices.Collect(maps.Keys(failing)), map[meta.Ino][]Handle{}
+	lk.addMappedWriters(mapped)
+	maps.Copy(failing, mapped)
+	dropping := slices.Collect(maps.Keys(mapped))
 	var raised []*fence
 	lk.mu.Lock()
 	for _, a := range lk.requests { // first, or an unlock below could grant one
@@ -284,6 +286,9 @@ func (lk *locker) lose(failing map[meta.Ino][]Handle, since uint64) {
 	}
 	for _, ino := range dropping {
 		lk.fs.dropUnflushed(ino)
+	}
+	for _, ino := range overtaken { // it may be a document that no lock has protected
+		lk.fs.files.withNode(ino, func(n *node) { n.file.MarkOvertaken() })
 	}
 	lk.fs.fences.stopWriters(raised)
 	lk.mu.Lock()

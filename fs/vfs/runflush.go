@@ -107,7 +107,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) writeback.Answer {
 	return nil
 }
 
-// mayCommit waits while the locks are unconfirmed. If the flush has lost its bytes, it returns fault.Conflict, and the
+// mayCommit waits while the locks are unconfirmed. If the bytes must not land by then, it returns fault.Conflict, and the
 // next try ends the flush.
 func (f *FS) mayCommit(ctx context.Context, t *flushRun) error {
 	if f.locks.protects(t.n.ino) {
@@ -117,7 +117,7 @@ func (f *FS) mayCommit(ctx context.Context, t *flushRun) error {
 	}
 	t.n.mu.Lock()
 	defer t.n.mu.Unlock()
-	if t.flush.Lost() {
+	if !t.n.file.MayCommit(t.flush) {
 		return fault.Conflict
 	}
 	return nil

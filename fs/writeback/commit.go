@@ -79,7 +79,7 @@ func (f *File) op(at EventContext, fl *Flush, some []chunk, all, last bool) (op 
 		// So for an empty file, set Append to force the check.
 		op.Append = op.AppendAt == 0
 	}
-	fl.yield(op)
+	f.yield(fl, op)
 	fl.describe(op, from)
 	if last {
 		op.Mtime, op.Attrs, op.EndDelegation = fl.mtime, fl.attrs, fl.endDelegation

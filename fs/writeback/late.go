@@ -74,6 +74,13 @@ func (f *File) MarkLate() {
 	}
 }
 
+// MarkOvertaken makes all uncommitted changes late and overtaken.
+func (f *File) MarkOvertaken() {
+	for c := range f.uncommitted() {
+		c.late, c.overtaken = true, true
+	}
+}
+
 // OtherWrote reports a write of another mount, when this peer applies it.
 func (f *File) OtherWrote(index uint64, w meta.Write) {
 	f.otherWrote, f.truncGen = index, max(f.truncGen, w.TruncGen)
@@ -124,6 +131,9 @@ func (f *File) conflicts() bool {
 	}
 	return false
 }
+
+// MayCommit reports whether the bytes of fl may still go into the file.
+func (f *File) MayCommit(fl *Flush) bool { return fl.lost == nil && fl.copy == nil && !f.conflicts() }
 
 // FollowRefused is called when the log has refused queued commits, which fill a conflict copy up to the offset end. If
 // the uncommitted changes are late, they belong to the same version, and go there too.
@@ -193,15 +203,13 @@ func (l Look) Under(v meta.View, st meta.Inode) (under extent.Map, err error) {
 
 // yield makes the log refuse op after a write that the flush has not seen. Every commit may become late on its way.
 // But one that is not late yet stops yielding in the end, or a faster writer of the same blocks could starve it.
-func (fl *Flush) yield(op *meta.Commit) {
+func (f *File) yield(fl *Flush, op *meta.Commit) {
 	t := &fl.try
 	if len(op.Extents) == 0 || t.n >= yieldTries && !fl.isLate() {
 		return
 	}
-	if size := t.base.inode.Size; t.base.level < level.Programs { // the log can only compare the size
-		if fl.isLate() && !op.Appends() && t.first && fl.from == 0 && fl.end > size {
-			op.Append, op.AppendAt = size == 0, size
-		}
+	if t.base.level < level.Programs {
+		f.yieldAtOldLevel(fl, op)
 		return
 	}
 	if op.YieldsFrom = t.base.inode.DataGen + 1; t.base.inode.DataGen > t.base.index { // a queued op has no index yet
@@ -209,6 +217,17 @@ func (fl *Flush) yield(op *meta.Commit) {
 	}
 	if t.contended && t.base.level >= level.OnlyCopy {
 		op.Over = meta.Fingerprint(t.base.under, op.Extents)
+	}
+}
+
+// yieldAtOldLevel is yield for a log that can only compare the size and single blocks.
+func (f *File) yieldAtOldLevel(fl *Flush, op *meta.Commit) {
+	switch st := fl.try.base.inode; {
+	case !fl.isLate() || !fl.try.first || op.Appends() || fl.from > 0 || fl.end <= st.Size:
+	case st.DelegatedTo == 0:
+		op.Append, op.AppendAt = st.Size == 0, st.Size
+	case f.closed && st.Size == 0 && op.Extents[0].Off == 0 && !slices.Contains(op.Edges, meta.Edge{}):
+		op.Edges = append(op.Edges, meta.Edge{}) // the first block must still be a hole
 	}
 }
 

@@ -105,6 +105,9 @@ func TestLocksReturnAllOrNone(t *testing.T) {
 				c.Failf("%s: the program ends with %v", tc.name, err)
 			}
 			c.saved = map[string][]byte{path("first"): []byte(tc.first), path("third"): []byte(tc.third)}
+			if tc.third == "new" {
+				c.saved[path("third.conflict-1")] = []byte("own")
+			}
 			c.checkSaved(c.a)
 			c.wantLocks(tc.name+", closed", 0)
 		}
