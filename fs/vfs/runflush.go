@@ -107,7 +107,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) writeback.Answer {
 	return nil
 }
 
-// mayCommit waits while the locks are unconfirmed. If the bytes must not land by then, it returns fault.Conflict, and the
+// mayCommit waits while the locks are unconfirmed. If the bytes may no longer land, it returns fault.Conflict, and the
 // next try ends the flush.
 func (f *FS) mayCommit(ctx context.Context, t *flushRun) error {
 	if f.locks.protects(t.n.ino) {
