@@ -132,8 +132,8 @@ func (v *Image) EndChecks(ino Ino) (EndChecks, error) { return getEndChecks(v.r,
 // NextEndCheck returns the check that a ReportEnd would add to those of a file.
 func (v *Image) NextEndCheck(st Inode, all EndChecks) (EndCheck, error) { return all.next(v.r, &st) }
 
-// EndChecked implements View.
-func (v *Image) EndChecked(st Inode) (bool, error) {
+// endChecked reports whether the peers are checking an end of st that no fsync has covered.
+func (v *Image) endChecked(st Inode) (bool, error) {
 	all, err := getEndChecks(v.r, st.Ino)
 	return slices.ContainsFunc(all, func(c EndCheck) bool { return !c.fsynced && c.from < st.Size }), err
 }

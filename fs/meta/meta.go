@@ -177,13 +177,10 @@ type View interface {
 	Blocks(st Inode) (uint64, error)
 	Xattr(ino Ino, name string) ([]byte, error) // fault.NotExist
 	Xattrs(ino Ino) ([]string, error)           // the sorted names
-	// Shortened reports whether the file st was truncated and has not grown since.
-	Shortened(st Inode) (bool, error)
 	// Unsynced returns the peers with extents of the file that may not be synced.
 	Unsynced(ino Ino) ([]cluster.PeerID, error)
-	// EndState says whether a power cut could shorten the file. EndChecked is a cheap test for EndSuspect.
+	// EndState says whether a power cut could shorten the file.
 	EndState(st Inode) (EndState, error)
-	EndChecked(st Inode) (bool, error)
 	// Logged returns the bytes of an extent while the state has them, or else nil. Awaits reports whether a peer has
 	// yet to store them.
 	Logged(id blockstore.ID) (*blockstore.Extent, error)

@@ -11,9 +11,8 @@ import (
 	"dfs/net/wire"
 )
 
-// Only bytes beyond the end of a file are committed before they are synced (Commit.Grows). So a power cut can take only
-// the unsynced end of a file, and a truncation makes the file whole again (lostend.go). This file keeps track of where
-// that end begins.
+// Mounts of 0.5.0 commit bytes beyond the end of a file before they are synced (Commit.Grows). A power cut can take
+// that end, and a truncation makes the file whole again (lostend.go). This file keeps track of where the end begins.
 
 // addition is the entry of an unsynced commit by inode. The commit has added [from, to) to the file, and no fsync has
 // covered that range. It is empty for other commits.
@@ -153,7 +152,7 @@ const (
 
 // EndState implements View.
 func (v *Image) EndState(st Inode) (EndState, error) {
-	if checked, err := v.EndChecked(st); err != nil || checked {
+	if checked, err := v.endChecked(st); err != nil || checked {
 		return EndSuspect, err
 	}
 	all, err := additionsOf(v.r, st.Ino)

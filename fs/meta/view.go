@@ -176,24 +176,6 @@ func (v *Image) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map, er
 	return m, v.locate(m)
 }
 
-// Shortened implements View. It also returns false if repair or defragmentation has replaced the file's last extent
-// after the truncation.
-func (v *Image) Shortened(st Inode) (short bool, err error) {
-	if st.TruncGen == 0 || st.Size == 0 {
-		return st.TruncGen > 0, nil
-	}
-	cs, err := loadCuts(v.r, &st)
-	if err != nil {
-		return false, err
-	}
-	short = true // false if the file's last byte was written after the truncation
-	err = scanRecords(v.r, &st, st.Size-1, func(rec record) bool {
-		short = rec.Off >= st.Size || cs.doomed(rec) || rec.gen < st.TruncGen
-		return false
-	})
-	return short, err
-}
-
 // blocksLook limits the records that Image.Blocks reads. So many records take 0.2 s, and describe a tebibyte if the
 // extents have full size. For a file with more records, Image.Blocks returns Inode.Blocks, which may be too high.
 const blocksLook = 1 << 18

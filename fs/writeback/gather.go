@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Every commit costs a sync of the stores and of the log, and a hard disk takes as long for each as for a window. So the
+// Every commit syncs the stores and the log, and a hard disk takes as long for each as for a window. So the
 // flush of a full window gathers: when its bytes are placed, it waits for the next flush, and joins it. The joined
 // flush is like one that took all these bytes at once. A flush for which a caller waits never joins another one.
 

@@ -30,7 +30,7 @@ const (
 )
 
 const (
-	recordBytes = 3 * WindowBytes // maximum bytes in one record; a file with more uncommitted bytes is flushed at its close
+	recordBytes = 3 * WindowBytes // limit of one record; a file with more uncommitted bytes is flushed at its close
 	recordRuns  = 256
 )
 

@@ -46,9 +46,9 @@ const (
 	Orphan                   // like Handle, for locks from an ended mount; they last while process PID or Count runs
 	Unserved                 // the mount has not accepted changes yet; Count is 1 if it replaces one that has ended
 	Chunk                    // part ID of the Spool of Ino is the first Count bytes of chunk End
-	Writer                   // ID is the meta.CutWriter of a session of this mount
-	Suspect                  // a power cut may have taken bytes of Ino, so an fsync must look for them
-	Cut                      // this mount has noticed that Ino lost its end at log index ID
+	_                        // used by 0.5.0
+	_                        // likewise
+	_                        // likewise
 	Echo                     // thread PID, started at Count, only repeats calls; see RequireEchoes
 )
 
