@@ -1,8 +1,10 @@
-// Package programs lets real programs judge the drive. PostgreSQL, MariaDB, SQLite, LMDB, git and qemu-io work with
-// their default settings in the guide's home of two machines, while random faults hit it. make programs runs it.
+// Package programs lets real programs judge the drive. PostgreSQL, MariaDB, SQLite, LMDB, LevelDB, Redis, git, qemu-io,
+// mv and rsync work in the guide's homes of two machines, while random faults hit them. A home has a server, and either
+// a desktop or a laptop on 10 Mbit/s. make programs runs it.
 //
-// Only a power cut stops the programs of a machine. Otherwise a program is started again only after it has ended or
-// reported an error, because the dangerous program is the one that goes on after its bytes were lost.
+// Only a power cut or a shutdown stops the programs of a machine. Otherwise a program is started again only after it
+// has ended or reported an error, because the dangerous program is the one that goes on after its bytes were lost.
+// During some outages, each program that relies on locks is also started on the server, as a rival of the first.
 //
 // Each program stores numbered records, and never removes one, so later work cannot hide a loss. The test demands:
 //

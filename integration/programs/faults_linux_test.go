@@ -3,10 +3,8 @@ package programs
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -16,33 +14,13 @@ import (
 	"dfs/integration/harness"
 )
 
-// fault is an accident. It returns when its cause is gone; the home may not have recovered yet.
+// accident returns when its cause is gone; the home may not have recovered yet.
+type accident func(h *home, m *machine, lasts time.Duration)
+
+// fault is an accident, and the limits of its length.
 type fault struct {
-	happen      func(h *home, m *machine, lasts time.Duration)
+	happen      accident
 	least, most float64 // seconds
-}
-
-// A home suffers everyKind, which is all of the short form, and then the further faults. The long ones outlast
-// --cut-off-after and the sessions.
-var (
-	everyKind = []fault{
-		{kill, 0, 0}, {reload, 0, 0}, {freeze, 1, 3}, {cutLink, 1, 3}, {sleep, 4, 6}, {fillDisks, 1, 3},
-		{moveVote, 1, 2}, {cutPower, 0, 2}, {cutAllPower, 0, 1},
-	}
-	further = []fault{
-		{kill, 0, 0}, {kill, 0, 0}, {kill, 0, 0}, {kill, 0, 0}, {kill, 0, 0}, {reload, 0, 0}, {reload, 0, 0},
-		{freeze, 1, 20}, {cutLink, 1, 8}, {cutLink, 8, 25}, {sleep, 60, 60}, {fillDrive, 2, 8}, {moveVote, 0, 5},
-		{cutPower, 0, 10}, {cutAllPower, 0, 3}, {cutAllPower, 0, 0},
-	}
-)
-
-func drawFaults(rng *rand.Rand) (all []fault) {
-	for _, faults := range [][]fault{everyKind, further} {
-		for _, i := range rng.Perm(len(faults)) {
-			all = append(all, faults[i])
-		}
-	}
-	return all
 }
 
 // suffer lets a fault hit the programs, and waits until they work again. It does not wait for repair, so the next
@@ -99,13 +77,19 @@ func cutLink(h *home, _ *machine, lasts time.Duration) {
 // sleep gives the peer no warning, so it falls asleep with its locks and unflushed bytes.
 func sleep(h *home, m *machine, lasts time.Duration) {
 	h.note("the %s sleeps for %v", m.name, lasts)
+	defer h.suspend(m)()
+	time.Sleep(lasts)
+}
+
+func (h *home) suspend(m *machine) (wake func()) {
 	h.signal(syscall.SIGSTOP, m)
 	m.Freeze()
 	h.cluster.Cut(1, 2)
-	time.Sleep(lasts)
-	h.signal(syscall.SIGCONT, m)
-	m.Thaw()
-	h.cluster.Heal()
+	return func() {
+		h.signal(syscall.SIGCONT, m)
+		m.Thaw()
+		h.cluster.Heal()
+	}
 }
 
 // fillDrive copies a film to a nearly full drive. Writes could live on the trash for minutes, so fillDisks follows.
@@ -171,17 +155,13 @@ func cutPower(h *home, m *machine, lasts time.Duration) {
 	h.note("the %s loses power for %v", m.name, lasts)
 	stopped, move := h.powerOff(m.Kill, m), h.rng.IntN(2) == 0
 	for _, w := range stopped {
-		if move && len(w.files.writers) == 1 {
+		if move && !h.slow() && len(w.files.writers) == 1 {
 			h.note("%s moves to the %s", w.files.name, m.other.name)
 			w.machine = m.other
 		}
 	}
 	time.Sleep(lasts)
-	m.Up()
-	h.awaitPeers()
-	for _, w := range stopped {
-		w.start()
-	}
+	h.boot(stopped, m)
 }
 
 func cutAllPower(h *home, first *machine, lead time.Duration) {
@@ -189,11 +169,27 @@ func cutAllPower(h *home, first *machine, lead time.Duration) {
 	stopped := h.powerOff(h.cluster.KillAll, h.machines...)
 	first.Up()
 	time.Sleep(lead)
-	first.other.Up()
-	h.awaitPeers()
-	for _, w := range stopped {
+	h.boot(stopped, first.other)
+}
+
+// returnLate lets the server's programs work on files whose other copy nobody can check yet.
+func returnLate(h *home, late *machine, lead time.Duration) {
+	h.note("both lose power, and the server's programs work for %v without the %s", lead, late.name)
+	server := late.other
+	h.retry(func() error {
+		if st := server.Status(); st.Cluster.Leader != st.Self.ID {
+			return errors.New("the server lacks the vote")
+		}
+		return nil
+	})
+	h.powerOff(h.cluster.KillAll, h.machines...)
+	server.Up()
+	h.ctl(server, "wait", "ready", "--timeout", patience.String())
+	for _, w := range h.writersOn(server) {
 		w.start()
 	}
+	time.Sleep(lead)
+	h.boot(h.writersOn(late), late)
 }
 
 // powerOff ends all that runs on the machines, and drops the unsynced bytes of their disks. It returns their writers.
@@ -204,19 +200,22 @@ func (h *home) powerOff(killPeers func(), machines ...*machine) (stopped []*writ
 	for _, m := range machines {
 		m.disk.Cut(h.t)
 	}
-	for _, w := range h.writers {
-		if slices.Contains(machines, w.machine) && !w.files.failed {
-			w.losePower()
-			stopped = append(stopped, w)
-		}
+	stopped = h.writersOn(machines...)
+	for _, w := range stopped {
+		w.losePower()
 	}
 	for _, m := range machines {
-		for _, point := range harness.Mounts(m.Mount) {
-			h.must(unix.Unmount(point, unix.MNT_DETACH))
-		}
-		m.disk.Replug(h.t)
+		h.replug(m)
 	}
 	return stopped
+}
+
+// replug ends the mounts of a machine that is off, and mounts its disk again.
+func (h *home) replug(m *machine) {
+	for _, point := range harness.Mounts(m.Mount) {
+		h.must(unix.Unmount(point, unix.MNT_DETACH))
+	}
+	m.disk.Replug(h.t)
 }
 
 func (h *home) signal(s syscall.Signal, m *machine) {

@@ -23,6 +23,7 @@ type files struct {
 	local   string   // working directory of its scripts, outside the drive
 	log     *os.File // of all its processes
 	writers []*writer
+	rival   *writer // runs only while the machine of the writers is away; may be nil
 	failed  bool
 }
 
@@ -41,7 +42,18 @@ func (h *home) add(p program, near *machine) {
 	if p.idle {
 		f.addWriter(near, true)
 	}
+	if p.locks {
+		f.rival = f.newWriter(near.other, false)
+	}
 	h.files, h.writers = append(h.files, f), append(h.writers, f.writers...)
+}
+
+// all returns the writers and the rival.
+func (f *files) all() []*writer {
+	if f.rival == nil {
+		return f.writers
+	}
+	return append(slices.Clip(f.writers), f.rival)
 }
 
 func (f *files) on(m *machine) string { return filepath.Join(m.folder, f.name) }
@@ -52,7 +64,7 @@ func (f *files) command(ctx context.Context, m *machine, verb string) *exec.Cmd 
 	cmd := exec.CommandContext(ctx, python, append(args, f.args...)...)
 	cmd.Dir, cmd.Stderr = f.local, f.log
 	cmd.Env = []string{"PATH=/usr/bin:/usr/sbin:" + os.Getenv("PATH"), "HOME=" + f.local, "TMPDIR=" + f.local,
-		"TZ=UTC", fmt.Sprint("WRITERS=", len(f.writers))}
+		"TZ=UTC", fmt.Sprint("WRITERS=", len(f.all()))}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	if f.forks { // its processes and their shared memory end with the script
 		cmd.SysProcAttr.Cloneflags = syscall.CLONE_NEWPID | syscall.CLONE_NEWIPC
@@ -105,7 +117,7 @@ func (f *files) records(m *machine) (map[string]bool, error) {
 func (f *files) compare(found map[string]bool) error {
 	var lost []string
 	confirmed, starts := 0, 0
-	for _, w := range f.writers {
+	for _, w := range f.all() {
 		confirmed, starts = confirmed+len(w.confirmed), starts+w.starts
 		for n, c := range w.confirmed {
 			if !found[strconv.Itoa(n)] {
@@ -124,7 +136,7 @@ func (f *files) compare(found map[string]bool) error {
 // fail reports a failure, and keeps a copy of the program's files beside its log. The other programs go on.
 func (f *files) fail(err error) {
 	f.failed = true
-	for _, w := range f.writers {
+	for _, w := range f.all() {
 		w.stop()
 	}
 	log, _ := os.ReadFile(f.log.Name())

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -18,6 +19,7 @@ import (
 
 const (
 	patience  = 4 * time.Minute // for anything that must happen
+	startsMax = 30              // they take a minute, which is longer than the locks of a dead machine last
 	timeOfDay = "15:04:05.000"
 )
 
@@ -30,8 +32,9 @@ type machine struct {
 	watch  *harness.TreeWatch
 }
 
-// home is a server and a desktop as in the guide, with all programs at work.
+// home is a server and a second machine as in the guide, with programs at work.
 type home struct {
+	kind
 	t        *testing.T
 	rng      *rand.Rand
 	dir      string // local: scripts, sockets and logs. It stays after a failure
@@ -57,12 +60,16 @@ func emptyHome(t *testing.T, seed uint64, variables string) *home {
 	return h
 }
 
-func newHome(t *testing.T, seed uint64, from string) *home {
-	h := emptyHome(t, seed, "FAULTS=%d CUTS=0")
-	h.watched = seed%2 == 1 && from == ""
+func newHome(t *testing.T, k kind, seed uint64, from string) *home {
+	h := emptyHome(t, seed, "FAULTS=%d CUTS=0 WITH="+k.second)
+	h.kind, h.watched = k, seed%2 == 1 && from == ""
 	h.startMachines(from)
 	for _, p := range programs {
-		if near := h.machines[h.rng.IntN(2)]; p.selected() {
+		near := h.machines[h.rng.IntN(2)]
+		if k.slow() {
+			near = h.machines[1]
+		}
+		if k.runs(p) {
 			h.add(p, near)
 		}
 	}
@@ -84,29 +91,41 @@ func newHome(t *testing.T, seed uint64, from string) *home {
 
 func (h *home) killAll() {
 	h.cluster.KillAll() // a program cannot end while it waits for a daemon
-	for _, w := range h.writers {
-		if w.ended != nil {
-			w.kill()
+	for _, f := range h.files {
+		for _, w := range f.all() {
+			if w.ended != nil {
+				w.kill()
+			}
 		}
 	}
 }
 
+// writersOn returns the writers of the machines, without those of failed programs.
+func (h *home) writersOn(machines ...*machine) []*writer {
+	return slices.DeleteFunc(slices.Clone(h.writers), func(w *writer) bool {
+		return w.files.failed || !slices.Contains(machines, w.machine)
+	})
+}
+
 func (h *home) startMachines(from string) {
 	server := &machine{name: "server", disk: harness.NewLoopDisk(h.t, "ext4", 2<<30)}
-	desktop := &machine{name: "desktop", disk: harness.NewLoopDisk(h.t, "ext4", 2<<30), other: server}
-	server.other, h.machines = desktop, []*machine{server, desktop}
+	second := &machine{name: h.second, disk: harness.NewLoopDisk(h.t, "ext4", 2<<30), other: server}
+	server.other, h.machines = second, []*machine{server, second}
 	var flags []string
 	if h.watched {
 		flags = []string{"--inotify", "watched"}
 	}
 	h.cluster = harness.Start(h.t, 1, harness.Options{Net: true, From: from, Args: flags,
 		DataOf: func(n int) string { return filepath.Join(h.machines[n-1].disk.Dir, "dfs") }})
-	server.Peer, desktop.Peer = h.cluster.Peer(1), h.cluster.AddWithFlags("--vote", "spare")
+	server.Peer, second.Peer = h.cluster.Peer(1), h.cluster.AddWithFlags(h.flags...)
 	for _, m := range h.machines {
 		m.folder = m.Mount
 		h.must(os.Link(m.Log, filepath.Join(h.dir, m.name+".log")))
 	}
 	h.cluster.WaitHealthy()
+	if h.slow() {
+		second.Shape(h.mbit)
+	}
 }
 
 // eachProgram runs step at once for all programs that have not failed.
@@ -134,7 +153,6 @@ func (h *home) awaitPeers() {
 
 // awaitProgress waits until each busy writer has confirmed a record that it began after this call.
 func (h *home) awaitProgress() {
-	const startsMax = 30 // they take a minute, which is longer than the locks of a dead machine last
 	h.awaitPeers()
 	h.eachProgram(func(f *files) error {
 		for _, w := range f.writers {

@@ -14,7 +14,8 @@ import (
 )
 
 var (
-	faultCount = flag.Int("faults", harness.Size(len(everyKind), 100), "number of faults, in all homes together")
+	faultCount = flag.Int("faults", harness.Size(-1, 100), "number of faults in all homes together; -1: the short form")
+	with       = flag.String("with", "", "run only the homes with a desktop, or with a laptop")
 	only       = flag.String("only", "", "run only the programs that match this regular expression")
 	release    = flag.String("release", "", "run the peers of this release, such as 0.4.0")
 )
@@ -37,20 +38,29 @@ type program struct {
 	near, far int  // writers on a machine that is drawn for the program, and on the other one
 	idle      bool // a further near writer keeps the files open, and seldom uses them
 	forks     bool // the script starts further processes
+	locks     bool // its locks keep a second machine out, so a rival may start there during an outage
+	large     bool // its files are too large for a slow link
+	last      bool // it ends last before a shutdown, and then writes much
 }
 
 var programs = []program{
-	{name: "postgresql", script: "use_postgresql.py", near: 1, forks: true},
-	{name: "mariadb", script: "use_mariadb.py", near: 1, forks: true},
+	{name: "postgresql", script: "use_postgresql.py", near: 1, forks: true, large: true},
+	{name: "mariadb", script: "use_mariadb.py", near: 1, forks: true, large: true, locks: true},
 	{name: "sqlite-delete-full", script: "use_sqlite.py", args: []string{"delete", "full"}, near: 2, far: 1},
 	{name: "sqlite-delete-normal", script: "use_sqlite.py", args: []string{"delete", "normal"}, near: 1, far: 1},
-	{name: "sqlite-wal-full", script: "use_sqlite.py", args: []string{"wal", "full"}, near: 2},
-	{name: "sqlite-wal-normal", script: "use_sqlite.py", args: []string{"wal", "normal"}, near: 1, idle: true},
+	{name: "sqlite-wal-full", script: "use_sqlite.py", args: []string{"wal", "full"}, near: 2, locks: true},
+	{name: "sqlite-wal-normal", script: "use_sqlite.py", args: []string{"wal", "normal"}, near: 1, idle: true,
+		locks: true},
 	{name: "sqlite-wal-turns", script: "use_sqlite.py", args: []string{"wal", "full", "turns"}, near: 1, far: 1},
-	{name: "lmdb", script: "use_lmdb.py", near: 2},
+	{name: "lmdb", script: "use_lmdb.py", near: 2, locks: true},
 	{name: "git", script: "use_git.py", near: 1, forks: true},
-	{name: "qemu", script: "use_qemu.py", near: 1, forks: true},
+	{name: "qemu", script: "use_qemu.py", near: 1, forks: true, locks: true},
 	{name: "reopen", script: "use_reopen.py", near: 1, far: 1},
+	{name: "leveldb", script: "use_leveldb.py", near: 1, locks: true},
+	{name: "redis-always", script: "use_redis.py", args: []string{"always"}, near: 1, forks: true},
+	{name: "redis-everysec", script: "use_redis.py", args: []string{"everysec"}, near: 1, forks: true},
+	{name: "mv", script: "use_trees.py", args: []string{"mv"}, near: 1, forks: true, last: true},
+	{name: "rsync", script: "use_trees.py", args: []string{"rsync"}, near: 1, forks: true},
 }
 
 func (p program) selected() bool { return regexp.MustCompile(*only).MatchString(p.name) }
@@ -73,11 +83,14 @@ func needPrograms(t *testing.T) {
 	harness.NeedNet(t)
 	for program, pkg := range map[string]string{
 		"initdb": "postgresql", "mariadb-install-db": "mariadb-server", "git": "git", "qemu-io": "qemu-utils",
+		"redis-server": "redis-server", "rsync": "rsync",
 	} {
 		harness.Need(t, program, pkg)
 	}
-	if exec.Command(python, "-c", "import lmdb").Run() != nil {
-		harness.Lacks(t, "Python's module lmdb is missing: apt-get install python3-lmdb")
+	for _, module := range []string{"lmdb", "plyvel"} {
+		if exec.Command(python, "-c", "import "+module).Run() != nil {
+			harness.Lacks(t, "Python's module "+module+" is missing: apt-get install python3-"+module)
+		}
 	}
 }
 
@@ -99,16 +112,22 @@ func TestProgramsLoseNothing(t *testing.T) {
 	testenv.NeedAll(t, "runs databases through faults")
 	needSelected(t, programs)
 	needPrograms(t)
-	from, perHome := peerPrograms(t), len(everyKind)+len(further)
-	for left, seed := *faultCount, testenv.FirstSeed(); left > 0; left, seed = left-perHome, seed+1 {
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			harness.Together(t)
-			h := newHome(t, seed, from)
-			for _, f := range drawFaults(h.rng)[:min(left, perHome)] {
-				h.suffer(f)
-			}
-			h.judge()
-			h.checkWatched()
-		})
+	if *with != "" && *faultCount != 0 && withDesktop.faultCount()+withLaptop.faultCount() == 0 {
+		t.Fatalf("no home with a %s runs these programs", *with)
+	}
+	from := peerPrograms(t)
+	for _, k := range []kind{withDesktop, withLaptop} {
+		perHome := len(k.first) + len(k.further)
+		for left, seed := k.faultCount(), testenv.FirstSeed(); left > 0; left, seed = left-perHome, seed+1 {
+			t.Run(fmt.Sprint(k.second, "-seed=", seed), func(t *testing.T) {
+				harness.Together(t)
+				h := newHome(t, k, seed, from)
+				for _, f := range k.drawFaults(h.rng)[:min(left, perHome)] {
+					h.suffer(f)
+				}
+				h.judge()
+				h.checkWatched()
+			})
+		}
 	}
 }

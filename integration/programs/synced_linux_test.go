@@ -37,7 +37,7 @@ func TestSyncedFoldersLoseNothing(t *testing.T) {
 		harness.Need(t, program, pkg)
 	}
 	if *release != "" {
-		t.Skip("no release has synced folders")
+		t.Skip("synced folders run only with the present version")
 	}
 	const perHome = 17
 	for left, seed := *cutCount, testenv.FirstSeed(); left > 0; left, seed = left-perHome, seed+1 {

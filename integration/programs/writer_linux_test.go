@@ -22,7 +22,7 @@ import (
 // writer keeps one process of a program running, as a service manager would, and records its confirmations.
 type writer struct {
 	files   *files
-	id      int // within its program. Its records have the numbers id, id+len(files.writers), ...
+	id      int // within its program. Its records have the numbers id, id+len(files.all()), ...
 	idle    bool
 	machine *machine // changes only while the writer is stopped
 
@@ -44,11 +44,13 @@ type confirmation struct {
 	durable bool // otherwise a power cut of the writer's machine may take the record
 }
 
-func (f *files) addWriter(m *machine, idle bool) {
+func (f *files) newWriter(m *machine, idle bool) *writer {
 	id := len(f.writers)
-	f.writers = append(f.writers, &writer{files: f, id: id, idle: idle, machine: m, next: id, newest: -1,
-		confirmed: map[int]confirmation{}, stop: func() {}})
+	return &writer{files: f, id: id, idle: idle, machine: m, next: id, newest: -1,
+		confirmed: map[int]confirmation{}, stop: func() {}}
 }
+
+func (f *files) addWriter(m *machine, idle bool) { f.writers = append(f.writers, f.newWriter(m, idle)) }
 
 func (w *writer) String() string { return fmt.Sprintf("writer %d on the %s", w.id, w.machine.name) }
 
@@ -106,7 +108,9 @@ func (w *writer) hear(line string) {
 	word, number, _ := strings.Cut(line, " ")
 	switch n, err := strconv.Atoi(number); {
 	case err == nil && word == "begin":
-		w.next = n + len(w.files.writers)
+		w.next = n + len(w.files.all())
+	case err == nil && word == "done":
+		w.newest = n
 	case err == nil && (word == "stored" || word == "durable"):
 		w.confirmed[n], w.newest = confirmation{time.Now(), word == "durable"}, max(w.newest, n)
 	default:

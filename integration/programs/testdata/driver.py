@@ -4,10 +4,12 @@ create   makes the program's files in DIRECTORY, which is on the drive.
 check    runs the program's own check, and prints the number of each sound record.
 work     stores records until its input ends, or until the first error. It prints:
              begin N     before it touches record N
+             done N      if the program does not promise to keep the record
              stored N    if only a power cut of this machine may take the record
              durable N   if nothing may take it
 
-The working directory is local. The test creates the file power-cut there when the machine has lost power.
+The working directory is local. The test creates the file power-cut there when the machine has lost power. The
+last program to end before a shutdown finds the file shutdown.
 """
 import itertools
 import os

@@ -24,6 +24,15 @@ def serve(command, ready, client_command, stop_signal):
             rows.append(line.rstrip("\n").split("\t"))
         sys.exit("the client has ended")
 
+    with running(command, ready, stop_signal):
+        client = subprocess.Popen(client_command, stdin=PIPE, stdout=PIPE, text=True)
+        yield ask
+        client.communicate()
+
+
+@contextlib.contextmanager
+def running(command, ready, stop_signal):
+    """Yields when the command ready succeeds."""
     server = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=sys.stderr)
     patience = 3  # after an error, the server gets the chance to write its state, but may be unable to end
     try:
@@ -31,9 +40,7 @@ def serve(command, ready, client_command, stop_signal):
             if server.poll() is not None:
                 sys.exit("the server does not start")
             time.sleep(0.4)
-        client = subprocess.Popen(client_command, stdin=PIPE, stdout=PIPE, text=True)
-        yield ask
-        client.communicate()
+        yield
         patience = 30 if verb == "work" else None  # InnoDB repeats a failed write for ever
     finally:
         server.send_signal(stop_signal)

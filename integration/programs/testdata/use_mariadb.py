@@ -3,10 +3,11 @@ import os
 import signal
 
 import books
-from driver import directory, main, one_in, records, say
+from driver import directory, first, main, one_in, records, say, writers
 from server import run, serve
 
-OPTIONS = ["--no-defaults", "--socket=" + os.path.abspath("socket")]  # ignores this machine's own server
+SOCKET = os.path.abspath(f"socket-{first % writers}")
+OPTIONS = ["--no-defaults", "--socket=" + SOCKET]  # ignores this machine's own server
 CLIENT = ["mariadb", *OPTIONS, "--user=root", "--batch", "--unbuffered", "--skip-column-names", "--skip-reconnect"]
 
 

@@ -1,0 +1,85 @@
+package programs
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+)
+
+func reboot(h *home, m *machine, lasts time.Duration) {
+	h.note("the %s shuts down for %v", m.name, lasts)
+	stopped := h.endPrograms(m)
+	h.shutDown(m)
+	time.Sleep(lasts)
+	h.boot(stopped, m)
+}
+
+// rebootOffline leaves the peer no chance to send the last files of its programs.
+func rebootOffline(h *home, m *machine, lasts time.Duration) {
+	h.note("the %s loses its link, and shuts down for %v", m.name, lasts)
+	stopped := h.endPrograms(m)
+	h.cluster.Cut(1, 2)
+	h.shutDown(m)
+	time.Sleep(lasts)
+	h.cluster.Heal()
+	h.boot(stopped, m)
+}
+
+func rebootAll(h *home, first *machine, _ time.Duration) {
+	h.note("both shut down, the %s first", first.name)
+	stopped := h.endPrograms(h.machines...)
+	h.shutDown(first)
+	h.shutDown(first.other)
+	h.boot(stopped, h.machines...)
+}
+
+// endPrograms lets the writers of the machines save and end, and returns them.
+func (h *home) endPrograms(machines ...*machine) []*writer {
+	stopped := h.writersOn(machines...)
+	for _, last := range []bool{false, true} {
+		h.eachProgram(func(f *files) error {
+			if f.last != last {
+				return nil
+			}
+			if last {
+				mark := filepath.Join(f.local, "shutdown")
+				if err := os.WriteFile(mark, nil, 0o644); err != nil {
+					return err
+				}
+				defer os.Remove(mark)
+			}
+			for _, w := range f.writers {
+				if !slices.Contains(stopped, w) {
+					continue
+				}
+				if err := w.finish(); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return stopped
+}
+
+// shutDown stops a peer, and mounts its disk anew. The next daemon takes that for another boot.
+func (h *home) shutDown(m *machine) {
+	out, code := m.Dfsd("stop")
+	if h.note("dfsd stop on the %s: %q", m.name, out); code != 0 {
+		h.t.Errorf("dfsd stop on the %s ends with %d: %s", m.name, code, out)
+	}
+	m.Ended()
+	h.replug(m)
+}
+
+// boot starts the peers of the machines, and then the writers.
+func (h *home) boot(stopped []*writer, machines ...*machine) {
+	for _, m := range machines {
+		m.Up()
+	}
+	h.awaitPeers()
+	for _, w := range stopped {
+		w.start()
+	}
+}
