@@ -24,7 +24,7 @@
 //
 // Ops reach the log in their order, so a crash loses only the newest ones. But the Commit op of a closed file can be
 // queued only when peers have stored the file's bytes. Until then a placeholder, called a slot, keeps its place in the
-// queue and holds back the later ops (slot.go). The slot is given up after half a second, or if the file is changed
+// queue and holds back the later ops (slot.go). The slot is given up within a second, or if the file is changed
 // again. After that, a crash may lose the Commit op although later ops survive.
 //
 // The ops are those of package meta. The holder first "tries" a local op: it runs the op on the newest state, but puts

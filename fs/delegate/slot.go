@@ -17,8 +17,9 @@ import (
 // slot in the queue for the commit. The sender pauses at the slot until the commit fills it, or slotWait has passed.
 
 // slotWait is how long an empty slot holds up later ops. It is shorter than oldestMax, so that a slot alone never
-// blocks new ops.
-const slotWait = oldestMax / 2
+// blocks new ops. It is longer than a full backlog of delayed flushes takes: slots that expire one by one would each
+// cost a batch.
+const slotWait = oldestMax * 7 / 8
 
 // slots are the empty slots in the queue. Manager.mu guards them.
 type slots struct {

@@ -12,6 +12,7 @@ const (
 	backlogAim    = 750 * time.Millisecond // for flushing the backlog; its commits need the rest of a second
 	backlogLate   = time.Second            // a flush that takes longer shows that the limit is too high
 	backlogFloor  = 256 << 10              // the limit while the rate is unknown, and the lowest one
+	backlogMax    = 48 << 20               // more would fill the buffers, and writes would flush one file at a time
 	backlogGrowth = 16                     // the limit is at most so many times the bytes that were measured
 	backlogMemory = 10 * time.Second       // an older rate may be that of another network
 )
@@ -80,7 +81,7 @@ func (b *backlog) end(files []closedFile, now time.Time) {
 	took := max(now.Sub(first.closed), backlogAim/backlogGrowth)
 	fits := int64(float64(b.stored-first.stored) * float64(backlogAim) / float64(took))
 	if fits >= b.limit || took > backlogLate {
-		b.limit = max(fits, backlogFloor)
+		b.limit = min(max(fits, backlogFloor), backlogMax)
 	}
 	b.measured = now
 	b.shrunk.Send()
