@@ -408,8 +408,12 @@ func (j *Journal) empty(f *file) error {
 }
 
 // Purge removes the records that are not encrypted. It can do so only while the journal has no live records. It reports
-// whether this session's files still have unencrypted records; then the caller must repeat it.
+// whether this session's files still have such records, or older files wait for a rescue; then the caller must repeat
+// it.
 func (j *Journal) Purge() (left bool, err error) {
+	if waiting, err := j.Unsealed(); err != nil || len(waiting) > 0 {
+		return true, err
+	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if len(j.files) == 1 && j.files[0].plain && j.files[0].live == 0 && !j.sealed {
