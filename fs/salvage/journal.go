@@ -42,7 +42,8 @@ func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			r.report.note("%s is not used: %v", s.at("journal"), err)
 		}
-		read[s.peer] = read[s.peer] || err == nil && !damaged
+		waits := journal.AwaitsRescue(s.at("journal"))
+		read[s.peer] = read[s.peer] || err == nil && !damaged && !waits
 		p := &replay{drive: d, layer: layer, index: &index}
 		if err := p.run(ctx, lefts); err != nil {
 			layer.Close()
@@ -50,6 +51,10 @@ func (r *run) applyJournals(ctx context.Context, m *metadata) (*drive, error) {
 		}
 		if damaged {
 			r.report.doubt("%s is damaged: the last changes through that peer's mount may be missing", s.at("journal"))
+		}
+		if waits {
+			r.report.doubt("%s has files that were closed just before a power cut; here they may be empty or missing",
+				s.at("journal"))
 		}
 		if p.refused > 0 {
 			r.report.doubt("%d changes in %s do not fit the metadata, and are left out", p.refused, s.at("journal"))

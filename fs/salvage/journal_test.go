@@ -140,3 +140,14 @@ func TestFileInADamagedJournalDoesNotLookWhole(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 }
+
+func TestBytesThatWaitForARescueAreReported(t *testing.T) {
+	c := newCrashed(t)
+	c.closed(c.logged(file("f", 0)), 0, "its bytes")
+	next, _, err := journal.Open(filepath.Join(c.data, "journal"), c.log.Session()+1, journal.Options{})
+	must(t, err)
+	must(t, next.Forget())
+	if r := c.expect(map[string]string{"f.partial": ""}); len(r.Doubts) != 1 {
+		t.Errorf("%+v", r)
+	}
+}

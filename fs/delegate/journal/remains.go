@@ -58,3 +58,10 @@ func Remains(dir string, cipher *crypt.Local) (left []Leftover, damaged bool, er
 	}
 	return left, damaged, nil
 }
+
+// AwaitsRescue reports whether dir has records that wait for a rescue. Remains leaves them out, because the mount has
+// served since, and a replay could undo newer changes.
+func AwaitsRescue(dir string) bool {
+	sessions, _ := (&Journal{dir: dir}).Unsealed() // Remains reports an unreadable directory
+	return len(sessions) > 0
+}
