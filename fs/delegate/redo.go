@@ -58,6 +58,9 @@ func (m *Manager) Redo(
 			continue
 		}
 		err := m.redo(ctx, left, files, skip)
+		if j := m.o.Journal; err == nil && j != nil && j.Live() > 0 {
+			err = j.Sync() // it has the bytes that could not be sent, and their old records are about to end
+		}
 		if err == nil {
 			err = m.Forget(ctx, left.Session)
 		}

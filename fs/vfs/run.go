@@ -3,6 +3,7 @@ package vfs
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"dfs/fs/vfs/loss"
@@ -106,10 +107,24 @@ func (f *FS) abandon(n *node) bool {
 // FlushAll flushes every file, and ends the delegations that closed files no longer need. If the flush of a file fails,
 // the next close or fsync of that file reports the error.
 func (f *FS) FlushAll(ctx context.Context) {
-	for _, n := range f.files.pinAll() {
+	flush := func(n *node) {
 		_ = f.flushNode(ctx, n, flushOptions{endDelegation: !f.inNewDir(n) && !f.inOldDir(n)})
 		f.files.unpin(n)
 	}
+	f.FlushClosed()
+	var open sync.WaitGroup
+	var others []*node
+	for _, n := range f.files.pinAll() {
+		if n.unflushed() && !n.owesFlush() { // no journal has its bytes, and a stop has little time
+			open.Go(func() { flush(n) })
+		} else {
+			others = append(others, n)
+		}
+	}
+	for _, n := range others {
+		flush(n)
+	}
+	open.Wait()
 	f.sendEnds()
 	f.accessed.send()
 	if f.delegations != nil {

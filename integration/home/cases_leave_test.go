@@ -163,20 +163,25 @@ func TestUnsealedBytesAreRescuedOnce(t *testing.T) {
 	})
 }
 
+func (c *farCase) fillWithFilms() {
+	a := c.a
+	a.Stop()
+	a.Capacity = 8 * miB // only now, because closes are not delayed on a small drive
+	a.Start()
+	c.Await("the server serves", a.Ready)
+	c.Must(a.Use(func(d Mount) error {
+		c.Must(d.Mkdir("/films"))
+		for i := 0; d.SaveFile(fmt.Sprint("/films/", i), c.dice.bytes(100*kiB)) == nil; i++ {
+		}
+		return nil
+	}))
+}
+
 func TestUnsealedBytesWaitForRoom(t *testing.T) {
 	runFarCase(t, 1, func(c *farCase) {
 		a, laptop := c.a, c.join(Hardware{Link: server.Link})
 		c.runFlat(laptop)
-		a.Stop()
-		a.Capacity = 8 * miB // only now, because closes are not delayed on a small drive
-		a.Start()
-		c.Await("the server serves", a.Ready)
-		c.Must(a.Use(func(d Mount) error {
-			c.Must(d.Mkdir("/films"))
-			for i := 0; d.SaveFile(fmt.Sprint("/films/", i), c.dice.bytes(300*kiB)) == nil; i++ {
-			}
-			return nil
-		}))
+		c.fillWithFilms()
 		laptop.Start()
 		c.Await("the laptop serves", laptop.Ready)
 		time.Sleep(time.Minute)
@@ -189,5 +194,59 @@ func TestUnsealedBytesWaitForRoom(t *testing.T) {
 		emptyTrash(a, "/")
 		laptop.Start()
 		c.checkRescued(laptop, "known", "large", "letter", "tiny")
+	})
+}
+
+// The start cannot send the sealed bytes, and moves them into its own journal. Then the power fails.
+func TestSealedBytesStayOnDiskUntilTheyAreSent(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.join(Hardware{Link: server.Link})
+		c.awaitHealth()
+		letter := c.dice.bytes(200 * kiB)
+		c.Must(laptop.Use(func(d Mount) error {
+			c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/first", nil)))
+			laptop.Move(1)
+			return d.Create("/new/letter", func(f File) error { return f.WriteAt(letter, 0) })
+		}))
+		laptop.Stop()
+		c.fillWithFilms()
+		laptop.Move(0)
+		laptop.Start()
+		c.Await("the laptop serves", laptop.Ready)
+		c.CutPower(laptop)
+		c.Must(c.a.Use(func(d Mount) error { return removeBelow(d, "/films") }))
+		emptyTrash(c.a, "/")
+		laptop.Start()
+		c.saved[lostFound+"/letter"] = letter
+		c.checkRescued(laptop, "letter")
+	})
+}
+
+// Each flush waits for several round trips and syncs, so the time of a stop does not suffice for one after the other.
+func TestStopSendsManyOpenFiles(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.join(Hardware{Link: memnet.Link{Rate: 100 * mbit, Delay: 25 * time.Millisecond}})
+		c.awaitHealth()
+		for i := range 80 {
+			c.save(c.a, fmt.Sprint("/", i), 0)
+		}
+		c.Must(laptop.Use(func(d Mount) error {
+			files, open := d.call().fs, map[string]vfs.Handle{}
+			for path := range c.saved {
+				_, o, err := files.Create(d.ctx, user, meta.Root, path[1:], 0o600, vfs.Mode{Write: true}, nil)
+				c.Must(err)
+				open[path] = o.Handle
+			}
+			for path, h := range open {
+				c.saved[path] = c.dice.bytes(40 * kiB)
+				_, err := files.Write(d.ctx, h, 0, c.saved[path], false)
+				c.Must(err)
+			}
+			return nil
+		}))
+		laptop.stop()
+		time.Sleep(3 * time.Second)
+		c.CutPower(laptop)
+		c.checkSaved(c.a)
 	})
 }
