@@ -167,6 +167,7 @@ type Manager struct {
 	touched     map[meta.Ino]uint64     // for each inode with unapplied ops: number of the newest one
 	queue       []queued                // ops that must be sent, in order
 	bytes       int                     // size of the ops that are not applied yet
+	fileBytes   int64                   // that these ops commit
 	last        uint64                  // number of the newest op
 	applied     uint64                  // the log has applied all ops up to this number
 	outdated    uint64                  // the overlay is outdated until this op is applied; see retreed
@@ -189,6 +190,7 @@ type Manager struct {
 	urgent        chan struct{} // capacity 1: a caller waits for queued ops
 	syncing       atomic.Int32  // fsyncs in progress
 	through       atomic.Int32  // callers of WriteThrough
+	copies        atomic.Int32  // conflict copies that wait in the journal
 	nearLimit     chan struct{} // capacity 1: there are nearly too many delegations
 	acquireWanted chan struct{} // capacity 1: there is a directory to take
 }
@@ -462,13 +464,14 @@ func (m *Manager) Ending(ino meta.Ino) {
 
 // Status is the number of delegations and waiting ops.
 type Status struct {
-	Held  int // delegated inodes
-	Queue int // ops that are not applied yet
+	Held  int   // delegated inodes
+	Queue int   // ops that are not applied yet
+	Bytes int64 // of files, which these ops commit
 }
 
 // Status returns the current numbers.
 func (m *Manager) Status() Status {
 	m.lock()
 	defer m.mu.Unlock()
-	return Status{Held: len(m.delegations), Queue: int(m.last - m.applied)}
+	return Status{Held: len(m.delegations), Queue: int(m.last - m.applied), Bytes: m.fileBytes}
 }

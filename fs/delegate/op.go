@@ -347,6 +347,7 @@ func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) (stale []meta.I
 	}
 	q.keys, q.inos, q.bytes = keys, slices.Clone(ch.Attrs), max(q.bytes, wrote)
 	m.bytes += q.bytes
+	m.fileBytes += committedBy(q.op)
 	switch o := q.op.(type) {
 	case meta.Create:
 		m.nextIno = o.Ino + 1

@@ -41,11 +41,16 @@ func (m *Manager) owe(kind byte, since uint32, body []byte) (done func()) {
 		m.o.Log.Warn("cannot journal a conflict copy; a crash would lose it", "err", err)
 		return func() {}
 	}
+	m.copies.Add(1)
 	return func() {
 		copied, _ := j.Append(kindCopied, number) // without it, a crash only leads to a second copy
 		j.Done(owed, copied)
+		m.copies.Add(-1)
 	}
 }
+
+// OwesCopies reports whether the journal has the bytes of conflict copies that are not made yet.
+func (m *Manager) OwesCopies() bool { return m.copies.Load() > 0 }
 
 // copyOvertaken journals the refused commits of one file, and passes them to Options.Overtaken.
 func (m *Manager) copyOvertaken(ctx context.Context, file meta.Label, commits []meta.Commit, wait bool) {

@@ -278,6 +278,7 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 	var logged []string // keys whose newest value is in the state
 	for _, q := range b {
 		m.bytes -= q.bytes
+		m.fileBytes -= committedBy(q.op)
 		for _, k := range q.keys {
 			if m.wrote[k] <= last {
 				delete(m.wrote, k)

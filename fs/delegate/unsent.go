@@ -10,7 +10,7 @@ import (
 type Unsent struct {
 	Ops     uint64 // changes in delegated directories
 	Files   uint64 // files that were closed before they were flushed
-	Bytes   int64  // of their records
+	Bytes   int64  // of their records, and of the commits among Ops
 	Unknown bool   // there may be more: the state r does not know a journal, or a journal may have gaps
 }
 
@@ -34,8 +34,9 @@ func UnsentIn(
 		last := newestRecords(left, files)
 		for at, rec := range left.Records {
 			if rec.Kind == KindOp {
-				if n, _, err := readOp(rec); err != nil || n > upto {
+				if n, op, err := readOp(rec); err != nil || n > upto {
 					u.Ops++
+					u.Bytes += committedBy(op)
 				}
 			} else if ino, kept := files.FileOf(rec); kept && at >= last[ino] && !skip(rec) {
 				owed[ino] = true
@@ -45,4 +46,13 @@ func UnsentIn(
 	}
 	u.Files += uint64(len(owed))
 	return u, nil
+}
+
+// committedBy returns the number of bytes that op puts into a file.
+func committedBy(op meta.Op) (bytes int64) {
+	c, _ := op.(meta.Commit)
+	for _, e := range c.Extents {
+		bytes += max(0, min(e.End(), c.End)-e.Off)
+	}
+	return bytes
 }

@@ -71,8 +71,16 @@ func (d *Mount) rescue(ctx context.Context, session uint64) error {
 	return err
 }
 
-// awaitsRescue reports whether RunRescue may have work left.
-func (d *Mount) awaitsRescue() bool {
-	sessions, err := d.Journal.Unsealed()
-	return len(sessions) > 0 || err != nil
+// Unrescued describes the files in the journal that wait for a copy under another name, or returns "".
+func (d *Mount) Unrescued() string {
+	if d.FS == nil {
+		return ""
+	}
+	if sessions, err := d.Journal.Unsealed(); len(sessions) > 0 || err != nil {
+		return "files from before a power cut"
+	}
+	if d.Delegations.OwesCopies() {
+		return "conflict copies"
+	}
+	return ""
 }

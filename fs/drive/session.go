@@ -136,7 +136,7 @@ func (d *Mount) Note(synced, dropped uint64, leaving bool) message.Note {
 		if w.Held = d.FS.OpenOrphans(); len(w.Held) > message.HeldMax {
 			w.Held, w.Many = nil, true
 		}
-		w.Owes = leaving && (d.owes() || d.awaitsRescue())
+		w.Owes = leaving && (d.owes() || d.Unrescued() != "")
 	}
 	return w
 }

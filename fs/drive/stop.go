@@ -88,7 +88,9 @@ func (d *Mount) Remainder() Remainder {
 	defer s.mu.Unlock()
 	if s.counts {
 		bytes, atRisk := d.FS.Unsent()
-		s.last = Remainder{Bytes: bytes, Changes: max(d.Journal.Live(), d.Delegations.Status().Queue)}
+		queued := d.Delegations.Status()
+		bytes += queued.Bytes
+		s.last = Remainder{Bytes: bytes, Changes: max(d.Journal.Live(), queued.Queue)}
 		if !d.Early.Redone() {
 			u := d.Unsent()
 			s.last.Bytes, s.last.Changes = max(bytes, u.Bytes), s.last.Changes+int(u.Ops+u.Files)
@@ -126,10 +128,10 @@ func (d *Mount) FlushToLeave(ctx context.Context) error {
 		return nil
 	}
 	d.FS.FlushAll(ctx)
-	what := "files from before a power cut"
+	what := d.Unrescued()
 	if bytes, _ := d.FS.Unsent(); bytes > 0 {
 		what = cluster.Bytes(bytes) + " of closed files"
-	} else if !d.awaitsRescue() {
+	} else if what == "" {
 		return nil
 	}
 	return fault.Advise(fault.New("leave", fault.Refused, "%s are only on this machine", what),

@@ -201,14 +201,7 @@ func TestUnsealedBytesWaitForRoom(t *testing.T) {
 func TestSealedBytesStayOnDiskUntilTheyAreSent(t *testing.T) {
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
-		c.awaitHealth()
-		letter := c.dice.bytes(200 * kiB)
-		c.Must(laptop.Use(func(d Mount) error {
-			c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/first", nil)))
-			laptop.Move(1)
-			return d.Create("/new/letter", func(f File) error { return f.WriteAt(letter, 0) })
-		}))
-		laptop.Stop()
+		letter := c.stopWithLetter(laptop)
 		c.fillWithFilms()
 		laptop.Move(0)
 		laptop.Start()

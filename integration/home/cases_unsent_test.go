@@ -1,0 +1,74 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+	"dfs/net/fault"
+)
+
+// stopWithLetter closes /new/letter on a laptop without a network, and stops that laptop.
+func (c *farCase) stopWithLetter(laptop *Machine) (letter []byte) {
+	c.awaitHealth()
+	letter = c.dice.bytes(200 * kiB)
+	c.Must(laptop.Use(func(d Mount) error {
+		c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/letter", nil)))
+		laptop.Move(1)
+		return d.Edit("/new/letter", func(f File) error { return f.WriteAt(letter, 0) })
+	}))
+	laptop.Stop()
+	return letter
+}
+
+// The laptop stores the bytes itself, so its journal has only their commit.
+func TestStopCountsBytesOfQueuedCommits(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.join(server)
+		letter := c.stopWithLetter(laptop)
+		for stop := range 2 {
+			if r := laptop.newest.Load().node.Remainder(); !r.Sealed || r.Bytes != int64(len(letter)) {
+				c.Failf("stop %d leaves %+v", stop, r)
+			}
+			laptop.Start()
+			time.Sleep(time.Second)
+			laptop.Stop()
+		}
+	})
+}
+
+func TestConflictCopyOverQuotaKeepsPeerFromLeaving(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.join(Hardware{Link: server.Link})
+		c.saved["/new/letter.conflict-1"] = c.stopWithLetter(laptop)
+		c.Must(c.a.Use(func(d Mount) error {
+			return d.Edit("/new/letter", func(f File) error { return f.WriteAt([]byte("newer"), 0) })
+		}))
+		allow := func(files int64) {
+			ask(c.a, func(ctx context.Context, n *node.Node) (admin.DirQuotas, error) {
+				return n.SetQuota(ctx, "/new", admin.QuotaLimits{Files: &files})
+			})
+		}
+		allow(1)
+		laptop.Move(0)
+		laptop.Start()
+		c.Await("the laptop serves", laptop.Ready)
+		s, _ := laptop.Status()
+		leave := func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) }
+		err := laptop.Ctl(leave)
+		if !errors.Is(err, fault.Refused) || !strings.Contains(s.Cluster.Reason, "only on this machine") {
+			c.Failf("leave: %v; status: %s %s", err, s.Cluster.Health, s.Cluster.Reason)
+		}
+		allow(10)
+		c.awaitHealth()
+		c.Must(laptop.Ctl(leave))
+		c.checkSaved(c.a)
+	})
+}
