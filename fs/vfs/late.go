@@ -73,12 +73,14 @@ func (f *FS) writersOf(st meta.Inode) (writeback.Writers, error) {
 	return w, nil
 }
 
-// observe shows the state st to n.
-func (f *FS) observe(n *node, st meta.Inode) {
+// observe shows the state st to n, and reports whether n has changes that belong in a conflict copy. They would hide a
+// part of the newer version, so nobody may read the file until they have left.
+func (f *FS) observe(n *node, st meta.Inode) (diverting bool) {
 	w, _ := f.writersOf(st) // n hears of the write before its next commit
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.file.Observe(st, w)
+	return n.file.Diverting()
 }
 
 // takeRestAlong is called for bytes from a queue or a journal that go into the copy c, and end at the given offset.

@@ -145,6 +145,25 @@ func TestLateBytes(t *testing.T) {
 			}
 			r.want("a.......", "bbbbbbbb")
 		},
+		"nobody reads a mixture of the versions": func(t *testing.T, r rivals) {
+			put(t, r.b, r.hb, 0, "bb")
+			r.failFlush()
+			r.save(0, "aaa")
+			isKind(t, errorOf(r.b.Read(bg, r.hb, 0, make([]byte, 4))), fault.Ended)
+			if got := content(t, r.b, r.ino); got != "aaa." {
+				t.Errorf("the late mount shows %q", got)
+			}
+			r.want("aaa.", "bb")
+		},
+		"a later open writes to the newer version": func(t *testing.T, r rivals) {
+			put(t, r.b, r.hb, 0, "bb")
+			unheard(r, func() { r.save(0, "a") })
+			o, err := r.b.Open(bg, r.ino, update)
+			must(t, err)
+			put(t, r.b, o.Handle, 3, "c")
+			must(t, r.b.Flush(bg, o.Handle))
+			r.want("a..c", "bb")
+		},
 		"the rest follows a refused batch": func(t *testing.T, r rivals) {
 			put(t, r.b, r.hb, 6, "b")
 			r.failFlush()

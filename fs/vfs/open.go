@@ -83,12 +83,12 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	if err == nil && m.Write {
 		err = f.fences.admit(ctx, edit{ino: ino, opens: true})
 	}
+	if err == nil && (m.Write || n.unflushed()) && f.observe(n, a.Inode) {
+		err = f.flushNode(ctx, n, flushOptions{skipRelease: true})
+	}
 	if err != nil {
 		f.files.unpin(n)
 		return Opened{}, err
-	}
-	if m.Write {
-		f.observe(n, a.Inode)
 	}
 	if m.Trunc {
 		s := meta.SetAttr{Mask: meta.SetSize, Time: f.now()}

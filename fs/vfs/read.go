@@ -11,6 +11,7 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/loss"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
@@ -100,6 +101,9 @@ func (f *FS) readUnder(ctx context.Context, h *handle, off int64, p []byte, loan
 		}
 		if mergeCount != f.merged.of(n.ino) {
 			continue // read a newer view
+		}
+		if over.End > 0 && (f.observe(n, st) || h.loss.Broken()) {
+			return 0, loss.OfBytes(n.ino)
 		}
 		mayBeHealed := errors.Is(unreachable, fault.Corrupt) || errors.Is(unreachable, fault.NotExist)
 		if unreachable != nil && !mayBeHealed && len(m) > 0 && slices.EqualFunc(m, last, extent.Extent.Same) {

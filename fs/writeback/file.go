@@ -283,8 +283,7 @@ func (f *File) Changed(t meta.Time) {
 // usually needs no flush, because it removes all bytes anyway. The caller must ensure that no other flush is in
 // progress. Changes that go into a conflict copy are always flushed.
 func (f *File) BeforeTruncate(size int64) *Flush {
-	diverts := f.conflicts() || len(f.retries) > 0 && f.retries[0].copy != nil
-	if !diverts && (f.cutsTail(size) || len(f.retries) == 0 && len(f.buffered.tail) == 0) {
+	if !f.Diverting() && (f.cutsTail(size) || len(f.retries) == 0 && len(f.buffered.tail) == 0) {
 		return nil
 	}
 	return f.Take(How{})

@@ -132,6 +132,12 @@ func (f *File) conflicts() bool {
 	return false
 }
 
+// Diverting reports whether the file still has changes that belong in a conflict copy.
+func (f *File) Diverting() bool {
+	return f.conflicts() || len(f.retries) > 0 && f.retries[0].copy != nil ||
+		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.copy != nil })
+}
+
 // MayCommit reports whether the bytes of fl may still go into the file.
 func (f *File) MayCommit(fl *Flush) bool { return fl.lost == nil && fl.copy == nil && !f.conflicts() }
 
