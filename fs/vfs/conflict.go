@@ -268,7 +268,8 @@ func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 	}
 	apply := func(op meta.Op) (meta.Result, error) { return f.proposer.ApplyUnreleased(ctx, op) }
 	if len(names) > 0 {
-		if err := f.beginCopyBeside(c, st, dir, names[0], apply); !errors.Is(err, fault.Permission) {
+		err := f.beginCopyBeside(c, st, dir, names[0], apply)
+		if !errors.Is(err, fault.Permission) && !errors.Is(err, fault.Quota) {
 			return err
 		}
 	}

@@ -164,6 +164,21 @@ func TestLateBytes(t *testing.T) {
 			must(t, r.b.Flush(bg, o.Handle))
 			r.want("a..c", "bb")
 		},
+		"a full quota sends the copy to lost+found": func(t *testing.T, r rivals) {
+			dir, err := r.a.Mkdir(bg, vfs.Caller{}, meta.Root, "d", 0o755, nil)
+			must(t, err)
+			must(t, errorOf(r.am.Apply(bg, meta.SetQuota{Dir: dir.Inode.Ino, MaxBytes: meta.NoLimit, MaxFiles: 2})))
+			must(t, r.a.Rename(bg, meta.Root, "f", dir.Inode.Ino, "f", 0))
+			must(t, errorOf(r.am.Apply(bg, meta.SetQuota{Dir: dir.Inode.Ino, MaxBytes: meta.NoLimit, MaxFiles: 1})))
+			put(t, r.b, r.hb, 0, "bb")
+			r.failFlush()
+			r.save(0, "a")
+			r.b.FlushAll(bg)
+			st, err := fstest.Paths(r.a).Stat("lost+found-0/f")
+			if must(t, err); content(t, r.a, meta.Ino(st.Ino)) != "bb" || content(t, r.b, r.ino) != "a..." {
+				t.Error("the file or its copy has wrong bytes")
+			}
+		},
 		"the rest follows a refused batch": func(t *testing.T, r rivals) {
 			put(t, r.b, r.hb, 6, "b")
 			r.failFlush()
