@@ -179,11 +179,19 @@ func (fc *fences) stopWriters(raised []*fence) {
 			if h.n.known.Load() != nil && f.dirOf(h.n.ino) == 0 { // others have removed it, so nobody would read them
 				f.losses.Record(h.n.ino, loss.ForGood, nil)
 			} else if j, err := fc.judge(x, edit{ino: h.n.ino}); err != nil || j.refused {
-				f.dropUnclosed(h.n.ino)
+				f.files.withNode(h.n.ino, divertUnclosed)
 			} else {
 				fc.noteChanged(x, j.below)
 			}
 		}
+	}
+}
+
+// divertUnclosed sends the changes of n to a conflict copy, unless a close has confirmed them all. The file may be a
+// document that only lies beside the locked one. The caller holds n.mu.
+func divertUnclosed(n *node) {
+	if n.file.AtRisk() {
+		n.file.MarkOvertaken()
 	}
 }
 

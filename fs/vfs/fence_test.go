@@ -232,4 +232,8 @@ func TestFenceStopsBufferedWrites(t *testing.T) {
 	if got := content(t, m.b, ino); got != "saved" {
 		t.Errorf("the file has %q", got)
 	}
+	e, err := m.b.Lookup(bg, m.db, "data.conflict-1", nil)
+	if must(t, err); e.Inode.Ino == 0 || content(t, m.b, e.Inode.Ino) != "late" {
+		t.Error("no conflict copy has the bytes")
+	}
 }
