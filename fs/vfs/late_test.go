@@ -179,6 +179,30 @@ func TestLateBytes(t *testing.T) {
 				t.Error("the file or its copy has wrong bytes")
 			}
 		},
+		"a busy writer of the same bytes starves nobody": func(t *testing.T, r rivals) {
+			put(t, r.b, r.hb, 0, strings.Repeat("b", 512))
+			r.hold = func(meta.Op) {
+				for range 40 {
+					r.save(0, strings.Repeat("a", 512))
+				}
+			}
+			r.want("bbbbbbbb", "")
+		},
+		"an outage follows many tries": func(t *testing.T, r rivals) {
+			put(t, r.b, r.hb, 0, strings.Repeat("b", 512))
+			tries := 0
+			r.hold = func(meta.Op) {
+				saves := 1
+				if tries++; tries == 5 {
+					r.hold, saves = nil, 40
+					r.b.LoseDelegations()
+				}
+				for range saves {
+					r.save(0, strings.Repeat("a", 512))
+				}
+			}
+			r.want("aaaaaaaa", "bbbbbbbb")
+		},
 		"the rest follows a refused batch": func(t *testing.T, r rivals) {
 			put(t, r.b, r.hb, 6, "b")
 			r.failFlush()

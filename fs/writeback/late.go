@@ -16,7 +16,7 @@ import (
 // It is overtaken if another mount has since truncated the file or written some of the same bytes, or if that cannot be
 // ruled out. If one change is both, all uncommitted changes of the file go into one conflict copy.
 
-// yieldTries is the number of tries in which a commit that is not late yields to other mounts.
+// yieldTries is the number of tries in which a commit that is not late yields to every write of other mounts.
 const yieldTries = 4
 
 // age relates a change to the writes of other mounts.
@@ -208,10 +208,11 @@ func (l Look) Under(v meta.View, st meta.Inode) (under extent.Map, err error) {
 }
 
 // yield makes the log refuse op after a write that the flush has not seen. Every commit may become late on its way.
-// But one that is not late yet stops yielding in the end, or a faster writer of the same blocks could starve it.
+// But a faster writer of the same blocks could starve one that is not late yet. So in the end such a commit passes over
+// the writes of the next few log entries, and of twice as many in each further try.
 func (f *File) yield(fl *Flush, op *meta.Commit) {
 	t := &fl.try
-	if len(op.Extents) == 0 || t.n >= yieldTries && !fl.isLate() {
+	if len(op.Extents) == 0 {
 		return
 	}
 	if t.base.level < level.Programs {
@@ -220,6 +221,9 @@ func (f *File) yield(fl *Flush, op *meta.Commit) {
 	}
 	if op.YieldsFrom = t.base.inode.DataGen + 1; t.base.inode.DataGen > t.base.index { // a queued op has no index yet
 		op.YieldsFrom = fl.index + 1
+	}
+	if t.n >= yieldTries && !fl.isLate() {
+		op.YieldsFrom = t.base.index + 1<<min(t.n, 32)
 	}
 	if t.contended && t.base.level >= level.OnlyCopy {
 		op.Over = meta.Fingerprint(t.base.under, op.Extents)

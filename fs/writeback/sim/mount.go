@@ -53,6 +53,7 @@ type flight struct {
 	sync   bool
 	action writeback.Action
 	answer writeback.Answer
+	looked uint64 // log index of its last Look
 	begun  bool
 	ended  bool
 	err    error
@@ -153,6 +154,7 @@ func (m *mount) act(x *flight) writeback.Answer {
 		v := m.newest()
 		defer v.Close()
 		l := writeback.Looked{Index: v.Index()}
+		x.looked = l.Index
 		l.Inode, _ = v.Stat(m.ino)
 		m.describeWriters(a, v, &l)
 		for _, off := range a.Partial(l.Inode.Size) {
@@ -189,6 +191,9 @@ func (m *mount) act(x *flight) writeback.Answer {
 		m.disk.sync()
 		return writeback.Synced{Outcome: o}
 	case writeback.Propose:
+		if m.o.Rivals && a.Op.YieldsFrom > x.looked+1 {
+			m.pushing = append(m.pushing, &a.Op.Extents[0])
+		}
 		if m.daemon != nil {
 			return m.daemon.commit(x, a)
 		}

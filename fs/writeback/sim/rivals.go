@@ -118,7 +118,7 @@ func (m *mount) delayStakes() {
 	}
 }
 
-// judgeRivals checks the writes that have landed with op. A commit that has stopped yielding may replace anything.
+// judgeRivals checks the writes that have landed with op. The commits in s.pushing may replace newer bytes.
 func (s *sim) judgeRivals(op meta.Commit) {
 	for _, e := range op.Extents {
 		for data := range slices.Chunk(s.disk.bytesOf(e), slotBytes) {
@@ -127,7 +127,7 @@ func (s *sim) judgeRivals(op meta.Commit) {
 				continue
 			}
 			landed := s.stakes[n-1]
-			if landed.ended = true; landed.overtaken && op.YieldsFrom != 0 {
+			if landed.ended = true; landed.overtaken && !slices.Contains(s.pushing, &op.Extents[0]) {
 				s.fail("late write %d replaces newer bytes", n)
 			}
 			for _, w := range s.stakes {

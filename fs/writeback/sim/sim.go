@@ -120,10 +120,11 @@ type sim struct {
 	ino     meta.Ino
 	region  writeback.Range // the region of the file that programs write
 	model   model
-	cells   []cell        // see Options.Shared
-	stakes  []*stake      // see Options.Rivals
-	changes []meta.Change // of the log since then
-	calm    bool          // there are no more faults
+	cells   []cell           // see Options.Shared
+	stakes  []*stake         // see Options.Rivals
+	pushing []*extent.Extent // the first extent of each commit that passes over some writes
+	changes []meta.Change    // of the log since then
+	calm    bool             // there are no more faults
 	fault   string
 	report  Report
 	hash    func(string)
