@@ -141,7 +141,7 @@ func (d *Mount) newFS(o vfs.Options) *vfs.FS {
 	if d.Config.Mount != "" {
 		o.Processes = mount.Processes{Point: d.Config.Mount}
 	}
-	o.Cached, o.Distance = d.Blocks.cached, d.distance
+	o.Cached, o.Distance, o.FenceRefused = d.Blocks.cached, d.distance, d.fenceEvents()
 	o.Carrier = mountCarrier{Carrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
 	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
 	o.Space = func(w placement.Layout) placement.Space { return placement.SpaceOf(d.Pool.View(), w) }

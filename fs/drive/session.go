@@ -12,6 +12,8 @@ import (
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/fs/drive/message"
+	"dfs/fs/meta"
+	"dfs/fs/trash/origin"
 	"dfs/fs/vfs"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -98,13 +100,24 @@ func (d *Mount) regainLocks(ctx context.Context) {
 func (d *Mount) lossOfLocks(while string) string {
 	text := "programs on this machine have lost their file locks while " + while + "; restart them"
 	var names []string
-	for _, p := range d.FS.Fenced() {
+	for _, p := range d.FS.AnnounceFenced() {
 		names = append(names, fmt.Sprintf("%q (process %d)", p.Name, p.ID))
 	}
 	if len(names) > 0 {
 		text += "; until then, these cannot change the folders of their locked files: " + strings.Join(names, ", ")
 	}
 	return text
+}
+
+// fenceEvents returns vfs.Options.FenceRefused.
+func (d *Mount) fenceEvents() func(origin.Process, meta.Ino) {
+	told := toldFiles{at: map[meta.Ino]time.Time{}}
+	return func(p origin.Process, locked meta.Ino) {
+		if told.due(locked) {
+			d.Events.Add("locks lost", fmt.Sprintf("%q (process %d) has lost a file lock, or bytes under it, and "+
+				"cannot change that file's folder; restart it", p.Name, p.ID), "file", d.pathOf(locked))
+		}
+	}
 }
 
 // mayReserve implements vfs.Options.MayReserve.

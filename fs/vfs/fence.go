@@ -50,7 +50,8 @@ type fence struct {
 	locker uint32 // the process
 	since  moment // later changes may be those of the lock's next holder
 
-	logged   sync.Once // the first refusal
+	logged   sync.Once   // the first refusal
+	named    atomic.Bool // by AnnounceFenced
 	record   *ledger.Record
 	notes    map[noteKey]note // nil when the fence has ended
 	verdicts map[uint32]bool  // see fences.covers
@@ -214,9 +215,11 @@ func (fc *fences) release(id Handle) {
 	fc.armed.Store(len(fc.stakes)+len(fc.all) > 0)
 }
 
-// Fenced returns the running processes that have lost an exclusive lock through a handle that is still open.
-func (f *FS) Fenced() (all []origin.Process) {
+// AnnounceFenced returns the running processes that have lost an exclusive lock through a handle that is still open.
+// The caller must name them in an event.
+func (f *FS) AnnounceFenced() (all []origin.Process) {
 	for _, x := range f.fences.list() {
+		x.named.Store(true)
 		for _, id := range []uint32{x.locker, x.opener} {
 			if id != 0 && !processEnded(int(id)) {
 				if p := (origin.Process{ID: id, Name: origin.Describe(id).Name}); !slices.Contains(all, p) {
@@ -226,4 +229,14 @@ func (f *FS) Fenced() (all []origin.Process) {
 		}
 	}
 	return all
+}
+
+// reportRefusal tells people why a process gets errors. A fence that a failed flush has raised has had no event yet.
+func (fc *fences) reportRefusal(x *fence, process uint32) {
+	o := &fc.fs.o
+	o.Log.Warn("changes refused: a process has lost its lock, and must close that file", "process", process,
+		"ino", x.ino)
+	if named := x.named.Load() && (process == x.locker || process == x.opener); !named && o.FenceRefused != nil {
+		o.FenceRefused(origin.Process{ID: process, Name: origin.Describe(process).Name}, x.ino)
+	}
 }

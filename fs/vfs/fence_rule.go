@@ -173,10 +173,7 @@ func (fc *fences) check(ctx context.Context, thread uint32, e edit) (p permit, e
 		case j.refused:
 			clock.Sleep(ctx, conflictAgain) // the program may just have closed the descriptor
 			if fc.keepsOpen(x, thread, calling) {
-				x.logged.Do(func() {
-					fc.fs.o.Log.Warn("changes refused: a process has lost its lock, and must close that file",
-						"process", processOf(thread), "ino", x.ino)
-				})
+				x.logged.Do(func() { fc.reportRefusal(x, processOf(thread)) })
 				return nil, fault.New("vfs", fault.Ended, "the process has lost its lock on inode %d", x.ino)
 			}
 		case p == nil:

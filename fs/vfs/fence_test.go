@@ -13,6 +13,7 @@ import (
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
+	"dfs/fs/trash/origin"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
@@ -35,6 +36,7 @@ type fenced struct {
 	lock    vfs.Handle
 	started time.Duration // of all processes
 	during  func()        // ends the session of the next op
+	named   []origin.Process
 }
 
 func (m *fenced) HasOpen(uint32, uint64) (open, known bool) { return false, false }
@@ -71,7 +73,8 @@ func newFenced(t *testing.T, exclusive bool) *fenced {
 func (m *fenced) reload() {
 	m.memory = slices.Clone(m.memory)
 	m.a = vfs.New(m.am, m.blocks, coherencetest.SingleMount{Store: m.am}, vfs.Options{Session: m.am.Session(),
-		Ledger: ledger.Open(m.memory), Applied: m.am.Machine().Applied, Processes: m, Proposer: m})
+		Ledger: ledger.Open(m.memory), Applied: m.am.Machine().Applied, Processes: m, Proposer: m,
+		FenceRefused: func(p origin.Process, _ meta.Ino) { m.named = append(m.named, p) }})
 	m.a.OpenPagesDropped()
 	m.a.InheritLocks(nil)
 }
@@ -235,5 +238,20 @@ func TestFenceStopsBufferedWrites(t *testing.T) {
 	e, err := m.b.Lookup(bg, m.db, "data.conflict-1", nil)
 	if must(t, err); e.Inode.Ino == 0 || content(t, m.b, e.Inode.Ino) != "late" {
 		t.Error("no conflict copy has the bytes")
+	}
+}
+
+func TestFenceNamesItsProcessOnce(t *testing.T) {
+	for _, announced := range []bool{false, true} {
+		m := newFenced(t, true)
+		if m.a.LoseLocks(); announced {
+			m.named = m.a.AnnounceFenced()
+		}
+		for range 2 {
+			isKind(t, m.a.Unlink(sleeper, m.db, "data"), fault.Ended)
+		}
+		if len(m.named) != 1 || m.named[0].ID != sleeper.thread {
+			t.Errorf("announced %v: the events name %v", announced, m.named)
+		}
 	}
 }

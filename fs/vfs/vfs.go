@@ -295,6 +295,8 @@ type Options struct {
 	Past Past
 	// Processes tells who has a descriptor that has lost a lock. nil: the processes that opened and locked it.
 	Processes Processes
+	// FenceRefused is called at the first refusal of a fence, unless AnnounceFenced has listed p. nil: no calls.
+	FenceRefused func(p origin.Process, locked meta.Ino)
 	// MayReserve reports whether the mount has a lease and may propose meta.ReserveLocks. nil: never.
 	MayReserve func() bool
 	// DatabaseInUse is called when a lock of another mount keeps a program out of a mapped database. nil: no calls.
