@@ -271,7 +271,8 @@ func TestLostEndOfAFileInUse(t *testing.T) {
 	}
 }
 
-// A logger's next line belongs into a block that only the absent desktop may have.
+// A logger's next line belongs into a block that only the absent desktop may have. The file is shortened after
+// the failed flush, so the line goes into a conflict copy.
 func TestLineBehindALostEnd(t *testing.T) {
 	testenv.NeedAll(t, "starts four daemons")
 	Run(t, func(h *Home) {
@@ -283,12 +284,13 @@ func TestLineBehindALostEnd(t *testing.T) {
 			h.Failf("the program has got no error")
 		}
 		powerReturns(h, b)
-		h.Await("the line is in the log", func() error {
-			if got, err := b.contentOf("/log"); err != nil || !bytes.HasSuffix(got, newBytes(9)) {
+		h.Await("the line is rescued", func() error {
+			if got, err := b.contentOf("/log.conflict-1"); err != nil || !bytes.HasSuffix(got, newBytes(9)) {
 				return cmp.Or(err, os.ErrNotExist)
 			}
 			return nil
 		})
-		a.mustHave("/log", slices.Concat(make([]byte, 1000), newBytes(9)))
+		a.mustHave("/log", nil)
+		a.mustHave("/log.conflict-1", slices.Concat(make([]byte, 1000), newBytes(9)))
 	})
 }
