@@ -109,7 +109,7 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(ino); err == nil && st.Size > 0 {
 			if end, err = v.EndState(st); err == nil {
-				peers, err = v.Unsynced(ino)
+				peers, err = v.Unsynced(meta.Live(ino))
 			}
 		}
 		return err
@@ -123,7 +123,7 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 	}
 	source, ok := f.store.(level.Source)
 	marksEnds := ok && source.Level() >= level.Programs
-	if err == nil && (end != meta.EndFirm || len(peers) > 0 && !marksEnds) {
+	if err == nil && (end != meta.EndFirm || len(peers) > 0 && (!marksEnds || ino.InSnapshot())) {
 		err = f.findExtents(ctx, st, failed)
 	}
 	for r := (meta.Result{More: end != meta.EndFirm}); r.More && err == nil; {
