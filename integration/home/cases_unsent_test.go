@@ -66,6 +66,9 @@ func TestConflictCopyOverQuotaKeepsPeerFromLeaving(t *testing.T) {
 		if !errors.Is(err, fault.Refused) || !strings.Contains(s.Cluster.Reason, "only on this machine") {
 			c.Failf("leave: %v; status: %s %s", err, s.Cluster.Health, s.Cluster.Reason)
 		}
+		if ask(laptop, func(ctx context.Context, n *node.Node) (bool, error) { return n.Durable(ctx, "/new") }) {
+			c.Failf("the folder counts as durable")
+		}
 		allow(10)
 		c.awaitHealth()
 		c.Must(laptop.Ctl(leave))

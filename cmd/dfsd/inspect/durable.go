@@ -17,6 +17,9 @@ import (
 // Durable implements admin.Node.
 func (in *Inspector) Durable(ctx context.Context, path string) (ok bool, err error) {
 	in.catchUp(ctx)
+	if in.FS != nil && in.Unrescued() != "" { // these files may belong anywhere
+		return false, nil
+	}
 	var unflushed map[meta.Ino]bool
 	if in.FS != nil { // before the view is taken, which lacks the bytes of a later flush
 		unflushed = in.FS.AllUnflushed()
