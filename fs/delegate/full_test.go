@@ -54,3 +54,20 @@ func TestClosedFileIsKeptAsOneCopy(t *testing.T) {
 		t.Errorf("a file that does not fit: %v; %d writes with one copy", err, b.stored.Load())
 	}
 }
+
+// Neither the drive nor the new journal takes the bytes of a replay.
+func TestReplayWithoutRoomKeepsItsRecords(t *testing.T) {
+	dir := t.TempDir()
+	r := newRig(t, dir)
+	r.blocks.OnWrite = func([]byte) error { return fault.NoSpace }
+	write(t, r.begun(t), "f", "the only copy")
+	next := r.successor(dir)
+	next.j.Disable()
+	redo(t, next, next.undone)
+	must(t, next.j.Forget())
+	left, err := next.j.ReadUnsealed(r.log.Session())
+	must(t, err)
+	if files, err := next.m.StrandedIn(left, next.fs); err != nil || len(files) != 1 {
+		t.Errorf("%d files wait for a rescue: %v", len(files), err)
+	}
+}

@@ -61,7 +61,11 @@ func (m *Manager) Redo(
 		if j := m.o.Journal; err == nil && j != nil && j.Live() > 0 {
 			err = j.Sync() // it has the bytes that could not be sent, and their old records are about to end
 		}
-		if err == nil {
+		var rescues []uint64
+		if err == nil && m.o.Journal != nil {
+			rescues, err = m.o.Journal.Unsealed()
+		}
+		if err == nil && !slices.Contains(rescues, left.Session) {
 			err = m.Forget(ctx, left.Session)
 		}
 		if err != nil {

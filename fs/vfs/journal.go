@@ -143,6 +143,9 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 		return err
 	}
 	f.delayed.stuck.Store(true)
+	if !kept && f.o.Journal != nil { // the old record is the only copy on a disk
+		f.o.Journal.KeepForRescue()
+	}
 	f.o.Log.Error("cannot flush a file that was closed before a crash yet", "ino", n.ino, "kept", kept, "err", err)
 	return nil
 }

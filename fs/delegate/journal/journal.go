@@ -101,6 +101,7 @@ type Journal struct {
 	old      []string          // files of earlier sessions
 	valid    []string          // the valid ones among them
 	damaged  []string          // names of those that have more than could be read
+	sessions map[string]uint64 // of the old files
 	unsealed map[string]uint64 // the old files that Forget keeps for a rescue, with their sessions
 	disabled bool
 	sealed   bool
@@ -132,7 +133,8 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 	if o.Boot == nil {
 		o.Boot = disk.BootOf
 	}
-	j := &Journal{dir: dir, o: o, boot: o.Boot(dir), session: session, unsealed: map[string]uint64{}}
+	j := &Journal{dir: dir, o: o, boot: o.Boot(dir), session: session, unsealed: map[string]uint64{},
+		sessions: map[string]uint64{}}
 	names, err := j.names()
 	if err != nil {
 		return nil, nil, err
@@ -151,7 +153,7 @@ func Open(dir string, session uint64, o Options) (*Journal, []Leftover, error) {
 		if !ok && len(bytes.TrimRight(b, "\x00")) > headLen || valid && endsInDamage(b, rs) {
 			j.damaged = append(j.damaged, filepath.Base(path))
 		} else {
-			j.old = append(j.old, path)
+			j.old, j.sessions[path] = append(j.old, path), s
 		}
 		if !ok {
 			continue

@@ -22,6 +22,17 @@ func (j *Journal) unsealedPath(session uint64, rest string) string {
 	return filepath.Join(j.dir, fmt.Sprintf(unsealedPrefix, session)+rest)
 }
 
+// KeepForRescue makes Forget keep the files that are being replayed, as if they were unsealed.
+func (j *Journal) KeepForRescue() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, path := range j.valid {
+		if session, old := j.sessions[path]; old {
+			j.unsealed[path] = session
+		}
+	}
+}
+
 // moveUnsealed gives the files these names. The caller holds mu.
 func (j *Journal) moveUnsealed() error {
 	for path, session := range j.unsealed {
