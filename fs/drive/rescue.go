@@ -71,7 +71,7 @@ func (d *Mount) rescue(ctx context.Context, session uint64) error {
 	return err
 }
 
-// Unrescued describes the files in the journal that wait for a copy under another name, or returns "".
+// Unrescued describes the files in the journal that wait for room or for a copy under another name, or returns "".
 func (d *Mount) Unrescued() string {
 	if d.FS == nil {
 		return ""
@@ -81,6 +81,9 @@ func (d *Mount) Unrescued() string {
 	}
 	if d.Delegations.OwesCopies() {
 		return "conflict copies"
+	}
+	if d.FS.Stuck() {
+		return "closed files"
 	}
 	return ""
 }

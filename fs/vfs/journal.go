@@ -176,3 +176,15 @@ func (f *FS) Unsent() (journaled int64, atRisk []meta.Ino) {
 	}
 	return journaled, atRisk
 }
+
+// Stuck reports whether the drive has no room for the bytes of some file in the journal.
+func (f *FS) Stuck() (yes bool) {
+	for _, n := range f.files.pinAll() {
+		n.mu.Lock()
+		kind := fault.KindOf(n.file.LastError())
+		yes = yes || n.file.Recorded() && n.file.Failing() && (kind == fault.NoSpace || kind == fault.Quota)
+		n.mu.Unlock()
+		f.files.unpin(n)
+	}
+	return yes
+}

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
 	"dfs/net/fault"
 )
@@ -44,32 +43,28 @@ func TestStopCountsBytesOfQueuedCommits(t *testing.T) {
 	})
 }
 
-func TestConflictCopyOverQuotaKeepsPeerFromLeaving(t *testing.T) {
+func TestConflictCopyWithoutRoomKeepsPeerFromLeaving(t *testing.T) {
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		c.saved["/new/letter.conflict-1"] = c.stopWithLetter(laptop)
 		c.Must(c.a.Use(func(d Mount) error {
 			return d.Edit("/new/letter", func(f File) error { return f.WriteAt([]byte("newer"), 0) })
 		}))
-		allow := func(files int64) {
-			ask(c.a, func(ctx context.Context, n *node.Node) (admin.DirQuotas, error) {
-				return n.SetQuota(ctx, "/new", admin.QuotaLimits{Files: &files})
-			})
-		}
-		allow(1)
+		c.fillWithFilms()
 		laptop.Move(0)
 		laptop.Start()
 		c.Await("the laptop serves", laptop.Ready)
-		s, _ := laptop.Status()
 		leave := func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) }
 		err := laptop.Ctl(leave)
+		s, _ := laptop.Status()
 		if !errors.Is(err, fault.Refused) || !strings.Contains(s.Cluster.Reason, "only on this machine") {
 			c.Failf("leave: %v; status: %s %s", err, s.Cluster.Health, s.Cluster.Reason)
 		}
 		if ask(laptop, func(ctx context.Context, n *node.Node) (bool, error) { return n.Durable(ctx, "/new") }) {
 			c.Failf("the folder counts as durable")
 		}
-		allow(10)
+		c.Must(c.a.Use(func(d Mount) error { return removeBelow(d, "/films") }))
+		emptyTrash(c.a, "/")
 		c.awaitHealth()
 		c.Must(laptop.Ctl(leave))
 		c.checkSaved(c.a)
