@@ -83,6 +83,8 @@ func (p *Pool) putUnlessSlow(
 // fast if any other peer is, because that shows that this peer's own link is not the cause.
 func (p *Pool) bypass(peer cluster.PeerID, spares []cluster.PeerID, bytes int64, took time.Duration, stands bool) bool {
 	now := p.o.Now()
+	answers := func(id cluster.PeerID) bool { return !p.o.Silent(id) }
+	onlySilent := stands && !answers(peer) && slices.ContainsFunc(spares, answers) // then even a slow spare is better
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.slowLocked(peer, now) && !stands {
@@ -96,7 +98,8 @@ func (p *Pool) bypass(peer cluster.PeerID, spares []cluster.PeerID, bytes int64,
 	for _, id := range spares {
 		g := p.gaugeLocked(id)
 		expected, known := g.sample.expect(bytes, now)
-		if now.Sub(g.bypassed) >= bypassedFor && (stands || known && took > muchSlower*expected || !known && anyFast) {
+		faster := stands || known && took > muchSlower*expected || !known && anyFast
+		if onlySilent || faster && now.Sub(g.bypassed) >= bypassedFor {
 			p.gaugeLocked(peer).bypassed = now
 			return true
 		}

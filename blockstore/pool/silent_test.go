@@ -138,3 +138,17 @@ func TestSilentPeersAreAskedLast(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// The spare was away itself a moment ago.
+func TestBypassedSpareTakesOverFromSilentPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(3, 1, func(o *Options) { o.Loaded = func(cluster.PeerID) bool { return true } })
+		r.gaugeLocked(r.ids[2]).bypassed = r.o.Now()
+		r.stores[1].set(takes("put", 3*time.Second))
+		time.AfterFunc(time.Millisecond, func() { r.silent.Store(true) })
+		x, err := r.Write(t.Context(), blocks(8, 1), blockstore.Note{}, placement.Layout{Copies: 2})
+		if err != nil || !slices.Contains(x[0].Location.Peers, r.ids[2]) {
+			t.Errorf("%+v, %v", x, err)
+		}
+	})
+}
