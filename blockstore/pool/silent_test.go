@@ -152,3 +152,18 @@ func TestBypassedSpareTakesOverFromSilentPeer(t *testing.T) {
 		}
 	})
 }
+
+func TestSyncAnsweringWaitsOnlyForALastHolder(t *testing.T) {
+	for first, missed := range []int{1, 0} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(2, 1, func(o *Options) { o.Loaded = func(cluster.PeerID) bool { return true } })
+			r.stores[1].set(takes("sync", 3*time.Second))
+			r.silent.Store(true)
+			failed, err := r.SyncAnswering(t.Context(), []placement.Location{{Data: 1, Peers: r.ids[first:]}})
+			if err != nil || len(failed) != missed {
+				t.Errorf("holders from %d on: %v have failed, %v", first, failed, err)
+			}
+			time.Sleep(3 * time.Second) // the sync ends
+		})
+	}
+}

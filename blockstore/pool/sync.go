@@ -46,13 +46,47 @@ func (p *Pool) SyncEach(ctx context.Context, peers []cluster.PeerID) []error {
 // whose replicas must not count as synced. The error has the kind of one of their failures. It waits for a peer whose
 // disk has stalled only if a location has no other peer left.
 func (p *Pool) SyncLocations(ctx context.Context, locations []placement.Location) (failed []cluster.PeerID, err error) {
+	return p.syncLocations(ctx, locations, p.SyncEach)
+}
+
+// SyncAnswering is SyncLocations, but also does without a silent peer whose link may only be full.
+func (p *Pool) SyncAnswering(ctx context.Context, locations []placement.Location) (failed []cluster.PeerID, err error) {
+	return p.syncLocations(ctx, locations, func(ctx context.Context, peers []cluster.PeerID) []error {
+		errs, results := make([]error, len(peers)), make([]chan error, len(peers))
+		for i := range peers {
+			results[i] = make(chan error, 1)
+			go func() { results[i] <- p.SyncEach(ctx, peers[i:i+1])[0] }() // it ends with the time limit of the sync
+		}
+		for i, peer := range peers {
+			errs[i] = p.awaitAnswering(peer, results[i])
+		}
+		return errs
+	})
+}
+
+func (p *Pool) awaitAnswering(peer cluster.PeerID, result <-chan error) error {
+	for wait := silentFirst; ; wait = silentPoll {
+		select {
+		case err := <-result:
+			return err
+		case <-time.After(wait):
+			if peer != p.o.Self && p.o.Silent(peer) {
+				return errSilent
+			}
+		}
+	}
+}
+
+func (p *Pool) syncLocations(
+	ctx context.Context, locations []placement.Location, each func(context.Context, []cluster.PeerID) []error,
+) (failed []cluster.PeerID, err error) {
 	var peers []cluster.PeerID
 	for _, l := range locations {
 		peers = append(peers, l.Peers...)
 	}
 	slices.SortFunc(peers, cluster.PeerID.Compare)
 	peers = slices.Compact(peers)
-	errs := p.SyncEach(ctx, peers)
+	errs := each(ctx, peers)
 	p.awaitStalled(ctx, locations, peers, errs)
 	var causes []error
 	for i, err := range errs {

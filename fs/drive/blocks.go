@@ -72,6 +72,9 @@ func (d Blocks) Read(ctx context.Context, s blockstore.Span, l placement.Locatio
 }
 
 // Sync implements vfs.Blocks.
-func (d Blocks) Sync(ctx context.Context, at []placement.Location) (failed []cluster.PeerID, err error) {
+func (d Blocks) Sync(ctx context.Context, at []placement.Location, patient bool) (failed []cluster.PeerID, err error) {
+	if !patient {
+		return d.Pool.SyncAnswering(ctx, at)
+	}
 	return d.Pool.SyncLocations(ctx, at)
 }

@@ -44,13 +44,15 @@ func (b *MountBlocks) WriteAll(
 }
 
 // Sync implements vfs.Blocks.
-func (b *MountBlocks) Sync(ctx context.Context, at []placement.Location) (failed []cluster.PeerID, err error) {
+func (b *MountBlocks) Sync(
+	ctx context.Context, at []placement.Location, patient bool,
+) (failed []cluster.PeerID, err error) {
 	var holders []cluster.PeerID
 	for _, l := range at {
 		holders = append(holders, l.Peers...)
 	}
 	err = b.retry(ctx, holders, func() (err error) {
-		failed, err = b.Blocks.Sync(ctx, at)
+		failed, err = b.Blocks.Sync(ctx, at, patient)
 		return err
 	})
 	return failed, err

@@ -124,7 +124,7 @@ func (b *Blocks) Discard(s blockstore.Span, _ blockstore.Note, _ []cluster.PeerI
 }
 
 // Sync implements vfs.Blocks.
-func (b *Blocks) Sync(_ context.Context, at []placement.Location) ([]cluster.PeerID, error) {
+func (b *Blocks) Sync(_ context.Context, at []placement.Location, _ bool) ([]cluster.PeerID, error) {
 	if b.OnSync != nil {
 		b.OnSync(at)
 	}

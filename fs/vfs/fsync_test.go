@@ -51,13 +51,15 @@ type downPeers struct {
 	down []cluster.PeerID
 }
 
-func (b *downPeers) Sync(ctx context.Context, at []placement.Location) (failed []cluster.PeerID, err error) {
+func (b *downPeers) Sync(
+	ctx context.Context, at []placement.Location, patient bool,
+) (failed []cluster.PeerID, err error) {
 	for _, l := range at {
 		if !slices.ContainsFunc(l.Peers, func(p cluster.PeerID) bool { return !slices.Contains(b.down, p) }) {
 			return b.down, fault.Unreachable
 		}
 	}
-	_, err = b.Blocks.Sync(ctx, at)
+	_, err = b.Blocks.Sync(ctx, at, patient)
 	return b.down, err
 }
 

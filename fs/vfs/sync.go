@@ -86,7 +86,7 @@ func (f *FS) secureNames(ctx context.Context, ino meta.Ino) error {
 // extents were stored. The result lists the peers that did not sync, and those that have restarted after that
 // timestamp.
 func (f *FS) sync(ctx context.Context, at []placement.Location, since uint64) (o writeback.Outcome, err error) {
-	if o.Failed, err = f.blocks.Sync(ctx, at); err != nil {
+	if o.Failed, err = f.blocks.Sync(ctx, at, false); err != nil {
 		return o, err
 	}
 	for _, l := range at {
@@ -117,7 +117,7 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 	var failed []cluster.PeerID
 	if len(peers) > 0 {
 		var none error
-		if failed, none = f.blocks.Sync(ctx, []placement.Location{{Data: 1, Peers: peers}}); none != nil {
+		if failed, none = f.blocks.Sync(ctx, []placement.Location{{Data: 1, Peers: peers}}, true); none != nil {
 			failed = peers
 		}
 	}

@@ -104,7 +104,8 @@ type Blocks interface {
 type Syncer interface {
 	// Sync returns when all peers at these locations have synced their extents. If some peers do not answer, Sync still
 	// succeeds as long as one peer of each location has synced. The result "failed" lists the peers that did not sync.
-	Sync(ctx context.Context, at []placement.Location) (failed []cluster.PeerID, err error)
+	// Only a patient Sync waits for a silent peer whose link may merely be full.
+	Sync(ctx context.Context, at []placement.Location, patient bool) (failed []cluster.PeerID, err error)
 	// Moment returns the current time, as a timestamp that is never 0. Its purpose is to be passed to StartedSince
 	// later. StartedSince reports whether a peer has restarted after that timestamp, according to the peer's latest
 	// answer. A restarted peer may have lost extents that it received earlier, even if a later Sync succeeds.

@@ -330,7 +330,7 @@ func (d data) Read(ctx context.Context, s blockstore.Span, l placement.Location,
 	return d.Pool.Read(ctx, s, l, p)
 }
 
-func (d data) Sync(ctx context.Context, at []placement.Location) ([]cluster.PeerID, error) {
+func (d data) Sync(ctx context.Context, at []placement.Location, _ bool) ([]cluster.PeerID, error) {
 	return d.SyncLocations(ctx, at)
 }
 

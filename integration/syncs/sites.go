@@ -25,7 +25,7 @@ func (s site) String() string { return fmt.Sprintf("%s (line %d)", s.name, s.lin
 var (
 	storage     = regexp.MustCompile(`^(blockstore|cluster|fs)(/|$)`)
 	testSupport = regexp.MustCompile(`(test|/sim|/faulty)$`)
-	syncName    = regexp.MustCompile(`^(Sync|SyncEach|SyncLocations|SyncPatiently|Refresh|Fsync|Fdatasync|Syncfs)$`)
+	syncName    = regexp.MustCompile(`^(Sync(Each|Locations|Answering|Patiently)?|Refresh|Fsync|Fdatasync|Syncfs)$`)
 )
 
 // switchName is the environment variable with the name of the removed site.
