@@ -88,15 +88,20 @@ func TestAnImporterNeverGetsHalfAFile(t *testing.T) {
 	im.waits("killed", "new/journaled")
 }
 
+// The writer runs 0.5.0, which commits the ends of files before they are synced.
 func TestAnImporterGetsNoFileThatHasLostItsEnd(t *testing.T) {
 	harness.Together(t)
 	harness.NeedFUSE(t)
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	data := []string{filepath.Join(d.Dir, "data"), filepath.Join(t.TempDir(), "data")}
-	c := harness.Start(t, 1, withInotify(harness.Options{Args: patientCalls,
+	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.5.0" })
+	c := harness.Start(t, 1, withInotify(harness.Options{Args: patientCalls, From: harness.Releases[i].Programs(t),
 		DataOf: func(n int) string { return data[n-1] }}))
-	there := c.Peer(1)
-	im := newImporter(t, c.AddWithFlags("--no-store"), there)
+	there, here := c.Peer(1), c.AddWithFlags("--no-store")
+	here.Kill()
+	here.From = ""
+	here.Restart()
+	im := newImporter(t, here, there)
 	size := func() int64 {
 		st, err := os.Stat(im.here.Path("f"))
 		must(t, err)
