@@ -86,7 +86,7 @@ func killStuck(t *testing.T, old bool) {
 	needsAbort(t)
 	point := t.TempDir()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), dyingVar+"="+point, fmt.Sprintf("%s=%v", oldVar, old))
+	cmd.Env = append(os.Environ(), dyingVar+"="+point, fmt.Sprintf("%s=%v", oldVar, old), "TMPDIR="+t.TempDir())
 	cmd.Stderr = os.Stderr
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

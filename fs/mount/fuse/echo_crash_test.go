@@ -98,7 +98,7 @@ func (l *echoLife) run(t *testing.T, h *holder.Holder) string {
 	plan, _ := json.Marshal(l)
 	test, _, _ := strings.Cut(t.Name(), "/")
 	cmd := exec.Command(os.Args[0], "-test.run=^"+test+"$", "-test.timeout=2m")
-	cmd.Env = append(os.Environ(), lifeVar+"="+string(plan))
+	cmd.Env = append(os.Environ(), lifeVar+"="+string(plan), "TMPDIR="+t.TempDir())
 	defer h.Connect(cmd)()
 	out, err := cmd.CombinedOutput()
 	if err != nil && cmd.ProcessState.String() != "signal: killed" {

@@ -39,7 +39,7 @@ func TestPanicInARequestEndsTheDaemon(t *testing.T) {
 	needsFuse(t)
 	point := t.TempDir()
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-	cmd.Env = append(os.Environ(), panicVar+"="+point)
+	cmd.Env = append(os.Environ(), panicVar+"="+point, "TMPDIR="+t.TempDir())
 	var log bytes.Buffer
 	cmd.Stderr = &log
 	out, err := cmd.StdoutPipe()
