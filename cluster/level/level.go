@@ -128,7 +128,7 @@ const (
 	Programs uint32 = 20
 
 	// OnlyCopy adds rules with which the drive can hold the only copy of a file.
-	//   - Late bytes yield only to writes of the same bytes: Commit.Written and Over.
+	//   - Late bytes yield only to writes of the same bytes: Commit.Written, Over and Races.
 	//   - Schedules say whether their snapshots give way: meta.Schedule.Yields.
 	//   - The state lists the files that have lost their ends: meta.NoteCuts.
 	OnlyCopy uint32 = 21

@@ -288,7 +288,7 @@ func (m *Manager) tryLocally(
 		o.Unflushed = m.slots.of[t.want] != 0 && o.Origin.Temporary()
 		op = o
 	case meta.Commit:
-		o.YieldsFrom, o.Over = 0, 0 // a batch has its own check, which knows all sessions of this mount
+		o.YieldsFrom, o.Over, o.Races = 0, 0, 0 // a batch has its own check, which knows all sessions of this mount
 		op = o
 	case meta.Rmdir:
 		o.Ino = t.want

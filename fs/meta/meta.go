@@ -488,6 +488,8 @@ type Commit struct {
 	// Over is 0, or the Fingerprint of the blocks that Extents replace. Then YieldsFrom refuses the commit only if
 	// these blocks have changed, whoever has written last.
 	Over uint64
+	// Races is 0, or a Ctime that the file has had. Then YieldsFrom ignores the writes of the next RaceWindow.
+	Races Time
 	// Written lists the bytes that the program has written, if the other fields do not show them; see Ranges.
 	Written []Range
 }

@@ -199,7 +199,7 @@ var commitOp = describe(spec[Commit]{
 })
 
 func levelOfCommit(o Commit) uint32 {
-	if o.Over != 0 || len(o.Written) > 0 {
+	if o.Over != 0 || o.Races != 0 || len(o.Written) > 0 {
 		return level.OnlyCopy
 	}
 	if o.Grows || o.YieldsFrom != 0 {

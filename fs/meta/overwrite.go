@@ -4,6 +4,7 @@ import (
 	"hash/fnv"
 	"slices"
 	"sort"
+	"time"
 
 	"dfs/fs/extent"
 	"dfs/net/fault"
@@ -17,6 +18,9 @@ type Range struct{ Off, End int64 }
 
 // WrittenMax limits Commit.Written.
 const WrittenMax = 2 * CommitExtents
+
+// RaceWindow is the time within which two writes count as simultaneous; see Commit.Races. It is part of the format.
+const RaceWindow = Time(2 * time.Second)
 
 // Write says which bytes of a file an op has replaced.
 type Write struct {
@@ -70,9 +74,13 @@ func Fingerprint(old extent.Map, extents []extent.Extent) uint64 {
 	return sum.Sum64() | 1
 }
 
-// checkYield checks Commit.YieldsFrom and Over.
+// checkYield checks Commit.YieldsFrom, Over and Races.
 func (a *apply) checkYield(n *node, cs cuts, op Commit) error {
 	if op.YieldsFrom == 0 || n.DataGen < op.YieldsFrom || op.Over == 0 && n.Writer == a.c.Session {
+		return nil
+	}
+	// An unchanged ctime proves nothing: the writer's clock may be behind it.
+	if op.Races != 0 && n.Ctime > op.Races && n.Ctime-op.Races <= RaceWindow {
 		return nil
 	}
 	if op.Over != 0 {

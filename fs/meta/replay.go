@@ -54,7 +54,7 @@ func (c Commit) Numbered() bool { return c.Record != 0 || c.Partial }
 
 // commitOptions encodes Attrs and the fields from Record on. Before level.Homes their set was a boolean for Attrs.
 func commitOptions(f *wire.Fields, o *Commit) {
-	const hasAttrs, hasRecord, grows, yields, hasOver, hasWritten = 1, 2, 4, 8, 16, 32
+	const hasAttrs, hasRecord, grows, yields, hasOver, hasWritten, races = 1, 2, 4, 8, 16, 32, 64
 	var set byte
 	if o.Attrs.Mask != 0 {
 		set |= hasAttrs
@@ -74,9 +74,12 @@ func commitOptions(f *wire.Fields, o *Commit) {
 	if len(o.Written) > 0 {
 		set |= hasWritten
 	}
+	if o.Races != 0 {
+		set |= races
+	}
 	wire.Checked(f, &set, func(s byte, b []byte) []byte { return append(b, s) }, func(d *wire.Reader) (byte, error) {
 		s := d.Byte()
-		if s > hasAttrs|hasRecord|grows|yields|hasOver|hasWritten {
+		if s > hasAttrs|hasRecord|grows|yields|hasOver|hasWritten|races {
 			return 0, fault.New("decode commit", fault.Invalid, "fields %x", s)
 		}
 		return s, nil
@@ -97,6 +100,9 @@ func commitOptions(f *wire.Fields, o *Commit) {
 	}
 	if set&hasWritten != 0 {
 		wire.List(f, &o.Written, WrittenMax, func(r *Range) { wire.Ints(f, &r.Off, &r.End) })
+	}
+	if set&races != 0 {
+		wire.Ints(f, &o.Races)
 	}
 }
 

@@ -192,14 +192,12 @@ func TestLateBytes(t *testing.T) {
 			put(t, r.b, r.hb, 0, strings.Repeat("b", 512))
 			tries := 0
 			r.hold = func(meta.Op) {
-				saves := 1
 				if tries++; tries == 5 {
-					r.hold, saves = nil, 40
+					r.hold = nil
 					r.b.LoseDelegations()
+					r.skipped.Add(int64(meta.RaceWindow))
 				}
-				for range saves {
-					r.save(0, strings.Repeat("a", 512))
-				}
+				r.save(0, strings.Repeat("a", 512))
 			}
 			r.want("aaaaaaaa", "bbbbbbbb")
 		},

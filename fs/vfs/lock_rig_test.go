@@ -29,6 +29,8 @@ type mates struct {
 	tying  atomic.Bool                  // see Options.MayReserve
 	hold   func(meta.Op)                // of b's store: comes before each op
 	refuse atomic.Pointer[func() error] // its ops happen, and this is what is heard of them
+
+	skipped atomic.Int64 // a's clock is so many nanoseconds ahead
 }
 
 const mateSession = 77
@@ -51,7 +53,8 @@ func newMatesWith(t *testing.T, alone func(*mates) vfs.Delegations) *mates {
 		return func(ctx context.Context, _ uint64, ino meta.Ino) error { return (*fs).AnswerRecall(ctx, ino) }
 	}
 	m.a = vfs.New(am, blocks, coherencetest.SingleMount{Store: am},
-		vfs.Options{Session: am.Session(), Recall: recall(&m.b), MayReserve: m.tying.Load})
+		vfs.Options{Session: am.Session(), Recall: recall(&m.b), MayReserve: m.tying.Load,
+			Now: func() time.Time { return time.Now().Add(time.Duration(m.skipped.Load())) }})
 	o := vfs.Options{Session: mateSession, Recall: recall(&m.a), MayReserve: m.tying.Load}
 	if alone != nil {
 		o.Delegations = alone(m)

@@ -209,7 +209,7 @@ func (l Look) Under(v meta.View, st meta.Inode) (under extent.Map, err error) {
 
 // yield makes the log refuse op after a write that the flush has not seen. Every commit may become late on its way.
 // But a faster writer of the same blocks could starve one that is not late yet. So in the end such a commit passes over
-// the writes of the next few log entries, and of twice as many in each further try.
+// the writes that race with it. An older log can only count them in entries, which double with each try.
 func (f *File) yield(fl *Flush, op *meta.Commit) {
 	t := &fl.try
 	if len(op.Extents) == 0 {
@@ -222,7 +222,11 @@ func (f *File) yield(fl *Flush, op *meta.Commit) {
 	if op.YieldsFrom = t.base.inode.DataGen + 1; t.base.inode.DataGen > t.base.index { // a queued op has no index yet
 		op.YieldsFrom = fl.index + 1
 	}
-	if t.n >= yieldTries && !fl.isLate() {
+	switch {
+	case t.n < yieldTries || fl.isLate():
+	case t.base.level >= level.OnlyCopy:
+		op.Races = t.base.inode.Ctime
+	default:
 		op.YieldsFrom = t.base.index + 1<<min(t.n, 32)
 	}
 	if t.contended && t.base.level >= level.OnlyCopy {

@@ -191,7 +191,7 @@ func (m *mount) act(x *flight) writeback.Answer {
 		m.disk.sync()
 		return writeback.Synced{Outcome: o}
 	case writeback.Propose:
-		if m.o.Rivals && a.Op.YieldsFrom > x.looked+1 {
+		if m.o.Rivals && (a.Op.Races != 0 || a.Op.YieldsFrom > x.looked+1) {
 			m.pushing = append(m.pushing, &a.Op.Extents[0])
 		}
 		if m.daemon != nil {
