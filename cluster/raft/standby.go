@@ -47,8 +47,8 @@ func (c *Core) Standby() bool { return c.rest.standby }
 // beatFor returns the time between two heartbeats for a dormant learner. Each takes the learner's batch along, and
 // reveals a lost one.
 func (c *Core) beatFor(s *sleeper) time.Duration {
-	lacks := s.seen < max(c.sleepers.urgent, s.asked) || s.eager && s.seen < c.commit
-	if s.standby && !lacks && c.logHasCopy() {
+	lacks := s.seen < max(c.sleepers.urgent, s.asked) || s.seen < c.commit && (s.eager || !c.logHasCopy())
+	if s.standby && !lacks {
 		return lease.StandbyReport
 	}
 	return lease.RestReport

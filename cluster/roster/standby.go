@@ -1,7 +1,7 @@
 package roster
 
-// Dispensable reports whether the cluster needs this peer neither for its data, nor to notice a failure. The peer has
-// no vote and no copies, all voters are well, and two near servers have the log and watch each other.
+// Dispensable reports whether the cluster can do without this peer's prompt messages. The peer has no vote and no
+// copies, and all voters and a near server are well.
 func (r *Roster) Dispensable() bool {
 	if self, _ := r.Member(r.Self); !self.NoStore {
 		return false
@@ -15,5 +15,5 @@ func (r *Roster) Dispensable() bool {
 			servers++
 		}
 	}
-	return servers >= 2
+	return servers > 0
 }

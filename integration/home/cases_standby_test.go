@@ -95,19 +95,47 @@ func (c *standbyCase) withFile(use func(File)) {
 	c.Must(c.laptop.Use(func(d Mount) error { return d.Edit("/file", func(f File) error { use(f); return nil }) }))
 }
 
+func (c *standbyCase) wantLittleTraffic(last time.Duration) {
+	const headers = 2 * 52 // of a TCP packet and of its acknowledgement
+	before := c.laptop.host.Traffic(headers)
+	c.allSeen(last)
+	if mb := (c.laptop.host.Traffic(headers) - before) * int(24*time.Hour/last) / 1e6; mb > 35 {
+		c.Failf("%d MB a day", mb)
+	}
+}
+
+// In the smallest home, the laptop has the only other log, and only it can tell of the server's death.
+func TestStandbyBesideOneServer(t *testing.T) {
+	testenv.NeedAll(t, "its machines idle for minutes")
+	runFarCase(t, 1, func(f *farCase) {
+		f.Configure = func(c *node.Config) { c.RestAfter = soon }
+		c := &standbyCase{farCase: f, laptop: f.join(Hardware{Link: server.Link})}
+		logged := func(m *Machine) uint64 { return m.daemon.Load().node.Observer.Store.Group.Status().Last }
+		c.put("/file", "old")
+		time.Sleep(time.Minute)
+		for i := range 4 { // at several moments between two reports
+			c.put(fmt.Sprint("/new", i), "text")
+			last := logged(c.a)
+			c.within(10*time.Millisecond, "the laptop has the entry", func() bool { return logged(c.laptop) >= last })
+			c.allSeen(7 * time.Second)
+		}
+		c.allSeen(20 * time.Second)
+		c.wantLittleTraffic(time.Minute) // although the server's mount is in use
+
+		c.a.Move(1)
+		c.within(20*time.Second, "the server is missed", func() bool { return seen(c.laptop, c.a) == cluster.Dead })
+		c.a.Move(0)
+		c.withFile(func(f File) { c.wantText(f, "old") })
+	})
+}
+
 func TestIdleLaptopIsCheap(t *testing.T) {
-	const minutesADay = 24 * 60
 	runStandbyCase(t, 0, func(c *standbyCase) {
 		c.put("/trashed", "the trash needs no reports")
 		c.withFile(func(f File) {
 			c.wantText(f, "old")
 			c.awaitStandby()
-			const headers = 2 * 52 // of a TCP packet and of its acknowledgement
-			before := c.laptop.host.Traffic(headers)
-			c.allSeen(time.Minute)
-			if mb := (c.laptop.host.Traffic(headers) - before) * minutesADay / 1e6; mb > 35 {
-				c.Failf("%d MB a day", mb)
-			}
+			c.wantLittleTraffic(time.Minute)
 
 			var syncs atomic.Int64
 			stop := c.laptop.BeforeCalls(func(call disk.Call) {
