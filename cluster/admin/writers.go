@@ -13,6 +13,8 @@ type WriterFinder interface {
 type Writing struct {
 	State  string `json:"state"`
 	Reason string `json:"reason,omitempty"` // for people: the silent peers, or the error
+	// Written is FileStat.Written for the bytes that this peer's mount shows, or 0 if that is unknown.
+	Written uint64 `json:"written,omitempty"`
 }
 
 // The states of Writing.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	"slices"
 
 	"dfs/net/fault"
 	"dfs/net/wire"
@@ -16,9 +17,10 @@ import (
 // of the rest. A save appends one record.
 
 const (
-	baseFormat = 1
-	headBytes  = 12
-	textMax    = 1 << 20
+	plainFormat    = 1
+	versionsFormat = 2 // each change ends with its version
+	headBytes      = 12
+	textMax        = 1 << 20
 )
 
 var (
@@ -35,6 +37,7 @@ type baseFile struct {
 }
 
 type record struct {
+	format  byte
 	serial  uint64
 	era     string
 	changes []change
@@ -61,11 +64,18 @@ func (r *record) fields(f *wire.Fields) {
 			wire.Bools(f, &i.Foreign)
 			i.Perm = uint16(perm)
 		}
+		if r.format == versionsFormat {
+			wire.Uints(f, &c.version)
+		}
 	})
 }
 
+// encode prefers the plain format, because a service of dfs 0.5.0 may still run when a newer command adds a folder.
 func (r record) encode() []byte {
-	return seal(wire.AppendFields(append(make([]byte, headBytes), baseFormat), r.fields))
+	if r.format = plainFormat; slices.ContainsFunc(r.changes, func(c change) bool { return c.version != 0 }) {
+		r.format = versionsFormat
+	}
+	return seal(wire.AppendFields(append(make([]byte, headBytes), r.format), r.fields))
 }
 
 // seal fills in the head of a record.
@@ -113,8 +123,9 @@ func readBase(file io.Reader) (*base, error) {
 		if !beginsWithRecord(next.Bytes()) {
 			break
 		}
-		var r record
-		if body := next.Bytes()[headBytes:]; body[0] != baseFormat {
+		body := next.Bytes()[headBytes:]
+		r := record{format: body[0]}
+		if r.format != plainFormat && r.format != versionsFormat {
 			return nil, errNewerBase
 		} else if wire.ReadFields(body[1:], r.fields) != nil {
 			return nil, errDamaged
@@ -145,7 +156,7 @@ func (b *base) append(t Tree, serial uint64, changes []change) error {
 			return err
 		}
 	}
-	r := record{serial, b.era, changes}
+	r := record{serial: serial, era: b.era, changes: changes}
 	data := r.encode()
 	b.file.torn = true
 	if err := t.WriteAt(basePath, data, b.file.size); err != nil {

@@ -15,8 +15,9 @@ func (d digest) tag() string          { return hex.EncodeToString(d[:tagBytes]) 
 
 // entry is the agreed state of a path. A Ctime of 0 makes the next scan hash that side again.
 type entry struct {
-	info [2]Info
-	hash digest
+	info    [2]Info
+	hash    digest
+	version uint64 // at which the drive's file had that hash, or 0
 }
 
 func (e *entry) kind() Kind { return e.info[local].Kind }
@@ -72,13 +73,15 @@ type base struct {
 	files     int
 	nodes     int
 	conflicts map[string]bool // paths that are named like conflict copies
+	closed    map[string]bool // see closedOnlyHere
+	versioned bool            // see addMissingVersions
 
 	file baseFile
 }
 
 func newBase(roots [2]Info, era string) *base {
 	return &base{top: &node{entry: entry{info: roots}}, era: era,
-		intents: map[string]change{}, conflicts: map[string]bool{}}
+		intents: map[string]change{}, conflicts: map[string]bool{}, closed: map[string]bool{}}
 }
 
 func (b *base) find(path string) *node {
@@ -102,6 +105,7 @@ func (b *base) apply(c change) {
 	}
 	if old := b.find(c.path); old == b.top || c.from == "" && old.kind() == Dir && c.kind() == Dir {
 		old.entry = c.entry
+		b.noteClosed(c.path, old != b.top && closedOnlyHere(c.info))
 		return
 	}
 	n := &node{entry: c.entry}
@@ -132,6 +136,7 @@ func (b *base) detach(p string) *node {
 func (b *base) count(top string, n *node, sign int) {
 	n.walk(top, func(p string, n *node) {
 		b.nodes += sign
+		b.noteClosed(p, sign > 0 && closedOnlyHere(n.info))
 		if n.kind() != Dir {
 			b.files += sign
 		}
@@ -141,4 +146,10 @@ func (b *base) count(top string, n *node, sign int) {
 			b.conflicts[p] = true
 		}
 	})
+}
+
+func (b *base) noteClosed(path string, closed bool) {
+	if delete(b.closed, path); closed {
+		b.closed[path] = true
+	}
 }

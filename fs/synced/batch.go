@@ -35,6 +35,7 @@ func (r *round) execute(p *plan) error {
 				r.batchBytes = max(r.batchBytes/4, batchBytesMin)
 				return err
 			}
+			r.boundOld()
 			r.batchBytes = min(r.batchBytes+b.bytes, batchBytesMax)
 		}
 	}
@@ -78,11 +79,13 @@ func (b *batch) interleave() {
 
 // run fails only if the round cannot go on. A job that fails drops out, and leaves its intent to round.settle.
 func (b *batch) run() error {
+	b.versionCopies(local)
 	b.each((*job).prepare)
 	if b.stage != makingDirs {
 		b.awaitQuiet()
 	}
 	b.ask((*job).syncBefore, Tree.Sync)
+	b.versionCopies(drive)
 	if err := b.record((*job).intent); err != nil {
 		return err
 	}

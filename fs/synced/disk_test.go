@@ -21,6 +21,8 @@ type disk struct {
 	lastIno uint64
 	free    []uint64
 	journal []nameChange // not yet durable
+	shared  []string
+	size    int64
 }
 
 type inode struct {
@@ -32,7 +34,8 @@ type inode struct {
 
 type contents struct {
 	Info
-	data string
+	data    string
+	version uint64
 }
 
 // link is a name with its inode, or with nil.
@@ -48,7 +51,7 @@ type nameChange []link
 var _ Tree = (*disk)(nil)
 
 func newDisk(clock int64) *disk {
-	d := &disk{tick: clock}
+	d := &disk{tick: clock, size: 1 << 40}
 	d.root = d.newInode(Info{Kind: Dir, Perm: 0o755})
 	return d
 }
@@ -110,6 +113,7 @@ func (d *disk) change(links nameChange, to ...*inode) {
 
 func (d *disk) fill(n *inode, data string) {
 	n.data, n.Size, n.Mtime, n.Ctime = data, int64(len(data)), d.now(), d.now()
+	n.version = uint64(d.tick)
 }
 
 func (n *inode) walk(p string, visit func(string, *inode)) {
@@ -158,6 +162,24 @@ func (d *disk) restore(backup *inode) { d.root, d.journal, d.free = backup.clone
 
 func (d *disk) Era() string  { return d.era }
 func (d *disk) Close() error { return nil }
+
+func (d *disk) SharedFolders() ([]string, error) { return d.shared, nil }
+
+func (d *disk) Free() (int64, error) {
+	free := d.size
+	d.root.walk(".", func(_ string, n *inode) { free -= n.Size })
+	return free, nil
+}
+
+func (d *disk) Versions(paths []string) []uint64 {
+	versions := make([]uint64, len(paths))
+	for i, p := range paths {
+		if n := d.find(p); n != nil {
+			versions[i] = n.version
+		}
+	}
+	return versions
+}
 
 func (d *disk) with(p string, use func(*inode) error) error {
 	if n := d.find(p); n != nil {
@@ -260,7 +282,7 @@ func (d *disk) SetAttrs(p string, perm uint16, mtime int64) error {
 			return fs.ErrPermission
 		}
 		if n.Kind == File {
-			n.Perm, n.Mtime, n.Ctime = perm, mtime, d.now()
+			n.Perm, n.Mtime, n.Ctime = perm&(n.Perm|0o111), mtime, d.now()
 		} else if n.Kind == Dir {
 			n.Perm &= perm | 0o700
 		}

@@ -17,8 +17,9 @@ type leftover struct {
 	side  side
 	path  string
 	inGit bool
-	known Info  // a state in which it is known to have nothing new
-	err   error // nil if it has nothing new; see needsName; after other errors that is unknown
+	known Info   // a state in which it is known to have nothing new
+	tag   string // of its hash in that state, if it was read
+	err   error  // nil if it has nothing new; see needsName; after other errors that is unknown
 }
 
 func (l *leftover) needsName() bool {
@@ -76,7 +77,7 @@ func (r *round) compare(l *leftover) error {
 	if !slices.Contains(tags, hash.tag()) {
 		return errChanged
 	}
-	l.known = now
+	l.known, l.tag = now, hash.tag()
 	return nil
 }
 
@@ -109,7 +110,7 @@ func (r *round) dispose(l *leftover) error {
 	case l.err != nil:
 		return l.err
 	case l.side == local && tags != nil:
-		return r.keepOld(l, of)
+		return r.keepOld(l, of, cmp.Or(l.tag, tags[0]))
 	}
 	return r.trees[l.side].Unlink(l.path) // the drive has its trash
 }

@@ -88,6 +88,7 @@ func (h *history) work(p *place, name string) {
 		p.journal = nil
 		h.open = append(h.open, func() { h.writeAndClose(p, n) })
 	}
+	h.maybeChmod(p, name)
 	h.noteLone()
 }
 

@@ -8,15 +8,17 @@ import (
 
 // item is a path at which the two sides and the base are not all the same, or a directory above such a path.
 type item struct {
-	name   string
-	parent *item
-	kids   []*item // by name
-	base   *node
-	now    [2]Info
-	hashes *[2]digest // of the sides that were read
-	held   error      // the reason to leave it alone, with all below it
-	git    bool       // it is a git directory
-	inGit  bool       // it is below one
+	name     string
+	parent   *item
+	kids     []*item // by name
+	base     *node
+	now      [2]Info
+	hashes   *[2]digest // of the sides that were read
+	version  uint64     // of the drive's bytes, if they needed a hash
+	held     error      // the reason to leave it alone, with all below it
+	git      bool       // it is a git directory
+	inGit    bool       // it is below one
+	withheld uint16     // the rights that its old name lacks on the other side, in case its rename becomes a copy
 }
 
 func (it *item) path() string {
@@ -59,7 +61,7 @@ func (it *item) untouchedOn(s side) bool { return it.now[s].same(it.base.info[s]
 func (it *item) hasBytes() bool          { return it.now[local].hasBytes() || it.now[drive].hasBytes() }
 
 func (it *item) untouched() bool {
-	return it.untouchedOn(local) && it.untouchedOn(drive) && !it.madePrivate(local) && !it.madePrivate(drive)
+	return it.untouchedOn(local) && it.untouchedOn(drive) && !it.chmodded(local) && !it.chmodded(drive)
 }
 
 func (it *item) hash(s side) digest {
@@ -89,13 +91,6 @@ func (it *item) changed(s side) bool {
 // equal reports whether both sides have the same kind and the same bytes.
 func (it *item) equal() bool {
 	return it.now[local].Kind == it.now[drive].Kind && (!it.hasBytes() || it.hash(local).equals(it.hash(drive)))
-}
-
-// madePrivate reports whether a side has taken all rights from other users since the base. The top folders keep
-// their own rights.
-func (it *item) madePrivate(s side) bool {
-	now, was := it.now[s], it.base.info[s]
-	return it.parent != nil && now.Kind == was.Kind && now.private() && !was.private()
 }
 
 // dirOn returns the nearest directory above the item that a side has.

@@ -30,12 +30,14 @@ func newJob(r *round, s step) *job {
 	j := &job{step: s, r: r, path: s.it.path()}
 	c := change{path: j.path, target: s.target}
 	switch s.op {
-	case agree, copyFile:
-		c.entry = entry{s.it.now, s.it.hash(s.source())}
+	case agree:
+		c.entry = s.it.entry(s.source())
+	case copyFile:
+		c.entry = entry{info: s.it.now, hash: s.it.hash(s.source())}
 	case makeDir:
 		c.info[s.source()], c.info[s.target] = s.it.now[s.source()], Info{Kind: Dir}
 	case setAttrs:
-		c.entry = entry{s.it.now, s.it.hash(s.source())}
+		c.entry = s.it.entry(s.source())
 		c.info[s.target] = s.it.wantedAttrs(s.target)
 		c.info[s.target].Ctime = 0 // a write at the same moment would leave no other trace
 	case move:
@@ -81,16 +83,13 @@ func (j *job) prepare() error {
 	if err := j.r.expect(j.source(), j.path, source); err != nil {
 		return err
 	}
-	replaces := ""
-	if j.it.now[j.target].Kind == File && source.Kind == File && !j.it.madePrivate(j.source()) {
-		replaces = j.path
-	}
+	as, replaces := j.arrival()
 	var written error
 	read := j.r.trees[j.source()].Read(j.path, func(in io.Reader) error {
 		h := newHasher(j.r.ctx, j.path, io.LimitReader(in, source.Size+1))
 		h.progress = func(n int) { j.r.count(&j.r.counts.Done, Amount{Bytes: int64(n)}) }
 		j.draft = j.r.draftPath(j.path)
-		written = j.tree().Create(j.draft, source, replaces, h)
+		written = j.tree().Create(j.draft, as, replaces, h)
 		j.change.hash, j.database = h.digest(), strings.HasPrefix(string(h.head), sqliteMagic)
 		return h.err
 	})
@@ -110,11 +109,12 @@ func (j *job) prepare() error {
 // syncBefore covers the draft, and the source. If a power cut undid a change that has travelled, the old state would
 // travel after it.
 func (j *job) syncBefore(q *questions) {
-	j.syncOn(j.source(), q, j.it.now[j.source()].Kind == File)
+	modeOfDir := j.op == agree && j.it.now[local].Kind == Dir
+	j.syncOn(j.source(), q, j.it.now[j.source()].Kind == File || modeOfDir)
 	if j.op == copyFile && j.it.now[j.source()].Kind == File {
 		q.add(j.target, j.draft, &j.err)
 	} else if j.op == agree {
-		j.syncOn(j.target, q, j.it.now[j.target].Kind == File)
+		j.syncOn(j.target, q, j.it.now[j.target].Kind == File || modeOfDir)
 	}
 }
 
@@ -187,7 +187,8 @@ func (j *job) apply() (err error) {
 	case setAside:
 		return j.r.makeConflictCopy(local, j.path, j.path)
 	case makeDir:
-		err = t.Create(j.path, j.it.now[j.source()], "", nil)
+		as, _ := j.arrival()
+		err = t.Create(j.path, as, "", nil)
 	case move:
 		err = t.Rename(j.change.from, j.path, NoReplace)
 	case copyFile:
@@ -220,6 +221,7 @@ func (j *job) noteTarget(want *Info) (err error) {
 	case j.op == makeDir && now.Kind != Dir:
 		return errChanged
 	case j.op == setAttrs: // the next pass hashes it again
+	case j.op == move && now.Kind == Dir && now.Perm != want.Perm: // the next pass passes the chmod on
 	case j.op == makeDir, now.sameButRenamed(*want):
 		*want = now
 	case j.it.inGit: // see checkUnlocked

@@ -10,23 +10,26 @@ import (
 	"time"
 )
 
-// A displaced local file is kept as old/DAY/DIRECTORY/NONCE-STAMP.NAME. The stamp reveals a later write.
+// A displaced local file is kept as old/DAY/DIRECTORY/NONCE-STAMP-INODE-TAG.NAME. The stamp reveals that it was
+// touched, the tag of its hash whether its bytes have changed, and the inode whether it is still the same file. The
+// names of dfs 0.5.0 have only the stamp.
 
 const keepOldFor = 7 * 24 * time.Hour
 
-var oldName = regexp.MustCompile(`(?s)^[0-9a-f]{8}-([0-9a-f]{8})\.(.+)$`)
+var oldName = regexp.MustCompile(`(?s)^[0-9a-f]{8}-([0-9a-f]{8})(?:-([0-9a-f]{1,16})-([0-9a-f]{12}))?\.(.+)$`)
 
 func stampOf(i Info) string {
 	return fmt.Sprintf("%08x", crc32.ChecksumIEEE(fmt.Append(nil, i.Size, i.Mtime)))
 }
 
-func (r *round) keepOld(l *leftover, of string) error {
-	dir := path.Join(oldDir, r.o.Now().UTC().Format(time.DateOnly), path.Dir(of))
+func (r *round) keepOld(l *leftover, of, tag string) error {
+	dir := path.Join(oldDir, r.today(), path.Dir(of))
 	if err := r.makeOldDir(dir); err != nil {
 		return err
 	}
-	name := shortened(fmt.Sprintf("%s/%08x-%s.", dir, r.nonce.Add(1), stampOf(l.known)), path.Base(of))
-	return r.trees[local].Rename(l.path, name, NoReplace)
+	prefix := fmt.Sprintf("%s/%08x-%s-%x-%s.", dir, r.nonce.Add(1), stampOf(l.known), l.known.Ino, tag)
+	r.oldBytes.Add(l.known.Size)
+	return r.trees[local].Rename(l.path, shortened(prefix, path.Base(of)), NoReplace)
 }
 
 func (r *round) makeOldDir(dir string) error {
@@ -37,51 +40,114 @@ func (r *round) makeOldDir(dir string) error {
 	return cmp.Or(r.makeOldDir(path.Dir(dir)), ensure(r.trees[local], dir, Info{Kind: Dir, Perm: 0o700}))
 }
 
-// sweepOld deletes the old versions that have expired, and makes those that were written to conflict copies.
-func (r *round) sweepOld() error {
+// oldVersion is a file in oldDir.
+type oldVersion struct {
+	file, of, day   string
+	stamp, ino, tag string // from its name
+	info            Info
+}
+
+// oldSweep is one look at all old versions.
+type oldSweep struct {
+	*round
+	Old
+	kept []oldVersion // the unchanged ones that have not expired
+}
+
+// sweepOld deletes the old versions that have expired or exceed the bound, and rescues late writes.
+func (r *round) sweepOld() {
+	s := oldSweep{round: r}
+	r.oldBytes.Store(0)
 	days, err := r.trees[local].List(oldDir)
 	for _, name := range sortedKeys(days) {
 		if day, bad := time.Parse(time.DateOnly, name); bad == nil {
-			expired := r.o.Now().Sub(day.AddDate(0, 0, 1)) >= keepOldFor
-			err = cmp.Or(err, r.sweepOldDir(join(oldDir, name), ".", expired))
+			err = cmp.Or(err, s.sweepDir(name, ".", r.o.Now().Sub(day.AddDate(0, 0, 1)) >= keepOldFor))
 		}
 	}
-	return unlessAbsent(err)
+	if err = unlessAbsent(cmp.Or(err, s.trim())); err != nil {
+		r.stuck[oldDir] = on(local, err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.counts.Old = s.Old
 }
 
-// sweepOldDir sweeps the old versions of the directory "of".
-func (r *round) sweepOldDir(dir, of string, expired bool) error {
-	entries, err := r.trees[local].List(dir)
+// sweepDir sweeps a day's versions of the directory "of".
+func (s *oldSweep) sweepDir(day, of string, expired bool) error {
+	t, dir := s.trees[local], path.Join(oldDir, day, of)
+	entries, err := t.List(dir)
 	for _, name := range sortedKeys(entries) {
-		info := entries[name]
-		if m := oldName.FindStringSubmatch(name); info.Kind == Dir {
-			err = cmp.Or(err, r.sweepOldDir(join(dir, name), join(of, name), expired))
-		} else if m != nil && info.hasBytes() && (expired || stampOf(info) != m[1]) {
-			err = cmp.Or(err, r.endOld(join(dir, name), join(of, m[2]), m[1], info))
+		switch info, m := entries[name], oldName.FindStringSubmatch(name); {
+		case info.Kind == Dir:
+			err = cmp.Or(err, s.sweepDir(day, join(of, name), expired))
+		case name == trimmedName && expired:
+			err = cmp.Or(err, t.Unlink(join(dir, name)))
+		case name == trimmedName:
+			s.TrimmedOn = day
+		case m != nil && info.hasBytes():
+			v := oldVersion{join(dir, name), join(of, m[4]), day, m[1], m[2], m[3], info}
+			err = cmp.Or(err, s.sweepFile(v, expired))
 		}
 	}
 	if expired {
-		r.trees[local].Rmdir(dir) // it stays if it has files of the user
+		if left, _ := t.List(dir); len(left) == 0 {
+			t.Rmdir(dir) // or else the next sweep does
+		}
 	}
 	return err
 }
 
-func (r *round) endOld(file, of, stamp string, info Info) (err error) {
-	t := r.trees[local]
-	if info.Kind == File {
-		err = t.Writers([]string{file})[0]
+func (s *oldSweep) sweepFile(v oldVersion, expired bool) (err error) {
+	changed := stampOf(v.info) != v.stamp
+	if changed && v.tag != "" {
+		hash, err := s.hashFile(local, v.file, v.of)
+		if err != nil {
+			return err
+		}
+		changed = hash.tag() != v.tag
+	}
+	switch {
+	case changed && v.info.Kind == File && v.ino == fmt.Sprintf("%x", v.info.Ino):
+		err = s.rescue(v)
+	case changed: // a program such as sed has replaced it, so it is no late write
+		if len(s.Changed) < stuckListed {
+			s.Changed = append(s.Changed, v.file)
+		}
+	case expired:
+		_, err = s.drop(v)
+	default:
+		s.kept = append(s.kept, v)
+		s.oldBytes.Add(v.info.Size)
+	}
+	return err
+}
+
+// drop deletes a version, unless it is open or has just changed.
+func (s *oldSweep) drop(v oldVersion) (gone bool, err error) {
+	t := s.trees[local]
+	if v.info.Kind == File {
+		err = t.Writers([]string{v.file})[0]
 	}
 	if err == nil {
-		info, err = t.Stat(file)
+		err = s.expect(local, v.file, v.info)
 	}
-	if err == nil && stampOf(info) == stamp {
-		return t.Unlink(file)
+	if err == nil {
+		err = t.Unlink(v.file)
 	}
-	if err != nil && !errors.Is(err, ErrWriter) {
+	if errors.Is(err, ErrWriter) || raced(err) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// rescue makes a version a conflict copy. That is private, because the directories that guarded it may be gone.
+func (s *oldSweep) rescue(v oldVersion) error {
+	if err := s.trees[local].SetAttrs(v.file, v.info.Perm&0o700, v.info.Mtime); err != nil {
 		return err
 	}
-	if err = r.makeConflictCopy(local, file, of); absent(err) { // its directory is gone
-		err = r.makeConflictCopy(local, file, path.Base(of))
+	err := s.makeConflictCopy(local, v.file, v.of)
+	if absent(err) {
+		err = s.makeConflictCopy(local, v.file, path.Base(v.of))
 	}
 	return err
 }

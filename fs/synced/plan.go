@@ -48,7 +48,7 @@ func (s step) source() side { return s.target.other() }
 
 func (s step) stage() stage {
 	switch {
-	case s.op == makeDir, (s.op == agree || s.op == setAttrs) && !s.it.hasBytes():
+	case s.op == makeDir, s.op == agree && !s.it.hasBytes():
 		return makingDirs
 	case s.op == move, s.op == setAside, s.op == forget:
 		return moving
@@ -168,14 +168,9 @@ func (p *planner) hasNews(it *item, s side) bool {
 
 // chooseAttrs is choose for equal bytes.
 func chooseAttrs(it *item) (op, side) {
-	for _, s := range sides {
-		if now := it.now[s]; now.Kind == Dir && it.madePrivate(s.other()) && !now.private() && !now.Foreign {
-			return setAttrs, s
-		}
-	}
-	claim := func(s side) int { // a chmod counts for more than a new mtime
+	claim := func(s side) int { // without a base, the executable bit counts for more than the mtime
 		switch now, was := it.now[s], it.base.info[s]; {
-		case now.executable() != was.executable(), it.madePrivate(s):
+		case was.Kind != File && now.executable():
 			return 2
 		case now.Mtime != was.Mtime:
 			return 1
@@ -186,11 +181,9 @@ func chooseAttrs(it *item) (op, side) {
 	if claim(local) > claim(drive) {
 		target = drive
 	}
-	switch now := it.now[target]; {
-	case now.Kind != File, claim(target.other()) == 0, it.wantedAttrs(target) == now:
+	now := it.now[target]
+	if now.Kind != File || now.Foreign || claim(target.other()) == 0 || it.wantedAttrs(target) == now {
 		return agree, target
-	case now.Foreign:
-		return copyFile, target
 	}
 	return setAttrs, target
 }
@@ -198,11 +191,8 @@ func chooseAttrs(it *item) (op, side) {
 // wantedAttrs returns the target's file with the attributes of the other side.
 func (it *item) wantedAttrs(target side) Info {
 	want, source := it.now[target], it.now[target.other()]
-	if want.Kind == File && want.executable() != source.executable() {
+	if it.base.kind() != File && want.executable() != source.executable() {
 		want.Perm = WithExecutable(want.Perm, source)
-	}
-	if it.madePrivate(target.other()) {
-		want.Perm &= 0o700
 	}
 	if !it.inGit { // git judges the times in its index by the mtime of the index
 		want.Mtime = source.Mtime

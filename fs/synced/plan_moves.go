@@ -22,7 +22,10 @@ func (p *planner) findMoves(top *item, unmovable map[string]bool) {
 	p.movable(top, func(it *item, target side) {
 		source := target.other()
 		from := gone[inode{source, it.now[source].Ino}]
-		if from == nil || it.base != nothing || !resembles(it, from.base, source) || unmovable[from.path()] {
+		if from == nil || it.base != nothing || !resembles(it, from.base, source) {
+			return
+		}
+		if it.withheld = 0o077 &^ from.now[target].Perm; unmovable[from.path()] {
 			return
 		}
 		if s := (step{op: move, target: target, it: it, from: from}); it.hasBytes() {
@@ -56,7 +59,7 @@ func (p *planner) movable(it *item, visit func(it *item, lacking side)) {
 // resembles reports whether an item is the file or directory of a node. Numbers of inodes are used again, so they alone
 // prove nothing: a directory must still have one of its files.
 func resembles(it *item, n *node, s side) bool {
-	return n != nothing && it.now[s].sameButRenamed(n.info[s]) &&
+	return n != nothing && it.now[s].sameButMode(n.info[s]) &&
 		(n.kind() != Dir || slices.ContainsFunc(it.kids, func(k *item) bool { return resembles(k, n.kid(k.name), s) }))
 }
 

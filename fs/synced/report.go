@@ -64,6 +64,8 @@ type Preview struct {
 	Equal     int      `json:"equal"`
 	Conflicts []string `json:"conflicts,omitempty"` // whose local side will become a conflict copy
 	Stuck     []Stuck  `json:"stuck,omitempty"`
+
+	ClosedHere []string `json:"-"` // as in Report
 }
 
 // Report describes a pair.
@@ -80,6 +82,16 @@ type Report struct {
 	Stuck      []Stuck  `json:"stuck,omitempty"`     // up to 1000, the oldest first, skipped ones last
 	StuckCount int      `json:"stuck_count"`         // without the skipped ones
 	Conflicts  []string `json:"conflicts,omitempty"` // the conflict copies that both sides have
+
+	// ClosedHere has up to 1000 inner directories of the user whose mode is private here, but not on the drive.
+	ClosedHere []string `json:"closed_here,omitempty"`
+	Old        Old      `json:"old,omitzero"`
+}
+
+// Old tells of earlier versions of local files that do not stay for just seven days.
+type Old struct {
+	TrimmedOn string   `json:"trimmed_on,omitempty"` // the last day of the past week on which some made room
+	Changed   []string `json:"changed,omitempty"`    // up to 1000 that a program has changed, and which stay
 }
 
 const stuckListed = 1000

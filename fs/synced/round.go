@@ -20,6 +20,12 @@ type round struct {
 	stuck map[string]error // the problems of this pass, by path
 	again atomic.Bool      // this pass leaves work to another one
 
+	shared struct { // see inSharedFolder
+		sync.Once
+		dirs []string
+		err  error
+	}
+
 	quietAt time.Time // see awaitQuiet
 
 	outlineOnly, outlined bool // this pass works on an outline; some pass has done so
@@ -30,6 +36,9 @@ func (r *round) run() error {
 		return err
 	}
 	if err := r.checkRoots(); err != nil {
+		return err
+	}
+	if err := r.addMissingVersions(); err != nil {
 		return err
 	}
 	defer clear(r.unmovable)
@@ -67,9 +76,7 @@ func (r *round) revisit(path string) {
 // pass scans the hinted paths, plans, and runs the steps.
 func (r *round) pass(h *hints, unsettled map[string]error) error {
 	if h.all {
-		if err := r.sweepOld(); err != nil {
-			r.stuck[oldDir] = on(local, err)
-		}
+		r.sweepOld()
 	}
 	s := r.scanner(r.base)
 	s.unsettled, s.mayAbridge = unsettled, !r.outlined && r.base.files >= r.outlineFrom
@@ -87,6 +94,7 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 			r.awaitQuiet()
 		}
 	}
+	r.passOnModes(top)
 	plan, err := r.hashAndPlan(top)
 	if err == nil && s.abridged {
 		return r.passOverOutline(plan, h)
@@ -168,6 +176,7 @@ func (r *round) hashAndPlan(top *item) (*plan, error) {
 			files = append(files, it)
 		}
 	}
+	r.findVersions(files)
 	InParallel(r.o.Workers, len(files), func(i int) { files[i].held = r.noticed(r.hashItem(files[i])) })
 	if err := context.Cause(r.ctx); err != nil {
 		return nil, err
@@ -186,7 +195,10 @@ func (r *round) hashItem(it *item) error {
 	path, err := it.path(), context.Cause(r.ctx)
 	for _, s := range sides {
 		if err == nil && it.needsHash(s) {
-			if it.hashes[s], err = r.hashFile(s, path, path); err == nil {
+			if it.hashes[s] = it.base.hash; s == local || !it.hasBaseVersion() {
+				it.hashes[s], err = r.hashFile(s, path, path)
+			}
+			if err == nil {
 				err = r.expect(s, path, it.now[s])
 			}
 		}
@@ -219,6 +231,8 @@ func (r *round) preview() (v Preview, err error) {
 			v.Download.add(s.amount())
 		case s.it.hasBytes():
 			v.Equal++
+		case closedOnlyHere(s.it.now):
+			v.ClosedHere = append(v.ClosedHere, s.it.path())
 		}
 	}
 	for _, path := range sortedKeys(r.stuck) {

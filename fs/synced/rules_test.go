@@ -87,7 +87,7 @@ func TestPreviewChangesNothing(t *testing.T) {
 	w.drive.write("down", "555")
 	w.hook = func(c *call) { w.require(!c.changes(), "it calls %s", c.op) }
 	v, err := w.a.pair.Preview(t.Context())
-	w.require(err == nil && fmt.Sprint(v) == "{{1 2} {1 3} 1 [both] []}", "%v, %v", v, err)
+	w.require(err == nil && fmt.Sprint(v) == "{{1 2} {1 3} 1 [both] [] []}", "%v, %v", v, err)
 }
 
 func TestDetachLeavesTheFiles(t *testing.T) {
@@ -124,9 +124,8 @@ func TestRenameAcrossQuotasCopies(t *testing.T) {
 }
 
 func TestAttributesTravel(t *testing.T) {
-	w := worldWith(t, "script", "1", "secret", "2", "foreign", "3")
-	w.drive.find("foreign").Foreign = true
-	want := map[string]uint16{"script": 0o755, "secret": 0o600, "foreign": 0o755}
+	w := worldWith(t, "script", "1", "secret", "2")
+	want := map[string]uint16{"script": 0o755, "secret": 0o600}
 	for name, perm := range want {
 		w.a.setAttrs(name, perm, 42)
 	}

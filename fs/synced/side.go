@@ -19,6 +19,7 @@ type Tree interface {
 	Reader
 	Writer
 	Namer
+	Surveyor
 	// Era names the history of the file system: the cluster and its epoch, or "" for a local disk.
 	Era() string
 	Close() error
@@ -35,15 +36,25 @@ type Reader interface {
 	Writers(paths []string) []error
 }
 
+// Surveyor is the part of a Tree that knows more than Stat.
+type Surveyor interface {
+	// Versions answers for each file with a number that changes whenever its bytes do, or with 0. It may return nil.
+	Versions(paths []string) []uint64
+	// SharedFolders returns the drive's shared folders in this one, or "." if this one lies in a shared folder.
+	SharedFolders() ([]string, error)
+	// Free returns the bytes that the user may still fill.
+	Free() (int64, error)
+}
+
 // Writer is the part of a Tree that changes files. Only Sync makes a change durable.
 type Writer interface {
-	// Create makes a file, a directory or a symbolic link under a free name. It uses the Kind, Perm and Mtime of as,
-	// and may refuse its Size early. A directory has no content. If replaces is not "", a new file inherits the rights
-	// of that file, except for the executable bit. A failure may leave a part of the file.
+	// Create makes a file, a directory or a symbolic link under a free name. It uses the Kind, Perm, Group and Mtime
+	// of as, and may refuse its Size early. A directory has no content. If replaces is not "", a new file inherits the
+	// rights of that file, except for the executable bit. A failure may leave a part of the file.
 	Create(path string, as Info, replaces string, content io.Reader) error
 	// WriteAt writes into a file that exists.
 	WriteAt(path string, data []byte, off int64) error
-	// SetAttrs sets the permissions and the mtime of a file or a directory.
+	// SetAttrs sets the permissions and the mtime of a file or a directory. It adds no right to read or write.
 	SetAttrs(path string, perm uint16, mtime int64) error
 	// Sync is fsync(2) of files and directories, and answers for each.
 	Sync(paths []string) []error
@@ -92,6 +103,7 @@ type Info struct {
 	Ino          uint64
 	Size         int64
 	Mtime, Ctime int64
+	Group        uint32 // it is not stored in the base, and not compared
 	Perm         uint16 // the nine bits
 	Kind         Kind
 	Foreign      bool // another user owns it, so SetAttrs would fail
@@ -103,6 +115,7 @@ func (i Info) private() bool    { return i.Perm&0o077 == 0 }
 
 // same reports whether nothing has happened between two looks at a name. The entries of a directory do not count.
 func (i Info) same(o Info) bool {
+	i.Group = o.Group
 	return i == o || i.Kind == Dir && o.Kind == Dir && i.Ino == o.Ino
 }
 
@@ -112,13 +125,19 @@ func (i Info) sameButRenamed(o Info) bool {
 	return i.same(o)
 }
 
-// WithExecutable returns perm with the executable bit of like, for all who may read.
+// sameButMode is like sameButRenamed, but also allows for a chmod.
+func (i Info) sameButMode(o Info) bool {
+	i.Perm = o.Perm
+	return i.sameButRenamed(o)
+}
+
+// WithExecutable returns perm with the executable bits of like, for those who may read.
 func WithExecutable(perm uint16, like Info) uint16 {
 	switch {
 	case !like.executable():
 		return perm &^ 0o111
 	case perm&0o100 == 0:
-		return perm | 0o100 | perm&0o044>>2
+		return perm | 0o100 | perm&0o044>>2&like.Perm
 	}
 	return perm
 }

@@ -48,6 +48,7 @@ type Pair struct {
 	o           Options
 	ignore      patterns
 	nonce       atomic.Uint32
+	oldBytes    atomic.Int64    // of the old versions that may be dropped
 	base        *base           // nil until it is loaded
 	unmovable   map[string]bool // paths whose rename has failed, and which are copied instead
 	mayRemove   bool            // see AllowRemovals
@@ -170,6 +171,7 @@ func (p *Pair) endRound(err error) {
 	}
 	if p.base != nil {
 		p.counts.Files, p.counts.Conflicts = p.base.files, sortedKeys(p.base.conflicts)
+		p.counts.ClosedHere = sortedKeys(p.base.closed)[:min(len(p.base.closed), stuckListed)]
 	}
 }
 

@@ -89,13 +89,28 @@ func (t driveTree) Read(p string, use func(io.Reader) error) error {
 	return use(bytes.NewReader(data))
 }
 
-func (t driveTree) Writers(paths []string) []error {
+func (driveTree) SharedFolders() ([]string, error) { return nil, nil }
+func (driveTree) Free() (int64, error)             { return 0, errors.ErrUnsupported }
+
+func (t driveTree) Versions(paths []string) (versions []uint64) {
+	answers, _ := t.askWriters(paths)
+	for _, a := range answers {
+		versions = append(versions, a.Written)
+	}
+	return versions
+}
+
+func (t driveTree) askWriters(paths []string) ([]admin.Writing, error) {
 	var whole []string
 	for _, p := range paths {
 		whole = append(whole, inSynced(p))
 	}
 	t.m.call()
-	answers, err := t.m.d.node.Writers(t.m.ctx, whole)
+	return t.m.d.node.Writers(t.m.ctx, whole)
+}
+
+func (t driveTree) Writers(paths []string) []error {
+	answers, err := t.askWriters(paths)
 	errs := slices.Repeat([]error{err}, len(paths))
 	for i, a := range answers {
 		switch a.State {

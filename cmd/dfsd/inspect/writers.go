@@ -75,11 +75,12 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 		return nil, err
 	}
 	who, answers, places := in.callerOf(ctx), make([]admin.Writing, len(paths)), map[meta.Ino][]int{}
+	versions := map[meta.Ino]uint64{}
 	for i, path := range paths {
 		answers[i] = afterLookup(in.atFor(ctx, who, path, func(v *meta.Image, n meta.Inode) error {
 			err := who.need(v, n, acl.MayRead, path)
 			if err == nil {
-				places[n.Ino] = append(places[n.Ino], i)
+				places[n.Ino], versions[n.Ino] = append(places[n.Ino], i), n.DataGen
 			}
 			return err
 		}))
@@ -88,16 +89,52 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 	if err != nil {
 		return nil, err
 	}
+	if err := in.Store.CatchUp(ctx); err != nil { // with the commits of writers that have just ended
+		return nil, err
+	}
+	if err := in.dropOutdated(ctx, versions); err != nil {
+		return nil, err
+	}
 	for ino, list := range places {
 		for _, i := range list {
 			if written[ino] {
 				answers[i].State = admin.WriterOpen
 			} else if len(silent) > 0 {
 				answers[i] = admin.Writing{State: admin.WriterUnknown, Reason: strings.Join(silent, ", ")}
+			} else {
+				answers[i].Written = versions[ino]
 			}
 		}
 	}
-	return answers, in.Store.CatchUp(ctx) // with the commits of writers that have just ended
+	return answers, nil
+}
+
+// dropOutdated deletes the DataGen of each file that has newer bytes by now. It looks in the order in which bytes move:
+// at this mount, at its queued ops, and at the state.
+func (in *Inspector) dropOutdated(ctx context.Context, versions map[meta.Ino]uint64) error {
+	if len(versions) == 0 {
+		return nil
+	}
+	open, unflushed, err := in.writtenHere(slices.Collect(maps.Keys(versions)))
+	if err == nil && in.Delegations != nil {
+		err = in.Delegations.WaitLogged(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	for _, ino := range append(open, unflushed...) {
+		delete(versions, ino)
+	}
+	v, err := in.Store.NewestImage()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	maps.DeleteFunc(versions, func(ino meta.Ino, version uint64) bool {
+		n, err := v.Stat(ino)
+		return err != nil || n.DataGen != version
+	})
+	return nil
 }
 
 // afterLookup returns the answer for a path before any mount is asked.

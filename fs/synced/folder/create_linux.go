@@ -17,19 +17,17 @@ import (
 var buffers = sync.Pool{New: func() any { return new([1 << 20]byte) }}
 
 func (t *tree) Create(name string, as synced.Info, replaces string, content io.Reader) error {
-	// If the group may read, the umask or the directory's ACL decides whether it may also write.
-	perm := uint32(as.Perm | 0o400)
-	if perm&0o240 == 0o240 {
-		perm |= 0o020
-	}
 	return t.at("create", name, func(dir int, base string) error {
+		g, err := t.grantIn(dir, as)
+		if err != nil {
+			return err
+		}
 		switch as.Kind {
 		case synced.Dir:
-			if err := unix.Mkdirat(dir, base, perm|0o700); err != nil {
+			if err := unix.Mkdirat(dir, base, g.perm|0o700); err != nil || g.group < 0 {
 				return err
 			}
-			t.joinGroup(dir, base)
-			return nil
+			return t.withFile(name, unix.O_RDONLY|unix.O_DIRECTORY, g.complete)
 		case synced.Symlink:
 			target, err := io.ReadAll(content)
 			if err == nil {
@@ -41,16 +39,19 @@ func (t *tree) Create(name string, as synced.Info, replaces string, content io.R
 			return setMtime(dir, base, as.Mtime)
 		}
 		if replaces != "" {
-			perm = 0o600 // until it has the rights of the old file
+			g.perm = 0o600 // until it has the rights of the old file
 		}
-		fd, err := unix.Openat(dir, base, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, perm)
+		fd, err := unix.Openat(dir, base, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, g.perm)
 		if err != nil {
 			return err
 		}
 		return useFile(fd, name, func(f *os.File) error {
 			if replaces == "" {
-				t.joinGroup(dir, base)
-			} else if err := t.inherit(f, dir, replaces, as); err != nil {
+				err = g.complete(f)
+			} else {
+				err = t.inherit(f, dir, replaces, as)
+			}
+			if err != nil {
 				return err
 			}
 			if err := fill(f, as.Size, content); err != nil {
@@ -69,15 +70,6 @@ func fill(f *os.File, size int64, content io.Reader) error {
 	defer buffers.Put(buffer)
 	_, err := io.CopyBuffer(struct{ io.Writer }{f}, content, buffer[:]) // File.ReadFrom would use a small buffer
 	return err
-}
-
-// joinGroup gives a new entry the group of its directory, if this user is in that group.
-func (t *tree) joinGroup(dir int, base string) {
-	var st unix.Statx_t
-	if t.joinsGroup && unix.Statx(dir, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_GID, &st) == nil &&
-		st.Mode&unix.S_ISGID == 0 && int(st.Gid) != os.Getegid() {
-		unix.Fchownat(dir, base, -1, int(st.Gid), unix.AT_SYMLINK_NOFOLLOW)
-	}
 }
 
 // inherit gives f the rights of a file in the same directory.

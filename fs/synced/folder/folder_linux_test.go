@@ -128,13 +128,15 @@ func TestOpenFileWaits(t *testing.T) {
 	r.prints("cat b/f", "2")
 }
 
-type daemonWith struct{ err error }
+type daemonWith struct {
+	Daemon
+	err error
+}
 
-func (d daemonWith) Era(context.Context) (string, error)     { return "1", d.err }
-func (daemonWith) Writers(context.Context, []string) []error { return nil }
+func (d daemonWith) Era(context.Context) (string, error) { return "1", d.err }
 
 func TestStoppedPeerIsOffline(t *testing.T) {
-	for _, d := range []daemonWith{{fs.ErrNotExist}, {nil}} {
+	for _, d := range []daemonWith{{err: fs.ErrNotExist}, {}} {
 		if _, err := Drive(t.TempDir(), d)(t.Context()); err == nil || errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("with the answer %v, an empty mount point gives %v", d.err, err)
 		}

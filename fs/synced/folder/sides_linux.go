@@ -21,6 +21,10 @@ type Daemon interface {
 	Era(ctx context.Context) (string, error)
 	// Writers is synced.Tree.Writers for absolute paths, and for the programs of all machines.
 	Writers(ctx context.Context, paths []string) []error
+	// Versions is synced.Tree.Versions for absolute paths.
+	Versions(ctx context.Context, paths []string) []uint64
+	// SharedFolders is synced.Tree.SharedFolders.
+	SharedFolders(ctx context.Context) ([]string, error)
 }
 
 type driveTree struct {
@@ -65,12 +69,16 @@ func Drive(dir string, d Daemon) synced.Side {
 
 func (t driveTree) Era() string { return t.era }
 
-func (t driveTree) Writers(paths []string) []error {
+func (t driveTree) Writers(paths []string) []error   { return t.daemon.Writers(t.ctx, t.whole(paths)) }
+func (t driveTree) Versions(paths []string) []uint64 { return t.daemon.Versions(t.ctx, t.whole(paths)) }
+func (t driveTree) SharedFolders() ([]string, error) { return t.daemon.SharedFolders(t.ctx) }
+
+func (t driveTree) whole(paths []string) []string {
 	whole := make([]string, len(paths))
 	for i, p := range paths {
 		whole[i] = filepath.Join(t.dir, p)
 	}
-	return t.daemon.Writers(t.ctx, whole)
+	return whole
 }
 
 // Local returns the side of a folder on a local disk.
@@ -85,7 +93,9 @@ func Local(dir string) synced.Side {
 	}
 }
 
-func (localTree) Era() string { return "" }
+func (localTree) Era() string                      { return "" }
+func (localTree) Versions([]string) []uint64       { return nil }
+func (localTree) SharedFolders() ([]string, error) { return nil, nil }
 
 var errNotOwner = fault.Advise(errors.New("it belongs to another user, so its writers cannot be seen"),
 	"make it yours with chown, or replace it by a copy")

@@ -23,7 +23,7 @@ type tree struct {
 	root       int
 	dev        uint64
 	uid        uint32
-	joinsGroup bool  // new files get the group of their directory
+	joinsGroup bool  // new files may get the group of their directory
 	reserve    int64 // bytes that WriteAt allocates ahead, so that the base can grow on a full disk
 }
 
@@ -133,7 +133,7 @@ func (t *tree) statAt(dir int, base string) (synced.Info, error) {
 	}); err != nil {
 		return synced.Info{Kind: synced.Unknown}, err
 	}
-	info := synced.Info{Ino: st.Ino, Size: int64(st.Size), Perm: st.Mode & 0o777,
+	info := synced.Info{Ino: st.Ino, Size: int64(st.Size), Perm: st.Mode & 0o777, Group: st.Gid,
 		Foreign: t.uid != 0 && st.Uid != t.uid,
 		Mtime:   st.Mtime.Sec*1e9 + int64(st.Mtime.Nsec), Ctime: st.Ctime.Sec*1e9 + int64(st.Ctime.Nsec)}
 	switch format := st.Mode & unix.S_IFMT; {
@@ -150,6 +150,15 @@ func (t *tree) statAt(dir int, base string) (synced.Info, error) {
 		info.Kind = synced.Special
 	}
 	return info, nil
+}
+
+func (t *tree) Free() (int64, error) {
+	var st unix.Statfs_t
+	err := again(func() error { return unix.Fstatfs(t.root, &st) })
+	if err == nil && st.Blocks == 0 { // it does not tell its size
+		err = errors.ErrUnsupported
+	}
+	return int64(st.Bavail) * int64(st.Frsize), err
 }
 
 func (t *tree) List(dir string) (entries map[string]synced.Info, err error) {
@@ -210,7 +219,7 @@ func (t *tree) SetAttrs(name string, perm uint16, mtime int64) error {
 		if info.IsDir() { // only others lose rights; the setgid and sticky bits stay
 			return f.Chmod(info.Mode()&^fs.ModePerm | info.Mode()&fs.FileMode(perm|0o700))
 		}
-		return f.Chmod(fs.FileMode(perm))
+		return f.Chmod(fs.FileMode(perm) & (info.Mode() | 0o111))
 	})
 	if err != nil {
 		return err

@@ -107,6 +107,39 @@ func (d *daemon) Writers(ctx context.Context, paths []string) []error {
 	return errs
 }
 
+func (d *daemon) Versions(ctx context.Context, paths []string) (versions []uint64) {
+	answers, _ := d.writers(ctx, paths) // files without a version are hashed
+	for _, a := range answers {
+		versions = append(versions, a.Written)
+	}
+	return versions
+}
+
+// SharedFolders is synced.Tree.SharedFolders for the drive's side, which need not exist.
+func (f Folder) SharedFolders(ctx context.Context) ([]string, error) {
+	return (&daemon{dir: f.Drive}).SharedFolders(ctx)
+}
+
+func (d *daemon) SharedFolders(ctx context.Context) (dirs []string, err error) {
+	client, top, err := d.find()
+	if err != nil {
+		return nil, err
+	}
+	list, err := client.SharedFolders(ctx)
+	if err != nil { // not wrapped, as in Writers
+		return nil, errors.New("cannot ask for shared folders: " + fault.Text(err))
+	}
+	top = path.Join("/", top)
+	for _, f := range list.Folders {
+		if dir := string(f.Path); Within(top, dir) {
+			dirs = append(dirs, ".")
+		} else if Within(dir, top) {
+			dirs = append(dirs, strings.TrimPrefix(dir[len(top):], "/"))
+		}
+	}
+	return dirs, nil
+}
+
 func (d *daemon) writers(ctx context.Context, paths []string) ([]admin.Writing, error) {
 	client, top, err := d.find()
 	if err != nil {

@@ -1,0 +1,54 @@
+package folder
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/synced"
+)
+
+// grant has the rights of a new file or directory.
+type grant struct {
+	perm  uint32 // with which it is created
+	group int    // that it gets then, or -1
+	later uint32 // bits that it gets only with that group
+}
+
+// grantIn decides on them. If the source's group has more rights than everybody, no other group may get these.
+func (t *tree) grantIn(dir int, as synced.Info) (grant, error) {
+	var st unix.Statx_t
+	err := again(func() error {
+		return unix.Statx(dir, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_GID|unix.STATX_MODE, &st)
+	})
+	g, given := grant{perm: uint32(as.Perm | 0o400), group: -1}, uint32(os.Getegid())
+	if st.Mode&unix.S_ISGID != 0 {
+		given = st.Gid
+	}
+	special := g.perm & 0o070 &^ (g.perm << 3)
+	if st.Mode&(0o020|unix.S_ISVTX) == 0o020 && (t.joinsGroup || given == st.Gid) && special&0o050 == 0 {
+		// The directory's group may replace the file anyway, so the umask or the ACL decides whether it may write.
+		if special = 0; g.perm&0o240 == 0o240 {
+			g.perm |= 0o020
+		}
+	}
+	switch {
+	case special != 0 && given != as.Group:
+		g.perm, g.group, g.later = g.perm&^special, int(as.Group), special
+	case special == 0 && t.joinsGroup && given != st.Gid:
+		g.group = int(st.Gid)
+	}
+	return g, err
+}
+
+// complete changes nothing unless this user is in the group.
+func (g grant) complete(f *os.File) error {
+	if g.group < 0 || f.Chown(-1, g.group) != nil || g.later == 0 {
+		return nil
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	return f.Chmod(info.Mode() | os.FileMode(g.later))
+}

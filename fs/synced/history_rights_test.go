@@ -1,0 +1,101 @@
+package synced
+
+import (
+	"maps"
+	"strings"
+	"testing"
+
+	"dfs/net/testenv"
+)
+
+// maybeChmod accompanies the other work of a history.
+func (h *history) maybeChmod(p *place, name string) {
+	if n := p.find(name); n != nil && n.Kind != Symlink && h.rng.IntN(5) == 0 {
+		p.chmod(name, n.Perm&0o711|pick(h.world, []uint16{0, 0o040, 0o044, 0o066}))
+	}
+}
+
+// rightsHistory adds files whose modes are known at all times. Bob owns some of them, and works on the drive. People
+// only remove rights to read, and only add rights to write, so the order of their changes does not matter.
+type rightsHistory struct {
+	*history
+	set     map[*place]map[string]uint16 // the modes if nothing travelled
+	removed map[string]uint16            // the bits that must vanish everywhere
+	bobs    map[string]*inode
+}
+
+func newRightsHistory(w *world) *rightsHistory {
+	modes := map[string]uint16{}
+	h := &rightsHistory{set: map[*place]map[string]uint16{}, removed: map[string]uint16{}, bobs: map[string]*inode{}}
+	for _, dir := range []string{"ann", "bob", "family"} {
+		w.drive.write(dir+"/f", w.newBytes())
+		modes[dir], modes[dir+"/f"] = 0o644, 0o644
+	}
+	w.drive.shared = []string{"family"}
+	w.drive.find("bob").walk("bob", func(name string, n *inode) {
+		n.Foreign, n.durable.Foreign, h.bobs[name] = true, true, n
+	})
+	for _, p := range w.places() {
+		h.set[p] = maps.Clone(modes)
+	}
+	w.settle()
+	h.history = newHistory(w)
+	h.lone, h.last = nil, nil
+	return h
+}
+
+func (h *rightsHistory) act(p *place) {
+	name := pick(h.world, append(sortedKeys(h.set[p]), "ann/f", "ann/f"))
+	switch n, action := p.find(name), h.rng.IntN(5); {
+	case action == 0:
+		bits := pick(h.world, []uint16{0o020, 0o022})
+		h.set[p][name] |= bits
+		p.chmod(name, n.Perm|bits)
+	case action == 1 || n.Kind == Dir:
+		bits := pick(h.world, []uint16{0o004, 0o040, 0o044})
+		if h.set[p][name] &^= bits; strings.HasPrefix(name, "ann") {
+			h.removed[name] |= bits
+		}
+		p.chmod(name, n.Perm&^bits)
+	case h.bobs[name] == nil || p == h.drive:
+		p.write(name, h.newBytes())
+	default:
+		p.setAttrs(name, n.Perm, p.disk.now())
+	}
+}
+
+func (h *rightsHistory) check(settled bool) {
+	for p, modes := range h.set {
+		for name, set := range modes {
+			got, want := p.find(name).Perm, set&^h.removed[name]
+			h.require(got == want || !settled && got&^set == 0 && want&^got == 0,
+				"%s has the mode %o on %s, not %o", name, got, p.name, want)
+		}
+	}
+	for name, n := range h.bobs {
+		h.require(h.drive.find(name) == n, "%s was replaced", name)
+	}
+}
+
+func TestHistoriesOfTwoUsers(t *testing.T) {
+	t.Parallel()
+	for seed := range testenv.Seeds(t, testenv.ByTier(50, 1000, 50_000)) {
+		h := newRightsHistory(newWorld(t, seed))
+		for range 40 {
+			switch event := h.rng.IntN(6); {
+			case event < 3:
+				h.act(h.someplace())
+			case event == 3:
+				h.someplace().write(h.somePath(), h.newBytes())
+			default:
+				h.roundWith(pick(h.world, h.laptops()), faults)
+			}
+			h.check(false)
+		}
+		for _, finish := range h.open {
+			finish()
+		}
+		h.converge()
+		h.check(true)
+	}
+}

@@ -1,0 +1,81 @@
+package synced
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"time"
+)
+
+const (
+	oldShare = 10 // the old versions may take a tenth of the space that would be free without them
+
+	// trimmedName is an empty file in the directory of a day on which versions were dropped early.
+	trimmedName = StateDir + "-trimmed"
+)
+
+// oldLimit returns the bytes that the old versions may take, and whether they take more.
+func (r *round) oldLimit() (limit int64, exceeded bool) {
+	used := r.oldBytes.Load()
+	if used == 0 {
+		return 0, false
+	}
+	free, err := r.trees[local].Free()
+	limit = (free + used) / oldShare
+	return limit, err == nil && used > limit
+}
+
+// boundOld lists the old versions only if they have outgrown their bound.
+func (r *round) boundOld() {
+	if _, exceeded := r.oldLimit(); exceeded {
+		r.sweepOld()
+	}
+}
+
+// trim drops versions if they exceed their bound. It frees a quarter more, so that not each save causes a sweep.
+func (s *oldSweep) trim() (err error) {
+	limit, exceeded := s.oldLimit()
+	if !exceeded {
+		return nil
+	}
+	dropped := false
+	for _, v := range byExpendability(s.kept) {
+		if s.oldBytes.Load() <= limit/4*3 {
+			break
+		}
+		gone, failed := s.drop(v)
+		dropped, err = dropped || gone, cmp.Or(err, failed)
+		s.oldBytes.Add(-v.info.Size) // one that must stay costs no other version its place
+	}
+	if !dropped {
+		return err
+	}
+	s.TrimmedOn = s.today()
+	dir, mark := path.Join(oldDir, s.TrimmedOn), Info{Kind: File, Perm: 0o600, Mtime: s.o.Now().UnixNano()}
+	return cmp.Or(err, s.makeOldDir(dir), ensure(s.trees[local], join(dir, trimmedName), mark))
+}
+
+func (r *round) today() string { return r.o.Now().UTC().Format(time.DateOnly) }
+
+// byExpendability puts the versions between a file's first and last one first, by age. The others follow by size, so
+// that one video does not push out all documents.
+func byExpendability(all []oldVersion) []oldVersion {
+	slices.SortStableFunc(all, func(a, b oldVersion) int {
+		return cmp.Or(cmp.Compare(a.day, b.day), cmp.Compare(a.info.Ctime, b.info.Ctime))
+	})
+	last, seen := map[string]int{}, map[string]bool{}
+	for i, v := range all {
+		last[v.of] = i
+	}
+	var between, ends []oldVersion
+	for i, v := range all {
+		if seen[v.of] && i < last[v.of] {
+			between = append(between, v)
+		} else {
+			ends = append(ends, v)
+		}
+		seen[v.of] = true
+	}
+	slices.SortStableFunc(ends, func(a, b oldVersion) int { return cmp.Compare(b.info.Size, a.info.Size) })
+	return append(between, ends...)
+}

@@ -1,0 +1,127 @@
+package synced
+
+import (
+	"path"
+	"slices"
+)
+
+// This file keeps a pair from changing who may read or write.
+
+// chmodded reports whether a side has another mode than in the base. The top folders keep their own rights.
+func (it *item) chmodded(s side) bool {
+	now, was := it.now[s], it.base.info[s]
+	return it.parent != nil && now.Kind == was.Kind && now.Kind != Symlink && now.Perm != was.Perm
+}
+
+// removedRights returns the bits that a side has lost since the base, except those that the pair needs for its work.
+func (it *item) removedRights(s side) uint16 {
+	removed := it.base.info[s].Perm &^ it.now[s].Perm
+	if it.now[s].Kind == Dir {
+		return removed & 0o077
+	}
+	return removed & 0o277
+}
+
+// followingExecutable returns the target's mode after it has followed a change of the other side's executable bit.
+func (it *item) followingExecutable(target side) uint16 {
+	now, was := it.now[target.other()], it.base.info[target.other()]
+	if now.Kind == File && now.executable() != was.executable() {
+		return WithExecutable(it.now[target].Perm, now)
+	}
+	return it.now[target].Perm
+}
+
+// passOnModes lets each side follow the other's chmod. It comes before the plan, so that no new bytes arrive under the
+// old rights. It needs no intent: the base keeps the old modes until the item's step, and a repetition changes nothing.
+func (r *round) passOnModes(top *item) {
+	var items []*item
+	for it := range top.all() {
+		if it.held == nil && it.now[local].Kind == it.now[drive].Kind && (it.chmodded(local) || it.chmodded(drive)) {
+			items = append(items, it)
+		}
+	}
+	InParallel(r.o.Workers, len(items), func(i int) {
+		for _, target := range sides {
+			if it := items[i]; it.held == nil && !it.now[target].Foreign {
+				it.held = r.noticed(r.passOnMode(it, target))
+			}
+		}
+	})
+	if len(items) > 0 {
+		r.o.Sleep(r.ctx, stampTime)
+	}
+}
+
+func (r *round) passOnMode(it *item, target side) error {
+	name, want := it.path(), it.now[target]
+	want.Perm = it.followingExecutable(target)
+	if removed := it.removedRights(target.other()) & want.Perm; removed != 0 && !it.now[target.other()].Foreign {
+		if shared, err := r.inSharedFolder(name); err != nil {
+			return err
+		} else if !shared {
+			want.Perm &^= removed
+		}
+	}
+	if want == it.now[target] {
+		return nil
+	}
+	for _, s := range [...]side{target.other(), target} {
+		if now, err := r.stat(s, name); err != nil {
+			return err
+		} else if !now.same(it.now[s]) || now.Perm != it.now[s].Perm { // programs close a directory while they fill it
+			return on(s, errChanged)
+		}
+	}
+	if err := r.trees[target].SetAttrs(name, want.Perm, want.Mtime); err != nil {
+		return on(target, err)
+	}
+	now, err := r.stat(target, name)
+	if err != nil {
+		return err
+	}
+	if !now.sameButRenamed(want) || now.Perm != want.Perm {
+		return on(target, errChanged)
+	}
+	it.now[target] = now
+	return nil
+}
+
+func (r *round) inSharedFolder(name string) (bool, error) {
+	r.shared.Do(func() { r.shared.dirs, r.shared.err = r.trees[drive].SharedFolders() })
+	for name != "." && !slices.Contains(r.shared.dirs, name) {
+		name = path.Dir(name)
+	}
+	return slices.Contains(r.shared.dirs, name), on(drive, r.shared.err)
+}
+
+// shutOut returns the bits of the users whom a directory between the top folder and the item keeps out on a side.
+func (it *item) shutOut(s side) (bits uint16) {
+	for dir := it.parent; dir.parent != nil; dir = dir.parent {
+		switch now := dir.now[s]; {
+		case now.Kind != Dir:
+		case now.Perm&0o055 == 0:
+			bits = 0o077
+		case now.Perm&0o005 == 0:
+			bits |= 0o007
+		}
+	}
+	return bits
+}
+
+// arrival returns the arguments of Tree.Create. A new version inherits the rights of the file that it replaces. A new
+// name does not let in users whom only the source's directories keep out.
+func (j *job) arrival() (as Info, replaces string) {
+	it := j.it
+	if as = it.now[j.source()]; as.Kind == File && it.now[j.target].Kind == File && it.base.kind() == File {
+		as.Perm = it.followingExecutable(j.target)
+		return as, j.path
+	}
+	as.Perm &^= it.shutOut(j.source())&^it.shutOut(j.target) | it.withheld
+	return as, ""
+}
+
+// closedOnlyHere reports whether a directory of the user is private on this machine, but not on the drive.
+func closedOnlyHere(info [2]Info) bool {
+	here, there := info[local], info[drive]
+	return here.Kind == Dir && there.Kind == Dir && here.private() && !there.private() && !there.Foreign
+}

@@ -1,0 +1,81 @@
+package synced
+
+import "slices"
+
+// A rename, a touch and a chmod move a file's ctime just as a write does. The drive's version of the bytes tells them
+// apart, so that the file need not be downloaded for its hash. A version is always taken before the bytes are read or
+// checked, so it may be too old for its hash, but never too new.
+
+// askVersions stores the drive's version of each path in its place.
+func (r *round) askVersions(places map[string]*uint64) {
+	for paths := range slices.Chunk(sortedKeys(places), batchFiles) {
+		for i, version := range r.trees[drive].Versions(paths) {
+			*places[paths[i]] = version
+		}
+	}
+}
+
+// findVersions gives a version to each item whose file on the drive is to be hashed.
+func (r *round) findVersions(items []*item) {
+	places := map[string]*uint64{}
+	for _, it := range items {
+		if it.now[drive].Kind == File && it.needsHash(drive) {
+			places[it.path()] = &it.version
+		}
+	}
+	r.askVersions(places)
+}
+
+// hasBaseVersion reports whether the drive's file still has the bytes of the base.
+func (it *item) hasBaseVersion() bool {
+	now, was := it.now[drive], it.base.info[drive]
+	return it.version != 0 && it.version == it.base.version && now.Ino == was.Ino && now.Size == was.Size
+}
+
+// entry returns the item's entry for the case that both sides have the bytes of the source.
+func (it *item) entry(source side) entry {
+	e := entry{info: it.now, hash: it.hash(source), version: it.version}
+	if it.untouchedOn(drive) {
+		e.version = it.base.version
+	}
+	return e
+}
+
+// versionCopies gives versions to the copies with a target: those of their sources, or of their synced drafts.
+func (b *batch) versionCopies(target side) {
+	places := map[string]*uint64{}
+	for j := range b.live {
+		if j.op == copyFile && j.target == target && j.it.now[j.source()].Kind == File {
+			places[[...]string{local: j.path, drive: j.draft}[target]] = &j.change.version
+		}
+	}
+	b.askVersions(places)
+}
+
+// addMissingVersions completes a base that an older dfs has written, once after it was loaded.
+func (r *round) addMissingVersions() error {
+	if r.base.versioned {
+		return nil
+	}
+	r.base.versioned = true
+	var lacking []string
+	r.base.top.walk(".", func(path string, n *node) {
+		if _, intended := r.base.intents[path]; n.kind() == File && n.info[drive].Size > 0 && n.version == 0 && !intended {
+			lacking = append(lacking, path)
+		}
+	})
+	slices.Sort(lacking)
+	for paths := range slices.Chunk(lacking, batchFiles) {
+		var changes []change
+		for i, version := range r.trees[drive].Versions(paths) {
+			c := change{path: paths[i], entry: r.base.find(paths[i]).entry}
+			if c.version = version; version != 0 && r.expect(drive, c.path, c.info[drive]) == nil {
+				changes = append(changes, c)
+			}
+		}
+		if err := r.save(changes, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
