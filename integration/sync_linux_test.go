@@ -68,7 +68,7 @@ func (p traveller) runsSync() (stop func(syscall.Signal)) {
 		})
 	}
 	p.t.Cleanup(func() { stop(syscall.SIGTERM) })
-	p.awaits(fmt.Sprintf("grep -x %d .local/state/dfs/sync/run.lock", cmd.Process.Pid))
+	p.awaits(fmt.Sprintf("grep -x %d .local/state/dfs/sync/notes.lock", cmd.Process.Pid))
 	return stop
 }
 
@@ -128,6 +128,22 @@ func TestSyncPausesBeforeMassRemovals(t *testing.T) {
 	ann.types("mv my* away; mkdir 'my docs'; dfsctl sync resume my* --delete", 4, "was replaced")
 	ann.types("mv -T away my*; rm my*/*; dfsctl sync resume my* --delete; test ! -e $D/ann/1", 0, "equal: 0 files")
 	ann.types("dfsctl trash restore $D/ann; dfsctl sync run --once", 0, "equal: 30 files")
+}
+
+func TestSyncAsksBeforeIgnoredFilesTravel(t *testing.T) {
+	_, ann := annTravels(t)
+	const add = "dfsctl sync add docs $D/ann "
+	answers := func(word string) string {
+		return "echo " + word + " | " + harness.Need(t, "script", "bsdutils") +
+			" -qec '" + add + "--ignore x' /dev/null"
+	}
+	ann.types("mkdir docs; echo 1 | tee docs/film docs/private; "+add+"--ignore=~/docs/private", 0,
+		"/docs/private matches 1 file", "equal: 1 file")
+	ann.types(add+"--ignore ~/docs/private --ignore film; rm docs/film", 0, "film matches 1 file")
+	ann.types(add+"--ignore x --dry-run --json", 0, `"unignored":["film","private"]`)
+	ann.types(answers("n"), 4, "begins to travel: private", "[y/N]", "nothing was changed")
+	ann.types("dfsctl sync run --once; test ! -e $D/ann/private", 0)
+	ann.types(answers("y")+"; cat docs/film $D/ann/private", 0, "equal: 2 files")
 }
 
 func TestSyncWaitsForAnOpenDatabase(t *testing.T) {

@@ -184,8 +184,7 @@ func (h *history) answerPause(l *laptop) {
 		h.must(l.pair.AllowRemovals())
 	} else if cause != "" {
 		h.require(cause == WentBack && h.backup != nil, "%s pauses without a reason", l.name)
-		h.tell(l.name, "unites")
-		l.unite()
+		l.keep()
 	}
 }
 

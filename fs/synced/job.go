@@ -185,7 +185,7 @@ func (j *job) apply() (err error) {
 	case agree, forget:
 		return nil
 	case setAside:
-		return j.r.makeConflictCopy(local, j.path, j.path)
+		return j.r.makeConflictCopyAfter(local, j.path, j.path, j.carryAside)
 	case makeDir:
 		as, _ := j.arrival()
 		err = t.Create(j.path, as, "", nil)

@@ -1,9 +1,9 @@
 package synced
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"dfs/fs/meta"
-	"dfs/net/fault"
 )
 
 // StateDir is the directory in the local folder that has the base and the old versions. No name that begins like it
@@ -43,7 +42,7 @@ func NewID() string {
 	return hex.EncodeToString(id[:])
 }
 
-func (p *Pair) marker() string { return StateDir + "-" + p.o.ID }
+func (p *Pair) marker() string { return StateDir + "-" + cmp.Or(p.notes.ID, p.o.ID) }
 
 // draftPath returns a new name beside a file.
 func (p *Pair) draftPath(of string) string {
@@ -93,54 +92,3 @@ func join(dir, name string) string {
 func outside(clean string) bool { return path.IsAbs(clean) || strings.HasPrefix(clean+"/", "../") }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
-
-// patterns select the names that are left alone.
-type patterns struct{ names, paths []string }
-
-// editorFiles are the lock and swap files of Vim, Emacs, Kate, GNOME, LibreOffice and Microsoft Office.
-var editorFiles = []string{
-	".*.sw[a-px]", ".#*", "#*#", ".*.kate-swp", ".goutputstream-*", ".~lock.*#", "~$*",
-}
-
-func parsePatterns(list []string) (patterns, error) {
-	ps := patterns{names: slices.Clone(editorFiles)}
-	for _, given := range list {
-		pattern := strings.TrimPrefix(path.Clean(given), "/")
-		_, err := path.Match(pattern, "")
-		if pattern == "" || pattern == "." || outside(pattern) {
-			err = errors.New("it matches nothing in the folder")
-		}
-		switch {
-		case err != nil:
-			return ps, fault.Advise(fmt.Errorf("cannot ignore %q: %w", given, err),
-				"give a name like node_modules or '*.o', or a path in the folder like photos/raw")
-		case strings.Contains(strings.TrimRight(given, "/"), "/"):
-			ps.paths = append(ps.paths, pattern)
-		default:
-			ps.names = append(ps.names, pattern)
-		}
-	}
-	return ps, nil
-}
-
-// match looks only at the path itself, not at its parents.
-func (ps patterns) match(p string) bool {
-	return matchAny(ps.names, path.Base(p)) || matchAny(ps.paths, p)
-}
-
-func matchAny(patterns []string, name string) bool {
-	return slices.ContainsFunc(patterns, func(pattern string) bool {
-		is, _ := path.Match(pattern, name)
-		return is
-	})
-}
-
-// cover reports whether a path or one of its parents is left alone. Patterns take nothing out of a git directory.
-func (ps patterns) cover(p string) bool {
-	for ; p != "." && p != "/"; p = path.Dir(p) {
-		if strings.HasPrefix(path.Base(p), StateDir) || !inGitDir(p) && ps.match(p) {
-			return true
-		}
-	}
-	return false
-}

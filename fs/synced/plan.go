@@ -1,7 +1,5 @@
 package synced
 
-import "fmt"
-
 // op is the action of a step.
 type op uint8
 
@@ -198,25 +196,4 @@ func (it *item) wantedAttrs(target side) Info {
 		want.Mtime = source.Mtime
 	}
 	return want
-}
-
-// guardedFrom is the number of files from which on a folder is guarded against the loss of most of them.
-const guardedFrom = 20
-
-// checkRemovals pauses a plan that would remove or empty most of the files.
-func (p *plan) checkRemovals(files int) error {
-	lost := 0
-	for _, steps := range p {
-		for _, s := range steps {
-			emptied := s.op == copyFile && s.it.now[s.source()].Size == 0 && s.it.now[s.target].Size > 0
-			if emptied && !s.conflict || s.op == remove && !(s.it.inGit && s.repo.hasPacks(s.source())) {
-				lost++
-			}
-		}
-	}
-	if files < guardedFrom || 2*lost <= files {
-		return nil
-	}
-	return &Pause{TooManyRemovals, fmt.Sprintf("%d of %d files were removed or emptied on one side", lost, files),
-		"dfsctl sync resume DIR --delete does the same on the other side; --keep brings them back"}
 }

@@ -33,7 +33,8 @@ func reason(text, cure string) error { return fault.Advise(errors.New(text), "%s
 
 // skipped reports whether a reason leaves no work unsent.
 func skipped(err error) bool {
-	return errors.Is(err, errSpecial) || errors.Is(err, errMount) || errors.Is(err, errRemains)
+	return errors.Is(err, errSpecial) || errors.Is(err, errMount) || errors.Is(err, errRemains) ||
+		errors.Is(err, errCarried)
 }
 
 func inUse(err error) bool {
@@ -109,7 +110,8 @@ const (
 
 func patienceOfFile(err error) time.Duration {
 	switch {
-	case errors.Is(err, errSpecial), errors.Is(err, errMount):
+	case errors.Is(err, errSpecial), errors.Is(err, errMount), errors.Is(err, errWithheld), errors.Is(err, errCarried),
+		errors.Is(err, errMaybeCarried):
 		return untilHinted
 	case errors.Is(err, errJournal), errors.Is(err, errGitLocked), errors.Is(err, errRemains):
 		return scanEvery // likewise, but the event may have come while the round ran

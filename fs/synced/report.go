@@ -31,8 +31,8 @@ const (
 	RepositoryConflict Cause = "repository_conflict"
 )
 
-// Pause is the error of a round that would have had to guess. It is not stored: each round finds it again, until its
-// cause is gone. In the cure, DIR stands for the local folder.
+// Pause is the error of a round that would have had to guess. Each round finds it again, until its cause is gone.
+// In the cure, DIR stands for the local folder.
 type Pause struct {
 	Cause        Cause
 	Reason, Cure string
@@ -66,6 +66,9 @@ type Preview struct {
 	Stuck     []Stuck  `json:"stuck,omitempty"`
 
 	ClosedHere []string `json:"-"` // as in Report
+
+	Ignored   []Matches `json:"ignored,omitempty"`
+	Unignored []string  `json:"unignored,omitempty"` // files that begin to travel with a new list
 }
 
 // Report describes a pair.
@@ -108,7 +111,7 @@ func (p *Pair) Report() Report {
 	defer p.mu.Unlock()
 	r := p.counts
 	r.Stuck, r.Conflicts = slices.Clone(r.Stuck), slices.Clone(r.Conflicts)
-	switch pause, paused := errors.AsType[*Pause](p.failure.err); {
+	switch pause, paused := errors.AsType[*Pause](cmp.Or(p.failure.err, p.pause)); {
 	case paused:
 		r.State, r.Cause, r.Reason, r.Cure = Paused, pause.Cause, pause.Reason, pause.Cure
 	case p.failure.err != nil:

@@ -1,6 +1,7 @@
 package synced
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,8 @@ func (r *round) load() error {
 	t := r.trees[local]
 	info, err := t.Stat(basePath)
 	if absent(err) {
-		return replaced(local)
+		r.base = nil
+		return cmp.Or(r.loadNotes(t), replaced(local))
 	}
 	if b := r.base; err != nil || b != nil && b.file.ino == info.Ino && (b.file.torn || b.file.size == info.Size) {
 		return err
@@ -57,12 +59,12 @@ func (r *round) load() error {
 	if err := syncPaths(t, basePath, StateDir); err != nil { // the last process may have died before its sync
 		return err
 	}
-	err = t.Read(basePath, func(in io.Reader) (err error) {
-		if r.base, err = readBase(in); err == nil {
-			r.base.file.ino = info.Ino
-		}
+	if err := r.loadNotes(t); err != nil {
 		return err
-	})
+	}
+	if r.base, err = r.readBase(); r.base != nil {
+		r.base.file.ino = info.Ino
+	}
 	if !errors.Is(err, errDamaged) {
 		return err
 	}
@@ -70,6 +72,14 @@ func (r *round) load() error {
 		return err
 	}
 	return r.unite()
+}
+
+func (r *round) readBase() (b *base, err error) {
+	err = r.trees[local].Read(basePath, func(in io.Reader) (err error) {
+		b, err = readBase(in)
+		return err
+	})
+	return b, err
 }
 
 func (r *round) checkRoots() error {

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"dfs/net/clock"
 )
 
 // round is a pair whose sides are open.
@@ -25,6 +27,8 @@ type round struct {
 		dirs []string
 		err  error
 	}
+
+	noting clock.Mutex // for jobs that change the notes
 
 	quietAt time.Time // see awaitQuiet
 
@@ -50,8 +54,11 @@ func (r *round) run() error {
 		r.again.Store(false)
 		h := r.takeHints()
 		err = r.pass(h, unsettled)
-		if r.endPass(h, err); err != nil || !r.again.Load() {
+		if r.endPass(h, err); err != nil {
 			return err
+		}
+		if !r.again.Load() {
+			return r.tidyNotes()
 		}
 	}
 	return nil
@@ -79,8 +86,15 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 		r.sweepOld()
 	}
 	s := r.scanner(r.base)
-	s.unsettled, s.mayAbridge = unsettled, !r.outlined && r.base.files >= r.outlineFrom
+	s.unsettled, s.mayAbridge = unsettled, !r.outlined && r.base.files >= r.outlineFrom && len(r.notes.Dropped) == 0
 	top := s.scan(h)
+	if err := r.saveNotes(r.trees[local]); err != nil {
+		return err
+	}
+	if spared := r.spareUnignored(top); len(spared) > 0 {
+		r.revisit(".")
+		return r.saveInBatches(spared)
+	}
 	scanned := r.o.Now()
 	r.outlineOnly = s.abridged
 	r.clearAway(s.leftovers)
@@ -99,8 +113,12 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 	if err == nil && s.abridged {
 		return r.passOverOutline(plan, h)
 	}
-	if err == nil && !r.mayRemove {
-		err = plan.checkRemovals(r.base.files)
+	if err == nil {
+		if r.notes.Uniting {
+			plan.favourNewer()
+		}
+		r.guardRemovals(plan)
+		err = r.saveNotes(r.trees[local])
 	}
 	if err != nil {
 		return err
@@ -216,12 +234,17 @@ func release(it *item) {
 	}
 }
 
-func (r *round) preview() (v Preview, err error) {
-	plan, err := r.hashAndPlan(r.scanner(newBase(r.roots, "")).scan(nil))
+func (r *round) preview(b *base) (v Preview, err error) {
+	scanner := r.scanner(b)
+	plan, err := r.hashAndPlan(scanner.scan(nil))
 	if err != nil {
 		return v, err
 	}
+	v.Ignored = r.countMatches(scanner.ignored)
 	for _, s := range slices.Concat(plan[:]...) {
+		if (s.op == copyFile || s.op == setAside) && r.notes.Dropped.cover(s.it.path()) {
+			v.Unignored = append(v.Unignored, s.it.path())
+		}
 		switch {
 		case s.op == setAside, s.conflict:
 			v.Conflicts = append(v.Conflicts, s.it.path())

@@ -87,7 +87,7 @@ func TestPreviewChangesNothing(t *testing.T) {
 	w.drive.write("down", "555")
 	w.hook = func(c *call) { w.require(!c.changes(), "it calls %s", c.op) }
 	v, err := w.a.pair.Preview(t.Context())
-	w.require(err == nil && fmt.Sprint(v) == "{{1 2} {1 3} 1 [both] [] []}", "%v, %v", v, err)
+	w.require(err == nil && fmt.Sprint(v) == "{{1 2} {1 3} 1 [both] [] [] [] []}", "%v, %v", v, err)
 }
 
 func TestDetachLeavesTheFiles(t *testing.T) {
@@ -190,9 +190,12 @@ func TestUnknownIsNotAbsent(t *testing.T) {
 }
 
 func TestPatterns(t *testing.T) {
-	ps, _ := parsePatterns([]string{"*.o", "logs/", "/top", "./photos/raw"})
+	ps, _ := parsePatterns([]string{"*.o", "logs/", "/top", "./photos/raw", "**/.env", "a/**/z", "all/**",
+		"/home/[a]/own", "x/[^/]y"}, "/home/[a]")
 	for name, want := range map[string]bool{"d/a.o": true, "d/logs/x": true, "top": true, "photos/raw/1": true,
-		"d/.dfs-sync-1": true, "d/top": false, "d/photos/raw": false, "d/.git/logs/HEAD": false, ".": false} {
+		"d/.dfs-sync-1": true, "d/top": false, "d/photos/raw": false, "d/.git/logs/HEAD": false, ".": false,
+		".env": true, "d/e/.env": true, "a/z": true, "a/b/c/z": true, "d/a/z": false, "all": false, "all/d/f": true,
+		"own/f": true, "d/own": false, "home/a/own": true, "x/yy": true} {
 		if ps.cover(name) != want {
 			t.Errorf("%s: ignored is not %v", name, want)
 		}
@@ -333,8 +336,9 @@ func TestPauseBeforeMostFilesGo(t *testing.T) {
 		return w
 	}
 	w := paused()
-	w.a.unite()
-	w.require(len(w.converge()) == 21, "the files are not back")
+	w.a.keep()
+	delete(w.saved, "")
+	w.require(len(w.converge()) == 20, "the files are not back")
 	w = paused()
 	w.must(w.a.pair.AllowRemovals())
 	w.must(w.a.round())
@@ -361,7 +365,7 @@ func TestPauseIfASideIsNotTheSame(t *testing.T) {
 			w.a.notify(".")
 			w.a.pauses(c.cause)
 			w.require(w.a.pair.AllowRemovals() != nil, "that may count as a removal")
-			w.a.unite()
+			w.a.keep()
 			w.must(w.a.round())
 			w.a.has("f", "1", "d/g", "2")
 			w.drive.has("f", "1", "d/g", "2")

@@ -14,6 +14,8 @@ type scanner struct {
 	base      *base
 	unsettled map[string]error // paths with an intent whose outcome could not be found out
 	leftovers []*leftover
+	ignored   []string
+	origins   [2]map[uint64][]string // see findOrigins
 
 	items                int // see outline.go
 	mayAbridge, abridged bool
@@ -49,6 +51,7 @@ func (s *scanner) scanDir(dir *item, path string, h *hints) error {
 	for _, name := range slices.Compact(names) {
 		it := &item{name: name, parent: dir, base: dir.base.kid(name), held: held[name], inGit: dir.git || dir.inGit,
 			now: [2]Info{list[local][name], list[drive][name]}}
+		s.carryInto(it, path)
 		if it.held == nil && (it.now[local].Kind == Dir || it.now[drive].Kind == Dir) {
 			it.held = s.scanDir(it, join(path, name), h.kid(name))
 		} else {
@@ -122,7 +125,10 @@ func (s *scanner) travels(dir *item, dirPath, name string, list listing, held ma
 		return false
 	}
 	database, suffix := cutSidecar(name)
-	ignored := !inGit && s.r.ignore.match(path)
+	ignored := !inGit && s.ignores(path)
+	if ignored {
+		s.ignored = append(s.ignored, path)
+	}
 	if ignored && suffix == "" { // an ignored journal still holds its database
 		return false
 	}
@@ -142,7 +148,7 @@ func (s *scanner) travels(dir *item, dirPath, name string, list listing, held ma
 				is, err = s.r.sidecar(side, path, info)
 			}
 			travels = travels && is == noSidecar
-			if (err != nil || is == hotSidecar) && !s.r.ignore.match(join(dirPath, database)) {
+			if (err != nil || is == hotSidecar) && !s.ignores(join(dirPath, database)) {
 				held[database] = cmp.Or(err, on(side, errJournal))
 			}
 		}

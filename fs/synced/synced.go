@@ -34,8 +34,10 @@ const (
 type Options struct {
 	ID           string // from NewID; it stays the same for the life of the pair
 	Local, Drive Side
-	// Ignore has patterns of path.Match. One with a slash matches a path from the top, any other a name.
+	// Ignore has patterns of path.Match. One with a slash matches a path from the top, any other a name. "**" stands
+	// for any number of directories.
 	Ignore []string
+	Paths  []string // the absolute paths of the folders, with which a pattern may begin
 
 	Now     func() time.Time                          // time.Now by default
 	Sleep   func(context.Context, time.Duration) bool // clock.Sleep by default
@@ -52,6 +54,9 @@ type Pair struct {
 	base        *base           // nil until it is loaded
 	unmovable   map[string]bool // paths whose rename has failed, and which are copied instead
 	mayRemove   bool            // see AllowRemovals
+	kept        bool            // Keep has answered the pause in the notes
+	streak      streak
+	notes       notes // loaded with the base
 	batchBytes  int64
 	outlineFrom int
 
@@ -60,6 +65,7 @@ type Pair struct {
 	problems map[string]problem // by path; only a round changes it
 	running  bool
 	failure  problem // of the last round as a whole
+	pause    error   // for removals, during which rounds go on
 	nextScan time.Time
 	counts   Report // without the state and its reason
 }
@@ -69,7 +75,7 @@ func New(o Options) (*Pair, error) {
 	if !validID.MatchString(o.ID) {
 		return nil, fault.New("sync", fault.Invalid, "%q is not the id of a synced folder", o.ID)
 	}
-	ignore, err := parsePatterns(o.Ignore)
+	ignore, err := parsePatterns(o.Ignore, o.Paths...)
 	if err != nil {
 		return nil, err
 	}
@@ -82,6 +88,8 @@ func New(o Options) (*Pair, error) {
 	o.Workers = cmp.Or(o.Workers, 16)
 	p := &Pair{o: o, ignore: ignore, batchBytes: batchBytesMax, outlineFrom: outlineFrom, hints: &hints{all: true},
 		unmovable: map[string]bool{}, problems: map[string]problem{}}
+	p.notes.Pair = o.ID
+	p.notes.stored = p.notes.text()
 	p.nonce.Store(uint32(o.Now().UnixMicro()))
 	return p, nil
 }
@@ -127,8 +135,8 @@ func (p *Pair) Due() time.Time {
 	return due
 }
 
-// Round makes the hinted paths equal, and tries stuck files again if they are due. A stuck file is no error. The error
-// is a *Pause, or else the reason why the pair is offline.
+// Round makes the hinted paths equal, and tries stuck files again if they are due. A stuck file is no error, nor is a
+// pause for removals. The error is another *Pause, or else the reason why the pair is offline.
 func (p *Pair) Round(ctx context.Context) error {
 	if !p.beginRound() {
 		return nil
@@ -173,6 +181,7 @@ func (p *Pair) endRound(err error) {
 		p.counts.Files, p.counts.Conflicts = p.base.files, sortedKeys(p.base.conflicts)
 		p.counts.ClosedHere = sortedKeys(p.base.closed)[:min(len(p.base.closed), stuckListed)]
 	}
+	p.pause = p.pauseForRemovals()
 }
 
 // resume ends the state of being offline or paused. That time does not count for the age of stuck files.
@@ -191,7 +200,7 @@ func (p *Pair) resume() {
 }
 
 // Unite starts with an empty base, so that the next round gives each side the files of the other and removes nothing.
-// A new pair needs it once. It also ends a pause.
+// A new pair needs it once.
 func (p *Pair) Unite(ctx context.Context) error {
 	err := p.withTrees(ctx, (*round).unite)
 	if err == nil {
@@ -200,20 +209,10 @@ func (p *Pair) Unite(ctx context.Context) error {
 	return err
 }
 
-// AllowRemovals lets the next round do the removals for which the last one has paused.
-func (p *Pair) AllowRemovals() error {
-	if p.Report().Cause != TooManyRemovals {
-		return fault.Advise(errors.New("no removals wait for a decision"), "dfsctl sync list shows the folder's state")
-	}
-	p.mayRemove = true
-	p.resume()
-	return nil
-}
-
 // Preview returns the work that would follow Unite. It changes nothing.
 func (p *Pair) Preview(ctx context.Context) (v Preview, err error) {
 	err = p.withTrees(ctx, func(r *round) (err error) {
-		v, err = r.preview()
+		v, err = r.preview(newBase(r.roots, ""))
 		return err
 	})
 	return v, err
@@ -222,6 +221,9 @@ func (p *Pair) Preview(ctx context.Context) (v Preview, err error) {
 // Detach removes the pair's own files from both folders, except for the old versions of local files.
 func (p *Pair) Detach(ctx context.Context) error {
 	return p.withTrees(ctx, func(r *round) error {
+		if err := r.loadNotes(r.trees[local]); err != nil {
+			return err
+		}
 		p.base = newBase(r.roots, "")
 		defer func() { p.base = nil }()
 		s := r.scanner(p.base)
@@ -236,6 +238,7 @@ func (p *Pair) Detach(ctx context.Context) error {
 			r.trees[local].Unlink(gitIgnorePath)
 		}
 		return errors.Join(unlessAbsent(r.trees[local].Unlink(basePath)),
+			unlessAbsent(r.trees[local].Unlink(notesPath)),
 			unlessAbsent(r.trees[drive].Unlink(r.marker())))
 	})
 }

@@ -125,6 +125,18 @@ func (l *laptop) start() {
 
 func (l *laptop) unite() { l.w.must(l.pair.Unite(context.Background())) }
 
+func (l *laptop) keep() {
+	l.w.tell(l.name, "keeps")
+	l.w.must(l.pair.Keep(context.Background()))
+}
+
+func (l *laptop) setIgnore(list ...string) {
+	l.w.tell(l.name, "ignores", list)
+	l.w.must(l.pair.DropPatterns(context.Background(), list))
+	l.ignore = list
+	l.start()
+}
+
 // round runs a round, and repairs what a fault has broken.
 func (l *laptop) round() error {
 	l.w.tell("round of", l.name)
@@ -194,7 +206,7 @@ func (p *place) has(pairs ...string) {
 func (p *place) files() map[string]string {
 	files := map[string]string{}
 	for top, n := range p.root.kids {
-		if top == StateDir || top == p.w.a.pair.marker() || top == p.w.b.pair.marker() {
+		if top == StateDir || strings.HasPrefix(top, StateDir) && len(top) == len(p.w.a.pair.marker()) {
 			continue
 		}
 		n.walk(top, func(name string, n *inode) {

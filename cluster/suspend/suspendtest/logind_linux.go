@@ -45,7 +45,7 @@ type Lock struct{ ours, theirs *os.File }
 // Start starts a Logind that ends with the test.
 func Start(t *testing.T) *Logind {
 	t.Helper()
-	l := &Logind{Address: bus(t), t: t, held: make(chan Lock, 16), locks: map[Lock]inhibitor{}}
+	l := &Logind{Address: Bus(t), t: t, held: make(chan Lock, 16), locks: map[Lock]inhibitor{}}
 	var err error
 	if l.conn, err = dbus.Connect(l.Address); err != nil {
 		t.Fatal(err)
@@ -63,8 +63,8 @@ func Start(t *testing.T) *Logind {
 	return l
 }
 
-// bus starts a D-Bus daemon of its own and returns its address.
-func bus(t *testing.T) string {
+// Bus starts a D-Bus daemon of its own and returns its address.
+func Bus(t *testing.T) string {
 	t.Helper()
 	if _, err := exec.LookPath("dbus-daemon"); err != nil {
 		t.Skip("there is no dbus-daemon")

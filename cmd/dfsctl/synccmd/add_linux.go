@@ -2,12 +2,12 @@ package synccmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -24,10 +24,11 @@ type addition struct {
 	call
 	ignore                    []string
 	dryRun, noService, noWait bool
+	yes                       bool
 
 	doc struct {
 		Schema  int             `json:"schema"`
-		Plan    *synced.Preview `json:"plan,omitempty"` // absent if the folder was synced before
+		Plan    *synced.Preview `json:"plan,omitempty"` // absent if the folder keeps its settings
 		Folder  keeper.Report   `json:"folder,omitzero"`
 		Service string          `json:"service,omitempty"`
 		Note    string          `json:"note,omitempty"` // for people: what keeps the folder equal
@@ -40,7 +41,7 @@ func addCommand(p Progress) *cobra.Command {
 		Short: "keep a folder of this machine equal to a folder in the mounted drive",
 		Long: `add shows its plan, gives each folder the files of the other, and installs a service of your user that
 keeps both equal. It deletes nothing, and creates one of the folders if it is missing. It ends with exit code 6 if some
-files cannot travel yet. Repeat it to change --ignore, or to install the service again.
+files cannot travel yet. Repeat it to replace the whole list of --ignore, or to install the service again.
 
 A file travels when it is closed. If both sides have changed it, the local one becomes NAME.conflict-N.EXT.
 The local folder is not encrypted. Databases of several files, other than SQLite and git, do not belong in it.`,
@@ -49,7 +50,8 @@ The local folder is not encrypted. Databases of several files, other than SQLite
 	}
 	var a addition
 	c.Flags().StringArrayVar(&a.ignore, "ignore", nil,
-		"leave a name like '*.o', or a path like photos/raw, alone on both sides; may be repeated")
+		"leave a name like '*.o', or a path like photos/raw or 'src/**/tmp', alone on both sides; may be repeated")
+	c.Flags().BoolVar(&a.yes, "yes", false, "do not ask before ignored files begin to travel")
 	c.Flags().BoolVar(&a.dryRun, "dry-run", false, "only show the plan")
 	c.Flags().BoolVar(&a.noService, "no-service", false, "install no service; use dfsctl sync run")
 	c.Flags().BoolVar(&a.noWait, "no-wait", false, "return before the files are copied")
@@ -96,7 +98,7 @@ func (a *addition) register(local, drive string) (f keeper.Folder, err error) {
 	if f, err = locate(local, drive, mounts, a.store); err != nil {
 		return f, err
 	}
-	f.ID, f.Ignore = synced.NewID(), slices.DeleteFunc(a.ignore, func(pattern string) bool { return pattern == "" })
+	f.ID, f.Ignore = synced.NewID(), patternsFor(f, a.ignore)
 	if _, err := synced.New(f.Options()); err != nil {
 		return f, cli.Coded(err, cli.Usage)
 	}
@@ -117,15 +119,10 @@ func (a *addition) register(local, drive string) (f keeper.Folder, err error) {
 			return f, err
 		}
 	}
-	return f, a.begin(f)
-}
-
-func (a *addition) change(f keeper.Folder, ignore []string) (keeper.Folder, error) {
-	if a.dryRun || !a.Flags().Changed("ignore") || slices.Equal(f.Ignore, ignore) {
-		return f, nil
+	if err := a.checkRunner(f, nil); err != nil {
+		return f, err
 	}
-	f.Ignore = ignore
-	return f, a.store.Change(a.Context(), f)
+	return f, a.begin(f)
 }
 
 func (a *addition) begin(f keeper.Folder) error {
@@ -167,6 +164,11 @@ func (a *addition) preview(f keeper.Folder, missing string) (*synced.Preview, er
 	case f.Drive:
 		o.Drive = folder.Local(empty)
 	}
+	return a.compare(o, (*synced.Pair).Preview)
+}
+
+func (a *addition) compare(o synced.Options,
+	preview func(*synced.Pair, context.Context) (synced.Preview, error)) (*synced.Preview, error) {
 	pair, err := synced.New(o)
 	if err != nil {
 		return nil, err
@@ -174,20 +176,27 @@ func (a *addition) preview(f keeper.Folder, missing string) (*synced.Preview, er
 	show, remove := a.progress(a.ErrOrStderr())
 	defer remove()
 	show("comparing both folders")
-	plan, err := pair.Preview(a.Context())
+	plan, err := preview(pair, a.Context())
 	return &plan, cmp.Or(err, a.Context().Err())
 }
 
 func printPlan(w io.Writer, f keeper.Folder, missing string, plan *synced.Preview) {
-	amount := func(a synced.Amount) string { return cli.Count(a.Files, "file") + ", " + cluster.Bytes(a.Bytes) }
 	fmt.Fprintf(w, "plan for %s <-> %s, which deletes nothing:\n", shown(f.Local), shown(f.Drive))
 	if missing != "" {
 		fmt.Fprintf(w, "  create:\t%s\n", shown(missing))
 	}
-	fmt.Fprintf(w, "  to the drive:\t%s\n  to this machine:\t%s\n  equal already:\t%s\n", amount(plan.Upload),
-		amount(plan.Download), cli.Count(plan.Equal, "file"))
+	printAmounts(w, plan)
+	fmt.Fprintf(w, "  equal already:\t%s\n", cli.Count(plan.Equal, "file"))
 	if printNames(w, "differs", plan.Conflicts); len(plan.Conflicts) > 0 {
 		fmt.Fprintln(w, "    the drive's version keeps the name, and the local one becomes a conflict copy")
 	}
 	printStuck(w, plan.Stuck)
+}
+
+func printAmounts(w io.Writer, plan *synced.Preview) {
+	for _, m := range plan.Ignored {
+		fmt.Fprintf(w, "  ignored:\t%s matches %s\n", cli.Printable(m.Pattern), cli.Count(m.Files, "file"))
+	}
+	amount := func(a synced.Amount) string { return cli.Count(a.Files, "file") + ", " + cluster.Bytes(a.Bytes) }
+	fmt.Fprintf(w, "  to the drive:\t%s\n  to this machine:\t%s\n", amount(plan.Upload), amount(plan.Download))
 }

@@ -83,7 +83,7 @@ func listCommand(p Progress) *cobra.Command {
   copying  changes are being looked for, or are on their way
   waiting  some files cannot travel now; all others are equal
   offline  the drive is out of reach; changes travel when it is back
-  paused   nothing travels until you decide: see dfsctl sync resume
+  paused   removals, or all changes, wait until you decide: see dfsctl sync resume
   stopped  neither the service nor dfsctl sync run is running`,
 		Args: cobra.MaximumNArgs(1),
 	}

@@ -70,7 +70,7 @@ func (s Store) Settle(ctx context.Context, f Folder, d Decision) (Report, error)
 		if lock, err := cli.Take(s.path(f.ID + lockExt)); err == nil {
 			own.Go(func() {
 				defer lock.Release()
-				stop(s.keep(ctx, f.ID, slog.New(slog.DiscardHandler)))
+				stop(s.keep(ctx, f.ID, "", slog.New(slog.DiscardHandler)))
 			})
 		} else if !errors.Is(err, fault.Busy) {
 			return r, err
@@ -97,6 +97,17 @@ func (s Store) Change(ctx context.Context, f Folder) error {
 		return err
 	}
 	defer lock.Release()
+	old, err := s.folder(f.ID)
+	if err != nil {
+		return err
+	}
+	pair, err := synced.New(old.Options())
+	if err == nil {
+		err = pair.DropPatterns(ctx, f.Ignore)
+	}
+	if err != nil {
+		return cli.Hint(err, "the local folder must be in its place, and have room; see dfsctl sync list")
+	}
 	return s.write(f.ID+settingsExt, f)
 }
 

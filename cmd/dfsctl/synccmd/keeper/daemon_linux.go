@@ -40,7 +40,7 @@ var _ folder.Daemon = (*daemon)(nil)
 // Options returns the options for the folder's pair.
 func (f Folder) Options() synced.Options {
 	return synced.Options{ID: f.ID, Ignore: f.Ignore, Local: folder.Local(f.Local),
-		Drive: folder.Drive(f.Drive, &daemon{dir: f.Drive})}
+		Drive: folder.Drive(f.Drive, &daemon{dir: f.Drive}), Paths: []string{f.Local, f.Drive}}
 }
 
 // CheckDaemon fails unless the peer serves, and can answer this user's questions for writers.

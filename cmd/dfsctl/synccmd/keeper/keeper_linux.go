@@ -35,22 +35,25 @@ type keeper struct {
 	turn   chan struct{}          // full while the loop or a command uses the pair
 	saved  atomic.Pointer[Report] // as in the store
 	loaded atomic.Bool            // a round has succeeded, so the pair knows its conflicts
+
+	reported chan struct{} // wakes announce
 }
 
 var _ listener = (*keeper)(nil)
 
-// keep works until ctx ends or a command stops it. The caller has the folder's lock.
-func (s Store) keep(ctx context.Context, id string, log *slog.Logger) error {
+// keep works until ctx ends or a command stops it. The caller has the folder's lock. Notices go to bus, if any.
+func (s Store) keep(ctx context.Context, id, bus string, log *slog.Logger) error {
 	f, err := s.folder(id)
 	if err != nil {
 		return err
 	}
 	k := &keeper{Folder: f, store: s, log: log.With("folder", f.Local), hinted: make(chan struct{}, 1),
-		turn: make(chan struct{}, 1)}
+		turn: make(chan struct{}, 1), reported: make(chan struct{}, 1)}
 	if k.pair, err = synced.New(f.Options()); err != nil {
 		return err
 	}
-	k.saved.Store(new(s.lastReport(f)))
+	last := s.lastReport(f)
+	k.saved.Store(&last)
 	k.local = newTreeWatch(f.Local, k.pair.Ignores, k)
 	debug.SetGCPercent(50) // most of the heap is the base, which stays
 
@@ -59,6 +62,7 @@ func (s Store) keep(ctx context.Context, id string, log *slog.Logger) error {
 	parts.Go(func() { k.local.run(ctx) })
 	parts.Go(func() { (&daemon{dir: f.Drive}).follow(ctx, k) })
 	parts.Go(func() { k.loop(ctx) })
+	parts.Go(func() { k.announce(ctx, bus, last) })
 	err = k.serve(ctx, stop)
 	stop()
 	parts.Wait()
@@ -161,7 +165,7 @@ func (k *keeper) settle(ctx context.Context, d Decision) (r Report, err error) {
 	return r, nil
 }
 
-// decide ends a pause. Pauses are not stored, so a round must first show that there is one.
+// decide ends a pause. A round must first show that there is one.
 func (k *keeper) decide(ctx context.Context, d Decision) error {
 	if d == NoDecision {
 		return nil
@@ -170,7 +174,7 @@ func (k *keeper) decide(ctx context.Context, d Decision) error {
 	case r.State != synced.Paused:
 		return nil
 	case d == Keep && r.Cause != synced.RootMissing:
-		return k.pair.Unite(ctx)
+		return k.pair.Keep(ctx)
 	case d == Delete && r.Cause == synced.TooManyRemovals:
 		return k.pair.AllowRemovals()
 	default:
@@ -203,6 +207,7 @@ func forJSON(name string) string {
 
 // save logs and stores the problems of a report if they have changed. Ordinary rounds write nothing.
 func (k *keeper) save(r Report) {
+	defer clock.Wake(k.reported)
 	r.Files, r.Done, r.Total = 0, synced.Amount{}, synced.Amount{}
 	if r.State == synced.Copying {
 		if r.State = synced.Equal; r.StuckCount > 0 {

@@ -42,6 +42,11 @@ func (s Store) Run(ctx context.Context, log *slog.Logger, ready func()) error {
 		return err
 	}
 	defer lock.Release()
+	sign, err := cli.TakeWithin(ctx, s.path(notesLock))
+	if err != nil {
+		return err
+	}
+	defer sign.Release()
 	ready()
 
 	var parts sync.WaitGroup
@@ -77,7 +82,7 @@ func (s Store) keepUntilRemoved(ctx context.Context, f Folder, log *slog.Logger)
 		}
 		lock, err := cli.Take(s.path(f.ID + lockExt))
 		if err == nil {
-			err = s.keep(ctx, f.ID, log)
+			err = s.keep(ctx, f.ID, sessionBus(), log)
 			lock.Release()
 		}
 		if pause = lockAgain; err != nil && !errors.Is(err, fault.Busy) {

@@ -22,6 +22,7 @@ const (
 	socketExt   = ".sock"
 	reportExt   = ".report"
 	runLock     = "run.lock"
+	notesLock   = "notes.lock"
 	editLock    = "edit.lock"
 )
 
@@ -110,3 +111,6 @@ func (s Store) Lock() (*cli.Lock, error) {
 
 // Runner returns the process that is in Run, or 0.
 func (s Store) Runner() int { return cli.Holder(s.path(runLock)) }
+
+// RunnerIsOld reports whether the Runner is of 0.5.0, which an update of the programs leaves running.
+func (s Store) RunnerIsOld() bool { return s.Runner() != 0 && cli.Holder(s.path(notesLock)) == 0 }

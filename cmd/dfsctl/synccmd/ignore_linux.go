@@ -1,0 +1,120 @@
+package synccmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/synced"
+	"dfs/net/fault"
+)
+
+// patternsFor returns the list to store. A path that leads into the folder through ~ or a link gets its plain form too.
+func patternsFor(f keeper.Folder, given []string) (list []string) {
+	for _, pattern := range given {
+		if pattern == "" {
+			continue
+		}
+		list = append(list, pattern)
+		whole := filepath.Clean(pattern)
+		if rest, is := strings.CutPrefix(pattern, "~/"); is {
+			whole = filepath.Join(os.Getenv("HOME"), rest)
+		}
+		if !filepath.IsAbs(whole) {
+			continue
+		}
+		whole = filepath.Join(withoutLinks(filepath.Dir(whole)), filepath.Base(whole))
+		if inside(f, whole) && whole != filepath.Clean(pattern) && !slices.Contains(given, whole) {
+			list = append(list, whole)
+		}
+	}
+	return list
+}
+
+func inside(f keeper.Folder, path string) bool {
+	return keeper.Within(path, f.Local) || keeper.Within(path, f.Drive)
+}
+
+// checkRunner fails if a process of 0.5.0 would get a list by which it removes files, or uploads ignored ones.
+func (a *addition) checkRunner(f keeper.Folder, dropped []string) error {
+	newForm := func(pattern string) bool { return strings.Contains(pattern, "**") || inside(f, pattern) }
+	if a.dryRun || len(dropped) == 0 && !slices.ContainsFunc(f.Ignore, newForm) || !a.store.RunnerIsOld() {
+		return nil
+	}
+	return cli.Hint(fault.New(addOp, fault.Refused, "an older dfs keeps your folders, and would misread this list"),
+		"restart dfsctl sync run, or: systemctl --user restart dfs-sync; then repeat this command")
+}
+
+// change replaces the patterns of a folder. It needs the drive only for the plan.
+func (a *addition) change(old keeper.Folder, ignore []string) (keeper.Folder, error) {
+	if !a.Flags().Changed("ignore") || slices.Equal(old.Ignore, ignore) && !a.dryRun {
+		return old, nil
+	}
+	f := old
+	f.Ignore = ignore
+	dropped := slices.DeleteFunc(slices.Clone(old.Ignore), func(p string) bool { return slices.Contains(ignore, p) })
+	if err := a.checkRunner(f, dropped); err != nil {
+		return old, err
+	}
+	plan, unknown := a.compare(f.Options(), func(p *synced.Pair, ctx context.Context) (synced.Preview, error) {
+		return p.PreviewChange(ctx, old.Ignore)
+	})
+	if unknown == nil {
+		a.doc.Plan = plan
+	}
+	err := a.Context().Err()
+	if err == nil && !cli.JSON(a.Command) {
+		err = cli.Answer(a.Command, nil, func(w io.Writer) { printChange(w, f, dropped, plan, unknown) })
+	}
+	if err != nil || a.dryRun {
+		return old, err
+	}
+	if len(dropped) > 0 && (unknown != nil || len(plan.Unignored) > 0) &&
+		!a.agrees("Let the files travel that were ignored so far?") {
+		return old, cmp.Or(a.Context().Err(), cli.Hint(fault.New(addOp, fault.Refused, "nothing was changed"),
+			"a new list replaces the old one, so repeat each --ignore that should stay"))
+	}
+	return f, a.store.Change(a.Context(), f)
+}
+
+func printChange(w io.Writer, f keeper.Folder, dropped []string, plan *synced.Preview, unknown error) {
+	fmt.Fprintf(w, "plan for %s <-> %s; the new list deletes nothing:\n", shown(f.Local), shown(f.Drive))
+	for _, pattern := range dropped {
+		fmt.Fprintf(w, "  no longer ignored:\t%s\n", cli.Printable(pattern))
+	}
+	if unknown != nil {
+		fmt.Fprintf(w, "  the files cannot be counted now: %s\n", fault.Text(unknown))
+		return
+	}
+	printAmounts(w, plan)
+	printNames(w, "begins to travel", plan.Unignored)
+	printNames(w, "differs", plan.Conflicts)
+}
+
+// agrees asks a person at a terminal. Scripts are not asked.
+func (a *addition) agrees(question string) bool {
+	in, is := a.InOrStdin().(*os.File)
+	if a.yes || cli.JSON(a.Command) || !is || !cli.IsTerminal(in) {
+		return true
+	}
+	fmt.Fprintf(a.ErrOrStderr(), "%s [y/N] ", question)
+	answer := make(chan string, 1)
+	go func() { // ends with the line, or with the process
+		line := make([]byte, 4096)
+		n, _ := in.Read(line)
+		answer <- strings.ToLower(strings.TrimSpace(string(line[:n])))
+	}()
+	select {
+	case word := <-answer:
+		return word == "y" || word == "yes"
+	case <-a.Context().Done():
+		return false
+	}
+}

@@ -1,0 +1,85 @@
+package keeper
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/godbus/dbus/v5"
+
+	"dfs/cmd/internal/cli"
+	"dfs/fs/synced"
+	"dfs/net/clock"
+)
+
+const (
+	notifications     = "org.freedesktop.Notifications"
+	notificationsPath = "/org/freedesktop/Notifications"
+	noticeWithin      = 5 * time.Second
+)
+
+// sessionBus returns the address of the user's bus, or "". The library's own search would start a bus.
+func sessionBus() string {
+	address, dir := os.Getenv("DBUS_SESSION_BUS_ADDRESS"), os.Getenv("XDG_RUNTIME_DIR")
+	if address == "" && dir != "" {
+		return "unix:path=" + dbus.EscapeBusAddressValue(dir+"/bus")
+	}
+	return address
+}
+
+// announce shows each pause and each new conflict on the desktop, until ctx ends. The service may start before the
+// desktop, so a notice is tried again for as long as it is true.
+func (k *keeper) announce(ctx context.Context, bus string, told Report) {
+	told.Cause = "" // a pause is shown again after each login
+	for delay := firstRetry; bus != "" && clock.Await(ctx, k.reported); {
+		now := *k.saved.Load()
+		if now.State == synced.Offline {
+			now.Cause = told.Cause
+		}
+		if title, text := notice(told, now); title == "" || notify(ctx, bus, title, text) == nil {
+			told, delay = now, firstRetry
+		} else if delay = min(2*delay, pollEvery); clock.Sleep(ctx, delay) {
+			clock.Wake(k.reported)
+		}
+	}
+}
+
+// notice returns no title if a report has no news.
+func notice(told, now Report) (title, text string) {
+	known := map[string]bool{}
+	for _, name := range told.Conflicts {
+		known[name] = true
+	}
+	var fresh []string
+	for _, name := range now.Conflicts {
+		if !known[name] {
+			fresh = append(fresh, name)
+		}
+	}
+	folder := cli.Printable(cli.Home(now.Local))
+	if len(fresh) > 0 {
+		title = fmt.Sprintf("%s has %s", folder, cli.Count(len(fresh), "new conflict"))
+		text = fmt.Sprintf("Compare %s with the file beside it. dfsctl sync list shows all conflicts.",
+			cli.Printable(fresh[0]))
+	}
+	if now.State == synced.Paused && now.Cause != told.Cause {
+		title, text = folder+" is paused", strings.TrimSpace(now.Reason+"\n"+now.Cure+"\n"+text)
+	}
+	return title, text
+}
+
+func notify(ctx context.Context, bus, title, text string) error {
+	ctx, cancel := context.WithTimeout(ctx, noticeWithin)
+	defer cancel()
+	conn, err := dbus.Connect(bus, dbus.WithContext(ctx))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	markup := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(text)
+	const replacesNone, neverExpires = uint32(0), int32(0)
+	return conn.Object(notifications, notificationsPath).CallWithContext(ctx, notifications+".Notify", 0, "dfs",
+		replacesNone, "dialog-warning", title, markup, []string{}, map[string]dbus.Variant{}, neverExpires).Err
+}

@@ -1,0 +1,50 @@
+package keeper
+
+import (
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/godbus/dbus/v5"
+
+	"dfs/cluster/suspend/suspendtest"
+	"dfs/fs/synced"
+)
+
+func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
+	bus, heard := suspendtest.Bus(t), make(chan string, 8)
+	desktop, err := dbus.Connect(bus)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer desktop.Close()
+	var ready atomic.Bool
+	desktop.ExportMethodTable(map[string]any{"Notify": func(_ string, _ uint32, _, title, text string, _ []string,
+		_ map[string]dbus.Variant, _ int32) (uint32, *dbus.Error) {
+		if !ready.Swap(true) {
+			return 0, &dbus.ErrMsgNoObject
+		}
+		heard <- title + ": " + text
+		return 1, nil
+	}}, notificationsPath, notifications)
+	if _, err := desktop.RequestName(notifications, 0); err != nil {
+		t.Fatal(err)
+	}
+
+	k := &keeper{store: Store{t.TempDir()}, log: slog.New(slog.DiscardHandler), reported: make(chan struct{}, 1)}
+	r := Report{Folder: Folder{Local: "/docs"}, Report: synced.Report{Conflicts: []string{"old"}}}
+	k.saved.Store(new(r))
+	go k.announce(t.Context(), bus, r)
+	hears := func(want string) {
+		t.Helper()
+		k.save(r)
+		if got := <-heard; !strings.HasPrefix(got, want) {
+			t.Fatalf("%q instead of %q", got, want)
+		}
+	}
+	r.State, r.Cause, r.Reason = synced.Paused, synced.TooManyRemovals, "30 files"
+	hears("/docs is paused: 30 files")
+	r.Reason, r.Conflicts = "31 files", []string{"old", "<b>"}
+	hears("/docs has 1 new conflict: Compare &lt;b&gt;")
+}

@@ -1,0 +1,176 @@
+package synced
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+)
+
+// A directory carries its patterns to a new name. If photos/private is ignored, and photos becomes pictures or a
+// conflict copy, the notes get a rule for that name.
+
+var (
+	errCarried = reason("it stays ignored, because its folder had another name",
+		"if it should travel, move it into a new folder, or take the pattern off the list")
+	errMaybeCarried = reason("its folder may be a renamed one, in which it was ignored",
+		"if it should travel, move it into a new folder; if not, add it to --ignore")
+)
+
+// ignores reports whether a path is left alone. The report lists those that the user's patterns do not explain.
+func (s *scanner) ignores(path string) bool {
+	if s.r.ignore.match(path) {
+		return true
+	}
+	for _, u := range s.r.notes.Carried {
+		if !u.match(path) {
+			continue
+		}
+		why := errCarried
+		if u.Unsure {
+			why = errMaybeCarried
+		}
+		if s.r.mayExist(path) {
+			s.r.stuck[path] = fmt.Errorf("%w (--ignore %s)", why, u.Given)
+		}
+		return true
+	}
+	return false
+}
+
+// mayExist reports whether a side has a path, or cannot tell.
+func (r *round) mayExist(path string) bool {
+	return slices.ContainsFunc(sides[:], func(s side) bool {
+		_, err := r.trees[s].Stat(path)
+		return !absent(err)
+	})
+}
+
+// rulesIn returns the rules that a directory owes to its path, as counted from that directory.
+func (r *round) rulesIn(dir string) (in patterns) {
+	for _, u := range slices.Concat(r.ignore[len(editorFiles):], r.notes.Carried) {
+		if u.everywhere() {
+			continue
+		}
+		if between, is := strings.CutPrefix(string(u.Dir), dir+"/"); is && between != "" {
+			in = append(in, rule{Given: u.Given, Dir: []byte(between), Parts: u.Parts, Unsure: u.Unsure})
+		}
+		for _, used := range u.progress(dir) {
+			if used < len(u.Parts) {
+				in = append(in, rule{Given: u.Given, Parts: u.Parts[used:], Unsure: u.Unsure})
+			}
+		}
+	}
+	return in
+}
+
+// carry gives a directory the rules of its earlier path.
+func (r *round) carry(from, to string, sure bool) {
+	has := r.rulesIn(to)
+	for _, u := range r.rulesIn(from) {
+		if slices.ContainsFunc(has, u.same) {
+			continue
+		}
+		if has = append(has, u); len(u.Dir) == 0 {
+			u.Unsure = u.Unsure || !sure && strings.ContainsAny(u.Parts[0], "*?[")
+		}
+		u.Dir = append([]byte(to+"/"), u.Dir...)
+		r.notes.Carried = append(r.notes.Carried, u)
+	}
+}
+
+func (u rule) same(o rule) bool {
+	return u.Given == o.Given && slices.Equal(u.Dir, o.Dir) && slices.Equal(u.Parts, o.Parts)
+}
+
+// sighting is a path at which a directory with rules was. The base may lose the old path of a renamed directory before
+// a scan finds the new one.
+type sighting struct {
+	Side side   `json:"side"`
+	Ino  uint64 `json:"ino"`
+	Path []byte `json:"path"`
+}
+
+// carryInto recognises a directory that has come from another path, and notes those that have come or gone.
+func (s *scanner) carryInto(it *item, dir string) {
+	for _, side := range sides {
+		now, was := it.now[side], it.base.info[side]
+		if now.Kind != Dir && was.Kind != Dir || now.same(was) || !s.r.roots[side].same(s.base.top.info[side]) {
+			continue
+		}
+		if s.origins[side] == nil {
+			s.origins[side] = s.findOrigins(side)
+		}
+		path := join(dir, it.name)
+		for _, from := range s.origins[side][now.Ino] {
+			if now.Kind == Dir && from != path {
+				s.r.carry(from, path, s.r.hasNameOf(side, path, s.base.find(from)))
+			}
+		}
+		for _, info := range []Info{was, now} {
+			if info.Kind == Dir && len(s.r.rulesIn(path)) > 0 && !slices.ContainsFunc(s.r.notes.Seen,
+				func(o sighting) bool { return o.Ino == info.Ino && o.Side == side && string(o.Path) == path }) {
+				s.r.notes.Seen = append(s.r.notes.Seen, sighting{side, info.Ino, []byte(path)})
+			}
+		}
+	}
+}
+
+// hasNameOf reports whether a directory has an entry of a node. An inode alone proves nothing, as it is used again.
+func (r *round) hasNameOf(s side, dir string, n *node) bool {
+	list, _ := r.trees[s].List(dir)
+	for name, info := range list {
+		if info.sameButRenamed(n.kid(name).info[s]) {
+			return true
+		}
+	}
+	return false
+}
+
+// findOrigins returns the last known paths of the directories that have rules, by inode.
+func (s *scanner) findOrigins(side side) map[uint64][]string {
+	origins := map[uint64][]string{}
+	var visit func(string, *node)
+	visit = func(dir string, n *node) {
+		if n.kind() == Dir && (dir == "." || len(s.r.rulesIn(dir)) > 0) {
+			origins[n.info[side].Ino] = append(origins[n.info[side].Ino], dir)
+			for name, kid := range n.kids {
+				visit(join(dir, name), kid)
+			}
+		}
+	}
+	visit(".", s.base.top)
+	for _, seen := range s.r.notes.Seen {
+		if seen.Side == side {
+			origins[seen.Ino] = append(origins[seen.Ino], string(seen.Path))
+		}
+	}
+	return origins
+}
+
+// carryAside comes before the local item gets the name of a conflict copy.
+func (j *job) carryAside(_ side, of, name string) error {
+	if j.it.now[local].Kind != Dir {
+		return nil
+	}
+	j.r.noting.Lock()
+	defer j.r.noting.Unlock()
+	j.r.carry(of, name, true)
+	j.r.notes.Seen = append(j.r.notes.Seen, sighting{local, j.it.now[local].Ino, []byte(name)})
+	return j.r.saveNotes(j.r.trees[local])
+}
+
+// pruneCarried drops the rules of directories that are gone, unless a problem may hide their new names.
+func (r *round) pruneCarried() {
+	for _, pr := range r.problems {
+		if hides(pr.err) && !skipped(pr.err) && !errors.Is(pr.err, errMaybeCarried) {
+			return
+		}
+	}
+	r.notes.Seen = nil
+	r.notes.Carried = slices.DeleteFunc(r.notes.Carried, func(u rule) bool {
+		dir := path.Clean(string(u.Dir))
+		return r.base.find(dir) == nothing && !r.mayExist(dir)
+	})
+}

@@ -1,0 +1,128 @@
+package synced
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/net/testenv"
+)
+
+// settingsHistory adds changes of the patterns, pauses and decisions to a history. Beside the usual paths it has:
+//
+//	bulk/N   most of the files; their removal counts only after AllowRemovals
+//	videos/N removed only where they are ignored, which never counts
+//	diary-L  written only on laptop L, where it must never be set back
+//	…/secret always ignored, in directories that move; they must never reach the drive
+type settingsHistory struct {
+	*history
+	diaries map[*laptop]string
+}
+
+const bulkFiles = 40
+
+var secretPatterns = []string{"d/secret", "**/e/secret"}
+
+func (h *settingsHistory) step(accidents []accident) {
+	h.now = h.now.Add(time.Duration(h.rng.IntN(30)) * time.Second)
+	switch l, event := pick(h.world, h.laptops()), h.rng.IntN(24); {
+	case event < 5:
+		h.work(h.someplace(), h.somePath())
+	case event < 7:
+		h.someplace().move(pick(h.world, []string{"d", "e", "d/e", "x"}), h.somePath())
+	case event < 9:
+		l.setIgnore(append(pick(h.world, [][]string{{}, {"videos"}, {"videos/*", "diary-*"}, {"*.txt", "d/x"}}),
+			secretPatterns...)...)
+	case event < 11 && l.pair.Ignores("videos/0"):
+		h.removeByMistake(l.place, fmt.Sprint("videos/", h.rng.IntN(3)))
+	case event == 11:
+		h.removeBulk()
+	case event < 14:
+		h.diaries[l] = h.newBytes()
+		l.write("diary-"+l.name, h.diaries[l])
+	case event < 16 && l.pair.base != nil:
+		dir := pick(h.world, []string{"d", "e", "d/e"})
+		if n := l.find(dir); n != nil && n.Kind == Dir && n.same(l.pair.base.find(dir).info[local]) {
+			l.write(dir+"/secret", "secret"+h.newBytes())
+		}
+	default:
+		h.roundAndDecide(l, accidents)
+	}
+	h.check()
+}
+
+func (h *settingsHistory) removeByMistake(p *place, name string) {
+	saved := maps.Clone(h.saved)
+	p.remove(name)
+	h.saved = saved
+}
+
+func (h *settingsHistory) removeBulk() {
+	for _, p := range h.places() {
+		if n := p.find("bulk"); n == nil || len(n.kids) != bulkFiles {
+			return
+		}
+	}
+	h.removeByMistake(h.someplace(), "bulk")
+}
+
+func (h *settingsHistory) roundAndDecide(l *laptop, accidents []accident) {
+	struck := false
+	h.hook = func(c *call) {
+		if accidents != nil && h.rng.IntN(150) == 0 {
+			struck = true
+			pick(h.world, accidents).strike(h.world, c)
+		}
+	}
+	h.now = h.now.Add(failurePatience)
+	l.round()
+	h.hook = nil
+	diary := "diary-" + l.name
+	h.require(struck || l.pair.Ignores(diary) || h.drive.files()[diary] == h.diaries[l], "%s waits", diary)
+	switch answer := h.rng.IntN(8); {
+	case l.pair.Report().Cause != TooManyRemovals:
+	case answer == 0:
+		h.tell(l.name, "allows the removals")
+		maps.DeleteFunc(h.saved, func(data string, _ bool) bool { return strings.HasPrefix(data, "bulk") })
+		h.must(l.pair.AllowRemovals())
+	case answer < 4:
+		l.keep()
+	}
+}
+
+func (h *settingsHistory) check() {
+	for name := range h.drive.files() {
+		h.require(path.Base(name) != "secret", "%s has travelled", name)
+	}
+	for l, text := range h.diaries {
+		h.require(l.find("diary-"+l.name).data == text, "the diary of %s is set back", l.name)
+	}
+}
+
+func TestHistoriesWithSettingsAndPauses(t *testing.T) {
+	t.Parallel()
+	for seed := range testenv.Seeds(t, testenv.ByTier(20, 200, 20_000)) {
+		h := &settingsHistory{history: newHistory(newWorld(t, seed, secretPatterns...)), diaries: map[*laptop]string{}}
+		h.lone, h.last = nil, nil
+		h.begin(slices.Concat(manyFiles("bulk", bulkFiles), manyFiles("videos", 3))...)
+		accidents := pick(h.world, [][]accident{nil, faults})
+		for range 60 {
+			h.step(accidents)
+		}
+		h.settle()
+		h.check()
+		for _, finish := range h.open {
+			finish()
+		}
+		for _, l := range slices.Repeat(h.laptops(), 2) {
+			l.setIgnore()
+			l.round()
+			l.keep()
+		}
+		h.converge()
+	}
+}

@@ -1,0 +1,117 @@
+package synced
+
+import (
+	"context"
+	"slices"
+)
+
+// This file has the change from one list of patterns to another.
+
+// DropPatterns must come before the pair is replaced by one with the next list. It needs only the local folder.
+func (p *Pair) DropPatterns(ctx context.Context, next []string) error {
+	_, dropped := p.ignore.split(slices.Concat(editorFiles, next))
+	if len(dropped) == 0 {
+		return nil
+	}
+	t, err := p.o.Local(ctx)
+	if err != nil {
+		return err
+	}
+	defer t.Close()
+	if err := p.loadNotes(t); err != nil {
+		return err
+	}
+	p.notes.Dropped = append(p.notes.Dropped, dropped...)
+	return p.saveNotes(t)
+}
+
+// dropCarried ends the carried rules whose pattern has left the list.
+func (p *Pair) dropCarried() {
+	kept, dropped := p.notes.Carried.split(p.o.Ignore)
+	p.notes.Carried, p.notes.Dropped = kept, append(p.notes.Dropped, dropped...)
+}
+
+// spareUnignored returns the changes of the base by which a removal of an ignored file never travels. The other
+// entries stay, so an edit of that time makes no conflict.
+func (r *round) spareUnignored(top *item) []change {
+	if len(r.notes.Dropped) == 0 {
+		return nil
+	}
+	return spare(top, r.notes.Dropped.cover, false)
+}
+
+// endSparing forgets the dropped rules once a scan has seen all of their files.
+func (r *round) endSparing() {
+	unseen := false
+	for path, pr := range r.problems {
+		if n := r.base.find(path); len(r.notes.Dropped) > 0 && n != nothing && hides(pr.err) {
+			n.walk(path, func(path string, _ *node) { unseen = unseen || r.notes.Dropped.cover(path) })
+		}
+	}
+	if !unseen {
+		r.notes.Dropped = nil
+	}
+}
+
+// Matches counts the files that a pattern leaves alone. A path that both sides have counts once.
+type Matches struct {
+	Pattern string `json:"pattern"`
+	Files   int    `json:"files"`
+}
+
+// PreviewChange returns the work of the next round, if the pair has had another list so far. It changes nothing.
+func (p *Pair) PreviewChange(ctx context.Context, earlier []string) (v Preview, err error) {
+	before, err := parsePatterns(earlier, p.o.Paths...)
+	if err != nil {
+		return v, err
+	}
+	err = p.withTrees(ctx, func(r *round) error {
+		if err := r.loadNotes(r.trees[local]); err != nil {
+			return err
+		}
+		b, err := r.readBase()
+		if err != nil {
+			return err
+		}
+		r.notes.Dropped = append(r.notes.Dropped, before...)
+		for _, c := range r.spareUnignored(r.scanner(b).scan(nil)) {
+			b.apply(c)
+		}
+		v, err = r.preview(b)
+		return err
+	})
+	return v, err
+}
+
+// countMatches walks through the paths that a scan has ignored. Unreadable directories count as empty.
+func (r *round) countMatches(ignored []string) (all []Matches) {
+	files := map[string]bool{}
+	var visit func(side, string, Info)
+	visit = func(s side, path string, info Info) {
+		if info.hasBytes() {
+			files[path] = true
+		} else if info.Kind == Dir {
+			list, _ := r.trees[s].List(path)
+			for name, info := range list {
+				visit(s, join(path, name), info)
+			}
+		}
+	}
+	for _, path := range ignored {
+		for _, s := range sides {
+			info, _ := r.stat(s, path)
+			visit(s, path, info)
+		}
+	}
+	for _, given := range r.o.Ignore {
+		rules, _ := slices.Concat(r.ignore, r.notes.Carried).split([]string{given})
+		m := Matches{Pattern: given}
+		for path := range files {
+			if rules.cover(path) {
+				m.Files++
+			}
+		}
+		all = append(all, m)
+	}
+	return all
+}

@@ -1,0 +1,71 @@
+package synced
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestFilesThatWereIgnoredAreNeitherRemovedNorSetBack(t *testing.T) {
+	atEveryCall(t, 1, []accident{faults[1], faults[4]}, func(w *world) {
+		w.begin("videos/d/f", "1", "videos/edited", "2", "removed", "3")
+		w.a.setIgnore("videos")
+		w.a.remove("videos/d")
+		w.a.write("videos/edited", "4")
+		w.a.remove("removed")
+		w.a.setIgnore("*.o")
+	}, func(w *world) {
+		w.expect("videos/d/f", "1", "videos/edited", "4")
+		w.a.remove("videos")
+		w.expect()
+	})
+}
+
+func TestIgnoredFilesStayWhenTheirDirectoryMoves(t *testing.T) {
+	for to, act := range map[string]func(*world){
+		"there": func(w *world) { w.drive.move("d", "there") },
+		"[a]":   func(w *world) { w.a.move("d", "[a]") },
+		"d.conflict-1": func(w *world) {
+			w.a.write("d/f", "2")
+			w.drive.write("d", "3")
+		},
+	} {
+		atEveryCall(t, 1, []accident{faults[1], faults[4]}, func(w *world) {
+			w.a.setIgnore("d/e/private")
+			w.begin("d/f", "1", "d/e/private", "secret")
+			act(w)
+		}, func(w *world) {
+			w.settle()
+			w.a.move(to+"/e", "again")
+			w.a.setIgnore("d/e/private", "*.o")
+			w.settle()
+			for name, data := range w.drive.files() {
+				w.require(data != "secret", "%s has travelled", name)
+			}
+			w.require(w.a.pair.Report().StuckCount == 0, "something waits")
+			w.a.setIgnore()
+			w.converge()
+		})
+	}
+}
+
+func TestNewDirectoryWithAnOldInodeIsNotIgnoredSilently(t *testing.T) {
+	w := newWorld(t, 1, "build/*")
+	w.begin("build/f", "1")
+	w.a.remove("build")
+	w.begin("thesis/text", "2")
+	w.a.isStuck("thesis/text", "new folder")
+	w.require(w.a.pair.Report().State == Waiting, "it claims that all is sent")
+}
+
+func TestPreviewOfANewList(t *testing.T) {
+	w := newWorld(t, 1, "private")
+	w.begin("private/f", "1", "videos/f", "2", "d/a.o", "3", "d/b", "4")
+	w.a.remove("videos")
+	w.a.write("new", "5")
+	w.a.ignore = []string{"d", "*.o", "typo"}
+	w.a.start()
+	w.hook = func(c *call) { w.require(!c.changes(), "it calls %s", c.op) }
+	v, err := w.a.pair.PreviewChange(t.Context(), []string{"private", "videos"})
+	got := fmt.Sprint(v.Upload, v.Download, v.Ignored, v.Unignored, err)
+	w.require(got == "{2 2} {1 1} [{d 2} {*.o 1} {typo 0}] [private/f videos/f] <nil>", "%s", got)
+}

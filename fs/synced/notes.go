@@ -1,0 +1,88 @@
+package synced
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"math"
+	"strings"
+
+	"dfs/net/fault"
+)
+
+const notesPath = basePath + ".notes"
+
+// notes are the facts about a pair that outlast its base. Their file exists only once there is something to note.
+type notes struct {
+	Pair    string     `json:"pair"`              // Options.ID; the notes of an earlier pair do not count
+	ID      string     `json:"id,omitempty"`      // replaces Options.ID in the names of the pair's own files
+	Paused  bool       `json:"paused,omitempty"`  // removals wait for a decision
+	Uniting bool       `json:"uniting,omitempty"` // see favourNewer
+	Dropped patterns   `json:"dropped,omitempty"` // see spareUnignored
+	Carried patterns   `json:"carried,omitempty"` // see carry.go
+	Seen    []sighting `json:"seen,omitempty"`    // likewise
+
+	stored string // the text of the file, or "" if that is unknown
+}
+
+func (n *notes) text() string {
+	text, _ := json.Marshal(n) // it has only plain values
+	return string(text) + "\n"
+}
+
+func (p *Pair) loadNotes(t Tree) error {
+	var n notes
+	text, err := readHead(t, notesPath, math.MaxInt64)
+	if unlessAbsent(err) != nil {
+		return err
+	}
+	if err == nil && (json.Unmarshal([]byte(text), &n) != nil || n.ID != "" && !validID.MatchString(n.ID)) {
+		return fault.Advise(fmt.Errorf("%s is damaged", notesPath),
+			"dfsctl sync remove DIR; delete that file; then repeat dfsctl sync add, which deletes nothing")
+	}
+	if n.Pair != p.o.ID {
+		n = notes{Pair: p.o.ID}
+	}
+	n.stored = n.text()
+	p.notes = n
+	p.dropCarried()
+	return nil
+}
+
+// saveNotes makes the notes durable, if they have changed.
+func (p *Pair) saveNotes(t Tree) error {
+	const draft = notesPath + ".new"
+	text := p.notes.text()
+	if text == p.notes.stored {
+		return nil
+	}
+	p.notes.stored = ""
+	err := cmp.Or(unlessAbsent(t.Unlink(draft)),
+		t.Create(draft, Info{Kind: File, Perm: 0o600, Mtime: p.o.Now().UnixNano()}, "", strings.NewReader(text)),
+		syncPaths(t, draft))
+	if err == nil {
+		err = cmp.Or(t.Rename(draft, notesPath, Replace), syncPaths(t, StateDir))
+	}
+	if err == nil {
+		p.notes.stored = text
+	}
+	return on(local, err)
+}
+
+// tidyNotes drops the notes that have done their work. It follows the last pass of a round.
+func (r *round) tidyNotes() error {
+	r.endSparing()
+	if !r.hinted() {
+		r.endPause()
+		r.pruneCarried()
+		r.notes.Uniting = r.notes.Uniting && r.counts.StuckCount > 0
+	}
+	return r.saveNotes(r.trees[local])
+}
+
+// hinted reports whether hints have come since the pass began.
+func (r *round) hinted() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.hints.empty()
+}

@@ -1,0 +1,123 @@
+package synced
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"dfs/net/fault"
+)
+
+const anyDirs = "**"
+
+// rule selects paths that are left alone.
+type rule struct {
+	Given string   `json:"given"`         // the user's pattern, from which it stems
+	Dir   []byte   `json:"dir,omitempty"` // the path from which it counts, with a last slash; it need not be UTF-8
+	Parts []string `json:"parts"`         // a pattern for each name below Dir, or anyDirs
+
+	Unsure bool `json:"unsure,omitempty"` // Dir may be a new directory with the number of a removed one
+}
+
+// patterns is a list of rules.
+type patterns []rule
+
+// editorFiles are the lock and swap files of Vim, Emacs, Kate, GNOME, LibreOffice and Microsoft Office.
+var editorFiles = []string{
+	".*.sw[a-px]", ".#*", "#*#", ".*.kate-swp", ".goutputstream-*", ".~lock.*#", "~$*",
+}
+
+// parsePatterns also reads a pattern that begins with one of tops as the rest of that path.
+func parsePatterns(list []string, tops ...string) (ps patterns, _ error) {
+	for _, given := range slices.Concat(editorFiles, list) {
+		pattern := strings.TrimPrefix(path.Clean(given), "/")
+		_, err := path.Match(pattern, "")
+		if pattern == "" || pattern == "." || outside(pattern) {
+			err = errors.New("it matches nothing in the folder")
+		}
+		if err != nil {
+			return nil, fault.Advise(fmt.Errorf("cannot ignore %q: %w", given, err),
+				"give a name like node_modules or '*.o', or a path in the folder like photos/raw")
+		}
+		if !strings.Contains(strings.TrimRight(given, "/"), "/") {
+			pattern = anyDirs + "/" + pattern
+		}
+		ps = append(ps, rule{Given: given, Parts: strings.Split(pattern, "/")})
+		for _, top := range tops {
+			if rest, inside := strings.CutPrefix(path.Clean(given), top+"/"); inside {
+				ps = append(ps, rule{Given: given, Parts: strings.Split(rest, "/")})
+			}
+		}
+	}
+	return ps, nil
+}
+
+// everywhere reports whether the rule looks only at the last name.
+func (u rule) everywhere() bool { return len(u.Dir) == 0 && len(u.Parts) == 2 && u.Parts[0] == anyDirs }
+
+// progress returns each number of parts that a path can use up.
+func (u rule) progress(p string) (used []int) {
+	below, inside := strings.CutPrefix(p+"/", string(u.Dir))
+	if !inside {
+		return nil
+	}
+	used = []int{0}
+	for name := range strings.FieldsFuncSeq(below, func(c rune) bool { return c == '/' }) {
+		var next []int
+		for _, i := range used {
+			for ; i < len(u.Parts)-1 && u.Parts[i] == anyDirs; i++ {
+				next = append(next, i)
+			}
+			if i < len(u.Parts) && matches(u.Parts[i], name) {
+				next = append(next, i+1)
+			}
+		}
+		slices.Sort(next)
+		used = slices.Compact(next)
+	}
+	return used
+}
+
+func (u rule) match(p string) bool {
+	if u.everywhere() && matches(u.Parts[1], path.Base(p)) {
+		return true
+	}
+	if len(u.Dir) == 0 && strings.Contains(u.Given, "/") && matches(strings.Join(u.Parts, "/"), p) {
+		return true // a class may match a slash, or have one
+	}
+	return !u.everywhere() && slices.Contains(u.progress(p), len(u.Parts))
+}
+
+func matches(pattern, name string) bool {
+	is, _ := path.Match(pattern, name)
+	return is
+}
+
+// match looks only at the path itself, not at its parents.
+func (ps patterns) match(p string) bool {
+	return slices.ContainsFunc(ps, func(u rule) bool { return u.match(p) })
+}
+
+// cover reports whether a path or one of its parents is left alone. Patterns take nothing out of a git directory.
+func (ps patterns) cover(p string) bool {
+	for ; p != "." && p != "/"; p = path.Dir(p) {
+		if strings.HasPrefix(path.Base(p), StateDir) || !inGitDir(p) && ps.match(p) {
+			return true
+		}
+	}
+	return false
+}
+
+// split returns the rules that stem from a pattern of the list, and the others.
+func (ps patterns) split(list []string) (listed, others patterns) {
+	for _, u := range ps {
+		if slices.Contains(list, u.Given) {
+			listed = append(listed, u)
+		} else {
+			others = append(others, u)
+		}
+	}
+	return listed, others
+}

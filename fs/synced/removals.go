@@ -1,0 +1,137 @@
+package synced
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// This file guards a folder against the loss of most of its files.
+
+const (
+	guardedFrom = 20          // files in the folder
+	streakGap   = time.Minute // without a removal, after which the count begins anew
+)
+
+var errWithheld = reason("it was removed or emptied on one side", "decide with dfsctl sync resume")
+
+// streak counts removals that follow each other closely. New files make up for removed ones.
+type streak struct {
+	files       int // when it began
+	gone        map[string]bool
+	lost, added int
+	last        time.Time
+	growing     bool // so the last pass has put its removals off
+}
+
+// takes reports whether a step removes or empties a file.
+func (s step) takes() bool {
+	return s.op == remove ||
+		s.op == copyFile && !s.conflict && s.it.now[s.source()].Size == 0 && s.it.now[s.target].Size > 0
+}
+
+// guardRemovals takes the removals out of a plan while more keep coming, and during a pause.
+func (r *round) guardRemovals(p *plan) {
+	k, now := &r.streak, r.o.Now()
+	if r.mayRemove {
+		*k, r.notes.Paused = streak{}, false
+		return
+	}
+	if !k.growing && now.Sub(k.last) > streakGap {
+		*k = streak{files: r.base.files, gone: map[string]bool{}}
+	}
+	lost, before := 0, len(k.gone)-k.added
+	for _, steps := range p {
+		for _, s := range steps {
+			if s.op == copyFile && s.it.base == nothing {
+				k.added++
+			} else if s.takes() {
+				if !(s.op == remove && s.it.inGit && s.repo.hasPacks(s.source())) {
+					if lost++; !k.gone[s.it.path()] {
+						k.lost++
+					}
+				}
+				k.gone[s.it.path()], k.last = true, now
+			}
+		}
+	}
+	most := func(lost, files int) bool { return files >= guardedFrom && 2*lost > files }
+	r.notes.Paused = r.notes.Paused || most(lost, r.base.files) || lost > 0 && most(k.lost-k.added, k.files)
+	more := len(k.gone) - k.added - before
+	k.growing = !r.notes.Paused && k.files >= guardedFrom && more > 0 &&
+		(k.growing || more >= guardedFrom || r.hinted())
+	if k.growing || r.notes.Paused {
+		r.withhold(p)
+	}
+}
+
+// withhold drops the steps that take files, and the removals of directories. A git directory waits as a whole or not at
+// all, because a reference that stayed would hide its packed successor.
+func (r *round) withhold(p *plan) {
+	waits, some := map[*repository]bool{}, false
+	for _, steps := range p {
+		for _, s := range steps {
+			if _, known := waits[s.repo]; s.takes() && s.it.inGit && !known {
+				waits[s.repo] = r.streak.growing || s.repo.gutted()
+			}
+			some = some || s.takes() && (!s.it.inGit || waits[s.repo])
+		}
+	}
+	for stage := range p {
+		p[stage] = slices.DeleteFunc(p[stage], func(s step) bool {
+			switch {
+			case s.it.inGit && !waits[s.repo], !s.it.inGit && !s.takes() && !(s.op == removeDir && some):
+				return false
+			case r.streak.growing:
+				r.revisit(s.it.path())
+			case s.takes():
+				r.stuck[s.it.path()] = errWithheld
+			}
+			return true
+		})
+	}
+}
+
+// gutted reports whether a side has lost files that git itself would not have removed.
+func (r *repository) gutted() bool {
+	return slices.ContainsFunc(sides[:], func(s side) bool {
+		packed := r.hasPacks(s)
+		return r.git.has(func(it *item) bool {
+			return it.base.info[s].Size > 0 && it.base.kind() == File && it.now[s].Size == 0 &&
+				(it == r.git.kid(gitHead) || (!packed || it.now[s].Kind == File) && gitObject.MatchString(it.path()))
+		})
+	})
+}
+
+// pauseForRemovals returns nil unless files are withheld.
+func (p *Pair) pauseForRemovals() error {
+	withheld := 0
+	for _, pr := range p.problems {
+		if errors.Is(pr.err, errWithheld) {
+			withheld++
+		}
+	}
+	if withheld == 0 {
+		return nil
+	}
+	return &Pause{TooManyRemovals,
+		fmt.Sprintf("%d of %d files were removed or emptied on one side; other changes still travel", withheld,
+			p.counts.Files),
+		"dfsctl sync resume DIR --delete does the same on the other side; --keep brings them back"}
+}
+
+// endPause lets removals travel again when none is left. One may hide behind another problem, until the user decides.
+func (r *round) endPause() {
+	if !r.notes.Paused {
+		return
+	}
+	for path, pr := range r.problems {
+		if errors.Is(pr.err, errWithheld) || !r.kept && !skipped(pr.err) && r.base.find(path) != nothing {
+			r.kept = false
+			return
+		}
+	}
+	r.notes.Paused, r.kept, r.streak = false, false, streak{}
+	r.revisit(".") // for the directories that have waited
+}

@@ -1,0 +1,136 @@
+package synced
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"slices"
+
+	"dfs/net/fault"
+)
+
+// AllowRemovals lets the next round do the removals for which the last one has paused.
+func (p *Pair) AllowRemovals() error {
+	if p.Report().Cause != TooManyRemovals {
+		return fault.Advise(errors.New("no removals wait for a decision"), "dfsctl sync list shows the folder's state")
+	}
+	p.mayRemove = true
+	p.decided()
+	return nil
+}
+
+// Keep ends a pause so that the next round gives each side the files that it lacks.
+func (p *Pair) Keep(ctx context.Context) error {
+	err := p.withTrees(ctx, (*round).keep)
+	if err == nil {
+		p.kept, p.streak = p.notes.Paused, streak{}
+		p.decided()
+	}
+	return err
+}
+
+func (p *Pair) decided() {
+	p.Hint(".")
+	p.resume()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.pause = nil
+}
+
+func (r *round) keep() error {
+	err := r.load()
+	if err == nil {
+		err = r.checkRoots()
+	}
+	if _, paused := errors.AsType[*Pause](err); paused {
+		return r.reunite()
+	}
+	if err != nil || !r.notes.Paused {
+		return err
+	}
+	if _, err := r.settle(); err != nil {
+		return err
+	}
+	top := r.scanner(r.base).scan(nil)
+	if err := errors.Join(top.held, context.Cause(r.ctx)); err != nil {
+		return err
+	}
+	return r.saveInBatches(spare(top, func(string) bool { return true }, true))
+}
+
+func (r *round) saveInBatches(changes []change) error {
+	for batch := range slices.Chunk(changes, batchFiles) {
+		if err := r.save(batch, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hides reports whether a scan may have missed something at or below a path with this problem.
+func hides(err error) bool { return err != nil && !inUse(err) && !errors.Is(err, errWithheld) }
+
+// spare returns the changes of the base after which the chosen files that one side has removed look new on the other.
+// With refill, a file that one side has emptied looks as if the other had filled it.
+func spare(it *item, chosen func(path string) bool, refill bool) (changes []change) {
+	if it.base == nothing || hides(it.held) {
+		return nil
+	}
+	for _, s := range sides {
+		now, other := it.now[s], it.now[s.other()]
+		switch {
+		case !chosen(it.path()):
+		case now.Kind == Absent, (now.Kind == Dir) != (it.base.kind() == Dir):
+			return []change{{path: it.path()}}
+		case refill && now.Kind == File && now.Size == 0 && it.base.info[s].Size > 0 && other.Size > 0:
+			empty := entry{info: it.base.info, hash: sha256.Sum256(nil)}
+			empty.info[local].Size, empty.info[drive].Size = 0, 0
+			return []change{{path: it.path(), entry: empty}}
+		}
+	}
+	if it.git && !(&repository{git: it}).gutted() {
+		return nil
+	}
+	for _, kid := range it.kids {
+		changes = append(changes, spare(kid, chosen, refill)...)
+	}
+	return changes
+}
+
+// reunite gives up a base that no longer describes both sides. The local folder may be a copy of one that is still
+// synced. Then the pair takes another id, so that the two do not share a marker.
+func (r *round) reunite() error {
+	serial, err := r.readMarker()
+	if _, missing := errors.AsType[*Pause](err); err != nil && !missing {
+		return err
+	}
+	copied := err == nil && (r.base == nil || !r.roots[local].same(r.base.top.info[local]) || serial > r.base.serial+1)
+	if err := ensure(r.trees[local], StateDir, Info{Kind: Dir, Perm: 0o700}); err != nil {
+		return err
+	}
+	if r.base == nil {
+		r.base = newBase(r.roots, "")
+	}
+	s := r.scanner(r.base)
+	if s.scan(nil); copied { // the scan also notes the directories that have carried patterns away
+		r.clearAway(s.leftovers)
+		r.notes.ID = NewID()
+	}
+	r.base, r.notes.Uniting = nil, true
+	if err := context.Cause(r.ctx); err != nil {
+		return err
+	}
+	if err := r.saveNotes(r.trees[local]); err != nil {
+		return err
+	}
+	return r.unite()
+}
+
+// favourNewer lets the local file keep its name after reunite, if it is the newer one. Both versions stay in any case.
+func (p *plan) favourNewer() {
+	for i, s := range p[copying] {
+		if now := s.it.now; s.conflict && s.it.base == nothing && now[local].Mtime > now[drive].Mtime {
+			p[copying][i].target = drive
+		}
+	}
+}
