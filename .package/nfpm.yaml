@@ -16,6 +16,7 @@ suggests: [heif-thumbnailer, ffmpeg] # for the thumbnails of HEIC, AVIF and vide
 overrides:
   rpm:
     depends: [fuse3, /bin/sh] # the scripts need it before they run
+    suggests: [libheif-tools, ffmpeg]
 scripts:
   postinstall: .package/after-install
   preremove: .package/before-remove

@@ -24,9 +24,21 @@ const (
 
 const (
 	videoStart = 8 << 20 // bytes of frames that a decoder gets; about a second of a phone's best video
+	// heifEdge fits a photo of 12 megapixels, which the decoder then shrinks. heif-thumbnailer would drop pixels.
+	heifEdge   = 4096
 	mostBoxes  = 16
 	retryAfter = time.Minute // for a program that could not be started
 )
+
+// mapTones are the filters that turn an HDR video into the colours of an ordinary screen. White has 203 cd/m².
+const mapTones = ",format=yuv444p10le,zscale=t=linear:npl=203,format=gbrpf32le,zscale=p=bt709," +
+	"tonemap=mobius:desat=0:param=0.7,zscale=t=bt709"
+
+// isHDR reports whether a PNG of ffmpeg names the red of BT.2020, whose x is 0.708.
+func isHDR(png []byte) bool {
+	_, chunk, _ := bytes.Cut(png[:min(len(png), 512)], []byte("cHRM"))
+	return len(chunk) >= 12 && binary.BigEndian.Uint32(chunk[8:]) == 70_800
+}
 
 // errCannotRun says that this machine lacks a program, or a layer of the sandbox.
 var errCannotRun = errors.New("cannot run a decoder")
@@ -55,19 +67,19 @@ func formatOf(file io.ReaderAt) (format, error) {
 	return "", nil
 }
 
-// command returns a command that turns its standard input into an upright PNG.
-func (f format) command(size Size) []string {
+// command returns a command that turns its standard input into an upright PNG. A video passes the filters last.
+func (f format) command(size Size, filters string) []string {
 	edge, primary := size, "-p"
 	if size == Tile {
 		edge, primary = 3*side, "" // takes the small picture within the file, if there is one
 	}
 	if f == heif {
-		return strings.Fields(fmt.Sprintf("heif-thumbnailer -s %d %s /dev/stdin /dev/stdout", edge, primary))
+		return strings.Fields(fmt.Sprintf("heif-thumbnailer -s %d %s /dev/stdin /dev/stdout", heifEdge, primary))
 	}
 	return strings.Fields(fmt.Sprintf("ffmpeg -nostdin -v quiet -filter_threads 1 -threads 1 "+
 		"-protocol_whitelist file -f %s -i /dev/stdin -map 0:V:0 -frames:v 1 "+
-		"-vf scale=w='min(iw*sar,%d*min(1,dar))':h=ow/dar "+
-		"-threads 1 -c:v png -pix_fmt rgb24 -compression_level 0 -f image2pipe pipe:1", f, edge))
+		"-vf scale=w='min(iw*sar,%d*min(1,dar))':h=ow/dar%s "+
+		"-threads 1 -c:v png -pix_fmt rgb24 -compression_level 0 -f image2pipe pipe:1", f, edge, filters))
 }
 
 // span is a range of a file.
@@ -108,7 +120,7 @@ func (f format) needed(file *io.SectionReader) (spans []span, err error) {
 // decodeOutside returns the output of the format's program, which is untrusted. It is empty if the program has failed.
 // If the program cannot be started, the error is ErrNone, and the log says why once.
 func (m *Maker) decodeOutside(ctx context.Context, f format, file *io.SectionReader, size Size) ([]byte, error) {
-	argv := f.command(size)
+	argv := f.command(size, "")
 	if last, failed := m.failed.Load(argv[0]); failed && time.Since(last.(time.Time)) < retryAfter {
 		return nil, ErrNone
 	}
@@ -117,6 +129,12 @@ func (m *Maker) decodeOutside(ctx context.Context, f format, file *io.SectionRea
 		return nil, err
 	}
 	picture, err := sandboxed(ctx, argv, file, spans)
+	if f != heif && isHDR(picture) {
+		var mapped []byte
+		if mapped, err = sandboxed(ctx, f.command(size, mapTones), file, spans); len(mapped) > 0 {
+			picture = mapped // some builds of ffmpeg lack these filters
+		}
+	}
 	if f == heif && err == nil && len(picture) == 0 {
 		m.heifHint.Do(func() {
 			slog.Warn("heif-thumbnailer cannot read a photo; those of iOS 18 and later may need libheif 1.18 or newer")

@@ -1,9 +1,11 @@
 package thumbnail
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"image"
+	"image/jpeg"
 	"io"
 	"log"
 	"os"
@@ -82,6 +84,27 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 		m.failed.Store("heif-thumbnailer", time.Now().Add(-c.ago))
 		if _, err := ofFile(t, m, "a.heic", Tile); err != c.want {
 			t.Errorf("%v after the decoder was missing: %v", c.ago, err)
+		}
+	}
+}
+
+func TestOutsideDecodersKeepTheColours(t *testing.T) {
+	needSandbox(t)
+	samples(t, `ffmpeg -f lavfi -i color=0xd02020:s=1000x102,format=gbrp -frames:v 1 -c:v libx265 \
+			-vf zscale=tin=bt709:pin=bt709:min=gbr:t=arib-std-b67:p=bt2020:m=bt2020nc:npl=203,format=yuv420p10le \
+			-color_trc arib-std-b67 -color_primaries bt2020 -colorspace bt2020nc hlg.mov
+		ffmpeg -f lavfi -i "color=s=1280x64,format=gray,geq='255*mod(X,2)'" -frames:v 1 -pix_fmt rgb24 stripes.png
+		heif-enc -q 90 -o stripes.heic stripes.png`)
+	for name, want := range map[string][3]int{"hlg.mov": {208, 32, 32}, "stripes.heic": {128, 128, 128}} {
+		small, err := ofFile(t, NewMaker(), name, Preview(1))
+		must(t, err)
+		picture, err := jpeg.Decode(bytes.NewReader(small))
+		must(t, err)
+		r, g, b, _ := picture.At(20, 20).RGBA()
+		for i, got := range []int{int(r >> 8), int(g >> 8), int(b >> 8)} {
+			if max(got-want[i], want[i]-got) > 12 {
+				t.Errorf("%s: channel %d is %d, want %d", name, i, got, want[i])
+			}
 		}
 	}
 }
