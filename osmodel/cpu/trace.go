@@ -85,6 +85,9 @@ func process(l trace.Line) (p Process, err error) {
 		return p, err
 	}
 	bursts := strings.Split(l.Words[2], ",")
+	if strings.Count(bursts[0], " ") > 1 {
+		return p, l.Errorf("BURST %q can be one number or several: write it without spaces, or with commas", bursts[0])
+	}
 	if trace.Decimal(l.Words[2]) { // 24,0 is no list: it would end with I/O that takes no time
 		bursts = []string{l.Words[2]}
 	}

@@ -77,12 +77,13 @@ func (f Form) ReadTable(r io.Reader) (t Table, err error) {
 	case h.missing >= 0:
 		return Table{Header: f.headerLine(h, rows[i])}, Line{Number: rows[i].number}.Missing(f.Columns[h.missing])
 	case len(h.cells) > 1:
-		t.Notes = f.guess(h, rows[i].number, rows[i+1:])
+		below := h.takeUnits(rows[i+1:])
+		t.Notes = f.guess(h, rows[i].number, below)
 		t.Header = f.headerLine(h, rows[i])
-		t.Lines, err = f.table(rows[:i], h, rows[i+1:])
+		t.Lines, err = f.table(rows[:i], h, below)
 		return t, err
 	default: // over a list: its lines may have any number of words
-		rows = rows[i+1:]
+		rows = h.takeUnits(rows[i+1:])
 	}
 	t.Lines, err = f.list(rows, sep)
 	return t, err
@@ -215,7 +216,11 @@ func (f Form) table(above []row, h header, below []row) (lines []Line, err error
 		for _, at := range h.at {
 			var parts []string
 			for _, i := range at {
-				parts = append(parts, all.Word(i))
+				if cell := all.Word(i); len(at) > 1 { // the cell is one element of a vector
+					parts = append(parts, ungrouped(cell))
+				} else {
+					parts = append(parts, cell)
+				}
 			}
 			l.Words = append(l.Words, strings.TrimSpace(strings.Join(parts, " ")))
 		}

@@ -56,11 +56,12 @@ var (
 )
 
 // Decimal reports whether a word is a whole number with a decimal comma, such as "3,0".
-func Decimal(word string) bool { return strings.Contains(word, ",") && whole.MatchString(word) }
+func Decimal(word string) bool { return strings.Contains(word, ",") && whole.MatchString(ungrouped(word)) }
 
-// Number64 reads a whole number from low to MaxNumber. It accepts the forms of spreadsheets, such as 3.0, 3,0 and
-// 2.4E+01. Errors name the number with what.
+// Number64 reads a whole number from low to MaxNumber. It accepts the forms of spreadsheets, such as 3.0, 3,0,
+// 1 200 and 2.4E+01. Errors name the number with what.
 func (l Line) Number64(word, what string, low int64) (int64, error) {
+	word = ungrouped(word)
 	n, err := strconv.ParseInt(word, 10, 64)
 	if err != nil {
 		n, err = spreadsheet(word)

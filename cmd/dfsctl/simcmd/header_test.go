@@ -40,6 +40,17 @@ func TestHeadersNameTheColumns(t *testing.T) {
 			"PID AT BT\nP1,2,10\nP2,0,1",
 			"PID AT BT\nP1 2 10 0\nP2 0 1 0",
 		}},
+		{"sched", "P1 1000 1200\nP2 0 1", []string{
+			"PID;AT;BT\nP1;1 000;1 200\nP2;0;1", "PID,AT,BT\nP1,1\u00a0000,1\u202f200\nP2,0,1",
+			"PID\tAT\tBT\n\tms\tms\nP1\t1 000\t1 200,00\nP2\t0\t1", "P1;1 000;1 200\nP2;0;1",
+			"PID,AT,BT\n-,[s],[s]\nP1,1000,1200\nP2,0,1", "PID AT BT\n(ms) (ms)\nP1 1000 1200\nP2 0 1",
+		}},
+		{"mem --size 4096", "allocate A 1200", []string{"Process;Size\n;KB\nA;1 200", "Process,Size\n,units\nA,1 200"}},
+		{"paging", "1200 7", []string{"Time;Page\nms;\n1;1 200\n2;7"}},
+		{"banker", "total 2000 400\nprocess P0 max 1200 300 allocated 1 200", []string{
+			"Process;Max A;Max B;Alloc A;Alloc B\n;MB;MB;MB;MB\nP0;1 200;300;1;200\ntotal 2000 400",
+		}},
+		{"deadlock", "s holds d\nh wants d", []string{"PID,Holds,Wants\ns,d,-\nh,-,d"}},
 		{"mem", "allocate A 300\nallocate B 20", []string{
 			"Process memory\n\nallocate A 300\nallocate B 20",
 			"Process,Size (KB)\nA,300\nB,20", "Memory;Note;PID;Command\n300;x;A;allocate\n20;;B;allocate",
@@ -83,7 +94,7 @@ func TestHeadersNameTheColumns(t *testing.T) {
 		}},
 		{"redundancy --peers 4 --runs 0 --capacity 1G", "1d die 3\n2d join 2GB", []string{
 			"Event,Node,Size,Time,Note\ndie,3,,1d,x\njoin,,2GB,2d,", "Day;Action;Peer;Size (GB)\n1;die;3;\n2;join;5;2",
-			"time verb argument\n1d die 3\n2d join 2GB",
+			"time verb argument\n1d die 3\n2d join 2GB", "Time;Action;Peer;Size\ndays;;;GB\n1;die;3;\n2;join;;2",
 		}},
 	} {
 		want := simJSON(t, c.plain, strings.Fields(c.args)...)
@@ -101,6 +112,7 @@ func TestHeadersNameTheColumns(t *testing.T) {
 func TestMissingColumnsAreRefusedByName(t *testing.T) {
 	for _, c := range []struct{ args, table, want string }{
 		{"sched", "id,arrival,priority\nP1,0,3", "line 1: the column burst is missing"},
+		{"sched", "PID;AT;BT\nP1;0;3 100 200", "one number or several"},
 		{"sched", "PID AT\nP1 0", "the column burst is missing"},
 		{"sched", "id,colour,deadline\nP1,0,3", "the column burst is missing"},
 		{"sched", "AT,BT,priority\n1,2,3", "the column id is missing"},
