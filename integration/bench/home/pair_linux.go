@@ -25,16 +25,13 @@ func canSync(dir string) bool {
 	return strings.Contains(string(help), "dfsctl sync [command]")
 }
 
-// newPair prepares both machines, and any further servers. Nothing travels before begin.
-func (t *trial) newPair(mbit int, further ...*machine) *pair {
+// newPair prepares both machines. Nothing travels before begin.
+func (t *trial) newPair(mbit int) *pair {
 	p := &pair{trial: t, server: &machine{mbit: mbit}, laptop: &machine{mbit: mbit, laptop: true}}
-	servers := append([]*machine{p.server}, further...)
-	switch all := append(servers, p.laptop); t.system {
+	switch all := []*machine{p.server, p.laptop}; t.system {
 	case "syncthing":
 		t.configureSyncthing(all)
-		for _, m := range servers {
-			t.serveSyncthing(m)
-		}
+		t.serveSyncthing(p.server)
 		p.local, p.remote = p.laptop.mount, p.server.mount
 	case "rsync":
 		t.plugAll(all)

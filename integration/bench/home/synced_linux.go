@@ -167,7 +167,7 @@ func (p *pair) costOfChange() []figure {
 
 func syncedIdle(t *trial) {
 	rest := t.shorten("DFS_REST_AFTER", coherence.RestAfter, 5*time.Second)
-	p := t.newPair(0, &machine{}) // the home of idleLaptop: with one server, a laptop has no standby
+	p := t.newPair(0)
 	p.beginWith(letters)
 	time.Sleep(rest + calmTime)
 	t.countIdle(p.laptop, t.headline, time.Sleep)
