@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/pflag"
 
+	"dfs/cmd/internal/table"
 	"dfs/osmodel/banker"
 	"dfs/osmodel/draw"
 )
@@ -189,11 +189,11 @@ func bankerTable(w io.Writer, b *banker.Bank) {
 
 // columns prints rows with aligned cells.
 func columns(w io.Writer, rows [][]string) {
-	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	var text strings.Builder
 	for _, r := range rows {
-		fmt.Fprintln(t, strings.Join(r, "\t"))
+		fmt.Fprintln(&text, strings.Join(r, "\t"))
 	}
-	_ = t.Flush()
+	fmt.Fprint(w, table.Align(text.String()))
 }
 
 // tablePicture draws a table whose first cells have the colours of fills. It returns the height for text below it.

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/table"
 )
 
 // JSON reports whether c was called with --json.
@@ -25,11 +26,8 @@ func Answer(c *cobra.Command, doc any, text func(w io.Writer)) error {
 	}
 	var b strings.Builder
 	text(&b)
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	if _, err := io.WriteString(w, PrintableText(b.String())); err != nil {
-		return err
-	}
-	return w.Flush()
+	_, err := io.WriteString(out, table.Align(PrintableText(b.String())))
+	return err
 }
 
 // Count returns a number with its noun.

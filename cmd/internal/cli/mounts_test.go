@@ -2,7 +2,7 @@ package cli
 
 import "testing"
 
-const table = `22 1 254:1 / / rw,relatime shared:1 - ext4 /dev/vda1 rw
+const listing = `22 1 254:1 / / rw,relatime shared:1 - ext4 /dev/vda1 rw
 51 22 0:45 / /home/a/my\040drive rw,nosuid shared:9 master:2 - fuse.dfs /home/a/.local/share/dfs rw,user_id=0
 52 22 0:46 / /mnt rw - fuse.dfs /run/2/data\134x rw
 53 52 0:47 / /mnt/inner rw - tmpfs tmpfs rw
@@ -13,7 +13,7 @@ garbage
 `
 
 func TestMountTable(t *testing.T) {
-	ms := ParseMounts([]byte(table))
+	ms := ParseMounts([]byte(listing))
 	if len(ms) != 3 || ms[0].Point != "/home/a/my drive" || ms[0].Data != "/home/a/.local/share/dfs" ||
 		ms[1].Data != `/run/2/data\x` {
 		t.Fatalf("%+v", ms)
@@ -41,7 +41,7 @@ func TestMountedAtTheRoot(t *testing.T) {
 }
 
 func FuzzMounts(f *testing.F) {
-	f.Add([]byte(table))
+	f.Add([]byte(listing))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		for _, m := range ParseMounts(text) {
 			Containing([]Mount{m}, "/a")
@@ -50,13 +50,13 @@ func FuzzMounts(f *testing.F) {
 }
 
 func TestListeningSockets(t *testing.T) {
-	const table = `Num       RefCount Protocol Flags    Type St Inode Path
+	const listing = `Num       RefCount Protocol Flags    Type St Inode Path
 00000000a12cc3b7: 00000002 00000000 00010000 0001 01 1459187 /home/a/my data/control.sock
 00000000a59f01a7: 00000003 00000000 00000000 0001 03 1459049 /connected/control.sock
 0000000090e02ecc: 00000002 00000000 00010000 0001 01 1459736 @abstract
 0000000090e02ecd: 00000002 00000000 00010000 0001 01 1459737
 `
-	if got := boundSockets(table); len(got) != 1 || got[0] != "/home/a/my data/control.sock" {
+	if got := boundSockets(listing); len(got) != 1 || got[0] != "/home/a/my data/control.sock" {
 		t.Errorf("%q", got)
 	}
 }
