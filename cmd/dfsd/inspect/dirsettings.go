@@ -6,6 +6,7 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
+	"dfs/fs/descent"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
 	"dfs/net/fault"
@@ -26,8 +27,8 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 		if err != nil {
 			return err
 		}
-		d, above := descent{list: v.Entries}, []placement.Layout{}
-		_, err = d.run(meta.Dentry{Name: ".", Inode: top}, func(e meta.Dentry) (bool, error) {
+		d, above := descent.Walk{List: v.Entries}, []placement.Layout{}
+		_, err = d.Run(meta.Dentry{Name: ".", Inode: top}, func(e meta.Dentry) (bool, error) {
 			if e.Inode.Type != meta.Dir {
 				return true, nil
 			}
@@ -35,7 +36,7 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 			if err != nil {
 				return false, err
 			}
-			s, depth := own[dir.Ino], len(d.levels)
+			s, depth := own[dir.Ino], d.Depth()
 			if above = append(above[:depth], dir.Layout); depth == 0 || above[depth-1] != dir.Layout {
 				s.Layout = dir.Layout.String()
 			}
@@ -43,7 +44,7 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 				s.SharedBy = new(in.IDs.Groups.Here(dir.GID))
 			}
 			if s != (admin.DirSettings{}) {
-				s.Path = admin.Path(d.path(e.Name))
+				s.Path = admin.Path(d.Path(e.Name))
 				doc.Directories = append(doc.Directories, s)
 			}
 			return !onlyTop, fault.Because("settings", fault.Canceled, ctx.Err())

@@ -1,7 +1,6 @@
 package inspect
 
 import (
-	"context"
 	"slices"
 	"time"
 
@@ -9,7 +8,6 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/cluster/level"
-	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 )
@@ -70,40 +68,6 @@ func lostForFar(v *meta.Image, members cluster.View) bool {
 	}
 	lost, _ := v.LostForFar(left) // it only chooses between reasons
 	return lost
-}
-
-// inFarState reports whether all far peers have a whole state with the changes that d has seen. If none is on its way,
-// it asks for one.
-func (d *durability) inFarState(ctx context.Context) (bool, error) {
-	if d.changed == 0 || d.Machine.Level() < level.Programs {
-		return true, nil
-	}
-	f, err := d.v.FarStates()
-	covers := func(s *meta.FarState) bool { return s != nil && (d.changed < s.Index || f.Current && s == f.Newest()) }
-	if err != nil || !slices.ContainsFunc(d.judge.Far(), func(id cluster.PeerID) bool {
-		return !covers(f.On(id)) || !f.On(id).WholeOn(id)
-	}) {
-		return err == nil, err
-	}
-	s := f.Newest()
-	joinedLater := func(id cluster.PeerID) bool { // it has all that it can get: the old bytes of s have left the home
-		return len(s.Holders) > 0 && f.On(id) == nil && d.Store.Safety().Late[id].Extents == 0
-	}
-	if !f.Wanted && !f.Current && (!covers(s) || len(s.Gapped) > 0 || slices.ContainsFunc(d.judge.Far(), joinedLater)) {
-		_, _ = d.Store.Apply(ctx, meta.WantFarState{}) // the caller asks again
-	}
-	return false, nil
-}
-
-const notFarYet = "has not reached a peer with --copy-later yet"
-
-// lateShard reports whether e is in a stripe, and a far peer lacks its copy.
-func (d *durability) lateShard(ctx context.Context, e extent.Extent) bool {
-	lacks := func(id cluster.PeerID) bool {
-		far := extent.Extent{Span: e.Span, Location: e.Location.At(id)}
-		return !slices.Contains(e.Location.Far, id) || !d.confirms(ctx, far, 0)
-	}
-	return e.Location.Striped() && d.Machine.Level() >= level.Programs && slices.ContainsFunc(d.judge.Far(), lacks)
 }
 
 // farTrouble says why a far peer makes the cluster degraded, or returns "".

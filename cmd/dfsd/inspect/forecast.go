@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"dfs/cluster/roster"
+	"dfs/fs/check"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
@@ -101,7 +102,7 @@ func fullPeers(v cluster.View) string {
 
 // fewStoring says how many members store data if not all do, as a clause of a sentence, or returns "".
 func fewStoring(v *cluster.View) string {
-	if n := storing(v); n < len(v.Peers) {
+	if n := check.Storing(v); n < len(v.Peers) {
 		return fmt.Sprintf("; data is stored on only %d of the %d peers", n, len(v.Peers))
 	}
 	return ""

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -12,11 +11,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"dfs/blockstore"
-	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/cluster/level"
-	"dfs/fs/extent"
+	"dfs/fs/check"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
 	"dfs/fs/upkeep"
@@ -298,6 +296,12 @@ const (
 	whereLogs  = 5 * time.Second        // time limit for the logs of other peers, which have the bytes of tiny files
 )
 
+// replica identifies an extent on one peer.
+type replica struct {
+	peer   cluster.PeerID
+	extent blockstore.ID
+}
+
 // askedPiece is a piece of a file on one peer. The pieces of one extent share a request.
 type askedPiece struct {
 	span   blockstore.Span
@@ -324,7 +328,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 		pieces := map[replica][]askedPiece{}
 		members := in.Roster.View()
 		for n, e := range m {
-			e = withoutReplaced(e, i.Layout, &members)
+			e = check.WithoutReplaced(e, i.Layout, &members)
 			m[n] = e
 			x := admin.Extent{Offset: e.Off, Blocks: int(e.Span.Count), ID: e.Span.Extent.String(),
 				Replicas: make([]admin.Replica, len(e.Location.Peers))}
@@ -350,7 +354,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 			asked.Go(func() error {
 				has := in.examine(ctx, r.peer, r.extent, &silent)
 				for _, piece := range pieces[r] {
-					*piece.answer = admin.Replica{Peer: r.peer.String(), State: replicaState(has, piece.span)}
+					*piece.answer = admin.Replica{Peer: r.peer.String(), State: check.StateOf(has, piece.span)}
 				}
 				return ctx.Err()
 			})
@@ -358,30 +362,10 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 		if err := asked.Wait(); err != nil {
 			return err
 		}
-		in.durability(v).judgeExtents(ctx, &w, i.Layout, m)
+		in.judgeExtents(ctx, v, &w, i.Layout, m)
 		return nil
 	})
 	return w, err
-}
-
-// withoutReplaced returns e without the replicas of former members, if members have as many as w wants. The map goes on
-// naming a member that has left, but nothing is missing then.
-func withoutReplaced(e extent.Extent, w placement.Layout, v *cluster.View) extent.Extent {
-	now := slices.DeleteFunc(slices.Clone(e.Location.Peers), func(id cluster.PeerID) bool { return v.Find(id) == nil })
-	if !e.Location.Striped() && len(now) >= placement.Target(w, storing(v)) {
-		e.Location.Peers = now
-	}
-	return e
-}
-
-// storing counts the members that do not run with --no-store.
-func storing(v *cluster.View) (n int) {
-	for i := range v.Peers {
-		if !v.Peers[i].NoStore {
-			n++
-		}
-	}
-	return n
 }
 
 // examine asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
@@ -406,20 +390,6 @@ func (in *Inspector) examine(ctx context.Context, p cluster.PeerID, id blockstor
 	return has
 }
 
-// replicaState describes some blocks of a replica, given the result of examine.
-func replicaState(has *upkeep.Examined, span blockstore.Span) string {
-	want := blockset.Of(span.First, span.Count)
-	switch {
-	case has == nil:
-		return "unreachable"
-	case len(want.And(has.Bad)) > 0:
-		return "rotten"
-	case len(want.Minus(has.Live)) > 0:
-		return "missing"
-	}
-	return "ok"
-}
-
 // everywhere returns the replicas of a block that is in its inode: each member has one. Nobody relies on those of
 // optional members.
 func (in *Inspector) everywhere() (all []admin.Replica) {
@@ -427,9 +397,9 @@ func (in *Inspector) everywhere() (all []admin.Replica) {
 		if p.Optional() {
 			continue
 		}
-		r := admin.Replica{Peer: p.ID.String(), State: "ok"}
+		r := admin.Replica{Peer: p.ID.String(), State: check.OK}
 		if p.Seen != cluster.Alive && p.Seen != cluster.Suspect {
-			r.State = "unreachable"
+			r.State = check.Unreachable
 		}
 		all = append(all, r)
 	}

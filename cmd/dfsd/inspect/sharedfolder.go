@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
+	"dfs/fs/sharing"
 	"dfs/net/fault"
 )
 
@@ -69,12 +70,11 @@ func (in *Inspector) describeFolder(v *meta.Image, f meta.SharedFolder) (admin.S
 	return d, nil
 }
 
-// sharing is one call of Share.
-type sharing struct {
-	in     *Inspector
-	doc    admin.Sharing
-	top    meta.Inode        // with the mark and the group that all inodes shall get
-	listed map[meta.Ino]bool // the private inodes that the survey has found
+// share is one call of Share.
+type share struct {
+	in  *Inspector
+	doc admin.Sharing
+	sharing.Conversion
 }
 
 // Share implements admin.Sharer.
@@ -84,8 +84,7 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 			"some peers run an older dfs, and all peers must be updated for shared folders"),
 			"dfsctl status names them")
 	}
-	s := sharing{in: in, listed: map[meta.Ino]bool{},
-		doc: admin.Sharing{PrivatePaths: []admin.Path{}, LinkedPaths: []admin.Path{}}}
+	s := share{in: in, Conversion: sharing.Conversion{Newest: in.Store.NewestImage, Apply: in.applyUndelegated}}
 	if _, err := in.Flushes.All(ctx); err != nil {
 		return s.doc, err
 	}
@@ -94,22 +93,15 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 		if err := s.choose(v, dir, path, ask); err != nil {
 			return err
 		}
-		return s.survey(ctx, v)
+		f, err := s.Survey(ctx, v, admin.SharingPaths)
+		s.doc.Changed, s.doc.Private, s.doc.Linked = f.Changed, f.Private.Count, f.Linked.Count
+		s.doc.PrivatePaths, s.doc.LinkedPaths = pathsOf(f.Private), pathsOf(f.Linked)
+		return err
 	})
 	if err != nil || ask.DryRun || s.doc.Private > 0 && !ask.Yes {
 		return s.doc, err
 	}
-	begin, end := meta.SharingBegins, meta.FullyShared
-	if ask.Remove {
-		begin, end = meta.SharingEnds, meta.NotShared
-	}
-	err = s.reach(ctx, begin)
-	for found := true; found && err == nil; { // programs may create and move files during a pass
-		found, err = s.pass(ctx)
-	}
-	if err == nil {
-		err = s.reach(ctx, end)
-	}
+	end, err := s.Run(ctx)
 	if err != nil {
 		return s.doc, fault.Advise(err, "the same command again")
 	}
@@ -117,8 +109,16 @@ func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk)
 	return s.doc, nil
 }
 
+func pathsOf(s sharing.Sample) []admin.Path {
+	paths := []admin.Path{}
+	for _, p := range s.Paths {
+		paths = append(paths, admin.Path(p))
+	}
+	return paths
+}
+
 // choose checks that the request is possible for dir, and notes its aim.
-func (s *sharing) choose(v *meta.Image, dir meta.Inode, path string, ask admin.ShareAsk) error {
+func (s *share) choose(v *meta.Image, dir meta.Inode, path string, ask admin.ShareAsk) error {
 	switch {
 	case dir.Type != meta.Dir:
 		return fault.New(path, fault.NotDir, "only a directory can be shared")
@@ -126,13 +126,13 @@ func (s *sharing) choose(v *meta.Image, dir meta.Inode, path string, ask admin.S
 		return fault.Advise(fault.New("shared", fault.Refused, "the whole drive and snapshots cannot be shared"),
 			"name a folder in the drive")
 	}
-	s.top = meta.Inode{Ino: dir.Ino, Shared: dir.Ino, GID: s.in.IDs.Groups.Drive(ask.GID)}
+	s.Top = meta.Inode{Ino: dir.Ino, Shared: dir.Ino, GID: s.in.IDs.Groups.Drive(ask.GID)}
 	if ask.Remove {
-		s.top.Shared, s.top.GID = 0, dir.GID
+		s.Top.Shared, s.Top.GID = 0, dir.GID
 	}
 	all, err := s.in.sharedFolders(v)
 	if err == nil {
-		s.doc.SharedFolder, err = s.in.describeFolder(v, meta.SharedFolder{Dir: dir.Ino, GID: s.top.GID})
+		s.doc.SharedFolder, err = s.in.describeFolder(v, meta.SharedFolder{Dir: dir.Ino, GID: s.Top.GID})
 	}
 	if err != nil {
 		return err
@@ -154,122 +154,18 @@ func (s *sharing) choose(v *meta.Image, dir meta.Inode, path string, ask admin.S
 		return fault.Advise(fault.New("shared", fault.NotExist, "%q is not a shared folder", path),
 			"dfsctl shared list")
 	}
-	s.doc.Unreachable = !reaches(v, s.member(), s.doc.Path)
+	s.doc.Unreachable = !reaches(v, caller{s.Member()}, s.doc.Path)
 	s.doc.OpenToOthers = dir.Mode&acl.MaySearch != 0
 	return nil
 }
 
-// member returns a user who has only the rights of the group.
-func (s *sharing) member() caller {
-	return caller{acl.Subject{UID: acl.NoID, In: func(gid uint32) bool { return gid == s.top.GID }}}
-}
-
-// eachUnconverted calls fn for the inodes that differ from the aim. A directory comes before its entries.
-func (s *sharing) eachUnconverted(ctx context.Context, v *meta.Image, fn func(*descent, meta.Dentry) error) error {
-	top, err := v.Stat(s.top.Ino)
-	if err != nil {
-		return err
-	}
-	d := descent{list: v.List}
-	_, err = d.run(meta.Dentry{Name: ".", Inode: top}, func(e meta.Dentry) (bool, error) {
-		if ctx.Err() != nil || e.Inode.Follows(&s.top) || s.top.Shared == 0 && e.Inode.Shared != s.top.Ino {
-			return true, fault.Because("shared", fault.Canceled, ctx.Err())
-		}
-		return true, fn(&d, e)
-	})
-	return err
-}
-
-// survey counts the inodes that a conversion would change or skip.
-func (s *sharing) survey(ctx context.Context, v *meta.Image) error {
-	return s.eachUnconverted(ctx, v, func(d *descent, e meta.Dentry) error {
-		list := func(count *int, paths *[]admin.Path) {
-			if *count++; len(*paths) < admin.SharingPaths {
-				*paths = append(*paths, admin.Path(d.path(e.Name)))
-			}
-		}
-		if e.Inode.Ino != s.top.Ino && !e.Inode.CanFollow(&s.top) {
-			if e.Inode.Type == meta.File {
-				list(&s.doc.Linked, &s.doc.LinkedPaths)
-			}
-			return nil
-		}
-		s.doc.Changed++
-		private, err := s.private(v, e.Inode)
-		if private {
-			s.listed[e.Inode.Ino] = true
-			list(&s.doc.Private, &s.doc.PrivatePaths)
-		}
-		return err
-	})
-}
-
-// private reports whether the group cannot read n yet. An empty directory hides nothing.
-func (s *sharing) private(v *meta.Image, n meta.Inode) (bool, error) {
-	if s.top.Shared == 0 || n.Type == meta.Dir && n.Size == 0 {
-		return false, nil
-	}
-	want := uint32(acl.MayRead)
-	if n.Type == meta.Dir {
-		want = mayList
-	}
-	if n.GID == s.top.GID && n.Mode == n.SharedMode() && n.Mode>>6&want != want {
-		return false, nil // it is closed to its owner too, and keeps its rights
-	}
-	may, err := s.member().may(v, n, want)
-	return !may, err
-}
-
-// pass converts the inodes of one view, and reports whether it has found any. It fails at its end if it had to leave
-// out a private one that the survey has not seen.
-func (s *sharing) pass(ctx context.Context) (found bool, err error) {
-	v, err := s.in.Store.NewestImage()
-	if err != nil {
-		return false, err
-	}
-	defer v.Close()
-	var entries []meta.Name
-	var unlisted error
-	send := func() error {
-		op := meta.FollowSharing{Entries: entries, Time: metaNow()}
-		entries, found = nil, true
-		return s.apply(ctx, op)
-	}
-	err = s.eachUnconverted(ctx, v, func(d *descent, e meta.Dentry) error {
-		switch private, err := s.private(v, e.Inode); {
-		case e.Inode.Ino == s.top.Ino || e.Inode.Shared == e.Inode.Ino:
-			return fault.New("shared", fault.Conflict, "another command has changed the folder meanwhile")
-		case err != nil || !e.Inode.CanFollow(&s.top):
-			return err
-		case private && !s.listed[e.Inode.Ino]:
-			unlisted = fault.New("shared", fault.Conflict, "%q has appeared meanwhile, and is private", d.path(e.Name))
-			return nil
-		}
-		entries = append(entries, meta.Name{Dir: d.levels[len(d.levels)-1].dir, Name: e.Name, Child: e.Inode.Ino})
-		if len(entries) < meta.FollowMax {
-			return nil
-		}
-		return send()
-	})
-	if err == nil && len(entries) > 0 {
-		err = send()
-	}
-	return found, cmp.Or(err, unlisted)
-}
-
-// reach takes the folder to a stage.
-func (s *sharing) reach(ctx context.Context, stage meta.SharingStage) error {
-	folder := meta.SharedFolder{Dir: s.top.Ino, GID: s.top.GID, Stage: stage}
-	return s.apply(ctx, meta.SetSharing{Folder: folder, Time: metaNow()})
-}
-
-// apply proposes op once its inodes are delegated to no mount.
-func (s *sharing) apply(ctx context.Context, op meta.Op) error {
+// applyUndelegated proposes op once its inodes are delegated to no mount.
+func (in *Inspector) applyUndelegated(ctx context.Context, op meta.Op) error {
 	for {
-		if err := s.in.undelegate(ctx, meta.Touches(op).Inos...); err != nil {
+		if err := in.undelegate(ctx, meta.Touches(op).Inos...); err != nil {
 			return err
 		}
-		if _, err := s.in.Store.Apply(ctx, op); !errors.Is(err, fault.Delegated) {
+		if _, err := in.Store.Apply(ctx, op); !errors.Is(err, fault.Delegated) {
 			return err
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"dfs/cluster/roster"
 	"dfs/cluster/voters"
 	"dfs/cmd/dfsd/planehost"
+	"dfs/fs/check"
 	"dfs/fs/coherence"
 	"dfs/fs/drive"
 	"dfs/fs/repair"
@@ -365,7 +366,7 @@ func health(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string)
 	switch _, standIns := voters.Target(v.Peers); {
 	case len(away) > 0:
 		return admin.Degraded, strings.Join(away, ", ")
-	case len(v.Peers) > 0 && storing(&v) == 0:
+	case len(v.Peers) > 0 && check.Storing(&v) == 0:
 		return admin.Degraded, "all peers run with --no-store, so no data can be written"
 	case len(standIns) > 0:
 		return admin.Degraded, standIns[0] + ", and has not handed its vote over yet"

@@ -10,13 +10,6 @@ import (
 
 func pid(n byte) cluster.PeerID { return cluster.PeerID{n} }
 
-func pids(ns ...byte) (ids []cluster.PeerID) {
-	for _, n := range ns {
-		ids = append(ids, pid(n))
-	}
-	return ids
-}
-
 func TestHealth(t *testing.T) {
 	peer := func(name string, fact, seen cluster.State) cluster.Peer {
 		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name, State: fact}, Seen: seen}

@@ -271,34 +271,6 @@ func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admi
 	return e, trash.Propose(in.Store.Apply).Drop(ctx, drop, meta.Emptied, metaNow())
 }
 
-// filesInTrash calls fn for the files that only the trash keeps and that were removed below a directory, once for each.
-func filesInTrash(ctx context.Context, v *meta.Image, dir meta.Inode, fn func(path string, st meta.Inode) error) error {
-	t, err := v.Trash()
-	if err != nil || t.Blocks == 0 || dir.Type != meta.Dir || dir.Ino.InSnapshot() {
-		return err
-	}
-	b, err := trash.Open(ctx, v, caller{}.Subject)
-	if err != nil {
-		return err
-	}
-	top, err := b.PathOf(dir.Ino)
-	if err != nil {
-		return err
-	}
-	seen := map[meta.Ino]bool{}
-	return b.Each(ctx, top, func(it trash.Item) error {
-		if it.Type != meta.File || seen[it.Ino] {
-			return nil
-		}
-		st, err := v.Stat(it.Ino)
-		if err != nil || !st.InTrash() {
-			return err
-		}
-		seen[it.Ino] = true
-		return fn(it.Path, st)
-	})
-}
-
 // addTrashRule adds the rule of a directory to its layout. The text names it only if somebody has chosen it.
 func addTrashRule(l *admin.Layout, v *meta.Image, dir meta.Inode) error {
 	if dir.Type != meta.Dir {

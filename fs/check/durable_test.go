@@ -1,4 +1,4 @@
-package inspect
+package check
 
 import (
 	"testing"
@@ -7,6 +7,15 @@ import (
 	"dfs/fs/extent"
 	"dfs/net/cluster"
 )
+
+func pid(n byte) cluster.PeerID { return cluster.PeerID{n} }
+
+func pids(ns ...byte) (ids []cluster.PeerID) {
+	for _, n := range ns {
+		ids = append(ids, pid(n))
+	}
+	return ids
+}
 
 func TestWhyAnExtentIsUnsafe(t *testing.T) {
 	judge := placement.NewJudge([]cluster.Member{

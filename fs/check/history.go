@@ -1,10 +1,12 @@
-package inspect
+package check
 
 import (
 	"context"
 	"strings"
 
+	"dfs/fs/acl"
 	"dfs/fs/meta"
+	"dfs/fs/trash"
 )
 
 // shadows checks the bytes that only snapshots hold, of the files that were below a directory. The other bytes of
@@ -14,7 +16,7 @@ func (f *fsck) shadows(ctx context.Context, dir meta.Inode) error {
 		return nil
 	}
 	for after := meta.Ino(0); ; {
-		v := f.in.Store.Image(0)
+		v := f.Store.Image(0)
 		files, paths, last, err := nextShadows(v, dir.Ino, after)
 		v.Close()
 		for i := 0; i < len(files) && err == nil; i++ {
@@ -58,4 +60,57 @@ func wasBelow(path, top string) bool {
 	dir, rest, in := strings.Cut(path+"/", "/"+meta.SnapshotsName+"/")
 	_, below, _ := strings.Cut(rest, "/")
 	return in && strings.HasPrefix(dir+"/"+below, strings.TrimSuffix(top, "/")+"/")
+}
+
+// trash checks the files that were removed below a directory, and that only the trash keeps.
+func (f *fsck) trash(ctx context.Context, dir meta.Inode) error {
+	var paths []string
+	var inos []meta.Ino
+	v := f.Store.Image(0)
+	err := filesInTrash(ctx, v, dir, func(path string, st meta.Inode) error {
+		paths, inos = append(paths, path), append(inos, st.Ino)
+		return nil
+	})
+	v.Close()
+	for i := 0; i < len(inos) && err == nil; i++ {
+		v := f.Store.Image(0)
+		st, gone := v.Stat(inos[i])
+		v.Close()
+		before := len(f.out.Damaged)
+		if err = ignoreNotExist(gone); gone == nil {
+			err = f.file(ctx, func() string { return paths[i] }, st)
+		}
+		if len(f.out.Damaged) > before {
+			f.out.Damaged[before].InTrash = true
+		}
+	}
+	return err
+}
+
+// filesInTrash calls fn for the files that only the trash keeps and that were removed below a directory, once for each.
+func filesInTrash(ctx context.Context, v *meta.Image, dir meta.Inode, fn func(path string, st meta.Inode) error) error {
+	t, err := v.Trash()
+	if err != nil || t.Blocks == 0 || dir.Type != meta.Dir || dir.Ino.InSnapshot() {
+		return err
+	}
+	b, err := trash.Open(ctx, v, acl.Subject{})
+	if err != nil {
+		return err
+	}
+	top, err := b.PathOf(dir.Ino)
+	if err != nil {
+		return err
+	}
+	seen := map[meta.Ino]bool{}
+	return b.Each(ctx, top, func(it trash.Item) error {
+		if it.Type != meta.File || seen[it.Ino] {
+			return nil
+		}
+		st, err := v.Stat(it.Ino)
+		if err != nil || !st.InTrash() {
+			return err
+		}
+		seen[it.Ino] = true
+		return fn(it.Path, st)
+	})
 }

@@ -1,4 +1,4 @@
-package inspect
+package check
 
 import (
 	"context"
@@ -7,36 +7,53 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/cluster/admin"
+	"dfs/fs/descent"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 )
 
+// Report is the result of Fsck.
+type Report struct {
+	Files, Extents uint64
+	Bytes          int64
+	Bad            uint64 // replicas; their peers heal them
+	Damaged        []DamagedFile
+	More           bool // Damaged lists only a part
+}
+
+// DamagedFile is a file with unreadable blocks.
+type DamagedFile struct {
+	Path    string
+	Ino     meta.Ino
+	Ranges  []DamagedRange
+	InTrash bool // it was removed from Path
+}
+
+// DamagedRange is a range of unreadable blocks.
+type DamagedRange struct {
+	Offset, Bytes int64
+	State         string // Unreachable if a peer that may have them does not answer, otherwise "damaged"
+}
+
 // fsck is one walk over files.
 type fsck struct {
-	in    *Inspector
+	Drive
 	quick bool
-	out   admin.Fsck
+	most  int
+	out   Report
 	known verified
 	away  map[cluster.PeerID]bool // peers that did not answer; this walk does not ask them again
 }
 
-// Fsck implements admin.Node.
-func (in *Inspector) Fsck(ctx context.Context, where string, quick bool) (admin.Fsck, error) {
-	f := &fsck{in: in, quick: quick, away: map[cluster.PeerID]bool{},
-		out: admin.Fsck{Path: where, Damaged: []admin.DamagedFile{}}}
-	for _, p := range in.Roster.View().Peers {
+// Fsck checks the files below top, whose path is given, and lists at most so many damaged ones. With quick, the peers
+// only look into their indexes.
+func (c Drive) Fsck(ctx context.Context, path string, top meta.Inode, quick bool, most int) (Report, error) {
+	f := &fsck{Drive: c, quick: quick, most: most, away: map[cluster.PeerID]bool{}}
+	for _, p := range c.Roster.View().Peers {
 		f.away[p.ID] = p.Seen == cluster.Dead
 	}
-	var top meta.Inode
-	err := in.At(ctx, where, func(_ *meta.Image, i meta.Inode) error {
-		top = i
-		return nil
-	})
-	if err == nil {
-		err = f.walk(ctx, where, top)
-	}
+	err := f.walk(ctx, path, top)
 	if err == nil {
 		err = f.shadows(ctx, top)
 	}
@@ -46,44 +63,19 @@ func (in *Inspector) Fsck(ctx context.Context, where string, quick bool) (admin.
 	return f.out, err
 }
 
-// trash checks the files that were removed below a directory, and that only the trash keeps.
-func (f *fsck) trash(ctx context.Context, dir meta.Inode) error {
-	var paths []string
-	var inos []meta.Ino
-	v := f.in.Store.Image(0)
-	err := filesInTrash(ctx, v, dir, func(path string, st meta.Inode) error {
-		paths, inos = append(paths, path), append(inos, st.Ino)
-		return nil
-	})
-	v.Close()
-	for i := 0; i < len(inos) && err == nil; i++ {
-		v := f.in.Store.Image(0)
-		st, gone := v.Stat(inos[i])
-		v.Close()
-		before := len(f.out.Damaged)
-		if err = ignoreNotExist(gone); gone == nil {
-			err = f.file(ctx, func() string { return paths[i] }, st)
-		}
-		if len(f.out.Damaged) > before {
-			f.out.Damaged[before].InTrash = true
-		}
-	}
-	return err
-}
-
 // walk checks all files below a name. No view is open while stores are asked.
 func (f *fsck) walk(ctx context.Context, name string, top meta.Inode) error {
-	walk := descent{list: func(dir meta.Ino, after meta.Cursor, limit int) ([]meta.Dentry, error) {
-		v := f.in.Store.Image(0)
+	walk := descent.Walk{List: func(dir meta.Ino, after meta.Cursor, limit int) ([]meta.Dentry, error) {
+		v := f.Store.Image(0)
 		defer v.Close()
 		list, err := v.List(dir, after, limit)
 		return list, ignoreNotExist(err)
 	}}
-	_, err := walk.run(meta.Dentry{Name: name, Inode: top}, func(e meta.Dentry) (bool, error) {
+	_, err := walk.Run(meta.Dentry{Name: name, Inode: top}, func(e meta.Dentry) (bool, error) {
 		if e.Inode.Type != meta.File {
 			return true, ctx.Err()
 		}
-		return true, f.file(ctx, func() string { return walk.path(e.Name) }, e.Inode)
+		return true, f.file(ctx, func() string { return walk.Path(e.Name) }, e.Inode)
 	})
 	return err
 }
@@ -96,7 +88,7 @@ func (f *fsck) file(ctx context.Context, path func() string, i meta.Inode) error
 		return ignoreNotExist(err)
 	}
 	var found []finding
-	members := f.in.Roster.View()
+	members := f.Roster.View()
 	for _, e := range m {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -107,7 +99,7 @@ func (f *fsck) file(ctx context.Context, path func() string, i meta.Inode) error
 			continue
 		}
 		before := f.out.Bad
-		lost, state := f.extent(ctx, withoutReplaced(e, i.Layout, &members))
+		lost, state := f.extent(ctx, WithoutReplaced(e, i.Layout, &members))
 		if len(lost) > 0 || f.out.Bad > before {
 			found = append(found, finding{e, lost, state, f.out.Bad - before})
 		}
@@ -119,11 +111,11 @@ func (f *fsck) file(ctx context.Context, path func() string, i meta.Inode) error
 	if len(bad) == 0 {
 		return err
 	}
-	if len(f.out.Damaged) >= admin.DamagedMax {
+	if len(f.out.Damaged) >= f.most {
 		f.out.More = true
 		return nil
 	}
-	f.out.Damaged = append(f.out.Damaged, admin.DamagedFile{Path: path(), Ino: uint64(i.Ino), Ranges: bad})
+	f.out.Damaged = append(f.out.Damaged, DamagedFile{Path: path(), Ino: i.Ino, Ranges: bad})
 	return nil
 }
 
@@ -135,18 +127,18 @@ func (f *fsck) extent(ctx context.Context, e extent.Extent) (lost blockset.Set, 
 	lost, state = blockset.Of(e.Span.First, e.Span.Count), "damaged"
 	for _, p := range e.Location.Peers {
 		if f.away[p] {
-			state = "unreachable"
+			state = Unreachable
 			continue
 		}
-		lacks, err := f.known.lacking(ctx, f.in.Upkeep, p, e.Span, f.quick)
+		lacks, err := f.known.lacking(ctx, f.Upkeep, p, e.Span, f.quick)
 		if err != nil {
 			f.away[p] = ctx.Err() == nil
-			state = "unreachable"
+			state = Unreachable
 			continue
 		}
 		if len(lacks) > 0 {
 			f.out.Bad++
-			f.in.Upkeep.SuspectAt(p, e.Span.Extent)
+			f.Upkeep.SuspectAt(p, e.Span.Extent)
 		}
 		lost = lost.And(lacks)
 	}
@@ -159,7 +151,7 @@ func (f *fsck) shard(ctx context.Context, e extent.Extent) (lost blockset.Set, s
 	own := e
 	own.Location = placement.Location{Data: 1, Peers: e.Holders()} // is not read
 	for _, id := range e.Location.Far {
-		if _, is := f.in.Roster.Member(id); is {
+		if _, is := f.Roster.Member(id); is {
 			own.Location.Peers = append(own.Location.Peers, id)
 		}
 	}
@@ -176,7 +168,7 @@ func (f *fsck) shard(ctx context.Context, e extent.Extent) (lost blockset.Set, s
 		other := own
 		other.Span.Extent, other.Location.Peers = placement.ShardOf(e.Span.Extent, i), []cluster.PeerID{p}
 		more, why := f.extent(ctx, other)
-		if why == "unreachable" {
+		if why == Unreachable {
 			state = why
 		}
 		for n := range lacking {
@@ -190,7 +182,7 @@ func (f *fsck) shard(ctx context.Context, e extent.Extent) (lost blockset.Set, s
 }
 
 func (f *fsck) mapOf(ino meta.Ino) (extent.Map, error) {
-	v := f.in.Store.Image(0)
+	v := f.Store.Image(0)
 	defer v.Close()
 	return v.Extents(ino, 0, meta.SizeMax)
 }
@@ -200,17 +192,17 @@ type finding struct {
 	piece extent.Extent
 	lost  blockset.Set
 	state string
-	bad   uint64 // its part of admin.Fsck.Bad
+	bad   uint64 // its part of Report.Bad
 }
 
 // confirm returns the lost ranges that a file still has. Blocks that have left its map m during the check were deleted,
 // not lost, so their replicas no longer count as bad.
 func (f *fsck) confirm(
 	ctx context.Context, ino meta.Ino, m extent.Map, found []finding,
-) (ranges []admin.DamagedRange, err error) {
+) (ranges []DamagedRange, err error) {
 	now, err := f.mapOf(ino)
 	if err == nil && !slices.EqualFunc(m, now, extent.Extent.Same) {
-		f.in.catchUp(ctx) // the stores may have applied further changes
+		f.CatchUp(ctx) // the stores may have applied further changes
 		now, err = f.mapOf(ino)
 	}
 	for _, x := range found {
@@ -221,7 +213,7 @@ func (f *fsck) confirm(
 			f.out.Bad -= x.bad
 		}
 		for _, r := range lost {
-			ranges = append(ranges, admin.DamagedRange{State: x.state, Bytes: int64(r.End-r.First) * blockstore.Size,
+			ranges = append(ranges, DamagedRange{State: x.state, Bytes: int64(r.End-r.First) * blockstore.Size,
 				Offset: e.Off + int64(r.First-e.Span.First)*blockstore.Size})
 		}
 	}

@@ -1,4 +1,4 @@
-package inspect
+package check
 
 import (
 	"context"
@@ -6,59 +6,56 @@ import (
 	"slices"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/admin"
 	"dfs/cluster/roster"
+	"dfs/fs/descent"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
 
-// Durable implements admin.Node.
-func (in *Inspector) Durable(ctx context.Context, path string) (ok bool, err error) {
-	in.catchUp(ctx)
-	if in.FS != nil && in.Unrescued() != "" { // these files may belong anywhere
-		return false, nil
+// Mounts tells which changes a view of the state may lack.
+type Mounts struct {
+	Unflushed func(meta.Ino) bool   // this peer's mount has newer bytes of the file
+	Ours      func(meta.Inode) bool // the inode's delegation is this mount's, and its changes are logged
+	// RecallBelow asks the other mounts to end their delegations of an inode and below it.
+	RecallBelow func(context.Context, meta.Inode) error
+}
+
+// Durable reports whether a file, or everything below a directory, is as safe as its layout asks.
+func (c Drive) Durable(ctx context.Context, v *meta.Image, top meta.Inode, m Mounts) (ok bool, err error) {
+	if dirs, err := v.Moved(meta.MovedDirs, 0, 1); err != nil || len(dirs) > 0 {
+		return false, err // the files in a moved directory do not have its new layout yet
 	}
-	var unflushed map[meta.Ino]bool
-	if in.FS != nil { // before the view is taken, which lacks the bytes of a later flush
-		unflushed = in.FS.AllUnflushed()
+	d := c.durability(v)
+	d.mounts = m
+	if ok, err = d.below(ctx, top); err != nil || !ok {
+		return false, err
 	}
-	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
-		if dirs, err := v.Moved(meta.MovedDirs, 0, 1); err != nil || len(dirs) > 0 {
-			return err // the files in a moved directory do not have its new layout yet
+	if ok, err = d.inFarState(ctx); err != nil || !ok {
+		return false, err
+	}
+	if ok, err = d.shadows(ctx, top); err != nil || !ok {
+		return false, err
+	}
+	err = filesInTrash(ctx, v, top, func(_ string, st meta.Inode) (err error) {
+		if ok {
+			ok, err = d.below(ctx, st)
 		}
-		d := in.durability(v)
-		d.unflushed = unflushed
-		if ok, err = d.below(ctx, i); err != nil || !ok {
-			return err
-		}
-		if ok, err = d.inFarState(ctx); err != nil || !ok {
-			return err
-		}
-		if ok, err = d.shadows(ctx, i); err != nil || !ok {
-			return err
-		}
-		return filesInTrash(ctx, v, i, func(_ string, st meta.Inode) (err error) {
-			if ok {
-				ok, err = d.below(ctx, st)
-			}
-			return err
-		})
+		return err
 	})
 	return ok, err
 }
 
 // durability is one answer to Durable.
 type durability struct {
-	*Inspector
+	Drive
 	v       *meta.Image
 	members cluster.View
 	judge   *placement.Judge
 	hints   map[cluster.PeerID]roster.Hints
 	known   verified
-
-	unflushed map[meta.Ino]bool // files of this mount whose bytes v may lack
+	mounts  Mounts
 
 	named   bool                    // two storing members are known to have the log up to v
 	sent    bool                    // so are the far members
@@ -67,10 +64,10 @@ type durability struct {
 	changed uint64                  // index of the last change of the inodes seen that far peers get
 }
 
-func (in *Inspector) durability(v *meta.Image) *durability {
-	members := in.Roster.View()
-	return &durability{Inspector: in, v: v, members: members, judge: placement.JudgeOf(members).WithAbsent(),
-		hints: in.Roster.AllHints(), inlined: map[placement.Goal]bool{}, hasLog: map[cluster.PeerID]bool{}}
+func (c Drive) durability(v *meta.Image) *durability {
+	members := c.Roster.View()
+	return &durability{Drive: c, v: v, members: members, judge: placement.JudgeOf(members).WithAbsent(),
+		hints: c.Roster.AllHints(), inlined: map[placement.Goal]bool{}, hasLog: map[cluster.PeerID]bool{}}
 }
 
 // logged reports whether enough peers have the log up to d.v. It waits for those that are present. If that wait fails,
@@ -106,16 +103,16 @@ func (d *durability) inlineSafe(ctx context.Context, w placement.Layout) bool {
 
 // below reports whether a file, or everything below a directory, is durable.
 func (d *durability) below(ctx context.Context, top meta.Inode) (bool, error) {
-	walk := descent{list: d.v.List}
-	return walk.run(meta.Dentry{Inode: top}, func(e meta.Dentry) (bool, error) {
+	walk := descent.Walk{List: d.v.List}
+	return walk.Run(meta.Dentry{Inode: top}, func(e meta.Dentry) (bool, error) {
 		if len(d.judge.FarFor(e.Inode.Layout.Goal())) > 0 {
 			d.changed = max(d.changed, e.Inode.Changed)
 		}
 		switch i := e.Inode; {
 		case ctx.Err() != nil:
 			return false, fault.Because("durable", fault.Timeout, ctx.Err())
-		case i.DelegatedTo != 0 && !d.ours(i):
-			return false, d.recallBelow(ctx, top)
+		case i.DelegatedTo != 0 && !d.mounts.Ours(i):
+			return false, d.mounts.RecallBelow(ctx, top)
 		case i.Type != meta.Dir:
 			return d.file(ctx, i)
 		}
@@ -144,7 +141,7 @@ func (d *durability) shadows(ctx context.Context, dir meta.Inode) (bool, error) 
 }
 
 func (d *durability) file(ctx context.Context, i meta.Inode) (bool, error) {
-	if d.unflushed[i.Ino] || d.FS != nil && d.FS.Unflushed(i.Ino) || !d.namesSafe(ctx, i.Layout) {
+	if d.mounts.Unflushed(i.Ino) || !d.namesSafe(ctx, i.Layout) {
 		return false, nil
 	}
 	unsynced, err := d.v.Unsynced(i.Ino)
@@ -202,48 +199,6 @@ func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool 
 	}
 	lacks, err := d.known.lacking(ctx, d.Upkeep, id, span, h.Bad == 0)
 	return err == nil && len(lacks) == 0
-}
-
-// judgeExtents says which extents of w are safe. m has the same extents.
-func (d *durability) judgeExtents(ctx context.Context, w *admin.Where, layout placement.Layout, m extent.Map) {
-	ctx, cancel := context.WithTimeout(ctx, d.Net.Stretch(whereLogs))
-	defer cancel()
-	for n, e := range m {
-		x := &w.Extents[n]
-		why := unsafeBecause(d.judge, layout, e, func(k int) bool {
-			if d.onItsWay(ctx, e, k) {
-				if x.Replicas[k].State == "ok" {
-					x.Replicas[k].State = "writing"
-				}
-				return false
-			}
-			return x.Replicas[k].State == "ok" || x.Replicas[k].State == "unreachable"
-		})
-		if why == "" && stranded(e, func(k int) bool { return x.Replicas[k].State == "ok" }) {
-			why = "depends on peers that do not answer"
-		}
-		if why == "" && d.lateShard(ctx, e) {
-			why = notFarYet
-		}
-		if e.Inline != "" && !d.inlineSafe(ctx, layout) {
-			why = "is in the metadata, and too few peers confirm that they have it"
-		}
-		if x.Safe = why == ""; !x.Safe && w.Unsafe == "" {
-			w.Unsafe = fmt.Sprintf("the extent at %d %s", e.Off, why)
-		}
-	}
-}
-
-// onItsWay reports whether e is a logged extent that the peer at place k is not known to have, even in its log.
-func (d *durability) onItsWay(ctx context.Context, e extent.Extent, k int) bool {
-	id := e.Location.Peers[k]
-	if !d.Upkeep.Pool.Awaits(e.Span.Extent, id) {
-		return false
-	}
-	if _, asked := d.hasLog[id]; !asked {
-		d.hasLog[id] = d.logged(ctx, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
-	}
-	return !d.hasLog[id]
 }
 
 // stranded reports whether too few of an extent's peers answer to restore it. A peer that is away still counts for the

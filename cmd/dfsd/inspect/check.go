@@ -1,0 +1,112 @@
+package inspect
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/admin"
+	"dfs/fs/check"
+	"dfs/fs/descent"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/net/clock"
+)
+
+// recallsAtOnce limits the concurrent requests of recallBelow.
+const recallsAtOnce = 16
+
+func (in *Inspector) checks() check.Drive {
+	return check.Drive{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs, CatchUp: in.catchUp}
+}
+
+// Fsck implements admin.Node.
+func (in *Inspector) Fsck(ctx context.Context, path string, quick bool) (admin.Fsck, error) {
+	var top meta.Inode
+	err := in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
+		top = i
+		return nil
+	})
+	var r check.Report
+	if err == nil {
+		r, err = in.checks().Fsck(ctx, path, top, quick, admin.DamagedMax)
+	}
+	doc := admin.Fsck{Path: path, Files: r.Files, Extents: r.Extents, Bytes: r.Bytes, Bad: r.Bad, More: r.More,
+		Damaged: []admin.DamagedFile{}}
+	for _, f := range r.Damaged {
+		file := admin.DamagedFile{Path: f.Path, Ino: uint64(f.Ino), InTrash: f.InTrash}
+		for _, lost := range f.Ranges {
+			file.Ranges = append(file.Ranges, admin.DamagedRange(lost))
+		}
+		doc.Damaged = append(doc.Damaged, file)
+	}
+	return doc, err
+}
+
+// judgeExtents says which extents of w are safe. m has the same extents.
+func (in *Inspector) judgeExtents(
+	ctx context.Context, v *meta.Image, w *admin.Where, layout placement.Layout, m extent.Map,
+) {
+	ctx, cancel := context.WithTimeout(ctx, in.Net.Stretch(whereLogs))
+	defer cancel()
+	state := func(n, k int) *string { return &w.Extents[n].Replicas[k].State }
+	for n, why := range in.checks().Unsafe(ctx, v, layout, m, state) {
+		if w.Extents[n].Safe = why == ""; why != "" && w.Unsafe == "" {
+			w.Unsafe = fmt.Sprintf("the extent at %d %s", m[n].Off, why)
+		}
+	}
+}
+
+// Durable implements admin.Node.
+func (in *Inspector) Durable(ctx context.Context, path string) (ok bool, err error) {
+	in.catchUp(ctx)
+	mounts := check.Mounts{Unflushed: func(meta.Ino) bool { return false }, Ours: in.ours, RecallBelow: in.recallBelow}
+	if in.FS != nil {
+		if in.Unrescued() != "" { // these files may belong anywhere
+			return false, nil
+		}
+		before := in.FS.AllUnflushed() // before the view is taken, which lacks the bytes of a later flush
+		mounts.Unflushed = func(ino meta.Ino) bool { return before[ino] || in.FS.Unflushed(ino) }
+	}
+	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
+		ok, err = in.checks().Durable(ctx, v, i, mounts)
+		return err
+	})
+	return ok, err
+}
+
+// recallBelow asks other mounts to end their delegations of top and below it. With one recall for each question, a wait
+// would walk the tree once for each delegation. It reads the newest state, since a recall brings new files to light and
+// ends the delegations of neighbours.
+func (in *Inspector) recallBelow(ctx context.Context, top meta.Inode) error {
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	var silent sync.Map // sessions that are not asked again; the delegations of a dead mount end with its lease
+	turns := make(chan struct{}, recallsAtOnce)
+	walk := descent.Walk{List: func(dir meta.Ino, after meta.Cursor, most int) ([]meta.Dentry, error) {
+		requests.Wait()
+		v, err := in.Store.NewestImage()
+		if err != nil {
+			return nil, err
+		}
+		defer v.Close()
+		entries, _ := v.List(dir, after, most) // it may be gone; the next question reports other errors
+		return entries, nil
+	}}
+	_, err := walk.Run(meta.Dentry{Inode: top}, func(e meta.Dentry) (bool, error) {
+		i := e.Inode
+		if _, skip := silent.Load(i.DelegatedTo); i.DelegatedTo != 0 && !in.ours(i) && !skip {
+			turns <- struct{}{}
+			requests.Go(func() {
+				if in.Recall(ctx, i.DelegatedTo, i.Ino) != nil {
+					silent.Store(i.DelegatedTo, true)
+				}
+				clock.Sleep(ctx, askAgain)
+				<-turns
+			})
+		}
+		return ctx.Err() == nil, nil
+	})
+	return err
+}

@@ -1,0 +1,54 @@
+// Package check decides whether files are durable, and finds those that cannot be read.
+//
+// Both cover the bytes that only snapshots and the trash still hold (history.go).
+package check
+
+import (
+	"context"
+	"slices"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/roster"
+	"dfs/fs/drive"
+	"dfs/fs/extent"
+	"dfs/fs/upkeep"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// Drive is the part of a peer that the checks need.
+type Drive struct {
+	Store   *drive.Store
+	Roster  *roster.Roster
+	Upkeep  *upkeep.Upkeep
+	Logs    *drive.LogCopies
+	CatchUp func(context.Context) // waits until the state has the changes that have returned on other machines
+}
+
+// WithoutReplaced returns e without the replicas of former members, if members have as many as w wants. The map goes on
+// naming a member that has left, but nothing is missing then.
+func WithoutReplaced(e extent.Extent, w placement.Layout, v *cluster.View) extent.Extent {
+	now := slices.DeleteFunc(slices.Clone(e.Location.Peers), func(id cluster.PeerID) bool { return v.Find(id) == nil })
+	if !e.Location.Striped() && len(now) >= placement.Target(w, Storing(v)) {
+		e.Location.Peers = now
+	}
+	return e
+}
+
+// Storing counts the members that do not run with --no-store.
+func Storing(v *cluster.View) (n int) {
+	for i := range v.Peers {
+		if !v.Peers[i].NoStore {
+			n++
+		}
+	}
+	return n
+}
+
+// ignoreNotExist ignores the error for a name that was removed while it was being examined.
+func ignoreNotExist(err error) error {
+	if fault.KindOf(err) == fault.NotExist {
+		return nil
+	}
+	return err
+}

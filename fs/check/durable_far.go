@@ -1,0 +1,45 @@
+package check
+
+import (
+	"context"
+	"slices"
+
+	"dfs/cluster/level"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+)
+
+const notFarYet = "has not reached a peer with --copy-later yet"
+
+// inFarState reports whether all far peers have a whole state with the changes that d has seen. If none is on its way,
+// it asks for one.
+func (d *durability) inFarState(ctx context.Context) (bool, error) {
+	if d.changed == 0 || d.Store.Machine.Level() < level.Programs {
+		return true, nil
+	}
+	f, err := d.v.FarStates()
+	covers := func(s *meta.FarState) bool { return s != nil && (d.changed < s.Index || f.Current && s == f.Newest()) }
+	if err != nil || !slices.ContainsFunc(d.judge.Far(), func(id cluster.PeerID) bool {
+		return !covers(f.On(id)) || !f.On(id).WholeOn(id)
+	}) {
+		return err == nil, err
+	}
+	s := f.Newest()
+	joinedLater := func(id cluster.PeerID) bool { // it has all that it can get: the old bytes of s have left the home
+		return len(s.Holders) > 0 && f.On(id) == nil && d.Store.Safety().Late[id].Extents == 0
+	}
+	if !f.Wanted && !f.Current && (!covers(s) || len(s.Gapped) > 0 || slices.ContainsFunc(d.judge.Far(), joinedLater)) {
+		_, _ = d.Store.Apply(ctx, meta.WantFarState{}) // the caller asks again
+	}
+	return false, nil
+}
+
+// lateShard reports whether e is in a stripe, and a far peer lacks its copy.
+func (d *durability) lateShard(ctx context.Context, e extent.Extent) bool {
+	lacks := func(id cluster.PeerID) bool {
+		far := extent.Extent{Span: e.Span, Location: e.Location.At(id)}
+		return !slices.Contains(e.Location.Far, id) || !d.confirms(ctx, far, 0)
+	}
+	return e.Location.Striped() && d.Store.Machine.Level() >= level.Programs && slices.ContainsFunc(d.judge.Far(), lacks)
+}

@@ -1,0 +1,80 @@
+package check
+
+import (
+	"context"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/placement"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/fs/upkeep"
+	"dfs/net/cluster"
+)
+
+// The states of a replica or shard. Programs see these words in JSON.
+const (
+	OK          = "ok"
+	Writing     = "writing" // it travels in the log
+	Rotten      = "rotten"
+	Missing     = "missing"
+	Unreachable = "unreachable"
+)
+
+// Unsafe says for each extent of m why it is less safe than the layout asks, or has "" for it. state gives the state of
+// extent n at place k of its location, which Unsafe may change from OK to Writing.
+func (c Drive) Unsafe(
+	ctx context.Context, v *meta.Image, layout placement.Layout, m extent.Map, state func(n, k int) *string,
+) (reasons []string) {
+	d := c.durability(v)
+	for n, e := range m {
+		why := unsafeBecause(d.judge, layout, e, func(k int) bool {
+			s := state(n, k)
+			if !d.onItsWay(ctx, e, k) {
+				return *s == OK || *s == Unreachable
+			}
+			if *s == OK {
+				*s = Writing
+			}
+			return false
+		})
+		if why == "" && stranded(e, func(k int) bool { return *state(n, k) == OK }) {
+			why = "depends on peers that do not answer"
+		}
+		if why == "" && d.lateShard(ctx, e) {
+			why = notFarYet
+		}
+		if e.Inline != "" && !d.inlineSafe(ctx, layout) {
+			why = "is in the metadata, and too few peers confirm that they have it"
+		}
+		reasons = append(reasons, why)
+	}
+	return reasons
+}
+
+// onItsWay reports whether e is a logged extent that the peer at place k is not known to have, even in its log.
+func (d *durability) onItsWay(ctx context.Context, e extent.Extent, k int) bool {
+	id := e.Location.Peers[k]
+	if !d.Upkeep.Pool.Awaits(e.Span.Extent, id) {
+		return false
+	}
+	if _, asked := d.hasLog[id]; !asked {
+		d.hasLog[id] = d.logged(ctx, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
+	}
+	return !d.hasLog[id]
+}
+
+// StateOf describes some blocks of a replica, given its peer's answer or nil.
+func StateOf(has *upkeep.Examined, span blockstore.Span) string {
+	want := blockset.Of(span.First, span.Count)
+	switch {
+	case has == nil:
+		return Unreachable
+	case len(want.And(has.Bad)) > 0:
+		return Rotten
+	case len(want.Minus(has.Live)) > 0:
+		return Missing
+	}
+	return OK
+}

@@ -1,0 +1,80 @@
+// Package descent walks a tree of the drive with little memory.
+package descent
+
+import (
+	"path"
+
+	"dfs/fs/meta"
+)
+
+// page is the number of entries that a Walk reads at once.
+const page = 256
+
+// Walk walks a tree, depth first. Users can build trees of any depth, so it does not recurse, and keeps only a name
+// and a cursor for each level.
+type Walk struct {
+	List   func(dir meta.Ino, after meta.Cursor, limit int) ([]meta.Dentry, error)
+	levels []level
+}
+
+type level struct {
+	name  string
+	dir   meta.Ino
+	after meta.Cursor
+	read  []meta.Dentry // the entries after that cursor that are read already
+}
+
+// kept is the number of levels, from the deepest one up, that keep the entries that they have read.
+const kept = 16
+
+// Run calls fn for top and everything below it, until fn returns false or an error. It reports whether it got through.
+func (d *Walk) Run(top meta.Dentry, fn func(meta.Dentry) (bool, error)) (bool, error) {
+	for e := top; ; {
+		if more, err := fn(e); err != nil || !more {
+			return false, err
+		}
+		if e.Inode.Type == meta.Dir {
+			if n := len(d.levels) - kept; n >= 0 {
+				d.levels[n].read = nil
+			}
+			d.levels = append(d.levels, level{name: e.Name, dir: e.Inode.Ino})
+		}
+		var err error
+		if e, err = d.next(); err != nil || len(d.levels) == 0 {
+			return err == nil, err
+		}
+	}
+}
+
+// next returns the next entry, and leaves the directories that have no more.
+func (d *Walk) next() (e meta.Dentry, err error) {
+	for ; len(d.levels) > 0; d.levels = d.levels[:len(d.levels)-1] {
+		l := &d.levels[len(d.levels)-1]
+		if len(l.read) == 0 {
+			if l.read, err = d.List(l.dir, l.after, page); err != nil {
+				return e, err
+			}
+		}
+		if len(l.read) > 0 {
+			e, l.after, l.read = l.read[0], l.read[0].Cursor, l.read[1:]
+			break
+		}
+		l.read = nil
+	}
+	return e, nil
+}
+
+// Path returns the path of the entry with this name, while fn runs for it. It begins with the name of the top.
+func (d *Walk) Path(name string) string {
+	names := make([]string, 0, len(d.levels)+1)
+	for _, l := range d.levels {
+		names = append(names, l.name)
+	}
+	return path.Join(append(names, name)...)
+}
+
+// Depth returns the number of directories above an entry, while fn runs for it.
+func (d *Walk) Depth() int { return len(d.levels) }
+
+// Dir returns the directory of an entry below the top, while fn runs for it.
+func (d *Walk) Dir() meta.Ino { return d.levels[len(d.levels)-1].dir }
