@@ -38,17 +38,16 @@
 // FS has the calls of the mount. Parts with a state of their own have their own types: openFiles (nodes and handles),
 // locker and reservations (file locks), charges (quotas), accessed (atimes), delayedFlushes, ahead and pushing.
 //
-// The table shows the lock order, outer first. node.turn is held while a flush takes bytes from the buffer, and during
-// a whole truncation. The other locks are mutexes. No mutex is held during a call of the interfaces meta.Store, Blocks
-// and Coherence.
+// The tree shows the lock order, outer first. A turn is a channel with one slot, so that a wait for it can be canceled.
+// Of those named mu, only inheritance.mu may be held during a call of meta.Store, Blocks or Coherence.
 //
-//	node.turn             a one-slot channel: the order of flushes and truncations of one file
-//	  openFiles.mu        tables of nodes and handles
-//	    node.mu           one file's state
-//	      ahead.mu, endings.mu, locks.mu, pushing.mu, siblings.mu
-//
-// sequence.mu (of a handle) is taken before ahead.mu, delayed.mu before node.mu, and accessed.mu last. charges.turn and
-// fsyncs.turn are taken before node.turn, and charges.mu alone.
+//	charges.turn, fsyncs.turn, noWriters.turn, inheritance.ending
+//	  node.turn             orders the flushes and truncations of one file
+//	    inheritance.mu, delayedFlushes.mu, sequence.mu
+//	      openFiles.mu      tables of nodes and handles
+//	        node.mu         one file's state
+//	          ahead.mu, endings.mu, locks.mu, pushing.mu, siblings.mu
+//	            accessed.mu, backlog.mu, charges.mu, fences.mu, Loan.mu, reservations.mu, tasks.mu, that of package loss
 package vfs
 
 import (
