@@ -129,8 +129,10 @@ func (r *round) reunite() error {
 // favourNewer lets the local file keep its name after reunite, if it is the newer one. Both versions stay in any case.
 func (p *plan) favourNewer() {
 	for i, s := range p[copying] {
-		if now := s.it.now; s.conflict && s.it.base == nothing && now[local].Mtime > now[drive].Mtime {
+		here, there := s.it.now[local], s.it.now[drive]
+		if s.conflict && s.it.base == nothing && here.Mtime > there.Mtime && !there.Foreign {
 			p[copying][i].target = drive
+			s.it.withheld |= 0o077 &^ there.Perm
 		}
 	}
 }

@@ -96,11 +96,13 @@ func TestRestoredDriveSetsNoFileBack(t *testing.T) {
 	backup := w.drive.root.clone()
 	w.begin("f", "2")
 	w.drive.restore(backup)
+	w.drive.find("f").Perm = 0o600
 	w.a.write("f", "3")
 	w.a.pauses(WentBack)
 	w.a.keep()
 	w.a.round()
 	w.a.has("f", "3", "f.conflict-1", "1")
+	w.require(w.drive.find("f").private(), "others can read it now")
 }
 
 func TestCopiedHomeBecomesAPairOfItsOwn(t *testing.T) {
