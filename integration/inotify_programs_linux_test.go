@@ -68,6 +68,12 @@ const (
 	dlnaSongs = `sqlite3 -readonly dlna/files.db 'select path, size from details where mime not null' | sort | xargs`
 )
 
+func (a audience) startMiniDLNA() {
+	a.start("minidlna", `printf '%s\n' "media_dir=$0" "db_dir=$PWD/dlna" "log_dir=$PWD" network_interface=lo >dlna.conf
+		echo $$ >dlna.process; exec minidlnad -S -f dlna.conf -P "$PWD/dlna.pid"`)
+	a.await("cat /proc/$(cat dlna.process)/fdinfo/*", "inotify wd")
+}
+
 // startAudience returns when all programs watch the root of p's mount.
 func startAudience(t *testing.T, p *harness.Peer) audience {
 	a := audience{t, harness.Hosts(t, 1, nil)[0], t.TempDir(), p.Mount}
@@ -82,8 +88,7 @@ func startAudience(t *testing.T, p *harness.Peer) audience {
 	a.start("Xvfb", "Xvfb $DISPLAY -screen 0 640x480x24 -nolock -noreset -nolisten tcp -nolisten unix")
 	a.start("inotifywait", `inotifywait -mr -e create,delete,move,attrib,modify,close_write --format '%e %w%f' "$0"`)
 	a.start("gio", `gio monitor --dir "$0"`)
-	a.start("minidlna", `printf '%s\n' "media_dir=$0" "db_dir=$PWD/dlna" "log_dir=$PWD" network_interface=lo >dlna.conf
-		echo $$ >dlna.process; exec minidlnad -S -f dlna.conf -P "$PWD/dlna.pid"`)
+	a.startMiniDLNA()
 	a.await("xdotool getmouselocation", "screen")
 	a.start("pcmanfm", `pcmanfm "$0"`)
 	const smbclient = "stdbuf -oL smbclient //127.0.0.1/music --configfile smb.conf --user nobody%secret --command "
@@ -91,7 +96,6 @@ func startAudience(t *testing.T, p *harness.Peer) audience {
 	a.start("smbclient", smbclient+`'open open; notify \'`)
 	a.await(`touch "$0/open"; cat inotifywait.out gio.out smbclient.out`,
 		"(?s)ATTRIB open.*open: attributes changed.*for read/write.*0003 open")
-	a.await("cat /proc/$(cat dlna.process)/fdinfo/*", "inotify wd")
 	a.await(windowNames, "^open\n")
 	return a
 }
@@ -141,4 +145,25 @@ func TestProgramsFollowAnotherMachine(t *testing.T) {
 		a.await("cat smbclient.out", step.smbclient)
 		a.awaitState(there.Mount)
 	}
+}
+
+// Another program looks each new name up before its event.
+func TestMediaServerFollowsBesideListings(t *testing.T) {
+	harness.Together(t)
+	harness.NeedNet(t)
+	for program, pkg := range map[string]string{"minidlnad": "minidlna", "sqlite3": "sqlite3", "ffmpeg": "ffmpeg"} {
+		harness.Need(t, program, pkg)
+	}
+	c := harness.Start(t, 2, withInotify(harness.Options{}))
+	there, here := c.Peer(1), c.Peer(2)
+	a := audience{t, harness.Hosts(t, 1, nil)[0], t.TempDir(), here.Mount}
+	harness.Shell(t, a.home, "mkdir album; ffmpeg -v error -f lavfi -i sine=d=1 album/song.mp3; chmod 755 album/*")
+	a.startMiniDLNA()
+	a.start("ls", `while :; do ls -l "$0" >/dev/null || :; done`)
+	for _, step := range []string{`cp -a "$0/album" new$i`, "mv new$i old$i", `cp -a "$0/album/song.mp3" old$i/2.mp3`} {
+		harness.Shell(t, there.Mount, "for i in $(seq 0 9); do "+step+"; done", a.home)
+		songs := harness.Shell(t, there.Mount, `find * -name '*.mp3' -printf '%p|%s\n' | sort | xargs`)
+		a.await(dlnaSongs, "^"+regexp.QuoteMeta(strings.TrimSpace(songs))+"\n$")
+	}
+	t.Logf("%+v", here.Status().Self.Inotify)
 }

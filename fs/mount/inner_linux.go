@@ -3,6 +3,7 @@ package mount
 import (
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -25,6 +26,7 @@ type Inner struct {
 type Nesting struct {
 	Any   bool            // a file system is mounted inside the drive, or is an overlay with a layer there
 	Names map[string]bool // the elements of the paths within the drive at which one is mounted
+	Bound map[string]bool // the names in the drive that are mounted elsewhere
 }
 
 // NewInner returns an Inner for the drive with this mount point and device.
@@ -52,7 +54,7 @@ func (in *Inner) result(searches, least, most time.Duration) Nesting {
 
 func (in *Inner) search() Nesting {
 	processes, err := os.ReadDir("/proc")
-	found := Nesting{Any: err != nil, Names: map[string]bool{}}
+	found := Nesting{Any: err != nil, Names: map[string]bool{}, Bound: map[string]bool{}}
 	seen := map[string]bool{}
 	for _, p := range processes {
 		if pid := p.Name(); '0' <= pid[0] && pid[0] <= '9' {
@@ -85,7 +87,7 @@ func (in *Inner) collect(found *Nesting, table []mountinfo.Mount) {
 	drives := map[string]mountinfo.Mount{}
 	for _, m := range table {
 		if m.Device == in.device {
-			drives[m.ID] = m
+			drives[m.ID], found.Bound[filepath.Base(m.Root)] = m, true
 		}
 	}
 	for _, m := range table {

@@ -30,13 +30,17 @@ type Turn struct {
 	// Token is the daemon's answer to statfs. The process makes its call only if it gets that answer for the very
 	// descriptor of the call. So it has reached the right mount, and the daemon recognises its thread.
 	Token uint64
+	Ended chan struct{} // closed after the step
 
 	// The front keeps its progress here.
 	sync.Mutex
-	Agreed  bool // it has given out the Token
-	Ghost   bool // it has answered From with a ghost
-	Absent  bool // it has answered that To is absent
-	Refusal error
+	Agreed    bool   // it has given out the Token
+	Ghost     bool   // it has answered From with a ghost
+	Absent    bool   // it has answered that To is absent
+	Dropped   bool   // the kernel may have had an entry for that directory
+	Made      bool   // it has let the change of the name succeed
+	NoProgram uint64 // 1 + the version of the bytes for which NoProgram holds
+	Refusal   error
 
 	thread uint32
 }
@@ -79,7 +83,8 @@ func (c *Caller) Repeat(ctx context.Context, s Step) error {
 	if err := c.start(ctx); err != nil {
 		return fault.Wrap("start "+processName, err)
 	}
-	t := &Turn{Step: s, Token: rand.Uint64() | 1<<62, thread: c.process.thread}
+	t := &Turn{Step: s, Token: rand.Uint64() | 1<<62, Ended: make(chan struct{}), thread: c.process.thread}
+	defer close(t.Ended)
 	c.turn.Store(t)
 	no, err := c.process.ask(ctx, &order{s, c.Point, t.Token})
 	c.turn.Store(nil)

@@ -1,9 +1,11 @@
 package echo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"dfs/fs/meta"
 	"dfs/net/fault"
@@ -12,8 +14,9 @@ import (
 // change is the event of an inode, with the inode's state before its writer was asked.
 type change struct {
 	item
-	dataGen uint64
-	names   []meta.Entry // through which watchers see it
+	dataGen  uint64
+	closable bool
+	names    []meta.Entry // through which watchers see it
 }
 
 // replayChanges repeats changes of bytes and attributes.
@@ -30,10 +33,13 @@ func (r *Replayer) replayChanges(ctx context.Context, items []item) {
 			continue
 		}
 		names, v := r.watchedNames(it, names)
-		switch c := (change{it, n.DataGen, names}); {
+		switch c := (change{it, n.DataGen, Closable(&n), names}); {
 		case !r.ready(ctx, it, v):
-		case it.writer == Writer{} || !Closable(&n):
+		case it.writer == Writer{} || n.Type != meta.File:
 			r.settle(it, r.touch(ctx, c))
+		case n.Size == 0 && time.Since(it.at) < lateAfter: // no gap yet, because its bytes may follow
+			_ = r.touch(ctx, c) // the next try repeats it
+			r.postpone(it)
 		default:
 			written[it.writer] = append(written[it.writer], c)
 		}
@@ -86,11 +92,14 @@ func (r *Replayer) replayCloses(ctx context.Context, w Writer, files []change) {
 	for _, c := range files {
 		switch {
 		case errors.Is(unknown, fault.Ended), c.wrote && c.dataGen <= redone:
-			r.settle(c.item, r.touch(ctx, c))
+			r.settle(c.item, cmp.Or[error](r.touch(ctx, c), InUse))
 		case unknown == nil && slices.Contains(closed, c.ino) && r.Queue.newsOf(c.event) == c.news:
-			err := r.repeatAll(ctx, Close, c)
+			err := error(InUse)
+			if c.closable {
+				err = r.repeatAll(ctx, Close, c)
+			}
 			if needsTouch(err) {
-				err = r.touch(ctx, c)
+				err = cmp.Or(r.touch(ctx, c), err)
 			}
 			r.settle(c.item, err)
 		default:

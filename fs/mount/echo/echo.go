@@ -59,14 +59,14 @@ const (
 	Early    Refusal = "a name on the way waits for its own event"
 	Outdated Refusal = "the event is no longer true"
 	InUse    Refusal = "the event could disturb a program"
+	Busy     Refusal = "a program is in the directory"
 )
 
 func (r Refusal) Error() string { return string(r) }
 
-// Closable reports whether a file may get CLOSE_WRITE.
+// Closable reports whether a file may get CLOSE_WRITE, unless it is a program.
 func Closable(n *meta.Inode) bool {
 	return n.Type == meta.File &&
-		!Executable(n) && // a program cannot start while it is open for writing
 		n.Size > 0 && // the creator of an empty file may not have its handle yet, and so looks as if it had finished
 		n.Loss.DataGen != n.DataGen // otherwise a power cut has taken its end
 }

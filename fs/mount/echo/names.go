@@ -7,6 +7,12 @@ import (
 	"dfs/fs/meta"
 )
 
+// An event waits so long for the programs in its directory.
+const (
+	lateAfter = 5 * time.Second  // until it counts as a gap
+	busyMax   = 10 * time.Minute // until it is dropped
+)
+
 // replayNames repeats creates, removals and renames.
 func (r *Replayer) replayNames(ctx context.Context, items []item) {
 	for _, it := range items {
@@ -18,11 +24,46 @@ func (r *Replayer) replayNames(ctx context.Context, items []item) {
 			continue
 		}
 		err := r.replayName(ctx, it)
+		if err == Busy {
+			r.awaitVacancy(ctx, it)
+			continue
+		}
 		if it.typ == meta.Dir && to == watched {
 			r.watches.announced[it.ino] = time.Now()
 		}
 		r.settle(it, err)
 	}
+}
+
+// awaitVacancy leaves the event of a busy directory for another try.
+func (r *Replayer) awaitVacancy(ctx context.Context, it item) {
+	if it.busy.IsZero() {
+		it.busy = time.Now()
+	}
+	if time.Since(it.busy) >= lateAfter && !it.late {
+		it.late = true
+		_ = r.withhold(ctx, it) // the gap is counted
+	}
+	if time.Since(it.busy) < busyMax {
+		r.postpone(it)
+	} else {
+		r.settle(it, nil)
+	}
+}
+
+// withhold counts an event as a gap, and gives ATTRIB to its old directory and its new name.
+func (r *Replayer) withhold(ctx context.Context, it item) (err error) {
+	r.Counts.addGap()
+	if it.from.Dir != 0 {
+		err = r.touchDir(ctx, it.from.Dir)
+	}
+	if it.to.Dir != 0 {
+		err = r.repeat(ctx, Touch, it.event, meta.Entry{}, it.to, 0)
+	}
+	if !transient(err) {
+		return nil
+	}
+	return err
 }
 
 // judgeParent lets an event wait for the earlier event of its directory, after which that may be watched.
@@ -37,25 +78,42 @@ func (r *Replayer) judgeParent(dir meta.Ino, it item) verdict {
 // replayName repeats as much of an event as is still true, and safe.
 func (r *Replayer) replayName(ctx context.Context, it item) (err error) {
 	if it.from.Dir != 0 && it.to.Dir != 0 {
-		if err := r.repeat(ctx, Move, it.event, it.from, it.to, 0); err == nil || transient(err) {
+		if err = r.replayMove(ctx, it); needsTouch(err) { // a mirror would obey a DELETE
+			return r.withhold(ctx, it)
+		} else if err != Outdated {
 			return err
 		}
 	}
 	if it.from.Dir != 0 {
 		if err = r.repeat(ctx, Remove, it.event, it.from, meta.Entry{}, 0); needsTouch(err) {
-			err = r.touchDir(ctx, it.from.Dir)
+			return r.withhold(ctx, it)
 		}
 	}
 	if it.to.Dir == 0 || transient(err) {
 		return err
 	}
 	if err = r.repeat(ctx, Create, it.event, meta.Entry{}, it.to, 0); needsTouch(err) {
-		err = r.repeat(ctx, Touch, it.event, meta.Entry{}, it.to, 0)
+		err = r.withhold(ctx, it)
 	}
 	if err == nil && it.typ == meta.File {
 		r.Queue.appeared(it.ino, it.news)
 	}
 	return err
+}
+
+// replayMove repeats a rename. If a further one has followed, it leads to the present name.
+func (r *Replayer) replayMove(ctx context.Context, it item) error {
+	if err := r.repeat(ctx, Move, it.event, it.from, it.to, 0); err != Outdated {
+		return err
+	}
+	_, names, err := r.read(it.ino)
+	if err != nil {
+		return err
+	}
+	if waits, _ := r.Queue.Has(names[0]); !waits || len(names) > 1 || names[0] == it.from || names[0] == it.to {
+		return Outdated
+	}
+	return r.repeat(ctx, Move, it.event, it.from, names[0], 0)
 }
 
 // needsTouch reports whether a failed step must be replaced by ATTRIB.

@@ -56,8 +56,7 @@ func (o *order) run() error {
 	}
 	fds := make([]int, len(paths))
 	for i, path := range paths {
-		fds[i], err = unix.Openat2(root, path, &unix.OpenHow{Flags: unix.O_PATH | unix.O_NOFOLLOW | unix.O_CLOEXEC,
-			Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_XDEV | unix.RESOLVE_NO_SYMLINKS})
+		fds[i], err = openBelow(root, path)
 		if err != nil {
 			return err
 		}
@@ -70,7 +69,18 @@ func (o *order) run() error {
 	if proof.Type != unix.FUSE_SUPER_MAGIC || proof.Files != o.Token { // an overlay passes the token on
 		return unix.EXDEV
 	}
-	return o.call(fds)
+	if err = o.call(fds); err == nil && o.Dir && (o.Call == Create || o.Call == Move) {
+		// A look-up restores the kernel's entry. The daemon refuses it if there was none.
+		if fd, err := openBelow(fds[len(fds)-1], o.To.Name); err == nil {
+			unix.Close(fd)
+		}
+	}
+	return err
+}
+
+func openBelow(dir int, path string) (int, error) {
+	return unix.Openat2(dir, path, &unix.OpenHow{Flags: unix.O_PATH | unix.O_NOFOLLOW | unix.O_CLOEXEC,
+		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_XDEV | unix.RESOLVE_NO_SYMLINKS})
 }
 
 func (o *order) call(fds []int) error {

@@ -29,6 +29,8 @@ type event struct {
 	tries int       // that have failed
 	tried time.Time // when it was last left for another try
 	told  int       // news.changes at its last ATTRIB
+	busy  time.Time // when it was first refused as Busy
+	late  bool      // it has been counted as a gap for that
 }
 
 func (e *event) ofName() bool { return e.from.Dir != 0 || e.to.Dir != 0 }
@@ -46,6 +48,7 @@ type news struct {
 type name struct {
 	events int
 	seen   bool
+	visits Visits
 }
 
 // Queue has the events that wait for their replay, in the order of the log. It never blocks, and is safe for concurrent
@@ -187,7 +190,7 @@ func (q *Queue) See(entry meta.Entry) (waits bool) {
 	defer q.mu.Unlock()
 	n, waits := q.names[entry]
 	if waits {
-		q.names[entry] = name{n.events, true}
+		q.names[entry] = name{n.events, true, n.visits}
 	}
 	return waits
 }

@@ -51,6 +51,11 @@ type Counts struct {
 	LastGap  atomic.Pointer[time.Time]
 }
 
+func (c *Counts) addGap() {
+	c.LastGap.Store(new(time.Now().UTC()))
+	c.Gaps.Add(1)
+}
+
 // Replayer repeats the events of a Queue that somebody watches.
 type Replayer struct {
 	Queue     *Queue
@@ -178,7 +183,7 @@ func (r *Replayer) ready(ctx context.Context, it item, v verdict) bool {
 	return false
 }
 
-// settle ends an event after its steps, or leaves it for another try.
+// settle ends an event after its steps, or leaves it for another try. A true event that is refused is a gap.
 func (r *Replayer) settle(it item, err error) {
 	if transient(err) {
 		if it.tries++; it.tries < triesMax {
@@ -189,6 +194,8 @@ func (r *Replayer) settle(it item, err error) {
 			r.Log.Warn("cannot tell inotify of a change; status counts further gaps", "inode", it.ino, "err", err)
 		}
 		r.warned = true
+	} else if needsTouch(err) {
+		r.Counts.addGap()
 	}
 	it.tries = 0
 	r.Queue.finish(it.event, it.news)
@@ -249,8 +256,7 @@ func (r *Replayer) tellGap(ctx context.Context) {
 		inos = r.Mount.Remembered()
 	}
 	if r.gap = (time.Time{}); len(inos) > 0 {
-		r.Counts.LastGap.Store(new(time.Now().UTC()))
-		r.Counts.Gaps.Add(1)
+		r.Counts.addGap()
 	}
 	for _, ino := range inos {
 		if n, _, err := r.read(ino); err == nil && n.Type == meta.Dir && ctx.Err() == nil {

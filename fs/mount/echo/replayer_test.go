@@ -96,6 +96,9 @@ func (r *rig) Repeat(_ context.Context, s Step) error {
 	time.Sleep(cost)
 	defer r.lock()()
 	calls := map[Call]string{Create: "create", Remove: "remove", Move: "move", Touch: "touch", Close: "close"}
+	if s.To.Name == "passing" {
+		return Outdated
+	}
 	if r.refusals[s.Call] == nil {
 		r.steps = append(r.steps, calls[s.Call]+" "+strings.TrimSpace(s.From.Name+" "+s.To.Name))
 	}
@@ -134,7 +137,6 @@ func TestOnlyWatchedEventsAreRepeatedAndThenNoTimerRuns(t *testing.T) {
 		r.expect("move f g", r.Rename("d/f", "g"))
 		r.expect("close g", r.append("g"))
 		r.expect("touch g", r.Chmod("g", 0o755))
-		r.expect("touch g", r.append("g"))
 		r.expect("remove g", r.Remove("g"))
 		r.replayer.undecided = nil // each pass sets it
 		if r.wait(24 * time.Hour); r.replayer.undecided != nil || len(r.replayer.Queue.events) > 1 {
@@ -253,9 +255,14 @@ func TestRefusedStepsGiveWayToWeakerOnes(t *testing.T) {
 		r.refusals = map[Call]error{Move: Outdated, Remove: Outdated}
 		r.expect("create b", r.Rename("a", "b"))
 		r.refusals = map[Call]error{Move: InUse, Create: InUse}
-		r.expect("remove b, touch c", r.Rename("b", "c"))
+		r.expect("touch ., touch c", r.Rename("b", "c"))
 		r.refusals = map[Call]error{Remove: errForbidden}
 		r.expect("touch .", r.Rmdir("c"))
+		r.refusals = map[Call]error{Close: InUse}
+		r.expect("create f, touch f", r.append("f"))
+		r.refusals = map[Call]error{Touch: errForbidden}
+		r.expect("", r.Chmod("f", 0o600))
+		r.hasGaps(4)
 	})
 }
 
@@ -270,5 +277,54 @@ func TestWatchedDirectoriesHearOfAGap(t *testing.T) {
 		if r.expect(""); r.replayer.Counts.Gaps.Load() != 2 {
 			t.Errorf("%d gaps", r.replayer.Counts.Gaps.Load())
 		}
+	})
+}
+
+func (r *rig) hasGaps(want uint64) {
+	r.t.Helper()
+	if got := r.replayer.Counts.Gaps.Load(); got != want {
+		r.t.Errorf("%d gaps, want %d", got, want)
+	}
+}
+
+func TestEventsWaitForABusyDirectory(t *testing.T) {
+	replaying(t, func(r *rig) {
+		busy := map[Call]error{Create: Busy, Move: Busy}
+		r.refusals = busy
+		err := r.Mkdir("a")
+		r.wait(lateAfter / 2)
+		r.refusals = nil
+		r.expect("create a", err)
+		r.hasGaps(0)
+		for wait, want := range map[time.Duration]string{0: "move a b", busyMax: ""} {
+			r.refusals = busy
+			r.expect("touch ., touch b", r.Rename("a", "b"))
+			r.wait(wait)
+			r.refusals = nil
+			r.expect(want)
+			r.expect("move b a", r.Rename("b", "a"))
+		}
+		r.hasGaps(2)
+	})
+}
+
+func TestTwoRenamesAreNoRemoval(t *testing.T) {
+	replaying(t, func(r *rig) {
+		r.expect("create a", r.Mkdir("a"))
+		r.expect("move a b, move passing b", r.Rename("a", "passing"), r.Rename("passing", "b"))
+	})
+}
+
+func TestOnlyAFileThatStaysEmptyIsAGap(t *testing.T) {
+	replaying(t, func(r *rig) {
+		for _, name := range []string{"empty", "filled"} {
+			f, err := r.Open(name, fstest.Log)
+			if err != nil || f.Sync() != nil || f.Close() != nil {
+				t.Fatal(name, err)
+			}
+		}
+		r.wait(time.Second)
+		r.expect("create empty, create filled, close filled", r.append("filled"))
+		r.hasGaps(1)
 	})
 }

@@ -23,7 +23,10 @@ const (
 // listBytes limits a reply, so that its inodes are still in the caches when a program asks for more about them.
 const listBytes = 128 << 10
 
-func (r *raw) ReleaseDir(in *fuse.ReleaseIn) { r.release(in.Fh) }
+func (r *raw) ReleaseDir(in *fuse.ReleaseIn) {
+	r.dirUsers.open.Delete(in.Fh)
+	r.release(in.Fh)
+}
 
 // FsyncDir returns when the changes of names are in the synced log.
 func (r *raw) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {

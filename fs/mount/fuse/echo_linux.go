@@ -14,6 +14,7 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/fs/mount/echo"
+	"dfs/fs/vfs"
 )
 
 // This file answers the requests of dfs-echo, and never changes the drive. A ghost is a fake inode whose name the
@@ -57,6 +58,15 @@ func (s *Server) intercept(x *exchange) (reply []byte) {
 	return append(bytesOf(&out), body...)
 }
 
+// endReplays fails the requests of dfs-echo that wait for the drive.
+func (s *Server) endReplays() {
+	for _, c := range s.raw.calls.all() {
+		if s.caller.Threads.Has(c.thread) && c.kind != opWrite { // those are the pages of other programs
+			c.stop()
+		}
+	}
+}
+
 // keepingNames returns an error for a request after which the kernel keeps its real names. A look-up needs EINTR for
 // that. But a removal or rename with EINTR may have happened, so the kernel would drop them.
 func keepingNames(opcode uint32) unix.Errno {
@@ -91,14 +101,16 @@ func (r replay) answer(x *exchange) ([]byte, error) {
 		return r.walk(h, entryOf(x))
 	case op == opStatfs && !r.Agreed:
 		return r.agree(node)
-	case !r.Agreed:
+	case op == opLookup && r.Made && r.Dropped && entryOf(x) == r.To.Entry: // gives the kernel its entry back
+		return r.walk(h, r.To.Entry)
+	case !r.Agreed, r.Made:
 	case op == opLookup:
 		return r.lookup(entryOf(x))
 	case r.Call == echo.Create && (op == opMknod || op == opMkdir) && r.Absent:
-		return r.ghost(), nil
+		return r.succeed(r.ghost())
 	case r.Call == echo.Remove && (op == opUnlink || op == opRmdir) && r.Ghost,
 		r.Call == echo.Move && op == opRename2 && r.Ghost && r.Absent:
-		return nil, nil
+		return r.succeed(nil)
 	case node != r.Ino:
 	case op == opRemovexattr && entryOf(x).Name == echo.Attribute,
 		r.Call == echo.Close && (op == opFallocate || op == opFlush):
@@ -118,8 +130,8 @@ func entryOf(x *exchange) meta.Entry {
 
 // walk answers a look-up on the way to a place, truthfully.
 func (r replay) walk(h *fuse.InHeader, e meta.Entry) ([]byte, error) {
-	if waits, _ := r.s.raw.events.Has(e); waits && !r.Insist && e != r.To.Entry {
-		return nil, echo.Early // the name would count as seen, and lose its own event
+	if waits, seen := r.s.raw.events.Has(e); waits && !seen && !r.Insist && e != r.To.Entry {
+		return nil, echo.Early // the name would count as seen, which may cost its own event
 	}
 	var out fuse.EntryOut
 	if st := r.s.raw.Lookup(nil, h, e.Name, &out); !st.Ok() {
@@ -139,6 +151,11 @@ func (r replay) agree(opened meta.Ino) ([]byte, error) {
 	}
 	if opened != want {
 		return nil, unix.EAGAIN
+	}
+	if r.Call == echo.Close || r.Call != echo.Touch && r.To.Dir != 0 && r.s.raw.fs.InUse(r.Ino) {
+		if err := r.examine(); err != nil {
+			return nil, err
+		}
 	}
 	if r.Call == echo.Close { // the kernel blocks the start of a program even before it sends OPEN
 		if err := r.checkClosed(); err != nil {
@@ -163,7 +180,7 @@ func (r replay) checkClosed() error {
 		return err
 	case n.DataGen != r.DataGen:
 		return echo.Outdated
-	case !echo.Closable(&n) || len(open) > 0:
+	case !echo.Closable(&n) || r.mayRun(&n) || len(open) > 0:
 		return echo.InUse
 	}
 	return nil
@@ -175,7 +192,8 @@ func (r replay) lookup(e meta.Entry) ([]byte, error) {
 	if r.Call == echo.Touch || r.Call == echo.Close || e != r.From.Entry && e != r.To.Entry {
 		return nil, unix.EAGAIN
 	}
-	switch n, err := r.s.raw.fs.Entry(r.ctx, e.Dir, e.Name); {
+	n, err := r.s.raw.fs.Entry(r.ctx, e.Dir, e.Name)
+	switch {
 	case err != nil:
 		return nil, err
 	case e == r.From.Entry && n.Ino == 0:
@@ -183,21 +201,42 @@ func (r replay) lookup(e meta.Entry) ([]byte, error) {
 		return r.ghost(), nil
 	case e == r.From.Entry || n.Ino != r.Ino:
 		return nil, echo.Outdated
-	case r.needsName(&n):
-		return nil, echo.InUse
+	}
+	if err := r.checkUnused(&n); err != nil {
+		return nil, err
 	}
 	r.Absent = true
 	return bytesOf(&fuse.EntryOut{}), nil
 }
 
-// needsName reports whether a program may depend on the kernel's entry for the new name, which "absent" drops. That
-// would detach the mounts there, fail getcwd, and take a running program's path from it.
-func (r replay) needsName(n *meta.Inode) bool {
-	if waits, seen := r.s.raw.events.Has(r.To.Entry); waits && !seen || !r.s.Has(n.Ino) {
-		return false
+// succeed notes the last request of a call. Further look-ups may hold the directory's lock, so they must not wait.
+func (r replay) succeed(body []byte) ([]byte, error) {
+	r.Made = true
+	r.s.raw.dirUsers.barred.CompareAndSwap(r.Turn, nil)
+	return body, nil
+}
+
+// mayRun reports whether a file may be a program.
+func (r replay) mayRun(n *meta.Inode) bool { return echo.Executable(n) && r.NoProgram != n.DataGen+1 }
+
+// examine reads the first bytes of an executable file, without a trace.
+func (r replay) examine() error {
+	fs := r.s.raw.fs
+	n, _, err := fs.Access(r.ctx, r.Ino)
+	if err != nil || !echo.Executable(&n) {
+		return nil // the later checks report the error
 	}
-	return n.Type == meta.Dir || echo.Executable(n) && r.s.raw.fs.InUse(n.Ino) || r.s.Overlaid() ||
-		r.s.raw.inner.Exactly().Any
+	o, err := fs.Open(r.ctx, r.Ino, vfs.Mode{Read: true, NoAtime: true})
+	if err != nil {
+		return err
+	}
+	defer fs.Release(o.Handle)
+	head := make([]byte, echo.HeadBytes)
+	got, err := fs.Read(r.ctx, o.Handle, 0, head)
+	if err == nil && echo.NoProgram(string(head[:got])) {
+		r.NoProgram = n.DataGen + 1
+	}
+	return err
 }
 
 // ghost returns the entry of a new ghost. It belongs to this user, so that the kernel lets it be moved and removed.

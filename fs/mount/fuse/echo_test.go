@@ -197,19 +197,27 @@ func (r *echoRig) keepsName(f *os.File) {
 
 // Rule 5.
 func TestEchoDropsNoNameInUse(t *testing.T) {
-	for kind, name := range map[string]string{"directory": "d/dir", "program": "d/file", "mount": "d/file"} {
+	for kind, name := range map[string]string{"directory": "d/dir", "program": "d/file", "mount": "d/file",
+		"volume": "d/dir"} {
 		t.Run(kind, func(t *testing.T) {
 			r := echoing(t, Options{})
 			r.queue(name)
+			want := echo.InUse
 			switch kind {
+			case "directory":
+				want = echo.Busy
+			case "volume":
+				r.cover(t.TempDir(), r.path(name))
+				r.refused(r.repeatOnceVacant(echo.Create, "", name), want)
+				return
 			case "program":
 				r.must(r.remote.Chmod(name, 0o755))
 			case "mount":
 				r.cover(r.path(name), os.DevNull)
 			}
 			f := r.open(name, os.O_RDONLY)
-			r.refused(r.repeat(echo.Create, "", name), echo.InUse)
-			r.refused(r.repeat(echo.Move, "e/old", name), echo.InUse)
+			r.refused(r.repeat(echo.Create, "", name), want)
+			r.refused(r.repeat(echo.Move, "e/old", name), want)
 			r.keepsName(f)
 		})
 	}
@@ -326,7 +334,7 @@ func TestEchoShowsNoGhostToOtherPrograms(t *testing.T) {
 	defer r.unchanged()()
 	for i := 0; ctx.Err() == nil && (i < testenv.ByTier(4, 10, 300) || starts.Load() < 10); i++ {
 		for _, c := range echoCalls {
-			if err := r.repeat(c.call, c.from, c.to); c.to != "d/dir" || err != echo.InUse {
+			if err := r.repeat(c.call, c.from, c.to); c.to != "d/dir" || err != echo.Busy {
 				r.must(err)
 			}
 		}

@@ -55,6 +55,7 @@ func (s *Server) quiesce(ctx context.Context, h *halt, within time.Duration, set
 		return true
 	}
 	if !soon(func() bool {
+		s.endReplays()
 		workers := s.loop.readers.count()
 		return int(h.parked.Load())+s.raw.fs.LockWaits() == workers && s.loop.readers.count() == workers
 	}) {

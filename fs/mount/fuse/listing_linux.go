@@ -44,6 +44,9 @@ func (r *raw) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fus
 	}
 	d, err := r.fs.OpendirCached(ctx, meta.Ino(in.NodeId), claim)
 	out.Fh = uint64(d.Handle)
+	if r.events != nil && err == nil {
+		r.dirUsers.open.Store(out.Fh, ctx.node)
+	}
 	if d.UseCache {
 		out.OpenFlags |= fuse.FOPEN_CACHE_DIR
 		l.record = r.ledger.Add(ledger.Entry{Kind: ledger.Listing, ID: out.Fh, Ino: in.NodeId})

@@ -31,6 +31,7 @@ type raw struct {
 	overlays           overlays
 	inner              *mount.Inner
 	events             *echo.Queue // nil: inotify hears nothing of other mounts
+	dirUsers           dirUsers
 	calls              calls
 	meter              *mount.Meter
 	listings           coherence.Listings
@@ -113,12 +114,9 @@ func (r *raw) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse
 	if name == "." || name == ".." {
 		return r.lookupDot(ctx, dir, name, out)
 	}
-	e, err := r.fs.Lookup(ctx, dir, name, &r.refs)
+	e, err := r.lookupName(ctx, meta.Entry{Dir: dir, Name: name})
 	if err != nil {
 		return r.lookupStatus(name, err)
-	}
-	if r.events.See(meta.Entry{Dir: dir, Name: name}) {
-		e.EntryUntil = 0
 	}
 	faked := r.fakeInode(&e, h.Pid, ctx.began)
 	r.fillEntry(ctx.requester, out, &e)

@@ -1,0 +1,137 @@
+package fuse
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/meta"
+	"dfs/fs/mount/echo"
+	"dfs/fs/vfs"
+	"dfs/net/clock"
+)
+
+// The answer "absent" drops the kernel's entry for a name. That would detach the mounts there, fail getcwd, and take a
+// running program's path from it. This file finds out whether any program depends on that entry.
+
+const (
+	enterWithin = 50 * time.Millisecond // a thread that gets a processor enters a directory so soon after its look-up
+	barredMax   = time.Second           // the longest wait of a look-up for a step
+)
+
+// dirUsers tracks the use of directories, while events are on.
+type dirUsers struct {
+	open   sync.Map                  // the inode of each handle
+	barred atomic.Pointer[echo.Turn] // look-ups of its new name wait for its end
+}
+
+// lookupName is vfs.FS.Lookup, and notes the use of a name that waits for an event.
+func (r *raw) lookupName(ctx *call, name meta.Entry) (vfs.Entry, error) {
+	for {
+		e, err := r.fs.Lookup(ctx, name.Dir, name.Name, &r.refs)
+		if err != nil || !r.events.See(name) {
+			return e, err
+		}
+		if e.EntryUntil = 0; e.Inode.Type != meta.Dir {
+			return e, nil
+		}
+		_, hidden := os.Readlink(fmt.Sprintf("/proc/%d/cwd", ctx.thread))
+		r.events.Visit(name, ctx.thread, hidden != nil)
+		t := r.dirUsers.barred.Load()
+		if t == nil || t.To.Entry != name {
+			return e, nil
+		}
+		r.refs.Drop(e.Inode.Ino)
+		select {
+		case <-t.Ended:
+		case <-time.After(barredMax):
+		}
+		r.dirUsers.barred.CompareAndSwap(t, nil)
+	}
+}
+
+func (u *dirUsers) hasOpen(ino meta.Ino) bool {
+	for _, dir := range u.open.Range {
+		if dir == ino {
+			return true
+		}
+	}
+	return false
+}
+
+// checkUnused fails if a program may depend on the kernel's entry for the new name.
+func (r replay) checkUnused(n *meta.Inode) error {
+	waits, seen := r.s.raw.events.Has(r.To.Entry)
+	switch {
+	case r.Absent, waits && !seen, !r.s.Has(n.Ino):
+		return nil
+	case n.Type == meta.Dir && !waits, r.mayRun(n) && r.s.raw.fs.InUse(n.Ino):
+		return echo.InUse
+	case n.Type == meta.Dir:
+		if err := r.checkVacant(); err != nil {
+			return err
+		}
+	}
+	if inner := r.s.raw.inner.Exactly(); inner.Any || inner.Bound[r.To.Name] || r.s.Overlaid() {
+		return echo.InUse
+	}
+	return nil
+}
+
+// checkVacant keeps further programs out of the directory, and fails if one is in it, or may be about to enter it.
+func (r replay) checkVacant() error {
+	r.s.raw.dirUsers.barred.Store(r.Turn)
+	visits := r.s.raw.events.Visits(r.To.Entry)
+	if visits.Stranger {
+		return echo.InUse
+	}
+	if r.occupied() { // without the wait below, which would slow that program at each try
+		return echo.Busy
+	}
+	for thread, at := range visits.Recent {
+		if !clock.Sleep(r.ctx, time.Until(at.Add(enterWithin))) || runnable(thread) || r.isCwdOf(fmt.Sprint(thread)) {
+			return echo.Busy
+		}
+	}
+	if len(visits.Recent) > 0 && r.occupied() || r.s.raw.dirUsers.barred.Load() != r.Turn {
+		return echo.Busy
+	}
+	r.Dropped = true
+	return nil
+}
+
+// occupied reports whether the directory is open, or the working directory of a process.
+func (r replay) occupied() bool {
+	if r.s.raw.dirUsers.hasOpen(r.Ino) {
+		return true
+	}
+	processes, err := os.ReadDir("/proc")
+	for _, p := range processes {
+		if pid := p.Name(); '0' <= pid[0] && pid[0] <= '9' && r.isCwdOf(pid) {
+			return true
+		}
+	}
+	return err != nil
+}
+
+// isCwdOf sends no request to this mount. It compares the name first, to stay away from file systems that may hang.
+func (r replay) isCwdOf(pid string) bool {
+	link := "/proc/" + pid + "/cwd"
+	if dir, _ := os.Readlink(link); !strings.HasSuffix(dir, "/"+r.To.Name) {
+		return false
+	}
+	var st unix.Statx_t
+	return unix.Statx(unix.AT_FDCWD, link, unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st) != nil ||
+		meta.Ino(st.Ino) == r.Ino && fmt.Sprintf("%d:%d", st.Dev_major, st.Dev_minor) == r.s.device
+}
+
+func runnable(thread uint32) bool {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread)) // it may have ended
+	return bytes.Contains(status, []byte("\nState:\tR"))
+}

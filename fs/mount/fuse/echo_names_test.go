@@ -1,0 +1,125 @@
+//go:build linux
+
+package fuse
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/coherence"
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/meta"
+	"dfs/fs/mount/echo"
+	"dfs/fs/vfs"
+	"dfs/net/fault"
+	"dfs/net/testenv"
+)
+
+func (r *echoRig) repeatOnceVacant(call echo.Call, from, to string) (err error) {
+	until(r.t, "a vacant directory", func() bool {
+		err = r.repeat(call, from, to)
+		return err != echo.Busy
+	})
+	return err
+}
+
+// Rule 5.
+func TestEchoWaitsOnlyForProgramsInTheDirectory(t *testing.T) {
+	r := echoing(t, Options{})
+	r.queue("d/dir")
+	expect, place := r.watch(r.path("d"), r.path("d/dir")), r.open("d/dir", unix.O_PATH)
+	shell := exec.CommandContext(t.Context(), "sh", "-c", `cd "$0"; echo; exec sleep 600`, r.path("d/dir"))
+	entered, err := shell.StdoutPipe()
+	r.must(err, shell.Start())
+	_, err = entered.Read(make([]byte, 1))
+	r.refused(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
+	r.must(err, shell.Process.Kill())
+	_ = shell.Wait()
+	r.must(r.repeatOnceVacant(echo.Create, "", "d/dir"), r.repeatOnceVacant(echo.Move, "d/olddir", "d/dir"))
+	expect("CREATE dir/, FROM olddir/, TO dir/")
+	r.keepsName(place)
+
+	r.setHook(func(x *exchange) []byte { // as for a program outside the daemon's container
+		if h := as[fuse.InHeader](x); h.Pid != r.thread.Load() {
+			h.Pid = 0
+		}
+		return r.intercept(x)
+	})
+	r.must(unix.Access(r.path("d/dir"), unix.F_OK))
+	r.refused(r.repeat(echo.Create, "", "d/dir"), echo.InUse)
+}
+
+// Rule 5. A shell enters and leaves the directory all the time.
+func TestEchoTakesNoPathFromAProgramThatEnters(t *testing.T) {
+	r := echoing(t, Options{})
+	r.queue("d/dir")
+	var wrong strings.Builder
+	shell := exec.CommandContext(t.Context(), "sh", "-c",
+		`while cd -P "$0"; do [ "$PWD" = "$0" ] || echo "in $PWD"; cd /; done`, r.path("d/dir"))
+	shell.Stdout, shell.Stderr = &wrong, &wrong
+	r.must(shell.Start())
+	for range testenv.ByTier(10, 20, 500) {
+		r.must(r.repeatOnceVacant(echo.Create, "", "d/dir"))
+	}
+	r.must(shell.Process.Kill())
+	if _ = shell.Wait(); wrong.Len() > 0 {
+		t.Error(&wrong)
+	}
+}
+
+// Rule 7.
+func TestEchoClosesExecutableFilesThatAreNoPrograms(t *testing.T) {
+	r, zip := echoing(t, Options{}), "PK\x03\x04"+string(make([]byte, 26))
+	r.must(r.remote.Chmod("d/file", 0o755))
+	for head, want := range map[string]error{
+		"ID3\x04": nil, "%PDF-1.7": nil, "\x00\x00\x00\x20ftypM4A ": nil, zip + "mimetype": nil,
+		"\x7fELF": echo.InUse, "MZ": echo.InUse, "cat ftypes": echo.InUse, zip + "META-INF/": echo.InUse,
+	} {
+		writeFile(t, r.other, "d/file", head)
+		check := r.unchanged()
+		r.refused(r.repeat(echo.Close, "", "d/file"), want)
+		check()
+	}
+}
+
+// cutOff lets reads wait once it is set.
+type cutOff struct {
+	coherencetest.SingleMount
+	set *atomic.Bool
+}
+
+func (c cutOff) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+	if c.set.Load() {
+		<-ctx.Done()
+		return 0, fault.Canceled
+	}
+	return c.SingleMount.Read(ctx, o, fn)
+}
+
+// Rule 8.
+func TestEchoThatWaitsBlocksNoReload(t *testing.T) {
+	needsFuse(t)
+	r, cut := newEchoRig(t), new(atomic.Bool)
+	d := r.drive
+	d.FS = vfs.New(d.Meta, d.Blocks, cutOff{coherencetest.SingleMount{Store: d.Meta}, cut},
+		vfs.Options{Session: d.Meta.Session()})
+	r.mount(t.TempDir(), Options{})
+	defer r.serve()()
+	defer cut.Store(false)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	r.must(r.repeat(echo.Touch, "", "."))
+	cut.Store(true)
+	go r.Repeat(ctx, r.step(echo.Create, "", "d/dir"))
+	until(t, "the step to wait", func() bool { return len(r.raw.calls.all()) > 0 })
+	quiet := os.ErrProcessDone // ends the hand-over when no request is left
+	r.refused(r.HandOver(ctx, func(context.Context) error { return quiet }), quiet)
+}
