@@ -81,6 +81,7 @@ func (b *batch) interleave() {
 func (b *batch) run() error {
 	b.versionCopies(local)
 	b.each((*job).prepare)
+	b.each((*job).checkDocument)
 	if b.stage != makingDirs {
 		b.awaitQuiet()
 	}

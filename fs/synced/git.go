@@ -2,7 +2,9 @@ package synced
 
 import (
 	"fmt"
+	"path"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -23,6 +25,33 @@ func (n *node) isGitDir() bool { return isGitDir(func(name string) Kind { return
 
 func (l listing) isGitDir(s side) bool {
 	return isGitDir(func(name string) Kind { return l[s][name].Kind })
+}
+
+// gitParts are the directories of a bare repository: those of git, git-annex, git-lfs and git-svn.
+var gitParts = strings.Fields(`annex branches common hooks info lfs logs modules objects rebase-apply rebase-merge refs
+	reftable remotes rr-cache sequencer svn worktrees`)
+
+// isWorkTree reports whether a directory inside a git directory has ordinary files. The name counts too, because
+// ignored files outlast the removal of their work tree.
+func (it *item) isWorkTree(l listing) bool {
+	return l[local][gitDir].Kind == File || l[drive][gitDir].Kind == File ||
+		it.parent.git && it.parent.name != gitDir && !slices.Contains(gitParts, it.name)
+}
+
+// inInnerWorkTree reports whether a path for which inGitDir holds is known to be in such a work tree.
+func (r *round) inInnerWorkTree(s side, name string) bool {
+	for dir := path.Dir(name); inGitDir(dir) && path.Base(dir) != gitDir; dir = path.Dir(dir) {
+		if link, _ := r.stat(s, join(dir, gitDir)); link.Kind == File {
+			return true
+		}
+	}
+	return false
+}
+
+// hasPart is has for a git directory, without the work trees inside it.
+func (it *item) hasPart(test func(*item) bool) bool {
+	return test(it) ||
+		it.held == nil && slices.ContainsFunc(it.kids, func(k *item) bool { return k.inGit && k.hasPart(test) })
 }
 
 // inGitDir judges by the path alone, so it misses bare repositories with unusual names.
@@ -63,12 +92,12 @@ func gitDirOf(it *item) *item {
 func holdRepositories(top *item) {
 	for it := range top.all() {
 		if git := gitDirOf(it); git != nil && it.held == nil {
-			for part := range git.all() {
+			git.hasPart(func(part *item) bool {
 				if part.blocked() {
 					it.held = part.held
-					break
 				}
-			}
+				return it.held != nil
+			})
 		}
 	}
 }
@@ -86,6 +115,7 @@ func (p *planner) judgeRepositories(top *item) error {
 			p.decided[it] = step{op: forget}
 		case lacks(git):
 			p.decided[git] = step{op: forget}
+		case git.hasOnlyFetched(local), git.hasOnlyFetched(drive):
 		case it == top:
 			return &Pause{RepositoryConflict, "both sides have changed the git repository at the top of the folder",
 				"move the local .git out of the folder; the drive's takes its place, and git fetch gets your " +
@@ -97,9 +127,13 @@ func (p *planner) judgeRepositories(top *item) error {
 	return nil
 }
 
-// hasOwnFiles reports whether a side has changed a file below the item in a way that the other side has not.
+// hasOwnFiles reports whether a side has changed a file of a git directory in a way that the other side has not.
 func (it *item) hasOwnFiles(s side) bool {
-	return it.has(func(it *item) bool { return it.held == nil && it.hasBytes() && it.changed(s) && !it.equal() })
+	return it.hasPart(func(it *item) bool { return it.isOwnFile(s) })
+}
+
+func (it *item) isOwnFile(s side) bool {
+	return it.held == nil && it.hasBytes() && it.changed(s) && !it.equal()
 }
 
 // gitStage returns the stage for a copy or a removal in a git directory. No reference may ever lack its objects, and
@@ -159,7 +193,7 @@ func foreseen(later, earlier *item) error {
 		return errChanged
 	}
 	for _, kid := range later.kids {
-		if err := foreseen(kid, earlier.kid(kid.name)); err != nil {
+		if err := foreseen(kid, earlier.kid(kid.name)); err != nil && kid.inGit {
 			return err
 		}
 	}

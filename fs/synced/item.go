@@ -19,6 +19,9 @@ type item struct {
 	git      bool       // it is a git directory
 	inGit    bool       // it is below one
 	withheld uint16     // the rights that its old name lacks on the other side, in case its rename becomes a copy
+
+	open      [2]bool // it is a document that a program has open there
+	successor *item   // its new name, if it may have been renamed
 }
 
 func (it *item) path() string {

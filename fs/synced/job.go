@@ -43,7 +43,9 @@ func newJob(r *round, s step) *job {
 	case move:
 		c.from, c.entry = s.from.path(), s.from.base.entry
 	}
-	j.change = c
+	if j.change = c; s.op == remove {
+		j.err = s.it.awaited()
+	}
 	return j
 }
 
@@ -142,7 +144,7 @@ func (j *job) intent() (c *change, newSerial bool) {
 
 func (j *job) findWriters(q *questions) {
 	for _, s := range sides {
-		if j.it.now[s].Kind == File {
+		if j.it.now[s].Kind == File && !j.toleratesWriter(s) {
 			q.add(s, j.path, &j.err)
 		}
 		if j.op == move && j.from.now[s].Kind == File {

@@ -91,7 +91,7 @@ func makePlan(top *item, unmovable map[string]bool) (*plan, error) {
 }
 
 func (p *planner) add(s step) {
-	if s.op == setAside && s.it.has(func(it *item) bool { return inUse(it.held) }) {
+	if s.op == setAside && s.it.has((*item).inUse) {
 		s.it.held = errInUseBelow
 		return
 	}
@@ -114,7 +114,7 @@ func (p *planner) decide(it *item, repo *repository) {
 	s := step{it: it, repo: repo}
 	s.op, s.target = p.choose(it)
 	if s.op == setAside && it.now[local].hasBytes() && it.now[drive].hasBytes() {
-		s.op, s.conflict = copyFile, true // so the name is never missing
+		s.op, s.conflict = copyFile, !it.recordsRemote() // so the name is never missing
 	}
 	if s.op != removeDir && !it.untouched() {
 		p.add(s)

@@ -2,26 +2,26 @@ package synced
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 )
 
+type sideIno struct {
+	side side
+	ino  uint64
+}
+
 // findMoves decides on the renames of one side at whose two names the other side has done nothing.
 func (p *planner) findMoves(top *item, unmovable map[string]bool) {
-	type inode struct {
-		side side
-		ino  uint64
-	}
-	gone := map[inode]*item{}
+	gone := map[sideIno]*item{}
 	p.movable(top, func(it *item, lacking side) {
 		if it.base != nothing {
-			gone[inode{lacking, it.base.info[lacking].Ino}] = it
+			gone[sideIno{lacking, it.base.info[lacking].Ino}] = it
 		}
 	})
 	var dirs, files []step
 	p.movable(top, func(it *item, target side) {
 		source := target.other()
-		from := gone[inode{source, it.now[source].Ino}]
+		from := gone[sideIno{source, it.now[source].Ino}]
 		if from == nil || it.base != nothing || !resembles(it, from.base, source) {
 			return
 		}
@@ -37,6 +37,7 @@ func (p *planner) findMoves(top *item, unmovable map[string]bool) {
 	for _, s := range append(dirs, files...) {
 		p.considerMove(s)
 	}
+	findSuccessors(top, gone)
 }
 
 // movable visits the items that only one side has. A git directory moves only as a whole.
@@ -98,7 +99,7 @@ func (p *planner) holdStrandedMoves() {
 // silence returns the ErrMaybeWriter of an item at or below this one. It ends by itself, so a rename can wait for that.
 func (it *item) silence() error {
 	for it := range it.all() {
-		if errors.Is(it.held, ErrMaybeWriter) {
+		if silent(it.held) {
 			return it.held
 		}
 	}

@@ -67,6 +67,7 @@ func (r *round) run() error {
 func (r *round) takeHints() *hints {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.hintSuccessors()
 	h := r.hints
 	r.hints = &hints{}
 	return h
@@ -99,6 +100,7 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 	r.outlineOnly = s.abridged
 	r.clearAway(s.leftovers)
 	r.holdOpenFiles(top)
+	r.admitDocuments(top)
 	holdRepositories(top)
 	if top.has(func(it *item) bool { return it.held == nil && !it.untouched() }) {
 		r.quietAt = scanned.Add(quietTime)
@@ -196,6 +198,7 @@ func (r *round) hashAndPlan(top *item) (*plan, error) {
 	}
 	r.findVersions(files)
 	InParallel(r.o.Workers, len(files), func(i int) { files[i].held = r.noticed(r.hashItem(files[i])) })
+	r.holdDocuments(top)
 	if err := context.Cause(r.ctx); err != nil {
 		return nil, err
 	}

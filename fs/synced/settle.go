@@ -51,7 +51,7 @@ func (r *round) happened(c *change) (bool, error) {
 		return false, err
 	}
 	if inGitDir(c.path) {
-		if err := r.checkUnlocked(c.target, c.path); err != nil {
+		if err := r.checkUnlocked(c.target, c.path); err != nil && !r.inInnerWorkTree(c.target, c.path) {
 			return false, err
 		}
 	}

@@ -30,7 +30,7 @@ type Reader interface {
 	Stat(path string) (Info, error)
 	// List returns all entries of a directory, or an error.
 	List(dir string) (map[string]Info, error)
-	// Read calls use with the bytes of a file, or the target of a symbolic link.
+	// Read calls use with the bytes of a file, or the target of a symbolic link. The reader is an io.ReaderAt too.
 	Read(path string, use func(io.Reader) error) error
 	// Writers answers for each file: nil, ErrWriter, or the reason why that is unknown.
 	Writers(paths []string) []error

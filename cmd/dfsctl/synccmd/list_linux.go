@@ -115,6 +115,7 @@ func printReport(w io.Writer, r keeper.Report) {
 	printStuck(w, r.Stuck)
 	if printNames(w, "conflict", r.Conflicts); len(r.Conflicts) > 0 {
 		fmt.Fprintln(w, "    next: compare such a copy with the file beside it, then remove or rename the copy")
+		fmt.Fprintln(w, "          in the copy of a repository with linked work trees, first run: git worktree repair")
 	}
 }
 

@@ -1,0 +1,90 @@
+package synced
+
+import (
+	"archive/zip"
+	"context"
+	"errors"
+	"io"
+	"regexp"
+)
+
+// Office programs keep a document open for writing as long as they show it. But a document is a ZIP archive, whose
+// checksums tell a complete save from a partial one. So an open document may be the source of a step, never its target.
+
+// documentName matches OpenDocument and Office Open XML. It leaves out .odb, which contains a running database.
+var documentName = regexp.MustCompile(`(?i)\.(o[dt][tspgfm]|(do[ct]|xl[st]|p[po]t|pps|vsd)[xm]|xlsb)$`)
+
+// unpackedMax bounds the work of checking a document. A larger one waits until it is closed.
+const unpackedMax = 2 << 30
+
+// admitDocuments releases the documents that are open on only one side.
+func (r *round) admitDocuments(top *item) {
+	var q questions
+	for it := range top.all() {
+		where, is := errors.AsType[*sideError](it.held)
+		if !is || !errors.Is(where, ErrWriter) || it.inGit || !documentName.MatchString(it.name) {
+			continue
+		}
+		it.held, it.open[where.side] = nil, true
+		if other := where.side.other(); it.now[other].Kind == File {
+			q.add(other, it.path(), &it.held)
+		}
+	}
+	q.ask(r, Tree.Writers)
+}
+
+// holdDocuments holds an open document again if the other side has changed it, or if it is incomplete.
+func (r *round) holdDocuments(top *item) {
+	for it := range top.all() {
+		for _, s := range sides {
+			if it.open[s] && it.held == nil && !it.equal() &&
+				(it.changed(s.other()) || !r.isArchive(s, it.path(), it.now[s].Size)) {
+				it.held = on(s, ErrWriter)
+			}
+		}
+	}
+}
+
+// inUse reports whether a program works with the item itself.
+func (it *item) inUse() bool { return inUse(it.held) || it.open[local] || it.open[drive] }
+
+// toleratesWriter reports whether a side is an open document that the job does not change.
+func (j *job) toleratesWriter(s side) bool { return j.it.open[s] && (s != j.target || j.op == agree) }
+
+// checkDocument fails unless the draft of an open document is complete.
+func (j *job) checkDocument() error {
+	if s := j.source(); j.draft != "" && j.it.open[s] && !j.r.isArchive(j.target, j.draft, j.it.now[s].Size) {
+		return on(s, ErrWriter)
+	}
+	return nil
+}
+
+// isArchive reports whether a file is known to be a complete ZIP archive.
+func (r *round) isArchive(s side, name string, size int64) (is bool) {
+	err := r.trees[s].Read(name, func(in io.Reader) error {
+		file, seeks := in.(io.ReaderAt)
+		is = seeks && unpacks(r.ctx, file, size)
+		return nil
+	})
+	return r.noticed(err) == nil && is
+}
+
+func unpacks(ctx context.Context, file io.ReaderAt, size int64) bool {
+	archive, err := zip.NewReader(file, size)
+	if err != nil {
+		return false
+	}
+	left := int64(unpackedMax)
+	for _, f := range archive.File {
+		part, err := f.Open()
+		if err != nil || ctx.Err() != nil {
+			return false
+		}
+		n, err := io.CopyN(io.Discard, part, left)
+		if part.Close(); err != io.EOF { // which follows only the right checksum
+			return false
+		}
+		left -= n
+	}
+	return len(archive.File) > 0
+}

@@ -1,0 +1,48 @@
+package synced
+
+import (
+	"regexp"
+	"strings"
+)
+
+// Editors run "git fetch" by themselves. It adds objects and tags, and rewrites git's records of other repositories.
+// None of that is a person's work, and the next fetch would bring it again.
+
+const fetchHead = "FETCH_HEAD"
+
+// These match paths in a git directory, also those of submodules and linked work trees.
+var (
+	remoteRecord = regexp.MustCompile(`^((modules|worktrees)/.+/)?(` + fetchHead + `$|(logs/)?refs/remotes/)`)
+	gitTag       = regexp.MustCompile(`^(modules/.+/)?refs/tags/`)
+)
+
+// pathInGit returns the path of an item within its git directory, or "" if it is in none.
+func (it *item) pathInGit() string {
+	if !it.inGit {
+		return ""
+	}
+	return strings.TrimPrefix(it.parent.pathInGit()+"/"+it.name, "/")
+}
+
+// recordsRemote reports whether a file only describes another repository. If both sides change it, the drive's wins.
+func (it *item) recordsRemote() bool {
+	path := it.pathInGit()
+	return remoteRecord.MatchString(path) && !strings.Contains(path, "refs/heads/") &&
+		it.now[local].Kind != Dir && it.now[drive].Kind != Dir
+}
+
+// hasOnlyFetched reports whether a fetch explains all changes of a side in a git directory, and these fit to the
+// changes of the other side.
+func (it *item) hasOnlyFetched(s side) bool {
+	pruned := it.hasPart(func(it *item) bool {
+		return it.isOwnFile(s.other()) && it.now[s.other()].Kind == Absent && gitObject.MatchString(it.pathInGit())
+	})
+	return !it.hasPart(func(it *item) bool {
+		if !it.isOwnFile(s) {
+			return false
+		}
+		path, added := it.pathInGit(), it.base == nothing && it.now[s.other()].Kind == Absent
+		fetched := it.recordsRemote() || added && (gitObject.MatchString(path) || gitTag.MatchString(path))
+		return !fetched || pruned && it.name != fetchHead // the fetched commits may need the removed objects
+	})
+}

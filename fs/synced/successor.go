@@ -1,0 +1,65 @@
+package synced
+
+import "errors"
+
+// A rename that cannot travel as such becomes a copy and a removal. If a program delays the copy, the removal waits
+// too. Otherwise the other side would have the file under neither name.
+
+// awaitedName is the errTurn of an old name. Its value is the new path.
+type awaitedName string
+
+func (awaitedName) Error() string { return errTurn.Error() }
+func (awaitedName) Unwrap() error { return errTurn }
+
+// findSuccessors links the names that one side has lost to the new names of their inodes. An inode whose number was
+// used again merely delays a removal.
+func findSuccessors(it *item, gone map[sideIno]*item) {
+	for _, s := range sides {
+		if from := gone[sideIno{s, it.now[s].Ino}]; from != nil && from.base.kind() == it.now[s].Kind {
+			from.passTo(it)
+		}
+	}
+	if !it.git {
+		for _, kid := range it.kids {
+			findSuccessors(kid, gone)
+		}
+	}
+}
+
+// passTo also links the files of a directory by their names, because a save may have given them new inodes.
+func (it *item) passTo(successor *item) {
+	if it.awaited() != nil {
+		return
+	}
+	it.successor = successor
+	if err := it.awaited(); err != nil && (it.held == nil || it.held == errTurn) {
+		it.held = err
+	}
+	for _, kid := range it.kids {
+		if next := successor.kid(kid.name); next != nil {
+			kid.passTo(next)
+		}
+	}
+}
+
+// awaited fails if a program keeps the item's successor from travelling. Other failures do not count, because a full
+// disk may need the removal first.
+func (it *item) awaited() error {
+	if it.successor.within(func(it *item) bool { return inUse(it.held) || raced(it.held) || silent(it.held) }) {
+		return awaitedName(it.successor.path())
+	}
+	return nil
+}
+
+func silent(err error) bool { return errors.Is(err, ErrMaybeWriter) }
+
+// hintSuccessors adds both names of each waiting rename. Alone, the old name would look like a removal. The caller
+// holds p.mu.
+func (p *Pair) hintSuccessors() {
+	for old, pr := range p.problems {
+		if next, is := errors.AsType[awaitedName](pr.err); is {
+			p.hints.add(old)
+			p.hints.add(string(next))
+		}
+	}
+}
