@@ -137,7 +137,8 @@ func TestATaskForEachInput(t *testing.T) {
 	}
 	out := ann.types(`cd ann; rm a*.out two*.out; find -name '*.in' -print0 |
 		TMPDIR=$PWD dfsctl run --each -j 2 -- cmp {} {.}.out`, 2, "failed: ./a b.in")
-	_, repeat, _ := strings.Cut(out, "3 of 5 done, 2 failed\nto repeat only the rest: ")
+	_, out, _ = strings.Cut(out, "3 of 5 done, 2 failed\n")
+	_, repeat, _ := strings.Cut(out, "\nto repeat only the rest: ")
 	ann.types(`cd ann; for f in ./*.in; do cp "$f" "${f%in}out"; done; `+repeat, 0, "2 of 2 done")
 	ann.types("cd ann; seq 450 | dfsctl run --each -- echo | sort -u | wc -l", 0, "450 of 450 done\n450\n")
 
@@ -152,6 +153,21 @@ func TestATaskForEachInput(t *testing.T) {
 		until test -e began || ! kill -0 $!; do sleep 0.1; done; kill $!; wait $!`,
 		130, "0 of 500 done, 400 cancelled, 100 not submitted")
 	ann.types("dfsctl task list", 0, "0 tasks")
+}
+
+func TestInputsKeepTheirNumbers(t *testing.T) {
+	_, ann, _ := taskGroup(t)
+	line := "dfsctl run --each -j 7 --retries 1 -- mv {} 'trip-{#}' ::: $(seq 24)"
+	for _, round := range []struct{ arrive, want string }{
+		{"$(seq 1 2 24)", "--numbers @"}, {"$(seq 2 2 20)", "--numbers 22,24"},
+	} {
+		out := ann.types("cd ann; for i in "+round.arrive+"; do echo $i >$i; done; TMPDIR=$PWD "+line, 1, round.want)
+		_, line, _ = strings.Cut(out, "to repeat only the rest: ")
+	}
+	ann.types("cd ann; echo 22 >22; "+line, 1, "1 of 2 done")
+	ann.types(`cd ann; echo 24 >24; id=$(dfsctl task history | awk '/failed/ {print $1}' | sort -n | tail -n 1)
+		dfsctl task retry --batch $id; dfsctl task wait --batch $id
+		for i in $(seq 24); do grep -x $i trip-$i; done`, 0, "23\n24")
 }
 
 // The batch is cancelled on another peer, at a moment when none of its tasks waits or runs.

@@ -144,6 +144,8 @@ func storeChange(in *cli.Sources, ch cli.Change) (done upsocket.ChangeOutcome, e
 			_, err = mount.Account(cfg.MountUser)
 		case "unlock-file":
 			err = checkNewKeyFile(cfg)
+		case "task-paths":
+			_, err = cfg.ShownToTasks()
 		case "disk":
 			err = peerdir.CheckNewDisks(cfg)
 			done.Warnings = append(done.Warnings, "this setting only adds disks; dfsctl disk remove takes one away")

@@ -69,6 +69,10 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 	groups := c.Flags().String("map-group", "", "as for dfsd up")
 	taskGroup := c.Flags().String("task-group", "", "as for dfsd up")
 	taskNetwork := c.Flags().Bool("task-network", false, "as for dfsd up")
+	var paths cli.Config
+	c.Flags().StringVar(&paths.TaskPaths, "task-paths", "", "as for dfsd up")
+	c.Flags().StringVar(&paths.Mount, "mount", "", "the peer's mount point, which --task-paths must not overlap")
+	c.Flags().StringVar(&paths.UnlockFile, "unlock-file", "", "the peer's unlock file, likewise")
 	supervised := c.Flags().Bool("supervised", false, "end when standard input does")
 	locked := c.Flags().Bool("locked", false, "read the key of the peer's locked identity from standard input")
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -78,8 +82,9 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 		}
 		ctx, stop := context.WithCancel(c.Context())
 		defer stop()
+		paths.Data = data
 		s := settings{data: data, listen: *listen, open: *open, weaker: *weaker,
-			taskGroup: *taskGroup, taskNetwork: *taskNetwork}
+			taskGroup: *taskGroup, taskNetwork: *taskNetwork, paths: paths}
 		if s.ids, err = people.ParseIDs(*users, *groups); err != nil {
 			return err
 		}
@@ -124,6 +129,7 @@ type settings struct {
 	open, weaker bool
 	taskGroup    string
 	taskNetwork  bool
+	paths        cli.Config // for ShownToTasks
 	ids          people.IDs
 	lock         keylock.Key // of the peer's identity; zero if it is not locked
 }
@@ -144,7 +150,7 @@ func run(ctx context.Context, c settings) error {
 		return err
 	}
 	logger := slog.New(slog.NewTextHandler(os.Stderr, nil))
-	tasks, err := runner.New(runner.Options{Weaker: c.weaker, Log: logger})
+	tasks, err := runner.New(runner.Options{Weaker: c.weaker, Log: logger, Further: furtherPaths(c.paths, logger)})
 	if err != nil {
 		return err
 	}
@@ -205,6 +211,18 @@ func run(ctx context.Context, c settings) error {
 		})
 	}
 	return serve(ctx, l, mux, logger)
+}
+
+// furtherPaths checks task-paths anew for each task, because links change and disks are added while the peer runs.
+func furtherPaths(c cli.Config, logger *slog.Logger) func() map[string]string {
+	var warn sync.Once
+	return func() map[string]string {
+		shown, err := c.ShownToTasks()
+		if err != nil {
+			warn.Do(func() { logger.Warn("tasks do not see all of task-paths", "err", err) })
+		}
+		return shown
+	}
 }
 
 func serveMembers(ctx context.Context, data string, h http.Handler, logger *slog.Logger) error {

@@ -54,6 +54,9 @@ func (r *Runner) native(p *Process) Outcome {
 		Memory: j.Limits.Memory, Scratch: j.Limits.Memory / 2, Processes: j.Limits.Processes,
 	}
 	spec.Binds = slices.Clone(j.Binds)
+	if r.o.Further != nil {
+		spec.Further = r.o.Further()
+	}
 	spec.Env = append([]string{"PATH=" + jail.Path, "HOME=/tmp", "LANG=C.UTF-8", "TMPDIR=/tmp", "DFS_TASK=" + j.ID},
 		j.Env...)
 	switch {

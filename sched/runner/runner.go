@@ -37,6 +37,8 @@ type Options struct {
 	Warm   int          // number of workers to start in advance, about 15 MB each; default 2; -1: none
 	Weaker bool         // run commands even if this machine lacks a layer of isolation, such as cgroups
 	Log    *slog.Logger // default none
+
+	Further func() map[string]string // returns jail.Spec.Further for each native program; may be nil
 }
 
 // Runner runs programs. Safe for concurrent use.

@@ -163,15 +163,6 @@ func (b *batchWatch) summarize(w io.Writer, missing int) error {
 	return err
 }
 
-func (b *batchWatch) unsuccessful() (inputs []string) {
-	for _, r := range b.results {
-		if r.State != "done" {
-			inputs = append(inputs, string(r.Input))
-		}
-	}
-	return inputs
-}
-
 // exitCode returns the exit code of the first unsuccessful task.
 func (b *batchWatch) exitCode() int {
 	for _, r := range b.results {

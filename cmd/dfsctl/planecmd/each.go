@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/net/bytetext"
 	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/sched/control"
@@ -25,17 +25,25 @@ const (
 	eachWindow = 400
 
 	outputPatience = 60 // seconds for which a batch waits for the output on one peer, in all
-	retypedMax     = 10 // inputs in the command that repeats them; more go into a file
 )
+
+// eachFlags are the flags that need --each.
+type eachFlags struct {
+	jobs    uint16 // tasks at once; 0 leaves that to the cluster
+	numbers string
+	dryRun  bool
+}
 
 // eachRun is one "dfsctl run --each".
 type eachRun struct {
 	*Commands
-	c      *cobra.Command
-	typed  []string        // the program or command, as it was typed
-	ask    control.TaskAsk // with placeholders
-	paths  taskFlags       // --input and --out, if they have placeholders
-	inputs []string
+	c        *cobra.Command
+	typed    []string        // the program or command, as it was typed
+	ask      control.TaskAsk // with placeholders
+	paths    taskFlags       // --input and --out, if they have placeholders
+	inputs   []string
+	numbers  []int // of the inputs
+	numbered bool  // {#} is used
 
 	untilSignal context.Context
 	waited      map[string]int // seconds spent on missing output, by peer
@@ -43,14 +51,17 @@ type eachRun struct {
 	closed      bool // by "task cancel --batch"
 }
 
-// runEach runs a task for each input, at most jobs at once. 0 leaves that to the cluster.
-func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, jobs int, detach bool) error {
+// runEach runs a task for each input.
+func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, how eachFlags, detach bool) error {
 	e := &eachRun{Commands: x, c: c, untilSignal: c.Context(), waited: map[string]int{}}
-	if err := e.prepare(f, args); err != nil {
+	if err := e.prepare(f, args, how.numbers); err != nil {
 		return runError(err)
 	}
 	if len(e.inputs) == 0 {
 		note(c, "there are no inputs")
+	}
+	if how.dryRun {
+		return runError(e.dryRun())
 	}
 	if detach {
 		return runError(e.detach())
@@ -64,13 +75,13 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, jobs i
 		c.SetOut(c.ErrOrStderr())
 	}
 	b.output = &viewer{client: b.client, askAgain: e.awaitOutput}
-	signalled, err := cancelUnwatched(c, b.openIDs, func(i *interrupt) error { return e.feed(b, i, jobs) })
+	signalled, err := cancelUnwatched(c, b.openIDs, func(i *interrupt) error { return e.feed(b, i, int(how.jobs)) })
 	c.SetOut(out)
 	err = cmp.Or(err, b.summarize(c.ErrOrStderr(), 0))
 	if b.failure != nil {
 		x.explainFailure(c, &e.ask, *b.failure)
 	}
-	e.adviseRepeat(b.unsuccessful())
+	e.adviseRepeat(b.results)
 	if signalled || e.closed {
 		return exitWith(runCancelled, err)
 	}
@@ -92,11 +103,15 @@ func (e *eachRun) awaitOutput(doc control.Output) bool {
 	return false
 }
 
-func (e *eachRun) prepare(f *taskFlags, args []string) (err error) {
+func (e *eachRun) prepare(f *taskFlags, args []string, numbers string) (err error) {
 	if e.typed, e.inputs, err = splitInputs(args, e.c.InOrStdin()); err != nil {
 		return err
 	}
-	if placeholder.MatchString(f.out) || slices.ContainsFunc(f.inputs, placeholder.MatchString) {
+	if e.numbers, err = parseNumbers(numbers, len(e.inputs)); err != nil {
+		return err
+	}
+	paths := append([]string{f.out}, f.inputs...)
+	if input, number := placeholders(paths...); input || number {
 		e.paths = taskFlags{out: f.out, inputs: f.inputs}
 		defer func() { f.out, f.inputs = e.paths.out, e.paths.inputs }()
 		f.out, f.inputs = "", nil
@@ -107,22 +122,29 @@ func (e *eachRun) prepare(f *taskFlags, args []string) (err error) {
 	if text := e.confidentialNote(e.typed[0], &e.ask); text != "" {
 		fmt.Fprintln(e.c.ErrOrStderr(), text)
 	}
-	if !slices.ContainsFunc(e.ask.Command, placeholder.MatchString) {
+	words := slices.Concat(e.ask.Command, paths)
+	_, e.numbered = placeholders(words...)
+	for _, text := range textWarnings(words) {
+		fmt.Fprintln(e.c.ErrOrStderr(), "warning:", text)
+	}
+	if input, number := placeholders(e.ask.Command...); !input && !number {
 		e.ask.Command = append(slices.Clip(e.ask.Command), "{}")
 	}
 	e.ask.Env = append(e.ask.Env, newBatch(len(e.inputs))...)
 	return checkScript(e.ask.Command)
 }
 
-// request returns the tasks for some inputs.
-func (e *eachRun) request(inputs []string) (control.Batch, error) {
+// request returns the tasks for a range of the inputs.
+func (e *eachRun) request(from, to int) (control.Batch, error) {
 	b := control.Batch{Programs: map[string][]byte{"program": e.ask.Program}}
-	for _, input := range inputs {
+	for i := from; i < to; i++ {
+		input, number := e.inputs[i], e.numbers[i]
 		t := control.BatchTask{TaskAsk: e.ask, File: "program"}
-		t.Program, t.Command = nil, expand(t.Command, input)
+		t.Program, t.Command = nil, expand(t.Command, input, number)
 		t.Env = append(slices.Clip(t.Env), control.InputVariable+input)
 		if e.paths.out != "" || len(e.paths.inputs) > 0 {
-			paths := taskFlags{out: expand([]string{e.paths.out}, input)[0], inputs: expand(e.paths.inputs, input)}
+			paths := taskFlags{out: expand([]string{e.paths.out}, input, number)[0],
+				inputs: expand(e.paths.inputs, input, number)}
 			if err := paths.setPaths(e.Commands, e.c, &t.TaskAsk); err != nil {
 				return b, err
 			}
@@ -137,7 +159,7 @@ func (e *eachRun) detach() error {
 		return cli.Hint(fault.New("run", fault.TooBig, "%d inputs: the cluster remembers the results of %d tasks",
 			len(e.inputs), plane.TasksRemembered), "the same command without --detach, for example under nohup")
 	}
-	ask, err := e.request(e.inputs)
+	ask, err := e.request(0, len(e.inputs))
 	if err != nil {
 		return err
 	}
@@ -155,13 +177,13 @@ func (e *eachRun) feed(b *batchWatch, i *interrupt, jobs int) (refusal error) {
 	window := min(cmp.Or(jobs, eachWindow), eachWindow)
 	detach := func() {}
 	defer func() { detach() }()
-	for left := e.inputs; ; {
+	for next := 0; ; {
 		room := window - len(b.openIDs())
 		worthIt := room > 0 && jobs > 0 || room > window/2
-		if worthIt && len(left) > 0 && refusal == nil && !e.closed && b.counts["cancelled"] == 0 {
-			some := left[:min(room, len(left))]
-			left = left[len(some):]
-			refusal = b.add(func() ([]string, error) { return e.submit(b.client, i, some) })
+		if worthIt && next < len(e.inputs) && refusal == nil && !e.closed && b.counts["cancelled"] == 0 {
+			from := next
+			next = min(next+room, len(e.inputs))
+			refusal = b.add(func() ([]string, error) { return e.submit(b.client, i, from, next) })
 			earlier := detach
 			detach = attach(e.c, b.openIDs())
 			earlier()
@@ -175,8 +197,8 @@ func (e *eachRun) feed(b *batchWatch, i *interrupt, jobs int) (refusal error) {
 	}
 }
 
-func (e *eachRun) submit(client *control.Client, i *interrupt, inputs []string) ([]string, error) {
-	ask, err := e.request(inputs)
+func (e *eachRun) submit(client *control.Client, i *interrupt, from, to int) ([]string, error) {
+	ask, err := e.request(from, to)
 	if err != nil || i.signalled() {
 		return nil, err
 	}
@@ -188,30 +210,35 @@ func (e *eachRun) submit(client *control.Client, i *interrupt, inputs []string) 
 	return doc.IDs, planeHint(err)
 }
 
-// adviseRepeat prints the command that runs only these inputs.
-func (e *eachRun) adviseRepeat(inputs []string) {
-	if len(inputs) == 0 {
-		return
-	}
-	tail := append([]string{beforeInputs}, inputs...)
-	if len(inputs) > retypedMax || slices.ContainsFunc(inputs, func(s string) bool { return cli.Printable(s) != s }) {
-		if file, err := saveList(inputs); err == nil { // otherwise the command has all of them
-			tail = []string{beforeList, file}
-		}
-	}
-	dash := 1
-	if e.ask.Program == nil {
-		dash = 0
-	}
-	args := slices.Concat(e.typed[:dash], []string{"--"}, e.typed[dash:], tail)
-	fmt.Fprintln(e.c.ErrOrStderr(), "to repeat only the rest:", cli.Retyped(e.c, e.c.CommandPath(), args...))
+// plannedTask is a task of --dry-run.
+type plannedTask struct {
+	Input   bytetext.Text  `json:"input"`
+	Number  int            `json:"number"`
+	Command bytetext.Words `json:"command"`
+	Out     bytetext.Text  `json:"out,omitempty"` // within the drive
 }
 
-func saveList(inputs []string) (string, error) {
-	f, err := os.CreateTemp("", "dfs-inputs-")
-	if err != nil {
-		return "", err
+// dryRun prints the command of each task, quoted for a shell.
+func (e *eachRun) dryRun() error {
+	planned := make([]plannedTask, len(e.inputs))
+	for i, input := range e.inputs {
+		ask, err := e.request(i, i+1)
+		if err != nil {
+			return err
+		}
+		t := ask.Tasks[0]
+		if e.ask.Program != nil {
+			t.Command = slices.Insert(t.Command, 0, e.typed[0])
+		}
+		planned[i] = plannedTask{bytetext.Text(input), e.numbers[i], t.Command, bytetext.Text(t.Out)}
 	}
-	_, err = f.WriteString(formatList(inputs))
-	return f.Name(), cmp.Or(err, f.Close())
+	return cli.Answer(e.c, map[string]any{"schema": control.Schema, "tasks": planned}, func(w io.Writer) {
+		for _, t := range planned {
+			var line []string
+			for _, word := range t.Command {
+				line = append(line, cli.Quoted(word))
+			}
+			fmt.Fprintln(w, strings.Join(line, " "))
+		}
+	})
 }

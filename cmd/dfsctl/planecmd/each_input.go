@@ -1,11 +1,8 @@
 package planecmd
 
 import (
-	"cmp"
 	"io"
 	"os"
-	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -73,56 +70,4 @@ func formatList(inputs []string) string {
 		return lines
 	}
 	return "\x00" + strings.Join(inputs, "\x00")
-}
-
-var placeholder = regexp.MustCompile(`\{(|\.|/|//|/\.)\}`)
-
-// expand replaces the placeholders in words. No word is divided, and the name of a file does not become a flag.
-func expand(words []string, input string) (expanded []string) {
-	dir, base := path.Split(input)
-	ext := path.Ext(strings.TrimLeft(base, "."))
-	if len(dir) > 1 {
-		dir = strings.TrimSuffix(dir, "/")
-	}
-	parts := map[string]string{"{}": input, "{.}": strings.TrimSuffix(input, ext), "{/}": base,
-		"{//}": cmp.Or(dir, "."), "{/.}": strings.TrimSuffix(base, ext)}
-	for _, word := range words {
-		text := placeholder.ReplaceAllStringFunc(word, func(p string) string { return parts[p] })
-		if strings.HasPrefix(text, "-") && !strings.HasPrefix(word, "-") {
-			if _, err := os.Lstat(input); err == nil {
-				text = "./" + text
-			}
-		}
-		expanded = append(expanded, text)
-	}
-	return expanded
-}
-
-var (
-	shellName  = regexp.MustCompile(`(^|/)(a|ba|da|fi|k|z)?sh$`)
-	scriptFlag = regexp.MustCompile(`^-[a-zA-Z]*c[a-zA-Z]*$`)
-	shellFlag  = regexp.MustCompile(`^(--|[-+][a-zA-Z]*)$`)
-)
-
-// checkScript refuses a placeholder in the script of "sh -c". The shell would divide a name there, or run parts of it.
-func checkScript(command []string) error {
-	shell := slices.IndexFunc(command, shellName.MatchString)
-	if shell < 0 {
-		return nil
-	}
-	args := command[shell:]
-	i := slices.IndexFunc(args, scriptFlag.MatchString)
-	if i < 0 {
-		return nil
-	}
-	for ; i < len(args) && shellFlag.MatchString(args[i]); i++ { // the script is the first word after the flags
-		if strings.ContainsAny(args[i], "oO") { // as in -o pipefail
-			i++
-		}
-	}
-	if i >= len(args) || !placeholder.MatchString(args[i]) {
-		return nil
-	}
-	return cli.Hint(fault.New("run", fault.Invalid, "the shell would read the inputs as a part of its script"),
-		`pass them as arguments: sh -c 'gzip <"$1" >"$2"' sh {} {.}.gz`)
 }

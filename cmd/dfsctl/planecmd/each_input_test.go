@@ -48,14 +48,15 @@ func TestPlaceholders(t *testing.T) {
 		"-r.x":         "./-r.x|./-r.o|./-r.x|.|-o=-r",
 		"-5":           "-5|-5.o|-5|.|-o=-5", // no file
 	} {
-		if got := strings.Join(expand([]string{"{}", "{.}.o", "{/}", "{//}", "-o={/.}"}, input), "|"); got != want {
+		got := strings.Join(expand([]string{"{}", "{.}.o", "{/}", "{//}", "-o={/.}"}, input, 1), "|")
+		if got != want {
 			t.Errorf("%q: %q, want %q", input, got, want)
 		}
 	}
 	for line, refused := range map[string]bool{
 		"sh -c cat<{}": true, "nice /bin/bash -ec {.}": true, "sh -c cat sh {}": false, "gzip -c {}": false,
 		"bash -c -- {}": true, "bash -Ec {}": true, "bash -ceo pipefail {}": true, "sh -c -e cat {}": false,
-		"sh -co": false,
+		"sh -co": false, "sh -c {1.}": true, "sh -c cat>{#}": false, "bash -c ${1/.}": false,
 	} {
 		if err := checkScript(strings.Fields(line)); (err != nil) != refused {
 			t.Errorf("%s: %v", line, err)

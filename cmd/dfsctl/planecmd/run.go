@@ -52,13 +52,17 @@ mount chooses the peer to ask: the current directory, --input, --out, the progra
 
 --each runs a task for each input: the words after :::, the lines of the file after ::::, or
 the lines of standard input (also from find -print0). In the arguments, --input and --out, {} is
-the input, {.} the input without its extension, {/} its last part, {//} its directory, and {/.}
-its last part without the extension. Without any, the input is the last argument. The output of
-a task appears when it has ended. At the end, run prints a command that repeats the failed inputs.
+the input, {.} the input without its extension, {/} its last part, {//} its directory, {/.}
+its last part without the extension, and {#} its number. {1.}, {1/}, {1//} and {1/.} work too.
+Without any, the input is the last argument. ${#} stays text. So do {1}, {%}, {= =} and a lone >
+or |, with a warning. Unlike in GNU parallel, blank lines are no inputs, .profile has no
+extension, and the directory of a/ is a. The output of a task appears when it has ended. At the
+end, run prints a command that repeats the failed inputs with their numbers.
 
 With --json the output of the task goes to standard error. When the task has ended, its
 document, as "dfsctl task info" prints it, goes to standard output; with --array it is one
-document with a list of them, "tasks". With --each that list has input, id, state and exit_code.`,
+document with a list of them, "tasks". With --each that list has input, id, state and exit_code;
+with --dry-run it has input, number, command and out.`,
 		Example: `  dfsctl run --function main --args '[5]' sq.py
   cd ~/dfs/films && dfsctl run -- ffmpeg -i in.mkv out.mp4
   dfsctl run --each -- ffmpeg -i {} {.}.mp4 ::: *.mkv
@@ -86,16 +90,21 @@ document with a list of them, "tasks". With --each that list has input, id, stat
 	c.MarkFlagsMutuallyExclusive("detach", "stdin")
 	c.MarkFlagsMutuallyExclusive("detach", "terminal")
 	each := c.Flags().Bool("each", false, "run a task for each file or line; {} stands for it")
-	jobs := c.Flags().Uint16P("jobs", "j", 0, "with --each: at most so many tasks at once (default: one for each CPU)")
+	var how eachFlags
+	c.Flags().Uint16VarP(&how.jobs, "jobs", "j", 0,
+		"with --each: at most so many tasks at once (default: one for each CPU)")
+	c.Flags().BoolVar(&how.dryRun, "dry-run", false, "with --each: print the commands, and run nothing")
+	c.Flags().StringVar(&how.numbers, "numbers", "",
+		"with --each: the inputs' numbers for {#}, such as 2,5-7, or @FILE with that text (default: from 1)")
 	for _, other := range []string{"array", "function", "key", "stdin", "terminal"} {
 		c.MarkFlagsMutuallyExclusive("each", other)
 	}
 	c.MarkFlagsMutuallyExclusive("detach", "jobs")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *each {
-			return x.runEach(c, f, args, int(*jobs), *detach)
-		} else if *jobs > 0 {
-			return runError(fault.New("run", fault.Invalid, "--jobs needs --each"))
+			return x.runEach(c, f, args, how, *detach)
+		} else if how != (eachFlags{}) {
+			return runError(fault.New("run", fault.Invalid, "--jobs, --numbers and --dry-run need --each"))
 		}
 		ask, err := f.request(x, c, args, c.ArgsLenAtDash() == 0)
 		if err != nil {

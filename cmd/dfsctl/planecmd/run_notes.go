@@ -1,6 +1,8 @@
 package planecmd
 
 import (
+	"bytes"
+	"cmp"
 	"io"
 	"io/fs"
 	"os"
@@ -58,7 +60,7 @@ func unsetVariable(env []string) string {
 
 // explainFailure prints the likely reasons why a task has failed although its command works in the caller's shell.
 func (x *Commands) explainFailure(c *cobra.Command, ask *control.TaskAsk, t control.TaskInfo) {
-	note(c, x.unseenFile(ask, t.Command))
+	note(c, cmp.Or(x.unseenFile(ask, t.Command), sandboxNote(ask, t)))
 	note(c, x.unusedVenv(ask))
 	if slices.ContainsFunc(ask.Command, isSeparator) {
 		note(c, "the program got ::: as an argument; for a task for each input, use dfsctl run --each")
@@ -68,6 +70,17 @@ func (x *Commands) explainFailure(c *cobra.Command, ask *control.TaskAsk, t cont
 		note(c, "root's tasks cannot enter the private folders of others; "+
 			"dfsd config set task-group GROUP lets people run tasks as themselves, without sudo")
 	}
+}
+
+// sandboxNote returns a note if a native program may have failed for a file that its sandbox hides.
+func sandboxNote(ask *control.TaskAsk, t control.TaskInfo) string {
+	native := ask.Program == nil || ask.Runtime == "native" || bytes.HasPrefix(ask.Program, []byte("#!")) ||
+		bytes.HasPrefix(ask.Program, []byte("\x7fELF")) || strings.Contains(t.Error, "NotFoundError") // of python3
+	if !native || t.Cause != "exited" && exitCode(t) != 127 {
+		return ""
+	}
+	return "if this works in a shell, the task's sandbox may hide a file; on " + cli.Printable(t.Peer) +
+		", dfsd config set task-paths /opt/NAME shows more, except to root's tasks"
 }
 
 // unseenFile returns a note if a word names a file of the current directory, and that is not on the drive.

@@ -243,6 +243,9 @@ func (s *Supervisor) sidecar(cfg cli.Config) child.Process {
 	if cfg.TaskNetwork {
 		args = append(args, "--task-network")
 	}
+	if cfg.TaskPaths != "" {
+		args = append(args, "--task-paths="+cfg.TaskPaths, "--mount="+cfg.Mount, "--unlock-file="+cfg.UnlockFile)
+	}
 	if cfg.Weaker {
 		args = append(args, "--weaker-sandbox")
 	}

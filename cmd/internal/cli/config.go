@@ -56,6 +56,7 @@ type Config struct {
 	Weaker      bool          // commands run also if a layer of their sandbox is missing
 	TaskGroup   string        // name or number of the group whose members may run tasks; "": none
 	TaskNetwork bool          // members' tasks may use this machine's network
+	TaskPaths   string        // further paths that tasks may read, with commas between them
 	AllowOther  bool          // other users see the mount, with the kernel's permission checks
 	MountUser   string        // on Windows, the account or group that may use the drive; "": the daemon's user
 	MapUser     string        // see people.Parse; it has only numbers
@@ -147,6 +148,8 @@ var settings = []setting{
 		set: setTaskGroup},
 	{name: "task-network", flag: true, usage: "let tasks of such members use this machine's network",
 		set: toBool(func(c *Config) *bool { return &c.TaskNetwork })},
+	{name: "task-paths", list: true, kind: textOrOff, set: setTaskPaths,
+		usage: "further paths that tasks may read, such as /opt/conda, with commas, or off; not for root's tasks"},
 	{name: "allow-other", flag: true, usage: "let other users use the mount (the default for root)",
 		set: toBool(func(c *Config) *bool { return &c.AllowOther })},
 	{name: "mount-user", usage: "on Windows, the account or group that may use the drive beside administrators " +

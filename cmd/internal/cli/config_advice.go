@@ -107,6 +107,7 @@ func (c *Config) Warnings(creates bool) (all []string) {
 		}
 	}
 	all = append(all, c.taskGroupWarnings()...)
+	all = append(all, c.taskPathWarnings()...)
 	for _, s := range []struct{ name, text string }{
 		{"advertise", c.Advertise}, {"tracker", c.Trackers}, {"zone", c.Zone},
 	} {

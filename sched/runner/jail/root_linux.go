@@ -26,6 +26,16 @@ var settings = []string{
 	"timezone",
 }
 
+// packaged are the files outside /usr that Debian's programs for science, documents and media need.
+var packaged = []string{
+	"etc/R", "etc/octaverc", "etc/matplotlibrc",
+	"etc/libreoffice", "var/lib/libreoffice", "var/spool/libreoffice",
+	"etc/texmf", "var/lib/texmf", "etc/groff", "etc/papersize",
+	"etc/ghostscript", "var/lib/ghostscript", "etc/ImageMagick-6", "etc/ImageMagick-7",
+	"etc/sgml", "etc/xml", "var/lib/aspell",
+	"var/cache/fontconfig", // otherwise each task reads all fonts
+}
+
 // devices are the harmless devices.
 var devices = []string{"null", "zero", "full", "random", "urandom", "tty"}
 
@@ -41,13 +51,13 @@ const (
 // noLinks opens a directory only if its path has no symbolic link. The error is unix.ELOOP otherwise.
 var noLinks = unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC | unix.O_DIRECTORY, Resolve: unix.RESOLVE_NO_SYMLINKS}
 
-// buildRoot gives process 1 a root of its own: the system read-only, an empty /tmp in memory, the binds, and nothing
-// else of the machine. It adds the rules for these files.
+// buildRoot gives process 1 a root of its own: the system read-only, an empty /tmp in memory, the further paths, the
+// binds, and nothing else of the machine. It adds the rules for these files.
 func (s *script) buildRoot(p *Spec, trees []int, rules ruleset) {
 	s.doing("keep mounts private") // mounts that the machine removes are removed here too
 	s.call(unix.SYS_CHDIR, "/")
 	s.call(unix.SYS_MOUNT, "", "/", "", unix.MS_REC|unix.MS_SLAVE)
-	binds := s.openBinds(p, trees)
+	binds, further := s.openBinds(p, trees), s.openFurther(p)
 	// The new root is one small file system. It is built over /tmp, where relative paths lead.
 	s.doing("mount a scratch file system")
 	s.call(unix.SYS_MOUNT, "tmpfs", "/tmp", "tmpfs", unix.MS_NOSUID|unix.MS_NODEV,
@@ -65,6 +75,9 @@ func (s *script) buildRoot(p *Spec, trees []int, rules ruleset) {
 	rules.allow(".", readRights)
 	rules.allow("tmp", writeRights)
 	rules.allow("dev", devRights)
+	for _, f := range further {
+		s.showFurther(f)
+	}
 	for _, b := range binds {
 		s.bind(b, rules)
 	}
@@ -89,7 +102,7 @@ func (s *script) showMachine() {
 	for _, part := range []struct {
 		dir   string
 		names []string
-	}{{"/", system}, {"/etc/", settings}, {"/dev/", devices}} {
+	}{{"/", system}, {"/etc/", settings}, {"/", packaged}, {"/dev/", devices}} {
 		for _, name := range part.names {
 			s.show(part.dir + name)
 		}

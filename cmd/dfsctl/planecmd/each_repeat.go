@@ -1,0 +1,111 @@
+package planecmd
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+const retypedMax = 10 // inputs, or ranges of numbers, in the command that repeats them; more go into a file
+
+// adviseRepeat prints the command that runs only the unsuccessful inputs. They keep their numbers: otherwise they would
+// overwrite the files that others have made with {#}.
+func (e *eachRun) adviseRepeat(results []batchResult) {
+	var inputs []string
+	var numbers []int
+	for i, r := range results {
+		if r.State != "done" {
+			inputs, numbers = append(inputs, e.inputs[i]), append(numbers, e.numbers[i])
+		}
+	}
+	if len(inputs) == 0 {
+		return
+	}
+	tail := append([]string{beforeInputs}, inputs...)
+	awkward := slices.ContainsFunc(inputs, func(s string) bool { return cli.Printable(s) != s || isSeparator(s) })
+	if (len(inputs) > retypedMax || awkward) && !slices.Contains(inputs, "") { // a list has no empty inputs
+		if file, err := saveText("dfs-inputs-", formatList(inputs)); err == nil { // otherwise the command has them
+			tail = []string{beforeList, file}
+		}
+	}
+	if e.numbered || e.c.Flags().Changed("numbers") {
+		text := formatNumbers(numbers)
+		if strings.Count(text, ",") >= retypedMax {
+			if file, err := saveText("dfs-numbers-", text); err == nil {
+				text = "@" + file
+			}
+		}
+		_ = e.c.Flags().Set("numbers", text) // it takes any text
+	}
+	dash := 1
+	if e.ask.Program == nil {
+		dash = 0
+	}
+	args := slices.Concat(e.typed[:dash], []string{"--"}, e.typed[dash:], tail)
+	fmt.Fprintln(e.c.ErrOrStderr(), "to repeat only the rest:", cli.Retyped(e.c, e.c.CommandPath(), args...))
+}
+
+func saveText(prefix, text string) (string, error) {
+	f, err := os.CreateTemp("", prefix)
+	if err != nil {
+		return "", err
+	}
+	_, err = f.WriteString(text)
+	return f.Name(), cmp.Or(err, f.Close())
+}
+
+// parseNumbers reads --numbers for count inputs. The numbers must rise, so no two inputs share one.
+func parseNumbers(text string, count int) (numbers []int, err error) {
+	if count == 0 {
+		return nil, nil
+	}
+	text = cmp.Or(text, "1-"+strconv.Itoa(count))
+	if file, ok := strings.CutPrefix(text, "@"); ok {
+		content, err := os.ReadFile(file)
+		if err != nil {
+			return nil, fault.Because("--numbers", fault.Other, err)
+		}
+		text = string(content)
+	}
+	wrong := cli.Hint(fault.New("run", fault.Invalid, "--numbers needs one number for each input, %d in all", count),
+		"write them in rising order, such as 2,5-7")
+	for span := range strings.SplitSeq(text, ",") {
+		ends := strings.SplitN(strings.TrimSpace(span), "-", 2)
+		first, err1 := strconv.Atoi(ends[0])
+		last, err2 := strconv.Atoi(ends[len(ends)-1])
+		if err1 != nil || err2 != nil || last < first || last-first >= count-len(numbers) ||
+			len(numbers) > 0 && first <= numbers[len(numbers)-1] {
+			return nil, wrong
+		}
+		for i := range last - first + 1 {
+			numbers = append(numbers, first+i)
+		}
+	}
+	if len(numbers) < count {
+		return nil, wrong
+	}
+	return numbers, nil
+}
+
+// formatNumbers is the inverse of parseNumbers.
+func formatNumbers(numbers []int) string {
+	var spans []string
+	for len(numbers) > 0 {
+		n := 1
+		for n < len(numbers) && numbers[n] == numbers[0]+n {
+			n++
+		}
+		span := strconv.Itoa(numbers[0])
+		if n > 1 {
+			span += "-" + strconv.Itoa(numbers[n-1])
+		}
+		spans, numbers = append(spans, span), numbers[n:]
+	}
+	return strings.Join(spans, ",")
+}

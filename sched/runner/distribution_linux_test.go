@@ -1,0 +1,68 @@
+package runner
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/net/testenv"
+)
+
+// usualPrograms has a job for each program, and a part of its output. A program counts as installed if its file below
+// /usr exists.
+var usualPrograms = []struct{ name, file, script, want string }{
+	{"R", "bin/Rscript", `Rscript -e 'png("a.png"); plot(1:3); dev.off(); sd(c(0, 7, 14))'`, "[1] 7"},
+	{"Octave", "bin/octave-cli", `octave-cli --eval 'x = det([4 1; 1 2]), disp(fileread(
+[OCTAVE_HOME "/share/octave/site/m/startup/octaverc"]))'`, "x = 7"},
+	{"Matplotlib", "share/matplotlib",
+		`python3 -c 'import matplotlib.pyplot as p; p.plot([1]); p.savefig("a.svg")'; cat a.svg`, "</svg>"},
+	{"gnuplot", "bin/gnuplot", `gnuplot -e 'set term pngcairo; plot x' | head -c 4`, "PNG"},
+	{"Graphviz", "bin/dot", `echo 'digraph {a->b}' | dot -Tpdf | head -c 4`, "%PDF"},
+	{"LibreOffice", "bin/lowriter", `echo hi >a.txt; soffice --convert-to pdf a.txt; head -c 4 a.pdf`, "%PDF"},
+	{"LaTeX", "bin/pdflatex", `pdflatex '\documentclass{article}\begin{document}hi\end{document}'`, "(1 page"},
+	{"Pandoc", "bin/pandoc", `echo '*hi*' | pandoc -o a.docx; pandoc a.docx`, "<em>hi"},
+	{"groff", "bin/groff", `printf '.TH A 1\nhi\n' | groff -ww -man -Tascii 2>&1 | head -n 1`, "A(1)"},
+	{"Ghostscript", "bin/gs", `gs -q -sDEVICE=pdfwrite -o a.pdf -c '/UniJIS-UTF16-H /CMap findresource pop
+/Times-Roman 9 selectfont 9 9 moveto (hi) show showpage'; head -c 4 a.pdf`, "%PDF"},
+	{"paperconf", "bin/paperconf", `test "$(paperconf)" = "$(grep -v '^#' /etc/papersize)" && echo same`, "same"},
+	{"DocBook", "share/xml/docbook/schema/dtd/4.5", `echo '<!DOCTYPE para PUBLIC
+"-//OASIS//DTD DocBook XML V4.5//EN" "none.dtd"><para>hi</para>' | xmllint --nonet --valid -`, "<para>hi"},
+	{"Aspell", "lib/aspell/en.multi", `echo right wronk | aspell -l en list`, "wronk"},
+	{"Tesseract", "bin/tesseract", `(echo P4 80 80; head -c 800 /dev/zero) | tesseract - - hocr`, "ocr_page"},
+	{"ImageMagick", "bin/convert-im6", `convert-im6 label:hi a.png; convert-im6 -list policy`, "policy.xml"},
+	{"ExifTool", "bin/exiftool", `exiftool -Title=hi a.xmp; exiftool -S a.xmp`, "Title: hi"},
+	{"FFmpeg", "bin/ffmpeg", `ffmpeg -f lavfi -i color=d=0.1,drawtext=text=hi -threads 1 a.mp4`, "h264"},
+	{"SoX", "bin/sox", `sox -n a.flac synth 1 sine; soxi a.flac`, "FLAC"},
+}
+
+func TestProgramsOfTheDistribution(t *testing.T) {
+	testenv.NeedAll(t, "it starts large programs")
+	r := sandboxed(t)
+	view := View{Env: []string{"PATH=/usr/bin:/bin"}}
+	if os.Getuid() == 0 {
+		view.As = &Identity{UID: 65534, GID: 65534}
+	}
+	for _, p := range usualPrograms {
+		t.Run(p.name, func(t *testing.T) {
+			if _, err := os.Stat("/usr/" + p.file); err != nil {
+				t.Skip("it is not installed")
+			}
+			var text buffer
+			out := run(t, r, Job{Command: []string{"sh", "-ec", p.script}, Stdout: &text, Stderr: &text,
+				View: view, Limits: Limits{Time: 5 * time.Minute}})
+			if out.ExitCode != 0 || !strings.Contains(text.String(), p.want) {
+				t.Errorf("%+v\n%.1000s", out, text.String())
+			}
+		})
+	}
+}
+
+func TestOtherSettingsAndStateStayHidden(t *testing.T) {
+	var text buffer
+	run(t, sandboxed(t), Job{Stdout: &text,
+		Command: []string{"ls", "-d", "/etc/passwd", "/etc/shadow", "/etc/apt", "/var/lib/dpkg", "/var/log"}})
+	if text.String() != "/etc/passwd\n" {
+		t.Error(text.String())
+	}
+}

@@ -1,0 +1,73 @@
+package jail
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// furtherPath is an entry of Spec.Further that is open, and is mounted nowhere yet.
+type furtherPath struct {
+	inside string
+	fd     cell // -1 if it could not be opened
+	isDir  bool
+}
+
+// openFurther opens Spec.Further with the rights of the task's user, outer paths first. It follows no link, because the
+// owner of a directory could have made one since the path was checked. User 0 gets none: it owns the secrets in them.
+func (s *script) openFurther(p *Spec) (all []furtherPath) {
+	if p.user().UID == 0 {
+		return nil
+	}
+	how := noLinks
+	how.Flags &^= unix.O_DIRECTORY
+	for _, inside := range slices.Sorted(maps.Keys(p.Further)) {
+		var info unix.Stat_t
+		if unix.Lstat(p.Further[inside], &info) != nil {
+			continue
+		}
+		s.doing("show", inside)
+		open := s.call(unix.SYS_OPENAT2, cwd, p.Further[inside], s.put(bytesOf(how)), unix.SizeofOpenHow).tolerate()
+		source := open.result()
+		fd := s.call(unix.SYS_OPEN_TREE, source, "", cloneTree).result()
+		s.call(unix.SYS_CLOSE, source)
+		s.setAttributes(fd, "", unix.AT_RECURSIVE|unix.AT_EMPTY_PATH, unix.MountAttr{
+			Attr_set:    unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV,
+			Propagation: unix.MS_PRIVATE, // a later mount of the machine would arrive writable
+		})
+		open.failsToHere()
+		all = append(all, furtherPath{inside, fd, info.Mode&unix.S_IFMT == unix.S_IFDIR})
+	}
+	return all
+}
+
+// showFurther mounts a path in the new root. It is left out if a link is in its place there, as /usr/local/cuda may be:
+// that link leads to the real place, which has an entry of its own.
+func (s *script) showFurther(f furtherPath) {
+	s.doing("show", f.inside)
+	steps := []added{s.call(unix.SYS_FCNTL, f.fd, unix.F_GETFD)}
+	place, held := any(cwd), []cell{f.fd}
+	names := strings.Split(path.Clean(f.inside)[1:], "/")
+	for i, name := range names {
+		how := noLinks
+		if f.isDir || i < len(names)-1 {
+			s.call(unix.SYS_MKDIRAT, place, name, 0o755).tolerate()
+		} else {
+			s.call(unix.SYS_MKNODAT, place, name, unix.S_IFREG|0o644).tolerate()
+			how.Flags &^= unix.O_DIRECTORY
+		}
+		open := s.call(unix.SYS_OPENAT2, place, name, s.put(bytesOf(how)), unix.SizeofOpenHow)
+		fd := open.result()
+		place, steps, held = fd, append(steps, open), append(held, fd)
+	}
+	s.call(unix.SYS_MOVE_MOUNT, f.fd, "", place, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
+	for _, step := range steps {
+		step.tolerate().failsToHere()
+	}
+	for _, fd := range held {
+		s.call(unix.SYS_CLOSE, fd).tolerate(unix.EBADF)
+	}
+}
