@@ -116,6 +116,9 @@ func (j *job) arrival() (as Info, replaces string) {
 		as.Perm = it.followingExecutable(j.target)
 		return as, j.path
 	}
+	if it.now[j.target].Kind == File { // a conflict without a base opens neither the name nor the bytes
+		as.Perm &= it.now[j.target].Perm | 0o700
+	}
 	as.Perm &^= it.shutOut(j.source())&^it.shutOut(j.target) | it.withheld
 	return as, ""
 }

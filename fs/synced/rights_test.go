@@ -93,7 +93,11 @@ func TestEachVersionOfAConflictKeepsItsRights(t *testing.T) {
 	w.a.write("f", "public")
 	w.drive.write("f", "secret")
 	w.drive.chmod("f", 0o600)
+	w.a.write("g", "private")
+	w.a.chmod("g", 0o600)
+	w.drive.write("g", "open")
 	w.converge()
+	w.modes("g", 0o600, 0o644, 0o644)
 	w.modes("f", 0o600, 0o600, 0o600)
 	w.modes("f.conflict-1", 0o644, 0o644, 0o644)
 }

@@ -60,7 +60,8 @@ func (r *round) addMissingVersions() error {
 	r.base.versioned = true
 	var lacking []string
 	r.base.top.walk(".", func(path string, n *node) {
-		if _, intended := r.base.intents[path]; n.kind() == File && n.info[drive].Size > 0 && n.version == 0 && !intended {
+		_, intended := r.base.intents[path]
+		if n.kind() == File && n.info[drive].Size > 0 && n.version == 0 && !intended {
 			lacking = append(lacking, path)
 		}
 	})

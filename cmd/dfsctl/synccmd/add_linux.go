@@ -24,11 +24,12 @@ type addition struct {
 	call
 	ignore                    []string
 	dryRun, noService, noWait bool
-	yes                       bool
+	yes, private              bool
 
 	doc struct {
 		Schema  int             `json:"schema"`
 		Plan    *synced.Preview `json:"plan,omitempty"` // absent if the folder keeps its settings
+		Readers *access         `json:"readers,omitempty"`
 		Folder  keeper.Report   `json:"folder,omitzero"`
 		Service string          `json:"service,omitempty"`
 		Note    string          `json:"note,omitempty"` // for people: what keeps the folder equal
@@ -43,6 +44,9 @@ func addCommand(p Progress) *cobra.Command {
 keeps both equal. It deletes nothing, and creates one of the folders if it is missing. It ends with exit code 6 if some
 files cannot travel yet. Repeat it to replace the whole list of --ignore, or to install the service again.
 
+A folder that only you can enter arrives private, unless it goes into a shared folder. If the drive already has it,
+add closes it only with --private, or after a question in a terminal.
+
 A file travels when it is closed. If both sides have changed it, the local one becomes NAME.conflict-N.EXT.
 The local folder is not encrypted. Databases of several files, other than SQLite and git, do not belong in it.`,
 		Example: "  dfsctl sync add ~/Documents ~/dfs/Documents --ignore node_modules",
@@ -52,6 +56,8 @@ The local folder is not encrypted. Databases of several files, other than SQLite
 	c.Flags().StringArrayVar(&a.ignore, "ignore", nil,
 		"leave a name like '*.o', or a path like photos/raw or 'src/**/tmp', alone on both sides; may be repeated")
 	c.Flags().BoolVar(&a.yes, "yes", false, "do not ask before ignored files begin to travel")
+	c.Flags().BoolVar(&a.private, "private", false,
+		"close the drive's folder to all other users; --private=false leaves it open although the local one is not")
 	c.Flags().BoolVar(&a.dryRun, "dry-run", false, "only show the plan")
 	c.Flags().BoolVar(&a.noService, "no-service", false, "install no service; use dfsctl sync run")
 	c.Flags().BoolVar(&a.noWait, "no-wait", false, "return before the files are copied")
@@ -79,6 +85,7 @@ func (a *addition) run(local, drive string) error {
 	} else if a.doc.Folder, err = a.settle(f, keeper.NoDecision); err != nil {
 		return err
 	}
+	a.doc.Folder = a.withExposed(f, a.doc.Folder)
 	err = cli.Answer(a.Command, a.doc, func(w io.Writer) {
 		printReport(w, a.doc.Folder)
 		fmt.Fprintln(w, a.doc.Note)
@@ -99,6 +106,7 @@ func (a *addition) register(local, drive string) (f keeper.Folder, err error) {
 		return f, err
 	}
 	f.ID, f.Ignore = synced.NewID(), patternsFor(f, a.ignore)
+	f.Open = a.Flags().Changed("private") && !a.private
 	if _, err := synced.New(f.Options()); err != nil {
 		return f, cli.Coded(err, cli.Usage)
 	}
@@ -113,6 +121,9 @@ func (a *addition) register(local, drive string) (f keeper.Folder, err error) {
 	}
 	for _, other := range others {
 		if other.Local == f.Local && other.Drive == f.Drive {
+			if other, err = a.changeAccess(other, f.Open); err != nil {
+				return f, err
+			}
 			return a.change(other, f.Ignore)
 		}
 		if err := checkOverlap(f, other); err != nil {
@@ -136,14 +147,23 @@ func (a *addition) begin(f keeper.Folder) error {
 	if a.doc.Plan, err = a.preview(f, missing); err != nil {
 		return err
 	}
+	if a.doc.Readers, err = a.planAccess(f, missing, mode, a.doc.Plan.ClosedHere); err != nil {
+		return err
+	}
 	if !cli.JSON(a.Command) {
-		err = cli.Answer(a.Command, nil, func(w io.Writer) { printPlan(w, f, missing, a.doc.Plan) })
+		err = cli.Answer(a.Command, nil, func(w io.Writer) {
+			printPlan(w, f, missing, a.doc.Plan)
+			a.doc.Readers.print(w)
+		})
 	}
 	if err != nil || a.dryRun {
 		return err
 	}
+	if err := a.closeFolders(a.doc.Readers); err != nil {
+		return err
+	}
 	if missing != "" {
-		if err := os.Mkdir(missing, mode); err != nil && !errors.Is(err, fs.ErrExist) {
+		if err := os.Mkdir(missing, a.doc.Readers.mode); err != nil && !errors.Is(err, fs.ErrExist) {
 			return unusable(missing, err)
 		}
 	}

@@ -73,7 +73,7 @@ func checkOverlap(f, other keeper.Folder) error {
 		shown(other.Drive)), "choose other folders, or first: dfsctl sync remove %s", cli.Quoted(other.Local))
 }
 
-// checkFolders fails unless the user can work in both folders. One may be missing, and should get the other's mode.
+// checkFolders fails unless the user can work in both folders. One may be missing; the mode is the other's.
 func checkFolders(f keeper.Folder) (missing string, mode fs.FileMode, err error) {
 	for _, dir := range []string{f.Local, f.Drive} {
 		info, err := os.Stat(dir + "/")

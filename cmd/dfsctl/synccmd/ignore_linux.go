@@ -68,10 +68,15 @@ func (a *addition) change(old keeper.Folder, ignore []string) (keeper.Folder, er
 	})
 	if unknown == nil {
 		a.doc.Plan = plan
+		a.doc.Readers, unknown = a.planAccess(f, "", 0, nil)
 	}
 	err := a.Context().Err()
 	if err == nil && !cli.JSON(a.Command) {
-		err = cli.Answer(a.Command, nil, func(w io.Writer) { printChange(w, f, dropped, plan, unknown) })
+		err = cli.Answer(a.Command, nil, func(w io.Writer) {
+			if printChange(w, f, dropped, plan, unknown); unknown == nil {
+				a.doc.Readers.print(w)
+			}
+		})
 	}
 	if err != nil || a.dryRun {
 		return old, err
@@ -98,17 +103,21 @@ func printChange(w io.Writer, f keeper.Folder, dropped []string, plan *synced.Pr
 	printNames(w, "differs", plan.Conflicts)
 }
 
+func (a *addition) mayAsk() bool {
+	in, is := a.InOrStdin().(*os.File)
+	return !a.yes && !cli.JSON(a.Command) && is && cli.IsTerminal(in)
+}
+
 // agrees asks a person at a terminal. Scripts are not asked.
 func (a *addition) agrees(question string) bool {
-	in, is := a.InOrStdin().(*os.File)
-	if a.yes || cli.JSON(a.Command) || !is || !cli.IsTerminal(in) {
+	if !a.mayAsk() {
 		return true
 	}
 	fmt.Fprintf(a.ErrOrStderr(), "%s [y/N] ", question)
 	answer := make(chan string, 1)
 	go func() { // ends with the line, or with the process
 		line := make([]byte, 4096)
-		n, _ := in.Read(line)
+		n, _ := a.InOrStdin().Read(line)
 		answer <- strings.ToLower(strings.TrimSpace(string(line[:n])))
 	}()
 	select {

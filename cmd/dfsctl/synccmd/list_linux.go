@@ -28,7 +28,7 @@ func (c call) list(folders []keeper.Folder, mustBeEqual bool, report func(keeper
 		if err != nil {
 			return err
 		}
-		reports = append(reports, r)
+		reports = append(reports, c.withExposed(f, r))
 	}
 	err := cli.Answer(c.Command, map[string]any{"schema": admin.Schema, "folders": reports}, func(w io.Writer) {
 		if len(reports) == 0 {
@@ -111,11 +111,24 @@ func printReport(w io.Writer, r keeper.Report) {
 	if r.Note != "" {
 		fmt.Fprintf(w, "  note: %s\n", r.Note)
 	}
+	printExposed(w, r.Folder, r.Exposed)
+	printOld(w, r.Old)
 	printNames(w, "ignored", r.Ignore)
 	printStuck(w, r.Stuck)
 	if printNames(w, "conflict", r.Conflicts); len(r.Conflicts) > 0 {
 		fmt.Fprintln(w, "    next: compare such a copy with the file beside it, then remove or rename the copy")
 		fmt.Fprintln(w, "          in the copy of a repository with linked work trees, first run: git worktree repair")
+	}
+}
+
+func printOld(w io.Writer, old synced.Old) {
+	if old.TrimmedOn != "" {
+		fmt.Fprintf(w, "  note: %s/old may take a tenth of the free space, so it dropped earlier versions on %s\n",
+			synced.StateDir, old.TrimmedOn)
+	}
+	if printNames(w, "kept", old.Changed); len(old.Changed) > 0 {
+		fmt.Fprintln(w, "    a program has changed such an earlier version, so it neither travels nor expires\n"+
+			"    next: move it out, or delete it")
 	}
 }
 

@@ -8,6 +8,7 @@ type Folder struct {
 	Local  string   `json:"local"`
 	Drive  string   `json:"drive"` // in the mount
 	Ignore []string `json:"ignore,omitempty"`
+	Open   bool     `json:"open,omitempty"` // the user lets others enter the drive's side of a private folder
 }
 
 // Stopped is the state of a folder that no process keeps.
@@ -17,5 +18,14 @@ const Stopped synced.State = "stopped"
 type Report struct {
 	Folder
 	synced.Report
-	Note string `json:"note,omitempty"` // for people: why changes are noticed late
+	Note string `json:"note,omitempty"` // for people: why changes are noticed late, or Exposed is unknown
+
+	Exposed []Exposure `json:"exposed,omitempty"` // the commands of dfsctl sync fill it in
+}
+
+// Exposure is a directory that only the user can enter on this machine, but others too on the drive.
+type Exposure struct {
+	Path    string `json:"path"`    // within the folder
+	Readers string `json:"readers"` // for people
+	Cure    string `json:"cure"`
 }

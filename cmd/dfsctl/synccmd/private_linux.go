@@ -1,0 +1,230 @@
+package synccmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cmd/dfsctl/synccmd/keeper"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/synced"
+	"dfs/net/fault"
+)
+
+// exposedWithin limits the wait of a list for the drive.
+const exposedWithin = 10 * time.Second
+
+// privacy compares who can enter the two sides of a folder. Its paths are relative to the folder.
+type privacy struct {
+	keeper.Folder
+	mount  string // the directories above it guard nothing, because other machines mount the drive elsewhere
+	shared []string
+}
+
+func privacyOf(ctx context.Context, f keeper.Folder) (privacy, error) {
+	mounts, unread := cli.Mounts()
+	m, _, _ := cli.Containing(mounts, f.Drive)
+	shared, err := f.SharedFolders(ctx)
+	return privacy{f, m.Point, shared}, cmp.Or(unread, err)
+}
+
+func (p privacy) here(dir string) readers  { return readersOf(filepath.Join(p.Local, dir), "/") }
+func (p privacy) there(dir string) readers { return readersOf(filepath.Join(p.Drive, dir), p.mount) }
+
+func (p privacy) isShared(dir string) bool {
+	return slices.ContainsFunc(p.shared, func(shared string) bool { return keeper.Within(dir, shared) })
+}
+
+// closable reports whether a directory of the drive is the user's own, and has nothing to do with a shared folder.
+func (p privacy) closable(dir string) bool {
+	var st unix.Stat_t
+	return unix.Lstat(filepath.Join(p.Drive, dir), &st) == nil && int(st.Uid) == os.Geteuid() && !p.isShared(dir) &&
+		!slices.ContainsFunc(p.shared, func(shared string) bool { return keeper.Within(shared, dir) })
+}
+
+// exposed returns those of the top folder and the inner ones that are private here, but not on the drive.
+func (p privacy) exposed(inner []string) (list []keeper.Exposure) {
+	again := "dfsctl sync add " + cli.Quoted(p.Local) + " " + cli.Quoted(p.Drive)
+	for _, dir := range append([]string{"."}, inner...) {
+		if p.Open && dir == "." || p.isShared(dir) || !p.here(dir).nobody {
+			continue
+		}
+		there := p.there(dir)
+		if _, err := os.Lstat(filepath.Join(p.Drive, dir)); err != nil || there.nobody {
+			continue
+		}
+		cure := again + " --private closes it to all others; --private=false leaves it open"
+		if !p.closable(dir) {
+			cure = "sync with a folder that is yours alone; or to leave it open: " + again + " --private=false"
+		} else if dir != "." {
+			cure = "chmod go= on the drive closes such a folder; chmod go+rx on this machine leaves it open"
+		}
+		list = append(list, keeper.Exposure{Path: dir, Readers: there.String(), Cure: cure})
+	}
+	return list
+}
+
+// withExposed completes a report, unless the drive is out of reach.
+func (c call) withExposed(f keeper.Folder, r keeper.Report) keeper.Report {
+	if r.State == synced.Offline {
+		return r
+	}
+	ctx, cancel := context.WithTimeout(c.Context(), exposedWithin)
+	defer cancel()
+	found := make(chan []keeper.Exposure, 1)
+	go func(inner []string) { // ends with the mount's answer, or with the process
+		defer close(found)
+		if p, err := privacyOf(ctx, f); err == nil && f.CheckDaemon(ctx) == nil {
+			found <- p.exposed(inner)
+		}
+	}(r.ClosedHere)
+	known := false
+	select {
+	case r.Exposed, known = <-found:
+	case <-ctx.Done():
+	}
+	if !known {
+		r.Note = strings.TrimPrefix(r.Note+"; the drive does not tell now who can read the folder", "; ")
+	}
+	return r
+}
+
+func printExposed(w io.Writer, f keeper.Folder, list []keeper.Exposure) {
+	list = list[:min(len(list), namesShown)]
+	for i, e := range list {
+		fmt.Fprintf(w, "  warning: only you can enter %s, but %s can enter %s\n",
+			shown(filepath.Join(f.Local, e.Path)), e.Readers, shown(filepath.Join(f.Drive, e.Path)))
+		if i+1 == len(list) || list[i+1].Cure != e.Cure {
+			fmt.Fprintf(w, "    next: %s\n", e.Cure)
+		}
+	}
+}
+
+// access is the part of a plan that says who will be able to read.
+type access struct {
+	Local   string            `json:"local"` // for people, like Drive
+	Drive   string            `json:"drive"`
+	Close   []string          `json:"close,omitempty"` // the drive's directories that become private
+	Exposed []keeper.Exposure `json:"exposed,omitempty"`
+
+	privacy privacy
+	mode    fs.FileMode // of the missing folder
+}
+
+// planAccess gets the missing folder with the other one's mode, and the inner directories that are private only here.
+func (a *addition) planAccess(f keeper.Folder, missing string, mode fs.FileMode, inner []string) (*access, error) {
+	p, err := privacyOf(a.Context(), f)
+	if err != nil {
+		return nil, err
+	}
+	if a.private && (p.isShared(".") || missing != f.Drive && !p.closable(".")) {
+		return nil, cli.Hint(fault.New(addOp, fault.Refused, "%s is not yours alone", shown(f.Drive)),
+			"leave out --private, or choose a folder of your own apart from shared folders")
+	}
+	plan, here, there := &access{privacy: p}, p.here("."), p.there(".")
+	switch gid := groupIn(filepath.Dir(missing), missing == f.Drive && p.isShared(".")); {
+	case missing == f.Local:
+		plan.mode = there.narrow(mode, gid)
+		here = here.behind(plan.mode, gid, false)
+	case missing == f.Drive:
+		if plan.mode = here.narrow(mode, gid); a.private {
+			plan.mode &= 0o700
+		} else if f.Open {
+			plan.mode = mode
+		}
+		if p.isShared(".") {
+			plan.mode |= 0o070
+		}
+		there = there.behind(plan.mode, gid, false)
+	}
+	if a.private && !there.nobody {
+		plan.Close, there.nobody = []string{"."}, true
+	} else {
+		plan.Exposed = p.exposed(inner)
+	}
+	plan.Local, plan.Drive = here.String(), there.String()
+	return plan, nil
+}
+
+// groupIn returns the group that a new entry of a directory gets.
+func groupIn(dir string, shared bool) uint32 {
+	var st unix.Stat_t
+	if unix.Stat(dir, &st) == nil && (shared || st.Mode&unix.S_ISGID != 0) {
+		return st.Gid
+	}
+	return uint32(os.Getegid())
+}
+
+func (plan *access) print(w io.Writer) {
+	f := plan.privacy.Folder
+	for _, dir := range plan.Close {
+		fmt.Fprintf(w, "  close to others:\t%s\n", shown(filepath.Join(f.Drive, dir)))
+	}
+	fmt.Fprintf(w, "  readers on the drive:\t%s\n  readers on this machine:\t%s\n", plan.Drive, plan.Local)
+	printExposed(w, f, plan.Exposed)
+}
+
+// closeFolders closes the directories of the plan, and the exposed ones to which a person at a terminal consents.
+func (a *addition) closeFolders(plan *access) error {
+	p := plan.privacy
+	for _, e := range plan.Exposed {
+		covered := slices.ContainsFunc(plan.Close, func(dir string) bool { return keeper.Within(e.Path, dir) })
+		if !covered && p.closable(e.Path) && a.mayAsk() &&
+			a.agrees("Close "+shown(filepath.Join(p.Drive, e.Path))+" to all other users?") {
+			plan.Close = append(plan.Close, e.Path)
+		}
+	}
+	for _, dir := range plan.Close {
+		if err := p.close(a.Context(), dir); err != nil {
+			return err
+		}
+	}
+	return a.Context().Err()
+}
+
+func (p privacy) close(ctx context.Context, dir string) error {
+	t, err := p.Options().Drive(ctx)
+	if err != nil {
+		return err
+	}
+	defer t.Close()
+	info, err := t.Stat(dir)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(t.SetAttrs(dir, info.Perm&0o700, info.Mtime), t.Sync([]string{dir})[0])
+}
+
+// changeAccess applies --private to a folder that is synced already.
+func (a *addition) changeAccess(f keeper.Folder, open bool) (_ keeper.Folder, err error) {
+	if !a.Flags().Changed("private") {
+		return f, nil
+	}
+	if err := f.CheckDaemon(a.Context()); err != nil {
+		return f, err
+	}
+	wasOpen := f.Open
+	f.Open = open
+	if a.doc.Readers, err = a.planAccess(f, "", 0, nil); err == nil && !cli.JSON(a.Command) {
+		err = cli.Answer(a.Command, nil, func(w io.Writer) {
+			fmt.Fprintf(w, "plan for the rights of %s:\n", shown(f.Drive))
+			a.doc.Readers.print(w)
+		})
+	}
+	if err != nil || a.dryRun {
+		return f, err
+	}
+	if err := a.closeFolders(a.doc.Readers); err != nil || open == wasOpen {
+		return f, err
+	}
+	return f, a.store.Change(a.Context(), f)
+}

@@ -1,0 +1,68 @@
+package integration
+
+import (
+	"fmt"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+func twoTravellers(t *testing.T) (server *harness.Peer, ann, bob traveller) {
+	harness.Together(t)
+	programs := programsForAll(t)
+	server = harness.Start(t, 1, harness.Options{}).Peer(1)
+	return server, newTraveller(t, programs, server, "ann", 3000), newTraveller(t, programs, server, "bob", 3001)
+}
+
+func TestSyncKeepsPrivateFoldersPrivate(t *testing.T) {
+	server, ann, bob := twoTravellers(t)
+	harness.Shell(t, server.Mount, "install -d -m 1777 open; install -d -m 770 family")
+	ctlOK(t, server, "shared", "add", server.Path("family"), "--group", fmt.Sprint(travellers))
+	ann.types("mkdir new had ours $D/open/had; echo text | tee new/f had/f ours/f", 0)
+	ann.types("dfsctl sync add new $D/open/new --json", 0, `"drive":"only you"`)
+	bob.types("cat $D/open/new/f", 1, "Permission denied")
+	ann.types("dfsctl sync add ours $D/family/ours --private", 4, "not yours alone")
+	ann.types("dfsctl sync add ours $D/family/ours", 0, "the members of the group 4000")
+
+	const add, calm = "dfsctl sync add had $D/open/had ", "; ! dfsctl sync list | grep warning"
+	ann.types(add+"--yes", 0, "all users can enter")
+	ann.types("dfsctl sync list", 0, "warning: only you can enter", "--private closes it")
+	ann.types(add+"--private=false"+calm, 0)
+	ann.types(add+"--private --dry-run", 0, "close to others")
+	bob.types("cat $D/open/had/f $D/family/ours/f", 0)
+	ann.types(add+"--private"+calm, 0)
+	bob.types("cat $D/open/had/f", 1, "Permission denied")
+}
+
+func TestSyncInAFolderOfAGroup(t *testing.T) {
+	server, ann, bob := twoTravellers(t)
+	harness.Shell(t, server.Mount, fmt.Sprint("install -d -m 2775 club -g ", travellers))
+	bob.types("umask 002; echo 1 >$D/club/bobs", 0)
+	const modes = "; cd $D/club; stat -c '%n %a %u:%g' *"
+	ann.types("mkdir club; echo 2 | tee club/diary club/news; chmod 640 club/diary; dfsctl sync add club $D/club"+modes,
+		0, "diary 640 3000:3000", "news 644 3000:4000")
+	ann.types("chmod -R go= club; echo 3 >$D/club/news; dfsctl sync run --once; grep 3 club/news"+modes,
+		0, "bobs 664 3001:4000", "diary 600", "news 600")
+}
+
+func TestWritersTellTheVersionOfTheBytes(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{})
+	after := func(p *harness.Peer, script string) uint64 {
+		harness.Shell(t, p.Mount, script)
+		answers, err := c.Peer(1).Admin.Writers(t.Context(), []string{"/f"})
+		must(t, err)
+		return answers[0].Written
+	}
+	for _, p := range []*harness.Peer{c.Peer(1), c.Peer(2)} {
+		var first uint64
+		harness.Shell(t, p.Mount, "echo 1 >f; sync f")
+		until(t, "it has a version", func() bool { first = after(p, ":"); return first != 0 })
+		if now := after(p, "mv f g; touch -c g; chmod 600 g; mv g f"); now != first {
+			t.Errorf("version %d became %d without a write", first, now)
+		}
+		if after(p, "echo 2 1<>f") == first {
+			t.Error("a write kept the version")
+		}
+	}
+}
