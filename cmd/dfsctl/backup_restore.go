@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
 	"dfs/net/cluster"
@@ -28,9 +29,9 @@ schedule that you have given it. The repository is only read. Password and keys 
 		Example: "  dfsctl backup restore ~/dfs --from /mnt/usb/dfs",
 		Args:    cobra.ExactArgs(1),
 	}
-	from := cli.Path(c.Flags(), "from", "", "the repository")
+	from := peerconf.Path(c.Flags(), "from", "", "the repository")
 	id := c.Flags().String("snapshot", "", "an id from restic snapshots (default: the newest complete one)")
-	file := cli.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
+	file := peerconf.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		view := newProgressLine(c.ErrOrStderr())
 		job := backup.RestoreJob{Snapshot: *id, Note: view.note,

@@ -17,6 +17,8 @@ import (
 	"dfs/cluster/backups"
 	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -37,14 +39,15 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
   dfsctl backup run ~/dfs/photos --to s3:https://s3.example.com/bucket --every 24h --at 03:00 --keep 30`,
 		Args: cobra.ExactArgs(1),
 	}
-	to := cli.Path(c.Flags(), "to", "", "the repository: a directory, s3:https://HOST/BUCKET, or another of restic")
+	to := peerconf.Path(c.Flags(), "to", "",
+		"the repository: a directory, s3:https://HOST/BUCKET, or another of restic")
 	every := c.Flags().String("every", "", "repeat it at this interval, such as 24h or 7d; off ends that")
 	at := c.Flags().String("at", "", "repeat it at this time of day, such as 03:00 or 3am; off: at any time")
-	cli.Duration.OrOff("off").Mark(c.Flags(), "every")
-	cli.TimeOfDay.OrOff("off").Mark(c.Flags(), "at")
+	human.Duration.OrOff("off").Mark(c.Flags(), "every")
+	human.TimeOfDay.OrOff("off").Mark(c.Flags(), "at")
 	keep := c.Flags().String("keep", "", "keep this number of the schedule's runs, and remove older ones; or forever")
 	resume := c.Flags().Bool("resume-retention", false, "confirm that no file is missing, so that --keep applies again")
-	file := cli.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
+	file := peerconf.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
 	create := c.Flags().Bool("create", false, "create a missing repository, also if its disk seems to be absent")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		job := backup.Job{Create: *create, Resume: *resume, PasswordFile: backup.PasswordFile(*file)}
@@ -97,7 +100,7 @@ func parseEvery(text string) (*time.Duration, error) {
 		"week": "1w", "weekly": "1w", "month": "1mo", "monthly": "1mo", "year": "1y", "yearly": "1y"}[word]; ok {
 		text = same
 	}
-	d, err := cli.ParseDuration(text)
+	d, err := human.ParseDuration(text)
 	if err == nil && d != 0 && (d < backups.EveryMin || d > backups.EveryMax) {
 		err = fault.New("--every", fault.Invalid, "%q: write a time between a second and a year, or off", text)
 	}

@@ -23,6 +23,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
@@ -47,7 +48,7 @@ before you send it. If the daemon does not answer, the archive has the versions 
 		ctx, cancel := context.WithTimeout(c.Context(), bundlePatience)
 		defer cancel()
 		st, silent := client.Status(ctx)
-		if silent != nil && (cli.NoPeer(client.Data()) || c.Context().Err() != nil) {
+		if silent != nil && (peerconf.NoPeer(client.Data()) || c.Context().Err() != nil) {
 			return notRunning(client, silent)
 		}
 		name := fmt.Sprintf("dfs-%s-%s.tar.gz", cmp.Or(st.Self.Name, "peer"), time.Now().Format("20060102-150405"))

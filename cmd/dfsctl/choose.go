@@ -13,30 +13,32 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
 // peerCandidates holds the facts from which dfsctl selects a peer when the user has named none.
 type peerCandidates struct {
-	dir     string      // the current directory
-	mounts  []cli.Mount // the mounts of dfs drives
-	daemons []string    // data directories of running peers
-	home    string      // the default data directory
-	known   bool        // home has a peer
-	service string      // data directory of the machine's service; "": none
+	dir     string           // the current directory
+	mounts  []mounttab.Mount // the mounts of dfs drives
+	daemons []string         // data directories of running peers
+	home    string           // the default data directory
+	known   bool             // home has a peer
+	service string           // data directory of the machine's service; "": none
 }
 
 // pick returns the data directory of the peer to ask. It prefers the peer whose mount contains the current directory,
 // then the peer in the default data directory, then the only running daemon. If several peers fit, the error lists
 // them.
 func (s peerCandidates) pick() (data string, err error) {
-	if m, _, ok := cli.Containing(s.mounts, s.dir); ok {
+	if m, _, ok := mounttab.Containing(s.mounts, s.dir); ok {
 		return m.Data, nil
 	}
 	switch others := len(s.daemons); {
 	case !s.known && others == 0 && s.service != "": // do not advise "dfsd up", which would create a second cluster
 		return "", cli.Hint(fault.New("dfsctl", fault.NotExist, "no daemon runs on %s", s.service), "%s",
-			cli.StartCommand(s.service))
+			peerconf.StartCommand(s.service))
 	case s.known && (others == 0 || slices.Contains(s.daemons, s.home)), others == 0:
 		return s.home, nil
 	case s.known:
@@ -53,7 +55,7 @@ func (s peerCandidates) list() string {
 	var all []string
 	for _, data := range s.daemons {
 		name := data
-		if m, ok := cli.WholeDrive(s.mounts, data); ok {
+		if m, ok := mounttab.WholeDrive(s.mounts, data); ok {
 			name = m.Point
 		}
 		all = append(all, name)
@@ -72,16 +74,16 @@ func (s peerCandidates) fitting() []string {
 // choose arranges for a peer to be selected if the user has named none. That happens only when the command asks for its
 // peer, because a path argument may select one first.
 func (x *ctl) choose(c *cobra.Command, args []string) {
-	cli.Choose(c, func() (string, error) { return x.findPeer(c, args) })
+	peerconf.Choose(c, func() (string, error) { return x.findPeer(c, args) })
 }
 
 // findPeer returns the data directory of the peer to ask for c, if neither the user nor a path has selected one.
 func (x *ctl) findPeer(c *cobra.Command, args []string) (string, error) {
-	home, err := cli.ResolveData(c.Flags(), os.LookupEnv)
+	home, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil {
 		return "", err
 	}
-	s := peerCandidates{home: home, known: cli.KnownPeer(home)}
+	s := peerCandidates{home: home, known: peerconf.KnownPeer(home)}
 	if s.mounts, err = x.mounts(); err != nil {
 		return home, nil
 	}
@@ -89,14 +91,14 @@ func (x *ctl) findPeer(c *cobra.Command, args []string) (string, error) {
 		s.daemons = append(s.daemons, m.Data)
 	}
 	if x.daemons != nil {
-		s.daemons, s.service = x.daemons(s.mounts), cli.MachineService()
+		s.daemons, s.service = x.daemons(s.mounts), peerconf.MachineService()
 	}
 	s.dir, _ = syscall.Getwd() // os.Getwd calls stat in the mount, and would wait for a daemon that hangs
 	data, err := s.pick()
 	switch {
 	case err == nil || len(s.daemons) == 0:
 		return data, err
-	case aboutCluster(c, args) && cli.OneCluster(s.fitting()...):
+	case aboutCluster(c, args) && peerconf.OneCluster(s.fitting()...):
 		subject := ""
 		if c.Parent().Name() == "peer" && len(args) > 0 {
 			subject = args[0]
@@ -109,7 +111,7 @@ func (x *ctl) findPeer(c *cobra.Command, args []string) (string, error) {
 
 // client returns the client for the selected peer.
 func (x *ctl) client(c *cobra.Command) (*admin.Client, error) {
-	data, err := cli.Chosen(c)
+	data, err := peerconf.Chosen(c)
 	if err != nil {
 		return nil, err
 	}
@@ -153,15 +155,15 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 	if err != nil {
 		return nil, "", fault.Because("path", fault.Invalid, err)
 	}
-	for _, p := range []string{cli.Resolved(abs), abs} {
-		if m, below, ok := cli.Containing(mounts, p); ok {
+	for _, p := range []string{peerconf.Resolved(abs), abs} {
+		if m, below, ok := mounttab.Containing(mounts, p); ok {
 			return x.inMount(m, below)
 		}
 	}
 	client, err := x.client(c)
 	hidden := err == nil && !noDaemon(client) &&
-		!slices.ContainsFunc(mounts, func(m cli.Mount) bool { return m.Data == client.Data() })
-	if strings.HasPrefix(path, "/") && err == nil && (cli.Named(c) || hidden) {
+		!slices.ContainsFunc(mounts, func(m mounttab.Mount) bool { return m.Data == client.Data() })
+	if strings.HasPrefix(path, "/") && err == nil && (peerconf.Named(c) || hidden) {
 		return client, filepath.ToSlash(filepath.Clean(path)), nil
 	}
 	err = fault.New(c.Name(), fault.NotExist, "%s lies in no drive that is mounted here", cli.Printable(path))
@@ -172,7 +174,7 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 }
 
 // inMount is forPath for a path below the mount point of m.
-func (x *ctl) inMount(m cli.Mount, below string) (*admin.Client, string, error) {
+func (x *ctl) inMount(m mounttab.Mount, below string) (*admin.Client, string, error) {
 	x.mounted = true
 	inside, err := m.Locate(below)
 	return admin.NewClient(m.Data).Through(x.through), inside, err

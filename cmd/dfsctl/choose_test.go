@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 )
 
 // several is a machine with fake peers. Each has its index in its cluster's name, so that the status shows who
@@ -37,11 +38,11 @@ func serveSeveral(t *testing.T, clusters string) (all several) {
 
 func (all several) ctl(t *testing.T, args ...string) (code int, output string) {
 	t.Helper()
-	var mounts []cli.Mount
+	var mounts []mounttab.Mount
 	for _, b := range all {
-		mounts = append(mounts, cli.Mount{Point: b.mnt, Data: b.data})
+		mounts = append(mounts, mounttab.Mount{Point: b.mnt, Data: b.data})
 	}
-	c := root(&ctl{mounts: func() ([]cli.Mount, error) { return mounts, nil }})
+	c := root(&ctl{mounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
 	var both bytes.Buffer
 	c.SetOut(&both)
 	c.SetErr(&both)

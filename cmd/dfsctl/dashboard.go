@@ -19,6 +19,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/dashboard"
+	"dfs/cmd/internal/mounttab"
 	"dfs/net/addr"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
@@ -48,7 +49,7 @@ fingerprint is printed.`,
 		}
 		mount := func() (string, error) {
 			mounts, err := x.mounts()
-			if m, ok := cli.WholeDrive(mounts, client.Data()); ok {
+			if m, ok := mounttab.WholeDrive(mounts, client.Data()); ok {
 				return m.Point, nil
 			}
 			if err == nil {

@@ -12,6 +12,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -48,7 +50,7 @@ func disksText(w io.Writer, doc admin.Disks, now time.Time) {
 			notes = append(notes, p.Name+": "+p.Unknown)
 		}
 		for _, d := range p.Disks {
-			stored, capacity := cli.Used(d.StoredBytes, d.CapacityBytes), cli.Limit(d.CapacityBytes)
+			stored, capacity := human.Used(d.StoredBytes, d.CapacityBytes), human.Limit(d.CapacityBytes)
 			if d.Out() {
 				stored, capacity = "-", "-"
 			}
@@ -110,7 +112,7 @@ For a disk that the peer has already, add sets the size, ends a removal, or tell
 		Args:    cobra.ExactArgs(1),
 	}
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
-		ask, err := cli.ParseDisk(args[0], "")
+		ask, err := peerconf.ParseDisk(args[0], "")
 		if err != nil {
 			return err
 		}
@@ -119,7 +121,7 @@ For a disk that the peer has already, add sets the size, ends a removal, or tell
 			return notRunning(client, err)
 		}
 		return x.answer(c, d, func(w io.Writer) {
-			fmt.Fprintf(w, "disk %s is in use, and offers %s\n", d.Path, cli.Limit(d.CapacityBytes))
+			fmt.Fprintf(w, "disk %s is in use, and offers %s\n", d.Path, human.Limit(d.CapacityBytes))
 			if note := diskNote(d, time.Now()); note != "" {
 				fmt.Fprintf(w, "note: %s\n", note)
 			}
@@ -143,9 +145,9 @@ remove refuses that if some data has no other good copy. Nothing on such a disk 
 	}
 	force := c.Flags().Bool("force-lost", false, "give up data that has no other copy and cannot be read from the disk")
 	noWait := c.Flags().Bool("no-wait", false, "return once the removal has begun")
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
-		patience, err := cli.ParseDuration(*timeout)
+		patience, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
@@ -155,7 +157,7 @@ remove refuses that if some data has no other good copy. Nothing on such a disk 
 			ctx, cancel = context.WithTimeout(ctx, patience)
 			defer cancel()
 		}
-		ask, err := cli.ParseDisk(args[0], "")
+		ask, err := peerconf.ParseDisk(args[0], "")
 		if err != nil {
 			return err
 		}

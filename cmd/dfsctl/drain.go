@@ -10,6 +10,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -32,9 +33,9 @@ wait for the end. "peer undrain PEER" stops the draining.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames,
 	}
 	wait := c.Flags().Bool("wait", false, "return when the peer is empty, and print the progress")
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		patience, err := cli.ParseDuration(*timeout)
+		patience, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}

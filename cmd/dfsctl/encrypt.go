@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -30,9 +31,9 @@ wrapped anew, under a key that only the present members get. No file is written 
 	}
 	rotate := c.Flags().Bool("rotate", false, "add another key, and wrap the older ones anew")
 	wait := c.Flags().Bool("wait", false, "return when nothing plain is left on any disk, and print the progress")
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		patience, err := cli.ParseDuration(*timeout)
+		patience, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}

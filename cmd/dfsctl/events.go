@@ -14,6 +14,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -60,7 +62,7 @@ func (x *ctl) events() *cobra.Command {
 func (x *ctl) eventsTest() *cobra.Command {
 	c := &cobra.Command{Use: "test", Short: "make this peer call its hook once, and show the result",
 		Args: cobra.NoArgs}
-	severity := cli.Keyword.Flag(c.Flags(), "severity", admin.SeverityError, "of the event: info, warning or error")
+	severity := human.Keyword.Flag(c.Flags(), "severity", admin.SeverityError, "of the event: info, warning or error")
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if !slices.Contains([]string{admin.SeverityInfo, admin.SeverityWarning, admin.SeverityError}, *severity) {
 			return fault.New("--severity", fault.Invalid, "%q: write info, warning or error", *severity)
@@ -72,7 +74,7 @@ func (x *ctl) eventsTest() *cobra.Command {
 			Schema int         `json:"schema"`
 			Event  admin.Event `json:"event"`
 		}{Schema: admin.Schema}
-		err := cli.UpClient(client.Data()).Ask(c.Context(), "test", *severity, &doc.Event)
+		err := peerconf.UpClient(client.Data()).Ask(c.Context(), "test", *severity, &doc.Event)
 		if errors.Is(err, fault.NotExist) {
 			return cli.Hint(fault.New("events test", fault.NotExist, "this peer has no hook, or is an older dfsd"),
 				"dfsd config set on-event COMMAND")

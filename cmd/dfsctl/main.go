@@ -22,13 +22,16 @@ import (
 	"dfs/cmd/dfsctl/simcmd"
 	"dfs/cmd/dfsctl/synccmd"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), cli.EndSignals()...)
-	program := root(&ctl{mounts: cli.Drives, daemons: cli.Daemons})
-	program.SetArgs(cli.JoinUnits(program, os.Args[1:]))
+	program := root(&ctl{mounts: peerconf.Drives, daemons: peerconf.Daemons})
+	program.SetArgs(human.JoinUnits(program, os.Args[1:]))
 	code := cli.Main(ctx, program, os.Stderr)
 	stop()
 	os.Exit(code)
@@ -37,10 +40,10 @@ func main() {
 // ctl is the state that all commands share.
 type ctl struct {
 	json    bool
-	mounts  func() ([]cli.Mount, error)
-	daemons func([]cli.Mount) []string // data directories of the peers that run here; nil: those with mounts
-	mounted bool                       // the path argument lies in a mount
-	through string                     // the program that runs the command, if it is not dfsctl itself
+	mounts  func() ([]mounttab.Mount, error)
+	daemons func([]mounttab.Mount) []string // data directories of the peers that run here; nil: those with mounts
+	mounted bool                            // the path argument lies in a mount
+	through string                          // the program that runs the command, if it is not dfsctl itself
 }
 
 func root(x *ctl) *cobra.Command {
@@ -105,9 +108,9 @@ func notRunning(client *admin.Client, err error) error {
 		if serr != nil && !os.IsPermission(serr) || fault.KindOf(err) == fault.Unreachable {
 			data := client.Data()
 			switch {
-			case !cli.NoPeer(data):
-				return cli.Hint(err, "%s", cli.StartCommand(data))
-			case cli.IsDefault(data):
+			case !peerconf.NoPeer(data):
+				return cli.Hint(err, "%s", peerconf.StartCommand(data))
+			case peerconf.IsDefault(data):
 				return cli.Hint(err,
 					"to join a cluster: dfsd join TOKEN --mount ~/dfs; to create one: dfsd up --mount ~/dfs")
 			}

@@ -12,6 +12,8 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/admin/admintest"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 )
 
 // bench is a fake peer with a directory that counts as its mount.
@@ -44,7 +46,10 @@ func serve(t *testing.T) bench {
 
 func (b bench) ctl(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	c := root(&ctl{mounts: func() ([]cli.Mount, error) { return []cli.Mount{{Point: b.mnt, Data: b.data}}, nil }})
+	c := root(&ctl{mounts: func() ([]mounttab.Mount, error) {
+		return []mounttab.Mount{{Point: b.mnt, Data: b.data}},
+			nil
+	}})
 	var out, errs bytes.Buffer
 	c.SetOut(&out)
 	c.SetErr(&errs)
@@ -190,7 +195,7 @@ func TestNoDaemonRuns(t *testing.T) {
 		" --mount ~/dfs; to create one: dfsd up --data "+empty+" --mount ~/dfs\n") {
 		t.Errorf("no peer: %d %s", code, errs)
 	}
-	home, err := cli.DataDir()
+	home, err := peerconf.DataDir()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,7 +203,7 @@ func TestNoDaemonRuns(t *testing.T) {
 		"next: to join a cluster: dfsd join TOKEN --mount ~/dfs; to create one: dfsd up --mount ~/dfs\n") {
 		t.Errorf("no peer in the default directory: %s", errs)
 	}
-	if err := cli.Remember(empty, nil); err != nil {
+	if err := peerconf.Remember(empty, nil); err != nil {
 		t.Fatal(err)
 	}
 	code, _, errs = b.ctl(t, "status", "--data", empty)
@@ -213,10 +218,10 @@ func TestTheOnlyMountSelectsTheCluster(t *testing.T) {
 	if code, out, errs := b.ctl(t, "status"); code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\n") {
 		t.Errorf("one mount: %d %s %s", code, out, errs)
 	}
-	mounts := []cli.Mount{{Point: "/other", Data: t.TempDir()}, {Point: b.mnt, Data: b.data}}
+	mounts := []mounttab.Mount{{Point: "/other", Data: t.TempDir()}, {Point: b.mnt, Data: b.data}}
 	status := func() (code int, out string) {
 		var both bytes.Buffer
-		c := root(&ctl{mounts: func() ([]cli.Mount, error) { return mounts, nil }})
+		c := root(&ctl{mounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
 		c.SetOut(&both)
 		c.SetArgs([]string{"status"})
 		code = cli.Main(t.Context(), c, &both)
@@ -230,8 +235,8 @@ func TestTheOnlyMountSelectsTheCluster(t *testing.T) {
 	if code, out := status(); code != 0 {
 		t.Errorf("from within one: %d %s", code, out)
 	}
-	home, err := cli.DataDir()
-	if err != nil || os.MkdirAll(home, 0o700) != nil || cli.Remember(home, nil) != nil {
+	home, err := peerconf.DataDir()
+	if err != nil || os.MkdirAll(home, 0o700) != nil || peerconf.Remember(home, nil) != nil {
 		t.Fatal(err)
 	}
 	t.Chdir(t.TempDir())
@@ -241,7 +246,7 @@ func TestTheOnlyMountSelectsTheCluster(t *testing.T) {
 }
 
 func TestWhichPeerIsAsked(t *testing.T) {
-	mounts := []cli.Mount{{Point: "/m/1", Data: "/d/1"}, {Point: "/m/2", Data: "/d/2"}}
+	mounts := []mounttab.Mount{{Point: "/m/1", Data: "/d/1"}, {Point: "/m/2", Data: "/d/2"}}
 	for _, c := range []struct {
 		what    string
 		s       peerCandidates

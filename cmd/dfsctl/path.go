@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 )
 
@@ -128,7 +129,7 @@ when it has not changed for an hour, or at once by "dfsctl layout convert".
 		}
 		return x.answer(c, doc, func(w io.Writer) {
 			layoutLines(w, doc)
-			for _, part := range cli.SplitSettings(layout) {
+			for _, part := range human.SplitSettings(layout) {
 				if name, typed, _ := strings.Cut(part, "="); strings.TrimSpace(name) == "trash" {
 					keepText(w, args[0], typed, doc.Trash)
 				}
@@ -141,16 +142,16 @@ when it has not changed for an hour, or at once by "dfsctl layout convert".
 
 // plainLayout returns typed settings in the spelling that the daemon reads. It leaves mistakes for the daemon to name.
 func plainLayout(args []string) string {
-	parts := cli.SplitSettings(cli.JoinSettings(args))
+	parts := human.SplitSettings(human.JoinSettings(args))
 	for i, part := range parts {
 		name, value, assigned := strings.Cut(part, "=")
-		switch name = cli.Keyword.Respell(name); name {
+		switch name = human.Keyword.Respell(name); name {
 		case "unit":
-			if n, err := cli.ParseSize(value); err == nil {
+			if n, err := human.ParseSize(value); err == nil {
 				value = fmt.Sprint(n)
 			}
 		case "copies", "policy", "commit":
-			value = cli.Keyword.Respell(value)
+			value = human.Keyword.Respell(value)
 		}
 		if assigned {
 			parts[i] = name + "=" + value

@@ -12,6 +12,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/cluster"
 )
 
@@ -79,7 +80,7 @@ func storedText(p admin.PeerStatus) string {
 	if p.NoStore {
 		return cluster.Bytes(p.StoredBytes) + " of nothing (--no-store)"
 	}
-	return cli.UsedOf(p.StoredBytes, p.CapacityBytes)
+	return human.UsedOf(p.StoredBytes, p.CapacityBytes)
 }
 
 func infoText(w io.Writer, i admin.PeerInfo) {
@@ -125,9 +126,9 @@ after it was stopped (--repair-after and --repair-after-stop of dfsd). The peer 
 but gets new data only if that data would be less safe without it.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: x.peerNames,
 	}
-	last := cli.Duration.OrOff("0").Flag(c.Flags(), "for", "2h", "how long, from now; 0 ends the maintenance")
+	last := human.Duration.OrOff("0").Flag(c.Flags(), "for", "2h", "how long, from now; 0 ends the maintenance")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		d, err := cli.ParseDuration(*last)
+		d, err := human.ParseDuration(*last)
 		if err != nil {
 			return err
 		}
@@ -177,10 +178,10 @@ A removed peer that comes back learns that it was removed. It can join again as 
 	c.Flags().BoolVar(&ask.ForceLost, "force-lost", false, "accept the loss of data that only this member has")
 	c.Flags().BoolVar(&ask.DryRun, "dry-run", false, "change nothing, and list the data that would be lost")
 	c.Flags().BoolVar(&ask.Cancel, "cancel", false, "cancel a removal that was interrupted")
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "0",
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0",
 		"how long copying the data of a living member may take (default, or 0: for ever)")
 	c.RunE = x.onPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
-		d, err := cli.ParseDuration(*timeout)
+		d, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}

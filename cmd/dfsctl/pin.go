@@ -13,6 +13,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -36,9 +37,9 @@ counts as a copy.`,
 		Args:    cobra.ExactArgs(1),
 	}
 	noWait := c.Flags().Bool("no-wait", false, "return at once")
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		patience, err := cli.ParseDuration(*timeout)
+		patience, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
@@ -66,9 +67,9 @@ func (x *ctl) pinList() *cobra.Command {
 	}
 	wait := c.Flags().Bool("wait", false, "return when the pins are complete, and fail if one cannot become so")
 	check := c.Flags().Bool("check", false, "read all pinned data to find damage, and wait")
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		patience, err := cli.ParseDuration(*timeout)
+		patience, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
@@ -259,7 +260,7 @@ func pinsText(w io.Writer, doc admin.Pins) {
 	if u := doc.Cache; u.SizeBytes == 0 {
 		fmt.Fprintln(w, "this peer has no cache (dfsd config set cache SIZE)")
 	} else {
-		fmt.Fprintf(w, "cache: %s used, %s for pins\n", cli.UsedOf(u.UsedBytes, u.SizeBytes),
+		fmt.Fprintf(w, "cache: %s used, %s for pins\n", human.UsedOf(u.UsedBytes, u.SizeBytes),
 			cluster.Bytes(u.PinnedBytes))
 	}
 	for _, p := range doc.Pins {

@@ -17,6 +17,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/planecmd"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -48,7 +49,7 @@ Its limits concern the control plane, and are no limits on files:
 	}
 	set.RunE = orAccount(planecmd.SetQuota,
 		x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
-			return x.setQuota(c, client, path, args[0], cli.JoinSettings(args[1:]))
+			return x.setQuota(c, client, path, args[0], human.JoinSettings(args[1:]))
 		}))
 	remove := &cobra.Command{Use: "remove DIR|ACCOUNT", Short: "remove all limits of a directory or an account",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeQuota}
@@ -88,9 +89,9 @@ func completeQuota(c *cobra.Command, args []string, word string) ([]string, cobr
 
 // parseDirLimits reads limits such as bytes=100G,files=none.
 func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
-	for _, part := range cli.SplitSettings(text) {
+	for _, part := range human.SplitSettings(text) {
 		name, value, _ := strings.Cut(strings.ToLower(part), "=")
-		limit, parse := &l.Bytes, cli.ParseSize
+		limit, parse := &l.Bytes, human.ParseSize
 		switch strings.TrimSpace(name) {
 		case "bytes":
 		case "files":
@@ -99,11 +100,11 @@ func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 			limit = nil
 		}
 		n := int64(admin.NoLimit)
-		if value = strings.TrimSpace(value); !cli.IsNoLimit(value) {
+		if value = strings.TrimSpace(value); !human.IsNoLimit(value) {
 			n, err = parse(value)
 		}
-		if errors.Is(err, cli.ErrFraction) && limit != nil {
-			return l, cli.Fraction("quota", part)
+		if errors.Is(err, human.ErrFraction) && limit != nil {
+			return l, human.Fraction("quota", part)
 		}
 		if err != nil || limit == nil || *limit != nil {
 			return l, fault.New("quota", fault.Invalid,
@@ -116,7 +117,7 @@ func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 
 // parseCount reads a number such as 50000, 50,000, 50k or 2m.
 func parseCount(text string) (int64, error) {
-	text, unit := cli.Ungrouped(text), uint64(1)
+	text, unit := human.Ungrouped(text), uint64(1)
 	if number, ok := strings.CutSuffix(text, "k"); ok {
 		text, unit = number, 1e3
 	} else if number, ok := strings.CutSuffix(text, "m"); ok {
@@ -172,13 +173,13 @@ func (x *ctl) setQuota(c *cobra.Command, client *admin.Client, path, arg, limits
 // limitsInWords says how parseDirLimits understands a valid text. It leaves out the limits that are removed.
 func limitsInWords(text string) string {
 	var words []string
-	for _, part := range cli.SplitSettings(text) {
+	for _, part := range human.SplitSettings(text) {
 		_, value, _ := strings.Cut(part, "=")
 		switch l, _ := parseDirLimits(part); {
 		case l.Bytes != nil && *l.Bytes != admin.NoLimit:
-			words = append(words, cli.SizeInWords(value))
+			words = append(words, human.SizeInWords(value))
 		case l.Files != nil && *l.Files != admin.NoLimit:
-			words = append(words, cli.LargeCount(*l.Files, "file"))
+			words = append(words, human.LargeCount(*l.Files, "file"))
 		}
 	}
 	return strings.Join(words, " and ")
@@ -231,7 +232,7 @@ func dirQuotasText(w io.Writer, doc admin.DirQuotas) {
 	for _, q := range doc.Directories {
 		bytes, files := cluster.Bytes(q.Bytes), fmt.Sprint(q.Files)
 		if q.MaxBytes != nil {
-			bytes = cli.UsedOf(q.Bytes, *q.MaxBytes)
+			bytes = human.UsedOf(q.Bytes, *q.MaxBytes)
 		}
 		if q.MaxFiles != nil {
 			files += fmt.Sprint(" of ", *q.MaxFiles)

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 )
 
@@ -28,7 +28,7 @@ func TestLimitsOfDirectories(t *testing.T) {
 }
 
 func TestLimitBelowOneByteNamesItsCause(t *testing.T) {
-	if _, err := parseDirLimits("files=5,bytes=0.1"); !errors.Is(err, cli.ErrFraction) ||
+	if _, err := parseDirLimits("files=5,bytes=0.1"); !errors.Is(err, human.ErrFraction) ||
 		!errors.Is(err, fault.Invalid) {
 		t.Error(err)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -23,7 +24,7 @@ func (x *ctl) rebalance() *cobra.Command {
 			var patience time.Duration
 			if timeout := c.Flags().Lookup("timeout"); timeout != nil {
 				var err error
-				if patience, err = cli.ParseDuration(timeout.Value.String()); err != nil {
+				if patience, err = human.ParseDuration(timeout.Value.String()); err != nil {
 					return err
 				}
 			}
@@ -46,7 +47,7 @@ func (x *ctl) rebalance() *cobra.Command {
 	}
 	start := verb(admin.RebalanceStart, "move data now, and allow automatic moves again", "")
 	start.Flags().Bool("wait", false, "return when the peers are equally full, and print the progress")
-	cli.Timeout.Flag(start.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
+	human.Timeout.Flag(start.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
 	return cli.Group(&cobra.Command{
 		Use:   "rebalance",
 		Short: "even out how full the peers are",
@@ -138,8 +139,8 @@ func rebalanceText(w io.Writer, verb string, r admin.Rebalance) {
 	}
 	fmt.Fprintln(w)
 	for _, p := range r.Peers {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%.0f %%", p.Name, cli.Used(p.StoredBytes, p.CapacityBytes),
-			cli.Limit(p.CapacityBytes), p.FillPercent)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%.0f %%", p.Name, human.Used(p.StoredBytes, p.CapacityBytes),
+			human.Limit(p.CapacityBytes), p.FillPercent)
 		if plan {
 			fmt.Fprintf(w, "\t%.0f %%", p.ThenPercent)
 		}

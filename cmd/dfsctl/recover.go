@@ -12,6 +12,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -42,9 +44,9 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 		Args: cobra.NoArgs,
 	}
 	yes := c.Flags().Bool("yes", false, "recover the cluster")
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "2m", "how long to wait until the drive works again")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "2m", "how long to wait until the drive works again")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		d, err := cli.ParseDuration(*timeout)
+		d, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
@@ -92,7 +94,7 @@ func awaitEpoch(ctx context.Context, client *admin.Client, wanted func(string) b
 		}
 		if !clock.Await(ctx, tick.C) {
 			return "", cli.Hint(fault.New("cluster", fault.Timeout, "%s", why),
-				"dfsctl wait ready; if no daemon runs here: %s", cli.StartCommand(client.Data()))
+				"dfsctl wait ready; if no daemon runs here: %s", peerconf.StartCommand(client.Data()))
 		}
 	}
 }
@@ -236,9 +238,9 @@ exists. Those of files that it has deleted or changed are freed: to keep them, r
 	yes := c.Flags().Bool("yes", false, "rejoin the cluster")
 	epoch := c.Flags().String("epoch", "",
 		"epoch of the cluster to rejoin, if several peers were recovered separately")
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "2m", "how long to wait until the drive works here")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "2m", "how long to wait until the drive works here")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		d, err := cli.ParseDuration(*timeout)
+		d, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 )
 
 // commands skips the test where this machine has no sandbox for commands.
@@ -101,7 +102,7 @@ func TestRunAtATerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	var shown screen
-	c := root(&ctl{mounts: func() ([]cli.Mount, error) { return nil, nil }})
+	c := root(&ctl{mounts: func() ([]mounttab.Mount, error) { return nil, nil }})
 	c.SetIn(sat)
 	c.SetOut(&shown)
 	c.SetErr(&shown)

@@ -10,6 +10,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -34,7 +35,7 @@ func (x *ctl) scrub() *cobra.Command {
 	}
 	start := verb("start", admin.ScrubStart, "verify all data on all peers now")
 	start.Flags().Bool("wait", false, "return when all data is verified and repaired")
-	cli.Timeout.Flag(start.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
+	human.Timeout.Flag(start.Flags(), "timeout", "0", "with --wait: how long to wait (default, or 0: for ever)")
 	return cli.Group(&cobra.Command{
 		Use:   "scrub",
 		Short: "verify the peers' data, and repair it",
@@ -48,7 +49,7 @@ pass at once, at 64 MiB/s and without pauses.`,
 // awaitScrub waits until no peer scrubs any more and all possible repairs are done.
 func awaitScrub(c *cobra.Command, client *admin.Client) (doc admin.Scrub, err error) {
 	text, _ := c.Flags().GetString("timeout")
-	d, err := cli.ParseDuration(text)
+	d, err := human.ParseDuration(text)
 	if err != nil {
 		return doc, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/net/fault"
 )
 
@@ -22,7 +23,7 @@ func (x *ctl) serve() *cobra.Command {
 type servedDir struct {
 	path          string // without symbolic links
 	point, inside string // the mount point, and the path below it
-	mounts        func() ([]cli.Mount, error)
+	mounts        func() ([]mounttab.Mount, error)
 	checked       atomic.Pointer[os.FileInfo] // the directory, when it was last found in the drive
 }
 
@@ -40,7 +41,7 @@ func (x *ctl) locateServed(arg string) (*servedDir, error) {
 	d := &servedDir{path: abs, mounts: x.mounts}
 	for at := abs; ; at = filepath.Dir(at) { // the shortest beginning that lies in a drive counts
 		if real, err := filepath.EvalSymlinks(at); err == nil {
-			if _, _, ok := cli.Containing(mounts, real); ok {
+			if _, _, ok := mounttab.Containing(mounts, real); ok {
 				d.path = filepath.Join(real, abs[len(at):])
 			}
 		}
@@ -48,7 +49,7 @@ func (x *ctl) locateServed(arg string) (*servedDir, error) {
 			break
 		}
 	}
-	m, inside, ok := cli.Containing(mounts, d.path)
+	m, inside, ok := mounttab.Containing(mounts, d.path)
 	if !ok {
 		err := fault.New("serve", fault.NotExist, "%s lies in no drive that is mounted here", cli.Printable(arg))
 		if len(mounts) == 0 {
@@ -125,7 +126,7 @@ func (d *servedDir) open() (*os.Root, error) {
 var errNotMounted = fault.New("serve", fault.Other, "the drive is not mounted")
 
 // mount returns the drive's present mount, or nil.
-func (d *servedDir) mount() *cli.Mount {
+func (d *servedDir) mount() *mounttab.Mount {
 	mounts, _ := d.mounts() // without the table, no mount is known
 	for _, m := range slices.Backward(mounts) {
 		if m.Point == d.point {
@@ -136,8 +137,8 @@ func (d *servedDir) mount() *cli.Mount {
 }
 
 // places returns all mounts through which the files of the drive can be reached.
-func (d *servedDir) places() []cli.Mount {
-	places := []cli.Mount{{Point: d.point}}
+func (d *servedDir) places() []mounttab.Mount {
+	places := []mounttab.Mount{{Point: d.point}}
 	mounts, _ := d.mounts()
 	own := d.mount()
 	for _, m := range mounts {
@@ -149,7 +150,7 @@ func (d *servedDir) places() []cli.Mount {
 }
 
 func (d *servedDir) openAny() (*os.Root, os.FileInfo, error) {
-	dir, _, err := cli.OpenInDrive(d.point, d.inside, false)
+	dir, _, err := mounttab.OpenInDrive(d.point, d.inside, false)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -158,7 +159,7 @@ func (d *servedDir) openAny() (*os.Root, os.FileInfo, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	root, err := os.OpenRoot(cli.PathOfOpen(dir))
+	root, err := os.OpenRoot(mounttab.PathOfOpen(dir))
 	if e, ok := err.(*os.PathError); ok {
 		e.Path = cli.Printable(d.path)
 	}

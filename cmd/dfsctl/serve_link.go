@@ -15,6 +15,8 @@ import (
 	"dfs/cmd/dfsctl/webdav"
 	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
@@ -44,13 +46,14 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		Args: cobra.ExactArgs(1),
 	}
 	f := c.Flags()
-	lasts := cli.Duration.Flag(f, "for", "7d", "how long the link works")
+	lasts := human.Duration.Flag(f, "for", "7d", "how long the link works")
 	until := f.String("until", "", `the link's last day or minute: today, friday, 2026-12-28 or "tomorrow 6pm"`)
 	upload := f.Bool("upload", false, "collect uploads")
-	limit := cli.Size.Flag(f, "limit", "", "size of all uploads together (default "+cli.Limit(access.DefaultLimit)+")")
+	limit := human.Size.Flag(f, "limit", "",
+		"size of all uploads together (default "+human.Limit(access.DefaultLimit)+")")
 	account := f.String("account", "", "for root: the account whose rights apply, or UID:GID")
 	ask := f.Bool("ask-password", false, "ask for a password that visitors must give")
-	cli.Path(f, "password-file", "", "file with a password that visitors must give")
+	peerconf.Path(f, "password-file", "", "file with a password that visitors must give")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		row, now := access.Row{Account: cmp.Or(*account, linkMaker())}, time.Now()
 		switch {
@@ -126,9 +129,10 @@ func uploadLimit(text string) (int64, error) {
 	if text == "" {
 		return access.DefaultLimit, nil
 	}
-	limit, err := cli.ParseSize(text)
+	limit, err := human.ParseSize(text)
 	if err == nil && limit < access.FileCostMin {
-		err = cli.Hint(fault.New("link", fault.Invalid, "the limit must be at least %s", cli.Limit(access.FileCostMin)),
+		err = cli.Hint(fault.New("link", fault.Invalid, "the limit must be at least %s",
+			human.Limit(access.FileCostMin)),
 			"give it with a unit, such as --limit 2G")
 	}
 	return limit, err
@@ -136,10 +140,10 @@ func uploadLimit(text string) (int64, error) {
 
 func linkEnd(lasts, until string, now time.Time) (time.Time, error) {
 	if until == "" {
-		d, err := cli.ParseDuration(lasts)
+		d, err := human.ParseDuration(lasts)
 		return now.Add(d).Truncate(time.Second).UTC(), err
 	}
-	end, ok := cli.EndOf(withDate(until, now), now)
+	end, ok := human.EndOf(withDate(until, now), now)
 	if !ok {
 		return end, fault.New("link", fault.Invalid,
 			"--until needs a date such as %s, or today, friday or 18:00; a length of time goes with --for",
@@ -156,7 +160,7 @@ func withDate(text string, now time.Time) string {
 			return day.Format(time.DateOnly) + " " + rest
 		}
 	}
-	if _, err := cli.ParseTimeOfDay(text); err == nil && strings.Trim(text, "0123456789. ") != "" { // 23.12 is a date
+	if _, err := human.ParseTimeOfDay(text); err == nil && strings.Trim(text, "0123456789. ") != "" { // 23.12 is a date
 		return "today " + text
 	}
 	return text
@@ -170,7 +174,7 @@ func announceLink(c *cobra.Command, s knownServer, row listedRow, secret string)
 	return cli.Answer(c, map[string]any{"schema": 1, "link": row, "urls": urls}, func(w io.Writer) {
 		does := "shares"
 		if row.Kind == access.Upload {
-			does = "collects up to " + cli.Limit(row.Limit) + " in"
+			does = "collects up to " + human.Limit(row.Limit) + " in"
 		}
 		fmt.Fprintln(w, strings.Join(namesFirst(urls), "\n"))
 		fmt.Fprintf(w, "link %s %s %s until %s, as the account %s\n", row.Name, does,
@@ -198,7 +202,7 @@ func listLinks(c *cobra.Command, _ []string) error {
 		for _, r := range rows {
 			kind, until := string(r.Kind), r.Until.Local().Format(linkEndLayout)
 			if r.Kind == access.Upload {
-				kind += ", " + cli.UsedOf(r.Used, r.Limit)
+				kind += ", " + human.UsedOf(r.Used, r.Limit)
 			}
 			if r.HasPassword {
 				kind += ", with password"

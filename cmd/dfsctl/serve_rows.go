@@ -20,6 +20,8 @@ import (
 	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/filepage"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
 )
@@ -62,12 +64,12 @@ type knownServer struct {
 	table *access.Table
 }
 
-func (s knownServer) runs() bool { return cli.Holder(filepath.Join(s.table.Dir, "lock")) != 0 }
+func (s knownServer) runs() bool { return pidlock.Holder(filepath.Join(s.table.Dir, "lock")) != 0 }
 
 // withState gives the commands of a group the flag that knownServers reads.
 func withState(group *cobra.Command) *cobra.Command {
 	for _, c := range group.Commands() {
-		cli.Path(c.Flags(), "state", "", "state directory of the server, if that was started with --state")
+		peerconf.Path(c.Flags(), "state", "", "state directory of the server, if that was started with --state")
 	}
 	return group
 }
@@ -79,7 +81,7 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 	}
 	states := []string{c.Flag("state").Value.String()}
 	if states[0] == "" {
-		config, err := cli.ConfigDir()
+		config, err := peerconf.ConfigDir()
 		if err != nil {
 			return nil, cli.Hint(err, "say where: --state DIR")
 		}

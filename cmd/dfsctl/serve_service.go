@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/pidlock"
 	"dfs/cmd/internal/systemd"
 	"dfs/net/fault"
 )
@@ -84,7 +85,7 @@ func (s *webdavSetup) install(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if pid := cli.Holder(s.lockFile()); pid != 0 && strconv.Itoa(pid) != known["MainPID"] {
+	if pid := pidlock.Holder(s.lockFile()); pid != 0 && strconv.Itoa(pid) != known["MainPID"] {
 		return s.busy()
 	}
 	if err := s.loadSecrets(); err != nil {

@@ -26,6 +26,9 @@ import (
 	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/firewall"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/cmd/internal/systemd"
 	"dfs/net/addr"
 	"dfs/net/fault"
@@ -63,10 +66,10 @@ With --install, systemd runs the server with the same flags, now and whenever th
 	}
 	f := c.Flags()
 	listen := f.String("listen", "", "HOST:PORT of the server; :"+webdavPort+" listens on all addresses")
-	passwordFile := cli.Path(f, "password-file", "", "file with the password (default: one is made)")
-	cert := cli.Path(f, "cert", "", "file with the chain of certificates, in PEM (default: one is made)")
-	key := cli.Path(f, "key", "", "file with the key of --cert, unless that file has it")
-	state := cli.Path(f, "state", "", "state directory (default: one for each DIR in ~/.config/dfs/webdav)")
+	passwordFile := peerconf.Path(f, "password-file", "", "file with the password (default: one is made)")
+	cert := peerconf.Path(f, "cert", "", "file with the chain of certificates, in PEM (default: one is made)")
+	key := peerconf.Path(f, "key", "", "file with the key of --cert, unless that file has it")
+	state := peerconf.Path(f, "state", "", "state directory (default: one for each DIR in ~/.config/dfs/webdav)")
 	noTLS := f.Bool("no-tls", false, "plain HTTP for a proxy on this machine; needs an address on loopback")
 	readOnly := f.Bool("read-only", false, "refuse all changes")
 	install := f.Bool("install", false, "run the server as a service")
@@ -137,7 +140,7 @@ func (s *webdavSetup) check() (err error) {
 	case s.key != "" && s.cert == "":
 		return fault.New("serve", fault.Invalid, "--key needs --cert")
 	case s.state == "":
-		config, err := cli.ConfigDir()
+		config, err := peerconf.ConfigDir()
 		if err != nil {
 			return cli.Hint(err, "say where: --state DIR")
 		}
@@ -150,7 +153,7 @@ func (s *webdavSetup) check() (err error) {
 		if *file, err = filepath.Abs(*file); err != nil {
 			return fault.Because("serve", fault.Invalid, err)
 		}
-		if _, in := cli.Through(s.dir.places(), *file); in {
+		if _, in := mounttab.Through(s.dir.places(), *file); in {
 			return cli.Hint(fault.New("serve", fault.Refused, "%s lies in the drive, where clients might read it",
 				cli.Printable(*file)), "keep the state, the password and the certificate on a disk of this machine")
 		}
@@ -162,7 +165,7 @@ func (s *webdavSetup) check() (err error) {
 func (s *webdavSetup) lockFile() string { return filepath.Join(s.state, "lock") }
 
 func (s *webdavSetup) busy() error {
-	return cli.Hint(fault.New("serve", fault.Busy, "process %d serves %s already", cli.Holder(s.lockFile()),
+	return cli.Hint(fault.New("serve", fault.Busy, "process %d serves %s already", pidlock.Holder(s.lockFile()),
 		cli.Printable(s.dir.path)), "end that process, or give a second server its own --state DIR")
 }
 
@@ -237,7 +240,7 @@ func (s *webdavSetup) hosts() (all []string) {
 }
 
 func (s *webdavSetup) run(c *cobra.Command) error {
-	lock, err := cli.Take(s.lockFile())
+	lock, err := pidlock.Take(s.lockFile())
 	if errors.Is(err, fault.Busy) {
 		return s.busy()
 	}

@@ -11,6 +11,9 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -61,10 +64,10 @@ func (x *ctl) drivePathOf(c *cobra.Command, arg string, directory bool) (p drive
 		return p, err
 	}
 	mounts, err := x.mounts()
-	whole, _ := cli.WholeDrive(mounts, p.client.Data())
+	whole, _ := mounttab.WholeDrive(mounts, p.client.Data())
 	p.point = whole.Point
 	abs, _ := filepath.Abs(arg)
-	if m, below, _ := cli.Containing(mounts, abs); m.Root == "" && below == p.path && m.Data == p.client.Data() {
+	if m, below, _ := mounttab.Containing(mounts, abs); m.Root == "" && below == p.path && m.Data == p.client.Data() {
 		p.point = m.Point // a drive may be mounted at several places
 	}
 	return p, err
@@ -80,7 +83,7 @@ func withoutLinks(path string, last bool) string {
 	if !last {
 		there = filepath.Dir(abs)
 	}
-	there = cli.Existing(there)
+	there = peerconf.Existing(there)
 	real, err := filepath.EvalSymlinks(there)
 	if err != nil || real == there {
 		return path
@@ -211,7 +214,7 @@ Without when-full=delete, the snapshots stay on a full drive, and writes fail un
 		if len(args) < 2 {
 			return x.showSchedules(c, p)
 		}
-		keep := groupedCount.ReplaceAllStringFunc(strings.Join(args[1:], " "), cli.Ungrouped)
+		keep := groupedCount.ReplaceAllStringFunc(strings.Join(args[1:], " "), human.Ungrouped)
 		doc, err := p.client.ScheduleSnapshots(c.Context(), p.path, keep)
 		if err != nil {
 			return err

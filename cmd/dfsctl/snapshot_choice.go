@@ -10,6 +10,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 )
 
@@ -60,12 +61,12 @@ func (p drivePath) chooseSnapshot(ctx context.Context, arg string) (snapshotChoi
 	return s, err
 }
 
-// endOf is cli.EndOf with the word "latest".
+// endOf is human.EndOf with the word "latest".
 func endOf(text string, now time.Time) (end time.Time, ok bool) {
 	if strings.EqualFold(text, "latest") {
 		return now.AddDate(1000, 0, 0), true // the clock of another peer may be ahead
 	}
-	return cli.EndOf(text, now)
+	return human.EndOf(text, now)
 }
 
 // newestBefore returns the last snapshot before end that has the listed path. It returns nil if typed is a name: also

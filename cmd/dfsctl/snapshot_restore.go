@@ -19,6 +19,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/restore"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
@@ -58,7 +59,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + snapshotTi
 			"  dfsctl snapshot restore ~/dfs/thesis before-review --to ~/dfs/old-thesis",
 		Args: cobra.ExactArgs(2),
 	}
-	to := cli.Path(c.Flags(), "to", "", "restore to this new path, also outside the drive, and leave PATH alone")
+	to := peerconf.Path(c.Flags(), "to", "", "restore to this new path, also outside the drive, and leave PATH alone")
 	skipDamaged := c.Flags().Bool("skip-damaged", false, "read each file first, and leave it out if that fails")
 	c.RunE = x.onDrivePath(false, func(c *cobra.Command, p drivePath, args []string) error {
 		if c.Flags().Changed("to") && *to == "" {

@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/synccmd"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 )
@@ -181,7 +182,7 @@ func peersText(w io.Writer, st admin.Status) {
 			latency = time.Duration(p.LatencyNS).Round(10 * time.Microsecond).String()
 		}
 		fmt.Fprintf(w, "%s\t%.7s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Name, p.ID, p.StateText(), vote, roleOf(p),
-			dash(p.Zone), cli.Used(p.StoredBytes, p.CapacityBytes), capacityText(p), latency, linkText(p), p.Addr)
+			dash(p.Zone), human.Used(p.StoredBytes, p.CapacityBytes), capacityText(p), latency, linkText(p), p.Addr)
 	}
 }
 
@@ -189,7 +190,7 @@ func capacityText(p admin.PeerStatus) string {
 	if p.NoStore {
 		return "no-store"
 	}
-	return cli.Limit(p.CapacityBytes)
+	return human.Limit(p.CapacityBytes)
 }
 
 // roleOf returns a member's rights. Daemons from before roles report none.

@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -29,13 +30,13 @@ func (x *ctl) token() *cobra.Command {
 "dfsctl peer role" changes the role of a member.`,
 		Args: cobra.NoArgs,
 	}
-	ttl := cli.Duration.Flag(create.Flags(), "ttl", "24h", "how long it is valid")
+	ttl := human.Duration.Flag(create.Flags(), "ttl", "24h", "how long it is valid")
 	uses := create.Flags().Int("uses", 0, "how many peers may join with it; 0 for any number")
-	role := cli.Keyword.Flag(create.Flags(), "role", "",
+	role := human.Keyword.Flag(create.Flags(), "role", "",
 		"what these peers may do: admin, user or reader (default admin)")
 	_ = create.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(roleNames, cobra.ShellCompDirectiveNoFileComp))
 	create.RunE = func(c *cobra.Command, _ []string) error {
-		d, err := cli.ParseDuration(*ttl)
+		d, err := human.ParseDuration(*ttl)
 		if err != nil {
 			return err
 		}

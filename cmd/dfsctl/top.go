@@ -15,6 +15,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -101,7 +102,7 @@ func topOf(c *cobra.Command, client *admin.Client) (doc topDoc, err error) {
 
 // workOf asks the control plane for its queue, and for the tasks if any run.
 func workOf(c *cobra.Command) (queue control.RunQueue, tasks control.Tasks, err error) {
-	data, err := cli.Chosen(c)
+	data, err := peerconf.Chosen(c)
 	if err != nil {
 		return queue, tasks, err
 	}

@@ -13,6 +13,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/mounttab"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -47,12 +49,12 @@ func (x *ctl) inTrash(c *cobra.Command, args []string) (*admin.Client, admin.Pat
 
 // nameInMount finds a path whose last name lies in a mount. It does not follow that name if it is a symbolic link,
 // because the trash has entries for names.
-func nameInMount(mounts []cli.Mount, path string) (m cli.Mount, below string, ok bool) {
+func nameInMount(mounts []mounttab.Mount, path string) (m mounttab.Mount, below string, ok bool) {
 	abs, err := filepath.Abs(path)
 	if name := filepath.Base(path); err != nil || name == "." || name == ".." {
 		return m, "", false
 	}
-	return cli.Containing(mounts, filepath.Join(throughLinks(filepath.Dir(abs)), filepath.Base(abs)))
+	return mounttab.Containing(mounts, filepath.Join(throughLinks(filepath.Dir(abs)), filepath.Base(abs)))
 }
 
 // throughLinks resolves the symbolic links in the directories of a path that exist. It leaves other paths alone.
@@ -73,7 +75,7 @@ func throughLinks(path string) string {
 // shownIn returns a function that turns a path of the drive into one that the user can give to a command.
 func (x *ctl) shownIn(client *admin.Client) func(path string, bytes []byte) string {
 	mounts, _ := x.mounts() // without them, paths begin at the top of the drive
-	whole, _ := cli.WholeDrive(mounts, client.Data())
+	whole, _ := mounttab.WholeDrive(mounts, client.Data())
 	return func(path string, bytes []byte) string {
 		if bytes != nil {
 			path = string(bytes)
@@ -200,14 +202,14 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 	}
 	to := c.Flags().String("to", "", "restore under this path, or into this directory")
 	id := c.Flags().String("id", "", "restore this one of several entries with the same path")
-	within := cli.Duration.Flag(c.Flags(), "within", "",
+	within := human.Duration.Flag(c.Flags(), "within", "",
 		"undo all removals that are so recent, such as 10m, and no others")
 	all := c.Flags().Bool("all", false, "also restore the names that were removed earlier")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, path, err := x.inTrash(c, args)
 		ask := admin.TrashAsk{Path: path, ID: *id, All: *all}
 		if err == nil && *within != "" {
-			ask.Within, err = cli.ParseDuration(*within)
+			ask.Within, err = human.ParseDuration(*within)
 		}
 		if err == nil && c.Flags().Changed("to") {
 			var other *admin.Client

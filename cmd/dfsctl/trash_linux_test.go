@@ -5,11 +5,12 @@ import (
 	"path/filepath"
 	"testing"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 )
 
 func TestTrashDoesNotFollowTheLastName(t *testing.T) {
-	point := cli.Resolved(t.TempDir())
+	point := peerconf.Resolved(t.TempDir())
 	if err := os.Mkdir(filepath.Join(point, "target"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -19,7 +20,7 @@ func TestTrashDoesNotFollowTheLastName(t *testing.T) {
 	for path, want := range map[string]string{
 		"": "/", "/link": "/link", "/link/": "/link", "/link/gone": "/target/gone", "/link/gone/f": "/target/gone/f",
 	} {
-		if _, got, _ := nameInMount([]cli.Mount{{Point: point}}, point+path); got != want {
+		if _, got, _ := nameInMount([]mounttab.Mount{{Point: point}}, point+path); got != want {
 			t.Errorf("%q is %q, want %q", path, got, want)
 		}
 	}

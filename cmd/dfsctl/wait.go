@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -28,9 +28,9 @@ func (x *ctl) wait() *cobra.Command {
 ready also waits for a daemon that is just starting.`,
 		Args: cobra.RangeArgs(1, 2),
 	}
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "60s", "how long to wait; 0 for ever")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "60s", "how long to wait; 0 for ever")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		d, err := cli.ParseDuration(*timeout)
+		d, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 )
 
@@ -40,13 +41,14 @@ With --from it begins at an earlier index. If events were missed, it says so and
 	var w watcher
 	c.Flags().Uint64Var(&w.ask.From, "from", 0, "from this index on (0: from now on)")
 	c.Flags().IntVar(&w.count, "count", 0, "end after this many changes")
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "", "end with exit code 5 when nothing has changed for this time")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "",
+		"end with exit code 5 when nothing has changed for this time")
 	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
 		if w.count < 0 {
 			return fault.New("watch", fault.Invalid, "--count is not negative")
 		}
 		if *timeout != "" {
-			if w.timeout, err = cli.ParseDuration(*timeout); err != nil {
+			if w.timeout, err = human.ParseDuration(*timeout); err != nil {
 				return err
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
@@ -44,13 +45,13 @@ may contain a secret. "dfsd up --help" explains the settings.`,
 // configuredPeer returns the data directory, and whether `dfsd up` answers there. That process has the peer's flags,
 // variables and rights. Without it, this process becomes the peer's user.
 func configuredPeer(c *cobra.Command) (data string, answers bool, err error) {
-	if data, err = cli.ExistingData(c.Flags(), os.LookupEnv); err != nil {
+	if data, err = peerconf.ExistingData(c.Flags(), os.LookupEnv); err != nil {
 		return "", false, err
 	}
 	if err := mayControl("config", data); err != nil {
 		return "", false, cli.Hint(err, "the same command with sudo and --data %s", data)
 	}
-	if cli.NoPeer(data) {
+	if peerconf.NoPeer(data) {
 		return "", false, cli.Hint(fault.New("config", fault.NotExist, "there is no peer in %s", data),
 			"name its directory with --data; a new peer takes its settings as flags of dfsd up or dfsd join")
 	}
@@ -61,13 +62,13 @@ func configuredPeer(c *cobra.Command) (data string, answers bool, err error) {
 }
 
 // storedSources returns the settings of a start without flags and variables.
-func storedSources(data string) (*cli.Sources, error) {
-	return cli.ReadSources(data, new(pflag.FlagSet), func(string) (string, bool) { return "", false })
+func storedSources(data string) (*peerconf.Sources, error) {
+	return peerconf.ReadSources(data, new(pflag.FlagSet), func(string) (string, bool) { return "", false })
 }
 
 func showConfig(c *cobra.Command, names []string) error {
 	for _, name := range names {
-		if err := cli.CheckSettingName(name); err != nil {
+		if err := peerconf.CheckSettingName(name); err != nil {
 			return err
 		}
 	}
@@ -78,9 +79,9 @@ func showConfig(c *cobra.Command, names []string) error {
 	ctx, cancel := context.WithTimeout(c.Context(), upsocket.AnswerWithin)
 	defer cancel()
 	var doc upsocket.Settings
-	var in *cli.Sources
+	var in *peerconf.Sources
 	if answers {
-		err = cli.UpClient(data).Ask(ctx, "config", struct{}{}, &doc)
+		err = peerconf.UpClient(data).Ask(ctx, "config", struct{}{}, &doc)
 	} else if in, err = storedSources(data); err == nil {
 		doc = upsocket.DescribeSettings(in.Values(), in, nil)
 	}
@@ -90,16 +91,16 @@ func showConfig(c *cobra.Command, names []string) error {
 	if doc.InEffect = answers; len(names) > 0 {
 		maps.DeleteFunc(doc.Settings, func(name string, _ upsocket.Setting) bool { return name != names[0] })
 	} else {
-		secret := doc.Settings[cli.SecretSetting]
+		secret := doc.Settings[peerconf.SecretSetting]
 		hide(&secret.Value)
 		hide(secret.Pending)
-		doc.Settings[cli.SecretSetting] = secret
+		doc.Settings[peerconf.SecretSetting] = secret
 	}
 	return cli.Answer(c, doc, func(w io.Writer) { printSettings(w, doc) })
 }
 
-func hide(v *cli.Value) {
-	if v != nil && cli.Hook(v.Text) != "" {
+func hide(v *peerconf.Value) {
+	if v != nil && peerconf.Hook(v.Text) != "" {
 		v.Text = "(hidden)"
 	}
 }
@@ -109,7 +110,7 @@ func printSettings(w io.Writer, doc upsocket.Settings) {
 	pending := false
 	for _, name := range slices.Sorted(maps.Keys(doc.Settings)) {
 		s, remark := doc.Settings[name], ""
-		if cli.OnlyAtCreation(name) {
+		if peerconf.OnlyAtCreation(name) {
 			remark = "; only for a new cluster"
 		} else if s.Pending != nil {
 			pending, remark = true, "; not yet in effect: "+valueAndSource(*s.Pending)
@@ -126,15 +127,15 @@ func printSettings(w io.Writer, doc upsocket.Settings) {
 	}
 }
 
-func valueText(v cli.Value) string {
+func valueText(v peerconf.Value) string {
 	return cli.Printable(cmp.Or(strings.ReplaceAll(strings.TrimSpace(v.Text), "\n", ", "), "-"))
 }
 
-func sourceText(v cli.Value) string {
-	if v.Source == cli.FromFile || v.Source == cli.FromVariable {
+func sourceText(v peerconf.Value) string {
+	if v.Source == peerconf.FromFile || v.Source == peerconf.FromVariable {
 		return cli.Printable(v.Where)
 	}
 	return v.Source
 }
 
-func valueAndSource(v cli.Value) string { return valueText(v) + " (" + sourceText(v) + ")" }
+func valueAndSource(v peerconf.Value) string { return valueText(v) + " (" + sourceText(v) + ")" }

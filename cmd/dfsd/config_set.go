@@ -17,6 +17,9 @@ import (
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/fs/mount"
 	"dfs/net/fault"
 )
@@ -34,16 +37,17 @@ standard input.`,
 		Example: "  dfsd config set cache 20G when-cut-off read",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			ch, err := cli.ParseChange(args)
+			ch, err := peerconf.ParseChange(args)
 			if err != nil {
 				return err
 			}
-			if ch.Set[cli.SecretSetting] == "-" {
+			if ch.Set[peerconf.SecretSetting] == "-" {
 				text, err := io.ReadAll(io.LimitReader(c.InOrStdin(), hookMax+1))
 				if err != nil || len(text) == 0 || len(text) > hookMax {
-					return fault.New(cli.SecretSetting, fault.Invalid, "standard input needs 1 to %d bytes", hookMax)
+					return fault.New(peerconf.SecretSetting, fault.Invalid, "standard input needs 1 to %d bytes",
+						hookMax)
 				}
-				ch.Set[cli.SecretSetting] = strings.TrimSpace(string(text))
+				ch.Set[peerconf.SecretSetting] = strings.TrimSpace(string(text))
 			}
 			return changeConfig(c, ch)
 		},
@@ -56,11 +60,11 @@ func configUnsetCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "unset NAME...", Short: "return settings to their defaults, and reload the peer",
 		Args: cobra.MinimumNArgs(1),
-		RunE: func(c *cobra.Command, names []string) error { return changeConfig(c, cli.Change{Unset: names}) },
+		RunE: func(c *cobra.Command, names []string) error { return changeConfig(c, peerconf.Change{Unset: names}) },
 	}
 }
 
-func changeConfig(c *cobra.Command, ch cli.Change) error {
+func changeConfig(c *cobra.Command, ch peerconf.Change) error {
 	data, answers, err := configuredPeer(c)
 	if err != nil {
 		return err
@@ -70,7 +74,7 @@ func changeConfig(c *cobra.Command, ch cli.Change) error {
 	ask := upsocket.ChangeRequest{Reload: upsocket.ReloadRequest{ID: time.Now().UnixNano()}, Change: ch}
 	var done upsocket.ChangeOutcome
 	if answers {
-		err = cli.UpClient(data).Ask(ctx, "set", ask, &done)
+		err = peerconf.UpClient(data).Ask(ctx, "set", ask, &done)
 	} else {
 		done, err = changeStopped(ctx, data, ch)
 	}
@@ -78,7 +82,7 @@ func changeConfig(c *cobra.Command, ch cli.Change) error {
 	switch {
 	case err != nil:
 	case !answers:
-		fmt.Fprintf(&effect, "this applies from the peer's next start\nnext: %s\n", cli.StartCommand(data))
+		fmt.Fprintf(&effect, "this applies from the peer's next start\nnext: %s\n", peerconf.StartCommand(data))
 	case done.Restart != "":
 		fmt.Fprintf(&effect, "a restart is needed, because %s\nnext: %s\n", done.Restart, peerdir.MountAgain(data))
 	case done.Reloads:
@@ -94,10 +98,10 @@ func changeConfig(c *cobra.Command, ch cli.Change) error {
 	}
 	for _, name := range ch.Names() {
 		v := done.Values[name]
-		if name == cli.SecretSetting {
+		if name == peerconf.SecretSetting {
 			hide(&v)
 		}
-		v.Text = cli.SettingInWords(name, v.Text)
+		v.Text = peerconf.SettingInWords(name, v.Text)
 		fmt.Fprintf(c.OutOrStdout(), "%s = %s; source: %s\n", name, valueText(v), sourceText(v))
 	}
 	_, err = io.WriteString(c.OutOrStdout(), cli.PrintableText(effect.String()))
@@ -105,10 +109,10 @@ func changeConfig(c *cobra.Command, ch cli.Change) error {
 }
 
 // changeStopped changes the settings of a peer that does not run.
-func changeStopped(ctx context.Context, data string, ch cli.Change) (done upsocket.ChangeOutcome, err error) {
+func changeStopped(ctx context.Context, data string, ch peerconf.Change) (done upsocket.ChangeOutcome, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	lock, err := cli.TakeWithin(ctx, filepath.Join(data, cli.UpLock))
+	lock, err := pidlock.TakeWithin(ctx, filepath.Join(data, peerconf.UpLock))
 	if errors.Is(err, fault.Busy) {
 		err = cli.Hint(fault.New("config", fault.Busy, "the peer is starting, stopping, or an older version"),
 			"try again, if need be after dfsd stop --data %s", data)
@@ -125,7 +129,9 @@ func changeStopped(ctx context.Context, data string, ch cli.Change) (done upsock
 }
 
 // storeChange checks a change as far as that is possible without a daemon, and writes it.
-func storeChange(in *cli.Sources, ch cli.Change) (done upsocket.ChangeOutcome, edits cli.Edits, err error) {
+func storeChange(
+	in *peerconf.Sources, ch peerconf.Change,
+) (done upsocket.ChangeOutcome, edits peerconf.Edits, err error) {
 	if edits, err = in.Apply(ch); err != nil {
 		return done, nil, err
 	}
@@ -157,7 +163,7 @@ func storeChange(in *cli.Sources, ch cli.Change) (done upsocket.ChangeOutcome, e
 	return done, edits, edits.Do()
 }
 
-func checkNewMount(cfg cli.Config, ch cli.Change) error {
+func checkNewMount(cfg peerconf.Config, ch peerconf.Change) error {
 	switch {
 	case cfg.Mount == "" && !cfg.NoMount:
 		return cli.Hint(fault.New("mount", fault.Invalid, "the peer would have no mount point"),
@@ -168,15 +174,15 @@ func checkNewMount(cfg cli.Config, ch cli.Change) error {
 	case mountedAt(cfg.Data) == cfg.Mount:
 		return nil
 	}
-	mounts, _ := cli.Mounts() // without the list, the next start finds out
-	if m, _, ok := cli.Containing(mounts, cfg.Mount); ok && m.Data == cfg.Data {
+	mounts, _ := mounttab.Mounts() // without the list, the next start finds out
+	if m, _, ok := mounttab.Containing(mounts, cfg.Mount); ok && m.Data == cfg.Data {
 		return cli.Hint(fault.New("mount", fault.Invalid, "%s lies in the drive", cfg.Mount), "choose another one")
 	}
-	return cli.CheckMount(cfg.Data, cfg.Mount, false)
+	return peerconf.CheckMount(cfg.Data, cfg.Mount, false)
 }
 
 // checkAllowOther refuses a setting with which fusermount3 would fail the next start.
-func checkAllowOther(cfg cli.Config) error {
+func checkAllowOther(cfg peerconf.Config) error {
 	if runtime.GOOS != "linux" || !cfg.AllowOther || cfg.NoMount || os.Geteuid() == 0 {
 		return nil
 	}
@@ -189,7 +195,7 @@ func checkAllowOther(cfg cli.Config) error {
 }
 
 // checkNewKeyFile tries the key file. A reload does not read it, so a wrong one would fail only the next start.
-func checkNewKeyFile(cfg cli.Config) error {
+func checkNewKeyFile(cfg peerconf.Config) error {
 	if cfg.UnlockFile == "" {
 		return nil
 	}

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
@@ -18,7 +18,7 @@ import (
 // that the user cannot open.
 func becomeOwner(data string) error {
 	var st syscall.Stat_t
-	found := syscall.Lstat(filepath.Join(data, cli.UpLock), &st) == nil || syscall.Stat(data, &st) == nil
+	found := syscall.Lstat(filepath.Join(data, peerconf.UpLock), &st) == nil || syscall.Stat(data, &st) == nil
 	if !found || os.Geteuid() != 0 || st.Uid == 0 {
 		return nil
 	}

@@ -12,7 +12,8 @@ import (
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/supervisor"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/peerconf"
 	"dfs/fs/drive"
 	"dfs/net/fault"
 )
@@ -29,34 +30,34 @@ type Daemon interface {
 }
 
 // readTuning reads the variables without a flag.
-func readTuning(c *supervisor.DaemonConfig, env cli.Env) (err error) {
+func readTuning(c *supervisor.DaemonConfig, env peerconf.Env) (err error) {
 	if text, ok := env("DFS_VOTER_GRACE"); ok {
-		if c.VoterGrace, err = cli.ParseDuration(text); err != nil {
+		if c.VoterGrace, err = human.ParseDuration(text); err != nil {
 			return fault.Wrap("DFS_VOTER_GRACE", err)
 		}
 	}
 	if text, ok := env("DFS_DEFRAG_AFTER"); ok {
-		if c.Calm, err = cli.ParseDuration(text); err != nil {
+		if c.Calm, err = human.ParseDuration(text); err != nil {
 			return fault.Wrap("DFS_DEFRAG_AFTER", err)
 		}
 	}
 	if text, ok := env("DFS_STRIPE_AFTER"); ok {
-		if c.StripeAfter, err = cli.ParseDuration(text); err != nil {
+		if c.StripeAfter, err = human.ParseDuration(text); err != nil {
 			return fault.Wrap("DFS_STRIPE_AFTER", err)
 		}
 	}
 	if text, ok := env("DFS_SURPLUS_AFTER"); ok {
-		if c.SurplusAfter, err = cli.ParseDuration(text); err != nil {
+		if c.SurplusAfter, err = human.ParseDuration(text); err != nil {
 			return fault.Wrap("DFS_SURPLUS_AFTER", err)
 		}
 	}
 	if text, ok := env("DFS_SESSION_EXPIRY"); ok {
-		if c.SessionExpiry, err = cli.ParseDuration(text); err != nil {
+		if c.SessionExpiry, err = human.ParseDuration(text); err != nil {
 			return fault.Wrap("DFS_SESSION_EXPIRY", err)
 		}
 	}
 	if text, ok := env("DFS_REST_AFTER"); ok {
-		if c.RestAfter, err = cli.ParseDuration(text); err != nil {
+		if c.RestAfter, err = human.ParseDuration(text); err != nil {
 			return fault.Wrap("DFS_REST_AFTER", err)
 		}
 	}

@@ -24,6 +24,9 @@ import (
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
 )
 
@@ -48,7 +51,7 @@ stays, so that the same command starts the same cluster again. It tells how to s
 		Args: cobra.NoArgs,
 	}
 	n := c.Flags().Int("peers", 3, "number of peers")
-	dir := cli.Path(c.Flags(), "dir", "run", "directory for data, logs and mounts")
+	dir := peerconf.Path(c.Flags(), "dir", "run", "directory for data, logs and mounts")
 	copies := c.Flags().Int("copies", 0, "copies of each file (0: as many as peers, at most 2)")
 	noMount := c.Flags().Bool("no-mount", false, "mount nothing")
 	weaker := c.Flags().Bool("weaker-sandbox", false,
@@ -71,7 +74,7 @@ stays, so that the same command starts the same cluster again. It tells how to s
 		if err := os.MkdirAll(d.dir, 0o755); err != nil {
 			return fault.Because("dev", fault.Permission, err)
 		}
-		lock, err := cli.Take(filepath.Join(d.dir, "dev.lock"))
+		lock, err := pidlock.Take(filepath.Join(d.dir, "dev.lock"))
 		if err != nil {
 			return cli.Hint(err, "end that dfsd dev first, or choose another --dir")
 		}
@@ -118,7 +121,7 @@ func (d *dev) run(ctx context.Context, n int) error {
 func (d *dev) start(ctx, peers context.Context, n int) error {
 	var known, fresh []int
 	for i := 1; i <= n; i++ {
-		if peerdir.HasIdentity(d.data(i)) && cli.KnownPeer(d.data(i)) {
+		if peerdir.HasIdentity(d.data(i)) && peerconf.KnownPeer(d.data(i)) {
 			known = append(known, i)
 		} else {
 			fresh = append(fresh, i)
@@ -178,7 +181,7 @@ func needsPassphrase(data string) bool {
 	if locked, err := dir.Locked(); err != nil || !locked {
 		return false // the peer itself reports an error
 	}
-	cfg, _, err := cli.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	cfg, _, err := peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err != nil {
 		return false
 	}
@@ -196,7 +199,7 @@ func (d *dev) up(ctx context.Context, i int, token string) error {
 		return fault.Because("dev", fault.Permission, err)
 	}
 	args := append([]string{"up", "--data", d.data(i)}, d.flags...)
-	if !peerdir.HasIdentity(d.data(i)) || !cli.KnownPeer(d.data(i)) {
+	if !peerdir.HasIdentity(d.data(i)) || !peerconf.KnownPeer(d.data(i)) {
 		if token != "" && !peerdir.HasIdentity(d.data(i)) {
 			args[0] = "join"
 			args = append(args, "-")
@@ -344,10 +347,10 @@ func (d *dev) found(n int) []int {
 
 // detach detaches the remaining mounts that this directory's peers have made.
 func (d *dev) detach() {
-	mounts, _ := cli.Mounts()
+	mounts, _ := mounttab.Mounts()
 	for _, m := range mounts {
 		if strings.HasPrefix(m.Data, d.dir+string(filepath.Separator)) && m.Point == peerdir.UsualPoint(m.Data) {
-			if err := cli.Detach(m.Point); err != nil {
+			if err := mounttab.Detach(m.Point); err != nil {
 				fmt.Fprintln(d.out, fault.Text(err))
 			}
 		}
@@ -356,9 +359,9 @@ func (d *dev) detach() {
 
 // stopPeer ends the processes that run on data, however they were started.
 func stopPeer(data string) error {
-	for _, lock := range []string{cli.UpLock, peerdir.ServeLock} {
+	for _, lock := range []string{peerconf.UpLock, peerdir.ServeLock} {
 		path := filepath.Join(data, lock)
-		pid := cli.HolderToSignal(path)
+		pid := pidlock.HolderToSignal(path)
 		if pid == 0 {
 			continue
 		}
@@ -390,7 +393,7 @@ func released(path string, within time.Duration) bool {
 	defer end.Stop()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for cli.Holder(path) != 0 {
+	for pidlock.Holder(path) != 0 {
 		select {
 		case <-end.C:
 			return false

@@ -17,6 +17,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 )
 
@@ -66,9 +67,9 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time) {
 
 // noteSandbox says so if peer i of n cannot run commands. It names --weaker-sandbox only if that helps.
 func (d *dev) noteSandbox(ctx context.Context, i, n int) {
-	all, err := abilities(ctx, cli.Config{Data: d.data(i)}, true)
+	all, err := abilities(ctx, peerconf.Config{Data: d.data(i)}, true)
 	if err != nil { // on a busy machine the sidecar may not listen yet
-		cfg, _, _ := cli.Resolve(d.data(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+		cfg, _, _ := peerconf.Resolve(d.data(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 		all, err = abilities(ctx, cfg, false)
 	}
 	lack := ofCommands(all)
@@ -76,7 +77,7 @@ func (d *dev) noteSandbox(ctx context.Context, i, n int) {
 		return
 	}
 	fmt.Fprintf(d.out, "note: \"dfsctl run -- COMMAND\" ends with 126 here: %s\n", lack.Missing)
-	if all, err = abilities(ctx, cli.Config{Weaker: true}, false); err != nil {
+	if all, err = abilities(ctx, peerconf.Config{Weaker: true}, false); err != nil {
 		return
 	}
 	if lack = ofCommands(all); lack.Missing != "" {

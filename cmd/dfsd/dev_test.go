@@ -15,6 +15,8 @@ import (
 	"dfs/cluster/admin/admintest"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
 )
 
@@ -38,7 +40,7 @@ func TestDev(t *testing.T) {
 	programs, dir := programs(t), filepath.Join(t.TempDir(), "run")
 	devArgs := []string{"dev", "--peers", "3", "--dir", dir, "--no-mount"}
 	data := func(i int) string { return filepath.Join(dir, itoa(i), "data") }
-	holder := func(i int, lock string) int { return cli.Holder(filepath.Join(data(i), lock)) }
+	holder := func(i int, lock string) int { return pidlock.Holder(filepath.Join(data(i), lock)) }
 
 	r := start(t, programs, "", devArgs...)
 	eventually(t, "the last line", func() bool { return strings.Contains(r.stdout(), "Ctrl-C") })
@@ -52,7 +54,7 @@ func TestDev(t *testing.T) {
 	}
 
 	// A killed peer stays away until it is started again. It is stopped together with the others.
-	kill(t, holder(2, cli.UpLock))
+	kill(t, holder(2, peerconf.UpLock))
 	eventually(t, "the word on peer 2", func() bool { return strings.Contains(r.stdout(), "peer 2 has ended") })
 	eventually(t, "the end of its daemon", func() bool { return holder(2, peerdir.ServeLock) == 0 })
 	apart := start(t, programs, "", "up", "--data", data(2))
@@ -60,7 +62,7 @@ func TestDev(t *testing.T) {
 
 	var pids []int
 	for i := 1; i <= 3; i++ {
-		pids = append(pids, holder(i, cli.UpLock), holder(i, peerdir.ServeLock))
+		pids = append(pids, holder(i, peerconf.UpLock), holder(i, peerdir.ServeLock))
 	}
 	r.cmd.Process.Signal(syscall.SIGINT)
 	if code := r.end(t); code != 0 {
@@ -82,7 +84,7 @@ func TestDev(t *testing.T) {
 	r = start(t, programs, "", devArgs...)
 	eventually(t, "the same cluster again", func() bool { return strings.Contains(r.stdout(), "Ctrl-C") })
 	if out := r.stdout(); !strings.Contains(out, "peer 1 is locked") || strings.Count(out, "status page http") != 2 ||
-		holder(1, cli.UpLock) != 0 || holder(3, cli.UpLock) == 0 {
+		holder(1, peerconf.UpLock) != 0 || holder(3, peerconf.UpLock) == 0 {
 		t.Errorf("with a locked peer it printed %q", out)
 	}
 	r.cmd.Process.Signal(syscall.SIGTERM)

@@ -11,15 +11,16 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/inspect"
 	"dfs/cmd/dfsd/peerdir"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
 
 // tellOfDisks tells a user who creates a second peer on this machine that one peer can have several disks.
-func tellOfDisks(out io.Writer, cfg cli.Config) {
-	mounts, _ := cli.Mounts()
-	others := slices.DeleteFunc(cli.Daemons(mounts), func(data string) bool { return data == cfg.Data })
+func tellOfDisks(out io.Writer, cfg peerconf.Config) {
+	mounts, _ := mounttab.Mounts()
+	others := slices.DeleteFunc(peerconf.Daemons(mounts), func(data string) bool { return data == cfg.Data })
 	if len(others) == 1 && !cfg.NoStore { // somebody who runs several knows why
 		fmt.Fprintf(out, "note: a peer runs on this machine already. A further disk needs no second peer, only "+
 			"dfsd up --disk DIR, or now: dfsctl disk add DIR --data %s\n", others[0])
@@ -27,7 +28,7 @@ func tellOfDisks(out io.Writer, cfg cli.Config) {
 }
 
 // checkDisks returns the doctor's findings about the further disks. It asks the peer if that runs.
-func checkDisks(ctx context.Context, cfg cli.Config, running bool) (found []finding) {
+func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (found []finding) {
 	if err := peerdir.CheckNewDisks(cfg); err != nil {
 		found = append(found, bad("disk", fault.NextStep(err), "%v", fault.Plain(err)))
 	}

@@ -22,6 +22,8 @@ import (
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/firewall"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/peer"
@@ -63,7 +65,7 @@ the names and numbers of users and groups with the other peers. It changes nothi
 The exit code is 6 if it finds a problem.`,
 		Args: cobra.NoArgs,
 	}
-	cli.Flags(c.Flags())
+	peerconf.Flags(c.Flags())
 	asJSON := c.Flags().Bool("json", false, "as JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		found, err := diagnose(c)
@@ -96,20 +98,20 @@ The exit code is 6 if it finds a problem.`,
 // diagnose runs the checks for the peer that the command line means. Without settings, that may be the machine's
 // service, whose ports an ordinary user must not be told to free.
 func diagnose(c *cobra.Command) ([]finding, error) {
-	resolve := cli.ExistingData
+	resolve := peerconf.ExistingData
 	c.Flags().Visit(func(f *pflag.Flag) {
 		if f.Name != "json" {
-			resolve = cli.ResolveData
+			resolve = peerconf.ResolveData
 		}
 	})
 	data, err := resolve(c.Flags(), os.LookupEnv)
 	if err != nil {
 		return nil, err
 	}
-	if data == cli.MachineService() && os.Geteuid() > 0 { // -1 on Windows
+	if data == peerconf.MachineService() && os.Geteuid() > 0 { // -1 on Windows
 		return examineService(c.Context(), data), nil
 	}
-	cfg, _, err := cli.Resolve(data, c.Flags(), os.LookupEnv)
+	cfg, _, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +123,7 @@ func examineService(ctx context.Context, data string) []finding {
 	found := []finding{good("data", "%s belongs to the machine's service; sudo dfsd doctor checks more", data),
 		checkMemory(), checkClock(), checkMounts()}
 	if _, err := os.Stat(admin.PublicSocket(data)); err != nil {
-		return append(found, bad("peer", cli.StartCommand(data), "the machine's service does not run"))
+		return append(found, bad("peer", peerconf.StartCommand(data), "the machine's service does not run"))
 	}
 	return append(found, checkPeer(ctx, data), checkBeacons(ctx, data), checkLogins(ctx, data))
 }
@@ -146,8 +148,8 @@ func printFindings(out io.Writer, found []finding, problems int) {
 }
 
 // examine runs all checks. It leaves nothing changed.
-func examine(ctx context.Context, cfg cli.Config) []finding {
-	running := cli.Holder(filepath.Join(cfg.Data, peerdir.ServeLock)) != 0
+func examine(ctx context.Context, cfg peerconf.Config) []finding {
+	running := pidlock.Holder(filepath.Join(cfg.Data, peerdir.ServeLock)) != 0
 	found := []finding{checkData(cfg.Data), checkDisk(cfg.Data), checkMemory(), checkFiles(cfg), checkClock()}
 	found = append(found, checkDisks(ctx, cfg, running)...)
 	found = append(found, checkSystem(cfg)...)
@@ -158,7 +160,7 @@ func examine(ctx context.Context, cfg cli.Config) []finding {
 		found = append(found, checkPrograms(ctx, cfg, running))
 	}
 	if !running && cfg.Mount != "" {
-		if err := cli.CheckMount(cfg.Data, cfg.Mount, peerdir.HasIdentity(cfg.Data)); err != nil {
+		if err := peerconf.CheckMount(cfg.Data, cfg.Mount, peerdir.HasIdentity(cfg.Data)); err != nil {
 			found = append(found, bad("mount", fault.NextStep(err), "%v", fault.Plain(err)))
 		} else {
 			found = append(found, checkPoint(cfg.Mount))
@@ -231,9 +233,9 @@ func checkBeacons(ctx context.Context, data string) finding {
 
 // checkData checks the data directory, or the place where it would be made.
 func checkData(data string) finding {
-	err := cli.CheckData(data)
+	err := peerconf.CheckData(data)
 	if err == nil {
-		err = tryFileSystem(cli.Existing(data))
+		err = tryFileSystem(peerconf.Existing(data))
 	}
 	if err != nil {
 		return bad("data", fault.NextStep(err), "%v", fault.Plain(err))
@@ -251,7 +253,7 @@ func checkData(data string) finding {
 }
 
 func checkDisk(data string) finding {
-	dir := cli.Existing(data)
+	dir := peerconf.Existing(data)
 	free, err := datadir.FreeSpace(dir)
 	switch {
 	case errors.Is(err, fault.Unsupported):

@@ -15,6 +15,9 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/fs/mount"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -99,7 +102,7 @@ func checkPoint(point string) finding {
 	if advice, barred := mount.BlockedByAppArmor(point); barred {
 		return bad("mount", advice, "AppArmor does not let users mount at %s", point)
 	}
-	at := cli.Existing(point)
+	at := peerconf.Existing(point)
 	if at != point {
 		info, err := os.Stat(at)
 		if err == nil && info.IsDir() &&
@@ -116,17 +119,19 @@ func checkPoint(point string) finding {
 
 // checkMounts looks for mounts whose peer has ended.
 func checkMounts() finding {
-	mounts, err := cli.Mounts()
+	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return bad("mounts", "mount proc on /proc", "%v", err)
 	}
 	for _, m := range mounts {
-		whole, _ := cli.WholeDrive(mounts, m.Data)
-		if m.Device != whole.Device && cli.Dead(m.Point) {
-			return bad("mounts", cli.Rebind(m.Point), "the bind mount %s belongs to a daemon that has ended", m.Point)
+		whole, _ := mounttab.WholeDrive(mounts, m.Data)
+		if m.Device != whole.Device && mounttab.Dead(m.Point) {
+			return bad("mounts", mounttab.Rebind(m.Point), "the bind mount %s belongs to a daemon that has ended",
+				m.Point)
 		}
 		if leftBehind(m) {
-			return bad("mounts", cli.StartCommand(m.Data)+"; or, to do without the drive, fusermount3 -uz "+m.Point,
+			return bad("mounts",
+				peerconf.StartCommand(m.Data)+"; or, to do without the drive, fusermount3 -uz "+m.Point,
 				"%s was left behind by a peer that has ended", m.Point)
 		}
 	}
@@ -135,8 +140,8 @@ func checkMounts() finding {
 
 // leftBehind reports whether the daemon of a mount has ended. The locks of other users' peers cannot be read, so the
 // mount itself is tried, too.
-func leftBehind(m cli.Mount) bool {
-	return cli.Holder(filepath.Join(m.Data, peerdir.ServeLock)) == 0 && cli.Dead(m.Point)
+func leftBehind(m mounttab.Mount) bool {
+	return pidlock.Holder(filepath.Join(m.Data, peerdir.ServeLock)) == 0 && mounttab.Dead(m.Point)
 }
 
 func checkMemory() finding {
@@ -170,9 +175,9 @@ const otherFiles = 1024
 
 // checkFiles checks the limit of the daemon if that runs, and otherwise the one that it would inherit. Only the hard
 // limit counts, because Go raises the soft one.
-func checkFiles(cfg cli.Config) finding {
+func checkFiles(cfg peerconf.Config) finding {
 	var r unix.Rlimit
-	if unix.Prlimit(cli.HolderToSignal(filepath.Join(cfg.Data, peerdir.ServeLock)), unix.RLIMIT_NOFILE, nil,
+	if unix.Prlimit(pidlock.HolderToSignal(filepath.Join(cfg.Data, peerdir.ServeLock)), unix.RLIMIT_NOFILE, nil,
 		&r) != nil &&
 		unix.Getrlimit(unix.RLIMIT_NOFILE, &r) != nil {
 		return good("files", "no limit known")
@@ -180,11 +185,11 @@ func checkFiles(cfg cli.Config) finding {
 	return judgeFiles(cfg, r.Max)
 }
 
-func judgeFiles(cfg cli.Config, limit uint64) finding {
+func judgeFiles(cfg peerconf.Config, limit uint64) finding {
 	need := uint64(otherFiles)
 	if !cfg.NoStore {
 		free := func(dir string) int64 {
-			bytes, _ := datadir.FreeSpace(cli.Existing(dir)) // other checks report the error
+			bytes, _ := datadir.FreeSpace(peerconf.Existing(dir)) // other checks report the error
 			return bytes
 		}
 		need += uint64(disks.Descriptors(disks.Setting{Path: cfg.Data, Limit: cfg.Capacity}, peerdir.DiskSettings(cfg),

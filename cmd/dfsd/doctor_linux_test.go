@@ -6,14 +6,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/fs/mount"
 )
 
 // The locks of root's peer cannot be read by others, who must not be told to unmount its drive.
 func TestOnlyDeadMountsWereLeftBehind(t *testing.T) {
-	m := cli.Mount{Point: t.TempDir(), Data: t.TempDir()} // no lock
-	subtype := strings.TrimPrefix(cli.FSType, "fuse.")
+	m := mounttab.Mount{Point: t.TempDir(), Data: t.TempDir()} // no lock
+	subtype := strings.TrimPrefix(mounttab.FSType, "fuse.")
 	fd, err := mount.Attach(m.Point, mount.Options{Source: m.Data, Subtype: subtype, MaxRead: 1 << 20})
 	if err != nil {
 		t.Skip(err)
@@ -40,13 +41,13 @@ func TestWhatKernelsLack(t *testing.T) {
 func TestDescriptorsFollowTheCapacity(t *testing.T) {
 	data, further := t.TempDir(), t.TempDir()
 	for _, x := range []struct {
-		cfg         cli.Config
+		cfg         peerconf.Config
 		few, enough uint64
 	}{
-		{cli.Config{Capacity: 10e12, NoStore: true}, 1000, 1024},
-		{cli.Config{Capacity: 500e9}, 1024, 4096},
-		{cli.Config{Capacity: 10e12}, 9300, 11000},
-		{cli.Config{Capacity: 10e12, Disks: further + ":8000000000000"}, 17000, 18000},
+		{peerconf.Config{Capacity: 10e12, NoStore: true}, 1000, 1024},
+		{peerconf.Config{Capacity: 500e9}, 1024, 4096},
+		{peerconf.Config{Capacity: 10e12}, 9300, 11000},
+		{peerconf.Config{Capacity: 10e12, Disks: further + ":8000000000000"}, 17000, 18000},
 	} {
 		if x.cfg.Data = data; judgeFiles(x.cfg, x.few).OK || !judgeFiles(x.cfg, x.enough).OK {
 			t.Errorf("%+v; want between %d and %d", judgeFiles(x.cfg, x.few), x.few, x.enough)

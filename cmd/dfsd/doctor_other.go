@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"runtime"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/fs/mount"
 	"dfs/net/fault"
 )
@@ -15,7 +15,7 @@ func tooOpen(fs.FileInfo) bool { return false }
 
 func tryFileSystem(string) error { return nil }
 
-func checkSystem(cli.Config) []finding { return nil }
+func checkSystem(peerconf.Config) []finding { return nil }
 
 func checkFUSE() finding {
 	if runtime.GOOS != "windows" {
@@ -31,7 +31,7 @@ func checkMounts() finding { return good("mounts", "they end with their daemon h
 
 func checkMemory() finding { return good("memory", "not looked at on this system") }
 
-func checkFiles(cli.Config) finding { return good("files", "no limit known") }
+func checkFiles(peerconf.Config) finding { return good("files", "no limit known") }
 
 func checkClock() finding { return good("clock", "runs") }
 

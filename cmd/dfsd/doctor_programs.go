@@ -16,7 +16,7 @@ import (
 	"dfs/cluster/backups"
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/backup"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 	"dfs/net/localrpc"
 	"dfs/sched/control"
@@ -32,7 +32,7 @@ type ability struct {
 }
 
 // abilities asks the sidecar which programs it can run. If none runs, one is started for that.
-func abilities(ctx context.Context, cfg cli.Config, running bool) ([]ability, error) {
+func abilities(ctx context.Context, cfg peerconf.Config, running bool) ([]ability, error) {
 	ctx, cancel := context.WithTimeout(ctx, programsWithin)
 	defer cancel()
 	var text []byte
@@ -51,7 +51,7 @@ func abilities(ctx context.Context, cfg cli.Config, running bool) ([]ability, er
 	return doc.Runtimes, err
 }
 
-func checkPrograms(ctx context.Context, cfg cli.Config, running bool) finding {
+func checkPrograms(ctx context.Context, cfg peerconf.Config, running bool) finding {
 	all, err := abilities(ctx, cfg, running)
 	if err != nil {
 		return bad("programs", "look into the log of dfsd up",

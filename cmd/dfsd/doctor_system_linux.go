@@ -13,12 +13,12 @@ import (
 	"dfs/blockstore/disks"
 	"dfs/cluster/mountinfo"
 	"dfs/cluster/suspend"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/cluster"
 )
 
 // checkSystem checks the other programs of this machine that can harm a peer. Absent ones give no finding.
-func checkSystem(cfg cli.Config) []finding {
+func checkSystem(cfg peerconf.Config) []finding {
 	root := os.DirFS("/")
 	mounts, _ := mountinfo.Read(mountinfo.Self) // checkMounts reports the error
 	return append(checkTimeshift(root, mounts, cfg), checkNetworkManager(root, cfg)...)
@@ -26,7 +26,7 @@ func checkSystem(cfg cli.Config) []finding {
 
 // checkNetworkManager looks for suspend.NetworkScript. Only a spare fails without it; other peers send their bytes
 // later.
-func checkNetworkManager(root fs.FS, cfg cli.Config) []finding {
+func checkNetworkManager(root fs.FS, cfg peerconf.Config) []finding {
 	has := func(path string) bool { _, err := fs.Stat(root, path); return err == nil }
 	const problem = "NetworkManager ends the network before this peer is ready to sleep"
 	switch {
@@ -51,7 +51,7 @@ type timeshift struct {
 var timeshiftSpares = []string{"/home/*/**", "/root/**", "/mnt/*", "/media/*", "/data/*", "/tmp/*", "/run/*"}
 
 // checkTimeshift reports the directories of a peer that a rollback of the system would take along.
-func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg cli.Config) []finding {
+func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) []finding {
 	var t timeshift
 	if text, err := fs.ReadFile(root, "etc/timeshift/timeshift.json"); err != nil || json.Unmarshal(text, &t) != nil {
 		return nil

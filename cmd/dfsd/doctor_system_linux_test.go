@@ -7,18 +7,18 @@ import (
 
 	"dfs/cluster/mountinfo"
 	"dfs/cluster/suspend"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/cluster"
 )
 
 func TestDoctorKnowsWhatTimeshiftRollsBack(t *testing.T) {
 	mounts := []mountinfo.Mount{{Point: "/", Root: "/@", Type: "btrfs"},
 		{Point: "/home", Root: "/@home", Type: "btrfs"}, {Point: "/srv/dfs", Root: "/@dfs", Type: "btrfs"}}
-	service := cli.Config{Data: "/var/lib/dfs", Mount: "/dfs"}
-	own := cli.Config{Data: "/home/ann/.local/share/dfs", Mount: "/home/ann/dfs"}
+	service := peerconf.Config{Data: "/var/lib/dfs", Mount: "/dfs"}
+	own := peerconf.Config{Data: "/home/ann/.local/share/dfs", Mount: "/home/ann/dfs"}
 	for _, x := range []struct {
 		settings string
-		cfg      cli.Config
+		cfg      peerconf.Config
 		want     string
 	}{
 		{`"btrfs_mode": "false", "exclude": ["/var/lib/df"]`, service, "/var/lib/dfs and /dfs"},
@@ -27,7 +27,7 @@ func TestDoctorKnowsWhatTimeshiftRollsBack(t *testing.T) {
 		{``, own, ""},
 		{`"exclude": ["+ /home/ann/.**"]`, own, own.Data},
 		{`"btrfs_mode": "true", "exclude": ["/var/lib/dfs/***"]`, service, service.Data},
-		{`"btrfs_mode": "true"`, cli.Config{Data: "/srv/dfs"}, ""},
+		{`"btrfs_mode": "true"`, peerconf.Config{Data: "/srv/dfs"}, ""},
 		{`"btrfs_mode": "true"`, own, ""},
 		{`"btrfs_mode": "true", "include_btrfs_home_for_backup": "true"`, own, own.Data},
 	} {
@@ -40,7 +40,7 @@ func TestDoctorKnowsWhatTimeshiftRollsBack(t *testing.T) {
 }
 
 func TestSpareNeedsTheScriptForNetworkManager(t *testing.T) {
-	root, spare := fstest.MapFS{"run/NetworkManager": {}}, cli.Config{Vote: cluster.VoteSpare}
+	root, spare := fstest.MapFS{"run/NetworkManager": {}}, peerconf.Config{Vote: cluster.VoteSpare}
 	without := checkNetworkManager(root, spare)[0]
 	root["usr/lib/"+suspend.NetworkScriptPath] = &fstest.MapFile{}
 	if with := checkNetworkManager(root, spare)[0]; without.OK || !with.OK {

@@ -14,7 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/dfsd/peerdir"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 )
 
 // terminal opens a pseudo-terminal, with one end for a person and one for a program.
@@ -63,7 +64,7 @@ func TestClosingTheTerminalEndsUp(t *testing.T) {
 	if err := up.Wait(); err != nil {
 		t.Errorf("dfsd up: %v", err)
 	}
-	if pid := cli.Holder(filepath.Join(data, peerdir.ServeLock)); pid != 0 {
+	if pid := pidlock.Holder(filepath.Join(data, peerdir.ServeLock)); pid != 0 {
 		t.Errorf("the daemon %d still runs", pid)
 	}
 }
@@ -78,8 +79,8 @@ func TestNohup(t *testing.T) {
 	}
 	defer up.Process.Kill()
 	eventually(t, "it serves", func() bool { return remembersPort(data) })
-	for _, lock := range []string{cli.UpLock, peerdir.ServeLock} {
-		if pid := cli.Holder(filepath.Join(data, lock)); !ignoresHangups(t, pid) {
+	for _, lock := range []string{peerconf.UpLock, peerdir.ServeLock} {
+		if pid := pidlock.Holder(filepath.Join(data, lock)); !ignoresHangups(t, pid) {
 			t.Errorf("the holder of %s, process %d, ends on SIGHUP", lock, pid)
 		}
 	}

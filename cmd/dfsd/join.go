@@ -9,6 +9,7 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
@@ -26,7 +27,7 @@ If this machine is a member of that cluster already, join only gives its peer th
 when the other machines have got new addresses. A peer that runs goes on running, and join returns.`,
 		Args: cobra.MaximumNArgs(1),
 	}
-	cli.Flags(c.Flags())
+	peerconf.Flags(c.Flags())
 	unlockFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		read := func() (string, error) { return askForToken(c) }
@@ -60,7 +61,7 @@ func readToken(c *cobra.Command, token string) (string, error) {
 
 // mountFlag returns cfg's mount point as a flag, for advice. A peer that was killed while joining has not remembered
 // it.
-func mountFlag(cfg cli.Config) string {
+func mountFlag(cfg peerconf.Config) string {
 	if cfg.NoMount {
 		return " --no-mount"
 	}

@@ -15,6 +15,7 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
@@ -51,7 +52,7 @@ func giveAddresses(c *cobra.Command, data string, addrs []string, keep map[strin
 	}
 	cli.PrintFound(c.OutOrStdout(), found)
 	fmt.Fprintf(c.OutOrStdout(), "the peer in %s runs already, and connects now\n", cli.Printable(data))
-	if before, err := cli.Remembered(data); err == nil && differ(before, keep) {
+	if before, err := peerconf.Remembered(data); err == nil && differ(before, keep) {
 		fmt.Fprintln(c.OutOrStdout(), "note: other flags have no effect on a peer that runs")
 	}
 	return nil

@@ -6,26 +6,28 @@ import (
 
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
 // checkKeyPlace returns an error if a key file can only be read while the drive that it unlocks is mounted, by this
 // peer or by another one on this machine. joins says that a peer without an identity joins a cluster, which may be that
 // of any mount.
-func checkKeyPlace(cfg cli.Config, file string, joins bool) error {
-	mounts, _ := cli.Drives() // without the list, the peer's own mount point is still known
+func checkKeyPlace(cfg peerconf.Config, file string, joins bool) error {
+	mounts, _ := peerconf.Drives() // without the list, the peer's own mount point is still known
 	own, _, err := peerdir.Identity(cfg.Data).Cluster()
 	if err != nil && !joins {
 		mounts = nil // a new cluster
 	}
-	mounts = slices.DeleteFunc(mounts, func(m cli.Mount) bool {
+	mounts = slices.DeleteFunc(mounts, func(m mounttab.Mount) bool {
 		other, _, otherErr := peerdir.Identity(m.Data).Cluster()
 		return err == nil && otherErr == nil && other != own
 	})
 	if cfg.Mount != "" {
-		mounts = append(mounts, cli.Mount{Point: cfg.Mount})
+		mounts = append(mounts, mounttab.Mount{Point: cfg.Mount})
 	}
-	if m, ok := cli.Through(mounts, file); ok {
+	if m, ok := mounttab.Through(mounts, file); ok {
 		return cli.Hint(fault.New("unlock", fault.Invalid,
 			"the key file %s is on the drive at %s, which cannot be read before it is unlocked", file, m.Point),
 			"copy the key file to another device, and name the copy with --unlock-file")
@@ -35,7 +37,7 @@ func checkKeyPlace(cfg cli.Config, file string, joins bool) error {
 
 // checkKeyAtStart refuses to lock a new peer with a key file on its drive. A peer that is locked already only gets a
 // warning, because it may still have a way to start.
-func checkKeyAtStart(cfg cli.Config, fresh, joins bool, log *slog.Logger) error {
+func checkKeyAtStart(cfg peerconf.Config, fresh, joins bool, log *slog.Logger) error {
 	if cfg.UnlockFile == "" {
 		return nil
 	}

@@ -15,6 +15,8 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
 )
 
@@ -35,7 +37,7 @@ If other peers reach each other only through this one, leave refuses. With --yes
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	yes := c.Flags().Bool("yes", false, "leave although other peers are connected through this one")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		data, err := cli.ExistingData(c.Flags(), os.LookupEnv)
+		data, err := peerconf.ExistingData(c.Flags(), os.LookupEnv)
 		if err != nil {
 			return err
 		}
@@ -110,8 +112,8 @@ func mayLeave(ctx context.Context, client *admin.Client, st admin.Status) error 
 func awaitStop(ctx context.Context, data string) error {
 	ctx, cancel := context.WithTimeout(ctx, devStopWithin)
 	defer cancel()
-	for _, name := range []string{peerdir.ServeLock, cli.UpLock} {
-		lock, err := cli.TakeWithin(ctx, filepath.Join(data, name))
+	for _, name := range []string{peerdir.ServeLock, peerconf.UpLock} {
+		lock, err := pidlock.TakeWithin(ctx, filepath.Join(data, name))
 		if err != nil {
 			return cli.Hint(err, "the peer has left the cluster, but its process still runs; end it by hand")
 		}

@@ -13,6 +13,8 @@ import (
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
 )
 
@@ -43,7 +45,7 @@ The peer must be stopped when its key is locked for the first time, and for --re
 	c.MarkFlagsMutuallyExclusive("remove", "only")
 	c.MarkFlagsMutuallyExclusive("remove", "unlock-file")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		data, err := cli.ResolveData(c.Flags(), os.LookupEnv)
+		data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 		if err != nil {
 			return err
 		}
@@ -70,8 +72,8 @@ type locking struct {
 	data    string
 	dir     identity.Dir
 	locked  bool
-	cfg     cli.Config
-	holding []*cli.Lock
+	cfg     peerconf.Config
+	holding []*pidlock.Lock
 	talk    *dialogue
 	present secret // the present passphrase, if a pipe had it together with the new one
 }
@@ -79,7 +81,7 @@ type locking struct {
 func newLocking(c *cobra.Command, data string) (*locking, error) {
 	l := &locking{c: c, data: data, dir: peerdir.Identity(data), talk: newDialogue(c)}
 	var err error
-	if l.cfg, _, err = cli.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv); err != nil {
+	if l.cfg, _, err = peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv); err != nil {
 		return nil, err
 	}
 	if l.locked, err = l.dir.Locked(); err != nil {
@@ -90,7 +92,7 @@ func newLocking(c *cobra.Command, data string) (*locking, error) {
 
 // hold takes a lock until the end of the change.
 func (l *locking) hold(path, next string) error {
-	lock, err := cli.Take(path)
+	lock, err := pidlock.Take(path)
 	if err != nil {
 		l.end()
 		return cli.Hint(err, "%s", next)
@@ -109,7 +111,7 @@ func (l *locking) end() {
 
 // stopped makes sure that no process runs the peer while the files change: it would not know their key.
 func (l *locking) stopped() error {
-	for _, name := range []string{cli.UpLock, peerdir.ServeLock} {
+	for _, name := range []string{peerconf.UpLock, peerdir.ServeLock} {
 		if err := l.hold(filepath.Join(l.data, name), "dfsd stop --data "+l.data+", then try again"); err != nil {
 			return err
 		}
@@ -229,7 +231,7 @@ func (l *locking) set(file string, only bool) (err error) {
 		}
 	}
 	fmt.Fprintf(l.c.OutOrStdout(), "%s: the private key in %s is locked with %s\nto start the peer: %s\n", did,
-		l.dir.Path, waysText(slots), cli.StartCommand(l.data))
+		l.dir.Path, waysText(slots), peerconf.StartCommand(l.data))
 	return nil
 }
 
@@ -258,17 +260,17 @@ func (l *locking) remove() error {
 // remember makes the next starts use a key file; "" means none.
 func (l *locking) remember(file string) error {
 	const name = "unlock-file"
-	flags, err := cli.Remembered(l.data)
+	flags, err := peerconf.Remembered(l.data)
 	if err != nil {
 		return err
 	}
 	if delete(flags, name); file != "" {
 		flags[name] = file
 	}
-	if err := cli.Remember(l.data, flags); err != nil {
+	if err := peerconf.Remember(l.data, flags); err != nil {
 		return err
 	}
-	now, _, err := cli.Resolve(l.data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	now, _, err := peerconf.Resolve(l.data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err == nil && now.UnlockFile != file {
 		fmt.Fprintf(l.c.OutOrStdout(), "change %s in dfsd.toml or in the environment, which say %s\n", name,
 			now.UnlockFile)

@@ -12,6 +12,7 @@ import (
 
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 )
 
 // A passphrase is set, asked for, changed, joined by a key file and taken away. Each mistake is named with a way out,
@@ -118,7 +119,7 @@ func TestLock(t *testing.T) {
 // A peer whose private key and secret are away is not taken for a new one: lock.json must still open them.
 func TestLockOutlivesMissingSecrets(t *testing.T) {
 	data := t.TempDir()
-	cfg := cli.Config{Data: data, UnlockFile: filepath.Join(data, "key")}
+	cfg := peerconf.Config{Data: data, UnlockFile: filepath.Join(data, "key")}
 	if err := os.WriteFile(cfg.UnlockFile, []byte("words"), 0o600); err != nil {
 		t.Fatal(err)
 	}

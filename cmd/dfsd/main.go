@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/dfsd/setup"
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 )
 
 func main() {
@@ -31,7 +32,7 @@ func main() {
 	if filepath.Base(os.Args[0]) == mountHelperName {
 		program = mountHelper()
 	}
-	program.SetArgs(cli.JoinUnits(program, os.Args[1:]))
+	program.SetArgs(human.JoinUnits(program, os.Args[1:]))
 	code := cli.Main(ctx, program, os.Stderr)
 	stop()
 	os.Exit(code)

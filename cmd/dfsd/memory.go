@@ -6,7 +6,7 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 )
 
 // heapGrowth is the daemon's highest GOGC: the heap may grow by this percentage of the live heap between collections.
@@ -46,7 +46,7 @@ func (h heap) limit() int64 { return max(heapLeast, h.live+h.room()+heapRest) }
 // boundHeap sets the growth and the runtime's memory limit, and again after each collection until ctx ends. The limit
 // makes the runtime return the memory of a peak at once instead of after minutes. GOGC or GOMEMLIMIT in the daemon's
 // environment take precedence.
-func boundHeap(ctx context.Context, env cli.Env) {
+func boundHeap(ctx context.Context, env peerconf.Env) {
 	_, ownGrowth := env("GOGC")
 	_, ownLimit := env("GOMEMLIMIT")
 	if !ownGrowth {

@@ -20,6 +20,8 @@ import (
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -68,7 +70,7 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 			return fault.Because("mount", fault.Invalid, err)
 		}
 		up := pflag.NewFlagSet("up", pflag.ContinueOnError)
-		cli.Flags(up)
+		peerconf.Flags(up)
 		if namesData(args[0], point) {
 			up.Set("data", args[0])
 		}
@@ -76,7 +78,7 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 		if u, err := user.Current(); err == nil && os.Getenv("HOME") == "" && !peerdir.HasIdentity(admin.MachineData) {
 			os.Setenv("HOME", u.HomeDir)
 		}
-		data, err := cli.ResolveData(up, os.LookupEnv)
+		data, err := peerconf.ResolveData(up, os.LookupEnv)
 		if err != nil {
 			return err
 		}
@@ -84,10 +86,10 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 		if err := up.Parse(settings); err != nil {
 			return fault.Because("mount", fault.Invalid, err)
 		}
-		if _, _, err := cli.Resolve(data, up, os.LookupEnv); err != nil || *fake {
+		if _, _, err := peerconf.Resolve(data, up, os.LookupEnv); err != nil || *fake {
 			return err
 		}
-		return mountPeer(c.Context(), data, cli.RealMount(point), settings)
+		return mountPeer(c.Context(), data, peerconf.RealMount(point), settings)
 	}
 	return c
 }
@@ -108,7 +110,7 @@ var ours = []string{"defaults", "rw", "auto", "noauto", "user", "users", "nouser
 // asks for a read-only mount must not get a writable one.
 func mountSettings(options []string, sloppy bool) (flags []string, err error) {
 	known := pflag.NewFlagSet("up", pflag.ContinueOnError)
-	cli.Flags(known)
+	peerconf.Flags(known)
 	for _, option := range options {
 		name, value, given := strings.Cut(option, "=")
 		flag := known.Lookup(name)
@@ -198,22 +200,22 @@ func awaitMount(ctx context.Context, data string) string {
 // servedAt is mountedAt without dead mounts. Before Linux 6.5 the mount of a crashed daemon stays beneath the next one,
 // and umount uncovers it.
 func servedAt(data string) string {
-	if at := mountedAt(data); at != "" && !cli.Dead(at) {
+	if at := mountedAt(data); at != "" && !mounttab.Dead(at) {
 		return at
 	}
 	return ""
 }
 
 func mountedAt(data string) string {
-	mounts, _ := cli.Mounts()
-	m, _ := cli.WholeDrive(mounts, data)
+	mounts, _ := mounttab.Mounts()
+	m, _ := mounttab.WholeDrive(mounts, data)
 	return m.Point
 }
 
 // startMounted starts the peer. If the peer runs without its mount, because somebody has unmounted it, it is stopped
 // first. The machine's own peer is started as its service, if there is one.
 func startMounted(ctx context.Context, data, point string, settings []string) (ended <-chan error, err error) {
-	if err := cli.CheckMount(data, point, true); err != nil {
+	if err := peerconf.CheckMount(data, point, true); err != nil {
 		return nil, err
 	}
 	args := append([]string{"up", "--data", data, "--mount", point}, settings...)
@@ -224,9 +226,9 @@ func startMounted(ctx context.Context, data, point string, settings []string) (e
 			if err := up.ParseFlags(args[1:]); err != nil {
 				return nil, fault.Because("mount", fault.Invalid, err)
 			}
-			if _, keep, err := cli.Resolve(data, up.Flags(), os.LookupEnv); err != nil {
+			if _, keep, err := peerconf.Resolve(data, up.Flags(), os.LookupEnv); err != nil {
 				return nil, err
-			} else if err := cli.Remember(data, keep); err != nil {
+			} else if err := peerconf.Remember(data, keep); err != nil {
 				return nil, err
 			}
 			verb := "start" // no change if the service already starts with the machine

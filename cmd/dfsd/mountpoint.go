@@ -6,6 +6,8 @@ import (
 
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/fs/mount"
 	"dfs/net/fault"
 )
@@ -15,17 +17,18 @@ import (
 
 // prepareMountPoint creates the mount point if it is missing. A dead mount there stays until the drive replaces it. The
 // caller has the lock, so no daemon serves the mounts of this data directory. If they are held, they will work again.
-func prepareMountPoint(cfg cli.Config, held bool, log *slog.Logger) error {
-	mounts, err := cli.Mounts()
+func prepareMountPoint(cfg peerconf.Config, held bool, log *slog.Logger) error {
+	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return err
 	}
 	for _, m := range mounts {
 		if m.Data == cfg.Data && m.Point != cfg.Mount && !held {
-			log.Warn("a bind mount of an earlier daemon gives errors", "mount", m.Point, "next", cli.Rebind(m.Point))
+			log.Warn("a bind mount of an earlier daemon gives errors", "mount", m.Point, "next",
+				mounttab.Rebind(m.Point))
 		}
 	}
-	if cfg.Mount == "" || peerdir.OwnMounts(cfg.Data, cfg.Mount) > 0 || cli.Dead(cfg.Mount) {
+	if cfg.Mount == "" || peerdir.OwnMounts(cfg.Data, cfg.Mount) > 0 || mounttab.Dead(cfg.Mount) {
 		return nil
 	}
 	for _, m := range mounts {

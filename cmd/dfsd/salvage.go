@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/fs/salvage"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -35,9 +36,9 @@ that list in DIR. The exit code is then 6.`,
 		Args: cobra.MinimumNArgs(1),
 	}
 	f := c.Flags()
-	to := cli.Path(f, "to", "", "a new or empty directory for the files")
+	to := peerconf.Path(f, "to", "", "a new or empty directory for the files")
 	only := f.String("only", "", "copy only this directory of the drive, such as /photos")
-	from := cli.Path(f, "metadata-from", "", "use only the metadata of this DATA, or of a directory in its aside/")
+	from := peerconf.Path(f, "metadata-from", "", "use only the metadata of this DATA, or of a directory in its aside/")
 	asks := f.Bool("unlock", false, "ask for the passphrase of each locked identity; an empty one skips it")
 	files := f.StringArray("unlock-file", nil, "a key file of locked identities; may be repeated")
 	trash := f.Bool("trash", false, "also copy the files of the trash, into dfs-salvage.trash")
@@ -127,7 +128,7 @@ type unlocker struct {
 }
 
 func (u *unlocker) unlock(data string, slots keylock.Slots) (keylock.Key, error) {
-	cfg, _, _ := cli.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv) // may be damaged
+	cfg, _, _ := peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv) // may be damaged
 	if s, err := givenSecret(cfg.UnlockFile, "", os.LookupEnv); err == nil && s.way != "" {
 		u.known = append(u.known, s)
 	}

@@ -23,6 +23,8 @@ import (
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/fs/mount/holder"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -37,7 +39,7 @@ const (
 // JSON on standard input. Standard input stays open, and its end means that the supervisor has ended.
 func serveCommand() *cobra.Command {
 	c := &cobra.Command{Use: "serve", Short: "the daemon itself; `dfsd up` starts it", Hidden: true, Args: cobra.NoArgs}
-	cli.Flags(c.Flags())
+	peerconf.Flags(c.Flags())
 	supervised := c.Flags().Bool("supervised", false, "read the configuration from standard input")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		ctx, stop := context.WithCancel(c.Context())
@@ -70,9 +72,9 @@ func serveCommand() *cobra.Command {
 
 func serveConfig(c *cobra.Command, supervised bool, ended func()) (cfg supervisor.DaemonConfig, err error) {
 	if !supervised {
-		data, err := cli.ResolveData(c.Flags(), os.LookupEnv)
+		data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 		if err == nil {
-			cfg.Config, _, err = cli.Resolve(data, c.Flags(), os.LookupEnv)
+			cfg.Config, _, err = peerconf.Resolve(data, c.Flags(), os.LookupEnv)
 		}
 		return cfg, err
 	}
@@ -95,7 +97,7 @@ func serveConfig(c *cobra.Command, supervised bool, ended func()) (cfg superviso
 // serve runs the peer and its admin server until ctx ends or one of them fails.
 func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *slog.Logger) error {
 	patience, cancel := context.WithTimeout(ctx, lockWithin)
-	lock, err := cli.TakeWithin(patience, filepath.Join(cfg.Data, peerdir.ServeLock))
+	lock, err := pidlock.TakeWithin(patience, filepath.Join(cfg.Data, peerdir.ServeLock))
 	cancel()
 	if err != nil {
 		return cli.Hint(err, "dfsctl status --data %s", cfg.Data)
@@ -169,7 +171,7 @@ func awaitEnd(ctx context.Context, ended <-chan error, cfg supervisor.DaemonConf
 
 // httpKey returns the status page's password for other machines, and creates it when first needed. It returns "" if
 // only this machine can connect.
-func httpKey(cfg cli.Config) (string, error) {
+func httpKey(cfg peerconf.Config) (string, error) {
 	host, _, err := net.SplitHostPort(cfg.HTTP)
 	if ip := net.ParseIP(host); err != nil || host == "localhost" || ip != nil && ip.IsLoopback() {
 		return "", nil

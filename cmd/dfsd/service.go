@@ -14,6 +14,8 @@ import (
 	"dfs/cluster/suspend"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/fs/mount"
 	"dfs/net/fault"
 )
@@ -36,7 +38,7 @@ dfsd.`,
   sudo dfsd service install TOKEN --mount /dfs`,
 		Args: cobra.MaximumNArgs(1),
 	}
-	cli.Flags(install.Flags())
+	peerconf.Flags(install.Flags())
 	install.RunE = func(c *cobra.Command, args []string) error {
 		token := ""
 		if len(args) > 0 {
@@ -97,10 +99,10 @@ peers of this machine have saved their files and handed their vote over. The pac
 // prepare stores in data the flags with which the service starts, and the token to join with. main is the process of a
 // service that already runs. undo restores what was stored before, and reports whether the peer can start with that.
 func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err error) {
-	if err := cli.CheckData(data); err != nil {
+	if err := peerconf.CheckData(data); err != nil {
 		return nil, err
 	}
-	cfg, keep, err := cli.Resolve(data, c.Flags(), os.LookupEnv)
+	cfg, keep, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +110,7 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 		return nil, cli.Hint(fault.New("service install", fault.Invalid, "no mount point was given"),
 			"%s --mount /dfs, or --no-mount", c.CommandPath())
 	}
-	if pid := cli.Holder(filepath.Join(data, cli.UpLock)); pid != 0 && strconv.Itoa(pid) != main {
+	if pid := pidlock.Holder(filepath.Join(data, peerconf.UpLock)); pid != 0 && strconv.Itoa(pid) != main {
 		return nil, cli.Hint(fault.New("service install", fault.Busy, "process %d runs the peer in %s already", pid,
 			data),
 			"dfsd stop --data %s", data)
@@ -121,11 +123,11 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 			}
 			return nil, isMember(data, token, next)
 		}
-	} else if err := cli.CheckFresh(data, cfg.Mount); err != nil {
+	} else if err := peerconf.CheckFresh(data, cfg.Mount); err != nil {
 		return nil, err
 	}
 	if mountedAt(data) != cfg.Mount { // a look into the drive would wait while the peer has no majority
-		if err := cli.CheckMount(data, cfg.Mount, peerdir.HasIdentity(data)); err != nil {
+		if err := peerconf.CheckMount(data, cfg.Mount, peerdir.HasIdentity(data)); err != nil {
 			return nil, err
 		}
 	}
@@ -150,24 +152,24 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 	if err := checkOwners(data); err != nil { // again, because others could add files until now
 		return nil, err
 	}
-	known := cli.KnownPeer(data)
-	before, err := cli.Remembered(data)
+	known := peerconf.KnownPeer(data)
+	before, err := peerconf.Remembered(data)
 	if err != nil {
 		return nil, err
 	}
 	if token != "" {
-		if err := cli.LeaveToken(data, token); err != nil {
+		if err := peerconf.LeaveToken(data, token); err != nil {
 			return nil, err
 		}
 	}
 	return func() bool {
 		if known {
-			return cli.Remember(data, before) == nil
+			return peerconf.Remember(data, before) == nil
 		}
 		if !peerdir.HasIdentity(data) { // otherwise the flags were good enough to create a peer
 			// the next install replaces both
-			_ = errors.Join(cli.Forget(data), os.Remove(filepath.Join(data, cli.TokenFile)))
+			_ = errors.Join(peerconf.Forget(data), os.Remove(filepath.Join(data, peerconf.TokenFile)))
 		}
 		return false
-	}, cli.Remember(data, keep)
+	}, peerconf.Remember(data, keep)
 }

@@ -14,6 +14,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/fs/mount"
 )
 
@@ -76,7 +77,7 @@ func TestService(t *testing.T) {
 	run(cli.NotFound, "not installed", "status")
 	run(cli.OK, "runs as a service of cluster amber-otter", append(flags, "dfs1good")...)
 	t.Cleanup(func() { stopPeer(data) })
-	if left, err := cli.PendingToken(data); left != "" || err != nil {
+	if left, err := peerconf.PendingToken(data); left != "" || err != nil {
 		t.Errorf("the token stays: %q, %v", left, err)
 	}
 	run(cli.OK, "active; starts with the machine", "status")
@@ -85,7 +86,7 @@ func TestService(t *testing.T) {
 	file := filepath.Join(tools, "systemctl")
 	run(cli.Failed, "is not a directory", "install", "--data", data, "--no-mount=false", "--mount", file)
 	run(cli.OK, "active; starts with the machine", "status")
-	if kept, err := cli.Remembered(data); err != nil || kept["mount"] == file {
+	if kept, err := peerconf.Remembered(data); err != nil || kept["mount"] == file {
 		t.Errorf("remembered: %v, %v", kept, err)
 	}
 	run(cli.Conflict, "belongs to a member", append(flags, "dfs1other")...)

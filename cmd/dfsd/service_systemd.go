@@ -23,6 +23,7 @@ import (
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -239,7 +240,7 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 		return here().Missing("this is " + runtime.GOOS)
 	}
 	known, err := here().Properties(c.Context())
-	if here().User && cli.MachineService() != "" && !enabled(known) && known["ActiveState"] != "active" {
+	if here().User && peerconf.MachineService() != "" && !enabled(known) && known["ActiveState"] != "active" {
 		known, err = unitOf(false).Properties(c.Context()) // the user has no service of their own
 	}
 	if err != nil {

@@ -19,17 +19,18 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
 // serviceName is the name of the service, and of the rules of the firewall.
-const serviceName = cli.ServiceName
+const serviceName = peerconf.ServiceName
 
 const (
-	serviceLog    = cli.ServiceLog // a service has no terminal
-	serviceLogMax = 10 << 20       // bytes after which it begins anew; the one before is kept
-	serviceStarts = time.Minute    // how long a start may take
+	serviceLog    = peerconf.ServiceLog // a service has no terminal
+	serviceLogMax = 10 << 20            // bytes after which it begins anew; the one before is kept
+	serviceStarts = time.Minute         // how long a start may take
 	serviceStops  = 30 * time.Second
 )
 
@@ -208,7 +209,7 @@ func serviceData(c *cobra.Command) (string, error) {
 	if common := os.Getenv("ProgramData"); common != "" && !c.Flags().Changed("data") && os.Getenv("DFS_DATA") == "" {
 		return filepath.Join(common, "dfs"), nil
 	}
-	return cli.ResolveData(c.Flags(), os.LookupEnv)
+	return peerconf.ResolveData(c.Flags(), os.LookupEnv)
 }
 
 // awaitService returns when the peer answers, or when the service has ended. The log of this start begins at offset.
@@ -230,7 +231,7 @@ func awaitService(c *cobra.Command, s *mgr.Service, data string, offset int64) (
 			if offset <= int64(len(text)) { // otherwise the log has begun anew
 				text = text[offset:]
 			}
-			return refused, cmp.Or(cli.LastError("dfsd", string(text)), cli.Hint(err, "look into %s", log))
+			return refused, cmp.Or(peerconf.LastError("dfsd", string(text)), cli.Hint(err, "look into %s", log))
 		}
 	}
 }

@@ -15,6 +15,8 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
@@ -37,7 +39,7 @@ stop fails if writes are lost, such as those to a file that was still open while
 		}
 		point := peerdir.UsualPoint(data)
 		if !peerdir.Runs(data) {
-			if peerdir.OwnMounts(data, point) > 0 && cli.Dead(point) {
+			if peerdir.OwnMounts(data, point) > 0 && mounttab.Dead(point) {
 				fmt.Fprintf(c.OutOrStdout(), "unmounting %s, which a failed peer has left\n", cli.Printable(point))
 				peerdir.DetachOwn(data, point, cli.NewLog(slog.LevelWarn))
 			}
@@ -52,7 +54,7 @@ stop fails if writes are lost, such as those to a file that was still open while
 			fmt.Fprintf(c.ErrOrStderr(), "note: %s\n", cost)
 		}
 		// The signal kills a `dfsd up` that a reload has only just executed. All data is written by then.
-		if !peerdir.Runs(data) && peerdir.OwnMounts(data, point) > 0 && cli.Dead(point) {
+		if !peerdir.Runs(data) && peerdir.OwnMounts(data, point) > 0 && mounttab.Dead(point) {
 			peerdir.DetachOwn(data, point, cli.NewLog(slog.LevelWarn))
 		}
 		if err := tellOutcome(c.ErrOrStderr(), data); err != nil {
@@ -79,15 +81,15 @@ const findPeers = "dfsctl status, which also finds peers with other data directo
 
 // startOrFind returns the next step if no peer runs in data. In a mistyped directory, a start would create a cluster.
 func startOrFind(data string) string {
-	if cli.NoPeer(data) {
+	if peerconf.NoPeer(data) {
 		return findPeers
 	}
-	return cli.StartCommand(data)
+	return peerconf.StartCommand(data)
 }
 
 // controlledData returns the data directory of the peer that a command stops or reloads.
 func controlledData(c *cobra.Command) (string, error) {
-	data, err := cli.ExistingData(c.Flags(), os.LookupEnv)
+	data, err := peerconf.ExistingData(c.Flags(), os.LookupEnv)
 	if err != nil {
 		return "", err
 	}
@@ -96,7 +98,7 @@ func controlledData(c *cobra.Command) (string, error) {
 
 // mayControl checks whether this user can see the processes that run on data.
 func mayControl(command, data string) error {
-	f, err := os.Open(filepath.Join(data, cli.UpLock))
+	f, err := os.Open(filepath.Join(data, peerconf.UpLock))
 	if errors.Is(err, fs.ErrPermission) {
 		return cli.Hint(fault.New(command, fault.Permission, "the peer in %s belongs to another user", data),
 			"sudo dfsd %s --data %s", command, data)

@@ -9,6 +9,7 @@ import (
 
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -54,7 +55,7 @@ func reportStop(ctx context.Context, d Daemon, data string, log *slog.Logger) (l
 
 func unsealed(data string) error {
 	return cli.Hint(fault.New("stop", fault.Other, "the daemon did not end in order; its last changes may be lost"),
-		"%s, before this machine shuts down", cli.StartCommand(data))
+		"%s, before this machine shuts down", peerconf.StartCommand(data))
 }
 
 // tellOutcome says which changes a stopped peer keeps for its next start. It returns an error if it may have lost some.
@@ -74,7 +75,7 @@ func tellOutcome(out io.Writer, data string) error {
 func refuseUnsent(data string) error {
 	if s, _ := peerdir.LastStop(data); s.Unsent() != "" {
 		return cli.Hint(fault.New("leave", fault.Refused, "%s are only on this machine", s.Unsent()),
-			"%s, which sends them; then try again", cli.StartCommand(data))
+			"%s, which sends them; then try again", peerconf.StartCommand(data))
 	}
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/cmd/internal/systemd"
 )
 
@@ -21,12 +21,12 @@ func here() peerUnit { return unitOf(os.Geteuid() != 0) }
 
 // unitData returns the data directory of a service. The machine's own peer has a fixed one.
 func unitData(c *cobra.Command, manager peerUnit) (string, error) {
-	data, err := cli.ResolveData(c.Flags(), os.LookupEnv)
+	data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil && manager.User {
 		return "", err
 	}
-	own, _ := cli.DataDir()
-	if !manager.User && (err != nil || data == own && !cli.KnownPeer(own)) {
+	own, _ := peerconf.DataDir()
+	if !manager.User && (err != nil || data == own && !peerconf.KnownPeer(own)) {
 		return admin.MachineData, nil
 	}
 	return data, nil
@@ -34,7 +34,7 @@ func unitData(c *cobra.Command, manager peerUnit) (string, error) {
 
 // setupData returns the data directory of the existing peer, or else that of a new service.
 func setupData(c *cobra.Command) (string, error) {
-	if data, err := cli.ExistingData(c.Flags(), os.LookupEnv); err == nil && !cli.NoPeer(data) {
+	if data, err := peerconf.ExistingData(c.Flags(), os.LookupEnv); err == nil && !peerconf.NoPeer(data) {
 		return data, mayControl(c.Name(), data)
 	}
 	return unitData(c, here())

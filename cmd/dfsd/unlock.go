@@ -17,6 +17,7 @@ import (
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
@@ -37,7 +38,7 @@ type secret struct {
 // unlock returns the key of the identity in cfg.Data, or zero if it is not locked. With asks it asks for a passphrase;
 // otherwise it reads the key file, if there is one. The identity of a new peer is locked from the start if either was
 // given.
-func unlock(c *cobra.Command, cfg cli.Config, asks, fresh bool) (k keylock.Key, err error) {
+func unlock(c *cobra.Command, cfg peerconf.Config, asks, fresh bool) (k keylock.Key, err error) {
 	d := peerdir.Identity(cfg.Data)
 	locked, err := d.Locked()
 	if err != nil {
@@ -132,7 +133,7 @@ func waysText(slots keylock.Slots) string {
 
 // givenSecret returns the secret that the service manager passes as a credential, or else the one in file, or none.
 // See readSecret for next.
-func givenSecret(file, next string, env cli.Env) (secret, error) {
+func givenSecret(file, next string, env peerconf.Env) (secret, error) {
 	if dir, ok := env("CREDENTIALS_DIRECTORY"); ok {
 		path := filepath.Join(dir, credentialName)
 		if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {

@@ -20,6 +20,9 @@ import (
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
 	"dfs/sched/runner/cgroup"
 )
@@ -38,7 +41,7 @@ ends, it writes all data and unmounts the drive. The peer remains a member of it
 			return cobra.NoArgs(c, args)
 		},
 	}
-	cli.Flags(c.Flags())
+	peerconf.Flags(c.Flags())
 	unlockFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if is, err := supervisor.ContinueReload(c, storeChange); is {
@@ -63,23 +66,23 @@ func asksToUnlock(c *cobra.Command) (bool, error) {
 	if !ok {
 		return false, nil
 	}
-	asks, err := cli.ParseSwitch(v)
+	asks, err := human.ParseSwitch(v)
 	return asks, fault.Wrap("DFS_UNLOCK", err)
 }
 
 // up runs the peer and returns when it has ended.
 func up(c *cobra.Command, token string) (err error) {
 	defer supervisor.BoundBoot()()
-	data, err := cli.ResolveData(c.Flags(), os.LookupEnv)
+	data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil {
 		return err
 	}
 	started := hook.WatchStart(c, data)
 	defer func() { started(err) }()
-	if err := cli.CheckData(data); err != nil {
+	if err := peerconf.CheckData(data); err != nil {
 		return err
 	}
-	cfg, keep, err := cli.Resolve(data, c.Flags(), os.LookupEnv)
+	cfg, keep, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
 	if err != nil {
 		return err
 	}
@@ -102,7 +105,7 @@ func up(c *cobra.Command, token string) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := cli.CheckMount(data, cfg.Mount, !fresh); err != nil {
+	if err := peerconf.CheckMount(data, cfg.Mount, !fresh); err != nil {
 		return err
 	}
 	if err := peerdir.CheckNewDisks(cfg); err != nil {
@@ -137,7 +140,7 @@ func up(c *cobra.Command, token string) (err error) {
 }
 
 // requireMountChoice returns an error if the user has given neither a mount point nor --no-mount.
-func requireMountChoice(c *cobra.Command, cfg cli.Config, token string) error {
+func requireMountChoice(c *cobra.Command, cfg peerconf.Config, token string) error {
 	if cfg.Mount != "" || cfg.NoMount {
 		return nil
 	}
@@ -145,8 +148,8 @@ func requireMountChoice(c *cobra.Command, cfg cli.Config, token string) error {
 	if token != "" {
 		command += " TOKEN"
 	}
-	next := command + " --mount " + cli.FreeMount(cfg.Data) + ", or --no-mount"
-	if service := cli.MachineService(); service != "" && token != "" {
+	next := command + " --mount " + peerconf.FreeMount(cfg.Data) + ", or --no-mount"
+	if service := peerconf.MachineService(); service != "" && token != "" {
 		if runtime.GOOS != "windows" {
 			command = "sudo " + command
 		}
@@ -156,19 +159,19 @@ func requireMountChoice(c *cobra.Command, cfg cli.Config, token string) error {
 }
 
 // checkNewPeer checks that a new peer can be created in data. It returns the token to join with: the given one, or else
-// the one in the file cli.TokenFile. Without a token the peer creates a new cluster.
-func checkNewPeer(data string, cfg cli.Config, token string) (_ string, err error) {
+// the one in the file peerconf.TokenFile. Without a token the peer creates a new cluster.
+func checkNewPeer(data string, cfg peerconf.Config, token string) (_ string, err error) {
 	if token == "" {
-		if token, err = cli.PendingToken(data); err != nil {
+		if token, err = peerconf.PendingToken(data); err != nil {
 			return "", err
 		}
 	}
-	return token, cli.CheckFresh(data, cfg.Mount)
+	return token, peerconf.CheckFresh(data, cfg.Mount)
 }
 
 // refuseSecondJoin returns the error for a join in a data directory that already has a peer.
-func refuseSecondJoin(data string, cfg cli.Config, token string) error {
-	start := cli.StartCommand(data)
+func refuseSecondJoin(data string, cfg peerconf.Config, token string) error {
+	start := peerconf.StartCommand(data)
 	if strings.HasPrefix(start, "dfsd up") { // a service has its flags
 		start += mountFlag(cfg)
 	}
@@ -181,17 +184,17 @@ func refuseSecondJoin(data string, cfg cli.Config, token string) error {
 }
 
 // lockDataDir creates the data directory if it is missing, and locks it against a second `dfsd up`.
-func lockDataDir(c *cobra.Command, data string) (*cli.Lock, error) {
+func lockDataDir(c *cobra.Command, data string) (*pidlock.Lock, error) {
 	if err := makeData(data); err != nil {
 		return nil, cli.Hint(fault.Because("data directory", fault.Permission, err), "choose another --data")
 	}
-	path := filepath.Join(data, cli.UpLock)
+	path := filepath.Join(data, peerconf.UpLock)
 	ctx, cancel := context.WithTimeout(c.Context(), time.Second)
-	lock, err := cli.TakeWithin(ctx, path)
+	lock, err := pidlock.TakeWithin(ctx, path)
 	cancel()
 	if errors.Is(err, fault.Busy) {
 		return nil, cli.Hint(
-			fault.New(c.Name(), fault.Busy, "process %d runs the peer in %s already", cli.Holder(path), data),
+			fault.New(c.Name(), fault.Busy, "process %d runs the peer in %s already", pidlock.Holder(path), data),
 			"%s", besideRunning(c.Context(), data))
 	} else if err != nil {
 		return nil, cli.Hint(err, "choose another --data, or make %s writable for this user", data)
@@ -202,7 +205,7 @@ func lockDataDir(c *cobra.Command, data string) (*cli.Lock, error) {
 // prepareStart unlocks the peer's private key, which may ask for a passphrase. It also logs warnings about the
 // settings, and sets up the control groups for tasks.
 func prepareStart(
-	c *cobra.Command, cfg cli.Config, token string, fresh bool, log *slog.Logger,
+	c *cobra.Command, cfg peerconf.Config, token string, fresh bool, log *slog.Logger,
 ) (key keylock.Key, err error) {
 	asks, err := asksToUnlock(c)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/admin/admintest"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/pidlock"
 )
 
 // args returns flags for a peer that needs no privileges and no fixed port.
@@ -32,7 +33,7 @@ func TestUpCreatesAndStartsAgain(t *testing.T) {
 			"    dfsd join dfs1secret1 --mount ~/dfs\n\n" {
 		t.Errorf("it printed %q", lines)
 	}
-	daemon := cli.Holder(filepath.Join(data, peerdir.ServeLock))
+	daemon := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
 	cmdline, err := os.ReadFile(filepath.Join("/proc", itoa(daemon), "cmdline"))
 	if err == nil && !strings.Contains(string(cmdline), data) {
 		t.Errorf("the daemon's command line %q does not name its data", cmdline)
@@ -41,7 +42,7 @@ func TestUpCreatesAndStartsAgain(t *testing.T) {
 	if code := r.end(t); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
-	if pid := cli.Holder(filepath.Join(data, peerdir.ServeLock)); pid != 0 {
+	if pid := pidlock.Holder(filepath.Join(data, peerdir.ServeLock)); pid != 0 {
 		t.Errorf("the daemon %d still runs", pid)
 	}
 
@@ -155,11 +156,11 @@ func TestCrashedDaemonIsStartedAgain(t *testing.T) {
 	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "", args("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
-	first := cli.Holder(filepath.Join(data, peerdir.ServeLock))
+	first := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
 	kill(t, first)
 	client := admin.NewClient(data)
 	eventually(t, "another daemon", func() bool {
-		pid := cli.Holder(filepath.Join(data, peerdir.ServeLock))
+		pid := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
 		st, err := client.Status(t.Context())
 		return pid != 0 && pid != first && err == nil && st.Self.Ready
 	})
@@ -199,7 +200,7 @@ func TestADaemonKilledWhileItWaits(t *testing.T) {
 		_, err := os.Stat(filepath.Join(data, askedTwice))
 		return err == nil
 	})
-	kill(t, cli.Holder(filepath.Join(data, peerdir.ServeLock)))
+	kill(t, pidlock.Holder(filepath.Join(data, peerdir.ServeLock)))
 	eventually(t, "another daemon that serves", func() bool { return strings.HasPrefix(r.stdout(), "joined ") })
 	r.cmd.Process.Signal(syscall.SIGTERM)
 	if code := r.end(t); code != 0 {
@@ -211,7 +212,7 @@ func TestKilledSupervisorLeavesNoProcess(t *testing.T) {
 	dir, data := programs(t), filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "", args("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
-	daemon := cli.Holder(filepath.Join(data, peerdir.ServeLock))
+	daemon := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
 	r.cmd.Process.Kill()
 	r.end(t)
 	eventually(t, "the daemon's end", func() bool { return !alive(daemon) })

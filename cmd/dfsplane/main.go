@@ -25,6 +25,8 @@ import (
 	"dfs/cluster/identity/keylock"
 	"dfs/cluster/people"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
 	"dfs/net/localrpc"
 	"dfs/sched/control"
@@ -69,14 +71,14 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 	groups := c.Flags().String("map-group", "", "as for dfsd up")
 	taskGroup := c.Flags().String("task-group", "", "as for dfsd up")
 	taskNetwork := c.Flags().Bool("task-network", false, "as for dfsd up")
-	var paths cli.Config
+	var paths peerconf.Config
 	c.Flags().StringVar(&paths.TaskPaths, "task-paths", "", "as for dfsd up")
 	c.Flags().StringVar(&paths.Mount, "mount", "", "the peer's mount point, which --task-paths must not overlap")
 	c.Flags().StringVar(&paths.UnlockFile, "unlock-file", "", "the peer's unlock file, likewise")
 	supervised := c.Flags().Bool("supervised", false, "end when standard input does")
 	locked := c.Flags().Bool("locked", false, "read the key of the peer's locked identity from standard input")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		data, err := cli.ResolveData(c.Flags(), os.LookupEnv)
+		data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 		if err != nil {
 			return err
 		}
@@ -100,7 +102,7 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 				stop()
 			}()
 		}
-		if err := cli.CheckOpen(*listen, *open); err != nil {
+		if err := peerconf.CheckOpen(*listen, *open); err != nil {
 			return err
 		}
 		return run(ctx, s)
@@ -129,7 +131,7 @@ type settings struct {
 	open, weaker bool
 	taskGroup    string
 	taskNetwork  bool
-	paths        cli.Config // for ShownToTasks
+	paths        peerconf.Config // for ShownToTasks
 	ids          people.IDs
 	lock         keylock.Key // of the peer's identity; zero if it is not locked
 }
@@ -139,7 +141,7 @@ func run(ctx context.Context, c settings) error {
 	data := c.data
 	// a killed sidecar may need a moment to release the lock
 	patience, cancel := context.WithTimeout(ctx, 5*time.Second)
-	lock, err := cli.TakeWithin(patience, filepath.Join(data, lockName))
+	lock, err := pidlock.TakeWithin(patience, filepath.Join(data, lockName))
 	cancel()
 	if err != nil {
 		return err
@@ -214,7 +216,7 @@ func run(ctx context.Context, c settings) error {
 }
 
 // furtherPaths checks task-paths anew for each task, because links change and disks are added while the peer runs.
-func furtherPaths(c cli.Config, logger *slog.Logger) func() map[string]string {
+func furtherPaths(c peerconf.Config, logger *slog.Logger) func() map[string]string {
 	var warn sync.Once
 	return func() map[string]string {
 		shown, err := c.ShownToTasks()

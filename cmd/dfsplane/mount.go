@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 )
 
 // mountFinder returns a function that tells where the drive of a data directory is mounted, "" nowhere.
@@ -71,10 +71,10 @@ func (p *mountCache) mount() string {
 
 // mountOf returns where the drive of a data directory is mounted, "" nowhere.
 func mountOf(data string) string {
-	mounts, err := cli.Mounts()
+	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return ""
 	}
-	m, _ := cli.WholeDrive(mounts, data)
+	m, _ := mounttab.WholeDrive(mounts, data)
 	return m.Point
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 	"dfs/sched/control"
 )
@@ -144,7 +145,7 @@ func bankRequest() *cobra.Command {
 		Short: "request units, and wait until they are available; exit code 4 if it would be unsafe",
 		Args:  cobra.MinimumNArgs(2), ValidArgsFunction: completeBanker,
 	}
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	try := c.Flags().Bool("try", false, "do not wait")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		m, err := amounts(args[1:])

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/bytetext"
 	"dfs/sched/control"
 )
@@ -59,7 +59,7 @@ var batchFields = map[string]batchField{
 	"cpu": {as: "cpu_ns", read: read(timeLimit), want: wantTime}, "cpu_ns": {want: wantNanos},
 	"grace": {as: "grace_ns", read: read(graceTime), want: wantTime}, "grace_ns": {want: wantNanos},
 
-	"memory": {read: read(cli.ParseSize), want: wantSize}, "output": {read: read(cli.ParseSize), want: wantSize},
+	"memory": {read: read(human.ParseSize), want: wantSize}, "output": {read: read(human.ParseSize), want: wantSize},
 	"claim":  {as: "claims", read: read(claimed), repeated: true, want: `a text, such as "cpu=2"`},
 	"claims": {want: `an object, such as {"cpu": 2}`},
 	"array":  {read: read(parseArray), want: `a text, such as "1-100%4"`},
@@ -70,14 +70,14 @@ func read[T any](parse func(string) (T, error)) func(string) (any, error) {
 }
 
 func literal(text string) (any, error) { return json.RawMessage(text), nil }
-func onOff(text string) (any, error)   { return cli.ParseSwitch(text) }
+func onOff(text string) (any, error)   { return human.ParseSwitch(text) }
 func source(text string) (any, error)  { return sourceOf(text), nil }
 func alone(text string) (any, error)   { return bytetext.Words{text}, nil }
 func listed(text string) (any, error)  { return strings.Split(text, ","), nil }
 
-func claimed(text string) (map[string]int64, error) { return amounts(cli.SplitSettings(text)) }
+func claimed(text string) (map[string]int64, error) { return amounts(human.SplitSettings(text)) }
 
-func timeLimit(text string) (time.Duration, error) { return duration(cli.Timeout.Respell(text)) }
+func timeLimit(text string) (time.Duration, error) { return duration(human.Timeout.Respell(text)) }
 
 // graceTime reads the flag --grace. In a request 0 is the default, and a negative time is none.
 func graceTime(text string) (time.Duration, error) {

@@ -13,13 +13,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/sched/control"
 )
 
 func readBatch(t *testing.T, text string) ([]control.BatchTask, error) {
 	t.Helper()
-	x := &Commands{Mounts: func() ([]cli.Mount, error) { return nil, nil }}
+	x := &Commands{Mounts: func() ([]mounttab.Mount, error) { return nil, nil }}
 	b, err := x.readBatch(&cobra.Command{}, strings.NewReader(text))
 	return b.Tasks, err
 }
@@ -96,7 +96,10 @@ func TestBatchFilesOnTheDrive(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(drive)
-	x := &Commands{Mounts: func() ([]cli.Mount, error) { return []cli.Mount{{Point: drive, Data: data}}, nil }}
+	x := &Commands{Mounts: func() ([]mounttab.Mount, error) {
+		return []mounttab.Mount{{Point: drive, Data: data}},
+			nil
+	}}
 	c := &cobra.Command{}
 	c.SetContext(t.Context())
 	c.Flags().String("data", "", "")
@@ -109,7 +112,7 @@ func TestBatchFilesOnTheDrive(t *testing.T) {
 
 // A task may take as long as it likes, unless its submitter sets a limit.
 func TestNoTimeLimitUnlessAskedFor(t *testing.T) {
-	x := &Commands{Mounts: func() ([]cli.Mount, error) { return nil, nil }}
+	x := &Commands{Mounts: func() ([]mounttab.Mount, error) { return nil, nil }}
 	for _, c := range []struct {
 		args []string
 		want time.Duration

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 	"dfs/sched/control"
 	"dfs/sched/plane"
@@ -99,7 +100,7 @@ type bindings struct {
 
 func addBindings(c *cobra.Command) bindings {
 	return bindings{
-		cli.Timeout.Flag(c.Flags(), "ttl", "", "delete the key after this time, such as 30s"),
+		human.Timeout.Flag(c.Flags(), "ttl", "", "delete the key after this time, such as 30s"),
 		c.Flags().Uint64("lease", 0, "delete the key when this lease ends, such as that of a semaphore's grant"),
 		c.Flags().String("fence", "", "SEMAPHORE:TOKEN: change the key only while that grant lasts"),
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 	"dfs/sched/control"
 )
@@ -127,7 +128,7 @@ func parseCondition(s string) (x control.KVIf, err error) {
 	}
 	if key, field, ok := strings.Cut(x.Key, "@"); ok {
 		x.Key, x.Field = key, field
-		if _, err := fmt.Sscan(cli.Ungrouped(string(x.Value)), &x.Number); err != nil {
+		if _, err := fmt.Sscan(human.Ungrouped(string(x.Value)), &x.Number); err != nil {
 			return x, bad
 		}
 		x.Value = nil

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 	"dfs/sched/control"
 )
@@ -24,7 +25,8 @@ code 7 if the history does not go back that far.`,
 	}
 	from := c.Flags().Uint64("from", 0, "from this revision on (default: from now on)")
 	count := c.Flags().Int("count", 0, "end after this many changes")
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "", "end with exit code 5 when nothing has changed for this time")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "",
+		"end with exit code 5 when nothing has changed for this time")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ask := control.KVAsk{From: *from, Timeout: watchTurn}
 		if len(args) > 0 {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 	"dfs/osmodel/alloc"
 	"dfs/osmodel/draw"
@@ -56,7 +57,7 @@ func memCreate() *cobra.Command {
 		return names, cobra.ShellCompDirectiveNoFileComp
 	})
 	c.RunE = func(c *cobra.Command, args []string) error {
-		size, err := cli.ParseSize(args[1])
+		size, err := human.ParseSize(args[1])
 		if err != nil {
 			return err
 		}
@@ -76,7 +77,7 @@ func memAllocate() *cobra.Command {
 		Short: "allocate SIZE units as BLOCK; exit code 4 if no hole is large enough",
 		Args:  cobra.ExactArgs(3), ValidArgsFunction: completeMem}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		size, err := cli.ParseSize(args[2])
+		size, err := human.ParseSize(args[2])
 		if err != nil {
 			return err
 		}

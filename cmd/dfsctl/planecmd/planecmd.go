@@ -9,12 +9,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 )
 
 // Commands makes the commands. Its fields are what they need to know of the drive.
 type Commands struct {
-	Mounts    func() ([]cli.Mount, error)
+	Mounts    func() ([]mounttab.Mount, error)
 	PeerNames cobra.CompletionFunc
 	Progress  func(io.Writer) (show func(string), clear func()) // makes a line of progress
 }

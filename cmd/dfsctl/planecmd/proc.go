@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 	"dfs/sched/control"
 )
@@ -147,7 +148,7 @@ func procWait() *cobra.Command {
 		Short: "take the exit status of a child that has ended; exit code 5 if --timeout passes first",
 		Args:  cobra.RangeArgs(1, 2),
 	}
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		var ask control.ProcessAsk
 		if ask.PID, err = pid(args[0]); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 	"dfs/sched/control"
 	"dfs/sched/plane"
@@ -59,7 +60,7 @@ func queueCreate() *cobra.Command {
 	c := &cobra.Command{Use: "create NAME", Short: "make a queue, or change its settings", Args: cobra.ExactArgs(1)}
 	var ask control.QueueAsk
 	c.Flags().Uint64Var(&ask.Messages, "max", plane.MessagesDefault, "the most messages it holds")
-	visible := cli.Duration.Flag(c.Flags(), "visible", plane.VisibleDefault.String(),
+	visible := human.Duration.Flag(c.Flags(), "visible", plane.VisibleDefault.String(),
 		"time after which a message that was not acknowledged is delivered again")
 	c.Flags().Uint64Var(&ask.Tries, "tries", 0, "deliveries after which a message goes to --dead")
 	c.Flags().StringVar(&ask.Dead, "dead", "", "the queue for dead letters")
@@ -146,9 +147,9 @@ in the check; the message then belongs to the process, and is given back when th
 		Args: commandAfter(1), ValidArgsFunction: completeQueue,
 	}
 	var from []string
-	timeout := cli.Duration.OrNoLimit("").Flag(c.Flags(), "timeout", "",
+	timeout := human.Duration.OrNoLimit("").Flag(c.Flags(), "timeout", "",
 		"how long to wait (default: for ever; 0: not at all)")
-	visible := cli.Duration.Flag(c.Flags(), "visible", "",
+	visible := human.Duration.Flag(c.Flags(), "visible", "",
 		"time after which it is delivered again if it was not acknowledged (default: the queue's)")
 	ack := c.Flags().Bool("ack", false, "acknowledge it at once")
 	subscribe := c.Flags().Bool("subscribe", false, "receive copies of broadcasts")
@@ -226,7 +227,7 @@ func queueSettle(verb, what string) *cobra.Command {
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeQueue}
 	visible := new(string)
 	if verb == "extend" {
-		visible = cli.Duration.Flag(c.Flags(), "visible", "", "how much more time (default: the queue's)")
+		visible = human.Duration.Flag(c.Flags(), "visible", "", "how much more time (default: the queue's)")
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		receipt, err := strconv.ParseUint(args[1], 10, 64)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/sched/control"
@@ -34,7 +35,7 @@ func GetQuota(c *cobra.Command, args []string) error {
 
 // SetQuota gives the account args[0] the limits in the other arguments.
 func SetQuota(c *cobra.Command, args []string) error {
-	limits, err := parseLimits(cli.JoinSettings(args[1:]))
+	limits, err := parseLimits(human.JoinSettings(args[1:]))
 	if err != nil {
 		return err
 	}
@@ -64,25 +65,25 @@ var CompleteAccount = planeNames("quota/list", func(d control.Quotas) (names []s
 // parseLimits reads limits such as tasks=100/1h,keys=none.
 func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 	limits := map[string]*control.QuotaLimit{}
-	for _, part := range cli.SplitSettings(text) {
+	for _, part := range human.SplitSettings(text) {
 		of, value, _ := strings.Cut(part, "=")
 		of, value = strings.ToLower(strings.TrimSpace(of)), strings.TrimSpace(value)
 		if of == "files" {
 			return nil, cli.Hint(fault.New("quota", fault.Invalid, "an account has no limit on files"),
 				"dfsctl quota set DIR %s", cli.Printable(part))
 		}
-		if cli.IsNoLimit(value) {
+		if human.IsNoLimit(value) {
 			limits[of] = nil
 			continue
 		}
 		l := &control.QuotaLimit{}
 		number, within, timed := strings.Cut(value, "/")
-		n, err := cli.ParseSize(number)
-		if errors.Is(err, cli.ErrFraction) {
-			return nil, cli.Fraction("quota", part)
+		n, err := human.ParseSize(number)
+		if errors.Is(err, human.ErrFraction) {
+			return nil, human.Fraction("quota", part)
 		}
 		if err == nil && timed {
-			l.Within, err = cli.ParseDuration(within)
+			l.Within, err = human.ParseDuration(within)
 		}
 		if err != nil || timed != (of == plane.OfTasks) {
 			return nil, fault.New("quota", fault.Invalid, "%q: write tasks=100/1h, keys=1000, bytes=4M, or =none", part)
@@ -117,7 +118,7 @@ func ofLimit(q control.Quota, of string, has uint64) string {
 		}
 		return fmt.Sprintf("%d of %d within %s", has, l.Most, clock.InWords(within))
 	case of == plane.OfBytes:
-		return cli.UsedOf(int64(has), int64(l.Most))
+		return human.UsedOf(int64(has), int64(l.Most))
 	}
 	return fmt.Sprintf("%d of %d", has, l.Most)
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 	"dfs/sched/control"
 )
@@ -35,7 +37,7 @@ func planeAsk[D any](c *cobra.Command, verb string, ask any) (doc D, err error) 
 }
 
 func planeClient(c *cobra.Command) (*control.Client, error) {
-	data, err := cli.Chosen(c)
+	data, err := peerconf.Chosen(c)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +68,7 @@ func duration(text string) (time.Duration, error) {
 	if text == "" {
 		return 0, nil
 	}
-	return cli.ParseDuration(text)
+	return human.ParseDuration(text)
 }
 
 // planeNames returns a shell completion function. That function sends the request verb, and calls names to extract the
@@ -110,9 +112,9 @@ func amounts(args []string) (map[string]int64, error) {
 	m := map[string]int64{}
 	for _, a := range args {
 		name, number, ok := strings.Cut(a, "=")
-		n, err := cli.ParseSize(number)
-		if errors.Is(err, cli.ErrFraction) {
-			return nil, cli.Fraction("resources", a)
+		n, err := human.ParseSize(number)
+		if errors.Is(err, human.ErrFraction) {
+			return nil, human.Fraction("resources", a)
 		}
 		if _, twice := m[name]; !ok || name == "" || err != nil || twice {
 			return nil, fault.New("resources", fault.Invalid,

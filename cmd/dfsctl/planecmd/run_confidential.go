@@ -4,7 +4,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/sched/control"
 )
 
@@ -17,7 +18,7 @@ func (x *Commands) confidentialNote(program string, ask *control.TaskAsk) string
 	var parts []string
 	if mounts, err := x.Mounts(); err == nil && len(ask.Program) > 0 {
 		if abs, err := filepath.Abs(program); err == nil {
-			if _, _, ok := cli.Containing(mounts, cli.Resolved(abs)); ok {
+			if _, _, ok := mounttab.Containing(mounts, peerconf.Resolved(abs)); ok {
 				parts = append(parts, "its program")
 			}
 		}

@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 	"dfs/sched/control"
 )
@@ -22,7 +24,7 @@ func (x *Commands) setWorkDir(c *cobra.Command, ask *control.TaskAsk) error {
 	if err != nil {
 		return err
 	}
-	m, below, ok := cli.Containing(mounts, here)
+	m, below, ok := mounttab.Containing(mounts, here)
 	if !ok {
 		return nil
 	}
@@ -38,10 +40,10 @@ func (x *Commands) setWorkDir(c *cobra.Command, ask *control.TaskAsk) error {
 
 // placeDrive sets where the task finds the drive, and returns the path within the drive for one below the mount m. A
 // task gets the whole drive, so it cannot get it at the place of a bound directory.
-func placeDrive(ask *control.TaskAsk, mounts []cli.Mount, m cli.Mount, below string) (string, error) {
+func placeDrive(ask *control.TaskAsk, mounts []mounttab.Mount, m mounttab.Mount, below string) (string, error) {
 	whole, ok := m, true
 	if m.Root != "" {
-		whole, ok = cli.WholeDrive(mounts, m.Data)
+		whole, ok = mounttab.WholeDrive(mounts, m.Data)
 	}
 	if !ok {
 		return "", cli.Hint(fault.New("run", fault.Invalid, "%s shows only a part of the drive", m.Point),
@@ -53,10 +55,10 @@ func placeDrive(ask *control.TaskAsk, mounts []cli.Mount, m cli.Mount, below str
 
 // isTaskCluster reports whether mount m belongs to the cluster that will run the task. A machine may have mounts of
 // several clusters. The first mount that a task uses selects the peer, unless the user has named one.
-func isTaskCluster(c *cobra.Command, m cli.Mount) (bool, error) {
-	cli.ChooseMount(c, m)
-	data, err := cli.Chosen(c)
-	return err == nil && (m.Data == data || cli.OneCluster(m.Data, data)), err
+func isTaskCluster(c *cobra.Command, m mounttab.Mount) (bool, error) {
+	peerconf.ChooseMount(c, m)
+	data, err := peerconf.Chosen(c)
+	return err == nil && (m.Data == data || peerconf.OneCluster(m.Data, data)), err
 }
 
 // chooseByFile lets a file that lies in a mount select the peer. The file is read here, or may be a program of every
@@ -67,8 +69,8 @@ func (x *Commands) chooseByFile(c *cobra.Command, name string) {
 	if err != nil || aerr != nil {
 		return
 	}
-	if m, ok := cli.Through(mounts, abs); ok {
-		cli.ChooseMount(c, m)
+	if m, ok := mounttab.Through(mounts, abs); ok {
+		peerconf.ChooseMount(c, m)
 	}
 }
 
@@ -83,7 +85,7 @@ func (x *Commands) drivePath(c *cobra.Command, ask *control.TaskAsk, name string
 	if err != nil {
 		return "", err
 	}
-	m, below, ok := cli.Containing(mounts, cli.Resolved(abs))
+	m, below, ok := mounttab.Containing(mounts, peerconf.Resolved(abs))
 	if !ok {
 		return "", fault.New("run", fault.Invalid, "%s is not on a drive that is mounted here", name)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 	"dfs/sched/control"
 	"dfs/sched/plane"
@@ -57,12 +58,12 @@ func (f *taskFlags) add(c *cobra.Command) {
 			return err
 		})
 	f.text(s, "cpu", "", "CPU time it may use (default: no limit)", into(&a.CPU, duration))
-	f.text(s, "memory", "", "memory it may use, such as 2G (default: 512M)", into(&a.Memory, cli.ParseSize))
-	f.text(s, "output", "", "bytes it may write to its output (default: 64M)", into(&a.Output, cli.ParseSize))
-	cli.Keyword.Mark(s, "runtime")
-	cli.Duration.Mark(s, "estimate", "grace")
-	cli.Timeout.Mark(s, "timeout", "cpu")
-	cli.Size.Mark(s, "memory", "output")
+	f.text(s, "memory", "", "memory it may use, such as 2G (default: 512M)", into(&a.Memory, human.ParseSize))
+	f.text(s, "output", "", "bytes it may write to its output (default: 64M)", into(&a.Output, human.ParseSize))
+	human.Keyword.Mark(s, "runtime")
+	human.Duration.Mark(s, "estimate", "grace")
+	human.Timeout.Mark(s, "timeout", "cpu")
+	human.Size.Mark(s, "memory", "output")
 	s.BoolVar(&a.Network, "network", false, "let it use the network")
 	s.BoolVar(&a.Once, "at-most-once", false, "if its peer is lost, fail instead of running again")
 	s.BoolVar(&a.Confidential, "confidential", false,
@@ -75,7 +76,7 @@ func (f *taskFlags) add(c *cobra.Command) {
 	claims := s.StringSlice("claim", nil, "NAME=NUMBER of the bank's resources, held while it runs")
 	f.parse = append(f.parse, func() (err error) {
 		if len(*claims) > 0 {
-			a.Claims, err = amounts(cli.JoinNumbers(*claims))
+			a.Claims, err = amounts(human.JoinNumbers(*claims))
 		}
 		return err
 	})
@@ -214,10 +215,10 @@ func parseArray(text string) (*control.Array, error) {
 	first, last, ok := strings.Cut(span, "-")
 	a := &control.Array{}
 	var errs [3]error
-	a.First, errs[0] = strconv.ParseUint(cli.Ungrouped(first), 10, 32)
-	a.Last, errs[1] = strconv.ParseUint(cli.Ungrouped(last), 10, 32)
+	a.First, errs[0] = strconv.ParseUint(human.Ungrouped(first), 10, 32)
+	a.Last, errs[1] = strconv.ParseUint(human.Ungrouped(last), 10, 32)
 	if bounded {
-		a.AtOnce, errs[2] = strconv.ParseUint(cli.Ungrouped(at), 10, 32)
+		a.AtOnce, errs[2] = strconv.ParseUint(human.Ungrouped(at), 10, 32)
 	}
 	if !ok || indexList.MatchString(span) || errors.Join(errs[:]...) != nil || bounded && a.AtOnce == 0 {
 		return nil, fault.New("array", fault.Invalid, "%q: write 1-100, or 1-100%%4 for 4 at once", text)

@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/sched/control"
 )
 
@@ -115,6 +117,6 @@ func (x *Commands) unusedVenv(ask *control.TaskAsk) string {
 func (x *Commands) onDrive(name string) bool {
 	mounts, _ := x.Mounts() // after an error, nothing is on the drive
 	abs, _ := filepath.Abs(name)
-	_, _, ok := cli.Containing(mounts, cli.Resolved(abs))
+	_, _, ok := mounttab.Containing(mounts, peerconf.Resolved(abs))
 	return ok
 }

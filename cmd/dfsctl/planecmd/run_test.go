@@ -12,6 +12,7 @@ import (
 
 	"dfs/cluster/identity"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/sched/control"
 )
 
@@ -40,7 +41,10 @@ func TestEndingWithoutAProgram(t *testing.T) {
 // A confidential task comes with a note about its parts on the drive, which other peers can read.
 func TestConfidentialTaskWithFilesOnTheDrive(t *testing.T) {
 	drive := t.TempDir()
-	x := &Commands{Mounts: func() ([]cli.Mount, error) { return []cli.Mount{{Point: drive, Data: "data"}}, nil }}
+	x := &Commands{Mounts: func() ([]mounttab.Mount, error) {
+		return []mounttab.Mount{{Point: drive, Data: "data"}},
+			nil
+	}}
 	for _, c := range []struct {
 		program string
 		ask     control.TaskAsk
@@ -64,7 +68,10 @@ func TestDirectoryOfABatch(t *testing.T) {
 	t.Setenv("DFS_DATA", "")
 	drive, data := t.TempDir(), t.TempDir()
 	t.Chdir(drive)
-	x := &Commands{Mounts: func() ([]cli.Mount, error) { return []cli.Mount{{Point: drive, Data: data}}, nil }}
+	x := &Commands{Mounts: func() ([]mounttab.Mount, error) {
+		return []mounttab.Mount{{Point: drive, Data: data}},
+			nil
+	}}
 	c := &cobra.Command{}
 	c.SetContext(t.Context())
 	c.Flags().String("data", "", "")

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 	"dfs/sched/control"
 )
@@ -28,8 +30,8 @@ func schedCommand() *cobra.Command {
 		Args:      cobra.ExactArgs(1),
 		ValidArgs: []string{"fcfs", "sjf", "priority", "rr", "mlfq"},
 	}
-	quantum := cli.Duration.Flag(set.Flags(), "quantum", "", "rr, mlfq: how long a task's turn is (default 50ms)")
-	aging := cli.Duration.OrOff("0").Flag(set.Flags(), "aging", "",
+	quantum := human.Duration.Flag(set.Flags(), "quantum", "", "rr, mlfq: how long a task's turn is (default 50ms)")
+	aging := human.Duration.OrOff("0").Flag(set.Flags(), "aging", "",
 		"priority: a task that has waited this long gains one step of priority (default 10s; 0 never)")
 	set.RunE = func(c *cobra.Command, args []string) (err error) {
 		ask := control.DisciplineAsk{Discipline: args[0]}
@@ -81,7 +83,7 @@ func schedCache() *cobra.Command {
 	set := &cobra.Command{Use: "set", Short: "change how many results are kept, and how long", Args: cobra.NoArgs}
 	ask := control.Results{}
 	set.Flags().Uint64Var(&ask.Most, "entries", 100, "how many results are kept; 0: none, so that every task runs")
-	keep := cli.Retention.Flag(set.Flags(), "keep", "1h", "how long they are kept")
+	keep := human.Retention.Flag(set.Flags(), "keep", "1h", "how long they are kept")
 	set.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if ask.Fresh, err = duration(*keep); err != nil {
 			return err
@@ -103,8 +105,9 @@ task in any case.`,
 func recorded(c *cobra.Command, f *control.TaskFilter, usual uint64) (svg *string) {
 	c.Flags().Uint64Var(&f.Limit, "limit", usual, "how many of the newest tasks to look at")
 	c.Flags().StringVar(&f.Peer, "peer", "", "only tasks that ran on this peer")
-	cli.Duration.Flag(c.Flags(), "since", "", "only tasks that have ended within this time, such as 1h (default: all)")
-	return cli.Path(c.Flags(), "svg", "", "also draw a picture into this file")
+	human.Duration.Flag(c.Flags(), "since", "",
+		"only tasks that have ended within this time, such as 1h (default: all)")
+	return peerconf.Path(c.Flags(), "svg", "", "also draw a picture into this file")
 }
 
 // ran returns the selected tasks that have run, and the given running ones, ordered by their start.

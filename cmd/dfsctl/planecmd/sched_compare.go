@@ -12,6 +12,7 @@ import (
 
 	"dfs/cmd/dfsctl/simcmd"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 	"dfs/osmodel/cpu"
 	"dfs/osmodel/cpu/discipline"
@@ -32,7 +33,7 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 	f := control.TaskFilter{}
 	svg := recorded(c, &f, plane.TasksRemembered)
 	cpus := c.Flags().Int("cpus", 0, "CPUs that share the tasks (default: as many as the peers have slots)")
-	quantum := cli.Duration.Flag(c.Flags(), "quantum", "",
+	quantum := human.Duration.Flag(c.Flags(), "quantum", "",
 		"how long a turn is (default: as in the cluster; longer if there were too many turns)")
 	gantt := c.Flags().Bool("gantt", true,
 		"draw which task has which CPU when, or how many tasks wait if they are many")

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 	"dfs/sched/control"
 )
@@ -66,7 +67,7 @@ type holding struct {
 
 func addHolding(c *cobra.Command) holding {
 	return holding{
-		cli.Duration.Flag(c.Flags(), "hold", "", "hold it for this time, whichever processes end"),
+		human.Duration.Flag(c.Flags(), "hold", "", "hold it for this time, whichever processes end"),
 		c.Flags().String("as", "",
 			"the process's name in \"dfsctl deadlock\" (default: this machine's name and the pid)"),
 		c.Flags().Int("pid", 0, "process that the grant belongs to (default: the one that called dfsctl)"),
@@ -116,7 +117,7 @@ with the exit code of COMMAND. If COMMAND calls dfsctl, both are one process in 
 		Args: commandAfter(1), ValidArgsFunction: completeSem,
 	}
 	ask := control.SemaphoreAsk{}
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	c.Flags().Uint64Var(&ask.Permits, "permits", 1, "how many permits to take at once")
 	c.Flags().BoolVar(&ask.Try, "try", false, "do not wait")
 	c.Flags().BoolVar(&ask.Avoid, "refuse-deadlock", false, "fail instead of waiting if that would be a deadlock")

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 	"dfs/sched/control"
 )
@@ -136,7 +137,7 @@ func taskCancel() *cobra.Command {
 or --grace, is killed.`,
 		ValidArgsFunction: completeTask,
 	}
-	grace := cli.Duration.Flag(c.Flags(), "grace", "",
+	grace := human.Duration.Flag(c.Flags(), "grace", "",
 		"time between SIGTERM and SIGKILL, such as 30s; 0s kills at once")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ask := control.TaskName{ID: args[0]}
@@ -182,7 +183,7 @@ func taskMove() *cobra.Command {
 func taskWait() *cobra.Command {
 	c := &cobra.Command{Use: "wait ID", Short: "wait until a task has ended; the exit code is the task's",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeTask}
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		within, err := duration(*timeout)
 		if err != nil {

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"syscall"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/net/cluster"
 	"dfs/net/fault/oserr"
 )
@@ -149,14 +149,14 @@ func openParent(to string, o Options) (*dir, error) {
 	if !inside {
 		return openPath(parent)
 	}
-	f, _, err := cli.OpenInDrive(o.Mount, filepath.ToSlash(below), o.InPlace)
+	f, _, err := mounttab.OpenInDrive(o.Mount, filepath.ToSlash(below), o.InPlace)
 	if oserr.Is(err, syscall.ENOTDIR) {
 		return nil, fmt.Errorf("%w; restore follows no symbolic link in the drive", err)
 	} else if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	d, err := openPath(cli.PathOfOpen(f))
+	d, err := openPath(mounttab.PathOfOpen(f))
 	if err == nil {
 		d.path = parent
 	}

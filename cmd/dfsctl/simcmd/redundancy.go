@@ -13,6 +13,8 @@ import (
 	"dfs/cluster/absence"
 	"dfs/cluster/redundancy"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/cluster"
 	"dfs/osmodel/trace"
 )
@@ -45,18 +47,18 @@ failures.`,
 	f.SortFlags = false
 	f.Int("peers", 10, "number of peers at the start, up to 1000")
 	f.String("layout", "copies=2", "layout of all data, as for dfsctl layout set")
-	cli.Size.Flag(f, "capacity", "4T", "bytes that each peer offers")
+	human.Size.Flag(f, "capacity", "4T", "bytes that each peer offers")
 	f.Float64("fill", 50, "percent of the capacity that the data takes")
 	f.Float64("years", 1, "years to simulate")
 	f.Float64("failures", 4, "percent of the peers that are lost in a year")
-	cli.Timeout.Flag(f, "replace-after", "1d", "time after which a lost peer is replaced by an empty one; 0: never")
+	human.Timeout.Flag(f, "replace-after", "1d", "time after which a lost peer is replaced by an empty one; 0: never")
 	f.Int("zones", 1, "number of zones, with equally many peers")
-	cli.Rate.Flag(f, "rate", "100M", "bytes copied per second, as --repair-rate of dfsd")
-	cli.Duration.Flag(f, "repair-after", "10m", "as for dfsd")
-	cli.Duration.Flag(f, "repair-after-stop", "24h", "as for dfsd")
+	human.Rate.Flag(f, "rate", "100M", "bytes copied per second, as --repair-rate of dfsd")
+	human.Duration.Flag(f, "repair-after", "10m", "as for dfsd")
+	human.Duration.Flag(f, "repair-after-stop", "24h", "as for dfsd")
 	f.Int("runs", 1000, "number of simulated clusters for the probability of data loss; 0: none")
 	f.Uint64("seed", 1, "number that determines the random failures")
-	cli.Path(f, "trace", "", "file with the events, - is standard input")
+	peerconf.Path(f, "trace", "", "file with the events, - is standard input")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		doc, err := playRedundancy(c, f)
 		if err != nil {
@@ -165,16 +167,16 @@ func redundancyConfig(c *cobra.Command, f *pflag.FlagSet) (o redundancy.Config, 
 	if o.Layout, err = placement.ParseLayout(text("layout")); err != nil {
 		return o, err
 	}
-	if o.Capacity, err = cli.ParseSize(text("capacity")); err != nil {
+	if o.Capacity, err = human.ParseSize(text("capacity")); err != nil {
 		return o, err
 	}
-	if o.Rate, err = cli.ParseRate(text("rate")); err != nil {
+	if o.Rate, err = human.ParseRate(text("rate")); err != nil {
 		return o, err
 	}
 	o.Grace = absence.Default
 	for name, to := range map[string]*time.Duration{"replace-after": &o.Replace, "repair-after": &o.Grace.Vanished,
 		"repair-after-stop": &o.Grace.Planned} {
-		if *to, err = cli.ParseDuration(text(name)); err != nil {
+		if *to, err = human.ParseDuration(text(name)); err != nil {
 			return o, err
 		}
 	}
@@ -200,7 +202,7 @@ func readSteps(c *cobra.Command, f *pflag.FlagSet) (steps []redundancy.Step, err
 		fmt.Fprintln(c.ErrOrStderr(), `note: the trace has no events; write lines such as "10d die 3"`)
 	}
 	for _, l := range lines {
-		s, err := redundancy.Reader{Duration: cli.ParseDuration, Size: cli.ParseSize, Number: l.Number64,
+		s, err := redundancy.Reader{Duration: human.ParseDuration, Size: human.ParseSize, Number: l.Number64,
 			Wrong: l.Errorf}.Read(l.Words)
 		if err != nil {
 			return nil, err

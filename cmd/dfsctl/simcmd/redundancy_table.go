@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/osmodel/trace"
 )
 
@@ -77,7 +77,7 @@ func eventLines(text string) ([]trace.Line, error) {
 // withUnit returns a cell. A plain number gets the unit of its column, as in "Size (GB)".
 func withUnit(header, l trace.Line, column int) (string, error) {
 	cell, unit := l.Word(column), unitInName.FindStringSubmatch(header.Word(column))
-	number := cli.Ungrouped(cell)
+	number := human.Ungrouped(cell)
 	switch {
 	case unit == nil || !plainNumber.MatchString(number):
 		return cell, nil

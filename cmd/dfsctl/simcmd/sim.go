@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 	"dfs/osmodel/draw"
 	"dfs/osmodel/exercises"
@@ -91,13 +92,13 @@ func simulate(s simulator) *cobra.Command {
 	c := &cobra.Command{Use: s.kind, Short: s.short, Long: s.long, Args: cobra.NoArgs}
 	f := c.Flags()
 	f.SortFlags = false
-	cli.Path(f, "trace", "", "trace file, - is standard input")
+	peerconf.Path(f, "trace", "", "trace file, - is standard input")
 	f.String("exercise", "", "an exercise that ships with the program (dfsctl sim list)")
 	f.Uint64("seed", 0, "make a problem from this number; for sched with a given problem, the seed of the lottery")
 	s.flags(f)
 	f.Bool("gantt", false, "draw the result in text")
 	f.Bool("step", false, "walk through the steps: Enter, b (back), a number, q (quit); with --json: a text for each")
-	cli.Path(f, "svg", "", "draw the result as a picture into this file; - is standard output")
+	peerconf.Path(f, "svg", "", "draw the result as a picture into this file; - is standard output")
 	f.Bool("quiz", false, "print the problem and a question")
 	f.String("answer", "", "check this answer to the question of --quiz")
 	scenesFlag(f)

@@ -14,6 +14,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/synccmd/keeper"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/fs/synced"
 	"dfs/fs/synced/folder"
 	"dfs/net/cluster"
@@ -98,7 +99,7 @@ func (a *addition) run(local, drive string) error {
 
 // register checks the folders, shows the plan, and stores the settings.
 func (a *addition) register(local, drive string) (f keeper.Folder, err error) {
-	mounts, err := cli.Mounts()
+	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return f, err
 	}

@@ -12,6 +12,8 @@ import (
 
 	"dfs/cmd/dfsctl/synccmd/keeper"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/fs/synced/folder"
 	"dfs/net/fault"
 )
@@ -20,7 +22,7 @@ const addOp = "sync add"
 
 // withoutLinks resolves the symbolic links in the part of an absolute path that exists.
 func withoutLinks(path string) string {
-	existing := cli.Existing(path)
+	existing := peerconf.Existing(path)
 	if resolved, err := filepath.EvalSymlinks(existing); err == nil {
 		return filepath.Join(resolved, strings.TrimPrefix(path, existing))
 	}
@@ -28,7 +30,7 @@ func withoutLinks(path string) string {
 }
 
 // locate returns the folder for the user's two paths, if each is in a place where it may be.
-func locate(local, drive string, mounts []cli.Mount, store keeper.Store) (keeper.Folder, error) {
+func locate(local, drive string, mounts []mounttab.Mount, store keeper.Store) (keeper.Folder, error) {
 	f := keeper.Folder{Local: local, Drive: drive}
 	for _, path := range []*string{&f.Local, &f.Drive} {
 		abs, err := filepath.Abs(*path)
@@ -38,8 +40,8 @@ func locate(local, drive string, mounts []cli.Mount, store keeper.Store) (keeper
 		}
 		*path = abs
 	}
-	_, _, localMounted := cli.Containing(mounts, f.Local)
-	switch _, _, mounted := cli.Containing(mounts, f.Drive); {
+	_, _, localMounted := mounttab.Containing(mounts, f.Local)
+	switch _, _, mounted := mounttab.Containing(mounts, f.Drive); {
 	case localMounted && mounted:
 		return f, cli.Hint(fault.New(addOp, fault.Invalid, "both folders are on the drive"),
 			"give a folder on this machine's own disk first")
@@ -88,7 +90,7 @@ func checkFolders(f keeper.Folder) (missing string, mode fs.FileMode, err error)
 			return "", 0, unusable(dir, err)
 		}
 	}
-	return missing, mode, cli.Coded(folder.Check(cli.Existing(f.Local)), cli.Refused)
+	return missing, mode, cli.Coded(folder.Check(peerconf.Existing(f.Local)), cli.Refused)
 }
 
 func unusable(dir string, err error) error {

@@ -16,6 +16,7 @@ import (
 
 	"dfs/cmd/dfsctl/synccmd/keeper"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/fs/synced"
 	"dfs/net/fault"
 )
@@ -31,8 +32,8 @@ type privacy struct {
 }
 
 func privacyOf(ctx context.Context, f keeper.Folder) (privacy, error) {
-	mounts, unread := cli.Mounts()
-	m, _, _ := cli.Containing(mounts, f.Drive)
+	mounts, unread := mounttab.Mounts()
+	m, _, _ := mounttab.Containing(mounts, f.Drive)
 	shared, err := f.SharedFolders(ctx)
 	return privacy{f, m.Point, shared}, cmp.Or(unread, err)
 }

@@ -7,6 +7,7 @@ import (
 
 	"dfs/cmd/dfsctl/synccmd/keeper"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/fs/synced"
 )
 
@@ -44,4 +45,4 @@ func (s Overview) Print(w io.Writer, now time.Time) {
 	}
 }
 
-func shown(path string) string { return cli.Printable(cli.Home(path)) }
+func shown(path string) string { return cli.Printable(peerconf.Home(path)) }

@@ -16,6 +16,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/synccmd/keeper"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/cmd/internal/systemd"
 	"dfs/fs/synced"
 	"dfs/net/fault"
@@ -88,9 +89,9 @@ func listCommand(p Progress) *cobra.Command {
 		Args: cobra.MaximumNArgs(1),
 	}
 	wait := c.Flags().Bool("wait", false, "compare all files now, and wait for the copies; exit code 6 unless equal")
-	timeout := cli.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
+	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 	c.RunE = body(p, func(c call, args []string) error {
-		patience, err := cli.ParseDuration(*timeout)
+		patience, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}

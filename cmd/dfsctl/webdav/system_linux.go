@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/fs/drafts"
 	"dfs/fs/meta"
 )
@@ -21,7 +21,7 @@ func versionOf(info fs.FileInfo) version {
 }
 
 // pathOf returns a path that leads to an open file, even if that has no name.
-func pathOf(f *os.File) string { return cli.PathOfOpen(f) }
+func pathOf(f *os.File) string { return mounttab.PathOfOpen(f) }
 
 // createUnnamed creates a file without a name. Its error may be errors.ErrUnsupported.
 func createUnnamed(dir *os.File, perm fs.FileMode) (*os.File, error) {

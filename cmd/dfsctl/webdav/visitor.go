@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"dfs/cmd/dfsctl/webdav/access"
-	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/filepage"
+	"dfs/cmd/internal/mounttab"
 	"dfs/fs/meta"
 )
 
@@ -121,7 +121,7 @@ func inRoot(top *os.Root, name string, account *access.Account, use func(*os.Roo
 	}
 	defer start.Close()
 	return account.Do(func() error {
-		dir, _, err := cli.OpenInDrive(pathOf(start), name, false)
+		dir, _, err := mounttab.OpenInDrive(pathOf(start), name, false)
 		if err != nil {
 			return notOpened(err)
 		}

@@ -16,6 +16,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -85,7 +86,7 @@ func (h *Hook) endNote(trouble string) string {
 // result of the start.
 func WatchStart(c *cobra.Command, data string) (end func(error)) {
 	tell := func(ctx context.Context, trouble, text string) {
-		cfg := cli.HookSettings(data, trouble != diskHung, c.Flags(), os.LookupEnv)
+		cfg := peerconf.HookSettings(data, trouble != diskHung, c.Flags(), os.LookupEnv)
 		New(cfg, cli.NewLog(slog.LevelWarn)).tellEnd(ctx, trouble, text, false)
 	}
 	ctx, cancel := context.WithCancel(c.Context())

@@ -23,7 +23,7 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 )
 
@@ -65,7 +65,7 @@ type Hook struct {
 }
 
 // New returns the hook of a peer. Without the setting on-event it does nothing.
-func New(cfg cli.Config, log *slog.Logger) *Hook {
+func New(cfg peerconf.Config, log *slog.Logger) *Hook {
 	return &Hook{target: cfg.OnEvent, name: cfg.Name, data: cfg.Data, log: log,
 		events: admin.NewClient(cfg.Data).Events, grace: cfg.RepairAfter, again: hookAgain}
 }

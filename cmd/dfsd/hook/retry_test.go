@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 )
 
 func TestAlertsWaitForTheInternet(t *testing.T) {
@@ -25,7 +25,7 @@ func TestAlertsWaitForTheInternet(t *testing.T) {
 		out := filepath.Join(data, "out")
 		var events []admin.Event
 		runFor := func(d time.Duration, command string) string {
-			h := New(cli.Config{Data: data, OnEvent: command}, slog.New(slog.DiscardHandler))
+			h := New(peerconf.Config{Data: data, OnEvent: command}, slog.New(slog.DiscardHandler))
 			h.events = func(context.Context, uint64) (admin.Events, error) {
 				return admin.Events{Events: slices.Clone(events)}, nil
 			}

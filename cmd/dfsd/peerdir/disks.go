@@ -7,12 +7,12 @@ import (
 
 	"dfs/blockstore/disks"
 	"dfs/cluster/datadir"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault/oserr"
 )
 
 // DiskSettings returns the further disks of a configuration.
-func DiskSettings(cfg cli.Config) (all []disks.Setting) {
+func DiskSettings(cfg peerconf.Config) (all []disks.Setting) {
 	for _, d := range cfg.DiskList() {
 		all = append(all, disks.Setting{Path: d.Path, Limit: d.Bytes})
 	}
@@ -20,10 +20,10 @@ func DiskSettings(cfg cli.Config) (all []disks.Setting) {
 }
 
 // CheckNewDisks refuses the settings of disks that the peer does not have yet, and cannot use.
-func CheckNewDisks(cfg cli.Config) error {
+func CheckNewDisks(cfg peerconf.Config) error {
 	o := datadir.DiskOptions(cfg.Data, cfg.Mount)
-	if _, err := disks.Listed(cfg.Data); err == nil && cli.Existing(cfg.Data) != cfg.Data {
-		o.Data = cli.Existing(cfg.Data) // the data directory will be on its file system
+	if _, err := disks.Listed(cfg.Data); err == nil && peerconf.Existing(cfg.Data) != cfg.Data {
+		o.Data = peerconf.Existing(cfg.Data) // the data directory will be on its file system
 	}
 	return disks.Check(o, DiskSettings(cfg))
 }

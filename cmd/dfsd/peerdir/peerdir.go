@@ -7,7 +7,8 @@ import (
 	"path/filepath"
 
 	"dfs/cluster/identity"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
 )
 
@@ -16,7 +17,8 @@ const ServeLock = "serve.lock"
 
 // Runs reports whether a peer, or a remaining process of one, runs in data.
 func Runs(data string) bool {
-	return cli.Holder(filepath.Join(data, cli.UpLock)) != 0 || cli.Holder(filepath.Join(data, ServeLock)) != 0
+	return pidlock.Holder(filepath.Join(data, peerconf.UpLock)) != 0 || pidlock.Holder(filepath.Join(data,
+		ServeLock)) != 0
 }
 
 // Identity returns the directory with the keys of the peer in data.

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -64,10 +65,10 @@ func (s Stop) Loss(data string) error {
 	case s.Lost > 0:
 		return cli.Hint(fault.New("stop", fault.Other, "the peer has stopped, but could not send the last writes to "+
 			"%d of the files in use; these writes are lost", s.Lost),
-			"%s; then check the files that programs were writing", cli.StartCommand(data))
+			"%s; then check the files that programs were writing", peerconf.StartCommand(data))
 	case !s.Sealed && s.Unsent() != "":
 		return cli.Hint(fault.New("stop", fault.Other, "the peer has stopped, but %s are neither sent nor safe on its "+
-			"disk", s.Unsent()), "%s, before this machine shuts down", cli.StartCommand(data))
+			"disk", s.Unsent()), "%s, before this machine shuts down", peerconf.StartCommand(data))
 	}
 	return nil
 }

@@ -22,6 +22,7 @@ import (
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/cmd/internal/systemd"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
@@ -58,7 +59,7 @@ func (s *state) readEnvironment() {
 	if me, err := user.Current(); err == nil {
 		s.user = me.Username
 	}
-	usual := cli.IsDefault(s.data) || s.root && !s.member && s.data == admin.MachineData
+	usual := peerconf.IsDefault(s.data) || s.root && !s.member && s.data == admin.MachineData
 	if !usual || os.Getenv("DFS_DATA") != "" {
 		s.dataFlag = []string{"--data", s.data}
 	}
@@ -75,7 +76,7 @@ func (s *state) readEnvironment() {
 // lookAtService also refuses a peer that does not run, and that the service cannot start.
 func (m machine) lookAtService(ctx context.Context, s *state) error {
 	unit, err := m.service.Properties(ctx)
-	start := cli.StartCommand(m.data)
+	start := peerconf.StartCommand(m.data)
 	enabled, own := strings.HasPrefix(unit["UnitFileState"], "enabled"), strings.Contains(start, "systemctl")
 	s.enabled, s.lingers = enabled && own, m.service.Lingers()
 	switch {
@@ -95,13 +96,13 @@ func (m machine) lookAtService(ctx context.Context, s *state) error {
 
 // readDataDirectory completes the state of a peer that does not run.
 func (s *state) readDataDirectory() error {
-	in, err := cli.ReadSources(s.data, new(pflag.FlagSet), os.LookupEnv)
+	in, err := peerconf.ReadSources(s.data, new(pflag.FlagSet), os.LookupEnv)
 	if err != nil {
 		return err
 	}
 	s.settings = map[string]string{}
 	for name, v := range in.Values() {
-		if s.settings[name] = v.Text; v.Source == cli.FromVariable {
+		if s.settings[name] = v.Text; v.Source == peerconf.FromVariable {
 			s.variables = append(s.variables, v.Where)
 		}
 	}
@@ -110,11 +111,11 @@ func (s *state) readDataDirectory() error {
 	if err != nil {
 		return err
 	}
-	s.checkMount = func(point string) error { return cli.CheckMount(s.data, point, false) }
+	s.checkMount = func(point string) error { return peerconf.CheckMount(s.data, point, false) }
 	if s.mount = cfg.Mount; s.mount == "" && !s.member {
 		s.mount = s.freeMount()
 	}
-	token, err := cli.PendingToken(s.data)
+	token, err := peerconf.PendingToken(s.data)
 	if s.joining = token != ""; err != nil {
 		return err
 	}
@@ -126,12 +127,12 @@ func (s *state) readDataDirectory() error {
 func (s *state) freeMount() string {
 	point := "/dfs"
 	if !s.root {
-		point, _ = expandHome(cli.FreeMount())
+		point, _ = expandHome(peerconf.FreeMount())
 	}
 	if !filepath.IsAbs(point) || s.checkMount(point) != nil {
 		return ""
 	}
-	return cli.RealMount(point)
+	return peerconf.RealMount(point)
 }
 
 // readPeer completes the state of a peer that runs.
@@ -149,7 +150,7 @@ func (s *state) readPeer(ctx context.Context) (err error) {
 		s.mount = s.status.Self.Mount
 	}
 	var doc upsocket.Settings
-	if err := cli.UpClient(s.data).Ask(ctx, "config", struct{}{}, &doc); err != nil {
+	if err := peerconf.UpClient(s.data).Ask(ctx, "config", struct{}{}, &doc); err != nil {
 		return err
 	}
 	s.settings = map[string]string{}

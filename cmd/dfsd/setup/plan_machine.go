@@ -8,6 +8,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
@@ -45,7 +46,7 @@ func (p *planner) planService() {
 		return
 	}
 	if p.joining {
-		p.add("forget the earlier token", "rm", "-f", path.Join(p.data, cli.TokenFile))
+		p.add("forget the earlier token", "rm", "-f", path.Join(p.data, peerconf.TokenFile))
 	}
 	p.installService("create the drive, and store its data in "+p.data, "", "--mount", p.mount)
 }

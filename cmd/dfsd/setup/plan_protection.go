@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 )
 
 func (p *planner) planSnapshots() {
@@ -34,7 +34,7 @@ func (p *planner) planSnapshots() {
 }
 
 func (p *planner) planAlert() {
-	present := cli.Hook(p.settings["on-event"])
+	present := peerconf.Hook(p.settings["on-event"])
 	usual, text := keep, "This machine has an alert. Another web address or command replaces it."
 	if present == "" && p.joins {
 		usual, text = none, "Give the same address or command as on the other machine, so that each reports the other."

@@ -15,6 +15,8 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/peerconf"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
@@ -78,7 +80,7 @@ func switchText(on bool) string {
 }
 
 func parseSwitch(text string) (string, error) {
-	on, err := cli.ParseSwitch(text)
+	on, err := human.ParseSwitch(text)
 	return switchText(on), err
 }
 
@@ -100,7 +102,7 @@ func parseToken(text string) (string, error) {
 
 func expandHome(text string) (string, error) {
 	var f pflag.FlagSet
-	path := cli.Path(&f, "path", "", "")
+	path := peerconf.Path(&f, "path", "", "")
 	err := f.Set("path", text)
 	return *path, err
 }
@@ -121,7 +123,7 @@ func parseMount(text string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return cli.RealMount(point), nil
+	return peerconf.RealMount(point), nil
 }
 
 func parseNames(text string) (string, error) {
@@ -129,7 +131,7 @@ func parseNames(text string) (string, error) {
 	if names = slices.DeleteFunc(names, func(name string) bool { return name == "and" }); len(names) == 0 {
 		return "", invalid("write the names of accounts, or none")
 	}
-	if text = strings.Join(names, ","); cli.IsOff(text) {
+	if text = strings.Join(names, ","); human.IsOff(text) {
 		return none, nil
 	}
 	return text, nil

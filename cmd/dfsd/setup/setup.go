@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/cmd/internal/systemd"
 	"dfs/net/fault"
 )
@@ -38,7 +39,7 @@ something. Each flag answers one question. --yes takes the defaults for the othe
 	for _, q := range questions {
 		c.Flags().String(q.flag, "", q.usage)
 	}
-	cli.TimeOfDay.OrOff(off).Mark(c.Flags(), askAt.flag)
+	human.TimeOfDay.OrOff(off).Mark(c.Flags(), askAt.flag)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if runtime.GOOS != "linux" {
 			return cli.Hint(fault.New("setup", fault.Unsupported, "it needs Linux"), "dfsd service install --help")

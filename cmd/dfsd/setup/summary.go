@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/firewall"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/discover"
 )
 
@@ -48,7 +48,7 @@ func (d *dialogue) warnOfGaps(s state) {
 	for _, peer := range s.logins.Unknown {
 		warn(true, "the accounts of %s were not compared; run dfsd setup again when it runs", peer)
 	}
-	warn(cli.Hook(s.settings["on-event"]) == "", "this machine sends no alerts")
+	warn(peerconf.Hook(s.settings["on-event"]) == "", "this machine sends no alerts")
 	warn(s.administers() && s.snapshots == "", "the drive has no schedule for snapshots")
 	warn(s.administers() && len(s.backups) == 0, "the drive has no regular backup")
 	warn(slices.ContainsFunc(s.backups, func(b admin.Backup) bool { return b.State != admin.BackupGood }),

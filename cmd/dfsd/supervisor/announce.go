@@ -15,6 +15,7 @@ import (
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 )
@@ -56,7 +57,7 @@ func (s *Supervisor) announce(ctx context.Context) {
 func (s *Supervisor) rememberStart(st admin.Status) {
 	if strings.HasSuffix(s.cfg.Listen, ":0") && st.Self.Listen != "" {
 		if s.keep == nil {
-			s.keep, _ = cli.Remembered(s.cfg.Data) // the next start reports an error
+			s.keep, _ = peerconf.Remembered(s.cfg.Data) // the next start reports an error
 		}
 		if s.keep != nil {
 			s.keep["listen"] = st.Self.Listen
@@ -137,7 +138,7 @@ func (s *Supervisor) invitation(ctx context.Context, client *admin.Client) strin
 		}
 	}
 	return fmt.Sprintf("join from another machine (%s: dfsctl token create):\n\n    dfsd join %s --mount %s\n\n",
-		about, token, cli.Home(s.mountForOthers()))
+		about, token, peerconf.Home(s.mountForOthers()))
 }
 
 func (s *Supervisor) mountForOthers() string {

@@ -4,13 +4,13 @@ import (
 	"time"
 
 	"dfs/blockstore/disk"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/fs/mount/holder"
 )
 
 // DaemonConfig is a daemon's configuration.
 type DaemonConfig struct {
-	cli.Config
+	peerconf.Config
 	Token     string   // join with this token; "": start again, or create a cluster if there is no identity
 	Lock      [32]byte // key of the locked identity; zero if it is not locked
 	Existing  bool     // this peer has served before: do not create a new one if the directory lacks its identity

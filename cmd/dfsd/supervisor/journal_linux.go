@@ -6,11 +6,11 @@ import (
 	"os"
 	"syscall"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 )
 
 // toJournal reports whether out is the journal of systemd, which names it in the environment of services.
-func toJournal(out io.Writer, env cli.Env) bool {
+func toJournal(out io.Writer, env peerconf.Env) bool {
 	journal, _ := env("JOURNAL_STREAM")
 	f, ok := out.(*os.File)
 	if !ok || journal == "" {

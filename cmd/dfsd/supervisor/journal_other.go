@@ -5,7 +5,7 @@ package supervisor
 import (
 	"io"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 )
 
-func toJournal(io.Writer, cli.Env) bool { return false }
+func toJournal(io.Writer, peerconf.Env) bool { return false }

@@ -17,6 +17,7 @@ import (
 
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/fs/drive"
 	"dfs/fs/mount/ledger"
 	"dfs/net/fault"
@@ -29,9 +30,9 @@ const (
 
 // reloadCheck is the question of `dfsd up` to the installed program, which may be another version.
 type reloadCheck struct {
-	Config   cli.Config // of the running daemon
-	Ledger   int        // the format of its ledger
-	Protocol string     // its drive.Protocol
+	Config   peerconf.Config // of the running daemon
+	Ledger   int             // the format of its ledger
+	Protocol string          // its drive.Protocol
 }
 
 // reloadVerdict is the answer.
@@ -69,7 +70,7 @@ func (r *reloader) check(ctx context.Context) error {
 // ReloadCheckCommands returns the hidden commands by which the running version asks this one before a reload.
 func ReloadCheckCommands() []*cobra.Command {
 	c := &cobra.Command{Use: checkName, Short: "the first step of a reload; dfsd up starts it", Hidden: true}
-	cli.Flags(c.Flags())
+	peerconf.Flags(c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		var running reloadCheck
 		if err := json.NewDecoder(c.InOrStdin()).Decode(&running); err != nil {
@@ -107,8 +108,8 @@ func (running reloadCheck) judge(c *cobra.Command) error {
 
 // reloadedSettings returns the current settings of a peer that runs with the old ones. The error is fault.Unsupported
 // if they need another mount.
-func reloadedSettings(c *cobra.Command, old cli.Config) (cli.Config, error) {
-	cfg, _, err := cli.Resolve(old.Data, c.Flags(), os.LookupEnv)
+func reloadedSettings(c *cobra.Command, old peerconf.Config) (peerconf.Config, error) {
+	cfg, _, err := peerconf.Resolve(old.Data, c.Flags(), os.LookupEnv)
 	if strings.HasSuffix(cfg.Listen, ":0") { // the others know the port that was chosen
 		cfg.Listen = old.Listen
 	}

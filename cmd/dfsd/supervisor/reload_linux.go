@@ -22,6 +22,8 @@ import (
 	"dfs/cmd/dfsd/child"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/fs/mount/holder"
 	"dfs/net/fault"
 )
@@ -41,11 +43,11 @@ const batonVariable = "DFS_BATON"
 type baton struct {
 	Reload  upsocket.ReloadRequest
 	Program string
-	Config  cli.Config           // with which the last daemon ran
-	Values  map[string]cli.Value // the same for `dfsd config`
-	Edits   cli.Edits            // of `dfsd config set` since then
-	Key     [32]byte             // of a locked identity
-	Lock    int                  // descriptor of the locked up.lock
+	Config  peerconf.Config           // with which the last daemon ran
+	Values  map[string]peerconf.Value // the same for `dfsd config`
+	Edits   peerconf.Edits            // of `dfsd config set` since then
+	Key     [32]byte                  // of a locked identity
+	Lock    int                       // descriptor of the locked up.lock
 	Pin     disk.Pin
 	Mount   *holder.Mount
 	Failure string // why the installed program could not be executed
@@ -59,7 +61,7 @@ type reloader struct {
 	from  baton    // of the reload that has started this program; zero: none has
 
 	next      atomic.Pointer[upsocket.ReloadRequest]
-	edits     cli.Edits                             // that next puts into effect; written before next
+	edits     peerconf.Edits                        // that next puts into effect; written before next
 	failure   atomic.Pointer[upsocket.StartFailure] // of the last daemon that has reported one
 	retreated atomic.Pointer[error]                 // why the daemon runs with from.Config
 }
@@ -102,7 +104,7 @@ func (r *reloader) routes(ctx context.Context, mux *http.ServeMux) {
 }
 
 // begin takes the first three steps, and stops the supervisor. The caller holds s.turn.
-func (r *reloader) begin(ctx context.Context, ask upsocket.ReloadRequest, edits cli.Edits) error {
+func (r *reloader) begin(ctx context.Context, ask upsocket.ReloadRequest, edits peerconf.Edits) error {
 	s, users := r.s, r.s.users
 	if err := r.check(ctx); err != nil {
 		return err
@@ -213,7 +215,7 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (is bool, err error) {
 	if err != nil {
 		return true, err
 	}
-	s.dataLock = cli.HeldLock(os.NewFile(uintptr(b.Lock), cli.UpLock))
+	s.dataLock = pidlock.HeldLock(os.NewFile(uintptr(b.Lock), peerconf.UpLock))
 	defer s.dataLock.Release()
 	s.lock, s.reloaded, s.reloader.from = b.Key, true, b
 	if b.Failure != "" {

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/dfsd/upsocket"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
@@ -18,7 +18,7 @@ type reloader struct{}
 
 func newReloader(*Supervisor, *cobra.Command) *reloader { return &reloader{} }
 
-func (*reloader) begin(context.Context, upsocket.ReloadRequest, cli.Edits) error {
+func (*reloader) begin(context.Context, upsocket.ReloadRequest, peerconf.Edits) error {
 	return fault.New("reload", fault.Unsupported, upsocket.OnlyLinux)
 }
 

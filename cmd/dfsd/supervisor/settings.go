@@ -9,17 +9,18 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
 // StoreFunc checks a change of settings, and writes it. The edits can undo it.
-type StoreFunc func(*cli.Sources, cli.Change) (upsocket.ChangeOutcome, cli.Edits, error)
+type StoreFunc func(*peerconf.Sources, peerconf.Change) (upsocket.ChangeOutcome, peerconf.Edits, error)
 
-func (s *Supervisor) sources() (*cli.Sources, error) {
-	return cli.ReadSources(s.cfg.Data, s.flags, os.LookupEnv)
+func (s *Supervisor) sources() (*peerconf.Sources, error) {
+	return peerconf.ReadSources(s.cfg.Data, s.flags, os.LookupEnv)
 }
 
-func (s *Supervisor) valuesInEffect() map[string]cli.Value {
+func (s *Supervisor) valuesInEffect() map[string]peerconf.Value {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.values
@@ -27,7 +28,7 @@ func (s *Supervisor) valuesInEffect() map[string]cli.Value {
 
 // howToSet returns the step that changes a setting. `dfsd config set` refuses one that a flag or variable overrides.
 func (s *Supervisor) howToSet(name, value string) string {
-	if from := s.valuesInEffect()[name].Source; from == cli.FromFlag || from == cli.FromVariable {
+	if from := s.valuesInEffect()[name].Source; from == peerconf.FromFlag || from == peerconf.FromVariable {
 		return "start it with --" + name + "=" + value
 	}
 	return "dfsd config set " + name + " " + value
@@ -72,7 +73,7 @@ func (s *Supervisor) changeSettings(
 }
 
 // restore undoes the edits of a change that was refused, and adds the result to the refusal.
-func (s *Supervisor) restore(edits cli.Edits, refused error) error {
+func (s *Supervisor) restore(edits peerconf.Edits, refused error) error {
 	if len(edits) == 0 {
 		return refused
 	}

@@ -7,11 +7,11 @@ import (
 
 	"dfs/cmd/dfsd/hook"
 	"dfs/cmd/dfsd/upsocket"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/localrpc"
 )
 
-// answer serves cli.UpSocket until listening ends. ctx is that of the supervisor.
+// answer serves peerconf.UpSocket until listening ends. ctx is that of the supervisor.
 func (s *Supervisor) answer(ctx, listening context.Context, h *hook.Hook) {
 	mux := http.NewServeMux()
 	handle(mux, "test", h.Trial)
@@ -22,7 +22,7 @@ func (s *Supervisor) answer(ctx, listening context.Context, h *hook.Hook) {
 	s.reloader.routes(ctx, mux)
 	server := &http.Server{Handler: mux, BaseContext: func(net.Listener) context.Context { return ctx }}
 	localrpc.Bound(server)
-	l, err := localrpc.Listen(s.cfg.Data, cli.UpSocket)
+	l, err := localrpc.Listen(s.cfg.Data, peerconf.UpSocket)
 	if err == nil {
 		err = localrpc.Serve(listening, []*http.Server{server}, []net.Listener{l})
 	}

@@ -9,13 +9,16 @@ import (
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
 // Start has the things that `dfsd up` or `dfsd join` has prepared for a supervisor.
 type Start struct {
-	DataLock *cli.Lock         // the caller releases it after Run
+	DataLock *pidlock.Lock     // the caller releases it after Run
 	Key      keylock.Key       // of a locked identity
 	Fresh    bool              // no peer has lived here before
 	Token    string            // a fresh peer joins with it
@@ -32,12 +35,12 @@ func (s *Supervisor) Run(ctx context.Context, with Start) error {
 	s.dataLock, s.lock, s.fresh, s.keep = with.DataLock, with.Key, with.Fresh, with.Flags
 	s.token, s.addrs, s.joinWarning = with.Token, with.Addrs, with.JoinWarning
 	data := s.cfg.Data
-	known := cli.KnownPeer(data)
-	before, err := cli.Remembered(data)
+	known := peerconf.KnownPeer(data)
+	before, err := peerconf.Remembered(data)
 	if err != nil {
 		return err
 	}
-	if old := peerdir.UsualPoint(data); old != s.cfg.Mount && peerdir.OwnMounts(data, old) > 0 && cli.Dead(old) {
+	if old := peerdir.UsualPoint(data); old != s.cfg.Mount && peerdir.OwnMounts(data, old) > 0 && mounttab.Dead(old) {
 		s.log.Warn("a crashed daemon left its mount behind: detached", "mount", old)
 		peerdir.DetachOwn(data, old, s.log)
 	}
@@ -49,11 +52,11 @@ func (s *Supervisor) Run(ctx context.Context, with Start) error {
 	switch {
 	case known && errors.As(err, &refused) && !s.ready.Load():
 		// An existing peer has refused the new flags. Restore the old ones, so that the next start does not fail too.
-		if rerr := cli.Remember(data, before); rerr != nil {
+		if rerr := peerconf.Remember(data, before); rerr != nil {
 			s.log.Warn("the flags of this failed start stay the defaults of the next one", "err", rerr)
 		}
 	case !known && !peerdir.HasIdentity(data): // no peer was created
-		if ferr := cli.Forget(data); err == nil {
+		if ferr := peerconf.Forget(data); err == nil {
 			err = ferr
 		}
 	}

@@ -31,13 +31,16 @@ import (
 	"dfs/cmd/dfsd/hook"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/pidlock"
 	"dfs/fs/mount/holder"
 	"dfs/net/fault"
 )
 
 // Supervisor is `dfsd up`. It keeps the daemon and the sidecar running, and prints messages for people.
 type Supervisor struct {
-	cfg   cli.Config
+	cfg   peerconf.Config
 	token string
 	addrs []string    // where to look for members; from a token of the peer's own cluster
 	lock  keylock.Key // of the identity
@@ -52,7 +55,7 @@ type Supervisor struct {
 	joinWarning func(ctx context.Context, data string) string
 
 	pin      disk.Pin
-	dataLock *cli.Lock
+	dataLock *pidlock.Lock
 	holder   *holder.Holder
 	reloader *reloader
 	reloaded bool // this program continues another one
@@ -69,12 +72,12 @@ type Supervisor struct {
 	conflicts int
 
 	mu       sync.Mutex
-	settings cli.Config           // of the daemon: cfg with the actual port once that is known, or see reloader.retreat
-	values   map[string]cli.Value // the same for `dfsd config`
+	settings peerconf.Config           // of the daemon: cfg with the actual port once known, or see reloader.retreat
+	values   map[string]peerconf.Value // the same for `dfsd config`
 }
 
 // New returns a supervisor for the command c. It fails if the sidecar is missing.
-func New(c *cobra.Command, cfg cli.Config, store StoreFunc, log *slog.Logger) (*Supervisor, error) {
+func New(c *cobra.Command, cfg peerconf.Config, store StoreFunc, log *slog.Logger) (*Supervisor, error) {
 	s := &Supervisor{cfg: cfg, store: store, log: log, manager: serviceManager(), served: make(chan struct{}),
 		settings: cfg, out: c.OutOrStdout(), holder: holder.New(cmp.Or(cfg.CutOffAfter, startWithin), log)}
 	s.reloader, s.flags = newReloader(s, c), c.Flags()
@@ -147,7 +150,7 @@ func (s *Supervisor) run(wanted context.Context) error {
 	s.pin = cmp.Or(s.pin, pin) // during a reload, dataLock has kept the disk mounted
 	daemon := s.daemon()
 	daemon.Late, daemon.Crashed = late, h.Crashed
-	inherited := s.reloaded || s.cfg.Mount != "" && cli.Dead(s.cfg.Mount)
+	inherited := s.reloaded || s.cfg.Mount != "" && mounttab.Dead(s.cfg.Mount)
 	peerdir.ForgetStop(s.cfg.Data)
 	code, err := daemon.Run(serving, s.log)
 	switch {
@@ -205,7 +208,7 @@ func (s *Supervisor) daemon() child.Process {
 	}
 }
 
-func (s *Supervisor) daemonSettings() cli.Config {
+func (s *Supervisor) daemonSettings() peerconf.Config {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.settings
@@ -229,7 +232,7 @@ func (s *Supervisor) final(code int) bool {
 	return !s.ready.Load() || s.conflicts >= conflictsMax || !peerdir.HasIdentity(s.cfg.Data)
 }
 
-func (s *Supervisor) sidecar(cfg cli.Config) child.Process {
+func (s *Supervisor) sidecar(cfg peerconf.Config) child.Process {
 	args := []string{"--supervised", "--data", cfg.Data, "--listen", cfg.Plane}
 	if cfg.PlaneOpen {
 		args = append(args, "--open")
@@ -264,13 +267,13 @@ func (s *Supervisor) remember() {
 	if s.keep == nil { // a second time would undo `dfsd config set`
 		return
 	}
-	if err := cli.Remember(s.cfg.Data, s.keep); err != nil {
+	if err := peerconf.Remember(s.cfg.Data, s.keep); err != nil {
 		s.log.Warn("the flags could not be stored; the next start needs them again", "err", err)
 	} else {
 		s.keep = nil
 	}
 	if s.token != "" { // the peer is a member now
-		os.Remove(filepath.Join(s.cfg.Data, cli.TokenFile))
+		os.Remove(filepath.Join(s.cfg.Data, peerconf.TokenFile))
 	}
 }
 

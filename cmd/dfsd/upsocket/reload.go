@@ -10,6 +10,7 @@ import (
 
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -33,7 +34,8 @@ type StartFailure struct{ Why, Next string }
 func ReportFailure(data string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	_ = cli.UpClient(data).Ask(ctx, "failed", StartFailure{fault.Text(err), fault.NextStep(err)}, nil) // it is logged
+	failure := StartFailure{fault.Text(err), fault.NextStep(err)}
+	_ = peerconf.UpClient(data).Ask(ctx, "failed", failure, nil) // it is logged
 }
 
 // Reload reloads the peer that runs in data. It returns fault.Refused if the peer needs a restart instead.
@@ -47,7 +49,7 @@ func Reload(ctx context.Context, out io.Writer, data string) error {
 		return NeedsRestart(data, "the running version cannot reload")
 	}
 	ask := ReloadRequest{time.Now().UnixNano()}
-	if err := cli.UpClient(data).Ask(ctx, "reload", ask, nil); err != nil {
+	if err := peerconf.UpClient(data).Ask(ctx, "reload", ask, nil); err != nil {
 		return err
 	}
 	return AwaitReload(ctx, out, data, ask)
@@ -57,7 +59,7 @@ func Reload(ctx context.Context, out io.Writer, data string) error {
 func AwaitReload(ctx context.Context, out io.Writer, data string, ask ReloadRequest) error {
 	var done ReloadOutcome
 	for {
-		err := cli.UpClient(data).Ask(ctx, "reloaded", ask, &done)
+		err := peerconf.UpClient(data).Ask(ctx, "reloaded", ask, &done)
 		switch {
 		case err == nil && done.Serves:
 			fmt.Fprintf(out, "reloaded the peer in %s: dfs %s\n", cli.Printable(data), done.Version)
@@ -68,7 +70,7 @@ func AwaitReload(ctx context.Context, out io.Writer, data string, ask ReloadRequ
 			return nil
 		case !peerdir.Runs(data):
 			return cli.Hint(fault.New("reload", fault.Other, "the peer was stopped or has failed; see its log"), "%s",
-				cli.StartCommand(data))
+				peerconf.StartCommand(data))
 		case !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Unreachable), !clock.Sleep(ctx, ReadyPoll):
 			return err
 		}

@@ -2,7 +2,7 @@ package upsocket
 
 import (
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
@@ -16,12 +16,12 @@ type Settings struct {
 
 // Setting is one value with its source.
 type Setting struct {
-	cli.Value
-	Pending *cli.Value `json:"pending,omitempty"` // applies after a reload or a restart
+	peerconf.Value
+	Pending *peerconf.Value `json:"pending,omitempty"` // applies after a reload or a restart
 }
 
 // DescribeSettings compares values with their sources. err is the error of reading those.
-func DescribeSettings(values map[string]cli.Value, in *cli.Sources, err error) Settings {
+func DescribeSettings(values map[string]peerconf.Value, in *peerconf.Sources, err error) Settings {
 	doc, stored := Settings{Schema: admin.Schema, Settings: map[string]Setting{}}, values
 	if err == nil {
 		stored = in.Values()
@@ -32,7 +32,7 @@ func DescribeSettings(values map[string]cli.Value, in *cli.Sources, err error) S
 	}
 	for name, next := range stored {
 		doc.Settings[name] = Setting{Value: next}
-		if now, known := values[name]; known && now.Text != next.Text && !cli.OnlyAtCreation(name) {
+		if now, known := values[name]; known && now.Text != next.Text && !peerconf.OnlyAtCreation(name) {
 			doc.Settings[name] = Setting{now, &next}
 		}
 	}
@@ -42,12 +42,12 @@ func DescribeSettings(values map[string]cli.Value, in *cli.Sources, err error) S
 // ChangeRequest asks to store settings, and to reload the peer.
 type ChangeRequest struct {
 	Reload ReloadRequest
-	Change cli.Change
+	Change peerconf.Change
 }
 
 // ChangeOutcome is the answer to a ChangeRequest.
 type ChangeOutcome struct {
-	Values   map[string]cli.Value // all, as stored now
+	Values   map[string]peerconf.Value // all, as stored now
 	Warnings []string
 	Reloads  bool   // the reload has begun
 	Restart  string // why only a restart puts the values into effect

@@ -6,7 +6,7 @@ import (
 	"context"
 	"time"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/localrpc"
 )
@@ -23,7 +23,7 @@ func Answers(ctx context.Context, data string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	for {
-		if c, err := localrpc.Dial(ctx, data, cli.UpSocket); err == nil {
+		if c, err := localrpc.Dial(ctx, data, peerconf.UpSocket); err == nil {
 			return c.Close() == nil
 		}
 		if !clock.Sleep(ctx, ReadyPoll) {

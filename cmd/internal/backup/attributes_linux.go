@@ -9,13 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
 
 func attributesOf(dir *os.File) (*attributes, error) {
 	var st unix.Stat_t
-	at, buf := cli.PathOfOpen(dir), make([]byte, 64<<10) // the kernel's limit for a list and for a value
+	at, buf := mounttab.PathOfOpen(dir), make([]byte, 64<<10) // the kernel's limit for a list and for a value
 	n, err := unix.Listxattr(at, buf)
 	if errors.Is(err, errors.ErrUnsupported) {
 		err = nil
@@ -34,7 +35,7 @@ func attributesOf(dir *os.File) (*attributes, error) {
 
 // closeToOthers gives a directory to this user alone, and removes the ACL that new files would inherit.
 func closeToOthers(dir *os.File) error {
-	at := cli.PathOfOpen(dir)
+	at := mounttab.PathOfOpen(dir)
 	err := unix.Chown(at, os.Geteuid(), -1)
 	if err == nil {
 		err = unix.Chmod(at, 0o700)
@@ -54,7 +55,7 @@ func closeToOthers(dir *os.File) error {
 
 // put gives a directory the attributes. As in restic, only root restores the owner.
 func (a *attributes) put(dir *os.File) error {
-	at := cli.PathOfOpen(dir)
+	at := mounttab.PathOfOpen(dir)
 	err := unix.Chown(at, a.UID, a.GID)
 	if os.Geteuid() != 0 {
 		err = nil

@@ -18,6 +18,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -205,12 +206,12 @@ func (r *run) lock(ctx context.Context) (unlock func(), err error) {
 		return nil, fault.Because("backup", fault.Other, err)
 	}
 	path := filepath.Join(r.folder(), r.result.ID+lockSuffix)
-	l, err := cli.Take(path)
+	l, err := pidlock.Take(path)
 	if errors.Is(err, fault.Busy) && !r.IfDue {
 		r.Note("waiting for another run of this backup")
 		ctx, cancel := context.WithTimeout(ctx, lockWithin)
 		defer cancel()
-		l, err = cli.TakeWithin(ctx, path)
+		l, err = pidlock.TakeWithin(ctx, path)
 	}
 	if errors.Is(err, fault.Busy) {
 		return nil, cli.Hint(ErrRunning, "dfsctl backup list shows its progress")

@@ -16,6 +16,8 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/mountinfo"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
@@ -118,11 +120,11 @@ func (r Repository) checkOutside(ctx context.Context, st admin.Status) error {
 
 // onDrive reports whether a resolved path lies in a mount of this cluster.
 func onDrive(ctx context.Context, path string, st admin.Status) (bool, error) {
-	mounts, err := cli.Drives()
+	mounts, err := peerconf.Drives()
 	if err != nil {
 		return false, err
 	}
-	m, _, inside := cli.Containing(mounts, path)
+	m, _, inside := mounttab.Containing(mounts, path)
 	if !inside {
 		return false, nil
 	}

@@ -17,6 +17,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/net/fault"
 )
 
@@ -200,7 +201,7 @@ func (t *restic) call(
 		c.Stdout = t.raw
 	}
 	if dir != nil {
-		c.Dir, c.Env = cli.PathOfOpen(dir), append(c.Env, "PWD="+dir.Name())
+		c.Dir, c.Env = mounttab.PathOfOpen(dir), append(c.Env, "PWD="+dir.Name())
 	}
 	c.WaitDelay, c.SysProcAttr = endWithin, endWithParent(t.beside != nil)
 	if runtime.GOOS != "windows" {

@@ -12,6 +12,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -146,7 +148,7 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 		return err
 	}
 	defer unlock()
-	dir, _, err := cli.OpenInDrive(r.self.Mount, r.Dir, true)
+	dir, _, err := mounttab.OpenInDrive(r.self.Mount, r.Dir, true)
 	if err != nil {
 		return fault.Because(opRestore, fault.Other, err)
 	}
@@ -226,7 +228,7 @@ func (r *restoration) lock() (unlock func(), err error) {
 	if err := os.MkdirAll(folderOf(r.Client), 0o700); err != nil {
 		return nil, fault.Because(opRestore, fault.Other, err)
 	}
-	l, err := cli.Take(filepath.Join(folderOf(r.Client), "restoring"))
+	l, err := pidlock.Take(filepath.Join(folderOf(r.Client), "restoring"))
 	if errors.Is(err, fault.Busy) {
 		return nil, cli.Hint(fault.New(opRestore, fault.Busy, "another one is in progress"), "wait for its end")
 	} else if err != nil {

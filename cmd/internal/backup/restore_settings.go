@@ -9,6 +9,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/fs/trash"
 	"dfs/net/fault"
 )
@@ -54,7 +55,7 @@ func (r *restoration) putLayouts(ctx context.Context) {
 			return true
 		}
 		at := path.Join(r.Dir, string(d.Path))
-		dir, _, err := cli.OpenInDrive(r.self.Mount, at, r.sameRun)
+		dir, _, err := mounttab.OpenInDrive(r.self.Mount, at, r.sameRun)
 		if err != nil {
 			if r.sameRun || !noDirectory(err) {
 				r.noteFailure(d.Path, "its settings", err)

@@ -9,16 +9,17 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
 // ParseAt reads the value of Job.At.
 func ParseAt(text string) (*string, error) {
-	if cli.IsOff(text) {
+	if human.IsOff(text) {
 		return new(""), nil
 	}
-	at, err := cli.ParseTimeOfDay(text)
+	at, err := human.ParseTimeOfDay(text)
 	return new(clock.TimeOfDayText(at)), err
 }
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
 )
@@ -52,7 +52,7 @@ func (r *run) readSettings(ctx context.Context, snap snapshot) (s settings, err 
 		return s, err
 	}
 	s.Directories = slices.DeleteFunc(tree.Directories, func(d admin.DirSettings) bool {
-		dir, _, err := cli.OpenInDrive(cli.PathOfOpen(snap.dir), string(d.Path), false)
+		dir, _, err := mounttab.OpenInDrive(mounttab.PathOfOpen(snap.dir), string(d.Path), false)
 		if err == nil {
 			dir.Close()
 		}

@@ -12,6 +12,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
@@ -32,7 +33,7 @@ func (r *run) checkDir() error {
 		return cli.Hint(fault.New("backup", fault.Unreachable, "the mount does not serve: %s", self.Reason),
 			"dfsctl wait ready")
 	}
-	dir, ino, err := cli.OpenInDrive(r.status.Self.Mount, r.Dir, false)
+	dir, ino, err := mounttab.OpenInDrive(r.status.Self.Mount, r.Dir, false)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return cli.Hint(fault.New("backup", fault.NotExist, "%s", cli.Printable(r.Dir)), "check the name")
@@ -75,7 +76,7 @@ func (r *run) takeSnapshot(ctx context.Context) (s snapshot, err error) {
 		r.Note("an older snapshot of this backup is left: " + fault.Text(err))
 	}
 	shelf, below := path.Join(top, meta.SnapshotsName), strings.TrimPrefix(r.Dir, top)
-	dir, ino, err := cli.OpenInDrive(r.status.Self.Mount, path.Join(shelf, name, below), false)
+	dir, ino, err := mounttab.OpenInDrive(r.status.Self.Mount, path.Join(shelf, name, below), false)
 	if err == nil && (ino == 0 || meta.Ino(ino).InSnapshot()) {
 		return snapshot{taken.Snapshot, dir}, nil
 	}

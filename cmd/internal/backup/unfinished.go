@@ -11,7 +11,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
 )
 
@@ -48,7 +48,7 @@ func ReportUnfinished(ctx context.Context, c *admin.Client) {
 		if !marked {
 			continue
 		}
-		if l, err := cli.Take(filepath.Join(folderOf(c), id+lockSuffix)); err == nil { // otherwise the run is alive
+		if l, err := pidlock.Take(filepath.Join(folderOf(c), id+lockSuffix)); err == nil { // otherwise the run is alive
 			_ = reportUnfinished(ctx, c, id)
 			l.Release()
 		}

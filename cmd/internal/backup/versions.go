@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/pidlock"
 )
 
 // Samba takes Previous Versions from the nearest .snapshots above a file. So a backup must not create a nearer one.
@@ -72,8 +72,8 @@ func UncoverVersions(ctx context.Context, c *admin.Client, done int) int {
 		if locks[s.Name] == "" || s.Gone || versionsDir(all.Snapshots, dir) == dir {
 			continue
 		}
-		done = 0                                           // the next call sees whether it is gone
-		if l, err := cli.Take(locks[s.Name]); err == nil { // otherwise a run reads the snapshot
+		done = 0                                               // the next call sees whether it is gone
+		if l, err := pidlock.Take(locks[s.Name]); err == nil { // otherwise a run reads the snapshot
 			_, _ = c.DeleteSnapshots(ctx, dir, []string{s.ID}, false)
 			l.Release()
 		}

@@ -24,7 +24,7 @@ func nameArguments(c *cobra.Command) {
 			if next == c.CommandPath() { // the command takes no arguments
 				next += " --help"
 			}
-			return Hint(usage(err), "%s", next)
+			return Hint(AsUsage(err), "%s", next)
 		}
 	}
 	for _, sub := range c.Commands() {

@@ -1,9 +1,4 @@
-// Package cli has the common parts of the three programs: reading settings, printing results and errors, and exit
-// codes.
-//
-// A setting comes from the first of these places that has it: the flag, the DFS_* variable, dfsd.toml in the data
-// directory, dfsd.toml in the user's configuration directory, the settings of an earlier start in the same data
-// directory (flags.json), the default.
+// Package cli has the common parts of the three programs: commands, their manual, results, errors and exit codes.
 package cli
 
 import (
@@ -15,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 )
 
@@ -146,18 +142,18 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 		if args := c.Flags().Args(); len(args) > 0 && c.HasAvailableSubCommands() { // the flag is that command's
 			return unknown(c, args[0])
 		}
-		return Hint(usage(err), "%s --help", c.CommandPath())
+		return Hint(AsUsage(err), "%s --help", c.CommandPath())
 	})
 	root.AddCommand(manualCommand())
 	nameArguments(root)
-	markByType(root)
+	human.MarkByType(root)
 	started := false
 	mark(root, &started)
 	ran, err := root.ExecuteContextC(ctx)
 	if err != nil && !started && fault.KindOf(err) == fault.Other {
 		var c Code
 		if !errors.As(err, &c) {
-			err = Hint(usage(err), "%s --help", ran.CommandPath())
+			err = Hint(AsUsage(err), "%s --help", ran.CommandPath())
 		}
 	}
 	if fault.KindOf(err) == fault.Invalid && fault.NextStep(err) == "" {
@@ -193,8 +189,8 @@ func avoidCircularHint(ran *cobra.Command, err error) error {
 // back to it.
 const lastResort = "dfsd doctor"
 
-// usage turns err into a usage error with the same text.
-func usage(err error) error { return &usageError{err} }
+// AsUsage turns err into a usage error with the same text.
+func AsUsage(err error) error { return &usageError{err} }
 
 type usageError struct{ error }
 

@@ -54,6 +54,9 @@ type ManualFlag struct {
 	Usage   string `json:"usage"`
 }
 
+// ExampleSettings returns the manual in the form "toml". Package peerconf sets it.
+var ExampleSettings = func() string { return "" }
+
 func manualCommand() *cobra.Command {
 	c := &cobra.Command{Use: ManualName, Short: "print all commands, flags and exit codes", Hidden: true,
 		Args: cobra.NoArgs}
@@ -79,7 +82,7 @@ func writeManual(out io.Writer, root *cobra.Command, as string) (err error) {
 	case "fish":
 		return root.GenFishCompletion(out, true)
 	case "toml":
-		_, err = io.WriteString(out, exampleSettings())
+		_, err = io.WriteString(out, ExampleSettings())
 	default:
 		return fault.New(ManualName, fault.Invalid, "%q: json, man1, man8, bash, zsh, fish, or toml", as)
 	}

@@ -130,7 +130,7 @@ func mistyped(c *cobra.Command, word string) (best *cobra.Command) {
 	least := 0
 	for _, sub := range c.Commands() {
 		name := sub.Name()
-		n, sameFirst := slips(word, name), word[0] == name[0]
+		n, sameFirst := Slips(word, name), word[0] == name[0]
 		near := n == 1 && (sameFirst || len(word) > 4) || n == 2 && sameFirst && len(word) > 5
 		if !sub.IsAvailableCommand() || !near && !strings.HasPrefix(name, word) {
 			continue
@@ -142,8 +142,8 @@ func mistyped(c *cobra.Command, word string) (best *cobra.Command) {
 	return best
 }
 
-// slips counts the letters that must be added, removed, replaced or swapped with their neighbour to turn a into b.
-func slips(a, b string) int {
+// Slips counts the letters that must be added, removed, replaced or swapped with their neighbour to turn a into b.
+func Slips(a, b string) int {
 	d := make([][]int, len(a)+1)
 	for i := range d {
 		d[i] = make([]int, len(b)+1)

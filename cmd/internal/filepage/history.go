@@ -14,6 +14,8 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/restore"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -39,16 +41,16 @@ func (q *request) locate(follow bool) (p place, err error) {
 	if err != nil {
 		return p, err
 	}
-	mounts, err := cli.Drives()
+	mounts, err := peerconf.Drives()
 	if err != nil {
 		return p, err
 	}
-	m, inside, ok := cli.Containing(mounts, top)
+	m, inside, ok := mounttab.Containing(mounts, top)
 	if !ok {
 		return p, errors.New("the folder is not on a mounted drive")
 	}
 	inside, err = m.Locate(inside)
-	whole, _ := cli.WholeDrive(mounts, m.Data)
+	whole, _ := mounttab.WholeDrive(mounts, m.Data)
 	through := "webdav"
 	if q.Dashboard {
 		through = "dashboard"
@@ -233,12 +235,12 @@ func (q *request) earlier() error {
 	if v.Type != "directory" {
 		dir, then.name, then.File, send = path.Dir(dir), path.Base(dir), path.Base(dir), then.download
 	}
-	f, _, err := cli.OpenInDrive(p.point, dir, false)
+	f, _, err := mounttab.OpenInDrive(p.point, dir, false)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	if then.Root, err = os.OpenRoot(cli.PathOfOpen(f)); err != nil {
+	if then.Root, err = os.OpenRoot(mounttab.PathOfOpen(f)); err != nil {
 		return err
 	}
 	defer then.Root.Close()

@@ -7,7 +7,7 @@ import (
 	"os"
 	"syscall"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/fs/meta"
 )
 
@@ -59,7 +59,7 @@ func pathOf(root *os.Root) (string, error) {
 		return "", err
 	}
 	defer d.Close()
-	name, err := os.Readlink(cli.PathOfOpen(d))
+	name, err := os.Readlink(mounttab.PathOfOpen(d))
 	if err != nil {
 		return "", err
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
 
@@ -68,7 +69,7 @@ func (s Service) Dir() (string, error) {
 	if !s.User {
 		return MachineUnits, nil
 	}
-	config, err := cli.ConfigDir()
+	config, err := peerconf.ConfigDir()
 	return filepath.Join(filepath.Dir(config), "systemd", "user"), err
 }
 
@@ -101,7 +102,7 @@ func (s Service) Reason(ctx context.Context, since time.Time) error {
 	if err != nil {
 		return nil // not everybody may read the journal
 	}
-	return cli.LastError(s.Program, string(out))
+	return peerconf.LastError(s.Program, string(out))
 }
 
 // Properties returns what systemd knows of the service.

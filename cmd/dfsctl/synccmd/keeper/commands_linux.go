@@ -10,6 +10,7 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/pidlock"
 	"dfs/fs/synced"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -47,7 +48,9 @@ func (s Store) lastReport(f Folder) (r Report) {
 }
 
 // Kept reports whether a process keeps a folder, or is about to.
-func (s Store) Kept(f Folder) bool { return s.Runner() != 0 || cli.Holder(s.path(f.ID+lockExt)) != 0 }
+func (s Store) Kept(f Folder) bool {
+	return s.Runner() != 0 || pidlock.Holder(s.path(f.ID+lockExt)) != 0
+}
 
 // Settle returns when all earlier changes of both sides have travelled, or the report says why not. The decision
 // applies if the folder is paused. If no process keeps the folder, this one does meanwhile.
@@ -67,7 +70,7 @@ func (s Store) Settle(ctx context.Context, f Folder, d Decision) (Report, error)
 		if time.Since(began) < runnerWithin && s.Runner() != 0 {
 			continue
 		}
-		if lock, err := cli.Take(s.path(f.ID + lockExt)); err == nil {
+		if lock, err := pidlock.Take(s.path(f.ID + lockExt)); err == nil {
 			own.Go(func() {
 				defer lock.Release()
 				stop(s.keep(ctx, f.ID, "", slog.New(slog.DiscardHandler)))
@@ -129,12 +132,12 @@ func (s Store) Remove(ctx context.Context, f Folder) (cleared bool, err error) {
 }
 
 // takeOver stops the keeper of a folder, and returns its lock.
-func (s Store) takeOver(ctx context.Context, f Folder) (*cli.Lock, error) {
+func (s Store) takeOver(ctx context.Context, f Folder) (*pidlock.Lock, error) {
 	ctx, cancel := context.WithTimeout(ctx, stopWithin)
 	defer cancel()
 	for {
 		_, _ = s.ask(ctx, f, "stop", NoDecision) // the lock shows whether it has ended
-		lock, err := cli.Take(s.path(f.ID + lockExt))
+		lock, err := pidlock.Take(s.path(f.ID + lockExt))
 		if !errors.Is(err, fault.Busy) || !clock.Sleep(ctx, askAgain) {
 			return lock, cli.Hint(err, "it may wait for the drive: see dfsctl status, and try again")
 		}

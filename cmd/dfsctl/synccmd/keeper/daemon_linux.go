@@ -14,6 +14,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/fs/synced"
 	"dfs/fs/synced/folder"
 	"dfs/net/clock"
@@ -59,11 +60,11 @@ func (f Folder) CheckDaemon(ctx context.Context) error {
 
 // find returns the client, and the folder's path within the drive.
 func (d *daemon) find() (*admin.Client, string, error) {
-	mounts, err := cli.Mounts()
+	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return nil, "", err
 	}
-	m, below, ok := cli.Containing(mounts, d.dir)
+	m, below, ok := mounttab.Containing(mounts, d.dir)
 	if !ok {
 		return nil, "", cli.Hint(errors.New("the drive is not mounted"), "start the peer; dfsctl status says how")
 	}

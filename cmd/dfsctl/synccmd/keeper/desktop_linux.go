@@ -10,6 +10,7 @@ import (
 	"github.com/godbus/dbus/v5"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/fs/synced"
 	"dfs/net/clock"
 )
@@ -58,7 +59,7 @@ func notice(told, now Report) (title, text string) {
 			fresh = append(fresh, name)
 		}
 	}
-	folder := cli.Printable(cli.Home(now.Local))
+	folder := cli.Printable(peerconf.Home(now.Local))
 	if len(fresh) > 0 {
 		title = fmt.Sprintf("%s has %s", folder, cli.Count(len(fresh), "new conflict"))
 		text = fmt.Sprintf("Compare %s with the file beside it. dfsctl sync list shows all conflicts.",

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -34,7 +35,7 @@ func (s Store) Run(ctx context.Context, log *slog.Logger, ready func()) error {
 	}
 	briefly, cancel := context.WithTimeout(ctx, time.Second) // Runner takes the lock for a moment
 	defer cancel()
-	lock, err := cli.TakeWithin(briefly, s.path(runLock))
+	lock, err := pidlock.TakeWithin(briefly, s.path(runLock))
 	if errors.Is(err, fault.Busy) {
 		return cli.Hint(fault.New("sync run", fault.Busy, "process %d keeps your folders already", s.Runner()),
 			"dfsctl sync list")
@@ -42,7 +43,7 @@ func (s Store) Run(ctx context.Context, log *slog.Logger, ready func()) error {
 		return err
 	}
 	defer lock.Release()
-	sign, err := cli.TakeWithin(ctx, s.path(notesLock))
+	sign, err := pidlock.TakeWithin(ctx, s.path(notesLock))
 	if err != nil {
 		return err
 	}
@@ -80,7 +81,7 @@ func (s Store) keepUntilRemoved(ctx context.Context, f Folder, log *slog.Logger)
 		if _, err := s.folder(f.ID); errors.Is(err, fs.ErrNotExist) {
 			return
 		}
-		lock, err := cli.Take(s.path(f.ID + lockExt))
+		lock, err := pidlock.Take(s.path(f.ID + lockExt))
 		if err == nil {
 			err = s.keep(ctx, f.ID, sessionBus(), log)
 			lock.Release()

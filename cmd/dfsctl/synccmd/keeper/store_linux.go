@@ -13,6 +13,7 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
 )
 
@@ -101,16 +102,16 @@ func (s Store) write(name string, doc any) error {
 }
 
 // Lock keeps other commands from adding or removing folders.
-func (s Store) Lock() (*cli.Lock, error) {
+func (s Store) Lock() (*pidlock.Lock, error) {
 	if err := s.create(); err != nil {
 		return nil, err
 	}
-	lock, err := cli.Take(s.path(editLock))
+	lock, err := pidlock.Take(s.path(editLock))
 	return lock, cli.Hint(err, "another command is adding or removing a folder; try again when it has ended")
 }
 
 // Runner returns the process that is in Run, or 0.
-func (s Store) Runner() int { return cli.Holder(s.path(runLock)) }
+func (s Store) Runner() int { return pidlock.Holder(s.path(runLock)) }
 
 // RunnerIsOld reports whether the Runner is of 0.5.0, which an update of the programs leaves running.
-func (s Store) RunnerIsOld() bool { return s.Runner() != 0 && cli.Holder(s.path(notesLock)) == 0 }
+func (s Store) RunnerIsOld() bool { return s.Runner() != 0 && pidlock.Holder(s.path(notesLock)) == 0 }

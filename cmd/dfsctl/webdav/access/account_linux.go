@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
 	"dfs/net/fault"
 )
 
@@ -72,5 +72,5 @@ func Owned(info fs.FileInfo) bool { return int(info.Sys().(*syscall.Stat_t).Uid)
 
 // MayWrite fails unless the calling goroutine may change an open file or folder.
 func MayWrite(f *os.File) error {
-	return unix.Faccessat(unix.AT_FDCWD, cli.PathOfOpen(f), unix.W_OK, unix.AT_EACCESS)
+	return unix.Faccessat(unix.AT_FDCWD, mounttab.PathOfOpen(f), unix.W_OK, unix.AT_EACCESS)
 }

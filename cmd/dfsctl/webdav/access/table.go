@@ -14,6 +14,7 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
 )
 
@@ -91,7 +92,7 @@ func read(name string) (*reading, error) {
 func (t *Table) update(change func(Rows) (Rows, error)) error {
 	ctx, cancel := context.WithTimeout(context.Background(), lockWithin)
 	defer cancel()
-	lock, err := cli.TakeWithin(ctx, filepath.Join(t.Dir, "access.lock"))
+	lock, err := pidlock.TakeWithin(ctx, filepath.Join(t.Dir, "access.lock"))
 	if err != nil {
 		return err
 	}

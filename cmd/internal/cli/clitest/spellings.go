@@ -16,6 +16,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 )
 
@@ -45,11 +47,11 @@ var refused = map[string][]string{
 
 // parsers has the parsers that commands apply to their flags.
 var parsers = map[string]func(string) (any, error){
-	"size":        func(s string) (any, error) { return cli.ParseSize(s) },
-	"rate":        func(s string) (any, error) { return cli.ParseRate(s) },
-	"duration":    func(s string) (any, error) { return cli.ParseDuration(s) },
-	"retention":   func(s string) (any, error) { return cli.ParseDuration(s) },
-	"time of day": func(s string) (any, error) { return cli.ParseTimeOfDay(s) },
+	"size":        func(s string) (any, error) { return human.ParseSize(s) },
+	"rate":        func(s string) (any, error) { return human.ParseRate(s) },
+	"duration":    func(s string) (any, error) { return human.ParseDuration(s) },
+	"retention":   func(s string) (any, error) { return human.ParseDuration(s) },
+	"time of day": func(s string) (any, error) { return human.ParseTimeOfDay(s) },
 	"hours":       func(s string) (any, error) { return clock.ParseHours(s) },
 }
 
@@ -60,7 +62,7 @@ var hasUnit = regexp.MustCompile(`(^|such as )\d+([smhdKMGT]|:00)\b|how long|thi
 func check(t *testing.T, where string, f *pflag.Flag, read func(text string) (any, error)) {
 	t.Helper()
 	var meanings []any
-	for kind := range strings.SplitSeq(cli.KindOf(f).String(), " or ") {
+	for kind := range strings.SplitSeq(human.KindOf(f).String(), " or ") {
 		rows := spellings[kind]
 		if kind == "keyword" && f.DefValue != "" {
 			rows = []string{f.DefValue + "|" + strings.ToUpper(f.DefValue) + " "}
@@ -99,13 +101,13 @@ func Flags(t *testing.T, root *cobra.Command) {
 }
 
 func checkFlag(t *testing.T, c *cobra.Command, f *pflag.Flag) {
-	kind, _, _ := strings.Cut(cli.KindOf(f).String(), " or ")
+	kind, _, _ := strings.Cut(human.KindOf(f).String(), " or ")
 	switch typ := f.Value.Type(); {
 	case f.Name == "help", f.Name == "version", typ == "strings": // cobra's own, and settings that add up
 		return
 	case kind == "" && (typ == "bool" || typ == "duration"),
 		kind == "" && typ == "string" && hasUnit.MatchString(f.DefValue+" "+f.Usage):
-		t.Errorf("%s --%s has no kind: define it with cli.Kind.Flag", c.CommandPath(), f.Name)
+		t.Errorf("%s --%s has no kind: define it with human.Kind.Flag", c.CommandPath(), f.Name)
 	}
 	path := strings.Fields(c.CommandPath())[1:]
 	check(t, c.CommandPath(), f, func(text string) (any, error) {
@@ -113,7 +115,7 @@ func checkFlag(t *testing.T, c *cobra.Command, f *pflag.Flag) {
 		if words := strings.Fields(text); len(words) == 2 {
 			args = append([]string{"--" + f.Name}, words...)
 		}
-		err := c.ParseFlags(cli.JoinUnits(c.Root(), slices.Concat(path, args))[len(path):])
+		err := c.ParseFlags(human.JoinUnits(c.Root(), slices.Concat(path, args))[len(path):])
 		if plain := f.Value.String(); err == nil && parsers[kind] != nil && plain != "" && plain != "off" {
 			return parsers[kind](plain)
 		}
@@ -134,7 +136,7 @@ func Settings(t *testing.T) {
 				if err := give(p, f.Name, text); err != nil {
 					return nil, err
 				}
-				c, _, err := cli.Resolve(data, p.flags, p.lookup)
+				c, _, err := peerconf.Resolve(data, p.flags, p.lookup)
 				return c, err
 			})
 		})
@@ -149,7 +151,7 @@ var sources = map[string]func(p peer, name, text string) error{
 	},
 	"dfsd.toml": peer.write,
 	"config set": func(p peer, name, text string) error {
-		ch, err := cli.ParseChange(slices.Concat([]string{name}, strings.Fields(text), []string{"zone", "attic"}))
+		ch, err := peerconf.ParseChange(slices.Concat([]string{name}, strings.Fields(text), []string{"zone", "attic"}))
 		if err != nil {
 			return err
 		}
@@ -166,7 +168,7 @@ type peer struct {
 
 func newPeer(data string) peer {
 	p := peer{data, pflag.NewFlagSet("up", pflag.ContinueOnError), map[string]string{}}
-	cli.Flags(p.flags)
+	peerconf.Flags(p.flags)
 	return p
 }
 

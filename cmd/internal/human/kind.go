@@ -1,0 +1,221 @@
+// Package human reads and writes sizes, rates, times and switches as people spell them.
+package human
+
+import (
+	"cmp"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"dfs/net/clock"
+)
+
+// Kind is a kind of value. All flags and settings of one Kind take the same spellings, and commands and files see only
+// the plain one, which earlier releases read too. The zero Kind is text, such as a name, and is never changed.
+type Kind struct {
+	name     string
+	synonyms map[string]string   // the plain spellings of keywords
+	plain    func(string) string // that of other texts; it leaves invalid ones to the parser
+	valid    func(string) bool   // only for values that may have several words
+	inWords  func(string) string // of a valid text
+}
+
+// The kinds of values.
+var (
+	Size      = Kind{name: "size", valid: parses(ParseSize), inWords: SizeInWords}
+	Rate      = Kind{name: "rate", valid: parses(ParseRate), plain: plainRate, inWords: rateInWords}
+	Duration  = Kind{name: "duration", valid: parses(ParseDuration), inWords: clock.InWords}
+	Timeout   = Duration.OrNoLimit("0")
+	TimeOfDay = Kind{name: "time of day", valid: parses(ParseTimeOfDay)}
+	Keyword   = Kind{name: "keyword", plain: Word}
+
+	// Retention says how long data is kept. It has no synonyms: see IsOff.
+	Retention = Kind{name: "retention", valid: Duration.valid, inWords: Duration.inWords}
+
+	Switch    = Kind{name: "switch", plain: plainSwitch}
+	Hours     = Kind{name: "hours", valid: parses(clock.ParseHours), plain: plainHours, inWords: hoursInWords}
+	TextOrOff = Kind{name: "text"}.OrOff("off")
+)
+
+// KeywordBy returns a Kind of keywords whose plain spelling a function gives.
+func KeywordBy(plain func(string) string) Kind { return Kind{name: Keyword.name, plain: plain} }
+
+func parses[T any](parse func(string) (T, error)) func(string) bool {
+	return func(text string) bool {
+		_, err := parse(text)
+		return err == nil
+	}
+}
+
+func (k Kind) String() string { return k.name }
+
+// OrOff returns a Kind in which the words of IsOff stand for plain.
+func (k Kind) OrOff(plain string) Kind {
+	k.name += " or off"
+	return k.With(plain, offWords...)
+}
+
+// OrOn returns a Kind in which the words of IsOn stand for plain.
+func (k Kind) OrOn(plain string) Kind { return k.With(plain, onWords...) }
+
+// OrNoLimit returns a Kind in which the words of IsNoLimit stand for plain. A time may also be forever or never.
+func (k Kind) OrNoLimit(plain string) Kind {
+	if k.name == Duration.name {
+		k = k.With(plain, "forever", "for ever", "never")
+	}
+	k.name += " or no limit"
+	return k.With(plain, noLimitWords...)
+}
+
+// With returns a Kind in which some words stand for plain.
+func (k Kind) With(plain string, words ...string) Kind {
+	k.synonyms = maps.Collect(maps.All(k.synonyms))
+	for _, w := range words {
+		k.synonyms[w] = plain
+	}
+	return k
+}
+
+// Respell returns the plain spelling of a text.
+func (k Kind) Respell(text string) string {
+	if plain, ok := k.synonyms[Word(text)]; ok {
+		return plain
+	}
+	if k.plain == nil {
+		return text
+	}
+	return cmp.Or(k.plain(text), text)
+}
+
+// InWords says how a valid text with a unit is understood. It returns "" for other texts.
+func (k Kind) InWords(text string) string {
+	if k.inWords == nil || !k.valid(text) {
+		return ""
+	}
+	return k.inWords(text)
+}
+
+func plainSwitch(text string) string {
+	if on, err := ParseSwitch(text); err == nil {
+		return strconv.FormatBool(on)
+	}
+	return text
+}
+
+func plainHours(text string) string {
+	if h, err := clock.ParseHours(text); err == nil && strings.Trim(text, "0123456789:-") != "" {
+		return h.String()
+	}
+	return text
+}
+
+func hoursInWords(text string) string {
+	h, _ := clock.ParseHours(text)
+	return "from " + strings.Replace(h.String(), "-", " to ", 1) + " local time"
+}
+
+// Flag defines a flag of this kind. The command parses the result, so that it chooses the exit code of a mistake.
+func (k Kind) Flag(f *pflag.FlagSet, name, value, usage string) *string {
+	text := f.String(name, value, usage)
+	k.Mark(f, name)
+	return text
+}
+
+// Mark gives this kind to flags that are defined already.
+func (k Kind) Mark(f *pflag.FlagSet, names ...string) {
+	for _, name := range names {
+		flag := f.Lookup(name)
+		flag.Value = &kindValue{flag.Value, k}
+	}
+}
+
+// KindOf returns the kind of a flag, which may be nil.
+func KindOf(f *pflag.Flag) Kind {
+	if f != nil {
+		if v, ok := f.Value.(*kindValue); ok {
+			return v.kind
+		}
+	}
+	return Kind{}
+}
+
+type kindValue struct {
+	pflag.Value
+	kind Kind
+}
+
+func (v *kindValue) Set(text string) error {
+	err := v.Value.Set(v.kind.Respell(text))
+	if err != nil && v.Type() == "bool" {
+		_, err = ParseSwitch(text) // its message lists the spellings
+	}
+	return err
+}
+
+// idFlags lists the flags whose number names something. There "12,345" is more likely a list.
+var idFlags = []string{"pid", "parent", "lease", "token"}
+
+// MarkByType gives the switches and counts of c, and of all commands below it, their kinds.
+func MarkByType(c *cobra.Command) {
+	for _, set := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
+		set.VisitAll(func(f *pflag.Flag) {
+			switch t := f.Value.Type(); {
+			case KindOf(f).name != "":
+			case t == "bool":
+				Switch.Mark(set, f.Name)
+			case slices.Contains([]string{"int", "int64", "uint", "uint64"}, t) && !slices.Contains(idFlags, f.Name):
+				Kind{name: "count", plain: Ungrouped}.Mark(set, f.Name)
+			}
+		})
+	}
+	for _, sub := range c.Commands() {
+		MarkByType(sub)
+	}
+}
+
+// needsUnit matches a number other than 0.
+var needsUnit = regexp.MustCompile(`^[\d.,:]*[1-9][\d.,:]*$`)
+
+// isUnitOf reports whether two arguments are a number and its unit.
+func (k Kind) isUnitOf(unit, number string) bool {
+	return k.valid != nil && needsUnit.MatchString(number) && Word(unit) != "" &&
+		!strings.ContainsAny(unit, "0123456789") && k.valid("1 "+unit)
+}
+
+// CutValue takes one value from the front of args. The shell may have divided it, as in 200 GB or 11 pm to 5 am.
+func (k Kind) CutValue(args []string) (value string, rest []string) {
+	for n := len(args); n > 1 && k.valid != nil; n-- {
+		if value = strings.Join(args[:n], " "); k.valid(value) || n == 2 && k.isUnitOf(args[1], args[0]) {
+			return value, args[n:]
+		}
+	}
+	return args[0], args[1:]
+}
+
+// JoinUnits returns the arguments of a program with "--capacity 200 GB" as one value. A word that names a file stays an
+// argument of its own.
+func JoinUnits(root *cobra.Command, args []string) []string {
+	c, _, _ := root.Find(args) // Main reports an unknown command
+	args = slices.Clone(args)
+	for i := 0; i+1 < len(args) && args[i] != "--"; i++ {
+		name, isFlag := strings.CutPrefix(args[i], "--")
+		name, number, assigned := strings.Cut(name, "=")
+		unit := i + 1
+		if !assigned {
+			number, unit = args[i+1], i+2
+		}
+		if !isFlag || unit == len(args) || !KindOf(c.Flag(name)).isUnitOf(args[unit], number) {
+			continue
+		}
+		if _, err := os.Lstat(args[unit]); err != nil {
+			args = slices.Replace(args, unit-1, unit+1, args[unit-1]+" "+args[unit])
+		}
+	}
+	return args
+}

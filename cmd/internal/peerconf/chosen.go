@@ -1,0 +1,72 @@
+package peerconf
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/identity"
+	"dfs/cmd/internal/mounttab"
+)
+
+// choice is the peer that dfsctl has selected for a command, because the user has named none.
+type choice struct {
+	find   func() (string, error)
+	byPath bool
+}
+
+// choiceKey is the context key of the choice.
+type choiceKey struct{}
+
+// Named reports whether the user has named a peer, by flag or variable.
+func Named(c *cobra.Command) bool { return c.Flags().Changed("data") || os.Getenv("DFS_DATA") != "" }
+
+// Choose records how to find the data directory of the peer for c. find runs at most once, and only if the command
+// calls Chosen.
+func Choose(c *cobra.Command, find func() (string, error)) {
+	c.SetContext(context.WithValue(c.Context(), choiceKey{}, choice{find: sync.OnceValues(find)}))
+}
+
+// ChooseMount selects the peer that serves m, unless the user has named a peer or an earlier mount has selected one.
+func ChooseMount(c *cobra.Command, m mounttab.Mount) {
+	if earlier, _ := c.Context().Value(choiceKey{}).(choice); !earlier.byPath {
+		find := func() (string, error) { return m.Data, nil }
+		c.SetContext(context.WithValue(c.Context(), choiceKey{}, choice{find: find, byPath: true}))
+	}
+}
+
+// Chosen returns the data directory of the peer that the user or dfsctl has selected.
+func Chosen(c *cobra.Command) (string, error) {
+	if ctx := c.Context(); ctx != nil && !Named(c) {
+		if made, ok := ctx.Value(choiceKey{}).(choice); ok {
+			return made.find()
+		}
+	}
+	return ResolveData(c.Flags(), os.LookupEnv)
+}
+
+// OneCluster reports whether the peers in these data directories are members of one cluster. It is false if this user
+// cannot read one of them.
+func OneCluster(dirs ...string) bool {
+	clusters := map[identity.ClusterID]bool{}
+	for _, data := range dirs {
+		id, _, err := identity.Dir{Path: filepath.Join(data, "identity")}.Cluster()
+		if err != nil {
+			return false
+		}
+		clusters[id] = true
+	}
+	return len(clusters) == 1
+}
+
+// Resolved follows symbolic links in the directory of path, but not in its last element.
+func Resolved(path string) string {
+	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
+	if err != nil {
+		return path
+	}
+	return filepath.Join(dir, filepath.Base(path))
+}

@@ -1,0 +1,49 @@
+package peerconf
+
+import (
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+
+	"dfs/net/fault"
+)
+
+func toAddress(off bool, field func(*Config) *string) func(*Config, string) error {
+	return func(c *Config, s string) error {
+		*field(c) = s
+		if off && s == "off" {
+			return nil
+		}
+		_, port, err := net.SplitHostPort(s)
+		if n, perr := strconv.ParseUint(port, 10, 16); err != nil || perr != nil || n > 65535 {
+			return fault.New("address", fault.Invalid, "%q: write HOST:PORT", s)
+		}
+		return nil
+	}
+}
+
+func setTrackers(c *Config, s string) error {
+	c.Trackers = strings.ReplaceAll(s, " ", "")
+	for t := range strings.SplitSeq(c.Trackers, ",") {
+		if checkAdvertised(t) != nil {
+			return fault.New("tracker", fault.Invalid, "%q: write HOST or HOST:PORT", t)
+		}
+	}
+	return nil
+}
+
+func checkAdvertised(s string) error {
+	host, port, err := net.SplitHostPort(s)
+	if err != nil {
+		host, port = strings.Trim(s, "[]"), "1"
+	}
+	ip, perr := netip.ParseAddr(host)
+	n, nerr := strconv.ParseUint(port, 10, 16)
+	if host == "" || perr != nil && strings.ContainsAny(host, ":/ ,") || perr == nil && ip.IsUnspecified() ||
+		nerr != nil || n == 0 {
+		return fault.New("advertise", fault.Invalid,
+			"%q: write HOST or HOST:PORT, as other machines would call this one", s)
+	}
+	return nil
+}

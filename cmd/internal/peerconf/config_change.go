@@ -1,0 +1,267 @@
+package peerconf
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/BurntSushi/toml"
+	"github.com/spf13/pflag"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/people"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/net/fault"
+)
+
+// SecretSetting may contain a password or a token.
+const SecretSetting = "on-event"
+
+// creationOnly has the settings that only the creation of a cluster reads, and the commands that do their job later.
+var creationOnly = map[string]string{"copies": "dfsctl layout set DIR copies=N", "trash": "dfsctl trash keep DIR TIME"}
+
+// OnlyAtCreation reports whether only the creation of a cluster reads a setting.
+func OnlyAtCreation(name string) bool { return creationOnly[name] != "" }
+
+// Change is a request of `dfsd config`.
+type Change struct {
+	Set   map[string]string
+	Unset []string
+}
+
+// Names returns the names of its settings.
+func (ch Change) Names() []string { return append(slices.Sorted(maps.Keys(ch.Set)), ch.Unset...) }
+
+// ParseChange reads pairs of name and value. Relative paths begin in the current directory.
+func ParseChange(args []string) (Change, error) {
+	ch, f := Change{Set: map[string]string{}}, pflag.NewFlagSet("", pflag.ContinueOnError)
+	Flags(f)
+	for len(args) > 0 {
+		args = append(strings.SplitN(args[0], "=", 2), args[1:]...) // NAME=VALUE, as in layouts and quotas
+		s, err := settingNamed(args[0])
+		if err != nil {
+			return ch, err
+		}
+		if len(args) == 1 || args[1] == "" && (s.text != "" || s.flag) {
+			return ch, cli.Hint(fault.New(s.name, fault.Invalid, "the value is missing"),
+				"add it; for the default: dfsd config unset %s", s.name)
+		}
+		var text string
+		switch text, args = s.kind.CutValue(args[1:]); {
+		case !utf8.ValidString(text):
+			return ch, fault.New(s.name, fault.Invalid, "the value is not UTF-8")
+		case f.Changed(s.name) && !s.list && s.name != "disk":
+			return ch, fault.New(s.name, fault.Invalid, "it takes only one value")
+		case f.Set(s.name, text) != nil: // only switches check their value here
+			return ch, human.BadSwitch(s.name, text)
+		}
+		if ch.Set[s.name], err = absolute(s.name, f.Lookup(s.name).Value.String(), f); err != nil {
+			return ch, err
+		}
+	}
+	return ch, cmp.Or(ambiguousPair(people.User, ch.Set["map-user"]), ambiguousPair(people.Group, ch.Set["map-group"]))
+}
+
+// SettingInWords says how a setting understands a valid text: "6m" is "6 minutes". Texts without a unit stay.
+func SettingInWords(name, text string) string {
+	s, _ := settingNamed(name)
+	switch text = s.respell(text); {
+	case text == "0" && s.zero != "":
+		return "0 (" + s.zero + ")"
+	case s.kind.InWords(text) != "":
+		return s.kind.InWords(text)
+	}
+	return text
+}
+
+// Apply makes a change in memory, and returns the edits that store it. The caller checks the result with Config.
+//
+// A value goes into the peer's dfsd.toml if a dfsd.toml has the setting, and otherwise into flagsFile. The user's
+// dfsd.toml stays as it is, because other peers may read it.
+func (in *Sources) Apply(ch Change) (Edits, error) {
+	keepNumbers(ch.Set)
+	for _, name := range ch.Names() {
+		if err := in.mayChange(name, ch); err != nil {
+			return nil, err
+		}
+	}
+	file, err := editOf(in.filePath)
+	if err != nil {
+		return nil, err
+	}
+	kept, err := editOf(filepath.Join(in.data, flagsFile))
+	if err != nil {
+		return nil, err
+	}
+	delete(in.kept, outdatedBy(ch.Set))
+	for _, name := range ch.Names() {
+		text, set := ch.Set[name]
+		_, inFile := in.file[name]
+		_, inUser := in.user[name]
+		switch {
+		case !set:
+			delete(in.kept, name)
+			file.New = replaceStatement(file.New, name, "")
+		case inFile && text == in.file[name]:
+		case inFile || inUser:
+			file.New = replaceStatement(file.New, name, statement(name, text))
+			file.Private = file.Private || name == SecretSetting
+		default:
+			in.kept[name] = text
+		}
+	}
+	kept.Old = cmp.Or(kept.Old, "{}")
+	kept.New = flagsText(in.kept)
+	in.file, err = parseTOML(in.filePath, []byte(file.New))
+	return slices.DeleteFunc(Edits{file, kept}, func(e Edit) bool { return e.Old == e.New }), err
+}
+
+// mayChange checks one setting of a change by itself.
+func (in *Sources) mayChange(name string, ch Change) error {
+	s, err := settingNamed(name)
+	if err != nil {
+		return err
+	}
+	text, set := ch.Set[name]
+	by := in.givenBy[name]
+	if set && by != "" && text == in.toKeep()[name] {
+		by = ""
+	} else if set && name == outdatedBy(in.given) {
+		by = in.givenBy[map[string]string{"mount": "no-mount", "no-mount": "mount"}[name]]
+	}
+	switch now, _ := in.value(s); {
+	case OnlyAtCreation(name):
+		return cli.Hint(fault.New(name, fault.Refused, "only the creation of a cluster reads this setting"), "%s",
+			creationOnly[name])
+	case by != "":
+		return cli.Hint(fault.New(name, fault.Refused, "the peer was started with %s, which overrides a stored value",
+			by),
+			"dfsd stop, this command again, and a start without %s", by)
+	case !set && now.Source == FromFile && now.Where != in.filePath:
+		return cli.Hint(fault.New(name, fault.Refused, "%s sets it for all peers of this user", now.Where),
+			"delete its line there, then dfsd reload")
+	case text == "":
+		return nil
+	case name == "listen" && strings.HasSuffix(text, ":0"):
+		return cli.Hint(fault.New(name, fault.Invalid, "the other peers need a fixed port"), "name one, such as :9001")
+	}
+	c := Config{Data: in.data}
+	if err := s.set(&c, s.respell(text)); err != nil {
+		if strings.HasPrefix(fault.Text(err), name+": ") {
+			return err
+		}
+		return fault.Wrap(name, err)
+	}
+	if c.TinyCapacity() {
+		return c.capacityError(name)
+	}
+	return nil
+}
+
+// statement returns a setting as TOML.
+func statement(name, text string) string {
+	var value any = text
+	if s, _ := settingNamed(name); s.flag {
+		value, _ = human.ParseSwitch(text) // mayChange has checked both
+	} else if name == "disk" {
+		value = strings.Split(text, "\n")
+	}
+	line, _ := toml.Marshal(map[string]any{name: value}) // plain data
+	return strings.TrimSpace(string(line))
+}
+
+// replaceStatement replaces or adds the statement of a setting in valid TOML; "" deletes it. All comments stay.
+func replaceStatement(text, name, with string) string {
+	start, end := 0, 0
+	for line := range strings.Lines(text) {
+		end += len(line)
+		var parsed map[string]any
+		if toml.Unmarshal([]byte(text[start:end]), &parsed) != nil {
+			continue // the value has more lines
+		}
+		if _, found := parsed[name]; found {
+			if with = strings.TrimSpace(with + " " + commentsIn(text[start:end])); with != "" {
+				with += line[len(strings.TrimRight(line, "\r\n")):]
+			}
+			return text[:start] + with + text[end:]
+		}
+		start = end
+	}
+	if with == "" {
+		return text
+	}
+	if text != "" && !strings.HasSuffix(text, "\n") {
+		text += "\n"
+	}
+	return text + with + "\n"
+}
+
+// commentsIn returns the comments of one statement. The parser tells them from a # in a string.
+func commentsIn(statement string) (all string) {
+	for i := 0; i < len(statement); i++ {
+		if statement[i] == '#' && (isTOML(statement[:i]) || isTOML(statement[:i]+"]")) {
+			comment, _, _ := strings.Cut(statement[i:], "\n")
+			all, i = all+comment+"\n", i+len(comment)
+		}
+	}
+	return all
+}
+
+// Edit replaces the text of a file with settings.
+type Edit struct {
+	Path, Old, New string
+	Private        bool // the file gets a secret, so other users lose their access
+}
+
+// editOf returns an Edit that changes nothing yet. It follows links, such as that of the packages into /etc.
+func editOf(path string) (Edit, error) {
+	if real, err := filepath.EvalSymlinks(path); err == nil {
+		path = real
+	}
+	text, err := os.ReadFile(path)
+	if err != nil && !missing(err) {
+		return Edit{}, fault.Because("settings", fault.Permission, err)
+	}
+	return Edit{Path: path, Old: string(text), New: string(text)}, nil
+}
+
+func (e Edit) write(text string) error {
+	mode := os.FileMode(0o600)
+	if info, err := os.Stat(e.Path); err == nil && !e.Private {
+		mode = info.Mode().Perm()
+	}
+	err := disk.ReplaceWithMode(filepath.Dir(e.Path), filepath.Base(e.Path), []byte(text), mode)
+	return cli.Hint(fault.Because("settings", fault.Permission, err), "edit %s, then dfsd reload", e.Path)
+}
+
+// Edits store one or more changes.
+type Edits []Edit
+
+// Do writes the files. After an error it restores them.
+func (all Edits) Do() error {
+	for _, e := range all {
+		if err := e.write(e.New); err != nil {
+			_ = all.Undo() // the first error says more
+			return err
+		}
+	}
+	return nil
+}
+
+// Undo restores the files, except those that somebody has changed since Do.
+func (all Edits) Undo() (err error) {
+	for _, e := range slices.Backward(all) {
+		if now, _ := os.ReadFile(e.Path); string(now) == e.New {
+			err = errors.Join(err, e.write(e.Old))
+		} else {
+			err = errors.Join(err, fault.New("settings", fault.Conflict, "%s has changed meanwhile", e.Path))
+		}
+	}
+	return err
+}

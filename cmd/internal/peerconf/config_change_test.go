@@ -1,0 +1,32 @@
+package peerconf
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestReplaceStatementKeepsComments(t *testing.T) {
+	for _, c := range []struct{ text, with, want string }{
+		{"# disk = 1", "disk = 2", "# disk = 1\ndisk = 2\n"},
+		{"# a\r\n'disk' = \"#\" # b # c\r\nzone = 1", "disk = 2", "# a\r\ndisk = 2 # b # c\r\nzone = 1"},
+		{"zone = '''\ndisk = 1\n'''\ndisk = 1\n", "", "zone = '''\ndisk = 1\n'''\n"},
+		{"disk = [\n 'a#', # a\n 'b',\n] # b\nzone = 1\n", "", "# a\n# b\nzone = 1\n"},
+		{"\ufeffdisk = 1\n", "disk = 2", "disk = 2\n"},
+	} {
+		if got := replaceStatement(c.text, "disk", c.with); got != c.want {
+			t.Errorf("%q became %q, want %q", c.text, got, c.want)
+		}
+	}
+}
+
+func TestUndoKeepsALaterEdit(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "dfsd.toml")
+	first, later := Edits{{Path: path, Old: "a", New: "b"}}, Edits{{Path: path, Old: "b", New: "c"}}
+	if first.Do() != nil || later.Do() != nil || first.Undo() == nil || append(first, later...).Undo() != nil {
+		t.Error("only the last edit can be undone")
+	}
+	if text, _ := os.ReadFile(path); string(text) != "a" {
+		t.Errorf("the file has %q", text)
+	}
+}

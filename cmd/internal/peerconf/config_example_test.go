@@ -1,0 +1,38 @@
+package peerconf
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+)
+
+// dfsd accepts the example file with all settings enabled, and the result equals the defaults.
+func TestExampleSettings(t *testing.T) {
+	text := regexp.MustCompile(`(?m)^#([a-z-]+ =)`).ReplaceAllString(exampleSettings(), "$1")
+	// The name has no fixed default that the file could show.
+	text = strings.Replace(text, `name = ""`, `name = "host"`, 1)
+	text = strings.Replace(text, `capacity = ""`, `capacity = "1G"`, 1)
+	data, f := t.TempDir(), pflag.NewFlagSet("up", pflag.ContinueOnError)
+	t.Setenv("HOME", t.TempDir())
+	Flags(f)
+	none := func(string) (string, bool) { return "", false }
+	want, _, err := Resolve(data, f, none)
+	if err == nil {
+		err = os.WriteFile(filepath.Join(data, "dfsd.toml"), []byte(text), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, _, err := Resolve(data, f, none)
+	want.Name, want.Capacity, want.AllowOther = "host", got.Capacity, false
+	if err != nil || got != want {
+		t.Errorf("%v\n%+v\n%+v\n%s", err, got, want, text)
+	}
+	if n := strings.Count(text, " = "); n != len(settings) {
+		t.Errorf("%d of %d settings", n, len(settings))
+	}
+}

@@ -1,0 +1,169 @@
+package peerconf
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/pflag"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+// Kinds of sources, as `dfsd config --json` names them.
+const (
+	FromFlag     = "flag"
+	FromVariable = "variable"
+	FromFile     = "file"
+	FromStored   = "stored" // in flagsFile
+	FromDefault  = "default"
+)
+
+// Value is the text of a setting, and its source.
+type Value struct {
+	Text   string `json:"value"`
+	Source string `json:"source"`
+	Where  string `json:"where,omitempty"` // the flag, the variable or the path
+}
+
+// Sources has the texts of a peer's settings, unchecked, from each place that may have some.
+type Sources struct {
+	data, filePath          string
+	given, file, user, kept map[string]string
+	givenBy                 map[string]string // flag or variable
+}
+
+// ReadSources reads the settings of the peer in data.
+func ReadSources(data string, f *pflag.FlagSet, env Env) (_ *Sources, err error) {
+	in := &Sources{data: data, filePath: filepath.Join(data, "dfsd.toml")}
+	if in.user, err = userFile(); err != nil {
+		return nil, err
+	}
+	in.file, err = readTOML(in.filePath)
+	if in.file == nil && err == nil && data == machineData { // the link went with the data of an earlier peer
+		if in.file, err = readTOML(machineFile); in.file != nil {
+			in.filePath = machineFile
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if in.kept, err = Remembered(data); err != nil {
+		return nil, err
+	}
+	in.given, in.givenBy = map[string]string{}, map[string]string{}
+	for _, s := range settings {
+		text, given := env(variable(s.name))
+		by := variable(s.name)
+		if f.Changed(s.name) {
+			text, given, by = f.Lookup(s.name).Value.String(), true, "--"+s.name
+		}
+		if given {
+			in.givenBy[s.name] = by
+			if in.given[s.name], err = absolute(s.name, s.respell(text), f); err != nil {
+				return nil, fault.Wrap(by, err)
+			}
+		}
+	}
+	delete(in.kept, outdatedBy(in.given))
+	return in, nil
+}
+
+// absolute makes the paths in the text of a flag or variable independent of the current directory.
+func absolute(name, text string, f *pflag.FlagSet) (string, error) {
+	switch {
+	case text == "":
+	case name == "disk":
+		return givenDisks(f, text)
+	case name == "mount":
+		point, err := absMount(text)
+		return point, fault.Because("mount", fault.Invalid, err)
+	case name == "unlock-file":
+		return absFile(text)
+	}
+	return text, nil
+}
+
+// outdatedBy returns the stored setting that newer ones replace besides themselves, or "".
+func outdatedBy(newer map[string]string) string {
+	switch {
+	case newer["mount"] != "" && newer["no-mount"] == "":
+		return "no-mount"
+	case newer["no-mount"] == "true" && newer["mount"] == "":
+		return "mount"
+	}
+	return ""
+}
+
+// toKeep returns the settings to remember for later starts.
+func (in *Sources) toKeep() map[string]string {
+	keep := maps.Clone(in.kept)
+	maps.Copy(keep, in.given)
+	keepNumbers(keep)
+	return keep
+}
+
+// value returns the value that wins, and the name of its source in errors.
+func (in *Sources) value(s setting) (v Value, from string) {
+	if text, ok := in.given[s.name]; ok {
+		if from = in.givenBy[s.name]; from == variable(s.name) {
+			return Value{text, FromVariable, from}, from
+		}
+		return Value{text, FromFlag, from}, from
+	}
+	if text, ok := in.file[s.name]; ok {
+		return Value{text, FromFile, in.filePath}, s.name + " in dfsd.toml"
+	}
+	if text, ok := in.user[s.name]; ok {
+		dir, _ := ConfigDir() // the file was read from there
+		return Value{text, FromFile, filepath.Join(dir, "dfsd.toml")}, s.name + " in the user's dfsd.toml"
+	}
+	if text, ok := in.kept[s.name]; ok {
+		return Value{text, FromStored, filepath.Join(in.data, flagsFile)}, s.name + " in " + flagsFile
+	}
+	v = Value{Text: s.text, Source: FromDefault}
+	if s.flag {
+		v.Text = strconv.FormatBool(s.name == "allow-other" && os.Geteuid() == 0)
+	} else if s.name == "name" {
+		v.Text = defaultName()
+	}
+	return v, ""
+}
+
+// Values returns the value of each setting.
+func (in *Sources) Values() map[string]Value {
+	all := map[string]Value{}
+	for _, s := range settings {
+		all[s.name], _ = in.value(s)
+	}
+	return all
+}
+
+// CheckSettingName returns fault.Invalid unless a setting has this name.
+func CheckSettingName(name string) error {
+	_, err := settingNamed(name)
+	return err
+}
+
+func settingNamed(name string) (setting, error) {
+	nearest := slices.MinFunc(settings, func(a, b setting) int {
+		return cli.Slips(name, a.name) - cli.Slips(name,
+			b.name)
+	})
+	if nearest.name == name {
+		return nearest, nil
+	}
+	err := fault.New("config", fault.Invalid, "there is no setting %q", name)
+	switch {
+	case name == "data", name == "unlock":
+		err = cli.Hint(fault.New("config", fault.Invalid, "--%s is not stored with a peer", name), "give it to dfsd up")
+	case cli.Slips(name, nearest.name) <= 2:
+		err = cli.Hint(err, "write %s", nearest.name)
+	default:
+		err = cli.Hint(err, "to list the settings: dfsd config")
+	}
+	return setting{}, err
+}

@@ -1,0 +1,300 @@
+package peerconf
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"dfs/net/fault"
+)
+
+// place gives the test its own home directory, and returns a data directory in it.
+func place(t *testing.T) string {
+	t.Helper()
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	t.Setenv("XDG_CONFIG_HOME", filepath.Join(home, "config"))
+	t.Setenv("XDG_DATA_HOME", filepath.Join(home, "data"))
+	data := filepath.Join(home, "peer")
+	if err := os.MkdirAll(data, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+func flags(t *testing.T, args ...string) *pflag.FlagSet {
+	t.Helper()
+	f := pflag.NewFlagSet("up", pflag.ContinueOnError)
+	Flags(f)
+	if err := f.Parse(args); err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
+func env(pairs ...string) Env {
+	return func(name string) (string, bool) {
+		for i := 0; i < len(pairs); i += 2 {
+			if pairs[i] == name {
+				return pairs[i+1], true
+			}
+		}
+		return "", false
+	}
+}
+
+func write(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestDefaults(t *testing.T) {
+	data := place(t)
+	c, keep, err := Resolve(data, flags(t, "--mount", "/m"), env())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c.Data != data || c.Mount != "/m" || c.Listen != ":9001" || c.HTTP != "127.0.0.1:7420" ||
+		c.Plane != "127.0.0.1:9000" ||
+		c.WhenCutOff != "fail" || c.CutOffAfter != 15*time.Second || c.Copies != 0 || c.Name == "" ||
+		c.AllowOther != (os.Geteuid() == 0) || len(keep) != 1 {
+		t.Errorf("%+v, keep %v", c, keep)
+	}
+}
+
+func TestPrecedence(t *testing.T) {
+	data := place(t)
+	if err := Remember(data, map[string]string{"zone": "memory", "copies": "1"}); err != nil {
+		t.Fatal(err)
+	}
+	zone := func(args []string, vars ...string) string {
+		t.Helper()
+		c, _, err := Resolve(data, flags(t, args...), env(vars...))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c.Zone
+	}
+	if z := zone(nil); z != "memory" {
+		t.Errorf("remembered: %q", z)
+	}
+	user, err := ConfigDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, filepath.Join(user, "dfsd.toml"), `zone = "user"`)
+	if z := zone(nil); z != "user" {
+		t.Errorf("user's file: %q", z)
+	}
+	write(t, filepath.Join(data, "dfsd.toml"), "zone = \"file\"\ncopies = 3\nno-mount = true\n")
+	if z := zone(nil); z != "file" {
+		t.Errorf("file: %q", z)
+	}
+	if z := zone(nil, "DFS_ZONE", "variable"); z != "variable" {
+		t.Errorf("variable: %q", z)
+	}
+	if z := zone([]string{"--zone", "flag"}, "DFS_ZONE", "variable"); z != "flag" {
+		t.Errorf("flag: %q", z)
+	}
+	c, _, err := Resolve(data, flags(t), env("DFS_WHEN_CUT_OFF", "wait"))
+	if err != nil || c.Copies != 3 || !c.NoMount || c.WhenCutOff != "wait" {
+		t.Errorf("%+v, %v", c, err)
+	}
+}
+
+func TestFlagsAreRememberedAndOverruled(t *testing.T) {
+	data := place(t)
+	_, keep, err := Resolve(data, flags(t, "--mount", "/m", "--listen", "127.0.0.1:0"), env("DFS_ZONE", "z"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if KnownPeer(data) {
+		t.Error("known before anything was remembered")
+	}
+	if err := Remember(data, keep); err != nil {
+		t.Fatal(err)
+	}
+	c, _, err := Resolve(data, flags(t), env())
+	if err != nil || c.Mount != "/m" || c.Listen != "127.0.0.1:0" || c.Zone != "z" || !KnownPeer(data) {
+		t.Errorf("%+v, %v", c, err)
+	}
+	_, keep, err = Resolve(data, flags(t, "--no-mount"), env())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := Remember(data, keep); err != nil {
+		t.Fatal(err)
+	}
+	if c, _, err := Resolve(data, flags(t), env()); err != nil || c.Mount != "" || !c.NoMount {
+		t.Errorf("after --no-mount: %+v, %v", c, err)
+	}
+	if c, _, err := Resolve(data, flags(t, "--mount", "/n"), env()); err != nil || c.Mount != "/n" || c.NoMount {
+		t.Errorf("after --mount: %+v, %v", c, err)
+	}
+}
+
+func TestInotifySpellings(t *testing.T) {
+	data := place(t)
+	for typed, want := range map[string]string{
+		`"Watched"`: "watched", `" ALL "`: "all", `"on"`: "watched", `"yes"`: "watched", "true": "watched",
+		`"Off"`: "off", `"no"`: "off", "false": "off", "0": "off",
+	} {
+		write(t, filepath.Join(data, "dfsd.toml"), "inotify = "+typed)
+		if c, _, err := Resolve(data, flags(t), env()); err != nil || c.Inotify != want {
+			t.Errorf("%s is %q, want %s: %v", typed, c.Inotify, want, err)
+		}
+	}
+}
+
+func TestBadSettings(t *testing.T) {
+	data := place(t)
+	for _, args := range [][]string{
+		{"--listen", "nowhere"}, {"--listen", "h:99999"}, {"--listen", "off"}, {"--capacity", "much"},
+		{"--copies", "-1"}, {"--inotify", "some"},
+		{"--when-cut-off", "cry"}, {"--cut-off-after", "x"}, {"--log-level", "loud"}, {"--name", "a b"},
+		{"--http", "h"}, {"--advertise", "a b"}, {"--advertise", "h:0"}, {"--advertise", "0.0.0.0"},
+		{"--tracker", "a,"},
+		{"--plane-open", "--plane", ":9000"},
+	} {
+		if _, _, err := Resolve(data, flags(t, args...), env()); !errors.Is(err, fault.Invalid) {
+			t.Errorf("%v: %v", args, err)
+		}
+	}
+	for _, text := range []string{"zoone = 1", "zone = [1]", "zone ="} {
+		write(t, filepath.Join(data, "dfsd.toml"), text)
+		if _, _, err := Resolve(data, flags(t), env()); !errors.Is(err, fault.Invalid) {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestDataDirectory(t *testing.T) {
+	place(t)
+	want, err := DataDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := ResolveData(flags(t), env()); err != nil || got != want {
+		t.Errorf("default %q, %v; want %q", got, err, want)
+	}
+	if got, err := ResolveData(flags(t), env("DFS_DATA", "/v")); err != nil || got != filepath.FromSlash("/v") {
+		t.Errorf("variable %q, %v", got, err)
+	}
+	if got, err := ResolveData(flags(t, "--data", "/f"), env("DFS_DATA", "/v")); err != nil ||
+		got != filepath.FromSlash("/f") {
+		t.Errorf("flag %q, %v", got, err)
+	}
+}
+
+// A leading ~ is the user's home in every source of a path. A ~ elsewhere is a name.
+func TestHomeInPaths(t *testing.T) {
+	data := place(t)
+	home := filepath.Dir(data)
+	user, err := ConfigDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	mount := func(args []string, vars ...string) string {
+		t.Helper()
+		c, _, err := Resolve(data, flags(t, args...), env(vars...))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c.Mount
+	}
+	dfs := RealMount(filepath.Join(home, "dfs"))
+	if got := mount([]string{"--mount=~/dfs"}); got != dfs {
+		t.Errorf("flag: %s", got)
+	}
+	if got := mount(nil, "DFS_MOUNT", "~/dfs"); got != dfs {
+		t.Errorf("variable: %s", got)
+	}
+	if got := mount([]string{"--mount=~"}); got != RealMount(home) {
+		t.Errorf("~ alone: %s", got)
+	}
+	if got := mount([]string{"--mount=/a/~/b~"}); got != "/a/~/b~" {
+		t.Errorf("~ as a name: %s", got)
+	}
+	write(t, filepath.Join(data, "dfsd.toml"), `mount = "~/dfs"`)
+	if got := mount(nil); got != dfs {
+		t.Errorf("file: %s", got)
+	}
+	write(t, filepath.Join(user, "dfsd.toml"), `data = "~/peer"`)
+	for _, c := range []struct {
+		args []string
+		env  Env
+	}{{nil, env()}, {nil, env("DFS_DATA", "~/peer")}, {[]string{"--data=~/peer"}, env()}} {
+		if got, err := ResolveData(flags(t, c.args...), c.env); err != nil || got != data {
+			t.Errorf("data with %v: %s, %v", c.args, got, err)
+		}
+	}
+	f := pflag.NewFlagSet("", pflag.ContinueOnError)
+	dir := Path(f, "dir", "run", "")
+	if err := f.Parse([]string{"--dir=~/peer"}); err != nil || *dir != data {
+		t.Errorf("any flag for a path: %s, %v", *dir, err)
+	}
+}
+
+// To join again after dfsd leave, people remove the data directory, and with it the link to the settings in /etc.
+func TestSettingsOfTheMachineOutliveItsData(t *testing.T) {
+	place(t)
+	olddata, oldfile := machineData, machineFile
+	t.Cleanup(func() { machineData, machineFile = olddata, oldfile })
+	machineData, machineFile = t.TempDir(), filepath.Join(t.TempDir(), "dfsd.toml")
+	write(t, machineFile, `name = "of-etc"`)
+	if c, _, err := Resolve(machineData, flags(t), env()); err != nil || c.Name != "of-etc" {
+		t.Errorf("without the link: %q, %v", c.Name, err)
+	}
+	if c, _, err := Resolve(t.TempDir(), flags(t), env()); err != nil || c.Name == "of-etc" {
+		t.Errorf("another peer: %q, %v", c.Name, err)
+	}
+	write(t, filepath.Join(machineData, "dfsd.toml"), `name = "of-data"`)
+	if c, _, err := Resolve(machineData, flags(t), env()); err != nil || c.Name != "of-data" {
+		t.Errorf("with a file of its own: %q, %v", c.Name, err)
+	}
+}
+
+// A capacity below 1 MiB is refused, unless the peer has run with it before.
+func TestTinyCapacity(t *testing.T) {
+	data := place(t)
+	check := func(what string, refused bool, e Env, args ...string) {
+		t.Helper()
+		if _, _, err := Resolve(data, flags(t, args...), e); errors.Is(err, fault.Invalid) != refused {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	check("a flag", true, env(), "--capacity", "200")
+	check("a variable", true, env("DFS_CAPACITY", "1023K"))
+	check("the least", false, env(), "--capacity", "1M")
+	check("the default", false, env(), "--capacity", "0")
+	write(t, filepath.Join(data, "dfsd.toml"), "capacity = 200")
+	check("the file of a new peer", true, env())
+	if err := Remember(data, map[string]string{"capacity": "300"}); err != nil {
+		t.Fatal(err)
+	}
+	check("the file of an old peer", false, env())
+	write(t, filepath.Join(data, "dfsd.toml"), "")
+	check("remembered", false, env())
+	check("remembered and given again", false, env(), "--capacity", "300")
+	check("another one", true, env(), "--capacity", "200")
+}
+
+func TestABadValueNamesItsSource(t *testing.T) {
+	data := place(t)
+	for want, args := range map[string][]string{"DFS_REPAIR_RATE": nil, "--repair-rate": {"--repair-rate=quick"}} {
+		_, _, err := Resolve(data, flags(t, args...), env("DFS_REPAIR_RATE", "fast"))
+		if err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
+}

@@ -1,0 +1,52 @@
+package peerconf
+
+import (
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/mounttab"
+)
+
+// Daemons returns the data directories of the peers that run on this machine, as far as this user can see them: those
+// with a mount, those whose control socket is open, and the machine's own.
+func Daemons(mounts []mounttab.Mount) []string {
+	var all []string
+	for _, m := range mounts {
+		all = append(all, m.Data)
+	}
+	var table []byte
+	if runtime.GOOS == "linux" {
+		table, _ = os.ReadFile("/proc/net/unix") // without it, fewer peers are found
+	}
+	for _, path := range boundSockets(string(table)) {
+		if dir, name := filepath.Split(path); name == admin.SocketName && KnownPeer(dir) {
+			all = append(all, filepath.Clean(dir))
+		}
+	}
+	for _, data := range usualData() {
+		if _, err := os.Stat(filepath.Join(data, admin.SocketName)); !missing(err) {
+			all = append(all, data)
+		}
+	}
+	if _, err := os.Stat(admin.MachineSocket); err == nil {
+		all = append(all, admin.MachineData)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// boundSockets returns the absolute paths of the listening sockets in a table in the format of /proc/net/unix.
+func boundSockets(table string) (paths []string) {
+	const listening = "00010000"
+	for line := range strings.Lines(table) {
+		f := strings.SplitN(strings.TrimSuffix(line, "\n"), " ", 8)
+		if i := strings.Index(line, " /"); len(f) > 3 && f[3] == listening && i > 0 {
+			paths = append(paths, strings.TrimSuffix(line[i+1:], "\n"))
+		}
+	}
+	return paths
+}

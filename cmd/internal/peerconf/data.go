@@ -1,0 +1,173 @@
+package peerconf
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/pflag"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/identity"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/net/fault"
+)
+
+// Existing returns path, or the nearest directory above it that exists.
+func Existing(path string) string {
+	for {
+		if _, err := os.Stat(path); err == nil {
+			return path
+		}
+		up := filepath.Dir(path)
+		if up == path {
+			return path
+		}
+		path = up
+	}
+}
+
+// CheckData checks whether a peer can use data, an absolute path. It must be a directory, or be possible to create, it
+// must be writable, and it must not be on a dfs drive. CheckData changes nothing. Its errors are fault.Invalid,
+// Permission, ReadOnly and Refused, each with a next step.
+func CheckData(data string) error {
+	const op = "data directory"
+	if !utf8.ValidString(data) {
+		return cli.Hint(fault.New(op, fault.Invalid, "%q is not UTF-8", data), "choose another --data")
+	}
+	at := Existing(data)
+	if info, err := os.Stat(at); err == nil && !info.IsDir() {
+		return cli.Hint(fault.New(op, fault.Invalid, "%s is not a directory", at), "choose another --data")
+	}
+	real, err := filepath.EvalSymlinks(at)
+	if err != nil {
+		real = at
+	}
+	mounts, err := mounttab.Mounts()
+	if err != nil {
+		return err
+	}
+	if m, _, ok := mounttab.Containing(mounts, real); ok {
+		return cli.Hint(fault.New(op, fault.Refused,
+			"%s lies in the drive that is mounted at %s: a drive cannot store itself", data, m.Point),
+			"choose another --data, on a disk of this machine")
+	}
+	if err := writable(at); err != nil {
+		return cli.Hint(err, "choose another --data, or make %s writable for this user", at)
+	}
+	return nil
+}
+
+// CheckFresh refuses to create a peer in a directory with other files, because --data was probably meant to be another
+// one. It accepts a directory in which dfsd has run before, and a mount point inside it.
+func CheckFresh(data, mount string) error {
+	entries, err := os.ReadDir(data)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return cli.Hint(fault.Because("data directory", fault.Permission, err), "choose another --data")
+	}
+	foreign := ""
+	for _, e := range entries {
+		switch name := e.Name(); {
+		case name == UpLock:
+			return nil
+		case slices.Contains([]string{"dfsd.toml", "lost+found", flagsFile, TokenFile}, name):
+		case name == "dfs.py": // up to 0.3.0, make install PREFIX=~/.local put it into the default data directory
+		case name == ServiceLog, name == ServiceLog+".old":
+		case strings.HasPrefix(mount+string(filepath.Separator), filepath.Join(data, name)+string(filepath.Separator)):
+		case foreign == "":
+			foreign = name
+		}
+	}
+	if foreign == "" {
+		return nil
+	}
+	return cli.Hint(fault.New("data directory", fault.NotEmpty, "%s holds files that dfs did not make (%s)", data,
+		cli.Printable(foreign)),
+		"choose a directory that is empty, or one that is not there yet")
+}
+
+// TokenFile is a file in the data directory. It has the token with which the first `dfsd up` there joins a cluster.
+const TokenFile = "join.token"
+
+// ServiceLog is the log of a service on Windows, in the data directory. It is there before the first `dfsd up`.
+const ServiceLog = "service.log"
+
+// UpLock is the lock file of `dfsd up` in the data directory. It is never deleted.
+const UpLock = "up.lock"
+
+// RealMount resolves symbolic links in the path of a mount point, because the kernel's table of mounts has none. It
+// does not touch an existing mount, whose daemon may hang.
+func RealMount(mount string) string {
+	for range 40 {
+		dir, base := filepath.Split(mount)
+		if dir = filepath.Clean(dir); dir == mount {
+			return mount
+		}
+		if real, err := filepath.EvalSymlinks(dir); err == nil {
+			dir = real
+		} else {
+			dir = RealMount(dir) // not created yet
+		}
+		mount = filepath.Join(dir, base)
+		target, err := os.Readlink(mount)
+		if err != nil {
+			return mount
+		}
+		if !filepath.IsAbs(target) {
+			target = filepath.Join(dir, target)
+		}
+		mount = target
+	}
+	return mount // a cycle of links, which mounting reports
+}
+
+// PendingToken returns the text of TokenFile in data, or "".
+func PendingToken(data string) (string, error) {
+	text, err := os.ReadFile(filepath.Join(data, TokenFile))
+	if missing(err) {
+		return "", nil
+	}
+	return strings.TrimSpace(string(text)), fault.Because("token", fault.Permission, err)
+}
+
+// LeaveToken makes the first `dfsd up` in data join a cluster with token.
+func LeaveToken(data, token string) error {
+	return fault.Because("token", fault.Permission, disk.Replace(data, TokenFile, []byte(token+"\n")))
+}
+
+// StartCommand returns the command that starts the peer in data. It asks for the passphrase if nothing else unlocks the
+// peer's private key. Otherwise it starts the peer's service, if there is one.
+func StartCommand(data string) string {
+	start := "dfsd up --data " + data
+	c, _, err := Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	locked, lerr := identity.Dir{Path: filepath.Join(data, "identity")}.Locked()
+	if err == nil && lerr == nil && locked && c.UnlockFile == "" {
+		return start + " --unlock"
+	}
+	return cmp.Or(serviceStart(data), start)
+}
+
+// NoPeer reports whether no peer has ever run in data. A directory that this user cannot read may have one.
+func NoPeer(data string) bool {
+	for _, part := range []string{flagsFile, UpLock, "identity"} {
+		if _, err := os.Stat(filepath.Join(data, part)); !missing(err) {
+			return false
+		}
+	}
+	return true
+}
+
+// IsDefault reports whether commands without --data use data.
+func IsDefault(data string) bool {
+	own, err := ResolveData(pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	return err == nil && own == data
+}

@@ -1,0 +1,134 @@
+package peerconf
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/spf13/pflag"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/net/fault"
+)
+
+// ParseDisk reads DIR or DIR:SIZE. A relative DIR lies in base, or in the current directory if base is "".
+func ParseDisk(text, base string) (d admin.DiskAsk, err error) {
+	if !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
+		return d, fault.New("disk", fault.Invalid, "%q is not printable UTF-8", text)
+	}
+	dir, size := splitDisk(text, runtime.GOOS == "windows")
+	if size != "" {
+		if d.Bytes, err = human.ParseSize(size); err != nil {
+			if _, serr := os.Stat(text); serr != nil {
+				return d, err
+			}
+			dir = text // its name has a colon
+		}
+	}
+	switch {
+	case dir == "":
+		return d, fault.New("disk", fault.Invalid, "%q: write DIR or DIR:SIZE", text)
+	case d.Bytes > 0 && d.Bytes < 1<<20:
+		return d, cli.Hint(fault.New("disk", fault.Invalid, "a size of %d bytes is less than 1 MiB", d.Bytes),
+			"give it a unit, such as %s:200G", dir)
+	}
+	if dir, err = expandHome(dir); err != nil {
+		return d, err
+	}
+	if base != "" && !filepath.IsAbs(dir) {
+		dir = filepath.Join(base, dir)
+	}
+	d.Path, err = filepath.Abs(dir)
+	return d, fault.Because("disk", fault.Invalid, err)
+}
+
+// splitDisk cuts the size off DIR:SIZE. With letters, the colon of a drive letter belongs to DIR, and a letter alone
+// means the top of that drive.
+func splitDisk(text string, letters bool) (dir, size string) {
+	dir = text
+	if i := strings.LastIndexByte(text, ':'); i >= 0 && !strings.ContainsAny(text[i:], `/\`) {
+		dir, size = text[:i], text[i+1:]
+	}
+	if letter := strings.TrimSuffix(dir, ":"); letters && len(letter) == 1 && len(text) > 1 {
+		dir = letter + `:\`
+	}
+	return dir, size
+}
+
+// resolveDisks reads one disk a line, and returns them with absolute paths and sizes in bytes.
+func resolveDisks(lines, base string) (string, error) {
+	var paths, all []string
+	for line := range strings.SplitSeq(lines, "\n") {
+		if line == "" {
+			continue
+		}
+		d, err := ParseDisk(line, base)
+		if err != nil {
+			return "", err
+		}
+		text := fmt.Sprintf("%s:%d", d.Path, d.Bytes)
+		if slices.Contains(all, text) {
+			continue
+		}
+		if slices.Contains(paths, d.Path) {
+			return "", fault.New("disk", fault.Invalid, "%s is named twice, with different sizes", d.Path)
+		}
+		paths, all = append(paths, d.Path), append(all, text)
+	}
+	return strings.Join(all, "\n"), nil
+}
+
+func setDisks(c *Config, lines string) (err error) {
+	c.Disks, err = resolveDisks(lines, c.Data)
+	return err
+}
+
+// givenDisks returns the disks of the repeated flag, or else those of the variable, which has commas between them.
+func givenDisks(f *pflag.FlagSet, variable string) (string, error) {
+	list := strings.Split(variable, ",")
+	for i := range list {
+		list[i] = strings.TrimSpace(list[i])
+	}
+	if f.Changed("disk") {
+		list, _ = f.GetStringArray("disk") // Flags has made it so
+	}
+	return joinDisks(list, "")
+}
+
+// joinDisks is resolveDisks for a list, whose texts may have line breaks by mistake.
+func joinDisks(list []string, base string) (string, error) {
+	if i := slices.IndexFunc(list, func(s string) bool { return strings.Contains(s, "\n") }); i >= 0 {
+		_, err := ParseDisk(list[i], base)
+		return "", err
+	}
+	return resolveDisks(strings.Join(list, "\n"), base)
+}
+
+// listedDisks returns the array of a settings file as lines. ok is false unless it has only single lines of text.
+func listedDisks(array []any) (lines string, ok bool) {
+	for _, v := range array {
+		text, ok := v.(string)
+		if !ok || strings.Contains(text, "\n") {
+			return "", false
+		}
+		lines += text + "\n"
+	}
+	return lines, true
+}
+
+// DiskList returns the further disks.
+func (c *Config) DiskList() (all []admin.DiskAsk) {
+	for line := range strings.SplitSeq(c.Disks, "\n") {
+		if d, err := ParseDisk(line, ""); err == nil { // only the empty line fails
+			all = append(all, d)
+		}
+	}
+	return all
+}

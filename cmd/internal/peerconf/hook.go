@@ -1,0 +1,46 @@
+package peerconf
+
+import (
+	"path/filepath"
+
+	"github.com/spf13/pflag"
+
+	"dfs/cmd/internal/human"
+)
+
+// Hook returns the command or address in a value of on-event. Only "off" means none, because "false" is a command.
+func Hook(text string) string {
+	if human.Word(text) == "off" {
+		return ""
+	}
+	return text
+}
+
+// HookSettings returns Data, Name and OnEvent for a start that has failed. Unlike Resolve, it skips the sources that it
+// cannot read. It looks into the data directory only if readData is set.
+func HookSettings(data string, readData bool, f *pflag.FlagSet, env Env) Config {
+	var file, old map[string]string
+	if readData {
+		file, _ = readTOML(filepath.Join(data, "dfsd.toml"))
+		old, _ = Remembered(data)
+	}
+	if file == nil && data == machineData {
+		file, _ = readTOML(machineFile)
+	}
+	user, _ := userFile()
+	value := func(name string) string {
+		if flag := f.Lookup(name); flag != nil && flag.Changed {
+			return flag.Value.String()
+		}
+		if v, ok := env(variable(name)); ok {
+			return v
+		}
+		for _, source := range []map[string]string{file, user} {
+			if v, ok := source[name]; ok {
+				return v
+			}
+		}
+		return old[name]
+	}
+	return Config{Data: data, Name: value("name"), OnEvent: Hook(value("on-event"))}
+}

@@ -1,0 +1,107 @@
+package peerconf
+
+import (
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+// DataDir returns the user's default data directory.
+func DataDir() (string, error) { return userDir("XDG_DATA_HOME", ".local/share", "LOCALAPPDATA") }
+
+// machineData is the data directory of the peer that packages install for the machine. It is a variable for tests.
+var machineData = admin.MachineData
+
+// machineFile has the settings of that peer. Packages put a link to it into the data directory. It is a variable for
+// tests.
+var machineFile = "/etc/dfs/dfsd.toml"
+
+// defaultData returns the data directory if the user names none. For root it is that of the machine's own peer, if it
+// exists and root's own directory has no peer. Otherwise it is the user's.
+func defaultData() (string, error) {
+	own, err := DataDir()
+	if runtime.GOOS != "linux" || os.Geteuid() != 0 || err == nil && KnownPeer(own) {
+		return own, err
+	}
+	if info, serr := os.Stat(machineData); serr == nil && info.IsDir() {
+		return machineData, nil
+	}
+	return own, err
+}
+
+// ConfigDir returns the directory of the user's dfsd.toml.
+func ConfigDir() (string, error) { return userDir("XDG_CONFIG_HOME", ".config", "APPDATA") }
+
+func userDir(xdg, underHome, windows string) (string, error) {
+	var base string
+	switch runtime.GOOS {
+	case "windows":
+		base = os.Getenv(windows)
+	case "darwin":
+		if home, err := os.UserHomeDir(); err == nil {
+			base = filepath.Join(home, "Library", "Application Support")
+		}
+	default:
+		base = os.Getenv(xdg)
+		if home, err := os.UserHomeDir(); !filepath.IsAbs(base) && err == nil {
+			base = filepath.Join(home, filepath.FromSlash(underHome))
+		}
+	}
+	if !filepath.IsAbs(base) {
+		return "", cli.Hint(fault.New("data directory", fault.NotExist, "this user has no home directory"),
+			"say where: --data DIR")
+	}
+	return filepath.Join(base, "dfs"), nil
+}
+
+// expandHome replaces a leading ~ by the user's home directory. Shells do not expand it in --mount=~/dfs, and files and
+// variables have no shell.
+func expandHome(path string) (string, error) {
+	if path != "~" && (len(path) < 2 || path[0] != '~' || !os.IsPathSeparator(path[1])) {
+		return path, nil
+	}
+	home, err := os.UserHomeDir()
+	if err != nil {
+		return "", cli.Hint(fault.New("path", fault.Invalid, "%s: this user has no home directory", path),
+			"write the whole path")
+	}
+	return filepath.Join(home, path[1:]), nil
+}
+
+// Path defines a flag for the path of a file or directory. expandHome applies to it.
+func Path(f *pflag.FlagSet, name, value, usage string) *string {
+	f.Var((*path)(&value), name, usage)
+	return &value
+}
+
+type path string
+
+var _ pflag.Value = (*path)(nil)
+
+func (p *path) String() string { return string(*p) }
+func (p *path) Type() string   { return "string" }
+
+func (p *path) Set(s string) error {
+	to, err := expandHome(s)
+	*p = path(to)
+	return err
+}
+
+// Home shortens a path below the user's home to ~/..., for people.
+func Home(path string) string {
+	home, err := os.UserHomeDir()
+	if err != nil || home == "/" {
+		return path
+	}
+	if rest, ok := strings.CutPrefix(path, home+string(filepath.Separator)); ok {
+		return "~/" + filepath.ToSlash(rest)
+	}
+	return path
+}

@@ -1,0 +1,86 @@
+package peerconf
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/fs/mount"
+	"dfs/net/fault"
+)
+
+// FreeMount returns a mount point to advise: ~/dfs, or another one if that is in use, as by a clone of the source.
+func FreeMount(taken ...string) string {
+	mounts, _ := mounttab.Mounts() // without the list, an empty drive looks free
+	for _, m := range mounts {
+		taken = append(taken, m.Point)
+	}
+	for _, name := range []string{"~/dfs", "~/drive", "~/dfs-drive", "~/dfs-drive-2"} {
+		path, err := expandHome(name)
+		if err != nil {
+			break
+		}
+		path = RealMount(path)
+		if slices.ContainsFunc(taken, func(t string) bool { return t == path || mounttab.Within(path, t) }) {
+			continue
+		}
+		if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) || mount.Check(path) == nil {
+			return name
+		}
+	}
+	return "NEW-DIRECTORY"
+}
+
+// CheckMount refuses mount points that would hide the peer's data or the user's files, with fault.Conflict or NotEmpty.
+// member says that a peer already lives in data. Both paths are absolute, and point is as Resolve returns it.
+//
+// If the peer has used point before, programs may have written files there while the drive was not mounted. CheckMount
+// accepts such a directory, because the daemon later refuses it with better advice: to move the files away. That advice
+// would be wrong for any other directory.
+func CheckMount(data, point string, member bool) error {
+	if _, letter := driveLetter(point); point == "" || letter {
+		return nil
+	}
+	const op = "mount point"
+	data = RealMount(data)
+	refuse := func(err error) error {
+		return cli.Hint(err, "choose another --mount, such as %s", FreeMount(data,
+			point))
+	}
+	switch {
+	case point == filepath.Dir(point):
+		return refuse(fault.New(op, fault.Conflict, "%s is the root of the file system", point))
+	case point == data:
+		return refuse(fault.New(op, fault.Conflict, "%s is the data directory", point))
+	case mounttab.Within(point, data):
+		return refuse(fault.New(op, fault.Conflict, "the drive would hide the data directory, %s", data))
+	}
+	full := mount.Check(point)
+	if !errors.Is(full, fault.NotEmpty) {
+		full = nil
+	}
+	used := member && wasMount(data, point)
+	if used && full == nil {
+		return nil
+	}
+	home, err := os.UserHomeDir()
+	switch {
+	case mounttab.Within(data, point):
+		return refuse(fault.New(op, fault.Conflict, "%s lies in the data directory", point))
+	case err == nil && point == RealMount(home):
+		return refuse(fault.New(op, fault.Conflict, "%s is the home directory", point))
+	case used, full == nil:
+		return nil
+	}
+	return refuse(full)
+}
+
+// wasMount reports whether the last start of the peer in data mounted the drive at point. A start whose flags named no
+// mount point had it from dfsd.toml.
+func wasMount(data, point string) bool {
+	last, err := Remembered(data)
+	return err == nil && last["no-mount"] != "true" && (last["mount"] == "" || RealMount(last["mount"]) == point)
+}

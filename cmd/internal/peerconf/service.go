@@ -1,0 +1,67 @@
+package peerconf
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+// ExistingData is ResolveData for commands that need an existing peer. If the user has named none and has none, it
+// returns the data directory of the machine's service, if there is one.
+func ExistingData(f *pflag.FlagSet, env Env) (string, error) {
+	data, err := ResolveData(f, env)
+	named, _ := env(variable("data"))
+	if service := MachineService(); service != "" && named == "" && !f.Changed("data") && (err != nil || NoPeer(data)) {
+		return service, nil
+	}
+	return data, err
+}
+
+// serviceStart returns the command that starts the service of the peer in data, or "" if the peer has none.
+func serviceStart(data string) string {
+	if data == MachineService() {
+		return startMachineService
+	}
+	config, err := ConfigDir()
+	if err == nil && data == dataOfUnit(filepath.Join(config, "../systemd/user/default.target.wants/dfsd.service")) {
+		return "systemctl --user start dfsd"
+	}
+	return ""
+}
+
+// dataOfUnit returns the data directory that a unit of dfsd names, or "".
+func dataOfUnit(path string) string {
+	text, _ := os.ReadFile(path) // most machines have none
+	for line := range strings.Lines(string(text)) {
+		if data, ok := strings.CutPrefix(strings.TrimSpace(line), "RequiresMountsFor="); ok {
+			if inner, quoted := strings.CutPrefix(data, `"`); quoted {
+				data = strings.NewReplacer(`\\`, `\`, `\"`, `"`).Replace(strings.TrimSuffix(inner, `"`))
+			}
+			home, _ := os.UserHomeDir()
+			return strings.NewReplacer("%%", "%", "%h", home).Replace(data)
+		}
+	}
+	return ""
+}
+
+// LastError returns the last error that PrintError has written for program into the log of a service, or nil.
+func LastError(program, log string) error {
+	why, next := "", ""
+	for line := range strings.Lines(log) {
+		if said, ok := strings.CutPrefix(line, program+": "); ok {
+			why, next = strings.TrimSpace(said), ""
+		} else if said, ok := strings.CutPrefix(line, "next: "); ok {
+			next = strings.TrimSpace(said)
+		}
+	}
+	if why == "" || next == "" {
+		return nil
+	}
+	return cli.Hint(fault.Because("service", fault.Other, errors.New(why)), "%s", next)
+}

@@ -1,0 +1,68 @@
+//go:build linux
+
+package peerconf
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/spf13/pflag"
+)
+
+// A peer that has a service is started as that, and not in the terminal.
+func TestStartCommandOfAService(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	t.Setenv("XDG_CONFIG_HOME", "")
+	defer func(was string) { enabledUnit = was }(enabledUnit)
+	enabledUnit = filepath.Join(home, "system.service")
+	own := filepath.Join(home, ".config/systemd/user/default.target.wants/dfsd.service")
+	if err := os.MkdirAll(filepath.Dir(own), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for unit, data := range map[string]string{enabledUnit: home + "/100%%", own: "%h/own"} {
+		if err := os.WriteFile(unit, []byte("[Unit]\nRequiresMountsFor="+data+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for data, want := range map[string]string{
+		home + "/100%":  "sudo systemctl start dfsd",
+		home + "/own":   "systemctl --user start dfsd",
+		home + "/other": "dfsd up --data " + home + "/other",
+	} {
+		if got := StartCommand(data); got != want {
+			t.Errorf("%s: %q, want %q", data, got, want)
+		}
+	}
+}
+
+// A user without a peer means the machine's service, unless the user names a data directory.
+func TestExistingData(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	t.Setenv("XDG_CONFIG_HOME", "")
+	t.Setenv("XDG_DATA_HOME", home)
+	defer func(unit, data string) { enabledUnit, machineData = unit, data }(enabledUnit, machineData)
+	enabledUnit, machineData = filepath.Join(home, "system.service"), filepath.Join(home, "none")
+	check := func(what, named, want string) {
+		t.Helper()
+		got, err := ExistingData(pflag.NewFlagSet("", pflag.ContinueOnError), func(name string) (string, bool) {
+			return named, name == "DFS_DATA" && named != ""
+		})
+		if got != want || err != nil {
+			t.Errorf("%s: %q, %v, want %q", what, got, err, want)
+		}
+	}
+	own := filepath.Join(home, "dfs")
+	check("no service", "", own)
+	if err := os.WriteFile(enabledUnit, []byte("RequiresMountsFor=/srv/dfs\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	check("a service", "", "/srv/dfs")
+	check("a named directory", own, own)
+	if err := os.MkdirAll(filepath.Join(own, "identity"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	check("an own peer", "", own)
+}

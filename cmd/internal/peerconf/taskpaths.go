@@ -1,0 +1,126 @@
+package peerconf
+
+import (
+	"cmp"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+
+	"dfs/blockstore/disks"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/net/fault"
+)
+
+// setTaskPaths checks only the spelling: the peer must still start after a link has changed, or a disk was added.
+func setTaskPaths(c *Config, list string) error {
+	if c.TaskPaths = ""; list == "off" {
+		return nil
+	}
+	var all []string
+	for text := range strings.SplitSeq(list, ",") {
+		path, err := expandHome(strings.TrimSpace(text))
+		if err != nil {
+			return err
+		}
+		if !filepath.IsAbs(path) || strings.ContainsFunc(path, unicode.IsControl) {
+			return fault.New("task-paths", fault.Invalid, "%q: absolute paths with commas between them, or off", text)
+		}
+		all = append(all, filepath.Clean(path))
+	}
+	c.TaskPaths = strings.Join(all, ",")
+	return nil
+}
+
+// ShownToTasks returns the allowed paths of TaskPaths, each with its real place. The error names the first path that is
+// refused; the others are returned nevertheless.
+func (c *Config) ShownToTasks() (shown map[string]string, refusal error) {
+	if c.TaskPaths == "" {
+		return nil, nil
+	}
+	own, err := c.ownPaths()
+	if err != nil {
+		return nil, fault.Wrap("task-paths", err)
+	}
+	shown = map[string]string{}
+	for path := range strings.SplitSeq(c.TaskPaths, ",") {
+		err := checkTaskPath(path, own) // first, because a look into the drive may wait
+		if err == nil {
+			real := filepath.Clean(RealMount(path))
+			if err = checkTaskPath(real, own); err == nil {
+				shown[path], shown[real] = real, real
+			}
+		}
+		refusal = cmp.Or(refusal, err)
+	}
+	return shown, refusal
+}
+
+func checkTaskPath(path string, own []string) error {
+	overlaps := func(other string) bool {
+		return path == other || mounttab.Within(path, other) || mounttab.Within(other,
+			path)
+	}
+	var why string
+	if i := slices.IndexFunc(own, overlaps); i >= 0 {
+		why = "it overlaps " + own[i] + ", a place for data or settings of dfs"
+	} else if path == "/tmp" || slices.ContainsFunc([]string{"/dev", "/proc", "/run", "/sys"}, overlaps) {
+		why = "that would weaken their sandbox"
+	} else {
+		return nil
+	}
+	return cli.Hint(fault.New("task-paths", fault.Invalid, "%s is not shown to tasks: %s", path, why),
+		"name only the program's own directory, such as /opt/conda")
+}
+
+// ownPaths returns the places of dfs's data and settings, as they are named and where their links lead. Those of the
+// machine's peer count even if it has none, so /etc and /var/lib are never shown whole.
+func (c *Config) ownPaths() (all []string, err error) {
+	config, _ := ConfigDir() // without a home there is none
+	data, _ := DataDir()
+	state, _ := userDir("XDG_STATE_HOME", ".local/state", "LOCALAPPDATA")
+	named := []string{c.Data, filepath.Join(c.Data, "dfsd.toml"), c.Mount, c.UnlockFile, machineData,
+		filepath.Dir(machineFile), config, data, state}
+	if config != "" {
+		named = append(named, filepath.Join(config, "dfsd.toml"))
+	}
+	var added struct{ Disks []disks.Setting } // disks.Listed would wake them
+	text, err := os.ReadFile(filepath.Join(c.Data, disks.ListFile))
+	if err == nil {
+		err = json.Unmarshal(text, &added)
+	}
+	if err != nil && !missing(err) {
+		return nil, fault.Wrap(disks.ListFile, err)
+	}
+	for _, d := range added.Disks {
+		named = append(named, filepath.Join(d.Path, disks.Folder))
+	}
+	for _, d := range c.DiskList() {
+		named = append(named, filepath.Join(d.Path, disks.Folder))
+	}
+	for _, path := range named {
+		if path != "" {
+			all = append(all, path, RealMount(path))
+		}
+	}
+	return all, nil
+}
+
+// taskPathWarnings says why tasks do not see some of TaskPaths.
+func (c *Config) taskPathWarnings() (all []string) {
+	shown, err := c.ShownToTasks()
+	if err != nil {
+		all = append(all, fault.Text(err)+"; "+fault.NextStep(err))
+	}
+	for path := range strings.SplitSeq(c.TaskPaths, ",") {
+		if real, ok := shown[path]; ok {
+			if _, err := os.Lstat(real); missing(err) {
+				all = append(all, "--task-paths: "+path+" does not exist; tasks see it once it does")
+			}
+		}
+	}
+	return all
+}
