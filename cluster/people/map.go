@@ -8,11 +8,11 @@ package people
 import (
 	"fmt"
 	"math"
-	"os/user"
 	"slices"
 	"strconv"
 	"strings"
 
+	"dfs/cluster/people/nss"
 	"dfs/net/fault"
 )
 
@@ -133,10 +133,10 @@ func (k Kind) number(text string) (uint32, error) {
 // lookup returns the number of a name, or "".
 func (k Kind) lookup(name string) string {
 	if k == Group {
-		if g, err := user.LookupGroup(name); err == nil {
+		if g, err := nss.LookupGroup(name); err == nil {
 			return g.Gid
 		}
-	} else if u, err := user.Lookup(name); err == nil {
+	} else if u, err := nss.Lookup(name); err == nil {
 		return u.Uid
 	}
 	return ""

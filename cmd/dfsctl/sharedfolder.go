@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os/user"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/people/nss"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -73,7 +73,7 @@ func groupNumber(name string) (uint32, error) {
 		return 0, cli.Hint(fault.New("shared add", fault.Invalid, "the group is missing"), "add --group GROUP")
 	}
 	number := name
-	if g, err := user.LookupGroup(name); err == nil {
+	if g, err := nss.LookupGroup(name); err == nil {
 		number = g.Gid
 	}
 	gid, err := strconv.ParseUint(number, 10, 32)

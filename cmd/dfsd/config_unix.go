@@ -5,11 +5,11 @@ package main
 import (
 	"errors"
 	"os"
-	"os/user"
 	"path/filepath"
 	"strconv"
 	"syscall"
 
+	"dfs/cluster/people/nss"
 	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
 )
@@ -23,9 +23,9 @@ func becomeOwner(data string) error {
 		return nil
 	}
 	home, group, groups := "", int(st.Gid), []int{}
-	if u, err := user.LookupId(strconv.Itoa(int(st.Uid))); err == nil {
+	if u, err := nss.LookupID(strconv.Itoa(int(st.Uid))); err == nil {
 		home = u.HomeDir
-		ids, _ := u.GroupIds() // without them the process has fewer rights
+		ids, _ := nss.GroupIDs(u) // without them the process has fewer rights
 		for _, id := range ids {
 			if n, err := strconv.Atoi(id); err == nil {
 				groups = append(groups, n)

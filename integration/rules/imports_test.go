@@ -68,7 +68,7 @@ var only = map[string][]string{
 	"google.golang.org/protobuf":       {"cluster/raft"},
 	// fs/mount starts fusermount3 and guards before the mount serves, and test helpers start child processes.
 	"os/exec": {"cmd", "sched", "integration", "fs/mount", "fs/fstest",
-		"cluster/suspend/suspendtest"},
+		"cluster/suspend/suspendtest", "cluster/people/nss"},
 	"dfs/integration":                {"integration"},
 	"dfs/fs/mount/fuse":              {"fs/drive", "fs/mount", "integration"},
 	"dfs/fs/mount/winfsp":            {"fs/drive", "fs/mount"},

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/http"
-	"os/user"
 	"path"
 	"slices"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/people/nss"
 	"dfs/net/fault"
 	"dfs/net/localrpc"
 	"dfs/sched/plane"
@@ -56,7 +56,7 @@ func (s *Service) Members(group string) http.Handler {
 // checkGroup returns an error unless id is an ordinary user in the group.
 func checkGroup(id *plane.Identity, group string) error {
 	number := group
-	if g, err := user.LookupGroup(group); err == nil {
+	if g, err := nss.LookupGroup(group); err == nil {
 		number = g.Gid
 	}
 	gid, err := strconv.ParseUint(number, 10, 32)

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/cluster/people/nss"
 )
 
 // readers are the users besides this one and root who can enter a folder. The zero value means all users.
@@ -62,7 +64,7 @@ func (r readers) String() string {
 	var names []string
 	for _, gid := range r.groups {
 		name := strconv.Itoa(int(gid))
-		if g, err := user.LookupGroupId(name); err == nil {
+		if g, err := nss.LookupGroupID(name); err == nil {
 			name = g.Name
 		}
 		names = append(names, name)

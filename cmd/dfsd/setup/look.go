@@ -193,12 +193,8 @@ func (s *state) readFolders(ctx context.Context, client *admin.Client, ids peopl
 		names = append(append(names, a.folder), a.trashes()...)
 	}
 	s.folders = map[string]folder{}
-	for _, name := range names {
-		if info, err := os.Lstat(filepath.Join(s.mount, name)); err == nil {
-			s.folders[name] = folderOf(info)
-		} else if !errors.Is(err, fs.ErrNotExist) && !oserr.Is(err, syscall.ENOTDIR) {
-			return fault.Because("setup", fault.Other, err)
-		}
+	if err := s.statFolders(names); err != nil {
+		return err
 	}
 	doc, err := client.SharedFolders(ctx)
 	for _, f := range doc.Folders {
@@ -212,12 +208,25 @@ func (s *state) readFolders(ctx context.Context, client *admin.Client, ids peopl
 	return err
 }
 
+// statFolders adds those of the names that exist to s.folders.
+func (s *state) statFolders(names []string) error {
+	for _, name := range names {
+		if info, err := os.Lstat(filepath.Join(s.mount, name)); err == nil {
+			s.folders[name] = folderOf(info)
+		} else if !errors.Is(err, fs.ErrNotExist) && !oserr.Is(err, syscall.ENOTDIR) {
+			return fault.Because("setup", fault.Other, err)
+		}
+	}
+	return nil
+}
+
 // readAccounts reads the people and the groups of this machine, and returns their translation.
 func (s *state) readAccounts() (people.IDs, error) {
 	ids, err := people.ParseIDs(s.settings[people.User.Setting()], s.settings[people.Group.Setting()])
 	if err != nil || !s.forFamily() {
 		return ids, err
 	}
+	s.hasDirectory = true
 	users, usersErr := os.ReadFile("/etc/passwd")
 	groups, groupsErr := os.ReadFile("/etc/group")
 	s.accounts, s.groups = parseAccounts(ids.Local(true).Users, string(users), string(groups))

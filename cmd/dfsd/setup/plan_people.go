@@ -86,6 +86,11 @@ func (p *planner) choosePeople(names string) error {
 		if i < 0 {
 			i = slices.IndexFunc(p.accounts, func(a account) bool { return strings.EqualFold(a.name, name) })
 		}
+		if i < 0 {
+			if a, ok := p.findPerson(name); ok {
+				i, p.accounts = len(p.accounts), append(p.accounts, a)
+			}
+		}
 		switch {
 		case i < 0:
 			return invalid("no person has the account %q here; create it with adduser, and run setup again", name)
@@ -112,7 +117,7 @@ func (p *planner) planGroup() {
 	if name == none && explicit && p.shared != nil {
 		p.say("The folder stays shared. \"dfsctl shared remove\" ends that.")
 	}
-	has, exists := p.groups[name]
+	has, exists := p.findGroup(name)
 	if p.completes = p.completes || explicit; name == none || p.err != nil {
 		return
 	}
@@ -128,18 +133,23 @@ func (p *planner) planGroup() {
 		p.lookAgain = len(p.status.Peers) > 1 && (p.shared == nil || has != gid)
 	}
 	for _, a := range p.people {
-		if p.completes && !slices.Contains(a.groups, has) {
+		switch _, local := p.groups[name]; {
+		case !p.completes || slices.Contains(a.groups, has):
+		case exists && !local:
+			p.say("Add %s to the group %s in your directory service.", a.name, name)
+		default:
 			p.add("add the people to the group, from their next login on", "gpasswd", "-a", a.name, name)
 		}
 	}
 }
 
 func (p *planner) groupTaken(gid uint32) bool {
-	return slices.Contains(slices.Collect(maps.Values(p.groups)), gid) || p.shared == nil && p.logins.Groups[gid] != ""
+	return slices.Contains(slices.Collect(maps.Values(p.groups)), gid) || p.directoryHas(gid) ||
+		p.shared == nil && p.logins.Groups[gid] != ""
 }
 
 func (p *planner) checkGroup(name string) error {
-	gid, exists := p.groups[name]
+	gid, exists := p.findGroup(name)
 	switch {
 	case name == none:
 	case exists && gid < systemGIDs:
@@ -155,6 +165,9 @@ func (p *planner) planFolders() {
 		return
 	}
 	for _, a := range p.people {
+		if a.unlisted && p.folders != nil {
+			p.err = cmp.Or(p.err, p.statFolders(append(a.trashes(), a.folder)))
+		}
 		dir := p.onDrive(a.folder)
 		switch f, exists := p.folders[a.folder]; {
 		case !exists:
@@ -225,7 +238,7 @@ func (p *planner) planTasks() {
 		return
 	}
 	present := p.settings["task-group"]
-	gid, exists := p.groups[p.group]
+	gid, exists := p.findGroup(p.group)
 	may := present == p.group || exists && present == fmt.Sprint(gid)
 	switch wanted := p.agrees(askTasks, switchText(may), "May they run programs on the other machines, as tasks?"); {
 	case wanted && !may:

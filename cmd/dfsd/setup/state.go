@@ -36,6 +36,8 @@ type state struct {
 	accounts []account
 	groups   map[string]uint32
 
+	hasDirectory bool // further names may be looked up; see directory.go
+
 	// The rest is known only while the peer runs.
 	status    admin.Status
 	settings  map[string]string
@@ -52,6 +54,7 @@ type account struct {
 	uid, gid uint32
 	groups   []uint32
 	canLogIn bool
+	unlisted bool // it is from findPerson, so state.folders may lack its folders
 }
 
 // trashes returns the folders that the account's desktop tries, in their order.

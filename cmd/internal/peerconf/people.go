@@ -2,12 +2,12 @@ package peerconf
 
 import (
 	"os"
-	"os/user"
 	"regexp"
 	"runtime"
 	"strings"
 
 	"dfs/cluster/people"
+	"dfs/cluster/people/nss"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/human"
 	"dfs/net/fault"
@@ -82,7 +82,7 @@ func (c *Config) taskGroupWarnings() (all []string) {
 	if c.TaskGroup == "" {
 		return nil
 	}
-	if _, err := user.LookupGroup(c.TaskGroup); err != nil && strings.Trim(c.TaskGroup, "0123456789") != "" {
+	if _, err := nss.LookupGroup(c.TaskGroup); err != nil && strings.Trim(c.TaskGroup, "0123456789") != "" {
 		all = append(all,
 			"--task-group: this machine has no group "+cli.Quoted(c.TaskGroup)+"; name another, or write off")
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"dfs/cluster/people/nss"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -38,11 +39,11 @@ func Lookup(text string) (*Account, error) {
 	uid, gids, numeric := strings.Cut(text, ":")
 	words := append([]string{uid}, strings.Split(gids, ",")...)
 	if !numeric {
-		u, err := user.Lookup(text)
+		u, err := nss.Lookup(text)
 		if err != nil {
 			return nil, fault.New("account", fault.NotExist, "%s", cli.Printable(text))
 		}
-		further, err := u.GroupIds()
+		further, err := nss.GroupIDs(u)
 		if err != nil {
 			return nil, fault.Because("account", fault.Other, err)
 		}

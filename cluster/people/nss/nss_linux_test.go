@@ -1,0 +1,52 @@
+package nss
+
+import (
+	"os"
+	"os/exec"
+	"slices"
+	"testing"
+)
+
+// directory runs its arguments on a machine whose user and group only libnss-extrausers knows.
+const directory = `mount -t tmpfs none /var/lib/extrausers && cd /var/lib/extrausers
+echo 'dora:x:70001:70001::/home/dora:/bin/sh' >passwd
+echo 'choir:x:70002:dora' >group
+printf 'passwd: files extrausers\ngroup: files extrausers\n' >conf
+mount --bind conf /etc/nsswitch.conf
+IN_DIRECTORY=1 exec "$@"`
+
+func TestNamesThatOnlyGetentKnows(t *testing.T) {
+	if os.Getenv("IN_DIRECTORY") == "" {
+		if _, err := os.Stat("/var/lib/extrausers"); err != nil || exec.Command("unshare", "-m", "true").Run() != nil {
+			t.Skip("needs root and libnss-extrausers")
+		}
+		self, _ := os.Executable()
+		again := exec.Command("unshare", "-m", "sh", "-ec", directory, "sh", self, "-test.run="+t.Name())
+		if out, err := again.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return
+	}
+	u, err := Lookup("dora")
+	if err != nil || u.Uid != "70001" {
+		t.Fatalf("dora is %v: %v", u, err)
+	}
+	if ids, err := GroupIDs(u); err != nil || !slices.Equal(ids, []string{"70001", "70002"}) {
+		t.Errorf("her groups are %v: %v", ids, err)
+	}
+	if u, err := LookupID("70001"); err != nil || u.Username != "dora" {
+		t.Errorf("70001 is %v: %v", u, err)
+	}
+	if g, err := LookupGroup("choir"); err != nil || g.Gid != "70002" {
+		t.Errorf("choir is %v: %v", g, err)
+	}
+	if g, err := LookupGroupID("70002"); err != nil || g.Name != "choir" {
+		t.Errorf("70002 is %v: %v", g, err)
+	}
+	for _, name := range []string{"", "0", "+0", " 0", "-0", "--help", "absent"} {
+		u, _ := Lookup(name)
+		if g, _ := LookupGroup(name); u != nil || g != nil {
+			t.Errorf("the name %q gives %v and %v", name, u, g)
+		}
+	}
+}

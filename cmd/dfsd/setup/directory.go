@@ -1,0 +1,56 @@
+package setup
+
+import (
+	"strconv"
+	"strings"
+
+	"dfs/cluster/people/nss"
+)
+
+// A directory service, such as LDAP, need not list its users and groups. So setup looks up the names that it is given.
+
+// findPerson returns an account that /etc/passwd lacks.
+func (s *state) findPerson(name string) (a account, ok bool) {
+	if !s.hasDirectory {
+		return a, false
+	}
+	u, err := nss.Lookup(name)
+	if err != nil {
+		return a, false
+	}
+	a = account{name: u.Username, folder: u.Username, uid: number(u.Uid), gid: number(u.Gid), unlisted: true}
+	gids, _ := nss.GroupIDs(u) // at worst, setup adds the person to a group again
+	for _, gid := range gids {
+		a.groups = append(a.groups, number(gid))
+	}
+	const firstPerson, nobody = 1000, 65534
+	return a, a.uid >= firstPerson && a.uid != nobody && !strings.HasPrefix(a.folder, ".") &&
+		!strings.Contains(a.folder, "/")
+}
+
+// findGroup returns the number of a group.
+func (s *state) findGroup(name string) (gid uint32, ok bool) {
+	if gid, ok = s.groups[name]; !ok && s.hasDirectory {
+		if g, err := nss.LookupGroup(name); err == nil {
+			return number(g.Gid), true
+		}
+	}
+	return gid, ok
+}
+
+// directoryHas reports whether a group has this number.
+func (s *state) directoryHas(gid uint32) bool {
+	if !s.hasDirectory {
+		return false
+	}
+	_, err := nss.LookupGroupID(strconv.FormatUint(uint64(gid), 10))
+	return err == nil
+}
+
+// number returns 0, which is never offered, for a bad text.
+func number(text string) uint32 {
+	if n, err := strconv.ParseUint(text, 10, 32); err == nil {
+		return uint32(n)
+	}
+	return 0
+}
