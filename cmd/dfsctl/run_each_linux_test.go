@@ -46,7 +46,8 @@ func TestFormsThatStayText(t *testing.T) {
 	s := newSidecar(t)
 	for warnings, forms := range [][]string{
 		{"${#}", "${1}", "${1/.}", "${1#}", "{print $1}", "a{1,2}", "50%>", "<b>"},
-		{"{1}", "[a-z]{2}", "{2.}", "{%}", "{0#}", "{..}", "{= s/a/b/ =}", ">", ">>", "2>&1", "<", "|", "&&", ";"},
+		{"{1}", "[a-z]{2}", "{2.}", "{%}", "{0#}", "{..}", "{= s/a/b/ =}", ">", ">>", "2>&1", "<", "|", "&&", ";",
+			"{= s/a{1,2}/b/ =}", "{=", "{%.jpeg}.jpg", "{#IMG_}", "{/a/b}"},
 	} {
 		for _, form := range forms {
 			_, out, errs := s.ctl(append(dryRun, "--", "echo", form, form, ":::", "a")...)

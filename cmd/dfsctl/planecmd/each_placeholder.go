@@ -18,7 +18,8 @@ var (
 	// The position 1 or -1 names the only list of inputs. After $, the forms with # or a position are a shell's.
 	placeholder = regexp.MustCompile(`^(?:\$?\{(|\.|/|//|/\.)|\{-?1(\.|/|//|/\.)|\{(#))\}$`)
 	// GNU parallel replaces these too, some only with --plus. But they also occur in patterns, formats and programs.
-	parallelOnly  = regexp.MustCompile(`(?s)^\{(-?\d+[#%./]*|%|##|\+[./]+|/?\.{2,3}|(-?\d+)?=.*=)\}$`)
+	parallelOnly  = regexp.MustCompile(`^\{(-?\d+[#%./]*|[%#/]\S*|\+[./]+|\.{2,3})\}$`)
+	perlCode      = regexp.MustCompile(`(^|[^$])\{(-?\d+)?=`) // its start: it may contain braces, or span words
 	shellOperator = regexp.MustCompile(`^([\d&]?(>>?|<)(&\d|/dev/null|.*\{.*\}[^>]*)?|\|[|&]?|&&?|;)$`)
 )
 
@@ -47,6 +48,7 @@ func placeholders(words ...string) (input, number bool) {
 
 // textWarnings returns a warning for each form in words that stays text, although it works in GNU parallel.
 func textWarnings(words []string) (all []string) {
+	const known = "{} is the input and {#} its number, and --dry-run shows the commands"
 	warn := func(form, advice string) {
 		text := cli.Quoted(form) + " stays text, unlike in GNU parallel; " + advice
 		if !slices.Contains(all, text) {
@@ -57,9 +59,12 @@ func textWarnings(words []string) (all []string) {
 		if shellOperator.MatchString(word) {
 			warn(word, "it needs a shell: "+shellExample)
 		}
+		if perlCode.MatchString(word) {
+			warn("{= =}", known)
+		}
 		for _, form := range braces.FindAllString(word, -1) {
 			if parallelOnly.MatchString(form) && !placeholder.MatchString(form) {
-				warn(form, "{} is the input and {#} its number, and --dry-run shows the commands")
+				warn(form, known)
 			}
 		}
 	}

@@ -74,14 +74,18 @@ func (x *Commands) explainFailure(c *cobra.Command, ask *control.TaskAsk, t cont
 	}
 }
 
-// sandboxNote returns a note if a native program may have failed for a file that its sandbox hides.
+// sandboxNote returns a note if a native program may have failed because of its sandbox.
 func sandboxNote(ask *control.TaskAsk, t control.TaskInfo) string {
 	native := ask.Program == nil || ask.Runtime == "native" || bytes.HasPrefix(ask.Program, []byte("#!")) ||
 		bytes.HasPrefix(ask.Program, []byte("\x7fELF")) || strings.Contains(t.Error, "NotFoundError") // of python3
 	if !native || t.Cause != "exited" && exitCode(t) != 127 {
 		return ""
 	}
-	return "if this works in a shell, the task's sandbox may hide a file; on " + cli.Printable(t.Peer) +
+	cause := "hide a file"
+	if ask.Network {
+		cause = "refuse a unix socket because of --network, or " + cause
+	}
+	return "if this works in a shell, the task's sandbox may " + cause + "; on " + cli.Printable(t.Peer) +
 		", dfsd config set task-paths /opt/NAME shows more, except to root's tasks"
 }
 
