@@ -61,9 +61,9 @@ func (c *Config) ShownToTasks() (shown map[string]string, refusal error) {
 
 func checkTaskPath(path string, own []string) error {
 	overlaps := func(other string) bool {
-		return path == other || mounttab.Within(path, other) || mounttab.Within(other,
-			path)
+		return path == other || mounttab.Within(path, other) || mounttab.Within(other, path)
 	}
+	own = slices.Concat(own, placesInHomes(overlaps))
 	var why string
 	if i := slices.IndexFunc(own, overlaps); i >= 0 {
 		why = "it overlaps " + own[i] + ", a place for data or settings of dfs"
@@ -76,16 +76,43 @@ func checkTaskPath(path string, own []string) error {
 		"name only the program's own directory, such as /opt/conda")
 }
 
+// accountsFile is a variable for tests.
+var accountsFile = "/etc/passwd"
+
+// placesInHomes returns the wanted ones of the default directories of dfs that the machine's accounts have. Root's peer
+// runs tasks as these users, who may have keys of their own peers there. Other homes are not touched: they may hang.
+func placesInHomes(wanted func(string) bool) (all []string) {
+	text, _ := os.ReadFile(accountsFile) // Windows has none
+	for line := range strings.Lines(string(text)) {
+		fields := strings.Split(line, ":")
+		if len(fields) < 7 {
+			continue
+		}
+		for _, below := range []string{".local/share", ".local/state", ".config"} {
+			if place := filepath.Join(fields[5], below, "dfs"); wanted(place) {
+				if _, err := os.Lstat(place); err == nil {
+					all = append(all, place)
+				}
+			}
+		}
+	}
+	return all
+}
+
 // ownPaths returns the places of dfs's data and settings, as they are named and where their links lead. Those of the
 // machine's peer count even if it has none, so /etc and /var/lib are never shown whole.
 func (c *Config) ownPaths() (all []string, err error) {
 	config, _ := ConfigDir() // without a home there is none
 	data, _ := DataDir()
 	state, _ := userDir("XDG_STATE_HOME", ".local/state", "LOCALAPPDATA")
-	named := []string{c.Data, filepath.Join(c.Data, "dfsd.toml"), c.Mount, c.UnlockFile, machineData,
-		filepath.Dir(machineFile), config, data, state}
-	if config != "" {
-		named = append(named, filepath.Join(config, "dfsd.toml"))
+	named := []string{c.Data, c.Mount, c.UnlockFile, machineData, filepath.Dir(machineFile), config, data, state}
+	for _, dir := range []string{c.Data, config} { // a link may have moved a part to another disk
+		entries, _ := os.ReadDir(dir) // a new peer has none
+		for _, e := range entries {
+			if e.Type() == os.ModeSymlink {
+				named = append(named, filepath.Join(dir, e.Name()))
+			}
+		}
 	}
 	var added struct{ Disks []disks.Setting } // disks.Listed would wake them
 	text, err := os.ReadFile(filepath.Join(c.Data, disks.ListFile))

@@ -1,0 +1,30 @@
+package peerconf
+
+import (
+	"errors"
+	"os"
+	"testing"
+)
+
+func TestTaskPathsSpareLinkedDataAndOtherAccounts(t *testing.T) {
+	dir := RealMount(t.TempDir())
+	defer func(old string) { accountsFile = old }(accountsFile)
+	accountsFile = dir + "/passwd"
+	if err := errors.Join(
+		os.WriteFile(accountsFile, []byte("ann:x:7:7::"+dir+"/home/ann:\napp:x:8:8::"+dir+"/app:\n\n+"), 0o600),
+		os.MkdirAll(dir+"/home/ann/.local/share/dfs", 0o700),
+		os.Mkdir(dir+"/data", 0o700),
+		os.Symlink("../big/journal", dir+"/data/journal"),
+	); err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]bool{
+		"/home": false, "/home/ann/.local": false, "/home/ann/.local/share/dfs/x": false, "/big": false,
+		"/home/ann/.local/lib": true, "/app": true, "/big/conda": true,
+	} {
+		c := Config{Data: dir + "/data", TaskPaths: dir + path}
+		if shown, err := c.ShownToTasks(); (err == nil) != want || (len(shown) > 0) != want {
+			t.Errorf("%s: %v, %v", path, shown, err)
+		}
+	}
+}
