@@ -41,7 +41,7 @@ func TestProgramsOfTheDistribution(t *testing.T) {
 	r := sandboxed(t)
 	view := View{Env: []string{"PATH=/usr/bin:/bin"}}
 	if os.Getuid() == 0 {
-		view.As = &Identity{UID: 65534, GID: 65534}
+		view.As = &Identity{UID: 54321, GID: 54321} // its account is on another machine
 	}
 	for _, p := range usualPrograms {
 		t.Run(p.name, func(t *testing.T) {

@@ -26,7 +26,7 @@ func (s *script) openFurther(p *Spec) (all []furtherPath) {
 	how.Flags &^= unix.O_DIRECTORY
 	for _, inside := range slices.Sorted(maps.Keys(p.Further)) {
 		var info unix.Stat_t
-		if unix.Lstat(p.Further[inside], &info) != nil {
+		if unix.Lstat(p.Further[inside], &info) != nil || p.hidesMountPoint(inside) {
 			continue
 		}
 		s.doing("show", inside)
@@ -42,6 +42,12 @@ func (s *script) openFurther(p *Spec) (all []furtherPath) {
 		all = append(all, furtherPath{inside, fd, info.Mode&unix.S_IFMT == unix.S_IFDIR})
 	}
 	return all
+}
+
+// hidesMountPoint reports whether a bind belongs below a further path. Its mount point could not be made there. The
+// drive has the path that it has on the submitter's machine, so no check of this peer's settings can rule that out.
+func (s *Spec) hidesMountPoint(inside string) bool {
+	return slices.ContainsFunc(s.binds(), func(b Bind) bool { return strings.HasPrefix(b.Inside, inside+"/") })
 }
 
 // showFurther mounts a path in the new root. It is left out if a link is in its place there, as /usr/local/cuda may be:

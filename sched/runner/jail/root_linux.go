@@ -20,7 +20,7 @@ var settings = []string{
 	"host.conf", "hosts",
 	"inputrc", "java-17-openjdk", "java-21-openjdk", "ld.so.cache", "ld.so.conf", "ld.so.conf.d", "locale.alias",
 	"locale.conf",
-	"localtime", "magic", "mime.types", "networks", "nsswitch.conf", "os-release", "passwd", "perl", "pki/ca-trust",
+	"localtime", "magic", "mime.types", "networks", "nsswitch.conf", "os-release", "perl", "pki/ca-trust",
 	"pki/tls/certs",
 	"profile", "protocols", "python3", "resolv.conf", "services", "ssl/certs", "ssl/openssl.cnf", "terminfo",
 	"timezone",
@@ -63,7 +63,7 @@ func (s *script) buildRoot(p *Spec, trees []int, rules ruleset) {
 	s.call(unix.SYS_MOUNT, "tmpfs", "/tmp", "tmpfs", unix.MS_NOSUID|unix.MS_NODEV,
 		fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", p.Scratch, max(1024, p.Scratch>>12)))
 	s.call(unix.SYS_CHDIR, "/tmp")
-	s.showMachine()
+	s.showMachine(p.user())
 	s.fillDev()
 	s.fillProc(p.user())
 	s.fillProgram(p)
@@ -95,7 +95,7 @@ func (s *script) setAttributes(dir any, name string, flags int, a unix.MountAttr
 
 // showMachine shows the system, the settings and the devices, all read-only. A device on a read-only mount can still be
 // written, but its owner cannot change its mode.
-func (s *script) showMachine() {
+func (s *script) showMachine(who Identity) {
 	s.doing("make /etc and /dev")
 	s.call(unix.SYS_MKDIRAT, cwd, "etc", 0o755)
 	s.call(unix.SYS_MKDIRAT, cwd, "dev", 0o755)
@@ -107,11 +107,27 @@ func (s *script) showMachine() {
 			s.show(part.dir + name)
 		}
 	}
+	s.showAccounts(who)
 	// One call for all mounts is much cheaper than one for each. The new root itself is not complete yet.
 	s.doing("make the system read-only")
 	s.setAttributes(cwd, ".", unix.AT_RECURSIVE,
 		unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NOSUID})
 	s.setAttributes(cwd, ".", 0, unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY})
+}
+
+// showAccounts shows /etc/passwd, with a line for the user if it has none. The account may exist only on another peer
+// or in a directory service, and programs such as LibreOffice do not start without it.
+func (s *script) showAccounts(who Identity) {
+	text, _ := os.ReadFile("/etc/passwd") // otherwise the user is the only one
+	uid := fmt.Sprint(who.UID)
+	for line := range strings.Lines(string(text)) {
+		if fields := strings.Split(line, ":"); len(fields) > 2 && fields[2] == uid && line[0] != '#' {
+			s.show("/etc/passwd")
+			return
+		}
+	}
+	s.doing("add the user's account")
+	s.store("etc/passwd", fmt.Appendf(nil, "user%s:x:%[1]s:%d::/tmp:/bin/sh\n%s", uid, who.GID, text), 0o444)
 }
 
 // show shows a path of the machine at the same place of the new root. A path that is missing, or that the user cannot
@@ -175,14 +191,17 @@ func (s *script) fillProc(who Identity) {
 func (s *script) fillProgram(p *Spec) {
 	s.doing("store the program")
 	s.call(unix.SYS_MKDIRAT, cwd, programDir[1:], 0o755)
-	if p.Program == nil {
-		return
+	if p.Program != nil {
+		s.store(ProgramPath(p.Name)[1:], p.Program, 0o555)
 	}
-	file := s.call(unix.SYS_OPENAT, cwd, ProgramPath(p.Name)[1:], unix.O_WRONLY|unix.O_CREAT|unix.O_CLOEXEC,
-		0o555).result()
-	if size := len(p.Program); size > 0 {
+}
+
+// store creates a file in the new root.
+func (s *script) store(name string, content []byte, mode int) {
+	file := s.call(unix.SYS_OPENAT, cwd, name, unix.O_WRONLY|unix.O_CREAT|unix.O_CLOEXEC, mode).result()
+	if size := len(content); size > 0 {
 		s.call(unix.SYS_FALLOCATE, file, 0, 0, size) // fails where the write would be short
-		s.call(unix.SYS_WRITE, file, s.put(p.Program), size)
+		s.call(unix.SYS_WRITE, file, s.put(content), size)
 	}
 	s.call(unix.SYS_CLOSE, file)
 }

@@ -56,7 +56,7 @@ type Spec struct {
 	Weaker    bool  // allow the machine to lack control groups or Landlock
 
 	// Further maps paths that the program may read to their places on the machine, which must have no symbolic links.
-	// Those that its user cannot reach are left out, and all for user 0.
+	// Those that its user cannot reach or that contain a bind are left out, and all for user 0.
 	Further map[string]string
 
 	RlimitOnly bool // set by Start: without control groups, each process has the limit of memory for itself

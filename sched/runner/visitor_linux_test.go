@@ -1,0 +1,27 @@
+package runner
+
+import (
+	"errors"
+	"os"
+	"testing"
+)
+
+// The user has no account here, and has mounted the drive below one of this peer's further paths.
+func TestTaskFromADifferentMachine(t *testing.T) {
+	if os.Getuid() != 0 {
+		t.Skip("needs root")
+	}
+	drive := t.TempDir()
+	if err := errors.Join(os.Chmod(drive, 0o755), os.Mkdir(drive+"/photos", 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	r := sandboxed(t)
+	r.o.Further = func() map[string]string { return map[string]string{"/srv": "/usr", "/srv/d": "/usr"} }
+	var text buffer
+	out := run(t, r, Job{Stdout: &text, Stderr: &text,
+		Command: []string{"sh", "-c", "id -un; id -un 0; ls -d /srv/d/bin /srv/dfs/*"},
+		View:    View{As: &Identity{UID: 54321, GID: 54321}, Binds: []Bind{{Host: drive, Inside: "/srv/dfs"}}}})
+	if text.String() != "user54321\nroot\n/srv/d/bin\n/srv/dfs/photos\n" {
+		t.Errorf("%+v\n%s", out, text.String())
+	}
+}
