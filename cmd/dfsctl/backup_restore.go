@@ -1,10 +1,12 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"fmt"
 	"io"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,7 +27,10 @@ func (x *ctl) backupRestore() *cobra.Command {
 		Short: "put a backup and its settings into a new or empty directory",
 		Long: `restore brings back the files, the layouts, trash times, quotas and schedules of snapshots, and the mode
 and owner of the top directory. DIR may be the mount point of a new cluster. It keeps a layout, trash time, quota or
-schedule that you have given it. The repository is only read. Password and keys are given as for "backup run".`,
+schedule that you have given it. The repository is only read. Password and keys are given as for "backup run".
+
+If the newest run has lost half of its files, a run is dated in the future, or the repository has several backups, it
+lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		Example: "  dfsctl backup restore ~/dfs --from /mnt/usb/dfs",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -34,7 +39,7 @@ schedule that you have given it. The repository is only read. Password and keys 
 	file := peerconf.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		view := newProgressLine(c.ErrOrStderr())
-		job := backup.RestoreJob{Snapshot: *id, Note: view.note,
+		job := backup.RestoreJob{Snapshot: *id, Note: view.note, Ask: restoreQuestions(c),
 			Progress: func(written int64) { view.show(cluster.Bytes(written) + " written") },
 			Access: func(ctx context.Context) (admin.BackupAccess, error) {
 				return backupAccess(ctx, c, *file, nil, false)
@@ -63,12 +68,53 @@ schedule that you have given it. The repository is only read. Password and keys 
 		return x.answer(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "restored %s from the backup of %s, with the settings of %s\n", cli.Printable(place),
 				doc.Taken.Local().Format(time.DateTime), cli.Count(len(doc.Settings), "folder"))
+			if len(doc.Exclude) > 0 {
+				fmt.Fprintln(w, "the backup has left out:", backup.PatternsText(doc.Exclude))
+			}
 			if doc.EverySeconds > 0 {
-				fmt.Fprintf(w, "to resume the backups: %s backup run %s --to %s --every %s\n", adminCommand(st),
+				fmt.Fprintf(w, "to resume the backups: %s backup run %s --to %s --every %s%s\n", adminCommand(st),
 					cli.Quoted(place), cli.Quoted(string(job.Repository)),
-					trash.KeepText(meta.Keep(doc.EverySeconds)))
+					trash.KeepText(meta.Keep(doc.EverySeconds)), backupFlagsText(doc.Options))
 			}
 		})
 	}
 	return c
+}
+
+// restoreQuestions returns a backup.RestoreJob.Ask.
+func restoreQuestions(c *cobra.Command) func(context.Context, string) (string, error) {
+	tty := terminalOf(c.InOrStdin())
+	if tty == nil {
+		return nil
+	}
+	return func(ctx context.Context, question string) (string, error) {
+		fmt.Fprint(c.ErrOrStderr(), question, " ")
+		answer := make(chan string, 1)
+		go func() { // ends with the line, or with the process
+			line, _ := bufio.NewReader(tty).ReadString('\n') // empty after Ctrl-D
+			answer <- line
+		}()
+		select {
+		case line := <-answer:
+			if line != "" {
+				return strings.TrimSpace(line), nil
+			}
+		case <-ctx.Done():
+		}
+		fmt.Fprintln(c.ErrOrStderr())
+		return "", cli.Hint(fault.New("backup restore", fault.Canceled, "nothing was restored"), "repeat the command")
+	}
+}
+
+func backupFlagsText(o backup.Options) (text string) {
+	if o.At != "" {
+		text += " --at " + cli.Quoted(o.At)
+	}
+	if o.Keep > 0 {
+		text += fmt.Sprint(" --keep ", o.Keep)
+	}
+	for _, pattern := range o.Exclude {
+		text += " --exclude " + cli.Quoted(pattern)
+	}
+	return text
 }

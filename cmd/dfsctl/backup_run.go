@@ -49,6 +49,8 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 	resume := c.Flags().Bool("resume-retention", false, "confirm that no file is missing, so that --keep applies again")
 	file := peerconf.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
 	create := c.Flags().Bool("create", false, "create a missing repository, also if its disk seems to be absent")
+	exclude := c.Flags().StringArray("exclude", nil,
+		"from now on leave out a name such as '*.iso', or a path in DIR such as /films; repeatable; '': nothing")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		job := backup.Job{Create: *create, Resume: *resume, PasswordFile: backup.PasswordFile(*file)}
 		if job.Repository, err = backup.ParseRepository("--to", *to); err != nil {
@@ -68,6 +70,9 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 			if job.Keep, err = backup.ParseKeep(*keep); err != nil {
 				return err
 			}
+		}
+		if c.Flags().Changed("exclude") {
+			job.Exclude = *exclude
 		}
 		dir := args[0]
 		if real, err := filepath.EvalSymlinks(dir); err == nil { // scheduled runs follow no links
@@ -204,6 +209,9 @@ func backupResultText(w io.Writer, r backup.Result) {
 	}
 	if rules := backupRulesText(r.BackupRules); rules != "" {
 		fmt.Fprintln(w, "it", rules)
+	}
+	if len(r.Exclude) > 0 {
+		fmt.Fprintln(w, "it leaves out:", backup.PatternsText(r.Exclude))
 	}
 	if r.Removed > 0 {
 		fmt.Fprintln(w, "removed", cli.Count(r.Removed, "old run"), "from the repository")

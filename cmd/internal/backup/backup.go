@@ -6,6 +6,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -77,6 +78,8 @@ type Job struct {
 	Keep   *int    // likewise
 	Resume bool    // a person confirms that a paused retention may go on
 
+	Exclude []string // the new patterns of files to leave out, of which empty ones do not count; nil: as they are
+
 	PasswordFile string // that Access reads, or ""
 
 	// Access returns the secrets. stored says that the schedule has some, and unchecked that the repository may be new,
@@ -105,6 +108,8 @@ type Result struct {
 
 	admin.BackupRules
 	Removed int `json:"removed_runs,omitempty"` // by the retention
+
+	Exclude []string `json:"exclude,omitempty"` // patterns of the files that were left out
 }
 
 // run is the state of one run.
@@ -159,7 +164,7 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 	if j.IfDue && !Due(own) {
 		return r.result, nil
 	}
-	if err := r.planSchedule(own); err != nil {
+	if err := cmp.Or(r.planSchedule(own), r.planExclude(known)); err != nil {
 		return r.result, err
 	}
 	r.recorded.Store(known)
@@ -167,7 +172,13 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 	used := slices.ContainsFunc(all.Backups, func(b admin.Backup) bool {
 		return b.Here && Repository(b.Repository) == j.Repository
 	})
-	err = r.whileReporting(ctx, func(ctx context.Context) error { return r.backUp(ctx, used) })
+	err = r.whileReporting(ctx, func(ctx context.Context) error {
+		err := r.backUp(ctx, used)
+		if causeOf(err) == causeFull && r.tool != nil {
+			return r.afterFullDisk(ctx, err)
+		}
+		return err
+	})
 	if err = r.finish(ctx, err); err == nil && r.result.EverySeconds > 0 {
 		err = r.applyRetention(ctx)
 	}
@@ -269,6 +280,9 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 		return err
 	}
 	r.tool = tool
+	if err := r.storeExclude(); err != nil {
+		return err
+	}
 	if err := r.storeSchedule(ctx); err != nil {
 		return err
 	}
@@ -279,6 +293,7 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	}
 	defer snap.dir.Close()
 	settings, unread := r.readSettings(ctx, snap) // an error must not keep the files from being saved
+	tool.exclude = excludeFlags(snap.dir.Name(), r.result.Exclude)
 	began := time.Now()
 	sum, err := tool.backUp(ctx, snap.dir, r.status.Cluster.Name, func(p admin.BackupProgress) {
 		if r.progress.Store(&p); r.Progress != nil {

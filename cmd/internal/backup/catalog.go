@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -25,6 +24,7 @@ type saved struct {
 	Hostname string
 	Paths    []string
 	Tags     []string
+	Size     *size `json:"summary"` // since restic 0.17; otherwise nil until it is measured
 }
 
 var idInPath = regexp.MustCompile(`(?:\.snapshots[/\\]backup-(\w+)|backup-(\w+)\.json$)`)
@@ -53,31 +53,6 @@ func (t *restic) read(ctx context.Context, doc any, args ...string) error {
 		return err
 	}
 	return fault.Because("restic "+args[0], fault.Other, json.Unmarshal(text.Bytes(), doc))
-}
-
-// choose returns the snapshot of files whose id begins with id. Without one it returns the newest complete snapshot,
-// unless the repository has several backups: the newest may then be that of a new and empty drive.
-func choose(all []saved, id string) (saved, error) {
-	found := map[string]saved{}
-	for _, s := range all {
-		switch b := cmp.Or(s.backup(), strings.Join(s.Paths, " ")); {
-		case s.tagged(settingsTag):
-		case id != "" && strings.HasPrefix(s.ID, id):
-			found[s.ID] = s
-		case id == "" && s.tagged("dfs") && !s.tagged(incompleteTag) && s.Time.After(found[b].Time):
-			found[b] = s
-		}
-	}
-	list := slices.SortedFunc(maps.Values(found), func(a, b saved) int { return b.Time.Compare(a.Time) })
-	switch len(list) {
-	case 0:
-		return saved{}, cli.Hint(fault.New(opRestore, fault.NotExist, "the repository has no %s",
-			cmp.Or(cli.Printable(id), "complete backup")), "--snapshot with an id that restic snapshots lists")
-	case 1:
-		return list[0], nil
-	}
-	return saved{}, cli.Hint(fault.New(opRestore, fault.Invalid, "the repository has several backups: %v", list),
-		"choose one with --snapshot ID")
 }
 
 // settingsOf returns the settings that the run of files has stored. Otherwise it returns those of the same backup that

@@ -1,6 +1,9 @@
 package backup
 
 import (
+	"context"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,7 +17,8 @@ func TestARestoreDoesNotGuessItsSnapshot(t *testing.T) {
 	}
 	expect := func(id, want string) {
 		t.Helper()
-		if got, err := choose(all, id); got.ID != want || (err == nil) != (want != "") {
+		r := restoration{RestoreJob: RestoreJob{Snapshot: id, Note: func(string) {}}}
+		if got, err := r.choose(t.Context(), all, func(*saved) {}); got.ID != want || (err == nil) != (want != "") {
 			t.Errorf("%q: got %q, %v; want %q", id, got.ID, err, want)
 		}
 	}
@@ -29,6 +33,40 @@ func TestARestoreDoesNotGuessItsSnapshot(t *testing.T) {
 	}
 	add("e", "/dfs/.snapshots/backup-22", "dfs")
 	expect("", "")
+}
+
+func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
+	for _, emptied := range []int{0, 1, 3, 9, 77, 299} {
+		runs, measured := make([]saved, 300), 0
+		for i := range runs {
+			runs[i] = saved{ID: fmt.Sprintf("%04d", i), Time: time.Unix(int64(1000-i), 0), Tags: []string{"dfs"}}
+		}
+		want, screen := runs[emptied].ID, ""
+		answers := []string{"", "1", "none", want}
+		r := restoration{RestoreJob: RestoreJob{Note: func(text string) { screen += text },
+			Ask: func(context.Context, string) (text string, _ error) {
+				text, answers = answers[0], answers[1:]
+				return text, nil
+			}}}
+		got, err := r.choose(t.Context(), runs, func(s *saved) {
+			if measured, s.Size = measured+1, (&size{Files: 20}); s.ID < want {
+				s.Size.Files = 10
+			}
+		})
+		if err != nil || got.ID != want || strings.Contains(screen, want+" (") != (emptied > 0) || measured > 25 {
+			t.Errorf("%d emptied runs: got %q, %v after %d counts and %s", emptied, got.ID, err, measured, screen)
+		}
+	}
+}
+
+func TestARunFromTheFutureIsInDoubt(t *testing.T) {
+	now := time.Now()
+	for ahead, want := range map[time.Duration]bool{time.Minute: false, time.Hour: true} {
+		_, doubt := compare([]saved{{Time: now.Add(ahead)}, {Time: now}}, now, func(*saved) {})
+		if (doubt != "") != want {
+			t.Errorf("%v ahead: %q", ahead, doubt)
+		}
+	}
 }
 
 func TestSettingsStayWithinTheBackup(t *testing.T) {

@@ -51,6 +51,7 @@ type restic struct {
 	env        []string // with the secrets: only the same user can read the variables of a process
 	note       func(string)
 	stallMax   time.Duration
+	exclude    []string // flags for backUp
 
 	input []byte    // for standard input
 	raw   io.Writer // gets standard output, unless it is nil
@@ -133,7 +134,8 @@ func (t *restic) backUp(
 		}
 	}
 	backUp := func(target string) (*output, error) {
-		return t.callLocking(ctx, dir, watch, "backup", "--json", "--host="+host, "--tag=dfs", target)
+		args := []string{"backup", "--json", "--host=" + host, "--tag=dfs", target}
+		return t.callLocking(ctx, dir, watch, append(args, t.exclude...)...)
 	}
 	out, err := backUp(".")
 	if err != nil && out.unread == 0 && strings.Contains(out.lastWords(), "snapshot is empty") {

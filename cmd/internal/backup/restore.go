@@ -30,6 +30,8 @@ type RestoreJob struct {
 	Access   func(context.Context) (admin.BackupAccess, error)
 	Progress func(written int64)
 	Note     func(text string) // for people
+
+	Ask func(ctx context.Context, question string) (string, error) // nil: there is no terminal
 }
 
 // Restored describes a complete restore.
@@ -40,6 +42,10 @@ type Restored struct {
 	Taken        time.Time           `json:"taken"`
 	Settings     []admin.DirSettings `json:"settings"`      // those that were put back
 	EverySeconds float64             `json:"every_seconds"` // of the backup's own schedule, which is not started
+	Files        int64               `json:"files"`
+	Bytes        int64               `json:"bytes"`
+
+	Options
 }
 
 // restoration is the state of one restore.
@@ -76,8 +82,10 @@ func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
 		return doc, err
 	}
 	err = r.fill(ctx, tool, files)
+	sum := cmp.Or(files.Size, &size{})
 	return Restored{Schema: admin.Schema, Path: admin.Path(j.Dir), Snapshot: files.ID, Taken: files.Time,
-		Settings: append([]admin.DirSettings{}, r.Directories...), EverySeconds: r.EverySeconds}, err
+		Settings: append([]admin.DirSettings{}, r.Directories...), EverySeconds: r.EverySeconds,
+		Files: sum.Files, Bytes: sum.Bytes, Options: r.Options}, err
 }
 
 // checkTarget returns an error unless the drive serves, and the directory is missing or empty, or has a mark.
@@ -116,12 +124,12 @@ func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err 
 		err = tool.read(ctx, &all, "snapshots")
 	}
 	if err == nil {
-		files, err = choose(all, cmp.Or(r.RestoreJob.Snapshot, r.resumed))
+		files, err = r.choose(ctx, all, func(s *saved) { tool.measure(ctx, s) })
 	}
 	if err != nil {
 		return nil, files, err
 	}
-	r.Note("restoring " + files.String())
+	r.Note("restoring " + files.String() + ": " + files.Size.String())
 	for _, s := range all {
 		if s.tagged(incompleteTag) && s.backup() == files.backup() && !s.Time.Before(files.Time) {
 			r.Note("the snapshot " + s.String() + " lacks the files that its run could not read")

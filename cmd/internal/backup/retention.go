@@ -26,6 +26,7 @@ const (
 	forgetAtOnce = 100         // runs in one command line
 
 	causeHalved = "the directory has lost half of its files or bytes"
+	causeKept   = "the repository refuses to remove runs"
 )
 
 // record is a complete run of a schedule. Retention removes only snapshots that a record names.
@@ -127,17 +128,41 @@ func (r *run) thin(ctx context.Context, runs []record) error {
 	if err := r.tool.check(ctx); err != nil { // an old run may be the only sound one
 		return err
 	}
-	for some := range slices.Chunk(ids, 2*forgetAtOnce) {
-		if _, err := r.tool.callLocking(ctx, nil, nil, append([]string{"forget", "--"}, some...)...); err != nil {
-			return err
-		}
+	gone, refused := r.forget(ctx, old, ids)
+	if r.result.Removed = len(gone); len(gone) == 0 {
+		return refused
 	}
-	r.result.Removed = len(old)
-	if err := r.saveRecords(without(runs, old)); err != nil {
+	if err := r.saveRecords(without(runs, gone)); err != nil {
 		return err
 	}
 	_, err := r.tool.callLocking(ctx, nil, nil, "prune")
-	return err
+	return cmp.Or(refused, err)
+}
+
+// forget removes the snapshots of old runs, and returns the runs that are gone. The exit code does not tell: if the
+// storage refuses, restic ends with 0, 1 or 3, depending on its version.
+func (r *run) forget(ctx context.Context, old []record, ids []string) (gone []record, err error) {
+	var out *output
+	for some := range slices.Chunk(ids, 2*forgetAtOnce) {
+		if out, err = r.tool.callLocking(ctx, nil, nil, append([]string{"forget", "--"}, some...)...); err != nil {
+			break
+		}
+	}
+	var left []saved
+	if err := r.tool.read(ctx, &left, "snapshots"); err != nil {
+		return nil, err
+	}
+	gone = slices.DeleteFunc(slices.Clone(old), func(run record) bool {
+		return slices.ContainsFunc(left, func(s saved) bool { return strings.HasPrefix(s.ID, run.Snapshot) })
+	})
+	switch {
+	case len(gone) == len(old):
+		return gone, nil
+	case err != nil && causeOf(err) != causeIncomplete:
+		return gone, err
+	}
+	return gone, failed(causeKept, fault.New("restic", fault.Refused, "it has not removed %s: %s",
+		cli.Count(len(old)-len(gone), "old run"), cmp.Or(out.lastWords(), "the repository may be append-only")))
 }
 
 // without drops removed runs. Earlier records stay for another disk, but their sizes no longer matter.

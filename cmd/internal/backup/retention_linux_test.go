@@ -36,6 +36,9 @@ esac`
 	if err := r.thin(t.Context(), runs); causeOf(err) != causeCheck {
 		t.Errorf("the error is %v", err)
 	}
+	if err := r.pruneLeftovers(t.Context()); causeOf(err) != causeCheck {
+		t.Errorf("after a full disk, the error is %v", err)
+	}
 	if calls, err := os.ReadFile(program + ".calls"); err == nil {
 		t.Errorf("it has called restic %s", calls)
 	}

@@ -29,6 +29,15 @@ type settings struct {
 	EverySeconds float64             `json:"every_seconds"`
 	Top          *attributes         `json:"top,omitempty"`
 	Directories  []admin.DirSettings `json:"directories"`
+
+	Options
+}
+
+// Options are the flags of a backup besides its interval. Versions up to 0.5.0 did not save them.
+type Options struct {
+	At      string   `json:"at,omitempty"`
+	Keep    int      `json:"keep,omitempty"`
+	Exclude []string `json:"exclude,omitempty"`
 }
 
 // attributes are those of a directory. They include its ACLs, without which its mode may grant too much.
@@ -44,7 +53,8 @@ func settingsFile(id string) string { return snapshotName(id) + ".json" }
 
 // readSettings returns the present settings of the directories in a new snapshot.
 func (r *run) readSettings(ctx context.Context, snap snapshot) (s settings, err error) {
-	s = settings{Schema: settingsSchema, EverySeconds: r.result.EverySeconds}
+	s = settings{Schema: settingsSchema, EverySeconds: r.result.EverySeconds,
+		Options: Options{r.result.At, r.result.Keep, r.result.Exclude}}
 	tree, err := r.Client.TreeSettings(ctx, r.Dir, false)
 	if errors.Is(err, fault.Unsupported) {
 		r.Note("this peer runs an older dfsd, so the backup lacks layouts, trash times, quotas and schedules")

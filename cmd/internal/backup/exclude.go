@@ -1,0 +1,91 @@
+package backup
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"dfs/blockstore/disk"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+const excludeSuffix = ".exclude" // of a file with the patterns of a backup
+
+// planExclude takes the given patterns, or else those of the last run. A new backup inherits none from a removed one.
+func (r *run) planExclude(known bool) error {
+	if r.Exclude == nil && known {
+		raw, err := os.ReadFile(filepath.Join(r.folder(), r.result.ID+excludeSuffix))
+		if !errors.Is(err, fs.ErrNotExist) && (err != nil || json.Unmarshal(raw, &r.result.Exclude) != nil) {
+			r.Note("the patterns of --exclude cannot be read, so this run leaves nothing out")
+			r.result.Exclude = nil
+		}
+	}
+	top := filepath.ToSlash(filepath.Join(r.status.Self.Mount, r.Dir))
+	for _, given := range r.Exclude {
+		if given == "" {
+			continue
+		}
+		pattern := path.Clean(filepath.ToSlash(given))
+		if strings.HasPrefix(pattern+"/", top+"/") {
+			pattern = path.Join("/", pattern[len(top):])
+		} else if strings.HasPrefix(filepath.ToSlash(given), "./") {
+			pattern = path.Join("/", pattern)
+		}
+		if pattern == "/" || pattern[0] == '!' || slices.ContainsFunc(strings.Split(pattern, "/"), badPatternPart) {
+			return fault.New("--exclude", fault.Invalid,
+				"%q: write a name such as '*.iso', or a path within the directory such as /films", given)
+		}
+		r.result.Exclude = append(r.result.Exclude, pattern)
+	}
+	return nil
+}
+
+func badPatternPart(part string) bool {
+	_, err := path.Match(part, "")
+	return err != nil || part == "." || part == ".." || !utf8.ValidString(part)
+}
+
+// storeExclude keeps the patterns for later runs.
+func (r *run) storeExclude() error {
+	name := r.result.ID + excludeSuffix
+	if r.Exclude == nil && r.recorded.Load() {
+		return nil
+	}
+	if len(r.result.Exclude) == 0 {
+		return disk.RemoveSynced(filepath.Join(r.folder(), name))
+	}
+	raw, err := json.Marshal(r.result.Exclude)
+	if err != nil {
+		return err
+	}
+	return disk.Replace(r.folder(), name, raw)
+}
+
+// excludeFlags ties patterns to the directory of a run. restic matches whole paths, so a plain ".*" would match
+// .snapshots, and leave out everything.
+func excludeFlags(dir string, patterns []string) (flags []string) {
+	dir = strings.NewReplacer("*", "?", "[", "?", `\`, "?").Replace(filepath.ToSlash(dir))
+	for _, p := range patterns {
+		if !path.IsAbs(p) {
+			p = "/**/" + p
+		}
+		flags = append(flags, "--exclude="+dir+p)
+	}
+	return flags
+}
+
+// PatternsText returns patterns as they are typed in a shell.
+func PatternsText(patterns []string) string {
+	words := make([]string, len(patterns))
+	for i, p := range patterns {
+		words[i] = cli.Quoted(p)
+	}
+	return strings.Join(words, " ")
+}

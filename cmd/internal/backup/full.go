@@ -1,0 +1,41 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+// afterFullDisk frees the space of a run that did not fit, which would otherwise fail all later runs too. It returns
+// the run's error with the outcome. The command is in the text, because `dfsctl backup list` shows only that.
+func (r *run) afterFullDisk(ctx context.Context, full error) error {
+	r.Note("the disk of the repository is full; trying to free the space of this run")
+	outcome := "The space of this run is free again"
+	if err := r.pruneLeftovers(ctx); err != nil {
+		outcome = "The data of this run stays (" + fault.Text(err) + "). To free it, if restic check passes: " +
+			"restic -r " + cli.Quoted(string(r.Repository)) + " prune --max-repack-size 0"
+	}
+	return failed(causeFull, cli.Hint(fmt.Errorf("%w. %s", fault.Plain(full), outcome),
+		"leave large files out with --exclude, or make room there; restic forget --prune removes old backups"))
+}
+
+// pruneLeftovers deletes the packs that no snapshot uses. It repacks nothing, because that needs room.
+func (r *run) pruneLeftovers(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, checkWithin)
+	defer cancel()
+	var all []saved
+	if err := r.tool.read(ctx, &all, "snapshots"); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(all, func(s saved) bool { return s.backup() != r.result.ID }) {
+		return fault.New("prune", fault.Refused, "the repository also has other backups")
+	}
+	if err := r.tool.check(ctx); err != nil {
+		return err
+	}
+	_, err := r.tool.callLocking(ctx, nil, nil, "prune", "--max-repack-size=0")
+	return err
+}

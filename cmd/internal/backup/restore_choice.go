@@ -1,0 +1,178 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+const (
+	recentRuns = 8               // all of these are compared; of older runs only some, because counting is slow
+	clockSlack = 5 * time.Minute // between the machine of a backup and that of its restore
+	typedIDMin = 4               // characters, so that the number of a line is not taken for an id
+)
+
+// size is that of the regular files in a run.
+type size struct {
+	Files int64 `json:"total_files_processed"`
+	Bytes int64 `json:"total_bytes_processed"`
+}
+
+func (s *size) String() string {
+	if s == nil {
+		return "unknown size"
+	}
+	return cli.Count(int(s.Files), "file") + ", " + cluster.Bytes(s.Bytes)
+}
+
+// halfOf reports whether s is known to have at most half of the files of an earlier run.
+func (s *size) halfOf(earlier *size) bool {
+	return s != nil && earlier != nil && earlier.Files > 0 && s.Files <= earlier.Files/2
+}
+
+// entry is a line of `restic ls`.
+type entry struct {
+	Type, Path string
+	UID, GID   int
+	Mode       fs.FileMode
+	Size       int64
+}
+
+// list visits all entries of a snapshot, or those of some directories.
+func (t *restic) list(ctx context.Context, visit func(entry), id string, dirs ...string) error {
+	once := *t
+	once.raw = &lines{each: func(line []byte) {
+		var e entry
+		if json.Unmarshal(line, &e) == nil && e.Type != "" {
+			visit(e)
+		}
+	}}
+	_, err := once.call(ctx, nil, nil, append([]string{"ls", "--no-lock", "--json", id}, dirs...)...)
+	return err
+}
+
+// measure sets the size of a run. That of a damaged run stays unknown, because the damage must not stop a restore.
+func (t *restic) measure(ctx context.Context, s *saved) {
+	var sum size
+	count := func(e entry) {
+		if e.Type == "file" {
+			sum.Files, sum.Bytes = sum.Files+1, sum.Bytes+e.Size
+		}
+	}
+	if s.Size != nil {
+		return
+	}
+	if err := t.list(ctx, count, s.ID); err == nil {
+		s.Size = &sum
+	} else if ctx.Err() == nil {
+		t.note(fmt.Sprintf("the files of the run %.8s cannot be counted: %s", s.ID, fault.Text(err)))
+	}
+}
+
+// candidates returns the snapshots of files whose ids begin with id, or without one all complete runs. The newest is
+// the first.
+func candidates(all []saved, id string) []saved {
+	all = slices.DeleteFunc(slices.Clone(all), func(s saved) bool {
+		complete := s.tagged("dfs") && !s.tagged(incompleteTag)
+		return s.tagged(settingsTag) || !strings.HasPrefix(s.ID, id) || id == "" && !complete
+	})
+	slices.SortFunc(all, newestFirst)
+	return all
+}
+
+func newestFirst(a, b saved) int { return b.Time.Compare(a.Time) }
+
+// sample measures and returns some runs of one backup: the recent ones, older ones at doubling distances, the oldest,
+// and the last one before a loss. lost says that the newest has at most half the files of another.
+func sample(runs []saved, measure func(*saved)) (some []saved, lost bool) {
+	larger := func(i int) bool {
+		measure(&runs[i])
+		some = append(some, runs[i])
+		return runs[0].Size.halfOf(runs[i].Size)
+	}
+	for last, i := -1, 0; last < i; {
+		if larger(i) && !lost {
+			lost = true
+			for after, before := last, i; before-after > 1; {
+				if middle := (after + before) / 2; larger(middle) {
+					before = middle
+				} else {
+					after = middle
+				}
+			}
+		}
+		if last, i = i, i+1; i > recentRuns {
+			i = 2 * last
+		}
+		i = min(i, len(runs)-1)
+	}
+	return some, lost
+}
+
+// compare returns the runs to choose from, and a reason if the first one may be the wrong one.
+func compare(runs []saved, now time.Time, measure func(*saved)) (shown []saved, doubt string) {
+	byBackup := map[string][]saved{}
+	for _, s := range runs {
+		b := cmp.Or(s.backup(), strings.Join(s.Paths, " "))
+		byBackup[b] = append(byBackup[b], s)
+	}
+	for _, runs := range byBackup {
+		some, lost := sample(runs, measure)
+		if shown = append(shown, some...); lost {
+			doubt = "the newest run has lost half of its files or more"
+		}
+	}
+	slices.SortFunc(shown, newestFirst)
+	if len(byBackup) > 1 { // the newest may be that of a new and empty drive
+		doubt = "the repository has several backups"
+	} else if runs[0].Time.After(now.Add(clockSlack)) {
+		doubt = "a run is dated in the future, so the newest one is not known"
+	}
+	return shown, doubt
+}
+
+// choose returns the run to restore. If that is in doubt, it lists runs, and asks or fails.
+func (r *restoration) choose(ctx context.Context, all []saved, measure func(*saved)) (saved, error) {
+	id := cmp.Or(r.RestoreJob.Snapshot, r.resumed)
+	runs := candidates(all, id)
+	if len(runs) == 0 {
+		return saved{}, cli.Hint(fault.New(opRestore, fault.NotExist, "the repository has no %s",
+			cmp.Or(cli.Printable(id), "complete backup")), "--snapshot with an id that restic snapshots lists")
+	}
+	r.Note("counting the files in the repository")
+	shown, doubt := compare(runs, time.Now(), measure)
+	if id != "" && len(runs) > 1 {
+		doubt = "several runs begin with " + id
+	} else if id != "" || doubt == "" {
+		return shown[0], ctx.Err()
+	}
+	for _, s := range shown {
+		r.Note("  " + s.String() + ": " + s.Size.String())
+	}
+	if more := len(runs) - len(shown); more > 0 {
+		r.Note(fmt.Sprintf("  and %d more, which restic snapshots lists", more))
+	}
+	if r.Ask == nil {
+		return saved{}, cli.Hint(fault.New(opRestore, fault.Invalid, "%s", doubt), "choose one with --snapshot ID")
+	}
+	r.Note(doubt)
+	for {
+		id, err := r.Ask(ctx, "Which run should be restored? Type its id:")
+		if err != nil {
+			return saved{}, err
+		}
+		if runs = candidates(all, id); len(id) >= typedIDMin && len(runs) == 1 {
+			measure(&runs[0])
+			return runs[0], nil
+		}
+	}
+}

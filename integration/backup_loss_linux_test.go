@@ -1,0 +1,81 @@
+package integration
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/integration/harness"
+)
+
+// backupShell starts a peer. Its function runs a script in the mount, and looks for texts in the output.
+func backupShell(t *testing.T) (*harness.Peer, func(script string, want ...string)) {
+	harness.Need(t, "restic", "restic")
+	harness.Together(t)
+	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
+	repository := filepath.Join(t.TempDir(), "backup")
+	env := []string{backupPassword, "RESTIC_REPOSITORY=" + repository, "repository=" + repository,
+		"ctl=" + harness.Program("dfsctl")}
+	return p, func(script string, want ...string) {
+		t.Helper()
+		out, _, code := withEnv(t, env, "sh", "-ec", `exec 2>&1; cd "$0"; `+script, p.Mount)
+		for _, text := range append(want, "") {
+			if code != 0 || !strings.Contains(out, text) {
+				t.Fatalf("%s: exit code %d, want %q in\n%s", script, code, text, out)
+			}
+		}
+		t.Log(out)
+	}
+}
+
+func TestRestoreOfAnEmptiedBackup(t *testing.T) {
+	_, run := backupShell(t)
+	run(`mkdir d; for i in $(seq 20); do echo text >d/$i; done; $ctl backup run d --to $repository
+		rm d/*; $ctl backup run d --to $repository
+		$ctl backup restore new --from $repository >list 2>&1 || echo code $?; cat list; test ! -e new`,
+		"code 2", "lost half", "--snapshot")
+	run(`$ctl backup restore new --from $repository --snapshot $(awk '/20 files/ {print $1}' list); cat new/20`,
+		"20 files, 100 B", "text")
+}
+
+func TestBackupLeavesOutPatterns(t *testing.T) {
+	_, run := backupShell(t)
+	// The path of the snapshot has a name that matches .*, and one that is a pattern itself.
+	run(`mkdir 'd[1]'; cd d*; mkdir -p films a/films; touch films/x a/films/x a/.cache a/b.iso c.iso
+		$ctl backup run . --to $repository --every 7d --at 3am --keep 9 \
+			--exclude '.*' --exclude "$PWD/films/" --exclude '*.iso'
+		$ctl backup run . --to $repository
+		$ctl backup restore ../new --from $repository; cd ../new; echo has $(find . -type f) only`,
+		"has ./a/films/x only", "has left out: '.*' /films '*.iso'", "--at 03:00 --keep 9 --exclude '.*'")
+	run(`$ctl backup run d* --to $repository --exclude '[' || echo code $?
+		$ctl backup run d* --to $repository --exclude ''`, "code 2", "5 files")
+}
+
+func TestBackupAfterAnOversizedRun(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	p, run := backupShell(t)
+	run(`mkdir d $repository; echo text >d/letter; unshare --mount sh -ec '
+		mount -t tmpfs -o size=24m none $repository; export RESTIC_PACK_SIZE=4
+		run() { $ctl backup run d --to $repository || echo failed with $(du -sm $repository/data | cut -f1) MB; }
+		run; head -c 30M /dev/urandom >d/film; run
+		echo $(ls $repository/snapshots | wc -l) snapshots
+		echo other | restic backup --stdin; run; test $(du -sm $repository | cut -f1) -gt 4'`,
+		"failed with 1 MB", "2 snapshots", "other backups", "prune --max-repack-size 0")
+	awaitBackup(t, p, "has failed", func(b admin.BackupStatus) bool { return strings.Contains(b.Cause, "is full") })
+	awaitEventKind(t, p, "backup failed")
+}
+
+// Some versions of restic end with 0 if an append-only repository refuses to forget.
+func TestRetentionCountsOnlyRunsThatAreGone(t *testing.T) {
+	p, run := backupShell(t)
+	const backUp = `$ctl backup run d --to $repository --every 7d --keep 1 --resume-retention;`
+	run(`mkdir d $repository.bin; touch d/file
+		printf '#!/bin/sh\ntest $1 = forget || exec %s "$@"' $(command -v restic) >$repository.bin/restic
+		chmod +x $repository.bin/restic; PATH=$repository.bin:$PATH;`+backUp+backUp, "has not removed 1 old run")
+	awaitEventKind(t, p, "backup not thinned")
+	run(backUp, "removed 2 old runs")
+}
