@@ -101,10 +101,11 @@ func ownerless(orphan ledger.Entry) bool {
 }
 
 // endOrphansFor ends the orphans that must not block a request for l. The range locks of one process never conflict, so
-// a program that opens its database again gets rid of its old ones.
+// a program that opens its database again gets rid of its old ones. The number 0 may stand for any process.
 func (f *FS) endOrphansFor(ino meta.Ino, l lock.Lock) {
 	f.endOrphans(func(e ledger.Entry) bool {
-		return meta.Ino(e.Ino) == ino && (!l.Whole && !e.Has(wholeFile) && e.PID == l.PID || ownerless(e))
+		own := l.PID != 0 && e.PID == l.PID
+		return meta.Ino(e.Ino) == ino && (own && !l.Whole && !e.Has(wholeFile) || ownerless(e))
 	})
 }
 
