@@ -5,6 +5,8 @@ import (
 	"io"
 	"os"
 	"sync"
+
+	"golang.org/x/sys/unix"
 )
 
 // Covered is the local directory below a mount, which programs may reach for a moment. It stays open, because they
@@ -31,6 +33,18 @@ func (c *Covered) Descriptor() int {
 	return int(c.dir.Fd())
 }
 
+// clone returns a Covered that outlives c, or nil.
+func (c *Covered) clone() *Covered {
+	if c == nil {
+		return nil
+	}
+	fd, err := unix.FcntlInt(c.dir.Fd(), unix.F_DUPFD_CLOEXEC, 1)
+	if err != nil {
+		return nil
+	}
+	return CoveredFrom(fd, c.point)
+}
+
 // Problem names the files in the directory and the way to get them. It returns "" if there are none.
 func (c *Covered) Problem() string {
 	if c == nil {
@@ -41,7 +55,7 @@ func (c *Covered) Problem() string {
 	if _, err := c.dir.Seek(0, io.SeekStart); err != nil {
 		return "" // it was closed with the mount
 	}
-	names, _ := c.dir.Readdirnames(namedMax + 1)
+	names := namesWithFiles(c.dir)
 	if len(names) == 0 {
 		return ""
 	}

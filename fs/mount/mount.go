@@ -13,8 +13,8 @@ import (
 )
 
 // Check returns nil if a drive can be mounted at point. On Windows, point must be a free drive letter or a directory
-// that does not exist yet. Elsewhere it must be the absolute path of an empty directory on which nothing is mounted.
-// Replace handles a point with a Dead mount. The errors name the next step.
+// that does not exist yet. Elsewhere it must be the absolute path of a directory without files, on which nothing is
+// mounted. Replace handles a point with a Dead mount. The errors name the next step.
 func Check(point string) error {
 	err := check(point)
 	if err == nil || fault.NextStep(err) != "" {

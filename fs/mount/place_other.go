@@ -3,11 +3,14 @@
 package mount
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 
 	"dfs/net/fault"
 )
@@ -44,7 +47,7 @@ func check(point string) error {
 		return fault.Because(op, fault.Permission, err)
 	}
 	defer d.Close()
-	if names, _ := d.Readdirnames(namedMax + 1); len(names) > 0 {
+	if names := namesWithFiles(d); len(names) > 0 {
 		return full(point, names)
 	}
 	return nil
@@ -52,6 +55,47 @@ func check(point string) error {
 
 // namedMax is the number of files at a mount point that an error lists.
 const namedMax = 3
+
+// emptyMax is the number of directories at a mount point that are searched for files.
+const emptyMax = 10000
+
+// namesWithFiles returns up to namedMax+1 entries of dir. It leaves out trees of empty directories, which apps make
+// when they start before the drive.
+func namesWithFiles(dir *os.File) (names []string) {
+	for budget := emptyMax; len(names) <= namedMax; {
+		next, err := dir.Readdirnames(1)
+		if err != nil {
+			break
+		}
+		if !emptyTree(dir, next[0], &budget) {
+			names = append(names, next[0])
+		}
+	}
+	return names
+}
+
+// emptyTree reports whether an entry certainly consists only of directories of its parent's file system. It uses no
+// paths, because a mount may cover the parent.
+func emptyTree(parent *os.File, name string, budget *int) bool {
+	if *budget--; *budget < 0 {
+		return false
+	}
+	fd, err := unix.Openat(int(parent.Fd()), name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	dir := os.NewFile(uintptr(fd), name)
+	defer dir.Close()
+	var outer, inner unix.Stat_t
+	if unix.Fstat(int(parent.Fd()), &outer) != nil || unix.Fstat(fd, &inner) != nil || outer.Dev != inner.Dev {
+		return false
+	}
+	for {
+		if next, err := dir.Readdirnames(1); err != nil || !emptyTree(dir, next[0], budget) {
+			return err == io.EOF
+		}
+	}
+}
 
 // full returns the error for a mount point that contains files. Programs may have written them while no drive was
 // mounted, so the next step saves them.

@@ -75,3 +75,24 @@ func TestErrorListsFilesAtTheMountPoint(t *testing.T) {
 		t.Errorf("the next step would overwrite the saved files: %s", next)
 	}
 }
+
+// An app that starts before the drive makes its directories at the mount point.
+func TestEmptyDirectoriesLeaveAMountPointFree(t *testing.T) {
+	point := t.TempDir()
+	deep := filepath.Join(point, "app", "data", "cache")
+	if err := errors.Join(os.MkdirAll(deep, 0o755), os.Mkdir(point+"/idle", 0o755), Check(point)); err != nil {
+		t.Fatal(err)
+	}
+	for kind, create := range map[string]func(string) error{
+		"file": func(path string) error { return os.WriteFile(path, nil, 0o644) },
+		"link": func(path string) error { return os.Symlink(point+"/idle", path) },
+	} {
+		if err := create(deep + "/x"); err != nil {
+			t.Fatal(err)
+		}
+		if err := Check(point); !errors.Is(err, fault.NotEmpty) || !strings.Contains(err.Error(), `hide: "app":`) {
+			t.Errorf("with a %s: %v", kind, err)
+		}
+		os.Remove(deep + "/x")
+	}
+}

@@ -22,6 +22,30 @@ func Dead(point, subtype string) (bool, error) {
 	if err != nil || at == nil || at.Type != "fuse."+subtype {
 		return false, err
 	}
+	return disconnected(point), nil
+}
+
+// DeadAnywhere searches the mount namespaces of all processes that the caller may inspect for a Dead mount of source.
+// It returns a process that has one, and the mount point as that process sees it.
+func DeadAnywhere(source, subtype string) (pid int, point string, found bool) {
+	processes, _ := os.ReadDir("/proc") // without it, there is nothing to find
+	seen := map[string]bool{}
+	for _, p := range processes {
+		pid, err := strconv.Atoi(p.Name())
+		if err != nil {
+			continue
+		}
+		for _, m := range unseenTable(p.Name(), seen) {
+			if m.Type == "fuse."+subtype && m.Source == source && disconnected("/proc/"+p.Name()+"/root"+m.Point) {
+				return pid, m.Point, true
+			}
+		}
+	}
+	return 0, "", false
+}
+
+// disconnected reports whether the kernel says within a second that the file system at point has no daemon.
+func disconnected(point string) bool {
 	dead := make(chan bool, 1)
 	// This goroutine may outlive the call: the kernel may hold statfs for as long as the daemon does not answer.
 	go func() {
@@ -33,9 +57,9 @@ func Dead(point, subtype string) (bool, error) {
 	defer wait.Stop()
 	select {
 	case is := <-dead:
-		return is, nil
+		return is
 	case <-wait.C:
-		return false, nil
+		return false
 	}
 }
 
@@ -49,8 +73,10 @@ func Replace(point string, covered *Covered, o Options) (fd int, below *Covered,
 	if os.Geteuid() != 0 {
 		return replaceHelper(point, covered, o)
 	}
-	fd, err = replaceRoot(point, o)
-	return fd, nil, err
+	if fd, err = replaceRoot(point, o); err != nil {
+		return fd, nil, err
+	}
+	return fd, covered.clone(), nil
 }
 
 func replaceRoot(point string, o Options) (fd int, err error) {

@@ -41,7 +41,7 @@ type Server struct {
 	canExpire bool
 	guard     *guard.Guard   // nil if there is none
 	refuser   *refuser       // until Run; nil if requests wait without a limit
-	below     *mount.Covered // nil for root
+	below     *mount.Covered // usually nil for root
 	caller    echo.Caller
 
 	disconnected atomic.Bool // by Disconnect: Run must not unmount
