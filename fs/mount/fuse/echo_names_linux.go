@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -95,40 +96,60 @@ func (r replay) checkVacant() error {
 		return echo.Busy
 	}
 	for thread, at := range visits.Recent {
-		if !clock.Sleep(r.ctx, time.Until(at.Add(enterWithin))) || runnable(thread) || r.isCwdOf(fmt.Sprint(thread)) {
+		if !clock.Sleep(r.ctx, time.Until(at.Add(enterWithin))) || runnable(thread) || r.hasCwdOf(fmt.Sprint(thread)) {
 			return echo.Busy
 		}
 	}
-	if len(visits.Recent) > 0 && r.occupied() || r.s.raw.dirUsers.barred.Load() != r.Turn {
+	if anyProcess(r.hasDescriptorOf) || r.occupied() || r.s.raw.dirUsers.barred.Load() != r.Turn {
 		return echo.Busy
 	}
 	r.Dropped = true
 	return nil
 }
 
-// occupied reports whether the directory is open, or the working directory of a process.
-func (r replay) occupied() bool {
-	if r.s.raw.dirUsers.hasOpen(r.Ino) {
-		return true
-	}
+// occupied reports whether the directory is open, or a process works in or below it.
+func (r replay) occupied() bool { return r.s.raw.dirUsers.hasOpen(r.Ino) || anyProcess(r.hasCwdOf) }
+
+func anyProcess(test func(pid string) bool) bool {
 	processes, err := os.ReadDir("/proc")
 	for _, p := range processes {
-		if pid := p.Name(); '0' <= pid[0] && pid[0] <= '9' && r.isCwdOf(pid) {
+		if pid := p.Name(); '0' <= pid[0] && pid[0] <= '9' && test(pid) {
 			return true
 		}
 	}
 	return err != nil
 }
 
-// isCwdOf sends no request to this mount. It compares the name first, to stay away from file systems that may hang.
-func (r replay) isCwdOf(pid string) bool {
-	link := "/proc/" + pid + "/cwd"
-	if dir, _ := os.Readlink(link); !strings.HasSuffix(dir, "/"+r.To.Name) {
+func (r replay) hasCwdOf(pid string) bool { return r.contains("/proc/" + pid + "/cwd") }
+
+func (r replay) hasDescriptorOf(pid string) bool {
+	dir := "/proc/" + pid + "/fd/"
+	fds, _ := os.ReadDir(dir) // the process may have ended
+	return slices.ContainsFunc(fds, func(fd os.DirEntry) bool { return r.contains(dir + fd.Name()) })
+}
+
+// contains reports whether a link in /proc leads to the directory, or to one below it. From there, fchdir and ".."
+// enter it without a look-up. It sends no request to this mount, and compares the name first, to stay away from file
+// systems that may hang.
+func (r replay) contains(link string) bool {
+	if path, _ := os.Readlink(link); !strings.Contains(path+"/", "/"+r.To.Name+"/") {
 		return false
 	}
 	var st unix.Statx_t
-	return unix.Statx(unix.AT_FDCWD, link, unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st) != nil ||
-		meta.Ino(st.Ino) == r.Ino && fmt.Sprintf("%d:%d", st.Dev_major, st.Dev_minor) == r.s.device
+	if unix.Statx(unix.AT_FDCWD, link, unix.AT_STATX_DONT_SYNC, unix.STATX_INO|unix.STATX_TYPE, &st) != nil {
+		return true
+	}
+	if st.Mode&unix.S_IFMT != unix.S_IFDIR || fmt.Sprintf("%d:%d", st.Dev_major, st.Dev_minor) != r.s.device {
+		return false
+	}
+	for dir := meta.Ino(st.Ino); dir != r.Ino; {
+		n, _, err := r.s.raw.fs.Access(r.ctx, dir)
+		if err != nil || n.Parent == 0 || n.Parent == dir {
+			return err != nil
+		}
+		dir = n.Parent
+	}
+	return true
 }
 
 func runnable(thread uint32) bool {

@@ -4,6 +4,7 @@ package fuse
 
 import (
 	"context"
+	"encoding/binary"
 	"os"
 	"os/exec"
 	"strings"
@@ -31,11 +32,26 @@ func (r *echoRig) repeatOnceVacant(call echo.Call, from, to string) (err error) 
 	return err
 }
 
+// hide keeps a descriptor in a socket, where /proc does not show it, until the returned function is called.
+func (r *echoRig) hide(f *os.File) func() *os.File {
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	r.must(err)
+	rights := unix.UnixRights(int(f.Fd()))
+	r.must(unix.Sendmsg(ends[0], nil, rights, nil, 0), f.Close(), unix.Close(ends[0]))
+	r.t.Cleanup(func() { unix.Close(ends[1]); f.Close() })
+	return func() *os.File {
+		_, _, _, _, err := unix.Recvmsg(ends[1], nil, rights, unix.MSG_CMSG_CLOEXEC)
+		r.must(err)
+		f = os.NewFile(uintptr(binary.NativeEndian.Uint32(rights[unix.CmsgLen(0):])), f.Name())
+		return f
+	}
+}
+
 // Rule 5.
 func TestEchoWaitsOnlyForProgramsInTheDirectory(t *testing.T) {
 	r := echoing(t, Options{})
 	r.queue("d/dir")
-	expect, place := r.watch(r.path("d"), r.path("d/dir")), r.open("d/dir", unix.O_PATH)
+	expect, place := r.watch(r.path("d"), r.path("d/dir")), r.hide(r.open("d/dir", unix.O_PATH))
 	shell := exec.CommandContext(t.Context(), "sh", "-c", `cd "$0"; echo; exec sleep 600`, r.path("d/dir"))
 	entered, err := shell.StdoutPipe()
 	r.must(err, shell.Start())
@@ -45,7 +61,7 @@ func TestEchoWaitsOnlyForProgramsInTheDirectory(t *testing.T) {
 	_ = shell.Wait()
 	r.must(r.repeatOnceVacant(echo.Create, "", "d/dir"), r.repeatOnceVacant(echo.Move, "d/olddir", "d/dir"))
 	expect("CREATE dir/, FROM olddir/, TO dir/")
-	r.keepsName(place)
+	r.keepsName(place())
 
 	r.setHook(func(x *exchange) []byte { // as for a program outside the daemon's container
 		if h := as[fuse.InHeader](x); h.Pid != r.thread.Load() {
@@ -55,6 +71,27 @@ func TestEchoWaitsOnlyForProgramsInTheDirectory(t *testing.T) {
 	})
 	r.must(unix.Access(r.path("d/dir"), unix.F_OK))
 	r.refused(r.repeat(echo.Create, "", "d/dir"), echo.InUse)
+}
+
+// Rule 5. Neither fchdir nor "cd .." asks the daemon for the name.
+func TestEchoWaitsForProgramsThatNeedNoLookUp(t *testing.T) {
+	r := echoing(t, Options{})
+	r.queue("d/dir")
+	r.must(os.Mkdir(r.path("d/dir/sub"), 0o755), os.Mkdir(r.path("dir"), 0o755))
+	r.open("dir", unix.O_PATH) // a namesake does not count
+	for _, name := range []string{"d/dir", "d/dir/sub"} {
+		f := r.open(name, unix.O_PATH)
+		r.refused(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
+		r.must(f.Close())
+	}
+	shell := exec.CommandContext(t.Context(), "sh", "-c", `cd "$0"; echo; exec sleep 600`, r.path("d/dir/sub"))
+	entered, err := shell.StdoutPipe()
+	r.must(err, shell.Start())
+	_, err = entered.Read(make([]byte, 1))
+	r.refused(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
+	r.must(err, shell.Process.Kill())
+	_ = shell.Wait()
+	r.must(r.repeatOnceVacant(echo.Create, "", "d/dir"))
 }
 
 // Rule 5. A shell enters and leaves the directory all the time.
