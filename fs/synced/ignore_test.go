@@ -69,3 +69,10 @@ func TestPreviewOfANewList(t *testing.T) {
 	got := fmt.Sprint(v.Upload, v.Download, v.Ignored, v.Unignored, err)
 	w.require(got == "{2 2} {1 1} [{d 2} {*.o 1} {typo 0}] [private/f videos/f] <nil>", "%s", got)
 }
+
+func TestAbsolutePathIsAlsoTakenLiterally(t *testing.T) {
+	ps, err := parsePatterns([]string{"/top/tax [2020]"}, "/top")
+	if err != nil || !ps.cover("tax [2020]/f") || !ps.cover("tax 2") || ps.cover("tax") {
+		t.Error(ps, err)
+	}
+}

@@ -29,6 +29,8 @@ var editorFiles = []string{
 	".*.sw[a-px]", ".#*", "#*#", ".*.kate-swp", ".goutputstream-*", ".~lock.*#", "~$*",
 }
 
+var literal = strings.NewReplacer(`[`, `\[`, `\`, `\\`)
+
 // parsePatterns also reads a pattern that begins with one of tops as the rest of that path.
 func parsePatterns(list []string, tops ...string) (ps patterns, _ error) {
 	for _, given := range slices.Concat(editorFiles, list) {
@@ -48,6 +50,9 @@ func parsePatterns(list []string, tops ...string) (ps patterns, _ error) {
 		for _, top := range tops {
 			if rest, inside := strings.CutPrefix(path.Clean(given), top+"/"); inside {
 				ps = append(ps, rule{Given: given, Parts: strings.Split(rest, "/")})
+				if plain := literal.Replace(rest); plain != rest { // the shell completes a name like "tax [2020]"
+					ps = append(ps, rule{Given: given, Parts: strings.Split(plain, "/")})
+				}
 			}
 		}
 	}

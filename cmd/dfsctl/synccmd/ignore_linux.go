@@ -49,7 +49,7 @@ func (a *addition) checkRunner(f keeper.Folder, dropped []string) error {
 		return nil
 	}
 	return cli.Hint(fault.New(addOp, fault.Refused, "an older dfs keeps your folders, and would misread this list"),
-		"restart dfsctl sync run, or: systemctl --user restart dfs-sync; then repeat this command")
+		"systemctl --user restart dfs-sync; without that service, restart dfsctl sync run; then repeat this command")
 }
 
 // change replaces the patterns of a folder. It needs the drive only for the plan.
