@@ -165,6 +165,8 @@ func (d *disk) Close() error { return nil }
 
 func (d *disk) SharedFolders() ([]string, error) { return d.shared, nil }
 
+func (d *disk) Denied(string) (uint16, error) { return 0, nil }
+
 func (d *disk) Free() (int64, error) {
 	free := d.size
 	d.root.walk(".", func(_ string, n *inode) { free -= n.Size })

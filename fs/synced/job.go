@@ -72,6 +72,11 @@ func (j *job) noteFailure() {
 // prepare writes the draft of a copy.
 func (j *job) prepare() error {
 	source := j.it.now[j.source()]
+	if j.op == setAside || j.conflict {
+		if err := j.closeConflict(); err != nil {
+			return err
+		}
+	}
 	if j.op == forget || j.op == setAside {
 		return j.check() // their intents take effect at once
 	}
@@ -85,7 +90,10 @@ func (j *job) prepare() error {
 	if err := j.r.expect(j.source(), j.path, source); err != nil {
 		return err
 	}
-	as, replaces := j.arrival()
+	as, replaces, err := j.arrival()
+	if err != nil {
+		return err
+	}
 	var written error
 	read := j.r.trees[j.source()].Read(j.path, func(in io.Reader) error {
 		h := newHasher(j.r.ctx, j.path, io.LimitReader(in, source.Size+1))
@@ -189,7 +197,10 @@ func (j *job) apply() (err error) {
 	case setAside:
 		return j.r.makeConflictCopyAfter(local, j.path, j.path, j.carryAside)
 	case makeDir:
-		as, _ := j.arrival()
+		as, _, unknown := j.arrival()
+		if unknown != nil {
+			return unknown
+		}
 		err = t.Create(j.path, as, "", nil)
 	case move:
 		err = t.Rename(j.change.from, j.path, NoReplace)

@@ -22,7 +22,13 @@ func (p *planner) findMoves(top *item, unmovable map[string]bool) {
 	p.movable(top, func(it *item, target side) {
 		source := target.other()
 		from := gone[sideIno{source, it.now[source].Ino}]
-		if from == nil || it.base != nothing || !resembles(it, from.base, source) {
+		if from == nil || it.base != nothing {
+			return
+		}
+		if !resembles(it, from.base, source) { // it may have been renamed and edited
+			was := from.now
+			was[source] = from.base.info[source]
+			it.withheld = closedOnlyOn(target, was)
 			return
 		}
 		if it.withheld = 0o077 &^ from.now[target].Perm; unmovable[from.path()] {

@@ -80,6 +80,12 @@ func spare(it *item, chosen func(path string) bool, refill bool) (changes []chan
 		now, other := it.now[s], it.now[s.other()]
 		switch {
 		case !chosen(it.path()):
+		case refill && now.Kind == Absent && it.needsModesOn(s):
+			if other.Kind == File { // it looks edited, which wins over the removal
+				edited := entry{info: it.base.info}
+				edited.info[s.other()].Ctime = 0
+				return []change{{path: it.path(), entry: edited}}
+			}
 		case now.Kind == Absent, (now.Kind == Dir) != (it.base.kind() == Dir):
 			return []change{{path: it.path()}}
 		case refill && now.Kind == File && now.Size == 0 && it.base.info[s].Size > 0 && other.Size > 0:
@@ -97,6 +103,18 @@ func spare(it *item, chosen func(path string) bool, refill bool) (changes []chan
 	return changes
 }
 
+// needsModesOn reports whether a removed item must stay in the base, because it would return to a side more open than
+// it was. A directory returns with its entries.
+func (it *item) needsModesOn(s side) bool {
+	kind := it.now[s.other()].Kind
+	if kind != it.base.kind() || hides(it.held) || it.git || it.inGit || kind == Symlink {
+		return false
+	}
+	returns := func(kid *item) bool { return kid.held == nil && kid.now[s.other()].Kind != Absent }
+	return closedOnlyOn(s, it.base.info) != 0 && (kind == File || slices.ContainsFunc(it.kids, returns)) ||
+		slices.ContainsFunc(it.kids, func(kid *item) bool { return kid.needsModesOn(s) })
+}
+
 // reunite gives up a base that no longer describes both sides. The local folder may be a copy of one that is still
 // synced. Then the pair takes another id, so that the two do not share a marker.
 func (r *round) reunite() error {
@@ -110,6 +128,9 @@ func (r *round) reunite() error {
 	}
 	if r.base == nil {
 		r.base = newBase(r.roots, "")
+	}
+	if err := r.closeNewTop(); err != nil {
+		return err
 	}
 	s := r.scanner(r.base)
 	if s.scan(nil); copied { // the scan also notes the directories that have carried patterns away

@@ -65,6 +65,11 @@ func (r *round) passOnMode(it *item, target side) error {
 	if want == it.now[target] {
 		return nil
 	}
+	return r.setMode(it, target, want)
+}
+
+func (r *round) setMode(it *item, target side, want Info) error {
+	name := it.path()
 	for _, s := range [...]side{target.other(), target} {
 		if now, err := r.stat(s, name); err != nil {
 			return err
@@ -109,22 +114,76 @@ func (it *item) shutOut(s side) (bits uint16) {
 }
 
 // arrival returns the arguments of Tree.Create. A new version inherits the rights of the file that it replaces. A new
-// name does not let in users whom only the source's directories keep out.
-func (j *job) arrival() (as Info, replaces string) {
+// name does not let in users whom only the source's directories or its ACL keep out.
+func (j *job) arrival() (as Info, replaces string, err error) {
 	it := j.it
 	if as = it.now[j.source()]; as.Kind == File && it.now[j.target].Kind == File && it.base.kind() == File {
 		as.Perm = it.followingExecutable(j.target)
-		return as, j.path
+		return as, j.path, nil
 	}
 	if it.now[j.target].Kind == File { // a conflict without a base opens neither the name nor the bytes
 		as.Perm &= it.now[j.target].Perm | 0o700
 	}
-	as.Perm &^= it.shutOut(j.source())&^it.shutOut(j.target) | it.withheld
-	return as, ""
+	as.Perm &^= it.shutOut(j.source())&^it.shutOut(j.target) | it.withheld | closedOnlyOn(j.target, it.base.info)
+	if as.Kind == Symlink || as.private() {
+		return as, "", nil
+	}
+	denied, err := j.r.trees[j.source()].Denied(j.path)
+	as.Perm &^= denied
+	return as, "", on(j.source(), err)
+}
+
+// closedOnlyOn returns the bits of the classes of users who may read on the other side, but not on this one.
+func closedOnlyOn(s side, info [2]Info) uint16 {
+	if info[local].Kind != info[drive].Kind {
+		return 0
+	}
+	read := info[s.other()].Perm &^ info[s].Perm & 0o044
+	return (read | read>>1 | read>>2) &^ info[s].Perm
+}
+
+// closeConflict comes before the local version of a synced name becomes a conflict copy. That copy travels as a new
+// name, and would show much of the drive's version to users who cannot read it.
+func (j *job) closeConflict() error {
+	it := j.it
+	bits := closedOnlyOn(drive, it.now)
+	if bits == 0 || it.base == nothing || it.now[local].Foreign || it.now[drive].Foreign {
+		return nil
+	}
+	if shared, err := j.r.inSharedFolder(j.path); err != nil || shared {
+		return err
+	}
+	want := it.now[local]
+	want.Perm &^= bits
+	return j.r.setMode(it, local, want)
 }
 
 // closedOnlyHere reports whether a directory of the user is private on this machine, but not on the drive.
 func closedOnlyHere(info [2]Info) bool {
 	here, there := info[local], info[drive]
 	return here.Kind == Dir && there.Kind == Dir && here.private() && !there.private() && !there.Foreign
+}
+
+// noteTopMode lets the base know whether the drive's folder is private.
+func (r *round) noteTopMode() error {
+	if r.roots[drive].private() == r.base.top.info[drive].private() {
+		return nil
+	}
+	return r.save([]change{{path: ".", entry: entry{info: r.roots}}}, false)
+}
+
+// closeNewTop closes an empty folder on the drive that has taken the place of a private one.
+func (r *round) closeNewTop() error {
+	t, now, was := r.trees[drive], r.roots[drive], r.base.top.info[drive]
+	if now.same(was) || !was.private() || now.private() || now.Foreign {
+		return nil
+	}
+	if list, err := t.List("."); err != nil || len(list) > 0 {
+		return on(drive, err)
+	}
+	if shared, err := r.inSharedFolder("."); err != nil || shared {
+		return err
+	}
+	r.roots[drive].Perm &= 0o700
+	return on(drive, t.SetAttrs(".", r.roots[drive].Perm, now.Mtime))
 }

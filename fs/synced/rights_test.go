@@ -113,3 +113,53 @@ func TestNoRightIsRemovedInASharedFolder(t *testing.T) {
 	w.modes("family/f", 0o600, 0o644, 0o644)
 	w.modes("own", 0o600, 0o600, 0o600)
 }
+
+// Pairs also get such different modes when they begin.
+func TestNameThatOnlyTheDriveClosesStaysClosed(t *testing.T) {
+	keep := func(w *world) {
+		w.drive.remove("d")
+		w.drive.remove("many")
+		w.a.pauses(TooManyRemovals)
+		w.a.keep()
+	}
+	for _, c := range []struct {
+		name, closed, after string
+		act                 func(*world)
+	}{
+		{"kept file", "d/f", "d/f", keep},
+		{"kept directory", "d", "d", keep},
+		{"edit against a removal", "d", "d", func(w *world) { w.drive.remove("d"); w.a.write("d/f", "4") }},
+		{"rename and edit", "d/f", "g", func(w *world) { w.a.move("d/f", "g"); w.a.write("g", "4") }},
+		{"conflict", "d/f", "d/f.conflict-1", func(w *world) { w.a.write("d/f", "4"); w.drive.write("d/f", "5") }},
+		{"conflict of a repository", "r", "r.conflict-1", func(w *world) {
+			w.a.write("r/.git/HEAD", "4")
+			w.drive.write("r/.git/HEAD", "5")
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := worldWith(t, append(manyFiles("many", 20), "d/f", "1", "r/.git/HEAD", "2")...)
+			w.drive.chmod(c.closed, 0o600)
+			w.settle()
+			w.a.chmod(c.closed, 0o644)
+			w.settle()
+			c.act(w)
+			w.converge()
+			w.require(w.drive.find(c.after).private(), "others can read %s", c.after)
+		})
+	}
+}
+
+func TestPrivateFolderThatIsMadeAnewIsPrivateAgain(t *testing.T) {
+	for _, perm := range []uint16{0o700, 0o755} {
+		w := worldWith(t, "f", "1")
+		w.drive.chmod(".", perm)
+		w.a.round()
+		w.drive.restore(w.drive.newInode(Info{Kind: Dir, Perm: 0o755}))
+		w.a.start()
+		w.a.pauses(RootReplaced)
+		w.a.keep()
+		w.a.round()
+		w.drive.has("f", "1")
+		w.require(w.drive.root.Perm == perm, "it has the mode %o, not %o", w.drive.root.Perm, perm)
+	}
+}

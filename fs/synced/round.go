@@ -42,6 +42,9 @@ func (r *round) run() error {
 	if err := r.checkRoots(); err != nil {
 		return err
 	}
+	if err := r.noteTopMode(); err != nil {
+		return err
+	}
 	if err := r.addMissingVersions(); err != nil {
 		return err
 	}

@@ -42,6 +42,8 @@ type Surveyor interface {
 	Versions(paths []string) []uint64
 	// SharedFolders returns the drive's shared folders in this one, or "." if this one lies in a shared folder.
 	SharedFolders() ([]string, error)
+	// Denied returns the bits that a copy must lack, so that it lets in nobody whom the original's ACL keeps out.
+	Denied(path string) (uint16, error)
 	// Free returns the bytes that the user may still fill.
 	Free() (int64, error)
 }

@@ -1,0 +1,43 @@
+package folder
+
+import (
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/acl"
+	"dfs/fs/drafts"
+	"dfs/fs/meta"
+)
+
+// Denied allows for two things: the group bits of a mode show the mask, and a named user may be in any class.
+func (t *tree) Denied(name string) (bits uint16, err error) {
+	var value []byte
+	err = t.at("read the ACL of", name, func(dir int, base string) error {
+		path := fmt.Sprintf("/proc/self/fd/%d/%s", dir, base) // an open would cost the drive further requests
+		get := func(b []byte) (int, error) { return unix.Lgetxattr(path, meta.AccessACL, b) }
+		return again(func() (err error) {
+			value, err = drafts.Attribute(get)
+			return err
+		})
+	})
+	if err != nil || len(value) == 0 {
+		return 0, err
+	}
+	list, err := acl.Parse(value)
+	if err != nil {
+		return 0o077, nil // a disk may hold lists that the drive refuses
+	}
+	mask := uint16(list.Mode()) >> 3
+	for _, e := range list {
+		switch lacks := 0o7 &^ (e.Perm & mask); e.Tag {
+		case acl.User:
+			bits |= lacks<<3 | lacks
+		case acl.GroupObj:
+			bits |= lacks << 3
+		case acl.Group:
+			bits |= lacks
+		}
+	}
+	return bits, nil
+}

@@ -1,0 +1,20 @@
+package folder
+
+import (
+	"testing"
+
+	"dfs/fs/synced"
+)
+
+func TestCopyWithoutItsACLLetsNobodyElseIn(t *testing.T) {
+	r := newRig(t, "setfacl")
+	r.sh("cd a; mkdir -m 700 dir; touch granted denied writer; chmod 600 granted")
+	if r.sh("setfacl -m u:4242:rX a/dir a/granted || true") != "" {
+		t.Skip("this file system has no ACLs")
+	}
+	r.sh("setfacl -m u:4242:- a/denied; setfacl -m u:4242:rw a/writer")
+	r.syncTo(synced.Equal)
+	r.syncTo(synced.Equal)
+	r.prints("cd b; stat -c %a dir granted denied writer", "700 600 600 644")
+	r.prints("cd a; stat -c %a dir granted denied writer", "750 640 644 664")
+}
