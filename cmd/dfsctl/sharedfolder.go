@@ -30,7 +30,7 @@ func (x *ctl) shared() *cobra.Command {
 		return x.answer(c, s, func(w io.Writer) {
 			fmt.Fprintf(w, "%s is an ordinary folder again\n", cli.Printable(args[0]))
 			fmt.Fprintf(w, "note: the group %s keeps its rights to the present files; to close the folder: "+
-				"chmod g= %s\n", s.Group, cli.Quoted(args[0]))
+				"chmod g= %s\n", groupName(s.Group), cli.Quoted(args[0]))
 		})
 	})
 	group := &cobra.Command{Use: "shared", Short: "folders in which all members of a group may change everything"}
@@ -113,7 +113,7 @@ func sharingText(w io.Writer, dir string, s admin.Sharing) {
 	if s.Done {
 		first, private = "%s is shared by the group %s: %s changed\n", "private before, and now open to the group:"
 	}
-	fmt.Fprintf(w, first, cli.Printable(dir), s.Group, entryCount(s.Changed))
+	fmt.Fprintf(w, first, cli.Printable(dir), groupName(s.Group), entryCount(s.Changed))
 	list(private, s.Private, s.PrivatePaths)
 	list("left out, because they have several names; to share one, replace it by a copy:", s.Linked, s.LinkedPaths)
 	if s.Unreachable {
@@ -141,7 +141,15 @@ func (x *ctl) listShared(c *cobra.Command, client *admin.Client, _ []string) err
 		fmt.Fprintln(w, "FOLDER\tGROUP")
 		shown := x.shownIn(client)
 		for _, f := range l.Folders {
-			fmt.Fprintf(w, "%s\t%s%s\n", shown(string(f.Path), nil), f.Group, unfinished[f.State])
+			fmt.Fprintf(w, "%s\t%s%s\n", shown(string(f.Path), nil), groupName(f.Group), unfinished[f.State])
 		}
 	})
+}
+
+// groupName names a group that the daemon knows only by its number, because it asks no directory service.
+func groupName(group string) string {
+	if g, err := nss.LookupGroupID(group); err == nil {
+		return g.Name
+	}
+	return group
 }
