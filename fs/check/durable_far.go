@@ -41,5 +41,6 @@ func (d *durability) lateShard(ctx context.Context, e extent.Extent) bool {
 		far := extent.Extent{Span: e.Span, Location: e.Location.At(id)}
 		return !slices.Contains(e.Location.Far, id) || !d.confirms(ctx, far, 0)
 	}
-	return e.Location.Striped() && d.Store.Machine.Level() >= level.Programs && slices.ContainsFunc(d.judge.Far(), lacks)
+	return e.Location.Striped() && d.Store.Machine.Level() >= level.Programs &&
+		slices.ContainsFunc(d.judge.Far(), lacks)
 }

@@ -56,7 +56,9 @@ var (
 )
 
 // Decimal reports whether a word is a whole number with a decimal comma, such as "3,0".
-func Decimal(word string) bool { return strings.Contains(word, ",") && whole.MatchString(ungrouped(word)) }
+func Decimal(word string) bool {
+	return strings.Contains(word, ",") && whole.MatchString(ungrouped(word))
+}
 
 // Number64 reads a whole number from low to MaxNumber. It accepts the forms of spreadsheets, such as 3.0, 3,0,
 // 1 200 and 2.4E+01. Errors name the number with what.

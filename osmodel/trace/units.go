@@ -9,8 +9,8 @@ import (
 
 var (
 	// unitCell matches a unit, with or without brackets. Single capitals are missing, because they name resources.
-	unitCell = regexp.MustCompile(`^[(\[]?(?:in )?([shd%]|(?i:[mnuµ]s|m?secs?|(?:milli)?seconds|min|minutes|hours|days|` +
-		`ticks|cycles|(?:time )?units|bytes|[kmgtp]i?b|pages))[)\]]?$`)
+	unitCell = regexp.MustCompile(`^[(\[]?(?:in )?([shd%]|(?i:[mnuµ]s|m?secs?|(?:milli)?seconds|min|minutes|hours|` +
+		`days|ticks|cycles|(?:time )?units|bytes|[kmgtp]i?b|pages))[)\]]?$`)
 
 	// spaced matches a number with spaces between its thousands, such as "1 200".
 	spaced = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}(\p{Zs}\d{3})+([.,]0{1,2})?$`)
