@@ -22,7 +22,49 @@ jobs:
           fetch-depth: 0 # the tests of updates build each release
           persist-credentials: false
       - run: git config --system --add safe.directory '*'
+      # Ubuntu denies ordinary users the namespaces that tasks need. A privileged container may change that.
+      - run: sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run
+
+  windows:
+    runs-on: windows-2025
+    timeout-minutes: 30
+    env:
+      CGO_ENABLED: '0'
+    defaults:
+      run:
+        shell: pwsh
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: '1.26'
+      - run: choco install winfsp --yes --no-progress
+      - run: go build -o "$env:ProgramFiles/dfs/" ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl
+      - name: Check the drive of two peers
+        run: |
+          $PSNativeCommandUseErrorActionPreference = $true
+          $programs, $second = "$env:ProgramFiles\dfs", "$env:RUNNER_TEMP\second"
+          $env:PATH = "$programs;$env:PATH"
+          dfsd service install --name first --mount X: --listen 127.0.0.1:9001 --no-beacon
+          dfsctl wait ready
+          $token = dfsctl token create --uses 1
+          Start-Process "$programs\dfsd.exe" -RedirectStandardError "$second.log" -ArgumentList (
+            "join $token --data $second --name second --mount Y: --listen 127.0.0.1:9002 " +
+            '--no-beacon --http off --plane off')
+          dfsctl wait ready --data $second
+          powershell -ExecutionPolicy Bypass -File .package\check-windows.ps1 -Drive X: -Programs $programs
+          Set-Content X:\hello.txt hello
+          $deadline = (Get-Date).AddSeconds(30) # before WinFsp 2.2, a close does not wait for its flush
+          while ("$(Get-Content Y:\hello.txt)" -ne 'hello') {
+            if ((Get-Date) -gt $deadline) { throw 'the second peer does not show the bytes' }
+            Start-Sleep -Milliseconds 100
+          }
+      - name: Show the logs
+        if: failure()
+        run: Get-Content "$env:ProgramData\dfs\service.log", "$env:RUNNER_TEMP\second.log" -ErrorAction Continue
 
   vulnerabilities:
     runs-on: ubuntu-24.04
