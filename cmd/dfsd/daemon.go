@@ -96,6 +96,7 @@ var newDaemon = func(ctx context.Context, cfg supervisor.DaemonConfig, log *slog
 		Token:         cfg.Token,
 		AllowOther:    cfg.AllowOther,
 		MountUser:     cfg.MountUser,
+		MountAs:       cfg.MountAs,
 		IDs:           ids,
 		WhenCutOff:    cfg.WhenCutOff,
 		CutOff:        cfg.CutOffAfter,

@@ -15,7 +15,12 @@ func tooOpen(fs.FileInfo) bool { return false }
 
 func tryFileSystem(string) error { return nil }
 
-func checkSystem(peerconf.Config) []finding { return nil }
+func checkSystem(cfg peerconf.Config) []finding {
+	if rights := cfg.RightsOnWindows(); runtime.GOOS == "windows" && rights != "" {
+		return []finding{good("rights", "%s", rights)}
+	}
+	return nil
+}
 
 func checkFUSE() finding {
 	if runtime.GOOS != "windows" {

@@ -193,6 +193,7 @@ func installService(c *cobra.Command, token string) error {
 		refused, err := awaitService(c, s, data, logged)
 		switch {
 		case err == nil:
+			printRights(c, data)
 		case refused && undo():
 			_ = s.Start() // with the earlier flags; fails if the manager was faster
 		case refused && !peerdir.HasIdentity(data):
@@ -202,6 +203,15 @@ func installService(c *cobra.Command, token string) error {
 		}
 		return err
 	})
+}
+
+// printRights says whose rights the drive of the service has.
+func printRights(c *cobra.Command, data string) {
+	noEnvironment := func(string) (string, bool) { return "", false } // the service does not get this terminal's
+	cfg, _, err := peerconf.Resolve(data, c.Flags(), noEnvironment)
+	if rights := cfg.RightsOnWindows(); err == nil && rights != "" {
+		fmt.Fprintln(c.OutOrStdout(), rights)
+	}
 }
 
 // serviceData returns the data directory of the service: the machine's, unless one is named.

@@ -27,9 +27,13 @@ func (d *Mount) answer(ctx context.Context) (Front, error) {
 		}
 		users = append(users, sid)
 	}
+	person, err := mount.ParsePerson(d.Config.MountAs)
+	if err != nil {
+		return nil, err
+	}
 	s, err := winfsp.Mount(ctx, d.Config.Mount, d.FS, winfsp.Options{
 		Source: d.Config.Data, Label: d.ID.Name, Serial: crc32.ChecksumIEEE(d.ID.Cluster[:]),
-		Users: slices.Compact(users), AllowOther: d.Config.AllowOther, Log: d.Log,
+		Users: slices.Compact(users), AllowOther: d.Config.AllowOther, Person: person, Log: d.Log,
 		Squash: func() bool { return d.Roster.Role() != cluster.Admin },
 	})
 	if err != nil {

@@ -83,6 +83,7 @@ type Config struct {
 	AllowOther bool
 	IDs        people.IDs
 	MountUser  string        // on Windows, the account that may use the drive; see mount.Account
+	MountAs    string        // on Windows, the person whose rights apply; see mount.ParsePerson
 	WhenCutOff string        // wait, fail or read; "" fail
 	CutOff     time.Duration // how long operations wait for the cluster; 0: the default
 	RestAfter  time.Duration // see coherence.Options.RestAfter

@@ -87,6 +87,7 @@ type Config struct {
 	Token      string    // join with this token; "": start or create
 	AllowOther bool
 	MountUser  string
+	MountAs    string
 	IDs        people.IDs
 	WhenCutOff string // wait, fail or read; "" fail
 	CutOff     time.Duration
@@ -197,7 +198,7 @@ func (c *Config) mount() drive.Config {
 	return drive.Config{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, MountUser: c.MountUser,
 		WhenCutOff: c.WhenCutOff, CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel,
 		RestAfter: c.restAfter(), Kernel: c.Machine.Kernel, IDs: c.IDs, Holder: c.Holder,
-		Echo: c.Echo, Inotify: c.Inotify}
+		Echo: c.Echo, Inotify: c.Inotify, MountAs: c.MountAs}
 }
 
 // restAfter returns the time after which an unused mount rests. Until then each change waits for the mount's line.

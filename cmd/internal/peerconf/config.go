@@ -66,6 +66,7 @@ type Config struct {
 	TaskPaths   string        // further paths that tasks may read, with commas between them
 	AllowOther  bool          // other users see the mount, with the kernel's permission checks
 	MountUser   string        // on Windows, the account or group that may use the drive; "": the daemon's user
+	MountAs     string        // see mount.ParsePerson; "": off
 	MapUser     string        // see people.Parse; it has only numbers
 	MapGroup    string        // likewise
 	Inotify     string        // off, watched, all
@@ -162,6 +163,8 @@ var settings = []setting{
 	{name: "mount-user", usage: "on Windows, the account or group that may use the drive beside administrators " +
 		"(default: who starts or installs dfsd)",
 		set: func(c *Config, s string) error { c.MountUser = s; return nil }},
+	{name: "mount-as", kind: human.TextOrOff, set: setMountAs,
+		usage: "on Windows, USER:GROUP,... in numbers: the person whose rights the drive has, or off"},
 	mapSetting(people.User), mapSetting(people.Group),
 	{name: "inotify", text: "off", kind: inotifyKind, set: setInotify,
 		usage: "tell file managers and media servers of other machines' changes: off, watched or all"},

@@ -10,7 +10,7 @@ import (
 )
 
 // Accounts of Windows have no user ids on the drive. So one access list applies to all files, and an account on it acts
-// as the owner of each. DESIGN.md gives the reasons.
+// as the owner of each, or as Options.Person. DESIGN.md gives the reasons.
 
 // descriptor returns the security descriptor of every file, in SDDL. Full access includes the right to start programs.
 func (o *Options) descriptor() string {
@@ -44,8 +44,12 @@ const nobody = 65534
 
 func (t *tree) squashed() bool { return t.windows && t.squash != nil && t.squash() }
 
-// permit refuses the use of root's files, as far as their modes say, if this peer's role lacks the rights of root.
+// permit checks the rights of the person. Without one, it refuses the use of root's files, as far as their modes say,
+// if this peer's role lacks the rights of root.
 func (t *tree) permit(st *meta.Inode, need uint32) error {
+	if t.person != nil {
+		return t.may(st, need)
+	}
 	have := st.Mode
 	if st.GID != 0 {
 		have |= st.Mode >> 3
@@ -54,6 +58,15 @@ func (t *tree) permit(st *meta.Inode, need uint32) error {
 		return nil
 	}
 	return errRoots
+}
+
+// permitReading checks an open for reading. The person needs no right for one that does not ask for the contents.
+func (t *tree) permitReading(st *meta.Inode) (unreadable bool, err error) {
+	err = t.permit(st, mayRead)
+	if t.person != nil && errors.Is(err, fault.Permission) && !t.driverReads(st.Type) {
+		return true, nil
+	}
+	return false, err
 }
 
 var errRoots = fault.New("access", fault.Permission, "the file belongs to root, and this peer is no admin")
@@ -71,16 +84,21 @@ func (t *tree) deletable(path string) error {
 		return err
 	case p.node.Ino.InSnapshot():
 		return fault.New("delete", fault.ReadOnly, "%s is in a snapshot", path)
+	case t.person != nil:
+		return t.mayName(p)
 	case p.dir.UID == 0 && p.dir.Mode&sticky != 0 && p.node.UID == 0 && t.squashed():
 		return errRoots
 	}
 	return t.permit(&p.dir, mayWrite)
 }
 
-// owner returns the owner of a new file. On Windows that is the owner of its directory.
+// owner returns the owner of a new file. On Windows that is the person, or else the owner of its directory.
 func (t *tree) owner(c vfs.Caller, p place) vfs.Caller {
 	if !t.windows {
 		return c
+	}
+	if t.person != nil {
+		return vfs.Caller{UID: t.person.UID, GID: t.person.Groups[0], Umask: othersWrite}
 	}
 	c = vfs.Caller{UID: p.dir.UID, GID: p.dir.GID}
 	if t.squashed() {
@@ -95,12 +113,14 @@ func (t *tree) owner(c vfs.Caller, p place) vfs.Caller {
 }
 
 // permissions returns the permissions of a new file. On Windows they are usual, because WinFsp derives mode from access
-// lists that other systems do not know. Users who could replace the file in its directory may write it, too: a program
-// that saves by renaming must not lock them out of a shared document.
+// lists that other systems do not know. Without a person, users who could replace the file in its directory may write
+// it, too.
 func (t *tree) permissions(p place, mode, usual uint32) uint32 {
 	switch {
 	case !t.windows:
 		return mode & 0o7777
+	case t.person != nil:
+		return usual | othersWrite // the umask or a default ACL narrows it
 	case p.dir.Mode&sticky != 0:
 		return usual
 	}
@@ -138,6 +158,8 @@ func (t *tree) setFlags(path string, flags meta.Flags) error {
 			s.Flags &^= meta.ReadOnly // the mode says so already, and a chmod elsewhere must end it
 		}
 	}
-	_, err = t.fs.Setattr(t.ctx, ino, s)
+	if err = t.maySet(ino, s); err == nil {
+		_, err = t.fs.Setattr(t.ctx, ino, s)
+	}
 	return err
 }

@@ -249,7 +249,7 @@ func (h *host) Truncate(path string, size int64, fh uint64) int {
 }
 
 func (h *host) Read(_ string, p []byte, off int64, fh uint64) int {
-	n, err := h.fs.Read(h.ctx, vfs.Handle(fh), off, p)
+	n, err := h.readAt(fh, off, p)
 	if err != nil {
 		return errc(err)
 	}

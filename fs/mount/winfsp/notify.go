@@ -155,6 +155,9 @@ func (t *notifier) handle(ctx context.Context, e event) {
 		t.tell(at, changed)
 		return
 	}
+	if t.tree.mayUse(e.ino, mayRead) != nil { // a watcher of a directory above would learn the name
+		return
+	}
 	at = path.Join(at, t.tree.shown(e.name))
 	now, err := t.tree.fs.Lookup(ctx, e.ino, e.name, nil)
 	switch {

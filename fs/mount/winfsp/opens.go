@@ -18,15 +18,21 @@ type openFile struct {
 	path  string // as in the request that opened it
 	shown string
 
-	readOnly bool // a file that was opened without the right to write
+	limits
 
 	dir  meta.Ino // with name, its place after this mount's renames; guarded by tree.mu
 	name string
 }
 
+// limits are the rights that a handle lacks.
+type limits struct {
+	readOnly   bool // a file that was opened without the right to write
+	unreadable bool // see permitReading
+}
+
 // opened records the handle of the file at p, which was asked for as path.
-func (t *tree) opened(h vfs.Handle, path string, p place, readOnly bool) uint64 {
-	f := &openFile{ino: p.node.Ino, path: path, shown: p.shown, readOnly: readOnly, dir: p.dir.Ino, name: p.name}
+func (t *tree) opened(h vfs.Handle, path string, p place, l limits) uint64 {
+	f := &openFile{ino: p.node.Ino, path: path, shown: p.shown, limits: l, dir: p.dir.Ino, name: p.name}
 	t.seen.pin(f.ino, f.shown)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -127,5 +133,10 @@ func (t *tree) named(path string) (place, error) {
 	if err == nil && e.Inode.Ino != p.node.Ino {
 		err = fault.New("walk", fault.Stale, "%s was renamed or replaced while it was open", path)
 	}
+	if err != nil {
+		return p, err
+	}
+	dir, err := t.fs.Getattr(t.ctx, p.dir.Ino)
+	p.dir, p.node = dir.Inode, e.Inode
 	return p, err
 }

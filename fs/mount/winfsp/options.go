@@ -1,6 +1,10 @@
 package winfsp
 
-import "log/slog"
+import (
+	"log/slog"
+
+	"dfs/fs/mount"
+)
 
 // Options are the options of a mount. The zero value works.
 type Options struct {
@@ -14,6 +18,9 @@ type Options struct {
 	Users      []string
 	AllowOther bool        // every account that is logged in to Windows may use the drive
 	Squash     func() bool // true: this peer's role lacks the rights of root; nil: false
+
+	// Person has the rights of every call, and owns new files. It needs Windows. With nil, modes bind nobody.
+	Person *mount.Person
 
 	Log *slog.Logger
 }

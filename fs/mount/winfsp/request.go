@@ -5,6 +5,7 @@ import (
 	"unicode/utf16"
 	"unsafe"
 
+	"dfs/fs/meta"
 	"dfs/fs/vfs"
 )
 
@@ -39,6 +40,7 @@ const (
 	writeThrough = 0x2
 
 	readData, writeData, appendData = 0x1, 0x2, 0x4
+	execute                         = 0x20       // of a directory: to pass through it
 	anyAccess                       = 0x02000000 // MAXIMUM_ALLOWED
 )
 
@@ -50,6 +52,12 @@ func (r request) refine(m vfs.Mode) vfs.Mode {
 		m.Append = r.access&(readData|writeData|appendData|anyAccess) == appendData
 	}
 	return m
+}
+
+// reads reports whether an open for reading asks for the contents. Windows also opens a file to look at its attributes,
+// or to rename or delete it, and WinFsp calls that reading.
+func (r request) reads(typ meta.Type) bool {
+	return r.kind != openRequest || r.access&(readData|anyAccess) != 0 || typ != meta.Dir && r.access&execute != 0
 }
 
 // keepsTarget reports whether a rename must not replace its target. The driver sends the caller's identity only with a

@@ -8,7 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"dfs/fs/acl"
 	"dfs/fs/meta"
+	"dfs/fs/mount"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
@@ -19,10 +21,15 @@ type tree struct {
 	fs      *vfs.FS
 	ctx     context.Context // context of every request; it ends when the mount is given up
 	windows bool
-	squash  func() bool // see Options.Squash
+	squash  func() bool   // see Options.Squash
+	person  *mount.Person // see Options.Person
 	seen    *seen
 
-	driverPath func() string // see request.path
+	driverPath  func() string        // see request.path
+	driverReads func(meta.Type) bool // see request.reads
+
+	created recent[meta.Ino, *acl.File] // the first rights of this mount's new files
+	vacated recent[foldedName, vacancy]
 
 	mu     sync.Mutex           // taken before seen.mu
 	opens  map[uint64]*openFile // by handle
@@ -34,7 +41,8 @@ const noHandle = ^uint64(0)
 
 func newTree(ctx context.Context, fs *vfs.FS, windows bool) *tree {
 	return &tree{fs: fs, ctx: ctx, windows: windows, seen: newSeen(), opens: map[uint64]*openFile{},
-		byPath: map[string][]*openFile{}, driverPath: func() string { return "" }}
+		byPath: map[string][]*openFile{}, driverPath: func() string { return "" },
+		driverReads: func(meta.Type) bool { return true }}
 }
 
 // place is the result of resolving a path.
@@ -148,6 +156,8 @@ func (t *tree) vacant(path string) (place, error) {
 		err = p.never
 	case p.node.Ino != 0:
 		err = fault.New("create", fault.Exist, "%s", path)
+	default:
+		err = t.mayName(p)
 	}
 	return p, err
 }
@@ -168,6 +178,9 @@ func (t *tree) stat(path string, fh uint64) (meta.Inode, error) {
 
 func (t *tree) mknod(c vfs.Caller, path string, typ meta.Type, mode, rdev uint32) error {
 	p, err := t.vacant(path)
+	if err == nil && t.person != nil && (typ == meta.CharDev || typ == meta.BlockDev) {
+		err = fault.New("mknod", fault.Refused, "only root may create a device")
+	}
 	if err == nil {
 		_, err = t.fs.Mknod(t.ctx, t.owner(c, p), p.dir.Ino, p.name, typ, t.permissions(p, mode, 0o644), rdev, nil)
 	}
@@ -188,7 +201,10 @@ func (t *tree) unlink(path string) error {
 		err = fault.New("unlink", fault.IsDir, "the root")
 	}
 	if err == nil {
-		err = t.fs.Unlink(t.ctx, p.dir.Ino, p.name)
+		err = t.mayName(p)
+	}
+	if err == nil {
+		err = t.vacate(p, false, func() error { return t.fs.Unlink(t.ctx, p.dir.Ino, p.name) })
 	}
 	return err
 }
@@ -197,6 +213,9 @@ func (t *tree) rmdir(path string) error {
 	p, err := t.named(path)
 	if err == nil && p.dir.Ino == 0 {
 		err = fault.New("rmdir", fault.Busy, "the root")
+	}
+	if err == nil {
+		err = t.mayName(p)
 	}
 	if err == nil {
 		err = t.fs.Rmdir(t.ctx, p.dir.Ino, p.name)
@@ -225,7 +244,19 @@ func (t *tree) rename(c vfs.Caller, from, to string, flags uint32) error {
 			return nil
 		}
 	}
-	if err = t.fs.RenameAs(t.ctx, c, a.dir.Ino, a.name, b.dir.Ino, b.name, flags); err == nil {
+	if err := t.mayMove(a, b); err != nil {
+		return err
+	}
+	if t.person != nil {
+		c = t.owner(c, b)
+	}
+	rename := func() error { return t.fs.RenameAs(t.ctx, c, a.dir.Ino, a.name, b.dir.Ino, b.name, flags) }
+	if flags&meta.RenameExchange == 0 {
+		err = t.vacate(a, true, func() error { return t.save(a, b, rename) })
+	} else if err = t.mayMove(b, a); err == nil {
+		err = rename()
+	}
+	if err == nil {
 		t.renamed(from, a.node.Ino, b)
 	}
 	return err
@@ -237,6 +268,9 @@ func (t *tree) link(old, path string) error {
 		return err
 	}
 	p, err := t.vacant(path)
+	if err == nil && !t.owns(&a.node) {
+		err = t.may(&a.node, mayRead|mayWrite)
+	}
 	if err == nil {
 		_, err = t.fs.Link(t.ctx, a.node.Ino, p.dir.Ino, p.name, nil)
 	}
@@ -286,6 +320,9 @@ func (t *tree) readlink(path string) (string, error) {
 func (t *tree) set(path string, fh uint64, s meta.SetAttr) error {
 	ino, err := t.inode(path, fh)
 	if err == nil {
+		err = t.maySet(ino, s)
+	}
+	if err == nil {
 		s.Time = now()
 		_, err = t.fs.Setattr(t.ctx, ino, s)
 	}
@@ -327,6 +364,15 @@ func (t *tree) truncate(path string, fh uint64, size int64, killPriv bool) error
 			return fault.New("truncate", fault.IsDir, "%s", path)
 		}
 	}
+	if f := t.file(fh); f == nil || f.readOnly { // WinFsp overwrites a file through any handle
+		ino, err := t.inode(path, fh)
+		if err == nil {
+			err = t.mayUse(ino, mayWrite)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	return t.set(path, fh, s)
 }
 
@@ -340,13 +386,26 @@ func (t *tree) create(c vfs.Caller, path string, mode uint32, m vfs.Mode) (uint6
 		return noHandle, vfs.Opened{}, p.never
 	case p.dir.Ino == 0:
 		return noHandle, vfs.Opened{}, fault.New("create", fault.IsDir, "the root")
+	case p.node.Ino != 0 && t.person != nil && m.Excl:
+		return noHandle, vfs.Opened{}, fault.New("create", fault.Exist, "%s", path)
+	case p.node.Ino != 0 && t.person != nil:
+		return t.open(path, m)
+	}
+	if err := t.mayName(p); err != nil {
+		return noHandle, vfs.Opened{}, err
 	}
 	e, o, err := t.fs.Create(t.ctx, t.owner(c, p), p.dir.Ino, p.name, t.permissions(p, mode, 0o644), m, nil)
 	if err != nil {
 		return noHandle, vfs.Opened{}, err
 	}
-	p.node = e.Inode
-	return t.opened(o.Handle, path, p, !m.Write), o, nil
+	isNew := p.node.Ino == 0
+	if p.node = e.Inode; isNew {
+		if err := t.noteCreated(p); err != nil {
+			t.fs.Release(o.Handle)
+			return noHandle, vfs.Opened{}, err
+		}
+	}
+	return t.opened(o.Handle, path, p, limits{readOnly: !m.Write}), o, nil
 }
 
 func (t *tree) open(path string, m vfs.Mode) (uint64, vfs.Opened, error) {
@@ -354,11 +413,15 @@ func (t *tree) open(path string, m vfs.Mode) (uint64, vfs.Opened, error) {
 	if err == nil && p.node.Type == meta.Dir && m.Write {
 		err = fault.New("open", fault.IsDir, "%s", path)
 	}
-	if err == nil && m.Read {
-		err = t.permit(&p.node, mayRead)
-	}
-	if err == nil && m.Write {
+	l := limits{readOnly: !m.Write}
+	switch writes := m.Write || m.Trunc; {
+	case err != nil:
+	case writes && m.Read: // one entry of an ACL must give both
+		err = t.permit(&p.node, mayRead|mayWrite)
+	case writes:
 		err = t.permit(&p.node, mayWrite)
+	case m.Read:
+		l.unreadable, err = t.permitReading(&p.node)
 	}
 	if err != nil {
 		return noHandle, vfs.Opened{}, err
@@ -367,7 +430,14 @@ func (t *tree) open(path string, m vfs.Mode) (uint64, vfs.Opened, error) {
 	if err != nil {
 		return noHandle, vfs.Opened{}, err
 	}
-	return t.opened(o.Handle, path, p, !m.Write), o, nil
+	return t.opened(o.Handle, path, p, l), o, nil
+}
+
+func (t *tree) readAt(fh uint64, off int64, p []byte) (int, error) {
+	if f := t.file(fh); f != nil && f.unreadable {
+		return 0, errDenied
+	}
+	return t.fs.Read(t.ctx, vfs.Handle(fh), off, p)
 }
 
 // writeAt writes through a handle. Windows writes the changed pages of a file through the handle that mapped it first,
@@ -387,8 +457,9 @@ func (t *tree) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, erro
 
 func (t *tree) opendir(path string) (uint64, error) {
 	p, err := t.existing(path)
+	var l limits
 	if err == nil {
-		err = t.permit(&p.node, mayRead)
+		l.unreadable, err = t.permitReading(&p.node)
 	}
 	if err != nil {
 		return noHandle, err
@@ -397,7 +468,7 @@ func (t *tree) opendir(path string) (uint64, error) {
 	if err != nil {
 		return noHandle, err
 	}
-	return t.opened(h, path, p, false), nil
+	return t.opened(h, path, p, l), nil
 }
 
 // Offsets in a listing: 0 is the start, 1 is after ".", 2 is after "..". Every larger value is a cursor; a cursor is
@@ -414,6 +485,14 @@ func (t *tree) list(path string, fh uint64, at int64, fill func(name string, st 
 	dir := t.file(fh)
 	if dir == nil {
 		return fault.New("list", fault.Invalid, "%s is not open", path)
+	}
+	if dir.unreadable {
+		return errDenied
+	}
+	err := t.mayUse(dir.ino, mayEnter)
+	onlyNames := errors.Is(err, fault.Permission)
+	if err != nil && !onlyNames {
+		return err
 	}
 	if at < afterDotDot {
 		self, above := t.dots(dir.ino)
@@ -433,7 +512,9 @@ func (t *tree) list(path string, fh uint64, at int64, fill func(name string, st 
 		for i := range ls {
 			l := &ls[i]
 			st := &l.Inode
-			if !l.Full && t.windows {
+			if onlyNames {
+				st = &meta.Inode{Ino: st.Ino, Type: st.Type}
+			} else if !l.Full && t.windows {
 				st = nil
 			}
 			name := t.shown(l.Name)

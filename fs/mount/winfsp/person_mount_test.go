@@ -1,0 +1,168 @@
+//go:build linux && cgo && fuse3
+
+package winfsp
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"runtime"
+	"testing"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/acl"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/mount/fuse"
+	"dfs/fs/vfs"
+)
+
+// mountedForLinux mounts a new drive as a Linux peer does.
+func mountedForLinux(t *testing.T) (string, *fstest.Drive) {
+	point, d := t.TempDir(), fstest.NewDrive(t, vfs.Options{})
+	s, err := fuse.Mount(context.Background(), point, d.FS, fuse.Options{AllowOther: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 2)
+	go func() { ended <- d.FS.Run(t.Context()) }()
+	go func() { ended <- s.Run(t.Context()) }()
+	t.Cleanup(func() {
+		for range 2 {
+			if err := <-ended; err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	return point, d
+}
+
+// inThread runs do in a thread that works in dir, as Ann or as root. The thread ends with it.
+func inThread(dir string, asAnn bool, do func()) error {
+	prepare := func() error {
+		if err := unix.Unshare(unix.CLONE_FS); err != nil {
+			return err
+		}
+		unix.Umask(0o022)
+		if err := unix.Chdir(dir); err != nil || !asAnn {
+			return err
+		}
+		groups := annsMount.Groups
+		_, _, no := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0)
+		for _, call := range []uintptr{unix.SYS_SETRESGID, unix.SYS_SETRESUID} {
+			if no == 0 {
+				_, _, no = unix.RawSyscall(call, ann, ann, ann)
+			}
+		}
+		if no != 0 {
+			return no
+		}
+		return nil
+	}
+	ended := make(chan error)
+	go func() {
+		runtime.LockOSThread()
+		if unix.Gettid() == unix.Getpid() { // the main thread never ends
+			defer runtime.UnlockOSThread()
+			ended <- inThread(dir, asAnn, do)
+			return
+		}
+		err := prepare()
+		if err == nil {
+			do()
+			err = unix.Chdir("/")
+		}
+		ended <- err
+	}()
+	return <-ended
+}
+
+// tryEverything makes each kind of call in a directory of answersOf.
+func tryEverything(dir string, note func(call string, answer any)) {
+	open := func(path string, flags int) error {
+		fd, err := unix.Open(path, flags, 0o666)
+		if err != nil {
+			return err
+		}
+		return unix.Close(fd)
+	}
+	var st unix.Stat_t
+	note("stat", unix.Stat(dir+"/file", &st))
+	note("stat a missing name", unix.Stat(dir+"/none", &st))
+	note("list", open(dir, unix.O_DIRECTORY))
+	for _, flags := range []int{unix.O_RDONLY, unix.O_WRONLY, unix.O_RDWR, unix.O_TRUNC} {
+		note(fmt.Sprintf("open %#o", flags), open(dir+"/file", flags))
+	}
+	note("truncate", unix.Truncate(dir+"/file", 1))
+	note("touch", unix.Utimes(dir+"/file", nil))
+	note("create", open(dir+"/new", unix.O_CREAT|unix.O_WRONLY))
+	note("mkdir", unix.Mkdir(dir+"/newdir", 0o777))
+	note("symlink", unix.Symlink("file", dir+"/link"))
+	note("mkfifo", unix.Mkfifo(dir+"/fifo", 0o666))
+	note("mknod", unix.Mknod(dir+"/device", unix.S_IFCHR|0o666, 0x103))
+	note("rename", unix.Rename(dir+"/a", dir+"/renamed"))
+	note("replace", unix.Rename("own/"+dir, dir+"/b"))
+	note("unlink", unix.Unlink(dir+"/c"))
+	note("move a directory", unix.Rename(dir+"/sub", "own/sub"+dir))
+	note("rmdir", unix.Rmdir(dir+"/empty"))
+}
+
+// answersOf fills a drive with directories and files of many rights. It returns the answers of its mount, and the
+// rights of all files afterwards.
+func answersOf(t *testing.T, point string, d *fstest.Drive, asAnn bool) (answers []string) {
+	rights := []acl.File{
+		owned(bob, bob, 0o777), owned(bob, bob, 0o1777), owned(ann, ann, 0o1700), owned(ann, family, 0o577),
+		owned(bob, bob, 0o700), owned(0, 0, 0o755), owned(bob, bob, 0o733), owned(bob, bob, 0o766),
+		owned(bob, family, 0o2770), owned(bob, family, 0o707), owned(bob, guests, 0o771),
+		naming(owned(bob, bob, 0o770), acl.User, ann, 7), naming(owned(bob, bob, 0o750), acl.User, ann, 7),
+		naming(owned(bob, bob, 0o777), acl.User, ann, 0), naming(owned(bob, bob, 0o705), acl.User, ann, 7),
+		naming(owned(bob, bob, 0o770), acl.Group, family, 7), naming(owned(bob, family, 0o770), acl.Group, guests, 7),
+	}
+	var pairs [][2]acl.File // a directory, and its entries
+	for _, r := range rights {
+		pairs = append(pairs, [2]acl.File{r, rights[0]}, [2]acl.File{rights[0], r}, [2]acl.File{rights[1], r})
+	}
+	f := forest{newTree(context.Background(), d.FS, false), t}
+	f.plant("/own", meta.Dir, owned(ann, ann, 0o700))
+	for i, pair := range pairs {
+		dir := fmt.Sprint("/", i)
+		f.plant(dir, meta.Dir, pair[0])
+		f.plant("/own"+dir, meta.File, owned(ann, ann, 0o600))
+		for _, name := range []string{"/file", "/a", "/b", "/c"} {
+			f.plant(dir+name, meta.File, pair[1])
+		}
+		f.plant(dir+"/sub", meta.Dir, pair[1])
+		f.plant(dir+"/empty", meta.Dir, pair[1])
+		if list := pair[0].List; list != nil {
+			f.setList(dir, meta.DefaultACL, list)
+		}
+		note := func(call string, answer any) {
+			answers = append(answers, fmt.Sprintf("%s %o in %o: %s: %v", dir, pair[1].Mode, pair[0].Mode, call, answer))
+		}
+		f.ok("become the user", inThread(point, asAnn, func() { tryEverything(dir[1:], note) }))
+		left := map[string]acl.File{}
+		for _, name := range f.names(dir) {
+			left[name] = f.rights(dir + "/" + name)
+		}
+		note("afterwards", left)
+	}
+	return answers
+}
+
+// Root uses the adapter, so the kernel refuses nothing there.
+func TestLibfusePersonGetsTheAnswersOfLinux(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	s, d := mounted(t, Options{Windows: true, Person: annsMount})
+	got := answersOf(t, s.Point(), d, false)
+	point, d := mountedForLinux(t)
+	for i, want := range answersOf(t, point, d, true) {
+		if got[i] != want {
+			t.Errorf("the answers differ:\nadapter %s\nLinux   %s", got[i], want)
+		}
+	}
+	t.Logf("compared %d answers", len(got))
+}

@@ -1,0 +1,131 @@
+package winfsp
+
+import (
+	"testing"
+
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/fs/mount"
+	"dfs/fs/vfs"
+	"dfs/net/fault"
+)
+
+const ann, bob, family, guests = 1000, 1001, 2000, 2001
+
+var annsMount = &mount.Person{UID: ann, Groups: []uint32{ann, family}}
+
+// linux returns a tree of the same drive that checks nothing.
+func (f forest) linux() forest { return forest{newTree(f.ctx, f.fs, false), f.t} }
+
+// plant creates a file or a directory as another machine would.
+func (f forest) plant(path string, typ meta.Type, r acl.File) {
+	f.t.Helper()
+	f = f.linux()
+	if typ == meta.Dir {
+		f.ok("mkdir", f.mkdir(vfs.Caller{}, path, 0))
+	} else {
+		f.write(path, "old")
+	}
+	f.ok("chown", f.set(path, noHandle,
+		meta.SetAttr{Mask: meta.SetUID | meta.SetGID | meta.SetMode, UID: r.UID, GID: r.GID, Mode: r.Mode}))
+	if r.List != nil {
+		f.setList(path, meta.AccessACL, r.List)
+	}
+}
+
+func (f forest) setList(path, name string, list acl.ACL) {
+	f.t.Helper()
+	f.ok("set the ACL",
+		f.fs.Setxattr(f.ctx, vfs.Caller{}, f.attrs(path).Ino, meta.SetXattr{Name: name, Value: list.Append(nil)}))
+}
+
+func (f forest) rights(path string) acl.File {
+	f.t.Helper()
+	st, list, err := f.fs.Access(f.ctx, f.linux().attrs(path).Ino)
+	f.ok("rights of "+path, err)
+	return acl.File{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}
+}
+
+func owned(uid, gid, mode uint32) acl.File { return acl.File{UID: uid, GID: gid, Mode: mode} }
+
+// naming returns r with an ACL that names one user or group, and gives the owning group nothing.
+func naming(r acl.File, tag acl.Tag, id uint32, perm uint16) acl.File {
+	r.List = acl.ACL{
+		{Tag: acl.UserObj, ID: acl.NoID}, {Tag: tag, ID: id, Perm: perm}, {Tag: acl.GroupObj, ID: acl.NoID},
+		{Tag: acl.Mask, ID: acl.NoID}, {Tag: acl.Other, ID: acl.NoID},
+	}.Chmod(r.Mode)
+	if tag == acl.Group {
+		r.List[1], r.List[2] = r.List[2], r.List[1]
+	}
+	return r
+}
+
+func TestPersonOpensForAttributesOnly(t *testing.T) {
+	f := newForest(t, true)
+	f.plant("/f", meta.File, owned(bob, bob, 0o600))
+	f.plant("/d", meta.Dir, owned(bob, bob, 0o711))
+	f.person = annsMount
+	for _, access := range []uint32{readData, execute, anyAccess} {
+		f.driverReads = request{kind: openRequest, access: access}.reads
+		_, _, err := f.open("/f", vfs.Mode{Read: true})
+		f.want("open for the contents", err, fault.Permission)
+	}
+	f.driverReads = request{kind: openRequest}.reads
+	fh, _, err := f.open("/f", vfs.Mode{Read: true})
+	f.ok("open", err)
+	defer f.release(fh)
+	_, err = f.readAt(fh, 0, make([]byte, 1))
+	f.want("read", err, fault.Permission)
+	f.want("overwrite", f.truncate("/f", fh, 0, true), fault.Permission)
+
+	f.driverReads = request{kind: openRequest, access: execute}.reads
+	dir, err := f.opendir("/d")
+	f.ok("pass through", err)
+	defer f.release(dir)
+	f.want("list", f.list("/d", dir, 0, func(string, *meta.Inode, int64) bool { return true }), fault.Permission)
+}
+
+func TestPersonInCallsThatLinuxLacks(t *testing.T) {
+	f := newForest(t, true)
+	f.chmod("/", 0o1777)
+	f.plant("/shared", meta.File, owned(bob, family, 0o664))
+	f.plant("/public", meta.File, owned(bob, bob, 0o644))
+	f.plant("/protected", meta.File, owned(bob, bob, 0o444))
+	f.person = annsMount
+	f.ok("flags of a writable file", f.setFlags("/shared", meta.Archive))
+	f.want("flags of another file", f.setFlags("/public", meta.Hidden), fault.Permission)
+	f.want("clear read-only", f.setFlags("/protected", 0), fault.Refused)
+	f.want("ask to delete", f.deletable("/shared"), fault.Refused)
+	_, _, err := f.create(vfs.Caller{}, "/PUBLIC", 0, vfs.Mode{Write: true, Trunc: true})
+	f.want("create over a file", err, fault.Permission)
+
+	fh, _, err := f.create(vfs.Caller{}, "/own", 0, vfs.Mode{Write: true})
+	f.ok("create", err)
+	defer f.release(fh)
+	f.ok("ask to delete", f.deletable("/own"))
+	f.ok("rename", f.rename(vfs.Caller{}, "/own", "/moved", 0))
+	f.ok("delete under the old path", f.unlink("/own"))
+}
+
+func TestPersonLearnsNothingOfClosedDirectories(t *testing.T) {
+	f := newForest(t, true)
+	f.person = annsMount
+	for dir, mode := range map[string]uint32{"/closed": 0o700, "/listed": 0o744} {
+		f.plant(dir, meta.Dir, owned(bob, bob, mode))
+		f.plant(dir+"/f", meta.File, owned(bob, bob, 0o644))
+		told := false
+		newNotifier(f.tree, func(string, eventKind) { told = true }).handle(f.ctx, event{f.attrs(dir).Ino, "f"})
+		if told != (dir == "/listed") {
+			t.Errorf("%s: notified: %v", dir, told)
+		}
+	}
+	fh, err := f.opendir("/listed")
+	f.ok("opendir", err)
+	defer f.release(fh)
+	f.ok("list", f.list("/listed", fh, afterDotDot, func(name string, st *meta.Inode, _ int64) bool {
+		if st.Size != 0 {
+			t.Errorf("the listing has the size of %s", name)
+		}
+		return true
+	}))
+}
