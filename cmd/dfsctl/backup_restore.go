@@ -37,9 +37,12 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 	from := peerconf.Path(c.Flags(), "from", "", "the repository")
 	id := c.Flags().String("snapshot", "", "an id from restic snapshots (default: the newest complete one)")
 	file := peerconf.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
+	confirm := c.Flags().Bool("confirm", false, "show who would get each top folder, and ask first")
+	replace := c.Flags().Bool("replace-empty", false, "if DIR has only empty folders, remove them and their settings")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		view := newProgressLine(c.ErrOrStderr())
 		job := backup.RestoreJob{Snapshot: *id, Note: view.note, Ask: restoreQuestions(c),
+			Confirm: *confirm, ReplaceEmpty: *replace,
 			Progress: func(written int64) { view.show(cluster.Bytes(written) + " written") },
 			Access: func(ctx context.Context) (admin.BackupAccess, error) {
 				return backupAccess(ctx, c, *file, nil, false)

@@ -51,6 +51,9 @@ func (m machine) look(ctx context.Context) (s state, err error) {
 	} else {
 		err = s.readDataDirectory()
 	}
+	if err == nil {
+		s.readRestorable(ctx)
+	}
 	return s, err
 }
 

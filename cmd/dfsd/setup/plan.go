@@ -65,7 +65,8 @@ type planner struct {
 
 func newPlanner(a answerer) *planner {
 	p := &planner{answerer: a, answers: map[*question]string{}}
-	p.topics = []func(){p.planUnfinishedJoin, p.planService, p.planVote, p.planNumbers, p.planPeople, p.planNumbers,
+	p.topics = []func(){p.planUnfinishedJoin, p.planService, p.planVote, p.planNumbers, p.planUnfinishedRestore,
+		p.planPeople, p.planNumbers,
 		p.planFolders, p.planTasks, p.planSnapshots, p.planAlert, p.planBackup, p.planInvitation}
 	return p
 }

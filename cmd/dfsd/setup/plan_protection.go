@@ -104,6 +104,9 @@ func (p *planner) askRules(at, runs string) (string, string) {
 }
 
 func (p *planner) addBackup(to string) {
+	if p.offerRestore(to) {
+		return
+	}
 	usual := forever
 	if p.present() {
 		usual = "" // both choices have a cost

@@ -65,7 +65,8 @@ var (
 	askInvite    = &question{"invite", parseSwitch, "yes or no: print a token for one more machine", false}
 
 	questions = []*question{askJoin, askToken, askMount, askSpare, askPeople, askGroup, askMap, askSame, askOwners,
-		askShare, askTasks, askSnapshots, askAlert, askTest, askBackup, askAt, askKeep, askPassword, askInvite}
+		askShare, askTasks, askSnapshots, askAlert, askTest, askBackup, askAt, askKeep, askPassword, askInvite,
+		askRestore}
 )
 
 func invalid(format string, args ...any) error {

@@ -33,6 +33,8 @@ type state struct {
 	hasPassword     bool     // restic's variables have one
 	ntfy            string   // a new secret address for alerts
 
+	restorable
+
 	accounts []account
 	groups   map[string]uint32
 

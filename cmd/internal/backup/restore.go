@@ -27,6 +27,9 @@ type RestoreJob struct {
 	Repository Repository
 	Snapshot   string // the beginning of its id in the repository; "": the newest complete one
 
+	Confirm      bool // show who would get each top folder, and ask
+	ReplaceEmpty bool // Dir may have empty folders, which are removed
+
 	Access   func(context.Context) (admin.BackupAccess, error)
 	Progress func(written int64)
 	Note     func(text string) // for people
@@ -60,6 +63,9 @@ type restoration struct {
 
 // Restore copies the files and the settings of a backup into a drive. It only reads the repository.
 func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
+	if j.Confirm && j.Ask == nil {
+		return doc, fault.New(opRestore, fault.Invalid, "--confirm needs a terminal")
+	}
 	if err := checkOwner(j.Client.Data()); err != nil {
 		return doc, err
 	}
@@ -81,6 +87,11 @@ func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
 	} else if err != nil {
 		return doc, err
 	}
+	if r.Confirm {
+		if err := r.confirmOwners(ctx, tool, files); err != nil {
+			return doc, err
+		}
+	}
 	err = r.fill(ctx, tool, files)
 	sum := cmp.Or(files.Size, &size{})
 	return Restored{Schema: admin.Schema, Path: admin.Path(j.Dir), Snapshot: files.ID, Taken: files.Time,
@@ -100,6 +111,12 @@ func (r *restoration) checkTarget() error {
 		return nil
 	} else if err != nil {
 		return cli.Hint(fault.Because(opRestore, fault.Invalid, err), "give a new or empty directory")
+	}
+	if empty := onlyFolders(r.target(), emptyDepth); empty && r.ReplaceEmpty {
+		return nil
+	} else if empty {
+		return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s has empty folders", cli.Printable(r.target())),
+			"add --replace-empty to remove them")
 	}
 	return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s has files, and a restore replaces none",
 		cli.Printable(r.target())), "give a new or empty directory")
@@ -198,6 +215,9 @@ func (r *restoration) claim(dir *os.File) error {
 	err := cmp.Or(closeToOthers(dir), r.checkTarget())
 	if err == nil && r.resumed != "" {
 		return fault.New(opRestore, fault.NotEmpty, "another restore has begun in %s", cli.Printable(r.target()))
+	}
+	if err == nil && r.ReplaceEmpty {
+		return fault.Because("remove the empty folders", fault.Other, removeEmptyFolders(dir, emptyDepth))
 	}
 	return err
 }

@@ -1,0 +1,100 @@
+package setup
+
+import (
+	"context"
+	"slices"
+
+	"dfs/cmd/internal/backup"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+var askRestore = &question{"restore", parseSwitch, "yes or no: restore the drive from the runs in --backup", false}
+
+// restorable is the part of the state that decides about a restore.
+type restorable struct {
+	content backup.Content                        // of the drive
+	inUse   func(repository string) (bool, error) // nil: none is
+}
+
+func (s *state) readRestorable(ctx context.Context) {
+	s.inUse = func(repository string) (bool, error) { return backup.Repository(repository).InUse(ctx) }
+	if !s.member {
+		s.content = backup.NoFiles
+	} else if s.running && s.status.Self.Ready && s.administers() {
+		s.content = backup.ContentOf(s.mount)
+	}
+}
+
+// planUnfinishedRestore comes before all topics that change the drive, because a change would block the restore.
+func (p *planner) planUnfinishedRestore() {
+	if p.content != backup.Unfinished {
+		return
+	}
+	from := none
+	if p.flag(askRestore) != no {
+		from, _ = p.ask(prompt{askBackup, "A restore of the drive is incomplete.\n" +
+			"From which repository should it go on?", none, nil})
+	}
+	if from != none {
+		p.addRestore(from)
+		return
+	}
+	delete(p.answers, askBackup)
+	p.say("Setup leaves people, folders and backups alone until the restore is complete. Run it again then.")
+	p.topics = p.topics[:1]
+}
+
+// offerRestore reports whether the first backup to a repository must wait for a restore. It then plans both.
+func (p *planner) offerRestore(repository string) bool {
+	if p.err != nil || p.inUse == nil || p.answers[askRestore] == no || p.flag(askRestore) == no {
+		return false
+	}
+	wanted := p.flag(askRestore) == yes
+	if len(p.backups) > 0 && p.content != backup.NoFiles && !wanted { // the drive has outlived a machine
+		return false
+	}
+	text := repository + " has earlier backups."
+	switch used, err := p.inUse(repository); {
+	case err != nil:
+		text = repository + " may have earlier backups, but cannot be read: " + fault.Text(err)
+	case !used && wanted:
+		p.err = cli.Hint(invalid("%s has no backup to restore", repository), "check --backup, and mount its disk")
+		return true
+	case !used:
+		return false
+	}
+	if p.content != backup.NoFiles {
+		command := step{args: []string{"dfsctl", "backup", "restore", p.onDrive("restored"), "--from", repository}}
+		if p.say("%s\nThey stay. To get their files: %s --confirm", text, command); wanted {
+			p.err = cli.Hint(invalid("the drive has files, and a restore replaces none"), "leave --restore out")
+		}
+		return wanted
+	}
+	fallback := "" // a script must say it
+	if p.present() {
+		fallback = yes
+	}
+	if !p.agrees(askRestore, fallback, "%s\nThey stay in either case. Restore the drive from them?", text) {
+		return false
+	}
+	p.addRestore(repository)
+	p.topics = slices.Insert(p.topics, 2, p.planFolders, func() { p.addBackup(repository) })
+	return true
+}
+
+// addRestore ends this plan with the restore, and inserts one topic.
+func (p *planner) addRestore(from string) {
+	if !p.present() && p.err == nil {
+		p.err = cli.Hint(invalid("a person must confirm who gets the restored folders"),
+			"run setup in a terminal, without --yes")
+	}
+	args := []string{"dfsctl", "backup", "restore", p.mount, "--from", from, "--confirm", "--replace-empty"}
+	if file := p.flag(askPassword); file != "" {
+		args = append(args, "--password-file", file)
+	}
+	p.add("restore files and settings in place of the empty folders, once you have confirmed their owners",
+		args...).asks = true
+	p.lookAgain = true
+	p.topics = slices.Insert(p.topics, 1, func() { p.answers[askRestore] = no }) // it is done, also for a resumed run
+}

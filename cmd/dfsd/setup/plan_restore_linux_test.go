@@ -1,0 +1,43 @@
+package setup
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"dfs/cmd/internal/backup"
+)
+
+func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
+	const backsUp = "dfsctl backup run"
+	for _, c := range []struct {
+		content      backup.Content
+		used         bool
+		err          error
+		answer, want string
+	}{
+		{backup.NoFiles, false, nil, "", backsUp},
+		{backup.NoFiles, false, nil, yes, "no backup to restore"},
+		{backup.NoFiles, false, io.EOF, "", "--restore is needed"},
+		{backup.NoFiles, true, nil, "", "--restore is needed"},
+		{backup.NoFiles, true, nil, no, backsUp},
+		{backup.NoFiles, true, nil, yes, "a person must confirm"},
+		{backup.SomeFiles, true, nil, "", backsUp},
+		{backup.SomeFiles, true, nil, yes, "the drive has files"},
+		{backup.Unfinished, true, nil, "", "a person must confirm"},
+		{backup.Unfinished, true, nil, no, "[]"},
+	} {
+		s := settled()
+		s.backups, s.restorable = nil, restorable{c.content, func(string) (bool, error) { return c.used, c.err }}
+		steps, err := newPlanner(&dialogue{out: io.Discard, used: map[*question]bool{},
+			flags: map[*question]string{askBackup: "/old", askRestore: c.answer, askPeople: "bob"}}).plan(s)
+		got := fmt.Sprint(steps)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
