@@ -106,7 +106,7 @@ func checkDesktopTrash(m machine) {
 func TestSetupWithoutRoot(t *testing.T) {
 	testenv.NeedAll(t, "boots a machine")
 	m := boot(t, harness.Hosts(t, 1, nil)[0], "laptop")[0]
-	m.run("useradd -m ann; systemctl start user@1000; sudo -u ann mkdir -p ~ann/dfs/clone")
+	m.run("useradd -m ann; systemctl start user@1000; sudo -u ann install -D /dev/null ~ann/dfs/README.md")
 	const setup = "sudo -u ann dfsd setup"
 	m.run("! "+setup, "...no terminal...", "next: ...--yes...")
 	m.run(setup+" --dry-run", "...", "loginctl enable-linger ann", "...",
