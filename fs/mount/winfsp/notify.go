@@ -155,7 +155,7 @@ func (t *notifier) handle(ctx context.Context, e event) {
 		t.tell(at, changed)
 		return
 	}
-	if t.tree.mayUse(e.ino, mayRead) != nil { // a watcher of a directory above would learn the name
+	if t.tree.mayList(e.ino) != nil { // a watcher of a directory above would learn the name
 		return
 	}
 	at = path.Join(at, t.tree.shown(e.name))

@@ -34,6 +34,9 @@ type limits struct {
 func (t *tree) opened(h vfs.Handle, path string, p place, l limits) uint64 {
 	f := &openFile{ino: p.node.Ino, path: path, shown: p.shown, limits: l, dir: p.dir.Ino, name: p.name}
 	t.seen.pin(f.ino, f.shown)
+	if p.node.Type == meta.File && !l.readOnly {
+		t.written.put(f.ino, true)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.opens[uint64(h)] = f

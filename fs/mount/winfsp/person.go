@@ -53,6 +53,19 @@ func (t *tree) mayUse(ino meta.Ino, need uint32) error {
 	return t.may(&a.Inode, need)
 }
 
+// mayList checks that the person may reach a directory where it lies now, and read it.
+func (t *tree) mayList(dir meta.Ino) error {
+	err := t.mayUse(dir, mayRead)
+	for t.person != nil && err == nil && dir != meta.Root {
+		above, failed := t.fs.Parent(t.ctx, dir)
+		if failed != nil || above == dir {
+			return errDenied
+		}
+		dir, err = above, t.mayUse(above, mayEnter)
+	}
+	return err
+}
+
 func (t *tree) owns(st *meta.Inode) bool { return t.person == nil || st.UID == t.person.UID }
 
 // mayName checks that the person may create, remove or replace the name of p.

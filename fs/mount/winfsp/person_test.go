@@ -129,3 +129,32 @@ func TestPersonLearnsNothingOfClosedDirectories(t *testing.T) {
 		return true
 	}))
 }
+
+func TestPersonHearsNoNamesBelowClosedDirectories(t *testing.T) {
+	f := newForest(t, true)
+	f.person = annsMount
+	f.plant("/bob", meta.Dir, owned(bob, bob, 0o700))
+	f.plant("/plans", meta.Dir, owned(bob, bob, 0o755))
+	plans := f.attrs("/plans").Ino
+	f.linux().move("/plans", "/bob/plans")
+	f.plant("/bob/plans/secret", meta.File, owned(bob, bob, 0o644))
+	tell := func(path string, _ eventKind) { t.Errorf("notified of %s", path) }
+	newNotifier(f.tree, tell).handle(f.ctx, event{plans, "secret"})
+}
+
+func TestPersonWritesThroughReadingHandle(t *testing.T) {
+	f := newForest(t, true)
+	f.plant("/f", meta.File, owned(bob, bob, 0o644))
+	f.person = annsMount
+	fh, _, err := f.open("/f", vfs.Mode{Read: true})
+	f.ok("open", err)
+	defer f.release(fh)
+	_, err = f.writeAt(fh, 0, []byte("new"), true)
+	f.want("write without the right", err, fault.Permission)
+
+	f.linux().chmod("/f", 0o666)
+	f.write("/f", "old")
+	f.linux().chmod("/f", 0o644)
+	_, err = f.writeAt(fh, 0, []byte("new"), true)
+	f.ok("write the pages of an earlier writer", err)
+}

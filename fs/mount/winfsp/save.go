@@ -59,6 +59,15 @@ type vacancy struct {
 	rights  *acl.File // nil: it passes none on
 	since   time.Time
 	renamed bool // and not deleted
+
+	name string
+	twin meta.Ino // another file whose name differs only in case; the save must not overwrite it
+}
+
+// newFile describes a file that this mount has created.
+type newFile struct {
+	rights  acl.File // its first ones
+	usualIn meta.Ino // the directory that gave it these rights; 0 if a document did
 }
 
 // documentAt returns the rights that the file at p passes on. They are nil unless the caller could write it.
@@ -83,9 +92,28 @@ func (t *tree) vacate(p place, renamed bool, remove func() error) error {
 		err = remove()
 	}
 	if err == nil {
-		t.vacated.put(p.folded(), vacancy{rights, time.Now(), renamed})
+		t.vacated.put(p.folded(), vacancy{rights, time.Now(), renamed, p.name, t.twinOf(p)})
 	}
 	return err
+}
+
+// twinOf returns the other file to which the name of p leads now that its own file has left, or 0.
+func (t *tree) twinOf(p place) meta.Ino {
+	other := place{dir: p.dir, name: p.name, asked: p.name}
+	if !t.windows || t.find(&other) != nil || other.name == p.name || other.node.Ino == p.node.Ino {
+		return 0
+	}
+	return other.node.Ino
+}
+
+// spareTwin makes p vacant if it has found another spelling only because the file that it asks for has just left.
+func (t *tree) spareTwin(p *place) {
+	if p.name == p.asked {
+		return
+	}
+	if v := t.vacancyAt(*p); v.name == p.asked && v.twin == p.node.Ino {
+		p.name, p.node = p.asked, meta.Inode{}
+	}
 }
 
 // vacancyAt returns the zero value unless a file has just left the name of p.
@@ -104,9 +132,16 @@ func (t *tree) noteCreated(p place) error {
 		return err
 	}
 	if v := t.vacancyAt(p); v.renamed && v.rights != nil && !sameRights(first, *v.rights) {
-		return t.setRights(p.node.Ino, first, *v.rights)
+		if err := t.setRights(p.node.Ino, first, *v.rights); err != nil {
+			return err
+		}
+		st, list, err := t.fs.Access(t.ctx, p.node.Ino)
+		if err == nil {
+			t.created.put(st.Ino, &newFile{rights: acl.File{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}})
+		}
+		return err
 	}
-	t.created.put(p.node.Ino, &first)
+	t.created.put(p.node.Ino, &newFile{first, p.dir.Ino})
 	return nil
 }
 
@@ -125,7 +160,8 @@ func (t *tree) save(from, to place, rename func() error) error {
 	if err != nil {
 		return err
 	}
-	if wanted == nil || !sameRights(present, *first) || sameRights(present, *wanted) {
+	if wanted == nil || !sameRights(present, first.rights) || sameRights(present, *wanted) ||
+		first.usualIn != to.dir.Ino && mayAddReaders(present, *wanted) {
 		return rename()
 	}
 	if err = t.setRights(from.node.Ino, present, *wanted); err == nil {
@@ -146,6 +182,13 @@ func (t *tree) undoSave(p place, first acl.File) {
 	if present, err := t.rightsOf(&e.Inode); err == nil {
 		_ = t.setRights(p.node.Ino, present, first) // the error of the save says more
 	}
+}
+
+// mayAddReaders reports whether a change of rights could let somebody read a file who cannot read it yet.
+func mayAddReaders(present, wanted acl.File) bool {
+	denies := func(e acl.Entry) bool { return e.Perm&mayRead == 0 }
+	public := !slices.ContainsFunc(listOf(present), denies)
+	return !public && (wanted.UID != present.UID || wanted.Mode&0o044 != 0)
 }
 
 func sameRights(a, b acl.File) bool {

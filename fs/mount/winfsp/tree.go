@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/vfs"
@@ -28,7 +27,8 @@ type tree struct {
 	driverPath  func() string        // see request.path
 	driverReads func(meta.Type) bool // see request.reads
 
-	created recent[meta.Ino, *acl.File] // the first rights of this mount's new files
+	created recent[meta.Ino, *newFile]
+	written recent[meta.Ino, bool] // files that were opened for writing
 	vacated recent[foldedName, vacancy]
 
 	mu     sync.Mutex           // taken before seen.mu
@@ -104,6 +104,7 @@ func (t *tree) step(p place, name string) (place, error) {
 		next.name, next.asked = real, real
 	}
 	err := t.find(&next)
+	t.spareTwin(&next)
 	next.shown = p.shown + "/" + t.shown(next.name)
 	return next, err
 }
@@ -247,9 +248,7 @@ func (t *tree) rename(c vfs.Caller, from, to string, flags uint32) error {
 	if err := t.mayMove(a, b); err != nil {
 		return err
 	}
-	if t.person != nil {
-		c = t.owner(c, b)
-	}
+	c = t.owner(c, b) // a document keeps its identity only if the same user moves it aside and fills its name
 	rename := func() error { return t.fs.RenameAs(t.ctx, c, a.dir.Ino, a.name, b.dir.Ino, b.name, flags) }
 	if flags&meta.RenameExchange == 0 {
 		err = t.vacate(a, true, func() error { return t.save(a, b, rename) })
@@ -441,10 +440,13 @@ func (t *tree) readAt(fh uint64, off int64, p []byte) (int, error) {
 }
 
 // writeAt writes through a handle. Windows writes the changed pages of a file through the handle that mapped it first,
-// even if that handle can only read. It checks the rights of all other writes itself.
+// even if that handle can only read. The pages of an earlier writer need no right, so that a chmod does not lose them.
 func (t *tree) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, error) {
 	h := vfs.Handle(fh)
 	if f := t.file(fh); t.windows && f != nil && f.readOnly {
+		if err := t.mayUse(f.ino, mayWrite); err != nil && !t.written.get(f.ino) {
+			return 0, err
+		}
 		o, err := t.fs.Open(t.ctx, f.ino, vfs.Mode{Write: true})
 		if err != nil {
 			return 0, err
