@@ -121,7 +121,7 @@ func diagnose(c *cobra.Command) ([]finding, error) {
 // examineService runs the checks of the machine's service for which an ordinary user has the rights.
 func examineService(ctx context.Context, data string) []finding {
 	found := []finding{good("data", "%s belongs to the machine's service; sudo dfsd doctor checks more", data),
-		checkMemory(), checkClock(), checkMounts()}
+		checkMemory(), checkClock(), checkMounts(data)}
 	if _, err := os.Stat(admin.PublicSocket(data)); err != nil {
 		return append(found, bad("peer", peerconf.StartCommand(data), "the machine's service does not run"))
 	}
@@ -154,7 +154,7 @@ func examine(ctx context.Context, cfg peerconf.Config) []finding {
 	found = append(found, checkDisks(ctx, cfg, running)...)
 	found = append(found, checkSystem(cfg)...)
 	if !cfg.NoMount {
-		found = append(found, checkFUSE(), checkMounts(), checkRestic(ctx, cfg.Data))
+		found = append(found, checkFUSE(), checkMounts(cfg.Data), checkRestic(ctx, cfg.Data))
 	}
 	if cfg.Plane != "off" {
 		found = append(found, checkPrograms(ctx, cfg, running))

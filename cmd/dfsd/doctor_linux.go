@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/internal/peerconf"
 	"dfs/cmd/internal/pidlock"
 	"dfs/fs/mount"
+	"dfs/fs/trash/origin"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
@@ -117,8 +118,8 @@ func checkPoint(point string) finding {
 	return good("mount", "%s is free", point)
 }
 
-// checkMounts looks for mounts whose peer has ended.
-func checkMounts() finding {
+// checkMounts looks for mounts whose peer has ended. In containers it looks only for those of the peer in data.
+func checkMounts(data string) finding {
 	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return bad("mounts", "mount proc on /proc", "%v", err)
@@ -134,6 +135,14 @@ func checkMounts() finding {
 				peerconf.StartCommand(m.Data)+"; or, to do without the drive, fusermount3 -uz "+m.Point,
 				"%s was left behind by a peer that has ended", m.Point)
 		}
+	}
+	if pid, point, found := mount.DeadAnywhere(data, strings.TrimPrefix(mounttab.FSType, "fuse.")); found {
+		return bad("mounts", "restart its container or service while the peer runs; see docs/containers.md",
+			"the volume %s of process %d (%s) belongs to a daemon that has ended", point, pid,
+			origin.Describe(uint32(pid)).Name)
+	}
+	if ownProcessNamespace() {
+		return bad("mounts", shareProcesses, callersUnknown)
 	}
 	return good("mounts", "%d of dfs on this machine", len(mounts))
 }

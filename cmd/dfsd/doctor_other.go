@@ -32,7 +32,7 @@ func checkFUSE() finding {
 	return good("winfsp", "installed")
 }
 
-func checkMounts() finding { return good("mounts", "they end with their daemon here") }
+func checkMounts(string) finding { return good("mounts", "they end with their daemon here") }
 
 func checkMemory() finding { return good("memory", "not looked at on this system") }
 

@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/suspend"
 	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/peerconf"
 	"dfs/cmd/internal/pidlock"
@@ -132,6 +133,9 @@ func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err 
 		}
 	}
 	if err := peerdir.CheckNewDisks(cfg); err != nil {
+		return nil, err
+	}
+	if err := supervisor.MissingAddress(c.Context(), cfg); err != nil { // the service would wait for it
 		return nil, err
 	}
 	// On Windows the service runs as the system, and the drive is for the person who installs it.

@@ -26,7 +26,7 @@ func units(program, data string, user bool) map[string]string {
 	text, target := unitText, "multi-user.target"
 	if user { // it knows none of the machine's units
 		target = "default.target"
-		text = regexp.MustCompile(`(?m)^(Wants|After|Before)=.*\n`).ReplaceAllString(text, "")
+		text = regexp.MustCompile(`(?m)^(# Logins |After=|Before=).*\n`).ReplaceAllString(text, "")
 	}
 	fill := func(text, program string) string {
 		return strings.NewReplacer("@PROGRAM@", systemd.Word(program), "--data @DATA@", "--data "+systemd.Word(data),

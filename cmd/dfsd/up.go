@@ -122,6 +122,9 @@ func up(c *cobra.Command, token string) (err error) {
 		}
 	}
 	log := cli.NewLog(cfg.LogLevel)
+	if !supervisor.AwaitAddresses(c.Context(), cfg, log) {
+		return nil
+	}
 	s, err := supervisor.New(c, cfg, storeChange, log)
 	if err != nil {
 		return err
@@ -219,6 +222,9 @@ func prepareStart(
 	}
 	for _, warning := range cfg.Warnings(fresh && token == "") {
 		log.Warn(warning)
+	}
+	if cfg.Mount != "" && ownProcessNamespace() {
+		log.Warn(callersUnknown, "next", shareProcesses)
 	}
 	if cfg.TinyCapacity() {
 		log.Warn("this peer's capacity is too small for files: give --capacity with a unit, such as 200G",
