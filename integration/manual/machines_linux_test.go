@@ -20,7 +20,7 @@ import (
 // switchAddress is where the machines reach servers that a test starts on their host.
 const switchAddress = "10.8.0.254"
 
-// bootScript keeps its machines running until its input ends.
+// bootScript keeps its machines running until its input ends. Each line names one to restart without its address.
 const bootScript = `root=$1 disks=$2 scripts=$3 n=0
 . "$scripts/machines.sh"
 wire
@@ -31,7 +31,12 @@ for m in "${@:4}"; do
 	boot $m
 done
 echo booted
-cat`
+while read -r m; do
+	shut_down $m
+	ip -n $m addr flush dev eth0
+	boot $m
+	echo booted
+done`
 
 // sudo stands in for the program, which needs a terminal of the machine. It gives users the variables of a login.
 const sudo = `sudo() {
@@ -45,15 +50,26 @@ trap : INT
 type machine struct {
 	t     *testing.T
 	enter []string // precedes each command
+
+	rebootOffline func() // the machine comes back without an address
 }
 
 // boot starts machines whose network has no way out of host, and runs `make install` for them.
-func boot(t *testing.T, host harness.Host, names ...string) (all []machine) {
+func boot(t *testing.T, host harness.Host, names ...string) []machine {
+	t.Helper()
+	return bootWith(t, host, nil, names...)
+}
+
+// bootWith is boot for machines with further packages.
+func bootWith(t *testing.T, host harness.Host, packages []string, names ...string) (all []machine) {
 	t.Helper()
 	harness.NeedFUSE(t)
 	harness.Need(t, "make", "make")
 	debian := harness.DebianRoot(t, "fuse3", "mount", "systemd", "dbus", "libpam-systemd", "restic", "curl",
 		"libglib2.0-bin")
+	if len(packages) > 0 {
+		debian = layerWith(t, debian, packages) + ":" + debian
+	}
 	made, scripts := t.TempDir(), filepath.Join(root(t), "integration", "testdata")
 	harness.Shell(t, root(t), `umask 022; chmod 755 "$0"; ln -s "$2"/dfs* "$1"; ln -s dfsd "$1/mount.dfs"
 		make -o build install BIN="$1" DESTDIR="$0"; mkdir "$0/src"; cp -r .package docs "$0/src"`,
@@ -67,15 +83,30 @@ func boot(t *testing.T, host harness.Host, names ...string) (all []machine) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { in.Close(); cmd.Wait() })
-	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
-		t.Fatal("the machines have not booted: ", err)
+	awaitBoot := func() {
+		if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
+			t.Fatal("the machines have not booted: ", err)
+		}
 	}
+	awaitBoot()
 	spaces := fmt.Sprintf("/proc/%d/ns/", cmd.Process.Pid)
 	for _, name := range names {
 		all = append(all, machine{t, []string{"--mount=" + spaces + "mnt", "--pid=" + spaces + "pid_for_children",
-			"bash", "-c", `. "$0/machines.sh"; on "$@"`, scripts, name}})
+			"bash", "-c", `. "$0/machines.sh"; on "$@"`, scripts, name},
+			func() { fmt.Fprintln(in, name); awaitBoot() }})
 	}
 	return all
+}
+
+// layerWith returns a cached layer for overlayfs that adds packages to a Debian root.
+func layerWith(t *testing.T, debian string, packages []string) string {
+	t.Helper()
+	install := `mkdir layer work root; mount -t overlay -o "lowerdir=$0,upperdir=layer,workdir=work" none root
+		chroot root env -u TMPDIR DEBIAN_FRONTEND=noninteractive sh -ec 'apt-get update -o Acquire::Languages=none
+			apt-get install -y --no-install-recommends ` + strings.Join(packages, " ") + "'"
+	return harness.Cached(t, "layer", debian+install, func(dir string) {
+		harness.Shell(t, dir, `umask 022; unshare --mount sh -ec "$0" "$1"`, install, debian)
+	}) + "/layer"
 }
 
 func (m machine) command(line string, wrapper ...string) *exec.Cmd {
