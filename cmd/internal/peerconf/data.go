@@ -16,6 +16,7 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
 )
 
@@ -157,13 +158,12 @@ func StartCommand(data string) string {
 }
 
 // NoPeer reports whether no peer has ever run in data. A directory that this user cannot read may have one.
-func NoPeer(data string) bool {
-	for _, part := range []string{flagsFile, UpLock, "identity"} {
-		if _, err := os.Stat(filepath.Join(data, part)); !missing(err) {
-			return false
-		}
-	}
-	return true
+func NoPeer(data string) bool { return !KnownPeer(data) && onlyAttempted(data) }
+
+// onlyAttempted reports whether data has at most the remains of a failed start, such as a lock that nobody holds.
+func onlyAttempted(data string) bool {
+	_, err := os.Stat(filepath.Join(data, "identity"))
+	return missing(err) && pidlock.Holder(filepath.Join(data, UpLock)) == 0
 }
 
 // IsDefault reports whether commands without --data use data.

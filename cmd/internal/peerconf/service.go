@@ -1,6 +1,7 @@
 package peerconf
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -13,11 +14,12 @@ import (
 )
 
 // ExistingData is ResolveData for commands that need an existing peer. If the user has named none and has none, it
-// returns the data directory of the machine's service, if there is one.
+// returns the data directory of the user's service or the machine's, if there is one.
 func ExistingData(f *pflag.FlagSet, env Env) (string, error) {
 	data, err := ResolveData(f, env)
 	named, _ := env(variable("data"))
-	if service := MachineService(); service != "" && named == "" && !f.Changed("data") && (err != nil || NoPeer(data)) {
+	if service := cmp.Or(userService(), MachineService()); service != "" && named == "" && !f.Changed("data") &&
+		(err != nil || NoPeer(data) || data == machineData && onlyAttempted(data)) {
 		return service, nil
 	}
 	return data, err
@@ -28,11 +30,19 @@ func serviceStart(data string) string {
 	if data == MachineService() {
 		return startMachineService
 	}
-	config, err := ConfigDir()
-	if err == nil && data == dataOfUnit(filepath.Join(config, "../systemd/user/default.target.wants/dfsd.service")) {
+	if data == userService() {
 		return "systemctl --user start dfsd"
 	}
 	return ""
+}
+
+// userService returns the data directory of this user's enabled service, or "".
+func userService() string {
+	config, err := ConfigDir()
+	if err != nil {
+		return ""
+	}
+	return dataOfUnit(filepath.Join(config, "../systemd/user/default.target.wants/dfsd.service"))
 }
 
 // dataOfUnit returns the data directory that a unit of dfsd names, or "".

@@ -35,6 +35,13 @@ func TestStartCommandOfAService(t *testing.T) {
 			t.Errorf("%s: %q, want %q", data, got, want)
 		}
 	}
+	t.Setenv("XDG_DATA_HOME", home)
+	defer func(was string) { machineData = was }(machineData)
+	machineData = filepath.Join(home, "none")
+	got, err := ExistingData(new(pflag.FlagSet), func(string) (string, bool) { return "", false })
+	if got != home+"/own" {
+		t.Errorf("commands use %q, %v, and not the user's service", got, err)
+	}
 }
 
 // A user without a peer means the machine's service, unless the user names a data directory.
@@ -61,6 +68,13 @@ func TestExistingData(t *testing.T) {
 	}
 	check("a service", "", "/srv/dfs")
 	check("a named directory", own, own)
+	if err := os.MkdirAll(own, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(own, UpLock), []byte("1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	check("the lock of a failed start", "", "/srv/dfs")
 	if err := os.MkdirAll(filepath.Join(own, "identity"), 0o700); err != nil {
 		t.Fatal(err)
 	}
