@@ -114,7 +114,8 @@ func (reg *Registry) change(ctx context.Context, c state.BackupChange, b state.B
 
 func (reg *Registry) describe(b state.Backup, now time.Time) admin.Backup {
 	peer := b.Peer.Short()
-	if m, ok := reg.Member(b.Peer); ok {
+	m, member := reg.Member(b.Peer)
+	if member {
 		peer = m.Name
 	}
 	var rules admin.BackupRules
@@ -123,6 +124,9 @@ func (reg *Registry) describe(b state.Backup, now time.Time) admin.Backup {
 	}
 	doc := admin.Backup{BackupStatus: judge(b, rules, peer, now), Path: admin.Path(b.Dir),
 		Repository: admin.Path(b.Repository), Here: b.Peer == reg.Self, Files: b.Files, Bytes: b.Bytes}
+	if !member && !doc.Here && b.Every > 0 { // its peer was removed, so no run will come
+		doc.State, doc.Next = admin.BackupOverdue, nil
+	}
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	n := reg.news[b.ID]

@@ -76,7 +76,7 @@ func registries(t *testing.T, at uint32) (a, b *Registry, events *[]string) {
 				defer r.Close()
 				return fn(state.NewView(r))
 			},
-			Member:  func(cluster.PeerID) (cluster.Member, bool) { return cluster.Member{}, false },
+			Member:  func(cluster.PeerID) (cluster.Member, bool) { return cluster.Member{}, true },
 			Serving: func() bool { return true },
 			Event:   func(kind, _ string, _ ...any) { *events = append(*events, kind) },
 			Secrets: Secrets{t.TempDir(), crypt.NewLocal(crypt.NewKey())},
