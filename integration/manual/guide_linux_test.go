@@ -37,12 +37,13 @@ func uninstall(variables string) string {
 	return "cd /src; DESTDIR= HELPERS=/usr/sbin PROGRAMS=bin TOOLS=bin " + variables + " .package/install remove"
 }
 
-// The guide's dialogues and commands work as printed, on two machines on which Ann and Bob have each other's numbers.
+// The guide's dialogues and commands work as printed, although Ann and Bob have each other's numbers on the desktop.
+// Then the home loses its server.
 func TestGuide(t *testing.T) {
 	testenv.NeedAll(t, "follows the guide")
 	host, guide := harness.Hosts(t, 1, nil)[0], pageNamed(t, "docs/guide.md")
-	machines := boot(t, host, "server", "desktop")
-	server, desktop := machines[0], machines[1]
+	machines := boot(t, host, "server", "desktop", "laptop", "new")
+	server, desktop, laptop := machines[0], machines[1], machines[2]
 	address, got := phone(t, host)
 	server.run("useradd -m ann; useradd -m bob; mkdir /mnt/usb; mount -t tmpfs none /mnt/usb")
 	desktop.run("useradd -m -u 1001 ann; useradd -m -u 1000 bob")
@@ -72,13 +73,19 @@ func TestGuide(t *testing.T) {
 	checkDesktopTrash(desktop)
 	server.run("for u in ann bob; do cd /dfs/$u; sudo -u $u sh -c 'touch note && gio trash note'; done")
 
-	for _, m := range machines {
+	addLaptop(server, laptop, address)
+	for _, m := range machines[:3] {
 		s := m.start("dfsd setup").expect("? [", strings.Repeat("\r", 20)).expect("Nothing to change", "")
 		if screen := s.end(0); strings.Contains(screen, "warning") || strings.Contains(screen, "TOPIC") {
 			t.Error("the repeated setup has a warning or a secret")
 		}
 	}
 	server.run("dfsd setup --yes --at 11pm >/dev/null; dfsctl backup list", "...", "...23:00 ... last 30 ...", "...")
+
+	checkNight(server, desktop, laptop)
+	moveDisk(server, machines[3])
+	replaceServer(machines[3], loseServer(server, desktop, laptop), address)
+	checkNight(machines[3], desktop, laptop)
 
 	desktop.run("dfsctl serve webdav /dfs/ann --listen 127.0.0.1:7422 --install")
 	const services = "; systemctl list-units --no-legend --state=running 'dfs*.service' | wc -l"
@@ -111,14 +118,14 @@ func TestSetupWithoutRoot(t *testing.T) {
 	m.run("! "+setup, "...no terminal...", "next: ...--yes...")
 	m.run(setup+" --dry-run", "...", "loginctl enable-linger ann", "...",
 		"dfsd service install --mount /home/ann/drive", "...")
-	m.start(setup).expect("already?", "maybe\r").expect("already?", "No\r").expect("appear?", "~/dfs\r").
-		expect("appear?", ctrlC).end(130)
+	m.start(setup).expect("already?", "maybe\r").expect("already?", "No\r").expect("laptop?", "\r").
+		expect("appear?", "~/dfs\r").expect("appear?", ctrlC).end(130)
 	m.start(setup).expect("already?", strings.Repeat("\r", 20)).expect("Run these commands?", "n\r").end(4)
 	m.run("! test -e ~ann/.local/share/dfs")
 
 	// This alert hangs until the file exists.
 	screen := m.start(setup+" --join no --mount '~/drive' --snapshots daily=3 --backup '~/backup' --at 4am").
-		expect("alerts go?", "until test -e /tmp/go; do sleep 0.1; done\r").
+		expect("laptop?", "laptop\r").expect("alerts go?", "until test -e /tmp/go; do sleep 0.1; done\r").
 		expect("or forever?", "\r").expect("or forever?", "none\r").expect("or forever?", "5\r").
 		answer("join? [yes] no\nRun these commands?").expect("$ dfsctl events test", ctrlC).end(130)
 	_, resume, _ := strings.Cut(screen, "with the same answers: ")

@@ -21,6 +21,7 @@ import (
 	"dfs/cluster/people"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/upsocket"
+	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/peerconf"
 	"dfs/cmd/internal/systemd"
@@ -34,6 +35,7 @@ const readyWithin = time.Minute
 type machine struct {
 	service systemd.Service
 	data    string
+	named   bool // the user has chosen data
 }
 
 // look reads the state. It fails if a part is unknown, because the planner would take that part for absent.
@@ -43,6 +45,9 @@ func (m machine) look(ctx context.Context) (s state, err error) {
 	s.running = s.member && peerdir.Runs(m.data)
 	s.cluster, _, _ = peerdir.Identity(m.data).Cluster() // an unknown one matches no token
 	s.readEnvironment()
+	if !s.member && !m.named {
+		s.readPlaces()
+	}
 	if err := m.lookAtService(ctx, &s); err != nil {
 		return s, err
 	}
@@ -58,6 +63,8 @@ func (m machine) look(ctx context.Context) (s state, err error) {
 }
 
 func (s *state) readEnvironment() {
+	s.host, _ = os.Hostname() // it cannot fail on Linux
+	s.checkBackup = backup.Repository.CheckPlace
 	s.user = strconv.Itoa(os.Geteuid())
 	if me, err := user.Current(); err == nil {
 		s.user = me.Username
@@ -114,7 +121,7 @@ func (s *state) readDataDirectory() error {
 	if err != nil {
 		return err
 	}
-	s.checkMount = func(point string) error { return peerconf.CheckMount(s.data, point, false) }
+	s.checkMount = func(data, point string) error { return peerconf.CheckMount(data, point, false) }
 	if s.mount = cfg.Mount; s.mount == "" && !s.member {
 		s.mount = s.freeMount()
 	}
@@ -132,7 +139,7 @@ func (s *state) freeMount() string {
 	if !s.root {
 		point, _ = expandHome(peerconf.FreeMount())
 	}
-	if !filepath.IsAbs(point) || s.checkMount(point) != nil {
+	if !filepath.IsAbs(point) || s.checkMount(s.data, point) != nil {
 		return ""
 	}
 	return peerconf.RealMount(point)
@@ -143,10 +150,7 @@ func (s *state) readPeer(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*readyWithin)
 	defer cancel()
 	client := admin.NewClient(s.data)
-	if err := client.Wait(ctx, "ready", "", readyWithin); err != nil {
-		return cli.Hint(err, "dfsctl status; run setup again when the drive works")
-	}
-	if s.status, err = client.Status(ctx); err != nil {
+	if err := s.awaitDrive(ctx, client); err != nil || s.recovery != nil {
 		return err
 	}
 	if !s.status.Self.Unmounted {
@@ -165,6 +169,9 @@ func (s *state) readPeer(ctx context.Context) (err error) {
 	}
 	ids, err := s.readAccounts()
 	if err != nil || !s.administers() {
+		return err
+	}
+	if err := s.readAbsent(ctx, client); err != nil {
 		return err
 	}
 	if err := s.readSchedules(ctx, client); err != nil || !s.forFamily() {

@@ -57,17 +57,20 @@ type planner struct {
 
 	creates, joins bool // in this run; otherwise all defaults are the present values
 	people         []account
-	group          string // of the shared folder; "": none
-	completes      bool   // the people get the folders and the membership that they lack
-	unmapped       bool   // accounts of this machine have wrong numbers on the drive
+	group          string   // of the shared folder; "": none
+	completes      bool     // the people get the folders and the membership that they lack
+	unmapped       bool     // accounts of this machine have wrong numbers on the drive
+	kind           string   // of this machine; "": not yet asked
+	lost           []string // the members that the user has given up
+	rejoining      []string // the others, after a recovery
 	answers        map[*question]string
 }
 
 func newPlanner(a answerer) *planner {
 	p := &planner{answerer: a, answers: map[*question]string{}}
-	p.topics = []func(){p.planUnfinishedJoin, p.planService, p.planVote, p.planNumbers, p.planUnfinishedRestore,
-		p.planPeople, p.planNumbers,
-		p.planFolders, p.planTasks, p.planSnapshots, p.planAlert, p.planBackup, p.planInvitation}
+	p.topics = []func(){p.planUnfinishedJoin, p.planService, p.planAbsent, p.planKind, p.planVote, p.planNumbers,
+		p.planUnfinishedRestore, p.planPeople, p.planNumbers, p.planFolders, p.planTasks, p.planSnapshots, p.planAlert,
+		p.planBackup, p.planInvitation, p.planRemoval}
 	return p
 }
 
@@ -76,6 +79,9 @@ func (p *planner) done() bool { return len(p.topics) == 0 }
 // plan returns the steps of all further topics that can be decided in this state.
 func (p *planner) plan(s state) ([]step, error) {
 	p.state, p.steps, p.lookAgain = s, nil, false
+	if s.recovery != nil {
+		p.planRecovery()
+	}
 	for ; !p.done() && !p.lookAgain && p.err == nil; p.topics = p.topics[1:] {
 		p.topics[0]()
 	}
@@ -93,6 +99,18 @@ func (p *planner) ask(q prompt) (text string, explicit bool) {
 		p.answers[q.question] = text
 	}
 	return text, explicit
+}
+
+// adopts reports whether this run takes the drive's choices as they are, because it only adds or replaces a machine.
+func (p *planner) adopts() bool { return p.joins || len(p.lost) > 0 }
+
+// askUnlessKnown is ask, but takes the default if the drive knows the answer, and no flag gives another.
+func (p *planner) askUnlessKnown(known bool, q prompt) (text string, explicit bool) {
+	if known && p.adopts() && p.err == nil && p.flag(q.question) == "" &&
+		(q.check == nil || q.check(q.fallback) == nil) {
+		return q.fallback, false
+	}
+	return p.ask(q)
 }
 
 func (p *planner) agrees(q *question, fallback, format string, args ...any) bool {

@@ -7,6 +7,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/people"
+	"dfs/cmd/internal/backup"
 )
 
 // settled is the desktop of a family whose setup is complete, with other values than the usual ones.
@@ -17,6 +18,8 @@ func settled() state {
 		folders: map[string]folder{"ann": {true, 1000, 1000, false}, sharedFolder: {true, 0, 3000, false},
 			trashFolder: {isDir: true}, ".Trash/1000": {uid: 1000}},
 		backups: []admin.Backup{{Here: true, Repository: "/usb"}}}
+	s.checkMount = func(_, _ string) error { return nil }
+	s.checkBackup = func(backup.Repository, ...string) error { return nil }
 	s.backups[0].Keep = 90
 	s.accounts, s.groups = parseAccounts(
 		[]people.Login{{Name: "ann", Pair: people.Pair{Here: 1000}}, {Name: "bob", Pair: people.Pair{Here: 1001}}},

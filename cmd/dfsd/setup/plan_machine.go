@@ -38,17 +38,21 @@ func (p *planner) planService() {
 	if p.joins {
 		p.answers[askJoin] = yes
 		token, _ = p.ask(prompt{askToken, "\"dfsctl token create\" on the other machine prints a new token.\n" +
-			"Which token did setup print there?", "", nil})
+			"Which token did setup print there?", "", checkToken})
 	}
-	p.mount, _ = p.ask(prompt{askMount, "Where should the drive appear?", p.mount, p.checkMount})
+	flags := p.kindFlags()
+	p.chooseDisk()
+	p.mount, _ = p.ask(prompt{askMount, "Where should the drive appear?", p.mount,
+		func(point string) error { return p.checkMount(p.data, point) }})
+	flags = append([]string{"--mount", p.mount}, flags...)
 	if p.joins {
-		p.installService("join with the token, and store data in "+p.data, token, "-", "--mount", p.mount)
+		p.installService("join with the token, and store data in "+p.data, token, append([]string{"-"}, flags...)...)
 		return
 	}
 	if p.joining {
 		p.add("forget the earlier token", "rm", "-f", path.Join(p.data, peerconf.TokenFile))
 	}
-	p.installService("create the drive, and store its data in "+p.data, "", "--mount", p.mount)
+	p.installService("create the drive, and store its data in "+p.data, "", flags...)
 }
 
 func (p *planner) installService(why, token string, args ...string) {
@@ -75,16 +79,16 @@ func (p *planner) checkSameDrive() {
 	}
 }
 
+// planVote follows --spare, for one of two machines.
 func (p *planner) planVote() {
 	i := slices.IndexFunc(p.status.Peers, func(x admin.PeerStatus) bool { return x.ID != p.status.Self.ID })
 	self := p.self()
 	spare := p.settings["vote"] == "spare"
-	if len(p.status.Peers) != 2 || self.Role != "admin" || self.Voter && !spare {
+	if len(p.status.Peers) != 2 || self.Role != "admin" || self.Voter && !spare || p.flag(askSpare) == "" {
 		return
 	}
 	other := p.status.Peers[i].Name
-	switch wanted := p.agrees(askSpare, switchText(spare), "This machine can take the vote when %s shuts down. The "+
-		"machine that went off last must then come on first.\nIs %[1]s sometimes off?", other); {
+	switch wanted := p.flag(askSpare) == yes; {
 	case wanted && !spare:
 		p.add("take the vote when "+other+" shuts down", "dfsd", "config", "set", "vote", "spare")
 	case spare && !wanted:
@@ -93,7 +97,8 @@ func (p *planner) planVote() {
 }
 
 func (p *planner) planInvitation() {
-	if p.administers() && !p.joins && p.agrees(askInvite, switchText(p.creates), "Will another machine join?") {
+	usual := switchText(p.creates || len(p.lost) > 0)
+	if p.administers() && !p.joins && p.agrees(askInvite, usual, "Will another machine join?") {
 		p.add("print a secret token for dfsd setup on that machine", "dfsctl", "token", "create", "--uses", "1")
 	}
 }

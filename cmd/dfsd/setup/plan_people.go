@@ -70,8 +70,9 @@ func (p *planner) planPeople() {
 		}
 	}
 	list := func(names []string) string { return cmp.Or(strings.Join(names, ","), none) }
-	_, explicit := p.ask(prompt{askPeople, "Accounts of this machine: " + list(all) + ".\nWho gets a private folder?",
-		list(usual), p.choosePeople})
+	known := !slices.ContainsFunc(all, func(name string) bool { return !slices.Contains(usual, name) })
+	_, explicit := p.askUnlessKnown(known, prompt{askPeople,
+		"Accounts of this machine: " + list(all) + ".\nWho gets a private folder?", list(usual), p.choosePeople})
 	if p.completes = explicit || p.creates || p.joins; len(p.people) > 0 {
 		p.planGroup()
 	}
@@ -112,8 +113,8 @@ func (p *planner) planGroup() {
 	} else if p.creates && len(p.people) > 1 {
 		usual = usualGroup
 	}
-	name, explicit := p.ask(prompt{askGroup, "Which group of these people shares " + p.onDrive(sharedFolder) + "?",
-		usual, p.checkGroup})
+	name, explicit := p.askUnlessKnown(p.shared == nil || usual != none, prompt{askGroup,
+		"Which group of these people shares " + p.onDrive(sharedFolder) + "?", usual, p.checkGroup})
 	if name == none && explicit && p.shared != nil {
 		p.say("The folder stays shared. \"dfsctl shared remove\" ends that.")
 	}
@@ -234,7 +235,7 @@ func (p *planner) planSharedFolder() {
 }
 
 func (p *planner) planTasks() {
-	if p.group == "" || p.unmapped {
+	if p.group == "" || p.unmapped || len(p.lost) > 0 && p.flag(askTasks) == "" {
 		return
 	}
 	present := p.settings["task-group"]

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/peerconf"
 )
 
@@ -20,7 +21,7 @@ func (p *planner) planSnapshots() {
 	} else if present == off {
 		text += ` "yes" takes ` + usualSnapshots + "."
 	}
-	wanted, _ := p.ask(prompt{askSnapshots, text + "\nHow many snapshots should be kept?", usual, nil})
+	wanted, _ := p.askUnlessKnown(true, prompt{askSnapshots, text + "\nHow many snapshots should be kept?", usual, nil})
 	if wanted == yes {
 		wanted = cmp.Or(p.snapshots, usualSnapshots)
 	}
@@ -71,19 +72,32 @@ func (p *planner) planBackup() {
 		return
 	}
 	usual, text := none, "A daily backup needs another disk, as in /mnt/usb/backup, or s3:https://HOST/BUCKET."
+	var orphans []admin.Backup
 	for _, b := range p.backups {
 		if b.Here {
 			usual = string(b.Repository)
+		} else if p.isOrphan(b) {
+			orphans = append(orphans, b)
 		} else {
 			text = b.Peer + " makes a backup already."
 		}
 	}
-	to, _ := p.ask(prompt{askBackup, text + "\nWhere should this machine's backup go?", usual, func(to string) error {
+	check := func(to string) error {
 		if to == none || to == usual {
 			return nil
 		}
-		return p.need("restic")
-	}})
+		return cmp.Or(p.need("restic"), p.checkBackup(backup.Repository(to), p.mount, p.data))
+	}
+	offered := usual
+	for _, b := range orphans {
+		to := string(b.Repository)
+		text = "Nobody makes the lost machine's backup to " + to + " now. Its password lets a machine continue it."
+		if usual == none && p.joins && p.present() && check(to) == nil {
+			offered = to
+		}
+	}
+	to, _ := p.askUnlessKnown(len(p.backups) > 0 && len(orphans) == 0,
+		prompt{askBackup, text + "\nWhere should this machine's backup go?", offered, check})
 	if p.err == nil && usual != none && to != usual {
 		p.say("The backup to %s goes on. \"dfsctl backup remove\" ends it.", usual)
 	}
@@ -92,6 +106,13 @@ func (p *planner) planBackup() {
 		p.changeBackup(p.backups[i])
 	} else if to != none {
 		p.addBackup(to)
+	}
+	for _, b := range orphans {
+		if string(b.Repository) == to {
+			p.add("forget the lost machine's schedule; its runs stay", "dfsctl", "backup", "remove", b.ID)
+		} else if to != none {
+			p.say("The backup to %s stays overdue. \"dfsctl backup remove %s\" ends that.", b.Repository, b.ID)
+		}
 	}
 }
 

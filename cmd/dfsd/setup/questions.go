@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/spf13/pflag"
@@ -28,7 +29,7 @@ const (
 	none    = "none"
 	off     = "off"
 	forever = "forever"
-	keep    = "keep" // the present alert, which is not shown
+	keep    = "keep" // the present alert, which is not shown; or the present vote and storing
 
 	usualSnapshots = "hourly=24,daily=7,monthly=12"
 )
@@ -45,6 +46,8 @@ var (
 	askJoin  = &question{"join", parseSwitch, "yes: join the drive of another machine; no: create a drive", false}
 	askToken = &question{"token-file", parseToken, "join with the token in this file; - is standard input", true}
 	askMount = &question{"mount", parseMount, "where the drive appears", false}
+	askKind  = &question{"machine", parseKind, "always-on, sometimes-off or laptop: sets its vote and storing", false}
+	askStore = &question{"store", parseSwitch, "yes or no: a laptop stores copies", false}
 	askSpare = &question{"spare", parseSwitch, "yes or no: take the vote while the only voter is shut down", false}
 
 	askPeople = &question{"people", parseNames, "the accounts that get a folder, with commas; or none", false}
@@ -64,9 +67,9 @@ var (
 	askPassword  = &question{"password-file", parsePath, "a file with the password of the repository", false}
 	askInvite    = &question{"invite", parseSwitch, "yes or no: print a token for one more machine", false}
 
-	questions = []*question{askJoin, askToken, askMount, askSpare, askPeople, askGroup, askMap, askSame, askOwners,
-		askShare, askTasks, askSnapshots, askAlert, askTest, askBackup, askAt, askKeep, askPassword, askInvite,
-		askRestore}
+	questions = []*question{askJoin, askToken, askMount, askKind, askStore, askSpare, askPeople, askGroup, askMap,
+		askSame, askOwners, askShare, askTasks, askSnapshots, askAlert, askTest, askBackup, askAt, askKeep, askPassword,
+		askInvite, askRestore}
 )
 
 func invalid(format string, args ...any) error {
@@ -99,6 +102,14 @@ func parseToken(text string) (string, error) {
 		}
 	}
 	return "", invalid("the token is mistyped or cut off; dfsctl token create on the other machine prints a new one")
+}
+
+// checkToken refuses a token that can no longer admit a machine.
+func checkToken(text string) error {
+	if t, err := identity.ParseToken(text); err == nil && !t.Expiry.IsZero() && time.Now().After(t.Expiry) {
+		return invalid("by this machine's clock the token has expired; dfsctl token create prints a new one")
+	}
+	return nil
 }
 
 func expandHome(text string) (string, error) {
@@ -194,9 +205,13 @@ func checkCommand(text string) error {
 	return nil
 }
 
-// postCommand returns a hook that sends the plain text of an event, as ntfy expects it.
+// postCommand returns a hook that sends the plain text of an event, as ntfy expects it. Good news arrives
+// silently. The status is checked, because curl takes a redirect for a success.
 func postCommand(address string) string {
-	return `curl -fsS --data-raw "$DFS_EVENT_TEXT" ` + cli.Quoted(address)
+	return `curl -fsS -o /dev/null -w '%{http_code}' -H "Priority: $(case $DFS_EVENT_KIND:$DFS_EVENT_SEVERITY in ` +
+		`(*:error) echo high;; (test:*|*:warning) echo default;; (*) echo low;; esac)" ` +
+		`--data-raw "$DFS_EVENT_TEXT" ` + cli.Quoted(address) +
+		` | grep -q '^2' || { echo 'the address has not accepted the alert' >&2; exit 1; }`
 }
 
 func parseRepository(text string) (string, error) {

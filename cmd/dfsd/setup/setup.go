@@ -7,6 +7,7 @@ package setup
 
 import (
 	"context"
+	"os"
 	"runtime"
 
 	"github.com/spf13/cobra"
@@ -23,8 +24,11 @@ func Command(service systemd.Service, findData func(*cobra.Command) (string, err
 		Use:   "setup",
 		Short: "ask a few questions, and set up the drive on this machine",
 		Long: `setup asks a few questions, shows its plan as commands, and runs them once you agree. It covers the
-service, joining, the vote, people and their folders, snapshots, an alert and a backup. Begin on the machine that is
-always on. Without root, it sets up a drive for one person. It needs Linux.
+service, joining, the disk, the vote, people and their folders, snapshots, an alert and a backup. Begin on the machine
+that is always on. Without root, it sets up a drive for one person. It needs Linux.
+
+If the server is lost for good, run it on a surviving machine, and then on the new one. It gives up a machine only
+after you have typed its name.
 
 You can repeat it at any time. On an existing drive the defaults are the present values, so only your answers change
 something. Each flag answers one question. --yes takes the defaults for the others, and runs the plan.`,
@@ -52,7 +56,7 @@ something. Each flag answers one question. --yes takes the defaults for the othe
 		if err != nil {
 			return err
 		}
-		return run(c.Context(), d, machine{service, data})
+		return run(c.Context(), d, machine{service, data, c.Flags().Changed("data") || os.Getenv("DFS_DATA") != ""})
 	}
 	return c
 }
@@ -67,11 +71,16 @@ func run(ctx context.Context, d *dialogue, m machine) error {
 		if err != nil {
 			return err
 		}
-		if p.done() {
+		if s.recovery != nil && changed { // the voters were there a moment ago
+			return cli.Hint(fault.New("setup", fault.Unreachable, "the drive has stopped: %s", s.status.Self.Reason),
+				"dfsctl status; when the drive works: %s", p.resume())
+		}
+		if p.done() && s.recovery == nil {
 			d.conclude(s, changed)
 			return nil
 		}
 		steps, err := p.plan(s)
+		m.data = p.data
 		if err == nil && len(steps) > 0 {
 			d.show(steps, p.done())
 			if d.dryRun {

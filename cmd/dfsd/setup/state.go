@@ -5,6 +5,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
+	"dfs/cmd/internal/backup"
 )
 
 // Folders at the top of the drive.
@@ -21,7 +22,12 @@ type state struct {
 	dataFlag []string // names it for other commands; nil if they find it by themselves
 	mount    string   // the present mount point; before the first start, a free one
 
-	checkMount func(point string) error // for a new peer
+	host   string  // the machine's name
+	places []place // for the data of a new peer, the usual one first; nil: the user has named one
+
+	checkMount  func(data, point string) error // for a new peer
+	checkData   func(data string, typed bool) error
+	checkBackup func(to backup.Repository, own ...string) error
 
 	cluster         identity.ClusterID
 	member, running bool
@@ -48,6 +54,8 @@ type state struct {
 	shared    *group            // nil: sharedFolder is not shared
 	snapshots string            // the schedule of the whole drive; "": none
 	backups   []admin.Backup    // the schedules of the whole drive, of all peers
+	absent    []admin.Removal   // previews for the machines that should be on, and are away
+	recovery  *admin.Recovery   // not nil: the drive lacks its voters, and only the status is known
 }
 
 type account struct {

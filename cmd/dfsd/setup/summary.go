@@ -38,7 +38,8 @@ func (d *dialogue) warnOfGaps(s state) {
 			d.say("warning: "+format, args...)
 		}
 	}
-	warn(len(s.status.Peers) == 1, "all files are on one machine; run dfsd setup on a second one")
+	storing := slices.DeleteFunc(slices.Clone(s.status.Peers), func(x admin.PeerStatus) bool { return x.NoStore })
+	warn(len(storing) == 1, "all files are on one machine; run dfsd setup on a second one")
 	warn(!s.enabled, "the peer does not start with the machine; dfsd service install changes that")
 	warn(s.enabled && !s.lingers, "the peer ends when you log out; loginctl enable-linger %s changes that, and "+
 		"needs sudo on some systems", s.user)
@@ -47,6 +48,9 @@ func (d *dialogue) warnOfGaps(s state) {
 	warn(len(s.logins.Conflicts) == 0 && s.logins.LockedOut != "", "%s", s.logins.LockedOut)
 	for _, peer := range s.logins.Unknown {
 		warn(true, "the accounts of %s were not compared; run dfsd setup again when it runs", peer)
+	}
+	for _, peer := range s.undeclared() {
+		warn(true, "the drive does not know whether %s is always on; run dfsd setup there", peer)
 	}
 	warn(peerconf.Hook(s.settings["on-event"]) == "", "this machine sends no alerts")
 	warn(s.administers() && s.snapshots == "", "the drive has no schedule for snapshots")

@@ -17,3 +17,12 @@ func folderOf(info fs.FileInfo) folder {
 func discardInput(tty *os.File) {
 	_ = unix.IoctlSetInt(int(tty.Fd()), unix.TCFLSH, unix.TCIFLUSH) // the next read reports a broken terminal
 }
+
+// freeBytes returns the free space of a directory's disk, or 0.
+func freeBytes(dir string) int64 {
+	var st unix.Statfs_t
+	if unix.Statfs(dir, &st) != nil {
+		return 0
+	}
+	return int64(st.Bavail) * int64(st.Bsize)
+}

@@ -12,3 +12,5 @@ import (
 func folderOf(fs.FileInfo) folder { return folder{} }
 
 func discardInput(*os.File) {}
+
+func freeBytes(string) int64 { return 0 }

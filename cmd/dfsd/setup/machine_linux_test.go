@@ -1,0 +1,133 @@
+package setup
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/mountinfo"
+)
+
+// typing returns a terminal that gives these lines, and then Enter.
+func typing(t *testing.T, lines []string) *os.File {
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	tty, keys := os.NewFile(uintptr(fds[0]), "tty"), os.NewFile(uintptr(fds[1]), "keys")
+	t.Cleanup(func() { tty.Close() })
+	defer keys.Close()
+	for _, line := range append(lines, make([]string, 20)...) {
+		keys.WriteString(line + "\n")
+	}
+	return tty
+}
+
+func TestMachinesAndTheirLoss(t *testing.T) {
+	fresh := func(s *state) {
+		s.member, s.running, s.lingers, s.data = false, false, true, "/var/lib/dfs"
+		s.places = []place{{s.data, 3e9}, {"/srv/disk/dfs-data", 40e9}}
+		s.checkData = func(string, bool) error { return nil }
+	}
+	stopped := func(s *state) {
+		s.recovery = &admin.Recovery{Unreachable: []string{"server"}, LostBytes: 512, Files: []string{"/new"}}
+	}
+	away := func(s *state) { s.absent = []admin.Removal{{Name: "server"}} }
+	const install, set, script = "dfsd service install - --mount /dfs", "dfsd config set ", "--yes"
+	for name, c := range map[string]struct {
+		change             func(*state)
+		typed, want, shown string
+	}{
+		"a script keeps vote and disk": {fresh, script, install, ""},
+		"Enter takes no vote":          {fresh, "", install + " --vote no", "/srv/disk/dfs-data (40"},
+		"a new laptop":                 {fresh, "laptop", install + " --vote no --no-store", ""},
+		"a data disk": {fresh, "always on,2,/srv/disk",
+			install + " --vote yes --zone desktop --data /srv/disk/dfs-data", "write a whole path"},
+		"Enter changes no member": {nil, "", "", ""},
+		"beside a server":         {nil, "sometimes off", set + "vote no", ""},
+		"without a server": {func(s *state) { s.status.Peers[0].Vote = "spare" }, "sometimes off",
+			set + "vote spare", ""},
+		"a laptop keeps the second copy": {nil, "laptop", set + "vote no", "fewer copies"},
+		"unless the user declines":       {nil, "laptop,no", set + "vote no no-store yes", ""},
+
+		"a script recovers nothing": {stopped, script, "error", "First try to start server"},
+		"nor does Enter":            {stopped, "", "error", "/new"},
+		"nor yes":                   {stopped, "yes,desktop", "error", ""},
+		"nor a machine without copies": {func(s *state) { stopped(s); s.status.Peers[1].NoStore = true },
+			"server", "error", ""},
+		"the name recovers":    {stopped, "server", "dfsctl cluster recover --yes", ""},
+		"Enter removes nobody": {away, "", "", "server is away"},
+		"the removal is last":  {away, "server", "dfsctl token create --uses 1; dfsctl peer remove server", "phone"},
+	} {
+		s := settled()
+		s.host, s.settings["vote"], s.status.Peers[1].Vote = "desktop", "auto", "auto"
+		s.status.Peers[0].Role, s.status.Peers[0].Vote = "admin", yes
+		if c.change != nil {
+			c.change(&s)
+		}
+		var out strings.Builder
+		d := &dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}}
+		if !s.member {
+			d.flags = map[*question]string{askToken: "SECRET"}
+		}
+		if c.typed != script {
+			d.tty = typing(t, strings.Split(c.typed, ","))
+		}
+		steps, err := newPlanner(d).plan(s)
+		var got []string
+		for _, s := range steps {
+			got = append(got, s.String())
+		}
+		if err != nil {
+			got = append(got, "error")
+		}
+		if strings.Join(got, "; ") != c.want || !strings.Contains(out.String(), c.shown) {
+			t.Errorf("%s: %q, %v; want %q and %q in\n%s", name, got, err, c.want, c.shown, &out)
+		}
+	}
+}
+
+func TestFurtherDisks(t *testing.T) {
+	mounts, err := mountinfo.Parse(`1 0 8:1 / / rw - ext4 /dev/sda1 rw
+2 1 8:2 / /boot rw - ext4 /dev/sda2 rw
+3 1 8:3 / /srv/disk rw - xfs /dev/sdb rw
+4 1 8:3 /a /srv/bound rw - xfs /dev/sdb rw
+5 1 8:4 / /srv/old ro - ext4 /dev/sdc ro
+6 1 8:5 / /media/ann/stick rw - ext4 /dev/sdd rw
+7 1 0:9 / /tmp rw - tmpfs none rw
+`)
+	if got := furtherDisks(mounts, "/var/lib/dfs"); err != nil || !slices.Equal(got, []string{"/srv/disk"}) {
+		t.Error(got, err)
+	}
+}
+
+func TestOnlyBadNewsAndTestsRing(t *testing.T) {
+	if _, err := exec.LookPath("curl"); err != nil {
+		t.Skip("needs curl")
+	}
+	got := make(chan string, 1)
+	ntfy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if got <- r.Header.Get("Priority"); r.URL.Path == "/moved" {
+			http.Redirect(w, r, "/login", http.StatusFound)
+		}
+	}))
+	defer ntfy.Close()
+	for _, c := range []struct{ path, kind, severity, want string }{
+		{"/topic", "backup done", "info", "low"}, {"/topic", "test", "info", "default"},
+		{"/topic", "peer away", "warning", "default"}, {"/moved", "disk", "error", "high"},
+	} {
+		cmd := exec.Command("sh", "-c", postCommand(ntfy.URL+c.path))
+		cmd.Env = append(os.Environ(), "no_proxy=*", "DFS_EVENT_KIND="+c.kind, "DFS_EVENT_SEVERITY="+c.severity)
+		out, err := cmd.CombinedOutput()
+		if (err != nil) != (c.path == "/moved") || len(got) == 0 || <-got != c.want {
+			t.Fatalf("%+v: %v %s", c, err, out)
+		}
+	}
+}

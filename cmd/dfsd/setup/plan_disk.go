@@ -1,0 +1,105 @@
+package setup
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"dfs/cluster/mountinfo"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
+	"dfs/net/cluster"
+)
+
+// dataFolder is the data directory at the top of a further disk.
+const dataFolder = "dfs-data"
+
+// place is a possible data directory.
+type place struct {
+	data string
+	free int64
+}
+
+// askDisk is not among the questions, because --data also selects an existing peer.
+var askDisk = &question{flag: "data", parse: func(text string) (string, error) {
+	if !strings.HasPrefix(text, "/") && !strings.HasPrefix(text, "~") {
+		return "", invalid("%q: write a whole path", text)
+	}
+	return parsePath(text)
+}}
+
+// furtherDisks returns one mount point for each local disk, except the disk of data. It leaves out disks that a desktop
+// has mounted, because they are absent until somebody logs in.
+func furtherDisks(mounts []mountinfo.Mount, data string) (points []string) {
+	var own mountinfo.Mount
+	for _, m := range mounts {
+		if (m.Point == "/" || isBelow(data, m.Point)) && len(m.Point) >= len(own.Point) {
+			own = m
+		}
+	}
+	seen := map[string]bool{own.Device: true}
+	for _, m := range mounts {
+		local := slices.Contains([]string{"ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "bcachefs"}, m.Type)
+		passing := isBelow(m.Point, "/run") || strings.HasPrefix(filepath.Dir(m.Point), "/media/")
+		if local && !passing && !seen[m.Device] && strings.HasPrefix(m.Options, "rw") && !isBelow(m.Point, "/boot") {
+			points, seen[m.Device] = append(points, m.Point), true
+		}
+	}
+	return points
+}
+
+func isBelow(path, dir string) bool { return path == dir || mounttab.Within(dir, path) }
+
+// readPlaces lists the usual data directory, and one on each further disk that this user can write.
+func (s *state) readPlaces() {
+	s.places, s.checkData = []place{{s.data, freeBytes(peerconf.Existing(s.data))}}, checkData
+	mounts, _ := mountinfo.Read(mountinfo.Self) // without the table there is nothing to offer
+	for _, point := range furtherDisks(mounts, peerconf.RealMount(s.data)) {
+		if data := filepath.Join(point, dataFolder); peerconf.CheckData(data) == nil {
+			s.places = append(s.places, place{data, freeBytes(point)})
+		}
+	}
+}
+
+// checkData refuses a directory in which no new peer can start. A typed one must have its parent.
+func checkData(data string, typed bool) error {
+	if _, err := os.Stat(filepath.Dir(data)); err != nil && typed {
+		return invalid("%s is missing; is its disk mounted?", filepath.Dir(data))
+	}
+	if err := peerconf.CheckData(data); err != nil {
+		return err
+	}
+	if peerdir.HasIdentity(data) {
+		return invalid("%s has a peer already; to start that one: dfsd setup --data %s", data, cli.Quoted(data))
+	}
+	return peerconf.CheckFresh(data, "")
+}
+
+// chooseDisk asks for the data directory if there is a choice, or if the usual one is unfit.
+func (p *planner) chooseDisk() {
+	if !p.present() || len(p.places) == 0 {
+		return
+	}
+	usual, text := p.data, "Setup formats nothing. The disk must be mounted at each start, as by /etc/fstab.\n"
+	if len(p.places) == 1 && p.checkData(usual, false) == nil {
+		return
+	}
+	for _, x := range p.places {
+		text += fmt.Sprintf("  %s (%s free)\n", x.data, cluster.Bytes(x.free))
+	}
+	p.ask(prompt{askDisk, text + "Where should this machine store the data?", usual, func(data string) error {
+		if p.data = data; slices.ContainsFunc(p.places, func(x place) bool {
+			return x.data == filepath.Join(data, dataFolder)
+		}) {
+			p.data = filepath.Join(data, dataFolder)
+		}
+		return p.checkData(p.data, p.data != usual)
+	}})
+	if p.err == nil && p.data != usual {
+		p.dataFlag = []string{"--data", p.data}
+	}
+}

@@ -1,0 +1,169 @@
+package setup
+
+import (
+	"slices"
+	"strings"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/human"
+)
+
+// Kinds of machines.
+const (
+	alwaysOn     = "always on"
+	sometimesOff = "sometimes off"
+	laptop       = "laptop"
+
+	usualCopies = 2
+)
+
+func parseKind(text string) (string, error) {
+	switch strings.ReplaceAll(human.Word(text), "-", " ") {
+	case alwaysOn, "always", "server":
+		return alwaysOn, nil
+	case sometimesOff, "sometimes", "desktop":
+		return sometimesOff, nil
+	case laptop, "a laptop":
+		return laptop, nil
+	case keep:
+		return keep, nil
+	}
+	return "", invalid("%q: write always on, sometimes off, or laptop", text)
+}
+
+// presentKind returns the kind that the settings show, or keep if nobody has chosen one.
+func (s state) presentKind() string {
+	switch vote := s.settings["vote"]; {
+	case vote == yes:
+		return alwaysOn
+	case human.IsOn(s.settings["no-store"]):
+		return laptop
+	case vote == no, vote == "spare":
+		return sometimesOff
+	}
+	return keep
+}
+
+// chooseKind reports whether the answer was explicit. A script changes votes and storing only by its flags.
+func (p *planner) chooseKind(usual string) (explicit bool) {
+	if p.kind = keep; p.flag(askKind) != "" || p.present() {
+		p.kind, explicit = p.ask(prompt{askKind, "The machines that are always on keep the drive going for the " +
+			"others.\nIs this machine always on, sometimes off, or a laptop?", usual, nil})
+	}
+	return explicit
+}
+
+// kindFlags asks a new machine for its kind, and returns the flags of its first start. So a machine that may go off
+// never holds a vote that the others need, even if setup ends early.
+func (p *planner) kindFlags() []string {
+	if p.joins {
+		p.chooseKind(sometimesOff)
+	} else {
+		p.chooseKind(alwaysOn)
+	}
+	flags := []string{"--vote", no}
+	switch {
+	case p.kind == keep:
+		return nil
+	case p.kind == alwaysOn && p.settings["zone"] == "":
+		flags = []string{"--vote", yes, "--zone", p.host}
+	case p.kind == alwaysOn:
+		flags = []string{"--vote", yes}
+	case p.kind == sometimesOff && p.creates:
+		flags = []string{"--vote", "spare"}
+	case p.kind == laptop && p.joins:
+		return append(flags, "--no-store")
+	}
+	if p.joining && human.IsOn(p.settings["no-store"]) { // from an earlier answer
+		flags = append(flags, "--no-store=false")
+	}
+	return flags
+}
+
+// planKind derives a member's vote and storing from its kind, and from the other members.
+func (p *planner) planKind() {
+	self := p.self()
+	if !p.running || self.Far != nil {
+		return
+	}
+	if p.kind == "" && len(p.lost) > 0 && p.presentKind() != keep && p.flag(askKind) == "" {
+		return
+	}
+	if p.kind == "" && !p.chooseKind(p.presentKind()) || p.kind == keep {
+		return
+	}
+	vote, stores, zone := no, true, self.Zone
+	if p.kind == alwaysOn {
+		vote, stores = yes, !self.NoStore || self.Vote != yes // a witness stays one
+	} else if p.kind == laptop {
+		stores = p.laptopStores()
+	} else if p.flag(askSpare) != no && (self.Vote == "spare" || len(p.others(countsAsVoter)) == 0) {
+		vote = "spare"
+	}
+	if p.kind == alwaysOn && zone == "" {
+		zone = p.host
+	} else if p.kind != alwaysOn && self.Vote == yes && zone == p.host {
+		p.add("share a zone with the machines that go off", "dfsd", "config", "unset", "zone")
+	}
+	var changes []string
+	if vote != self.Vote && self.Role == "admin" {
+		changes = append(changes, "vote", vote)
+	}
+	if stores == self.NoStore {
+		changes = append(changes, "no-store", switchText(!stores))
+	}
+	if zone != self.Zone {
+		changes = append(changes, "zone", zone)
+	}
+	if len(changes) > 0 {
+		p.add("keep the vote and a copy on the machines that are always on",
+			slices.Concat([]string{"dfsd", "config", "set"}, changes)...)
+	}
+}
+
+// laptopStores asks whenever the drive could have fewer copies without this machine.
+func (p *planner) laptopStores() bool {
+	const question = "\nShould this laptop store copies?"
+	switch others := len(p.others(storesAtOnce)); {
+	case others == 0:
+		return true
+	case others < max(usualCopies, p.status.Cluster.Copies):
+		return p.agrees(askStore, switchText(p.joins || !p.self().NoStore),
+			"Without this laptop, files have fewer copies: only %d."+question, others)
+	case !p.self().NoStore:
+		return p.agrees(askStore, yes, "Without this laptop, no folder can have more than %d copies or shards."+
+			question, others)
+	}
+	return p.flag(askStore) == yes
+}
+
+func storesAtOnce(x admin.PeerStatus) bool { return !x.NoStore && x.Far == nil }
+
+func countsAsVoter(x admin.PeerStatus) bool {
+	return x.Role == "admin" && (x.Vote == yes || x.Vote == "auto" && storesAtOnce(x))
+}
+
+// others returns the other members that match, without those that the user has given up.
+func (p *planner) others(match func(admin.PeerStatus) bool) []admin.PeerStatus {
+	return slices.DeleteFunc(slices.Clone(p.status.Peers), func(x admin.PeerStatus) bool {
+		return x.ID == p.status.Self.ID || slices.Contains(p.lost, x.Name) || !match(x)
+	})
+}
+
+// undeclared returns the machines of unknown kind, if that matters: of three or more, they may hold a vote or all
+// copies of a file while the others expect to go on.
+func (s state) undeclared() (names []string) {
+	storing, declared := 0, false
+	for _, x := range s.status.Peers {
+		if storesAtOnce(x) {
+			storing++
+		}
+		if declared = declared || x.Vote != "auto"; x.Vote == "auto" && countsAsVoter(x) {
+			names = append(names, x.Name)
+		}
+	}
+	if storing <= usualCopies || !declared {
+		return nil
+	}
+	return names
+}

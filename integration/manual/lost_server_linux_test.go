@@ -1,0 +1,103 @@
+package manual
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+)
+
+func (m machine) output(line string) []byte {
+	m.t.Helper()
+	out, err := m.command(line).Output()
+	if err != nil {
+		m.t.Fatalf("%s: %v", line, err)
+	}
+	return out
+}
+
+// cutPower ends all processes of the machine at once.
+func (m machine) cutPower() {
+	m.t.Helper()
+	m.enter = slices.Clone(m.enter)
+	m.enter[slices.Index(m.enter, "-c")+1] = `. "$0/machines.sh"; kill -s KILL "$(first "$1")"`
+	m.run("")
+}
+
+// addLaptop joins a laptop on which an earlier attempt has failed, with another data directory.
+func addLaptop(server, laptop machine, alerts string) {
+	token := tokenText.Find(server.output("dfsctl token create"))
+	laptop.run("useradd -m ann; useradd -m bob; mkdir -p /var/lib/dfs; touch /var/lib/dfs/up.lock")
+	laptop.start("dfsd setup --data /srv/peer").answer(`already? [no] yes
+		print there? ` + string(token) + `
+		or a laptop? [sometimes off] laptop
+		appear? [/dfs]
+		commands? [yes]
+		as tasks? [no]
+		alerts go? [none] ` + alerts + `
+		commands? [yes]`).end(0)
+	laptop.run("dfsd config no-store", "...", "no-store true ...")
+}
+
+// checkNight requires that the server reads and writes while all other peers are shut down.
+func checkNight(server machine, others ...machine) {
+	server.run("head -c 1M /dev/urandom >>/dfs/film; dfsctl wait durable /dfs")
+	for _, m := range others {
+		m.run("systemctl stop dfsd")
+	}
+	server.run("cp /dfs/film /dfs/copy; sync /dfs/copy")
+	for _, m := range others {
+		m.run("systemctl start dfsd; dfsctl wait ready; cmp /dfs/film /dfs/copy")
+	}
+	server.run("dfsctl wait durable /dfs")
+}
+
+// moveDisk gives another machine the contents of the backup's disk.
+func moveDisk(from, to machine) {
+	cmd := to.command("mkdir /mnt/usb; mount -t tmpfs none /mnt/usb; tar -C /mnt/usb -x")
+	cmd.Stdin = bytes.NewReader(from.output("tar -C /mnt/usb -c backup"))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		to.t.Fatalf("%v: %s", err, out)
+	}
+}
+
+// loseServer follows the manual on the survivors, and returns the token for the new machine.
+func loseServer(server, desktop, laptop machine) (token string) {
+	t, recovery := server.t, pageNamed(server.t, "docs/recovery.md")
+	server.cutPower()
+	desktop.run("while dfsctl wait ready --timeout 1s; do sleep 0.1; done")
+	command, dialogue, _ := strings.Cut(find(t, recovery, "desktop\\$ ([^`]*)"), "\n")
+	desktop.run("! "+command+" --yes", "...", "...First try to start server...", "...", "next: start server...")
+	screen := desktop.start(command).expect("would be lost", "").answer(dialogue).answer(`alerts go? [keep]
+		a test? [no]
+		backup go? [none]
+		join? [yes]`).expect("phone logins", "").answer("commands? [yes]").expect("removed server", "").end(0)
+	desktop.run("dfsctl backup list || true", "...", "...overdue...", "...")
+	laptop.run(find(t, recovery, "On a laptop, then run `([^`]*)`") + "; cmp /dfs/film /dfs/copy")
+	return tokenText.FindString(screen)
+}
+
+// replaceServer sets up a machine with the old name. Its usual data directory is taken, and some answers are wrong.
+func replaceServer(m machine, token, alerts string) {
+	m.run("hostname server; useradd -m ann; useradd -m bob; mkdir -p /var/lib/dfs/other")
+	m.start("dfsd setup").answer(`already? [no] yes
+		print there? `+token+`
+		or a laptop? [sometimes off] always on
+		the data? [/var/lib/dfs]
+		the data? [/var/lib/dfs] /srv/absent/peer
+		the data? [/var/lib/dfs] /srv/peer
+		appear? [/dfs] /srv
+		appear? [/dfs]
+		commands? [yes]
+		as tasks? [no]
+		alerts go? [none] `+alerts+`
+		backup go? [/mnt/usb/backup] /dfs/backup
+		backup go? [/mnt/usb/backup] /mnt/absent/backup
+		backup go? [/mnt/usb/backup]
+		of day? [03:00]
+		or forever? 30
+		commands? [yes]`).expect("$ dfsctl events test", "").answer("of the repository: PASSWORD").end(0)
+	m.run("dfsctl wait healthy; until dfsctl peer info server | grep 'server is.*leader'; do sleep 0.1; done")
+	m.run("dfsctl backup list --json | grep -o '\"state\": *\"[a-z]*\"'", `"state":..."good"`)
+	m.run("test -d /srv/peer/blocks; sudo -u bob cat /dfs/shared/shopping", "milk", "eggs")
+	m.run("RESTIC_PASSWORD=PASSWORD restic -r /mnt/usb/backup dump latest /film | cmp - /dfs/film")
+}
