@@ -73,7 +73,7 @@ func TestGuide(t *testing.T) {
 	checkDesktopTrash(desktop)
 	server.run("for u in ann bob; do cd /dfs/$u; sudo -u $u sh -c 'touch note && gio trash note'; done")
 
-	addLaptop(server, laptop, address)
+	addLaptop(server, laptop, token, address)
 	for _, m := range machines[:3] {
 		s := m.start("dfsd setup").expect("? [", strings.Repeat("\r", 20)).expect("Nothing to change", "")
 		if screen := s.end(0); strings.Contains(screen, "warning") || strings.Contains(screen, "TOPIC") {

@@ -19,14 +19,15 @@ func (m machine) output(line string) []byte {
 func (m machine) cutPower() {
 	m.t.Helper()
 	m.enter = slices.Clone(m.enter)
-	m.enter[slices.Index(m.enter, "-c")+1] = `. "$0/machines.sh"; kill -s KILL "$(first "$1")"`
+	m.enter[slices.Index(m.enter, "-c")+1] = `. "$0/machines.sh"; kill -s KILL "$(first "$1")"; rm "/mnt/$1.pid"`
 	m.run("")
 }
 
 // addLaptop joins a laptop on which an earlier attempt has failed, with another data directory.
-func addLaptop(server, laptop machine, alerts string) {
+func addLaptop(server, laptop machine, usedToken, alerts string) {
 	token := tokenText.Find(server.output("dfsctl token create"))
-	laptop.run("useradd -m ann; useradd -m bob; mkdir -p /var/lib/dfs; touch /var/lib/dfs/up.lock")
+	laptop.run("useradd -m ann; useradd -m bob")
+	laptop.run("! echo " + usedToken + " | dfsd setup --yes --token-file - && test -e /var/lib/dfs/up.lock")
 	laptop.start("dfsd setup --data /srv/peer").answer(`already? [no] yes
 		print there? ` + string(token) + `
 		or a laptop? [sometimes off] laptop
@@ -60,11 +61,14 @@ func moveDisk(from, to machine) {
 	}
 }
 
-// loseServer follows the manual on the survivors, and returns the token for the new machine.
+// loseServer follows the manual after a death at night, and returns the token for the new machine.
 func loseServer(server, desktop, laptop machine) (token string) {
 	t, recovery := server.t, pageNamed(server.t, "docs/recovery.md")
+	const morning = "systemctl start --no-block dfsd; until dfsctl peer list | grep desktop; do sleep 0.1; done"
+	laptop.run("systemctl stop dfsd")
+	desktop.run("systemctl stop dfsd")
 	server.cutPower()
-	desktop.run("while dfsctl wait ready --timeout 1s; do sleep 0.1; done")
+	desktop.run(morning)
 	command, dialogue, _ := strings.Cut(find(t, recovery, "desktop\\$ ([^`]*)"), "\n")
 	desktop.run("! "+command+" --yes", "...", "...First try to start server...", "...", "next: start server...")
 	screen := desktop.start(command).expect("would be lost", "").answer(dialogue).answer(`alerts go? [keep]
@@ -72,6 +76,8 @@ func loseServer(server, desktop, laptop machine) (token string) {
 		backup go? [none]
 		join? [yes]`).expect("phone logins", "").answer("commands? [yes]").expect("removed server", "").end(0)
 	desktop.run("dfsctl backup list || true", "...", "...overdue...", "...")
+	laptop.run(morning + "; until dfsctl cluster rejoin; do sleep 0.1; done")
+	laptop.run("! dfsd setup --yes", "...", "next: ...cluster rejoin...")
 	laptop.run(find(t, recovery, "On a laptop, then run `([^`]*)`") + "; cmp /dfs/film /dfs/copy")
 	return tokenText.FindString(screen)
 }

@@ -158,12 +158,20 @@ func StartCommand(data string) string {
 }
 
 // NoPeer reports whether no peer has ever run in data. A directory that this user cannot read may have one.
-func NoPeer(data string) bool { return !KnownPeer(data) && onlyAttempted(data) }
+func NoPeer(data string) bool {
+	for _, part := range []string{flagsFile, UpLock, "identity"} {
+		if _, err := os.Stat(filepath.Join(data, part)); !missing(err) {
+			return false
+		}
+	}
+	return true
+}
 
-// onlyAttempted reports whether data has at most the remains of a failed start, such as a lock that nobody holds.
+// onlyAttempted reports whether data has at most the remains of a failed start: a key without a cluster, and a lock
+// that nobody holds. An interrupted setup also leaves flags in the machine's directory.
 func onlyAttempted(data string) bool {
-	_, err := os.Stat(filepath.Join(data, "identity"))
-	return missing(err) && pidlock.Holder(filepath.Join(data, UpLock)) == 0
+	_, err := os.Stat(filepath.Join(data, "identity", "cluster.json"))
+	return missing(err) && (data == machineData || !KnownPeer(data)) && pidlock.Holder(filepath.Join(data, UpLock)) == 0
 }
 
 // IsDefault reports whether commands without --data use data.

@@ -19,7 +19,7 @@ func ExistingData(f *pflag.FlagSet, env Env) (string, error) {
 	data, err := ResolveData(f, env)
 	named, _ := env(variable("data"))
 	if service := cmp.Or(userService(), MachineService()); service != "" && named == "" && !f.Changed("data") &&
-		(err != nil || NoPeer(data) || data == machineData && onlyAttempted(data)) {
+		(err != nil || onlyAttempted(data)) {
 		return service, nil
 	}
 	return data, err

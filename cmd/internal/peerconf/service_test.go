@@ -68,15 +68,9 @@ func TestExistingData(t *testing.T) {
 	}
 	check("a service", "", "/srv/dfs")
 	check("a named directory", own, own)
-	if err := os.MkdirAll(own, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(own, UpLock), []byte("1\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	check("the lock of a failed start", "", "/srv/dfs")
-	if err := os.MkdirAll(filepath.Join(own, "identity"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	write(t, filepath.Join(own, "identity", "key.pem"), "")
+	write(t, filepath.Join(own, UpLock), "1\n")
+	check("after a failed join", "", "/srv/dfs")
+	write(t, filepath.Join(own, "identity", "cluster.json"), "")
 	check("an own peer", "", own)
 }
