@@ -79,3 +79,24 @@ func TestRetentionCountsOnlyRunsThatAreGone(t *testing.T) {
 	awaitEventKind(t, p, "backup not thinned")
 	run(backUp, "removed 2 old runs")
 }
+
+// A folder that only its settings create would belong to root, and its former owner could not even remove it.
+func TestRestoreCreatesNoFolderThatWasLeftOut(t *testing.T) {
+	_, run := backupShell(t)
+	run(`kept=d/$(printf 'caf\351'); mkdir -p d/films/old $kept; touch d/letter
+		$ctl quota set d/films/old bytes=1G; $ctl quota set $kept bytes=1G
+		$ctl backup run d --to $repository --exclude films
+		$ctl backup restore new --from $repository; test ! -e new/films; $ctl quota list`, "/new/caf")
+}
+
+// Its files have their full sizes, so the retention would replace the good runs with zeros.
+func TestAnIncompleteRestoreIsNotBackedUp(t *testing.T) {
+	p, run := backupShell(t)
+	run(`mkdir d $repository.bin; echo text >d/letter; $ctl backup run d --to $repository; rm d/letter
+		printf '#!/bin/sh\ntest $1 != restore && exec %s "$@"' $(command -v restic) >$repository.bin/restic
+		chmod +x $repository.bin/restic
+		PATH=$repository.bin:$PATH $ctl backup restore d --from $repository || truncate -s 5 d/letter
+		$ctl backup run d --to $repository || echo $(ls $repository/snapshots | wc -l) snapshots`, "2 snapshots")
+	awaitBackup(t, p, "has failed", func(b admin.BackupStatus) bool { return strings.Contains(b.Cause, "restore") })
+	run(`rm d/letter; $ctl backup restore d --from $repository; $ctl backup run d --to $repository`, "backed up")
+}

@@ -47,6 +47,7 @@ const (
 	causeIncomplete = "some files could not be read"
 	causeUnfinished = "the run was killed, or has ended with its peer"
 	causeSettings   = "the files are saved, but their settings cannot be read"
+	causeRestoring  = "a restore of the directory is incomplete"
 	causeOther      = "restic has failed"
 )
 
@@ -270,6 +271,10 @@ func (r *run) removed(ctx context.Context) bool {
 func (r *run) backUp(ctx context.Context, used bool) error {
 	if err := r.checkDir(); err != nil {
 		return failed(causeSnapshot, err)
+	}
+	if ContentOf(filepath.Join(r.status.Self.Mount, r.Dir)) == Unfinished { // its zeros would replace the good runs
+		return failed(causeRestoring, cli.Hint(fault.New("backup", fault.Refused, causeRestoring),
+			"complete the restore; or, to keep the files as they are, remove its RESTORE-INCOMPLETE file"))
 	}
 	if err := r.Repository.checkOutside(ctx, r.status); err != nil {
 		return failed(causePlace, err)

@@ -240,6 +240,7 @@ func (r *restoration) putFiles(ctx context.Context, tool *restic, files saved) e
 		}
 	}
 	if r.sameRun {
+		r.dropExcluded(ctx, tool, files)
 		if r.putLayouts(ctx); r.Empty {
 			return ctx.Err()
 		}

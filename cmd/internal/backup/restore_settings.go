@@ -47,6 +47,22 @@ func (r *restoration) keepChosen(ctx context.Context) error {
 	return nil
 }
 
+// dropExcluded drops the settings of directories that the run has left out, because nothing would give these their
+// owners. A damaged run keeps all its settings.
+func (r *restoration) dropExcluded(ctx context.Context, tool *restic, files saved) {
+	if len(r.Exclude) == 0 {
+		return
+	}
+	listed := func(d admin.DirSettings) string { return "/" + string([]rune(string(d.Path))) } // JSON is valid UTF-8
+	absent := map[string]bool{}
+	for _, d := range r.Directories {
+		absent[listed(d)] = d.Path != "."
+	}
+	if tool.list(ctx, func(e entry) { delete(absent, e.Path) }, files.ID) == nil {
+		r.Directories = slices.DeleteFunc(r.Directories, func(d admin.DirSettings) bool { return absent[listed(d)] })
+	}
+}
+
 // putLayouts sets the layouts. If the settings belong to the files, it creates their directories. Otherwise the files
 // are there already, and it drops the settings of directories that are not among them.
 func (r *restoration) putLayouts(ctx context.Context) {
