@@ -13,6 +13,7 @@ import (
 	"dfs/cmd/internal/mounttab"
 	"dfs/cmd/internal/peerconf"
 	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // dataFolder is the data directory at the top of a further disk.
@@ -90,6 +91,9 @@ func (p *planner) chooseDisk() {
 	}
 	for _, x := range p.places {
 		text += fmt.Sprintf("  %s (%s free)\n", x.data, cluster.Bytes(x.free))
+		if err := p.checkData(x.data, false); err != nil { // it may have the drive that the user takes for lost
+			text += "    " + strings.TrimPrefix(fault.Text(err), "setup: ") + "\n"
+		}
 	}
 	p.ask(prompt{askDisk, text + "Where should this machine store the data?", usual, func(data string) error {
 		if p.data = data; slices.ContainsFunc(p.places, func(x place) bool {

@@ -50,10 +50,15 @@ func (s state) missingVoters(r admin.Recovery) (names []string) {
 	return names
 }
 
-// readAbsent previews the removal of each machine that should be on, and is away.
+// mayBeLost reports whether a machine is away that keeps the drive going. Without a server, the spares do that.
+func mayBeLost(x admin.PeerStatus) bool {
+	return x.State == cluster.Dead.String() && (countsAsVoter(x) || x.Vote == "spare")
+}
+
+// readAbsent previews the removal of each machine that may be lost.
 func (s *state) readAbsent(ctx context.Context, client *admin.Client) error {
 	for _, x := range s.status.Peers {
-		if x.ID != s.status.Self.ID && x.State == cluster.Dead.String() && countsAsVoter(x) {
+		if x.ID != s.status.Self.ID && mayBeLost(x) {
 			r, err := client.RemovePeer(ctx, admin.RemoveAsk{Peer: x.ID, DryRun: true})
 			if err != nil {
 				return err

@@ -91,7 +91,7 @@ func (p *planner) planVote() {
 	switch wanted := p.flag(askSpare) == yes; {
 	case wanted && !spare:
 		p.add("take the vote when "+other+" shuts down", "dfsd", "config", "set", "vote", "spare")
-	case spare && !wanted:
+	case spare && !wanted && (p.answers[askKind] == "" || p.kind == keep): // otherwise planKind has set the vote
 		p.add("no longer take the vote", "dfsd", "config", "set", "vote", "auto")
 	}
 }

@@ -125,7 +125,7 @@ func (p *planner) askRules(at, runs string) (string, string) {
 }
 
 func (p *planner) addBackup(to string) {
-	if p.offerRestore(to) {
+	if p.offerRestore(to, func() { p.addBackup(to) }) {
 		return
 	}
 	usual := forever
@@ -145,6 +145,10 @@ func (p *planner) addBackup(to string) {
 
 // changeBackup leaves the interval and the password as they are.
 func (p *planner) changeBackup(b admin.Backup) {
+	if p.content == backup.NoFiles && p.flag(askRestore) == yes &&
+		p.offerRestore(string(b.Repository), func() { p.changeBackup(b) }) {
+		return
+	}
 	p.flag(askPassword)
 	args := []string{"dfsctl", "backup", "run", p.mount, "--to", string(b.Repository)}
 	presentAt, presentRuns := cmp.Or(b.At, off), keepText(b.Keep)

@@ -45,8 +45,9 @@ func (p *planner) planUnfinishedRestore() {
 	p.topics = p.topics[:1]
 }
 
-// offerRestore reports whether the first backup to a repository must wait for a restore. It then plans both.
-func (p *planner) offerRestore(repository string) bool {
+// offerRestore reports whether the first backup to a repository must wait for a restore. It then plans the
+// restore, and makes backUp a later topic.
+func (p *planner) offerRestore(repository string, backUp func()) bool {
 	if p.err != nil || p.inUse == nil || p.answers[askRestore] == no || p.flag(askRestore) == no {
 		return false
 	}
@@ -79,7 +80,7 @@ func (p *planner) offerRestore(repository string) bool {
 		return false
 	}
 	p.addRestore(repository)
-	p.topics = slices.Insert(p.topics, 2, p.planFolders, func() { p.addBackup(repository) })
+	p.topics = slices.Insert(p.topics, 2, p.planFolders, backUp)
 	return true
 }
 

@@ -1,0 +1,64 @@
+package setup
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/backup"
+	"dfs/net/cluster"
+)
+
+func TestOtherAnswersOnAMember(t *testing.T) {
+	type flags = map[*question]string
+	const restores = "[dfsctl backup restore /dfs --from /usb --confirm --replace-empty]"
+	for _, c := range []struct {
+		flags flags
+		want  string
+	}{
+		{nil, "[]"},
+		{flags{askRestore: yes}, restores}, // it was declined at first
+		{flags{askSpare: no}, "[dfsd config set vote auto]"},
+		{flags{askSpare: no, askKind: sometimesOff}, "[dfsd config set vote no]"},
+		{flags{askSpare: no, askKind: laptop}, "[dfsd config set vote no]"},
+	} {
+		s := settled()
+		s.status.Peers[1].Vote = "spare"
+		s.restorable = restorable{backup.NoFiles, func(string) (bool, error) { return true, nil }}
+		var out strings.Builder
+		d := &dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}, flags: c.flags, tty: typing(t, nil)}
+		p := newPlanner(d)
+		if steps, err := p.plan(s); err != nil || fmt.Sprint(steps) != c.want {
+			t.Errorf("%v, %v; want %s", steps, err, c.want)
+		}
+		s.content = backup.SomeFiles
+		if steps, err := p.plan(s); err != nil || len(steps) > 0 {
+			t.Errorf("after %s: %v, %v", c.want, steps, err)
+		}
+	}
+}
+
+func TestWhichAbsentMachinesMayBeLost(t *testing.T) {
+	for vote, want := range map[string]bool{yes: true, "auto": true, "spare": true, no: false} {
+		if mayBeLost(admin.PeerStatus{Role: "admin", Vote: vote, State: cluster.Dead.String()}) != want {
+			t.Errorf("vote %s: want %v", vote, want)
+		}
+	}
+}
+
+// The server's system was installed anew, and its data disk is whole.
+func TestADiskWithAPeerIsPointedOut(t *testing.T) {
+	var out strings.Builder
+	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}, tty: typing(t, nil)})
+	p.data, p.places = "/var/lib/dfs", []place{{"/var/lib/dfs", 3e9}, {"/srv/disk/dfs-data", 40e9}}
+	p.checkData = func(data string, _ bool) error {
+		if data != "/var/lib/dfs" {
+			return invalid("%s has a peer already", data)
+		}
+		return nil
+	}
+	if p.chooseDisk(); p.err != nil || !strings.Contains(out.String(), "/srv/disk/dfs-data has a peer") {
+		t.Error(p.err, &out)
+	}
+}
