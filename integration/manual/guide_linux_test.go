@@ -147,6 +147,8 @@ func TestSetupOfAnExistingDrive(t *testing.T) {
 		mkdir ann shared; install -m 600 -o ann /etc/hostname shared/private; dfsctl snapshot schedule . weekly=9`)
 	m.run("dfsd setup --yes", "...", "Nothing to change.", "...", "warning: the drive has no regular backup")
 	m.run("! dfsd setup --yes --data /srv/other", "...belongs to another peer...", "...")
+	m.run("! unshare --mount sh -c 'mount -t tmpfs none /srv; dfsd setup --yes'", "...",
+		"next: mount the disk of /srv/peer...")
 	m.run("! sudo -u ann dfsd setup --yes", "...", "next: sudo dfsd setup...")
 	const setup = "cd /srv/our*; dfsd setup --yes --people 'Ann, Bob' --group home"
 	const rights = " >/dev/null; stat -c '%U:%G %a' ann bob shared/private"

@@ -97,6 +97,10 @@ func (m machine) lookAtService(ctx context.Context, s *state) error {
 		err = fault.New("setup", fault.Refused, "the peer does not run, and needs its passphrase")
 	case !own && (enabled || unit["ActiveState"] == "active"):
 		err = fault.New("setup", fault.Conflict, "the service belongs to another peer than that in %s", m.data)
+		other, _ := peerconf.ExistingData(new(pflag.FlagSet), os.LookupEnv)
+		if other != "" && peerconf.NoPeer(other) && strings.Contains(peerconf.StartCommand(other), "systemctl") {
+			return cli.Hint(err, "mount the disk of %s; if that is lost for good: dfsd service remove", other)
+		}
 	}
 	if !s.member {
 		start += " --mount DIR (or dfsd join)"

@@ -158,6 +158,7 @@ func (p *planner) planRemoval() {
 	for _, name := range p.lost {
 		p.say("\nOnly %s had its phone logins and links, its Samba shares, its synced folders' settings, its alert,\n"+
 			"and its backups' passwords and rules. They cannot return: set them up again on the new machine.", name)
+		p.say("If it works again after all, \"dfsd salvage\" there copies its newer files out.")
 		p.add("remove the lost machine, unless only it has some data", "dfsctl", "peer", "remove", name)
 	}
 	for _, name := range p.rejoining {
