@@ -33,6 +33,7 @@ func TestPhotosShareBatches(t *testing.T) {
 			}
 			time.Sleep(time.Second / perSecond)
 		}
+		time.Sleep(time.Millisecond) // else a batch ends just as a timer flushes files, and the next gets only some
 		began := time.Now()
 		must(t, r.m.WaitLogged(t.Context()))
 		if took := time.Since(began); took >= 3*sync || batches.Load() > 7 {
