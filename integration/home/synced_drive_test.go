@@ -38,6 +38,8 @@ func (l *laptop) openDrive(ctx context.Context) (synced.Tree, error) {
 	return driveTree{Mount{ctx, l.mount.d}, status.Cluster.Epoch, func() { l.announce(l.machine) }}, err
 }
 
+func (driveTree) Denied(string) (uint16, error) { return 0, nil } // these files have no ACLs
+
 func inSynced(p string) string { return path.Join(syncedDir, p) }
 
 // treeError translates the errors that synced.Tree defines.

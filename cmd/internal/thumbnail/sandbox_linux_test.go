@@ -117,7 +117,7 @@ func TestAnOutsideDecoderHasOnlyItsInput(t *testing.T) {
 	for script, want := range map[string]string{
 		"echo x >&0; echo x >/dev/stdin; cat /dev/stdin": "ph\x00\x00o",
 		"test $(id -u) != 0 && echo user":                "user\n",
-		"test -e /var || echo hidden":                    "hidden\n",
+		"test -e /var/log || echo hidden":                "hidden\n",
 		"echo half; exit 1":                              "",
 		"cat /dev/zero":                                  "",
 	} {

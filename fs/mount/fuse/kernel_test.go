@@ -366,7 +366,7 @@ func TestDeadMount(t *testing.T) {
 				return
 			default:
 			}
-			saw = os.Mkdir(filepath.Join(point, "beneath"), 0o755) == nil
+			saw = os.Symlink("anywhere", filepath.Join(point, "beneath")) == nil
 		}
 	})
 	var landed string
@@ -381,7 +381,7 @@ func TestDeadMount(t *testing.T) {
 	}
 	close(stop)
 	looks.Wait()
-	attach(replace) // the mkdir may have ended after the last one
+	attach(replace) // the call may have ended after the last one
 	if saw && os.Geteuid() == 0 || saw != (len(landed) > 0) {
 		t.Errorf("a program saw the directory below the mount: %v; reported: %q", saw, landed)
 	}
