@@ -50,6 +50,10 @@ func actOf(verb string, q question) (a act, ok bool) {
 		return q.DropState.act()
 	case "accept":
 		return act{what: "repair accept", on: Plain(string(q.Path))}, q.Yes
+	case "people-remember":
+		a = act{what: "people remember"}
+	case "people-forget":
+		a = act{what: "people forget", on: q.Text}
 	case "evict":
 		a = act{what: "session evict", on: q.Text}
 	case "leave":

@@ -40,6 +40,7 @@ type question struct {
 	Watch   *WatchAsk     `json:"watch,omitempty"`
 	Pin     *PinAsk       `json:"pin,omitempty"`
 	After   uint64        `json:"after,omitempty"` // for events
+	People  []Person      `json:"people,omitempty"`
 	Addrs   []string      `json:"addrs,omitempty"` // for find
 	Remove  *RemoveAsk    `json:"remove,omitempty"`
 	Care    *Maintenance  `json:"care,omitempty"`
@@ -121,6 +122,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			}
 			return withSchema(optional(n, func(c Maintainer) (Drain, error) { return c.DrainPeer(ctx, *q.Drain) }))
 		},
+		"people": c.people, "people-remember": c.rememberPeople, "people-forget": c.forgetPerson,
 		"backup": c.backup, "treesettings": c.treeSettings,
 		"find": c.findMembers, "drop-state": c.dropFarState, "accept": c.acceptShortened,
 		"rebalance": func(ctx context.Context, q question) (any, error) {

@@ -38,7 +38,7 @@ func PublicSocket(data string) string {
 
 // What every user may ask on a public socket.
 var (
-	openVerbs = []string{"status", "peer", "disks", "nearby", "wait", "activity", "logins"}
+	openVerbs = []string{"status", "peer", "disks", "nearby", "wait", "activity", "logins", "people"}
 	// for files that belong to the user
 	fileVerbs = []string{"where", "stat", "layout", "quotas", "locks", "users", "durable", "wait", "planlayout"}
 	// the node checks the rights of the Caller itself

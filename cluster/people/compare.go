@@ -20,6 +20,9 @@ type Machine struct {
 type Conflict struct {
 	Text   string `json:"text"`   // for people
 	Shared bool   `json:"shared"` // one number means two accounts
+
+	Peer   string `json:"peer,omitempty"`   // the machine of the account that Text names last
+	Former string `json:"former,omitempty"` // the other one is only in the Register, with this name
 }
 
 // Fix is a setting that a peer needs.
@@ -34,11 +37,11 @@ type Fix struct {
 }
 
 // Compare returns the conflicts between machines, the worst first, and the settings that end all of them. Accounts are
-// the same if they have the same name. Earlier machines keep their numbers.
-func Compare(machines []Machine) (conflicts []Conflict, fixes []Fix) {
+// the same if they have the same name. The people of reg keep their numbers, and then those of earlier machines.
+func (reg Register) Compare(machines []Machine) (conflicts []Conflict, fixes []Fix) {
 	var split []Conflict
 	for _, k := range []Kind{User, Group} {
-		t := newTable(k, machines)
+		t := newTable(k, machines, reg)
 		conflicts, split = append(conflicts, t.shared...), append(split, t.split...)
 		for i, m := range machines {
 			if f, needed := t.fix(m, t.accounts[i]); needed {
@@ -84,7 +87,7 @@ type table struct {
 	shared, split []Conflict
 }
 
-func newTable(k Kind, machines []Machine) *table {
+func newTable(k Kind, machines []Machine, reg Register) *table {
 	t := &table{kind: k, number: map[string]uint32{}, person: map[uint32]string{}, invented: map[string]bool{}}
 	used := map[uint32]bool{}
 	for _, m := range machines {
@@ -95,6 +98,7 @@ func newTable(k Kind, machines []Machine) *table {
 	}
 	all := slices.Concat(t.accounts...)
 	t.findConflicts(all)
+	t.remember(reg, all)
 	for _, a := range all {
 		if t.number[a.person] == 0 && t.person[a.Drive] == "" {
 			t.number[a.person], t.person[a.Drive] = a.Drive, a.person
@@ -103,7 +107,7 @@ func newTable(k Kind, machines []Machine) *table {
 	free := uint32(firstFree)
 	for _, a := range all {
 		for ; t.number[a.person] == 0; free++ {
-			if !used[free] && mappable(free) {
+			if !used[free] && t.person[free] == "" && mappable(free) {
 				t.number[a.person], t.person[free], t.invented[a.person] = free, a.person, true
 			}
 		}
@@ -117,14 +121,39 @@ func (t *table) findConflicts(all []account) {
 		if first, ok := byNumber[a.Drive]; !ok {
 			byNumber[a.Drive] = a
 		} else if first.person != a.person {
-			t.shared = append(t.shared, Conflict{Shared: true, Text: fmt.Sprintf("%s %d is %s on %s and %s on %s",
-				t.kind, a.Drive, first.Name, first.machine, a.Name, a.machine)})
+			t.shared = append(t.shared, Conflict{Shared: true, Peer: a.machine, Text: fmt.Sprintf(
+				"%s %d is %s on %s and %s on %s", t.kind, a.Drive, first.Name, first.machine, a.Name, a.machine)})
 		}
 		if first, ok := byPerson[a.person]; !ok {
 			byPerson[a.person] = a
 		} else if first.Drive != a.Drive {
-			t.split = append(t.split, Conflict{Text: fmt.Sprintf("%s %s is %d on %s and %d on %s",
+			t.split = append(t.split, Conflict{Peer: a.machine, Text: fmt.Sprintf("%s %s is %d on %s and %d on %s",
 				t.kind, a.person, first.Drive, first.machine, a.Drive, a.machine)})
+		}
+	}
+}
+
+// remember enters the people of reg, and adds the conflicts with those who have no account.
+func (t *table) remember(reg Register, all []account) {
+	for _, r := range reg {
+		if r.Kind == t.kind && r.Name != "" {
+			t.person[r.Number], t.number[r.Name] = r.Name, cmp.Or(t.number[r.Name], r.Number)
+		}
+	}
+	present := map[uint32]bool{}
+	for _, a := range slices.Backward(all) { // of a person's numbers, that on the earliest machine counts
+		if t.person[a.Drive] == a.person {
+			t.number[a.person], present[a.Drive] = a.Drive, true
+		}
+	}
+	for _, a := range all {
+		if was := t.person[a.Drive]; was != "" && !present[a.Drive] {
+			t.shared = append(t.shared, Conflict{Shared: true, Peer: a.machine, Former: was,
+				Text: fmt.Sprintf("%s %d was %s and is %s on %s", t.kind, a.Drive, was, a.Name, a.machine)})
+		}
+		if had := t.number[a.person]; had != 0 && !present[had] {
+			t.split = append(t.split, Conflict{Peer: a.machine, Former: a.person,
+				Text: fmt.Sprintf("%s %s was %d and is %d on %s", t.kind, a.person, had, a.Drive, a.machine)})
 		}
 	}
 }

@@ -92,7 +92,7 @@ func (m *Map) logins(file string, wanted func(int) bool) (all []Login) {
 			continue
 		}
 		n, err := strconv.ParseUint(fields[2], 10, 32)
-		if err != nil || !wanted(int(n)) {
+		if err != nil || !wanted(int(n)) || fields[0] == Placeholder(uint32(n)) {
 			continue
 		}
 		here := uint32(n)

@@ -1,8 +1,8 @@
 // Package people relates the users and groups of one machine to those of the drive.
 //
 // The drive, its log and all messages have only the drive's numbers. A machine translates at its edges: the mount, the
-// control socket, and the start of a task. Peers also tell each other their logins, but only to advise people: no
-// answer of another peer ever changes a right.
+// control socket, and the start of a task. Peers also tell each other their logins and their Register, but only to
+// advise people: no answer of another peer ever changes a right.
 package people
 
 import (
@@ -51,6 +51,14 @@ type Map struct {
 
 // IDs are the maps of a machine. The zero value translates nothing.
 type IDs struct{ Users, Groups *Map }
+
+// Of returns the map of the users or of the groups.
+func (ids IDs) Of(k Kind) *Map {
+	if k == Group {
+		return ids.Groups
+	}
+	return ids.Users
+}
 
 // ParseIDs is Parse for both kinds.
 func ParseIDs(users, groups string) (ids IDs, err error) {

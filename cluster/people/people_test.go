@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/net/fault"
 )
@@ -64,7 +65,7 @@ func TestAdvice(t *testing.T) {
 		{"eve=ann:1000", "eve ann", "eve=20000,ann=1000"},
 		{"ann=5", "ann", "off"},
 	} {
-		conflicts, fixes := Compare([]Machine{machine(t, "desktop", "", "ann", "bob"),
+		conflicts, fixes := Register{}.Compare([]Machine{machine(t, "desktop", "", "ann", "bob"),
 			machine(t, "laptop", c.pairs, strings.Fields(c.users)...)})
 		got := ""
 		for _, f := range fixes {
@@ -88,14 +89,15 @@ func TestAdviceEndsAllConflicts(t *testing.T) {
 			pair := fmt.Sprint(1000+r.IntN(6), "=", 1000+r.IntN(6))
 			users, machines = append(users, all), append(machines, machine(t, name, pair, all...))
 		}
-		_, fixes := Compare(machines)
+		reg := Register{}.Learn(machines[:r.IntN(5)], time.Time{})
+		_, fixes := reg.Compare(machines)
 		for _, f := range fixes {
 			i := int(f.Peer[0] - 'a')
 			if machines[i] = machine(t, f.Peer, f.Value, users[i]...); i == 0 {
 				t.Fatalf("%v: the first machine must change: %v", users, f)
 			}
 		}
-		if conflicts, more := Compare(machines); len(conflicts)+len(more) > 0 {
+		if conflicts, more := reg.Compare(machines); len(conflicts)+len(more) > 0 {
 			t.Fatalf("%v with %v: %v %v", users, fixes, conflicts, more)
 		}
 	}

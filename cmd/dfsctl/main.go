@@ -80,7 +80,7 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 	cli.Section(c, "Files", x.where(), x.stat(), x.du(), x.watch(), x.layout(), x.lock(), x.lsof(), x.fsck(),
 		x.trash(), x.snapshot(), x.quota(), x.shared(), x.pin(), synccmd.Command(syncProgress), x.serve())
 	cli.Section(c, "Cluster", x.status(), x.wait(), x.events(), x.explain(), x.peer(), x.disk(), x.token(),
-		x.session(), x.repair(),
+		x.people(), x.session(), x.repair(),
 		x.rebalance(), x.scrub(), x.backup(), x.cluster(), x.dashboard(), x.top(), x.activity(), x.bundle(),
 		cli.VersionCommand())
 	plane := planecmd.Commands{Mounts: x.mounts, PeerNames: x.peerNames,

@@ -31,7 +31,7 @@ func checkLogins(ctx context.Context, data string) finding {
 	case err != nil:
 		return good("logins", "unknown: %v", err)
 	case len(doc.Conflicts) > 0:
-		return bad("logins", fixesText(doc.Fixes), "%s", loginsText(doc))
+		return bad("logins", fixesText(doc.Fixes)+forgetText(doc.Conflicts), "%s", loginsText(doc))
 	}
 	return good("logins", "%s", cmp.Or(loginsText(doc), "names and numbers agree on all peers"))
 }
@@ -68,6 +68,17 @@ func loginsText(doc admin.Logins) string {
 			" are unknown; dfsd doctor compares them when all peers run and are updated")
 	}
 	return strings.Join(parts, "; ")
+}
+
+// forgetText returns the other way to end a conflict with a former account, or "".
+func forgetText(conflicts []people.Conflict) string {
+	for _, c := range conflicts {
+		if c.Former != "" {
+			return "; or, if the account was only renamed or no files have the old number: dfsctl people forget " +
+				c.Former
+		}
+	}
+	return ""
 }
 
 // fixesText returns the command for each peer that needs one.

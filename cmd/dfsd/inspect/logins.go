@@ -8,9 +8,11 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/events"
 	"dfs/cluster/level"
 	"dfs/cluster/people"
 	"dfs/cluster/roster"
@@ -31,7 +33,22 @@ const (
 	loginsMax    = 512 << 10           // bytes of a message
 )
 
-// loginsMessage is the question and the answer: the sender's people.Logins in JSON.
+// loginsDoc is all that a peer knows of its people. Versions up to 0.5.0 ignore the register.
+type loginsDoc struct {
+	people.Logins
+	Register people.Register `json:"register,omitempty"`
+}
+
+func (d loginsDoc) equal(o loginsDoc) bool {
+	return d.Logins.Equal(o.Logins) && slices.Equal(d.Register, o.Register)
+}
+
+func (d loginsDoc) message() *loginsMessage {
+	doc, _ := json.Marshal(d) // texts and numbers cannot fail
+	return &loginsMessage{doc}
+}
+
+// loginsMessage is the question and the answer: the sender's loginsDoc in JSON.
 type loginsMessage struct{ Doc []byte }
 
 func (*loginsMessage) Kind() wire.Kind          { return KindLogins }
@@ -40,44 +57,60 @@ func (m *loginsMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b,
 func (m *loginsMessage) fields(f *wire.Fields)  { wire.OwnBytes(f, &m.Doc, loginsMax) }
 
 // Logins compares the users and groups of all peers. A peer exchanges its own with each other one after its start, and
-// again when they change. They are kept in memory only.
+// again when they change. They are kept in memory only. The register travels with them, and is kept on disk.
 type Logins struct {
 	Store     *drive.Store
 	Roster    *roster.Roster
 	Net       *peer.Net
+	Events    *events.List
+	Register  *RegisterFile
 	IDs       people.IDs
 	Everybody bool // other users than the daemon's can use this peer
 
 	known sync.Map // the people.Logins of each cluster.PeerID, also of this peer
-	told  sync.Map // the people.Logins of this peer that each cluster.PeerID has
+	told  sync.Map // the loginsDoc of this peer that each cluster.PeerID has
+
+	waited atomic.Bool // the peers that run have had time to answer
 }
 
 var _ admin.LoginComparer = (*Logins)(nil)
 
 // Run keeps the other peers informed until ctx ends.
 func (l *Logins) Run(ctx context.Context) error {
+	var taken alarm
 	for pause := time.Second; ; pause = min(2*pause, loginsEvery) {
-		if l.exchange(ctx, false); !clock.Sleep(ctx, pause) {
+		l.waited.Store(pause == loginsEvery)
+		l.exchange(ctx, false)
+		self, _ := l.Roster.Member(l.Roster.Self)
+		if text := taken.due(l.compare(l.Roster.View()).Conflicts, self.Name, time.Now()); text != "" {
+			l.Events.Add(numberTaken, text)
+		}
+		if !clock.Sleep(ctx, pause) {
 			return nil
 		}
 	}
 }
 
 // own reads this machine's logins anew.
-func (l *Logins) own() (people.Logins, *loginsMessage) {
+func (l *Logins) own() loginsDoc {
 	own := l.IDs.Local(l.Everybody)
 	l.known.Store(l.Roster.Self, own)
-	doc, _ := json.Marshal(own) // texts and numbers cannot fail
-	return own, &loginsMessage{doc}
+	l.remember(nil)
+	return loginsDoc{own, l.Register.Get()}
 }
 
-func (l *Logins) learn(from cluster.PeerID, m loginsMessage) error {
-	var theirs people.Logins
+// learn takes the logins of any peer, and the register of an admin.
+func (l *Logins) learn(from cluster.PeerID, m loginsMessage) (theirs loginsDoc, err error) {
 	if err := json.Unmarshal(m.Doc, &theirs); err != nil {
-		return fault.Because("logins", fault.Invalid, err)
+		return theirs, fault.Because("logins", fault.Invalid, err)
 	}
+	if sender, ok := l.Roster.Member(from); !ok || sender.Role != cluster.Admin {
+		theirs.Register = nil
+	}
+	l.remember(theirs.Register) // former people come before the accounts that have their numbers now
 	l.known.Store(from, theirs.Checked())
-	return nil
+	l.remember(nil)
+	return theirs, nil
 }
 
 // ServeLogins answers KindLogins.
@@ -86,13 +119,14 @@ func (l *Logins) ServeLogins(_ context.Context, from cluster.PeerID, _ wire.Kind
 	if err := b.Into(&m); err != nil {
 		return nil, err
 	}
-	_, reply := l.own()
-	return reply, l.learn(from, m)
+	own := l.own()
+	_, err := l.learn(from, m)
+	return loginsDoc{own.Logins, l.Register.Get()}.message(), err
 }
 
-// exchange calls all peers, or only the living ones that lack this machine's present logins.
+// exchange calls all peers, or only the living ones that lack this machine's present logins or register.
 func (l *Logins) exchange(ctx context.Context, all bool) {
-	own, m := l.own()
+	own := l.own()
 	if l.Store.Machine.Level() < level.Homes {
 		return
 	}
@@ -101,35 +135,47 @@ func (l *Logins) exchange(ctx context.Context, all bool) {
 	var calls sync.WaitGroup
 	for _, p := range l.Roster.View().Peers {
 		told, ok := l.told.Load(p.ID)
-		if p.ID == l.Roster.Self || !all && (p.Seen == cluster.Dead || ok && own.Equal(told.(people.Logins))) {
+		if p.ID == l.Roster.Self || !all && (p.Seen == cluster.Dead || ok && own.equal(told.(loginsDoc))) {
 			continue
 		}
 		calls.Go(func() {
 			var reply loginsMessage
-			if l.Net.Call(ctx, p.ID, m, &reply) == nil && l.learn(p.ID, reply) == nil {
-				l.told.Store(p.ID, own)
+			if l.Net.Call(ctx, p.ID, own.message(), &reply) != nil {
+				return
+			}
+			if theirs, err := l.learn(p.ID, reply); err == nil {
+				l.told.Store(p.ID, loginsDoc{own.Logins, own.Register.Merge(theirs.Register)})
 			}
 		})
 	}
 	calls.Wait()
 }
 
-// compare uses the logins that are known. Admins keep their numbers, and among them those that joined first.
-func (l *Logins) compare(v cluster.View) (doc admin.Logins) {
-	var admins, others []people.Machine
-	byAge := func(a, b cluster.Peer) int { return cmp.Compare(a.Joined, b.Joined) }
-	for _, p := range slices.SortedFunc(slices.Values(v.Peers), byAge) {
-		known, ok := l.known.Load(p.ID)
-		if !ok {
-			doc.Unknown = append(doc.Unknown, p.Name)
-		} else if m := (people.Machine{Name: p.Name, Logins: known.(people.Logins)}); p.Role == cluster.Admin {
-			admins = append(admins, m)
+// byRank returns the admins and then the other peers, each in the order in which they joined.
+func byRank(v cluster.View) []cluster.Peer {
+	return slices.SortedFunc(slices.Values(v.Peers), func(a, b cluster.Peer) int {
+		return cmp.Or(cmp.Compare(min(a.Role, cluster.User), min(b.Role, cluster.User)),
+			cmp.Compare(a.Joined, b.Joined))
+	})
+}
+
+// machines returns the peers whose logins are known, by rank, and the names of the others.
+func (l *Logins) machines(v cluster.View) (all []people.Machine, unknown []string) {
+	for _, p := range byRank(v) {
+		if known, ok := l.known.Load(p.ID); ok {
+			all = append(all, people.Machine{Name: p.Name, Logins: known.(people.Logins)})
 		} else {
-			others = append(others, m)
+			unknown = append(unknown, p.Name)
 		}
 	}
-	machines := append(admins, others...)
-	doc.Conflicts, doc.Fixes = people.Compare(machines)
+	return all, unknown
+}
+
+// compare uses the logins that are known.
+func (l *Logins) compare(v cluster.View) admin.Logins {
+	machines, unknown := l.machines(v)
+	doc := admin.Logins{Unknown: unknown}
+	doc.Conflicts, doc.Fixes = l.Register.Get().Compare(machines)
 	doc.Groups = map[uint32]string{}
 	for _, m := range machines {
 		for _, g := range m.Groups {
@@ -194,7 +240,7 @@ func (l *Logins) named(k people.Kind, number uint32) string {
 // note returns the part of the status about a number that means two accounts, or "".
 func (l *Logins) note(v cluster.View) string {
 	if all := l.compare(v).Conflicts; len(all) > 0 && all[0].Shared {
-		return all[0].Text + ", so each can use the other's files (dfsd doctor)"
+		return sharedNumberText(all[0])
 	}
 	return ""
 }

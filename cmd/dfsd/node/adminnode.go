@@ -51,6 +51,7 @@ var (
 var (
 	_ admin.BackupKeeper    = (*Node)(nil)
 	_ admin.LoginComparer   = (*Node)(nil)
+	_ admin.PeopleKeeper    = (*Node)(nil)
 	_ admin.SnapshotCounter = (*Node)(nil)
 	_ admin.FarStateDropper = (*Node)(nil)
 	_ admin.LossAccepter    = (*Node)(nil)

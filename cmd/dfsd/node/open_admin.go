@@ -39,7 +39,8 @@ func (n *Node) openAdmin() (err error) {
 	if err != nil {
 		return err
 	}
-	n.Logins = &inspect.Logins{Store: n.store, Roster: n.roster, Net: n.net, IDs: n.cfg.IDs,
+	n.Logins = &inspect.Logins{Store: n.store, Roster: n.roster, Net: n.net, IDs: n.cfg.IDs, Events: n.events,
+		Register:  &inspect.RegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
 		Everybody: n.cfg.AllowOther || os.Geteuid() == 0}
 	n.Observer = &inspect.Observer{
 		Name: n.cfg.name(), ID: n.id, Data: n.data, Store: n.store, OwnLog: n.ownLog, Roster: n.roster,

@@ -171,6 +171,9 @@ func (s *state) readPeer(ctx context.Context) (err error) {
 	if s.logins, err = client.CompareLogins(ctx); err != nil {
 		return err
 	}
+	if err := s.readUnguarded(ctx, client); err != nil {
+		return err
+	}
 	ids, err := s.readAccounts()
 	if err != nil || !s.administers() {
 		return err

@@ -70,7 +70,7 @@ func newPlanner(a answerer) *planner {
 	p := &planner{answerer: a, answers: map[*question]string{}}
 	p.topics = []func(){p.planUnfinishedJoin, p.planService, p.planAbsent, p.planKind, p.planVote, p.planNumbers,
 		p.planUnfinishedRestore, p.planPeople, p.planNumbers, p.planFolders, p.planTasks, p.planSnapshots, p.planAlert,
-		p.planBackup, p.planInvitation, p.planRemoval}
+		p.planBackup, p.planPlaceholders, p.planInvitation, p.planRemoval}
 	return p
 }
 

@@ -146,7 +146,7 @@ func (p *planner) planGroup() {
 
 func (p *planner) groupTaken(gid uint32) bool {
 	return slices.Contains(slices.Collect(maps.Values(p.groups)), gid) || p.directoryHas(gid) ||
-		p.shared == nil && p.logins.Groups[gid] != ""
+		p.shared == nil && p.logins.Groups[gid] != "" || p.ofAnotherGroup(gid)
 }
 
 func (p *planner) checkGroup(name string) error {

@@ -50,6 +50,7 @@ type state struct {
 	status    admin.Status
 	settings  map[string]string
 	logins    admin.Logins
+	unguarded []admin.Person    // no account of this machine has their numbers
 	folders   map[string]folder // those that setup would create
 	shared    *group            // nil: sharedFolder is not shared
 	snapshots string            // the schedule of the whole drive; "": none

@@ -1,0 +1,123 @@
+package people
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"dfs/net/fault"
+)
+
+const recordsMax = 2 * loginsMax
+
+// Record says whose files have a number of the drive.
+type Record struct {
+	Kind    Kind   `json:"kind"`
+	Number  uint32 `json:"number"`
+	Name    string `json:"name"`              // "": the number is free again
+	Version uint32 `json:"version,omitempty"` // how often the record was replaced
+	Since   int64  `json:"since"`             // Unix seconds
+}
+
+func compareNumbers(a, b Record) int {
+	return cmp.Or(cmp.Compare(b.Kind, a.Kind), cmp.Compare(a.Number, b.Number))
+}
+
+func (r Record) valid() bool {
+	return (r.Kind == User || r.Kind == Group) && mappable(r.Number) && (r.Name == "" || plainName(r.Name))
+}
+
+// Account returns the name that the person has on a machine, or "" if no account there has both name and number.
+func (r Record) Account(m Machine) string {
+	for _, a := range accountsOf(r.Kind, m) {
+		if a.person == r.Name && a.Drive == r.Number {
+			return a.Name
+		}
+	}
+	return ""
+}
+
+// Former reports whether none of the machines has the person's Account.
+func (r Record) Former(machines []Machine) bool {
+	return !slices.ContainsFunc(machines, func(m Machine) bool { return r.Account(m) != "" })
+}
+
+// Register has the present and former people and groups of a drive: one record for each number, users first, in
+// ascending order. Its methods leave it unchanged.
+type Register []Record
+
+// Merge returns the valid records of both. For one number, the higher version wins, and then the earlier record. So
+// peers reach the same result in any order.
+func (reg Register) Merge(other Register) Register {
+	all := slices.DeleteFunc(slices.Concat(reg, other), func(r Record) bool { return !r.valid() })
+	slices.SortFunc(all, func(a, b Record) int {
+		return cmp.Or(compareNumbers(a, b), cmp.Compare(b.Version, a.Version), cmp.Compare(a.Since, b.Since),
+			cmp.Compare(a.Name, b.Name))
+	})
+	all = slices.CompactFunc(all, func(a, b Record) bool { return compareNumbers(a, b) == 0 })
+	if len(all) > recordsMax { // new accounts must not push out former people
+		slices.SortStableFunc(all, func(a, b Record) int { return cmp.Compare(a.Since, b.Since) })
+		all = all[:recordsMax]
+		slices.SortFunc(all, compareNumbers)
+	}
+	return all
+}
+
+// Add gives a number to a name, unless one of them is invalid. It returns fault.Conflict if the number has another
+// name, and fault.Quota if the register is full. After an error, the result is reg.
+func (reg Register) Add(k Kind, name string, number uint32, now time.Time) (Register, error) {
+	r := Record{Kind: k, Number: number, Name: name, Since: now.Unix()}
+	switch i, found := slices.BinarySearchFunc(reg, r, compareNumbers); {
+	case name == "", !r.valid(), found && reg[i].Name == name:
+		return reg, nil
+	case found && reg[i].Name != "":
+		return reg, fault.New("people", fault.Conflict, "%s %d of the drive is %s, not %s", k, number, reg[i].Name, name)
+	case found:
+		r.Version = reg[i].Version + 1
+	case len(reg) >= recordsMax:
+		return reg, fault.New("people", fault.Quota, "the drive remembers %d numbers", len(reg))
+	}
+	return reg.Merge(Register{r}), nil
+}
+
+// Learn adds the accounts whose name and number are both new, those of earlier machines first.
+func (reg Register) Learn(machines []Machine, now time.Time) Register {
+	for _, k := range []Kind{User, Group} {
+		for _, m := range machines {
+			for _, a := range accountsOf(k, m) {
+				if !slices.ContainsFunc(reg, func(r Record) bool { return r.Name == a.person && r.Kind == k }) {
+					reg, _ = reg.Add(k, a.person, a.Drive, now) // Compare reports a conflict
+				}
+			}
+		}
+	}
+	return reg
+}
+
+// Forget frees the numbers of the former user and the former group with a name.
+func (reg Register) Forget(name string, machines []Machine) (Register, error) {
+	var freed Register
+	err := fault.New("people", fault.NotExist, "the drive knows nobody called %q", name)
+	for _, r := range reg {
+		if r.Name != name || name == "" {
+			continue
+		}
+		if i := slices.IndexFunc(machines, func(m Machine) bool { return r.Account(m) != "" }); i >= 0 {
+			err = fault.New("people", fault.Refused, "%s still has the %s %s", machines[i].Name, r.Kind,
+				r.Account(machines[i]))
+			continue
+		}
+		r.Name, r.Version = "", r.Version+1
+		freed = append(freed, r)
+	}
+	if len(freed) == 0 {
+		return reg, fault.Advise(err, "dfsctl people list")
+	}
+	return reg.Merge(freed), nil
+}
+
+// Placeholder returns the name of an account that only keeps a number of its machine from new accounts.
+func Placeholder(here uint32) string { return "dfs-" + decimal(here) }
+
+// Ordinary reports whether a machine is likely to give a number to a new account.
+func Ordinary(here uint32) bool { return firstPerson <= here && here < firstFree }

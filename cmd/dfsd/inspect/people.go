@@ -1,0 +1,100 @@
+package inspect
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/people"
+	"dfs/net/cluster"
+)
+
+const (
+	numberTaken = "number taken"   // the kind of the event
+	mapWithin   = 10 * time.Minute // time to translate the accounts of a machine that has joined
+)
+
+var _ admin.PeopleKeeper = (*Logins)(nil)
+
+// remember merges records into the register. An admin also adds the new accounts of all machines. But it first waits
+// for the eldest admin, whose numbers count: a newcomer until it has a register, and others for a moment.
+func (l *Logins) remember(heard people.Register) {
+	v := l.Roster.View()
+	machines, _ := l.machines(v)
+	hasEldest := len(machines) > 0 && machines[0].Name == byRank(v)[0].Name
+	learns := l.Roster.Role() == cluster.Admin
+	_ = l.Register.Change(func(reg people.Register) (people.Register, error) { // the next call saves again
+		if reg = reg.Merge(heard); learns && (hasEldest || len(reg) > 0 && l.waited.Load()) {
+			reg = reg.Learn(machines, time.Now())
+		}
+		return reg, nil
+	})
+}
+
+// alarm decides when to tell of accounts that have another person's number.
+type alarm struct {
+	since time.Time // of the present conflicts
+	told  []string
+}
+
+// due returns the text of an event about a peer, or "". One event stands for all conflicts that begin together.
+func (a *alarm) due(conflicts []people.Conflict, peer string, now time.Time) (text string) {
+	conflicts = slices.DeleteFunc(slices.Clone(conflicts), func(c people.Conflict) bool {
+		return !c.Shared || c.Peer != peer
+	})
+	if len(conflicts) == 0 {
+		*a = alarm{}
+	} else if a.since.IsZero() {
+		a.since = now
+	}
+	for _, c := range slices.Backward(conflicts) {
+		if !slices.Contains(a.told, c.Text) && (c.Former != "" || now.Sub(a.since) >= mapWithin) {
+			a.told, text = append(a.told, c.Text), sharedNumberText(c)
+		}
+	}
+	return text
+}
+
+func sharedNumberText(c people.Conflict) string {
+	if c.Former != "" {
+		return c.Text + ", who can use the files of " + c.Former + " (dfsd doctor)"
+	}
+	return c.Text + ", so each can use the other's files (dfsd doctor)"
+}
+
+// People implements admin.PeopleKeeper.
+func (l *Logins) People(context.Context) (admin.People, error) {
+	own := l.own()
+	machines, _ := l.machines(l.Roster.View())
+	doc := admin.People{People: []admin.Person{}}
+	for _, r := range own.Register {
+		if r.Name != "" {
+			doc.People = append(doc.People, admin.Person{Kind: r.Kind, Name: r.Name, Former: r.Former(machines),
+				Number: l.IDs.Of(r.Kind).Here(r.Number), Account: r.Account(people.Machine{Logins: own.Logins})})
+		}
+	}
+	return doc, nil
+}
+
+// RememberPeople implements admin.PeopleKeeper.
+func (l *Logins) RememberPeople(ctx context.Context, all []admin.Person) error {
+	l.own()
+	defer l.exchange(ctx, false)
+	return l.Register.Change(func(reg people.Register) (_ people.Register, err error) {
+		for _, p := range all {
+			if reg, err = reg.Add(p.Kind, p.Name, l.IDs.Of(p.Kind).Drive(p.Number), time.Now()); err != nil {
+				break
+			}
+		}
+		return reg, err
+	})
+}
+
+// ForgetPerson implements admin.PeopleKeeper.
+func (l *Logins) ForgetPerson(ctx context.Context, name string) error {
+	l.exchange(ctx, true)
+	defer l.exchange(ctx, false)
+	machines, _ := l.machines(l.Roster.View())
+	return l.Register.Change(func(reg people.Register) (people.Register, error) { return reg.Forget(name, machines) })
+}

@@ -1,0 +1,79 @@
+package inspect
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"dfs/blockstore/crypt"
+	"dfs/blockstore/disk"
+	"dfs/cluster/people"
+	"dfs/net/fault"
+)
+
+const peopleFile = "people"
+
+// RegisterFile is this peer's copy of the people.Register.
+type RegisterFile struct {
+	Dir    string
+	Cipher *crypt.Local
+	Log    *slog.Logger
+
+	newest atomic.Value // a people.Register; readers never wait for the disk
+
+	changing        sync.Mutex
+	saved           people.Register
+	loaded, failing bool
+}
+
+// Get returns the result of the last Change.
+func (f *RegisterFile) Get() people.Register {
+	reg, _ := f.newest.Load().(people.Register)
+	return reg
+}
+
+// Change replaces the register, unless fn fails. If the disk fails, the change holds, and the next one saves it.
+func (f *RegisterFile) Change(fn func(people.Register) (people.Register, error)) error {
+	f.changing.Lock()
+	defer f.changing.Unlock()
+	err := f.load()
+	reg, refused := fn(f.Get())
+	if refused != nil {
+		return refused
+	}
+	if f.newest.Store(reg); err == nil && !slices.Equal(reg, f.saved) {
+		text, _ := json.Marshal(reg) // texts and numbers cannot fail
+		if err = disk.Replace(f.Dir, peopleFile, f.Cipher.Seal(nil, text, []byte(peopleFile))); err == nil {
+			f.saved = reg
+		}
+	}
+	if err != nil && !f.failing {
+		f.Log.Warn("cannot keep the list of people", "err", err)
+	}
+	f.failing = err != nil
+	return fault.Wrap("list of people", err)
+}
+
+func (f *RegisterFile) load() error {
+	if f.loaded {
+		return nil
+	}
+	sealed, err := os.ReadFile(filepath.Join(f.Dir, peopleFile))
+	if err == nil {
+		text, err := f.Cipher.Open(nil, sealed, []byte(peopleFile))
+		if err != nil || json.Unmarshal(text, &f.saved) != nil {
+			f.Log.Warn("the list of people is damaged; only the other peers still know former accounts")
+		}
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	f.loaded = true
+	f.newest.Store(f.Get().Merge(f.saved))
+	return nil
+}

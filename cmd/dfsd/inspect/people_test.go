@@ -1,0 +1,34 @@
+package inspect
+
+import (
+	"testing"
+	"time"
+
+	"dfs/cluster/people"
+)
+
+func TestTakenNumbersRingOnce(t *testing.T) {
+	type conflicts = []people.Conflict
+	joined := people.Conflict{Text: "joined", Shared: true, Peer: "a"}
+	reused := people.Conflict{Text: "reused", Shared: true, Peer: "a", Former: "carl"}
+	var a alarm
+	now := time.Unix(1, 0)
+	for i, c := range []struct {
+		after time.Duration
+		conflicts
+		rings bool
+	}{
+		{0, conflicts{{Shared: true, Peer: "b", Former: "carl"}, {Peer: "a", Former: "carl"}}, false},
+		{mapWithin, conflicts{joined}, false},
+		{mapWithin, conflicts{joined}, true},
+		{0, conflicts{joined, reused}, true},
+		{mapWithin, conflicts{joined, reused}, false},
+		{0, nil, false},
+		{0, conflicts{reused}, true},
+	} {
+		now = now.Add(c.after)
+		if text := a.due(c.conflicts, "a", now); (text != "") != c.rings {
+			t.Errorf("step %d: %q", i, text)
+		}
+	}
+}

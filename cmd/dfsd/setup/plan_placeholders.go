@@ -1,0 +1,63 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/people"
+	"dfs/cluster/people/nss"
+	"dfs/net/fault"
+)
+
+// readUnguarded finds the people and groups of the drive whose numbers a new account of this machine could get.
+func (s *state) readUnguarded(ctx context.Context, client *admin.Client) error {
+	if !s.forFamily() {
+		return nil
+	}
+	doc, err := client.People(ctx)
+	if errors.Is(err, fault.Unsupported) { // an older daemon remembers nobody
+		return nil
+	}
+	s.unguarded = slices.DeleteFunc(doc.People, func(x admin.Person) bool {
+		return x.Account != "" || !people.Ordinary(x.Number) || numberInUse(x)
+	})
+	return err
+}
+
+func numberInUse(x admin.Person) bool {
+	if x.Kind == people.Group {
+		_, err := nss.LookupGroupID(fmt.Sprint(x.Number))
+		return err == nil
+	}
+	_, err := nss.LookupID(fmt.Sprint(x.Number))
+	return err == nil
+}
+
+// ofAnotherGroup reports whether the drive knows a number as that of another group than the chosen one.
+func (p *planner) ofAnotherGroup(gid uint32) bool {
+	return !p.shares(gid) && slices.ContainsFunc(p.unguarded, func(x admin.Person) bool {
+		return x.Kind == people.Group && x.Number == gid && x.Name != p.group
+	})
+}
+
+func (s state) shares(gid uint32) bool { return s.shared != nil && s.shared.gid == gid }
+
+// planPlaceholders occupies the numbers of absent people. It leaves that of the shared folder's group for planGroup.
+func (p *planner) planPlaceholders() {
+	if p.unmapped { // a map would change the numbers
+		return
+	}
+	for _, x := range p.unguarded {
+		why := "keep the number of the " + string(x.Kind) + " " + x.Name + " from new accounts"
+		number, name := fmt.Sprint(x.Number), people.Placeholder(x.Number)
+		if x.Kind == people.User {
+			p.add(why, "useradd", "-M", "-N", "-d", "/nonexistent", "-s", "/usr/sbin/nologin", "-c", x.Name,
+				"-u", number, name).optional = true
+		} else if p.ofAnotherGroup(x.Number) {
+			p.add(why, "groupadd", "-g", number, name).optional = true
+		}
+	}
+}
