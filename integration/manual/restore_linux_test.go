@@ -9,7 +9,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// Only the backup's disk is left, and Ann and Bob have each other's numbers on the new machine.
+// Only the backup's disk is left. On the new machine, Ann and Bob have each other's numbers, and Carl has Dora's.
 func TestAllMachinesAreLost(t *testing.T) {
 	testenv.NeedAll(t, "boots a machine")
 	m := boot(t, harness.Hosts(t, 1, nil)[0], "server")[0]
@@ -18,21 +18,25 @@ func TestAllMachinesAreLost(t *testing.T) {
 		fire   = "dfsd service remove; rm -r /var/lib/dfs; userdel ann; userdel bob; groupdel family; "
 		count  = "ls /mnt/usb/backup/snapshots | wc -l" // each run has two
 	)
-	m.run("useradd ann; useradd bob; mkdir /mnt/usb; mount -t tmpfs none /mnt/usb; dfsd setup --yes")
+	m.run("useradd ann; useradd bob; useradd dora; mkdir /mnt/usb; mount -t tmpfs none /mnt/usb; dfsd setup --yes")
+	m.run("echo mine | sudo -u dora tee /dfs/dora/note; userdel dora")
 	m.run("echo dear | sudo -u ann tee /dfs/ann/diary /dfs/shared/list; dfsctl quota set /dfs/bob bytes=1G; " + script)
-	m.run(fire + "useradd bob; useradd ann; useradd carl")
+	m.run(fire + "sed -i /^dfs-1002:/d /etc/passwd /etc/group; useradd bob; useradd ann; useradd carl")
 	m.run("! "+script, "...--restore is needed...", "...")
 
-	command, dialogue, _ := strings.Cut(find(t, pageNamed(t, "docs/recovery.md"), "new\\$ ([^`]*)"), "\n")
-	dialogue, _, _ = strings.Cut(dialogue, "  PATH")
+	page := pageNamed(t, "docs/recovery.md")
+	command, dialogue, _ := strings.Cut(find(t, page, "new\\$ ([^`]*)"), "\n")
+	dialogue, mapping, _ := strings.Cut(dialogue, "  NAME")
 	screen := m.start(command).enterUntil("has earlier backups").answer(dialogue).
-		expect("2 files, 10 B", "").expect("right owners", "\r").expect("right owners", "no\r").end(1)
-	if !regexp.MustCompile(`/dfs/ann +bob \(1000\)`).MatchString(screen) {
-		t.Error("setup does not show that Bob would get Ann's folder")
+		expect("3 files, 15 B", "").expect("right owners", "\r").expect("right owners", "no\r").end(1)
+	mapping, _, _ = strings.Cut(mapping, "Are these")
+	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
+	for line := range strings.Lines(mapping + "/dfs/ann ann (1001)") {
+		if !strings.Contains(words(screen), words(line)) {
+			t.Errorf("setup does not show %q", line)
+		}
 	}
 	m.run("test ! -e /dfs/ann/diary; "+count, "2")
-	m.run(`usermod -u 1999 bob; usermod -u 1000 ann; usermod -u 1001 bob
-		groupmod -g 1999 bob; groupmod -g 1000 ann; groupmod -g 1001 bob`)
 
 	// The second try fails for a quota, and the third completes it.
 	_, resume, _ := strings.Cut(screen, "with the same answers: ")
@@ -47,6 +51,9 @@ func TestAllMachinesAreLost(t *testing.T) {
 	m.run("sudo -u ann cat /dfs/ann/diary; sudo -u bob cat /dfs/shared/list; stat -c %U /dfs/carl; "+count,
 		"dear", "dear", "carl", "4")
 	m.run("! sudo -u bob cat /dfs/ann/diary", "...Permission denied")
+	m.run("! sudo -u carl cat /dfs/dora/note", "...Permission denied")
+	m.run(find(t, page, "`(sudo useradd [^`]*)`"))
+	m.run("sudo -u dora cat /dfs/dora/note; userdel dora; stat -c %U:%G /dfs/bob", "mine", "bob:bob")
 	m.run("dfsctl quota list | grep -c /bob; dfsctl shared list | grep -c family", "1", "1")
 
 	m.run(fire + script + " --restore no --keep 1")

@@ -47,6 +47,7 @@ type Restored struct {
 	EverySeconds float64             `json:"every_seconds"` // of the backup's own schedule, which is not started
 	Files        int64               `json:"files"`
 	Bytes        int64               `json:"bytes"`
+	Owners       []Mapped            `json:"owners,omitempty"`
 
 	Options
 }
@@ -59,6 +60,8 @@ type restoration struct {
 	sameRun  bool   // the settings and the files are from one run
 	resumed  string // the snapshot of an interrupted restore in the directory, see markedSnapshot
 	failures int    // of settings
+
+	mapping *mapping // nil: the backup has no names
 }
 
 // Restore copies the files and the settings of a backup into a drive. It only reads the repository.
@@ -87,7 +90,10 @@ func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
 	} else if err != nil {
 		return doc, err
 	}
-	if r.Confirm {
+	if err := r.planOwners(ctx, tool, files); err != nil {
+		return doc, err
+	}
+	if r.Confirm || r.mapping == nil && hasOwners {
 		if err := r.confirmOwners(ctx, tool, files); err != nil {
 			return doc, err
 		}
@@ -96,7 +102,7 @@ func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
 	sum := cmp.Or(files.Size, &size{})
 	return Restored{Schema: admin.Schema, Path: admin.Path(j.Dir), Snapshot: files.ID, Taken: files.Time,
 		Settings: append([]admin.DirSettings{}, r.Directories...), EverySeconds: r.EverySeconds,
-		Files: sum.Files, Bytes: sum.Bytes, Options: r.Options}, err
+		Files: sum.Files, Bytes: sum.Bytes, Owners: cmp.Or(r.mapping, &mapping{}).rows, Options: r.Options}, err
 }
 
 // checkTarget returns an error unless the drive serves, and the directory is missing or empty, or has a mark.
@@ -190,7 +196,12 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 	if err != nil {
 		return err
 	}
-	err = markIncomplete(ctx, markOf(r.target(), files.ID), func() error { return r.putFiles(ctx, tool, files) })
+	err = markIncomplete(ctx, markOf(r.target(), files.ID), func() error {
+		if err := r.putFiles(ctx, tool, files); err != nil {
+			return r.warnOfOwners(err)
+		}
+		return r.warnOfOwners(r.putOwners(ctx))
+	})
 	if err == nil {
 		ctx = context.WithoutCancel(ctx) // without the mark, the rest could not be resumed
 	}

@@ -117,6 +117,9 @@ func reopenRemains(dir string) error {
 			return os.Remove(path)
 		}
 		info, err := e.Info()
+		if err == nil && e.IsDir() {
+			err = dropDefaultACL(path)
+		}
 		if err != nil {
 			return err
 		}

@@ -1,39 +1,46 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
 	"os"
 	"path"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 
-	"dfs/cluster/people/nss"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 )
 
-// confirmOwners shows who would get the top of a run, and asks. A backup has only numbers, which may be those of other
-// people on this machine.
+// confirmOwners shows who would get the top of a run, and asks if that is wanted.
 func (r *restoration) confirmOwners(ctx context.Context, tool *restic, files saved) error {
 	var top []entry
 	if r.Top != nil {
 		top = append(top, entry{Type: "dir", UID: r.Top.UID, GID: r.Top.GID, Mode: fs.FileMode(r.Top.Mode)})
 	}
 	if !r.Empty || !r.sameRun {
-		if err := tool.list(ctx, func(e entry) { top = append(top, e) }, files.ID, "/"); err != nil {
+		add := func(e entry) {
+			e.UID, e.GID = int(r.mapping.number(userOf(e.UID))), int(r.mapping.number(groupOf(e.GID)))
+			top = append(top, e)
+		}
+		if err := tool.list(ctx, add, files.ID, "/"); err != nil && r.Confirm { // otherwise the restore reports it
 			return err
 		}
 	}
-	if os.Geteuid() == 0 {
-		r.Note("Files belong to numbers. On this machine, these accounts would get them:\n" + r.ownersText(top))
-	} else {
-		r.Note("All files would belong to you, because only root restores owners.")
+	next := "create the missing accounts under their old names"
+	if r.mapping == nil {
+		r.Note("This backup has no names, so files keep their numbers.")
+		next = "give people their old numbers with usermod -u and groupmod -g, run dfsctl people forget for each"
 	}
-	for {
+	if os.Geteuid() == 0 {
+		r.Note("On this machine, these accounts get the files:\n" + r.ownersText(top))
+	} else {
+		r.Note("All files will belong to you, because only root restores owners.")
+	}
+	for r.Confirm {
 		text, err := r.Ask(ctx, "Are these the right owners: yes or no?")
 		if err != nil {
 			return err
@@ -44,8 +51,9 @@ func (r *restoration) confirmOwners(ctx context.Context, tool *restic, files sav
 			return nil
 		}
 		return cli.Hint(fault.New(opRestore, fault.Refused, "nothing was restored"),
-			"give people their old numbers with usermod -u and groupmod -g, and repeat the command as root")
+			"%s, and repeat the command as root", next)
 	}
+	return nil
 }
 
 // ownersText has a line for each folder, and for one file of each owner.
@@ -59,13 +67,8 @@ func (r *restoration) ownersText(top []entry) string {
 		} else if e.Type != "dir" {
 			seen[ids] = true
 		}
-		owner, group := "no account yet", "no group yet"
-		if u, err := nss.LookupID(strconv.Itoa(e.UID)); err == nil {
-			owner = u.Username
-		}
-		if g, err := nss.LookupGroupID(strconv.Itoa(e.GID)); err == nil {
-			group = g.Name
-		}
+		owner := cmp.Or(accountName(userOf(e.UID)), "no account yet")
+		group := cmp.Or(accountName(groupOf(e.GID)), "no group yet")
 		fmt.Fprintf(table, "\n  %s\t%s (%d)\t%s (%d)\t%03o", cli.Printable(path.Join(r.target(), e.Path)),
 			owner, e.UID, group, e.GID, e.Mode.Perm())
 	}

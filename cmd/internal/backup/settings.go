@@ -29,6 +29,7 @@ type settings struct {
 	EverySeconds float64             `json:"every_seconds"`
 	Top          *attributes         `json:"top,omitempty"`
 	Directories  []admin.DirSettings `json:"directories"`
+	People       persons             `json:"people,omitzero"` // nil up to 0.5.0
 
 	Options
 }
@@ -68,6 +69,11 @@ func (r *run) readSettings(ctx context.Context, snap snapshot) (s settings, err 
 		}
 		return noDirectory(err)
 	})
+	if hasOwners {
+		if s.People, err = r.readPeople(ctx, mounttab.PathOfOpen(snap.dir)); err != nil {
+			return s, err
+		}
+	}
 	s.Top, err = attributesOf(snap.dir)
 	return s, err
 }

@@ -1,0 +1,149 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"dfs/cluster/people"
+)
+
+const (
+	firstUnused = 20000 // far from the numbers that new accounts get
+	unusedApart = 10    // useradd gives the next account the highest number plus one
+)
+
+// Reasons for the number that an owner gets.
+const (
+	byName    = "name"
+	absent    = "absent"
+	ambiguous = "ambiguous"
+	nameless  = "nameless" // the number stays
+	taken     = "taken"    // it has no name in the backup, but one here
+)
+
+// Mapped is the number that a user or group of a backup gets.
+type Mapped struct {
+	Kind   people.Kind `json:"kind"`
+	Name   string      `json:"name,omitempty"` // in the backup; several have commas between them
+	From   uint32      `json:"from"`
+	To     uint32      `json:"to"`
+	Reason string      `json:"reason"`
+
+	remember string // the name under which the drive keeps an unused number
+}
+
+// mapping translates the numbers of a backup to those of this machine. Two owners never get one number.
+type mapping struct {
+	saved, drive persons
+	here         census
+	rows         []Mapped
+	to           map[owner]uint32
+	given        map[owner]bool // the values of to
+}
+
+// newMapping decides about the people of a backup, and about the other owners that it is known to have.
+func newMapping(saved persons, owners []owner, here census) *mapping {
+	m := &mapping{saved: saved, drive: here.persons(), here: here, to: map[owner]uint32{}, given: map[owner]bool{}}
+	for _, p := range saved {
+		owners = append(owners, p.owner)
+	}
+	slices.SortFunc(owners, func(a, b owner) int {
+		return cmp.Or(cmp.Compare(b.Kind, a.Kind), cmp.Compare(a.Number, b.Number))
+	})
+	for _, early := range []string{byName, nameless} { // the unused numbers must avoid theirs
+		for _, o := range owners {
+			if m.open(o) {
+				if row := m.decide(o); row.Reason == early {
+					m.add(row)
+				}
+			}
+		}
+	}
+	for _, o := range owners {
+		m.number(o)
+	}
+	return m
+}
+
+func (m *mapping) open(o owner) bool { return !o.fixed() && m.to[o] == 0 }
+
+func (m *mapping) add(row Mapped) {
+	m.rows = append(m.rows, row)
+	m.to[owner{row.Kind, row.From}], m.given[owner{row.Kind, row.To}] = row.To, true
+}
+
+// number translates an owner. A new one adds a row. A nil mapping translates nothing.
+func (m *mapping) number(o owner) uint32 {
+	if m == nil || o.fixed() {
+		return o.Number
+	}
+	if m.open(o) {
+		row := m.decide(o)
+		if row.To == 0 {
+			row.To = m.unused(o.Kind, row.remember)
+		}
+		m.add(row)
+	}
+	return m.to[o]
+}
+
+// decide returns the row of an owner. To is 0 if it needs an unused number.
+func (m *mapping) decide(o owner) Mapped {
+	names := m.saved.names(o)
+	row := Mapped{Kind: o.Kind, Name: strings.Join(names, ","), From: o.Number, Reason: ambiguous}
+	switch {
+	case len(names) == 0 && !m.given[o] && len(m.here.names(o)) == 0:
+		row.To, row.Reason = o.Number, nameless
+	case len(names) == 0:
+		row.Reason = taken
+	case len(names) == 1:
+		row.To, row.Reason = m.find(person{o, names[0]})
+	}
+	if row.Reason == absent {
+		row.remember = row.Name
+	} else if row.To == 0 { // under a person's name, the number would make that name ambiguous for good
+		row.remember = fmt.Sprintf("%.50s-%d", cmp.Or(strings.Join(names, "-"), "unknown"), o.Number)
+	}
+	return row
+}
+
+// find returns the number that a person has here, or 0.
+func (m *mapping) find(p person) (_ uint32, reason string) {
+	there, here, account := m.saved.numbers(p.Kind, p.Name), m.drive.numbers(p.Kind, p.Name), p.Name
+	for _, known := range m.here.drive {
+		if known.Kind == p.Kind && known.Name == p.Name {
+			account = cmp.Or(known.Account, account)
+		}
+	}
+	to := owner{p.Kind, m.here.numberOf(p.Kind, account)}
+	switch {
+	case len(there) > 1 && slices.Equal(there, here): // the backup's own drive
+		to = p.owner
+	case len(there) > 1:
+		return 0, ambiguous
+	case to.Number == 0 && len(here) == 0:
+		return 0, absent
+	case to.Number == 0 && len(here) == 1:
+		to.Number = here[0]
+	}
+	if to.fixed() || m.given[to] || len(m.here.names(to)) > 1 {
+		return 0, ambiguous
+	}
+	return to.Number, byName
+}
+
+// unused returns a number that nobody else has. It prefers the one that an earlier restore has chosen for the name.
+func (m *mapping) unused(k people.Kind, name string) uint32 {
+	for _, n := range m.drive.numbers(k, name) {
+		if o := (owner{k, n}); !m.given[o] && len(m.here.names(o)) == 1 {
+			return n
+		}
+	}
+	o := owner{k, firstUnused}
+	for m.given[o] || len(m.here.names(o)) > 0 || m.here.nameOf(o) != "" {
+		o.Number += unusedApart
+	}
+	return o.Number
+}

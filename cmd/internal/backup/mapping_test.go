@@ -1,0 +1,72 @@
+package backup
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/people"
+)
+
+// users reads a list such as "ann=1000 bob=1001".
+func users(text string) (all persons) {
+	for pair := range strings.FieldsSeq(text) {
+		name, number, _ := strings.Cut(pair, "=")
+		n, _ := strconv.Atoi(number)
+		all = append(all, person{userOf(n), name})
+	}
+	return all
+}
+
+func censusOf(drive, accounts persons) census {
+	c := census{
+		nameOf:   func(o owner) string { return append(accounts.names(o), "")[0] },
+		numberOf: func(k people.Kind, name string) uint32 { return append(accounts.numbers(k, name), 0)[0] },
+	}
+	for _, p := range drive {
+		name, account, _ := strings.Cut(p.Name, "/")
+		c.drive = append(c.drive, admin.Person{Kind: p.Kind, Name: name, Account: account, Number: p.Number})
+	}
+	return c
+}
+
+func TestMapping(t *testing.T) {
+	for _, c := range []struct{ name, saved, drive, accounts, want string }{
+		{"swapped", "ann=1000 bob=1001", "", "bob=1000 ann=1001", "1000=1001 1001=1000 0=0"},
+		{"absent", "ann=1000", "old=20000", "bob=20010", "1000=20030 20020=20020"},
+		{"on another machine", "ann=1000", "ann=1005", "", "1000=1005"},
+		{"placeholder", "ann=1000", "ann=1005", "dfs-1005=1005", "1000=1005"},
+		{"alias", "ann=1000", "ann/anna=1005", "anna=1005", "1000=1005"},
+		{"alias and account", "ann=1000 anna=1001", "ann/anna=1005", "anna=1005", "1000=1005 1001=20000"},
+		{"two names", "carl=1002 dave=1002", "", "carl=1000 dave=1002", "1002=20000"},
+		{"two numbers", "ann=1000 ann=1001", "", "ann=1000", "1000=20000 1001=20010"},
+		{"two numbers at home", "ann=1000 ann=1001", "ann=1000 ann=1001", "ann=1000", "1000=1000 1001=1001"},
+		{"a successor has the number", "carl=1002", "carl=1002", "dave=1002", "1002=20000"},
+		{"nameless", "", "old=1001", "www=33 ann=1000", "33=33 1000=20000 1001=20010 1002=1002"},
+		{"restored before", "", "unknown-1000=20050", "ann=1000", "1000=20050"},
+	} {
+		var owners []owner
+		for _, p := range users(c.want) {
+			from, _ := strconv.Atoi(p.Name)
+			owners = append(owners, userOf(from))
+		}
+		m := newMapping(users(c.saved), append([]owner{}, owners...), censusOf(users(c.drive), users(c.accounts)))
+		var got []string
+		for _, o := range owners {
+			got = append(got, fmt.Sprint(o.Number, "=", m.number(o)))
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
+		}
+	}
+}
+
+func TestBackupNamesBothUsersOfANumber(t *testing.T) {
+	c := censusOf(users("carl=1002 ann/anna=1000"), users("dave=1002 anna=1000 ldap=70000 www=33"))
+	got, want := c.persons(userOf(70000), userOf(33)), users("ldap=70000 carl=1002 dave=1002 ann=1000")
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}

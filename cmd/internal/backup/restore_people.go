@@ -1,0 +1,133 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/people"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// planOwners decides on the mapping, translates the settings, and shows the result. It changes nothing on the drive.
+func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved) error {
+	if r.People == nil || !hasOwners {
+		return nil
+	}
+	owners := map[owner]bool{}
+	// Damage must not stop a restore. The owners that this list lacks are added when their files are met.
+	_ = tool.list(ctx, func(e entry) { owners[userOf(e.UID)], owners[groupOf(e.GID)] = true, true }, files.ID)
+	here, err := takeCensus(ctx, r.Client)
+	if err != nil {
+		return err
+	}
+	m := newMapping(r.People, slices.Collect(maps.Keys(owners)), here)
+	for _, d := range r.Directories {
+		if d.SharedBy != nil {
+			*d.SharedBy = m.number(owner{people.Group, *d.SharedBy})
+		}
+	}
+	if top := r.Top; top != nil {
+		top.UID, top.GID = int(m.number(userOf(top.UID))), int(m.number(groupOf(top.GID)))
+		changed, err := changedACLs(top.Xattrs, m.number)
+		if err != nil {
+			return fault.Because("the ACL of the top directory", fault.Invalid, err)
+		}
+		maps.Copy(top.Xattrs, changed)
+	}
+	if r.mapping = m; len(m.rows) > 0 {
+		r.Note("Files return to the same names:\n" + m.text(m.rows))
+	}
+	return nil
+}
+
+// putOwners must follow a complete run of restic, which gives all files the backup's numbers again.
+func (r *restoration) putOwners(ctx context.Context) error {
+	m := r.mapping
+	if m == nil {
+		return nil
+	}
+	shown := len(m.rows)
+	r.Note("setting owners and ACLs")
+	if err := m.translateBelow(ctx, r.target(), map[uint64]bool{}); err != nil {
+		return err
+	}
+	if len(m.rows) > shown {
+		r.Note("The files have further numbers:\n" + m.text(m.rows[shown:]))
+	}
+	var unused []admin.Person
+	for _, row := range m.rows {
+		if row.remember != "" {
+			unused = append(unused, admin.Person{Kind: row.Kind, Name: row.remember, Number: row.To})
+		}
+	}
+	if len(unused) == 0 {
+		return nil
+	}
+	err := r.Client.RememberPeople(ctx, unused)
+	if errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Quota) {
+		r.Note("keep the list above, because the drive cannot remember the unused numbers: " + fault.Text(err))
+		return nil
+	}
+	return err
+}
+
+// warnOfOwners returns err. After an error it warns those who might open the incomplete result.
+func (r *restoration) warnOfOwners(err error) error {
+	moved := func(row Mapped) bool { return row.From != row.To }
+	if err != nil && r.mapping != nil && slices.ContainsFunc(r.mapping.rows, moved) {
+		r.Note("until the restore is complete, files may belong to the wrong people")
+	}
+	return err
+}
+
+// changedACLs returns those ACLs among the attributes that a translation changes.
+func changedACLs(xattrs map[string][]byte, number func(owner) uint32) (map[string][]byte, error) {
+	changed := map[string][]byte{}
+	for name, value := range xattrs {
+		if !meta.IsACL(name) {
+			continue
+		}
+		list, err := acl.Parse(value)
+		if err != nil {
+			return nil, err
+		}
+		user := func(n uint32) uint32 { return number(owner{people.User, n}) }
+		group := func(n uint32) uint32 { return number(owner{people.Group, n}) }
+		if translated := list.Renumber(user, group).Append(nil); !bytes.Equal(translated, value) {
+			changed[name] = translated
+		}
+	}
+	return changed, nil
+}
+
+func (m *mapping) text(rows []Mapped) string {
+	var text strings.Builder
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	fmt.Fprint(table, "  NAME\tBACKUP\tHERE")
+	for _, row := range rows {
+		fmt.Fprintf(table, "\n  %s %s\t%d\t%d", row.Kind, cli.Printable(cmp.Or(row.Name, "?")), row.From, row.To)
+		switch {
+		case row.Reason == ambiguous:
+			fmt.Fprint(table, " (unused: the name is ambiguous)")
+		case row.Reason == taken:
+			fmt.Fprint(table, " (unused: somebody here has the old number)")
+		case row.Reason == absent:
+			fmt.Fprint(table, " (unused: no account here)")
+		case m.here.nameOf(owner{row.Kind, row.To}) == "":
+			fmt.Fprint(table, " (no account here)")
+		}
+	}
+	table.Flush()
+	return text.String()
+}
