@@ -21,8 +21,8 @@ func (x *ctl) people() *cobra.Command {
 	forget := &cobra.Command{
 		Use:   "forget NAME",
 		Short: "free the numbers of a former user and group",
-		Long: `forget frees the numbers of a user and a group that no machine has any more, and lists the rest. Use it after
-you have renamed an account, or have given its files to others.
+		Long: `forget frees the numbers of a user and a group that no machine has any more, and lists the rest. Use it
+after you have renamed an account, or have given its files to others.
 
 It changes no file. The account that has such a number, now or later, owns all files that still have it, also in the
 trash and in snapshots, and nothing warns of that.`,

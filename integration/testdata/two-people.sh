@@ -69,6 +69,27 @@ if [ "$1" = root ]; then # the peer starts without a mapped account, and notices
   as laptop 1001 cat dfs/ann/diary
   until on desktop dfsctl status | grep 'user 1002 is cy on desktop and di on laptop'; do sleep 0.1; done
   on laptop dfsd doctor | grep -e '(if di is cy: dfsd config set .*di=cy:1002'
+
+  # Eve comes and goes. The laptop alone remembers her, also through a restart.
+  on laptop $(on laptop dfsd doctor | grep -o 'dfsd config set map-user [^;(]*' | head -n 1)
+  account desktop eve 1003
+  on desktop dfsd doctor | grep 'names and numbers agree'
+  fails on desktop dfsctl people forget eve
+  stop laptop
+  stop desktop
+  echo damaged >desktop/data/people
+  for file in desktop/passwd desktop/group; do
+    accounts=$(sed s/eve/fay/ $file)
+    echo "$accounts" >$file
+  done
+  start desktop mounted up
+  start laptop mounted up
+  on desktop dfsd doctor | grep 'fay=2000.*dfsctl people forget eve'
+  on laptop dfsctl status | grep 'user 1003 was eve and is fay on desktop'
+  until on laptop dfsctl events | grep 'number taken.*user 1003 was eve'; do sleep 0.1; done
+  fails as desktop 1003 dfsctl people forget eve
+  on laptop dfsctl people forget eve | grep 'user  *fay  *1003'
+  on desktop dfsd doctor | grep 'names and numbers agree'
 fi
 stop laptop
 stop desktop
