@@ -71,7 +71,7 @@ func (reg Register) Add(k Kind, name string, number uint32, now time.Time) (Regi
 	case name == "", !r.valid(), found && reg[i].Name == name:
 		return reg, nil
 	case found && reg[i].Name != "":
-		return reg, fault.New("people", fault.Conflict, "%s %d of the drive is %s, not %s", k, number, reg[i].Name, name)
+		return reg, fault.New("people", fault.Conflict, "%s %d belongs to %s, not %s", k, number, reg[i].Name, name)
 	case found:
 		r.Version = reg[i].Version + 1
 	case len(reg) >= recordsMax:
