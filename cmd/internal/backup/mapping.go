@@ -142,8 +142,15 @@ func (m *mapping) unused(k people.Kind, name string) uint32 {
 		}
 	}
 	o := owner{k, firstUnused}
-	for m.given[o] || len(m.here.names(o)) > 0 || m.here.nameOf(o) != "" {
+	for m.given[o] || len(m.here.names(o)) > 0 || m.here.nameOf(o) != "" || m.hasOtherName(o.Number, name) {
 		o.Number += unusedApart
 	}
 	return o.Number
+}
+
+// hasOtherName reports whether a user or a group with another name has a number. Both kinds count, because useradd
+// gives a new user's group the user's number.
+func (m *mapping) hasOtherName(number uint32, name string) bool {
+	return slices.ContainsFunc(m.drive, func(p person) bool { return p.Number == number && p.Name != name }) ||
+		slices.ContainsFunc(m.rows, func(r Mapped) bool { return r.To == number && cmp.Or(r.remember, r.Name) != name })
 }

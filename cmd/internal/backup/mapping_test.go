@@ -70,3 +70,18 @@ func TestBackupNamesBothUsersOfANumber(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+// useradd -u N also creates the group N, which must not have the files of another group.
+func TestUnusedNumbersHaveOneNameInBothKinds(t *testing.T) {
+	saved := append(users("dora=1002"), person{groupOf(1002), "parents"}, person{groupOf(1003), "dora"})
+	for want, drive := range map[string]persons{
+		"20000 20000 20010": nil,
+		"20010 20010 20020": {{groupOf(20000), "club"}},
+		"20010 20010 20000": {{groupOf(20000), "parents"}, {groupOf(20010), "dora"}},
+	} {
+		m := newMapping(saved, nil, censusOf(drive, nil))
+		if got := fmt.Sprint(m.number(userOf(1002)), m.number(groupOf(1003)), m.number(groupOf(1002))); got != want {
+			t.Errorf("Dora, her group and the parents get %s, want %s", got, want)
+		}
+	}
+}
