@@ -45,6 +45,7 @@ func TestMapping(t *testing.T) {
 		{"two numbers at home", "ann=1000 ann=1001", "ann=1000 ann=1001", "ann=1000", "1000=1000 1001=1001"},
 		{"a successor has the number", "carl=1002", "carl=1002", "dave=1002", "1002=20000"},
 		{"nameless", "", "old=1001", "www=33 ann=1000", "33=33 1000=20000 1001=20010 1002=1002"},
+		{"a service", "", "", "libvirt-qemu=64055 ldap=70000", "64055=64055 70000=20000"},
 		{"restored before", "", "unknown-1000=20050", "ann=1000", "1000=20050"},
 	} {
 		var owners []owner

@@ -25,6 +25,9 @@ func groupOf(gid int) owner { return owner{people.Group, uint32(gid)} }
 // fixed reports whether the number means the same on all machines.
 func (o owner) fixed() bool { return o.Number == 0 || o.Number == 65534 || o.Number == 65535 }
 
+// system reports whether the number is one for services. systemd and Debian give them high ones too.
+func (o owner) system() bool { return o.Number < 1000 || 61184 <= o.Number && o.Number <= 65535 }
+
 // person is an owner with a name.
 type person struct {
 	owner
@@ -70,7 +73,6 @@ func takeCensus(ctx context.Context, c *admin.Client) (census, error) {
 
 // names returns the drive's name for a number, and that of another person's account that has it here.
 func (c census) names(o owner) (names []string) {
-	const firstPerson = 1000
 	account := c.nameOf(o)
 	for _, p := range c.drive {
 		if (owner{p.Kind, p.Number}) == o {
@@ -79,7 +81,7 @@ func (c census) names(o owner) (names []string) {
 			}
 		}
 	}
-	if account != "" && account != people.Placeholder(o.Number) && o.Number >= firstPerson && !o.fixed() {
+	if account != "" && account != people.Placeholder(o.Number) && !o.system() {
 		names = append(names, account)
 	}
 	return names
