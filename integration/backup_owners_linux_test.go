@@ -70,4 +70,12 @@ func TestRestoreTranslatesOwnersOnce(t *testing.T) {
 	if !strings.Contains(out, "plain/d  no account yet (4001)") {
 		t.Errorf("it does not show who gets the top folders:\n%s", out)
 	}
+
+	// The names of another run may be wrong for these files.
+	run(old, `$ctl backup run . --to $repository`)
+	out = run(p, `$ctl backup restore near --from $repository \
+		--snapshot $(grep -oP '"restic_snapshot":"\K.{8}' result) 2>&1`)
+	if !strings.Contains(out, "near/d  no account yet (4002)") {
+		t.Errorf("with the names of another run, it does not show who gets the top folders:\n%s", out)
+	}
 }

@@ -93,7 +93,7 @@ func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
 	if err := r.planOwners(ctx, tool, files); err != nil {
 		return doc, err
 	}
-	if r.Confirm || r.mapping == nil && hasOwners {
+	if byNames := r.mapping != nil && r.sameRun && os.Geteuid() == 0; r.Confirm || hasOwners && !byNames {
 		if err := r.confirmOwners(ctx, tool, files); err != nil {
 			return doc, err
 		}
