@@ -64,10 +64,14 @@ func (f *RegisterFile) load() error {
 	if f.loaded {
 		return nil
 	}
-	sealed, err := os.ReadFile(filepath.Join(f.Dir, peopleFile))
+	path := filepath.Join(f.Dir, peopleFile)
+	sealed, err := os.ReadFile(path)
 	if err == nil {
 		text, err := f.Cipher.Open(nil, sealed, []byte(peopleFile))
 		if err != nil || json.Unmarshal(text, &f.saved) != nil {
+			if err := disk.Rename(path, path+".damaged"); err != nil {
+				return err
+			}
 			f.Log.Warn("the list of people is damaged; only the other peers still know former accounts")
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {

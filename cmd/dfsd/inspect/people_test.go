@@ -1,9 +1,13 @@
 package inspect
 
 import (
+	"log/slog"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
+	"dfs/blockstore/crypt"
 	"dfs/cluster/people"
 )
 
@@ -30,5 +34,17 @@ func TestTakenNumbersRingOnce(t *testing.T) {
 		if text := a.due(c.conflicts, "a", now); (text != "") != c.rings {
 			t.Errorf("step %d: %q", i, text)
 		}
+	}
+}
+
+func TestDamagedRegisterMovesAside(t *testing.T) {
+	f := RegisterFile{Dir: t.TempDir(), Cipher: crypt.NewLocal(crypt.Key{}), Log: slog.New(slog.DiscardHandler)}
+	path := filepath.Join(f.Dir, peopleFile)
+	if err := os.WriteFile(path, []byte("rotten"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	err := f.Change(func(people.Register) (people.Register, error) { return make(people.Register, 1), nil })
+	if kept, _ := os.ReadFile(path + ".damaged"); err != nil || string(kept) != "rotten" {
+		t.Errorf("%q is kept: %v", kept, err)
 	}
 }
