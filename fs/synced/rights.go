@@ -135,7 +135,7 @@ func (j *job) arrival() (as Info, replaces string, err error) {
 
 // closedOnlyOn returns the bits of the classes of users who may read on the other side, but not on this one.
 func closedOnlyOn(s side, info [2]Info) uint16 {
-	if info[local].Kind != info[drive].Kind {
+	if info[local].Kind != info[drive].Kind || info[s].Kind == Symlink {
 		return 0
 	}
 	read := info[s.other()].Perm &^ info[s].Perm & 0o044
