@@ -1,0 +1,59 @@
+// Package caps declares the fixed sizes of queues, tables and batches that only a large drive reaches. Tests make them
+// tiny, so that a few files cross them.
+package caps
+
+import "sync/atomic"
+
+// Cap is one such size.
+type Cap struct {
+	name          string
+	shipped, tiny int
+	reached       atomic.Bool
+}
+
+var (
+	all  []*Cap
+	tiny atomic.Bool
+)
+
+// New declares a cap. Call it only in the declaration of a package's variable.
+func New(name string, shipped, tiny int) *Cap {
+	c := &Cap{name: name, shipped: shipped, tiny: tiny}
+	all = append(all, c)
+	return c
+}
+
+// Max returns the size.
+func (c *Cap) Max() int {
+	if tiny.Load() {
+		return c.tiny
+	}
+	return c.shipped
+}
+
+// Full reports whether n items leave no room for another one.
+func (c *Cap) Full(n int) bool {
+	full := n >= c.Max()
+	if full {
+		c.reached.Store(true)
+	}
+	return full
+}
+
+// Shrink makes all caps of the process tiny until a test ends. That test must not run in parallel with others.
+func Shrink(t interface{ Cleanup(func()) }) {
+	for _, c := range all {
+		c.reached.Store(false)
+	}
+	tiny.Store(true)
+	t.Cleanup(func() { tiny.Store(false) })
+}
+
+// Reached tells for the name of each cap whether it was full since the last Shrink.
+func Reached() map[string]bool {
+	reached := map[string]bool{}
+	for _, c := range all {
+		reached[c.name] = c.reached.Load()
+	}
+	return reached
+}
