@@ -276,6 +276,7 @@ func (c *control) handler() http.Handler {
 			r.URL.Path))
 	})
 	mux.HandleFunc("POST /v1/serving", c.serving)
+	mux.HandleFunc("POST /v1/fsck-parts", c.fsckParts)
 	serveProfiles(mux)
 	return mux
 }

@@ -71,10 +71,12 @@ type Fsck struct {
 	Bytes   int64         `json:"bytes"`
 	Bad     uint64        `json:"bad_replicas"` // found during the check; their peers heal them
 	Damaged []DamagedFile `json:"damaged"`
-	More    bool          `json:"more"` // there are more than DamagedMax
+	More    bool          `json:"more"` // Damaged lists only a part
+
+	DamagedFiles uint64 `json:"damaged_files,omitempty"` // listed or not; an older daemon leaves it out
 }
 
-// DamagedMax is the largest number of files in a Fsck.
+// DamagedMax is the largest number of files that Integrity.Fsck lists.
 const DamagedMax = 10_000
 
 // DamagedFile is a file with unreadable blocks.

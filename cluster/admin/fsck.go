@@ -1,0 +1,112 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+
+	"dfs/net/fault"
+	"dfs/net/localrpc"
+)
+
+// FsckStreamer is implemented by nodes that report a check while it runs, because it may take a day and find millions
+// of files.
+type FsckStreamer interface {
+	// FsckParts is Fsck in parts. It calls send about once a second, one call at a time, and ends if send fails.
+	FsckParts(ctx context.Context, path string, quick bool, send func(FsckPart) error) error
+}
+
+// FsckPart has the counts of a check so far, and the damage found since the previous part.
+type FsckPart struct {
+	Fsck
+	Continues bool  `json:"continues,omitempty"` // the first damaged file has further ranges of the previous one
+	Checked   int64 `json:"checked_bytes"`
+	Total     int64 `json:"total_bytes"` // an estimate; 0 while it is unknown
+}
+
+// Add adds the next part to f, which then lists at most so many files.
+func (f *Fsck) Add(p FsckPart, most int) {
+	list, found := f.Damaged, p.Damaged
+	if list == nil {
+		list = []DamagedFile{}
+	}
+	if p.Continues && len(list) > 0 && len(found) > 0 {
+		if last := &list[len(list)-1]; !f.More {
+			last.Ranges = append(last.Ranges, found[0].Ranges...)
+		}
+		found = found[1:]
+	}
+	room := min(len(found), most-len(list))
+	p.Damaged, p.More = append(list, found[:room]...), f.More || p.More || room < len(found)
+	*f = p.Fsck
+}
+
+// fsckLine is a line of the answer to "fsck-parts". The last line has no part, so an answer that was cut off is never
+// taken for a complete check.
+type fsckLine struct {
+	Part  *FsckPart  `json:"part,omitempty"`
+	Kind  fault.Kind `json:"kind,omitempty"`
+	Error string     `json:"error,omitempty"`
+}
+
+func (c *control) fsckParts(w http.ResponseWriter, r *http.Request) {
+	q, err := readQuestion(w, r)
+	if err != nil {
+		localrpc.Refuse(w, err)
+		return
+	}
+	defer c.attend(r.Context(), "fsck", q)()
+	lines, begun := json.NewEncoder(w), false
+	_, err = optional(c.node, func(s FsckStreamer) (any, error) {
+		return nil, s.FsckParts(r.Context(), string(q.Path), q.Quick, func(p FsckPart) error {
+			doc, _ := withSchema(p.Fsck, nil)
+			p.Fsck, begun = doc.(Fsck), true
+			if err := lines.Encode(fsckLine{Part: &p}); err != nil {
+				return err
+			}
+			return http.NewResponseController(w).Flush()
+		})
+	})
+	switch { // an error of Encode means that the client has gone
+	case err == nil:
+		lines.Encode(fsckLine{})
+	case begun:
+		lines.Encode(fsckLine{Kind: fault.KindOf(err), Error: err.Error()})
+	default:
+		localrpc.Refuse(w, err)
+	}
+}
+
+// FsckParts implements FsckStreamer. An older daemon answers with one part, which has at most DamagedMax files.
+func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send func(FsckPart) error) error {
+	body, _ := json.Marshal(question{Path: Path(path), Quick: quick}) // every path has an encoding
+	resp, err := c.rpc.Send(ctx, "fsck", http.MethodPost, "/v1/fsck-parts", body)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		if err := localrpc.RefusalOf("fsck", resp); fault.KindOf(err) != fault.Unsupported {
+			return err
+		}
+		all, err := c.Fsck(ctx, path, quick)
+		if err != nil {
+			return err
+		}
+		return send(FsckPart{Fsck: all})
+	}
+	for lines := json.NewDecoder(resp.Body); ; {
+		var l fsckLine
+		switch err := lines.Decode(&l); {
+		case err != nil:
+			return c.rpc.Broken(ctx, "fsck", err)
+		case l.Error != "":
+			return fault.New("fsck", l.Kind, "%s", l.Error)
+		case l.Part == nil:
+			return nil
+		}
+		if err := send(*l.Part); err != nil {
+			return err
+		}
+	}
+}
