@@ -1,0 +1,72 @@
+package meta
+
+import "dfs/fs/extent"
+
+// inodePage is the number of inodes whose maps EachMap reads with one scan.
+const inodePage = 256
+
+// EachMap calls inode for all stored inodes in the order of their numbers, including orphans, the trash and shadows.
+// After each one it calls piece for the extents that Extents returns up to its size. It ends at the first error.
+// The inode is valid until the next call of inode.
+//
+// It reads the keys in their order, which is many times faster than a walk through the directories.
+func (v *Image) EachMap(inode func(*Inode) error, piece func(extent.Extent) error) error {
+	page := make([]Inode, 0, inodePage)
+	for from := Ino(0); ; from, page = page[len(page)-1].Ino+1, page[:0] {
+		err := scan(v.r, prefix('i'), inodeKey(from), func(k, b []byte) (bool, error) {
+			n, err := decodeInode(Ino(number(k, 2)), b)
+			page = append(page, n)
+			return len(page) < inodePage, err
+		})
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		if err := v.eachMapOf(page, inode, piece); err != nil {
+			return err
+		}
+	}
+}
+
+// eachMapOf is EachMap for some consecutive inodes.
+func (v *Image) eachMapOf(page []Inode, inode func(*Inode) error, piece func(extent.Extent) error) error {
+	var n *Inode
+	var cs cuts
+	visit := func(rec record) error {
+		if rec.Off >= n.Size || cs.doomed(rec) || n.Ino.IsShadow() && rec.farOnly() {
+			return nil
+		}
+		m := extent.Map{rec.Extent}
+		if err := v.locate(m); err != nil {
+			return err
+		}
+		return piece(m[0])
+	}
+	advance := func(to Ino) (err error) {
+		for err == nil && len(page) > 0 && page[0].Ino <= to {
+			n, page = &page[0], page[1:]
+			if cs, err = loadCuts(v.r, n); err == nil {
+				err = inode(n)
+			}
+			if err == nil && n.inline != "" {
+				err = visit(n.inlineRecord())
+			}
+		}
+		return err
+	}
+	last := page[len(page)-1].Ino
+	err := scan(v.r, prefix('x'), extentsOf(page[0].Ino), func(k, b []byte) (bool, error) {
+		ino := Ino(number(k, 2))
+		if err := advance(ino); err != nil || ino != n.Ino {
+			return ino < last, err
+		}
+		rec, err := decodeRecord(int64(number(k, 10)), b)
+		if err != nil {
+			return false, err
+		}
+		return true, visit(rec)
+	})
+	if err != nil {
+		return err
+	}
+	return advance(last)
+}
