@@ -160,6 +160,7 @@ type opened struct {
 	still    atomic.Int32  // looks for which calls have waited without any progress of the disk
 	overdue  atomic.Bool   // it has stood still for longer than waking explains
 	promised atomic.Uint64 // the store's Mark after the last change that has succeeded
+	usedAt   atomic.Int64  // the last read or write of blocks, in Unix nanoseconds
 	measured atomic.Pointer[space]
 	stop     func() // ends the store's Run; nil: it does not run. Guarded by busy
 

@@ -51,12 +51,14 @@ func (s *Store) read(ctx context.Context, id blockstore.ID, fn func(*segment.Sto
 	for {
 		moves, l := s.moves.Load(), s.now.Load()
 		if l.only != nil {
+			l.usable[0].noteUse()
 			return fn(l.only)
 		}
 		var worst error
 		for _, d := range l.usable {
 			switch err := fn(d.Store); {
 			case err == nil:
+				d.noteUse()
 				return nil
 			case !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Closed):
 				s.blame(d, err)

@@ -41,9 +41,10 @@ func (s *Store) PutSynced(ctx context.Context, extents ...blockstore.Extent) err
 }
 
 func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putter) error {
-	if only := s.now.Load().only; only != nil && !s.first.missed.due.Load() {
+	if l := s.now.Load(); l.only != nil && !s.first.missed.due.Load() {
+		l.usable[0].noteUse()
 		defer s.follow(ctx, nil)()
-		return put(only, ctx, extents...)
+		return put(l.only, ctx, extents...)
 	}
 	var fresh []blockstore.Extent
 	for _, b := range extents {
@@ -183,6 +184,7 @@ func (s *Store) write(d *opened, fn func() error) error {
 	}
 	d.writers++
 	s.mu.Unlock()
+	d.noteUse()
 	err := fn()
 	s.blame(d, err)
 	mark := d.Mark()

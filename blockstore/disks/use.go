@@ -1,0 +1,47 @@
+package disks
+
+import (
+	"context"
+	"time"
+
+	"dfs/blockstore"
+)
+
+// inUseFor is how long a disk counts as in use after a read or write. It covers the time between two photos that a
+// person looks at.
+const inUseFor = 30 * time.Second
+
+// Usable returns the number of disks that work.
+func (s *Store) Usable() int { return len(s.now.Load().usable) }
+
+// DiskOf returns the number of the usable disk that has an extent, or 0 if none has. Directories in one file system
+// share a number. It serves only to spread reads: the numbers change when a disk comes or goes.
+func (s *Store) DiskOf(ctx context.Context, id blockstore.ID) int {
+	usable := s.now.Load().usable
+	for i := len(usable) - 1; i > 0; i-- {
+		if live, _ := usable[i].Live(ctx, id); len(live) == 0 { // the read reports errors
+			continue
+		}
+		for first := range i {
+			if usable[first].fileSystem == usable[i].fileSystem {
+				return first
+			}
+		}
+		return i
+	}
+	return 0
+}
+
+// InUse reports whether blocks were read or written lately on the disk with a number of DiskOf. Examine does not count.
+func (s *Store) InUse(disk int) bool {
+	usable := s.now.Load().usable
+	for _, d := range usable {
+		if disk < len(usable) && d.fileSystem == usable[disk].fileSystem &&
+			time.Since(time.Unix(0, d.usedAt.Load())).Abs() < inUseFor {
+			return true
+		}
+	}
+	return false
+}
+
+func (d *opened) noteUse() { d.usedAt.Store(time.Now().UnixNano()) }
