@@ -18,7 +18,7 @@ import (
 // owner, the mode and the ACL, so the adapter does.
 
 const (
-	saveTime  = 15 * time.Second // how long a vacated name keeps the rights of its document
+	saveTime  = 15 * time.Second // a file that is created this long after a document has left is not its new version
 	recentMax = 4096
 )
 
@@ -59,15 +59,14 @@ type vacancy struct {
 	rights  *acl.File // nil: it passes none on
 	since   time.Time
 	renamed bool // and not deleted
-
-	name string
-	twin meta.Ino // another file whose name differs only in case; the save must not overwrite it
+	ino     meta.Ino
 }
 
 // newFile describes a file that this mount has created.
 type newFile struct {
 	rights  acl.File // its first ones
 	usualIn meta.Ino // the directory that gave it these rights; 0 if a document did
+	born    time.Time
 }
 
 // documentAt returns the rights that the file at p passes on. They are nil unless the caller could write it.
@@ -92,33 +91,46 @@ func (t *tree) vacate(p place, renamed bool, remove func() error) error {
 		err = remove()
 	}
 	if err == nil {
-		t.vacated.put(p.folded(), vacancy{rights, time.Now(), renamed, p.name, t.twinOf(p)})
+		t.noteTwin(p)
+		t.vacated.put(t.vacancyKey(p), vacancy{rights, time.Now(), renamed, p.node.Ino})
 	}
 	return err
 }
 
-// twinOf returns the other file to which the name of p leads now that its own file has left, or 0.
-func (t *tree) twinOf(p place) meta.Ino {
-	other := place{dir: p.dir, name: p.name, asked: p.name}
-	if !t.windows || t.find(&other) != nil || other.name == p.name || other.node.Ino == p.node.Ino {
-		return 0
-	}
-	return other.node.Ino
-}
-
-// spareTwin makes p vacant if it has found another spelling only because the file that it asks for has just left.
-func (t *tree) spareTwin(p *place) {
-	if p.name == p.asked {
+// noteTwin records that the name of p, whose file has left, may now lead to another file.
+func (t *tree) noteTwin(p place) {
+	if !t.windows || p.node.Type == meta.Dir {
 		return
 	}
-	if v := t.vacancyAt(*p); v.name == p.asked && v.twin == p.node.Ino {
+	other := place{dir: p.dir, name: p.name, asked: p.name}
+	if t.find(&other) != nil || other.name != p.name && (other.node.Ino != p.node.Ino || p.node.Nlink > 1) {
+		t.twins.Store(p.folded(), true)
+	}
+}
+
+func (t *tree) hadTwin(p place) bool {
+	_, had := t.twins.Load(p.folded())
+	return had
+}
+
+// spareTwin makes p vacant if it has found a file in another spelling, and may mean one that has left.
+func (t *tree) spareTwin(p *place) {
+	if p.name != p.asked && p.node.Type != meta.Dir && t.hadTwin(*p) {
 		p.name, p.node = p.asked, meta.Inode{}
 	}
 }
 
-// vacancyAt returns the zero value unless a file has just left the name of p.
-func (t *tree) vacancyAt(p place) vacancy {
-	if v := t.vacated.get(p.folded()); time.Since(v.since) < saveTime {
+// vacancyKey ignores case, unless that tells two files apart.
+func (t *tree) vacancyKey(p place) foldedName {
+	if t.hadTwin(p) {
+		return foldedName{p.dir.Ino, p.name}
+	}
+	return p.folded()
+}
+
+// vacancyAt returns the zero value unless a file has left the name of p shortly before born, or since then.
+func (t *tree) vacancyAt(p place, born time.Time) vacancy {
+	if v := t.vacated.get(t.vacancyKey(p)); born.Sub(v.since) < saveTime {
 		return v
 	}
 	return vacancy{}
@@ -126,22 +138,27 @@ func (t *tree) vacancyAt(p place) vacancy {
 
 // noteCreated remembers the first rights of a new file. If it takes the name of a document that was just renamed, it
 // gets the rights of that document instead.
-func (t *tree) noteCreated(p place) error {
+func (t *tree) noteCreated(p place, born time.Time) error {
 	first, err := t.rightsOf(&p.node)
 	if err != nil {
 		return err
 	}
-	if v := t.vacancyAt(p); v.renamed && v.rights != nil && !sameRights(first, *v.rights) {
+	file, v := &newFile{first, p.dir.Ino, born}, t.vacancyAt(p, born)
+	follows := v.renamed && v.rights != nil
+	if follows && !sameRights(first, *v.rights) {
 		if err := t.setRights(p.node.Ino, first, *v.rights); err != nil {
 			return err
 		}
 		st, list, err := t.fs.Access(t.ctx, p.node.Ino)
-		if err == nil {
-			t.created.put(st.Ino, &newFile{rights: acl.File{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}})
+		if err != nil {
+			return err
 		}
-		return err
+		file = &newFile{acl.File{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}, 0, born}
 	}
-	t.created.put(p.node.Ino, &newFile{first, p.dir.Ino})
+	if follows {
+		t.addXattrs(p.node.Ino, t.userXattrs(v.ino))
+	}
+	t.created.put(p.node.Ino, file)
 	return nil
 }
 
@@ -153,24 +170,52 @@ func (t *tree) save(from, to place, rename func() error) error {
 		return rename()
 	}
 	present, err := t.rightsOf(&from.node)
-	wanted := t.vacancyAt(to).rights
+	v := t.vacancyAt(to, first.born)
+	document, wanted := v.ino, v.rights
 	if err == nil && to.node.Ino != 0 {
+		document = to.node.Ino
 		wanted, err = t.documentAt(to)
 	}
 	if err != nil {
 		return err
 	}
-	if wanted == nil || !sameRights(present, first.rights) || sameRights(present, *wanted) ||
-		first.usualIn != to.dir.Ino && mayAddReaders(present, *wanted) {
+	if wanted == nil || !sameRights(present, first.rights) ||
+		first.usualIn != to.dir.Ino && !sameRights(present, *wanted) && mayAddReaders(present, *wanted) {
 		return rename()
 	}
-	if err = t.setRights(from.node.Ino, present, *wanted); err == nil {
+	xattrs, differ := t.userXattrs(document), !sameRights(present, *wanted)
+	if differ {
+		err = t.setRights(from.node.Ino, present, *wanted)
+	}
+	if err == nil {
 		err = rename()
 	}
-	if err != nil {
+	if err == nil {
+		t.addXattrs(from.node.Ino, xattrs)
+	} else if differ {
 		t.undoSave(from, present)
 	}
 	return err
+}
+
+// userXattrs returns the attributes "user.*" of a document, as far as it still exists and the caller can read them.
+func (t *tree) userXattrs(ino meta.Ino) (all []meta.SetXattr) {
+	if a, err := t.fs.Getattr(t.ctx, ino); err != nil || a.Inode.Xattrs == 0 || t.permit(&a.Inode, mayRead) != nil {
+		return nil
+	}
+	names, _ := t.fs.Listxattr(t.ctx, vfs.Caller{}, ino)
+	for _, name := range names {
+		if value, err := t.fs.Getxattr(t.ctx, ino, name); err == nil && strings.HasPrefix(name, "user.") {
+			all = append(all, meta.SetXattr{Name: name, Value: value})
+		}
+	}
+	return all
+}
+
+func (t *tree) addXattrs(ino meta.Ino, all []meta.SetXattr) {
+	for _, x := range all {
+		_ = t.fs.Setxattr(t.ctx, vfs.Caller{}, ino, x) // the file has its name, so the request has succeeded
+	}
 }
 
 // undoSave gives a file its first rights back if it still has its name, so that the program can delete it or try again.

@@ -30,6 +30,7 @@ type tree struct {
 	created recent[meta.Ino, *newFile]
 	written recent[meta.Ino, bool] // files that were opened for writing
 	vacated recent[foldedName, vacancy]
+	twins   sync.Map // see noteTwin; at most one foldedName for each pair of files, and never forgotten
 
 	mu     sync.Mutex           // taken before seen.mu
 	opens  map[uint64]*openFile // by handle
@@ -377,6 +378,7 @@ func (t *tree) truncate(path string, fh uint64, size int64, killPriv bool) error
 
 // create creates a file and opens it. If the name exists, create opens that file, unless m.Excl is set.
 func (t *tree) create(c vfs.Caller, path string, mode uint32, m vfs.Mode) (uint64, vfs.Opened, error) {
+	asked := time.Now() // a wait for the cluster must not make a save late
 	p, err := t.walk(path)
 	switch {
 	case err != nil:
@@ -399,7 +401,7 @@ func (t *tree) create(c vfs.Caller, path string, mode uint32, m vfs.Mode) (uint6
 	}
 	isNew := p.node.Ino == 0
 	if p.node = e.Inode; isNew {
-		if err := t.noteCreated(p); err != nil {
+		if err := t.noteCreated(p, asked); err != nil {
 			t.fs.Release(o.Handle)
 			return noHandle, vfs.Opened{}, err
 		}

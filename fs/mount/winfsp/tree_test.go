@@ -127,8 +127,9 @@ func TestSeveralSpellingsOfAName(t *testing.T) {
 		t.Fatalf("listed %q", got)
 	}
 	f.ok("unlink", f.unlink("/File"))
-	if got := f.read("/FILE"); got != "file" {
-		t.Fatalf("FILE holds %q", got)
+	f.want("unlink again", f.unlink("/FILE"), fault.NotExist)
+	if got := (forest{newTree(f.ctx, f.fs, true), t}).read("/FILE"); got != "file" {
+		t.Fatalf("on the next mount, FILE holds %q", got)
 	}
 	if _, err := other.stat("/FILE", noHandle); !errors.Is(err, fault.NotExist) {
 		t.Fatalf("Linux ignores case: %v", err)
