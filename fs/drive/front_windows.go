@@ -28,6 +28,9 @@ func (d *Mount) answer(ctx context.Context) (Front, error) {
 		users = append(users, sid)
 	}
 	person, err := mount.ParsePerson(d.Config.MountAs)
+	if mount.NamesPerson(d.Config.MountAs) {
+		person, err = d.FindPerson(ctx, d.Config.MountAs)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -33,6 +33,8 @@ type Mount struct {
 	Driver *coherence.Driver
 	Blocks *MountBlocks
 
+	FindPerson func(ctx context.Context, name string) (*mount.Person, error) // for a name in Config.MountAs
+
 	FS          *vfs.FS           // nil without a mount
 	Delegations *delegate.Manager // likewise
 	Journal     *journal.Journal

@@ -14,8 +14,13 @@ type Person struct {
 	Groups []uint32 // at least one; new files get the first
 }
 
-// ParsePerson reads USER:GROUP, with further groups after commas. It returns nil for "" and "off". It takes no names:
-// only other peers know them, and their answers must not change a right.
+// NamesPerson reports whether text is a name, and so nothing for ParsePerson.
+func NamesPerson(text string) bool {
+	return text != "off" && text != "root" && !strings.ContainsAny(text, ":, ") &&
+		strings.Trim(text, "0123456789") != ""
+}
+
+// ParsePerson reads USER:GROUP, with further groups after commas. It returns nil for "" and "off".
 func ParsePerson(text string) (*Person, error) {
 	if text == "" || text == "off" {
 		return nil, nil
@@ -27,7 +32,7 @@ func ParsePerson(text string) (*Person, error) {
 		if err != nil || n == 0 || n == math.MaxUint32 {
 			return nil, fault.Advise(
 				fault.New("person", fault.Invalid, "%q is not USER:GROUP in numbers other than root's", text),
-				`write the numbers that "id NAME" prints on a Linux peer, as in --mount-as "1000:1000,100"`)
+				`write a name of dfsctl people list, or the numbers of "id NAME", as in --mount-as "1000:1000,100"`)
 		}
 		numbers = append(numbers, uint32(n))
 	}

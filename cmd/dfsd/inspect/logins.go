@@ -19,6 +19,7 @@ import (
 	"dfs/fs/acl"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
+	"dfs/fs/mount"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -37,6 +38,9 @@ const (
 type loginsDoc struct {
 	people.Logins
 	Register people.Register `json:"register,omitempty"`
+
+	Who    string        `json:"who,omitempty"`    // a question for the Person with this name
+	Person *mount.Person `json:"person,omitempty"` // nil: the answering machine has no such account
 }
 
 func (d loginsDoc) equal(o loginsDoc) bool {
@@ -96,7 +100,7 @@ func (l *Logins) own() loginsDoc {
 	own := l.IDs.Local(l.Everybody)
 	l.known.Store(l.Roster.Self, own)
 	l.remember(nil)
-	return loginsDoc{own, l.Register.Get()}
+	return loginsDoc{Logins: own, Register: l.Register.Get()}
 }
 
 // learn takes the logins of any peer, and the register of an admin.
@@ -120,8 +124,9 @@ func (l *Logins) ServeLogins(_ context.Context, from cluster.PeerID, _ wire.Kind
 		return nil, err
 	}
 	own := l.own()
-	_, err := l.learn(from, m)
-	return loginsDoc{own.Logins, l.Register.Get()}.message(), err
+	theirs, err := l.learn(from, m)
+	own.Register, own.Person = l.Register.Get(), l.personHere(theirs.Who, own.Logins)
+	return own.message(), err
 }
 
 // exchange calls all peers, or only the living ones that lack this machine's present logins or register.
@@ -144,7 +149,7 @@ func (l *Logins) exchange(ctx context.Context, all bool) {
 				return
 			}
 			if theirs, err := l.learn(p.ID, reply); err == nil {
-				l.told.Store(p.ID, loginsDoc{own.Logins, own.Register.Merge(theirs.Register)})
+				l.told.Store(p.ID, loginsDoc{Logins: own.Logins, Register: own.Register.Merge(theirs.Register)})
 			}
 		})
 	}

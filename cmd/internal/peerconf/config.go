@@ -164,7 +164,7 @@ var settings = []setting{
 		"(default: who starts or installs dfsd)",
 		set: func(c *Config, s string) error { c.MountUser = s; return nil }},
 	{name: "mount-as", kind: human.TextOrOff, set: setMountAs,
-		usage: "on Windows, USER:GROUP,... in numbers: the person whose rights the drive has, or off"},
+		usage: "on Windows, NAME or UID:GID,...: the person whose rights the drive has, or off"},
 	mapSetting(people.User), mapSetting(people.Group),
 	{name: "inotify", text: "off", kind: inotifyKind, set: setInotify,
 		usage: "tell file managers and media servers of other machines' changes: off, watched or all"},

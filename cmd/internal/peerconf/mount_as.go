@@ -10,7 +10,7 @@ import (
 
 func setMountAs(c *Config, s string) error {
 	person, err := mount.ParsePerson(s)
-	if c.MountAs = ""; person == nil {
+	if c.MountAs = ""; person == nil && !mount.NamesPerson(s) {
 		return err
 	}
 	if runtime.GOOS != "windows" {
@@ -27,7 +27,7 @@ func (c *Config) RightsOnWindows() string {
 		return ""
 	case c.MountAs == "":
 		return "every account that may use the drive here can read and change everybody's files, private ones too; " +
-			"--mount-as USER:GROUP limits it to one person's rights"
+			"--mount-as NAME limits it to one person's rights"
 	}
 	return "every program here uses the drive with the rights of " + c.MountAs + " (--mount-as)"
 }

@@ -14,11 +14,12 @@ func TestMountAs(t *testing.T) {
 	if err := setMountAs(&c, "off"); err != nil || !strings.Contains(c.RightsOnWindows(), "everybody's files") {
 		t.Errorf("off: %q, %v", c.RightsOnWindows(), err)
 	}
-	if setMountAs(&c, "ann") == nil {
-		t.Error("a name is accepted")
-	}
-	if err := setMountAs(&c, "1000:100"); (err == nil) != (runtime.GOOS == "windows") {
-		t.Errorf("on %s: %v", runtime.GOOS, err)
+	for text, valid := range map[string]bool{"ann": true, "7:100": true, "1000": false, "root": false, "a:b": false} {
+		err := setMountAs(&c, text)
+		if valid != (err == nil || runtime.GOOS != "windows" && strings.Contains(err.Error(), "only for Windows")) ||
+			err == nil && runtime.GOOS != "windows" {
+			t.Errorf("%s on %s: %v", text, runtime.GOOS, err)
+		}
 	}
 	if c.NoMount = true; c.RightsOnWindows() != "" {
 		t.Errorf("without a mount: %q", c.RightsOnWindows())

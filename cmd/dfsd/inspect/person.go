@@ -1,0 +1,110 @@
+package inspect
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/people"
+	"dfs/fs/mount"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+const personFile = "person" // the last result of FindPerson
+
+// FindPerson returns the user with a name in the register, and the groups that the user has on the admins' machines.
+// If an admin is away and no other has the account, the groups of the last call count.
+func (l *Logins) FindPerson(ctx context.Context, name string) (*mount.Person, error) {
+	answers := l.askAdmins(ctx, name)
+	r, err := l.userNamed(name)
+	p, f := mount.Person{UID: r.Number}, l.Register
+	for _, a := range answers {
+		if err == nil && a != nil && a.Person != nil && a.Person.UID == p.UID {
+			p.Groups = append(p.Groups, a.Person.Groups...)
+		}
+	}
+	if len(p.Groups) > 0 || !slices.Contains(answers, nil) {
+		text, _ := json.Marshal(p) // numbers cannot fail
+		if err := disk.Replace(f.Dir, personFile, f.Cipher.Seal(nil, text, []byte(personFile))); err != nil {
+			f.Log.Warn("cannot keep the groups for --mount-as", "err", err)
+		}
+	} else {
+		sealed, _ := os.ReadFile(filepath.Join(f.Dir, personFile)) // after any failure, p has no groups
+		if text, err := f.Cipher.Open(nil, sealed, []byte(personFile)); err != nil || json.Unmarshal(text, &p) != nil {
+			p.Groups = nil
+		}
+	}
+	if err == nil && (p.UID != r.Number || len(p.Groups) == 0) {
+		err = fault.New("mount-as", fault.NotExist, "no admin's machine has told the groups of %s", name)
+	}
+	if err != nil {
+		return nil, fault.Advise(err, `see dfsctl people list on a running admin, or give numbers: "1000:1000,100"`)
+	}
+	return &p, nil
+}
+
+// askAdmins returns the answers of the other admins by rank, with nil for a missing one.
+func (l *Logins) askAdmins(ctx context.Context, name string) []*loginsDoc {
+	ctx, cancel := context.WithTimeout(ctx, l.Net.Stretch(loginsWithin))
+	defer cancel()
+	admins := slices.DeleteFunc(byRank(l.Roster.View()), func(p cluster.Peer) bool {
+		return p.Role != cluster.Admin || p.ID == l.Roster.Self
+	})
+	question, answers := l.own(), make([]*loginsDoc, len(admins))
+	question.Who = name
+	var calls sync.WaitGroup
+	for i, p := range admins {
+		calls.Go(func() {
+			var reply loginsMessage
+			if l.Net.Call(ctx, p.ID, question.message(), &reply) != nil {
+				return
+			}
+			if theirs, err := l.learn(p.ID, reply); err == nil {
+				answers[i] = &theirs
+			}
+		})
+	}
+	calls.Wait()
+	return answers
+}
+
+func (l *Logins) userNamed(name string) (people.Record, error) {
+	found := slices.DeleteFunc(slices.Clone(l.Register.Get()), func(r people.Record) bool {
+		return r.Kind != people.User || r.Name != name || name == ""
+	})
+	switch len(found) {
+	case 0:
+		return people.Record{}, fault.New("mount-as", fault.NotExist, "this peer knows no user called %q", name)
+	case 1:
+		return found[0], nil
+	}
+	return people.Record{}, fault.New("mount-as", fault.Conflict, "the users %d and %d are both called %s",
+		found[0].Number, found[1].Number, name)
+}
+
+// personHere returns a user of the register with the groups of this machine, except root's. nil: there is no account.
+func (l *Logins) personHere(name string, own people.Logins) *mount.Person {
+	r, err := l.userNamed(name)
+	if err != nil {
+		return nil
+	}
+	account, err := user.Lookup(r.Account(people.Machine{Logins: own}))
+	if err != nil {
+		return nil
+	}
+	p := &mount.Person{UID: r.Number}
+	further, _ := account.GroupIds() // the first group is enough for a mount
+	for _, text := range append([]string{account.Gid}, further...) {
+		if n, err := strconv.ParseUint(text, 10, 32); err == nil && n != 0 {
+			p.Groups = append(p.Groups, l.IDs.Groups.Drive(uint32(n)))
+		}
+	}
+	return p
+}
