@@ -231,6 +231,7 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 	}
 	for i := range records[:n] {
 		s.writeBehind.wrote(seg, records[i].header.offset, records[i].header.size())
+		seg.draft.add(&records[i].header, records[i].set, listMax(s.segmentBytes.Load()))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -340,6 +341,9 @@ func (s *Store) nextSegmentAfter(number uint64) error {
 	if err := s.disk.Sync(); err != nil {
 		f.Close()
 		return s.fail(err)
+	}
+	if s.active != nil {
+		s.finishList(s.active)
 	}
 	seg := &segment{number: number, file: f, refs: 1}
 	s.mu.Lock()

@@ -351,10 +351,6 @@ func (s *Store) appendMove(ctx context.Context, rec *record) (bool, error) {
 
 // copyTombstone copies a tombstone as long as the record that it deletes is on disk.
 func (s *Store) copyTombstone(ctx context.Context, victim *segment, r *scanned) (int64, error) {
-	set, _, err := r.decodeMeta(r.meta)
-	if err != nil {
-		return 0, err
-	}
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
 	if err := s.usable(); err != nil {
@@ -373,7 +369,7 @@ func (s *Store) copyTombstone(ctx context.Context, victim *segment, r *scanned) 
 	if err != nil {
 		return 0, err
 	}
-	rec := record{header: r.header, set: set, before: e, next: e}
+	rec := record{header: r.header, set: r.set, before: e, next: e}
 	rec.header.note = r.writtenAt().note() // the extent may have been put again since
 	if err := s.append(ctx, "segment compact", []record{rec}); err != nil {
 		return 0, err
@@ -418,6 +414,7 @@ func (s *Store) removeRetired() error {
 	if number == 0 {
 		return nil
 	}
+	s.removeList(number)
 	if err := s.disk.Remove(segmentName(number)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return disk.Error("segment compact", err)
 	}

@@ -160,6 +160,18 @@ func decodeHeader(store [16]byte, b []byte) (h header, err error) {
 		key: le.Uint32(b[108:]), from: le.Uint64(b[112:]), metaSum: le.Uint32(b[120:]),
 	}
 	flags := le.Uint16(b[6:])
+	if b[4] != format || flags != 0 {
+		return h, fault.New("segment header", fault.Unsupported, "format %d, flags %x", b[4], flags)
+	}
+	if !h.sound() {
+		return h, fault.New("segment header", fault.Corrupt, "kind %d: %d blocks, %d held, %d runs", h.kind, h.blocks,
+			h.held, h.runs)
+	}
+	return h, nil
+}
+
+// sound reports whether the numbers of h fit its kind.
+func (h *header) sound() bool {
 	sound := h.blocks > 0 && h.blocks <= blockstore.MaxBlocks && h.held <= h.blocks && h.runs <= runsMax
 	switch h.kind {
 	case kindPut:
@@ -171,14 +183,12 @@ func decodeHeader(store [16]byte, b []byte) (h header, err error) {
 	default:
 		sound = false
 	}
-	if b[4] != format || flags != 0 {
-		return h, fault.New("segment header", fault.Unsupported, "format %d, flags %x", b[4], flags)
-	}
-	if !sound {
-		return h, fault.New("segment header", fault.Corrupt, "kind %d: %d blocks, %d held, %d runs", h.kind, h.blocks,
-			h.held, h.runs)
-	}
-	return h, nil
+	return sound
+}
+
+// holds reports whether the record has as many blocks as its runs need.
+func (h *header) holds(set blockset.Set) bool {
+	return h.kind != kindMove || h.runs == 0 || stored(set, h.blocks, h.key != 0).Len() == h.held
 }
 
 // decodeMeta returns the runs (nil: all blocks) and sums that follow h.
@@ -197,7 +207,7 @@ func (h *header) decodeMeta(meta []byte) (blockset.Set, []blockstore.Sum, error)
 		set, last = append(set, r), r.End
 		at += 8
 	}
-	if h.kind == kindMove && h.runs > 0 && stored(set, h.blocks, h.key != 0).Len() != h.held {
+	if !h.holds(set) {
 		return nil, nil, fault.New("segment header", fault.Corrupt, "extent %v holds %d blocks", h.extent, h.held)
 	}
 	sums := make([]blockstore.Sum, h.held)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"syscall"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
@@ -23,6 +24,10 @@ func (s *Store) recover() error {
 	if err != nil {
 		from = position{}
 	}
+	reached := from
+	if err == nil {
+		reached, err = s.resumeReplay(from)
+	}
 	if err == nil && !s.reaches(from) {
 		err = fault.New("segment index", fault.Corrupt, "it knows more than the segments hold")
 	}
@@ -30,7 +35,7 @@ func (s *Store) recover() error {
 		err = s.checkInventory()
 	}
 	if err == nil {
-		err = s.catchUp(from, from, victim)
+		err = s.catchUp(from, reached, victim)
 	}
 	if !errors.Is(err, fault.Corrupt) {
 		return err
@@ -44,7 +49,7 @@ func (s *Store) recover() error {
 	for _, seg := range s.segments {
 		seg.live, seg.hidden = 0, 0
 	}
-	return s.catchUp(position{}, from, 0)
+	return s.catchUp(position{}, reached, 0)
 }
 
 // catchUp replays the records after a position and counts the live blocks. The stream is known to have been at
@@ -54,8 +59,11 @@ func (s *Store) catchUp(from, reached position, victim uint64) error {
 	if s.segments[victim] != nil {
 		s.victim = victim
 	}
-	if err := s.replay(from); err != nil {
+	if err := s.replay(from, reached); err != nil {
 		return err
+	}
+	if s.active != nil {
+		s.active.draft = draft{from: s.active.size, to: s.active.size}
 	}
 	if err := s.leaveLost(reached); err != nil {
 		return err
@@ -78,7 +86,7 @@ func (s *Store) catchUp(from, reached position, victim uint64) error {
 	if s.active != nil {
 		s.safe = position{segment: s.active.number, offset: s.active.size}
 	}
-	return nil
+	return s.endReplay()
 }
 
 func (s *Store) openSegments() error {
@@ -105,6 +113,7 @@ func (s *Store) openSegments() error {
 			s.active = seg
 		}
 	}
+	s.removeStaleLists(names)
 	return s.settle()
 }
 
@@ -142,31 +151,65 @@ func (s *Store) reaches(p position) bool {
 	return seg == nil || seg.size >= p.offset // compacted since, or long enough
 }
 
-// replay applies every record after from to the index. In the last segment it applies only records whose blocks are
-// whole, and cuts off everything after the last one.
-func (s *Store) replay(from position) error {
+// replay applies every record after from to the index. It saves its position now and then, and when it is stopped.
+func (s *Store) replay(from, reached position) error {
+	m, saved := s.newMeter(from), time.Now()
+	done := m.first
 	for _, n := range slices.Sorted(maps.Keys(s.segments)) {
 		if n < from.segment {
 			continue
 		}
-		seg := s.segments[n]
-		start := int64(0)
+		at := position{segment: n, seq: s.seq}
 		if n == from.segment {
-			start = from.offset
+			at = from
 		}
-		unread := s.unread
-		end, torn, err := s.scan(seg, start, scanning{whole: seg == s.active, opening: true}, s.apply)
+		if time.Since(saved) >= saveEvery {
+			if err := s.saveReplay(at, reached); err != nil {
+				return err
+			}
+			saved = time.Now()
+		}
+		err := s.replaySegment(s.segments[n], at.offset, func(r *scanned) error {
+			if err := m.reach(done + r.offset - at.offset); err != nil {
+				return err
+			}
+			return s.apply(r)
+		})
+		if done += s.segments[n].size - at.offset; err == nil {
+			err = m.reach(done) // the segment may have had no records
+		}
+		if errors.Is(err, ErrStopped) {
+			return errors.Join(err, s.saveReplay(at, reached))
+		}
 		if err != nil {
-			return err
-		}
-		if s.unread > unread {
-			end = seg.size // pages that are unreadable now may be readable at the next start
-		}
-		if err := s.clearTorn(seg, end, torn); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// replaySegment applies the records of seg from start on. In the last segment it applies only records whose blocks are
+// whole, and cuts off everything after the last one.
+func (s *Store) replaySegment(seg *segment, start int64, apply func(*scanned) error) error {
+	if seg != s.active {
+		if list := readList(s.disk, s.id, seg); list != nil {
+			return decodeList(s.id, seg.number, list, func(r *scanned) error {
+				if r.offset < start {
+					return nil
+				}
+				return apply(r)
+			})
+		}
+	}
+	unread := s.unread
+	end, torn, err := s.scan(seg, start, scanning{whole: seg == s.active, opening: true}, apply)
+	if err != nil {
+		return err
+	}
+	if s.unread > unread {
+		end = seg.size // pages that are unreadable now may be readable at the next start
+	}
+	return s.clearTorn(seg, end, torn)
 }
 
 // leaveUnread makes sure that nothing is written near unreadable pages. The stream continues in a new segment, with
@@ -210,6 +253,7 @@ func (s *Store) clearTorn(seg *segment, end int64, torn []int64) error {
 // scanned is a record found by scan, without its blocks.
 type scanned struct {
 	header
+	set  blockset.Set // blocks that it is about; nil: all
 	meta []byte
 }
 
@@ -281,8 +325,7 @@ func (s *Store) scan(
 			at += alignment
 			continue
 		}
-		r := &scanned{h, slices.Clone(meta)}
-		_, sums, err := h.decodeMeta(r.meta)
+		set, sums, err := h.decodeMeta(meta)
 		if err != nil {
 			at += alignment
 			continue
@@ -302,7 +345,7 @@ func (s *Store) scan(
 				s.partlyUnreadable = append(s.partlyUnreadable, h.extent)
 			}
 		}
-		if err := fn(r); err != nil {
+		if err := fn(&scanned{h, set, slices.Clone(meta)}); err != nil {
 			return end, torn, err
 		}
 		at += h.size()
@@ -360,14 +403,10 @@ func (s *Store) apply(r *scanned) error {
 		return nil
 	}
 	s.seq = r.seq
-	set, _, err := r.decodeMeta(r.meta)
-	if err != nil {
-		return err
-	}
 	var next *entry
 	switch r.kind {
 	case kindPut, kindMove:
-		next = &entry{segment: r.segment, offset: r.offset, blocks: r.blocks, kept: set, sealed: r.key != 0}
+		next = &entry{segment: r.segment, offset: r.offset, blocks: r.blocks, kept: r.set, sealed: r.key != 0}
 		if r.kind == kindMove && s.segments[r.from] != nil {
 			s.victim = r.from
 		}
@@ -376,7 +415,7 @@ func (s *Store) apply(r *scanned) error {
 		if err != nil || e == nil || !(place{e.segment, e.offset}).before(r.writtenAt()) {
 			return err
 		}
-		next = e.without(set.And(e.coveredBlocks()))
+		next = e.without(r.set.And(e.coveredBlocks()))
 	}
 	s.pending[r.extent] = next
 	s.entries.set(r.extent)

@@ -98,14 +98,13 @@ func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg 
 	x, pending := r.index.Begin(r.index.Newest()+1), 0
 	defer func() { x.Close() }()
 	found := func(rec *scanned) error {
-		set, _, _ := rec.decodeMeta(rec.meta) // scan has checked it
 		if err = ctx.Err(); err != nil || rec.kind == kindTombstone {
 			return err
 		}
 		if r.OnExtent != nil {
 			r.OnExtent(rec.extent, rec.note)
 		}
-		e := entry{segment: rec.segment, offset: rec.offset, blocks: rec.blocks, kept: set, sealed: rec.key != 0}
+		e := entry{segment: rec.segment, offset: rec.offset, blocks: rec.blocks, kept: rec.set, sealed: rec.key != 0}
 		err = x.Set(binary.BigEndian.AppendUint64(slices.Concat(rec.extent[:], place), uint64(e.offset)), e.append(nil))
 		if pending++; err == nil && pending%indexBatch == 0 {
 			err = x.Commit()
@@ -113,6 +112,13 @@ func (r *Remains) addSegment(ctx context.Context, d disk.Disk, id Identity, seg 
 			x = r.index.Begin(r.index.Newest() + 1)
 		}
 		return err
+	}
+	seg.size = size
+	if list := readList(d, id, seg); list != nil {
+		if err := decodeList(id, seg.number, list, found); err != nil {
+			return nil, err
+		}
+		return nil, x.Commit()
 	}
 	seg.size = size + recordMax // a truncated file still has the first blocks of its last record
 	for start := int64(0); start < size; {

@@ -160,7 +160,7 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 	for segment := uint64(1); segment <= 2; segment++ {
 		for at := int64(0); at < 48<<10; at += page {
 			m := disktest.NewMemory()
-			d := &scratched{Disk: m}
+			d := &scratched{Disk: withoutLists(m)}
 			o := Options{Disk: d, KV: mem.New(), SegmentBytes: 40 << 10}
 			s := open(t, "", o)
 			places := map[blockstore.ID]*entry{}

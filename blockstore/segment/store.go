@@ -26,7 +26,8 @@
 //
 // Opening replays the records that the index lacks. After a clean stop there are none. After a kill, the index lacks
 // the records of those seconds. After a power cut, it also lacks the changes that badger had not flushed. If the
-// index is lost, all records are replayed.
+// index is lost, all records are replayed, mostly from the lists beside the segments (list.go). A long replay reports
+// its progress and saves its position (rebuild.go).
 //
 // A power cut can leave records half written (torn), but only records that were not synced. Replay skips a torn record,
 // and applies the whole records after it. It also skips pages that the disk cannot read, and counts them: see Unread.
@@ -130,6 +131,10 @@ type Options struct {
 	// must not block, nor call the store.
 	OnIndex func(error)
 
+	// OnReplay is called about once a second while Open rebuilds the index, or takes long to update it. If it returns
+	// false, Open saves its position and fails with ErrStopped. It may be nil.
+	OnReplay func(Progress) bool
+
 	// Index is the directory of the index; default: the folder index beside the segments. If it is on another disk,
 	// IndexFree replaces Free for it.
 	Index     string
@@ -183,6 +188,8 @@ type Store struct {
 	heat  *readCounter
 	hot   chan hotRecord
 
+	begunEarlier chan *segment // see completeList
+
 	segmentBytes atomic.Int64 // see Options.SegmentBytes
 	starved      atomic.Bool  // a put was refused for lack of room, and compaction has not caught up since
 
@@ -199,6 +206,7 @@ type Store struct {
 	flushing  changes  // changes being written to the index
 	entries   entryCache
 	mended    bool   // opening has changed the last segment
+	noted     bool   // opening has found or written replayKey
 	unread    int    // pages that opening could not read
 	victim    uint64 // segment being compacted, or interrupted in it; 0: none
 	toRemove  uint64 // retired segment whose file is not removed yet; 0: none
@@ -218,7 +226,7 @@ type Store struct {
 	kick    chan struct{} // wakes compaction
 }
 
-// segment is one file of the stream. mu guards all fields except number, file and ahead.
+// segment is one file of the stream. mu guards all fields except number, file, ahead and draft.
 type segment struct {
 	number uint64
 	file   disk.File
@@ -226,6 +234,7 @@ type segment struct {
 	live   int64         // bytes that its live blocks need, according to the index
 	refs   int           // users of file, including the store
 	ahead  disk.Ahead    // guarded by appendMu
+	draft  draft         // of its list; guarded by appendMu until the segment ends
 	stuck  bool          // compaction could not read all of it: skip it until it has no live blocks
 	purge  bool          // compaction must remove it, because it has plain bytes of deleted extents
 	untidy bool          // compact it although more than half of it is alive: see tidy
@@ -265,7 +274,7 @@ func Open(dir string, o Options) (*Store, error) {
 		pending: changes{}, flushing: changes{}, pace: pace{slice: sliceFirst}}
 	s.sums, s.heat = newSumCache(s.o.SumsBytes), newReadCounter()
 	s.SetCapacity(o.Capacity)
-	s.hot = make(chan hotRecord, hotQueue)
+	s.hot, s.begunEarlier = make(chan hotRecord, hotQueue), make(chan *segment, 1)
 	if err := s.open(dir); err != nil {
 		return nil, errors.Join(err, s.closeFiles())
 	}

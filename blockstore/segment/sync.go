@@ -170,6 +170,7 @@ func (s *Store) Run(ctx context.Context) error {
 	loops.Go(func() { s.compactLoop(ctx) })
 	loops.Go(func() { s.warmLoop(ctx) })
 	loops.Go(func() { s.persistLoop(ctx) })
+	loops.Go(func() { s.completeList(ctx) })
 	for syncs := 1; ctx.Err() == nil; syncs++ {
 		select {
 		case <-ctx.Done():

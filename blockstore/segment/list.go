@@ -1,0 +1,184 @@
+package segment
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"os"
+	"strings"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/disk"
+	"dfs/net/wire"
+)
+
+// A finished segment has a list of its records in a file beside it, so that a replay need not seek to each header:
+//
+//	listMagic
+//	for each record  extent 16 | kind, seq, note, blocks, held, key, from, meta sum, runs, all as varints
+//	sum 4            seeded with the store's id, like that of a header
+//
+// The records follow each other without a gap, from the start of the segment to its end. A list is only a hint. It is
+// never synced, and a segment without a fitting list is scanned.
+const (
+	listMagic  = "dfs list 1\n"
+	listSuffix = ".list"
+)
+
+func listName(n uint64) string { return strings.TrimSuffix(segmentName(n), suffix) + listSuffix }
+
+// listMax bounds the list of a segment with so many bytes. Records that need more lie too close to cost seeks.
+func listMax(bytes int64) int64 { return max(bytes/64, page) }
+
+// draft is the list of the records between two offsets of a segment.
+type draft struct {
+	from, to int64
+	records  []byte
+}
+
+// add appends a record, unless it leaves a gap or the list is full. The draft then never reaches the segment's end.
+func (d *draft) add(h *header, set blockset.Set, most int64) {
+	if h.offset != d.to || int64(len(d.records)) > most {
+		d.to, d.records = -1, nil
+		return
+	}
+	b := append(d.records, h.extent[:]...)
+	for _, n := range [...]uint64{uint64(h.kind), h.seq, h.note.Ino, uint64(h.note.Off), h.note.Session,
+		uint64(h.note.Time), uint64(h.blocks), uint64(h.held), uint64(h.key), h.from, uint64(h.metaSum)} {
+		b = wire.AppendUint(b, n)
+	}
+	d.records, d.to = set.Append(b), h.offset+h.size()
+}
+
+func listSum(store [16]byte, b []byte) uint32 {
+	return crc32.Update(crc32.Checksum(store[:], castagnoli), castagnoli, b)
+}
+
+func encodeList(store [16]byte, records []byte) []byte {
+	b := append([]byte(listMagic), records...)
+	return binary.LittleEndian.AppendUint32(b, listSum(store, b))
+}
+
+var errList = errors.New("not a list of records")
+
+// decodeList calls fn for the records in the list of a segment. They have no meta, and are valid only during the call.
+func decodeList(id Identity, number uint64, b []byte, fn func(*scanned) error) error {
+	end := len(b) - 4
+	if end < len(listMagic) || string(b[:len(listMagic)]) != listMagic ||
+		binary.LittleEndian.Uint32(b[end:]) != listSum(id.Store, b[:end]) {
+		return errList
+	}
+	d := wire.NewReader(b[len(listMagic):end])
+	for r := (scanned{header: header{segment: number, cluster: id.Cluster}}); d.Len() > 0; r.offset += r.size() {
+		copy(r.extent[:], d.Fixed(len(r.extent)))
+		r.kind, r.seq = kind(min(d.Uint(), 255)), d.Uint()
+		r.note = blockstore.Note{Ino: d.Uint(), Off: int64(d.Uint()), Session: d.Uint(), Time: int64(d.Uint())}
+		r.blocks, r.held, r.key, r.from, r.metaSum = d.Uint32(), d.Uint32(), d.Uint32(), d.Uint(), d.Uint32()
+		var err error
+		r.set, err = blockset.Read(d, min(r.blocks, blockstore.MaxBlocks))
+		if r.runs = uint32(len(r.set)); err != nil || d.Err() != nil || !r.sound() || !r.holds(r.set) {
+			return errList
+		}
+		if err := fn(&r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readList returns the list of seg, or nil unless it is whole and ends with the same record as seg. The header of that
+// record has its place and sequence number, so it tells seg from another file that once had its name.
+func readList(d disk.Disk, id Identity, seg *segment) []byte {
+	f, err := d.Open(listName(seg.number), false)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil || size > listMax(seg.size) {
+		return nil
+	}
+	list, head := make([]byte, size), make([]byte, headerSize)
+	_, _ = f.ReadAt(list, 0) // the sum decides
+	var last header
+	err = decodeList(id, seg.number, list, func(r *scanned) error { last = r.header; return nil })
+	if err != nil || last.offset+last.size() != seg.size || readAt(seg, head, last.offset) != nil {
+		return nil
+	}
+	if h, err := decodeHeader(id.Store, head); err != nil || h != last {
+		return nil
+	}
+	return list
+}
+
+// finishList saves the list of a segment that is synced and no longer the last. appendMu is held.
+func (s *Store) finishList(seg *segment) {
+	if seg.draft.from > 0 {
+		select {
+		case s.begunEarlier <- seg:
+		default: // an opening that has begun again has ended two segments
+		}
+		return
+	}
+	s.saveList(seg, seg.draft)
+	seg.draft = draft{}
+}
+
+// completeList waits for the end of the segment that was the last at the opening. It reads the headers from before the
+// opening, and saves the list.
+func (s *Store) completeList(ctx context.Context) {
+	var seg *segment
+	select {
+	case <-ctx.Done():
+		return
+	case seg = <-s.begunEarlier:
+	}
+	var early draft
+	late := seg.draft
+	if seg.draft = (draft{}); late.to != seg.size || s.acquire(seg.number) == nil {
+		return
+	}
+	defer s.release(seg)
+	part := &segment{number: seg.number, file: seg.file, size: late.from}
+	_, _, err := s.scan(part, 0, scanning{}, func(r *scanned) error {
+		if early.add(&r.header, r.set, listMax(seg.size)); early.records == nil {
+			return errList
+		}
+		return ctx.Err()
+	})
+	if err == nil && early.to == late.from {
+		s.saveList(seg, draft{to: late.to, records: append(early.records, late.records...)})
+	}
+}
+
+func (s *Store) saveList(seg *segment, d draft) {
+	b := encodeList(s.id.Store, d.records)
+	if d.to != seg.size || d.to == 0 || int64(len(b)) > listMax(seg.size) {
+		return
+	}
+	f, err := s.disk.Open(listName(seg.number), true)
+	if err == nil {
+		err = errors.Join(f.WriteAll(0, b), f.Close())
+	}
+	if err != nil {
+		s.o.Log.Debug("segment: cannot save a list of records", "err", err)
+	}
+}
+
+func (s *Store) removeList(number uint64) {
+	if err := s.disk.Remove(listName(number)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		s.o.Log.Debug("segment: cannot remove a list of records", "err", err)
+	}
+}
+
+// removeStaleLists removes the lists among names that have no finished segment. Older versions leave them behind.
+func (s *Store) removeStaleLists(names []string) {
+	for _, name := range names {
+		stem, isList := strings.CutSuffix(name, listSuffix)
+		if n, is := segmentNumber(stem + suffix); is && isList && (s.segments[n] == nil || s.segments[n] == s.active) {
+			s.removeList(n)
+		}
+	}
+}

@@ -1,0 +1,161 @@
+package segment
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"dfs/blockstore/kv"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+const (
+	tellEvery = time.Second      // between two calls of Options.OnReplay
+	saveEvery = 15 * time.Second // a replay logs its progress, and saves its position at the next segment
+)
+
+// ErrStopped is the error of an opening that Options.OnReplay has stopped.
+var ErrStopped = fault.New("segment open", fault.Canceled, "the index is not rebuilt yet")
+
+// Progress says how far an opening has got with the records that the index lacks.
+type Progress struct {
+	Done, Total int64         // bytes of segments; Done includes the work of earlier openings
+	Left        time.Duration // 0: not known yet
+}
+
+// String returns a text such as "12 %, about 3 min left".
+func (p Progress) String() string {
+	text := fmt.Sprintf("%d %%", p.Done*100/max(p.Total, 1))
+	switch minutes := p.Left.Round(time.Minute) / time.Minute; {
+	case p.Left == 0:
+		return text
+	case minutes < 2:
+		return fmt.Sprintf("%s, about %d s left", text, p.Left/time.Second+1)
+	default:
+		return fmt.Sprintf("%s, about %d min left", text, minutes)
+	}
+}
+
+// meter reports the progress of one replay.
+type meter struct {
+	o                   *Options
+	first, total        int64 // bytes that were done before, and all bytes
+	began, told, logged time.Time
+}
+
+// newMeter returns the meter of a replay from a position. A rebuild is reported at once, others only if they last.
+func (s *Store) newMeter(from position) *meter {
+	now := time.Now()
+	m := &meter{o: &s.o, total: s.diskBytes, began: now, told: now}
+	for n, seg := range s.segments {
+		if n < from.segment {
+			m.first += seg.size
+		} else if n == from.segment {
+			m.first += from.offset
+		}
+	}
+	if s.noted || from == (position{}) && len(s.segments) > 1 {
+		m.told = time.Time{}
+	}
+	return m
+}
+
+// reach notes that so many bytes are done. It returns ErrStopped if the replay must stop.
+func (m *meter) reach(done int64) error {
+	if time.Since(m.told) < tellEvery {
+		return nil
+	}
+	m.told = time.Now()
+	p := Progress{Done: done, Total: m.total}
+	if spent := time.Since(m.began); done > m.first && spent >= tellEvery {
+		p.Left = time.Duration(min(float64(spent)/float64(done-m.first)*float64(m.total-done), 1<<62))
+	}
+	if time.Since(m.logged) >= saveEvery {
+		m.logged = m.told
+		m.o.Log.Info("segment: rebuilding the index", "progress", p.String())
+	}
+	if m.o.OnReplay != nil && !m.o.OnReplay(p) {
+		return ErrStopped
+	}
+	return nil
+}
+
+// replayKey has the findings of an unfinished replay that matter at its end: the position that the stream is known to
+// have reached, and the number of unreadable pages.
+var replayKey = []byte("r")
+
+// saveReplay makes the index durable with all records before at, so that the next opening continues there. The
+// inventory shows that opening whether an earlier segment has come back.
+func (s *Store) saveReplay(at, reached position) error {
+	var note []byte
+	for _, n := range []uint64{reached.segment, uint64(reached.offset), reached.seq, uint64(s.unread)} {
+		note = wire.AppendUint(note, n)
+	}
+	s.noted = true
+	err := s.commit(func(x kv.Txn) error { return x.Set(replayKey, note) })
+	if err == nil {
+		err = s.takeInventory()
+	}
+	if err == nil {
+		err = s.flush(s.pending, at, s.victim)
+	}
+	if err == nil {
+		s.pending = changes{}
+		err = s.persistReplay()
+	}
+	return unlessFull(err)
+}
+
+// resumeReplay takes over the findings of an unfinished replay. It returns how far the stream is known to have reached.
+func (s *Store) resumeReplay(from position) (position, error) {
+	r := s.index.At(newest)
+	defer r.Close()
+	note, found, err := r.Get(replayKey)
+	if err != nil || !found {
+		return from, err
+	}
+	d := wire.NewReader(note)
+	reached, unread := position{d.Uint(), int64(d.Uint()), d.Uint()}, d.Uint32()
+	if err := d.Done(); err != nil {
+		return from, fault.Because("segment index", fault.Corrupt, err)
+	}
+	if s.noted, s.unread = true, int(unread); reached.seq < from.seq {
+		return from, nil
+	}
+	return reached, nil
+}
+
+// endReplay removes the note of saveReplay.
+func (s *Store) endReplay() error {
+	if !s.noted {
+		return nil
+	}
+	s.o.Log.Info("segment: the index is rebuilt")
+	return unlessFull(s.commit(func(x kv.Txn) error { return x.Delete(replayKey) }))
+}
+
+func (s *Store) persistReplay() error {
+	if index, can := s.index.(kv.Flusher); can {
+		return index.Flush(context.Background())
+	}
+	return nil
+}
+
+func (s *Store) commit(change func(kv.Txn) error) error {
+	x := s.index.Begin(s.index.Newest() + 1)
+	defer x.Close()
+	if err := change(x); err != nil {
+		return err
+	}
+	return x.Commit()
+}
+
+// unlessFull drops the error of an index without room. The store must open all the same.
+func unlessFull(err error) error {
+	if errors.Is(err, fault.NoSpace) {
+		return nil
+	}
+	return err
+}
