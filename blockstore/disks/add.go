@@ -256,7 +256,7 @@ func (s *Store) addNew(m *member, create bool) error {
 	}
 	path := m.Path
 	s.mu.Lock()
-	m.open, m.state = d, OK
+	m.open, m.state, m.rebuild = d, OK, nil
 	s.members = append(s.members, m)
 	s.publishLocked()
 	if !create {

@@ -118,6 +118,8 @@ type Store struct {
 	kick   chan struct{} // wakes Run
 	chores chan struct{} // wakes the mover
 
+	begun, closing atomic.Bool // Open has returned; Close was called
+
 	admin clock.Mutex
 	given []Setting // the settings of the last start; guarded by admin
 
@@ -139,6 +141,7 @@ type member struct {
 	problem string
 	since   time.Time // when it was lost
 	retry   time.Time // the next attempt to open it
+	rebuild *rebuild  // nil unless an opening rebuilds its index
 	late    bool      // it has been missing since Open, and no event has said so
 	reopen  bool      // a person has asked for another attempt
 	dropped bool      // it is not in the list any more
@@ -209,6 +212,7 @@ func Open(o Options) (*Store, error) {
 	case <-done:
 	case <-time.After(openWithin):
 	}
+	s.begun.Store(true)
 	return s, nil
 }
 
@@ -275,7 +279,7 @@ func (s *Store) Losses() uint64 { return s.losses.Load() }
 // Whole reports whether all disks are in use.
 func (s *Store) Whole() bool { return len(s.now.Load().out) == 0 }
 
-// Awaits reports whether a disk is missing, and its grace time is not over.
+// Awaits reports whether a disk is missing, and its grace time is not over or its index is being rebuilt.
 func (s *Store) Awaits() bool {
 	if s.Whole() {
 		return false
@@ -283,7 +287,7 @@ func (s *Store) Awaits() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range s.members {
-		if !s.repairAtLocked(m).IsZero() {
+		if !s.repairAtLocked(m).IsZero() || m.state != Failed && s.rebuildsLocked(m) {
 			return true
 		}
 	}
@@ -293,6 +297,9 @@ func (s *Store) Awaits() bool {
 // repairAtLocked returns the end of a disk's grace time, or zero if it has none now.
 func (s *Store) repairAtLocked(m *member) time.Time {
 	end := m.since.Add(s.o.Grace)
+	if m.rebuild != nil { // the disk has answered until then
+		end = m.rebuild.at.Add(s.o.Grace)
+	}
 	if m.state == OK || m.state == Failed || !s.o.Now().Before(end) {
 		return time.Time{}
 	}
@@ -313,6 +320,7 @@ func (s *Store) Failed() error {
 
 // Close syncs and closes all stores. Run must have returned.
 func (s *Store) Close() error {
+	s.closing.Store(true)
 	var closing sync.WaitGroup
 	members := s.all()
 	errs := make([]error, len(members))

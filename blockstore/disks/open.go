@@ -35,6 +35,7 @@ func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 	o.Disk, o.Index, o.IndexFree = d.watched, filepath.Join(home, "index"), s.o.First.Free
 	o.Free = func() (int64, error) { return s.o.Free(at.Path) }
 	o.Log = s.log.With("disk", at.Path)
+	o.OnReplay = func(p segment.Progress) bool { return s.onReplay(m, p) }
 	if o.Capacity = s.initialCapacity(at); d.fileSystem != s.first.open.fileSystem {
 		o.Reserve = ownReserve
 	}

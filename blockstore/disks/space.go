@@ -127,6 +127,8 @@ type Info struct {
 	Hangs   bool   // it does not answer, but is still in use
 	Shares  string // the path of an earlier disk on the same file system, or ""
 
+	Rebuilds bool // it is out of use until its index is rebuilt; Problem has the progress
+
 	Stored, Capacity int64
 	Removed          int64     // moved off it so far
 	Since            time.Time // when it was lost
@@ -145,6 +147,9 @@ func (s *Store) Disks() []Info {
 		case m.state != OK:
 			if i.Since, i.RepairAt = m.since, s.repairAtLocked(m); m.state == "" {
 				i.State = Missing
+			}
+			if i.Rebuilds = s.rebuildsLocked(m); i.Rebuilds {
+				i.Problem, i.RepairAt = "its index is being rebuilt: "+m.rebuild.String(), time.Time{}
 			}
 		case d == nil:
 			i.State = Removing

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/blockstore/disk"
+	"dfs/blockstore/segment"
 	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
@@ -189,7 +190,7 @@ func (s *Store) look(m *member) bool {
 	s.mu.Lock()
 	closed, dropped := m.open == nil, m.dropped
 	s.mu.Unlock()
-	if closed && !dropped {
+	if closed && !dropped && !s.closing.Load() {
 		s.takeUp(m)
 	}
 	return !dropped
@@ -307,12 +308,14 @@ func (s *Store) takeUp(m *member) {
 	var retry time.Time
 	if at.Path = path; path != "" {
 		var err error
-		if d, err = s.openAt(m, at, false); err != nil {
+		if d, err = s.openAt(m, at, false); errors.Is(err, segment.ErrStopped) {
+			return // the peer stops, or the disk was given up
+		} else if err != nil {
 			state, problem, retry = Failed, cause(err), s.o.Now().Add(retryIn)
 		}
 	}
 	s.mu.Lock()
-	if m.retry = retry; d == nil {
+	if m.retry, m.rebuild = retry, nil; d == nil {
 		if was != Failed || state == Failed { // unmounting a failed disk gives it no grace time
 			m.state, m.problem = state, problem
 		}

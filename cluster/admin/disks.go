@@ -68,6 +68,8 @@ type Disk struct {
 
 	Since    time.Time `json:"since,omitzero"`     // when it went out of use
 	RepairAt time.Time `json:"repair_at,omitzero"` // when its copies are made again, if it stays missing
+
+	Rebuilding bool `json:"rebuilding,omitempty"` // it is out of use until its index is rebuilt
 }
 
 // Out reports whether the disk is missing or has failed.
@@ -76,6 +78,8 @@ func (d Disk) Out() bool { return d.State == DiskMissing || d.State == DiskFaile
 // Advice returns the next step for a disk that is out of use.
 func (d Disk) Advice() string {
 	switch {
+	case d.Rebuilding:
+		return "wait; it returns by itself"
 	case d.Data:
 		return "look for errors of the disk (dmesg), then start the peer again"
 	case d.State == DiskMissing:

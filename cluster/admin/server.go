@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/net/fault"
@@ -31,6 +33,12 @@ type Server struct {
 	web     net.Listener // nil when off
 	started time.Time
 	node    Node // set by Run
+
+	opening atomic.Pointer[string] // see Opening
+	open    chan struct{}          // closed when node is set
+	begin   sync.Once              // calls serve
+	end     func()                 // set by serve
+	ended   chan error
 }
 
 // NewServer opens the listeners before there is a peer to serve. An address in use is therefore reported before a
@@ -41,7 +49,7 @@ func NewServer(o Options) (*Server, error) {
 	if o.Stop == nil {
 		o.Stop = func() {}
 	}
-	s := &Server{o: o, started: time.Now()}
+	s := &Server{o: o, started: time.Now(), open: make(chan struct{}), ended: make(chan error, 1)}
 	var err error
 	if s.socket, err = ListenSocket(o.Data); err != nil {
 		return nil, err
@@ -70,6 +78,9 @@ func (s *Server) HTTP() string {
 
 // Close closes the listeners of a server that will not run. Waiting questions fail.
 func (s *Server) Close() {
+	if s.begin.Do(func() {}); s.end != nil {
+		s.end()
+	}
 	s.socket.Close()
 	if s.public != nil {
 		s.public.Close()
@@ -82,30 +93,44 @@ func (s *Server) Close() {
 // Run serves node until ctx ends. Requests in progress then have one second to finish.
 func (s *Server) Run(ctx context.Context, node Node) error {
 	s.node = node
+	close(s.open)
+	s.begin.Do(s.serve)
+	defer s.end()
+	defer context.AfterFunc(ctx, s.end)()
+	return fault.Wrap("admin", <-s.ended)
+}
+
+// serve begins to answer on all listeners, until end is called.
+func (s *Server) serve() {
+	ctx, end := context.WithCancel(context.Background())
+	s.end = end
 	base := func(net.Listener) context.Context { return ctx }
-	control := &control{node: node, status: s.status, stop: s.o.Stop}
+	own := sync.OnceValue(func() http.Handler {
+		return (&control{node: s.node, status: s.status, stop: s.o.Stop}).handler()
+	})
+	public := func() http.Handler { return publicHandler(own(), s.node) }
 	errs := slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug)
 	servers := []*http.Server{{
-		Handler: control.handler(), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
+		Handler: s.onceOpen(own), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
 	}}
 	listeners := []net.Listener{s.socket}
 	if s.public != nil {
 		servers = append(servers, &http.Server{
-			Handler: publicHandler(control.handler(), node), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
+			Handler: s.onceOpen(public), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
 		})
 		listeners = append(listeners, s.public)
 	}
 	if s.web != nil {
 		servers = append(servers, &http.Server{
-			Handler: s.webHandler(), BaseContext: base, ReadTimeout: localrpc.AskWithin, WriteTimeout: 30 * time.Second,
-			ErrorLog: errs,
+			Handler: s.onceOpen(s.webHandler), BaseContext: base, ReadTimeout: localrpc.AskWithin,
+			WriteTimeout: 30 * time.Second, ErrorLog: errs,
 		})
 		listeners = append(listeners, s.web)
 	}
 	for _, srv := range servers {
 		localrpc.Bound(srv)
 	}
-	return fault.Wrap("admin", localrpc.Serve(ctx, servers, listeners))
+	go func() { s.ended <- localrpc.Serve(ctx, servers, listeners) }()
 }
 
 // status returns the node's status with the fields that only the server knows.

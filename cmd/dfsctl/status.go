@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -51,6 +52,10 @@ func (x *ctl) status() *cobra.Command {
 func (x *ctl) showStatus(c *cobra.Command, client *admin.Client) error {
 	ctx, cancel := context.WithTimeout(c.Context(), 10*time.Second)
 	defer cancel()
+	if self, err := client.Serving(ctx); err == nil && self.IsOpening() {
+		// The exit code is that of any peer that cannot give its status in time.
+		return cli.Coded(cli.Hint(errors.New(self.Reason), "dfsctl wait ready --timeout 0"), cli.TimedOut)
+	}
 	st, err := client.Status(ctx)
 	if err != nil {
 		return notRunning(client, err)

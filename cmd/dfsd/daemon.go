@@ -119,6 +119,7 @@ var newDaemon = func(ctx context.Context, cfg supervisor.DaemonConfig, log *slog
 		Calm:          cfg.Calm,
 		StripeAfter:   cfg.StripeAfter,
 		Version:       cfg.Version,
+		Opening:       cfg.Opening,
 		Log:           log,
 	})
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/blockstore/disk"
+	"dfs/blockstore/segment"
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
 	"dfs/cluster/recovery"
@@ -118,9 +119,14 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 	if err != nil {
 		return err
 	}
+	cfg.Opening = server.Opening
 	d, err := newDaemon(ctx, cfg, log)
 	if err != nil {
 		server.Close()
+		if ctx.Err() != nil && errors.Is(err, segment.ErrStopped) {
+			log.Info("the next start continues to rebuild the block index")
+			return nil
+		}
 		return err
 	}
 	ctx, end := context.WithCancelCause(ctx)

@@ -201,10 +201,10 @@ func (u *Upkeep) DiskTrouble() string {
 		more = fmt.Sprintf(" (and %d more)", len(out)-1)
 	}
 	path := []rune(out[0].Path)
-	text := disks.Describe(string(path), out[0].State) + more
-	for len(text) > troubleMax {
+	text := out[0].Trouble(string(path)) + more
+	for len(text) > troubleMax && len(path) > 0 {
 		path = path[1:]
-		text = disks.Describe("..."+string(path), out[0].State) + more
+		text = out[0].Trouble("..."+string(path)) + more
 	}
 	return text
 }

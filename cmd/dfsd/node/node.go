@@ -118,6 +118,8 @@ type Config struct {
 	Machine     *Machine      // nil: the one on which this process runs
 	Version     string
 	Log         *slog.Logger
+	// Opening gets the progress of a long step of Open. It may be nil.
+	Opening func(reason string)
 }
 
 // Node is one peer. Open creates it and Run runs it. The admin methods may be called after Open.

@@ -51,7 +51,7 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.openMembers(known); err != nil {
 		return err
 	}
-	if err := n.openBlocks(); err != nil {
+	if err := n.openBlocks(ctx); err != nil {
 		return err
 	}
 	if err := n.openMount(); err != nil {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"sync"
 
 	"dfs/blockstore"
@@ -22,7 +23,7 @@ import (
 )
 
 // openBlocks opens this peer's block store, and the pool of all peers' stores.
-func (n *Node) openBlocks() (err error) {
+func (n *Node) openBlocks(ctx context.Context) (err error) {
 	n.pool = n.newPool()
 	n.upkeep, err = upkeep.Open(upkeep.Parts{
 		ID: n.id, Data: n.data, Log: n.log, Events: n.events, KV: n.state.Disk, Checkpoints: n.checkpoints,
@@ -30,7 +31,7 @@ func (n *Node) openBlocks() (err error) {
 		Confirmed: n.epochs.Histories.Confirmed, Checked: n.epochs.CountAgain, Quit: n.Quit,
 		Copying: later{n}.copying, MoveShard: later{n}.moveShard, Recall: later{n}.recall,
 		TasksMark: link.EncryptedFile, SweepEvery: n.cfg.SweepEvery, Hours: n.cfg.UpkeepHours, Now: n.cfg.Machine.Now,
-	}, n.diskOptions())
+	}, n.diskOptions(ctx))
 	if err != nil {
 		return err
 	}
@@ -46,7 +47,8 @@ func (n *Node) reachesDirectly(id cluster.PeerID) bool {
 	return member && id != n.id.ID() && !n.net.Relayed(id)
 }
 
-func (n *Node) diskOptions() disks.Options {
+// diskOptions configures the block store. The end of ctx stops a rebuild for which the opening waits.
+func (n *Node) diskOptions(ctx context.Context) disks.Options {
 	o := datadir.DiskOptions(n.data.Path, n.cfg.Mount)
 	o.Grace = cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished)
 	o.Tell = func(text, path string) { n.events.Add("disk", text, "disk", path) }
@@ -61,6 +63,12 @@ func (n *Node) diskOptions() disks.Options {
 		Spare:    datadir.StateReserve,
 		Frees:    rewrite.FreesRoom,
 		Log:      n.log,
+	}
+	o.First.OnReplay = func(p segment.Progress) bool {
+		if n.cfg.Opening != nil {
+			n.cfg.Opening("starting: the block index is being rebuilt: " + p.String())
+		}
+		return ctx.Err() == nil
 	}
 	return o
 }

@@ -19,6 +19,7 @@ type DaemonConfig struct {
 	Version   string
 	Pin       disk.Pin     // of the data directory's mount, held by the supervisor
 	Holder    *holder.Link `json:"-"`
+	Opening   func(string) `json:"-"` // see node.Config
 
 	// For tests: shorter times and smaller sizes.
 	VoterGrace    time.Duration // DFS_VOTER_GRACE

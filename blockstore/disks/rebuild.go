@@ -1,0 +1,41 @@
+package disks
+
+import (
+	"time"
+
+	"dfs/blockstore/segment"
+)
+
+// rebuild is the last report of a disk whose index is being rebuilt.
+type rebuild struct {
+	segment.Progress
+	at time.Time
+}
+
+// onReplay is segment.Options.OnReplay for a further disk. The rebuild stops if the disk is no longer needed.
+func (s *Store) onReplay(m *member, p segment.Progress) bool {
+	s.mu.Lock()
+	m.rebuild = &rebuild{p, s.o.Now()}
+	dropped := m.dropped
+	s.mu.Unlock()
+	if dropped || s.closing.Load() {
+		return false
+	}
+	if tell := s.o.First.OnReplay; tell != nil && !s.begun.Load() { // Open waits for this disk
+		return tell(p)
+	}
+	return true
+}
+
+// rebuildsLocked reports whether the index of a disk is being rebuilt. A disk that hangs meanwhile is missing.
+func (s *Store) rebuildsLocked(m *member) bool {
+	return m.rebuild != nil && s.o.Now().Sub(m.rebuild.at) < hangLooks*lookEvery
+}
+
+// Trouble is Describe for this disk, under a path that may be shortened.
+func (i Info) Trouble(path string) string {
+	if i.Rebuilds {
+		return "disk " + path + ": " + i.Problem
+	}
+	return Describe(path, i.State)
+}

@@ -1,0 +1,43 @@
+package disks
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/blockstore/segment"
+)
+
+func TestDiskIsAwaitedWhileItsIndexIsRebuilt(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.o.First.SegmentBytes = 1 << 16
+	r.reopen()
+	r.fill()
+	away := r.unmount(r.b)
+	r.lookAtAll()
+	must(t, os.RemoveAll(filepath.Join(r.home(r.at(r.b).id), "index")))
+	r.later.Add(int64(r.o.Grace))
+	r.move(away, r.b)
+	reports := 0
+	r.begun.Store(false) // so that the test hears of the progress
+	r.Store.o.First.OnReplay = func(segment.Progress) bool {
+		if i := r.info(r.b); !r.Awaits() || r.Whole() || !strings.Contains(i.Trouble(r.b), "being rebuilt") {
+			t.Errorf("during the rebuild: awaited %t, %+v", r.Awaits(), i)
+		}
+		if r.later.Add(int64(r.o.Grace + time.Second)); r.Awaits() || r.info(r.b).Rebuilds {
+			t.Error("a rebuild that stands still is awaited beyond the grace time")
+		}
+		reports++
+		return reports > 1
+	}
+	if r.look(r.at(r.b)); r.info(r.b).State != Missing {
+		t.Errorf("after a stopped rebuild: %+v", r.info(r.b))
+	}
+	r.lookAtAll()
+	if r.lacks(0); reports < 2 || !r.Whole() {
+		t.Errorf("%d reports, %+v", reports, r.Disks())
+	}
+}

@@ -1,0 +1,47 @@
+package admin
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+
+	"dfs/net/localrpc"
+)
+
+// Opening says why the peer is not open yet. Until Run, Client.Serving returns that reason, and other questions wait.
+func (s *Server) Opening(reason string) {
+	s.opening.Store(&reason)
+	s.begin.Do(s.serve)
+}
+
+// IsOpening reports whether this answer of Client.Serving comes from Server.Opening.
+func (s SelfStatus) IsOpening() bool { return !s.Ready && s.ID == "" && s.Reason != "" }
+
+// onceOpen returns a handler that delays requests until Run has the node, which newHandler needs.
+func (s *Server) onceOpen(newHandler func() http.Handler) http.Handler {
+	handler := sync.OnceValue(newHandler)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case <-s.open:
+			handler().ServeHTTP(w, r)
+			return
+		default:
+		}
+		if _, local := r.Context().Value(http.LocalAddrContextKey).(*net.UnixAddr); local &&
+			r.URL.Path == "/v1/serving" {
+			localrpc.Answer(w, SelfStatus{Reason: *s.opening.Load()}, nil)
+			return
+		}
+		// The context shows that a client has left only once the body is read. The handler refuses a broken body.
+		body, _ := io.ReadAll(io.LimitReader(r.Body, askMax+1))
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		select {
+		case <-s.open:
+			handler().ServeHTTP(w, r)
+		case <-r.Context().Done():
+			panic(http.ErrAbortHandler) // closes the connection, as the end of the daemon would
+		}
+	})
+}

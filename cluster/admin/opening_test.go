@@ -1,0 +1,42 @@
+package admin_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/admin/admintest"
+	"dfs/net/fault"
+)
+
+func TestOpeningPeerTellsItsProgress(t *testing.T) {
+	data := t.TempDir()
+	s, err := admin.NewServer(admin.Options{Data: data})
+	if err != nil {
+		t.Fatal(err)
+	}
+	client, waited := admin.NewClient(data), make(chan error, 1)
+	go func() { _, err := client.Status(t.Context()); waited <- err }()
+	for _, reason := range []string{"1 %", "2 %"} {
+		s.Opening(reason)
+		if self, err := client.Serving(t.Context()); err != nil || !self.IsOpening() || self.Reason != reason {
+			t.Fatalf("%+v, %v", self, err)
+		}
+	}
+	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if _, err := client.Status(short); !errors.Is(err, fault.Timeout) {
+		t.Errorf("another question does not wait: %v", err)
+	}
+	ended := make(chan error)
+	go func() { ended <- s.Run(t.Context(), admintest.New(data, "/mnt/dfs")) }()
+	t.Cleanup(func() { <-ended })
+	if err := <-waited; err != nil {
+		t.Errorf("the waiting question: %v", err)
+	}
+	if self, err := client.Serving(t.Context()); err != nil || self.IsOpening() {
+		t.Errorf("once open: %+v, %v", self, err)
+	}
+}
