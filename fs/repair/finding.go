@@ -40,6 +40,9 @@ type Health struct {
 
 // report reports a bad replica once.
 func (h *Healer) report(s *suspect, pieces []meta.MapEntry, bad blockset.Set, c blockstore.Condition) {
+	h.mu.Lock()
+	s.rotten = len(c.Bad) > 0
+	h.mu.Unlock()
 	if s.found != "" {
 		return
 	}
@@ -60,9 +63,10 @@ func (h *Healer) report(s *suspect, pieces []meta.MapEntry, bad blockset.Set, c 
 
 // noteUnreadable records the blocks of a suspect that could not be fetched. Every holder lacks those that are gone, and
 // counts its share of them. The others are on peers that do not answer.
-func (h *Healer) noteUnreadable(s *suspect, holders int, gone, away blockset.Set) {
+func (h *Healer) noteUnreadable(s *suspect, holders int, bad, gone, away blockset.Set) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	s.lacked = bad
 	s.unreadable = int64(gone.Len())*blockstore.Size/int64(holders) + int64(away.Len())*blockstore.Size
 }
 
@@ -87,6 +91,9 @@ func (h *Healer) reportDamage(s *suspect, pieces []meta.MapEntry, gone blockset.
 }
 
 func (h *Healer) tell(s *suspect, state FindingState, pieces []meta.MapEntry, bad blockset.Set) {
+	if s.old || s.recounted && s.found != Rotten { // there may be millions
+		return
+	}
 	f := Finding{State: state, Ino: s.ino, Extent: s.id, Blocks: bad.Len()}
 	for _, k := range pieces {
 		if here := bad.And(blocksOf(k.Extent)); len(here) > 0 {

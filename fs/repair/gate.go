@@ -228,6 +228,8 @@ func (g *Gate) allDisks(ctx context.Context, peers []cluster.PeerID) error {
 	return nil
 }
 
+const doubtedMax = 1 << 16 // spans whose loss waits for its confirmation
+
 // confirmed records whether the bad blocks of a span seem lost, and reports whether they have seemed so for Confirm.
 func (g *Gate) confirmed(s blockstore.Span, bad blockset.Set, lost bool) bool {
 	g.mu.Lock()
@@ -237,7 +239,7 @@ func (g *Gate) confirmed(s blockstore.Span, bad blockset.Set, lost bool) bool {
 		return false
 	}
 	if g.doubted[s].blocks != bad.Len() {
-		if g.doubted == nil || len(g.doubted) >= suspectsMax {
+		if g.doubted == nil || len(g.doubted) >= doubtedMax {
 			g.doubted = map[blockstore.Span]doubt{}
 		}
 		g.doubted[s] = doubt{bad.Len(), time.Now()}

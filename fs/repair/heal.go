@@ -11,12 +11,20 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/caps"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 )
 
+// Suspects beyond these caps go to the overflow.
+var (
+	suspectsMax = caps.New("suspects", 8192, 4)
+	// The rest of the table is kept for new reports.
+	unhealedMax = caps.New("unhealed suspects", 4096, 2)
+)
+
 const (
-	suspectsMax = 1 << 16          // maximum suspects at a time; further ones are left to the scrub
+	rottenTries = 6                // a rotten suspect stays in the table for so many tries, so that Lost can answer
 	healBatch   = 64               // suspects checked with one view
 	healAgain   = time.Second      // wait after the first failed try; it doubles with each further one
 	healSeldom  = 10 * time.Minute // the longest such wait
@@ -27,6 +35,7 @@ const (
 type HealedStore interface {
 	blockstore.Store
 	blockstore.Mender
+	Live(context.Context, blockstore.ID) (blockset.Set, error)
 }
 
 // Healer repairs the replicas in a peer's own store. It reads rotten and missing blocks from other replicas and writes
@@ -52,17 +61,22 @@ type Healer struct {
 	Intact func(context.Context, cluster.PeerID, blockstore.ID) (blockset.Set, error)
 	// MoveShard rebuilds a shard on another peer, see Repairer.MoveShard.
 	MoveShard func(context.Context, extent.Extent) error
+	// Elsewhere and Survey are those of Claims, which deals with a large loss if other peers have the extents. Both
+	// may be nil.
+	Elsewhere func(context.Context, extent.Extent) bool
+	Survey    func()
 
 	Log   *slog.Logger                         // nil discards
 	Now   func() time.Time                     // nil: time.Now
 	After func(time.Duration) <-chan time.Time // nil: time.After
 	// Told is called once when a replica is found bad, once when it is healed, and once when some of its blocks have no
-	// good replica left. It may be nil.
+	// good replica left. Of the overflow, it hears only of newly found rot. It may be nil.
 	Told func(Finding)
 
 	reading  sync.Mutex // held while a view is read; never together with mu
 	mu       sync.Mutex
 	suspects map[blockstore.ID]*suspect
+	overflow overflow
 	counts   Health
 	kick     chan struct{}
 	walked   time.Time // time of the last walk over all extents
@@ -71,8 +85,14 @@ type Healer struct {
 // suspect is an extent that may be bad in this store.
 type suspect struct {
 	id                blockstore.ID
-	ino               meta.Ino // 0 if it is unknown
-	sought            bool     // a walk over all maps has found ino
+	ino               meta.Ino        // 0 if it is unknown
+	sought            bool            // a walk over all maps has found ino
+	own               []meta.MapEntry // its pieces in the file located, on any peers
+	located           meta.Ino
+	recounted         bool         // it belongs to a recount, and not to the table
+	old               bool         // it was counted as bad before that recount
+	lacked            blockset.Set // its bad blocks at the last try; nil after a new report
+	rotten            bool         // the store may have bad blocks of it
 	due               time.Time
 	tries             int
 	missing           bool         // the store is known to lack it, even before the first check
@@ -101,14 +121,17 @@ func (h *Healer) Suspect(id blockstore.ID, ino meta.Ino) { h.add(&suspect{id: id
 
 // Missing is Suspect for a piece that the store's index lacks. Health counts it at once.
 func (h *Healer) Missing(k meta.MapEntry) {
-	h.add(&suspect{id: k.Extent.Span.Extent, ino: k.Ino, missing: true})
+	s := suspectOf(k)
+	s.missing = true
+	h.add(s)
 }
 
-// Suspects reports whether an extent waits for a check or for healing.
+// Suspects reports whether an extent waits for a check or for healing. It may leave out one that the store's index
+// lacks.
 func (h *Healer) Suspects(id blockstore.ID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.suspects[id] != nil
+	return h.suspects[id] != nil || h.overflow.marked.needsRead(id)
 }
 
 // Lost returns the blocks of an extent that were bad everywhere at two tries, at least so far apart.
@@ -121,14 +144,19 @@ func (h *Healer) Lost(id blockstore.ID, apart time.Duration) blockset.Set {
 	return nil
 }
 
-// HasRoom reports whether the findings of another Claims.Look would be remembered.
-func (h *Healer) HasRoom() bool { return h.Pending()+2*claimStep <= suspectsMax }
-
 func (h *Healer) add(s *suspect) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.initLocked()
-	if h.suspects[s.id] != nil || len(h.suspects) >= suspectsMax {
+	if known := h.suspects[s.id]; known != nil {
+		if !s.missing {
+			known.lacked = nil
+		}
+		return
+	}
+	n := len(h.suspects)
+	if suspectsMax.Full(n) || s.missing && (unhealedMax.Full(n) || h.overflow.marked.counted(s.id)) {
+		h.spillLocked(s)
 		return
 	}
 	s.due = h.now()
@@ -144,6 +172,7 @@ func (h *Healer) Retry() {
 	for _, s := range h.suspects {
 		s.due = h.now()
 	}
+	h.overflow.news = h.overflow.marked != nil
 	clock.Wake(h.kick)
 }
 
@@ -164,19 +193,13 @@ func (h *Healer) now() time.Time {
 func (h *Healer) Health() Health {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	c := h.counts
+	c, sum := h.counts, h.overflow.count
 	for _, s := range h.suspects {
-		if s.found != "" {
-			c.Waiting++
+		if !h.overflow.marked.has(s.id, s.mark()) {
+			sum.add(s)
 		}
-		if len(s.damaged) > 0 {
-			c.Damaged++
-		}
-		if s.found == "" && s.missing {
-			c.Waiting++
-		}
-		c.UnreadableBytes += s.unreadable
 	}
+	c.Waiting, c.Damaged, c.UnreadableBytes = sum.waiting, sum.damaged, sum.unreadable
 	return c
 }
 
@@ -184,6 +207,10 @@ func (h *Healer) Health() Health {
 func (h *Healer) Pending() (n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	o := &h.overflow
+	if n = o.count.waiting - o.count.damaged; o.marked != nil && o.news || o.walk != nil && o.walk.news {
+		n = max(n, 1) // unchecked reports are not counted
+	}
 	for _, s := range h.suspects {
 		if len(s.damaged) == 0 {
 			n++
@@ -201,22 +228,26 @@ func (h *Healer) Run(ctx context.Context) error {
 	if after == nil {
 		after = time.After
 	}
-	for {
+	for ctx.Err() == nil {
 		list, wait := h.due()
 		if len(list) > 0 {
-			h.healSome(ctx, list)
-			if ctx.Err() != nil {
-				return nil
+			if err := h.healSome(ctx, list, h.settle); err != nil {
+				for _, s := range list {
+					h.settle(s, again, err)
+				}
 			}
-			continue
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-h.kick:
-		case <-after(wait):
+		if w, rest := h.recountDue(); w != nil {
+			h.recountSome(ctx, w)
+		} else if len(list) == 0 {
+			select {
+			case <-ctx.Done():
+			case <-h.kick:
+			case <-after(min(wait, rest)):
+			}
 		}
 	}
+	return nil
 }
 
 // due returns the suspects that are due, at most a batch, and otherwise how long until one is.
@@ -235,29 +266,66 @@ func (h *Healer) due() (list []*suspect, wait time.Duration) {
 	return list, wait
 }
 
-// healSome checks and heals a batch of suspects. Only healSome works on suspects.
-func (h *Healer) healSome(ctx context.Context, list []*suspect) {
+// healSome checks and heals a batch of suspects, and settles them unless it fails. Only Run works on suspects.
+func (h *Healer) healSome(ctx context.Context, list []*suspect, settle func(*suspect, outcome, error)) error {
 	conds := make([]blockstore.Condition, len(list))
 	errs := make([]error, len(list))
-	Each(len(list), func(i int) { conds[i], errs[i] = h.Store.Examine(ctx, list[i].id) })
+	Each(len(list), func(i int) { conds[i], errs[i] = h.examine(ctx, list[i]) })
 	v, err := h.Latest(ctx) // after the check: the extents that this view names cannot have been dropped before it
 	if err != nil {
-		for _, s := range list {
-			h.settle(s, again, err)
-		}
-		return
+		return err
 	}
 	defer v.Close()
+	for i, s := range list {
+		if errs[i] == nil {
+			h.noteCondition(s, conds[i])
+		}
+	}
 	h.place(v, list, conds)
+	if err := h.locate(v, list, conds); err != nil {
+		return err
+	}
 	Each(len(list), func(i int) {
 		o, err := again, errs[i]
 		if err == nil {
 			o, err = h.heal(ctx, v, list[i], conds[i])
 		}
 		if ctx.Err() == nil {
-			h.settle(list[i], o, err)
+			settle(list[i], o, err)
 		}
 	})
+	return nil
+}
+
+// examine reads a suspect, unless it was only missing and has come back with its disk.
+func (h *Healer) examine(ctx context.Context, s *suspect) (blockstore.Condition, error) {
+	h.mu.Lock()
+	lacked := s.lacked
+	h.mu.Unlock()
+	if len(lacked) > 0 && !s.rotten {
+		if live, err := h.Store.Live(ctx, s.id); err == nil && len(lacked.Minus(live)) == 0 {
+			s.ino = noFile
+			return blockstore.Condition{Live: live}, nil
+		}
+	}
+	return h.Store.Examine(ctx, s.id)
+}
+
+// noteCondition records a check. It lets the table forget a missing extent that the overflow has: each scrub reports
+// all of these again.
+func (h *Healer) noteCondition(s *suspect, c blockstore.Condition) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s.rotten = len(c.Bad) > 0
+	if s.recounted || s.found != "" {
+		return
+	}
+	if marked := h.overflow.marked; len(c.Live) == 0 && !s.rotten && marked.has(s.id, markMissing) {
+		s.missing, s.ino = true, noFile
+		h.spillLocked(s)
+	} else if s.rotten && marked.has(s.id, markRotten) {
+		s.found = Rotten // it is not reported again
+	}
 }
 
 // place finds the files of suspects without one. It uses the notes of the extents, and if necessary one walk over all
@@ -301,7 +369,7 @@ func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.Condit
 			}
 		}
 	}
-	h.walked = now
+	h.walked = h.now()
 	for _, s := range lost {
 		if s.ino == 0 {
 			s.ino = noFile
@@ -309,29 +377,42 @@ func (h *Healer) place(v *meta.Image, list []*suspect, conds []blockstore.Condit
 	}
 }
 
-// noFile stands for the file of an extent that no map names.
+// noFile stands for the file of an extent that no map names, or that needs no further check here.
 const noFile = meta.Ino(1<<64 - 1)
 
 // settle records the result of a check.
 func (h *Healer) settle(s *suspect, o outcome, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.endsLocked(o) {
+		h.overflow.news = h.overflow.news || s.ino != noFile && h.overflow.marked.counted(s.id)
+		delete(h.suspects, s.id)
+		return
+	}
+	wait := backOff(s.tries)
+	if o == unknown {
+		wait = walkEvery
+	}
+	s.tries++
+	s.due = h.now().Add(wait)
+	if err != nil && h.Log != nil {
+		h.Log.Debug("a replica is not healed yet", "extent", s.id, "tries", s.tries, "err", err)
+	}
+	if (!s.rotten || s.tries > rottenTries) && unhealedMax.Full(len(h.suspects)-1) {
+		delete(h.suspects, s.id)
+		h.spillLocked(s)
+	}
+}
+
+// endsLocked counts an outcome, and reports whether its suspect needs no further try.
+func (h *Healer) endsLocked(o outcome) bool {
 	switch o {
 	case mended:
 		h.counts.Healed++
 	case retired:
 		h.counts.Retired++
-	case again, damaged, unknown:
-		wait := min(healAgain<<min(s.tries, 12), healSeldom)
-		if o == unknown {
-			wait = walkEvery
-		}
-		s.tries++
-		s.due = h.now().Add(wait)
-		if err != nil && h.Log != nil {
-			h.Log.Debug("a replica is not healed yet", "extent", s.id, "tries", s.tries, "err", err)
-		}
-		return
 	}
-	delete(h.suspects, s.id)
+	return o == mended || o == retired || o == dismissed
 }
+
+func backOff(tries int) time.Duration { return min(healAgain<<min(tries, 12), healSeldom) }

@@ -23,9 +23,6 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 	case noFile:
 		return dismissed, nil
 	}
-	if err := h.preferLiveFile(v, s); err != nil {
-		return again, err
-	}
 	if waits, err := h.awaits(v, s); err != nil {
 		return again, err
 	} else if waits && len(c.Bad) == 0 {
@@ -58,7 +55,7 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 	}
 	h.report(s, pieces, bad, c)
 	got, gone, err := h.gather(ctx, pieces, bad)
-	h.noteUnreadable(s, len(pieces[0].Extent.Holders()), gone, bad.Minus(got.set).Minus(gone))
+	h.noteUnreadable(s, len(pieces[0].Extent.Holders()), bad, gone, bad.Minus(got.set).Minus(gone))
 	if err != nil && len(got.set) == 0 {
 		return again, err
 	}
@@ -94,28 +91,6 @@ func (h *Healer) awaits(v *meta.Image, s *suspect) (bool, error) {
 	return v.Awaits(s.id, h.Self)
 }
 
-// preferLiveFile replaces a shadow as the suspect's file by its live file, if that places the rest of the extent here.
-// Only the live map tells of these blocks, while those of the shadow are counted as shared.
-func (h *Healer) preferLiveFile(v *meta.Image, s *suspect) error {
-	if !s.ino.IsShadow() {
-		return nil
-	}
-	h.reading.Lock()
-	defer h.reading.Unlock()
-	shadow, err := v.Stat(s.ino)
-	if errors.Is(err, fault.NotExist) {
-		return nil
-	}
-	var rest []meta.MapEntry
-	if err == nil {
-		rest, err = v.Pieces(s.id, shadow.Parent, 0, meta.SizeMax)
-	}
-	if slices.ContainsFunc(rest, func(k meta.MapEntry) bool { return slices.Contains(k.Extent.Holders(), h.Self) }) {
-		s.ino = shadow.Parent
-	}
-	return err
-}
-
 // mayBePartial reports whether another file may have an unshared part of a replica that is lost completely. The healed
 // replica of a plain extent ends with the last known piece, and could not take that part later.
 func (h *Healer) mayBePartial(v *meta.Image, s *suspect, c blockstore.Condition, piece meta.MapEntry) (bool, error) {
@@ -149,7 +124,7 @@ func (h *Healer) whole(s *suspect) outcome {
 func (h *Healer) pieces(v *meta.Image, s *suspect, c blockstore.Condition) (all []meta.MapEntry, own int, err error) {
 	h.reading.Lock() // several suspects are healed at once with one view
 	defer h.reading.Unlock()
-	list, err := h.piecesOf(v, s, c)
+	list, err := h.piecesOf(v, s)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -214,7 +189,8 @@ func byHolders(blocks blockset.Set, shared []meta.Holding) []blockset.Run {
 	return list
 }
 
-func (h *Healer) piecesOf(v *meta.Image, s *suspect, c blockstore.Condition) ([]meta.MapEntry, error) {
+// piecesOf returns this peer's parts of a suspect that was located in v.
+func (h *Healer) piecesOf(v *meta.Image, s *suspect) ([]meta.MapEntry, error) {
 	shard, isShard, err := v.Stripe(s.id)
 	if err != nil {
 		return nil, err
@@ -225,16 +201,10 @@ func (h *Healer) piecesOf(v *meta.Image, s *suspect, c blockstore.Condition) ([]
 		}
 		return nil, nil
 	}
-	var list []meta.MapEntry
-	if c.Noted { // the extent is almost always at the offset that it was written for
-		list, err = v.Pieces(s.id, s.ino, c.Note.Off, int64(c.Blocks)*blockstore.Size)
+	if s.ino == meta.Striped {
+		return nil, nil
 	}
-	if err == nil && (!c.Noted || covered(list) < c.Blocks) {
-		list, err = v.Pieces(s.id, s.ino, 0, meta.SizeMax)
-	}
-	return slices.DeleteFunc(list, func(k meta.MapEntry) bool {
-		return !slices.Contains(k.Extent.Location.Peers, h.Self)
-	}), err
+	return slices.DeleteFunc(slices.Clone(s.own), func(k meta.MapEntry) bool { return !h.holds(k) }), nil
 }
 
 func covered(list []meta.MapEntry) uint32 {
@@ -382,19 +352,24 @@ func (h *Healer) recheck(ctx context.Context, s *suspect, set blockset.Set) erro
 		return err
 	}
 	defer v.Close()
-	pieces, _, err := h.pieces(v, s, blockstore.Condition{})
-	if err != nil {
-		return err
-	}
-	for _, k := range pieces {
-		set = set.Minus(blocksOf(k.Extent))
+	for _, search := range []func() ([]meta.MapEntry, error){
+		func() ([]meta.MapEntry, error) { return refresh(v, s.own) },
+		func() ([]meta.MapEntry, error) { return v.Pieces(s.id, s.ino, 0, meta.SizeMax) }, // before any deletion
+	} {
+		if s.own, err = search(); err != nil {
+			return err
+		}
+		pieces, _, err := h.pieces(v, s, blockstore.Condition{})
+		for _, k := range pieces {
+			set = set.Minus(blocksOf(k.Extent))
+		}
+		if err != nil || len(set) == 0 {
+			return err
+		}
 	}
 	var freed []blockstore.Span
 	for _, r := range set {
 		freed = append(freed, blockstore.Span{Extent: s.id, First: r.First, Count: r.End - r.First})
-	}
-	if len(freed) == 0 {
-		return nil
 	}
 	return h.Store.Delete(ctx, freed...)
 }

@@ -62,6 +62,8 @@ func (u *Upkeep) newHealer() *repair.Healer {
 		},
 		Propose:   u.Store.Apply,
 		MoveShard: u.MoveShard,
+		Elsewhere: u.Claims.Elsewhere,
+		Survey:    u.Claims.Survey,
 		Log:       u.Log,
 		Told:      u.toldOfReplica,
 	}

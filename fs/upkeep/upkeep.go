@@ -242,7 +242,7 @@ func (u *Upkeep) SurveyBriefly(ctx context.Context) {
 // whether all new ones were checked.
 func (u *Upkeep) lookAtClaims(ctx context.Context) (done bool) {
 	lost, err := 0, error(nil)
-	for end := time.Now().Add(surveySlice); u.Healer.HasRoom(); {
+	for end := time.Now().Add(surveySlice); ; {
 		var n int
 		n, done, err = u.Claims.Look(ctx)
 		if lost += n; err != nil || !u.Claims.Walking() || time.Now().After(end) {

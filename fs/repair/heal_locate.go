@@ -1,0 +1,118 @@
+package repair
+
+import (
+	"errors"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// suspectOf returns a suspect for the extent of a piece.
+func suspectOf(k meta.MapEntry) *suspect {
+	s := &suspect{id: k.Extent.Span.Extent, ino: k.Ino}
+	if isWhole(k) {
+		s.located, s.own = k.Ino, []meta.MapEntry{k}
+	}
+	return s
+}
+
+// isWhole reports whether a piece is known to be all of its extent. Only sealed extents have their length in the map.
+func isWhole(k meta.MapEntry) bool {
+	return k.Extent.Location.Sealed() && k.Extent.Span.Count == k.Extent.Location.Blocks
+}
+
+// locate finds the pieces that suspects have in their files. It reads a file's map at most once for all of them.
+//
+// It replaces a shadow by its live file, if that places the rest of the extent here. Only the live map tells of these
+// blocks, while those of the shadow are counted as shared.
+func (h *Healer) locate(v *meta.Image, list []*suspect, conds []blockstore.Condition) error {
+	wanted := map[meta.Ino]map[blockstore.ID][]meta.MapEntry{}
+	live := map[*suspect]meta.Ino{}
+	for i, s := range list {
+		if found, err := s.locateQuickly(v, conds[i]); err != nil {
+			return err
+		} else if found {
+			continue
+		}
+		if live[s] = s.ino; s.ino.IsShadow() {
+			if shadow, err := v.Stat(s.ino); err == nil {
+				live[s] = shadow.Parent
+			} else if !errors.Is(err, fault.NotExist) {
+				return err
+			}
+		}
+		for _, ino := range []meta.Ino{s.ino, live[s]} {
+			if wanted[ino] == nil {
+				wanted[ino] = map[blockstore.ID][]meta.MapEntry{}
+			}
+			wanted[ino][s.id] = nil
+		}
+	}
+	for ino, pieces := range wanted {
+		if err := collectPieces(v, ino, pieces); err != nil {
+			return err
+		}
+	}
+	for s, ino := range live {
+		if slices.ContainsFunc(wanted[ino][s.id], h.holds) {
+			s.ino = ino
+		}
+		s.located, s.own = s.ino, wanted[s.ino][s.id]
+	}
+	return nil
+}
+
+func (h *Healer) holds(k meta.MapEntry) bool { return slices.Contains(k.Extent.Location.Peers, h.Self) }
+
+// locateQuickly looks where the pieces were last, and where the extent was written. It reports whether that sufficed.
+func (s *suspect) locateQuickly(v *meta.Image, c blockstore.Condition) (found bool, err error) {
+	if s.ino == 0 || s.ino == noFile || s.ino == meta.Striped {
+		return true, nil
+	}
+	if _, isShard, err := v.Stripe(s.id); isShard || err != nil {
+		return true, err
+	}
+	var list []meta.MapEntry
+	if s.located == s.ino && len(s.own) > 0 {
+		list, err = refresh(v, s.own)
+		found = covered(list) == covered(s.own)
+	}
+	if !found && err == nil && c.Noted {
+		list, err = v.Pieces(s.id, s.ino, c.Note.Off, int64(c.Blocks)*blockstore.Size)
+		found = covered(list) >= c.Blocks
+	}
+	if found && err == nil {
+		s.located, s.own = s.ino, list
+	}
+	return found, err
+}
+
+// refresh returns the parts of pieces that v still has in the same places.
+func refresh(v *meta.Image, pieces []meta.MapEntry) (list []meta.MapEntry, err error) {
+	for _, k := range pieces {
+		now, err := v.Pieces(k.Extent.Span.Extent, k.Ino, k.Extent.Off, k.Extent.Span.Bytes())
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, now...)
+	}
+	return list, nil
+}
+
+// collectPieces appends the records of a file to the lists of their extents. It ignores extents without a list.
+func collectPieces(v *meta.Image, ino meta.Ino, pieces map[blockstore.ID][]meta.MapEntry) error {
+	for at, step := (meta.Place{Ino: ino}), 2; ; step = min(2*step, WalkStep) { // most files are small
+		found, next, done, err := v.Replicas(cluster.PeerID{}, at, step)
+		for _, k := range found {
+			if list, asked := pieces[k.Extent.Span.Extent]; asked && k.Ino == ino {
+				pieces[k.Extent.Span.Extent] = append(list, k)
+			}
+		}
+		if at = next; err != nil || done || at.Ino != ino {
+			return err
+		}
+	}
+}

@@ -1,0 +1,252 @@
+package repair
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/fs/meta"
+	"dfs/net/caps"
+	"dfs/net/clock"
+)
+
+var recountStep = caps.New("records in a step of a recount", WalkStep, 16)
+
+const (
+	recountRest    = 20            // the pause after a recount, as a multiple of its duration
+	recountRestMax = 6 * time.Hour // the longest such pause
+)
+
+// overflow stands for the suspects that have no room in a Healer's table. They are marked and counted, in memory of a
+// fixed size. A recount walks over the maps, tries to heal each marked extent, and replaces marks and counts.
+type overflow struct {
+	marked marks
+	count  tally
+	news   bool // a recount may find something that the last one has not found
+	tries  int  // recounts since the last news
+	ended  time.Time
+	took   time.Duration
+	walk   *recount // nil between two recounts; only Run changes it
+}
+
+// recount is a walk over the marked extents.
+type recount struct {
+	bad   marks // extents that it could not heal
+	count tally // of those
+	late  marks // extents that were marked since it began
+	news  bool
+
+	// Only Run uses these fields.
+	began, resume time.Time
+	at            meta.Place
+	done          bool       // at is the end
+	queue         []*suspect // the unchecked ones before at
+	survey        bool       // it has left extents to the survey
+}
+
+// tally is a sum of bad replicas, see Health.
+type tally struct {
+	waiting, damaged int
+	unreadable       int64
+}
+
+func (t *tally) add(s *suspect) {
+	if s.bad() {
+		t.waiting++
+	}
+	if len(s.damaged) > 0 {
+		t.damaged++
+	}
+	t.unreadable += s.unreadable
+}
+
+func (t tally) atLeast(u tally) tally {
+	return tally{max(t.waiting, u.waiting), max(t.damaged, u.damaged), max(t.unreadable, u.unreadable)}
+}
+
+func (s *suspect) bad() bool { return s.found != "" || s.missing }
+
+func (s *suspect) mark() mark {
+	switch {
+	case !s.bad():
+		return markReported
+	case s.rotten:
+		return markRotten
+	}
+	return markMissing
+}
+
+// spillLocked leaves a suspect to the recounts.
+func (h *Healer) spillLocked(s *suspect) {
+	o := &h.overflow
+	if o.walk != nil {
+		o.walk.late.add(s.id, s.mark())
+	}
+	if o.marked.has(s.id, s.mark()) {
+		return
+	}
+	if !o.marked.counted(s.id) {
+		if o.count.add(s); s.missing && s.found == "" {
+			h.counts.Missing++
+		}
+	}
+	o.marked.add(s.id, s.mark())
+	if !o.news {
+		o.news = true
+		clock.Wake(h.kick)
+	}
+}
+
+// recountDue returns the recount that has work now, or else the time until there may be one.
+func (h *Healer) recountDue() (*recount, time.Duration) {
+	now := h.now()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	o := &h.overflow
+	if o.marked == nil {
+		return nil, healSeldom
+	}
+	if o.walk == nil {
+		pause := max(backOff(o.tries), min(recountRest*o.took, recountRestMax))
+		if o.news {
+			o.tries, pause = 0, min(healAgain+o.took, walkEvery)
+		}
+		if left := o.ended.Add(pause).Sub(now); left > 0 {
+			return nil, left
+		}
+		o.walk, o.news = &recount{began: now, news: o.news}, false
+	}
+	if left := o.walk.resume.Sub(now); left > 0 {
+		return nil, left
+	}
+	return o.walk, 0
+}
+
+// recountSome does a small part of a recount, so that the table's suspects need not wait for its end.
+func (h *Healer) recountSome(ctx context.Context, w *recount) {
+	var err error
+	switch n := min(len(w.queue), healBatch); {
+	case n > 0:
+		err = h.healSome(ctx, w.queue[:n], func(s *suspect, o outcome, _ error) { h.settleMarked(w, s, o) })
+		if err == nil {
+			w.queue = w.queue[n:]
+		}
+	case !w.done:
+		err = h.queueMarked(ctx, w)
+	default:
+		h.endRecount(w)
+	}
+	if err != nil {
+		if w.resume = h.now().Add(healAgain); h.Log != nil {
+			h.Log.Debug("the recount of bad replicas is interrupted", "err", err)
+		}
+	}
+}
+
+// queueMarked makes suspects of the marked extents among the next records.
+func (h *Healer) queueMarked(ctx context.Context, w *recount) error {
+	v, err := h.Latest(ctx)
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	found, next, done, err := v.Replicas(h.Self, w.at, recountStep.Max())
+	if err != nil {
+		return err
+	}
+	recountStep.Full(len(found))
+	var queue []*suspect
+	place := map[blockstore.ID]int{}
+	for i, s := range h.sift(ctx, v, w, found) {
+		if s == nil {
+			continue
+		}
+		if at, queued := place[s.id]; !queued {
+			place[s.id], queue = len(queue), append(queue, s)
+		} else if counted, err := isCounted(v, found[i]); err == nil && !counted {
+			queue[at] = s // the better file, as in place
+		}
+	}
+	if err = h.locate(v, queue, make([]blockstore.Condition, len(queue))); err == nil {
+		w.queue, w.at, w.done = queue, next, done
+	}
+	return err
+}
+
+// sift returns a suspect for each piece that needs a check, and nil for the others. It reads no blocks, so a disk that
+// has returned costs little. It leaves missing pieces that another peer has to the survey.
+func (h *Healer) sift(ctx context.Context, v *meta.Image, w *recount, pieces []meta.MapEntry) []*suspect {
+	list, elsewhere := make([]*suspect, len(pieces)), make([]bool, len(pieces))
+	var marked []int
+	for i, k := range pieces {
+		s, seen := h.recall(w, k)
+		if seen && isWhole(k) { // the filter errs, unless a second record names the extent
+			counted, err := isCounted(v, k)
+			seen = counted || err != nil
+		}
+		if s != nil && !seen {
+			list[i], marked = s, append(marked, i)
+		}
+	}
+	EachCopy(len(marked), func(int) int64 { return 0 }, func(n int) {
+		i := marked[n]
+		s, e := list[i], pieces[i].Extent
+		live, err := h.Store.Live(ctx, s.id)
+		if err != nil || s.rotten && len(live) > 0 {
+			return
+		}
+		lacking := len(blocksOf(e).Minus(live)) > 0
+		elsewhere[i] = lacking && len(e.Holders()) > 1 && h.Elsewhere != nil && h.Elsewhere(ctx, e)
+		if !lacking || elsewhere[i] {
+			list[i] = nil
+		}
+	})
+	w.survey = w.survey || slices.Contains(elsewhere, true)
+	return list
+}
+
+// recall returns a suspect for a marked extent, or nil. seen says that w may have counted it.
+func (h *Healer) recall(w *recount, k meta.MapEntry) (s *suspect, seen bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	id, marked := k.Extent.Span.Extent, h.overflow.marked
+	counted, needsRead := marked.counted(id), marked.needsRead(id)
+	if !counted && !needsRead {
+		return nil, false
+	}
+	s = suspectOf(k)
+	s.recounted, s.sought, s.rotten = true, true, needsRead
+	if counted {
+		s.found, s.old = Missing, true // it is not reported again
+	}
+	return s, w.bad.counted(id)
+}
+
+// settleMarked is settle for a suspect of a recount.
+func (h *Healer) settleMarked(w *recount, s *suspect, o outcome) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.endsLocked(o) {
+		w.bad.add(s.id, s.mark())
+		w.count.add(s)
+		h.overflow.count = h.overflow.count.atLeast(w.count)
+	}
+}
+
+func (h *Healer) endRecount(w *recount) {
+	if w.survey {
+		h.Survey() // before the counts fall
+	}
+	now := h.now()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	o := &h.overflow
+	if w.bad.absorb(w.late) {
+		o.news = true // the walk has missed some, so the old counts stay
+	} else {
+		o.count = w.count
+	}
+	o.marked, o.walk, o.ended, o.took = w.bad, nil, now, now.Sub(w.began)
+	o.tries++
+}
