@@ -58,8 +58,10 @@ type Options struct {
 	Grace time.Duration
 	// Outdated gets the spans that were deleted while a disk was away, and that it still has. They may be the last
 	// copies of something by now. It calls drop for those that can go, and is asked again later until it is done; the
-	// rest then stays. nil drops all.
+	// rest then stays. A long list comes in pages, which it may change. nil drops all.
 	Outdated func(ctx context.Context, spans []blockstore.Span, drop func([]blockstore.Span) error) (bool, error)
+	// Reclaims says that the caller uses Returning.
+	Reclaims bool
 	// Lost returns the blocks of an extent that no peer can heal. They do not delay a removal. It may be nil.
 	Lost func(blockstore.ID) blockset.Set
 	// Expendable returns the stored bytes that can be deleted for a removal that waits for room. It may be nil.
@@ -166,6 +168,8 @@ type opened struct {
 	usedAt   atomic.Int64  // the last read or write of blocks, in Unix nanoseconds
 	measured atomic.Pointer[space]
 	stop     func() // ends the store's Run; nil: it does not run. Guarded by busy
+
+	reclaimed atomic.Bool // see Returning
 
 	tidyAt time.Time // the earliest time of the next tidy; zero before the first. Used only by the mover
 

@@ -10,25 +10,31 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sort"
 	"sync/atomic"
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/disk"
 	"dfs/blockstore/segment"
+	"dfs/net/caps"
 	"dfs/net/clock"
 )
 
 const (
 	freedFile = "freed" // spans that were deleted while the disk was away
-	keptFile  = "kept"  // extents among them that were stored again since
+	keptFile  = "kept"  // extents among them that were stored again since; only versions up to 0.5.0 write it
 
-	spanBytes = 28       // extent, first, count, sum
-	freedMax  = 64 << 20 // bytes in freedFile; further deletes are left to the sweep
+	spanBytes = 28        // extent, first, count, sum
+	freedMax  = 512 << 20 // bytes in freedFile; further deletes are left to the sweep
 )
 
-// missed remembers the deletes that a disk has missed, so that it can catch up when it is back. Losing a delete only
-// wastes space, so freedFile is not synced. Losing an entry of keptFile would destroy a copy.
+// missedPage is the number of missed deletes that are in memory at once.
+var missedPage = caps.New("missed deletes in memory", 1<<18, 7)
+
+// missed remembers the deletes that a disk has missed, so that it can catch up when it is back. They stay in freedFile,
+// which consists of sorted runs once it is loaded. Losing a delete only wastes space, so additions are not synced.
+// Losing the cancellation of one would destroy a copy.
 type missed struct {
 	dir  string
 	away atomic.Bool // the disk was lost since the last load
@@ -36,7 +42,13 @@ type missed struct {
 
 	mu     clock.Mutex
 	loaded bool
-	spans  []blockstore.Span // those that the disk has, sorted by extent; Count is 0 for kept ones
+	runs   []sortedRun
+}
+
+// sortedRun is a part of freedFile whose spans are sorted by extent. Count is 0 in canceled ones.
+type sortedRun struct {
+	at, end   int64
+	low, high blockstore.Span
 }
 
 func appendSpan(b []byte, s blockstore.Span) []byte {
@@ -60,45 +72,96 @@ func decodeSpans(b []byte) (spans []blockstore.Span, intact bool) {
 	return spans, intact && len(b) == 0
 }
 
-// add records deletes, unless the disk has come back meanwhile.
-func (m *missed) add(spans []blockstore.Span) error {
+// withFile calls fn with freedFile, under mu.
+func (m *missed) withFile(fn func(disk.File) error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.loaded && !m.away.Load() {
-		return nil
-	}
 	if err := disk.MkdirAll(m.dir); err != nil {
 		return err
 	}
+	return m.withFileLocked(fn)
+}
+
+func (m *missed) withFileLocked(fn func(disk.File) error) error {
 	f, err := disk.Dir(m.dir).Open(freedFile, true)
 	if err != nil {
 		return err
 	}
-	var b []byte
-	for _, s := range spans {
-		b = appendSpan(b, s)
-	}
-	size, err := f.Size()
-	if err == nil && size < freedMax {
-		err = f.WriteAll(size, b)
-	}
-	return errors.Join(err, f.Close())
+	return errors.Join(fn(f), f.Close())
 }
 
-// load reads the deletes when the disk is opened. It keeps those of extents that the store has now: another extent
-// that is put there later must not be hit.
+// readSpans returns the intact spans that begin in the next page of a file from at on, and the end of that page.
+func readSpans(f disk.File, at, size int64) (list []blockstore.Span, next int64, err error) {
+	next = min(size, at+int64(missedPage.Max())*spanBytes)
+	list = make([]blockstore.Span, 0, max(0, next-at)/spanBytes+1)
+	for ; at < next; at += listStep * spanBytes {
+		b := make([]byte, min(size, min(next, at+listStep*spanBytes)+spanBytes-1)-at)
+		if _, err := f.ReadAt(b, at); err != nil {
+			return nil, 0, err
+		}
+		more, _ := decodeSpans(b)
+		list = append(list, more...)
+	}
+	return list, next, nil
+}
+
+func writeSpans(f disk.File, at int64, list []blockstore.Span) error {
+	b := make([]byte, 0, len(list)*spanBytes)
+	for _, s := range list {
+		b = appendSpan(b, s)
+	}
+	return f.WriteAll(at, b)
+}
+
+// end returns the end of the last run.
+func (m *missed) end() int64 {
+	if len(m.runs) == 0 {
+		return 0
+	}
+	return m.runs[len(m.runs)-1].end
+}
+
+// addRun sorts spans, and writes them behind the last run.
+func (m *missed) addRun(f disk.File, list []blockstore.Span) error {
+	if len(list) == 0 {
+		return nil
+	}
+	slices.SortFunc(list, byExtent)
+	at := m.end()
+	if err := writeSpans(f, at, list); err != nil {
+		return errors.Join(err, f.Truncate(at)) // a span outside of the runs could not be canceled
+	}
+	m.runs = append(m.runs, sortedRun{at, at + int64(len(list))*spanBytes, list[0], list[len(list)-1]})
+	return nil
+}
+
+// add records deletes, unless the disk has come back and caught up meanwhile.
+func (m *missed) add(list []blockstore.Span) error {
+	return m.withFile(func(f disk.File) error {
+		switch size, err := f.Size(); {
+		case err != nil || size >= freedMax || len(list) == 0:
+			return err
+		case !m.loaded || m.away.Load():
+			return writeSpans(f, size, list)
+		case m.due.Load():
+			return m.addRun(f, slices.Clone(list))
+		}
+		return nil
+	})
+}
+
+// load sorts the deletes when the disk is opened. It keeps those of blocks that the store has now.
 func (m *missed) load(store *segment.Store) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	freed, err := os.ReadFile(filepath.Join(m.dir, freedFile))
-	switch {
+	m.runs = nil
+	switch _, err := os.Stat(filepath.Join(m.dir, freedFile)); {
 	case errors.Is(err, fs.ErrNotExist):
-		m.spans = nil
 		m.due.Store(m.away.Load())
 	case err != nil:
 		return err
 	default:
-		if err := m.filter(store, freed); err != nil {
+		if err := m.withFileLocked(func(f disk.File) error { return m.filter(store, f) }); err != nil {
 			return err
 		}
 		m.due.Store(true)
@@ -108,30 +171,38 @@ func (m *missed) load(store *segment.Store) error {
 	return nil
 }
 
-// filter sets spans from the content of freedFile, and replaces both files by the result.
-func (m *missed) filter(store *segment.Store, freed []byte) error {
+// filter turns freedFile into runs, and removes keptFile. It works in place, so it needs no room. An interruption may
+// repeat or lose some deletes.
+func (m *missed) filter(store *segment.Store, f disk.File) error {
 	b, err := os.ReadFile(filepath.Join(m.dir, keptFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	kept, intact := decodeSpans(b)
 	slices.SortFunc(kept, byExtent)
-	var all []blockstore.Span
-	if intact {
-		all, _ = decodeSpans(freed)
-	}
-	m.spans, b = nil, nil
-	for _, s := range all {
-		live, err := store.Live(context.Background(), s.Extent)
-		if err != nil {
+	size, err := f.Size()
+	for at := int64(0); intact && at < size && err == nil; {
+		var list []blockstore.Span
+		if list, at, err = readSpans(f, at, size); err != nil {
 			return err
 		}
-		if len(live.And(blockset.Of(s.First, s.Count))) > 0 && len(spansOf(kept, s.Extent)) == 0 {
-			m.spans, b = append(m.spans, s), appendSpan(b, s)
+		missedPage.Full(len(list))
+		own := list[:0]
+		for _, s := range list {
+			live, err := store.Live(context.Background(), s.Extent)
+			if err != nil {
+				return err
+			}
+			if len(live.And(blockset.Of(s.First, s.Count))) > 0 && len(spansOf(kept, s.Extent)) == 0 {
+				own = append(own, s)
+			}
 		}
+		err = m.addRun(f, own)
 	}
-	slices.SortFunc(m.spans, byExtent)
-	if err := disk.Replace(m.dir, freedFile, b); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(f.Truncate(m.end()), f.Sync(), disk.Dir(m.dir).Sync()); err != nil {
 		return err
 	}
 	return disk.RemoveSynced(filepath.Join(m.dir, keptFile))
@@ -149,73 +220,129 @@ func spansOf(sorted []blockstore.Span, id blockstore.ID) []blockstore.Span {
 	return sorted[first:end]
 }
 
+func (r sortedRun) mayHave(id blockstore.ID) bool {
+	s := blockstore.Span{Extent: id}
+	return byExtent(r.low, s) <= 0 && byExtent(s, r.high) <= 0
+}
+
+// find returns the deletes of an extent that are not canceled, and their offsets. If the file is damaged, a search may
+// miss some, so find cancels all deletes.
+func (m *missed) find(f disk.File, id blockstore.ID) (list []blockstore.Span, offsets []int64, err error) {
+	b, intact := make([]byte, spanBytes), true
+	read := func(at int64) (s blockstore.Span) {
+		n, _ := f.ReadAt(b, at)
+		one, _ := decodeSpans(b[:n])
+		if intact = intact && len(one) == 1; intact {
+			s = one[0]
+		}
+		return s
+	}
+	for _, r := range m.runs {
+		if !r.mayHave(id) {
+			continue
+		}
+		first := sort.Search(int((r.end-r.at)/spanBytes), func(i int) bool {
+			return byExtent(read(r.at+int64(i)*spanBytes), blockstore.Span{Extent: id}) >= 0
+		})
+		for at := r.at + int64(first)*spanBytes; at < r.end; at += spanBytes {
+			if s := read(at); s.Extent != id {
+				break
+			} else if s.Count > 0 {
+				list, offsets = append(list, s), append(offsets, at)
+			}
+		}
+	}
+	if !intact {
+		return nil, nil, m.cancelAll(f)
+	}
+	return list, offsets, nil
+}
+
+func (m *missed) cancelAll(f disk.File) error {
+	err := errors.Join(f.Truncate(0), f.Sync())
+	if err == nil {
+		m.runs = nil
+	}
+	return err
+}
+
 // keep cancels the deletes of an extent, which is about to be stored on the disk again. If there are any, it first
 // passes them to before, unless that is nil.
 func (m *missed) keep(id blockstore.ID, before func([]blockstore.Span) error) error {
+	return m.keepAll([]blockstore.ID{id}, before)
+}
+
+// keepAll is keep for many extents, with one sync.
+func (m *missed) keepAll(ids []blockstore.ID, before func([]blockstore.Span) error) error {
 	if !m.due.Load() {
 		return nil
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	spans := spansOf(m.spans, id)
-	if len(spans) == 0 || spans[0].Count == 0 {
+	if !slices.ContainsFunc(m.runs, func(r sortedRun) bool { return slices.ContainsFunc(ids, r.mayHave) }) {
 		return nil
 	}
-	if before != nil {
-		if err := before(spans); err != nil {
-			return err
+	return m.withFileLocked(func(f disk.File) (failed error) {
+		changed := false
+		for _, id := range ids {
+			list, offsets, err := m.find(f, id)
+			if err == nil && len(list) > 0 && before != nil {
+				err = before(list)
+			}
+			if err != nil {
+				return err
+			}
+			for _, at := range offsets {
+				changed, failed = true, errors.Join(failed, writeSpans(f, at, []blockstore.Span{{Extent: id}}))
+			}
 		}
-	}
-	if err := m.noteKept(id); err != nil {
-		return disk.Error("disks put", err)
-	}
-	for i := range spans {
-		spans[i].Count = 0
-	}
-	return nil
+		if changed && (failed != nil || f.Sync() != nil) { // the next call would take them for canceled
+			return disk.Error("disks put", m.cancelAll(f))
+		}
+		return nil
+	})
 }
 
-// noteKept appends an extent to keptFile, durably.
-func (m *missed) noteKept(id blockstore.ID) error {
-	f, err := disk.Dir(m.dir).Open(keptFile, true)
-	if err != nil {
+// pending returns a page of the deletes, as far as the store has not carried them out, and the offset of the next
+// page. That is 0 after the last one.
+func (m *missed) pending(
+	ctx context.Context, store *segment.Store, at int64,
+) (left []blockstore.Span, next int64, err error) {
+	var all []blockstore.Span
+	err = m.withFile(func(f disk.File) (err error) {
+		if all, next, err = readSpans(f, at, m.end()); next == m.end() {
+			next = 0
+		}
 		return err
-	}
-	size, err := f.Size()
-	if err == nil {
-		err = f.WriteAll(size, appendSpan(nil, blockstore.Span{Extent: id}))
-	}
-	return errors.Join(err, f.Sync(), f.Close(), disk.Dir(m.dir).Sync())
-}
-
-// pending returns the parts of the deletes that the store has not carried out yet.
-func (m *missed) pending(ctx context.Context, store *segment.Store) (left []blockstore.Span, err error) {
-	m.mu.Lock()
-	all := slices.Clone(m.spans)
-	m.mu.Unlock()
+	})
+	left = make([]blockstore.Span, 0, len(all))
 	for _, s := range all {
 		live, err := store.Live(ctx, s.Extent)
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		left = append(left, spans(s.Extent, live.And(blockset.Of(s.First, s.Count)))...)
 	}
-	return left, nil
+	return left, next, err
 }
 
 // carryOut deletes the given spans, as far as they are among the deletes, and were not kept meanwhile.
 func (m *missed) carryOut(ctx context.Context, store *segment.Store, list []blockstore.Span) error {
 	for part := range slices.Chunk(list, listStep) {
-		var due []blockstore.Span
-		m.mu.Lock()
-		for _, s := range part {
-			for _, x := range spansOf(m.spans, s.Extent) {
-				due = append(due, spans(s.Extent, blockset.Of(s.First, s.Count).And(blockset.Of(x.First, x.Count)))...)
+		if err := m.withFile(func(f disk.File) error {
+			var due []blockstore.Span
+			for _, s := range part {
+				found, _, err := m.find(f, s.Extent)
+				if err != nil {
+					return err
+				}
+				for _, x := range found {
+					both := blockset.Of(s.First, s.Count).And(blockset.Of(x.First, x.Count))
+					due = append(due, spans(s.Extent, both)...)
+				}
 			}
-		}
-		err := store.Delete(ctx, due...)
-		m.mu.Unlock()
-		if err != nil {
+			return store.Delete(ctx, due...)
+		}); err != nil {
 			return err
 		}
 	}
@@ -235,7 +362,7 @@ func (m *missed) forget(ctx context.Context, store *segment.Store) error {
 	if err := disk.RemoveSynced(filepath.Join(m.dir, freedFile)); err != nil {
 		return err
 	}
-	m.spans = nil
+	m.runs = nil
 	m.due.Store(false)
-	return disk.RemoveSynced(filepath.Join(m.dir, keptFile))
+	return nil
 }

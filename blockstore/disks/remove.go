@@ -173,20 +173,24 @@ func (s *Store) doChores(ctx context.Context) (done bool) {
 // tidy deletes the extents on a returned disk that were made again on another disk while it was away, and those that
 // were freed, as far as Options.Outdated permits.
 func (s *Store) tidy(ctx context.Context, d *opened) error {
-	if time.Now().Before(d.tidyAt) {
+	if time.Now().Before(d.tidyAt) || s.returning(d) {
 		return nil
 	}
 	first, began, dropped := d.tidyAt.IsZero(), time.Now(), false
-	pending, err := d.missed.pending(ctx, d.Store)
-	if err != nil {
-		return err
-	}
-	done, err := s.o.Outdated(ctx, pending, func(list []blockstore.Span) error {
-		dropped = dropped || len(list) > 0
-		return s.write(d, func() error { return d.missed.carryOut(ctx, d.Store, list) })
-	})
-	if err != nil {
-		return err
+	done := true
+	for at, more := int64(0), true; more; {
+		pending, next, err := d.missed.pending(ctx, d.Store, at)
+		if err != nil {
+			return err
+		}
+		all, err := s.o.Outdated(ctx, pending, func(list []blockstore.Span) error {
+			dropped = dropped || len(list) > 0
+			return s.write(d, func() error { return d.missed.carryOut(ctx, d.Store, list) })
+		})
+		if err != nil {
+			return err
+		}
+		done, at, more = done && all, next, next > 0
 	}
 	if d.tidyAt = time.Now(); !dropped { // each attempt walks over all maps
 		d.tidyAt = d.tidyAt.Add(tidyRest*time.Since(began) - moveAgain)
@@ -195,7 +199,7 @@ func (s *Store) tidy(ctx context.Context, d *opened) error {
 		return nil
 	}
 	defer func() { s.o.OnChange(s.losses.Load()) }()
-	_, err = s.moveAll(ctx, d, func() bool { return true }, func(id blockstore.ID) (*opened, error) {
+	_, err := s.moveAll(ctx, d, func() bool { return true }, func(id blockstore.ID) (*opened, error) {
 		return s.twin(ctx, d, id)
 	})
 	if err != nil || !done {

@@ -284,15 +284,21 @@ func (d *opened) mend(ctx context.Context, p blockstore.Patch) error {
 	return d.Mend(ctx, p)
 }
 
-// Keep cancels the deletes of an extent that returned disks have not carried out yet, and syncs the store.
-func (s *Store) Keep(ctx context.Context, id blockstore.ID) error {
-	if err := s.each(func() {}, func(d *opened) error { return d.missed.keep(id, nil) }); err != nil {
+// Keep cancels the deletes of extents that returned disks have not carried out yet, and syncs the store. A disk that is
+// still Returning needs no cancellation: Options.Outdated is asked about its deletes only afterwards.
+func (s *Store) Keep(ctx context.Context, ids ...blockstore.ID) error {
+	if err := s.each(func() {}, func(d *opened) error {
+		if s.returning(d) {
+			return nil
+		}
+		return d.missed.keepAll(ids, nil)
+	}); err != nil {
 		return err
 	}
 	return s.Sync(ctx)
 }
 
-// Delete implements blockstore.Store. A disk that is away deletes the blocks after its return.
+// Delete implements blockstore.Store. A disk that is away or Returning deletes the blocks later.
 func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 	if only := s.now.Load().only; only != nil {
 		defer s.follow(ctx, nil)()
@@ -304,6 +310,9 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 			own, err := d.has(ctx, spans)
 			if err != nil || len(own) == 0 {
 				return err
+			}
+			if s.returning(d) && d.missed.add(own) == nil {
+				return nil
 			}
 			again = true
 			// A delete that is left behind could hit a later put of the same extent.

@@ -30,6 +30,7 @@ type Standing struct {
 	Bad         uint64 `json:"bad"`
 	Damaged     uint64 `json:"damaged"`
 	DiskTrouble string `json:"disk_trouble"`
+	Unverified  bool   `json:"unverified,omitempty"` // the maps name copies of a returned disk that nobody has read
 
 	Copying bool                  `json:"copying"`           // it leads, and is making missing copies
 	Leaving *cluster.Verification `json:"leaving,omitempty"` // of its own data on the other members
@@ -74,9 +75,10 @@ func (mb *Membership) copying(ctx context.Context) bool {
 }
 
 // freshHints returns the members' hints, corrected by the answers of those that store data and can be asked.
-func (mb *Membership) freshHints(ctx context.Context) map[cluster.PeerID]roster.Hints {
+// unverified describes one of them whose answer has Unverified, or is "".
+func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]roster.Hints, unverified string) {
 	hints := maps.Clone(mb.Roster.AllHints())
-	var mu sync.Mutex // guards hints
+	var mu sync.Mutex // guards the results
 	var asking sync.WaitGroup
 	for _, p := range mb.Roster.View().Peers {
 		if p.NoStore || p.Seen == cluster.Dead {
@@ -88,12 +90,14 @@ func (mb *Membership) freshHints(ctx context.Context) map[cluster.PeerID]roster.
 				defer mu.Unlock()
 				h := hints[p.ID]
 				h.Surveying, h.Bad, h.Damaged, h.DiskTrouble = s.Surveying, s.Bad, s.Damaged, s.DiskTrouble
-				hints[p.ID] = h
+				if hints[p.ID] = h; s.Unverified {
+					unverified = "the scrub of " + p.Name + " has yet to verify a returned disk"
+				}
 			}
 		})
 	}
 	asking.Wait()
-	return hints
+	return hints, unverified
 }
 
 // awaitSurveys waits until the other members know which copies they lack. It reads no blocks, because a dead member
@@ -104,9 +108,10 @@ func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (doub
 		return "", err
 	}
 	for {
-		v, hints := mb.Roster.View(), mb.freshHints(ctx)
+		v := mb.Roster.View()
+		hints, unverified := mb.freshHints(ctx)
 		if doubt = lackingDisk(v, hints, id, all); doubt != "" || !awaitsSurvey(v, hints, id, all) {
-			return cmp.Or(doubt, unhealed(v, hints)), mb.State.Applied.CatchUp(ctx)
+			return cmp.Or(doubt, unverified, unhealed(v, hints)), mb.State.Applied.CatchUp(ctx)
 		}
 		if !clock.Sleep(ctx, stage.CheckEvery) {
 			return "", fault.Advise(fault.New("peer remove", fault.EndOf(ctx), "another peer still checks its copies"),

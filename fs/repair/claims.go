@@ -46,6 +46,9 @@ type Claims struct {
 	// Refused reports whether the store refuses logged extents. They count as missing then, so that other peers get
 	// copies. It may be nil.
 	Refused func() bool
+	// Returning reports whether the Reclaimer has yet to finish with a disk. The survey counts as unfinished until
+	// then. It may be nil.
+	Returning func() bool
 
 	// Only Look uses these fields.
 	walking bool       // all extents that this peer should hold are being checked
@@ -95,7 +98,7 @@ func (c *Claims) Survey() {
 func (c *Claims) Surveying() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.surveying || c.spared
+	return c.surveying || c.spared || c.Returning != nil && c.Returning()
 }
 
 // Walking reports whether a survey may still find extents that no other peer has.

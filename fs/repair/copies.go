@@ -226,6 +226,13 @@ func (rp *Repairer) copy(ctx context.Context, p *Plan, taken *chosen) error {
 	if e.Location.Striped() { // there are too few peers for its stripe
 		return rp.rewrite(ctx, p, note, file)
 	}
+	if rp.o.Gate.beingReclaimed(ctx, p) {
+		return fault.New("raise", fault.Conflict, "a returned disk has a copy")
+	}
+	if now, err := v.Extents(p.Ino, e.Off, 1); err == nil && len(now) == 1 &&
+		len(now[0].Location.Peers) > len(e.Location.Peers) {
+		return fault.New("raise", fault.Conflict, "it has got another copy meanwhile")
+	}
 	shared, err := v.Shared(e.Span.Extent)
 	if err != nil {
 		return err

@@ -34,6 +34,8 @@ type Gate struct {
 	Holders Holders
 	Pool    Pool
 	Members func() cluster.View
+	// Indexed returns the blocks of an extent in a peer's index, or none if it does not answer. It may be nil.
+	Indexed func(context.Context, cluster.PeerID, blockstore.ID) blockset.Set
 	// Confirm is the least time between two findings that a block is bad everywhere, before they are believed. A disk
 	// that has just been unplugged seems rotten until its peer has noticed the failure.
 	Confirm time.Duration

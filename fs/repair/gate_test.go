@@ -147,7 +147,7 @@ type returned struct {
 	blockstore.Mender
 }
 
-func (returned) Keep(context.Context, blockstore.ID) error { return nil }
+func (returned) Keep(context.Context, ...blockstore.ID) error { return nil }
 
 func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 	for _, c := range []struct {

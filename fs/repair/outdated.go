@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
 	"dfs/fs/meta"
+	"dfs/net/caps"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -23,10 +25,66 @@ type Outdated struct {
 	Latest func(context.Context) (*meta.Image, error)
 }
 
+// outdatedStep is the number of spans that are decided with one walk over the maps. Each takes 800 bytes meanwhile.
+var outdatedStep = caps.New("outdated copies in memory", 1<<14, 3)
+
 // Pass calls drop with those of the spans that can go, and reports whether the maps place all others on this peer.
 // Blocks that no map names go at once, and the others through the Gate. Data that still lacks copies stays, apart from
-// so many bytes as repair needs for its work.
+// so many bytes as repair needs for its work. Pass overwrites spans.
 func (o *Outdated) Pass(
+	ctx context.Context, spans []blockstore.Span, needed int64, drop func([]blockstore.Span) error,
+) (done bool, err error) {
+	if spans, err = o.withoutOwn(ctx, spans); err != nil {
+		return false, err
+	}
+	outdatedStep.Full(len(spans))
+	done = true
+	for part := range slices.Chunk(spans, outdatedStep.Max()) {
+		all, err := o.decide(ctx, part, needed, func(list []blockstore.Span) error {
+			for _, s := range list {
+				needed -= s.Bytes()
+			}
+			return drop(list)
+		})
+		if err != nil {
+			return false, err
+		}
+		done = done && all
+	}
+	return done, nil
+}
+
+// withoutOwn removes the spans that a map places on this peer, which are nearly all after the Reclaimer's work.
+func (o *Outdated) withoutOwn(ctx context.Context, spans []blockstore.Span) ([]blockstore.Span, error) {
+	v, err := o.Latest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	order := func(a, b blockstore.Span) int {
+		return cmp.Or(bytes.Compare(a.Extent[:], b.Extent[:]), cmp.Compare(a.First, b.First))
+	}
+	slices.SortFunc(spans, order)
+	var at meta.Place
+	for done := len(spans) == 0; !done; {
+		var list []meta.MapEntry
+		list, at, done, err = v.Replicas(o.Self, at, WalkStep)
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+		for _, k := range list {
+			s, end := k.Extent.Span, k.Extent.Span.First+k.Extent.Span.Count
+			i, _ := slices.BinarySearchFunc(spans, s, order)
+			for ; i < len(spans) && spans[i].Extent == s.Extent && spans[i].First+spans[i].Count <= end; i++ {
+				spans[i].Count = 0
+			}
+		}
+	}
+	return slices.DeleteFunc(spans, func(s blockstore.Span) bool { return s.Count == 0 }), nil
+}
+
+// decide is Pass for at most outdatedStep spans.
+func (o *Outdated) decide(
 	ctx context.Context, spans []blockstore.Span, needed int64, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
 	v, err := o.Latest(ctx)
@@ -122,7 +180,10 @@ func (o *Outdated) release(ctx context.Context, plans []*Plan) (free []blockstor
 		}
 		kept.add(p.Extent.Span)
 		if all = false; errors.Is(list[i].Err, fault.Busy) && p.Ino != meta.Striped && len(p.Dropping) == 0 {
-			_, _ = o.reclaim(ctx, p, members) // the copy stays in any case
+			c, err := o.Store.Examine(ctx, p.Extent.Span.Extent)
+			if err == nil && len(blocksOf(p.Extent).Minus(c.Live.Minus(c.Bad))) == 0 {
+				_ = o.reclaim(ctx, []*Plan{p}, members) // the copy stays in any case
+			}
 		}
 	}
 	return passed.without(kept), all

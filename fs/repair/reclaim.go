@@ -1,12 +1,14 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"dfs/blockstore"
-	"dfs/fs/extent"
+	"dfs/blockstore/placement"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -16,12 +18,18 @@ import (
 type ReclaimedStore interface {
 	Indexed
 	Examine(context.Context, blockstore.ID) (blockstore.Condition, error)
-	// Keep makes sure that no earlier delete or power cut removes the blocks that the store has of an extent now.
-	Keep(context.Context, blockstore.ID) error
+	// Keep makes sure that no earlier delete or power cut removes the blocks that the store has of some extents now.
+	Keep(context.Context, ...blockstore.ID) error
 }
 
-// Reclaimer undoes the work of Claims for a disk that has come back. The peer gave up that disk's replicas because
-// other peers had them. If those fail before repair has ended, the disk has the last copies, and no map names them.
+const (
+	reclaimPieces = 64  // of one file, in one op
+	reclaimOps    = 256 // proposed at once, so that they share the syncs of the log
+)
+
+// Reclaimer undoes the work of Claims for a disk that has come back. It enters this peer in the maps again wherever
+// repair has not replaced its copy, or the other holders are gone. It asks only the store's index, like the survey
+// after a start. The Gate reads such a copy before another one is given up.
 type Reclaimer struct {
 	Self    cluster.PeerID
 	View    func() (*meta.Image, error)
@@ -39,37 +47,38 @@ func NotDead(members cluster.View) (ids []cluster.PeerID) {
 	return ids
 }
 
-// Pass adds this peer to the locations of the pieces that its store has intact, and whose holders are all dead or
-// removed. It returns their number, and the number of pieces that need another pass.
+// Pass adds this peer to the locations of the pieces that its store has, and that need it. It returns their number, and
+// the number of pieces that need another pass.
 func (r *Reclaimer) Pass(ctx context.Context, members cluster.View) (reclaimed, later int, err error) {
-	there := append(NotDead(members), r.Self)
 	var at meta.Place
-	for done := false; !done; {
+	for done := false; !done && err == nil; {
 		var plans []*Plan
-		if plans, at, done, err = r.look(ctx, at, there); err != nil {
-			return reclaimed, later, err
+		if plans, at, done, err = r.look(ctx, at, members); err != nil {
+			break
+		}
+		later += len(plans)
+		plans = slices.DeleteFunc(plans, func(p *Plan) bool { return len(p.Dropping) > 0 })
+		if err = r.reclaim(ctx, plans, members); err != nil {
+			break
 		}
 		for _, p := range plans {
-			if len(p.Dropping) > 0 {
-				later++
-				continue
-			}
-			switch ok, err := r.reclaim(ctx, p, members); {
-			case errors.Is(err, fault.Conflict), errors.Is(err, fault.Stale):
-				later++
-			case err != nil:
-				return reclaimed, later, err
-			case ok:
+			switch {
+			case p.Err == nil:
 				reclaimed++
+				later--
+			case errors.Is(p.Err, fault.Permission), errors.Is(p.Err, fault.ReadOnly): // left to the leader
+				later--
+			case !errors.Is(p.Err, fault.Conflict) && !errors.Is(p.Err, fault.Stale):
+				err = p.Err
 			}
 		}
 	}
-	return reclaimed, later, nil
+	return reclaimed, later, err
 }
 
-// look returns the next pieces that the store's index has, and that the maps place on none of the given peers.
+// look returns the next pieces that the store's index has, and that need this peer as a further holder.
 func (r *Reclaimer) look(
-	ctx context.Context, at meta.Place, there []cluster.PeerID,
+	ctx context.Context, at meta.Place, members cluster.View,
 ) (plans []*Plan, next meta.Place, done bool, err error) {
 	v, err := r.View()
 	if err != nil {
@@ -77,21 +86,30 @@ func (r *Reclaimer) look(
 	}
 	defer v.Close()
 	list, next, done, err := v.Replicas(cluster.PeerID{}, at, WalkStep)
-	if err = errors.Join(err, ctx.Err()); err != nil {
+	old, oldErr := v.OnlyInFarStates()
+	if err = cmp.Or(err, oldErr, ctx.Err()); err != nil {
 		return nil, at, false, err
 	}
+	judge, there := placement.JudgeOf(members), NotDead(members)
 	isThere := func(id cluster.PeerID) bool { return slices.Contains(there, id) }
 	byID := map[blockstore.ID][]*Plan{}
+	var file meta.Inode
 	for _, k := range list {
-		if k.Ino == meta.Striped || slices.ContainsFunc(k.Extent.Holders(), isThere) {
+		id, holders := k.Extent.Span.Extent, k.Extent.Holders()
+		if k.Ino == meta.Striped || slices.Contains(holders, r.Self) || old(k) && !members.Far(r.Self) {
 			continue
 		}
-		id := k.Extent.Span.Extent
-		live, err := r.Store.Live(ctx, id)
-		if err != nil {
+		if live, err := r.Store.Live(ctx, id); err != nil {
 			return nil, at, false, err
+		} else if len(blocksOf(k.Extent).Minus(live)) > 0 {
+			continue
 		}
-		if len(blocksOf(k.Extent).Minus(live)) == 0 {
+		if file.Ino != k.Ino {
+			if file, err = v.Stat(k.Ino); err != nil {
+				return nil, at, false, err
+			}
+		}
+		if !slices.ContainsFunc(holders, isThere) || r.helps(judge, file.Layout.Goal(), holders) {
 			p := &Plan{Short: meta.Short{Ino: k.Ino, Extent: k.Extent}}
 			plans, byID[id] = append(plans, p), append(byID[id], p)
 		}
@@ -102,18 +120,74 @@ func (r *Reclaimer) look(
 	return plans, next, done, err
 }
 
-// reclaim adds this peer to the location of a piece, and reports false if the store's copy is not intact.
-func (r *Reclaimer) reclaim(ctx context.Context, p *Plan, members cluster.View) (bool, error) {
-	next := p.Extent
-	if err := r.Store.Keep(ctx, next.Span.Extent); err != nil {
-		return false, err
+// helps reports whether a copy on this peer brings data closer to its goal.
+func (r *Reclaimer) helps(j *placement.Judge, g placement.Goal, holders []cluster.PeerID) bool {
+	now, then := j.Verdict(g, holders), j.Verdict(g, append(slices.Clip(holders), r.Self))
+	return now.Have < min(now.Want, then.Have) || then.Crowded < now.Crowded || then.Late < now.Late
+}
+
+// reclaim adds this peer to the locations of pieces, which are in the order of the maps. It sets Err of each.
+func (r *Reclaimer) reclaim(ctx context.Context, plans []*Plan, members cluster.View) error {
+	if len(plans) == 0 {
+		return nil
 	}
-	c, err := r.Store.Examine(ctx, next.Span.Extent)
-	if err != nil || len(blocksOf(next).Minus(c.Live.Minus(c.Bad))) > 0 {
-		return false, err
+	ids := make([]blockstore.ID, len(plans))
+	for i, p := range plans {
+		ids[i] = p.Extent.Span.Extent
 	}
-	next.Location.Peers = append(slices.DeleteFunc(slices.Clone(next.Location.Peers),
-		func(id cluster.PeerID) bool { return members.Find(id) == nil }), r.Self)
-	_, err = r.Propose(ctx, meta.Replace{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: []extent.Extent{next}})
-	return err == nil, err
+	if err := r.Store.Keep(ctx, ids...); err != nil {
+		return err
+	}
+	var ops sync.WaitGroup
+	slots := make(chan struct{}, reclaimOps)
+	for len(plans) > 0 {
+		n := 1
+		for n < min(len(plans), reclaimPieces) && plans[n].Ino == plans[0].Ino {
+			n++
+		}
+		part := plans[:n]
+		plans = plans[n:]
+		slots <- struct{}{}
+		ops.Go(func() {
+			defer func() { <-slots }()
+			err := r.name(ctx, part, members)
+			for i, p := range part {
+				if p.Err = err; n > 1 && (errors.Is(err, fault.Conflict) || errors.Is(err, fault.TooBig)) {
+					p.Err = r.name(ctx, part[i:i+1], members)
+				}
+			}
+		})
+	}
+	ops.Wait()
+	return nil
+}
+
+// name proposes this peer as a further holder of some pieces of a file.
+func (r *Reclaimer) name(ctx context.Context, plans []*Plan, members cluster.View) error {
+	op := meta.Replace{Ino: plans[0].Ino}
+	for _, p := range plans {
+		next := p.Extent
+		if live, err := r.Store.Live(ctx, next.Span.Extent); err != nil || len(blocksOf(next).Minus(live)) > 0 {
+			return cmp.Or[error](err, fault.New("reclaim", fault.Conflict, "%v is gone", next.Span.Extent))
+		}
+		next.Location.Peers = append(slices.DeleteFunc(slices.Clone(next.Location.Peers),
+			func(id cluster.PeerID) bool { return members.Find(id) == nil }), r.Self)
+		op.Old, op.New = append(op.Old, p.Extent), append(op.New, next)
+	}
+	_, err := r.Propose(ctx, op)
+	if errors.Is(err, fault.Conflict) { // Replace refuses a peer that once had a part of a shared extent
+		if _, again := r.Propose(ctx, meta.NameRemains{Replace: op}); !errors.Is(again, fault.Unsupported) {
+			return again
+		}
+	}
+	return err
+}
+
+// beingReclaimed reports whether a peer that is checking its store has a piece without being its holder. That peer is
+// about to enter it in the map, so a copy would be wasted.
+func (g *Gate) beingReclaimed(ctx context.Context, p *Plan) bool {
+	return g.Indexed != nil && slices.ContainsFunc(g.Members().Peers, func(m cluster.Peer) bool {
+		return m.Surveying && m.Available() && !slices.Contains(p.Extent.Holders(), m.ID) &&
+			len(blocksOf(p.Extent).Minus(g.Indexed(ctx, m.ID, p.Extent.Span.Extent))) == 0
+	})
 }

@@ -18,7 +18,7 @@ type returning struct {
 }
 
 func (*returning) Delete(context.Context, ...blockstore.Span) error { return nil }
-func (s *returning) Keep(context.Context, blockstore.ID) error      { s.kept++; return nil }
+func (s *returning) Keep(context.Context, ...blockstore.ID) error   { s.kept++; return nil }
 
 func (s *returning) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
 	c, err := s.Examine(ctx, id)
@@ -51,7 +51,7 @@ func TestReturnedDiskHasTheLastCopy(t *testing.T) {
 				t.Fatalf("%s: %d reclaimed, %d kept, %d for later, %v", when, n, store.kept, later, err)
 			}
 		}
-		pass("while the other peer is there", 0, 0)
+		pass("while the other peer is there", 0, 1)
 		if r.setAway(true, r.ids[1]); removed {
 			r.remove(r.ids[1])
 		}

@@ -84,9 +84,15 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 		changes    uint64
 	}
 	var last situation // of the last complete pass
-	r := u.reclaimer()
 	for range clock.Ticks(ctx, reclaimEvery) {
-		if !u.Started.Load() || len(u.Blocks.Disks()) == 1 {
+		if !u.Started.Load() {
+			continue
+		}
+		u.takeBack(ctx)
+		if err := u.verifyReturned(); err != nil {
+			u.Log.Warn("cannot note whether a returned disk is verified", "err", err)
+		}
+		if len(u.Blocks.Disks()) == 1 {
 			continue
 		}
 		members, now := u.Roster.View(), situation{changes: u.changes.Load()}
@@ -102,7 +108,7 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 		}
 		var reclaimed, later int
 		if now.unreadable.Blocks > 0 {
-			reclaimed, later, err = r.Pass(ctx, members)
+			reclaimed, later, err = u.reclaimUnread(ctx)
 		}
 		if reclaimed > 0 || err != nil && ctx.Err() == nil {
 			u.Log.Warn("a returned disk may have the last copies of some data", "used again", reclaimed, "err", err)
@@ -112,6 +118,34 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// takeBackPatience is how long returned disks wait for pieces that cannot be entered in the maps. Repair copies these.
+const takeBackPatience = time.Minute
+
+// takeBack enters the copies on returning disks in the maps. Claims may give up further ones until its survey has
+// ended, so only a later pass that finds nothing ends the return.
+func (u *Upkeep) takeBack(ctx context.Context) {
+	total := 0
+	for moved := time.Now(); ; {
+		end := u.Blocks.Returning()
+		if end == nil {
+			return
+		}
+		began, surveyed := time.Now(), !u.Claims.Walking()
+		n, later, err := u.reclaimUnread(ctx)
+		if total += n; n > 0 || err != nil && u.Blocks.Failed() == nil {
+			moved = time.Now()
+		}
+		if err == nil && surveyed && n+later == 0 || began.Sub(moved) > takeBackPatience {
+			u.Log.Info("the copies on a returned disk count again", "extents", total, "left", later, "err", err)
+			end()
+			return
+		}
+		if !clock.Sleep(ctx, time.Second) {
+			return
+		}
+	}
 }
 
 // AddDisks applies the disks in the settings of this start, once the cluster's level permits them. It returns then, or

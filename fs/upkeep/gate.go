@@ -45,6 +45,15 @@ func (u *Upkeep) Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID)
 	return has.Live.Minus(has.Bad), nil
 }
 
+// indexed is repair.Gate.Indexed.
+func (u *Upkeep) indexed(ctx context.Context, p cluster.PeerID, id blockstore.ID) blockset.Set {
+	has, err := u.askStore(ctx, p, Examine{Extent: id, Quick: true})
+	if err != nil {
+		return nil
+	}
+	return has.Live.Minus(has.Bad)
+}
+
 // AllDisks implements repair.Holders.
 func (u *Upkeep) AllDisks(ctx context.Context, p cluster.PeerID) error {
 	s, err := u.Standing(ctx, p)
@@ -92,8 +101,12 @@ func (u *Upkeep) ServeStanding(_ context.Context, _ cluster.PeerID, _ wire.Kind,
 func (u *Upkeep) standingHere() member.Standing {
 	s := member.Standing{Surveying: u.Claims.Surveying(), DiskTrouble: u.DiskTrouble(), Copying: u.Copying(),
 		Leaving: u.Verification(u.ID.ID().String())}
+	_, s.Unverified = u.scrubsNeeded()
 	h := u.Healer.Health() // includes the findings of a survey that had ended
 	s.Bad, s.Damaged = uint64(h.Waiting), uint64(h.Damaged)
+	if s.Unverified { // versions up to 0.5.0 know only this reason to keep an absent member
+		s.Bad = max(s.Bad, s.Damaged+1)
+	}
 	if s.DiskTrouble == "" && u.Blocks.Failed() != nil {
 		s.DiskTrouble = "its block store has stopped"
 	}

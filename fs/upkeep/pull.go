@@ -50,6 +50,9 @@ func (u *Upkeep) ServePull(ctx context.Context, _ cluster.PeerID, _ wire.Kind, b
 	if err := body.Into(&m); err != nil {
 		return nil, err
 	}
+	if !m.From.Striped() && u.indexed(ctx, u.ID.ID(), m.Span.Extent).Len() == m.Span.Count {
+		m.From.Peers = append(m.From.Peers, u.ID.ID()) // a returned disk has it, and the pool reads that copy first
+	}
 	if err := u.Pool.Pull(ctx, pool.Order(m)); err != nil {
 		return nil, err
 	}

@@ -109,6 +109,7 @@ func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
 	u.Claims = u.newClaims() // first, because the store reports its disks while it opens
 	u.Claims.Survey()
 	o.Outdated, o.Lost, o.Expendable, o.OnChange = u.outdated, u.lost, u.expendable, u.disksChanged
+	o.Reclaims = true
 	o.First.OnBad = func(id blockstore.ID) { u.Healer.Suspect(id, 0) } // only while the store runs
 	o.First.OnIndex = func(err error) { u.distrust("the block index", err) }
 	if u.Blocks, err = disks.Open(o); err != nil {
@@ -116,7 +117,7 @@ func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
 	}
 	u.held.holding = !u.Blocks.Whole()
 	u.Pool.Started(u.ID.ID(), u.Blocks.Losses())
-	u.Gate = &repair.Gate{Holders: u, Pool: u.Pool, Members: u.Roster.View, Confirm: confirmLoss}
+	u.Gate = &repair.Gate{Holders: u, Pool: u.Pool, Members: u.Roster.View, Indexed: u.indexed, Confirm: confirmLoss}
 	u.Healer = u.newHealer()
 	u.Scrubber = u.newScrubber() // uses the healer
 	u.storer.Self, u.storer.View = u.ID.ID(), u.Store.NewestImage
@@ -136,6 +137,8 @@ func (u *Upkeep) newClaims() *repair.Claims {
 		Damaged: u.damaged,
 		Wait:    func() bool { return u.Blocks.Awaits() },
 		Refused: u.storer.Refused,
+
+		Returning: func() bool { return u.Blocks.Returning() != nil },
 		Elsewhere: func(ctx context.Context, e extent.Extent) bool {
 			return elsewhere(u.Roster.View(), u.Holds)(ctx, e)
 		},
@@ -213,6 +216,9 @@ func (u *Upkeep) verify(ctx context.Context) bool {
 		Damaged: u.damaged}
 	if !u.Blocks.Whole() { // the disk may come back with the last copy
 		v.Elsewhere = elsewhere(u.Roster.View(), u.Holds)
+		if err := u.Blocks.NoteAbsent(); err != nil {
+			u.Log.Warn("cannot note that a disk is away", "err", err)
+		}
 	}
 	lost, damaged, err := v.Run(ctx)
 	if lost+damaged > 0 {

@@ -27,7 +27,7 @@ func (s *Snapshotter) DropFarState(ctx context.Context, ask admin.DropStateAsk) 
 	var risk string
 	silent, err := s.Flushes.All(ctx) // gossip needs seconds to notice a dead peer
 	if err == nil {
-		f, risk, err = s.farStatesAndRisk(silent)
+		f, risk, err = s.farStatesAndRisk(ctx, silent)
 	}
 	if err != nil {
 		return doc, err
@@ -79,12 +79,14 @@ func planDrop(f meta.FarStates, id cluster.PeerID, members cluster.View) (doc ad
 
 // farStatesAndRisk returns the far states, and the reason why the near peers may lack data, or "". Only peers count
 // that have answered, and that vouch for all their copies.
-func (s *Snapshotter) farStatesAndRisk(silent []string) (f meta.FarStates, _ string, _ error) {
+func (s *Snapshotter) farStatesAndRisk(ctx context.Context, silent []string) (f meta.FarStates, _ string, _ error) {
 	hints := s.Roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
 	var sound []cluster.PeerID
 	for _, p := range placement.Near(s.Roster.View()).Peers {
 		if h := hints[p.ID]; serves(&p) && !slices.Contains(silent, p.Name) && !h.Surveying && h.Bad+h.Damaged == 0 {
-			sound = append(sound, p.ID)
+			if now, err := s.Stores.Standing(ctx, p.ID); err == nil && !now.Unverified {
+				sound = append(sound, p.ID)
+			}
 		}
 	}
 	v, err := s.Store.NewestImage()

@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/level"
+	"dfs/cluster/member"
 	"dfs/cluster/people"
 	"dfs/cluster/roster"
 	"dfs/fs/drive"
@@ -28,6 +29,7 @@ type Snapshotter struct {
 	Taker   *snapshot.Taker
 	Counter *snapshot.Counter
 	IDs     people.IDs
+	Stores  member.Verifier
 }
 
 var _ admin.Snapshotter = (*Snapshotter)(nil)

@@ -1,0 +1,78 @@
+package disks
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/net/caps"
+)
+
+// missAll deletes all extents while disk b is out of use. It returns those on b, and the folder with b's files.
+func (r *rig) missAll() (onB []listed, dir string) {
+	r.fill()
+	d := r.openOf(r.at(r.b))
+	onB, err := page(r.t.Context(), d.Store, blockstore.ID{})
+	must(r.t, err)
+	r.lose(d, Failed, "a test")
+	for i := range r.all {
+		must(r.t, r.Delete(r.t.Context(), whole(r.all[i*7%len(r.all)])))
+	}
+	return onB, d.missed.dir
+}
+
+func TestMissedDeletesComeInPages(t *testing.T) {
+	caps.Shrink(t)
+	r := newRig(t)
+	onB, dir := r.missAll()
+	freed, err := os.ReadFile(filepath.Join(dir, freedFile))
+	must(t, err)
+	must(t, os.WriteFile(filepath.Join(dir, freedFile), append([]byte("cut short"), freed...), 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, keptFile), appendSpan(nil, blockstore.Span{Extent: onB[0].id}), 0o600))
+	r.o.Outdated = func(_ context.Context, list []blockstore.Span, drop func([]blockstore.Span) error) (bool, error) {
+		if len(list) > missedPage.Max() {
+			t.Errorf("%d spans at once", len(list))
+		}
+		must(t, r.Keep(t.Context(), onB[1].id, onB[5].id, onB[len(onB)-1].id))
+		return true, drop(list)
+	}
+	r.reopen()
+	r.reopen()
+	r.doChores(t.Context())
+	r.lacks(len(r.all) - 4)
+}
+
+func TestRotInMissedDeletesHidesNoneFromKeep(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	onB, dir := r.missAll()
+	r.reopen()
+	freed, err := os.ReadFile(filepath.Join(dir, freedFile))
+	must(t, err)
+	freed[len(onB)/2*spanBytes]++
+	must(t, os.WriteFile(filepath.Join(dir, freedFile), freed, 0o600))
+	must(t, r.Keep(t.Context(), onB[0].id))
+	r.reopen()
+	r.doChores(t.Context())
+	r.lacks(len(r.all) - len(onB))
+}
+
+func TestReturningDiskDeletesLater(t *testing.T) {
+	t.Parallel()
+	r, ctx := newRig(t), t.Context()
+	r.fill()
+	r.lose(r.openOf(r.at(r.b)), Missing, "a test")
+	onB := r.lacking()
+	must(t, r.NoteAbsent())
+	r.o.Reclaims = true
+	r.reopen()
+	must(t, r.Delete(ctx, whole(onB[2]), whole(onB[1]), whole(onB[0])))
+	must(t, r.Put(ctx, onB[2]))
+	r.doChores(ctx)
+	r.lacks(0)
+	r.Returning()()
+	r.doChores(ctx)
+	r.lacks(2)
+}

@@ -1,0 +1,41 @@
+package disks
+
+import (
+	"errors"
+
+	"dfs/net/clock"
+)
+
+// Returning returns nil unless some disks have come back with copies that the peer may have given up meanwhile. They
+// delete nothing, because the deletes of these copies may still be on their way. The caller enters the copies that are
+// needed in the maps again, and then calls end. After a restart, a disk that has not caught up is returning again.
+func (s *Store) Returning() (end func()) {
+	var back []*opened
+	for _, d := range s.now.Load().usable {
+		if s.returning(d) {
+			back = append(back, d)
+		}
+	}
+	if len(back) == 0 {
+		return nil
+	}
+	return func() {
+		for _, d := range back {
+			d.reclaimed.Store(true)
+		}
+		clock.Wake(s.chores)
+	}
+}
+
+func (s *Store) returning(d *opened) bool {
+	return s.o.Reclaims && d.missed.due.Load() && !d.reclaimed.Load()
+}
+
+// NoteAbsent makes the disks that are out of use count as Returning when they are back, even after a restart that comes
+// before their first missed delete.
+func (s *Store) NoteAbsent() (err error) {
+	for _, m := range s.now.Load().out {
+		err = errors.Join(err, m.missed.add(nil))
+	}
+	return err
+}

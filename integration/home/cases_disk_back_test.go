@@ -1,0 +1,163 @@
+//go:build linux
+
+package home
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+	"dfs/net/caps"
+	"dfs/net/fault"
+	"dfs/net/testenv"
+)
+
+// diskCase is a home in which nas has nearly all its data on a further disk, and no room to replace it.
+type diskCase struct {
+	*farCase
+	nas, other *Machine
+}
+
+const (
+	diskGrace = 20 * time.Second
+	diskBytes = 24 * miB // at least so much is saved
+)
+
+// runDiskCase saves whole extents, pieces, clones, and bytes that only a snapshot has.
+func runDiskCase(t *testing.T, nasLeads bool, play func(diskCase)) {
+	dice, nas := newDice(testenv.Seed(t)), Hardware{Capacity: miB, Disk: 1 << 30, Link: server.Link}
+	Run(t, func(h *Home) {
+		h.Configure = func(c *node.Config) { c.Grace.Vanished = diskGrace }
+		c := diskCase{farCase: &farCase{story: &story{Home: h, dice: dice}, saved: map[string][]byte{}}}
+		if nasLeads {
+			c.a = c.join(nas)
+			c.nas, c.other = c.a, c.join(server)
+		} else {
+			c.a = c.join(server)
+			c.other, c.nas = c.a, c.join(nas)
+		}
+		c.awaitHealth()
+		c.save(c.a, "/film", diskBytes)
+		for i := range 20 {
+			c.save(c.a, fmt.Sprint("/photo", i), 200*kiB)
+		}
+		c.Must(c.a.Use(func(d Mount) error { return d.CopyFile("/photo0", "/clone") }))
+		c.saved["/clone"] = c.saved["/photo0"]
+		ask(c.a, func(ctx context.Context, n *node.Node) (any, error) { return n.CreateSnapshot(ctx, "/", "s", false) })
+		c.saved["/.snapshots/s/film"] = append([]byte(nil), c.saved["/film"]...)
+		c.scatter("/film", 3)
+		c.awaitHealth()
+		play(c)
+	})
+}
+
+// unplug takes the disk away until its copies do not count any more.
+func (c diskCase) unplug() (plugIn func()) {
+	plugIn = c.nas.UnplugDisk()
+	time.Sleep(2 * diskGrace)
+	if durable(c.a, "/film") || c.a.Healthy() == nil {
+		c.Failf("the copies on an absent disk count")
+	}
+	return plugIn
+}
+
+// wantNothingSent brings the disk back, and waits until all data is safe.
+func (c diskCase) wantNothingSent(back func()) {
+	sent := func() (bytes int) { return c.nas.host.Traffic(0) }
+	before := sent()
+	back()
+	c.awaitHealth()
+	if n := sent() - before; n > diskBytes/100 {
+		c.Failf("%d bytes were sent for a disk that has them", n)
+	}
+	time.Sleep(20 * time.Second) // the disk carries out the deletes that it has missed
+	if found := c.fsck(); found.Bad > 0 || len(found.Damaged) > 0 || !durable(c.a, "/") {
+		c.Failf("the drive is not durable: %+v", found)
+	}
+	c.checkSaved(c.nas)
+}
+
+func TestReturnedDiskIsNotFilledAgain(t *testing.T) {
+	caps.Shrink(t)
+	runDiskCase(t, false, func(c diskCase) {
+		c.wantNothingSent(c.unplug())
+		plugIn := c.unplug()
+		c.nas.Stop()
+		c.wantNothingSent(func() { plugIn(); c.nas.Start() })
+	})
+}
+
+// The disk is back before the peer has got the deletes of the copies that it has given up.
+func TestDiskReturnsWhileItsCopiesAreGivenUp(t *testing.T) {
+	runDiskCase(t, false, func(c diskCase) {
+		plugIn := c.nas.UnplugDisk()
+		for time.Sleep(diskGrace - time.Second); c.holders("/film") == 2; {
+			time.Sleep(10 * time.Millisecond)
+		}
+		c.nas.Crash()
+		c.wantNothingSent(func() { plugIn(); c.nas.Start() })
+	})
+}
+
+func TestReturnedDiskKeepsItsShards(t *testing.T) {
+	testenv.NeedAll(t, "it converts a file to stripes")
+	runDiskCase(t, true, func(c diskCase) {
+		c.join(server)
+		c.Must(c.a.Use(func(d Mount) error { return d.Mkdir("/wide") }))
+		c.save(c.a, "/wide/film", diskBytes)
+		c.until("the film is in stripes", func() bool {
+			c.convertToStripes("/wide")
+			return len(extentsOf(c.a, "/wide/film")[0].Replicas) != 2
+		})
+		c.awaitHealth()
+		plugIn := c.nas.UnplugDisk()
+		if time.Sleep(4 * diskGrace); durable(c.a, "/wide") {
+			c.Failf("the shards on an absent disk count")
+		}
+		c.wantNothingSent(plugIn)
+	})
+}
+
+func TestReturnedDiskServesBeforeItIsVerified(t *testing.T) {
+	runDiskCase(t, true, func(c diskCase) {
+		plugIn := c.unplug()
+		c.other.Stop()
+		ask(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.Scrub(ctx, "pause") })
+		var reads atomic.Int64
+		end := c.nas.FurtherDisk().OnRequest(func(call disk.Call) error {
+			if call.Op == disk.OpRead {
+				reads.Add(1)
+			}
+			return nil
+		})
+		plugIn()
+		time.Sleep(30 * time.Second)
+		if end(); reads.Load() > 10 {
+			c.Failf("the disk was read %d times", reads.Load())
+		}
+		c.checkSaved(c.nas)
+
+		c.CutPower(c.nas)
+		c.nas.Start()
+		c.Await("the peer serves", c.nas.Ready)
+		time.Sleep(30 * time.Second)
+		who := admin.RemoveAsk{Peer: c.other.Name}
+		if err := c.nas.Ctl(func(ctx context.Context, n *node.Node) error {
+			_, err := n.RemovePeer(ctx, who)
+			return err
+		}); !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "returned disk") {
+			c.Failf("the removal of the peer with the only verified copies: %v", err)
+		}
+		ask(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.Scrub(ctx, "start") })
+		c.members = c.allBut(c.other)
+		c.removePeer(who)
+		c.checkSaved(c.nas)
+	})
+}
