@@ -31,11 +31,13 @@ const (
 // or has in the wrong place.
 //
 // A normal pass reads only in the daily bursts. It takes two weeks, or less if the store is so small that 1 MiB a
-// second is faster. The next one begins two weeks after its beginning. A requested pass reads 64 MiB a second, at any
-// hour. After a restart the pass continues at its position.
+// second is faster. The next one begins two weeks after its beginning. A requested pass reads 64 MiB a second for
+// each disk, at any hour. Both give way on a disk that is in use, and a normal pass makes up for that after the burst.
+// After a restart the pass continues at its position.
 type Scrubber struct {
 	Self    cluster.PeerID
 	Store   blockstore.Mender
+	Disks   ScrubDisks
 	Latest  func(ctx context.Context) (*meta.Image, error)
 	Suspect func(id blockstore.ID, ino meta.Ino)
 	Stored  func() int64 // number of bytes in the store
@@ -54,12 +56,14 @@ type Scrubber struct {
 	Now   func() time.Time                     // nil: time.Now
 	After func(time.Duration) <-chan time.Time // nil: time.After
 
-	mu    sync.Mutex
-	state ScrubState
-	kick  chan struct{}
+	mu      sync.Mutex
+	state   ScrubState
+	kick    chan struct{}
+	asked   chan struct{} // closed and replaced by a request
+	rate    job.Rate
+	checked time.Time // see GiveWay
 
 	// used only by Run
-	rate   job.Rate
 	shared map[blockstore.ID]blockstore.Condition // shared extents that this pass has read since the last request
 }
 
@@ -77,6 +81,8 @@ type ScrubState struct {
 	Found   uint64     `json:"found"`          // bad replicas found in this pass
 	Passes  uint64     `json:"passes"`         // number of complete passes ever
 	Ever    uint64     `json:"ever"`           // bad replicas found ever
+
+	owed int64 // bytes that bursts have not read because the disks were in use
 }
 
 // State returns the current position.
@@ -104,6 +110,8 @@ func (s *Scrubber) change(fn func(*ScrubState)) {
 	s.initLocked()
 	fn(&s.state)
 	clock.Wake(s.kick)
+	close(s.asked)
+	s.asked, s.rate = make(chan struct{}), job.Rate{}
 	s.mu.Unlock()
 	s.save()
 }
@@ -112,7 +120,7 @@ func (s *Scrubber) initLocked() {
 	if s.kick != nil {
 		return
 	}
-	s.kick = make(chan struct{}, 1)
+	s.kick, s.asked = make(chan struct{}, 1), make(chan struct{})
 	if s.Now == nil {
 		s.Now = time.Now
 	}
@@ -183,7 +191,6 @@ func (s *Scrubber) wait(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
 	case <-s.kick:
-		s.rate = job.Rate{}
 		clear(s.shared)
 	case <-s.After(d):
 	}
@@ -225,7 +232,7 @@ func (s *Scrubber) end(st ScrubState) {
 	s.shared = nil
 	s.mu.Lock()
 	s.state.Running, s.state.Fast, s.state.At = false, false, meta.Place{}
-	s.state.Ended = s.Now()
+	s.state.Ended, s.state.owed = s.Now(), 0
 	s.state.Passes++
 	s.mu.Unlock()
 	s.save()
@@ -255,26 +262,26 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	// A fragmented map names an extent many times. The extent is read once per view, and only that counts for the rate.
-	looked := map[blockstore.ID]blockstore.Condition{}
-	for _, k := range list {
-		id := k.Extent.Span.Extent
-		c, known := looked[id]
-		if !known {
-			c, known = s.shared[id]
-			known = known && len(lacks([]meta.MapEntry{k}, c)) == 0 // otherwise it may have been healed since
-		}
-		cost := int64(0)
-		if !known {
-			if c, err = s.Store.Examine(ctx, id); err != nil {
-				return false, err
+	select {
+	case <-s.kick:
+		clear(s.shared)
+	default:
+	}
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
+	reads := s.beginReads(reading, &readers, list)
+	for _, k := range list { // in order, so that the position never passes an extent that was not read
+		id, bad := k.Extent.Span.Extent, false
+		if r := reads[id]; r != nil {
+			if <-r.ended; !r.made {
+				return false, r.err
 			}
-			looked[id], cost = c, int64(c.Live.Len())*blockstore.Size
-			if shared[id] {
-				s.remember(id, c)
+			if bad = len(lacks([]meta.MapEntry{k}, r.found)) > 0; shared[id] {
+				s.remember(id, r.found)
 			}
 		}
-		bad := len(lacks([]meta.MapEntry{k}, c)) > 0
 		if bad {
 			s.Suspect(id, k.Ino) // the Healer checks it again with a newer state, because it may have been freed since
 		}
@@ -286,17 +293,11 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 			s.state.Ever++
 		}
 		s.state.At = k.Place()
-		st := s.state
 		s.mu.Unlock()
-		if s.waits(st) {
-			return false, nil
-		}
-		if !known {
-			s.pace(ctx, st, cost)
-		}
-		if ctx.Err() != nil {
-			return false, ctx.Err()
-		}
+	}
+	readers.Wait() // for their last pauses
+	if ctx.Err() != nil {
+		return false, ctx.Err()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,24 +11,29 @@ const (
 	scrubBursts = int(scrubEvery/clock.Day) - 1 // over which a normal pass is spread; one is left for delays
 
 	scrubSlow  = 1 << 20          // lowest rate, in bytes a second
-	scrubFast  = 64 << 20         // rate of a requested pass, and of one that is far behind
+	scrubFast  = 64 << 20         // rate for each disk of a requested pass, and of one that is far behind
 	scrubSeek  = 16 << 10         // in a normal pass, a smaller extent counts as so many bytes
 	scrubPause = time.Second / 64 // shorter waits are inexact, so they are added up
+
+	scrubRest = 4 // on a disk in use, the pause after a read is so many times as long as the read
 )
 
 // waits reports whether the pass has to wait for a person or for the next burst.
-func (s *Scrubber) waits(st ScrubState) bool { return st.Paused || !st.Fast && !s.Burst.Open() }
+func (s *Scrubber) waits(st ScrubState) bool {
+	return st.Paused || !st.Fast && st.owed <= 0 && !s.Burst.Open()
+}
 
 // rateOf returns the highest rate of a pass in bytes a second.
 func (s *Scrubber) rateOf(st ScrubState) int64 {
+	fast := scrubFast * int64(max(1, s.Disks.Usable()))
 	if st.Fast {
-		return scrubFast
+		return fast
 	}
 	spread := func(bytes int64, bursts int) int64 {
 		return int64(float64(bytes) / float64(max(1, bursts)) / s.Burst.Hours.Length.Seconds())
 	}
 	days := int(s.Now().Sub(st.Began) / clock.Day)
-	catchUp := min(spread(st.Total-st.Looked, scrubBursts-days), scrubFast)
+	catchUp := min(spread(st.Total-st.Looked, scrubBursts-days), fast)
 	return max(scrubSlow, spread(st.Total, scrubBursts), catchUp)
 }
 
@@ -46,13 +51,58 @@ func (s *Scrubber) Outlook(st ScrubState) (rate int64, left time.Duration, resum
 	return rate, left, resumes
 }
 
-// pace keeps a pass to its rate after it has read n bytes. The time of the reads counts, too.
-func (s *Scrubber) pace(ctx context.Context, st ScrubState, n int64) {
+// GiveWay tells the scrub that another check reads the disks now.
+func (s *Scrubber) GiveWay() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.checked = time.Now()
+}
+
+// pace keeps a pass to its rate after it has read n bytes from a disk, and leaves most of the time of a disk in use to
+// others.
+func (s *Scrubber) pace(ctx context.Context, disk int, n int64, took time.Duration) {
+	inUse, open := s.Disks.InUse(disk), s.Burst.Open()
+	s.mu.Lock()
+	st, asked := &s.state, s.asked
 	if !st.Fast {
 		n = max(n, scrubSeek)
 	}
-	s.rate.Limit = s.rateOf(st)
-	if wait := s.rate.Reserve(s.Now(), n); wait >= scrubPause {
-		s.wait(ctx, wait)
+	s.rate.Limit = s.rateOf(*st)
+	wait := s.rate.Reserve(s.Now(), n)
+	if wait < scrubPause {
+		wait = 0
 	}
+	if inUse || time.Since(s.checked) < time.Second {
+		rest := st.restAfter(s.Now(), n, took)
+		if open && rest >= wait {
+			st.owed += max(0, int64((took+rest).Seconds()*float64(s.rate.Limit))-n)
+		}
+		wait = max(wait, rest)
+	}
+	if !open {
+		st.owed -= n
+	}
+	st.owed = max(0, min(st.owed, st.behind(s.Now()))) // other disks may have read more meanwhile
+	s.mu.Unlock()
+	if wait > 0 {
+		select {
+		case <-ctx.Done():
+		case <-asked:
+		case <-s.After(wait):
+		}
+	}
+}
+
+// behind returns the bytes that a normal pass has yet to read today.
+func (st ScrubState) behind(now time.Time) int64 {
+	days := int64(now.Sub(st.Began)/clock.Day) + 1
+	return (st.Total/int64(scrubBursts)+1)*days - st.Looked
+}
+
+// restAfter returns the pause after a read of n bytes from a disk in use. It is shorter if the pass would otherwise not
+// end in time, although it reads day and night.
+func (st ScrubState) restAfter(now time.Time, n int64, took time.Duration) time.Duration {
+	left := st.Began.Add(scrubEvery - clock.Day/2).Sub(now)
+	allowed := time.Duration(float64(left) * float64(n) / float64(max(1, n, st.Total-st.Looked)))
+	return max(0, min(scrubRest*took, allowed-took, scrubIdle))
 }

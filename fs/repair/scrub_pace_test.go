@@ -9,7 +9,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/blockstore/pool"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/upkeep"
@@ -26,7 +25,7 @@ type hardDisk struct {
 
 func (d *hardDisk) Examine(context.Context, blockstore.ID) (blockstore.Condition, error) {
 	d.reads = append(d.reads, time.Now())
-	time.Sleep(8300*time.Microsecond + fullExtent*time.Second/150e6)
+	time.Sleep(extentTime)
 	return blockstore.Condition{Blocks: blockstore.MaxBlocks, Live: blockset.Of(0, blockstore.MaxBlocks)}, nil
 }
 
@@ -36,21 +35,9 @@ func TestScrubOfALargeDiskKeepsToItsHours(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const scale = 60
 		const extents = int(int64(8e12) / scale / fullExtent)
-		r := newRig(t, 1)
-		ino := r.file("f", placement.Layout{Copies: 1})
-		var pieces []pool.Piece
-		for i := range extents {
-			span := blockstore.Span{Extent: blockstore.ID{1, byte(i >> 8), byte(i)}, Count: blockstore.MaxBlocks}
-			pieces = append(pieces, pool.Piece{Off: int64(i) * fullExtent, Span: span,
-				Location: placement.Location{Data: 1, Peers: r.ids}})
-			if len(pieces) == 256 || i == extents-1 {
-				r.do(r.commit(ino, 0, pieces))
-				pieces = nil
-			}
-		}
-		x, disk, hours := newScrubbed(r, repair.ScrubState{}), &hardDisk{}, upkeep.DefaultHours
+		x, disk, hours := scrubOf(t, &heads{}, 1, extents), &hardDisk{}, upkeep.DefaultHours
 		hours.Length /= scale
-		x.Store, x.Burst.Hours, x.Stored = disk, hours, func() int64 { return int64(extents) * fullExtent }
+		x.Store, x.Burst.Hours = disk, hours
 		time.Sleep(time.Until(x.Burst.Next()))
 		x.run(func() {
 			time.Sleep(clock.Day + 12*time.Hour)

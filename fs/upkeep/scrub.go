@@ -25,6 +25,7 @@ func (u *Upkeep) newScrubber() *repair.Scrubber {
 	return &repair.Scrubber{
 		Self:    u.ID.ID(),
 		Store:   u.Blocks,
+		Disks:   u.Blocks,
 		Latest:  u.Healer.Latest,
 		Suspect: u.Healer.Suspect,
 		Stored:  func() int64 { return u.Blocks.Usage().Live },

@@ -1,0 +1,61 @@
+package repair
+
+import (
+	"context"
+	"sync"
+
+	"dfs/blockstore"
+	"dfs/fs/meta"
+)
+
+// ScrubDisks is disks.Store.
+type ScrubDisks interface {
+	Usable() int
+	DiskOf(context.Context, blockstore.ID) int
+	InUse(disk int) bool
+}
+
+// scrubRead is the read of one extent.
+type scrubRead struct {
+	id    blockstore.ID
+	ended chan struct{} // closed when the fields below are final
+	made  bool          // false if the pass has to wait, or after an error
+	found blockstore.Condition
+	err   error
+}
+
+// beginReads reads the extents of list on all disks at once, and on each disk in order. A fragmented map names an
+// extent many times, but it is read once. The result lacks the shared extents that this pass knows to be good.
+func (s *Scrubber) beginReads(
+	ctx context.Context, readers *sync.WaitGroup, list []meta.MapEntry,
+) map[blockstore.ID]*scrubRead {
+	reads, byDisk := map[blockstore.ID]*scrubRead{}, map[int][]*scrubRead{}
+	for _, k := range list {
+		id := k.Extent.Span.Extent
+		if c, known := s.shared[id]; reads[id] != nil || known && len(lacks([]meta.MapEntry{k}, c)) == 0 {
+			continue
+		}
+		disk := s.Disks.DiskOf(ctx, id)
+		reads[id] = &scrubRead{id: id, ended: make(chan struct{})}
+		byDisk[disk] = append(byDisk[disk], reads[id])
+	}
+	for disk, list := range byDisk {
+		readers.Go(func() { s.readDisk(ctx, disk, list) })
+	}
+	return reads
+}
+
+// readDisk ends at the first read that it cannot make.
+func (s *Scrubber) readDisk(ctx context.Context, disk int, list []*scrubRead) {
+	for _, r := range list {
+		began := s.Now()
+		if r.err = ctx.Err(); r.err == nil && !s.waits(s.State()) {
+			r.found, r.err = s.Store.Examine(ctx, r.id)
+			r.made = r.err == nil
+		}
+		if close(r.ended); !r.made {
+			return
+		}
+		s.pace(ctx, disk, int64(r.found.Live.Len())*blockstore.Size, s.Now().Sub(began))
+	}
+}

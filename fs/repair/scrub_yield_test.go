@@ -1,0 +1,137 @@
+package repair_test
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/placement"
+	"dfs/blockstore/pool"
+	"dfs/fs/repair"
+	"dfs/fs/upkeep"
+	"dfs/net/clock"
+	"dfs/net/testenv"
+)
+
+type idleDisk struct{}
+
+func (idleDisk) Usable() int                               { return 1 }
+func (idleDisk) DiskOf(context.Context, blockstore.ID) int { return 0 }
+func (idleDisk) InUse(int) bool                            { return false }
+
+// heads are hard disks that have every extent, and serve one request at a time.
+type heads struct {
+	blockstore.Mender
+	turns          []chan struct{}
+	extent         time.Duration // the time of its read
+	inUse          bool
+	reads, crowded atomic.Int64 // of the scrub; those that found their disk busy
+}
+
+const extentTime = 8300*time.Microsecond + fullExtent*time.Second/150e6
+
+func (h *heads) Usable() int                                    { return len(h.turns) }
+func (h *heads) DiskOf(_ context.Context, id blockstore.ID) int { return int(id[2]) % len(h.turns) }
+func (h *heads) InUse(int) bool                                 { return h.inUse }
+
+func (h *heads) serve(disk int, d time.Duration) {
+	h.turns[disk] <- struct{}{}
+	time.Sleep(d)
+	<-h.turns[disk]
+}
+
+func (h *heads) Examine(ctx context.Context, id blockstore.ID) (blockstore.Condition, error) {
+	h.reads.Add(1)
+	h.crowded.Add(int64(len(h.turns[h.DiskOf(ctx, id)])))
+	h.serve(h.DiskOf(ctx, id), h.extent)
+	return blockstore.Condition{Blocks: blockstore.MaxBlocks, Live: blockset.Of(0, blockstore.MaxBlocks)}, nil
+}
+
+// scrubOf returns a scrubber for so many full extents on so many disks, with the default hours.
+func scrubOf(t *testing.T, h *heads, disks, extents int) *scrubbed {
+	r := newRig(t, 1)
+	ino := r.file("f", placement.Layout{Copies: 1})
+	var pieces []pool.Piece
+	for i := range extents {
+		span := blockstore.Span{Extent: blockstore.ID{1, byte(i >> 8), byte(i)}, Count: blockstore.MaxBlocks}
+		pieces = append(pieces, pool.Piece{Off: int64(i) * fullExtent, Span: span,
+			Location: placement.Location{Data: 1, Peers: r.ids}})
+		if len(pieces) == 256 || i == extents-1 {
+			r.do(r.commit(ino, 0, pieces))
+			pieces = nil
+		}
+	}
+	for range disks {
+		h.turns = append(h.turns, make(chan struct{}, 1))
+	}
+	x := newScrubbed(r, repair.ScrubState{})
+	x.Store, x.Disks, x.Burst.Hours = h, h, upkeep.DefaultHours
+	x.Stored = func() int64 { return int64(extents) * fullExtent }
+	return x
+}
+
+func TestScrubGivesWayToPhotos(t *testing.T) {
+	dice := rand.New(rand.NewPCG(uint64(testenv.Seed(t)), 0))
+	for _, stored := range []int64{8e12, 20e12} {
+		for _, pause := range []time.Duration{1, 400 * time.Millisecond} {
+			synctest.Test(t, func(t *testing.T) {
+				const photos, requests, request = 200, 3, 13 * time.Millisecond
+				h := &heads{extent: extentTime, inUse: true}
+				x := scrubOf(t, h, 1, 2000)
+				x.Stored = func() int64 { return stored }
+				time.Sleep(time.Until(x.Burst.Next()))
+				var spent time.Duration
+				x.run(func() {
+					for range photos {
+						time.Sleep(time.Duration(dice.Int64N(int64(pause))))
+						began := time.Now()
+						for range requests {
+							h.serve(0, request)
+						}
+						spent += time.Since(began)
+					}
+				})
+				slower := float64(spent) / float64(photos*requests*request)
+				t.Logf("%d bytes: %.2f times slower beside %d reads", stored, slower, h.reads.Load())
+				if slower > 1.5 || h.reads.Load() < 20 {
+					t.Fail()
+				}
+			})
+		}
+	}
+}
+
+// The reads take 12, 72 and 200 hours in all, and the bursts have 39.
+func TestScrubOfADiskThatIsNeverIdleEndsInTime(t *testing.T) {
+	const extents = 12_000
+	for _, all := range []time.Duration{12 * time.Hour, 72 * time.Hour, 200 * time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			h := &heads{extent: all / extents, inUse: true}
+			x := scrubOf(t, h, 1, extents)
+			time.Sleep(time.Until(x.Burst.Next()))
+			x.run(func() { time.Sleep(14*clock.Day - time.Hour) })
+			if st := x.State(); st.Passes != 1 || h.reads.Load() != extents {
+				t.Errorf("%v: %d reads: %+v", all, h.reads.Load(), st)
+			}
+		})
+	}
+}
+
+func TestScrubReadsDisksAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const extents = 2000
+		h := &heads{extent: extentTime}
+		x := scrubOf(t, h, 4, extents)
+		x.Start()
+		x.run(func() { time.Sleep(extents * extentTime / 4) })
+		x.run(func() { time.Sleep(extents * extentTime / 4) })
+		if st := x.State(); st.Passes != 1 || st.Extents != extents || h.reads.Load() < extents || h.crowded.Load() > 0 {
+			t.Errorf("%d reads, %d beside another one: %+v", h.reads.Load(), h.crowded.Load(), st)
+		}
+	})
+}
