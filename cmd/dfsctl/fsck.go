@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"io"
+	"math"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,10 +20,11 @@ func (x *ctl) fsck() *cobra.Command {
 		Long: `fsck makes the peers read and verify every block of every file below PATH (default: the whole drive). It
 lists the damaged files: those with a block that has no good replica. To repair such a block, overwrite it, or bring
 back a peer that has a good replica. Bad replicas of other blocks are repaired automatically. The exit code is 6 if a
-file is damaged.`,
+file is damaged. The progress and the time left go to standard error.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	quick := c.Flags().Bool("quick", false, "only check that the blocks exist, without reading them")
+	all := c.Flags().Bool("all", false, "list all damaged files, not only the first 10,000")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, path, err := (*admin.Client)(nil), "/", error(nil)
 		if len(args) == 1 {
@@ -32,12 +35,17 @@ file is damaged.`,
 		if err != nil {
 			return err
 		}
-		doc, err := client.Fsck(c.Context(), path, *quick)
+		doc, err := runFsck(c, client, path, *quick, *all)
 		if err != nil {
 			return notRunning(client, err)
 		}
 		if err := x.answer(c, doc, func(w io.Writer) { fsckText(w, doc) }); err != nil {
 			return err
+		}
+		if doc.More && doc.DamagedFiles == 0 {
+			fmt.Fprintln(c.ErrOrStderr(), "this peer counts and lists no more files: update it, or check each folder")
+		} else if doc.More {
+			fmt.Fprintln(c.ErrOrStderr(), "the same command with --all lists every damaged file")
 		}
 		if len(doc.Damaged) > 0 {
 			return cli.Code(cli.Degraded)
@@ -47,13 +55,38 @@ file is damaged.`,
 	return c
 }
 
+// runFsck collects the result of a check, and shows its progress.
+func runFsck(c *cobra.Command, client *admin.Client, path string, quick, all bool) (doc admin.Fsck, err error) {
+	most := admin.DamagedMax
+	if all {
+		most = math.MaxInt
+	}
+	line, began := newProgressLine(c.ErrOrStderr()), time.Now()
+	defer line.clear()
+	err = client.FsckParts(c.Context(), path, quick, func(p admin.FsckPart) error {
+		if doc.Add(p, most); p.Checked > 0 {
+			line.show(fsckProgress(p, time.Since(began)))
+		}
+		return nil
+	})
+	return doc, err
+}
+
+func fsckProgress(p admin.FsckPart, spent time.Duration) string {
+	text := "checked " + cluster.Bytes(p.Checked)
+	if p.Total > p.Checked {
+		text += " of " + cluster.Bytes(p.Total) + "  " + cli.ProgressLine(p.Total, p.Total-p.Checked, spent)
+	}
+	return text
+}
+
 func fsckText(w io.Writer, doc admin.Fsck) {
 	fmt.Fprintf(w, "%s: %s, %s in %s: ", cli.Printable(doc.Path), cli.Count(int64(doc.Files), "file"),
 		cluster.Bytes(doc.Bytes), cli.Count(int64(doc.Extents), "extent"))
 	if len(doc.Damaged) == 0 {
 		fmt.Fprint(w, "all can be read")
 	} else {
-		fmt.Fprintf(w, "%s cannot be read as a whole", cli.Count(len(doc.Damaged), "file"))
+		fmt.Fprintf(w, "%s cannot be read as a whole", cli.Count(max(len(doc.Damaged), int(doc.DamagedFiles)), "file"))
 	}
 	if doc.Bad > 0 {
 		fmt.Fprintf(w, "; %d replicas are rotten or missing", doc.Bad)

@@ -22,7 +22,10 @@ type bench struct {
 	data, mnt string
 }
 
-func serve(t *testing.T) bench {
+func serve(t *testing.T) bench { return serveAs(t, func(f *admintest.Fake) admin.Node { return f }) }
+
+// serveAs is serve for a peer that adds methods to the fake.
+func serveAs(t *testing.T, peer func(*admintest.Fake) admin.Node) bench {
 	t.Helper()
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("DFS_DATA", "")
@@ -34,7 +37,7 @@ func serve(t *testing.T) bench {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx, b.fake) }()
+	go func() { ended <- s.Run(ctx, peer(b.fake)) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-ended; err != nil {

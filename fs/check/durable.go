@@ -12,6 +12,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/wire"
 )
 
 // Mounts tells which changes a view of the state may lack.
@@ -23,12 +24,32 @@ type Mounts struct {
 }
 
 // Durable reports whether a file, or everything below a directory, is as safe as its layout asks.
-func (c Drive) Durable(ctx context.Context, v *meta.Image, top meta.Inode, m Mounts) (ok bool, err error) {
+func (c Drive) Durable(ctx context.Context, v *meta.Image, top meta.Inode, m Mounts) (bool, error) {
+	if top.Ino == meta.Root {
+		return c.durableBy(ctx, v, top, m, (*durability).wholeDrive)
+	}
+	return c.DurableByWalk(ctx, v, top, m)
+}
+
+// DurableByWalk is Durable by a walk through the directories, which is slower for the root.
+func (c Drive) DurableByWalk(ctx context.Context, v *meta.Image, top meta.Inode, m Mounts) (bool, error) {
+	return c.durableBy(ctx, v, top, m, (*durability).tree)
+}
+
+func (c Drive) durableBy(
+	ctx context.Context, v *meta.Image, top meta.Inode, m Mounts,
+	judge func(*durability, context.Context, meta.Inode) (bool, error),
+) (bool, error) {
 	if dirs, err := v.Moved(meta.MovedDirs, 0, 1); err != nil || len(dirs) > 0 {
 		return false, err // the files in a moved directory do not have its new layout yet
 	}
 	d := c.durability(v)
 	d.mounts = m
+	return judge(d, ctx, top)
+}
+
+// tree is below with the far states, the snapshots and the trash.
+func (d *durability) tree(ctx context.Context, top meta.Inode) (ok bool, err error) {
 	if ok, err = d.below(ctx, top); err != nil || !ok {
 		return false, err
 	}
@@ -38,7 +59,7 @@ func (c Drive) Durable(ctx context.Context, v *meta.Image, top meta.Inode, m Mou
 	if ok, err = d.shadows(ctx, top); err != nil || !ok {
 		return false, err
 	}
-	err = filesInTrash(ctx, v, top, func(_ string, st meta.Inode) (err error) {
+	err = filesInTrash(ctx, d.v, top, nil, func(_ string, st meta.Inode) (err error) {
 		if ok {
 			ok, err = d.below(ctx, st)
 		}
@@ -57,6 +78,10 @@ type durability struct {
 	known   verified
 	mounts  Mounts
 
+	unsynced inoList
+	missed   map[cluster.PeerID]*inoList // files with commits that became stable while a member was away
+	safe     map[placing]bool            // at most placingsMax
+
 	named   bool                    // two storing members are known to have the log up to v
 	sent    bool                    // so are the far members
 	inlined map[placement.Goal]bool // goals that the peers with that log are known to meet
@@ -64,10 +89,24 @@ type durability struct {
 	changed uint64                  // index of the last change of the inodes seen that far peers get
 }
 
+// placing is all that the verdict on an extent depends on.
+type placing struct {
+	layout       placement.Layout
+	data, parity uint8
+	peers        string // each followed by whether it has its replica or shard
+}
+
+const placingsMax = 1 << 12
+
 func (c Drive) durability(v *meta.Image) *durability {
 	members := c.Roster.View()
+	missed := map[cluster.PeerID]*inoList{}
+	for _, p := range members.Peers {
+		missed[p.ID] = &inoList{after: func(i meta.Ino, n int) ([]meta.Ino, error) { return v.Missed(p.ID, i, n) }}
+	}
 	return &durability{Drive: c, v: v, members: members, judge: placement.JudgeOf(members).WithAbsent(),
-		hints: c.Roster.AllHints(), inlined: map[placement.Goal]bool{}, hasLog: map[cluster.PeerID]bool{}}
+		hints: c.Roster.AllHints(), inlined: map[placement.Goal]bool{}, hasLog: map[cluster.PeerID]bool{},
+		unsynced: inoList{after: v.UnsyncedInos}, missed: missed, safe: map[placing]bool{}}
 }
 
 // logged reports whether enough peers have the log up to d.v. It waits for those that are present. If that wait fails,
@@ -105,19 +144,31 @@ func (d *durability) inlineSafe(ctx context.Context, w placement.Layout) bool {
 func (d *durability) below(ctx context.Context, top meta.Inode) (bool, error) {
 	walk := descent.Walk{List: d.v.List}
 	return walk.Run(meta.Dentry{Inode: top}, func(e meta.Dentry) (bool, error) {
-		if len(d.judge.FarFor(e.Inode.Layout.Goal())) > 0 {
-			d.changed = max(d.changed, e.Inode.Changed)
+		d.noteChange(&e.Inode)
+		if ok, err := d.inode(ctx, &top, &e.Inode); err != nil || !ok {
+			return false, err
 		}
-		switch i := e.Inode; {
-		case ctx.Err() != nil:
-			return false, fault.Because("durable", fault.Timeout, ctx.Err())
-		case i.DelegatedTo != 0 && !d.mounts.Ours(i):
-			return false, d.mounts.RecallBelow(ctx, top)
-		case i.Type != meta.Dir:
-			return d.file(ctx, i)
-		}
-		return d.namesSafe(ctx, e.Inode.Layout), nil
+		return d.pieces(ctx, &e.Inode)
 	})
+}
+
+func (d *durability) noteChange(i *meta.Inode) {
+	if len(d.judge.FarFor(i.Layout.Goal())) > 0 {
+		d.changed = max(d.changed, i.Changed)
+	}
+}
+
+// inode reports whether i, which is top or below it, is durable apart from its extents.
+func (d *durability) inode(ctx context.Context, top, i *meta.Inode) (bool, error) {
+	switch {
+	case ctx.Err() != nil:
+		return false, fault.Because("durable", fault.Timeout, ctx.Err())
+	case i.DelegatedTo != 0 && !d.mounts.Ours(*i):
+		return false, d.mounts.RecallBelow(ctx, *top)
+	case i.Type != meta.Dir:
+		return d.flushed(ctx, i)
+	}
+	return d.namesSafe(ctx, i.Layout), nil
 }
 
 // shadows reports whether the bytes that only snapshots hold are durable, of the files that were below a directory.
@@ -131,7 +182,10 @@ func (d *durability) shadows(ctx context.Context, dir meta.Inode) (bool, error) 
 			return err == nil, err
 		}
 		for _, i := range files {
-			if ok, err := d.file(ctx, i); err != nil || !ok {
+			if ok, err := d.flushed(ctx, &i); err != nil || !ok {
+				return false, err
+			}
+			if ok, err := d.pieces(ctx, &i); err != nil || !ok {
 				return false, err
 			}
 		}
@@ -140,44 +194,65 @@ func (d *durability) shadows(ctx context.Context, dir meta.Inode) (bool, error) 
 	return false, fault.Because("durable", fault.Timeout, ctx.Err())
 }
 
-func (d *durability) file(ctx context.Context, i meta.Inode) (bool, error) {
+// flushed reports whether all changes of a file are synced, and its name and map are safe.
+func (d *durability) flushed(ctx context.Context, i *meta.Inode) (bool, error) {
 	if d.mounts.Unflushed(i.Ino) || !d.namesSafe(ctx, i.Layout) {
 		return false, nil
 	}
-	unsynced, err := d.v.Unsynced(i.Ino)
-	if err != nil || len(unsynced) > 0 || i.Size == 0 {
-		return err == nil && len(unsynced) == 0, err
+	if listed, err := d.unsynced.has(i.Ino); !listed {
+		return err == nil, err
+	}
+	peers, err := d.v.Unsynced(i.Ino)
+	return err == nil && len(peers) == 0, err
+}
+
+// pieces reports whether all extents of an inode are durable.
+func (d *durability) pieces(ctx context.Context, i *meta.Inode) (bool, error) {
+	if i.Type == meta.Dir || i.Size == 0 {
+		return true, nil
 	}
 	m, err := d.v.Extents(i.Ino, 0, i.Size)
-	if err != nil {
-		return false, err
+	ok := err == nil
+	for k := 0; ok && k < len(m); k++ {
+		ok, err = d.piece(ctx, i, m[k])
 	}
-	var away []cluster.PeerID // when a commit became stable
-	for _, p := range d.members.Peers {
-		missed, err := d.v.Missed(p.ID, i.Ino-1, 1)
-		if err != nil {
-			return false, err
-		}
-		if slices.Contains(missed, i.Ino) {
-			away = append(away, p.ID)
-		}
+	return ok, err
+}
+
+// piece reports whether an extent of a file is durable.
+func (d *durability) piece(ctx context.Context, i *meta.Inode, e extent.Extent) (_ bool, err error) {
+	if e.Inline != "" {
+		return d.inlineSafe(ctx, i.Layout), nil
 	}
-	for _, e := range m {
-		if e.Inline != "" && !d.inlineSafe(ctx, i.Layout) {
-			return false, nil
+	has, peers := make([]bool, 0, 8), make([]byte, 0, 256)
+	for k, id := range e.Location.Peers {
+		away := false
+		if list := d.missed[id]; list != nil && !e.Location.Striped() { // shards are on disk before a file names them
+			if away, err = list.has(i.Ino); err != nil {
+				return false, err
+			}
 		}
-		has := func(k int) bool { // shards are on disk before a file names them
-			return (e.Location.Striped() || !slices.Contains(away, e.Location.Peers[k])) && d.confirms(ctx, e, k)
-		}
+		has = append(has, !away && matters(d.judge, id) && d.confirms(ctx, e, k))
+		peers = wire.AppendBool(append(peers, id[:]...), has[k])
+	}
+	if !d.safe[placing{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] {
 		answers := func(k int) bool {
 			p := d.members.Find(e.Location.Peers[k])
 			return p != nil && p.Seen != cluster.Dead
 		}
-		if stranded(e, answers) || unsafeBecause(d.judge, i.Layout, e, has) != "" || d.lateShard(ctx, e) {
+		if stranded(e, answers) || unsafeBecause(d.judge, i.Layout, e, func(k int) bool { return has[k] }) != "" {
 			return false, nil
 		}
+		if len(d.safe) < placingsMax {
+			d.safe[placing{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] = true
+		}
 	}
-	return true, nil
+	return !d.lateShard(ctx, e), nil
+}
+
+// matters reports whether the replicas on a peer have a part in verdicts.
+func matters(j *placement.Judge, id cluster.PeerID) bool {
+	return j.Counts(id) || slices.Contains(j.Far(), id)
 }
 
 // confirms reports whether the peer at place k of e's location has its replica or shard. It asks only peers that have
@@ -224,7 +299,7 @@ func unsafeBecause(j *placement.Judge, w placement.Layout, e extent.Extent, has 
 	}
 	var holders []cluster.PeerID
 	for k, id := range e.Location.Peers {
-		if (j.Counts(id) || slices.Contains(j.Far(), id)) && has(k) {
+		if matters(j, id) && has(k) {
 			holders = append(holders, id)
 		}
 	}

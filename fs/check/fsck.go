@@ -1,25 +1,43 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/placement"
-	"dfs/fs/descent"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/caps"
 	"dfs/net/cluster"
 )
 
-// Report is the result of Fsck.
+const (
+	reportEvery = time.Second
+	rangeBytes  = 64 // in a report
+	movesMax    = 3  // how often Fsck follows a piece that lacks blocks to other peers
+)
+
+var (
+	batchMax    = caps.New("fsck batch", 1<<13, 3)      // pieces that are checked at once
+	reportBytes = caps.New("fsck report", 256<<10, 100) // of paths and ranges, from which a report is sent early
+)
+
+// Report has the counts of Fsck so far, and the damage that it has found since the previous Report.
 type Report struct {
 	Files, Extents uint64
 	Bytes          int64
 	Bad            uint64 // replicas; their peers heal them
-	Damaged        []DamagedFile
-	More           bool // Damaged lists only a part
+	DamagedFiles   uint64
+	Checked, Total int64 // bytes; Total is an estimate, and 0 while it is unknown
+
+	Damaged   []DamagedFile
+	Continues bool // the first of them has further ranges of the file that was reported last
 }
 
 // DamagedFile is a file with unreadable blocks.
@@ -39,106 +57,239 @@ type DamagedRange struct {
 // fsck is one walk over files.
 type fsck struct {
 	Drive
-	quick bool
-	most  int
-	out   Report
-	known verified
-	away  map[cluster.PeerID]bool // peers that did not answer; this walk does not ask them again
+	asker
+	pieces []piece // the batch
+	index  uint64  // of the view from which its first piece was read
+
+	send     func(Report)
+	tick     <-chan time.Time
+	total    atomic.Int64
+	out      Report
+	outBytes int
+	last     *file // the newest damaged one
 }
 
-// Fsck checks the files below top, whose path is given, and lists at most so many damaged ones. With quick, the peers
-// only look into their indexes.
-func (c Drive) Fsck(ctx context.Context, path string, top meta.Inode, quick bool, most int) (Report, error) {
-	f := &fsck{Drive: c, quick: quick, most: most, away: map[cluster.PeerID]bool{}}
-	for _, p := range c.Roster.View().Peers {
-		f.away[p.ID] = p.Seen == cluster.Dead
-	}
-	err := f.walk(ctx, path, top)
-	if err == nil {
-		err = f.shadows(ctx, top)
-	}
-	if err == nil {
-		err = f.trash(ctx, top)
-	}
-	return f.out, err
+// file is a file with pieces in a batch.
+type file struct {
+	name    name
+	ino     meta.Ino
+	layout  placement.Layout
+	inTrash bool
 }
 
-// walk checks all files below a name. No view is open while stores are asked.
-func (f *fsck) walk(ctx context.Context, name string, top meta.Inode) error {
-	walk := descent.Walk{List: func(dir meta.Ino, after meta.Cursor, limit int) ([]meta.Dentry, error) {
-		v := f.Store.Image(0)
-		defer v.Close()
-		list, err := v.List(dir, after, limit)
-		return list, ignoreNotExist(err)
-	}}
-	_, err := walk.Run(meta.Dentry{Name: name, Inode: top}, func(e meta.Dentry) (bool, error) {
-		if e.Inode.Type != meta.File {
-			return true, ctx.Err()
+// piece is an entry of a file's map.
+type piece struct {
+	*file
+	extent.Extent
+}
+
+// Fsck checks the files below top, whose path is given. With quick, the peers only look into their indexes. It sends a
+// Report about every second, and one at the end. Its memory does not grow with the files or with the damage.
+func (c Drive) Fsck(ctx context.Context, path string, top meta.Inode, quick bool, send func(Report) error) error {
+	var counting sync.WaitGroup
+	defer counting.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	f := &fsck{Drive: c, asker: asker{stores: c.Upkeep, quick: quick}, tick: time.Tick(reportEvery)}
+	f.send = func(r Report) {
+		if ctx.Err() != nil { // all peers seem to be away then
+			return
 		}
-		return true, f.file(ctx, func() string { return walk.Path(e.Name) }, e.Inode)
+		if err := send(r); err != nil {
+			cancel(err)
+		}
+	}
+	for _, p := range c.Roster.View().Peers {
+		if p.Seen == cluster.Dead {
+			f.away.Store(p.ID, true)
+		}
+	}
+	counting.Go(func() { f.total.Store(int64(c.blocksBelow(ctx, top)) * blockstore.Size) })
+	err := c.eachFile(ctx, path, top, func(n name, i meta.Inode, inTrash bool) error {
+		return f.add(ctx, &file{n, i.Ino, i.Layout, inTrash})
 	})
-	return err
+	if err == nil {
+		err = f.checkBatch(ctx)
+	}
+	if err == nil {
+		f.report()
+	}
+	return cmp.Or(context.Cause(ctx), err)
 }
 
-// file checks one file. It asks for the path only if the file is damaged.
-func (f *fsck) file(ctx context.Context, path func() string, i meta.Inode) error {
+func (f *fsck) report() {
+	f.out.Checked, f.out.Total = f.done.Load(), f.total.Load()
+	f.send(f.out)
+	f.out.Damaged, f.out.Continues, f.outBytes = nil, false, 0
+}
+
+// add adds the pieces of a file to the batch, and checks the batch whenever it is full.
+func (f *fsck) add(ctx context.Context, x *file) error {
 	f.out.Files++
-	m, err := f.mapOf(i.Ino)
-	if err != nil {
-		return ignoreNotExist(err)
+	select {
+	case <-f.tick:
+		f.report()
+	default:
 	}
-	var found []finding
+	for off, more := int64(0), true; more && ctx.Err() == nil; {
+		var m extent.Map
+		var err error
+		if m, off, more, err = f.mapFrom(x.ino, off); err != nil {
+			return ignoreNotExist(err)
+		}
+		for _, e := range m {
+			f.out.Extents++
+			f.out.Bytes += e.Span.Bytes()
+			if e.Inline != "" { // its bytes came with the map
+				f.done.Add(e.Span.Bytes())
+			} else {
+				f.pieces = append(f.pieces, piece{x, e})
+			}
+		}
+		if batchMax.Full(len(f.pieces)) {
+			if err := f.checkBatch(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// mapFrom returns as many pieces of a file after an offset as fit into the batch.
+func (f *fsck) mapFrom(ino meta.Ino, off int64) (m extent.Map, next int64, more bool, err error) {
+	v := f.Store.Image(0)
+	defer v.Close()
+	if len(f.pieces) == 0 {
+		f.index = v.Index()
+	}
+	room := batchMax.Max() - len(f.pieces)
+	if m, err = v.ExtentsFrom(ino, off, room); len(m) == 0 || err != nil {
+		return nil, off, false, err
+	}
+	next, more = m[len(m)-1].End(), len(m) == room
+	if ino.IsShadow() { // without the far-only records
+		m, err = v.Extents(ino, off, next-off)
+	}
+	return m, next, more, err
+}
+
+// checkBatch reads the pieces of the batch, notes their damage, and empties the batch.
+func (f *fsck) checkBatch(ctx context.Context) error {
 	members := f.Roster.View()
-	for _, e := range m {
-		if err := ctx.Err(); err != nil {
+	for _, p := range f.pieces {
+		holders, left := f.whole(WithoutReplaced(p.Extent, p.layout, &members)).Location.Peers, p.Span.Bytes()
+		for i, id := range holders {
+			share := left / int64(len(holders)-i)
+			f.plan(id, p.Span, share)
+			left -= share
+		}
+		f.done.Add(left)
+	}
+	f.awaitAnswers(ctx)
+	for _, p := range f.pieces {
+		f.planRebuild(ctx, p.Extent)
+	}
+	f.awaitAnswers(ctx)
+	catchUp := sync.OnceFunc(func() {
+		if f.Store.Machine.Applied() != f.index { // the stores may have applied further changes
+			f.CatchUp(ctx)
+		}
+	})
+	for _, p := range f.pieces {
+		if err := cmp.Or(f.judge(ctx, p, &members, catchUp, movesMax), ctx.Err()); err != nil {
 			return err
 		}
-		f.out.Extents++
-		f.out.Bytes += e.Span.Bytes()
-		if e.Inline != "" { // its bytes came with the map
-			continue
-		}
-		before := f.out.Bad
-		lost, state := f.extent(ctx, WithoutReplaced(e, i.Layout, &members))
-		if len(lost) > 0 || f.out.Bad > before {
-			found = append(found, finding{e, lost, state, f.out.Bad - before})
-		}
 	}
-	if len(found) == 0 {
-		return nil
-	}
-	bad, err := f.confirm(ctx, i.Ino, m, found)
-	if len(bad) == 0 {
-		return err
-	}
-	if len(f.out.Damaged) >= f.most {
-		f.out.More = true
-		return nil
-	}
-	f.out.Damaged = append(f.out.Damaged, DamagedFile{Path: path(), Ino: i.Ino, Ranges: bad})
+	f.pieces = f.pieces[:0]
+	f.endBatch()
 	return nil
 }
 
-// extent returns the blocks of e that no answering peer has.
-func (f *fsck) extent(ctx context.Context, e extent.Extent) (lost blockset.Set, state string) {
+// awaitAnswers asks the planned questions, and reports the progress meanwhile.
+func (f *fsck) awaitAnswers(ctx context.Context) {
+	answered := make(chan struct{})
+	go func() {
+		defer close(answered)
+		f.askPlanned(ctx)
+	}()
+	for {
+		select {
+		case <-answered:
+			return
+		case <-f.tick:
+			f.report()
+		}
+	}
+}
+
+// judge notes the lost ranges of p that its file still has. Blocks that have left the map during the check were
+// deleted, not lost, so their replicas do not count as bad. Blocks that have other peers now are judged there.
+func (f *fsck) judge(ctx context.Context, p piece, members *cluster.View, catchUp func(), moves int) error {
+	var bad uint64
+	lost, state := f.extent(ctx, WithoutReplaced(p.Extent, p.layout, members), &bad)
+	if len(lost) == 0 && bad == 0 {
+		return nil
+	}
+	catchUp()
+	v := f.Store.Image(0)
+	now, err := v.Extents(p.ino, p.Off, p.Span.Bytes())
+	v.Close()
+	if err != nil {
+		return ignoreNotExist(err)
+	}
+	var kept blockset.Set
+	var moved extent.Map
+	for _, part := range now.Slice(p.Off, p.Span.Bytes()) {
+		switch {
+		case part.Block(part.Off) != p.Block(part.Off):
+		case part.Location.Equal(p.Location):
+			kept = kept.Union(blockset.Of(part.Span.First, part.Span.Count))
+		case len(lost) > 0 && moves > 0:
+			moved = append(moved, part)
+		}
+	}
+	if lost = lost.And(kept); len(lost) > 0 || kept.Len() == p.Span.Count {
+		f.out.Bad += bad
+	}
+	for _, r := range lost {
+		f.note(p.file, DamagedRange{State: state, Bytes: int64(r.End-r.First) * blockstore.Size,
+			Offset: p.Off + int64(r.First-p.Span.First)*blockstore.Size})
+	}
+	for i := 0; i < len(moved) && err == nil; i++ {
+		err = f.judge(ctx, piece{p.file, moved[i]}, members, catchUp, moves-1)
+	}
+	return err
+}
+
+// note adds a range to the next report.
+func (f *fsck) note(x *file, r DamagedRange) {
+	if x != f.last {
+		f.out.DamagedFiles++
+	}
+	if x != f.last || len(f.out.Damaged) == 0 {
+		d := DamagedFile{Path: x.name.path(), Ino: x.ino, InTrash: x.inTrash}
+		f.out.Damaged, f.out.Continues = append(f.out.Damaged, d), f.out.Continues || x == f.last
+		f.last, f.outBytes = x, f.outBytes+len(d.Path)
+	}
+	d := &f.out.Damaged[len(f.out.Damaged)-1]
+	d.Ranges = append(d.Ranges, r)
+	if f.outBytes += rangeBytes; reportBytes.Full(f.outBytes) {
+		f.report()
+	}
+}
+
+// extent returns the blocks of e that no answering peer has, and counts the bad replicas.
+func (f *fsck) extent(ctx context.Context, e extent.Extent, bad *uint64) (lost blockset.Set, state string) {
 	if e.Location.Striped() {
-		return f.shard(ctx, e)
+		return f.shard(ctx, e, bad)
 	}
 	lost, state = blockset.Of(e.Span.First, e.Span.Count), "damaged"
 	for _, p := range e.Location.Peers {
-		if f.away[p] {
+		lacks, answered := f.lacking(ctx, p, e.Span)
+		if !answered {
 			state = Unreachable
-			continue
-		}
-		lacks, err := f.known.lacking(ctx, f.Upkeep, p, e.Span, f.quick)
-		if err != nil {
-			f.away[p] = ctx.Err() == nil
-			state = Unreachable
-			continue
-		}
-		if len(lacks) > 0 {
-			f.out.Bad++
-			f.Upkeep.SuspectAt(p, e.Span.Extent)
+		} else if len(lacks) > 0 {
+			*bad++
 		}
 		lost = lost.And(lacks)
 	}
@@ -147,15 +298,9 @@ func (f *fsck) extent(ctx context.Context, e extent.Extent) (lost blockset.Set, 
 
 // shard returns the blocks of e, a shard of a stripe, that can neither be read nor rebuilt from the peers that answer.
 // It asks the other shards only if e lacks blocks.
-func (f *fsck) shard(ctx context.Context, e extent.Extent) (lost blockset.Set, state string) {
-	own := e
-	own.Location = placement.Location{Data: 1, Peers: e.Holders()} // is not read
-	for _, id := range e.Location.Far {
-		if _, is := f.Roster.Member(id); is {
-			own.Location.Peers = append(own.Location.Peers, id)
-		}
-	}
-	if lost, state = f.extent(ctx, own); len(lost) == 0 {
+func (f *fsck) shard(ctx context.Context, e extent.Extent, bad *uint64) (lost blockset.Set, state string) {
+	own := f.whole(e)
+	if lost, state = f.extent(ctx, own, bad); len(lost) == 0 {
 		return nil, state
 	}
 	spare := len(e.Location.Peers) - 1 - int(e.Location.Data) // number of other shards that may lack a block as well
@@ -167,7 +312,7 @@ func (f *fsck) shard(ctx context.Context, e extent.Extent) (lost blockset.Set, s
 		}
 		other := own
 		other.Span.Extent, other.Location.Peers = placement.ShardOf(e.Span.Extent, i), []cluster.PeerID{p}
-		more, why := f.extent(ctx, other)
+		more, why := f.extent(ctx, other, bad)
 		if why == Unreachable {
 			state = why
 		}
@@ -181,51 +326,30 @@ func (f *fsck) shard(ctx context.Context, e extent.Extent) (lost blockset.Set, s
 	return lost.And(lacking[spare]), state
 }
 
-func (f *fsck) mapOf(ino meta.Ino) (extent.Map, error) {
-	v := f.Store.Image(0)
-	defer v.Close()
-	return v.Extents(ino, 0, meta.SizeMax)
-}
-
-// finding is a piece of a file that some peers lack.
-type finding struct {
-	piece extent.Extent
-	lost  blockset.Set
-	state string
-	bad   uint64 // its part of Report.Bad
-}
-
-// confirm returns the lost ranges that a file still has. Blocks that have left its map m during the check were deleted,
-// not lost, so their replicas no longer count as bad.
-func (f *fsck) confirm(
-	ctx context.Context, ino meta.Ino, m extent.Map, found []finding,
-) (ranges []DamagedRange, err error) {
-	now, err := f.mapOf(ino)
-	if err == nil && !slices.EqualFunc(m, now, extent.Extent.Same) {
-		f.CatchUp(ctx) // the stores may have applied further changes
-		now, err = f.mapOf(ino)
+// whole returns e with the peers that have its own blocks, as if they were replicas.
+func (f *fsck) whole(e extent.Extent) extent.Extent {
+	if !e.Location.Striped() {
+		return e
 	}
-	for _, x := range found {
-		e := x.piece
-		kept := stillNamed(now, e)
-		lost := x.lost.And(kept)
-		if len(lost) == 0 && kept.Len() < e.Span.Count {
-			f.out.Bad -= x.bad
-		}
-		for _, r := range lost {
-			ranges = append(ranges, DamagedRange{State: x.state, Bytes: int64(r.End-r.First) * blockstore.Size,
-				Offset: e.Off + int64(r.First-e.Span.First)*blockstore.Size})
+	peers := slices.Clone(e.Holders())
+	for _, id := range e.Location.Far {
+		if _, is := f.Roster.Member(id); is {
+			peers = append(peers, id)
 		}
 	}
-	return ranges, ignoreNotExist(err)
+	e.Location = placement.Location{Data: 1, Peers: peers} // is not read
+	return e
 }
 
-// stillNamed returns the blocks of e that m has at the same offsets and on the same peers.
-func stillNamed(m extent.Map, e extent.Extent) (kept blockset.Set) {
-	for _, part := range m.Slice(e.Off, e.Span.Bytes()) {
-		if part.Block(part.Off) == e.Block(part.Off) && part.Location.Equal(e.Location) {
-			kept = kept.Union(blockset.Of(part.Span.First, part.Span.Count))
+// planRebuild plans the questions about the other shards, if e is a shard that lacks blocks.
+func (f *fsck) planRebuild(ctx context.Context, e extent.Extent) {
+	if !e.Location.Striped() {
+		return
+	}
+	if lost, _ := f.extent(ctx, f.whole(e), new(uint64)); len(lost) > 0 {
+		for i, p := range e.Location.Peers {
+			e.Span.Extent = placement.ShardOf(e.Span.Extent, i)
+			f.plan(p, e.Span, 0)
 		}
 	}
-	return kept
 }

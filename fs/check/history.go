@@ -7,20 +7,24 @@ import (
 	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
+	"dfs/net/caps"
 )
 
-// shadows checks the bytes that only snapshots hold, of the files that were below a directory. The other bytes of
+// trashPart is about the number of paths from the trash that Fsck holds at once.
+var trashPart = caps.New("fsck trash", 1<<17, 2)
+
+// eachShadow visits the bytes that only snapshots hold, of the files that were below a directory. The other bytes of
 // snapshots are in live files. It names a file by the newest snapshot that has the bytes.
-func (f *fsck) shadows(ctx context.Context, dir meta.Inode) error {
+func (c Drive) eachShadow(dir meta.Inode, visit visitor) error {
 	if dir.Type != meta.Dir || dir.Ino.InSnapshot() {
 		return nil
 	}
 	for after := meta.Ino(0); ; {
-		v := f.Store.Image(0)
+		v := c.Store.Image(0)
 		files, paths, last, err := nextShadows(v, dir.Ino, after)
 		v.Close()
 		for i := 0; i < len(files) && err == nil; i++ {
-			err = f.file(ctx, func() string { return paths[i] }, files[i])
+			err = visit(name{base: paths[i]}, files[i], false)
 		}
 		if err != nil || last == after {
 			return err
@@ -62,33 +66,48 @@ func wasBelow(path, top string) bool {
 	return in && strings.HasPrefix(dir+"/"+below, strings.TrimSuffix(top, "/")+"/")
 }
 
-// trash checks the files that were removed below a directory, and that only the trash keeps.
-func (f *fsck) trash(ctx context.Context, dir meta.Inode) error {
+// eachInTrash visits the files that were removed below a directory, and that only the trash keeps. It divides a large
+// trash into parts by the numbers of the inodes.
+func (c Drive) eachInTrash(ctx context.Context, dir meta.Inode, visit visitor) error {
+	v := c.Store.Image(0)
+	t, err := v.Trash()
+	v.Close()
+	parts := meta.Ino(1)
+	for trashPart.Full(int(t.Entries / uint64(parts))) {
+		parts++
+	}
+	for part := meta.Ino(0); part < parts && err == nil; part++ {
+		err = c.eachInTrashPart(ctx, dir, func(i meta.Ino) bool { return i%parts == part }, visit)
+	}
+	return err
+}
+
+func (c Drive) eachInTrashPart(ctx context.Context, dir meta.Inode, in func(meta.Ino) bool, visit visitor) error {
 	var paths []string
 	var inos []meta.Ino
-	v := f.Store.Image(0)
-	err := filesInTrash(ctx, v, dir, func(path string, st meta.Inode) error {
+	v := c.Store.Image(0)
+	err := filesInTrash(ctx, v, dir, in, func(path string, st meta.Inode) error {
 		paths, inos = append(paths, path), append(inos, st.Ino)
 		return nil
 	})
 	v.Close()
 	for i := 0; i < len(inos) && err == nil; i++ {
-		v := f.Store.Image(0)
+		v := c.Store.Image(0)
 		st, gone := v.Stat(inos[i])
 		v.Close()
-		before := len(f.out.Damaged)
 		if err = ignoreNotExist(gone); gone == nil {
-			err = f.file(ctx, func() string { return paths[i] }, st)
-		}
-		if len(f.out.Damaged) > before {
-			f.out.Damaged[before].InTrash = true
+			err = visit(name{base: paths[i]}, st, true)
 		}
 	}
 	return err
 }
 
 // filesInTrash calls fn for the files that only the trash keeps and that were removed below a directory, once for each.
-func filesInTrash(ctx context.Context, v *meta.Image, dir meta.Inode, fn func(path string, st meta.Inode) error) error {
+// If only is not nil, it selects among them.
+func filesInTrash(
+	ctx context.Context, v *meta.Image, dir meta.Inode, only func(meta.Ino) bool,
+	fn func(path string, st meta.Inode) error,
+) error {
 	t, err := v.Trash()
 	if err != nil || t.Blocks == 0 || dir.Type != meta.Dir || dir.Ino.InSnapshot() {
 		return err
@@ -103,7 +122,7 @@ func filesInTrash(ctx context.Context, v *meta.Image, dir meta.Inode, fn func(pa
 	}
 	seen := map[meta.Ino]bool{}
 	return b.Each(ctx, top, func(it trash.Item) error {
-		if it.Type != meta.File || seen[it.Ino] {
+		if it.Type != meta.File || seen[it.Ino] || only != nil && !only(it.Ino) {
 			return nil
 		}
 		st, err := v.Stat(it.Ino)

@@ -38,21 +38,31 @@ type verified struct {
 func (v *verified) lacking(
 	ctx context.Context, h holder, p cluster.PeerID, s blockstore.Span, quick bool,
 ) (blockset.Set, error) {
-	r, want := replica{p, s.Extent}, blockset.Run{First: s.First, End: s.First + s.Count}
-	if v.young[r].Covers(want) || v.old[r].Covers(want) {
+	if v.covers(p, s) {
 		return nil, nil
 	}
-	delete(v.young, r)
-	delete(v.old, r)
+	r := replica{p, s.Extent}
+	v.forget(r)
 	has, err := h.Holds(ctx, p, upkeep.Examine{Extent: s.Extent, Quick: quick})
 	if err != nil {
 		return nil, err
 	}
-	good, wanted := has.Live.Minus(has.Bad), blockset.Set{want}
+	good, wanted := has.Live.Minus(has.Bad), blockset.Of(s.First, s.Count)
 	if len(good.Minus(wanted)) > 0 { // most extents are one piece of one file, and need no room here
 		v.remember(r, good)
 	}
 	return wanted.Minus(good), nil
+}
+
+// covers reports whether a peer is known to have all blocks of s.
+func (v *verified) covers(p cluster.PeerID, s blockstore.Span) bool {
+	r, want := replica{p, s.Extent}, blockset.Run{First: s.First, End: s.First + s.Count}
+	return v.young[r].Covers(want) || v.old[r].Covers(want)
+}
+
+func (v *verified) forget(r replica) {
+	delete(v.young, r)
+	delete(v.old, r)
 }
 
 func (v *verified) remember(r replica, good blockset.Set) {

@@ -65,6 +65,7 @@ func (u *Upkeep) examineHere(ctx context.Context, m Examine) (*Examined, error) 
 		live, err := u.Blocks.Live(ctx, m.Extent)
 		return &Examined{Live: live}, err
 	}
+	u.Scrubber.GiveWay()
 	c, err := u.Blocks.Examine(ctx, m.Extent)
 	if c.Bad.Len() > 0 {
 		u.Healer.Suspect(m.Extent, 0) // that read may have used checksums in memory and missed the damage
@@ -95,6 +96,14 @@ func (u *Upkeep) askStore(ctx context.Context, p cluster.PeerID, m Examine) (*Ex
 		return nil, fault.Because("examine", fault.Unreachable, err)
 	}
 	return &reply, nil
+}
+
+// ReportBad is SuspectAt for a check, which finds more bad replicas than the queue of reports takes.
+func (u *Upkeep) ReportBad(ctx context.Context, p cluster.PeerID, id blockstore.ID) {
+	_, member := u.Roster.Member(p)
+	if p == u.ID.ID() || member && u.Net.Call(ctx, p, &suspect{id}, &suspected{}) != nil {
+		u.SuspectAt(p, id)
+	}
 }
 
 // callPatiently waits for an answer that needs a peer's disk, however slow that is. It gives up when the peer is

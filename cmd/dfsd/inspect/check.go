@@ -21,27 +21,39 @@ func (in *Inspector) checks() check.Drive {
 	return check.Drive{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs, CatchUp: in.catchUp}
 }
 
+var _ admin.FsckStreamer = (*Inspector)(nil)
+
 // Fsck implements admin.Node.
-func (in *Inspector) Fsck(ctx context.Context, path string, quick bool) (admin.Fsck, error) {
+func (in *Inspector) Fsck(ctx context.Context, path string, quick bool) (doc admin.Fsck, err error) {
+	err = in.FsckParts(ctx, path, quick, func(p admin.FsckPart) error {
+		doc.Add(p, admin.DamagedMax)
+		return nil
+	})
+	return doc, err
+}
+
+// FsckParts implements admin.FsckStreamer.
+func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, send func(admin.FsckPart) error) error {
 	var top meta.Inode
 	err := in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
 		top = i
 		return nil
 	})
-	var r check.Report
-	if err == nil {
-		r, err = in.checks().Fsck(ctx, path, top, quick, admin.DamagedMax)
+	if err != nil {
+		return err
 	}
-	doc := admin.Fsck{Path: path, Files: r.Files, Extents: r.Extents, Bytes: r.Bytes, Bad: r.Bad, More: r.More,
-		Damaged: []admin.DamagedFile{}}
-	for _, f := range r.Damaged {
-		file := admin.DamagedFile{Path: f.Path, Ino: uint64(f.Ino), InTrash: f.InTrash}
-		for _, lost := range f.Ranges {
-			file.Ranges = append(file.Ranges, admin.DamagedRange(lost))
+	return in.checks().Fsck(ctx, path, top, quick, func(r check.Report) error {
+		doc := admin.Fsck{Path: path, Files: r.Files, Extents: r.Extents, Bytes: r.Bytes, Bad: r.Bad,
+			DamagedFiles: r.DamagedFiles}
+		for _, f := range r.Damaged {
+			file := admin.DamagedFile{Path: f.Path, Ino: uint64(f.Ino), InTrash: f.InTrash}
+			for _, lost := range f.Ranges {
+				file.Ranges = append(file.Ranges, admin.DamagedRange(lost))
+			}
+			doc.Damaged = append(doc.Damaged, file)
 		}
-		doc.Damaged = append(doc.Damaged, file)
-	}
-	return doc, err
+		return send(admin.FsckPart{Fsck: doc, Continues: r.Continues, Checked: r.Checked, Total: r.Total})
+	})
 }
 
 // judgeExtents says which extents of w are safe. m has the same extents.

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/admin/admintest"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+// ruined is a peer with 12,000 damaged files. The last one of each part has a second range in the next part.
+type ruined struct {
+	*admintest.Fake
+	end error
+}
+
+func (r ruined) FsckParts(_ context.Context, _ string, _ bool, send func(admin.FsckPart) error) error {
+	var p admin.FsckPart
+	for range 12 {
+		for range 1000 {
+			p.DamagedFiles++
+			p.Damaged = append(p.Damaged, admin.DamagedFile{Path: "/\xff", Ranges: make([]admin.DamagedRange, 1)})
+		}
+		if err := send(p); err != nil {
+			return err
+		}
+		p.Continues, p.Damaged = true, p.Damaged[:1]
+	}
+	return r.end
+}
+
+func TestFsckCountsAndListsAllFiles(t *testing.T) {
+	b := serveAs(t, func(f *admintest.Fake) admin.Node { return ruined{Fake: f} })
+	code, out, errs := b.ctl(t, "fsck", b.mnt)
+	first, _, _ := strings.Cut(strings.ReplaceAll(out, ",", ""), "\n")
+	if code != cli.Degraded || !strings.Contains(first, "12000 files cannot") || !strings.Contains(errs, "--all") {
+		t.Errorf("%d %q %q", code, first, errs)
+	}
+	for flag, listed := range map[string]int{"--quick": 10_000, "--all": 12_000} {
+		var doc admin.Fsck
+		code, out, _ := b.ctl(t, "fsck", b.mnt, "--json", flag)
+		if err := json.Unmarshal([]byte(out), &doc); err != nil || code != cli.Degraded || doc.Schema != 1 ||
+			len(doc.Damaged) != listed || doc.DamagedFiles != 12_000 || doc.More != (listed < 12_000) {
+			t.Fatalf("%s: %d, %d of %d files (%v)", flag, code, len(doc.Damaged), doc.DamagedFiles, err)
+		}
+		if f := doc.Damaged[9999]; len(f.Ranges) != 2 || string(f.Name) != "/\xff" {
+			t.Errorf("%s: %+v", flag, f)
+		}
+	}
+}
+
+func TestFsckThatBreaksOffHasNoResult(t *testing.T) {
+	b := serveAs(t, func(f *admintest.Fake) admin.Node { return ruined{f, fault.New("map", fault.Corrupt, "rotten")} })
+	if code, out, errs := b.ctl(t, "fsck", b.mnt); code == 0 || out != "" || !strings.Contains(errs, "rotten") {
+		t.Errorf("%d %.80q %q", code, out, errs)
+	}
+}
+
+func TestFsckTellsTheTimeLeft(t *testing.T) {
+	if got := fsckProgress(admin.FsckPart{Checked: 1 << 40, Total: 4 << 40}, time.Hour); !strings.Contains(got, "3h") {
+		t.Error(got)
+	}
+}

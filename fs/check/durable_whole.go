@@ -1,0 +1,79 @@
+package check
+
+import (
+	"context"
+	"errors"
+	"math"
+
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+)
+
+// errNotDurable ends a scan.
+var errNotDurable = errors.New("not durable")
+
+// wholeDrive is tree for the root. It judges the same inodes by the same rules, but reads them in the order in which
+// they are stored. The histogram would answer sooner, but it does not know the present layouts of the files.
+func (d *durability) wholeDrive(ctx context.Context, root meta.Inode) (bool, error) {
+	trash, err := d.v.Trash()
+	if err != nil {
+		return false, err
+	}
+	var file *meta.Inode // nil if its extents do not matter
+	var earlier bool     // only a snapshot or the trash has it
+	history := true      // all such files so far are durable
+	note := func(ok bool, err error) error {
+		if ok || err != nil {
+			return err
+		}
+		if !earlier {
+			return errNotDurable
+		}
+		history, file = false, nil // the far peers must still be asked for a state
+		return nil
+	}
+	err = d.v.EachMap(func(i *meta.Inode) error {
+		file, earlier = i, i.Ino.IsShadow() || i.InTrash() && i.Type == meta.File && trash.Blocks > 0
+		switch {
+		case earlier && !history, !earlier && i.Nlink == 0:
+			file = nil
+			return nil
+		case i.Ino.IsShadow():
+			return note(d.flushed(ctx, i))
+		case earlier:
+			return note(d.inode(ctx, i, i))
+		}
+		d.noteChange(i)
+		return note(d.inode(ctx, &root, i))
+	}, func(e extent.Extent) error {
+		if file == nil {
+			return nil
+		}
+		return note(d.piece(ctx, file, e))
+	})
+	if errors.Is(err, errNotDurable) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	ok, err := d.inFarState(ctx)
+	return ok && history, err
+}
+
+// inoList tells whether a sorted list in the state has an inode. Such lists are mostly empty, so it remembers the gap
+// that it has seen last.
+type inoList struct {
+	after    func(after meta.Ino, limit int) ([]meta.Ino, error)
+	from, to meta.Ino // the first listed inode after from is to
+}
+
+func (l *inoList) has(ino meta.Ino) (bool, error) {
+	if ino <= l.from || ino > l.to {
+		next, err := l.after(ino-1, 1)
+		if err != nil {
+			return false, err
+		}
+		l.from, l.to = ino-1, append(next, math.MaxUint64)[0]
+	}
+	return ino == l.to, nil
+}

@@ -1,0 +1,63 @@
+package check
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/fs/upkeep"
+	"dfs/net/cluster"
+)
+
+// threeDisks are peers with three disks each, which take a second for an extent. Extent 7 is missing.
+type threeDisks struct {
+	busy              sync.Map
+	crowded, reported atomic.Int64
+}
+
+func (s *threeDisks) Holds(_ context.Context, p cluster.PeerID, m upkeep.Examine) (*upkeep.Examined, error) {
+	disk := [2]byte{p[0], m.Extent[0] % 3}
+	if _, busy := s.busy.Swap(disk, true); busy {
+		s.crowded.Add(1)
+	}
+	defer s.busy.Delete(disk)
+	if time.Sleep(time.Second); m.Extent[0] == 7 {
+		return &upkeep.Examined{}, nil
+	}
+	return &upkeep.Examined{Live: blockset.Of(0, 1)}, nil
+}
+
+func (s *threeDisks) DisksOf(_ context.Context, _ cluster.PeerID, ids []blockstore.ID) (disks []byte) {
+	for _, id := range ids {
+		disks = append(disks, id[0]%3)
+	}
+	return disks
+}
+
+func (s *threeDisks) ReportBad(context.Context, cluster.PeerID, blockstore.ID) { s.reported.Add(1) }
+
+func TestEachDiskReadsOneStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, began := &threeDisks{}, time.Now()
+		a := asker{stores: s}
+		span := func(i byte) blockstore.Span { return blockstore.Span{Extent: blockstore.ID{i / 2}, Count: 1} }
+		for i := range byte(60) {
+			a.plan(pid(i%2), span(i), 1)
+		}
+		a.askPlanned(t.Context())
+		for i := range byte(60) {
+			if lacks, ok := a.lacking(t.Context(), pid(i%2), span(i)); !ok || len(lacks) > 0 != (i/2 == 7) {
+				t.Errorf("replica %d lacks %v (%v)", i, lacks, ok)
+			}
+		}
+		got := [4]int64{int64(time.Since(began).Seconds()), s.crowded.Load(), s.reported.Load(), a.done.Load()}
+		if got != [4]int64{10, 0, 2, 60} {
+			t.Errorf("rounds, reads beside others, reports, progress: %v", got)
+		}
+	})
+}

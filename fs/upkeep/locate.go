@@ -1,0 +1,75 @@
+package upkeep
+
+import (
+	"context"
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/cluster/level"
+	"dfs/net/cluster"
+	"dfs/net/wire"
+)
+
+const (
+	KindLocate = wire.KindAdmin + 61 // asks a peer which of its disks have some extents; needs level.OnlyCopy
+	locateMax  = 1024                // extents in a request
+)
+
+// locate is the request, and located has the number of a disk for each of its extents.
+type (
+	locate  struct{ extents []blockstore.ID }
+	located struct{ disks []byte }
+)
+
+func (*locate) Kind() wire.Kind { return KindLocate }
+
+func (m *locate) Append(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(len(m.extents)))
+	for _, id := range m.extents {
+		b = append(b, id[:]...)
+	}
+	return b
+}
+
+func (m *locate) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	m.extents = make([]blockstore.ID, r.Count(locateMax))
+	for i := range m.extents {
+		copy(m.extents[i][:], r.Fixed(len(m.extents[i])))
+	}
+	return r.Done()
+}
+
+func (*located) Kind() wire.Kind          { return KindLocate }
+func (m *located) Append(b []byte) []byte { return append(b, m.disks...) }
+func (m *located) Decode(b []byte) error  { m.disks = slices.Clone(b); return nil }
+
+// ServeLocate answers DisksOf.
+func (u *Upkeep) ServeLocate(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+	var m locate
+	if err := body.Into(&m); err != nil {
+		return nil, err
+	}
+	return &located{u.DisksOf(ctx, u.ID.ID(), m.extents)}, nil
+}
+
+// DisksOf returns for each extent the number of the member's disk that has it. A member that does not tell counts as
+// one disk.
+func (u *Upkeep) DisksOf(ctx context.Context, p cluster.PeerID, extents []blockstore.ID) (disks []byte) {
+	if p == u.ID.ID() {
+		for _, id := range extents {
+			disks = append(disks, byte(u.Blocks.DiskOf(ctx, id)))
+		}
+		return disks
+	}
+	_, member := u.Roster.Member(p)
+	for part := range slices.Chunk(extents, locateMax) {
+		var reply located
+		if !member || u.Store.Machine.Level() < level.OnlyCopy ||
+			u.Net.Call(ctx, p, &locate{part}, &reply) != nil || len(reply.disks) != len(part) {
+			return make([]byte, len(extents))
+		}
+		disks = append(disks, reply.disks...)
+	}
+	return disks
+}
