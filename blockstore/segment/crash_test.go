@@ -254,9 +254,12 @@ func TestPowerCut(t *testing.T) {
 // the index has gone back.
 func TestPowerCutWithUnreadablePage(t *testing.T) {
 	rng, unread := storetest.Rand(t), 0
-	for round := range *rounds * 2 {
+	for round := range *rounds * 3 {
 		d, index, o := newFaults(rng.Uint64()), mem.New(), newOracle()
 		page := &scratched{Disk: d}
+		if round%3 > 0 { // with lists, an opening seldom reads the page
+			page.Disk = withoutLists(d)
+		}
 		options := func() Options {
 			return Options{Disk: page, KV: allVersions{index}, SegmentBytes: 24 << 10}
 		}
@@ -321,7 +324,7 @@ func TestPowerCutWithUnreadablePage(t *testing.T) {
 		}
 	}
 	if unread < *rounds/4 {
-		t.Errorf("a page was not read in %d of %d rounds only", unread, *rounds*2)
+		t.Errorf("a page was not read in %d of %d rounds only", unread, *rounds*3)
 	}
 }
 
