@@ -248,6 +248,27 @@ func TestTwoOfThreeAreLostAndComeBack(t *testing.T) {
 	}
 }
 
+func TestARemovedServerIsAdvisedToSalvage(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
+	server, desktop := c.Peer(1), c.Peer(2)
+	server.Kill()
+	recoverAlone(t, desktop)
+	if out, code := desktop.Ctl("peer", "remove", server.Name()); code != 0 {
+		t.Fatal(out)
+	}
+	server.Up()
+	defer server.Forget()
+	defer server.Terminate()
+	until(t, "it advises to salvage", func() bool {
+		out, _ := server.Ctl("status")
+		return strings.Contains(out, "dfsd salvage") && !strings.Contains(out, "rejoin")
+	})
+	if out, code := server.Ctl("cluster", "rejoin", "--yes"); code == 0 || !strings.Contains(out, "dfsd salvage") {
+		t.Error(out)
+	}
+}
+
 // The machine with the vote was only unreachable when the other one was recovered. Now there are two drives. Both
 // report that, until a person gives up one of them. Its data is moved aside.
 func TestMistakenRecovery(t *testing.T) {

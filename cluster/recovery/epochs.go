@@ -230,6 +230,8 @@ func (e *Epochs) OtherEpochProblems() map[cluster.PeerID]string {
 		case a.Epoch.Number < own.Number:
 			words[a.Peer] = fmt.Sprintf("%s is refused: it belongs to the time before the recovery "+
 				"(epoch %s, %s here); `%s` there", name, a.Epoch, own, adviceRejoin)
+		case hasRemoved(a):
+			words[a.Peer] = fmt.Sprintf("there are two drives: %s has removed this peer; %s", name, e.adviceRemoved())
 		default:
 			words[a.Peer] = fmt.Sprintf("there are two drives: %s was recovered apart (epoch %s, %s here); "+
 				"`%s` on the machine whose drive is to go", name, a.Epoch, own, adviceRejoin)

@@ -72,7 +72,7 @@ func (e *Epochs) driveToRejoin(ctx context.Context, prefix string) (to cluster.E
 		}
 	}
 	others := otherDrives{own: e.ID.Epoch, apart: e.apart(), holders: e.holders(), asked: asked, name: e.nameOf,
-		startOver: e.Data.StartOver()}
+		startOver: e.adviceRemoved()}
 	return others.choose(prefix)
 }
 
@@ -143,6 +143,8 @@ func (e *Epochs) Hold(ctx context.Context) {
 		for _, a := range by {
 			if i := slices.IndexFunc(e.held, func(h peer.OtherEpochPeer) bool { return h.Peer == a.Peer }); i < 0 {
 				e.held = append(e.held, a)
+			} else if a.Answered {
+				e.held[i] = a
 			}
 		}
 		for _, l := range e.Net.Links() {
@@ -201,7 +203,17 @@ func (e *Epochs) recoveredWithout() string {
 	if len(held) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the cluster was recovered without this peer (epoch %s by %s, %s here): "+
-		"`dfsctl cluster rejoin` makes it a member again",
-		held[0].Epoch, e.nameOf(held[0].Peer), e.ID.Epoch)
+	next := "`" + adviceRejoin + "` makes it a member again"
+	if slices.ContainsFunc(held, hasRemoved) {
+		next = "it was removed, and may have files that the drive lacks"
+	}
+	return fmt.Sprintf("the cluster was recovered without this peer (epoch %s by %s, %s here): %s",
+		held[0].Epoch, e.nameOf(held[0].Peer), e.ID.Epoch, next)
+}
+
+// hasRemoved reports whether a has removed this peer, which then cannot rejoin.
+func hasRemoved(a peer.OtherEpochPeer) bool { return a.Answered && !a.Member }
+
+func (e *Epochs) adviceRemoved() string {
+	return "dfsd stop, then " + e.Data.AdviceSalvage() + "; once you have checked those files: " + e.Data.StartOver()
 }

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"dfs/cluster/member"
@@ -80,6 +81,8 @@ func (e *Epochs) Advice() string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
+	case slices.ContainsFunc(e.held, hasRemoved):
+		return e.adviceRemoved()
 	case len(e.held) > 0:
 		return adviceRejoin
 	case next != "":

@@ -32,7 +32,7 @@ func (o *otherDrives) choose(prefix string) (to cluster.Epoch, by []string, err 
 		}
 		if !a.Member {
 			return to, nil, fault.Advise(fault.New(op, fault.Refused, "%s has removed this peer from its cluster",
-				o.name(a.Peer)), "save what only this peer has, then: %s", o.startOver)
+				o.name(a.Peer)), "%s", o.startOver)
 		}
 		if !slices.Contains(found, a.Epoch.String()) {
 			found = append(found, a.Epoch.String())
