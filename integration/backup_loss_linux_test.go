@@ -49,6 +49,7 @@ func TestBackupLeavesOutPatterns(t *testing.T) {
 		$ctl backup run . --to $repository
 		$ctl backup restore ../new --from $repository; cd ../new; echo has $(find . -type f) only`,
 		"has ./a/films/x only", "has left out: '.*' /films '*.iso'", "--at 03:00 --keep 9 --exclude '.*'")
+	run(`$ctl backup run new --to $repository`, "it leaves out: '.*' /films '*.iso'")
 	run(`$ctl backup run d* --to $repository --exclude '[' || echo code $?
 		$ctl backup run d* --to $repository --exclude ''`, "code 2", "5 files")
 }
@@ -67,6 +68,21 @@ func TestBackupAfterAnOversizedRun(t *testing.T) {
 		"failed with 1 MB", "2 snapshots", "other backups", "prune --max-repack-size 0")
 	awaitBackup(t, p, "has failed", func(b admin.BackupStatus) bool { return strings.Contains(b.Cause, "is full") })
 	awaitEventKind(t, p, "backup failed")
+}
+
+// The backup has another id at the repository's new path, as it has on a new server.
+func TestASuccessorHasTheSameBackup(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	_, run := backupShell(t)
+	run(`mkdir d $repository; echo old >d/letter; unshare --mount sh -ec '
+		mount -t tmpfs -o size=8m none $repository; export RESTIC_PACK_SIZE=4
+		$ctl backup run d --to $repository/a; mv $repository/a $repository/b; head -c 10M /dev/urandom >d/film
+		$ctl backup run d --to $repository/b || rm d/film; echo newest >d/letter; $ctl backup run d --to $repository/b
+		$ctl backup restore new --from $repository/b; echo has $(cat new/letter)
+		$ctl backup run new --to $repository/b; ! $ctl backup restore third --from $repository/b'`,
+		"free again", "has newest", "several backups")
 }
 
 // Some versions of restic end with 0 if an append-only repository refuses to forget.
@@ -98,5 +114,7 @@ func TestAnIncompleteRestoreIsNotBackedUp(t *testing.T) {
 		PATH=$repository.bin:$PATH $ctl backup restore d --from $repository || truncate -s 5 d/letter
 		$ctl backup run d --to $repository || echo $(ls $repository/snapshots | wc -l) snapshots`, "2 snapshots")
 	awaitBackup(t, p, "has failed", func(b admin.BackupStatus) bool { return strings.Contains(b.Cause, "restore") })
+	run(`mkdir d/sub; for dir in . d/sub; do $ctl backup run $dir --to $repository.2 || echo refused $dir; done
+		rmdir d/sub; $ctl backup run . --to $repository.2 --exclude /d`, "refused .", "refused d/sub")
 	run(`rm d/letter; $ctl backup restore d --from $repository; $ctl backup run d --to $repository`, "backed up")
 }

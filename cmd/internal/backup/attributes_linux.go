@@ -58,7 +58,9 @@ func (a *attributes) put(dir *os.File) error {
 	at := mounttab.PathOfOpen(dir)
 	err := unix.Chown(at, a.UID, a.GID)
 	if os.Geteuid() != 0 {
-		err = nil
+		if err = nil; unix.Chown(at, -1, a.GID) != nil {
+			a.Mode = forAnyGroup(a.Mode, a.Xattrs)
+		}
 	}
 	for _, acls := range []bool{false, true} { // an ACL may forbid further changes
 		for name, value := range a.Xattrs {

@@ -272,9 +272,10 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	if err := r.checkDir(); err != nil {
 		return failed(causeSnapshot, err)
 	}
-	if ContentOf(filepath.Join(r.status.Self.Mount, r.Dir)) == Unfinished { // its zeros would replace the good runs
-		return failed(causeRestoring, cli.Hint(fault.New("backup", fault.Refused, causeRestoring),
-			"complete the restore; or, to keep the files as they are, remove its RESTORE-INCOMPLETE file"))
+	for dir, below := r.Dir, ""; dir != below; dir, below = filepath.Dir(dir), dir {
+		if at := filepath.Join(r.status.Self.Mount, dir); ContentOf(at) == Unfinished {
+			return errRestoring(at)
+		}
 	}
 	if err := r.Repository.checkOutside(ctx, r.status); err != nil {
 		return failed(causePlace, err)
@@ -291,13 +292,18 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 	if err := r.storeSchedule(ctx); err != nil {
 		return err
 	}
+	_ = os.Remove(filepath.Join(r.folder(), r.result.ID+restoredSuffix)) // most runs follow no restore
 	r.mark()
 	snap, err := r.takeSnapshot(ctx)
 	if err != nil {
 		return failed(causeSnapshot, err)
 	}
 	defer snap.dir.Close()
-	settings, unread := r.readSettings(ctx, snap) // an error must not keep the files from being saved
+	owners := map[owner]bool{}
+	if err := r.survey(ctx, snap, "/", owners); err != nil {
+		return err
+	}
+	settings, unread := r.readSettings(ctx, snap, owners) // an error must not keep the files from being saved
 	tool.exclude = excludeFlags(snap.dir.Name(), r.result.Exclude)
 	began := time.Now()
 	sum, err := tool.backUp(ctx, snap.dir, r.status.Cluster.Name, func(p admin.BackupProgress) {

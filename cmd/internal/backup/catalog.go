@@ -25,6 +25,8 @@ type saved struct {
 	Paths    []string
 	Tags     []string
 	Size     *size `json:"summary"` // since restic 0.17; otherwise nil until it is measured
+
+	source string // see readSources
 }
 
 var idInPath = regexp.MustCompile(`(?:\.snapshots[/\\]backup-(\w+)|backup-(\w+)\.json$)`)
@@ -81,6 +83,22 @@ func (t *restic) settingsOf(ctx context.Context, all []saved, files saved) (s se
 		}
 	}
 	return s, false, nil
+}
+
+// readSources gives each snapshot the source that the newest run of its backup names. It skips the backup own.
+func (t *restic) readSources(ctx context.Context, all []saved, own string) {
+	slices.SortFunc(all, newestFirst)
+	sources := map[string]string{"": "", own: ""}
+	for _, s := range all {
+		if _, known := sources[s.backup()]; !known && s.tagged(settingsTag) {
+			var got settings
+			_ = t.read(ctx, &got, "dump", s.ID, "/"+settingsFile(s.backup()))
+			sources[s.backup()] = got.Source
+		}
+	}
+	for i, s := range all {
+		all[i].source = sources[s.backup()]
+	}
 }
 
 func (s settings) check() error {

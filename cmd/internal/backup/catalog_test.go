@@ -77,3 +77,15 @@ func TestSettingsStayWithinTheBackup(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyASuccessorContinuesABackup(t *testing.T) {
+	for ids, want := range map[string]bool{"new new old": false, "old new old": true} {
+		var runs []saved
+		for id := range strings.FieldsSeq(ids) {
+			runs = append(runs, saved{Paths: []string{"/dfs/.snapshots/backup-" + id}, source: "drive"})
+		}
+		if _, doubt := compare(runs, time.Now(), func(*saved) {}); (doubt != "") != want {
+			t.Errorf("%s: %q", ids, doubt)
+		}
+	}
+}

@@ -16,12 +16,20 @@ import (
 	"dfs/net/fault"
 )
 
-const excludeSuffix = ".exclude" // of a file with the patterns of a backup
+const (
+	excludeSuffix  = ".exclude"  // of a file with the patterns of a backup
+	restoredSuffix = ".restored" // likewise, from a restore for the backup that continues it
+)
 
-// planExclude takes the given patterns, or else those of the last run. A new backup inherits none from a removed one.
+// planExclude takes the given patterns, or else those of the last run. A new backup inherits those of a restore, but
+// none from a removed backup.
 func (r *run) planExclude(known bool) error {
-	if r.Exclude == nil && known {
-		raw, err := os.ReadFile(filepath.Join(r.folder(), r.result.ID+excludeSuffix))
+	suffix := restoredSuffix
+	if known {
+		suffix = excludeSuffix
+	}
+	if r.Exclude == nil {
+		raw, err := os.ReadFile(filepath.Join(r.folder(), r.result.ID+suffix))
 		if !errors.Is(err, fs.ErrNotExist) && (err != nil || json.Unmarshal(raw, &r.result.Exclude) != nil) {
 			r.Note("the patterns of --exclude cannot be read, so this run leaves nothing out")
 			r.result.Exclude = nil
@@ -54,18 +62,21 @@ func badPatternPart(part string) bool {
 
 // storeExclude keeps the patterns for later runs.
 func (r *run) storeExclude() error {
-	name := r.result.ID + excludeSuffix
 	if r.Exclude == nil && r.recorded.Load() {
 		return nil
 	}
-	if len(r.result.Exclude) == 0 {
-		return disk.RemoveSynced(filepath.Join(r.folder(), name))
+	return writePatterns(r.folder(), r.result.ID+excludeSuffix, r.result.Exclude)
+}
+
+func writePatterns(folder, name string, patterns []string) error {
+	if len(patterns) == 0 {
+		return disk.RemoveSynced(filepath.Join(folder, name))
 	}
-	raw, err := json.Marshal(r.result.Exclude)
+	raw, err := json.Marshal(patterns)
 	if err != nil {
 		return err
 	}
-	return disk.Replace(r.folder(), name, raw)
+	return disk.Replace(folder, name, raw)
 }
 
 // excludeFlags ties patterns to the directory of a run. restic matches whole paths, so a plain ".*" would match

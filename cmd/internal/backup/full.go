@@ -30,7 +30,8 @@ func (r *run) pruneLeftovers(ctx context.Context) error {
 	if err := r.tool.read(ctx, &all, "snapshots"); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(all, func(s saved) bool { return s.backup() != r.result.ID }) {
+	r.tool.readSources(ctx, all, r.result.ID)
+	if slices.ContainsFunc(all, func(s saved) bool { return s.backup() != r.result.ID && s.source != r.source() }) {
 		return fault.New("prune", fault.Refused, "the repository also has other backups")
 	}
 	if err := r.tool.check(ctx); err != nil {

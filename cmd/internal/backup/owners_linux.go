@@ -3,13 +3,19 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
+	"maps"
 	"os"
+	"path/filepath"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"dfs/cluster/people"
 	"dfs/cmd/internal/cli"
+	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
@@ -49,20 +55,11 @@ func noAttribute(err error) bool {
 	return errors.Is(err, unix.ENODATA) || errors.Is(err, errors.ErrUnsupported)
 }
 
-// visitOwners visits the owners and the ACL entries of a file, and of some levels below it. restic reports the errors.
-func visitOwners(path string, levels int, visit func(owner)) {
-	r, err := rightsOf(path)
-	if err != nil {
-		return
-	}
-	visit(userOf(r.uid))
-	visit(groupOf(r.gid))
-	_, _ = changedACLs(r.xattrs, func(o owner) uint32 { visit(o); return o.Number })
-	if r.IsDir() && levels > 0 {
-		entries, _ := os.ReadDir(path)
-		for _, e := range entries {
-			visitOwners(path+"/"+e.Name(), levels-1, visit)
-		}
+// addOwners adds the owners and the ACL entries of a file.
+func addOwners(path string, owners map[owner]bool) {
+	if r, err := rightsOf(path); err == nil {
+		owners[userOf(r.uid)], owners[groupOf(r.gid)] = true, true
+		_, _ = changedACLs(r.xattrs, func(o owner) uint32 { owners[o] = true; return o.Number })
 	}
 }
 
@@ -76,58 +73,62 @@ func dropDefaultACL(dir string) error {
 }
 
 // translateBelow translates everything in a directory that is closed to others. seen has the files with several names.
-func (m *mapping) translateBelow(ctx context.Context, dir string, seen map[uint64]bool) error {
+func (r *restoration) translateBelow(ctx context.Context, dir string, seen map[uint64]bool) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		if err = errors.Join(err, ctx.Err()); err != nil {
 			break
 		}
-		err = m.translateTree(ctx, dir+"/"+e.Name(), seen)
+		err = r.translateTree(ctx, dir+"/"+e.Name(), seen)
 	}
 	return err
 }
 
-func (m *mapping) translateTree(ctx context.Context, path string, seen map[uint64]bool) error {
-	r, err := rightsOf(path)
+func (r *restoration) translateTree(ctx context.Context, path string, seen map[uint64]bool) error {
+	f, err := rightsOf(path)
 	if err != nil {
 		return fault.Because(cli.Printable(path), fault.Other, err)
 	}
-	switch ino := linkedInode(r); {
+	switch ino := linkedInode(f); {
 	case seen[ino]:
 		return nil
 	case ino != 0:
 		seen[ino] = true
-	case r.IsDir() && r.Mode()&0o500 != 0o500:
-		err = errors.Join(os.Chmod(path, r.Mode()|0o500), m.translateBelow(ctx, path, seen), os.Chmod(path, r.Mode()))
-	case r.IsDir():
-		err = m.translateBelow(ctx, path, seen)
+	case f.IsDir() && f.Mode()&0o500 != 0o500:
+		err = errors.Join(os.Chmod(path, f.Mode()|0o500), r.translateBelow(ctx, path, seen), os.Chmod(path, f.Mode()))
+	case f.IsDir():
+		err = r.translateBelow(ctx, path, seen)
 	}
 	if err != nil {
 		return err
 	}
-	return fault.Because(cli.Printable(path), fault.Other, m.translateFile(path, r))
+	return fault.Because(cli.Printable(path), fault.Other, r.translateFile(path, f))
 }
 
-func (m *mapping) translateFile(path string, r rights) error {
-	set, err := changedACLs(r.xattrs, m.number)
+func (r *restoration) translateFile(path string, f rights) error {
+	set, err := changedACLs(f.xattrs, r.mapping.number)
 	if err != nil {
 		return err
 	}
-	uid, gid, root := r.uid, r.gid, os.Geteuid() == 0
+	uid, gid, root := f.uid, f.gid, os.Geteuid() == 0
 	if root {
-		uid = int(m.number(userOf(uid)))
+		uid, gid = int(r.mapping.number(userOf(uid))), int(r.mapping.number(groupOf(gid)))
+	} else if saved, ok := r.groups[asListed(path[len(r.target()):])]; ok && saved != unknownGroup {
+		gid = int(r.mapping.number(groupOf(saved)))
+	} else {
+		gid = unknownGroup
 	}
-	if root || gid != os.Getegid() { // without root, restic has restored only the user's further groups
-		gid = int(m.number(groupOf(gid)))
-	}
-	if uid != r.uid || gid != r.gid {
-		if err = os.Lchown(path, uid, gid); !root && errors.Is(err, fs.ErrPermission) {
-			err = os.Lchown(path, uid, os.Getegid())
+	if uid != f.uid || gid != f.gid {
+		before := f.Sys().(*syscall.Stat_t).Mode & 0o7777
+		mode := before
+		if err = os.Lchown(path, uid, gid); !root && (err != nil || gid == unknownGroup) {
+			maps.Copy(f.xattrs, set)
+			set, mode, err = f.xattrs, forAnyGroup(mode, f.xattrs), os.Lchown(path, uid, os.Getegid())
 		}
-		if err == nil && r.Mode()&(fs.ModeSetuid|fs.ModeSetgid) != 0 {
-			err = os.Chmod(path, r.Mode())
+		if err == nil && f.Mode()&fs.ModeSymlink == 0 && (mode != before || mode&(unix.S_ISUID|unix.S_ISGID) != 0) {
+			err = unix.Chmod(path, mode)
 		}
-		if value, ok := r.xattrs[meta.Capability]; ok {
+		if value, ok := f.xattrs[meta.Capability]; ok {
 			set[meta.Capability] = value
 		}
 	}
@@ -135,4 +136,47 @@ func (m *mapping) translateFile(path string, r rights) error {
 		err = errors.Join(err, unix.Lsetxattr(path, name, value, 0))
 	}
 	return err
+}
+
+// forAnyGroup returns the mode for a file that cannot get its group, and changes its ACLs likewise. The group and all
+// others keep only the rights that both had, so nobody gains any.
+func forAnyGroup(mode uint32, xattrs map[string][]byte) uint32 {
+	mode = mode&^(unix.S_ISGID|0o77) | (mode>>3&mode&7)*0o11
+	for _, name := range []string{meta.AccessACL, meta.DefaultACL} {
+		list, err := acl.Parse(xattrs[name])
+		if err != nil { // the file has none
+			continue
+		}
+		group, other := &list[slices.IndexFunc(list, func(e acl.Entry) bool { return e.Tag == acl.GroupObj })],
+			&list[len(list)-1]
+		other.Perm &= group.Perm & uint16(list.Mode()>>3)
+		group.Perm = other.Perm
+		if xattrs[name] = list.Append(nil); name == meta.AccessACL {
+			mode = mode&^0o777 | list.Mode()
+		}
+	}
+	return mode
+}
+
+// renameTrashes gives the desktop's trash folders their owners' new numbers. It must follow the removal of the mark,
+// because a resumed restic would mix two people's files.
+func (r *restoration) renameTrashes() {
+	for _, prefix := range []string{r.target() + "/.Trash-", r.target() + "/.Trash/"} {
+		if above, err := os.Lstat(filepath.Dir(prefix)); r.mapping == nil || err != nil || !above.IsDir() {
+			continue
+		}
+		moves := map[string]string{}
+		for _, row := range r.mapping.rows {
+			old := fmt.Sprint(prefix, row.From)
+			if f, err := rightsOf(old); err == nil && row.Kind == people.User && row.From != row.To && f.IsDir() &&
+				f.uid == int(row.To) && os.Rename(old, old+".restored") == nil { // two may swap their names
+				moves[old+".restored"] = fmt.Sprint(prefix, row.To)
+			}
+		}
+		for from, to := range moves {
+			if err := os.Rename(from, to); err != nil { // it replaces no directory
+				r.Note("the desktop will not find a trash: " + cli.Printable(err.Error()))
+			}
+		}
+	}
 }

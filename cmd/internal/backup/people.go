@@ -104,22 +104,14 @@ func (c census) persons(owners ...owner) persons {
 	return all
 }
 
-// readPeople returns the names for a backup of dir. A directory service cannot be listed, so it is asked for the owners
-// near the top.
-func (r *run) readPeople(ctx context.Context, dir string) (persons, error) {
-	const levels = 2
-	var owners []owner
+// readPeople returns the names for a backup. A directory service cannot be listed, so it is asked for the owners.
+func (r *run) readPeople(ctx context.Context, owners []owner) (persons, error) {
 	local := people.IDs{}.Local(true)
 	for _, k := range []people.Kind{people.User, people.Group} {
 		for _, l := range local.Of(k) {
 			owners = append(owners, owner{k, l.Here})
 		}
 	}
-	visitOwners(dir+"/.", levels, func(o owner) {
-		if !slices.Contains(owners, o) {
-			owners = append(owners, o)
-		}
-	})
 	c, err := takeCensus(ctx, r.Client)
 	return c.persons(owners...), err
 }

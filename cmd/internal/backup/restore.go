@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/backups"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/mounttab"
 	"dfs/cmd/internal/pidlock"
@@ -62,6 +65,10 @@ type restoration struct {
 	failures int    // of settings
 
 	mapping *mapping // nil: the backup has no names
+
+	// Only without root:
+	groups     map[string]int // of the backup's paths; restic sets none unless it can set the owner too
+	unreadable bool           // a mode keeps the owner from reading a file
 }
 
 // Restore copies the files and the settings of a backup into a drive. It only reads the repository.
@@ -79,7 +86,7 @@ func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
 	if err != nil {
 		return doc, err
 	}
-	r := &restoration{RestoreJob: j, self: st.Self}
+	r := &restoration{RestoreJob: j, self: st.Self, groups: map[string]int{}}
 	if err := r.checkTarget(); err != nil {
 		return doc, err
 	}
@@ -147,6 +154,9 @@ func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err 
 		err = tool.read(ctx, &all, "snapshots")
 	}
 	if err == nil {
+		if slices.ContainsFunc(all, func(s saved) bool { return s.backup() != all[0].backup() }) {
+			tool.readSources(ctx, all, "")
+		}
 		files, err = r.choose(ctx, all, func(s *saved) { tool.measure(ctx, s) })
 	}
 	if err != nil {
@@ -213,6 +223,9 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 			"repeat the command to go on; until then %s is closed to other users", cli.Quoted(r.target()))
 	}
 	r.putLimits(ctx)
+	r.renameTrashes()
+	r.noteFailure(".", "the patterns of --exclude", writePatterns(folderOf(r.Client),
+		backups.ID(r.self.ID, r.Dir, string(r.Repository))+restoredSuffix, r.Exclude))
 	r.noteFailure(".", "its mode, owner and attributes", cmp.Or(r.Top, before).put(dir))
 	if r.putSharing(ctx); r.failures > 0 {
 		return cli.Hint(fault.New(opRestore, fault.Other, "the files are back, but %s failed",
@@ -304,7 +317,10 @@ func (r *restoration) copyFiles(ctx context.Context, tool *restic, files saved) 
 		}
 		tool.beside = func(ctx context.Context, p *os.Process) { r.convertInRounds(ctx, p, tool.note) }
 	}
-	args := []string{"restore", "--no-lock", "--verify", "--target=" + r.target(), files.ID}
+	if r.unreadable {
+		tool.note("only root may read some of the files, so restic does not read the result again to verify it")
+	}
+	args := []string{"restore", "--no-lock", fmt.Sprint("--verify=", !r.unreadable), "--target=" + r.target(), files.ID}
 	out, err := tool.call(ctx, nil, nil, append(args, "--sparse")...)
 	if err != nil && strings.Contains(out.lastWords(), "unknown flag: --sparse") { // before 0.15
 		_, err = tool.call(ctx, nil, nil, args...)

@@ -47,6 +47,9 @@ type entry struct {
 	Size       int64
 }
 
+// asListed returns a path as an entry has it. JSON is valid UTF-8.
+func asListed(path string) string { return string([]rune(path)) }
+
 // list visits all entries of a snapshot, or those of some directories.
 func (t *restic) list(ctx context.Context, visit func(entry), id string, dirs ...string) error {
 	once := *t
@@ -122,17 +125,24 @@ func sample(runs []saved, measure func(*saved)) (some []saved, lost bool) {
 func compare(runs []saved, now time.Time, measure func(*saved)) (shown []saved, doubt string) {
 	byBackup := map[string][]saved{}
 	for _, s := range runs {
-		b := cmp.Or(s.backup(), strings.Join(s.Paths, " "))
+		b := cmp.Or(s.source, s.backup(), strings.Join(s.Paths, " "))
 		byBackup[b] = append(byBackup[b], s)
 	}
+	several := len(byBackup) > 1
 	for _, runs := range byBackup {
+		ids := make([]string, len(runs))
+		for i, s := range runs {
+			ids[i] = s.backup()
+		}
+		ids = slices.Compact(ids) // an id that is left twice has run beside another, perhaps on a split drive
+		several = several || len(slices.Compact(slices.Sorted(slices.Values(ids)))) < len(ids)
 		some, lost := sample(runs, measure)
 		if shown = append(shown, some...); lost {
 			doubt = "the newest run has lost half of its files or more"
 		}
 	}
 	slices.SortFunc(shown, newestFirst)
-	if len(byBackup) > 1 { // the newest may be that of a new and empty drive
+	if several { // the newest may be that of a new and empty drive
 		doubt = "the repository has several backups"
 	} else if runs[0].Time.After(now.Add(clockSlack)) {
 		doubt = "a run is dated in the future, so the newest one is not known"

@@ -101,6 +101,9 @@ func checkRemains(mark string) error {
 			return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s was changed after the restore stopped",
 				cli.Printable(path)), "move it out of %s, and repeat the command", cli.Quoted(dir))
 		}
+		if err == nil && e.IsDir() && info.Mode()&0o100 == 0 && os.Geteuid() > 0 { // entering needs a chmod
+			return fs.SkipDir
+		}
 		return fault.Because(opRestore, fault.Other, err)
 	})
 }
@@ -117,8 +120,9 @@ func reopenRemains(dir string) error {
 			return os.Remove(path)
 		}
 		info, err := e.Info()
+		needed := fs.FileMode(0o600)
 		if err == nil && e.IsDir() {
-			err = dropDefaultACL(path)
+			needed, err = 0o700, dropDefaultACL(path)
 		}
 		if err != nil {
 			return err
@@ -128,9 +132,9 @@ func reopenRemains(dir string) error {
 		} else if ino != 0 {
 			seen[ino] = true
 		}
-		if info.Mode()&0o600 == 0o600 {
+		if info.Mode()&needed == needed {
 			return nil
 		}
-		return os.Chmod(path, info.Mode()|0o600)
+		return os.Chmod(path, info.Mode()|needed)
 	})
 }

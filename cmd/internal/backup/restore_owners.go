@@ -38,7 +38,8 @@ func (r *restoration) confirmOwners(ctx context.Context, tool *restic, files sav
 	if os.Geteuid() == 0 {
 		r.Note("On this machine, these accounts get the files:\n" + r.ownersText(top))
 	} else {
-		r.Note("All files will belong to you and may get your group, because only root restores owners.")
+		r.Note("All files will belong to you, because only root restores owners. " +
+			"Groups that you are not in lose their rights.")
 	}
 	for r.Confirm {
 		text, err := r.Ask(ctx, "Are these the right owners: yes or no?")

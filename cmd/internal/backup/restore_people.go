@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -19,14 +20,29 @@ import (
 	"dfs/net/fault"
 )
 
+const unknownGroup = -1 // chown leaves the group as it is
+
 // planOwners decides on the mapping, translates the settings, and shows the result. It changes nothing on the drive.
 func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved) error {
-	if r.People == nil || !hasOwners {
+	root := os.Geteuid() == 0
+	if r.People == nil && root || !hasOwners {
 		return nil
 	}
 	owners := map[owner]bool{}
 	// Damage must not stop a restore. The owners that this list lacks are added when their files are met.
-	_ = tool.list(ctx, func(e entry) { owners[userOf(e.UID)], owners[groupOf(e.GID)] = true, true }, files.ID)
+	_ = tool.list(ctx, func(e entry) {
+		if owners[userOf(e.UID)], owners[groupOf(e.GID)] = true, true; root {
+			return
+		}
+		if gid, twice := r.groups[e.Path]; twice && gid != e.GID { // see asListed
+			e.GID = unknownGroup
+		}
+		r.groups[e.Path] = e.GID
+		r.unreadable = r.unreadable || e.Type == "file" && e.Mode&0o400 == 0 || e.Type == "dir" && e.Mode&0o100 == 0
+	}, files.ID)
+	if r.People == nil {
+		return nil
+	}
 	here, err := takeCensus(ctx, r.Client)
 	if err != nil {
 		return err
@@ -53,13 +69,13 @@ func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved)
 
 // putOwners must follow a complete run of restic, which gives all files the backup's numbers again.
 func (r *restoration) putOwners(ctx context.Context) error {
-	m := r.mapping
-	if m == nil {
+	m := cmp.Or(r.mapping, &mapping{})
+	if r.mapping == nil && os.Geteuid() == 0 || !hasOwners {
 		return nil
 	}
 	shown := len(m.rows)
 	r.Note("setting owners and ACLs")
-	if err := m.translateBelow(ctx, r.target(), map[uint64]bool{}); err != nil {
+	if err := r.translateBelow(ctx, r.target(), map[uint64]bool{}); err != nil {
 		return err
 	}
 	if len(m.rows) > shown {

@@ -53,7 +53,7 @@ func (r *restoration) dropExcluded(ctx context.Context, tool *restic, files save
 	if len(r.Exclude) == 0 {
 		return
 	}
-	listed := func(d admin.DirSettings) string { return "/" + string([]rune(string(d.Path))) } // JSON is valid UTF-8
+	listed := func(d admin.DirSettings) string { return asListed("/" + string(d.Path)) }
 	absent := map[string]bool{}
 	for _, d := range r.Directories {
 		absent[listed(d)] = d.Path != "."

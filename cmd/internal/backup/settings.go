@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"maps"
 	"runtime"
 	"slices"
 	"syscall"
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/backups"
 	"dfs/cmd/internal/mounttab"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
@@ -29,7 +31,8 @@ type settings struct {
 	EverySeconds float64             `json:"every_seconds"`
 	Top          *attributes         `json:"top,omitempty"`
 	Directories  []admin.DirSettings `json:"directories"`
-	People       persons             `json:"people,omitzero"` // nil up to 0.5.0
+	People       persons             `json:"people,omitzero"`  // nil up to 0.5.0
+	Source       string              `json:"source,omitempty"` // see run.source; "" up to 0.5.0
 
 	Options
 }
@@ -50,11 +53,14 @@ type attributes struct {
 	Xattrs map[string][]byte `json:"xattrs,omitempty"`
 }
 
+// source names the drive and the directory. Unlike the backup's id, it stays when another machine takes over.
+func (r *run) source() string { return backups.ID(r.status.Cluster.ID, r.Dir, "") }
+
 func settingsFile(id string) string { return snapshotName(id) + ".json" }
 
 // readSettings returns the present settings of the directories in a new snapshot.
-func (r *run) readSettings(ctx context.Context, snap snapshot) (s settings, err error) {
-	s = settings{Schema: settingsSchema, EverySeconds: r.result.EverySeconds,
+func (r *run) readSettings(ctx context.Context, snap snapshot, owners map[owner]bool) (s settings, err error) {
+	s = settings{Schema: settingsSchema, EverySeconds: r.result.EverySeconds, Source: r.source(),
 		Options: Options{r.result.At, r.result.Keep, r.result.Exclude}}
 	tree, err := r.Client.TreeSettings(ctx, r.Dir, false)
 	if errors.Is(err, fault.Unsupported) {
@@ -70,7 +76,7 @@ func (r *run) readSettings(ctx context.Context, snap snapshot) (s settings, err 
 		return noDirectory(err)
 	})
 	if hasOwners {
-		if s.People, err = r.readPeople(ctx, mounttab.PathOfOpen(snap.dir)); err != nil {
+		if s.People, err = r.readPeople(ctx, slices.Collect(maps.Keys(owners))); err != nil {
 			return s, err
 		}
 	}
