@@ -11,6 +11,7 @@
 #   make bench ONLY=home [ROWS=write,read BASE=b0aa4cbd ROUNDS=3]    slow links and hard disks, see home/
 #   make bench ONLY=home ROWS=cost [BASE=e54a43e9 ROUNDS=3]   only the rows for an idle, far or old drive
 #   make bench ONLY=home ROWS=sync [SCALE=0.1]                synced folders, beside Syncthing and rsync
+#   make bench ONLY=terabytes [SIZES=tiny:200000 ROWS=back]   a large disk goes, returns or dies, see DESIGN.md
 #   make bench ONLY=rounds [BASE=b0aa4cbd ROUNDS=3]           medians beside MooseFS, see rounds.sh
 #   make bench RTT=10ms [ONLY=tree]    round trips between machines that are so far apart, see far.sh
 #
@@ -23,7 +24,7 @@ only=${ONLY:-idle,seq,rand,small,busy,meta,tree,tasks,stripes,encryption,user,we
 yesterday=trash,restore,backup,history,du,snapshot
 only=${only/yesterday/$yesterday}
 tools="fio jq git go"
-case $only in home|rounds) tools=go;; esac
+case $only in home|terabytes|rounds) tools=go;; esac
 for tool in $tools; do
   command -v "$tool" >/dev/null || { echo "bench: $tool is missing" >&2; exit 1; }
 done
@@ -62,8 +63,14 @@ if [ -n "$base" ] && [ ! -d "$base" ]; then
   git -C "$top" archive -o "$base/source.tar" "$BASE"
   (cd "$base" && tar -xf source.tar && CGO_ENABLED=0 go build -trimpath -o . ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl)
 fi
+case $only in home|terabytes) (cd "$here" && CGO_ENABLED=0 go build -trimpath -o "$work/" ./home);; esac
+if [ "$only" = terabytes ]; then
+  "$work/home" -bin "${PROGRAMS:-$top/bin}" -base "$base" -systems "${SYSTEMS:-base,dfs}" -timeout 3h \
+    -rows "${SIZES:-full:280,tiny:200000,tiny:2000000,files:1000000}" -steps "${ROWS:-}" -limit "${LIMIT:-10m}" \
+    -stripes="${STRIPES:-0}" -history "${SNAPSHOTS:-0}" -disks "${DISKS:-1}" -keep "${KEEP:-}"
+  exit
+fi
 if [ "$only" = home ]; then
-  (cd "$here" && CGO_ENABLED=0 go build -trimpath -o "$work/" ./home)
   "$work/home" -bin "$top/bin" -base "$base" -rows "${ROWS:-}" -rounds "${ROUNDS:-1}" -scale "${SCALE:-1}"
   exit
 fi

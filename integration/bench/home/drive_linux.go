@@ -20,6 +20,7 @@ type machine struct {
 	mbit   int                // of its link; 0: no limit
 	delay  time.Duration      // of its link, in each direction
 	disk   *harness.ModelDisk // nil: memory
+	home   string             // without a disk: a directory instead of memory
 	laptop bool               // stores nothing
 	noAES  bool               // dfs does not use the AES instructions of its processor
 	flags  []string           // for dfsd
@@ -32,6 +33,9 @@ type machine struct {
 
 // dataDir returns a directory on the machine's disk that does not exist yet.
 func (m *machine) dataDir(t *trial) string {
+	if m.home != "" {
+		return filepath.Join(m.home, "data")
+	}
 	if m.disk != nil {
 		return filepath.Join(m.disk.Dir, "data")
 	}

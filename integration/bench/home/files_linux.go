@@ -45,7 +45,7 @@ var noise = func() []byte {
 // content turns buf, a copy of noise, into the bytes of a file from off on. Each block of 512 bytes names its place.
 func (s files) content(buf []byte, name string, off int) []byte {
 	id := uint64(crc32.ChecksumIEEE([]byte(name))) << 32
-	for i := 0; i < len(buf); i += 512 {
+	for i := 0; i < min(len(buf), s.size-off); i += 512 {
 		binary.LittleEndian.PutUint64(buf[i:], id+uint64(off+i))
 	}
 	return buf[:min(len(buf), s.size-off)]
@@ -98,10 +98,21 @@ func (s files) store(root string) error {
 	return s.each(root, os.O_WRONLY, func(f *os.File, _ string) error { return f.Sync() })
 }
 
+// readOne is read for one of the files.
+func (s files) readOne(root, name string) error {
+	f, err := os.Open(filepath.Join(root, name))
+	if err != nil {
+		return err
+	}
+	return errors.Join(s.comparer()(f, name), f.Close())
+}
+
 // read reads the files, and compares every byte.
-func (s files) read(root string) error {
+func (s files) read(root string) error { return s.each(root, os.O_RDONLY, s.comparer()) }
+
+func (s files) comparer() func(f *os.File, name string) error {
 	got, want := make([]byte, callSize), bytes.Clone(noise)
-	return s.each(root, os.O_RDONLY, func(f *os.File, name string) error {
+	return func(f *os.File, name string) error {
 		for off := 0; off <= s.size; off += callSize {
 			n, err := f.ReadAt(got, int64(off))
 			if err != nil && err != io.EOF {
@@ -112,5 +123,5 @@ func (s files) read(root string) error {
 			}
 		}
 		return nil
-	})
+	}
 }

@@ -1,6 +1,6 @@
 // Command home measures dfs on the hardware of a home: shaped links and modelled disks. Raw TCP and ext4 show the limit
 // of that hardware, and MooseFS, sshfs, Syncthing and rsync run on it too. `make bench ONLY=home` calls it, and -help
-// lists the rows.
+// lists the rows. Those with a size belong to `make bench ONLY=terabytes`, and run only if they are named.
 //
 // A trial is one row for one system. It is a process with its own mounts, networks and process ids, so several may run
 // at once. Its files are in memory, so that only the shaped or modelled hardware is slow. Trials verify the bytes
@@ -131,6 +131,9 @@ func main() {
 			g := groups[name]
 			fmt.Fprintf(os.Stderr, "  %-10s the rows from %s to %s\n", name, g[0].name, g[len(g)-1].name)
 		}
+		for _, k := range kinds {
+			fmt.Fprintf(os.Stderr, "  %-10s N %s; steps: %s\n", k.name+":N", k.about, strings.Join(k.steps, ","))
+		}
 	}
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
@@ -153,6 +156,8 @@ func compare(ctx context.Context) (failures error) {
 		return err
 	case flag.NArg() > 0 || *rounds < 1 || *scale <= 0 || *mbit < 10:
 		return errors.New("give only flags, with -rounds and -scale above 0 and -mbit from 10; see -help")
+	case len(chosen) == 0:
+		return errors.New("these rows have none of the steps; see -help")
 	case os.Geteuid() != 0:
 		return errors.New("namespaces and loop devices need root; use sudo")
 	}
@@ -256,6 +261,14 @@ func findRows(list string) (found []row, err error) {
 	for name := range strings.SplitSeq(list, ",") {
 		if groups[name] != nil {
 			found = append(found, groups[name]...)
+			continue
+		}
+		if strings.Contains(name, ":") {
+			sized, err := sizedRow(name)
+			if err != nil {
+				return nil, err
+			}
+			found = append(found, sized...)
 			continue
 		}
 		i := slices.IndexFunc(rows, func(r row) bool { return r.name == name })

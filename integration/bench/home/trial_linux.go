@@ -32,6 +32,7 @@ func spawnTrial(ctx context.Context, name string) (figures []figure, err error) 
 		return nil, err
 	}
 	defer os.Remove(dir)
+	defer removeGroups(dir)
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", os.Args[1:]...)
 	cmd.Env = append(os.Environ(), trialVariable+"="+name, "TMPDIR="+dir, "DFS_NO_BEACON=true")
 	cmd.Stderr = os.Stderr

@@ -29,12 +29,25 @@ func (t *trial) meter(m *machine, c counter) func() float64 {
 	}
 }
 
-func (t *trial) readCounters(m *machine, c counter) map[string]float64 {
-	var network string
+// read returns the counter in a directory. It fails if the thread has ended.
+func (c counter) read(dir string) (value float64, err error) {
+	text, _ := os.ReadFile(filepath.Join(dir, c.file))
+	_, after, _ := strings.Cut(string(text), c.label)
+	_, err = fmt.Sscan(after, &value)
+	return value, err
+}
+
+// networkOf names the namespace that all processes of a machine share.
+func (t *trial) networkOf(m *machine) (network string) {
 	t.check(m.host.Do(func() (err error) {
 		network, err = os.Readlink("/proc/thread-self/ns/net")
 		return err
 	}))
+	return network
+}
+
+func (t *trial) readCounters(m *machine, c counter) map[string]float64 {
+	network := t.networkOf(m)
 	threads, err := filepath.Glob("/proc/[0-9]*/task/*")
 	t.check(err)
 	values := map[string]float64{}
@@ -42,10 +55,7 @@ func (t *trial) readCounters(m *machine, c counter) map[string]float64 {
 		if in, _ := os.Readlink(thread + "/ns/net"); in != network || strings.HasPrefix(thread, "/proc/1/") {
 			continue
 		}
-		text, _ := os.ReadFile(filepath.Join(thread, c.file)) // the thread may have ended
-		_, after, _ := strings.Cut(string(text), c.label)
-		var value float64
-		if _, err := fmt.Sscan(after, &value); err == nil {
+		if value, err := c.read(thread); err == nil {
 			values[thread] = value
 		}
 	}

@@ -1,0 +1,121 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/net/clock"
+)
+
+const (
+	memoryLimit = 1 << 30 // of a peer
+	sampleEvery = 100 * time.Millisecond
+	clockTicks  = 100 // in a second, in /proc/PID/stat
+)
+
+// groupPrefix begins the paths of the control groups of the trial with this directory. They lie below the caller's
+// group, whose limits so still apply. It is "" without the memory controller of cgroup v1.
+func groupPrefix(dir string) string {
+	text, _ := os.ReadFile("/proc/self/cgroup")
+	for line := range strings.Lines(string(text)) {
+		if _, own, ok := strings.Cut(strings.TrimSpace(line), ":memory:"); ok {
+			return filepath.Join("/sys/fs/cgroup/memory", own, filepath.Base(dir)+"-")
+		}
+	}
+	return ""
+}
+
+// removeGroups removes the control groups of a trial that has ended.
+func removeGroups(dir string) {
+	if prefix := groupPrefix(dir); prefix != "" {
+		groups, _ := filepath.Glob(prefix + "*")
+		for _, group := range groups {
+			if err := os.Remove(group); err != nil {
+				fmt.Fprintln(os.Stderr, "home:", err)
+			}
+		}
+	}
+}
+
+// load is the use of memory and processor by a machine's processes.
+type load struct {
+	own, peak, mapped float64 // MiB: now, at most, and at most with mapped files
+	seconds           float64
+}
+
+// gauge follows the load of a machine across restarts, and moves its new processes into its control group.
+type gauge struct {
+	network, group string
+
+	mu    sync.Mutex
+	ticks map[string]float64 // by process
+	load  load
+}
+
+// confine limits the memory of a machine, with its page cache, if the kernel allows that.
+func (t *trial) confine(m *machine) *gauge {
+	g := &gauge{network: t.networkOf(m), ticks: map[string]float64{}}
+	if prefix := groupPrefix(os.TempDir()); prefix != "" && os.Mkdir(prefix+m.peer.Name(), 0o755) == nil {
+		g.group = prefix + m.peer.Name()
+		t.check(os.WriteFile(g.group+"/memory.limit_in_bytes", fmt.Append(nil, memoryLimit), 0))
+	} else {
+		t.Logf("no control group: the memory of %s is measured, but not limited", m.peer.Name())
+	}
+	go func() {
+		for range clock.Ticks(t.ctx, sampleEvery) {
+			g.sample()
+		}
+	}()
+	return g
+}
+
+// sample returns the load since the last reset.
+func (g *gauge) sample() load {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	var own, mapped float64
+	processes, _ := filepath.Glob("/proc/[0-9]*")
+	for _, p := range processes {
+		if in, _ := os.Readlink(p + "/ns/net"); in != g.network || p == "/proc/1" {
+			continue
+		}
+		stat, _ := os.ReadFile(p + "/stat")
+		_, after, _ := strings.Cut(string(stat), ") ")
+		fields := strings.Fields(after)
+		if len(fields) < 13 {
+			continue // it has ended
+		}
+		if _, known := g.ticks[p]; !known && g.group != "" {
+			_ = os.WriteFile(g.group+"/cgroup.procs", []byte(filepath.Base(p)), 0) // it may have ended
+		}
+		user, _ := strconv.ParseFloat(fields[11], 64)
+		system, _ := strconv.ParseFloat(fields[12], 64)
+		g.load.seconds += (user + system - g.ticks[p]) / clockTicks
+		g.ticks[p] = user + system
+		anonymous, _ := counter{"status", "RssAnon:"}.read(p)
+		resident, _ := counter{"status", "VmRSS:"}.read(p)
+		own, mapped = own+anonymous/1024, mapped+resident/1024
+	}
+	g.load.own, g.load.peak, g.load.mapped = own, max(g.load.peak, own), max(g.load.mapped, mapped)
+	return g.load
+}
+
+// reset begins a new measurement, and returns the present memory.
+func (g *gauge) reset() float64 {
+	own := g.sample().own
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.load = load{}
+	return own
+}
+
+// exceeded reports whether the machine needed more memory than its limit.
+func (g *gauge) exceeded() bool {
+	kills, _ := counter{"memory.oom_control", "oom_kill "}.read(g.group)
+	return kills > 0 || g.sample().peak > memoryLimit>>20
+}

@@ -1,0 +1,221 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/admin"
+)
+
+const (
+	pastGrace = 5 * time.Minute // the rest of an absence of 15 minutes
+	degraded  = 6               // exit code
+)
+
+// unplug stops a peer, and takes its hard disks away.
+func (a *archive) unplug(m *machine) {
+	m.peer.Terminate()
+	for _, d := range a.disks[m] {
+		d.Unplug(a)
+	}
+}
+
+// absence lets the server run without its disks, until the drive has done all that it does about that.
+func (a *archive) absence() {
+	a.unplug(a.server)
+	a.up(a.server, "--repair-after", grace.String())
+	a.measure("the absence", func() {
+		time.Sleep(grace + settleTime)
+		a.settle(pastGrace)
+	})
+	a.tell("extents below their copies then", float64(a.status().Repair.ExtentsBelowTarget))
+	a.require(a.status().Cluster.Health != "healthy", "status tells of the absent disk")
+}
+
+func (a *archive) plugIn() {
+	for _, d := range a.disks[a.server] {
+		d.Plug(a)
+	}
+	a.awaitDisks()
+}
+
+// awaitDisks waits until the server uses all its hard disks.
+func (a *archive) awaitDisks() {
+	a.until("disks in use", func() bool {
+		list, err := a.server.peer.Admin.Disks(a.ctx, true)
+		return err == nil && len(list.Peers[0].Disks) > 1 &&
+			!slices.ContainsFunc(list.Peers[0].Disks, func(d admin.Disk) bool { return d.State != admin.DiskOK })
+	})
+}
+
+func (a *archive) awaitHealth() bool {
+	return a.until("a healthy drive", func() bool {
+		st := a.status()
+		return st.Cluster.Health == "healthy" && !st.Repair.Uncounted && st.Repair.ExtentsBelowTarget == 0
+	})
+}
+
+// diskReturns has only 1 MiB for replacements meanwhile.
+func (a *archive) diskReturns() {
+	a.absence()
+	c := a.measure("until healthy, durable and idle", func() {
+		if a.plugIn(); a.awaitHealth() {
+			a.wait(a.server, "durable", a.server.mount)
+			a.settle(time.Minute)
+		}
+	})
+	a.tell("% of its bytes received, with metadata", 100*c.received/a.share)
+	a.tell("% of its bytes written again", 100*float64(c.disk.Written)/a.share)
+	a.tell("% of its bytes read", 100*float64(c.disk.Read)/a.share)
+	a.check(a.readSample(sampleSize))
+}
+
+func (a *archive) diskReturnsAlone() {
+	a.absence()
+	a.desktop.peer.Terminate()
+	a.until("unreadable data in status", func() bool { return a.status().Repair.UnreadableBytes > 0 })
+	var readable bool
+	c := a.measure("until readable", func() {
+		a.plugIn()
+		readable = a.until("readable files", func() bool {
+			return a.status().Repair.UnreadableBytes == 0 && a.readSample(1) == nil
+		})
+	})
+	if a.tell("% of its bytes read", 100*float64(c.disk.Read)/a.share); readable {
+		a.check(a.readSample(sampleSize))
+	}
+	a.up(a.desktop)
+	a.measure("until healthy with the desktop", func() { a.awaitHealth() })
+}
+
+// swapDisks gives up the hard disks of the machines. Before that it adds empty ones, and calls between.
+func (a *archive) swapDisks(between func(), machines ...*machine) {
+	old := map[string]*machine{}
+	for _, m := range machines {
+		for _, d := range a.disks[m] {
+			old[d.Dir] = m
+		}
+		a.unplug(m)
+	}
+	for _, m := range machines {
+		m.peer.Up("--repair-after", "1h")
+	}
+	for _, m := range machines {
+		a.wait(m, "ready")
+		for _, d := range a.newDisks(m) {
+			a.ctl(m, "disk", "add", d.Dir+offered)
+		}
+	}
+	between()
+	for dir, m := range old {
+		a.command(m, 0, "disk", "remove", "--force-lost", dir)
+		a.check(unix.Mount("tmpfs", dir, "tmpfs", 0, "")) // the disk's cleanup expects a mount
+	}
+}
+
+// replaceDisk takes the rate between the first tenth and the last one, because the waits at both ends do not grow.
+func (a *archive) replaceDisk() {
+	a.swapDisks(func() {}, a.server)
+	var rate float64
+	c := a.measure("until healthy", func() {
+		written := func() float64 { return float64(a.diskWork().Written) }
+		empty := written()
+		a.until("the first copies", func() bool { return written() > empty+a.share/10 })
+		began, first := time.Now(), written()
+		a.until("most copies", func() bool { return written() > a.share*9/10 })
+		rate = (written() - first) / time.Since(began).Seconds()
+		a.awaitHealth()
+	})
+	if rate > 0 {
+		a.plan("by the clock", a.share/rate)
+		a.plan("of disk time", c.disk.Time.Seconds()*a.share/float64(c.disk.Written))
+	}
+	a.desktop.peer.Terminate()
+	a.check(a.files.read(a.server.mount))
+}
+
+// largeLoss loses all files with the disks of two machines. Then a photo on the server's new disk rots.
+func (a *archive) largeLoss() {
+	photo := files{"photo", 1, photoSize}
+	a.ctl(a.server, "layout", "set", a.server.mount, fmt.Sprintf("unit=%d,copies=%d", fullExtent, len(a.machines)))
+	var segment string
+	a.swapDisks(func() {
+		a.until("room on the new disks", func() bool {
+			return !slices.ContainsFunc(a.status().Peers, func(p admin.PeerStatus) bool {
+				return p.CapacityBytes < photoSize
+			})
+		})
+		a.check(photo.store(a.server.mount))
+		a.until("the photo's copies", func() bool {
+			return a.lackingExtents(a.server, photo.names()[0], len(a.machines)) == 0
+		})
+		segment = a.largest(segmentsOn(a.disks[a.server]...))
+	}, a.server, a.desktop)
+	a.countLoss()
+	healed := a.status().Repair.Here.Healed
+	a.flip(segment, 0.5)
+	a.measure("a rotten photo is healed", func() {
+		a.require(a.fsck(0, filepath.Join(a.server.mount, photo.dir)).Bad > 0, "fsck finds the rot")
+		a.until("a healed photo", func() bool {
+			return a.status().Repair.Here.Healed > healed &&
+				a.lackingExtents(a.server, photo.names()[0], len(a.machines)) == 0
+		})
+	})
+	a.desktop.peer.Terminate()
+	a.evict(filepath.Join(a.server.mount, photo.dir))
+	a.require(photo.read(a.server.mount) == nil, "the photo can be read without the desktop")
+}
+
+func (a *archive) countLoss() {
+	least := a.files.bytes()
+	list, err := a.server.peer.Admin.Disks(a.ctx, false)
+	a.check(err)
+	for _, p := range list.Peers {
+		for _, d := range p.Disks {
+			if d.Data { // it may have got up to 1 MiB of copies
+				least -= float64(d.StoredBytes)
+			}
+		}
+	}
+	if *stripes {
+		least /= 8 // the third peer has a part of the data
+	}
+	a.measure("status counts it", func() {
+		a.until("the total in status", func() bool {
+			r := a.status().Repair
+			return !r.Uncounted && float64(r.UnreadableBytes) >= least
+		})
+	})
+	var found admin.Fsck
+	args := []string{"--quick"}
+	if help, _ := a.server.peer.Ctl("fsck", "--help"); strings.Contains(help, "--all") {
+		args = append(args, "--all")
+	}
+	a.measure("fsck lists it", func() { found = a.fsck(degraded, args...) })
+	listed, lost := map[string]bool{}, int64(0)
+	for _, f := range found.Damaged {
+		if strings.HasPrefix(strings.TrimPrefix(f.Path, a.server.mount), "/"+a.files.dir+"/") {
+			listed[f.Path] = true
+			for _, r := range f.Ranges {
+				lost += r.Bytes
+			}
+		}
+	}
+	counted := a.status().Repair.UnreadableBytes
+	a.tell("% of the files' bytes that status calls unreadable", 100*float64(counted)/a.files.bytes())
+	a.tell("% of the files that fsck lists", 100*float64(len(listed))/float64(a.files.count))
+	a.require(counted == lost || *stripes || *history > 0, "status and fsck have the same total")
+	a.require(!found.More && float64(len(listed)*a.files.size) >= least, "fsck lists every file")
+}
+
+func (a *archive) fsck(code int, args ...string) (found admin.Fsck) {
+	out := a.command(a.server, code, append([]string{"fsck", "--json"}, args...)...)
+	a.require(json.Unmarshal(out, &found) == nil, "fsck prints its result")
+	return found
+}
