@@ -8,7 +8,10 @@ import (
 	"dfs/blockstore/blockset"
 	blockmem "dfs/blockstore/mem"
 	"dfs/blockstore/placement"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/cluster"
 )
 
 // returning is a store whose disk misses deletes.
@@ -63,5 +66,63 @@ func TestReturnedDiskHasTheLastCopy(t *testing.T) {
 		}
 		pass("afterwards", 1, 0)
 		r.same(ino, data)
+	}
+}
+
+// giveUpOn takes a peer out of the locations of a file, while its store misses the deletes.
+func (r *rig) giveUpOn(i int, ino meta.Ino) *repair.Reclaimer {
+	store := &returning{Store: r.stores[i]}
+	r.drops[i].Store = store
+	for _, e := range r.extents(ino) {
+		next := e
+		next.Location.Peers = repair.Without(e.Holders(), r.ids[i:i+1])
+		r.do(meta.Replace{Ino: ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
+	}
+	r.settle()
+	r.settle()
+	return &repair.Reclaimer{Self: r.ids[i], View: r.newest, Store: store, Propose: r.propose}
+}
+
+func TestReturnedCopiesShareOpsAndReplaceNoneUnread(t *testing.T) {
+	r := newRig(t, 2)
+	ino, data := r.file("f", two), blocks(100, 1)
+	for off := 0; off < len(data); off += blockstore.Size {
+		r.mustWrite(ino, int64(off), data[off:off+blockstore.Size])
+	}
+	r.quiet()
+	x := r.giveUpOn(0, ino)
+	rotten := r.extents(ino)[7].Span.Extent
+	r.stores[0].Rot(rotten, 0)
+	before := r.proposed()
+	if n, _, err := x.Pass(ctx, r.view()); n != 100 || r.proposed()-before != 2 || r.below() > 0 || err != nil {
+		t.Fatalf("%d copies were entered with %d ops: %v", n, r.proposed()-before, err)
+	}
+	release := repair.ReleaseOf(r.extents(ino)[7], r.ids[0])
+	if r.gate().Check(ctx, release); release.Err == nil {
+		t.Error("the good copy may go")
+	}
+	r.same(ino, data)
+}
+
+func TestLeaderCopiesNothingThatAReturningDiskHas(t *testing.T) {
+	r := newRig(t, 2)
+	ino := r.file("f", two)
+	r.mustWrite(ino, 0, blocks(10, 1))
+	r.mustWrite(ino, 10*blockstore.Size, blocks(10, 2))
+	r.quiet()
+	x, g := r.giveUpOn(0, ino), r.gate()
+	r.stores[0].Lose(r.extents(ino)[1].Span.Extent)
+	g.Members = func() cluster.View {
+		v := r.view()
+		v.Find(r.ids[0]).Surveying = true
+		return v
+	}
+	g.Indexed = func(ctx context.Context, _ cluster.PeerID, id blockstore.ID) blockset.Set {
+		live, _ := x.Store.Live(ctx, id)
+		return live
+	}
+	r.electWith(g)
+	if raised, left := r.raise(); raised != 1 || left != 1 {
+		t.Errorf("%d extents were copied, and %d left; want only the one that the disk lacks", raised, left)
 	}
 }
