@@ -160,3 +160,19 @@ func TestDurableCountsNoCopyOnAnAbsentDisk(t *testing.T) {
 		c.Await("the drive is durable again", func() error { return unless(scanAndWalk(c.a)) })
 	})
 }
+
+func TestDurableScanKnowsStripesAndAbsentPeers(t *testing.T) {
+	runFarCase(t, 3, func(c *farCase) {
+		c.Must(c.a.Use(func(d Mount) error { return d.SaveFile("/film", c.dice.bytes(miB)) }))
+		c.convertToStripes("/")
+		c.Await("the stripes are durable", func() error {
+			return unless(len(extentsOf(c.a, "/film")[0].Replicas) == 3 && scanAndWalk(c.a))
+		})
+		for i, m := range c.members[1:] {
+			m.Crash()
+			if time.Sleep(noticedWithin); scanAndWalk(c.a) != (i == 0) {
+				c.Failf("a wrong answer without %d peers", i+1)
+			}
+		}
+	})
+}

@@ -1,0 +1,21 @@
+package upkeep
+
+import (
+	"slices"
+	"testing"
+
+	"dfs/blockstore"
+)
+
+func TestLocateSurvivesTheWire(t *testing.T) {
+	var got locate
+	sent := locate{[]blockstore.ID{{1}, {2, 3}}}
+	b := sent.Append(nil)
+	if err := got.Decode(b); err != nil || !slices.Equal(got.extents, sent.extents) {
+		t.Errorf("%v (%v)", got, err)
+	}
+	large := locate{make([]blockstore.ID, locateMax+1)}
+	if got.Decode(b[:len(b)-1]) == nil || got.Decode(large.Append(nil)) == nil {
+		t.Error("a bad request is accepted")
+	}
+}
