@@ -130,7 +130,8 @@ func TestScrubReadsDisksAtOnce(t *testing.T) {
 		x.Start()
 		x.run(func() { time.Sleep(extents * extentTime / 4) })
 		x.run(func() { time.Sleep(extents * extentTime / 4) })
-		if st := x.State(); st.Passes != 1 || st.Extents != extents || h.reads.Load() < extents || h.crowded.Load() > 0 {
+		if st := x.State(); st.Passes != 1 || st.Extents != extents || h.reads.Load() < extents ||
+			h.crowded.Load() > 0 {
 			t.Errorf("%d reads, %d beside another one: %+v", h.reads.Load(), h.crowded.Load(), st)
 		}
 	})
