@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dfs/net/fault"
+	"dfs/net/simnet"
 )
 
 // TestLearnerCatchesUpBySnapshot cuts the log's beginning before a new peer joins, and again while a peer is away.
@@ -98,6 +99,40 @@ func TestStoppedWhileASnapshotIsInstalled(t *testing.T) {
 		c.agree()
 		if r.resets > 2 { // the leader may not know of the first snapshot, and send another
 			t.Errorf("%d snapshots", r.resets)
+		}
+	})
+}
+
+func TestLongTransferContinuesAfterAnOutage(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newPeers(t, 2)
+		l, r := c.all[0], c.all[1]
+		for i := range 600 { // a chunk for each
+			l.mustPropose(fmt.Sprint(i))
+		}
+		l.stop()
+		l.o.Keep, l.o.KeepBytes, l.machine.durable = 1, 1, l.machine.applied
+		l.start()
+		for l.Status().First == 1 {
+			l.mustPropose(fmt.Sprint(time.Now()))
+			time.Sleep(time.Second)
+		}
+		l.stop()
+		l.o.Keep, l.o.KeepBytes = 0, 0
+		l.start()
+		c.net.SetConditions(simnet.Conditions{Min: 50 * time.Millisecond})
+		c.members(1)
+		time.Sleep(45 * time.Second)
+		if r.machine.begun.Load() != 1 || len(r.machine.list()) > 0 {
+			t.Fatal("no transfer is under way")
+		}
+		c.net.Isolate(r.id)
+		l.mustPropose("meanwhile")
+		time.Sleep(30 * time.Second)
+		c.net.Heal()
+		time.Sleep(2 * time.Minute)
+		if c.agree(); r.machine.begun.Load() != 1 {
+			t.Fatalf("%d transfers", r.machine.begun.Load())
 		}
 	})
 }

@@ -40,7 +40,8 @@ type journal struct {
 	later string // an op that this machine does not know; "": none
 	early string // an op that others do not know yet, according to this machine; "": none
 
-	restored func() // nil, or called when a snapshot is installed, before any caller knows of it
+	begun    atomic.Int32 // calls of Restore
+	restored func()       // nil, or called when a snapshot is installed, before any caller knows of it
 }
 
 // Prepare and Unprepare implement raft.Preparer.
@@ -211,6 +212,7 @@ func (s *journalSnap) Next() ([]byte, error) {
 }
 
 func (j *journal) Restore(index uint64, next func() ([]byte, error)) error {
+	j.begun.Add(1)
 	fresh := newJournal()
 	for {
 		b, err := next()

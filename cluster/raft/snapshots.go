@@ -24,6 +24,7 @@ const (
 	pulledIdle = 10 * time.Minute // or after this, if a chunk may still be on its way
 	chunkTime  = 5 * time.Second  // for a request that stands still
 	chunkTries = 3
+	chunkAgain = time.Second // between two rounds of such tries
 	chunkMax   = 1<<20 + 64<<10
 )
 
@@ -342,10 +343,20 @@ func (g *Group) pull(
 	}
 	var lost error
 	var n uint64
+	var invested time.Duration // in the chunks so far
 	err = g.o.Machine.Restore(opened.index, func() ([]byte, error) {
 		n++
 		var chunk snapChunk
-		lost = g.call(ctx, from, &snapNext{opened.id, n}, &chunk)
+		// A new pull would begin with the first chunk, so waiting for the peer is worth the time that it would lose.
+		for end := g.o.Now() + min(invested, pulledIdle); ; {
+			began := g.o.Now()
+			if lost = g.call(ctx, from, &snapNext{opened.id, n}, &chunk); lost == nil {
+				invested += g.o.Now() - began
+			}
+			if !unanswered(lost) || g.o.Now()+chunkAgain > end || !clock.Sleep(ctx, chunkAgain) {
+				break
+			}
+		}
 		if lost == nil && chunk.n != n {
 			lost = fault.New("snapshot", fault.Invalid, "chunk %d for %d", chunk.n, n)
 		}
@@ -376,14 +387,15 @@ func (g *Group) call(ctx context.Context, to cluster.PeerID, req, reply wire.Mes
 		one, cancel := progress.WithPatience(ctx, limit)
 		err = g.o.Transport.Call(one, to, req, reply)
 		cancel()
-		if err == nil || ctx.Err() != nil {
-			return err
-		}
-		if k := fault.KindOf(err); k != fault.Timeout && k != fault.Unreachable {
+		if !unanswered(err) || ctx.Err() != nil {
 			return err
 		}
 	}
 	return err
+}
+
+func unanswered(err error) bool {
+	return err != nil && (fault.KindOf(err) == fault.Timeout || fault.KindOf(err) == fault.Unreachable)
 }
 
 // rebuild fetches the state for a log that no longer has its first entry.
