@@ -10,11 +10,11 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/fs/meta"
+	"dfs/net/caps"
 	"dfs/net/cluster"
 )
 
-// spansMax limits the unconfirmed deletions of one peer that are counted.
-const spansMax = 1 << 20
+var freedStep = caps.New("unconfirmed deletions in memory", 4096, 1)
 
 // wholeTrash is the depth of a trial that may use all entries.
 const wholeTrash = math.MaxInt
@@ -42,6 +42,23 @@ type choice struct {
 	freed     map[cluster.PeerID]int64 // with the bytes that are freed anyway
 }
 
+// countFreed counts all deletions that a peer has not confirmed. With fewer, entries would go for room that is coming.
+func (c *chooser) countFreed(p cluster.PeerID) error {
+	for after := uint64(0); ; {
+		freed, err := c.v.FreedFor(p, after, freedStep.Max())
+		spans := 0
+		for _, f := range freed {
+			after, spans = f.Index, spans+len(f.Spans)
+			for _, s := range f.Spans {
+				c.besides[p] += s.Bytes()
+			}
+		}
+		if err != nil || !freedStep.Full(spans) {
+			return err
+		}
+	}
+}
+
 // begin counts the room that is being freed, and returns it. At least the room in earlier is assumed.
 func (c *chooser) begin(earlier map[cluster.PeerID]int64) (coming map[cluster.PeerID]int64, err error) {
 	c.besides, c.utmost = map[cluster.PeerID]int64{}, map[int]outcome{}
@@ -49,14 +66,8 @@ func (c *chooser) begin(earlier map[cluster.PeerID]int64) (coming map[cluster.Pe
 		if !placement.Known(&p) {
 			continue
 		}
-		freed, err := c.v.FreedFor(p.ID, 0, spansMax)
-		if err != nil {
+		if err := c.countFreed(p.ID); err != nil {
 			return nil, err
-		}
-		for _, f := range freed {
-			for _, s := range f.Spans {
-				c.besides[p.ID] += s.Bytes()
-			}
 		}
 	}
 	f, err := c.without(nil)

@@ -42,7 +42,8 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 	c, cause, vain := choice{}, meta.GaveWay, false
 	if t, err = o.v.Trash(); err == nil && t.Entries > most {
 		cause = meta.OverLimit
-		c.entries, err = o.take(ctx, int(min(t.Entries-most+most/entriesSlack, 8*stepMax)), pg.late.protected())
+		excess := min(t.Entries-most+most/entriesSlack, 8*uint64(stepMax.Max()))
+		c.entries, err = o.take(ctx, int(excess), pg.late.protected())
 	} else if err == nil {
 		among := &chooser{v: o.v, members: members, order: o, open: pg.inUse(), barren: barren}
 		c, vain, err = pg.look(ctx, among, needs, t)

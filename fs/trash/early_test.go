@@ -10,6 +10,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/datadir"
 	"dfs/fs/meta"
+	"dfs/net/caps"
 	"dfs/net/cluster"
 )
 
@@ -61,6 +62,21 @@ func TestTrashGivesWay(t *testing.T) {
 	if s, _ := r.view().Trash(); s.GaveWayAt == 0 || r.events != 1 {
 		t.Errorf("%+v, with %d events", s, r.events)
 	}
+}
+
+func TestAllUnconfirmedDeletionsCountAsRoom(t *testing.T) {
+	caps.Shrink(t)
+	r := withFive(t)
+	r.lack(14)
+	r.leaves("/3 /4 /5")
+	orphans, err := r.view().Orphans(0, 100)
+	r.must(err)
+	for _, ino := range orphans {
+		r.do(meta.Reap{Inos: []meta.Ino{ino}})
+	}
+	r.pg.Begin()
+	r.lack(14)
+	r.leaves("/3 /4 /5")
 }
 
 func TestBatchesGrowWhileWritesUseThem(t *testing.T) {

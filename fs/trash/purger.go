@@ -8,12 +8,14 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/fs/meta"
+	"dfs/net/caps"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 )
 
+var stepMax = caps.New("entries of the trash in a step", 1<<14, 4)
+
 const (
-	stepMax     = 1 << 14 // entries that one step drops
 	expireEvery = 2 * time.Second
 	uptimeEvery = 10 * time.Minute // how often the uptime is logged
 )
@@ -85,7 +87,7 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	pg.noteWants(t, now)
 	var due []meta.Trashed
 	if t.Entries > 0 && now.Sub(pg.expired).Abs() >= expireEvery {
-		if due, err = expired(v, now, pg.uptime); err == nil && len(due) < stepMax {
+		if due, err = expired(v, now, pg.uptime); err == nil && !stepMax.Full(len(due)) {
 			pg.expired = now
 		}
 		due = pg.withoutRescuable(v, due)
@@ -145,7 +147,7 @@ func expired(v *meta.Image, now time.Time, uptime time.Duration) (due []meta.Tra
 					break
 				}
 			}
-			if len(due) >= stepMax {
+			if stepMax.Full(len(due)) {
 				return due, err
 			}
 		}
