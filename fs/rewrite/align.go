@@ -26,8 +26,20 @@ import (
 // The given function is called before each batch, and returns an error if Align must end. Align returns how many
 // records it has changed, and how many it could not change.
 func (rw *Rewriter) Align(ctx context.Context, may func() error) (aligned, left int, err error) {
+	for {
+		models := map[blockstore.ID]model{}
+		n, left, err := rw.alignSome(ctx, may, models)
+		if aligned += n; err != nil || n == 0 || !sharedMax.Full(len(models)) {
+			return aligned, left, err
+		}
+	}
+}
+
+// alignSome is Align for as many extents as models has room for.
+func (rw *Rewriter) alignSome(ctx context.Context, may func() error, models map[blockstore.ID]model) (
+	aligned, left int, err error,
+) {
 	members := rw.o.Members()
-	models := map[blockstore.ID]model{}
 	if err := rw.eachShared(ctx, may, func(v *meta.Image, list []meta.MapEntry) error {
 		return findModels(v, members, list, models)
 	}); err != nil || len(models) == 0 {
@@ -113,7 +125,7 @@ func findModels(v *meta.Image, members cluster.View, list []meta.MapEntry, model
 			m.fill += float64(p.Stored) / float64(max(1, p.Capacity))
 		}
 		old, known := models[e.Span.Extent]
-		if !reliable || known && !m.better(old) || !known && len(models) == sharedMax {
+		if !reliable || known && !m.better(old) || !known && sharedMax.Full(len(models)) {
 			continue
 		}
 		shared, err := v.Shared(e.Span.Extent)

@@ -13,6 +13,7 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/caps"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -37,8 +38,9 @@ type Balancing struct {
 // Shared remembers the extents that several files name, and that have moved in this run. The other names follow
 // without a copy, and only then the old peer deletes its own. The zero value remembers nothing.
 type Shared struct {
-	moved map[blockstore.ID]*move // a nil one is about to move
-	more  bool                    // some were moved in the last walk, which may have passed other names before
+	moved   map[blockstore.ID]*move // a nil one is about to move
+	more    bool                    // some were moved in the last walk, which may have passed other names before
+	emptied bool                    // the last walk has emptied a full table, so further extents can move
 }
 
 // Unfinished reports whether some names have yet to follow.
@@ -50,7 +52,7 @@ func (s *Shared) begin(id blockstore.ID) bool {
 	if s.moved == nil {
 		s.moved = map[blockstore.ID]*move{}
 	}
-	if m, known := s.moved[id]; known && m == nil || !known && len(s.moved) >= sharedMax {
+	if m, known := s.moved[id]; known && m == nil || !known && sharedMax.Full(len(s.moved)) {
 		return false
 	}
 	s.moved[id] = nil
@@ -66,8 +68,8 @@ func (s *Shared) end(m *move) {
 	s.moved[m.Extent.Span.Extent], s.more = m, true
 }
 
-// sharedMax is how many shared extents move in one run at most.
-const sharedMax = 1 << 18
+// sharedMax is how many shared extents move before their other names must follow.
+var sharedMax = caps.New("shared extents that move", 1<<18, 3)
 
 // follows returns the move that another name of an extent has made, if kept can do the same.
 func (s *Shared) follows(kept meta.MapEntry) (from, to cluster.PeerID, ok bool) {
@@ -106,7 +108,7 @@ func (m *move) peers() []cluster.PeerID {
 // So the number of copies never drops during a move.
 func (rw *Rewriter) Balance(ctx context.Context, o Balancing) error {
 	var at meta.Place
-	o.Shared.more = false
+	o.Shared.more, o.Shared.emptied = false, false
 	for done := false; !done; {
 		began := time.Now()
 		moves, next, last, err := rw.chooseMoves(o, at)
@@ -140,6 +142,9 @@ func (rw *Rewriter) Balance(ctx context.Context, o Balancing) error {
 			rw.moveSome(ctx, o, moves[:n])
 			moves = moves[n:]
 		}
+	}
+	if s := o.Shared; !s.more && sharedMax.Full(len(s.moved)) { // all names have followed
+		*s = Shared{emptied: true}
 	}
 	return ctx.Err()
 }

@@ -203,6 +203,9 @@ func (b *balancer) goOn(ctx context.Context, run state.Balancing) error {
 	}
 	err = b.rw.Balance(ctx, walk)
 	b.walks, b.walked = b.walks+1, time.Now()
+	if b.shared.emptied { // the table has limited these walks, so they do not count
+		b.walks, b.moved = 1, true
+	}
 	if err != nil && fault.KindOf(err) != fault.Canceled {
 		return err
 	}

@@ -1,9 +1,11 @@
 package rewrite
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"dfs/cluster/striping"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/caps"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -28,10 +31,12 @@ import (
 // Package striping decides what shares a stripe, and when.
 const (
 	stripeLook = 4 << 10 // extents per view
-	sharedMost = 1 << 16 // blocks of which several files are known, and others still looked for
 
 	_ = uint(meta.PackMax - striping.MaxPieces) // one op can name all pieces of a stripe
 )
+
+// sharedMost limits the spans of which some names are known, and others still looked for.
+var sharedMost = caps.New("shared pieces in a conversion", 1<<16, 4)
 
 // Conversion is the task of Convert.
 type Conversion struct {
@@ -42,6 +47,8 @@ type Conversion struct {
 	Pack  bool // small files are packed, too (pack.go)
 	// Changes, unless nil, limits a walk without Files to the files that may have work left.
 	Changes *Changes
+	// From is the Next of the previous walk. Shared pieces before it are left alone.
+	From blockstore.Span
 }
 
 // Converted is the result of Convert.
@@ -57,7 +64,12 @@ type Converted struct {
 
 	Packed int  // pieces of small files that were moved into packs
 	Unripe bool // more of them may be packed later
+
+	Next blockstore.Span // the shared pieces from here on had no room in this walk; zero if all had
 }
+
+// Partial reports whether another walk must continue at Next.
+func (c Converted) Partial() bool { return c.Next != blockstore.Span{} }
 
 // Convert walks over all extents once and converts those that are not stored as their files' layouts ask. Two
 // conversions must not run at the same time.
@@ -208,11 +220,17 @@ func (c *converting) add(ctx context.Context, found meta.Convertibles) error {
 // sharing returns u and all other pieces that name the same blocks, once all of them were seen. Then they can name the
 // same blocks of a stripe. If they have different layouts, they are not converted.
 func (c *converting) sharing(u meta.Convertible) []meta.Convertible {
-	list := c.shared[u.Extent.Span]
-	if list == nil && len(c.shared) == sharedMost {
-		return nil // the next walk sees it again
+	if c.shared[u.Extent.Span] == nil && c.covers(u.Extent.Span) && sharedMost.Full(len(c.shared)) {
+		later := slices.SortedFunc(maps.Keys(c.shared), compareSpans)[len(c.shared)*3/4:]
+		for _, s := range later {
+			delete(c.shared, s)
+		}
+		c.done.Next = later[0]
 	}
-	list = append(list, u)
+	if !c.covers(u.Extent.Span) {
+		return nil
+	}
+	list := append(c.shared[u.Extent.Span], u)
 	if len(list) < int(u.Names) {
 		c.shared[u.Extent.Span] = list
 		return nil
@@ -224,6 +242,16 @@ func (c *converting) sharing(u meta.Convertible) []meta.Convertible {
 		return nil
 	}
 	return list
+}
+
+// covers reports whether this walk collects the names of a shared span. Walks take the spans in turns, because those
+// that can never be converted would fill the table each time.
+func (c *converting) covers(s blockstore.Span) bool {
+	return compareSpans(s, c.o.From) >= 0 && (!c.done.Partial() || compareSpans(s, c.done.Next) < 0)
+}
+
+func compareSpans(a, b blockstore.Span) int {
+	return cmp.Or(bytes.Compare(a.Extent[:], b.Extent[:]), cmp.Compare(a.First, b.First), cmp.Compare(a.Count, b.Count))
 }
 
 // put adds pieces with the same blocks to a stripe, and makes the one before if it is full.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"dfs/blockstore"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
 	"dfs/cluster/striping"
@@ -30,14 +31,16 @@ const (
 // convertJob stores files that were left alone as their layouts ask, and packs small ones.
 func (j *Jobs) convertJob() job.Job {
 	calm := cmp.Or(j.o.ConvertAfter, striping.Calm)
+	var from blockstore.Span
 	return job.Job{
 		Name: "conversion", Every: min(max(calm/4, job.Often), striping.Every), Level: level.Stripes,
-		Step:    func(ctx context.Context) (job.Result, error) { return j.convertAll(ctx, calm) },
+		Step:    func(ctx context.Context) (job.Result, error) { return j.convertAll(ctx, calm, &from) },
 		Failure: "files are not stored as their layouts ask yet",
 	}
 }
 
-func (j *Jobs) convertAll(ctx context.Context, calm time.Duration) (job.Result, error) {
+// convertAll is one step of convertJob. It advances from, see Conversion.From.
+func (j *Jobs) convertAll(ctx context.Context, calm time.Duration, from *blockstore.Span) (job.Result, error) {
 	began := time.Now()
 	if dirs, err := j.rw.Relayout(ctx); dirs > 0 || err != nil && ctx.Err() == nil {
 		j.log.Info("files and directories got the new layouts of the directories above them", "directories", dirs,
@@ -48,10 +51,11 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration) (job.Result, 
 	for room, again := (roomWait{}), true; again; {
 		sum := done
 		done, err = j.rw.Convert(ctx,
-			Conversion{Before: began.Add(-calm), Rate: convertRate, Pack: j.packs(), Changes: &j.Changes})
+			Conversion{Before: began.Add(-calm), Rate: convertRate, Pack: j.packs(), Changes: &j.Changes, From: *from})
 		again = room.again(ctx, done, errors.Join(err, done.Err))
 		done.Bytes, done.Stripes, done.Packed = done.Bytes+sum.Bytes, done.Stripes+sum.Stripes, done.Packed+sum.Packed
 	}
+	*from = done.Next
 	if done.Plain {
 		j.FoundPlain(ctx)
 	}
@@ -65,7 +69,7 @@ func (j *Jobs) convertAll(ctx context.Context, calm time.Duration) (job.Result, 
 	switch err = errors.Join(err, done.Err); {
 	case err != nil:
 		return job.More, fmt.Errorf("%d pieces: %w", done.Left, err)
-	case done.Young || done.Unripe || done.Left+done.Recount > 0:
+	case done.Young || done.Unripe || done.Partial() || done.Left+done.Recount > 0:
 		return job.More, nil
 	}
 	return job.Done, nil
@@ -136,11 +140,15 @@ func (j *Jobs) requestsJob() job.Job {
 func (j *Jobs) convertNow(ctx context.Context, r *request) {
 	before, lacking := time.Now().Add(clocksApart), 0
 	var room roomWait
+	var from blockstore.Span
 	for idle := 0; ; idle++ {
 		done, err := j.rw.Convert(ctx,
-			Conversion{Before: before, Rate: requestRate, Files: r.files, Pack: j.packs()})
+			Conversion{Before: before, Rate: requestRate, Files: r.files, Pack: j.packs(), From: from})
 		err = errors.Join(err, done.Err)
 		more := done.Young || done.Left+done.Recount+done.Lacking > 0
+		if !more && err == nil && done.Partial() {
+			from, more, idle = done.Next, true, 0
+		}
 		if done.Bytes > 0 || done.Recount > 0 || done.Lacking < lacking {
 			idle = 0
 		}

@@ -143,7 +143,7 @@ func (e *encrypting) renewSome(ctx context.Context, list []meta.Convertible) (la
 		} else if r.shared && begun[span] {
 			later = append(later, u)
 			continue
-		} else if r.shared && len(e.shared) >= sharedMost {
+		} else if r.shared && sharedMost.Full(len(e.shared)) {
 			e.done.Left++ // the next walk sees it again
 			continue
 		}
