@@ -12,14 +12,15 @@ import (
 	"dfs/blockstore/blockset"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/caps"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
 
-const (
+var (
 	// Most extents that wait for a check. If there are more, all extents that this peer should hold are checked.
-	claimsMax = 1 << 16
-	claimStep = 1 << 14 // of those, extents checked in one Look
+	claimsMax = caps.New("claims", 1<<16, 8)
+	claimStep = caps.New("records in a step of a survey", 1<<14, 32)
 )
 
 // Claims checks the extents that log entries place on this peer. A writer first puts an extent and commits it later. If
@@ -55,9 +56,10 @@ type Claims struct {
 	urgent  bool       // that walk stands for skipped entries
 	at      meta.Place // position of that walk
 
-	mu   sync.Mutex
-	news []meta.MapEntry // extents that are not checked yet
-	many bool            // news overflowed, or entries were skipped: all extents must be checked
+	mu    sync.Mutex
+	news  []meta.MapEntry // extents that are not checked yet
+	again []meta.MapEntry // extents that the next Look checks again
+	many  bool            // news overflowed, or entries were skipped: all extents must be checked
 	// A survey was requested, and has not begun; it has not ended.
 	survey, surveying bool
 	spared            bool // because of Wait, the maps name this peer for extents that it lacks
@@ -65,19 +67,23 @@ type Claims struct {
 
 // Applied takes the changes of an entry after its state can be read. It returns quickly.
 func (c *Claims) Applied(ch *meta.Change) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, k := range ch.Added {
-		if slices.Contains(k.Extent.Holders(), c.Self) {
-			c.add(k)
+		if !slices.Contains(k.Extent.Holders(), c.Self) {
+			continue
+		}
+		if c.news = append(c.news, k); claimsMax.Full(len(c.news) - 1) {
+			c.news, c.many = nil, true
 		}
 	}
 }
 
+// add keeps extents for the next Look. They do not count for the cap, or a walk could restart itself for ever.
 func (c *Claims) add(list ...meta.MapEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.news = append(c.news, list...); len(c.news) > claimsMax {
-		c.news, c.many = nil, true
-	}
+	c.again = append(c.again, list...)
 }
 
 // Reset reports that entries were skipped, so that their extents are unknown.
@@ -119,7 +125,7 @@ func (c *Claims) Look(ctx context.Context) (lost int, done bool, err error) {
 		c.endSurvey()
 		return 0, true, nil
 	}
-	missing, err := c.findMissing(ctx, list)
+	missing, listed, err := c.findMissing(ctx, list)
 	if err != nil {
 		c.add(list...)
 		return 0, false, err
@@ -127,7 +133,10 @@ func (c *Claims) Look(ctx context.Context) (lost int, done bool, err error) {
 	if lost, err = c.giveUp(ctx, missing); err == nil && lost == 0 && !c.walking {
 		c.endSurvey()
 	}
-	return lost, err == nil && lost == 0 && !(c.walking && c.urgent), err
+	if c.walking { // a survey may withdraw copies for half an hour, and new commits do not wait for that
+		return lost, err == nil && !c.urgent && (lost == 0 || !listed), err
+	}
+	return lost, err == nil && lost == 0, err
 }
 
 // take returns the waiting extents, and begins a walk if one is due.
@@ -138,11 +147,14 @@ func (c *Claims) take() (list []meta.MapEntry) {
 	if c.spared && !waits {
 		c.spared, c.survey, c.surveying = false, true, true
 	}
+	if c.many {
+		c.again = nil // the walk finds them
+	}
 	if c.many || c.survey {
 		c.urgent = c.many || c.walking && c.urgent
 		c.many, c.survey, c.walking, c.at = false, false, true, meta.Place{}
 	}
-	list, c.news = c.news, nil
+	list, c.news, c.again = append(c.again, c.news...), nil, nil
 	return list
 }
 
@@ -153,19 +165,22 @@ func (c *Claims) endSurvey() {
 }
 
 // findMissing returns the pieces that the maps place on this peer and that its store lacks. It checks the given
-// extents, and the next ones of the walk.
-func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (missing []meta.MapEntry, err error) {
+// extents, and the next ones of the walk. listed says that some of the given ones are missing.
+func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (
+	missing []meta.MapEntry, listed bool, err error,
+) {
 	v, err := c.View() // at least as new as the entries of the list
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	defer v.Close()
 	var more []meta.MapEntry
 	next, last := c.at, true
 	if c.walking {
-		if more, next, last, err = v.Replicas(c.Self, c.at, claimStep); err != nil {
-			return nil, err
+		if more, next, last, err = v.Replicas(c.Self, c.at, claimStep.Max()); err != nil {
+			return nil, false, err
 		}
+		claimStep.Full(len(more))
 	}
 	type piece struct {
 		ino meta.Ino
@@ -173,34 +188,34 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (missing
 		id  blockstore.ID
 	}
 	seen := map[piece]bool{} // the list and the walk may overlap
-	for _, k := range slices.Concat(list, more) {
+	for i, k := range slices.Concat(list, more) {
 		id := k.Extent.Span.Extent
 		live, err := c.Live(ctx, id)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		if len(blocksOf(k.Extent).Minus(live)) == 0 {
 			continue
 		}
 		if waits, err := v.Awaits(id, c.Self); err != nil {
-			return nil, err
+			return nil, false, err
 		} else if waits && (c.Refused == nil || !c.Refused() || len(k.Extent.Holders()) == 1) {
 			c.add(k) // the Storer will put it
 			continue
 		}
 		pieces, err := v.Pieces(id, k.Ino, k.Extent.Off, k.Extent.Span.Bytes())
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		for _, p := range pieces {
 			at := piece{p.Ino, p.Extent.Off, id}
 			if !seen[at] && slices.Contains(p.Extent.Holders(), c.Self) && len(blocksOf(p.Extent).Minus(live)) > 0 {
-				missing, seen[at] = append(missing, p), true
+				missing, seen[at], listed = append(missing, p), true, listed || i < len(list)
 			}
 		}
 	}
 	c.at, c.walking = next, !last
-	return missing, nil
+	return missing, listed, nil
 }
 
 // giveUp removes this peer from the locations of missing pieces that another peer has, and returns their number. It

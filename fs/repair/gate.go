@@ -41,13 +41,7 @@ type Gate struct {
 	Confirm time.Duration
 
 	mu      sync.Mutex
-	doubted map[blockstore.Span]doubt
-}
-
-// doubt is the finding that some blocks of a span are bad everywhere.
-type doubt struct {
-	blocks uint32
-	since  time.Time
+	doubted doubts
 }
 
 // Release is the wish to give up some copies of a piece or a shard.
@@ -230,23 +224,15 @@ func (g *Gate) allDisks(ctx context.Context, peers []cluster.PeerID) error {
 	return nil
 }
 
-const doubtedMax = 1 << 16 // spans whose loss waits for its confirmation
-
 // confirmed records whether the bad blocks of a span seem lost, and reports whether they have seemed so for Confirm.
 func (g *Gate) confirmed(s blockstore.Span, bad blockset.Set, lost bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !lost {
-		delete(g.doubted, s)
+		g.doubted.forget(s)
 		return false
 	}
-	if g.doubted[s].blocks != bad.Len() {
-		if g.doubted == nil || len(g.doubted) >= doubtedMax {
-			g.doubted = map[blockstore.Span]doubt{}
-		}
-		g.doubted[s] = doubt{bad.Len(), time.Now()}
-	}
-	return time.Since(g.doubted[s].since) >= g.Confirm
+	return g.doubted.repeat(s, bad.Len(), g.Confirm)
 }
 
 // releaseBatch returns the number of releases for the next call of Check.

@@ -8,12 +8,15 @@ import (
 	"sync"
 
 	"dfs/fs/meta"
+	"dfs/net/caps"
 )
 
-const (
-	listMax    = 512     // inodes in one op
-	orphansMax = 1 << 14 // limits a pass over all orphans; rm -rf makes fewer between two passes
-	birthsMax  = 1 << 19 // inodes whose creation the leader remembers; the others wait for absent mounts
+const listMax = 512 // inodes in one op
+
+var (
+	orphansMax = caps.New("orphans in a pass", 1<<14, 4) // rm -rf makes fewer between two passes
+	// The leader remembers the creation of so many inodes. The others wait for absent mounts.
+	birthsMax = caps.New("remembered creations", 1<<19, 4)
 )
 
 // Absent is a session whose mount has no lease. The mount has shown no change from the index Unseen on.
@@ -137,8 +140,8 @@ func (rp *Repairer) nextOrphans(
 
 // followingOrphans continues after the last orphan and then starts again, so that open orphans do not block the others.
 func (rp *Repairer) followingOrphans(v *meta.Image) ([]meta.Ino, error) {
-	list, err := v.Orphans(rp.lastOrphan, orphansMax)
-	if rp.lastOrphan = 0; err == nil && len(list) == orphansMax {
+	list, err := v.Orphans(rp.lastOrphan, orphansMax.Max())
+	if rp.lastOrphan = 0; err == nil && orphansMax.Full(len(list)) {
 		rp.lastOrphan = list[len(list)-1]
 	}
 	return list, err
@@ -233,7 +236,10 @@ func (rp *Repairer) Applied(c *meta.Change) {
 	b := &rp.births
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, ino := range c.Delegated[:min(len(c.Delegated), birthsMax-len(b.recent))] {
+	for _, ino := range c.Delegated {
+		if birthsMax.Full(len(b.recent)) {
+			break
+		}
 		b.recent = append(b.recent, birth{ino, c.Index, c.Session})
 	}
 }
@@ -250,7 +256,7 @@ func (b *births) keep(seen uint64, lookups bool) {
 	if !lookups || b.byIno == nil {
 		b.byIno = map[meta.Ino]birth{}
 	}
-	for _, x := range taken[:min(len(taken), birthsMax-len(b.byIno))] {
+	for _, x := range taken[:min(len(taken), birthsMax.Max()-len(b.byIno))] {
 		b.byIno[x.ino] = x
 	}
 }

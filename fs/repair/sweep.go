@@ -11,6 +11,7 @@ import (
 	"dfs/blockstore/pool"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/caps"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -54,10 +55,9 @@ type SweepState struct {
 	After   blockstore.ID   `json:"after"`   // the last extent that this pass has checked; zero between passes
 }
 
-const (
-	sweepStep  = 1024    // extents per view
-	sweepBatch = 1 << 20 // extents per walk over the maps; each takes 17 bytes of memory
-)
+const sweepStep = 1024 // extents per view
+
+var sweepBatch = caps.New("extents in a walk of the sweep", 1<<20, 16) // each takes 17 bytes of memory
 
 // storedExtent is an extent of the store. mapped says that a walk has seen it in a map.
 type storedExtent struct {
@@ -80,7 +80,7 @@ func (s *Sweeper) Pass(ctx context.Context) (swept int, err error) {
 		var batch []storedExtent
 		err := s.Store.List(ctx, s.State.After, func(id blockstore.ID, _ uint32) bool {
 			batch = append(batch, storedExtent{id: id})
-			return len(batch) < sweepBatch
+			return !sweepBatch.Full(len(batch))
 		})
 		if err != nil || len(batch) == 0 {
 			return swept, err
@@ -94,7 +94,7 @@ func (s *Sweeper) Pass(ctx context.Context) (swept int, err error) {
 				return swept, err
 			}
 		}
-		if len(batch) < sweepBatch { // later extents are not worth another walk
+		if !sweepBatch.Full(len(batch)) { // later extents are not worth another walk
 			return swept, nil
 		}
 	}

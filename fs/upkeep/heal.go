@@ -12,6 +12,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/caps"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/wire"
@@ -101,10 +102,10 @@ func (u *Upkeep) toldOfReplica(f repair.Finding) {
 		"ino", f.Ino, "extent", f.Extent, "offset", f.Off, "blocks", f.Blocks)
 }
 
-const (
-	tellMax   = 4096            // queued reports for other peers; further ones are left to the next read
-	tellAgain = 5 * time.Second // time between two reports of one replica
-)
+// Reports beyond tellMax are left to the next read or scrub.
+var tellMax = caps.New("reports to other peers", 4096, 2)
+
+const tellAgain = 5 * time.Second // time between two reports of one replica
 
 // replica is a peer's copy of an extent.
 type replica struct {
@@ -121,7 +122,7 @@ type badReplicaReports struct {
 }
 
 func newBadReplicaReports() *badReplicaReports {
-	return &badReplicaReports{queue: make(chan replica, tellMax), told: map[replica]time.Time{}}
+	return &badReplicaReports{queue: make(chan replica, tellMax.Max()), told: map[replica]time.Time{}}
 }
 
 // fresh reports whether r was not reported lately.
@@ -131,9 +132,9 @@ func (t *badReplicaReports) fresh(r replica, now time.Time) bool {
 	if now.Sub(t.told[r]) < tellAgain {
 		return false
 	}
-	if len(t.told) >= tellMax {
+	if tellMax.Full(len(t.told)) {
 		maps.DeleteFunc(t.told, func(_ replica, at time.Time) bool { return now.Sub(at) >= tellAgain })
-		if len(t.told) >= tellMax {
+		if tellMax.Full(len(t.told)) {
 			return false
 		}
 	}

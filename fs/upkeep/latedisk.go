@@ -14,7 +14,7 @@ import (
 type heldFindings struct {
 	mu      sync.Mutex
 	holding bool
-	list    []repair.Finding // at most two for each suspect of the healer
+	list    []repair.Finding // at most two for each suspect in the healer's table
 }
 
 // hold reports whether the event about f is delayed.
