@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/net/caps"
 	"dfs/net/cluster"
 	"dfs/net/memnet"
 	"dfs/net/testenv"
@@ -26,6 +27,9 @@ func TestHomes(t *testing.T) {
 	for i := range testenv.ByTier(5, 12, 120) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			dice := newDice(testenv.Seed(t))
+			if i%4 == 1 {
+				caps.Shrink(t)
+			}
 			Run(t, func(h *Home) {
 				size := sizes[i%len(sizes)]
 				s := newStory(h, dice, size)

@@ -1,0 +1,151 @@
+//go:build linux
+
+package home
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"testing"
+	"time"
+
+	"dfs/cmd/dfsd/node"
+	"dfs/net/caps"
+	"dfs/net/testenv"
+)
+
+// TestHomesCrossEachCap plays random events between those that overflow all queues and tables.
+func TestHomesCrossEachCap(t *testing.T) {
+	testenv.NeedAll(t, "it plays a long story")
+	for i := range testenv.ByTier(1, 1, 10) {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			dice := newDice(testenv.Seed(t))
+			caps.Shrink(t)
+			Run(t, func(h *Home) {
+				h.Configure = func(cfg *node.Config) {
+					cfg.BalanceAfter, cfg.SweepEvery = 20*time.Second, time.Minute
+				}
+				w := plainServer
+				w.Capacity, w.Disk = 8*miB, roomy
+				s := storyOf(h, dice, w, w)
+				s.play(opening[0])
+				for _, e := range crowding {
+					s.play(e)
+				}
+				for range 2 {
+					s.play(s.drawEvent(regexp.MustCompile(*only)))
+				}
+				s.checkAllIsFreed()
+			})
+			for name, reached := range caps.Reached() {
+				if !reached {
+					t.Errorf("no event reaches the cap %q", name)
+				}
+			}
+		})
+	}
+}
+
+var crowding = []event{
+	{"the drive fills", always, fill},
+	{"a full disk goes and returns", always, fullDiskReturns},
+	{"many files expire", always, manyFilesExpire},
+	{"many clones move", always, manyClonesMove},
+	{"many files rot", always, manyFilesRot},
+}
+
+// saveMany fills a new directory with equal files.
+func (s *story) saveMany(layout string, files int, data []byte) (dir string, paths []string) {
+	dir = s.newName("/many")
+	s.Must(s.members[0].Use(func(d Mount) error { return d.Mkdir(dir) }))
+	s.giveLayout(dir, layout)
+	for i := range files {
+		paths = append(paths, s.newName(dir+"/"))
+		s.Must(s.members[0].Use(func(d Mount) error { return d.SaveFile(paths[i], data) }))
+	}
+	s.awaitHealth()
+	return dir, paths
+}
+
+func (s *story) checkMany(dir string, files int, data []byte) {
+	seen, err := read(s.anyone(), dir)
+	s.Must(err)
+	s.Must(unless(len(seen) == files))
+	for name, f := range seen {
+		if !bytes.Equal(f.data, data) {
+			s.Failf("%s/%s has other bytes", dir, name)
+		}
+	}
+}
+
+func fullDiskReturns(s *story) {
+	data := s.dice.bytes(40 * kiB)
+	kept, _ := s.saveMany("unit=512", 1, data)
+	removed, _ := s.saveMany("unit=512", 1, data)
+	s.weather.trouble()
+	s.members[1].Stop()
+	plugIn := s.members[0].UnplugDisk()
+	time.Sleep(15 * time.Second)
+	s.members[1].Start()
+	s.Await("the second server is back", s.members[1].Ready)
+	s.discard(removed)
+	time.Sleep(11 * time.Minute) // beyond the grace time
+	plugIn()
+	s.awaitHealth()
+	s.checkMany(kept, 1, data)
+	s.discard(kept)
+}
+
+func manyFilesExpire(s *story) {
+	dir, _ := s.saveMany("copies=2", 12, s.dice.bytes(40*kiB))
+	s.Must(s.anyone().Use(func(d Mount) error { return removeBelow(d, dir) }))
+	s.fsck()
+	s.weather.trouble()
+	for _, m := range s.members {
+		m.Stop()
+	}
+	time.Sleep(60 * 24 * time.Hour)
+	for _, m := range s.members {
+		m.Start()
+	}
+	s.awaitHealth()
+	s.discard(dir)
+}
+
+func manyClonesMove(s *story) {
+	data := s.dice.bytes(miB + kiB) // a smaller copy shares no blocks
+	dir, paths := s.saveMany("copies=2", 10, data)
+	for _, path := range paths {
+		s.Must(s.members[0].Use(func(d Mount) error { return d.CopyFile(path, s.newName(dir+"/z")) }))
+	}
+	s.members = append(s.members, s.Add(plainServer, s.members[0]))
+	s.Await("the new server has its share", func() error {
+		status, err := s.members[2].Status()
+		return unless(err == nil && status.Self.Disks[0].StoredBytes > 5*miB)
+	})
+	s.convertToStripes(dir)
+	for _, path := range paths {
+		s.Await(path+" is in a stripe", func() error {
+			return unless(len(extentsOf(s.members[0], path)[0].Replicas) == 3)
+		})
+	}
+	s.checkMany(dir, 2*len(paths), data)
+	s.discard(dir)
+}
+
+// manyFilesRot loses more files than any table holds. Their holder must still be able to leave.
+func manyFilesRot(s *story) {
+	dir, paths := s.saveMany("copies=3", 6, s.dice.bytes(40*kiB))
+	for _, path := range paths {
+		id := extentsOf(s.members[0], path)[0].ID
+		for _, m := range s.members {
+			s.Must(unless(m.Rot(id)))
+		}
+		s.Must(unless(s.members[1].Use(func(d Mount) error { _, err := d.ReadFile(path); return err }) != nil))
+	}
+	if found := s.fsck().Damaged; len(found) != len(paths) {
+		s.Failf("fsck names %+v", found)
+	}
+	s.letLeave(s.members[2])
+	s.discard(dir)
+}
