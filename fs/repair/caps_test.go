@@ -108,7 +108,7 @@ func TestOneRunBalancesManyClones(t *testing.T) {
 	caps.Shrink(t)
 	o := rewrite.Balancing{Shared: &rewrite.Shared{}, Go: func(context.Context) error { return nil },
 		Moved: func(_, _ cluster.PeerID, _ int64) {}}
-	for range 12 {
+	for walks := 0; walks < 12 || o.Shared.Unfinished(); walks++ {
 		if o.Plan = nil; !o.Shared.Unfinished() {
 			o.Plan = balance.NewPlan(r.loads(1000), 0)
 		}
@@ -117,7 +117,7 @@ func TestOneRunBalancesManyClones(t *testing.T) {
 		}
 		r.quiet()
 	}
-	if got := r.spread(); slices.Max(got)-slices.Min(got) > 40 || r.total() != 600 {
+	if got := r.spread(); slices.Min(got) <= 60 || r.total() != 600 { // one table moves 30 blocks
 		t.Errorf("%v blocks", got)
 	}
 	r.exact(inos...)
