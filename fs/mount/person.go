@@ -32,7 +32,7 @@ func ParsePerson(text string) (*Person, error) {
 		if err != nil || n == 0 || n == math.MaxUint32 {
 			return nil, fault.Advise(
 				fault.New("person", fault.Invalid, "%q is not USER:GROUP in numbers other than root's", text),
-				`write a name of dfsctl people list, or the numbers of "id NAME", as in --mount-as "1000:1000,100"`)
+				`write a name, or the numbers of "id NAME", as in "1000:1000,100"; see dfsctl people list`)
 		}
 		numbers = append(numbers, uint32(n))
 	}
