@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
@@ -220,9 +219,8 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (
 
 // giveUp removes this peer from the locations of missing pieces that another peer has, and returns their number. It
 // reports the others as damaged.
-func (c *Claims) giveUp(ctx context.Context, missing []meta.MapEntry) (int, error) {
-	var lost atomic.Int64
-	errs, sole := make([]error, len(missing)), make([]bool, len(missing))
+func (c *Claims) giveUp(ctx context.Context, missing []meta.MapEntry) (lost int, err error) {
+	sole := make([]bool, len(missing))
 	waits := len(missing) > 0 && c.waits()
 	if waits {
 		c.mu.Lock()
@@ -232,19 +230,23 @@ func (c *Claims) giveUp(ctx context.Context, missing []meta.MapEntry) (int, erro
 	EachCopy(len(missing), func(int) int64 { return 0 }, func(i int) {
 		p := missing[i]
 		sole[i] = len(p.Extent.Holders()) == 1 || c.Elsewhere != nil && !c.Elsewhere(ctx, p.Extent)
-		if sole[i] || waits {
-			return
-		}
-		c.add(p) // check it again: the map may have changed before the op, and may still name this peer
-		if errs[i] = withdraw(ctx, c.Propose, c.Self, p); errs[i] == nil || errors.Is(errs[i], fault.Conflict) {
-			errs[i] = nil
-			lost.Add(1)
-		}
 	})
+	var going []meta.MapEntry
 	for i, p := range missing {
 		if sole[i] {
 			c.Damaged(p)
+		} else if !waits {
+			going = append(going, p)
 		}
 	}
-	return int(lost.Load()), cmp.Or(errs...)
+	c.add(going...) // check them again: a map may have changed before the op, and may still name this peer
+	propose := func(part []meta.MapEntry) error { return withdraw(ctx, c.Propose, c.Self, part...) }
+	for _, e := range inBatches(going, propose) {
+		if e == nil || errors.Is(e, fault.Conflict) {
+			lost++
+		} else {
+			err = cmp.Or(err, e)
+		}
+	}
+	return lost, err
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
@@ -21,11 +20,6 @@ type ReclaimedStore interface {
 	// Keep makes sure that no earlier delete or power cut removes the blocks that the store has of some extents now.
 	Keep(context.Context, ...blockstore.ID) error
 }
-
-const (
-	reclaimPieces = 64  // of one file, in one op
-	reclaimOps    = 256 // proposed at once, so that they share the syncs of the log
-)
 
 // Reclaimer undoes the work of Claims for a disk that has come back. It enters this peer in the maps again wherever
 // repair has not replaced its copy, or the other holders are gone. It asks only the store's index, like the survey
@@ -131,41 +125,23 @@ func (r *Reclaimer) reclaim(ctx context.Context, plans []*Plan, members cluster.
 	if len(plans) == 0 {
 		return nil
 	}
-	ids := make([]blockstore.ID, len(plans))
+	ids, pieces := make([]blockstore.ID, len(plans)), make([]meta.MapEntry, len(plans))
 	for i, p := range plans {
-		ids[i] = p.Extent.Span.Extent
+		ids[i], pieces[i] = p.Extent.Span.Extent, meta.MapEntry{Ino: p.Ino, Extent: p.Extent}
 	}
 	if err := r.Store.Keep(ctx, ids...); err != nil {
 		return err
 	}
-	var ops sync.WaitGroup
-	slots := make(chan struct{}, reclaimOps)
-	for len(plans) > 0 {
-		n := 1
-		for n < min(len(plans), reclaimPieces) && plans[n].Ino == plans[0].Ino {
-			n++
-		}
-		part := plans[:n]
-		plans = plans[n:]
-		slots <- struct{}{}
-		ops.Go(func() {
-			defer func() { <-slots }()
-			err := r.name(ctx, part, members)
-			for i, p := range part {
-				if p.Err = err; n > 1 && (errors.Is(err, fault.Conflict) || errors.Is(err, fault.TooBig)) {
-					p.Err = r.name(ctx, part[i:i+1], members)
-				}
-			}
-		})
+	for i, err := range inBatches(pieces, func(part []meta.MapEntry) error { return r.name(ctx, part, members) }) {
+		plans[i].Err = err
 	}
-	ops.Wait()
 	return nil
 }
 
 // name proposes this peer as a further holder of some pieces of a file.
-func (r *Reclaimer) name(ctx context.Context, plans []*Plan, members cluster.View) error {
-	op := meta.Replace{Ino: plans[0].Ino}
-	for _, p := range plans {
+func (r *Reclaimer) name(ctx context.Context, pieces []meta.MapEntry, members cluster.View) error {
+	op := meta.Replace{Ino: pieces[0].Ino}
+	for _, p := range pieces {
 		next := p.Extent
 		if live, err := r.Store.Live(ctx, next.Span.Extent); err != nil || len(blocksOf(next).Minus(live)) > 0 {
 			return cmp.Or[error](err, fault.New("reclaim", fault.Conflict, "%v is gone", next.Span.Extent))

@@ -143,16 +143,19 @@ func hasLost(ctx context.Context, v *meta.Image, s Indexed, self cluster.PeerID,
 	return !logged, err
 }
 
-// withdraw removes a peer from the location of an extent. fault.Conflict means that the map has changed meanwhile, and
-// may still name the peer for pieces of the extent.
+// withdraw removes a peer from the locations of ascending pieces of one file. fault.Conflict means that the map has
+// changed meanwhile, and may still name the peer for parts of them.
 func withdraw(
 	ctx context.Context, propose func(context.Context, meta.Op) (meta.Result, error), self cluster.PeerID,
-	k meta.MapEntry,
+	pieces ...meta.MapEntry,
 ) error {
-	next := k.Extent
-	next.Location.Peers = slices.DeleteFunc(slices.Clone(next.Location.Peers),
-		func(id cluster.PeerID) bool { return id == self })
-	_, err := propose(ctx, meta.Replace{Ino: k.Ino, Old: []extent.Extent{k.Extent}, New: []extent.Extent{next}})
+	op := meta.Replace{Ino: pieces[0].Ino}
+	for _, k := range pieces {
+		next := k.Extent
+		next.Location.Peers = Without(next.Location.Peers, []cluster.PeerID{self})
+		op.Old, op.New = append(op.Old, k.Extent), append(op.New, next)
+	}
+	_, err := propose(ctx, op)
 	if errors.Is(err, fault.Stale) {
 		return nil // the file is gone
 	}

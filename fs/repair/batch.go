@@ -1,0 +1,42 @@
+package repair
+
+import (
+	"errors"
+	"sync"
+
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+const (
+	batchPieces = 64  // of one file, in one op
+	batchOps    = 256 // proposed at once, so that they share the syncs of the log
+)
+
+// inBatches changes the holders of many pieces with few ops, and returns the result for each piece. propose gets
+// ascending pieces of one file, and is called concurrently. The pieces of a refused batch are proposed one by one.
+func inBatches(pieces []meta.MapEntry, propose func([]meta.MapEntry) error) []error {
+	errs := make([]error, len(pieces))
+	var ops sync.WaitGroup
+	slots := make(chan struct{}, batchOps)
+	for first, end := 0, 1; first < len(pieces); first, end = end, end+1 {
+		for end < min(len(pieces), first+batchPieces) && pieces[end].Ino == pieces[first].Ino &&
+			pieces[end].Extent.Off >= pieces[end-1].Extent.End() {
+			end++
+		}
+		part, results := pieces[first:end], errs[first:end]
+		slots <- struct{}{}
+		ops.Go(func() {
+			defer func() { <-slots }()
+			err := propose(part)
+			singly := len(part) > 1 && (errors.Is(err, fault.Conflict) || errors.Is(err, fault.TooBig))
+			for i := range part {
+				if results[i] = err; singly {
+					results[i] = propose(part[i : i+1])
+				}
+			}
+		})
+	}
+	ops.Wait()
+	return errs
+}
