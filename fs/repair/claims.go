@@ -202,9 +202,11 @@ func (c *Claims) findMissing(ctx context.Context, list []meta.MapEntry) (
 			c.add(k) // the Storer will put it
 			continue
 		}
-		pieces, err := v.Pieces(id, k.Ino, k.Extent.Off, k.Extent.Span.Bytes())
-		if err != nil {
-			return nil, false, err
+		pieces := []meta.MapEntry{k}
+		if i < len(list) { // it is from an older state
+			if pieces, err = v.Pieces(id, k.Ino, k.Extent.Off, k.Extent.Span.Bytes()); err != nil {
+				return nil, false, err
+			}
 		}
 		for _, p := range pieces {
 			at := piece{p.Ino, p.Extent.Off, id}
@@ -239,9 +241,11 @@ func (c *Claims) giveUp(ctx context.Context, missing []meta.MapEntry) (lost int,
 			going = append(going, p)
 		}
 	}
-	c.add(going...) // check them again: a map may have changed before the op, and may still name this peer
 	propose := func(part []meta.MapEntry) error { return withdraw(ctx, c.Propose, c.Self, part...) }
-	for _, e := range inBatches(going, propose) {
+	for i, e := range inBatches(going, propose) {
+		if e != nil {
+			c.add(going[i]) // the map may have changed before the op, and may still name this peer
+		}
 		if e == nil || errors.Is(e, fault.Conflict) {
 			lost++
 		} else {
