@@ -102,6 +102,7 @@ type suspect struct {
 	goneAt, goneSince time.Time    // the last and the first try that found exactly these
 	// Its bytes that no peer could supply at the last try. Peers that all lack the same bytes share them.
 	unreadable int64
+	share      int64 // what unreadable will be if a missing replica is lost everywhere
 }
 
 // outcome is the result of one check of a suspect.
@@ -119,10 +120,13 @@ const (
 // Suspect requests a check of an extent. ino is its file, or 0 if that is unknown. It never blocks.
 func (h *Healer) Suspect(id blockstore.ID, ino meta.Ino) { h.add(&suspect{id: id, ino: ino}) }
 
-// Missing is Suspect for a piece that the store's index lacks. Health counts it at once.
+// Missing is Suspect for a piece that the store's index lacks, and that no other peer has offered. Health counts it at
+// once.
 func (h *Healer) Missing(k meta.MapEntry) {
 	s := suspectOf(k)
-	s.missing = true
+	if s.missing = true; k.Ino != meta.Striped {
+		s.share = k.Extent.Span.Bytes() / int64(len(k.Extent.Holders()))
+	}
 	h.add(s)
 }
 

@@ -87,9 +87,11 @@ func (h *Healer) spillLocked(s *suspect) {
 		return
 	}
 	if !o.marked.counted(s.id) {
-		if o.count.add(s); s.missing && s.found == "" {
+		if s.missing && s.found == "" { // its first try may be an hour away
 			h.counts.Missing++
+			s.unreadable = s.share
 		}
+		o.count.add(s)
 	}
 	o.marked.add(s.id, s.mark())
 	if !o.news {

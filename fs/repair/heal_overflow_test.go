@@ -57,7 +57,7 @@ func TestLargeLossIsCountedExactly(t *testing.T) {
 			w.rig.stores[0].Rot(e.Span.Extent, b)
 		}
 	}
-	if h := w.Health(); h.Waiting != manyExtents/2 {
+	if h := w.Health(); h.Waiting != manyExtents/2 || h.UnreadableBytes < (manyExtents/2-2)*8*512/2 {
 		t.Fatalf("before any check: %+v", h)
 	}
 	for _, pause := range []bool{false, true, false} {

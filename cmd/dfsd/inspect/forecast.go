@@ -17,6 +17,7 @@ import (
 type exposure struct {
 	unreadable int64                          // bytes on dead peers only, and bytes in bad replicas only
 	damaged    bool                           // some of them are of the second kind
+	counting   bool                           // a peer that has found damage has more copies to check
 	stranded   bool                           // some data is only on peers that are dead, suspect or stalled
 	sole       map[cluster.PeerID]meta.Amount // data that depends on one peer
 	doubt      string                         // why the maps may name replicas that do not exist; "": they do not
@@ -44,7 +45,8 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 			sure = append(sure, p.ID)
 		}
 		e.unreadable += hints[p.ID].Unreadable
-		if hints[p.ID].Bad > 0 {
+		if h := hints[p.ID]; h.Bad > 0 {
+			e.counting = e.counting || h.Damaged > 0 && h.Bad > h.Damaged
 			e.doubt = p.Name + " has rotten or missing copies"
 		}
 	}
@@ -127,7 +129,11 @@ func (e exposure) headline() string {
 	if e.damaged { // only reading finds rot
 		command = "dfsctl fsck"
 	}
-	return fmt.Sprintf("%s cannot be read now (%s lists the files)", e.amount(e.unreadable), command)
+	text := fmt.Sprintf("%s cannot be read now (%s lists the files)", e.amount(e.unreadable), command)
+	if e.counting {
+		text += "; the count is not finished"
+	}
+	return text
 }
 
 func (e exposure) amount(bytes int64) string {
