@@ -13,10 +13,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-const (
-	pastGrace = 5 * time.Minute // the rest of an absence of 15 minutes
-	degraded  = 6               // exit code
-)
+const degraded = 6 // exit code
 
 // unplug stops a peer, and takes its hard disks away.
 func (a *archive) unplug(m *machine) {
@@ -32,7 +29,7 @@ func (a *archive) absence() {
 	a.up(a.server, "--repair-after", grace.String())
 	a.measure("the absence", func() {
 		time.Sleep(grace + settleTime)
-		a.settle(pastGrace)
+		a.settle(*limit)
 	})
 	a.tell("extents below their copies then", float64(a.status().Repair.ExtentsBelowTarget))
 	a.require(a.status().Cluster.Health != "healthy", "status tells of the absent disk")

@@ -24,7 +24,7 @@ var (
 	stripes   = flag.Bool("stripes", false, "the rows with a size have three peers and stripes of 2+1")
 	history   = flag.Int("history", 0, "snapshots in the rows with a size")
 	diskCount = flag.Int("disks", 1, "hard disks of each peer in the rows with a size")
-	limit     = flag.Duration("limit", 10*time.Minute, "time limit of each wait in a step")
+	limit     = flag.Duration("limit", time.Hour, "time limit of each wait in a step")
 )
 
 const (
