@@ -123,6 +123,7 @@ func manyClonesMove(s *story) {
 		status, err := s.members[2].Status()
 		return unless(err == nil && status.Self.Disks[0].StoredBytes > 5*miB)
 	})
+	time.Sleep(2 * time.Minute) // a request passes over clones whose names are still following a move
 	s.convertToStripes(dir)
 	for _, path := range paths {
 		s.Await(path+" is in a stripe", func() error {
