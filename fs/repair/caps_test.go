@@ -100,7 +100,9 @@ func TestConversionReachesAllClones(t *testing.T) {
 	}
 }
 
-func TestOneRunBalancesManyClones(t *testing.T) {
+func TestOneRunBalancesManyClones(t *testing.T) { synctest.Test(t, testOneRunBalancesManyClones) }
+
+func testOneRunBalancesManyClones(t *testing.T) {
 	r := newRig(t, 3)
 	inos := r.twins(30, two, 10)
 	r.quiet()
@@ -108,7 +110,7 @@ func TestOneRunBalancesManyClones(t *testing.T) {
 	caps.Shrink(t)
 	o := rewrite.Balancing{Shared: &rewrite.Shared{}, Go: func(context.Context) error { return nil },
 		Moved: func(_, _ cluster.PeerID, _ int64) {}}
-	for walks := 0; walks < 12 || o.Shared.Unfinished(); walks++ {
+	for range 12 {
 		if o.Plan = nil; !o.Shared.Unfinished() {
 			o.Plan = balance.NewPlan(r.loads(1000), 0)
 		}
@@ -117,7 +119,7 @@ func TestOneRunBalancesManyClones(t *testing.T) {
 		}
 		r.quiet()
 	}
-	if got := r.spread(); slices.Min(got) <= 60 || r.total() != 600 { // one table moves 30 blocks
+	if got := r.spread(); slices.Max(got)-slices.Min(got) > 40 || r.total() != 600 {
 		t.Errorf("%v blocks", got)
 	}
 	r.exact(inos...)
