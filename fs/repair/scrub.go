@@ -272,7 +272,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	reads := s.beginReads(reading, &readers, list)
-	for _, k := range list { // in order, so that the position never passes an extent that was not read
+	for i, k := range list { // in order, so that the position never passes an extent that was not read
 		id, bad := k.Extent.Span.Extent, false
 		if r := reads[id]; r != nil {
 			if <-r.ended; !r.made {
@@ -292,7 +292,9 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 			s.state.Found++
 			s.state.Ever++
 		}
-		s.state.At = k.Place()
+		if i+1 == len(list) || list[i+1].Place() != k.Place() { // the shards of a far copy have one place
+			s.state.At = k.Place()
+		}
 		s.mu.Unlock()
 	}
 	readers.Wait() // for their last pauses

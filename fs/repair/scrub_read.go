@@ -45,7 +45,7 @@ func (s *Scrubber) beginReads(
 	return reads
 }
 
-// readDisk ends at the first read that it cannot make.
+// readDisk ends all reads of list, even those that it cannot make: a step may wait for them in another order.
 func (s *Scrubber) readDisk(ctx context.Context, disk int, list []*scrubRead) {
 	for _, r := range list {
 		began := s.Now()
@@ -53,9 +53,8 @@ func (s *Scrubber) readDisk(ctx context.Context, disk int, list []*scrubRead) {
 			r.found, r.err = s.Store.Examine(ctx, r.id)
 			r.made = r.err == nil
 		}
-		if close(r.ended); !r.made {
-			return
+		if close(r.ended); r.made {
+			s.pace(ctx, disk, int64(r.found.Live.Len())*blockstore.Size, s.Now().Sub(began))
 		}
-		s.pace(ctx, disk, int64(r.found.Live.Len())*blockstore.Size, s.Now().Sub(began))
 	}
 }
