@@ -7,7 +7,10 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
+	"dfs/blockstore/placement"
+	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 // Finding is an event in the life of one bad replica.
@@ -38,10 +41,17 @@ type Health struct {
 	UnreadableBytes                  int64  // this peer's share of the bytes in them that no peer can supply now
 }
 
+// noteRot records whether only a read can clear a suspect. Known rot stays so while its disk is away.
+func (s *suspect) noteRot(c blockstore.Condition) {
+	if s.rotten = len(c.Bad) > 0 || s.found == Rotten; s.rotten && s.found == Missing {
+		s.found = Rotten
+	}
+}
+
 // report reports a bad replica once.
 func (h *Healer) report(s *suspect, pieces []meta.MapEntry, bad blockset.Set, c blockstore.Condition) {
 	h.mu.Lock()
-	s.rotten = len(c.Bad) > 0
+	s.noteRot(c)
 	h.mu.Unlock()
 	if s.found != "" {
 		return
@@ -63,11 +73,24 @@ func (h *Healer) report(s *suspect, pieces []meta.MapEntry, bad blockset.Set, c 
 
 // noteUnreadable records the blocks of a suspect that could not be fetched. Every holder lacks those that are gone, and
 // counts its share of them. The others are on peers that do not answer.
-func (h *Healer) noteUnreadable(s *suspect, holders int, bad, gone, away blockset.Set) {
+func (h *Healer) noteUnreadable(s *suspect, e extent.Extent, bad, gone, away blockset.Set) {
+	if h.countedByOthers(e) {
+		gone = nil
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s.lacked = bad
-	s.unreadable = int64(gone.Len())*blockstore.Size/int64(holders) + int64(away.Len())*blockstore.Size
+	s.unreadable = int64(gone.Len())*blockstore.Size/int64(len(e.Holders())) + int64(away.Len())*blockstore.Size
+}
+
+// countedByOthers reports whether e is parity, and the peers of all data shards are there to count their own losses.
+func (h *Healer) countedByOthers(e extent.Extent) bool {
+	l := e.Location
+	if !l.Striped() || placement.ShardNumber(e.Span.Extent) < int(l.Data) {
+		return false
+	}
+	there := NotDead(h.Members())
+	return !slices.ContainsFunc(l.Peers[:l.Data], func(id cluster.PeerID) bool { return !slices.Contains(there, id) })
 }
 
 // reportDamage notes that blocks are lost everywhere, and reports that once.

@@ -49,8 +49,9 @@ type HealedStore interface {
 // another replica completely, and proposes an op that removes this replica from the map. The leader then has a new
 // replica made elsewhere. A shard is rebuilt on another peer instead.
 type Healer struct {
-	Self  cluster.PeerID
-	Store HealedStore
+	Self    cluster.PeerID
+	Store   HealedStore
+	Members func() cluster.View
 
 	// Latest returns a view that is at least as new as the call.
 	Latest func(ctx context.Context) (*meta.Image, error)
@@ -320,7 +321,7 @@ func (h *Healer) examine(ctx context.Context, s *suspect) (blockstore.Condition,
 func (h *Healer) noteCondition(s *suspect, c blockstore.Condition) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s.rotten = len(c.Bad) > 0
+	s.noteRot(c)
 	if s.recounted || s.found != "" {
 		return
 	}

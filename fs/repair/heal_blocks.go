@@ -55,7 +55,7 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 	}
 	h.report(s, pieces, bad, c)
 	got, gone, err := h.gather(ctx, pieces, bad)
-	h.noteUnreadable(s, len(pieces[0].Extent.Holders()), bad, gone, bad.Minus(got.set).Minus(gone))
+	h.noteUnreadable(s, pieces[0].Extent, bad, gone, bad.Minus(got.set).Minus(gone))
 	if err != nil && len(got.set) == 0 {
 		return again, err
 	}

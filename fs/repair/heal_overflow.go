@@ -195,7 +195,7 @@ func (h *Healer) sift(ctx context.Context, v *meta.Image, w *recount, pieces []m
 		i := marked[n]
 		s, e := list[i], pieces[i].Extent
 		live, err := h.Store.Live(ctx, s.id)
-		if err != nil || s.rotten && len(live) > 0 {
+		if err != nil || s.found == Rotten || s.rotten && len(live) > 0 {
 			return
 		}
 		lacking := len(blocksOf(e).Minus(live)) > 0
@@ -221,6 +221,9 @@ func (h *Healer) recall(w *recount, k meta.MapEntry) (s *suspect, seen bool) {
 	s.recounted, s.sought, s.rotten = true, true, needsRead
 	if counted {
 		s.found, s.old = Missing, true // it is not reported again
+	}
+	if marked.has(id, markRotten) {
+		s.found = Rotten
 	}
 	return s, w.bad.counted(id)
 }

@@ -61,6 +61,7 @@ func (u *Upkeep) newHealer() *repair.Healer {
 			_, v, err := u.latest(ctx)
 			return v, err
 		},
+		Members:   u.Roster.View,
 		Propose:   u.Store.Apply,
 		MoveShard: u.MoveShard,
 		Elsewhere: u.Claims.Elsewhere,
