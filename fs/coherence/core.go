@@ -100,6 +100,8 @@ type dir struct {
 
 	conflict bool          // since the last Sweep, a name notify was blocked here (core_contended.go)
 	calmAt   time.Duration // the directory is contended until this time; 0 if it is not
+
+	gate
 }
 
 // NewCore returns the state of a mount with an empty kernel cache and a replica at index applied. session identifies
@@ -282,15 +284,16 @@ func (m *Core) addLocal(o *op, c meta.Change) {
 // valid as long as it would have in the old one. So carryValidity copies what Core knows about cached names from each
 // of the two directories to the other.
 func (m *Core) carryValidity(names []meta.Name) {
-	var until time.Duration
+	var until, late time.Duration
 	for _, n := range names {
 		if d := m.dirs[n.Dir]; d != nil {
-			until = max(until, d.until)
+			until, late = max(until, d.until), max(late, d.late)
 		}
 	}
 	for _, n := range names {
-		if until > 0 {
-			m.dirOf(n.Dir).until = until
+		if until > 0 || late > 0 {
+			d := m.dirOf(n.Dir)
+			d.until, d.late = until, late
 		}
 	}
 }

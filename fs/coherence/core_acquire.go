@@ -56,6 +56,7 @@ func (m *Core) beingAcquired(inos []meta.Ino) bool {
 // waited handles an InvalNames notify that has returned. It returns true if the kernel has no cached name of the
 // directory. Otherwise n is done when Tick finds that the names have timed out.
 func (m *Core) waited(n *notify) (done bool) {
-	n.returned = !n.obsolete && m.dirOf(n.Ino).until != 0
+	d := m.dirs[n.Ino]
+	n.returned = !n.obsolete && (d.until != 0 || d.late != 0)
 	return !n.returned
 }

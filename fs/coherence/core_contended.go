@@ -35,13 +35,13 @@ func (d *dir) cool(now time.Duration) {
 func (m *Core) MayCacheNames(ino meta.Ino) bool {
 	// A pending notify may have to wait until the cached names time out. Another name would prolong that wait.
 	d := m.dirs[ino]
-	return d == nil || d.pending == 0 && !d.contended()
+	return d == nil || d.pending == 0 && !d.contended() && !d.closed
 }
 
 // uncached reports whether the kernel has no valid name in the directory, and gets none from a reply on its way.
 func (m *Core) uncached(ino meta.Ino) bool {
 	d := m.dirs[ino]
-	return d != nil && d.contended() && d.until == 0
+	return d != nil && d.contended() && d.until == 0 && !d.hasLateNames()
 }
 
 // skipUncached marks the directories in which notifies are blocked (see Hold) as contended, and stops waiting for the

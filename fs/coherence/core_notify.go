@@ -85,7 +85,8 @@ func (m *Core) Dropped() {
 	}
 	m.waiting = map[uint64]*notify{}
 	for _, d := range m.dirs {
-		*d = dir{held: d.held}
+		*d = dir{held: d.held, gate: d.gate}
+		d.closeGate()
 	}
 	m.out = nil
 	for _, i := range slices.Clone(m.order) {
@@ -128,7 +129,9 @@ func (m *Core) Tick(now time.Duration) {
 		}
 	}
 	for _, n := range inOrder(over) {
-		m.dirOf(n.Ino).conflict = true
+		d := m.dirOf(n.Ino)
+		d.conflict = true
+		d.closeGate()
 		m.complete(n)
 	}
 }

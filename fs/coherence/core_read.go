@@ -115,7 +115,8 @@ func (m *Core) dirOf(ino meta.Ino) *dir {
 // prune forgets a directory once no request locks it, no notify for it is pending, it is not contended, and none of its
 // names is recorded as cached. Sweep clears the last two when their time has passed.
 func (m *Core) prune(ino meta.Ino) {
-	if d := m.dirs[ino]; d != nil && d.held == 0 && d.pending == 0 && d.until == 0 && !d.contended() {
+	d := m.dirs[ino]
+	if d != nil && d.held+d.lookups == 0 && d.pending == 0 && d.until == 0 && !d.contended() && !d.hasLateNames() {
 		delete(m.dirs, ino)
 	}
 }
@@ -127,6 +128,7 @@ func (m *Core) Sweep(now time.Duration) {
 			d.until = 0
 		}
 		d.cool(now)
+		d.sweep(now)
 		m.prune(ino)
 	}
 }

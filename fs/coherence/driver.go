@@ -154,6 +154,9 @@ func NewDriver(applied uint64, o Options) *Driver {
 // Attach sets the kernel. Call it before the first reply to that kernel. canExpire says that the kernel can expire all
 // names without a lock. Only such a kernel can have a guard; g is nil if there is none.
 func (d *Driver) Attach(k Kernel, canExpire bool, g Guard) {
+	if gated, ok := k.(Gated); ok {
+		gated.UseGates(d)
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.kernel, d.canExpire, d.guard, d.guarded = k, canExpire, g, g != nil && g.Working()

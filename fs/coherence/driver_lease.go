@@ -1,6 +1,7 @@
 package coherence
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -126,10 +127,17 @@ func (d *Driver) forget(k Kernel, epoch bool) []meta.Ino {
 			inFlight = append(inFlight, ino)
 		}
 	}
-	for _, ino := range inFlight {
-		if err := k.InvalInode(ino, -1, 0); err != nil {
-			d.o.Log.Warn("kernel refused to drop attributes", "ino", ino, "err", err)
+	// They wait together. The inodes of a late listing arrive only under the next lease, so each wait runs out.
+	for some := range slices.Chunk(inFlight, notifyMax) {
+		var dropping sync.WaitGroup
+		for _, ino := range some {
+			dropping.Go(func() {
+				if err := k.InvalInode(ino, -1, 0); err != nil {
+					d.o.Log.Warn("kernel refused to drop attributes", "ino", ino, "err", err)
+				}
+			})
 		}
+		dropping.Wait()
 	}
 	return inos
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"dfs/fs/meta"
 )
@@ -76,21 +75,21 @@ func (d *Driver) hasOldPages(obj Object) bool {
 	})
 }
 
-// awaitPages makes a PageCheck wait until the old pages of its open file are gone. Other requests must not wait: the
-// drop may wait for them.
-func (d *Driver) awaitPages(ctx context.Context, obj Object) error {
+// awaitCache makes a PageCheck wait until the old pages of its open file are gone, or the gate of its directory is
+// open. Other requests must not wait: the drop and the gate may wait for them.
+func (d *Driver) awaitCache(ctx context.Context, obj Object) error {
 	if request, ok := ctx.(PageCheck); !ok || !request.ChecksPages() {
 		return nil
 	}
 	for {
 		d.mu.Lock()
-		if !slices.ContainsFunc(d.oldPages, func(o *oldPages) bool { return o.left[obj.ino] }) {
+		if !d.core.Closed(obj) && !slices.ContainsFunc(d.oldPages, func(o *oldPages) bool { return o.left[obj.ino] }) {
 			d.mu.Unlock()
 			return nil
 		}
 		changed := d.changed.C()
 		d.mu.Unlock()
-		if err := await(ctx, changed, time.Second); err != nil {
+		if err := await(ctx, changed, poll); err != nil {
 			return err
 		}
 	}

@@ -29,7 +29,7 @@ func (d *Driver) Read(ctx context.Context, obj Object, fn func(meta.View) error)
 		}
 		if valid, ok := d.validity(q.about, cache); ok {
 			if valid == 0 && err == nil {
-				err = d.awaitPages(ctx, obj)
+				err = d.awaitCache(ctx, obj)
 			}
 			return valid, err
 		}
@@ -64,7 +64,7 @@ func (d *Driver) ReadDelegated(ctx context.Context, obj Object, fn func() error)
 		d.mu.Unlock()
 		if leased {
 			if valid == 0 && err == nil {
-				err = d.awaitPages(ctx, obj)
+				err = d.awaitCache(ctx, obj)
 			}
 			return valid, err
 		}
@@ -231,7 +231,7 @@ func (d *Driver) validity(obj Object, cache bool) (time.Duration, bool) {
 // caller holds mu.
 func (d *Driver) grantValidity(obj Object, now time.Duration) time.Duration {
 	d.use()
-	if d.hasOldPages(obj) {
+	if d.hasOldPages(obj) || d.core.Closed(obj) {
 		return 0
 	}
 	valid := Validity(obj, now, d.until, d.guarded && d.canExpire)
@@ -241,6 +241,9 @@ func (d *Driver) grantValidity(obj Object, now time.Duration) time.Duration {
 		}
 		valid = min(valid, NameValidity)
 		d.core.Named(obj.ino, now+valid)
+		if obj.kind == list {
+			d.core.Listed(obj.ino, now)
+		}
 	}
 	return valid
 }
@@ -249,5 +252,5 @@ func (d *Driver) grantValidity(obj Object, now time.Duration) time.Duration {
 func (d *Driver) Clean(obj Object) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.core.Clean(obj) && !d.stalePages(obj) && !d.hasOldPages(obj)
+	return d.core.Clean(obj) && !d.stalePages(obj) && !d.hasOldPages(obj) && !d.core.Closed(obj)
 }

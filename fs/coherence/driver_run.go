@@ -9,10 +9,10 @@ import (
 )
 
 // Hold notes that the daemon has a request for which the kernel holds the locks of dirs exclusively. Call end when the
-// request is answered. Requests with shared locks need not be noted.
+// request is answered. If exclusive is false, the request is a look-up in one directory.
 func (d *Driver) Hold(exclusive bool, dirs ...meta.Ino) (end func()) {
 	if !exclusive {
-		return func() {}
+		return d.holdLookup(dirs[0])
 	}
 	d.mu.Lock()
 	d.use()

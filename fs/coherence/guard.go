@@ -14,14 +14,14 @@ import (
 // descriptor of /dev/fuse. If a lease is not renewed, the guard makes the kernel forget every name just before the
 // lease ends. Programs then need the daemon for every path, and the daemon gives no answer without a lease.
 //
-// Expiring names does not help for inodes that programs reach without a look-up. These are the root, open files,
-// working directories and bind mounts. The root's attributes are therefore never cached beyond the lease. For the other
-// three kinds, the daemon itself drops the attributes just before the lease ends. A frozen daemon cannot do that, so
+// Expiring names does not help for inodes that programs reach without a look-up. The attributes of directories
+// are therefore never cached beyond the lease (Gates). For open files, and for files that are mounted somewhere
+// else, the daemon itself drops the attributes just before the lease ends. A frozen daemon cannot do that, so
 // their attributes can then be stale (docs/limits.md). The guard drops the attributes of the open directories that use
 // a cached listing (Listings), so a new listing waits for the daemon.
 
 const (
-	// GuardedValidity is how long a kernel may cache attributes and listings under a guard. Up to release 0.4.0 it also
+	// GuardedValidity is how long a kernel may cache the attributes of files under a guard. Up to release 0.4.0 it also
 	// held for names, which a daemon may inherit.
 	GuardedValidity = 10 * time.Second
 	// GuardMargin is how long before the end of a lease the guard acts, because its process may be woken late. Answers

@@ -21,8 +21,11 @@ import (
 //   - After such a notify the handle may still fill the pages from an old state. So they are dropped again before each
 //     reply that ends its listing.
 //
-// The pages are kept for as long as attributes are valid. A listing from them brings no attributes, so `ls -l` then
-// needs a look-up for each name that has timed out.
+// A listing from the pages brings no attributes, so `ls -l` would need a look-up for each name that has timed out. That
+// costs far more than a new listing. So an open keeps the pages only while the names that came with them are young.
+
+// keptFor is that time. The rest of the names' validity is left for the program's calls of stat.
+const keptFor = NameValidity / 2
 
 // DirState identifies the listing of a directory. Unlike meta.Inode.Changed, it stays the same when a listing updates
 // the access time.
@@ -88,7 +91,7 @@ func (h *Listing) Open(state DirState, now, until time.Duration) (use, keep bool
 	if h.spoiled || until <= now {
 		return false, false
 	}
-	if l.now == nil || now-l.rotated > GuardedValidity {
+	if l.now == nil || now-l.rotated > keptFor {
 		l.now, l.before, l.rotated = map[meta.Ino]filling{}, l.now, now
 	}
 	f, there := l.now[h.dir]
@@ -96,7 +99,7 @@ func (h *Listing) Open(state DirState, now, until time.Duration) (use, keep bool
 		f = l.before[h.dir]
 	}
 	if h.whole = f.state == state && now < f.until; !h.whole {
-		l.now[h.dir] = filling{state, until}
+		l.now[h.dir] = filling{state, min(until, now+keptFor)}
 	}
 	return true, h.whole
 }

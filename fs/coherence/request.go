@@ -11,6 +11,6 @@ type NameChange interface {
 
 // PageCheck may be implemented by the context of a request for attributes.
 type PageCheck interface {
-	// ChecksPages reports whether the kernel may read cached pages after the reply. It locks none for such a request.
+	// ChecksPages reports whether the kernel may use cached pages or names after the reply. It locks no page for it.
 	ChecksPages() bool
 }

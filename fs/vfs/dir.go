@@ -68,7 +68,6 @@ func (f *FS) Readdir(
 		return nil, err
 	}
 	ino := h.dir
-	defer f.coh.Hold(false, ino)()
 	var ds []meta.Dentry
 	var st meta.Inode
 	var at uint64

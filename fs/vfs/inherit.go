@@ -57,6 +57,16 @@ func (h *handle) entry(id Handle) ledger.Entry {
 	return e
 }
 
+// OpenDirs returns the directories that have a handle in the ledger.
+func OpenDirs(l *ledger.Ledger) (dirs []meta.Ino) {
+	for _, e := range l.All(ledger.Handle) {
+		if e.Has(isDir) {
+			dirs = append(dirs, meta.Ino(e.Ino))
+		}
+	}
+	return dirs
+}
+
 // recordFile brings the ledger up to date with n.file. The caller holds n.mu.
 func (f *FS) recordFile(n *node) {
 	if f.o.Ledger == nil {

@@ -120,7 +120,7 @@ type Coherence interface {
 	Read(ctx context.Context, obj coherence.Object, fn func(meta.View) error) (valid time.Duration, err error)
 	// Hold announces a request during which the kernel holds its locks on dirs. Invalidations in these directories
 	// would block until the request is answered. The caller must call the returned function when it answers the
-	// request. The parameter "exclusive" is true for requests that change names, and false for look-ups and listings.
+	// request. The parameter "exclusive" is true for requests that change names, and false for look-ups.
 	Hold(exclusive bool, dirs ...meta.Ino) (end func())
 	// Clean reports whether all changes of obj are released, so that Read need not wait for one.
 	Clean(obj coherence.Object) bool

@@ -153,6 +153,7 @@ func entrySight(at place, index uint64) sight {
 
 // open looks up a file and notes which version that showed.
 func (c *client) open(l *call, at place) meta.Ino {
+	c.k.permit(at.dir)
 	d := c.k.walk(at.dir, at.name, along)
 	ino := d.ino
 	l.saw = append(l.saw, entrySight(at, d.version))
@@ -188,6 +189,7 @@ func (c *client) list(dir meta.Ino) {
 
 func (c *client) create(at place) {
 	k, l := c.k, c.begin("create %d/%s", at.dir, at.name)
+	k.permit(at.dir)
 	k.lock(k.dirs[at.dir], true)
 	var did *applied
 	if d := k.walk(at.dir, at.name, to); d.ino != 0 {
@@ -202,6 +204,7 @@ func (c *client) create(at place) {
 // named sends CREATE or LINK and processes the reply.
 func (c *client) named(ch *change, at place) *applied {
 	k := c.k
+	k.permit(at.dir)
 	epoch := k.epoch
 	k.travel()
 	r := k.p.alter(ch)
@@ -223,6 +226,7 @@ func (c *client) link(from, at place) {
 		c.end(l, nil)
 		return
 	}
+	k.permit(at.dir)
 	k.lock(k.dirs[at.dir], true)
 	var did *applied
 	if d := k.walk(at.dir, at.name, to); d.ino != 0 {
@@ -236,11 +240,13 @@ func (c *client) link(from, at place) {
 
 func (c *client) unlink(at place) {
 	k, l := c.k, c.begin("unlink %d/%s", at.dir, at.name)
+	k.permit(at.dir)
 	k.lock(k.dirs[at.dir], true)
 	var did *applied
 	if d := k.walk(at.dir, at.name, to); d.ino == 0 {
 		l.saw = append(l.saw, entrySight(at, d.version))
 	} else {
+		k.permit(at.dir)
 		k.travel()
 		r := k.p.alter(&change{kind: opUnlink, dir: at.dir, name: at.name})
 		k.travel()
@@ -263,6 +269,7 @@ func (c *client) rename(from, to place) {
 // renamed renames a file and returns the change.
 func (c *client) renamed(l *call, from, to place) (did *applied) {
 	k := c.k
+	k.permit(from.dir, to.dir)
 	cross := from.dir != to.dir
 	if cross {
 		k.lock(&k.renames, true)
@@ -283,6 +290,7 @@ func (c *client) renamed(l *call, from, to place) (did *applied) {
 	if old.ino == 0 {
 		l.saw = append(l.saw, entrySight(from, old.version))
 	} else if there := k.walk(to.dir, to.name, renaming); there.ino != old.ino {
+		k.permit(from.dir, to.dir)
 		k.travel()
 		r := k.p.alter(&change{kind: opRename, dir: from.dir, name: from.name, dir2: to.dir, name2: to.name})
 		k.travel()

@@ -97,11 +97,11 @@ func (p *peer) validity(obj coherence.Object, cache bool) (until time.Duration, 
 	if !cache || !p.mount.Clean(obj) && p.s.o.Break != CacheOld && p.s.o.Break != ReadApplied {
 		return 0, true
 	}
-	if obj.IsAttr() && p.hasOldPages(obj.Ino()) {
+	if obj.IsAttr() && p.hasOldPages(obj.Ino()) || p.closed(obj) {
 		return 0, true
 	}
 	until = p.until
-	if p.s.o.Guard && !nameless(obj) {
+	if p.s.o.Guard && (!nameless(obj) || p.s.o.Break == NoGuard) {
 		until = max(until, now+coherence.Validity(obj, now, p.until, true))
 	}
 	if dir, ok := dirOf(obj); ok {
@@ -115,11 +115,18 @@ func (p *peer) validity(obj coherence.Object, cache bool) (until time.Duration, 
 		if may {
 			p.mount.Named(dir, until)
 		}
+		if may && obj == coherence.List(dir) {
+			p.mount.Listed(dir, now)
+		}
 	}
 	if p.s.o.Break == LongValidity {
 		until += 5 * time.Second
 	}
 	return until, true
+}
+
+func (p *peer) closed(obj coherence.Object) bool {
+	return p.mount.Closed(obj) && p.s.o.Break != NoGate
 }
 
 // keep returns until when the kernel may cache an answer in the reply to a change; 0 forbids it. It never waits,
@@ -151,6 +158,8 @@ func (p *peer) leftOf(lease int, until time.Duration) time.Duration {
 func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 	asked := p.clock()
 	p.pass()
+	p.mount.BeginLookup(dir)
+	defer p.mount.EndLookup(dir, p.clock)
 	var v version
 	lease := p.leases
 	until := p.see(coherence.Entry(dir, name), func(at uint64) { v = p.s.world.at(coherence.Entry(dir, name), at) })
@@ -186,7 +195,7 @@ func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 func (p *peer) getattr(ino meta.Ino) attrReply {
 	p.pass()
 	r := p.attrs(ino, true)
-	for p.hasOldPages(ino) {
+	for p.hasOldPages(ino) || p.closed(coherence.Attr(ino)) {
 		p.rest(time.Millisecond)
 	}
 	return r

@@ -86,6 +86,14 @@ const (
 	renaming                // the same for a rename, which the daemon recognises
 )
 
+// permit checks the mode of a directory, like fuse_permission. The kernel does that before it uses a name there, and
+// again under the lock before it changes one.
+func (k *kernel) permit(dirs ...meta.Ino) {
+	for _, dir := range dirs {
+		k.attr(dir)
+	}
+}
+
 // walk looks up a name. The returned dentry may have been dropped since.
 func (k *kernel) walk(dir meta.Ino, name string, w purpose) *dentry {
 	at := place{dir, name}
@@ -316,6 +324,12 @@ func (k *kernel) list(dir meta.Ino) uint64 {
 	k.travel()
 	r := k.p.readdirplus(dir)
 	k.travel()
+	k.enter(dir, r, asked)
+	return r.version
+}
+
+// enter caches the entries of a listing. It waits for the look-ups of their names, like fuse_direntplus_link.
+func (k *kernel) enter(dir meta.Ino, r listReply, asked stamp) {
 	for _, e := range r.entries {
 		at, epoch := place{dir, e.name}, k.epoch // the current epoch, not that of the request
 		for k.looking[at] != nil {
@@ -329,7 +343,6 @@ func (k *kernel) list(dir meta.Ino) uint64 {
 		d.version, d.until, d.epoch = e.version, k.p.clock()+e.valid, epoch
 		k.get(e.ino, e.attr, asked)
 	}
-	return r.version
 }
 
 // touched invalidates attributes, as the kernel does after its own changes of names.

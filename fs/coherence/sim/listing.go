@@ -41,7 +41,6 @@ func (c *client) listOpen(dir meta.Ino) {
 			c.sleep(c.between(0, 30*time.Millisecond))
 		}
 		l := c.begin("list open %d", dir)
-		k.attr(dir) // AUTO_INVAL_DATA
 		for part := 0; part <= listParts && !c.chance(12); part++ {
 			if version := k.getdents(h, part); part < listParts {
 				l.saw = append(l.saw, sight{coherence.List(dir), version, nil})
@@ -62,6 +61,9 @@ func (c *client) listOpen(dir meta.Ino) {
 func (k *kernel) getdents(h *openDir, part int) (version uint64) {
 	k.lock(k.dirs[h.dir], false)
 	defer k.unlock(k.dirs[h.dir], false)
+	if part == 0 {
+		k.attr(h.dir) // AUTO_INVAL_DATA
+	}
 	cache := &k.inodes[h.dir].list
 	if h.claim != nil && cache.whole {
 		if part == listParts {

@@ -83,6 +83,7 @@ const (
 	KeepListings      Break = "a notify does not drop the listing of an open directory"
 	KeepSpoiled       Break = "a listing that was read during a change stays in the cache"
 	ClaimLate         Break = "a directory counts as open after its attributes were read"
+	NoGate            Break = "programs may use the names of a listing that has waited for a look-up"
 )
 
 // Options are the options of a run. The zero value is a history without faults from seed 0.
@@ -106,6 +107,8 @@ type Options struct {
 	Break     Break         // a rule that is switched off
 	Length    time.Duration // virtual; default 3 s, 9 s if rough
 	Trace     func(string)  // gets every event
+
+	script func(*sim) // runs in place of the programs
 }
 
 // Report is the result of a run.
@@ -208,6 +211,10 @@ func Run(o Options) Report {
 	s.elect(s.peers[s.rng.IntN(len(s.peers))])
 	s.start(s.watchLeader)
 	s.after(300*time.Millisecond, func() {
+		if o.script != nil {
+			s.start(func() { o.script(s) })
+			return
+		}
 		for _, p := range s.peers[:mounts] {
 			for n := range programs {
 				c := &client{sim: s, k: p.kernel, n: n}
@@ -216,7 +223,7 @@ func Run(o Options) Report {
 			}
 		}
 	})
-	if o.Rough {
+	if o.Rough && o.script == nil {
 		s.start(func() { s.storm(length) })
 	}
 	s.play(length)

@@ -172,6 +172,9 @@ func (s *Server) drop(ino meta.Ino, off int64) {
 func (s *Server) resume(ctx context.Context, background *sync.WaitGroup) {
 	r := s.raw
 	open := r.inheritHandles()
+	if r.gates != nil {
+		defer r.gates.InheritListings(vfs.OpenDirs(r.ledger))
+	}
 	dropped, all := make(chan struct{}), s.Remembered()
 	background.Go(func() {
 		s.dropPages(ctx, open, dropWorkers)

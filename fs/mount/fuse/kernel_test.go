@@ -63,10 +63,13 @@ func (k keeps) Read(ctx context.Context, o coherence.Object, fn func(meta.View) 
 
 // cached mounts a drive whose kernel caches all replies. It also returns a second file system on the same metadata and
 // blocks. The kernel does not notice its changes.
-func cached(t *testing.T, o Options) (*Server, *vfs.FS) {
+func cached(t *testing.T, o Options) (*Server, *vfs.FS) { return cachedAt(t, o, nil) }
+
+// cachedAt is cached with another clock for the daemon.
+func cachedAt(t *testing.T, o Options, boot func() time.Duration) (*Server, *vfs.FS) {
 	s, d := mountedWith(t, o, func(d *fstest.Drive) {
 		d.FS = vfs.New(d.Meta, d.Blocks, keeps{coherencetest.SingleMount{Store: d.Meta}},
-			vfs.Options{Session: d.Meta.Session()})
+			vfs.Options{Session: d.Meta.Session(), Boot: boot})
 	})
 	return s, vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
 		vfs.Options{Session: d.Meta.Session()})

@@ -11,11 +11,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"dfs/fs/coherence"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -27,10 +29,13 @@ type listed struct {
 	s     *Server
 	other *vfs.FS
 	dir   meta.Ino
+	now   *atomic.Int64 // the clock of the daemon
 }
 
 func newListed(t *testing.T) *listed {
-	s, other := cached(t, Options{NoExpiry: true}) // on new kernels, an expiry of names would also drop the listings
+	now := new(atomic.Int64)
+	// On new kernels, an expiry of names would also drop the listings.
+	s, other := cachedAt(t, Options{NoExpiry: true}, func() time.Duration { return time.Duration(now.Load()) })
 	if !s.raw.cachesListings {
 		t.Skip("Linux 6.9 to 6.13 cache no listings")
 	}
@@ -38,7 +43,7 @@ func newListed(t *testing.T) *listed {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &listed{t, s, other, e.Inode.Ino}
+	return &listed{t, s, other, e.Inode.Ino, now}
 }
 
 // change adds and removes a name, unless it is empty, and sets the directory's mtime back. The kernel gets no notify.
@@ -131,6 +136,18 @@ func TestOpenKeepsOnlyTheCurrentListing(t *testing.T) {
 	second := l.open()
 	l.expect(second, false, "b")
 	l.expect(f, true, "b")
+}
+
+// A listing from the cache would leave a walk with one look-up for each name.
+func TestListingEndsWithItsNames(t *testing.T) {
+	l := newListed(t)
+	l.change("a", "")
+	for range 2 {
+		f := l.open()
+		l.expect(f, false, "a")
+		l.close(f)
+		l.now.Add(int64(coherence.NameValidity))
+	}
 }
 
 func TestNotifyDropsTheListingOfAnOpenDirectory(t *testing.T) {

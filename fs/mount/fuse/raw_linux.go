@@ -34,6 +34,7 @@ type raw struct {
 	dirUsers           dirUsers
 	calls              calls
 	meter              *mount.Meter
+	gates              coherence.Gates // nil: the mount has no driver
 	listings           coherence.Listings
 	listed             *mount.Listed // the directories of cachedDirs; the guard reads it
 	cachedDirs         sync.Map      // the *listing of each handle that uses the kernel's cache

@@ -105,6 +105,9 @@ func (r *refs) settle(ino meta.Ino) { r.resized(ino, func(z *resize) { z.phase =
 func (r *raw) attrsLeft(to requester, st *meta.Inode, until time.Duration) time.Duration {
 	left := r.remaining(until)
 	if st.Type == meta.Dir {
+		if r.gates != nil {
+			left = min(left, r.remaining(r.gates.DirsUntil()))
+		}
 		r.refs.parentOf(st.Ino, func(p *parent) {
 			if !p.reply(to, time.Now()) {
 				left = 0

@@ -56,6 +56,7 @@ type Server struct {
 
 var (
 	_ coherence.Kernel = (*Server)(nil)
+	_ coherence.Gated  = (*Server)(nil)
 	_ coherence.Storer = (*Server)(nil)
 )
 
@@ -238,6 +239,9 @@ func (s *Server) beginGuard(ctx context.Context) {
 
 // Use sets the file system that answers requests.
 func (s *Server) Use(fs *vfs.FS) { s.raw.fs = fs }
+
+// UseGates implements coherence.Gated. Call it before Run.
+func (s *Server) UseGates(g coherence.Gates) { s.raw.gates = g }
 
 func (s *Server) options() *fuse.MountOptions {
 	return &fuse.MountOptions{

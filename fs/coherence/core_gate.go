@@ -1,0 +1,72 @@
+package coherence
+
+import (
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// The names of a listing may reach the kernel's cache much later than its reply. If a program is looking up one of
+// them, the kernel waits for that look-up before it enters the rest, and counts their validity from then. The look-up
+// may wait in the daemon for a lease or a release. No notify and no expiry reaches those names meanwhile.
+//
+// But the kernel checks the mode of a directory before it uses a name in it. So if Core acknowledges a change without
+// its notify while there may be late names, it closes the directory's gate: the attributes are not cached, and a
+// request for them waits until these names have timed out. The change or the lost lease has dropped the attributes.
+//
+// The gate waits only for look-ups and for time, and look-ups never wait at a gate. So it may hold up a program that
+// has locked the directory.
+
+// quietSweeps is how often Sweep must find no look-up in a directory until a listing counts as entered. Once is not
+// enough: after a freeze, Sweep may run before the daemon has read the look-up.
+const quietSweeps = 2
+
+// gate tracks the late names of one directory.
+type gate struct {
+	lookups int           // in the daemon
+	sweeps  int           // quiet sweeps that are missing until the last listing counts as entered
+	sweptAt time.Duration // the next quiet sweep counts DeliverySlack after this time
+	late    time.Duration // end of the validity of names that may have waited for a look-up; 0: it has passed
+	closed  bool
+}
+
+func (g *gate) hasLateNames() bool { return g.sweeps > 0 || g.late != 0 }
+
+func (g *gate) sweep(now time.Duration) {
+	if g.sweeps > 0 && g.lookups > 0 {
+		g.sweeps, g.sweptAt = quietSweeps, now
+	} else if g.sweeps > 0 && now >= g.sweptAt+DeliverySlack {
+		g.sweeps, g.sweptAt = g.sweeps-1, now
+	}
+	if now > g.late+DeliverySlack {
+		g.late = 0
+	}
+	g.closed = g.closed && g.hasLateNames()
+}
+
+// Listed records that a listing has allowed the kernel to cache names in dir.
+func (m *Core) Listed(dir meta.Ino, now time.Duration) {
+	d := m.dirOf(dir)
+	d.sweeps, d.sweptAt = quietSweeps, now
+}
+
+// BeginLookup notes that the daemon has a look-up in dir. EndLookup must follow.
+func (m *Core) BeginLookup(dir meta.Ino) { m.dirOf(dir).lookups++ }
+
+// EndLookup notes that the look-up is answered. It reads the clock only if a listing may have waited.
+func (m *Core) EndLookup(dir meta.Ino, now func() time.Duration) {
+	d := m.dirOf(dir)
+	if d.lookups--; d.sweeps > 0 {
+		d.late = now() + NameValidity
+	}
+	m.prune(dir)
+}
+
+// closeGate must precede the acknowledgement of a change whose names the kernel has not dropped.
+func (d *dir) closeGate() { d.closed = d.hasLateNames() }
+
+// Closed reports whether obj is the attributes of a directory whose gate is closed.
+func (m *Core) Closed(obj Object) bool {
+	d := m.dirs[obj.ino]
+	return obj.kind == attr && d != nil && d.closed
+}

@@ -1,0 +1,48 @@
+package coherence
+
+import (
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// Gated is a Kernel that checks the mode of a directory before it uses a name in it. Attach calls UseGates.
+type Gated interface{ UseGates(Gates) }
+
+// Gates is the driver, as far as a Gated kernel uses it.
+type Gates interface {
+	// DirsUntil limits the validity of the attributes of directories. They end with the lease, so that no program
+	// passes a gate while a frozen daemon cannot close it.
+	DirsUntil() time.Duration
+	// InheritListings closes the gates of directories that an earlier daemon may have listed. Call it just before the
+	// first request is read.
+	InheritListings(dirs []meta.Ino)
+}
+
+// DirsUntil implements Gates.
+func (d *Driver) DirsUntil() time.Duration {
+	until, _ := d.LeaseUntil()
+	return max(0, until-DeliverySlack)
+}
+
+// InheritListings implements Gates.
+func (d *Driver) InheritListings(dirs []meta.Ino) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, dir := range dirs {
+		d.core.Listed(dir, d.o.Now())
+		d.core.dirOf(dir).closeGate()
+	}
+}
+
+// holdLookup is Hold for a look-up.
+func (d *Driver) holdLookup(dir meta.Ino) (end func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.core.BeginLookup(dir)
+	return func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.core.EndLookup(dir, d.o.Now)
+	}
+}
