@@ -1,0 +1,171 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"dfs/fs/coherence"
+)
+
+// Random programs need hundreds of histories to show some broken rules, and each change of the simulator shifts their
+// seeds. Scripts bring about these races directly.
+var scripts = []struct {
+	rule Break
+	o    Options
+	play func(scene)
+}{
+	{NoGate, Options{}, scene.lateListing},
+	{NoGate, Options{Guard: true}, scene.lateListing},
+	{NoGate, Options{OldKernel: true}, scene.lateListing},
+	{NoGuard, Options{Guard: true, LongNames: true}, scene.statWhileFrozen},
+	{TrustMtime, Options{}, scene.readAfterSnapshot},
+	{DropAtOnce, Options{OldKernel: true}, scene.statAfterSnapshot},
+	{NoRetry, Options{}, scene.notifyBeforeReply},
+	{NoEvictions, Options{}, scene.evictionBeforeReply},
+	{ValidTooEarly, Options{OldKernel: true}, scene.lookupAcrossLeases},
+}
+
+func TestScriptedRaces(t *testing.T) {
+	for _, script := range scripts {
+		t.Run(string(script.rule), func(t *testing.T) {
+			o := script.o
+			o.Rough, o.Length, o.script = true, time.Second, func(s *sim) { stage(s, script.play) }
+			for o.Seed = range 20 {
+				o.Break = Nothing
+				if r := Run(o); len(r.Faults) > 0 {
+					t.Fatalf("seed %d, with the rule: %v", o.Seed, r.Faults)
+				}
+				o.Break = script.rule
+				if r := Run(o); len(r.Faults) > 0 {
+					t.Logf("seed %d: %s", o.Seed, r.Faults[0])
+					return
+				}
+			}
+			t.Error("every promise was kept without the rule")
+		})
+	}
+}
+
+// scene has two files in one directory, which the mount of the peer p has not used yet.
+type scene struct {
+	*kernel       // of p
+	here, other   *client
+	first, second place
+}
+
+func stage(s *sim, play func(scene)) {
+	s.busy++
+	k, dir := s.peers[0].kernel, directories[1]
+	c := scene{k, &client{sim: s, k: k}, &client{sim: s, k: s.peers[1].kernel}, place{dir, "a"}, place{dir, "b"}}
+	c.other.create(c.first)
+	c.other.create(c.second)
+	s.sleep(time.Second)
+	play(c)
+	s.busy--
+}
+
+func (c scene) await(done func() bool) {
+	for !done() {
+		c.sleep(time.Millisecond)
+	}
+}
+
+// beside starts fn, and returns a function that waits for its end.
+func (c scene) beside(fn func()) (wait func()) {
+	done := false
+	c.start(func() { fn(); done = true })
+	return func() { c.await(func() bool { return done }) }
+}
+
+// removeUnheard cuts the peer off while the other mount removes the second file. That causes no notify.
+func (c scene) removeUnheard() {
+	c.isolate(len(c.peers), c.p.n, true, true)
+	c.start(func() {
+		c.other.unlink(c.second)
+		c.p.unfreeze()
+		c.sleep(time.Second)
+		clear(c.cut)
+	})
+}
+
+// The daemon freezes between a listing and a look-up of its first name. The kernel enters the second name only under
+// the next lease.
+func (c scene) lateListing() {
+	dir := c.first.dir
+	c.permit(dir)
+	c.lock(c.dirs[dir], false)
+	asked, reply := c.stamp(), c.p.readdirplus(dir)
+	c.p.freeze()
+	c.removeUnheard()
+	c.start(func() { c.here.stat(c.first) })
+	c.sleep(time.Millisecond)
+	c.enter(dir, reply, asked)
+	c.unlock(c.dirs[dir], false)
+	c.here.write(c.second)
+}
+
+func (c scene) statWhileFrozen() {
+	c.here.stat(c.first)
+	c.p.freeze()
+	c.other.unlink(c.first)
+	c.after(time.Second, c.p.unfreeze)
+	c.here.stat(c.first)
+}
+
+func (c scene) readAfterSnapshot() {
+	c.other.write(c.first)
+	c.here.read(c.first)
+	c.p.freeze()
+	c.p.behind = true
+	c.other.write(c.first)
+	c.other.write(c.first)
+	c.p.unfreeze()
+	c.here.read(c.first)
+}
+
+func (c scene) statAfterSnapshot() {
+	c.here.stat(c.first)
+	c.p.freeze()
+	c.p.behind = true
+	c.after(coherence.DeliverySlack, c.p.unfreeze)
+	c.start(func() { c.other.chmodDir(directories[0]) })
+	c.other.unlink(c.first)
+	c.here.stat(c.first)
+}
+
+// slowLookup looks up the first file, and calls meanwhile before the kernel gets the reply.
+func (c scene) slowLookup(meanwhile func(nameReply)) {
+	asked, r := c.stamp(), c.p.lookup(c.first.dir, c.first.name, along)
+	meanwhile(r)
+	c.get(r.ino, r.attr, asked)
+	c.names[c.first] = &dentry{ino: r.ino, version: r.version, until: c.p.clock() + r.valid, epoch: c.epoch}
+}
+
+func (c scene) notifyBeforeReply() {
+	wait := c.beside(func() { c.other.chmod(c.first) })
+	c.slowLookup(func(nameReply) { c.sleep(coherence.DeliverySlack) })
+	wait()
+	c.here.stat(c.first)
+}
+
+func (c scene) evictionBeforeReply() {
+	c.slowLookup(func(r nameReply) {
+		c.here.stat(c.first)
+		c.other.chmod(c.first)
+		c.evict(r.ino)
+	})
+	c.here.stat(c.first)
+}
+
+// A look-up has read the name, and waits for the attributes until the next lease.
+func (c scene) lookupAcrossLeases() {
+	ino := c.world.at(coherence.Entry(c.second.dir, c.second.name), c.p.applied).ino
+	c.permit(c.second.dir)
+	applied := c.p.applied
+	c.start(func() { c.other.chmod(c.second) })
+	c.await(func() bool { return c.p.applied > applied })
+	c.removeUnheard()
+	c.await(func() bool { return c.p.mount.Read(coherence.Attr(ino)).At != applied })
+	c.here.stat(c.second)
+	c.here.stat(c.second)
+}
