@@ -45,9 +45,19 @@ func (t *trial) reportTrips(laptop *machine, name string, call func()) {
 		laptop.moveTo(trip)
 		return timeEach(warmUp+scaled(20), call)[warmUp:]
 	}
-	far, near := at(*rtt), median(at(0))
-	t.headline(name, max(0, mean(far)-near)/rtt.Seconds())
-	t.report(name+", median", max(0, median(far)-near)/rtt.Seconds())
+	t.reportAdded(name, at(*rtt), at(0))
+}
+
+func (t *trial) reportAdded(name string, far, near []float64) {
+	t.headline(name, max(0, mean(far)-median(near))/rtt.Seconds())
+	t.report(name+", median", max(0, median(far)-median(near))/rtt.Seconds())
+}
+
+func (t *trial) saveInPlace(path string, text []byte) {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	t.check(err)
+	_, err = f.Write(text)
+	t.check(errors.Join(err, f.Sync(), f.Close()))
 }
 
 func savesFromAfar(t *trial) {
@@ -55,11 +65,8 @@ func savesFromAfar(t *trial) {
 	d.storeOld(letters)
 	name, saves := letters.names()[0], 0
 	t.reportTrips(laptop, "round trips", func() {
-		f, err := os.OpenFile(filepath.Join(laptop.mount, name), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
-		t.check(err)
 		saves++
-		_, err = f.Write(noise[saves:][:letters.size])
-		t.check(errors.Join(err, f.Sync(), f.Close()))
+		t.saveInPlace(filepath.Join(laptop.mount, name), noise[saves:][:letters.size])
 	})
 	t.expect(filepath.Join(desktop.mount, name), noise[saves:][:letters.size])
 }

@@ -36,7 +36,7 @@ var (
 	rounds   = flag.Int("rounds", 1, "rounds, in which the systems alternate")
 	scale    = flag.Float64("scale", 1, "factor for the amounts of data")
 	mbit     = flag.Int("mbit", 100, "rate of the links")
-	rtt      = flag.Duration("rtt", 80*time.Millisecond, "round trip in the rows sqlite and save")
+	rtt      = flag.Duration("rtt", 80*time.Millisecond, "round trip in the rows sqlite and save*")
 	window   = flag.Duration("window", time.Minute, "time for which an idle laptop is watched")
 	patient  = flag.Bool("patient", false, "keep the shipped waits before a mount rests and a file is defragmented")
 	ages     = flag.Int("snapshots", 10, "snapshots in the rows aged and fsck")
@@ -53,10 +53,10 @@ type row struct {
 	measure     func(*trial)
 }
 
-var rows = slices.Concat(hardwareRows, costRows, syncRows)
+var rows = slices.Concat(hardwareRows, costRows, paceRows, syncRows)
 
 // groups are names for several rows.
-var groups = map[string][]row{"cost": costRows, "sync": syncRows}
+var groups = map[string][]row{"cost": costRows, "pace": paceRows, "sync": syncRows}
 
 var hardwareRows = []row{
 	{"write", "a laptop writes photos to two servers", []string{"tcp", "moosefs"}, laptopWrites},
@@ -83,7 +83,7 @@ var costRows = []row{
 	{"idle", "an idle laptop", allOthers, idleLaptop},
 	{"idle-open", "an idle laptop with an open file and a shell in the drive", mounted, idleWithOpenFile},
 	{"idle-log", "an idle laptop while the server appends a line each second", allOthers, idleBesideLog},
-	{"commit", "SQLite (WAL) on the server, in an old directory", []string{"ext4"}, commitsOnServer},
+	{"commit", "SQLite (WAL) on the server, in an old directory", []string{"ext4"}, commitsOnServer(200, 0)},
 	{"aged", "an image with 1 % overwritten after each snapshot", nil, agedImage},
 	{"fsck", "checks of such an image, and of packed small files", nil, checks},
 	{"sqlite", "SQLite (WAL) on the laptop", mounted, databaseFromAfar},
@@ -108,7 +108,7 @@ var syncRows = []row{
 // together lists rows that only count, or mostly wait. All trials of such a list run at once in each round.
 var together = [][]string{
 	{"idle", "idle-open", "idle-log"}, {"commit", "aged", "fsck"}, {"sqlite", "save"}, {"small", "seek"},
-	{"sync-save", "sync-move", "sync-idle"},
+	{"sync-save", "sync-move", "sync-idle"}, {"commit-1", "commit-30", "save-1", "save-30"},
 }
 
 // rivals lists the programs that the other systems need, and their Debian packages.

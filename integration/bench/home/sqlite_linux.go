@@ -69,7 +69,11 @@ func (t *trial) withDatabase(creator, user *machine, use func(*database)) {
 	session(creator, func() { db.ask("pragma integrity_check;", "ok") })
 }
 
-func commitsOnServer(t *trial) {
+func commitsOnServer(commits int, pause time.Duration) func(*trial) {
+	return func(t *trial) { t.countFlushes(scaled(commits), pause) }
+}
+
+func (t *trial) countFlushes(commits int, pause time.Duration) {
 	server, desktop := t.withDisk(harness.HardDisk), &machine{}
 	if t.system == "ext4" {
 		server.mount, desktop.mount = server.disk.Dir, server.disk.Dir
@@ -78,10 +82,10 @@ func commitsOnServer(t *trial) {
 	}
 	t.withDatabase(desktop, server, func(db *database) {
 		t.syncDisk(server.disk)
-		commits := scaled(200)
 		work := t.count(server.disk, func() {
 			for range commits {
 				db.commit()
+				time.Sleep(pause)
 			}
 			time.Sleep(settleTime)
 		})
