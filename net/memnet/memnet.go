@@ -77,6 +77,13 @@ func (h *Host) Move(side int) {
 	h.net.routes.Send()
 }
 
+// SetDelay changes the delay of the host's link. Its connections stay.
+func (h *Host) SetDelay(d time.Duration) {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	h.link.Delay = d
+}
+
 // Reset ends the host's connections at both ends, and discards the bytes in transit.
 func (h *Host) Reset() {
 	h.net.mu.Lock()
@@ -178,7 +185,8 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	defer n.mu.Unlock()
 	to := n.find(at.Addr())
 	if to != nil {
-		n.unlocked(func() { clock.Sleep(ctx, 2*h.delay(to)) })
+		trip := 2 * h.delay(to)
+		n.unlocked(func() { clock.Sleep(ctx, trip) })
 	}
 	for !h.reaches(to) && ctx.Err() == nil {
 		moved := n.routes.C()

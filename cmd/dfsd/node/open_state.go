@@ -159,6 +159,10 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 // farFrom is the round trip from which a shortcut for proposals saves more time than its two or three messages take.
 const farFrom = time.Millisecond
 
+// movedFrom is a smoothed round trip that load alone seldom causes. The distance of a machine that keeps its
+// connections while it travels needs hundreds of pings to reach farFrom.
+const movedFrom = 10 * time.Millisecond
+
 // delays implements raft.Delays.
 type delays struct {
 	*peer.Net
@@ -171,7 +175,7 @@ func (d delays) PassesMatches() bool { return d.levels.Level() >= level.Programs
 
 // far reports whether the proposals of a peer take shortcuts.
 func (d delays) far(id cluster.PeerID) bool {
-	return d.levels.Level() >= level.Shortcuts && d.Distance(id) >= farFrom
+	return d.levels.Level() >= level.Shortcuts && (d.Distance(id) >= farFrom || d.RTT(id) >= movedFrom)
 }
 
 // stateParts returns the parts of the state that follow the log, besides the facts.
