@@ -77,6 +77,7 @@ type durability struct {
 	hints   map[cluster.PeerID]roster.Hints
 	known   verified
 	mounts  Mounts
+	hurried []cluster.PeerID
 
 	unsynced inoList
 	missed   map[cluster.PeerID]*inoList // files with commits that became stable while a member was away
@@ -259,10 +260,14 @@ func matters(j *placement.Judge, id cluster.PeerID) bool {
 // bad replicas, or that have not checked their stores since they started.
 func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool {
 	id, span := e.Location.Peers[k], e.Span
+	h := d.hints[id]
 	if d.Upkeep.Pool.Awaits(span.Extent, id) {
+		if h.Seen != cluster.Dead && !slices.Contains(d.hurried, id) {
+			d.hurried = append(d.hurried, id)
+			d.Upkeep.Hurry(ctx, id, span.Extent)
+		}
 		return false
 	}
-	h := d.hints[id]
 	if h.Bad == 0 && !h.Surveying {
 		return true
 	}

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	secureWithin = 10 * time.Second // the pool waits as long for a sync
+	secureWithin = 15 * time.Second // the pause of a peer that gathers logged extents, and the pool's wait for a sync
 	securePoll   = 20 * time.Millisecond
 )
 

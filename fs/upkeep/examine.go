@@ -61,6 +61,9 @@ func (u *Upkeep) ServeExamine(ctx context.Context, _ cluster.PeerID, _ wire.Kind
 }
 
 func (u *Upkeep) examineHere(ctx context.Context, m Examine) (*Examined, error) {
+	if u.Started.Load() && u.Pool.Awaits(m.Extent, u.ID.ID()) {
+		u.storing.inARow.Store(0) // see Hurry
+	}
 	if m.Quick && !u.Healer.Suspects(m.Extent) {
 		live, err := u.Blocks.Live(ctx, m.Extent)
 		return &Examined{Live: live}, err

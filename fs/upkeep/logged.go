@@ -3,10 +3,14 @@ package upkeep
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
+	"dfs/blockstore"
+	"dfs/cluster/level"
 	"dfs/cluster/statelog"
 	"dfs/fs/meta"
+	"dfs/net/cluster"
 )
 
 const (
@@ -15,12 +19,21 @@ const (
 	// confirmEvery is the pause after a confirmation. A program's commit that follows another entry closely takes a
 	// round trip more.
 	confirmEvery = time.Second
+
+	// A pass costs a disk about eight flushes, so a lasting trickle of small writes gets a longer pause. It must stay
+	// well below the wait of drive.Carrier.Secure.
+	trickleEvery  = 5 * time.Second
+	trickleAfter  = 3                         // confirmations in a row
+	trickleBlocks = 1 << 20 / blockstore.Size // so many logged and freed blocks end the pause
+
+	hurryWithin = time.Second
 )
 
 // storing is the progress of storeLogged.
 type storing struct {
 	deletable uint64
 	confirmed time.Time
+	inARow    atomic.Int64 // confirmations since the last lull or Hurry
 }
 
 // storeLogged stores the logged extents that wait for this peer. It returns the index up to which freed blocks may be
@@ -34,7 +47,7 @@ func (u *Upkeep) storeLogged(ctx context.Context) (deletable uint64) {
 		}
 		return v.Index()
 	}
-	if time.Since(u.storing.confirmed) < confirmEvery {
+	if since := time.Since(u.storing.confirmed); since < confirmEvery || since < trickleEvery && u.trickles() {
 		return u.storing.deletable
 	}
 	known := u.storer.Refused()
@@ -46,9 +59,37 @@ func (u *Upkeep) storeLogged(ctx context.Context) (deletable uint64) {
 	return deletable
 }
 
+// trickles reports whether small writes keep coming, and little waits for the next pass.
+func (u *Upkeep) trickles() bool {
+	if u.storing.inARow.Load() < trickleAfter || u.Store.Machine.Level() < level.OnlyCopy { // older peers never Hurry
+		return false
+	}
+	v := u.Store.Image(0)
+	defer v.Close()
+	blocks, err := v.LoggedBlocks()
+	freed, freedErr := v.FreedFor(u.ID.ID(), u.storing.deletable, trickleBlocks)
+	for _, f := range freed {
+		for _, s := range f.Spans {
+			blocks += uint64(s.Count)
+		}
+	}
+	return err == nil && freedErr == nil && blocks < trickleBlocks
+}
+
+// Hurry asks a member to store a logged extent soon, because a caller waits for that. Any Examine has this effect.
+func (u *Upkeep) Hurry(ctx context.Context, p cluster.PeerID, id blockstore.ID) {
+	ctx, cancel := context.WithTimeout(ctx, hurryWithin)
+	defer cancel()
+	_, _ = u.askStore(ctx, p, Examine{Extent: id, Quick: true}) // its pause ends anyway
+}
+
 func (u *Upkeep) confirmLogged(ctx context.Context, op meta.Op) (meta.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, u.Net.Stretch(confirmWithin))
 	defer cancel()
+	if time.Since(u.storing.confirmed) > 2*trickleEvery {
+		u.storing.inARow.Store(0)
+	}
+	u.storing.inARow.Add(1)
 	u.storing.confirmed = time.Now()
 	return u.Store.ApplyUnreleased(ctx, op)
 }

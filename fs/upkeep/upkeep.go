@@ -90,7 +90,7 @@ type Upkeep struct {
 	Encrypted atomic.Bool   // the disk has no plain data of users
 	olderCuts olderCuts
 	endsBegun atomic.Bool // repair.EndChecker.Begin has succeeded
-	storing   storing     // used only by run
+	storing   storing     // used only by run, except for inARow
 	looked    bool        // used only by run: a stopped block store is being read completely
 
 	changed    atomic.Bool   // a disk was lost or has come back, and run has not reacted yet

@@ -7,10 +7,10 @@ import (
 
 // paceRows repeat the rows commit and save with pauses, so that calls share neither background work nor a warm file.
 var paceRows = []row{
-	{"commit-1", "SQLite (WAL) on the server, with pauses of 1 s", []string{"ext4"}, commitsOnServer(60, time.Second)},
-	{"commit-30", "the same with pauses of 30 s", []string{"ext4"}, commitsOnServer(6, 30*time.Second)},
+	{"commit-1", "SQLite (WAL) on the server, every second", []string{"ext4"}, commitsOnServer(60, time.Second)},
+	{"commit-30", "SQLite (WAL) on the server, every 30 s", []string{"ext4"}, commitsOnServer(6, 30*time.Second)},
 	{"save-1", "the laptop saves five documents, with pauses of 1 s", mounted, pacedSaves(time.Second)},
-	{"save-30", "the same with pauses of 30 s", mounted, pacedSaves(30 * time.Second)},
+	{"save-30", "the laptop saves five documents, with pauses of 30 s", mounted, pacedSaves(30 * time.Second)},
 }
 
 // pacedSaves saves documents that the laptop has never used, each once.
