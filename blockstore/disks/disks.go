@@ -170,6 +170,7 @@ type opened struct {
 	stop     func() // ends the store's Run; nil: it does not run. Guarded by busy
 
 	reclaimed atomic.Bool // see Returning
+	wasLost   bool        // it had failed, or has come back after its grace time
 
 	tidyAt time.Time // the earliest time of the next tidy; zero before the first. Used only by the mover
 
@@ -283,27 +284,31 @@ func (s *Store) Losses() uint64 { return s.losses.Load() }
 // Whole reports whether all disks are in use.
 func (s *Store) Whole() bool { return len(s.now.Load().out) == 0 }
 
-// Awaits reports whether a disk is missing, and its grace time is not over or its index is being rebuilt.
+// Awaits reports whether a disk is missing, and its grace time is not over. A disk whose index is being rebuilt is
+// awaited for longer, unless that would delay the repair of another one.
 func (s *Store) Awaits() bool {
 	if s.Whole() {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	var rebuilds, lost bool
 	for _, m := range s.members {
-		if !s.repairAtLocked(m).IsZero() || m.state != Failed && s.rebuildsLocked(m) {
+		switch {
+		case !s.repairAtLocked(m).IsZero():
 			return true
+		case m.state != Failed && s.rebuildsLocked(m):
+			rebuilds = true
+		case m.state != OK:
+			lost = true
 		}
 	}
-	return false
+	return rebuilds && !lost
 }
 
 // repairAtLocked returns the end of a disk's grace time, or zero if it has none now.
 func (s *Store) repairAtLocked(m *member) time.Time {
 	end := m.since.Add(s.o.Grace)
-	if m.rebuild != nil { // the disk has answered until then
-		end = m.rebuild.at.Add(s.o.Grace)
-	}
 	if m.state == OK || m.state == Failed || !s.o.Now().Before(end) {
 		return time.Time{}
 	}

@@ -41,3 +41,15 @@ func TestDiskIsAwaitedWhileItsIndexIsRebuilt(t *testing.T) {
 		t.Errorf("%d reports, %+v", reports, r.Disks())
 	}
 }
+
+func TestRebuildDoesNotDelayTheRepairOfAnotherDisk(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.unmount(r.b)
+	r.unmount(r.c)
+	r.lookAtAll()
+	r.later.Add(int64(r.o.Grace))
+	if r.onReplay(r.at(r.b), segment.Progress{}); r.Awaits() {
+		t.Error("a missing disk is awaited beyond its grace time")
+	}
+}

@@ -2,6 +2,7 @@ package disks
 
 import (
 	"errors"
+	"slices"
 
 	"dfs/net/clock"
 )
@@ -25,6 +26,11 @@ func (s *Store) Returning() (end func()) {
 		}
 		clock.Wake(s.chores)
 	}
+}
+
+// ReturnsFromLoss reports whether a Returning disk had failed, or was away for longer than its grace time.
+func (s *Store) ReturnsFromLoss() bool {
+	return slices.ContainsFunc(s.now.Load().usable, func(d *opened) bool { return d.wasLost && s.returning(d) })
 }
 
 func (s *Store) returning(d *opened) bool {

@@ -330,6 +330,7 @@ func (s *Store) takeUp(m *member) {
 		return
 	}
 	s.placeLocked(m, path)
+	d.wasLost = s.repairAtLocked(m).IsZero()
 	m.open, m.state, m.problem, m.late = d, OK, "", false
 	s.publishLocked()
 	s.o.OnChange(s.losses.Load())

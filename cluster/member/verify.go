@@ -85,14 +85,17 @@ func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]rost
 			continue
 		}
 		asking.Go(func() {
-			if s, err := mb.Verifier.Standing(ctx, p.ID); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				h := hints[p.ID]
+			s, err := mb.Verifier.Standing(ctx, p.ID)
+			mu.Lock()
+			defer mu.Unlock()
+			h := hints[p.ID]
+			if err == nil {
 				h.Surveying, h.Bad, h.Damaged, h.DiskTrouble = s.Surveying, s.Bad, s.Damaged, s.DiskTrouble
-				if hints[p.ID] = h; s.Unverified {
-					unverified = "the scrub of " + p.Name + " has yet to verify a returned disk"
-				}
+			} else if p.Available() && !errors.Is(err, fault.Unsupported) {
+				h.Surveying = true // its copies count, and gossip does not say whether they are verified
+			}
+			if hints[p.ID] = h; s.Unverified {
+				unverified = "the scrub of " + p.Name + " has yet to verify a returned disk"
 			}
 		})
 	}

@@ -174,7 +174,7 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 			r.stores[0].Rot(e.Span.Extent, 2)
 		}
 		o := repair.Outdated{Gate: r.gate(), Latest: func(context.Context) (*meta.Image, error) { return r.newest() },
-			Reclaimer: repair.Reclaimer{Self: r.ids[1], Propose: r.propose,
+			Reclaimer: repair.Reclaimer{Self: r.ids[1], Members: r.view, Propose: r.propose,
 				Store: returned{indexed{Store: r.stores[1]}, r.stores[1]}}}
 		drops := 0
 		_, err := o.Pass(ctx, []blockstore.Span{e.Span}, c.needed, func(list []blockstore.Span) error {

@@ -182,7 +182,7 @@ func (o *Outdated) release(ctx context.Context, plans []*Plan) (free []blockstor
 		if all = false; errors.Is(list[i].Err, fault.Busy) && p.Ino != meta.Striped && len(p.Dropping) == 0 {
 			c, err := o.Store.Examine(ctx, p.Extent.Span.Extent)
 			if err == nil && len(blocksOf(p.Extent).Minus(c.Live.Minus(c.Bad))) == 0 {
-				_ = o.reclaim(ctx, []*Plan{p}, members) // the copy stays in any case
+				_ = o.reclaim(ctx, []*Plan{p}) // the copy stays in any case
 			}
 		}
 	}

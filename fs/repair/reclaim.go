@@ -27,6 +27,7 @@ type ReclaimedStore interface {
 type Reclaimer struct {
 	Self    cluster.PeerID
 	View    func() (*meta.Image, error)
+	Members func() cluster.View
 	Store   ReclaimedStore
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 }
@@ -43,16 +44,16 @@ func NotDead(members cluster.View) (ids []cluster.PeerID) {
 
 // Pass adds this peer to the locations of the pieces that its store has, and that need it. It returns their number, and
 // the number of pieces that need another pass.
-func (r *Reclaimer) Pass(ctx context.Context, members cluster.View) (reclaimed, later int, err error) {
+func (r *Reclaimer) Pass(ctx context.Context) (reclaimed, later int, err error) {
 	var at meta.Place
 	for done := false; !done && err == nil; {
 		var plans []*Plan
-		if plans, at, done, err = r.look(ctx, at, members); err != nil {
+		if plans, at, done, err = r.look(ctx, at); err != nil {
 			break
 		}
 		later += len(plans)
 		plans = slices.DeleteFunc(plans, func(p *Plan) bool { return len(p.Dropping) > 0 })
-		if err = r.reclaim(ctx, plans, members); err != nil {
+		if err = r.reclaim(ctx, plans); err != nil {
 			break
 		}
 		for _, p := range plans {
@@ -71,9 +72,7 @@ func (r *Reclaimer) Pass(ctx context.Context, members cluster.View) (reclaimed, 
 }
 
 // look returns the next pieces that the store's index has, and that need this peer as a further holder.
-func (r *Reclaimer) look(
-	ctx context.Context, at meta.Place, members cluster.View,
-) (plans []*Plan, next meta.Place, done bool, err error) {
+func (r *Reclaimer) look(ctx context.Context, at meta.Place) (plans []*Plan, next meta.Place, done bool, err error) {
 	v, err := r.View()
 	if err != nil {
 		return nil, at, false, err
@@ -84,6 +83,7 @@ func (r *Reclaimer) look(
 	if err = cmp.Or(err, oldErr, ctx.Err()); err != nil {
 		return nil, at, false, err
 	}
+	members := r.Members()
 	judge, there := placement.JudgeOf(members), NotDead(members)
 	isThere := func(id cluster.PeerID) bool { return slices.Contains(there, id) }
 	byID := map[blockstore.ID][]*Plan{}
@@ -121,7 +121,7 @@ func (r *Reclaimer) helps(j *placement.Judge, g placement.Goal, holders []cluste
 }
 
 // reclaim adds this peer to the locations of pieces, which are in the order of the maps. It sets Err of each.
-func (r *Reclaimer) reclaim(ctx context.Context, plans []*Plan, members cluster.View) error {
+func (r *Reclaimer) reclaim(ctx context.Context, plans []*Plan) error {
 	if len(plans) == 0 {
 		return nil
 	}
@@ -132,15 +132,16 @@ func (r *Reclaimer) reclaim(ctx context.Context, plans []*Plan, members cluster.
 	if err := r.Store.Keep(ctx, ids...); err != nil {
 		return err
 	}
-	for i, err := range inBatches(pieces, func(part []meta.MapEntry) error { return r.name(ctx, part, members) }) {
+	for i, err := range inBatches(pieces, func(part []meta.MapEntry) error { return r.name(ctx, part) }) {
 		plans[i].Err = err
 	}
 	return nil
 }
 
 // name proposes this peer as a further holder of some pieces of a file.
-func (r *Reclaimer) name(ctx context.Context, pieces []meta.MapEntry, members cluster.View) error {
+func (r *Reclaimer) name(ctx context.Context, pieces []meta.MapEntry) error {
 	op := meta.Replace{Ino: pieces[0].Ino}
+	members := r.Members() // newer than the pieces, or a holder that has just joined would seem removed
 	for _, p := range pieces {
 		next := p.Extent
 		if live, err := r.Store.Live(ctx, next.Span.Extent); err != nil || len(blocksOf(next).Minus(live)) > 0 {

@@ -46,10 +46,10 @@ func TestReturnedDiskHasTheLastCopy(t *testing.T) {
 			t.Fatalf("%d replicas were given up", n)
 		}
 		r.claims[0].Live = live
-		x := repair.Reclaimer{Self: r.ids[0], View: r.newest, Store: store, Propose: r.propose}
+		x := repair.Reclaimer{Self: r.ids[0], View: r.newest, Members: r.view, Store: store, Propose: r.propose}
 		pass := func(when string, want, wantLater int) {
 			t.Helper()
-			n, later, err := x.Pass(ctx, r.view())
+			n, later, err := x.Pass(ctx)
 			if n != want || later != wantLater || store.kept != n || err != nil {
 				t.Fatalf("%s: %d reclaimed, %d kept, %d for later, %v", when, n, store.kept, later, err)
 			}
@@ -80,7 +80,7 @@ func (r *rig) giveUpOn(i int, ino meta.Ino) *repair.Reclaimer {
 	}
 	r.settle()
 	r.settle()
-	return &repair.Reclaimer{Self: r.ids[i], View: r.newest, Store: store, Propose: r.propose}
+	return &repair.Reclaimer{Self: r.ids[i], View: r.newest, Members: r.view, Store: store, Propose: r.propose}
 }
 
 func TestReturnedCopiesShareOpsAndReplaceNoneUnread(t *testing.T) {
@@ -94,7 +94,7 @@ func TestReturnedCopiesShareOpsAndReplaceNoneUnread(t *testing.T) {
 	rotten := r.extents(ino)[7].Span.Extent
 	r.stores[0].Rot(rotten, 0)
 	before := r.proposed()
-	if n, _, err := x.Pass(ctx, r.view()); n != 100 || r.proposed()-before != 2 || r.below() > 0 || err != nil {
+	if n, _, err := x.Pass(ctx); n != 100 || r.proposed()-before != 2 || r.below() > 0 || err != nil {
 		t.Fatalf("%d copies were entered with %d ops: %v", n, r.proposed()-before, err)
 	}
 	release := repair.ReleaseOf(r.extents(ino)[7], r.ids[0])
@@ -124,5 +124,22 @@ func TestLeaderCopiesNothingThatAReturningDiskHas(t *testing.T) {
 	r.electWith(g)
 	if raised, left := r.raise(); raised != 1 || left != 1 {
 		t.Errorf("%d extents were copied, and %d left; want only the one that the disk lacks", raised, left)
+	}
+}
+
+func TestReturnedCopyDoesNotDisplaceANewMember(t *testing.T) {
+	r := newRig(t, 2)
+	ino := r.file("f", two)
+	r.mustWrite(ino, 0, blocks(10, 1))
+	r.quiet()
+	x, members := r.giveUpOn(0, ino), r.view()
+	members = cluster.NewView(r.ids[0], 1, []cluster.Peer{*members.Find(r.ids[0])})
+	x.Members = func() cluster.View { return members }
+	x.View = func() (*meta.Image, error) { // the other peer has joined since the pass began
+		members = r.view()
+		return r.newest()
+	}
+	if _, _, err := x.Pass(ctx); err != nil || len(r.extents(ino)[0].Holders()) != 2 {
+		t.Errorf("the holders are %v: %v", r.extents(ino)[0].Holders(), err)
 	}
 }

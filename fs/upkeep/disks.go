@@ -71,7 +71,8 @@ func (u *Upkeep) expendable() int64 {
 func (u *Upkeep) lost(id blockstore.ID) blockset.Set { return u.Healer.Lost(id, confirmLoss) }
 
 func (u *Upkeep) reclaimer() repair.Reclaimer {
-	return repair.Reclaimer{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks, Propose: u.Store.Apply}
+	return repair.Reclaimer{Self: u.ID.ID(), View: u.Store.NewestImage, Members: u.Roster.View, Store: u.Blocks,
+		Propose: u.Store.Apply}
 }
 
 // reclaimEvery is the time between two looks for data that no present peer is known to have.

@@ -95,6 +95,7 @@ type Upkeep struct {
 
 	changed    atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
 	changes    atomic.Uint64 // counts the calls of disksChanged
+	steadyAt   uint64        // changes + 1 at the last verifyReturned, which alone uses it
 	held       heldFindings
 	disksAdded sync.Once
 	audits     sync.Map // the *repair.Audit of each member or disk that is about to go, by its ID as text

@@ -129,7 +129,7 @@ func TestReturnedDiskServesBeforeItIsVerified(t *testing.T) {
 	runDiskCase(t, true, func(c diskCase) {
 		plugIn := c.unplug()
 		c.other.Stop()
-		ask(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.Scrub(ctx, "pause") })
+		c.scrubNAS("pause")
 		var reads atomic.Int64
 		end := c.nas.FurtherDisk().OnRequest(func(call disk.Call) error {
 			if call.Op == disk.OpRead {
@@ -147,17 +147,74 @@ func TestReturnedDiskServesBeforeItIsVerified(t *testing.T) {
 		c.CutPower(c.nas)
 		c.nas.Start()
 		c.Await("the peer serves", c.nas.Ready)
+		c.wantOtherKept()
+		c.removeOtherAfterScrub()
+	})
+}
+
+func (c diskCase) scrubNAS(verb string) {
+	ask(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.Scrub(ctx, verb) })
+}
+
+// wantOtherKept tries to remove the other peer, which is off.
+func (c diskCase) wantOtherKept() {
+	time.Sleep(30 * time.Second)
+	if err := c.nas.Ctl(func(ctx context.Context, n *node.Node) error {
+		_, err := n.RemovePeer(ctx, admin.RemoveAsk{Peer: c.other.Name})
+		return err
+	}); !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "returned disk") {
+		c.Failf("the removal of the peer with the only verified copies: %v", err)
+	}
+}
+
+func (c diskCase) removeOtherAfterScrub() {
+	c.scrubNAS("start")
+	c.members = c.allBut(c.other)
+	c.removePeer(admin.RemoveAsk{Peer: c.other.Name})
+	c.checkSaved(c.nas)
+}
+
+// The other peer is off first, so the maps never stop naming the copies of the disk.
+func TestReturnedDiskIsVerifiedThoughItStayedInTheMaps(t *testing.T) {
+	runDiskCase(t, true, func(c diskCase) {
+		c.other.Stop()
+		c.scrubNAS("pause")
+		c.unplug()()
+		c.wantOtherKept()
+		c.removeOtherAfterScrub()
+	})
+}
+
+func TestReturnedDiskIsNotVerifiedInItsAbsence(t *testing.T) {
+	runDiskCase(t, true, func(c diskCase) {
+		plugIn := c.unplug()
+		c.other.Stop()
+		c.scrubNAS("pause")
+		plugIn()
 		time.Sleep(30 * time.Second)
-		who := admin.RemoveAsk{Peer: c.other.Name}
-		if err := c.nas.Ctl(func(ctx context.Context, n *node.Node) error {
-			_, err := n.RemovePeer(ctx, who)
-			return err
-		}); !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "returned disk") {
-			c.Failf("the removal of the peer with the only verified copies: %v", err)
+		plugIn = c.nas.UnplugDisk()
+		time.Sleep(diskGrace / 4)
+		c.scrubNAS("start")
+		time.Sleep(diskGrace / 2)
+		c.scrubNAS("pause")
+		plugIn()
+		c.wantOtherKept()
+		c.removeOtherAfterScrub()
+	})
+}
+
+func TestReturnedDiskWithRotStaysUnverifiedAfterARestart(t *testing.T) {
+	runDiskCase(t, true, func(c diskCase) {
+		for _, e := range extentsOf(c.a, "/.snapshots/s/film") {
+			c.nas.Rot(e.ID)
 		}
-		ask(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.Scrub(ctx, "start") })
-		c.members = c.allBut(c.other)
-		c.removePeer(who)
-		c.checkSaved(c.nas)
+		plugIn := c.unplug()
+		c.other.Stop()
+		plugIn()
+		c.wantOtherKept()
+		c.nas.Stop()
+		c.nas.Start()
+		c.Await("the peer serves", c.nas.Ready)
+		c.wantOtherKept()
 	})
 }

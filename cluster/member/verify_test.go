@@ -1,0 +1,32 @@
+package member
+
+import (
+	"context"
+	"testing"
+
+	"dfs/cluster/roster"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// failingVerifier gets no answers.
+type failingVerifier struct {
+	Verifier
+	kind fault.Kind
+}
+
+func (v failingVerifier) Standing(context.Context, cluster.PeerID) (Standing, error) {
+	return Standing{}, fault.New("ask a peer", v.kind, "a test")
+}
+
+// Gossip does not tell of an unverified disk, so it cannot replace a member's answer.
+func TestRemovalAwaitsTheAnswersOfPresentMembers(t *testing.T) {
+	nas := cluster.PeerID{1}
+	for kind, waits := range map[fault.Kind]bool{fault.Unreachable: true, fault.Unsupported: false} {
+		var mb Membership
+		mb.Roster, mb.Verifier = roster.New(nas, []cluster.Member{{ID: nas}}), failingVerifier{kind: kind}
+		if hints, _ := mb.freshHints(t.Context()); hints[nas].Surveying != waits {
+			t.Errorf("%v: %+v", kind, hints[nas])
+		}
+	}
+}
