@@ -102,7 +102,7 @@ func (p *Peer) Logged(text string) int {
 	return strings.Count(string(log), text)
 }
 
-// Metric returns the value of one of the peer's metrics.
+// Metric returns the value of one of the peer's metrics. For a name without its labels, that is their sum.
 func (p *Peer) Metric(name string) (value float64) {
 	p.c.t.Helper()
 	dial := func(_ context.Context, network, addr string) (c net.Conn, err error) {
@@ -125,12 +125,16 @@ func (p *Peer) Metric(name string) (value float64) {
 	if err != nil {
 		p.c.t.Fatal(err)
 	}
+	found := false
 	for line := range strings.Lines(string(text)) {
-		if rest, ok := strings.CutPrefix(line, name+" "); ok {
-			fmt.Sscan(rest, &value)
-			return value
+		if strings.HasPrefix(line, name+" ") || strings.HasPrefix(line, name+"{") {
+			var one float64
+			fmt.Sscan(line[strings.LastIndex(line, " "):], &one)
+			value, found = value+one, true
 		}
 	}
-	p.c.t.Fatalf("peer %d has no metric %s", p.n, name)
-	return 0
+	if !found {
+		p.c.t.Fatalf("peer %d has no metric %s", p.n, name)
+	}
+	return value
 }

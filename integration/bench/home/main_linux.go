@@ -6,7 +6,8 @@
 // at once. Its files are in memory, so that only the shaped or modelled hardware is slow. Trials verify the bytes
 // that they move.
 //
-// It needs root, 4 GiB of memory, /dev/fuse, loop devices, iproute2, nftables, e2fsprogs, inotify-tools and sqlite3.
+// It needs root, 4 GiB of memory, /dev/fuse, loop devices, iproute2, nftables, e2fsprogs, inotify-tools, sqlite3,
+// git, rsync and python3.
 package main
 
 import (
@@ -37,7 +38,7 @@ var (
 	scale    = flag.Float64("scale", 1, "factor for the amounts of data")
 	mbit     = flag.Int("mbit", 100, "rate of the links")
 	rtt      = flag.Duration("rtt", 80*time.Millisecond, "round trip in the rows sqlite and save*")
-	window   = flag.Duration("window", time.Minute, "time for which an idle laptop is watched")
+	window   = flag.Duration("window", time.Minute, "time for which an idle laptop is watched; long pause of warm")
 	patient  = flag.Bool("patient", false, "keep the shipped waits before a mount rests and a file is defragmented")
 	ages     = flag.Int("snapshots", 10, "snapshots in the rows aged and fsck")
 	oldDir   = flag.Bool("old-dir", false, "write into directories that another machine has created")
@@ -74,6 +75,7 @@ var hardwareRows = []row{
 	{"sweep", "a sweep of a hard disk", nil, sweep},
 	{"start", "a start after a power cut at rest", nil, startAfterCut},
 	{"scrub", "a requested scrub of a hard disk", nil, scrub},
+	{"warm", "a second run on 4,000 cached files", []string{"ext4", "moosefs"}, secondRuns},
 }
 
 var mounted, allOthers = []string{"sshfs", "moosefs"}, []string{"sshfs", "moosefs", "syncthing"}
