@@ -66,10 +66,10 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 	})
 }
 
-// hasOldPages reports whether obj is the attributes of an inode that may have pages of an earlier lease. The caller
-// holds mu.
+// hasOldPages reports whether obj is the attributes or bytes of an inode that may have pages of an earlier lease. The
+// caller holds mu.
 func (d *Driver) hasOldPages(obj Object) bool {
-	return obj.kind == attr && slices.ContainsFunc(d.oldPages, func(o *oldPages) bool {
+	return (obj.kind == attr || obj.kind == content) && slices.ContainsFunc(d.oldPages, func(o *oldPages) bool {
 		_, left := o.left[obj.ino]
 		return left
 	})

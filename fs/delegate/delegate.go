@@ -207,7 +207,7 @@ type delegation struct {
 	confirmed  bool   // the state contains the delegation
 	ending     bool   // the end of the delegation was requested
 	cached     bool   // the kernel may have cached its attributes since the newest op
-	createdBy  uint64 // number of the local op that created it; 0: it was not created by a local op
+	harmless   uint64 // the queued ops on it up to this number only create it or set its atime
 	// directory in which this mount created the inode, or to which it moved the inode; 0 if that is not known
 	dir      meta.Ino
 	lastUsed time.Duration // time of the last op on it (see Manager.now)

@@ -354,8 +354,14 @@ func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) (stale []meta.I
 		if len(ch.Delegated) > 0 {
 			old := o.Type != meta.Dir && m.delegations[o.Dir].oldDir
 			m.addDelegation(o.Ino, &delegation{
-				typ: o.Type, newDir: !old, oldDir: old, lastUsed: now, createdBy: q.n, dir: o.Dir,
+				typ: o.Type, newDir: !old, oldDir: old, lastUsed: now, harmless: q.n, dir: o.Dir,
 			})
+		}
+	case meta.Accessed:
+		for _, ino := range ch.Attrs {
+			if h := m.delegations[ino]; h != nil && m.touched[ino] <= h.harmless {
+				h.harmless = q.n
+			}
 		}
 	case meta.Rename:
 		if h := m.delegations[o.Ino]; h != nil {

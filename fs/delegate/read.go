@@ -120,7 +120,7 @@ func (m *Manager) Clean(obj coherence.Object) bool {
 }
 
 // cacheable reports whether the kernel may cache the attributes of the delegated inode ino. A file's attributes may be
-// cached if the queue has no op on the file, or only the op that created it. A directory's attributes may always be
+// cached if the queue has no op on the file, except its creation and atimes. A directory's attributes may always be
 // cached, because every path look-up needs them. A true result is remembered, so that a later local op can invalidate
 // the cached attributes. The caller holds mu.
 func (m *Manager) cacheable(ino meta.Ino) bool {
@@ -132,7 +132,7 @@ func (m *Manager) cacheable(ino meta.Ino) bool {
 		}
 		v.Close()
 	}
-	if last := m.touched[ino]; h.typ == 0 || h.typ != meta.Dir && last != 0 && last != h.createdBy {
+	if last := m.touched[ino]; h.typ == 0 || h.typ != meta.Dir && last != 0 && last != h.harmless {
 		return false
 	}
 	h.cached = true

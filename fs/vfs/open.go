@@ -75,8 +75,9 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	// Pin before reading the attributes. If the file loses its last name meanwhile, the pin protects it from deletion
 	// (see OpenOrphans).
 	n := f.files.pin(ino)
+	var at uint64
 	a, err := f.stat(ctx, ino, nil, func(v meta.View) {
-		if m.Write {
+		if at = v.Index(); m.Write {
 			f.findName(v, n)
 		}
 	})
@@ -123,12 +124,24 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	// the kernel is told to drop them before a change is released, and when the lease is lost. There is one exception.
 	// If this mount has ever discarded written bytes after a failed flush, cached pages may still show them. From then
 	// on, every open drops the file's pages.
-	o.KeepCache = !o.Direct && !m.Trunc && f.Remaining(a.Until) > 0 &&
-		f.coh.Clean(coherence.Bytes(ino)) && !f.losses.StalePages() && !pending(f.inherited.allFresh)
+	o.KeepCache = !o.Direct && !m.Trunc && f.coh.Clean(coherence.Bytes(ino)) &&
+		(f.Remaining(a.Until) > 0 || f.onlyAttrsChange(a.Inode, at)) &&
+		!f.losses.StalePages() && !pending(f.inherited.allFresh)
 	// A read from cached pages does not reach the daemon, so it does not update the atime. An atime before the file's
 	// creation was set by a program, which may check that a read updates it. So drop the cached pages of such a file.
 	o.KeepCache = o.KeepCache && (a.Inode.Atime >= a.Inode.Btime || ino.InSnapshot())
 	return o, nil
+}
+
+// onlyAttrsChange reports whether the pages of a file are current although its attributes may not be cached, as while a
+// new atime awaits its release. st is from the view with the index at.
+func (f *FS) onlyAttrsChange(st meta.Inode, at uint64) bool {
+	if st.DelegatedTo != 0 { // its bytes always count as clean
+		return false
+	}
+	until, err := f.read(noWait, coherence.Bytes(st.Ino), func(meta.View) error { return nil })
+	a, known := f.tryOverlay(Attr{Inode: st, Until: until}, at)
+	return err == nil && known && f.Remaining(a.Until) > 0
 }
 
 // changeable returns the reason why ino cannot be changed now, or nil.

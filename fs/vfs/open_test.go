@@ -1,0 +1,47 @@
+package vfs_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"dfs/fs/coherence"
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// changingAttrs is a Coherence under which the kernel may cache no attributes.
+type changingAttrs struct {
+	coherencetest.SingleMount
+	others time.Duration
+}
+
+func (c *changingAttrs) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+	if _, err := c.SingleMount.Read(ctx, o, fn); err != nil || o.IsAttr() {
+		return 0, err
+	}
+	return c.others, nil
+}
+
+func TestPagesOutlastAChangeOfAttributes(t *testing.T) {
+	d := fstest.NewDrive(t, vfs.Options{})
+	ino, h := create(t, d.FS, "f")
+	must(t, d.FS.Flush(bg, h))
+	d.FS.FlushAll(bg)
+	c := &changingAttrs{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+	fs := d.Remount(d.Meta, d.Blocks, c, vfs.Options{})
+	keeps := func(when string, want bool) vfs.Handle {
+		o, err := fs.Open(bg, ino, update)
+		if must(t, err); o.KeepCache != want {
+			t.Errorf("%s: KeepCache is %v", when, o.KeepCache)
+		}
+		return o.Handle
+	}
+	keeps("without a lease", false)
+	c.others = time.Hour
+	_, err := fs.Write(bg, keeps("unchanged", true), 0, []byte("new"), false)
+	must(t, err)
+	keeps("with unflushed bytes", false)
+}

@@ -1,0 +1,40 @@
+//go:build linux
+
+package home
+
+import (
+	"testing"
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// The kernel keeps the pages of a file at each moment while the time of the first read travels to the other mounts.
+func TestAccessTimeKeepsPages(t *testing.T) {
+	runFarCase(t, 2, func(c *farCase) {
+		reader := c.members[1]
+		c.Must(reader.Use(func(d Mount) error { return d.Mkdir("/delegated") }))
+		for _, path := range []string{"/delegated/f", "/f"} {
+			c.save(reader, path, 5*kiB)
+			time.Sleep(time.Second)
+			c.checkSaved(reader)
+			dropped := 0
+			for range 1000 {
+				time.Sleep(time.Millisecond / 2)
+				c.Must(reader.Use(func(d Mount) error {
+					return d.at(path, func(ino meta.Ino) error {
+						o, err := d.call().fs.Open(d.ctx, ino, vfs.Mode{Read: true})
+						if d.call().fs.Release(o.Handle); !o.KeepCache {
+							dropped++
+						}
+						return err
+					})
+				}))
+			}
+			if dropped > 0 {
+				t.Errorf("%d opens have dropped the pages of %s", dropped, path)
+			}
+		}
+	})
+}
