@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster/job"
 	"dfs/cluster/level"
@@ -19,13 +20,18 @@ import (
 // since. The zero value is ready, and it is safe for concurrent use.
 type Size struct{ last atomic.Pointer[count] }
 
-// count is the result of reading the whole trash.
+// count is the result of reading the whole trash once, and its new entries since.
 type count struct {
 	of    totals
 	freed map[cluster.PeerID]int64 // if the whole trash gives way
 	again int64                    // bytes that several of its files have, without the first one
 
-	began time.Time
+	index  uint64    // of the state that was read last
+	whole  time.Time // when the whole trash was read
+	shares bool      // some of its files have shared blocks
+	drift  int64     // bytes that may be counted wrongly since
+
+	began time.Time // of the last reading
 	took  time.Duration
 }
 
@@ -35,7 +41,10 @@ type totals struct {
 	below                          meta.Amount
 }
 
-const recountAfter = 10 * time.Minute
+const (
+	recountAfter = 10 * time.Minute
+	driftShare   = 32 // the whole trash is also read when the drift exceeds this fraction of it
+)
 
 // Job returns the counting for the runner.
 func (s *Size) Job(view func() (*meta.Image, error), safety func() meta.Safety) job.Job {
@@ -65,16 +74,35 @@ func (s *Size) recount(ctx context.Context, v *meta.Image, below meta.Amount) er
 	}
 	u, err := v.Usage()
 	snapshots, snapshotsErr := v.Snapshots()
-	f, freeingErr := v.Freeing(nil)
-	if err = errors.Join(err, snapshotsErr, freeingErr); err != nil {
+	if err = errors.Join(err, snapshotsErr); err != nil {
 		return err
 	}
-	c := &count{of: totals{t.Entries, t.Blocks, u.Blocks, uint64(len(snapshots)), below}, began: time.Now()}
-	if last := s.last.Load(); last != nil && last.of == c.of && time.Since(last.began) < recountAfter {
-		return nil
+	now, last := totals{t.Entries, t.Blocks, u.Blocks, uint64(len(snapshots)), below}, s.last.Load()
+	var c *count
+	if last != nil && last.of.snapshots == now.snapshots && time.Since(last.whole) < recountAfter {
+		if last.of == now {
+			return nil
+		}
+		c, err = last.extended(ctx, v, now)
 	}
+	if err == nil && (c == nil || c.drift > t.Bytes()/driftShare) {
+		c, _, err = countFrom(ctx, v, now, 0)
+	}
+	if job.Count(ctx, err) == nil {
+		s.last.Store(c)
+	}
+	return err
+}
+
+// countFrom counts the files that were removed at a log index or later. It also returns their size.
+func countFrom(ctx context.Context, v *meta.Image, of totals, from uint64) (c *count, bytes int64, err error) {
+	f, err := v.Freeing(nil)
+	if err != nil {
+		return nil, 0, err
+	}
+	c = &count{of: of, freed: f.Bytes, index: v.Index(), whole: time.Now(), began: time.Now()}
 	linked, shared := map[meta.Ino]bool{}, meta.SharedBlocks{}
-	err = oldestFirst(ctx, v, 0, func(e meta.Trashed) (bool, error) {
+	err = oldestFirst(ctx, v, from, func(e meta.Trashed) (bool, error) {
 		st, kept, err := statKept(v, e.Ino)
 		if err != nil || !kept || linked[e.Ino] {
 			return true, err
@@ -84,13 +112,38 @@ func (s *Size) recount(ctx context.Context, v *meta.Image, below meta.Amount) er
 		}
 		again, err := shared.Add(v, st)
 		c.again += again
+		bytes += bytesOf(st)
+		if from > 0 && (len(shared) > 0 || st.Layout.Striped()) { // it may share blocks or stripes with earlier files
+			c.drift += bytesOf(st)
+		}
 		return true, errors.Join(err, f.File(st))
 	})
-	if c.freed, c.took = f.Bytes, time.Since(c.began); job.Count(ctx, err) == nil {
-		s.last.Store(c)
-	}
-	return err
+	c.shares, c.took = len(shared) > 0, time.Since(c.began)
+	return c, bytes, err
 }
+
+// extended returns c with the entries that are new in v. Files that have left are assumed to be like all others.
+func (c *count) extended(ctx context.Context, v *meta.Image, of totals) (*count, error) {
+	next, added, err := countFrom(ctx, v, of, c.index+1)
+	if err != nil {
+		return nil, err
+	}
+	was, left := inBytes(c.of.trash), inBytes(of.trash)-added
+	part := min(1, float64(left)/float64(was))
+	for id, bytes := range c.freed {
+		next.freed[id] += int64(part * float64(bytes))
+	}
+	next.again += int64(part * float64(c.again))
+	next.whole, next.shares = c.whole, next.shares || c.shares
+	repaired := max(0, c.of.below.Bytes()-of.below.Bytes())
+	next.drift += c.drift + max(was-left, left-was) + repaired
+	if c.shares { // other files may have given up their part
+		next.drift += max(0, inBytes(c.of.all)-inBytes(of.all))
+	}
+	return next, nil
+}
+
+func inBytes(blocks uint64) int64 { return int64(blocks) * blockstore.Size }
 
 // counted returns the last count, and the part of it that is left in t.
 func (s *Size) counted(t meta.Trash) (c *count, part float64) {
