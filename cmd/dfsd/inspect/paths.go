@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/progress"
 )
 
 // linksMax is the maximal number of symbolic links in one path.
@@ -140,11 +142,26 @@ func (in *Inspector) ours(i meta.Inode) bool {
 
 // ask makes a mount end its delegation of an inode. After nil, the caller should check the state again.
 func (in *Inspector) ask(ctx context.Context, i meta.Inode) error {
-	_ = in.Recall(ctx, i.DelegatedTo, i.Ino) // the delegations of a dead mount end with its lease
+	if err := in.needVoters("ask another machine for its changes"); err != nil {
+		return err
+	}
+	one, cancel := progress.WithPatience(ctx, in.Net.Stretch(catchUpWithin))
+	defer cancel()
+	_ = in.Recall(one, i.DelegatedTo, i.Ino) // the delegations of a dead mount end with its lease
 	if !clock.Sleep(ctx, askAgain) {
 		return fault.Because("look at inode", fault.Timeout, ctx.Err())
 	}
 	return nil
+}
+
+// needVoters returns fault.CutOff if the log cannot grow. Unlike Store.CutOff, it also does so while the mount rests.
+func (in *Inspector) needVoters(op string) error {
+	s := in.Store.Group.Status()
+	absent := slices.DeleteFunc(slices.Clone(s.Voters), func(p cluster.PeerID) bool { return !in.silent(p) })
+	if !s.Leader.IsZero() || 2*len(absent) < len(s.Voters) {
+		return nil
+	}
+	return fault.Advise(fault.New(op, fault.CutOff, "too few voters answer"), "dfsctl status shows which are away")
 }
 
 // Stat implements admin.Node.

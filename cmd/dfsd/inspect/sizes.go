@@ -196,6 +196,9 @@ func (s *sum) count(to *admin.Size, n meta.Inode) error {
 // says what may be missing.
 func (in *Inspector) settle(ctx context.Context) (note string, err error) {
 	const lacking = "the newest changes of %s may be missing"
+	if err := in.needVoters("ask the other machines for their changes"); err != nil {
+		return "", err
+	}
 	if in.Machine.Level() >= level.Safety {
 		missed, err := in.Flushes.All(ctx)
 		if len(missed) > 0 {

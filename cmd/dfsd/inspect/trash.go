@@ -24,6 +24,9 @@ func (in *Inspector) inBin(ctx context.Context, fn func(*meta.Image, *trash.Bin)
 	if in.Machine.Level() < level.Safety {
 		return trash.Outdated()
 	}
+	if err := in.needVoters("trash"); err != nil {
+		return err
+	}
 	if _, err := in.Flushes.All(ctx); err != nil {
 		return err
 	}

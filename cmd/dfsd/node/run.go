@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"dfs/cluster/datadir"
@@ -14,6 +15,7 @@ import (
 	"dfs/cluster/suspend"
 	"dfs/fs/drive"
 	"dfs/net/clock"
+	"dfs/net/cluster"
 	"dfs/net/fault"
 )
 
@@ -219,6 +221,26 @@ func (n *Node) resign() {
 	defer cancel()
 	if _, err := n.store.Propose(ctx, state.EndSession{Session: n.session.ID.Load()}); err != nil {
 		n.log.Info("the session was left to expire", "err", err)
+		return
+	}
+	n.spreadEnd(ctx)
+}
+
+// spreadEnd makes the only voter wait until the others know that its session has ended. Otherwise its locks and
+// delegations would stay in their states until it returns. A peer learns of a commit with the next entry, so the end is
+// proposed once more, without effect.
+func (n *Node) spreadEnd(ctx context.Context) {
+	s := n.store.Group.Status()
+	others := slices.DeleteFunc(slices.Clone(s.Learners), func(id cluster.PeerID) bool {
+		return !s.Match[id].Recent || n.net.Silent(id)
+	})
+	if len(s.Voters) != 1 || len(others) == 0 {
+		return
+	}
+	_, _ = n.store.Propose(ctx, state.EndSession{Session: n.session.ID.Load()})
+	last := n.store.Machine.Applied()
+	for _, id := range others {
+		_, _ = n.store.Group.AwaitMatch(ctx, id, last)
 	}
 }
 

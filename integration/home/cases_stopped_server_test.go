@@ -1,0 +1,95 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"context"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+)
+
+const restSoon = 15 * time.Second
+
+// joinWithPins adds a laptop that has pinned the whole drive.
+func (c *farCase) joinWithPins() *Machine {
+	link := server.Link
+	link.Rate = 1e6
+	laptop := c.join(Hardware{Link: link})
+	laptop.Stop()
+	laptop.Configure = func(cfg *node.Config) { cfg.WhenCutOff, cfg.Cache, cfg.RestAfter = "read", 64<<20, restSoon }
+	laptop.Start()
+	c.awaitHealth()
+	c.Must(laptop.Ctl(func(ctx context.Context, n *node.Node) error {
+		return errorOf(n.Pin(ctx, admin.PinAsk{Do: admin.PinAdd, Path: "/"}))
+	}))
+	return laptop
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+// useDatabase leaves a closed file that the server has reserved.
+func (c *farCase) useDatabase(dir string) {
+	c.Must(c.a.Use(func(d Mount) error { return d.Mkdir(dir) }))
+	c.save(c.a, dir+"/db", 10)
+	c.Must(c.a.Use(func(d Mount) error { return lockBriefly(d, dir+"/db") }))
+	time.Sleep(200 * time.Millisecond)
+	c.wantLocks("just closed", 1)
+}
+
+func TestStoppedServerLeavesNoReservation(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.joinWithPins()
+		for _, idle := range []time.Duration{0, 2 * restSoon} {
+			dir := "/" + idle.String()
+			time.Sleep(idle)
+			c.useDatabase(dir)
+			c.a.Stop()
+			time.Sleep(20 * time.Second)
+			c.Must(laptop.Use(func(d Mount) error { return d.Open(dir+"/db", File.LockShared) }))
+			c.checkSaved(laptop)
+			c.a.Start()
+			c.awaitHealth()
+		}
+	})
+}
+
+// Nobody can end the delegations and reservations of a dead server, so commands must not wait for that.
+func TestQuestionsEndWhileCutOff(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.joinWithPins()
+		time.Sleep(2 * restSoon) // a resting mount does not count as cut off
+		c.useDatabase("/d")
+		c.a.Crash()
+		time.Sleep(time.Minute)
+		c.Must(laptop.Ctl(func(ctx context.Context, n *node.Node) error {
+			ctx, cancel := context.WithTimeout(ctx, time.Minute)
+			defer cancel()
+			began := time.Now()
+			ended := func(command string, err error) {
+				if t.Logf("%s: %v", command, err); time.Since(began) >= time.Second {
+					t.Errorf("%s has waited for %v", command, time.Since(began))
+				}
+				began = time.Now()
+			}
+			all, err := n.Locks(ctx, "")
+			if ended("lock list", err); len(all.Files) != 1 {
+				t.Errorf("locked files: %+v", all)
+			}
+			ended("lock list PATH", errorOf(n.Locks(ctx, "/d/db")))
+			ended("stat", errorOf(n.Stat(ctx, "/d/db")))
+			ended("where", errorOf(n.Where(ctx, "/d/db")))
+			ended("lsof", errorOf(n.Users(ctx, "/d/db")))
+			ended("layout", errorOf(n.Layout(ctx, "/d")))
+			ended("quota", errorOf(n.Quotas(ctx, "/d")))
+			ended("fsck", errorOf(n.Fsck(ctx, "/d", true)))
+			ended("du", errorOf(n.Sizes(ctx, "/d", 1)))
+			ended("trash list", errorOf(n.ListTrash(ctx, admin.TrashAsk{Path: "/d"})))
+			return cmp.Or(err, ctx.Err())
+		}))
+		c.a.Start()
+	})
+}
