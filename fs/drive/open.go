@@ -136,6 +136,7 @@ func (d *Mount) newFS(o vfs.Options) *vfs.FS {
 	o.Self, o.Session, o.Log = d.ID.ID(), d.Store.Session.ID.Load(), d.Log
 	o.Proposer, o.Delegations, o.Pusher = d.Delegations, d.Delegations, d.Delegations
 	o.Journal, o.Ledger, o.Recall = d.Journal, d.Early.ledger(), d.Recalls.Recall
+	o.FinishCloses = d.Recalls.finishCloses
 	o.CatchUp, o.Applied, o.SetNoWriters = d.Store.CatchUp, d.Store.Machine.Applied, d.Store.setNoWriters
 	o.CutOff, o.Leaving, o.Stretch = d.cutOffErr, d.leavingErr, d.Net.Stretch
 	if d.Config.Mount != "" {

@@ -3,6 +3,7 @@ package drive
 import (
 	"context"
 
+	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/fs/drive/message"
@@ -36,6 +37,19 @@ func (r *Recalls) Recall(ctx context.Context, session uint64, ino meta.Ino) erro
 		}
 	}
 	return r.Net.Call(ctx, to, m, &message.Recalled{})
+}
+
+// finishCloses implements vfs.Options.FinishCloses.
+func (r *Recalls) finishCloses(ctx context.Context, session uint64, ino meta.Ino) error {
+	to, err := r.holderOf(session)
+	if err != nil || to == r.Self || r.Net.Silent(to) || r.Store.Machine.Level() < level.OnlyCopy {
+		return err
+	}
+	m := &message.Recall{Session: session, Ino: ino, Closes: true}
+	if err := r.Net.Call(ctx, to, m, &message.Recalled{}); err != nil {
+		return err
+	}
+	return r.Store.Barrier(ctx)
 }
 
 // bridge returns a third peer through which the target may be reachable.
@@ -80,6 +94,10 @@ func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 	}
 	if m.Session != d.Store.Session.ID.Load() || d.FS == nil {
 		return nil, fault.New("recall", fault.Stale, "session %x is not this daemon's", m.Session)
+	}
+	if m.Closes {
+		d.FS.FinishCloses(ctx, m.Ino)
+		return &message.Recalled{}, nil
 	}
 	defer progress.Follow(ctx, d.Net.Moves)() // the file's bytes may wait behind those of others
 	return &message.Recalled{}, d.FS.AnswerRecall(ctx, m.Ino)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"dfs/fs/coherence"
@@ -34,9 +35,7 @@ import (
 // locks are also kept from the files around them (fence.go).
 
 const (
-	// conflictAgain is the pause before a second try of a flock that conflicts with another program of this mount. That
-	// program may already have closed the file. But its lock ends only with the kernel's RELEASE request, which comes
-	// after close has returned.
+	// conflictAgain is a pause for the kernel's RELEASE request, which comes after close has returned.
 	conflictAgain = 10 * time.Millisecond
 	// lockTry is the time limit of lock ops for which no program waits, such as the withdrawal of a request.
 	lockTry = 10 * time.Second
@@ -47,7 +46,8 @@ const (
 // locker takes and frees the file locks of this mount through the log, and regains them after an absence.
 type locker struct {
 	locks
-	fs *FS
+	fs    *FS
+	drain atomic.Pointer[func(context.Context, meta.Ino)] // see FS.SetCloseQueue
 }
 
 // Lock takes a lock on the handle's file for l.Owner.ID in this mount's session. With wait it waits until the lock is
@@ -116,9 +116,6 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 			continue
 		case !a.offline && !l.Write && errors.Is(err, fault.ReadOnly) && f.locks.grantsOffline(): // cut off meanwhile
 			continue
-		case try == 0 && errors.Is(err, fault.Locked) && l.Whole && f.locks.holdsLocally(h.n.ino, l):
-			time.Sleep(conflictAgain)
-			continue
 		}
 		return err
 	}
@@ -146,7 +143,12 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 	defer func() { // SQLite trusts a map whose holder has a shared lock, so report it as exclusive
 		held.Write = held.Write || locked && f.locks.brokenMap(h.n.ino, l)
 	}()
-	if held, locked, here := f.reserved.locked(h.n.ino, l); here {
+	held, locked, here := f.reserved.locked(h.n.ino, l)
+	if locked {
+		f.FinishCloses(ctx, h.n.ino)
+		held, locked, here = f.reserved.locked(h.n.ino, l)
+	}
+	if here {
 		return held, locked, nil
 	}
 	if err = f.locks.awaitConfirmed(ctx); err == nil && f.o.Barrier != nil && !f.locks.grantsOffline() {
@@ -167,7 +169,7 @@ func (f *FS) Locked(ctx context.Context, id Handle, l lock.Lock) (held lock.Lock
 	if err != nil {
 		return lock.Lock{}, false, err
 	}
-	list, err := f.locks.blockers(ctx, h.n.ino, l)
+	list, err := f.locks.openBlockers(ctx, h.n.ino, l)
 	if err != nil || len(list) == 0 {
 		return lock.Lock{}, false, err
 	}
@@ -230,7 +232,7 @@ func (lk *locker) request(ctx context.Context, a *lockRequest, wait bool, interr
 	}
 	res, here, err := lk.decide(ctx, a, wait)
 	for range lockRepeats {
-		if here || a.lock.Whole || !errors.Is(err, fault.Locked) || !lk.freeAfterRecall(ctx, a) {
+		if !errors.Is(err, fault.Locked) || !lk.freeAfterRecall(ctx, a) {
 			break
 		}
 		res, here, err = lk.decide(ctx, a, wait)
@@ -361,15 +363,6 @@ func (lk *locker) table(ino meta.Ino) (t lock.Table, err error) {
 		}
 	}
 	return t, err
-}
-
-// holdsLocally reports whether a program of this mount has a lock that conflicts with l.
-func (lk *locker) holdsLocally(ino meta.Ino, l lock.Lock) bool {
-	l.Owner.Session = lk.fs.session.Load()
-	t, err := lk.table(ino)
-	return err == nil && slices.ContainsFunc(t.Blockers(l), func(b lock.Lock) bool {
-		return b.Owner.Session == l.Owner.Session
-	})
 }
 
 // Applied tells the FS of the changes of a log entry. Call it in log order, after the state and the Coherence have got

@@ -131,9 +131,9 @@ func (lk *locker) blockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lo
 	}
 }
 
-// freeAfterRecall reports whether a range that the log has refused is free once the reservations are recalled.
+// freeAfterRecall reports whether a refused lock is free once reservations are recalled and closes are finished.
 func (lk *locker) freeAfterRecall(ctx context.Context, a *lockRequest) bool {
-	if list, err := lk.blockers(ctx, a.ino, a.lock); err != nil || len(list) > 0 {
+	if list, err := lk.openBlockers(ctx, a.ino, a.lock); err != nil || len(list) > 0 {
 		return false
 	}
 	_, found, err := lk.rivalOf(ctx, a.ino, a.lock)

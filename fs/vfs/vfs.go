@@ -257,6 +257,8 @@ type Options struct {
 	// Recall asks the mount with the given session to flush ino and to give up its delegation. That mount calls
 	// AnswerRecall. nil: there is no other mount.
 	Recall func(ctx context.Context, session uint64, ino meta.Ino) error
+	// FinishCloses makes that mount call FS.FinishCloses, and waits until the state here has its unlocks. May be nil.
+	FinishCloses func(ctx context.Context, session uint64, ino meta.Ino) error
 	// CutOff returns an error while this peer cannot reach a majority. Requests for changes then fail with that error,
 	// and nothing is flushed in the background. If the error is fault.ReadOnly, reads are still answered, from a state
 	// that may be old. nil: this mount is never cut off.

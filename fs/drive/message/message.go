@@ -12,6 +12,7 @@ type Recall struct {
 	Session uint64
 	Ino     meta.Ino
 	PassOn  bool // the session belongs to another peer, which the sender cannot reach: forward the request
+	Closes  bool // only finish the closes of the file, and end no delegation; needs level.OnlyCopy
 }
 
 // Recalled is its answer.
@@ -31,6 +32,9 @@ func (m *Recall) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
 func (m *Recall) fields(f *wire.Fields) {
 	wire.Uints(f, &m.Session, (*uint64)(&m.Ino))
 	wire.Bools(f, &m.PassOn)
+	if f.More(m.Closes) {
+		wire.Bools(f, &m.Closes)
+	}
 }
 
 // Kind implements wire.Message.

@@ -37,6 +37,9 @@ func (l *Ledger) Return(loan uint64) {
 	}
 }
 
+// Inboxes returns the inboxes themselves, which change at any moment.
+func (l *Ledger) Inboxes() []Inbox { return l.inboxes[:] }
+
 // Mail has the requests that earlier daemons have read and not carried out.
 type Mail struct {
 	Inboxes  []Inbox // some may be empty

@@ -1,0 +1,56 @@
+package fuse
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/net/clock"
+)
+
+const (
+	closesPoll  = 200 * time.Microsecond
+	closesPause = 10 * time.Millisecond // replaces the look into the inboxes if there is no ledger
+	queuedMax   = 1024                  // after so many requests, a queue that is never empty counts as read
+)
+
+// drainCloses waits until the RELEASE requests for ino that the kernel has queued so far are carried out. A worker may
+// lose its processor right after it has read one, but the kernel has then put the request into an inbox.
+func (l *loop) drainCloses(ctx context.Context, ino meta.Ino) {
+	while := func(busy func() bool) {
+		for l.halted.Load() == nil && busy() && clock.Sleep(ctx, closesPoll) {
+		}
+	}
+	before := l.readers.total()
+	while(func() (queued bool) {
+		_ = l.control(func(int) error { queued = l.pending(); return nil }) // fails if the loop has ended
+		return queued && l.readers.total()-before < queuedMax
+	})
+	if l.ledger == nil {
+		clock.Sleep(ctx, closesPause)
+		return
+	}
+	for _, unique := range l.releases(ino) {
+		while(func() bool { return slices.Contains(l.releases(ino), unique) })
+	}
+}
+
+// releases returns the numbers of the RELEASE requests for ino that are in the inboxes.
+func (l *loop) releases(ino meta.Ino) (uniques []uint64) {
+	native := binary.NativeEndian
+	for _, request := range l.ledger.Inboxes() {
+		if native.Uint32(request[4:]) == opRelease && native.Uint64(request[16:]) == uint64(ino) {
+			uniques = append(uniques, native.Uint64(request[8:]))
+		}
+	}
+	return uniques
+}
+
+// total returns the number of requests so far.
+func (r *readers) total() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.requests
+}

@@ -1,0 +1,65 @@
+package vfs
+
+import (
+	"context"
+
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+)
+
+// The lock of an open file ends with its last close, but the kernel reports that close only after it has returned. So
+// before a lock counts as an obstacle, its holder's mount carries out the closes that have already returned there.
+
+// SetCloseQueue sets a function that waits until Release was called for each close of ino that has returned.
+func (f *FS) SetCloseQueue(drain func(ctx context.Context, ino meta.Ino)) {
+	f.locks.drain.Store(&drain)
+}
+
+// FinishCloses waits until the closes of ino that have returned on this mount have ended their locks.
+func (f *FS) FinishCloses(ctx context.Context, ino meta.Ino) {
+	ctx, cancel := context.WithTimeout(ctx, f.o.Stretch(lockRecallWait))
+	defer cancel()
+	if drain := f.locks.drain.Load(); drain != nil {
+		(*drain)(ctx, ino)
+	}
+	for _, over := range f.locks.unlocksOf(ino) {
+		_ = await(ctx, over) // after a time-out the lock still counts
+	}
+}
+
+// unlocksOf returns the ends of a file's pendingUnlocks.
+func (k *locks) unlocksOf(ino meta.Ino) (all []chan struct{}) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for h, u := range k.unlocking {
+		if h.ino == ino {
+			all = append(all, u.over)
+		}
+	}
+	return all
+}
+
+// openBlockers is blockers, but the first lock of the result has outlasted FinishCloses, or its mount does not answer.
+func (lk *locker) openBlockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
+	for asked := map[uint64]bool{}; ; {
+		list, err := lk.blockers(ctx, ino, l)
+		if err != nil || len(list) == 0 {
+			return list, err
+		}
+		owner := list[0].Owner
+		if asked[owner.Session] || owner.ID == lock.Reservation || !lk.finishClosesOf(ctx, owner.Session, ino) {
+			return list, nil
+		}
+		asked[owner.Session] = true
+	}
+}
+
+func (lk *locker) finishClosesOf(ctx context.Context, session uint64, ino meta.Ino) (answered bool) {
+	if session == lk.fs.session.Load() {
+		lk.fs.FinishCloses(ctx, ino)
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, lk.fs.o.Stretch(lockRecallWait))
+	defer cancel()
+	return lk.fs.o.FinishCloses != nil && lk.fs.o.FinishCloses(ctx, session, ino) == nil
+}
