@@ -36,6 +36,7 @@ func (c *farCase) useDatabase(dir string) {
 	c.Must(c.a.Use(func(d Mount) error { return d.Mkdir(dir) }))
 	c.save(c.a, dir+"/db", 10)
 	c.Must(c.a.Use(func(d Mount) error { return lockBriefly(d, dir+"/db") }))
+	c.save(c.a, dir+".next", 10) // a resting peer learns of a commit with the next entry
 	time.Sleep(200 * time.Millisecond)
 	c.wantLocks("just closed", 1)
 }
