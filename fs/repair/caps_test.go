@@ -110,7 +110,7 @@ func testOneRunBalancesManyClones(t *testing.T) {
 	caps.Shrink(t)
 	o := rewrite.Balancing{Shared: &rewrite.Shared{}, Go: func(context.Context) error { return nil },
 		Moved: func(_, _ cluster.PeerID, _ int64) {}}
-	for range 12 {
+	for walks := 0; walks < 24 || o.Shared.Unfinished(); walks++ {
 		if o.Plan = nil; !o.Shared.Unfinished() {
 			o.Plan = balance.NewPlan(r.loads(1000), 0)
 		}
