@@ -81,6 +81,8 @@ type Healer struct {
 	counts   Health
 	kick     chan struct{}
 	walked   time.Time // time of the last walk over all extents
+
+	fullUntil time.Time // see refusalLasts
 }
 
 // suspect is an extent that may be bad in this store.
@@ -177,7 +179,7 @@ func (h *Healer) Retry() {
 	for _, s := range h.suspects {
 		s.due = h.now()
 	}
-	h.overflow.news = h.overflow.marked != nil
+	h.overflow.news, h.fullUntil = h.overflow.marked != nil, time.Time{}
 	clock.Wake(h.kick)
 }
 

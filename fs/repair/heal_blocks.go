@@ -54,6 +54,10 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 		return h.whole(s), nil
 	}
 	h.report(s, pieces, bad, c)
+	if len(c.Live) == 0 && h.rebuildsInVain(ctx, pieces[0].Extent) {
+		h.noteUnreadable(s, pieces[0].Extent, bad, nil, nil)
+		return h.retire(ctx, v, s, pieces) // it reads only if another peer has room
+	}
 	got, gone, err := h.gather(ctx, pieces, bad)
 	h.noteUnreadable(s, pieces[0].Extent, bad, gone, bad.Minus(got.set).Minus(gone))
 	if err != nil && len(got.set) == 0 {
@@ -64,6 +68,7 @@ func (h *Healer) heal(ctx context.Context, v *meta.Image, s *suspect, c blocksto
 		switch fault.KindOf(merr) {
 		case fault.NoSpace, fault.ReadOnly:
 			if merr != nil && len(gone) == 0 && err == nil {
+				h.noteRefusal()
 				return h.retire(ctx, v, s, pieces)
 			}
 		}

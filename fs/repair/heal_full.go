@@ -1,0 +1,38 @@
+package repair
+
+import (
+	"context"
+	"time"
+
+	"dfs/blockstore/placement"
+	"dfs/fs/extent"
+)
+
+// refusalLasts is how long a store counts as full after it has refused healed blocks.
+const refusalLasts = 5 * time.Second
+
+func (h *Healer) noteRefusal() {
+	now := h.now()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.fullUntil = now.Add(refusalLasts)
+}
+
+// rebuildsInVain reports whether e is a shard that the store would refuse, and that the indexes of other peers show to
+// be readable. Otherwise each recount would fetch several times the size of an absent disk, and discard it.
+func (h *Healer) rebuildsInVain(ctx context.Context, e extent.Extent) bool {
+	now := h.now()
+	h.mu.Lock()
+	full := now.Before(h.fullUntil)
+	h.mu.Unlock()
+	if !full || !e.Location.Striped() || h.Elsewhere == nil {
+		return false
+	}
+	needed := e.Location.Data
+	for i := 0; i < len(e.Location.Peers) && needed > 0; i++ {
+		if e.Span.Extent = placement.ShardOf(e.Span.Extent, i); h.Elsewhere(ctx, e) {
+			needed--
+		}
+	}
+	return needed == 0
+}
