@@ -2,9 +2,11 @@ package disks
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/net/caps"
@@ -75,4 +77,20 @@ func TestReturningDiskDeletesLater(t *testing.T) {
 	r.Returning()()
 	r.doChores(ctx)
 	r.lacks(2)
+}
+
+func TestLossOfADiskOutlastsARestart(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.o.Reclaims, r.o.Grace = true, time.Hour
+	r.reopen()
+	for _, state := range []State{Failed, Missing} { // the second one is within its grace time
+		r.lose(r.openOf(r.at(r.b)), state, "a test")
+		must(t, errors.Join(r.NoteAbsent(), r.NoteLost()))
+		if r.reopen(); r.ReturnsFromLoss() != (state == Failed) {
+			t.Errorf("%s: ReturnsFromLoss is %v", state, r.ReturnsFromLoss())
+		}
+		r.Returning()()
+		r.doChores(t.Context())
+	}
 }

@@ -3,6 +3,7 @@ package upkeep
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -90,7 +91,7 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 			continue
 		}
 		u.takeBack(ctx)
-		if err := u.verifyReturned(); err != nil {
+		if err := errors.Join(u.Blocks.NoteLost(), u.verifyReturned()); err != nil {
 			u.Log.Warn("cannot note whether a returned disk is verified", "err", err)
 		}
 		if len(u.Blocks.Disks()) == 1 {
