@@ -131,6 +131,9 @@ const (
 	//   - Late bytes yield only to writes of the same bytes: Commit.Written, Over and Races.
 	//   - Schedules say whether their snapshots give way: meta.Schedule.Yields.
 	//   - The state lists the files that have lost their ends: meta.NoteCuts.
+	//   - Peers tell which of their disks have some extents: upkeep.KindLocate.
+	//   - Peers gather a trickle of logged extents, and upkeep.Hurry ends that.
+	//   - A recall can ask a mount only to finish its closes.
 	OnlyCopy uint32 = 21
 
 	Newest = OnlyCopy // the highest level that this program understands
