@@ -50,6 +50,7 @@ func TestFsckTellsAllOfALoss(t *testing.T) {
 				}
 			}
 		}
+		h.Must(unless(len(want) > 2)) // by chance, the first disk takes one file in seventeen
 		h.Must(m.Use(func(d Mount) error { return cmp.Or(d.Unlink(path(0)), d.Unlink(path(1)), d.SyncDir("/1")) }))
 		for _, tiny := range []bool{false, true} {
 			var all admin.Fsck
@@ -65,7 +66,8 @@ func TestFsckTellsAllOfALoss(t *testing.T) {
 			for _, f := range all.Damaged {
 				got[f.Path] = len(f.Ranges)
 			}
-			if all.DamagedFiles != files || all.More || all.Extents != files*blocks || !reflect.DeepEqual(got, want) {
+			if int(all.DamagedFiles) != len(want) || all.More || all.Extents != files*blocks ||
+				!reflect.DeepEqual(got, want) {
 				t.Errorf("%d files, %d extents: %v, want %v", all.DamagedFiles, all.Extents, got, want)
 			}
 			if last.Checked != all.Bytes || tiny && len(last.Damaged) > 1 {
