@@ -145,10 +145,7 @@ func (rp *Repairer) plansFor(v *meta.Image, below []meta.Short) (_ []Plan, err e
 	var away []cluster.PeerID
 	members := rp.o.Members()
 	for i := range plans {
-		plans[i].around = slices.ContainsFunc(plans[i].Extent.Location.Peers, func(id cluster.PeerID) bool {
-			m := members.Find(id)
-			return m != nil && m.State == cluster.Dead && !m.NoStore
-		})
+		plans[i].around = anyDead(&members, plans[i].Extent.Location.Peers)
 	}
 	for _, m := range members.Peers {
 		// An absent peer has the most to delete, and cannot receive a copy. It is left out even if it comes back before

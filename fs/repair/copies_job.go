@@ -29,7 +29,7 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.Result, error) {
 	j.copying.Store(true)
 	defer j.copying.Store(false)
 	began := time.Now()
-	raised, left, err := j.raise(ctx)
+	raised, left, err := j.raiseUnlessFull(ctx)
 	if raised == 0 && ctx.Err() != nil { // an interrupted walk does not show that the repair is stuck
 		return job.More, nil
 	}

@@ -1,3 +1,6 @@
 package repair
 
-var NoteArrival = (*Jobs).noteArrival
+var (
+	NoteArrival     = (*Jobs).noteArrival
+	RaiseUnlessFull = (*Jobs).raiseUnlessFull
+)

@@ -43,6 +43,7 @@ type Jobs struct {
 	c       Cluster
 	copying atomic.Bool
 	stuck   atomic.Bool
+	full    noRoom // used only by copiesJob
 
 	mu      sync.Mutex
 	episode episode

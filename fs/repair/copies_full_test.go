@@ -1,0 +1,41 @@
+package repair_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+)
+
+func TestRepairRestsUntilThereIsRoom(t *testing.T) { synctest.Test(t, testRepairRestsUntilThereIsRoom) }
+
+func testRepairRestsUntilThereIsRoom(t *testing.T) {
+	r := newRig(t, 1)
+	r.mustWrite(r.file("f", two), 0, blocks(10, 1))
+	r.join()
+	slowView := func() (*meta.Image, error) { time.Sleep(time.Second); return r.newest() }
+	j := repair.NewJobs(repair.New(repair.Options{
+		Session: 1, View: slowView, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
+		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: r.gate(),
+	}), repair.Cluster{})
+	for _, step := range []struct {
+		what         string
+		after        time.Duration
+		stored       int64
+		raised, left int
+	}{
+		{"the first walk", 0, 1 << 60, 0, 1},
+		{"no walk soon after it", time.Minute, 1 << 60, 0, 0},
+		{"a walk much later", time.Hour, 1 << 60, 0, 1},
+		{"room ends the rest", time.Second, 0, 1, 0},
+	} {
+		r.stored = step.stored
+		time.Sleep(step.after)
+		raised, left, err := repair.RaiseUnlessFull(j, ctx)
+		if raised != step.raised || left != step.left || err != nil {
+			t.Errorf("%s: %d raised, %d left, %v", step.what, raised, left, err)
+		}
+	}
+}
