@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	batchPieces = 64  // of one file, in one op
-	batchOps    = 256 // proposed at once, so that they share the syncs of the log
+	batchPieces = 64 // of one file, in one op
+	// So many pieces are proposed at once, and share the syncs of the log. A lease waits until they are applied.
+	flyingPieces = 256
 )
 
 // inBatches changes the holders of many pieces with few ops, and returns the result for each piece. propose gets
@@ -18,22 +19,24 @@ const (
 func inBatches(pieces []meta.MapEntry, propose func([]meta.MapEntry) error) []error {
 	errs := make([]error, len(pieces))
 	var ops sync.WaitGroup
-	slots := make(chan struct{}, batchOps)
+	slots := make(chan struct{}, flyingPieces)
 	for first, end := 0, 1; first < len(pieces); first, end = end, end+1 {
 		for end < min(len(pieces), first+batchPieces) && pieces[end].Ino == pieces[first].Ino &&
 			pieces[end].Extent.Off >= pieces[end-1].Extent.End() {
 			end++
 		}
 		part, results := pieces[first:end], errs[first:end]
-		slots <- struct{}{}
+		for range part {
+			slots <- struct{}{}
+		}
 		ops.Go(func() {
-			defer func() { <-slots }()
 			err := propose(part)
 			singly := len(part) > 1 && (errors.Is(err, fault.Conflict) || errors.Is(err, fault.TooBig))
 			for i := range part {
 				if results[i] = err; singly {
 					results[i] = propose(part[i : i+1])
 				}
+				<-slots
 			}
 		})
 	}

@@ -1,0 +1,47 @@
+package repair
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+func TestBatchesAreBoundedAndFailPieceByPiece(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const files, each, changed = 10, 100, 130
+		var pieces []meta.MapEntry
+		for i := range int64(files * each) {
+			e := extent.Extent{Off: i * blockstore.Size, Span: blockstore.Span{Count: 1}}
+			pieces = append(pieces, meta.MapEntry{Ino: meta.Ino(i / each), Extent: e})
+		}
+		isChanged := func(k meta.MapEntry) bool { return k.Extent.Off == changed*blockstore.Size }
+		var flying, ops atomic.Int64
+		errs := inBatches(pieces, func(part []meta.MapEntry) error {
+			if n := flying.Add(int64(len(part))); n > flyingPieces || part[0].Ino != part[len(part)-1].Ino {
+				t.Errorf("%d pieces at once, of the files %d to %d", n, part[0].Ino, part[len(part)-1].Ino)
+			}
+			defer flying.Add(-int64(len(part)))
+			ops.Add(1)
+			time.Sleep(time.Millisecond)
+			if slices.ContainsFunc(part, isChanged) {
+				return fault.Conflict
+			}
+			return nil
+		})
+		for i, err := range errs {
+			if (err != nil) != (i == changed) {
+				t.Errorf("piece %d: %v", i, err)
+			}
+		}
+		if ops.Load() != 2*files+batchPieces {
+			t.Errorf("%d ops", ops.Load())
+		}
+	})
+}
