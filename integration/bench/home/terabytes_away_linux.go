@@ -29,7 +29,8 @@ func (a *archive) absence() {
 	a.up(a.server, "--repair-after", grace.String())
 	a.measure("the absence", func() {
 		time.Sleep(grace + settleTime)
-		a.settle(*limit)
+		a.until("the end of the survey", func() bool { return !a.status().Repair.Uncounted })
+		a.settle(time.Minute)
 	})
 	a.tell("extents below their copies then", float64(a.status().Repair.ExtentsBelowTarget))
 	a.require(a.status().Cluster.Health != "healthy", "status tells of the absent disk")
@@ -204,10 +205,15 @@ func (a *archive) countLoss() {
 			}
 		}
 	}
-	counted := a.status().Repair.UnreadableBytes
+	var counted int64
+	a.measure("status is exact", func() {
+		a.until("the same total in status and fsck", func() bool {
+			counted = a.status().Repair.UnreadableBytes
+			return counted == lost || *stripes || *history > 0
+		})
+	})
 	a.tell("% of the files' bytes that status calls unreadable", 100*float64(counted)/a.files.bytes())
 	a.tell("% of the files that fsck lists", 100*float64(len(listed))/float64(a.files.count))
-	a.require(counted == lost || *stripes || *history > 0, "status and fsck have the same total")
 	a.require(!found.More && float64(len(listed)*a.files.size) >= least, "fsck lists every file")
 }
 
