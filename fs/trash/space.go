@@ -37,8 +37,9 @@ type count struct {
 
 // totals change when a count is outdated. Data that has moved is noticed only after recountAfter.
 type totals struct {
-	entries, trash, all, snapshots uint64
-	below                          meta.Amount
+	entries, trash, all uint64
+	snapshots           [2]uint64 // their count, and the number of the newest
+	below               meta.Amount
 }
 
 const (
@@ -77,7 +78,10 @@ func (s *Size) recount(ctx context.Context, v *meta.Image, below meta.Amount) er
 	if err = errors.Join(err, snapshotsErr); err != nil {
 		return err
 	}
-	now, last := totals{t.Entries, t.Blocks, u.Blocks, uint64(len(snapshots)), below}, s.last.Load()
+	now, last := totals{entries: t.Entries, trash: t.Blocks, all: u.Blocks, below: below}, s.last.Load()
+	if n := len(snapshots); n > 0 {
+		now.snapshots = [2]uint64{uint64(n), snapshots[n-1].Number}
+	}
 	var c *count
 	if last != nil && last.of.snapshots == now.snapshots && time.Since(last.whole) < recountAfter {
 		if last.of == now {
@@ -130,13 +134,19 @@ func (c *count) extended(ctx context.Context, v *meta.Image, of totals) (*count,
 	}
 	was, left := inBytes(c.of.trash), inBytes(of.trash)-added
 	part := min(1, float64(left)/float64(was))
+	var room int64
 	for id, bytes := range c.freed {
 		next.freed[id] += int64(part * float64(bytes))
+		room += bytes
+	}
+	unknown := max(was-left, left-was)
+	if 0 < room && room < was { // snapshots or clones keep the rest, so a few files may have had all that room
+		unknown = min(unknown, room) * (was / room)
 	}
 	next.again += int64(part * float64(c.again))
 	next.whole, next.shares = c.whole, next.shares || c.shares
 	repaired := max(0, c.of.below.Bytes()-of.below.Bytes())
-	next.drift += c.drift + max(was-left, left-was) + repaired
+	next.drift += c.drift + unknown + repaired
 	if c.shares { // other files may have given up their part
 		next.drift += max(0, inBytes(c.of.all)-inBytes(of.all))
 	}

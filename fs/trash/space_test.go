@@ -51,3 +51,26 @@ func TestSizeReadsOnlyNewEntries(t *testing.T) {
 	r.do(meta.SetAttr{Ino: r.stat("/copy").Ino, Mask: meta.SetSize})
 	agrees("the truncation of its clone")
 }
+
+func TestSizeFollowsTheRoomBesideSnapshots(t *testing.T) {
+	r := newKept(t)
+	var size Size
+	offers := func(after string, mibs int64) {
+		t.Helper()
+		r.must(size.recount(t.Context(), r.view(), meta.Amount{}))
+		if room := size.RoomOn(r.Peers()[0]); room != mibs<<20 {
+			t.Errorf("after %s the trash offers %d bytes, want %d MiB", after, room, mibs)
+		}
+	}
+	r.fill("/film", 2*driftShare)
+	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "old"})
+	r.remove("/film")
+	r.discard(1, "/song")
+	offers("the removal of a new file", 1)
+	r.emptyAt("/song")
+	offers("the drop of that file", 0)
+
+	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "new"})
+	r.do(meta.DropSnapshot{Dir: meta.Root, Name: "old"})
+	offers("the replacement of the snapshot", 2*driftShare)
+}
