@@ -10,6 +10,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
+	"dfs/net/fault"
 )
 
 const restSoon = 15 * time.Second
@@ -52,6 +53,11 @@ func TestStoppedServerLeavesNoReservation(t *testing.T) {
 			time.Sleep(20 * time.Second)
 			c.Must(laptop.Use(func(d Mount) error { return d.Open(dir+"/db", File.LockShared) }))
 			c.checkSaved(laptop)
+			time.Sleep(20 * time.Second)
+			err := laptop.Ctl(func(ctx context.Context, n *node.Node) error { return errorOf(n.Sizes(ctx, dir, 1)) })
+			if fault.KindOf(err) != fault.ReadOnly { // it decides the exit code
+				t.Errorf("du on a read-only laptop: %v", err)
+			}
 			c.a.Start()
 			c.awaitHealth()
 		}
@@ -89,6 +95,9 @@ func TestQuestionsEndWhileCutOff(t *testing.T) {
 			ended("fsck", errorOf(n.Fsck(ctx, "/d", true)))
 			ended("du", errorOf(n.Sizes(ctx, "/d", 1)))
 			ended("trash list", errorOf(n.ListTrash(ctx, admin.TrashAsk{Path: "/d"})))
+			if ok, err := n.Durable(ctx, "/d"); ok || err != nil {
+				t.Errorf("wait durable does not wait for the server: %v, %v", ok, err)
+			}
 			return cmp.Or(err, ctx.Err())
 		}))
 		c.a.Start()

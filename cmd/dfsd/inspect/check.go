@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 
@@ -85,6 +86,9 @@ func (in *Inspector) Durable(ctx context.Context, path string) (ok bool, err err
 		ok, err = in.checks().Durable(ctx, v, i, mounts)
 		return err
 	})
+	if errors.As(err, &votersAway{}) { // the caller waits for their return
+		return false, nil
+	}
 	return ok, err
 }
 

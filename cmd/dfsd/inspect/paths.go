@@ -154,14 +154,23 @@ func (in *Inspector) ask(ctx context.Context, i meta.Inode) error {
 	return nil
 }
 
-// needVoters returns fault.CutOff if the log cannot grow. Unlike Store.CutOff, it also does so while the mount rests.
+// votersAway marks the errors of needVoters.
+type votersAway struct{ error }
+
+func (e votersAway) Unwrap() error { return e.error }
+
+// needVoters returns an error if the log cannot grow. Unlike Store.CutOff, it also does so while the mount rests.
 func (in *Inspector) needVoters(op string) error {
 	s := in.Store.Group.Status()
 	absent := slices.DeleteFunc(slices.Clone(s.Voters), func(p cluster.PeerID) bool { return !in.silent(p) })
 	if !s.Leader.IsZero() || 2*len(absent) < len(s.Voters) {
 		return nil
 	}
-	return fault.Advise(fault.New(op, fault.CutOff, "too few voters answer"), "dfsctl status shows which are away")
+	err := in.Store.CutOff.Err() // it names the voters, and its kind follows --when-cut-off
+	if err == nil {
+		err = fault.Advise(fault.New(op, fault.CutOff, "too few voters answer"), "dfsctl status shows which are away")
+	}
+	return votersAway{err}
 }
 
 // Stat implements admin.Node.
