@@ -29,7 +29,10 @@ func (a *archive) absence() {
 	a.up(a.server, "--repair-after", grace.String())
 	a.measure("the absence", func() {
 		time.Sleep(grace + settleTime)
-		a.until("the end of the survey", func() bool { return !a.status().Repair.Uncounted })
+		a.until("the end of the survey", func() bool {
+			r := a.status().Repair
+			return !r.Uncounted && (r.ExtentsBelowTarget > 0 || *stripes)
+		})
 		a.settle(time.Minute)
 	})
 	a.tell("extents below their copies then", float64(a.status().Repair.ExtentsBelowTarget))
