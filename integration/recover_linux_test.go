@@ -163,7 +163,8 @@ func TestKillsDuringARecovery(t *testing.T) {
 		}
 		left.Up()
 		const step = 20 * time.Millisecond
-		after := time.NewTimer(time.Duration(kills)*step + time.Duration(rng.Int64N(int64(step))))
+		steps := kills + kills*kills*kills/400 // on a busy machine, equal steps outlast the minute of the request
+		after := time.NewTimer(time.Duration(steps)*step + time.Duration(rng.Int64N(int64(step))))
 		<-after.C
 		left.Kill()
 	}
