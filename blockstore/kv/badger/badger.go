@@ -82,7 +82,8 @@ var _ kv.Store = (*Store)(nil)
 // generation is one badger database, from an opening or Wipe to the next. It is closed once neither the store nor a
 // reader uses it. The store's mu guards its fields.
 type generation struct {
-	payload payload // guarded by Store.writing
+	payload    payload    // guarded by Store.writing
+	committing sync.Mutex // held until the result of a commit is in log
 
 	db      *bdg.DB
 	log     *logger

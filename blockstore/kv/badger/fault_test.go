@@ -75,3 +75,32 @@ func TestFlushFails(t *testing.T) {
 		t.Errorf("newest %d, committed %d", n, last)
 	}
 }
+
+// When badger cannot create its next memtable, reads and commits fail, and the process lives.
+func TestNoNewMemtable(t *testing.T) {
+	dir, err := os.MkdirTemp("", "dfs-badger")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir) // badger may still write there
+	s := open(t, dir, Options{MemtableBytes: 1 << 20})
+	commit(t, s, 1)
+	if err := os.Mkdir(filepath.Join(s.gen.dir, "00002.mem"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	flush := s.Flush(t.Context())
+	x := s.Begin(2)
+	_, _, get := x.Get([]byte("k"))
+	scan := x.Scan(nil, nil, func(_, _ []byte) bool { return true })
+	for call, err := range map[string]error{"flush": flush, "get": get, "scan": scan, "commit": x.Commit()} {
+		if fault.KindOf(err) != fault.ReadOnly {
+			t.Errorf("%s: %v, want read-only", call, err)
+		}
+	}
+	x.Close()
+	s.gen.idle.pauseIfIdle()
+	s.gen.idle.pauseIfIdle()
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+}

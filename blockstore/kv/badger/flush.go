@@ -2,6 +2,7 @@ package badger
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	bdg "github.com/dgraph-io/badger/v4"
@@ -141,21 +142,33 @@ func (s *Store) awaitDurable(ctx context.Context, gen *generation, version uint6
 	}
 }
 
-// commitAt commits b and waits for the result. Badger makes a commit wait for room in its memtables, for ever if they
-// cannot be flushed; commitAt then returns the error of the flush.
+// commitAt commits b and waits for the result.
 func (gen *generation) commitAt(b *bdg.Txn, version uint64) error {
-	return gen.idle.during(func() error {
-		done := make(chan error, 1)
-		if err := b.CommitAt(version, func(err error) { done <- err }); err != nil {
+	return gen.idle.during(func() error { return gen.commitAwake(b, version) })
+}
+
+// commitAwake is commitAt for a database that is not paused. Badger makes a commit wait for room in its memtables, for
+// ever if they cannot be flushed; the result is then the error of the flush. If badger cannot create its next memtable,
+// it is left without one, and a further commit would end the process.
+func (gen *generation) commitAwake(b *bdg.Txn, version uint64) error {
+	gen.committing.Lock()
+	defer gen.committing.Unlock()
+	if err := gen.log.flushError(); err != nil {
+		return err
+	}
+	done := make(chan error, 1)
+	if err := b.CommitAt(version, func(err error) { done <- err }); err != nil {
+		return err
+	}
+	select {
+	case err := <-done:
+		if err == nil || !strings.Contains(err.Error(), "cannot create new mem table") {
 			return err
 		}
-		select {
-		case err := <-done:
-			return err
-		case <-gen.log.flushFailed:
-			return gen.log.flushError()
-		}
-	})
+		gen.log.failFlush(err.Error())
+	case <-gen.log.flushFailed:
+	}
+	return gen.log.flushError()
 }
 
 // Size returns the size of all tables. It leaves out the memtable, and counts dead entries until a compaction drops

@@ -98,7 +98,7 @@ func (r *idlePause) fillLocked() bool {
 	disk.Dir(r.gen.dir).AwaitThaw() // see Store.checkSpace
 	b := r.gen.db.NewTransactionAt(version, true)
 	defer b.Discard()
-	r.filled = r.checkSpace() == nil && b.Set(fillKey, nil) == nil && b.CommitAt(version, nil) == nil
+	r.filled = r.checkSpace() == nil && b.Set(fillKey, nil) == nil && r.gen.commitAwake(b, version) == nil
 	return r.filled
 }
 

@@ -61,10 +61,26 @@ func (r *reader) closed() error {
 	return nil
 }
 
-func (r *reader) Get(key []byte) ([]byte, bool, error) {
+// withoutMemtable is deferred by reads. Badger panics in them once it has failed to create a memtable; the read then
+// returns that failure. Any other panic goes on.
+func (r *reader) withoutMemtable(err *error) {
+	cause := recover()
+	if cause == nil {
+		return
+	}
+	r.gen.committing.Lock()
+	defer r.gen.committing.Unlock()
+	if *err = r.gen.log.flushError(); *err == nil {
+		panic(cause)
+	}
+	r.txn = nil // it may count an iterator that was never made, so Discard would panic
+}
+
+func (r *reader) Get(key []byte) (_ []byte, _ bool, err error) {
 	if err := r.closed(); err != nil {
 		return nil, false, err
 	}
+	defer r.withoutMemtable(&err)
 	item, err := r.view().Get(storedKey(key))
 	if errors.Is(err, bdg.ErrKeyNotFound) {
 		return nil, false, nil
@@ -89,7 +105,10 @@ func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) erro
 	if !bytes.HasPrefix(from, prefix) {
 		return nil // every key with the prefix comes before from
 	}
-	w := r.walk(prefix, from)
+	w, err := r.walk(prefix, from)
+	if err != nil {
+		return err
+	}
 	defer w.close()
 	for more := true; more; {
 		item := w.next()

@@ -67,7 +67,7 @@ type logger struct {
 	log         *slog.Logger
 	compactions compactions
 	lostTable   atomic.Bool
-	unflushed   atomic.Pointer[string] // error of the first memtable that could not be flushed
+	unflushed   atomic.Pointer[string] // error of the first memtable that could not be flushed or created
 	flushFailed chan struct{}          // closed when unflushed is set
 }
 
@@ -78,13 +78,18 @@ func (l *logger) Errorf(format string, v ...any) {
 	}
 	// Badger retries for ever, with files it has written to before. After a failed sync a later success proves
 	// nothing.
-	if strings.HasPrefix(text, "error flushing memtable") {
-		if !l.unflushed.CompareAndSwap(nil, &text) {
-			return // logged already
-		}
-		close(l.flushFailed)
+	if strings.HasPrefix(text, "error flushing memtable") && !l.failFlush(text) {
+		return // logged already
 	}
 	l.log.Error("badger", "err", text)
+}
+
+// failFlush records that badger can write no more, and reports whether that is new.
+func (l *logger) failFlush(text string) (first bool) {
+	if first = l.unflushed.CompareAndSwap(nil, &text); first {
+		close(l.flushFailed)
+	}
+	return first
 }
 
 // Warningf logs a warning, but for debugging only if it is advice about the caches: their sizes are chosen on purpose.

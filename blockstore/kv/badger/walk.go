@@ -20,11 +20,12 @@ type walk struct {
 }
 
 // walk returns a walk that starts at from, which must have the prefix.
-func (r *reader) walk(prefix, from []byte) *walk {
+func (r *reader) walk(prefix, from []byte) (_ *walk, err error) {
+	defer r.withoutMemtable(&err)
 	return &walk{
 		r: r, prefix: prefix, at: bytes.Clone(from), gap: r.gen.gaps.next(from, r.version),
 		it: r.view().NewIterator(bdg.IteratorOptions{Prefix: storedKey(prefix), AllVersions: true}),
-	}
+	}, nil
 }
 
 func (w *walk) close() { w.it.Close() }
