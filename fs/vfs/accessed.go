@@ -136,6 +136,7 @@ func (a *accessed) send() {
 	for _, op := range ops {
 		for i, ino := range op.Inos {
 			if a.times[ino] == op.Times[i] {
+				a.fs.merged.add(ino)
 				delete(a.times, ino)
 			}
 		}
@@ -153,6 +154,9 @@ func (a *accessed) takeOps() []meta.Accessed {
 	taken := a.take()
 	ops := make([]meta.Accessed, 2)
 	for ino, t := range taken {
+		if a.fs.unflushedFile(ino) { // its commit may set an atime from before the read
+			continue
+		}
 		op := &ops[0]
 		if a.fs.delegations != nil && a.fs.delegations.Delegated(ino) {
 			op = &ops[1]
@@ -163,6 +167,15 @@ func (a *accessed) takeOps() []meta.Accessed {
 		return nil
 	}
 	return ops
+}
+
+func (f *FS) unflushedFile(ino meta.Ino) bool {
+	n := f.files.pinExisting(ino)
+	if n == nil {
+		return false
+	}
+	defer f.files.unpin(n)
+	return n.unflushed()
 }
 
 // take returns the times that are sent next.

@@ -3,6 +3,8 @@ package vfs_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
@@ -62,6 +64,32 @@ func TestReadsMarkAccess(t *testing.T) {
 		t.Fatalf("after it was set: %+v", last)
 	}
 	d.FS.Release(o.Handle)
+}
+
+// An atime that was set before a read does not replace the read's, although it is committed later.
+func TestReadOutlastsAnUnflushedAtime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		d := fstest.NewDrive(t, vfs.Options{})
+		go d.FS.Run(ctx)
+		e, o, err := d.FS.Create(ctx, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Read: true, Write: true}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer d.FS.Release(o.Handle)
+		if _, err := d.FS.Setattr(ctx, e.Inode.Ino, meta.SetAttr{Mask: meta.SetAtime, Atime: 5}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := d.FS.Read(ctx, o.Handle, 0, make([]byte, 3)); err != nil {
+			t.Fatal(err)
+		}
+		for range 50 {
+			time.Sleep(100 * time.Millisecond)
+			if a, err := d.FS.Getattr(ctx, e.Inode.Ino); err != nil || a.Inode.Atime < e.Inode.Btime {
+				t.Fatalf("atime %d, %v", a.Inode.Atime, err)
+			}
+		}
+	})
 }
 
 // A flush keeps the time of a change, even if utimens has replaced the time of the write.
