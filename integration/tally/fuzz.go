@@ -40,7 +40,7 @@ func buildFuzzers(ctx, tests context.Context, o options, dir string) ([]*fuzzed,
 	for i, p := range packages {
 		p.program = filepath.Join(dir, fmt.Sprint(i))
 		p.corpus = filepath.Join(strings.TrimSpace(string(cache)), "fuzz", p.pkg) // as `go test` has it
-		p.built = beside(ctx, tests, []string{"GOGC=400"},
+		p.built = beside(ctx, tests, nil,
 			"go", "test", "-c", "-vet=off", "-fuzz", ".", "-ldflags=-w", "-o", p.program, p.pkg)
 	}
 	return packages, nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"time"
 )
 
@@ -64,6 +65,9 @@ func (c checked) count(t *totals) {
 	}
 }
 
+// toolEnv makes compilers and checkers collect garbage less often, within a laptop's memory.
+var toolEnv = []string{"GOGC=600", "GOMEMLIMIT=3GiB"}
+
 // beside runs a command with the lowest priority until tests ends, so that the tests keep their times. If it has not
 // ended by then, it starts again with the usual priority: on a busy machine it would never end, and only root could
 // raise its priority. Go's build cache keeps the work that was done.
@@ -72,7 +76,7 @@ func beside(ctx, tests context.Context, env []string, args ...string) result {
 	run := func(ctx context.Context, start func(*exec.Cmd) error) result {
 		var out bytes.Buffer
 		cmd := command(ctx, args[0], args[1:]...)
-		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), env...), &out, &out
+		cmd.Env, cmd.Stdout, cmd.Stderr = slices.Concat(toolEnv, os.Environ(), env), &out, &out
 		err := start(cmd)
 		if err == nil {
 			err = cmd.Wait()
