@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -105,7 +106,7 @@ type suspect struct {
 	goneAt, goneSince time.Time    // the last and the first try that found exactly these
 	// Its bytes that no peer could supply at the last try. Peers that all lack the same bytes share them.
 	unreadable int64
-	share      int64 // what unreadable will be if a missing replica is lost everywhere
+	share      int64 // the estimate of unreadable for a missing replica, until its first try
 }
 
 // outcome is the result of one check of a suspect.
@@ -128,7 +129,10 @@ func (h *Healer) Suspect(id blockstore.ID, ino meta.Ino) { h.add(&suspect{id: id
 func (h *Healer) Missing(k meta.MapEntry) {
 	s := suspectOf(k)
 	if s.missing = true; k.Ino != meta.Striped {
-		s.share = k.Extent.Span.Bytes() / int64(len(k.Extent.Holders()))
+		holders := k.Extent.Holders()
+		counting := slices.DeleteFunc(NotDead(h.Members()),
+			func(id cluster.PeerID) bool { return !slices.Contains(holders, id) })
+		s.share = k.Extent.Span.Bytes() / int64(max(1, len(counting)))
 	}
 	h.add(s)
 }

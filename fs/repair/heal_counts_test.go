@@ -9,6 +9,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
+	"dfs/fs/meta"
 	"dfs/fs/repair"
 )
 
@@ -75,5 +76,20 @@ func TestLostParityIsNoUnreadableData(t *testing.T) {
 	}
 	if r.remove(s.Peers[0]); unreadable(4) == 0 {
 		t.Error("nobody counts the shard of a removed peer")
+	}
+}
+
+func TestLossCountsInFullWhileTheOtherHolderIsOff(t *testing.T) {
+	w, film := wardWithFilm(t)
+	w.rig.setAway(true, w.rig.ids[1])
+	var lost int64
+	for _, e := range w.rig.extents(film) {
+		w.rig.stores[0].Lose(e.Span.Extent)
+		w.Missing(meta.MapEntry{Ino: film, Extent: e})
+		lost += e.Span.Bytes()
+	}
+	// The two suspects in the table count after their first try.
+	if h := w.Health(); h.UnreadableBytes < lost-2*lost/manyExtents || h.UnreadableBytes > lost {
+		t.Errorf("%d bytes are lost: %+v", lost, h)
 	}
 }
