@@ -205,7 +205,7 @@ func (g *Gossip) SetReport(r Report) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if old := g.report; r.NoLeader != old.NoLeader || r.Stalled != old.Stalled || r.Surveying != old.Surveying ||
-		(r.Bad > 0) != (old.Bad > 0) || r.DiskTrouble != old.DiskTrouble {
+		(r.Bad > 0) != (old.Bad > 0) || r.DiskTrouble != old.DiskTrouble || r.Unverified != old.Unverified {
 		clock.Wake(g.urgent)
 	}
 	if g.standby && !r.alike(g.report) {

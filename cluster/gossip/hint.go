@@ -45,6 +45,8 @@ type Report struct {
 	DiskTrouble string // names a disk that it goes on without. It gets the bytes that Trouble leaves of its limit
 
 	Waits cluster.Waits
+
+	Unverified bool // its scrub has yet to read the copies on a returned disk
 }
 
 // alike reports whether two reports differ only in load and free space.
@@ -159,7 +161,7 @@ func (r Report) append(b []byte) []byte {
 	b = wire.AppendBool(wire.AppendUint(wire.AppendBytes(b, others), uint64(r.Secrecy)), r.Stalled)
 	b = wire.AppendUint(wire.AppendBool(b, r.Surveying), r.Unreadable)
 	b = wire.AppendString(b, r.DiskTrouble[:min(len(r.DiskTrouble), max(0, troubleMax-len(r.Trouble)))])
-	return append(b, byte(r.Waits))
+	return wire.AppendBool(append(b, byte(r.Waits)), r.Unverified)
 }
 
 // fit encodes the report in at most limit bytes. It leaves out further addresses that have no room.
@@ -199,7 +201,7 @@ func decodeReport(b []byte) (Report, error) {
 	}
 	v.Secrecy = cluster.Secrecy(r.Uint())
 	v.Stalled, v.Surveying, v.Unreadable = r.Bool(), r.Bool(), r.Uint()
-	v.DiskTrouble, v.Waits = r.String(troubleMax), cluster.Waits(r.Byte())
+	v.DiskTrouble, v.Waits, v.Unverified = r.String(troubleMax), cluster.Waits(r.Byte()), r.Bool()
 	if err := r.Err(); err != nil {
 		return Report{}, err
 	}

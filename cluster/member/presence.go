@@ -96,6 +96,7 @@ func (p *Presence) publish() {
 		Secrecy:  own.Secrecy,
 
 		Surveying:  own.Surveying,
+		Unverified: own.Unverified,
 		Unreadable: uint64(own.Unreadable),
 
 		DiskTrouble: own.DiskTrouble,
@@ -212,7 +213,7 @@ func (p *Presence) hint(own roster.Hints) {
 			Bad: h.Report.Bad, Damaged: h.Report.Damaged, Free: h.Report.Free, Trouble: h.Report.Trouble,
 			NoLeader: h.Report.NoLeader, Misses: h.Report.Misses, Work: h.Report.Work, Level: roster.LevelOf(h),
 			Stalled: h.Report.Stalled && h.Seen != cluster.Dead, Secrecy: h.Report.Secrecy, Reserve: h.Report.Reserve,
-			Version: h.Report.Version, Waits: h.Report.Waits,
+			Version: h.Report.Version, Waits: h.Report.Waits, Unverified: h.Report.Unverified,
 			Unreadable: int64(h.Report.Unreadable), DiskTrouble: h.Report.DiskTrouble,
 			Surveying: h.Report.Surveying || h.Report == gossip.Report{}} // the first one of a start is empty
 	}

@@ -92,7 +92,7 @@ func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]rost
 			if err == nil {
 				h.Surveying, h.Bad, h.Damaged, h.DiskTrouble = s.Surveying, s.Bad, s.Damaged, s.DiskTrouble
 			} else if p.Available() && !errors.Is(err, fault.Unsupported) {
-				h.Surveying = true // its copies count, and gossip does not say whether they are verified
+				h.Surveying = true // its copies count, and gossip may not say yet that they are unverified
 			}
 			if hints[p.ID] = h; s.Unverified {
 				unverified = "the scrub of " + p.Name + " has yet to verify a returned disk"

@@ -19,7 +19,7 @@ func (v failingVerifier) Standing(context.Context, cluster.PeerID) (Standing, er
 	return Standing{}, fault.New("ask a peer", v.kind, "a test")
 }
 
-// Gossip does not tell of an unverified disk, so it cannot replace a member's answer.
+// Gossip may be late to tell of an unverified disk, so it cannot replace a member's answer.
 func TestRemovalAwaitsTheAnswersOfPresentMembers(t *testing.T) {
 	nas := cluster.PeerID{1}
 	for kind, waits := range map[fault.Kind]bool{fault.Unreachable: true, fault.Unsupported: false} {

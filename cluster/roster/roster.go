@@ -39,6 +39,7 @@ type Hints struct {
 	Secrecy  cluster.Secrecy
 
 	Surveying  bool  // its store may lack replicas that it has not missed yet
+	Unverified bool  // its scrub has yet to read the copies on a returned disk
 	Unreadable int64 // its share of the bytes in bad replicas that no peer can supply
 
 	DiskTrouble string // names a disk that is missing or has failed, while the peer goes on with its others

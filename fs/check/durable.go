@@ -257,7 +257,7 @@ func matters(j *placement.Judge, id cluster.PeerID) bool {
 }
 
 // confirms reports whether the peer at place k of e's location has its replica or shard. It asks only peers that have
-// bad replicas, or that have not checked their stores since they started.
+// bad or unverified replicas, or that have not checked their stores since they started.
 func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool {
 	id, span := e.Location.Peers[k], e.Span
 	h := d.hints[id]
@@ -268,7 +268,8 @@ func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool 
 		}
 		return false
 	}
-	if h.Bad == 0 && !h.Surveying {
+	trusted := h.Bad == 0 && !h.Unverified // its index is enough
+	if trusted && !h.Surveying {
 		return true
 	}
 	if e.Location.Striped() {
@@ -277,7 +278,7 @@ func (d *durability) confirms(ctx context.Context, e extent.Extent, k int) bool 
 	if h.Seen == cluster.Dead {
 		return false
 	}
-	lacks, err := d.known.lacking(ctx, d.Upkeep, id, span, h.Bad == 0)
+	lacks, err := d.known.lacking(ctx, d.Upkeep, id, span, trusted)
 	return err == nil && len(lacks) == 0
 }
 

@@ -37,6 +37,7 @@ func (u *Upkeep) saveUnverified(n unverified) error {
 
 // noteUnverified records that only a scrub which begins from now on reads all copies.
 func (u *Upkeep) noteUnverified() error {
+	u.Unverified.Store(true)
 	st := u.Scrubber.State()
 	if st.Passes++; st.Running {
 		st.Passes++
@@ -47,7 +48,8 @@ func (u *Upkeep) noteUnverified() error {
 // verifyReturned has the store scrubbed while unverifiedFile asks for it, unless a person has paused the scrub. The
 // healer forgets findings at a restart, and dismisses them unread when a disk is back. The scrub is then repeated.
 func (u *Upkeep) verifyReturned() error {
-	n, exists := u.loadUnverified()
+	n, _ := u.loadUnverified()
+	exists := u.Unverified.Load()
 	st, settled, changes := u.Scrubber.State(), u.Healer.Pending() == 0, u.changes.Load()+1 // in this order
 	damaged := n.passes == 0 || n.passes > st.Passes+2                                      // this or scrubFile
 	if exists && (damaged || changes != u.steadyAt && st.Ever != n.settled) {
@@ -65,7 +67,9 @@ func (u *Upkeep) verifyReturned() error {
 	case st.Passes < n.passes:
 		return u.saveUnverified(unverified{n.passes, st.Ever})
 	}
-	return disk.Remove(u.Data.At(unverifiedFile))
+	err := disk.Remove(u.Data.At(unverifiedFile))
+	u.Unverified.Store(err != nil)
+	return err
 }
 
 // unread is the store for a Reclaimer that enters copies in the maps without reading them.

@@ -218,3 +218,31 @@ func TestReturnedDiskWithRotStaysUnverifiedAfterARestart(t *testing.T) {
 		c.wantOtherKept()
 	})
 }
+
+func TestNobodyVouchesForAnUnreadDisk(t *testing.T) {
+	runDiskCase(t, false, func(c diskCase) {
+		c.scrubNAS("pause")
+		c.save(c.a, "/rotten", 2*miB)
+		c.Must(unless(c.nas.Rot(extentsOf(c.a, "/rotten")[0].ID)))
+		wantNamed := func() {
+			time.Sleep(30 * time.Second)
+			s, err := c.other.Status()
+			if err != nil || s.Cluster.Health != admin.Degraded ||
+				!strings.Contains(s.Cluster.Reason, "returned disk") ||
+				!strings.Contains(s.Cluster.NextFailure, "returned disk") {
+				t.Errorf("status: %+v, %v", s.Cluster, err)
+			}
+		}
+		c.unplug()()
+		wantNamed()
+		c.nas.Stop()
+		c.nas.Start()
+		wantNamed()
+		c.until("the drive is durable without the scrub", func() bool { return durable(c.a, "/") })
+		if found := c.fsck(); found.Bad > 0 {
+			c.Failf("a rotten copy counted as durable: %+v", found)
+		}
+		c.scrubNAS("start")
+		c.awaitHealth()
+	})
+}

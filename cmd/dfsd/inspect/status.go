@@ -179,6 +179,9 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	degrade := func(problem string) {
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, strings.TrimPrefix(s.Cluster.Reason+"; "+problem, "; ")
 	}
+	if problem := unverifiedDisk(v, hints); problem != "" {
+		degrade(problem)
+	}
 	if problem := o.Mounted.HiddenFiles(); problem != "" {
 		degrade(problem)
 	}
