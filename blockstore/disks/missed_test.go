@@ -85,6 +85,7 @@ func TestLossOfADiskOutlastsARestart(t *testing.T) {
 	r.o.Reclaims, r.o.Grace = true, time.Hour
 	r.reopen()
 	for _, state := range []State{Failed, Missing} { // the second one is within its grace time
+		r.lose(r.openOf(r.at(r.c)), Missing, "a test") // its grace time does not cover the other disk
 		r.lose(r.openOf(r.at(r.b)), state, "a test")
 		must(t, errors.Join(r.NoteAbsent(), r.NoteLost()))
 		if r.reopen(); r.ReturnsFromLoss() != (state == Failed) {

@@ -42,7 +42,10 @@ func (s *Store) ReturnsFromLoss() bool {
 // NoteLost lets ReturnsFromLoss know after a restart which disks are beyond their grace time now.
 func (s *Store) NoteLost() (err error) {
 	for _, m := range s.now.Load().out {
-		if !s.Awaits() && !m.missed.notedLost() {
+		s.mu.Lock()
+		lost := s.repairAtLocked(m).IsZero() && (m.state == Failed || m.state != OK && !s.rebuildsLocked(m))
+		s.mu.Unlock()
+		if lost && !m.missed.notedLost() {
 			err = errors.Join(err, m.missed.add(nil), disk.Replace(m.missed.dir, lostFile, nil))
 		}
 	}
