@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -55,19 +56,22 @@ func (a *archive) awaitDisks() {
 	})
 }
 
+// onlyUnverified matches the reason of a drive that lacks only the scrub, which has a step of its own.
+var onlyUnverified = regexp.MustCompile(`^the scrub of \S+ has yet to verify a returned disk$`)
+
 func (a *archive) awaitHealth() bool {
 	return a.until("a healthy drive", func() bool {
 		st := a.status()
-		return st.Cluster.Health == "healthy" && !st.Repair.Uncounted && st.Repair.ExtentsBelowTarget == 0
+		return (st.Cluster.Health == "healthy" || onlyUnverified.MatchString(st.Cluster.Reason)) &&
+			!st.Repair.Uncounted && st.Repair.ExtentsBelowTarget == 0
 	})
 }
 
 // diskReturns has only 1 MiB for replacements meanwhile.
 func (a *archive) diskReturns() {
 	a.absence()
-	c := a.measure("until healthy, durable and idle", func() {
+	c := a.measure("until all copies count and the peers are idle", func() {
 		if a.plugIn(); a.awaitHealth() {
-			a.wait(a.server, "durable", a.server.mount)
 			a.settle(time.Minute)
 		}
 	})
@@ -92,7 +96,7 @@ func (a *archive) diskReturnsAlone() {
 		a.check(a.readSample(sampleSize))
 	}
 	a.up(a.desktop)
-	a.measure("until healthy with the desktop", func() { a.awaitHealth() })
+	a.measure("until all copies count, with the desktop", func() { a.awaitHealth() })
 }
 
 // swapDisks gives up the hard disks of the machines. Before that it adds empty ones, and calls between.
