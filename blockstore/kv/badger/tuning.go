@@ -54,6 +54,7 @@ func withKey(o bdg.Options, key [32]byte) bdg.Options {
 	// plain tables, on a machine with a wrong clock.
 	const decade = 10 * 365 * 24 * time.Hour
 	another := min(decade, time.Duration(time.Now().UnixNano())/2)
+	o.TableSizeMultiplier = 1 // a compaction's memory would double with each level: see DESIGN.md
 	return o.WithEncryptionKey(key[:]).
 		WithEncryptionKeyRotationDuration(another).
 		WithCompression(options.Snappy). // before the encryption, and only of blocks that are not in the cache
