@@ -261,20 +261,24 @@ func (h *Healer) Run(ctx context.Context) error {
 	return nil
 }
 
-// due returns the suspects that are due, at most a batch, and otherwise how long until one is.
+// due returns the suspects that are due, at most a batch, and otherwise how long until one is. New reports and rot get
+// half of the batch, because after a large loss thousands of others are due all the time.
 func (h *Healer) due() (list []*suspect, wait time.Duration) {
 	now := h.now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	wait = time.Minute
+	var urgent []*suspect
 	for _, s := range h.suspects {
 		if left := s.due.Sub(now); left > 0 {
 			wait = min(wait, left)
+		} else if (s.rotten || s.tries == 0 && !s.missing) && len(urgent) < healBatch/2 {
+			urgent = append(urgent, s)
 		} else if len(list) < healBatch {
 			list = append(list, s)
 		}
 	}
-	return list, wait
+	return append(urgent, list[:min(len(list), healBatch-len(urgent))]...), wait
 }
 
 // healSome checks and heals a batch of suspects, and settles them unless it fails. Only Run works on suspects.
