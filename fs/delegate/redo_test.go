@@ -132,6 +132,9 @@ func interruptRedo(t *testing.T) {
 	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	mkdir(t, tree, "calm") // the first batch after a wait may still be urgent, and would flush g
+	time.Sleep(100 * time.Millisecond)
+	g := inoOf(t, tree, "g")
 	r.log.freeze()
 	const large = 600 << 10 // a file of this size is flushed by its close
 	overwrite(t, tree, "f", strings.Repeat("a", large), 0)
@@ -143,7 +146,7 @@ func interruptRedo(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	next.log.mu.Lock()
 	next.log.after = func(op meta.Op) {
-		if c, ok := op.(meta.Commit); ok && c.Ino == inoOf(t, tree, "g") {
+		if c, ok := op.(meta.Commit); ok && c.Ino == g {
 			cancel() // the daemon ends here
 		}
 	}
