@@ -2,6 +2,9 @@ package drive
 
 import (
 	"context"
+	"math"
+
+	"golang.org/x/sync/errgroup"
 
 	"dfs/cluster/level"
 	"dfs/cluster/roster"
@@ -14,6 +17,9 @@ import (
 	"dfs/net/progress"
 	"dfs/net/wire"
 )
+
+// RecallsAtOnce limits the concurrent recalls of one command.
+const RecallsAtOnce = 16
 
 // Recalls asks other mounts to end their delegations.
 type Recalls struct {
@@ -100,5 +106,37 @@ func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, 
 		return &message.Recalled{}, nil
 	}
 	defer progress.Follow(ctx, d.Net.Moves)() // the file's bytes may wait behind those of others
+	if m.InUse {
+		return &message.Recalled{}, d.logDelegated(ctx, m.Session)
+	}
 	return &message.Recalled{}, d.FS.AnswerRecall(ctx, m.Ino)
+}
+
+// logDelegated brings as much into the log as a recall of each delegation would, but keeps the idle ones.
+func (d *Mount) logDelegated(ctx context.Context, session uint64) error {
+	if !d.Started.Load() {
+		return fault.New("recall", fault.Busy, "this daemon is starting or stopping")
+	}
+	if err := d.FS.LogClosed(ctx); err != nil { // the state then lists the new files
+		return err
+	}
+	v, err := d.Store.NewestImage()
+	if err != nil {
+		return err
+	}
+	inos, err := v.DelegatedTo(session, 0, math.MaxInt)
+	if v.Close(); err != nil {
+		return err
+	}
+	var recalls errgroup.Group
+	recalls.SetLimit(RecallsAtOnce)
+	for _, ino := range inos {
+		if d.FS.InUse(ino) {
+			recalls.Go(func() error { return d.FS.AnswerRecall(ctx, ino) })
+		}
+	}
+	if err := recalls.Wait(); err != nil {
+		return err
+	}
+	return d.FS.LogClosed(ctx) // files that were closed meanwhile
 }

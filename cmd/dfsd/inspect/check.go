@@ -4,19 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/fs/check"
 	"dfs/fs/descent"
+	"dfs/fs/drive"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/clock"
 )
-
-// recallsAtOnce limits the concurrent requests of recallBelow.
-const recallsAtOnce = 16
 
 func (in *Inspector) checks() check.Drive {
 	return check.Drive{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs, CatchUp: in.catchUp}
@@ -74,7 +73,12 @@ func (in *Inspector) judgeExtents(
 // Durable implements admin.Node.
 func (in *Inspector) Durable(ctx context.Context, path string) (ok bool, err error) {
 	in.catchUp(ctx)
-	mounts := check.Mounts{Unflushed: func(meta.Ino) bool { return false }, Ours: in.ours, RecallBelow: in.recallBelow}
+	var logged []uint64
+	if path == "/" { // a smaller tree must not wait for other files
+		logged = in.Flushes.Delegated(ctx)
+	}
+	mounts := check.Mounts{Unflushed: func(meta.Ino) bool { return false }, RecallBelow: in.recallBelow,
+		Logged: func(i meta.Inode) bool { return in.ours(i) || slices.Contains(logged, i.DelegatedTo) }}
 	if in.FS != nil {
 		if in.Unrescued() != "" { // these files may belong anywhere
 			return false, nil
@@ -99,7 +103,7 @@ func (in *Inspector) recallBelow(ctx context.Context, top meta.Inode) error {
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	var silent sync.Map // sessions that are not asked again; the delegations of a dead mount end with its lease
-	turns := make(chan struct{}, recallsAtOnce)
+	turns := make(chan struct{}, drive.RecallsAtOnce)
 	walk := descent.Walk{List: func(dir meta.Ino, after meta.Cursor, most int) ([]meta.Dentry, error) {
 		requests.Wait()
 		v, err := in.Store.NewestImage()

@@ -13,6 +13,7 @@ type Recall struct {
 	Ino     meta.Ino
 	PassOn  bool // the session belongs to another peer, which the sender cannot reach: forward the request
 	Closes  bool // only finish the closes of the file, and end no delegation; needs level.OnlyCopy
+	InUse   bool // instead of Ino, recall the files that are in use, and log all other changes; needs level.OnlyCopy
 }
 
 // Recalled is its answer.
@@ -32,8 +33,11 @@ func (m *Recall) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
 func (m *Recall) fields(f *wire.Fields) {
 	wire.Uints(f, &m.Session, (*uint64)(&m.Ino))
 	wire.Bools(f, &m.PassOn)
-	if f.More(m.Closes) {
+	if f.More(m.Closes || m.InUse) {
 		wire.Bools(f, &m.Closes)
+	}
+	if f.More(m.InUse) {
+		wire.Bools(f, &m.InUse)
 	}
 }
 
