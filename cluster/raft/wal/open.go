@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -248,6 +249,9 @@ func scan(b []byte, seq uint64) (records []placed, end int64) {
 
 // damaged reports whether a record after end proves that the bytes at end had been synced.
 func damaged(b []byte, seq uint64, end int64) bool {
+	if blank(b[end:]) { // the usual case, and much faster than the search
+		return false
+	}
 	for off := end; off+headerBytes <= int64(len(b)); off += align {
 		if binary.LittleEndian.Uint64(b[off:]) == 0 {
 			continue
@@ -259,14 +263,7 @@ func damaged(b []byte, seq uint64, end int64) bool {
 	return false
 }
 
-func blank(b []byte) bool {
-	for _, c := range b {
-		if c != 0 {
-			return false
-		}
-	}
-	return true
-}
+func blank(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 
 // replay adds the records of a segment to the log.
 func (l *Log) replay(seg *segment, records []placed) error {
