@@ -155,21 +155,21 @@ func (e exposure) amount(bytes int64) string {
 	return cluster.Bytes(bytes)
 }
 
-// caveat says why a failure may cost more than that of the peer named worst, as a clause of a sentence, or returns "".
-func (e exposure) caveat(v cluster.View, worst string) string {
-	if e.doubt == "" {
-		return ""
-	}
-	name, most := worst, int64(0)
+// caveat says why a failure may cost more data than lost, as a clause of a sentence, or returns "".
+func (e exposure) caveat(v cluster.View, lost meta.Amount) (clause string) {
+	most := lost.Bytes()
 	for _, p := range v.Peers {
 		if only := e.sole[p.ID].Bytes(); only > most {
-			name, most = p.Name, only
+			clause, most = fmt.Sprintf("; %s depends on %s alone", e.amount(only), p.Name), only
 		}
 	}
-	if e.bounds && name != worst {
-		return fmt.Sprintf("; %s depends on %s alone: %s", e.amount(most), name, e.doubt)
+	switch {
+	case e.doubt == "":
+		return clause
+	case e.bounds && clause != "":
+		return clause + ": " + e.doubt
 	}
-	return "; more may be at risk: " + e.doubt
+	return clause + "; more may be at risk: " + e.doubt
 }
 
 // nextFailure describes in one sentence what the failure of another peer would cost. It names the peer whose failure
@@ -204,7 +204,7 @@ func (e exposure) nextFailure(v cluster.View) string {
 	if voters == 1 {
 		until = "it is back"
 	}
-	bytes, caveat := e.amount(lost.Bytes()), e.caveat(v, worst)
+	bytes, caveat := e.amount(lost.Bytes()), e.caveat(v, lost)
 	switch {
 	case worstStops && lost.Blocks > 0:
 		return fmt.Sprintf("if %s fails%s, the drive stops until %s, and %s has no other copy that is there",
