@@ -129,7 +129,6 @@ func TestRoomOfSmallFiles(t *testing.T) {
 			continue
 		}
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			harness.Together(t)
 			c := harness.Start(t, 3, harness.Options{})
 			dir := c.Peer(1).Path("d")
 			must(t, os.Mkdir(dir, 0o755))
