@@ -20,6 +20,7 @@ import (
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 	"dfs/net/memnet"
+	"dfs/net/testenv"
 )
 
 var slowLaptop = Hardware{Link: memnet.Link{Rate: 10 * mbit, Delay: 5 * time.Millisecond}}
@@ -178,6 +179,7 @@ func (c *farCase) fillWithFilms() {
 }
 
 func TestUnsealedBytesWaitForRoom(t *testing.T) {
+	testenv.NeedAll(t, "it plays a long story")
 	runFarCase(t, 1, func(c *farCase) {
 		a, laptop := c.a, c.join(Hardware{Link: server.Link})
 		c.runFlat(laptop)

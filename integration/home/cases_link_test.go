@@ -15,6 +15,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
 	"dfs/net/memnet"
+	"dfs/net/testenv"
 )
 
 // linkBytes returns how many bytes m has "sent" or "received".
@@ -124,6 +125,7 @@ func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
 
 // The leader learns of a receiver's earlier restart only in the middle of a long batch, and must repeat that batch.
 func TestLeaveToASlowPeerThatHasRestarted(t *testing.T) {
+	testenv.NeedAll(t, "it plays a long story")
 	Run(t, func(h *Home) {
 		thin := server
 		thin.Link.Rate = 2 * mbit
@@ -150,6 +152,7 @@ func TestLeaveToASlowPeerThatHasRestarted(t *testing.T) {
 // The first burst on a thin link delays the pings to all peers, before any frame is seen to crawl. It is one put that
 // is too small to count as load, or the probes before a large one.
 func TestSyncHasItsCopiesDuringFirstBurst(t *testing.T) {
+	testenv.NeedAll(t, "it plays a long story")
 	for _, size := range []int{400 << 10, miB} {
 		for phase := time.Duration(0); phase < 100*time.Millisecond; phase += 25 * time.Millisecond {
 			Run(t, func(h *Home) {
@@ -182,6 +185,7 @@ func TestSyncHasItsCopiesDuringFirstBurst(t *testing.T) {
 
 // With --when-cut-off wait, a cut in the middle of a request for bytes only delays a program.
 func TestWaitingProgramsOutlastALongCut(t *testing.T) {
+	testenv.NeedAll(t, "it plays a long story")
 	Run(t, func(h *Home) {
 		_, laptop := homeAndHotel(h, 20*mbit)
 		laptop.Configure = func(c *node.Config) { c.WhenCutOff = "wait" }

@@ -13,6 +13,7 @@ import (
 	"dfs/cmd/dfsd/node"
 	"dfs/net/fault"
 	"dfs/net/memnet"
+	"dfs/net/testenv"
 )
 
 func lockBriefly(d Mount, path string) error { return d.Edit(path, File.Lock) }
@@ -43,6 +44,7 @@ func (c *farCase) wantLocks(when string, want uint64) {
 
 // A program locks two files, and has unflushed bytes in the first and in a third. Then its laptop sleeps.
 func TestLocksReturnAllOrNone(t *testing.T) {
+	testenv.NeedAll(t, "it plays a long story")
 	read := func(d Mount, path string) error { _, err := d.ReadFile(path); return err }
 	cases := []struct {
 		name, file   string
@@ -135,6 +137,7 @@ func TestLocksReturnWithoutATemporaryFile(t *testing.T) {
 
 // A laptop that is cut off grants shared locks. It keeps them on its return unless another machine has used the file.
 func TestSharedLocksWhileCutOff(t *testing.T) {
+	testenv.NeedAll(t, "it plays a long story")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		laptop.Stop()

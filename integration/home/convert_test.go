@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"dfs/cmd/dfsd/node"
+	"dfs/net/testenv"
 )
 
 // Only the links take time here, so the share of their rate does not depend on the machine.
 func TestConversionFillsTheLink(t *testing.T) {
+	testenv.NeedAll(t, "it plays a long story")
 	Run(t, func(h *Home) {
 		a := h.Add(server, nil)
 		h.Add(server, a)
