@@ -133,7 +133,8 @@ const (
 	//   - The state lists the files that have lost their ends: meta.NoteCuts.
 	//   - Peers tell which of their disks have some extents: upkeep.KindLocate.
 	//   - Peers gather a trickle of logged extents, and upkeep.Hurry ends that.
-	//   - A recall can ask a mount only to finish its closes, or to give up only the files in use.
+	//   - A recall can ask a mount only to finish its closes, or to end only the delegations of files in use.
+	//   - A flush can ask whether files wait for their rescue.
 	OnlyCopy uint32 = 21
 
 	Newest = OnlyCopy // the highest level that this program understands

@@ -18,7 +18,7 @@ import (
 // Mounts tells which changes a view of the state may lack.
 type Mounts struct {
 	Unflushed func(meta.Ino) bool   // this peer's mount has newer bytes of the file
-	Logged    func(meta.Inode) bool // the mount with the inode's delegation has logged its changes
+	Current   func(meta.Inode) bool // the mount with the inode's delegation has logged its changes
 	// RecallBelow asks the other mounts to end their delegations of an inode and below it.
 	RecallBelow func(context.Context, meta.Inode) error
 }
@@ -164,7 +164,7 @@ func (d *durability) inode(ctx context.Context, top, i *meta.Inode) (bool, error
 	switch {
 	case ctx.Err() != nil:
 		return false, fault.Because("durable", fault.Timeout, ctx.Err())
-	case i.DelegatedTo != 0 && !d.mounts.Logged(*i):
+	case i.DelegatedTo != 0 && !d.mounts.Current(*i):
 		return false, d.mounts.RecallBelow(ctx, *top)
 	case i.Type != meta.Dir:
 		return d.flushed(ctx, i)

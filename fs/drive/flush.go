@@ -2,13 +2,11 @@ package drive
 
 import (
 	"context"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/fs/drive/message"
@@ -49,37 +47,6 @@ func (f *Flushes) All(ctx context.Context) (missed []string, err error) {
 		return nil, err
 	}
 	return f.flush(ctx, peers, 0)
-}
-
-// Delegated asks the other mounts for all changes of their delegated inodes, also for bytes in open files. It returns
-// the sessions whose changes from before the call are now in this peer's state. Only a recall tells about the others.
-func (f *Flushes) Delegated(ctx context.Context) (logged []uint64) {
-	v, err := f.Store.NewestImage()
-	if err != nil {
-		return nil
-	}
-	holders, err := v.Holders()
-	if v.Close(); err != nil || f.Store.Machine.Level() < level.OnlyCopy {
-		return nil
-	}
-	sessions := map[cluster.PeerID]uint64{}
-	for _, s := range holders {
-		if p, err := f.Mounted.Recalls.holderOf(s); err == nil && p != f.Self && !f.Net.Silent(p) {
-			sessions[p] = s
-		}
-	}
-	peers := slices.Collect(maps.Keys(sessions))
-	for i, err := range f.Each(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
-		return f.Net.Call(ctx, p, &message.Recall{Session: sessions[p], InUse: true}, &message.Recalled{})
-	}) {
-		if err == nil {
-			logged = append(logged, sessions[peers[i]])
-		}
-	}
-	if len(logged) == 0 || f.Store.Barrier(ctx) != nil {
-		return nil
-	}
-	return logged
 }
 
 // Hold is All, and then calls fn. Until fn returns, the mounts answer each change only when it is in the log. So if the
@@ -227,7 +194,13 @@ func (f *Flushes) flushHere(ctx context.Context, m message.Flush) error {
 	default: // a hold cannot wait for a slow link, because it slows down all mounts and ends by itself
 		defer progress.Follow(ctx, f.Net.Moves)()
 	}
-	return f.Mounted.FS.LogClosed(ctx)
+	err := f.Mounted.FS.LogClosed(ctx)
+	if err == nil && m.Owed {
+		if files := f.Mounted.Unrescued(); files != "" {
+			return fault.New("flush", fault.Busy, "%s are only on that machine", files)
+		}
+	}
+	return err
 }
 
 func (f *Flushes) beginHold(hold uint64) error {

@@ -124,7 +124,7 @@ func (d *Mount) logDelegated(ctx context.Context, session uint64) error {
 	if err != nil {
 		return err
 	}
-	inos, err := v.DelegatedTo(session, 0, math.MaxInt)
+	inos, err := v.DelegatedTo(session, 0, math.MaxInt) // fs/delegate limits their number
 	if v.Close(); err != nil {
 		return err
 	}

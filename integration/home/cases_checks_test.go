@@ -84,7 +84,7 @@ func scanAndWalk(m *Machine) bool {
 		in := n.Inspector
 		c := check.Drive{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs}
 		mounts := check.Mounts{Unflushed: in.FS.Unflushed,
-			Logged:      func(i meta.Inode) bool { return i.DelegatedTo == in.Session.ID.Load() },
+			Current:     func(i meta.Inode) bool { return i.DelegatedTo == in.Session.ID.Load() },
 			RecallBelow: func(context.Context, meta.Inode) error { return nil }}
 		v := in.Store.Image(0)
 		defer v.Close()

@@ -39,17 +39,7 @@ func TestDurableRecallsAllDelegationsAtOnce(t *testing.T) {
 // The other machine has a closed file and an open one in a delegated directory, and the log has the bytes of neither.
 func TestDurableLeavesIdleDelegations(t *testing.T) {
 	runFarCase(t, 2, func(c *farCase) {
-		logged := func(name string) meta.Inode {
-			return ask(c.a, func(_ context.Context, n *node.Node) (meta.Inode, error) {
-				v := n.Inspector.Store.Image(0)
-				defer v.Close()
-				dir, err := v.Lookup(meta.Root, name)
-				if err != nil {
-					return dir, err
-				}
-				return v.Lookup(dir.Ino, "f")
-			})
-		}
+		logged := func(dir string) meta.Inode { return inLog(c.a, dir, "f") }
 		c.Must(c.members[1].Use(func(d Mount) error {
 			return cmp.Or(d.Mkdir("/open"), d.Mkdir("/closed"), d.Create("/open/f", func(f File) error {
 				c.Must(f.WriteAt([]byte("open"), 0))
@@ -65,6 +55,61 @@ func TestDurableLeavesIdleDelegations(t *testing.T) {
 				return nil
 			}))
 		}))
+	})
+}
+
+// The writer has lost its delegations, and only its journal has the files. Its log catches up before it sends them.
+func TestDurableAwaitsTheJournalOfAReturnedWriter(t *testing.T) {
+	for _, name := range []string{"crash", "crash, asked there", "cut"} {
+		t.Run(name, func(t *testing.T) {
+			runFarCase(t, 2, func(c *farCase) {
+				const files = 30
+				b, asker := c.members[1], c.a
+				c.Must(b.Use(func(d Mount) error {
+					c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/first", nil), d.SyncDir("/new")))
+					time.Sleep(time.Second) // the mount gets numbers for further files
+					b.Move(1)
+					for i := range files {
+						data := c.dice.bytes(4 * kiB)
+						c.Must(d.Create(fmt.Sprint("/new/", i), func(f File) error { return f.WriteAt(data, 0) }))
+					}
+					return nil
+				}))
+				if name != "cut" {
+					b.Crash()
+				}
+				time.Sleep(10 * time.Second)
+				if b.Move(0); name != "cut" {
+					b.Start()
+				}
+				if name == "crash, asked there" {
+					asker = b
+				}
+				for end := time.Now().Add(time.Minute); !durable(asker, "/new"); time.Sleep(5 * time.Millisecond) {
+					if time.Now().After(end) {
+						c.Failf("the files never become durable")
+					}
+				}
+				for i := range files {
+					if size := inLog(c.a, "new", fmt.Sprint(i)).Size; size != 4*kiB {
+						c.Failf("durable, but the log has %d bytes of file %d", size, i)
+					}
+				}
+			})
+		})
+	}
+}
+
+// inLog returns a file as m's state has it, without a recall.
+func inLog(m *Machine, dir, name string) meta.Inode {
+	return ask(m, func(_ context.Context, n *node.Node) (meta.Inode, error) {
+		v := n.Inspector.Store.Image(0)
+		defer v.Close()
+		d, err := v.Lookup(meta.Root, dir)
+		if err != nil {
+			return d, err
+		}
+		return v.Lookup(d.Ino, name)
 	})
 }
 

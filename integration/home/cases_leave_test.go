@@ -191,6 +191,13 @@ func TestUnsealedBytesWaitForRoom(t *testing.T) {
 		if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "only on this machine") {
 			c.Failf("leave: %v", err)
 		}
+		err = a.Ctl(func(ctx context.Context, n *node.Node) error {
+			failed, err := n.Inspector.Flushes.LogJournals(ctx)
+			return cmp.Or(err, n.Inspector.Flushes.OnlyAbsent(failed))
+		})
+		if !errors.Is(err, fault.Busy) || !strings.Contains(err.Error(), "before a power cut") {
+			c.Failf("wait durable on the server: %v", err)
+		}
 		laptop.Stop()
 		c.Must(a.Use(func(d Mount) error { return removeBelow(d, "/films") }))
 		emptyTrash(a, "/")

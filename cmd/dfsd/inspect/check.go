@@ -73,14 +73,18 @@ func (in *Inspector) judgeExtents(
 // Durable implements admin.Node.
 func (in *Inspector) Durable(ctx context.Context, path string) (ok bool, err error) {
 	in.catchUp(ctx)
+	failed, err := in.Flushes.LogJournals(ctx)
+	if err != nil {
+		return false, err
+	}
 	var logged []uint64
-	if path == "/" { // a smaller tree must not wait for other files
-		logged = in.Flushes.Delegated(ctx)
+	if path == "/" { // a smaller tree must not wait for other open files
+		logged = in.Flushes.LogDelegated(ctx)
 	}
 	mounts := check.Mounts{Unflushed: func(meta.Ino) bool { return false }, RecallBelow: in.recallBelow,
-		Logged: func(i meta.Inode) bool { return in.ours(i) || slices.Contains(logged, i.DelegatedTo) }}
+		Current: func(i meta.Inode) bool { return in.ours(i) || slices.Contains(logged, i.DelegatedTo) }}
 	if in.FS != nil {
-		if in.Unrescued() != "" { // these files may belong anywhere
+		if !in.Flushes.Mounted.Started.Load() || in.Unrescued() != "" { // the journal's files may belong anywhere
 			return false, nil
 		}
 		before := in.FS.AllUnflushed() // before the view is taken, which lacks the bytes of a later flush
@@ -93,7 +97,10 @@ func (in *Inspector) Durable(ctx context.Context, path string) (ok bool, err err
 	if errors.As(err, &votersAway{}) { // the caller waits for their return
 		return false, nil
 	}
-	return ok, err
+	if ok && err == nil { // only now, because a peer that has returned meanwhile counts for the copies
+		err = in.Flushes.OnlyAbsent(failed)
+	}
+	return ok && err == nil, err
 }
 
 // recallBelow asks other mounts to end their delegations of top and below it. With one recall for each question, a wait

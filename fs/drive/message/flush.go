@@ -11,6 +11,7 @@ type Flush struct {
 	// begins before the flush.
 	Hold uint64
 	End  bool // only end that period
+	Owed bool // also fail while files wait for their rescue; needs level.OnlyCopy
 }
 
 // Flushed is its answer.
@@ -30,6 +31,9 @@ func (m *Flush) Decode(b []byte) error { return wire.ReadFields(b, m.fields) }
 func (m *Flush) fields(f *wire.Fields) {
 	wire.Uints(f, &m.Hold)
 	wire.Bools(f, &m.End)
+	if f.More(m.Owed) {
+		wire.Bools(f, &m.Owed)
+	}
 }
 
 // Kind implements wire.Message.

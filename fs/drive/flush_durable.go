@@ -1,0 +1,85 @@
+package drive
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"dfs/cluster/level"
+	"dfs/fs/drive/message"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// LogJournals brings the changes in the journals of other mounts into this peer's state. Delegations do not show these
+// changes after a crash or a long pause. It returns the peers that have failed, and why.
+func (f *Flushes) LogJournals(ctx context.Context) (failed map[cluster.PeerID]error, err error) {
+	v, err := f.Store.NewestImage()
+	if err != nil {
+		return nil, err
+	}
+	journals, err := v.Journals()
+	if v.Close(); err != nil || f.Store.Machine.Level() < level.Safety {
+		return nil, err
+	}
+	var peers []cluster.PeerID
+	for _, j := range journals {
+		if _, member := f.Roster.Member(j.Peer); member && j.Peer != f.Self && !slices.Contains(peers, j.Peer) {
+			peers = append(peers, j.Peer)
+		}
+	}
+	failed = map[cluster.PeerID]error{}
+	for i, err := range f.askAll(ctx, peers, &message.Flush{Owed: f.Store.Machine.Level() >= level.OnlyCopy}) {
+		if err != nil {
+			failed[peers[i]] = err
+		}
+	}
+	if len(failed) < len(peers) {
+		if err := f.Store.Barrier(ctx); err != nil {
+			return nil, fault.New("flush", fault.Busy, "the newest changes are not known here: %s", fault.Text(err))
+		}
+	}
+	return failed, nil
+}
+
+// OnlyAbsent returns fault.Busy unless all peers in a result of LogJournals are silent now.
+func (f *Flushes) OnlyAbsent(failed map[cluster.PeerID]error) error {
+	for p, err := range failed {
+		if !f.Net.Silent(p) {
+			return fault.New("flush", fault.Busy, "%s may have unsent changes: %s", f.Roster.NameOf(p), fault.Text(err))
+		}
+	}
+	return nil
+}
+
+// LogDelegated asks the other mounts for all changes of their delegated inodes, also for bytes in open files. It
+// returns the sessions whose changes from before the call are now in this peer's state. The caller must recall the
+// delegations of all other sessions.
+func (f *Flushes) LogDelegated(ctx context.Context) (logged []uint64) {
+	v, err := f.Store.NewestImage()
+	if err != nil {
+		return nil
+	}
+	holders, err := v.Holders()
+	if v.Close(); err != nil || f.Store.Machine.Level() < level.OnlyCopy {
+		return nil
+	}
+	sessions := map[cluster.PeerID]uint64{}
+	for _, s := range holders {
+		if p, err := f.Mounted.Recalls.holderOf(s); err == nil && p != f.Self && !f.Net.Silent(p) {
+			sessions[p] = s
+		}
+	}
+	peers := slices.Collect(maps.Keys(sessions))
+	for i, err := range f.Each(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
+		return f.Net.Call(ctx, p, &message.Recall{Session: sessions[p], InUse: true}, &message.Recalled{})
+	}) {
+		if err == nil {
+			logged = append(logged, sessions[peers[i]])
+		}
+	}
+	if len(logged) == 0 || f.Store.Barrier(ctx) != nil {
+		return nil
+	}
+	return logged
+}
