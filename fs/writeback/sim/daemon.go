@@ -186,6 +186,7 @@ func (d *daemon) Applied(e *raft.Entry) {
 // Reset implements rafttest.Mount.
 func (d *daemon) Reset(index uint64) {
 	d.skips++
+	d.m.note("mount %d: a snapshot hides the entries after %d up to %d", d.N, d.m.heardTo, index)
 	d.m.heardFrom, d.m.heardTo = index, index
 	d.m.core.Reset(index)
 	d.m.sent = nil

@@ -106,9 +106,13 @@ func (s *sim) next(m *mount) call {
 // check reads the file and expects the newest state. Appended bytes get their offset first, unless that is impossible.
 func (m *mount) check() call {
 	var first *flight
+	fences := m.fences
 	return func() bool {
 		if first != nil && !first.ended {
 			return false
+		}
+		if m.fences != fences {
+			return true // the handle has failed
 		}
 		if m.file.Appending() && (first == nil || first.err == nil) {
 			first = m.flushAll()
@@ -133,9 +137,13 @@ func (m *mount) flushAll() *flight {
 // change carries out an event that may have to wait for a flush, and records it in the model.
 func (m *mount) change(event func(writeback.EventContext) bool, fn func(content) content) call {
 	var first *flight
+	fences := m.fences
 	return func() bool {
 		if first != nil && !first.ended {
 			return false
+		}
+		if m.fences != fences {
+			return true // the handle has failed
 		}
 		if !event(m.moment(m)) {
 			first = m.flushAll()
@@ -245,7 +253,7 @@ func (m *mount) chmod(mode uint32) call {
 // close flushes, or leaves that to a delayed flush. If it succeeds, the end of the daemon loses nothing that was
 // written before.
 func (m *mount) close(delayed bool) call {
-	state := m.model.number()
+	state, fences := m.model.number(), m.fences
 	if delayed && m.file.Delay(m.moment(m)) {
 		if m.o.Break == ForgetRecords {
 			m.file.Journal()
@@ -266,7 +274,7 @@ func (m *mount) close(delayed bool) call {
 		if m.daemon != nil && !m.allReleased() {
 			return false
 		}
-		if x == nil || x.err == nil && !m.file.Pending() {
+		if m.fences == fences && (x == nil || x.err == nil && !m.file.Pending()) {
 			m.model.promise(state)
 			for i := range m.model.records[m.n] {
 				m.model.records[m.n][i].closed = true

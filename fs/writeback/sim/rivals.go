@@ -73,7 +73,7 @@ func (m *mount) describeWriters(a writeback.Look, v meta.View, l *writeback.Look
 
 // fenced tells the model that the mount's unclosed bytes will not reach the file.
 func (m *mount) fenced() {
-	if hidden := m.o.Shared && m.daemon != nil && m.daemon.skips > 0; !hidden && !m.o.Rivals {
+	if hidden := !m.o.Appends && m.daemon != nil && m.daemon.skips > 0; !hidden && !m.o.Rivals {
 		m.fail("mount %d makes a conflict copy without a conflict", m.n)
 	}
 	m.fences++

@@ -130,7 +130,7 @@ type sim struct {
 	hash    func(string)
 
 	turn    *mount                    // it writes, see turns.go
-	killed  bool                      // its daemon has ended, and the next has not read the file yet
+	killed  bool                      // it has lost its unclosed bytes, and has not read the file since
 	cluster *rafttest.Cluster         // see Options.Raft
 	commits map[[2]uint64]meta.Commit // proposed and not applied anywhere, by session and Seq
 }

@@ -56,7 +56,10 @@ func (m *mount) observe() call {
 
 // resume finds out which state the last daemon has left. No op of that daemon is applied once the next session is open.
 func (m *mount) resume() bool {
-	if !m.daemon.hasSession() || m.released.Prefix < m.core.Applied() {
+	if len(m.flights) == 0 && !m.file.Idle() { // a conflict copy is not complete
+		m.flush(writeback.How{})
+	}
+	if !m.file.Idle() || !m.daemon.hasSession() || m.released.Prefix < m.core.Applied() {
 		return false
 	}
 	if _, ok := m.readAnswered(); !ok {
@@ -76,6 +79,9 @@ func (m *mount) passOn() call {
 		}
 		if !m.file.Idle() {
 			return false
+		}
+		if m.killed {
+			return true // the program gets an error
 		}
 		m.model.promise(m.model.number())
 		m.turn = m.mounts[m.r.IntN(len(m.mounts))]
