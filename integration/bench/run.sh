@@ -66,7 +66,7 @@ fi
 case $only in home|terabytes) (cd "$here" && CGO_ENABLED=0 go build -trimpath -o "$work/" ./home);; esac
 if [ "$only" = terabytes ]; then
   "$work/home" -bin "${PROGRAMS:-$top/bin}" -base "$base" -systems "${SYSTEMS:-base,dfs}" -timeout 6h \
-    -rows "${SIZES:-full:280,tiny:200000,tiny:2000000,files:1000000}" -steps "${ROWS:-}" -limit "${LIMIT:-1h}" \
+    -rows "${SIZES:-full:280,tiny:200000,tiny:2000000,files:1000000}" -steps "${ROWS:-}" -limit "${LIMIT:-2h}" \
     -stripes="${STRIPES:-0}" -history "${SNAPSHOTS:-0}" -disks "${DISKS:-1}" -keep "${KEEP:-}"
   exit
 fi

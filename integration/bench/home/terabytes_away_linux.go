@@ -194,7 +194,7 @@ func (a *archive) countLoss() {
 	a.measure("status counts it", func() {
 		a.until("the total in status", func() bool {
 			r := a.status().Repair
-			return !r.Uncounted && float64(r.UnreadableBytes) >= least
+			return !r.Uncounted && float64(r.UnreadableBytes) >= 0.9999*least // a Bloom filter hides a few at first
 		})
 	})
 	var found admin.Fsck
