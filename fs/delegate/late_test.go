@@ -2,12 +2,14 @@ package delegate_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
 
 // A batch that arrives after its delegations have ended changes nothing that others have changed since.
@@ -138,4 +140,37 @@ func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 	if names, err := tree.List(""); err != nil || len(names) != 1 || text(t, other, "target") != "source" {
 		t.Errorf("%v, %v", names, err)
 	}
+}
+
+// Only an op outside a batch waits for its release. Without that, a stat after EEXIST could miss the name.
+func TestAwaitedRefusalIsReleased(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, r := t.Context(), newRig(t, "")
+		create := meta.Create{Dir: old(t, r.log, 4), Name: "f", Type: meta.File, Mode: 0o644}
+		for _, name := range []string{"0", "1", "2", "3"} {
+			must(t, fstest.Paths(r.fs).Remove("old/"+name))
+		}
+		time.Sleep(time.Second)
+		r.log.freeze()
+		result := make(chan error)
+		go func() {
+			_, err := r.m.Apply(ctx, create)
+			result <- err
+		}()
+		if synctest.Wait(); r.m.Status().Queue != 1 {
+			t.Fatal("the create is not queued")
+		}
+		_, err := r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
+		must(t, err)
+		two, err := r.log.Local.Join(77, 1)
+		must(t, err)
+		_, err = two.Apply(ctx, create)
+		must(t, err)
+		before := r.log.throughLog
+		r.log.hold(false)
+		err = <-result
+		if synctest.Wait(); fault.KindOf(err) != fault.Exist || r.log.throughLog == before {
+			t.Errorf("%v, after %d ops outside a batch", err, r.log.throughLog-before)
+		}
+	})
 }

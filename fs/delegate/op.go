@@ -121,9 +121,17 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 
 // overtaken reports whether the log has refused a local op only because another mount changed its inodes after the
 // try. The caller still waits, so the op may happen after that change. The writer of a commit decides that by itself.
+// An op that will fail again is repeated too: nobody has waited for the batch's release, so its refusal would reveal a
+// change that the mounts do not show yet.
 func overtaken(op meta.Op, err error) bool {
-	_, commit := op.(meta.Commit)
-	return !commit && (errors.Is(err, fault.Conflict) || errors.Is(err, fault.NotExist))
+	if _, commit := op.(meta.Commit); commit || err == nil {
+		return false
+	}
+	switch fault.KindOf(err) {
+	case fault.Conflict, fault.NotExist, fault.Exist, fault.NotEmpty, fault.IsDir, fault.NotDir:
+		return true
+	}
+	return false
 }
 
 // proposeAsItIs sends op through the log, even if all its inodes are delegated.
