@@ -149,7 +149,7 @@ func TestDurableScanAgreesWithWalk(t *testing.T) {
 
 func TestDurableCountsNoCopyOnAnAbsentDisk(t *testing.T) {
 	runFarCase(t, 1, func(c *farCase) {
-		b := c.join(Hardware{Capacity: roomy / 16, Disk: roomy, Link: server.Link})
+		b := c.join(shelf)
 		c.awaitHealth()
 		c.Must(giveLayout(c.a, "/", "unit=512"))
 		c.Must(c.a.Use(func(d Mount) error { return d.SaveFile("/f", c.dice.bytes(40*kiB)) }))
