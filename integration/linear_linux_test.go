@@ -1,10 +1,15 @@
 package integration
 
 import (
+	"context"
+	"fmt"
 	"math/rand/v2"
 	"os"
+	"sync"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"dfs/integration/harness"
 	"dfs/integration/linear"
@@ -110,4 +115,56 @@ func oneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int) {
 	}
 	must(linear.Check(time.Minute, histories...))
 	must(os.RemoveAll(dir))
+}
+
+// Two mounts create the same name, and the loser must see it. Its lock makes it propose the creation within a session.
+// The changes of other files are released before the winner's creation, which waits for the loser's directory.
+func TestRefusedCreateSeesTheName(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{})
+	must := func(err error) {
+		if err != nil {
+			t.Error(err)
+		}
+	}
+	var others sync.WaitGroup
+	defer others.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	for i := range 4 {
+		name := fmt.Sprint("lock", i)
+		must(os.WriteFile(c.Peer(2-i%2).Path(name), nil, 0o644))
+		f, err := os.OpenFile(c.Peer(1+i%2).Path(name), os.O_RDWR, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		must(unix.Flock(int(f.Fd()), unix.LOCK_EX))
+		others.Go(func() {
+			defer f.Close()
+			for ctx.Err() == nil {
+				must(f.Chmod(0o644))
+			}
+		})
+	}
+	for round := range harness.Size(40, 400) {
+		dir := fmt.Sprint(round)
+		must(os.Mkdir(c.Peer(1).Path(dir), 0o755))
+		_, err := os.ReadDir(c.Peer(2).Path(dir)) // ends the delegation
+		must(err)
+		var both sync.WaitGroup
+		for i := range 2 {
+			both.Go(func() {
+				path := c.Peer(1 + i).Path(dir + "/f")
+				fd, err := unix.Open(path, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY|unix.O_CLOEXEC, 0o644)
+				switch err {
+				case nil:
+					err = unix.Close(fd)
+				case unix.EEXIST:
+					_, err = os.Lstat(path)
+				}
+				must(err)
+			})
+		}
+		both.Wait()
+	}
 }

@@ -112,10 +112,17 @@ func (s *Store) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (met
 	if _, ok := op.(meta.Commit); ok {
 		propose = s.Group.ProposeLasting
 	}
-	return s.apply(ctx, session, op, func(ctx context.Context, body []byte) ([]byte, error) {
-		_, raw, err := propose(ctx, session, body)
+	var index uint64
+	res, err := s.apply(ctx, session, op, func(ctx context.Context, body []byte) (raw []byte, err error) {
+		if index, raw, err = propose(ctx, session, body); err != nil {
+			index = 0
+		}
 		return raw, err
 	})
+	if err != nil {
+		res.Index = index
+	}
+	return res, err
 }
 
 // apply proposes op and returns its result. If this daemon's session has ended, apply waits for the next session and
@@ -216,7 +223,8 @@ func (s *Store) Released(ctx context.Context, index uint64) error {
 	return statelog.Because(ctx, s.Releases.Wait(ctx, index))
 }
 
-// CatchUp returns when everything that was committed before the call is applied here and released.
+// CatchUp returns when everything that was committed before the call is applied here, and the last entry is released.
+// Earlier entries about other objects may still be unreleased.
 func (s *Store) CatchUp(ctx context.Context) error { return s.catchUp(ctx, true) }
 
 // Barrier is CatchUp without the wait for the release.

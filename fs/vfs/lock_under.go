@@ -19,14 +19,8 @@ func (lk *locker) applyUnder(ctx context.Context, op meta.Op, through ...*handle
 // applyReleased is applyUnder with a description of op for the fences.
 func (lk *locker) applyReleased(ctx context.Context, op meta.Op, e edit, through ...*handle) (meta.Result, error) {
 	res, err := lk.applyEdit(ctx, op, e, through)
-	if err == nil {
-		return res, lk.fs.proposer.Released(ctx, res.Index)
-	}
-	switch fault.KindOf(err) {
-	case fault.NotExist, fault.Exist, fault.NotEmpty, fault.IsDir, fault.NotDir, fault.Loop:
-		if lk.fs.o.CatchUp != nil { // the error reveals a change that may be unreleased
-			err = cmp.Or(lk.fs.o.CatchUp(ctx), err)
-		}
+	if err == nil || res.Index != 0 { // a refusal may reveal an unreleased change
+		err = cmp.Or(lk.fs.proposer.Released(ctx, res.Index), err)
 	}
 	return res, err
 }

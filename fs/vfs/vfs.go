@@ -142,7 +142,8 @@ type Proposer interface {
 	ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error)
 	// ApplyUnder is like ApplyUnreleased, but applies op only within the given session of this daemon. If that session
 	// has ended, it changes nothing and returns fault.Conflict. If this peer cannot learn whether the op was applied,
-	// as can happen when it is cut off, the error is a *meta.UnknownOutcome.
+	// as can happen when it is cut off, the error is a *meta.UnknownOutcome. If the log has refused the op,
+	// Result.Index names that entry, which is released only after all earlier ones.
 	ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error)
 	// Released returns when the entry at index is released. From then on, every view from Coherence contains the entry.
 	// If the entry is already released, Released returns nil even if ctx has ended.
@@ -263,7 +264,7 @@ type Options struct {
 	// and nothing is flushed in the background. If the error is fault.ReadOnly, reads are still answered, from a state
 	// that may be old. nil: this mount is never cut off.
 	CutOff func() error
-	// CatchUp returns when this mount shows every change that was committed before the call. nil: it always does.
+	// CatchUp returns when this peer has every change that was committed before the call. nil: it always has.
 	CatchUp func(ctx context.Context) error
 	// Leaving returns an error while this peer is leaving the cluster. Writes then fail with that error, but earlier
 	// changes are still flushed, and reads continue. (The store refuses changes of names by itself.) nil: this peer
