@@ -40,9 +40,19 @@ func (g *Releases) Prefix() uint64 {
 
 // Wait returns when index is released, or fault.Timeout.
 func (g *Releases) Wait(ctx context.Context, index uint64) error {
+	return g.wait(ctx, func(s lease.Seen) bool { return s.Has(index) })
+}
+
+// WaitUpTo is Wait for index and all earlier ones. Only then does no mount read an older state, because entries about
+// different objects are released in any order.
+func (g *Releases) WaitUpTo(ctx context.Context, index uint64) error {
+	return g.wait(ctx, func(s lease.Seen) bool { return s.Prefix >= index })
+}
+
+func (g *Releases) wait(ctx context.Context, enough func(lease.Seen) bool) error {
 	for {
 		g.mu.Lock()
-		has, next := g.seen.Has(index), g.next.C()
+		has, next := enough(g.seen), g.next.C()
 		g.mu.Unlock()
 		if has {
 			return nil

@@ -34,7 +34,9 @@ func TestTheGateOpensForWhatIsReleased(t *testing.T) {
 		if len(ended) != 2 || ended[5] != nil || ended[7] != nil || g.Prefix() != 5 {
 			t.Fatal(ended)
 		}
-		time.Sleep(time.Second)
+		if g.WaitUpTo(ctx, 5) != nil || !errors.Is(g.WaitUpTo(ctx, 7), fault.Timeout) {
+			t.Fatal("all indexes up to 5 are released, but 6 is not")
+		}
 		synctest.Wait()
 		if !errors.Is(ended[9], fault.Timeout) {
 			t.Fatal(ended)

@@ -223,6 +223,19 @@ func (s *Store) Released(ctx context.Context, index uint64) error {
 	return statelog.Because(ctx, s.Releases.Wait(ctx, index))
 }
 
+// ReleasedUpTo returns when no mount reads a state older than index any more.
+func (s *Store) ReleasedUpTo(ctx context.Context, index uint64) error {
+	ctx, end, err := s.CutOff.Within(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	if s.Releases.Prefix() < index {
+		s.Group.Hurry()
+	}
+	return statelog.Because(ctx, s.Releases.WaitUpTo(ctx, index))
+}
+
 // CatchUp returns when everything that was committed before the call is applied here, and the last entry is released.
 // Earlier entries about other objects may still be unreleased.
 func (s *Store) CatchUp(ctx context.Context) error { return s.catchUp(ctx, true) }

@@ -39,7 +39,7 @@ type Sweeper struct {
 
 	// Latest returns the living sessions and then a view. Neither is older than the call.
 	Latest func(ctx context.Context) (sessions []uint64, v *meta.Image, err error)
-	// Released returns when an index is released, so that nobody reads an older state any more.
+	// Released returns when an index and all earlier ones are released, so that nobody reads an older state any more.
 	Released func(ctx context.Context, index uint64) error
 	// Rest is called between steps with the time that the last one has worked. It returns an error to end the sweep.
 	Rest func(ctx context.Context, worked time.Duration) error

@@ -49,7 +49,7 @@ func (u *Upkeep) settled(ctx context.Context) (*meta.Image, error) {
 	defer cancel()
 	_, v, err := u.latest(ctx)
 	if err == nil {
-		if err = u.Store.Released(ctx, v.Index()); err == nil {
+		if err = u.Store.ReleasedUpTo(ctx, v.Index()); err == nil {
 			return v, nil
 		}
 		v.Close()

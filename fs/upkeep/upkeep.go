@@ -129,7 +129,7 @@ func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
 	u.storer.Store, u.storer.Propose = u.Blocks, u.confirmLogged
 	u.dropper = repair.Dropper{Self: u.ID.ID(), View: u.Store.NewestImage, Store: u.Blocks}
 	u.sweeper = repair.Sweeper{Store: u.Blocks, Latest: u.sparingOtherHistories(u.latest),
-		Released: u.Store.Released, Rest: u.rest}
+		Released: u.Store.ReleasedUpTo, Rest: u.rest}
 	return u, nil
 }
 
