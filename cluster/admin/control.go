@@ -306,8 +306,11 @@ func (c *control) wait(ctx context.Context, q question) error {
 	}
 	tick := time.NewTicker(waitPoll)
 	defer tick.Stop()
-	for {
-		ok, why, next, err := c.holds(ctx, q)
+	for why, next := "", ""; ; {
+		ok, reason, advice, err := c.holds(ctx, q)
+		if why == "" || ctx.Err() == nil { // an interrupted try does not know the reason
+			why, next = reason, advice
+		}
 		if ok {
 			return nil
 		}
