@@ -25,7 +25,7 @@ func (x *ctl) wait() *cobra.Command {
   durable PATH  all data of PATH is synced on the peers, machines and zones that its layout asks for, and
                 unless that is one copy, its names are on two peers; a peer that is away does not lower the demand
 
-durable cannot know what a machine that is away has not sent, and may miss bytes in files that are open on another
+durable misses the unsent changes of an absent machine, and may miss bytes in files that are open on another
 machine. So run it where you have written.
 
 ready also waits for a daemon that is just starting.`,

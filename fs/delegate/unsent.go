@@ -14,6 +14,9 @@ type Unsent struct {
 	Unknown bool   // there may be more: the state r does not know a journal, or a journal may have gaps
 }
 
+// Any reports whether there may be such records.
+func (u Unsent) Any() bool { return u.Ops+u.Files > 0 || u.Unknown }
+
 // UnsentIn counts the records in lefts that the state r lacks. The arguments files and skip are those of Redo.
 func UnsentIn(
 	r kv.Reader, lefts []journal.Leftover, files Files, skip func(journal.Record) bool,

@@ -180,13 +180,15 @@ func (f *Flushes) Serve(ctx context.Context, from cluster.PeerID, _ wire.Kind, b
 
 func (f *Flushes) flushHere(ctx context.Context, m message.Flush) error {
 	switch {
+	case f.Mounted.FS == nil && m.Owed:
+		return f.Mounted.CheckJournal()
 	case f.Mounted.FS == nil:
 		return nil
 	case m.End:
 		f.endHold(m.Hold)
 		return nil
 	case !f.Mounted.Started.Load():
-		return fault.New("flush", fault.Busy, "this daemon is starting or stopping")
+		return errNotServing
 	case m.Hold != 0:
 		if err := f.beginHold(m.Hold); err != nil {
 			return err
@@ -196,9 +198,7 @@ func (f *Flushes) flushHere(ctx context.Context, m message.Flush) error {
 	}
 	err := f.Mounted.FS.LogClosed(ctx)
 	if err == nil && m.Owed {
-		if files := f.Mounted.Unrescued(); files != "" {
-			return fault.New("flush", fault.Busy, "%s are only on that machine", files)
-		}
+		return f.Mounted.CheckJournal()
 	}
 	return err
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // LogJournals brings the changes in the journals of other mounts into this peer's state. Delegations do not show these
-// changes after a crash or a long pause. It returns the peers that have failed, and why.
+// changes after a crash or a long pause. It returns the errors of the flushes that have failed, by peer.
 func (f *Flushes) LogJournals(ctx context.Context) (failed map[cluster.PeerID]error, err error) {
 	v, err := f.Store.NewestImage()
 	if err != nil {
@@ -42,8 +42,8 @@ func (f *Flushes) LogJournals(ctx context.Context) (failed map[cluster.PeerID]er
 	return failed, nil
 }
 
-// OnlyAbsent returns fault.Busy unless all peers in a result of LogJournals are silent now.
-func (f *Flushes) OnlyAbsent(failed map[cluster.PeerID]error) error {
+// CheckAbsent returns fault.Busy unless all peers in a result of LogJournals are silent now.
+func (f *Flushes) CheckAbsent(failed map[cluster.PeerID]error) error {
 	for p, err := range failed {
 		if !f.Net.Silent(p) {
 			return fault.New("flush", fault.Busy, "%s may have unsent changes: %s", f.Roster.NameOf(p), fault.Text(err))

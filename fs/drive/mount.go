@@ -41,6 +41,9 @@ type Mount struct {
 	undone      []journal.Leftover // journals of this peer's earlier daemons, until they are replayed
 	Redone      atomic.Uint64      // the log index after that replay
 
+	countOnce  sync.Once
+	needsMount bool // there is no mount, and the journal may have unsent changes; set by countOnce
+
 	echoes *echo.Queue // nil unless Config.Inotify is on
 	Echoed echo.Counts
 

@@ -121,7 +121,7 @@ func (d *Mount) temporary(ino meta.Ino) bool {
 // FlushToLeave sends the mount's changes. It returns fault.Refused if bytes remain that only the journal has.
 func (d *Mount) FlushToLeave(ctx context.Context) error {
 	if d.FS == nil {
-		if u := d.Unsent(); u.Ops+u.Files > 0 || u.Unknown {
+		if d.Unsent().Any() {
 			return fault.Advise(fault.New("leave", fault.Refused, "an earlier mount here may have unsent changes"),
 				"start the peer with --mount, which sends them; then try again")
 		}

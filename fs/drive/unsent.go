@@ -10,7 +10,34 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/fault"
 )
+
+var errNotServing = fault.New("flush", fault.Busy, "this daemon is starting or stopping")
+
+// CheckJournal returns fault.Busy if the journal may have changes that no flush can send now.
+func (d *Mount) CheckJournal() error {
+	if !d.Started.Load() {
+		return errNotServing
+	}
+	if problem := d.JournalProblem(d.Roster.NameOf(d.ID.ID())); problem != "" {
+		return fault.New("flush", fault.Busy, "%s", problem)
+	}
+	return nil
+}
+
+// JournalProblem says why changes stay in the journal, or returns "". The text calls this peer by the given name.
+func (d *Mount) JournalProblem(name string) string {
+	if files := d.Unrescued(); files != "" {
+		return files + " are only on " + name + ", until the drive and its quotas have room for them"
+	}
+	if d.FS == nil && d.Started.Load() { // the state is current, and nothing changes the journal
+		if d.countOnce.Do(func() { d.needsMount = d.Unsent().Any() }); d.needsMount {
+			return "changes of an earlier mount may be only on " + name + ", until it starts with --mount"
+		}
+	}
+	return ""
+}
 
 // Unsent counts the changes and closed files in this peer's journals that were never logged. If they cannot be counted,
 // the result is Unknown.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -60,7 +61,7 @@ func TestDurableLeavesIdleDelegations(t *testing.T) {
 
 // The writer has lost its delegations, and only its journal has the files. Its log catches up before it sends them.
 func TestDurableAwaitsTheJournalOfAReturnedWriter(t *testing.T) {
-	for _, name := range []string{"crash", "crash, asked there", "cut"} {
+	for _, name := range []string{"crash", "crash, asked there", "crash, no mount", "cut"} {
 		t.Run(name, func(t *testing.T) {
 			runFarCase(t, 2, func(c *farCase) {
 				const files = 30
@@ -79,7 +80,15 @@ func TestDurableAwaitsTheJournalOfAReturnedWriter(t *testing.T) {
 					b.Crash()
 				}
 				time.Sleep(10 * time.Second)
-				if b.Move(0); name != "cut" {
+				if name == "cut" { // an error would end a wait
+					c.Must(unless(!ask(b, func(ctx context.Context, n *node.Node) (bool, error) {
+						return n.Durable(ctx, "/new")
+					})))
+				}
+				if b.Move(0); name == "crash, no mount" {
+					c.wantUnsafeWithoutMount(b)
+				}
+				if name != "cut" {
 					b.Start()
 				}
 				if name == "crash, asked there" {
@@ -98,6 +107,20 @@ func TestDurableAwaitsTheJournalOfAReturnedWriter(t *testing.T) {
 			})
 		})
 	}
+}
+
+// wantUnsafeWithoutMount runs a machine with unsent files for a while, without its mount.
+func (c *farCase) wantUnsafeWithoutMount(m *Machine) {
+	usual := m.Configure
+	m.Configure = func(cfg *node.Config) { cfg.Mount = "" }
+	m.Start()
+	time.Sleep(10 * time.Second)
+	defer m.daemon.Store(m.daemon.Swap(m.newest.Load())) // usually its mount lets requests in
+	if why := mustStatus(m).Cluster.Reason; !strings.Contains(why, "--mount") || durable(c.a, "/") || durable(m, "/") {
+		c.Failf("the journal is overlooked: %q", why)
+	}
+	m.Stop()
+	m.Configure = usual
 }
 
 // inLog returns a file as m's state has it, without a recall.

@@ -193,7 +193,7 @@ func TestUnsealedBytesWaitForRoom(t *testing.T) {
 		}
 		err = a.Ctl(func(ctx context.Context, n *node.Node) error {
 			failed, err := n.Inspector.Flushes.LogJournals(ctx)
-			return cmp.Or(err, n.Inspector.Flushes.OnlyAbsent(failed))
+			return cmp.Or(err, n.Inspector.Flushes.CheckAbsent(failed))
 		})
 		if !errors.Is(err, fault.Busy) || !strings.Contains(err.Error(), "before a power cut") {
 			c.Failf("wait durable on the server: %v", err)

@@ -48,7 +48,6 @@ type Inspector struct {
 
 	FS          *vfs.FS           // nil without a mount
 	Delegations *delegate.Manager // likewise
-	Unrescued   func() string     // see drive.Mount
 	Recall      func(ctx context.Context, session uint64, ino meta.Ino) error
 
 	watchedAt atomic.Pointer[time.Time] // when the latest passive Watch began

@@ -154,11 +154,6 @@ func (in *Inspector) ask(ctx context.Context, i meta.Inode) error {
 	return nil
 }
 
-// votersAway marks the errors of needVoters.
-type votersAway struct{ error }
-
-func (e votersAway) Unwrap() error { return e.error }
-
 // needVoters returns an error if the log cannot grow. Unlike Store.CutOff, it also does so while the mount rests.
 func (in *Inspector) needVoters(op string) error {
 	s := in.Store.Group.Status()
@@ -170,7 +165,7 @@ func (in *Inspector) needVoters(op string) error {
 	if err == nil {
 		err = fault.Advise(fault.New(op, fault.CutOff, "too few voters answer"), "dfsctl status shows which are away")
 	}
-	return votersAway{err}
+	return err
 }
 
 // Stat implements admin.Node.

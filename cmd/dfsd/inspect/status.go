@@ -185,8 +185,8 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	if problem := o.Mounted.HiddenFiles(); problem != "" {
 		degrade(problem)
 	}
-	if files := o.Mounted.Unrescued(); files != "" {
-		degrade(files + " are only on this machine, until the drive and its quotas have room for them")
+	if problem := o.Mounted.JournalProblem("this machine"); problem != "" {
+		degrade(problem)
 	}
 	if kept := o.Upkeep.Checkpoints.RolledBack(); kept != "" {
 		degrade(o.Data.RolledBack(kept))

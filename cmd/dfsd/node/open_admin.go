@@ -27,7 +27,6 @@ func (n *Node) openAdmin() (err error) {
 		ID: n.id, Store: n.store, Machine: n.store.Machine, Roster: n.roster, Net: n.net, Upkeep: n.upkeep,
 		Session: &n.session, Flushes: n.Snapshotter.Flushes, Logs: n.logs, Rewrites: n.rewrites, IDs: n.cfg.IDs,
 		FS: n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.mounted.Recalls.Recall,
-		Unrescued: n.mounted.Unrescued,
 	}
 	pins := pin.Open(pin.Options{File: n.data.At("pins"), Cipher: n.data.Cipher, Cache: n.cache,
 		Touched: &n.store.Touched, View: n.store.NewestImage, RightsOf: n.Inspector.PinRights,

@@ -11,7 +11,7 @@ type Flush struct {
 	// begins before the flush.
 	Hold uint64
 	End  bool // only end that period
-	Owed bool // also fail while files wait for their rescue; needs level.OnlyCopy
+	Owed bool // also fail while the journal has changes that cannot be sent now; needs level.OnlyCopy
 }
 
 // Flushed is its answer.

@@ -1,0 +1,96 @@
+package check
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/fs/descent"
+	"dfs/fs/drive"
+	"dfs/fs/meta"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// recallPause lets the end of a delegation reach this peer's state.
+const recallPause = 10 * time.Millisecond
+
+// Resolver runs fn on the newest state, with the inode at the end of path.
+type Resolver func(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error
+
+// DurableAt is Durable for a path, after the reachable mounts have sent their changes. It returns fault.Busy with the
+// reason if one of them cannot do that yet.
+func (c Drive) DurableAt(ctx context.Context, f *drive.Flushes, path string, at Resolver) (ok bool, err error) {
+	c.CatchUp(ctx)
+	failed, err := f.LogJournals(ctx)
+	if err != nil {
+		return false, err
+	}
+	var logged []uint64
+	if path == "/" { // a smaller tree must not wait for other open files
+		logged = f.LogDelegated(ctx)
+	}
+	here := f.Mounted
+	if err := here.CheckJournal(); err != nil { // its files may belong anywhere
+		return false, err
+	}
+	mounts := Mounts{
+		Unflushed:   func(meta.Ino) bool { return false },
+		Current:     func(i meta.Inode) bool { return c.ours(i) || slices.Contains(logged, i.DelegatedTo) },
+		RecallBelow: func(ctx context.Context, top meta.Inode) error { return c.recallBelow(ctx, here, top) },
+	}
+	if here.FS != nil {
+		before := here.FS.AllUnflushed() // before the view is taken, which lacks the bytes of a later flush
+		mounts.Unflushed = func(ino meta.Ino) bool { return before[ino] || here.FS.Unflushed(ino) }
+	}
+	err = at(ctx, path, func(v *meta.Image, i meta.Inode) error {
+		ok, err = c.Durable(ctx, v, i, mounts)
+		return err
+	})
+	if errors.Is(err, fault.CutOff) || errors.Is(err, fault.ReadOnly) { // the caller waits for the voters
+		return false, nil
+	}
+	if ok && err == nil { // only now, because a peer that has returned meanwhile counts for the copies
+		err = f.CheckAbsent(failed)
+	}
+	return ok && err == nil, err
+}
+
+func (c Drive) ours(i meta.Inode) bool { return i.DelegatedTo == c.Store.Session.ID.Load() }
+
+// recallBelow asks other mounts to end their delegations of top and below it. With one recall for each question, a wait
+// would walk the tree once for each delegation. It reads the newest state, since a recall brings new files to light and
+// ends the delegations of neighbours.
+func (c Drive) recallBelow(ctx context.Context, here *drive.Mount, top meta.Inode) error {
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	var silent sync.Map // sessions that are not asked again; the delegations of a dead mount end with its lease
+	turns := make(chan struct{}, drive.RecallsAtOnce)
+	walk := descent.Walk{List: func(dir meta.Ino, after meta.Cursor, most int) ([]meta.Dentry, error) {
+		requests.Wait()
+		v, err := c.Store.NewestImage()
+		if err != nil {
+			return nil, err
+		}
+		defer v.Close()
+		entries, _ := v.List(dir, after, most) // it may be gone; the next question reports other errors
+		return entries, nil
+	}}
+	_, err := walk.Run(meta.Dentry{Inode: top}, func(e meta.Dentry) (bool, error) {
+		i := e.Inode
+		if _, skip := silent.Load(i.DelegatedTo); i.DelegatedTo != 0 && !c.ours(i) && !skip {
+			turns <- struct{}{}
+			requests.Go(func() {
+				if here.Recalls.Recall(ctx, i.DelegatedTo, i.Ino) != nil {
+					silent.Store(i.DelegatedTo, true)
+				}
+				clock.Sleep(ctx, recallPause)
+				<-turns
+			})
+		}
+		return ctx.Err() == nil, nil
+	})
+	return err
+}
