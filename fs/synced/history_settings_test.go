@@ -17,10 +17,11 @@ import (
 //	bulk/N   most of the files; their removal counts only after AllowRemovals
 //	videos/N removed only where they are ignored, which never counts
 //	diary-L  written only on laptop L, where it must never be set back
-//	…/secret always ignored, in directories that move; they must never reach the drive
+//	…/secret always ignored, in directories that move; they never reach the drive, unless moved out of sight
 type settingsHistory struct {
 	*history
 	diaries map[*laptop]string
+	unseen  []string // bytes of the secrets whose directory was moved to an ignored path
 }
 
 const bulkFiles = 40
@@ -95,8 +96,16 @@ func (h *settingsHistory) roundAndDecide(l *laptop, accidents []accident) {
 }
 
 func (h *settingsHistory) check() {
-	for name := range h.drive.files() {
-		h.require(path.Base(name) != "secret", "%s has travelled", name)
+	for _, l := range h.laptops() {
+		rules := slices.Concat(l.pair.ignore, l.pair.notes.Carried)
+		for name, data := range l.files() {
+			if path.Base(name) == "secret" && !rules.match(name) && rules.cover(path.Dir(name)) {
+				h.unseen = append(h.unseen, data)
+			}
+		}
+	}
+	for name, data := range h.drive.files() {
+		h.require(path.Base(name) != "secret" || slices.Contains(h.unseen, data), "%s has travelled", name)
 	}
 	for l, text := range h.diaries {
 		h.require(l.find("diary-"+l.name).data == text, "the diary of %s is set back", l.name)

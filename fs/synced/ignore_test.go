@@ -70,6 +70,19 @@ func TestPreviewOfANewList(t *testing.T) {
 	w.require(got == "{2 2} {1 1} [{d 2} {*.o 1} {typo 0}] [private/f videos/f] <nil>", "%s", got)
 }
 
+// No scan sees a directory under an ignored name, so it loses its patterns. The user must be asked about its files.
+func TestPreviewNamesFilesThatHaveLostTheirPattern(t *testing.T) {
+	w := newWorld(t, 1, "d/secret", "*.bak")
+	w.begin("d/secret", "1", "d/f", "2", "other", "3")
+	w.a.move("d", "d.bak")
+	w.settle()
+	w.a.ignore = []string{"d/secret"}
+	w.a.start()
+	v, err := w.a.pair.PreviewChange(t.Context(), []string{"d/secret", "*.bak"})
+	got := fmt.Sprint(v.Unignored, err)
+	w.require(got == "[d.bak/f d.bak/secret] <nil>", "%s", got)
+}
+
 func TestAbsolutePathIsAlsoTakenLiterally(t *testing.T) {
 	ps, err := parsePatterns([]string{"/top/tax [2020]"}, "/top")
 	if err != nil || !ps.cover("tax [2020]/f") || !ps.cover("tax 2") || ps.cover("tax") {
