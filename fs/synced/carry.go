@@ -92,11 +92,15 @@ type sighting struct {
 	Path []byte `json:"path"`
 }
 
-// carryInto recognises a directory that has come from another path, and notes those that have come or gone.
+// carryInto recognises a directory that has come from another path, and notes those that have come or gone. It notes
+// both sides, because a change on one side may take the path out of the base.
 func (s *scanner) carryInto(it *item, dir string) {
+	if it.now[local].same(it.base.info[local]) && it.now[drive].same(it.base.info[drive]) {
+		return
+	}
 	for _, side := range sides {
 		now, was := it.now[side], it.base.info[side]
-		if now.Kind != Dir && was.Kind != Dir || now.same(was) || !s.r.roots[side].same(s.base.top.info[side]) {
+		if now.Kind != Dir && was.Kind != Dir || !s.r.roots[side].same(s.base.top.info[side]) {
 			continue
 		}
 		if s.origins[side] == nil {
@@ -104,7 +108,7 @@ func (s *scanner) carryInto(it *item, dir string) {
 		}
 		path := join(dir, it.name)
 		for _, from := range s.origins[side][now.Ino] {
-			if now.Kind == Dir && from != path {
+			if now.Kind == Dir && !now.same(was) && from != path {
 				s.r.carry(from, path, s.r.hasNameOf(side, path, s.base.find(from)))
 			}
 		}
@@ -168,7 +172,10 @@ func (r *round) pruneCarried() {
 			return
 		}
 	}
-	r.notes.Seen = nil
+	r.notes.Seen = slices.DeleteFunc(r.notes.Seen, func(s sighting) bool {
+		_, unsettled := r.base.intents[string(s.Path)] // after a rename, a failed rmdir looks as if it had succeeded
+		return !unsettled
+	})
 	r.notes.Carried = slices.DeleteFunc(r.notes.Carried, func(u rule) bool {
 		dir := path.Clean(string(u.Dir))
 		return r.base.find(dir) == nothing && !r.mayExist(dir)

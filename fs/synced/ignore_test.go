@@ -48,6 +48,23 @@ func TestIgnoredFilesStayWhenTheirDirectoryMoves(t *testing.T) {
 	}
 }
 
+// The drive has lost a directory. It stays here for its ignored file, or after a pause, and is then renamed.
+func TestIgnoredFilesStayWhenARemovedDirectoryMoves(t *testing.T) {
+	for _, files := range []int{1, bulkFiles} {
+		w := newWorld(t, 1, "d/private")
+		w.begin(append(manyFiles("d", files), "d/private", "secret", "other", "1")...)
+		w.drive.remove("d")
+		w.settle()
+		w.a.keep()
+		w.a.move("d", "new")
+		w.a.start()
+		w.settle()
+		if w.drive.find("new") == nil || w.drive.find("new/private") != nil {
+			t.Errorf("with %d files, the drive has %v", files, w.drive.files())
+		}
+	}
+}
+
 func TestNewDirectoryWithAnOldInodeIsNotIgnoredSilently(t *testing.T) {
 	w := newWorld(t, 1, "build/*")
 	w.begin("build/f", "1")

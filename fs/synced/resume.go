@@ -52,7 +52,7 @@ func (r *round) keep() error {
 		return err
 	}
 	top := r.scanner(r.base).scan(nil)
-	if err := errors.Join(top.held, context.Cause(r.ctx)); err != nil {
+	if err := errors.Join(top.held, context.Cause(r.ctx), r.saveNotes(r.trees[local])); err != nil {
 		return err
 	}
 	return r.saveInBatches(spare(top, func(string) bool { return true }, true))
