@@ -64,8 +64,10 @@ func (h *settingsHistory) removeByMistake(p *place, name string) {
 
 func (h *settingsHistory) removeBulk() {
 	for _, p := range h.places() {
-		if n := p.find("bulk"); n == nil || len(n.kids) != bulkFiles {
-			return
+		for i := range bulkFiles {
+			if p.find(fmt.Sprint("bulk/", i)) == nil {
+				return
+			}
 		}
 	}
 	h.removeByMistake(h.someplace(), "bulk")
