@@ -60,9 +60,10 @@ func TestConflictCopyWithoutRoomKeepsPeerFromLeaving(t *testing.T) {
 		if !errors.Is(err, fault.Refused) || !strings.Contains(s.Cluster.Reason, "only on this machine") {
 			c.Failf("leave: %v; status: %s %s", err, s.Cluster.Health, s.Cluster.Reason)
 		}
-		if ask(laptop, func(ctx context.Context, n *node.Node) (bool, error) { return n.Durable(ctx, "/new") }) {
-			c.Failf("the folder counts as durable")
-		}
+		c.Must(laptop.Ctl(func(ctx context.Context, n *node.Node) error {
+			ok, err := n.Durable(ctx, "/new")
+			return unless(!ok && errors.Is(err, fault.Busy) && strings.Contains(err.Error(), "have room"))
+		}))
 		c.Must(c.a.Use(func(d Mount) error { return removeBelow(d, "/films") }))
 		emptyTrash(c.a, "/")
 		c.awaitHealth()
