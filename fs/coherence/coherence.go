@@ -18,6 +18,9 @@
 // So no mount shows a change before every kernel has dropped the old state. And once the call that made the change has
 // returned, no mount shows the old state.
 //
+// The holder of a delegation shows its own changes at once, and must not take them back when the delegation ends. So it
+// never answers with a state before such a change: a read of bytes gets the change, and other requests wait for it.
+//
 // If an object changes all the time, it always has an unreleased change, and a request could wait for ever. So a
 // request for attributes or a listing waits only for the changes that this mount knew when the request arrived. It then
 // gets the state after these changes, without any later ones. The type Question remembers that limit.

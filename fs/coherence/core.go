@@ -74,6 +74,7 @@ type op struct {
 	objects      []Object
 	open         int        // number of notifies that must be done before the op is acknowledged
 	bytes        []meta.Ino // files whose pages the kernel must drop
+	shown        []meta.Ino // inodes whose change this mount shows without a release, as their holder
 	showsEarlier bool       // the op's reply may reveal any earlier change, so it is acknowledged after all of them
 	acquires     bool       // it delegates existing inodes to a mount
 	acked        bool
@@ -216,8 +217,11 @@ func (m *Core) begin(o *op, cs []meta.Change) {
 // add records one change and queues its notifies.
 func (m *Core) add(o *op, c meta.Change) {
 	o.showsEarlier = o.showsEarlier || c.ShowsEarlier
-	own := c.Session == m.session
-	if c.Local && !m.beingAcquired(c.Attrs) {
+	own, local := c.Session == m.session, c.Local && !m.beingAcquired(c.Attrs)
+	if own && (local || c.Batched) {
+		o.shown = append(o.shown, c.Attrs...)
+	}
+	if local {
 		if own {
 			m.addLocal(o, c)
 		}

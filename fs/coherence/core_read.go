@@ -12,14 +12,15 @@ import (
 // same Question.
 type Question struct {
 	about Object
-	asked bool   // the field "since" has been set, and does not change any more
+	rest  bool   // it continues a listing
+	asked bool   // the fields below have been set, and do not change any more
 	since uint64 // the answer waits only for the release of changes up to this log index
-	seen  uint64 // for a continued listing: log index of its first part; the answer must not be older
+	seen  uint64 // programs may have seen the state at this log index, so the answer must not be older
 }
 
 // Ask returns a question about obj.
 func Ask(obj Object) *Question {
-	return &Question{about: obj.changed(), asked: obj.kind == rest, since: obj.seen, seen: obj.seen}
+	return &Question{about: obj.changed(), rest: obj.kind == rest, seen: obj.seen}
 }
 
 // fixSince decides for which changes a question may have to wait, and stores the index of the last one in q.since. They
@@ -35,12 +36,26 @@ func (m *Core) fixSince(q *Question) {
 		return
 	}
 	q.asked = true
+	q.seen = max(q.seen, m.lastShown(q.about.ino))
 	switch is := m.objects[q.about]; {
+	case q.rest:
+		q.since = q.seen
 	case q.about.kind == content || q.about.kind == entry:
 		q.since = math.MaxUint64
 	case len(is) > 0:
 		q.since = is[len(is)-1]
 	}
+}
+
+// lastShown returns the index of the newest pending change that this mount has made and shown while ino was delegated
+// to it, or 0. Every change of an inode's names or bytes also changes its attributes.
+func (m *Core) lastShown(ino meta.Ino) uint64 {
+	for _, i := range slices.Backward(m.objects[Attr(ino)]) {
+		if o := m.ops[i]; !o.prepared && slices.Contains(o.shown, ino) {
+			return i
+		}
+	}
+	return 0
 }
 
 // Read answers a new question about one object.
@@ -60,12 +75,16 @@ func (m *Core) Answer(q *Question) Decision {
 	}
 	for n, i := range m.objects[obj] {
 		o := m.ops[i]
-		if !o.acked && i > q.seen {
-			if obj.kind == content {
-				for _, later := range m.objects[obj][n:] { // the answer lacks this change and all later ones
+		if !o.acked && obj.kind == content { // a read must not wait here, because the notify waits for its pages
+			at := max(i-1, q.seen)
+			for _, later := range m.objects[obj][n:] {
+				if later > at {
 					m.dropAgain(m.ops[later], obj.ino)
 				}
 			}
+			return Decision{At: at}
+		}
+		if !o.acked && i > q.seen {
 			return Decision{At: i - 1}
 		}
 		if !o.acked || o.prepared || !m.released.Has(i) {

@@ -141,7 +141,7 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 	done := number(known, 0)
 	first := b.Upto - uint64(len(b.Ops))
 	sum := Change{
-		Index: c.Index, Session: c.Session, Local: true,
+		Index: c.Index, Session: c.Session, Local: true, Batched: true,
 		Attrs: make([]Ino, 0, 2*len(b.Ops)), Names: make([]Name, 0, len(b.Ops)), Events: make([]Event, 0, len(b.Ops)),
 	}
 	if tx, err = aheadOfInodes(tx, b.subjects()); err != nil {

@@ -31,6 +31,7 @@ type Change struct {
 	Members   bool       // the list of members, or the data about a member, changed
 	NewLayout bool       // an inode may have got another layout
 	Local     bool       // it touched only inodes delegated to Session
+	Batched   bool       // it is a Batch, whose mount has already shown its ops to programs
 	// ShowsEarlier is set if an op of the entry failed, was repeated or changed nothing. The reply to such an op may
 	// reveal any earlier change. For example, fault.Exist reveals that a name was created.
 	ShowsEarlier bool

@@ -1,0 +1,63 @@
+package coherence
+
+import (
+	"testing"
+
+	"dfs/cluster/lease"
+	"dfs/fs/meta"
+)
+
+// writeAndCreate changes the bytes of fileF, and the name "a" in dirD.
+func writeAndCreate(index, session uint64) meta.Change {
+	c := create(index, session, "a")
+	c.Attrs, c.Data = append(c.Attrs, fileF), []meta.Data{{Ino: fileF}}
+	return c
+}
+
+// The entry of the holder's change is not acknowledged, because it also has another mount's change of a name.
+func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
+	for name, tc := range map[string]struct{ local, batched, earlier bool }{
+		"a direct commit":               {local: true},
+		"a batch":                       {local: true, batched: true},
+		"a batch behind another change": {local: true, batched: true, earlier: true},
+		"a batch after a lost lease":    {batched: true},
+	} {
+		m := leased(me, 0)
+		if tc.earlier {
+			m.Apply(writeAndCreate(1, other))
+		}
+		own := writeAndCreate(2, me)
+		own.Local, own.Batched = tc.local, tc.batched
+		m.Apply(own, meta.Change{Index: 2, Session: other, Attrs: []meta.Ino{dirE},
+			Names: []meta.Name{{Dir: dirE, Name: "b"}}})
+		objects := []Object{Attr(fileF), Bytes(fileF), Entry(dirD, "a"), List(dirD), Rest(dirD, 0)}
+		for _, obj := range objects {
+			if d := m.Read(obj); d.At != 2 && (!d.Wait || obj == Bytes(fileF)) {
+				t.Errorf("%s: %v: %+v", name, obj, d)
+			}
+		}
+		if d := m.Read(Entry(dirE, "b")); d != (Decision{At: 1}) {
+			t.Errorf("%s: the other mount's name: %+v, want the old state", name, d)
+		}
+		finish(m)
+		m.Release(lease.NewSeen(2, nil))
+		for _, obj := range objects {
+			if d := m.Read(obj); d != (Decision{At: 2, Cache: true}) {
+				t.Errorf("%s: %v after the release: %+v", name, obj, d)
+			}
+		}
+	}
+}
+
+func TestBatchStaysHiddenIfItIsForeignOrOnlyPrepared(t *testing.T) {
+	for session, record := range map[uint64]func(*Core, ...meta.Change){other: (*Core).Apply, me: (*Core).Prepare} {
+		m, c := leased(me, 0), writeAndCreate(1, session)
+		c.Batched = true
+		record(m, c)
+		for _, obj := range []Object{Attr(fileF), Bytes(fileF), Entry(dirD, "a")} {
+			if d := m.Read(obj); d != (Decision{At: 0}) {
+				t.Errorf("session %d, %v: %+v, want the old state", session, obj, d)
+			}
+		}
+	}
+}
