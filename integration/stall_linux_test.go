@@ -76,10 +76,13 @@ type load struct {
 	mu    sync.Mutex
 	files map[string]int // the closed files, with the seed of each, which also gives its size
 	next  int
+	// olderWriter has the writer of each file, if that runs a release. Up to 0.5.0, a mount can show its own new file
+	// as empty while another mount recalls it. So the writer reads such a file only after its update.
+	olderWriter map[int]*harness.Peer
 }
 
 func newLoad(t *testing.T) *load {
-	return &load{t: t, random: testenv.Rand(t), files: map[string]int{}}
+	return &load{t: t, random: testenv.Rand(t), files: map[string]int{}, olderWriter: map[int]*harness.Peer{}}
 }
 
 func (l *load) name(n int) string { return fmt.Sprintf("%sfile-%d", l.tag, n) }
@@ -162,6 +165,9 @@ func (l *load) copyIn(s *stalls, p *harness.Peer) error {
 	}
 	l.mu.Lock()
 	l.files[name] = n
+	if p.From != "" {
+		l.olderWriter[n] = p
+	}
 	l.mu.Unlock()
 	return nil
 }
@@ -176,7 +182,7 @@ func (l *load) readOne(s *stalls, p *harness.Peer, i int) error {
 			back = l.random.IntN(min(l.next, 8))
 		}
 		n = l.next - 1 - back
-		if _, closed := l.files[l.name(n)]; !closed {
+		if _, closed := l.files[l.name(n)]; !closed || l.olderWriter[n] == p && p.From != "" {
 			n = -1
 		}
 	}
