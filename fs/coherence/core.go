@@ -217,11 +217,11 @@ func (m *Core) begin(o *op, cs []meta.Change) {
 // add records one change and queues its notifies.
 func (m *Core) add(o *op, c meta.Change) {
 	o.showsEarlier = o.showsEarlier || c.ShowsEarlier
-	own, local := c.Session == m.session, c.Local && !m.beingAcquired(c.Attrs)
-	if own && (local || c.Batched) {
+	own := c.Session == m.session
+	if own && (c.Local || c.Batched) {
 		o.shown = append(o.shown, c.Attrs...)
 	}
-	if local {
+	if c.Local && !m.beingAcquired(c.Attrs) {
 		if own {
 			m.addLocal(o, c)
 		}

@@ -16,8 +16,9 @@ func writeAndCreate(index, session uint64) meta.Change {
 
 // The entry of the holder's change is not acknowledged, because it also has another mount's change of a name.
 func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
-	for name, tc := range map[string]struct{ local, batched, earlier bool }{
+	for name, tc := range map[string]struct{ local, batched, earlier, acquires bool }{
 		"a direct commit":               {local: true},
+		"a commit behind an Acquire":    {local: true, acquires: true},
 		"a batch":                       {local: true, batched: true},
 		"a batch behind another change": {local: true, batched: true, earlier: true},
 		"a batch after a lost lease":    {batched: true},
@@ -25,6 +26,11 @@ func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
 		m := leased(me, 0)
 		if tc.earlier {
 			m.Apply(writeAndCreate(1, other))
+		}
+		if tc.acquires { // of an unrelated directory, in one entry with the holder's previous change
+			first := writeAndCreate(1, me)
+			first.Local = true
+			m.Apply(first, meta.Change{Index: 1, Session: other, Acquired: []meta.Acquired{{Ino: 99, Dir: true}}})
 		}
 		own := writeAndCreate(2, me)
 		own.Local, own.Batched = tc.local, tc.batched
