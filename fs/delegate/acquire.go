@@ -111,7 +111,7 @@ func (t *acquireState) size(now time.Duration) int {
 }
 
 // proposeUninspected proposes an op without inspecting its inodes, because this mount has no delegations. The caller
-// holds mu, which straight unlocks.
+// holds mu, which proposeUninspected unlocks.
 func (m *Manager) proposeUninspected(ctx context.Context, op meta.Op, below apply) (meta.Result, error) {
 	m.noteChange(op)
 	m.acquiring.uninspected++
