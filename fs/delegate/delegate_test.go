@@ -57,8 +57,19 @@ func (l *log) Released(context.Context, uint64) error { return nil }
 func (l *log) Admit(meta.Op) error                    { return nil }
 func (l *log) Newest() (kv.Reader, uint64)            { return l.Machine().At(0) }
 
+// die makes all further ops fail.
+func (l *log) die() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed, l.dead = true, true
+}
+
 func (l *log) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	l.mu.Lock()
+	if l.dead {
+		l.mu.Unlock()
+		return meta.Result{}, fault.Closed
+	}
 	l.throughLog++
 	before, after, full, fail := l.before, l.after, l.full, l.failCommit
 	commit, writes := op.(meta.Commit)
@@ -462,9 +473,7 @@ func mkdir(t *testing.T, tree fstest.Tree, p string) string {
 // successor returns the next daemon of r's peer. Nothing that r does reaches the log any more.
 func (r *rig) successor(dir string) *rig {
 	r.t.Helper()
-	r.log.mu.Lock()
-	r.log.closed, r.log.dead = true, true
-	r.log.mu.Unlock()
+	r.log.die()
 	next, err := r.log.Local.Join(r.log.Session()+1, 0)
 	if err != nil {
 		r.t.Fatal(err)

@@ -147,13 +147,15 @@ func interruptRedo(t *testing.T) {
 	next.log.mu.Lock()
 	next.log.after = func(op meta.Op) {
 		if c, ok := op.(meta.Commit); ok && c.Ino == g {
-			cancel() // the daemon ends here
+			next.log.die()
+			cancel()
 		}
 	}
 	next.log.mu.Unlock()
 	if err := next.redo(ctx, next.undone); err == nil {
 		t.Fatal("Redo did not end")
 	}
+	synctest.Wait() // for the flushes that the dead daemon has left
 	next = next.successor(dir)
 	redo(t, next, next.undone)
 	if f, g := text(t, next.other(), "f"), text(t, next.other(), "g"); f != strings.Repeat("b", large) ||
