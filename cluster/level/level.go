@@ -137,7 +137,10 @@ const (
 	//   - A flush can ask whether files wait for their rescue.
 	OnlyCopy uint32 = 21
 
-	Newest = OnlyCopy // the highest level that this program understands
+	// NoSurprises adds rules with which programs get the results that they would get on a single machine.
+	NoSurprises uint32 = 22
+
+	Newest = NoSurprises // the highest level that this program understands
 )
 
 // Source returns the level of the cluster as known to this peer. The level never goes down. state.Machine is a
