@@ -13,16 +13,19 @@ HELPERS ?= /usr/sbin
 ARCHES  ?= amd64 arm64
 NFPM    ?= $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
-# The same commit gives the same programs, wherever it is built.
+# The same commit gives the same programs, wherever it is built. GOGC only makes the compiler faster.
 STAMP    = $(shell .package/stamp)
-COMPILE  = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags "-X 'dfs/cmd/internal/cli.commit=$(STAMP)'" -o
+BUILD    = CGO_ENABLED=0 GOGC=400 $(GO) build -trimpath -buildvcs=false
+STAMPED  = -X 'dfs/cmd/internal/cli.commit=$(STAMP)'
+# tally gives the same flag to the tests, so that they use what make build has compiled. Packages are built without it.
+NO_DEBUG = -gcflags=all=-dwarf=false
+PACKAGED = $(BUILD) -ldflags "$(STAMPED)" -o
 
 .DEFAULT_GOAL := help
 # tally is built, not `go run`, so that its count stays the last line also when tests fail.
-# It has the flags that it gives to the tests, so that the standard library is compiled once.
 .PHONY: tally
 tally:
-	@CGO_ENABLED=0 GOGC=400 $(GO) build -trimpath -gcflags=all=-dwarf=false -o $(TALLY) ./integration/tally
+	@$(BUILD) $(NO_DEBUG) -ldflags -w -o $(TALLY) ./integration/tally
 
 .PHONY: help build install uninstall package run docs test test-all test-guest test-wine check race fuzz bench soak programs sim windows clean
 
@@ -31,7 +34,7 @@ help: ## print the targets
 
 build: ## dfsd, dfsplane and dfsctl into bin/
 	@mkdir -p $(BIN)
-	$(COMPILE) $(BIN)/ ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl
+	$(BUILD) $(NO_DEBUG) -ldflags "-w $(STAMPED)" -o $(BIN)/ ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl
 	@ln -sf dfsd $(BIN)/mount.dfs
 
 INSTALL = DESTDIR="$(DESTDIR)" PREFIX="$(PREFIX)" HELPERS="$(HELPERS)" PROGRAMS="$(BIN)" TOOLS="$(BIN)" GO="$(GO)" \
@@ -43,7 +46,7 @@ uninstall: ## remove what make install put there; what peers store stays
 	$(INSTALL) remove
 
 package: build ## deb, rpm, tar.gz and a zip for Windows, for ARCHES="amd64 arm64" into dist/
-	@ARCHES="$(ARCHES)" TOOLS="$(abspath $(BIN))" BUILD='$(subst ','\'',$(COMPILE))' NFPM="$(NFPM)" GO="$(GO)" \
+	@ARCHES="$(ARCHES)" TOOLS="$(abspath $(BIN))" BUILD='$(subst ','\'',$(PACKAGED))' NFPM="$(NFPM)" GO="$(GO)" \
 		.package/package
 
 run: build ## a cluster of PEERS=3 real peers in RUN=run; Ctrl-C ends it
