@@ -50,12 +50,21 @@ func (t *totals) skip(name, output string) {
 	t.skips = append(t.skips, s)
 }
 
-// printSkips prints one line for each reason, because a machine without FUSE skips hundreds of tests.
+// otherTier matches the reason of a test that another target of make runs.
+var otherTier = regexp.MustCompile(`(make [a-z-]+) runs it$`)
+
+// printSkips prints one line for each reason, because a machine without FUSE skips hundreds of tests. The tests of
+// other tiers share one line.
 func (t *totals) printSkips() {
 	const named = 3
 	byReason := map[string][]string{}
+	byTarget := map[string]int{}
 	for _, s := range t.skips {
-		byReason[s.why] = append(byReason[s.why], strings.TrimPrefix(s.name, "dfs/"))
+		if found := otherTier.FindStringSubmatch(s.why); found != nil {
+			byTarget[found[1]]++
+		} else {
+			byReason[s.why] = append(byReason[s.why], strings.TrimPrefix(s.name, "dfs/"))
+		}
 	}
 	for _, why := range slices.Sorted(maps.Keys(byReason)) {
 		names, more := byReason[why], ""
@@ -65,8 +74,14 @@ func (t *totals) printSkips() {
 		}
 		fmt.Fprintf(t.out, "skipped (%s) %s%s\n", why, strings.Join(names, ", "), more)
 	}
+	var tiers []string
+	for _, target := range slices.Sorted(maps.Keys(byTarget)) {
+		tiers = append(tiers, fmt.Sprintf("%d for %s", byTarget[target], target))
+	}
 	if t.short {
-		fmt.Fprintln(t.out, "left out to save time: most seeds, most tests of ./integration, vet, staticcheck and "+
-			"fuzzing; make test-all runs them")
+		tiers = append(tiers, "most seeds and most tests of whole clusters")
+	}
+	if len(tiers) > 0 {
+		fmt.Fprintln(t.out, "left to other tiers:", strings.Join(tiers, ", "))
 	}
 }

@@ -146,6 +146,23 @@ func TestCIAcceptsOnlyListedSkips(t *testing.T) {
 	}
 }
 
+func TestSkipsOfOtherTiersShareOneLine(t *testing.T) {
+	var out strings.Builder
+	n := newTotals(&out, false)
+	n.skip("p.TestA", "slow: "+testenv.ForAll)
+	n.skip("p.TestB", "boots a machine: "+testenv.ForAll)
+	n.skip("p.TestC", "takes an hour: make test-guest runs it")
+	n.skip("p.TestD", "needs root")
+	n.print()
+	const want = `skipped (needs root) p.TestD
+left to other tiers: 2 for make test-all, 1 for make test-guest
+0 passed, 0 failed, 4 skipped
+`
+	if out.String() != want {
+		t.Errorf("printed\n%s", &out)
+	}
+}
+
 func TestCostsArePrinted(t *testing.T) {
 	n, _ := collect(t, false, `
 {"Action":"pass","Package":"p","Test":"TestA","Elapsed":2}
