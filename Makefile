@@ -58,8 +58,9 @@ docs: ## docs/commands.md anew, from the programs
 test: tally ## a few minutes: every package with few seeds, and ten tests with real daemons and mounts
 	@$(TALLY) ./...
 
-test-all: tally ## everything CI checks: check, all tests, every fuzz target for FUZZ=3s; DFS_SEED=new varies seeds
-	@DFS_ALL=1 $(TALLY) -timeout 70m -check -fuzz $(FUZZ) ./...
+test-all: tally ## check, all tests, every fuzz target for FUZZ=3s; RESUME=1 continues; DFS_SEED=new varies seeds
+	@$(if $(filter 1,$(RESUME)),,rm -f $(BIN)/$@.passed)
+	@DFS_ALL=1 $(TALLY) -resume $(BIN)/$@.passed -timeout 3h -check -fuzz $(FUZZ) ./...
 
 check: tally ## gofmt, vet for Linux and Windows, types for macOS and the BSDs, staticcheck, the rules of the tree
 	@DFS_ALL=1 $(TALLY) -check ./integration/rules/...
@@ -79,7 +80,7 @@ syncs: ## remove each sync of the storage packages in turn, and name a test that
 	@CGO_ENABLED=0 $(GO) run ./integration/syncs -only '$(ONLY)'
 
 # race and soak note in bin/ what has passed, and run it again only after its sources have changed.
-LONG = DFS_SEED=$(or $(DFS_SEED),new) $(TALLY) -resume $(BIN)/$@.passed $(if $(ONLY),-run '$(ONLY)')
+LONG = DFS_SEED=$(or $(DFS_SEED),new) $(TALLY) -by-package -resume $(BIN)/$@.passed $(if $(ONLY),-run '$(ONLY)')
 race: tally ## all tests but the simulators under the race detector, with new seeds; resumes; IN=./fs/... ONLY=regexp
 	DFS_ALL=1 CGO_ENABLED=1 $(LONG) -timeout 3h -race $(IN)
 

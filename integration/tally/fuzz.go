@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 )
@@ -21,14 +22,19 @@ type fuzzed struct {
 	results         chan result // one for each target, in their order
 }
 
+// step names one of the package's targets in the record.
+func (p *fuzzed) step(target string, o options) key {
+	return stepKey(fmt.Sprintf("fuzz %s.%s %s", p.pkg, target, o.fuzz))
+}
+
 type result struct {
 	out   []byte
 	err   error
 	spent time.Duration // processor time
 }
 
-// buildFuzzers builds a program in dir for each package with fuzz targets, beside the tests.
-func buildFuzzers(ctx, tests context.Context, o options, dir string) ([]*fuzzed, error) {
+// buildFuzzers builds a program in dir for each package with fuzz targets that the record lacks, beside the tests.
+func buildFuzzers(ctx, tests context.Context, o options, r *record, dir string) ([]*fuzzed, error) {
 	packages, err := fuzzTargets(ctx, o.packages)
 	if err != nil {
 		return nil, err
@@ -38,6 +44,10 @@ func buildFuzzers(ctx, tests context.Context, o options, dir string) ([]*fuzzed,
 		return nil, fmt.Errorf("go env: %w", err)
 	}
 	for i, p := range packages {
+		p.targets = slices.DeleteFunc(p.targets, func(name string) bool { return r.has(p.step(name, o)) })
+		if len(p.targets) == 0 {
+			continue
+		}
 		p.program = filepath.Join(dir, fmt.Sprint(i))
 		p.corpus = filepath.Join(strings.TrimSpace(string(cache)), "fuzz", p.pkg) // as `go test` has it
 		p.built = beside(ctx, tests, nil,
@@ -48,7 +58,7 @@ func buildFuzzers(ctx, tests context.Context, o options, dir string) ([]*fuzzed,
 
 // fuzz runs every target for o.fuzz, and counts each as a test. A target uses one processor, so several packages run at
 // the same time. Tests that measure times must have ended.
-func fuzz(ctx context.Context, t *totals, o options, packages []*fuzzed) {
+func fuzz(ctx context.Context, t *totals, o options, passed *record, packages []*fuzzed) {
 	slots := make(chan struct{}, runtime.NumCPU())
 	for _, p := range packages {
 		go func() {
@@ -72,6 +82,9 @@ func fuzz(ctx context.Context, t *totals, o options, packages []*fuzzed) {
 			}
 			fmt.Fprintf(t.out, "ok   fuzz %s %s\n", k, o.fuzz)
 			t.pass()
+			if ctx.Err() == nil { // an interrupted target ends without an error
+				passed.add(p.step(name, o))
+			}
 		}
 	}
 }

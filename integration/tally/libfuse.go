@@ -29,8 +29,9 @@ func wantLibfuse() string {
 }
 
 // testLibfuse runs the tests of that build, if the patterns include the package and no test was selected by name.
-func testLibfuse(ctx context.Context, t *totals, o options, packages []string) {
-	if o.run != "" || !slices.Contains(packages, windowsFront) {
+func testLibfuse(ctx context.Context, t *totals, o options, r *record, packages []string) {
+	step := key{windowsFront, "libfuse"}
+	if o.run != "" || !slices.Contains(packages, windowsFront) || r.has(step) {
 		return
 	}
 	if !testenv.All() {
@@ -43,5 +44,9 @@ func testLibfuse(ctx context.Context, t *totals, o options, packages []string) {
 	}
 	o.run = libfuseTests
 	t.progress.expect(1)
+	failed := t.failed
 	test(ctx, t, o, []string{"-tags", libfuseTag, windowsFront}, libfuseEnv...)
+	if t.failed == failed {
+		r.add(step)
+	}
 }

@@ -27,18 +27,19 @@ import (
 
 // options are the flags of the command line.
 type options struct {
-	check    bool
-	race     bool
-	run      string
-	resume   string
-	omit     []string // tests that need not run again
-	fuzz     time.Duration
-	timeout  time.Duration
-	slow     time.Duration
-	parallel int
-	stress   int // rounds
-	ci       bool
-	packages []string
+	check     bool
+	race      bool
+	run       string
+	resume    string
+	byPackage bool
+	omit      []string // tests that need not run again
+	fuzz      time.Duration
+	timeout   time.Duration
+	slow      time.Duration
+	parallel  int
+	stress    int // rounds
+	ci        bool
+	packages  []string
 }
 
 func main() {
@@ -46,7 +47,9 @@ func main() {
 	flag.BoolVar(&o.check, "check", false, "also run gofmt, vet (Linux and Windows) and staticcheck")
 	flag.BoolVar(&o.race, "race", false, "with the race detector")
 	flag.StringVar(&o.run, "run", "", "only tests that match")
-	flag.StringVar(&o.resume, "resume", "", "go package by package, and keep in this file what need not run again")
+	flag.StringVar(&o.resume, "resume", "", "keep in this file what need not run again while the tree is unchanged")
+	flag.BoolVar(&o.byPackage, "by-package", false,
+		"test one package at a time; with -resume, its results hold while its own sources are unchanged")
 	flag.DurationVar(&o.fuzz, "fuzz", 0, "also run every fuzz target for this long")
 	flag.DurationVar(&o.timeout, "timeout", 45*time.Minute, "after which the tests of one package count as hung")
 	flag.DurationVar(&o.slow, "slow", 0, "print at once which tests passed after more than this")
@@ -109,16 +112,23 @@ func runAll(ctx context.Context, t *totals, o options) {
 		return
 	}
 	defer os.RemoveAll(programs)
+	groups := split(ctx, o)
+	r, err := openRecord(ctx, t, o, slices.Concat(groups...))
+	if err != nil {
+		t.fail("resume", err.Error()+"\n")
+		return
+	}
+	defer r.report(t)
 	var checks []checked
 	var targets []*fuzzed
 	var meanwhile sync.WaitGroup
 	tests, endTests := context.WithCancel(ctx)
 	startChecks := sync.OnceFunc(func() {
 		if o.check {
-			meanwhile.Go(func() { checks = check(ctx, tests) })
+			meanwhile.Go(func() { checks = check(ctx, tests, r) })
 		}
 		if o.fuzz > 0 {
-			meanwhile.Go(func() { targets, err = buildFuzzers(ctx, tests, o, programs) })
+			meanwhile.Go(func() { targets, err = buildFuzzers(ctx, tests, o, r, programs) })
 		}
 	})
 	t.ended = func(k key) { // the next tests run one at a time, and mostly wait
@@ -126,14 +136,10 @@ func runAll(ctx context.Context, t *totals, o options) {
 			startChecks()
 		}
 	}
-	groups := split(ctx, o)
 	t.progress.expect(len(slices.Concat(groups...)))
-	if o.resume == "" || o.run != "" {
-		for _, packages := range groups {
-			testGroup(ctx, t, o, packages)
-		}
-	} else if err := resume(ctx, t, o, slices.Concat(groups...)); err != nil {
-		t.fail("resume", err.Error()+"\n")
+	for _, packages := range groups {
+		testRemaining(ctx, t, o, r, packages)
+		testLibfuse(ctx, t, o, r, packages)
 	}
 	endTests()
 	startChecks()
@@ -141,24 +147,19 @@ func runAll(ctx context.Context, t *totals, o options) {
 	meanwhile.Wait()
 	t.progress.end("static checks")
 	for _, c := range checks {
-		c.count(t)
+		c.count(t, r)
 	}
 	if err != nil {
 		t.fail("fuzz targets", err.Error()+"\n")
 	}
-	fuzz(ctx, t, o, targets)
+	fuzz(ctx, t, o, r, targets)
 	if ctx.Err() != nil {
 		t.fail("interrupted", "")
 	}
 }
 
-func testGroup(ctx context.Context, t *totals, o options, packages []string) {
-	test(ctx, t, o, packages, lessCollection(o, packages)...)
-	testLibfuse(ctx, t, o, packages)
-}
-
-// buildAlike makes tests and checks compile packages as the programs are compiled, which the tests of whole clusters
-// build. Then the build cache serves all of them from one compilation, which is faster without data for debuggers.
+// buildAlike makes tests and checks compile packages with the flags of make build. Then the build cache serves all of
+// them from one compilation, which is faster without data for debuggers.
 func buildAlike(o options) {
 	os.Setenv("GOFLAGS", strings.TrimSpace(os.Getenv("GOFLAGS")+" -trimpath -gcflags=all=-dwarf=false"))
 	if !o.race { // the race detector needs cgo
@@ -181,10 +182,10 @@ type totals struct {
 	out            io.Writer
 	progress       *progress // nil: none is shown
 	ci             bool
-	slow           time.Duration // a test that passed after a longer time is printed at once; 0: none
-	ended          func(key)     // is told of each test that has ended
-	succeeded      func(string)  // is told of each test that has passed with all its subtests
-	short          bool          // this is the short tier
+	slow           time.Duration   // a test that passed after a longer time is printed at once; 0: none
+	ended          func(key)       // is told of each test that has ended
+	judged         func(key, bool) // is told of each package and top-level test whether all of it has passed
+	short          bool            // this is the short tier
 	passed, failed int
 	failures       []string
 	causes         []string // of the failures
@@ -193,7 +194,7 @@ type totals struct {
 }
 
 func newTotals(out io.Writer, ci bool) *totals {
-	return &totals{out: out, ci: ci, ended: func(key) {}, succeeded: func(string) {},
+	return &totals{out: out, ci: ci, ended: func(key) {}, judged: func(key, bool) {},
 		costs: costs{began: time.Now(), busy: machineBusy()}}
 }
 

@@ -1,122 +1,146 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha256"
+	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"os"
-	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 )
 
-// wholePackage stands for a test's name in the record of a package that has passed.
-const wholePackage = "all"
-
-// resume tests one package after the other. It notes in the file o.resume which tests and packages have passed, each
-// with the fingerprint of its sources, and leaves out those that the file has already.
-func resume(ctx context.Context, t *totals, o options, packages []string) error {
-	record, err := os.OpenFile(o.resume, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o644)
-	if err != nil {
-		return err
-	}
-	defer record.Close()
-	earlier, err := io.ReadAll(record)
-	if err != nil {
-		return err
-	}
-	for _, pkg := range packages {
-		sum, err := fingerprint(ctx, pkg)
-		if err != nil {
-			return err
-		}
-		prefix := sum + " " + pkg + " "
-		o.omit = nil
-		for line := range strings.Lines(string(earlier)) {
-			if name, ok := strings.CutPrefix(line, prefix); ok {
-				o.omit = append(o.omit, strings.TrimSpace(name))
-			}
-		}
-		if slices.Contains(o.omit, wholePackage) {
-			t.progress.see(event{Action: "skip", Package: pkg})
-			continue
-		}
-		t.succeeded = func(name string) {
-			if _, err := fmt.Fprintln(record, prefix+name); err != nil {
-				t.fail(o.resume, err.Error()+"\n")
-			}
-		}
-		failed := t.failed
-		testGroup(ctx, t, o, []string{pkg})
-		if t.failed == failed && ctx.Err() == nil {
-			t.succeeded(wholePackage)
-		} else if !t.hasFailedTest(pkg) && ctx.Err() == nil { // no single test is to blame, so all must run again
-			if err := forget(o.resume, prefix); err != nil {
-				return err
-			}
-		}
-	}
-	if len(earlier) > 0 {
-		fmt.Fprintf(t.out, "left out: tests that have passed with the same sources; remove %s to run them\n", o.resume)
-	}
-	return nil
+// record is the file that lists what has passed, so that an interrupted or failed run can continue. Each line has a
+// fingerprint of the sources, a package and a test. A line without a test stands for the whole package. A nil record
+// has no lines and keeps none.
+type record struct {
+	path    string
+	tree    string            // the fingerprint of all lines, if packages have none of their own
+	sums    map[string]string // fingerprints, by package
+	earlier map[key]bool      // has passed in an earlier run with the same fingerprint
+	err     error             // of the first change that has failed
 }
 
-func (t *totals) hasFailedTest(pkg string) bool {
-	return slices.ContainsFunc(t.failures, func(name string) bool { return strings.HasPrefix(name, pkg+".") })
+// stepKey names a static check or a fuzz target.
+func stepKey(name string) key { return key{"step", name} }
+
+// openRecord reads the file o.resume. It returns nil if this run keeps no record.
+func openRecord(ctx context.Context, t *totals, o options, packages []string) (*record, error) {
+	if o.resume == "" || o.run != "" {
+		return nil, nil
+	}
+	text, err := os.ReadFile(o.resume)
+	if err != nil && !os.IsNotExist(err) {
+		return nil, err
+	}
+	r := &record{path: o.resume, sums: map[string]string{}, earlier: map[key]bool{}}
+	if o.byPackage {
+		for _, pkg := range packages {
+			if r.sums[pkg], err = fingerprint(ctx, pkg); err != nil {
+				return nil, err
+			}
+		}
+	} else if r.tree, err = treeFingerprint(ctx); err != nil {
+		fmt.Fprintf(t.out, "this run cannot be resumed, because that needs a clone and git: %v\n", err)
+		return nil, nil
+	}
+	for line := range strings.Lines(string(text)) {
+		line, whole := strings.CutSuffix(line, "\n")
+		fields := strings.SplitN(line, " ", 3)
+		if whole && len(fields) == 3 && fields[0] == r.sum(fields[1]) {
+			r.earlier[key{fields[1], fields[2]}] = true
+		}
+	}
+	if len(text) > 0 && len(r.earlier) == 0 {
+		fmt.Fprintln(t.out, "the sources have changed since the last run, so all tests run again")
+	}
+	return r, nil
 }
 
-// forget removes the lines with a prefix from a file.
-func forget(file, prefix string) error {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return err
+// sum returns the fingerprint for the lines of a package, or "" if it gets no lines.
+func (r *record) sum(pkg string) string { return cmp.Or(r.tree, r.sums[pkg]) }
+
+func (r *record) has(k key) bool { return r != nil && r.earlier[k] }
+
+// testsOf returns the tests of a package that need not run again.
+func (r *record) testsOf(pkg string) (tests []string) {
+	if r == nil {
+		return nil
 	}
+	for k := range r.earlier {
+		if k.pkg == pkg {
+			tests = append(tests, k.test)
+		}
+	}
+	return tests
+}
+
+func (r *record) add(k key) {
+	if r == nil || r.err != nil || r.sum(k.pkg) == "" {
+		return
+	}
+	f, err := os.OpenFile(r.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		r.err = err
+		return
+	}
+	_, err = fmt.Fprintln(f, r.sum(k.pkg), k.pkg, k.test)
+	r.err = errors.Join(err, f.Close())
+}
+
+// forget removes the lines of a package.
+func (r *record) forget(pkg string) {
+	if r == nil || r.err != nil {
+		return
+	}
+	text, err := os.ReadFile(r.path)
+	if err != nil && !os.IsNotExist(err) {
+		r.err = err
+		return
+	}
+	prefix := r.sum(pkg) + " " + pkg + " "
 	kept := slices.DeleteFunc(slices.Collect(strings.Lines(string(text))),
 		func(line string) bool { return strings.HasPrefix(line, prefix) })
-	return os.WriteFile(file, []byte(strings.Join(kept, "")), 0o644)
+	r.err = os.WriteFile(r.path, []byte(strings.Join(kept, "")), 0o644)
 }
 
-// fingerprint returns a sum of what the tests of a package are made of: their files and test data, the packages that
-// they import, the programs that they build, and the versions of Go and of the modules.
-func fingerprint(ctx context.Context, pkg string) (string, error) {
-	const files = `{{if and .Module .Module.Main}}{{$d := .Dir}}{{.Module.GoMod}}
-{{$d}}/testdata
-{{range .GoFiles}}{{$d}}/{{.}}
-{{end}}{{range .IgnoredGoFiles}}{{$d}}/{{.}}
-{{end}}{{range .SFiles}}{{$d}}/{{.}}
-{{end}}{{range .EmbedFiles}}{{$d}}/{{.}}
-{{end}}{{end}}`
-	lists := [][]string{{"-test", pkg}}
-	if buildsPrograms(pkg) {
-		lists = append(lists, []string{"dfs/cmd/..."})
+// report ends a run with a word on the record, if there is anything to say.
+func (r *record) report(t *totals) {
+	switch {
+	case r == nil:
+	case r.err != nil:
+		t.fail(r.path, r.err.Error()+"\n")
+	case len(r.earlier) > 0:
+		fmt.Fprintf(t.out, "left out: tests that have passed with the same sources; remove %s to run them\n", r.path)
 	}
-	var paths []string
-	for _, args := range lists {
-		out, err := command(ctx, "go", append([]string{"list", "-e", "-deps", "-f", files}, args...)...).Output()
-		if err != nil {
-			return "", fmt.Errorf("go list %s: %w", pkg, err)
-		}
-		paths = append(paths, strings.Split(string(out), "\n")...)
-	}
-	slices.Sort(paths)
-	sum := sha256.New()
-	fmt.Fprintln(sum, runtime.Version(), os.Geteuid(), os.Getenv("DFS_SEED"))
-	for _, path := range slices.Compact(paths) {
-		err := filepath.WalkDir(path, func(file string, d fs.DirEntry, err error) error {
-			if err != nil || !d.Type().IsRegular() {
-				return err
-			}
-			text, err := os.ReadFile(file)
-			fmt.Fprintf(sum, "%s %d %s", file, len(text), text)
-			return err
-		})
-		if err != nil && !os.IsNotExist(err) { // not every package has test data
-			return "", err
+}
+
+// testRemaining runs those tests of some packages that the record lacks, and adds them as they pass.
+func testRemaining(ctx context.Context, t *totals, o options, r *record, packages []string) {
+	t.judged = func(k key, passed bool) {
+		if passed {
+			r.add(k)
+		} else if slices.Contains(t.failures, k.pkg) && ctx.Err() == nil {
+			r.forget(k.pkg) // no single test is to blame, so all must run again
 		}
 	}
-	return fmt.Sprintf("%.8x", sum.Sum(nil)), nil
+	defer func() { t.judged = func(key, bool) {} }()
+	var together []string
+	for _, pkg := range packages {
+		alone := o
+		alone.omit = r.testsOf(pkg)
+		switch {
+		case ctx.Err() != nil:
+			return
+		case r.has(key{pkg: pkg}):
+			t.progress.see(event{Action: "skip", Package: pkg})
+		case o.byPackage, len(alone.omit) > 0: // other packages may have tests with the same names
+			test(ctx, t, alone, []string{pkg}, lessCollection(o, packages)...)
+		default:
+			together = append(together, pkg)
+		}
+	}
+	if len(together) > 0 {
+		test(ctx, t, o, together, lessCollection(o, packages)...)
+	}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -10,34 +11,76 @@ import (
 	"dfs/net/testenv"
 )
 
-func TestResumeRunsWhatFailedOrChanged(t *testing.T) {
+// module is a small tree in the current directory. Its TestBad in package b fails until MENDED is set.
+type module struct {
+	*testing.T
+	options options
+}
+
+func newModule(t *testing.T, o options) module {
 	testenv.NeedAll(t, "builds programs")
 	t.Chdir(t.TempDir())
-	write := func(name, text string) {
-		os.Mkdir(filepath.Dir(name), 0o755)
-		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	run := func(when string, passed, failed int) {
-		var out strings.Builder
-		n := newTotals(&out, false)
-		err := resume(t.Context(), n, options{resume: "passed", timeout: time.Hour}, []string{"m/a", "m/b"})
-		if err != nil || n.passed != passed || n.failed != failed {
-			t.Fatalf("%s: %d tests passed and %d failed: %v\n%s", when, n.passed, n.failed, err, &out)
-		}
-	}
-	write("go.mod", "module m\n")
-	write("lib/lib.go", "package lib")
-	write("a/a_test.go", `package a; import ("testing"; _ "m/lib"); func TestA(*testing.T) {}`)
-	write("b/b_test.go", `package b; import ("testing"; "os"); func TestB(*testing.T) {}
+	o.timeout, o.packages = time.Hour, []string{"./..."}
+	m := module{t, o}
+	m.write("go.mod", "module m\n")
+	m.write("lib/lib.go", "package lib")
+	m.write("a/a_test.go", `package a; import ("testing"; _ "m/lib"); func TestBad(*testing.T) {}`)
+	m.write("b/b_test.go", `package b; import ("testing"; "os"); func TestB(*testing.T) {}
 		func TestBad(t *testing.T) { if os.Getenv("MENDED") == "" { t.Fail() } }`)
-	run("at first", 2, 1)
+	return m
+}
+
+func (m module) write(name, text string) {
+	os.Mkdir(filepath.Dir(name), 0o755)
+	if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
+		m.Fatal(err)
+	}
+}
+
+func (m module) run(when string, passed, failed int) {
+	m.Helper()
+	var out strings.Builder
+	n := newTotals(&out, m.options.ci)
+	runAll(m.Context(), n, m.options)
+	if n.passed != passed || n.failed != failed {
+		m.Fatalf("%s: %d tests passed and %d failed\n%s", when, n.passed, n.failed, &out)
+	}
+}
+
+func TestResumeRunsWhatFailedOrChanged(t *testing.T) {
+	m := newModule(t, options{resume: "passed", byPackage: true})
+	m.run("at first", 2, 1)
 	t.Setenv("MENDED", "1")
-	run("after a failure", 1, 0)
-	run("after a success", 0, 0)
-	write("lib/lib.go", "package lib // changed")
-	run("after a change of an import", 1, 0)
-	write("b/testdata/case", "new")
-	run("after a change of test data", 2, 0)
+	m.run("after a failure", 1, 0)
+	m.run("after a success", 0, 0)
+	m.write("lib/lib.go", "package lib // changed")
+	m.run("after a change of an import", 1, 0)
+	m.write("b/testdata/case", "new")
+	m.run("after a change of test data", 2, 0)
+}
+
+func TestResumeNeedsAnUnchangedTree(t *testing.T) {
+	m := newModule(t, options{resume: "passed"})
+	m.write(".gitignore", "passed\n")
+	const commit = "git init && git add . && git -c user.name=test -c user.email=test@example.org commit -m first"
+	if out, err := exec.Command("sh", "-c", commit).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	m.run("at first", 2, 1)
+	t.Setenv("MENDED", "1")
+	m.run("after a failure", 1, 0)
+	m.run("after a success", 0, 0)
+	m.write("README.md", "no package imports this")
+	m.run("after a change", 3, 0)
+}
+
+func TestResumeHidesNoFailureThatNoTestReports(t *testing.T) {
+	m := newModule(t, options{resume: "passed", byPackage: true, ci: true})
+	m.write("a/a_test.go", `package a; import "testing"
+		func TestSkips(t *testing.T) { t.Run("part", func(t *testing.T) { t.Skip("no disk") }) }`)
+	m.write("b/b_test.go", `package b; import ("testing"; "os"); var leaked int
+		func TestLeaks(*testing.T) { leaked++ }
+		func TestMain(m *testing.M) { m.Run(); os.Exit(leaked) }`)
+	m.run("at first", 1, 2)
+	m.run("again", 1, 2)
 }

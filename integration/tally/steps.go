@@ -37,9 +37,12 @@ type checked struct {
 	missing string // the step was skipped for want of this
 }
 
-// check runs all steps.
-func check(ctx, tests context.Context) (all []checked) {
+// check runs the steps that the record lacks.
+func check(ctx, tests context.Context, r *record) (all []checked) {
 	for _, s := range steps {
+		if r.has(stepKey(s.name)) {
+			continue
+		}
 		c := checked{step: s}
 		if s.wants != nil {
 			c.missing = s.wants()
@@ -52,7 +55,7 @@ func check(ctx, tests context.Context) (all []checked) {
 	return all
 }
 
-func (c checked) count(t *totals) {
+func (c checked) count(t *totals, r *record) {
 	t.costs.spend(c.name, c.spent)
 	switch {
 	case c.missing != "":
@@ -62,6 +65,7 @@ func (c checked) count(t *totals) {
 	default:
 		fmt.Fprintf(t.out, "ok   %s\n", c.name)
 		t.pass()
+		r.add(stepKey(c.name))
 	}
 }
 

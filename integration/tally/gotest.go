@@ -1,0 +1,124 @@
+package main
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"dfs/net/testenv"
+)
+
+// heavy is the package that tests whole clusters. It runs alone, because it would slow down other tests.
+const heavy = "dfs/integration"
+
+// buildsPrograms reports whether the tests of a package may depend on sources that they do not import.
+func buildsPrograms(pkg string) bool { return strings.HasPrefix(pkg, heavy) }
+
+// needsIdleCPU is a test that is skipped if anything runs beside it, also with a low priority.
+var needsIdleCPU = key{heavy, "TestTasksAvoidBusyPeers"}
+
+// longest starts first. Its tests run one at a time, and would otherwise leave a processor idle for minutes at the end.
+const longest = "dfs/integration/home"
+
+// oneThread lists simulators that run one process at a time. The race detector would take minutes and find nothing.
+var oneThread = []string{"dfs/fs/coherence/sim", "dfs/fs/writeback/sim"}
+
+// oneThreadTests matches such simulators in other packages.
+const oneThreadTests = "TestSimulation.*"
+
+// cached reports whether Go may repeat the results of unchanged packages from its cache.
+func cached(o options) bool { return !testenv.All() && !o.ci && os.Getenv("DFS_SEED") == "" }
+
+// split returns the packages that match the patterns, in groups that run one after the other.
+func split(ctx context.Context, o options) [][]string {
+	out, err := command(ctx, "go", append([]string{"list"}, o.packages...)...).Output()
+	if err != nil {
+		return [][]string{o.packages} // go test reports the error
+	}
+	light, last := []string{}, []string{}
+	for _, p := range strings.Fields(string(out)) {
+		switch {
+		case p == heavy, cached(o) && buildsPrograms(p):
+			last = append(last, p)
+		case p == longest:
+			light = slices.Insert(light, 0, p)
+		case !o.race || !slices.Contains(oneThread, p):
+			light = append(light, p)
+		}
+	}
+	var runs [][]string
+	for _, run := range [][]string{light, last} {
+		if len(run) > 0 {
+			runs = append(runs, run)
+		}
+	}
+	return runs
+}
+
+// test runs the tests of some packages with additional environment variables.
+func test(ctx context.Context, t *totals, o options, packages []string, env ...string) {
+	args := []string{"test", "-json", "-vet=off", "-timeout", o.timeout.String()}
+	if !cached(o) || o.stress > 0 || slices.ContainsFunc(packages, buildsPrograms) {
+		args = append(args, "-count=1")
+	}
+	if o.race {
+		o.omit = append(slices.Clip(o.omit), oneThreadTests)
+	}
+	if len(o.omit) > 0 {
+		args = append(args, "-skip", "^("+strings.Join(o.omit, "|")+")$")
+	}
+	if o.race {
+		args = append(args, "-race")
+	} else { // the tests of many packages mostly wait; the race detector would need too much memory for this
+		args = append(args, "-p", strconv.Itoa(2*runtime.NumCPU()))
+	}
+	if o.parallel == 0 {
+		o.parallel = 2 * runtime.NumCPU()                // tests that allow it have clusters, which mostly wait
+		if o.race && !slices.Contains(packages, heavy) { // but not if the race detector slows their peers down
+			o.parallel = runtime.NumCPU()
+		}
+	}
+	args = append(args, "-parallel", strconv.Itoa(o.parallel))
+	if o.run != "" {
+		args = append(args, "-run", o.run)
+	}
+	cmd := command(ctx, "go", append(args, packages...)...)
+	cmd.Stderr = t.out
+	cmd.Env = append(os.Environ(), env...)
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.fail("go test", err.Error()+"\n")
+		return
+	}
+	c := newCollector(t)
+	failed := t.failed
+	readErr := c.read(out)
+	err = cmd.Wait()
+	stage := "tests of packages"
+	if slices.Contains(packages, heavy) {
+		stage = "tests of whole clusters"
+	}
+	t.costs.spend(stage, processorTime(cmd))
+	if readErr != nil {
+		t.fail("go test", readErr.Error()+"\n")
+	} else if err != nil && t.failed == failed {
+		t.fail("go test", err.Error()+"\n") // the run failed, and no event gave a reason
+	}
+}
+
+// command returns a command. Its cancellation sends an interrupt, so that tests can clean up, and kills it 15 seconds
+// later.
+func command(ctx context.Context, name string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, name, args...)
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.WaitDelay = 15 * time.Second
+	return cmd
+}
