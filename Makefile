@@ -27,7 +27,7 @@ PACKAGED = $(BUILD) -ldflags "$(STAMPED)" -o
 tally:
 	@$(BUILD) $(NO_DEBUG) -ldflags -w -o $(TALLY) ./integration/tally
 
-.PHONY: help build install uninstall package run docs test test-all test-guest test-wine check race fuzz bench soak programs sim windows clean
+.PHONY: help build install uninstall package run docs test test-core test-all test-guest test-wine check race fuzz bench soak programs sim windows clean
 
 help: ## print the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -57,6 +57,9 @@ docs: ## docs/commands.md anew, from the programs
 
 test: tally ## a few minutes: every package with few seeds, and ten tests with real daemons and mounts
 	@$(TALLY) ./...
+
+test-core: tally ## check, and the slow tests of data safety, rights, freshness, the last update and the manual
+	@DFS_ALL=1 DFS_RELEASES=newest $(TALLY) -slow 30s -check -list integration/tally/core.txt
 
 test-all: tally ## check, all tests, every fuzz target for FUZZ=3s; RESUME=1 continues; DFS_SEED=new varies seeds
 	@$(if $(filter 1,$(RESUME)),,rm -f $(BIN)/$@.passed)

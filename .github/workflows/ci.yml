@@ -4,6 +4,8 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: '17 2 * * *' # every night, with all tests
 
 permissions:
   contents: read
@@ -11,7 +13,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: ${{ github.event_name == 'schedule' && 240 || 90 }}
     # The tests install Debian's packages, and need FUSE, namespaces and loop devices.
     container:
       image: golang:1.26-bookworm
@@ -24,7 +26,7 @@ jobs:
       - run: git config --system --add safe.directory '*'
       # Ubuntu denies ordinary users the namespaces that tasks need. A privileged container may change that.
       - run: sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - run: .ci/run
+      - run: .ci/run ${{ github.event_name == 'schedule' && 'test-all' || 'test-core' }}
 
   windows:
     runs-on: windows-2025

@@ -40,9 +40,14 @@ var Releases = []*Release{
 // a new, empty group for a leftover, and removes it. Later releases make the group again, but in 0.1.0 the task hangs.
 const renameGroups = `sed -i 's/"dfs-task\."/"dfs-first-task."/' sched/runner/jail/cgroup_linux.go`
 
-// EachRelease runs test as a subtest for each release.
+// EachRelease runs test as a subtest for each release, or with DFS_RELEASES=newest only for that one. Building a
+// release takes minutes.
 func EachRelease(t *testing.T, test func(*testing.T, *Release)) {
-	for _, r := range Releases {
+	releases := Releases
+	if os.Getenv("DFS_RELEASES") == "newest" {
+		releases = releases[len(releases)-1:]
+	}
+	for _, r := range releases {
 		t.Run(r.Version, func(t *testing.T) { test(t, r) })
 	}
 }
@@ -80,7 +85,7 @@ func buildArchive(archive []byte, prepare, to string) error {
 	defer os.RemoveAll(src)
 	// With -trimpath, results in the build cache do not depend on the directory.
 	const script = `tar -x && eval "$1" &&
-		go build -trimpath -ldflags=-w -o "$0/" ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl`
+		GOGC=400 go build -trimpath -ldflags=-w -o "$0/" ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl`
 	build := exec.Command("sh", "-c", script, to, prepare)
 	build.Dir, build.Env, build.Stdin = src, append(os.Environ(), "CGO_ENABLED=0"), bytes.NewReader(archive)
 	if out, err := build.CombinedOutput(); err != nil {

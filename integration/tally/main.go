@@ -33,6 +33,7 @@ type options struct {
 	resume    string
 	byPackage bool
 	omit      []string // tests that need not run again
+	listed    []key    // tests that must run
 	fuzz      time.Duration
 	timeout   time.Duration
 	slow      time.Duration
@@ -56,11 +57,18 @@ func main() {
 	flag.IntVar(&o.parallel, "parallel", 0,
 		"how many tests of one package that allow it run at once; 0: two for each processor")
 	flag.IntVar(&o.stress, "stress", 0, "run the tests so many times, under load and with pauses")
+	list := flag.String("list", "", "run the tests that this file lists, instead of packages")
 	flag.Parse()
 	o.ci = os.Getenv("CI") == "true"
 	o.packages = flag.Args()
 	if len(o.packages) == 0 {
 		o.packages = []string{"./..."}
+	}
+	if *list != "" {
+		if err := o.selectList(*list); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(2)
+		}
 	}
 	buildAlike(o)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -131,10 +139,15 @@ func runAll(ctx context.Context, t *totals, o options) {
 			meanwhile.Go(func() { targets, err = buildFuzzers(ctx, tests, o, r, programs) })
 		}
 	})
-	t.ended = func(k key) { // the next tests run one at a time, and mostly wait
-		if k == needsIdleCPU {
+	ended := map[key]bool{}
+	t.ended = func(k key) {
+		ended[k] = true
+		if k == needsIdleCPU { // the next tests run one at a time, and mostly wait
 			startChecks()
 		}
+	}
+	if len(o.listed) > 0 && !slices.Contains(o.listed, needsIdleCPU) {
+		startChecks()
 	}
 	t.progress.expect(len(slices.Concat(groups...)))
 	for _, packages := range groups {
@@ -155,7 +168,9 @@ func runAll(ctx context.Context, t *totals, o options) {
 	fuzz(ctx, t, o, r, targets)
 	if ctx.Err() != nil {
 		t.fail("interrupted", "")
+		return
 	}
+	t.failMissing(o.listed, ended)
 }
 
 // buildAlike makes tests and checks compile packages with the flags of make build. Then the build cache serves all of

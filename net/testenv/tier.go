@@ -12,7 +12,7 @@ const ForAll = "make test-all runs it"
 // Soak reports whether tests run in their long forms: with DFS_SOAK=1, as in make soak.
 func Soak() bool { return os.Getenv("DFS_SOAK") != "" }
 
-// All reports whether tests do at least what CI checks: with DFS_ALL=1, as in make test-all, and in long runs.
+// All reports whether tests run in the full tier: with DFS_ALL=1, as in make test-all, and in long runs.
 func All() bool { return os.Getenv("DFS_ALL") != "" || Soak() }
 
 // ByTier returns the value for this run: that of make test, of make test-all, or of make soak.

@@ -1,0 +1,47 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+)
+
+// selectList restricts the run to the tests that a file such as core.txt lists.
+func (o *options) selectList(file string) error {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	var names []string
+	o.packages = nil
+	for line := range strings.Lines(string(text)) {
+		fields := strings.Fields(line)
+		if len(fields) == 0 || strings.HasPrefix(fields[0], "#") {
+			continue
+		}
+		if len(fields) != 2 {
+			return fmt.Errorf("%s: want a package and a test in the line %q", file, line)
+		}
+		k := key{fields[0], fields[1]}
+		o.listed = append(o.listed, k)
+		names = append(names, k.test)
+		if !slices.Contains(o.packages, k.pkg) {
+			o.packages = append(o.packages, k.pkg)
+		}
+	}
+	if len(names) == 0 {
+		return fmt.Errorf("%s lists no test", file)
+	}
+	o.run = "^(" + strings.Join(names, "|") + ")$"
+	return nil
+}
+
+// failMissing fails the listed tests that have not ended. Otherwise a test would leave the list by being renamed.
+func (t *totals) failMissing(listed []key, ended map[key]bool) {
+	for _, k := range listed {
+		if !ended[k] {
+			t.fail(k.String()+": is listed, but did not run", "")
+		}
+	}
+}
