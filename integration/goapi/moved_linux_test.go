@@ -11,6 +11,7 @@ import (
 	"testing/fstest"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // moved has today's directories of packages that have left only aliases at their released paths.
@@ -42,6 +43,7 @@ func relocated(t *testing.T, files fs.FS) fs.FS {
 
 // The types and typed constants of the moved packages are still found at their released paths.
 func TestMovedTypesHaveAliases(t *testing.T) {
+	testenv.NeedAll(t, "needs the releases")
 	r := harness.Releases[2] // the last one before the move
 	old, today := load(t, untar(t, r.Source(t))), load(t, os.DirFS("../.."))
 	for from, to := range moved {

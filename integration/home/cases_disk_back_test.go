@@ -85,6 +85,7 @@ func (c diskCase) wantNothingSent(back func()) {
 }
 
 func TestReturnedDiskIsNotFilledAgain(t *testing.T) {
+	testenv.NeedAll(t, "it plays a long story")
 	caps.Shrink(t)
 	runDiskCase(t, false, func(c diskCase) {
 		c.wantNothingSent(c.unplug())

@@ -96,6 +96,7 @@ func TestForwardingHolderCrashes(t *testing.T) {
 }
 
 func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
+	testenv.NeedAll(t, "it plays a long story")
 	for _, rate := range []int64{100 * mbit, 1000 * mbit} {
 		Run(t, func(h *Home) {
 			fast, thin := server, server
@@ -208,6 +209,7 @@ func TestWaitingProgramsOutlastALongCut(t *testing.T) {
 
 // A cut that is shorter than --cut-off-after only delays the programs of a laptop.
 func TestProgramsOutlastAShortCut(t *testing.T) {
+	testenv.NeedAll(t, "it plays a long story")
 	Run(t, func(h *Home) {
 		_, laptop := homeAndHotel(h, 20*mbit)
 		photo := newDice(1).bytes(miB)

@@ -11,6 +11,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/cmd/internal/filepage"
+	"dfs/net/testenv"
 )
 
 const (
@@ -64,6 +65,7 @@ func TestAPasswordGuardsEveryRouteOfItsLink(t *testing.T) {
 }
 
 func TestGuessingALinksPasswordLocksOnlyThatLink(t *testing.T) {
+	testenv.NeedAll(t, "it hashes many passwords")
 	f := newFixture(t)
 	link, other := f.protectedLink(access.Folder, "."), f.protectedLink(access.Folder, ".")
 	for i := range ofOne.burst {
