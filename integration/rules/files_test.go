@@ -19,7 +19,6 @@ var changesDirectly = map[string]string{
 	"cluster/admin/public.go": "a socket has no data, and ends with its process",
 	"fs/mount/":               "mount points and the kernel's own files have no data of the drive",
 	"fs/salvage/":             "its target is no disk of a peer, and needs owners, links and times",
-	"fs/drafts/":              "it writes a user's files, as a program does",
 	"fs/synced/folder/":       "it writes a user's files; tests cut the power behind synced.Tree",
 	"fs/fstest/":              "it tests mounts, as a program uses them",
 }

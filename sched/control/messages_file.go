@@ -1,17 +1,17 @@
 package control
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"errors"
 	"io/fs"
 	"os"
 	"path"
-	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
+	"dfs/net/drafts"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
 )
@@ -62,7 +62,7 @@ func fileError(name string, err error) error {
 	return fault.New("plane file", fault.Invalid, "%s: %v", name, err)
 }
 
-// put replaces a whole file at once, by renaming a new one.
+// put replaces a whole file at once, and answers after the sync.
 func (d fileMessages) put(_ context.Context, f *fields) (map[string]any, error) {
 	data, err := base64.StdEncoding.DecodeString(f.text("data"))
 	if err != nil {
@@ -85,13 +85,8 @@ func (d fileMessages) put(_ context.Context, f *fields) (map[string]any, error) 
 	if info, err := root.Stat(name); err == nil && !info.Mode().IsRegular() {
 		return nil, fault.New("plane file", fault.Invalid, "%s exists and is not a regular file", name)
 	}
-	tmp := path.Join(path.Dir(name), ".part"+strconv.FormatInt(time.Now().UnixNano(), 36))
-	if err := root.WriteFile(tmp, data, 0o644); err != nil {
-		root.Remove(tmp)
-		return nil, fileError(name, err)
-	}
-	if err := root.Rename(tmp, name); err != nil {
-		root.Remove(tmp)
+	o := drafts.Options{Mode: 0o644, Size: int64(len(data)), Replace: true, Lax: true}
+	if _, err := drafts.Store(root, name, bytes.NewReader(data), o); err != nil {
 		return nil, fileError(name, err)
 	}
 	return map[string]any{"type": "FILE_RESPONSE", "path": "/" + name, "size": len(data)}, nil

@@ -9,6 +9,8 @@ import (
 	"path"
 	"strconv"
 	"time"
+
+	"dfs/net/drafts"
 )
 
 // draft is a file that is being written. If possible it has no name, so that it vanishes with this process.
@@ -26,7 +28,7 @@ func (q *request) newDraft(name string, perm fs.FileMode) (*draft, error) {
 	}
 	defer dir.Close()
 	d := &draft{}
-	if d.File, err = createUnnamed(dir, perm); !errors.Is(err, errors.ErrUnsupported) {
+	if d.File, err = drafts.CreateUnnamed(dir, perm); !errors.Is(err, errors.ErrUnsupported) {
 		return d, err
 	}
 	if d.staged, d.end, err = q.stage(name); err != nil {
@@ -61,7 +63,7 @@ func (q *request) publish(d *draft, name string, replace bool) error {
 	}
 	defer dir.Close()
 	if !replace {
-		if err := link(d.File, dir, path.Base(name)); err != nil {
+		if err := drafts.Link(d.File, dir, path.Base(name)); err != nil {
 			return err
 		}
 		return syncOpen(dir)
@@ -69,7 +71,7 @@ func (q *request) publish(d *draft, name string, replace bool) error {
 	if d.staged, d.end, err = q.stage(name); err != nil { // a link cannot replace a name
 		return err
 	}
-	if err := link(d.File, dir, path.Base(d.staged)); err != nil {
+	if err := drafts.Link(d.File, dir, path.Base(d.staged)); err != nil {
 		return err
 	}
 	return q.rename(d.staged, name, true)
@@ -111,7 +113,7 @@ func (q *request) announced() (size int64, ok bool) {
 // receive writes an upload into a draft. dated reports whether the client has set the file's time.
 func (q *request) receive(d *draft, body io.Reader) (dated bool, err error) {
 	want, announced := q.announced()
-	if err := checkRoom(d.File, max(want, q.r.ContentLength)); err != nil {
+	if err := drafts.CheckRoom(d.File, max(want, q.r.ContentLength)); err != nil {
 		return false, err
 	}
 	size, err := pump(d, body)
@@ -198,7 +200,7 @@ func (q *request) commit(d *draft) (info fs.FileInfo, replaced bool, err error) 
 				return nil, false, err
 			}
 		}
-		if err := inherit(d.File, old, oldInfo); err != nil {
+		if err := drafts.Inherit(d.File, old, oldInfo); err != nil {
 			return nil, false, err
 		}
 		if !renamesOpenFiles {

@@ -12,6 +12,7 @@ import (
 
 	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/net/clock"
+	"dfs/net/drafts"
 )
 
 const uploadIDMin = 16 // characters; the visitors of one link must not guess each other's
@@ -162,7 +163,7 @@ func (q *request) beginUpload(u *upload, size int64) (err error) {
 		return err
 	}
 	u.draft = d
-	return checkRoom(d.File, size)
+	return drafts.CheckRoom(d.File, size)
 }
 
 // finishUpload gives a complete upload its name, also if the client has gone meanwhile.

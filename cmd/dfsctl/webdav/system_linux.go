@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/internal/mounttab"
-	"dfs/fs/drafts"
 	"dfs/fs/meta"
+	"dfs/net/drafts"
 )
 
 const renamesOpenFiles = true
@@ -22,20 +22,6 @@ func versionOf(info fs.FileInfo) version {
 
 // pathOf returns a path that leads to an open file, even if that has no name.
 func pathOf(f *os.File) string { return mounttab.PathOfOpen(f) }
-
-// createUnnamed creates a file without a name. Its error may be errors.ErrUnsupported.
-func createUnnamed(dir *os.File, perm fs.FileMode) (*os.File, error) {
-	fd, err := unix.Openat(int(dir.Fd()), ".", unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, uint32(perm))
-	if err != nil {
-		return nil, err
-	}
-	return os.NewFile(uintptr(fd), "upload"), nil
-}
-
-// link gives such a file a name in dir.
-func link(f, dir *os.File, base string) error {
-	return unix.Linkat(unix.AT_FDCWD, pathOf(f), int(dir.Fd()), base, unix.AT_SYMLINK_FOLLOW)
-}
 
 // renameAt renames a name in the open folder source to one in target.
 func renameAt(_ *os.Root, source *os.File, from string, target *os.File, to string, replace bool) error {
@@ -86,7 +72,3 @@ func identityOf(f *os.File) (string, error) {
 func setProperties(f *os.File, text []byte) error {
 	return unix.Fsetxattr(int(f.Fd()), propertiesAttr, text, 0)
 }
-
-func checkRoom(f *os.File, bytes int64) error { return drafts.CheckRoom(f, bytes) }
-
-func inherit(f, old *os.File, info fs.FileInfo) error { return drafts.Inherit(f, old, info) }

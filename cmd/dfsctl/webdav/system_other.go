@@ -14,10 +14,6 @@ func versionOf(fs.FileInfo) version { return version{} }
 
 func pathOf(f *os.File) string { return f.Name() }
 
-func createUnnamed(*os.File, fs.FileMode) (*os.File, error) { return nil, errors.ErrUnsupported }
-
-func link(_, _ *os.File, _ string) error { return errors.ErrUnsupported }
-
 func renameAt(root *os.Root, _ *os.File, from string, _ *os.File, to string, replace bool) error {
 	if _, err := root.Lstat(to); err == nil && !replace {
 		return fs.ErrExist
@@ -30,8 +26,6 @@ func syncOpen(*os.File) error { return nil }
 
 func exclude(*os.File) error { return nil }
 
-func checkRoom(*os.File, int64) error { return nil }
-
 func spaceOf(*os.File) (available, used uint64, err error) { return 0, 0, errors.ErrUnsupported }
 
 func propertiesOf(*os.File) ([]byte, error) { return nil, nil }
@@ -41,5 +35,3 @@ func propertiesAt(*os.File, string) ([]byte, error) { return nil, nil }
 func identityOf(*os.File) (string, error) { return "", nil }
 
 func setProperties(*os.File, []byte) error { return errors.ErrUnsupported }
-
-func inherit(f, _ *os.File, info fs.FileInfo) error { return f.Chmod(info.Mode().Perm()) }

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/acl"
-	"dfs/fs/drafts"
 	"dfs/fs/meta"
+	"dfs/net/drafts"
 )
 
 // Denied allows for two things: the group bits of a mode show the mask, and a named user may be in any class.

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/fs/drafts"
 	"dfs/fs/synced"
+	"dfs/net/drafts"
 )
 
 // buffers are as large as a request of FUSE.

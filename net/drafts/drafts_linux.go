@@ -3,6 +3,7 @@ package drafts
 import (
 	"io/fs"
 	"os"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -76,3 +77,25 @@ func Inherit(f, old *os.File, info fs.FileInfo) error {
 	}
 	return f.Chmod(perm)
 }
+
+// CreateUnnamed creates a file without a name. Its error may be errors.ErrUnsupported.
+func CreateUnnamed(dir *os.File, perm fs.FileMode) (*os.File, error) {
+	fd, err := unix.Openat(int(dir.Fd()), ".", unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, uint32(perm))
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), "upload"), nil
+}
+
+// Link gives such a file a name in dir.
+func Link(f, dir *os.File, base string) error {
+	open := "/proc/self/fd/" + strconv.Itoa(int(f.Fd()))
+	return unix.Linkat(unix.AT_FDCWD, open, int(dir.Fd()), base, unix.AT_SYMLINK_FOLLOW)
+}
+
+func sameOwner(a, b fs.FileInfo) bool {
+	x, y := a.Sys().(*syscall.Stat_t), b.Sys().(*syscall.Stat_t)
+	return x.Uid == y.Uid && x.Gid == y.Gid
+}
+
+func syncDir(dir *os.File) error { return dir.Sync() }

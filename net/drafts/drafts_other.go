@@ -1,0 +1,28 @@
+//go:build !linux
+
+package drafts
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+)
+
+// CheckRoom leaves it to the writes to report a lack of room.
+func CheckRoom(*os.File, int64) error { return nil }
+
+// Inherit gives a new file the mode of the one that it replaces.
+func Inherit(f, _ *os.File, info fs.FileInfo) error { return f.Chmod(info.Mode().Perm()) }
+
+// CreateUnnamed returns errors.ErrUnsupported.
+func CreateUnnamed(*os.File, fs.FileMode) (*os.File, error) { return nil, errors.ErrUnsupported }
+
+// Link returns errors.ErrUnsupported.
+func Link(_, _ *os.File, _ string) error { return errors.ErrUnsupported }
+
+func sameOwner(_, _ fs.FileInfo) bool { return true }
+
+func syncDir(dir *os.File) error {
+	_ = dir.Sync() // Windows refuses it
+	return nil
+}

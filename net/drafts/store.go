@@ -1,0 +1,173 @@
+package drafts
+
+import (
+	"crypto/rand"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"dfs/net/cluster"
+)
+
+// Errors of Store.
+var (
+	ErrNotRegular = errors.New("it is not a regular file")
+	ErrOwner      = errors.New("this user cannot give a new file the same owner and group")
+)
+
+// Options are the options of Store.
+type Options struct {
+	Mode    fs.FileMode // of a file that replaces none; the umask does not apply
+	Size    int64       // the expected bytes; 0: unknown
+	Replace bool        // without it, the error for a name that is taken is fs.ErrExist
+	// Lax lets Replace take the place of a symbolic link, and of a file whose owner this user cannot keep. It also
+	// lets the umask or a default ACL limit Mode.
+	Lax bool
+}
+
+// Store writes src to a file in an existing directory, and returns its size when bytes and name are synced. The name
+// never shows a part of the bytes. A replaced file passes on its owner, mode and ACL.
+func Store(root *os.Root, name string, src io.Reader, o Options) (size int64, err error) {
+	dir, err := root.Open(filepath.Dir(name))
+	if err != nil {
+		return 0, err
+	}
+	defer dir.Close()
+	d := &draft{root: root, dir: dir, name: name, o: o}
+	defer d.discard()
+	if err := d.create(); err != nil {
+		return 0, err
+	}
+	if _, err := d.takeRights(); err != nil {
+		return 0, err
+	}
+	if err := CheckRoom(d.file, o.Size); err != nil {
+		return 0, err
+	}
+	// Without its ReadFrom, the file gets writes of the buffer's size.
+	size, err = io.CopyBuffer(struct{ io.Writer }{d.file}, src, make([]byte, 1<<20))
+	if err != nil {
+		return 0, err
+	}
+	replaces, err := d.takeRights() // the copy may have taken long
+	if err != nil {
+		return 0, err
+	}
+	if err := d.file.Sync(); err != nil {
+		return 0, err
+	}
+	err = d.publish(replaces)
+	if o.Replace && errors.Is(err, fs.ErrExist) { // another writer has just created the name
+		err = d.publish(true)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return size, syncDir(dir)
+}
+
+// draft is a file that is being written. If possible it has no name, so that it vanishes with this process.
+type draft struct {
+	root *os.Root
+	dir  *os.File
+	name string // the final one
+	o    Options
+
+	file   *os.File
+	staged string // its present name, or ""
+}
+
+func (d *draft) stage() {
+	d.staged = filepath.Join(filepath.Dir(d.name), cluster.UploadPrefix+rand.Text())
+}
+
+func (d *draft) create() (err error) {
+	perm := d.o.Mode | 0o200 // setting attributes needs the right to write
+	if _, err := d.root.Stat(d.name); err == nil {
+		perm = 0o600
+	}
+	d.file, err = CreateUnnamed(d.dir, perm)
+	if errors.Is(err, errors.ErrUnsupported) {
+		d.stage()
+		d.file, err = d.root.OpenFile(d.staged, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+	}
+	return err
+}
+
+// takeRights gives the draft the rights of the file that it will replace, or else those of a new file.
+func (d *draft) takeRights() (replaces bool, err error) {
+	stat := d.root.Lstat
+	if d.o.Lax {
+		stat = d.root.Stat
+	}
+	info, err := stat(d.name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		if !d.o.Lax {
+			_ = d.file.Chmod(d.o.Mode) // file systems without modes refuse it
+		}
+		return false, nil
+	case err != nil:
+		return false, err
+	case !info.Mode().IsRegular():
+		return false, ErrNotRegular
+	case !d.o.Replace:
+		return false, fs.ErrExist
+	}
+	return true, d.inherit()
+}
+
+func (d *draft) inherit() error {
+	old, err := d.root.OpenFile(d.name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may have become a pipe
+	if err != nil {
+		return err
+	}
+	defer old.Close()
+	info, err := old.Stat()
+	if err != nil {
+		return err
+	}
+	if err := Inherit(d.file, old, info); err != nil {
+		return err
+	}
+	now, err := d.file.Stat()
+	if err == nil && !d.o.Lax && !sameOwner(now, info) {
+		return ErrOwner
+	}
+	return err
+}
+
+// publish gives the synced draft its name.
+func (d *draft) publish(replace bool) error {
+	if d.staged == "" {
+		if !replace {
+			return Link(d.file, d.dir, filepath.Base(d.name))
+		}
+		d.stage() // a link cannot replace a name
+		if err := Link(d.file, d.dir, filepath.Base(d.staged)); err != nil {
+			return err
+		}
+	}
+	d.file.Close() // Windows renames no open files
+	if !replace {
+		err := d.root.Link(d.staged, d.name)
+		if err == nil || errors.Is(err, fs.ErrExist) {
+			return err
+		}
+		if _, err := d.root.Lstat(d.name); err == nil { // the file system has no hard links
+			return fs.ErrExist
+		}
+	}
+	return d.root.Rename(d.staged, d.name)
+}
+
+// discard closes the draft. It is gone unless it was published.
+func (d *draft) discard() {
+	d.file.Close() // Sync has reported the errors of a published draft
+	if d.staged != "" {
+		_ = d.root.Remove(d.staged)
+	}
+}
