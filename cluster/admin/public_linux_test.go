@@ -34,7 +34,14 @@ func dialAs(user int, path string) (c net.Conn, err error) {
 	return c, err
 }
 
-// On the public socket root may do everything. Other users may only ask for the status and for their own files.
+// keeper is a Node that panics if a request for the bytes of a file reaches it.
+type keeper struct {
+	admin.Node
+	admin.FileKeeper
+}
+
+// On the public socket root may do everything but transfer files. Other users may only ask for the status and for their
+// own files.
 func TestPublicSocket(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, to ask as another user")
@@ -54,7 +61,7 @@ func TestPublicSocket(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx, admintest.New(data, "/mnt/dfs")) }()
+	go func() { ended <- s.Run(ctx, keeper{Node: admintest.New(data, "/mnt/dfs")}) }()
 	defer func() {
 		cancel()
 		<-ended
@@ -72,6 +79,7 @@ func TestPublicSocket(t *testing.T) {
 		{65533, "/v1/stat " + admintest.File, "with sudo"}, {65534, "/v1/stat /none", "with sudo"},
 		{65533, "/v1/du " + admintest.File, "cannot do that"}, // it reaches the node, which checks the rights
 		{65533, "/v1/wait " + admintest.File, "with sudo"}, {65534, "/v1/schedule " + admintest.File, "with sudo"},
+		{65534, "/v1/file-get " + admintest.File, "with sudo"}, {0, "/v1/file-put /new", "does not know"},
 	} {
 		verb, file, _ := strings.Cut(c.path, " ")
 		client := http.Client{Transport: &http.Transport{

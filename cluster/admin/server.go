@@ -108,10 +108,11 @@ func (s *Server) serve() {
 	own := sync.OnceValue(func() http.Handler {
 		return (&control{node: s.node, status: s.status, stop: s.o.Stop}).handler()
 	})
+	owners := func() http.Handler { return withFiles(own(), s.node) }
 	public := func() http.Handler { return publicHandler(own(), s.node) }
 	errs := slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug)
 	servers := []*http.Server{{
-		Handler: s.onceOpen(own), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
+		Handler: s.onceOpen(owners), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
 	}}
 	listeners := []net.Listener{s.socket}
 	if s.public != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -143,35 +144,52 @@ func (x *ctl) onPath(run func(c *cobra.Command, client *admin.Client, path strin
 	}
 }
 
+// relativeCommands take a relative path from the top of the drive if the peer has no mount. The others do not guess,
+// because "trash empty ." would then mean the whole drive.
+var relativeCommands = []string{"where", "stat", "layout", "wait"}
+
 // forPath returns the client for the peer whose mount contains path, and the path within the drive. An absolute path
 // outside all mounts counts as a path within the drive in two cases: the user has named a peer, or the selected peer
-// has no mount. Any other path outside all mounts is an error.
+// has no mount. Any other path outside all mounts is an error, except for relativeCommands.
 func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, error) {
 	mounts, err := x.mounts()
 	if err != nil {
 		return nil, "", err
 	}
-	abs, err := filepath.Abs(path)
-	if err != nil {
-		return nil, "", fault.Because("path", fault.Invalid, err)
-	}
-	for _, p := range []string{peerconf.Resolved(abs), abs} {
-		if m, below, ok := mounttab.Containing(mounts, p); ok {
-			return x.inMount(m, below)
-		}
+	if m, below, ok := mountOf(mounts, path); ok {
+		return x.inMount(m, below)
 	}
 	client, err := x.client(c)
 	hidden := err == nil && !noDaemon(client) &&
 		!slices.ContainsFunc(mounts, func(m mounttab.Mount) bool { return m.Data == client.Data() })
-	if strings.HasPrefix(path, "/") && err == nil && (peerconf.Named(c) || hidden) {
-		return client, filepath.ToSlash(filepath.Clean(path)), nil
+	relative := hidden && path != "" && among(c, relativeCommands)
+	if relative || (strings.HasPrefix(path, "/") && err == nil && (peerconf.Named(c) || hidden)) {
+		return client, fromTop(path), nil
 	}
 	err = fault.New(c.Name(), fault.NotExist, "%s lies in no drive that is mounted here", cli.Printable(path))
+	if hidden && len(mounts) == 0 {
+		return nil, "", cli.Hint(err, "give a path in the drive that begins with /")
+	}
 	if len(mounts) == 0 {
 		return nil, "", cli.Hint(err, "dfsd up mounts one")
 	}
 	return nil, "", cli.Hint(err, "give a path below %s, or --data DIR and a path that begins with /", mounts[0].Point)
 }
+
+// mountOf returns the mount that contains a local path, and the path below its mount point.
+func mountOf(mounts []mounttab.Mount, path string) (m mounttab.Mount, below string, ok bool) {
+	abs, err := filepath.Abs(path)
+	if err != nil { // the current directory is gone
+		return m, "", false
+	}
+	if m, below, ok = mounttab.Containing(mounts, peerconf.Resolved(abs)); ok {
+		return m, below, true
+	}
+	return mounttab.Containing(mounts, abs)
+}
+
+// fromTop returns a typed path as a clean one that begins at the top of the drive.
+func fromTop(typed string) string { return path.Join("/", filepath.ToSlash(typed)) }
 
 // inMount is forPath for a path below the mount point of m.
 func (x *ctl) inMount(m mounttab.Mount, below string) (*admin.Client, string, error) {

@@ -17,7 +17,7 @@ import (
 var clusterCommands = []string{
 	"status", "top", "events", "explain", "dashboard", "wait", "peer", "token", "session", "repair", "rebalance",
 	"scrub", "cluster encrypt", "backup list", "backup remove",
-	"where", "stat", "du", "watch", "layout", "lock", "lsof", "fsck", "trash", "snapshot", "quota", "shared",
+	"file", "where", "stat", "du", "watch", "layout", "lock", "lsof", "fsck", "trash", "snapshot", "quota", "shared",
 	"run", "task", "sched", "plane", "kv", "queue", "sem", "bank", "deadlock", "proc", "mem",
 }
 
@@ -30,7 +30,13 @@ func aboutCluster(c *cobra.Command, args []string) bool {
 	if path == "events test" || path == "wait" && slices.Contains(args, admin.WaitReady) {
 		return false
 	}
-	return slices.ContainsFunc(clusterCommands, func(s string) bool { return strings.HasPrefix(path+" ", s+" ") })
+	return among(c, clusterCommands)
+}
+
+// among reports whether c is one of these commands, or lies below one.
+func among(c *cobra.Command, commands []string) bool {
+	_, path, _ := strings.Cut(c.CommandPath(), " ")
+	return slices.ContainsFunc(commands, func(s string) bool { return strings.HasPrefix(path+" ", s+" ") })
 }
 
 // probePatience is how long fittest waits for each peer.

@@ -77,8 +77,8 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 	c.PersistentPreRun = x.choose
 	c.PersistentFlags().String("data", "", "data directory of the peer to ask (default: the user's)")
 	c.PersistentFlags().BoolVar(&x.json, "json", false, "print JSON")
-	cli.Section(c, "Files", x.where(), x.stat(), x.du(), x.watch(), x.layout(), x.lock(), x.lsof(), x.fsck(),
-		x.trash(), x.snapshot(), x.quota(), x.shared(), x.pin(), synccmd.Command(syncProgress), x.serve())
+	cli.Section(c, "Files", x.file(), x.where(), x.stat(), x.du(), x.watch(), x.layout(), x.lock(), x.lsof(),
+		x.fsck(), x.trash(), x.snapshot(), x.quota(), x.shared(), x.pin(), synccmd.Command(syncProgress), x.serve())
 	cli.Section(c, "Cluster", x.status(), x.wait(), x.events(), x.explain(), x.peer(), x.disk(), x.token(),
 		x.people(), x.session(), x.repair(),
 		x.rebalance(), x.scrub(), x.backup(), x.cluster(), x.dashboard(), x.top(), x.activity(), x.bundle(),

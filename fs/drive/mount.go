@@ -32,6 +32,7 @@ type Mount struct {
 	Parts
 	Driver *coherence.Driver
 	Blocks *MountBlocks
+	files  vfs.Options // see commonOptions
 
 	FindPerson func(ctx context.Context, name string) (*mount.Person, error) // for a name in Config.MountAs
 

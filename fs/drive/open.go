@@ -53,6 +53,7 @@ func OpenMount(p Parts, files vfs.Options) (_ *Mount, err error) {
 	d.Driver = d.newDriver()
 	d.Blocks = &MountBlocks{Blocks: Blocks{Pool: p.Pool, Store: p.Store}, Self: p.ID.ID(), Cache: p.Cache,
 		Silent: p.Net.Silent, CutOff: d.outOfPatience, newest: d.newest, retry: d.acrossOutages}
+	d.files = d.commonOptions(files)
 	if p.Config.Mount == "" {
 		return d, nil
 	}
@@ -70,7 +71,7 @@ func OpenMount(p Parts, files vfs.Options) (_ *Mount, err error) {
 		d.echoes = echo.NewQueue()
 	}
 	d.Delegations = d.newDelegations()
-	d.FS = d.newFS(files)
+	d.FS = d.newFS()
 	return d, nil
 }
 
@@ -130,23 +131,27 @@ func (d *Mount) newDelegations() *delegate.Manager {
 	})
 }
 
-func (d *Mount) newFS(o vfs.Options) *vfs.FS {
-	o.Barrier, o.Past, o.MayReserve = d.Store.Barrier, d.Store, d.mayReserve
-	o.DatabaseInUse, o.Labels, o.Rescued = d.databaseEvents(), d.Delegations, d.rescued
-	o.Self, o.Session, o.Log = d.ID.ID(), d.Store.Session.ID.Load(), d.Log
-	o.Proposer, o.Delegations, o.Pusher = d.Delegations, d.Delegations, d.Delegations
-	o.Journal, o.Ledger, o.Recall = d.Journal, d.Early.ledger(), d.Recalls.Recall
-	o.FinishCloses = d.Recalls.finishCloses
-	o.CatchUp, o.Applied, o.SetNoWriters = d.Store.CatchUp, d.Store.Machine.Applied, d.Store.setNoWriters
-	o.CutOff, o.Leaving, o.Stretch = d.cutOffErr, d.leavingErr, d.Net.Stretch
-	if d.Config.Mount != "" {
-		o.Processes = mount.Processes{Point: d.Config.Mount}
-	}
-	o.Cached, o.Distance, o.FenceRefused = d.Blocks.cached, d.distance, d.fenceEvents()
-	o.Carrier = mountCarrier{Carrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
+// commonOptions adds the options that the file systems of a mount and of a visit share.
+func (d *Mount) commonOptions(o vfs.Options) vfs.Options {
+	o.Self, o.Log, o.Recall = d.ID.ID(), d.Log, d.Recalls.Recall
+	o.Barrier, o.CatchUp, o.Applied = d.Store.Barrier, d.Store.CatchUp, d.Store.Machine.Applied
+	o.Leaving, o.Stretch, o.Distance = d.leavingErr, d.Net.Stretch, d.distance
 	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
 	o.Space = func(w placement.Layout) placement.Space { return placement.SpaceOf(d.Pool.View(), w) }
 	o.ShownSpace = func(w placement.Layout) placement.Space { return d.Store.SpaceWithoutTrash(d.Pool.View(), w) }
+	return o
+}
+
+func (d *Mount) newFS() *vfs.FS {
+	o := d.files
+	o.Session, o.Past, o.MayReserve = d.Store.Session.ID.Load(), d.Store, d.mayReserve
+	o.DatabaseInUse, o.Labels, o.Rescued = d.databaseEvents(), d.Delegations, d.rescued
+	o.Proposer, o.Delegations, o.Pusher = d.Delegations, d.Delegations, d.Delegations
+	o.Journal, o.Ledger = d.Journal, d.Early.ledger()
+	o.FinishCloses, o.SetNoWriters, o.CutOff = d.Recalls.finishCloses, d.Store.setNoWriters, d.cutOffErr
+	o.Processes = mount.Processes{Point: d.Config.Mount}
+	o.Cached, o.FenceRefused = d.Blocks.cached, d.fenceEvents()
+	o.Carrier = mountCarrier{Carrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Wait {
 		o.FlushTimeout = Forever
 	}

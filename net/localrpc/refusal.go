@@ -22,6 +22,12 @@ type refusal struct {
 
 // Refuse answers a request with err. RefusalOf then returns the same kind, text and next step to the client.
 func Refuse(w http.ResponseWriter, err error) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(http.StatusUnprocessableEntity)
+	json.NewEncoder(w).Encode(newRefusal(err)) // an error means that the client has gone
+}
+
+func newRefusal(err error) refusal {
 	f := refusal{Kind: fault.KindOf(err), Detail: err.Error(), Next: fault.NextStep(err)}
 	err = fault.Plain(err)
 	if e, ok := err.(*fault.Error); ok {
@@ -35,9 +41,7 @@ func Refuse(w http.ResponseWriter, err error) {
 	}
 	// The client appends the kind to the detail again, as fault.Error does.
 	f.Detail = strings.TrimSuffix(strings.TrimSuffix(f.Detail, f.Kind.String()), ": ")
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(http.StatusUnprocessableEntity)
-	json.NewEncoder(w).Encode(f) // an error means that the client has gone
+	return f
 }
 
 // RefusalOf returns the error in an answer with a status other than 200. The argument op names the operation if the
@@ -47,6 +51,10 @@ func RefusalOf(op string, resp *http.Response) error {
 	if err := json.NewDecoder(io.LimitReader(resp.Body, refusalMax)).Decode(&f); err != nil {
 		return fault.New(op, fault.Other, "the daemon answered %s", resp.Status)
 	}
+	return f.asError(op)
+}
+
+func (f refusal) asError(op string) error {
 	f.Op = cmp.Or(f.Op, op)
 	err := error(&fault.Error{Op: f.Op, Kind: f.Kind, Detail: f.Detail})
 	if f.Next != "" {

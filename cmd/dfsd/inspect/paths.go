@@ -134,6 +134,13 @@ func (in *Inspector) catchUp(ctx context.Context) {
 	_ = in.Store.Barrier(ctx)
 }
 
+// catchUpUnmounted is catchUp on a peer without a mount, for which no change waits at all.
+func (in *Inspector) catchUpUnmounted(ctx context.Context) {
+	if in.FS == nil {
+		in.catchUp(ctx)
+	}
+}
+
 // ours reports whether an inode is delegated to this daemon's own mount. If so, the state has all its flushed changes
 // after a call of WaitLogged.
 func (in *Inspector) ours(i meta.Inode) bool {
@@ -170,6 +177,7 @@ func (in *Inspector) needVoters(op string) error {
 
 // Stat implements admin.Node.
 func (in *Inspector) Stat(ctx context.Context, path string) (s admin.FileStat, err error) {
+	in.catchUpUnmounted(ctx)
 	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
 		extents, err := v.CountOf(i.Ino)
 		if err != nil {
@@ -243,6 +251,7 @@ func peerCount(n int) string {
 
 // Layout implements admin.Node.
 func (in *Inspector) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
+	in.catchUpUnmounted(ctx)
 	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
 		l = in.layoutOf(i.Layout)
 		return addTrashRule(&l, v, i)
@@ -331,6 +340,7 @@ type askedPiece struct {
 
 // WhereFrom implements admin.Pager.
 func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w admin.Where, err error) {
+	in.catchUpUnmounted(ctx)
 	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {
 		if i.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it")

@@ -7,6 +7,7 @@ import (
 	"dfs/cluster/backups"
 	"dfs/cluster/member"
 	"dfs/cmd/dfsd/inspect"
+	"dfs/cmd/dfsd/transfer"
 )
 
 // adminNode implements admin.Node: each part answers the requests that concern it.
@@ -25,6 +26,7 @@ type adminNode struct {
 	*inspect.Snapshotter
 	*inspect.Pinner
 	*inspect.Logins
+	*transfer.Keeper
 }
 
 var (
@@ -56,6 +58,7 @@ var (
 	_ admin.FarStateDropper = (*Node)(nil)
 	_ admin.LossAccepter    = (*Node)(nil)
 	_ admin.WriterFinder    = (*Node)(nil)
+	_ admin.FileKeeper      = (*Node)(nil)
 	_ admin.Attender        = (*Node)(nil)
 )
 

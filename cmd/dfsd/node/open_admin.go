@@ -7,6 +7,7 @@ import (
 	"dfs/cluster/roster"
 	"dfs/cmd/dfsd/inspect"
 	"dfs/cmd/dfsd/planehost"
+	"dfs/cmd/dfsd/transfer"
 	"dfs/fs/pin"
 )
 
@@ -41,6 +42,7 @@ func (n *Node) openAdmin() (err error) {
 	n.Logins = &inspect.Logins{Store: n.store, Roster: n.roster, Net: n.net, IDs: n.cfg.IDs, Events: n.events,
 		Register:  &inspect.RegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
 		Everybody: n.cfg.AllowOther || os.Geteuid() == 0}
+	n.Keeper = transfer.New(n.mounted)
 	n.mounted.FindPerson = n.findPerson
 	n.Observer = &inspect.Observer{
 		Name: n.cfg.name(), ID: n.id, Data: n.data, Store: n.store, OwnLog: n.ownLog, Roster: n.roster,

@@ -151,6 +151,10 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		echoes := stage.New(ctx, fail) // needs the mount
 		defer echoes.End()
 		echoes.Run("inotify", func(ctx context.Context) error { return n.mounted.RunEchoes(ctx, n.Inspector) })
+	} else {
+		transfers := stage.New(ctx, fail) // needs the log
+		defer transfers.End()
+		transfers.Run("transfers", n.Keeper.Run)
 	}
 	n.upkeep.SurveyBriefly(ctx)
 	n.presence.Heard()

@@ -62,7 +62,7 @@ var commands = map[string][]string{
 	"dfsd": {"up", "join", "lock", "leave", "salvage", "stop", "reload", "config", "service", "dev", "doctor",
 		"setup"},
 	"dfsctl": {"where", "stat", "layout", "lock", "lsof", "fsck", "du", "watch", "status", "wait", "events", "explain",
-		"peer", "disk", "token", "snapshot", "trash", "pin", "sync", "serve", "activity", "people",
+		"peer", "disk", "token", "snapshot", "trash", "pin", "sync", "serve", "activity", "people", "file",
 		"session", "repair", "rebalance", "scrub", "cluster", "dashboard", "top", "bundle", "run", "task", "sched",
 		"quota", "shared", "plane", "kv", "queue", "sem", "bank", "deadlock", "proc", "mem", "sim", "lab", "backup"},
 }

@@ -74,7 +74,9 @@ var habits = []struct{ words, next string }{
 	{"check verify", "dfsctl fsck for the files, or dfsd doctor for this machine"},
 	{"sync flush", "dfsctl wait durable PATH"},
 	{"undelete undo", "dfsctl trash list"},
-	{"ls cp mv rm mkdir cat put upload download copy", "use ls, cp and the like on the mount: it is a directory"},
+	{"put upload", "dfsctl file put LOCAL PATH"},
+	{"download", "dfsctl file get PATH LOCAL"},
+	{"ls cp mv rm mkdir cat copy", "use ls, cp and the like on the mount: it is a directory"},
 }
 
 // habitOf returns the next step for a word of habits, or "".

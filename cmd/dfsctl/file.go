@@ -1,0 +1,191 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/net/bytetext"
+	"dfs/net/drafts"
+	"dfs/net/fault"
+)
+
+func (x *ctl) file() *cobra.Command {
+	return cli.Group(&cobra.Command{
+		Use:   "file",
+		Short: "store, fetch and list files, also without a mount",
+		Long: `file copies single files to and from the drive. A PATH outside all mounts begins at the top of the
+drive, as /letter or docs/letter do.
+
+If the peer has a mount, the commands go through it, with your rights. Otherwise the peer must be an admin, and only its
+owner and root may use them. They then reach every file.`,
+	}, x.filePut(), x.fileGet(), x.fileList())
+}
+
+// copiedFile is the answer of put and get.
+type copiedFile struct {
+	Schema int           `json:"schema"`
+	Path   bytetext.Text `json:"path"`
+	Local  bytetext.Text `json:"local"`
+	Size   int64         `json:"size"`
+}
+
+func (x *ctl) answerCopy(c *cobra.Command, inside, local string, size int64, outcome string) error {
+	doc := copiedFile{admin.Schema, bytetext.Text(inside), bytetext.Text(local), size}
+	return x.answer(c, doc, func(w io.Writer) { fmt.Fprintf(w, "%s: %s\n", outcome, cli.Count(size, "byte")) })
+}
+
+func (x *ctl) filePut() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "put LOCAL PATH",
+		Short: "store a local file in the drive",
+		Long: `put makes missing directories, and returns when the file is synced. PATH never shows a part of the file.
+If PATH is a directory or ends with a slash, the file goes into it. A new file gets the mode of LOCAL. The LOCAL - is
+the standard input.`,
+		Example: "  dfsctl file put letter.txt /docs/letter.txt",
+		Args:    cobra.ExactArgs(2),
+	}
+	force := c.Flags().BoolP("force", "f", false, "replace an existing file, and keep its owner, mode and ACL")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		local := args[0]
+		src, ask, err := openSource(local)
+		if err != nil {
+			return cli.Hint(fileError(local, err), "name one local file that you may read")
+		}
+		defer src.Close()
+		at, err := x.placeOf(c, args[1])
+		if err != nil {
+			return err
+		}
+		if endsWithSlash(args[1]) || at.files.isDir(c.Context(), at.path) {
+			if local == "-" {
+				return cli.Hint(fault.New("file put", fault.IsDir, "%q", args[1]), "add the file's name to the path")
+			}
+			at.path = path.Join(at.path, filepath.Base(local))
+		}
+		ask.Path, ask.Replace = admin.Path(at.path), *force
+		size, err := withProgress(c, local, src, ask.Size, func(r io.Reader) error {
+			return at.files.PutFile(c.Context(), ask, r)
+		})
+		if err != nil {
+			return at.hint(c, err)
+		}
+		return x.answerCopy(c, at.inDrive(), local, size, "stored "+cli.Printable(at.inDrive()))
+	}
+	return c
+}
+
+// openSource opens the LOCAL of put, and describes it.
+func openSource(local string) (f *os.File, ask admin.FileAsk, err error) {
+	f = os.Stdin
+	if local != "-" {
+		if f, err = os.Open(local); err != nil {
+			return nil, ask, err
+		}
+	}
+	info, err := f.Stat()
+	if err == nil && info.IsDir() {
+		err = fault.New("path", fault.IsDir, "%q", local)
+	}
+	if err != nil {
+		f.Close()
+		return nil, ask, err
+	}
+	ask = admin.FileAsk{Mode: 0o666 &^ umask, Umask: umask}
+	if info.Mode().IsRegular() {
+		ask.Mode, ask.Size = info.Mode().Perm(), info.Size()
+	}
+	if runtime.GOOS == "windows" { // all its files seem writable for everybody
+		ask.Mode &^= umask
+	}
+	return f, ask, nil
+}
+
+func endsWithSlash(name string) bool { return name != "" && os.IsPathSeparator(name[len(name)-1]) }
+
+func (x *ctl) fileGet() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "get PATH LOCAL",
+		Short: "copy a file of the drive to a local file",
+		Long: `get returns when the local file is synced. LOCAL never shows a part of the file. If LOCAL is a
+directory, the file goes into it. A new file gets the mode of PATH. The LOCAL - is the standard output.`,
+		Example: "  dfsctl file get /docs/letter.txt .",
+		Args:    cobra.ExactArgs(2),
+	}
+	force := c.Flags().BoolP("force", "f", false, "replace an existing file, and keep its owner, mode and ACL")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		local := args[1]
+		if local == "" || (local == "-" && x.json) {
+			return cli.Hint(fault.New("file get", fault.Invalid, "the bytes need a local file"), "name one as LOCAL")
+		}
+		at, err := x.placeOf(c, args[0])
+		if err != nil {
+			return err
+		}
+		kind := localType(local)
+		if kind.IsDir() || endsWithSlash(local) {
+			local = filepath.Join(local, path.Base(at.path))
+		}
+		streams := kind&(fs.ModeCharDevice|fs.ModeNamedPipe) != 0
+		var size int64
+		err = at.files.GetFile(c.Context(), at.path, func(e admin.FileEntry, src io.Reader) (err error) {
+			size, err = withProgress(c, at.path, src, e.Size, func(r io.Reader) error {
+				if streams {
+					return writeStream(c, local, r)
+				}
+				return storeLocal(local, r, drafts.Options{Mode: e.Mode.Perm(), Size: e.Size, Replace: *force})
+			})
+			return err
+		})
+		if err != nil || (streams && !x.json) { // the stream may be the standard output
+			return at.hint(c, err)
+		}
+		return x.answerCopy(c, at.inDrive(), local, size, "wrote "+cli.Printable(local))
+	}
+	return c
+}
+
+// localType returns the type of the LOCAL of get. A missing file counts as a regular one.
+func localType(local string) fs.FileMode {
+	if local == "-" {
+		return fs.ModeNamedPipe
+	}
+	info, err := os.Stat(local)
+	if err != nil {
+		return 0
+	}
+	return info.Mode().Type()
+}
+
+// writeStream writes to a pipe or a device.
+func writeStream(c *cobra.Command, local string, src io.Reader) error {
+	to := c.OutOrStdout()
+	if local != "-" {
+		f, err := os.OpenFile(local, os.O_WRONLY, 0)
+		if err != nil {
+			return fileError(local, err)
+		}
+		defer f.Close()
+		to = f
+	}
+	_, err := io.Copy(to, src)
+	return fileError(local, err)
+}
+
+func storeLocal(local string, src io.Reader, o drafts.Options) error {
+	dir, err := os.OpenRoot(filepath.Dir(local))
+	if err != nil {
+		return cli.Hint(fileError(filepath.Dir(local), err), "name a local directory that exists")
+	}
+	defer dir.Close()
+	_, err = drafts.Store(dir, filepath.Base(local), src, o)
+	return fileError(local, err)
+}

@@ -1,0 +1,99 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"syscall"
+
+	"dfs/cluster/admin"
+	"dfs/net/bytetext"
+	"dfs/net/drafts"
+	"dfs/net/fault"
+)
+
+// mountedFiles is a mount point.
+type mountedFiles string
+
+var _ driveFiles = mountedFiles("")
+
+// at calls fn with the mount and a name below it. No symbolic link can lead fn to the local disk.
+func (m mountedFiles) at(name string, fn func(root *os.Root, below string) error) error {
+	root, err := os.OpenRoot(string(m) + "/")
+	if err != nil {
+		return fileError(string(m), err)
+	}
+	defer root.Close()
+	return fileError(name, fn(root, path.Join(".", name)))
+}
+
+func (m mountedFiles) isDir(_ context.Context, name string) bool {
+	info, err := os.Stat(string(m) + name)
+	return err == nil && info.IsDir()
+}
+
+func (m mountedFiles) PutFile(_ context.Context, ask admin.FileAsk, src io.Reader) error {
+	return m.at(string(ask.Path), func(root *os.Root, below string) error {
+		err := root.MkdirAll(path.Dir(below), 0o777)
+		if errors.Is(err, fs.ErrExist) {
+			return fault.New("path", fault.NotDir, "%q", path.Dir(string(ask.Path)))
+		}
+		if err != nil {
+			return err
+		}
+		_, err = drafts.Store(root, below, src, drafts.Options{Mode: ask.Mode, Size: ask.Size, Replace: ask.Replace})
+		return err
+	})
+}
+
+func (m mountedFiles) GetFile(_ context.Context, name string, use func(admin.FileEntry, io.Reader) error) error {
+	return m.at(name, func(root *os.Root, below string) error {
+		f, err := root.OpenFile(below, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may be a pipe
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		info, err := f.Stat()
+		switch {
+		case err != nil:
+			return err
+		case info.IsDir():
+			return fault.New("path", fault.IsDir, "%q", name)
+		case !info.Mode().IsRegular():
+			return drafts.ErrNotRegular
+		}
+		return use(fileEntryOf(info), f)
+	})
+}
+
+func (m mountedFiles) ListFiles(_ context.Context, name string) (entries []admin.FileEntry, err error) {
+	err = m.at(name, func(root *os.Root, below string) error {
+		info, err := root.Stat(below)
+		if err != nil {
+			return err
+		}
+		if !info.IsDir() {
+			entries = append(entries, fileEntryOf(info))
+			return nil
+		}
+		dir, err := root.Open(below)
+		if err != nil {
+			return err
+		}
+		defer dir.Close()
+		infos, err := dir.Readdir(0)
+		for _, info := range infos {
+			entries = append(entries, fileEntryOf(info))
+		}
+		return err
+	})
+	return entries, err
+}
+
+func fileEntryOf(info fs.FileInfo) admin.FileEntry {
+	return admin.FileEntry{Name: bytetext.Text(info.Name()), Mode: info.Mode(), Size: info.Size(),
+		Mtime: info.ModTime().UTC()}
+}

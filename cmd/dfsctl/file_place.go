@@ -1,0 +1,140 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"runtime"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/net/drafts"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
+)
+
+// driveFiles is a way to the files of a drive: a mount, or a daemon that has none. Paths begin with a slash.
+type driveFiles interface {
+	PutFile(ctx context.Context, ask admin.FileAsk, src io.Reader) error
+	GetFile(ctx context.Context, path string, use func(admin.FileEntry, io.Reader) error) error
+	ListFiles(ctx context.Context, path string) ([]admin.FileEntry, error)
+	isDir(ctx context.Context, path string) bool
+}
+
+type daemonFiles struct{ *admin.Client }
+
+var _ driveFiles = daemonFiles{}
+
+func (d daemonFiles) isDir(ctx context.Context, path string) bool {
+	st, err := d.Stat(ctx, path+"/.") // follows a symbolic link
+	return err == nil && st.Type == fileTypes[fs.ModeDir]
+}
+
+// filePlace is the meaning of a PATH of dfsctl file.
+type filePlace struct {
+	files driveFiles
+	path  string // for files
+	top   string // the part of the drive that a bind mount shows
+}
+
+func (p filePlace) inDrive() string { return path.Join(p.top, p.path) }
+
+// placeOf finds the way to a path in a mount, or else to a path in the drive of the selected peer.
+func (x *ctl) placeOf(c *cobra.Command, name string) (filePlace, error) {
+	if name == "" {
+		return filePlace{}, cli.Hint(fault.New("file", fault.Invalid, "PATH is empty"), "the top of the drive is /")
+	}
+	mounts, err := x.mounts()
+	if err != nil {
+		return filePlace{}, err
+	}
+	if m, below, ok := mountOf(mounts, name); ok {
+		top, err := m.Locate("/")
+		return filePlace{files: mountedFiles(m.Point), path: fromTop(below), top: top}, err
+	}
+	client, err := x.client(c)
+	if err != nil {
+		return filePlace{}, err
+	}
+	if m, ok := mounttab.WholeDrive(mounts, client.Data()); ok {
+		return filePlace{files: mountedFiles(m.Point), path: fromTop(name)}, nil
+	}
+	st, err := client.Status(c.Context())
+	if err != nil {
+		return filePlace{}, notRunning(client, err)
+	}
+	if runtime.GOOS == "windows" && st.Self.Mount != "" { // mounts has only those of the usual data directories
+		return filePlace{files: mountedFiles(st.Self.Mount), path: fromTop(name)}, nil
+	}
+	return filePlace{files: daemonFiles{client}, path: fromTop(name)}, nil
+}
+
+// hint adds a next step to the error of a file command.
+func (p filePlace) hint(c *cobra.Command, err error) error {
+	if err == nil || fault.NextStep(err) != "" {
+		return err
+	}
+	list := "dfsctl file list"
+	if data := c.Flag("data"); data.Changed {
+		list += " --data " + cli.Quoted(data.Value.String())
+	}
+	switch fault.KindOf(err) {
+	case fault.Exist:
+		return cli.Hint(err, "the same command with --force replaces it")
+	case fault.NotExist, fault.NotDir, fault.Refused:
+		return cli.Hint(err, "%s %s", list, cli.Quoted(path.Dir(p.inDrive())))
+	case fault.IsDir:
+		return cli.Hint(err, "%s %s, and name one file", list, cli.Quoted(p.inDrive()))
+	case fault.Quota:
+		return cli.Hint(err, "remove files, or raise the limit that dfsctl quota list shows")
+	case fault.NameTooLong:
+		return cli.Hint(err, "use a name of at most 255 bytes")
+	case fault.Permission:
+		return cli.Hint(err, "ask its owner for the right")
+	case fault.Unsupported:
+		return cli.Hint(err, "update the peer: dfsd reload")
+	}
+	return err
+}
+
+var errnoKinds = map[syscall.Errno]fault.Kind{
+	syscall.ENOTDIR: fault.NotDir, syscall.ENAMETOOLONG: fault.NameTooLong, syscall.EROFS: fault.ReadOnly,
+	syscall.ENOSPC: fault.NoSpace, syscall.EDQUOT: fault.Quota,
+}
+
+// fileError gives an error of the operating system the kind and the words that a daemon would use.
+func fileError(name string, err error) error {
+	if _, ours := errors.AsType[*fault.Error](err); ours || err == nil {
+		return err
+	}
+	name = filepath.ToSlash(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return fault.New("path", fault.NotExist, "%q", name)
+	case errors.Is(err, fs.ErrExist):
+		return fault.New("path", fault.Exist, "%q", name)
+	case errors.Is(err, fs.ErrPermission):
+		return fault.New("path", fault.Permission, "%q", name)
+	case errors.Is(err, drafts.ErrNotRegular):
+		return cli.Hint(fault.New("path", fault.Refused, "%q is not a regular file", name), "use another path")
+	case errors.Is(err, drafts.ErrOwner):
+		return cli.Hint(fault.New("path", fault.Refused, "%q: %v", name, err),
+			"the same command with sudo, or overwrite the file with cp")
+	}
+	for errno, kind := range errnoKinds {
+		if oserr.Is(err, errno) {
+			return fault.New("path", kind, "%q", name)
+		}
+	}
+	for errors.Unwrap(err) != nil { // it may name a draft
+		err = errors.Unwrap(err)
+	}
+	return fault.New("path", fault.Other, "%q: %v", name, err)
+}

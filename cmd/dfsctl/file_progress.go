@@ -1,0 +1,69 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+const copyProgressEvery = 250 * time.Millisecond
+
+// withProgress lets store read src, shows how far it is, and returns the number of bytes. total is 0 if it is unknown.
+// The bytes pass through a pipe, so that reading and storing overlap, and Ctrl-C ends the wait for a silent source.
+func withProgress(
+	c *cobra.Command, name string, src io.Reader, total int64, store func(io.Reader) error,
+) (int64, error) {
+	var showing sync.WaitGroup
+	defer showing.Wait()
+	ctx, cancel := context.WithCancel(c.Context())
+	defer cancel()
+
+	r, w := io.Pipe()
+	counted := &countingReader{r: src}
+	context.AfterFunc(ctx, func() { w.CloseWithError(fault.New("file", fault.Canceled, "interrupted")) })
+	go func() { // a read of src cannot be interrupted, so nobody waits for this
+		_, err := io.CopyBuffer(w, counted, make([]byte, 1<<20))
+		w.CloseWithError(fileError(name, err))
+	}()
+	showing.Go(func() {
+		line, began := newProgressLine(c.ErrOrStderr()), time.Now()
+		defer line.clear()
+		for clock.Sleep(ctx, copyProgressEvery) {
+			line.show(copyProgress(counted.n.Load(), total, time.Since(began)))
+		}
+	})
+	err := store(r)
+	return counted.n.Load(), err
+}
+
+func copyProgress(done, total int64, spent time.Duration) string {
+	switch {
+	case total == 0 || done > total:
+		return cluster.Bytes(done)
+	case done == total:
+		return cluster.Bytes(done) + ", waiting for the sync"
+	}
+	bar := cli.ProgressLine(total, total-done, spent)
+	return fmt.Sprintf("%s of %s  %s", cluster.Bytes(done), cluster.Bytes(total), bar)
+}
+
+type countingReader struct {
+	r io.Reader
+	n atomic.Int64
+}
+
+func (c *countingReader) Read(p []byte) (int, error) {
+	n, err := c.r.Read(p)
+	c.n.Add(int64(n))
+	return n, err
+}

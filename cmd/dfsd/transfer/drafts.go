@@ -1,0 +1,90 @@
+package transfer
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"dfs/blockstore/disk"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// Each draft has a record of the same name in the data directory, with the inode number of the draft's directory. So
+// this peer can remove exactly its own drafts after a crash.
+func (k *Keeper) records() string { return k.drive.Data.At("uploads") }
+
+// newDraft records and returns a name for a draft in dir.
+func (k *Keeper) newDraft(dir meta.Ino) (string, error) {
+	name := cluster.UploadPrefix + rand.Text()
+	k.active.Store(name, true)
+	err := disk.MkdirAll(k.records())
+	if err == nil {
+		err = disk.Replace(k.records(), name, strconv.AppendUint(nil, uint64(dir), 10))
+	}
+	if err != nil {
+		k.active.Delete(name)
+	}
+	return name, fault.Wrap("record the upload", err)
+}
+
+// endDraft removes a draft unless it was renamed, and then its record. After an error the record stays for a sweep.
+func (k *Keeper) endDraft(ctx context.Context, files *vfs.FS, dir meta.Ino, name string) {
+	defer k.active.Delete(name)
+	if ctx.Err() != nil {
+		return
+	}
+	err := removeDraft(ctx, files, dir, name)
+	if err == nil || errors.Is(err, fault.NotExist) {
+		err = os.Remove(filepath.Join(k.records(), name))
+	}
+	if err != nil {
+		k.drive.Log.Warn("cannot remove an unfinished upload yet", "name", name, "err", err)
+	}
+}
+
+// removeDraft also empties the draft, so that it takes no room in the trash. It does that only after the removal, which
+// proves that no rename with an unknown outcome can publish the draft any more.
+func removeDraft(ctx context.Context, files *vfs.FS, dir meta.Ino, name string) error {
+	e, err := files.Lookup(ctx, dir, name, nil)
+	if err != nil || e.Inode.Ino == 0 {
+		return err
+	}
+	if err := files.Unlink(ctx, dir, name); err != nil {
+		return err
+	}
+	if left, err := files.Getattr(ctx, e.Inode.Ino); err == nil && left.Inode.Nlink == 0 {
+		_, _ = files.Setattr(ctx, e.Inode.Ino, meta.SetAttr{Mask: meta.SetSize, Time: now()}) // it may be gone
+	}
+	return nil
+}
+
+// recorded returns the names of this peer's drafts.
+func (k *Keeper) recorded() (names []string) {
+	records, _ := os.ReadDir(k.records()) // the first put makes the directory
+	for _, r := range records {
+		if cluster.IsStaged(r.Name()) {
+			names = append(names, r.Name())
+		}
+	}
+	return names
+}
+
+// sweep removes the drafts that no request uses.
+func (k *Keeper) sweep(ctx context.Context, files *vfs.FS) {
+	for _, name := range k.recorded() {
+		text, _ := os.ReadFile(filepath.Join(k.records(), name)) // its request may just have ended
+		dir, err := strconv.ParseUint(string(text), 10, 64)
+		if err != nil {
+			continue
+		}
+		if _, used := k.active.LoadOrStore(name, true); !used {
+			k.endDraft(ctx, files, meta.Ino(dir), name)
+		}
+	}
+}

@@ -1,0 +1,197 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"io"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/fault"
+)
+
+// PutFile implements admin.FileKeeper. The bytes go into a draft beside the file, which is renamed after its sync.
+func (k *Keeper) PutFile(ctx context.Context, ask admin.FileAsk, from admin.Transfer) error {
+	u := upload{ask: ask, user: k.userOf(ctx)}
+	u.user.Umask = uint32(ask.Umask.Perm())
+	parent, name := path.Split(path.Clean("/" + string(ask.Path)))
+	if name == "" {
+		return fault.New("path", fault.IsDir, "%q", ask.Path)
+	}
+	err := k.visit(ctx, func(ctx context.Context, t tree) error {
+		defer context.AfterFunc(ctx, from.Interrupt)()
+		k.sweep(ctx, t.FS)
+		dir, err := t.walk(ctx, parent, &u.user)
+		if err != nil {
+			return err
+		}
+		u.tree, u.dir, u.name = t, dir.Ino, name
+		if _, err := u.replaced(ctx); err != nil { // before the bytes travel
+			return err
+		}
+		if u.draft, err = k.newDraft(dir.Ino); err != nil {
+			return err
+		}
+		defer k.endDraft(t.life, t.FS, dir.Ino, u.draft)
+		return u.store(ctx, from)
+	})
+	switch kind := fault.KindOf(err); kind {
+	case fault.Quota, fault.NoSpace, fault.ReadOnly, fault.NameTooLong: // their texts name inodes
+		return fault.New("path", kind, "%q", ask.Path)
+	}
+	return err
+}
+
+// userOf returns the sender of a request, with the numbers of the drive.
+func (k *Keeper) userOf(ctx context.Context) vfs.Caller {
+	c, ids := admin.CallerOf(ctx), k.drive.Config.IDs
+	user := vfs.Caller{UID: ids.Users.Drive(c.UID)}
+	if len(c.Groups) > 0 {
+		user.GID = ids.Groups.Drive(c.Groups[0])
+	}
+	return user
+}
+
+// upload is one call of PutFile.
+type upload struct {
+	tree
+	ask         admin.FileAsk
+	user        vfs.Caller
+	dir         meta.Ino
+	name, draft string // in dir
+}
+
+// replaced returns the file that has the name now. Its number is 0 if there is none.
+func (u *upload) replaced(ctx context.Context) (meta.Inode, error) {
+	if _, err := u.Getattr(ctx, u.dir); err != nil { // recalls the directory
+		return meta.Inode{}, err
+	}
+	e, err := u.Lookup(ctx, u.dir, u.name, nil)
+	if err != nil || e.Inode.Ino == 0 {
+		return e.Inode, err
+	}
+	err = needFile(string(u.ask.Path), e.Inode)
+	if err == nil && !u.ask.Replace {
+		err = fault.New("path", fault.Exist, "%q", u.ask.Path)
+	}
+	return e.Inode, err
+}
+
+func (u *upload) store(ctx context.Context, from io.Reader) error {
+	// If a client could interrupt this call, the draft might appear after its removal.
+	e, err := u.Mknod(u.life, u.user, u.dir, u.draft, meta.File, 0o600, 0, nil)
+	if err != nil {
+		return err
+	}
+	open, err := u.Open(ctx, e.Inode.Ino, vfs.Mode{Write: true})
+	if err != nil {
+		return err
+	}
+	defer u.Release(open.Handle)
+	if err := u.receive(ctx, open.Handle, from); err != nil {
+		return err
+	}
+	if err := u.Fsync(ctx, open.Handle); err != nil {
+		return err
+	}
+	err = u.publish(ctx, e.Inode.Ino)
+	if errors.Is(err, fault.Exist) { // another writer has just created the name
+		err = u.publish(ctx, e.Inode.Ino)
+	}
+	if err != nil {
+		return err
+	}
+	dir, err := u.Opendir(ctx, u.dir)
+	if err != nil {
+		return err
+	}
+	defer u.Release(dir)
+	return u.Fsyncdir(ctx, dir)
+}
+
+func (u *upload) receive(ctx context.Context, h vfs.Handle, from io.Reader) error {
+	if u.ask.Size >= pieceBytes { // bytes that cannot fit would push files out of the trash in vain
+		if err := u.Fallocate(ctx, h, vfs.Allocate, 0, u.ask.Size, true, false); err != nil {
+			return err
+		}
+	}
+	_, err := io.CopyBuffer(&writer{ctx: ctx, files: u.FS, handle: h}, from, make([]byte, pieceBytes))
+	return err
+}
+
+// writer writes a file from its beginning.
+type writer struct {
+	ctx    context.Context
+	files  *vfs.FS
+	handle vfs.Handle
+	off    int64
+}
+
+func (w *writer) Write(p []byte) (done int, err error) {
+	for done < len(p) && err == nil { // a quota may shorten a write
+		var n int
+		n, err = w.files.Write(w.ctx, w.handle, w.off, p[done:], false)
+		done += n
+		w.off += int64(n)
+	}
+	return done, err
+}
+
+// publish gives the draft its rights and its name.
+func (u *upload) publish(ctx context.Context, draft meta.Ino) error {
+	old, err := u.replaced(ctx)
+	if err != nil {
+		return err
+	}
+	mode, flags := uint32(u.ask.Mode.Perm()), uint32(meta.RenameNoReplace)
+	if old.Ino != 0 {
+		mode, flags = old.Mode&0o777, 0
+		if err := u.inherit(ctx, draft, old); err != nil {
+			return err
+		}
+	}
+	if _, err := u.Setattr(ctx, draft, meta.SetAttr{Mask: meta.SetMode, Mode: mode, Time: now()}); err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return u.RenameAs(u.life, u.user, u.dir, u.draft, u.dir, u.name, flags) // endDraft must know the outcome
+}
+
+// inherit gives the draft the owner, the ACL and the users' attributes of old.
+func (u *upload) inherit(ctx context.Context, draft meta.Ino, old meta.Inode) error {
+	owner := meta.SetAttr{Mask: meta.SetUID | meta.SetGID, UID: old.UID, GID: old.GID, Time: now()}
+	if _, err := u.Setattr(ctx, draft, owner); err != nil {
+		return err
+	}
+	names, err := u.Listxattr(ctx, u.user, old.Ino)
+	if err != nil {
+		return err
+	}
+	if !slices.Contains(names, meta.AccessACL) { // the directory may have given the draft one
+		if err := u.Removexattr(ctx, draft, meta.AccessACL); err != nil && !errors.Is(err, fault.NotExist) {
+			return err
+		}
+	}
+	for _, name := range names {
+		if name != meta.AccessACL && !strings.HasPrefix(name, "user.") {
+			continue
+		}
+		value, err := u.Getxattr(ctx, old.Ino, name)
+		if err != nil {
+			return err
+		}
+		if err := u.Setxattr(ctx, u.user, draft, meta.SetXattr{Name: name, Value: value}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func now() meta.Time { return meta.Time(time.Now().UnixNano()) }

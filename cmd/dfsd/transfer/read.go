@@ -1,0 +1,123 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"path"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/bytetext"
+	"dfs/net/fault"
+)
+
+const listPage = 1024 // entries that are read at once
+
+// GetFile implements admin.FileKeeper.
+func (k *Keeper) GetFile(ctx context.Context, name string, to admin.Transfer, found func(admin.FileEntry) error) error {
+	return k.visit(ctx, func(ctx context.Context, t tree) error {
+		defer context.AfterFunc(ctx, to.Interrupt)()
+		st, err := t.walk(ctx, name, nil)
+		if err != nil {
+			return err
+		}
+		if err := needFile(name, st); err != nil {
+			return err
+		}
+		open, err := t.Open(ctx, st.Ino, vfs.Mode{Read: true, NoAtime: true})
+		if err != nil {
+			return err
+		}
+		defer t.Release(open.Handle)
+		if err := found(entryOf(path.Base(name), st)); err != nil {
+			return err
+		}
+		buffer := make([]byte, pieceBytes)
+		for off := int64(0); off < st.Size; off += pieceBytes {
+			piece := buffer[:min(pieceBytes, st.Size-off)]
+			if err := t.readPiece(ctx, st.Ino, open.Handle, off, piece); err != nil {
+				return err
+			}
+			if _, err := to.Write(piece); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+var errChanged = fault.Advise(
+	fault.New("file get", fault.Conflict, "the file was removed, replaced or shortened meanwhile"), "try again")
+
+// readPiece fills p. The leader deletes a file without a name in steps, and the deleted parts would read as zeros. So
+// the bytes count only if the file still has a name afterwards.
+func (t tree) readPiece(ctx context.Context, ino meta.Ino, h vfs.Handle, off int64, p []byte) error {
+	n, err := t.Read(ctx, h, off, p)
+	var now vfs.Attr
+	if err == nil {
+		now, err = t.Getattr(ctx, ino)
+	}
+	if err != nil && !errors.Is(err, fault.Stale) {
+		return err
+	}
+	if n < len(p) || now.Inode.Nlink == 0 {
+		return errChanged
+	}
+	return nil
+}
+
+// ListFiles implements admin.FileKeeper.
+func (k *Keeper) ListFiles(ctx context.Context, name string) (entries []admin.FileEntry, err error) {
+	err = k.visit(ctx, func(ctx context.Context, t tree) error {
+		st, err := t.walk(ctx, name, nil)
+		if err != nil {
+			return err
+		}
+		if st.Type != meta.Dir {
+			entries = append(entries, entryOf(path.Base(name), st))
+			return nil
+		}
+		entries, err = t.list(ctx, st.Ino)
+		return err
+	})
+	return entries, err
+}
+
+func (t tree) list(ctx context.Context, dir meta.Ino) (entries []admin.FileEntry, err error) {
+	h, err := t.Opendir(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	defer t.Release(h)
+	for after := meta.Cursor(0); ctx.Err() == nil; {
+		page, err := t.Readdir(ctx, h, after, listPage, true, nil)
+		if err != nil || len(page) == 0 {
+			return entries, err
+		}
+		for _, l := range page {
+			after = l.Cursor
+			if !l.Full { // another mount has newer attributes
+				if l.Entry, err = t.Lookup(ctx, dir, l.Name, nil); err != nil {
+					return nil, err
+				}
+			}
+			if l.Inode.Ino != 0 {
+				entries = append(entries, entryOf(l.Name, l.Inode))
+			}
+		}
+	}
+	return nil, ctx.Err()
+}
+
+var typeBits = map[meta.Type]fs.FileMode{
+	meta.Dir: fs.ModeDir, meta.Symlink: fs.ModeSymlink, meta.Fifo: fs.ModeNamedPipe, meta.Socket: fs.ModeSocket,
+	meta.CharDev: fs.ModeDevice | fs.ModeCharDevice, meta.BlockDev: fs.ModeDevice,
+}
+
+func entryOf(name string, st meta.Inode) admin.FileEntry {
+	return admin.FileEntry{Name: bytetext.Text(name), Mode: typeBits[st.Type] | fs.FileMode(st.Mode).Perm(),
+		Size: st.Size, Mtime: time.Unix(0, int64(st.Mtime)).UTC()}
+}

@@ -1,0 +1,96 @@
+// Package transfer answers `dfsctl file` on a peer without a mount. Each request works on a file system of its own
+// (drive.Mount.Visit), so an idle peer has nothing to run.
+//
+// No kernel checks the rights to files here. So only admin peers answer, and only to their owner, who has the drive's
+// keys anyway. The daemon never opens a user's local file: the bytes travel through the control socket.
+package transfer
+
+import (
+	"context"
+	"sync"
+
+	"golang.org/x/sync/semaphore"
+
+	"dfs/cluster/admin"
+	"dfs/fs/drive"
+	"dfs/fs/vfs"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+const (
+	requestsMax = 16      // at a time; further ones wait
+	pieceBytes  = 1 << 20 // of one read or write
+)
+
+// Keeper implements admin.FileKeeper.
+type Keeper struct {
+	drive  *drive.Mount
+	slots  *semaphore.Weighted
+	life   context.Context
+	end    context.CancelCauseFunc
+	active sync.Map // the names of the drafts that requests use
+}
+
+var _ admin.FileKeeper = (*Keeper)(nil)
+
+// New returns the Keeper of a peer.
+func New(d *drive.Mount) *Keeper {
+	k := &Keeper{drive: d, slots: semaphore.NewWeighted(requestsMax)}
+	k.life, k.end = context.WithCancelCause(context.Background())
+	return k
+}
+
+var errNotServing = fault.Advise(fault.New("file", fault.Unreachable, "this peer is starting or stopping"),
+	"dfsctl wait ready")
+
+// Run removes the drafts of earlier daemons. When ctx ends, it ends all requests and waits for them.
+func (k *Keeper) Run(ctx context.Context) error {
+	if len(k.recorded()) > 0 {
+		_ = k.drive.Visit(ctx, func(ctx context.Context, files *vfs.FS) error { // the next put tries again
+			k.sweep(ctx, files)
+			return nil
+		})
+	}
+	<-ctx.Done()
+	k.end(errNotServing)
+	defer k.slots.Release(requestsMax)
+	return k.slots.Acquire(context.WithoutCancel(ctx), requestsMax)
+}
+
+// admit returns the reason why a request is refused, or nil.
+func (k *Keeper) admit(ctx context.Context) error {
+	role, mount := k.drive.Roster.Role(), k.drive.Config.Mount
+	switch {
+	case admin.CallerOf(ctx).Ordinary():
+		err := fault.New("file", fault.Permission, "the peer of this machine belongs to another user")
+		return fault.Advise(err, "the same command with sudo")
+	case mount != "":
+		err := fault.New("file", fault.Refused, "this peer's mount %s is not visible here", mount)
+		return fault.Advise(err, "the same command where it is mounted; or dfsctl status")
+	case !k.drive.Started.Load() || k.life.Err() != nil:
+		return errNotServing
+	case role != cluster.Admin:
+		err := fault.New("file", fault.Permission,
+			"this peer has the role %s, and only an admin may use files without a mount", role)
+		return fault.Advise(err, "the same command on an admin peer, or on a peer with a mount")
+	}
+	return nil
+}
+
+// visit runs fn for a request. The context of fn ends with the request or the visit.
+func (k *Keeper) visit(request context.Context, fn func(context.Context, tree) error) error {
+	if err := k.slots.Acquire(request, 1); err != nil {
+		return fault.Because("file", fault.EndOf(request), err)
+	}
+	defer k.slots.Release(1)
+	if err := k.admit(request); err != nil {
+		return err
+	}
+	return k.drive.Visit(k.life, func(life context.Context, files *vfs.FS) error {
+		ctx, cancel := context.WithCancel(life)
+		defer cancel()
+		defer context.AfterFunc(request, cancel)()
+		return fn(ctx, tree{FS: files, life: life})
+	})
+}

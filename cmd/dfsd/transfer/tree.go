@@ -1,0 +1,89 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/fault"
+)
+
+// linksMax is the maximal number of symbolic links in one path.
+const linksMax = 40
+
+// tree is the drive during one request.
+type tree struct {
+	*vfs.FS
+	life context.Context // outlasts a client that has gone
+}
+
+// walk returns the inode at the end of path, and follows symbolic links within the drive. Other mounts first send
+// their changes of each inode on the way. Unless maker is nil, walk makes the missing directories for that user.
+func (t tree) walk(ctx context.Context, path string, maker *vfs.Caller) (meta.Inode, error) {
+	root, err := t.Getattr(ctx, meta.Root)
+	if err != nil {
+		return meta.Inode{}, err
+	}
+	trail := []meta.Inode{root.Inode}
+	rest := strings.Split(path, "/")
+	for links := 0; len(rest) > 0; {
+		dir, name := trail[len(trail)-1], rest[0]
+		rest = rest[1:]
+		switch {
+		case dir.Type != meta.Dir:
+			return dir, fault.New("path", fault.NotDir, "%q", path)
+		case name == "" || name == ".":
+			continue
+		case name == ".." && len(trail) == 1:
+			return dir, leavesDrive(path)
+		case name == "..":
+			trail = trail[:len(trail)-1]
+			continue
+		}
+		next, err := t.step(ctx, dir.Ino, name, maker)
+		switch {
+		case err != nil:
+			return next, err
+		case next.Ino == 0:
+			return next, fault.New("path", fault.NotExist, "%q", path)
+		case next.Type != meta.Symlink:
+			trail = append(trail, next)
+		case links == linksMax || strings.HasPrefix(next.Target, "/"):
+			return next, leavesDrive(path)
+		default:
+			links++
+			rest = append(strings.Split(next.Target, "/"), rest...)
+		}
+	}
+	return trail[len(trail)-1], nil
+}
+
+func leavesDrive(path string) error {
+	return fault.New("path", fault.Other, "%q has a symbolic link that leads out of the drive, or in a circle", path)
+}
+
+// step is one step of walk. The inode of a missing name has the number 0.
+func (t tree) step(ctx context.Context, dir meta.Ino, name string, maker *vfs.Caller) (meta.Inode, error) {
+	e, err := t.Lookup(ctx, dir, name, nil)
+	if err != nil || e.Inode.Ino != 0 || maker == nil {
+		return e.Inode, err
+	}
+	e, err = t.Mkdir(ctx, *maker, dir, name, 0o777, nil)
+	if errors.Is(err, fault.Exist) {
+		e, err = t.Lookup(ctx, dir, name, nil)
+	}
+	return e.Inode, err
+}
+
+// needFile returns an error unless st is a regular file.
+func needFile(path string, st meta.Inode) error {
+	switch st.Type {
+	case meta.File:
+		return nil
+	case meta.Dir:
+		return fault.New("path", fault.IsDir, "%q", path)
+	}
+	return fault.New("path", fault.Refused, "%q is not a regular file", path)
+}

@@ -1,0 +1,172 @@
+package drive
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"dfs/fs/coherence"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+const (
+	visitBytes = 32 << 20               // a visit's limit on unflushed bytes, and on those read ahead
+	visitPoll  = 250 * time.Millisecond // between its checks of the cluster
+	recallPoll = 20 * time.Millisecond  // before it repeats an op that met a delegation
+)
+
+// Visit lends fn a file system on a peer without a mount. It shows all changes that have returned before the call. It
+// has no lease, so fn must create files with Mknod, which asks for no delegation, and an open file does not outlast its
+// last name. The context of fn also ends when the peer is cut off. Nothing of a visit runs after it.
+func (d *Mount) Visit(ctx context.Context, fn func(context.Context, *vfs.FS) error) error {
+	defer d.Attend(ctx)()
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(errVisitOver)
+
+	v := &visit{Store: d.Store, life: ctx, recalls: d.Recalls}
+	o := d.files
+	o.Session, o.Proposer = d.Store.Session.ID.Load(), v
+	o.DirtyBytes, o.FileBytes, o.AheadBytes = visitBytes, visitBytes, visitBytes
+	o.Carrier = Carrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}
+	o.CutOff = func() error { return context.Cause(ctx) }
+	files := vfs.New(v, &d.Blocks.Blocks, v, o)
+	running.Go(func() { end(files.Run(ctx)) })
+	running.Go(func() { end(d.watchVisit(ctx, o.Session)) })
+
+	err := d.Store.CatchUp(ctx)
+	if err == nil {
+		err = fn(ctx, files)
+	}
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+var errVisitOver = fault.New("visit", fault.Closed, "")
+
+// watchVisit returns when ctx ends, or with the reason why a visit cannot go on.
+func (d *Mount) watchVisit(ctx context.Context, session uint64) error {
+	led := clock.Boot()
+	for clock.Sleep(ctx, visitPoll) {
+		leader := d.Store.Group.Status().Leader
+		switch {
+		case d.Store.Session.ID.Load() != session:
+			return fault.Advise(fault.New("file", fault.Ended, "this peer was away for too long"), "try again")
+		case leader == d.ID.ID() || (!leader.IsZero() && !d.Net.Silent(leader)):
+			led = clock.Boot()
+		case clock.Boot()-led >= d.Driver.Patience():
+			err := fault.New("file", fault.CutOff, "%s", d.Members.OutOfReach(d.Roster.View()))
+			return fault.Advise(err, "dfsctl status")
+		}
+	}
+	return nil
+}
+
+// visit is the metadata of a Visit. No kernel caches its answers, so it reads the newest state.
+type visit struct {
+	*Store
+	life    context.Context
+	recalls *Recalls
+}
+
+var (
+	_ vfs.Coherence = (*visit)(nil)
+	_ vfs.Proposer  = (*visit)(nil)
+)
+
+func (v *visit) Read(_ context.Context, _ coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+	now, err := v.NewestImage()
+	if err != nil {
+		return 0, err
+	}
+	defer now.Close()
+	return 0, fn(now)
+}
+
+func (*visit) Hold(bool, ...meta.Ino) (end func()) { return func() {} }
+func (*visit) Clean(coherence.Object) bool         { return true }
+func (*visit) InvalidateAttrs(meta.Ino)            {}
+func (*visit) Lease() uint64                       { return 0 }
+func (*visit) Wake(context.Context)                {}
+
+// Level implements level.Source.
+func (v *visit) Level() uint32 { return v.Machine.Level() }
+
+func (v *visit) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+	return v.propose(ctx, op, v.Store.Apply)
+}
+
+func (v *visit) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
+	return v.ApplyUnder(ctx, 0, op)
+}
+
+func (v *visit) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
+	return v.propose(ctx, op, func(ctx context.Context, op meta.Op) (meta.Result, error) {
+		return v.Store.ApplyUnder(ctx, session, op)
+	})
+}
+
+func (v *visit) Released(ctx context.Context, index uint64) error {
+	ctx, cancel := v.within(ctx)
+	defer cancel()
+	return v.Store.Released(ctx, index)
+}
+
+// within returns a context that also ends with the visit. Flushes in the background bring contexts of their own.
+func (v *visit) within(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(v.life, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
+
+// propose repeats op while a mount has the delegation of one of its inodes.
+func (v *visit) propose(
+	ctx context.Context, op meta.Op, apply func(context.Context, meta.Op) (meta.Result, error),
+) (meta.Result, error) {
+	ctx, cancel := v.within(ctx)
+	defer cancel()
+	for {
+		res, err := apply(ctx, op)
+		if !errors.Is(err, fault.Delegated) {
+			return res, err
+		}
+		for _, st := range v.delegated(op) {
+			one, cancel := context.WithTimeout(ctx, silentWithin)
+			_ = v.recalls.Recall(one, st.DelegatedTo, st.Ino) // the leader ends the delegations of a dead mount
+			cancel()
+		}
+		if !clock.Sleep(ctx, recallPoll) {
+			return res, err
+		}
+	}
+}
+
+// delegated returns the inodes of op that are delegated.
+func (v *visit) delegated(op meta.Op) (all []meta.Inode) {
+	now := v.Image(0)
+	defer now.Close()
+	note := func(st meta.Inode, err error) {
+		if err == nil && st.DelegatedTo != 0 {
+			all = append(all, st)
+		}
+	}
+	uses := meta.Touches(op)
+	for _, ino := range append(uses.Inos, uses.New.Dir) {
+		note(now.Stat(ino))
+	}
+	for _, e := range uses.Old {
+		note(now.Stat(e.Dir))
+		note(now.Lookup(e.Dir, e.Name))
+	}
+	return all
+}

@@ -1,0 +1,167 @@
+package localrpc
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"io"
+	"maps"
+	"net/http"
+	"strings"
+	"time"
+
+	"dfs/net/fault"
+)
+
+// A stream is a request whose question is followed by any number of bytes, and whose answer has any length. An error
+// after the first byte of the answer travels in this trailer, as a refusal in base64.
+const refusalTrailer = "Dfs-Refusal"
+
+// ReadHead decodes the JSON object of at most limit bytes with which r begins, and returns the rest of r.
+func ReadHead(r io.Reader, limit int64, head any) (rest io.Reader, err error) {
+	d := json.NewDecoder(io.LimitReader(r, limit))
+	err = d.Decode(head)
+	return io.MultiReader(d.Buffered(), r), err
+}
+
+// Stream is the server's end of a stream. It reads the bytes after the question, and writes the answer.
+type Stream struct {
+	io.Reader
+	w     http.ResponseWriter
+	begun bool
+}
+
+func (s *Stream) Write(p []byte) (int, error) {
+	s.begun = true
+	return s.w.Write(p)
+}
+
+// Interrupt ends the waits for a client that has stalled. Writes get a second, in which the client can learn why.
+func (s *Stream) Interrupt() {
+	c := http.NewResponseController(s.w)
+	_ = c.SetReadDeadline(time.Now()) // these fail only on a closed connection
+	_ = c.SetWriteDeadline(time.Now().Add(time.Second))
+}
+
+// ServeStream decodes a question of at most limit bytes into ask, and then calls answer.
+func ServeStream(w http.ResponseWriter, r *http.Request, limit int64, ask any, answer func(*Stream) error) {
+	c := http.NewResponseController(w)
+	_ = c.EnableFullDuplex() // HTTP/1 supports it
+	w.Header().Set("Connection", "close")
+	w.Header().Set("Trailer", refusalTrailer)
+	awaitAsk(w)
+	rest, err := ReadHead(r.Body, limit, ask)
+	if err != nil {
+		Refuse(w, fault.Because("question", fault.Invalid, err))
+		return
+	}
+	Asked(w)
+	s := &Stream{Reader: rest, w: w}
+	err = answer(s)
+	switch {
+	case err == nil:
+	case s.begun:
+		text, _ := json.Marshal(newRefusal(err)) // it has only strings and a number
+		w.Header().Set(refusalTrailer, base64.StdEncoding.EncodeToString(text))
+	default:
+		// A client that is still sending would see a broken pipe instead of the refusal, so let it hang up first.
+		Refuse(w, err)
+		_ = c.Flush()
+		awaitAsk(w)
+		_, _ = io.Copy(io.Discard, r.Body)
+	}
+}
+
+// Stream posts ask as JSON to /v1/VERB, followed by more unless that is nil. The answer ends with io.EOF only if it
+// is complete. The caller closes it, and ends a read of more that may still wait.
+func (c *Client) Stream(ctx context.Context, verb string, ask any, more io.Reader) (io.ReadCloser, error) {
+	head, err := json.Marshal(ask)
+	if err != nil {
+		return nil, fault.Because(verb, fault.Invalid, err)
+	}
+	life, end := context.WithCancelCause(ctx)
+	body := io.Reader(bytes.NewReader(head))
+	if more != nil {
+		body = io.MultiReader(body, source{more, end})
+	}
+	s := &streamed{op: verb, end: end, broken: func(err error) error {
+		return c.Broken(ctx, verb, cmp.Or(context.Cause(life), err))
+	}}
+	s.resp, err = c.exchange(life, verb, body)
+	switch {
+	case err != nil:
+		err = s.broken(err)
+	case s.resp.StatusCode != http.StatusOK:
+		err = RefusalOf(verb, s.resp)
+	default:
+		return s, nil
+	}
+	s.Close()
+	return nil, err
+}
+
+// exchange sends a request on a connection of its own, which ends with ctx. An http.Client would not report the end of
+// the server while a read of body waits.
+func (c *Client) exchange(ctx context.Context, verb string, body io.Reader) (*http.Response, error) {
+	req, err := http.NewRequest(http.MethodPost, "http://"+c.o.Host+"/v1/"+verb, body)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(req.Header, c.header)
+	conn, err := c.o.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { conn.Close() })
+	go req.Write(conn) // the answer, or its lack, tells the outcome
+	return http.ReadResponse(bufio.NewReader(conn), req)
+}
+
+// source ends a stream if its bytes cannot be read.
+type source struct {
+	r   io.Reader
+	end context.CancelCauseFunc
+}
+
+func (s source) Read(p []byte) (int, error) {
+	n, err := s.r.Read(p)
+	if err != nil && err != io.EOF {
+		s.end(fault.Wrap("send", err))
+	}
+	return n, err
+}
+
+// streamed is the answer of a stream.
+type streamed struct {
+	resp   *http.Response
+	op     string
+	end    context.CancelCauseFunc
+	broken func(error) error
+}
+
+func (s *streamed) Close() error {
+	s.end(nil)
+	return nil
+}
+
+func (s *streamed) Read(p []byte) (int, error) {
+	n, err := s.resp.Body.Read(p)
+	if err == nil {
+		return n, nil
+	}
+	if err != io.EOF {
+		return n, s.broken(err)
+	}
+	text := s.resp.Trailer.Get(refusalTrailer)
+	if text == "" {
+		return n, io.EOF
+	}
+	var f refusal
+	if err := json.NewDecoder(base64.NewDecoder(base64.StdEncoding, strings.NewReader(text))).Decode(&f); err != nil {
+		return n, s.broken(err)
+	}
+	return n, f.asError(s.op)
+}
