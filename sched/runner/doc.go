@@ -28,9 +28,8 @@
 // Package protocol has the messages between the runner and its children. Package script runs Starlark, and package wasm
 // runs WebAssembly. Package files gives both access to directories. Package jail isolates the processes.
 //
-// Starlark is a subset of Python that starts much faster than python3. So the default runtime, Auto, tries a script
-// without a "#!" line as Starlark first. If that fails before the script has had any effect, such as printing, Auto
-// runs the script again with python3.
+// Starlark is a dialect of Python that starts much faster than python3. But it gives other answers, so sched/control
+// chooses the language of a script before it runs, and Job.Runtime names it.
 //
 // # Layers
 //

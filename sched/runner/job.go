@@ -20,10 +20,11 @@ import (
 
 // Runtimes.
 const (
-	Auto     = "auto"     // wasm module, script with an interpreter line, Starlark, or else python3
+	Auto     = "auto"     // by the type of the program; for a script without an interpreter line, see Runner.auto
 	Starlark = "starlark" // see package sched/runner/script
 	Native   = "native"   // a command, or a python3 program
 	Wasm     = "wasm"     // a module for WASI
+	Python   = "python3"  // a script, whatever its first line says; it needs the sandbox of Native too
 )
 
 // Job describes an attempt of a task.
@@ -42,6 +43,7 @@ type Job struct {
 	Network  bool          // allow the machine's network, including its loopback services
 	Weaker   bool          // allow this machine to lack a layer of the sandbox
 	Notes    bool          // say on Stderr if a successful program has left files that are lost
+	Reusable bool          // the result may be cached, so python3 takes the time to find Outcome.Repeatable
 	Terminal *Size         // the program has a terminal: Stdin is its keyboard, Stdout its screen
 	Stdin    io.Reader     // nil: empty. A blocked read does not keep the attempt from ending
 	Stdout   io.Writer     // nil: discarded. Must have no other writer, and must not block for ever
@@ -153,7 +155,7 @@ func (j Job) complete(d Limits) (Job, error) {
 		return j, fault.New(op, fault.Invalid, "neither a program nor a command")
 	case j.Program == nil && j.Function != "":
 		return j, fault.New(op, fault.Invalid, "function %s needs a program", j.Function)
-	case j.Program == nil && (j.Runtime == Starlark || j.Runtime == Wasm):
+	case j.Program == nil && (j.Runtime == Python || j.Runtime == Starlark || j.Runtime == Wasm):
 		return j, fault.New(op, fault.Invalid, "%s runs a program, no command line", j.Runtime)
 	case j.Terminal != nil && (j.Runtime == Starlark || j.Runtime == Wasm):
 		return j, fault.New(op, fault.Invalid, "%s programs cannot use a terminal", j.Runtime)
@@ -197,9 +199,6 @@ func SignalOf(name string) (Signal, bool) {
 	i := slices.Index(signalText, name)
 	return Signal(i), i >= 0
 }
-
-// Python is an Ability but not a runtime: Native needs it for Python programs.
-const Python = "python3"
 
 // Ability is a runtime of this machine. Missing says what it lacks; "" if it works.
 type Ability struct {

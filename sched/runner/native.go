@@ -19,6 +19,9 @@ import (
 //go:embed python.py
 var prelude string
 
+//go:embed pure.py
+var checker string
+
 // Only the directories of the system are searched for python3. PATH may lead to the shim of a version manager, which
 // takes a third of a second, and needs a home directory that the sandbox hides.
 var pythonFiles = []string{"/usr/bin/python3", "/usr/local/bin/python3"}
@@ -61,7 +64,7 @@ func (r *Runner) native(p *Process) Outcome {
 		j.Env...)
 	switch {
 	case j.Program == nil:
-	case isExecutable(j.Program):
+	case j.Runtime != Python && isExecutable(j.Program):
 		spec.Name, spec.Program = fileName(j.Name), j.Program
 		spec.Argv = append([]string{jail.ProgramPath(spec.Name)}, j.Command...)
 	default:
@@ -105,6 +108,7 @@ func (r *Runner) native(p *Process) Outcome {
 		out = broken
 	}
 	out.Runtime, out.MemoryPeak = Native, end.Peak
+	out.Repeatable = j.Reusable && done != nil && done.Same && out.Cause == Exited
 	return out
 }
 
@@ -141,6 +145,9 @@ func sandboxOutcome(p *Process, end jail.End, done *protocol.Done) Outcome {
 func (p *Process) python(conn *protocol.Conn) (*protocol.Done, error) {
 	order := p.job.runMessage()
 	order.Calls = protocol.Calls
+	if p.job.Reusable && p.job.Function != "" {
+		order.Checker = checker
+	}
 	if err := conn.Write(protocol.Message{Run: order}); err != nil {
 		return nil, err
 	}

@@ -3,7 +3,9 @@
 def _start():
     # Imports are most of a short program's time: json alone, with its regular expressions, takes as long as python3 to
     # start. Its core in C does without them; everything else is imported where it is needed.
-    import binascii, math, os, resource, site, sys, time
+    import sys
+    del sys.path[0]  # the working directory, whose files must not replace the modules that are imported here
+    import binascii, builtins, math, os, resource, site, time
     from _thread import allocate_lock
 
     try:
@@ -35,7 +37,10 @@ def _start():
 
     run = loads(reader.readline())["run"]
     sys.path += site.getsitepackages()
+    system_path, pid = sys.path[:], os.getpid()
     site.setquit()
+    site.sethelper()
+    site.setcopyright()
 
     def call(name, parameters):
         def ask(*args, **named):
@@ -83,7 +88,7 @@ def _start():
         # A program that was sent here has no file, so this property makes one. The variable __file__ stays the name.
         @property
         def __file__(self):
-            name = names.get("__file__", run["name"])
+            name = vars(self).get("__file__", run["name"])
             if name != run["name"] or os.path.exists(name):
                 return name
             copy = "/tmp/.program/" + os.path.basename(name)
@@ -95,36 +100,64 @@ def _start():
 
         @__file__.setter
         def __file__(self, name):
-            names["__file__"] = name
+            vars(self)["__file__"] = name
 
-    program = Main("__main__")
-    sys.modules["__main__"] = program
+    def is_pure():
+        errors, sys.stderr = sys.stderr, None  # the parser's warnings appear when the program itself is compiled
+        try:
+            checker = {}
+            exec(run["checker"], checker)
+            return checker["is_pure"](source, run["function"])
+        except Exception:  # such as a SyntaxError, which the run will report
+            return False
+        finally:
+            sys.stderr = errors
+
+    def explain(e):
+        frames = e.__traceback__
+        while frames and frames.tb_frame.f_code.co_filename == "<string>":
+            frames = frames.tb_next
+        if sys.excepthook is not sys.__excepthook__:
+            sys.excepthook(type(e), e, frames)
+            return ""
+        own_path, sys.path = sys.path, system_path
+        import linecache, traceback
+        linecache.cache[run["name"]] = (len(source), None, source.decode("utf-8", "replace").splitlines(True), run["name"])
+        lines = traceback.format_exception(type(e), e, frames)
+        sys.path = own_path
+        return "".join(lines)[-16384:]
+
+    # The call of a function must not run the block for "__main__". multiprocessing loads a program under this other name
+    # for the same reason, so its processes find the program's functions.
+    program = Main("__mp_main__" if run.get("function") else "__main__")
+    sys.modules["__main__"] = sys.modules[program.__name__] = program
     names = program.__dict__
+    names.update(__annotations__={}, __builtins__=builtins, __file__=run["name"], __cached__=None)
+    library = builtins.__dict__  # not among the program's own names, which it may list
     modules = {}
     for name, parameters in run["calls"].items():
         inside, _, member = name.rpartition(".")
         if inside:
             modules.setdefault(inside, {})[member] = call(name, parameters)
         else:
-            names[name] = call(name, parameters)
+            library[name] = call(name, parameters)
     for name, members in modules.items():
-        names[name] = module(name, **members)
-    names.update(
+        library[name] = module(name, **members)
+    library.update(
         json=Later("json"), math=math, time=time, restored=run.get("restored"),
         hashing=module("hashing", crc32=lambda x: binascii.crc32(text(x)), sha256=digest("sha256"), sha1=digest("sha1"),
                        md5=digest("md5")),
         files=module("files", read=read, write=put("w"), append=put("a"), list=lambda name=".": sorted(os.listdir(name)),
                      exists=os.path.exists, size=os.path.getsize, mkdir=lambda name: os.makedirs(name, exist_ok=True),
-                     remove=remove, rename=os.rename),
-        __file__=run["name"], __builtins__=__builtins__)
+                     remove=remove, rename=os.rename))
 
     # What a program allocates beyond its limit is an error of its own, with a traceback, before the kernel has to kill it.
     resource.setrlimit(resource.RLIMIT_DATA, (run["memory"],) * 2)
     sys.stdout.reconfigure(line_buffering=True)
-    sys.path.insert(0, os.getcwd())
     sys.argv = [run["name"]] + (run.get("command") or [])
     source = binascii.a2b_base64(run["program"])
-    done = {"end": "exited"}
+    done = {"end": "exited", "same": "checker" in run and is_pure()}
+    sys.path.insert(0, os.getcwd())
     try:
         exec(compile(source, run["name"], "exec"), names)
         if run.get("function"):
@@ -141,23 +174,21 @@ def _start():
         done = {"end": "exited", "exit_code": 1}
         if isinstance(e, MemoryError):
             done["end"] = "memory"
-        import linecache, traceback
-        linecache.cache[run["name"]] = (len(source), None, source.decode("utf-8", "replace").splitlines(True), run["name"])
-        frames = e.__traceback__
-        while frames and frames.tb_frame.f_code.co_filename == "<string>":
-            frames = frames.tb_next
-        done["err"] = "".join(traceback.format_exception(type(e), e, frames))[-16384:]
+        if isinstance(e, KeyboardInterrupt):
+            done["exit_code"] = 130
+        done["err"] = explain(e)
     if "threading" in sys.modules:
         sys.modules["threading"]._shutdown()  # waits for the program's threads, as python3 does
     if "atexit" in sys.modules:
         sys.modules["atexit"]._run_exitfuncs()
-    try:
-        sys.stdout.flush()
-        sys.stderr.flush()
-    except (OSError, ValueError):
-        pass
-    tell({"done": done})
-    os._exit(done.get("exit_code", 0))
+    if os.getpid() == pid:
+        tell({"done": done})
+    elif done.get("err"):  # the end of a forked child is not the end of the task
+        print(done["err"].rstrip("\n"), file=sys.stderr)
+    reader.close()
+    writer.close()
+    return done.get("exit_code", 0)
 
 
-_start()
+# python3 ends in its usual way, in which it calls __del__, and writes the files that the program has left open.
+raise SystemExit(_start())

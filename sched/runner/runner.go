@@ -176,10 +176,11 @@ func (r *Runner) begin(j Job) (engine, error) {
 		}
 	case Starlark, Wasm:
 		run = r.inWorkerAs(j.Runtime)
-	case Native:
-		run = r.native
+	case Native, Python:
+		name, run = Native, r.native
 	default:
-		return nil, fault.New("runner", fault.Invalid, "runtime %q: auto, starlark, native or wasm", j.Runtime)
+		return nil, fault.New("runner", fault.Invalid, "runtime %q: auto, python3, starlark, native or wasm",
+			j.Runtime)
 	}
 	if missing := r.missing(name); missing != "" && !(name == Native && j.Weaker) {
 		return nil, fault.New("runner", fault.Unsupported, "%s: %s", name, missing)
@@ -191,8 +192,8 @@ func (r *Runner) inWorkerAs(name string) engine {
 	return func(p *Process) Outcome { return r.inWorker(p, name).Outcome }
 }
 
-// auto runs the program as Starlark, which starts a hundred times faster than python3. If the program turns out not to
-// be Starlark, and has had no effect yet, auto runs it again with python3.
+// auto runs a script that was submitted below level.NoSurprises, and so has no language. It must give the answer that
+// the older peers of the cluster give. They try Starlark, and then python3 if the script has failed without any effect.
 func (r *Runner) auto(p *Process) Outcome {
 	first := r.inWorker(p, Starlark)
 	if !first.tryPython || first.Cause != Exited || p.ctx.Err() != nil {

@@ -50,7 +50,8 @@ type Code struct {
 // Run tells an interpreter what to run. python3 ignores the fields from Runtime on, because its sandbox applies them.
 type Run struct {
 	Code
-	Calls map[string][]string `json:"calls,omitempty"` // a copy of Calls for python3
+	Calls   map[string][]string `json:"calls,omitempty"`   // a copy of Calls for python3
+	Checker string              `json:"checker,omitempty"` // Python source that decides Done.Same; "": it is false
 
 	Runtime string         `json:"runtime,omitempty"`
 	Command bytetext.Words `json:"command,omitempty"` // arguments of a wasm program, its name first

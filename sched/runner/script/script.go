@@ -54,7 +54,7 @@ func Run(j *protocol.Run, tree *files.Tree, host Host) protocol.Done {
 	if err != nil {
 		return failed(err)
 	}
-	_, program, err := starlark.SourceProgramOptions(language, j.Name, j.Program, names.Has)
+	_, program, err := starlark.SourceProgramOptions(language, j.Name, withoutMark(j.Program), names.Has)
 	if err != nil {
 		return protocol.Done{End: protocol.Syntax, ExitCode: 1, Err: err.Error()}
 	}

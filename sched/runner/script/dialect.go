@@ -1,0 +1,65 @@
+package script
+
+import (
+	"bytes"
+	"slices"
+
+	"go.starlark.net/resolve"
+	"go.starlark.net/starlark"
+	"go.starlark.net/syntax"
+)
+
+// ownNames has the names that a program finds in Starlark, but not in python3. Those with a leading dot are methods.
+var ownNames = []string{
+	"fail", "json.decode", "json.encode", "json.encode_indent", "json.indent", "math.mod", "math.round",
+	".codepoint_ords", ".codepoints", ".elem_ords", ".elems",
+}
+
+// parsedMax limits the source that OwnName parses, because its caller has no limit on memory as a worker has.
+const parsedMax = 64 << 10
+
+// OwnName returns the first name in program that Starlark has and Python lacks. It returns "" if there is none, or if
+// program is not valid Starlark. It runs nothing.
+func OwnName(program []byte) (name string) {
+	if len(program) > parsedMax {
+		return ""
+	}
+	file, err := language.Parse("program", withoutMark(program), 0)
+	if err != nil {
+		return ""
+	}
+	inLibrary := func(name string) bool { return name == "restored" || shared.Has(name) }
+	if resolve.File(file, inLibrary, starlark.Universe.Has) != nil {
+		return ""
+	}
+	syntax.Walk(file, func(n syntax.Node) bool {
+		used := builtinName(n)
+		if dot, ok := n.(*syntax.DotExpr); ok {
+			used = "." + dot.Name.Name
+			if module := builtinName(dot.X); shared.Has(module) {
+				used = module + used
+			}
+		}
+		if name == "" && slices.Contains(ownNames, used) {
+			name = used
+		}
+		return name == ""
+	})
+	return name
+}
+
+// builtinName returns the name of n if n is an identifier that the program does not define itself, or else "".
+func builtinName(n syntax.Node) string {
+	id, ok := n.(*syntax.Ident)
+	if !ok {
+		return ""
+	}
+	b, ok := id.Binding.(*resolve.Binding)
+	if !ok || (b.Scope != resolve.Predeclared && b.Scope != resolve.Universal) {
+		return ""
+	}
+	return id.Name
+}
+
+// withoutMark removes the byte order mark of some editors, which python3 ignores too.
+func withoutMark(program []byte) []byte { return bytes.TrimPrefix(program, []byte("\uFEFF")) }
