@@ -184,7 +184,7 @@ func testBatch(t *testing.T, c *harness.Cluster) {
 	var lines bytes.Buffer
 	program := filepath.Join(scripts(t), "sq.py")
 	for i := range tasks {
-		fmt.Fprintf(&lines, `{"file": %q, "function": "main", "args": [%d]}`+"\n", program, i)
+		fmt.Fprintf(&lines, `{"file": %q, "runtime": "starlark", "function": "main", "args": [%d]}`+"\n", program, i)
 	}
 	file := filepath.Join(t.TempDir(), "batch")
 	if err := os.WriteFile(file, lines.Bytes(), 0o644); err != nil {

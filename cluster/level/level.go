@@ -137,7 +137,10 @@ const (
 	//   - A flush can ask whether files wait for their rescue.
 	OnlyCopy uint32 = 21
 
-	// NoSurprises adds rules with which programs get the results that they would get on a single machine.
+	// NoSurprises adds rules with which programs get the results that they would get on a single machine:
+	//   - The language of a script is chosen when it is submitted. Tasks can have the runtime python3, and the option
+	//     WhyStarlark.
+	//   - Members record which programs they can run: the op SetAbilities of the control plane.
 	NoSurprises uint32 = 22
 
 	Newest = NoSurprises // the highest level that this program understands

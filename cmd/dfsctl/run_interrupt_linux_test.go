@@ -72,7 +72,7 @@ def main():
 		a.Wait()
 		said := a.errs.text.String()
 		if x.args == nil {
-			said = withoutLateStart(said, began)
+			said = withoutMachineNotes(said, began)
 		}
 		if code := a.ProcessState.ExitCode(); code != x.code || strings.Count(said, "\n") != len(x.args) {
 			t.Errorf("%s: exit code %d: %s", x.name, code, said)

@@ -19,13 +19,18 @@ import (
 // The exit codes of `dfsctl run` for a task that could not be submitted, and for a cancelled one.
 const runFailed, runCancelled = 125, 130
 
-// withoutLateStart removes the note that `dfsctl run` prints when its task starts late, unless the run was quick.
-func withoutLateStart(errs string, began time.Time) string {
+// withoutMachineNotes removes the notes of `dfsctl run` that depend on the machine: that it cannot run python3, and
+// that the task starts late, unless the run was quick.
+func withoutMachineNotes(errs string, began time.Time) string {
+	errs = noPython.ReplaceAllString(errs, "")
 	if time.Since(began) < 1500*time.Millisecond {
 		return errs
 	}
 	return regexp.MustCompile(`^dfsctl: task \d+ waits:\n(  .*\n)*`).ReplaceAllString(errs, "")
 }
+
+// noPython matches the note that `dfsctl run` prints for scripts where the tests' user cannot have a sandbox.
+var noPython = regexp.MustCompile(`^note: .* runs as Starlark, .* has python3 and a sandbox .*\n`)
 
 // script writes a program and returns its path.
 func script(t *testing.T, text string) string {
@@ -68,6 +73,24 @@ func TestRun(t *testing.T) {
 	}
 }
 
+func TestRunExplainsArguments(t *testing.T) {
+	s := newSidecar(t)
+	program := script(t, "def main(x=1):\n    return x\n")
+	long := `["` + strings.Repeat("x", 20_000) + `"]`
+	for want, args := range map[string][]string{
+		"warning: --args is ignored without --function": {"--args", "[5]", program},
+		"warning: --function is ignored":                {"--function", "main", script(t, "#!/bin/sh\n")},
+		"have 20004 bytes, and may have at most 16384":  {"--function", "main", "--args", long, program},
+	} {
+		if _, _, errs := s.ctl(append([]string{"run"}, args...)...); !strings.Contains(errs, want) {
+			t.Errorf("want %q in: %s", want, errs)
+		}
+	}
+	if _, _, errs := s.ctl("run", "--function", "main", "--args", "[5]", program); strings.Contains(errs, "warning") {
+		t.Error(errs)
+	}
+}
+
 // With --json there is one document on standard output and nothing else, however the task ends.
 func TestRunPrintsADocument(t *testing.T) {
 	s := newSidecar(t)
@@ -82,7 +105,7 @@ func TestRunPrintsADocument(t *testing.T) {
 	} {
 		began := time.Now()
 		code, out, errs := s.ctl(append([]string{"run", "--json"}, x.args...)...)
-		errs = withoutLateStart(errs, began)
+		errs = withoutMachineNotes(errs, began)
 		var d control.TaskInfo
 		if err := json.Unmarshal([]byte(out), &d); err != nil || d.Schema != 1 || d.ExitCode == nil || code != x.code {
 			t.Fatalf("%q: %d %v: %s", x.args, code, err, out)

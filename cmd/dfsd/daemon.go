@@ -86,6 +86,7 @@ var newDaemon = func(ctx context.Context, cfg supervisor.DaemonConfig, log *slog
 		NoBeacon:      cfg.NoBeacon,
 		Capacity:      cfg.Capacity,
 		NoStore:       cfg.NoStore,
+		NoSidecar:     cfg.Plane == "off",
 		CopyLater:     cfg.CopyLater,
 		Vote:          cfg.Vote,
 		Disks:         peerdir.DiskSettings(cfg.Config),

@@ -205,7 +205,7 @@ func (x *trio) isOnlySource() {
 
 // runsTasks submits on Linux. Only the Windows peer takes tasks now.
 func (x *trio) runsTasks() {
-	script := filepath.Join(x.t.TempDir(), "square.py")
+	script := filepath.Join(x.t.TempDir(), "square.star") // a Python script would wait for the writer
 	x.check(os.WriteFile(script, []byte("def main(n):\n    return n * n\n"), 0o644))
 	var task struct{ Peer string }
 	if code := x.reader.CtlJSON(&task, "run", "--function", "main", "--args", "[12]", script); code != 0 ||

@@ -8,13 +8,14 @@ import (
 
 // Task is a program to run. Zero fields mean the default.
 type Task struct {
-	Program  string // source in Starlark or Python, or a script that begins with #!
+	Program  string // source in Python or Starlark, or a script that begins with #!
 	Function string // of the program; "": the program runs as a script
 	Args     []any
 	Peer     string // the only peer that may run it
 	Priority int64
 	Retries  uint64
 	Timeout  time.Duration // default a minute
+	Runtime  string        // such as "starlark"; by default scripts run with python3
 }
 
 func (t Task) fields() Fields {
@@ -24,6 +25,9 @@ func (t Task) fields() Fields {
 	}
 	if t.Args != nil {
 		f["args"] = t.Args
+	}
+	if t.Runtime != "" {
+		f["runtime"] = t.Runtime
 	}
 	if t.Peer != "" {
 		f["peer"] = t.Peer
@@ -45,6 +49,8 @@ type Result struct {
 	Exit    *int            `json:"exit_code"` // nil until it has ended
 	Peer    string          // where it ran
 	Attempt uint64
+
+	WhyStarlark string `json:"why_starlark"` // set if the script runs as Starlark unasked
 }
 
 // Run runs a program, and returns when it has ended. A program that fails is no error.

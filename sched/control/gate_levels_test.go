@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/cluster/level"
 	"dfs/net/fault"
@@ -19,6 +20,13 @@ func (e earlier) Propose(ctx context.Context, op plane.Op) (plane.Result, error)
 		return plane.Result{}, fault.New("log", fault.Unsupported, "this needs format level %d", need)
 	}
 	return e.Peer.Propose(ctx, op)
+}
+
+func (e earlier) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
+	if a.What == plane.AskAbilities {
+		return plane.Reply{Ready: false}, 0, nil
+	}
+	return e.Peer.Ask(ctx, a, fresh)
 }
 
 // Beside members of the first release, everything that it could do works as it did.

@@ -34,6 +34,7 @@ func (t *taskMessages) askOf(f *fields) TaskAsk {
 		Name: f.taskName(), Program: []byte(f.text("program")), Function: field[string](f, "function", false),
 		Args: f.raw("args"), Confidential: f.yes("confidential", false), Priority: f.integer("priority", 0),
 		Retries: f.whole("max_retries", 0), Timeout: f.seconds("timeout"), Owner: protocolUser,
+		Runtime: field[string](f, "runtime", false),
 	}
 	if a.Timeout > time.Minute {
 		a.CPU = Unlimited // the protocol has no field for it, so its default must not end the task before the timeout
@@ -78,10 +79,12 @@ func (t *taskMessages) submitTo(ctx context.Context, a TaskAsk, peer string) (Su
 		return Submitted{}, fault.New("task", fault.Refused, "a confidential task runs on %s, not on %s",
 			t.log.Self(), peer)
 	}
-	op, err := t.submitter.op(ctx, a)
-	if err == nil {
-		err = t.log.checkMember(ctx, "task", peer)
+	if err := t.log.checkMember(ctx, "task", peer); err != nil {
+		return Submitted{}, err
 	}
+	languages := t.submitter.chooser()
+	languages.onlyPeer = peer
+	op, err := t.submitter.op(ctx, a, languages)
 	if err != nil {
 		return Submitted{}, err
 	}
@@ -134,6 +137,9 @@ func summary(x TaskInfo) map[string]any {
 		"task_id": clientName(x), "id": x.ID, "state": x.State, "result": x.Result, "error": nil,
 		"exit_code": x.ExitCode, "peer": x.Peer, "attempt": x.Attempt,
 		"execution_time": x.Execution, "waiting_time": x.Waiting, "turnaround_time": x.Turnaround,
+	}
+	if x.WhyStarlark != "" {
+		a["why_starlark"] = x.WhyStarlark
 	}
 	switch {
 	case x.State != "failed" && x.State != "cancelled":

@@ -15,7 +15,7 @@ func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 	runtime := func(a TaskAsk) string {
 		t.Helper()
 		s := serve(t, windows)
-		op, err := s.submitter.op(t.Context(), a)
+		op, err := s.submitter.op(t.Context(), a, s.submitter.chooser())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -39,16 +39,16 @@ func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 	}
 	command.Runtime = ""
 	python := TaskAsk{Program: []byte("x = 1"), Runtime: "native"}
-	if _, err := serve(t, windows).submitter.op(t.Context(), python); fault.KindOf(err) != fault.Unsupported {
+	if _, err := serve(t, windows).submitter.submit(t.Context(), python); fault.KindOf(err) != fault.Unsupported {
 		t.Errorf("a program waits for a runtime that no peer has: %v", err)
 	}
-	tell(linux, "auto", "starlark", "wasm", "native")
+	tell(linux, "auto", "starlark", "wasm", "native", "python3")
 	for _, x := range []struct {
 		ask  TaskAsk
 		want string
 	}{
 		{command, "native"}, {TaskAsk{Program: []byte("#!/bin/sh\n")}, "native"},
-		{TaskAsk{Program: []byte("x = 1")}, "auto"},
+		{TaskAsk{Program: []byte("x = 1")}, "python3"},
 		{TaskAsk{Program: []byte("\x00asm")}, "wasm"},
 		{TaskAsk{Program: []byte("x = 1"), Runtime: "starlark"}, "starlark"},
 	} {

@@ -69,7 +69,14 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 func (s *Service) Work(w *worker.Worker) {
 	s.submitter.secrets, s.tasks.secrets, s.submitter.mount = w, w, w.Mount
 	s.submitter.ids, s.submitter.readable = w.IDs(), w.Readable
+	s.submitter.abilities = w.Abilities
 	s.outputs.attempts, s.feeder.attempts, s.signals.attempts = w, w, w
+}
+
+// UseStarlark lets the Service recognise Starlark programs. ownName returns a name in a program that only Starlark has,
+// or "". It is passed in so that the clients of this package link no interpreter. Call UseStarlark before Register.
+func (s *Service) UseStarlark(ownName func(program []byte) string) {
+	s.submitter.starlarkName = ownName
 }
 
 // UseDaemon gives the Service a client of the daemon's admin socket. The Service uses it to learn which peers are dead,

@@ -61,6 +61,7 @@ type Submitted struct {
 	Schema int      `json:"schema"`
 	IDs    []string `json:"ids"`
 	Again  bool     `json:"again,omitempty"` // they were submitted before, with the same key
+	Notes  []string `json:"notes,omitempty"` // for people: which scripts run as Starlark unasked, and why
 
 	first uint64
 }
@@ -106,6 +107,9 @@ type TaskInfo struct {
 	Memory       int64           `json:"memory_peak_bytes"`
 	Reasons      []string        `json:"reasons"`             // why it waits, or why this peer runs it
 	Of           string          `json:"result_of,omitempty"` // the earlier task whose result was reused
+
+	Runtime     string `json:"runtime,omitempty"`      // one of plane.Runtimes
+	WhyStarlark string `json:"why_starlark,omitempty"` // if the submitter has not asked for Starlark
 }
 
 // TaskPage limits a list of tasks.
@@ -131,13 +135,14 @@ func first(ts []plane.Task) (t plane.Task) {
 
 // describe converts a stored task to its JSON form.
 func describe(t plane.Task) TaskInfo {
+	options, _ := t.RunOptions()
 	doc := TaskInfo{
 		ID: taskID(t.ID), Name: t.Name, Function: t.Function, Command: t.Command, State: t.State.String(),
 		Owner: plane.OwnerName(t.Owner), Home: t.Home, Peer: t.Peer, Attempt: t.Attempt, Priority: t.Priority,
 		Confidential: t.Private != "", Cause: t.Cause, Result: t.Result, Error: t.Error,
 		Submitted: time.Unix(0, t.Submitted).UTC(),
 		CPU:       time.Duration(t.Used).Seconds(), Expected: time.Duration(t.Expected).Seconds(), Memory: t.Peak,
-		Reasons: []string{},
+		Reasons: []string{}, Runtime: t.Runtime, WhyStarlark: options.WhyStarlark,
 	}
 	if t.ResultFrom != 0 {
 		doc.Of = taskID(t.ResultFrom)

@@ -42,6 +42,7 @@ func (s *submitter) batch(ctx context.Context, b Batch) (Submitted, error) {
 		return all, err
 	}
 	for _, op := range ops {
+		all.Notes = withLanguageNotes(all.Notes, op.Submit)
 		propose := s.propose
 		if op.confidential {
 			propose = s.proposeConfidential
@@ -60,12 +61,12 @@ func (s *submitter) batch(ctx context.Context, b Batch) (Submitted, error) {
 
 // submissions returns the ops for a batch. Neighbours with the same program and owner share an op.
 func (s *submitter) submissions(ctx context.Context, b Batch) (ops []submission, err error) {
-	count := 0
+	count, languages := 0, s.chooser()
 	for i, t := range b.Tasks {
 		if t.File != "" && len(t.Program) == 0 {
 			t.Program = b.Programs[t.File]
 		}
-		op, err := s.op(ctx, t.TaskAsk)
+		op, err := s.op(ctx, t.TaskAsk, languages)
 		if err != nil {
 			return nil, fault.Wrap(fmt.Sprintf("task %d of the batch", i+1), err)
 		}

@@ -28,10 +28,11 @@ func similarityHashes(a TaskAsk) []uint64 {
 // returns nil if the task must run.
 //
 // With --cached, the submitter promises that the result depends only on program, arguments and inputs. Without
-// --cached, a result is reused only if the Starlark runtime has verified that.
-func cacheKey(a TaskAsk, inputs []plane.Input) ([]byte, error) {
-	starlark := a.Runtime == "" || a.Runtime == "auto" || a.Runtime == "starlark"
-	observable := a.Function != "" && len(a.Inputs) == 0 && starlark
+// --cached, a result is reused only if the runtime has verified that. a.Runtime is the chosen language, and user is
+// the user as whom the task runs.
+func cacheKey(a TaskAsk, user *plane.Identity, inputs []plane.Input) ([]byte, error) {
+	verifies := a.Runtime != "native" && a.Runtime != "wasm"
+	observable := a.Function != "" && len(a.Inputs) == 0 && verifies
 	effects := a.Confidential || a.Network || a.Fed || a.Array != nil || a.Out != "" || len(a.After)+len(a.Claims) > 0
 	switch {
 	case a.Cached == nil && (effects || !observable), a.Cached != nil && !*a.Cached:
@@ -42,6 +43,7 @@ func cacheKey(a TaskAsk, inputs []plane.Input) ([]byte, error) {
 	}
 	parts := []string{
 		string(a.Program), a.Function, string(a.Args), a.Runtime, fmt.Sprint(len(a.Command), len(a.Env)),
+		a.Owner, fmt.Sprint(user),
 	}
 	parts = append(append(parts, a.Command...), a.Env...)
 	for i, in := range inputs {

@@ -17,7 +17,7 @@ func TestSameResultDigest(t *testing.T) {
 		change(&a)
 		return a
 	}
-	digests := [][]byte{}
+	digests := [][]byte{must[[]byte](t)(cacheKey(plain, &plane.Identity{UID: 1000}, nil))}
 	for _, x := range []struct {
 		ask    TaskAsk
 		inputs []plane.Input
@@ -25,14 +25,17 @@ func TestSameResultDigest(t *testing.T) {
 		{plain, nil}, {with(func(a *TaskAsk) { a.Args = []byte("[2]") }), nil},
 		{with(func(a *TaskAsk) { a.Function = "other" }), nil},
 		{with(func(a *TaskAsk) { a.Program = append(a.Program, ' ') }), nil},
+		{with(func(a *TaskAsk) { a.Runtime = "python3" }), nil},
+		{with(func(a *TaskAsk) { a.Runtime = "starlark" }), nil},
+		{with(func(a *TaskAsk) { a.Owner = "ann" }), nil},
 		{with(func(a *TaskAsk) { a.Env = []string{"a"} }), nil},
 		{with(func(a *TaskAsk) { a.Cached, a.Command = &yes, []string{"a"} }), nil},
 		{with(func(a *TaskAsk) { a.Cached, a.Inputs = &yes, []string{"/f"} }), file},
 		{with(func(a *TaskAsk) { a.Cached, a.Inputs = &yes, []string{"/f"} }), []plane.Input{{Ino: 1, Written: 6}}},
 		{with(func(a *TaskAsk) { a.Cached, a.Inputs = &yes, []string{"/f"} }), []plane.Input{{Ino: 2, Written: 5}}},
 	} {
-		d, err := cacheKey(x.ask, x.inputs)
-		if again, _ := cacheKey(x.ask, x.inputs); err != nil || len(d) == 0 || !bytes.Equal(d, again) {
+		d, err := cacheKey(x.ask, nil, x.inputs)
+		if again, _ := cacheKey(x.ask, nil, x.inputs); err != nil || len(d) == 0 || !bytes.Equal(d, again) {
 			t.Errorf("%+v: %x %v", x.ask, d, err)
 		}
 		for i, other := range digests {
@@ -50,7 +53,7 @@ func TestSameResultDigest(t *testing.T) {
 		func(a *TaskAsk) { a.After = []string{"1"} }, func(a *TaskAsk) { a.Array = &Array{} },
 		func(a *TaskAsk) { a.Fed = true },
 	} {
-		if d, err := cacheKey(with(runs), nil); d != nil || err != nil {
+		if d, err := cacheKey(with(runs), nil, nil); d != nil || err != nil {
 			t.Errorf("%+v: %x %v", with(runs), d, err)
 		}
 	}
@@ -60,7 +63,7 @@ func TestSameResultDigest(t *testing.T) {
 	} {
 		a := with(refused)
 		a.Cached = &yes
-		if _, err := cacheKey(a, []plane.Input{{Dir: true}}[:len(a.Inputs)]); err == nil {
+		if _, err := cacheKey(a, nil, []plane.Input{{Dir: true}}[:len(a.Inputs)]); err == nil {
 			t.Errorf("%+v is not refused", a)
 		}
 	}

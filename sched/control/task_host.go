@@ -190,18 +190,21 @@ func (h *Host) kv(ctx context.Context, name string, a hostAsk) (any, error) {
 func (h *Host) spawn(ctx context.Context, a hostAsk) (any, error) {
 	t := h.job.Task
 	ask := TaskAsk{
-		Name: t.Name, Program: h.job.Program, Function: a.Function, Args: a.Args, Runtime: t.Runtime, Dir: t.Dir,
+		Name: t.Name, Program: h.job.Program, Function: a.Function, Args: a.Args, Dir: t.Dir,
 		Mount: t.Mount, Priority: t.Priority, Owner: t.Owner, Parent: t.PID, Confidential: t.Private != "",
 	}
 	if most := time.Duration(t.Timeout); most > time.Minute { // a child inherits time limits that exceed the default
 		ask.Timeout, ask.CPU = most, time.Duration(t.CPU)
 	}
-	if a.Program != "" {
-		ask.Program, ask.Name, ask.Runtime = []byte(a.Program), fmt.Sprintf("child of %d", t.ID), ""
-	}
 	orders, _ := t.RunOptions()
+	languages := h.s.submitter.chooser()
+	if a.Program == "" {
+		languages.inherited = &language{t.Runtime, orders.WhyStarlark}
+	} else {
+		ask.Program, ask.Name = []byte(a.Program), fmt.Sprintf("child of %d", t.ID)
+	}
 	ask.Grace, ask.Env = orders.Grace, plane.RunOptions{Umask: orders.Umask}.Variables(nil)
-	doc, err := h.s.submitter.submit(as(ctx, orders.As), ask)
+	doc, err := h.s.submitter.submitWith(as(ctx, orders.As), ask, languages)
 	if err != nil {
 		return nil, err
 	}

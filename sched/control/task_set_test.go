@@ -65,7 +65,7 @@ func TestClosedBatchGetsNoMoreTasks(t *testing.T) {
 	if _, err := s.tasks.closeBatch(asMember(ctx, plane.MemberOwner(1000)), one); err == nil {
 		t.Error("a member has closed the batch of another")
 	}
-	op := must[*plane.Submit](t)(s.submitter.op(ctx, part(1).Tasks[0].TaskAsk))
+	op := must[*plane.Submit](t)(s.submitter.op(ctx, part(1).Tasks[0].TaskAsk, s.submitter.chooser()))
 	late := must[Submitted](t)(s.tasks.unlessClosed(ctx, op, func(context.Context, *plane.Submit) (Submitted, error) {
 		must[Done](t)(s.tasks.closeBatch(ctx, one))
 		return s.submitter.propose(ctx, op)

@@ -25,6 +25,9 @@ type submitter struct {
 	runtimes *peerRuntimes
 	ids      people.IDs
 	readable func(*plane.Identity, string) error // see worker.Readable
+
+	abilities    func() uint64               // see worker.Abilities; nil: this peer runs no tasks
+	starlarkName func(program []byte) string // see Service.UseStarlark; may be nil
 }
 
 func (s *submitter) routes(mux *http.ServeMux) {
@@ -34,25 +37,35 @@ func (s *submitter) routes(mux *http.ServeMux) {
 
 // submit serves "task/submit". It creates one task, or an array: several tasks that differ only in their index.
 func (s *submitter) submit(ctx context.Context, a TaskAsk) (Submitted, error) {
-	op, err := s.op(ctx, a)
+	return s.submitWith(ctx, a, s.chooser())
+}
+
+func (s *submitter) submitWith(ctx context.Context, a TaskAsk, languages *chooser) (Submitted, error) {
+	op, err := s.op(ctx, a, languages)
 	if err != nil {
 		return Submitted{}, err
 	}
+	notes := withLanguageNotes(nil, op)
+	propose := s.propose
 	if a.Confidential {
-		return s.proposeConfidential(ctx, op)
+		propose = s.proposeConfidential
 	}
-	return s.propose(ctx, op)
+	doc, err := propose(ctx, op)
+	if !doc.Again {
+		doc.Notes = notes
+	}
+	return doc, err
 }
 
 // op builds the Submit op for one task or for an array of tasks, and checks that the op is valid.
-func (s *submitter) op(ctx context.Context, a TaskAsk) (op *plane.Submit, err error) {
+func (s *submitter) op(ctx context.Context, a TaskAsk, languages *chooser) (op *plane.Submit, err error) {
 	member := memberOf(ctx)
 	if member != "" {
 		if a, err = s.restrict(ctx, a); err != nil {
 			return nil, err
 		}
 	}
-	spec, err := s.spec(ctx, a)
+	spec, err := s.spec(ctx, a, languages)
 	if err != nil {
 		return nil, err
 	}
@@ -80,16 +93,17 @@ func (s *submitter) op(ctx context.Context, a TaskAsk) (op *plane.Submit, err er
 
 // spec translates a request into a plane.Spec. For that it asks the daemon which peers store the task's input files,
 // and looks up the tasks that the new task must wait for (--after).
-func (s *submitter) spec(ctx context.Context, a TaskAsk) (plane.Spec, error) {
-	runtime, err := s.runtimes.runtime(ctx, a)
+func (s *submitter) spec(ctx context.Context, a TaskAsk, languages *chooser) (plane.Spec, error) {
+	chosen, err := languages.choose(ctx, a)
 	if err != nil {
 		return plane.Spec{}, err
 	}
 	var options plane.RunOptions
 	options, a.Env = plane.SplitOptions(a.Env) // the client may set options, but never the user
 	options.As, options.Grace = identityOf(ctx).Renumbered(s.ids.Users.Drive, s.ids.Groups.Drive), a.Grace
+	a.Runtime, options.WhyStarlark = chosen.runtime, chosen.whyStarlark
 	x := plane.Spec{
-		Name: a.Name, Runtime: runtime, Function: a.Function, Args: a.Args, Command: a.Command,
+		Name: a.Name, Runtime: a.Runtime, Function: a.Function, Args: a.Args, Command: a.Command,
 		Dir: a.Dir, Mount: a.Mount, Out: a.Out,
 		Env:      options.Variables(a.Env),
 		Priority: a.Priority, Estimate: int64(a.Estimate), Retries: a.Retries, Timeout: int64(a.Timeout),
@@ -115,7 +129,7 @@ func (s *submitter) spec(ctx context.Context, a TaskAsk) (plane.Spec, error) {
 	x.Mount = plane.SeenAs(x.Mount)
 	x.Near, x.Input = plane.Nearest(inputs)
 	x.Reads = readDirs(a, inputs)
-	if x.Same, err = cacheKey(a, inputs); err != nil {
+	if x.Same, err = cacheKey(a, options.As, inputs); err != nil {
 		return x, err
 	}
 	for _, id := range a.After {

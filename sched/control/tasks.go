@@ -100,6 +100,7 @@ func (t *tasks) describe(x plane.Task) TaskInfo {
 	if x.Private != "" && t.secrets != nil && x.Home == t.log.Self() {
 		if secret, err := t.secrets.Secret(x.Private); err == nil {
 			x.Name, x.Function, x.Command = secret.Spec.Name, secret.Spec.Function, secret.Spec.Command
+			x.Runtime, x.Env = secret.Spec.Runtime, secret.Spec.Env
 			// The secret has the ending of the last attempt that ended by itself.
 			if secret.Ending != nil && x.State.Ended() && x.Cause == plane.Exited {
 				x.Ending = *secret.Ending

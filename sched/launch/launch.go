@@ -16,6 +16,7 @@ import (
 	"dfs/sched/control"
 	"dfs/sched/plane"
 	"dfs/sched/runner"
+	"dfs/sched/runner/script"
 	"dfs/sched/worker"
 )
 
@@ -27,8 +28,12 @@ type Launcher struct {
 
 var _ worker.Launcher = (*Launcher)(nil)
 
-// New returns a Launcher that runs programs with r. Their calls to the control plane are served by s.
-func New(r *runner.Runner, s *control.Service) *Launcher { return &Launcher{r, s} }
+// New returns a Launcher that runs programs with r. Their calls to the control plane are served by s, which New
+// also teaches to recognise Starlark.
+func New(r *runner.Runner, s *control.Service) *Launcher {
+	s.UseStarlark(script.OwnName)
+	return &Launcher{r, s}
+}
 
 // Runtimes implements worker.Launcher.
 func (s *Launcher) Runtimes() (names []string) {
@@ -36,6 +41,9 @@ func (s *Launcher) Runtimes() (names []string) {
 		if a.Missing == "" {
 			names = append(names, a.Runtime)
 		}
+	}
+	if !slices.Contains(names, runner.Native) { // python3 never runs outside a sandbox
+		names = slices.DeleteFunc(names, func(name string) bool { return name == runner.Python })
 	}
 	if len(names) > 0 {
 		names = append(names, runner.Auto)
@@ -61,6 +69,7 @@ func (s *Launcher) Start(ctx context.Context, j worker.Job) (worker.Process, err
 		Stdout: j.Output.Writer(worker.Stdout), Stderr: j.Output.Writer(worker.Stderr),
 	}
 	job.Umask, job.Notes = options.Umask, options.Notes
+	job.Reusable = len(t.Same) > 0
 	if job.Limits.CPU >= control.Unlimited {
 		job.Limits.Steps = math.MaxUint64 // without a limit on CPU time, do not limit the interpreter's steps either
 	}

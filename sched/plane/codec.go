@@ -90,6 +90,7 @@ var verbs = []func() Op{
 	47: func() Op { return &Lose{} },
 	48: func() Op { return &Prolong{} },
 	49: func() Op { return &CancelAll{} },
+	50: func() Op { return &SetAbilities{} },
 }
 
 // Encode returns the body of a proposal: the tag of the part, the number of the op, and its fields.

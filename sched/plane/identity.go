@@ -26,6 +26,8 @@ type RunOptions struct {
 	Umask *uint32       // nil: that of the daemon
 	Batch BatchName
 	Notes bool // the runner may add notes for people to the standard error of the task
+
+	WhyStarlark string // why a script runs as Starlark although its submitter has not asked for that
 }
 
 // BatchName is common to the tasks that one command has submitted, in however many ops. The zero value is none.
@@ -40,11 +42,13 @@ const (
 	optionUmask = "DFS_TASK_UMASK="
 	optionBatch = "DFS_TASK_BATCH="
 	optionNotes = "DFS_TASK_NOTES=1"
+	optionWhy   = "DFS_TASK_WHY_STARLARK="
 )
 
 func isRunOption(v string) bool {
 	name := v[:strings.IndexByte(v, '=')+1]
-	return name == optionAs || name == optionGrace || name == optionUmask || name == optionBatch || v == optionNotes
+	return name == optionAs || name == optionGrace || name == optionUmask || name == optionBatch ||
+		name == optionWhy || v == optionNotes
 }
 
 // Variables returns env with the options added. It first removes any options that env already has, so that a user
@@ -66,6 +70,9 @@ func (o RunOptions) Variables(env []string) []string {
 	}
 	if o.Batch.Size > 0 {
 		env = append(env, fmt.Sprintf("%s%x/%d", optionBatch, o.Batch.Random, o.Batch.Size))
+	}
+	if o.WhyStarlark != "" {
+		env = append(env, optionWhy+o.WhyStarlark)
 	}
 	if o.Notes {
 		env = append(env, optionNotes)
@@ -89,6 +96,8 @@ func SplitOptions(variables []string) (o RunOptions, env []string) {
 			}
 		} else if text, ok := strings.CutPrefix(v, optionBatch); ok {
 			_, _ = fmt.Sscanf(text, "%x/%d", &o.Batch.Random, &o.Batch.Size) // an error: no size, and so no batch
+		} else if text, ok := strings.CutPrefix(v, optionWhy); ok {
+			o.WhyStarlark = text
 		} else if v == optionNotes {
 			o.Notes = true
 		} else {

@@ -30,6 +30,9 @@ func (o *Submit) fields(f *wire.Fields) {
 }
 
 func (o *Submit) level() uint32 {
+	if slices.ContainsFunc(o.Tasks, func(s Spec) bool { return s.Runtime == Python }) {
+		return level.NoSurprises
+	}
 	if IsMember(o.Owner) {
 		return level.Programs
 	}

@@ -92,7 +92,7 @@ const (
 // Spec and Ending must not change.
 type Spec struct {
 	Name     string   // the program's name, as shown to users
-	Runtime  string   // auto, starlark, native, wasm
+	Runtime  string   // one of Runtimes
 	Function string   // the function of the program to call; "": run the whole program
 	Args     []byte   // the arguments for Function, as a JSON array
 	Command  []string // the command line to run; if a program was submitted, that program's arguments
@@ -189,6 +189,15 @@ func (s *Spec) check() error {
 		}
 		return checkName("task", s.Private)
 	}
+	if len(s.Args) > ArgsMax {
+		err := fault.New("task", fault.TooBig, "the arguments have %d bytes, and may have at most %d", len(s.Args),
+			ArgsMax)
+		return fault.Advise(err, "put the data into a file on the drive, and pass its name")
+	}
+	if len(s.Command) > WordsMax || len(s.Env) > WordsMax {
+		return fault.New("task", fault.TooBig, "a command line may have at most %d words, and as many variables",
+			WordsMax)
+	}
 	if len(s.Args) > 0 {
 		var args []json.RawMessage
 		if err := json.Unmarshal(s.Args, &args); err != nil {
@@ -217,7 +226,10 @@ func (s *Spec) check() error {
 }
 
 // Runtimes has the names of the runtimes. "auto" lets the peer that runs the task choose one of the others.
-var Runtimes = []string{"auto", "starlark", "native", "wasm"}
+var Runtimes = []string{"auto", "starlark", "native", "wasm", Python}
+
+// Python is the runtime of scripts since level.NoSurprises. A peer has it if it has python3 and a sandbox.
+const Python = "python3"
 
 // Ending says how an attempt ended. For a confidential task, the Ending in the log tells only whether the attempt
 // succeeded (ExitCode is 0 or 1) and how long it ran.

@@ -118,7 +118,7 @@ func (w *Worker) reportCapacity(ctx context.Context) {
 func (w *Worker) report() plane.Report {
 	return plane.Report{
 		Slots: uint64(w.o.Slots), Capacity: w.capacity(), OtherLoad: w.meter.OtherLoad(w.cpuTime()),
-		Memory: machine.MemoryFree(), Runtimes: w.abilities(), Gate: w.o.Gate(),
+		Memory: machine.MemoryFree(), Runtimes: w.Abilities(), Gate: w.o.Gate(),
 	}
 }
 

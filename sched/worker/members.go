@@ -9,8 +9,8 @@ import (
 	"dfs/sched/plane"
 )
 
-// abilities returns Report.Runtimes.
-func (w *Worker) abilities() uint64 {
+// Abilities returns Report.Runtimes.
+func (w *Worker) Abilities() uint64 {
 	bits := plane.RuntimesOf(w.o.Launcher.Runtimes()...)
 	if w.o.Mount() == "" {
 		bits |= plane.Unmounted
@@ -33,7 +33,7 @@ func (w *Worker) checkMember(t *plane.Task) error {
 	if o, _ := t.RunOptions(); o.As == nil || o.As.UID == 0 || plane.MemberOwner(o.As.UID) != t.Owner {
 		return fault.New("task", fault.Permission, "it would not run as its owner")
 	}
-	if why := (&plane.Report{Runtimes: w.abilities()}).Lacks(t.Ready()); why != "" {
+	if why := (&plane.Report{Runtimes: w.Abilities()}).Lacks(t.Ready()); why != "" {
 		return fault.New(w.o.Daemon.Self(), fault.Refused, "%s", why)
 	}
 	return nil

@@ -87,8 +87,8 @@ type Process interface {
 // Signaler is a Process whose program receives signals, such as INT.
 type Signaler interface{ Signal(name string) error }
 
-// RuntimeReporter is a Process that may find out only after its start that this machine cannot run the program. For
-// example, a script is first tried as Starlark, and then turns out to need python3, which is not installed.
+// RuntimeReporter is a Process that may find out only after its start that this machine cannot run the program. That
+// happens only to scripts that were submitted below level.NoSurprises, and turn out to need python3.
 type RuntimeReporter interface {
 	// LackedRuntime reports whether the program failed because this machine lacks a runtime, before the program had any
 	// effect. It is then safe to run the task on another machine. Call LackedRuntime after Wait.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 	"dfs/sched/control"
 )
@@ -52,13 +53,23 @@ begins with / is a path on the drive.`,
 		}
 		x.chooseByFile(c, args[0])
 		setVariables(b.Tasks)
-		return planeDo(c, "task/batch", b, func(w io.Writer, d control.Submitted) {
+		return submitBatch(c, b, func(w io.Writer, d control.Submitted) {
 			for _, id := range d.IDs {
 				fmt.Fprintln(w, id)
 			}
 		})
 	}
 	return c
+}
+
+// submitBatch submits the tasks, and prints the answer.
+func submitBatch(c *cobra.Command, b control.Batch, text func(io.Writer, control.Submitted)) error {
+	doc, err := planeAsk[control.Submitted](c, "task/batch", b)
+	if err != nil {
+		return err
+	}
+	noteLanguages(c, doc)
+	return cli.Answer(c, doc, func(w io.Writer) { text(w, doc) })
 }
 
 // setVariables lets the tasks inherit from the caller, and makes them one batch.
@@ -106,9 +117,12 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 			}
 			t.Dir = cmp.Or(dir, t.Dir)
 		}
-		if note := x.confidentialNote(t.File, &t.TaskAsk); note != "" && !slices.Contains(notes, note) {
-			notes = append(notes, note)
-			fmt.Fprintln(c.ErrOrStderr(), note)
+		ask := &t.TaskAsk
+		for _, note := range []string{x.confidentialNote(t.File, ask), ignoredCall(ask, len(t.Args) > 0)} {
+			if note != "" && !slices.Contains(notes, note) {
+				notes = append(notes, note)
+				fmt.Fprintln(c.ErrOrStderr(), note)
+			}
 		}
 		if t.File != "" {
 			t.Program = nil // the program is sent once, in Programs

@@ -163,7 +163,7 @@ func (e *eachRun) detach() error {
 	if err != nil {
 		return err
 	}
-	return planeDo(e.c, "task/batch", ask, func(w io.Writer, d control.Submitted) {
+	return submitBatch(e.c, ask, func(w io.Writer, d control.Submitted) {
 		if len(d.IDs) > 0 {
 			fmt.Fprintln(w, strings.Join(d.IDs, "\n"))
 			note(e.c, "dfsctl task wait --batch "+d.IDs[0]+" waits for all of them")
@@ -206,6 +206,9 @@ func (e *eachRun) submit(client *control.Client, i *interrupt, from, to int) ([]
 	err = client.Ask(e.c.Context(), "task/batch", ask, &doc)
 	if e.closed = fault.KindOf(err) == fault.Stale; e.closed {
 		return nil, nil
+	}
+	if from == 0 { // all parts have the same program
+		noteLanguages(e.c, doc)
 	}
 	return doc.IDs, planeHint(err)
 }

@@ -50,6 +50,10 @@ the task. COMMAND is a program of the system on that peer, or one on the drive. 
 the drive, the task works in the same directory. Without --data, the first of these that lies in a
 mount chooses the peer to ask: the current directory, --input, --out, the program.
 
+A script without a #! line runs with python3. It runs as Starlark with --runtime starlark, or if its
+name ends in .star. It also does, with a note, if it uses a name that only Starlark has, or if no peer
+that may run it has python3 and a sandbox.
+
 --each runs a task for each input: the words after :::, the lines of the file after ::::, or
 the lines of standard input (also from find -print0). In the arguments, --input and --out, {} is
 the input, {.} the input without its extension, {/} its last part, {//} its directory, {/.}
@@ -125,6 +129,7 @@ with --dry-run it has input, number, command and out.`,
 		if err != nil {
 			return runError(err)
 		}
+		noteLanguages(c, doc)
 		if *detach {
 			return cli.Answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
 		}

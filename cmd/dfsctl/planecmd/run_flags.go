@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -41,7 +42,7 @@ func (f *taskFlags) add(c *cobra.Command) {
 		}
 		return nil
 	})
-	s.StringVar(&a.Runtime, "runtime", "auto", strings.Join(plane.Runtimes, ", "))
+	s.StringVar(&a.Runtime, "runtime", "auto", strings.Join(plane.Runtimes, ", ")+"; auto runs scripts with python3")
 	s.Int64Var(&a.Priority, "priority", 0, "higher runs first")
 	f.text(s, "estimate", "",
 		"expected running time, such as 10s, for the discipline sjf "+
@@ -129,6 +130,9 @@ func (f *taskFlags) request(x *Commands, c *cobra.Command, args []string,
 	}
 	ask = f.ask
 	note(c, unsetVariable(ask.Env))
+	if text := ignoredCall(&ask, c.Flags().Changed("args")); text != "" {
+		fmt.Fprintln(c.ErrOrStderr(), text)
+	}
 	ask.Command, ask.Owner, ask.Env = args, owner(), inherit(ask.Env)
 	if ask.Array != nil {
 		ask.Env = append(ask.Env, newBatch(int(ask.Array.Last-ask.Array.First)+1)...)

@@ -28,6 +28,25 @@ func note(c *cobra.Command, text string) {
 	}
 }
 
+// noteLanguages prints which of the submitted scripts run as Starlark unasked.
+func noteLanguages(c *cobra.Command, doc control.Submitted) {
+	for _, text := range doc.Notes {
+		note(c, cli.PrintableText(text))
+	}
+}
+
+// ignoredCall returns a warning if the task will ignore --args or --function.
+func ignoredCall(ask *control.TaskAsk, hasArgs bool) string {
+	byFirstLine := slices.Contains([]string{"", "auto", "native"}, ask.Runtime)
+	switch {
+	case hasArgs && ask.Function == "":
+		return "warning: --args is ignored without --function; name the function, as in --function main"
+	case ask.Function != "" && byFirstLine && bytes.HasPrefix(ask.Program, []byte("#!")):
+		return "warning: --function is ignored for a script with a #! line; if it is Python, add --runtime python3"
+	}
+	return ""
+}
+
 // unreadInput returns a note if in has input, or may get some. It reads nothing, because the input may be meant for the
 // loop of a script.
 func unreadInput(in io.Reader) string {

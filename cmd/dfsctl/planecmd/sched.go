@@ -95,7 +95,8 @@ func schedCache() *cobra.Command {
 		Short: "results of earlier tasks that are used again",
 		Long: `cache keeps results of tasks, so that a function does not run twice with the same arguments.
 This happens by itself for functions whose result depends on the program and the arguments
-alone: functions in Starlark that used no clock and no file, called nothing outside and printed
+alone: functions in Python that import nothing and use only pure builtins and methods, and
+functions in Starlark that used no clock and no file, called nothing outside and printed
 nothing. "dfsctl run --cached" promises the same for any other task; "--cached=false" runs a
 task in any case.`,
 	}, get, set)

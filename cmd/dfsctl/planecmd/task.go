@@ -82,6 +82,11 @@ func taskInfo() *cobra.Command {
 		fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
 		fmt.Fprintf(w, "name\t%s\nowner\t%s at %s\nattempt\t%d\npeer\t%s\n", cli.Printable(t.Name), t.Owner, t.Home,
 			t.Attempt, orDash(t.Peer))
+		if t.WhyStarlark != "" {
+			fmt.Fprintf(w, "runtime\t%s: %s\n", t.Runtime, cli.PrintableText(t.WhyStarlark))
+		} else if t.Runtime != "" {
+			fmt.Fprintf(w, "runtime\t%s\n", t.Runtime)
+		}
 		if t.Function != "" {
 			fmt.Fprintf(w, "function\t%s\n", cli.Printable(t.Function))
 		}

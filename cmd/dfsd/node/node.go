@@ -94,6 +94,7 @@ type Config struct {
 	// After a failure the dead mount stays in place, because another daemon follows and replaces it.
 	KeepMount bool
 	Holder    *holder.Link  // keeps the mount alive for the next daemon; nil: it ends with this one
+	NoSidecar bool          // the control plane is turned off on this peer
 	Guard     []string      // command of the mount's guard; empty: there is none
 	Echo      []string      // command of dfs-echo; likewise
 	Inotify   string        // see drive.Config

@@ -35,7 +35,8 @@ func (n *Node) openAdmin() (err error) {
 	n.mounted.Blocks.Pins = pins
 	n.Pinner = &inspect.Pinner{Files: n.Inspector, Mounted: n.mounted, Cache: n.cache, Pins: pins}
 	n.plane, err = planehost.New(planehost.Parts{ID: n.id, Data: n.data, Log: n.log, State: n.store.Client,
-		Roster: n.roster, Net: n.net, Leading: &n.leading, At: n.Inspector.At})
+		Roster: n.roster, Net: n.net, Leading: &n.leading, At: n.Inspector.At,
+		Mounts: n.cfg.Mount != "", NoSidecar: n.cfg.NoSidecar})
 	if err != nil {
 		return err
 	}

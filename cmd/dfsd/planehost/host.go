@@ -60,6 +60,9 @@ type Host struct {
 	Worker workerHint
 	near   *control.Client // this machine's sidecar
 
+	reported, recorded atomic.Uint64 // this member's abilities: as the sidecar says, and as the state has them
+	unrecorded         chan struct{} // capacity 1: the two may differ
+
 	mu     sync.Mutex
 	alarms map[uint64]alarm
 	fresh  time.Duration // when the local state was last known to be up to date, by clock.Boot
@@ -67,13 +70,15 @@ type Host struct {
 
 // Parts are the parts of a peer that the control plane uses.
 type Parts struct {
-	ID      *identity.Identity
-	Data    *datadir.Dir
-	Log     *slog.Logger
-	State   *statelog.Client
-	Roster  *roster.Roster
-	Net     *peer.Net
-	Leading *atomic.Bool
+	ID        *identity.Identity
+	Data      *datadir.Dir
+	Log       *slog.Logger
+	State     *statelog.Client
+	Roster    *roster.Roster
+	Net       *peer.Net
+	Leading   *atomic.Bool
+	Mounts    bool // this peer is set up to mount the drive
+	NoSidecar bool // it is set up without a control plane
 	// At runs a function on the newest state, with the inode at the end of a path.
 	At func(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error
 }
@@ -95,7 +100,8 @@ var (
 // change of an alarm is missed.
 func New(parts Parts) (*Host, error) {
 	p := &Host{Parts: parts, local: plane.NewLocal(), near: control.NewClient(parts.Data.Path),
-		armed: make(chan struct{}, 1), fresh: clock.Boot(), slowest: parts.Net.Slowest}
+		armed: make(chan struct{}, 1), unrecorded: make(chan struct{}, 1), fresh: clock.Boot(),
+		slowest: parts.Net.Slowest}
 	return p, p.readAlarms()
 }
 
@@ -114,6 +120,9 @@ func (p *Host) Run(ctx context.Context, listen func(dir, name string) (net.Liste
 	localrpc.BoundTo(s, planeConns)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(l) }()
+	var recorder sync.WaitGroup
+	defer recorder.Wait()
+	recorder.Go(func() { p.recordAbilities(ctx) })
 	p.ringAll(ctx)
 	s.Close()
 	if err := <-ended; !errors.Is(err, http.ErrServerClosed) {
@@ -124,6 +133,7 @@ func (p *Host) Run(ctx context.Context, listen func(dir, name string) (net.Liste
 
 // Applied implements state.Subscriber.
 func (p *Host) Applied(a state.Applied) {
+	p.wakeRecorder()
 	for _, c := range a.Changes {
 		what, ok := c.What.(*plane.Change)
 		if !ok {
@@ -146,6 +156,7 @@ func (p *Host) Applied(a state.Applied) {
 
 // Reset implements state.Subscriber.
 func (p *Host) Reset(uint64) {
+	p.wakeRecorder()
 	if err := p.readAlarms(); err != nil {
 		p.Log.Error("cannot read the control plane's alarms", "err", err)
 	}
@@ -288,6 +299,10 @@ func (p *Host) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, t
 	defer r.Close()
 	if at == 0 {
 		return plane.Reply{}, 0, statelog.ErrFetching
+	}
+	if a.What == plane.AskAbilities {
+		reply, err := p.abilities(plane.NewView(r))
+		return reply, age, err
 	}
 	reply, err := plane.NewView(r).Answer(a)
 	if err == nil && a.What == plane.AskGraph {

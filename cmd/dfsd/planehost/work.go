@@ -33,12 +33,16 @@ func (h *workerHint) Address() string { return h.Get().Gate }
 
 // ReportCapacity implements link.Daemon.
 func (p *Host) ReportCapacity(_ context.Context, w plane.Report) error {
+	p.noteAbilities(w)
 	p.Worker.Set(w)
 	return nil
 }
 
 // Rest implements link.Rester.
-func (p *Host) Rest(ctx context.Context, w plane.Report) error { return p.Worker.Rest(ctx, w, &p.hub) }
+func (p *Host) Rest(ctx context.Context, w plane.Report) error {
+	p.noteAbilities(w)
+	return p.Worker.Rest(ctx, w, &p.hub)
+}
 
 // workers returns the last report of every member's sidecar, by name.
 func (p *Host) workers() (all []plane.Report) {

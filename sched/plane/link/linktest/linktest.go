@@ -237,6 +237,9 @@ func (p *Peer) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, t
 		r, err := p.c.input(a.Name)
 		return r, 0, err
 	}
+	if a.What == plane.AskAbilities {
+		return plane.Reply{Ready: true, Reports: p.c.workers()}, 0, nil
+	}
 	r, _ := p.c.m.At(0)
 	defer r.Close()
 	reply, err := plane.NewView(r).Answer(a)

@@ -1,0 +1,86 @@
+package planehost
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/sched/plane"
+)
+
+const recordAgain = 2 * time.Second // pause after a SetAbilities that has failed
+
+// noteAbilities has the abilities in a report of the sidecar recorded, if they are new.
+func (p *Host) noteAbilities(w plane.Report) {
+	runtimes := w.Runtimes &^ plane.Unmounted // the sidecar also sets this bit while the peer starts and stops
+	if !p.Mounts {
+		runtimes |= plane.Unmounted
+	}
+	p.reported.Store(runtimes)
+	p.wakeRecorder()
+}
+
+func (p *Host) wakeRecorder() {
+	if p.reported.Load() != p.recorded.Load() {
+		clock.Wake(p.unrecorded)
+	}
+}
+
+// recordAbilities keeps this member's abilities in the state, until ctx ends. If the level or the member's role does
+// not allow that yet, it looks again after each log entry.
+func (p *Host) recordAbilities(ctx context.Context) {
+	if p.NoSidecar { // no report will replace the abilities of an earlier start
+		p.recorded.Store(math.MaxUint64)
+		p.wakeRecorder()
+	}
+	for clock.Await(ctx, p.unrecorded) {
+		if p.State.Machine.Level() < level.NoSurprises || p.Roster.Role() > cluster.User {
+			continue
+		}
+		runtimes := p.reported.Load()
+		if err := p.record(ctx, runtimes); err != nil {
+			p.Log.Debug("cannot record which programs run here: trying again", "err", err)
+			clock.Sleep(ctx, recordAgain)
+		} else {
+			p.recorded.Store(runtimes)
+		}
+		p.wakeRecorder()
+	}
+}
+
+func (p *Host) record(ctx context.Context, runtimes uint64) error {
+	if err := p.catchUp(ctx); err != nil {
+		return err
+	}
+	r, _ := p.State.Machine.At(0)
+	stored, err := plane.NewView(r).Abilities(p.ID.ID())
+	r.Close()
+	if err != nil || stored == runtimes {
+		return err
+	}
+	_, err = p.Propose(ctx, &plane.SetAbilities{Runtimes: runtimes})
+	return err
+}
+
+// abilities answers plane.AskAbilities.
+func (p *Host) abilities(v plane.View) (plane.Reply, error) {
+	reply := plane.Reply{Ready: p.State.Machine.Level() >= level.NoSurprises}
+	hints := p.Roster.AllHints()
+	for _, m := range p.Roster.View().Peers {
+		if m.Role > cluster.User || m.State == cluster.Draining || m.State == cluster.Lost {
+			continue
+		}
+		runtimes, err := v.Abilities(m.ID)
+		if err != nil {
+			return reply, err
+		}
+		if runtimes == 0 { // the level has just risen, or the member has just joined
+			runtimes = hints[m.ID].Work.Runtimes
+		}
+		reply.Reports = append(reply.Reports, plane.Report{Peer: m.Name, Runtimes: runtimes})
+	}
+	return reply, nil
+}

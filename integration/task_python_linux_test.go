@@ -1,0 +1,207 @@
+package integration
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/cluster/level"
+	"dfs/integration/harness"
+	"dfs/sched/client"
+	"dfs/sched/control"
+)
+
+// The script cafe prints 4 with python3, and 5 as Starlark.
+const cafe = "print(len('café'))\n"
+
+// scriptFile writes a program outside of the drive, and returns its path.
+func scriptFile(t *testing.T, name, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), name)
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// wantRun checks that dfsctl run succeeds, and prints exactly this on both of its outputs.
+func wantRun(t *testing.T, p *harness.Peer, want string, args ...string) {
+	t.Helper()
+	if out, code := p.Ctl(append([]string{"run"}, args...)...); out != want || code != 0 {
+		t.Errorf("%s: run %q: exit code %d and %q, want %q", p.Name(), args, code, out, want)
+	}
+}
+
+// effects is everything that a user sees of a program, except the frames of a traceback.
+type effects struct {
+	output, lastError, files string
+	code                     int
+}
+
+// effectsOf runs a command in a new directory.
+func effectsOf(t *testing.T, dir string, command ...string) effects {
+	t.Helper()
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	var out, errs bytes.Buffer
+	cmd := exec.Command(command[0], command[1:]...)
+	cmd.Dir, cmd.Env = dir, []string{"LANG=C.UTF-8", "HOME=" + t.TempDir()}
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader("Ann\n3\n4\n"), &out, &errs
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		t.Fatal(err)
+	}
+	e := effects{output: out.String(), code: cmd.ProcessState.ExitCode()}
+	e.files = harness.Shell(t, dir, "grep -r '' || :")
+	for line := range strings.Lines(harness.WithoutWaits(errs.String())) {
+		if !strings.HasPrefix(line, "note: if this works in a shell") {
+			// Before Python 3.12, the module traceback makes no suggestions.
+			e.lastError, _, _ = strings.Cut(strings.TrimSpace(line), ". Did you mean")
+		}
+	}
+	return e
+}
+
+func TestPythonTasksAgreeWithPython3(t *testing.T) {
+	harness.Together(t)
+	python := harness.Need(t, "/usr/bin/python3", "python3")
+	text, err := os.ReadFile("testdata/beginners.txt")
+	programs := strings.Split(string(text), "\n-- ")[1:]
+	if err != nil || len(programs) < 100 {
+		t.Fatalf("%d programs: %v", len(programs), err)
+	}
+	programs = append(programs, "saved on Windows\n\uFEFFif True:\r\n    print(len('é'))\r",
+		"saved as Latin-1\n# coding: latin-1\nprint('\xe9')")
+	p := harness.Start(t, 2, harness.Options{}).Peer(1)
+	for _, program := range programs {
+		name, source, _ := strings.Cut(program, "\n")
+		file := scriptFile(t, "program.py", source+"\n")
+		want := effectsOf(t, filepath.Join(t.TempDir(), name), python, file)
+		got := effectsOf(t, p.Path(name), harness.Program("dfsctl"), "run", "--data", p.Data, "-i", file)
+		if got != want {
+			t.Errorf("%s:\nas a task  %+v\nby python3 %+v", name, got, want)
+		}
+	}
+}
+
+// Every way to submit a script chooses the same language, and says so if that is Starlark.
+func TestLanguagesOfScripts(t *testing.T) {
+	harness.Together(t)
+	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane-open"}}).Peer(1)
+	plain, own := scriptFile(t, "plain.py", cafe), scriptFile(t, "own.py", "json.encode(1)\n"+cafe)
+	const why = "it uses json.encode, which Python lacks"
+	const note = "note: own.py runs as Starlark, not with python3: " + why + "\n"
+	wantRun(t, p, "4\n", plain)
+	wantRun(t, p, "4\n", "--confidential", plain)
+	wantRun(t, p, "4\n4\n", "--array", "1-2", plain)
+	wantRun(t, p, "5\n", "--runtime", "starlark", plain)
+	wantRun(t, p, "5\n", scriptFile(t, "plain.star", cafe))
+	wantRun(t, p, note+"5\n5\n", "--array", "1-2", own)
+	batch := scriptFile(t, "batch", fmt.Sprintf(`{"file": %q} {"file": %q} {"file": %[1]q}`, own, plain))
+	for _, args := range [][]string{
+		{"task", "batch", batch}, {"run", "--each", own, ":::", "a", "b"}, {"run", "--detach", own},
+	} {
+		if out, _ := p.Ctl(args...); !strings.HasPrefix(out, note) || strings.Count(out, "Starlark") != 1 {
+			t.Errorf("%q: %s", args, out)
+		}
+	}
+	var info control.TaskInfo
+	p.CtlJSON(&info, "run", "--confidential", own)
+	if out, _ := p.Ctl("task", "info", info.ID); !strings.Contains(out, "starlark: "+why) {
+		t.Errorf("the record is\n%s", out)
+	}
+
+	until(t, "the JSON protocol listens", func() bool { return p.Status().Self.Plane != "" })
+	gate, err := client.Dial(t.Context(), p.Status().Self.Plane, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer gate.Close()
+	for want, task := range map[string]client.Task{
+		"4\n": {Program: cafe}, "5\n": {Program: cafe, Runtime: "starlark"},
+		"5\n" + why: {Program: "json.encode(1)\n" + cafe},
+	} {
+		if r, err := gate.Run(t.Context(), task); err != nil || r.Output+r.WhyStarlark != want {
+			t.Errorf("CPU_TASK %+v: %+v %v", task, r, err)
+		}
+	}
+}
+
+// withoutPython returns a directory with the programs of dfs, whose sidecar finds no python3.
+func withoutPython(t *testing.T) string {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root, to hide python3 from a peer")
+	}
+	const hide = `for f in /usr/bin/python3 /usr/local/bin/python3; do [ ! -e $f ] || mount --bind /dev/null $f; done`
+	wrapper := fmt.Sprintf("#!/bin/sh\nexec unshare -m --propagation slave sh -c '%s; exec \"$0\" \"$@\"' %q \"$@\"\n",
+		hide, harness.Program("dfsplane"))
+	dir := filepath.Dir(scriptFile(t, "dfsplane", wrapper))
+	harness.Shell(t, dir, `chmod +x dfsplane && cp "$0"/dfsd "$0"/dfsctl .`, harness.Program(""))
+	return dir
+}
+
+// Starlark stands in only while no member has python3. A member that is away still counts.
+func TestScriptsWaitForThePeerWithPython(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{From: withoutPython(t)})
+	server, file := c.Peer(1), scriptFile(t, "cafe.py", cafe)
+	const asStarlark = "note: cafe.py runs as Starlark, not with python3: no peer that may run it has python3 and a " +
+		"sandbox (dfsd doctor says what is missing)\n5\n"
+	wantRun(t, server, asStarlark, file)
+	var failed control.TaskInfo
+	server.CtlJSON(&failed, "run", scriptFile(t, "fails.py", "exit(len('café'))"))
+
+	laptop := c.AddFrom(server.Token(), "")
+	laptop.WaitReady()
+	wantRun(t, laptop, "4\n", file)
+	wantRun(t, server, asStarlark, "--confidential", file)
+	if out, code := server.Ctl("task", "retry", failed.ID); code != 0 {
+		t.Fatal(out)
+	}
+	if out, code := server.Ctl("task", "wait", failed.ID); code != 5 {
+		t.Errorf("a retry has changed the language: exit code %d: %s", code, out)
+	}
+
+	laptop.Terminate()
+	server.Terminate() // so that it forgets all gossip
+	server.Restart()
+	id := begin(server, file)
+	laptop.Restart()
+	if out, _ := server.Ctl("task", "logs", "-f", id); out != "4\n" {
+		t.Errorf("task %s printed %q", id, out)
+	}
+
+	laptop.Terminate()
+	laptop.Up("--plane", "off")
+	until(t, "a member without a control plane no longer counts", func() bool {
+		return strings.Contains(begin(server, file), "runs as Starlark")
+	})
+}
+
+// Beside a peer of 0.6.0, both versions run a script as that release does. Afterwards it is Python.
+func TestScriptsBesideAnOlderPeer(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{From: harness.Releases[5].Programs(t)})
+	old := c.Peer(1)
+	updated := c.AddFrom(old.Token(), "")
+	c.WaitHealthy()
+	file, letters := scriptFile(t, "cafe.py", cafe), scriptFile(t, "letters.py", "print([c for c in 'ab'])")
+	for _, p := range c.Peers() {
+		for _, here := range []string{"--confidential=false", "--confidential"} {
+			wantRun(t, p, "5\n", here, file)
+			wantRun(t, p, "['a', 'b']\n", here, letters)
+		}
+	}
+	wantRun(t, updated, "4\n", "--runtime", "python3", file)
+	old.Terminate()
+	old.From = ""
+	old.Restart()
+	for _, p := range c.Peers() {
+		until(t, "the new level begins", func() bool { return p.Status().Cluster.FormatLevel >= level.NoSurprises })
+		wantRun(t, p, "4\n", file)
+	}
+}

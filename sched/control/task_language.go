@@ -1,0 +1,176 @@
+package control
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"path"
+	"slices"
+	"strings"
+
+	"dfs/net/fault"
+	"dfs/sched/plane"
+)
+
+// language is the runtime that is stored in a task.
+type language struct {
+	runtime     string
+	whyStarlark string // see plane.RunOptions
+}
+
+const noPython = "no peer that may run it has python3 and a sandbox (dfsd doctor says what is missing)"
+
+// chooser chooses the languages for the tasks of one request. A batch has thousands of them, so the chooser asks the
+// daemon only once, and parses each program only once.
+type chooser struct {
+	*submitter
+	onlyPeer  string    // the only peer that may run the tasks; "": any
+	inherited *language // of the task that spawns its own program
+
+	members *plane.Reply      // the answer to plane.AskAbilities; nil until it is needed
+	names   map[string]string // results of starlarkName, by program
+}
+
+func (s *submitter) chooser() *chooser { return &chooser{submitter: s, names: map[string]string{}} }
+
+// choose returns the language of a task.
+func (c *chooser) choose(ctx context.Context, a TaskAsk) (language, error) {
+	if c.inherited != nil {
+		return *c.inherited, nil
+	}
+	a.Runtime = runtimeName(a.Runtime)
+	if a.Runtime == plane.Python && len(a.Program) == 0 {
+		return language{}, fault.New("task submit", fault.Invalid, "python3 runs a program, no command line")
+	}
+	if !mayBePython(a) {
+		return c.byType(ctx, a)
+	}
+	if err := c.askMembers(ctx); err != nil {
+		return language{}, err
+	}
+	if c.members.Ready {
+		return c.forScript(ctx, a)
+	}
+	if a.Runtime == plane.Python { // some members know only the older name
+		a.Runtime = "native"
+	}
+	return c.byType(ctx, a)
+}
+
+// byType returns the language of a task without a look at its source.
+func (c *chooser) byType(ctx context.Context, a TaskAsk) (language, error) {
+	runtime, err := c.runtimes.runtime(ctx, a)
+	return language{runtime: runtime}, err
+}
+
+// forScript chooses between python3 and Starlark.
+func (c *chooser) forScript(ctx context.Context, a TaskAsk) (language, error) {
+	open := a.Runtime == "auto" && a.Columns == 0 // Starlark cannot use a terminal
+	if open {
+		// In the JSON protocol, the name is a task_id and not that of a file.
+		if a.Owner != protocolUser && strings.EqualFold(path.Ext(a.Name), ".star") {
+			return language{runtime: "starlark"}, nil
+		}
+		if name := c.nameIn(a.Program); name != "" {
+			return language{"starlark", "it uses " + name + ", which Python lacks"}, nil
+		}
+	}
+	switch {
+	case c.someoneRuns(a, plane.Python):
+		return language{runtime: plane.Python}, nil
+	case a.Runtime == plane.Python:
+		return language{}, fault.New("task submit", fault.Unsupported, noPython)
+	case !open:
+		return c.byType(ctx, a)
+	case !c.someoneRuns(a, "starlark"): // the task has to wait in either language
+		return language{runtime: plane.Python}, nil
+	}
+	return language{"starlark", noPython}, nil
+}
+
+// runtimeName returns a name of plane.Runtimes for its usual spellings.
+func runtimeName(text string) string {
+	name := strings.ToLower(cmp.Or(text, "auto"))
+	if name == "python" {
+		return plane.Python
+	}
+	return name
+}
+
+// mayBePython reports whether the program of a task is a script for which python3 is not ruled out.
+func mayBePython(a TaskAsk) bool {
+	if a.Runtime != "auto" && a.Runtime != "native" {
+		return a.Runtime == plane.Python
+	}
+	forWindows := bytes.HasPrefix(a.Program, []byte("MZ")) && bytes.IndexByte(a.Program, 0) >= 0
+	return !forWindows && neededRuntime(TaskAsk{Program: a.Program}) == "auto"
+}
+
+// nameIn returns a name that makes program Starlark, or "".
+func (c *chooser) nameIn(program []byte) string {
+	name, known := c.names[string(program)]
+	if !known && c.starlarkName != nil {
+		name = c.starlarkName(program)
+		c.names[string(program)] = name
+	}
+	return name
+}
+
+// askMembers sets c.members.
+func (c *chooser) askMembers(ctx context.Context) error {
+	if c.members != nil {
+		return nil
+	}
+	ask := plane.Ask{What: plane.AskAbilities}
+	r, _, err := c.log.Ask(ctx, ask, false)
+	if err != nil || !r.Ready { // this peer's state may be from before the level has risen
+		r, err = c.log.askFresh(ctx, ask)
+	}
+	if err != nil && fault.KindOf(err) != fault.Invalid { // a daemon of an earlier version does not know the question
+		return err
+	}
+	self := c.log.Self()
+	for i, w := range r.Reports {
+		if w.Peer == self && c.abilities != nil { // a sidecar that has just started is not in the state yet
+			r.Reports[i].Runtimes = c.abilities()
+		}
+	}
+	c.members = &r
+	return nil
+}
+
+// someoneRuns reports whether some member, awake or not, could run a task with this runtime.
+func (c *chooser) someoneRuns(a TaskAsk, runtime string) bool {
+	only := c.onlyPeer
+	if a.Confidential {
+		only = c.log.Self()
+	}
+	t := plane.Task{Owner: a.Owner,
+		Spec: plane.Spec{Runtime: runtime, Network: a.Network, Dir: a.Dir, Out: a.Out, Reads: a.Inputs}}
+	return slices.ContainsFunc(c.members.Reports, func(w plane.Report) bool {
+		switch {
+		case w.Lacks(t.Ready()) != "":
+			return false
+		case only != "":
+			return w.Peer == only
+		}
+		return !t.OnDrive() || w.Runtimes&plane.Unmounted == 0
+	})
+}
+
+// withLanguageNotes adds a note for each script of op that runs as Starlark although nobody has asked for that.
+func withLanguageNotes(notes []string, op *plane.Submit) []string {
+	for i := range op.Tasks {
+		options, _ := op.Tasks[i].RunOptions()
+		if options.WhyStarlark == "" || len(notes) == notesMax {
+			continue
+		}
+		note := op.Tasks[i].Name + " runs as Starlark, not with python3: " + options.WhyStarlark
+		if !slices.Contains(notes, note) {
+			notes = append(notes, note)
+		}
+	}
+	return notes
+}
+
+const notesMax = 20 // of one request

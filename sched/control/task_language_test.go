@@ -1,0 +1,70 @@
+package control
+
+import (
+	"testing"
+
+	"dfs/sched/plane"
+	"dfs/sched/plane/link/linktest"
+	"dfs/sched/worker"
+)
+
+// besidePython returns the Service of a peer without python3. The only peer with python3 is away, has no mount, and
+// takes no tasks of a task group.
+func besidePython(t *testing.T) *Service {
+	c := linktest.New(t)
+	for name, runtimes := range map[string]uint64{
+		"server": plane.RuntimesOf("starlark", "native") | plane.WholeSandbox,
+		"laptop": plane.RuntimesOf("starlark", "native", plane.Python) | plane.Unmounted,
+	} {
+		if err := c.Peer(name).ReportCapacity(t.Context(), plane.Report{Runtimes: runtimes}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.Peer("laptop").Cut(true)
+	return serve(t, c.Peer("server"))
+}
+
+func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
+	s := besidePython(t)
+	python, standIn, refused := language{runtime: plane.Python}, language{"starlark", noPython}, language{}
+	for _, x := range []struct {
+		ask  TaskAsk
+		peer string
+		want language
+	}{
+		{TaskAsk{}, "", python},
+		{TaskAsk{}, "laptop", python},
+		{TaskAsk{}, "server", standIn},
+		{TaskAsk{Confidential: true}, "", standIn},
+		{TaskAsk{Dir: "/"}, "", standIn},
+		{TaskAsk{Owner: plane.MemberOwner(1000)}, "", standIn},
+		{TaskAsk{Owner: plane.MemberOwner(1000), Network: true}, "", python}, // no peer takes it in any language
+		{TaskAsk{Runtime: "native"}, "", python},
+		{TaskAsk{Columns: 80}, "", python},
+		{TaskAsk{Name: "A.STAR"}, "", language{runtime: "starlark"}},
+		{TaskAsk{Name: "a.star", Runtime: "Python"}, "", python},
+		{TaskAsk{Runtime: "python3"}, "server", refused},
+	} {
+		languages := s.submitter.chooser()
+		languages.onlyPeer, x.ask.Program = x.peer, []byte("x = 1")
+		if got, err := languages.choose(t.Context(), x.ask); got != x.want || (err != nil) != (x.want == refused) {
+			t.Errorf("%+v for %q: %v %v, want %v", x.ask, x.peer, got, err, x.want)
+		}
+	}
+}
+
+func TestAChildWithTheSameProgramKeepsTheLanguage(t *testing.T) {
+	s := besidePython(t)
+	for _, parent := range []language{{"starlark", noPython}, {runtime: plane.Python}, {runtime: "auto"}} {
+		env := plane.RunOptions{WhyStarlark: parent.whyStarlark}.Variables(nil)
+		host := s.NewHost(worker.Job{Program: []byte("x = 1"),
+			Task: plane.Task{Spec: plane.Spec{Name: "a.star", Runtime: parent.runtime, Env: env}}})
+		for program, want := range map[string]language{"": parent, "y = 2": {runtime: plane.Python}} {
+			id := must[any](t)(host.spawn(t.Context(), hostAsk{Program: program}))
+			child := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: id.(string)}))
+			if got := (language{child.Runtime, child.WhyStarlark}); got != want {
+				t.Errorf("%v spawns %q as %v", parent, program, got)
+			}
+		}
+	}
+}
