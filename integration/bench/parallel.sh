@@ -24,7 +24,8 @@ fi
   echo "one command, until its end is known|ms|$(figure task_command_p50)|$latency"
   echo "one function, until its result is known|ms|$(figure task_starlark_p50)|-"
   echo "many commands|a second|$(figure task_command_rate)|$rate"
-  echo "many functions|a second|$(figure task_rate)|-"
+  echo "many functions with python3|a second|$(figure task_python3_rate)|-"
+  echo "many functions as Starlark|a second|$(figure task_rate)|-"
   echo "processor time of a command|ms|$(figure task_command_cpu)|$cpu"
   echo "processor time of a function|ms|$(figure task_cpu)|-"
 } | column -t -s '|'

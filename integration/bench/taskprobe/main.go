@@ -1,6 +1,7 @@
 // Command taskprobe measures how fast a cluster runs programs. bench.sh calls it.
 //
 //	taskprobe DATA [PID...]    asks the sidecar of that data directory; the processes are those of all peers
+//	taskprobe -rates DATA      measures only the rates of functions in both languages
 //
 // It prints lines of the form "name value unit". The first figures are the times from submitting a task to having its
 // result, one task after the other: for a function in a warm Starlark worker, for a new sandboxed python3, and for a
@@ -11,6 +12,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"os"
 	"slices"
@@ -27,6 +29,7 @@ const (
 	python   = 100
 	command  = 100
 	many     = 2_000 // number of functions at once
+	pythons  = 300   // the same with python3
 	commands = 300   // number of commands at once
 	readers  = 16    // that wait for the results of many tasks
 	within   = 5 * time.Minute
@@ -104,16 +107,25 @@ func rate(ctx context.Context, c *control.Client, name string, task func(int) co
 }
 
 func main() {
-	if len(os.Args) < 2 {
+	onlyRates := flag.Bool("rates", false, "measure only the rates of functions")
+	flag.Parse()
+	if flag.NArg() == 0 {
 		die(fmt.Errorf("want a data directory"))
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
-	c, pids := control.NewClient(os.Args[1]), os.Args[2:]
+	c, pids := control.NewClient(flag.Arg(0)), flag.Args()[1:]
 	function := func(x int) control.TaskAsk { return square("starlark", x) }
+	inPython := func(x int) control.TaskAsk { return square("native", x) } // a name that all releases know
+	if *onlyRates {
+		rate(ctx, c, "starlark_", function, many, pids)
+		rate(ctx, c, "python3_", inPython, pythons, pids)
+		return
+	}
 	latency(ctx, c, "starlark", function, starlark)
-	latency(ctx, c, "python3", func(x int) control.TaskAsk { return square("native", x) }, python)
+	latency(ctx, c, "python3", inPython, python)
 	latency(ctx, c, "command", nothing, command)
 	rate(ctx, c, "", function, many, pids)
+	rate(ctx, c, "python3_", inPython, pythons, pids)
 	rate(ctx, c, "command_", nothing, commands, pids)
 }
