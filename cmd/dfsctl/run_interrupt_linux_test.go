@@ -70,7 +70,7 @@ def main():
 		x.end(a)
 		io.Copy(io.Discard, a.out) // an error: it is closed
 		a.Wait()
-		said := a.errs.text.String()
+		said := noPython.ReplaceAllString(a.errs.text.String(), "")
 		if x.args == nil {
 			said = withoutMachineNotes(said, began)
 		}
