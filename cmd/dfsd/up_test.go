@@ -176,11 +176,13 @@ func TestCrashedDaemonIsStartedAgain(t *testing.T) {
 func TestCrashedSidecarIsStartedAgain(t *testing.T) {
 	dir, crashes := programs(t), t.TempDir()
 	t.Setenv(planeCrash, crashes)
-	start(t, dir, "", args("up", filepath.Join(t.TempDir(), "data"))...)
+	r := start(t, dir, "", args("up", filepath.Join(t.TempDir(), "data"))...)
 	eventually(t, "another sidecar", func() bool {
 		_, err := os.Stat(filepath.Join(crashes, "second"))
 		return err == nil
 	})
+	r.cmd.Process.Signal(os.Interrupt) // or the sidecar makes its socket while the directory is being removed
+	r.end(t)
 }
 
 // A killed daemon has printed no reason, so its supervisor does.
