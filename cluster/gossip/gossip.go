@@ -204,7 +204,7 @@ const driftRounds = 5
 func (g *Gossip) SetReport(r Report) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if old := g.report; r.NoLeader != old.NoLeader || r.Stalled != old.Stalled || r.Surveying != old.Surveying ||
+	if old := g.report; r.NoLeader != old.NoLeader || r.Stalled != old.Stalled || r.Unchecked() != old.Unchecked() ||
 		(r.Bad > 0) != (old.Bad > 0) || r.DiskTrouble != old.DiskTrouble || r.Unverified != old.Unverified {
 		clock.Wake(g.urgent)
 	}

@@ -219,3 +219,6 @@ func thousandths(f float64) uint64 {
 	}
 	return uint64(min(math.Round(f*1000), 1e9))
 }
+
+// Unchecked reports whether the peer may lack replicas without knowing it. The first report of a start is empty.
+func (r Report) Unchecked() bool { return r.Surveying || r == Report{} }

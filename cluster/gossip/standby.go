@@ -18,6 +18,8 @@ const (
 	checkInEvery = 15 * time.Second
 	checkInLate  = 3 * time.Second // after this further time, the other side calls
 	checkInTries = 2               // the first may only find that an old connection is dead
+
+	starterWithin = time.Second // Refresh waits so long for a peer that has just started
 )
 
 // Kinds of the messages for Serve. They need level.Programs.
@@ -60,11 +62,15 @@ func (g *Gossip) awaitStandby(ctx context.Context, on bool) bool {
 	return ctx.Err() == nil
 }
 
-// Refresh renews the hints that are old because of a standby, and reports whether there were any.
+// Refresh renews the hints that are old because of a standby or a start, and reports whether there were any.
 func (g *Gossip) Refresh(ctx context.Context) bool {
-	return g.checkInWith(ctx, func(h *heard) bool {
+	resting := g.checkInWith(ctx, func(h *heard) bool {
 		return h.direct && (h.standby || !h.slow) && time.Since(h.answered) > g.o.Refresh
 	})
+	ctx, cancel := context.WithTimeout(ctx, starterWithin)
+	defer cancel()
+	starting := g.checkInWith(ctx, func(h *heard) bool { return h.up && !h.suspect && !h.slow && h.report.Unchecked() })
+	return resting || starting
 }
 
 // checkInWith checks in with the chosen peers, waits for the results, and reports whether there were any.

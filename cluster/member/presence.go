@@ -46,6 +46,8 @@ type Presence struct {
 	Awaits  func() bool                 // whether a missing disk may soon be back, with its room
 	Round   func(context.Context) error // called before each regular report; an error ends the daemon
 
+	updating clock.Mutex // keeps an older measurement or hint from replacing a newer one
+
 	troubled string // used only by Run: the last reported problem
 	full     bool   // used only by Run: the last report said that no more data fits
 }
@@ -74,9 +76,20 @@ func (p *Presence) Run(ctx context.Context) error {
 	}
 }
 
-// publish reports this peer's condition to the others.
+// publish reports this peer's condition to the others, and logs its changes.
 func (p *Presence) publish() {
 	awaits := p.Awaits() // before the measurement, which may lack a disk that is just coming back
+	own := p.Report()
+	if self, _ := p.Roster.Member(p.ID); own.Trouble == "" && !self.NoStore && !awaits {
+		p.tellFull(own.Capacity-own.Reserve-own.Stored+p.Trash(), own.Capacity)
+	}
+	p.tellTrouble(own.Trouble) // last, because the log may be a file on a disk that does not answer
+}
+
+// Report measures this peer's condition now, and gives it to the gossip and the roster.
+func (p *Presence) Report() roster.Hints {
+	p.updating.Lock()
+	defer p.updating.Unlock()
 	own := p.own()
 	report := gossip.Report{
 		Free:     own.Free,
@@ -102,13 +115,10 @@ func (p *Presence) publish() {
 		DiskTrouble: own.DiskTrouble,
 		Waits:       own.Waits,
 	}
-	if self, _ := p.Roster.Member(p.ID); own.Trouble == "" && !self.NoStore && !awaits {
-		p.tellFull(own.Capacity-own.Reserve-own.Stored+p.Trash(), own.Capacity)
-	}
 	report.SetAddrs(p.Location.Addrs())
 	p.Gossip.SetReport(report)
 	p.hint(own)
-	p.tellTrouble(own.Trouble) // last, because the log may be a file on a disk that does not answer
+	return own
 }
 
 // own measures this peer's condition.
@@ -183,9 +193,13 @@ func (p *Presence) trouble(free int64) string {
 }
 
 // Heard updates the roster from the newest reports.
-func (p *Presence) Heard() { p.hint(p.own()) }
+func (p *Presence) Heard() {
+	p.updating.Lock()
+	defer p.updating.Unlock()
+	p.hint(p.own())
+}
 
-// Refresh renews the hints that are old because of a standby.
+// Refresh renews the hints that are old because of a standby or a start.
 func (p *Presence) Refresh(ctx context.Context) {
 	if p.Gossip.Refresh(ctx) {
 		p.Heard()
@@ -215,7 +229,7 @@ func (p *Presence) hint(own roster.Hints) {
 			Stalled: h.Report.Stalled && h.Seen != cluster.Dead, Secrecy: h.Report.Secrecy, Reserve: h.Report.Reserve,
 			Version: h.Report.Version, Waits: h.Report.Waits, Unverified: h.Report.Unverified,
 			Unreadable: int64(h.Report.Unreadable), DiskTrouble: h.Report.DiskTrouble,
-			Surveying: h.Report.Surveying || h.Report == gossip.Report{}} // the first one of a start is empty
+			Surveying: h.Report.Unchecked()}
 	}
 	all[p.ID] = own
 	p.Roster.SetHints(all)

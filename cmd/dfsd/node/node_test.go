@@ -209,6 +209,21 @@ func TestOnePeerStartsServesStopsAndStartsAgain(t *testing.T) {
 	})
 }
 
+// The first write comes before the gossip has spread the first report of the new peer.
+func TestFirstWriteKeepsANewDriveHealthy(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		dir := t.TempDir()
+		a := up(t, filepath.Join(dir, "a"))
+		up(t, filepath.Join(dir, "b"), a.token())
+		a.until("all is well", func() bool { s, _ := a.Status(t.Context()); return s.Cluster.Health == admin.Healthy })
+		a.write("f", content(4))
+		s, err := a.Status(t.Context())
+		if err != nil || s.Cluster.Health != admin.Healthy {
+			t.Errorf("%s: %s, %v", s.Cluster.Health, s.Cluster.Reason, err)
+		}
+	})
+}
+
 // This test has real sockets and the real clock.
 func TestTwoPeers(t *testing.T) {
 	t.Parallel()

@@ -157,7 +157,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		transfers.Run("transfers", n.Keeper.Run)
 	}
 	n.upkeep.SurveyBriefly(ctx)
-	n.presence.Heard()
+	n.presence.Report()
 	n.started.Store(true)
 	n.log.Info("serving", "peer", n.id.ID().Short(), "listen", n.net.Addr(), "mount", n.cfg.Mount)
 	<-ctx.Done()
