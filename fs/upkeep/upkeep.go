@@ -82,6 +82,7 @@ type Upkeep struct {
 	dropper    repair.Dropper
 	sweeper    repair.Sweeper
 	sweepSaved time.Time
+	looking    atomic.Bool // lookAtClaims runs
 	tellers    *badReplicaReports
 
 	Synced    atomic.Uint64 // all data stored for commits up to this index is on disk
@@ -252,6 +253,10 @@ func (u *Upkeep) SurveyBriefly(ctx context.Context) {
 // lookAtClaims checks that the store has the extents that new commits name, and continues the survey. It reports
 // whether all new ones were checked.
 func (u *Upkeep) lookAtClaims(ctx context.Context) (done bool) {
+	if u.looking.Swap(true) { // SurveyBriefly runs beside the regular calls
+		return false
+	}
+	defer u.looking.Store(false)
 	lost, err := 0, error(nil)
 	for end := time.Now().Add(surveySlice); ; {
 		var n int
