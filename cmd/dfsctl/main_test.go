@@ -92,8 +92,13 @@ func TestStatus(t *testing.T) {
 			{Name: "old"}, {Name: "c", PrivateKey: admin.KeyPlain}}
 	})
 	if _, out, _ = b.ctl(t, "status", "--data", b.data); !strings.Contains(out, "a key file on b\n") ||
-		!strings.Contains(out, "separated from identity/ on a, c (dfsd lock)\n") {
+		!strings.Contains(out, "the files on a, c, because the key is stored there too (dfsd lock protects it)\n") {
 		t.Errorf("private keys: %s", out)
+	}
+	b.fake.Change(func(s *admin.Status) { s.Space = &admin.SpaceStatus{UsedBytes: 2500, FreeBytes: 63_400_000_000} })
+	_, out, _ = b.ctl(t, "status", "--data", b.data)
+	if !strings.Contains(out, "\nspace for files: 63.4 GB free, 2.5 kB used\n") {
+		t.Errorf("space: %s", out)
 	}
 }
 

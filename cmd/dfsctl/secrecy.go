@@ -22,7 +22,7 @@ func privateKeysText(w io.Writer, st admin.Status) {
 		fmt.Fprintf(w, "the private key is locked with a passphrase or a key file on %s\n", strings.Join(locked, ", "))
 	}
 	if plain := names[admin.KeyPlain]; len(plain) > 0 {
-		fmt.Fprintf(w, "encryption protects only disks that were separated from identity/ on %s (dfsd lock)\n",
-			strings.Join(plain, ", "))
+		fmt.Fprintf(w, "a thief could read the files on %s, because the key is stored there too "+
+			"(dfsd lock protects it)\n", strings.Join(plain, ", "))
 	}
 }

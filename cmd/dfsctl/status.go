@@ -143,7 +143,11 @@ func statusText(w io.Writer, st admin.Status) {
 		farText(w, st, p)
 	}
 	ownDisksText(w, st.Self.Disks, time.Now())
-	fmt.Fprintf(w, "\ncopies %d", st.Cluster.Copies)
+	fmt.Fprintln(w)
+	if s := st.Space; s != nil && st.Self.Ready {
+		fmt.Fprintf(w, "space for files: %s free, %s used\n", cluster.Bytes(s.FreeBytes), cluster.Bytes(s.UsedBytes))
+	}
+	fmt.Fprintf(w, "copies %d", st.Cluster.Copies)
 	if st.Repair.ExtentsBelowTarget > 0 {
 		fmt.Fprintf(w, "; below their layout: %d extents, %s", st.Repair.ExtentsBelowTarget,
 			cluster.Bytes(st.Repair.BytesBelowTarget))
