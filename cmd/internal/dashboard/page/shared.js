@@ -261,7 +261,7 @@ let prefix = '' // of the keys that are shown
 let typing
 
 export default {
-  title: 'Shared',
+  title: 'Keys & queues',
   docs: () => [prefix ? 'keys:' + prefix : 'keys', 'queues', 'sems', 'bank', 'deadlock', 'graph'],
   open({ query }) {
     prefix = query.get('keys') ?? ''
@@ -270,7 +270,7 @@ export default {
     const stuck = s.deadlock?.deadlocked ?? []
     const edges = s.graph?.edges ?? []
     return [
-      h('h1', null, 'Shared objects'),
+      h('h1', null, 'Keys, queues and semaphores'),
       h('p', { class: 'lead faint' }, 'What programs on all machines share.'),
       stuck.length > 0 &&
         h(
