@@ -84,6 +84,9 @@ func (l Layout) With(text string) (Layout, error) {
 	for part := range strings.SplitSeq(text, ",") {
 		key, value, ok := strings.Cut(strings.TrimSpace(part), "=")
 		key, value = strings.TrimSpace(key), strings.TrimSpace(value)
+		if key == "replicas" {
+			key = "copies"
+		}
 		if !ok || seen[key] || key == "ec" && seen["copies"] || key == "copies" && seen["ec"] {
 			return Layout{}, fault.New("layout", fault.Invalid, "%q: name each of them once, as key=value; %s",
 				part, known)

@@ -16,6 +16,7 @@ import (
 func TestParseLayout(t *testing.T) {
 	for text, want := range map[string]Layout{
 		"copies=3,policy=least-stored,unit=512,zones=2": {Copies: 3, Policy: LeastStored, UnitBlocks: 1, Zones: 2},
+		"replicas=3":                        {Copies: 3},
 		"unit=64K":                          {UnitBlocks: 128},
 		"unit=64KiB":                        {UnitBlocks: 128},
 		"unit=4M":                           {},
@@ -36,6 +37,7 @@ func TestParseLayoutRefuses(t *testing.T) {
 		"unit=513", "unit=8M", "unit=4G", "unit=99999999999999999999K", "zones=x",
 		"ec=4", "ec=1+1", "ec=4+0", "ec=40+2", "ec=4+2+1",
 		"copies=2,ec=4+2", "ec=4+2,copies=2", "color=red", "copies=2,,zones=1", "Copies=2",
+		"copies=2,replicas=3", "replicas=2,ec=4+2",
 	} {
 		if got, err := ParseLayout(text); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%q: %+v, %v", text, got, err)

@@ -122,7 +122,7 @@ when it has not changed for an hour, or at once by "dfsctl layout convert".
 		Args:    cobra.MinimumNArgs(2),
 	}
 	set.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
-		layout := plainLayout(args[1:])
+		layout := human.PlainLayout(args[1:]...)
 		doc, err := client.SetLayout(c.Context(), path, layout)
 		if err != nil {
 			return x.pathHint(c, client, args[0], err)
@@ -138,26 +138,6 @@ when it has not changed for an hour, or at once by "dfsctl layout convert".
 	})
 	return cli.Group(&cobra.Command{Use: "layout", Short: "copies, parity, policy and unit of a directory"}, get, set,
 		x.layoutPlan(), x.layoutConvert())
-}
-
-// plainLayout returns typed settings in the spelling that the daemon reads. It leaves mistakes for the daemon to name.
-func plainLayout(args []string) string {
-	parts := human.SplitSettings(human.JoinSettings(args))
-	for i, part := range parts {
-		name, value, assigned := strings.Cut(part, "=")
-		switch name = human.Keyword.Respell(name); name {
-		case "unit":
-			if n, err := human.ParseSize(value); err == nil {
-				value = fmt.Sprint(n)
-			}
-		case "copies", "policy", "commit":
-			value = human.Keyword.Respell(value)
-		}
-		if assigned {
-			parts[i] = name + "=" + value
-		}
-	}
-	return strings.Join(parts, ",")
 }
 
 func layoutLines(w io.Writer, l admin.Layout) {

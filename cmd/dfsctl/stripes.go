@@ -12,6 +12,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -26,7 +27,7 @@ It also shows how many peers may fail at the same time, and how much must be rea
 		Args:    cobra.MinimumNArgs(2),
 	}
 	c.RunE = x.onPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
-		doc, err := client.PlanLayout(c.Context(), path, plainLayout(args[1:]))
+		doc, err := client.PlanLayout(c.Context(), path, human.PlainLayout(args[1:]...))
 		if err != nil {
 			return x.pathHint(c, client, args[0], err)
 		}

@@ -10,6 +10,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/clitest"
+	"dfs/cmd/internal/human"
 	"dfs/net/fault"
 )
 
@@ -142,8 +143,9 @@ func TestLayoutSpellings(t *testing.T) {
 		"unit=64 KiB": "unit=65536", "unit=1m, Policy=Balanced": "unit=1048576,policy=balanced",
 		"trash=2 weeks copies=3": "trash=2 weeks,copies=3", "trash=2 weeks,ec=4+2": "trash=2 weeks,ec=4+2",
 		"trash=6M": "trash=6M", "trash=none": "trash=none", "Photos copies=1": "Photos,copies=1",
+		"Replicas=3 policy=least_stored": "copies=3,policy=least-stored",
 	} {
-		if got := plainLayout(strings.Fields(typed)); got != want {
+		if got := human.PlainLayout(strings.Fields(typed)...); got != want {
 			t.Errorf("%s is %q, want %q", typed, got, want)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 
 	"dfs/osmodel/draw"
@@ -38,10 +39,27 @@ var form = trace.Form{
 //	free NAME
 //	compact
 //
+// SIZE may have a unit: see trace.PlainSize.
+//
 // Below a header without a column for the verb, every row allocates. Mistakes in the trace are errors of type
 // *trace.Error. Requests that cannot be met are results instead.
 func ReadTrace(r io.Reader) ([]Op, error) {
-	t, err := form.ReadTable(r)
+	text, err := trace.Text(r)
+	if err != nil {
+		return nil, err
+	}
+	ops, err := readOps(text)
+	if err != nil && spacedUnit.MatchString(text) { // only now, because K may be the name in the next column
+		return readOps(spacedUnit.ReplaceAllString(text, "$1$2"))
+	}
+	return ops, err
+}
+
+// spacedUnit matches a size such as "212 KB".
+var spacedUnit = regexp.MustCompile(`(?i)\b(\d+)\p{Zs}([kmgt](?:i?b)?|bytes)\b`)
+
+func readOps(text string) ([]Op, error) {
+	t, err := form.ReadTable(strings.NewReader(text))
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +86,7 @@ func ReadTrace(r io.Reader) ([]Op, error) {
 			}
 		}
 		if want > 2 {
-			if op.Size, err = l.Number64(l.Words[2], "SIZE", 0); err != nil {
+			if op.Size, err = l.Number64(trace.PlainSize(l.Words[2]), "SIZE", 0); err != nil {
 				return nil, err
 			}
 		}

@@ -1,8 +1,10 @@
 package trace
 
 import (
+	"math"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 )
@@ -14,7 +16,25 @@ var (
 
 	// spaced matches a number with spaces between its thousands, such as "1 200".
 	spaced = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}(\p{Zs}\d{3})+([.,]0{1,2})?$`)
+
+	// sized matches a size of memory with its unit, in lower case.
+	sized = regexp.MustCompile(`^(\d+(?:\.\d{1,2})?)\p{Zs}*(?:([kmgt])(?:i?b)?|b|bytes)$`)
 )
+
+// PlainSize returns a size of memory such as 212K or "1.5 MB" as a number, and any other word unchanged. As in
+// textbooks, K, KB and KiB all stand for 1024.
+func PlainSize(word string) string {
+	m := sized.FindStringSubmatch(strings.ToLower(word))
+	if m == nil {
+		return word
+	}
+	n, err := strconv.ParseFloat(m[1], 64)
+	n = math.Ldexp(n, 10*slices.Index([]string{"", "k", "m", "g", "t"}, m[2]))
+	if err != nil || n != math.Trunc(n) {
+		return word
+	}
+	return strconv.FormatFloat(n, 'f', 0, 64)
+}
 
 // ungrouped removes the spaces between the thousands of a number. Other words stay as they are.
 func ungrouped(word string) string {

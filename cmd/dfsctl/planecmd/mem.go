@@ -48,7 +48,7 @@ func noMem(err error) error {
 
 func memCreate() *cobra.Command {
 	c := &cobra.Command{Use: "create NAME SIZE", Short: "make a memory of SIZE units", Args: cobra.ExactArgs(2)}
-	fit := c.Flags().String("fit", "first", "first, best, worst, next, buddy or tlsf")
+	fit := human.Fit.Flag(c.Flags(), "fit", "first", "first, best, worst, next, buddy or tlsf")
 	c.RegisterFlagCompletionFunc("fit", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 		var names []string
 		for _, n := range alloc.Names {

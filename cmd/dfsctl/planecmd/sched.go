@@ -34,7 +34,7 @@ func schedCommand() *cobra.Command {
 	aging := human.Duration.OrOff("0").Flag(set.Flags(), "aging", "",
 		"priority: a task that has waited this long gains one step of priority (default 10s; 0 never)")
 	set.RunE = func(c *cobra.Command, args []string) (err error) {
-		ask := control.DisciplineAsk{Discipline: args[0]}
+		ask := control.DisciplineAsk{Discipline: human.Discipline.Respell(args[0])}
 		if ask.Quantum, err = duration(*quantum); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/osmodel/ipc"
 )
 
@@ -35,6 +36,9 @@ var classics = []classic{
 		"the barber holds the lock while waiting for a customer",
 		func(n int, wrong bool) *ipc.Stage { return ipc.Barber(n, 2, wrong) }},
 }
+
+var classicName = human.Choice("philosophers|dining philosophers", "buffer|bounded buffer|producer-consumer",
+	"readers-writers|readers and writers", "barber|sleeping barber")
 
 // Limits of sim classic.
 const (
@@ -65,7 +69,7 @@ selects the scripts that can deadlock; they do so in some orders only.`,
 	f.String("answer", "", "check this answer to the question of --quiz: done, or who waits for ever")
 	scenesFlag(f)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		i := slices.IndexFunc(classics, func(p classic) bool { return p.name == args[0] })
+		i := slices.Index(names, classicName.Respell(args[0]))
 		if i < 0 {
 			return simUsage(c, "unknown problem %s, want one of %s", args[0], strings.Join(names, ", "))
 		}

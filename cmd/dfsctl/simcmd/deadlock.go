@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"dfs/cmd/internal/human"
 	"dfs/osmodel/draw"
 	"dfs/osmodel/trace"
 	"dfs/osmodel/waitfor"
@@ -36,7 +37,8 @@ does with each request; a process is older than those that the trace names later
 		flags: func(f *pflag.FlagSet) {
 			f.Bool("dot", false, "print the graph in Graphviz's language")
 			f.String("chase", "", "a process that asks by probes whether it is deadlocked (Chandy, Misra, Haas)")
-			f.String("prevent", "", "wait-die|wound-wait: show what this rule does with each request")
+			human.Choice("wait-die", "wound-wait").Flag(f, "prevent", "",
+				"wait-die|wound-wait: show what this rule does with each request")
 		},
 		solve: solveDeadlock,
 	}

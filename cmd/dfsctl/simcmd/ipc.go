@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/osmodel/draw"
 	"dfs/osmodel/ipc"
 )
@@ -39,8 +40,8 @@ try-receive fail instead. expire ends a wait by its time limit.
 With --signal mesa the signaller continues, and the signalled process enters the monitor again.
 With --signal hoare the signalled process runs at once, and the signaller waits.`,
 		flags: func(f *pflag.FlagSet) {
-			f.String("object", "monitor", "monitor|posix|sysv")
-			f.String("signal", "mesa", "monitor: mesa|hoare")
+			human.Choice("monitor", "posix", "sysv|system v").Flag(f, "object", "monitor", "monitor|posix|sysv")
+			human.Choice("mesa", "hoare").Flag(f, "signal", "mesa", "monitor: mesa|hoare")
 			f.Int("messages", ipc.DefaultMessages, "posix: messages that fit into the queue")
 			f.Int("bytes", 0, "posix: bytes of a message (default 8192); sysv: of all messages (default 16384)")
 		},

@@ -11,9 +11,14 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/osmodel/alloc"
 	"dfs/osmodel/draw"
+	"dfs/osmodel/trace"
 )
+
+// memorySize is the kind of flags that take the sizes of traces.
+var memorySize = human.CountBy(trace.PlainSize)
 
 func simMem() simulator {
 	return simulator{
@@ -28,15 +33,18 @@ func simMem() simulator {
 Addresses count from 0. --size N is one memory; --holes 100,500,200 are several holes, in this
 order and one unit apart. Ties go to the lowest address. Next fit continues behind the last
 allocation. A freed block merges with its free neighbours. Buddy blocks are powers of two, at
-least 1. slab allocates objects of one size, --object, from slabs of --per-slab objects.`,
+least 1. slab allocates objects of one size, --object, from slabs of --per-slab objects.
+
+Sizes may have a unit, as in 212K. K, KB and KiB all stand for 1024; M, G and T follow.`,
 		flags: func(f *pflag.FlagSet) {
-			f.String("fit", "first", "first|best|worst|next|buddy|tlsf|slab")
+			human.Fit.Flag(f, "fit", "first", "first|best|worst|next|buddy|tlsf|slab")
 			f.Int64("size", 1024, "units of memory")
 			f.String("holes", "", "sizes of several holes, separated by commas, instead of --size")
 			f.Int64("align", 1, "fits: addresses and sizes are multiples of this power of two")
 			f.Int64("header", 0, "fits: units in front of each block")
 			f.Int64("object", 32, "slab: units of an object")
 			f.Int("per-slab", 4, "slab: objects in a slab")
+			memorySize.Mark(f, "size", "align", "header", "object")
 		},
 		solve: solveMem,
 	}
@@ -143,9 +151,9 @@ func regions(f *pflag.FlagSet, size int64) (regions []int64, o alloc.Options, er
 	}
 	list, _ := f.GetString("holes")
 	for word := range strings.SplitSeq(list, ",") {
-		n, err := strconv.ParseInt(strings.TrimSpace(word), 10, 64)
+		n, err := strconv.ParseInt(trace.PlainSize(strings.TrimSpace(word)), 10, 64)
 		if err != nil {
-			return nil, o, fmt.Errorf("--holes %s: %q is not a whole number", list, word)
+			return nil, o, fmt.Errorf("--holes %s: %q is not a whole number, or a size such as 212K", list, word)
 		}
 		regions = append(regions, n)
 	}
@@ -183,8 +191,9 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 	}
 	var fragmented int
 	doc.Failed, fragmented = r.Failed()
+	notes := lookalikes("blocks", ops, func(op alloc.Op) string { return op.Name })
 	return &solution{
-		notes:   lookalikes("blocks", ops, func(op alloc.Op) string { return op.Name }),
+		notes:   append(notes, unitNotes(fresh(), ops)...),
 		doc:     doc,
 		text:    func(w io.Writer) { memText(w, title, doc, fragmented) },
 		chart:   func(w io.Writer) { memChart(w, alloc.NewReplay(fresh()), ops) },
@@ -208,6 +217,22 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 		expected: strings.Join(addresses, ","),
 		check:    same(addresses),
 	}, nil
+}
+
+// unitNotes warns of sizes that look as if only the memory, or only the requests, were written with a unit.
+func unitNotes(empty alloc.Allocator, ops []alloc.Op) []string {
+	const k = 1 << 10
+	hole, request := alloc.Measure(empty.Blocks()).LargestHole, int64(0)
+	for _, op := range ops {
+		request = max(request, op.Size)
+	}
+	onlyRequests := request%k == 0 && request > hole && request/k <= hole
+	onlyMemory := hole%k == 0 && hole > k && request > 0 && request <= hole/k
+	if !onlyRequests && !onlyMemory {
+		return nil
+	}
+	return []string{fmt.Sprintf("the largest request is %d and the largest hole %d; K stands for 1024, "+
+		"so write it in both or in neither", request, hole)}
 }
 
 // memChart draws the memory after every step.

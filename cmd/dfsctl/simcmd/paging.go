@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/osmodel/draw"
 	"dfs/osmodel/paging"
 )
@@ -32,11 +33,12 @@ pages of the last --window references.
 With --page-bytes the numbers are addresses, which go through a TLB and page tables; --gantt
 shows each translation.`,
 		flags: func(f *pflag.FlagSet) {
-			f.String("policy", "fifo", "fifo|lru|clock|opt|lfu|second-chance|working-set")
+			human.Replacement.Flag(f, "policy", "fifo", "fifo|lru|clock|opt|lfu|second-chance|working-set")
 			f.Int("frames", 3, "frames of memory")
 			f.Int("window", 4, "working-set: references that count")
 			f.Int("curve", 0, "also count the faults with 1 to N frames")
 			f.Int64("page-bytes", 0, "the trace is addresses, and a page has this many bytes, a power of two")
+			memorySize.Mark(f, "page-bytes")
 			f.String("levels", "",
 				"with --page-bytes: bits of each level of page tables, as in 10,10 (default one level)")
 			f.Int("tlb", 0, "with --page-bytes: entries of the TLB, the least recently used is replaced")

@@ -164,7 +164,7 @@ func redundancyConfig(c *cobra.Command, f *pflag.FlagSet) (o redundancy.Config, 
 		}
 	}
 	text := func(name string) string { s, _ := f.GetString(name); return s }
-	if o.Layout, err = placement.ParseLayout(text("layout")); err != nil {
+	if o.Layout, err = placement.ParseLayout(human.PlainLayout(text("layout"))); err != nil {
 		return o, err
 	}
 	if o.Capacity, err = human.ParseSize(text("capacity")); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"dfs/cmd/internal/human"
 	"dfs/osmodel/cpu"
 	"dfs/osmodel/cpu/discipline"
 	"dfs/osmodel/draw"
@@ -44,7 +45,7 @@ Ties go to the earlier arrival, then to the earlier line of the trace. A process
 the moment of a preemption enters the ready queue before the preempted one. The discipline
 priority preempts only with --preemptive, and ages only with --aging.`,
 		flags: func(f *pflag.FlagSet) {
-			f.String("discipline", "fcfs", "fcfs|sjf|srtf|priority|rr|mlfq|lottery|stride|cfs|eevdf")
+			human.Discipline.Flag(f, "discipline", "fcfs", "fcfs|sjf|srtf|priority|rr|mlfq|lottery|stride|cfs|eevdf")
 			f.Int64("quantum", 1, "ticks of a slice; priority: equals share round robin; cfs: a fixed slice")
 			f.Bool("lower-first", false, "priority: the lower number runs first")
 			f.Bool("preemptive", false, "priority: a more important arrival takes the CPU")

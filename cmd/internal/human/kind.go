@@ -46,6 +46,13 @@ var (
 // KeywordBy returns a Kind of keywords whose plain spelling a function gives.
 func KeywordBy(plain func(string) string) Kind { return Kind{name: Keyword.name, plain: plain} }
 
+// CountBy returns a Kind of whole numbers with units, which a function multiplies out.
+func CountBy(plain func(string) string) Kind {
+	k := Kind{name: "count", plain: func(text string) string { return plain(Ungrouped(text)) }}
+	k.valid = parses(func(text string) (int, error) { return strconv.Atoi(k.plain(text)) })
+	return k
+}
+
 func parses[T any](parse func(string) (T, error)) func(string) bool {
 	return func(text string) bool {
 		_, err := parse(text)

@@ -293,6 +293,7 @@ func setCutOffAfter(c *Config, s string) (err error) {
 
 // Flags puts the settings and --data onto a command.
 func Flags(f *pflag.FlagSet) {
+	f.SetNormalizeFunc(human.FlagName)
 	f.String(
 		"data", "", "directory of this peer's state (default: the user's data directory; for root /var/lib/dfs, if "+
 			"it is there)")
@@ -487,7 +488,11 @@ func parseTOML(path string, text []byte) (map[string]string, error) {
 		return nil, syntaxError(path, string(text), err)
 	}
 	values := map[string]string{}
-	for name, v := range raw {
+	for written, v := range raw {
+		name := human.SettingName(written)
+		if name != written && raw[name] != nil {
+			return nil, fault.New("settings", fault.Invalid, "%s: %s and %s are the same setting", path, name, written)
+		}
 		if name != "data" && !slices.ContainsFunc(settings, func(s setting) bool { return s.name == name }) {
 			return nil, fault.New("settings", fault.Invalid, "%s: there is no setting %q", path, name)
 		}

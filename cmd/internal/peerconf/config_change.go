@@ -44,7 +44,7 @@ func ParseChange(args []string) (Change, error) {
 	Flags(f)
 	for len(args) > 0 {
 		args = append(strings.SplitN(args[0], "=", 2), args[1:]...) // NAME=VALUE, as in layouts and quotas
-		s, err := settingNamed(args[0])
+		s, err := settingNamed(human.SettingName(args[0]))
 		if err != nil {
 			return ch, err
 		}

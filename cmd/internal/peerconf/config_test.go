@@ -298,3 +298,17 @@ func TestABadValueNamesItsSource(t *testing.T) {
 		}
 	}
 }
+
+func TestReplicasAreCopies(t *testing.T) {
+	f := pflag.NewFlagSet("up", pflag.ContinueOnError)
+	Flags(f)
+	if err := f.Parse([]string{"--replicas", "3"}); err != nil || f.Lookup("copies").Value.String() != "3" {
+		t.Errorf("--replicas: %v", err)
+	}
+	if got, err := parseTOML("dfsd.toml", []byte("replicas = 3")); err != nil || got["copies"] != "3" {
+		t.Errorf("in the file: %v, %v", got, err)
+	}
+	if got, err := parseTOML("dfsd.toml", []byte("replicas = 3\ncopies = 2")); err == nil {
+		t.Errorf("both: %v", got)
+	}
+}
