@@ -94,7 +94,7 @@ func TestDevSaysThatCommandsDoNotRun(t *testing.T) {
 	}
 	const run = "dfsctl run --data run/1/data -- echo hello"
 	start := func(line string) (stop func() string) {
-		stop = runUntil(t, typed(line), "Ctrl-C unmounts")
+		stop = runUntil(t, typed(line), "Ctrl-C stops")
 		eventually(t, "the control plane", func() error { return typed("dfsctl kv set a b --data run/1/data").Run() })
 		return stop
 	}

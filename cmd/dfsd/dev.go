@@ -24,6 +24,7 @@ import (
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/cmd/internal/mounttab"
 	"dfs/cmd/internal/peerconf"
 	"dfs/cmd/internal/pidlock"
@@ -36,6 +37,7 @@ const (
 	devReady      = 60 * time.Second // time in which a peer must serve after its start
 	devHealthy    = 20 * time.Second // time from then until the cluster is healthy, for the last peer
 	devPlane      = 3 * time.Second  // for the sidecars to say where they listen
+	devDashboard  = 20 * time.Second // for the dashboard to print its link
 	devUnmount    = 5 * time.Second  // time in which all mounts must flush and end, while all peers still serve
 	devStopWithin = 11 * time.Second // time in which `dfsd up` must end after SIGTERM
 )
@@ -47,9 +49,13 @@ func devCommand() *cobra.Command {
 		Long: `dev starts a cluster of several peers on this machine and runs until Ctrl-C. Each peer has its own
 directory: DIR/1/data for its data, DIR/1/log for its log and DIR/1/mnt for its mount. If a peer ends, the others
 continue; "dfsd up --data DIR/2/data" starts it again. Ctrl-C unmounts everything, then stops all peers in DIR. The data
-stays, so that the same command starts the same cluster again. It tells how to start a peer that needs a passphrase.`,
+stays, so that the same command starts the same cluster again. It tells how to start a peer that needs a passphrase.
+
+If FUSE is missing or forbidden, dev says so and starts the peers without mounts; "dfsctl file" then stores and reads
+files. It decides that anew at each start. It also serves the dashboard, and prints its link.`,
 		Args: cobra.NoArgs,
 	}
+	c.Flags().SetNormalizeFunc(human.FlagName)
 	n := c.Flags().Int("peers", 3, "number of peers")
 	dir := peerconf.Path(c.Flags(), "dir", "run", "directory for data, logs and mounts")
 	copies := c.Flags().Int("copies", 0, "copies of each file (0: as many as peers, at most 2)")
@@ -88,9 +94,12 @@ stays, so that the same command starts the same cluster again. It tells how to s
 type dev struct {
 	dir, shown, self string
 	copies           int
-	noMount          bool
+	noMount          bool     // as the user has asked
+	mounts           bool     // the peers of this start mount the drive
 	flags            []string // for new and existing peers
 	out              io.Writer
+
+	dashboard sync.WaitGroup // its process, and the printing of its links
 
 	mu    sync.Mutex
 	ended map[int]<-chan struct{} // the `dfsd up` processes started here
@@ -106,10 +115,14 @@ func (d *dev) run(ctx context.Context, n int) error {
 	peers, endAll := context.WithCancel(context.WithoutCancel(ctx))
 	defer endAll()
 	started := time.Now()
+	if err := d.prepareMounts(n); err != nil {
+		return err
+	}
 	err := d.start(ctx, peers, n)
 	if err == nil {
 		d.announce(ctx, n, started)
 		d.watch(ctx)
+		d.dashboard.Wait()
 	}
 	if serr := d.stop(n, endAll); err == nil || ctx.Err() != nil {
 		err = serr
@@ -132,8 +145,8 @@ func (d *dev) start(ctx, peers context.Context, n int) error {
 		if !needsPassphrase(d.data(i)) {
 			return false
 		}
-		fmt.Fprintf(d.out, "peer %d is locked; start it on another terminal: %s up --data %s --unlock\n", i,
-			d.typed("dfsd"), d.shownData(i))
+		fmt.Fprintf(d.out, "peer %d is locked; start it on another terminal: %s up --data %s --unlock %s\n", i,
+			d.typed("dfsd"), d.shownData(i), cli.Quoted(d.mountFlag(i)))
 		locked++
 		return true
 	})
@@ -193,12 +206,12 @@ func needsPassphrase(data string) bool {
 }
 
 // up starts peer i. A new peer gets all flags, and the token to join with on standard input. An existing one gets only
-// its data directory and d.flags.
+// its data directory, its mount and d.flags.
 func (d *dev) up(ctx context.Context, i int, token string) error {
 	if err := os.MkdirAll(d.data(i), 0o700); err != nil {
 		return fault.Because("dev", fault.Permission, err)
 	}
-	args := append([]string{"up", "--data", d.data(i)}, d.flags...)
+	args := slices.Concat([]string{"up", "--data", d.data(i), d.mountFlag(i)}, d.flags)
 	if !peerdir.HasIdentity(d.data(i)) || !peerconf.KnownPeer(d.data(i)) {
 		if token != "" && !peerdir.HasIdentity(d.data(i)) {
 			args[0] = "join"
@@ -206,42 +219,43 @@ func (d *dev) up(ctx context.Context, i int, token string) error {
 		}
 		args = append(args, "--name", fmt.Sprintf("peer-%d", i), "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0",
 			"--plane", "127.0.0.1:0", "--copies", strconv.Itoa(d.copies))
-		if d.noMount {
-			args = append(args, "--no-mount")
-		} else {
-			args = append(args, "--mount", d.mnt(i))
-		}
 	}
 	logFile, err := os.OpenFile(d.log(i), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return fault.Because("dev", fault.Permission, err)
 	}
+	defer logFile.Close()
+	cmd := exec.CommandContext(ctx, d.self, args...)
+	cmd.Stdout, cmd.Stderr = logFile, logFile
+	cmd.Stdin = strings.NewReader(token + "\n")
+	cmd.SysProcAttr = child.EndWithParent()
+	cmd.Cancel = func() error { return child.TellToEnd(cmd.Process) }
+	cmd.WaitDelay = devStopWithin
+	ended, err := startChild(cmd)
+	if err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.ended[i] = ended
+	return nil
+}
+
+// startChild starts cmd, and returns a channel that is closed when it has ended.
+func startChild(cmd *exec.Cmd) (<-chan struct{}, error) {
 	started, ended := make(chan error, 1), make(chan struct{})
 	go func() {
 		defer close(ended)
-		defer logFile.Close()
-		// The kernel ends the peer when the thread that started it ends. So this thread stays until the peer has ended.
+		// The kernel ends the child when the thread that started it ends. So this thread stays until then.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
-		cmd := exec.CommandContext(ctx, d.self, args...)
-		cmd.Stdout, cmd.Stderr = logFile, logFile
-		cmd.Stdin = strings.NewReader(token + "\n")
-		cmd.SysProcAttr = child.EndWithParent()
-		cmd.Cancel = func() error { return child.TellToEnd(cmd.Process) }
-		cmd.WaitDelay = devStopWithin
 		err := cmd.Start()
 		started <- err
 		if err == nil {
 			cmd.Wait()
 		}
 	}()
-	if err := <-started; err != nil {
-		return fault.Because("dev", fault.Other, err)
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.ended[i] = ended
-	return nil
+	return ended, fault.Because("dev", fault.Other, <-started)
 }
 
 // await returns when peer i serves, or an error with the reason why it does not.
@@ -330,6 +344,9 @@ func (d *dev) stop(n int, endAll func()) error {
 	defer d.mu.Unlock()
 	for _, end := range d.ended {
 		<-end
+	}
+	for _, i := range all {
+		d.removeMountPoint(i)
 	}
 	return errors.Join(failed...)
 }

@@ -48,21 +48,51 @@ func (d *dev) announce(ctx context.Context, n int, started time.Time) {
 		if err != nil {
 			continue
 		}
-		mnt := "(no mount)"
-		if !d.noMount {
-			mnt = filepath.Join(d.shown, strconv.Itoa(i), "mnt")
+		line := fmt.Sprintf("  peer %d   %s", i, d.mountText(i, st.Self))
+		if st.Self.HTTP != "" {
+			line += "   status page http://" + st.Self.HTTP + "/"
 		}
-		json := ""
 		if at := d.plane(sidecars, i); at != "" {
-			json = "   JSON protocol " + at
+			line += "   JSON protocol " + at
 		}
-		fmt.Fprintf(d.out, "  peer %d   %s   status page http://%s/%s\n", i, mnt, st.Self.HTTP, json)
+		fmt.Fprintln(d.out, line)
 	}
 	d.noteSandbox(ctx, one, n)
+	if st.Self.Mount == "" {
+		d.announceFileCommands(one)
+	}
 	fmt.Fprintf(d.out, "Ask it with: %s status --data %s\n", d.typed("dfsctl"), d.shownData(one))
-	fmt.Fprintf(d.out, "See it in a browser: %s dashboard --data %s\n", d.typed("dfsctl"), d.shownData(one))
-	fmt.Fprintf(d.out, "Ctrl-C unmounts and stops everything. A killed peer starts again with: %s up --data %s\n",
+	d.announceDashboard(ctx, one)
+	ends := "stops"
+	if d.mounts {
+		ends = "unmounts and stops"
+	}
+	fmt.Fprintf(d.out, "Ctrl-C %s everything. A killed peer starts again with: %s up --data %s\n", ends,
 		d.typed("dfsd"), d.shownData(min(2, n)))
+}
+
+// mountText says where peer i has mounted the drive, by its own report.
+func (d *dev) mountText(i int, self admin.SelfStatus) string {
+	switch {
+	case self.Mount == "" || self.Unmounted:
+		return "(no mount)"
+	case !self.Ready:
+		return "(does not serve yet)"
+	case self.Mount == peerconf.RealMount(d.mnt(i)):
+		return d.shownMnt(i)
+	}
+	return self.Mount
+}
+
+// announceFileCommands shows how to use peer i without a mount. The example is its log, a file that certainly exists.
+// With --force the commands also work after the next start.
+func (d *dev) announceFileCommands(i int) {
+	log := filepath.Join(d.shown, strconv.Itoa(i), "log")
+	ctl, data := d.typed("dfsctl"), d.shownData(i)
+	fmt.Fprintf(d.out, "Store a file: %s file put --force %s /example.log --data %s\n", ctl, cli.Quoted(log), data)
+	fmt.Fprintf(d.out, "List the files: %s file list / --data %s\n", ctl, data)
+	fmt.Fprintf(d.out, "Read it back: %s file get --force /example.log %s --data %s\n", ctl,
+		cli.Quoted(filepath.Join(d.shown, "example.log")), data)
 }
 
 // noteSandbox says so if peer i of n cannot run commands. It names --weaker-sandbox only if that helps.
@@ -116,10 +146,15 @@ func (d *dev) plane(ctx context.Context, i int) string {
 	}
 }
 
+// beside returns the path of another program of dfs.
+func (d *dev) beside(program string) string {
+	return filepath.Join(filepath.Dir(d.self), program+filepath.Ext(d.self))
+}
+
 // typed returns how to call a program that lies beside this one: by its name if the shell finds it there, else by its
 // path.
 func (d *dev) typed(program string) string {
-	beside := filepath.Join(filepath.Dir(d.self), program+filepath.Ext(d.self))
+	beside := d.beside(program)
 	if found, err := exec.LookPath(program); err == nil {
 		if a, aerr := os.Stat(found); aerr == nil {
 			if b, berr := os.Stat(beside); berr == nil && os.SameFile(a, b) {
@@ -139,3 +174,5 @@ func (d *dev) typed(program string) string {
 func (d *dev) shownData(i int) string {
 	return cli.Quoted(filepath.Join(d.shown, strconv.Itoa(i), "data"))
 }
+
+func (d *dev) shownMnt(i int) string { return filepath.Join(d.shown, strconv.Itoa(i), "mnt") }

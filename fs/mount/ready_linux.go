@@ -44,3 +44,24 @@ func Ready() error {
 	unix.Close(fd)
 	return nil
 }
+
+// Try is Ready, and then mounts for a moment at point, a directory that it makes and removes. Only that shows whether
+// capabilities, seccomp and AppArmor allow a mount.
+func Try(point string) error {
+	if err := Ready(); err != nil {
+		return err
+	}
+	if err := Detach(point, true); err != nil { // of a try that was killed
+		return err
+	}
+	if err := Make(point); err != nil {
+		return fault.Because("mount", kindOf(err), err)
+	}
+	defer os.Remove(point)
+	fd, err := Attach(point, Options{Source: "dfs", Subtype: "trial", MaxRead: os.Getpagesize()})
+	if err != nil {
+		return err
+	}
+	unix.Close(fd) // first, so that no program waits for an answer
+	return Detach(point, true)
+}

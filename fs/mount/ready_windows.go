@@ -53,3 +53,6 @@ func loads(path string) error {
 	_, err = dll.FindProc("fuse_main_real")
 	return err
 }
+
+// Try is Ready on this system.
+func Try(string) error { return Ready() }

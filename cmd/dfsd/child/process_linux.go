@@ -16,6 +16,9 @@ func EndWithParent() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 }
 
+// AtTerminal is EndWithParent for a process that reads its parent's terminal, and so stays in its group.
+func AtTerminal() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM} }
+
 // TellToEnd asks a process to end in order.
 func TellToEnd(p *os.Process) error { return p.Signal(syscall.SIGTERM) }
 

@@ -13,6 +13,9 @@ func dieWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid:
 // EndWithParent is dieWithParent on this system.
 func EndWithParent() *syscall.SysProcAttr { return dieWithParent() }
 
+// AtTerminal leaves a process in its parent's group, so that it can read the terminal.
+func AtTerminal() *syscall.SysProcAttr { return nil }
+
 // TellToEnd asks a process to end in order.
 func TellToEnd(p *os.Process) error { return p.Signal(syscall.SIGTERM) }
 

@@ -13,6 +13,9 @@ func dieWithParent() *syscall.SysProcAttr {
 // EndWithParent is dieWithParent on this system.
 func EndWithParent() *syscall.SysProcAttr { return dieWithParent() }
 
+// AtTerminal leaves a process in its parent's group, so that it can read the terminal.
+func AtTerminal() *syscall.SysProcAttr { return nil }
+
 // TellToEnd sends nothing, because the end of standard input is the message.
 func TellToEnd(*os.Process) error { return nil }
 

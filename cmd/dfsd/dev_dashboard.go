@@ -1,0 +1,64 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"time"
+
+	"golang.org/x/term"
+
+	"dfs/cmd/dfsd/child"
+)
+
+// announceDashboard prints a link to the dashboard of peer i, or else the command that gives one.
+func (d *dev) announceDashboard(ctx context.Context, i int) {
+	command := fmt.Sprintf("%s dashboard --data %s", d.typed("dfsctl"), d.shownData(i))
+	atTerminal := term.IsTerminal(int(os.Stdin.Fd()))
+	switch {
+	case !d.serveDashboard(ctx, i, atTerminal):
+		fmt.Fprintf(d.out, "See it in a browser: %s\n", command)
+	case atTerminal:
+		fmt.Fprintln(d.out, "  The link opens once, within ten minutes. Enter prints another.")
+	default:
+		fmt.Fprintf(d.out, "  The link opens once, within ten minutes. For another: %s\n", command)
+	}
+}
+
+// serveDashboard runs `dfsctl dashboard` until ctx ends, and prints its links. It returns after the first link, or
+// false if there is none.
+func (d *dev) serveDashboard(ctx context.Context, i int, atTerminal bool) bool {
+	output, w, err := os.Pipe()
+	if err != nil {
+		return false
+	}
+	cmd := exec.CommandContext(ctx, d.beside("dfsctl"), "dashboard", "--data", d.data(i), "--listen", "127.0.0.1:0")
+	cmd.Stdout, cmd.Stderr = w, os.Stderr
+	cmd.SysProcAttr = child.AtTerminal()
+	if atTerminal {
+		cmd.Stdin = os.Stdin
+	}
+	ended, _ := startChild(cmd) // after a failure, the output is empty
+	w.Close()
+
+	links := bufio.NewScanner(output)
+	printLink := func() bool {
+		if !links.Scan() {
+			return false
+		}
+		fmt.Fprintf(d.out, "See the dashboard: %s\n", links.Text())
+		return true
+	}
+	late := time.AfterFunc(devDashboard, func() { output.Close() })
+	defer late.Stop()
+	serves := printLink()
+	d.dashboard.Go(func() {
+		defer output.Close()
+		for printLink() {
+		}
+		<-ended
+	})
+	return serves
+}

@@ -1,0 +1,93 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
+	"dfs/fs/mount"
+	"dfs/net/fault"
+)
+
+// prepareMounts decides whether the n peers mount the drive, and clears the mount points of earlier starts.
+func (d *dev) prepareMounts(n int) error {
+	if !d.noMount {
+		err := mount.Try(peerconf.RealMount(filepath.Join(d.dir, ".trial")))
+		d.mounts = err == nil
+		if err != nil {
+			fmt.Fprintf(d.out, "note: FUSE cannot be used here, so the peers start without mounts (%s)\n",
+				fault.Text(err))
+		}
+		if next := fault.NextStep(err); next != "" {
+			fmt.Fprintf(d.out, "To get mounts: %s\n", strings.TrimSuffix(next, ", or --no-mount"))
+		}
+	}
+	for _, i := range d.found(n) {
+		if err := d.clearMountPoint(i); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mountFlag returns the flag that replaces the mount which peer i remembers: the directory may have been renamed since.
+// A mount point in the peer's dfsd.toml is the user's choice, and stays.
+func (d *dev) mountFlag(i int) string {
+	if !d.mounts {
+		return "--no-mount"
+	}
+	in, err := peerconf.ReadSources(d.data(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	if err == nil {
+		if v := in.Values()["mount"]; v.Where == filepath.Join(d.data(i), "dfsd.toml") {
+			return "--no-mount=false"
+		}
+	}
+	return "--mount=" + d.mnt(i)
+}
+
+// clearMountPoint frees the name of peer i's mount point. Files that were written there without a mount are kept beside
+// it.
+func (d *dev) clearMountPoint(i int) error {
+	if peerdir.Runs(d.data(i)) {
+		return nil
+	}
+	point := filepath.Join(peerconf.RealMount(filepath.Dir(d.mnt(i))), "mnt")
+	for mounttab.Dead(point) {
+		if err := mounttab.Detach(point); err != nil {
+			return err
+		}
+	}
+	d.removeMountPoint(i)
+	if entries, _ := os.ReadDir(point); len(entries) == 0 {
+		return nil
+	}
+	if err := mount.Check(point); err != nil && !errors.Is(err, fault.NotEmpty) {
+		return nil // a link or another mount, which is left to the peer
+	}
+	suffix := time.Now().Format(".saved-20060102-150405")
+	if err := os.Rename(point, point+suffix); err != nil {
+		return fault.Because("dev", fault.Permission, err)
+	}
+	shown := cli.Printable(d.shownMnt(i))
+	fmt.Fprintf(d.out, "note: the files in %s were on the local disk, not in the drive; they are now in %s\n", shown,
+		shown+suffix)
+	return nil
+}
+
+// removeMountPoint removes the empty mount point of a stopped peer, so that a write there fails instead of landing on
+// the local disk.
+func (d *dev) removeMountPoint(i int) {
+	if !peerdir.Runs(d.data(i)) {
+		_ = syscall.Rmdir(d.mnt(i)) // anything but an empty directory stays
+	}
+}
