@@ -14,7 +14,7 @@ import (
 )
 
 // howTos are the pages whose examples need more than the cluster of TestExamples, and have their own tests.
-var howTos = []string{"docs/guide.md", "docs/serve.md"}
+var howTos = []string{"README.md", "docs/guide.md", "docs/serve.md"}
 
 // terminal runs the commands of a how-to, with the test's paths and addresses in place of those on the page.
 type terminal struct {

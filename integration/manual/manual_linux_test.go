@@ -270,16 +270,13 @@ func runPage(t *testing.T, c *harness.Cluster, p page) {
 
 const stepWithin = time.Minute
 
-// runStep runs one command. The first peer is mounted at ~/dfs, and also has run/1/mnt and run/1/data.
+// runStep runs one command. The first peer is mounted at ~/dfs.
 func runStep(t *testing.T, c *harness.Cluster, dir, page string, s step) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), stepWithin)
 	defer cancel()
 	peer := c.Peer(1)
 	places := []string{"~/dfs", peer.Mount, "~/src/dfs", root(t)}
-	for i, p := range c.Peers() {
-		places = append(places, fmt.Sprintf("run/%d/mnt", i+1), p.Mount, fmt.Sprintf("run/%d/data", i+1), p.Data)
-	}
 	cmd := exec.CommandContext(ctx, "bash", "-c", strings.NewReplacer(places...).Replace(s.command))
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "HOME="+dir, "DFS_DATA="+peer.Data, "DFS_PLANE="+peer.Status().Self.Plane,

@@ -1,0 +1,134 @@
+package manual
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"dfs/integration/harness"
+)
+
+// newcomer is a kind of user and machine.
+type newcomer struct {
+	uid  int
+	fuse string   // the mode of /dev/fuse; "": there is none
+	less []string // flags of setpriv that take rights away
+}
+
+const nobody = 65534
+
+// clone is a fresh clone after `make build`, in a mount namespace with its own /dev.
+type clone struct {
+	newcomer
+	t      *testing.T
+	dir    string
+	holder int // the process that keeps the namespace
+}
+
+func newClone(t *testing.T, who newcomer) *clone {
+	t.Helper()
+	harness.Need(t, "make", "make")
+	harness.NeedFUSE(t)
+	if exec.Command("unshare", "--mount", "true").Run() != nil {
+		t.Skip("needs root, to change the user and /dev")
+	}
+	if who.uid != 0 {
+		harness.Need(t, "fusermount3", "fuse3")
+	}
+	home := t.TempDir()
+	harness.Shell(t, home, `mkdir -p dfs/bin dev && cp "$0"/dfs* dfs/bin && cp "$1/Makefile" dfs &&
+		chown -R "$2" . && chmod 755 . ..`, harness.Program(""), root(t), fmt.Sprint(who.uid))
+	holder := exec.Command("unshare", "--mount", "sh", "-ec", `
+		mount -t tmpfs -o mode=755 none dev
+		cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom /dev/tty /dev/fd dev
+		[ -z "$0" ] || mknod -m "$0" dev/fuse c 10 229
+		mount --move dev /dev
+		umount --all --lazy --no-canonicalize --types fuse.dfs || true # the copies would keep other tests' mounts alive
+		echo && exec cat`, who.fuse)
+	holder.Dir, holder.Stderr = home, t.Output()
+	input, err := holder.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !startLines(t, holder).Scan() {
+		t.Fatal("no namespace:", holder.Wait())
+	}
+	t.Cleanup(func() {
+		input.Close()
+		holder.Wait()
+	})
+	return &clone{who, t, filepath.Join(home, "dfs"), holder.Process.Pid}
+}
+
+// startLines starts cmd, and returns the lines of its output.
+func startLines(t *testing.T, cmd *exec.Cmd) *bufio.Scanner {
+	t.Helper()
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return bufio.NewScanner(out)
+}
+
+// shell returns the newcomer's shell for some lines.
+func (c *clone) shell(ctx context.Context, lines string) *exec.Cmd {
+	id := fmt.Sprint(c.uid)
+	cmd := exec.CommandContext(ctx, "nsenter", slices.Concat(
+		[]string{"--mount", "--target", fmt.Sprint(c.holder)},
+		[]string{"setpriv", "--reuid", id, "--regid", id, "--clear-groups"}, c.less,
+		[]string{"bash", "-ec", `cd "$0"; ` + lines, c.dir})...)
+	cmd.Env = []string{"HOME=" + filepath.Dir(c.dir), "PATH=" + c.dir + "/bin:/usr/bin:/bin", "DFS_NO_BEACON=true"}
+	cmd.WaitDelay = time.Second
+	return cmd
+}
+
+// run types lines that must succeed, and returns their output.
+func (c *clone) run(lines string) string {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(c.t.Context(), 2*stepWithin)
+	defer cancel()
+	out, err := c.shell(ctx, lines).CombinedOutput()
+	if err != nil {
+		c.t.Fatalf("%s: %v\n%s", lines, err, out)
+	}
+	return harness.WithoutWaits(string(out))
+}
+
+// makeRun is `make run` with the programs of the tests.
+const makeRun = "make -o build run"
+
+// start types a line that runs `dfsd dev`, and returns its announcement. stop is Ctrl-C.
+func (c *clone) start(line string) (said string, stop func()) {
+	c.t.Helper()
+	cmd := c.shell(context.Background(), "exec 2>&1 "+line)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	lines := startLines(c.t, cmd)
+	stop = sync.OnceFunc(func() {
+		syscall.Kill(-cmd.Process.Pid, syscall.SIGINT)
+		for lines.Scan() {
+			c.t.Log(lines.Text())
+		}
+		cmd.Wait()
+	})
+	c.t.Cleanup(stop)
+	for lines.Scan() {
+		said += lines.Text() + "\n"
+		if strings.HasPrefix(lines.Text(), "Ctrl-C") {
+			c.t.Log(said)
+			return said, stop
+		}
+	}
+	c.t.Fatalf("%s has ended:\n%s", line, said)
+	return "", nil
+}

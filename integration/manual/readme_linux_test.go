@@ -1,0 +1,149 @@
+package manual
+
+import (
+	"net/http"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+	"dfs/net/testenv"
+)
+
+const withoutMounts = "so the peers start without mounts"
+
+// README's examples work after `make run`, each in its form for the machine.
+func TestReadme(t *testing.T) {
+	testenv.NeedAll(t, "starts four clusters")
+	for name, who := range map[string]newcomer{
+		"root":              {fuse: "600"},
+		"user":              {uid: nobody, fuse: "666"},
+		"root without FUSE": {},
+		"user without FUSE": {uid: nobody},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Together(t)
+			c := newClone(t, who)
+			said, stop := c.start(makeRun)
+			if advice := regexp.MustCompile(`dfsd dev .*--weaker-sandbox`).FindString(said); advice != "" {
+				stop()
+				said, stop = c.start(advice)
+			}
+			otherForm := "dfsctl file "
+			if who.fuse == "" {
+				otherForm = "/mnt"
+			}
+			if strings.Contains(said, otherForm) || strings.Contains(said, withoutMounts) != (who.fuse == "") {
+				t.Error("the announcement is for another machine")
+			}
+			openDashboard(t, said)
+			for _, b := range pageNamed(t, "README.md").blocks {
+				if b.lang == "console" && !strings.Contains(b.text, otherForm) {
+					c.play(b)
+				}
+			}
+			stop()
+			c.run("! ls -d run/*/mnt")
+		})
+	}
+}
+
+var peerName = regexp.MustCompile(`peer-\d`)
+
+// play types the commands of a block. Any peer may stand where the page names one.
+func (c *clone) play(b block) {
+	exports := ""
+	for _, s := range b.steps() {
+		got := c.run(exports + s.command)
+		for i, line := range s.want {
+			s.want[i] = peerName.ReplaceAllString(line, "peer-...")
+		}
+		if !printed(s.want, got) {
+			c.t.Errorf("README.md:%d: %s:\n%s\nwant\n%s", s.line, s.command, got, strings.Join(s.want, "\n"))
+		}
+		switch {
+		case strings.HasPrefix(s.command, "export "):
+			exports += s.command + "\n"
+		case strings.HasPrefix(s.command, "dfsctl where "):
+			checkSpread(c.t, got)
+		}
+	}
+}
+
+// checkSpread checks that `where` shows five blocks with two replicas each, on three peers.
+func checkSpread(t *testing.T, where string) {
+	t.Helper()
+	peers := map[string]bool{}
+	rows := regexp.MustCompile(`(?m)  (peer-\d), (peer-\d)$`).FindAllStringSubmatch(where, -1)
+	for _, row := range rows {
+		peers[row[1]], peers[row[2]] = true, true
+	}
+	if len(rows) != 5 || len(peers) != 3 {
+		t.Errorf("the blocks are not spread:\n%s", where)
+	}
+}
+
+// openDashboard checks that the announced link logs a browser in.
+func openDashboard(t *testing.T, said string) {
+	t.Helper()
+	answer, err := http.Get(regexp.MustCompile(`http://127.0.0.1:\d+/login/\w+`).FindString(said))
+	if err != nil {
+		t.Fatal("the link to the dashboard:", err)
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK || len(answer.Cookies()) != 1 {
+		t.Errorf("the link to the dashboard: %s", answer.Status)
+	}
+}
+
+// /dev/fuse exists, as in some containers, but mounts are forbidden. The printed commands work, and `up` still refuses.
+func TestMakeRunWhereMountsAreForbidden(t *testing.T) {
+	testenv.NeedAll(t, "starts three clusters")
+	for name, who := range map[string]newcomer{
+		"device":     {uid: nobody, fuse: "600"},
+		"setuid":     {uid: nobody, fuse: "666", less: []string{"--no-new-privs"}},
+		"capability": {fuse: "666", less: []string{"--bounding-set=-sys_admin", "--inh-caps=-sys_admin"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Together(t)
+			c := newClone(t, who)
+			said, stop := c.start(makeRun + " PEERS=1")
+			if !strings.Contains(said, withoutMounts) {
+				t.Error("it does not say that there are no mounts")
+			}
+			for _, command := range regexp.MustCompile(`dfsctl (file|status) .*`).FindAllString(said, -1) {
+				c.run(command)
+			}
+			c.run("test -s run/example.log; test ! -e run/1/mnt; test ! -e run/.trial")
+			stop()
+			c.run("! dfsd up --data run/1/data --mount drive")
+		})
+	}
+}
+
+// The mounts of a start do not depend on those of the last one.
+func TestMakeRunDecidesAnew(t *testing.T) {
+	testenv.NeedAll(t, "starts a cluster four times")
+	harness.Together(t)
+	c := newClone(t, newcomer{fuse: "600"})
+	_, stop := c.start("dfsd dev --peers 2 --no-mount")
+	stop()
+
+	c.run("mkdir run/1/mnt; echo local > run/1/mnt/stray")
+	_, stop = c.start(makeRun + " PEERS=2")
+	c.run("echo hello > run/1/mnt/letter; grep hello run/2/mnt/letter; grep local run/1/mnt.saved-*/stray")
+	stop()
+
+	if err := os.Rename(c.dir, c.dir+" renamed"); err != nil {
+		t.Fatal(err)
+	}
+	c.dir += " renamed"
+	_, stop = c.start(makeRun + " PEERS=2")
+	c.run("grep hello run/1/mnt/letter; test ! -e ../dfs")
+	stop()
+
+	c.run("mkdir run/1/mnt; mount --bind /dev/null /dev/fuse")
+	c.start(makeRun + " PEERS=2")
+	c.run("test ! -e run/1/mnt; dfsctl file get /letter back --data run/1/data; grep hello back")
+}
