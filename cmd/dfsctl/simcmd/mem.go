@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -193,7 +194,7 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 	doc.Failed, fragmented = r.Failed()
 	notes := lookalikes("blocks", ops, func(op alloc.Op) string { return op.Name })
 	return &solution{
-		notes:   append(notes, unitNotes(fresh(), ops)...),
+		notes:   append(notes, unitNotes(f, text)...),
 		doc:     doc,
 		text:    func(w io.Writer) { memText(w, title, doc, fragmented) },
 		chart:   func(w io.Writer) { memChart(w, alloc.NewReplay(fresh()), ops) },
@@ -219,20 +220,15 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 	}, nil
 }
 
-// unitNotes warns of sizes that look as if only the memory, or only the requests, were written with a unit.
-func unitNotes(empty alloc.Allocator, ops []alloc.Op) []string {
-	const k = 1 << 10
-	hole, request := alloc.Measure(empty.Blocks()).LargestHole, int64(0)
-	for _, op := range ops {
-		request = max(request, op.Size)
-	}
-	onlyRequests := request%k == 0 && request > hole && request/k <= hole
-	onlyMemory := hole%k == 0 && hole > k && request > 0 && request <= hole/k
-	if !onlyRequests && !onlyMemory {
+var hasUnit = regexp.MustCompile(`(?im)^[^#\n]*\b\d+ ?[kmgt](i?b)?\b`)
+
+// unitNotes warns if only the holes, or only the requests, are written with a unit.
+func unitNotes(f *pflag.FlagSet, text string) []string {
+	holes, _ := f.GetString("holes")
+	if holes == "" || hasUnit.MatchString(holes) == hasUnit.MatchString(text) {
 		return nil
 	}
-	return []string{fmt.Sprintf("the largest request is %d and the largest hole %d; K stands for 1024, "+
-		"so write it in both or in neither", request, hole)}
+	return []string{"only one of --holes and the trace has units; K stands for 1024, so write it in both or in neither"}
 }
 
 // memChart draws the memory after every step.
