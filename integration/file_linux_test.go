@@ -71,6 +71,16 @@ func (u fileUser) awaitNames(dir string, want ...string) {
 	until(u.t, dir+" has only "+strings.Join(want, ", "), func() bool { return slices.Equal(u.names(dir), want) })
 }
 
+func (u fileUser) plane() *client.Client {
+	until(u.t, "the control plane listens", func() bool { return u.Status().Self.Plane != "" })
+	token, err := client.Token(u.Data)
+	must(u.t, err)
+	plane, err := client.Dial(u.t.Context(), u.Status().Self.Plane, token)
+	must(u.t, err)
+	u.t.Cleanup(func() { plane.Close() })
+	return plane
+}
+
 func (u fileUser) command(args ...string) *exec.Cmd {
 	return exec.CommandContext(u.t.Context(), harness.Program("dfsctl"), append(args, "--data", u.Data)...)
 }
@@ -111,12 +121,7 @@ func TestFileCommands(t *testing.T) {
 	}
 	t.Run("PUT_FILE", func(t *testing.T) {
 		u := fileUser{mounted, t}
-		until(t, "the control plane listens", func() bool { return u.Status().Self.Plane != "" })
-		token, err := client.Token(u.Data)
-		must(u.t, err)
-		plane, err := client.Dial(t.Context(), u.Status().Self.Plane, token)
-		must(u.t, err)
-		defer plane.Close()
+		plane := u.plane()
 		replacingKeepsRights(u, u.Path("plane"), func(name string, data []byte) {
 			must(u.t, plane.PutFile(t.Context(), "plane/"+name, data))
 		})
@@ -312,4 +317,17 @@ func TestPeerRestsAfterFileCommands(t *testing.T) {
 	u.want(0, "", "file", "put", local, "put")
 	mustRead(t, c.Peer(1).Path("put"), data)
 	until(t, "it rests again", rests)
+}
+
+func TestPutsSyncFileAndDirectory(t *testing.T) {
+	harness.Together(t)
+	u := fileUser{harness.Start(t, 1, harness.Options{}).Peer(1), t}
+	local, data := u.source(5000, 0o644)
+	must(t, u.plane().PutFile(t.Context(), "new/one", data))
+	u.want(0, "", "file", "put", local, "new/two")
+	for _, request := range []string{"fsync", "fsyncdir"} {
+		until(t, "the mount has counted each "+request, func() bool {
+			return u.Metric(`dfs_mount_request_seconds_count{request="`+request+`"}`) >= 2
+		})
+	}
 }

@@ -177,7 +177,7 @@ func writeStream(c *cobra.Command, local string, src io.Reader) error {
 		to = f
 	}
 	_, err := io.Copy(to, src)
-	return fileError(local, err)
+	return localError(local, err)
 }
 
 func storeLocal(local string, src io.Reader, o drafts.Options) error {
@@ -187,5 +187,15 @@ func storeLocal(local string, src io.Reader, o drafts.Options) error {
 	}
 	defer dir.Close()
 	_, err = drafts.Store(dir, filepath.Base(local), src, o)
-	return fileError(local, err)
+	return localError(local, err)
+}
+
+// localError is fileError for the LOCAL of get, where advice about the drive would mislead.
+func localError(local string, err error) error {
+	err = fileError(local, err)
+	switch fault.KindOf(err) {
+	case fault.NoSpace, fault.Quota, fault.ReadOnly:
+		return cli.Hint(err, "name a LOCAL on a writable disk with enough room")
+	}
+	return err
 }

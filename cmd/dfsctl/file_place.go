@@ -92,6 +92,10 @@ func (p filePlace) hint(c *cobra.Command, err error) error {
 		return cli.Hint(err, "%s %s", list, cli.Quoted(path.Dir(p.inDrive())))
 	case fault.IsDir:
 		return cli.Hint(err, "%s %s, and name one file", list, cli.Quoted(p.inDrive()))
+	case fault.Canceled:
+		return cli.Hint(errCopyInterrupted, "the same command begins again")
+	case fault.ReadOnly:
+		return cli.Hint(err, "use a path outside of snapshots, or see dfsctl status")
 	case fault.Quota:
 		return cli.Hint(err, "remove files, or raise the limit that dfsctl quota list shows")
 	case fault.NameTooLong:

@@ -18,6 +18,8 @@ import (
 
 const copyProgressEvery = 250 * time.Millisecond
 
+var errCopyInterrupted = fault.New("file", fault.Canceled, "the command was interrupted")
+
 // withProgress lets store read src, shows how far it is, and returns the number of bytes. total is 0 if it is unknown.
 // The bytes pass through a pipe, so that reading and storing overlap, and Ctrl-C ends the wait for a silent source.
 func withProgress(
@@ -30,7 +32,7 @@ func withProgress(
 
 	r, w := io.Pipe()
 	counted := &countingReader{r: src}
-	context.AfterFunc(ctx, func() { w.CloseWithError(fault.New("file", fault.Canceled, "interrupted")) })
+	context.AfterFunc(ctx, func() { w.CloseWithError(errCopyInterrupted) })
 	go func() { // a read of src cannot be interrupted, so nobody waits for this
 		_, err := io.CopyBuffer(w, counted, make([]byte, 1<<20))
 		w.CloseWithError(fileError(name, err))
