@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"io/fs"
@@ -141,7 +142,8 @@ directory, the file goes into it. A new file gets the mode of PATH. The LOCAL - 
 				if streams {
 					return writeStream(c, local, r)
 				}
-				return storeLocal(local, r, drafts.Options{Mode: e.Mode.Perm(), Size: e.Size, Replace: *force})
+				o := drafts.Options{Mode: e.Mode.Perm(), Size: e.Size, Replace: *force}
+				return storeLocal(c.Context(), local, r, o)
 			})
 			return err
 		})
@@ -180,13 +182,13 @@ func writeStream(c *cobra.Command, local string, src io.Reader) error {
 	return localError(local, err)
 }
 
-func storeLocal(local string, src io.Reader, o drafts.Options) error {
+func storeLocal(ctx context.Context, local string, src io.Reader, o drafts.Options) error {
 	dir, err := os.OpenRoot(filepath.Dir(local))
 	if err != nil {
 		return cli.Hint(fileError(filepath.Dir(local), err), "name a local directory that exists")
 	}
 	defer dir.Close()
-	_, err = drafts.Store(dir, filepath.Base(local), src, o)
+	_, err = drafts.Store(ctx, dir, filepath.Base(local), src, o)
 	return localError(local, err)
 }
 

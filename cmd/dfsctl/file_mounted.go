@@ -35,7 +35,7 @@ func (m mountedFiles) isDir(_ context.Context, name string) bool {
 	return err == nil && info.IsDir()
 }
 
-func (m mountedFiles) PutFile(_ context.Context, ask admin.FileAsk, src io.Reader) error {
+func (m mountedFiles) PutFile(ctx context.Context, ask admin.FileAsk, src io.Reader) error {
 	return m.at(string(ask.Path), func(root *os.Root, below string) error {
 		err := root.MkdirAll(path.Dir(below), 0o777)
 		if errors.Is(err, fs.ErrExist) {
@@ -44,7 +44,8 @@ func (m mountedFiles) PutFile(_ context.Context, ask admin.FileAsk, src io.Reade
 		if err != nil {
 			return err
 		}
-		_, err = drafts.Store(root, below, src, drafts.Options{Mode: ask.Mode, Size: ask.Size, Replace: ask.Replace})
+		o := drafts.Options{Mode: ask.Mode, Size: ask.Size, Replace: ask.Replace}
+		_, err = drafts.Store(ctx, root, below, src, o)
 		return err
 	})
 }

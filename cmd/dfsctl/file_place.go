@@ -120,6 +120,8 @@ func fileError(name string, err error) error {
 	}
 	name = filepath.ToSlash(name)
 	switch {
+	case errors.Is(err, context.Canceled):
+		return errCopyInterrupted
 	case errors.Is(err, fs.ErrNotExist):
 		return fault.New("path", fault.NotExist, "%q", name)
 	case errors.Is(err, fs.ErrExist):

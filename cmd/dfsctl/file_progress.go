@@ -18,6 +18,10 @@ import (
 
 const copyProgressEvery = 250 * time.Millisecond
 
+// signalDelay is the wait after the end of a source of unknown size. Ctrl-C ends all programs of a pipeline, and the
+// end of the input may be noticed before the signal.
+const signalDelay = 100 * time.Millisecond
+
 var errCopyInterrupted = fault.New("file", fault.Canceled, "the command was interrupted")
 
 // withProgress lets store read src, shows how far it is, and returns the number of bytes. total is 0 if it is unknown.
@@ -35,6 +39,9 @@ func withProgress(
 	context.AfterFunc(ctx, func() { w.CloseWithError(errCopyInterrupted) })
 	go func() { // a read of src cannot be interrupted, so nobody waits for this
 		_, err := io.CopyBuffer(w, counted, make([]byte, 1<<20))
+		if err == nil && total == 0 && !clock.Sleep(ctx, signalDelay) {
+			err = errCopyInterrupted
+		}
 		w.CloseWithError(fileError(name, err))
 	}()
 	showing.Go(func() {

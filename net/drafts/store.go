@@ -1,6 +1,7 @@
 package drafts
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"io"
@@ -29,8 +30,9 @@ type Options struct {
 }
 
 // Store writes src to a file in an existing directory, and returns its size when bytes and name are synced. The name
-// never shows a part of the bytes. A replaced file passes on its owner, mode and ACL.
-func Store(root *os.Root, name string, src io.Reader, o Options) (size int64, err error) {
+// never shows a part of the bytes. A replaced file passes on its owner, mode and ACL. If ctx ends before the bytes
+// are synced, the name stays as it was.
+func Store(ctx context.Context, root *os.Root, name string, src io.Reader, o Options) (size int64, err error) {
 	dir, err := root.Open(filepath.Dir(name))
 	if err != nil {
 		return 0, err
@@ -57,6 +59,9 @@ func Store(root *os.Root, name string, src io.Reader, o Options) (size int64, er
 		return 0, err
 	}
 	if err := d.file.Sync(); err != nil {
+		return 0, err
+	}
+	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
 	err = d.publish(replaces)

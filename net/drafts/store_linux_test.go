@@ -1,6 +1,7 @@
 package drafts
 
 import (
+	"context"
 	"errors"
 	"io"
 	"io/fs"
@@ -39,7 +40,7 @@ func wantOnly(t *testing.T, root *os.Root, text string) {
 func TestFailedSourceLeavesTheOldFile(t *testing.T) {
 	root := withOldFile(t)
 	src := io.MultiReader(strings.NewReader("half"), iotest.ErrReader(io.ErrUnexpectedEOF))
-	if _, err := Store(root, "f", src, Options{Replace: true}); err != io.ErrUnexpectedEOF {
+	if _, err := Store(t.Context(), root, "f", src, Options{Replace: true}); err != io.ErrUnexpectedEOF {
 		t.Errorf("got %v", err)
 	}
 	wantOnly(t, root, "old")
@@ -56,12 +57,28 @@ func TestOnlyLaxChangesTheOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Setfsuid(0)
-	if _, err := Store(root, "f", strings.NewReader("new"), Options{Replace: true}); err != ErrOwner {
+	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), Options{Replace: true}); err != ErrOwner {
 		t.Errorf("got %v", err)
 	}
 	wantOnly(t, root, "old")
-	if _, err := Store(root, "f", strings.NewReader("new"), Options{Replace: true, Lax: true}); err != nil {
+	lax := Options{Replace: true, Lax: true}
+	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), lax); err != nil {
 		t.Error(err)
 	}
 	wantOnly(t, root, "new")
+}
+
+func TestAnInterruptedStoreGivesNoName(t *testing.T) {
+	root, err := os.OpenRoot(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, err = Store(ctx, root, "f", strings.NewReader("half"), Options{})
+	names, _ := os.ReadDir(root.Name())
+	if err != context.Canceled || len(names) > 0 {
+		t.Errorf("the error is %v, and the directory has %v", err, names)
+	}
 }

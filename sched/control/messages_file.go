@@ -86,7 +86,8 @@ func (d fileMessages) put(_ context.Context, f *fields) (map[string]any, error) 
 		return nil, fault.New("plane file", fault.Invalid, "%s exists and is not a regular file", name)
 	}
 	o := drafts.Options{Mode: 0o644, Size: int64(len(data)), Replace: true, Lax: true}
-	if _, err := drafts.Store(root, name, bytes.NewReader(data), o); err != nil {
+	// All bytes have arrived, so they are stored even if the client leaves.
+	if _, err := drafts.Store(context.Background(), root, name, bytes.NewReader(data), o); err != nil {
 		return nil, fileError(name, err)
 	}
 	return map[string]any{"type": "FILE_RESPONSE", "path": "/" + name, "size": len(data)}, nil
