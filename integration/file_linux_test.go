@@ -188,6 +188,10 @@ func putKeepsRights(u fileUser, dir, onMount string) {
 		must(u.t, os.WriteFile(local, data, 0))
 		u.want(0, "", "file", "put", "--force", local, dir+"/"+name)
 	})
+	harness.Shell(u.t, onMount, "mkdir closed && setfacl -d -m o::-,g::-,u:1234:r closed")
+	local, data := u.source(10, 0o664)
+	u.want(0, "", "file", "put", local, dir+"/closed/new")
+	u.has(dir+"/closed/new", data, 0o640) // as after cp
 }
 
 func replacingKeepsRights(u fileUser, onMount string, replace func(name string, data []byte)) {

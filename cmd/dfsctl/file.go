@@ -50,7 +50,7 @@ func (x *ctl) filePut() *cobra.Command {
 		Short: "store a local file in the drive",
 		Long: `put makes missing directories, and returns when the file is synced. PATH never shows a part of the file.
 If PATH is a directory or ends with a slash, the file goes into it. A new file gets the mode of LOCAL. The LOCAL - is
-the standard input.`,
+the standard input. A default ACL of the directory limits the mode.`,
 		Example: "  dfsctl file put letter.txt /docs/letter.txt",
 		Args:    cobra.ExactArgs(2),
 	}

@@ -12,6 +12,7 @@ import (
 
 const (
 	accessACL    = "system.posix_acl_access"
+	defaultACL   = "system.posix_acl_default"
 	attributeMax = 64 << 10
 )
 
@@ -91,6 +92,11 @@ func CreateUnnamed(dir *os.File, perm fs.FileMode) (*os.File, error) {
 func Link(f, dir *os.File, base string) error {
 	open := "/proc/self/fd/" + strconv.Itoa(int(f.Fd()))
 	return unix.Linkat(unix.AT_FDCWD, open, int(dir.Fd()), base, unix.AT_SYMLINK_FOLLOW)
+}
+
+func mayHaveDefaultACL(dir *os.File) bool {
+	value, err := Attribute(func(b []byte) (int, error) { return unix.Fgetxattr(int(dir.Fd()), defaultACL, b) })
+	return err != nil || len(value) > 0
 }
 
 func sameOwner(a, b fs.FileInfo) bool {

@@ -20,6 +20,8 @@ func CreateUnnamed(*os.File, fs.FileMode) (*os.File, error) { return nil, errors
 // Link returns errors.ErrUnsupported.
 func Link(_, _ *os.File, _ string) error { return errors.ErrUnsupported }
 
+func mayHaveDefaultACL(*os.File) bool { return false }
+
 func sameOwner(_, _ fs.FileInfo) bool { return true }
 
 func syncDir(dir *os.File) error {

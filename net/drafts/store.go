@@ -21,11 +21,11 @@ var (
 
 // Options are the options of Store.
 type Options struct {
-	Mode    fs.FileMode // of a file that replaces none; the umask does not apply
+	Mode    fs.FileMode // of a file that replaces none; a default ACL limits it, but the umask does not
 	Size    int64       // the expected bytes; 0: unknown
 	Replace bool        // without it, the error for a name that is taken is fs.ErrExist
 	// Lax lets Replace take the place of a symbolic link, and of a file whose owner this user cannot keep. It also
-	// lets the umask or a default ACL limit Mode.
+	// lets the umask limit Mode.
 	Lax bool
 }
 
@@ -111,10 +111,7 @@ func (d *draft) takeRights() (replaces bool, err error) {
 	info, err := stat(d.name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		if !d.o.Lax {
-			_ = d.file.Chmod(d.o.Mode) // file systems without modes refuse it
-		}
-		return false, nil
+		return false, d.takeNewMode()
 	case err != nil:
 		return false, err
 	case !info.Mode().IsRegular():
@@ -123,6 +120,23 @@ func (d *draft) takeRights() (replaces bool, err error) {
 		return false, fs.ErrExist
 	}
 	return true, d.inherit()
+}
+
+// takeNewMode undoes the umask. It adds no right that the directory's default ACL has withheld.
+func (d *draft) takeNewMode() error {
+	if d.o.Lax {
+		return nil
+	}
+	mode := d.o.Mode
+	if mayHaveDefaultACL(d.dir) {
+		created, err := d.file.Stat()
+		if err != nil {
+			return err
+		}
+		mode &= created.Mode()
+	}
+	_ = d.file.Chmod(mode) // file systems without modes refuse it
+	return nil
 }
 
 func (d *draft) inherit() error {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
@@ -148,7 +149,11 @@ func (u *upload) publish(ctx context.Context, draft meta.Ino) error {
 	if err != nil {
 		return err
 	}
-	mode, flags := uint32(u.ask.Mode.Perm()), uint32(meta.RenameNoReplace)
+	mode, err := u.newMode(ctx)
+	if err != nil {
+		return err
+	}
+	flags := uint32(meta.RenameNoReplace)
 	if old.Ino != 0 {
 		mode, flags = old.Mode&0o777, 0
 		if err := u.inherit(ctx, draft, old); err != nil {
@@ -162,6 +167,24 @@ func (u *upload) publish(ctx context.Context, draft meta.Ino) error {
 		return err
 	}
 	return u.RenameAs(u.life, u.user, u.dir, u.draft, u.dir, u.name, flags) // endDraft must know the outcome
+}
+
+// newMode returns the mode of the source, without the rights that the directory's default ACL withholds.
+func (u *upload) newMode(ctx context.Context) (uint32, error) {
+	mode := uint32(u.ask.Mode.Perm())
+	names, err := u.Listxattr(ctx, u.user, u.dir)
+	if err != nil || !slices.Contains(names, meta.DefaultACL) {
+		return mode, err
+	}
+	value, err := u.Getxattr(ctx, u.dir, meta.DefaultACL)
+	if err != nil {
+		return 0, err
+	}
+	limit, err := acl.Parse(value)
+	if err != nil {
+		return 0, err
+	}
+	return mode & limit.Mode(), nil
 }
 
 // inherit gives the draft the owner, the ACL and the users' attributes of old.
