@@ -170,6 +170,8 @@ func putsAtPaths(u fileUser, dir, onMount string) {
 	u.want(2, "not a directory", "file", "put", local, dir+"/source/below")
 	u.want(1, "input/output error", "file", "put", "/proc/self/mem", dir)
 	u.want(3, "does not exist", "file", "list", dir+"/mem")
+	u.want(2, "in no mount", "file", "put", local, "./letter")
+	u.want(2, "in no mount", "file", "put", local, "../run/3/mnt/letter")
 	u.want(2, "too long", "file", "put", local, dir+"/"+strings.Repeat("n", 2000))
 
 	must(u.t, os.Symlink(".."+dir+"/source", onMount+"/link"))

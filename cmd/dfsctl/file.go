@@ -66,6 +66,9 @@ the standard input. A default ACL of the directory limits the mode.`,
 		if err != nil {
 			return err
 		}
+		if err := at.refuseLocal(args[1]); err != nil {
+			return err
+		}
 		if endsWithSlash(args[1]) || at.files.isDir(c.Context(), at.path) {
 			if local == "-" {
 				return cli.Hint(fault.New("file put", fault.IsDir, "%q", args[1]), "add the file's name to the path")

@@ -8,6 +8,7 @@ import (
 	"path"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -39,9 +40,10 @@ func (d daemonFiles) isDir(ctx context.Context, path string) bool {
 
 // filePlace is the meaning of a PATH of dfsctl file.
 type filePlace struct {
-	files driveFiles
-	path  string // for files
-	top   string // the part of the drive that a bind mount shows
+	files   driveFiles
+	path    string // for files
+	inMount bool   // PATH was a local path in a mount
+	top     string // the part of the drive that a bind mount shows
 }
 
 func (p filePlace) inDrive() string { return path.Join(p.top, p.path) }
@@ -57,7 +59,7 @@ func (x *ctl) placeOf(c *cobra.Command, name string) (filePlace, error) {
 	}
 	if m, below, ok := mountOf(mounts, name); ok {
 		top, err := m.Locate("/")
-		return filePlace{files: mountedFiles(m.Point), path: fromTop(below), top: top}, err
+		return filePlace{files: mountedFiles(m.Point), path: fromTop(below), top: top, inMount: true}, err
 	}
 	client, err := x.client(c)
 	if err != nil {
@@ -74,6 +76,17 @@ func (x *ctl) placeOf(c *cobra.Command, name string) (filePlace, error) {
 		return filePlace{files: mountedFiles(st.Self.Mount), path: fromTop(name)}, nil
 	}
 	return filePlace{files: daemonFiles{client}, path: fromTop(name)}, nil
+}
+
+// refuseLocal refuses a relative PATH that begins in a local directory and leads into no mount. It may be meant for a
+// mount that is down, and the file would then get another place in the drive, without the rights of its directories.
+func (p filePlace) refuseLocal(name string) error {
+	first, _, _ := strings.Cut(filepath.ToSlash(name), "/")
+	if p.inMount || first == "" || !localType(first).IsDir() {
+		return nil
+	}
+	err := fault.New("file put", fault.Invalid, "%q begins in a local directory, and is in no mount", name)
+	return cli.Hint(err, "start the peer of that mount, or name a path in the drive that begins with /")
 }
 
 // hint adds a next step to the error of a file command.

@@ -310,6 +310,7 @@ func (d *dev) watch(ctx context.Context) {
 		watchers.Go(func() {
 			select {
 			case <-end:
+				d.removeMountPoint(i)
 				fmt.Fprintf(d.out, "peer %d has ended; start it again with: %s up --data %s\n", i, d.typed("dfsd"),
 					d.shownData(i))
 			case <-ctx.Done():
