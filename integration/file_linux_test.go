@@ -193,7 +193,9 @@ func putKeepsRights(u fileUser, dir, onMount string) {
 	harness.Shell(u.t, onMount, "mkdir closed && setfacl -d -m o::-,g::-,u:1234:r closed")
 	local, data := u.source(10, 0o664)
 	u.want(0, "", "file", "put", local, dir+"/closed/new")
-	u.has(dir+"/closed/new", data, 0o640) // as after cp
+	harness.Shell(u.t, onMount, `cp "$0" closed/copied`, local)
+	u.has(dir+"/closed/copied", data, 0o660) // the mask includes an inherited entry
+	u.has(dir+"/closed/new", data, 0o660)
 }
 
 func replacingKeepsRights(u fileUser, onMount string, replace func(name string, data []byte)) {
