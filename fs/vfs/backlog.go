@@ -94,6 +94,21 @@ func (b *backlog) halfFull() bool {
 	return b.bytes > b.limit/2
 }
 
+// oversized reports whether a file of so many bytes exceeds the limit by itself.
+func (b *backlog) oversized(bytes int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return bytes > b.limit
+}
+
+// overtakes reports whether a file of so many bytes is small, and would queue behind an oversized one.
+func (b *backlog) overtakes(bytes int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return bytes <= backlogFloor && b.bytes > b.limit &&
+		slices.ContainsFunc(b.debts, func(d *debt) bool { return d.bytes > b.limit })
+}
+
 // holdsUp returns nil if the close of n may return. Otherwise ask again when the channel is closed.
 func (b *backlog) holdsUp(n *node, now time.Time) <-chan struct{} {
 	b.mu.Lock()

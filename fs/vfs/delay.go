@@ -59,7 +59,8 @@ func (d *delayedFlushes) add(n *node) bool {
 		return false
 	}
 	at := d.fs.lockNode(n)
-	delayed := d.off.Load() == 0 && n.file.Delay(at) && d.fs.writeRecords(n)
+	overtakes := n.file.AtRisk() && d.backlog.overtakes(n.file.Cost()) // its close would have to wait anyway
+	delayed := d.off.Load() == 0 && !overtakes && n.file.Delay(at) && d.fs.writeRecords(n)
 	add := delayed && n.file.Queue()
 	c := closedFile{node: n, at: d.fs.o.Now()}
 	if add {
@@ -176,7 +177,8 @@ func (d *delayedFlushes) take() (files []closedFile) {
 		n := c.node
 		n.mu.Lock()
 		cost := n.file.Cost()
-		take := len(files) == 0 || bytes+cost <= delayBytes
+		alone := d.backlog.oversized(cost) // files that are flushed together wait for the slowest
+		take := len(files) == 0 || (!alone && bytes+cost <= delayBytes)
 		if take {
 			n.file.Dequeue()
 		}
@@ -187,7 +189,7 @@ func (d *delayedFlushes) take() (files []closedFile) {
 		bytes += cost
 		files, d.nodes = append(files, c), d.nodes[1:]
 		// Also take files that have waited for half of the delay, to make the batch larger.
-		more = len(d.nodes) > 0 && d.due(d.nodes[0], delayAfter/2)
+		more = !alone && len(d.nodes) > 0 && d.due(d.nodes[0], delayAfter/2)
 	}
 	if len(files) == 0 {
 		d.workers--

@@ -90,7 +90,7 @@ func (l *link) bulks() (all []*pipe) {
 	for i := range l.bulk {
 		all = append(all, &l.bulk[i])
 	}
-	return all
+	return append(all, &l.express)
 }
 
 // leave makes the connection close at the first moment without a call. It needs no time limit: each call has its own.

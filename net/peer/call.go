@@ -2,6 +2,7 @@ package peer
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"math"
 	"time"
@@ -59,6 +60,9 @@ func (l *link) ask(ctx context.Context, req wire.Message, deadline time.Time) (a
 	l.used.Store(true)
 	l.asking.Add(1)
 	defer l.asking.Add(-1)
+	payload := payloadBytes(req)
+	l.payloads.Add(payload)
+	defer l.payloads.Add(-payload)
 	if w, ok := req.(Awaiter); ok {
 		l.sending.Add(w.Awaits())
 		defer l.sending.Add(-w.Awaits())
@@ -74,6 +78,9 @@ func (l *link) ask(ctx context.Context, req wire.Message, deadline time.Time) (a
 
 func (l *link) askOnce(ctx context.Context, req wire.Message, bulk bool, deadline time.Time) answer {
 	if bulk {
+		if c := l.overtaking(ctx, req); c != nil {
+			return c.ask(ctx, req, deadline)
+		}
 		if c := l.open(req); c != nil {
 			return c.ask(ctx, req, deadline)
 		}
@@ -81,6 +88,9 @@ func (l *link) askOnce(ctx context.Context, req wire.Message, bulk bool, deadlin
 	c, err := l.pipe(bulk).get(ctx)
 	if err != nil {
 		return answer{err: err}
+	}
+	if bulk { // large requests may have waited for the same dial
+		c = cmp.Or(l.overtaking(ctx, req), c)
 	}
 	return c.ask(ctx, req, deadline)
 }

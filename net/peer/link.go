@@ -23,6 +23,7 @@ import (
 type link struct {
 	control  pipe
 	bulk     [bulkConns]pipe
+	express  pipe          // a further bulk pipe; see link.overtaking
 	turn     atomic.Uint32 // selects the next bulk pipe
 	rtt      atomic.Int64  // smoothed round-trip time in nanoseconds
 	least    atomic.Int64  // see Net.Distance
@@ -31,6 +32,7 @@ type link struct {
 	used     atomic.Bool   // since the last tick
 	asking   atomic.Int32  // calls in progress
 	sending  atomic.Int64  // bytes of their requests
+	payloads atomic.Int64  // bytes of their payloads, also while they wait for a dial
 	fetching atomic.Int64  // bytes of their answers that have begun to arrive
 	fetched  atomic.Uint64 // see Net.Fetched
 	external atomic.Bool   // see Net.External
@@ -63,8 +65,8 @@ func (n *Net) link(to cluster.PeerID) *link {
 	if l == nil {
 		l = &link{}
 		l.control = pipe{net: n, peer: to, link: l}
-		for i := range l.bulk {
-			l.bulk[i] = pipe{net: n, peer: to, link: l, lead: &l.control}
+		for _, p := range l.bulks() {
+			*p = pipe{net: n, peer: to, link: l, lead: &l.control}
 		}
 		n.links[to] = l
 	}
@@ -192,16 +194,37 @@ func (l *link) open(req wire.Message) *conn {
 			return c
 		}
 	}
-	if b, ok := req.(wire.Bulk); ok {
-		bytes := 0
-		for _, p := range b.Payload() {
-			bytes += len(p)
-		}
-		if bytes > 0 && bytes <= promptMax { // its answer is short, too
-			return control
-		}
+	if bytes := payloadBytes(req); bytes > 0 && bytes <= promptMax { // its answer is short, too
+		return control
 	}
 	return nil
+}
+
+// overtaking returns the express connection if req is brief and the others may be full, or else nil. The request that
+// loads the link begins the dial, because a handshake is slow once the link is full.
+func (l *link) overtaking(ctx context.Context, req wire.Message) *conn {
+	if l.payloads.Load() < loadBytes || l.control.peek() == nil {
+		return nil
+	}
+	c := l.express.peek()
+	if b, ok := req.(Brief); !ok || !b.Brief() {
+		return nil
+	}
+	if c == nil {
+		ctx, cancel := context.WithTimeout(ctx, expressWait)
+		defer cancel()
+		c, _ = l.express.get(ctx) // otherwise another connection serves
+	}
+	return c
+}
+
+func payloadBytes(m wire.Message) (bytes int64) {
+	if b, ok := m.(wire.Bulk); ok {
+		for _, p := range b.Payload() {
+			bytes += int64(len(p))
+		}
+	}
+	return bytes
 }
 
 // get returns a live connection. If necessary it waits for a dial, but only for a short time if the previous dial
@@ -361,8 +384,8 @@ func (p *pipe) lost(c *conn) {
 		p.backOff(context.Cause(c.ctx))
 	}
 	p.mu.Unlock()
-	for i := range p.link.bulk {
-		p.link.bulk[i].cut(context.Cause(c.ctx))
+	for _, q := range p.link.bulks() {
+		q.cut(context.Cause(c.ctx))
 	}
 	if p.lead == nil {
 		p.net.cutLeaving(p.peer)

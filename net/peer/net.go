@@ -19,7 +19,7 @@ import (
 
 // Net is the Transport of real clusters: TCP, TLS 1.3, a certificate on both ends, one port.
 //
-// A peer dials the connections for its own requests and notices, one for control and two for bulk, and the other side
+// A peer dials the connections for its own requests and notices, one for control and some for bulk, and the other side
 // answers on them. So two peers that both send requests have two sets of connections, and need not agree on a shared
 // one. All notices use the control connection. A peer that cannot dial another gets such connections all the same, see
 // Way. ALPN names the purpose of a connection, see tls.go; only admission is open to callers without a certificate.

@@ -71,7 +71,7 @@ type Options struct {
 
 // Limits that are not configurable.
 const (
-	bulkConns     = 2         // dialled to one peer, besides one control connection
+	bulkConns     = 2         // dialled to one peer, besides the control and the express connection
 	connsPerPeer  = 8         // accepted from one peer; more close its oldest one
 	gossipPerPeer = 16        // gossip streams with one peer, accepted and dialled; more close the oldest one
 	strangersMax  = 256       // unfinished handshakes and joins; more close the oldest one
@@ -88,6 +88,7 @@ const (
 	bulkPingEvery = 50        // one ping of a bulk link in use for so many pings of a control link
 	reclaimTime   = 200 * time.Millisecond
 	redialWait    = 250 * time.Millisecond // longest wait of a call for a dial that follows a failed one
+	expressWait   = time.Second            // longest wait of a call for the dial of the express connection
 	soughtFor     = time.Minute            // see Net.maybeUndialable
 )
 

@@ -32,6 +32,9 @@ type Caller interface {
 // They count as load of the link (Net.Loaded).
 type Awaiter interface{ Awaits() (bytes int64) }
 
+// Brief is a bulk request that may move few bytes, also in its answer. If so, it overtakes large requests.
+type Brief interface{ Brief() bool }
+
 // Sender sends notices to other peers and does not wait. A notice may be lost, but is never duplicated, and never
 // overtakes another notice to the same peer. Send never blocks: when a queue is full, it drops the new notice. Before
 // it returns, it encodes the fields and copies the payload.

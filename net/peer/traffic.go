@@ -11,7 +11,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// Limits of a relay. A pair needs three connections each way, and some gossip streams.
+// Limits of a relay. A pair needs up to four connections each way, and some gossip streams.
 const (
 	relayedPair = 16              // connections between two peers; more close the oldest one
 	relayedAll  = 256             // connections in all; more close the oldest one

@@ -1,0 +1,25 @@
+package remote
+
+import "dfs/net/peer"
+
+// briefBlocks is the size of the puts and gets that overtake larger ones: 256 KiB. To save a small file takes a put and
+// a sync, and to append to it also a get.
+const briefBlocks = 512
+
+var (
+	_ peer.Brief = (*put)(nil)
+	_ peer.Brief = (*get)(nil)
+	_ peer.Brief = (*syncStore)(nil)
+)
+
+func (m *put) Brief() bool {
+	blocks := 0
+	for i := range m.extents {
+		blocks += len(m.extents[i].Sums)
+	}
+	return blocks <= briefBlocks
+}
+
+func (m *get) Brief() bool { return m.span.Count <= briefBlocks }
+
+func (*syncStore) Brief() bool { return true }
