@@ -11,6 +11,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/trash/origin"
@@ -34,8 +35,9 @@ type fenced struct {
 	memory  []byte
 	db, sub meta.Ino
 	lock    vfs.Handle
-	started time.Duration // of all processes
-	during  func()        // ends the session of the next op
+	started time.Duration            // of all processes
+	during  func()                   // ends the session of the next op
+	logged  map[meta.Ino][]lock.Lock // at the next reload
 	named   []origin.Process
 }
 
@@ -76,7 +78,7 @@ func (m *fenced) reload() {
 		Ledger: ledger.Open(m.memory), Applied: m.am.Machine().Applied, Processes: m, Proposer: m,
 		FenceRefused: func(p origin.Process, _ meta.Ino) { m.named = append(m.named, p) }})
 	m.a.OpenPagesDropped()
-	m.a.InheritLocks(nil)
+	m.a.InheritLocks(m.logged)
 }
 
 func (m *fenced) mountAnew() {

@@ -20,9 +20,10 @@ const (
 	exclusive
 )
 
-// record brings the ledger up to date with the locks of an owner. A crash in between leaves the old and the new locks.
-// The caller holds mu.
+// record brings the ledger and k.dirs up to date with the locks of an owner. A crash in between leaves the old and the
+// new locks. The caller holds mu.
 func (k *locks) record(ino meta.Ino, x *lockOwner) {
+	k.dirs.set(ino, k.anyHoldsLocked(ino, isExclusive))
 	if k.ledger == nil {
 		return
 	}

@@ -370,6 +370,7 @@ func (lk *locker) table(ino meta.Ino) (t lock.Table, err error) {
 func (f *FS) Applied(cs ...meta.Change) {
 	f.hear(cs)
 	for _, c := range cs {
+		f.locks.dirs.applied(c)
 		for _, w := range c.Woken {
 			f.locks.grant(w, c.Index)
 		}
@@ -385,6 +386,7 @@ func (f *FS) Applied(cs ...meta.Change) {
 // was granted.
 func (f *FS) Reset() {
 	f.heard.to.Store(0)
+	f.locks.dirs.reset()
 	for _, k := range f.reserved.kinds() {
 		f.reserved.contend(k) // another mount may have begun to wait
 	}

@@ -93,6 +93,10 @@ func (k *locks) present(ino meta.Ino) bool { return k.anyHolds(ino, meta.MayBePr
 func (k *locks) anyHolds(ino meta.Ino, fits func(lock.Lock) bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	return k.anyHoldsLocked(ino, fits)
+}
+
+func (k *locks) anyHoldsLocked(ino meta.Ino, fits func(lock.Lock) bool) bool {
 	for _, x := range k.files[ino] {
 		if slices.ContainsFunc(x.table.Held, fits) {
 			return true

@@ -299,6 +299,7 @@ func (lk *locker) lose(failing map[meta.Ino][]Handle, since uint64) {
 			lk.unrecord(x)
 		}
 		delete(lk.files, ino)
+		lk.dirs.set(ino, false)
 	}
 	lk.decideLocked()
 }

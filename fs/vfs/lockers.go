@@ -25,6 +25,7 @@ type locks struct {
 	metRival    sync.Map                    // has handles as keys; see locker.checkRivals
 	brokenMaps  sync.Map                    // has inodes as keys; see locks.brokenMap
 	ledger      *ledger.Ledger
+	dirs        lockedDirs
 
 	mu             sync.Mutex
 	last           uint64 // number of the newest request
@@ -95,6 +96,7 @@ type lockRequest struct {
 func newLocks() locks {
 	return locks{
 		sending: make(chan struct{}, 1),
+		dirs:    newLockedDirs(),
 
 		last:        rand.Uint64() >> 1, // other daemons of this peer use other numbers
 		files:       map[meta.Ino]map[ownerOf]*lockOwner{},

@@ -47,7 +47,8 @@
 //	      openFiles.mu      tables of nodes and handles
 //	        node.mu         one file's state
 //	          ahead.mu, endings.mu, locks.mu, pushing.mu, siblings.mu
-//	            accessed.mu, backlog.mu, charges.mu, fences.mu, Loan.mu, reservations.mu, tasks.mu, loss's mu
+//	            accessed.mu, backlog.mu, charges.mu, fences.mu, Loan.mu, lockedDirs.mu, reservations.mu, tasks.mu,
+//	            loss's mu
 package vfs
 
 import (

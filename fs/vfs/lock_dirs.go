@@ -1,0 +1,144 @@
+package vfs
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// lockedDirs knows the directories of the files on which programs of this mount hold exclusive locks. It looks them up
+// only when it is asked, so a lock costs no read of the state.
+type lockedDirs struct {
+	some atomic.Bool // files is not empty
+
+	mu     sync.Mutex // taken last
+	files  map[meta.Ino][]meta.Ino
+	counts map[meta.Ino]int    // how often a directory occurs in files
+	stale  map[meta.Ino]uint64 // files that may have other directories, each with the number of its last mark
+	marks  uint64
+}
+
+func newLockedDirs() lockedDirs {
+	return lockedDirs{files: map[meta.Ino][]meta.Ino{}, counts: map[meta.Ino]int{}, stale: map[meta.Ino]uint64{}}
+}
+
+// LockedIn reports whether a program of this mount holds an exclusive lock on a file of dir. It also returns true if it
+// cannot tell. It may read the newest state.
+func (f *FS) LockedIn(dir meta.Ino) bool {
+	d := &f.locks.dirs
+	if !d.some.Load() {
+		return false
+	}
+	d.mu.Lock()
+	stale := maps.Clone(d.stale)
+	d.mu.Unlock()
+	for ino, mark := range stale {
+		dirs, err := f.dirsOf(ino)
+		if err != nil {
+			return true
+		}
+		d.found(ino, mark, dirs)
+		if slices.Contains(dirs, dir) {
+			return true
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.counts[dir] > 0
+}
+
+// dirsOf returns the directories in which a file has names.
+func (f *FS) dirsOf(ino meta.Ino) (dirs []meta.Ino, err error) {
+	err = f.newest(func(v meta.View) error {
+		st, err := v.Stat(ino)
+		if err != nil || st.Nlink == 0 {
+			return err
+		}
+		if st.Nlink == 1 && st.FirstDir() != 0 {
+			dirs = []meta.Ino{st.FirstDir()}
+			return nil
+		}
+		names, _, err := v.Names(ino)
+		for _, n := range names {
+			dirs = append(dirs, n.Dir)
+		}
+		return err
+	})
+	if errors.Is(err, fault.NotExist) {
+		return nil, nil
+	}
+	return dirs, err
+}
+
+// set records whether a file has an exclusive lock.
+func (d *lockedDirs) set(ino meta.Ino, locked bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if _, was := d.files[ino]; was == locked {
+		return
+	}
+	d.moveLocked(ino, nil)
+	if locked {
+		d.markLocked(ino)
+	} else {
+		delete(d.files, ino)
+		delete(d.stale, ino)
+	}
+	d.some.Store(len(d.files) > 0)
+}
+
+// applied marks the files whose names c may have changed.
+func (d *lockedDirs) applied(c meta.Change) {
+	if !d.some.Load() || len(c.Names) == 0 {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, ino := range c.Attrs {
+		if _, locked := d.files[ino]; locked {
+			d.markLocked(ino)
+		}
+	}
+}
+
+// reset marks all files.
+func (d *lockedDirs) reset() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for ino := range d.files {
+		d.markLocked(ino)
+	}
+}
+
+func (d *lockedDirs) markLocked(ino meta.Ino) {
+	d.marks++
+	d.stale[ino] = d.marks
+}
+
+// found stores the directories of a file, unless it was marked again or unlocked meanwhile.
+func (d *lockedDirs) found(ino meta.Ino, mark uint64, dirs []meta.Ino) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.stale[ino] == mark {
+		delete(d.stale, ino)
+		d.moveLocked(ino, dirs)
+	}
+}
+
+func (d *lockedDirs) moveLocked(ino meta.Ino, dirs []meta.Ino) {
+	for _, dir := range d.files[ino] {
+		d.counts[dir]--
+		if d.counts[dir] == 0 {
+			delete(d.counts, dir)
+		}
+	}
+	d.files[ino] = dirs
+	for _, dir := range dirs {
+		d.counts[dir]++
+	}
+}

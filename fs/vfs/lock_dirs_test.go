@@ -1,0 +1,40 @@
+package vfs_test
+
+import (
+	"slices"
+	"testing"
+
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+)
+
+func TestLockedInFollowsLocksAndNames(t *testing.T) {
+	m := newFenced(t, false)
+	want := func(when string, dirs ...meta.Ino) {
+		t.Helper()
+		for _, dir := range []meta.Ino{meta.Root, m.db, m.sub} {
+			if got := m.a.LockedIn(dir); got != slices.Contains(dirs, dir) {
+				t.Errorf("%s: directory %d has a lock: %v", when, dir, got)
+			}
+		}
+	}
+	want("shared")
+	ino, _ := m.open(m.db, "LOCK")
+	l := bytesLock(1, 5, 6, true)
+	must(t, m.a.Lock(sleeper, m.lock, l, false, nil))
+	want("exclusive", m.db)
+	must(t, m.b.Rename(bg, m.db, "LOCK", m.sub, "LOCK", 0))
+	want("moved", m.sub)
+	must(t, errorOf(m.b.Link(bg, ino, meta.Root, "link", nil)))
+	want("linked", m.sub, meta.Root)
+	must(t, m.b.Unlink(bg, m.sub, "LOCK"))
+	want("unlinked", meta.Root)
+	m.logged = map[meta.Ino][]lock.Lock{ino: {l}}
+	m.reload()
+	want("inherited", meta.Root)
+	must(t, m.a.Unlock(sleeper, m.lock, l))
+	want("unlocked")
+	must(t, m.a.Lock(sleeper, m.lock, l, false, nil))
+	m.a.LoseLocks()
+	want("lost")
+}
