@@ -141,6 +141,7 @@ const (
 	//   - The language of a script is chosen when it is submitted. Tasks can have the runtime python3, and the option
 	//     WhyStarlark.
 	//   - Members record which programs they can run: the op SetAbilities of the control plane.
+	//   - Queued changes of names and sizes say when the log must refuse them: meta.Tried.
 	NoSurprises uint32 = 22
 
 	Newest = NoSurprises // the highest level that this program understands

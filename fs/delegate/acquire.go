@@ -325,7 +325,8 @@ func (m *Manager) addCandidates(
 			}
 			dirs = append(dirs, st.Ino)
 		}
-		if st.DelegatedTo == 0 && len(*all) < limit {
+		// A new delegation would hide from the log that queued ops are late.
+		if st.DelegatedTo == 0 && m.touched[st.Ino] == 0 && len(*all) < limit {
 			*all = append(*all, candidate{st.Ino, dir})
 		}
 	}

@@ -70,7 +70,7 @@ func (m *Manager) keepRefused(ctx context.Context, refused []refusal, wait bool)
 		m.copyOvertaken(ctx, m.Label(ino), some, wait)
 	}
 	for ino, name := range wanted {
-		if m.o.Rescued != nil && k.names[ino] != name && !m.namelessInLog(ino) {
+		if m.o.Rescued != nil && k.names[ino] != name && !m.namelessInLog(ino) && !m.writtenElsewhere(ino) {
 			m.o.Rescued(ino, false)
 		}
 	}

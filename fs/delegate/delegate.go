@@ -119,6 +119,10 @@ type Options struct {
 	Journal *journal.Journal // nil: a crash of the daemon loses the ops that are not in the log
 	// Refused is called for each inode of a local op that the log refused later. It may be nil.
 	Refused func(ino meta.Ino, err error)
+	// Undone is called with the paths of refused changes that programs saw succeed. It may be nil.
+	Undone func(paths []string)
+	// LockedIn reports whether a program here holds an exclusive lock on a file in dir. nil means never.
+	LockedIn func(dir meta.Ino) bool
 	// NotRedone is called when Redo leaves out a change of ino; 0: of any file. It may be nil.
 	NotRedone func(ino meta.Ino)
 	Peer      cluster.PeerID // the owner of the journal
@@ -166,6 +170,7 @@ type Manager struct {
 	wrote       map[string]uint64       // for each key of the overlay: number of the newest op that wrote it
 	touched     map[meta.Ino]uint64     // for each inode with unapplied ops: number of the newest one
 	queue       []queued                // ops that must be sent, in order
+	undecided   []undecided             // awaited ops that are not applied yet, in order
 	bytes       int                     // size of the ops that are not applied yet
 	fileBytes   int64                   // that these ops commit
 	last        uint64                  // number of the newest op
@@ -216,16 +221,21 @@ type delegation struct {
 
 // queued is a local op that the log has not applied yet.
 type queued struct {
-	n          uint64
-	op         meta.Op
-	bytes      int
-	at         time.Time
-	keys       []string
-	inos       []meta.Ino
-	ticket     journal.Ticket
-	slot       meta.Ino       // if not 0, op is a placeholder for the next commit of this file
-	slotTicket journal.Ticket // journal record of the placeholder that op has replaced
+	n        uint64
+	op       meta.Op
+	sent     meta.Op // op with its conditions, as the journal and the log get it
+	waits    bool    // its caller was not answered early
+	bytes    int
+	at       time.Time
+	keys     []string
+	inos     []meta.Ino
+	ticket   journal.Ticket
+	slot     meta.Ino       // if not 0, op is a placeholder for the next commit of this file
+	replaced journal.Ticket // an earlier record with the same number: a placeholder, or op without its mark
 }
+
+// marked reports whether q is marked as awaited; see awaited.go.
+func (q *queued) marked() bool { return meta.AsTried(q.sent).Awaited() }
 
 // New returns the Manager of a mount.
 func New(below Metadata, coh Coherence, o Options) *Manager {

@@ -27,6 +27,16 @@ func (m *Manager) relabel(op meta.Op, st *meta.Inode) {
 	}
 }
 
+// relabelAfter updates the labels of all files of a local op. The caller holds mu.
+func (m *Manager) relabelAfter(l *localOp) {
+	m.relabel(l.op, &l.result.Inode)
+	for _, ino := range l.orphaned { // a rename has replaced it
+		if h := m.delegations[ino]; h != nil {
+			h.label.Name = ""
+		}
+	}
+}
+
 // nameGivenBy returns the name that op gives to an inode, if any. Only a tried op always says which inode that is.
 func nameGivenBy(op meta.Op) (meta.Ino, meta.Entry) {
 	switch o := op.(type) {
@@ -91,10 +101,10 @@ func nameless(v *meta.Image, ino meta.Ino) bool {
 
 // readLabels restores the labels of the files that a journal writes to. It may no longer have the creation of a file.
 // Such a file gets a name by its number, and the owner in the Options.
-func (m *Manager) readLabels(left journal.Leftover, files Files) {
+func (m *Manager) readLabels(left journal.Leftover, files Files, logged func(op uint64) bool) {
 	m.lock()
 	defer m.mu.Unlock()
-	m.updateLabels(m.lost, left, files)
+	m.updateLabels(m.lost, left, files, logged)
 }
 
 func (m *Manager) unknownLabel(ino meta.Ino) meta.Label {
@@ -102,7 +112,9 @@ func (m *Manager) unknownLabel(ino meta.Ino) meta.Label {
 }
 
 // updateLabels applies the ops of a journal to labels, and deletes those of the files that they remove.
-func (m *Manager) updateLabels(labels map[meta.Ino]meta.Label, left journal.Leftover, files Files) {
+func (m *Manager) updateLabels(
+	labels map[meta.Ino]meta.Label, left journal.Leftover, files Files, logged func(op uint64) bool,
+) {
 	links := map[meta.Ino]int{} // beyond the first name
 	change := func(ino meta.Ino, fn func(*meta.Label)) {
 		l, known := labels[ino]
@@ -122,7 +134,7 @@ func (m *Manager) updateLabels(labels map[meta.Ino]meta.Label, left journal.Left
 		if rec.Kind != KindOp {
 			continue
 		}
-		_, op, _ := readOp(rec)
+		_, op := readDone(rec, logged)
 		switch o := op.(type) {
 		case meta.Create:
 			labels[o.Ino] = meta.Label{UID: o.UID, GID: o.GID}

@@ -1,6 +1,8 @@
 package delegate_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -102,7 +104,10 @@ func TestLateBatchUndoesNoChanges(t *testing.T) {
 func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 	r := newRig(t, "")
 	tree := r.own()
-	for _, name := range []string{"source", "swapped", "written"} {
+	for _, dir := range []string{"a", "b", "c"} { // in one directory, the calls would wait for each other
+		mkdir(t, tree, dir)
+	}
+	for _, name := range []string{"a/source", "b/swapped", "c/written"} {
 		write(t, tree, name, name)
 	}
 	r.fs.FlushAll(t.Context())
@@ -110,9 +115,9 @@ func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 	r.log.freeze()
 	defer r.m.WriteThrough()()
 	changes := []func() error{
-		func() error { return tree.Rename("source", "target") },
-		func() error { return tree.Remove("swapped") },
-		func() error { return tree.Remove("written") },
+		func() error { return tree.Rename("a/source", "a/target") },
+		func() error { return tree.Remove("b/swapped") },
+		func() error { return tree.Remove("c/written") },
 	}
 	results := make(chan error)
 	for i, change := range changes {
@@ -127,18 +132,18 @@ func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 	must(t, err)
 	other := below{fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two},
 		vfs.Options{Session: 77})), "own"}
-	write(t, other, "target", "theirs")
-	must(t, other.Remove("swapped"))
-	write(t, other, "swapped", "theirs")
-	overwrite(t, other, "written", "theirs", 0)
+	write(t, other, "a/target", "theirs")
+	must(t, other.Remove("b/swapped"))
+	write(t, other, "b/swapped", "theirs")
+	overwrite(t, other, "c/written", "theirs", 0)
 	r.log.hold(false)
 	for range changes {
 		if err := <-results; err != nil {
 			t.Error(err)
 		}
 	}
-	if names, err := tree.List(""); err != nil || len(names) != 1 || text(t, other, "target") != "source" {
-		t.Errorf("%v, %v", names, err)
+	if all := snap(t, tree, ""); len(all) != 4 || text(t, other, "a/target") != "a/source" {
+		t.Errorf("%q", all)
 	}
 }
 
@@ -172,5 +177,73 @@ func TestAwaitedRefusalIsReleased(t *testing.T) {
 		if synctest.Wait(); fault.KindOf(err) != fault.Exist || r.log.throughLog == before {
 			t.Errorf("%v, after %d ops outside a batch", err, r.log.throughLog-before)
 		}
+	})
+}
+
+func TestLateChangesSpareWrittenFiles(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(dir, doc meta.Ino) meta.Op
+		events []string
+	}{
+		"truncate": {changesOfDoc["truncate"], []string{"/own/doc"}},
+		"unlink":   {changesOfDoc["unlink"], []string{"/own/doc"}},
+		"rename":   {changesOfDoc["rename"], []string{"/own/doc", "/own/doc~"}},
+		"replace":  {changesOfDoc["replace"], []string{"/own/doc", "/own/draft", "rescued"}},
+		"exchange": {func(dir, _ meta.Ino) meta.Op {
+			op := renaming(dir, "draft", "doc")
+			op.Flags = meta.RenameExchange
+			return op
+		}, []string{"/own/doc", "/own/draft", "rescued"}},
+	} {
+		eachSleeper(t, name, func(t *testing.T, s sleeper) {
+			op := c.change(makeDoc(t, s))
+			s.files.FlushAll(t.Context())
+			s.log.freeze()
+			must(t, applyBriefly(t, s.m, op))
+			other := s.sleep(t, func(other fstest.Tree, _ meta.Store) { overwrite(t, other, "doc", "newer", 0) })
+			if doc, draft := text(t, other, "doc"), text(t, other, "draft"); doc != "newer" || draft != "draft" {
+				t.Errorf("doc has %q, and draft %q", doc, draft)
+			}
+			s.events.expect(t, c.events...)
+		})
+	}
+}
+
+// Another mount wrote the files long ago. Only a write after the removal keeps a file.
+func TestLateRemovalOfOldFiles(t *testing.T) {
+	eachSleeper(t, "unlink", func(t *testing.T, s sleeper) {
+		ctx, top := t.Context(), fstest.Paths(s.fs)
+		var author meta.Store
+		author, err := s.log.Local.Join(66, 1)
+		must(t, err)
+		apply := func(op meta.Op) {
+			_, err := author.Apply(ctx, op)
+			must(t, err)
+		}
+		dir := old(t, author, 9)
+		var files []meta.Ino
+		for i := range 9 {
+			files = append(files, inoOf(t, top, fmt.Sprint("old/", i)))
+			apply(meta.SetAttr{Ino: files[i], Mask: meta.SetSize, Size: 1})
+		}
+		for i := range files {
+			if i == 4 {
+				synctest.Wait() // until the directory is acquired
+				s.log.freeze()
+			}
+			must(t, top.Remove(fmt.Sprint("old/", i)))
+		}
+		other := s.sleep(t, func(_ fstest.Tree, log meta.Store) {
+			author = log
+			apply(meta.SetAttr{Ino: files[5], Mask: meta.SetMode, Mode: 0o600})
+			apply(meta.Acquire{Inos: files[6:7]})
+			apply(meta.EndDelegation{Session: 77})
+			apply(meta.Unlink{Dir: dir, Name: "7"})
+			apply(truncation(files[8]))
+		})
+		if names, err := other.List("../old"); err != nil || strings.Join(names, " ") != "8" {
+			t.Errorf("%q are left, %v", names, err)
+		}
+		s.events.expect(t, "/old/8")
 	})
 }

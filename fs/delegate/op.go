@@ -12,7 +12,6 @@ import (
 	"dfs/fs/meta"
 	"dfs/net/clock"
 	"dfs/net/fault"
-	"dfs/net/wire"
 )
 
 var _ meta.Store = (*Manager)(nil)
@@ -58,11 +57,12 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 	}
 	for {
 		admitted := m.metadata.Admit(op) == nil
+		locked := m.besideLock(op)
 		m.lock()
-		if len(m.delegations) == 0 && m.overlay.Len() == 0 && !m.acquiring.inFlight {
+		if len(m.delegations) == 0 && m.overlay.Len() == 0 && len(m.undecided) == 0 && !m.acquiring.inFlight {
 			return m.proposeUninspected(ctx, op, below) // unlocks
 		}
-		t, err := m.inspect(op)
+		t, err := m.inspectDecided(ctx, op)
 		if err != nil || !t.local {
 			return m.throughLog(ctx, op, t, err, below) // unlocks
 		}
@@ -77,50 +77,69 @@ func (m *Manager) do(ctx context.Context, op meta.Op, below apply) (meta.Result,
 				return meta.Result{}, err
 			}
 			m.lock()
-			if t, err = m.inspect(op); err != nil || !t.local {
+			if t, err = m.inspectDecided(ctx, op); err != nil || !t.local {
 				return m.throughLog(ctx, op, t, err, below)
 			}
 		}
-		n, fills := m.numberOf(op)
-		r, stale, err := m.tryLocally(op, t, n, fills)
-		var w *waiter
-		// Usually the caller is answered at once. It must wait for the log in three cases. The first is a lost lease:
-		// the delegations may have ended, so the log may refuse the op. The second is an op in a directory that existed
-		// before it was delegated (see mustLog). The third is WriteThrough.
-		if err == nil && (!m.leased() || m.mustLog(op, t) || m.through.Load() > 0 && !fills) {
-			w = m.waitLocked(n, n)
-		}
-		m.mu.Unlock()
-		m.invalidate(ctx, op, stale, w == nil)
-		switch err {
-		case nil:
-			if w != nil {
-				err = m.awaitOutcome(ctx, op, w)
-			}
-			// The log has refused the op, because this mount lost its lease and one of the inodes is now delegated to
-			// another mount. Recall that delegation and start again.
-			if errors.Is(err, fault.Delegated) && m.o.Recall != nil && m.recallFor(ctx, &ask, op) == nil {
-				continue
-			}
-			if overtaken(op, err) {
-				return m.proposeAsItIs(ctx, op, below)
-			}
-		case errNoNumbers, errFull:
+		r, err := m.applyLocally(ctx, op, t, locked) // unlocks
+		switch {
+		case err == errNoNumbers, err == errFull:
 			continue
-		case errNotJournaled, errNearQuota:
-			if err == errNearQuota {
-				if err := m.waitQueue(ctx); err != nil {
-					return meta.Result{}, err
-				}
+		case err == errNearQuota:
+			if err := m.waitQueue(ctx); err != nil {
+				return meta.Result{}, err
 			}
 			return m.proposeAsItIs(ctx, op, below)
+		case err == errNotJournaled, err == errOvertaken:
+			return m.proposeAsItIs(ctx, op, below)
+		case errors.Is(err, fault.Delegated):
+			// The log has refused the op, because this mount lost its lease and one of the inodes is now delegated to
+			// another mount. Recall that delegation and start again.
+			if m.o.Recall != nil && m.recallFor(ctx, &ask, op) == nil {
+				continue
+			}
 		}
 		return r, err
 	}
 }
 
+// applyLocally tries and queues op. Usually it returns at once. It waits for the log beside a lock, in a directory that
+// existed before it was delegated (see mustLog), during WriteThrough, and without a lease (see record). The caller
+// holds mu, which applyLocally unlocks.
+func (m *Manager) applyLocally(ctx context.Context, op meta.Op, t touches, besideLock bool) (meta.Result, error) {
+	l := localOp{queued: queued{op: op}}
+	l.n, l.fills = m.numberOf(op)
+	l.waits = besideLock || m.mustLog(op, t) || (m.through.Load() > 0 && !l.fills)
+	if err := m.tryLocally(&l, t); err != nil {
+		m.mu.Unlock()
+		return meta.Result{}, err
+	}
+	var w *waiter
+	if l.waits {
+		w = m.waitLocked(l.n, l.n)
+	}
+	var stale []meta.Ino
+	if !l.marked() {
+		m.relabelAfter(&l)
+		stale = m.staleAttrs(&l.queued)
+	}
+	m.mu.Unlock()
+	m.invalidate(ctx, op, stale, !l.waits)
+	if !l.waits {
+		return l.result, nil
+	}
+	err := m.awaitOutcome(ctx, op, w)
+	if l.marked() {
+		m.conclude(ctx, &l, err)
+	}
+	if overtaken(op, err) {
+		err = errOvertaken
+	}
+	return l.result, err
+}
+
 // overtaken reports whether the log has refused a local op only because another mount changed its inodes after the
-// try. The caller still waits, so the op may happen after that change. The writer of a commit decides that by itself.
+// try, or may have. The caller still waits, so the op may happen after that. The writer of a commit decides by itself.
 // An op that will fail again is repeated too: nobody has waited for the batch's release, so its refusal would reveal a
 // change that the mounts do not show yet.
 func overtaken(op meta.Op, err error) bool {
@@ -137,7 +156,7 @@ func overtaken(op meta.Op, err error) bool {
 // proposeAsItIs sends op through the log, even if all its inodes are delegated.
 func (m *Manager) proposeAsItIs(ctx context.Context, op meta.Op, below apply) (meta.Result, error) {
 	m.lock()
-	t, err := m.inspect(op)
+	t, err := m.inspectDecided(ctx, op)
 	t.local = false
 	return m.throughLog(ctx, op, t, err, below)
 }
@@ -263,30 +282,40 @@ func (m *Manager) isDir(ino meta.Ino) bool {
 }
 
 // view returns the newest state with the overlay. The caller holds mu.
-func (m *Manager) view() *meta.Image { return m.overlay.View(m.metadata.Newest()) }
+func (m *Manager) view() *meta.Image {
+	r, index := m.metadata.Newest()
+	m.uncoverAccepted(r)
+	return m.overlay.View(r, index)
+}
 
-// Reasons why an op was not tried. The caller removes the cause and tries again.
+// Reasons why an op was not carried out. The caller removes the cause and tries again.
 var (
 	errNoNumbers    = errors.New("no inode numbers")
 	errFull         = errors.New("the queue is full")
 	errNotJournaled = errors.New("the journal takes no more") // the log may still accept the op
+	errOvertaken    = errors.New("the log has refused the op in its batch")
 )
 
-// tryLocally applies op to the overlay and queues it with the number n. fillsSlot says that op is the commit of a
-// closed file, and replaces the placeholder (slot) that has kept its place in the queue. The second result lists the
-// inodes whose attributes the kernel must drop. The caller holds mu.
-func (m *Manager) tryLocally(
-	op meta.Op, t touches, n uint64, fillsSlot bool,
-) (res meta.Result, stale []meta.Ino, err error) {
+// localOp is an op during its call.
+type localOp struct {
+	queued
+	fills    bool // it is the commit of a closed file, and replaces the placeholder (slot) that has kept its place
+	result   meta.Result
+	orphaned []meta.Ino // inodes that lose their last name
+}
+
+// tryLocally tries l, completes its fields, and queues it. The caller holds mu.
+func (m *Manager) tryLocally(l *localOp, t touches) error {
+	op := l.op
 	// A commit that fills a slot is accepted even if the queue is full, because the ops behind the slot are not sent
 	// until that commit arrives.
-	if m.full() && !fillsSlot {
-		return res, nil, errFull
+	if m.full() && !l.fills {
+		return errFull
 	}
 	switch o := op.(type) {
 	case meta.Create:
 		if m.nextIno == m.endIno {
-			return res, nil, errNoNumbers
+			return errNoNumbers
 		}
 		o.Ino = m.nextIno
 		o.Delegate = len(m.delegations) < m.o.DelegatedMax
@@ -308,52 +337,47 @@ func (m *Manager) tryLocally(
 		}
 		op = o
 	}
-	r, _ := m.metadata.Newest()
+	r, index := m.metadata.Newest()
 	defer r.Close()
 	m.tries++
 	res, ch, err := m.overlay.Try(r, m.session, m.tries, op)
 	if m.nearQuota(ch, err) {
-		return res, nil, errNearQuota
+		return errNearQuota
 	}
 	if err != nil {
-		return res, nil, err
+		return err
 	}
 	if o, is := op.(meta.Unlink); is && res.Inode.Nlink > 0 && m.Level() >= level.Programs {
 		o.NotLast = true
 		op = o
 	}
-	if !fillsSlot && !commutes(op) {
+	if !l.fills && !commutes(op) {
 		m.freeSlots(t.inos...)
 	}
-	q := queued{n: n, op: op}
-	enc := meta.Encode(op)
-	if m.o.Journal != nil {
-		if q.ticket, err = m.o.Journal.Append(KindOp, wire.AppendUint(nil, q.n), enc); err != nil {
-			return res, nil, errNotJournaled
-		}
+	l.op, l.result = op, res
+	l.inos, l.orphaned = slices.Clone(ch.Attrs), slices.Clone(ch.Orphaned)
+	if m.record(&l.queued, index) != nil {
+		return errNotJournaled
 	}
-	q.bytes = len(enc)
-	stale = m.enqueue(q, ch, fillsSlot)
-	m.relabel(op, &res.Inode)
-	for _, ino := range ch.Orphaned { // a rename has replaced it
-		if h := m.delegations[ino]; h != nil {
-			h.label.Name = ""
-		}
-	}
-	return res, stale, nil
+	m.enqueue(l.queued, ch, l.fills)
+	return nil
 }
 
-// enqueue adds the writes of the last try to the overlay and queues its op. It returns the inodes whose attributes the
-// kernel must drop.
-func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) (stale []meta.Ino) {
+// enqueue queues the op of the last try, and adds its writes to the overlay unless it is awaited.
+func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) {
 	now := m.now()
 	m.last, q.at = max(m.last, q.n), m.o.Now()
 	// Count the bytes that the op writes. They can far exceed the op's own size, as when a new file inherits an ACL.
-	keys, wrote := m.overlay.Keep()
-	for _, key := range keys {
-		m.wrote[key] = max(m.wrote[key], q.n)
+	keys, wrote := m.overlay.Written()
+	q.keys, q.bytes = keys, max(q.bytes, wrote)
+	if q.marked() {
+		m.undecided = append(m.undecided, undecided{n: q.n, inos: q.inos, keys: keys})
+	} else {
+		m.overlay.Keep()
+		for _, key := range keys {
+			m.wrote[key] = max(m.wrote[key], q.n)
+		}
 	}
-	q.keys, q.inos, q.bytes = keys, slices.Clone(ch.Attrs), max(q.bytes, wrote)
 	m.bytes += q.bytes
 	m.fileBytes += committedBy(q.op)
 	switch o := q.op.(type) {
@@ -383,10 +407,6 @@ func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) (stale []meta.I
 		m.touched[ino] = max(m.touched[ino], q.n)
 		if h := m.delegations[ino]; h != nil {
 			h.lastUsed = now
-			if h.cached && (h.typ == meta.Dir || !knownToKernel(q.op)) {
-				h.cached = h.typ == meta.Dir // the kernel may keep a part of them, see invalidate
-				stale = append(stale, ino)
-			}
 		}
 	}
 	if len(ch.Trashed) == 0 { // a file that the trash keeps gets its bytes before its removal
@@ -397,6 +417,19 @@ func (m *Manager) enqueue(q queued, ch *meta.Change, fills bool) (stale []meta.I
 		m.fill(c.Ino, q)
 	} else {
 		m.queueUp(q)
+	}
+}
+
+// staleAttrs returns the inodes whose attributes the kernel must drop because of q. The caller holds mu.
+func (m *Manager) staleAttrs(q *queued) (stale []meta.Ino) {
+	for _, ino := range q.inos {
+		switch h := m.delegations[ino]; {
+		case h == nil && q.marked(): // the delegation has ended during the wait
+			stale = append(stale, ino)
+		case h != nil && h.cached && (h.typ == meta.Dir || !knownToKernel(q.op)):
+			h.cached = h.typ == meta.Dir // the kernel may keep a part of them, see invalidate
+			stale = append(stale, ino)
+		}
 	}
 	return stale
 }

@@ -33,6 +33,7 @@ func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 	for {
 		m.lock()
 		alone, after := m.delegated(obj.Ino()), m.touched[obj.Ino()]
+		failed := m.failedOn(obj.Ino())
 		m.mu.Unlock()
 		if !alone {
 			// If this mount is just giving up the inode's delegation, ops on the inode may still be queued. The read
@@ -54,6 +55,9 @@ func (m *Manager) Read(ctx context.Context, obj coherence.Object, fn func(meta.V
 				return 0, err
 			}
 			continue
+		}
+		if err := m.awaitVerdict(ctx, failed); err != nil {
+			return 0, err
 		}
 		keep := true
 		valid, err := m.coh.ReadDelegated(ctx, obj, func() error {

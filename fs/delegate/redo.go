@@ -94,7 +94,7 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 		return err
 	}
 	left.Records = intoSlots(left.Records)
-	m.readLabels(left, files)
+	m.readLabels(left, files, func(n uint64) bool { return n <= upto })
 	last := newestRecords(left, files)
 	changed, marked, err := m.changedSince(left, sessions, files)
 	if err != nil {
@@ -289,11 +289,23 @@ func (m *Manager) sendUntilDone(ctx context.Context, b meta.Batch) (failures []m
 
 func pause(ctx context.Context) { clock.Sleep(ctx, retryAfter) }
 
+// readOp returns the op of a record as the log gets it, so perhaps as a meta.Tried.
 func readOp(rec journal.Record) (n uint64, op meta.Op, err error) {
 	d := wire.NewReader(rec.Body)
 	n = d.Uint()
 	op, err = meta.Decode(d.Rest())
 	return n, op, err
+}
+
+// readDone returns the op of a record without its conditions. It returns nil for an awaited op that is not logged,
+// because no program has seen it succeed.
+func readDone(rec journal.Record, logged func(op uint64) bool) (uint64, meta.Op) {
+	n, op, _ := readOp(rec)
+	t := meta.AsTried(op)
+	if t.Awaited() && !logged(n) {
+		return n, nil
+	}
+	return n, t.Op
 }
 
 // newestRecords returns an index for each file, before which its records of Files are obsolete: a later one has all
@@ -385,17 +397,30 @@ func (a *redo) sendAndRescue(ctx context.Context, b meta.Batch) error {
 	}
 	var refused []refusal
 	for _, f := range a.m.withRemoved(failures, len(b.Ops), func(i int) meta.Op { return b.Ops[i] }) {
-		op := b.Ops[f.At]
-		refused = append(refused, refusal{queued{op: op}, f.Err, a.wasAwaited(op)})
+		refused = append(refused, a.refusalOf(b.Ops[f.At], f.Err))
+		t := meta.AsTried(b.Ops[f.At])
+		if t.Awaited() {
+			continue
+		}
 		a.m.o.Log.Warn("a change from before a crash is no longer possible",
-			"op", meta.Describe(op), "err", f.Err)
-		a.m.notRedone(meta.Touches(op).Overwrites)
+			"op", meta.Describe(t.Op), "err", f.Err)
+		a.m.notRedone(meta.Touches(t.Op).Overwrites)
 	}
 	if a.ops += len(b.Ops) - len(failures); len(refused) == 0 {
 		return nil
 	}
 	a.m.keepRefused(ctx, refused, true)
+	a.m.reportUndone(refused)
 	return a.m.settle(ctx, b.For, b.Upto)
+}
+
+// refusalOf describes an op of the journal that the log has refused.
+func (a *redo) refusalOf(sent meta.Op, err error) refusal {
+	t, knows := sent.(meta.Tried)
+	if !knows {
+		return refusal{queued{op: sent}, err, a.wasAwaited(sent)}
+	}
+	return refusal{queued{op: t.Op}, err, t.Awaited()}
 }
 
 // wasAwaited reports whether op creates or writes a file in an old directory. Its caller was still waiting at the

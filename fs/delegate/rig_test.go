@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,6 +42,7 @@ type log struct {
 	most       int                // refuses a batch with more ops; 0: none
 	carried    func()             // called after each batch
 	frozenAt   time.Time          // see freeze
+	readOnly   atomic.Bool        // the mount is cut off, and waits for nothing
 
 	failCommit func(meta.Commit) error // replaces the next commit without a batch
 }
@@ -132,6 +134,9 @@ func (l *log) Wait(ctx context.Context, done <-chan struct{}) error {
 	if dead {
 		return fault.Closed
 	}
+	if l.readOnly.Load() {
+		return fault.ReadOnly
+	}
 	select {
 	case <-done:
 		return nil
@@ -198,6 +203,29 @@ type rig struct {
 	j      *journal.Journal
 	undone []journal.Leftover // records that were in the journal's directory before
 	stop   func()
+	events *events // also of its successors
+}
+
+// events has the paths of undone changes, and the word "rescued" for each rescued inode.
+type events struct {
+	mu  sync.Mutex
+	all []string
+}
+
+func (e *events) add(some ...string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.all = append(e.all, some...)
+}
+
+func (e *events) expect(t *testing.T, want ...string) {
+	t.Helper()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	slices.Sort(e.all)
+	if !slices.Equal(e.all, want) {
+		t.Errorf("the events have %q, want %q", e.all, want)
+	}
 }
 
 func raise(t testing.TB, l *metatest.Local, format uint32) {
@@ -230,7 +258,7 @@ func options(m *delegate.Manager, session uint64, j *journal.Journal) vfs.Option
 
 func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 	t.Helper()
-	r := &rig{t: t, log: l, blocks: b}
+	r := &rig{t: t, log: l, blocks: b, events: &events{}}
 	if dir != "" {
 		j, left, err := journal.Open(dir, l.Session(), journal.Options{Boot: on("this")})
 		if err != nil {
@@ -244,7 +272,9 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 			Overtaken: func(ctx context.Context, file meta.Label, cs []meta.Commit, wait bool, done func()) {
 				r.fs.Overtaken(ctx, file, cs, wait, done)
 			},
-			Now: l.now})
+			Undone:  func(paths []string) { r.events.add(paths...) },
+			Rescued: func(meta.Ino, bool) { r.events.add("rescued") },
+			Now:     l.now})
 	l.Machine().Subscribe(follow{r.m})
 	o := options(r.m, l.Session(), r.j)
 	o.Applied = l.Machine().Applied
@@ -400,7 +430,9 @@ func (r *rig) successor(dir string) *rig {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return newRigOn(r.t, &log{Local: next, failCommit: r.log.failCommit}, r.blocks, dir)
+	heir := newRigOn(r.t, &log{Local: next, failCommit: r.log.failCommit}, r.blocks, dir)
+	heir.events = r.events
+	return heir
 }
 
 // redo sends the journal of an earlier daemon, as the next daemon does at its start.

@@ -131,7 +131,7 @@ func (m *Manager) send(ctx context.Context, mayPause bool) (stopped bool, pause 
 		m.recallLost(ctx, b)
 		ops := make([]meta.Op, len(b))
 		for i := range b {
-			ops[i] = b[i].op
+			ops[i] = b[i].sent
 		}
 		began := time.Now()
 		failures, err := m.sendBatch(ctx, meta.Batch{For: m.o.Session, Upto: b[len(b)-1].n, Ops: ops})
@@ -219,6 +219,7 @@ func (m *Manager) finishBatch(ctx context.Context, b []queued, failures []meta.F
 	refused := m.refusals(b, failures)
 	late := m.refusals(b, m.withRemoved(failures, len(b), func(i int) meta.Op { return b[i].op }))
 	m.keepRefused(ctx, late, false) // a copy may wait for the queue, which only this goroutine sends
+	m.reportUndone(refused)
 	if len(late) > 0 {
 		if err := m.settle(ctx, m.o.Session, b[len(b)-1].n); err != nil {
 			m.unsettled = err
@@ -253,7 +254,7 @@ func (m *Manager) finishBatch(ctx context.Context, b []queued, failures []meta.F
 type refusal struct {
 	queued
 	err     error
-	awaited bool // its own caller waits for it
+	awaited bool // its own caller waits for it, or has got an error that stays true
 }
 
 func (m *Manager) refusals(b []queued, failures []meta.Failure) (refused []refusal) {
@@ -265,7 +266,7 @@ func (m *Manager) refusals(b []queued, failures []meta.Failure) (refused []refus
 	}
 	for _, f := range failures {
 		q := b[f.At]
-		refused = append(refused, refusal{q, f.Err, awaited[q.n]})
+		refused = append(refused, refusal{q, f.Err, awaited[q.n] || q.marked()})
 	}
 	return refused
 }
@@ -299,6 +300,7 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 		}
 	}
 	m.overlay.Drop(logged)
+	m.undecided = slices.DeleteFunc(m.undecided, func(u undecided) bool { return u.n <= last })
 	for w := range m.waits {
 		for _, r := range refused {
 			if w.from == r.n || w.from < r.n && r.n <= w.upto && !r.awaited {
@@ -309,7 +311,7 @@ func (m *Manager) drop(b []queued, refused []refusal) {
 	if m.o.Journal != nil {
 		tickets := make([]journal.Ticket, 0, 2*len(b))
 		for _, q := range b {
-			tickets = append(tickets, q.ticket, q.slotTicket)
+			tickets = append(tickets, q.ticket, q.replaced)
 		}
 		m.o.Journal.Done(tickets...)
 	}

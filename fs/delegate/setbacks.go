@@ -2,11 +2,25 @@ package delegate
 
 import (
 	"context"
+	"slices"
 
+	"dfs/blockstore/kv"
 	"dfs/cluster/level"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 )
+
+// loggedIn returns a test for whether r has an op of a journal without a setback, and the number of its last op there.
+func loggedIn(r kv.Reader, session uint64) (logged func(op uint64) bool, upto uint64, err error) {
+	upto, err = meta.UptoOf(r, session)
+	if err != nil {
+		return nil, 0, err
+	}
+	setbacks, err := meta.SetbacksOf(r, session)
+	return func(n uint64) bool {
+		return n <= upto && !slices.ContainsFunc(setbacks, func(s meta.Setback) bool { return s.Op == n })
+	}, upto, err
+}
 
 // settle removes the setbacks of a batch from the state, once their bytes are rescued or have records of their own.
 // After an error the ops must stay in the journal.
@@ -31,6 +45,7 @@ func (a *redo) copySetbacks(ctx context.Context, left journal.Leftover) error {
 		byNumber[s.Op] = s
 	}
 	commits := map[meta.Ino][]meta.Commit{}
+	var refused []refusal
 	for _, rec := range left.Records {
 		if rec.Kind != KindOp {
 			continue
@@ -41,6 +56,10 @@ func (a *redo) copySetbacks(ctx context.Context, left journal.Leftover) error {
 		if err != nil || !has || !s.Refused && !a.m.RemovedByOthers(c.Ino) {
 			continue
 		}
+		if meta.AsTried(op).Awaited() {
+			continue
+		}
+		refused = append(refused, a.refusalOf(op, s.Err()))
 		a.m.notRedone(meta.Touches(op).Overwrites)
 		if writes && !a.wasAwaited(op) {
 			commits[c.Ino] = append(commits[c.Ino], c)
@@ -51,5 +70,6 @@ func (a *redo) copySetbacks(ctx context.Context, left journal.Leftover) error {
 			a.m.copyOvertaken(ctx, a.m.Label(ino), some, true)
 		}
 	}
+	a.m.reportUndone(refused)
 	return a.m.settle(ctx, left.Session, a.b.Upto)
 }

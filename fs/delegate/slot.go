@@ -38,15 +38,10 @@ func (m *Manager) ReserveSlot(ino meta.Ino) (slot uint64) {
 	if !m.delegated(ino) || m.slots.of[ino] != 0 {
 		return 0
 	}
-	q := queued{n: m.last + 1, op: placeholder(), slot: ino, at: m.o.Now()}
-	enc := meta.Encode(q.op)
-	if m.o.Journal != nil {
-		var err error
-		if q.ticket, err = m.o.Journal.Append(KindOp, wire.AppendUint(nil, q.n), enc); err != nil {
-			return 0
-		}
+	q := queued{n: m.last + 1, op: placeholder(), sent: placeholder(), slot: ino, at: m.o.Now()}
+	if m.appendToJournal(&q) != nil {
+		return 0
 	}
-	q.bytes = len(enc)
 	m.bytes += q.bytes
 	m.last = q.n
 	m.slots.of[ino] = q.n
@@ -90,7 +85,7 @@ func (m *Manager) numberOf(op meta.Op) (n uint64, fills bool) {
 func (m *Manager) fill(ino meta.Ino, q queued) {
 	i, _ := slices.BinarySearchFunc(m.queue, q.n, func(q queued, n uint64) int { return cmp.Compare(q.n, n) })
 	was := m.queue[i]
-	q.at, q.bytes, q.slotTicket = was.at, q.bytes+was.bytes, was.ticket
+	q.at, q.bytes, q.replaced = was.at, q.bytes+was.bytes, was.ticket
 	m.queue[i] = q
 	delete(m.slots.of, ino)
 	clock.Wake(m.work)
@@ -124,7 +119,7 @@ func (m *Manager) flushClosed(ctx context.Context) {
 	}
 }
 
-// intoSlots replaces each placeholder in a journal by the later commit that has the same op number.
+// intoSlots replaces each op in a journal by a later one with the same number, such as a placeholder by its commit.
 func intoSlots(records []journal.Record) []journal.Record {
 	at := map[uint64]int{}
 	in := make([]journal.Record, 0, len(records))

@@ -27,17 +27,11 @@ func (m *Manager) StrandedIn(left journal.Leftover, files Files) ([]Stranded, er
 	if index == 0 {
 		return nil, fault.New("rescue", fault.Busy, "there is no state")
 	}
-	upto, err := meta.UptoOf(r, left.Session)
+	logged, upto, err := loggedIn(r, left.Session)
 	if err != nil || upto == 0 { // 0: the session has ended cleanly, or its rescue is complete
 		return nil, err
 	}
-	setbacks, err := meta.SetbacksOf(r, left.Session)
-	if err != nil {
-		return nil, err
-	}
-	all := append(uncommitted(left, func(n uint64) bool {
-		return n <= upto && !slices.ContainsFunc(setbacks, func(s meta.Setback) bool { return s.Op == n })
-	}), uncopied(left)...)
+	all := append(uncommitted(left, logged), uncopied(left)...)
 	labels := map[meta.Ino]meta.Label{}
 	for _, s := range all {
 		if st, err := v.Stat(s.Ino); err == nil {
@@ -50,7 +44,7 @@ func (m *Manager) StrandedIn(left journal.Leftover, files Files) ([]Stranded, er
 		}
 	}
 	inState := maps.Clone(labels)
-	m.updateLabels(labels, left, files)
+	m.updateLabels(labels, left, files, logged)
 	for i, s := range all {
 		all[i].Label = cmp.Or(s.Label, labels[s.Ino])
 		if st, err := v.Stat(s.Ino); err == nil && st.Nlink > 0 { // its removal is lost, or it has a further name
@@ -85,7 +79,7 @@ func uncommitted(left journal.Leftover, logged func(op uint64) bool) (all []Stra
 				f.newest = nil
 			}
 		case KindOp:
-			n, op, _ := readOp(rec)
+			n, op := readDone(rec, logged)
 			switch o := op.(type) {
 			case meta.Commit:
 				if f := of(o.Ino); !logged(n) {

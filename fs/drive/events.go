@@ -3,6 +3,8 @@ package drive
 import (
 	"fmt"
 	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -55,6 +57,18 @@ func (d *Mount) rescued(ino meta.Ino, partial bool) {
 		text += "; it may be partial, without the bytes that had arrived earlier"
 	}
 	d.Events.Add("file rescued", text, "file", d.pathOf(ino))
+}
+
+// pathsPerEvent limits the size of an event.
+const pathsPerEvent = 100
+
+// changesRefused implements delegate.Options.Undone.
+func (d *Mount) changesRefused(paths []string) {
+	for some := range slices.Chunk(paths, pathsPerEvent) {
+		d.Events.Add("changes refused", "while this machine was away, others changed files that it had just "+
+			"removed, renamed or changed; their changes stay, and dfsctl events shows the paths on this machine",
+			"files", strings.Join(some, ", "))
+	}
 }
 
 // machineOf names the peer of a session for people.

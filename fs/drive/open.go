@@ -118,6 +118,7 @@ func (d *Mount) newDelegations() *delegate.Manager {
 
 		NotRedone: d.notRedone,
 		Rescued:   d.rescued,
+		Undone:    d.changesRefused,
 		UID:       d.Config.IDs.Users.Drive(uint32(max(os.Getuid(), 0))),
 		GID:       d.Config.IDs.Groups.Drive(uint32(max(os.Getgid(), 0))),
 

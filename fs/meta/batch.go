@@ -174,7 +174,7 @@ func applyBatch(tx state.Tx, c state.Context, b Batch) ([]byte, any, error) {
 		l.reset()
 		var r Result
 		var ch *Change
-		op, err := late.fence(l, op)
+		op, err := late.admit(l, op)
 		if err == nil {
 			a.begin(l, one)
 			a.late = true
@@ -242,24 +242,15 @@ func (l lateness) fence(r reader, op Op) (Op, error) {
 		return op, nil
 	}
 	n, ok, err := getInode(r, ino)
-	ours := []uint64{l.journal, l.proposer}
-	if err != nil || !ok || slices.Contains(ours, n.DelegatedTo) {
+	if err != nil || !ok || n.DelegatedTo == l.journal || n.DelegatedTo == l.proposer {
 		return op, err
 	}
-	for _, s := range [...]uint64{n.Writer, n.replay.setter, n.replay.holder, n.replay.rights} {
-		if s == 0 || slices.Contains(ours, s) {
-			continue
-		}
-		b, _, err := r.Get(uptoKey(s))
-		if err != nil {
-			return op, err
-		}
-		if readJournal(s, b).In == l.journal {
-			ours = append(ours, s)
-		}
+	ours, err := l.ownSessions(r, &n)
+	if err != nil {
+		return op, err
 	}
 	changed := l.marks && n.ChangedByOthers(ours)
-	written := n.Writer != 0 && !slices.Contains(ours, n.Writer)
+	written := n.writtenByOthers(ours)
 	if t.AttrsOnly && changed && !l.clocks && !n.RightsSetByOthers(ours...) {
 		if rights, has := onlyRights(op, written); has {
 			return rights, nil
@@ -270,9 +261,35 @@ func (l lateness) fence(r reader, op Op) (Op, error) {
 		at != 0 && l.clocks && l.journal == l.proposer && n.Ctime > at:
 		return op, fault.New("batch", fault.Conflict, "inode %d was changed by another mount since", ino)
 	case at == 0 && written:
-		return op, fault.New("batch", fault.Conflict, "inode %d was written by another mount since", ino)
+		return op, errWrittenSince(ino)
 	case n.RightsSetByOthers(ours...):
 		return withoutAttrs(op), nil
 	}
 	return op, nil
+}
+
+// ownSessions returns sessions of the batch's mount, among them all that have left their marks on n.
+func (l lateness) ownSessions(r reader, n *Inode) ([]uint64, error) {
+	ours := []uint64{l.journal, l.proposer}
+	for _, s := range [...]uint64{n.Writer, n.replay.setter, n.replay.holder, n.replay.rights} {
+		if s == 0 || slices.Contains(ours, s) {
+			continue
+		}
+		b, _, err := r.Get(uptoKey(s))
+		if err != nil {
+			return nil, err
+		}
+		if readJournal(s, b).In == l.journal {
+			ours = append(ours, s)
+		}
+	}
+	return ours, nil
+}
+
+func (n *Inode) writtenByOthers(ours []uint64) bool {
+	return n.Writer != 0 && !slices.Contains(ours, n.Writer)
+}
+
+func errWrittenSince(ino Ino) error {
+	return fault.New("batch", fault.Conflict, "inode %d was written by another mount since", ino)
 }

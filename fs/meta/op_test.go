@@ -94,6 +94,9 @@ func TestOpsEncodeEveryField(t *testing.T) {
 		if _, is := op.(Batch); is {
 			op = Batch{Peer: cluster.PeerID{1}}
 		}
+		if _, is := op.(Tried); is {
+			op = Tried{Op: Unlink{}}
+		}
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(op)) {
 			changed := reflect.New(reflect.TypeOf(op)).Elem()
 			changed.Set(reflect.ValueOf(op))
@@ -189,6 +192,14 @@ func TestLaterOpsAreUnknown(t *testing.T) {
 			if (Part{}).Knows(b) != want {
 				t.Errorf("%x: known is not %v", b, want)
 			}
+		}
+	}
+}
+
+func TestTriedOpsDoNotNest(t *testing.T) {
+	for _, inner := range []Op{Tried{Op: Unlink{}}, Batch{}} {
+		if _, err := Decode(Encode(Tried{Op: inner})); !errors.Is(err, fault.Invalid) {
+			t.Errorf("%T: %v", inner, err)
 		}
 	}
 }

@@ -143,8 +143,10 @@ var batchOp = describe(spec[Batch]{
 
 func appendBatched(op Op, b []byte) []byte { return wire.AppendBytes(b, op.kind().append(nil, op)) }
 
-func readBatched(d *wire.Reader) (Op, error) {
-	op, err := decodeOp(d.Bytes(batchedMax))
+func readBatched(d *wire.Reader) (Op, error) { return decodeBatched(d.Bytes(batchedMax)) }
+
+func decodeBatched(b []byte) (Op, error) {
+	op, err := decodeOp(b)
 	if err == nil && op.kind().Route != Batched {
 		err = state.Newer("op %d in a batch", op.kind().number)
 	}

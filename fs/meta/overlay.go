@@ -48,14 +48,22 @@ func (o *Overlay) Try(r kv.Reader, session, n uint64, op Op) (Result, *Change, e
 	return res, ch, err
 }
 
-// Keep adds the private writes of the last try, which must have succeeded. It returns their keys, and the size of all
-// writes.
-func (o *Overlay) Keep() (keys []string, bytes int) {
+// Keep adds the private writes of the last try, which must have succeeded.
+func (o *Overlay) Keep() {
 	e := o.edit()
-	keys = make([]string, 0, o.tried.len())
 	o.tried.each(func(key, value []byte, set bool) {
-		if bytes += len(key) + len(value); private(key) {
+		if private(key) {
 			e.Set(layerPair(key, value, set))
+		}
+	})
+}
+
+// Written returns the keys of the private writes of the last try, and the size of all its writes.
+func (o *Overlay) Written() (keys []string, bytes int) {
+	keys = make([]string, 0, o.tried.len())
+	o.tried.each(func(key, value []byte, _ bool) {
+		bytes += len(key) + len(value)
+		if private(key) {
 			keys = append(keys, string(key))
 		}
 	})

@@ -62,7 +62,7 @@ func aheadOfInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
 func (b Batch) subjects() []Ino {
 	inos := make([]Ino, 0, len(b.Ops))
 	for _, op := range b.Ops {
-		switch o := op.(type) {
+		switch o := AsTried(op).Op.(type) {
 		case Create:
 			inos = append(inos, o.Ino)
 		case Unlink:

@@ -104,10 +104,29 @@ func (p *replay) Newest() (kv.Reader, uint64) { return staysOpen{p.layer}, *p.in
 // ApplyBatch applies b in the session that has made it, which may still have its delegations.
 func (p *replay) ApplyBatch(_ context.Context, b meta.Batch) ([]meta.Failure, error) {
 	*p.index++
+	b.Ops = withoutFailedCalls(b.Ops)
 	result, _, err := meta.Part{}.Apply(p.layer, state.Context{Index: *p.index, Session: b.For}, meta.Encode(b)[1:])
 	failures, err := meta.FailuresOf(state.EncodeResult(result, err))
 	p.refused += len(failures)
 	return failures, err
+}
+
+// withoutFailedCalls blanks the removals, renames and truncations whose callers have waited in vain. A later op on one
+// of their inodes shows that the log has answered, and that only this state lacks the answer.
+func withoutFailedCalls(ops []meta.Op) []meta.Op {
+	ops = slices.Clone(ops)
+	usedLater := map[meta.Ino]bool{}
+	for i, op := range slices.Backward(ops) {
+		t := meta.AsTried(op)
+		answered := slices.ContainsFunc(t.Inodes(), func(ino meta.Ino) bool { return usedLater[ino] })
+		if t.Awaited() && !answered && len(meta.Targets(t.Op)) > 0 {
+			ops[i] = meta.Accessed{}
+		}
+		for _, ino := range t.Inodes() {
+			usedLater[ino] = true
+		}
+	}
+	return ops
 }
 
 func (p *replay) FileOf(rec journal.Record) (meta.Ino, bool) { return (*vfs.FS).FileOf(nil, rec) }

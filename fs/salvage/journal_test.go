@@ -117,6 +117,18 @@ func TestFilesThatOnlyAJournalHas(t *testing.T) {
 	}
 }
 
+func TestFailedTruncationIsLeftOut(t *testing.T) {
+	c := newCrashed(t)
+	var ino meta.Ino
+	for _, name := range []string{"failed", "answered"} {
+		ino = c.logged(file(name, 0))
+		c.committed(ino, "whole", c.now)
+		c.journaled(meta.Tried{Op: meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 3}, Holder: c.log.Session()})
+	}
+	c.journaled(meta.SetAttr{Ino: ino, Mask: meta.SetMode, Mode: 0o600})
+	c.expect(map[string]string{"failed": "whole", "answered": "who"})
+}
+
 // A power cut has taken the record that revokes the journal's bytes.
 func TestOldBytesOfAJournalDoNotReplaceNewOnes(t *testing.T) {
 	c := newCrashed(t)

@@ -1,0 +1,177 @@
+package delegate
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"dfs/blockstore/kv"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// A caller that waits for the log may get an error, while its op stays queued. If that op changes a name or a size, it
+// is marked as awaited (meta.Tried), and the log refuses it once its delegations have ended. Until the log's verdict it
+// is undecided: the overlay lacks its writes, and later ops on its inodes wait.
+
+// undecided is an awaited op in the queue.
+type undecided struct {
+	n      uint64
+	inos   []meta.Ino // that it changes
+	keys   []string   // that it writes
+	failed bool       // its caller has got an error
+}
+
+// changesNameOrSize reports whether op is marked if its caller waits.
+func changesNameOrSize(op meta.Op) bool {
+	if s, is := op.(meta.SetAttr); is {
+		return s.Mask&meta.SetSize != 0
+	}
+	return meta.TraitsOf(op).Effect.OfNames()
+}
+
+// besideLock reports whether op changes a name or a size in a directory where a program holds an exclusive lock. The
+// caller must not hold mu.
+func (m *Manager) besideLock(op meta.Op) bool {
+	if m.o.LockedIn == nil || !changesNameOrSize(op) {
+		return false
+	}
+	uses := meta.Touches(op)
+	entries := append(uses.Old, uses.New)
+	if s, truncates := op.(meta.SetAttr); truncates {
+		entries = m.namesIfDelegated(s.Ino)
+	}
+	return slices.ContainsFunc(entries, func(e meta.Entry) bool { return e.Dir != 0 && m.o.LockedIn(e.Dir) })
+}
+
+func (m *Manager) namesIfDelegated(ino meta.Ino) []meta.Entry {
+	m.lock()
+	defer m.mu.Unlock()
+	if m.delegations[ino] == nil {
+		return nil
+	}
+	v := m.view()
+	defer v.Close()
+	names, _, _ := v.Names(ino) // the op meets the same error
+	return names
+}
+
+// record gives q its conditions, and writes it to the journal. index is that of its try. Without a lease the log may
+// refuse q, so its caller must wait. The caller holds mu.
+func (m *Manager) record(q *queued, index uint64) error {
+	q.sent = m.withConditions(q, index)
+	if err := m.appendToJournal(q); err != nil {
+		return err
+	}
+	if q.waits || m.leased() { // only now, because the disk may have stalled
+		return nil
+	}
+	q.waits = true
+	q.sent = m.withConditions(q, index)
+	if q.marked() {
+		q.replaced = q.ticket
+		if err := m.appendToJournal(q); err != nil { // the first record has used up the op's number
+			m.o.Log.Warn("cannot mark a change in the journal; a crash may apply it although it fails", "err", err)
+		}
+	}
+	return nil
+}
+
+func (m *Manager) withConditions(q *queued, index uint64) meta.Op {
+	switch {
+	case !changesNameOrSize(q.op) || m.Level() < level.NoSurprises:
+		return q.op
+	case q.waits:
+		return meta.Tried{Op: q.op, Holder: m.session}
+	case len(meta.Targets(q.op)) > 0:
+		return meta.Tried{Op: q.op, Index: index}
+	}
+	return q.op
+}
+
+func (m *Manager) appendToJournal(q *queued) (err error) {
+	enc := meta.Encode(q.sent)
+	q.bytes = len(enc)
+	if m.o.Journal != nil {
+		q.ticket, err = m.o.Journal.Append(KindOp, wire.AppendUint(nil, q.n), enc)
+	}
+	return err
+}
+
+// inspectDecided is inspect, but first awaits the verdicts on op's inodes. The caller holds mu, which is unlocked
+// during the wait.
+func (m *Manager) inspectDecided(ctx context.Context, op meta.Op) (touches, error) {
+	for {
+		t, err := m.inspect(op)
+		_, fills := m.numberOf(op) // then it comes before the undecided op, which waits for it
+		i := slices.IndexFunc(m.undecided, func(u undecided) bool { return slices.ContainsFunc(t.inos, u.changes) })
+		if err != nil || fills || i < 0 {
+			return t, err
+		}
+		n := m.undecided[i].n
+		m.mu.Unlock()
+		err = m.waitApplied(ctx, n)
+		m.lock()
+		if err != nil {
+			return t, err
+		}
+	}
+}
+
+func (u undecided) changes(ino meta.Ino) bool { return slices.Contains(u.inos, ino) }
+
+// conclude is called when the caller of an awaited op has stopped waiting, with the given error.
+func (m *Manager) conclude(ctx context.Context, l *localOp, err error) {
+	m.lock()
+	if err == nil {
+		m.relabelAfter(l)
+	}
+	if i := slices.IndexFunc(m.undecided, func(u undecided) bool { return u.n == l.n }); i >= 0 {
+		m.undecided[i].failed = true
+	}
+	stale := m.staleAttrs(&l.queued)
+	m.mu.Unlock()
+	m.invalidate(ctx, l.op, stale, err == nil)
+}
+
+// failedOn returns the number of the undecided op on ino whose call has failed, or 0. The caller holds mu.
+func (m *Manager) failedOn(ino meta.Ino) uint64 {
+	for _, u := range m.undecided {
+		if u.failed && u.changes(ino) {
+			return u.n
+		}
+	}
+	return 0
+}
+
+// awaitVerdict keeps a reader from seeing an inode that the failed op n may still change. A mount that is cut off and
+// read-only shows the last known state instead.
+func (m *Manager) awaitVerdict(ctx context.Context, n uint64) error {
+	if n == 0 {
+		return nil
+	}
+	err := m.waitApplied(ctx, n)
+	if errors.Is(err, fault.ReadOnly) {
+		return nil
+	}
+	return err
+}
+
+// uncoverAccepted is called before the overlay is laid over r. The state has an undecided op a moment before the sender
+// hears of it, and the writes of earlier ops must not hide a part of it then. The caller holds mu.
+func (m *Manager) uncoverAccepted(r kv.Reader) {
+	if len(m.undecided) == 0 || m.overlay.Len() == 0 {
+		return
+	}
+	logged, _, err := loggedIn(r, m.o.Session)
+	if err != nil {
+		return // the reader of r meets the same error
+	}
+	for _, u := range m.undecided {
+		if logged(u.n) {
+			m.overlay.Drop(u.keys)
+		}
+	}
+}

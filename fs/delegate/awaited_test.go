@@ -1,0 +1,208 @@
+package delegate_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/fs/delegate"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// changesOfDoc are ops in a directory with the files doc and draft, and the directory sub.
+var changesOfDoc = map[string]func(dir, doc meta.Ino) meta.Op{
+	"truncate": func(_, doc meta.Ino) meta.Op { return truncation(doc) },
+	"unlink":   func(dir, _ meta.Ino) meta.Op { return meta.Unlink{Dir: dir, Name: "doc"} },
+	"rmdir":    func(dir, _ meta.Ino) meta.Op { return meta.Rmdir{Dir: dir, Name: "sub"} },
+	"create":   func(dir, _ meta.Ino) meta.Op { return meta.Create{Dir: dir, Name: "doc.lock", Type: meta.File} },
+	"link":     func(dir, doc meta.Ino) meta.Op { return meta.Link{Ino: doc, Dir: dir, Name: "doc~"} },
+	"rename":   func(dir, _ meta.Ino) meta.Op { return renaming(dir, "doc", "doc~") },
+	"replace":  func(dir, _ meta.Ino) meta.Op { return renaming(dir, "draft", "doc") },
+}
+
+func truncation(ino meta.Ino) meta.Op { return meta.SetAttr{Ino: ino, Mask: meta.SetSize} }
+
+func renaming(dir meta.Ino, from, to string) meta.Rename {
+	return meta.Rename{OldDir: dir, OldName: from, NewDir: dir, NewName: to}
+}
+
+func makeDoc(t *testing.T, tree fstest.Tree) (dir, doc meta.Ino) {
+	write(t, tree, "doc", "whole")
+	write(t, tree, "draft", "draft")
+	mkdir(t, tree, "sub")
+	return inoOf(t, tree, ""), inoOf(t, tree, "doc")
+}
+
+// applyBriefly gives up if op waits for a frozen log.
+func applyBriefly(t *testing.T, m *delegate.Manager, op meta.Op) error {
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+	defer cancel()
+	_, err := m.Apply(ctx, op)
+	return err
+}
+
+// fail freezes the log, and leaves op in the queue after its caller has got an error.
+func (r *rig) fail(t *testing.T, op meta.Op) {
+	t.Helper()
+	r.log.freeze()
+	defer r.m.WriteThrough()()
+	before := r.m.Status().Queue
+	if err := applyBriefly(t, r.m, op); !errors.Is(err, fault.Timeout) || r.m.Status().Queue != before+1 {
+		t.Fatalf("%v, with %+v", err, r.m.Status())
+	}
+}
+
+func TestFailedCallHasNoLaterEffect(t *testing.T) {
+	for name, change := range changesOfDoc {
+		eachSleeper(t, name, func(t *testing.T, s sleeper) {
+			op := change(makeDoc(t, s))
+			s.files.FlushAll(t.Context())
+			before := snap(t, s, "")
+			s.fail(t, op)
+			other := s.sleep(t, func(fstest.Tree, meta.Store) {})
+			if after := snap(t, other, ""); !slices.Equal(after, before) {
+				t.Errorf("%q has become %q", before, after)
+			}
+			s.events.expect(t)
+		})
+	}
+}
+
+// A flush drops the bytes of a file that this mount has removed.
+func TestFailedRemovalKeepsClosedBytes(t *testing.T) {
+	eachSleeper(t, "unlink", func(t *testing.T, s sleeper) {
+		s.log.freeze()
+		write(t, s, "doc", "closed")
+		s.fail(t, meta.Unlink{Dir: inoOf(t, s, ""), Name: "doc"})
+		if got := text(t, s.sleep(t, func(fstest.Tree, meta.Store) {}), "doc"); got != "closed" {
+			t.Errorf("doc has %q", got)
+		}
+	})
+}
+
+func TestLaterCallsAwaitTheVerdict(t *testing.T) {
+	for ended, size := range map[bool]int64{false: 0, true: 5} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, "")
+			tree := r.begun(t)
+			_, doc := makeDoc(t, tree)
+			r.fs.FlushAll(t.Context())
+			r.fail(t, truncation(doc))
+			results := make(chan error, 2)
+			go func() {
+				a, err := r.fs.Getattr(t.Context(), doc)
+				if a.Inode.Size != size {
+					t.Errorf("doc has %d bytes, want %d", a.Inode.Size, size)
+				}
+				results <- err
+			}()
+			go func() {
+				_, err := r.m.Apply(t.Context(), meta.SetAttr{Ino: doc, Mask: meta.SetMode, Mode: 0o600})
+				results <- err
+			}()
+			must(t, tree.Remove("draft")) // other files do not wait
+			synctest.Wait()
+			if len(results) > 0 {
+				t.Error("a call has returned before the verdict")
+			}
+			if ended {
+				_, err := r.log.Local.Apply(t.Context(), meta.EndDelegation{Session: r.log.Session()})
+				must(t, err)
+			}
+			r.log.hold(false)
+			must(t, errors.Join(<-results, <-results))
+		})
+	}
+}
+
+func TestReadOnlyMountShowsNoFailedCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "")
+		tree := r.begun(t)
+		_, doc := makeDoc(t, tree)
+		r.fs.FlushAll(t.Context())
+		r.fail(t, truncation(doc))
+		r.log.readOnly.Store(true)
+		if got := text(t, tree, "doc"); got != "whole" {
+			t.Errorf("doc has %q", got)
+		}
+		r.log.hold(false)
+	})
+}
+
+// The overlay still has the creation of a file when the state gets its awaited rename.
+func TestAcceptedOpIsSeenWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "")
+		tree := r.begun(t)
+		dir := inoOf(t, tree, "")
+		mkdir(t, tree, "a")
+		var names []string
+		r.log.carried = func() { names, _ = tree.List("") }
+		defer r.m.WriteThrough()()
+		_, err := r.m.Apply(t.Context(), renaming(dir, "a", "b"))
+		slices.Sort(names)
+		if err != nil || !slices.Equal(names, []string{"b", "first"}) {
+			t.Errorf("%q, %v", names, err)
+		}
+		r.log.carried = nil
+	})
+}
+
+// endingLease ends as soon as a condition holds.
+type endingLease struct {
+	leased
+	over *atomic.Pointer[func() bool]
+}
+
+func (l endingLease) LeaseUntil() (time.Duration, bool) {
+	over := l.over.Load()
+	return time.Hour, over == nil || !(*over)()
+}
+
+func TestLeaseEndsWhileTheJournalIsWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var over atomic.Pointer[func() bool]
+		coherence := func(l leased) delegate.Coherence { return endingLease{l, &over} }
+		l, m, fs, j, tree := built(t, coherence, delegate.Options{}, 0)
+		raise(t, l.Local, level.Newest)
+		_, doc := makeDoc(t, tree)
+		fs.FlushAll(t.Context())
+		l.freeze()
+		over.Store(new(func() bool { return j.Live() > 0 }))
+		if err := applyBriefly(t, m, truncation(doc)); err == nil || j.Live() != 2 {
+			t.Errorf("%v, with %d records", err, j.Live())
+		}
+		_, err := l.Local.Apply(t.Context(), meta.EndDelegation{Session: l.Session()})
+		must(t, err)
+		l.hold(false)
+		must(t, m.WaitLogged(t.Context()))
+		if got := text(t, tree, "doc"); got != "whole" || j.Live() != 0 {
+			t.Errorf("doc has %q, and the journal %d records", got, j.Live())
+		}
+	})
+}
+
+// Older peers could not read the conditions of an op.
+func TestOpsHaveNoConditionsBelowTheirLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRigAt(t, "", level.NoSurprises-1)
+		r.log.refuse = func(op meta.Op) bool {
+			_, tried := op.(meta.Tried)
+			return tried
+		}
+		tree := r.begun(t)
+		makeDoc(t, tree)
+		must(t, tree.Remove("draft"))
+		must(t, r.m.WaitLogged(t.Context()))
+		defer r.m.WriteThrough()()
+		must(t, tree.Remove("doc"))
+	})
+}

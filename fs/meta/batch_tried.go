@@ -1,0 +1,130 @@
+package meta
+
+import (
+	"dfs/cluster/level"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// Tried is an op of a Batch or a journal, with the conditions under which the log may apply it late. Otherwise the
+// error is fault.Conflict.
+type Tried struct {
+	Op Op
+	// Index is that of the state on which the mount has tried Op. Other mounts must not have written since to a file
+	// that Op removes, truncates, moves or replaces.
+	Index uint64
+	// Holder is set if Op's caller waits for the log, and so may get an error. All inodes of Op must then still be
+	// delegated to this session.
+	Holder uint64
+}
+
+func (Tried) kind() *kind { return triedOp }
+
+var triedOp = describe(spec[Tried]{
+	number: 151, name: "tried op", Traits: Traits{Bookkeeping, FitsAlways, Batched}, sender: admins,
+	level: level.NoSurprises, levelOf: func(o Tried) uint32 { return levelOf(o.Op) },
+	touches: func(o Tried) Touched { return Touches(o.Op) },
+	fields: func(f *wire.Fields, o *Tried) {
+		wire.Uints(f, &o.Index, &o.Holder)
+		wire.Checked(f, &o.Op, appendBatched, readTried)
+	},
+	apply: plain(func(*apply, Tried) error { return fault.New("apply", fault.Invalid, "a tried op needs a batch") }),
+})
+
+// readTried reads Tried.Op. It looks at the op's number first, so that ops cannot nest without limit.
+func readTried(d *wire.Reader) (Op, error) {
+	b := d.Bytes(batchedMax)
+	if len(b) > 0 && kinds[b[0]] != nil && kinds[b[0]].Effect == Bookkeeping {
+		return nil, fault.New("decode op", fault.Invalid, "op %d cannot be tried", b[0])
+	}
+	return decodeBatched(b)
+}
+
+// AsTried returns an op of a Batch with its conditions, which are zero if it has none.
+func AsTried(op Op) Tried {
+	if t, is := op.(Tried); is {
+		return t
+	}
+	return Tried{Op: op}
+}
+
+// Awaited reports whether the op's caller has waited for the log.
+func (t Tried) Awaited() bool { return t.Holder != 0 }
+
+// Targets returns the inodes that a queued op removes, truncates, moves or replaces.
+func Targets(op Op) []Ino {
+	switch o := op.(type) {
+	case Unlink:
+		return []Ino{o.Ino}
+	case Rmdir:
+		return []Ino{o.Ino}
+	case Rename:
+		if o.Over == Nothing {
+			return []Ino{o.Ino}
+		}
+		return []Ino{o.Ino, o.Over}
+	case SetAttr:
+		if o.Mask&SetSize != 0 {
+			return []Ino{o.Ino}
+		}
+	}
+	return nil
+}
+
+// Inodes returns the existing inodes that the op uses.
+func (t Tried) Inodes() []Ino {
+	uses := Touches(t.Op)
+	inos := append(Targets(t.Op), uses.Inos...)
+	for _, e := range append(uses.Old, uses.New) {
+		if e.Dir != 0 {
+			inos = append(inos, e.Dir)
+		}
+	}
+	return inos
+}
+
+// checkHolder refuses an awaited op if one of its delegations has ended. Other mounts may have gone on without it.
+func (t Tried) checkHolder(r reader) error {
+	for _, ino := range t.Inodes() {
+		n, there, err := getInode(r, ino)
+		if err != nil {
+			return err
+		}
+		if !there || n.DelegatedTo != t.Holder {
+			return fault.New("batch", fault.Conflict, "the delegation of inode %d has ended", ino)
+		}
+	}
+	return nil
+}
+
+// admit returns the op that the log applies for an op of a batch, or the reason to refuse it.
+func (l lateness) admit(r reader, op Op) (Op, error) {
+	t, is := op.(Tried)
+	if !is {
+		return l.fence(r, op)
+	}
+	if t.Awaited() {
+		return t.Op, t.checkHolder(r)
+	}
+	op = t.Op
+	for _, ino := range Targets(op) {
+		n, there, err := getInode(r, ino)
+		if err != nil {
+			return op, err
+		}
+		if !there || (n.DataGen <= t.Index && n.replay.rights == 0) {
+			continue
+		}
+		ours, err := l.ownSessions(r, &n)
+		if err != nil {
+			return op, err
+		}
+		if n.DataGen > t.Index && n.writtenByOthers(ours) {
+			return op, errWrittenSince(ino)
+		}
+		if n.RightsSetByOthers(ours...) {
+			op = withoutAttrs(op)
+		}
+	}
+	return op, nil
+}
