@@ -12,7 +12,9 @@ import (
 	"dfs/cluster/level"
 	"dfs/fs/delegate"
 	"dfs/fs/fstest"
+	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
 
@@ -205,4 +207,35 @@ func TestOpsHaveNoConditionsBelowTheirLevel(t *testing.T) {
 		defer r.m.WriteThrough()()
 		must(t, tree.Remove("doc"))
 	})
+}
+
+func TestNothingIsAnsweredEarlyBesideALock(t *testing.T) {
+	for name, change := range changesOfDoc {
+		for _, state := range []string{"exclusive", "shared", "released", "elsewhere"} {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, r := t.Context(), newRig(t, "")
+				tree := r.begun(t)
+				op := change(makeDoc(t, tree))
+				locked := "db"
+				if state == "elsewhere" {
+					locked = mkdir(t, tree, "other") + "/db"
+				}
+				write(t, tree, locked, "")
+				db, err := r.fs.Open(ctx, inoOf(t, tree, locked), vfs.Mode{Read: true, Write: true})
+				must(t, err)
+				defer r.fs.Release(db.Handle)
+				l := lock.Lock{Owner: lock.Owner{ID: 1}, Write: state != "shared", End: 1}
+				must(t, r.fs.Lock(ctx, db.Handle, l, false, nil))
+				if state == "released" {
+					must(t, r.fs.Unlock(ctx, db.Handle, l))
+				}
+				r.fs.FlushAll(ctx)
+				r.log.freeze()
+				defer r.log.hold(false)
+				if err := applyBriefly(t, r.m, op); (err != nil) != (state == "exclusive") {
+					t.Errorf("%s, with a lock that is %s: %v", name, state, err)
+				}
+			})
+		}
+	}
 }

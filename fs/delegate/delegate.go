@@ -13,7 +13,7 @@
 // the mount takes the delegation with the op meta.Acquire (acquire.go). This package calls such a directory "acquired"
 // or "old". The mount uses the delegation only once the leader has released the Acquire op, because until then other
 // kernels may have the directory in their caches. In an acquired directory only removals are answered at once. Other
-// ops there wait for the log, but need no release.
+// ops there wait for the log, but need no release. Beside a locked file, all changes of names wait (awaited.go).
 //
 // Before another mount reads a delegated inode, it recalls the delegation. The holder then sends its queued ops and
 // ends the delegation (end.go). So programs on other mounts see all changes, unless the holder's machine crashes.

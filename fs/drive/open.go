@@ -123,8 +123,9 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		GID:       d.Config.IDs.Groups.Drive(uint32(max(os.Getgid(), 0))),
 
 		// A cycle: the file system is built on the delegations.
-		InUse:   func(ino meta.Ino) bool { return d.FS.InUse(ino) },
-		Refused: func(ino meta.Ino, err error) { d.FS.Refused(ino, err) },
+		LockedIn: func(dir meta.Ino) bool { return d.FS.LockedIn(dir) },
+		InUse:    func(ino meta.Ino) bool { return d.FS.InUse(ino) },
+		Refused:  func(ino meta.Ino, err error) { d.FS.Refused(ino, err) },
 		Overtaken: func(ctx context.Context, file meta.Label, cs []meta.Commit, wait bool, done func()) {
 			d.FS.Overtaken(ctx, file, cs, wait, done)
 		},

@@ -37,6 +37,7 @@ func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) 
 		Session: o.Session, Journal: o.Journal, Peer: d.Blocks.Peer, Recall: o.Recall, Log: o.Log, Rescued: o.Rescued,
 		UID: Me.UID, GID: Me.GID,
 
+		LockedIn:    func(dir meta.Ino) bool { return m.fs.LockedIn(dir) },
 		InUse:       func(ino meta.Ino) bool { return m.fs.InUse(ino) },
 		Refused:     func(ino meta.Ino, err error) { m.fs.Refused(ino, err) },
 		FlushClosed: func() { m.fs.FlushClosed() },
