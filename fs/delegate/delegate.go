@@ -52,6 +52,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/blockstore"
 	"dfs/blockstore/kv"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate/journal"
@@ -187,6 +188,8 @@ type Manager struct {
 	endIno      meta.Ino
 	begun       []uint64      // sessions for which Begin has succeeded
 	recalledAt  time.Duration // time of the last recall (see Manager.now); 0: never
+
+	carried []*blockstore.Extent // see carried.go; guarded by mu
 
 	incomingMu sync.Mutex
 	incoming   []meta.Change // applied changes, until Manager.lock processes them; guarded by incomingMu

@@ -54,7 +54,12 @@ func (m *Manager) OwesCopies() bool { return m.copies.Load() > 0 }
 
 // copyOvertaken journals the refused commits of one file, and passes them to Options.Overtaken.
 func (m *Manager) copyOvertaken(ctx context.Context, file meta.Label, commits []meta.Commit, wait bool) {
-	m.o.Overtaken(ctx, file, commits, wait, m.owe(kindOvertaken, level.Homes, m.encodeOvertaken(file, commits)))
+	done := m.owe(kindOvertaken, level.Homes, m.encodeOvertaken(file, commits))
+	end := m.offerCarried(commits)
+	m.o.Overtaken(ctx, file, commits, wait, func() {
+		end()
+		done()
+	})
 }
 
 // copyOutdated journals a record of an earlier daemon anew, because its copy may take longer than the replay.

@@ -153,7 +153,11 @@ func (d *Mount) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 		return nil, err
 	}
 	defer v.Close()
-	return v.Logged(id)
+	x, err := v.Logged(id)
+	if x == nil && d.Delegations != nil {
+		x = d.Delegations.Carried(id)
+	}
+	return x, err
 }
 
 // Awaits implements pool.Logged.

@@ -51,6 +51,7 @@ func (d *Mount) rescue(ctx context.Context, session uint64) error {
 			return err
 		}
 		err = cmp.Or(err, d.Journal.RescueOnce(session, s.Key, func() error {
+			defer d.Delegations.OfferStranded(s)()
 			copy, partial, err := d.FS.Rescue(ctx, s.Ino, s.Label, s.Changes)
 			if err == nil && copy != 0 {
 				text := afterPowerCut + "its bytes are kept under another name, which dfsctl events shows there"

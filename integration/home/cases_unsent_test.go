@@ -3,6 +3,7 @@
 package home
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -40,6 +41,29 @@ func TestStopCountsBytesOfQueuedCommits(t *testing.T) {
 			time.Sleep(time.Second)
 			laptop.Stop()
 		}
+	})
+}
+
+// The bytes of a small fsync travel in their commit, so no store has them when the log refuses it.
+func TestRefusedCommitThatCarriesItsBytes(t *testing.T) {
+	runOneVote(t, func(c *oneVote) {
+		c.Must(c.laptop.Use(func(d Mount) error {
+			c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/letter", nil), d.SyncDir("/new")))
+			c.laptop.Move(1)
+			c.Must(d.Mkdir("/new/sub")) // the commit must queue behind it
+			return unless(d.Edit("/new/letter", func(f File) error { return writeAndSync(f, 3*kiB) }) != nil)
+		}))
+		c.laptop.Stop()
+		c.Must(c.voter.Use(func(d Mount) error {
+			return d.Edit("/new/letter", func(f File) error { return f.WriteAt([]byte("newer"), 0) })
+		}))
+		c.laptop.Move(0)
+		c.laptop.Start()
+		c.awaitHealth()
+		c.Must(c.voter.Use(func(d Mount) error {
+			got, err := d.ReadFile("/new/letter.conflict-1")
+			return cmp.Or(err, unless(bytes.Equal(got, newDice(1).bytes(3*kiB))))
+		}))
 	})
 }
 

@@ -1,0 +1,52 @@
+package delegate
+
+import (
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/fs/meta"
+)
+
+// A small commit may carry its bytes (meta.Commit.Logged). If the log never applies it, neither the state nor a store
+// has them, and its copy must read them here.
+
+// Carried returns the extent of such a commit, or nil.
+func (m *Manager) Carried(id blockstore.ID) *blockstore.Extent {
+	m.lock()
+	defer m.mu.Unlock()
+	for _, x := range m.carried {
+		if x.ID == id {
+			return x
+		}
+	}
+	return nil
+}
+
+// offerCarried lets Carried find the bytes of the commits until end is called.
+func (m *Manager) offerCarried(commits []meta.Commit) (end func()) {
+	m.lock()
+	defer m.mu.Unlock()
+	for _, c := range commits {
+		if c.Logged != nil {
+			m.carried = append(m.carried, c.Logged)
+		}
+	}
+	return func() {
+		m.lock()
+		defer m.mu.Unlock()
+		for _, c := range commits { // by address, because another copy may need the same extent
+			m.carried = slices.DeleteFunc(m.carried, func(x *blockstore.Extent) bool { return x == c.Logged })
+		}
+	}
+}
+
+// OfferStranded lets Carried find the bytes of the commits in s until end is called.
+func (m *Manager) OfferStranded(s Stranded) (end func()) {
+	var commits []meta.Commit
+	for _, change := range s.Changes {
+		if c, is := change.Op.(meta.Commit); is {
+			commits = append(commits, c)
+		}
+	}
+	return m.offerCarried(commits)
+}
