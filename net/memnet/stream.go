@@ -132,7 +132,7 @@ func (s *stream) carry() {
 				n.unlocked(func() { time.Sleep(wait) })
 			}
 			if s.err == nil {
-				s.arrived += size
+				s.arrived = min(s.arrived+size, s.buffer.Len()) // Close may have discarded them
 				s.readable.Send()
 			}
 		}
@@ -146,6 +146,7 @@ type conn struct {
 	in, out         *stream
 	readBy, writeBy time.Time
 	closed          bool
+	abortive        bool // see SetLinger
 }
 
 func (c *conn) Read(p []byte) (int, error) {
@@ -199,8 +200,19 @@ func (c *conn) Close() error {
 	return nil
 }
 
+// SetLinger with 0 seconds makes Close discard the bytes that a partition holds back, as TCP does.
+func (c *conn) SetLinger(seconds int) error {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	c.abortive = seconds == 0
+	return nil
+}
+
 func (c *conn) close() {
 	c.closed = true
+	if c.abortive && !c.out.from.reaches(c.out.to) {
+		c.out.buffer.Truncate(c.out.arrived)
+	}
 	c.in.readable.Send()
 	c.out.writable.Send()
 	c.out.closing = func() {

@@ -3,7 +3,6 @@ package peer
 import (
 	"context"
 	"crypto/tls"
-	"net"
 	"sync"
 	"sync/atomic"
 
@@ -125,7 +124,7 @@ func (c *conn) close(err error) {
 		c.link.broke.Store(c.net.clock())
 	}
 	c.end(err)
-	if t, ok := c.wire.Conn.(*net.TCPConn); ok && silent(err) {
+	if t, ok := c.wire.Conn.(interface{ SetLinger(int) error }); ok && silent(err) {
 		_ = t.SetLinger(0) // discard bytes that the system would still deliver: the link was given up
 	}
 	c.wire.Conn.Close()
