@@ -71,8 +71,9 @@ func (f *FS) rescue(ctx context.Context, t *flushRun, answer writeback.Answer) w
 		return answer
 	}
 	c, err := f.copyIfRemoved(ctx, t)
-	if err == nil && (gone || f.awaitsDeletion(t.n, proposed.Result.Inode)) {
-		c, err = f.copyUnclosed(ctx, t)
+	deleted := gone || f.awaitsDeletion(t.n, proposed.Result.Inode)
+	if err == nil && (deleted || f.lateForNameless(t)) {
+		c, err = f.copyUnclosed(ctx, t, deleted)
 	}
 	switch {
 	case err == nil:

@@ -2,9 +2,11 @@ package vfs
 
 import (
 	"context"
+	"errors"
 
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
+	"dfs/net/fault"
 )
 
 // The drive does not keep the open files of a mount that is away for long. If others delete such a file, its unflushed
@@ -50,8 +52,26 @@ func (f *FS) awaitsDeletion(n *node, st meta.Inode) bool {
 	return st.Ino == n.ino && st.Orphan() && known != nil && known.session != f.session.Load()
 }
 
-// copyUnclosed is copyIfRemoved for the bytes of a deleted file that no close has confirmed.
-func (f *FS) copyUnclosed(ctx context.Context, t *flushRun) (*conflict, error) {
+// lateForNameless reports whether a flush has late bytes of a file that others have removed or replaced. The log takes
+// them while the file is open or in the trash, but nobody would look for them there.
+func (f *FS) lateForNameless(t *flushRun) (nameless bool) {
+	t.n.mu.Lock()
+	late := t.flush.Late() && !t.flush.Promised() && !t.flush.Lost()
+	t.n.mu.Unlock()
+	if !late || t.n.known.Load() == nil {
+		return false
+	}
+	_ = f.newest(func(v meta.View) error { // after other errors the file counts as named
+		st, err := v.Stat(t.n.ino)
+		nameless = errors.Is(err, fault.NotExist) || (err == nil && st.Nlink == 0)
+		return err
+	})
+	return nameless
+}
+
+// copyUnclosed is copyIfRemoved for the bytes that no close has confirmed. deleted says that the file's other bytes are
+// gone, or soon will be.
+func (f *FS) copyUnclosed(ctx context.Context, t *flushRun, deleted bool) (*conflict, error) {
 	var r writeback.Replay
 	t.n.mu.Lock()
 	if !t.flush.Promised() {
@@ -61,7 +81,9 @@ func (f *FS) copyUnclosed(ctx context.Context, t *flushRun) (*conflict, error) {
 	if !r.HasBytes() || t.copied {
 		return nil, nil
 	}
-	f.breakHandles(t.n.ino)
+	if deleted {
+		f.breakHandles(t.n.ino)
+	}
 	c := f.conflictOf(r)
 	if known := t.n.known.Load(); known != nil {
 		c.label = known.Label

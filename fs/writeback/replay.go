@@ -45,6 +45,9 @@ func (r Replay) AfterOthers(st meta.Inode, sessions []uint64) Replay {
 // Promised reports whether a close has reported success for changes of the flush.
 func (fl *Flush) Promised() bool { return fl.promised }
 
+// Late reports whether the flush has late changes (late.go).
+func (fl *Flush) Late() bool { return fl.isLate() }
+
 // Changes returns a copy of the flush's changes. Appended bytes without an offset follow the given size.
 func (f *File) Changes(fl *Flush, size int64) Replay {
 	r := Replay{Ino: f.Ino, change: change{extend: fl.extend, mtime: fl.mtime, attrs: fl.attrs}}
