@@ -192,6 +192,7 @@ func (m *mount) writeCell(i int) call {
 		p := strings.Repeat(string([]byte{byte(value)}), cellBytes)
 		done := m.file.Write(m.moment(m), int64(i)*cellBytes, []byte(p))
 		if done {
+			m.unclosed = true
 			m.cells[i].newest++
 			m.cells[i].own = m.cells[i].newest
 			if d := m.daemon; d != nil && d.pages != nil {
@@ -222,6 +223,7 @@ func (m *mount) closeShared() call {
 		for i := m.n; i < len(state); i += 2 {
 			m.cells[i].promise(state[i].own)
 		}
+		m.closed()
 		m.note("mount %d: closed", m.n)
 		return true
 	}

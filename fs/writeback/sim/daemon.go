@@ -93,6 +93,7 @@ func (d *daemon) Started() {
 	d.proposals, d.opening, d.program = map[uint64]*proposal{}, nil, nil
 	m.heardFrom, m.heardTo = d.machine.Applied(), d.machine.Applied()
 	m.session = d.Session
+	m.closed()
 	d.After(0, d.keepSession)
 }
 
@@ -186,6 +187,7 @@ func (d *daemon) Applied(e *raft.Entry) {
 // Reset implements rafttest.Mount.
 func (d *daemon) Reset(index uint64) {
 	d.skips++
+	d.m.blind = d.m.unclosed && !d.m.o.Appends
 	d.m.note("mount %d: a snapshot hides the entries after %d up to %d", d.N, d.m.heardTo, index)
 	d.m.heardFrom, d.m.heardTo = index, index
 	d.m.core.Reset(index)
@@ -196,7 +198,7 @@ func (d *daemon) Reset(index uint64) {
 func (d *daemon) DropCaches() {
 	d.pages, d.m.sent = nil, nil
 	d.m.core.Dropped()
-	d.m.file.MarkLate()
+	d.m.loseLease()
 	d.acknowledge()
 }
 

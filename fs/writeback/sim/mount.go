@@ -53,7 +53,8 @@ type flight struct {
 	sync   bool
 	action writeback.Action
 	answer writeback.Answer
-	looked uint64 // log index of its last Look
+	looks  int       // one for each try
+	ctime  meta.Time // of the file at its last Look
 	begun  bool
 	ended  bool
 	err    error
@@ -123,6 +124,9 @@ func (m *mount) carry(x *flight) {
 	x.answer = nil
 	m.writeJournal()
 	m.note("mount %d: %T", m.n, x.action)
+	if a, is := x.action.(writeback.Propose); is && m.o.Rivals {
+		m.excuseIfStarved(x, a.Op)
+	}
 	end, ok := x.action.(writeback.End)
 	if !ok {
 		return
@@ -130,6 +134,8 @@ func (m *mount) carry(x *flight) {
 	x.ended, x.err = true, end.Err
 	if end.Err != nil {
 		m.delayStakes()
+	} else {
+		m.flushed()
 	}
 	m.flights = slices.DeleteFunc(m.flights, func(o *flight) bool { return o == x })
 	m.disk.discard(end.Discard)
@@ -154,8 +160,9 @@ func (m *mount) act(x *flight) writeback.Answer {
 		v := m.newest()
 		defer v.Close()
 		l := writeback.Looked{Index: v.Index()}
-		x.looked = l.Index
+		x.looks++
 		l.Inode, _ = v.Stat(m.ino)
+		x.ctime = l.Inode.Ctime
 		m.describeWriters(a, v, &l)
 		for _, off := range a.Partial(l.Inode.Size) {
 			list, _ := v.Extents(m.ino, off, blockstore.Size)
@@ -191,8 +198,8 @@ func (m *mount) act(x *flight) writeback.Answer {
 		m.disk.sync()
 		return writeback.Synced{Outcome: o}
 	case writeback.Propose:
-		if m.o.Rivals && (a.Op.Races != 0 || a.Op.YieldsFrom > x.looked+1) {
-			m.pushing = append(m.pushing, &a.Op.Extents[0])
+		if m.o.Break == RaceAlways {
+			a.Op.Races = x.ctime
 		}
 		if m.daemon != nil {
 			return m.daemon.commit(x, a)

@@ -151,6 +151,7 @@ func (m *mount) change(event func(writeback.EventContext) bool, fn func(content)
 		}
 		m.writeJournal()
 		m.model.change(fn)
+		m.unclosed = true
 		m.note("mount %d: written: %v", m.n, m.model.newest())
 		if m.chance(6) {
 			m.flush(writeback.How{}) // in the background
@@ -279,6 +280,7 @@ func (m *mount) close(delayed bool) call {
 			for i := range m.model.records[m.n] {
 				m.model.records[m.n][i].closed = true
 			}
+			m.closed()
 			m.note("mount %d: closed, state %d is committed", m.n, state)
 		}
 		return true

@@ -11,28 +11,42 @@ import (
 	"dfs/net/fault"
 )
 
-// With Options.Rivals both mounts write to the same slots of the file, and lose their leases. Each write fills one
-// slot with its own number. The rules:
+// With Options.Rivals both mounts write to the same slots of the file, truncate it, and lose their leases. Each write
+// fills one slot with its own number. The rules:
 //
-//   - A write never lands if the other mount has changed its slot while the write was late.
+//   - A write never lands if the other mount has changed its slot or truncated the file while the write was late.
+//     The exception is a commit that was made after many tries, when none of its writes was late yet.
 //   - A mount's last write to a slot lands, or goes into a conflict copy.
+//   - A conflict copy needs a late write, and a write that the other mount has crossed in one of these ways.
 //
-// In all other histories a conflict copy is a fault, unless a snapshot has hidden writes from the mount.
+// In all other histories a conflict copy is a fault, unless a snapshot has hidden the log from a mount while it had
+// unclosed bytes that were not only appended. That excuses one copy.
 
-const slotBytes = 256
+const (
+	slotBytes    = 256
+	starvedAfter = 4 // tries
+)
 
 // stake is one write of a rival.
 type stake struct {
-	by                     *mount
-	slot                   int64
-	late, overtaken, ended bool
+	by          *mount
+	slot        int64
+	number      uint32
+	late, ended bool
+	flushed     bool // it has ended, and so has its flush, which may take several commits
+	crossed     bool // by the other mount
+	overtaken   bool // crossed while it was late
 }
+
+func (w *stake) isLate() bool { return w.late }
 
 // hearing is a mount's knowledge of the log's writes.
 type hearing struct {
 	heardFrom, heardTo uint64
 	sessions           []uint64
-	fences             int // times that its handles have failed
+	fences             int  // times that its handles have failed
+	unclosed           bool // its program has written since its last close
+	blind              bool // a snapshot has hidden the log from it meanwhile
 }
 
 // listener passes each change to all mounts at once.
@@ -54,6 +68,9 @@ func (m *mount) hear(cs ...meta.Change) {
 	for _, c := range cs {
 		m.heardTo = c.Index
 		for _, w := range c.Writes {
+			if m.o.Break == HearNoCuts {
+				w.TruncGen = 0
+			}
 			if m.foreign(c.Session) && m.o.Break != HearNothing {
 				m.file.OtherWrote(c.Index, w)
 			}
@@ -73,13 +90,28 @@ func (m *mount) describeWriters(a writeback.Look, v meta.View, l *writeback.Look
 
 // fenced tells the model that the mount's unclosed bytes will not reach the file.
 func (m *mount) fenced() {
-	if hidden := !m.o.Appends && m.daemon != nil && m.daemon.skips > 0; !hidden && !m.o.Rivals {
+	if !m.blind && !m.hasConflict() {
 		m.fail("mount %d makes a conflict copy without a conflict", m.n)
 	}
+	m.blind = false
 	m.fences++
 	m.report.Conflicts++
 	m.mayLoseUnclosed()
 }
+
+// hasConflict reports whether the mount has a late write on its way, and one that a rival has crossed.
+func (m *mount) hasConflict() bool {
+	var late, crossed bool
+	for _, w := range m.stakes {
+		if w.by == m && !w.flushed {
+			late, crossed = late || w.late, crossed || w.crossed
+		}
+	}
+	return late && crossed
+}
+
+// closed tells the model that a close has succeeded, or that the daemon is new.
+func (h *hearing) closed() { h.unclosed, h.blind = false, false }
 
 func (m *mount) divert(a writeback.Divert) writeback.Answer {
 	if m.unlucky(4) {
@@ -87,7 +119,7 @@ func (m *mount) divert(a writeback.Divert) writeback.Answer {
 	}
 	a.Changes.Each(func(_ int64, data []byte) {
 		for ; m.o.Rivals && len(data) > 0; data = data[slotBytes:] {
-			m.stakes[binary.BigEndian.Uint32(data)-1].ended = true
+			m.end(m.stakes[binary.BigEndian.Uint32(data)-1])
 		}
 	})
 	return writeback.Diverted{}
@@ -98,17 +130,34 @@ func (s *sim) rival(m *mount) func() {
 	return func() {
 		switch k := s.r.IntN(16); {
 		case k < 5:
-			w := &stake{by: m, slot: s.r.Int64N(s.size() / slotBytes)}
+			w := &stake{by: m, slot: s.r.Int64N(s.size() / slotBytes), number: uint32(len(s.stakes) + 1)}
 			s.stakes = append(s.stakes, w)
 			p := make([]byte, slotBytes)
-			binary.BigEndian.PutUint32(p, uint32(len(s.stakes)))
+			binary.BigEndian.PutUint32(p, w.number)
 			m.file.Write(s.moment(m), s.region.Off+w.slot*slotBytes, p)
 		case k < 9 && len(m.flights) < 3:
 			m.flush(writeback.How{})
 		case k == 9:
-			m.file.MarkLate()
-			m.delayStakes()
+			m.loseLease()
+		case k == 10 && s.o.Seed%4 >= 2 && s.chance(4):
+			m.finish()
+			m.truncateAsRival(s.r.Int64N(s.size() / slotBytes))
 		}
+	}
+}
+
+func (m *mount) loseLease() {
+	m.file.MarkLate()
+	if m.o.Break == CopyAlways {
+		m.file.MarkOvertaken()
+	}
+	m.delayStakes()
+}
+
+// flushed is called when a flush has succeeded.
+func (m *mount) flushed() {
+	for _, w := range m.stakes {
+		w.flushed = w.flushed || (w.by == m && w.ended)
 	}
 }
 
@@ -118,30 +167,84 @@ func (m *mount) delayStakes() {
 	}
 }
 
-// judgeRivals checks the writes that have landed with op. The commits in s.pushing may replace newer bytes.
-func (s *sim) judgeRivals(op meta.Commit) {
+// truncateAsRival cuts the file at a slot. All writes of m have ended.
+func (m *mount) truncateAsRival(slot int64) {
+	op := meta.SetAttr{Ino: m.ino, Mask: meta.SetSize, Size: m.region.Off + slot*slotBytes, Time: 1}
+	if op.Size >= m.stat().Size {
+		return
+	}
+	m.note("mount %d: truncates at slot %d", m.n, slot)
+	if _, err := m.log.Apply(bg, op); err != nil {
+		m.fail("truncate: %v", err)
+	}
+	m.file.Truncated(m.moment(m), op, 0)
+	m.report.Truncations++
+	for _, w := range m.stakes {
+		w.cross(m)
+	}
+}
+
+func (m *mount) stat() meta.Inode {
+	v := m.newest()
+	defer v.Close()
+	st, _ := v.Stat(m.ino)
+	return st
+}
+
+// cross notes that a mount has changed the slot of w, or truncated the file.
+func (w *stake) cross(by *mount) {
+	if by != w.by {
+		w.crossed = true
+		w.overtaken = w.overtaken || w.late
+	}
+}
+
+// end notes that a write has landed or is in a copy. So have the earlier writes of its mount to that slot.
+func (s *sim) end(last *stake) {
+	for _, w := range s.stakes[:last.number] {
+		w.ended = w.ended || (w.by == last.by && w.slot == last.slot)
+	}
+}
+
+// stakesIn returns the writes that land with op.
+func (s *sim) stakesIn(op meta.Commit) (all []*stake) {
 	for _, e := range op.Extents {
 		for data := range slices.Chunk(s.disk.bytesOf(e), slotBytes) {
-			n := binary.BigEndian.Uint32(data)
-			if n == 0 || s.stakes[n-1].ended {
-				continue
+			if n := binary.BigEndian.Uint32(data); n > 0 && !s.stakes[n-1].ended {
+				all = append(all, s.stakes[n-1])
 			}
-			landed := s.stakes[n-1]
-			if landed.ended = true; landed.overtaken && !slices.Contains(s.pushing, &op.Extents[0]) {
-				s.fail("late write %d replaces newer bytes", n)
-			}
-			for _, w := range s.stakes {
-				w.overtaken = w.overtaken || w.late && w.by != landed.by && w.slot == landed.slot
+		}
+	}
+	return all
+}
+
+// excuseIfStarved is called when a flush has made a commit.
+func (s *sim) excuseIfStarved(x *flight, op meta.Commit) {
+	writes := s.stakesIn(op)
+	if x.looks >= starvedAfter && len(writes) > 0 && !slices.ContainsFunc(writes, (*stake).isLate) {
+		s.starved = append(s.starved, &op.Extents[0])
+	}
+}
+
+// judgeRivals checks the writes that have landed with op.
+func (s *sim) judgeRivals(op meta.Commit) {
+	for _, landed := range s.stakesIn(op) {
+		s.end(landed)
+		if landed.overtaken && !slices.Contains(s.starved, &op.Extents[0]) {
+			s.fail("late write %d replaces newer bytes", landed.number)
+		}
+		for _, w := range s.stakes {
+			if w.slot == landed.slot {
+				w.cross(landed.by)
 			}
 		}
 	}
 }
 
 func (s *sim) settleRivals() {
-	for i, w := range s.stakes {
-		replaces := func(later *stake) bool { return later.by == w.by && later.slot == w.slot }
-		if !w.ended && !slices.ContainsFunc(s.stakes[i+1:], replaces) {
-			s.fail("write %d has reached neither the file nor a copy", i+1)
+	for _, w := range s.stakes {
+		if !w.ended {
+			s.fail("write %d has reached neither the file nor a copy", w.number)
 		}
 	}
 }

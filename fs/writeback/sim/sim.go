@@ -64,6 +64,9 @@ const (
 	CloseEarly    Break = "a close returns before its commit is released"
 	SkipSync      Break = "bytes are committed before they are synced"
 	HearNothing   Break = "a mount does not hear what others write"
+	RaceAlways    Break = "every commit passes over newer writes"
+	HearNoCuts    Break = "a mount does not hear that others truncate"
+	CopyAlways    Break = "all late bytes go into a conflict copy"
 	IgnoreLease   Break = "a mount answers without a lease"
 )
 
@@ -93,15 +96,16 @@ type Options struct {
 
 // Report is the result of a run.
 type Report struct {
-	Fault     string // a broken promise; empty if there is none
-	Hash      uint64 // of the history
-	Commits   int
-	Reads     int // states compared with the model
-	Crashes   int
-	Conflicts int // conflict copies
-	Inline    int // times that the bytes went to the inode
-	Shortened int // ends that a blackout has taken
-	Logged    int // commits that carried an extent
+	Fault       string // a broken promise; empty if there is none
+	Hash        uint64 // of the history
+	Commits     int
+	Reads       int // states compared with the model
+	Crashes     int
+	Conflicts   int // conflict copies
+	Truncations int // by rivals
+	Inline      int // times that the bytes went to the inode
+	Shortened   int // ends that a blackout has taken
+	Logged      int // commits that carried an extent
 
 	// With Options.Raft:
 	Raft     rafttest.Counts
@@ -122,7 +126,7 @@ type sim struct {
 	model   model
 	cells   []cell           // see Options.Shared
 	stakes  []*stake         // see Options.Rivals
-	pushing []*extent.Extent // the first extent of each commit that passes over some writes
+	starved []*extent.Extent // the first extent of each commit that may pass over newer writes
 	changes []meta.Change    // of the log since then
 	calm    bool             // there are no more faults
 	fault   string

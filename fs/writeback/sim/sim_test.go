@@ -91,7 +91,7 @@ func TestSim(t *testing.T) {
 				sum.Inline, sum.Cached = sum.Inline+r.Inline, sum.Cached+r.Cached
 				sum.Prepared, sum.Unknown = sum.Prepared+r.Prepared, sum.Unknown+r.Unknown
 				sum.Logged, sum.Shortened = sum.Logged+r.Logged, sum.Shortened+r.Shortened
-				sum.Conflicts += r.Conflicts
+				sum.Conflicts, sum.Truncations = sum.Conflicts+r.Conflicts, sum.Truncations+r.Truncations
 				sum.Raft.Add(r.Raft)
 				if r.Fault != "" {
 					t.Errorf("seed %d: %s\n\tgo test ./fs/writeback/sim -run TestSim/%s$ -sim.seed=%d -sim.runs=1 -v",
@@ -112,6 +112,9 @@ func TestSim(t *testing.T) {
 			}
 			if k.o.Rivals && n > 1 && sum.Conflicts == 0 {
 				t.Error("there was no conflict")
+			}
+			if k.o.Rivals && n >= 25 && sum.Truncations == 0 {
+				t.Error("no rival has truncated the file")
 			}
 			if k.o.Logs && sum.Logged < n {
 				t.Errorf("only %d commits carried an extent", sum.Logged)

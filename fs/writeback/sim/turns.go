@@ -84,6 +84,7 @@ func (m *mount) passOn() call {
 			return true // the program gets an error
 		}
 		m.model.promise(m.model.number())
+		m.closed()
 		m.turn = m.mounts[m.r.IntN(len(m.mounts))]
 		m.note("mount %d has the file", m.turn.n)
 		return true
