@@ -1,0 +1,43 @@
+package backup
+
+import (
+	"errors"
+	"os"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+)
+
+// Two people have swapped their numbers, so a second translation would give the file to the wrong one. Only root can
+// change owners; the ACL shows the same to everybody else.
+func TestHardLinkIsTranslatedOnce(t *testing.T) {
+	const ann, bob = 1000, 1001
+	dir := t.TempDir()
+	file := dir + "/file"
+	err := errors.Join(os.WriteFile(file, nil, 0o600), os.Mkdir(dir+"/sub", 0o700), os.Link(file, dir+"/sub/link"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	list := acl.ACL{{Tag: acl.UserObj, Perm: 6, ID: acl.NoID}, {Tag: acl.User, Perm: 4, ID: ann},
+		{Tag: acl.GroupObj, ID: acl.NoID}, {Tag: acl.Mask, Perm: 4, ID: acl.NoID}, {Tag: acl.Other, ID: acl.NoID}}
+	hasACL := unix.Setxattr(file, meta.AccessACL, list.Append(nil), 0) == nil
+	hasOwner := os.Geteuid() == 0 && os.Chown(file, ann, 0) == nil
+	if !hasACL && !hasOwner {
+		t.Skip("needs root or ACLs")
+	}
+	r := restoration{mapping: &mapping{to: map[owner]uint32{userOf(ann): bob, userOf(bob): ann}}}
+	if err := r.translateBelow(t.Context(), dir, map[uint64]bool{}); err != nil {
+		t.Fatal(err)
+	}
+	got, err := rightsOf(file)
+	if err != nil || (hasOwner && got.uid != bob) {
+		t.Errorf("the owner is %d, want %d (%v)", got.uid, bob, err)
+	}
+	list, err = acl.Parse(got.xattrs[meta.AccessACL])
+	if hasACL && (err != nil || list[1].ID != bob) {
+		t.Errorf("the ACL is %v, want an entry for %d (%v)", list, bob, err)
+	}
+}

@@ -1,0 +1,64 @@
+package writeback
+
+import (
+	"testing"
+
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// Another mount keeps writing, so that the log refuses one try after the other.
+func TestOnlyTimelyCommitPassesOverOtherWrites(t *testing.T) {
+	for _, at := range []uint32{level.Programs, level.Newest} {
+		for _, late := range []bool{false, true} {
+			l := newLab(t)
+			l.write(0, "draft")
+			if late {
+				l.f.MarkLate()
+			}
+			l.answer = func(a Answer) Answer {
+				switch a := a.(type) {
+				case Looked:
+					a.Level, a.Inode.Ctime, a.Inode.DataGen = at, 5, a.Index
+					return a
+				case Proposed:
+					if len(l.ops) < 2*yieldTries {
+						return Proposed{Err: fault.Conflict}
+					}
+				}
+				return a
+			}
+			if err := l.flush(How{}); err != nil {
+				t.Fatal(err)
+			}
+			passes := func(op meta.Commit) bool { return op.Races != 0 || op.YieldsFrom != 2 }
+			if first, last := passes(l.ops[0]), passes(l.ops[len(l.ops)-1]); first || last == late {
+				t.Errorf("level %d, late %v: the first try passes over writes: %v, the last: %v", at, late, first, last)
+			}
+		}
+	}
+}
+
+func TestWritesThatOvertakeLateBytes(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		other     meta.Write
+		overtakes bool
+	}{
+		{"the same bytes", meta.Write{Ranges: []Range{{Off: 4, End: 9}}}, true},
+		{"other bytes", meta.Write{Ranges: []Range{{Off: 5, End: 9}}}, false},
+		{"a truncation", meta.Write{TruncGen: 1}, true},
+	} {
+		l := newLab(t)
+		l.write(0, "draft")
+		l.f.OtherWrote(2, c.other)
+		if l.f.Diverting() {
+			t.Errorf("%s: bytes that are not late go into a conflict copy", c.name)
+		}
+		l.f.MarkLate()
+		if got := l.f.Diverting(); got != c.overtakes {
+			t.Errorf("%s: late bytes go into a conflict copy: %v", c.name, got)
+		}
+	}
+}
