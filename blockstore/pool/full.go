@@ -50,14 +50,27 @@ func (p *Pool) awaitRoom(ctx context.Context, drafts []*draft, bytes int64) bool
 // further disks. v must be the view that places them: a later one may have the report, and show no reason to wait.
 func markEarly(v *cluster.View, drafts []*draft) {
 	for i := range v.Peers {
-		p := &v.Peers[i]
-		starting := p.Seen == cluster.Suspect || p.Seen == cluster.Alive && p.Surveying
-		if starting && !p.NoStore && p.Stored == 0 && placement.Lacks(p, bytesOf(drafts)) {
+		if p := &v.Peers[i]; unreported(p) && placement.Lacks(p, bytesOf(drafts)) {
 			for _, d := range drafts {
 				d.early = true
 			}
 		}
 	}
+}
+
+// unreported reports whether p is starting, and has not reported its disks yet.
+func unreported(p *cluster.Peer) bool {
+	starting := p.Seen == cluster.Suspect || (p.Seen == cluster.Alive && p.Surveying)
+	return starting && !p.NoStore && p.Stored == 0
+}
+
+// Full reports whether the peers' reports leave no room for the replicas of an extent of so many bytes. perhaps also
+// counts this pool's recent writes, which the reports may or may not include.
+func (p *Pool) Full(w placement.Layout, bytes int64) (certainly, perhaps bool) {
+	v := p.View()
+	lacks := func(p *cluster.Peer, bytes int64) bool { return placement.Lacks(p, bytes) && !unreported(p) }
+	return placement.Full(&v, w, func(p *cluster.Peer) bool { return lacks(p, bytes) }),
+		placement.Full(&v, w, func(p *cluster.Peer) bool { return lacks(p, bytes+p.InFlight) })
 }
 
 // checkRoom returns fault.NoSpace if full peers alone keep a draft from meeting the layout w.

@@ -13,6 +13,9 @@ const (
 	SeverityError   = "error"   // files or their protection are lost or at risk
 )
 
+// WritesLost is the kind of the event for dropped bytes. On its own peer, the detail "file" has their path.
+const WritesLost = "writes lost"
+
 // The log stores only the kind and the text of an event. So the severity follows from these, also for the events of
 // older peers. A kind that is not listed here is a warning.
 var (
@@ -21,7 +24,7 @@ var (
 		"scrub started", "replica healed", "log replaced"}
 	errorKinds = []string{"peer failed", "majority away", "backup failed", "backup overdue", "snapshot failed",
 		"no room", "repair stuck", "replica damaged", "state damaged", "log damaged", "journal damaged", "files hidden",
-		"recovered apart", "different history", "files shortened", "mount ended", "rolled back", "disk"}
+		"recovered apart", "different history", "files shortened", "mount ended", "rolled back", "disk", WritesLost}
 
 	diskInfo = regexp.MustCompile(
 		`^(disk .* (was added|was removed|is in use again)|it has room again|the problem of this peer is solved)$`)

@@ -3,6 +3,7 @@ package drive
 import (
 	"context"
 	"errors"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
@@ -10,6 +11,7 @@ import (
 	"dfs/fs/extent"
 	"dfs/fs/trash"
 	"dfs/fs/vfs"
+	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -20,7 +22,52 @@ type Blocks struct {
 	Store *Store
 }
 
-var _ vfs.Blocks = Blocks{}
+var (
+	_ vfs.Blocks = Blocks{}
+	_ vfs.Room   = Blocks{}
+)
+
+const (
+	reportedWithin = 3 * time.Second // by then, the report of a peer includes a write
+	reportPoll     = 100 * time.Millisecond
+)
+
+// Scarce implements vfs.Room.
+func (d Blocks) Scarce(w placement.Layout, bytes int64) bool {
+	_, perhaps := d.Full(w, bytes)
+	return perhaps
+}
+
+// AwaitReports implements vfs.Room.
+func (d Blocks) AwaitReports(ctx context.Context, w placement.Layout, bytes int64) {
+	for range reportedWithin / reportPoll {
+		if certainly, perhaps := d.Full(w, bytes); certainly == perhaps || !clock.Sleep(ctx, reportPoll) {
+			return
+		}
+	}
+}
+
+// AwaitRoom implements vfs.Room.
+func (d Blocks) AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) error {
+	bytes = min(bytes, blockstore.MaxBlocks*blockstore.Size)
+	full, _ := d.Full(w, bytes)
+	room := d.waiter(w, int(bytes))
+	for full && room.Await(ctx) {
+		full, _ = d.Full(w, bytes)
+	}
+	switch {
+	case !full:
+		return nil
+	case ctx.Err() != nil:
+		return fault.Because("wait for room", fault.EndOf(ctx), ctx.Err())
+	}
+	return fault.New("write", fault.NoSpace, "the drive is full")
+}
+
+func (d Blocks) waiter(w placement.Layout, bytes int) *trash.Waiter {
+	return &trash.Waiter{View: d.Store.NewestImage, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
+		Layout: w, Bytes: bytes}
+}
 
 // Write implements vfs.Blocks. If the drive is full, it waits while the trash gives way.
 func (d Blocks) Write(ctx context.Context, p []byte, n blockstore.Note, w placement.Layout, hard bool) ([]extent.Extent,
@@ -31,8 +78,8 @@ func (d Blocks) Write(ctx context.Context, p []byte, n blockstore.Note, w placem
 	}
 	pieces, err := write(ctx, p, n, w)
 	if errors.Is(err, fault.NoSpace) {
-		room := trash.Waiter{View: d.Store.NewestImage, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
-			Layout: w, Bytes: len(p)}
+		room := d.waiter(w, len(p))
+		room.OnlyAsks = vfs.IsProbe(ctx)
 		for errors.Is(err, fault.NoSpace) && room.Await(ctx) {
 			pieces, err = write(ctx, p, n, w)
 		}

@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,7 +17,7 @@ import (
 // The text of an event reaches the daemon's log, the other peers and their hooks. So it has no names of files. These
 // are details of the event, which stay on this peer.
 
-// repeatAfter is the pause between two events about one database, because its programs try again and again.
+// repeatAfter is the pause between two events about one file, because its programs try again and again.
 const repeatAfter = 10 * time.Minute
 
 // toldFiles has the times of recent events about files.
@@ -85,12 +86,15 @@ func (d *Mount) machineOf(session uint64) string {
 }
 
 // pathOf names a file for people.
-func (d *Mount) pathOf(ino meta.Ino) string {
+func (d *Mount) pathOf(ino meta.Ino) string { return d.pathOr(ino, "") }
+
+// pathOr is pathOf with a name for the case that the log has none.
+func (d *Mount) pathOr(ino meta.Ino, name string) string {
 	if v, err := d.Store.NewestImage(); err == nil {
 		defer v.Close()
 		if paths, err := v.Paths(ino); err == nil && paths[0] != "" {
 			return paths[0]
 		}
 	}
-	return fmt.Sprint("inode ", ino)
+	return cmp.Or(name, fmt.Sprint("inode ", ino))
 }

@@ -119,6 +119,7 @@ func (d *Mount) InheritLocks(ctx context.Context) error {
 func (d *Mount) resume(ctx context.Context) error {
 	l := d.Early.ledger()
 	if l == nil {
+		d.reportEarlierLosses()
 		return nil
 	}
 	if err := d.Delegations.Replaying(func() error { return d.FS.Resume(ctx) }); err != nil {
@@ -128,6 +129,7 @@ func (d *Mount) resume(ctx context.Context) error {
 	if l.Inherited() && !l.Valid() {
 		return d.giveUp("changes were lost with that daemon")
 	}
+	d.reportEarlierLosses()
 	for r, e := range l.All(ledger.Unserved) {
 		if e.Count > 0 {
 			d.Events.Add("mount ended", "the mount could not outlive its daemon, and a new one replaces it; "+
@@ -167,7 +169,8 @@ func (d *Mount) PrepareHandOver(ctx context.Context) error {
 	if d.FS == nil || d.Unmounted.Load() {
 		return nil
 	}
-	if err := d.settle(ctx); err != nil && fault.KindOf(err) != fault.Busy { // programs may write on
+	err := d.settle(ctx)
+	if err != nil && (fault.KindOf(err) != fault.Busy || d.FS.AnyStuck()) { // programs may write on
 		return err
 	}
 	if d.Driver.Serves() {
@@ -187,7 +190,11 @@ func (d *Mount) settle(ctx context.Context) error {
 	if d.owes() && !d.Driver.Serves() && d.Driver.Ready(ctx) != nil {
 		return fault.New("flush", fault.CutOff, "this peer is cut off, and has written bytes that are not stored yet")
 	}
-	return cmp.Or(d.FS.CanPassLocks(), d.FS.Settle(ctx))
+	locks, flush := d.FS.CanPassLocks(), d.FS.Settle(ctx)
+	if files := d.stuckFiles(); files != "" {
+		flush = fault.New("flush", fault.Busy, "written bytes are not stored yet, in %s; %s", files, StuckAdvice)
+	}
+	return cmp.Or(locks, flush)
 }
 
 // HandOver implements holder.Daemon.

@@ -56,7 +56,8 @@ type Mount struct {
 	caughtUp     uint64 // likewise: see watchWaking
 	watchedIndex uint64 // likewise: the applied index at its last call
 
-	stop stopping
+	stop  stopping
+	risks riskMarks
 
 	returnsBy atomic.Int64 // see latelyOffline
 

@@ -138,6 +138,7 @@ func (d *Mount) commonOptions(o vfs.Options) vfs.Options {
 	o.Self, o.Log, o.Recall = d.ID.ID(), d.Log, d.Recalls.Recall
 	o.Barrier, o.CatchUp, o.Applied = d.Store.Barrier, d.Store.CatchUp, d.Store.Machine.Applied
 	o.Leaving, o.Stretch, o.Distance = d.leavingErr, d.Net.Stretch, d.distance
+	o.Room = d.Blocks.Blocks
 	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
 	o.Space = func(w placement.Layout) placement.Space { return placement.SpaceOf(d.Pool.View(), w) }
 	o.ShownSpace = func(w placement.Layout) placement.Space { return d.Store.SpaceWithoutTrash(d.Pool.View(), w) }
@@ -149,6 +150,7 @@ func (d *Mount) newFS() *vfs.FS {
 	o.Session, o.Past, o.MayReserve = d.Store.Session.ID.Load(), d.Store, d.mayReserve
 	o.DatabaseInUse, o.Labels, o.Rescued = d.databaseEvents(), d.Delegations, d.rescued
 	o.Proposer, o.Delegations, o.Pusher = d.Delegations, d.Delegations, d.Delegations
+	o.Dropped = d.droppedEvents()
 	o.Journal, o.Ledger = d.Journal, d.Early.ledger()
 	o.FinishCloses, o.SetNoWriters, o.CutOff = d.Recalls.finishCloses, d.Store.setNoWriters, d.cutOffErr
 	o.Processes = mount.Processes{Point: d.Config.Mount}

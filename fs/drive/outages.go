@@ -46,6 +46,10 @@ func (d *Mount) acrossOutages(ctx context.Context, holders []cluster.PeerID, req
 		passing := waited < limit && slices.ContainsFunc(v.Peers, restarts) ||
 			waited < d.Driver.Patience()+returnWithin && d.latelyOffline()
 		if !unanswered || !passing || d.Ending.Load() || d.outOfPatience() || !clock.Sleep(ctx, pause) {
+			stores := func(p cluster.Peer) bool { return p.Counts() }
+			if kind == fault.NoSpace && absent && slices.ContainsFunc(v.Peers, stores) {
+				return fault.New("write", fault.Unreachable, "all peers that store are away")
+			}
 			break
 		}
 		wasAbsent = absent

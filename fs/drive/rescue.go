@@ -83,7 +83,7 @@ func (d *Mount) Unrescued() string {
 	if d.Delegations.OwesCopies() {
 		return "conflict copies"
 	}
-	if d.FS.Stuck() {
+	if d.FS.JournalWaits() {
 		return "closed files"
 	}
 	return ""

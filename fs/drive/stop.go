@@ -81,7 +81,8 @@ func (d *Mount) SealInTime(ctx context.Context) (end func()) {
 	}
 }
 
-// Remainder returns the outcome that the stop would have if the daemon ended now.
+// Remainder returns the outcome that the stop would have if the daemon ended now, and marks the files that would
+// lose bytes.
 func (d *Mount) Remainder() Remainder {
 	s := &d.stop
 	s.mu.Lock()
@@ -101,7 +102,9 @@ func (d *Mount) Remainder() Remainder {
 				atRisk = append(atRisk, meta.Ino(ino))
 			}
 		}
-		s.last.Lost = len(slices.DeleteFunc(atRisk, d.temporary))
+		atRisk = slices.DeleteFunc(atRisk, d.temporary)
+		s.last.Lost = len(atRisk)
+		d.markAtRisk(atRisk, true)
 	}
 	s.last.Sealed = d.FS == nil || d.Journal.Sealed() || s.ended && s.last.Changes == 0 && s.last.Bytes == 0
 	return s.last
@@ -131,6 +134,8 @@ func (d *Mount) FlushToLeave(ctx context.Context) error {
 	what := d.Unrescued()
 	if bytes, _ := d.FS.Unsent(); bytes > 0 {
 		what = cluster.Bytes(bytes) + " of closed files"
+	} else if files := d.stuckFiles(); files != "" {
+		what = "the last writes to " + files
 	} else if what == "" {
 		return nil
 	}

@@ -2,8 +2,11 @@ package drive
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
+	"strconv"
+	"strings"
 
 	"dfs/cluster/statelog"
 	"dfs/fs/delegate"
@@ -37,6 +40,36 @@ func (d *Mount) JournalProblem(name string) string {
 		}
 	}
 	return ""
+}
+
+// StuckAdvice is the next step for files whose bytes the drive does not take.
+const StuckAdvice = "make room on the drive, or remove these files"
+
+// stuckFiles names these files, or returns "".
+func (d *Mount) stuckFiles() string {
+	var paths []string
+	for _, f := range d.FS.StuckFiles() {
+		paths = append(paths, d.pathOf(f.Ino))
+	}
+	return NameFiles(paths, len(paths))
+}
+
+// NameFiles lists the first few paths for people, and counts the rest of all files.
+func NameFiles(paths []string, all int) string {
+	const most = 10
+	var list []string
+	for _, p := range paths[:min(len(paths), most)] {
+		list = append(list, strconv.Quote(p))
+	}
+	switch rest := all - len(list); {
+	case rest == 0:
+		return strings.Join(list, ", ")
+	case rest < all:
+		return fmt.Sprintf("%s and %d more", strings.Join(list, ", "), rest)
+	case all == 1:
+		return "a file"
+	}
+	return fmt.Sprint(all, " files")
 }
 
 // Unsent counts the changes and closed files in this peer's journals that were never logged. If they cannot be counted,

@@ -29,6 +29,8 @@ type Waiter struct {
 	Layout  placement.Layout
 	Bytes   int
 
+	OnlyAsks bool // Await asks for the room, but returns false at once
+
 	began, moved, asked time.Time
 	patience            time.Duration // after moved; 0: awaitIdle
 	last                supply
@@ -105,5 +107,5 @@ func (w *Waiter) Await(ctx context.Context) bool {
 			}
 		}
 	}
-	return clock.Sleep(ctx, awaitPoll)
+	return !w.OnlyAsks && clock.Sleep(ctx, awaitPoll)
 }

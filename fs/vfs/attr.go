@@ -217,6 +217,9 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *handle, s meta.SetAtt
 func (f *FS) pendingWithoutWriter(n *node) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if n.file.Stuck() && n.file.Attrs().Mask == 0 {
+		return false // the log has the caller's change, and Run retries the bytes
+	}
 	return n.writers == 0 && n.file.Pending()
 }
 
@@ -250,12 +253,10 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 		return 0, err
 	}
 	defer n.endTurn()
-	driveFull := false
 	for {
 		at := f.lockNode(n)
 		fl := n.file.BeforeTruncate(s.Size)
-		mayTruncate := fl == nil
-		if mayTruncate {
+		if fl == nil {
 			if n.file.Truncate(at, s.Size) {
 				f.unlockNode(n)
 				s.Mask &^= meta.SetSize
@@ -266,7 +267,7 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 			//
 			// The flush is skipped for a file in a new delegated directory whose changes fit into one record. For such
 			// a file, f.truncate replaces the record by one without the removed bytes.
-			if !driveFull && n.file.Recorded() && !(f.inNewDir(n) && n.file.Recordable()) {
+			if n.file.Recorded() && !(f.inNewDir(n) && n.file.Recordable()) {
 				fl = n.file.Take(writeback.How{})
 			}
 		}
@@ -275,17 +276,24 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 		if fl == nil {
 			return f.truncate(ctx, n, h, s, cutTail)
 		}
-		err := f.runFlush(ctx, n, fl)
-		// If the flush that should cancel the journal record finds the drive full, a truncation to 0 goes on without
-		// that flush. It removes all the bytes anyway.
-		driveFull = mayTruncate && s.Size == 0 && errors.Is(err, fault.NoSpace)
-		if err != nil && !driveFull {
-			f.lockNode(n)
-			n.file.NotTruncated()
-			f.unlockNode(n)
-			return 0, err
+		if err := f.runFlush(ctx, n, fl); err != nil {
+			return f.truncateUnflushed(ctx, n, h, s, err)
 		}
 	}
+}
+
+// truncateUnflushed ends a truncation whose flush has failed. A stuck file can still be emptied, because that removes
+// all its bytes anyway.
+func (f *FS) truncateUnflushed(ctx context.Context, n *node, h *handle, s *meta.SetAttr, failed error) (uint64, error) {
+	f.lockNode(n)
+	cutTail, ok := n.file.EmptyUnflushed()
+	if !ok || s.Size > 0 {
+		n.file.NotTruncated()
+		f.unlockNode(n)
+		return 0, failed
+	}
+	f.unlockNode(n)
+	return f.truncate(ctx, n, h, s, cutTail)
 }
 
 // truncate changes the size, and all other attributes in s, through the log. cutTail is the number of buffered,

@@ -5,8 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"dfs/fs/meta"
 )
 
 const (
@@ -106,7 +104,7 @@ func (d *delayedFlushes) awaitBacklog(ctx context.Context, n *node) error {
 
 // pressed reports whether memory or the room in the backlog is getting short.
 func (d *delayedFlushes) pressed() bool {
-	return d.fs.dirty.Load() > d.fs.o.DirtyBytes/delayShare || d.backlog.halfFull()
+	return d.fs.buffered() > d.fs.o.DirtyBytes/delayShare || d.backlog.halfFull()
 }
 
 // flushDue starts workers for the delayed flushes that are due.
@@ -195,26 +193,4 @@ func (d *delayedFlushes) take() (files []closedFile) {
 		d.workers--
 	}
 	return files
-}
-
-// discard drops the bytes of a file that has no name, is not in the trash and is not open. It reports whether it did.
-func (f *FS) discard(n *node) bool {
-	var st meta.Inode
-	err := f.newest(func(v meta.View) (err error) {
-		st, err = v.Stat(n.ino)
-		return err
-	})
-	if err != nil || !st.Orphan() || f.removedByOthers(n.ino) || !n.tryTurn() {
-		return false
-	}
-	defer n.endTurn()
-	f.files.mu.Lock()
-	defer f.files.mu.Unlock()
-	f.lockNode(n)
-	defer f.unlockNode(n)
-	if n.refs > 1 || !n.file.Discard() {
-		return false
-	}
-	f.delayed.backlog.resize(n, 0) // these bytes say nothing about the link
-	return true
 }

@@ -148,7 +148,7 @@ func (f *FS) flushToEnd(ctx context.Context, n *node) (ended bool, err error) {
 		n.mu.Unlock()
 		if delegated || uncommitted {
 			if err := f.flushNode(ctx, n, flushOptions{endDelegation: true}); err != nil {
-				return false, f.endDespiteNoSpace(ctx, n, err)
+				return false, f.endIfStuck(ctx, n, err)
 			}
 		}
 		f.lockNode(n)
@@ -164,15 +164,11 @@ func (f *FS) flushToEnd(ctx context.Context, n *node) (ended bool, err error) {
 	}
 }
 
-// endDespiteNoSpace handles the error of a flush during a recall. If the drive is full, the recall could wait for ever,
-// and other mounts could not even remove the file. So endDespiteNoSpace ends the delegation and returns nil. Other
-// mounts then see the file as it is committed. The remaining bytes stay in the buffer, the writer gets the error, and
-// this mount retries the flush.
-//
-// In two cases the delegation stays, and endDespiteNoSpace returns err: if err is not fault.NoSpace, and if a close has
-// already reported success for the unflushed bytes.
-func (f *FS) endDespiteNoSpace(ctx context.Context, n *node, err error) error {
-	if !errors.Is(err, fault.NoSpace) {
+// endIfStuck handles the error of a flush during a recall. If the bytes are stuck, the recall could wait for ever, and
+// other mounts could not even remove the file. So endIfStuck ends the delegation and returns nil. Other mounts then see
+// the file as it is committed. The remaining bytes are late, and this mount retries their flush.
+func (f *FS) endIfStuck(ctx context.Context, n *node, err error) error {
+	if !errors.Is(err, fault.NoSpace) && !n.isStuck() {
 		return err
 	}
 	if serr := f.sendPending(ctx, n); serr != nil {
@@ -180,9 +176,6 @@ func (f *FS) endDespiteNoSpace(ctx context.Context, n *node, err error) error {
 	}
 	f.lockNode(n)
 	defer f.unlockNode(n)
-	if n.file.Recorded() { // close has reported success, so other mounts must see these bytes
-		return err
-	}
 	n.file.EndDelegation()
 	return nil
 }

@@ -39,13 +39,6 @@ func (f *FS) findMissingName(v meta.View, n *node) {
 	}
 }
 
-// forgetName is called after this mount has removed a name of st. A temporary file needs no copy.
-func (f *FS) forgetName(st meta.Inode) {
-	if st.Nlink == 0 {
-		f.files.withNode(st.Ino, func(n *node) { n.known.Store(nil) })
-	}
-}
-
 // awaitsDeletion reports whether a file that was open during an absence is neither in the tree nor in the trash.
 func (f *FS) awaitsDeletion(n *node, st meta.Inode) bool {
 	known := n.known.Load()

@@ -15,6 +15,20 @@ func (f *FS) lose(ino meta.Ino) {
 	f.breakHandles(ino)
 }
 
+// reportDropped tells people that accepted bytes of ino are lost. The caller holds no lock.
+func (f *FS) reportDropped(ino meta.Ino, why string) {
+	f.o.Log.Error("bytes dropped: "+why, "ino", ino)
+	var name string
+	f.files.withNode(ino, func(n *node) {
+		if known := n.known.Load(); known != nil {
+			name = known.Name
+		}
+	})
+	if f.o.Dropped != nil {
+		f.o.Dropped(ino, name, why)
+	}
+}
+
 // breakHandles makes the open handles of ino fail for good. The files of a mapped database fail together, because its
 // map describes the others. The caller holds no lock.
 func (f *FS) breakHandles(ino meta.Ino) {

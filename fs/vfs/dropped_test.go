@@ -164,7 +164,7 @@ func TestBrokenMapKeepsNewcomersOut(t *testing.T) {
 	}
 }
 
-// The drive is full. The bytes of a closed file are given up after some minutes, or when the peer stops.
+// The drive is full. The bytes of a closed file wait until the peer stops.
 func TestDroppedBytesFailAnFsyncAfterARestart(t *testing.T) {
 	for _, runs := range []time.Duration{time.Second, 10 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {

@@ -30,6 +30,16 @@ func LostWrites(l *ledger.Ledger) bool {
 	return false
 }
 
+// LostFiles returns the files that have lost bytes with an ended mount, from the ledger of the next one.
+func LostFiles(l *ledger.Ledger) (inos []uint64) {
+	for _, e := range l.All(ledger.File) {
+		if e.Has(loss.Unreported) {
+			inos = append(inos, e.Ino)
+		}
+	}
+	return inos
+}
+
 // NoteLoss records that a change of ino was lost between two daemons, so that the mount must end. 0 stands for all
 // files that are open for writing.
 func NoteLoss(l *ledger.Ledger, ino meta.Ino) {

@@ -173,13 +173,13 @@ func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 	if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 		return err
 	}
-	for f.dirty.Load()+bytes > f.o.DirtyBytes {
-		before := f.dirty.Load()
+	for f.buffered()+bytes > f.o.DirtyBytes {
+		before := f.buffered()
 		found, err := f.flushLargest(ctx)
 		if err != nil {
 			return err
 		}
-		if !found && f.dirty.Load() >= before {
+		if !found && f.buffered() >= before {
 			return fault.New("vfs write", fault.NoSpace, "memory is full: %d bytes wait, because flushes fail: %v",
 				before, f.lastFailure())
 		}
@@ -192,7 +192,7 @@ func (f *FS) makeRoom(ctx context.Context, n *node, bytes int64) error {
 func (f *FS) awaitWindows(ctx context.Context, n *node, bytes int64) (fits bool, err error) {
 	for {
 		n.mu.Lock()
-		fits = n.file.Cost()+bytes <= f.o.FileBytes && f.dirty.Load()+bytes <= f.o.DirtyBytes
+		fits = n.file.Cost()+bytes <= f.o.FileBytes && f.buffered()+bytes <= f.o.DirtyBytes
 		if fits || !n.file.Streaming() {
 			n.mu.Unlock()
 			return fits, nil
@@ -222,7 +222,11 @@ func (f *FS) flushLargest(ctx context.Context) (found bool, err error) {
 			return found, err
 		}
 		found = true
-		if err = f.flushNode(ctx, left[i], flushOptions{skipRelease: true}); err == nil || ctx.Err() != nil {
+		err = f.flushNode(ctx, left[i], flushOptions{skipRelease: true})
+		if left[i].waitsForRoom() { // its bytes have left the count of the buffers
+			return found, nil
+		}
+		if err == nil || ctx.Err() != nil {
 			return found, err
 		}
 		left = slices.Delete(left, i, i+1)

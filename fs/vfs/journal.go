@@ -177,8 +177,8 @@ func (f *FS) Unsent() (journaled int64, atRisk []meta.Ino) {
 	return journaled, atRisk
 }
 
-// Stuck reports whether the drive has no room for the bytes of some file in the journal.
-func (f *FS) Stuck() (yes bool) {
+// JournalWaits reports whether the drive has no room for the bytes of some file in the journal.
+func (f *FS) JournalWaits() (yes bool) {
 	for _, n := range f.files.pinAll() {
 		n.mu.Lock()
 		kind := fault.KindOf(n.file.LastError())

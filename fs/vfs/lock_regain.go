@@ -312,7 +312,7 @@ func (f *FS) dropUnflushed(ino meta.Ino) {
 	}
 	defer f.files.unpin(n)
 	f.lockNode(n)
-	bytes, dropped := n.file.Cost(), n.file.LoseLocks(lockLost(ino))
+	dropped := n.file.LoseLocks(lockLost(ino))
 	if dropped {
 		f.losses.Record(ino, loss.NextSync, nil)
 		n.progress.Send()
@@ -320,6 +320,6 @@ func (f *FS) dropUnflushed(ino meta.Ino) {
 	f.unlockNode(n)
 	if dropped {
 		f.breakHandles(ino)
-		f.o.Log.Error("bytes dropped: the locks under which they were written have ended", "ino", ino, "bytes", bytes)
+		f.reportDropped(ino, "the locks under which they were written have ended")
 	}
 }

@@ -307,8 +307,8 @@ func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) 
 	} else {
 		res, err = f.fences.apply(ctx, op)
 	}
-	if err == nil {
-		f.forgetName(res.Inode)
+	if err == nil && res.Inode.Nlink == 0 {
+		f.removedHere(res.Inode.Ino)
 	}
 	done(err)
 	return err
@@ -385,6 +385,9 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 	}
 	op.Time = f.now()
 	_, err := f.fences.apply(ctx, op)
+	if err == nil && target.Nlink == 1 && target.Ino != source.Ino && op.Flags&meta.RenameExchange == 0 {
+		f.removedHere(target.Ino)
+	}
 	return err
 }
 

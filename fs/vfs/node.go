@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/level"
@@ -28,16 +29,17 @@ type node struct {
 	known  atomic.Pointer[knownAs]
 	fsyncs fsyncs
 
+	retried  time.Time   // when FS.Run last repeated a failed flush; only its goroutine uses this
 	nameless atomic.Bool // it was seen without a name while the log had all locks of this mount
 
 	mu        sync.Mutex
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
 	mapped    []meta.Ino     // see locker.rememberData
-	charged   int64          // the file's part of FS.dirty
-	progress  clock.Signal   // signalled when a flush ends, begins to wait, or gets the answer to its op
-	tickets   []ticket       // the file's journal records that are still needed, in order
-	read      meta.Time      // when uncommitted bytes were last read
-	writers   int            // handles open for writing
+	charged   usage
+	progress  clock.Signal // signalled when a flush ends, begins to wait, or gets the answer to its op
+	tickets   []ticket     // the file's journal records that are still needed, in order
+	read      meta.Time    // when uncommitted bytes were last read
+	writers   int          // handles open for writing
 	fragments map[int64]int
 	pushed    pushState
 	created   *meta.Inode    // the new inode, if this mount created the file; nil after the last close
@@ -46,6 +48,20 @@ type node struct {
 
 	// The last result of afterCtime, guarded by mu. A write drops an uncommitted change of the mtime with its ctime.
 	dated meta.Time
+}
+
+// usage has the parts of one file in the counters of FS with these names.
+type usage struct{ dirty, stuck, roomless int64 }
+
+func usageOf(file *writeback.File) usage {
+	u := usage{dirty: file.Cost()}
+	if file.Stuck() {
+		u.stuck = u.dirty
+	}
+	if file.WaitsForRoom() {
+		u.roomless = u.dirty
+	}
+	return u
 }
 
 // ticket refers to one of a file's records in the journal.
@@ -74,9 +90,13 @@ func (f *FS) unlockNode(n *node) {
 	}
 	f.writeRecords(n)
 	f.recordFile(n)
-	cost := n.file.Cost()
-	f.dirty.Add(cost - n.charged)
-	n.charged = cost
+	now := usageOf(&n.file)
+	f.dirty.Add(now.dirty - n.charged.dirty)
+	if now.stuck > 0 || n.charged.stuck > 0 {
+		f.stuck.Add(now.stuck - n.charged.stuck)
+		f.roomless.Add(now.roomless - n.charged.roomless)
+	}
+	n.charged = now
 	n.mu.Unlock()
 }
 

@@ -86,6 +86,9 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 	}
 	if err == nil && (m.Write || n.unflushed()) && f.observe(n, a.Inode) {
 		err = f.flushNode(ctx, n, flushOptions{skipRelease: true})
+		if m.Write && n.isStuck() { // the program may be about to empty the file
+			err = nil
+		}
 	}
 	if err != nil {
 		f.files.unpin(n)
@@ -186,7 +189,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		return report(f.delayed.awaitBacklog(ctx, n))
 	}
 	clean := !n.unflushed()
-	if clean && !h.mode.Write {
+	if !h.mode.Write && (clean || n.isStuck()) {
 		return nil
 	}
 	if f.inNewDir(n) {

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"dfs/fs/vfs/loss"
 	"dfs/net/clock"
 )
 
@@ -72,12 +71,11 @@ func (f *FS) flushIdle(now time.Time) {
 		f.forgetReleased(n)
 		n.mu.Lock()
 		due, failing := n.file.Due(now, f.o.Idle)
+		stuck := n.file.Stuck()
 		n.mu.Unlock()
 		switch {
-		case failing && (f.discard(n) || f.abandon(n)):
-			if !f.inNewDir(n) && !f.inOldDir(n) {
-				f.queueEnd(n)
-			}
+		case (failing || stuck) && f.letGo(n):
+		case failing && !f.worthRetrying(n, now):
 		case due:
 			f.background(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) })
 		case f.inOldDir(n): // not at its close, which rsync follows with changes of the attributes
@@ -85,23 +83,6 @@ func (f *FS) flushIdle(now time.Time) {
 		}
 		f.files.unpin(n)
 	}
-}
-
-// abandon drops the uncommitted bytes of a closed file whose flushes keep failing. It reports whether it did.
-func (f *FS) abandon(n *node) bool {
-	f.files.mu.Lock()
-	defer f.files.mu.Unlock()
-	f.lockNode(n)
-	defer f.unlockNode(n)
-	bytes := n.file.Cost()
-	if n.refs > 1 || !n.file.Abandon() {
-		return false
-	}
-	f.losses.Record(n.ino, loss.NextSync, nil)
-	err := n.file.LastError()
-	f.o.Log.Error("bytes dropped: every flush failed, and the file was closed with an error", "ino", n.ino,
-		"bytes", bytes, "err", err)
-	return true
 }
 
 // FlushAll flushes every file, and ends the delegations that closed files no longer need. If the flush of a file fails,

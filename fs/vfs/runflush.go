@@ -234,6 +234,9 @@ func (f *FS) place(ctx context.Context, n *node, a writeback.Place) writeback.An
 	if p, ok := f.carry(n, a); ok {
 		return p
 	}
+	if f.stillNoRoom(n) {
+		ctx = asProbe(ctx)
+	}
 	p := writeback.Placed{
 		Payloads: make([][]extent.Extent, len(a.Payloads)), Notes: make([]blockstore.Note, len(a.Payloads)),
 		Since: f.blocks.Moment(),

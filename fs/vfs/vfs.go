@@ -243,6 +243,10 @@ type Options struct {
 	Labels Labels
 	// Rescued is called when a copy has the late bytes of a file. partial says that it may lack others. nil: no calls.
 	Rescued func(copy meta.Ino, partial bool)
+	// Dropped is called when accepted bytes of a file are lost. name is one that it once had, or "". nil: no calls.
+	Dropped func(ino meta.Ino, name, why string)
+	// Room lets writes fail on a full drive. nil: only flushes do.
+	Room Room
 	// SetNoWriters logs the promise of FS.PromiseNoWriters, or its end.
 	SetNoWriters func(ctx context.Context, on bool) error
 	// Pusher puts pages into the kernel's cache before programs ask for them. nil: pages enter the cache only on
@@ -381,6 +385,8 @@ type FS struct {
 	session    atomic.Uint64
 	sessions   sync.Map     // has the present session and all earlier ones as keys
 	dirty      atomic.Int64 // memory that the buffers of all files use, in bytes
+	stuck      atomic.Int64 // the part of it that the drive refuses (stuck.go)
+	roomless   atomic.Int64 // the part of that which waits for room
 	spooling   atomic.Bool  // set by Resume: small writes are copied into the ledger
 	loggedRead atomic.Int64 // when a failed read was last logged
 	tasks      tasks

@@ -3,6 +3,7 @@ package vfs
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"dfs/fs/meta"
@@ -17,34 +18,49 @@ const AtEnd = writeback.AtEnd
 // returns at once, and a later failure of the flush is reported at close (FS.Flush) or by Fsync. Write waits if the
 // buffer is full, or if earlier changes must be committed first. If the handle was opened with Mode.Sync, Write also
 // calls Fsync. That is the only case in which Write waits until other mounts see the bytes. If killPriv is true, the
-// write removes the file's setuid and setgid bits. A write for which a quota has no room fails with fault.Quota.
+// write removes the file's setuid and setgid bits. A write for which a quota has no room fails with fault.Quota, and
+// one for which the drive is known to have none with fault.NoSpace.
 func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
 	if err := f.o.Leaving(); err != nil {
 		return 0, err
 	}
-	return f.writeHandle(ctx, id, off, p, killPriv)
+	return f.writeHandle(ctx, id, off, p, killPriv, false)
+}
+
+// WriteMaybeMapped is Write for a system that does not say whether bytes come from a memory map. Only a handle that can
+// read can be mapped. Through such a handle, a full drive refuses only the flush.
+func (f *FS) WriteMaybeMapped(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
+	h, err := f.files.handle(id)
+	if err != nil {
+		return 0, err
+	}
+	if err := f.o.Leaving(); err != nil {
+		return 0, err
+	}
+	return f.writeHandle(ctx, id, off, p, killPriv, h.mode.Read)
 }
 
 // WriteMapped is like Write, for pages that a program has changed earlier through a memory map. It works even while
-// this peer is leaving the cluster, because the program has already made the change. After an error the kernel
-// drops the pages. It sends them through any handle that has mapped the file, so they may be another program's.
+// this peer is leaving the cluster or the drive is full, because the program has already made the change. After an
+// error the kernel drops the pages. It sends them through any handle that has mapped the file, so they may be another
+// program's.
 func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
 	n, err := 0, f.fences.admitMapped(ctx, id)
 	if err == nil {
-		n, err = f.writeHandle(ctx, id, off, p, killPriv)
+		n, err = f.writeHandle(ctx, id, off, p, killPriv, true)
 	}
 	if n == len(p) {
 		return n, err
 	}
 	h, _ := f.files.handle(id)
 	if h != nil && h.n != nil && (!h.loss.Broken() || slices.Contains(f.files.openForWriting(), h.n.ino)) {
-		f.o.Log.Error("bytes dropped: mapped pages cannot be written", "ino", h.n.ino, "err", err)
+		f.reportDropped(h.n.ino, fmt.Sprintf("mapped pages cannot be written (%v)", fault.KindOf(err)))
 		f.lose(h.n.ino)
 	}
 	return n, err
 }
 
-func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, killPriv bool) (int, error) {
+func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, killPriv, mapped bool) (int, error) {
 	h, err := f.files.handle(id)
 	if err != nil {
 		return 0, err
@@ -75,6 +91,11 @@ func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, ki
 	if err := f.fences.admitWrite(ctx, h); err != nil {
 		return 0, err
 	}
+	if !mapped {
+		if err := f.needRoom(ctx, n, off, int64(len(p))); err != nil {
+			return 0, err
+		}
+	}
 	if killPriv || off == AtEnd {
 		if err := f.killPriv(ctx, n, killPriv); err != nil {
 			return 0, err
@@ -87,7 +108,7 @@ func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, ki
 		if off != AtEnd {
 			place += int64(at)
 		}
-		if err := f.put(ctx, h, place, part); err != nil {
+		if err := f.put(ctx, h, place, part, mapped); err != nil {
 			if at > 0 {
 				return at, nil
 			}
@@ -104,10 +125,13 @@ func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, ki
 }
 
 // put makes room for p in the file's buffer, and copies p into the buffer at off. If off is AtEnd, it appends p.
-func (f *FS) put(ctx context.Context, h *handle, off int64, p []byte) error {
+func (f *FS) put(ctx context.Context, h *handle, off int64, p []byte, mapped bool) error {
 	n := h.n
-	if err := f.makeRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil {
-		return err
+	waitsToo := func() bool { return mapped && f.mayJoinStuck(n) } // the kernel would drop refused pages
+	if !waitsToo() {
+		if err := f.makeRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil && !waitsToo() {
+			return err
+		}
 	}
 	charged, err := f.charges.chargeWrite(ctx, n, off, int64(len(p)))
 	if err != nil {

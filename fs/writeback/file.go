@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dfs/fs/meta"
+	"dfs/net/fault"
 )
 
 // EventContext is what a File needs to know about the outside world when an event happens.
@@ -120,6 +121,22 @@ func (f *File) Idle() bool { return !f.Unflushed() && len(f.overlays) == 0 }
 
 // Failing reports whether the last flush failed.
 func (f *File) Failing() bool { return f.failures > 0 }
+
+// Stuck reports whether the file has bytes whose last flush has failed for another reason than an outage.
+func (f *File) Stuck() bool {
+	if f.failures == 0 {
+		return false
+	}
+	switch fault.KindOf(f.err) {
+	case fault.Unreachable, fault.Timeout, fault.CutOff, fault.ReadOnly, fault.Canceled, fault.Closed, fault.Busy,
+		fault.Conflict, fault.Ended, fault.NotLeader:
+		return false
+	}
+	return f.Cost() > 0
+}
+
+// WaitsForRoom reports whether the file is stuck because the drive is full.
+func (f *File) WaitsForRoom() bool { return f.Stuck() && fault.KindOf(f.err) == fault.NoSpace }
 
 // Cost returns the memory that the uncommitted bytes take.
 func (f *File) Cost() int64 {
@@ -299,10 +316,18 @@ func (f *File) TailCutBy(size int64) int {
 }
 
 // cutsTail reports whether a truncation to size certainly removes all appended bytes that have no offset yet.
-func (f *File) cutsTail(size int64) bool {
-	unknown := f.buffered.unknown != nil ||
-		slices.ContainsFunc(f.retries, func(c change) bool { return c.unknown != nil })
-	return size == 0 && !unknown && !f.delegated
+func (f *File) cutsTail(size int64) bool { return size == 0 && !f.unanswered() && !f.delegated }
+
+// unanswered reports whether the log may already have some of the pending changes.
+func (f *File) unanswered() bool {
+	return f.buffered.unknown != nil || slices.ContainsFunc(f.retries, func(c change) bool { return c.unknown != nil })
+}
+
+// EmptyUnflushed reports whether a truncation to size 0 may go on although its flush has failed. It may if the bytes
+// are stuck. The caller must then propose the op, and pass cutTail to Truncated.
+func (f *File) EmptyUnflushed() (cutTail int, ok bool) {
+	f.resizing = f.Stuck() && !f.unanswered()
+	return len(f.buffered.tail), f.resizing
 }
 
 // Truncate tries to set the file's size in the buffer alone, without an op. That works if the file is delegated and the
@@ -399,16 +424,6 @@ func (f *File) drop() {
 // nothing and returns false.
 func (f *File) Discard() bool {
 	if len(f.flushes) > 0 {
-		return false
-	}
-	f.drop()
-	return true
-}
-
-// Abandon drops the bytes of a closed file after more than flushTries failed flushes, and reports whether it did. It
-// never drops bytes that are in the journal, because their close has reported success.
-func (f *File) Abandon() bool {
-	if f.failures <= flushTries || len(f.records) > 0 {
 		return false
 	}
 	f.drop()

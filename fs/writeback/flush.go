@@ -16,7 +16,6 @@ import (
 const (
 	flushesMax = 4       // maximum flushes of one file that run in parallel in the background
 	tailMax    = 1 << 19 // maximum appended bytes in one commit
-	flushTries = 30      // failed flushes in a row after which the bytes of a closed file are dropped
 
 	// busyMax is the longest time for which a change stays unflushed while the file is written continuously. For a
 	// program's log file, it limits how much a crash loses, and how late other mounts see new lines.

@@ -62,6 +62,9 @@ func (f *File) uncommitted() iter.Seq2[*change, bool] {
 
 // date is called before bytes or a size go into the buffer.
 func (f *File) date(at EventContext) {
+	if f.failures > 0 && f.Cost() == 0 && len(f.flushes) == 0 && !f.unanswered() {
+		f.failures = 0 // the bytes that failed were truncated or dropped
+	}
 	if !f.buffered.hasData() {
 		f.buffered.age = age{index: at.Applied, truncGen: f.truncGen}
 	}

@@ -160,13 +160,14 @@ type Peer struct {
 	Waits     Waits
 }
 
-// Waits is the set of things that wait for room on a peer, as it last reported. Writes say so in the log instead.
+// Waits is the set of things that wait for room on a peer, as it last reported. Writes ask for room in the log.
 type Waits uint8
 
 // The members of Waits.
 const (
 	MetadataWaits    Waits = 1 << iota // an op was refused, because the voters' disks are nearly full
 	DiskRemovalWaits                   // its other disks are too full for the data of one that is being removed
+	WritesWait                         // its mount has accepted bytes that the drive does not take
 )
 
 // Available reports whether p can be asked to store or serve extents now.

@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -208,6 +209,9 @@ func (h *Hook) tell(ctx context.Context, e admin.Event) bool {
 // call calls the hook once. The output of a command goes to out, which may be nil.
 func (h *Hook) call(ctx context.Context, e admin.Event, out io.Writer) error {
 	e.Peer = cmp.Or(e.Peer, h.peer()) // only the log adds the name
+	if file := e.With["file"]; e.Kind == admin.WritesLost && file != "" {
+		e.Text += ": " + strconv.Quote(file)
+	}
 	text, err := json.Marshal(e)
 	if err != nil {
 		return err

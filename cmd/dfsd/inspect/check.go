@@ -66,5 +66,8 @@ func (in *Inspector) judgeExtents(
 
 // Durable implements admin.Node.
 func (in *Inspector) Durable(ctx context.Context, path string) (bool, error) {
+	if err := in.checkStuck(ctx, path); err != nil {
+		return false, err
+	}
 	return in.checks().DurableAt(ctx, in.Flushes, path, in.At)
 }

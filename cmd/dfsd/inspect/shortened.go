@@ -33,8 +33,7 @@ func describeShortened(v *meta.Image, who caller, files []meta.Inode) (s admin.S
 		if len(s.Files) == shortenedNamed || who.UID != 0 && who.UID != n.UID {
 			continue
 		}
-		at := pathOrNumber(v, n.Ino)
-		if _, err := walk(searching{v, who}, at, func(meta.Inode) bool { return true }); err == nil || who.UID == 0 {
+		if at := pathOrNumber(v, n.Ino); who.mayKnow(v, n, at) {
 			s.Files = append(s.Files, admin.Path(at))
 		}
 	}

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -183,6 +184,10 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		degrade(problem)
 	}
 	if problem := o.Mounted.HiddenFiles(); problem != "" {
+		degrade(problem)
+	}
+	who := actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role())
+	if problem := cmp.Or(stuckHere(o.Store, o.Mounted.FS, who, "/"), stuckElsewhere(v)); problem != "" {
 		degrade(problem)
 	}
 	if problem := o.Mounted.JournalProblem("this machine"); problem != "" {

@@ -36,13 +36,16 @@ func (n *Node) measure() roster.Hints {
 		Waits: n.waits(), Unverified: unverified}
 }
 
-// waits returns the things for which this peer asks the trash to give way.
+// waits returns the things that wait for room on this peer.
 func (n *Node) waits() (w cluster.Waits) {
 	if n.store.WaitsForRoom() {
 		w |= cluster.MetadataWaits
 	}
 	if n.upkeep.Blocks.RemovalWaits() {
 		w |= cluster.DiskRemovalWaits
+	}
+	if n.mounted.FS != nil && n.mounted.FS.AnyStuck() {
+		w |= cluster.WritesWait
 	}
 	return w
 }

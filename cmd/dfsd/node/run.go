@@ -147,6 +147,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		if err := n.mounted.Serve(ctx); err != nil {
 			return err
 		}
+		files.Run("marks", n.mounted.RunMarks)
 		files.Run("rescue", n.mounted.RunRescue)
 		echoes := stage.New(ctx, fail) // needs the mount
 		defer echoes.End()

@@ -449,14 +449,14 @@ func (t *tree) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, erro
 		if err := t.mayUse(f.ino, mayWrite); err != nil && !t.written.get(f.ino) {
 			return 0, err
 		}
-		o, err := t.fs.Open(t.ctx, f.ino, vfs.Mode{Write: true})
+		o, err := t.fs.Open(t.ctx, f.ino, vfs.Mode{Read: true, Write: true})
 		if err != nil {
 			return 0, err
 		}
 		h = o.Handle
 		defer t.fs.Release(h) // flushes in the background
 	}
-	return t.fs.Write(t.ctx, h, off, p, killPriv)
+	return t.fs.WriteMaybeMapped(t.ctx, h, off, p, killPriv)
 }
 
 func (t *tree) opendir(path string) (uint64, error) {

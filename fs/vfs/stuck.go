@@ -1,0 +1,145 @@
+package vfs
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// Accepted bytes are stuck if the drive refuses their flush, usually because it is full. They wait without a time
+// limit, until a retry succeeds, or their file is removed or emptied.
+
+const (
+	probeEvery = time.Minute // pause between the retries of a flush while no room is in sight
+	stuckShare = 3           // bytes without room may take so many times Options.DirtyBytes besides the buffers
+)
+
+// StuckFile is a file with stuck bytes.
+type StuckFile struct {
+	Ino    meta.Ino
+	Err    error // of its last flush
+	AtRisk bool  // no journal has the bytes, so they end with the daemon
+}
+
+// AnyStuck reports whether some file has stuck bytes.
+func (f *FS) AnyStuck() bool { return f.stuck.Load() > 0 }
+
+// StuckFiles returns the files with stuck bytes, in the order of their inodes.
+func (f *FS) StuckFiles() (files []StuckFile) {
+	if !f.AnyStuck() {
+		return nil
+	}
+	for _, n := range f.files.pinAll() {
+		n.mu.Lock()
+		if n.file.Stuck() {
+			files = append(files, StuckFile{n.ino, n.file.LastError(), n.file.AtRisk()})
+		}
+		n.mu.Unlock()
+		f.files.unpin(n)
+	}
+	slices.SortFunc(files, func(a, b StuckFile) int { return cmp.Compare(a.Ino, b.Ino) })
+	return files
+}
+
+func (n *node) isStuck() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.file.Stuck()
+}
+
+func (n *node) waitsForRoom() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.file.WaitsForRoom()
+}
+
+// buffered returns the bytes that count against Options.DirtyBytes.
+func (f *FS) buffered() int64 {
+	return f.dirty.Load() - min(f.roomless.Load(), stuckShare*f.o.DirtyBytes)
+}
+
+// mayJoinStuck reports whether n waits for room, and the memory for such bytes can take more.
+func (f *FS) mayJoinStuck(n *node) bool {
+	return n.waitsForRoom() && f.roomless.Load() < stuckShare*f.o.DirtyBytes
+}
+
+// worthRetrying reports whether Run should repeat the failed flush of n now. A flush that fits only in part would take
+// the last room from other files again and again.
+func (f *FS) worthRetrying(n *node, now time.Time) bool {
+	if f.stillNoRoom(n) && now.Sub(n.retried).Abs() < probeEvery {
+		return false
+	}
+	n.retried = now
+	return true
+}
+
+// removedHere is called after this mount has removed the last name of a file. Its bytes need no rescue.
+func (f *FS) removedHere(ino meta.Ino) {
+	n := f.files.pinExisting(ino)
+	if n == nil {
+		return
+	}
+	defer f.files.unpin(n)
+	n.known.Store(nil)
+	if n.isStuck() {
+		f.letGo(n)
+	}
+}
+
+// letGo is discard, and then also gives up the file's delegation.
+func (f *FS) letGo(n *node) bool {
+	discarded := f.discard(n)
+	if discarded && !f.inNewDir(n) && !f.inOldDir(n) {
+		f.queueEnd(n)
+	}
+	return discarded
+}
+
+// discard drops the bytes of a file that is removed and closed, and reports whether it did. A file in the trash only
+// loses stuck bytes. It keeps even those if a close has confirmed them, and the remover could not see them.
+func (f *FS) discard(n *node) bool {
+	var st meta.Inode
+	err := f.newest(func(v meta.View) (err error) {
+		st, err = v.Stat(n.ino)
+		return err
+	})
+	if err != nil || st.Nlink > 0 || f.removedByOthers(n.ino) {
+		return false
+	}
+	n.mu.Lock()
+	failing, stuck, confirmed := n.file.Failing(), n.file.Stuck(), n.file.Recorded()
+	n.mu.Unlock()
+	unseen := failing && n.known.Load() != nil // another mount has removed the file
+	if unseen && !stuck {
+		return false // its flush rescues the bytes
+	}
+	if st.InTrash() && (!stuck || (confirmed && unseen)) {
+		return false
+	}
+	if !f.dropIfClosed(n) {
+		return false
+	}
+	if unseen {
+		f.reportDropped(n.ino, "another machine removed the file before they could be stored")
+	}
+	return true
+}
+
+// dropIfClosed drops the changes of n if only the caller uses n, and reports whether it did.
+func (f *FS) dropIfClosed(n *node) bool {
+	if !n.tryTurn() {
+		return false
+	}
+	defer n.endTurn()
+	f.files.mu.Lock()
+	defer f.files.mu.Unlock()
+	f.lockNode(n)
+	defer f.unlockNode(n)
+	if n.refs > 1 || !n.file.Discard() {
+		return false
+	}
+	f.delayed.backlog.resize(n, 0) // these bytes say nothing about the link
+	return true
+}

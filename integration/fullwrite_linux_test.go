@@ -1,0 +1,102 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/integration/harness"
+)
+
+// writeMapped makes a file through a memory map, whose pages even a full drive accepts. It returns the error of msync.
+func writeMapped(t *testing.T, path string, data []byte) error {
+	f, err := os.Create(path)
+	must(t, err)
+	defer f.Close()
+	must(t, f.Truncate(int64(len(data))))
+	pages, err := unix.Mmap(int(f.Fd()), 0, len(data), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	must(t, err)
+	defer unix.Munmap(pages)
+	copy(pages, data)
+	return unix.Msync(pages, unix.MS_SYNC)
+}
+
+// A snapshot holds the drive full. Shells ignore the result of close, so their writes must fail.
+func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
+	harness.Together(t)
+	alerts := filepath.Join(t.TempDir(), "alerts")
+	b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M",
+		"--on-event", `echo "$DFS_EVENT_SEVERITY: $DFS_EVENT_TEXT" >> ` + alerts}}), t}
+	p, q := b.Peer(1), b.Peer(2)
+	sh := func(script string) error {
+		out, err := exec.Command("env", "LC_ALL=C", "bash", "-c", `cd "$0" && `+script, p.Mount).CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("%s: %w: %s", script, err, out)
+		}
+		return nil
+	}
+	refused := func(script string) {
+		t.Helper()
+		if err := sh(script); err == nil || !strings.Contains(err.Error(), "No space left on device") {
+			t.Fatalf("%s on a full drive: %v", script, err)
+		}
+	}
+	notes, pages := content(1, 5000), content(2, mib)
+	b.save(p.Path("notes"), notes)
+	for _, size := range []string{"1M", "32K", "1K"} {
+		refused("dd if=/dev/urandom of=film" + size + " bs=" + size)
+	}
+	b.ctl(1, 0, "", "snapshot", "create", p.Mount, "films")
+	refused("echo x >> notes")
+	refused("cat < notes | cat > copy")
+	refused("rm film1M && echo x >> notes") // the trash seems to have room now
+	b.must(sh("echo tiny > tiny"))
+	b.has(p.Path("notes"), notes)
+
+	strand := func(on *harness.Peer, name string) {
+		t.Helper()
+		if err := writeMapped(t, on.Path(name), pages); err != unix.ENOSPC {
+			t.Fatalf("msync of %s: %v", name, err)
+		}
+	}
+	for _, name := range []string{"kept", "removed", "emptied"} {
+		strand(p, name)
+	}
+	b.ctl(1, 6, `"/kept", "/removed", "/emptied"`, "status")
+	b.ctl(1, 5, `"/kept"`, "wait", "durable", "--timeout", "3s", p.Mount)
+	b.ctl(1, 0, "", "wait", "durable", p.Path("notes"))
+	if out, code := p.Dfsd("reload"); code == 0 || !strings.Contains(out, `"/kept"`) {
+		t.Fatalf("a reload: exit code %d: %s", code, out)
+	}
+	status := func(on *harness.Peer, part string) bool { return strings.Contains(on.Status().Cluster.Reason, part) }
+	until(t, "the other peer knows", func() bool { return status(q, p.Name()+" has writes") })
+	b.ctl(2, 0, "", "snapshot", "create", q.Mount, "meanwhile")
+	_, err := os.Stat(q.Path("kept"))
+	b.must(err, sh("rm removed && : > emptied"))
+	until(t, "one file is left", func() bool { return status(p, `to "/kept" are`) })
+
+	strand(q, "stopped")
+	if code, _ := q.Terminate(); code == 0 {
+		t.Error("a stop that loses bytes has the exit code 0")
+	}
+	q.Restart()
+	until(t, "an alert names the file", func() bool {
+		text, _ := os.ReadFile(alerts)
+		return strings.Contains(string(text), `"/stopped"`)
+	})
+	b.ctl(2, 0, "file=/stopped", "events")
+
+	b.must(sh("rm film*"))
+	for _, name := range []string{"films", "meanwhile"} {
+		b.ctl(1, 0, "", "snapshot", "remove", p.Mount, name)
+	}
+	eventually(t, "the trash gives way", func() error { return sh("echo x >> notes") })
+	b.ctl(1, 0, "", "wait", "durable", p.Mount)
+	b.has(q.Path("kept"), pages)
+	b.has(q.Path("notes"), append(notes, "x\n"...))
+}

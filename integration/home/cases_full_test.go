@@ -1,0 +1,125 @@
+//go:build linux
+
+package home
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+	"dfs/net/fault"
+)
+
+// fillUp writes /film until a write fails.
+func fillUp(m *Machine) {
+	m.home.Must(m.Use(func(d Mount) error {
+		return d.Create("/film", func(f File) error {
+			for off, part := 0, make([]byte, miB); ; off += miB {
+				if err := f.WriteAt(part, off); errors.Is(err, fault.NoSpace) {
+					return nil // and the close must find room for all accepted bytes
+				} else if err != nil {
+					return err
+				}
+			}
+		})
+	}))
+}
+
+// strandPages leaves a closed file whose mapped pages wait for room.
+func strandPages(m *Machine, path string, pages []byte) {
+	err := m.Use(func(d Mount) error {
+		return d.Create(path, func(f File) error {
+			_, err := d.call().fs.WriteMapped(d.ctx, f.handle, 0, pages, false)
+			m.home.Must(err)
+			return nil
+		})
+	})
+	if !errors.Is(err, fault.NoSpace) {
+		m.home.Failf("the close of %s gave %v", path, err)
+	}
+}
+
+func lostWrites(m *Machine) (paths []string) {
+	doc := ask(m, func(ctx context.Context, n *node.Node) (admin.Events, error) { return n.Events(ctx, 0) })
+	for _, e := range doc.Events {
+		if e.Kind == admin.WritesLost && e.With["file"] != "" {
+			paths = append(paths, e.With["file"])
+		}
+	}
+	return paths
+}
+
+func TestAcceptedBytesWaitForRoom(t *testing.T) {
+	Run(t, func(h *Home) {
+		a := h.Add(Hardware{Capacity: 30 * miB, Link: server.Link}, nil)
+		laptop := h.Add(Hardware{Link: server.Link}, a)
+		pages := bytes.Repeat([]byte("ab"), miB)
+		fillUp(laptop)
+		strandPages(laptop, "/notes", pages)
+		time.Sleep(5 * time.Minute)
+		for m, want := range map[*Machine]string{laptop: `"/notes"`, a: laptop.Name + " has writes"} {
+			s, err := m.Status()
+			if err != nil || s.Cluster.Health != admin.Degraded || !strings.Contains(s.Cluster.Reason, want) {
+				h.Failf("%s is %s: %s (%v)", m, s.Cluster.Health, s.Cluster.Reason, err)
+			}
+		}
+		h.Must(a.Use(func(d Mount) error { return d.Unlink("/film") }))
+		h.Await("the trash has given way", laptop.Healthy)
+		h.Must(a.Use(func(d Mount) error {
+			if got, err := d.ReadFile("/notes"); !bytes.Equal(got, pages) {
+				return fmt.Errorf("%d bytes have arrived (%v)", len(got), err)
+			}
+			return nil
+		}))
+		laptop.Stop()
+		laptop.Start()
+		h.Await("it is back", laptop.Ready)
+		if lost := lostWrites(laptop); len(lost) > 0 {
+			h.Failf("a false alarm for %q", lost)
+		}
+	})
+}
+
+func TestBytesThatEndWithTheirPeerAreNamed(t *testing.T) {
+	Run(t, func(h *Home) {
+		m := h.Add(Hardware{Capacity: 30 * miB, Link: server.Link}, nil)
+		fillUp(m)
+		m.Luck = 0
+		cutPower := func() { h.CutPower(m) }
+		for i, end := range []func(){m.Stop, m.Crash, cutPower} {
+			path := fmt.Sprint("/notes", i)
+			strandPages(m, path, make([]byte, 2*miB))
+			time.Sleep(2 * time.Second)
+			end()
+			m.Start()
+			h.Await("it is back", m.Ready)
+			if lost := lostWrites(m); !slices.Equal(lost, []string{path}) {
+				h.Failf("events name %q, want %s", lost, path)
+			}
+		}
+	})
+}
+
+func TestAnAbsentServerIsNotAFullDrive(t *testing.T) {
+	Run(t, func(h *Home) {
+		laptop := h.Add(Hardware{Link: server.Link}, h.Add(Hardware{Capacity: 30 * miB, Link: server.Link}, nil))
+		err := laptop.Use(func(d Mount) error {
+			return d.Create("/notes", func(f File) error {
+				laptop.Move(1)
+				return f.WriteAt(make([]byte, 100*kiB), 0)
+			})
+		})
+		if err == nil || errors.Is(err, fault.NoSpace) {
+			h.Failf("a save without the server gave %v", err)
+		}
+		laptop.Move(0)
+		h.Await("it is back", laptop.Healthy)
+	})
+}
