@@ -181,6 +181,7 @@ func putsAtPaths(u fileUser, dir, onMount string) {
 	u.want(4, "not a regular file", "file", "put", "--force", local, dir+"/link")
 	u.want(4, "not a regular file", "file", "get", dir+"/pipe", "-")
 	u.want(1, "", "file", "put", local, dir+"/out/new")
+	harness.Shell(u.t, filepath.Dir(local), "test ! -e new")
 	u.want(1, "", "file", "get", dir+"/out/source", "-")
 }
 
@@ -297,6 +298,8 @@ func TestFilesWithoutAnyMount(t *testing.T) {
 	two.want(0, "unit=512", "layout", "get", "demo/x")
 	two.want(0, "10 extents", "where", "demo/x")
 	two.want(0, "durable", "wait", "durable", "demo/x")
+	two.want(3, "lies in no drive", "layout", "set", ".", "copies=1")
+	two.want(3, "lies in no drive", "wait", "durable", ".")
 	two.want(3, "lies in no drive", "trash", "empty", ".", "--yes")
 
 	put, _ = one.halfPut("stopped")

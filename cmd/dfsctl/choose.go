@@ -144,8 +144,8 @@ func (x *ctl) onPath(run func(c *cobra.Command, client *admin.Client, path strin
 	}
 }
 
-// relativeCommands take a relative path from the top of the drive if the peer has no mount. The others do not guess,
-// because "trash empty ." would then mean the whole drive.
+// relativeCommands take a relative path from the top of the drive if the peer has no mount, and the path does not begin
+// in a local directory. The others may destroy data, so they never guess.
 var relativeCommands = []string{"where", "stat", "layout", "wait"}
 
 // forPath returns the client for the peer whose mount contains path, and the path within the drive. An absolute path
@@ -162,7 +162,7 @@ func (x *ctl) forPath(c *cobra.Command, path string) (*admin.Client, string, err
 	client, err := x.client(c)
 	hidden := err == nil && !noDaemon(client) &&
 		!slices.ContainsFunc(mounts, func(m mounttab.Mount) bool { return m.Data == client.Data() })
-	relative := hidden && path != "" && among(c, relativeCommands)
+	relative := hidden && path != "" && !beginsLocally(path) && among(c, relativeCommands)
 	if relative || (strings.HasPrefix(path, "/") && err == nil && (peerconf.Named(c) || hidden)) {
 		return client, fromTop(path), nil
 	}

@@ -81,12 +81,17 @@ func (x *ctl) placeOf(c *cobra.Command, name string) (filePlace, error) {
 // refuseLocal refuses a relative PATH that begins in a local directory and leads into no mount. It may be meant for a
 // mount that is down, and the file would then get another place in the drive, without the rights of its directories.
 func (p filePlace) refuseLocal(name string) error {
-	first, _, _ := strings.Cut(filepath.ToSlash(name), "/")
-	if p.inMount || first == "" || !localType(first).IsDir() {
+	if p.inMount || !beginsLocally(name) {
 		return nil
 	}
 	err := fault.New("file put", fault.Invalid, "%q begins in a local directory, and is in no mount", name)
 	return cli.Hint(err, "start the peer of that mount, or name a path in the drive that begins with /")
+}
+
+// beginsLocally reports whether a path is relative, and its first part is a local directory.
+func beginsLocally(name string) bool {
+	first, _, _ := strings.Cut(filepath.ToSlash(name), "/")
+	return first != "" && localType(first).IsDir()
 }
 
 // hint adds a next step to the error of a file command.
