@@ -16,6 +16,9 @@ const (
 	attributeMax = 64 << 10
 )
 
+// forRights opens a file for Inherit, even if this user may not read it.
+const forRights = unix.O_PATH
+
 // CheckRoom fails if so many bytes will not fit into a new file. They would push files out of the trash in vain.
 func CheckRoom(f *os.File, bytes int64) error {
 	if bytes < 1<<20 {
@@ -50,8 +53,8 @@ func Attribute(get func([]byte) (int, error)) ([]byte, error) {
 // Inherit gives a new file the users' attributes, the ACL and the mode of the one that it replaces, and its owner and
 // group as far as this user may.
 func Inherit(f, old *os.File, info fs.FileInfo) error {
-	fd, oldFD := int(f.Fd()), int(old.Fd())
-	names, err := Attribute(func(b []byte) (int, error) { return unix.Flistxattr(oldFD, b) })
+	fd, oldPath := int(f.Fd()), procPath(old)
+	names, err := Attribute(func(b []byte) (int, error) { return unix.Listxattr(oldPath, b) })
 	if err != nil {
 		return err
 	}
@@ -64,7 +67,7 @@ func Inherit(f, old *os.File, info fs.FileInfo) error {
 		if !strings.HasPrefix(name, "user.") && name != accessACL {
 			continue
 		}
-		value, err := Attribute(func(b []byte) (int, error) { return unix.Fgetxattr(oldFD, name, b) })
+		value, err := Attribute(func(b []byte) (int, error) { return unix.Getxattr(oldPath, name, b) })
 		if err == nil {
 			err = unix.Fsetxattr(fd, name, value, 0)
 		}
@@ -90,9 +93,11 @@ func CreateUnnamed(dir *os.File, perm fs.FileMode) (*os.File, error) {
 
 // Link gives such a file a name in dir.
 func Link(f, dir *os.File, base string) error {
-	open := "/proc/self/fd/" + strconv.Itoa(int(f.Fd()))
-	return unix.Linkat(unix.AT_FDCWD, open, int(dir.Fd()), base, unix.AT_SYMLINK_FOLLOW)
+	return unix.Linkat(unix.AT_FDCWD, procPath(f), int(dir.Fd()), base, unix.AT_SYMLINK_FOLLOW)
 }
+
+// procPath names an open file for calls that do not take its descriptor.
+func procPath(f *os.File) string { return "/proc/self/fd/" + strconv.Itoa(int(f.Fd())) }
 
 func mayHaveDefaultACL(dir *os.File) bool {
 	value, err := Attribute(func(b []byte) (int, error) { return unix.Fgetxattr(int(dir.Fd()), defaultACL, b) })

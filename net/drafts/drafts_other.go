@@ -6,7 +6,11 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"syscall"
 )
+
+// forRights opens a file for Inherit, even if it has become a pipe.
+const forRights = os.O_RDONLY | syscall.O_NONBLOCK
 
 // CheckRoom leaves it to the writes to report a lack of room.
 func CheckRoom(*os.File, int64) error { return nil }

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"dfs/net/cluster"
 )
@@ -21,12 +20,13 @@ var (
 
 // Options are the options of Store.
 type Options struct {
-	Mode    fs.FileMode // of a file that replaces none; a default ACL limits it, but the umask does not
+	Mode    fs.FileMode // of a file that replaces none; a default ACL limits it
 	Size    int64       // the expected bytes; 0: unknown
 	Replace bool        // without it, the error for a name that is taken is fs.ErrExist
-	// Lax lets Replace take the place of a symbolic link, and of a file whose owner this user cannot keep. It also
-	// lets the umask limit Mode.
-	Lax bool
+	// BestEffort lets Replace succeed where the old rights cannot be kept: for a symbolic link, and for a file whose
+	// owner this user cannot give to a new one.
+	BestEffort bool
+	UseUmask   bool // the umask limits Mode
 }
 
 // Store writes src to a file in an existing directory, and returns its size when bytes and name are synced. The name
@@ -54,19 +54,15 @@ func Store(ctx context.Context, root *os.Root, name string, src io.Reader, o Opt
 	if err != nil {
 		return 0, err
 	}
-	replaces, err := d.takeRights() // the copy may have taken long
-	if err != nil {
-		return 0, err
-	}
 	if err := d.file.Sync(); err != nil {
 		return 0, err
 	}
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
-	err = d.publish(replaces)
+	err = d.publish()
 	if o.Replace && errors.Is(err, fs.ErrExist) { // another writer has just created the name
-		err = d.publish(true)
+		err = d.publish()
 	}
 	if err != nil {
 		return 0, err
@@ -91,7 +87,7 @@ func (d *draft) stage() {
 
 func (d *draft) create() (err error) {
 	perm := d.o.Mode | 0o200 // setting attributes needs the right to write
-	if _, err := d.root.Stat(d.name); err == nil {
+	if info, err := d.root.Lstat(d.name); err == nil && info.Mode().IsRegular() {
 		perm = 0o600
 	}
 	d.file, err = CreateUnnamed(d.dir, perm)
@@ -104,16 +100,14 @@ func (d *draft) create() (err error) {
 
 // takeRights gives the draft the rights of the file that it will replace, or else those of a new file.
 func (d *draft) takeRights() (replaces bool, err error) {
-	stat := d.root.Lstat
-	if d.o.Lax {
-		stat = d.root.Stat
-	}
-	info, err := stat(d.name)
+	info, err := d.root.Lstat(d.name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, d.takeNewMode()
 	case err != nil:
 		return false, err
+	case d.o.Replace && d.o.BestEffort && info.Mode().Type() == fs.ModeSymlink:
+		return true, d.takeNewMode()
 	case !info.Mode().IsRegular():
 		return false, ErrNotRegular
 	case !d.o.Replace:
@@ -124,7 +118,7 @@ func (d *draft) takeRights() (replaces bool, err error) {
 
 // takeNewMode undoes the umask. It adds no right that the directory's default ACL has withheld.
 func (d *draft) takeNewMode() error {
-	if d.o.Lax {
+	if d.o.UseUmask {
 		return nil
 	}
 	mode := d.o.Mode
@@ -140,7 +134,7 @@ func (d *draft) takeNewMode() error {
 }
 
 func (d *draft) inherit() error {
-	old, err := d.root.OpenFile(d.name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may have become a pipe
+	old, err := d.root.OpenFile(d.name, forRights, 0)
 	if err != nil {
 		return err
 	}
@@ -149,18 +143,25 @@ func (d *draft) inherit() error {
 	if err != nil {
 		return err
 	}
+	if !info.Mode().IsRegular() { // the name has just changed
+		return ErrNotRegular
+	}
 	if err := Inherit(d.file, old, info); err != nil {
 		return err
 	}
 	now, err := d.file.Stat()
-	if err == nil && !d.o.Lax && !sameOwner(now, info) {
+	if err == nil && !d.o.BestEffort && !sameOwner(now, info) {
 		return ErrOwner
 	}
 	return err
 }
 
 // publish gives the synced draft its name.
-func (d *draft) publish(replace bool) error {
+func (d *draft) publish() error {
+	replace, err := d.takeRights() // the copy and the sync may have taken long
+	if err != nil {
+		return err
+	}
 	if d.staged == "" {
 		if !replace {
 			return Link(d.file, d.dir, filepath.Base(d.name))
@@ -171,7 +172,7 @@ func (d *draft) publish(replace bool) error {
 		}
 	}
 	d.file.Close() // Windows renames no open files
-	if !replace {
+	if !d.o.Replace {
 		err := d.root.Link(d.staged, d.name)
 		if err == nil || errors.Is(err, fs.ErrExist) {
 			return err

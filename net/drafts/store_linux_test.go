@@ -46,7 +46,7 @@ func TestFailedSourceLeavesTheOldFile(t *testing.T) {
 	wantOnly(t, root, "old")
 }
 
-func TestOnlyLaxChangesTheOwner(t *testing.T) {
+func TestOnlyBestEffortChangesTheOwner(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, to act as another user")
 	}
@@ -61,7 +61,7 @@ func TestOnlyLaxChangesTheOwner(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	wantOnly(t, root, "old")
-	lax := Options{Replace: true, Lax: true}
+	lax := Options{Replace: true, BestEffort: true}
 	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), lax); err != nil {
 		t.Error(err)
 	}
@@ -81,4 +81,45 @@ func TestAnInterruptedStoreGivesNoName(t *testing.T) {
 	if err != context.Canceled || len(names) > 0 {
 		t.Errorf("the error is %v, and the directory has %v", err, names)
 	}
+}
+
+func wantMode(t *testing.T, root *os.Root, want fs.FileMode) {
+	t.Helper()
+	info, err := root.Lstat("f")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if info.Mode() != want {
+		t.Errorf("the mode is %v, want %v", info.Mode(), want)
+	}
+}
+
+func TestReplacedLinkPassesOnNoRights(t *testing.T) {
+	for _, target := range []string{t.TempDir(), "target", "missing"} {
+		root := withOldFile(t)
+		if err := errors.Join(root.Rename("f", "target"), root.Symlink(target, "f")); err != nil {
+			t.Fatal(err)
+		}
+		o := Options{Mode: 0o600, Replace: true, BestEffort: true}
+		if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), o); err != nil {
+			t.Fatal(target, err)
+		}
+		wantMode(t, root, 0o600)
+	}
+}
+
+func TestUnreadableFileIsReplaced(t *testing.T) {
+	root := withOldFile(t)
+	if err := root.Chmod("f", 0o200); err != nil {
+		t.Fatal(err)
+	}
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	_ = unix.Setfsuid(65534) // only root needs it
+	defer unix.Setfsuid(os.Geteuid())
+	o := Options{Mode: 0o644, Replace: true, BestEffort: true}
+	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), o); err != nil {
+		t.Fatal(err)
+	}
+	wantMode(t, root, 0o200)
 }

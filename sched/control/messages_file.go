@@ -85,7 +85,7 @@ func (d fileMessages) put(_ context.Context, f *fields) (map[string]any, error) 
 	if info, err := root.Stat(name); err == nil && !info.Mode().IsRegular() {
 		return nil, fault.New("plane file", fault.Invalid, "%s exists and is not a regular file", name)
 	}
-	o := drafts.Options{Mode: 0o644, Size: int64(len(data)), Replace: true, Lax: true}
+	o := drafts.Options{Mode: 0o644, Size: int64(len(data)), Replace: true, BestEffort: true, UseUmask: true}
 	// All bytes have arrived, so they are stored even if the client leaves.
 	if _, err := drafts.Store(context.Background(), root, name, bytes.NewReader(data), o); err != nil {
 		return nil, fileError(name, err)
