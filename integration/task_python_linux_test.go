@@ -56,7 +56,7 @@ func effectsOf(t *testing.T, dir string, command ...string) effects {
 		t.Fatal(err)
 	}
 	e := effects{output: out.String(), code: cmd.ProcessState.ExitCode()}
-	e.files = harness.Shell(t, dir, "grep -r '' || :")
+	e.files = harness.Shell(t, dir, "{ grep -r '' || :; } | sort -s -t: -k1,1")
 	for line := range strings.Lines(harness.WithoutWaits(errs.String())) {
 		if !strings.HasPrefix(line, "note: if this works in a shell") {
 			// Before Python 3.12, the module traceback makes no suggestions.
@@ -86,6 +86,20 @@ func TestPythonTasksAgreeWithPython3(t *testing.T) {
 			t.Errorf("%s:\nas a task  %+v\nby python3 %+v", name, got, want)
 		}
 	}
+}
+
+func TestPythonTaskEndsBesideAWaitingDaemonThread(t *testing.T) {
+	harness.Together(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	if out, code := p.Ctl("queue", "create", "q"); code != 0 {
+		t.Fatal(out)
+	}
+	wantRun(t, p, "end\n", "--timeout", "1m", scriptFile(t, "waits.py", `import threading
+waiter = threading.Thread(target=lambda: queue.receive("q", 600), daemon=True)
+waiter.start()
+waiter.join(1)
+print("end")
+`))
 }
 
 // Every way to submit a script chooses the same language, and says so if that is Starlark.

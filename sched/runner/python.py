@@ -122,13 +122,14 @@ def _start():
             return ""
         own_path, sys.path = sys.path, system_path
         import linecache, traceback
-        linecache.cache[run["name"]] = (len(source), None, source.decode("utf-8", "replace").splitlines(True), run["name"])
+        source_lines = source.decode("utf-8", "replace").splitlines(True)
+        linecache.cache[run["name"]] = (len(source), None, source_lines, run["name"])
         lines = traceback.format_exception(type(e), e, frames)
         sys.path = own_path
         return "".join(lines)[-16384:]
 
-    # The call of a function must not run the block for "__main__". multiprocessing loads a program under this other name
-    # for the same reason, so its processes find the program's functions.
+    # The call of a function must not run the block for "__main__". multiprocessing loads a program under this other
+    # name for the same reason, so its processes find the program's functions.
     program = Main("__mp_main__" if run.get("function") else "__main__")
     sys.modules["__main__"] = sys.modules[program.__name__] = program
     names = program.__dict__
@@ -185,7 +186,7 @@ def _start():
         tell({"done": done})
     elif done.get("err"):  # the end of a forked child is not the end of the task
         print(done["err"].rstrip("\n"), file=sys.stderr)
-    reader.close()
+    reader.buffer.raw.close()  # a daemon thread that waits for an answer holds the buffer's lock
     writer.close()
     return done.get("exit_code", 0)
 
