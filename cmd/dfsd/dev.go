@@ -313,6 +313,7 @@ func (d *dev) watch(ctx context.Context) {
 				d.removeMountPoint(i)
 				fmt.Fprintf(d.out, "peer %d has ended; start it again with: %s up --data %s\n", i, d.typed("dfsd"),
 					d.shownData(i))
+				d.followRestarts(ctx, i)
 			case <-ctx.Done():
 			}
 		})

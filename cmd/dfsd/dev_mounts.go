@@ -1,10 +1,12 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -16,6 +18,7 @@ import (
 	"dfs/cmd/internal/mounttab"
 	"dfs/cmd/internal/peerconf"
 	"dfs/fs/mount"
+	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
@@ -41,14 +44,17 @@ func (d *dev) prepareMounts(n int) error {
 }
 
 // mountFlag returns the flag that replaces the mount which peer i remembers: the directory may have been renamed since.
-// A mount point in the peer's dfsd.toml is the user's choice, and stays.
+// A mount point that the user has chosen stays.
 func (d *dev) mountFlag(i int) string {
 	if !d.mounts {
 		return "--no-mount"
 	}
 	in, err := peerconf.ReadSources(d.data(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err == nil {
-		if v := in.Values()["mount"]; v.Where == filepath.Join(d.data(i), "dfsd.toml") {
+		v := in.Values()["mount"]
+		chosen := v.Source == peerconf.FromStored && v.Text != "" &&
+			!strings.HasSuffix(filepath.ToSlash(v.Text), fmt.Sprintf("/%d/mnt", i))
+		if chosen || v.Where == filepath.Join(d.data(i), "dfsd.toml") {
 			return "--no-mount=false"
 		}
 	}
@@ -61,7 +67,7 @@ func (d *dev) clearMountPoint(i int) error {
 	if peerdir.Runs(d.data(i)) {
 		return nil
 	}
-	point := filepath.Join(peerconf.RealMount(filepath.Dir(d.mnt(i))), "mnt")
+	point := d.realMnt(i)
 	for mounttab.Dead(point) {
 		if err := mounttab.Detach(point); err != nil {
 			return err
@@ -90,4 +96,24 @@ func (d *dev) removeMountPoint(i int) {
 	if !peerdir.Runs(d.data(i)) {
 		_ = syscall.Rmdir(d.mnt(i)) // anything but an empty directory stays
 	}
+}
+
+// followRestarts removes the mount point again whenever peer i ends after the user has started it.
+func (d *dev) followRestarts(ctx context.Context, i int) {
+	point := d.realMnt(i)
+	mounted := false
+	for range clock.Ticks(ctx, 200*time.Millisecond) {
+		mounts, _ := mounttab.Mounts()
+		if slices.ContainsFunc(mounts, func(m mounttab.Mount) bool { return m.Point == point }) {
+			mounted = true
+		} else if mounted && !peerdir.Runs(d.data(i)) { // Runs takes the lock, so it could disturb a start
+			d.removeMountPoint(i)
+			mounted = false
+		}
+	}
+}
+
+// realMnt returns peer i's mount point as the kernel names it, without a call to the mount.
+func (d *dev) realMnt(i int) string {
+	return filepath.Join(peerconf.RealMount(filepath.Dir(d.mnt(i))), "mnt")
 }

@@ -124,7 +124,7 @@ func TestMakeRunWhereMountsAreForbidden(t *testing.T) {
 
 // The mounts of a start do not depend on those of the last one.
 func TestMakeRunDecidesAnew(t *testing.T) {
-	testenv.NeedAll(t, "starts a cluster four times")
+	testenv.NeedAll(t, "starts a cluster five times")
 	harness.Together(t)
 	c := newClone(t, newcomer{fuse: "600"})
 	_, stop := c.start("dfsd dev --peers 2 --no-mount")
@@ -141,6 +141,16 @@ func TestMakeRunDecidesAnew(t *testing.T) {
 	c.dir += " renamed"
 	_, stop = c.start(makeRun + " PEERS=2")
 	c.run("grep hello run/1/mnt/letter; test ! -e ../dfs")
+	const stopSecond = "dfsd stop --data run/2/data; while test -e run/2/mnt; do sleep 0.1; done"
+	c.run(stopSecond)
+	c.run("dfsd up --data run/2/data >> run/2/log 2>&1 & until test -e run/2/mnt/letter; do sleep 1; done")
+	c.run("sleep 3") // dev polls the mounts, and may miss a very short run
+	c.run(stopSecond)
+	stop()
+
+	c.run(`dfsd config set --data run/2/data mount "$PWD/chosen"`)
+	_, stop = c.start(makeRun + " PEERS=2")
+	c.run("grep hello chosen/letter")
 	stop()
 
 	c.run("mkdir run/1/mnt; mount --bind /dev/null /dev/fuse")
