@@ -40,12 +40,13 @@ type collector struct {
 	output map[key]*bytes.Buffer
 	parent map[key]bool // has subtests
 	broken map[key]bool // one of its subtests failed
+	gaps   map[key]bool // one of its subtests was skipped
 	builds map[string]*bytes.Buffer
 }
 
 func newCollector(t *totals) *collector {
 	return &collector{t: t, output: map[key]*bytes.Buffer{}, parent: map[key]bool{}, broken: map[key]bool{},
-		builds: map[string]*bytes.Buffer{}}
+		gaps: map[key]bool{}, builds: map[string]*bytes.Buffer{}}
 }
 
 func (c *collector) read(r io.Reader) error {
@@ -85,7 +86,7 @@ func (c *collector) take(e event) {
 		c.end(k, e)
 		c.t.ended(k)
 		if parentOf(k).test == "" {
-			c.t.judged(k, e.Action == "pass" && !c.broken[k])
+			c.t.judged(k, e.Action == "pass" && !c.broken[k] && !c.gaps[k])
 		}
 	}
 }
@@ -110,6 +111,9 @@ func (c *collector) end(k key, e event) {
 		c.t.took(k.String(), e.took())
 	case e.Action == "skip":
 		c.t.skip(k.String(), out)
+		top, _, _ := strings.Cut(k.test, "/")
+		c.gaps[key{k.pkg, top}] = true
+		c.gaps[key{pkg: k.pkg}] = true
 	default:
 		c.t.pass()
 		c.t.took(k.String(), e.took())

@@ -104,7 +104,7 @@ func (r *record) forget(pkg string) {
 	r.err = os.WriteFile(r.path, []byte(strings.Join(kept, "")), 0o644)
 }
 
-// report ends a run with a word on the record, if there is anything to say.
+// report prints the record's error, or says that tests were left out.
 func (r *record) report(t *totals) {
 	switch {
 	case r == nil:

@@ -74,6 +74,15 @@ func TestResumeNeedsAnUnchangedTree(t *testing.T) {
 	m.run("after a change", 3, 0)
 }
 
+func TestResumeTriesSkippedTestsAgain(t *testing.T) {
+	m := newModule(t, options{resume: "passed", byPackage: true})
+	m.write("b/b_test.go", `package b; import ("testing"; "os")
+		func TestB(t *testing.T) { t.Run("part", func(t *testing.T) { if os.Getenv("TOOL") == "" { t.Skip() } }) }`)
+	m.run("without the tool", 1, 0)
+	t.Setenv("TOOL", "1")
+	m.run("with it", 1, 0)
+}
+
 func TestResumeHidesNoFailureThatNoTestReports(t *testing.T) {
 	m := newModule(t, options{resume: "passed", byPackage: true, ci: true})
 	m.write("a/a_test.go", `package a; import "testing"
