@@ -101,7 +101,7 @@ func scanAndWalk(m *Machine) bool {
 
 // One file at a time asks for more copies than there are peers, and takes a random way out of the drive.
 func TestDurableScanAgreesWithWalk(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	runFarCase(t, 2, func(c *farCase) {
 		use := func(program func(Mount) error) { c.Must(c.a.Use(program)) }
 		use(func(d Mount) (err error) {

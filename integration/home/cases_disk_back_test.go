@@ -85,7 +85,7 @@ func (c diskCase) wantNothingSent(back func()) {
 }
 
 func TestReturnedDiskIsNotFilledAgain(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	caps.Shrink(t)
 	runDiskCase(t, false, func(c diskCase) {
 		c.wantNothingSent(c.unplug())
@@ -97,7 +97,7 @@ func TestReturnedDiskIsNotFilledAgain(t *testing.T) {
 
 // The disk is back before the peer has got the deletes of the copies that it has given up.
 func TestDiskReturnsWhileItsCopiesAreGivenUp(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	runDiskCase(t, false, func(c diskCase) {
 		plugIn := c.nas.UnplugDisk()
 		for time.Sleep(diskGrace - time.Second); c.holders("/film") == 2; {
@@ -188,7 +188,7 @@ func TestReturnedDiskIsVerifiedThoughItStayedInTheMaps(t *testing.T) {
 }
 
 func TestReturnedDiskIsNotVerifiedInItsAbsence(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	runDiskCase(t, true, func(c diskCase) {
 		plugIn := c.unplug()
 		c.other.Stop()
@@ -207,7 +207,7 @@ func TestReturnedDiskIsNotVerifiedInItsAbsence(t *testing.T) {
 }
 
 func TestReturnedDiskWithRotStaysUnverifiedAfterARestart(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	runDiskCase(t, true, func(c diskCase) {
 		for _, e := range extentsOf(c.a, "/.snapshots/s/film") {
 			c.nas.Rot(e.ID)
@@ -224,7 +224,7 @@ func TestReturnedDiskWithRotStaysUnverifiedAfterARestart(t *testing.T) {
 }
 
 func TestNobodyVouchesForAnUnreadDisk(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	runDiskCase(t, false, func(c diskCase) {
 		c.scrubNAS("pause")
 		c.save(c.a, "/rotten", 2*miB)

@@ -114,7 +114,7 @@ func traffic(m *Machine, direction string) int64 {
 
 // The clock is fake, so a call that takes less than a round trip to the far peer has not waited for it.
 func TestFarPeerDelaysNobody(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	for _, servers := range []int{1, 2, 3} {
 		t.Run(fmt.Sprint(servers), func(t *testing.T) { runFarCase(t, servers, farPeerDelaysNobody) })
 	}
@@ -168,7 +168,7 @@ func farPeerDelaysNobody(c *farCase) {
 
 // Defragmenting, packing and repair replace extents by new ones. No byte may leave the far peer meanwhile.
 func TestDurableStaysOnFarPeer(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	runFarCase(t, 3, func(c *farCase) {
 		for _, m := range c.members { // idle minutes are costly
 			m.Configure = func(c *node.Config) { c.Calm, c.StripeAfter = 30*time.Second, 30*time.Second }
@@ -225,7 +225,7 @@ func TestDurableStaysOnFarPeer(t *testing.T) {
 }
 
 func TestFarPeerFallsBehind(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	runFarCase(t, 2, func(c *farCase) {
 		far := c.join(farAway)
 		far.Stop()

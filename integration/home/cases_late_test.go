@@ -37,7 +37,7 @@ func lateFiles(m *Machine) map[string]string {
 // A laptop leaves just after some closes, and the server removes what it sees of these files. Their bytes end in a
 // directory of their owner, however far they had come.
 func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		lost := fmt.Sprint("/lost+found-", user.UID)
@@ -111,7 +111,7 @@ func TestClosedBytesOutlastTheirRemoval(t *testing.T) {
 
 // A laptop sleeps with unflushed bytes in a file, which leaves the tree and the trash meanwhile.
 func TestUnflushedBytesOutlastTheirFile(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		for _, name := range []string{"/temporary", "/deleted", "/still read"} {
@@ -161,7 +161,7 @@ func TestUnflushedBytesOutlastTheirFile(t *testing.T) {
 }
 
 func TestSleeperWithoutWritersHoldsNothingBack(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		c.Must(c.a.Use(func(d Mount) error { return d.SaveFile("/f", nil) }))

@@ -52,7 +52,7 @@ func TestClosedFilesCrossSlowLinkInAboutASecond(t *testing.T) {
 
 // The machine goes down while its daemon still waits for the network.
 func TestStopSealsJournalWithoutNetwork(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(slowLaptop)
 		c.awaitHealth()
@@ -141,7 +141,7 @@ func (c *farCase) checkRescued(laptop *Machine, want ...string) {
 
 // The power fails again after the second copy has got its name. The owner has removed the first one by the next start.
 func TestUnsealedBytesAreRescuedOnce(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		c.runFlat(laptop)
@@ -181,7 +181,7 @@ func (c *farCase) fillWithFilms() {
 }
 
 func TestUnsealedBytesWaitForRoom(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	runFarCase(t, 1, func(c *farCase) {
 		a, laptop := c.a, c.join(Hardware{Link: server.Link})
 		c.runFlat(laptop)

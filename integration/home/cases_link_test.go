@@ -96,7 +96,7 @@ func TestForwardingHolderCrashes(t *testing.T) {
 }
 
 func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	for _, rate := range []int64{100 * mbit, 1000 * mbit} {
 		Run(t, func(h *Home) {
 			fast, thin := server, server
@@ -126,7 +126,7 @@ func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
 
 // The leader learns of a receiver's earlier restart only in the middle of a long batch, and must repeat that batch.
 func TestLeaveToASlowPeerThatHasRestarted(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
 		thin := server
 		thin.Link.Rate = 2 * mbit
@@ -153,7 +153,7 @@ func TestLeaveToASlowPeerThatHasRestarted(t *testing.T) {
 // The first burst on a thin link delays the pings to all peers, before any frame is seen to crawl. It is one put that
 // is too small to count as load, or the probes before a large one.
 func TestSyncHasItsCopiesDuringFirstBurst(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	for _, size := range []int{400 << 10, miB} {
 		for phase := time.Duration(0); phase < 100*time.Millisecond; phase += 25 * time.Millisecond {
 			Run(t, func(h *Home) {
@@ -186,7 +186,7 @@ func TestSyncHasItsCopiesDuringFirstBurst(t *testing.T) {
 
 // With --when-cut-off wait, a cut in the middle of a request for bytes only delays a program.
 func TestWaitingProgramsOutlastALongCut(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
 		_, laptop := homeAndHotel(h, 20*mbit)
 		laptop.Configure = func(c *node.Config) { c.WhenCutOff = "wait" }
@@ -209,7 +209,7 @@ func TestWaitingProgramsOutlastALongCut(t *testing.T) {
 
 // A cut that is shorter than --cut-off-after only delays the programs of a laptop.
 func TestProgramsOutlastAShortCut(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
 		_, laptop := homeAndHotel(h, 20*mbit)
 		photo := newDice(1).bytes(miB)

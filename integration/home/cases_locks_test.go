@@ -44,7 +44,7 @@ func (c *farCase) wantLocks(when string, want uint64) {
 
 // A program locks two files, and has unflushed bytes in the first and in a third. Then its laptop sleeps.
 func TestLocksReturnAllOrNone(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	read := func(d Mount, path string) error { _, err := d.ReadFile(path); return err }
 	cases := []struct {
 		name, file   string
@@ -137,7 +137,7 @@ func TestLocksReturnWithoutATemporaryFile(t *testing.T) {
 
 // A laptop that is cut off grants shared locks. It keeps them on its return unless another machine has used the file.
 func TestSharedLocksWhileCutOff(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		laptop.Stop()

@@ -104,7 +104,7 @@ func TestVoteStaysWhereTheServerFindsIt(t *testing.T) {
 
 // However two stops overlap, one of the machines can serve without the other afterwards.
 func TestBothStopAtOnce(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
 		s, holder, spare := serverAndSpare(h)
 		for pause := time.Duration(0); pause < 600*time.Millisecond; pause += 61 * time.Millisecond {

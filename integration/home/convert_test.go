@@ -15,7 +15,7 @@ import (
 
 // Only the links take time here, so the share of their rate does not depend on the machine.
 func TestConversionFillsTheLink(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
 		a := h.Add(server, nil)
 		h.Add(server, a)

@@ -16,7 +16,7 @@ import (
 
 // TestHomesCrossEachCap plays random events between those that overflow all queues and tables.
 func TestHomesCrossEachCap(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	for i := range testenv.ByTier(1, 1, 10) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			dice := newDice(testenv.Seed(t))

@@ -56,7 +56,7 @@ func watchDisk(t *testing.T, dir string) func() string {
 // A laptop comes and goes, and has left an orphaned extent on the server's further disk. Except in the long run, an
 // hour takes a minute, and the server's clock skips the rest of the day.
 func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	onFakeClock(t, func(t *testing.T) {
 		hour, awake := testenv.ByTier(time.Minute, time.Minute, time.Hour), testenv.ByTier(9, 9, 24)
 		dir, disk, hours := t.TempDir(), t.TempDir(), upkeep.DefaultHours
@@ -119,7 +119,7 @@ func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 
 // The first sync after a rest takes more than ten seconds. The writer keeps that copy, and no fault is reported.
 func TestWakingDiskIsNoFault(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	onFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		further := disktest.NewDriver(t.TempDir())

@@ -16,7 +16,7 @@ import (
 // Joining a drive with a long history is as fast as joining an empty one: the new peer gets the state and only the end
 // of the log.
 func TestJoiningADriveWithALongPast(t *testing.T) {
-	testenv.NeedAll(t, "it plays a long story")
+	testenv.NeedAll(t, "it simulates a long scenario")
 	onFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		a := up(t, filepath.Join(dir, "a"))

@@ -13,7 +13,7 @@ import (
 
 const recordAgain = 2 * time.Second // pause after a SetAbilities that has failed
 
-// noteAbilities has the abilities in a report of the sidecar recorded, if they are new.
+// noteAbilities wakes the recorder if the sidecar's runtimes have changed.
 func (p *Host) noteAbilities(w plane.Report) {
 	runtimes := w.Runtimes &^ plane.Unmounted // the sidecar also sets this bit while the peer starts and stops
 	if !p.Mounts {

@@ -150,7 +150,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case !known:
 		showLoginPage(w, http.StatusForbidden, loginPage{Title: "This link was used, or is too old",
-			Text: "Press Enter in the terminal that shows it, and another one appears."})
+			Text: "For a new link, press Enter in the terminal that printed this one."})
 	case secret == "":
 		showLoginPage(w, http.StatusForbidden, loginPage{Title: "Wrong password", Text: "dfsctl has printed it.",
 			Form: true})
