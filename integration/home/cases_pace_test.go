@@ -92,11 +92,12 @@ func TestWaitDurableEndsThePauseOfATrickle(t *testing.T) {
 
 func TestTrickleDoesNotHoldBackFreedSpace(t *testing.T) {
 	duringPause(t, func(c *oneVote) {
+		store := c.voter.daemon.Load().node.Inspector.Upkeep.Blocks
+		before := store.Usage().Live
 		c.Must(c.voter.Use(func(d Mount) error { return d.Truncate("/large", 0) }))
-		u := c.voter.daemon.Load().node.Inspector.Upkeep
-		freed := u.Store.Applied.Index()
-		if time.Sleep(time.Second); u.Dropped.Load() < freed {
-			c.Failf("the blocks are not deleted")
+		time.Sleep(time.Second)
+		if after := store.Usage().Live; after >= before/10 {
+			c.Failf("the blocks are not deleted: the store had %d bytes, and has %d", before, after)
 		}
 	})
 }
