@@ -123,7 +123,8 @@ for name in "doc", "sub/theirs": f = rw(name); os.write(f, b"new"); os.close(f)`
 
 	editor.Want(t, `save("doc")`, "EIO")
 	editor.Must(t, `save("copy"); save("copy")`)
-	script.Want(t, `run("echo bad > doc", job), run("printf free > child")`, "(False, True)")
+	script.Want(t, `run("echo bad > doc", job), run("echo bad > doc")`, "(False, False)")
+	script.Want(t, `run("flock job sh -c 'printf free > child'")`, "True")
 	out := smb("put note doc\nput note sub/theirs\nput note fresh\nput note sub/smb\nmkdir sub/new\nls")
 	if strings.Count(out, "NT_STATUS") != 2 {
 		t.Errorf("two commands must fail:\n%s", out)

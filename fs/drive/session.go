@@ -89,11 +89,26 @@ func (d *Mount) regainLocks(ctx context.Context) {
 	if d.FS == nil {
 		return
 	}
-	if why := d.FS.RegainLocks(ctx); why != nil {
-		loss := d.lossOfLocks("it was away")
-		d.Log.Warn(loss, "why", why)
-		d.Events.Add("locks lost", loss)
+	lost := d.FS.RegainLocks(ctx)
+	if lost.Why == nil {
+		return
 	}
+	loss, files := d.lossOfLocks("it was away"), d.namesOfLocked(lost.Files)
+	d.Log.Warn(loss, "why", lost.Why)
+	d.Events.Add("locks lost", loss, "files", files)
+}
+
+// namesOfLocked returns the paths of the first files, for the event "locks lost".
+func (d *Mount) namesOfLocked(files []meta.Ino) string {
+	const most = 10
+	var paths []string
+	for _, ino := range files[:min(len(files), most)] {
+		paths = append(paths, d.pathOf(ino))
+	}
+	if len(files) > most {
+		paths = append(paths, fmt.Sprintf("and %d more", len(files)-most))
+	}
+	return strings.Join(paths, ", ")
 }
 
 // lossOfLocks returns the text of the event "locks lost".
@@ -104,7 +119,8 @@ func (d *Mount) lossOfLocks(while string) string {
 		names = append(names, fmt.Sprintf("%q (process %d)", p.Name, p.ID))
 	}
 	if len(names) > 0 {
-		text += "; until then, these cannot change the folders of their locked files: " + strings.Join(names, ", ")
+		text += "; until then, these and their children cannot change the folders of their locked files: " +
+			strings.Join(names, ", ")
 	}
 	return text
 }

@@ -49,9 +49,20 @@ func infoField(text []byte, name string) string {
 	return value
 }
 
-// Started returns the time of CLOCK_BOOTTIME at which a process began, rounded down, or 0. It blocks while that process
-// is in execve, which may wait for this daemon.
+// Started returns the time of CLOCK_BOOTTIME at which a process began, rounded down, or 0. The kernel does not answer
+// while that process is in execve, which may wait for this daemon. So Started gives up after a second.
 func (Processes) Started(process uint32) time.Duration {
+	answer := make(chan time.Duration, 1)
+	go func() { answer <- readStart(process) }()
+	select {
+	case at := <-answer:
+		return at
+	case <-time.After(time.Second):
+		return 0
+	}
+}
+
+func readStart(process uint32) time.Duration {
 	const tick = 10 * time.Millisecond // USER_HZ
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", process))
 	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:]) // from the third one on

@@ -53,17 +53,18 @@ type fence struct {
 	logged   sync.Once   // the first refusal
 	named    atomic.Bool // by AnnounceFenced
 	record   *ledger.Record
-	notes    map[noteKey]note // nil when the fence has ended
-	verdicts map[uint32]bool  // see fences.covers
-	judged   time.Time        // when verdicts was last emptied
+	notes    map[noteKey]note  // nil when the fence has ended
+	verdicts map[uint32]uint32 // see fences.keeperOf
+	judged   time.Time         // when verdicts was last emptied
 }
 
 // Kinds of notes, which are the flags of ledger.FenceNote.
 const (
-	notedStake   ledger.Flags = iota + 1 // has the stake; only in the ledger
-	notedSession                         // a session of this mount
-	notedCreated                         // a file that a covered process has created exclusively
-	notedChanged                         // an inode that it has changed last; the value is its ctime afterwards
+	notedStake    ledger.Flags = iota + 1 // has the stake; only in the ledger
+	notedSession                          // a session of this mount
+	notedCreated                          // a file that a covered process has created exclusively
+	notedChanged                          // an inode that it has changed last; the value is its ctime afterwards
+	notedRelocked                         // a descendant that has taken the lock anew; the value is that time
 )
 
 type noteKey struct {
@@ -113,6 +114,12 @@ func (fc *fences) prepare(id Handle, h *handle) {
 	defer fc.mu.Unlock()
 	fc.stakes[id] = s
 	fc.armed.Store(true)
+}
+
+func (fc *fences) stakeOf(id Handle) stake {
+	fc.mu.Lock()
+	defer fc.mu.Unlock()
+	return fc.stakes[id]
 }
 
 // dirOf returns the directory of a file, or 0 if it has no name.
@@ -174,7 +181,7 @@ func (fc *fences) stopWriters(raised []*fence) {
 	f := fc.fs
 	for _, h := range f.files.writers() {
 		for _, x := range raised {
-			if !fc.covers(x, cmp.Or(h.writer.Load(), h.mode.PID), false) {
+			if !fc.covers(x, cmp.Or(h.writer.Load(), h.mode.PID)) {
 				continue
 			}
 			if h.n.known.Load() != nil && f.dirOf(h.n.ino) == 0 { // others have removed it, so nobody would read them
@@ -231,7 +238,8 @@ func (f *FS) AnnounceFenced() (all []origin.Process) {
 	return all
 }
 
-// reportRefusal tells people why a process gets errors. A fence that a failed flush has raised has had no event yet.
+// reportRefusal tells people why a process and its descendants get errors. A fence that a failed flush has raised has
+// had no event yet.
 func (fc *fences) reportRefusal(x *fence, process uint32) {
 	o := &fc.fs.o
 	o.Log.Warn("changes refused: a process has lost its lock, and must close that file", "process", process,

@@ -2,8 +2,10 @@ package vfs
 
 import (
 	"cmp"
+	"iter"
 	"time"
 
+	"dfs/fs/meta"
 	"dfs/fs/trash/origin"
 )
 
@@ -15,7 +17,7 @@ type Processes interface {
 
 const (
 	verdictsFor  = time.Second // a fence remembers for so long which threads it covers
-	ancestorsMax = 32
+	ancestorsMax = 256
 )
 
 // processOf returns the process of a thread. A thread that cannot be seen counts as a process.
@@ -26,35 +28,100 @@ func processOf(thread uint32) uint32 {
 	return cmp.Or(origin.Describe(thread).ID, thread)
 }
 
-// covers is keepsOpen with a cache. Its answer is good enough to permit a change, but not to refuse one.
-func (fc *fences) covers(x *fence, thread uint32, calling bool) bool {
-	fc.mu.Lock()
-	if time.Since(x.judged) > verdictsFor {
-		x.verdicts, x.judged = map[uint32]bool{}, time.Now()
+// lineage yields the process of a thread and then its ancestors, as far as they can be seen.
+func lineage(thread uint32) iter.Seq[uint32] {
+	return func(yield func(uint32) bool) {
+		for i, next := 0, thread; i < ancestorsMax && next != 0; i++ {
+			p := origin.Describe(next)
+			if p.ID == 0 || !yield(p.ID) {
+				return
+			}
+			next = p.Parent
+		}
 	}
-	covered, cached := x.verdicts[thread]
-	fc.mu.Unlock()
-	if !cached {
-		covered = fc.keepsOpen(x, thread, calling)
-		fc.mu.Lock()
-		defer fc.mu.Unlock()
-		x.verdicts[thread] = covered
-	}
-	return covered
 }
 
-// keepsOpen reports whether the process of a thread has a descriptor of the handle of x. calling says that the thread
-// waits for a change, and so is not in execve.
-func (fc *fences) keepsOpen(x *fence, thread uint32, calling bool) bool {
-	if _, err := fc.fs.files.handle(x.handle); err != nil || thread == 0 {
+// covers reports whether x covers a thread. It uses a cache, so its answer is good enough to permit a change, but not
+// to refuse one.
+func (fc *fences) covers(x *fence, thread uint32) bool { return fc.keeperOf(x, thread, true) != 0 }
+
+// keeperOf returns the process because of which x covers a thread, or 0. That is the nearest among the thread's process
+// and its ancestors that keeps the handle of x open, unless a nearer one has taken the lock anew.
+func (fc *fences) keeperOf(x *fence, thread uint32, cached bool) (keeper uint32) {
+	var asked []uint32
+	for thread != 0 && len(asked) < ancestorsMax {
+		if known, there := fc.verdict(x, thread); there && cached {
+			keeper = known
+			break
+		}
+		asked = append(asked, thread)
+		p := origin.Describe(thread)
+		process := cmp.Or(p.ID, thread)
+		if at, there := fc.noted(x, notedRelocked, uint64(process)); there && fc.ranAt(process, time.Duration(at)) {
+			break
+		}
+		if fc.keepsOpen(x, thread, process) {
+			keeper = process
+			break
+		}
+		thread = p.Parent
+	}
+	fc.mu.Lock()
+	defer fc.mu.Unlock()
+	for _, thread := range asked {
+		x.verdicts[thread] = keeper
+	}
+	return keeper
+}
+
+// verdict returns a recent result of keeperOf.
+func (fc *fences) verdict(x *fence, thread uint32) (keeper uint32, there bool) {
+	fc.mu.Lock()
+	defer fc.mu.Unlock()
+	if time.Since(x.judged) > verdictsFor {
+		x.verdicts, x.judged = map[uint32]uint32{}, time.Now()
+	}
+	keeper, there = x.verdicts[thread]
+	return keeper, there
+}
+
+// relocked is called when a process has an exclusive lock on ino through a handle. It and the handle's opener then no
+// longer count on the lost lock of an ancestor.
+func (fc *fences) relocked(ino meta.Ino, id Handle, locker uint32) {
+	for _, x := range fc.list() {
+		if x.ino != ino || x.handle == id {
+			continue
+		}
+		for _, process := range []uint32{locker, fc.stakeOf(id).opener} {
+			if !fc.held(x, process) && fc.keeperOf(x, process, false) != 0 {
+				fc.note(x, notedRelocked, uint64(process), uint64(fc.fs.o.Boot()))
+				fc.mu.Lock()
+				clear(x.verdicts)
+				fc.mu.Unlock()
+			}
+		}
+	}
+}
+
+// ranAt reports whether a process had its number already at a time of the clock Options.Boot.
+func (fc *fences) ranAt(process uint32, at time.Duration) bool {
+	return fc.fs.o.Processes == nil || fc.fs.o.Processes.Started(process) <= at
+}
+
+// held reports whether a process has opened or locked the handle of x.
+func (fc *fences) held(x *fence, process uint32) bool {
+	return (process == x.locker || process == x.opener) && fc.ranAt(process, x.asked)
+}
+
+// keepsOpen reports whether a thread of a process has a descriptor of the handle of x.
+func (fc *fences) keepsOpen(x *fence, thread, process uint32) bool {
+	if _, err := fc.fs.files.handle(x.handle); err != nil {
 		return false
 	}
-	process, system := processOf(thread), fc.fs.o.Processes
-	holder := process == x.locker || process == x.opener
+	holder, system := fc.held(x, process), fc.fs.o.Processes
 	if system == nil {
 		return holder
 	}
-	holder = holder && !(calling && system.Started(process) > x.asked) // or the number was reused
 	open, known := system.HasOpen(thread, uint64(x.ino))
 	switch {
 	case !known:
@@ -72,10 +139,7 @@ func (fc *fences) inherits(x *fence, process uint32) bool {
 	others, alone := map[uint32]bool{}, true
 	for id, h := range fc.fs.files.handlesOf(x.ino) {
 		if id != x.handle {
-			fc.mu.Lock()
-			opener := fc.stakes[id].opener
-			fc.mu.Unlock()
-			others[cmp.Or(opener, processOf(h.mode.PID))], alone = true, false
+			others[cmp.Or(fc.stakeOf(id).opener, processOf(h.mode.PID))], alone = true, false
 		}
 	}
 	for i := 0; !alone && i < ancestorsMax && process != 0 && !others[process]; i++ {

@@ -159,12 +159,11 @@ type permit map[*fence][]meta.Ino
 
 // check returns fault.Ended if a fence refuses the edit of a thread.
 func (fc *fences) check(ctx context.Context, thread uint32, e edit) (p permit, err error) {
-	calling := thread == threadOf(ctx)
 	for _, x := range fc.list() {
 		j, err := fc.judge(x, e)
 		switch {
 		case err == nil && !j.refused && !e.exclusive && len(j.below) == 0:
-		case !fc.covers(x, thread, calling):
+		case !fc.covers(x, thread):
 			if !e.opens {
 				fc.forgetChanged(x, j.below)
 			}
@@ -172,8 +171,8 @@ func (fc *fences) check(ctx context.Context, thread uint32, e edit) (p permit, e
 			return nil, err
 		case j.refused:
 			clock.Sleep(ctx, conflictAgain) // the program may just have closed the descriptor
-			if fc.keepsOpen(x, thread, calling) {
-				x.logged.Do(func() { fc.reportRefusal(x, processOf(thread)) })
+			if keeper := fc.keeperOf(x, thread, false); keeper != 0 {
+				x.logged.Do(func() { fc.reportRefusal(x, keeper) })
 				return nil, fault.New("vfs", fault.Ended, "the process has lost its lock on inode %d", x.ino)
 			}
 		case p == nil:
@@ -220,6 +219,13 @@ func (fc *fences) admitFor(ctx context.Context, thread uint32, e edit) error {
 		fc.done(p, e, 0)
 	}
 	return err
+}
+
+// skipsTruncation reports whether a covered caller opens the empty file of the lost lock. Scripts do that with O_TRUNC
+// before they take the lock anew, and the truncation would be refused.
+func (fc *fences) skipsTruncation(ctx context.Context, st meta.Inode) bool {
+	return st.Size == 0 && fc.armed.Load() &&
+		slices.ContainsFunc(fc.list(), func(x *fence) bool { return x.ino == st.Ino && fc.covers(x, threadOf(ctx)) })
 }
 
 // admitWrite is admit for a change of bytes through h.

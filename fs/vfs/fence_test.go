@@ -35,22 +35,34 @@ type fenced struct {
 	memory  []byte
 	db, sub meta.Ino
 	lock    vfs.Handle
-	started time.Duration            // of all processes
+	reused  uint32                   // another process has got this number
+	spared  int                      // ops before during
 	during  func()                   // ends the session of the next op
 	logged  map[meta.Ino][]lock.Lock // at the next reload
+	ended   uint64                   // the index at which the session of a has ended
 	named   []origin.Process
 }
 
 func (m *fenced) HasOpen(uint32, uint64) (open, known bool) { return false, false }
-func (m *fenced) Started(uint32) time.Duration              { return m.started }
+func (m *fenced) SessionEnd(uint64) (uint64, bool, error)   { return m.ended, true, nil }
+func (m *fenced) CanRegain() bool                           { return true }
 func (m *fenced) Released(context.Context, uint64) error    { return nil }
+
+func (m *fenced) Started(process uint32) time.Duration {
+	if process == m.reused {
+		return 1 << 62
+	}
+	return 0
+}
 
 func (m *fenced) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return m.am.Apply(ctx, op)
 }
 
 func (m *fenced) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
-	if end := m.during; end != nil {
+	if m.spared > 0 {
+		m.spared--
+	} else if end := m.during; end != nil {
 		m.during = nil
 		end()
 		return meta.Result{}, fault.Conflict
@@ -75,7 +87,7 @@ func newFenced(t *testing.T, exclusive bool) *fenced {
 func (m *fenced) reload() {
 	m.memory = slices.Clone(m.memory)
 	m.a = vfs.New(m.am, m.blocks, coherencetest.SingleMount{Store: m.am}, vfs.Options{Session: m.am.Session(),
-		Ledger: ledger.Open(m.memory), Applied: m.am.Machine().Applied, Processes: m, Proposer: m,
+		Ledger: ledger.Open(m.memory), Applied: m.am.Machine().Applied, Processes: m, Proposer: m, Past: m,
 		FenceRefused: func(p origin.Process, _ meta.Ino) { m.named = append(m.named, p) }})
 	m.a.OpenPagesDropped()
 	m.a.InheritLocks(m.logged)
@@ -174,7 +186,7 @@ func TestFenceFollowsEachKindOfLoss(t *testing.T) {
 		m = newFenced(t, true)
 		lose(m)
 		isKind(t, m.a.Unlink(sleeper, m.db, "data"), fault.Ended)
-		m.started = 1 << 62 // another process has got the number
+		m.reused = sleeper.thread
 		must(t, m.a.Unlink(sleeper, m.db, "data"))
 	}
 }

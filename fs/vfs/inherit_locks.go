@@ -143,6 +143,7 @@ func (f *FS) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
 			f.locks.rememberData(h.ino)
 		}
 		f.locks.adopt(h, x)
+		f.inheritRelocks(h.ino, x)
 		if f.files.anyBroken(f.locks.handlesOf(h.ino, h.ownerOf)) {
 			f.locks.fenceHolders(h.ino)
 			if data, err := f.locks.mappedData(h.ino); len(data) > 0 || err != nil {
@@ -167,6 +168,16 @@ func (f *FS) InheritLocks(logged map[meta.Ino][]lock.Lock) (lost bool) {
 		}
 	}
 	return lost
+}
+
+// inheritRelocks calls fences.relocked for the intact exclusive locks of an owner, because 0.6.0 has no such notes.
+func (f *FS) inheritRelocks(ino meta.Ino, x *lockOwner) {
+	i := slices.IndexFunc(x.table.Held, isExclusive)
+	for id := range x.through {
+		if h, err := f.files.handle(id); i >= 0 && err == nil && !h.loss.Failed() {
+			f.fences.relocked(ino, id, x.table.Held[i].PID)
+		}
+	}
 }
 
 // without returns the parts of l that lie in none of the ranges of others.

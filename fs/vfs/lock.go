@@ -100,6 +100,7 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 		}
 		if err == nil && l.Write {
 			f.fences.confirm(began)
+			f.fences.relocked(a.ino, id, l.PID)
 		}
 		if err == nil && meta.MayBePresence(l) {
 			f.locks.rememberData(a.ino)

@@ -54,13 +54,13 @@ func (lk *locker) lockOffline(a *lockRequest) error {
 	if len(blockers) > 0 {
 		return fault.New("vfs lock", fault.Locked, "inode %d", a.ino)
 	}
-	written := lk.fs.files.openForWriting()
+	writers := lk.fs.files.writers()
 	lk.mu.Lock()
 	defer lk.mu.Unlock()
 	if a.session != lk.sessions {
 		return errLockAgain
 	}
-	if u := lk.unconfirmLocked(written); u.shown[a.ino] == 0 {
+	if u := lk.unconfirmLocked(writers); u.shown[a.ino] == 0 {
 		u.shown[a.ino] = index
 	}
 	lk.files[a.ino][ownerOf{a.lock.Owner.ID, a.lock.Whole}].take(a.lock) // now, so that no attempt lacks it

@@ -125,19 +125,23 @@ func (lk *locker) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lo
 	return err
 }
 
-// addMappedWriters adds the handles that can write to the data files of this mount's mapped databases. Their programs
-// count on the presence lock, and would overwrite whatever the next machine writes. Their maps count as broken.
-func (lk *locker) addMappedWriters(handles map[meta.Ino][]Handle) {
+// breakMaps marks the selected maps as broken, and returns the handles that can write to their databases. Their
+// programs count on the presence lock, and would overwrite whatever the next machine writes.
+func (lk *locker) breakMaps(selected func(meta.Ino) bool) map[meta.Ino][]Handle {
 	var files []meta.Ino
 	for _, database := range lk.mappedDatabases() {
-		lk.brokenMaps.Store(database[0], nil)
-		files = append(files, database...)
+		if selected(database[0]) {
+			lk.brokenMaps.Store(database[0], nil)
+			files = append(files, database...)
+		}
 	}
+	handles := map[meta.Ino][]Handle{}
 	for id, h := range lk.fs.files.writers() {
 		if slices.Contains(files, h.n.ino) {
 			handles[h.n.ino] = append(handles[h.n.ino], id)
 		}
 	}
+	return handles
 }
 
 // mappedDatabases returns the files of each mapped database that has locks here, the map file first.

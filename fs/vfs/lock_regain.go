@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -16,8 +17,8 @@ import (
 
 // Programs may count on locks that the log does not have. Their session may have ended while the machine slept, or the
 // mount may have granted them while it was cut off (lock_cutoff.go). Then all locks of the mount are unconfirmed, until
-// one meta.Regain has entered them in the log or has failed. Meanwhile requests for locks wait, and so do reads and
-// commits that may depend on the locks. It is all or none, because a program may lock one file to protect another.
+// meta.Regain has entered them in the log or has failed. Meanwhile requests for locks wait, and so do reads and
+// commits that may depend on the locks. It is all or none for each group of files (lock_groups.go).
 
 // Past answers what a mount must know to regain its locks.
 type Past interface {
@@ -32,16 +33,20 @@ type Past interface {
 type unconfirmed struct {
 	ended   []uint64            // sessions that have ended since the log had the locks
 	shown   map[meta.Ino]uint64 // files that were locked while cut off, and the index of the state at that time
-	written []meta.Ino          // the files that were open for writing at the beginning
+	writers map[Handle]*handle  // those that could write at the beginning; never changed
+	written []meta.Ino          // their files
 	changes int                 // counts the additions to ended and shown
 	decided chan struct{}
 }
 
 // unconfirmLocked makes the locks unconfirmed, if they are not yet. The caller must add the reason.
-func (k *locks) unconfirmLocked(written []meta.Ino) *unconfirmed {
+func (k *locks) unconfirmLocked(writers map[Handle]*handle) *unconfirmed {
 	u := k.unconfirmed.Load()
 	if u == nil {
-		u = &unconfirmed{shown: map[meta.Ino]uint64{}, written: written, decided: make(chan struct{})}
+		u = &unconfirmed{shown: map[meta.Ino]uint64{}, writers: writers, decided: make(chan struct{})}
+		for _, h := range writers {
+			u.written = append(u.written, h.n.ino)
+		}
 		k.unconfirmed.Store(u)
 	}
 	u.changes++
@@ -63,11 +68,11 @@ func (f *FS) SessionEnded(session uint64) {
 		return
 	}
 	f.reserved.lose()
-	written, k := f.files.openForWriting(), &f.locks
+	writers, k := f.files.writers(), &f.locks
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.restartRequestsLocked(); len(k.files) > 0 {
-		u := k.unconfirmLocked(written)
+		u := k.unconfirmLocked(writers)
 		u.ended = slices.Compact(append(u.ended, session))
 	}
 }
@@ -127,6 +132,22 @@ type attempt struct {
 	meta.Regain
 	ended   []uint64
 	changes int
+	writers map[Handle]*handle
+	owners  []attemptOwner
+	loss    LostLocks
+}
+
+// attemptOwner describes a lockOwner at the beginning of an attempt.
+type attemptOwner struct {
+	ino     meta.Ino
+	handles []Handle
+	lockers []uint32 // processes
+}
+
+// LostLocks names the files whose locks a mount could not regain.
+type LostLocks struct {
+	Files []meta.Ino
+	Why   error // the first reason; nil if no lock was lost
 }
 
 // attempt returns the unconfirmed locks, or false if there are none.
@@ -142,6 +163,7 @@ func (k *locks) attempt() (c attempt, ok bool) {
 		return c, false
 	}
 	c.Since, c.ended, c.changes = math.MaxUint64, slices.Clone(u.ended), u.changes
+	c.writers = u.writers
 	for _, index := range u.shown {
 		c.Since = min(c.Since, index)
 	}
@@ -151,42 +173,44 @@ func (k *locks) attempt() (c attempt, ok bool) {
 		file := meta.FileLocks{Ino: ino}
 		for _, x := range k.files[ino] {
 			file.Held, x.logged = append(file.Held, x.table.Held...), true
+			owner := attemptOwner{ino: ino, handles: slices.Collect(maps.Keys(x.through))}
+			for _, l := range x.table.Held {
+				owner.lockers = append(owner.lockers, l.PID)
+			}
+			c.owners = append(c.owners, owner)
 		}
 		c.Files = append(c.Files, file)
 	}
 	return c, true
 }
 
-// RegainLocks decides on unconfirmed locks. Call it regularly, from one goroutine, while the session is open. The
-// result lost says why the locks were lost. If the log does not answer, they stay unconfirmed.
-func (f *FS) RegainLocks(ctx context.Context) (lost error) {
+// RegainLocks decides on unconfirmed locks. Call it regularly, from one goroutine, while the session is open. If the
+// log does not answer, the remaining locks stay unconfirmed.
+func (f *FS) RegainLocks(ctx context.Context) LostLocks {
 	if f.locks.unconfirmed.Load() == nil || f.o.CutOff() != nil {
-		return nil
+		return LostLocks{}
 	}
 	c, ok := f.locks.attempt()
 	if !ok {
-		return nil
+		return LostLocks{}
 	}
-	switch err := f.locks.regain(ctx, &c); {
-	case refused(err), errors.Is(err, fault.TooBig), errors.Is(err, fault.Permission):
-		f.locks.lose(f.locks.overtakenWriters(&c), c.Since)
-		return err
-	case err != nil:
+	if err := f.locks.regain(ctx, &c); err != nil {
 		f.o.Log.Info("cannot regain the locks yet", "err", err)
-		return nil
+		return c.loss
 	}
-	f.o.Log.Info("regained the locks of this machine's programs", "files", len(c.Files))
+	if c.loss.Why == nil {
+		f.o.Log.Info("regained the locks of this machine's programs", "files", len(c.Files))
+	}
 	f.locks.mu.Lock()
 	defer f.locks.mu.Unlock()
 	if u := f.locks.unconfirmed.Load(); u != nil && u.changes == c.changes {
 		f.locks.decideLocked()
 	}
-	return nil
+	return c.loss
 }
 
-// regain completes c and proposes it.
+// regain completes c and carries it out. If it returns nil, each lock is regained or lost.
 func (lk *locker) regain(ctx context.Context, c *attempt) error {
-	const op = "regain locks"
 	evicted := false
 	for i, session := range c.ended {
 		index, silent, err := lk.fs.o.Past.SessionEnd(session)
@@ -199,12 +223,10 @@ func (lk *locker) regain(ctx context.Context, c *attempt) error {
 		// A waiting request gets its lock in the very entry that ends the session.
 		c.Since, evicted = min(c.Since, max(index, 1)-1), evicted || !silent
 	}
-	c.Files = slices.DeleteFunc(c.Files, func(file meta.FileLocks) bool { return lk.wasTemporary(file.Ino) })
-	switch {
-	case evicted:
-		return fault.New(op, fault.Locked, "the session was evicted, or ended long ago or before an update")
-	case len(c.Files) > meta.RegainMax:
-		return fault.New(op, fault.TooManyLocks, "%d files are locked or open for writing", len(c.Files))
+	if evicted {
+		why := fault.New("regain locks", fault.Locked, "the session was evicted, or ended long ago or before an update")
+		lk.loseGroup(c, c.Files, why)
+		return nil
 	}
 	for _, k := range lk.fs.reserved.kinds() {
 		if err := lk.fs.reserved.handOver(ctx, k); err != nil {
@@ -214,8 +236,65 @@ func (lk *locker) regain(ctx context.Context, c *attempt) error {
 	if err := lk.sendUnlocks(ctx); err != nil {
 		return err
 	}
-	_, err := lk.fs.proposer.ApplyUnder(ctx, lk.fs.session.Load(), c.Regain)
+	if err := lk.proposeRegain(ctx, c.Since, c.Files); !cannotRegain(err) {
+		return err
+	}
+	groups, others := lk.groups(c)
+	lk.stopOvertaken(others, c.Since)
+	return lk.regainGroups(ctx, c, groups)
+}
+
+// regainGroups finds the lost groups by bisection, so that many intact ones need few ops.
+func (lk *locker) regainGroups(ctx context.Context, c *attempt, groups [][]meta.FileLocks) error {
+	err := lk.proposeRegain(ctx, c.Since, groups...)
+	if !cannotRegain(err) {
+		return err
+	}
+	if len(groups) <= 1 {
+		lk.loseGroup(c, slices.Concat(groups...), err)
+		return nil
+	}
+	half := len(groups) / 2
+	if err := lk.regainGroups(ctx, c, groups[:half]); err != nil {
+		return err
+	}
+	return lk.regainGroups(ctx, c, groups[half:])
+}
+
+// proposeRegain asks the log for all locks of some groups, or none.
+func (lk *locker) proposeRegain(ctx context.Context, since uint64, groups ...[]meta.FileLocks) error {
+	files := slices.DeleteFunc(slices.Concat(groups...), func(f meta.FileLocks) bool { return lk.wasTemporary(f.Ino) })
+	if len(files) > meta.RegainMax {
+		return fault.New("regain locks", fault.TooManyLocks, "%d files are locked or open for writing", len(files))
+	}
+	_, err := lk.fs.proposer.ApplyUnder(ctx, lk.fs.session.Load(), meta.Regain{Since: since, Files: files})
 	return err
+}
+
+// cannotRegain reports whether an error of proposeRegain is final.
+func cannotRegain(err error) bool {
+	return refused(err) || errors.Is(err, fault.TooBig) || errors.Is(err, fault.Permission)
+}
+
+// loseGroup gives up the locks of a group, and notes that in c.
+func (lk *locker) loseGroup(c *attempt, files []meta.FileLocks, why error) {
+	c.loss.Why = cmp.Or(c.loss.Why, why)
+	for _, file := range files {
+		if len(file.Held) > 0 {
+			c.loss.Files = append(c.loss.Files, file.Ino)
+		}
+	}
+	lk.lose(among(files), c.Since)
+	lk.stopOvertaken(files, c.Since)
+}
+
+// among returns a function that reports whether an inode is one of files.
+func among(files []meta.FileLocks) func(meta.Ino) bool {
+	listed := map[meta.Ino]bool{}
+	for _, file := range files {
+		listed[file.Ino] = true
+	}
+	return func(ino meta.Ino) bool { return listed[ino] }
 }
 
 // wasTemporary reports whether a file had no name before the absence, and was deleted because the session ended.
@@ -228,14 +307,11 @@ func (lk *locker) wasTemporary(ino meta.Ino) bool {
 	return n.nameless.Load() && lk.fs.gone(ino)
 }
 
-// overtakenWriters returns the handles through which programs would overwrite newer bytes of another mount. One of c's
-// locks may have protected such a file, as those of SQLite protect its write-ahead log.
-func (lk *locker) overtakenWriters(c *attempt) map[meta.Ino][]Handle {
-	listed := map[meta.Ino]bool{}
-	for _, file := range c.Files {
-		listed[file.Ino] = true
-	}
-	found := map[meta.Ino][]Handle{}
+// stopOvertaken fails the handles through which programs would overwrite bytes that another mount has written to one of
+// files after the index since. A lock may have protected such a file, as those of SQLite protect its write-ahead log.
+// But it may also be a document, so its unflushed bytes go into a conflict copy.
+func (lk *locker) stopOvertaken(files []meta.FileLocks, since uint64) {
+	listed := among(files)
 	for id, h := range lk.fs.files.writers() {
 		var st meta.Inode
 		err := lk.fs.newest(func(v meta.View) (err error) {
@@ -243,26 +319,32 @@ func (lk *locker) overtakenWriters(c *attempt) map[meta.Ino][]Handle {
 			return err
 		})
 		_, own := lk.fs.sessions.Load(st.Writer)
-		if err == nil && !own && st.DataGen > c.Since && listed[st.Ino] && h.overwrites.Load() {
-			found[st.Ino] = append(found[st.Ino], id)
+		if err == nil && !own && st.DataGen > since && listed(st.Ino) && h.overwrites.Load() {
+			lk.fs.o.Log.Warn("an open file fails: another machine has changed it during an absence", "ino", st.Ino)
+			lk.fs.files.failHandles([]Handle{id})
+			lk.fs.files.withNode(st.Ino, func(n *node) { n.file.MarkOvertaken() })
 		}
 	}
-	return found
 }
 
 // LoseLocks gives up all locks. Their handles fail from now on, and the bytes that were written under them are dropped.
-func (f *FS) LoseLocks() { f.locks.lose(map[meta.Ino][]Handle{}, f.fences.now().index) }
+func (f *FS) LoseLocks() {
+	f.locks.lose(func(meta.Ino) bool { return true }, f.fences.now().index)
+	f.locks.mu.Lock()
+	defer f.locks.mu.Unlock()
+	f.locks.decideLocked()
+}
 
-// lose is LoseLocks, which also makes the given handles fail. The locks have lasted until the index since.
-func (lk *locker) lose(failing map[meta.Ino][]Handle, since uint64) {
+// lose is LoseLocks for the selected files. Their locks have lasted until the index since.
+func (lk *locker) lose(selected func(meta.Ino) bool, since uint64) {
 	for _, k := range lk.fs.reserved.kinds() {
-		lk.queueUnlock(unreserve(k))
+		if selected(k.ino) {
+			lk.queueUnlock(unreserve(k))
+			lk.fs.reserved.forget(k)
+		}
 	}
-	lk.fs.reserved.lose()
-	overtaken, mapped := slices.Collect(maps.Keys(failing)), map[meta.Ino][]Handle{}
-	lk.addMappedWriters(mapped)
-	maps.Copy(failing, mapped)
-	dropping := slices.Collect(maps.Keys(mapped))
+	failing := lk.breakMaps(selected)
+	dropping := slices.Collect(maps.Keys(failing))
 	var raised []*fence
 	lk.mu.Lock()
 	for _, a := range lk.requests { // first, or an unlock below could grant one
@@ -270,6 +352,9 @@ func (lk *locker) lose(failing map[meta.Ino][]Handle, since uint64) {
 	}
 	lk.restartRequestsLocked()
 	for ino, owners := range lk.files {
+		if !selected(ino) {
+			continue
+		}
 		for o, x := range owners {
 			failing[ino] = slices.AppendSeq(failing[ino], maps.Keys(x.through))
 			raised = append(raised, lk.fs.fences.raise(ino, x, since)...)
@@ -287,9 +372,6 @@ func (lk *locker) lose(failing map[meta.Ino][]Handle, since uint64) {
 	for _, ino := range dropping {
 		lk.fs.dropUnflushed(ino)
 	}
-	for _, ino := range overtaken { // it may be a document that no lock has protected
-		lk.fs.files.withNode(ino, func(n *node) { n.file.MarkOvertaken() })
-	}
 	lk.fs.fences.stopWriters(raised)
 	lk.mu.Lock()
 	defer lk.mu.Unlock()
@@ -301,7 +383,6 @@ func (lk *locker) lose(failing map[meta.Ino][]Handle, since uint64) {
 		delete(lk.files, ino)
 		lk.dirs.set(ino, false)
 	}
-	lk.decideLocked()
 }
 
 // dropUnflushed drops the bytes that were written to a file under locks that have ended.

@@ -190,6 +190,13 @@ func (rs *reservations) lose() {
 	clear(rs.all)
 }
 
+// forget forgets a reservation whose locks are lost.
+func (rs *reservations) forget(k lockKind) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	delete(rs.all, k)
+}
+
 // kinds returns what is reserved.
 func (rs *reservations) kinds() (all []lockKind) {
 	rs.mu.Lock()

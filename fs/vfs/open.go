@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -94,7 +95,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m Mode) (Opened, error) {
 		f.files.unpin(n)
 		return Opened{}, err
 	}
-	if m.Trunc {
+	if m.Trunc && !f.fences.skipsTruncation(ctx, a.Inode) {
 		s := meta.SetAttr{Mask: meta.SetSize, Time: f.now()}
 		if m.KillPriv {
 			s.Mask |= meta.KillPriv
@@ -158,6 +159,9 @@ func (f *FS) changeable(ino meta.Ino) error {
 // opened returns a new handle of n. The caller has pinned n, and must not unpin it: FS.Release does that when the
 // handle ends.
 func (f *FS) opened(n *node, m Mode) Opened {
+	if m.Write && m.PID != 0 { // the thread may end long before the handle
+		m.PID = cmp.Or(f.origins.ProcessOf(m.PID), m.PID)
+	}
 	n.mu.Lock()
 	h := &handle{n: n, mode: m}
 	if m.Write {

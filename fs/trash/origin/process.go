@@ -95,6 +95,13 @@ func (t *Tracker) lock(id uint32) (*process, time.Time) {
 	return p, now
 }
 
+// ProcessOf returns the process of a thread, or 0 if it cannot be seen.
+func (t *Tracker) ProcessOf(thread uint32) uint32 {
+	p, _ := t.lock(thread)
+	defer t.mu.Unlock()
+	return p.id
+}
+
 // generations is the length of a lineage. It reaches from rm through sudo and a shell to find.
 const generations = 5
 

@@ -1,0 +1,141 @@
+package vfs
+
+import (
+	"maps"
+	"slices"
+
+	"dfs/fs/meta"
+)
+
+// A program may lock one file to protect others. So the files that are locked or open for writing form groups, whose
+// locks are regained or lost together. Two files are in one group if they share a directory, or if a holder of a lock
+// and its descendants use both. Groups with a common file are one.
+
+// fileUse is one reason why a file is in an attempt: an owner of locks, or a handle that can write.
+type fileUse struct {
+	ino     meta.Ino
+	dirs    []meta.Ino // in which the file was locked
+	threads []uint32   // that have opened, locked or written it
+	locks   bool
+	over    bool // its handles have ended, so its processes may have, too
+}
+
+// member is an inode or a process.
+type member struct {
+	ino     meta.Ino
+	process uint32
+}
+
+// partition has disjoint sets. It maps each member to another of its set, except for the set's representative.
+type partition map[member]member
+
+func (p partition) find(m member) member {
+	next, there := p[m]
+	if !there {
+		return m
+	}
+	p[m] = p.find(next)
+	return p[m]
+}
+
+func (p partition) join(a, b member) {
+	if a, b := p.find(a), p.find(b); a != b {
+		p[a] = b
+	}
+}
+
+// groups divides the files of c. The result others has those that no lock may protect. If the mount cannot tell who
+// uses a file, or where it is, all files are one group.
+func (lk *locker) groups(c *attempt) (groups [][]meta.FileLocks, others []meta.FileLocks) {
+	uses, p := lk.uses(c), partition{}
+	if !p.joinByProcess(uses) || !lk.joinByDirectory(p, uses) {
+		return [][]meta.FileLocks{c.Files}, nil
+	}
+	sets, locked := map[member][]meta.FileLocks{}, map[member]bool{}
+	for _, u := range uses {
+		if u.locks {
+			locked[p.find(member{ino: u.ino})] = true
+		}
+	}
+	for _, file := range c.Files {
+		if set := p.find(member{ino: file.Ino}); locked[set] {
+			sets[set] = append(sets[set], file)
+		} else {
+			others = append(others, file)
+		}
+	}
+	return slices.Collect(maps.Values(sets)), others
+}
+
+// uses lists the reasons for the files of c.
+func (lk *locker) uses(c *attempt) (all []fileUse) {
+	for id, h := range c.writers {
+		_, err := lk.fs.files.handle(id)
+		all = append(all, fileUse{ino: h.n.ino, threads: []uint32{h.mode.PID, h.writer.Load()}, over: err != nil})
+	}
+	for _, owner := range c.owners {
+		u := fileUse{ino: owner.ino, threads: slices.Clone(owner.lockers), locks: true, over: true}
+		for _, id := range owner.handles {
+			if h, err := lk.fs.files.handle(id); err == nil {
+				s := lk.fs.fences.stakeOf(id)
+				u.dirs = append(u.dirs, s.dir)
+				u.threads = append(u.threads, h.mode.PID, s.opener)
+				u.over = false
+			}
+		}
+		all = append(all, u)
+	}
+	return all
+}
+
+// joinByProcess joins each file with the holders of locks among its users and their ancestors. It returns false if it
+// can see no user of an open file.
+func (p partition) joinByProcess(uses []fileUse) bool {
+	lines, holders := map[uint32][]uint32{}, map[uint32]bool{}
+	for _, u := range uses {
+		seen := false
+		for _, thread := range u.threads {
+			if lines[thread] == nil {
+				lines[thread] = slices.Collect(lineage(thread))
+			}
+			if line := lines[thread]; len(line) > 0 {
+				seen = true
+				holders[line[0]] = holders[line[0]] || u.locks
+			}
+		}
+		if !seen && !u.over {
+			return false
+		}
+	}
+	for _, u := range uses {
+		for _, thread := range u.threads {
+			for _, process := range lines[thread] {
+				if holders[process] {
+					p.join(member{ino: u.ino}, member{process: process})
+				}
+			}
+		}
+	}
+	return true
+}
+
+// joinByDirectory joins each file with its directories. It returns false if it cannot read them.
+func (lk *locker) joinByDirectory(p partition, uses []fileUse) bool {
+	for _, u := range uses {
+		dirs, err := lk.fs.dirsOf(u.ino)
+		if err != nil {
+			return false
+		}
+		for _, dir := range append(dirs, u.dirs...) {
+			if dir != 0 {
+				p.join(member{ino: u.ino}, member{ino: dir})
+			}
+		}
+	}
+	for _, database := range lk.mappedDatabases() { // others may have moved some of its files
+		for _, ino := range database[1:] {
+			p.join(member{ino: ino}, member{ino: database[0]})
+		}
+	}
+	return true
+}

@@ -1,0 +1,106 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// lockingJob defines the functions of a Python program that locks files and runs commands without its descriptors.
+const lockingJob = `import subprocess, threading
+def lock(name): f = os.open(name, os.O_RDWR|os.O_CREAT); fcntl.flock(f, fcntl.LOCK_EX); return f
+def put(f): os.pwrite(f, b"mine", 0); os.fsync(f)
+run = lambda line: subprocess.call(line, shell=True) == 0`
+
+func jobIn(t *testing.T, dir string, wrapper ...string) *harness.Python {
+	y := harness.NewPython(t, wrapper...)
+	y.Must(t, fmt.Sprintf("os.chdir(%q)\n%s", dir, lockingJob))
+	return y
+}
+
+// takeLockDuringSleep lets the server take the lock job/lock, and write job/out under it.
+func takeLockDuringSleep(t *testing.T, server, laptop *harness.Peer) {
+	laptop.Freeze()
+	harness.Shell(t, server.Mount, `flock job/lock sh -c 'printf theirs > job/out'`)
+	laptop.Thaw()
+	awaitEventKind(t, laptop, "locks lost")
+}
+
+// loseOneGroup starts programs on the laptop, calls meanwhile, and then takes the lock of one of them.
+func loseOneGroup(t *testing.T, server, laptop *harness.Peer, meanwhile func()) {
+	harness.Shell(t, server.Mount, `mkdir job child mail script`)
+	job, neighbour, script := jobIn(t, laptop.Mount), jobIn(t, laptop.Mount), jobIn(t, laptop.Mount)
+	job.Must(t, `f = lock("job/lock")
+child = subprocess.Popen("exec 3> child/log; echo; read x", shell=True, stdin=-1, stdout=-1); child.stdout.readline()`)
+	neighbour.Must(t, `f = lock("child/lock")`)
+	script.Must(t, `f = os.open("script/lock", os.O_RDWR|os.O_CREAT)
+subprocess.check_call(["flock", str(f)], pass_fds=[f])`)
+	db := openDatabase(t, laptop.Path("mail", "db"))
+	db.want(t, "pragma journal_mode=wal; create table t(n); insert into t values(1);", "wal")
+	meanwhile()
+	script.Must(t, `opener = threading.Thread(target=os.open, args=("script/log", os.O_WRONLY|os.O_CREAT))
+opener.start(); opener.join()`)
+	db.want(t, "begin; insert into t values(2);", "")
+
+	takeLockDuringSleep(t, server, laptop)
+	db.want(t, "commit; select sum(n) from t; pragma integrity_check;", "3 ok")
+	script.Want(t, `put(f); run("echo good > script/out")`, "True")
+	job.Want(t, `run("echo bad > job/out")`, "False")
+	job.Want(t, `put(f)`, "EIO")
+	neighbour.Want(t, `put(f)`, "EIO")
+	harness.Shell(t, server.Mount, `flock child/lock true && ! flock -n script/lock true`)
+	events, _ := laptop.Ctl("events")
+	if !strings.Contains(events, "/job/lock") || strings.Contains(events, "/script/lock") {
+		t.Errorf("the events must name only the lost locks:\n%s", events)
+	}
+}
+
+func TestLostLockHarmsOnlyItsGroup(t *testing.T) {
+	server, laptop := serverAndSleeper(t)
+	loseOneGroup(t, server, laptop, func() {})
+}
+
+func TestLocksOfAReleaseFormGroupsAfterAReload(t *testing.T) {
+	harness.Together(t)
+	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.6.0" })
+	older := harness.Releases[i].Programs(t)
+	programs := installedCopy(t, older)
+	c := harness.Start(t, 1, harness.Options{From: older, Args: patientCalls, Copies: 1})
+	server := c.Peer(1)
+	laptop := c.AddFrom(server.Token(), programs)
+	loseOneGroup(t, server, laptop, func() {
+		installPrograms(t, harness.Program(""), programs)
+		laptop.Reload()
+	})
+}
+
+func TestFenceCoversDescendants(t *testing.T) {
+	server, laptop := serverAndSleeper(t)
+	harness.Shell(t, server.Mount, `mkdir job`)
+	var container []string
+	if os.Geteuid() == 0 {
+		container = []string{"unshare", "--pid", "--kill-child"}
+	}
+	job := jobIn(t, laptop.Path("job"), container...)
+	job.Must(t, `f = lock("lock")`)
+	takeLockDuringSleep(t, server, laptop)
+
+	for range 2 {
+		for _, line := range []string{"echo bad > out", "(setsid -w rm out); test ! -e out", "echo bad > lock",
+			"flock -s lock rm out", "flock ../other rm out", "flock lock true; echo bad >> out"} {
+			job.Want(t, fmt.Sprintf("run(%q)", line), "False")
+		}
+		for _, line := range []string{"cat out > ../copy", "flock lock cp out anew",
+			"exec 9> lock && flock 9 && echo good > anew && rm anew"} {
+			job.Want(t, fmt.Sprintf("run(%q)", line), "True")
+		}
+		harness.Shell(t, laptop.Mount, `echo good > job/stranger`)
+		laptop.Reload()
+	}
+	mustRead(t, server.Path("job", "out"), []byte("theirs"))
+	job.Want(t, `os.close(f); run("echo good > out")`, "True")
+}
