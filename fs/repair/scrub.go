@@ -39,6 +39,7 @@ type Scrubber struct {
 	Store   blockstore.Mender
 	Disks   ScrubDisks
 	Latest  func(ctx context.Context) (*meta.Image, error)
+	View    func() (*meta.Image, error) // this peer's newest state, which has all deletes that it has carried out
 	Suspect func(id blockstore.ID, ino meta.Ino)
 	Stored  func() int64 // number of bytes in the store
 	Burst   *job.Burst
@@ -89,6 +90,7 @@ type ScrubState struct {
 func (s *Scrubber) State() ScrubState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.initLocked()
 	return s.state
 }
 
@@ -283,7 +285,8 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 			}
 		}
 		if bad {
-			s.Suspect(id, k.Ino) // the Healer checks it again with a newer state, because it may have been freed since
+			bad = !s.freed(k, reads[id].found)
+			s.Suspect(id, k.Ino) // even if it has left its file: a snapshot may have it now
 		}
 		s.mu.Lock()
 		s.state.Extents++
@@ -305,6 +308,18 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 	defer s.mu.Unlock()
 	s.state.At = next
 	return done, nil
+}
+
+// freed reports whether the blocks that a read has missed of a piece have left its file or this peer meanwhile.
+func (s *Scrubber) freed(k meta.MapEntry, found blockstore.Condition) bool {
+	v, err := s.View()
+	if err != nil {
+		return false
+	}
+	defer v.Close()
+	now, err := refresh(v, []meta.MapEntry{k})
+	elsewhere := func(k meta.MapEntry) bool { return !slices.Contains(k.Extent.Location.Peers, s.Self) }
+	return err == nil && len(lacks(slices.DeleteFunc(now, elsewhere), found)) == 0
 }
 
 // sharedIn returns the extents of list that several files may name: those of packs, clones and snapshots. After an

@@ -33,6 +33,7 @@ func newScrubbed(r *rig, kept repair.ScrubState) *scrubbed {
 		Disks:   idleDisk{},
 		Burst:   &job.Burst{Hours: clock.Hours{Length: clock.Day}, Now: time.Now},
 		Latest:  func(context.Context) (*meta.Image, error) { return r.newest() },
+		View:    r.newest,
 		Suspect: func(id blockstore.ID, _ meta.Ino) { x.mu.Lock(); defer x.mu.Unlock(); x.found = append(x.found, id) },
 		Index:   func(context.Context) error { return x.index },
 		Load:    func() (repair.ScrubState, error) { return x.kept, nil },

@@ -27,6 +27,7 @@ func (u *Upkeep) newScrubber() *repair.Scrubber {
 		Store:   u.Blocks,
 		Disks:   u.Blocks,
 		Latest:  u.Healer.Latest,
+		View:    u.Store.NewestImage,
 		Suspect: u.Healer.Suspect,
 		Stored:  func() int64 { return u.Blocks.Usage().Live },
 		Burst:   u.Burst,

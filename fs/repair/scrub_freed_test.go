@@ -1,0 +1,36 @@
+package repair_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+)
+
+func TestScrubCountsNoExtentThatIsFreedMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, 1)
+		ino := r.file("f", placement.Layout{Copies: 1, UnitBlocks: 16})
+		r.mustWrite(ino, 0, blocks(48, 1))
+		old := r.extents(ino)
+		x := newScrubbed(r, repair.ScrubState{})
+		x.Latest = func(context.Context) (*meta.Image, error) {
+			v, err := r.newest()
+			r.mustWrite(ino, 0, blocks(24, 2)) // the first extent, and half of the second
+			half := blockstore.Span{Extent: old[1].Span.Extent, Count: 8}
+			if err := r.stores[0].Delete(ctx, old[0].Span, half, old[2].Span); err != nil {
+				t.Error(err)
+			}
+			return v, err
+		}
+		x.run(func() { time.Sleep(time.Hour) })
+		if st := x.saved(); st.Passes != 1 || st.Found != 1 || st.Ever != 1 {
+			t.Errorf("only the third extent is missing: %+v", st)
+		}
+	})
+}
