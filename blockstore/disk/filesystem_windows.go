@@ -23,3 +23,11 @@ func FileSystemOf(dir string) string {
 	}
 	return fmt.Sprint(serial)
 }
+
+// MediumOf identifies the file system of dir. It does not know the hardware.
+func MediumOf(dir string) Medium {
+	if volume := FileSystemOf(dir); volume != dir {
+		return Medium{FileSystem: volume}
+	}
+	return Medium{}
+}
