@@ -245,6 +245,7 @@ func (s *Store) addNew(m *member, create bool) error {
 		_ = disk.RemoveAll(s.home(m.id)) // it has only an index
 		return unusable(m.Path, err)
 	}
+	s.judge(d, true)
 	if s.o.BeforeAdd != nil {
 		err = s.o.BeforeAdd()
 	}

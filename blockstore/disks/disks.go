@@ -8,6 +8,7 @@
 //	DATA/disks/ID/index    the index of one disk
 //	DATA/disks/ID/stamp    ties that index to one copy of the disk (open.go)
 //	DATA/disks/ID/freed    deletes that the disk has missed (missed.go)
+//	DATA/disks/ID/lost     it may have changed; medium.json has its serials (changed.go)
 //	DIR/dfs-blocks/        its segments, its identity and its stamp
 //
 // A disk that fails or disappears is lost. To the rest of the cluster that looks like a power cut that has taken some
@@ -18,7 +19,7 @@
 //
 //	admin          one change of the list at a time
 //	  member.busy  one opening, check or closing of a disk at a time
-//	    missed.mu
+//	    missed.mu, changeNote.mu
 //	    mu         everything in memory; never held during disk calls
 package disks
 
@@ -72,7 +73,8 @@ type Options struct {
 	OnChange func(losses uint64)
 	Tell     func(text, path string) // reports an event about a disk
 
-	Now func() time.Time // default time.Now
+	Now    func() time.Time             // default time.Now
+	Medium func(dir string) disk.Medium // default disk.MediumOf
 }
 
 func (o Options) filled() Options {
@@ -90,6 +92,9 @@ func (o Options) filled() Options {
 	}
 	if o.Tell == nil {
 		o.Tell = func(string, string) {}
+	}
+	if o.Medium == nil {
+		o.Medium = disk.MediumOf
 	}
 	if o.Now == nil {
 		o.Now = time.Now
@@ -133,6 +138,7 @@ type Store struct {
 type member struct {
 	id     [16]byte
 	missed *missed
+	note   changeNote
 	wake   chan struct{} // makes its watcher look at once
 	busy   clock.Mutex
 
@@ -170,7 +176,7 @@ type opened struct {
 	stop     func() // ends the store's Run; nil: it does not run. Guarded by busy
 
 	reclaimed atomic.Bool // see Returning
-	wasLost   bool        // it had failed, or has come back after its grace time
+	changed   atomic.Bool // see MayHaveChanged
 
 	tidyAt time.Time // the earliest time of the next tidy; zero before the first. Used only by the mover
 
@@ -225,15 +231,23 @@ func (s *Store) openFirst() error {
 	dir := filepath.Join(s.o.Data, "blocks")
 	o := s.o.First
 	o.Capacity = s.initialCapacity(Setting{s.o.Data, o.Capacity})
+	identified := func(id segment.Identity) *member {
+		if s.first == nil {
+			s.first = s.newMember(entry{Store: id.Store, Setting: Setting{s.o.Data, s.o.First.Capacity}})
+		}
+		return s.first
+	}
+	o.OnNewIndex = func(id segment.Identity) { s.noteChange(identified(id)) }
 	store, err := segment.Open(dir, o)
 	if err != nil {
 		return err
 	}
-	s.first = s.newMember(entry{Store: storeID(store.Identity().Store), Setting: Setting{s.o.Data, s.o.First.Capacity}})
-	d := &opened{Store: store, member: s.first, dir: dir, fileSystem: disk.FileSystemOf(dir), lost: make(chan struct{})}
+	d := &opened{Store: store, member: identified(store.Identity()), dir: dir, fileSystem: disk.FileSystemOf(dir),
+		lost: make(chan struct{})}
 	if err := d.missed.load(store); err != nil {
 		return errors.Join(err, store.Close())
 	}
+	s.judge(d, false)
 	s.first.open, s.first.state = d, OK
 	s.measure(d)
 	return nil
@@ -329,7 +343,9 @@ func (s *Store) Failed() error {
 
 // Close syncs and closes all stores. Run must have returned.
 func (s *Store) Close() error {
-	s.closing.Store(true)
+	if !s.closing.Swap(true) {
+		_ = s.NoteLost() // the data directory may be the disk that has failed
+	}
 	var closing sync.WaitGroup
 	members := s.all()
 	errs := make([]error, len(members))

@@ -23,7 +23,6 @@ import (
 
 const (
 	freedFile = "freed" // spans that were deleted while the disk was away
-	lostFile  = "lost"  // exists if the disk was away beyond its grace time, or had failed
 	keptFile  = "kept"  // extents among them that were stored again since; only versions up to 0.5.0 write it
 
 	spanBytes = 28        // extent, first, count, sum
@@ -365,5 +364,5 @@ func (m *missed) forget(ctx context.Context, store *segment.Store) error {
 	}
 	m.runs = nil
 	m.due.Store(false)
-	return disk.RemoveSynced(filepath.Join(m.dir, lostFile))
+	return nil
 }

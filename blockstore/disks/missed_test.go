@@ -82,15 +82,17 @@ func TestReturningDiskDeletesLater(t *testing.T) {
 func TestLossOfADiskOutlastsARestart(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
+	r.fill()
 	r.o.Reclaims, r.o.Grace = true, time.Hour
 	r.reopen()
 	for _, state := range []State{Failed, Missing} { // the second one is within its grace time
 		r.lose(r.openOf(r.at(r.c)), Missing, "a test") // its grace time does not cover the other disk
 		r.lose(r.openOf(r.at(r.b)), state, "a test")
 		must(t, errors.Join(r.NoteAbsent(), r.NoteLost()))
-		if r.reopen(); r.ReturnsFromLoss() != (state == Failed) {
-			t.Errorf("%s: ReturnsFromLoss is %v", state, r.ReturnsFromLoss())
+		if r.reopen(); r.MayHaveChanged() != (state == Failed) {
+			t.Errorf("%s: MayHaveChanged is %v", state, r.MayHaveChanged())
 		}
+		must(t, r.OrderScrub(func() error { return nil }))
 		r.Returning()()
 		r.doChores(t.Context())
 	}

@@ -36,6 +36,7 @@ func (s *Store) openAt(m *member, at Setting, create bool) (*opened, error) {
 	o.Free = func() (int64, error) { return s.o.Free(at.Path) }
 	o.Log = s.log.With("disk", at.Path)
 	o.OnReplay = func(p segment.Progress) bool { return s.onReplay(m, p) }
+	o.OnNewIndex = func(segment.Identity) { s.noteChange(m) }
 	if o.Capacity = s.initialCapacity(at); d.fileSystem != s.first.open.fileSystem {
 		o.Reserve = ownReserve
 	}

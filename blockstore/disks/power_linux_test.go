@@ -85,3 +85,22 @@ func TestMissedDeletesOutlastAPowerCut(t *testing.T) {
 	cut()
 	r.lacks(len(r.all) - 1)
 }
+
+func TestChangeOfMediumOutlastsAPowerCut(t *testing.T) {
+	r, cut := rigWithPlug(t)
+	cut()
+	if r.MayHaveChanged() {
+		t.Fatal("a power cut alone asks for a scrub")
+	}
+	r.startOn(r.b, "A", "B")
+	err := r.OrderScrub(func() error { return os.ErrPermission })
+	cut()
+	if err == nil || !r.MayHaveChanged() {
+		t.Fatalf("the scrub is forgotten: %v", err)
+	}
+	must(t, r.OrderScrub(func() error { return nil }))
+	cut()
+	if r.MayHaveChanged() {
+		t.Error("the scrub begins again")
+	}
+}

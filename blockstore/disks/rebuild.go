@@ -37,5 +37,8 @@ func (i Info) Trouble(path string) string {
 	if i.Rebuilds {
 		return "disk " + path + ": " + i.Problem
 	}
+	if i.Copied {
+		return "disk " + path + " is another file system, and waits for dfsctl disk add"
+	}
 	return Describe(path, i.State)
 }

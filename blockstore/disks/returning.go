@@ -2,12 +2,7 @@ package disks
 
 import (
 	"errors"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"slices"
 
-	"dfs/blockstore/disk"
 	"dfs/net/clock"
 )
 
@@ -30,31 +25,6 @@ func (s *Store) Returning() (end func()) {
 		}
 		clock.Wake(s.chores)
 	}
-}
-
-// ReturnsFromLoss reports whether a Returning disk had failed, or was away for longer than its grace time.
-func (s *Store) ReturnsFromLoss() bool {
-	return slices.ContainsFunc(s.now.Load().usable, func(d *opened) bool {
-		return s.returning(d) && (d.wasLost || d.missed.notedLost())
-	})
-}
-
-// NoteLost lets ReturnsFromLoss know after a restart which disks are beyond their grace time now.
-func (s *Store) NoteLost() (err error) {
-	for _, m := range s.now.Load().out {
-		s.mu.Lock()
-		lost := s.repairAtLocked(m).IsZero() && (m.state == Failed || m.state != OK && !s.rebuildsLocked(m))
-		s.mu.Unlock()
-		if lost && !m.missed.notedLost() {
-			err = errors.Join(err, m.missed.add(nil), disk.Replace(m.missed.dir, lostFile, nil))
-		}
-	}
-	return err
-}
-
-func (m *missed) notedLost() bool {
-	_, err := os.Stat(filepath.Join(m.dir, lostFile))
-	return !errors.Is(err, fs.ErrNotExist)
 }
 
 func (s *Store) returning(d *opened) bool {

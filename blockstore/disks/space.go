@@ -128,6 +128,7 @@ type Info struct {
 	Shares  string // the path of an earlier disk on the same file system, or ""
 
 	Rebuilds bool // it is out of use until its index is rebuilt; Problem has the progress
+	Copied   bool // it is out of use until a person adds the copy that is in its place
 
 	Stored, Capacity int64
 	Removed          int64     // moved off it so far
@@ -148,6 +149,7 @@ func (s *Store) Disks() []Info {
 			if i.Since, i.RepairAt = m.since, s.repairAtLocked(m); m.state == "" {
 				i.State = Missing
 			}
+			i.Copied = m.problem == copied && m.rebuild == nil
 			if i.Rebuilds = s.rebuildsLocked(m); i.Rebuilds {
 				i.Problem, i.RepairAt = "its index is being rebuilt: "+m.rebuild.String(), time.Time{}
 			}

@@ -36,6 +36,7 @@ const MountWithin = 90 * time.Second
 
 const (
 	notThere = "its data is not there; it may not be mounted"
+	copied   = "its data is on another file system now"
 	noAnswer = "it does not answer"
 )
 
@@ -291,16 +292,22 @@ func Describe(path string, state State) string {
 }
 
 // takeUp opens a disk if it is there. busy is held.
+//
+// Only a start or a person opens a copy of the disk. It may still be growing, and opening would cut off its end.
 func (s *Store) takeUp(m *member) {
-	path, state, problem := s.find(m)
 	s.mu.Lock()
-	at, was := m.Setting, m.state
+	at, was, starting, added := m.Setting, m.state, m.state == "", m.reopen
 	if m.late {
 		was = ""
 	}
-	due := m.reopen || !s.o.Now().Before(m.retry)
+	due := added || !s.o.Now().Before(m.retry)
 	m.reopen = false
 	s.mu.Unlock()
+	path, state, problem := s.find(m)
+	if path != "" && !starting && !added && s.isCopied(m, path) {
+		_ = m.note.set(s.home(m.id)) // for the next start; each look tries again
+		path, state, problem = "", Missing, copied
+	}
 	if path != "" && !due {
 		return
 	}
@@ -312,12 +319,16 @@ func (s *Store) takeUp(m *member) {
 			return // the peer stops, or the disk was given up
 		} else if err != nil {
 			state, problem, retry = Failed, cause(err), s.o.Now().Add(retryIn)
+		} else {
+			s.judge(d, added)
 		}
 	}
 	s.mu.Lock()
 	if m.retry, m.rebuild = retry, nil; d == nil {
 		if was != Failed || state == Failed { // unmounting a failed disk gives it no grace time
 			m.state, m.problem = state, problem
+		} else if problem == copied || m.problem == copied {
+			m.problem = problem
 		}
 		at.Path, state = m.Path, m.state
 		late := was == "" && state == Missing && s.o.Now().Sub(m.since).Abs() < min(MountWithin, s.o.Grace)
@@ -330,7 +341,6 @@ func (s *Store) takeUp(m *member) {
 		return
 	}
 	s.placeLocked(m, path)
-	d.wasLost = s.repairAtLocked(m).IsZero()
 	m.open, m.state, m.problem, m.late = d, OK, "", false
 	s.publishLocked()
 	s.o.OnChange(s.losses.Load())

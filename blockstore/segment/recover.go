@@ -41,6 +41,7 @@ func (s *Store) recover() error {
 		return err
 	}
 	s.o.Log.Warn("segment: the index does not fit the segments and is rebuilt", "err", err)
+	s.o.OnNewIndex(s.id)
 	if err := s.index.Wipe(); err != nil {
 		return err
 	}
@@ -87,6 +88,14 @@ func (s *Store) catchUp(from, reached position, victim uint64) error {
 		s.safe = position{segment: s.active.number, offset: s.active.size}
 	}
 	return s.endReplay()
+}
+
+func (s *Store) mayHaveSegments() bool {
+	names, err := s.disk.Names()
+	return err != nil || slices.ContainsFunc(names, func(name string) bool {
+		_, is := segmentNumber(name)
+		return is
+	})
 }
 
 func (s *Store) openSegments() error {

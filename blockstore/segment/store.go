@@ -131,6 +131,10 @@ type Options struct {
 	// must not block, nor call the store.
 	OnIndex func(error)
 
+	// OnNewIndex is called before Open replaces an index that is missing, damaged, or does not fit the segments. The
+	// new one comes from lists and headers, which say nothing about the blocks. It may be nil.
+	OnNewIndex func(Identity)
+
 	// OnReplay is called about once a second while Open rebuilds the index, or takes long to update it. If it returns
 	// false, Open saves its position and fails with ErrStopped. It may be nil.
 	OnReplay func(Progress) bool
@@ -165,6 +169,9 @@ func (o Options) filled() Options {
 	}
 	if o.OnIndex == nil {
 		o.OnIndex = func(error) {}
+	}
+	if o.OnNewIndex == nil {
+		o.OnNewIndex = func(Identity) {}
 	}
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.Rand == nil {
@@ -296,7 +303,7 @@ func (s *Store) open(dir string) (err error) {
 	}
 	index := cmp.Or(s.o.Index, filepath.Join(dir, "index"))
 	if s.index = s.o.KV; s.index == nil {
-		if s.index, err = openIndex(index, s.o); err != nil {
+		if s.index, err = s.openIndex(index); err != nil {
 			return err
 		}
 	}
@@ -311,8 +318,11 @@ func (s *Store) open(dir string) (err error) {
 
 // openIndex opens the index in badger's directory. It puts a damaged index aside, because the segments contain all its
 // information.
-func openIndex(dir string, so Options) (kv.Store, error) {
-	log := so.Log
+func (s *Store) openIndex(dir string) (kv.Store, error) {
+	so, log := s.o, s.o.Log
+	if files, _ := os.ReadDir(dir); len(files) == 0 && s.mayHaveSegments() {
+		so.OnNewIndex(s.id)
+	}
 	o := badger.Options{Log: log, MemtableBytes: indexMemtable, Free: so.Free, Spare: so.Spare}
 	if so.IndexFree != nil {
 		o.Free = so.IndexFree
@@ -320,6 +330,7 @@ func openIndex(dir string, so Options) (kv.Store, error) {
 	index, err := badger.Open(dir, o)
 	if errors.Is(err, fault.Corrupt) {
 		log.Warn("segment: the index is damaged and will be rebuilt", "err", err)
+		so.OnNewIndex(s.id)
 		if _, err = badger.PutAside(dir); err == nil {
 			index, err = badger.Open(dir, o)
 		}

@@ -332,7 +332,7 @@ func (c *control) wait(ctx context.Context, q question) error {
 func (c *control) holds(ctx context.Context, q question) (ok bool, why, next string, err error) {
 	if q.Text == WaitDurable {
 		if ok, err = c.node.Durable(ctx, string(q.Path)); errors.Is(err, fault.Busy) { // as just after a join
-			return false, err.Error(), "", nil
+			return false, fault.Text(err), fault.NextStep(err), nil
 		}
 		why = string(q.Path) + " is not yet synced on the peers, machines and zones that its layout asks for"
 		return ok, why, "dfsctl status; a peer or disk that is away must come back, or be removed; " +

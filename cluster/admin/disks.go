@@ -70,6 +70,7 @@ type Disk struct {
 	RepairAt time.Time `json:"repair_at,omitzero"` // when its copies are made again, if it stays missing
 
 	Rebuilding bool `json:"rebuilding,omitempty"` // it is out of use until its index is rebuilt
+	Copied     bool `json:"copied,omitempty"`     // it is out of use until the copy in its place is added
 }
 
 // Out reports whether the disk is missing or has failed.
@@ -80,6 +81,8 @@ func (d Disk) Advice() string {
 	switch {
 	case d.Rebuilding:
 		return "wait; it returns by itself"
+	case d.Copied:
+		return "once the copy is complete: dfsctl disk add " + d.Path
 	case d.Data:
 		return "look for errors of the disk (dmesg), then start the peer again"
 	case d.State == DiskMissing:

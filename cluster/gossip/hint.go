@@ -47,6 +47,7 @@ type Report struct {
 	Waits cluster.Waits
 
 	Unverified bool // its scrub has yet to read the copies on a returned disk
+	ScrubLeft  cluster.ScrubLeft
 }
 
 // alike reports whether two reports differ only in load and free space.
@@ -161,7 +162,8 @@ func (r Report) append(b []byte) []byte {
 	b = wire.AppendBool(wire.AppendUint(wire.AppendBytes(b, others), uint64(r.Secrecy)), r.Stalled)
 	b = wire.AppendUint(wire.AppendBool(b, r.Surveying), r.Unreadable)
 	b = wire.AppendString(b, r.DiskTrouble[:min(len(r.DiskTrouble), max(0, troubleMax-len(r.Trouble)))])
-	return wire.AppendBool(append(b, byte(r.Waits)), r.Unverified)
+	b = wire.AppendBool(append(b, byte(r.Waits)), r.Unverified)
+	return wire.AppendInt(b, int64(r.ScrubLeft))
 }
 
 // fit encodes the report in at most limit bytes. It leaves out further addresses that have no room.
@@ -202,6 +204,7 @@ func decodeReport(b []byte) (Report, error) {
 	v.Secrecy = cluster.Secrecy(r.Uint())
 	v.Stalled, v.Surveying, v.Unreadable = r.Bool(), r.Bool(), r.Uint()
 	v.DiskTrouble, v.Waits, v.Unverified = r.String(troubleMax), cluster.Waits(r.Byte()), r.Bool()
+	v.ScrubLeft = cluster.ScrubLeft(r.Int())
 	if err := r.Err(); err != nil {
 		return Report{}, err
 	}

@@ -142,6 +142,7 @@ const (
 	//     WhyStarlark.
 	//   - Members record which programs they can run: the op SetAbilities of the control plane.
 	//   - Queued changes of names and sizes say when the log must refuse them: meta.Tried.
+	//   - A question about an extent can accept an earlier read of it: upkeep.Examine.Once.
 	NoSurprises uint32 = 22
 
 	Newest = NoSurprises // the highest level that this program understands

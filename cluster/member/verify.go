@@ -95,7 +95,7 @@ func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]rost
 				h.Surveying = true // its copies count, and gossip may not say yet that they are unverified
 			}
 			if hints[p.ID] = h; s.Unverified {
-				unverified = "the scrub of " + p.Name + " has yet to verify a returned disk"
+				unverified = h.ScrubLeft.Describe(p.Name)
 			}
 		})
 	}

@@ -44,7 +44,8 @@ type Hints struct {
 
 	DiskTrouble string // names a disk that is missing or has failed, while the peer goes on with its others
 
-	Waits cluster.Waits
+	Waits     cluster.Waits
+	ScrubLeft cluster.ScrubLeft // while it is Unverified
 }
 
 // Roster lists the members with the newest hints about each. The transport looks up addresses in it, and every

@@ -50,6 +50,9 @@ ready also waits for a daemon that is just starting.`,
 		if err != nil {
 			return err
 		}
+		if path == "/" && !x.json {
+			announceScrub(c, client)
+		}
 		if err := waitFor(c.Context(), client, args[0], path, d); err != nil {
 			return notRunning(client, err)
 		}
@@ -60,6 +63,15 @@ ready also waits for a daemon that is just starting.`,
 		return x.answer(c, doc, func(w io.Writer) { fmt.Fprintln(w, args[0]) })
 	}
 	return c
+}
+
+// announceScrub tells of a scrub that wait durable has to await, because it may take hours.
+func announceScrub(c *cobra.Command, client *admin.Client) {
+	ctx, cancel := context.WithTimeout(c.Context(), time.Second)
+	defer cancel()
+	if st, err := client.Status(ctx); err == nil && st.Cluster.Unverified != "" {
+		fmt.Fprintf(c.ErrOrStderr(), "waiting: %s\n", st.Cluster.Unverified)
+	}
 }
 
 // within returns a context that ends after a --timeout; 0 means for ever.

@@ -45,6 +45,16 @@ func Storing(v *cluster.View) (n int) {
 	return n
 }
 
+// UnverifiedDisk names a member with a disk that may have changed, and that no scrub has read since, or returns "".
+func UnverifiedDisk(members cluster.View, hints map[cluster.PeerID]roster.Hints) string {
+	for _, p := range members.Peers {
+		if h := hints[p.ID]; p.Seen != cluster.Dead && h.Unverified {
+			return h.ScrubLeft.Describe(p.Name)
+		}
+	}
+	return ""
+}
+
 // ignoreNotExist ignores the error for a name that was removed while it was being examined.
 func ignoreNotExist(err error) error {
 	if fault.KindOf(err) == fault.NotExist {

@@ -107,7 +107,7 @@ func (c Drive) durability(v *meta.Image) *durability {
 	}
 	return &durability{Drive: c, v: v, members: members, judge: placement.JudgeOf(members).WithAbsent(),
 		hints: c.Roster.AllHints(), inlined: map[placement.Goal]bool{}, hasLog: map[cluster.PeerID]bool{},
-		unsynced: inoList{after: v.UnsyncedInos}, missed: missed, safe: map[placing]bool{}}
+		unsynced: inoList{after: v.UnsyncedInos}, missed: missed, safe: map[placing]bool{}, known: verified{once: true}}
 }
 
 // logged reports whether enough peers have the log up to d.v. It waits for those that are present. If that wait fails,

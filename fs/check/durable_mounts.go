@@ -21,8 +21,12 @@ const recallPause = 10 * time.Millisecond
 type Resolver func(ctx context.Context, path string, fn func(*meta.Image, meta.Inode) error) error
 
 // DurableAt is Durable for a path, after the reachable mounts have sent their changes. It returns fault.Busy with the
-// reason if one of them cannot do that yet.
+// reason if one of them cannot do that yet, or if the whole drive waits for a scrub.
 func (c Drive) DurableAt(ctx context.Context, f *drive.Flushes, path string, at Resolver) (ok bool, err error) {
+	if scrub := UnverifiedDisk(c.Roster.View(), c.Roster.AllHints()); path == "/" && scrub != "" {
+		return false, fault.Advise(fault.New("the whole drive", fault.Busy, "%s", scrub),
+			"wait for the scrub with --timeout 0; or name a folder, whose copies are then read at once")
+	}
 	c.CatchUp(ctx)
 	failed, err := f.LogJournals(ctx)
 	if err != nil {

@@ -31,6 +31,7 @@ type holder interface {
 type verified struct {
 	young, old map[replica]blockset.Set // old is dropped when young is full
 	bytes      int                      // of young
+	once       bool                     // see upkeep.Examine
 }
 
 // lacking returns the blocks of s that are missing or rotten on a peer. Such a result always comes from a new answer,
@@ -43,7 +44,7 @@ func (v *verified) lacking(
 	}
 	r := replica{p, s.Extent}
 	v.forget(r)
-	has, err := h.Holds(ctx, p, upkeep.Examine{Extent: s.Extent, Quick: quick})
+	has, err := h.Holds(ctx, p, upkeep.Examine{Extent: s.Extent, Quick: quick, Once: v.once})
 	if err != nil {
 		return nil, err
 	}

@@ -145,6 +145,16 @@ func (h *Healer) Suspects(id blockstore.ID) bool {
 	return h.suspects[id] != nil || h.overflow.marked.needsRead(id)
 }
 
+// Rotten returns the blocks of a rotten extent that were bad at the last try, unless it was reported again since.
+func (h *Healer) Rotten(id blockstore.ID) blockset.Set {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if s := h.suspects[id]; s != nil && s.rotten {
+		return s.lacked
+	}
+	return nil
+}
+
 // Lost returns the blocks of an extent that were bad everywhere at two tries, at least so far apart.
 func (h *Healer) Lost(id blockstore.ID, apart time.Duration) blockset.Set {
 	h.mu.Lock()

@@ -94,6 +94,9 @@ func (u *Upkeep) reclaim(ctx context.Context) error {
 		if err := errors.Join(u.Blocks.NoteLost(), u.verifyReturned()); err != nil {
 			u.Log.Warn("cannot note whether a returned disk is verified", "err", err)
 		}
+		if !u.Unverified() && u.Healer.Health().Waiting == 0 {
+			u.sound.forget()
+		}
 		if len(u.Blocks.Disks()) == 1 {
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
+	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/clock"
 	"dfs/net/cluster"
@@ -23,6 +24,7 @@ const (
 type Examine struct {
 	Extent blockstore.ID
 	Quick  bool // do not read the blocks, unless the peer suspects them
+	Once   bool // an earlier read of the same disk is enough; needs level.NoSurprises
 }
 
 // Examined is its answer.
@@ -35,6 +37,9 @@ func (m *Examine) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) 
 func (m *Examine) fields(f *wire.Fields) {
 	wire.Fixed(f, m.Extent[:])
 	wire.Bools(f, &m.Quick)
+	if f.More(m.Once) {
+		wire.Bools(f, &m.Once)
+	}
 }
 
 func (*Examined) Kind() wire.Kind          { return KindExamine }
@@ -64,14 +69,22 @@ func (u *Upkeep) examineHere(ctx context.Context, m Examine) (*Examined, error) 
 	if u.Started.Load() && u.Pool.Awaits(m.Extent, u.ID.ID()) {
 		u.storing.inARow.Store(0) // see Hurry
 	}
-	if m.Quick && !u.Healer.Suspects(m.Extent) {
+	changes := u.changes.Load()
+	believed := m.Quick || (m.Once && u.sound.has(m.Extent, changes))
+	if believed && !u.Healer.Suspects(m.Extent) {
 		live, err := u.Blocks.Live(ctx, m.Extent)
 		return &Examined{Live: live}, err
+	}
+	if bad := u.Healer.Rotten(m.Extent); m.Once && len(bad) > 0 {
+		live, err := u.Blocks.Live(ctx, m.Extent)
+		return &Examined{live, bad}, err
 	}
 	u.Scrubber.GiveWay()
 	c, err := u.Blocks.Examine(ctx, m.Extent)
 	if c.Bad.Len() > 0 {
 		u.Healer.Suspect(m.Extent, 0) // that read may have used checksums in memory and missed the damage
+	} else if m.Once && err == nil && len(c.Live) > 0 {
+		u.sound.add(m.Extent, changes)
 	}
 	return &Examined{c.Live, c.Bad}, err
 }
@@ -94,6 +107,7 @@ func (u *Upkeep) askStore(ctx context.Context, p cluster.PeerID, m Examine) (*Ex
 	if _, ok := u.Roster.Member(p); !ok {
 		return &Examined{}, nil // the replicas of a former member are gone
 	}
+	m.Once = m.Once && u.Store.Machine.Level() >= level.NoSurprises
 	var reply Examined
 	if err := u.callPatiently(ctx, p, &m, &reply); err != nil {
 		return nil, fault.Because("examine", fault.Unreachable, err)

@@ -101,7 +101,7 @@ func (u *Upkeep) ServeStanding(_ context.Context, _ cluster.PeerID, _ wire.Kind,
 func (u *Upkeep) standingHere() member.Standing {
 	s := member.Standing{Surveying: u.Claims.Surveying(), DiskTrouble: u.DiskTrouble(), Copying: u.Copying(),
 		Leaving: u.Verification(u.ID.ID().String())}
-	s.Unverified = u.Unverified.Load()
+	s.Unverified = u.Unverified()
 	h := u.Healer.Health() // includes the findings of a survey that had ended
 	s.Bad, s.Damaged = uint64(h.Waiting), uint64(h.Damaged)
 	if s.Unverified { // versions up to 0.5.0 know only this reason to keep an absent member

@@ -94,7 +94,9 @@ type Upkeep struct {
 	storing   storing     // used only by run, except for inARow
 	looked    bool        // used only by run: a stopped block store is being read completely
 
-	Unverified atomic.Bool // unverifiedFile exists, or could not be written
+	scrubOwed atomic.Bool // unverifiedFile exists, or could not be written
+	scrubPace scrubPace
+	sound     soundExtents
 
 	changed    atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
 	changes    atomic.Uint64 // counts the calls of disksChanged
@@ -109,8 +111,9 @@ type Upkeep struct {
 func Open(p Parts, o disks.Options) (_ *Upkeep, err error) {
 	u := &Upkeep{Parts: p, tellers: newBadReplicaReports()}
 	u.Leftovers.u = u
-	_, unverified := u.loadUnverified()
-	u.Unverified.Store(unverified)
+	owed, unverified := u.loadUnverified()
+	u.scrubPace.passes.Store(owed.passes)
+	u.scrubOwed.Store(unverified)
 	u.Burst = u.newBurst()
 	u.Claims = u.newClaims() // first, because the store reports its disks while it opens
 	u.Claims.Survey()

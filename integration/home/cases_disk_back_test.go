@@ -132,17 +132,12 @@ func TestReturnedDiskServesBeforeItIsVerified(t *testing.T) {
 		plugIn := c.unplug()
 		c.other.Stop()
 		c.scrubNAS("pause")
-		var reads atomic.Int64
-		end := c.nas.FurtherDisk().OnRequest(func(call disk.Call) error {
-			if call.Op == disk.OpRead {
-				reads.Add(1)
-			}
-			return nil
+		reads := c.readsDuring(func() {
+			plugIn()
+			time.Sleep(30 * time.Second)
 		})
-		plugIn()
-		time.Sleep(30 * time.Second)
-		if end(); reads.Load() > 10 {
-			c.Failf("the disk was read %d times", reads.Load())
+		if reads > 10 {
+			c.Failf("the disk was read %d times", reads)
 		}
 		c.checkSaved(c.nas)
 
@@ -152,6 +147,20 @@ func TestReturnedDiskServesBeforeItIsVerified(t *testing.T) {
 		c.wantOtherKept()
 		c.removeOtherAfterScrub()
 	})
+}
+
+// readsDuring counts the reads of the further disk.
+func (c diskCase) readsDuring(fn func()) int64 {
+	var reads atomic.Int64
+	end := c.nas.FurtherDisk().OnRequest(func(call disk.Call) error {
+		if call.Op == disk.OpRead {
+			reads.Add(1)
+		}
+		return nil
+	})
+	defer end()
+	fn()
+	return reads.Load()
 }
 
 func (c diskCase) scrubNAS(verb string) {
@@ -243,11 +252,70 @@ func TestNobodyVouchesForAnUnreadDisk(t *testing.T) {
 		c.nas.Stop()
 		c.nas.Start()
 		wantNamed()
-		c.until("the drive is durable without the scrub", func() bool { return durable(c.a, "/") })
+		c.until("the file is durable without the scrub", func() bool { return durable(c.a, "/rotten") })
 		if found := c.fsck(); found.Bad > 0 {
 			c.Failf("a rotten copy counted as durable: %+v", found)
 		}
 		c.scrubNAS("start")
 		c.awaitHealth()
+	})
+}
+
+func TestWaitDurableReadsAnUnverifiedDiskOnce(t *testing.T) {
+	runDiskCase(t, false, func(c diskCase) {
+		c.scrubNAS("pause")
+		c.unplug()()
+		time.Sleep(30 * time.Second)
+		waitForFilm := func() { c.Must(unless(durable(c.other, "/film") && durable(c.nas, "/film"))) }
+		waitForAll := func() {
+			err := c.other.Ctl(func(ctx context.Context, n *node.Node) error {
+				_, err := n.Durable(ctx, "/")
+				return err
+			})
+			if !errors.Is(err, fault.Busy) || !strings.Contains(err.Error(), "paused: dfsctl scrub start") {
+				c.Failf("wait durable on the whole drive: %v", err)
+			}
+		}
+		all, first, second := c.readsDuring(waitForAll), c.readsDuring(waitForFilm), c.readsDuring(waitForFilm)
+		if all > 0 || first == 0 || second > 0 {
+			c.Failf("%d reads for the drive; %d and then %d for a file", all, first, second)
+		}
+		c.unplug()()
+		time.Sleep(30 * time.Second)
+		if c.readsDuring(waitForFilm) == 0 {
+			c.Failf("a read from before the disk's absence counts")
+		}
+		c.scrubNAS("start")
+		c.until("the drive is durable", func() bool { return durable(c.other, "/") })
+	})
+}
+
+// The maps never stop naming shards, so nothing but the opening of the disk can ask for the scrub.
+func TestDiskThatIsAddedAgainIsScrubbed(t *testing.T) {
+	testenv.NeedAll(t, "it converts a file to stripes")
+	runDiskCase(t, true, func(c diskCase) {
+		c.join(server)
+		c.Must(c.a.Use(func(d Mount) error { return d.Mkdir("/wide") }))
+		c.save(c.a, "/wide/film", diskBytes)
+		c.until("the film is in stripes", func() bool {
+			c.convertToStripes("/wide")
+			return len(extentsOf(c.a, "/wide/film")[0].Replicas) != 2
+		})
+		c.awaitHealth()
+		plugIn := c.nas.UnplugDisk()
+		time.Sleep(4 * diskGrace)
+		at := admin.DiskAsk{Path: c.nas.disk(), Bytes: 1 << 30, ForceLost: true}
+		ask(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.RemoveDisk(ctx, at) })
+		rotten := false
+		for _, e := range extentsOf(c.a, "/wide/film") {
+			rotten = c.nas.Rot(e.ID[:16]) || rotten // the shards of a stripe begin alike
+		}
+		c.Must(unless(rotten))
+		plugIn()
+		ask(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.AddDisk(ctx, at) })
+		c.awaitHealth()
+		if found := c.fsck(); found.Bad > 0 {
+			c.Failf("the drive was healthy with rotten shards: %+v", found)
+		}
 	})
 }

@@ -46,7 +46,8 @@ func (o *Observer) ServeDisks(_ context.Context, _ cluster.PeerID, _ wire.Kind, 
 func DiskOf(i disks.Info) admin.Disk {
 	return admin.Disk{ID: i.ID, Path: i.Path, Data: i.First, State: string(i.State), Problem: i.Problem,
 		Shares: i.Shares, StoredBytes: i.Stored, CapacityBytes: i.Capacity, LimitBytes: i.Limit,
-		MovedBytes: i.Removed, Since: i.Since.UTC(), RepairAt: i.RepairAt.UTC(), Rebuilding: i.Rebuilds}
+		MovedBytes: i.Removed, Since: i.Since.UTC(), RepairAt: i.RepairAt.UTC(), Rebuilding: i.Rebuilds,
+		Copied: i.Copied}
 }
 
 func (o *Observer) disksHere() (all []admin.Disk) {

@@ -57,7 +57,7 @@ func exposureOf(s *drive.Store, members cluster.View, hints map[cluster.PeerID]r
 	if names := Surveying(members, hints); e.doubt == "" && len(names) > 0 {
 		e.doubt = names[0] + " has not checked its copies yet"
 	}
-	e.doubt = cmp.Or(e.doubt, unverifiedDisk(members, hints))
+	e.doubt = cmp.Or(e.doubt, check.UnverifiedDisk(members, hints))
 	v := s.Image(0)
 	defer v.Close()
 	x, err := s.Census.Exposure(v, sure, maybe)
@@ -120,16 +120,6 @@ func Surveying(members cluster.View, hints map[cluster.PeerID]roster.Hints) (nam
 		}
 	}
 	return names
-}
-
-// unverifiedDisk names a member with a returned disk that nobody has read, or returns "".
-func unverifiedDisk(members cluster.View, hints map[cluster.PeerID]roster.Hints) string {
-	for _, p := range members.Peers {
-		if p.Seen != cluster.Dead && hints[p.ID].Unverified {
-			return "the scrub of " + p.Name + " has yet to verify a returned disk"
-		}
-	}
-	return ""
 }
 
 // headline describes the data that cannot be read now, or returns "".

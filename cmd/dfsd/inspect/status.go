@@ -180,8 +180,9 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	degrade := func(problem string) {
 		s.Cluster.Health, s.Cluster.Reason = admin.Degraded, strings.TrimPrefix(s.Cluster.Reason+"; "+problem, "; ")
 	}
-	if problem := unverifiedDisk(v, hints); problem != "" {
-		degrade(problem)
+	s.Cluster.Unverified = check.UnverifiedDisk(v, hints)
+	if s.Cluster.Unverified != "" {
+		degrade(s.Cluster.Unverified)
 	}
 	if problem := o.Mounted.HiddenFiles(); problem != "" {
 		degrade(problem)

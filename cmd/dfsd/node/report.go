@@ -28,12 +28,12 @@ func (n *Node) measure() roster.Hints {
 	away := n.upkeep.DiskTrouble() // also before the measurement, which may lack a disk that is just coming back
 	stored, capacity, reserve := n.upkeep.Blocks.Measure()
 	surveying := n.upkeep.Claims.Surveying() // before the healer, which gets what the survey finds
-	unverified := n.upkeep.Unverified.Load() // after the survey, whose end may set it
+	unverified := n.upkeep.Unverified()      // after the survey, whose end may set it
 	health := n.upkeep.Healer.Health()
 	return roster.Hints{Stored: stored, Capacity: capacity, Reserve: reserve, Bad: uint64(health.Waiting),
 		Damaged: uint64(health.Damaged), Unreadable: health.UnreadableBytes, Surveying: surveying,
 		Work: n.plane.Worker.Work(), Secrecy: n.secrecy(), DiskTrouble: cmp.Or(n.upkeep.DiskTrouble(), away),
-		Waits: n.waits(), Unverified: unverified}
+		Waits: n.waits(), Unverified: unverified, ScrubLeft: n.upkeep.ScrubLeft()}
 }
 
 // waits returns the things that wait for room on this peer.

@@ -57,7 +57,7 @@ func (a *archive) awaitDisks() {
 }
 
 // onlyUnverified matches the reason of a drive that lacks only the scrub, which has a step of its own.
-var onlyUnverified = regexp.MustCompile(`^the scrub of \S+ has yet to verify a returned disk$`)
+var onlyUnverified = regexp.MustCompile(`^the scrub of \S+ has yet to verify a returned disk[^;]*$`)
 
 func (a *archive) awaitHealth() bool {
 	return a.until("a healthy drive", func() bool {

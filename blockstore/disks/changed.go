@@ -1,0 +1,158 @@
+package disks
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+
+	"dfs/blockstore/disk"
+	"dfs/net/clock"
+)
+
+// These files are in the home of a disk.
+const (
+	changedFile = "lost"        // exists if the disk may have changed, and no scrub has been ordered for that yet
+	mediumFile  = "medium.json" // the disk.Medium of its last opening
+)
+
+// changeNote says that a disk may have changed. It outlasts a restart, unless the data directory is full or has failed.
+type changeNote struct {
+	mu      clock.Mutex
+	unsaved bool
+}
+
+// set notes a change of the disk with a home.
+func (n *changeNote) set(home string) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if _, err := os.Stat(filepath.Join(home, changedFile)); err == nil {
+		return nil
+	}
+	err := disk.MkdirAll(home)
+	if err == nil {
+		err = disk.Replace(home, changedFile, nil)
+	}
+	n.unsaved = err != nil
+	return err
+}
+
+func (n *changeNote) isSet(home string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	_, err := os.Stat(filepath.Join(home, changedFile))
+	return n.unsaved || !errors.Is(err, fs.ErrNotExist)
+}
+
+// noteChange records a reason for judge, and reports whether that is durable. The disk must open all the same.
+func (s *Store) noteChange(m *member) bool {
+	err := m.note.set(s.home(m.id))
+	if err != nil {
+		s.log.Warn("cannot note that a disk needs a scrub", "err", err)
+	}
+	return err == nil
+}
+
+// NoteLost records the disks that have failed or are beyond their grace time, because a restart would forget that.
+func (s *Store) NoteLost() (err error) {
+	for _, m := range s.all() {
+		if s.isLost(m) {
+			err = errors.Join(err, m.note.set(s.home(m.id)), s.NoteAbsent())
+		}
+	}
+	return err
+}
+
+// isLost reports whether a disk has failed, or is away beyond its grace time.
+func (s *Store) isLost(m *member) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case m.dropped:
+		return false
+	case m.state == Missing, m.state == "" && s.begun.Load():
+		return s.repairAtLocked(m).IsZero()
+	}
+	return m.state == Failed || (m.open != nil && m.open.Failed() != nil)
+}
+
+// judge decides whether a disk that was just opened may have changed. added says that a person has named it. Its note
+// is set already if it has needed a new index, or was lost before a restart.
+func (s *Store) judge(d *opened, added bool) {
+	home := s.home(d.id)
+	known, now := s.knownMedium(d.member), s.o.Medium(d.dir)
+	noted := true
+	switch {
+	case d.Usage().Live == 0:
+		_ = s.forgetChange(d) // a note that stays costs only a scrub
+	case added, s.isLost(d.member), now.NewDevices(known) > 0, d.note.isSet(home):
+		s.log.Info("a disk may have changed, and is unverified until a scrub has read it", "dir", d.dir)
+		d.changed.Store(true)
+		noted = s.noteChange(d.member)
+	}
+	now = now.Completed(known)
+	if !noted || reflect.DeepEqual(now, known) {
+		return
+	}
+	if err := saveMedium(home, now); err != nil {
+		s.log.Warn("cannot record the medium of a disk", "dir", d.dir, "err", err)
+	}
+}
+
+// knownMedium returns zero if the record is absent or damaged.
+func (s *Store) knownMedium(m *member) (known disk.Medium) {
+	text, err := os.ReadFile(filepath.Join(s.home(m.id), mediumFile))
+	if err != nil || json.Unmarshal(text, &known) != nil {
+		return disk.Medium{}
+	}
+	return known
+}
+
+func saveMedium(home string, m disk.Medium) error {
+	text, err := json.Marshal(m)
+	if err = errors.Join(err, disk.MkdirAll(home)); err != nil {
+		return err
+	}
+	return disk.Replace(home, mediumFile, text)
+}
+
+// isCopied reports whether the store of m in path is on another file system than at its last opening.
+func (s *Store) isCopied(m *member, path string) bool {
+	return s.o.Medium(filepath.Join(path, Folder)).OtherFileSystem(s.knownMedium(m))
+}
+
+// MayHaveChanged reports whether a disk in use waits for OrderScrub.
+func (s *Store) MayHaveChanged() bool {
+	return slices.ContainsFunc(s.now.Load().usable, func(d *opened) bool { return d.changed.Load() })
+}
+
+// OrderScrub calls order for each disk in use that may have changed. Once that succeeds, it is the caller's duty to
+// have the disk read, also after a restart.
+func (s *Store) OrderScrub(order func() error) error {
+	for _, d := range s.now.Load().usable {
+		if !d.changed.Load() {
+			continue
+		}
+		if err := order(); err != nil {
+			return err
+		}
+		if err := s.forgetChange(d); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Store) forgetChange(d *opened) error {
+	d.note.mu.Lock()
+	defer d.note.mu.Unlock()
+	if clock.Closed(d.lost) { // the note may have a new reason
+		return nil
+	}
+	d.note.unsaved = false
+	d.changed.Store(false)
+	return disk.RemoveSynced(filepath.Join(s.home(d.id), changedFile))
+}

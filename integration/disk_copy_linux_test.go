@@ -1,0 +1,59 @@
+package integration
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/admin"
+	"dfs/integration/harness"
+)
+
+// A new disk is mounted in the place of a failed one, and gets a slow copy while the peer runs.
+func TestCopyOfADiskWaitsToBeAdded(t *testing.T) {
+	s, fresh := newShelf(t, 1), harness.NewLoopDisk(t, "ext4", 1<<30)
+	s.write(30)
+	s.b.Cut(t)
+	s.await(s.b, admin.DiskFailed)
+	s.b.Unplug(t)
+	fresh.Unplug(t)
+	s.b.Dir, fresh.Dir = fresh.Dir, s.b.Dir
+	s.b.Plug(t)
+	fresh.Plug(t)
+	harness.Shell(t, s.b.Dir, `cp -a dfs-blocks "$0" && truncate -s 1500000 "$0"/dfs-blocks/*.seg`, fresh.Dir)
+	eventually(t, "status to name the command", func() error {
+		if out, _ := s.nas.Ctl("status"); !strings.Contains(out, "complete: dfsctl disk add "+fresh.Dir) {
+			return fmt.Errorf("%s", out)
+		}
+		return nil
+	})
+	s.ctl(6, "status")
+	harness.Shell(t, s.b.Dir, `for f in dfs-blocks/*.seg; do tail -c +1500001 $f >> "$0"/$f; done`, fresh.Dir)
+	s.ctl(0, "scrub", "pause")
+	s.ctl(0, "disk", "add", fresh.Dir)
+	s.check(s.nas.Mount)
+	if out := s.ctl(5, "wait", "durable", s.nas.Mount, "--timeout", "3s"); !strings.Contains(out, "paused") {
+		t.Error("wait durable does not name the pause")
+	}
+	s.ctl(0, "scrub", "start")
+	s.ctl(0, "wait", "durable", s.nas.Mount)
+	s.WaitHealthy()
+}
+
+func TestFileSystemIsKnownOnAnotherDevice(t *testing.T) {
+	harness.Together(t)
+	for _, kind := range []string{"ext4", "xfs", "btrfs"} {
+		t.Run(kind, func(t *testing.T) {
+			d := harness.NewLoopDisk(t, kind, 400<<20)
+			before := disk.MediumOf(d.Dir)
+			d.Unplug(t)
+			other := harness.NewLoopDisk(t, kind, 400<<20) // it takes the free loop device
+			d.Plug(t)
+			same, another := disk.MediumOf(d.Dir), disk.MediumOf(other.Dir)
+			if same.OtherFileSystem(before) || !another.OtherFileSystem(before) {
+				t.Errorf("%+v became %+v; another one is %+v", before, same, another)
+			}
+		})
+	}
+}
