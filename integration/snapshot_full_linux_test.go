@@ -31,7 +31,8 @@ func TestSnapshotsOnFullDisks(t *testing.T) {
 	alerted := func(text string) {
 		until(t, "an event says: "+text, func() bool {
 			out, _ := c.Peer(2).Ctl("events")
-			return strings.Contains(out, text+"; next: dfsctl snapshot list, and dfsctl snapshot remove")
+			return strings.Contains(out,
+				text+"; next: delete files, then dfsctl trash empty, then dfsctl snapshot remove")
 		})
 	}
 	b.must(os.Mkdir(p.Path("photos"), 0o755), os.Mkdir(p.Path("letters"), 0o755))

@@ -102,6 +102,7 @@ type ClusterStatus struct {
 	NextFailure string `json:"next_failure,omitempty"` // the effect of one more failed peer
 	// for people: the data that no peer can supply now, with the command that lists it. Reason begins with it, too
 	Unreadable   string `json:"unreadable,omitempty"`
+	Full         bool   `json:"full,omitempty"`        // writes or new names have no room; see Note
 	Unverified   string `json:"unverified,omitempty"`  // for people: the scrub that a disk waits for
 	Note         string `json:"note,omitempty"`        // for people: a risk that no repair can remove
 	VoteAdvice   string `json:"vote_advice,omitempty"` // for people: the command that lets the drive survive more

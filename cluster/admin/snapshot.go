@@ -56,6 +56,7 @@ type SnapshotsDeleted struct {
 	Snapshots  []Snapshot `json:"snapshots"`
 	DryRun     bool       `json:"dry_run"`
 	FreedBytes *int64     `json:"freed_bytes,omitempty"` // only in a dry run; without copies
+	TrashBytes int64      `json:"trash_bytes,omitempty"` // the part of FreedBytes that is in the trash
 }
 
 // SnapshotSchedule is the schedule of a directory.

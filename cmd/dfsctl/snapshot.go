@@ -185,6 +185,10 @@ Snapshots share their data, so several together may free more than the sum of ea
 			what := cli.Count(len(doc.Snapshots), "snapshot") + " of " + p.shown(admin.Path(p.path))
 			if doc.FreedBytes != nil {
 				fmt.Fprintf(w, "deleting %s would free %s, copies not counted\n", what, cluster.Bytes(*doc.FreedBytes))
+				if doc.TrashBytes > 0 {
+					fmt.Fprintf(w, "%s of that is in the trash, which gives way when writes need the room\n",
+						cluster.Bytes(doc.TrashBytes))
+				}
 			} else {
 				fmt.Fprintf(w, "deleted %s; the space comes back in the background\n", what)
 			}
@@ -258,13 +262,16 @@ func scheduleText(w io.Writer, p drivePath, s admin.SnapshotSchedule) {
 }
 
 // snapshotsText prints the line of the status about snapshots, if there are any.
-func snapshotsText(w io.Writer, s admin.SnapshotStatus) {
+func snapshotsText(w io.Writer, s admin.SnapshotStatus, inTrash int64) {
 	if s.Count+s.Schedules == 0 {
 		return
 	}
 	parts := []string{cli.Count(s.Count, "snapshot")}
 	if s.HeldBytes != nil && s.Count > 0 {
 		parts[0] += ", holding " + cluster.Bytes(*s.HeldBytes) + " of earlier data"
+		if inTrash > 0 {
+			parts[0] += ", files in the trash not counted"
+		}
 	}
 	if s.Schedules > 0 {
 		parts = append(parts, cli.Count(s.Schedules, "schedule"))

@@ -87,7 +87,7 @@ func statusText(w io.Writer, st admin.Status) {
 		fmt.Fprintln(w, lost)
 		reason = strings.TrimPrefix(strings.TrimPrefix(reason, lost), "; ")
 	}
-	fmt.Fprintf(w, "%s is %s", st.Cluster.Name, st.Cluster.Health)
+	fmt.Fprintf(w, "%s is %s", st.Cluster.Name, conditionText(st.Cluster))
 	if reason != "" {
 		fmt.Fprintf(w, ": %s", reason)
 	}
@@ -179,7 +179,18 @@ func statusText(w io.Writer, st admin.Status) {
 	default:
 		fmt.Fprintln(w, "; disks are encrypted")
 	}
-	snapshotsText(w, st.Snapshots)
+	snapshotsText(w, st.Snapshots, st.Trash.Bytes)
+}
+
+// conditionText adds to the health whether the drive is full. That alone puts no stored data at risk.
+func conditionText(c admin.ClusterStatus) string {
+	switch {
+	case !c.Full:
+		return c.Health
+	case c.Health == admin.Healthy:
+		return "full, but otherwise healthy"
+	}
+	return "full and " + c.Health
 }
 
 func peersText(w io.Writer, st admin.Status) {

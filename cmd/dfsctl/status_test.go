@@ -19,3 +19,14 @@ func TestStatusPromisesNoImpossibleRepair(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstLineTellsOfAFullDrive(t *testing.T) {
+	for _, health := range []string{admin.Healthy, admin.Degraded} {
+		var out strings.Builder
+		statusText(&out, admin.Status{Cluster: admin.ClusterStatus{Name: "otter", Health: health, Full: true}})
+		first, _, _ := strings.Cut(out.String(), "\n")
+		if !strings.HasPrefix(first, "otter is full") || !strings.Contains(first, health) {
+			t.Error(first)
+		}
+	}
+}

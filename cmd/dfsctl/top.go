@@ -117,7 +117,7 @@ func workOf(c *cobra.Command) (queue control.RunQueue, tasks control.Tasks, err 
 
 func topText(w io.Writer, doc topDoc) {
 	st := doc.Status
-	fmt.Fprintf(w, "%s is %s", st.Cluster.Name, st.Cluster.Health)
+	fmt.Fprintf(w, "%s is %s", st.Cluster.Name, conditionText(st.Cluster))
 	if st.Cluster.Reason != "" {
 		fmt.Fprintf(w, ": %s", st.Cluster.Reason)
 	}

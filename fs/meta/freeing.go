@@ -15,6 +15,7 @@ import (
 // shared extents that it has met.
 type Freeing struct {
 	Bytes map[cluster.PeerID]int64
+	Size  int64 // of the freed blocks, without copies and parity
 	// Missing has the data that repair would still have to copy, after a call of CountMissing.
 	Missing []placement.Missing
 
@@ -184,12 +185,14 @@ func (f *Freeing) release(rec record) error {
 			return err
 		}
 		if rec.striped() {
+			f.Size += int64(blocks) * blockstore.Size
 			return f.leaveShard(rec.Span.Extent, blocks)
 		}
 		bytes := int64(blocks) * blockstore.Size
 		f.Bytes[p] += bytes
 		most = max(most, bytes)
 	}
+	f.Size += most
 	f.spare(bucketKey(rec.goal, rec.Location.Peers), most)
 	return nil
 }

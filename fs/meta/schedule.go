@@ -84,7 +84,7 @@ func ParseRetention(text string) (r Retention, err error) {
 type Schedule struct {
 	Dir  Ino
 	Path string // of Dir when the schedule was set
-	Time Time   // and that moment
+	Time Time   // and that moment; or the end of a period whose snapshot a person has removed
 	Keep Retention
 	// Yields lets a full drive delete the scheduled snapshots of Dir, except the newest. Since level.OnlyCopy.
 	Yields bool `json:",omitempty"`

@@ -43,6 +43,16 @@ func due(keep meta.Retention, last, now meta.Time) bool {
 	return false
 }
 
+// nextPeriod returns the time at which the next snapshot is due after one that is taken now. keep is not zero.
+func nextPeriod(keep meta.Retention, now meta.Time) meta.Time {
+	const hour = meta.Time(time.Hour) // every period begins with one
+	next := now - now%hour + hour
+	for !due(keep, now, next) {
+		next += hour
+	}
+	return next
+}
+
 // expired returns the snapshots that are not kept. Kept are the newest one, and the first one of each of the last
 // periods. A clock that has jumped may visit a period several times. Then two rules apply, and either keeps a snapshot:
 // one counts each visit as a period, the other only different periods.

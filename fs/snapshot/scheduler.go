@@ -99,7 +99,32 @@ func Gone(v *meta.Image, dir meta.Ino) (bool, error) {
 }
 
 func (p *plan) due(now time.Time) bool {
-	return len(p.taken) == 0 || due(p.Keep, p.taken[len(p.taken)-1].Time, meta.Time(now.UnixNano()))
+	at := meta.Time(now.UnixNano())
+	if p.Time > at && p.Time == nextPeriod(p.Keep, at) { // see Remove; any other future time comes from a wrong clock
+		return false
+	}
+	return len(p.taken) == 0 || due(p.Keep, p.taken[len(p.taken)-1].Time, at)
+}
+
+// Remove is Drop for a person. If s is the snapshot of the present period, its schedule rests until the next one,
+// because a replacement would keep the files that the person is about to delete.
+func (t *Taker) Remove(ctx context.Context, s meta.Snapshot, now time.Time) error {
+	var schedules []meta.Schedule
+	err := t.read(func(v *meta.Image) (err error) {
+		schedules, err = v.Schedules()
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	at := meta.Time(now.UnixNano())
+	for _, op := range schedules {
+		if s.Scheduled && op.Dir == s.Dir && !due(op.Keep, s.Time, at) {
+			op.Time = nextPeriod(op.Keep, at)
+			_, _ = t.Apply(ctx, op) // the removal must work even so, as when the directory is gone
+		}
+	}
+	return t.Drop(ctx, s)
 }
 
 // overdue reports whether p should have taken a snapshot a while ago.

@@ -291,3 +291,23 @@ func TestAPeerThatIsAwayIsNotExpected(t *testing.T) {
 		t.Errorf("an event names %q", got)
 	}
 }
+
+func TestRemovedSnapshotIsNotReplacedInItsPeriod(t *testing.T) {
+	r := newRig(t)
+	r.schedule(meta.Root, "daily=7,monthly=2")
+	r.run(time.Second, time.Second)
+	r.must(r.Taker.Remove(r.Context(), r.snapshots()[0], r.now))
+	r.begin() // a new leader
+	r.run(13*time.Hour, time.Hour)
+	r.want("")
+	if r.totals().Overdue > 0 {
+		t.Error("the schedule is overdue")
+	}
+	r.run(time.Hour, time.Hour)
+	r.want("2026-01-15T00-20-01Z")
+
+	r.now = r.now.Add(day) // the removal of an older one delays nothing
+	r.must(r.Taker.Remove(r.Context(), r.snapshots()[0], r.now))
+	r.run(time.Second, time.Second)
+	r.want("2026-01-16T00-20-02Z")
+}

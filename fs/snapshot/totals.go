@@ -125,6 +125,3 @@ func (c *Counter) Totals(now time.Time) (t Totals, err error) {
 	}
 	return t, err
 }
-
-// Unneeded returns the bytes that are kept for snapshots, although none needs them any more. They are freed soon.
-func Unneeded(v *meta.Image) (int64, error) { return v.Held([]meta.Snapshot{{}}) } // no snapshot has the number 0

@@ -75,8 +75,18 @@ func (a *Alarm) step(ctx context.Context) (job.Result, error) {
 	return job.Fruitless, err // during a repair, a step reads all shared blocks
 }
 
-// Note returns the text of the alert that concerns writes now, or "".
+// Full reports whether new names or an extent with the root's layout have no room, even if the trash gives way.
+func (s *Size) Full(v *meta.Image, members cluster.View, cramped bool) bool {
+	root, err := v.Stat(meta.Root)
+	oneExtent := func(*cluster.Peer) int64 { return extentBytes }
+	return cramped || (err == nil && full(s.AsFree(members, v), root.Layout, oneExtent))
+}
+
+// Note describes the shortage that concerns writes now, and how to end it, or returns "".
 func (s *Size) Note(v *meta.Image, members cluster.View, cramped bool) string {
+	if !cramped && s.Full(v, members, false) {
+		return shortage{text: "writes fail until there is room"}.advice(v)
+	}
 	if found := s.shortages(v, members, cramped); len(found) > 0 {
 		return found[0].advice(v)
 	}
@@ -118,11 +128,11 @@ func (s *Size) lacksRoomForCopies(v *meta.Image, members cluster.View) (bool, er
 
 // advice adds the ways to make room to the text. It names no path, because hooks send it to other services.
 func (s shortage) advice(v *meta.Image) string {
-	text := s.text + "; next: "
-	if all, _ := v.Snapshots(); len(all) > 0 {
-		text += "dfsctl snapshot list, and dfsctl snapshot remove DIR NAME for those that you can spare; or "
+	text := s.text + "; next: delete files, then dfsctl trash empty"
+	if all, _ := v.Snapshots(); len(all) > 0 { // last, because a new snapshot would keep the files again
+		text += ", then dfsctl snapshot remove DIR NAME... for all that still keep them (dfsctl snapshot list)"
 	}
-	text += "delete files, and dfsctl trash empty; or "
+	text += "; or "
 	if s == forNames {
 		return text + "free these disks of other data"
 	}

@@ -105,8 +105,24 @@ func countFrom(ctx context.Context, v *meta.Image, of totals, from uint64) (c *c
 		return nil, 0, err
 	}
 	c = &count{of: of, freed: f.Bytes, index: v.Index(), whole: time.Now(), began: time.Now()}
-	linked, shared := map[meta.Ino]bool{}, meta.SharedBlocks{}
-	err = oldestFirst(ctx, v, from, func(e meta.Trashed) (bool, error) {
+	shared := meta.SharedBlocks{}
+	err = eachKept(ctx, v, from, func(st meta.Inode) error {
+		again, err := shared.Add(v, st)
+		c.again += again
+		bytes += bytesOf(st)
+		if from > 0 && (len(shared) > 0 || st.Layout.Striped()) { // it may share blocks or stripes with earlier files
+			c.drift += bytesOf(st)
+		}
+		return errors.Join(err, f.File(st))
+	})
+	c.shares, c.took = len(shared) > 0, time.Since(c.began)
+	return c, bytes, err
+}
+
+// eachKept calls fn once for each file with blocks that has entered the trash at a log index or later.
+func eachKept(ctx context.Context, v *meta.Image, from uint64, fn func(meta.Inode) error) error {
+	linked := map[meta.Ino]bool{}
+	return oldestFirst(ctx, v, from, func(e meta.Trashed) (bool, error) {
 		st, kept, err := statKept(v, e.Ino)
 		if err != nil || !kept || linked[e.Ino] {
 			return true, err
@@ -114,16 +130,8 @@ func countFrom(ctx context.Context, v *meta.Image, of totals, from uint64) (c *c
 		if st.TrashEntries() > 1 {
 			linked[e.Ino] = true
 		}
-		again, err := shared.Add(v, st)
-		c.again += again
-		bytes += bytesOf(st)
-		if from > 0 && (len(shared) > 0 || st.Layout.Striped()) { // it may share blocks or stripes with earlier files
-			c.drift += bytesOf(st)
-		}
-		return true, errors.Join(err, f.File(st))
+		return true, fn(st)
 	})
-	c.shares, c.took = len(shared) > 0, time.Since(c.began)
-	return c, bytes, err
 }
 
 // extended returns c with the entries that are new in v. Files that have left are assumed to be like all others.

@@ -100,6 +100,53 @@ func TestOverwritesDestroyNoScheduledSnapshot(t *testing.T) {
 	})
 }
 
+func (c *farCase) dryRun(snapshot string) admin.SnapshotsDeleted {
+	return ask(c.a, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
+		return n.DeleteSnapshots(ctx, "/", []string{snapshot}, true)
+	})
+}
+
+func TestDryRunPromisesNoBytesThatACloneKeeps(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		c.save(c.a, "/0", 2*miB)
+		c.save(c.a, "/1", 2*miB)
+		c.Must(c.a.Use(func(d Mount) error { return d.CopyFile("/0", "/clone") }))
+		ask(c.a, func(ctx context.Context, n *node.Node) (any, error) { return n.CreateSnapshot(ctx, "/", "s", false) })
+		c.Must(c.spoil(0, 2))
+		if freed := *c.dryRun("s").FreedBytes; freed != miB {
+			c.Failf("the dry run promises %d bytes", freed)
+		}
+	})
+}
+
+func TestAdviceForAFullDriveMakesRoom(t *testing.T) {
+	runAlbumCase(t, 1, "daily=7", func(c *farCase, only admin.Snapshot) {
+		isFull := func() bool {
+			s, err := c.a.Status()
+			c.Must(err)
+			return s.Cluster.Full
+		}
+		c.Must(unless(!isFull()))
+		c.Must(c.spoil(0, 3))
+		c.resize(c.a, 26*miB)
+		for i := 10; i < albumPhotos; i++ {
+			c.Must(c.a.Use(func(d Mount) error { return d.Unlink(fmt.Sprint("/", i)) }))
+		}
+		time.Sleep(10 * time.Second)
+		c.Must(unless(isFull()))
+		dry := c.dryRun(only.Name)
+		if *dry.FreedBytes != 13*miB || dry.TrashBytes != 10*miB {
+			c.Failf("the dry run promises %d bytes, %d of them in the trash", *dry.FreedBytes, dry.TrashBytes)
+		}
+		c.removeSnapshot(only)
+		c.until("the drive has room", func() bool { return !isFull() })
+		c.Await("a write works", func() error { return c.spoil(3, 4) })
+		if left := c.snapshots().Snapshots; len(left) > 0 {
+			c.Failf("the schedule has replaced the snapshot: %+v", left)
+		}
+	})
+}
+
 func TestScheduleMayLetItsSnapshotsGiveWay(t *testing.T) {
 	testenv.NeedAll(t, "it fills a drive")
 	runAlbumCase(t, 1, "hourly=24,when-full=delete", func(c *farCase, good admin.Snapshot) {

@@ -17,6 +17,7 @@ import (
 	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/fs/snapshot"
+	"dfs/fs/trash"
 	"dfs/net/fault"
 )
 
@@ -183,14 +184,13 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 		if err != nil || !dryRun {
 			return err
 		}
-		held, err := c.v.Held(doomed)
-		unneeded, unneededErr := snapshot.Unneeded(c.v)
-		doc.FreedBytes = new(max(0, held-unneeded))
-		return cmp.Or(err, unneededErr)
+		freed, inTrash, err := trash.FreedBy(ctx, c.v, doomed)
+		doc.FreedBytes, doc.TrashBytes = &freed, inTrash
+		return err
 	})
 	for _, x := range doomed {
 		if err == nil && !dryRun {
-			err = ignoreNotExist(s.Taker.Drop(ctx, x))
+			err = ignoreNotExist(s.Taker.Remove(ctx, x, time.Now()))
 		}
 	}
 	return doc, err

@@ -30,6 +30,12 @@ func (o *Observer) roomNote(members cluster.View) string {
 	return o.Store.TrashSize.Note(v, members, o.Store.Cramped.Load())
 }
 
+func (o *Observer) isFull(members cluster.View) bool {
+	v := o.Store.Image(0)
+	defer v.Close()
+	return o.Store.TrashSize.Full(v, members, o.Store.Cramped.Load())
+}
+
 // storedOn returns the bytes on a member. One that has been away since this daemon started has reported nothing, so the
 // maps of the files answer for it.
 func (o *Observer) storedOn(p cluster.Peer) int64 {

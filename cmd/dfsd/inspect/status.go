@@ -94,6 +94,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 			Index:        g.Applied,
 			FormatLevel:  o.Store.Machine.Level(),
 			FormatReason: o.Levels.HeldBack(),
+			Full:         o.isFull(v),
 			Note:         joinNotes(o.roomNote(v), o.Logins.note(v), sharedMachines(v), similarZones(v)),
 		},
 		Self: admin.SelfStatus{

@@ -1,0 +1,32 @@
+package trash
+
+import (
+	"context"
+
+	"dfs/fs/meta"
+)
+
+// FreedBy returns the room that the removal of snapshots would give, without copies. The part inTrash belongs to files
+// in the trash, which can then give way.
+func FreedBy(ctx context.Context, v *meta.Image, snapshots []meta.Snapshot) (bytes, inTrash int64, err error) {
+	anyway, trashAnyway, err := freeWithout(ctx, v, nil)
+	if err != nil {
+		return 0, 0, err
+	}
+	bytes, inTrash, err = freeWithout(ctx, v, snapshots)
+	return bytes - anyway, max(0, inTrash-trashAnyway), err
+}
+
+// freeWithout returns the bytes that neither a file nor one of the other snapshots needs, and their part in the trash.
+func freeWithout(ctx context.Context, v *meta.Image, gone []meta.Snapshot) (bytes, inTrash int64, err error) {
+	f, err := v.Freeing(gone)
+	if err == nil {
+		err = f.Shadows()
+	}
+	if err != nil {
+		return 0, 0, err
+	}
+	inShadows := f.Size
+	err = eachKept(ctx, v, 0, f.File)
+	return f.Size, f.Size - inShadows, err
+}
