@@ -48,7 +48,7 @@ func main() {
 	flag.BoolVar(&o.check, "check", false, "also run gofmt, vet (Linux and Windows) and staticcheck")
 	flag.BoolVar(&o.race, "race", false, "with the race detector")
 	flag.StringVar(&o.run, "run", "", "only tests that match")
-	flag.StringVar(&o.resume, "resume", "", "record passed tests in this file, and skip them while the tree is unchanged")
+	flag.StringVar(&o.resume, "resume", "", "record passed tests in this file, and skip them on an unchanged tree")
 	flag.BoolVar(&o.byPackage, "by-package", false,
 		"test one package at a time; with -resume, its results hold while its own sources are unchanged")
 	flag.DurationVar(&o.fuzz, "fuzz", 0, "also run every fuzz target for this long")
