@@ -32,8 +32,8 @@ func changesNameOrSize(op meta.Op) bool {
 	return meta.TraitsOf(op).Effect.OfNames()
 }
 
-// besideLock reports whether op changes a name or a size in a directory where a program holds an exclusive lock. The
-// caller must not hold mu.
+// besideLock reports whether op changes a name or shortens a file in a directory where a program holds an exclusive
+// lock. The caller must not hold mu.
 func (m *Manager) besideLock(op meta.Op) bool {
 	if m.o.LockedIn == nil || !changesNameOrSize(op) {
 		return false
@@ -41,20 +41,25 @@ func (m *Manager) besideLock(op meta.Op) bool {
 	uses := meta.Touches(op)
 	entries := append(uses.Old, uses.New)
 	if s, truncates := op.(meta.SetAttr); truncates {
-		entries = m.namesIfDelegated(s.Ino)
+		entries = m.namesIfShortened(s)
 	}
 	return slices.ContainsFunc(entries, func(e meta.Entry) bool { return e.Dir != 0 && m.o.LockedIn(e.Dir) })
 }
 
-func (m *Manager) namesIfDelegated(ino meta.Ino) []meta.Entry {
+// namesIfShortened returns the names of a delegated file that op shortens. SQLite sets the size at each checkpoint of
+// its WAL, usually without changing it.
+func (m *Manager) namesIfShortened(op meta.SetAttr) []meta.Entry {
 	m.lock()
 	defer m.mu.Unlock()
-	if m.delegations[ino] == nil {
+	if m.delegations[op.Ino] == nil {
 		return nil
 	}
 	v := m.view()
 	defer v.Close()
-	names, _, _ := v.Names(ino) // the op meets the same error
+	if st, err := v.Stat(op.Ino); err != nil || st.Size <= op.Size {
+		return nil
+	}
+	names, _, _ := v.Names(op.Ino) // the op meets the same error
 	return names
 }
 

@@ -215,7 +215,7 @@ func TestNothingIsAnsweredEarlyBesideALock(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, r := t.Context(), newRig(t, "")
 				tree := r.begun(t)
-				op := change(makeDoc(t, tree))
+				dir, doc := makeDoc(t, tree)
 				locked := "db"
 				if state == "elsewhere" {
 					locked = mkdir(t, tree, "other") + "/db"
@@ -232,7 +232,8 @@ func TestNothingIsAnsweredEarlyBesideALock(t *testing.T) {
 				r.fs.FlushAll(ctx)
 				r.log.freeze()
 				defer r.log.hold(false)
-				if err := applyBriefly(t, r.m, op); (err != nil) != (state == "exclusive") {
+				must(t, applyBriefly(t, r.m, meta.SetAttr{Ino: doc, Mask: meta.SetSize, Size: 5})) // its present size
+				if err := applyBriefly(t, r.m, change(dir, doc)); (err != nil) != (state == "exclusive") {
 					t.Errorf("%s, with a lock that is %s: %v", name, state, err)
 				}
 			})
