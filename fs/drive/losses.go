@@ -2,6 +2,7 @@ package drive
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -21,7 +22,7 @@ type riskMarks struct {
 	mu    sync.Mutex
 	ours  bool // the marks of the last daemon have been reported
 	final bool // the stop has taken them over
-	inos  []uint64
+	paths map[uint64]string
 }
 
 // droppedEvents returns a vfs.Options.Dropped that raises events.
@@ -46,17 +47,19 @@ func (d *Mount) reportEarlierLosses() {
 		d.Log.Warn("cannot list the files whose bytes the last daemon had not stored", "err", err)
 	}
 	if !d.continues() { // otherwise this daemon has inherited all bytes
-		lost := slices.Concat(marked, vfs.LostFiles(d.Early.ledger()))
+		lost := slices.DeleteFunc(vfs.LostFiles(d.Early.ledger()), func(ino uint64) bool {
+			_, known := marked[ino]
+			return known || d.temporary(meta.Ino(ino))
+		})
+		lost = slices.AppendSeq(lost, maps.Keys(marked))
 		slices.Sort(lost)
 		for _, ino := range slices.Compact(lost) {
-			if !d.temporary(meta.Ino(ino)) {
-				d.writesLost(d.pathOf(meta.Ino(ino)), "this peer stopped before it could store them")
-			}
+			d.writesLost(d.pathOr(meta.Ino(ino), marked[ino]), "this peer stopped before it could store them")
 		}
 	}
 	d.risks.mu.Lock()
 	defer d.risks.mu.Unlock()
-	d.risks.ours, d.risks.inos = true, marked
+	d.risks.ours, d.risks.paths = true, marked
 }
 
 // RunMarks keeps the files with stuck bytes marked, until ctx ends. They may wait for days, and meet a power cut.
@@ -66,7 +69,7 @@ func (d *Mount) RunMarks(ctx context.Context) error {
 	for clock.Await(ctx, tick.C) {
 		var files []meta.Ino
 		for _, f := range d.FS.StuckFiles() {
-			if f.AtRisk {
+			if f.AtRisk && !d.temporary(f.Ino) {
 				files = append(files, f.Ino)
 			}
 		}
@@ -77,11 +80,13 @@ func (d *Mount) RunMarks(ctx context.Context) error {
 
 // markAtRisk replaces the marks. Once a stop has done that, other calls change nothing.
 func (d *Mount) markAtRisk(files []meta.Ino, stop bool) {
-	var inos []uint64
-	for _, ino := range files {
-		inos = append(inos, uint64(ino))
+	paths := map[uint64]string{}
+	for ino, name := range d.FS.Uncopied() {
+		paths[uint64(ino)] = name
 	}
-	slices.Sort(inos)
+	for _, ino := range files {
+		paths[uint64(ino)] = d.pathOf(ino)
+	}
 	r := &d.risks
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -89,11 +94,11 @@ func (d *Mount) markAtRisk(files []meta.Ino, stop bool) {
 		return
 	}
 	r.final = stop
-	if slices.Equal(inos, r.inos) {
+	if maps.Equal(paths, r.paths) {
 		return
 	}
-	r.inos = inos
-	if err := d.Journal.SetAtRisk(inos); err != nil {
+	r.paths = paths
+	if err := d.Journal.SetAtRisk(paths); err != nil {
 		d.Log.Warn("cannot mark the files whose bytes are not stored yet", "err", err)
 	}
 }

@@ -80,7 +80,7 @@ func (d *Mount) Unrescued() string {
 	if sessions, err := d.Journal.Unsealed(); len(sessions) > 0 || err != nil {
 		return "files from before a power cut"
 	}
-	if d.Delegations.OwesCopies() {
+	if d.Delegations.OwesCopies() || len(d.FS.Uncopied()) > 0 {
 		return "conflict copies"
 	}
 	if d.FS.JournalWaits() {

@@ -103,7 +103,7 @@ func (d *Mount) Remainder() Remainder {
 			}
 		}
 		atRisk = slices.DeleteFunc(atRisk, d.temporary)
-		s.last.Lost = len(atRisk)
+		s.last.Lost = len(atRisk) + len(d.FS.Uncopied())
 		d.markAtRisk(atRisk, true)
 	}
 	s.last.Sealed = d.FS == nil || d.Journal.Sealed() || s.ended && s.last.Changes == 0 && s.last.Bytes == 0

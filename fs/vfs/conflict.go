@@ -25,27 +25,25 @@ type Labels interface {
 
 // conflict has bytes of one file that wait for their copy.
 type conflict struct {
-	ino, copy meta.Ino // copy is 0 until it is created
+	rescue
 	label     meta.Label
-	whole     int64 // the copy has all bytes before this offset
 	attrs     meta.SetAttr
 	more      bool   // further bytes will follow, so the copy is not announced yet
+	replayed  bool   // an earlier daemon may have put the bytes into the file itself
 	rightsSet bool   // on the original; a further try must not undo a later chmod
-	done      func() // called when the copy has the bytes, or can never get them
-	// parts return the bytes that the copy still lacks, in order. So only one part is in memory at a time.
-	parts []func(context.Context) (writeback.Replay, error)
+	done      func() // called when the copy has the bytes
 }
 
+// Pauses between the tries of a conflict copy.
 const (
-	conflictRetry = time.Second
-	conflictTries = 600 // for errors that no wait is known to cure
+	conflictPauseMin = time.Second
+	conflictPauseMax = 16 * time.Second
 )
 
 func (f *FS) conflictOf(r writeback.Replay) *conflict {
-	c := &conflict{ino: r.Ino, label: f.labelOf(r.Ino), attrs: r.Attrs(), done: func() {}}
-	if r.HasBytes() {
-		c.parts = append(c.parts, func(context.Context) (writeback.Replay, error) { return r, nil })
-	}
+	c := &conflict{label: f.labelOf(r.Ino), attrs: r.Attrs(), done: func() {}}
+	c.of = r.Ino
+	c.add(r)
 	return c
 }
 
@@ -60,15 +58,18 @@ func (f *FS) removedByOthers(ino meta.Ino) bool {
 	return f.o.Labels != nil && f.o.Labels.RemovedByOthers(ino)
 }
 
-// rescue sees each answer to a flush, and copies the bytes of a file that others have removed. If that fails and
-// the file is gone, it returns another answer, with which the flush keeps its bytes.
-func (f *FS) rescue(ctx context.Context, t *flushRun, answer writeback.Answer) writeback.Answer {
+// keepIfRemoved sees each answer to a flush, and copies the bytes of a file that others have removed. If that fails
+// and the file is gone, it returns another answer, with which the flush keeps its bytes.
+func (f *FS) keepIfRemoved(ctx context.Context, t *flushRun, answer writeback.Answer) writeback.Answer {
 	stopped, _ := answer.(writeback.Stopped)
 	proposed, is := answer.(writeback.Proposed)
 	asked, _ := answer.(writeback.Asked)
 	gone, committed := stopped.Gone || proposed.Gone, is && proposed.Err == nil || asked.Happened
 	if !gone && !committed {
 		return answer
+	}
+	if gone && t.n.private { // the rescue must not count these bytes as stored
+		return writeback.Stopped{Err: fault.New("vfs rescue", fault.Busy, "the copy %d is gone", t.n.ino)}
 	}
 	c, err := f.copyIfRemoved(ctx, t)
 	deleted := gone || f.awaitsDeletion(t.n, proposed.Result.Inode)
@@ -79,7 +80,7 @@ func (f *FS) rescue(ctx context.Context, t *flushRun, answer writeback.Answer) w
 	case err == nil:
 	case !gone:
 		t.rescued, t.copied = true, true
-		f.copyLater(c)
+		f.copyFromMemory(c)
 	case is:
 		return unrescued(err)
 	default:
@@ -90,13 +91,25 @@ func (f *FS) rescue(ctx context.Context, t *flushRun, answer writeback.Answer) w
 
 // unrescued returns the answer to a Propose with which the flush keeps its bytes, whatever the kind of err is.
 func unrescued(err error) writeback.Proposed {
+	if errors.Is(err, fault.NoSpace) {
+		return writeback.Proposed{Err: fault.New("vfs rescue", fault.NoSpace, "%v", err)}
+	}
 	return writeback.Proposed{Err: fault.New("vfs rescue", fault.Other, "%v", err)}
+}
+
+// removedUnseen reports whether another mount has removed a file whose flush has failed. That can follow a recall on a
+// full drive, after which Labels no longer knows the file.
+func (f *FS) removedUnseen(n *node) bool {
+	n.mu.Lock()
+	failing := n.file.Failing()
+	n.mu.Unlock()
+	return failing && n.known.Load() != nil && f.lostLastName(n.ino)
 }
 
 // copyIfRemoved copies the closed bytes of a flush once, if others have removed its file. With an error it returns the
 // unfinished copy.
 func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflict, error) {
-	if t.rescued || !f.removedByOthers(t.n.ino) {
+	if t.rescued || !(f.removedByOthers(t.n.ino) || f.removedUnseen(t.n)) {
 		return nil, nil
 	}
 	size := f.labelOf(t.n.ino).Size
@@ -108,6 +121,9 @@ func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflict, error) 
 	t.n.mu.Unlock()
 	if promised {
 		c := f.conflictOf(r)
+		if known := t.n.known.Load(); known != nil && c.label.Name == "" {
+			c.label = known.Label
+		}
 		if err := f.copyConflict(ctx, c); err != nil {
 			return c, err
 		}
@@ -118,24 +134,19 @@ func (f *FS) copyIfRemoved(ctx context.Context, t *flushRun) (*conflict, error) 
 
 // Overtaken implements delegate.Options.Overtaken. The extents are copied, because their notes name the original file.
 func (f *FS) Overtaken(ctx context.Context, file meta.Label, commits []meta.Commit, wait bool, done func()) {
-	c := &conflict{ino: commits[0].Ino, label: file, done: done}
+	c := &conflict{label: file, replayed: wait, done: done}
+	c.of = commits[0].Ino
 	var end int64
 	for _, op := range commits {
 		end = max(end, op.End)
 		c.attrs = c.attrs.Then(op.Attrs)
+		c.mtime = op.Time
 		for _, e := range op.Extents {
-			c.parts = append(c.parts, func(ctx context.Context) (writeback.Replay, error) {
-				data := make([]byte, e.End()-e.Off)
-				err := f.readExtent(ctx, op.Ino, e, e.Off, data)
-				// After op.End the block has older bytes of the file, and then padding.
-				for n := len(data); n > 0 && e.Off+int64(n) > op.End && data[n-1] == 0; n-- {
-					data = data[:n-1]
-				}
-				return writeback.ReplayOf(e.Off, data, op.Time), err
-			})
+			padded := max(0, e.End()-max(op.End, e.Off)) // after op.End come older bytes of the file, and then padding
+			c.pieces = append(c.pieces, versionPiece{off: e.Off, end: e.End(), extent: e, padded: padded})
 		}
 	}
-	f.dropIfOpen(c.ino)
+	f.dropIfOpen(c.of)
 	f.takeRestAlong(c, end)
 	if wait {
 		f.copyNowOrLater(ctx, c)
@@ -174,90 +185,68 @@ func (f *FS) copyNowOrLater(ctx context.Context, c *conflict) {
 }
 
 // copyLater makes a conflict copy in the background, and retries until Run ends.
-func (f *FS) copyLater(c *conflict) {
-	var try func(left int, last error)
-	try = func(left int, last error) {
-		started := f.tasks.start(func() {
-			err := f.o.CutOff()
+func (f *FS) copyLater(c *conflict) { f.tryCopy(c, conflictPauseMin) }
+
+func (f *FS) tryCopy(c *conflict, pause time.Duration) {
+	started := f.tasks.start(func() {
+		next := conflictPauseMin
+		if f.o.CutOff() == nil {
+			err := f.copyConflict(f.chores, c)
 			if err == nil {
-				if err = f.copyConflict(context.Background(), c); !mayPass(err) {
-					left--
-				}
-			}
-			if err != nil && left > 0 {
-				time.Sleep(conflictRetry)
-				try(left, err)
+				c.done()
 				return
 			}
-			if err != nil {
-				f.o.Log.Error("bytes dropped: cannot make a conflict copy", "ino", c.ino, "err", err)
-			}
-			c.done()
-		})
-		if !started {
-			f.o.Log.Error("a conflict copy is unfinished at the stop", "ino", c.ino, "err", last)
+			f.o.Log.Warn("cannot make a conflict copy yet", "ino", c.of, "cause", fault.KindOf(err))
+			next = min(2*pause, conflictPauseMax)
 		}
+		time.AfterFunc(pause, func() { f.tryCopy(c, next) })
+	})
+	if !started {
+		f.o.Log.Error("a conflict copy is unfinished at the stop", "ino", c.of)
 	}
-	try(conflictTries, fault.Closed)
 }
 
-// mayPass reports whether err can end when a peer returns, or when somebody makes room.
-func mayPass(err error) bool {
-	switch fault.KindOf(err) {
-	case fault.Unreachable, fault.Timeout, fault.CutOff, fault.NoSpace, fault.Quota:
-		return true
-	}
-	return false
+// copyFromMemory is copyLater for bytes that neither a journal nor a buffer has any more.
+func (f *FS) copyFromMemory(c *conflict) {
+	f.uncopied.Store(c, nil)
+	c.done = func() { f.uncopied.Delete(c) }
+	f.copyLater(c)
 }
 
-// copyConflict returns when the bytes are changes of the copy, which are journaled and retried like those of any closed
-// file. A file that this mount has removed gets no copy.
-func (f *FS) copyConflict(ctx context.Context, c *conflict) error {
+// Uncopied returns the removed files whose last bytes wait for their copy in memory alone, with their former names.
+func (f *FS) Uncopied() map[meta.Ino]string {
+	names := map[meta.Ino]string{}
+	for key := range f.uncopied.Range {
+		c := key.(*conflict)
+		names[c.of] = c.label.Name
+	}
+	return names
+}
+
+// copyConflict returns when the copy has the bytes. A file that this mount has removed gets no copy.
+func (f *FS) copyConflict(ctx context.Context, c *conflict) (err error) {
 	ctx, cancel := progress.WithPatience(ctx, f.o.Stretch(f.o.FlushTimeout))
 	defer cancel()
-	if c.copy == 0 {
-		if err := f.beginCopy(ctx, c); err != nil || c.copy == 0 {
-			return err
-		}
+	if c.copy != 0 && !f.lostLastName(c.copy) {
+		err = f.storeVersion(ctx, c.copy, &c.version)
+	} else {
+		c.copy = 0
+		err = f.beginCopy(ctx, c)
 	}
-	n := f.files.pin(c.copy)
-	defer f.files.unpin(n)
-	for len(c.parts) > 0 {
-		r, err := c.parts[0](ctx)
-		if err == nil {
-			_, err = f.replay(ctx, n, r.WithoutAttrs())
-		}
-		if err != nil {
-			return err
-		}
-		c.parts = c.parts[1:]
-		r.Each(c.copied)
-		if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil && len(c.parts) > 0 {
-			return err
-		}
+	if err == nil && c.copy != 0 && f.o.Rescued != nil && !c.more {
+		f.o.Rescued(c.copy, c.anyLost() || c.whole() < max(c.end(), c.label.Size))
 	}
-	if f.o.Rescued != nil && !c.more {
-		f.o.Rescued(c.copy, c.whole < c.label.Size)
-	}
-	return nil
+	return err
 }
 
-// copied notes that the copy has got some bytes.
-func (c *conflict) copied(off int64, data []byte) {
-	end := off + int64(len(data))
-	if c.label.Size = max(c.label.Size, end); off <= c.whole {
-		c.whole = max(c.whole, end)
-	}
-}
-
-// beginCopy gives the original file the rights in c, and creates the copy if one is needed. Only the owner may use the
+// beginCopy gives the original file the rights in c, and makes the copy if one is needed. Only the owner may use the
 // copy, because it lacks the ACL of the original.
 func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 	var st, dir meta.Inode
 	var names []meta.Entry
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
-		if st, err = v.Stat(c.ino); err == nil {
-			names, _, err = v.Names(c.ino)
+		if st, err = v.Stat(c.of); err == nil {
+			names, _, err = v.Names(c.of)
 		}
 		if len(names) > 0 {
 			dir, err = v.Stat(names[0].Dir)
@@ -267,9 +256,8 @@ func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 	if err != nil && !errors.Is(err, fault.NotExist) {
 		return err
 	}
-	apply := func(op meta.Op) (meta.Result, error) { return f.proposer.ApplyUnreleased(ctx, op) }
 	if len(names) > 0 {
-		err := f.beginCopyBeside(c, st, dir, names[0], apply)
+		err := f.beginCopyBeside(ctx, c, st, dir, names[0])
 		if !errors.Is(err, fault.Permission) && !errors.Is(err, fault.Quota) {
 			return err
 		}
@@ -278,38 +266,37 @@ func (f *FS) beginCopy(ctx context.Context, c *conflict) error {
 	if l.Name == "" && len(names) > 0 {
 		l.Name, l.UID, l.GID = names[0].Name, st.UID, st.GID
 	}
-	if l.Set(c.attrs); len(c.parts) == 0 || l.Name == "" {
+	l.Set(c.attrs)
+	if len(c.pieces) == 0 || l.Name == "" {
 		return nil
 	}
-	_, r, err := meta.CreateInLostFound(meta.Create{Name: l.Name, Type: meta.File, Mode: 0o600, UID: l.UID, GID: l.GID,
-		Time: f.now()}, f.store, apply)
-	c.copy = r.Inode.Ino
-	return err
+	return f.rescueInLostFound(ctx, &c.rescue, l)
 }
 
 // beginCopyBeside is beginCopy for an original st that still has a name in dir.
-func (f *FS) beginCopyBeside(
-	c *conflict, st, dir meta.Inode, e meta.Entry, apply func(meta.Op) (meta.Result, error),
-) error {
+func (f *FS) beginCopyBeside(ctx context.Context, c *conflict, st, dir meta.Inode, e meta.Entry) error {
 	rights := c.attrs
-	rights.Ino, rights.Mask = c.ino, rights.Mask&meta.SetRights
+	rights.Ino, rights.Mask = c.of, rights.Mask&meta.SetRights
 	if cluster, ok := f.store.(level.Source); ok && cluster.Level() >= level.Homes && rights.Mask != 0 && !c.rightsSet {
 		// In a numbered commit, they yield to rights that another peer has set.
-		op := meta.Commit{Ino: c.ino, TruncGen: st.TruncGen, Attrs: rights, Time: f.now(), Partial: true}
-		if _, err := apply(op); err != nil {
+		op := meta.Commit{Ino: c.of, TruncGen: st.TruncGen, Attrs: rights, Time: f.now(), Partial: true}
+		if _, err := f.proposer.ApplyUnreleased(ctx, op); err != nil {
 			return err
 		}
 		c.rightsSet = true
 	}
-	if len(c.parts) == 0 {
+	if len(c.pieces) == 0 {
 		return nil
+	}
+	if c.replayed && !c.grows {
+		if has, err := f.hasVersion(ctx, c.of, &c.version); err != nil || (has && !c.anyLost() && st.Size == c.end()) {
+			return err
+		}
 	}
 	if dir.Shared != 0 && !st.Follows(&dir) {
 		return fault.New("conflict copy", fault.Permission, "it would be shared, unlike its original")
 	}
 	rights.On(&st)
-	_, r, err := meta.CreateConflictCopy(meta.Create{Dir: e.Dir, Name: e.Name, Type: meta.File,
-		Mode: st.Mode & 0o700, UID: st.UID, GID: st.GID, Time: f.now()}, apply)
-	c.copy = r.Inode.Ino
-	return err
+	return f.rescueBeside(ctx, &c.rescue, meta.Create{Dir: e.Dir, Name: e.Name, Type: meta.File,
+		Mode: st.Mode & 0o700, UID: st.UID, GID: st.GID, Time: f.now()})
 }

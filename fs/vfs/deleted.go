@@ -47,15 +47,17 @@ func (f *FS) awaitsDeletion(n *node, st meta.Inode) bool {
 
 // lateForNameless reports whether a flush has late bytes of a file that others have removed or replaced. The log takes
 // them while the file is open or in the trash, but nobody would look for them there.
-func (f *FS) lateForNameless(t *flushRun) (nameless bool) {
+func (f *FS) lateForNameless(t *flushRun) bool {
 	t.n.mu.Lock()
 	late := t.flush.Late() && !t.flush.Promised() && !t.flush.Lost()
 	t.n.mu.Unlock()
-	if !late || t.n.known.Load() == nil {
-		return false
-	}
+	return late && t.n.known.Load() != nil && f.lostLastName(t.n.ino)
+}
+
+// lostLastName reports whether a file is gone, or has no name.
+func (f *FS) lostLastName(ino meta.Ino) (nameless bool) {
 	_ = f.newest(func(v meta.View) error { // after other errors the file counts as named
-		st, err := v.Stat(t.n.ino)
+		st, err := v.Stat(ino)
 		nameless = errors.Is(err, fault.NotExist) || (err == nil && st.Nlink == 0)
 		return err
 	})

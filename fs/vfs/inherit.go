@@ -181,7 +181,7 @@ func (f *FS) Settle(ctx context.Context) error {
 			err = cmp.Or(err, f.reserved.handOver(ctx, k))
 		}
 	}
-	if f.AnyUnflushed() {
+	if f.AnyUnflushed() || len(f.Uncopied()) > 0 {
 		return fault.New("flush", fault.Busy, "written bytes are not stored yet")
 	}
 	return err

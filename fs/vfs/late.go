@@ -86,11 +86,11 @@ func (f *FS) observe(n *node, st meta.Inode) (diverting bool) {
 // takeRestAlong is called for bytes from a queue or a journal that go into the copy c, and end at the given offset.
 // The file's late changes follow them, and its next fsync fails.
 func (f *FS) takeRestAlong(c *conflict, end int64) {
-	if len(c.parts) == 0 || f.removedByOthers(c.ino) || f.gone(c.ino) {
+	if len(c.pieces) == 0 || f.removedByOthers(c.of) || f.gone(c.of) {
 		return
 	}
-	f.losses.Record(c.ino, loss.NextSync, nil)
-	n := f.files.pinExisting(c.ino)
+	f.losses.Record(c.of, loss.NextSync, nil)
+	n := f.files.pinExisting(c.of)
 	if n == nil {
 		return
 	}
@@ -104,7 +104,7 @@ func (f *FS) takeRestAlong(c *conflict, end int64) {
 	}
 	f.lockNode(n)
 	defer f.unlockNode(n)
-	n.file.FollowRefused(to, end)
+	c.grows = n.file.FollowRefused(to, end)
 }
 
 // divert carries out the action Divert.
@@ -118,7 +118,7 @@ func (f *FS) divert(ctx context.Context, n *node, a writeback.Divert) writeback.
 	if known := n.known.Load(); known != nil && c.label.Name == "" {
 		c.label = known.Label
 	}
-	c.copy, c.more = a.To.Ino, a.More
+	c.copy, c.more, c.grows = a.To.Ino, a.More, a.More
 	err := f.copyConflict(ctx, c)
 	if a.To.Ino = c.copy; err != nil {
 		return writeback.Stopped{Err: err}

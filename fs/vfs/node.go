@@ -24,6 +24,8 @@ type node struct {
 	turn chan struct{} // a lock that orders the file's flushes and truncations; see takeTurn
 	refs int           // number of handles, requests and flushes that use the node; guarded by openFiles.mu
 
+	private bool // it belongs to a rescue, and neither openFiles, the ledger nor the counters of FS know it
+
 	quotas atomic.Pointer[knownQuotas]
 	logged atomic.Pointer[placement.Layout] // under which the last extent was logged; nil: none was
 	known  atomic.Pointer[knownAs]
@@ -48,6 +50,12 @@ type node struct {
 
 	// The last result of afterCtime, guarded by mu. A write drops an uncommitted change of the mtime with its ctime.
 	dated meta.Time
+}
+
+func newNode(ino meta.Ino) *node {
+	n := &node{ino: ino, turn: make(chan struct{}, 1), file: writeback.File{Ino: ino}}
+	n.fsyncs.turn = make(chan struct{}, 1)
+	return n
 }
 
 // usage has the parts of one file in the counters of FS with these names.
@@ -85,6 +93,10 @@ func (f *FS) lockNode(n *node) writeback.EventContext {
 
 // unlockNode passes on the error and journal records of n.file, updates the count of dirty bytes, and unlocks n.
 func (f *FS) unlockNode(n *node) {
+	if n.private {
+		n.mu.Unlock()
+		return
+	}
 	if err := n.file.TakeError(); err != nil {
 		f.losses.Record(n.ino, loss.Once, err)
 	}

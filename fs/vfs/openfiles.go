@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	"dfs/fs/meta"
-	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
 
@@ -30,8 +29,7 @@ func (of *openFiles) pin(ino meta.Ino) *node {
 	defer of.mu.Unlock()
 	n := of.nodes[ino]
 	if n == nil {
-		n = &node{ino: ino, turn: make(chan struct{}, 1), file: writeback.File{Ino: ino}}
-		n.fsyncs.turn = make(chan struct{}, 1)
+		n = newNode(ino)
 		of.nodes[ino] = n
 	}
 	n.refs++

@@ -28,12 +28,15 @@ type flushRun struct {
 	// progress is set when the next action is writeback.Await or Gather. It is closed when another flush of the file
 	// has made progress.
 	progress <-chan struct{}
-	rescued  bool // see FS.rescue
+	rescued  bool // see FS.copyIfRemoved
 	copied   bool // see FS.copyUnclosed
 }
 
 // runFlush carries out a flush, and returns when its commit is applied here. It never waits for the release.
 func (f *FS) runFlush(ctx context.Context, n *node, fl *writeback.Flush) error {
+	if f.stillNoRoom(n) {
+		ctx = asProbe(ctx)
+	}
 	t := f.start(n, fl)
 	return f.finish(ctx, &t)
 }
@@ -79,9 +82,9 @@ func (f *FS) do(ctx context.Context, t *flushRun) writeback.Answer {
 	switch a := t.next.(type) {
 	case writeback.Ask:
 		happened, index, err := a.Commit.Outcome(ctx)
-		return f.rescue(ctx, t, writeback.Asked{Happened: happened, Index: index, Err: err})
+		return f.keepIfRemoved(ctx, t, writeback.Asked{Happened: happened, Index: index, Err: err})
 	case writeback.Look:
-		return f.rescue(ctx, t, f.look(ctx, t.n.ino, a))
+		return f.keepIfRemoved(ctx, t, f.look(ctx, t.n.ino, a))
 	case writeback.Fence:
 		f.lose(t.n.ino)
 		return writeback.Fenced{}
@@ -102,7 +105,7 @@ func (f *FS) do(ctx context.Context, t *flushRun) writeback.Answer {
 		if _, err := f.copyIfRemoved(ctx, t); err != nil { // first, because the commit ends the record in the journal
 			return unrescued(err)
 		}
-		return f.rescue(ctx, t, f.propose(ctx, t.n.ino, a))
+		return f.keepIfRemoved(ctx, t, f.propose(ctx, t.n.ino, a))
 	}
 	return nil
 }
@@ -233,9 +236,6 @@ func (f *FS) place(ctx context.Context, n *node, a writeback.Place) writeback.An
 	}
 	if p, ok := f.carry(n, a); ok {
 		return p
-	}
-	if f.stillNoRoom(n) {
-		ctx = asProbe(ctx)
 	}
 	p := writeback.Placed{
 		Payloads: make([][]extent.Extent, len(a.Payloads)), Notes: make([]blockstore.Note, len(a.Payloads)),

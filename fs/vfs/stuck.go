@@ -98,7 +98,8 @@ func (f *FS) letGo(n *node) bool {
 }
 
 // discard drops the bytes of a file that is removed and closed, and reports whether it did. A file in the trash only
-// loses stuck bytes. It keeps even those if a close has confirmed them, and the remover could not see them.
+// loses stuck bytes. If another mount has removed the file, its flush rescues the bytes, unless they are stuck and
+// their close has failed.
 func (f *FS) discard(n *node) bool {
 	var st meta.Inode
 	err := f.newest(func(v meta.View) (err error) {
@@ -112,10 +113,7 @@ func (f *FS) discard(n *node) bool {
 	failing, stuck, confirmed := n.file.Failing(), n.file.Stuck(), n.file.Recorded()
 	n.mu.Unlock()
 	unseen := failing && n.known.Load() != nil // another mount has removed the file
-	if unseen && !stuck {
-		return false // its flush rescues the bytes
-	}
-	if st.InTrash() && (!stuck || (confirmed && unseen)) {
+	if (unseen && (confirmed || !stuck)) || (st.InTrash() && !stuck) {
 		return false
 	}
 	if !f.dropIfClosed(n) {

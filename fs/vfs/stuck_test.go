@@ -212,3 +212,22 @@ func TestDroppedBytesAreReportedByName(t *testing.T) {
 		}
 	})
 }
+
+// The remover saw an empty file, although its close had succeeded.
+func TestConfirmedStuckBytesOutlastARemovalElsewhere(t *testing.T) {
+	runTight(t, func(t *testing.T, d *tight) {
+		e, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)
+		must(t, err)
+		d.strand(t, e.Inode.Ino, "f", essay)
+		other := d.Join(vfs.Options{})
+		must(t, fstest.Paths(other).Remove("new/f"))
+		time.Sleep(time.Minute)
+		d.leave(plenty)
+		time.Sleep(10 * time.Second)
+		st, err := fstest.Paths(other).Stat("lost+found-0/f")
+		must(t, err)
+		if content(t, other, meta.Ino(st.Ino)) != essay || d.FS.AnyStuck() {
+			t.Error("the copy lacks the bytes")
+		}
+	})
+}

@@ -387,10 +387,11 @@ type FS struct {
 	dirty      atomic.Int64 // memory that the buffers of all files use, in bytes
 	stuck      atomic.Int64 // the part of it that the drive refuses (stuck.go)
 	roomless   atomic.Int64 // the part of that which waits for room
+	uncopied   sync.Map     // has the conflicts of copyFromMemory as keys
 	spooling   atomic.Bool  // set by Resume: small writes are copied into the ledger
 	loggedRead atomic.Int64 // when a failed read was last logged
 	tasks      tasks
-	chores     context.Context // of access times and queued ends of delegations; see choresWaitMax
+	chores     context.Context // of access times, ends of delegations and conflict copies; see choresWaitMax
 	endChores  context.CancelFunc
 	ahead      *ahead
 	siblings   siblings

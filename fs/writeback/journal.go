@@ -232,13 +232,18 @@ func Completed(st meta.Inode, number uint64) bool {
 // Replay adds the changes of a record to the File, and reports whether it has prepared a new record for them. No flush
 // may be in progress, because its commit would revoke the new record.
 func (f *File) Replay(at EventContext, r Replay) bool {
+	f.Adopt(at, r)
+	return f.record(at)
+}
+
+// Adopt is Replay without a new record.
+func (f *File) Adopt(at EventContext, r Replay) {
 	f.touch(at)
 	r.change.promised, r.change.age = true, age{index: at.Applied, truncGen: f.truncGen}
 	r.change.leading = r.change.attrs // the record does not say whether they were set before the bytes
 	f.add(r.change, 0)
 	f.buffered.mtime = r.change.mtime
 	f.recorded = false
-	return f.record(at)
 }
 
 // ReadNumbers returns the inode number and the record number at the start of a record. A KindChanges record has its own

@@ -146,14 +146,15 @@ func (f *File) MayCommit(fl *Flush) bool { return fl.lost == nil && fl.copy == n
 
 // FollowRefused is called when the log has refused queued commits, which fill a conflict copy up to the offset end. If
 // the uncommitted changes are late, they belong to the same version, and go there too.
-func (f *File) FollowRefused(to *Copy, end int64) {
+func (f *File) FollowRefused(to *Copy, end int64) (follows bool) {
 	for c := range f.uncommitted() {
 		if c.isLate() {
 			to.size = end
 			f.condemn(to)
-			return
+			return true
 		}
 	}
+	return false
 }
 
 // condemn assigns all uncommitted changes to a conflict copy. Later changes are for the file again.

@@ -29,6 +29,9 @@ func ReplayOf(off int64, data []byte, mtime meta.Time) (r Replay) {
 // HasBytes reports whether r writes any.
 func (r Replay) HasBytes() bool { return !r.change.bytes.empty() }
 
+// Mtime returns the time of the last write in r, or 0.
+func (r Replay) Mtime() meta.Time { return r.change.mtime }
+
 // Attrs returns the attributes that r sets.
 func (r Replay) Attrs() meta.SetAttr { return r.change.attrs }
 

@@ -123,3 +123,19 @@ func TestAnAbsentServerIsNotAFullDrive(t *testing.T) {
 		h.Await("it is back", laptop.Healthy)
 	})
 }
+
+func TestLostWritesOfARemovedFileKeepItsPath(t *testing.T) {
+	Run(t, func(h *Home) {
+		a := h.Add(Hardware{Capacity: 30 * miB, Link: server.Link}, nil)
+		laptop := h.Add(Hardware{Link: server.Link}, a)
+		fillUp(a)
+		strandPages(laptop, "/notes", make([]byte, 2*miB))
+		laptop.Stop()
+		h.Must(a.Use(func(d Mount) error { return d.Unlink("/notes") }))
+		laptop.Start()
+		h.Await("it is back", laptop.Ready)
+		if lost := lostWrites(laptop); !slices.Equal(lost, []string{"/notes"}) {
+			h.Failf("events name %q", lost)
+		}
+	})
+}

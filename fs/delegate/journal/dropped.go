@@ -18,11 +18,7 @@ const droppedPrefix = "dropped."
 
 // MarkDropped sets or removes the mark of an inode.
 func (j *Journal) MarkDropped(ino uint64, on bool) error {
-	return setMark(filepath.Join(j.dir, droppedPrefix+strconv.FormatUint(ino, 10)), on)
-}
-
-// setMark creates or removes an empty file.
-func setMark(path string, on bool) error {
+	path := filepath.Join(j.dir, droppedPrefix+strconv.FormatUint(ino, 10))
 	if !on {
 		return disk.RemoveAll(path)
 	}

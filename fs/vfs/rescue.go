@@ -1,0 +1,126 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+
+	"dfs/fs/meta"
+	"dfs/fs/writeback"
+	"dfs/net/fault"
+)
+
+// One routine copies all bytes that cannot go into their file, whatever the cause. It fills a draft without a name,
+// syncs it, and only then names it. Until that moment the caller keeps the bytes. So a rescue can be repeated after any
+// error or crash: a draft is deleted like any orphan, and a finished copy is recognised by its bytes.
+
+// rescue is the making of one copy.
+type rescue struct {
+	version
+	copy meta.Ino // 0 until it has a name
+	// grows says that later bytes will be added to the copy. An existing file must then not be taken for it.
+	grows bool
+	named uint64 // log index at which the copy got its name; 0: it had one
+}
+
+// rescueBeside makes the copy under the first free name like "letter.conflict-1.txt".
+func (f *FS) rescueBeside(ctx context.Context, r *rescue, file meta.Create) error {
+	_, _, err := meta.CreateConflictCopy(file, f.copier(ctx, r))
+	return err
+}
+
+// rescueInLostFound makes the copy in the lost+found directory of the label's owner.
+func (f *FS) rescueInLostFound(ctx context.Context, r *rescue, l meta.Label) error {
+	file := meta.Create{Name: l.Name, Type: meta.File, Mode: 0o600, UID: l.UID, GID: l.GID, Time: f.now()}
+	_, _, err := meta.CreateInLostFound(file, f.store, f.copier(ctx, r))
+	return err
+}
+
+// copier returns a function that applies a meta.Create, and gives a new file the bytes of r.
+func (f *FS) copier(ctx context.Context, r *rescue) func(meta.Op) (meta.Result, error) {
+	return func(op meta.Op) (meta.Result, error) {
+		if file := op.(meta.Create); file.Type == meta.File {
+			return meta.Result{}, f.rescueAs(ctx, r, file)
+		}
+		return f.proposer.ApplyUnreleased(ctx, op)
+	}
+}
+
+// rescueAs makes or finds the copy under one name. It returns fault.Exist if another file has that name.
+func (f *FS) rescueAs(ctx context.Context, r *rescue, file meta.Create) error {
+	var st meta.Inode
+	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
+		st, err = v.Lookup(file.Dir, file.Name)
+		return err
+	})
+	switch {
+	case errors.Is(err, fault.NotExist):
+		return f.draftAndName(ctx, r, file)
+	case err != nil:
+		return err
+	case r.grows || st.Type != meta.File || st.UID != file.UID:
+		return fault.Exist
+	case st.Ino == r.of || st.DelegatedTo != 0: // the view may show queued commits, even the refused ones of r
+		return fault.Exist
+	}
+	has, err := f.hasVersion(ctx, st.Ino, &r.version)
+	if err != nil {
+		return err
+	}
+	if !has || st.Size != r.end() {
+		return fault.Exist
+	}
+	r.copy = st.Ino
+	return nil
+}
+
+func (f *FS) draftAndName(ctx context.Context, r *rescue, file meta.Create) error {
+	session := f.session.Load() // the drive keeps the draft only while this session lasts
+	link := meta.Link{Dir: file.Dir, Name: file.Name}
+	file.Name = meta.Nameless
+	draft, err := f.proposer.ApplyUnreleased(ctx, file)
+	if err != nil {
+		return err
+	}
+	defer f.files.unpin(f.files.pin(draft.Inode.Ino)) // see OpenOrphans
+	if err := f.storeVersion(ctx, draft.Inode.Ino, &r.version); err != nil {
+		return err
+	}
+	link.Ino, link.Time = draft.Inode.Ino, f.now()
+	linked, err := f.proposer.ApplyUnder(ctx, session, link)
+	if err == nil {
+		r.copy, r.named = link.Ino, linked.Index
+	}
+	return err
+}
+
+// storeVersion commits the bytes of v to a file, and syncs them. It uses a node of its own, so that a failure leaves
+// nothing to retry.
+func (f *FS) storeVersion(ctx context.Context, ino meta.Ino, v *version) error {
+	n := newNode(ino)
+	n.private = true
+	for i := range v.pieces {
+		p := &v.pieces[i]
+		data, err := f.readPiece(ctx, v.of, p)
+		if err != nil {
+			return err
+		}
+		at := f.lockNode(n)
+		n.file.Adopt(at, writeback.ReplayOf(p.off, data, v.mtime))
+		full := n.file.Cost() >= writeback.WindowBytes
+		f.unlockNode(n)
+		if full {
+			if err := f.flushNow(ctx, n, flushOptions{sync: true, skipRelease: true}); err != nil {
+				return err
+			}
+		}
+	}
+	if v.whole() < v.end() {
+		at := f.lockNode(n)
+		n.file.Grow(at, v.end(), false)
+		f.unlockNode(n)
+	}
+	if err := f.flushNow(ctx, n, flushOptions{sync: true, skipRelease: true}); err != nil {
+		return err
+	}
+	return f.secureLogged(ctx, n)
+}

@@ -1,0 +1,129 @@
+package vfs
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/fs/writeback"
+	"dfs/net/fault"
+)
+
+// version has the bytes of one file that need a rescue. They are in memory, or in extents that no file names.
+type version struct {
+	of     meta.Ino
+	pieces []versionPiece // later ones replace earlier ones
+	size   int64          // the copy is at least so long
+	mtime  meta.Time
+}
+
+type versionPiece struct {
+	off, end int64
+	data     []byte // nil: the bytes are in the extent
+	extent   extent.Extent
+	padded   int64 // so many bytes before the end may be padding, until the piece has been read
+	lost     bool  // its last read found that no peer has the extent
+}
+
+// add adds the bytes of a record or a flush.
+func (v *version) add(r writeback.Replay) {
+	v.mtime = max(v.mtime, r.Mtime())
+	r.Each(func(off int64, data []byte) {
+		v.pieces = append(v.pieces, versionPiece{off: off, end: off + int64(len(data)), data: data})
+	})
+}
+
+// end returns the size of the copy, once all pieces have been read.
+func (v *version) end() int64 {
+	end := v.size
+	for _, p := range v.pieces {
+		end = max(end, p.end-p.padded)
+	}
+	return end
+}
+
+// whole returns the offset before which the copy has all bytes.
+func (v *version) whole() (end int64) {
+	for _, p := range v.pieces {
+		if p.off <= end && !p.lost {
+			end = max(end, p.end)
+		}
+	}
+	return end
+}
+
+// anyLost reports whether some piece could not be read for good.
+func (v *version) anyLost() bool {
+	return slices.ContainsFunc(v.pieces, func(p versionPiece) bool { return p.lost })
+}
+
+// readPiece returns the bytes of p. If its peers answer, but have lost them, it marks p and returns none.
+func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *versionPiece) ([]byte, error) {
+	if p.data != nil {
+		return p.data[:p.end-p.off], nil
+	}
+	data := make([]byte, p.end-p.off)
+	err := f.readExtent(ctx, ino, p.extent, p.off, data)
+	if p.lost = goneForGood(err); p.lost {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	certain := int64(len(data)) - p.padded
+	data = data[:certain+int64(len(bytes.TrimRight(data[certain:], "\x00")))]
+	p.end, p.padded = p.off+int64(len(data)), 0
+	return data, nil
+}
+
+// goneForGood reports whether a read has failed although all holders have answered.
+func goneForGood(err error) bool {
+	kind := fault.KindOf(err)
+	return kind == fault.NotExist || kind == fault.Damaged
+}
+
+// hasVersion reports whether the committed bytes of a file certainly include all of v that can still be read. An error
+// says that v cannot be read now.
+func (f *FS) hasVersion(ctx context.Context, ino meta.Ino, v *version) (bool, error) {
+	for i := len(v.pieces) - 1; i >= 0; i-- {
+		p := &v.pieces[i]
+		want, err := f.readPiece(ctx, v.of, p)
+		if err != nil {
+			return false, err
+		}
+		if len(want) == 0 {
+			continue
+		}
+		got, err := f.readCommitted(ctx, ino, p.off, p.end)
+		if err != nil {
+			return false, nil // a second copy is better than none
+		}
+		for _, later := range v.pieces[i+1:] { // these bytes have been compared
+			if from, to := max(later.off, p.off)-p.off, min(later.end, p.end)-p.off; from < to && !later.lost {
+				copy(got[from:to], want[from:to])
+			}
+		}
+		if !bytes.Equal(got, want) {
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+// readCommitted returns the bytes [off, end) of a file in the newest state.
+func (f *FS) readCommitted(ctx context.Context, ino meta.Ino, off, end int64) ([]byte, error) {
+	var m extent.Map
+	err := f.newest(func(v meta.View) (err error) {
+		m, err = v.Extents(ino, off, end-off)
+		return err
+	})
+	data := make([]byte, end-off)
+	for _, e := range m {
+		if from, to := max(e.Off, off), min(e.End(), end); from < to && err == nil {
+			err = f.readExtent(ctx, ino, e, from, data[from-off:to-off])
+		}
+	}
+	return data, err
+}

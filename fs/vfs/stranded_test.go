@@ -1,0 +1,64 @@
+package vfs_test
+
+import (
+	"testing"
+
+	"dfs/fs/extent"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/fs/writeback"
+	"dfs/net/fault"
+)
+
+// Only its bytes show that a file needs no rescue, or that it is the copy of an earlier one.
+func TestRescueComparesBytes(t *testing.T) {
+	const want = "new text"
+	for has, needsCopy := range map[string]bool{
+		want: false, want + " and more": false, "new": true, "old text": true, "new texT": true, "a longer text": true,
+	} {
+		d := fstest.NewDrive(t, vfs.Options{})
+		ino, h := create(t, d.FS, "f")
+		put(t, d.FS, h, 0, has)
+		must(t, d.FS.Flush(bg, h))
+		rescue := func(texts ...string) meta.Ino {
+			var changes []writeback.Journaled
+			for _, text := range texts {
+				op := meta.Commit{Ino: ino, End: int64(len(text)), Extents: []extent.Extent{extent.InInode(1, text)}}
+				changes = append(changes, writeback.Journaled{Op: op})
+			}
+			copy, partial, err := d.FS.Rescue(bg, ino, meta.Label{Name: "f"}, changes)
+			if err != nil || partial {
+				t.Fatalf("beside %q: partial %v, %v", has, partial, err)
+			}
+			return copy
+		}
+		other, copy := rescue("any text"), rescue("replaced", want)
+		if (copy != 0) != needsCopy || copy == other || (needsCopy && content(t, d.FS, copy) != want) {
+			t.Errorf("beside %q, the copy is inode %d", has, copy)
+		}
+		if rescue("replaced", want) != copy || content(t, d.FS, ino) != has {
+			t.Errorf("beside %q, there is a second copy, or the file has changed", has)
+		}
+	}
+}
+
+// The drive deletes a draft before it has heard that the file is in use.
+func TestRescueOutlastsItsDraft(t *testing.T) {
+	d := fstest.NewDrive(t, vfs.Options{})
+	d.Blocks.OnWrite = func([]byte) error {
+		d.Blocks.OnWrite = nil
+		return errorOf(d.Meta.Apply(bg, meta.Reap{Inos: d.FS.OpenOrphans()}))
+	}
+	const gone = 999
+	changes := []writeback.Journaled{
+		{Op: meta.Commit{Ino: gone, End: 4, Extents: []extent.Extent{extent.InInode(1, "text")}}},
+	}
+	_, _, err := d.FS.Rescue(bg, gone, meta.Label{Name: "f"}, changes)
+	isKind(t, err, fault.Busy)
+	copy, _, err := d.FS.Rescue(bg, gone, meta.Label{Name: "f"}, changes)
+	must(t, err)
+	if got := content(t, d.FS, copy); got != "text" {
+		t.Errorf("the copy has %q", got)
+	}
+}
