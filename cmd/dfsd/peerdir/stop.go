@@ -65,7 +65,7 @@ func (s Stop) Loss(data string) error {
 	case s.Lost > 0:
 		return cli.Hint(fault.New("stop", fault.Other, "the peer has stopped, but could not send the last writes to "+
 			"%d of the files in use; these writes are lost", s.Lost),
-			"%s; then check the files that dfsctl events names", peerconf.StartCommand(data))
+			"%s; then check the files that are named by dfsctl events", peerconf.StartCommand(data))
 	case !s.Sealed && s.Unsent() != "":
 		return cli.Hint(fault.New("stop", fault.Other, "the peer has stopped, but %s are neither sent nor safe on its "+
 			"disk", s.Unsent()), "%s, before this machine shuts down", peerconf.StartCommand(data))
