@@ -68,6 +68,7 @@ func (s *story) checkMountsAgree() {
 			if other := s.longListing(m, f.path); other != first {
 				s.Failf("mounts disagree about %s:\n%s:\n%s%s:\n%s", f.path, s.members[0], first, m, other)
 			}
+			f.newFor = nil
 		}
 	}
 }

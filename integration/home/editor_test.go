@@ -3,6 +3,7 @@
 package home
 
 import (
+	"slices"
 	"time"
 )
 
@@ -30,6 +31,9 @@ func (e editor) change() error {
 // confirm notes that the program has seen its changes succeed, unless there is an error, which it returns.
 func (e editor) confirm(err error) error {
 	if err == nil && !e.drive.d.killed.Load() {
+		if slices.Contains(e.newFor, e.on) && e.confirmed < len(e.earlier) {
+			e.early = append(e.early, earlyChange{by: e.on, state: e.confirmed})
+		}
 		e.confirmed = len(e.earlier)
 	}
 	return err
@@ -51,7 +55,7 @@ func (e editor) content() []byte {
 func (e editor) mkdir() error {
 	e.log("mkdir %s", e.path)
 	e.next()
-	e.files = files{}
+	e.files, e.newFor = files{}, []*Machine{e.on}
 	return e.drive.Mkdir(e.path)
 }
 
@@ -145,6 +149,9 @@ func (e editor) remove(name string) error {
 			keep = 6 * 24 * time.Hour
 		}
 		e.removed = append(e.removed, trashed{f, name, time.Now().Add(keep)})
+	}
+	if !slices.Contains(e.newFor, e.on) {
+		e.early = append(e.early, earlyChange{e.on, len(e.earlier), name})
 	}
 	delete(e.next(), name)
 	return e.drive.Unlink(e.at(name))

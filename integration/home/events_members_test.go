@@ -55,8 +55,9 @@ func (s *story) destroy(m *Machine) {
 	})
 	s.Logf("%s will not come back", m)
 	s.members = s.allBut(m)
-	s.doubtUnsynced()
+	s.doubtEarly(m)
 	if alone {
+		s.doubtUnsynced()
 		s.recoverFrom(s.members)
 	}
 	s.removePeer(admin.RemoveAsk{Peer: m.Name})

@@ -25,19 +25,25 @@ func plugIsPulled(s *story) {
 		time.Sleep(s.absence())
 		start()
 	})
-	s.doubtUnsynced()
+	s.doubtEarly(m)
 }
 
-// blackout cuts all power just after a sync. A file that was only closed may become shorter.
+// blackout cuts all power after a sync and a close. The closed file is whole, unless it was closed just then in a
+// new directory.
 func blackout(s *story) {
 	m, dir, data := s.anyone(), s.newName("/unsaved"), s.dice.bytes(50*kiB)
-	path := dir + "/file"
-	s.Must(s.anyone().Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SyncDir(dir)) }))
+	maker, path := s.anyone(), dir+"/file"
+	s.Must(maker.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SyncDir(dir)) }))
 	create := func(e editor) error { return e.createWith(e.dice.bytes(50 * kiB)) }
 	for range 3 {
 		s.Must(s.guest().session(m, s.fullestFolder(), true, pick(s.dice, create, editor.change)))
 	}
 	s.Must(m.Use(func(d Mount) error { return d.Create(path, func(f File) error { return f.WriteAt(data, 0) }) }))
+	safe := maker != m
+	if !safe && s.dice.oneIn(2) {
+		time.Sleep(5 * time.Second) // "about a second", on a thin link that may be busy
+		safe = true
+	}
 	s.cutAllPower()
 	for _, m := range s.members {
 		s.Await(m.Name+" serves", m.Ready)
@@ -46,6 +52,9 @@ func blackout(s *story) {
 		seen, err := read(s.fastest(), dir)
 		if err == nil && !bytes.HasPrefix(data, seen["file"].data) {
 			s.Failf("%s has bytes that were never written", path)
+		}
+		if err == nil && safe && len(seen["file"].data) < len(data) {
+			s.Failf("the closed file %s has only %d of its %d bytes", path, len(seen["file"].data), len(data))
 		}
 		return err
 	})
@@ -66,8 +75,9 @@ func (s *story) cutDuring(m *Machine, play func(*story)) {
 		}
 		return calls < 0
 	}, s.dice.upTo(6*time.Second))
-	if play(s); disarm() {
-		s.doubtUnsynced()
+	play(s)
+	if disarm() {
+		s.doubtEarly(m)
 	}
 }
 
@@ -104,7 +114,7 @@ func blackoutDuringWork(s *story) {
 		s.victim(s.members)
 		s.cutAllPower()
 	})
-	s.doubtUnsynced()
+	s.doubtEarly(s.members...)
 }
 
 func (s *story) cutAllPower() {

@@ -20,10 +20,17 @@ func (f *folder) mayEndAs(seen files) error {
 		return seen.isOneOf(f.files)
 	case f.crossed:
 		return errors.Join(seen.explainedBy(states...), seen.keepsFilesOf(states))
-	case f.lost:
-		return seen.isOneOf(states...)
 	}
-	return seen.isOneOf(states[f.confirmed:]...)
+	rest := maps.Clone(seen)
+	for _, name := range slices.Backward(f.revivable) {
+		if rest.isOneOf(states[f.confirmed:]...) == nil {
+			break
+		}
+		if len(rest[name].origins(name, states)) > 0 {
+			delete(rest, name)
+		}
+	}
+	return rest.isOneOf(states[f.confirmed:]...)
 }
 
 // isOneOf returns an error unless the names and hard links are those of one state. Each file may have its own bytes and
@@ -137,17 +144,18 @@ func (f file) mixOf(versions []file) bool {
 // partOf is mixOf for a conflict copy, which has its own mode, and zeros for the bytes that came in time.
 func (f file) partOf(versions []file) bool { return f.mixOf(append(versions, file{mode: f.mode})) }
 
-func TestModel(t *testing.T) {
-	// Each word is NAME=BYTES, and a dot is a zero. The first letter tells which file it is.
-	parse := func(text string) files {
-		fs := files{}
-		for word := range strings.FieldsSeq(text) {
-			name, data, _ := strings.Cut(word, "=")
-			fs[name] = file{id: strings.ToLower(data[:1]), data: []byte(strings.ReplaceAll(data, ".", "\x00"))}
-		}
-		return fs
+// parseFiles reads words of the form NAME=BYTES. A dot is a zero, and the first letter tells which file it is.
+func parseFiles(text string) files {
+	fs := files{}
+	for word := range strings.FieldsSeq(text) {
+		name, data, _ := strings.Cut(word, "=")
+		fs[name] = file{id: strings.ToLower(data[:1]), data: []byte(strings.ReplaceAll(data, ".", "\x00"))}
 	}
-	doubts := map[string]folder{"failed": {confirmed: 1}, "lost": {lost: true}, "crossed": {crossed: true}}
+	return fs
+}
+
+func TestModel(t *testing.T) {
+	doubts := map[string]folder{"failed": {confirmed: 1}, "lost": {}, "crossed": {crossed: true}}
 	for _, c := range []struct{ name, states, seen, acceptedIf string }{
 		{"a rename is done", "x=aa > y=aa", "y=aa", "crossed failed lost"},
 		{"a confirmed rename is undone", "x=aa > y=aa", "x=aa", "crossed lost"},
@@ -168,14 +176,42 @@ func TestModel(t *testing.T) {
 			f := doubts[doubt]
 			for state := range strings.SplitSeq(c.states, ">") {
 				f.next()
-				f.files = parse(state)
+				f.files = parseFiles(state)
 			}
-			if f.earlier, f.unsure = f.earlier[1:], true; f.mayEndAs(parse(c.seen)) == nil {
+			if f.earlier, f.unsure = f.earlier[1:], true; f.mayEndAs(parseFiles(c.seen)) == nil {
 				accepted = append(accepted, doubt)
 			}
 		}
 		if got := strings.Join(accepted, " "); got != c.acceptedIf {
 			t.Errorf("%s: accepted if changes are %q, want %q", c.name, got, c.acceptedIf)
+		}
+	}
+}
+
+// A machine has removed x, and then overwritten y.
+func TestModelOfPowerCuts(t *testing.T) {
+	writer, other := &Machine{}, &Machine{}
+	inOld, inNew := earlyChange{by: writer, removed: "x"}, earlyChange{by: writer}
+	for _, c := range []struct {
+		name         string
+		early        earlyChange
+		reader, dark *Machine
+		seen         string
+		accepted     bool
+	}{
+		{"a removal is lost", inOld, writer, writer, "x=aa y=BB", true},
+		{"the name returns with other bytes", inOld, writer, writer, "x=a. y=BB", false},
+		{"a close in an older directory is lost", inOld, writer, writer, "x=aa y=bb", false},
+		{"a close in a new directory is lost", inNew, writer, writer, "x=aa y=bb", true},
+		{"another machine has lost power", inNew, writer, other, "y=bb", false},
+		{"another machine has seen the close", inNew, other, writer, "y=bb", false},
+	} {
+		f := folder{earlier: []files{parseFiles("x=aa y=bb"), parseFiles("y=bb")}, files: parseFiles("y=BB"),
+			confirmed: 2, early: []earlyChange{c.early}}
+		f.seenBy(c.reader)
+		f.doubtEarly(c.dark)
+		if err := f.mayEndAs(parseFiles(c.seen)); (err == nil) != c.accepted {
+			t.Errorf("%s: the verdict is %v", c.name, err)
 		}
 	}
 }

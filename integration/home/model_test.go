@@ -22,12 +22,23 @@ type folder struct {
 	removed []trashed
 
 	// These say which earlier states may stay.
-	confirmed int  // so many changes have succeeded, and survive a crash
-	lost      bool // a machine has lost power or died, perhaps with confirmed changes
-	crossed   bool // a machine may have made changes without knowing the earlier ones
+	confirmed int      // so many changes have succeeded, and must survive
+	revivable []string // names whose confirmed removals may be lost, in their order
+	crossed   bool     // a machine may have made changes without knowing the earlier ones
+
+	// These say which confirmed changes a machine can lose with its power, according to docs/files.md.
+	newFor []*Machine // they have made the directory or one in it, and no other machine has looked since
+	early  []earlyChange
 
 	trash     []trashed
 	snapshots map[string]files
+}
+
+// earlyChange is a change whose call need not wait for the log.
+type earlyChange struct {
+	by      *Machine
+	state   int    // the index of the state before it
+	removed string // its name, if it is a removal in an older directory
 }
 
 // files are the contents of a directory, by name. Nil stands for a directory that does not exist.
@@ -74,7 +85,28 @@ func (f *folder) synced() {
 		f.trash = append(f.trash, f.removed...)
 	}
 	f.earlier, f.removed, f.unsure = nil, nil, false
-	f.confirmed, f.lost, f.crossed = 0, false, false
+	f.confirmed, f.revivable, f.crossed, f.early = 0, nil, false, nil
+}
+
+// seenBy notes that a machine has seen the last state of all files. So the log has the changes of the others.
+func (f *folder) seenBy(m *Machine) {
+	f.newFor = slices.DeleteFunc(f.newFor, func(maker *Machine) bool { return maker != m })
+	f.early = slices.DeleteFunc(f.early, func(c earlyChange) bool { return c.by != m })
+}
+
+// doubtEarly allows that the early changes of these machines are lost for good.
+func (f *folder) doubtEarly(machines ...*Machine) {
+	for _, c := range f.early {
+		if !slices.Contains(machines, c.by) {
+			continue
+		}
+		f.unsure = true
+		if c.removed == "" {
+			f.confirmed = min(f.confirmed, c.state)
+		} else if c.state < f.confirmed {
+			f.revivable = append(f.revivable, c.removed)
+		}
+	}
 }
 
 func (fs files) names() []string { return slices.Sorted(maps.Keys(fs)) }

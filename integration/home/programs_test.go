@@ -45,6 +45,9 @@ func (p *person) work(ctx context.Context) {
 		if err == nil && !p.dice.oneIn(3) { // otherwise the folder may stay delegated
 			m = pick(p.dice, p.machines...)
 			err = p.checkNotStale(m, f)
+			if err == nil && p.certain(f) {
+				f.seenBy(m)
+			}
 		}
 		if err != nil && p.weather.calmSince(weather) {
 			p.Failf("%s: %s: an error without any trouble: %v", m, f.path, err)

@@ -43,6 +43,7 @@ func (e editor) restore(name string) error {
 	old := e.folder.snapshots[snapshot][name]
 	old.id, old.born = stage, time.Now()
 	e.forgetRemoved(name)
+	e.newFor = append(e.newFor, e.on)
 	err := e.drive.Mkdir(stage)
 	if err == nil {
 		err = copyWithMode(e.drive, e.at(".snapshots/"+snapshot+"/"+name), stage+"/"+name)

@@ -170,11 +170,17 @@ func (s *story) folders() (all []*folder) {
 	return append(all, s.album)
 }
 
-// doubtUnsynced allows that the changes since the last syncs are lost for good.
+// doubtEarly follows a power cut of these machines, or their death.
+func (s *story) doubtEarly(machines ...*Machine) {
+	for _, f := range s.folders() {
+		f.doubtEarly(machines...)
+	}
+}
+
+// doubtUnsynced follows the death of the only voter, which may take the end of the log with it.
 func (s *story) doubtUnsynced() {
 	for _, f := range s.folders() {
-		f.unsure = len(f.earlier) > 0
-		f.lost = f.unsure
+		f.unsure, f.confirmed = len(f.earlier) > 0, 0
 	}
 }
 
