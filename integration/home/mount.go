@@ -30,6 +30,23 @@ func (m *Machine) Use(program func(Mount) error) error {
 	return d.serve(func(ctx context.Context) error { return program(Mount{ctx, d}) })
 }
 
+// AsProcess returns the mount for a process with this id. Otherwise the daemon does not learn who makes a call.
+func (m Mount) AsProcess(id uint32) Mount { return Mount{processContext{m.ctx, id}, m.d} }
+
+type processContext struct {
+	context.Context
+	id uint32
+}
+
+var _ vfs.Request = processContext{}
+
+func (p processContext) Thread() uint32 { return p.id }
+
+func (m Mount) processID() uint32 {
+	p, _ := m.ctx.(processContext)
+	return p.id
+}
+
 // call begins a system call, as soon as the machine is awake.
 func (m Mount) call() *kernel {
 	m.d.machine.programs.Wait()
@@ -170,15 +187,21 @@ const NewMode = 0o644
 
 // Create makes a new file, lets use work with it, and closes it.
 func (m Mount) Create(p string, use func(File) error) error {
-	return m.changeName(p, func(dir meta.Ino, name string) error {
-		mode := vfs.Mode{Read: true, Write: true, Excl: true}
+	f, err := m.createFile(p, vfs.Mode{Read: true, Write: true, Excl: true})
+	if err != nil {
+		return err
+	}
+	return cmp.Or(use(f), f.close())
+}
+
+func (m Mount) createFile(p string, mode vfs.Mode) (f File, err error) {
+	mode.PID = m.processID()
+	err = m.changeName(p, func(dir meta.Ino, name string) error {
 		e, o, err := m.call().fs.Create(m.ctx, user, dir, name, NewMode, mode, m.d)
-		if err != nil {
-			return err
-		}
-		f := File{m, e.Inode.Ino, o.Handle}
-		return cmp.Or(use(f), f.close())
+		f = File{m, e.Inode.Ino, o.Handle}
+		return err
 	})
+	return f, err
 }
 
 // Edit opens a file for reading and writing, lets use work with it, and closes it.
@@ -192,14 +215,24 @@ func (m Mount) Open(p string, use func(File) error) error {
 }
 
 func (m Mount) open(p string, mode vfs.Mode, use func(File) error) error {
-	return m.at(p, func(ino meta.Ino) error {
-		o, err := m.call().fs.Open(m.ctx, ino, mode)
-		if err != nil {
-			return err
+	f, err := m.openFile(p, mode)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(use(f), f.close())
+}
+
+func (m Mount) openFile(p string, mode vfs.Mode) (f File, err error) {
+	mode.PID = m.processID()
+	err = m.at(p, func(ino meta.Ino) error {
+		if mode.Trunc {
+			defer m.d.attrs.drop(ino)
 		}
-		f := File{m, ino, o.Handle}
-		return cmp.Or(use(f), f.close())
+		o, err := m.call().fs.Open(m.ctx, ino, mode)
+		f = File{m, ino, o.Handle}
+		return err
 	})
+	return f, err
 }
 
 // ReadFile returns the bytes of a file.
@@ -287,7 +320,7 @@ func (f File) byteAt(off uint64, write bool) lock.Lock {
 func (f File) LockShared() error { return f.lock(false) }
 
 func (f File) lock(write bool) error {
-	all := lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, Write: write, End: math.MaxInt64}
+	all := lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, Write: write, End: math.MaxInt64, PID: f.m.processID()}
 	return f.m.call().fs.Lock(f.m.ctx, f.handle, all, true, nil)
 }
 
