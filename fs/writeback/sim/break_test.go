@@ -21,7 +21,7 @@ func TestSimNoticesBrokenRules(t *testing.T) {
 		{SkipSync, Options{Blackouts: true}},
 		{HearNothing, Options{Rivals: true}},
 		{HearNoCuts, Options{Rivals: true}},
-		{RaceAlways, Options{Rivals: true}},
+		{RaceAlways, Options{Rivals: true, Steps: 4000}},
 		{CopyAlways, Options{Rivals: true}},
 		{CopyAlways, Options{Raft: true, Shared: true, Crashes: true}},
 		{KeepPlaces, Options{Ends: true}},
