@@ -5,11 +5,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"dfs/cluster/admin"
 	"dfs/integration/harness"
 )
 
@@ -67,7 +69,13 @@ func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	for _, name := range []string{"kept", "removed", "emptied"} {
 		strand(p, name)
 	}
-	b.ctl(1, 6, `"/kept", "/removed", "/emptied"`, "status")
+	b.ctl(1, 6, p.Path("kept")+"\n  "+p.Path("removed")+"\n  "+p.Path("emptied"), "status")
+	for _, route := range []string{"/", "/health"} { // every account can read these
+		page, err := admin.Fetch(t.Context(), "http://"+p.Status().Self.HTTP+route)
+		if text := string(page); !strings.Contains(text, "writes to 3 files") || strings.Contains(text, "/kept") {
+			t.Errorf("%s: %s (%v)", route, page, err)
+		}
+	}
 	b.ctl(1, 5, `"/kept"`, "wait", "durable", "--timeout", "3s", p.Mount)
 	b.ctl(1, 0, "", "wait", "durable", p.Path("notes"))
 	if out, code := p.Dfsd("reload"); code == 0 || !strings.Contains(out, `"/kept"`) {
@@ -78,7 +86,7 @@ func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	b.ctl(2, 0, "", "snapshot", "create", q.Mount, "meanwhile")
 	_, err := os.Stat(q.Path("kept"))
 	b.must(err, sh("rm removed && : > emptied"))
-	until(t, "one file is left", func() bool { return status(p, `to "/kept" are`) })
+	until(t, "one file is left", func() bool { return slices.Equal(p.Status().StuckFiles, []admin.Path{"/kept"}) })
 
 	strand(q, "stopped")
 	if code, _ := q.Terminate(); code == 0 {

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"compress/gzip"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -27,8 +28,8 @@ import (
 	"dfs/net/fault"
 )
 
-// bundled lists the commands whose output is in a support archive. None of them names files, keys, queues or
-// programs, and none prints a secret.
+// bundled lists the commands whose output is in a support archive. None of them prints a secret, or names keys, queues
+// or programs. withoutPaths removes the names of files.
 var bundled = [][]string{
 	{"status"}, {"peer", "list"}, {"repair", "status"}, {"scrub", "status"}, {"events"}, {"session", "list"},
 	{"task", "stats"}, {"sched", "queue"}, {"sched", "discipline", "get"}, {"sched", "cache", "get"},
@@ -121,7 +122,7 @@ func (x *ctl) daemonParts(client *admin.Client, st admin.Status) []bundlePart {
 		parts = append(parts, bundlePart{strings.Join(args, "-") + ".json", func(ctx context.Context) []byte {
 			var out, errs bytes.Buffer
 			run(ctx, append(slices.Clone(args), "--json"), strings.NewReader(""), &out, &errs)
-			return append(out.Bytes(), errs.Bytes()...)
+			return append(withoutPaths(out.Bytes()), errs.Bytes()...)
 		}})
 	}
 	return parts
@@ -190,6 +191,29 @@ func metricsOf(ctx context.Context, address, data string) ([]byte, error) {
 		page.User = url.UserPassword("dfsctl", strings.TrimSpace(string(key)))
 	}
 	return admin.Fetch(ctx, page.String())
+}
+
+// withoutPaths removes the fields that name files from the JSON of a status or of events.
+func withoutPaths(text []byte) []byte {
+	type object = map[string]any
+	var doc object
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	if decoder.Decode(&doc) != nil {
+		return text
+	}
+	delete(doc, "stuck_files")
+	shortened, _ := doc["shortened"].(object)
+	delete(shortened, "files")
+	events, _ := doc["events"].([]any)
+	for _, e := range events {
+		event, _ := e.(object)
+		details, _ := event["with"].(object)
+		for _, key := range []string{"file", "files", "names", "original"} {
+			delete(details, key)
+		}
+	}
+	return append(orError(json.Marshal(doc)), '\n')
 }
 
 // withoutNames leaves out the metrics that name queues.

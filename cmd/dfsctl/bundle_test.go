@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 )
 
@@ -96,5 +97,20 @@ func TestTop(t *testing.T) {
 	var doc topDoc
 	if err := json.Unmarshal([]byte(out), &doc); err != nil || code != 0 || len(doc.Status.Peers) == 0 {
 		t.Errorf("%d %v %s", code, err, out)
+	}
+}
+
+func TestBundleNamesNoFiles(t *testing.T) {
+	paths := []admin.Path{"/diary"}
+	details := map[string]string{"file": "/diary", "files": "/diary", "names": "/diary", "original": "/diary",
+		"extent": "c0ffee"}
+	for kept, doc := range map[string]any{
+		`"count":7`: admin.Status{StuckFiles: paths, Shortened: admin.Shortened{Count: 7, Files: paths}},
+		"c0ffee":    admin.Events{Events: []admin.Event{{}, {With: details}}},
+	} {
+		got := string(withoutPaths(orError(json.Marshal(doc))))
+		if strings.Contains(got, "diary") || !strings.Contains(got, kept) {
+			t.Error(got)
+		}
 	}
 }

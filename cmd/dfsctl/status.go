@@ -97,6 +97,7 @@ func statusText(w io.Writer, st admin.Status) {
 	}
 	caveatText(w, st)
 	shortenedText(w, st)
+	stuckText(w, st)
 	if st.Cluster.Note != "" {
 		fmt.Fprintf(w, "note: %s\n", st.Cluster.Note)
 	}
@@ -180,6 +181,16 @@ func statusText(w io.Writer, st admin.Status) {
 		fmt.Fprintln(w, "; disks are encrypted")
 	}
 	snapshotsText(w, st.Snapshots, st.Trash.Bytes)
+}
+
+// stuckText lists the files whose last writes the drive does not take, if there are any.
+func stuckText(w io.Writer, st admin.Status) {
+	if len(st.StuckFiles) > 0 {
+		fmt.Fprintln(w, "not stored yet; before this peer stops, make room or copy them to another disk:")
+	}
+	for _, f := range st.StuckFiles {
+		fmt.Fprintf(w, "  %s\n", drivePath{point: st.Self.Mount}.shown(f))
+	}
 }
 
 // conditionText adds to the health whether the drive is full. That alone puts no stored data at risk.

@@ -64,11 +64,14 @@ func TestAcceptedBytesWaitForRoom(t *testing.T) {
 		fillUp(laptop)
 		strandPages(laptop, "/notes", pages)
 		time.Sleep(5 * time.Minute)
-		for m, want := range map[*Machine]string{laptop: `"/notes"`, a: laptop.Name + " has writes"} {
+		for m, want := range map[*Machine]string{laptop: "writes to a file", a: laptop.Name + " has writes"} {
 			s, err := m.Status()
 			if err != nil || s.Cluster.Health != admin.Degraded || !strings.Contains(s.Cluster.Reason, want) {
 				h.Failf("%s is %s: %s (%v)", m, s.Cluster.Health, s.Cluster.Reason, err)
 			}
+		}
+		if s, _ := laptop.Status(); !slices.Equal(s.StuckFiles, []admin.Path{"/notes"}) {
+			h.Failf("the status names %q", s.StuckFiles)
 		}
 		h.Must(a.Use(func(d Mount) error { return d.Unlink("/film") }))
 		h.Await("the trash has given way", laptop.Healthy)

@@ -149,6 +149,10 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	s.Encryption = o.Encrypter.Progress()
 	s.Snapshots = o.Snapshotter.SnapshotStatus()
 	s.Shortened = o.shortenedStatus(ctx)
+	stuck := stuckHere(o.Store, o.Mounted.FS, actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role()), "/")
+	for _, at := range stuck.paths {
+		s.StuckFiles = append(s.StuckFiles, admin.Path(at))
+	}
 	s.FullQuotas = fullQuotas(o.Store)
 	s.Self.Ready, s.Self.Reason = o.Ready()
 	s.Self.Unmounted, s.Self.Resting = o.Mounted.Unmounted.Load(), o.Mounted.Driver.Resting()
@@ -188,8 +192,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	if problem := o.Mounted.HiddenFiles(); problem != "" {
 		degrade(problem)
 	}
-	who := actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role())
-	if problem := cmp.Or(stuckHere(o.Store, o.Mounted.FS, who, "/"), stuckElsewhere(v)); problem != "" {
+	if problem := cmp.Or(stuck.describe(nil), stuckElsewhere(v)); problem != "" {
 		degrade(problem)
 	}
 	if problem := o.Mounted.JournalProblem("this machine"); problem != "" {

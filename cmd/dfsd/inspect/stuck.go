@@ -13,32 +13,48 @@ import (
 	"dfs/net/fault"
 )
 
-// stuckHere describes the files at or below top whose bytes the drive does not take from this mount, or returns "".
-func stuckHere(store *drive.Store, mount *vfs.FS, who caller, top string) string {
+const stuckNamed = 100 // files in a status
+
+// stuckFiles are files whose bytes the drive does not take from this mount.
+type stuckFiles struct {
+	count int
+	paths []string // of those that the caller may know
+	cause error    // nil: they only lack room
+}
+
+// stuckHere returns those at or below top.
+func stuckHere(store *drive.Store, mount *vfs.FS, who caller, top string) (s stuckFiles) {
 	if mount == nil || !mount.AnyStuck() {
-		return ""
+		return s
 	}
 	v := store.Image(0)
 	defer v.Close()
-	var names []string
-	count, state := 0, "until the peers have room for them"
 	for _, f := range mount.StuckFiles() {
 		at := pathOrNumber(v, f.Ino)
 		if top != "/" && !strings.HasPrefix(at+"/", top+"/") {
 			continue
 		}
-		count++
-		if st, _ := v.Stat(f.Ino); who.mayKnow(v, st, at) {
-			names = append(names, at)
+		s.count++
+		if st, _ := v.Stat(f.Ino); len(s.paths) < stuckNamed && who.mayKnow(v, st, at) {
+			s.paths = append(s.paths, at)
 		}
 		if !errors.Is(f.Err, fault.NoSpace) {
-			state = "and cannot be stored (" + fault.KindOf(f.Err).Error() + ")"
+			s.cause = fault.KindOf(f.Err)
 		}
 	}
-	if count == 0 {
+	return s
+}
+
+// describe returns a sentence that names only the given paths, or "" if no file is stuck.
+func (s stuckFiles) describe(paths []string) string {
+	if s.count == 0 {
 		return ""
 	}
-	return "the last writes to " + drive.NameFiles(names, count) + " are only on this machine, " + state
+	state := "until the peers have room for them"
+	if s.cause != nil {
+		state = "and cannot be stored (" + s.cause.Error() + ")"
+	}
+	return "the last writes to " + drive.NameFiles(paths, s.count) + " are only on this machine, " + state
 }
 
 // mayKnow reports whether a report may name the file n at a path to c.
@@ -64,7 +80,8 @@ func stuckElsewhere(v cluster.View) string {
 // because their paths are unknown here.
 func (in *Inspector) checkStuck(ctx context.Context, top string) error {
 	top = path.Join("/", top)
-	problem := stuckHere(in.Store, in.FS, actorOf(ctx, in.IDs, in.Roster.Role()), top)
+	stuck := stuckHere(in.Store, in.FS, actorOf(ctx, in.IDs, in.Roster.Role()), top)
+	problem := stuck.describe(stuck.paths)
 	if problem == "" && top == "/" {
 		problem = stuckElsewhere(in.Roster.View())
 	}
