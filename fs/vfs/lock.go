@@ -84,7 +84,7 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 			return err
 		}
 		if try == 0 && !a.offline {
-			err = f.commitClosed(ctx, h.n)
+			err = f.commitClosed(ctx, h.n, l)
 		}
 		if err == nil {
 			err = f.locks.checkRivals(ctx, id, a.ino, l, wait)
@@ -124,12 +124,14 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 
 // commitClosed runs before a request for a lock. It flushes the bytes of earlier closes whose flush was delayed.
 // Otherwise a loss of the lock would drop these bytes, although their close had reported success.
-// So no lock is granted while that flush fails.
-func (f *FS) commitClosed(ctx context.Context, n *node) error {
+// So no lock is granted while that flush fails. Nor is an exclusive one on an unlocked file with stuck bytes, because
+// its unlock would drop them.
+func (f *FS) commitClosed(ctx context.Context, n *node, l lock.Lock) error {
 	n.mu.Lock()
-	closed := n.file.Recorded()
+	closed, stuck := n.file.Recorded(), n.file.Stuck()
 	n.mu.Unlock()
-	if !closed {
+	endangered := stuck && l.Write && !f.locks.anyHolds(n.ino, func(lock.Lock) bool { return true })
+	if !closed && !endangered {
 		return nil
 	}
 	return f.flushNode(ctx, n, flushOptions{skipRelease: true})

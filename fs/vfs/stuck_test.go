@@ -155,6 +155,21 @@ func TestStuckBytesWaitWithoutLimit(t *testing.T) {
 	})
 }
 
+func TestALaterLockDropsNoStuckBytes(t *testing.T) {
+	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
+		ino := d.strand(t, dir, "f", essay)
+		o, err := d.FS.Open(bg, ino, appending)
+		must(t, err)
+		isKind(t, d.FS.Lock(bg, o.Handle, excl(1), false, nil), fault.NoSpace)
+		must(t, d.FS.Closed(bg, o.Handle, 1))
+		d.leave(plenty)
+		must(t, d.FS.Lock(bg, o.Handle, excl(1), false, nil))
+		if content(t, d.Join(vfs.Options{}), ino) != essay || len(d.dropped) > 0 {
+			t.Error("the bytes have not arrived")
+		}
+	})
+}
+
 func TestStuckBytesBlockNoWriteThatHasRoom(t *testing.T) {
 	runTight(t, func(t *testing.T, d *tight) {
 		for i := range 4 {
