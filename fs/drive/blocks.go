@@ -3,6 +3,7 @@ package drive
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"dfs/blockstore"
@@ -62,6 +63,13 @@ func (d Blocks) AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) 
 		return fault.Because("wait for room", fault.EndOf(ctx), ctx.Err())
 	}
 	return fault.New("write", fault.NoSpace, "the drive is full")
+}
+
+// diskAway implements vfs.Options.DiskAway.
+func (d Blocks) diskAway(l placement.Location) bool {
+	return slices.ContainsFunc(d.View().Peers, func(p cluster.Peer) bool {
+		return p.DiskAway && slices.Contains(l.Peers, p.ID)
+	})
 }
 
 func (d Blocks) waiter(w placement.Layout, bytes int) *trash.Waiter {

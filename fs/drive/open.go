@@ -138,7 +138,7 @@ func (d *Mount) commonOptions(o vfs.Options) vfs.Options {
 	o.Self, o.Log, o.Recall = d.ID.ID(), d.Log, d.Recalls.Recall
 	o.Barrier, o.CatchUp, o.Applied = d.Store.Barrier, d.Store.CatchUp, d.Store.Machine.Applied
 	o.Leaving, o.Stretch, o.Distance = d.leavingErr, d.Net.Stretch, d.distance
-	o.Room = d.Blocks.Blocks
+	o.Room, o.DiskAway = d.Blocks.Blocks, d.Blocks.Blocks.diskAway
 	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
 	o.Space = func(w placement.Layout) placement.Space { return placement.SpaceOf(d.Pool.View(), w) }
 	o.ShownSpace = func(w placement.Layout) placement.Space { return d.Store.SpaceWithoutTrash(d.Pool.View(), w) }

@@ -3,6 +3,8 @@ package vfs_test
 import (
 	"testing"
 
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -40,6 +42,25 @@ func TestRescueComparesBytes(t *testing.T) {
 		if rescue("replaced", want) != copy || content(t, d.FS, ino) != has {
 			t.Errorf("beside %q, there is a second copy, or the file has changed", has)
 		}
+	}
+}
+
+// A peer answers that it lacks an extent, also if the disk that has it is only unmounted.
+func TestRescueWaitsForAnAbsentDisk(t *testing.T) {
+	d := fstest.NewDrive(t, vfs.Options{DiskAway: func(placement.Location) bool { return true }})
+	const gone = 999
+	text := essay[:blockstore.Size]
+	stored, err := d.Blocks.Write(bg, []byte(text), blockstore.Note{}, placement.Layout{}, true)
+	must(t, err)
+	changes := []writeback.Journaled{{Op: meta.Commit{Ino: gone, End: blockstore.Size, Extents: stored}}}
+	d.Blocks.OnRead = func(blockstore.Span) error { return fault.Damaged }
+	_, _, err = d.FS.Rescue(bg, gone, meta.Label{Name: "f"}, changes)
+	isKind(t, err, fault.Unreachable)
+	d.Blocks.OnRead = nil
+	copy, partial, err := d.FS.Rescue(bg, gone, meta.Label{Name: "f"}, changes)
+	must(t, err)
+	if partial || content(t, d.FS, copy) != text {
+		t.Error("the copy lacks the bytes")
 	}
 }
 

@@ -245,6 +245,8 @@ type Options struct {
 	Rescued func(copy meta.Ino, partial bool)
 	// Dropped is called when accepted bytes of a file are lost. name is one that it once had, or "". nil: no calls.
 	Dropped func(ino meta.Ino, name, why string)
+	// DiskAway reports whether a peer of a location is without one of its disks. nil: none is.
+	DiskAway func(placement.Location) bool
 	// Room lets writes fail on a full drive. nil: only flushes do.
 	Room Room
 	// SetNoWriters logs the promise of FS.PromiseNoWriters, or its end.
