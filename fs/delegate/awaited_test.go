@@ -240,3 +240,37 @@ func TestNothingIsAnsweredEarlyBesideALock(t *testing.T) {
 		}
 	}
 }
+
+// As in `flock lock sh -c 'echo 42 > counter'`, just before the link goes.
+func TestCloseBesideALockReachesTheLog(t *testing.T) {
+	for locked, waits := range map[string]bool{"lock": true, "counter": true, "other/lock": false} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, r := t.Context(), newRig(t, t.TempDir())
+			tree := r.begun(t)
+			mkdir(t, tree, "other")
+			for _, name := range []string{"lock", "counter", "other/lock"} {
+				write(t, tree, name, "41")
+			}
+			r.fs.FlushAll(ctx)
+			holder, err := r.fs.Open(ctx, inoOf(t, tree, locked), vfs.Mode{Read: true})
+			must(t, err)
+			defer r.fs.Release(holder.Handle)
+			must(t, r.fs.Lock(ctx, holder.Handle, lock.Lock{Owner: lock.Owner{ID: 1}, Write: true, End: 1}, false, nil))
+			counter, err := r.fs.Open(ctx, inoOf(t, tree, "counter"), vfs.Mode{Write: true, Trunc: true})
+			must(t, err)
+			defer r.fs.Release(counter.Handle)
+			_, err = r.fs.Write(ctx, counter.Handle, 0, []byte("42"), false)
+			must(t, err)
+
+			r.log.freeze()
+			closed := make(chan error, 1)
+			go func() { closed <- r.fs.Flush(ctx, counter.Handle) }()
+			synctest.Wait()
+			if early := len(closed) > 0; early == waits {
+				t.Errorf("with a lock on %s, the close was answered early: %v", locked, early)
+			}
+			r.log.hold(false)
+			must(t, <-closed)
+		})
+	}
+}

@@ -52,6 +52,17 @@ func (f *FS) LockedIn(dir meta.Ino) bool {
 	return d.counts[dir] > 0
 }
 
+// changedBesideLock reports whether n is a changed file in a new directory that has an exclusively locked file. The log
+// has its truncation or its name already. So after an early answer to its close, the lock's next holder might find it
+// empty.
+func (f *FS) changedBesideLock(n *node) bool {
+	if !f.locks.dirs.some.Load() || !f.inNewDir(n) || !n.edited() {
+		return false
+	}
+	dirs, err := f.dirsOf(n.ino)
+	return err != nil || slices.ContainsFunc(dirs, f.LockedIn)
+}
+
 // dirsOf returns the directories in which a file has names.
 func (f *FS) dirsOf(ino meta.Ino) (dirs []meta.Ino, err error) {
 	err = f.newest(func(v meta.View) error {

@@ -189,6 +189,9 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	if h.mode.Write {
 		defer f.origins.Closes(threadOf(ctx), uint64(id))
 	}
+	if h.mode.Write && f.changedBesideLock(n) {
+		return report(f.flushToLog(ctx, n))
+	}
 	if h.mode.Write && f.delayed.add(n) {
 		return report(f.delayed.awaitBacklog(ctx, n))
 	}
@@ -214,6 +217,14 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		err = f.delegations.WaitLogged(ctx) // a background flush has taken the last bytes, and only queued its commit
 	}
 	return report(err)
+}
+
+// flushToLog flushes a file of a new directory, and waits until the log has its commit.
+func (f *FS) flushToLog(ctx context.Context, n *node) error {
+	if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
+		return err
+	}
+	return f.delegations.WaitLogged(ctx)
 }
 
 // Fsync flushes the file now and syncs its bytes on their peers, including bytes that other mounts have written.
