@@ -126,8 +126,10 @@ type Options struct {
 	LockedIn func(dir meta.Ino) bool
 	// NotRedone is called when Redo leaves out a change of ino; 0: of any file. It may be nil.
 	NotRedone func(ino meta.Ino)
-	Peer      cluster.PeerID // the owner of the journal
-	UID, GID  uint32         // own a rescued file whose owner nobody knows any more
+	// TooLate is called instead if the changes of other mounts are the cause. It may be nil.
+	TooLate  func(ino meta.Ino)
+	Peer     cluster.PeerID // the owner of the journal
+	UID, GID uint32         // own a rescued file whose owner nobody knows any more
 	// Overtaken makes a copy from the late commits of a file that another mount has written to or removed. Unless wait
 	// is set, it must not block. It calls done when a later daemon need not try again. nil: there are no copies.
 	Overtaken func(ctx context.Context, file meta.Label, commits []meta.Commit, wait bool, done func())

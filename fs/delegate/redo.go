@@ -153,7 +153,7 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 				return ctx.Err()
 			}
 			m.o.Log.Warn("a file closed before a crash was changed by another mount since", "err", err)
-			m.notRedone(ino)
+			m.tooLate(ino)
 		case fault.Corrupt:
 			m.o.Log.Error("bytes of a file closed before a crash cannot be read", "err", err)
 			m.notRedone(ino)
@@ -171,6 +171,25 @@ func (m *Manager) redo(ctx context.Context, left journal.Leftover, files Files, 
 		m.o.Log.Info("sent the changes that the last daemon had journaled", "ops", again.ops, "files", again.files)
 	}
 	return nil
+}
+
+// notAccepted reports that the log has refused an op from before the crash.
+func (m *Manager) notAccepted(op meta.Op, why error) {
+	ino := meta.Touches(op).Overwrites
+	if rename, is := op.(meta.Rename); is && ino == meta.Nothing {
+		ino = rename.Ino
+	}
+	if ino != 0 && (errors.Is(why, fault.Conflict) || placeIsGone(why)) {
+		m.tooLate(ino)
+	} else {
+		m.notRedone(ino)
+	}
+}
+
+func (m *Manager) tooLate(ino meta.Ino) {
+	if m.o.TooLate != nil {
+		m.o.TooLate(ino)
+	}
 }
 
 // notRedone reports that a change of ino from before the crash is lost; 0: of any file.
@@ -404,7 +423,7 @@ func (a *redo) sendAndRescue(ctx context.Context, b meta.Batch) error {
 		}
 		a.m.o.Log.Warn("a change from before a crash is no longer possible",
 			"op", meta.Describe(t.Op), "err", f.Err)
-		a.m.notRedone(meta.Touches(t.Op).Overwrites)
+		a.m.notAccepted(t.Op, f.Err)
 	}
 	if a.ops += len(b.Ops) - len(failures); len(refused) == 0 {
 		return nil

@@ -60,7 +60,7 @@ func (a *redo) copySetbacks(ctx context.Context, left journal.Leftover) error {
 			continue
 		}
 		refused = append(refused, a.refusalOf(op, s.Err()))
-		a.m.notRedone(meta.Touches(op).Overwrites)
+		a.m.notAccepted(meta.AsTried(op).Op, s.Err())
 		if writes && !a.wasAwaited(op) {
 			commits[c.Ino] = append(commits[c.Ino], c)
 		}

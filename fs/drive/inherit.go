@@ -65,6 +65,13 @@ func (d *Mount) notRedone(ino meta.Ino) {
 	}
 }
 
+// tooLate implements delegate.Options.TooLate.
+func (d *Mount) tooLate(ino meta.Ino) {
+	if d.continues() {
+		vfs.NoteRefusal(d.Early.ledger(), ino)
+	}
+}
+
 // inherit checks that the journal has all changes that the last daemon has confirmed to programs.
 func (d *Mount) inherit() error {
 	if len(d.Journal.Damaged()) > 0 || slices.ContainsFunc(d.undone, func(l journal.Leftover) bool { return l.Gaps }) {

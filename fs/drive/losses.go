@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"dfs/fs/meta"
-	"dfs/fs/vfs"
 	"dfs/net/clock"
 )
 
@@ -47,7 +46,9 @@ func (d *Mount) reportEarlierLosses() {
 		d.Log.Warn("cannot list the files whose bytes the last daemon had not stored", "err", err)
 	}
 	if !d.continues() { // otherwise this daemon has inherited all bytes
-		lost := slices.DeleteFunc(vfs.LostFiles(d.Early.ledger()), func(ino uint64) bool {
+		lost, late := d.FS.LostFiles()
+		d.reportEarlierRefusals(late)
+		lost = slices.DeleteFunc(slices.Clone(lost), func(ino uint64) bool {
 			_, known := marked[ino]
 			return known || d.temporary(meta.Ino(ino))
 		})
@@ -60,6 +61,19 @@ func (d *Mount) reportEarlierLosses() {
 	d.risks.mu.Lock()
 	defer d.risks.mu.Unlock()
 	d.risks.ours, d.risks.paths = true, marked
+}
+
+// reportEarlierRefusals names the files whose changes the log has refused after a crash. The daemon that learned of it
+// has ended with its mount, and its events have lost their paths.
+func (d *Mount) reportEarlierRefusals(files []uint64) {
+	var paths []string
+	for _, ino := range files {
+		if !d.temporary(meta.Ino(ino)) {
+			paths = append(paths, d.pathOf(meta.Ino(ino)))
+		}
+	}
+	slices.Sort(paths)
+	d.changesRefused(paths)
 }
 
 // RunMarks keeps the files with stuck bytes marked, until ctx ends. They may wait for days, and meet a power cut.

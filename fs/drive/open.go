@@ -117,6 +117,7 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		Log:     d.Log,
 
 		NotRedone: d.notRedone,
+		TooLate:   d.tooLate,
 		Rescued:   d.rescued,
 		Undone:    d.changesRefused,
 		UID:       d.Config.IDs.Users.Drive(uint32(max(os.Getuid(), 0))),

@@ -30,14 +30,26 @@ func LostWrites(l *ledger.Ledger) bool {
 	return false
 }
 
-// LostFiles returns the files that have lost bytes with an ended mount, from the ledger of the next one.
-func LostFiles(l *ledger.Ledger) (inos []uint64) {
+// LostFiles returns the files that have lost bytes with an ended mount. The result late has those of NoteRefusal. Both
+// are from before the replay of the journal, whose conflict copies lose nothing.
+func (f *FS) LostFiles() (lost, late []uint64) { return f.inherited.lost, f.inherited.late }
+
+func lostFiles(l *ledger.Ledger) (lost, late []uint64) {
 	for _, e := range l.All(ledger.File) {
-		if e.Has(loss.Unreported) {
-			inos = append(inos, e.Ino)
+		switch {
+		case e.Has(tooLate):
+			late = append(late, e.Ino)
+		case e.Has(loss.Unreported):
+			lost = append(lost, e.Ino)
 		}
 	}
-	return inos
+	return lost, late
+}
+
+// NoteRefusal is NoteLoss for a change that came after that of another mount. Its bytes, if any, are in a copy.
+func NoteRefusal(l *ledger.Ledger, ino meta.Ino) {
+	l.Void()
+	l.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: loss.Unreported | tooLate})
 }
 
 // NoteLoss records that a change of ino was lost between two daemons, so that the mount must end. 0 stands for all
@@ -57,11 +69,7 @@ func NoteLoss(l *ledger.Ledger, ino meta.Ino) {
 
 // Bequeath enters into the ledger of a new mount the records that outlive an ended one.
 func Bequeath(ended, next *ledger.Ledger) {
-	for _, e := range ended.All(ledger.File) {
-		if e.Has(atRisk | loss.Unreported) {
-			next.Add(ledger.Entry{Kind: ledger.File, Ino: e.Ino, Flags: loss.Unreported})
-		}
-	}
+	bequeathLosses(ended, next)
 	bequeathFences(ended, next)
 	openers, adopted := lockOpeners(ended), map[holder]bool{}
 	for _, e := range ended.All(ledger.Lock) {
@@ -79,6 +87,20 @@ func Bequeath(ended, next *ledger.Ledger) {
 		if e.Has(wholeFile) { // in `exec 9>file; flock 9`, the lock belongs to the shell
 			orphan.SetCount(uint64(origin.Describe(opener).ID))
 		}
+	}
+}
+
+// bequeathLosses enters one record for each file whose next fsync must fail.
+func bequeathLosses(ended, next *ledger.Ledger) {
+	files := map[uint64]ledger.Flags{}
+	for _, e := range ended.All(ledger.File) {
+		if e.Has(atRisk | loss.Unreported) {
+			files[e.Ino] |= e.Flags
+		}
+	}
+	for ino, flags := range files {
+		onlyLate := flags&(tooLate|atRisk) == tooLate
+		next.Add(ledger.Entry{Kind: ledger.File, Ino: ino, Flags: loss.Unreported | tooLate.If(onlyLate)})
 	}
 }
 

@@ -32,6 +32,7 @@ const (
 	_                                // used by 0.5.0
 	_                                // loss.Unreported
 	spooled                          // its spool has all those changes
+	tooLate                          // see NoteRefusal
 )
 
 // inheritance is what remains to be done about the files of the last daemon.
@@ -40,6 +41,8 @@ type inheritance struct {
 	allFresh chan struct{}               // closed by AllPagesDropped; likewise
 	ending   clock.Mutex                 // held while orphans are given up
 	spools   map[meta.Ino]*ledger.Record // the records of the files that were spooled; never changed
+
+	lost, late []uint64 // see FS.LostFiles
 
 	mu      sync.Mutex
 	locks   map[holder]*lockOwner // until InheritLocks
@@ -83,6 +86,7 @@ func (f *FS) recordFile(n *node) {
 // inherit restores the state that the ledger describes. A crash in between loses nothing.
 func (f *FS) inherit() {
 	l := f.o.Ledger
+	f.inherited.lost, f.inherited.late = lostFiles(l)
 	if l.Inherited() {
 		f.files.last = Handle(l.FirstNumber())
 		f.inherited.fresh, f.inherited.allFresh = make(chan struct{}), make(chan struct{})

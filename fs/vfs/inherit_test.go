@@ -211,3 +211,18 @@ func TestClosedFilesLeaveTheLedger(t *testing.T) {
 		t.Error("the ledger is full")
 	}
 }
+
+func TestRefusedChangesAreNoLostWrites(t *testing.T) {
+	const dropped, refused, replayed = 100, 101, 102
+	d := newHeirs(t)
+	ended := ledger.Open(d.memory)
+	vfs.NoteLoss(ended, dropped)
+	vfs.NoteLoss(ended, refused) // a conflict copy leaves the same record
+	vfs.NoteRefusal(ended, refused)
+	d.mountAnew(t)
+	vfs.NoteLoss(ledger.Open(d.memory), replayed)
+	lost, late := d.FS.LostFiles()
+	if !slices.Equal(lost, []uint64{dropped}) || !slices.Equal(late, []uint64{refused}) {
+		t.Errorf("%v have lost bytes, and the changes of %v were late", lost, late)
+	}
+}
