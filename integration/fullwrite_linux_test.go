@@ -83,6 +83,7 @@ func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	}
 	status := func(on *harness.Peer, part string) bool { return strings.Contains(on.Status().Cluster.Reason, part) }
 	until(t, "the other peer knows", func() bool { return status(q, p.Name()+" has writes") })
+	b.ctl(2, 5, p.Name()+" has writes", "wait", "durable", "--timeout", "2s", q.Path("kept"))
 	b.ctl(2, 0, "", "snapshot", "create", q.Mount, "meanwhile")
 	_, err := os.Stat(q.Path("kept"))
 	b.must(err, sh("rm removed && : > emptied"))

@@ -197,10 +197,13 @@ func (f *Flushes) flushHere(ctx context.Context, m message.Flush) error {
 		defer progress.Follow(ctx, f.Net.Moves)()
 	}
 	err := f.Mounted.FS.LogClosed(ctx)
-	if err == nil && m.Owed {
-		return f.Mounted.CheckJournal()
+	if err != nil || !m.Owed {
+		return err
 	}
-	return err
+	if f.Mounted.FS.AnyStuck() { // this peer's report says so only a moment later
+		return fault.New("flush", fault.Busy, "the drive does not take some of its writes yet")
+	}
+	return f.Mounted.CheckJournal()
 }
 
 func (f *Flushes) beginHold(hold uint64) error {

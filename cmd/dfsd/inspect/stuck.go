@@ -76,13 +76,13 @@ func stuckElsewhere(v cluster.View) string {
 	return ""
 }
 
-// checkStuck returns fault.Busy if bytes at or below top are stuck. Those of other mounts count only for the root,
+// checkStuck returns fault.Busy if bytes at or below top are stuck. Those of other mounts count for every path,
 // because their paths are unknown here.
 func (in *Inspector) checkStuck(ctx context.Context, top string) error {
 	top = path.Join("/", top)
 	stuck := stuckHere(in.Store, in.FS, actorOf(ctx, in.IDs, in.Roster.Role()), top)
 	problem := stuck.describe(stuck.paths)
-	if problem == "" && top == "/" {
+	if problem == "" {
 		problem = stuckElsewhere(in.Roster.View())
 	}
 	if problem == "" {
