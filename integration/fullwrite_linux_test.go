@@ -77,6 +77,7 @@ func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 		}
 	}
 	b.ctl(1, 5, `"/kept"`, "wait", "durable", "--timeout", "3s", p.Mount)
+	b.ctl(1, 5, "but keep these files", "wait", "durable", "--timeout", "2s", p.Path("kept"))
 	b.ctl(1, 0, "", "wait", "durable", p.Path("notes"))
 	if out, code := p.Dfsd("reload"); code == 0 || !strings.Contains(out, `"/kept"`) {
 		t.Fatalf("a reload: exit code %d: %s", code, out)

@@ -186,7 +186,7 @@ func statusText(w io.Writer, st admin.Status) {
 // stuckText lists the files whose last writes the drive does not take, if there are any.
 func stuckText(w io.Writer, st admin.Status) {
 	if len(st.StuckFiles) > 0 {
-		fmt.Fprintln(w, "not stored yet; before this peer stops, make room or copy them to another disk:")
+		fmt.Fprintln(w, "not stored yet; make room on the drive before this peer stops:")
 	}
 	for _, f := range st.StuckFiles {
 		fmt.Fprintf(w, "  %s\n", drivePath{point: st.Self.Mount}.shown(f))

@@ -42,8 +42,9 @@ func (d *Mount) JournalProblem(name string) string {
 	return ""
 }
 
-// StuckAdvice is the next step for files whose bytes the drive does not take.
-const StuckAdvice = "make room on the drive, or remove these files"
+// StuckAdvice is the next step for files whose bytes the drive does not take. Another machine may have saved such a
+// file since. Removing it would then destroy that version, and it cannot be read here for a copy.
+const StuckAdvice = "make room on the drive, but keep these files"
 
 // stuckFiles names these files, or returns "".
 func (d *Mount) stuckFiles() string {
