@@ -50,9 +50,7 @@ func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	}
 	notes, pages := content(1, 5000), content(2, mib)
 	b.save(p.Path("notes"), notes)
-	for _, size := range []string{"1M", "32K", "1K"} {
-		refused("dd if=/dev/urandom of=film" + size + " bs=" + size)
-	}
+	fillUp(t, p)
 	b.ctl(1, 0, "", "snapshot", "create", p.Mount, "films")
 	refused("echo x >> notes")
 	refused("cat < notes | cat > copy")
@@ -109,4 +107,50 @@ func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	b.ctl(1, 0, "", "wait", "durable", p.Mount)
 	b.has(q.Path("kept"), pages)
 	b.has(q.Path("notes"), append(notes, "x\n"...))
+}
+
+// fillUp leaves no room on the drive.
+func fillUp(t *testing.T, p *harness.Peer) {
+	t.Helper()
+	for _, size := range []string{"1M", "32K", "1K"} {
+		dd := exec.Command("env", "LC_ALL=C", "dd", "if=/dev/urandom", "of="+p.Path("film"+size), "bs="+size)
+		if out, _ := dd.CombinedOutput(); !strings.Contains(string(out), "No space left on device") {
+			t.Fatalf("dd: %s", out)
+		}
+	}
+}
+
+func TestRaisingTheCapacityStoresStuckBytes(t *testing.T) {
+	harness.Together(t)
+	b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M"}}), t}
+	p, q := b.Peer(1), b.Peer(2)
+	p.Terminate()
+	p.Restart() // without the flag, which overrides the setting
+	b.ctl(1, 0, "", "wait", "healthy")
+	fillUp(t, p)
+	pages := content(1, mib)
+	for name, on := range map[string]*harness.Peer{"p": p, "q": q, "both": p} {
+		if err := writeMapped(t, on.Path(name), pages); err != unix.ENOSPC {
+			t.Fatalf("msync of %s: %v", name, err)
+		}
+	}
+	b.save(q.Path("both"), []byte("newer"))
+
+	if out, code := p.Dfsd("config", "set", "capacity", "30M"); code == 0 {
+		t.Fatalf("a lower capacity: %s", out)
+	}
+	if out, code := q.Dfsd("config", "set", "capacity", "100M"); code == 0 || !strings.Contains(out, "disk add") {
+		t.Fatalf("against a flag: exit code %d: %s", code, out)
+	}
+	if out, code := p.Dfsd("config", "set", "capacity", "100M"); code != 0 {
+		t.Fatalf("a higher capacity: exit code %d: %s", code, out)
+	}
+	b.ctl(2, 0, "", "disk", "add", t.TempDir()+":60M")
+	b.ctl(1, 0, "", "wait", "durable", p.Mount)
+	b.has(q.Path("p"), pages)
+	b.has(p.Path("q"), pages)
+	b.has(p.Path("both"), []byte("newer"))
+	if out, _ := p.Dfsd("config", "--json"); strings.Contains(out, `"pending"`) {
+		t.Errorf("the setting is not in effect: %s", out)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/net/fault"
 )
 
 var _ blockstore.Sizer = (*Store)(nil)
@@ -28,6 +29,19 @@ func (s *Store) initialCapacity(at Setting) int64 {
 	}
 	free, _ := s.o.Free(at.Path) // measure tries again
 	return DefaultOffer(free, 0)
+}
+
+// RaiseCapacity sets the limit of the first disk until Close; 0 follows the free space. It refuses a lower limit, for
+// which the segments may be too large.
+func (s *Store) RaiseCapacity(limit int64) error {
+	if limit != 0 && limit < s.first.open.Usage().Capacity {
+		return fault.New("capacity", fault.Refused, "only a reload can lower it")
+	}
+	s.mu.Lock()
+	s.first.Limit = limit
+	s.mu.Unlock()
+	s.measure(s.first.open)
+	return nil
 }
 
 // measure renews d.measured. A default capacity is adjusted to the file system first.

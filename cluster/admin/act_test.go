@@ -13,7 +13,8 @@ import (
 var asks = []string{"status", "where", "stat", "layout", "conversion", "planlayout", "tokens", "durable", "wait",
 	"fsck", "locks", "sessions", "users", "events", "nearby", "peer", "audit", "unmount", "stop", "record",
 	"find", "snapshots", "findinsnapshot", "diffsnapshots", "treesettings", "writers",
-	"activity", "pin", "disks", "trash-list", "du", "watch", "quotas", "shared-list", "logins", "people"}
+	"activity", "pin", "disks", "trash-list", "du", "watch", "quotas", "shared-list", "logins", "people",
+	"capacity"}
 
 // Every verb of the control socket is either an administrative act or known to be none.
 func TestEveryVerbHasItsRule(t *testing.T) {

@@ -140,7 +140,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 		"trash-empty":   trashVerb(n, Trasher.EmptyTrash),
 
 		"disks": c.disks, "disk-add": diskVerb(n, DiskKeeper.AddDisk),
-		"disk-remove": diskVerb(n, DiskKeeper.RemoveDisk),
+		"disk-remove": diskVerb(n, DiskKeeper.RemoveDisk), "capacity": c.raiseCapacity,
 
 		"tokens":  func(ctx context.Context, _ question) (any, error) { return n.Tokens(ctx) },
 		"revoke":  func(ctx context.Context, q question) (any, error) { return nil, n.RevokeToken(ctx, q.Text) },

@@ -16,6 +16,8 @@ type DiskKeeper interface {
 	AddDisk(ctx context.Context, ask DiskAsk) (Disk, error)
 	// RemoveDisk begins to empty and remove a disk of this peer. It returns fault.NoSpace if the others lack the room.
 	RemoveDisk(ctx context.Context, ask DiskAsk) (Disk, error)
+	// RaiseCapacity puts a larger value of the setting capacity into effect, without storing it.
+	RaiseCapacity(ctx context.Context, bytes int64) error
 }
 
 // DiskAsk names a disk of this peer.
@@ -95,6 +97,10 @@ func (c *control) disks(ctx context.Context, q question) (any, error) {
 	return withSchema(optional(c.node, func(k DiskKeeper) (Disks, error) { return k.Disks(ctx, q.Quick) }))
 }
 
+func (c *control) raiseCapacity(ctx context.Context, q question) (any, error) {
+	return optional(c.node, func(k DiskKeeper) (any, error) { return nil, k.RaiseCapacity(ctx, q.Disk.Bytes) })
+}
+
 // diskVerb returns the handler of a verb that changes a disk.
 func diskVerb(
 	n Node, do func(DiskKeeper, context.Context, DiskAsk) (Disk, error),
@@ -120,4 +126,9 @@ func (c *Client) AddDisk(ctx context.Context, ask DiskAsk) (d Disk, err error) {
 // RemoveDisk is DiskKeeper.RemoveDisk.
 func (c *Client) RemoveDisk(ctx context.Context, ask DiskAsk) (d Disk, err error) {
 	return d, c.ask(ctx, "disk-remove", question{Disk: ask}, &d)
+}
+
+// RaiseCapacity is DiskKeeper.RaiseCapacity.
+func (c *Client) RaiseCapacity(ctx context.Context, bytes int64) error {
+	return c.ask(ctx, "capacity", question{Disk: DiskAsk{Bytes: bytes}}, nil)
 }

@@ -132,6 +132,11 @@ func (o *Observer) AddDisk(_ context.Context, ask admin.DiskAsk) (admin.Disk, er
 	return DiskOf(i), err
 }
 
+// RaiseCapacity implements admin.DiskKeeper.
+func (o *Observer) RaiseCapacity(_ context.Context, bytes int64) error {
+	return o.Upkeep.Blocks.RaiseCapacity(bytes)
+}
+
 // RemoveDisk implements admin.DiskKeeper.
 func (o *Observer) RemoveDisk(ctx context.Context, ask admin.DiskAsk) (admin.Disk, error) {
 	i, err := o.Upkeep.Blocks.Find(ask.Path)

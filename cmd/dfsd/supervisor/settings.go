@@ -3,6 +3,7 @@ package supervisor
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"slices"
 
@@ -57,9 +58,17 @@ func (s *Supervisor) changeSettings(
 		return done, err
 	}
 	done, edits, err := s.store(in, ask.Change)
+	onlyCapacity := slices.Equal(ask.Change.Names(), []string{"capacity"})
+	if onlyCapacity && errors.Is(err, fault.Refused) && s.writesWait(ctx) { // a flag overrides the setting
+		return done, cli.Hint(fault.New("config", fault.Refused, "%s; a stop would lose writes that wait for room",
+			fault.Text(err)), "make room with a new directory, which may be on the same disk: dfsctl disk add DIR:SIZE")
+	}
 	differs := func(name string) bool { return done.Values[name].Text != s.valuesInEffect()[name].Text }
 	if err != nil || !slices.ContainsFunc(ask.Change.Names(), differs) {
 		return done, err
+	}
+	if onlyCapacity && s.writesWait(ctx) && s.raiseCapacity(ctx, in) == nil {
+		return done, nil
 	}
 	switch err := s.reloader.begin(ctx, ask.Reload, edits); {
 	case errors.Is(err, fault.Unsupported):
@@ -70,6 +79,34 @@ func (s *Supervisor) changeSettings(
 		done.Reloads = true
 	}
 	return done, nil
+}
+
+// writesWait reports whether the daemon has bytes that the drive does not take. They prevent a reload.
+func (s *Supervisor) writesWait(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
+	defer cancel()
+	st, err := admin.NewClient(s.cfg.Data).Status(ctx)
+	return err == nil && len(st.StuckFiles) > 0
+}
+
+// raiseCapacity gives the stored capacity to the running daemon, and to those that follow it after a crash.
+func (s *Supervisor) raiseCapacity(ctx context.Context, in *peerconf.Sources) error {
+	cfg, err := in.Config()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, upsocket.AnswerWithin)
+	defer cancel()
+	if err := admin.NewClient(s.cfg.Data).RaiseCapacity(ctx, cfg.Capacity); err != nil {
+		return err
+	}
+	values := map[string]peerconf.Value{}
+	maps.Copy(values, s.valuesInEffect())
+	values["capacity"] = in.Values()["capacity"]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.settings.Capacity, s.values = cfg.Capacity, values
+	return nil
 }
 
 // restore undoes the edits of a change that was refused, and adds the result to the refusal.
