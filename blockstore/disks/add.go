@@ -276,6 +276,9 @@ func (s *Store) addNew(m *member, create bool) error {
 func (s *Store) addAgain(m *member, at Setting) error {
 	s.mu.Lock()
 	d, usable, path := m.open, m.state == OK, m.Path
+	if at.Limit == 0 && (!usable || m.Removal != nil) { // the user wants the disk back, not another size
+		at.Limit = m.Limit
+	}
 	s.mu.Unlock()
 	if usable && d != nil {
 		if info, err := os.Stat(filepath.Join(at.Path, Folder, stampFile)); err != nil ||

@@ -108,3 +108,23 @@ func TestRemovalWithoutRoomNamesTheTrash(t *testing.T) {
 		t.Errorf("the refusal: %v", err)
 	}
 }
+
+func TestDiskThatIsTakenBackKeepsItsLimit(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.fill()
+	add := func(path string, want int64) {
+		t.Helper()
+		_, err := r.Add(Setting{Path: path})
+		must(t, err)
+		if got := r.info(path).Limit; got != want {
+			t.Errorf("the limit is %d, want %d", got, want)
+		}
+	}
+	moved := r.unmount(r.b)
+	r.lookAtAll()
+	add(moved, limit)
+	must(t, r.Remove(r.info(r.c).ID, false))
+	add(r.c, limit)
+	add(r.c, 0) // for a disk in use, the call can only mean the size
+}
