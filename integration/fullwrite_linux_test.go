@@ -98,6 +98,12 @@ func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 		return strings.Contains(string(text), `"/stopped"`)
 	})
 	b.ctl(2, 0, "file=/stopped", "events")
+	q.Terminate()
+	q.Restart()
+	until(t, "the event names the file after another start", func() bool {
+		doc, _ := admin.NewClient(q.Data).Events(t.Context(), 0)
+		return slices.ContainsFunc(doc.Events, func(e admin.Event) bool { return e.With["file"] == "/stopped" })
+	})
 
 	b.must(sh("rm film*"))
 	for _, name := range []string{"films", "meanwhile"} {

@@ -33,6 +33,7 @@ type Sharer struct {
 	Levels level.Source
 	Roster *roster.Roster
 	Events *List
+	Paths  Paths
 }
 
 // outbox has the events that are not shared yet.
@@ -76,6 +77,9 @@ func (b *outbox) offer(e admin.Event) {
 func (b *Sharer) Run(ctx context.Context) error {
 	tick := clock.NewTicker(ctx, stage.CheckEvery)
 	defer tick.Stop()
+	if err := b.Paths.load(); err != nil {
+		b.Log.Warn("cannot read the names of files in earlier events", "err", err)
+	}
 	seen, began := uint64(0), time.Now()
 	var waiting []admin.Event
 	for {
@@ -85,6 +89,9 @@ func (b *Sharer) Run(ctx context.Context) error {
 		case e := <-b.Events.outbox.queue:
 			if len(waiting) < queueMax {
 				waiting = append(waiting, e)
+			}
+			if err := b.Paths.save(e); err != nil {
+				b.Log.Warn("cannot keep the names of files in an event", "err", err)
 			}
 		case <-tick.C:
 			seen = b.hear(seen, began)
@@ -125,8 +132,11 @@ func (b *Sharer) hear(after uint64, began time.Time) uint64 {
 		if e.Peer != b.Self && e.Time >= began.UnixNano() {
 			b.Log.Info("event", "peer", who, "kind", e.Kind, "text", e.Text)
 		}
-		b.Events.heard(admin.Event{Time: time.Unix(0, e.Time).UTC(), Kind: e.Kind, Text: e.Text, Number: e.Seq,
-			Peer: who})
+		event := admin.Event{Time: time.Unix(0, e.Time).UTC(), Kind: e.Kind, Text: e.Text, Number: e.Seq, Peer: who}
+		if e.Peer == b.Self {
+			event.With = b.Paths.take(event)
+		}
+		b.Events.heard(event)
 	}
 	return after
 }

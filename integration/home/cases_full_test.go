@@ -96,6 +96,7 @@ func TestBytesThatEndWithTheirPeerAreNamed(t *testing.T) {
 		fillUp(m)
 		m.Luck = 0
 		cutPower := func() { h.CutPower(m) }
+		var want []string
 		for i, end := range []func(){m.Stop, m.Crash, cutPower} {
 			path := fmt.Sprint("/notes", i)
 			strandPages(m, path, make([]byte, 2*miB))
@@ -103,8 +104,10 @@ func TestBytesThatEndWithTheirPeerAreNamed(t *testing.T) {
 			end()
 			m.Start()
 			h.Await("it is back", m.Ready)
-			if lost := lostWrites(m); !slices.Equal(lost, []string{path}) {
-				h.Failf("events name %q, want %s", lost, path)
+			time.Sleep(2 * time.Second) // the earlier events return from the log
+			want = append(want, path)
+			if lost := slices.Sorted(slices.Values(lostWrites(m))); !slices.Equal(lost, want) {
+				h.Failf("events name %q, want %q", lost, want)
 			}
 		}
 	})

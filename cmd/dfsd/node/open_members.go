@@ -23,7 +23,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	n.keys.AvoidAES = n.roster.AnyLacksAES
 	n.introductions = &member.Introductions{Self: self, Net: n.net, State: facts, Roster: n.roster}
 	n.sharer = &events.Sharer{Self: self, Log: n.log, State: facts, Levels: facts.Machine, Roster: n.roster,
-		Events: n.events}
+		Events: n.events, Paths: events.Paths{Dir: n.data.Path, Cipher: n.data.Cipher}}
 	holdings := &drive.Holdings{Store: n.store, Roster: n.roster}
 	n.absences = &member.Absences{
 		Self: self, Log: n.log, State: facts, Roster: n.roster, Levels: facts.Machine, Group: facts.Group,
