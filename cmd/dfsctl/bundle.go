@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/url"
 	"os"
 	"os/exec"
@@ -205,6 +206,13 @@ func withoutPaths(text []byte) []byte {
 	delete(doc, "stuck_files")
 	shortened, _ := doc["shortened"].(object)
 	delete(shortened, "files")
+	delete(doc, "synced_folders_problem")
+	folders, _ := doc["synced_folders"].([]any)
+	nameless := []string{"state", "cause", "files", "done", "total", "stuck_count"}
+	for _, f := range folders {
+		folder, _ := f.(object)
+		maps.DeleteFunc(folder, func(key string, _ any) bool { return !slices.Contains(nameless, key) })
+	}
 	events, _ := doc["events"].([]any)
 	for _, e := range events {
 		event, _ := e.(object)

@@ -11,7 +11,10 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/synccmd"
+	"dfs/cmd/dfsctl/synccmd/keeper"
 	"dfs/cmd/internal/cli"
+	"dfs/fs/synced"
 )
 
 func unpacked(t *testing.T, name string) map[string]string {
@@ -104,7 +107,10 @@ func TestBundleNamesNoFiles(t *testing.T) {
 	paths := []admin.Path{"/diary"}
 	details := map[string]string{"file": "/diary", "files": "/diary", "names": "/diary", "original": "/diary",
 		"extent": "c0ffee"}
+	folder := keeper.Report{Folder: keeper.Folder{Local: "/diary", Drive: "/diary"},
+		Report: synced.Report{State: synced.Waiting, Reason: "diary", Stuck: []synced.Stuck{{Path: "diary"}}}}
 	for kept, doc := range map[string]any{
+		"waiting":   synccmd.Overview{Folders: []keeper.Report{folder}, Problem: "/diary"},
 		`"count":7`: admin.Status{StuckFiles: paths, Shortened: admin.Shortened{Count: 7, Files: paths}},
 		"c0ffee":    admin.Events{Events: []admin.Event{{}, {With: details}}},
 	} {
