@@ -160,3 +160,29 @@ func TestRaisingTheCapacityStoresStuckBytes(t *testing.T) {
 		t.Errorf("the setting is not in effect: %s", out)
 	}
 }
+
+func TestAnOpenDatabaseCanBeReadOnAFullDrive(t *testing.T) {
+	harness.Together(t)
+	b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M"}, NoTrash: true}), t}
+	p, sqlite := b.Peer(1), mappedDatabases[0].program
+	y := systemPython(t, p.Mount, sqlite)
+	y.Must(t, "db = connect(); add(1)")
+	fillUp(t, p)
+	// The kernel would write the pages of the map back by itself, but only after half a minute.
+	y.Must(t, `import mmap; f = open("db-shm", "r+b"); m = mmap.mmap(f.fileno(), 0)`)
+	until(t, "the map waits for room", func() bool {
+		_, _ = y.Run("m[:] = m[:]; m.flush()")
+		return slices.Contains(p.Status().StuckFiles, "/db-shm")
+	})
+	y.Want(t, "rows()", "[1]")
+	y.Want(t, "rows()", "[1]")
+	systemPython(t, p.Mount, sqlite).Want(t, "db = connect(); got = rows(); db.close(); got", "[1]")
+
+	b.must(os.Remove(p.Path("film1M")))
+	eventually(t, "there is room", func() error {
+		_, err := y.Run("m.flush(); add(2)")
+		return err
+	})
+	y.Must(t, "db.close()")
+	systemPython(t, b.Peer(2).Mount, sqlite).Want(t, "db = connect(); rows()", "[1, 2]")
+}

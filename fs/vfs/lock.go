@@ -72,8 +72,8 @@ func (f *FS) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, interr
 	if l.Write && l.PID != 0 {
 		f.fences.prepare(id, h)
 	}
-	if !l.Write && f.locks.has(h.n.ino, ownerOf{l.Owner.ID, l.Whole}) { // it becomes shared: others may read
-		if err := f.locks.publish(ctx, h.n); err != nil {
+	if o := (ownerOf{l.Owner.ID, l.Whole}); !l.Write && f.locks.has(h.n.ino, o) { // it becomes shared: others may read
+		if err := f.locks.publishFor(ctx, h.n, o, l.End); err != nil {
 			return err
 		}
 	}

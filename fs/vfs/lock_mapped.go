@@ -3,6 +3,7 @@ package vfs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
@@ -84,6 +85,28 @@ func (lk *locker) flushMappedData(ctx context.Context, ino meta.Ino, o ownerOf, 
 		}
 	}
 	return data, err
+}
+
+// publishFor is publish before o changes its locks below the offset end. A map may wait for room as long as o's
+// presence lock keeps other machines out. SQLite changes such locks for every query.
+func (lk *locker) publishFor(ctx context.Context, n *node, o ownerOf, end uint64) error {
+	if n.waitsForRoom() && lk.staysPresent(n.ino, o, end) {
+		return nil
+	}
+	err := lk.publish(ctx, n)
+	if errors.Is(err, fault.NoSpace) && lk.staysPresent(n.ino, o, end) {
+		return nil
+	}
+	return err
+}
+
+// staysPresent reports whether ino is a map file on which o has a presence lock that begins at end or later.
+func (lk *locker) staysPresent(ino meta.Ino, o ownerOf, end uint64) bool {
+	if !lk.holdsAny(ino, o, func(l lock.Lock) bool { return meta.MayBePresence(l) && end <= l.From }) {
+		return false
+	}
+	data, err := lk.mappedData(ino)
+	return err == nil && len(data) > 0
 }
 
 // present reports whether some program of this mount has a presence lock on a map file.

@@ -61,7 +61,7 @@ func (lk *locker) unlock(ctx context.Context, n *node, o ownerOf, from, end uint
 		return nil
 	}
 	data, flushErr := lk.flushMappedData(ctx, n.ino, o, from, end)
-	flushErr = cmp.Or(flushErr, lk.publish(ctx, n))
+	flushErr = cmp.Or(flushErr, lk.publishFor(ctx, n, o, end))
 	if flushErr != nil && ctx.Err() != nil { // the program is dying: keep the lock until the flush has ended
 		lk.beginUnlock(holder{n.ino, o})
 		lk.fs.background(n, func(ctx context.Context) {
