@@ -1,6 +1,7 @@
 """Redis with an append-only file. The argument is appendfsync. A record is an element of a list, so a double shows.
 
-With everysec Redis promises no record, but it repeats a write that has failed.
+With everysec Redis promises no record, but it repeats a write that has failed. It then gets no rewrites: Redis 7.0
+opens the next file without O_APPEND, and so leaves a hole when it repeats a short write, also on a full ext4.
 """
 import contextlib
 import os
@@ -34,7 +35,7 @@ def work():
         for n in records():
             assert int(ask("-x", "rpush", "records", text=f"{n}:{body(n)}")) > 0
             say("durable" if appendfsync == "always" else "done", n)
-            if one_in(10):
+            if appendfsync == "always" and one_in(10):
                 with contextlib.suppress(subprocess.CalledProcessError):  # the last one may still run
                     ask("bgrewriteaof")
 
