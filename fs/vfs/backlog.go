@@ -36,6 +36,10 @@ type debt struct {
 	closed time.Time
 	stored int64 // backlog.stored at the close
 	ended  bool
+
+	// These are closed and stored of the oldest debt at the close, which may be this one.
+	oldestClosed time.Time
+	oldestStored int64
 }
 
 func (b *backlog) add(n *node, bytes int64, now time.Time) *debt {
@@ -49,6 +53,7 @@ func (b *backlog) add(n *node, bytes int64, now time.Time) *debt {
 	}
 	d := &debt{bytes: bytes, closed: now, stored: b.stored}
 	b.debts, b.newest[n] = append(b.debts, d), d
+	d.oldestClosed, d.oldestStored = b.debts[0].closed, b.debts[0].stored
 	b.bytes += bytes
 	return d
 }
@@ -78,13 +83,21 @@ func (b *backlog) end(files []closedFile, now time.Time) {
 	}
 	b.debts = slices.DeleteFunc(b.debts, func(d *debt) bool { return d.ended })
 	first := files[0].debt
-	took := max(now.Sub(first.closed), backlogAim/backlogGrowth)
-	fits := int64(float64(b.stored-first.stored) * float64(backlogAim) / float64(took))
+	took := now.Sub(first.closed)
+	fits := fitsAim(b.stored-first.stored, took)
+	if fits >= b.limit { // a quick flush may have seen the end of older ones, whose bytes took much longer
+		fits = max(b.limit, min(fits, fitsAim(b.stored-first.oldestStored, now.Sub(first.oldestClosed))))
+	}
 	if fits >= b.limit || took > backlogLate {
 		b.limit = min(max(fits, backlogFloor), backlogMax)
 	}
 	b.measured = now
 	b.shrunk.Send()
+}
+
+// fitsAim returns the bytes that the peers take in backlogAim, at the given rate.
+func fitsAim(bytes int64, took time.Duration) int64 {
+	return int64(float64(bytes) * float64(backlogAim) / float64(max(took, backlogAim/backlogGrowth)))
 }
 
 // halfFull reports whether flushes should start at once, so that closes need not wait.
