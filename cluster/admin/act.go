@@ -46,6 +46,8 @@ func actOf(verb string, q question) (a act, ok bool) {
 		a = snapshotAct(verb, q)
 	case "trash-restore", "trash-empty":
 		return trashAct(verb, q.Trash)
+	case "version-restore":
+		return q.Version.act()
 	case "drop-state":
 		return q.DropState.act()
 	case "accept":

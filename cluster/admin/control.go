@@ -56,6 +56,7 @@ type question struct {
 	Share    ShareAsk    `json:"share,omitzero"`
 	Snapshot snapshotAsk `json:"snapshot,omitzero"`
 
+	Version   VersionAsk   `json:"version,omitzero"`
 	DropState DropStateAsk `json:"drop_state,omitzero"`
 }
 
@@ -138,6 +139,10 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 		"trash-list":    trashVerb(n, Trasher.ListTrash),
 		"trash-restore": trashVerb(n, Trasher.RestoreTrash),
 		"trash-empty":   trashVerb(n, Trasher.EmptyTrash),
+
+		"versions":        versionVerb(n, Versioner.Versions),
+		"version-read":    versionVerb(n, Versioner.ReadVersion),
+		"version-restore": versionVerb(n, Versioner.RestoreVersions),
 
 		"disks": c.disks, "disk-add": diskVerb(n, DiskKeeper.AddDisk),
 		"disk-remove": diskVerb(n, DiskKeeper.RemoveDisk), "capacity": c.raiseCapacity,

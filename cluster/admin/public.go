@@ -43,7 +43,8 @@ var (
 	fileVerbs = []string{"where", "stat", "layout", "quotas", "locks", "users", "durable", "wait", "planlayout"}
 	// the node checks the rights of the Caller itself
 	checkedVerbs = []string{"snapshots", "findinsnapshot", "diffsnapshots", "du", "watch", "writers", "shared-list",
-		"pin", "trash-list", "trash-restore", "trash-empty", "createsnapshot", "deletesnapshots", "setlayout"}
+		"pin", "trash-list", "trash-restore", "trash-empty", "createsnapshot", "deletesnapshots", "setlayout",
+		"versions", "version-read", "version-restore"}
 )
 
 // staleAfter is the age from which a public socket that nobody serves is removed. Killed daemons leave them.

@@ -114,7 +114,8 @@ func TestSuggestions(t *testing.T) {
 		"nodes":   "dfsctl peer list\n",
 
 		"drain host-b":        "dfsctl peer drain host-b\n",
-		"restore":             "dfsctl backup restore, dfsctl snapshot restore, or dfsctl trash restore\n",
+		"restore":             "dfsctl restore PATH\n",
+		"signal":              "dfsctl proc signal, or dfsctl sem signal\n",
 		"peer ls --json":      "dfsctl peer list --json\n",
 		"snapshot rm a b":     "dfsctl snapshot remove a b\n",
 		"token delete t1":     "dfsctl token revoke t1\n",

@@ -54,6 +54,7 @@ func root(x *ctl) *cobra.Command {
 
   dfsctl status                            is the drive healthy, and how full are the peers?
   dfsctl token create                      let another machine join
+  dfsctl versions ~/dfs/letter.txt         find an earlier save of a file
   dfsctl trash restore ~/dfs/letter.txt    get a removed file back
   dfsctl snapshot create ~/dfs/photos      keep a directory as it is now
   dfsctl dashboard                         see everything in a browser
@@ -78,7 +79,8 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 	c.PersistentFlags().String("data", "", "data directory of the peer to ask (default: the user's)")
 	c.PersistentFlags().BoolVar(&x.json, "json", false, "print JSON")
 	cli.Section(c, "Files", x.file(), x.where(), x.stat(), x.du(), x.watch(), x.layout(), x.lock(), x.lsof(),
-		x.fsck(), x.trash(), x.snapshot(), x.quota(), x.shared(), x.pin(), synccmd.Command(syncProgress), x.serve())
+		x.fsck(), x.versions(), x.restoreVersions(), x.trash(), x.snapshot(), x.quota(), x.shared(), x.pin(),
+		synccmd.Command(syncProgress), x.serve())
 	cli.Section(c, "Cluster", x.status(), x.wait(), x.events(), x.explain(), x.peer(), x.disk(), x.token(),
 		x.people(), x.session(), x.repair(),
 		x.rebalance(), x.scrub(), x.backup(), x.cluster(), x.dashboard(), x.top(), x.activity(), x.bundle(),

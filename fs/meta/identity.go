@@ -101,6 +101,12 @@ func (n *Inode) Identity(root *Inode) []byte {
 	return fmt.Appendf(nil, "%x-%d-%d", root.Btime, id.ino, id.moves)
 }
 
+// WasMoved reports whether a file has been renamed.
+func (n *Inode) WasMoved() bool { return n.lineage.moves > 0 }
+
+// HasReplaced reports whether a file got its name from another one, as in an editor's save.
+func (n *Inode) HasReplaced() bool { return n.lineage.inherited.ino != 0 }
+
 // hasLineage reports whether ops maintain the identity of n.
 func (a *apply) hasLineage(n *node) (bool, error) {
 	now, err := a.form.levelIn(a.tx)

@@ -63,7 +63,7 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 	err := b.Each(ctx, ask.Path, func(it Item) error {
 		switch {
 		case it.Time < ask.Since:
-		case it.Path != ask.Path && internal(it.Name):
+		case it.Path != ask.Path && Internal(it.Name):
 		case it.Path != ask.Path:
 			items = append(items, it)
 			fromLive = fromLive || it.in.live

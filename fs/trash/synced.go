@@ -29,9 +29,9 @@ func asKnown(e meta.Trashed) meta.Trashed {
 	return e
 }
 
-// internal reports whether a name was no part of the tree that the user knew. A restored folder must also lack the
+// Internal reports whether a name was no part of the tree that the user knew. A restored folder must also lack the
 // markers of synced folders. These then pause, and do not take files that the trash has dropped for removed.
-func internal(name string) bool { return cluster.IsStaged(name) || strings.HasPrefix(name, syncPrefix) }
+func Internal(name string) bool { return cluster.IsStaged(name) || strings.HasPrefix(name, syncPrefix) }
 
 const stagedMax = 1 << 13 // several batches of a synced folder
 

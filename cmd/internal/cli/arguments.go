@@ -63,6 +63,7 @@ var commands = map[string][]string{
 		"setup"},
 	"dfsctl": {"where", "stat", "layout", "lock", "lsof", "fsck", "du", "watch", "status", "wait", "events", "explain",
 		"peer", "disk", "token", "snapshot", "trash", "pin", "sync", "serve", "activity", "people", "file",
+		"versions", "restore",
 		"session", "repair", "rebalance", "scrub", "cluster", "dashboard", "top", "bundle", "run", "task", "sched",
 		"quota", "shared", "plane", "kv", "queue", "sem", "bank", "deadlock", "proc", "mem", "sim", "lab", "backup"},
 }

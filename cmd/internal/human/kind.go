@@ -217,6 +217,11 @@ func JoinUnits(root *cobra.Command, args []string) []string {
 		if !assigned {
 			number, unit = args[i+1], i+2
 		}
+		if isFlag && !assigned && KindOf(c.Flag(name)).name == Moment.name { // it may have any number of words
+			value, rest := Moment.CutValue(args[i+1:])
+			args = slices.Concat(args[:i+1], []string{value}, rest)
+			continue
+		}
 		if !isFlag || unit == len(args) || !KindOf(c.Flag(name)).isUnitOf(args[unit], number) {
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -31,6 +32,7 @@ var spellings = map[string][]string{
 	"retention":   {"336h|14d|2 weeks|2W"},
 	"time of day": {"23|23:00|11pm|11:00 PM", "03:00|3|3am|3 a.m."},
 	"hours":       {"23-5|11pm-5am|23:00–05:00|11 PM to 5 AM|11pm - 5", "2-5|2-5am"},
+	"moment":      {"10m|10 minutes|10 Minutes ago", "yesterday 17:00|Yesterday at 5pm"},
 	"off":         {"off|none|no|false|OFF|None"},
 	"no limit":    {"off|none|no|false|Unlimited"},
 }
@@ -53,6 +55,7 @@ var parsers = map[string]func(string) (any, error){
 	"retention":   func(s string) (any, error) { return human.ParseDuration(s) },
 	"time of day": func(s string) (any, error) { return human.ParseTimeOfDay(s) },
 	"hours":       func(s string) (any, error) { return clock.ParseHours(s) },
+	"moment":      func(s string) (any, error) { return human.ParsePast(s, time.Unix(1e9, 0)) },
 }
 
 // hasUnit matches the default and the help of a flag that needs a kind.

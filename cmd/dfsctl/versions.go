@@ -1,0 +1,62 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/net/cluster"
+)
+
+func (x *ctl) versions() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "versions FILE",
+		Short: "list the earlier contents of a file",
+		Long: `versions lists the earlier contents of FILE that the trash and the snapshots have, the newest first. FILE
+may be gone. You see only the versions that you may read. dfsctl restore brings one back.
+
+A program that appends or writes in place, such as a database, leaves no version. Only snapshots keep those files.`,
+		Example: "  dfsctl versions ~/dfs/letter.odt",
+		Args:    cobra.ExactArgs(1),
+	}
+	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
+		doc, err := p.client.Versions(c.Context(), admin.VersionAsk{Path: admin.Path(p.path)})
+		if err != nil {
+			return err
+		}
+		return x.answer(c, doc, func(w io.Writer) { fileVersionsText(w, p, doc) })
+	})
+	return c
+}
+
+func fileVersionsText(w io.Writer, p drivePath, doc admin.FileVersions) {
+	if doc.Total == 0 {
+		fmt.Fprintf(w, "%s has no earlier versions that you may read\n", p.shown(doc.Path))
+		fmt.Fprintln(w, "note: appends and writes in place leave none, and neither does a folder whose trash is off")
+		return
+	}
+	fmt.Fprintf(w, "%s has %s\n", p.shown(doc.Path), cli.Count(doc.Total, "earlier version"))
+	fmt.Fprintln(w, "SAVED\tSIZE\tID\tKEPT")
+	if now := doc.Present; now != nil {
+		fmt.Fprintf(w, "%s\t%s\t-\tas the present file\n", localTime(now.Saved), cluster.Bytes(now.Size))
+	}
+	for _, v := range doc.Versions {
+		var kept []string
+		if !v.Expires.IsZero() {
+			kept = append(kept, "until "+v.Expires.Local().Format("2006-01-02 15:04"))
+		}
+		if v.Snapshot != "" {
+			kept = append(kept, "in the snapshot "+cli.Printable(v.Snapshot))
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", localTime(v.Saved), cluster.Bytes(v.Size), v.ID,
+			strings.Join(kept, ", and "))
+	}
+	if older := doc.Total - len(doc.Versions); older > 0 {
+		fmt.Fprintf(w, "and %d older ones, which dfsctl restore --at reaches\n", older)
+	}
+	fmt.Fprintf(w, "to get one back: dfsctl restore %s --id %s\n", cli.Quoted(p.local(doc.Path)), doc.Versions[0].ID)
+}

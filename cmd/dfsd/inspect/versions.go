@@ -1,0 +1,215 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"path"
+	"slices"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+	"dfs/fs/versions"
+	"dfs/net/fault"
+)
+
+var _ admin.Versioner = (*Inspector)(nil)
+
+// inHistory runs fn on the past of the drive as the caller sees it.
+func (in *Inspector) inHistory(ctx context.Context, fn func(*versions.History) error) error {
+	if in.Machine.Level() < level.Safety {
+		return trash.Outdated()
+	}
+	v, err := in.Store.NewestImage()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	who := in.callerOf(ctx)
+	c, err := newCatalog("versions", v, who, in.IDs.Users)
+	if err != nil {
+		return err
+	}
+	h := &versions.History{View: v, Who: who.Subject, GID: nobody, Read: in.FS.ReadStored}
+	if groups := onDrive(in.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && who.In(groups[0]) {
+		h.GID = groups[0]
+	}
+	for _, s := range c.all {
+		for _, top := range slices.Compact([]string{string(s.doc.Dir), s.Path}) {
+			h.Snapshots = append(h.Snapshots, versions.Snapshot{Snapshot: s.Snapshot, Top: top})
+		}
+	}
+	return fn(h)
+}
+
+// inFlushedHistory is inHistory in a state with all saves that any mount has answered.
+func (in *Inspector) inFlushedHistory(ctx context.Context, fn func(*versions.History) error) error {
+	if err := in.needVoters("versions"); err != nil {
+		return err
+	}
+	if _, err := in.Flushes.All(ctx); err != nil {
+		return err
+	}
+	return in.inHistory(ctx, fn)
+}
+
+var errNoMount = fault.Advise(fault.New("versions", fault.Unsupported, "the drive is not mounted here"),
+	"the same command on a machine with a mount")
+
+func describeVersion(v versions.Version) admin.FileVersion {
+	doc := admin.FileVersion{ID: v.ID(), Saved: timeOf(v.Mtime), Size: v.Size}
+	if v.Entry != nil {
+		doc.Replaced, doc.Expires = timeOf(v.Replaced), timeOf(v.Entry.Expires())
+	}
+	if v.Snapshot != nil {
+		doc.Snapshot = v.Snapshot.Name
+	}
+	return doc
+}
+
+// Versions implements admin.Versioner.
+func (in *Inspector) Versions(ctx context.Context, ask admin.VersionAsk) (admin.FileVersions, error) {
+	doc := admin.FileVersions{Path: admin.Path(cleanPath(ask.Path)), Versions: []admin.FileVersion{}}
+	err := in.inFlushedHistory(ctx, func(h *versions.History) error {
+		now, earlier, err := h.List(ctx, string(doc.Path))
+		if now.Ino != 0 {
+			doc.Present = new(describeVersion(now))
+		}
+		doc.Total = len(earlier)
+		for _, v := range earlier[:min(len(earlier), admin.VersionsMax)] {
+			doc.Versions = append(doc.Versions, describeVersion(v))
+		}
+		return err
+	})
+	return doc, err
+}
+
+// ReadVersion implements admin.Versioner.
+func (in *Inspector) ReadVersion(ctx context.Context, ask admin.VersionAsk) (part admin.VersionPart, err error) {
+	if in.FS == nil {
+		return part, errNoMount
+	}
+	if ask.Offset < 0 || ask.Length < 0 || ask.Length > admin.VersionPartMax {
+		return part, fault.New("versions", fault.Invalid, "%d bytes at %d", ask.Length, ask.Offset)
+	}
+	if err := in.Store.Barrier(ctx); err != nil { // the rights may just have changed
+		return part, err
+	}
+	var v versions.Version
+	err = in.inHistory(ctx, func(h *versions.History) (err error) {
+		v, err = h.Find(ctx, cleanPath(ask.Path), ask.ID)
+		return err
+	})
+	if err != nil {
+		return part, err
+	}
+	part.FileVersion = describeVersion(v)
+	part.Bytes, err = in.FS.ReadStored(ctx, v.Inode, ask.Offset, int64(ask.Length))
+	return part, err
+}
+
+// RestoreVersions implements admin.Versioner.
+func (in *Inspector) RestoreVersions(ctx context.Context, ask admin.VersionAsk) (none admin.VersionsRestored, _ error) {
+	plan, err := in.planRestore(ctx, ask)
+	if err != nil {
+		return none, err
+	}
+	r := in.restorer()
+	if err := r.Review(ctx, plan); err != nil {
+		return none, err
+	}
+	doc := admin.VersionsRestored{Path: admin.Path(cleanPath(ask.Path)), DryRun: ask.DryRun, Plan: plan.Digest(),
+		Began: timeOf(metaNow())}
+	if ask.Plan != "" && ask.Plan != doc.Plan {
+		return none, fault.Advise(fault.New("restore", fault.Conflict,
+			"files have changed since the plan was shown, so nothing was restored"), "the same command again")
+	}
+	if !ask.DryRun && len(plan.Steps) > 0 {
+		// While a program changes a directory, this mount takes its own ops there for those that its kernel knows.
+		defer in.Flushes.Mounted.Driver.ForgetAll()
+		if err := r.Run(ctx, plan); err != nil {
+			return none, fault.Advise(err, "dfsctl status, then restore to the same time again; files done so far: %d",
+				len(plan.Steps))
+		}
+	}
+	describePlan(&doc, plan)
+	return doc, nil
+}
+
+func (in *Inspector) planRestore(ctx context.Context, ask admin.VersionAsk) (plan *versions.Plan, err error) {
+	if in.FS == nil {
+		return nil, errNoMount
+	}
+	if (ask.ID == "") == ask.At.IsZero() {
+		return nil, fault.New("restore", fault.Invalid, "give either a time or an ID")
+	}
+	what := versions.Ask{Path: cleanPath(ask.Path), ID: ask.ID}
+	what.At = meta.TimeAt(ask.At.Unix(), int64(ask.At.Nanosecond()))
+	if ask.To != "" {
+		what.To = cleanPath(ask.To)
+	}
+	err = in.inFlushedHistory(ctx, func(h *versions.History) (err error) {
+		plan, err = h.Plan(ctx, what)
+		return err
+	})
+	return plan, err
+}
+
+func (in *Inspector) restorer() *versions.Restorer {
+	return &versions.Restorer{
+		FS: in.FS, View: in.Store.NewestImage, Apply: in.Store.Apply, Now: metaNow, Undelegate: in.undelegate,
+		Space: func(w placement.Layout) placement.Space {
+			return in.Store.SpaceWithoutTrash(in.Flushes.Mounted.Pool.View(), w)
+		},
+		Writers: func(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, []string, error) {
+			if err := in.Store.Barrier(ctx); err != nil {
+				return nil, nil, err
+			}
+			open, silent, err := in.writtenAnywhere(ctx, files)
+			if err != nil {
+				return nil, nil, err
+			}
+			_, unflushed, err := in.writtenHere(files)
+			for _, ino := range unflushed {
+				open[ino] = true
+			}
+			return open, silent, cmp.Or(err, in.Store.Barrier(ctx))
+		},
+	}
+}
+
+// describePlan counts all files, and names as many as fit into an answer.
+func describePlan(doc *admin.VersionsRestored, plan *versions.Plan) {
+	doc.Directory, doc.Unchanged, doc.Newer = plan.Folder, plan.Unchanged, plan.Newer
+	doc.Restored, doc.Skipped = len(plan.Steps), len(plan.Skips)
+	doc.Files, doc.Skips = []admin.RestoredFile{}, []admin.SkippedFile{}
+	room := listBytes
+	fits := func(i int, path string) bool {
+		if i < admin.VersionsMax {
+			room -= len(path)
+		}
+		return i < admin.VersionsMax && room > 0
+	}
+	for i, s := range plan.Skips {
+		if fits(i, s.Path) {
+			doc.Skips = append(doc.Skips,
+				admin.SkippedFile{Path: admin.Path(s.Path), Cause: string(s.Cause), Reason: s.Reason})
+		}
+	}
+	for i, s := range plan.Steps {
+		doc.Bytes += s.From.Size
+		file := admin.RestoredFile{Path: admin.Path(s.Path), Version: describeVersion(s.From), New: s.Over.Ino == 0,
+			Narrowed: s.Narrowed}
+		if s.Aside != "" {
+			file.Aside = admin.Path(path.Join(path.Dir(s.Path), s.Aside))
+		}
+		if fits(i, s.Path) {
+			doc.Files = append(doc.Files, file)
+		}
+	}
+	for _, dir := range plan.LeftOut {
+		doc.LeftOut = append(doc.LeftOut, admin.Path(dir))
+	}
+}

@@ -1,0 +1,33 @@
+package human
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestParsePast(t *testing.T) {
+	now := time.Date(2026, 12, 30, 14, 30, 20, 0, time.FixedZone("", 3600)) // a Wednesday
+	for want, texts := range map[string]string{
+		"30 14:20:20":     "10 minutes ago|10m|10 Min AGO\r|600s ago",
+		"30 13:30:20":     "an hour ago|1h|2026-12-30T12:30:20Z|2026-12-30 13:30:20 +0100|2026-12-30 12:30:20 UTC",
+		"30 14:30:20":     "now|@1798637420",
+		"30 09:00:59.999": "9am|09:00|today at 9|2026-12-30T09:00",
+		"30 09:00:05.999": "09:00:05|2026-12-30 09:00:05",
+		"30 09:00:05.25":  "2026-12-30 09:00:05.25|2026-12-30T09:00:05,25+01:00",
+		"29 17:00:59.999": "17:00|Yesterday 5pm|tuesday 17:00",
+		"23 23:59:59.999": "2026-12-23|last Wednesday",
+	} {
+		for text := range strings.SplitSeq(texts, "|") {
+			got, err := ParsePast(text, now)
+			if err != nil || got.In(now.Location()).Format("2006-01-02 15:04:05.999") != "2026-12-"+want {
+				t.Errorf("%q is %v (%v), want %s", text, got, err, want)
+			}
+		}
+	}
+	for text := range strings.SplitSeq("|10|ago|10 ago|6M ago|today|tomorrow|2026-02-30|12/11/2026|-5m|@", "|") {
+		if got, err := ParsePast(text, now); err == nil {
+			t.Errorf("%q is taken for %v", text, got)
+		}
+	}
+}

@@ -1,0 +1,58 @@
+package trash
+
+import (
+	"context"
+	"math"
+
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+)
+
+// Find returns the entry with an ID, or a zero Item if there is none that the user may see. Unless its directory was
+// removed, Find reads no other entries. So the Bin serves only questions about this one.
+func Find(ctx context.Context, v *meta.Image, who acl.Subject, id string) (*Bin, Item, error) {
+	b := &Bin{v: v, who: who, removed: map[meta.Ino]meta.Trashed{}, dirs: map[meta.Ino]*directory{}}
+	e, err := entryWithID(v, id)
+	if err != nil || e.Ino == 0 {
+		return b, Item{}, err
+	}
+	if dir, err := v.Stat(e.Dir); err != nil || dir.Nlink == 0 {
+		if b, err = Open(ctx, v, who); err != nil {
+			return b, Item{}, err
+		}
+	}
+	it, err := b.item(e)
+	if err != nil {
+		return b, Item{}, err
+	}
+	if visible, err := b.maySee(it); !visible {
+		return b, Item{}, err
+	}
+	return b, it, nil
+}
+
+func entryWithID(v *meta.Image, id string) (none meta.Trashed, _ error) {
+	key, err := ParseID(id)
+	if err != nil {
+		return none, err
+	}
+	before := meta.TrashKey{Index: key.Index, Op: key.Op - 1}
+	if key.Op == 0 {
+		before = meta.TrashKey{Index: key.Index - 1, Op: math.MaxUint32}
+	}
+	keeps, err := v.TrashKeeps()
+	for _, keep := range keeps {
+		before.Keep = keep
+		next, err := v.TrashAfter(before, 1)
+		if err != nil {
+			return none, err
+		}
+		if len(next) > 0 && next[0].Key.Compare(key) == 0 {
+			return next[0], nil
+		}
+	}
+	return none, err
+}
+
+// DirAccess returns the rights to the entry's directory at the time of the removal.
+func (it Item) DirAccess() acl.File { return accessAtRemoval(it.Trashed, it.in) }

@@ -1,0 +1,82 @@
+package versions
+
+import (
+	"errors"
+	"slices"
+
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// choose returns the inode that a path had at a time. It is absent if the path had none. If the path had contents that
+// nothing has kept, the error is NoVersion.
+func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
+	var before, last Version // the newest snapshot and the newest entry up to that time
+	for _, v := range p.snapshots {
+		if v.Snapshot.Time <= at {
+			before = v
+		}
+	}
+	next := p.now // the first inode that had the path after that time
+	for _, v := range slices.Backward(p.kept) {
+		if v.Replaced <= at {
+			last = v
+			break
+		}
+		next = v
+	}
+	if next == p.now && next.Ino != 0 && next.Ctime <= at {
+		return next, nil
+	}
+	for _, v := range p.snapshots {
+		if v.Ino != 0 && v.Ctime <= at && at < v.Snapshot.Time {
+			return v, nil
+		}
+	}
+	if next.Entry != nil && next.Btime <= at && !next.writtenBetween(at, next.Ctime) {
+		return next, nil
+	}
+	if before.Ino != 0 && (last.Ino == 0 || last.Replaced < before.Snapshot.Time) {
+		return h.fromEarlierSnapshot(before, next, at)
+	}
+	replaced := last.Ino != 0 && last.Entry.Origin.Kind == meta.Superseded
+	if next.Ino != 0 && (next.Btime <= at || next.HasReplaced() || replaced) {
+		return next, NoVersion
+	}
+	return none, nil
+}
+
+// writtenBetween reports whether the mtime tells of a write in (from, to]. Programs set any mtime, so it never selects
+// a version, and only casts doubt on one.
+func (v Version) writtenBetween(from, to meta.Time) bool { return from < v.Mtime && v.Mtime <= to }
+
+// fromEarlierSnapshot returns a version from before the given time, unless it is known to have ended by then.
+func (h *History) fromEarlierSnapshot(v, next Version, at meta.Time) (none Version, _ error) {
+	if next.Ino == 0 {
+		moved, err := h.View.Stat(meta.Live(v.Ino))
+		if errors.Is(err, fault.NotExist) || (err == nil && moved.Ctime > at) {
+			return v, nil
+		}
+		return none, err
+	}
+	same, err := h.same(v, next)
+	if err == nil && !same && next.Btime <= at && next.writtenBetween(v.Snapshot.Time, at) {
+		return next, NoVersion // perhaps only its mode has changed since, and the snapshot would undo earlier work
+	}
+	return v, err
+}
+
+// nearest returns for each directory its last snapshot up to a time, and its first one after it.
+func nearest(all []Snapshot, at meta.Time) []Snapshot {
+	before, after := map[meta.Ino]uint64{}, map[meta.Ino]uint64{}
+	for _, s := range all {
+		if s.Time <= at {
+			before[s.Dir] = s.Number
+		} else if after[s.Dir] == 0 {
+			after[s.Dir] = s.Number
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(s Snapshot) bool {
+		return s.Number != before[s.Dir] && s.Number != after[s.Dir]
+	})
+}

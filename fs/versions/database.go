@@ -1,0 +1,159 @@
+package versions
+
+import (
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// The files of a database or a repository fit together only as they were at one moment, and most of them are written
+// in place. So versions of single files must not be mixed with the others.
+
+const (
+	sqliteMagic  = "SQLite format 3\x00"
+	journalMagic = "\xd9\xd5\x05\xf9\x20\xa1\x63\xd7"
+)
+
+var (
+	databaseEndings = []string{".db", ".sqlite", ".sqlite3", ".mdb", ".duckdb"}
+	journalSuffixes = []string{"-wal", "-journal", "-shm", ".wal"}
+)
+
+// units has the names by which the directory of a database or of a repository is known.
+var units = []struct {
+	cause Cause
+	names []string
+}{
+	{Repository, []string{"HEAD", "objects", "refs"}},
+	{Database, []string{"PG_VERSION"}},
+	{Database, []string{"ibdata1"}},         // MariaDB and MySQL
+	{Database, []string{"CURRENT", "LOCK"}}, // LevelDB and RocksDB
+	{Database, []string{"data.mdb"}},        // LMDB
+	{Database, []string{"WiredTiger"}},      // MongoDB
+	{Database, []string{"appendonly.aof.manifest"}},
+}
+
+// unitOf returns why the files of a directory belong together, or "".
+func (h *History) unitOf(dir place) (Cause, error) {
+	if path.Base(dir.path) == ".git" {
+		return Repository, nil
+	}
+	for _, unit := range units {
+		found := 0
+		for _, name := range unit.names {
+			p, err := h.child(dir, name)
+			if err != nil {
+				return "", err
+			}
+			if len(p.all()) == 0 {
+				break
+			}
+			found++
+		}
+		if found == len(unit.names) {
+			return unit.cause, nil
+		}
+	}
+	return "", nil
+}
+
+// beginsWith reports whether one of the files that the user may read begins with magic.
+func (h *History) beginsWith(ctx context.Context, magic string, files ...Version) (bool, error) {
+	for _, file := range files {
+		if file.Type != meta.File || file.Size < 512 { // the smallest page
+			continue
+		}
+		if h.need(file.Inode, acl.MayRead, "") != nil {
+			continue
+		}
+		head, err := h.Read(ctx, file.Inode, 0, int64(len(magic)))
+		if errors.Is(err, fault.Damaged) && file.ID() == "" { // a restore is the cure for that
+			continue
+		}
+		if err != nil || string(head) == magic {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// isDatabase judges a name by its ending, and by the bytes of some files that had it.
+func (h *History) isDatabase(ctx context.Context, name string, files ...Version) (bool, error) {
+	if slices.Contains(databaseEndings, strings.ToLower(path.Ext(name))) {
+		return true, nil
+	}
+	files = slices.DeleteFunc(files, func(v Version) bool { return v.Size%512 != 0 })
+	return h.beginsWith(ctx, sqliteMagic, files...)
+}
+
+// partnerOf returns the name of a database's journal, or of a journal's database, if that lies beside the present file
+// or beside its version in a snapshot. A name like "travel-journal" alone proves nothing.
+func (h *History) partnerOf(ctx context.Context, dir, p place, v Version) (string, error) {
+	name := path.Base(p.path)
+	for _, suffix := range journalSuffixes {
+		other, isJournal := strings.CutSuffix(name, suffix)
+		if !isJournal {
+			other += suffix
+		}
+		if strings.Trim(other, ".") == "" || len(other) > meta.NameMax {
+			continue
+		}
+		beside, err := h.child(dir, other)
+		if err != nil {
+			return "", err
+		}
+		partners := slices.DeleteFunc(beside.all(), func(o Version) bool {
+			return o.Type != meta.File || o.Entry != nil || (o.Snapshot != nil && o.Snapshot != v.Snapshot)
+		})
+		if len(partners) == 0 {
+			continue
+		}
+		files := append(partners, p.now, v)
+		is, err := h.beginsWith(ctx, journalMagic, files...)
+		if err == nil && !is {
+			is, err = h.isDatabase(ctx, strings.TrimSuffix(name, suffix), files...)
+		}
+		if err != nil || is || suffix == "-wal" { // an encrypted database has no magic
+			return other, err
+		}
+	}
+	return "", nil
+}
+
+// checkNoDatabase returns Database for a database, and for its journals.
+func (h *History) checkNoDatabase(ctx context.Context, dir, p place, v Version) error {
+	name := path.Base(p.path)
+	for _, suffix := range journalSuffixes {
+		name = strings.TrimSuffix(name, suffix)
+	}
+	is, err := h.isDatabase(ctx, name, p.now, v)
+	if err != nil {
+		return err
+	}
+	partner, err := h.partnerOf(ctx, dir, p, v)
+	if is || partner != "" {
+		return Database
+	}
+	return err
+}
+
+// checkNoJournal refuses to put a version at p if a database would then meet a journal of another time.
+func (h *History) checkNoJournal(ctx context.Context, p place, v Version) error {
+	dir, err := h.placeOf(path.Dir(p.path))
+	if err != nil {
+		return err
+	}
+	partner, err := h.partnerOf(ctx, dir, p, v)
+	if err != nil || partner == "" {
+		return err
+	}
+	return fault.Advise(fault.New("restore", fault.Refused,
+		"%q and %q are a database and its journal, and one of them alone would damage it", p.path, partner),
+		"the same command with --to and a new path")
+}

@@ -1,0 +1,183 @@
+package versions
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"dfs/blockstore"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+	"dfs/net/fault"
+)
+
+// page is the number of names or extents that are read at once.
+const page = 1024
+
+// List returns the present file, which may be absent, and the earlier contents that the user may read. Each is listed
+// once, and the newest is first. Errors: fault.NotExist, IsDir, Permission.
+func (h *History) List(ctx context.Context, at string) (now Version, earlier []Version, err error) {
+	p, err := h.load(ctx, at, math.MinInt64)
+	if err != nil {
+		return now, nil, err
+	}
+	if err := p.needFile(); err != nil {
+		return now, nil, err
+	}
+	all := p.all()
+	slices.SortStableFunc(all, func(a, b Version) int { return cmp.Compare(b.lastSeen(), a.lastSeen()) })
+	var list []Version
+	bySave, byBlocks := map[save]int{}, map[blocks]int{}
+	for _, v := range all {
+		readable, err := h.mayRead(ctx, p, v)
+		if err != nil {
+			return now, nil, err
+		}
+		if v.Type != meta.File || (!readable && v != p.now) {
+			continue
+		}
+		i, known := bySave[saveOf(v)]
+		if !known {
+			sum, err := h.blocksOf(v)
+			if err != nil {
+				return now, nil, err
+			}
+			if i, known = byBlocks[sum]; !known {
+				i, list = len(list), append(list, v)
+			}
+			bySave[saveOf(v)], byBlocks[sum] = i, i
+		}
+		list[i].Snapshot = cmp.Or(list[i].Snapshot, v.Snapshot)
+	}
+	if p.now.Type != meta.File {
+		return Version{}, list, nil
+	}
+	return p.now, list[1:], nil
+}
+
+// lastSeen returns the last time at which v is known to have had its path.
+func (v Version) lastSeen() meta.Time {
+	switch {
+	case v.Entry != nil:
+		return v.Replaced
+	case v.Snapshot != nil:
+		return v.Snapshot.Time
+	}
+	return math.MaxInt64
+}
+
+// isFolder reports whether a command means the path as a directory.
+func (p place) isFolder() bool {
+	return p.now.Type == meta.Dir || (p.now.Ino == 0 && p.had(meta.Dir) && !p.had(meta.File))
+}
+
+func (p place) needFile() error {
+	switch {
+	case p.isFolder():
+		return fault.Advise(fault.New("versions", fault.IsDir, "%q; only files have versions and IDs", p.path),
+			`dfsctl restore DIR --at "1 hour ago" --dry-run shows the files that have changed`)
+	case p.had(meta.File):
+		return nil
+	case p.now.Ino != 0:
+		return fault.Advise(fault.New("versions", fault.Invalid, "%q is no regular file", p.path),
+			"for a symbolic link, give the path of its target")
+	}
+	return fault.Advise(fault.New("versions", fault.NotExist,
+		"neither the drive, the trash nor a snapshot has %q, or you may not see it", p.path), "dfsctl trash list")
+}
+
+// Find returns the version of a path that has an ID. Errors: fault.NotExist, Permission, Invalid.
+func (h *History) Find(ctx context.Context, at, id string) (Version, error) {
+	_, v, err := h.find(ctx, at, id)
+	return v, err
+}
+
+func (h *History) find(ctx context.Context, at, id string) (p place, v Version, err error) {
+	const next = "dfsctl versions FILE shows the IDs"
+	id = strings.ToLower(strings.TrimSpace(id))
+	if !strings.HasPrefix(id, "@") {
+		var it trash.Item
+		if h.bin, it, err = trash.Find(ctx, h.View, h.Who, id); err != nil {
+			return p, v, fault.Advise(err, next)
+		}
+		if it.Ino != 0 {
+			if err := h.add(it, math.MinInt64); err != nil {
+				return p, v, err
+			}
+		}
+	}
+	if p, err = h.placeOf(at); err != nil {
+		return p, v, err
+	}
+	if p.isFolder() {
+		return p, v, p.needFile()
+	}
+	for _, v := range slices.Concat(p.kept, p.snapshots) {
+		if v.Type != meta.File || v.ID() != id {
+			continue
+		}
+		readable, err := h.mayRead(ctx, p, v)
+		if err == nil && !readable {
+			err = denied(at)
+		}
+		return p, v, err
+	}
+	return p, v, fault.Advise(fault.New("versions", fault.NotExist, "%q has no version %q", at, id), next)
+}
+
+// save identifies the last write to a file, also in the file's copies in snapshots and in the trash.
+type save struct {
+	born    meta.Time
+	written uint64
+	size    int64
+	mtime   meta.Time // one log entry may have several saves
+}
+
+func saveOf(v Version) save { return save{v.Btime, v.DataGen, v.Size, v.Mtime} }
+
+// blocks is the hash of a file's map. Clones have the same one until their blocks are rewritten.
+type blocks [sha256.Size]byte
+
+func (h *History) blocksOf(v Version) (blocks, error) {
+	sum := sha256.New()
+	fmt.Fprintln(sum, v.Size)
+	for off := int64(0); ; {
+		pieces, err := h.View.ExtentsFrom(v.Ino, off, page)
+		for _, e := range pieces {
+			off = e.End()
+			if e.Inline != "" {
+				fmt.Fprintf(sum, "%q\n", e.Inline)
+				continue
+			}
+			if off > v.Size && int64(e.Tail) == v.Size%blockstore.Size { // a clone states the end of the file again
+				e.Tail = 0
+			}
+			fmt.Fprintln(sum, e.Off, e.Span.Extent[:], e.Span.First, e.Span.Count, e.Tail)
+		}
+		if err != nil || len(pieces) < page {
+			return blocks(sum.Sum(nil)), err
+		}
+	}
+}
+
+// same reports whether two inodes are known to have the same contents. It reads no bytes.
+func (h *History) same(a, b Version) (bool, error) {
+	switch {
+	case a.Type != b.Type || a.Size != b.Size:
+		return false, nil
+	case a.Type != meta.File:
+		return a.Target == b.Target, nil
+	case saveOf(a) == saveOf(b):
+		return true, nil
+	}
+	first, err := h.blocksOf(a)
+	if err != nil {
+		return false, err
+	}
+	second, err := h.blocksOf(b)
+	return first == second, err
+}

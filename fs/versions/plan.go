@@ -1,0 +1,382 @@
+package versions
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+	"dfs/net/fault"
+)
+
+// Limits of one plan.
+const (
+	stepsMax = 200_000
+	pathMax  = 8 << 10
+)
+
+// Ask says what to restore.
+type Ask struct {
+	Path string
+	ID   string    // of a version of a file
+	At   meta.Time // without an ID
+	To   string    // a new path, or a directory that takes the file; "": Path
+}
+
+// Plan is the way to restore a file or a folder. Restorer turns it into the result.
+type Plan struct {
+	Folder  bool
+	Steps   []*Step
+	Skips   []Skip
+	LeftOut []string // directories that keep no history
+
+	Unchanged, Newer int // files that stay
+}
+
+// Step restores one file.
+type Step struct {
+	Path     string
+	From     Version
+	Over     meta.Inode // the present file, or none
+	Aside    string     // the new name of that file, if the trash cannot keep it
+	Narrowed bool       // fewer people may read it, because they could not read the version
+
+	in         *directory
+	attributes attributes
+}
+
+// directory is one that gets restored files.
+type directory struct {
+	existing meta.Inode // itself, or the nearest one above it that exists
+	ino      meta.Ino   // 0 until it is created
+
+	// Only for one that is missing:
+	up         *directory
+	name       string
+	attributes attributes
+}
+
+// Digest is the same for plans that replace the same contents by the same versions.
+func (p *Plan) Digest() string {
+	sum := sha256.New()
+	for _, s := range p.Steps {
+		fmt.Fprintf(sum, "%q %v %d %d\n", s.Path, saveOf(s.From), s.Over.Ino, s.Over.DataGen)
+	}
+	return fmt.Sprintf("%x", sum.Sum(nil)[:8])
+}
+
+// planner makes one Plan.
+type planner struct {
+	*History
+	Ask
+	plan Plan
+	dirs map[string]*directory
+}
+
+// Plan plans a restore. Errors: fault.NotExist, IsDir, Exist (To), Permission, Refused (a database), TooBig.
+func (h *History) Plan(ctx context.Context, ask Ask) (*Plan, error) {
+	pl := &planner{History: h, Ask: ask, dirs: map[string]*directory{}}
+	if ask.ID != "" {
+		p, v, err := h.find(ctx, ask.Path, ask.ID)
+		if err != nil {
+			return nil, err
+		}
+		return &pl.plan, pl.single(ctx, p, v)
+	}
+	h.Snapshots = nearest(h.Snapshots, ask.At)
+	p, err := h.load(ctx, ask.Path, ask.At)
+	if err != nil {
+		return nil, err
+	}
+	if p.isFolder() {
+		return &pl.plan, pl.top(ctx, p)
+	}
+	if err := p.needFile(); err != nil {
+		return nil, err
+	}
+	v, err := h.choose(p, ask.At)
+	if err != nil {
+		return &pl.plan, pl.skip(p.path, err)
+	}
+	if v.Ino == 0 {
+		return nil, fault.Advise(fault.New("restore", fault.NotExist, "%q did not exist at that time", p.path),
+			"dfsctl versions FILE")
+	}
+	return &pl.plan, pl.single(ctx, p, v)
+}
+
+// skip notes the error of one path, unless it ends the whole plan.
+func (pl *planner) skip(path string, err error) error {
+	if err == nil || endsRestore(err) || errors.Is(err, fault.TooBig) {
+		return err
+	}
+	pl.plan.Skips = append(pl.plan.Skips, skipFor(path, err))
+	return nil
+}
+
+// single plans a file that the user has named.
+func (pl *planner) single(ctx context.Context, p place, v Version) error {
+	if stays, err := pl.stays(p, v); stays || err != nil {
+		return err
+	}
+	to, err := pl.target(p)
+	if err != nil {
+		return err
+	}
+	if err := pl.checkNoJournal(ctx, to, v); err != nil {
+		return err
+	}
+	err = pl.step(ctx, p, v)
+	if errors.Is(err, fault.Permission) {
+		return err
+	}
+	return pl.skip(p.path, err)
+}
+
+// target checks and completes To, and returns the place that gets the version of p.
+func (pl *planner) target(p place) (place, error) {
+	if pl.To == "" {
+		return p, nil
+	}
+	to, err := pl.placeOf(pl.To)
+	if err == nil && to.now.Type == meta.Dir && !pl.plan.Folder {
+		pl.To = path.Join(pl.To, path.Base(p.path))
+		to, err = pl.placeOf(pl.To)
+	}
+	if err != nil {
+		return to, err
+	}
+	if to.now.Ino != 0 {
+		return to, fault.Advise(fault.New("restore", fault.Exist, "%q", pl.To), "give --to a new path")
+	}
+	dir, err := pl.placeOf(path.Dir(pl.To))
+	if err == nil && dir.now.Type != meta.Dir {
+		err = fault.Advise(fault.New("restore", fault.NotExist, "there is no directory %q", dir.path),
+			"create it first")
+	}
+	return to, err
+}
+
+// stays counts a file that has the contents of v already.
+func (pl *planner) stays(p place, v Version) (bool, error) {
+	if pl.To != "" {
+		return false, nil
+	}
+	same, err := pl.same(p.now, v)
+	if same {
+		pl.plan.Unchanged++
+	}
+	return same, err
+}
+
+// top plans a folder that the user has named.
+func (pl *planner) top(ctx context.Context, p place) error {
+	pl.plan.Folder = true
+	if _, err := pl.target(p); err != nil {
+		return err
+	}
+	for at := path.Dir(p.path); at != "/"; at = path.Dir(at) {
+		above, err := pl.placeOf(at)
+		if err != nil {
+			return err
+		}
+		unit, err := pl.unitOf(above)
+		if err != nil {
+			return err
+		}
+		if unit != "" {
+			return pl.skip(p.path, unit)
+		}
+	}
+	return pl.folder(ctx, p)
+}
+
+// folder plans the files below a directory. It names a database or a repository only if that has changed.
+func (pl *planner) folder(ctx context.Context, dir place) error {
+	names, err := pl.namesIn(dir)
+	if err != nil {
+		return err
+	}
+	unit, err := pl.unitOf(dir)
+	if err != nil {
+		return err
+	}
+	before := pl.plan
+	for _, name := range names {
+		if err := pl.skip(path.Join(dir.path, name), pl.name(ctx, dir, name)); err != nil {
+			return err
+		}
+		if unit != "" && len(pl.plan.Steps)+len(pl.plan.Skips) > len(before.Steps)+len(before.Skips) {
+			pl.plan = before
+			return pl.skip(dir.path, unit)
+		}
+	}
+	return nil
+}
+
+// namesIn returns the sorted names that a directory has or had.
+func (pl *planner) namesIn(dir place) ([]string, error) {
+	names := slices.Collect(maps.Keys(pl.entries[dir.path]))
+	for _, v := range dir.all() {
+		if v.Type != meta.Dir || v.Entry != nil {
+			continue
+		}
+		err := pl.need(v.Inode, acl.MayRead|acl.MaySearch, dir.path)
+		if errors.Is(err, fault.Permission) && v.Snapshot != nil {
+			continue
+		}
+		for after, more := meta.Cursor(0), true; more && err == nil; {
+			var list []meta.Dentry
+			list, err = pl.View.ListBare(v.Ino, after, page)
+			for _, e := range list {
+				names, after = append(names, e.Name), e.Cursor
+			}
+			more = len(list) == page
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), trash.Internal), nil
+}
+
+// name plans one name of a folder. It may have been a file at one time, and a directory at another.
+func (pl *planner) name(ctx context.Context, dir place, name string) error {
+	switch {
+	case ctx.Err() != nil:
+		return fault.Because("restore", fault.EndOf(ctx), ctx.Err())
+	case len(pl.plan.Steps)+len(pl.plan.Skips) >= stepsMax:
+		return fault.Advise(fault.New("restore", fault.TooBig, "more than %d files have changed", stepsMax),
+			"restore the folders in it one by one, or use dfsctl snapshot restore")
+	case len(dir.path) > pathMax:
+		return fault.New("restore", fault.NameTooLong, "its path has over %d bytes", pathMax)
+	}
+	p, err := pl.child(dir, name)
+	if err != nil {
+		return err
+	}
+	if p.had(meta.Dir) && !pl.movedAway(p) {
+		if err := pl.folder(ctx, p); err != nil {
+			return err
+		}
+	}
+	return pl.file(ctx, dir, p)
+}
+
+// movedAway reports whether the directory at p has only got another path. Its entries of the trash have followed it.
+func (pl *planner) movedAway(p place) bool {
+	return p.now.Ino == 0 && len(p.kept) == 0 && slices.ContainsFunc(p.all(), func(v Version) bool {
+		live, err := pl.View.Stat(meta.Live(v.Ino))
+		return err == nil && !live.Orphan()
+	})
+}
+
+// file plans a file of a folder.
+func (pl *planner) file(ctx context.Context, dir, p place) error {
+	v, err := pl.choose(p, pl.At)
+	switch {
+	case v.Type == meta.Dir:
+		return nil
+	case errors.Is(err, NoVersion) && p.now.Ino == 0 && v.Entry.Origin.Temporary():
+		return nil
+	case errors.Is(err, NoVersion) && errors.Is(pl.checkNoDatabase(ctx, dir, p, v), Database):
+		return Database
+	case err != nil:
+		return err
+	case v.Ino == 0:
+		if p.now.Ino != 0 && p.now.Type != meta.Dir {
+			pl.plan.Newer++
+		}
+		return nil
+	}
+	if stays, err := pl.stays(p, v); stays || err != nil {
+		return err
+	}
+	if p.now.Ino == 0 && v.Entry != nil && v.Entry.Origin.Temporary() {
+		if v.Entry.Origin.Kind == meta.SideFile || v.Size == 0 {
+			return nil
+		}
+		return Temporary
+	}
+	if err := pl.checkNoDatabase(ctx, dir, p, v); err != nil {
+		return err
+	}
+	return pl.step(ctx, p, v)
+}
+
+// step plans to restore a version of p, or returns the cause against it.
+func (pl *planner) step(ctx context.Context, p place, v Version) error {
+	s, isCopy := &Step{Path: p.path, From: v, Over: p.now.Inode}, pl.To != ""
+	if isCopy {
+		s.Path, s.Over = path.Join(pl.To, strings.TrimPrefix(p.path, pl.Path)), meta.Inode{}
+	}
+	readable, err := pl.mayRead(ctx, p, v)
+	switch {
+	case err != nil:
+		return err
+	case !readable:
+		return denied(p.path)
+	case v.Type != meta.File || (s.Over.Ino != 0 && s.Over.Type != meta.File):
+		return OtherType
+	case s.Over.Nlink > 1 || (!isCopy && s.Over.Ino == 0 && v.Nlink+v.TrashEntries() > 1):
+		return HardLinks
+	}
+	way, err := pl.wayTo(v.dir, v.Snapshot)
+	if err != nil {
+		return err
+	}
+	if s.in, err = pl.directory(path.Dir(s.Path), way); err != nil {
+		return err
+	}
+	if s.Over.Ino != 0 {
+		s.attributes, err = pl.forReplacement(p.now, v, s.in.existing)
+	} else {
+		s.attributes, err = pl.forNew(v.Inode, s.in.existing, isCopy)
+	}
+	if err != nil {
+		return err
+	}
+	if s.in.up != nil {
+		s.attributes.layout = s.in.attributes.layout
+	}
+	if err := pl.addNoReaders(s, way); err != nil {
+		return err
+	}
+	pl.plan.Steps = append(pl.plan.Steps, s)
+	return nil
+}
+
+// directory returns the directory at a path if the user may create names in it. If it is missing, it is modelled on
+// the first of the given ones, and its parent on the second.
+func (pl *planner) directory(at string, models []meta.Inode) (*directory, error) {
+	if d := pl.dirs[at]; d != nil {
+		return d, nil
+	}
+	p, err := pl.placeOf(at)
+	d := &directory{existing: p.now.Inode, ino: p.now.Ino, name: path.Base(at)}
+	switch {
+	case err != nil:
+	case p.now.Type == meta.Dir:
+		err = pl.need(d.existing, acl.MayWrite|acl.MaySearch, at)
+	case p.now.Ino != 0 || len(models) == 0:
+		err = OtherType
+	default:
+		if d.up, err = pl.directory(path.Dir(at), models[1:]); err == nil {
+			d.existing = d.up.existing
+			d.attributes, err = pl.forNew(models[0], d.existing, pl.To != "")
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	pl.dirs[at] = d
+	return d, nil
+}

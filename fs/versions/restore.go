@@ -1,0 +1,310 @@
+package versions
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+const (
+	atOnce      = 32   // files that are restored together, after one question about their writers
+	askedAtOnce = 4096 // files in one question of Review
+	asideSuffix = ".before-restore"
+
+	namingWithin = time.Minute // for the ops that must follow each other even if the user has left
+)
+
+// Restorer carries out plans. It checks no rights.
+type Restorer struct {
+	FS    *vfs.FS
+	View  func() (*meta.Image, error) // the newest state
+	Apply func(context.Context, meta.Op) (meta.Result, error)
+	Now   func() meta.Time
+	Space func(placement.Layout) placement.Space // with the trash as free
+
+	// Undelegate returns when none of the inodes is delegated.
+	Undelegate func(context.Context, ...meta.Ino) error
+	// Writers returns the files that are open for writing, and the peers that do not answer. Afterwards the state has
+	// all writes to the other files.
+	Writers func(context.Context, []meta.Ino) (open map[meta.Ino]bool, silent []string, err error)
+}
+
+// Review skips the files that are being written, and sets those aside that the trash would not keep.
+func (r *Restorer) Review(ctx context.Context, p *Plan) error {
+	err := p.each(askedAtOnce, func(steps []*Step, failures []error) error {
+		return r.findWriters(ctx, steps, failures)
+	})
+	if err != nil {
+		return err
+	}
+	v, err := r.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	var replaced int64
+	for _, s := range p.Steps {
+		replaced += int64(s.Over.Blocks) * blockstore.Size
+	}
+	keeps := map[*directory]bool{}
+	for _, s := range p.Steps {
+		if s.Over.Ino == 0 {
+			continue
+		}
+		if _, known := keeps[s.in]; !known {
+			if keeps[s.in], err = r.trashKeeps(v, s.in.existing, replaced); err != nil {
+				return err
+			}
+		}
+		if !keeps[s.in] {
+			s.Aside = asideName(v, s)
+		}
+	}
+	return nil
+}
+
+// trashKeeps reports whether the trash of a directory is on, and whether the next writes will leave it so many bytes.
+func (r *Restorer) trashKeeps(v *meta.Image, dir meta.Inode, bytes int64) (bool, error) {
+	keep, _, err := v.TrashRule(dir)
+	space := r.Space(dir.Layout)
+	return keep > 0 && space.Writable >= bytes+space.Total/50, err
+}
+
+// asideName returns the first free name like "letter.before-restore-2".
+func asideName(v *meta.Image, s *Step) string {
+	for n, suffix := 2, asideSuffix; ; n++ {
+		name := path.Base(s.Path)
+		if room := meta.NameMax - len(suffix); len(name) > room {
+			name = strings.ToValidUTF8(name[:room], "")
+		}
+		if _, err := v.Lookup(s.in.ino, name+suffix); err != nil {
+			return name + suffix
+		}
+		suffix = fmt.Sprint(asideSuffix, "-", n)
+	}
+}
+
+// each calls fn for groups of steps, and turns the failed steps into skips. After an error, the plan has only the steps
+// that have succeeded.
+func (p *Plan) each(size int, fn func(steps []*Step, failures []error) error) error {
+	all := p.Steps
+	p.Steps = nil
+	for steps := range slices.Chunk(all, size) {
+		failures := make([]error, len(steps))
+		if err := fn(steps, failures); err != nil {
+			return err
+		}
+		for i, s := range steps {
+			if failures[i] == nil {
+				p.Steps = append(p.Steps, s)
+			} else {
+				p.Skips = append(p.Skips, skipFor(s.Path, failures[i]))
+			}
+		}
+		if i := slices.IndexFunc(failures, endsRestore); i >= 0 {
+			return failures[i]
+		}
+	}
+	return nil
+}
+
+func (r *Restorer) findWriters(ctx context.Context, steps []*Step, failures []error) error {
+	var files []meta.Ino
+	for _, s := range steps {
+		if s.Over.Ino != 0 {
+			files = append(files, s.Over.Ino)
+		}
+	}
+	open, silent, err := r.Writers(ctx, files)
+	for i, s := range steps {
+		switch {
+		case open[s.Over.Ino]:
+			failures[i] = Open
+		case s.Over.Ino != 0 && len(silent) > 0:
+			failures[i] = fmt.Errorf("%w: %s", MaybeOpen, strings.Join(silent, ", "))
+		}
+	}
+	return err
+}
+
+// Run carries out a reviewed plan. Each file is restored wholly or not at all. Afterwards the plan has only the steps
+// that are done, also after an error.
+func (r *Restorer) Run(ctx context.Context, p *Plan) error {
+	return p.each(atOnce, func(steps []*Step, failures []error) error {
+		if err := r.findWriters(ctx, steps, failures); err != nil {
+			return err
+		}
+		var running sync.WaitGroup
+		for i, s := range steps {
+			if failures[i] == nil {
+				failures[i] = r.create(ctx, s.in)
+			}
+			if failures[i] == nil {
+				running.Go(func() { failures[i] = r.restore(ctx, s) })
+			}
+		}
+		running.Wait()
+		return nil
+	})
+}
+
+// apply proposes an op about some inodes. A mount changes its delegated inodes without asking the log.
+func (r *Restorer) apply(ctx context.Context, op meta.Op, inos ...meta.Ino) (meta.Result, error) {
+	for tries := 3; ; tries-- {
+		if err := r.Undelegate(ctx, inos...); err != nil {
+			return meta.Result{}, err
+		}
+		res, err := r.Apply(ctx, op)
+		if !errors.Is(err, fault.Delegated) || tries == 0 {
+			return res, err
+		}
+	}
+}
+
+// create makes a directory if it is missing.
+func (r *Restorer) create(ctx context.Context, d *directory) error {
+	if d.ino != 0 {
+		return nil
+	}
+	if err := r.create(ctx, d.up); err != nil {
+		return err
+	}
+	made, err := r.apply(ctx, meta.Create{Dir: d.up.ino, Name: d.name, Type: meta.Dir, Mode: 0o700,
+		UID: d.attributes.UID, GID: d.attributes.GID, Time: r.Now()}, d.up.ino)
+	if err != nil {
+		return err
+	}
+	if err := r.setAttributes(ctx, made.Inode, d.attributes); err != nil {
+		return err
+	}
+	d.ino = made.Inode.Ino
+	return nil
+}
+
+// setAttributes replaces the attributes that a new inode has inherited.
+func (r *Restorer) setAttributes(ctx context.Context, n meta.Inode, a attributes) error {
+	var ops []meta.Op
+	if n.Special&meta.HasAccessACL != 0 {
+		ops = append(ops, meta.RemoveXattr{Ino: n.Ino, Name: meta.AccessACL, Time: r.Now()})
+	}
+	set := meta.SetAttr{Ino: n.Ino, Mask: meta.SetMode | meta.SetGID | meta.SetFlags, Mode: a.Mode, GID: a.GID,
+		Flags: a.flags, Time: r.Now()}
+	if n.Layout != a.layout {
+		set.Mask, set.Layout = set.Mask|meta.SetLayout, a.layout
+	}
+	if n.Mode != a.Mode || n.GID != a.GID || n.Flags != a.flags || n.Layout != a.layout {
+		ops = append(ops, set)
+	}
+	if a.List != nil {
+		list := a.List.Chmod(a.Mode)
+		ops = append(ops, meta.SetXattr{Ino: n.Ino, Name: meta.AccessACL, Value: list.Append(nil), Time: r.Now()})
+	}
+	for _, x := range a.xattrs {
+		x.Ino, x.Time = n.Ino, r.Now()
+		ops = append(ops, x)
+	}
+	for _, op := range ops {
+		if _, err := r.Apply(ctx, op); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// restore fills a file without a name, and then puts it in place.
+func (r *Restorer) restore(ctx context.Context, s *Step) error {
+	if err := r.Undelegate(ctx, s.in.ino, meta.Live(s.From.Ino)); err != nil {
+		return err
+	}
+	a := s.attributes
+	file := meta.Create{Dir: s.in.ino, Mode: a.Mode, UID: a.UID, GID: a.GID, Time: r.Now()}
+	prepare := func(draft meta.Inode) error { return r.setAttributes(ctx, draft, a) }
+	return r.FS.Draft(ctx, s.From.Inode, file, prepare, func(draft meta.Inode) error {
+		_, err := r.Apply(ctx, meta.SetAttr{Ino: draft.Ino, Mask: meta.SetMtime, Mtime: s.From.Mtime, Time: r.Now()})
+		if err != nil {
+			return err
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namingWithin)
+		defer cancel()
+		return r.name(ctx, s, draft.Ino)
+	})
+}
+
+// name gives the draft its path. The path always has one of the two files.
+func (r *Restorer) name(ctx context.Context, s *Step, draft meta.Ino) error {
+	dir, first := s.in.ino, path.Base(s.Path)
+	if s.Over.Ino != 0 {
+		first = cmp.Or(s.Aside, cluster.RestorePrefix+rand.Text())
+	}
+	_, err := r.apply(ctx, meta.Link{Ino: draft, Dir: dir, Name: first, Time: r.Now()}, dir)
+	if err != nil || s.Over.Ino == 0 {
+		return err
+	}
+	err = r.replace(ctx, s, meta.Rename{OldDir: dir, OldName: first, NewDir: dir, NewName: path.Base(s.Path),
+		Ino: draft, Over: s.Over.Ino})
+	if err != nil { // if this fails too, only a copy is left
+		_, _ = r.apply(ctx, meta.Unlink{Dir: dir, Name: first, Ino: draft, Time: r.Now()}, dir)
+	}
+	return err
+}
+
+// replace renames the draft over the present file, unless that has changed since the plan.
+func (r *Restorer) replace(ctx context.Context, s *Step, op meta.Rename) error {
+	if err := r.Undelegate(ctx, op.NewDir, op.Over); err != nil {
+		return err
+	}
+	if err := r.checkUnchanged(s); err != nil {
+		return err
+	}
+	if s.Aside != "" {
+		op.Flags = meta.RenameExchange
+	} else if old := r.Now() - meta.Time(2*time.Minute); s.Over.Btime > old { // the trash keeps young files briefly
+		if err := r.setBirth(ctx, op.Over, old); err != nil {
+			return err
+		}
+		defer r.setBirth(ctx, op.Over, s.Over.Btime)
+	}
+	op.Time = r.Now()
+	_, err := r.apply(ctx, op, op.NewDir, op.Over)
+	return err
+}
+
+func (r *Restorer) setBirth(ctx context.Context, file meta.Ino, at meta.Time) error {
+	_, err := r.apply(ctx, meta.SetAttr{Ino: file, Mask: meta.SetBtime, Btime: at, Time: r.Now()}, file)
+	return err
+}
+
+func (r *Restorer) checkUnchanged(s *Step) error {
+	v, err := r.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	now, err := v.Stat(s.Over.Ino)
+	if err != nil {
+		return err
+	}
+	dir, err := v.Stat(s.in.ino)
+	if err != nil {
+		return err
+	}
+	keep, _, err := v.TrashRule(dir)
+	if now.DataGen != s.Over.DataGen || now.Ctime != s.Over.Ctime || (keep == 0 && s.Aside == "") {
+		return Changed
+	}
+	return err
+}

@@ -1,0 +1,243 @@
+package versions
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"dfs/blockstore/placement"
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// Bits of a mode.
+const (
+	setIDs     = 0o6000
+	groupReads = 0o040
+	othersRead = 0o044 // the group and the world
+)
+
+// may reports whether the user has all rights of want.
+func (h *History) may(n meta.Inode, want uint32) (bool, error) {
+	if h.Who.UID == 0 {
+		return true, nil
+	}
+	f, err := h.View.Access(n)
+	return err == nil && f.May(h.Who, want), err
+}
+
+// need is may with fault.Permission as the answer.
+func (h *History) need(n meta.Inode, want uint32, path string) error {
+	ok, err := h.may(n, want)
+	if err == nil && !ok {
+		return denied(path)
+	}
+	return err
+}
+
+func denied(path string) error {
+	return fault.Advise(fault.New("versions", fault.Permission, "%q", path), "ask its owner, or an admin")
+}
+
+func (h *History) owns(uid uint32) bool { return h.Who.UID == 0 || h.Who.UID == uid }
+
+// mayRead reports whether the user may read a version of p. The mount shows snapshots with their own modes alone.
+func (h *History) mayRead(ctx context.Context, p place, v Version) (bool, error) {
+	ok, err := h.may(v.Inode, acl.MayRead)
+	if !ok || v.Entry == nil || p.now.Ino == 0 {
+		return ok, cmp.Or(err, ctx.Err())
+	}
+	return h.may(p.now.Inode, acl.MayRead)
+}
+
+// attributes are those that a restore gives to a new inode.
+type attributes struct {
+	acl.File
+	layout placement.Layout
+	flags  meta.Flags
+	xattrs []meta.SetXattr // without the access ACL
+}
+
+// attributesOf leaves out the extended attributes that only root may set, unless they are those of the present file.
+func (h *History) attributesOf(n meta.Inode, present bool) (a attributes, err error) {
+	a = attributes{layout: n.Layout, flags: n.Flags}
+	if a.File, err = h.View.Access(n); err != nil {
+		return a, err
+	}
+	names, err := h.View.Xattrs(n.Ino)
+	for _, name := range names {
+		ordinary := strings.HasPrefix(name, "user.") || name == meta.DefaultACL
+		if name == meta.AccessACL || name == meta.Capability || (!ordinary && !present) {
+			continue
+		}
+		value, err := h.View.Xattr(n.Ino, name)
+		if err != nil {
+			return a, err
+		}
+		a.xattrs = append(a.xattrs, meta.SetXattr{Name: name, Value: slices.Clone(value)})
+	}
+	return a, err
+}
+
+// forReplacement returns the attributes of the file that replaces a present one. It keeps its owner also if that is
+// another user, provided that this user could both write to it and rename it.
+func (h *History) forReplacement(now, v Version, dir meta.Inode) (a attributes, err error) {
+	if !h.owns(now.UID) {
+		ok, err := h.may(now.Inode, acl.MayRead|acl.MayWrite)
+		if !ok || (dir.Mode&acl.Sticky != 0 && !h.owns(dir.UID)) {
+			return a, cmp.Or[error](err, Owner)
+		}
+	}
+	a, err = h.attributesOf(now.Inode, true)
+	if h.Who.UID != 0 || v.UID != now.UID || v.GID != now.GID || v.Mode&setIDs != now.Mode&setIDs {
+		a.Mode &^= setIDs // as after a write
+	}
+	return a, err
+}
+
+// forNew returns the attributes of a new file or directory below dir that is modelled on an earlier one. An ordinary
+// user's copy at another path belongs to that user.
+func (h *History) forNew(was, dir meta.Inode, isCopy bool) (attributes, error) {
+	a, err := h.attributesOf(was, false)
+	if isCopy || was.Type != meta.Dir {
+		a.layout = dir.Layout
+	}
+	if was.Type != meta.Dir {
+		a.Mode &^= setIDs
+	}
+	switch {
+	case h.owns(was.UID):
+	case isCopy:
+		a.UID = h.Who.UID
+	case dir.Shared == 0 || dir.Shared != was.Shared:
+		return a, Owner
+	}
+	switch {
+	case dir.Shared != 0:
+		was.Mode = a.Mode
+		a.GID, a.Mode = dir.GID, was.SharedMode()
+	case isCopy && h.Who.UID != 0 && !h.Who.In(a.GID):
+		a.GID = h.GID
+	}
+	return a, err
+}
+
+// wayTo returns a directory and those above it, also across the top of a snapshot.
+func (h *History) wayTo(dir meta.Ino, in *Snapshot) (way []meta.Inode, _ error) {
+	for dir != 0 {
+		n, err := h.View.Stat(dir)
+		if errors.Is(err, fault.NotExist) { // the directory of the snapshot is gone
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+		way = append(way, n)
+		switch {
+		case meta.Live(dir) == meta.Root:
+			return way, nil
+		case in != nil && dir == in.Root():
+			above, err := h.wayTo(in.Dir, nil)
+			return append(way, above[min(1, len(above)):]...), err
+		}
+		dir = n.Parent
+	}
+	return way, nil
+}
+
+func (h *History) accessOf(inodes []meta.Inode) (list []acl.File, _ error) {
+	for _, n := range inodes {
+		f, err := h.View.Access(n)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, f)
+	}
+	return list, nil
+}
+
+// exposure is a file, and the directories through which people reach it.
+type exposure struct {
+	file acl.File
+	dirs []acl.File
+}
+
+// readableMode returns the mode of e's file without the rights to read that its group and the world did not have.
+func (e exposure) readableMode(was exposure) uint32 {
+	closed := e.file.Mode &^ othersRead
+	for _, old := range was.dirs {
+		guards := func(dir acl.File) bool { return noWider(dir, old, acl.MaySearch) }
+		if !slices.ContainsFunc(e.dirs, guards) {
+			return closed
+		}
+	}
+	if noWider(e.file, was.file, acl.MayRead) {
+		return e.file.Mode
+	}
+	if sameClasses(e.file, was.file) {
+		return closed | e.file.Mode&was.file.Mode
+	}
+	return closed
+}
+
+// noWider reports whether f gives a right to nobody but its owner who did not have it in was.
+func noWider(f, was acl.File, right uint32) bool {
+	others := right<<3 | right
+	if f.Mode&others == 0 || forAll(was, right) {
+		return true
+	}
+	return sameClasses(f, was) && f.Mode&^was.Mode&others == 0
+}
+
+func forAll(f acl.File, right uint32) bool {
+	others := right<<3 | right
+	return f.Mode&others == others && !slices.ContainsFunc(f.List, func(e acl.Entry) bool {
+		return uint32(e.Perm)&right == 0
+	})
+}
+
+// sameClasses reports whether the bits of two modes stand for the same people.
+func sameClasses(a, b acl.File) bool {
+	if a.GID != b.GID || len(a.List) != len(b.List) {
+		return false
+	}
+	return len(a.List) == 0 || slices.Equal(a.List.Chmod(0), b.List.Chmod(0))
+}
+
+// addNoReaders takes rights to read from the file of a step, or returns Readers if that does not help.
+func (h *History) addNoReaders(s *Step, from []meta.Inode) (err error) {
+	was, will := exposure{}, exposure{file: s.attributes.File}
+	if was.file, err = h.View.Access(s.From.Inode); err != nil {
+		return err
+	}
+	if was.dirs, err = h.accessOf(from); err != nil {
+		return err
+	}
+	if s.From.Entry != nil {
+		was.dirs = append(was.dirs, s.From.Entry.DirAccess())
+	}
+	to, err := h.wayTo(s.in.existing.Ino, nil)
+	if err != nil {
+		return err
+	}
+	if will.dirs, err = h.accessOf(to); err != nil {
+		return err
+	}
+	for d := s.in; d.up != nil; d = d.up {
+		will.dirs = append(will.dirs, d.attributes.File)
+	}
+	mode, owner, shared := will.readableMode(was), will.file.UID, s.in.existing.Shared
+	s.Narrowed, s.attributes.Mode = mode != will.file.Mode, mode
+	ownerCouldRead := owner == was.file.UID || owner == h.Who.UID || owner == 0 || forAll(was.file, acl.MayRead) ||
+		(was.file.GID == will.file.GID && was.file.Mode&groupReads != 0)
+	switch {
+	case !ownerCouldRead, s.Narrowed && !h.owns(owner):
+		return Readers
+	case shared != 0 && shared != s.From.Shared && mode&groupReads == 0: // the folder would give the right back
+		return Readers
+	}
+	return nil
+}

@@ -1,0 +1,77 @@
+package versions
+
+import (
+	"errors"
+
+	"dfs/net/fault"
+)
+
+// Cause says why a restore leaves a file as it is. Scripts see these words.
+type Cause string
+
+const (
+	NoVersion  Cause = "no-version"
+	Open       Cause = "open"
+	MaybeOpen  Cause = "maybe-open"
+	Owner      Cause = "owner"
+	HardLinks  Cause = "hard-links"
+	Readers    Cause = "readers"
+	Denied     Cause = "denied"
+	Repository Cause = "git"
+	Database   Cause = "database"
+	OtherType  Cause = "type"
+	Temporary  Cause = "temporary"
+	NoRoom     Cause = "room"
+	Changed    Cause = "changed"
+	Failed     Cause = "failed"
+)
+
+var reasons = map[Cause]string{
+	NoVersion:  "its contents, name or rights have changed, and no version of that time is kept",
+	Open:       "it is open for writing",
+	MaybeOpen:  "it may be open for writing on a machine that does not answer",
+	Owner:      "its owner would change",
+	HardLinks:  "its hard links would be split",
+	Readers:    "more people could read it than before",
+	Denied:     "permission denied",
+	Repository: "single files would damage a git repository",
+	Database:   "single files would damage a database",
+	OtherType:  "it is or was no regular file, or its folder is none now",
+	Temporary:  "a program has removed it like a temporary file",
+	NoRoom:     "the drive or the quota has no room for both versions",
+	Changed:    "it or its version has changed meanwhile",
+}
+
+func (c Cause) Error() string { return reasons[c] }
+
+// Skip is a file or directory that stays as it is.
+type Skip struct {
+	Path   string
+	Cause  Cause
+	Reason string
+}
+
+// skipFor describes the error of one file.
+func skipFor(path string, err error) Skip {
+	if cause, ok := errors.AsType[Cause](err); ok {
+		return Skip{path, cause, err.Error()}
+	}
+	switch fault.KindOf(err) {
+	case fault.Permission:
+		return skipFor(path, Denied)
+	case fault.NoSpace, fault.Quota:
+		return skipFor(path, NoRoom)
+	case fault.Conflict, fault.Exist, fault.NotExist, fault.Stale, fault.Delegated:
+		return skipFor(path, Changed)
+	}
+	return Skip{path, Failed, fault.Text(err)}
+}
+
+// endsRestore reports whether an error would also hit all further files.
+func endsRestore(err error) bool {
+	switch fault.KindOf(err) {
+	case fault.CutOff, fault.Timeout, fault.Canceled, fault.ReadOnly:
+		return true
+	}
+	return false
+}

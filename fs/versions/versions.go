@@ -1,0 +1,245 @@
+// Package versions finds the earlier contents of files in the trash and in snapshots, and brings them back.
+//
+//	History   the past of paths as one user sees it in one state: lists, and plans of restores
+//	Restorer  carries out a plan
+//
+// The package stores nothing, and uses only ops that every drive with a trash knows. DESIGN.md gives the reasons.
+package versions
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/fs/snapshot"
+	"dfs/fs/trash"
+	"dfs/net/fault"
+)
+
+// History answers one question. Paths are clean and absolute, and no symbolic link is followed.
+type History struct {
+	View      *meta.Image
+	Who       acl.Subject // the UID 0 has all rights
+	GID       uint32      // of the user's new files
+	Snapshots []Snapshot  // that the user can reach, the oldest first
+
+	// Read returns bytes of a file. Only plans need it.
+	Read func(ctx context.Context, file meta.Inode, off, size int64) ([]byte, error)
+
+	bin     *trash.Bin
+	entries map[string]map[string][]trash.Item // by the path of their directory and by name, the oldest first
+}
+
+// Snapshot is a snapshot under one of the paths of its directory.
+type Snapshot struct {
+	meta.Snapshot
+	Top string
+}
+
+// Version is an inode that had a path: in the trash, in a snapshot, or now.
+type Version struct {
+	meta.Inode
+	Entry    *trash.Item
+	Snapshot *Snapshot
+	Replaced meta.Time // of an entry: when it lost the path
+
+	dir meta.Ino // in which it lay
+}
+
+// ID returns the ID of its entry or its snapshot, or "" for the present file.
+func (v Version) ID() string {
+	switch {
+	case v.Entry != nil:
+		return trash.ID(v.Entry.Key)
+	case v.Snapshot != nil:
+		return snapshot.ID(v.Snapshot.Snapshot)
+	}
+	return ""
+}
+
+// place is all that is known of one path. An inode with the number 0 is absent.
+type place struct {
+	path      string
+	now       Version
+	kept      []Version // by the trash, the oldest first
+	snapshots []Version // one for each snapshot that covers the path, the oldest first
+}
+
+// all returns the inodes of p, the present one first.
+func (p place) all() []Version {
+	all := slices.Concat([]Version{p.now}, p.kept, p.snapshots)
+	return slices.DeleteFunc(all, func(v Version) bool { return v.Ino == 0 })
+}
+
+// had reports whether the path has or had an inode of this type.
+func (p place) had(t meta.Type) bool {
+	return slices.ContainsFunc(p.all(), func(v Version) bool { return v.Type == t })
+}
+
+// load reads the entries of the trash at a path and below it, and returns its place. Of the entries up to the given
+// time, it keeps only the last of each name.
+func (h *History) load(ctx context.Context, at string, since meta.Time) (_ place, err error) {
+	if h.bin, err = trash.Open(ctx, h.View, h.Who); err != nil {
+		return place{}, err
+	}
+	err = h.bin.Each(ctx, path.Dir(at), func(it trash.Item) error {
+		if !within(at, it.Path) && it.Path != at+backupSuffix {
+			return nil
+		}
+		return h.add(it, since)
+	})
+	if err != nil {
+		return place{}, err
+	}
+	return h.placeOf(at)
+}
+
+// within reports whether a path is dir, or lies below it.
+func within(dir, at string) bool {
+	rest, ok := strings.CutPrefix(at, strings.TrimSuffix(dir, "/"))
+	return ok && (rest == "" || rest[0] == '/')
+}
+
+// backupSuffix ends the name to which vim and Emacs move a file before they write the new one.
+const backupSuffix = "~"
+
+// add files an entry under its path, or an editor's backup under that of its document.
+func (h *History) add(it trash.Item, since meta.Time) error {
+	dir, name := path.Dir(it.Path), path.Base(it.Path)
+	if document, is := strings.CutSuffix(name, backupSuffix); is && strings.Trim(document, ".") != "" {
+		file, err := h.View.Stat(it.Ino)
+		if err != nil {
+			return err
+		}
+		if file.WasMoved() {
+			name = document
+		}
+	}
+	if h.entries == nil {
+		h.entries = map[string]map[string][]trash.Item{}
+	}
+	if h.entries[dir] == nil {
+		h.entries[dir] = map[string][]trash.Item{}
+	}
+	list := h.entries[dir][name]
+	if it.Time <= since {
+		list = list[:0]
+	}
+	h.entries[dir][name] = append(list, it)
+	return nil
+}
+
+// placeOf walks from the root to a path.
+func (h *History) placeOf(at string) (p place, err error) {
+	p.path = "/"
+	if p.now.Inode, err = h.View.Stat(meta.Root); err != nil {
+		return p, err
+	}
+	if err := h.addSnapshotsOf(&p); err != nil {
+		return p, err
+	}
+	for name := range strings.FieldsFuncSeq(at, func(r rune) bool { return r == '/' }) {
+		if p.now.Type == meta.Dir {
+			if err := h.need(p.now.Inode, acl.MaySearch, p.path); err != nil {
+				return p, err
+			}
+		}
+		if p, err = h.child(p, name); err != nil {
+			return p, err
+		}
+		if p.now.Ino.InSnapshot() {
+			return p, fault.Advise(fault.New("versions", fault.ReadOnly, "%q lies in a snapshot", at),
+				"the same command with the path of the present file")
+		}
+	}
+	return p, nil
+}
+
+// child returns the place of a name in a directory.
+func (h *History) child(dir place, name string) (p place, err error) {
+	p.path = path.Join(dir.path, name)
+	if p.now, err = h.lookup(dir.now, name); err != nil {
+		return p, err
+	}
+	for _, then := range dir.snapshots {
+		v, err := h.lookup(then, name)
+		if err != nil {
+			return p, err
+		}
+		p.snapshots = append(p.snapshots, v)
+	}
+	for _, it := range h.entries[dir.path][name] {
+		file, err := h.View.Stat(it.Ino)
+		if err != nil {
+			return p, err
+		}
+		p.kept = append(p.kept, Version{Inode: file, Entry: &it, Replaced: it.Time, dir: it.Dir})
+	}
+	if err := h.dateBackups(dir, &p); err != nil {
+		return p, err
+	}
+	return p, h.addSnapshotsOf(&p)
+}
+
+// lookup finds nothing in a directory that the user may not search.
+func (h *History) lookup(dir Version, name string) (v Version, err error) {
+	v = Version{Snapshot: dir.Snapshot, dir: dir.Ino}
+	if dir.Type != meta.Dir {
+		return v, nil
+	}
+	if ok, err := h.may(dir.Inode, acl.MaySearch); !ok {
+		return v, err
+	}
+	found, err := h.View.Lookup(dir.Ino, name)
+	if errors.Is(err, fault.NotExist) {
+		return v, nil
+	}
+	v.Inode = found
+	return v, err
+}
+
+// addSnapshotsOf adds the snapshots that were taken of p itself.
+func (h *History) addSnapshotsOf(p *place) error {
+	for i := range h.Snapshots {
+		s := &h.Snapshots[i]
+		if s.Top != p.path {
+			continue
+		}
+		top, err := h.View.Stat(s.Root())
+		if err != nil {
+			return err
+		}
+		p.snapshots = append(p.snapshots, Version{Inode: top, Snapshot: s})
+	}
+	slices.SortStableFunc(p.snapshots, func(a, b Version) int {
+		return cmp.Compare(a.Snapshot.Number, b.Snapshot.Number)
+	})
+	return nil
+}
+
+// dateBackups corrects the times of editors' backups. A backup may be removed only by the next save, but it was
+// replaced when the next file was born.
+func (h *History) dateBackups(dir place, p *place) error {
+	name := path.Base(p.path) + backupSuffix
+	isBackup := func(v Version) bool { return v.Entry.Name == name }
+	if !slices.ContainsFunc(p.kept, isBackup) {
+		return nil
+	}
+	last, err := h.lookup(dir.now, name)
+	var births []meta.Time
+	for _, v := range append(p.all(), last) {
+		births = append(births, v.Btime)
+	}
+	slices.Sort(births)
+	for i, v := range p.kept {
+		if next, _ := slices.BinarySearch(births, v.Btime+1); isBackup(v) && next < len(births) {
+			p.kept[i].Replaced = min(v.Replaced, births[next])
+		}
+	}
+	return err
+}

@@ -1,0 +1,110 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// Draft creates a file without a name that has the bytes of src, which may be in the trash or in a snapshot. The files
+// share their blocks if their layouts allow that. prepare runs while the draft is empty, and finish when it is whole.
+// Unless finish gives it a name, the draft is deleted like any orphan. Draft checks no rights.
+func (f *FS) Draft(
+	ctx context.Context, src meta.Inode, file meta.Create, prepare, finish func(meta.Inode) error,
+) error {
+	defer f.files.unpin(f.files.pin(src.Ino)) // see OpenOrphans
+	file.Name, file.Type = meta.Nameless, meta.File
+	created, err := f.proposer.ApplyUnreleased(ctx, file)
+	if err != nil {
+		return err
+	}
+	draft := created.Inode
+	defer f.files.unpin(f.files.pin(draft.Ino))
+	if err := prepare(draft); err != nil {
+		return err
+	}
+	err = f.cloneWhole(ctx, src, draft.Ino)
+	if errors.Is(err, fault.Unsupported) || errors.Is(err, fault.TooManyLinks) {
+		err = f.copyWhole(ctx, src, draft.Ino)
+	}
+	if err != nil {
+		return err
+	}
+	if err := f.syncCommitted(ctx, draft.Ino); err != nil {
+		return err
+	}
+	if err := f.checkUnchanged(ctx, src); err != nil {
+		return err
+	}
+	return finish(draft)
+}
+
+func (f *FS) cloneWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error {
+	for off := int64(0); off < src.Size; {
+		op := meta.Clone{Src: src.Ino, Dst: dst, SrcOff: off, DstOff: off, N: src.Size - off, Time: f.now()}
+		err := f.awaitNewest(ctx, func(v meta.View) error {
+			pieces, err := v.ExtentsFrom(src.Ino, off, cloneMax)
+			if len(pieces) == cloneMax {
+				op.N = pieces[cloneMax-1].Off - off
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if _, err := f.proposer.ApplyUnreleased(ctx, op); err != nil {
+			return err
+		}
+		off += op.N
+	}
+	return nil
+}
+
+func (f *FS) copyWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error {
+	whole := version{of: src.Ino, size: src.Size, mtime: src.Mtime}
+	err := f.awaitNewest(ctx, func(v meta.View) error {
+		pieces, err := v.Extents(src.Ino, 0, src.Size)
+		for _, e := range pieces {
+			whole.pieces = append(whole.pieces, versionPiece{off: e.Off, end: min(e.End(), src.Size), extent: e})
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if err := f.storeVersion(ctx, dst, &whole); err != nil {
+		return err
+	}
+	if whole.anyLost() {
+		return fault.New("vfs draft", fault.Damaged, "no peer has some bytes of inode %d", src.Ino)
+	}
+	return nil
+}
+
+// checkUnchanged returns fault.Conflict unless a file still has all bytes that it had. The map of an orphan may be
+// partly deleted, which would look like holes.
+func (f *FS) checkUnchanged(ctx context.Context, was meta.Inode) error {
+	return f.awaitNewest(ctx, func(v meta.View) error {
+		now, err := v.Stat(was.Ino)
+		if err == nil && (now.Orphan() || now.DataGen != was.DataGen || now.Size != was.Size) {
+			err = fault.New("vfs", fault.Conflict, "inode %d has just been changed or dropped", was.Ino)
+		}
+		return err
+	})
+}
+
+// ReadStored returns up to size committed bytes of a file, which may be in the trash or in a snapshot. It checks no
+// rights, and fails if the file has other bytes by now.
+func (f *FS) ReadStored(ctx context.Context, file meta.Inode, off, size int64) ([]byte, error) {
+	size = min(size, file.Size-off)
+	if size <= 0 {
+		return nil, nil
+	}
+	data, err := f.readCommitted(ctx, file.Ino, off, off+size)
+	if err != nil {
+		return nil, err
+	}
+	return data, f.checkUnchanged(ctx, file)
+}
