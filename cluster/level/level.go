@@ -143,6 +143,8 @@ const (
 	//   - Members record which programs they can run: the op SetAbilities of the control plane.
 	//   - Queued changes of names and sizes say when the log must refuse them: meta.Tried.
 	//   - A question about an extent can accept an earlier read of it: upkeep.Examine.Once.
+	//   - A truncation can leave the old contents in the trash (meta.KeepOld). Inodes and entries of the trash have
+	//     marks of saves, and a document that was just saved stays for the trash's full time.
 	NoSurprises uint32 = 22
 
 	Newest = NoSurprises // the highest level that this program understands

@@ -297,7 +297,8 @@ func (x *ctl) trashEmpty() *cobra.Command {
 		Use:   "empty [PATH]",
 		Short: "delete removed files for good (--yes)",
 		Long: `empty deletes the entries of the trash at PATH and below it (default: the whole drive). Users other
-than root delete only their own files, and those from their own directories. Without --yes it only counts them.`,
+than root delete only their own files, and those from their own directories. Without --yes it only counts them.
+For a file it also deletes the earlier versions, even after a rename. Snapshots keep theirs.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	yes := c.Flags().Bool("yes", false, "confirm the deletion")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/blockstore/kv"
+	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
@@ -69,6 +70,7 @@ func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) 
 func (d *Drive) setDefaults(o *vfs.Options) {
 	always := func() bool { return true }
 	o.Origins, o.Applied = always, d.Meta.Machine().Applied
+	o.Versions = func() bool { return d.Meta.Machine().Level() >= level.NoSurprises }
 	if o.MayReserve == nil {
 		o.MayReserve = always
 	}

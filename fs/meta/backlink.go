@@ -115,6 +115,19 @@ func backlinks(r reader, n *Inode) (list []backlink, complete bool, err error) {
 	return list, err == nil && len(list) == n.nameCount(), err
 }
 
+// firstName returns one of n's names, or the zero Entry if none is known.
+func firstName(r reader, n *Inode) (Entry, error) {
+	list, _, err := backlinks(r, n)
+	if err != nil || len(list) == 0 {
+		return Entry{}, err
+	}
+	e, err := list[0].follow(r, n.Ino, list)
+	if err != nil || e.ino != n.Ino {
+		return Entry{}, err
+	}
+	return Entry{list[0].dir, e.name}, nil
+}
+
 // addBacklink records a name of n that has no backlink yet. It is no change for programs.
 func (a *apply) addBacklink(n *node, l backlink) error {
 	if now, err := a.form.levelIn(a.tx); err != nil || now < level.Safety {

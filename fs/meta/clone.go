@@ -44,7 +44,11 @@ func (a *apply) clone(op Clone) error {
 	if err := checkClone(src, dst, op); err != nil {
 		return err
 	}
-	copies, err := a.pieces(src, dst, op)
+	list, err := a.sourceRecords(src, op.SrcOff, op.SrcOff+op.N)
+	if err != nil {
+		return err
+	}
+	copies, err := a.pieces(list, dst, op)
 	if err != nil {
 		return err
 	}
@@ -52,20 +56,8 @@ func (a *apply) clone(op Clone) error {
 	if err != nil {
 		return err
 	}
-	for _, rec := range copies {
-		if rec.Inline != "" {
-			if err := a.addRecord(dst, rec); err != nil {
-				return err
-			}
-			continue
-		}
-		if err := a.hold(rec.Span, rec.holders()); err != nil {
-			return err
-		}
-		if err := a.addRecord(dst, rec); err != nil {
-			return err
-		}
-		a.ch.Added = append(a.ch.Added, MapEntry{dst.Ino, rec.Extent})
+	if err := a.addCopies(dst, copies); err != nil {
+		return err
 	}
 	if err := a.retireClone(src, dst, copies, replaced); err != nil {
 		return err
@@ -108,23 +100,19 @@ func SameLayout(a, b Inode) bool {
 	return x == y
 }
 
-// pieces marks src's records in the range as shared, and returns the records for dst.
-func (a *apply) pieces(src, dst *node, op Clone) (copies []record, err error) {
+// pieces marks the source's records in the range as shared, and returns the records for dst.
+func (a *apply) pieces(list []mapped, dst *node, op Clone) (copies []record, err error) {
 	next, err := a.newRecord(dst)
 	if err != nil {
 		return nil, err
 	}
 	end := op.SrcOff + op.N
-	list, err := a.sourceRecords(src, op.SrcOff, end)
-	if err != nil {
-		return nil, err
-	}
 	for _, rec := range list {
 		if rec.Inline != "" && op.DstOff != 0 {
-			return nil, fault.New("clone", fault.Unsupported, "the first block of inode %d is in it", src.Ino)
+			return nil, fault.New("clone", fault.Unsupported, "the first block of inode %d is in it", op.Src)
 		}
 		if rec.nowhere() { // the caller then reads the bytes, and learns that they are gone
-			return nil, fault.New("clone", fault.Unsupported, "no peer has the bytes of inode %d", src.Ino)
+			return nil, fault.New("clone", fault.Unsupported, "no peer has the bytes of inode %d", op.Src)
 		}
 		if err = a.markShared(rec.in, &rec.record); err != nil {
 			return nil, err
@@ -138,6 +126,22 @@ func (a *apply) pieces(src, dst *node, op Clone) (copies []record, err error) {
 		copies = append(copies, next)
 	}
 	return copies, nil
+}
+
+// addCopies adds the result of pieces to the map of dst.
+func (a *apply) addCopies(dst *node, copies []record) error {
+	for _, rec := range copies {
+		if rec.Inline == "" {
+			if err := a.hold(rec.Span, rec.holders()); err != nil {
+				return err
+			}
+			a.ch.Added = append(a.ch.Added, MapEntry{dst.Ino, rec.Extent})
+		}
+		if err := a.addRecord(dst, rec); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // sourceRecords returns the records of src in [from, to) that are not doomed.

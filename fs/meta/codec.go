@@ -64,6 +64,9 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.Shared != 0 {
 		b = wire.AppendUint(append(b, fieldShared), uint64(n.Shared))
 	}
+	if n.saves != (saveMarks{}) {
+		b = n.saves.append(append(b, fieldSaves))
+	}
 	return b
 }
 
@@ -84,6 +87,7 @@ const (
 	fieldLineage  = 11
 	fieldLoss     = 12
 	fieldShared   = 13
+	fieldSaves    = 14
 )
 
 // readFields reads fields up to the end of d.
@@ -122,6 +126,8 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.Loss = readEndLoss(d)
 		case f == fieldShared:
 			n.Shared = Ino(d.Uint())
+		case f == fieldSaves:
+			n.saves = readSaveMarks(d)
 		default:
 			return fault.New("decode inode", fault.Invalid, "field %d", f)
 		}

@@ -55,6 +55,7 @@ const (
 	hasLineage // since level.Programs
 	hasLoss    // likewise
 	hasShared  // likewise
+	hasSaves   // since level.NoSurprises
 	allFields  = 1<<iota - 1
 )
 
@@ -152,6 +153,9 @@ func appendShort(to []byte, n *Inode) []byte {
 		b = n.Loss.append(b)
 	}
 	number(hasShared, uint64(n.Shared), 0)
+	if has(hasSaves, n.saves != saveMarks{}) {
+		b = n.saves.append(b)
+	}
 	if inline && format == backlinkFormat {
 		b = append(binary.BigEndian.AppendUint32(b, n.salt), n.inline...)
 	}
@@ -244,6 +248,9 @@ func readShort(ino Ino, d *wire.Reader) (n Inode, err error) {
 		n.Loss = readEndLoss(d)
 	}
 	n.Shared = Ino(number(hasShared, 0))
+	if set&hasSaves != 0 {
+		n.saves = readSaveMarks(d)
+	}
 	if set&hasInline != 0 && format == backlinkFormat {
 		n.salt, n.inline = binary.BigEndian.Uint32(d.Fixed(4)), string(d.Rest())
 		if d.Err() == nil && (n.inline == "" || len(n.inline) > extent.InlineMax) {

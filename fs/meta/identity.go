@@ -137,10 +137,11 @@ func (a *apply) refill(dir, n *node, e dent, uid uint32, at Time) error {
 		return nil
 	}
 	moved, exists, err := getInode(a.tx, filled.moved)
-	if exists && moved.Nlink > 0 {
-		n.takeIdentity(filled.was)
+	if !exists || moved.Nlink == 0 {
+		return err
 	}
-	return err
+	n.takeIdentity(filled.was)
+	return a.setAside(&moved, n, at)
 }
 
 // renewIdentity gives a file with a new name an identity that it never had. One with further names keeps theirs,
@@ -162,6 +163,7 @@ func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent,
 		return err
 	}
 	was := n.identity()
+	n.saves.successor = 0
 	if err := a.renewIdentity(n); err != nil {
 		return err
 	}
@@ -169,8 +171,10 @@ func (a *apply) passIdentities(op Rename, oldDir, newDir *node, old, place dent,
 		return err
 	}
 	if target != nil && target.Type == File {
-		if n.takeIdentity(target.identity()); op.Flags == RenameExchange {
+		n.takeIdentity(target.identity())
+		if op.Flags == RenameExchange {
 			target.takeIdentity(was)
+			return a.exchangeSaves(n, target, op.Time)
 		}
 	}
 	if op.Flags != RenameExchange {

@@ -24,6 +24,7 @@ import (
 //	't' ino 0                    where Trim continues
 //	'o' ino                      orphan: log index at which it became one; after the trash, also NamelessSince
 //	'T' keep index op            entry of the trash: a removed name
+//	'V' keep index op            the inode of such an entry, if it has the contents of an overwritten file
 //	'Z' dir                      how many names of its last removals the trash has dropped
 //	'R' dir                      how long the trash keeps names that are removed below a directory
 //	'z'                          size and history of the trash, and the rule of the root

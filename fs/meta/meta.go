@@ -112,6 +112,7 @@ type Inode struct {
 	trash   trashMarks
 	replay  replayMarks
 	lineage lineage
+	saves   saveMarks
 
 	// A truncation of a large file deletes only some of the records beyond the new end. The others are called doomed:
 	// reads skip them, and later Trim ops delete them. This field counts their blocks.
@@ -193,6 +194,7 @@ type View interface {
 	MappedData(ino Ino, written bool) ([]Ino, error)
 	// QuotasOf returns the quotas that limit st, the innermost first.
 	QuotasOf(st Inode) ([]Quota, error)
+	KeepOf(file Inode) (Keep, error)      // see Image.KeepOf
 	Paths(inos ...Ino) ([]string, error)  // see Image.Paths
 	Names(ino Ino) ([]Entry, bool, error) // see Image.Names
 	Usage() (Usage, error)
@@ -389,6 +391,7 @@ const (
 	SetFlags
 	SetBtime
 	KillPriv
+	KeepOld // since level.NoSurprises: with the size 0, the trash keeps the contents if it can (trash_version.go)
 )
 
 // SetAttr changes attributes. A new Size truncates or extends the file (with a hole). Truncation raises TruncGen. One

@@ -12,6 +12,9 @@ type model struct {
 	files map[Ino]*mfile
 	next  Ino
 	trash []removal // the oldest first
+
+	marksSaves bool // the level has saveMarks
+	endsSave   bool // the op removes a file that an editor had moved aside
 }
 
 // removal is an entry of the model's trash.
@@ -34,6 +37,10 @@ type mfile struct {
 	born    Time
 	rule    *Keep // of a directory, for the trash; nil: that of its parent
 	longest Keep  // of the names that were removed from a directory
+
+	emptied          Time
+	replaces, rested bool
+	vacated          []removal // of a directory: the names from which files were just moved
 }
 
 func newModel() *model {
@@ -77,6 +84,7 @@ func (m *model) apply(op Op) fault.Kind {
 		}
 		d.names[op.Name] = m.next
 		m.files[m.next] = &mfile{typ: op.Type, names: map[string]Ino{}, links: 1, parent: op.Dir, born: op.Time}
+		m.refill(Entry{op.Dir, op.Name}, m.next, op.Time)
 		m.next++
 	case Link:
 		f := m.files[op.Ino]
@@ -95,6 +103,7 @@ func (m *model) apply(op Op) fault.Kind {
 		}
 		d.names[op.Name] = op.Ino
 		f.links++
+		m.refill(Entry{op.Dir, op.Name}, op.Ino, op.Time)
 	case Unlink:
 		return m.remove(op.Dir, op.Name, false, op.Time)
 	case Rmdir:
@@ -108,6 +117,9 @@ func (m *model) apply(op Op) fault.Kind {
 			return fault.Stale
 		case f.typ == Dir:
 			return fault.IsDir
+		}
+		if op.Mask&KeepOld != 0 && len(f.data) > 0 {
+			m.overwrite(op.Ino, op.Time)
 		}
 		if int(op.Size) < len(f.data) {
 			f.gen++
@@ -187,17 +199,24 @@ func (m *model) remove(dir Ino, name string, rmdir bool, at Time) fault.Kind {
 	case !rmdir && f.typ == Dir:
 		return fault.IsDir
 	}
-	m.unname(Entry{dir, name}, at)
+	m.unname(Entry{dir, name}, at, m.endsSave)
 	return 0
 }
 
 // unname removes a name, and puts it into the trash if a rule asks for that.
-func (m *model) unname(e Entry, at Time) {
+func (m *model) unname(e Entry, at Time, bySave bool) {
 	d := m.files[e.Dir]
 	ino := d.names[e.Name]
 	f := m.files[ino]
 	delete(d.names, e.Name)
 	f.links--
+	exempt := (bySave && f.rested) || (!bySave && f.replaces)
+	m.enter(e, ino, at, at-f.born < Time(time.Minute) && !exempt)
+}
+
+// enter adds an entry to the trash if a rule asks for that.
+func (m *model) enter(e Entry, ino Ino, at Time, brief bool) {
+	d, f := m.files[e.Dir], m.files[ino]
 	ruling, keep := d, Keep(0)
 	for ruling.rule == nil && ruling != m.files[Root] {
 		ruling = m.files[ruling.parent]
@@ -205,7 +224,7 @@ func (m *model) unname(e Entry, at Time) {
 	if ruling.rule != nil {
 		keep = *ruling.rule
 	}
-	if at-f.born < Time(time.Minute) {
+	if brief {
 		keep = min(keep, 600)
 	}
 	if keep = max(keep, f.longest); keep > 0 {
@@ -263,6 +282,7 @@ func (m *model) rename(op Rename) fault.Kind {
 	}
 	f.parent = op.NewDir
 	if op.Flags == RenameExchange {
+		m.markRename(op, i, j)
 		m.files[j].parent = op.OldDir
 		od.names[op.OldName], nd.names[op.NewName] = j, i
 		return 0
@@ -282,7 +302,10 @@ func (m *model) rename(op Rename) fault.Kind {
 			f.parent = op.OldDir
 			return k
 		}
-		m.unname(Entry{op.NewDir, op.NewName}, op.Time)
+	}
+	m.markRename(op, i, j)
+	if there {
+		m.unname(Entry{op.NewDir, op.NewName}, op.Time, f.typ == File)
 	}
 	delete(od.names, op.OldName)
 	nd.names[op.NewName] = i

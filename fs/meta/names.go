@@ -208,10 +208,14 @@ func (a *apply) unlink(op Unlink) error {
 	if err := a.leave(dir, e, op.Time); err != nil {
 		return err
 	}
-	if op.Unflushed && n.DataGen == 0 && n.Nlink == 1 && n.trash.entries == 0 {
+	if op.Unflushed && n.DataGen == 0 && n.Nlink == 1 && n.trash.entries == 0 && !n.saves.replaces {
 		return a.unname(n, op.Time)
 	}
-	return a.unnameToTrash(n, dir, e.name, op.Time, op.Origin)
+	save, err := a.endSave(n, dir, op.Time)
+	if err != nil {
+		return err
+	}
+	return a.unnameToTrash(n, dir, Trashed{Entry: Entry{dir.Ino, e.name}, Time: op.Time, Origin: op.Origin, Save: save})
 }
 
 func (a *apply) rmdir(op Rmdir) error {
@@ -228,7 +232,7 @@ func (a *apply) rmdir(op Rmdir) error {
 	if err := a.leave(dir, e, op.Time); err != nil {
 		return err
 	}
-	return a.unnameToTrash(n, dir, e.name, op.Time, op.Origin)
+	return a.unnameToTrash(n, dir, Trashed{Entry: Entry{dir.Ino, e.name}, Time: op.Time, Origin: op.Origin})
 }
 
 // emptyDir returns fault.NotDir or NotEmpty if rmdir and rename must not remove n.
@@ -350,11 +354,11 @@ func (a *apply) stamp(dir *node, at Time) {
 }
 
 // unnameToTrash is unname for a name that the trash may keep.
-func (a *apply) unnameToTrash(n, dir *node, name string, at Time, o Origin) error {
-	if err := a.putInTrash(n, dir, name, at, o); err != nil {
+func (a *apply) unnameToTrash(n, dir *node, e Trashed) error {
+	if err := a.putInTrash(n, dir, e); err != nil {
 		return err
 	}
-	return a.unname(n, at)
+	return a.unname(n, e.Time)
 }
 
 // unname removes one name from n. Without names, n becomes an orphan unless the trash keeps it; a directory has only

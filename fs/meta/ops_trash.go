@@ -285,7 +285,7 @@ func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
 	if n.DelegatedTo != 0 || dir.DelegatedTo != 0 {
 		return fault.New("restore", fault.Delegated, "inode %d or its directory", n.Ino)
 	}
-	if err := a.takeFromTrash(n, e.Key); err != nil {
+	if err := a.takeFromTrash(n, e); err != nil {
 		return err
 	}
 	n.Nlink++
@@ -298,6 +298,14 @@ func (a *apply) restoreOne(e Trashed, n *node, to Entry, at Time) error {
 	a.touch(n)
 	if err := a.renewIdentity(n); err != nil {
 		return err
+	}
+	if err := a.renewDocument(n); err != nil {
+		return err
+	}
+	if e.overwritten() {
+		if err := a.closeToOthers(n, e, at); err != nil {
+			return err
+		}
 	}
 	if err := a.followSharing(n, dir, at); err != nil {
 		return err
@@ -346,10 +354,13 @@ func (a *apply) dropTrash(op DropTrash) (Result, error) {
 		case GaveWay:
 			t.GaveWayAt = op.Time
 		}
-		err = a.takeFromTrash(n, key)
+		err = a.takeFromTrash(n, e)
 		if err == nil && n.Orphan() {
-			// The removal of its last name was a change, and no later one has given it a name.
-			err = a.tx.Set(orphanKey(n.Ino), be(be(nil, a.c.Index), n.Changed))
+			since := n.Changed // the removal of its last name was a change, and no later one has given it a name
+			if e.overwritten() {
+				since = 1 // it never had a name, so its room need not wait for absent mounts
+			}
+			err = a.tx.Set(orphanKey(n.Ino), be(be(nil, a.c.Index), since))
 		}
 		if err != nil {
 			return Result{}, err
@@ -372,6 +383,11 @@ func (a *apply) mayRestore(op Restore) (bool, error) {
 		}
 		if e.DirUID == 0 && e.DirMode&acl.Sticky != 0 && n.UID == 0 {
 			return false, nil
+		}
+		if e.overwritten() {
+			if ok, err := a.open(n.Ino, acl.MayRead); err != nil || !ok {
+				return false, err
+			}
 		}
 		if dir, err := a.peek(r.To.Dir); err != nil {
 			return false, err

@@ -313,6 +313,16 @@ func (a *apply) counters() (*counters, error) {
 	return &a.count.now, nil
 }
 
+// nextNumber uses up the number of an inode.
+func (a *apply) nextNumber() (Ino, error) {
+	c, err := a.counters()
+	if err != nil {
+		return 0, err
+	}
+	c.next++
+	return c.next - 1, nil
+}
+
 func (a *apply) membership() ([]cluster.PeerID, error) {
 	if !a.known {
 		m, err := readMembers(a.tx)

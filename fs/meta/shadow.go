@@ -88,12 +88,10 @@ func (a *apply) shadow(file Ino, n uint64) (*node, error) {
 
 // newShadow creates such a shadow.
 func (a *apply) newShadow(file Ino, n uint64, layout placement.Layout) (*node, error) {
-	c, err := a.counters()
+	low, err := a.nextNumber()
 	if err != nil {
 		return nil, err
 	}
-	low := c.next
-	c.next++
 	s := &node{Inode: Inode{Ino: shadows.of(low), Type: File, Nlink: 1, Parent: file, Layout: layout}, dirty: true}
 	a.nodes = append(a.nodes, s)
 	a.history.load += 2 * keyBytes

@@ -11,7 +11,12 @@ import (
 
 func (w *timeline) trashStep() {
 	now := Time(w.clock)
-	switch n := w.r.IntN(30); {
+	switch n := w.r.IntN(36); {
+	case n >= 30:
+		ino := w.pick(func(f *mfile) bool { return f.links == 1 && len(f.data) > 0 })
+		if f := w.m.files[ino]; f.typ == File && f.links == 1 && w.limited != nil { // by then all have backlinks
+			w.both(SetAttr{Ino: ino, Mask: SetSize | KeepOld, Time: now})
+		}
 	case n < 8:
 		dir := w.pick(func(f *mfile) bool { return len(f.names) > 0 })
 		if names := slices.Sorted(maps.Keys(w.m.files[dir].names)); len(names) > 0 {

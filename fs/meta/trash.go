@@ -20,7 +20,8 @@ type Keep uint32
 // Duration returns k as a duration.
 func (k Keep) Duration() time.Duration { return time.Duration(k) * time.Second }
 
-// A file that has lived less than briefLife is kept for briefKeep at most. Both are part of the format.
+// A file that has lived less than briefLife is kept for briefKeep at most, unless it is part of an older document
+// (saves.go). Both are part of the format.
 const (
 	briefLife      = Time(time.Minute)
 	briefKeep Keep = 600
@@ -93,6 +94,7 @@ type Trashed struct {
 	Time   Time          // of the removal
 	Uptime time.Duration // Trash.Uptime at the removal
 	Origin Origin
+	Save
 
 	DirUID, DirGID, DirMode uint32 // of the directory, at that time
 
@@ -102,8 +104,11 @@ type Trashed struct {
 // Expires returns the time from which the entry may be dropped.
 func (e *Trashed) Expires() Time { return e.Time + Time(e.Key.Keep.Duration()) }
 
-// hasOrigin is a bit in the type of a stored entry. It says that an Origin comes before the name.
-const hasOrigin = 0x80
+// These bits in the type of a stored entry say which fields come before the name.
+const (
+	hasOrigin = 0x80
+	hasSave   = 0x40 // since level.NoSurprises
+)
 
 func (e *Trashed) encode() []byte {
 	b := appendUints(append(make([]byte, 0, 48+len(e.Name)), byte(e.Type)), uint64(e.Ino), uint64(e.Dir),
@@ -112,6 +117,10 @@ func (e *Trashed) encode() []byte {
 	if b = wire.AppendBool(b, e.inherited); e.Origin.recorded() {
 		b[0] |= hasOrigin
 		b = append(wire.AppendUint(b, uint64(e.Origin.Removal)), byte(e.Origin.Kind))
+	}
+	if e.Successor != 0 {
+		b[0] |= hasSave
+		b = wire.AppendString(appendUints(b, uint64(e.Successor), uint64(e.Document)), e.SavedAs)
 	}
 	return append(b, e.Name...)
 }
@@ -123,6 +132,9 @@ func decodeTrashed(key TrashKey, b []byte) (Trashed, error) {
 		Uptime: time.Duration(d.Int()), inherited: d.Bool()}
 	if e.Type&hasOrigin != 0 {
 		e.Type, e.Origin = e.Type&^hasOrigin, Origin{d.Uint32(), OriginKind(d.Byte())}
+	}
+	if e.Type&hasSave != 0 {
+		e.Type, e.Save = e.Type&^hasSave, Save{Ino(d.Uint()), Ino(d.Uint()), d.String(NameMax)}
 	}
 	e.Name = string(d.Rest())
 	return e, corrupt("trash entry", d.Err())
@@ -243,33 +255,57 @@ func (a *apply) writeTrash() error {
 }
 
 // putInTrash gives a name of n that has just left dir an entry of the trash, if a rule asks for that.
-func (a *apply) putInTrash(n, dir *node, name string, at Time, o Origin) error {
+func (a *apply) putInTrash(n, dir *node, e Trashed) error {
+	fleeting, err := a.fleeting(n, &e)
+	if err != nil {
+		return err
+	}
+	keep, err := a.keepIn(&dir.Inode, fleeting)
+	keep = max(keep, n.trash.longest) // the paths of other entries lead through a directory
+	if err != nil || keep == 0 {
+		return err
+	}
+	return a.addEntry(n, &dir.Inode, e, keep)
+}
+
+// keepIn returns the time for which the rules keep a new entry of dir.
+func (a *apply) keepIn(dir *Inode, fleeting bool) (Keep, error) {
 	t, err := a.trashState()
 	if err != nil {
-		return err
+		return 0, err
 	}
-	r, _, err := t.ruleFor(a.tx, dir.Inode)
+	r, _, err := t.ruleFor(a.tx, *dir)
+	if fleeting {
+		return min(r.keep(), briefKeep), err
+	}
+	return r.keep(), err
+}
+
+// addEntry stores an entry for n. It fills in the fields of e that follow from n, dir and the op.
+func (a *apply) addEntry(n *node, dir *Inode, e Trashed, keep Keep) error {
+	t, err := a.trashState()
+	if err == nil && dir.trash.longest < keep {
+		err = a.amend(dir.Ino, func(d *Inode) { d.trash.longest = keep })
+	}
 	if err != nil {
 		return err
 	}
-	keep := r.keep()
-	if lived := at - n.Btime; -clockSkewMax < lived && lived < briefLife {
-		keep = min(keep, briefKeep)
-	}
-	if keep = max(keep, n.trash.longest); keep == 0 { // the paths of other entries lead through a directory
-		return nil
-	}
-	dir.trash.longest = max(dir.trash.longest, keep)
 	n.trash.entries++
 	t.Entries++
-	e := Trashed{Key: TrashKey{keep, a.c.Index, a.c.Op}, Entry: Entry{dir.Ino, name}, Ino: n.Ino, Type: n.Type,
-		Time: at, Uptime: t.Uptime, Origin: o, DirUID: dir.UID, DirGID: dir.GID, DirMode: dir.Mode,
-		inherited: n.Layout.Redundancy() == dir.Layout.Redundancy()}
+	e.Key, e.Uptime = TrashKey{keep, a.c.Index, a.c.Op}, t.Uptime
+	e.Ino, e.Type = n.Ino, n.Type
+	e.DirUID, e.DirGID, e.DirMode = dir.UID, dir.GID, dir.Mode
+	e.inherited = n.Layout.Redundancy() == dir.Layout.Redundancy()
+	if e.overwritten() {
+		if err := a.tx.Set(overwrittenKey(e.Key), be(nil, uint64(n.Ino))); err != nil {
+			return err
+		}
+	}
 	return a.tx.Set(e.Key.encode(), e.encode())
 }
 
 // takeFromTrash deletes an entry of n.
-func (a *apply) takeFromTrash(n *node, key TrashKey) error {
+func (a *apply) takeFromTrash(n *node, e Trashed) error {
 	t, err := a.trashState()
 	if err != nil {
 		return err
@@ -277,7 +313,12 @@ func (a *apply) takeFromTrash(n *node, key TrashKey) error {
 	t.Entries--
 	n.trash.entries--
 	n.dirty = true
-	return a.tx.Delete(key.encode())
+	if e.overwritten() {
+		if err := a.tx.Delete(overwrittenKey(e.Key)); err != nil {
+			return err
+		}
+	}
+	return a.tx.Delete(e.Key.encode())
 }
 
 // setRule replaces the rule of a directory.

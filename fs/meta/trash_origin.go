@@ -20,12 +20,16 @@ type Origin struct {
 type OriginKind uint8
 
 const (
-	Unrecorded OriginKind = iota
-	Deliberate            // none of the following
-	OwnFile               // its remover had just written it, and has never listed its directory: probably a lock
-	SideFile              // its remover had just written it, and still writes to a file beside it: a journal
-	Superseded            // a rename has replaced it
+	Unrecorded  OriginKind = iota
+	Deliberate             // none of the following
+	OwnFile                // its remover had just written it, and has never listed its directory: probably a lock
+	SideFile               // its remover had just written it, and still writes to a file beside it: a journal
+	Superseded             // a rename has replaced it
+	Overwritten            // since level.NoSurprises: it is a clone of a file that was then truncated to size 0
 )
+
+// Replaced reports whether the entry has contents that a save has replaced.
+func (o Origin) Replaced() bool { return o.Kind == Superseded || o.Kind == Overwritten }
 
 // Temporary reports whether a program has removed a file that it had just written.
 func (o Origin) Temporary() bool { return o.Kind == OwnFile || o.Kind == SideFile }
@@ -44,17 +48,21 @@ func (o *Origin) fields(f *wire.Fields) {
 	wire.Byte(f, &o.Kind)
 }
 
-// supersede is unnameToTrash for the target of a rename.
-func (a *apply) supersede(n, dir *node, name string, at Time) error {
+// supersede is unnameToTrash for the target of the rename of next.
+func (a *apply) supersede(n, next, dir *node, name string, at Time) error {
 	now, err := a.form.levelIn(a.tx)
 	if err != nil {
 		return err
 	}
-	var o Origin
+	e := Trashed{Entry: Entry{dir.Ino, name}, Time: at}
 	if now >= level.Homes {
-		o.Kind = Superseded
+		e.Origin.Kind = Superseded
 	}
-	return a.unnameToTrash(n, dir, name, at, o)
+	if now >= level.NoSurprises && n.Type == File && next.Type == File {
+		next.succeed(&n.Inode, at)
+		e.Save = n.passDocument(&next.Inode)
+	}
+	return a.unnameToTrash(n, dir, e)
 }
 
 // FirstDir returns the directory of one of n's names, or 0 if none is known.

@@ -19,6 +19,20 @@ func (v *Image) TrashRule(dir Inode) (keep Keep, from Ino, err error) {
 	return r.keep(), from, err
 }
 
+// KeepOf returns how long the trash keeps the overwritten contents of a file.
+func (v *Image) KeepOf(file Inode) (Keep, error) {
+	list, _, err := backlinks(v.r, &file)
+	if err != nil || len(list) == 0 {
+		return 0, err
+	}
+	dir, err := v.Stat(list[0].dir)
+	if err != nil {
+		return 0, err
+	}
+	keep, _, err := v.TrashRule(dir)
+	return keep, err
+}
+
 // TrashKeeps returns the values of Keep that entries have, in ascending order.
 func (v *Image) TrashKeeps() (keeps []Keep, err error) {
 	for next, more := Keep(0), true; more && err == nil; {

@@ -191,6 +191,7 @@ func (w *world) both(op Op) {
 	} else if _, err = w.Apply(context.Background(), op); w.byQuota(err) {
 		return
 	}
+	w.m.marksSaves, w.m.endsSave = w.machine.Level() >= level.NoSurprises, w.endedSave(op)
 	want := w.m.apply(op)
 	if got := fault.KindOf(err); (err != nil) != (want != 0) || err != nil && got != want {
 		w.t.Fatalf("%T%+v: %v, want %v", op, op, err, want)

@@ -16,8 +16,14 @@ import (
 
 var freedStep = caps.New("unconfirmed deletions in memory", 4096, 1)
 
-// wholeTrash is the depth of a trial that may use all entries.
-const wholeTrash = math.MaxInt
+// The depths of trials that may use only the contents of overwritten files, or all entries.
+const (
+	onlyOverwritten = 0
+	wholeTrash      = math.MaxInt
+)
+
+// means is what a trial may delete: a number of snapshots, which are the surplus or all, and entries up to a depth.
+type means struct{ snapshots, depth int }
 
 // chooser finds the entries and snapshots that must go for a need, in one view of the state.
 type chooser struct {
@@ -30,8 +36,8 @@ type chooser struct {
 
 	// besides is room that no map shows: deletions that peers have not confirmed, or may not have reported.
 	besides map[cluster.PeerID]int64
-	anyway  outcome         // if nothing more goes
-	utmost  map[int]outcome // if the whole trash goes, by the number of snapshots that go: the surplus or all
+	anyway  outcome           // if nothing more goes
+	utmost  map[means]outcome // if all of the means are used
 }
 
 // choice is what goes early.
@@ -61,7 +67,7 @@ func (c *chooser) countFreed(p cluster.PeerID) error {
 
 // begin counts the room that is being freed, and returns it. At least the room in earlier is assumed.
 func (c *chooser) begin(earlier map[cluster.PeerID]int64) (coming map[cluster.PeerID]int64, err error) {
-	c.besides, c.utmost = map[cluster.PeerID]int64{}, map[int]outcome{}
+	c.besides, c.utmost = map[cluster.PeerID]int64{}, map[means]outcome{}
 	for _, p := range c.members.Peers {
 		if !placement.Known(&p) {
 			continue
@@ -105,11 +111,15 @@ func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err er
 	if n.goal(c.anyway) {
 		return choice{}, true, nil
 	}
-	t, err := c.firstOf(ctx, append(n.ample, n.goal), c.surplus)
+	goals := append(n.ample, n.goal)
+	t, err := c.firstOf(ctx, goals, nil, onlyOverwritten) // a larger batch is not worth a removed file
+	if err == nil && t == nil {
+		t, err = c.firstOf(ctx, goals, c.surplus, wholeTrash)
+	}
 	if err == nil && t == nil {
 		var snapshots []meta.Snapshot
 		if snapshots, err = expendable(c.v); err == nil && len(snapshots) > 0 {
-			t, err = c.firstOf(ctx, []goal{n.goal}, snapshots)
+			t, err = c.firstOf(ctx, []goal{n.goal}, snapshots, wholeTrash)
 		}
 	}
 	if t != nil {
@@ -148,24 +158,25 @@ type trial struct {
 	reached   bool
 	snapshots []meta.Snapshot
 	entries   []entry // those of one file are adjacent
-	depth     int     // entries of the order that it has looked at
+	depth     int     // removed names that it has looked at
 }
 
 // firstOf returns the trial of the first goal that can be reached, or nil.
-func (c *chooser) firstOf(ctx context.Context, goals []goal, snapshots []meta.Snapshot) (*trial, error) {
+func (c *chooser) firstOf(ctx context.Context, goals []goal, snapshots []meta.Snapshot, depth int) (*trial, error) {
+	with := means{len(snapshots), depth}
 	for _, g := range goals {
 		g = g.without(c.barren)
-		if o, known := c.utmost[len(snapshots)]; known && !g(o) {
+		if o, known := c.utmost[with]; known && !g(o) {
 			continue
 		}
-		t, err := c.try(ctx, g, snapshots, wholeTrash)
+		t, err := c.try(ctx, g, snapshots, depth)
 		if err != nil {
 			return nil, err
 		}
 		if t.reached {
 			return t, nil
 		}
-		c.utmost[len(snapshots)] = outcome{t.Bytes, t.Missing}
+		c.utmost[with] = outcome{t.Bytes, t.Missing}
 	}
 	return nil, nil
 }
@@ -179,11 +190,7 @@ func (c *chooser) try(ctx context.Context, g goal, snapshots []meta.Snapshot, de
 	}
 	some := map[meta.Ino][]entry{} // a file goes with the last of its entries
 	unchecked := 0
-	err = c.order.each(ctx, func(e entry) (bool, error) {
-		if t.depth == depth {
-			return false, nil
-		}
-		t.depth++
+	t.depth, err = c.order.each(ctx, depth, func(e entry) (bool, error) {
 		st, kept, err := statKept(c.v, e.ino)
 		if err != nil || !kept || c.open[e.ino] {
 			return true, err

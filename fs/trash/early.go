@@ -43,7 +43,7 @@ func (pg *Purger) giveWay(ctx context.Context, t meta.Trash, now time.Time) (dro
 	if t, err = o.v.Trash(); err == nil && t.Entries > most {
 		cause = meta.OverLimit
 		excess := min(t.Entries-most+most/entriesSlack, 8*uint64(stepMax.Max()))
-		c.entries, err = o.take(ctx, int(excess), pg.late.protected())
+		c.entries, err = o.take(ctx, int(t.Entries-most), int(excess), pg.late.protected())
 	} else if err == nil {
 		among := &chooser{v: o.v, members: members, order: o, open: pg.inUse(), barren: barren}
 		c, vain, err = pg.look(ctx, among, needs, t)
@@ -98,10 +98,8 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 		if ok && farState != 0 {
 			return choice{farState: farState}, false, err
 		}
-		if err == nil && !ok && n.metadata && len(c.barren) == 0 { // the entries themselves may be enough
-			if entries := lackOfState(c.members, c.anyway.freed)/entryBytes + 1; entries <= int64(t.Entries) {
-				chosen.entries, err = c.order.take(ctx, int(entries), pg.late.protected())
-			}
+		if err == nil && n.metadata && len(c.barren) == 0 {
+			chosen, err = pg.forMetadata(ctx, c, chosen, ok, t)
 		}
 		if err != nil {
 			return choice{}, false, err
@@ -124,6 +122,27 @@ func (pg *Purger) look(ctx context.Context, c *chooser, needs []need, t meta.Tra
 		return chosen, false, nil
 	}
 	return choice{}, true, nil
+}
+
+// forMetadata returns entries whose own metadata is enough for new names, or else byBlocks. If that choice is enough
+// too, only overwritten contents take its place.
+func (pg *Purger) forMetadata(
+	ctx context.Context, c *chooser, byBlocks choice, enough bool, t meta.Trash,
+) (choice, error) {
+	lack := lackOfState(c.members, c.anyway.freed)
+	n := int(lack/entryBytes + 1)
+	if (enough && lack <= 0) || n > int(t.Entries) {
+		return byBlocks, nil
+	}
+	needed := n
+	if enough {
+		needed = 0
+	}
+	entries, err := c.order.take(ctx, needed, n, pg.late.protected())
+	if enough && len(entries) < n {
+		return byBlocks, err
+	}
+	return choice{entries: entries}, err
 }
 
 func (pg *Purger) dropSnapshots(ctx context.Context, list []meta.Snapshot, held int64) error {

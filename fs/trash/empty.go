@@ -9,10 +9,14 @@ import (
 
 // Empty returns the entries at a path and below it that the user may drop, the oldest first: those whose file or
 // directory belongs to the user. A removed directory stays as long as one of its entries does. left is the number of
-// entries that the user sees and that stay.
+// entries that the user sees and that stay. The path of a file also means its versions under earlier names.
 func (b *Bin) Empty(ctx context.Context, path string) (drop []meta.Trashed, left int, err error) {
+	files, err := b.filesAt(ctx, path)
+	if err != nil {
+		return nil, 0, err
+	}
 	needed := map[meta.Ino]bool{}
-	err = b.all(ctx, path, func(it Item, visible bool) (err error) {
+	err = b.all(ctx, path, files, func(it Item, visible bool) (err error) {
 		ok := visible
 		if ok {
 			left++

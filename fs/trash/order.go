@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -16,8 +17,8 @@ type entry struct {
 	ino meta.Ino
 }
 
-// order is the order in which entries go early: files that were written after their removal, then those beyond a quota,
-// then the oldest.
+// order is the order in which entries go early: the contents of overwritten files, then files that were written after
+// their removal, then those beyond a quota, then the oldest.
 type order struct {
 	v     *meta.Image
 	first []entry
@@ -36,8 +37,27 @@ func (o *order) findFirst(ctx context.Context) error {
 	return o.addBeyondQuotas(ctx)
 }
 
-// each calls fn for the entries, until it returns false.
-func (o *order) each(ctx context.Context, fn func(entry) (more bool, err error)) error {
+// each calls fn for all overwritten contents and up to depth further entries, until it returns false. It returns the
+// number of those further calls.
+func (o *order) each(ctx context.Context, depth int, fn func(entry) (more bool, err error)) (further int, err error) {
+	more := true
+	err = o.v.EachOverwritten(func(key meta.TrashKey, ino meta.Ino) (_ bool, err error) {
+		more, err = fn(entry{key, ino})
+		return more, cmp.Or(err, ctx.Err())
+	})
+	if err != nil || !more || depth == 0 {
+		return 0, err
+	}
+	err = o.eachRemoved(ctx, func(e entry) (bool, error) {
+		further++
+		more, err := fn(e)
+		return more && further < depth, err
+	})
+	return further, err
+}
+
+// eachRemoved calls fn for the entries of removed names, until it returns false.
+func (o *order) eachRemoved(ctx context.Context, fn func(entry) (more bool, err error)) error {
 	if err := o.findFirst(ctx); err != nil {
 		return err
 	}
@@ -47,21 +67,26 @@ func (o *order) each(ctx context.Context, fn func(entry) (more bool, err error))
 		}
 	}
 	return oldestFirst(ctx, o.v, 0, func(e meta.Trashed) (bool, error) {
-		if o.early[e.Key] {
+		if o.early[e.Key] || e.Origin.Kind == meta.Overwritten {
 			return true, nil
 		}
 		return fn(entry{e.Key, e.Ino})
 	})
 }
 
-// take returns the first n entries, except those of some files.
-func (o *order) take(ctx context.Context, n int, except map[meta.Ino]bool) (due []meta.Trashed, err error) {
-	err = o.each(ctx, func(e entry) (bool, error) {
+// take returns the first n entries, except those of some files. It stops before the removed names if it has the needed
+// number without them.
+func (o *order) take(ctx context.Context, needed, n int, except map[meta.Ino]bool) (due []meta.Trashed, err error) {
+	add := func(e entry) (bool, error) {
 		if !except[e.ino] {
 			due = append(due, meta.Trashed{Key: e.key})
 		}
 		return len(due) < n, nil
-	})
+	}
+	_, err = o.each(ctx, onlyOverwritten, add)
+	if err == nil && len(due) < min(needed, n) {
+		err = o.eachRemoved(ctx, add)
+	}
 	return due, err
 }
 

@@ -31,7 +31,7 @@ type lateWrites struct {
 	refused map[meta.Ino]time.Duration // when a full quota last refused a file, by Purger.Running
 }
 
-func displaced(e meta.Trashed) bool { return e.Type == meta.File && asKnown(e).Name != e.Name }
+func displaced(e meta.Trashed) bool { return e.Type == meta.File && undisplaced(e).Name != e.Name }
 
 // writtenSince returns the file of an entry, and whether only the trash has bytes from after its displacement.
 func (s *stagedNames) writtenSince(v *meta.Image, e meta.Trashed) (meta.Inode, bool, error) {

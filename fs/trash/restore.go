@@ -63,15 +63,19 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 	err := b.Each(ctx, ask.Path, func(it Item) error {
 		switch {
 		case it.Time < ask.Since:
-		case it.Path != ask.Path && Internal(it.Name):
+		case it.Path != ask.Path && (Internal(it.asRemoved().Name) || overwritten(it)):
 		case it.Path != ask.Path:
-			items = append(items, it)
+			items = append(items, it.asRemoved())
 			fromLive = fromLive || it.in.live
+		case ask.ID == "" && overwritten(it) && top.Ino != 0 && !top.Origin.Replaced(): // a removed file comes first
 		case ask.ID == "" || ask.ID == ID(it.Key):
 			top = it
 		}
 		return nil
 	})
+	if err == nil && overwritten(top) {
+		err = b.checkReadable(ctx, top)
+	}
 	if err == nil {
 		err = p.choose(top, ask, items)
 	}
@@ -96,6 +100,15 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 			"dfsctl trash list")
 	}
 	return p.Plan, err
+}
+
+// checkReadable returns fault.Permission unless the user may read a version.
+func (b *Bin) checkReadable(ctx context.Context, it Item) error {
+	if ok, err := b.MayRead(ctx, it); err != nil || ok {
+		return err
+	}
+	return fault.Advise(fault.New("restore", fault.Permission, "you may not read this version of %q", it.Path),
+		"ask its owner, or an admin")
 }
 
 // planBelow plans the entries of all directories that are in the tree.

@@ -16,8 +16,17 @@ const syncPrefix = ".dfs-sync-"
 
 var displacedName = regexp.MustCompile(`(?s)^\.dfs-sync-[0-9a-f]{28}([0-9a-f]{12})\.(.+)$`)
 
-// asKnown returns an entry as it would be if the user had removed or replaced the file on the drive itself.
+// asKnown returns an entry under the name that the user knew, if an editor or a synced folder had moved its file aside.
 func asKnown(e meta.Trashed) meta.Trashed {
+	if e.SavedAs == "" || displaced(e) {
+		return undisplaced(e)
+	}
+	e.Name, e.Origin.Kind = e.SavedAs, meta.Superseded
+	return e
+}
+
+// undisplaced returns an entry as it would be if the user had removed or replaced the file on the drive itself.
+func undisplaced(e meta.Trashed) meta.Trashed {
 	if e.Type == meta.Dir || !strings.HasPrefix(e.Name, syncPrefix) {
 		return e
 	}

@@ -33,6 +33,7 @@ type Bin struct {
 	who     acl.Subject
 	removed map[meta.Ino]meta.Trashed // the directories in the trash
 	dirs    map[meta.Ino]*directory
+	latest  map[meta.Ino]meta.Ino // the newest successor of each document; nil until FileOf needs it
 }
 
 // directory is one that has entries in the trash, or is above such a one.
@@ -49,7 +50,22 @@ type Item struct {
 	meta.Trashed
 	Path string
 
-	in *directory
+	in      *directory
+	removed *Item // if an editor had moved the file aside: the entry under the name that it had then
+}
+
+// asRemoved returns the entry under its last name. Only a guess tells an editor's save from the removal of a copy.
+func (it Item) asRemoved() Item {
+	if it.removed != nil {
+		return *it.removed
+	}
+	return it
+}
+
+// within reports whether the entry is at a path or below it.
+func (it Item) within(path string) bool {
+	rest, below := strings.CutPrefix(it.Path, path)
+	return below && (rest == "" || rest[0] == '/')
 }
 
 // ID returns a short text that tells an entry from others with the same path.
@@ -119,7 +135,7 @@ func oldestFirst(ctx context.Context, v *meta.Image, from uint64, fn func(meta.T
 // Each calls fn for the entries at a path and below it that the user may see, the oldest first. The path is clean and
 // absolute.
 func (b *Bin) Each(ctx context.Context, path string, fn func(Item) error) error {
-	return b.all(ctx, path, func(it Item, visible bool) error {
+	return b.all(ctx, path, nil, func(it Item, visible bool) error {
 		if !visible {
 			return nil
 		}
@@ -127,12 +143,15 @@ func (b *Bin) Each(ctx context.Context, path string, fn func(Item) error) error 
 	})
 }
 
-// all is Each with the entries that the user may not see.
-func (b *Bin) all(ctx context.Context, path string, fn func(it Item, visible bool) error) error {
+// all is Each with the entries that the user may not see, and with all versions of some files.
+func (b *Bin) all(ctx context.Context, path string, files []meta.Inode, fn func(it Item, visible bool) error) error {
 	path = strings.TrimSuffix(path, "/")
 	return oldestFirst(ctx, b.v, 0, func(e meta.Trashed) (bool, error) {
 		it, err := b.item(e)
-		if rest, below := strings.CutPrefix(it.Path, path); err != nil || !below || rest != "" && rest[0] != '/' {
+		if !it.within(path) {
+			it = it.asRemoved()
+		}
+		if err != nil || !(it.within(path) || slices.ContainsFunc(files, e.VersionOf)) {
 			return true, err
 		}
 		visible, err := b.maySee(it)
@@ -144,9 +163,13 @@ func (b *Bin) all(ctx context.Context, path string, fn func(it Item, visible boo
 }
 
 func (b *Bin) item(e meta.Trashed) (Item, error) {
-	e = asKnown(e)
+	known := asKnown(e)
 	in, err := b.directory(e.Dir)
-	return Item{Trashed: e, Path: in.path + "/" + e.Name, in: in}, err
+	it := Item{Trashed: known, Path: in.path + "/" + known.Name, in: in}
+	if e.SavedAs != "" && !displaced(e) {
+		it.removed = &Item{Trashed: e, Path: in.path + "/" + e.Name, in: in}
+	}
+	return it, err
 }
 
 // pathMax limits the paths of directories. Users can build trees of any depth, and each level has its whole path.

@@ -253,13 +253,17 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *handle, s *meta.S
 		return 0, err
 	}
 	defer n.endTurn()
+	if s.Size == 0 && f.keepsVersion(n, h) {
+		s.Mask |= meta.KeepOld
+		f.flushLastSave(ctx, n)
+	}
 	for {
 		at := f.lockNode(n)
 		fl := n.file.BeforeTruncate(s.Size)
 		if fl == nil {
 			if n.file.Truncate(at, s.Size) {
 				f.unlockNode(n)
-				s.Mask &^= meta.SetSize
+				s.Mask &^= meta.SetSize | meta.KeepOld
 				return 0, nil
 			}
 			// The journal may have a record with bytes of this file. After a crash, its replay would bring back bytes

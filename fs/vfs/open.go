@@ -54,6 +54,7 @@ type handle struct {
 	seq    sequence
 	loss   loss.Handle
 
+	wrote      atomic.Bool
 	overwrites atomic.Bool   // it has written at an offset, and not only appended
 	sibling    atomic.Bool   // FS.siblings has counted its read
 	writer     atomic.Uint32 // the first process that wrote through it while fences.armed was set

@@ -293,6 +293,8 @@ type Options struct {
 
 	// Origins reports whether removals may have a meta.Origin. nil: never.
 	Origins func() bool
+	// Versions reports whether truncations may have meta.KeepOld now. nil: never.
+	Versions func() bool
 	// Inline reports whether the bytes of tiny files may be stored in their inodes instead of in extents. nil: never.
 	Inline func() bool
 	// Carrier lets small synced writes travel in the log. nil: they are stored at peers first, like all others.

@@ -81,6 +81,7 @@ func (f *FS) writeHandle(ctx context.Context, id Handle, off int64, p []byte, ki
 	if len(p) == 0 {
 		return 0, nil
 	}
+	h.wrote.Store(true)
 	if off != AtEnd {
 		h.overwrites.Store(true)
 	}

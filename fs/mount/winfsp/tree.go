@@ -322,8 +322,13 @@ func (t *tree) set(path string, fh uint64, s meta.SetAttr) error {
 	if err == nil {
 		err = t.maySet(ino, s)
 	}
-	if err == nil {
-		s.Time = now()
+	if err != nil {
+		return err
+	}
+	s.Time = now()
+	if s.Mask&meta.SetSize != 0 && t.file(fh) != nil { // the handle tells a save from the reuse of a journal
+		_, err = t.fs.Fsetattr(t.ctx, vfs.Handle(fh), s)
+	} else {
 		_, err = t.fs.Setattr(t.ctx, ino, s)
 	}
 	return err

@@ -1,0 +1,70 @@
+package meta
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// overwrite keeps the bytes of a file with one name.
+func (m *model) overwrite(ino Ino, at Time) {
+	f := m.files[ino]
+	young := at-cmp.Or(f.emptied, f.born) < Time(time.Minute)
+	m.files[m.next] = &mfile{typ: File, data: slices.Clone(f.data), born: f.born}
+	for dir, d := range m.files {
+		for name, child := range d.names {
+			if child == ino {
+				m.enter(Entry{dir, name}, m.next, at, young && !f.rested)
+			}
+		}
+	}
+	if !m.inTrash(m.next) {
+		delete(m.files, m.next)
+	}
+	f.emptied, f.rested = at, !young
+}
+
+func (f *mfile) succeed(old *mfile, at Time) {
+	f.replaces, f.rested = true, at-old.born >= Time(time.Minute)
+}
+
+// refill follows the new name e of an inode.
+func (m *model) refill(e Entry, ino Ino, at Time) {
+	d, f := m.files[e.Dir], m.files[ino]
+	var moved *mfile
+	d.vacated = slices.DeleteFunc(d.vacated, func(v removal) bool {
+		if v.Entry == e && at-v.time <= Time(5*time.Second) {
+			moved = m.files[v.ino]
+		}
+		return v.Entry == e
+	})
+	if moved != nil && moved != f && moved.links > 0 && f.typ == File {
+		f.succeed(moved, at)
+	}
+}
+
+// markRename follows the rename of an inode. target is 0 if the new name is free.
+func (m *model) markRename(op Rename, ino, target Ino) {
+	f := m.files[ino]
+	if !m.marksSaves || f.typ != File {
+		return
+	}
+	m.refill(Entry{op.NewDir, op.NewName}, ino, op.Time)
+	if t := m.files[target]; t != nil && t.typ == File {
+		f.succeed(t, op.Time)
+		t.replaces = t.replaces || op.Flags == RenameExchange
+	}
+	if d := m.files[op.OldDir]; op.Flags != RenameExchange {
+		d.vacated = append(d.vacated, removal{Entry: Entry{op.OldDir, op.OldName}, ino: ino, time: op.Time})
+		d.vacated = d.vacated[max(0, len(d.vacated)-4):]
+	}
+}
+
+// endedSave reports whether the machine has taken op for the end of a save. The model lacks the ctimes to foresee that.
+func (w *world) endedSave(op Op) bool {
+	if _, is := op.(Unlink); !is {
+		return false
+	}
+	all := w.trashed()
+	return len(all) > len(w.m.trash) && all[len(all)-1].SavedAs != ""
+}

@@ -1,0 +1,147 @@
+package meta
+
+import (
+	"cmp"
+
+	"dfs/cluster/level"
+	"dfs/net/wire"
+)
+
+// Programs save a document in three ways: they empty its file, rename a new file over it, or move it aside and remove
+// it once a new file has its name. Since level.NoSurprises, inodes have marks of these saves. They tell which entries
+// of the trash are versions of a file, and whether a young file is part of an old document.
+
+// saveMarks are those fields of a file. Unlike its identity, they outlast renames.
+type saveMarks struct {
+	document  Ino  // see Inode.Document; Nothing once a successor has taken it
+	successor Ino  // has taken the name from which the file was last moved
+	emptied   Time // when a save last truncated the file
+	replaces  bool // it has taken the name of another file
+	rested    bool // the contents before the present ones had lasted for briefLife
+}
+
+func (m saveMarks) append(b []byte) []byte {
+	b = wire.AppendInt(appendUints(b, uint64(m.document), uint64(m.successor)), int64(m.emptied))
+	return wire.AppendBool(wire.AppendBool(b, m.replaces), m.rested)
+}
+
+func readSaveMarks(d *wire.Reader) saveMarks {
+	return saveMarks{Ino(d.Uint()), Ino(d.Uint()), Time(d.Int()), d.Bool(), d.Bool()}
+}
+
+// Document returns a number that a file keeps through saves and renames.
+func (n *Inode) Document() Ino { return cmp.Or(n.saves.document, n.Ino) }
+
+// Save links an entry of the trash to the file that has replaced its contents. It is zero for other entries.
+type Save struct {
+	Successor Ino    // after a truncation, the truncated file
+	Document  Ino    // of the successor
+	SavedAs   string // the successor's name, if the entry has the name to which an editor had moved the file
+}
+
+// VersionOf reports whether the entry has earlier contents of a file, whatever its name is now.
+func (s Save) VersionOf(file Inode) bool {
+	return s.Successor != 0 && (s.Successor == file.Ino || s.Document == file.Document())
+}
+
+// briefly reports whether less than briefLife lies between two times.
+func briefly(from, to Time) bool { return -clockSkewMax < to-from && to-from < briefLife }
+
+// marksSaves reports whether ops maintain the saveMarks of n.
+func (a *apply) marksSaves(n *Inode) (bool, error) {
+	now, err := a.form.levelIn(a.tx)
+	return n.Type == File && now >= level.NoSurprises, err
+}
+
+// succeed notes that n has taken the name of old.
+func (n *Inode) succeed(old *Inode, at Time) {
+	n.saves.replaces, n.saves.rested = true, !briefly(old.Btime, at)
+}
+
+// passDocument returns the link to next for the entry of n, which is about to lose a name. A file with further names
+// remains a document of its own.
+func (n *Inode) passDocument(next *Inode) Save {
+	if n.Nlink == 1 {
+		next.saves.document, n.saves.document = n.Document(), Nothing
+	}
+	return Save{Successor: next.Ino, Document: next.Document()}
+}
+
+// renewDocument makes a restored file a document of its own, if a successor has taken its number.
+func (a *apply) renewDocument(n *node) (err error) {
+	n.saves.successor = 0
+	if n.saves.document == Nothing {
+		n.saves.document, err = a.nextNumber()
+	}
+	return err
+}
+
+// setAside notes that n has taken the name from which a file was just moved.
+func (a *apply) setAside(moved *Inode, n *node, at Time) error {
+	marks, err := a.marksSaves(moved)
+	if !marks || moved.Ino == n.Ino {
+		return err
+	}
+	n.succeed(moved, at)
+	return a.amend(moved.Ino, func(m *Inode) { m.saves.successor = n.Ino })
+}
+
+// exchangeSaves notes that two files have exchanged their names. Programs usually name the new contents first.
+func (a *apply) exchangeSaves(first, second *node, at Time) (err error) {
+	if second.saves.replaces, err = a.marksSaves(&second.Inode); err != nil {
+		return err
+	}
+	return a.setAside(&second.Inode, first, at)
+}
+
+// endSave returns the link for the entry of n, if its removal from dir ends the save that has moved it aside.
+func (a *apply) endSave(n, dir *node, at Time) (Save, error) {
+	if n.saves.successor == 0 || !briefly(n.Ctime, at) {
+		return Save{}, nil
+	}
+	next, err := a.peek(n.saves.successor)
+	if err != nil {
+		return Save{}, err
+	}
+	name, err := firstName(a.tx, &next)
+	if err != nil || name.Dir != dir.Ino || next.Nlink > 1 {
+		return Save{}, err
+	}
+	save := n.passDocument(&next)
+	save.SavedAs = name.Name
+	return save, a.amend(next.Ino, func(m *Inode) { m.saves = next.saves })
+}
+
+// fleeting reports whether the entry e of n is kept for briefKeep at most.
+func (a *apply) fleeting(n *node, e *Trashed) (bool, error) {
+	marks, err := a.marksSaves(&n.Inode)
+	young := briefly(n.Btime, e.Time)
+	switch {
+	case !marks:
+		return young, err
+	case e.Successor != 0:
+		return young && !n.saves.rested, nil
+	}
+	return young && !n.saves.replaces, nil
+}
+
+// amend changes marks that programs cannot see, in an inode that the op need not have loaded. That inode may be
+// delegated to another mount or to none, so it must neither count as touched nor get into an overlay.
+func (a *apply) amend(ino Ino, change func(*Inode)) error {
+	for _, n := range a.nodes {
+		if n.Ino == ino {
+			change(&n.Inode)
+			n.dirty = true
+			return nil
+		}
+	}
+	if a.tried {
+		return nil
+	}
+	n, there, err := getInode(a.tx, ino)
+	if err != nil || !there {
+		return err
+	}
+	change(&n)
+	return a.writeInode(&n)
+}

@@ -1,0 +1,139 @@
+package meta
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"dfs/cluster/state"
+	"dfs/net/fault"
+)
+
+// A truncation with KeepOld first clones the file into an inode without a name, and gives that an entry of the trash
+// with the kind Overwritten. Like a shadow, the clone arises only in the log, so no mount knows or holds it.
+
+// A file whose clone would write more than this gets none, so that the truncation itself always fits into its op. The
+// limits are part of the format.
+const (
+	overwrittenKeys  = state.OpWrites / 2
+	overwrittenBytes = 512 << 10 // of reference counts
+)
+
+// overwritten reports whether e is such an entry. The kind alone is not enough, because an Unlink can name any.
+func (e *Trashed) overwritten() bool { return e.Origin.Kind == Overwritten && e.Successor != 0 }
+
+// overwrittenKey is the key of such an entry in their index.
+func overwrittenKey(k TrashKey) []byte { return append(prefix('V'), k.encode()[2:]...) }
+
+// EachOverwritten calls fn for the entries of that kind, until it returns false. Those with the shortest Keep come
+// first, and among them the oldest.
+func (v *Image) EachOverwritten(fn func(TrashKey, Ino) (more bool, err error)) error {
+	return scan(v.r, prefix('V'), nil, func(k, b []byte) (bool, error) {
+		return fn(readTrashKey(k), Ino(number(b, 0)))
+	})
+}
+
+// keepOverwritten keeps the contents of n, which is about to be emptied.
+func (a *apply) keepOverwritten(n *node, at Time) error {
+	young := briefly(cmp.Or(n.saves.emptied, n.Btime), at)
+	fleeting := young && !n.saves.rested
+	n.saves.emptied, n.saves.rested = at, !young
+	if a.tried {
+		return nil
+	}
+	name, err := firstName(a.tx, &n.Inode)
+	if err != nil || name.Dir == 0 {
+		return err
+	}
+	dir, err := a.peek(name.Dir)
+	if err != nil {
+		return err
+	}
+	keep, err := a.keepIn(&dir, fleeting)
+	if err != nil || keep == 0 {
+		return err
+	}
+	old, err := a.cloneWhole(n)
+	if err != nil || old == nil {
+		return err
+	}
+	e := Trashed{Entry: name, Time: at, Origin: Origin{Kind: Overwritten},
+		Save: Save{Successor: n.Ino, Document: n.Document()}}
+	return a.addEntry(old, &dir, e, keep)
+}
+
+// cloneWhole returns a new inode with the bytes, the times and the rights of n, or nil if it cannot be cloned. The
+// clone belongs to no quota, and never runs with the rights of its owner.
+func (a *apply) cloneWhole(n *node) (*node, error) {
+	list, ok, err := a.clonableRecords(n)
+	if err != nil || !ok {
+		return nil, err
+	}
+	ino, err := a.nextNumber()
+	if err != nil {
+		return nil, err
+	}
+	a.count.now.inodes++
+	old := a.newNode(Inode{Ino: ino, Type: File, Mode: WithoutPriv(n.Mode), UID: n.UID, GID: n.GID, Size: n.Size,
+		Atime: n.Atime, Mtime: n.Mtime, Ctime: n.Ctime, Btime: n.Btime, Changed: a.c.Index, DataGen: n.DataGen,
+		Writer: n.Writer, Layout: n.Layout, Flags: n.Flags, Shared: n.Shared})
+	old.dirty = true
+	a.nodes = append(a.nodes, old)
+	value, there, err := a.xattr(n, AccessACL)
+	if there {
+		err = a.putXattr(old, AccessACL, value, 0, false)
+	}
+	if err != nil {
+		return nil, err
+	}
+	copies, err := a.pieces(list, old, Clone{Src: n.Ino, N: n.Size})
+	if err == nil {
+		err = a.addCopies(old, copies)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return old, a.retireClone(n, old, copies, nil)
+}
+
+// clonableRecords returns all records of n, and whether a clone of them is sure to succeed.
+func (a *apply) clonableRecords(n *node) (list []mapped, ok bool, err error) {
+	list, err = a.sourceRecords(n, 0, n.Size)
+	if errors.Is(err, fault.TooBig) {
+		return nil, false, nil
+	}
+	keys := 0
+	nearLimit := func(t tally) bool { return t.refs > refsMax-CloneMax }
+	for _, rec := range list {
+		if rec.nowhere() {
+			return nil, false, err
+		}
+		keys += 2 + len(rec.holders())
+		for _, p := range rec.holders() {
+			s, err := a.share(rec.Span.Extent, p)
+			if err != nil || slices.ContainsFunc(s.ts, nearLimit) {
+				return nil, false, err
+			}
+		}
+	}
+	return list, keys <= overwrittenKeys && a.load <= overwrittenBytes, err
+}
+
+// closeToOthers leaves n, the restored contents of an overwritten file, only to its owner, unless that file still has
+// the same rights. Somebody may have made it private since.
+func (a *apply) closeToOthers(n *node, e Trashed, at Time) error {
+	file, err := a.peek(e.Successor)
+	if err != nil {
+		return err
+	}
+	was, wasErr := accessOf(a.tx, &n.Inode)
+	now, nowErr := accessOf(a.tx, &file)
+	if err := cmp.Or(wasErr, nowErr); err != nil {
+		return err
+	}
+	same := now.GID == was.GID && WithoutPriv(now.Mode) == was.Mode && slices.Equal(now.List, was.List)
+	if same && file.Document() == e.Document {
+		return nil
+	}
+	return a.attrs(n, SetAttr{Mask: SetMode, Mode: n.Mode & 0o700, Time: at})
+}

@@ -1,0 +1,54 @@
+package meta
+
+import (
+	"testing"
+
+	"dfs/cluster/level"
+	"dfs/fs/extent"
+)
+
+func TestKeepOldWaitsForTheLevel(t *testing.T) {
+	if got := levelOf(SetAttr{Mask: SetSize | KeepOld}); got != level.NoSurprises {
+		t.Errorf("level %d", got)
+	}
+}
+
+func TestAVersionNeverMakesATruncationFail(t *testing.T) {
+	for records, versions := range map[int]int{CloneMax: 1, CloneMax + 1: 0} {
+		d := newTrashDrive(t)
+		ino := d.file("f")
+		var list []extent.Extent
+		for i := range int64(records) {
+			list = append(list, d.extent(i, 1, 3))
+		}
+		d.write(ino, list...)
+		d.do(TakeSnapshot{Dir: Root, Name: "s"})
+		d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld})
+		if got := len(d.trashed()); got != versions || d.stat(ino).Size != 0 {
+			t.Errorf("%d records leave %d versions", records, got)
+		}
+	}
+}
+
+func TestNoOtherMountHasAPartInAVersion(t *testing.T) {
+	d := newTrashDrive(t)
+	ino := d.do(Create{Dir: Root, Name: "f", Type: File, Mode: 0o4755, Delegate: true}).Inode.Ino
+	d.write(ino, d.extent(0, 4, 2))
+	d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld})
+	if c := d.last(); !c.Local || len(c.Attrs) != 1 || len(c.Events) != 1 || len(c.Freed) > 0 {
+		t.Errorf("the change is %+v", c)
+	}
+	e := d.trashed()[0]
+	if old := d.stat(e.Ino); old.Mode != 0o755 || old.DelegatedTo != 0 || old.DataGen >= e.Key.Index {
+		t.Errorf("the version is %+v", old)
+	}
+	d.do(DropTrash{Keys: []TrashKey{e.Key}})
+	v := d.view()
+	defer v.Close()
+	if since := must(v.NamelessSince(e.Ino)); since != 1 {
+		t.Errorf("its room waits for mounts that left before index %d", since)
+	}
+	if _, there := d.dump()[string(overwrittenKey(e.Key))]; there {
+		t.Error("the index still has it")
+	}
+}

@@ -1,0 +1,134 @@
+package trash
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// A version is an entry whose contents a save has replaced. This file leads from versions to their files, and back.
+
+func overwritten(it Item) bool { return it.Origin.Kind == meta.Overwritten }
+
+// orNone turns a missing file into the zero inode.
+func orNone(st meta.Inode, err error) (meta.Inode, error) {
+	if errors.Is(err, fault.NotExist) || errors.Is(err, fault.NotDir) || errors.Is(err, fault.NameTooLong) {
+		return meta.Inode{}, nil
+	}
+	return st, err
+}
+
+// FileOf returns the file of which an entry is a version, or the zero inode. That file may be in the trash itself.
+func (b *Bin) FileOf(ctx context.Context, it Item) (meta.Inode, error) {
+	if it.Successor == 0 {
+		return meta.Inode{}, nil
+	}
+	st, err := orNone(b.v.Stat(it.Successor))
+	if err != nil || st.Document() == it.Document {
+		return st, err
+	}
+	if b.latest == nil {
+		latest := map[meta.Ino]meta.Ino{}
+		err := oldestFirst(ctx, b.v, 0, func(e meta.Trashed) (bool, error) {
+			latest[e.Document] = e.Successor
+			return true, nil
+		})
+		if err != nil {
+			return meta.Inode{}, err
+		}
+		b.latest = latest
+	}
+	return orNone(b.v.Stat(b.latest[it.Document]))
+}
+
+// MayRead reports whether the user may see an entry, read its contents, and read its file if that still exists. If the
+// file has no name, the one that has the entry's name now counts too.
+func (b *Bin) MayRead(ctx context.Context, it Item) (bool, error) {
+	if b.who.UID == 0 {
+		return true, nil
+	}
+	if ok, err := b.maySee(it); err != nil || !ok {
+		return false, err
+	}
+	version, err := b.v.Stat(it.Ino)
+	if err != nil {
+		return false, err
+	}
+	file, err := b.FileOf(ctx, it)
+	if err != nil {
+		return false, err
+	}
+	if file.Nlink > 0 {
+		if ok, err := b.reaches(file); err != nil || !ok {
+			return false, err
+		}
+		return b.mayReadAll(version, file)
+	}
+	namesake, err := orNone(b.v.Lookup(it.Dir, it.Name))
+	if err != nil {
+		return false, err
+	}
+	return b.mayReadAll(version, file, namesake)
+}
+
+// mayReadAll reports whether the user may read those of the inodes that are files.
+func (b *Bin) mayReadAll(inodes ...meta.Inode) (bool, error) {
+	for _, st := range inodes {
+		if st.Type != meta.File {
+			continue
+		}
+		if f, err := b.v.Access(st); err != nil || !b.allowed(f, acl.MayRead) {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// reaches reports whether the user may search all directories above one of a file's names.
+func (b *Bin) reaches(file meta.Inode) (bool, error) {
+	names, _, err := b.v.Names(file.Ino)
+	for _, name := range names {
+		d, err := b.directory(name.Dir)
+		if err != nil || (d.reached && b.allowed(d.access, acl.MaySearch)) {
+			return err == nil, err
+		}
+	}
+	return false, err
+}
+
+// filesAt returns the file that has a path, and the removed ones that had it, as far as the user may see them.
+func (b *Bin) filesAt(ctx context.Context, path string) (files []meta.Inode, err error) {
+	st := meta.Inode{Ino: meta.Root, Type: meta.Dir}
+	for name := range strings.FieldsFuncSeq(path, func(r rune) bool { return r == '/' }) {
+		if st, err = orNone(b.v.Lookup(st.Ino, name)); err != nil {
+			return nil, err
+		}
+	}
+	switch st.Type {
+	case meta.Dir:
+		return nil, nil
+	case meta.File:
+		reached, err := b.reaches(st)
+		if err != nil {
+			return nil, err
+		}
+		if reached {
+			files = append(files, st)
+		}
+	}
+	err = b.Each(ctx, path, func(it Item) error {
+		if it.Path != path || it.Type != meta.File || it.Successor != 0 {
+			return nil
+		}
+		st, err := b.v.Stat(it.Ino)
+		if st.InTrash() {
+			files = append(files, st)
+		}
+		return err
+	})
+	return files, err
+}
