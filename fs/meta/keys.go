@@ -49,13 +49,14 @@ import (
 //	'n' dir ino                  an entry that has arrived or was set since, and does not follow
 //	'r' stage ino                work that is left after a move; for MovedFiles, the offset at which it continues
 //	'N' dir                      the schedule of its snapshots
+//	'X' dir                      the schedules above leave it out (exclude.go)
 //	'Q' dir                      a quota's tree: the tree around it, its usage and its limits
 //	'G' ino                      a file without a name that counts for its quota: session, exempt blocks, tree, blocks
 //	'y' dir                      its tree number changed: how far its entries have followed
 //	'E'                          the shared folders, their groups, and how far their files are converted
 //	'j' data parity peers far    histogram: stripes of this shape on this set of peers, and blocks per shard
 //	'S'                          the numbers of the last and of the newest snapshot
-//	'S' slot                     snapshot: its number, directory, name and time
+//	'S' slot                     snapshot: its number, directory, name and time, and the directories left out
 //	'F'                          the snapshots that are far states, and the peers that have them (far_state.go)
 //	'H' key 0 number             an old value of a key under 'a', 'b', 'd', 'i' or 't' (history.go)
 //	'Y' ino number               the shadow of a file for a snapshot (shadow.go)

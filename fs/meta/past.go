@@ -71,13 +71,17 @@ func inSlot(key []byte, s slot) []byte {
 	return key
 }
 
-// entryInSlot returns the value of a key with the inode that it names, if it is an entry of a directory, in the slot.
-func entryInSlot(key, value []byte, s slot) ([]byte, error) {
+// shownValue returns the value of a key as s shows it. An entry of a directory names its inode in the slot of s. That
+// of an excluded directory looks like a removed one, which keeps its place for others with the same hash.
+func (s Snapshot) shownValue(key, value []byte) ([]byte, error) {
 	if key[1] != 'd' || len(value) == 0 {
 		return value, nil
 	}
 	e, err := decodeDent(0, value)
-	e.ino = s.of(e.ino)
+	if e.typ == Dir && s.Omits(e.ino) {
+		return nil, err
+	}
+	e.ino = s.slot.of(e.ino)
 	return e.encode(), err
 }
 
@@ -92,7 +96,7 @@ func (w *withSnapshots) Get(key []byte) ([]byte, bool, error) {
 	}
 	value, there, err := past{w.logged, s.Number}.Get(inSlot(key, live))
 	if err == nil {
-		value, err = entryInSlot(key, value, at)
+		value, err = s.shownValue(key, value)
 	}
 	return value, there, err
 }
@@ -107,7 +111,7 @@ func (w *withSnapshots) Scan(prefix, from []byte, fn func(key, value []byte) boo
 		return err
 	}
 	return scan(past{w.logged, s.Number}, inSlot(prefix, live), inSlot(from, live), func(k, v []byte) (bool, error) {
-		v, err := entryInSlot(k, v, at)
+		v, err := s.shownValue(k, v)
 		return err == nil && fn(inSlot(k, at), v), err
 	})
 }
@@ -122,6 +126,12 @@ func (w *withSnapshots) inode(ino Ino) (Inode, bool, error) {
 		return n, there, err
 	}
 	s := w.last
+	if n.Type == Dir {
+		if s.Omits(Live(ino)) {
+			return Inode{}, false, nil
+		}
+		s.uncount(&n)
+	}
 	n.Ino, n.shown, n.DelegatedTo, n.rough = ino, s.shown, 0, false
 	n.replay = replayMarks{}
 	switch {

@@ -74,6 +74,9 @@ func (r *reach) contains(s Snapshot, n *Inode) (bool, error) {
 	if n.Ino == s.Dir {
 		return true, nil
 	}
+	if n.Type == Dir && s.Omits(n.Ino) {
+		return false, nil
+	}
 	name, complete, err := r.nameIn(s, n)
 	switch {
 	case err != nil || name.Dir != 0 || complete || s.backlinked:

@@ -36,14 +36,16 @@ type Snapshot struct {
 	slot  slot // in the numbers of its inodes
 	shown slot // in the numbers that programs see; it stays when the snapshot is replaced
 
-	backlinked bool // all its names have backlinks
+	backlinked bool      // all its names have backlinks
+	omitted    omissions // see Exclude
 }
 
 // Root returns the top directory of s. Every View reads it, and all below it, like live inodes.
 func (s Snapshot) Root() Ino { return s.slot.of(s.Dir) }
 
 // TakeSnapshot takes a snapshot of Dir. With Replace it takes the place of a snapshot of the same name, and shows the
-// same inode numbers to programs. Result.Inode is the directory that lists Dir's snapshots.
+// same inode numbers to programs. Result.Inode is the directory that lists Dir's snapshots. A Scheduled one leaves out
+// the excluded directories below Dir.
 //
 // Errors: fault.NotExist, NotDir, ReadOnly (Dir is in a snapshot), Exist (the name), Invalid and NameTooLong (the
 // name), TooBig (the drive has SnapshotsMax, or Owner has UserSnapshotsMax), Permission (Dir or the replaced snapshot
@@ -132,8 +134,11 @@ func (s Snapshot) encode() []byte {
 	b := wire.AppendInt(appendUints(nil, s.Number, uint64(s.Dir), uint64(s.shown)), int64(s.Time))
 	b = wire.AppendBool(wire.AppendBool(b, s.Scheduled), s.backlinked)
 	b = wire.AppendString(wire.AppendString(b, s.Name), s.Path)
-	if s.Owner != 0 {
+	if s.Owner != 0 || s.omitted != "" {
 		b = wire.AppendUint(b, uint64(s.Owner))
+	}
+	if s.omitted != "" {
+		b = wire.AppendString(b, string(s.omitted))
 	}
 	return b
 }
@@ -144,6 +149,9 @@ func decodeSnapshot(at slot, b []byte) (Snapshot, error) {
 		Scheduled: d.Bool(), backlinked: d.Bool(), Name: d.String(NameMax), Path: d.String(pathMax)}
 	if d.Len() > 0 {
 		s.Owner = d.Uint32()
+	}
+	if d.Len() > 0 {
+		s.omitted = omissions(d.String(ExclusionsMax * omissionBytes))
 	}
 	return s, corrupt("snapshot", d.Done())
 }
@@ -182,6 +190,9 @@ func (a *apply) takeSnapshot(op TakeSnapshot) error {
 	}
 	s, err := a.beginEra(Snapshot{Dir: op.Dir, Name: op.Name, Path: op.Path, Time: op.Time, Scheduled: op.Scheduled,
 		Owner: op.Owner}, all)
+	if err == nil && op.Scheduled {
+		s.omitted, err = omissionsBelow(a.tx, op.Dir)
+	}
 	if err != nil {
 		return err
 	}

@@ -27,22 +27,25 @@ type timeline struct {
 	history *HistoryChanges
 	stale   Prune // found a while ago, and not applied yet
 
+	excluded map[Ino]bool
+
 	reopened uint64 // the oldest log index to which a crash can take the store back
 }
 
 type copied struct {
 	Snapshot
-	files map[Ino]*mfile
+	files   map[Ino]*mfile
+	without map[Ino]string // the excluded directories, and their paths
 }
 
 // TestSnapshotsAndTrashKeepTheirFiles applies random histories with snapshots, the trash, quotas, restores, rewrites,
-// pruning, sweeps and crashes. The tree and the trash must equal the model, and every snapshot its copy. No block that
-// they need may be freed or swept, and all others must be freed in the end.
+// exclusions, pruning, sweeps and crashes. The tree and the trash must equal the model, and every snapshot its copy.
+// No block that they need may be freed or swept, and all others must be freed in the end.
 func TestSnapshotsAndTrashKeepTheirFiles(t *testing.T) {
 	seed, runs := testenv.Seed(t), testenv.ByTier[uint64](2, 3, 300)
 	for i := range runs {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			w := &timeline{world: newWorld(t, seed, i)}
+			w := &timeline{world: newWorld(t, seed, i), excluded: map[Ino]bool{}}
 			w.Record()
 			w.followHistory()
 			w.reopened = w.Index()
@@ -99,6 +102,8 @@ func (w *timeline) travel() {
 		w.quotaStep()
 	case n == 95:
 		w.crash()
+	case n < 100 && w.limited != nil:
+		w.toggleExclusion()
 	default:
 		w.step()
 	}
@@ -162,12 +167,20 @@ func must[T any](v T, err error) T {
 	return v
 }
 
+func (w *timeline) toggleExclusion() {
+	dir := w.pick(func(f *mfile) bool { return f.typ == Dir && f.links > 0 && len(f.names) > 0 })
+	if dir != Root {
+		w.do(Exclude{Dir: dir, Undo: w.excluded[dir]})
+		w.excluded[dir] = !w.excluded[dir]
+	}
+}
+
 func (w *timeline) take() {
 	dir := w.pick(func(f *mfile) bool { return f.typ == Dir && f.links > 0 && len(f.names) > 1 })
 	if w.r.IntN(4) == 0 {
 		dir = Root
 	}
-	op := TakeSnapshot{Dir: dir, Name: w.name(), Path: "/top", Replace: w.r.IntN(2) == 0}
+	op := TakeSnapshot{Dir: dir, Name: w.name(), Path: "/top", Replace: w.r.IntN(2) == 0, Scheduled: w.r.IntN(3) > 0}
 	old := slices.IndexFunc(w.copies, func(c copied) bool { return c.Dir == dir && c.Name == op.Name })
 	if old >= 0 && !op.Replace {
 		w.refuse(fault.Exist, op)
@@ -180,17 +193,22 @@ func (w *timeline) take() {
 	v := w.view()
 	defer v.Close()
 	all := must(v.Snapshots())
-	c := copied{all[len(all)-1], map[Ino]*mfile{}}
-	var add func(Ino)
-	add = func(i Ino) {
+	c := copied{all[len(all)-1], map[Ino]*mfile{}, map[Ino]string{}}
+	var add func(Ino, string)
+	add = func(i Ino, at string) {
 		f := *w.m.files[i]
 		f.names, f.xattrs, f.data = maps.Clone(f.names), maps.Clone(f.xattrs), slices.Clone(f.data)
 		c.files[i] = &f
-		for _, child := range f.names {
-			add(child)
+		for name, child := range f.names {
+			if op.Scheduled && w.excluded[child] {
+				c.without[child] = path.Join(at, name)
+				delete(f.names, name)
+			} else {
+				add(child, path.Join(at, name))
+			}
 		}
 	}
-	add(dir)
+	add(dir, "")
 	w.copies = append(w.copies, c)
 }
 
@@ -331,6 +349,7 @@ func (w *timeline) compareSnapshots() {
 		if top := must(v.Lookup(shelves.of(c.Dir), c.Name)); top.Ino != c.Root() {
 			w.t.Fatalf("snapshot %d is at %x", c.Number, top.Ino)
 		}
+		w.compareExcluded(v, c)
 		for i, f := range c.files {
 			ino := c.slot.of(i)
 			n := must(v.Stat(ino))
@@ -344,11 +363,24 @@ func (w *timeline) compareSnapshots() {
 			if n.Type != f.typ || !maps.Equal(names, f.names) || f.typ != Dir && int(n.Nlink) != f.links {
 				w.t.Fatalf("snapshot %d: inode %d is %+v with %v, want %+v", c.Number, i, n, names, f)
 			}
+			if f.typ == Dir && int(n.Size) != len(names) {
+				w.t.Fatalf("snapshot %d: directory %d counts %d entries, and has %v", c.Number, i, n.Size, names)
+			}
 			if f.typ == File && string(w.read(ino, 0, n.Size)) != string(f.data) {
 				w.t.Fatalf("snapshot %d: the bytes of inode %d differ", c.Number, i)
 			}
 			w.comparePath(v, c, i)
 		}
+	}
+}
+
+func (w *timeline) compareExcluded(v *Image, c copied) {
+	got, paths := map[Ino]string{}, must(v.ExcludedPaths(c.Snapshot))
+	for i, dir := range c.Excluded() {
+		got[dir] = paths[i]
+	}
+	if !maps.Equal(got, c.without) {
+		w.t.Fatalf("snapshot %d leaves out %v, want %v", c.Number, got, c.without)
 	}
 }
 

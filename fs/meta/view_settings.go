@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// SettingsBelow returns the directories below top that are shared or have a quota, a schedule, snapshots or a rule for
-// the trash, and those on the way to them. It reads the settings, not the tree.
+// SettingsBelow returns the directories below top that are shared or excluded, or have a quota, a schedule, snapshots
+// or a rule for the trash, and those on the way to them. It reads the settings, not the tree.
 func (v *Image) SettingsBelow(top Ino) ([]Ino, error) {
 	var dirs []Ino
 	snapshots, err := v.Snapshots()
@@ -19,7 +19,7 @@ func (v *Image) SettingsBelow(top Ino) ([]Ino, error) {
 	for _, f := range folders {
 		dirs = append(dirs, f.Dir)
 	}
-	for _, kind := range []byte{'Q', 'N', 'R'} {
+	for _, kind := range []byte{'Q', 'N', 'R', 'X'} {
 		err = errors.Join(err, v.r.Scan(prefix(kind), nil, func(k, _ []byte) bool {
 			dirs = append(dirs, Ino(number(k, 2)))
 			return true

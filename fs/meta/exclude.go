@@ -1,0 +1,201 @@
+package meta
+
+import (
+	"path"
+	"slices"
+
+	"dfs/cluster/level"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// A scheduled snapshot records the excluded directories below its top. Readers then find no entry for them (past.go),
+// and pruning treats them like directories outside of the top (reach.go). Both follow only the record, which never
+// changes, so they always agree.
+
+// ExclusionsMax is the most excluded directories of a drive. It is part of the format.
+const ExclusionsMax = 256
+
+// Exclude leaves Dir out of the later scheduled snapshots of all directories above it. Undo ends that.
+//
+// Errors: those of TakeSnapshot for Dir, Invalid (Dir is the root), TooBig (the drive has ExclusionsMax).
+type Exclude struct {
+	Dir  Ino
+	Undo bool
+}
+
+func (Exclude) kind() *kind { return excludeOp }
+
+var excludeOp = describe(spec[Exclude]{
+	number: 76, name: "exclude from schedules", level: level.NoSurprises, Traits: upkeep, sender: admins,
+	fields: func(f *wire.Fields, o *Exclude) {
+		wire.Uints(f, &o.Dir)
+		wire.Bools(f, &o.Undo)
+	},
+	apply: plain((*apply).exclude),
+})
+
+func exclusionKey(dir Ino) []byte { return be(prefix('X'), uint64(dir)) }
+
+func (a *apply) exclude(op Exclude) error {
+	if op.Undo {
+		return a.tx.Delete(exclusionKey(op.Dir))
+	}
+	if op.Dir == Root {
+		return fault.New("exclude", fault.Invalid, "no schedule is above the root")
+	}
+	if _, err := a.snapshotTop(op.Dir); err != nil {
+		return err
+	}
+	present, removed, err := readExclusions(a.tx)
+	switch {
+	case err != nil || slices.Contains(present, op.Dir):
+		return err
+	case len(present) >= ExclusionsMax:
+		return fault.New("exclude", fault.TooBig, "the drive has %d excluded directories", len(present))
+	case len(present)+len(removed) >= ExclusionsMax:
+		if err := a.tx.Delete(exclusionKey(removed[0])); err != nil {
+			return err
+		}
+	}
+	return a.tx.Set(exclusionKey(op.Dir), nil)
+}
+
+// readExclusions returns the excluded directories, in order. A removed one may return from the trash, so it keeps its
+// key until another needs the place.
+func readExclusions(r reader) (present, removed []Ino, err error) {
+	var all []Ino
+	err = r.Scan(prefix('X'), nil, func(k, _ []byte) bool {
+		all = append(all, Ino(number(k, 2)))
+		return true
+	})
+	for _, dir := range all {
+		n, _, err := getInode(r, dir)
+		switch {
+		case err != nil:
+			return nil, nil, err
+		case n.Nlink > 0:
+			present = append(present, dir)
+		default:
+			removed = append(removed, dir)
+		}
+	}
+	return present, removed, err
+}
+
+// Exclusions returns the directories that are excluded now.
+func (v *Image) Exclusions() ([]Ino, error) {
+	present, _, err := readExclusions(v.r)
+	return present, err
+}
+
+// omission is a directory that a snapshot leaves out, and the place of its entry at that moment.
+type omission struct {
+	dir   Ino
+	entry backlink
+}
+
+// omissions is a list of them in its stored form, which keeps a Snapshot comparable.
+type omissions string
+
+const omissionBytes = 3 * 8
+
+func (list omissions) with(o omission) omissions {
+	b := be(nil, uint64(o.dir))
+	b = be(b, uint64(o.entry.dir))
+	b = be(b, uint64(o.entry.at))
+	return list + omissions(b)
+}
+
+func (list omissions) all(yield func(omission) bool) {
+	for ; len(list) >= omissionBytes; list = list[omissionBytes:] {
+		b := []byte(list[:omissionBytes])
+		entry := backlink{Ino(number(b, 8)), Cursor(number(b, 16))}
+		if !yield(omission{Ino(number(b, 0)), entry}) {
+			return
+		}
+	}
+}
+
+// omissionsBelow returns the outermost excluded directories below top.
+func omissionsBelow(r reader, top Ino) (list omissions, err error) {
+	excluded, _, err := readExclusions(r)
+	inExcluded := func(l backlink) bool { return l.dir != top && slices.Contains(excluded, l.dir) }
+	for _, dir := range excluded {
+		way, err := wayUp(r, dir, top)
+		if err != nil {
+			return "", err
+		}
+		if len(way) > 0 && !slices.ContainsFunc(way, inExcluded) {
+			list = list.with(omission{dir, way[0]})
+		}
+	}
+	return list, err
+}
+
+// wayUp returns the places of the entries of dir and of the directories between it and top. It returns none if dir is
+// not below top, or if one of them has no backlink yet.
+func wayUp(r reader, dir, top Ino) (way []backlink, err error) {
+	for dir != top {
+		n, there, err := getInode(r, dir)
+		if err != nil || !there || len(way) == depthMax {
+			return nil, err
+		}
+		links, _, err := backlinks(r, &n)
+		if err != nil || len(links) == 0 {
+			return nil, err
+		}
+		way = append(way, links[0])
+		dir = links[0].dir
+	}
+	return way, nil
+}
+
+// Excluded returns the live numbers of the directories that s leaves out, with all that was below them.
+func (s Snapshot) Excluded() (dirs []Ino) {
+	for o := range s.omitted.all {
+		dirs = append(dirs, o.dir)
+	}
+	return dirs
+}
+
+// Omits reports whether dir is one of s.Excluded.
+func (s Snapshot) Omits(dir Ino) bool {
+	for o := range s.omitted.all {
+		if o.dir == dir {
+			return true
+		}
+	}
+	return false
+}
+
+// uncount corrects the attributes of a directory of s for the entries that s hides.
+func (s Snapshot) uncount(dir *Inode) {
+	for o := range s.omitted.all {
+		if o.entry.dir == Live(dir.Ino) {
+			dir.Size--
+			dir.Nlink--
+		}
+	}
+}
+
+// ExcludedPaths returns the paths that s.Excluded had when s was taken, relative to its top.
+func (v *Image) ExcludedPaths(s Snapshot) (paths []string, err error) {
+	then := past{v.r.logged, s.Number}
+	for o := range s.omitted.all {
+		way, err := wayUp(then, o.entry.dir, s.Dir)
+		if err != nil {
+			return nil, err
+		}
+		var names []string
+		for _, l := range slices.Backward(slices.Insert(way, 0, o.entry)) {
+			e, err := l.follow(then, 0, nil) // the backlink of a directory is never rough
+			if err != nil {
+				return nil, err
+			}
+			names = append(names, e.name)
+		}
+		paths = append(paths, path.Join(names...))
+	}
+	return paths, nil
+}

@@ -1,0 +1,113 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"testing"
+
+	"dfs/net/fault"
+)
+
+func (d *drive) scheduled(dir Ino, name string) Snapshot {
+	d.t.Helper()
+	d.do(TakeSnapshot{Dir: dir, Name: name, Scheduled: true})
+	v := d.view()
+	defer v.Close()
+	all := must(v.Snapshots())
+	return all[len(all)-1]
+}
+
+// A file takes every way between the two sides of the border, and is overwritten in part after each snapshot.
+func TestFilesCrossTheBorderOfAnExcludedDirectory(t *testing.T) {
+	const steps = 4
+	for way := range 1 << steps {
+		d := newDriveForSnapshots(t)
+		sides := []Ino{d.dir(Root, "photos"), d.dir(Root, "camera")}
+		d.do(Exclude{Dir: sides[1]})
+		at := Root
+		f := d.do(Create{Dir: d.dir(at, "day"), Name: "f", Type: File}).Inode.Ino
+		d.write(f, d.extent(0, steps, 2))
+		var having []Snapshot
+		shown := map[Snapshot]any{}
+		for i := range steps {
+			to := sides[way>>i&1]
+			d.do(Rename{OldDir: at, OldName: "day", NewDir: to, NewName: "day"})
+			at = to
+			s := d.scheduled(Root, fmt.Sprint(i))
+			if at == sides[0] {
+				having = append(having, s)
+				shown[s] = d.blocksOf(f)
+			}
+			d.write(f, d.extent(int64(i), 1, 2))
+			d.prune()
+		}
+		for ; len(having) > 0; having = having[1:] {
+			for _, s := range having {
+				if got := d.blocksOf(s.slot.of(f)); !reflect.DeepEqual(got, shown[s]) {
+					t.Errorf("way %04b: snapshot %s has %v, want %v", way, s.Name, got, shown[s])
+				}
+			}
+			d.do(DropSnapshot{Dir: Root, Name: having[0].Name})
+			d.prune()
+		}
+		if blocks := d.usage().Blocks; blocks != steps {
+			t.Errorf("way %04b: the drive has %d blocks", way, blocks)
+		}
+	}
+}
+
+// blocksOf names the stored blocks of a file, however its records are divided.
+func (d *drive) blocksOf(file Ino) (list []string) {
+	for _, e := range d.extents(file) {
+		for i := range e.Span.Count {
+			list = append(list, fmt.Sprint(e.Span.Extent, e.Span.First+i))
+		}
+	}
+	return list
+}
+
+func TestOnlySchedulesAboveLeaveADirectoryOut(t *testing.T) {
+	d := newDriveForSnapshots(t)
+	camera := d.dir(Root, "camera")
+	d.scheduled(Root, "earlier")
+	d.do(Exclude{Dir: camera})
+	d.snapshot(Root, "by hand")
+	d.scheduled(camera, "own")
+	d.do(TakeFarState{})
+	without := d.scheduled(Root, "without")
+	d.do(Exclude{Dir: camera, Undo: true})
+	d.scheduled(Root, "later")
+	v := d.view()
+	defer v.Close()
+	for _, s := range must(readSnapshots(v.r)) {
+		if _, err := v.Stat(s.slot.of(camera)); (err != nil) != (s == without) {
+			t.Errorf("in the snapshot %q: %v", s.Name, err)
+		}
+	}
+	for _, name := range []string{"camera", "CAMERA"} {
+		if _, _, err := v.LookupFold(without.Root(), name); !errors.Is(err, fault.NotExist) {
+			t.Errorf("looking for %s: %v", name, err)
+		}
+	}
+	if top := must(v.Stat(without.Root())); top.Nlink != 2 {
+		t.Errorf("the top has %d links", top.Nlink)
+	}
+}
+
+func TestLimitsOfExclusions(t *testing.T) {
+	d := newDriveForSnapshots(t)
+	d.refuse(fault.Invalid, Exclude{Dir: Root})
+	d.refuse(fault.NotDir, Exclude{Dir: d.do(Create{Dir: Root, Name: "f", Type: File}).Inode.Ino})
+	for i := range ExclusionsMax {
+		d.do(Exclude{Dir: d.dir(Root, fmt.Sprint(i))})
+	}
+	more := Exclude{Dir: d.dir(Root, "more")}
+	d.refuse(fault.TooBig, more)
+	d.do(Rmdir{Dir: Root, Name: "7"})
+	d.do(more)
+	d.do(more)
+	if n, keys := len(d.scheduled(Root, "s").Excluded()), d.keysUnder('X'); n != ExclusionsMax || keys != n {
+		t.Errorf("the snapshot leaves out %d directories, and %d have keys", n, keys)
+	}
+}
