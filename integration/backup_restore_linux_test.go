@@ -34,7 +34,7 @@ func TestBackupIntoANewCluster(t *testing.T) {
 		for d in . photos photos/sub photos/plain photos/plain/file odd*; do $ctl layout get $d; done
 		$ctl shared list --json | sed 's/"ino":[0-9]*//'
 		while $ctl quota list --json | grep -q '"counting":true'; do sleep 0.1; done
-		$ctl quota list --json | sed 's/"ino":[0-9]*//'; $ctl snapshot schedule --json | grep -E 'dir|keep'`
+		$ctl quota list --json | sed 's/"ino":[0-9]*//'; $ctl snapshot schedule --json | grep -E 'dir|keep|plain'`
 
 	old := harness.Start(t, 1, options).Peer(1)
 	run(old.Mount, `mkdir photos; $ctl layout set photos copies=3,unit=64K,commit=close,trash=1y`)
@@ -43,7 +43,7 @@ func TestBackupIntoANewCluster(t *testing.T) {
 	run(old.Mount, `mkdir photos/plain $(printf 'odd\377'); $ctl layout set photos/plain copies=auto,commit=auto
 		echo text > photos/plain/file; $ctl trash keep odd* off; $ctl trash keep . 30d
 		$ctl quota set photos bytes=1M,files=100; $ctl snapshot schedule photos daily=7
-		$ctl shared add odd* --group $(id -g)
+		$ctl shared add odd* --group $(id -g); $ctl snapshot exclude photos/plain
 		chmod 2750 .; setfacl -m u:$(id -u):rwx,d:o:- .`)
 	files, settings := details(t, old.Mount, false), run(old.Mount, describe)
 	backUp(t, env, old.Mount, "--to", repository, "--every", "24h")

@@ -132,7 +132,8 @@ func TestUsersOwnSnapshotsAndLayouts(t *testing.T) {
 	ann.types("dfsctl layout plan ann copies=3; dfsctl layout set ann copies=3,trash=3d", 0, "")
 	for _, refused := range []string{"snapshot create .", "snapshot create bob", "snapshot create ann roots --replace",
 		"snapshot remove ann mine roots", "snapshot schedule ann off", "snapshot create ann backup-1",
-		"snapshot create ann 2099-01-01T00-00-00Z", "layout set . copies=1", "layout set bob trash=off"} {
+		"snapshot create ann 2099-01-01T00-00-00Z", "layout set . copies=1", "layout set bob trash=off",
+		"snapshot exclude ann", "snapshot include ann"} {
 		ann.types("dfsctl "+refused, 4, "next: ")
 	}
 	bob.types("dfsctl snapshot remove ann mine", 4, "not yours")

@@ -29,6 +29,7 @@ func TestSnapshots(t *testing.T) {
 	t.Run("read-only and unlisted", func(t *testing.T) { readOnlySnapshot(t, c) })
 	t.Run("versions and differences", func(t *testing.T) { versionsOfAFile(t, c) })
 	t.Run("restore", func(t *testing.T) { restoreATree(t, c) })
+	t.Run("excluded directories", func(t *testing.T) { excludedDirectories(t, c) })
 	t.Run("another user", func(t *testing.T) { snapshotsOfAnotherUser(t, c) })
 	t.Run("SQLite", func(t *testing.T) { snapshotOfSQLite(t, c) })
 	t.Run("PostgreSQL", func(t *testing.T) { snapshotOfPostgres(t, c) })
@@ -290,7 +291,7 @@ func snapshotOutlivesFaults(t *testing.T, c *harness.Cluster) {
 func snapshotsAreRefused(t *testing.T, p *harness.Peer) {
 	t.Helper()
 	for _, args := range [][]string{{"create"}, {"list"}, {"diff", "a"}, {"restore", "a"}, {"delete", "a"},
-		{"schedule", "daily=7"}} {
+		{"schedule", "daily=7"}, {"exclude"}} {
 		snapshotSays(t, p, 1, "all peers must be updated", slices.Insert(args, 1, p.Mount)...)
 	}
 }

@@ -42,7 +42,7 @@ func actOf(verb string, q question) (a act, ok bool) {
 		a = act{what: "layout convert", on: string(q.Path), own: true}
 	case "backup":
 		return q.Backup.act()
-	case "createsnapshot", "deletesnapshots", "schedule":
+	case "createsnapshot", "deletesnapshots", "schedule", "exclude", "include":
 		a = snapshotAct(verb, q)
 	case "trash-restore", "trash-empty":
 		return trashAct(verb, q.Trash)

@@ -22,6 +22,7 @@ type DirSettings struct {
 	Trash    string      `json:"trash,omitempty"`  // likewise
 	Quota    QuotaLimits `json:"quota,omitzero"`
 	Schedule string      `json:"schedule,omitempty"`  // of snapshots
+	Excluded bool        `json:"excluded,omitempty"`  // from the schedules above
 	SharedBy *uint32     `json:"shared_by,omitempty"` // the group of a shared folder, as files show it here
 }
 

@@ -20,6 +20,8 @@ type Snapshotter interface {
 	DeleteSnapshots(ctx context.Context, dir string, names []string, dryRun bool) (SnapshotsDeleted, error)
 	// ScheduleSnapshots replaces the schedule of a directory by keep, such as "hourly=24,daily=7" or "off".
 	ScheduleSnapshots(ctx context.Context, dir, keep string) (SnapshotSchedule, error)
+	// ExcludeFromSchedules leaves a directory out of the later snapshots of all schedules above it, or undoes that.
+	ExcludeFromSchedules(ctx context.Context, dir string, undo bool) (SnapshotExclusion, error)
 
 	// Snapshots lists the snapshots that have a path, and those of directories below it.
 	Snapshots(ctx context.Context, path string) (Snapshots, error)
@@ -40,6 +42,10 @@ type Snapshot struct {
 	Time      time.Time `json:"time"`
 	Scheduled bool      `json:"scheduled"`
 	Owner     uint32    `json:"owner,omitempty"` // the ordinary user who took it; a full drive may then delete it
+
+	// Excluded has the directories that it leaves out, with the paths that they had below its top. In all lists of such
+	// directories, "..." stands for the part of a path that the user may not see.
+	Excluded []Path `json:"excluded,omitempty"`
 }
 
 // SnapshotTaken is the output of `dfsctl snapshot create`.
@@ -65,6 +71,18 @@ type SnapshotSchedule struct {
 	Dir    Path   `json:"dir"`
 	Gone   bool   `json:"gone"` // the directory was removed, so the schedule rests
 	Keep   string `json:"keep"` // such as "hourly=24,daily=7", or "off"
+
+	Above []SnapshotSchedule `json:"above,omitempty"` // after "off": the schedules that still apply to Dir
+}
+
+// SnapshotExclusion is the output of `dfsctl snapshot exclude` and `include`.
+type SnapshotExclusion struct {
+	Schema    int                `json:"schema"`
+	Dir       Path               `json:"dir"`
+	Excluded  bool               `json:"excluded"`
+	Within    Path               `json:"within,omitempty"` // the nearest excluded directory at or above Dir
+	Schedules []SnapshotSchedule `json:"schedules"`        // those that apply to Dir now
+	Snapshots int                `json:"snapshots"`        // the existing ones that have Dir
 }
 
 // Snapshots is the output of `dfsctl snapshot list`. Its lists begin with the oldest entry.
@@ -75,6 +93,7 @@ type Snapshots struct {
 	Snapshots []Snapshot         `json:"snapshots"`
 	Versions  []Version          `json:"versions"` // of a file: those that differ from each other and from the present
 	Schedules []SnapshotSchedule `json:"schedules"`
+	Excluded  []Path             `json:"excluded,omitempty"` // directories at, above and below the path
 }
 
 // Version is a file or directory in a snapshot. In a list, that is the newest snapshot with these contents.
@@ -89,6 +108,9 @@ type Version struct {
 	// Anchored has the sorted inode numbers of the present directories below the path that have settings or snapshots,
 	// or lie above such ones. Only FindInSnapshot sets it.
 	Anchored []uint64 `json:"anchored,omitempty"`
+	// Excluded has the present directories that a restore in place must leave alone, because the snapshot leaves them
+	// out. They are relative to the path, or "." if that lies in one. Only FindInSnapshot sets it.
+	Excluded []Path `json:"excluded,omitempty"`
 }
 
 // SnapshotDiff is the output of `dfsctl snapshot diff`.
@@ -104,7 +126,7 @@ type SnapshotDiff struct {
 
 // Difference is a path that differs between two trees.
 type Difference struct {
-	Change string `json:"change"` // added, removed, modified, replaced, attributes or unreadable
+	Change string `json:"change"` // added, removed, modified, replaced, attributes, unreadable or excluded
 	Path   Path   `json:"path"`   // relative; "" for the top
 	Type   string `json:"type"`
 }
@@ -117,6 +139,8 @@ type SnapshotStatus struct {
 	Schedules int    `json:"schedules"`
 	Resting   int    `json:"resting_schedules"` // of those: their directories are gone
 	Overdue   int    `json:"overdue_schedules"` // of those: a snapshot has been due for long
+
+	Excluded []Path `json:"excluded,omitempty"` // directories that the schedules above them leave out; only in Status
 }
 
 // snapshotAsk is the part of a question that concerns snapshots.
@@ -155,6 +179,12 @@ func snapshotVerbs(n Node) map[string]func(context.Context, question) (any, erro
 		"schedule": snapshotVerb(n, func(c ctx, s Snapshotter, path string, q question) (SnapshotSchedule, error) {
 			return s.ScheduleSnapshots(c, path, q.Text)
 		}),
+		"exclude": snapshotVerb(n, func(c ctx, s Snapshotter, path string, _ question) (SnapshotExclusion, error) {
+			return s.ExcludeFromSchedules(c, path, false)
+		}),
+		"include": snapshotVerb(n, func(c ctx, s Snapshotter, path string, _ question) (SnapshotExclusion, error) {
+			return s.ExcludeFromSchedules(c, path, true)
+		}),
 		"snapshots": snapshotVerb(n, func(c ctx, s Snapshotter, path string, _ question) (Snapshots, error) {
 			return s.Snapshots(c, path)
 		}),
@@ -173,6 +203,8 @@ func snapshotAct(verb string, q question) act {
 		"createsnapshot":  append([]string{"snapshot create"}, q.Snapshot.Names...),
 		"deletesnapshots": append([]string{"snapshot delete"}, q.Snapshot.Names...),
 		"schedule":        {"snapshot schedule", q.Text},
+		"exclude":         {"snapshot exclude"},
+		"include":         {"snapshot include"},
 	}[verb]
 	if q.Snapshot.Replace {
 		words = append(words, "--replace")
@@ -210,6 +242,14 @@ func (c *Client) DeleteSnapshots(ctx context.Context, dir string, names []string
 
 func (c *Client) ScheduleSnapshots(ctx context.Context, dir, keep string) (s SnapshotSchedule, err error) {
 	return s, c.askNewer(ctx, "schedule", question{Path: Path(dir), Text: keep}, &s)
+}
+
+func (c *Client) ExcludeFromSchedules(ctx context.Context, dir string, undo bool) (e SnapshotExclusion, err error) {
+	verb := "exclude"
+	if undo {
+		verb = "include"
+	}
+	return e, c.askNewer(ctx, verb, question{Path: Path(dir)}, &e)
 }
 
 func (c *Client) Snapshots(ctx context.Context, path string) (s Snapshots, err error) {

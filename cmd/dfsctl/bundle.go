@@ -206,6 +206,8 @@ func withoutPaths(text []byte) []byte {
 	delete(doc, "stuck_files")
 	shortened, _ := doc["shortened"].(object)
 	delete(shortened, "files")
+	snapshots, _ := doc["snapshots"].(object)
+	delete(snapshots, "excluded")
 	delete(doc, "synced_folders_problem")
 	folders, _ := doc["synced_folders"].([]any)
 	nameless := []string{"state", "cause", "files", "done", "total", "stuck_count"}

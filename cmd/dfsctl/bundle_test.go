@@ -112,6 +112,7 @@ func TestBundleNamesNoFiles(t *testing.T) {
 	for kept, doc := range map[string]any{
 		"waiting":   synccmd.Overview{Folders: []keeper.Report{folder}, Problem: "/diary"},
 		`"count":7`: admin.Status{StuckFiles: paths, Shortened: admin.Shortened{Count: 7, Files: paths}},
+		`"count":8`: admin.Status{Snapshots: admin.SnapshotStatus{Count: 8, Excluded: paths}},
 		"c0ffee":    admin.Events{Events: []admin.Event{{}, {With: details}}},
 	} {
 		got := string(withoutPaths(orError(json.Marshal(doc))))

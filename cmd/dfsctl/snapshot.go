@@ -26,7 +26,7 @@ func (x *ctl) snapshot() *cobra.Command {
 		Long: `A snapshot is a directory with everything below it, as it was at one moment. It is read-only under
 DIR/.snapshots/NAME, which ls does not list. It takes space only for what changes afterwards.`,
 	}, x.snapshotCreate(), x.snapshotList(), x.snapshotDiff(), x.snapshotRestore(), x.snapshotRemove(),
-		x.snapshotSchedule())
+		x.snapshotSchedule(), x.snapshotExclude(), x.snapshotInclude())
 }
 
 // drivePath is a path argument of a command about snapshots.
@@ -210,7 +210,8 @@ days, weeks and months one is kept, and replaces the earlier schedule:
   when-full=delete                          also let a full drive delete all but the newest
   off                                       take no more; the present ones stay
 
-Without when-full=delete, the snapshots stay on a full drive, and writes fail until you make room.`,
+Without when-full=delete, the snapshots stay on a full drive, and writes fail until you make room.
+A schedule covers all directories below DIR, except those that dfsctl snapshot exclude leaves out.`,
 		Example: "  dfsctl snapshot schedule ~/dfs hourly=24,daily=7",
 		Args:    cobra.ArbitraryArgs,
 	}
@@ -226,6 +227,7 @@ Without when-full=delete, the snapshots stay on a full drive, and writes fail un
 		return x.answer(c, doc, func(w io.Writer) {
 			if doc.Keep == "off" {
 				fmt.Fprintf(w, "%s has no schedule now; its snapshots stay\n", p.shown(doc.Dir))
+				stillScheduledText(w, p, doc)
 			} else {
 				scheduleText(w, p, doc)
 			}
@@ -242,7 +244,8 @@ func (x *ctl) showSchedules(c *cobra.Command, p drivePath) error {
 	doc := struct {
 		Schema    int                      `json:"schema"`
 		Schedules []admin.SnapshotSchedule `json:"schedules"`
-	}{admin.Schema, all.Schedules}
+		Excluded  []admin.Path             `json:"excluded,omitempty"`
+	}{admin.Schema, all.Schedules, all.Excluded}
 	return x.answer(c, doc, func(w io.Writer) {
 		if len(doc.Schedules) == 0 {
 			fmt.Fprintf(w, "%s has no schedule\n", p.shown(all.Path))
@@ -250,6 +253,7 @@ func (x *ctl) showSchedules(c *cobra.Command, p drivePath) error {
 		for _, s := range doc.Schedules {
 			scheduleText(w, p, s)
 		}
+		excludedText(w, p, doc.Excluded...)
 	})
 }
 
@@ -261,15 +265,16 @@ func scheduleText(w io.Writer, p drivePath, s admin.SnapshotSchedule) {
 	fmt.Fprintln(w)
 }
 
-// snapshotsText prints the line of the status about snapshots, if there are any.
-func snapshotsText(w io.Writer, s admin.SnapshotStatus, inTrash int64) {
-	if s.Count+s.Schedules == 0 {
+// snapshotsText prints the lines of the status about snapshots, if there are any.
+func snapshotsText(w io.Writer, st admin.Status) {
+	s := st.Snapshots
+	if s.Count+s.Schedules+len(s.Excluded) == 0 {
 		return
 	}
 	parts := []string{cli.Count(s.Count, "snapshot")}
 	if s.HeldBytes != nil && s.Count > 0 {
 		parts[0] += ", holding " + cluster.Bytes(*s.HeldBytes) + " of earlier data"
-		if inTrash > 0 {
+		if st.Trash.Bytes > 0 {
 			parts[0] += ", files in the trash not counted"
 		}
 	}
@@ -283,4 +288,7 @@ func snapshotsText(w io.Writer, s admin.SnapshotStatus, inTrash int64) {
 		parts = append(parts, fmt.Sprintf("%d without a directory (dfsctl snapshot schedule)", s.Resting))
 	}
 	fmt.Fprintln(w, strings.Join(parts, "; "))
+	if len(s.Excluded) > 0 {
+		fmt.Fprintf(w, "scheduled snapshots leave out %s\n", drivePath{point: st.Self.Mount}.fewPaths(s.Excluded))
+	}
 }

@@ -32,6 +32,7 @@ other commands take the ID instead.`,
 			} else {
 				snapshotListText(w, p, doc)
 			}
+			excludedText(w, p, doc.Excluded...)
 		})
 	})
 	return c
@@ -54,6 +55,9 @@ func snapshotListText(w io.Writer, p drivePath, doc admin.Snapshots) {
 		}
 		if s.Gone {
 			dir += " (removed)"
+		}
+		if len(s.Excluded) > 0 {
+			dir += " without " + drivePath{}.fewPaths(s.Excluded)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cli.Printable(s.Name), s.ID, localTime(s.Time), kind, dir)
 	}
@@ -87,6 +91,7 @@ func (x *ctl) snapshotDiff() *cobra.Command {
   modified        the file was written to
   replaced        the name belongs to another file, whose contents may be the same
   attributes      only the owner, mode, time or extended attributes differ
+  excluded        one of the snapshots leaves the directory out
   unreadable      you may not list the directory, or its path is over 8 KiB long` + snapshotTimes,
 		Args: cobra.RangeArgs(2, 3),
 	}

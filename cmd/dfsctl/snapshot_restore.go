@@ -38,8 +38,9 @@ type snapshotRestored struct {
 	Skipped    []admin.Path   `json:"skipped"`    // the first of them
 	Unset      map[string]int `json:"unset"`      // attributes that could not be set, by kind
 
-	AsideToo  []admin.Path `json:"aside_too,omitempty"` // parts of the present version that stay in their quotas
-	Unchanged int          `json:"unchanged,omitempty"` // files that stayed in place, for lack of room
+	AsideToo  []admin.Path `json:"aside_too,omitempty"`  // parts of the present version that stay in their quotas
+	Unchanged int          `json:"unchanged,omitempty"`  // files that stayed in place, for lack of room
+	LeftAlone []admin.Path `json:"left_alone,omitempty"` // excluded directories, or new ones above them
 
 	left restore.Leftovers
 }
@@ -51,7 +52,7 @@ func (x *ctl) snapshotRestore() *cobra.Command {
 		Long: `restore makes PATH what it was in the snapshot NAME, with owners, modes, times, extended attributes,
 links and holes. It overwrites nothing: the present version becomes PATH.before-restore. Stop the programs that use
 PATH first. Directories keep their quotas, schedules and trash settings. If there is no room for both versions,
-unchanged files stay in place.
+unchanged files stay in place. Directories that the snapshot leaves out stay as they are.
 
 It copies with your rights. If you may not read some files, it restores the others, and the exit code is 4.
 With --skip-damaged, the same goes for files whose bytes are lost.` + snapshotTimes,
@@ -120,6 +121,7 @@ func restoreVersion(
 		}}
 	if o.InPlace {
 		to = p.local(admin.Path(p.path))
+		o.Excluded = v.Excluded
 	} else if info, err := os.Stat(to); err == nil && info.IsDir() && v.Type != "directory" {
 		to = filepath.Join(to, filepath.Base(p.path))
 	}
@@ -132,6 +134,9 @@ func restoreVersion(
 	doc.Unchanged, doc.left = r.Unchanged, r.Left
 	for _, path := range r.AsideToo {
 		doc.AsideToo = append(doc.AsideToo, admin.Path(path))
+	}
+	for _, path := range r.LeftAlone {
+		doc.LeftAlone = append(doc.LeftAlone, admin.Path(path))
 	}
 	for _, path := range r.Skipped {
 		doc.Skipped = append(doc.Skipped, admin.Path(path))
@@ -150,6 +155,8 @@ func restoreError(err error, from string, left restore.Leftovers) error {
 		kind, next = fault.Canceled, "the same command begins anew; nothing has changed"
 	case errors.Is(err, restore.ErrHidden):
 		kind, next = fault.Conflict, "rename the entry .snapshots on that path"
+	case errors.Is(err, restore.ErrExcluded):
+		kind, next = fault.Conflict, "rename that directory, or use --to; nothing has changed"
 	case errors.Is(err, fs.ErrExist):
 		kind, next = fault.Exist, "give --to a path that does not exist"
 	case errors.Is(err, fs.ErrPermission):
@@ -194,7 +201,7 @@ func leftoversText(l restore.Leftovers) (found, next string) {
 	return found, "unless that restore still runs, remove its copies: rm -rf" + words(l.Stages)
 }
 
-// movedSettingsText names the schedules and quotas that have moved aside with directories that the snapshot lacks.
+// movedSettingsText names the settings that have moved aside with directories that the snapshot lacks.
 func movedSettingsText(ctx context.Context, w io.Writer, p drivePath, aside string) {
 	below, err := filepath.Rel(p.point, aside)
 	if aside == "" || err != nil {
@@ -205,6 +212,11 @@ func movedSettingsText(ctx context.Context, w io.Writer, p drivePath, aside stri
 		if strings.HasPrefix(string(s.Dir)+"/", string(doc.Path)+"/") {
 			fmt.Fprintf(w, "note: the schedule %s has moved with %s; set it again for the restored directory\n", s.Keep,
 				p.shown(s.Dir))
+		}
+	}
+	for _, dir := range doc.Excluded {
+		if strings.HasPrefix(string(dir)+"/", string(doc.Path)+"/") {
+			fmt.Fprintf(w, "note: %s is left out of schedules; exclude the restored directory, too\n", p.shown(dir))
 		}
 	}
 	quotas, _ := p.client.Quotas(ctx, "")
@@ -224,6 +236,10 @@ func snapshotRestoredText(w io.Writer, doc snapshotRestored) {
 	}
 	for _, path := range doc.AsideToo {
 		fmt.Fprintf(w, "a part of it could not leave its quota or shared folder, and is now %s\n",
+			cli.Printable(string(path)))
+	}
+	for _, path := range doc.LeftAlone {
+		fmt.Fprintf(w, "note: %s stays as it is, because the snapshot leaves out its files\n",
 			cli.Printable(string(path)))
 	}
 	if doc.Unchanged > 0 {

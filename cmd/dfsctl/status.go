@@ -180,7 +180,7 @@ func statusText(w io.Writer, st admin.Status) {
 	default:
 		fmt.Fprintln(w, "; disks are encrypted")
 	}
-	snapshotsText(w, st.Snapshots, st.Trash.Bytes)
+	snapshotsText(w, st)
 }
 
 // stuckText lists the files whose last writes the drive does not take, if there are any.

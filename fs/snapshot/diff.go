@@ -20,6 +20,7 @@ const (
 	Replaced   = "replaced"   // the name belongs to another file, whose bytes may be the same
 	Attributes = "attributes" // only its owner, mode, time or extended attributes differ
 	Unreadable = "unreadable" // a directory that the user may not list, or one with a path beyond pathMax
+	Excluded   = "excluded"   // a directory that one of the snapshots leaves out
 )
 
 // pathMax limits the depth of a comparison, whose memory grows with the square of the depth.
@@ -40,8 +41,9 @@ func SameBytes(a, b meta.Inode) bool {
 
 // Comparison compares two trees by their metadata. It reads no bytes.
 type Comparison struct {
-	View    *meta.Image
-	MayList func(meta.Inode) (bool, error)
+	View     *meta.Image
+	MayList  func(meta.Inode) (bool, error)
+	Excluded []meta.Ino // live numbers of the directories that either tree leaves out
 	// Found gets the differences in the order of their paths, until it returns false. Of a directory that only one tree
 	// has, it does not get the entries.
 	Found func(Difference) bool
@@ -145,6 +147,8 @@ func (c *Comparison) pairs(dirs ...meta.Ino) (all []pair, err error) {
 // kindOf returns how two inodes differ, or "". The time and the number of a directory do not count.
 func (c *Comparison) kindOf(a, b meta.Inode) (string, error) {
 	switch dirs := a.Type == meta.Dir && b.Type == meta.Dir; {
+	case (a.Ino == 0 || b.Ino == 0) && slices.Contains(c.Excluded, meta.Live(cmp.Or(a.Ino, b.Ino))):
+		return Excluded, nil
 	case a.Ino == 0:
 		return Added, nil
 	case b.Ino == 0:

@@ -132,6 +132,9 @@ func (s shortage) advice(v *meta.Image) string {
 	if all, _ := v.Snapshots(); len(all) > 0 { // last, because a new snapshot would keep the files again
 		text += ", then dfsctl snapshot remove DIR NAME... for all that still keep them (dfsctl snapshot list)"
 	}
+	if schedules, _ := v.Schedules(); len(schedules) > 0 {
+		text += "; dfsctl snapshot exclude DIR leaves a busy folder out of later snapshots"
+	}
 	text += "; or "
 	if s == forNames {
 		return text + "free these disks of other data"

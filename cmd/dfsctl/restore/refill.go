@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ import (
 type site struct {
 	*dir
 	at        entry
+	below     string // its path from the target, with slashes
 	then, was attributes
 	layout    []byte   // of the earlier version
 	present   []string // its names at the beginning
@@ -115,6 +117,9 @@ func (c *copier) prepare(s *site, from entry) (err error) {
 	if len(s.present) > 0 && !c.InPlace {
 		return s.at.failed(fs.ErrExist)
 	}
+	if err := c.leaveExcluded(s, src); err != nil {
+		return err
+	}
 	s.layout = layoutOf(from)
 	if err := c.eachName(src, func(name string) error { return c.prepareEntry(s, entry{src, name}) }); err != nil {
 		return err
@@ -131,8 +136,10 @@ func (c *copier) prepareEntry(s *site, from entry) (err error) {
 		return nil
 	}
 	to := entry{s.dir, from.name}
-	if then, now, ok := c.versions(from, to); ok && then.IsDir() && now.IsDir() && (c.Sparing || c.anchored(now)) {
-		in := &site{at: to, isInner: true}
+	below := path.Join(s.below, from.name)
+	then, now, ok := c.versions(from, to)
+	if c.aboveExcluded(below) || (ok && then.IsDir() && now.IsDir() && (c.Sparing || c.anchored(now))) {
+		in := &site{at: to, below: below, isInner: true}
 		s.stay[to.name] = true
 		err := c.prepare(in, from)
 		if err == nil {

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"syscall"
 
+	"dfs/cluster/admin"
 	"dfs/cmd/internal/mounttab"
 	"dfs/net/cluster"
 	"dfs/net/fault/oserr"
@@ -47,6 +48,8 @@ type Options struct {
 	Ino uint64
 	// Anchored has the sorted inode numbers of the present directories that must stay in place, for their settings.
 	Anchored []uint64
+	// Excluded has the present directories that stay as they are; see admin.Version.Excluded. It needs InPlace.
+	Excluded []admin.Path
 	// SkipDamaged leaves out the files of a tree that give an I/O error. Otherwise such an error ends the restore.
 	SkipDamaged bool
 	Progress    func(Result) // if set, it is called after each file
@@ -60,6 +63,7 @@ type Result struct {
 	AsideToo   []string       // parts of it that could not leave their quotas
 	Sparing    bool           // there was no room for both versions, so Aside lacks the unchanged files
 	Unchanged  int            // those of Files that have stayed in place
+	LeftAlone  []string       // Options.Excluded, or the directories above them that the snapshot lacks
 	Displaced  []string       // the new paths of entries that programs created during the restore
 	Unreadable int            // files and directories that were left out, because they could not be read
 	Skipped    []string       // the first of them
@@ -89,6 +93,9 @@ func Run(ctx context.Context, from, to string, o Options) (Result, error) {
 
 func (c *copier) run(from, to string) error {
 	o := c.Options
+	if slices.Contains(o.Excluded, ".") {
+		return &fs.PathError{Op: "restore", Path: to, Err: ErrExcluded}
+	}
 	source, err := os.Lstat(from)
 	if err != nil {
 		return err
@@ -121,6 +128,8 @@ func (c *copier) run(from, to string) error {
 		return c.refill(a, b)
 	case !o.InPlace:
 		return b.failed(fs.ErrExist)
+	case len(o.Excluded) > 0:
+		return b.failed(ErrExcluded)
 	}
 	if then, now, ok := c.versions(a, b); ok && c.spare(a, b, then, now) {
 		return nil

@@ -54,12 +54,13 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 	return doc, err
 }
 
-// indexedSettings returns the quotas, schedules and trash times of at least top and the directories below it.
+// indexedSettings returns the quotas, schedules, exclusions and trash times of at least top and all below it.
 func indexedSettings(v *meta.Image, top meta.Ino) (map[meta.Ino]admin.DirSettings, error) {
 	dirs, err := v.SettingsBelow(top)
 	quotas, qerr := v.Quotas()
 	schedules, serr := v.Schedules()
-	if err = errors.Join(err, qerr, serr); err != nil {
+	excluded, xerr := v.Exclusions()
+	if err = errors.Join(err, qerr, serr, xerr); err != nil {
 		return nil, err
 	}
 	all := map[meta.Ino]admin.DirSettings{}
@@ -85,6 +86,11 @@ func indexedSettings(v *meta.Image, top meta.Ino) (map[meta.Ino]admin.DirSetting
 		s := all[plan.Dir]
 		s.Schedule = plan.Text()
 		all[plan.Dir] = s
+	}
+	for _, dir := range excluded {
+		s := all[dir]
+		s.Excluded = true
+		all[dir] = s
 	}
 	return all, nil
 }

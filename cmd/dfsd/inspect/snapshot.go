@@ -133,17 +133,27 @@ func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, repl
 		Missed: append([]string{}, taken.Missed...), Stable: taken.Stable}, nil
 }
 
-// snapshotTop returns the directory at a path, if the user can take snapshots of it, and its path in the drive.
-func snapshotTop(op string, v *meta.Image, who caller, dir string) (meta.Ino, string, error) {
+// liveDirectory returns the directory at a path outside of snapshots, and its path in the drive.
+func liveDirectory(op string, v *meta.Image, who caller, dir string) (meta.Inode, string, error) {
 	n, err := walk(searching{v, who}, dir, func(meta.Inode) bool { return true })
 	switch {
 	case err != nil:
-		return 0, "", err
+		return n, "", err
 	case n.Ino.InSnapshot():
-		return 0, "", errInSnapshot(op, dir)
+		return n, "", errInSnapshot(op, dir)
 	case n.Type != meta.Dir:
-		return 0, "", fault.Advise(fault.New(op, fault.NotDir, "%q: a snapshot is a directory's", dir),
+		return n, "", fault.Advise(fault.New(op, fault.NotDir, "%q: a snapshot is a directory's", dir),
 			"the same command with the directory of that file")
+	}
+	at, err := v.Path(n.Ino)
+	return n, cmp.Or(at, path.Clean(dir)), err
+}
+
+// snapshotTop is liveDirectory for a directory of which the user can take snapshots.
+func snapshotTop(op string, v *meta.Image, who caller, dir string) (meta.Ino, string, error) {
+	n, at, err := liveDirectory(op, v, who, dir)
+	if err != nil {
+		return 0, "", err
 	}
 	if err := who.owns(op, dir, n.UID); err != nil {
 		return 0, "", err
@@ -152,8 +162,7 @@ func snapshotTop(op string, v *meta.Image, who caller, dir string) (meta.Ino, st
 		return 0, "", fault.Advise(fault.New(op, fault.Refused, "%q has an entry %s, which would hide its snapshots",
 			dir, meta.SnapshotsName), "rename that entry")
 	}
-	at, err := v.Path(n.Ino)
-	return n.Ino, cmp.Or(at, path.Clean(dir)), err
+	return n.Ino, at, nil
 }
 
 func errInSnapshot(op, path string) error {
@@ -214,6 +223,13 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 			ops = append(ops, plan)
 		}
 		doc = admin.SnapshotSchedule{Dir: admin.Path(cmp.Or(at, path.Clean(dir))), Keep: plan.Text()}
+		if plan.Keep == (meta.Retention{}) && topErr == nil {
+			applying, _, err := c.applying(at)
+			if err != nil {
+				return err
+			}
+			doc.Above = slices.DeleteFunc(applying, func(s admin.SnapshotSchedule) bool { return s.Dir == doc.Dir })
+		}
 		all, err := c.v.Schedules()
 		for _, old := range all { // a directory that was at this path has no further use for its schedule
 			place, err := c.placeOf(old.Dir, old.Path)

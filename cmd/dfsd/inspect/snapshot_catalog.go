@@ -59,6 +59,9 @@ func newCatalog(op string, v *meta.Image, who caller, users *people.Map) (*catal
 			p.path = s.Path
 		}
 		if one := (listed{Snapshot: s, doc: describeSnapshot(s, p.path, p.gone, users)}); p.seen {
+			if one.doc.Excluded, err = c.leftOut(s); err != nil {
+				return nil, err
+			}
 			c.all = append(c.all, one)
 		} else if s.Owner == who.UID {
 			c.shut = append(c.shut, one)
@@ -200,13 +203,22 @@ func (c *catalog) find(at, name string) (listed, error) {
 	}
 	if !slices.ContainsFunc(list, func(f listed) bool { return f.is(name) }) {
 		for _, f := range c.all {
-			if _, covers := relative(string(f.doc.Dir), at); covers && f.is(name) {
-				return listed{}, fault.Advise(fault.New(c.op, fault.NotExist,
-					"%q is not in the snapshot %q, or you may not see it there", at, name), "dfsctl snapshot list PATH")
+			if covers(string(f.doc.Dir), at) && f.is(name) {
+				return listed{}, fault.Advise(c.errLacks(f, at, name), "dfsctl snapshot list PATH")
 			}
 		}
 	}
 	return c.pick(list, at, name)
+}
+
+// errLacks says why f, which the user knows under this name, lacks a path.
+func (c *catalog) errLacks(f listed, at, name string) error {
+	for _, below := range f.doc.Excluded {
+		if dir := path.Join(string(f.doc.Dir), string(below)); covers(dir, at) {
+			return fault.New(c.op, fault.NotExist, "the snapshot %q leaves out %q", name, dir)
+		}
+	}
+	return fault.New(c.op, fault.NotExist, "%q is not in the snapshot %q, or you may not see it there", at, name)
 }
 
 func (f listed) version() admin.Version {

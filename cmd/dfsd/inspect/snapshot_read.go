@@ -49,6 +49,9 @@ func (c *catalog) list(at string) (doc admin.Snapshots, err error) {
 	if doc.Schedules, err = c.schedules(at); err != nil {
 		return doc, err
 	}
+	if doc.Excluded, err = c.exclusions(at); err != nil {
+		return doc, err
+	}
 	newest := now
 	if now.Ino == 0 && len(having) > 0 {
 		newest = having[len(having)-1].inode
@@ -92,7 +95,12 @@ func (c *catalog) schedules(at string) ([]admin.SnapshotSchedule, error) {
 func (s *Snapshotter) FindInSnapshot(ctx context.Context, at, name string) (doc admin.Version, err error) {
 	_, err = s.readAsCaller(ctx, "snapshot restore", func(c *catalog) error {
 		f, err := c.find(path.Clean("/"+at), name)
-		if doc = f.version(); err != nil || f.inode.Type != meta.Dir {
+		if err != nil {
+			return err
+		}
+		doc = f.version()
+		doc.Excluded, err = c.leftAlone(f, path.Clean("/"+at))
+		if err != nil || f.inode.Type != meta.Dir {
 			return err
 		}
 		now, err := c.present(path.Clean("/" + at))
@@ -138,7 +146,7 @@ func (c *catalog) diff(ctx context.Context, at, a, b string, after *string) (doc
 		return doc, err
 	}
 	room := diffPage
-	run := snapshot.Comparison{View: c.v,
+	run := snapshot.Comparison{View: c.v, Excluded: append(from.Excluded(), to.Excluded()...),
 		MayList: func(n meta.Inode) (bool, error) { return c.who.may(c.v, n, mayList) },
 		Found: func(d snapshot.Difference) bool {
 			if doc.More = room <= 0; !doc.More {

@@ -148,6 +148,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	s.Backups = o.Registry.BackupStatus()
 	s.Encryption = o.Encrypter.Progress()
 	s.Snapshots = o.Snapshotter.SnapshotStatus()
+	s.Snapshots.Excluded = o.Snapshotter.excludedStatus(ctx)
 	s.Shortened = o.shortenedStatus(ctx)
 	stuck := stuckHere(o.Store, o.Mounted.FS, actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role()), "/")
 	for _, at := range stuck.paths {

@@ -108,8 +108,15 @@ func (r *restoration) putLayout(ctx context.Context, at, text string) error {
 	return err
 }
 
-// putLimits sets trash times, quotas and schedules.
+// putLimits sets trash times, quotas and schedules. Exclusions come first, because a schedule begins at once.
 func (r *restoration) putLimits(ctx context.Context) {
+	for _, d := range r.Directories {
+		at := path.Join(r.Dir, string(d.Path))
+		if d.Excluded && at != "/" && ctx.Err() == nil {
+			_, err := r.Client.ExcludeFromSchedules(ctx, at, false)
+			r.noteFailure(d.Path, "excluded from schedules", err)
+		}
+	}
 	for _, d := range r.Directories {
 		if ctx.Err() != nil {
 			return

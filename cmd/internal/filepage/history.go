@@ -261,7 +261,8 @@ func (q *request) restoreVersion() error {
 	}
 	local := func(name string) string { return filepath.Join(p.point+string(filepath.Separator), name) }
 	r, err := restore.Run(q.r.Context(), local(string(v.At)), local(p.path), restore.Options{InPlace: true,
-		Depth: strings.Count(string(v.At[len(v.Snapshot.At):]), "/"), Mount: p.point, Ino: v.Ino, Anchored: v.Anchored})
+		Depth: strings.Count(string(v.At[len(v.Snapshot.At):]), "/"), Mount: p.point, Ino: v.Ino, Anchored: v.Anchored,
+		Excluded: v.Excluded})
 	if err != nil && r.Aside == "" {
 		return err
 	}
@@ -273,6 +274,7 @@ func (q *request) restoreVersion() error {
 		name, _ := below(filepath.ToSlash(local(path.Dir(p.path))), filepath.ToSlash(aside))
 		o.note(aside != "", "The version that was there is now %s.", cli.Printable(name))
 	}
+	o.note(len(r.LeftAlone) > 0, "Folders that the snapshot leaves out stay as they are.")
 	o.note(r.Unreadable > 0, "Left out: %s that you may not read.", cli.Count(r.Unreadable, "file"))
 	o.note(len(r.Unset) > 0, "Some owners or other attributes could not be restored.")
 	return q.answer(o)

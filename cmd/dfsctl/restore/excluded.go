@@ -1,0 +1,42 @@
+package restore
+
+import (
+	"errors"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"dfs/cluster/admin"
+)
+
+// ErrExcluded says that a restore would have to move or change one of Options.Excluded.
+var ErrExcluded = errors.New("a directory that the snapshot leaves out is now in this place")
+
+// aboveExcluded reports whether one of Options.Excluded lies below a path, which is relative to the target.
+func (c *copier) aboveExcluded(below string) bool {
+	return slices.ContainsFunc(c.Excluded, func(p admin.Path) bool { return strings.HasPrefix(string(p), below+"/") })
+}
+
+// leaveExcluded lets the excluded directories of a site stay. A directory above one stays as a whole if src, the
+// earlier version of the site, lacks it. Otherwise it becomes a site itself.
+func (c *copier) leaveExcluded(s *site, src *dir) error {
+	for _, name := range s.present {
+		below, present := path.Join(s.below, name), entry{s.dir, name}
+		excluded := slices.Contains(c.Excluded, admin.Path(below))
+		if !excluded && !c.aboveExcluded(below) {
+			continue
+		}
+		then, err := os.Lstat(entry{src, name}.at())
+		switch {
+		case errors.Is(err, os.ErrNotExist):
+			s.stay[name] = true
+			c.LeftAlone = append(c.LeftAlone, present.path())
+		case err != nil:
+			return entry{src, name}.failed(err)
+		case excluded || !then.IsDir():
+			return present.failed(ErrExcluded)
+		}
+	}
+	return nil
+}

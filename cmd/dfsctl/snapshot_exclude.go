@@ -1,0 +1,96 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+)
+
+func (x *ctl) snapshotExclude() *cobra.Command {
+	return &cobra.Command{
+		Use:   "exclude DIR",
+		Short: "leave a directory out of the schedules above it",
+		Long: `exclude is for a directory that keeps replacing its files, such as that of a camera. Later scheduled
+snapshots of the directories above lack DIR, and hold none of its bytes. A restore from them leaves DIR alone. The
+setting follows DIR when it is renamed. A new directory of the same name does not have it.
+
+Existing snapshots, snapshots by hand, backups and far copies keep everything. So does a schedule of DIR itself, or of a
+directory in it. A file with a hard link outside of DIR is kept under that name. The trash has its own setting.`,
+		Example: "  dfsctl snapshot exclude ~/dfs/camera",
+		Args:    cobra.ExactArgs(1),
+		RunE:    x.changeExclusion(false),
+	}
+}
+
+func (x *ctl) snapshotInclude() *cobra.Command {
+	return &cobra.Command{
+		Use:   "include DIR",
+		Short: "undo exclude, for later snapshots",
+		Args:  cobra.ExactArgs(1),
+		RunE:  x.changeExclusion(true),
+	}
+}
+
+func (x *ctl) changeExclusion(undo bool) runE {
+	return x.onDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
+		doc, err := p.client.ExcludeFromSchedules(c.Context(), p.path, undo)
+		if err != nil {
+			return err
+		}
+		return x.answer(c, doc, func(w io.Writer) { exclusionText(w, p, doc) })
+	})
+}
+
+func exclusionText(w io.Writer, p drivePath, doc admin.SnapshotExclusion) {
+	switch dir := p.shown(doc.Dir); {
+	case doc.Excluded:
+		excludedText(w, p, doc.Dir)
+		if doc.Snapshots > 0 {
+			fmt.Fprintf(w, "note: it stays in %s (dfsctl snapshot list %s)\n",
+				cli.Count(doc.Snapshots, "existing snapshot"), cli.Quoted(p.local(doc.Dir)))
+		}
+	case doc.Within != "":
+		fmt.Fprintf(w, "%s is still left out, because it lies in %s\n", dir, p.shown(doc.Within))
+	case len(doc.Schedules) == 0:
+		fmt.Fprintf(w, "%s is included, but no schedule applies to it\n", dir)
+	default:
+		fmt.Fprintf(w, "%s is included in the next scheduled snapshots\n", dir)
+	}
+	for _, s := range doc.Schedules {
+		scheduleText(w, p, s)
+	}
+}
+
+func excludedText(w io.Writer, p drivePath, dirs ...admin.Path) {
+	for _, dir := range dirs {
+		fmt.Fprintf(w, "%s is left out of the schedules above it\n", p.shown(dir))
+	}
+}
+
+// stillScheduledText names the schedules that apply to a directory whose own one is off.
+func stillScheduledText(w io.Writer, p drivePath, off admin.SnapshotSchedule) {
+	for _, s := range off.Above {
+		fmt.Fprintf(w, "note: the schedule %s of %s still applies to it\n", s.Keep, p.shown(s.Dir))
+	}
+	if len(off.Above) > 0 {
+		fmt.Fprintf(w, "to leave it out: dfsctl snapshot exclude %s\n", cli.Quoted(p.local(off.Dir)))
+	}
+}
+
+// fewPaths returns the first paths of a list, for one line.
+func (p drivePath) fewPaths(paths []admin.Path) string {
+	const most = 5
+	var shown []string
+	for _, path := range paths[:min(len(paths), most)] {
+		shown = append(shown, p.shown(path))
+	}
+	if len(paths) > most {
+		shown = append(shown, fmt.Sprintf("and %d more (--json)", len(paths)-most))
+	}
+	return strings.Join(shown, ", ")
+}

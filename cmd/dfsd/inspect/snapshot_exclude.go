@@ -1,0 +1,175 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// ExcludeFromSchedules implements admin.Snapshotter.
+func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo bool) (
+	doc admin.SnapshotExclusion, err error,
+) {
+	op := "snapshot exclude"
+	if undo {
+		op = "snapshot include"
+	}
+	if err := s.needLevel(op, level.NoSurprises, "schedules can leave a directory out"); err != nil {
+		return doc, err
+	}
+	var n meta.Inode
+	var at string
+	_, err = s.read(ctx, op, caller{}, func(c *catalog) (err error) {
+		n, at, err = liveDirectory(op, c.v, c.who, dir)
+		return err
+	})
+	if err == nil {
+		_, err = s.Store.Apply(ctx, meta.Exclude{Dir: n.Ino, Undo: undo})
+	}
+	switch {
+	case errors.Is(err, fault.Invalid) && n.Ino == meta.Root:
+		return doc, fault.Advise(err, "give a directory below it, or use dfsctl snapshot schedule DIR off")
+	case errors.Is(err, fault.TooBig):
+		return doc, fault.Advise(err, "dfsctl snapshot include some, and exclude one directory above them")
+	case err != nil:
+		return doc, err
+	}
+	doc = admin.SnapshotExclusion{Dir: admin.Path(at), Excluded: !undo}
+	_, err = s.read(ctx, op, caller{}, func(c *catalog) error {
+		having, err := c.having(at)
+		if err != nil {
+			return err
+		}
+		doc.Snapshots = len(having)
+		doc.Schedules, doc.Within, err = c.applying(at)
+		return err
+	})
+	return doc, err
+}
+
+// applying returns the schedules whose next snapshots have a path, and the nearest excluded directory at or above it.
+func (c *catalog) applying(at string) (list []admin.SnapshotSchedule, within admin.Path, err error) {
+	excluded, err := c.exclusions(at)
+	if err != nil {
+		return nil, "", err
+	}
+	for _, dir := range excluded { // the nearest comes last
+		if covers(string(dir), at) {
+			within = dir
+		}
+	}
+	list, err = c.schedules(at)
+	list = slices.DeleteFunc(list, func(s admin.SnapshotSchedule) bool {
+		return s.Gone || !covers(string(s.Dir), at) || len(s.Dir) < len(within)
+	})
+	return list, within, err
+}
+
+// covers reports whether a path is dir or lies below it.
+func covers(dir, at string) bool {
+	_, is := relative(dir, at)
+	return is
+}
+
+// exclusions returns the sorted paths of the excluded directories at, above and below a path.
+func (c *catalog) exclusions(at string) (list []admin.Path, err error) {
+	dirs, err := c.v.Exclusions()
+	if err != nil {
+		return nil, err
+	}
+	paths, err := c.presentPaths(dirs)
+	for _, dir := range paths {
+		if covers(dir, at) || covers(at, dir) {
+			list = append(list, admin.Path(dir))
+		}
+	}
+	slices.Sort(list)
+	return slices.Compact(list), err
+}
+
+// presentPaths returns the masked paths of those directories that still have one.
+func (c *catalog) presentPaths(dirs []meta.Ino) (list []string, err error) {
+	paths, err := c.v.Paths(dirs...)
+	for _, at := range paths {
+		if at != "" {
+			list = append(list, "/"+c.masked(meta.Root, at[1:]))
+		}
+	}
+	return list, err
+}
+
+// masked returns a path below top, with "..." in place of the part that the user may not see.
+func (c *catalog) masked(top meta.Ino, below string) string {
+	if c.who.UID == 0 {
+		return below
+	}
+	seen := ""
+	for name := range strings.SplitSeq(below, "/") {
+		n, err := searching{c.v, c.who}.Lookup(top, name)
+		if err != nil && !errors.Is(err, fault.NotExist) { // a snapshot lacks the last name
+			return path.Join(seen, "...")
+		}
+		seen = path.Join(seen, name)
+		top = n.Ino
+	}
+	return seen
+}
+
+// leftOut returns the masked paths of the directories that a snapshot leaves out, relative to its top.
+func (c *catalog) leftOut(s meta.Snapshot) (list []admin.Path, err error) {
+	paths, err := c.v.ExcludedPaths(s)
+	for _, below := range paths {
+		list = append(list, admin.Path(c.masked(s.Root(), below)))
+	}
+	slices.Sort(list)
+	return slices.Compact(list), err
+}
+
+// leftAlone returns admin.Version.Excluded for f, which was found under the path at. These are the directories that f
+// leaves out, wherever they are now, and those that have taken their places.
+func (c *catalog) leftAlone(f listed, at string) (list []admin.Path, err error) {
+	paths, err := c.presentPaths(f.Excluded())
+	if err != nil {
+		return nil, err
+	}
+	for _, dir := range paths {
+		if covers(dir, at) {
+			return []admin.Path{"."}, nil
+		}
+		if below, is := relative(at, dir); is {
+			list = append(list, admin.Path(below))
+		}
+	}
+	for _, dir := range f.doc.Excluded {
+		if below, is := relative("/"+f.below, "/"+string(dir)); is {
+			n, err := c.descend(meta.Root, path.Join(at, below))
+			if err != nil {
+				return nil, err
+			}
+			if n.Type == meta.Dir {
+				list = append(list, admin.Path(below))
+			}
+		}
+	}
+	slices.Sort(list)
+	return slices.Compact(list), nil
+}
+
+// excludedStatus returns the excluded directories for the status, or none while the state cannot be read.
+func (s *Snapshotter) excludedStatus(ctx context.Context) []admin.Path {
+	v, err := s.Counter.View()
+	if err != nil {
+		return nil
+	}
+	defer v.Close()
+	c := catalog{v: v, who: actorOf(ctx, s.IDs, s.Roster.Role())}
+	list, _ := c.exclusions("/")
+	return list
+}
