@@ -90,22 +90,28 @@ func fill(s *story) {
 	dir, data := s.newName("/films"), s.dice.bytes(4*miB)
 	s.busy(func() {
 		s.weather.trouble()
-		err := s.fastest().Use(func(d Mount) error {
-			err := d.Mkdir(dir)
-			for err == nil {
-				err = d.SaveFile(s.newName(dir+"/"), data)
-			}
-			return err
-		})
-		if s.Logf("the drive is full: %v", err); !errors.Is(err, fault.NoSpace) {
-			s.Failf("a full drive must say so")
-		}
+		s.saveUntilFull(dir, data)
 		time.Sleep(5 * time.Second)
 	})
 	s.discard(dir)
 	s.awaitRoom()
 	for _, f := range s.folders() {
 		f.trash, f.removed = nil, nil
+	}
+}
+
+// saveUntilFull saves equal files in a new directory until the drive refuses one.
+func (s *story) saveUntilFull(dir string, data []byte) {
+	err := s.fastest().Use(func(d Mount) error {
+		err := d.Mkdir(dir)
+		for err == nil {
+			err = d.SaveFile(s.newName(dir+"/"), data)
+		}
+		return err
+	})
+	s.Logf("the drive is full: %v", err)
+	if !errors.Is(err, fault.NoSpace) {
+		s.Failf("a full drive must say so")
 	}
 }
 

@@ -4,11 +4,13 @@ package home
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"regexp"
 	"testing"
 	"time"
 
+	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
 	"dfs/net/caps"
 	"dfs/net/testenv"
@@ -47,7 +49,7 @@ func TestHomesCrossEachCap(t *testing.T) {
 }
 
 var crowding = []event{
-	{"the drive fills", always, fill},
+	{"the drive fills over a large trash", always, fillOverTrash},
 	{"a full disk goes and returns", always, fullDiskReturns},
 	{"many files expire", always, manyFilesExpire},
 	{"many clones move", always, manyClonesMove},
@@ -76,6 +78,16 @@ func (s *story) checkMany(dir string, files int, data []byte) {
 			s.Failf("%s/%s has other bytes", dir, name)
 		}
 	}
+}
+
+// fillOverTrash makes the trash give way in many batches, while earlier deletions are still under way.
+func fillOverTrash(s *story) {
+	dir := s.newName("/removed")
+	s.weather.trouble()
+	s.saveUntilFull(dir, s.dice.bytes(miB))
+	s.Must(s.fastest().Use(func(d Mount) error { return removeBelow(d, dir) }))
+	fill(s)
+	s.discard(dir)
 }
 
 func fullDiskReturns(s *story) {
@@ -109,6 +121,13 @@ func manyFilesExpire(s *story) {
 		m.Start()
 	}
 	s.awaitHealth()
+	time.Sleep(11 * time.Minute) // the ten minutes of short-lived files count only while the drive runs
+	left := ask(s.fastest(), func(ctx context.Context, n *node.Node) (admin.TrashList, error) {
+		return n.ListTrash(ctx, admin.TrashAsk{Path: admin.Path(dir)})
+	})
+	if len(left.Entries) > 0 {
+		s.Failf("these entries have not expired: %+v", left.Entries)
+	}
 	s.discard(dir)
 }
 
