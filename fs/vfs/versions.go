@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"context"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/fs/meta"
@@ -29,9 +30,32 @@ func (f *FS) keepsVersion(n *node, h *handle) bool {
 	return f.o.Room == nil || !f.o.Room.Scarce(st.Layout, roomFor(int64(st.Blocks)*blockstore.Size))
 }
 
+// burstMax is the number of saves in a burst that are worth a flush each. Of a longer loop, the trash gets only the
+// contents that the delayed flushes commit anyway.
+const burstMax = 32
+
+// burst counts the saves of a file that have followed each other within delayAfter.
+type burst struct {
+	count int
+	last  time.Time
+}
+
+// add counts a save, and returns its number in the burst.
+func (b *burst) add(now time.Time) int {
+	if now.Sub(b.last) > delayAfter {
+		b.count = 0
+	}
+	b.count++
+	b.last = now
+	return b.count
+}
+
 // flushLastSave carries out the delayed flush of n now, because the log can keep only contents that it has. The caller
 // holds node.turn.
 func (f *FS) flushLastSave(ctx context.Context, n *node) {
+	if n.saves.add(f.o.Now()) > burstMax {
+		return
+	}
 	var fl *writeback.Flush
 	f.lockNode(n)
 	if n.file.Recorded() && !n.file.Failing() {
