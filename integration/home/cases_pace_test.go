@@ -94,7 +94,7 @@ func TestTrickleDoesNotHoldBackFreedSpace(t *testing.T) {
 	duringPause(t, func(c *oneVote) {
 		store := c.voter.daemon.Load().node.Inspector.Upkeep.Blocks
 		before := store.Usage().Live
-		c.Must(c.voter.Use(func(d Mount) error { return d.Truncate("/large", 0) }))
+		c.Must(c.voter.Use(func(d Mount) error { return d.Truncate("/large", 1) })) // 0 would leave a version
 		time.Sleep(time.Second)
 		if after := store.Usage().Live; after >= before/10 {
 			c.Failf("the blocks are not deleted: the store had %d bytes, and has %d", before, after)
