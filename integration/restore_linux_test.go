@@ -59,7 +59,12 @@ func (u undoing) restore(code int, name string, args ...string) (doc admin.Versi
 
 func TestRestoreUndoesSaves(t *testing.T) {
 	harness.Together(t)
-	undoSaves(t, harness.Start(t, 2, harness.Options{}))
+	c := harness.Start(t, 2, harness.Options{})
+	must(t, os.Mkdir(c.Peer(2).Path("new"), 0o755))
+	u := undoing{bin{c, t}, "new"}
+	u.overwrites()
+	u.excluded()
+	undoSaves(t, c)
 }
 
 func TestRestoreBesideAnOlderPeer(t *testing.T) {
@@ -81,7 +86,7 @@ func undoSaves(t *testing.T, c *harness.Cluster) {
 	}{
 		{"file", undoing.file}, {"backups", undoing.backups}, {"folder", undoing.folder}, {"blocks", undoing.blocks},
 		{"snapshots", undoing.snapshots}, {"skips", undoing.skips}, {"aside", undoing.aside},
-		{"rights", undoing.rights}, {"silent", undoing.silentPeer},
+		{"rights", undoing.rights}, {"shared", undoing.sharedFolder}, {"silent", undoing.silentPeer},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			must(t, os.Mkdir(c.Peer(2).Path(part.name), 0o755))
@@ -99,10 +104,13 @@ func (u undoing) file() {
 	if len(list) != 4 || list[1].Snapshot != "s" || !list[2].Saved.Before(list[2].Replaced) {
 		u.t.Fatalf("%+v", list)
 	}
+	u.must(syscall.Setxattr(u.path("f"), "user.tag", []byte("red"), 0))
 	u.ctl(1, 0, "would restore", "restore", u.path("f"), "--at", third, "--dry-run")
 	u.shows("cat f", "5")
 	done := u.restore(0, "f", "--at", third)
 	u.shows("cat f; ls -A", "3 f other")
+	_, err := syscall.Getxattr(u.path("f"), "user.tag", nil)
+	u.must(err)
 	if after := u.versions("f"); len(after) != 4 || after[0].Expires.Sub(after[0].Replaced) != 7*24*time.Hour {
 		u.t.Errorf("%+v", after)
 	}
@@ -117,6 +125,33 @@ func (u undoing) file() {
 	u.ctl(1, 2, "is no time", "restore", u.path("f"), "--at", "soon")
 	u.ctl(1, 2, "either", "restore", u.path("f"))
 	u.ctl(1, 3, "neither", "versions", u.path("typo"))
+}
+
+func (u undoing) overwrites() {
+	second := u.do("mkdir sub; echo 3 > old; touch -d 2001-01-01 old; echo 1 > f; echo 2 > f; echo 1 > secret")
+	u.do("cp -p old f; echo 4 > f; mv f sub/g; echo 2 > secret; chmod 600 secret; rm secret")
+	list := u.versions("sub/g")
+	if len(list) != 3 {
+		u.t.Fatalf("%+v", list)
+	}
+	confined := admin.VersionAsk{Path: "/new/sub/g", Within: "/new/sub", ID: list[0].ID}
+	if _, err := u.Peer(1).Admin.ReadVersion(u.t.Context(), confined); err == nil {
+		u.t.Error("a version from outside of the folder was read")
+	}
+	u.restore(0, "sub/g", "--at", second)
+	u.restore(0, "secret", "--id", u.versions("secret")[1].ID)
+	u.shows("cat sub/g secret; stat -c %a sub/g secret", "2 1 644 600")
+}
+
+func (u undoing) excluded() {
+	before := u.do("mkdir camera; echo 1 > camera/clip; echo 1 > note")
+	u.ctl(1, 0, "", "snapshot", "exclude", u.path("camera"))
+	u.do("rm camera/clip; echo 2 > note")
+	u.ctl(1, 0, "keeps no history: "+u.path("camera"), "restore", u.path(""), "--at", before, "--yes")
+	u.shows("cat note; ls camera", "1")
+	u.ctl(1, 0, "left out", "versions", u.path("camera/clip"))
+	u.restore(0, "camera", "--at", before)
+	u.shows("ls camera", "clip")
 }
 
 // An editor removes its backup at once, or only in the next save.
@@ -259,8 +294,22 @@ func (u undoing) rights() {
 	u.shows("cat mine common copy roots opened closed shut/f; stat -c %u:%a mine common copy",
 		fmt.Sprintf("1 1 1 2 2 2 2 %d:640 0:666 %[1]d:644", nobody))
 	u.restore(0, "shut/f", "--at", before, "--to", u.path("out"))
+	u.restore(0, "closed", "--at", before, "--to", u.path("beside"))
 	u.restore(0, "", "--at", before)
-	u.shows("cat opened closed; stat -c %a opened closed out shut/f", "1 1 600 600 600 644")
+	u.shows("cat opened closed; stat -c %a opened closed out beside shut/f", "1 1 600 600 600 600 644")
+}
+
+func (u undoing) sharedFolder() {
+	if os.Geteuid() != 0 {
+		u.t.Skip("needs root")
+	}
+	u.do("mkdir all")
+	u.ctl(1, 0, "", "shared", "add", u.path("all"), "--group", fmt.Sprint(nobody))
+	before := u.do("umask 077; save private 1; save all/f 1; chown 77 all/f")
+	u.do("umask 077; save private 2; save all/f 2; chown 78 all/f")
+	u.restore(0, "all", "--at", before)
+	u.skipped(u.restore(6, "private", "--at", before, "--to", u.path("all")), map[string]string{"private": "readers"})
+	u.shows("cat all/*; stat -c %u:%a all/f", "1 78:660")
 }
 
 func (u undoing) silentPeer() {

@@ -23,6 +23,8 @@ type Versioner interface {
 type VersionAsk struct {
 	Path Path   `json:"path"`
 	ID   string `json:"id,omitempty"`
+	// A file that was moved keeps its versions from the paths below Within; "": below its own directory.
+	Within Path `json:"within,omitempty"`
 
 	At     time.Time `json:"at,omitzero"`
 	To     Path      `json:"to,omitempty"` // a new path in the drive, or a directory that takes the file
@@ -40,6 +42,8 @@ type FileVersions struct {
 	Present  *FileVersion  `json:"present"`  // null if the file is gone
 	Total    int           `json:"total"`    // earlier versions
 	Versions []FileVersion `json:"versions"` // the newest VersionsMax of them, the newest first
+
+	LeftOut []Path `json:"left_out,omitempty"` // directories above it that schedules leave out
 }
 
 // VersionsMax limits the lists in FileVersions and VersionsRestored.

@@ -24,11 +24,14 @@ A program that appends or writes in place, such as a database, leaves no version
 		Args:    cobra.ExactArgs(1),
 	}
 	c.RunE = x.onDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
-		doc, err := p.client.Versions(c.Context(), admin.VersionAsk{Path: admin.Path(p.path)})
+		doc, err := p.client.Versions(c.Context(), admin.VersionAsk{Path: admin.Path(p.path), Within: "/"})
 		if err != nil {
 			return err
 		}
-		return x.answer(c, doc, func(w io.Writer) { fileVersionsText(w, p, doc) })
+		return x.answer(c, doc, func(w io.Writer) {
+			fileVersionsText(w, p, doc)
+			excludedText(w, p, doc.LeftOut...)
+		})
 	})
 	return c
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"time"
 
@@ -45,7 +46,9 @@ means its end. A time with a zone, such as 2026-12-28T14:30:05Z, is exact.`,
 		if err != nil {
 			return err
 		}
-		ask.DryRun = *dryRun || (*id == "" && !*yes) // only the daemon knows whether a removed path was a folder
+		info, err := os.Lstat(p.local(ask.Path))
+		isFile := *id != "" || (p.point != "" && err == nil && info.Mode().IsRegular())
+		ask.DryRun = *dryRun || (!isFile && !*yes) // only the daemon knows whether a removed path was a folder
 		doc, err := p.client.RestoreVersions(c.Context(), ask)
 		if err != nil {
 			return err
@@ -76,7 +79,7 @@ means its end. A time with a zone, such as 2026-12-28T14:30:05Z, is exact.`,
 
 // restoreAsk reads the flags that say what to restore.
 func (x *ctl) restoreAsk(c *cobra.Command, p drivePath, at, id, to string) (ask admin.VersionAsk, err error) {
-	ask = admin.VersionAsk{Path: admin.Path(p.path), ID: id}
+	ask = admin.VersionAsk{Path: admin.Path(p.path), ID: id, Within: "/"}
 	if (at == "") == (id == "") {
 		return ask, cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid, "give either --at or --id")),
 			`add --at "10 minutes ago", or an ID from dfsctl versions; dfsctl trash restore undoes a removal`)

@@ -56,3 +56,6 @@ func entryWithID(v *meta.Image, id string) (none meta.Trashed, _ error) {
 
 // DirAccess returns the rights to the entry's directory at the time of the removal.
 func (it Item) DirAccess() acl.File { return accessAtRemoval(it.Trashed, it.in) }
+
+// LastName returns the name that was removed. It differs from Name if an editor had moved the file aside.
+func (it Item) LastName() string { return it.asRemoved().Name }

@@ -2,6 +2,7 @@ package versions
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"dfs/fs/meta"
@@ -39,7 +40,7 @@ func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
 	if before.Ino != 0 && (last.Ino == 0 || last.Replaced < before.Snapshot.Time) {
 		return h.fromEarlierSnapshot(before, next, at)
 	}
-	replaced := last.Ino != 0 && last.Entry.Origin.Kind == meta.Superseded
+	replaced := last.Ino != 0 && last.Entry.Origin.Replaced()
 	if next.Ino != 0 && (next.Btime <= at || next.HasReplaced() || replaced) {
 		return next, NoVersion
 	}
@@ -66,17 +67,30 @@ func (h *History) fromEarlierSnapshot(v, next Version, at meta.Time) (none Versi
 	return v, err
 }
 
-// nearest returns for each directory its last snapshot up to a time, and its first one after it.
-func nearest(all []Snapshot, at meta.Time) []Snapshot {
-	before, after := map[meta.Ino]uint64{}, map[meta.Ino]uint64{}
+// nearest returns of each series of snapshots the last one up to a time, and the first one after it.
+func nearest(all []Snapshot, at meta.Time, seriesOf func(Snapshot) string) []Snapshot {
+	before, after := map[string]uint64{}, map[string]uint64{}
 	for _, s := range all {
-		if s.Time <= at {
-			before[s.Dir] = s.Number
-		} else if after[s.Dir] == 0 {
-			after[s.Dir] = s.Number
+		if series := seriesOf(s); s.Time <= at {
+			before[series] = s.Number
+		} else if after[series] == 0 {
+			after[series] = s.Number
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(s Snapshot) bool {
-		return s.Number != before[s.Dir] && s.Number != after[s.Dir]
+		return s.Number != before[seriesOf(s)] && s.Number != after[seriesOf(s)]
 	})
+}
+
+func byDirectory(s Snapshot) string { return fmt.Sprint(s.Dir) }
+
+func byCoverage(s Snapshot) string { return fmt.Sprint(s.Dir, s.Excluded()) }
+
+// excludedAt returns the directories that keep no history now, or kept none around a time.
+func (h *History) excludedAt(at meta.Time) ([]meta.Ino, error) {
+	dirs, err := h.View.Exclusions()
+	for _, s := range nearest(h.Snapshots, at, byDirectory) {
+		dirs = append(dirs, s.Excluded()...)
+	}
+	return dirs, err
 }

@@ -78,7 +78,7 @@ func (p place) isFolder() bool {
 func (p place) needFile() error {
 	switch {
 	case p.isFolder():
-		return fault.Advise(fault.New("versions", fault.IsDir, "%q; only files have versions and IDs", p.path),
+		return fault.Advise(fault.New("versions", fault.IsDir, "%q is a folder; only files have versions", p.path),
 			`dfsctl restore DIR --at "1 hour ago" --dry-run shows the files that have changed`)
 	case p.had(meta.File):
 		return nil
@@ -105,7 +105,10 @@ func (h *History) find(ctx context.Context, at, id string) (p place, v Version, 
 			return p, v, fault.Advise(err, next)
 		}
 		if it.Ino != 0 {
-			if err := h.add(it, math.MinInt64); err != nil {
+			if p, err = h.placeOf(at); err != nil {
+				return p, v, err
+			}
+			if err := h.add(&p, it, math.MinInt64); err != nil {
 				return p, v, err
 			}
 		}

@@ -76,8 +76,9 @@ func (p *Plan) Digest() string {
 type planner struct {
 	*History
 	Ask
-	plan Plan
-	dirs map[string]*directory
+	plan     Plan
+	dirs     map[string]*directory
+	excluded []meta.Ino
 }
 
 // Plan plans a restore. Errors: fault.NotExist, IsDir, Exist (To), Permission, Refused (a database), TooBig.
@@ -90,7 +91,7 @@ func (h *History) Plan(ctx context.Context, ask Ask) (*Plan, error) {
 		}
 		return &pl.plan, pl.single(ctx, p, v)
 	}
-	h.Snapshots = nearest(h.Snapshots, ask.At)
+	h.Snapshots = nearest(h.Snapshots, ask.At, byCoverage)
 	p, err := h.load(ctx, ask.Path, ask.At)
 	if err != nil {
 		return nil, err
@@ -177,8 +178,11 @@ func (pl *planner) stays(p place, v Version) (bool, error) {
 }
 
 // top plans a folder that the user has named.
-func (pl *planner) top(ctx context.Context, p place) error {
+func (pl *planner) top(ctx context.Context, p place) (err error) {
 	pl.plan.Folder = true
+	if pl.excluded, err = pl.excludedAt(pl.At); err != nil {
+		return err
+	}
 	if _, err := pl.target(p); err != nil {
 		return err
 	}
@@ -262,6 +266,11 @@ func (pl *planner) name(ctx context.Context, dir place, name string) error {
 	p, err := pl.child(dir, name)
 	if err != nil {
 		return err
+	}
+	isExcluded := func(v Version) bool { return slices.Contains(pl.excluded, meta.Live(v.Ino)) }
+	if slices.ContainsFunc(p.all(), isExcluded) {
+		pl.plan.LeftOut = append(pl.plan.LeftOut, p.path)
+		return nil
 	}
 	if p.had(meta.Dir) && !pl.movedAway(p) {
 		if err := pl.folder(ctx, p); err != nil {
@@ -347,7 +356,7 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 	if s.in.up != nil {
 		s.attributes.layout = s.in.attributes.layout
 	}
-	if err := pl.addNoReaders(s, way); err != nil {
+	if err := pl.addNoReaders(ctx, p, s); err != nil {
 		return err
 	}
 	pl.plan.Steps = append(pl.plan.Steps, s)

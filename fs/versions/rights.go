@@ -13,12 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-// Bits of a mode.
-const (
-	setIDs     = 0o6000
-	groupReads = 0o040
-	othersRead = 0o044 // the group and the world
-)
+const setIDs = 0o6000
 
 // may reports whether the user has all rights of want.
 func (h *History) may(n meta.Inode, want uint32) (bool, error) {
@@ -46,11 +41,14 @@ func (h *History) owns(uid uint32) bool { return h.Who.UID == 0 || h.Who.UID == 
 
 // mayRead reports whether the user may read a version of p. The mount shows snapshots with their own modes alone.
 func (h *History) mayRead(ctx context.Context, p place, v Version) (bool, error) {
-	ok, err := h.may(v.Inode, acl.MayRead)
-	if !ok || v.Entry == nil || p.now.Ino == 0 {
-		return ok, cmp.Or(err, ctx.Err())
+	if v.Entry == nil {
+		return h.may(v.Inode, acl.MayRead)
 	}
-	return h.may(p.now.Inode, acl.MayRead)
+	ok, err := h.bin.MayRead(ctx, *v.Entry)
+	if !ok || p.now.Ino == 0 {
+		return ok, err
+	}
+	return h.may(p.now.Inode, acl.MayRead) // the trash does not know the documents of all backups
 }
 
 // attributes are those that a restore gives to a new inode.
@@ -146,98 +144,4 @@ func (h *History) wayTo(dir meta.Ino, in *Snapshot) (way []meta.Inode, _ error) 
 		dir = n.Parent
 	}
 	return way, nil
-}
-
-func (h *History) accessOf(inodes []meta.Inode) (list []acl.File, _ error) {
-	for _, n := range inodes {
-		f, err := h.View.Access(n)
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, f)
-	}
-	return list, nil
-}
-
-// exposure is a file, and the directories through which people reach it.
-type exposure struct {
-	file acl.File
-	dirs []acl.File
-}
-
-// readableMode returns the mode of e's file without the rights to read that its group and the world did not have.
-func (e exposure) readableMode(was exposure) uint32 {
-	closed := e.file.Mode &^ othersRead
-	for _, old := range was.dirs {
-		guards := func(dir acl.File) bool { return noWider(dir, old, acl.MaySearch) }
-		if !slices.ContainsFunc(e.dirs, guards) {
-			return closed
-		}
-	}
-	if noWider(e.file, was.file, acl.MayRead) {
-		return e.file.Mode
-	}
-	if sameClasses(e.file, was.file) {
-		return closed | e.file.Mode&was.file.Mode
-	}
-	return closed
-}
-
-// noWider reports whether f gives a right to nobody but its owner who did not have it in was.
-func noWider(f, was acl.File, right uint32) bool {
-	others := right<<3 | right
-	if f.Mode&others == 0 || forAll(was, right) {
-		return true
-	}
-	return sameClasses(f, was) && f.Mode&^was.Mode&others == 0
-}
-
-func forAll(f acl.File, right uint32) bool {
-	others := right<<3 | right
-	return f.Mode&others == others && !slices.ContainsFunc(f.List, func(e acl.Entry) bool {
-		return uint32(e.Perm)&right == 0
-	})
-}
-
-// sameClasses reports whether the bits of two modes stand for the same people.
-func sameClasses(a, b acl.File) bool {
-	if a.GID != b.GID || len(a.List) != len(b.List) {
-		return false
-	}
-	return len(a.List) == 0 || slices.Equal(a.List.Chmod(0), b.List.Chmod(0))
-}
-
-// addNoReaders takes rights to read from the file of a step, or returns Readers if that does not help.
-func (h *History) addNoReaders(s *Step, from []meta.Inode) (err error) {
-	was, will := exposure{}, exposure{file: s.attributes.File}
-	if was.file, err = h.View.Access(s.From.Inode); err != nil {
-		return err
-	}
-	if was.dirs, err = h.accessOf(from); err != nil {
-		return err
-	}
-	if s.From.Entry != nil {
-		was.dirs = append(was.dirs, s.From.Entry.DirAccess())
-	}
-	to, err := h.wayTo(s.in.existing.Ino, nil)
-	if err != nil {
-		return err
-	}
-	if will.dirs, err = h.accessOf(to); err != nil {
-		return err
-	}
-	for d := s.in; d.up != nil; d = d.up {
-		will.dirs = append(will.dirs, d.attributes.File)
-	}
-	mode, owner, shared := will.readableMode(was), will.file.UID, s.in.existing.Shared
-	s.Narrowed, s.attributes.Mode = mode != will.file.Mode, mode
-	ownerCouldRead := owner == was.file.UID || owner == h.Who.UID || owner == 0 || forAll(was.file, acl.MayRead) ||
-		(was.file.GID == will.file.GID && was.file.Mode&groupReads != 0)
-	switch {
-	case !ownerCouldRead, s.Narrowed && !h.owns(owner):
-		return Readers
-	case shared != 0 && shared != s.From.Shared && mode&groupReads == 0: // the folder would give the right back
-		return Readers
-	}
-	return nil
 }

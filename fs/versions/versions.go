@@ -27,6 +27,7 @@ type History struct {
 	Who       acl.Subject // the UID 0 has all rights
 	GID       uint32      // of the user's new files
 	Snapshots []Snapshot  // that the user can reach, the oldest first
+	Within    string      // a file also has its versions from other paths below this directory
 
 	// Read returns bytes of a file. Only plans need it.
 	Read func(ctx context.Context, file meta.Inode, off, size int64) ([]byte, error)
@@ -87,12 +88,11 @@ func (h *History) load(ctx context.Context, at string, since meta.Time) (_ place
 	if h.bin, err = trash.Open(ctx, h.View, h.Who); err != nil {
 		return place{}, err
 	}
-	err = h.bin.Each(ctx, path.Dir(at), func(it trash.Item) error {
-		if !within(at, it.Path) && it.Path != at+backupSuffix {
-			return nil
-		}
-		return h.add(it, since)
-	})
+	p, err := h.placeOf(at)
+	if err != nil {
+		return p, err
+	}
+	err = h.bin.Each(ctx, h.Within, func(it trash.Item) error { return h.add(&p, it, since) })
 	if err != nil {
 		return place{}, err
 	}
@@ -108,18 +108,30 @@ func within(dir, at string) bool {
 // backupSuffix ends the name to which vim and Emacs move a file before they write the new one.
 const backupSuffix = "~"
 
-// add files an entry under its path, or an editor's backup under that of its document.
-func (h *History) add(it trash.Item, since meta.Time) error {
-	dir, name := path.Dir(it.Path), path.Base(it.Path)
-	if document, is := strings.CutSuffix(name, backupSuffix); is && strings.Trim(document, ".") != "" {
-		file, err := h.View.Stat(it.Ino)
-		if err != nil {
-			return err
-		}
-		if file.WasMoved() {
-			name = document
+// pathFor returns the path at p or below it of which an entry is a version, or "".
+func (h *History) pathFor(p *place, it trash.Item) (string, error) {
+	if p.now.Type == meta.File && it.Document == p.now.Document() && within(h.Within, it.Path) {
+		return p.path, nil
+	}
+	document, isBackup := strings.CutSuffix(it.Path, backupSuffix)
+	if isBackup && within(p.path, document) && strings.Trim(it.Name, "."+backupSuffix) != "" {
+		if file, err := h.View.Stat(it.Ino); err != nil || file.WasMoved() {
+			return document, err
 		}
 	}
+	if within(p.path, it.Path) {
+		return it.Path, nil
+	}
+	return "", nil
+}
+
+// add keeps an entry if it concerns p.
+func (h *History) add(p *place, it trash.Item, since meta.Time) error {
+	at, err := h.pathFor(p, it)
+	if err != nil || at == "" {
+		return err
+	}
+	dir, name := path.Dir(at), path.Base(at)
 	if h.entries == nil {
 		h.entries = map[string]map[string][]trash.Item{}
 	}
@@ -167,6 +179,9 @@ func (h *History) child(dir place, name string) (p place, err error) {
 		return p, err
 	}
 	for _, then := range dir.snapshots {
+		if p.now.Type == meta.Dir && then.Snapshot.Omits(p.now.Ino) { // it says nothing about the files there
+			continue
+		}
 		v, err := h.lookup(then, name)
 		if err != nil {
 			return p, err
@@ -226,7 +241,7 @@ func (h *History) addSnapshotsOf(p *place) error {
 // replaced when the next file was born.
 func (h *History) dateBackups(dir place, p *place) error {
 	name := path.Base(p.path) + backupSuffix
-	isBackup := func(v Version) bool { return v.Entry.Name == name }
+	isBackup := func(v Version) bool { return strings.HasSuffix(v.Entry.LastName(), backupSuffix) }
 	if !slices.ContainsFunc(p.kept, isBackup) {
 		return nil
 	}

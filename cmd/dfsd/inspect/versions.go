@@ -17,8 +17,10 @@ import (
 
 var _ admin.Versioner = (*Inspector)(nil)
 
+type historyUser func(*versions.History) error
+
 // inHistory runs fn on the past of the drive as the caller sees it.
-func (in *Inspector) inHistory(ctx context.Context, fn func(*versions.History) error) error {
+func (in *Inspector) inHistory(ctx context.Context, ask admin.VersionAsk, fn historyUser) error {
 	if in.Machine.Level() < level.Safety {
 		return trash.Outdated()
 	}
@@ -33,6 +35,10 @@ func (in *Inspector) inHistory(ctx context.Context, fn func(*versions.History) e
 		return err
 	}
 	h := &versions.History{View: v, Who: who.Subject, GID: nobody, Read: in.FS.ReadStored}
+	h.Within = path.Dir(cleanPath(ask.Path))
+	if ask.Within != "" && covers(cleanPath(ask.Within), h.Within) {
+		h.Within = cleanPath(ask.Within)
+	}
 	if groups := onDrive(in.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && who.In(groups[0]) {
 		h.GID = groups[0]
 	}
@@ -45,14 +51,14 @@ func (in *Inspector) inHistory(ctx context.Context, fn func(*versions.History) e
 }
 
 // inFlushedHistory is inHistory in a state with all saves that any mount has answered.
-func (in *Inspector) inFlushedHistory(ctx context.Context, fn func(*versions.History) error) error {
+func (in *Inspector) inFlushedHistory(ctx context.Context, ask admin.VersionAsk, fn historyUser) error {
 	if err := in.needVoters("versions"); err != nil {
 		return err
 	}
 	if _, err := in.Flushes.All(ctx); err != nil {
 		return err
 	}
-	return in.inHistory(ctx, fn)
+	return in.inHistory(ctx, ask, fn)
 }
 
 var errNoMount = fault.Advise(fault.New("versions", fault.Unsupported, "the drive is not mounted here"),
@@ -72,8 +78,11 @@ func describeVersion(v versions.Version) admin.FileVersion {
 // Versions implements admin.Versioner.
 func (in *Inspector) Versions(ctx context.Context, ask admin.VersionAsk) (admin.FileVersions, error) {
 	doc := admin.FileVersions{Path: admin.Path(cleanPath(ask.Path)), Versions: []admin.FileVersion{}}
-	err := in.inFlushedHistory(ctx, func(h *versions.History) error {
+	err := in.inFlushedHistory(ctx, ask, func(h *versions.History) error {
 		now, earlier, err := h.List(ctx, string(doc.Path))
+		if err != nil {
+			return err
+		}
 		if now.Ino != 0 {
 			doc.Present = new(describeVersion(now))
 		}
@@ -81,6 +90,8 @@ func (in *Inspector) Versions(ctx context.Context, ask admin.VersionAsk) (admin.
 		for _, v := range earlier[:min(len(earlier), admin.VersionsMax)] {
 			doc.Versions = append(doc.Versions, describeVersion(v))
 		}
+		c := catalog{v: h.View, who: caller{h.Who}}
+		doc.LeftOut, err = c.exclusions(string(doc.Path))
 		return err
 	})
 	return doc, err
@@ -98,7 +109,7 @@ func (in *Inspector) ReadVersion(ctx context.Context, ask admin.VersionAsk) (par
 		return part, err
 	}
 	var v versions.Version
-	err = in.inHistory(ctx, func(h *versions.History) (err error) {
+	err = in.inHistory(ctx, ask, func(h *versions.History) (err error) {
 		v, err = h.Find(ctx, cleanPath(ask.Path), ask.ID)
 		return err
 	})
@@ -150,7 +161,7 @@ func (in *Inspector) planRestore(ctx context.Context, ask admin.VersionAsk) (pla
 	if ask.To != "" {
 		what.To = cleanPath(ask.To)
 	}
-	err = in.inFlushedHistory(ctx, func(h *versions.History) (err error) {
+	err = in.inFlushedHistory(ctx, ask, func(h *versions.History) (err error) {
 		plan, err = h.Plan(ctx, what)
 		return err
 	})
