@@ -141,6 +141,15 @@ func (u undoing) overwrites() {
 	u.restore(0, "sub/g", "--at", second)
 	u.restore(0, "secret", "--id", u.versions("secret")[1].ID)
 	u.shows("cat sub/g secret; stat -c %a sub/g secret", "2 1 644 600")
+
+	began := time.Now()
+	u.do("mkdir fast; for i in 1 2 3 4; do echo $i > fast/f; touch -d 2001-01-01 fast/f; done") // in one log entry
+	list = u.versions("fast/f")
+	if len(list) != 3 || list[0].Saved.Before(began) {
+		u.t.Fatalf("%+v", list)
+	}
+	u.restore(0, "fast/f", "--id", list[0].ID)
+	u.shows("cat fast/f", "3")
 }
 
 func (u undoing) excluded() {
@@ -192,7 +201,7 @@ func (u undoing) blocks() {
 	u.must(err)
 	u.do("save f small; mkdir single")
 	id := u.versions("f")[0].ID
-	r, _, err := admin.OpenVersion(u.t.Context(), p.Admin, admin.Path(inDrive), id)
+	r, _, err := admin.OpenVersion(u.t.Context(), p.Admin, admin.VersionAsk{Path: admin.Path(inDrive), ID: id})
 	u.must(err)
 	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, data) {
 		u.t.Errorf("read %d bytes: %v", len(got), err)

@@ -137,8 +137,8 @@ func (c *Client) RestoreVersions(ctx context.Context, ask VersionAsk) (r Version
 }
 
 // OpenVersion returns a reader of a version. It is not safe for concurrent use, and need not be closed.
-func OpenVersion(ctx context.Context, from Versioner, path Path, id string) (*io.SectionReader, FileVersion, error) {
-	r := &versionReader{ctx: ctx, from: from, ask: VersionAsk{Path: path, ID: id}}
+func OpenVersion(ctx context.Context, from Versioner, ask VersionAsk) (*io.SectionReader, FileVersion, error) {
+	r := &versionReader{ctx: ctx, from: from, ask: ask}
 	part, err := from.ReadVersion(ctx, r.ask)
 	return io.NewSectionReader(r, 0, part.Size), part.FileVersion, err
 }

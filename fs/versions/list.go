@@ -41,7 +41,7 @@ func (h *History) List(ctx context.Context, at string) (now Version, earlier []V
 			continue
 		}
 		i, known := bySave[saveOf(v)]
-		if !known {
+		if !known || v.Snapshot == nil {
 			sum, err := h.blocksOf(v)
 			if err != nil {
 				return now, nil, err
@@ -49,7 +49,10 @@ func (h *History) List(ctx context.Context, at string) (now Version, earlier []V
 			if i, known = byBlocks[sum]; !known {
 				i, list = len(list), append(list, v)
 			}
-			bySave[saveOf(v)], byBlocks[sum] = i, i
+			byBlocks[sum] = i
+		}
+		if _, newer := bySave[saveOf(v)]; !newer {
+			bySave[saveOf(v)] = i
 		}
 		list[i].Snapshot = cmp.Or(list[i].Snapshot, v.Snapshot)
 	}
@@ -132,15 +135,15 @@ func (h *History) find(ctx context.Context, at, id string) (p place, v Version, 
 	return p, v, fault.Advise(fault.New("versions", fault.NotExist, "%q has no version %q", at, id), next)
 }
 
-// save identifies the last write to a file, also in the file's copies in snapshots and in the trash.
+// save identifies the last write to a file, also in the file's copies in snapshots and in the trash. It tells only
+// which contents a snapshot has: one log entry may have several saves, and a snapshot sees the last of them.
 type save struct {
 	born    meta.Time
 	written uint64
 	size    int64
-	mtime   meta.Time // one log entry may have several saves
 }
 
-func saveOf(v Version) save { return save{v.Btime, v.DataGen, v.Size, v.Mtime} }
+func saveOf(v Version) save { return save{v.Btime, v.DataGen, v.Size} }
 
 // blocks is the hash of a file's map. Clones have the same one until their blocks are rewritten.
 type blocks [sha256.Size]byte
@@ -174,7 +177,7 @@ func (h *History) same(a, b Version) (bool, error) {
 		return false, nil
 	case a.Type != meta.File:
 		return a.Target == b.Target, nil
-	case saveOf(a) == saveOf(b):
+	case a.Ino == b.Ino, saveOf(a) == saveOf(b) && (a.Snapshot != nil || b.Snapshot != nil):
 		return true, nil
 	}
 	first, err := h.blocksOf(a)

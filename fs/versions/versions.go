@@ -13,6 +13,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"dfs/fs/acl"
 	"dfs/fs/meta"
@@ -61,6 +62,20 @@ func (v Version) ID() string {
 		return snapshot.ID(v.Snapshot.Snapshot)
 	}
 	return ""
+}
+
+// Saved returns when the contents were written. That is the mtime, unless a program such as cp -p has set one that lies
+// outside the file's life.
+func (v Version) Saved() meta.Time {
+	const slack = meta.Time(2 * time.Second) // clients send rounded times
+	overwritten := v.Entry != nil && v.Entry.Origin.Kind == meta.Overwritten
+	switch {
+	case v.writtenBetween(v.Btime-slack, v.Ctime+slack):
+		return v.Mtime
+	case overwritten || v.TruncGen > 0:
+		return v.Ctime
+	}
+	return v.Btime
 }
 
 // place is all that is known of one path. An inode with the number 0 is absent.
