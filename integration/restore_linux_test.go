@@ -2,333 +2,177 @@ package integration
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
-	"io"
-	"maps"
+	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
-	"dfs/cluster/admin"
 	"dfs/integration/harness"
 )
 
-// undoing is a folder of one test. Its saves happen on peer 2, and its restores on peer 1.
-type undoing struct {
-	bin
-	dir string
+// restoring has shell functions for scripts that remove and restore the directory d. They call each other without a
+// pause.
+const restoring = `ctl=$0
+export GIT_CONFIG_GLOBAL=/dev/null GIT_AUTHOR_NAME=a GIT_COMMITTER_NAME=a EMAIL=a@example.org
+is() { [ "$1" = "$2" ] || { echo "$1" > got; echo "$2" | diff - got; exit 1; }; }
+says() { # the exit code, a part of the output, and the arguments of dfsctl
+	want=$1 part=$2 code=0; shift 2; out=$("$ctl" "$@" 2>&1) || code=$?
+	case $code:$out in $want:*"$part"*) ;; *) is "$*: $code: $out" "$want: $part";; esac
 }
+state() { (cd "${1:-d}"; find . -printf '%p %y %m\n' -type f -exec cksum {} + | sort); }
+fill() { mkdir -p d/s/t d/u; for f in a b old s/c s/old s/t/e u/f; do seq 500 > d/$f; done; }
+rows() { sqlite3 d/db "pragma journal_mode=$1; create table t(x); insert into t values(1)"
+	sqlite3 d/db 'insert into t values(2)'; }
+count() { sqlite3 d/db 'select count(*) from t'; }
+repo() { git -C d init -q --template=; git -C d add .; git -C d commit -qm 1; git -C d status; }
+undone() { was=$(state); eval "$1"; says 0 "$2" trash restore d; is "$(state)" "$was"; }
+`
 
-func (u undoing) path(name string) string { return u.Peer(1).Path(u.dir, name) }
-
-// do runs a script in which "save NAME TEXT" replaces a file by a rename. It returns the time of its end.
-func (u undoing) do(script string) string {
-	u.t.Helper()
-	harness.Shell(u.t, u.Peer(2).Path(u.dir), `save() { echo "$2" > "$1.new"; mv "$1.new" "$1"; }; `+script)
-	return time.Now().Format(time.RFC3339Nano)
-}
-
-// shows checks the words that a script prints on each peer.
-func (u undoing) shows(script, want string) {
-	u.t.Helper()
-	for _, p := range u.Peers() {
-		if got := strings.Join(strings.Fields(harness.Shell(u.t, p.Path(u.dir), script)), " "); got != want {
-			u.t.Fatalf("%s on %s: %q, want %q", script, p.Name(), got, want)
-		}
-	}
-}
-
-func (u undoing) versions(name string) []admin.FileVersion {
-	var doc admin.FileVersions
-	u.Peer(1).CtlJSON(&doc, "versions", u.path(name))
-	return doc.Versions
-}
-
-func (u undoing) restore(code int, name string, args ...string) (doc admin.VersionsRestored) {
-	u.t.Helper()
-	if got := u.Peer(1).CtlJSON(&doc, append([]string{"restore", u.path(name), "--yes"}, args...)...); got != code {
-		u.t.Fatalf("exit code %d, want %d: %+v", got, code, doc)
-	}
-	return doc
-}
-
-func TestRestoreUndoesSaves(t *testing.T) {
-	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{})
-	must(t, os.Mkdir(c.Peer(2).Path("new"), 0o755))
-	u := undoing{bin{c, t}, "new"}
-	u.overwrites()
-	u.excluded()
-	undoSaves(t, c)
-}
-
-func TestRestoreBesideAnOlderPeer(t *testing.T) {
-	harness.Together(t)
-	harness.NeedFUSE(t)
-	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.6.0" })
-	c := harness.Start(t, 2, harness.Options{From: harness.Releases[i].Programs(t)})
-	c.Peer(1).Terminate()
-	c.Peer(1).From = ""
-	c.Peer(1).Restart()
-	c.WaitHealthy()
-	undoSaves(t, c)
-}
-
-func undoSaves(t *testing.T, c *harness.Cluster) {
-	for _, part := range []struct {
-		name string
-		run  func(undoing)
-	}{
-		{"file", undoing.file}, {"backups", undoing.backups}, {"folder", undoing.folder}, {"blocks", undoing.blocks},
-		{"snapshots", undoing.snapshots}, {"skips", undoing.skips}, {"aside", undoing.aside},
-		{"rights", undoing.rights}, {"shared", undoing.sharedFolder}, {"silent", undoing.silentPeer},
-	} {
-		t.Run(part.name, func(t *testing.T) {
-			must(t, os.Mkdir(c.Peer(2).Path(part.name), 0o755))
-			part.run(undoing{bin{c, t}, part.name})
+// runRestores runs scripts, each in a new directory. They come after their names.
+func runRestores(t *testing.T, p *harness.Peer, scripts ...string) {
+	for i := 0; i < len(scripts); i += 2 {
+		t.Run(scripts[i], func(t *testing.T) {
+			must(t, os.Mkdir(p.Path(scripts[i]), 0o755))
+			harness.Shell(t, p.Path(scripts[i]), `eval "$1"; `+scripts[i+1], harness.Program("dfsctl"), restoring)
 		})
 	}
 }
 
-func (u undoing) file() {
-	unborn := u.do("true")
-	third := u.do("save f 1; save f 2; save f 3; touch -d 2099-01-01 f")
-	takeSnapshot(u.t, u.Peer(1), u.dir, "s")
-	u.do("save f 4; touch -d 2001-01-01 f; save f 5; save other 1")
-	list := u.versions("f")
-	if len(list) != 4 || list[1].Snapshot != "s" || !list[2].Saved.Before(list[2].Replaced) {
-		u.t.Fatalf("%+v", list)
+func TestTrashRestoresAStateThatExisted(t *testing.T) {
+	harness.Together(t)
+	for _, program := range []string{"sqlite3", "git", "python3"} {
+		harness.Need(t, program, program)
 	}
-	u.must(syscall.Setxattr(u.path("f"), "user.tag", []byte("red"), 0))
-	u.ctl(1, 0, "would restore", "restore", u.path("f"), "--at", third, "--dry-run")
-	u.shows("cat f", "5")
-	done := u.restore(0, "f", "--at", third)
-	u.shows("cat f; ls -A", "3 f other")
-	_, err := syscall.Getxattr(u.path("f"), "user.tag", nil)
-	u.must(err)
-	if after := u.versions("f"); len(after) != 4 || after[0].Expires.Sub(after[0].Replaced) != 7*24*time.Hour {
-		u.t.Errorf("%+v", after)
-	}
-	u.ctl(1, 0, "nothing to restore", "restore", u.path("f"), "--at", third)
-	u.ctl(1, 0, "to undo", "restore", u.path("f"), "--at", done.Began.Format(time.RFC3339Nano))
-	u.restore(0, "f", "--id", list[3].ID, "--to", u.path("first"))
-	u.shows("cat f first", "5 1")
-	u.ctl(1, 7, "new path", "restore", u.path("f"), "--id", list[3].ID, "--to", u.path("other"))
-	u.ctl(1, 3, "no version", "restore", u.path("other"), "--id", list[3].ID)
-	u.ctl(1, 3, "did not exist", "restore", u.path("f"), "--at", unborn)
-	u.ctl(1, 3, "did not exist", "restore", "--at", "2", "days", "ago", u.path("f"))
-	u.ctl(1, 2, "is no time", "restore", u.path("f"), "--at", "soon")
-	u.ctl(1, 2, "either", "restore", u.path("f"))
-	u.ctl(1, 3, "neither", "versions", u.path("typo"))
+	c := harness.Start(t, 2, harness.Options{})
+	runRestores(t, c.Peer(2),
+		"journal", `mkdir d; rows delete; rm -r d; says 0 '' trash restore d; is "$(ls d) $(count)" 'db 2'`,
+		"wal", `mkdir d; rows wal; rm -r d; says 0 '' trash restore d; is "$(ls d) $(count)" 'db 2'`,
+		"open wal", `mkdir d; rows wal; sqlite3 d/db 'insert into t values(3)' '.system rm -r d; kill -9 $PPID' || :
+			says 0 '' trash restore d; is $(count) 3`,
+		"one process", `mkdir d; rows delete; python3 -c "import sqlite3, shutil
+c = sqlite3.connect('d/db'); c.execute('insert into t values(3)'); c.commit(); open('d/f', 'w').write('x' * 999)
+shutil.rmtree('d')"; says 0 '' trash restore d; is "$(count) $(wc -c < d/f)" '3 999'`,
+		"git", `fill; repo; git -C d branch x; git -C d gc -q; git -C d branch -d x; git -C d rm -q old
+			undone 'rm -rf d'; git -C d commit -qm 2; rm -rf d; says 0 '' trash restore d; git -C d fsck`,
+		"note", `fill; repo; rm d/old; rows delete; undone 'rm d/a'
+			rm d/b; sqlite3 d/db 'insert into t values(3)'; git -C d status; git -C d commit -qam 2
+			says 0 ': 1 file and 0' trash restore d; test -s d/b; is $(count) 3`,
+		"only journals", `mkdir d; rows delete; says 3 --all trash restore d; is $(count) 2`,
+		"wrong ID", `fill; rm d/a; says 3 'the ID "zz"' trash restore d/a --id zz`,
+		"unflushed", `mkdir d; seq 9999 > d/f; rm -r d; says 0 '' trash restore d; seq 9999 | cmp - d/f`,
+		"earlier", `fill; rm d/s/old; rm d/old; undone 'rm -r d' '2 names'; says 0 '2 files' trash restore d --all`,
+		"within", `fill; rows delete; was=$(state); rm d/old; rm -r d; says 0 '' trash restore d --within 1h
+			is "$(state)" "$was"`,
+		"find", `fill; rm d/old; undone 'find d -type f -exec rm {} \;'
+			undone 'find d -depth -exec rm -r {} \;'
+			undone 'find d -type f -exec sh -c "rm \$0; :" {} \; ; rm -r d'
+			undone 'find d -depth -type f -exec rm {} \; -o -exec rmdir {} \;'`,
+		"xargs", `fill; rm d/old; undone 'find d -type f | xargs -n 1 -P 3 rm; find d -depth | xargs -n 1 rmdir'`,
+		"loop", `fill; rm d/old; undone 'for f in d/*; do rm -r $f; done; rmdir d'`,
+		"dropped", `fill; rm d/old; rm -r d; for f in old a s; do says 0 '' trash empty d/$f --yes; done
+			says 6 'dropped 6 names' trash restore d; test -s d/b`,
+		"expired", `fill; says 0 '' layout set d/s trash=1s; rm -r d
+			for i in $(seq 600); do "$ctl" trash list d --all | grep -q d/s/ || break; sleep 0.1; done
+			says 0 '' trash restore d/u; says 6 '"missing":4' trash restore d --json`,
+	)
+	t.Run("webdav", func(t *testing.T) { restoreAfterWebDAV(bin{c, t}) })
+	t.Run("samba", func(t *testing.T) { restoreAfterSamba(bin{c, t}) })
+	t.Run("crash before the flush", func(t *testing.T) {
+		p := c.Peer(2)
+		harness.Shell(t, p.Mount, "mkdir -p crash/d; seq 9999 > crash/d/f; rm -r crash/d")
+		p.Kill()
+		p.Restart()
+		eventually(t, "the replay of the removal", func() error {
+			if out, code := p.Ctl("trash", "restore", p.Path("crash", "d")); code != 0 {
+				return errors.New(out)
+			}
+			return nil
+		})
+		harness.Shell(t, c.Peer(1).Mount, "seq 9999 | cmp - crash/d/f")
+	})
 }
 
-func (u undoing) overwrites() {
-	second := u.do("mkdir sub; echo 3 > old; touch -d 2001-01-01 old; echo 1 > f; echo 2 > f; echo 1 > secret")
-	u.do("cp -p old f; echo 4 > f; mv f sub/g; echo 2 > secret; chmod 600 secret; rm secret")
-	list := u.versions("sub/g")
-	if len(list) != 3 {
-		u.t.Fatalf("%+v", list)
-	}
-	confined := admin.VersionAsk{Path: "/new/sub/g", Within: "/new/sub", ID: list[0].ID}
-	if _, err := u.Peer(1).Admin.ReadVersion(u.t.Context(), confined); err == nil {
-		u.t.Error("a version from outside of the folder was read")
-	}
-	u.restore(0, "sub/g", "--at", second)
-	u.restore(0, "secret", "--id", u.versions("secret")[1].ID)
-	u.shows("cat sub/g secret; stat -c %a sub/g secret", "2 1 644 600")
-
-	began := time.Now()
-	u.do("mkdir fast; for i in 1 2 3 4; do echo $i > fast/f; touch -d 2001-01-01 fast/f; done") // in one log entry
-	list = u.versions("fast/f")
-	if len(list) != 3 || list[0].Saved.Before(began) {
-		u.t.Fatalf("%+v", list)
-	}
-	u.restore(0, "fast/f", "--id", list[0].ID)
-	u.shows("cat fast/f", "3")
-}
-
-func (u undoing) excluded() {
-	before := u.do("mkdir camera; echo 1 > camera/clip; echo 1 > note")
-	u.ctl(1, 0, "", "snapshot", "exclude", u.path("camera"))
-	u.do("rm camera/clip; echo 2 > note")
-	u.ctl(1, 0, "keeps no history: "+u.path("camera"), "restore", u.path(""), "--at", before, "--yes")
-	u.shows("cat note; ls camera", "1")
-	u.ctl(1, 0, "left out", "versions", u.path("camera/clip"))
-	u.restore(0, "camera", "--at", before)
-	u.shows("ls camera", "clip")
-}
-
-// An editor removes its backup at once, or only in the next save.
-func (u undoing) backups() {
-	const edit = `edit() { mv a a~; echo $1 > a; rm a~; rm -f b~; mv b b~; echo $1 > b; }; `
-	second := u.do(edit + "echo 1 > a; echo 1 > b; edit 2")
-	u.do(edit + "edit 3; edit 4")
-	u.restore(0, "a", "--at", second)
-	u.restore(0, "b", "--at", second)
-	u.shows("cat a b", "2 2")
-}
-
-func (u undoing) folder() {
-	before := u.do(`mkdir -p sub gone/deep; chmod 750 gone; echo kept > same; echo old > gone/deep/f
-		for i in $(seq 200); do echo old $i > sub/$i; done`)
-	u.do("sed -i s/old/new/ sub/*; rm -r gone; save later 1; save later 2")
-	u.ctl(1, 4, "would restore 201 files", "restore", u.path(""), "--at", before)
-	u.shows("cat sub/* | grep -c new", "200")
-	u.restore(0, "", "--at", before, "--to", u.path("../copy"))
-	done := u.restore(0, "", "--at", before)
-	if done.Restored != 201 || done.Unchanged != 1 || done.Newer != 1 {
-		u.t.Errorf("%+v", done)
-	}
-	u.shows("diff -r -x later . ../copy; cat sub/* | grep -c old; cat sub/7 later gone/deep/f", "200 old 7 2 old")
-	u.shows("stat -c %a gone gone/deep/f", "750 644")
-	undo := admin.VersionAsk{Path: done.Path, At: done.Began, Plan: done.Plan}
-	if _, err := u.Peer(1).Admin.RestoreVersions(u.t.Context(), undo); err == nil {
-		u.t.Error("a plan that nobody has seen was carried out")
-	}
-	u.restore(0, "", "--at", done.Began.Format(time.RFC3339Nano))
-	u.shows("cat sub/* | grep -c new", "200")
-}
-
-func (u undoing) blocks() {
-	data, p, inDrive := content(1, 5*mib+77), u.Peer(1), "/"+u.dir+"/f"
-	u.save(u.path("f"), data)
-	was, err := p.Admin.Where(u.t.Context(), inDrive)
-	u.must(err)
-	u.do("save f small; mkdir single")
-	id := u.versions("f")[0].ID
-	r, _, err := admin.OpenVersion(u.t.Context(), p.Admin, admin.VersionAsk{Path: admin.Path(inDrive), ID: id})
-	u.must(err)
-	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, data) {
-		u.t.Errorf("read %d bytes: %v", len(got), err)
-	}
-	u.restore(0, "f", "--id", id)
-	if now, err := p.Admin.Where(u.t.Context(), inDrive); err != nil || now.Extents[0].ID != was.Extents[0].ID {
-		u.t.Errorf("it is no clone: %+v, %v", now, err)
-	}
-	u.ctl(1, 0, "already", "restore", u.path("f"), "--id", id)
-	u.ctl(1, 0, "", "layout", "set", u.path("single"), "copies=1")
-	u.restore(0, "f", "--id", id, "--to", u.path("single"))
-	u.ctl(1, 0, "", "trash", "empty", u.path(""), "--yes")
-	u.has(u.Peer(2).Path(inDrive), data)
-	u.has(u.path("single/f"), data)
-	u.ctl(1, 0, "", "fsck")
-}
-
-func (u undoing) snapshots() {
-	u.do("mkdir d; for f in log late mode d/f moved; do echo 1 > $f; done")
-	takeSnapshot(u.t, u.Peer(1), u.dir, "early")
-	then := u.do("echo 2 >> late; echo 2 >> mode; mv moved elsewhere; mv d e")
-	u.do("echo 3 >> log; touch -d 2001-01-01 log; chmod 600 mode")
-	takeSnapshot(u.t, u.Peer(1), u.dir, "late")
-	u.do("echo 4 >> late")
-	u.skipped(u.restore(6, "", "--at", then), map[string]string{"mode": "no-version"})
-	u.shows("cat log late mode; ls", "1 1 2 1 2 e elsewhere late log mode")
-}
-
-func (u undoing) skipped(doc admin.VersionsRestored, want map[string]string) {
-	u.t.Helper()
-	got := map[string]string{}
-	for _, s := range doc.Skips {
-		got[filepath.Base(string(s.Path))] = s.Cause
-	}
-	if !maps.Equal(got, want) {
-		u.t.Errorf("skipped %v, want %v", doc.Skips, want)
+// servedTreeComesBack restores the tree that a server has written and removed, on the other peer.
+func (b bin) servedTreeComesBack(dir string) {
+	b.t.Helper()
+	b.ctl(2, 0, "3 files", "trash", "restore", b.Peer(2).Path(dir, "d"))
+	for _, name := range []string{"a", "b", "s/c"} {
+		b.has(b.Peer(2).Path(dir, "d", name), content(1, 5000))
 	}
 }
 
-func (u undoing) skips() {
-	const files = "open linked .git/index pg/conf travel travel-journal"
-	before := u.do(`mkdir .git pg; touch pg/PG_VERSION; printf 'SQLite format 3\0' > places; truncate -s 4096 places
-		for f in log ` + files + `; do save $f 1; done`)
-	u.do("for f in places " + files + "; do save $f 2; done; ln linked ../link; echo 2 >> log; touch places-journal")
-	f, err := os.OpenFile(u.Peer(2).Path(u.dir, "open"), os.O_WRONLY, 0)
-	u.must(err)
-	defer f.Close()
-	u.skipped(u.restore(6, "", "--at", before), map[string]string{"open": "open", "linked": "hard-links",
-		".git": "git", "pg": "database", "places": "database", "log": "no-version"})
-	u.ctl(1, 4, "--to", "restore", u.path("places"), "--at", before)
-	u.restore(0, "places", "--at", before, "--to", u.path("old"))
-	u.shows("cat places "+files+"; head -c 6 old", "2 2 2 2 2 1 1 SQLite")
-}
-
-func (u undoing) aside() {
-	first := u.do("save f 1; echo mine > f.before-restore; head -c 600000 /dev/urandom > large")
-	u.do("save f 2; head -c 600001 /dev/urandom > new; mv new large")
-	u.ctl(1, 0, "", "trash", "keep", u.path(""), "off")
-	u.ctl(1, 0, "f.before-restore-2", "restore", u.path("f"), "--at", first)
-	u.shows("cat f f.*", "1 mine 2")
-	u.ctl(1, 0, "", "quota", "set", u.path(""), "bytes=1M")
-	u.skipped(u.restore(6, "large", "--at", first), map[string]string{"large": "room"})
-	u.shows("stat -c %s large; ls -A | wc -l", "600001 4")
-}
-
-func (u undoing) rights() {
-	if os.Geteuid() != 0 {
-		u.t.Skip("needs root")
-	}
-	p := u.Peer(1)
-	program := filepath.Join(filepath.Dir(p.Mount), "dfsctl") // the user cannot reach the harness's
-	harness.Shell(u.t, p.Mount, `cp "$0" "$1"; chmod 755 ../../..`, harness.Program("dfsctl"), program)
-	before := u.do(`chmod 777 .; mkdir -m 700 shut; for f in mine roots common opened closed shut/f; do save $f 1; done
-		chown 65534:65534 mine; chmod 666 common; chmod 600 opened`)
-	u.do("sed -i s/1/2/ mine roots common opened closed shut/f; chmod 644 opened; chmod 600 closed; chmod 640 mine")
-	for _, try := range []struct {
-		args string
-		code int
-		want string
-	}{
-		{"versions mine", 0, "1 earlier version"},
-		{"versions opened", 0, "no earlier"},
-		{"versions closed", 0, "no earlier"},
-		{"versions shut/f", 4, ""},
-		{"restore closed --to x --id " + u.versions("closed")[0].ID, 4, ""},
-		{"restore opened --to x --at " + before, 4, ""},
-		{"restore mine --to ../file/x --at " + before, 4, ""},
-		{"restore roots --to copy --at " + before, 0, ""},
-		{"restore . --yes --at " + before, 6, "roots: its owner would change"},
-	} {
-		cmd := exec.Command(program, strings.Fields(try.args)...)
-		cmd.Dir, cmd.Env = u.path(""), []string{"HOME=/nonexistent"}
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
-		out, _ := cmd.CombinedOutput()
-		if code := cmd.ProcessState.ExitCode(); code != try.code || !strings.Contains(string(out), try.want) {
-			u.t.Errorf("%s: exit code %d:\n%s", try.args, code, out)
+func restoreAfterWebDAV(b bin) {
+	b.must(os.MkdirAll(b.Peer(1).Path("dav", "d", "s"), 0o755))
+	s := startWebDAV(b.t, b.Peer(1).Path("dav"), b.t.TempDir())
+	send := func(method, names string, body []byte) {
+		for name := range strings.FieldsSeq(names) {
+			if status, _, text := s.send(method, name, bytes.NewReader(body)); status/100 != 2 {
+				b.t.Fatalf("%s %s: %d %s", method, name, status, text)
+			}
 		}
 	}
-	u.shows("cat mine common copy roots opened closed shut/f; stat -c %u:%a mine common copy",
-		fmt.Sprintf("1 1 1 2 2 2 2 %d:640 0:666 %[1]d:644", nobody))
-	u.restore(0, "shut/f", "--at", before, "--to", u.path("out"))
-	u.restore(0, "closed", "--at", before, "--to", u.path("beside"))
-	u.restore(0, "", "--at", before)
-	u.shows("cat opened closed; stat -c %a opened closed out beside shut/f", "1 1 600 600 600 600 644")
-}
-
-func (u undoing) sharedFolder() {
-	if os.Geteuid() != 0 {
-		u.t.Skip("needs root")
+	send(http.MethodPut, "d/a d/b d/s/c d/s/old", content(1, 5000))
+	for _, names := range []string{"d/s/old d", "d/a d/b d/s/c d/s d", "d/a d/s d/b"} {
+		send(http.MethodDelete, names, nil)
+		b.servedTreeComesBack("dav")
 	}
-	u.do("mkdir all")
-	u.ctl(1, 0, "", "shared", "add", u.path("all"), "--group", fmt.Sprint(nobody))
-	before := u.do("umask 077; save private 1; save all/f 1; chown 77 all/f")
-	u.do("umask 077; save private 2; save all/f 2; chown 78 all/f")
-	u.restore(0, "all", "--at", before)
-	u.skipped(u.restore(6, "private", "--at", before, "--to", u.path("all")), map[string]string{"private": "readers"})
-	u.shows("cat all/*; stat -c %u:%a all/f", "1 78:660")
 }
 
-func (u undoing) silentPeer() {
-	first := u.do("save f 1")
-	u.do("save f 2")
-	u.shows("cat f", "2")
-	u.Peer(2).Freeze()
-	doc := func() admin.VersionsRestored {
-		defer u.Peer(2).Thaw()
-		return u.restore(6, "f", "--at", first)
-	}()
-	u.skipped(doc, map[string]string{"f": "maybe-open"})
+func restoreAfterSamba(b bin) {
+	if os.Geteuid() != 0 {
+		b.t.Skip("smbd needs root")
+	}
+	share, dir := b.Peer(1).Path("smb"), b.t.TempDir()
+	b.must(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(b.Peer(1).Path("../../.."), 0o755), os.Mkdir(share, 0o755),
+		os.Chown(share, nobody, nobody), os.WriteFile(filepath.Join(dir, "f"), content(1, 5000), 0o644))
+	smb := startSamba(b.t, dir, fmt.Sprintf("[s]\npath = %s\nread only = no\n", share))
+	for _, commands := range []string{
+		`mkdir d; mkdir d\s; put f d\old; del d\old; put f d\a; put f d\b; put f d\s\c; deltree d`,
+		`put f d\a; del d\a; del d\b; del d\s\c; rmdir d\s; rmdir d`,
+		`put f d\b; del d\a; del d\b; del d\s\c`,
+	} {
+		if out, err := smb("s", commands); err != nil || strings.Contains(out, "NT_STATUS") {
+			b.t.Fatalf("%s: %v\n%s", commands, err, out)
+		}
+		b.servedTreeComesBack("smb")
+	}
+}
+
+func TestSnapshotRestoreKeepsSettingsAndFitsQuotas(t *testing.T) {
+	harness.Together(t)
+	const tight = `fill; for i in 1 2 3 4 5 6; do head -c 1M /dev/urandom > d/s/t/$i; done; ln d/s/t/1 d/s/z
+		limit() { says 0 '' quota set $1 $2; says 0 '' snapshot create d s; was=$(state); }; `
+	const killed = `mkdir d; put() { for i in 1 2 3 4; do head -c 1M /dev/urandom > d/$i; done; }
+		put; was=$(state); says 0 '' snapshot create d s; cp -r d stage; put; now=$(cat d/? | cksum)
+		mkdir d/before-restore-ktef; mv d/1 d/before-*; mv stage d/.dfs-restore-ABCDEFGH; `
+	runRestores(t, harness.Start(t, 1, harness.Options{}).Peer(1),
+		"settings", `fill; mkdir -p d/v d/s/t/deep; echo 1 > d/s/t/deep/f; says 0 '' quota set d/s/t bytes=10M
+			says 0 '' snapshot schedule d/u daily=3; says 0 '' layout set d/v trash=30d
+			says 0 '' snapshot create d s; was=$(state); echo 2 | tee d/a d/s/t/deep/f d/u/new; rm d/s/c; now=$(state)
+			says 0 '' snapshot restore d s; is "$(state)" "$was"; is "$(state d.before-restore)" "$now"
+			says 0 d/s/t quota get d/s/t --json; says 0 daily=3 snapshot list d/u; says 0 trash=30d layout get d/v`,
+		"unchanged files stay", tight+`limit ./d bytes=10M; rm d/s/z d/b; echo new > d/u/new
+			touch -r d/s/c time; printf X | dd of=d/s/c conv=notrunc; touch -r time d/s/c
+			says 0 'stayed in place' snapshot restore d s; test d/s/z -ef d/s/t/1
+			is "$(cd d/before-*; find . -type f | sort | xargs head -qc 1)" Xn; rm -r d/before-*; is "$(state)" "$was"`,
+		"inner quota", tight+`limit d/s bytes=10M; echo 2 > d/s/t/2; says 0 '' snapshot restore d s
+			is "$(state)" "$was"; is $(cat d.before-restore/s/t/2) 2; says 0 d/s quota get d/s --json`,
+		"links stay in their quota", tight+`limit d/s bytes=20M; echo 2 > d/s/z
+			says 0 'could not leave' snapshot restore d s; is $(cat d/s/before-*/t/1) 2`,
+		"limit on files", tight+`limit ./d files=20; echo 2 > d/a; says 0 '' snapshot restore d s
+			rm -r d/before-*; is "$(state)" "$was"`,
+		"after a kill", killed+`says 0 '' quota set ./d bytes=10M; says 4 d/before-restore-ktef snapshot restore d s
+			eval "rm -rf ${out##*rm -rf}"; says 0 '' snapshot restore d s
+			is "$(cat d/before-*/before-*/1 d/before-*/? | cksum)" "$now"; rm -r d/before-*; is "$(state)" "$was"`,
+		"after a kill with room", killed+`says 0 d/.dfs-restore-ABCDEFGH snapshot restore d s
+			is "$(cat d/before-*/1 d.before-restore/? | cksum)" "$now"`,
+		"leftover further down", killed+`mkdir d/z; mv d/.dfs-* d/z; says 0 '' quota set ./d bytes=10M
+			says 4 d/z/.dfs-restore-ABCDEFGH snapshot restore d s`,
+		"no room", tight+`limit ./d bytes=10M; for f in d/a d/s/t/?; do echo more >> $f; done
+			now=$(state; stat -c %y d d/s/t); says 4 --to snapshot restore d s; is "$(state; stat -c %y d d/s/t)" "$now"
+			says 0 '' snapshot restore d s --to e; is "$(state e)" "$was"`,
+	)
 }
