@@ -72,8 +72,10 @@ func (v Version) Saved() meta.Time {
 	switch {
 	case v.writtenBetween(v.Btime-slack, v.Ctime+slack):
 		return v.Mtime
-	case overwritten || v.TruncGen > 0:
+	case overwritten || (v.TruncGen > 0 && v.Entry == nil):
 		return v.Ctime
+	case v.TruncGen > 0: // its ctime is that of its removal, and its birth that of an earlier save
+		return v.Mtime
 	}
 	return v.Btime
 }
