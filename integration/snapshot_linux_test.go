@@ -279,6 +279,9 @@ func snapshotOutlivesFaults(t *testing.T, c *harness.Cluster) {
 		}
 		return bytes
 	}
+	if out, code := p.Ctl("trash", "empty", p.Path("held", "f"), "--yes"); code != 0 { // a version has the bytes too
+		t.Fatal(out)
+	}
 	before := stored()
 	snapshotSays(t, p, 0, "deleted 2 snapshots", "delete", p.Path("held"), p.Path(string(s.At))+"/", "without")
 	if _, err := os.Stat(p.Path("held", ".snapshots")); !errors.Is(err, os.ErrNotExist) {

@@ -113,6 +113,10 @@ func (c *chooser) choose(ctx context.Context, n need) (_ choice, ok bool, err er
 	}
 	goals := append(n.ample, n.goal)
 	t, err := c.firstOf(ctx, goals, nil, onlyOverwritten) // a larger batch is not worth a removed file
+	if t != nil && n.metadata {
+		generous := func(o outcome) bool { return lackOfState(c.members, o.freed) <= -overwrittenSlack }
+		t, err = c.try(ctx, generous, nil, onlyOverwritten)
+	}
 	if err == nil && t == nil {
 		t, err = c.firstOf(ctx, goals, c.surplus, wholeTrash)
 	}
