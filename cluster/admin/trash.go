@@ -10,7 +10,7 @@ import (
 // Trasher is implemented by nodes that have a trash. Each method acts with the rights of the Caller, and returns
 // fault.Unsupported while the cluster has older peers.
 type Trasher interface {
-	// ListTrash returns the entries at Path and below it, the newest first. It uses Limit, Before and Shallow.
+	// ListTrash returns the entries at Path and below it, the newest first. It uses Limit, Before, Shallow and Brief.
 	ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error)
 	// RestoreTrash brings back the entry at Path with its tree. If Path is a directory that exists, it undoes the last
 	// removal below it. It uses ID, To, Within and All, and returns fault.NotExist, Exist or Permission.
@@ -26,6 +26,7 @@ type TrashAsk struct {
 	Limit   int    `json:"limit,omitempty"`   // most entries to list; 0 or more than TrashPage: TrashPage
 	Before  string `json:"before,omitempty"`  // list the entries that are older than the one with this id
 	Shallow bool   `json:"shallow,omitempty"` // list only the entries of the directory Path itself
+	Brief   bool   `json:"brief,omitempty"`   // leave out temporary files and older versions below Path
 
 	ID     string        `json:"id,omitempty"`        // of the entry to restore; "": the newest one with the path
 	To     Path          `json:"to,omitempty"`        // the new path, or a directory that takes it; "": the old path
@@ -49,6 +50,10 @@ type TrashList struct {
 	More    bool         `json:"more,omitempty"` // older entries follow
 
 	KeepLeast string `json:"keep_least,omitempty"` // the shortest rule of Path and of the directories below it
+
+	// The entries that a brief list has left out. They are no part of Total.
+	Temporary int `json:"hidden_temporary,omitempty"`
+	Older     int `json:"hidden_versions,omitempty"`
 }
 
 // TrashEntry is a removed name.
@@ -61,6 +66,9 @@ type TrashEntry struct {
 	UID     uint32    `json:"uid"`
 	Removed time.Time `json:"removed"`
 	Expires time.Time `json:"expires"` // it goes earlier if space is short
+
+	Replaced bool `json:"replaced,omitempty"`        // it is an earlier version of a file
+	Older    int  `json:"hidden_versions,omitempty"` // of that file, in a brief list
 }
 
 // Restored is the output of `dfsctl trash restore`.
@@ -158,7 +166,12 @@ func trashAct(verb string, ask *TrashAsk) (a act, ok bool) {
 var _ Trasher = (*Client)(nil)
 
 func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (l TrashList, err error) {
-	return l, c.ask(ctx, "trash-list", question{Trash: &ask}, &l)
+	err = c.ask(ctx, "trash-list", question{Trash: &ask}, &l)
+	if ask.Brief && fault.KindOf(err) == fault.Invalid { // an older daemon refuses the field
+		ask.Brief = false
+		return c.ListTrash(ctx, ask)
+	}
+	return l, err
 }
 
 func (c *Client) RestoreTrash(ctx context.Context, ask TrashAsk) (r Restored, err error) {

@@ -89,19 +89,20 @@ func (x *ctl) trashList() *cobra.Command {
 		Use:   "list [DIR]",
 		Short: "what was removed, the newest first",
 		Long: `list shows the files and directories that were removed in DIR and below it (default: the whole drive),
-or were replaced by a rename. It shows only what you could list. A removed directory has one line for
-itself and all that was in it, unless it is DIR.`,
+or were replaced. It shows only what you could list. A removed directory has one line for itself and all that was in
+it, unless it is DIR. So have all earlier versions of one file. The temporary files of programs are only counted, unless
+they may be somebody's work.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	limit := c.Flags().Uint("limit", 0, "show only the newest N entries (0: all)")
 	shallow := c.Flags().Bool("shallow", false, "leave out what was removed in directories below DIR")
-	unfolded := c.Flags().Bool("all", false, "also list what was in removed directories, as --json does")
+	unfolded := c.Flags().Bool("all", false, "give each entry a line, also temporary files, as --json does")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, path, err := x.inTrash(c, args)
 		if err != nil {
 			return err
 		}
-		ask := admin.TrashAsk{Path: path, Limit: int(*limit), Shallow: *shallow}
+		ask := admin.TrashAsk{Path: path, Limit: int(*limit), Shallow: *shallow, Brief: !*unfolded && !cli.JSON(c)}
 		all, err := client.ListTrash(c.Context(), ask)
 		for err == nil && all.More && len(all.Entries) != int(*limit) {
 			var next admin.TrashList
@@ -162,6 +163,8 @@ func trashRows(l admin.TrashList, unfolded bool) (rows []*trashRow) {
 
 func trashListText(w io.Writer, l admin.TrashList, unfolded bool, shown func(string, []byte) string) {
 	switch dir := shown(l.Path, nil); {
+	case len(l.Entries) == 0 && l.Temporary > 0:
+		fmt.Fprintf(w, "the trash has only temporary files from %s\n", dir)
 	case len(l.Entries) == 0:
 		fmt.Fprintf(w, "the trash has nothing from %s\n", dir)
 	case l.More:
@@ -182,8 +185,17 @@ func trashListText(w io.Writer, l admin.TrashList, unfolded bool, shown func(str
 		} else if e.below > 0 {
 			size = fmt.Sprintf("%s in %s", cluster.Bytes(e.bytes), entryCount(e.below))
 		}
+		if e.Older > 0 {
+			size += fmt.Sprintf(", newest of %d", e.Older+1)
+		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.Removed.Local().Format(time.DateTime),
 			e.Expires.Local().Format("2006-01-02 15:04"), size, e.ID, shown(e.Path, e.Name))
+	}
+	if l.Temporary > 0 {
+		fmt.Fprintf(w, "hidden: %s; --all lists everything\n", cli.Count(l.Temporary, "temporary file"))
+	}
+	if l.Older > 0 {
+		fmt.Fprintf(w, "hidden: %s; dfsctl versions FILE lists those of a file\n", cli.Count(l.Older, "older version"))
 	}
 }
 
@@ -280,7 +292,7 @@ func restoredText(w io.Writer, r admin.Restored, shown func(string, []byte) stri
 		fmt.Fprintf(w, "not restored: %s: %s\n", shown(s.Path, s.Name), s.Cause)
 	}
 	if r.Skipped > examples {
-		fmt.Fprintf(w, "and %d more, which dfsctl trash list shows\n", r.Skipped-examples)
+		fmt.Fprintf(w, "and %d more, which dfsctl trash list --all shows\n", r.Skipped-examples)
 	}
 	if r.Earlier > 0 {
 		fmt.Fprintf(w, "left in the trash: %s removed earlier or as temporary files; --all restores such names too\n",

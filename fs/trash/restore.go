@@ -115,7 +115,8 @@ func (b *Bin) checkReadable(ctx context.Context, it Item) error {
 func (p *planner) planBelow(at string) error {
 	if p.Path = at; len(p.below) == 0 {
 		return fault.Advise(fault.New("restore", fault.NotExist,
-			"the trash has only temporary and replaced files from %q", at), "dfsctl trash list; --all restores them")
+			"the trash has only temporary and replaced files from %q", at),
+			"dfsctl trash list --all shows them; --all restores them")
 	}
 	for _, dir := range slices.Sorted(maps.Keys(p.below)) {
 		if !p.dirs[dir].live {

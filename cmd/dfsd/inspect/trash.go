@@ -67,38 +67,29 @@ func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin
 		return l, err
 	}
 	err = in.inBin(ctx, func(v *meta.Image, b *trash.Bin) error {
-		var newest []trash.Item
-		older := 0
-		err := b.Each(ctx, l.Path, func(it trash.Item) error {
-			if ask.Shallow && path.Dir(it.Path) != l.Path {
-				return nil
-			}
-			if l.Total++; ask.Before == "" || it.Key.Compare(before) < 0 {
-				older++
-				newest = append(newest[max(0, len(newest)+1-ask.Limit):], it)
-			}
-			return nil
-		})
+		found, err := b.List(ctx, trash.Query{Path: l.Path, Shallow: ask.Shallow, Before: before, Limit: ask.Limit,
+			Brief: ask.Brief})
 		if err != nil {
 			return err
 		}
+		l.Total, l.Temporary, l.Older, l.More = found.Total, found.Temporary, found.Older, found.More
 		if err := in.describeDirectory(ctx, v, &l); err != nil {
 			return err
 		}
 		counted, room := map[meta.Ino]bool{}, listBytes
-		for _, it := range slices.Backward(newest) {
+		for _, it := range found.Rows {
 			st, err := v.Stat(it.Ino)
 			if room -= len(it.Path); err != nil || room < 0 && len(l.Entries) > 0 {
 				l.More = true
 				return err
 			}
 			e := admin.TrashEntry{ID: trash.ID(it.Key), Path: it.Path, Type: typeText[it.Type], Size: st.Size,
-				UID: in.IDs.Users.Here(st.UID), Removed: timeOf(it.Time), Expires: timeOf(it.Expires())}
+				UID: in.IDs.Users.Here(st.UID), Removed: timeOf(it.Time), Expires: timeOf(it.Expires()),
+				Replaced: it.Replaced(), Older: it.Older}
 			if l.Entries = append(l.Entries, e); !counted[it.Ino] {
 				counted[it.Ino], l.Bytes = true, l.Bytes+trashBytes(st)
 			}
 		}
-		l.More = older > len(newest)
 		return nil
 	})
 	return l, err
@@ -111,7 +102,7 @@ const listBytes = 4 << 20
 // error, because it is probably misspelled.
 func (in *Inspector) describeDirectory(ctx context.Context, v *meta.Image, l *admin.TrashList) error {
 	dir, err := walk(searching{v, in.callerOf(ctx)}, l.Path, func(meta.Inode) bool { return true })
-	if err != nil && l.Total == 0 {
+	if err != nil && l.Total+l.Temporary == 0 {
 		return fault.Advise(err, "dfsctl trash list, which shows all that you may see")
 	}
 	if err != nil || dir.Type != meta.Dir {

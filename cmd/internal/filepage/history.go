@@ -77,17 +77,20 @@ type removal struct {
 	Size    int64     `json:"size"`
 	Removed time.Time `json:"removed"`
 	Expires time.Time `json:"expires"`
+
+	Versions int `json:"versions,omitempty"` // of a file, for which it stands; 0 if it was not replaced but removed
 }
 
 const mostRemoved = 2000 // entries of the trash that are read at once
 
 // trash sends the newest removals below a directory, and the rules of its trash. With ?rules it sends only those.
+// With ?brief it only counts temporary files and older versions.
 func (q *request) trash() error {
 	p, err := q.locate(true)
 	if err != nil {
 		return err
 	}
-	ask := admin.TrashAsk{Path: admin.Path(p.path), Limit: mostRemoved}
+	ask := admin.TrashAsk{Path: admin.Path(p.path), Limit: mostRemoved, Brief: q.r.URL.Query().Has("brief")}
 	if q.r.URL.Query().Has("rules") {
 		ask.Limit, ask.Shallow = 1, true
 	}
@@ -104,7 +107,7 @@ func (q *request) trash() error {
 		return err
 	}
 	return q.answer(map[string]any{"keep": l.Keep, "keep_least": l.KeepLeast, "more": l.More, "total": l.Total,
-		"entries": q.removals(p.path, l.Entries)})
+		"hidden_temporary": l.Temporary, "hidden_versions": l.Older, "entries": q.removals(p.path, l.Entries)})
 }
 
 // removals folds entries into their removed directories. The newest entry is first, so a directory precedes its names.
@@ -122,6 +125,9 @@ func (q *request) removals(dir string, entries []admin.TrashEntry) []*removal {
 		if top == nil {
 			top = &removal{ID: e.ID, Name: cli.Printable(name), Path: escaped(path.Join(q.name, name)),
 				Dir: e.Type == "directory", Removed: e.Removed, Expires: e.Expires}
+			if e.Replaced {
+				top.Versions = 1 + e.Older
+			}
 			tops = append(tops, top)
 		}
 		if e.Type == "directory" {

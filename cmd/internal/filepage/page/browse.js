@@ -3,7 +3,7 @@
 
 import { h, bytes, clock, count, moment, table } from './dom.js'
 import { makeFolder, move, remove, rename } from './changes.js'
-import { snapshots, trash, versions } from './earlier.js'
+import { snapshots, trash, trashRoute, versions } from './earlier.js'
 import { address, asked, get, host } from './host.js'
 import { icon, sign } from './parts.js'
 import { confined, last, link, parent, readable } from './paths.js'
@@ -80,7 +80,7 @@ function anew(delay) {
 async function askPanel() {
   const route = 'versions/' + (chosen || dir)
   if (route !== earlier.route) earlier.ask()
-  removed.ask(mode === 'earlier' && 'trash/' + dir)
+  removed.ask(mode === 'earlier' && trashRoute(dir))
   await one.ask(chosen && (mode === 'file' || !list?.entries.some(e => e.path === chosen)) && 'entry/' + chosen)
   const wanted = mode === 'earlier' || (mode === 'file' && host.history && shown()?.kind === 'file')
   if (route === 'versions/' + (chosen || dir)) earlier.ask(wanted && route)

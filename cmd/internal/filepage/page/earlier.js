@@ -3,7 +3,7 @@
 import { h, bytes, clock, count, moment, rows, table } from './dom.js'
 import { address, get, host } from './host.js'
 import { dialog, question, sign } from './parts.js'
-import { joined, last, parent, readable } from './paths.js'
+import { joined, last, link, parent, readable } from './paths.js'
 
 // restore asks for a restore and reports it. It returns true if the name is taken.
 async function restore(route, path, command, then, mayBeTaken) {
@@ -45,13 +45,34 @@ const row = (key, name, about, action) =>
     h('td', { class: 'n' }, action)
   )
 
-// trash shows an answer of that route. then is called after a restore.
+let everything = false // the trash also lists temporary files and older versions
+export const trashRoute = dir => `trash/${dir}${everything ? '' : '?brief'}`
+
+// hidden says what the list of the trash leaves out, and has the switch for that.
+function hidden(doc, then) {
+  const counts = [
+    doc.hidden_temporary > 0 && count(doc.hidden_temporary, 'temporary file'),
+    doc.hidden_versions > 0 && count(doc.hidden_versions, 'older version')
+  ].filter(Boolean)
+  const turn = () => {
+    everything = !everything
+    then()
+  }
+  if (everything) return faint(button('Show less', 'of the trash', turn))
+  return counts.length > 0 && faint([`Hidden: ${counts.join(' and ')}. `, button('Show all', 'of the trash', turn)])
+}
+
+// trash shows an answer of that route. then asks for it again.
 export function trash({ doc, err }, then, redraw) {
   const one = e =>
     row(
       e.id,
       [e.name, e.dir && '/'],
-      [!(e.dir && doc.more) && bytes(e.size) + ', ', 'deleted ', moment(e.removed), ', kept until ', moment(e.expires)],
+      [
+        !(e.dir && doc.more) && bytes(e.size) + ', ',
+        [e.versions ? 'replaced ' : 'deleted ', moment(e.removed), ', kept until ', moment(e.expires)],
+        e.versions > 1 && [', newest of ', h('a', { href: link(e.path) + '?file' }, count(e.versions, 'version'))]
+      ],
       button('Restore', e.name, () => fromTrash(e, then))
     )
   return h(
@@ -60,7 +81,8 @@ export function trash({ doc, err }, then, redraw) {
     h('h3', null, 'Trash'),
     !doc && faint(err || '…'),
     doc?.keep === 'off' && h('p', { class: 'warn' }, 'The trash is off here. dfsctl trash keep DIR 7d turns it on.'),
-    doc?.entries.length === 0 && faint('It has nothing from this folder.'),
+    doc?.entries.length === 0 && !doc.hidden_temporary && faint('It has nothing from this folder.'),
+    doc && hidden(doc, then),
     doc?.entries.length > 0 && table(null, rows('trash', doc.entries, one, redraw)),
     doc?.more && faint(`${count(doc.total, 'entry', 'entries')} in all; folders show older ones.`)
   )

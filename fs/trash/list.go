@@ -1,0 +1,105 @@
+package trash
+
+import (
+	"context"
+	"path"
+	"slices"
+
+	"dfs/fs/meta"
+)
+
+// Query selects one page of a list of the trash.
+type Query struct {
+	Path    string        // clean and absolute
+	Shallow bool          // only the entries of the directory Path itself
+	Before  meta.TrashKey // unless it is zero, only older entries
+	Limit   int           // at least 1
+
+	// Brief leaves out temporary files, and all versions of a file but the newest. It keeps all entries of Path itself.
+	Brief bool
+}
+
+// Listing is the answer to a Query. Its counts cover all pages.
+type Listing struct {
+	Rows []Row // the newest first
+	More bool  // older rows follow
+
+	Total     int // rows
+	Temporary int // files that Brief has left out
+	Older     int // versions that Brief has left out
+}
+
+// Row is a listed entry.
+type Row struct {
+	Item
+	Older int // versions of the same name that Brief has left out
+}
+
+// Replaced reports whether the entry is an earlier version of a file, and not a removed one.
+func (it Item) Replaced() bool { return it.Type == meta.File && it.Origin.Replaced() }
+
+// litter reports whether an entry is a temporary file that is surely nobody's work.
+func (b *Bin) litter(it Item) (bool, error) {
+	if !it.Origin.Temporary() {
+		return false, nil
+	}
+	doubtful, err := b.doubtful(it)
+	return !doubtful, err
+}
+
+// List returns the newest entries that the user may see. For a brief list, its memory grows with the number of files
+// that have versions.
+func (b *Bin) List(ctx context.Context, q Query) (l Listing, err error) {
+	versions := map[meta.Entry]Row{}
+	err = b.Each(ctx, q.Path, func(it Item) error {
+		if q.Shallow && path.Dir(it.Path) != q.Path {
+			return nil
+		}
+		if !q.Brief || it.Path == q.Path {
+			l.add(Row{Item: it}, q)
+			return nil
+		}
+		litter, err := b.litter(it)
+		switch {
+		case litter:
+			l.Temporary++
+		case it.Replaced():
+			row, seen := versions[it.Entry]
+			if seen {
+				row.Older++
+			}
+			row.Item = it
+			versions[it.Entry] = row
+		default:
+			l.add(Row{Item: it}, q)
+		}
+		return err
+	})
+	for _, row := range versions {
+		l.Older += row.Older
+		l.add(row, q)
+	}
+	l.keepNewest(q.Limit)
+	slices.Reverse(l.Rows)
+	return l, err
+}
+
+// add takes rows in any order.
+func (l *Listing) add(row Row, q Query) {
+	l.Total++
+	if q.Before == (meta.TrashKey{}) || row.Key.Compare(q.Before) < 0 {
+		l.Rows = append(l.Rows, row)
+	}
+	if len(l.Rows) > 2*q.Limit {
+		l.keepNewest(q.Limit)
+	}
+}
+
+// keepNewest leaves at most n rows, the oldest first.
+func (l *Listing) keepNewest(n int) {
+	slices.SortFunc(l.Rows, func(a, b Row) int { return a.Key.Compare(b.Key) }) // most are in order already
+	if len(l.Rows) > n {
+		l.Rows = slices.Delete(l.Rows, 0, len(l.Rows)-n)
+		l.More = true
+	}
+}

@@ -1,0 +1,71 @@
+package trash
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+)
+
+// pages reads all pages of a list. It returns the names with their older versions, and the counts.
+func (r *rig) pages(who acl.Subject, q Query) string {
+	var text strings.Builder
+	for {
+		l, err := r.bin(who).List(r.t.Context(), q)
+		r.must(err)
+		if len(l.Rows) > q.Limit {
+			r.t.Errorf("%+v: %d rows", q, len(l.Rows))
+		}
+		for _, row := range l.Rows {
+			fmt.Fprintf(&text, "%s%s ", row.Name, strings.Repeat("+", row.Older))
+			q.Before = row.Key
+		}
+		if !l.More {
+			return fmt.Sprintf("%s(%d rows, %d temporary, %d older)", &text, l.Total, l.Temporary, l.Older)
+		}
+	}
+}
+
+func TestBriefLists(t *testing.T) {
+	r := newRig(t)
+	r.make(0, 0o700, "/d/")
+	dir := r.stat("/d").Ino
+	remove := func(name string, mib int, kind meta.OriginKind) {
+		r.fill("/d/"+name, mib)
+		r.do(meta.Unlink{Dir: dir, Name: name, Time: r.time(), Origin: meta.Origin{Removal: 1, Kind: kind}})
+	}
+	save := func() {
+		r.fill("/d/new", 1)
+		r.do(meta.Rename{OldDir: dir, OldName: "new", NewDir: dir, NewName: "busy", Time: r.time()})
+	}
+	remove("photo", 1, meta.Deliberate)
+	save()
+	save()
+	remove("photo", 0, meta.Deliberate)
+	save()
+	remove("lock", 0, meta.OwnFile)
+	save()
+	remove("draft", 1, meta.OwnFile)
+	remove("journal", 1, meta.SideFile)
+
+	for _, c := range []struct {
+		who  acl.Subject
+		q    Query
+		want string
+	}{
+		{root, Query{Path: "/"}, "journal draft busy lock busy photo busy photo (8 rows, 0 temporary, 0 older)"},
+		{root, Query{Path: "/", Brief: true}, "draft busy++ photo photo (4 rows, 2 temporary, 2 older)"},
+		{root, Query{Path: "/d/busy", Brief: true}, "busy busy busy (3 rows, 0 temporary, 0 older)"},
+		{root, Query{Path: "/d/journal", Brief: true}, "journal (1 rows, 0 temporary, 0 older)"},
+		{root, Query{Path: "/", Brief: true, Shallow: true}, "(0 rows, 0 temporary, 0 older)"},
+		{user(7), Query{Path: "/", Brief: true}, "(0 rows, 0 temporary, 0 older)"},
+	} {
+		for _, c.q.Limit = range []int{1, 3, 100} {
+			if got := r.pages(c.who, c.q); got != c.want {
+				t.Errorf("user %d, %+v: %s, want %s", c.who.UID, c.q, got, c.want)
+			}
+		}
+	}
+}
