@@ -1,4 +1,8 @@
-"""writer.py DOCUMENT COPY...: saves DOCUMENT in LibreOffice, keeps it open, and waits for each version at COPY."""
+"""Saves documents in LibreOffice.
+
+writer.py DOCUMENT COPY...         keeps each DOCUMENT open, and waits for each version at COPY
+writer.py --save DOCUMENT TEXT...  saves DOCUMENT with each TEXT in turn
+"""
 import fcntl
 import os
 import subprocess
@@ -37,20 +41,26 @@ def has_writer(path):
     return False
 
 
-def edit(desktop, path, copy):
+def saves(desktop, path, words):
+    """Yields each word when the open document has been saved with it."""
     document = desktop.loadComponentFromURL("private:factory/swriter", "_blank", 0, ())
     kind = PropertyValue(Name="FilterName", Value="MS Word 2007 XML" if path.endswith(".docx") else "writer8")
-    for word in "aardvark", "bandicoot":
+    for word in words:
         document.Text.String = word
         if document.hasLocation():
             document.store()
         else:
             document.storeAsURL(uno.systemPathToFileUrl(os.path.abspath(path)), (kind,))
+        yield word
+    document.close(True)
+
+
+def edit(desktop, path, copy):
+    for word in saves(desktop, path, ("aardvark", "bandicoot")):
         saved = time.monotonic()
         wait(f"{word} in {copy}", lambda: has(copy, word), FileNotFoundError)
         print(f"{copy} has {word} after {time.monotonic() - saved:.1f} s")
         assert has_writer(path), "LibreOffice has closed the document"
-    document.close(True)
 
 
 def main():
@@ -63,8 +73,12 @@ def main():
         services = wait("LibreOffice", lambda: resolver.resolve(f"uno:{line}StarOffice.ServiceManager"),
                         NoConnectException)
         desktop = services.createInstance("com.sun.star.frame.Desktop")
-        for path, copy in zip(sys.argv[1::2], sys.argv[2::2]):
-            edit(desktop, path, copy)
+        if sys.argv[1] == "--save":
+            for word in saves(desktop, sys.argv[2], sys.argv[3:]):
+                assert has(sys.argv[2], word)
+        else:
+            for path, copy in zip(sys.argv[1::2], sys.argv[2::2]):
+                edit(desktop, path, copy)
         desktop.terminate()
         office.wait(60)
     finally:
