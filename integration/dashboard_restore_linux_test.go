@@ -71,9 +71,9 @@ func restoreInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	b.Eval("fetch(document.querySelector('#versions a').href).then(r => r.text()).then(t => window.old = t)", nil)
 	b.Wait("its download", "window.old === 'first'")
 	restore("#versions", "monday")
-	done("snapshot restore")
+	done("dfsctl restore")
 	has("first", "past", "letter")
-	has("the second", "past", "letter.before-restore")
+	b.Wait("the replaced version", newestVersionHas("the second"))
 	for _, e := range b.Errors() {
 		if !strings.Contains(e, "409 (Conflict)") { // the name that was taken
 			t.Error(e)

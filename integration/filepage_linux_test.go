@@ -227,8 +227,9 @@ func (f filePage) changes() {
 	f.has("Papers/"+two, "two")
 	f.click(".names", ten)
 	f.click("#versions", "Restore the version in monday")
-	f.tells(ten + ".before-restore")
+	f.tells("Restored " + ten)
 	f.has("Papers/"+ten, "number ten")
+	f.Wait("the replaced version", newestVersionHas("two"))
 	pictures(f.Browser, "page-file")
 }
 
@@ -252,6 +253,8 @@ func (f filePage) historyIsConfined() {
 		refused("GET", "earlier/"+name+query)
 		refused("POST", "earlier/"+name+query)
 		refused("POST", "trash/"+name+query)
+		refused("GET", "save/"+name+query)
+		refused("POST", "save/"+name+query)
 	}
 	for _, route := range []string{"earlier/was" + query, "earlier/?snapshot=theirs", "trash/out", "versions/out"} {
 		refused("GET", route)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"image"
 	"image/png"
+	"net/url"
 	"os"
 	"os/exec"
 	"strconv"
@@ -65,6 +66,7 @@ func TestWebDAVLoginsAndLinks(t *testing.T) {
 	t.Run("guests see no snapshots", h.guestsSeeNoSnapshots)
 	t.Run("rights of the account", h.rightsOfTheAccount)
 	t.Run("every method by every row", h.everyMethodByEveryRow)
+	t.Run("rights to versions", h.rightsToVersions)
 	t.Run("share button", h.shareButton)
 	t.Run("links end with their objects", h.linksEndWithTheirObjects)
 	t.Run("litmus", func(t *testing.T) {
@@ -257,6 +259,47 @@ func (h household) rightsOfTheAccount(t *testing.T) {
 	// The account owns this file, but it was outside of the login's directory.
 	harness.Shell(t, h.peer.Mount, "cp -p bob/f bob/g")
 	h.try(ann, 404, "POST @trash/g?as=mine&id="+h.trashed(t, "bob", "g"))
+}
+
+func (h household) rightsToVersions(t *testing.T) {
+	harness.Shell(t, h.peer.Mount, `for f in ann/doc ann/closed ann/opened bob/doc; do echo EARLIER >$f; done
+		chown 65534:65534 ann/doc bob/doc; chmod 600 ann/opened
+		for f in ann/doc ann/closed ann/opened bob/doc; do echo now >$f; done
+		chmod 600 ann/closed; chmod 644 ann/opened`)
+	id := func(name string) string {
+		return "?id=" + url.QueryEscape(savesOf(t, h.peer, h.peer.Path(name), 1)[0].ID)
+	}
+	doc := "@save/doc" + id("ann/doc")
+	for _, line := range []string{"user add looker ann --account root --read-only", "link add ann", "link add ann/doc",
+		"link add ann --upload"} {
+		guest := h.serve(t, line)
+		for _, request := range []string{"GET @saves/doc", "GET " + doc, "POST " + doc} {
+			h.try(guest, 403, request, "EARLIER")
+		}
+	}
+	ann := h.serve(t, "user add saver ann --account nobody")
+	for _, method := range []string{"GET", "POST"} {
+		h.try(ann, 403, method+" @save/closed"+id("ann/closed")+"&as=mine", "EARLIER")
+		h.try(ann, 403, method+" @save/opened"+id("ann/opened")+"&as=mine", "EARLIER")
+		h.try(ann, 403, method+" @save/out/doc"+id("bob/doc"), "EARLIER")
+		h.try(ann, 404, method+" @save/doc"+id("bob/doc"), "EARLIER")
+		h.try(ann, 400, method+" @save/doc?id=nonsense")
+		h.try(ann, 400, method+" @save/doc")
+		h.try(ann, 400, method+" @save/?id="+h.snapshot)
+	}
+	h.try(ann, 400, "POST "+doc+"&as=../bob/mine")
+	h.try(ann, 409, "POST "+doc+"&as=out")
+	if text := h.try(ann, 200, "GET "+doc); text != "EARLIER\n" {
+		t.Errorf("the version has %q", text)
+	}
+	h.try(ann, 200, "POST "+doc)
+	harness.Shell(t, h.peer.Path("ann"), `grep EARLIER doc; test $(stat -c %u doc) = 65534; test ! -e mine`)
+
+	// Versions follow a move within the login's directory, but not one into it.
+	harness.Shell(t, h.peer.Mount, "mv ann/doc ann/dir/doc; mv bob/doc ann/gift")
+	h.try(ann, 200, "GET @save/dir/doc"+id("ann/dir/doc"))
+	h.try(ann, 404, "GET @save/gift"+id("ann/gift"))
+	h.try(ann, 200, "GET @saves/gift", `"id"`)
 }
 
 func (h household) shareButton(t *testing.T) {

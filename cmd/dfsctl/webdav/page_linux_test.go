@@ -60,7 +60,7 @@ func TestAReadOnlyPasswordOpensOnlyTheSnapshotsInItsDirectory(t *testing.T) {
 	f.o.ReadOnly = true
 	f.says(f.ask(200, "GET /.snapshots/s/", ""), `"/.snapshots/s/a"`)
 	f.says(f.ask(200, "GET /.dfs-page/file/.snapshots/s/a", ""), "old")
-	for _, route := range []string{"trash/", "versions/", "earlier/a?snapshot=s"} {
+	for _, route := range []string{"trash/", "versions/", "earlier/a?snapshot=s", "saves/a", "save/a?id=1.0"} {
 		f.ask(403, "GET /.dfs-page/"+route, "")
 	}
 }

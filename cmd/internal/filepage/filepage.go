@@ -73,6 +73,9 @@ var routes = map[string]struct {
 	"GET earlier":  {(*request).earlier, Scope.restores},
 	"POST trash":   {(*request).restoreRemoved, Scope.restores},
 	"POST earlier": {(*request).restoreVersion, Scope.restores},
+	"GET saves":    {(*request).saves, Scope.restores},
+	"GET save":     {(*request).downloadSave, Scope.restores},
+	"POST save":    {(*request).restoreSave, Scope.restores},
 	"GET links":    {(*request).listLinks, Scope.shares},
 	"POST links":   {(*request).addLink, Scope.shares},
 	"DELETE links": {(*request).removeLink, Scope.shares},
@@ -113,7 +116,9 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
 		http.Error(w, "this login or link does not allow that", http.StatusForbidden)
 	default:
 		// A name from the past must not lead to another file of today.
-		if past := first == "earlier" || first == "trash" && method == http.MethodPost; s.lists() && !past {
+		past := first == "earlier" || first == "saves" || first == "save" ||
+			(first == "trash" && method == http.MethodPost)
+		if s.lists() && !past {
 			q.name = Respell(s.Root, q.name)
 		}
 		err := s.admit(q.name)
@@ -153,7 +158,7 @@ func (r Refusal) Error() string { return string(r) }
 func Refuse(w http.ResponseWriter, err error) {
 	code := http.StatusInternalServerError
 	switch _, refused := errors.AsType[Refusal](err); {
-	case refused, oserr.Is(err, syscall.ENAMETOOLONG):
+	case refused, errors.Is(err, fault.Invalid), oserr.Is(err, syscall.ENAMETOOLONG):
 		code = http.StatusBadRequest
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fault.NotExist), oserr.Is(err, syscall.ENOTDIR):
 		code = http.StatusNotFound

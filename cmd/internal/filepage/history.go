@@ -25,6 +25,7 @@ import (
 type place struct {
 	client *admin.Client
 	path   string // in the drive
+	top    string // of the scope, in the drive
 	point  string // where the whole drive is mounted, or ""
 }
 
@@ -59,7 +60,7 @@ func (q *request) locate(follow bool) (p place, err error) {
 	if q.Account != nil {
 		client = admin.NewClientAs(q.r.Context(), m.Data, q.Account)
 	}
-	return place{client.Through(through), path.Join(inside, dir, base), whole.Point}, err
+	return place{client.Through(through), path.Join(inside, dir, base), path.Join("/", inside), whole.Point}, err
 }
 
 // below returns the path of name relative to dir, which is "" for dir itself. ok is false for other names.
@@ -154,6 +155,18 @@ func (o *outcome) note(applies bool, format string, args ...any) {
 // errTop refuses a restore of the top, which would make a name beside it and so outside of the scope.
 const errTop = Refusal("the top folder cannot be restored as a whole; restore the names in it")
 
+// otherName returns the path of the name ?as beside p, or "" if the request has none.
+func (q *request) otherName(p place) (admin.Path, error) {
+	as := q.query("as")
+	if as == "" {
+		return "", nil
+	}
+	if as != path.Base(Relative(as)) || as == "." || isHistory(as) || cluster.IsStaged(as) {
+		return "", Refusal("no file can have this name")
+	}
+	return admin.Path(path.Join(path.Dir(p.path), as)), nil
+}
+
 // restoreRemoved brings the entry ?id back from the trash. With ?as it gets that name, in the same directory.
 func (q *request) restoreRemoved() error {
 	if q.name == "." {
@@ -164,11 +177,8 @@ func (q *request) restoreRemoved() error {
 		return err
 	}
 	ask := admin.TrashAsk{Path: admin.Path(p.path), ID: q.query("id")}
-	if as := q.query("as"); as != "" {
-		if as != path.Base(Relative(as)) || as == "." || isHistory(as) || cluster.IsStaged(as) {
-			return Refusal("no file can have this name")
-		}
-		ask.To = admin.Path(path.Join(path.Dir(p.path), as))
+	if ask.To, err = q.otherName(p); err != nil {
+		return err
 	}
 	r, err := p.client.RestoreTrash(q.r.Context(), ask)
 	if err != nil {

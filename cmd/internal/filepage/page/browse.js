@@ -77,13 +77,16 @@ function anew(delay) {
   typing = setTimeout(() => load(), delay)
 }
 
+const earlierRoute = () => (chosen ? 'saves/' + chosen : 'versions/' + dir)
+
 async function askPanel() {
-  const route = 'versions/' + (chosen || dir)
+  const route = earlierRoute()
   if (route !== earlier.route) earlier.ask()
   removed.ask(mode === 'earlier' && trashRoute(dir))
   await one.ask(chosen && (mode === 'file' || !list?.entries.some(e => e.path === chosen)) && 'entry/' + chosen)
-  const wanted = mode === 'earlier' || (mode === 'file' && host.history && shown()?.kind === 'file')
-  if (route === 'versions/' + (chosen || dir)) earlier.ask(wanted && route)
+  const fileOrGone = shown()?.kind === 'file' || shown() === null
+  const wanted = mode === 'earlier' || (mode === 'file' && host.history && fileOrGone)
+  if (route === earlierRoute()) earlier.ask(wanted && route)
 }
 
 // again loads the names soon, because they have changed: the longer that takes, the less often.
@@ -233,6 +236,7 @@ function side() {
         e.shows && h('a', { class: 'button', ...(isMedia(e) ? { href: hrefOf(e) } : text) }, 'Open'),
         actions([e])
       ),
+    e === null && earlier.doc?.total > 0 && versions(earlier, chosen, changed, refresh),
     e?.kind === 'file' && [host.history && versions(earlier, chosen, changed, refresh), host.aboutFile?.()]
   )
 }

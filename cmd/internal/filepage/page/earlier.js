@@ -5,7 +5,7 @@ import { address, get, host } from './host.js'
 import { dialog, question, sign } from './parts.js'
 import { joined, last, link, parent, readable } from './paths.js'
 
-// restore asks for a restore and reports it. It returns true if the name is taken.
+// restore asks for a restore and reports it. If the name is taken, it returns the server's words.
 async function restore(route, path, command, then, mayBeTaken) {
   const deed = { doing: 'Restoring ' + readable(last(path)), command: ['dfsctl', ...command] }
   host.report(deed)
@@ -16,19 +16,24 @@ async function restore(route, path, command, then, mayBeTaken) {
   } catch (err) {
     const taken = mayBeTaken && err.status === 409
     host.report(deed, { errors: [err.message], asks: taken })
-    return taken
+    return taken && err.message
   }
 }
 
-async function fromTrash(e, then) {
-  const route = `trash/${e.path}?id=${encodeURIComponent(e.id)}`
-  const command = ['trash', 'restore', host.onDisk(e.path), '--id', e.id]
-  if (!(await restore(route, e.path, command, then, true))) return
-  const as = readable(last(e.path)).replace(/(\.\w{1,5})?$/, end => `.restored-${e.id}${end}`) // it still opens
-  if (!confirm(`Its name is taken. Restore it as ${as}?`)) return
-  const to = host.onDisk(joined(parent(e.path), encodeURIComponent(as)))
-  restore(`${route}&as=${encodeURIComponent(as)}`, e.path, [...command, '--to', to], then)
+// restoreById offers another name if the file's own cannot be used. why replaces the server's words for that.
+async function restoreById(kind, verb, { path, id }, then, why) {
+  const route = byId(kind, path, id)
+  const command = [...verb, host.onDisk(path), '--id', id]
+  const refusal = await restore(route, path, command, then, true)
+  if (!refusal) return
+  const as = readable(last(path)).replace(/(\.\w{1,5})?$/, end => `.restored-${id}${end}`) // it still opens
+  if (!confirm(`${why ?? refusal}\nRestore it as ${as}?`)) return
+  const to = host.onDisk(joined(parent(path), encodeURIComponent(as)))
+  restore(`${route}&as=${encodeURIComponent(as)}`, path, [...command, '--to', to], then)
 }
+
+const byId = (kind, path, id) => `${kind}/${path}?id=${encodeURIComponent(id)}`
+const fromTrash = (e, then) => restoreById('trash', ['trash', 'restore'], e, then, 'Its name is taken.')
 
 const inSnapshot = (path, v) => `earlier/${path}?snapshot=${encodeURIComponent(v.snapshot)}`
 const fromSnapshot = (path, v, then) =>
@@ -58,8 +63,13 @@ function hidden(doc, then) {
     everything = !everything
     then()
   }
-  if (everything) return faint(button('Show less', 'of the trash', turn))
-  return counts.length > 0 && faint([`Hidden: ${counts.join(' and ')}. `, button('Show all', 'of the trash', turn)])
+  if (!everything && counts.length === 0) return
+  return h(
+    'p',
+    { class: 'heading' },
+    h('span', { class: 'small faint' }, everything ? 'Nothing is hidden.' : `Hidden: ${counts.join(' and ')}.`),
+    button(everything ? 'Show less' : 'Show all', 'of the trash', turn)
+  )
 }
 
 // trash shows an answer of that route. then asks for it again.
@@ -136,22 +146,24 @@ export function snapshots({ doc, err }, dir, then, redraw) {
   )
 }
 
-// versions shows such an answer for a file.
+// versions shows an answer of the route saves.
 export function versions({ doc, err }, path, then, redraw) {
-  const one = v =>
-    row(
-      v.snapshot,
-      h('a', { href: address(inSnapshot(path, v)), download: '', title: 'download' }, clock(v.time)),
-      `${bytes(v.size)}, ${v.name}`,
-      button('Restore', 'the version in ' + v.name, () => fromSnapshot(path, v, then))
-    )
-  const nothing = () => (doc.snapshots ? 'Its snapshots have no other version.' : 'It is in no snapshot.')
+  const one = ({ id, saved, size, snapshot, expires }) => {
+    const which = snapshot ? 'the version in ' + snapshot : 'the version of ' + clock(saved)
+    const download = { href: address(byId('save', path, id)), download: '', 'aria-label': 'Download ' + which }
+    const about = [bytes(size), snapshot ? ', in ' + snapshot : [', kept until ', moment(expires)]]
+    return row(id, clock(saved), about, [
+      h('a', { class: 'button small', ...download }, 'Download'),
+      ' ',
+      button('Restore', which, () => restoreById('save', ['restore'], { path, id }, then))
+    ])
+  }
   return h(
     'div',
     { id: 'versions', 'data-key': 'versions' },
     h('h3', null, 'Earlier versions'),
     doc?.versions.length
-      ? table(null, rows('versions', doc.versions, one, redraw))
-      : faint(doc ? nothing() : err || '…')
+      ? table(null, rows('versions', doc.versions, one, redraw, doc.total - doc.versions.length))
+      : faint(err || (doc ? 'The trash and the snapshots have none.' : '…'))
   )
 }
