@@ -70,6 +70,11 @@ func TestUnequalPeersFillUp(t *testing.T) {
 			if used, _ := df(t, p.Mount); used < least || used > most {
 				return fmt.Errorf("%d bytes are used, want %d to %d", used, least, most)
 			}
+			for _, peer := range p.Status().Peers { // df shows a deletion before it is carried out
+				if peer.StoredBytes > most {
+					return fmt.Errorf("%s still stores %d bytes", peer.Name, peer.StoredBytes)
+				}
+			}
 			return nil
 		})
 	}

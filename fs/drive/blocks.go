@@ -73,8 +73,9 @@ func (d Blocks) diskAway(l placement.Location) bool {
 }
 
 func (d Blocks) waiter(w placement.Layout, bytes int) *trash.Waiter {
+	coming := func() bool { return d.Store.roomIsComing(d.View(), w, int64(bytes)) }
 	return &trash.Waiter{View: d.Store.NewestImage, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
-		Layout: w, Bytes: bytes}
+		Layout: w, Bytes: bytes, Coming: coming}
 }
 
 // Write implements vfs.Blocks. If the drive is full, it waits while the trash gives way.

@@ -72,6 +72,7 @@ func OpenMount(p Parts, files vfs.Options) (_ *Mount, err error) {
 	}
 	d.Delegations = d.newDelegations()
 	d.FS = d.newFS()
+	p.Store.Forecast.Open = d.FS.Opened
 	return d, nil
 }
 
@@ -143,7 +144,10 @@ func (d *Mount) commonOptions(o vfs.Options) vfs.Options {
 	o.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
 	o.Versions = func() bool { return d.Store.Machine.Level() >= level.NoSurprises && !d.Store.Cramped.Load() }
 	o.Space = func(w placement.Layout) placement.Space { return placement.SpaceOf(d.Pool.View(), w) }
-	o.ShownSpace = func(w placement.Layout) placement.Space { return d.Store.SpaceWithoutTrash(d.Pool.View(), w) }
+	o.WithoutTrash = func(w placement.Layout) placement.Space { return d.Store.SpaceWithoutTrash(d.Pool.View(), w) }
+	o.ShownSpace = func(ctx context.Context, w placement.Layout) placement.Space {
+		return d.Store.shownSpace(ctx, d.Pool.View(), w)
+	}
 	return o
 }
 

@@ -29,6 +29,7 @@ type Store struct {
 	History meta.HistoryChanges
 
 	TrashSize trash.Size
+	Forecast  trash.Forecast
 	refusal   trash.Refusal
 }
 

@@ -33,6 +33,7 @@ var _ state.PrepareSubscriber = (*Subscriber)(nil)
 // Applied implements state.Subscriber.
 func (f *Subscriber) Applied(e state.Applied) {
 	f.Prepared(e)
+	f.Store.Forecast.Applied(e)
 	for _, c := range e.Changes {
 		switch what := c.What.(type) {
 		case *meta.Change:

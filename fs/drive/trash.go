@@ -26,6 +26,22 @@ func (s *Store) SpaceWithoutTrash(members cluster.View, w placement.Layout) plac
 	return placement.SpaceOf(s.TrashSize.AsFree(members, v), w)
 }
 
+// shownSpace is like SpaceWithoutTrash, but shows a removal at once, before the peers report it.
+func (s *Store) shownSpace(ctx context.Context, members cluster.View, w placement.Layout) placement.Space {
+	v := s.Image(0)
+	defer v.Close()
+	members, _ = s.Forecast.Members(members, v)
+	return placement.SpaceOf(s.TrashSize.Now(ctx, v).AsFree(members, v), w)
+}
+
+// roomIsComing reports whether deletions are under way, after which the members have room for a write.
+func (s *Store) roomIsComing(members cluster.View, w placement.Layout, bytes int64) bool {
+	v := s.Image(0)
+	defer v.Close()
+	members, freeing := s.Forecast.Members(members, v)
+	return freeing && !placement.Full(&members, w, func(p *cluster.Peer) bool { return placement.Lacks(p, bytes) })
+}
+
 // BeginTrash gives a new drive its rule for the trash. With keep 0 it has none, like a drive that was updated.
 func (s *Store) BeginTrash(ctx context.Context, keep meta.Keep) (err error) {
 	if keep > 0 {

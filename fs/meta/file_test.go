@@ -572,22 +572,3 @@ func TestChownTakesSetuid(t *testing.T) {
 	d.refuse(fault.TooBig, SetAttr{Ino: f, Mask: SetSize, Size: SizeMax + 1})
 	d.refuse(fault.Invalid, SetAttr{Ino: f, Mask: SetSize, Size: -1})
 }
-
-// BlocksByPeer returns the number of blocks that the maps place on each peer, including removed members.
-func (v *Image) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
-	held := map[cluster.PeerID]uint64{}
-	err := eachBucket(v.r, func(b bucket) {
-		for _, p := range b.peers {
-			held[p] += b.blocks
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-	err = eachStripes(v.r, func(b stripes) {
-		for _, p := range b.peers {
-			held[p] += b.blocks
-		}
-	})
-	return held, err
-}

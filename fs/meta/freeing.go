@@ -110,8 +110,13 @@ func eachRepeated(r reader, fn func(peers []cluster.PeerID, bytes int64)) error 
 }
 
 // Shadows deletes the old bytes of files that no remaining snapshot needs. Call it at most once.
-func (f *Freeing) Shadows() error {
-	return scan(f.v.r, prefix('Y'), nil, func(k, b []byte) (bool, error) {
+func (f *Freeing) Shadows() error { return f.shadowsUnder(prefix('Y')) }
+
+// ShadowsOf is Shadows for one file, which may be gone.
+func (f *Freeing) ShadowsOf(file Ino) error { return f.shadowsUnder(shadowsOf(file)) }
+
+func (f *Freeing) shadowsUnder(keys []byte) error {
+	return scan(f.v.r, keys, nil, func(k, b []byte) (bool, error) {
 		s, err := decodeShadow(k, b)
 		if err != nil {
 			return false, err

@@ -182,3 +182,22 @@ func (v *Image) Distinct() (a Amount, err error) {
 	err = eachStripes(v.r, func(b stripes) { a.plus(b.lacking(1)) })
 	return a, err
 }
+
+// BlocksByPeer returns the number of blocks that the maps place on each peer, including removed members.
+func (v *Image) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
+	held := map[cluster.PeerID]uint64{}
+	err := eachBucket(v.r, func(b bucket) {
+		for _, p := range b.peers {
+			held[p] += b.blocks
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = eachStripes(v.r, func(b stripes) {
+		for _, p := range b.peers {
+			held[p] += b.blocks
+		}
+	})
+	return held, err
+}

@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -18,7 +19,13 @@ import (
 // Size knows how much space the trash really takes. The state counts each file in full, also if it shares its blocks
 // with other files or with snapshots. So each peer counts the blocks in the background, and estimates the changes
 // since. The zero value is ready, and it is safe for concurrent use.
-type Size struct{ last atomic.Pointer[count] }
+type Size struct {
+	last   atomic.Pointer[count]
+	prompt atomic.Pointer[promptCount]
+}
+
+// promptCount is a count with the entries that the job has not read yet.
+type promptCount struct{ base, extended *count }
 
 // count is the result of reading the whole trash once, and its new entries since.
 type count struct {
@@ -169,6 +176,38 @@ func (s *Size) counted(t meta.Trash) (c *count, part float64) {
 		return &count{}, 0
 	}
 	return c, min(1, float64(t.Blocks)/float64(c.of.trash))
+}
+
+// Now returns a Size that has also counted the newest entries of v, unless they are many.
+func (s *Size) Now(ctx context.Context, v *meta.Image) *Size {
+	t, err := v.Trash()
+	if err != nil || t.Blocks == 0 {
+		return s
+	}
+	base := s.last.Load()
+	c := cmp.Or(base, &count{})
+	if p := s.prompt.Load(); p != nil && p.base == base {
+		c = p.extended
+	}
+	if t.Entries > c.of.entries+promptFiles {
+		return s
+	}
+	of := c.of
+	of.entries, of.trash = t.Entries, t.Blocks
+	if c.of.trash == 0 {
+		c, _, err = countFrom(ctx, v, of, 0)
+	} else if of != c.of && v.Index() > c.index {
+		c, err = c.extended(ctx, v, of)
+	}
+	if err != nil {
+		return s
+	}
+	if base != nil { // otherwise nothing would tell when it is outdated
+		s.prompt.Store(&promptCount{base, c})
+	}
+	now := &Size{}
+	now.last.Store(c)
+	return now
 }
 
 // Bytes returns the size of the files in the trash. Blocks that they share count once.

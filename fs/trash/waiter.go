@@ -21,16 +21,20 @@ const (
 	refusedFor = time.Minute      // after a wait in vain, like writes fail at once for this time
 )
 
-// Waiter lets a write that has found the drive full wait for the space of the trash and of expendable snapshots.
+// Waiter lets a write that has found the drive full wait for the space of the trash, of expendable snapshots, and of
+// files that were just deleted.
 type Waiter struct {
 	View    func() (*meta.Image, error)
 	Propose Propose
 	Refusal *Refusal // of the mount
 	Layout  placement.Layout
 	Bytes   int
+	Coming  func() bool // reports whether deleted files are about to give the room; may be nil
 
 	OnlyAsks bool // Await asks for the room, but returns false at once
 
+	first               time.Time // of the first Await
+	hopeless            bool      // nothing gives way
 	began, moved, asked time.Time
 	patience            time.Duration // after moved; 0: awaitIdle
 	last                supply
@@ -73,6 +77,21 @@ func (w *Waiter) read() (t meta.Trash, s supply, err error) {
 // Await waits a moment, and reports whether the write should be tried again. That is so while something may give way,
 // or has just done so. After false, w must not be used again.
 func (w *Waiter) Await(ctx context.Context) bool {
+	if w.first.IsZero() {
+		w.first = time.Now()
+	}
+	if !w.hopeless && w.awaitSupply(ctx) {
+		return true
+	}
+	w.hopeless = true
+	if w.OnlyAsks || w.Coming == nil || time.Since(w.first) > awaitMax {
+		return false
+	}
+	return w.Coming() && clock.Sleep(ctx, awaitPoll)
+}
+
+// awaitSupply is Await for the trash and for snapshots.
+func (w *Waiter) awaitSupply(ctx context.Context) bool {
 	t, s, err := w.read()
 	now, some := time.Now(), s.blocks > 0 || s.snapshots > 0
 	at := meta.Time(now.UnixNano())

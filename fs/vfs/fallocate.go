@@ -75,7 +75,7 @@ func (f *FS) Fallocate(ctx context.Context, id Handle, what Alloc, off, size int
 
 // checkRoom returns fault.NoSpace if the drive has no room for the holes in a range of ino.
 func (f *FS) checkRoom(ctx context.Context, ino meta.Ino, off, end int64) error {
-	free := f.o.ShownSpace(f.layoutOf(ino)).Writable
+	free := f.shownSpace(ctx, ino).Writable
 	need, err := f.holes(ctx, ino, off, end, free)
 	if err == nil && need > free {
 		return fault.New("vfs fallocate", fault.NoSpace, "%d bytes, and room for %d", need, free)

@@ -309,6 +309,7 @@ func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) 
 	}
 	if err == nil && res.Inode.Nlink == 0 {
 		f.removedHere(res.Inode.Ino)
+		f.unlinks.made.Add(1)
 	}
 	done(err)
 	return err

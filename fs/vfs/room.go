@@ -52,6 +52,7 @@ func (f *FS) needRoom(ctx context.Context, n *node, off, size int64) error {
 			return err
 		}
 	}
+	f.awaitQueue(ctx)
 	f.o.Room.AwaitReports(ctx, w, need)
 	return f.o.Room.AwaitRoom(ctx, w, need)
 }
@@ -59,7 +60,7 @@ func (f *FS) needRoom(ctx context.Context, n *node, off, size int64) error {
 // trashMakesRoom is the quick path for a drive that only its trash fills. The size of the trash alone proves nothing,
 // because a snapshot may hold the files that were just removed.
 func (f *FS) trashMakesRoom(ctx context.Context, w placement.Layout, bytes int64) bool {
-	return f.o.ShownSpace(w).Writable >= bytes && f.o.Room.AwaitRoom(ctx, w, bytes) == nil
+	return f.o.WithoutTrash(w).Writable >= bytes && f.o.Room.AwaitRoom(ctx, w, bytes) == nil
 }
 
 // stillNoRoom reports whether n waits for room, and even the trash seems too small for its bytes.
@@ -67,7 +68,7 @@ func (f *FS) stillNoRoom(n *node) bool {
 	n.mu.Lock()
 	bytes, refused := n.file.Cost(), n.file.WaitsForRoom()
 	n.mu.Unlock()
-	return refused && f.o.ShownSpace(f.layoutOf(n.ino)).Writable < bytes
+	return refused && f.o.WithoutTrash(f.layoutOf(n.ino)).Writable < bytes
 }
 
 type probeKey struct{}

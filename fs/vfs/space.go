@@ -6,6 +6,7 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
@@ -24,8 +25,8 @@ type Space struct {
 
 // Statfs returns the space of the drive under the layout of ino, and its number of inodes. Below a quota, it returns
 // the limits and the usage of that quota.
-func (f *FS) Statfs(_ context.Context, ino meta.Ino) (Space, error) {
-	s := Space{Space: f.o.ShownSpace(f.layoutOf(ino)), FreeInodes: 1 << 32} // only space limits the inodes
+func (f *FS) Statfs(ctx context.Context, ino meta.Ino) (Space, error) {
+	s := Space{Space: f.shownSpace(ctx, ino), FreeInodes: 1 << 32} // only space limits the inodes
 	if f.o.CutOff() != nil {
 		s.Free, s.Writable = 0, 0
 	}
@@ -44,6 +45,31 @@ func (f *FS) Statfs(_ context.Context, ino meta.Ino) (Space, error) {
 		err = nil // the sizes are known all the same
 	}
 	return s, err
+}
+
+func (f *FS) shownSpace(ctx context.Context, ino meta.Ino) placement.Space {
+	f.awaitQueue(ctx)
+	return f.o.ShownSpace(ctx, f.layoutOf(ino))
+}
+
+// unlinks counts the files that this mount has removed. In a delegated directory, the log learns of that later.
+type unlinks struct{ made, awaited atomic.Uint64 }
+
+// queueWithin limits awaitQueue, because df must also answer without the other peers.
+const queueWithin = 5 * time.Second
+
+// awaitQueue waits until the state has this mount's removals, so that their room counts. On a nearly full drive its
+// last commits matter too.
+func (f *FS) awaitQueue(ctx context.Context) {
+	made := f.unlinks.made.Load()
+	matters := made != f.unlinks.awaited.Load() || f.shortage.some.Load()
+	if !matters || f.delegations == nil || f.o.CutOff() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, queueWithin)
+	defer cancel()
+	_ = f.delegations.WaitLogged(ctx) // refused ops are reported to their files
+	f.unlinks.awaited.Store(made)
 }
 
 // layoutOf returns the layout of an inode, or the default if the inode cannot be read.

@@ -282,7 +282,10 @@ type Options struct {
 	Fragmented   func(ino meta.Ino, off int64)
 	FragmentsMax int // default 1024
 
-	ShownSpace func(placement.Layout) placement.Space // is Space with the trash as free, for Statfs; nil: Space
+	WithoutTrash func(placement.Layout) placement.Space // is Space with the trash as free; nil: Space
+	// ShownSpace is for Statfs. It also counts files as free that were just deleted, and may take milliseconds. nil:
+	// WithoutTrash.
+	ShownSpace func(context.Context, placement.Layout) placement.Space
 
 	// LayoutSet is called after a program has tried to set the layout of a directory; err is nil if it succeeded. It
 	// must not block. nil: no calls.
@@ -338,8 +341,11 @@ func (o *Options) setDefaults() {
 			return placement.Space{Total: 1 << 40, Free: 1 << 40, Writable: 1 << 40}
 		}
 	}
+	if o.WithoutTrash == nil {
+		o.WithoutTrash = o.Space
+	}
 	if o.ShownSpace == nil {
-		o.ShownSpace = o.Space
+		o.ShownSpace = func(_ context.Context, w placement.Layout) placement.Space { return o.WithoutTrash(w) }
 	}
 	size(&o.DirtyBytes, 64<<20)
 	size(&o.FileBytes, o.DirtyBytes/2)
@@ -403,6 +409,7 @@ type FS struct {
 	endings    endings
 	delayed    delayedFlushes
 	shortage   shortage
+	unlinks    unlinks
 	charges    charges
 	records    atomic.Uint64 // number of the newest journal record
 	merged     mergeCounters

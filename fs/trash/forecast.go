@@ -1,0 +1,217 @@
+package trash
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// Forecast says what the peers will store once the deleted files are gone. Their reports show a deletion only after
+// seconds, and a program that deletes until df shows room would go on meanwhile. The zero value is ready, and it is
+// safe for concurrent use.
+type Forecast struct {
+	Open func() []meta.Ino // returns the files that this machine has open; may be nil
+
+	last atomic.Pointer[holdings]
+
+	mu      sync.Mutex
+	deleted []deletion     // the oldest first
+	freed   [2]bytesByPeer // in the period that began at freedAt, and in the one before
+	freedAt time.Time
+	offsets map[cluster.PeerID]offset
+}
+
+var _ state.Subscriber = (*Forecast)(nil)
+
+type bytesByPeer = map[cluster.PeerID]int64
+
+// deletion says when a file has become an orphan, or was reaped.
+type deletion struct {
+	ino meta.Ino
+	at  time.Time
+}
+
+// holdings is what one state says about the peers.
+type holdings struct {
+	index uint64
+	at    time.Time
+
+	mapped   map[cluster.PeerID]uint64 // blocks; shared ones count for each file
+	deleted  bytesByPeer               // the part of mapped that only deleted files have
+	dropping bytesByPeer               // freed, but the peer has not confirmed that
+}
+
+// offset is what a peer stores beyond its mapped bytes. Orphaned extents raise it, and shared blocks lower it.
+type offset struct {
+	bytes  int64
+	agreed time.Time // when it last fitted the peer's report
+}
+
+const (
+	promptFiles = 1024            // the most files that are read while a program waits
+	freedPeriod = 5 * time.Second // a report shows freed bytes within this time
+
+	// An orphan that stays longer is probably open on another machine. One that waits for an absent mount may take
+	// the second time.
+	reapedWithin     = time.Minute
+	reapedWithinAway = 11 * time.Minute
+)
+
+// Applied implements state.Subscriber.
+func (f *Forecast) Applied(e state.Applied) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	now := time.Now()
+	for _, k := range e.Keys {
+		if ino, is := meta.OrphanOfKey(k); is {
+			f.deleted = append(f.deleted, deletion{ino, now})
+		}
+	}
+	f.deleted = f.deleted[max(0, len(f.deleted)-promptFiles):]
+	f.turnPeriod(now)
+	for _, c := range e.Changes {
+		if change, is := c.What.(*meta.Change); is {
+			for _, freed := range change.Freed {
+				for _, id := range freed.Peers {
+					f.freed[0][id] += freed.Span.Bytes()
+				}
+			}
+		}
+	}
+}
+
+// Reset implements state.Subscriber. The reports correct the forecast.
+func (*Forecast) Reset(uint64) {}
+
+// turnPeriod forgets freed bytes that the reports show by now. The caller holds mu.
+func (f *Forecast) turnPeriod(now time.Time) {
+	switch age := now.Sub(f.freedAt); {
+	case age >= 2*freedPeriod:
+		f.freed, f.freedAt = [2]bytesByPeer{{}, nil}, now
+	case age >= freedPeriod:
+		f.freed, f.freedAt = [2]bytesByPeer{{}, f.freed[0]}, now
+	}
+}
+
+// Members returns the members as they will report once they have carried out all writes and deletions of v. freeing
+// says that some deletions may not be reported yet. If v cannot be read, the members stay as they are.
+func (f *Forecast) Members(members cluster.View, v *meta.Image) (_ cluster.View, freeing bool) {
+	h, err := f.holdings(members, v)
+	if err != nil || v.Index() == 0 {
+		return members, false
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.turnPeriod(time.Now())
+	members.Peers = slices.Clone(members.Peers)
+	for i := range members.Peers {
+		p := &members.Peers[i]
+		if p.DiskAway {
+			continue
+		}
+		freed := max(h.dropping[p.ID], f.freed[0][p.ID]+f.freed[1][p.ID])
+		p.Stored = max(0, f.stored(p, inBytes(h.mapped[p.ID]), freed)-h.deleted[p.ID])
+		p.InFlight = 0
+		freeing = freeing || freed > 0 || h.deleted[p.ID] > 0
+	}
+	return members, freeing
+}
+
+// stored estimates the bytes on p. Its report may or may not show the freed bytes and those in flight, so it gives
+// only bounds. Between them, the estimate follows the maps. The caller holds mu.
+func (f *Forecast) stored(p *cluster.Peer, mapped, freed int64) int64 {
+	o := f.offsets[p.ID]
+	stored := min(max(mapped+o.bytes, p.Stored-freed), p.Stored+p.InFlight)
+	if stored == mapped+o.bytes || time.Since(o.agreed) > reportedAfter {
+		if f.offsets == nil {
+			f.offsets = map[cluster.PeerID]offset{}
+		}
+		f.offsets[p.ID] = offset{stored - mapped, time.Now()}
+	}
+	return stored
+}
+
+func (f *Forecast) holdings(members cluster.View, v *meta.Image) (_ *holdings, err error) {
+	if h := f.last.Load(); h != nil && h.index == v.Index() && time.Since(h.at) < time.Second {
+		return h, nil
+	}
+	h := &holdings{index: v.Index(), at: time.Now(), dropping: bytesByPeer{}}
+	if h.mapped, err = v.BlocksByPeer(); err != nil {
+		return nil, err
+	}
+	within := reapedWithin
+	for _, p := range members.Peers {
+		if p.Seen != cluster.Alive {
+			within = reapedWithinAway
+		} else if h.dropping[p.ID], err = unconfirmed(v, p.ID); err != nil {
+			return nil, err
+		}
+	}
+	if h.deleted, err = freedBy(v, f.closedAndDeleted(within)); err != nil {
+		return nil, err
+	}
+	f.last.Store(h)
+	return h, nil
+}
+
+// closedAndDeleted returns the files that were deleted within some time, and are not open here.
+func (f *Forecast) closedAndDeleted(within time.Duration) []meta.Ino {
+	files := map[meta.Ino]bool{}
+	f.mu.Lock()
+	for _, d := range f.deleted {
+		if time.Since(d.at) < within {
+			files[d.ino] = true
+		}
+	}
+	f.mu.Unlock()
+	if len(files) > 0 && f.Open != nil {
+		for _, ino := range f.Open() {
+			delete(files, ino)
+		}
+	}
+	return slices.Collect(maps.Keys(files))
+}
+
+// freedBy returns the bytes that deleted files will still free. While any snapshot exists, the bytes of a reaped file
+// pass through a shadow.
+func freedBy(v *meta.Image, files []meta.Ino) (bytesByPeer, error) {
+	if len(files) == 0 {
+		return nil, nil
+	}
+	freeing, err := v.Freeing(nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, ino := range files {
+		st, err := v.Stat(ino)
+		switch {
+		case errors.Is(err, fault.NotExist):
+			err = freeing.ShadowsOf(ino)
+		case err == nil && st.Orphan() && !st.NewNameless():
+			err = errors.Join(freeing.File(st), freeing.ShadowsOf(ino))
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return freeing.Bytes, nil
+}
+
+// unconfirmed returns freed bytes whose deletion a peer has not confirmed. It reads only the first of them.
+func unconfirmed(v *meta.Image, id cluster.PeerID) (bytes int64, err error) {
+	list, err := v.FreedFor(id, 0, promptFiles)
+	for _, freed := range list {
+		for _, s := range freed.Spans {
+			bytes += s.Bytes()
+		}
+	}
+	return bytes, err
+}

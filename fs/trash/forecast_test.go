@@ -1,0 +1,104 @@
+package trash
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/fs/meta"
+)
+
+// foreseen is a drive without a trash, whose first peer reports only when the test says so.
+type foreseen struct {
+	*kept
+	forecast Forecast
+}
+
+func runForecast(t *testing.T, play func(*foreseen)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &foreseen{kept: newKept(t)}
+		r.Machine().Subscribe(&r.forecast)
+		r.do(meta.SetTrash{Dir: meta.Root})
+		r.make(0, 0o755, "/photos/")
+		r.fill("/photos/a", 20)
+		r.fill("/film", 10)
+		r.peer(0).Stored = 30 * mib
+		play(r)
+	})
+}
+
+func (r *foreseen) expects(after string, mibs int64) {
+	r.t.Helper()
+	members, _ := r.forecast.Members(r.members, r.view())
+	if p := members.Find(r.peer(0).ID); p.Stored+p.InFlight != mibs*mib {
+		r.t.Errorf("after %s: %d MiB, want %d", after, (p.Stored+p.InFlight)/mib, mibs)
+	}
+}
+
+func TestForecastCountsADeletionOnce(t *testing.T) {
+	for name, prepare := range map[string]func(*foreseen){
+		"plain":            func(*foreseen) {},
+		"clones":           func(r *foreseen) { r.clone("/photos/a", "/photos/b") },
+		"orphaned extents": func(r *foreseen) { r.peer(0).Stored += 7 * mib },
+		"reported writes":  func(r *foreseen) { r.peer(0).InFlight = 10 * mib },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runForecast(t, func(r *foreseen) {
+				prepare(r)
+				before, film := r.peer(0).Stored/mib, r.stat("/film").Ino
+				r.expects("nothing", before)
+				r.remove("/film")
+				r.expects("the removal", before-10)
+				r.do(meta.Reap{Inos: []meta.Ino{film}})
+				r.expects("the reaping", before-10)
+				r.peer(0).Stored -= 10 * mib
+				r.expects("the report", before-10)
+			})
+		})
+	}
+}
+
+func TestForecastBesideSnapshotsAndClones(t *testing.T) {
+	runForecast(t, func(r *foreseen) {
+		r.clone("/film", "/copy")
+		r.do(meta.TakeSnapshot{Dir: r.stat("/photos").Ino, Name: "old"})
+		for _, step := range []struct {
+			path string
+			left int64
+		}{{"/photos/a", 30}, {"/copy", 30}, {"/film", 20}} {
+			ino := r.stat(step.path).Ino
+			r.remove(step.path)
+			r.expects("the removal of "+step.path, step.left)
+			r.do(meta.Reap{Inos: []meta.Ino{ino}})
+			r.expects("the reaping of "+step.path, step.left)
+		}
+	})
+}
+
+func TestForecastOfOpenFiles(t *testing.T) {
+	runForecast(t, func(r *foreseen) {
+		film := r.stat("/film").Ino
+		r.forecast.Open = func() []meta.Ino { return []meta.Ino{film} }
+		r.remove("/film", "/photos/a")
+		r.expects("the removal of an open and a closed file", 10)
+		time.Sleep(reapedWithin)
+		r.expects("a wait for another machine", 30)
+	})
+}
+
+func TestSizeCountsTheNewestEntriesAtOnce(t *testing.T) {
+	r := newKept(t)
+	var size Size
+	r.fill("/photo", 20)
+	r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "old"})
+	r.remove("/photo")
+	for i, path := range []string{"/a", "/b", "/c"} {
+		r.discard(1, path)
+		if room := size.Now(t.Context(), r.view()).RoomOn(r.Peers()[0]); room != int64(i+1)*mib {
+			t.Errorf("%d bytes after the removal of %s", room, path)
+		}
+		if i == 0 {
+			r.must(size.recount(t.Context(), r.view(), meta.Amount{}))
+		}
+	}
+}

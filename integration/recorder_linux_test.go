@@ -1,0 +1,85 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"dfs/integration/harness"
+)
+
+const clipBytes = 2 * mib
+
+// camera records numbered clips, and deletes the oldest ones for room.
+type camera struct {
+	bin
+	dir          string
+	oldest, next int
+}
+
+func (c *camera) clip(n int) string { return filepath.Join(c.dir, fmt.Sprint(n)) }
+
+func (c *camera) room() int64 {
+	_, available := df(c.t, c.dir)
+	return available
+}
+
+func (c *camera) record() {
+	c.t.Helper()
+	c.must(os.WriteFile(c.clip(c.next), content(uint64(c.next), clipBytes), 0o644))
+	c.next++
+}
+
+// recycle deletes until df shows room for three clips, and records them. On ext4, each deletion adds a clip's size.
+func (c *camera) recycle(pause time.Duration) {
+	c.t.Helper()
+	shown := []int64{c.room()}
+	onExt4 := max(0, 3-int(shown[0]/clipBytes))
+	for shown[len(shown)-1] < 3*clipBytes {
+		if len(shown) > onExt4+1 {
+			c.t.Fatalf("ext4 would need %d deletions, but df has shown %d", onExt4, shown)
+		}
+		c.must(os.Remove(c.clip(c.oldest)))
+		c.oldest++
+		<-time.After(pause)
+		shown = append(shown, c.room())
+	}
+	c.t.Logf("df has shown %d", shown)
+	for range 3 {
+		c.record()
+	}
+}
+
+func TestRecorderDeletesOnlyWhatItNeeds(t *testing.T) {
+	for _, keep := range []string{"off", "7d"} {
+		for i, machine := range []string{"server", "other"} {
+			t.Run("trash="+keep+","+machine, func(t *testing.T) {
+				harness.Together(t)
+				b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "100M"}}), t}
+				p := b.Peer(i + 1)
+				c := &camera{bin: b, dir: p.Path("camera")}
+				b.must(os.Mkdir(c.dir, 0o755), os.Mkdir(p.Path("photos"), 0o755))
+				b.ctl(i+1, 0, "", "trash", "keep", c.dir, keep)
+				for c.room() >= 2*clipBytes {
+					c.record()
+				}
+				fitted := c.next
+				for round, pause := range []time.Duration{0, 0, time.Second, 0, time.Second, 0} {
+					if round == 3 { // deleted bytes now pass through shadows
+						b.ctl(i+1, 0, "", "snapshot", "create", p.Path("photos"), "elsewhere")
+					}
+					c.recycle(pause)
+					if kept := c.next - c.oldest; kept < fitted-1 {
+						t.Fatalf("%d clips have fitted, but only %d are left", fitted, kept)
+					}
+				}
+				c.dir = b.Peer(2 - i).Path("camera")
+				for n := c.oldest; n < c.next; n++ {
+					b.has(c.clip(n), content(uint64(n), clipBytes))
+				}
+			})
+		}
+	}
+}
