@@ -5,6 +5,7 @@
 #   make bench [ONLY=seq,meta] [BENCH_DIR=/var/tmp] [CAP=6]
 #   make bench PEER=moosefs [...]      MooseFS, too, see moosefs.sh
 #   make bench ONLY=yesterday [FILES=5000 MIB=16 ROUNDS=1]    trash, snapshots and so on, see yesterday.sh
+#   make bench ONLY=saves BASE=COMMIT [ROUNDS=5 CAP=2]        overwrites beside another version, see saves.sh
 #   make bench ONLY=webdav [ROUNDS=5 MIB=256 FILES=200]       beside rclone's server, see webdav.sh
 #   make bench ONLY=cache [ROUNDS=5 MIB=256 FILES=2000]       pinned files and local copies, see cache.sh
 #   make bench ONLY=scale [PEERS="3 8" FILES=50000]           more peers and more files, see scale.sh
@@ -24,7 +25,7 @@ only=${ONLY:-idle,seq,rand,small,busy,meta,tree,tasks,stripes,encryption,user,we
 yesterday=trash,restore,backup,history,du,snapshot
 only=${only/yesterday/$yesterday}
 tools="fio jq git go"
-case $only in home|terabytes|rounds) tools=go;; esac
+case $only in home|terabytes|rounds|saves) tools=go;; esac
 for tool in $tools; do
   command -v "$tool" >/dev/null || { echo "bench: $tool is missing" >&2; exit 1; }
 done
@@ -76,6 +77,7 @@ if [ "$only" = home ]; then
 fi
 
 [ "$only" != rounds ] || { "$here/rounds.sh" "$top/bin" "$work" "$base"; exit; }
+[ "$only" != saves ] || { "$here/saves.sh" "$top/bin" "$work" "$base"; exit; }
 [ "$only" != scale ] || { "$here/scale.sh" "$top/bin" "$work"; exit; }
 
 # webdav.sh and the sections of yesterday.sh have clusters of their own.

@@ -1,0 +1,201 @@
+package versions
+
+import (
+	"encoding/binary"
+	"flag"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/kv/badger"
+	"dfs/blockstore/placement"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
+	"dfs/fs/trash"
+	"dfs/net/cluster"
+)
+
+var (
+	benchEntries = flag.Int("entries", 1_000_000, "size of the trash in BenchmarkList")
+	benchPeriod  = flag.Duration("period", 7*24*time.Hour, "fake time of BenchmarkStatusFile")
+)
+
+// bench is the metadata of one peer, encrypted and on disk as in a daemon, with a fake clock.
+type bench struct {
+	*metatest.Local
+	b     *testing.B
+	store *badger.Store
+	now   time.Time
+	saves uint64
+}
+
+func newBench(b *testing.B) *bench {
+	r := &bench{b: b, now: time.Unix(1e9, 0)}
+	var err error
+	r.store, err = badger.Open(b.TempDir(), badger.Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }})
+	r.must(err)
+	b.Cleanup(func() { r.store.Close() })
+	r.Local, err = metatest.NewLocal(r.store, metatest.LocalOptions{Peers: 2, Now: r.clock})
+	r.must(err)
+	_, err = r.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	r.must(err)
+	r.do(meta.SetTrash{Dir: meta.Root, Keep: trash.Default})
+	return r
+}
+
+func (r *bench) must(err error) {
+	if err != nil {
+		r.b.Helper()
+		r.b.Fatal(err)
+	}
+}
+
+func (r *bench) clock() time.Time  { return r.now }
+func (r *bench) time() meta.Time   { return meta.Time(r.now.UnixNano()) }
+func (r *bench) view() *meta.Image { return meta.NewView(r.Machine().At(0)) }
+
+func (r *bench) do(op meta.Op) meta.Inode {
+	res, err := r.Apply(r.b.Context(), op)
+	r.must(err)
+	r.Machine().SetFloor(r.Machine().Applied())
+	return res.Inode
+}
+
+func (r *bench) create(name string, typ meta.Type) meta.Ino {
+	return r.do(meta.Create{Dir: meta.Root, Name: name, Type: typ, Mode: 0o755, Time: r.time()}).Ino
+}
+
+// save makes the ops of a mount that overwrites a file with 4 KiB.
+func (r *bench) save(file meta.Ino) {
+	const blocks = 8
+	cut := r.do(meta.SetAttr{Ino: file, Mask: meta.SetSize | meta.KeepOld, Time: r.time()})
+	e := extent.Extent{Span: blockstore.Span{Count: blocks}, Location: placement.Location{Data: 1, Peers: r.Peers()}}
+	r.saves++
+	binary.BigEndian.PutUint64(e.Span.Extent[:], r.saves)
+	r.do(meta.Commit{Ino: file, TruncGen: cut.TruncGen, Extents: []extent.Extent{e}, End: blocks * blockstore.Size,
+		Synced: true, Mtime: r.time(), Time: r.time()})
+}
+
+// discard fills the trash with empty files from many directories.
+func (r *bench) discard(files int) {
+	const perDir = 250
+	var sent uint64
+	for d := range files / perDir {
+		dir := r.create(fmt.Sprint("folder-", d), meta.Dir)
+		first := r.do(meta.Reserve{Count: perDir}).Ino
+		var ops []meta.Op
+		for i := range meta.Ino(perDir) {
+			name := fmt.Sprintf("photo-%d.jpg", i)
+			ops = append(ops, meta.Create{Dir: dir, Name: name, Ino: first + i, Type: meta.File, Time: r.time()},
+				meta.Unlink{Dir: dir, Name: name, Time: r.time()})
+		}
+		sent += uint64(len(ops))
+		refused, err := r.ApplyBatch(meta.Batch{For: 1, Upto: sent, Ops: ops})
+		if err != nil || len(refused) > 0 {
+			r.b.Fatal(err, refused)
+		}
+	}
+}
+
+// BenchmarkList lists five versions of a file beside a large trash.
+func BenchmarkList(b *testing.B) {
+	const versions = 5
+	r := newBench(b)
+	r.discard(*benchEntries)
+	file := r.create("letter", meta.File)
+	for range versions + 1 {
+		r.now = r.now.Add(time.Hour)
+		r.save(file)
+	}
+	r.must(r.store.Flush(b.Context()))
+	v := r.view()
+	defer v.Close()
+	for b.Loop() {
+		h := &History{View: v}
+		if _, earlier, err := h.List(b.Context(), "/letter"); len(earlier) != versions {
+			b.Fatal(len(earlier), err)
+		}
+	}
+	t, err := v.Trash()
+	r.must(err)
+	b.ReportMetric(float64(t.Entries), "entries")
+}
+
+// BenchmarkStatusFile reports the most that the versions of one file take. Run it with -benchtime 1x.
+func BenchmarkStatusFile(b *testing.B) {
+	for _, every := range []time.Duration{time.Second, time.Minute} {
+		b.Run(every.String(), func(b *testing.B) {
+			for b.Loop() {
+				newBench(b).rewrite(every)
+			}
+		})
+	}
+}
+
+func (r *bench) rewrite(every time.Duration) {
+	file, began := r.create("status", meta.File), r.now
+	purger := &trash.Purger{Propose: r.Apply, Now: r.clock, Changes: &trash.Changes{},
+		View:    func() (*meta.Image, error) { return r.view(), nil },
+		Members: func() cluster.View { return cluster.View{} },
+		Open:    func() map[meta.Ino]bool { return nil },
+		Stuck:   func() bool { return false },
+		Cramped: func() bool { return false },
+		Running: func() time.Duration { return r.now.Sub(began) },
+	}
+	r.Machine().Subscribe(purger.Changes)
+	peaks := map[string]float64{}
+	for minute := range *benchPeriod / time.Minute {
+		for range time.Minute / every {
+			r.now = r.now.Add(every)
+			r.save(file)
+		}
+		if minute%61 == 0 || r.now.Sub(began) == *benchPeriod { // 61 meets each phase of the expiry
+			for unit, n := range r.costs() {
+				peaks[unit] = max(peaks[unit], n)
+			}
+		}
+		_, err := purger.Step(r.b.Context())
+		r.must(err)
+		r.reap()
+	}
+	for unit, n := range peaks {
+		r.b.ReportMetric(n, unit)
+	}
+}
+
+// reap does the work of the leader and the peers for expired versions.
+func (r *bench) reap() {
+	v := r.view()
+	defer v.Close()
+	orphans, err := v.Orphans(0, meta.ListMax)
+	r.must(err)
+	if len(orphans) == 0 {
+		return
+	}
+	for some := range slices.Chunk(orphans, 100) {
+		r.do(meta.Reap{Inos: some})
+	}
+	for _, id := range r.Peers() {
+		r.do(meta.Confirm{Peer: id, Index: r.Machine().Applied()})
+	}
+}
+
+func (r *bench) costs() map[string]float64 {
+	keys, index := r.Machine().At(0)
+	v := meta.NewView(keys, index)
+	defer v.Close()
+	t, err := v.Trash()
+	r.must(err)
+	live := 0
+	r.must(keys.Scan(nil, nil, func(key, value []byte) bool {
+		live += len(key) + len(value)
+		return true
+	}))
+	return map[string]float64{"entries": float64(t.Entries), "MB-blocks": float64(t.Bytes()) / 1e6,
+		"MB-keys": float64(live) / 1e6, "MB-tables": float64(r.store.Size()) / 1e6}
+}
