@@ -49,8 +49,8 @@ func TestHomesCrossEachCap(t *testing.T) {
 }
 
 var crowding = []event{
+	{"a full disk goes and returns", always, fullDiskReturns}, // first, while new copies surely go to that disk
 	{"the drive fills over a large trash", always, fillOverTrash},
-	{"a full disk goes and returns", always, fullDiskReturns},
 	{"many files expire", always, manyFilesExpire},
 	{"many clones move", always, manyClonesMove},
 	{"many files rot", always, manyFilesRot},
