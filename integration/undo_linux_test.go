@@ -86,6 +86,7 @@ func undoSaves(t *testing.T, c *harness.Cluster) {
 	}{
 		{"file", undoing.file}, {"backups", undoing.backups}, {"folder", undoing.folder}, {"blocks", undoing.blocks},
 		{"snapshots", undoing.snapshots}, {"skips", undoing.skips}, {"aside", undoing.aside},
+		{"moved", undoing.movedOver}, {"quota", undoing.tightQuota}, {"journal", undoing.journal},
 		{"rights", undoing.rights}, {"shared", undoing.sharedFolder}, {"silent", undoing.silentPeer},
 	} {
 		t.Run(part.name, func(t *testing.T) {
@@ -265,6 +266,34 @@ func (u undoing) aside() {
 	u.ctl(1, 0, "", "quota", "set", u.path(""), "bytes=1M")
 	u.skipped(u.restore(6, "large", "--at", first), map[string]string{"large": "room"})
 	u.shows("stat -c %s large; ls -A | wc -l", "600001 4")
+}
+
+func (u undoing) movedOver() {
+	before := u.do("echo A > a; echo B > b")
+	u.do("mv a b")
+	u.restore(0, "", "--at", before)
+	u.shows("cat b b.before-restore", "B A")
+}
+
+// The quota has room for one further file.
+func (u undoing) tightQuota() {
+	before := u.do("for i in $(seq 40); do seq 10000 > $i; done")
+	u.do("sed -i s/^1$/x/ *")
+	u.ctl(1, 0, "", "quota", "set", u.path(""), "bytes=2000K")
+	u.restore(0, "", "--at", before)
+	u.shows("cat * | grep -cx 1", "40")
+}
+
+func (u undoing) journal() {
+	u.do("echo pages > a.db; echo first > a.db-wal")
+	takeSnapshot(u.t, u.Peer(1), u.dir, "s")
+	then := u.do("true")
+	u.do("echo second >> a.db-wal")
+	u.ctl(1, 4, "--to", "restore", u.path("a.db"), "--at", then)
+	u.skipped(u.restore(6, "a.db", "--at", then, "--to", u.path("b.db")), map[string]string{"a.db-wal": "no-version"})
+	u.do("cat a.db-wal >> a.db; rm a.db-wal")
+	u.ctl(1, 0, "c.db-wal", "restore", u.path("a.db"), "--at", then, "--to", u.path("c.db"))
+	u.shows("cat c.db c.db-wal", "pages first")
 }
 
 func (u undoing) rights() {

@@ -93,7 +93,7 @@ type RestoredFile struct {
 	Path    Path        `json:"path"`
 	Version FileVersion `json:"version"`
 	New     bool        `json:"new"`             // it has replaced nothing
-	Aside   Path        `json:"aside,omitempty"` // the replaced file, if the trash could not keep it
+	Aside   Path        `json:"aside,omitempty"` // the replaced file, if it has not gone to the trash
 
 	Narrowed bool `json:"narrowed,omitempty"` // its mode shuts out those who could not read the version
 }

@@ -24,8 +24,9 @@ func (x *ctl) restoreVersions() *cobra.Command {
 		Long: `restore gives a file the contents that it had at a time, or those of one version. For a folder it shows
 the files that were changed or removed since then, and asks before it restores them. Newer files stay.
 
-It destroys nothing. A replaced file becomes a version, or NAME.before-restore if the trash is off or the drive is
-nearly full. A file keeps its owner and rights, but nobody may read it who could not read the version.
+It destroys nothing. A replaced file becomes a version. It stays as NAME.before-restore if the trash is off, if the
+drive is nearly full, or if it had another name at that time. A file keeps its owner and rights, but nobody may read it
+who could not read the version.
 
 It skips and names files that are or may be open for writing, that have no version of that time, or whose owner or hard
 links would change. In a folder it also skips git repositories and databases. The exit code is then 6.
@@ -156,7 +157,7 @@ func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
 	}
 	for _, f := range doc.Files {
 		if f.Aside != "" {
-			fmt.Fprintf(w, "the trash cannot keep the replaced file, so it stays as %s\n", r.shown(f.Aside))
+			fmt.Fprintf(w, "the replaced file stays as %s\n", r.shown(f.Aside))
 		}
 		if f.Narrowed {
 			fmt.Fprintf(w, "note: %s is closed to those who could not read this version\n", r.shown(f.Path))
@@ -188,9 +189,10 @@ func (r restoreReport) headline(w io.Writer, doc admin.VersionsRestored) {
 		fmt.Fprintf(w, "%s %s of %s as of %s, %s\n", verb, cli.Count(doc.Restored, "file"), r.shown(doc.Path),
 			localTime(r.ask.At), cluster.Bytes(doc.Bytes))
 	case doc.Restored > 0:
-		f := doc.Files[0]
-		fmt.Fprintf(w, "%s %s from the %s: saved %s, %s\n", verb, r.shown(f.Path), sourceOf(f.Version),
-			localTime(f.Version.Saved), cluster.Bytes(doc.Bytes))
+		for _, f := range doc.Files { // a database may come with its journal
+			fmt.Fprintf(w, "%s %s from the %s: saved %s, %s\n", verb, r.shown(f.Path), sourceOf(f.Version),
+				localTime(f.Version.Saved), cluster.Bytes(f.Version.Size))
+		}
 	case doc.Skipped > 0:
 		fmt.Fprintln(w, verb, "nothing")
 	case r.ask.ID != "":

@@ -47,6 +47,13 @@ func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
 	return none, nil
 }
 
+// movedHereAfter reports whether the present file existed at a time, while another file had its path.
+func (p place) movedHereAfter(at meta.Time) bool {
+	return p.now.Btime <= at && slices.ContainsFunc(p.kept, func(v Version) bool {
+		return v.Replaced > at && v.Btime <= at && v.Btime != p.now.Btime
+	})
+}
+
 // writtenBetween reports whether the mtime tells of a write in (from, to]. Programs set any mtime, so it never selects
 // a version, and only casts doubt on one.
 func (v Version) writtenBetween(from, to meta.Time) bool { return from < v.Mtime && v.Mtime <= to }

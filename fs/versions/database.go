@@ -157,3 +157,30 @@ func (h *History) checkNoJournal(ctx context.Context, p place, v Version) error 
 		"%q and %q are a database and its journal, and one of them alone would damage it", p.path, partner),
 		"the same command with --to and a new path")
 }
+
+// copyJournal adds its journal to the copy of a database, which may otherwise lack transactions or have half of one.
+// Only a snapshot has both of one moment. Any other journal is named as skipped.
+func (pl *planner) copyJournal(ctx context.Context, p place, v Version) error {
+	dir, err := pl.placeOf(path.Dir(p.path))
+	if err != nil || v.Entry != nil {
+		return err
+	}
+	name, err := pl.partnerOf(ctx, dir, p, v)
+	if err != nil || !strings.HasPrefix(name, path.Base(p.path)) {
+		return err
+	}
+	beside, err := pl.child(dir, name)
+	if err != nil {
+		return err
+	}
+	for _, journal := range beside.all() {
+		switch {
+		case journal.Entry != nil || journal.Snapshot != v.Snapshot || journal.Size == 0:
+		case v.Snapshot == nil || (pl.ID == "" && journal.Ctime > pl.At):
+			return pl.skip(beside.path, NoVersion)
+		default:
+			return pl.skip(beside.path, pl.step(ctx, beside, journal))
+		}
+	}
+	return nil
+}

@@ -45,11 +45,12 @@ type Step struct {
 	Path     string
 	From     Version
 	Over     meta.Inode // the present file, or none
-	Aside    string     // the new name of that file, if the trash cannot keep it
+	Aside    string     // the new name of that file, if it does not go to the trash
 	Narrowed bool       // fewer people may read it, because they could not read the version
 
 	in         *directory
 	attributes attributes
+	movedHere  bool // Over is no later save, but another file of that time
 }
 
 // directory is one that gets restored files.
@@ -124,9 +125,6 @@ func (pl *planner) skip(path string, err error) error {
 
 // single plans a file that the user has named.
 func (pl *planner) single(ctx context.Context, p place, v Version) error {
-	if stays, err := pl.stays(p, v); stays || err != nil {
-		return err
-	}
 	to, err := pl.target(p)
 	if err != nil {
 		return err
@@ -134,7 +132,13 @@ func (pl *planner) single(ctx context.Context, p place, v Version) error {
 	if err := pl.checkNoJournal(ctx, to, v); err != nil {
 		return err
 	}
+	if stays, err := pl.stays(p, v); stays || err != nil {
+		return err
+	}
 	err = pl.step(ctx, p, v)
+	if err == nil && pl.To != "" {
+		return pl.copyJournal(ctx, p, v)
+	}
 	if errors.Is(err, fault.Permission) {
 		return err
 	}
@@ -325,7 +329,7 @@ func (pl *planner) file(ctx context.Context, dir, p place) error {
 func (pl *planner) step(ctx context.Context, p place, v Version) error {
 	s, isCopy := &Step{Path: p.path, From: v, Over: p.now.Inode}, pl.To != ""
 	if isCopy {
-		s.Path, s.Over = path.Join(pl.To, strings.TrimPrefix(p.path, pl.Path)), meta.Inode{}
+		s.Path, s.Over = pl.copyOf(p.path), meta.Inode{}
 	}
 	readable, err := pl.mayRead(ctx, p, v)
 	switch {
@@ -346,6 +350,7 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 		return err
 	}
 	if s.Over.Ino != 0 {
+		s.movedHere = pl.ID == "" && p.movedHereAfter(pl.At)
 		s.attributes, err = pl.forReplacement(p.now, v, s.in.existing)
 	} else {
 		s.attributes, err = pl.forNew(v.Inode, s.in.existing, isCopy)
@@ -361,6 +366,11 @@ func (pl *planner) step(ctx context.Context, p place, v Version) error {
 	}
 	pl.plan.Steps = append(pl.plan.Steps, s)
 	return nil
+}
+
+// copyOf returns the path of the copy of a file, of its journal, or of a file in a folder.
+func (pl *planner) copyOf(at string) string {
+	return pl.To + strings.TrimPrefix(at, strings.TrimSuffix(pl.Path, "/"))
 }
 
 // directory returns the directory at a path if the user may create names in it. If it is missing, it is modelled on

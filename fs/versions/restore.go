@@ -43,7 +43,7 @@ type Restorer struct {
 	Writers func(context.Context, []meta.Ino) (open map[meta.Ino]bool, silent []string, err error)
 }
 
-// Review skips the files that are being written, and sets those aside that the trash would not keep.
+// Review skips the files that are being written, and sets those aside that must not go to the trash.
 func (r *Restorer) Review(ctx context.Context, p *Plan) error {
 	err := p.each(askedAtOnce, func(steps []*Step, failures []error) error {
 		return r.findWriters(ctx, steps, failures)
@@ -70,7 +70,7 @@ func (r *Restorer) Review(ctx context.Context, p *Plan) error {
 				return err
 			}
 		}
-		if !keeps[s.in] {
+		if !keeps[s.in] || s.movedHere {
 			s.Aside = asideName(v, s)
 		}
 	}
@@ -158,8 +158,18 @@ func (r *Restorer) Run(ctx context.Context, p *Plan) error {
 			}
 		}
 		running.Wait()
+		r.retrySingly(ctx, steps, failures)
 		return nil
 	})
+}
+
+// retrySingly repeats the steps that a quota has refused, because the drafts of the others have counted too.
+func (r *Restorer) retrySingly(ctx context.Context, steps []*Step, failures []error) {
+	for i, s := range steps {
+		if errors.Is(failures[i], fault.Quota) && s.in.ino != 0 && len(steps) > 1 {
+			failures[i] = r.restore(ctx, s)
+		}
+	}
 }
 
 // apply proposes an op about some inodes. A mount changes its delegated inodes without asking the log.
