@@ -126,6 +126,7 @@ func (u undoing) file() {
 	u.ctl(1, 2, "is no time", "restore", u.path("f"), "--at", "soon")
 	u.ctl(1, 2, "either", "restore", u.path("f"))
 	u.ctl(1, 3, "neither", "versions", u.path("typo"))
+	u.ctl(1, 0, "snapshots still have 1 earlier version", "trash", "empty", u.path("f"), "--yes")
 }
 
 func (u undoing) overwrites() {

@@ -330,7 +330,12 @@ For a file it also deletes the earlier versions, even after a rename. Snapshots 
 				"the same command with --yes")
 		}
 		return x.answer(c, e, func(w io.Writer) {
-			if fmt.Fprintf(w, "deleted %s\n", what); e.Left > 0 {
+			fmt.Fprintf(w, "deleted %s\n", what)
+			if kept, err := client.Snapshots(c.Context(), string(path)); err == nil && len(kept.Versions) > 0 {
+				fmt.Fprintf(w, "note: snapshots still have %s of it; dfsctl snapshot list FILE names them\n",
+					cli.Count(len(kept.Versions), "earlier version"))
+			}
+			if e.Left > 0 {
 				fmt.Fprintf(w, "left in the trash because of other users' files: %s\n", entryCount(e.Left))
 			}
 			if e.FarBytes > 0 {

@@ -161,6 +161,32 @@ func TestReadingAVersionNeedsThreeRights(t *testing.T) {
 	}
 }
 
+func TestClosingAFileClosesItsVersions(t *testing.T) {
+	inEachStyle(t, func(r *rig, save func(string)) {
+		r.make(1, 0o777, "/d/")
+		r.make(1, 0o700, "/private/")
+		r.saveInPlace("/d/f")
+		save("/d/f")
+		r.move("/d/f", "/private/f")
+		if _, err := r.restore(user(2), Ask{Path: "/d/f"}); fault.KindOf(err) != fault.Permission {
+			r.t.Errorf("got %v", err)
+		}
+		if _, err := r.restore(user(2), Ask{Path: "/d", All: true}); len(r.itemsAt("/d/f")) != 1 {
+			r.t.Errorf("the version has come back with its directory: %v", err)
+		}
+	})
+}
+
+func TestOwnersGetTheirReplacedFilesBack(t *testing.T) {
+	r := newRig(t)
+	r.make(1, 0o777, "/d/")
+	r.make(2, 0o644, "/d/f")
+	r.make(1, 0o600, "/d/private")
+	r.move("/d/private", "/d/f")
+	_, err := r.restore(user(2), Ask{Path: "/d/f", To: "/d/mine"})
+	r.must(err)
+}
+
 func TestARestoredVersionHasNoNewReaders(t *testing.T) {
 	for _, mode := range []uint32{0o644, 0o600} {
 		r := newRig(t)

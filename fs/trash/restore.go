@@ -49,6 +49,8 @@ type planner struct {
 	Plan
 	below  map[meta.Ino]map[string]Item // the chosen entry of each name in each directory
 	shared map[meta.Ino]meta.Ino        // the shared folder that each planned directory will be part of, or 0
+
+	unreadable map[meta.TrashKey]bool // versions below the path
 }
 
 // Restore plans to bring back the entry at a path, with the tree that it had before its removal. If the path has no
@@ -73,8 +75,11 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 		}
 		return nil
 	})
-	if err == nil && overwritten(top) {
+	if err == nil {
 		err = b.checkReadable(ctx, top)
+	}
+	if err == nil {
+		err = p.findUnreadable(ctx, items)
 	}
 	if err == nil {
 		err = p.choose(top, ask, items)
@@ -102,8 +107,29 @@ func (b *Bin) Restore(ctx context.Context, ask Ask) (Plan, error) {
 	return p.Plan, err
 }
 
-// checkReadable returns fault.Permission unless the user may read a version.
+// findUnreadable notes the versions that the user may not read.
+func (p *planner) findUnreadable(ctx context.Context, items []Item) error {
+	p.unreadable = map[meta.TrashKey]bool{}
+	for _, it := range items {
+		err := p.checkReadable(ctx, it)
+		if fault.KindOf(err) == fault.Permission {
+			p.unreadable[it.Key] = true
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkReadable returns fault.Permission for a version that the user may not read. Owners always get their replaced
+// files back, because somebody else may have renamed a private file over them.
 func (b *Bin) checkReadable(ctx context.Context, it Item) error {
+	if it.Successor == 0 {
+		return nil
+	}
+	if st, err := b.v.Stat(it.Ino); err != nil || (st.UID == b.who.UID && !overwritten(it)) {
+		return err
+	}
 	if ok, err := b.MayRead(ctx, it); err != nil || ok {
 		return err
 	}
@@ -231,7 +257,7 @@ func (p *planner) step(it Item, to meta.Entry, at string) error {
 	if err != nil {
 		return err
 	}
-	if !ok || !in.reached || !p.allowed(in.access, acl.MayWrite|acl.MaySearch) {
+	if !ok || p.unreadable[it.Key] || !in.reached || !p.allowed(in.access, acl.MayWrite|acl.MaySearch) {
 		return fault.Advise(fault.New("restore", fault.Permission, "you may not put %q there", at),
 			"ask its owner, or an admin")
 	}
