@@ -4,6 +4,7 @@ import (
 	"context"
 	"path"
 	"slices"
+	"time"
 
 	"dfs/fs/meta"
 )
@@ -38,10 +39,16 @@ type Row struct {
 // Replaced reports whether the entry is an earlier version of a file, and not a removed one.
 func (it Item) Replaced() bool { return it.Type == meta.File && it.Origin.Replaced() }
 
+// litterLife is the age from which a file may be a document, even if a program has removed it like a journal.
+const litterLife = meta.Time(time.Minute)
+
 // litter reports whether an entry is a temporary file that is surely nobody's work.
 func (b *Bin) litter(it Item) (bool, error) {
 	if !it.Origin.Temporary() {
 		return false, nil
+	}
+	if st, err := b.v.Stat(it.Ino); err != nil || (st.Size > 0 && it.Time-st.Btime >= litterLife) {
+		return false, err
 	}
 	doubtful, err := b.doubtful(it)
 	return !doubtful, err

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/fs/acl"
 	"dfs/fs/meta"
@@ -67,5 +68,15 @@ func TestBriefLists(t *testing.T) {
 				t.Errorf("user %d, %+v: %s, want %s", c.who.UID, c.q, got, c.want)
 			}
 		}
+	}
+}
+
+func TestBriefListsShowAnOldFileThatWentLikeAJournal(t *testing.T) {
+	r := newRig(t)
+	r.fill("/doc", 1)
+	r.now = r.now.Add(time.Hour)
+	r.do(meta.Unlink{Dir: meta.Root, Name: "doc", Time: r.time(), Origin: meta.Origin{Kind: meta.SideFile}})
+	if got := r.pages(root, Query{Path: "/", Brief: true, Limit: 1}); got != "doc (1 rows, 0 temporary, 0 older)" {
+		t.Error(got)
 	}
 }
