@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"dfs/blockstore"
+	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
 	"dfs/net/fault"
@@ -29,7 +30,8 @@ func (h *History) List(ctx context.Context, at string) (now Version, earlier []V
 		return now, nil, err
 	}
 	all := p.all()
-	slices.SortStableFunc(all, func(a, b Version) int { return cmp.Compare(b.lastSeen(), a.lastSeen()) })
+	newestFirst := func(a, b Version) int { return cmp.Compare(b.lastSeen(), a.lastSeen()) }
+	slices.SortStableFunc(all, newestFirst)
 	var list []Version
 	bySave, byBlocks := map[save]int{}, map[blocks]int{}
 	for _, v := range all {
@@ -54,12 +56,22 @@ func (h *History) List(ctx context.Context, at string) (now Version, earlier []V
 		if _, newer := bySave[saveOf(v)]; !newer {
 			bySave[saveOf(v)] = i
 		}
-		list[i].Snapshot = cmp.Or(list[i].Snapshot, v.Snapshot)
+		snapshot := cmp.Or(list[i].Snapshot, v.Snapshot)
+		if v.outlasts(list[i]) {
+			list[i] = v
+		}
+		list[i].Snapshot = snapshot
 	}
-	if p.now.Type != meta.File {
-		return Version{}, list, nil
+	if p.now.Type == meta.File {
+		now, list = p.now, list[1:]
 	}
-	return p.now, list[1:], nil
+	slices.SortStableFunc(list, newestFirst)
+	return now, list, nil
+}
+
+// outlasts reports whether v is an entry of the trash that should stand for another version with the same contents.
+func (v Version) outlasts(other Version) bool {
+	return v.Entry != nil && (other.Entry == nil || v.Entry.Expires() > other.Entry.Expires())
 }
 
 // lastSeen returns the last time at which v is known to have had its path.
@@ -151,6 +163,8 @@ type blocks [sha256.Size]byte
 func (h *History) blocksOf(v Version) (blocks, error) {
 	sum := sha256.New()
 	fmt.Fprintln(sum, v.Size)
+	var run extent.Extent // a later write in place splits the pieces that a snapshot shows, so they are joined
+	endRun := func() { fmt.Fprintln(sum, run.Off, run.Span.Extent[:], run.Span.First, run.Span.Count, run.Tail) }
 	for off := int64(0); ; {
 		pieces, err := h.View.ExtentsFrom(v.Ino, off, page)
 		for _, e := range pieces {
@@ -162,12 +176,24 @@ func (h *History) blocksOf(v Version) (blocks, error) {
 			if off > v.Size && int64(e.Tail) == v.Size%blockstore.Size { // a clone states the end of the file again
 				e.Tail = 0
 			}
-			fmt.Fprintln(sum, e.Off, e.Span.Extent[:], e.Span.First, e.Span.Count, e.Tail)
+			if continues(run, e) {
+				run.Span.Count, run.Tail = run.Span.Count+e.Span.Count, e.Tail
+				continue
+			}
+			endRun()
+			run = e
 		}
 		if err != nil || len(pieces) < page {
+			endRun()
 			return blocks(sum.Sum(nil)), err
 		}
 	}
+}
+
+// continues reports whether b follows a, both in the file and in their extent.
+func continues(a, b extent.Extent) bool {
+	return a.Tail == 0 && a.End() == b.Off &&
+		a.Span.Extent == b.Span.Extent && a.Span.First+a.Span.Count == b.Span.First
 }
 
 // same reports whether two inodes are known to have the same contents. It reads no bytes.
