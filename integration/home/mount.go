@@ -55,6 +55,20 @@ func (m Mount) call() *kernel {
 
 var user = vfs.Caller{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}
 
+type userKey struct{}
+
+// As returns a mount that creates and renames as another user. No rights are checked.
+func (m Mount) As(uid uint32) Mount {
+	return Mount{context.WithValue(m.ctx, userKey{}, vfs.Caller{UID: uid, GID: uid}), m.d}
+}
+
+func (m Mount) caller() vfs.Caller {
+	if c, is := m.ctx.Value(userKey{}).(vfs.Caller); is {
+		return c
+	}
+	return user
+}
+
 // at calls fn with the inode of a path.
 func (m Mount) at(p string, fn func(meta.Ino) error) (err error) {
 	ino := meta.Root
@@ -87,7 +101,7 @@ func (m Mount) Stat(p string) (st meta.Inode, err error) {
 // Mkdir is mkdir(2).
 func (m Mount) Mkdir(p string) error {
 	return m.changeName(p, func(dir meta.Ino, name string) error {
-		_, err := m.call().fs.Mkdir(m.ctx, user, dir, name, 0o755, m.d)
+		_, err := m.call().fs.Mkdir(m.ctx, m.caller(), dir, name, 0o755, m.d)
 		return err
 	})
 }
@@ -118,7 +132,7 @@ func (m Mount) Link(from, to string) error {
 func (m Mount) Rename(from, to string, flags uint32) error {
 	return m.changeName(from, func(oldDir meta.Ino, oldName string) error {
 		return m.changeName(to, func(dir meta.Ino, name string) error {
-			return m.call().fs.Rename(m.ctx, oldDir, oldName, dir, name, flags)
+			return m.call().fs.RenameAs(m.ctx, m.caller(), oldDir, oldName, dir, name, flags)
 		})
 	})
 }
@@ -197,7 +211,7 @@ func (m Mount) Create(p string, use func(File) error) error {
 func (m Mount) createFile(p string, mode vfs.Mode) (f File, err error) {
 	mode.PID = m.processID()
 	err = m.changeName(p, func(dir meta.Ino, name string) error {
-		e, o, err := m.call().fs.Create(m.ctx, user, dir, name, NewMode, mode, m.d)
+		e, o, err := m.call().fs.Create(m.ctx, m.caller(), dir, name, NewMode, mode, m.d)
 		f = File{m, e.Inode.Ino, o.Handle}
 		return err
 	})

@@ -1,0 +1,84 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"time"
+
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// saving is one save of a paper. next has random bytes, and a style that saves others corrects it.
+type saving struct {
+	Mount
+	*paper
+	next  *draft
+	other *paper // exists too
+}
+
+// style is the way in which a program saves a file that exists.
+type style struct {
+	name string
+	fate fate
+	save func(saving) error
+}
+
+var styles = []style{
+	{">", truncated, saving.redirect},
+	{"> and fsync", truncated, func(s saving) error {
+		return s.overwrite(s.path, func(f File) error { return cmp.Or(s.write(f), f.Sync()) })
+	}},
+	{"truncate, then write", truncated, func(s saving) error {
+		return cmp.Or(s.Truncate(s.path, 0), s.Edit(s.path, s.write))
+	}},
+	{": >", truncated, func(s saving) error {
+		s.next.data = nil
+		return s.redirect()
+	}},
+	{"cp -p", truncated, func(s saving) error {
+		s.next.stamp = time.Now().Add(-1000 * time.Hour)
+		stamp := meta.SetAttr{Mask: meta.SetMtime, Mtime: meta.Time(s.next.stamp.UnixNano())}
+		return cmp.Or(s.redirect(), s.setattr(s.path, stamp))
+	}},
+	{"cp within the drive", truncated, func(s saving) error {
+		if s.other == s.paper {
+			return s.redirect()
+		}
+		s.next.data = s.other.present().data
+		return s.Open(s.other.path, func(from File) error {
+			return s.overwrite(s.path, func(f File) error { return f.CopyFrom(from) })
+		})
+	}},
+	{"sed -i", renamedOver, func(s saving) error {
+		temporary := path.Dir(s.path) + "/sedAb12Cd"
+		return cmp.Or(s.create(temporary), s.Rename(temporary, s.path, 0))
+	}},
+	{"vim", renamedOver, func(s saving) error {
+		return cmp.Or(s.Rename(s.path, s.path+"~", 0), s.create(s.path), s.Unlink(s.path+"~"))
+	}},
+	{">>", changedInPlace, func(s saving) error { return s.patch(len(s.present().data)) }},
+	{"dd conv=notrunc", changedInPlace, func(s saving) error { return s.patch(len(s.present().data) / 3) }},
+}
+
+var firstSave = style{name: "create", save: func(s saving) error { return s.create(s.path) }}
+
+func (m Mount) overwrite(p string, use func(File) error) error {
+	return m.open(p, vfs.Mode{Write: true, Trunc: true}, use)
+}
+
+func (s saving) write(f File) error { return f.WriteAt(s.next.data, 0) }
+func (s saving) redirect() error    { return s.overwrite(s.path, s.write) }
+
+func (s saving) create(p string) error {
+	return s.Create(p, func(f File) error { return cmp.Or(s.Chmod(p, s.next.mode), s.write(f)) })
+}
+
+func (s saving) patch(off int) error {
+	old, part := s.present().data, s.next.data[:min(len(s.next.data), 5000)]
+	s.next.data = slices.Concat(old[:off], part, old[min(len(old), off+len(part)):])
+	return s.Edit(s.path, func(f File) error { return f.WriteAt(part, off) })
+}
