@@ -4,6 +4,7 @@ package spent
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ const tick = 10 * time.Millisecond // USER_HZ is 100 on every machine that dfs r
 
 // Of returns the processor time of processes, of their descendants, and of those that have ended.
 func Of(pids []string) (sum time.Duration) {
+	pids = slices.Clone(pids)
 	seen := map[string]bool{}
 	for len(pids) > 0 {
 		pid := pids[len(pids)-1]
