@@ -32,6 +32,7 @@ type bench struct {
 	store *badger.Store
 	now   time.Time
 	saves uint64
+	sent  uint64 // ops in batches
 }
 
 func newBench(b *testing.B) *bench {
@@ -70,21 +71,34 @@ func (r *bench) create(name string, typ meta.Type) meta.Ino {
 	return r.do(meta.Create{Dir: meta.Root, Name: name, Type: typ, Mode: 0o755, Time: r.time()}).Ino
 }
 
-// save makes the ops of a mount that overwrites a file with 4 KiB.
-func (r *bench) save(file meta.Ino) {
+func (r *bench) batch(ops []meta.Op) {
+	r.sent += uint64(len(ops))
+	refused, err := r.ApplyBatch(meta.Batch{For: 1, Upto: r.sent, Ops: ops})
+	if err != nil || len(refused) > 0 {
+		r.b.Fatal(err, refused)
+	}
+	r.Machine().SetFloor(r.Machine().Applied())
+}
+
+// save overwrites the bench's only file with 4 KiB, after each of some pauses. All its ops form one batch.
+func (r *bench) save(file meta.Ino, times int, pause time.Duration) {
 	const blocks = 8
-	cut := r.do(meta.SetAttr{Ino: file, Mask: meta.SetSize | meta.KeepOld, Time: r.time()})
 	e := extent.Extent{Span: blockstore.Span{Count: blocks}, Location: placement.Location{Data: 1, Peers: r.Peers()}}
-	r.saves++
-	binary.BigEndian.PutUint64(e.Span.Extent[:], r.saves)
-	r.do(meta.Commit{Ino: file, TruncGen: cut.TruncGen, Extents: []extent.Extent{e}, End: blocks * blockstore.Size,
-		Synced: true, Mtime: r.time(), Time: r.time()})
+	var ops []meta.Op
+	for range times {
+		r.now = r.now.Add(pause)
+		binary.BigEndian.PutUint64(e.Span.Extent[:], r.saves+1)
+		ops = append(ops, meta.SetAttr{Ino: file, Mask: meta.SetSize | meta.KeepOld, Time: r.time()},
+			meta.Commit{Ino: file, TruncGen: r.saves, Extents: []extent.Extent{e}, End: blocks * blockstore.Size,
+				Synced: true, Mtime: r.time(), Time: r.time()})
+		r.saves++
+	}
+	r.batch(ops)
 }
 
 // discard fills the trash with empty files from many directories.
 func (r *bench) discard(files int) {
 	const perDir = 250
-	var sent uint64
 	for d := range files / perDir {
 		dir := r.create(fmt.Sprint("folder-", d), meta.Dir)
 		first := r.do(meta.Reserve{Count: perDir}).Ino
@@ -94,11 +108,7 @@ func (r *bench) discard(files int) {
 			ops = append(ops, meta.Create{Dir: dir, Name: name, Ino: first + i, Type: meta.File, Time: r.time()},
 				meta.Unlink{Dir: dir, Name: name, Time: r.time()})
 		}
-		sent += uint64(len(ops))
-		refused, err := r.ApplyBatch(meta.Batch{For: 1, Upto: sent, Ops: ops})
-		if err != nil || len(refused) > 0 {
-			r.b.Fatal(err, refused)
-		}
+		r.batch(ops)
 	}
 }
 
@@ -108,10 +118,7 @@ func BenchmarkList(b *testing.B) {
 	r := newBench(b)
 	r.discard(*benchEntries)
 	file := r.create("letter", meta.File)
-	for range versions + 1 {
-		r.now = r.now.Add(time.Hour)
-		r.save(file)
-	}
+	r.save(file, versions+1, time.Hour)
 	r.must(r.store.Flush(b.Context()))
 	v := r.view()
 	defer v.Close()
@@ -150,10 +157,7 @@ func (r *bench) rewrite(every time.Duration) {
 	r.Machine().Subscribe(purger.Changes)
 	peaks := map[string]float64{}
 	for minute := range *benchPeriod / time.Minute {
-		for range time.Minute / every {
-			r.now = r.now.Add(every)
-			r.save(file)
-		}
+		r.save(file, int(time.Minute/every), every)
 		if minute%61 == 0 || r.now.Sub(began) == *benchPeriod { // 61 meets each phase of the expiry
 			for unit, n := range r.costs() {
 				peaks[unit] = max(peaks[unit], n)

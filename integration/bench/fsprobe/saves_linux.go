@@ -1,0 +1,101 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"dfs/integration/bench/spent"
+)
+
+// saver overwrites numbered files with O_TRUNC.
+type saver struct {
+	dir  *os.File
+	data []byte
+	span time.Duration
+}
+
+// saves measures overwrites at one of three paces:
+//
+//	paused  one file, with a pause before each save; the rate is the inverse of the median wait
+//	once    each of many files once, like cp over a tree
+//	loop    20 files in turn, again and again
+func saves(dir, pace string, size int, span time.Duration) {
+	d, err := os.Open(dir)
+	die(err)
+	defer d.Close()
+	s := saver{d, make([]byte, size), span}
+	fill(s.data, 1)
+	switch pace {
+	case "paused":
+		s.paused()
+	case "once":
+		s.once()
+	case "loop":
+		s.loop()
+	default:
+		die(fmt.Errorf("the pace %q is not paused, once or loop", pace))
+	}
+}
+
+func (s saver) save(file int) {
+	die(os.WriteFile(filepath.Join(s.dir.Name(), strconv.Itoa(file)), s.data, 0o644))
+}
+
+func (s saver) saveEach(files int) int {
+	for file := range files {
+		s.save(file)
+	}
+	return files
+}
+
+// repeat calls step for the time of the span, and returns the number of calls.
+func (s saver) repeat(step func(int)) (done int) {
+	for start := time.Now(); time.Since(start) < s.span; done++ {
+		step(done)
+	}
+	return done
+}
+
+func (s saver) paused() {
+	const pause = 250 * time.Millisecond // longer than a mount delays a flush
+	s.save(0)
+	var waits []time.Duration
+	s.repeat(func(int) {
+		time.Sleep(pause)
+		start := time.Now()
+		s.save(0)
+		waits = append(waits, time.Since(start))
+	})
+	slices.Sort(waits)
+	fmt.Printf("save %.1f op/s\n", 1/waits[len(waits)/2].Seconds())
+}
+
+func (s saver) once() {
+	files := s.repeat(s.save)
+	s.measure(func() int { return s.saveEach(files) })
+}
+
+func (s saver) loop() {
+	files := s.saveEach(20)
+	s.measure(func() int {
+		return s.repeat(func(i int) { s.save(i % files) })
+	})
+}
+
+// measure includes a last sync in its time, because a close in a new directory leaves work behind.
+func (s saver) measure(work func() (saves int)) {
+	die(s.dir.Sync())
+	pids := strings.Fields(os.Getenv("PIDS"))
+	cpu, start := spent.Of(pids), time.Now()
+	done := float64(work())
+	die(s.dir.Sync())
+	fmt.Printf("save %.1f op/s\n", done/time.Since(start).Seconds())
+	if len(pids) > 0 {
+		fmt.Printf("save_cpu %.1f us\n", float64((spent.Of(pids)-cpu).Microseconds())/done)
+	}
+}
