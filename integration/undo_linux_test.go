@@ -87,6 +87,7 @@ func undoSaves(t *testing.T, c *harness.Cluster) {
 		{"file", undoing.file}, {"backups", undoing.backups}, {"folder", undoing.folder}, {"blocks", undoing.blocks},
 		{"snapshots", undoing.snapshots}, {"skips", undoing.skips}, {"aside", undoing.aside},
 		{"moved", undoing.movedOver}, {"quota", undoing.tightQuota}, {"journal", undoing.journal},
+		{"newer", undoing.bornLater},
 		{"rights", undoing.rights}, {"shared", undoing.sharedFolder}, {"silent", undoing.silentPeer},
 	} {
 		t.Run(part.name, func(t *testing.T) {
@@ -173,6 +174,11 @@ func (u undoing) backups() {
 	u.restore(0, "a", "--at", second)
 	u.restore(0, "b", "--at", second)
 	u.shows("cat a b", "2 2")
+
+	u.do("echo secret > c; mv c c~; rm c~; echo clean > c")
+	u.ctl(1, 0, "1 earlier version", "versions", u.path("c"))
+	u.ctl(1, 0, "deleted 1 entry", "trash", "empty", u.path("c"), "--yes")
+	u.ctl(1, 0, "no earlier", "versions", u.path("c"))
 }
 
 func (u undoing) folder() {
@@ -267,6 +273,16 @@ func (u undoing) aside() {
 	u.ctl(1, 0, "", "quota", "set", u.path(""), "bytes=1M")
 	u.skipped(u.restore(6, "large", "--at", first), map[string]string{"large": "room"})
 	u.shows("stat -c %s large; ls -A | wc -l", "600001 4")
+}
+
+func (u undoing) bornLater() {
+	u.do("echo old > f; echo old > saved")
+	takeSnapshot(u.t, u.Peer(1), u.dir, "s")
+	gone := u.do("rm f")
+	u.do("echo new > f; save saved new")
+	u.ctl(2, 0, "deleted 2 entries", "trash", "empty", u.Peer(2).Path(u.dir), "--yes")
+	u.skipped(u.restore(6, "", "--at", gone), map[string]string{"f": "no-version"})
+	u.shows("cat f saved", "new old")
 }
 
 func (u undoing) movedOver() {

@@ -14,6 +14,18 @@ import (
 
 func overwritten(it Item) bool { return it.Origin.Kind == meta.Overwritten }
 
+// BackupSuffix ends the name to which vim and Emacs move a file before they write the new one.
+const BackupSuffix = "~"
+
+// IsBackup reports whether an entry was moved to such a name. It is then a version, even without the marks of a save.
+func (b *Bin) IsBackup(it Item) (bool, error) {
+	if !strings.HasSuffix(it.Name, BackupSuffix) || strings.Trim(it.Name, "."+BackupSuffix) == "" {
+		return false, nil
+	}
+	file, err := b.v.Stat(it.Ino)
+	return file.WasMoved(), err
+}
+
 // orNone turns a missing file into the zero inode.
 func orNone(st meta.Inode, err error) (meta.Inode, error) {
 	if errors.Is(err, fault.NotExist) || errors.Is(err, fault.NotDir) || errors.Is(err, fault.NameTooLong) {

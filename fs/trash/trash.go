@@ -151,7 +151,11 @@ func (b *Bin) all(ctx context.Context, path string, files []meta.Inode, fn func(
 		if !it.within(path) {
 			it = it.asRemoved()
 		}
-		if err != nil || !(it.within(path) || slices.ContainsFunc(files, e.VersionOf)) {
+		wanted := it.within(path) || slices.ContainsFunc(files, e.VersionOf)
+		if err == nil && !wanted && len(files) > 0 && it.Path == path+BackupSuffix {
+			wanted, err = b.IsBackup(it)
+		}
+		if err != nil || !wanted {
 			return true, err
 		}
 		visible, err := b.maySee(it)

@@ -47,6 +47,15 @@ func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
 	return none, nil
 }
 
+// mayBeNewerThan reports whether the present file was born after a time, and nothing shows that its path was in use
+// then. v, from an earlier snapshot, may have been removed long before.
+func (p place) mayBeNewerThan(at meta.Time, v Version) bool {
+	if v.Snapshot == nil || v.Snapshot.Time >= at || p.now.Btime <= at || p.now.HasReplaced() {
+		return false
+	}
+	return !slices.ContainsFunc(p.kept, func(kept Version) bool { return kept.Btime <= at && at < kept.Replaced })
+}
+
 // movedHereAfter reports whether the present file existed at a time, while another file had its path.
 func (p place) movedHereAfter(at meta.Time) bool {
 	return p.now.Btime <= at && slices.ContainsFunc(p.kept, func(v Version) bool {

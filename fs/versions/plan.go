@@ -322,6 +322,9 @@ func (pl *planner) file(ctx context.Context, dir, p place) error {
 	if err := pl.checkNoDatabase(ctx, dir, p, v); err != nil {
 		return err
 	}
+	if pl.To == "" && p.mayBeNewerThan(pl.At, v) {
+		return NoVersion
+	}
 	return pl.step(ctx, p, v)
 }
 

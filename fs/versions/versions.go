@@ -122,17 +122,13 @@ func within(dir, at string) bool {
 	return ok && (rest == "" || rest[0] == '/')
 }
 
-// backupSuffix ends the name to which vim and Emacs move a file before they write the new one.
-const backupSuffix = "~"
-
 // pathFor returns the path at p or below it of which an entry is a version, or "".
 func (h *History) pathFor(p *place, it trash.Item) (string, error) {
 	if p.now.Type == meta.File && it.Document == p.now.Document() && within(h.Within, it.Path) {
 		return p.path, nil
 	}
-	document, isBackup := strings.CutSuffix(it.Path, backupSuffix)
-	if isBackup && within(p.path, document) && strings.Trim(it.Name, "."+backupSuffix) != "" {
-		if file, err := h.View.Stat(it.Ino); err != nil || file.WasMoved() {
+	if document := strings.TrimSuffix(it.Path, trash.BackupSuffix); within(p.path, document) {
+		if isBackup, err := h.bin.IsBackup(it); err != nil || isBackup {
 			return document, err
 		}
 	}
@@ -257,8 +253,8 @@ func (h *History) addSnapshotsOf(p *place) error {
 // dateBackups corrects the times of editors' backups. A backup may be removed only by the next save, but it was
 // replaced when the next file was born.
 func (h *History) dateBackups(dir place, p *place) error {
-	name := path.Base(p.path) + backupSuffix
-	isBackup := func(v Version) bool { return strings.HasSuffix(v.Entry.LastName(), backupSuffix) }
+	name := path.Base(p.path) + trash.BackupSuffix
+	isBackup := func(v Version) bool { return strings.HasSuffix(v.Entry.LastName(), trash.BackupSuffix) }
 	if !slices.ContainsFunc(p.kept, isBackup) {
 		return nil
 	}
