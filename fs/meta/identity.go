@@ -113,15 +113,20 @@ func (a *apply) hasLineage(n *node) (bool, error) {
 	return n.Type == File && now >= level.Programs, err
 }
 
+func (e dent) nameHash() uint64 { return uint64(e.at >> 8) }
+
 // vacancyKey mixes the hash of a name with its mover, which is a user on one mount.
 func (a *apply) vacancyKey(e dent, uid uint32) uint64 {
 	const odd = 0x9e3779b97f4a7c15
-	return (uint64(e.at>>8)*odd+a.c.Session)*odd + uint64(uid)
+	return (e.nameHash()*odd+a.c.Session)*odd + uint64(uid)
 }
 
 // refill gives n the identity of the file that the same mover has just moved away from its new name, unless that file
-// has been removed since. An editor keeps it until the new one is written.
+// has been removed since. An editor keeps it until the new one is written. After a removal, n gets only a mark.
 func (a *apply) refill(dir, n *node, e dent, uid uint32, at Time) error {
+	if n.Type == File && dir.saves.justRemoved(e, at) {
+		n.saves.replaces = true
+	}
 	if dir.lineage.vacancies == "" {
 		return nil
 	}

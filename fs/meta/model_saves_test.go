@@ -31,6 +31,9 @@ func (f *mfile) succeed(old *mfile, at Time) {
 // refill follows the new name e of an inode.
 func (m *model) refill(e Entry, ino Ino, at Time) {
 	d, f := m.files[e.Dir], m.files[ino]
+	if f.typ == File && d.lastOld.Entry == e && at-d.lastOld.time < Time(time.Minute) {
+		f.replaces = true
+	}
 	var moved *mfile
 	d.vacated = slices.DeleteFunc(d.vacated, func(v removal) bool {
 		if v.Entry == e && at-v.time <= Time(5*time.Second) {

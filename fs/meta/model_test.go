@@ -41,6 +41,7 @@ type mfile struct {
 	emptied          Time
 	replaces, rested bool
 	vacated          []removal // of a directory: the names from which files were just moved
+	lastOld          removal   // of a directory: its last unlink of an old file
 }
 
 func newModel() *model {
@@ -198,6 +199,9 @@ func (m *model) remove(dir Ino, name string, rmdir bool, at Time) fault.Kind {
 		return fault.NotEmpty
 	case !rmdir && f.typ == Dir:
 		return fault.IsDir
+	}
+	if m.marksSaves && f.typ == File && at-f.born >= Time(time.Minute) {
+		d.lastOld = removal{Entry: Entry{dir, name}, time: at}
 	}
 	m.unname(Entry{dir, name}, at, m.endsSave)
 	return 0

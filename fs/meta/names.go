@@ -211,6 +211,9 @@ func (a *apply) unlink(op Unlink) error {
 	if op.Unflushed && n.DataGen == 0 && n.Nlink == 1 && n.trash.entries == 0 && !n.saves.replaces {
 		return a.unname(n, op.Time)
 	}
+	if err := a.noteRemoval(dir, n, e, op); err != nil {
+		return err
+	}
 	save, err := a.endSave(n, dir, op.Time)
 	if err != nil {
 		return err

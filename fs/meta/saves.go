@@ -7,9 +7,10 @@ import (
 	"dfs/net/wire"
 )
 
-// Programs save a document in three ways: they empty its file, rename a new file over it, or move it aside and remove
-// it once a new file has its name. Since level.NoSurprises, inodes have marks of these saves. They tell which entries
-// of the trash are versions of a file, and whether a young file is part of an old document.
+// Programs save a document in four ways: they empty its file, rename a new file over it, remove it and create it anew,
+// or move it aside and remove it once a new file has its name. Since level.NoSurprises, inodes have marks of these
+// saves. They tell which entries of the trash are versions of a file, and whether a young file is part of an old
+// document.
 
 // saveMarks are those fields of a file. Unlike its identity, they outlast renames.
 type saveMarks struct {
@@ -18,15 +19,20 @@ type saveMarks struct {
 	emptied   Time // when a save last truncated the file
 	replaces  bool // it has taken the name of another file
 	rested    bool // the contents before the present ones had lasted for briefLife
+
+	// A directory has only these. They describe its last removal of a file that had lasted for briefLife.
+	removed   uint64 // the hash of the name
+	removedAt Time
 }
 
 func (m saveMarks) append(b []byte) []byte {
 	b = wire.AppendInt(appendUints(b, uint64(m.document), uint64(m.successor)), int64(m.emptied))
-	return wire.AppendBool(wire.AppendBool(b, m.replaces), m.rested)
+	b = wire.AppendBool(wire.AppendBool(b, m.replaces), m.rested)
+	return wire.AppendInt(wire.AppendUint(b, m.removed), int64(m.removedAt))
 }
 
 func readSaveMarks(d *wire.Reader) saveMarks {
-	return saveMarks{Ino(d.Uint()), Ino(d.Uint()), Time(d.Int()), d.Bool(), d.Bool()}
+	return saveMarks{Ino(d.Uint()), Ino(d.Uint()), Time(d.Int()), d.Bool(), d.Bool(), d.Uint(), Time(d.Int())}
 }
 
 // Document returns a number that a file keeps through saves and renames.
@@ -84,6 +90,20 @@ func (a *apply) setAside(moved *Inode, n *node, at Time) error {
 	}
 	n.succeed(moved, at)
 	return a.amend(moved.Ino, func(m *Inode) { m.saves.successor = n.Ino })
+}
+
+// noteRemoval remembers the name of an old file, because install, tar and git begin a save by removing it.
+func (a *apply) noteRemoval(dir, n *node, e dent, op Unlink) error {
+	marks, err := a.marksSaves(&n.Inode)
+	if marks && !briefly(n.Btime, op.Time) && !op.Origin.Temporary() {
+		dir.saves.removed, dir.saves.removedAt = e.nameHash(), op.Time
+	}
+	return err
+}
+
+// justRemoved reports whether a directory has lost an old file of this name within briefLife.
+func (m saveMarks) justRemoved(e dent, at Time) bool {
+	return m.removedAt != 0 && m.removed == e.nameHash() && briefly(m.removedAt, at)
 }
 
 // exchangeSaves notes that two files have exchanged their names. Programs usually name the new contents first.

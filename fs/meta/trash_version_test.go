@@ -2,6 +2,7 @@ package meta
 
 import (
 	"testing"
+	"time"
 
 	"dfs/cluster/level"
 	"dfs/fs/extent"
@@ -50,5 +51,27 @@ func TestNoOtherMountHasAPartInAVersion(t *testing.T) {
 	}
 	if _, there := d.dump()[string(overwrittenKey(e.Key))]; there {
 		t.Error("the index still has it")
+	}
+}
+
+func TestSaveByRemovalAndCreationGetsTheFullTime(t *testing.T) {
+	d := newTrashDrive(t)
+	for _, c := range []struct {
+		name          string
+		born, removed Time // in seconds
+		full          bool
+	}{
+		{"letter", 1, 1000, true},
+		{"letter", 1000, 1001, true},
+		{"other", 1002, 1003, false},
+		{"letter", 1030, 1031, true},
+		{"letter", 1070, 1071, false}, // a busy file does not pass the mark on for ever
+	} {
+		ino := d.do(Create{Dir: Root, Name: c.name, Type: File, Time: c.born * Time(time.Second)}).Inode.Ino
+		d.do(Unlink{Dir: Root, Name: c.name, Time: c.removed * Time(time.Second)})
+		all := d.trashed()
+		if e := all[len(all)-1]; e.Ino != ino || (e.Key.Keep > briefKeep) != c.full {
+			t.Errorf("%+v leaves %+v", c, e)
+		}
 	}
 }
