@@ -50,8 +50,6 @@ type node struct {
 
 	// The last result of afterCtime, guarded by mu. A write drops an uncommitted change of the mtime with its ctime.
 	dated meta.Time
-
-	saves burst // guarded by turn
 }
 
 func newNode(ino meta.Ino) *node {

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"dfs/blockstore"
@@ -14,6 +15,9 @@ import (
 // drive has no room for such contents a second time, the save would only have to wait until they are dropped.
 func (f *FS) keepsVersion(n *node, h *handle) bool {
 	if (h != nil && h.wrote.Load()) || f.o.Versions == nil || !f.o.Versions() {
+		return false
+	}
+	if f.inNewDir(n) && !f.bursts.admit(n.ino, f.o.Now()) {
 		return false
 	}
 	var st meta.Inode
@@ -30,32 +34,47 @@ func (f *FS) keepsVersion(n *node, h *handle) bool {
 	return f.o.Room == nil || !f.o.Room.Scarce(st.Layout, roomFor(int64(st.Blocks)*blockstore.Size))
 }
 
-// burstMax is the number of saves in a burst that are worth a flush each. Of a longer loop, the trash gets only the
-// contents that the delayed flushes commit anyway.
-const burstMax = 32
+// In a new directory a save needs no round trip, so a loop can make thousands in a second. A version of each would
+// double the work of the log.
+const (
+	burstMax    = 12          // saves at the start of a burst that leave a version each
+	burstSample = time.Second // between the later versions
+)
 
 // burst counts the saves of a file that have followed each other within delayAfter.
 type burst struct {
-	count int
-	last  time.Time
+	ino        meta.Ino
+	count      int
+	last, kept time.Time
 }
 
-// add counts a save, and returns its number in the burst.
-func (b *burst) add(now time.Time) int {
-	if now.Sub(b.last) > delayAfter {
-		b.count = 0
+// bursts has the latest bursts. They outlast the nodes, which may be forgotten between two saves. Files that share a
+// slot only get more versions.
+type bursts struct {
+	mu    sync.Mutex
+	slots [256]burst
+}
+
+// admit counts a save, and reports whether it shall leave a version.
+func (bs *bursts) admit(ino meta.Ino, now time.Time) bool {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	b := &bs.slots[ino%meta.Ino(len(bs.slots))]
+	if b.ino != ino || now.Sub(b.last).Abs() > delayAfter {
+		*b = burst{ino: ino}
 	}
 	b.count++
 	b.last = now
-	return b.count
+	if b.count > burstMax && now.Sub(b.kept) < burstSample {
+		return false
+	}
+	b.kept = now
+	return true
 }
 
 // flushLastSave carries out the delayed flush of n now, because the log can keep only contents that it has. The caller
 // holds node.turn.
 func (f *FS) flushLastSave(ctx context.Context, n *node) {
-	if n.saves.add(f.o.Now()) > burstMax {
-		return
-	}
 	var fl *writeback.Flush
 	f.lockNode(n)
 	if n.file.Recorded() && !n.file.Failing() {

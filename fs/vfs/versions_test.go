@@ -21,7 +21,7 @@ func TestATightLoopOfSavesIsNotFlushedEachTime(t *testing.T) {
 			flushes++
 			return nil
 		}
-		for _, want := range []int{32, 64} {
+		for _, want := range []int{12, 24} {
 			for range 100 {
 				f, err := tree.Open("new/f", fstest.Fresh)
 				must(t, err)

@@ -408,6 +408,7 @@ type FS struct {
 	pushing    pushing
 	endings    endings
 	delayed    delayedFlushes
+	bursts     bursts
 	shortage   shortage
 	unlinks    unlinks
 	charges    charges

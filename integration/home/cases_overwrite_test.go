@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -53,6 +54,32 @@ func TestQuickSavesInANewFolderAreKept(t *testing.T) {
 			for save := 3; save >= 0; save-- {
 				expectInTrash(laptop, dir+"/f", fmt.Sprint(dir, "/old", save), contents(save))
 			}
+		}
+	})
+}
+
+func TestTightLoopKeepsItsFirstAndLastSaves(t *testing.T) {
+	const saves, first = 150, 10
+	Run(t, func(h *Home) {
+		laptop := h.Add(Hardware{Link: server.Link}, h.Add(server, nil))
+		h.Must(laptop.Use(func(d Mount) error { return d.Mkdir("/d") }))
+		h.Must(laptop.Use(func(d Mount) error { return d.Create("/d/f", func(File) error { return nil }) }))
+		for size := 1; size <= saves; size++ {
+			saveOver(laptop, "/d/f", bytes.Repeat([]byte("x"), size))
+			time.Sleep(10 * time.Millisecond)
+		}
+		time.Sleep(200 * time.Millisecond)
+		saveOver(laptop, "/d/f", nil)
+		list := ask(laptop, func(ctx context.Context, n *node.Node) (admin.FileVersions, error) {
+			return n.Versions(ctx, admin.VersionAsk{Path: "/d/f"})
+		})
+		var sizes []int64
+		for _, v := range slices.Backward(list.Versions) {
+			sizes = append(sizes, v.Size)
+		}
+		n := len(sizes)
+		if n < first || n > saves/2 || sizes[first-1] != first || sizes[n-2] < 2*first || sizes[n-1] != saves {
+			h.Failf("the saves %v are kept; want the first %d, a few later ones, and the last", sizes, first)
 		}
 	})
 }
