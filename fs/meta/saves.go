@@ -38,6 +38,9 @@ func readSaveMarks(d *wire.Reader) saveMarks {
 // Document returns a number that a file keeps through saves and renames.
 func (n *Inode) Document() Ino { return cmp.Or(n.saves.document, n.Ino) }
 
+// ContentsBegan returns the time of the last known save that has emptied the file, or else its birth.
+func (n *Inode) ContentsBegan() Time { return cmp.Or(n.saves.emptied, n.Btime) }
+
 // Save links an entry of the trash to the file that has replaced its contents. It is zero for other entries.
 type Save struct {
 	Successor Ino    // after a truncation, the truncated file

@@ -35,7 +35,8 @@ func (v *Image) EachOverwritten(fn func(TrashKey, Ino) (more bool, err error)) e
 
 // keepOverwritten keeps the contents of n, which is about to be emptied.
 func (a *apply) keepOverwritten(n *node, at Time) error {
-	young := briefly(cmp.Or(n.saves.emptied, n.Btime), at)
+	began := n.ContentsBegan()
+	young := briefly(began, at)
 	fleeting := young && !n.saves.rested
 	n.saves.emptied, n.saves.rested = at, !young
 	if a.tried {
@@ -57,6 +58,7 @@ func (a *apply) keepOverwritten(n *node, at Time) error {
 	if err != nil || old == nil {
 		return err
 	}
+	old.saves.emptied = began
 	e := Trashed{Entry: name, Time: at, Origin: Origin{Kind: Overwritten},
 		Save: Save{Successor: n.Ino, Document: n.Document()}}
 	return a.addEntry(old, &dir, e, keep)

@@ -75,3 +75,15 @@ func TestSaveByRemovalAndCreationGetsTheFullTime(t *testing.T) {
 		}
 	}
 }
+
+func TestAVersionKnowsWhenItsContentsBegan(t *testing.T) {
+	d := newTrashDrive(t)
+	ino := d.file("f")
+	for _, at := range []Time{100, 200} {
+		d.write(ino, d.extent(0, 4, 2))
+		d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld, Time: at})
+	}
+	if old := d.stat(d.trashed()[1].Ino); old.ContentsBegan() != 100 {
+		t.Errorf("they began at %d", old.ContentsBegan())
+	}
+}

@@ -34,7 +34,7 @@ func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
 			return v, nil
 		}
 	}
-	if next.Entry != nil && next.Btime <= at && !next.writtenBetween(at, next.Ctime) {
+	if next.Entry != nil && next.ContentsBegan() <= at && !next.writtenBetween(at, next.Ctime) {
 		return next, nil
 	}
 	if before.Ino != 0 && (last.Ino == 0 || last.Replaced < before.Snapshot.Time) {
