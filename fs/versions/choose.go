@@ -41,10 +41,19 @@ func (h *History) choose(p place, at meta.Time) (none Version, _ error) {
 		return h.fromEarlierSnapshot(before, next, at)
 	}
 	replaced := last.Ino != 0 && last.Entry.Origin.Replaced()
-	if next.Ino != 0 && (next.Btime <= at || next.HasReplaced() || replaced) {
+	if next.Ino != 0 && (next.Btime <= at || next.hadPredecessor() || replaced) {
 		return next, NoVersion
 	}
 	return none, nil
+}
+
+// hadPredecessor reports whether the file of v got its name from another one. The clone of overwritten contents has no
+// such mark, but its entry shows that the file had taken over a document.
+func (v Version) hadPredecessor() bool {
+	if v.Entry != nil && v.Entry.Origin.Kind == meta.Overwritten {
+		return v.Entry.Document != v.Entry.Successor
+	}
+	return v.HasReplaced()
 }
 
 // mayBeNewerThan reports whether the present file was born after a time, and nothing shows that its path was in use
