@@ -23,7 +23,8 @@ type Agenda[T any] struct {
 // Add schedules an entry.
 func (a *Agenda[T]) Add(at time.Duration, what T) {
 	a.added++
-	heap.Push(&a.entries, Entry[T]{at, a.added, what})
+	a.entries = append(a.entries, Entry[T]{at, a.added, what})
+	heap.Fix(&a.entries, len(a.entries)-1) // heap.Push and heap.Pop would allocate a copy of each entry
 }
 
 // Added returns the number of calls of Add.
@@ -41,7 +42,15 @@ func (a *Agenda[T]) Peek() (e Entry[T], ok bool) {
 func (a *Agenda[T]) Due(by time.Duration) bool { return len(a.entries) > 0 && a.entries[0].At <= by }
 
 // Pop removes and returns the next entry. There must be one.
-func (a *Agenda[T]) Pop() Entry[T] { return heap.Pop(&a.entries).(Entry[T]) }
+func (a *Agenda[T]) Pop() Entry[T] {
+	next, last := a.entries[0], len(a.entries)-1
+	a.entries[0] = a.entries[last]
+	a.entries = a.entries[:last]
+	if last > 0 {
+		heap.Fix(&a.entries, 0)
+	}
+	return next
+}
 
 // DeleteFunc removes the entries for which del returns true.
 func (a *Agenda[T]) DeleteFunc(del func(T) bool) {
