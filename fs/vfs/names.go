@@ -52,9 +52,11 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs Refs) (
 }
 
 // made returns the reply to a request that has created the inode st. The caller has already added the inode to its
-// Refs. The kernel may cache the name and the attributes if no other mount is changing them. But if the file already
-// has a second name, its attributes are not cached: a reply about that name could be on its way with different
-// attributes.
+// Refs. The kernel may cache the name and the attributes if no other mount is changing them.
+//
+// The kernel accepts the attributes of this reply even if a notify has overtaken it. That cannot happen while the
+// kernel does not know the inode, because the notify is then repeated. So the attributes are not cached if the inode
+// may ever have had another name. Its ctime tells, because every link and rename sets it.
 func (f *FS) made(dir meta.Ino, name string, st meta.Inode) Entry {
 	e := f.named(dir, name, st)
 	if e.EntryUntil == 0 {
@@ -66,7 +68,7 @@ func (f *FS) made(dir meta.Ino, name string, st meta.Inode) Entry {
 	})
 	if err == nil {
 		e.Inode = st
-		if st.Type == meta.Dir || st.Nlink == 1 {
+		if st.Ctime == st.Btime && (st.Type == meta.Dir || st.Nlink == 1) {
 			e.AttrUntil = until
 		}
 	}

@@ -226,6 +226,56 @@ func TestInodeWithAnotherNameIsNotCached(t *testing.T) {
 	}
 }
 
+// The kernel may still know a new inode by a name that is gone when the creation is answered.
+func TestInodeWithAFormerNameIsNotCached(t *testing.T) {
+	awayAndBack := func(meta.Ino) []meta.Op {
+		return []meta.Op{
+			meta.Rename{OldDir: meta.Root, OldName: "new", NewDir: meta.Root, NewName: "former", Time: 1},
+			meta.Rename{OldDir: meta.Root, OldName: "former", NewDir: meta.Root, NewName: "new", Time: 2},
+		}
+	}
+	linkAndUnlink := func(ino meta.Ino) []meta.Op {
+		return []meta.Op{
+			meta.Link{Ino: ino, Dir: meta.Root, Name: "former", Time: 1},
+			meta.Unlink{Dir: meta.Root, Name: "former", Time: 2},
+		}
+	}
+	file := func(fs *vfs.FS, refs vfs.Refs) (vfs.Entry, error) {
+		e, _, err := fs.Create(bg, vfs.Caller{}, meta.Root, "new", 0o644, vfs.Mode{Write: true}, refs)
+		return e, err
+	}
+	directory := func(fs *vfs.FS, refs vfs.Refs) (vfs.Entry, error) {
+		return fs.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, refs)
+	}
+	for what, race := range map[string]struct {
+		create func(*vfs.FS, vfs.Refs) (vfs.Entry, error)
+		others func(meta.Ino) []meta.Op
+	}{
+		"linked file":       {file, linkAndUnlink},
+		"renamed file":      {file, awayAndBack},
+		"renamed directory": {directory, awayAndBack},
+	} {
+		d := fstest.NewDrive(t, vfs.Options{})
+		c, refs := &leased{until: time.Minute}, counted{}
+		c.before = func(o coherence.Object) {
+			if o != coherence.Entry(meta.Root, "new") {
+				return
+			}
+			for ino := range refs {
+				for _, op := range race.others(ino) {
+					_, err := d.Meta.Apply(bg, op)
+					must(t, err)
+				}
+			}
+		}
+		e, err := race.create(under(d, c), refs)
+		must(t, err)
+		if e.EntryUntil == 0 || e.AttrUntil != 0 {
+			t.Errorf("%s: its name may be kept until %v, its attributes until %v", what, e.EntryUntil, e.AttrUntil)
+		}
+	}
+}
+
 // A listing has attributes from the newest state or none, even if its names come from an older state.
 func TestListingsCarryNoOldAttributes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})

@@ -365,7 +365,7 @@ func (p *peer) alter(c *change) (r nameReply) {
 		v := p.s.world.at(coherence.Attr(max(a.ino, c.ino)), a.did.Index)
 		r.attr = attrReply{version: v.index, mtime: v.mtime}
 		if c.kind == opCreate {
-			r.attr = p.fresh(a.ino)
+			r.attr = p.fresh(a)
 		}
 		if p.s.o.Break == KeepAttrs {
 			r.attr.valid = p.left(p.until)
@@ -375,11 +375,16 @@ func (p *peer) alter(c *change) (r nameReply) {
 	return r
 }
 
-// fresh returns the attributes for the reply to a create. The kernel accepts them without a check. But it has no other
-// reply about the inode yet, and an invalidation waits until the kernel knows it.
-func (p *peer) fresh(ino meta.Ino) attrReply {
-	v := p.s.world.at(coherence.Attr(ino), p.applied)
-	return attrReply{version: v.index, mtime: v.mtime, valid: p.left(p.keep(coherence.Attr(ino)))}
+// fresh returns the attributes for the reply to a create. The kernel accepts them without a check. That is safe if it
+// does not know the inode, because an invalidation then waits. But it may know a changed inode by another name.
+func (p *peer) fresh(create *applied) attrReply {
+	obj := coherence.Attr(create.ino)
+	v := p.s.world.at(obj, p.applied)
+	r := attrReply{version: v.index, mtime: v.mtime}
+	if v.index == create.did.Index || p.s.o.Break == AlwaysFresh {
+		r.valid = p.left(p.keep(obj))
+	}
+	return r
 }
 
 // propose sends a change to the leader, and returns when it is applied here and released.

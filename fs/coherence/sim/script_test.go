@@ -22,6 +22,7 @@ var scripts = []struct {
 	{DropAtOnce, Options{OldKernel: true}, scene.statAfterSnapshot},
 	{NoRetry, Options{}, scene.notifyBeforeReply},
 	{NoEvictions, Options{}, scene.evictionBeforeReply},
+	{AlwaysFresh, Options{}, scene.knownBeforeCreated},
 	{ValidTooEarly, Options{OldKernel: true}, scene.lookupAcrossLeases},
 }
 
@@ -155,6 +156,27 @@ func (c scene) evictionBeforeReply() {
 		c.evict(r.ino)
 	})
 	c.here.stat(c.first)
+}
+
+// The kernel learns of a new file by a second name, which is gone when the daemon answers the create. Then a notify
+// overtakes that reply.
+func (c scene) knownBeforeCreated() {
+	at, former := place{directories[0], "c"}, place{directories[1], "c"}
+	c.lock(c.dirs[at.dir], true)
+	free := c.p.hold(at.dir)
+	did := c.p.propose(&change{kind: opCreate, dir: at.dir, name: at.name})
+	c.other.link(at, former)
+	c.here.stat(former)
+	c.other.unlink(former)
+	c.await(func() bool { return c.p.mount.Clean(coherence.Attr(did.ino)) })
+	c.p.count[did.ino]++
+	attr, until := c.p.fresh(did), c.p.keep(coherence.Entry(at.dir, at.name))
+	free()
+	c.other.chmod(at)
+	c.get(did.ino, attr, stamp{})
+	c.names[at] = &dentry{ino: did.ino, version: did.did.Index, until: until, epoch: c.epoch}
+	c.unlock(c.dirs[at.dir], true)
+	c.here.stat(at)
 }
 
 // A look-up has read the name, and waits for the attributes until the next lease.

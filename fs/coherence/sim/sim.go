@@ -61,6 +61,7 @@ const (
 	NoReleaseWait     Break = "a change answers before its release"
 	NeverAgain        Break = "old pages read during an invalidation stay"
 	KeepAttrs         Break = "replies to changes carry valid attributes"
+	AlwaysFresh       Break = "the reply to a create is cached although the inode has had another name"
 	OverlayLong       Break = "a mount's own write hides a later one of another"
 	CountLate         Break = "look-ups are counted after their attributes were read"
 	ValidTooEarly     Break = "validity is computed before the answer waits"

@@ -16,7 +16,8 @@
 // vfs decides what the kernel may cache. Names and attributes are cached for a time, their validity. Pages are cached
 // until they are invalidated or the file is opened again. Listings have their own rules (listing_linux.go). Replies to
 // LINK and SETATTR always have validity 0. An invalidation can overtake a reply, and the kernel would cache the
-// outdated attributes in these two replies nevertheless.
+// outdated attributes in these two replies nevertheless. The same holds for the reply to a creation, if the kernel may
+// already know the new inode by another name.
 //
 // If an invalidation overtakes the reply to any other request, the kernel ignores the attributes in the reply, and
 // keeps using the file's old size. If another mount has made the file longer, reads would then end too early. So this
