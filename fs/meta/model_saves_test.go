@@ -9,6 +9,10 @@ import (
 // overwrite keeps the bytes of a file with one name.
 func (m *model) overwrite(ino Ino, at Time) {
 	f := m.files[ino]
+	if len(f.data) == 0 {
+		f.emptied = at
+		return
+	}
 	young := at-cmp.Or(f.emptied, f.born) < Time(time.Minute)
 	m.files[m.next] = &mfile{typ: File, data: slices.Clone(f.data), born: f.born}
 	for dir, d := range m.files {

@@ -119,7 +119,7 @@ func (m *model) apply(op Op) fault.Kind {
 		case f.typ == Dir:
 			return fault.IsDir
 		}
-		if op.Mask&KeepOld != 0 && len(f.data) > 0 {
+		if op.Mask&KeepOld != 0 {
 			m.overwrite(op.Ino, op.Time)
 		}
 		if int(op.Size) < len(f.data) {

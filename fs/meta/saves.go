@@ -41,6 +41,9 @@ func (n *Inode) Document() Ino { return cmp.Or(n.saves.document, n.Ino) }
 // ContentsBegan returns the time of the last known save that has emptied the file, or else its birth.
 func (n *Inode) ContentsBegan() Time { return cmp.Or(n.saves.emptied, n.Btime) }
 
+// EverReplaced is HasReplaced for any name that the file has had.
+func (n *Inode) EverReplaced() bool { return n.saves.replaces || n.HasReplaced() }
+
 // Save links an entry of the trash to the file that has replaced its contents. It is zero for other entries.
 type Save struct {
 	Successor Ino    // after a truncation, the truncated file

@@ -35,6 +35,10 @@ func (v *Image) EachOverwritten(fn func(TrashKey, Ino) (more bool, err error)) e
 
 // keepOverwritten keeps the contents of n, which is about to be emptied.
 func (a *apply) keepOverwritten(n *node, at Time) error {
+	if n.Size == 0 {
+		n.saves.emptied = at
+		return nil
+	}
 	began := n.ContentsBegan()
 	young := briefly(began, at)
 	fleeting := young && !n.saves.rested

@@ -87,3 +87,23 @@ func TestAVersionKnowsWhenItsContentsBegan(t *testing.T) {
 		t.Errorf("they began at %d", old.ContentsBegan())
 	}
 }
+
+func TestASaveOverAnEmptyFileIsDatedButKeepsNothing(t *testing.T) {
+	d := newTrashDrive(t)
+	ino := d.file("f")
+	d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld, Time: 100})
+	if file := d.stat(ino); file.ContentsBegan() != 100 || len(d.trashed()) > 0 {
+		t.Errorf("the contents began at %d, and the trash has %v", file.ContentsBegan(), d.trashed())
+	}
+}
+
+func TestAnEditorsBackupRemembersItsPredecessor(t *testing.T) {
+	d := newTrashDrive(t)
+	d.file("f")
+	ino := d.file("new")
+	d.do(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: "f"})
+	d.do(Rename{OldDir: Root, OldName: "f", NewDir: Root, NewName: "f~"})
+	if backup := d.stat(ino); !backup.EverReplaced() {
+		t.Errorf("the backup is %+v", backup)
+	}
+}

@@ -16,7 +16,7 @@ func (a *apply) setSize(n *node, op SetAttr) error {
 	case op.Size > SizeMax:
 		return fault.New("set size", fault.TooBig, "%d", op.Size)
 	}
-	if op.Mask&KeepOld != 0 && op.Size == 0 && n.Size > 0 {
+	if op.Mask&KeepOld != 0 && op.Size == 0 {
 		if err := a.keepOverwritten(n, op.Time); err != nil {
 			return err
 		}

@@ -53,7 +53,7 @@ func (v Version) hadPredecessor() bool {
 	if v.Entry != nil && v.Entry.Origin.Kind == meta.Overwritten {
 		return v.Entry.Document != v.Entry.Successor
 	}
-	return v.HasReplaced()
+	return v.EverReplaced()
 }
 
 // mayBeNewerThan reports whether the present file was born after a time, and nothing shows that its path was in use

@@ -77,7 +77,7 @@ func (v Version) Saved() meta.Time {
 	case v.TruncGen > 0: // its ctime is that of its removal, and its birth that of an earlier save
 		return v.Mtime
 	}
-	return v.Btime
+	return v.ContentsBegan()
 }
 
 // place is all that is known of one path. An inode with the number 0 is absent.
