@@ -111,7 +111,7 @@ sim: ## the simulators of coherence and of written bytes on thousands of seeds, 
 ifdef SEED
 	$(GO) test -count=1 -v -run '^TestSim$$' ./fs/coherence/sim ./fs/writeback/sim -sim.seed=$(SEED) -sim.runs=1
 else
-	DFS_SOAK=1 $(GO) test -count=1 -timeout 3h -v -run '^TestSim$$' ./fs/coherence/sim ./fs/writeback/sim
+	DFS_SOAK=1 GOGC=800 $(GO) test -count=1 -timeout 3h -v -run '^TestSim$$' ./fs/coherence/sim ./fs/writeback/sim
 	DFS_SOAK=1 $(GO) test -count=1 -timeout 30m -v -run 'OfACrowd$$' ./cluster/raft ./fs/coherence/sim
 endif
 
