@@ -16,7 +16,8 @@ import (
 const (
 	briefly  = 10 * time.Minute
 	fullTime = 7 * 24 * time.Hour
-	settled  = time.Minute // contents of this age get the full time
+	settled  = time.Minute            // contents of this age get the full time
+	instant  = 100 * time.Millisecond // a younger file that its writer removes need not be kept
 )
 
 // period is the time of a program's calls.
@@ -95,6 +96,7 @@ func (p *paper) end(how fate, during period) {
 	}
 	switch {
 	case !d.inTrash:
+	case how == unlinked && during.from.Sub(p.born) < instant:
 	case how == restoredOver || during.from.Sub(since) >= settled:
 		d.promised = during.from.Add(fullTime)
 	default:
