@@ -74,6 +74,7 @@ type paper struct {
 	owner   uint32
 	private bool // only its owner may enter its directory
 	born    time.Time
+	created time.Time // its present file
 	drafts  []*draft
 }
 
@@ -96,7 +97,7 @@ func (p *paper) end(how fate, during period) {
 	}
 	switch {
 	case !d.inTrash:
-	case how == unlinked && during.from.Sub(p.born) < instant:
+	case (how == unlinked || how == renamedOver) && during.from.Sub(p.created) < instant:
 	case how == restoredOver || during.from.Sub(since) >= settled:
 		d.promised = during.from.Add(fullTime)
 	default:
@@ -107,9 +108,12 @@ func (p *paper) end(how fate, during period) {
 // save gives the paper a new draft.
 func (p *paper) save(d *draft, how fate) {
 	if p.present() == nil {
-		p.born = d.saved.to
+		p.born, p.created = d.saved.to, d.saved.to
 	} else {
 		p.end(how, d.saved)
+	}
+	if how == renamedOver {
+		p.created = d.saved.to
 	}
 	d.snapshots = map[string]uint32{}
 	p.drafts = append(p.drafts, d)
