@@ -10,15 +10,21 @@ import (
 	"dfs/integration/harness"
 )
 
-// backupShell starts a peer. Its function runs a script in the mount, and looks for texts in the output.
-func backupShell(t *testing.T) (*harness.Peer, func(script string, want ...string)) {
+// backupScript runs a script in a mount, and looks for texts in the output.
+type backupScript func(script string, want ...string)
+
+// backupShell starts a peer.
+func backupShell(t *testing.T) (*harness.Peer, backupScript) {
 	harness.Need(t, "restic", "restic")
 	harness.Together(t)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
-	repository := filepath.Join(t.TempDir(), "backup")
+	return p, backupShellOn(t, p, filepath.Join(t.TempDir(), "backup"))
+}
+
+func backupShellOn(t *testing.T, p *harness.Peer, repository string) backupScript {
 	env := []string{backupPassword, "RESTIC_REPOSITORY=" + repository, "repository=" + repository,
 		"ctl=" + harness.Program("dfsctl")}
-	return p, func(script string, want ...string) {
+	return func(script string, want ...string) {
 		t.Helper()
 		out, _, code := withEnv(t, env, "sh", "-ec", `exec 2>&1; cd "$0"; `+script, p.Mount)
 		for _, text := range append(want, "") {

@@ -39,6 +39,8 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 	file := peerconf.Path(c.Flags(), "password-file", "", "a file with the password of the repository")
 	confirm := c.Flags().Bool("confirm", false, "show who would get each top folder, and ask first")
 	replace := c.Flags().Bool("replace-empty", false, "if DIR has only empty folders, remove them and their settings")
+	missing := peerconf.Path(c.Flags(), "missing-from", "",
+		"only the files that this directory lacks, has in another version, or cannot read")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		view := newProgressLine(c.ErrOrStderr())
 		job := backup.RestoreJob{Snapshot: *id, Note: view.note, Ask: restoreQuestions(c),
@@ -50,12 +52,17 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		if job.Repository, err = backup.ParseRepository("--from", *from); err != nil {
 			return err
 		}
-		dir := args[0]
-		if real, err := filepath.EvalSymlinks(dir); err == nil {
-			dir = real
+		var compared *admin.Client
+		if c.Flags().Changed("missing-from") {
+			if compared, job.MissingFrom, err = x.forRealPath(c, *missing); err != nil {
+				return err
+			}
 		}
-		if job.Client, job.Dir, err = x.forPath(c, dir); err != nil {
+		if job.Client, job.Dir, err = x.forRealPath(c, args[0]); err != nil {
 			return err
+		}
+		if compared != nil && compared.Data() != job.Client.Data() {
+			return fault.New("--missing-from", fault.Invalid, "it must be in the same mount as DIR")
 		}
 		doc, err := backup.Restore(c.Context(), job)
 		if view.clear(); err != nil && fault.NextStep(err) == "" {
@@ -69,6 +76,13 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 			place = filepath.Join(st.Self.Mount, job.Dir)
 		}
 		return x.answer(c, doc, func(w io.Writer) {
+			if compared != nil && doc.Files == 0 {
+				fmt.Fprintln(w, "nothing to restore")
+				return
+			} else if compared != nil {
+				fmt.Fprintln(w, backup.MissingText(doc.Files, place))
+				return
+			}
 			fmt.Fprintf(w, "restored %s from the backup of %s, with the settings of %s\n", cli.Printable(place),
 				doc.Taken.Local().Format(time.DateTime), cli.Count(len(doc.Settings), "folder"))
 			if len(doc.Exclude) > 0 {
@@ -82,6 +96,14 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		})
 	}
 	return c
+}
+
+// forRealPath is forPath after following links, which backups and restores do not.
+func (x *ctl) forRealPath(c *cobra.Command, dir string) (*admin.Client, string, error) {
+	if real, err := filepath.EvalSymlinks(dir); err == nil {
+		dir = real
+	}
+	return x.forPath(c, dir)
 }
 
 // restoreQuestions returns a backup.RestoreJob.Ask.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -33,6 +32,9 @@ runs read only new and changed files. With --every, this peer stores the passwor
 by itself, also after restarts. With --keep, it then removes the schedule's older runs from the repository. Runs that
 you start by hand stay, unless they begin the schedule or have --resume-retention.
 
+After the loss of a machine, the first run to its repository offers to restore the files that only the backup has.
+Without a terminal or --restore-missing, it prints the command for that.
+
 The password comes from --password-file, from restic's variables such as RESTIC_PASSWORD, from the backup's schedule, or
 from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`,
 		Example: `  dfsctl backup run ~/dfs --to /mnt/usb/dfs
@@ -51,6 +53,7 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 	create := c.Flags().Bool("create", false, "create a missing repository, also if its disk seems to be absent")
 	exclude := c.Flags().StringArray("exclude", nil,
 		"from now on leave out a name such as '*.iso', or a path in DIR such as /films; repeatable; '': nothing")
+	restore := c.Flags().Bool("restore-missing", false, "after a loss, first restore files that only the backup has")
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		job := backup.Job{Create: *create, Resume: *resume, PasswordFile: backup.PasswordFile(*file)}
 		if job.Repository, err = backup.ParseRepository("--to", *to); err != nil {
@@ -74,11 +77,10 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 		if c.Flags().Changed("exclude") {
 			job.Exclude = *exclude
 		}
-		dir := args[0]
-		if real, err := filepath.EvalSymlinks(dir); err == nil { // scheduled runs follow no links
-			dir = real
+		if c.Flags().Changed("restore-missing") {
+			job.RestoreMissing = restore
 		}
-		if job.Client, job.Dir, err = x.forPath(c, dir); err != nil {
+		if job.Client, job.Dir, err = x.forRealPath(c, args[0]); err != nil {
 			return err
 		}
 		job.Access = func(ctx context.Context, stored *admin.BackupAccess, unchecked bool) (admin.BackupAccess, error) {
@@ -86,7 +88,8 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 		}
 		view := newProgressLine(c.ErrOrStderr())
 		job.Progress = func(p admin.BackupProgress) { view.show(backupProgressText(p)) }
-		job.Note = view.note
+		job.Restoring = func(written int64) { view.show(cluster.Bytes(written) + " written") }
+		job.Note, job.Ask = view.note, restoreQuestions(c)
 		doc, err := backup.Run(c.Context(), job)
 		if view.clear(); err != nil && fault.NextStep(err) == "" {
 			return notRunning(job.Client, err)

@@ -90,6 +90,7 @@ func (p *planner) planRecovery() {
 	}
 	p.say("This machine can go on alone. All changes that others have made since %s would be lost.", since)
 	p.sayLoss(r.LostBytes, r.Files)
+	p.sayBackupSurvives()
 	for _, x := range p.others(func(x admin.PeerStatus) bool { return !slices.Contains(missing, x.Name) }) {
 		if slices.Contains(r.Unreachable, x.Name) {
 			p.say("%s does not answer either. Start it first, because it may have newer changes.", x.Name)

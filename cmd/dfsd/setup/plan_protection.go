@@ -134,6 +134,7 @@ func (p *planner) addBackup(to string) {
 	}
 	at, runs := p.askRules("03:00", usual)
 	args := []string{"dfsctl", "backup", "run", p.mount, "--to", to, "--every", "24h", "--at", at, "--keep", runs}
+	args = append(args, p.missingFlag()...)
 	if file := p.flag(askPassword); file != "" {
 		args = append(args, "--password-file", file)
 	} else if !p.present() && !p.hasPassword && p.err == nil {
@@ -151,6 +152,10 @@ func (p *planner) changeBackup(b admin.Backup) {
 	}
 	p.flag(askPassword)
 	args := []string{"dfsctl", "backup", "run", p.mount, "--to", string(b.Repository)}
+	if p.present() && p.hasLostMachine() && p.status.Cluster.Unreadable != "" && p.flag(askRestore) != no {
+		s := p.add("look for lost files in the backup, and then back up", slices.Concat(args, p.missingFlag())...)
+		s.asks, s.optional = true, true // it fails while files are unreadable
+	}
 	presentAt, presentRuns := cmp.Or(b.At, off), keepText(b.Keep)
 	if at, runs := p.askRules(presentAt, presentRuns); at != presentAt || runs != presentRuns {
 		why := "back up now, and change the schedule"

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -45,6 +46,36 @@ func (p *planner) planUnfinishedRestore() {
 	p.topics = p.topics[:1]
 }
 
+// sayBackupSurvives precedes a recovery. This machine may not have heard of the backup, or of its last run.
+func (p *planner) sayBackupSurvives() {
+	text := "The backup counts too"
+	if len(p.status.Backups) == 0 {
+		text = "If there is a backup, it counts too"
+	}
+	p.say("%s: it may have newer or lost files. Keep its disk and its password.\n"+
+		"Setup offers to restore such files on the machine that continues the backup.", text)
+}
+
+// hasLostMachine reports whether the drive has outlived a machine, so that a backup may have files that it lacks.
+func (p *planner) hasLostMachine() bool {
+	recovered := p.status.Cluster.Epoch != "" && p.status.Cluster.Epoch != "0"
+	return recovered || len(p.lost) > 0 || slices.ContainsFunc(p.backups, p.isOrphan)
+}
+
+// missingFlag answers the first run's offer of the files that only the backup has, unless a person will.
+func (p *planner) missingFlag() []string {
+	if !p.hasLostMachine() {
+		return nil
+	}
+	switch answer := cmp.Or(p.answers[askRestore], p.flag(askRestore)); {
+	case answer == no:
+		return []string{"--restore-missing=false"}
+	case answer == yes, !p.present():
+		return []string{"--restore-missing"}
+	}
+	return nil
+}
+
 // offerRestore reports whether the first backup to a repository must wait for a restore. It then plans the
 // restore, and makes backUp a later topic.
 func (p *planner) offerRestore(repository string, backUp func()) bool {
@@ -52,8 +83,8 @@ func (p *planner) offerRestore(repository string, backUp func()) bool {
 		return false
 	}
 	wanted := p.flag(askRestore) == yes
-	if len(p.backups) > 0 && p.content != backup.NoFiles && !wanted { // the drive has outlived a machine
-		return false
+	if p.content != backup.NoFiles && (p.hasLostMachine() || (len(p.backups) > 0 && !wanted)) {
+		return false // the run itself offers the files that the drive lacks
 	}
 	text := repository + " has earlier backups."
 	switch used, err := p.inUse(repository); {

@@ -41,3 +41,16 @@ func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
 		}
 	}
 }
+
+func TestScriptsRestoreMissingFilesUnlessTheyDecline(t *testing.T) {
+	for answer, want := range map[string]string{"": "-missing]", yes: "-missing]", no: "-missing=false]"} {
+		s := settled()
+		s.status.Cluster.Epoch = "1-abc"
+		s.backups, s.restorable = nil, restorable{backup.SomeFiles, func(string) (bool, error) { return true, nil }}
+		steps, err := newPlanner(&dialogue{out: io.Discard, used: map[*question]bool{},
+			flags: map[*question]string{askBackup: "/old", askRestore: answer}}).plan(s)
+		if err != nil || !strings.HasSuffix(fmt.Sprint(steps), want) {
+			t.Errorf("--restore %q: %v, %v", answer, steps, err)
+		}
+	}
+}

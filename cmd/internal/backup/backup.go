@@ -81,6 +81,11 @@ type Job struct {
 
 	Exclude []string // the new patterns of files to leave out, of which empty ones do not count; nil: as they are
 
+	// RestoreMissing answers the offer of files that only the repository has. If it is nil, a first run asks or warns.
+	RestoreMissing *bool
+	Ask            func(ctx context.Context, question string) (string, error) // nil: there is no terminal
+	Restoring      func(written int64)                                        // the progress of that restore
+
 	PasswordFile string // that Access reads, or ""
 
 	// Access returns the secrets. stored says that the schedule has some, and unchecked that the repository may be new,
@@ -111,6 +116,8 @@ type Result struct {
 	Removed int `json:"removed_runs,omitempty"` // by the retention
 
 	Exclude []string `json:"exclude,omitempty"` // patterns of the files that were left out
+
+	Restored admin.Path `json:"restored,omitempty"` // the new folder with the files that only the repository had
 }
 
 // run is the state of one run.
@@ -286,6 +293,9 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 		return err
 	}
 	r.tool = tool
+	if err := r.takeOver(ctx); err != nil {
+		return err
+	}
 	if err := r.storeExclude(); err != nil {
 		return err
 	}

@@ -39,6 +39,19 @@ func (s saved) backup() string {
 	return ""
 }
 
+// isOfDrive reports whether the source of a run is a directory of a drive. That directory is an end of the run's path.
+func (s saved) isOfDrive(drive, source string) bool {
+	dir := path.Clean("/" + idInPath.ReplaceAllString(strings.Join(s.Paths, " "), ""))
+	for sourceOf(drive, dir) != source {
+		if dir == "/" {
+			return false
+		}
+		_, below, _ := strings.Cut(dir[1:], "/")
+		dir = "/" + below
+	}
+	return true
+}
+
 func (s saved) tagged(tag string) bool { return slices.Contains(s.Tags, tag) }
 
 func (s saved) String() string {

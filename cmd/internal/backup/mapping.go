@@ -38,20 +38,25 @@ type Mapped struct {
 type mapping struct {
 	saved, drive persons
 	here         census
+	ownDrive     bool // the backup is one of this drive
 	rows         []Mapped
 	to           map[owner]uint32
 	given        map[owner]bool // the values of to
 }
 
 // newMapping decides about the people of a backup, and about the other owners that it is known to have.
-func newMapping(saved persons, owners []owner, here census) *mapping {
-	m := &mapping{saved: saved, drive: here.persons(), here: here, to: map[owner]uint32{}, given: map[owner]bool{}}
+func newMapping(saved persons, owners []owner, here census, ownDrive bool) *mapping {
+	m := &mapping{saved: saved, drive: here.persons(), here: here, ownDrive: ownDrive,
+		to: map[owner]uint32{}, given: map[owner]bool{}}
 	for _, p := range saved {
 		owners = append(owners, p.owner)
 	}
 	slices.SortFunc(owners, func(a, b owner) int {
 		return cmp.Or(cmp.Compare(b.Kind, a.Kind), cmp.Compare(a.Number, b.Number))
 	})
+	if ownDrive {
+		m.keepNumbers(owners)
+	}
 	for _, early := range []string{byName, nameless} { // the unused numbers must avoid theirs
 		for _, o := range owners {
 			if m.open(o) {
@@ -65,6 +70,51 @@ func newMapping(saved persons, owners []owner, here census) *mapping {
 		m.number(o)
 	}
 	return m
+}
+
+// keepNumbers leaves owners the numbers that their other files on the drive have, unless the drive knows another
+// person by that number now.
+func (m *mapping) keepNumbers(owners []owner) {
+	for _, find := range []func(owner) uint32{m.registered, m.unclaimed} {
+		for _, o := range owners {
+			to := owner{o.Kind, find(o)}
+			if !m.open(o) || to.fixed() || m.given[to] {
+				continue
+			}
+			row := Mapped{Kind: o.Kind, Name: strings.Join(m.saved.names(o), ","), From: o.Number, To: to.Number,
+				Reason: byName}
+			if row.Name == "" {
+				row.Reason = nameless
+			}
+			m.add(row)
+		}
+	}
+}
+
+// registered returns the number under which the drive still knows an owner, or 0. It is another one than in the backup
+// if only one of the two machines translates it.
+func (m *mapping) registered(o owner) uint32 {
+	names := m.saved.names(o)
+	if len(names) == 0 {
+		return 0
+	}
+	here := m.drive.firstNumbers(o.Kind, names[0])
+	if slices.Contains(here, o.Number) {
+		return o.Number
+	}
+	if len(here) == 1 && len(m.saved.firstNumbers(o.Kind, names[0])) == 1 {
+		return here[0]
+	}
+	return 0
+}
+
+// unclaimed returns the number of an owner, or 0 if it has passed to another person.
+func (m *mapping) unclaimed(o owner) uint32 {
+	then, now := m.saved.names(o), m.here.names(o)
+	if len(then) > 0 && len(now) > 0 && !slices.Contains(then, now[0]) {
+		return 0
+	}
+	return o.Number
 }
 
 func (m *mapping) open(o owner) bool { return !o.fixed() && m.to[o] == 0 }

@@ -47,19 +47,41 @@ func TestMapping(t *testing.T) {
 		{"nameless", "", "old=1001", "www=33 ann=1000", "33=33 1000=20000 1001=20010 1002=1002"},
 		{"a service", "", "", "libvirt-qemu=64055 ldap=70000", "64055=64055 70000=20000"},
 		{"restored before", "", "unknown-1000=20050", "ann=1000", "1000=20050"},
+
+		{"own drive: two names", "pi=1000 ann=1000", "pi=1000", "ann=1000", "1000=1000"},
+		{"own drive: another machine", "pi=1000", "pi=1000", "ann=1000", "1000=1000"},
+		{"own drive: renamed", "pi=1000 ann=1000", "ann=1000", "ann=1000", "1000=1000"},
+		{"own drive: not translated", "ann=1000 bob=1001", "ann=1000 bob=1001", "bob=1000 ann=1001",
+			"1000=1000 1001=1001"},
+		{"own drive: translated", "pi=1000 ann=1000 bob=1001", "bob=1000 pi=1001", "", "1000=1001 1001=1000"},
+		{"own drive: two numbers", "ann=1000 ann=1001", "ann=1000", "", "1000=1000 1001=1001"},
+		{"own drive: nameless", "", "ann=1000", "ann=1000", "1000=1000"},
+		{"own drive: passed on", "carl=1002", "dave=1002", "dave=1002", "1002=20000"},
 	} {
 		var owners []owner
 		for _, p := range users(c.want) {
 			from, _ := strconv.Atoi(p.Name)
 			owners = append(owners, userOf(from))
 		}
-		m := newMapping(users(c.saved), append([]owner{}, owners...), censusOf(users(c.drive), users(c.accounts)))
+		m := newMapping(users(c.saved), append([]owner{}, owners...), censusOf(users(c.drive), users(c.accounts)),
+			strings.HasPrefix(c.name, "own drive"))
 		var got []string
 		for _, o := range owners {
 			got = append(got, fmt.Sprint(o.Number, "=", m.number(o)))
 		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
+		}
+	}
+}
+
+func TestARunKnowsItsDrive(t *testing.T) {
+	for at, dir := range map[string]string{
+		"/dfs/.snapshots/backup-0a": "/", "/mnt/d/a/.snapshots/backup-0a/b c": "/a/b c",
+	} {
+		s, source := saved{Paths: []string{at}}, sourceOf("ours", dir)
+		if !s.isOfDrive("ours", source) || s.isOfDrive("theirs", source) || s.isOfDrive("ours", "") {
+			t.Error(at)
 		}
 	}
 }
@@ -80,7 +102,7 @@ func TestUnusedNumbersHaveOneNameInBothKinds(t *testing.T) {
 		"20010 20010 20020": {{groupOf(20000), "club"}},
 		"20010 20010 20000": {{groupOf(20000), "parents"}, {groupOf(20010), "dora"}},
 	} {
-		m := newMapping(saved, nil, censusOf(drive, nil))
+		m := newMapping(saved, nil, censusOf(drive, nil), false)
 		if got := fmt.Sprint(m.number(userOf(1002)), m.number(groupOf(1003)), m.number(groupOf(1002))); got != want {
 			t.Errorf("Dora, her group and the parents get %s, want %s", got, want)
 		}

@@ -56,6 +56,11 @@ func (all persons) numbers(k people.Kind, name string) (numbers []uint32) {
 	return numbers
 }
 
+// firstNumbers returns those numbers of a name that have no other name before it. The drive's name comes first.
+func (all persons) firstNumbers(k people.Kind, name string) []uint32 {
+	return slices.DeleteFunc(all.numbers(k, name), func(n uint32) bool { return all.names(owner{k, n})[0] != name })
+}
+
 // census knows the people of a drive and the accounts of a machine.
 type census struct {
 	drive    []admin.Person

@@ -30,6 +30,8 @@ type RestoreJob struct {
 	Repository Repository
 	Snapshot   string // the beginning of its id in the repository; "": the newest complete one
 
+	MissingFrom string // within the drive: restore only files that this directory lacks; "": all
+
 	Confirm      bool // show who would get each top folder, and ask
 	ReplaceEmpty bool // Dir may have empty folders, which are removed
 
@@ -60,15 +62,21 @@ type restoration struct {
 	RestoreJob
 	settings
 	self     admin.SelfStatus
+	drive    string // its id
 	sameRun  bool   // the settings and the files are from one run
 	resumed  string // the snapshot of an interrupted restore in the directory, see markedSnapshot
 	failures int    // of settings
 
 	mapping *mapping // nil: the backup has no names
+	missing *missing // nil: all files are restored
 
 	// Only without root:
 	groups     map[string]int // of the backup's paths; restic sets none unless it can set the owner too
 	unreadable bool           // a mode keeps the owner from reading a file
+}
+
+func newRestoration(j RestoreJob, st admin.Status) *restoration {
+	return &restoration{RestoreJob: j, self: st.Self, drive: st.Cluster.ID, groups: map[string]int{}}
 }
 
 // Restore copies the files and the settings of a backup into a drive. It only reads the repository.
@@ -86,7 +94,7 @@ func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
 	if err != nil {
 		return doc, err
 	}
-	r := &restoration{RestoreJob: j, self: st.Self, groups: map[string]int{}}
+	r := newRestoration(j, st)
 	if err := r.checkTarget(); err != nil {
 		return doc, err
 	}
@@ -97,19 +105,33 @@ func Restore(ctx context.Context, j RestoreJob) (doc Restored, err error) {
 	} else if err != nil {
 		return doc, err
 	}
-	if err := r.planOwners(ctx, tool, files); err != nil {
-		return doc, err
-	}
-	if byNames := r.mapping != nil && r.sameRun && os.Geteuid() == 0; r.Confirm || hasOwners && !byNames {
-		if err := r.confirmOwners(ctx, tool, files); err != nil {
-			return doc, err
-		}
-	}
-	err = r.fill(ctx, tool, files)
 	sum := cmp.Or(files.Size, &size{})
+	if j.MissingFrom == "" {
+		err = r.restore(ctx, tool, files)
+	} else if err = r.restoreMissing(ctx, tool, files); err == nil {
+		sum = &r.missing.size
+	}
 	return Restored{Schema: admin.Schema, Path: admin.Path(j.Dir), Snapshot: files.ID, Taken: files.Time,
 		Settings: append([]admin.DirSettings{}, r.Directories...), EverySeconds: r.EverySeconds,
 		Files: sum.Files, Bytes: sum.Bytes, Owners: cmp.Or(r.mapping, &mapping{}).rows, Options: r.Options}, err
+}
+
+// restore decides on the owners, and fills the directory.
+func (r *restoration) restore(ctx context.Context, tool *restic, files saved) error {
+	if r.missing != nil {
+		if err := r.checkRoom(ctx); err != nil {
+			return err
+		}
+	}
+	if err := r.planOwners(ctx, tool, files); err != nil {
+		return err
+	}
+	if byNames := r.mapping != nil && r.sameRun && os.Geteuid() == 0; r.Confirm || (hasOwners && !byNames) {
+		if err := r.confirmOwners(ctx, tool, files); err != nil {
+			return err
+		}
+	}
+	return r.fill(ctx, tool, files)
 }
 
 // checkTarget returns an error unless the drive serves, and the directory is missing or empty, or has a mark.
@@ -162,7 +184,9 @@ func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err 
 	if err != nil {
 		return nil, files, err
 	}
-	r.Note("restoring " + files.String() + ": " + files.Size.String())
+	if r.MissingFrom == "" {
+		r.Note("restoring " + files.String() + ": " + files.Size.String())
+	}
 	for _, s := range all {
 		if s.tagged(incompleteTag) && s.backup() == files.backup() && !s.Time.Before(files.Time) {
 			r.Note("the snapshot " + s.String() + " lacks the files that its run could not read")
@@ -263,6 +287,11 @@ func (r *restoration) putFiles(ctx context.Context, tool *restic, files saved) e
 			return err
 		}
 	}
+	if r.resumed != "" && r.missing != nil {
+		if err := removeRemains(markOf(r.target(), files.ID)); err != nil {
+			return err
+		}
+	}
 	if r.sameRun {
 		r.dropExcluded(ctx, tool, files)
 		if r.putLayouts(ctx); r.Empty {
@@ -321,9 +350,16 @@ func (r *restoration) copyFiles(ctx context.Context, tool *restic, files saved) 
 		tool.note("only root may read some of the files, so restic does not read the result again to verify it")
 	}
 	args := []string{"restore", "--no-lock", fmt.Sprint("--verify=", !r.unreadable), "--target=" + r.target(), files.ID}
-	out, err := tool.call(ctx, nil, nil, append(args, "--sparse")...)
-	if err != nil && strings.Contains(out.lastWords(), "unknown flag: --sparse") { // before 0.15
-		_, err = tool.call(ctx, nil, nil, args...)
+	restore := func(flags ...string) error {
+		args := slices.Concat(args, flags)
+		out, err := tool.call(ctx, nil, nil, append(args, "--sparse")...)
+		if err != nil && strings.Contains(out.lastWords(), "unknown flag: --sparse") { // before 0.15
+			_, err = tool.call(ctx, nil, nil, args...)
+		}
+		return err
 	}
-	return err
+	if r.missing != nil {
+		return restoreInBatches(r.target(), r.missing.paths, includesMax(), restore)
+	}
+	return restore()
 }

@@ -45,6 +45,8 @@ type entry struct {
 	UID, GID   int
 	Mode       fs.FileMode
 	Size       int64
+
+	Mtime, Ctime time.Time
 }
 
 // asListed returns a path as an entry has it. JSON is valid UTF-8.

@@ -47,7 +47,7 @@ func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved)
 	if err != nil {
 		return err
 	}
-	m := newMapping(r.People, slices.Collect(maps.Keys(owners)), here)
+	m := newMapping(r.People, slices.Collect(maps.Keys(owners)), here, files.isOfDrive(r.drive, r.Source))
 	for _, d := range r.Directories {
 		if d.SharedBy != nil {
 			*d.SharedBy = m.number(owner{people.Group, *d.SharedBy})

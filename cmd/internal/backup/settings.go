@@ -33,6 +33,7 @@ type settings struct {
 	Directories  []admin.DirSettings `json:"directories"`
 	People       persons             `json:"people,omitzero"`  // nil up to 0.5.0
 	Source       string              `json:"source,omitempty"` // see run.source; "" up to 0.5.0
+	Taken        time.Time           `json:"taken,omitzero"`   // as in the drive's record of the run; zero up to 0.6.0
 
 	Options
 }
@@ -54,14 +55,16 @@ type attributes struct {
 }
 
 // source names the drive and the directory. Unlike the backup's id, it stays when another machine takes over.
-func (r *run) source() string { return backups.ID(r.status.Cluster.ID, r.Dir, "") }
+func (r *run) source() string { return sourceOf(r.status.Cluster.ID, r.Dir) }
+
+func sourceOf(drive, dir string) string { return backups.ID(drive, dir, "") }
 
 func settingsFile(id string) string { return snapshotName(id) + ".json" }
 
 // readSettings returns the present settings of the directories in a new snapshot.
 func (r *run) readSettings(ctx context.Context, snap snapshot, owners map[owner]bool) (s settings, err error) {
 	s = settings{Schema: settingsSchema, EverySeconds: r.result.EverySeconds, Source: r.source(),
-		Options: Options{r.result.At, r.result.Keep, r.result.Exclude}}
+		Taken: snap.Time, Options: Options{r.result.At, r.result.Keep, r.result.Exclude}}
 	tree, err := r.Client.TreeSettings(ctx, r.Dir, false)
 	if errors.Is(err, fault.Unsupported) {
 		r.Note("this peer runs an older dfsd, so the backup lacks layouts, trash times, quotas and schedules")

@@ -1,0 +1,132 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"dfs/cluster/admin"
+)
+
+// missing is the part of a run that a directory lacks, has in another version, or cannot read.
+type missing struct {
+	size
+	paths    []string // as restic lists them; a folder stands for all that it contains
+	examples []string // the first files
+}
+
+// damage has the unreadable files of a directory, by their paths in it and by their inode numbers.
+type damage struct {
+	paths  map[string]bool
+	inodes map[uint64]bool // a check names only one path of each file
+}
+
+// findDamage asks the peers' indexes, and so reads no file.
+func findDamage(ctx context.Context, c *admin.Client, dir string) (damage, error) {
+	d := damage{map[string]bool{}, map[uint64]bool{}}
+	err := c.FsckParts(ctx, dir, true, func(part admin.FsckPart) error {
+		for _, f := range part.Damaged {
+			if f.Name != nil {
+				f.Path = string(f.Name)
+			}
+			if !f.InTrash {
+				d.paths[asListed(path.Join("/", strings.TrimPrefix(f.Path, dir)))] = true
+				d.inodes[f.Ino] = true
+			}
+		}
+		return nil
+	})
+	return d, err
+}
+
+// comparison walks a directory along the listing of a run, in which each folder precedes its contents.
+type comparison struct {
+	missing
+	damage damage
+	open   []comparedFolder // from the top to the parent of the last entry
+}
+
+// comparedFolder is a folder that both the run and the directory have.
+type comparedFolder struct {
+	listed string            // its path in the run, with a final slash
+	at     string            // its path in the mount
+	names  map[string]string // those not yet compared, by their listed form
+}
+
+// findMissing compares a run with the directory at top.
+func (t *restic) findMissing(ctx context.Context, id, top string, d damage) (*missing, error) {
+	c := comparison{damage: d}
+	failure := c.enter("/", top)
+	err := t.list(ctx, func(e entry) {
+		if failure == nil {
+			failure = c.visit(e)
+		}
+	}, id)
+	return &c.missing, errors.Join(failure, err)
+}
+
+func (c *comparison) enter(listed, at string) error {
+	entries, err := os.ReadDir(at)
+	names := make(map[string]string, len(entries))
+	for _, e := range entries {
+		names[asListed(e.Name())] = e.Name()
+	}
+	c.open = append(c.open, comparedFolder{listed, at, names})
+	return unlessAbsent(err)
+}
+
+func (c *comparison) visit(e entry) error {
+	for len(c.open) > 1 && !strings.HasPrefix(e.Path, c.open[len(c.open)-1].listed) {
+		c.open = c.open[:len(c.open)-1]
+	}
+	folder := c.open[len(c.open)-1]
+	parent, listed := path.Split(e.Path)
+	if parent != folder.listed { // a folder above it is missing
+		c.count(e)
+		return nil
+	}
+	if name, found := folder.names[listed]; found {
+		delete(folder.names, listed)
+		at := filepath.Join(folder.at, name)
+		switch info, err := os.Lstat(at); {
+		case unlessAbsent(err) != nil:
+			return err
+		case err == nil && info.IsDir() && e.Type == "dir":
+			return c.enter(e.Path+"/", at)
+		case err == nil && e.sameAs(info) && !c.damage.paths[e.Path] && !c.damage.inodes[linkedInode(info)]:
+			return nil
+		}
+	}
+	c.paths = append(c.paths, e.Path)
+	c.count(e)
+	return nil
+}
+
+func (c *comparison) count(e entry) {
+	if e.Type == "dir" || e.Type == "socket" { // restic restores no socket
+		return
+	}
+	c.Files++
+	c.Bytes += e.Size
+	if len(c.examples) < namesMax {
+		c.examples = append(c.examples, e.Path)
+	}
+}
+
+// sameAs reports whether a file is the saved one. Some programs keep size and mtime, so a later ctime counts too.
+func (e entry) sameAs(info fs.FileInfo) bool {
+	return e.Mode.Type() == info.Mode().Type() && (e.Type != "file" || e.Size == info.Size()) &&
+		e.Mtime.Equal(info.ModTime()) && (!hasOwners || !e.Ctime.After(changeTime(info)))
+}
+
+// unlessAbsent drops the errors of files that are gone, or closed to this user. These count as missing.
+func unlessAbsent(err error) error {
+	if noDirectory(err) || errors.Is(err, fs.ErrPermission) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,43 @@
+package backup
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"dfs/cluster/admin"
+)
+
+func TestMissingFilesKeepTheirNamesAndRightsAcrossBatches(t *testing.T) {
+	top := t.TempDir()
+	access := admin.BackupAccess{Password: []byte("x")}
+	tool, err := newRestic(Repository(filepath.Join(top, "repository")), access, t.TempDir(), false, func(string) {})
+	if _, noACLs := exec.LookPath("setfacl"); err != nil || noACLs != nil {
+		t.Skip("restic or setfacl is missing: install restic and acl")
+	}
+	shell := func(script string) {
+		t.Helper()
+		cmd := exec.Command("bash", "-ec", `odd=('*' 'a[1]' 'b\c' '?' $'d\351' $'e,\n"f '); dir=$'caf\351'; `+script)
+		cmd.Dir, cmd.Env = top, append(os.Environ(), tool.env...)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", script, err, out)
+		}
+	}
+	shell(`mkdir -p d/$dir; cd d/$dir; touch "${odd[@]}" a1 x dx; setfacl -dm u:1500:rwx .; chmod 550 .
+		getfacl . "${odd[@]}" >../../rights; (cd ..; restic init; restic backup .); chmod 750 .; rm "${odd[@]}"`)
+	m, err := tool.findMissing(t.Context(), "latest", filepath.Join(top, "d"), damage{})
+	if err != nil || m.Files != 6 {
+		t.Fatalf("%+v, %v", m, err)
+	}
+	target, batches := filepath.Join(top, "new"), 0
+	err = restoreInBatches(target, m.paths, 70, func(flags ...string) error {
+		batches++
+		_, err := tool.call(t.Context(), nil, nil, append([]string{"restore", "latest", "-t", target}, flags...)...)
+		return err
+	})
+	if err != nil || batches < 2 {
+		t.Fatalf("%d batches, %v", batches, err)
+	}
+	shell(`cd new/$dir; getfacl . "${odd[@]}" | diff - ../../rights; chmod 750 .; rm "${odd[@]}"; rmdir "$PWD"`)
+}

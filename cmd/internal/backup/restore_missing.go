@@ -1,0 +1,147 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"time"
+
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// restoreMissing is restore for a job with MissingFrom.
+func (r *restoration) restoreMissing(ctx context.Context, tool *restic, files saved) error {
+	if within(r.MissingFrom, r.Dir) {
+		return cli.Hint(fault.New(opRestore, fault.Invalid, "the missing files need a folder of their own"),
+			"give a new directory")
+	}
+	damaged, err := findDamage(ctx, r.Client, r.MissingFrom)
+	if err != nil {
+		return err
+	}
+	if some, err := r.planMissing(ctx, tool, files, damaged); err != nil || !some {
+		return err
+	}
+	return r.restore(ctx, tool, files)
+}
+
+// planMissing limits the restore to the files that MissingFrom lacks, and names their size. It reports whether there
+// is work to do.
+func (r *restoration) planMissing(ctx context.Context, tool *restic, files saved, d damage) (_ bool, err error) {
+	top := filepath.Join(r.self.Mount, r.MissingFrom)
+	r.Note("comparing the backup with " + cli.Printable(top))
+	r.missing, err = tool.findMissing(ctx, files.ID, top, d)
+	if err != nil {
+		return false, err
+	}
+	// The folder is only a place from which people fetch files, so it needs no quotas or schedules.
+	r.Directories, r.Options, r.EverySeconds = nil, Options{}, 0
+	taken := files.Time.Local().Format(time.DateTime)
+	if r.missing.Files == 0 {
+		r.Note("The drive has all files of the backup of " + taken + ".")
+		return r.resumed != "", nil
+	}
+	r.Note(fmt.Sprintf("The backup of %s has %s, that the drive lacks, has in another version, or cannot read:",
+		taken, &r.missing.size))
+	for _, name := range r.missing.examples {
+		r.Note("  " + cli.Printable(filepath.Join(top, name)))
+	}
+	if more := int(r.missing.Files) - len(r.missing.examples); more > 0 {
+		r.Note(fmt.Sprintf("  and %d more", more))
+	}
+	return true, nil
+}
+
+// agreesToMissing asks whether the missing files should be restored.
+func (r *restoration) agreesToMissing(ctx context.Context) (bool, error) {
+	r.Note("They would go into the new folder " + cli.Printable(r.target()) + ". Nothing is overwritten.")
+	for {
+		text, err := r.Ask(ctx, "Restore them? [yes]")
+		if err != nil || text == "" {
+			return err == nil, err
+		}
+		if agrees, err := human.ParseSwitch(text); err == nil {
+			return agrees, nil
+		}
+	}
+}
+
+// checkRoom keeps the missing files from filling a drive that is in use.
+func (r *restoration) checkRoom(ctx context.Context) error {
+	st, err := r.Client.Status(ctx)
+	if err != nil || st.Space == nil || r.resumed != "" || r.missing.Bytes <= st.Space.FreeBytes {
+		return err
+	}
+	return cli.Hint(fault.New(opRestore, fault.NoSpace, "the files need %s, and the drive has room for %s",
+		cluster.Bytes(r.missing.Bytes), cluster.Bytes(st.Space.FreeBytes)), "make room, and repeat the command")
+}
+
+// removeRemains empties the folder of an interrupted restore of missing files. Other files may be missing by now, and
+// restic would complete only those.
+func removeRemains(mark string) error {
+	entries, err := os.ReadDir(filepath.Dir(mark))
+	for _, e := range entries {
+		if e.Name() != filepath.Base(mark) {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(filepath.Dir(mark), e.Name())))
+		}
+	}
+	return err
+}
+
+// includesMax returns how many bytes of patterns fit on a command line. Before 0.17, restic takes no file with them.
+func includesMax() int {
+	if runtime.GOOS == "windows" {
+		return 24 << 10
+	}
+	return 256 << 10
+}
+
+// restoreInBatches calls restore with flags for some of the paths at a time, of about limit bytes.
+func restoreInBatches(target string, paths []string, limit int, restore func(flags ...string) error) error {
+	for len(paths) > 0 {
+		var flags []string
+		reopened := map[string]bool{"/": true}
+		for used := 0; used < limit && len(paths) > 0; paths = paths[1:] {
+			if err := reopenParents(target, paths[0], reopened); err != nil {
+				return err
+			}
+			flag := "--include=" + literalPattern(paths[0])
+			flags = append(flags, flag)
+			used += len(flag)
+		}
+		if err := restore(flags...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// reopenParents lets restic add a file to folders that an earlier batch has completed. restic sets their rights again.
+func reopenParents(target, listed string, reopened map[string]bool) error {
+	parent := path.Dir(listed)
+	if reopened[parent] {
+		return nil
+	}
+	reopened[parent] = true
+	if err := reopenParents(target, parent, reopened); err != nil {
+		return err
+	}
+	dirs, err := filepath.Glob(literalPattern(filepath.ToSlash(resolved(target)) + parent))
+	for _, dir := range dirs {
+		if info, absent := os.Lstat(dir); absent == nil && info.IsDir() && resolved(dir) == dir {
+			err = errors.Join(err, dropDefaultACL(dir), os.Chmod(dir, info.Mode()|0o700))
+		}
+	}
+	return err
+}
+
+// literalPattern returns a pattern for just one path. In brackets, U+FFFD also matches a byte that is not UTF-8.
+var literalPattern = strings.NewReplacer("*", "[*]", "?", "[?]", "[", "[[]", `\`, `\\`, "\uFFFD", "[\uFFFD]").Replace

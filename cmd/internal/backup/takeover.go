@@ -1,0 +1,154 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+)
+
+// After the loss of a machine, the repository may have files that the drive lacks. A new run would hide them behind
+// the older drive, so a backup that takes over a repository first offers to restore them.
+
+// takeOver precedes the first run to a repository that exists, and a person's run while data is unreadable.
+func (r *run) takeOver(ctx context.Context) error {
+	wanted := !r.recorded.Load() || (r.Ask != nil && r.status.Cluster.Unreadable != "")
+	if r.RestoreMissing != nil {
+		wanted = *r.RestoreMissing
+	}
+	if !wanted || r.result.Created {
+		return nil
+	}
+	err := r.offerMissing(ctx)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	if r.onlyWarns() {
+		r.Note("the earlier runs cannot be compared with the drive: " + fault.Text(err))
+		return nil
+	}
+	r.Note("No new backup was made. To make one without restoring, add --restore-missing=false, " +
+		"or --restore no to dfsd setup.")
+	// Without its cause, because a full drive is no full repository.
+	return cli.Hint(fault.Because("backup", fault.KindOf(err), errors.New(fault.Text(err))), "%s", fault.NextStep(err))
+}
+
+// onlyWarns reports whether nobody can agree to a restore.
+func (r *run) onlyWarns() bool { return r.RestoreMissing == nil && r.Ask == nil }
+
+func (r *run) offerMissing(ctx context.Context) error {
+	tool := *r.tool // a restore changes it
+	records, err := r.Client.Backups(ctx)
+	if err != nil {
+		return err
+	}
+	var all []saved
+	if err := tool.read(ctx, &all, "snapshots"); err != nil {
+		return err
+	}
+	tool.readSources(ctx, all, "")
+	files, found := r.newestRun(all, records)
+	if !found {
+		return nil
+	}
+	back := newRestoration(RestoreJob{Client: r.Client, Dir: r.folderFor(files), MissingFrom: r.Dir,
+		Repository: r.Repository, Progress: r.Restoring, Note: r.Note, Ask: r.Ask}, r.status)
+	back.settings, back.sameRun, err = tool.settingsOf(ctx, all, files)
+	if err != nil {
+		return err
+	}
+	damaged, err := findDamage(ctx, r.Client, r.Dir)
+	if err != nil {
+		return err
+	}
+	if err := back.checkTarget(); err != nil {
+		return err
+	}
+	record, _ := Find(records, files.backup())
+	good := back.sameRun && record.LastGood != nil && record.LastGood.Equal(back.Taken)
+	newer := r.recovered() && !good && !failedSince(record, files)
+	if !newer && len(damaged.paths) == 0 && r.status.Shortened.Count == 0 && back.resumed == "" {
+		return nil
+	}
+	if files.tagged(incompleteTag) {
+		r.Note("The newest backup lacks the files that it could not read. An earlier one may have them.")
+	}
+	if some, err := back.planMissing(ctx, &tool, files, damaged); err != nil || !some {
+		return err
+	}
+	if err := r.restoreIfAgreed(ctx, back, &tool, files); err != nil {
+		return err
+	}
+	if len(damaged.paths) > 0 {
+		r.Note("Backups are incomplete until you replace or remove the unreadable files. To list them: dfsctl fsck " +
+			cli.Quoted(filepath.Join(r.status.Self.Mount, r.Dir)))
+	}
+	return nil
+}
+
+func (r *run) restoreIfAgreed(ctx context.Context, back *restoration, tool *restic, files saved) (err error) {
+	agreed := r.RestoreMissing != nil
+	if !agreed && r.Ask != nil {
+		if agreed, err = back.agreesToMissing(ctx); err != nil {
+			return err
+		}
+	}
+	if !agreed {
+		r.Note(fmt.Sprintf("They stay in the backup. To get them: "+
+			"dfsctl backup restore %s --from %s --snapshot %.8s --missing-from %s", cli.Quoted(back.target()),
+			cli.Quoted(string(r.Repository)), files.ID, cli.Quoted(filepath.Join(r.status.Self.Mount, r.Dir))))
+		return nil
+	}
+	if err := back.restore(ctx, tool, files); err != nil {
+		return err
+	}
+	r.result.Restored = admin.Path(back.Dir)
+	r.Note(MissingText(back.missing.Files, back.target()))
+	return nil
+}
+
+// MissingText tells people where their missing files are now.
+func MissingText(files int64, folder string) string {
+	return fmt.Sprintf("Restored %s into %s. Move those that you want to their old places, and remove the rest.",
+		cli.Count(int(files), "file"), cli.Printable(folder))
+}
+
+// recovered reports whether the drive may have gone back to an earlier state.
+func (r *run) recovered() bool { return r.status.Cluster.Epoch != "0" }
+
+// newestRun returns the last run of this directory. An incomplete one counts only if it may be newer than the drive.
+func (r *run) newestRun(all []saved, records admin.Backups) (saved, bool) {
+	runs := slices.DeleteFunc(slices.Clone(all), func(s saved) bool {
+		record, _ := Find(records, s.backup())
+		ours := s.tagged("dfs") && (s.source == r.source() || string(record.Path) == r.Dir)
+		return !ours || (s.tagged(incompleteTag) && (!r.recovered() || failedSince(record, s)))
+	})
+	if len(runs) == 0 {
+		return saved{}, false
+	}
+	return slices.MinFunc(runs, newestFirst), true
+}
+
+// failedSince reports whether the drive knows of a failure after the start of a run. Both times are from one clock.
+func failedSince(record admin.Backup, s saved) bool {
+	return record.FailedAt != nil && record.FailedAt.After(s.Time)
+}
+
+// folderFor returns a new folder for the missing files of a run, or the one in which their restore was interrupted.
+func (r *run) folderFor(files saved) string {
+	first := path.Join(r.Dir, "from-backup-"+files.Time.Local().Format(time.DateOnly))
+	for dir, n := first, 2; ; dir, n = fmt.Sprint(first, "-", n), n+1 {
+		at := filepath.Join(r.status.Self.Mount, dir)
+		if _, err := os.Lstat(at); err != nil || ContentOf(at) == Unfinished {
+			return dir
+		}
+	}
+}

@@ -1,0 +1,69 @@
+package integration
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// serverAndDesktop returns two peers of which the first has the vote, and a shell on each with one repository.
+func serverAndDesktop(t *testing.T) (server, desktop *harness.Peer, onServer, onDesktop backupScript) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	harness.Need(t, "restic", "restic")
+	harness.Need(t, "script", "bsdutils")
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off", "--cut-off-after", "2s"}})
+	repository := filepath.Join(t.TempDir(), "backup")
+	return c.Peer(1), c.Peer(2), backupShellOn(t, c.Peer(1), repository), backupShellOn(t, c.Peer(2), repository)
+}
+
+func TestABackupThatIsNewerThanTheRecoveredDrive(t *testing.T) {
+	server, desktop, onServer, onDesktop := serverAndDesktop(t)
+	onServer(`mkdir -m 750 ann; chown 1500:1600 ann; echo old | tee ann/same ann/letter ann/song; ln -s same ann/link
+		$ctl backup run . --to $repository; $ctl wait durable .`)
+	desktop.Terminate()
+	onServer(`cd ann; mkdir trip; echo photo >trip/1; chown 1500 trip/1; chmod 600 trip/1; echo newer >letter
+		time=$(stat -c %y song); echo tag >song; touch -d "$time" song; $ctl backup run .. --to $repository`)
+	server.Kill()
+	server.Forget()
+	desktop.Up()
+	recoverAlone(t, desktop)
+	onDesktop(`cp -a $repository $repository.2; $ctl backup run . --to $repository.2 2>$repository.log; test $(ls) = ann
+		$ctl $(sed -n 's/.*To get them: dfsctl//p' $repository.log); rm -r from-backup-*`, "Restored 3 files")
+	onDesktop(`echo | script -qec "$ctl backup run . --to $repository" /dev/null; echo kept $(cat ann/letter)
+		cd from-backup-*; echo has $(find . ! -type d | sort | xargs cat) only; stat -c '%n %u:%g %a' ann ann/trip/1`,
+		"has 3 files, 16 B", "Restore them? [yes]", "kept old", "has newer tag photo only", "ann 1500:1600 750",
+		"ann/trip/1 1500:0 600", "6 files")
+}
+
+func TestABackupThatTheRecoveredDriveKnows(t *testing.T) {
+	server, desktop, onServer, onDesktop := serverAndDesktop(t)
+	onServer(`mkdir whole single; $ctl layout set single copies=1,policy=local-first; echo text >whole/removed
+		seq 200000 >single/film; ln single/film single/link; touch single/empty whole/empty
+		$ctl backup run whole --to $repository; $ctl backup run single --to $repository
+		rm whole/removed; $ctl wait durable .`)
+	onDesktop(`test ! -e whole/removed`)
+	server.Kill()
+	server.Forget()
+	recoverAlone(t, desktop)
+	onDesktop(`$ctl backup run whole --to $repository --restore-missing; test $(ls whole) = empty`)
+	onDesktop(`$ctl peer remove --force-lost `+server.Name()+`
+		$ctl backup run single --to $repository --restore-missing --exclude /film --exclude /link
+		mv single/from-backup-*/* single; seq 200000 | cmp - single/film; cmp single/film single/link`,
+		"Restored 2 files", "replace or remove the unreadable files")
+}
+
+// The file that is no longer missing must not stay with its zeros.
+func TestAnInterruptedRestoreOfMissingFiles(t *testing.T) {
+	_, run := backupShell(t)
+	run(`mkdir d $repository.bin; echo text | tee d/a d/b; $ctl backup run d --to $repository; mv d/a d/b .
+		printf '#!/bin/sh\ntest $1 != restore && exec %s "$@"; truncate -s 5 new/a new/b; exit 1' $(command -v restic) \
+			>$repository.bin/restic; chmod +x $repository.bin/restic
+		restore="$ctl backup restore new --from $repository --missing-from d"
+		PATH=$repository.bin:$PATH $restore || mv a d
+		$restore; echo has $(ls new) $(cat new/b)`, "is incomplete", "has b text")
+}
