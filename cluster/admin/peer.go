@@ -21,6 +21,8 @@ type RemoveAsk struct {
 	ForceLost bool   `json:"force_lost"` // remove it even if it holds data that no other peer has
 	DryRun    bool   `json:"dry_run"`    // only report the consequences
 	Cancel    bool   `json:"cancel"`     // cancel a removal that has not finished
+
+	AlsoLost []string `json:"also_lost,omitempty"` // further absent members that will not come back
 }
 
 // Removal describes the consequences of removing a member.
@@ -35,6 +37,8 @@ type Removal struct {
 	LostExtents uint64   `json:"lost_extents"` // of those: extents that no other present peer has
 	LostBytes   int64    `json:"lost_bytes"`
 	Files       []string `json:"files,omitempty"` // some files that contain lost extents
+
+	Survivors []string `json:"survivors,omitempty"` // names of other absent members that may have the lost extents
 }
 
 // PeerInfo holds all known facts about one member.

@@ -39,6 +39,8 @@ type Recovery struct {
 	Different []string `json:"different,omitempty"` // names of the members with a different history
 	Restored  string   `json:"restored,omitempty"`  // name of the member that began the second history, if known
 
+	Newest string `json:"newest,omitempty"` // name of the survivor with newer changes, if that is why it is refused
+
 	FarState *FarOffer `json:"far_state,omitempty"`
 }
 
@@ -73,9 +75,19 @@ type Rejoin struct {
 	UnsentFiles   uint64 `json:"unsent_files,omitempty"`   // files closed here whose bytes are only in the journal
 	UnsentUnknown bool   `json:"unsent_unknown,omitempty"` // the journal may have more than these
 
+	Recovered bool   `json:"recovered,omitempty"` // the others' epoch is the later one
+	Obstacle  string `json:"obstacle,omitempty"`  // then: why this peer does not rejoin by itself
+	Already   bool   `json:"already,omitempty"`   // it has rejoined by itself, so nothing is left to do
+
 	Aside string `json:"aside,omitempty"` // directory to which log, state and journal are moved
 	Begun bool   `json:"begun"`
 }
+
+// HasOwnChanges reports whether the log or the state may have changes that the others lack.
+func (r Rejoin) HasOwnChanges() bool { return r.Entries > 0 || r.More || r.Missed }
+
+// HasUnsent reports whether the mount may have changes that no log has.
+func (r Rejoin) HasUnsent() bool { return r.UnsentChanges+r.UnsentFiles > 0 || r.UnsentUnknown }
 
 func (c *Client) Recover(ctx context.Context, yes bool) (r Recovery, err error) {
 	return r, c.ask(ctx, "recover", question{Yes: yes}, &r)

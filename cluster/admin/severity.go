@@ -21,7 +21,7 @@ const WritesLost = "writes lost"
 var (
 	infoKinds = []string{"peer joined", "peer stopped", "peer silent", "peer back", "peer returned", "peer removed",
 		"connected", "backup done", "repair done", "rebalance began", "rebalance done", "encryption done",
-		"scrub started", "replica healed", "log replaced"}
+		"scrub started", "replica healed", "log replaced", "rejoined"}
 	errorKinds = []string{"peer failed", "majority away", "backup failed", "backup overdue", "snapshot failed",
 		"no room", "repair stuck", "replica damaged", "state damaged", "log damaged", "journal damaged", "files hidden",
 		"recovered apart", "different history", "files shortened", "mount ended", "rolled back", "disk", WritesLost}

@@ -44,6 +44,8 @@ type Parts struct {
 	HeldBack func() string            // why a recovery without this peer keeps it from serving, or ""
 	WaitsFor func(raft.Status) string // what this peer waits for if it has no log or no state, or ""
 
+	GiveUp func([]cluster.PeerID) error // keeps members from rejoining by themselves after a recovery
+
 	Flush  func(context.Context) error // sends all changes of the mount, or says why some must stay
 	Early  func() error                // why the mount accepts no changes yet, or nil
 	Redone func() bool                 // the mount has no journal of the last daemon left to replay

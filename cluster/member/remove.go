@@ -32,6 +32,10 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 		return r, err
 	}
 	r.ID, r.Name, r.State = p.ID.String(), p.Name, roster.StateOf(p).String()
+	alsoLost, err := mb.findAlsoLost(ask)
+	if err != nil {
+		return r, err
+	}
 	live, lacking := p.Seen != cluster.Dead, ""
 	if !live && !ask.ForceLost && !ask.DryRun && !ask.Cancel {
 		if lacking, err = mb.awaitSurveys(ctx, p.ID); err != nil {
@@ -42,13 +46,15 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 		}
 		live = p.Seen != cluster.Dead
 	}
+	survivors := absentHolders(mb.Roster.View(), append(alsoLost, p.ID)) // first, because one may rejoin meanwhile
 	all, there, err := mb.Holdings.Without(p.ID)
 	if err != nil {
 		return r, err
 	}
 	r.HeldExtents, r.HeldBytes = all.Held.Extents, int64(all.Held.Blocks)*blockstore.Size
 	r.LostExtents, r.LostBytes = there.Only.Extents, int64(there.Only.Blocks)*blockstore.Size
-	if !live && there.Only.Extents > 0 {
+	if (!live || p.State == cluster.Dead) && there.Only.Extents > 0 {
+		r.Survivors = survivors
 		if r.Files, err = mb.Holdings.FilesLostWith(p.ID, LossPaths); err != nil {
 			return r, err
 		}
@@ -67,6 +73,11 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 			"dfsd leave, on %s; or dfsctl peer remove %s --yes", p.Name, p.Name)
 	case live:
 		err = mb.retire(ctx, p.ID, 0)
+	case len(survivors) > 0 && !ask.ForceLost && (there.Only.Extents > 0 || lacking != ""):
+		names := strings.Join(survivors, " and ")
+		return r, fault.Advise(fault.New(op, fault.Refused, "some files of %s may have their other copies on %s",
+			p.Name, names), "start %s, and see dfsctl status there; if that is impossible: dfsctl peer remove %s "+
+			"--also-lost %s", names, p.Name, strings.Join(slices.Concat(ask.AlsoLost, survivors), ","))
 	case there.Only.Extents > 0 && !ask.ForceLost:
 		return r, mb.refuseLoss(p, all, there, r)
 	case lacking != "":
@@ -82,6 +93,32 @@ func (mb *Membership) RemovePeer(ctx context.Context, ask admin.RemoveAsk) (r ad
 	}
 	r.Removed = err == nil
 	return r, err
+}
+
+// findAlsoLost returns the further members that a request gives up. They no longer rejoin by themselves.
+func (mb *Membership) findAlsoLost(ask admin.RemoveAsk) (ids []cluster.PeerID, err error) {
+	for _, name := range ask.AlsoLost {
+		p, err := mb.Roster.Find("peer remove", strings.TrimSpace(name))
+		if err != nil {
+			return nil, err
+		}
+		ids = append(ids, p.ID)
+	}
+	if len(ids) > 0 && !ask.DryRun && !ask.Cancel {
+		err = mb.GiveUp(ids)
+	}
+	return ids, err
+}
+
+// absentHolders names the storing members whose copies would count if they came back or rejoined. It ignores the maps,
+// because a survivor may have copies of which the recovered state has not heard.
+func absentHolders(v cluster.View, lost []cluster.PeerID) (names []string) {
+	for _, p := range v.Peers {
+		if !p.NoStore && !p.Available() && !slices.Contains(lost, p.ID) {
+			names = append(names, p.Name)
+		}
+	}
+	return names
 }
 
 // lackingDisk names another member's disk that is out of use while the maps still count its copies, or returns "". The
@@ -130,8 +167,8 @@ func (mb *Membership) refuseLoss(p cluster.Peer, all, there RemovalEffect, r adm
 	if files != "" {
 		files = ": " + files
 	}
-	return fault.Advise(fault.New("peer remove", fault.Refused, "%s holds %d extents (%s) that are %s%s",
-		p.Name, there.Only.Extents, cluster.Bytes(int64(there.Only.Blocks)*blockstore.Size), where, files),
+	return fault.Advise(fault.New("peer remove", fault.Refused, "%s holds %s that are %s%s",
+		p.Name, cluster.Bytes(int64(there.Only.Blocks)*blockstore.Size), where, files),
 		"bring %s back; or give that up: dfsctl peer remove %s --force-lost", p.Name, p.Name)
 }
 

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/blockstore"
@@ -19,6 +21,7 @@ import (
 	"dfs/cluster/member"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
+	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/peer"
@@ -45,8 +48,14 @@ type Epochs struct {
 	Parts
 	Histories *Histories
 
+	recovered atomic.Pointer[recoveredNote] // nil unless the epoch has begun on this peer
+	givingUp  clock.Mutex                   // orders its changes
+	roles     loggedRoles
+	outdated  chan struct{} // wakes Follow while a member belongs to a later epoch
+	announced atomic.Bool   // an event has said that this peer is held back
+
 	mu sync.Mutex
-	// Names of the peers that refused this one before it served; it serves nothing until a person has decided.
+	// Names of the peers that refused this one before it served; it serves nothing until it rejoins.
 	held []peer.OtherEpochPeer
 
 	told map[cluster.PeerID]string // last message about each member of another epoch
@@ -59,10 +68,11 @@ var _ admin.Recovering = (*Epochs)(nil)
 
 // OpenEpochs reads this peer's history. Call it before the log and the transport run.
 func OpenEpochs(p Parts) (_ *Epochs, err error) {
-	e := &Epochs{Parts: p}
+	e := &Epochs{Parts: p, outdated: make(chan struct{}, 1)}
 	if e.Histories, err = openHistories(e); err != nil {
 		return nil, err
 	}
+	e.readRecovered()
 	return e, nil
 }
 
@@ -79,7 +89,11 @@ func FinishRequest(data *datadir.Dir, parts map[byte]state.Part, told *events.Li
 	}
 	r := Rejoiner{Data: data.Path, Lock: data.Lock, Log: log,
 		Lost: func(why error) error { return errors.Join(data.NoteRejoin(why), forgetStop(data)) }}
-	_, err := r.Finish()
+	done, err := r.Finish()
+	if done {
+		told.Add("rejoined", "this machine rejoins the drive; once you miss no file, delete "+data.At(asideDir)+
+			" to free its space")
+	}
 	return err
 }
 
@@ -106,7 +120,11 @@ func (e *Epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err e
 		r.Written = &self.tail.Written
 	}
 	stay, gone := []cluster.PeerID{self.id}, []cluster.PeerID{}
+	var givenUp []cluster.PeerID
 	for _, o := range others {
+		if !o.answers && (o.voter || self.logless) { // only the log says who votes
+			givenUp = append(givenUp, o.id)
+		}
 		if o.answers {
 			r.Survivors = append(r.Survivors, admin.Survivor{Peer: o.name, Index: o.tail.Last})
 			stay = append(stay, o.id)
@@ -115,20 +133,42 @@ func (e *Epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err e
 			gone = append(gone, o.id)
 		}
 	}
-	r.Rival, r.Different = e.recoveredWithout(), e.Histories.names(e.Histories.different())
+	r.Rival, r.Different = e.RecoveredWithout(), e.Histories.names(e.Histories.different())
 	r.Restored = e.Histories.restored()
 	if err := e.loss(&r, gone, stay); err != nil {
 		return r, err
 	}
-	if r.Refused, r.Next = judge(self, others); r.Refused != "" || !yes {
+	r.Refused, r.Next = judge(self, others)
+	if by := e.firstRecovery(ctx); by != "" {
+		r.Refused, r.Next = "the drive was recovered already, and goes on with "+by, cmp.Or(e.Advice(), adviceRejoin)
+	} else if best := newest(self, others); r.Next == adviceRecoverOn(best) {
+		r.Newest = best.name
+	}
+	if r.Refused != "" || !yes {
 		return r, nil
 	}
 	err = e.again(func() error {
 		e.Log.Warn("restarting the cluster from this peer", "without", strings.Join(r.Unreachable, ", "))
-		return Ask(e.Data.Path)
+		return Ask(e.Data.Path, givenUp...)
 	})
 	r.Begun = err == nil
 	return r, err
+}
+
+// firstRecovery returns the name of an admin that answers from a later epoch, or "". Other members cannot prevent a
+// recovery, because any peer could invent an epoch.
+func (e *Epochs) firstRecovery(ctx context.Context) string {
+	if len(e.later()) == 0 {
+		return ""
+	}
+	asked := time.Now()
+	e.callOtherEpochs(ctx, asked)
+	for _, a := range e.later() {
+		if !a.Heard.Before(asked) && e.knowsAsAdmin(a.Peer) {
+			return e.nameOf(a.Peer)
+		}
+	}
+	return ""
 }
 
 // loss adds to r the data that would have no copy if only the peers in stay survived.
@@ -171,7 +211,7 @@ func judge(self surveyedMember, others []surveyedMember) (refused, next string) 
 	}
 	voters, there := 0, 0
 	var names []string
-	best := self
+	best := newest(self, others)
 	for _, o := range append([]surveyedMember{self}, others...) {
 		switch {
 		case o.answers && o.leader != "":
@@ -188,20 +228,29 @@ func judge(self surveyedMember, others []surveyedMember) (refused, next string) 
 				names = append(names, o.name)
 			}
 		}
-		if o.answers && !o.stateless && o.newerThan(best.logSummary) {
-			best = o
-		}
 	}
 	switch {
 	case voters > 0 && there > voters/2:
 		return "a majority of the voters answers (" + strings.Join(names, ", ") + "), and will agree on a leader",
 			"dfsctl wait ready"
 	case best.id != self.id:
-		return fmt.Sprintf("%s has newer changes, up to entry %d", best.name, best.tail.Last),
-			"dfsctl cluster recover, on " + best.name
+		return best.name + " has newer changes", adviceRecoverOn(best)
 	}
 	return "", ""
 }
+
+// newest returns the survivor with the newest changes. Among equals it prefers self.
+func newest(self surveyedMember, others []surveyedMember) surveyedMember {
+	best := self
+	for _, o := range others {
+		if o.answers && !o.stateless && o.newerThan(best.logSummary) {
+			best = o
+		}
+	}
+	return best
+}
+
+func adviceRecoverOn(m surveyedMember) string { return adviceRecover + ", on " + m.name }
 
 // apart returns the members of other epochs that were heard lately.
 func (e *Epochs) apart() []peer.OtherEpochPeer {
@@ -228,13 +277,13 @@ func (e *Epochs) OtherEpochProblems() map[cluster.PeerID]string {
 			words[a.Peer] = fmt.Sprintf("%s is refused: its dfs is too old for a recovered cluster; "+
 				"update it, then `%s` there", name, adviceRejoin)
 		case a.Epoch.Number < own.Number:
-			words[a.Peer] = fmt.Sprintf("%s is refused: it belongs to the time before the recovery "+
-				"(epoch %s, %s here); `%s` there", name, a.Epoch, own, adviceRejoin)
+			words[a.Peer] = fmt.Sprintf("%s has not rejoined the recovered drive yet; if that lasts, run "+
+				"`dfsd setup` or `%s` there", name, adviceRejoin)
 		case hasRemoved(a):
 			words[a.Peer] = fmt.Sprintf("there are two drives: %s has removed this peer; %s", name, e.adviceRemoved())
 		default:
-			words[a.Peer] = fmt.Sprintf("there are two drives: %s was recovered apart (epoch %s, %s here); "+
-				"`%s` on the machine whose drive is to go", name, a.Epoch, own, adviceRejoin)
+			words[a.Peer] = fmt.Sprintf("there are two drives: %s has a recovered one; "+
+				"`%s` on the machine whose drive is to go", name, adviceRejoin)
 		}
 	}
 	return words

@@ -18,6 +18,7 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
 	"dfs/cluster/level"
+	"dfs/cluster/raft"
 	"dfs/cluster/state"
 	"dfs/cluster/voters"
 	"dfs/net/clock"
@@ -71,7 +72,13 @@ var _ peer.Greeter = (*Histories)(nil)
 func openHistories(e *Epochs) (*Histories, error) {
 	h := &Histories{e: e, own: ownHistory{machine: e.State.Machine, printAt: e.State.Group.PrintAt},
 		wake: make(chan struct{}, 1), others: map[cluster.PeerID]compared{}}
-	if err := h.own.expect(e.State.Group.Unapplied); err != nil {
+	unapplied := func(expect func(uint64, []raft.Proposal)) error {
+		return e.State.Group.Unapplied(func(index uint64, ps []raft.Proposal) {
+			e.roles.add(index, ps)
+			expect(index, ps)
+		})
+	}
+	if err := h.own.expect(unapplied); err != nil {
 		return nil, e.Data.Unreadable("log", err)
 	}
 	text, err := os.ReadFile(e.Data.At(stopFile))

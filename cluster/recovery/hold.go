@@ -24,14 +24,34 @@ const (
 )
 
 // Rejoin implements admin.Recovering.
-func (e *Epochs) Rejoin(ctx context.Context, epoch string, yes bool) (r admin.Rejoin, err error) {
-	r = admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: e.ID.Epoch.String(), By: []string{}}
-	to, by, err := e.driveToRejoin(ctx, epoch)
-	if err != nil {
+func (e *Epochs) Rejoin(ctx context.Context, epoch string, yes bool) (admin.Rejoin, error) {
+	if own := e.ID.Epoch.String(); strings.HasPrefix(own, epoch) && e.hasFollowed() {
+		return admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: own, To: own, By: []string{}, Already: true}, nil
+	}
+	r, to, err := e.previewRejoin(ctx, epoch)
+	if err != nil || !yes {
 		return r, err
 	}
-	r.By = by
-	r.To = to.String()
+	err = e.again(func() (err error) {
+		r.Aside, err = AskToRejoin(e.Data.Path, e.ID.Epoch, to)
+		return err
+	})
+	r.Begun = err == nil
+	return r, err
+}
+
+// previewRejoin describes a rejoin of the drive whose epoch begins with prefix.
+func (e *Epochs) previewRejoin(ctx context.Context, prefix string) (r admin.Rejoin, to cluster.Epoch, err error) {
+	r = admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: e.ID.Epoch.String(), By: []string{}}
+	to, by, err := e.driveToRejoin(ctx, prefix)
+	if err != nil {
+		return r, to, err
+	}
+	r.By, r.To, r.Recovered = by, to.String(), to.Number > e.ID.Epoch.Number
+	var others []surveyedMember
+	if r.Recovered { // first, because it may take seconds, in which programs can write
+		_, others = e.survey(ctx, e.Roster.View())
+	}
 	var since time.Time
 	if r.Missed = to.Number > e.ID.Epoch.Number+1; !r.Missed {
 		r.Entries, r.More, since = e.State.Group.Alone(to)
@@ -46,15 +66,11 @@ func (e *Epochs) Rejoin(ctx context.Context, epoch string, yes bool) (r admin.Re
 	if !since.IsZero() {
 		r.Since = &since
 	}
-	if !yes {
-		return r, nil
+	if r.Recovered {
+		r.More = r.More || (r.Entries == 0 && e.historyInDoubt())
+		r.Obstacle = e.obstacle(r, others)
 	}
-	err = e.again(func() (err error) {
-		r.Aside, err = AskToRejoin(e.Data.Path, e.ID.Epoch, to)
-		return err
-	})
-	r.Begun = err == nil
-	return r, err
+	return r, to, nil
 }
 
 // driveToRejoin returns the epoch of the others, which must begin with prefix, and their names. It is this peer's own
@@ -133,11 +149,11 @@ func (e *Epochs) later() []peer.OtherEpochPeer {
 }
 
 // Hold returns when this peer may open its log. If the cluster was recovered without this peer, it would serve a second
-// drive with its old data. So it first calls the others. If they refuse it, it waits until a person has decided.
+// drive with its old data. So it first calls the others. If they refuse it, it waits until it rejoins.
 // So does a peer that a different history has stopped.
 func (e *Epochs) Hold(ctx context.Context) {
 	e.askFirst(ctx)
-	for said := false; ; said = true {
+	for first := true; ; first = false {
 		by := e.later()
 		e.mu.Lock()
 		for _, a := range by {
@@ -157,17 +173,27 @@ func (e *Epochs) Hold(ctx context.Context) {
 		if !held || ctx.Err() != nil {
 			return
 		}
-		if !said {
-			why, event := e.HeldBack(), "recovered apart"
-			if len(by) == 0 {
-				event = "different history"
-			}
-			e.Log.Error("this peer serves nothing and deletes nothing", "why", why)
-			e.Events.Add(event, why)
+		if _, _, invited := inviter(by); invited {
+			clock.Wake(e.outdated)
+		} else if len(by) == 0 || !first { // a member that has only called may still invite this peer
+			e.announceHold()
 		}
 		clock.Sleep(ctx, heldEvery)
 		e.Members.CallAll()
 	}
+}
+
+// announceHold reports once that this peer waits for a person.
+func (e *Epochs) announceHold() {
+	why, event := e.HeldBack(), "recovered apart"
+	if why == "" || e.announced.Swap(true) {
+		return
+	}
+	if len(e.leftBehindBy()) == 0 {
+		event = "different history"
+	}
+	e.Log.Error("this peer serves nothing and deletes nothing", "why", why)
+	e.Events.Add(event, why)
 }
 
 // askFirst calls every other member, and waits for a moment until each has answered or failed.
@@ -192,23 +218,33 @@ func (e *Epochs) askFirst(ctx context.Context) {
 // HeldBack returns the reason why this peer does not serve although it could; otherwise "".
 func (e *Epochs) HeldBack() string {
 	why, _ := e.Histories.problem()
-	return cmp.Or(e.recoveredWithout(), why)
+	return cmp.Or(e.RecoveredWithout(), why)
 }
 
-// recoveredWithout describes the recovery that holds this peer back, or returns "".
-func (e *Epochs) recoveredWithout() string {
+// leftBehindBy returns the members of later epochs that keep this peer from serving. A peer that ran during the
+// recovery is not held, but waits for a leader in vain.
+func (e *Epochs) leftBehindBy() []peer.OtherEpochPeer {
 	e.mu.Lock()
 	held := slices.Clone(e.held)
 	e.mu.Unlock()
+	if len(held) == 0 && e.State.Group.Status().Leader.IsZero() {
+		return e.later()
+	}
+	return held
+}
+
+// RecoveredWithout describes the recovery that has left this peer behind, or returns "".
+func (e *Epochs) RecoveredWithout() string {
+	held := e.leftBehindBy()
 	if len(held) == 0 {
 		return ""
 	}
-	next := "`" + adviceRejoin + "` makes it a member again"
+	next := "`dfsd setup` or `" + adviceRejoin + "` makes it a member again"
 	if slices.ContainsFunc(held, hasRemoved) {
 		next = "it was removed, and may have files that the drive lacks"
 	}
-	return fmt.Sprintf("the cluster was recovered without this peer (epoch %s by %s, %s here): %s",
-		held[0].Epoch, e.nameOf(held[0].Peer), e.ID.Epoch, next)
+	return fmt.Sprintf("the cluster was recovered without this peer, and goes on with %s: %s",
+		e.nameOf(held[0].Peer), next)
 }
 
 // hasRemoved reports whether a has removed this peer, which then cannot rejoin.

@@ -7,6 +7,7 @@ import (
 
 	"dfs/cluster/member"
 	"dfs/cluster/voters"
+	"dfs/net/clock"
 	"dfs/net/cluster"
 )
 
@@ -54,6 +55,9 @@ func (a *outage) long(now time.Time, after time.Duration) bool {
 // Watch checks whether a majority can come back by itself, and looks for members of other epochs.
 func (e *Epochs) Watch() {
 	e.tell()
+	if len(e.later()) > 0 {
+		clock.Wake(e.outdated)
+	}
 	after := cmp.Or(min(e.VoterGrace, adviseRecoveryAfter), adviseRecoveryAfter)
 	v := e.Roster.View()
 	// With a spare, the voter is more likely switched off than lost, and has changes that a recovery would drop.
@@ -63,7 +67,7 @@ func (e *Epochs) Watch() {
 	tell := e.away.look(v, time.Now(), after)
 	e.majorityLongAway = e.away.long(time.Now(), after) && !takeTurns
 	e.mu.Unlock()
-	if tell {
+	if tell && len(e.leftBehindBy()) == 0 {
 		why := member.OutOfReach(v)
 		e.Log.Error("most voters are away", "why", why, "if they are lost for good", adviceRecover)
 		e.Events.Add("majority away", why+"; if they are lost for good: "+adviceRecover)
@@ -78,12 +82,13 @@ const (
 // Advice returns the command that makes this peer serve again, if a person must run one; otherwise "".
 func (e *Epochs) Advice() string {
 	_, next := e.Histories.problem()
+	by := e.leftBehindBy()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
-	case slices.ContainsFunc(e.held, hasRemoved):
+	case slices.ContainsFunc(by, hasRemoved):
 		return e.adviceRemoved()
-	case len(e.held) > 0:
+	case len(by) > 0:
 		return adviceRejoin
 	case next != "":
 		return next

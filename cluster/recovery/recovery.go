@@ -16,7 +16,8 @@
 // by then.
 //
 // In a running daemon, Epochs says when a recovery would help, stores the request, and holds back a peer whose cluster
-// was recovered without it. OwnLog replaces the log of one peer if it is corrupt, or was restored from a backup.
+// was recovered without it, until that peer rejoins. OwnLog replaces the log of one peer if it is corrupt, or was
+// restored from a backup.
 // Histories notices peers that have committed different entries, because the voters were restored from backups.
 package recovery
 
@@ -55,11 +56,14 @@ type request struct {
 	Epoch  cluster.Epoch `json:"epoch"`          // the new epoch; zero until the log has been inspected
 	From   uint64        `json:"from"`           // the first index of the new epoch
 	Term   uint64        `json:"term"`           // the first term of the new epoch
+
+	GivenUp []cluster.PeerID `json:"given_up,omitempty"`
 }
 
-// Ask makes the next start of the peer in data restart its cluster.
-func Ask(data string) error {
-	return write(data, request{Schema: 1, Asked: time.Now().UTC(), Boot: bootID()})
+// Ask makes the next start of the peer in data restart its cluster. The members in givenUp will not rejoin by
+// themselves.
+func Ask(data string, givenUp ...cluster.PeerID) error {
+	return write(data, request{Schema: 1, Asked: time.Now().UTC(), Boot: bootID(), GivenUp: givenUp})
 }
 
 // askedWithin is the age up to which a request is carried out. The daemon that stored it ends within seconds.
@@ -84,13 +88,7 @@ func (w request) current(now time.Time, boot string) error {
 	return nil
 }
 
-func write(data string, w request) error {
-	text, err := json.Marshal(w)
-	if err != nil {
-		return fault.Because("recover", fault.Other, err)
-	}
-	return disk.Replace(data, requestFile, append(text, '\n'))
-}
+func write(data string, w request) error { return writeNote(data, requestFile, w) }
 
 func read(data string) (w request, asked bool, err error) {
 	text, err := os.ReadFile(filepath.Join(data, requestFile))
@@ -177,6 +175,9 @@ func (p *Peer) Finish() (done bool, err error) {
 	}
 	if err == nil {
 		err = p.step("epoch")
+	}
+	if err == nil && len(w.GivenUp) > 0 { // older versions did not say whom they gave up
+		err = writeNote(p.Data, recoveredFile, recoveredNote{Schema: 1, Epoch: w.Epoch, GivenUp: w.GivenUp})
 	}
 	if err == nil && p.Begun != nil {
 		err = p.Begun()

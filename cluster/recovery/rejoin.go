@@ -19,37 +19,48 @@ import (
 )
 
 // A peer from an epoch before a recovery has its own log and state, which may contain data that no other peer has. It
-// can become a member of the recovered cluster once a person requests that (AskToRejoin). Its log, state and journal
-// are then moved aside unchanged, and the peer continues like one that has lost its log. Its blocks stay in place,
-// because the recovered state names most of them. No block is swept while a moved log exists, because that log may
-// name the others.
+// can become a member of the recovered cluster on request (AskToRejoin), or by itself (Follow). Its log, state and
+// journal are then moved aside unchanged, and the peer continues like one that has lost its log. Its blocks stay in
+// place, because the recovered state names most of them. No block is swept while a moved log exists, because that log
+// may name the others.
 
 const (
-	returnFile = "rejoin.json"
-	asideDir   = "aside"
+	returnFile   = "rejoin.json"
+	rejoinedFile = "rejoined.json"
+	asideDir     = "aside"
 )
 
 // asideParts are the directories that are moved aside.
 var asideParts = []string{"log", "state", "checkpoint", "journal"}
 
-// rejoinRequest is a person's request to rejoin.
+// rejoinRequest is a request to rejoin.
 type rejoinRequest struct {
 	Schema int           `json:"schema"`
 	To     cluster.Epoch `json:"to"`
 	Aside  string        `json:"aside"`          // directory below aside/
 	Same   bool          `json:"same,omitempty"` // the epoch stays, and only the history differs
+
+	ByItself bool `json:"by_itself,omitempty"` // no person has asked
+}
+
+// rejoinedNote is the content of rejoinedFile. It describes the last rejoin, and stays when a person undoes that.
+type rejoinedNote struct {
+	Schema   int           `json:"schema"`
+	To       cluster.Epoch `json:"to"`
+	Highest  uint64        `json:"highest"` // the number of the latest epoch that this peer has been in
+	ByItself bool          `json:"by_itself,omitempty"`
 }
 
 // AskToRejoin makes the next start of the peer in data move its log aside, and join the cluster in the epoch to. It
 // returns the directory to which the log will be moved.
 func AskToRejoin(data string, from, to cluster.Epoch) (aside string, err error) {
-	c := rejoinRequest{Schema: 1, To: to, Same: from.Same(to),
+	return askToRejoin(data, from, to, false)
+}
+
+func askToRejoin(data string, from, to cluster.Epoch, byItself bool) (aside string, err error) {
+	c := rejoinRequest{Schema: 1, To: to, Same: from.Same(to), ByItself: byItself,
 		Aside: "epoch-" + from.String() + "-" + time.Now().UTC().Format("20060102T150405")}
-	text, err := json.Marshal(c)
-	if err != nil {
-		return "", fault.Because("rejoin", fault.Other, err)
-	}
-	return filepath.Join(data, asideDir, c.Aside), disk.Replace(data, returnFile, append(text, '\n'))
+	return filepath.Join(data, asideDir, c.Aside), writeNote(data, returnFile, c)
 }
 
 // Aside returns the directories in data that contain logs and states moved aside.
@@ -86,6 +97,13 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 	}
 	id, err := identity.Dir{Path: filepath.Join(r.Data, "identity"), Lock: r.Lock}.Load(nil)
 	if err != nil {
+		return false, err
+	}
+	var last rejoinedNote
+	_ = readNote(r.Data, rejoinedFile, &last) // a damaged one is replaced
+	note := rejoinedNote{Schema: 1, To: c.To, Highest: max(last.Highest, id.Epoch.Number, c.To.Number),
+		ByItself: c.ByItself}
+	if err := writeNote(r.Data, rejoinedFile, note); err != nil {
 		return false, err
 	}
 	aside := filepath.Join(r.Data, asideDir, c.Aside)

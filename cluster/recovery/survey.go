@@ -63,7 +63,7 @@ func (e *Epochs) own() logSummary {
 		e.Log.Warn("cannot tell whether this peer has a state", "err", err)
 	}
 	w := logSummary{tail: e.State.Group.Tail(), logless: e.OwnLog.Lost.Load(),
-		held: e.recoveredWithout() != "" || e.Histories.Stopped()}
+		held: len(e.holders()) > 0 || e.Histories.Stopped()}
 	if w.logless { // its state has all that it knows
 		w.tail = raft.Tail{Last: e.State.Machine.Applied()}
 	}

@@ -163,7 +163,8 @@ are made from the other peers' replicas.
 
 A member that is away is removed without reading any data. The command only waits for peers that still check their
 stores after a start. It refuses if some data may exist only on that member. With --force-lost it neither waits nor
-refuses, and that data is lost.
+refuses, and that data is lost. If other storing members are away, the refusal names them instead, because they may
+have that data. --also-lost says that they will not come back either; it does not remove them.
 
 For a living member --yes is needed. It leaves as with "dfsd leave": first all its data is copied and verified, and
 another member gets its vote. Meanwhile the drive is read-only on its mount. Ctrl-C and --timeout cancel the removal.
@@ -176,6 +177,7 @@ A removed peer that comes back learns that it was removed. It can join again as 
 	var ask admin.RemoveAsk
 	c.Flags().BoolVar(&ask.Yes, "yes", false, "remove it even if it is alive")
 	c.Flags().BoolVar(&ask.ForceLost, "force-lost", false, "accept the loss of data that only this member has")
+	c.Flags().StringSliceVar(&ask.AlsoLost, "also-lost", nil, "other absent members that will not come back")
 	c.Flags().BoolVar(&ask.DryRun, "dry-run", false, "change nothing, and list the data that would be lost")
 	c.Flags().BoolVar(&ask.Cancel, "cancel", false, "cancel a removal that was interrupted")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0",
@@ -216,14 +218,17 @@ func removalText(w io.Writer, ask admin.RemoveAsk, r admin.Removal) {
 	if ask.Cancel {
 		return
 	}
-	if kept := r.HeldExtents - min(r.LostExtents, r.HeldExtents); kept > 0 {
-		fmt.Fprintf(w, "%d extents that it held have other replicas and are copied from there (dfsctl status)\n", kept)
+	if kept := r.HeldBytes - r.LostBytes; kept > 0 {
+		fmt.Fprintf(w, "%s that it held have other replicas and are copied from there (dfsctl status)\n",
+			cluster.Bytes(kept))
 	}
 	if r.LostExtents > 0 && r.State == "dead" {
-		fmt.Fprintf(w, "%d extents, %s, were on no other peer that is there\n", r.LostExtents,
-			cluster.Bytes(r.LostBytes))
+		fmt.Fprintf(w, "%s were on no other peer that is there\n", cluster.Bytes(r.LostBytes))
 		for _, f := range r.Files {
 			fmt.Fprintf(w, "  %s\n", cli.Printable(f))
+		}
+		if len(r.Survivors) > 0 {
+			fmt.Fprintf(w, "%s may still have these files\n", strings.Join(r.Survivors, " or "))
 		}
 	}
 }

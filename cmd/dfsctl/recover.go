@@ -33,14 +33,14 @@ chooses this peer's side if the peers have different histories, as after the res
 
 Run it on a surviving peer. Without --yes it changes nothing. It shows since when this peer lacks changes, and
 the data that would be lost. With --yes this peer becomes the only voter and serves the drive in that state. The
-command refuses while a reachable peer has a leader or a newer log.
+command refuses while a reachable peer has a leader or a newer log, or has recovered the drive already.
 
 On a peer with --copy-later, the newest files may lack bytes. Its last whole state of the drive becomes a snapshot.
 
 If the other peers still run somewhere, there will be two separate drives, and they can never be merged.
 
 The lost peers remain members until "dfsctl peer remove". If one comes back, it neither serves nor deletes data until
-"dfsctl cluster rejoin" runs there. The same holds for other surviving peers.`,
+"dfsctl cluster rejoin" runs there. Other survivors rejoin by themselves, unless that needs a decision.`,
 		Args: cobra.NoArgs,
 	}
 	yes := c.Flags().Bool("yes", false, "recover the cluster")
@@ -111,15 +111,18 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 	r.Unreachable = slices.DeleteFunc(slices.Clone(r.Unreachable),
 		func(name string) bool { return slices.Contains(r.Different, name) })
 	if r.Begun {
-		fmt.Fprintf(w, "%s serves the drive again, as it was at entry %d (epoch %s)\n", r.Peer, r.Index, r.Epoch)
+		fmt.Fprintf(w, "%s serves the drive again", r.Peer)
+		if r.Written != nil {
+			fmt.Fprintf(w, ", as it was at %s", r.Written.Local().Format(time.DateTime))
+		}
+		fmt.Fprintln(w)
 		farOfferText(w, r)
 		if len(r.Unreachable) > 0 {
-			fmt.Fprintf(w, "lost peers stay members, shown as away: dfsctl peer remove ends that for %s\n",
+			fmt.Fprintf(w, "still away: %s; dfsctl peer remove ends the membership of a lost machine\n",
 				strings.Join(r.Unreachable, ", "))
 		}
 		for _, s := range r.Survivors {
-			fmt.Fprintf(w, "%s survived too, and is still in the old epoch: run dfsctl cluster rejoin --yes on %s\n",
-				s.Peer, s.Peer)
+			fmt.Fprintf(w, "%s survived too: unless it rejoins by itself, run dfsctl cluster rejoin there\n", s.Peer)
 		}
 		if different != "" {
 			fmt.Fprintf(w, "next: dfsctl cluster rejoin, on %s\n", different)
@@ -148,8 +151,7 @@ func recoveryText(w io.Writer, r admin.Recovery) {
 		missingText(w, r)
 	}
 	if r.LostExtents > 0 {
-		fmt.Fprintf(w, "%d extents, %s, exist only on unreachable peers: reading them would fail\n",
-			r.LostExtents, cluster.Bytes(r.LostBytes))
+		fmt.Fprintf(w, "%s exist only on unreachable peers: reading them would fail\n", cluster.Bytes(r.LostBytes))
 		for _, f := range r.Files {
 			fmt.Fprintf(w, "  %s\n", cli.Printable(f))
 		}
@@ -227,7 +229,8 @@ func (x *ctl) clusterRejoin() *cobra.Command {
 		Short: "return this peer to a cluster that was recovered without it",
 		Long: `rejoin is for a peer that comes back after its cluster was recovered without it. Such a peer
 neither serves nor deletes data. To undo a mistaken recovery, run rejoin on the peer that was recovered. It is also
-for a peer whose history differs from that of the peers that serve the drive.
+for a peer whose history differs from that of the peers that serve the drive. A survivor that has rejoined by itself
+returns to the old drive only with --epoch.
 
 Without --yes it changes nothing. It shows the changes that only this peer has. With --yes it moves these changes to
 a separate directory in the data directory, and makes the peer a member of the others' cluster again. The peer's
@@ -248,11 +251,11 @@ exists. Those of files that it has deleted or changed are freed: to keep them, r
 		if err != nil {
 			return err
 		}
-		r, err := client.Rejoin(c.Context(), *epoch, *yes)
+		r, err := rejoin(c.Context(), client, *epoch, *yes, d)
 		if err != nil {
 			return notRunning(client, err)
 		}
-		if r.Begun {
+		if r.Begun || (r.Already && *yes) {
 			theirs := func(epoch string) bool { return epoch == r.To }
 			if _, err = awaitEpoch(c.Context(), client, theirs, d); err != nil {
 				return err
@@ -263,12 +266,33 @@ exists. Those of files that it has deleted or changed are freed: to keep them, r
 	return c
 }
 
+// rejoin asks again while the daemon restarts, as it does when it rejoins by itself.
+func rejoin(ctx context.Context, client *admin.Client, epoch string, yes bool, timeout time.Duration) (
+	admin.Rejoin, error,
+) {
+	patience, cancel := within(ctx, timeout)
+	defer cancel()
+	for {
+		r, err := client.Rejoin(ctx, epoch, yes)
+		restarts := slices.Contains([]fault.Kind{fault.NotExist, fault.Unreachable, fault.Closed, fault.Busy},
+			fault.KindOf(err))
+		if !restarts || peerconf.UpClient(client.Data()).Ask(patience, "config", struct{}{}, &struct{}{}) != nil ||
+			!clock.Sleep(patience, 100*time.Millisecond) {
+			return r, err
+		}
+	}
+}
+
 func rejoinText(w io.Writer, r admin.Rejoin) {
+	if r.Already {
+		fmt.Fprintf(w, "%s has rejoined the drive by itself; only --epoch leads back to an older one\n", r.Peer)
+		return
+	}
 	if r.Begun {
-		fmt.Fprintf(w, "%s is a member again, and serves the drive of epoch %s\n", r.Peer, r.To)
+		fmt.Fprintf(w, "%s is a member again, and serves the drive of %s\n", r.Peer, strings.Join(r.By, " and "))
 		fmt.Fprintf(w, "its old log is in %s\n", r.Aside)
 		unsentText(w, r, r.Aside+"/journal")
-		fmt.Fprintln(w, "remove that directory once nobody needs it: what only it names takes space until then")
+		fmt.Fprintln(w, "remove that directory once you miss no file, to free its space")
 		return
 	}
 	by := strings.Join(r.By, " and ")
@@ -283,7 +307,7 @@ func rejoinText(w io.Writer, r admin.Rejoin) {
 		fmt.Fprintln(w, "this peer missed more than one recovery: whatever the other drive lacks is put aside")
 	case r.Entries == 0 && r.More:
 		fmt.Fprintln(w, "this peer has changes that the other drive lacks; its log cannot say how many")
-	case r.Entries == 0 && r.UnsentChanges+r.UnsentFiles == 0 && !r.UnsentUnknown:
+	case r.Entries == 0 && !r.HasUnsent():
 		fmt.Fprintln(w, "this peer has no change that the other drive lacks")
 	case r.Entries == 0: // the journal has some
 	default:
@@ -298,6 +322,9 @@ func rejoinText(w io.Writer, r admin.Rejoin) {
 		fmt.Fprintln(w, ": they will not be in the other drive, and are put aside")
 	}
 	unsentText(w, r, "aside/.../journal")
+	if r.Obstacle != "" {
+		fmt.Fprintf(w, "it does not rejoin by itself, because %s\n", r.Obstacle)
+	}
 	fmt.Fprintln(w, "to serve the other drive here, and be a member again: dfsctl cluster rejoin --yes")
 }
 

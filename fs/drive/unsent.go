@@ -84,6 +84,15 @@ func (d *Mount) Unsent() delegate.Unsent {
 	return u
 }
 
+// UnsentInMemory reports whether the running mount has changes that were not logged. The journal may lack them.
+func (d *Mount) UnsentInMemory() bool {
+	if d.FS == nil {
+		return false
+	}
+	bytes, atRisk := d.FS.Unsent()
+	return bytes > 0 || len(atRisk) > 0 || d.Delegations.Status().Queue > 0 || len(d.FS.Uncopied()) > 0
+}
+
 func (d *Mount) countUnsent() (u delegate.Unsent, err error) {
 	dir := d.Data.At("journal")
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {

@@ -76,9 +76,7 @@ func loseServer(server, desktop, laptop machine) (token string) {
 		backup go? [none]
 		join? [yes]`).expect("phone logins", "").answer("commands? [yes]").expect("removed server", "").end(0)
 	desktop.run("dfsctl backup list || true", "...", "...overdue...", "...")
-	laptop.run(morning + "; until dfsctl cluster rejoin; do sleep 0.1; done")
-	laptop.run("! dfsd setup --yes", "...", "next: ...cluster rejoin...")
-	laptop.run(find(t, recovery, "On a laptop, then run `([^`]*)`") + "; cmp /dfs/film /dfs/copy")
+	laptop.run(morning + "; until dfsctl wait ready; do sleep 0.1; done; cmp /dfs/film /dfs/copy")
 	return tokenText.FindString(screen)
 }
 

@@ -28,6 +28,7 @@ const (
 
 	otherEpochLinger    = time.Second      // for the caller to read the notice
 	otherEpochRetention = 30 * time.Second // a peer that does not call or answer for so long is forgotten
+	otherEpochBytes     = 64 << 10         // the most that is read from such a peer at a time
 )
 
 // inEpoch returns the name of proto in epoch e.
@@ -58,6 +59,7 @@ type OtherEpochPeer struct {
 	Member   bool // the peer regards this peer as a member
 	Older    bool // the peer runs a version without epochs
 	Heard    time.Time
+	Answer   string // to this peer's greeting, from OnOtherEpoch; may be empty
 }
 
 // epochError is the cause of a connection that ended because the peer belongs to another epoch.
@@ -124,6 +126,7 @@ func (n *Net) OtherEpochPeers() []OtherEpochPeer {
 type epochMessage struct {
 	epoch  cluster.Epoch
 	member bool
+	answer string
 }
 
 func (*epochMessage) Kind() wire.Kind          { return kindOtherEpoch }
@@ -133,6 +136,27 @@ func (m *epochMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b, 
 func (m *epochMessage) fields(f *wire.Fields) {
 	wire.Field(f, &m.epoch, wire.AppendEpoch, (*wire.Reader).Epoch)
 	wire.Bools(f, &m.member)
+	if f.More(m.answer != "") {
+		wire.String(f, &m.answer, otherEpochBytes)
+	}
+}
+
+// OnOtherEpoch lets answer reply to the greetings of members from other epochs. Call it before Run.
+func (n *Net) OnOtherEpoch(answer func(greeting []byte) []byte) { n.onOtherEpoch = answer }
+
+// answerOtherEpoch reads the caller's first frame, and returns the answer if that is a greeting.
+func (n *Net) answerOtherEpoch(c *tls.Conn) []byte {
+	c.SetDeadline(time.Now().Add(otherEpochLinger))
+	frames := wire.NewFrameReader(io.LimitReader(c, otherEpochBytes), n.o.Limits)
+	h, err := frames.Header()
+	if err != nil || h.Kind != kindGreeting {
+		return nil
+	}
+	body, err := frames.Body(h)
+	if err != nil {
+		return nil
+	}
+	return n.onOtherEpoch(body.Fields)
 }
 
 // otherEpochTLS returns the configuration for callers of another epoch. They must be peers of this cluster, but need
@@ -165,17 +189,20 @@ func (n *Net) refuse(ctx context.Context, c *tls.Conn, other cluster.Epoch) {
 	}
 	n.apart.called(id, other)
 	m := &epochMessage{epoch: n.o.Epoch, member: n.o.Allowed(id)}
+	stop := context.AfterFunc(ctx, func() { c.NetConn().Close() })
+	defer stop()
+	if m.member && n.onOtherEpoch != nil {
+		m.answer = string(n.answerOtherEpoch(c))
+	}
 	frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Notice, Kind: kindOtherEpoch}, m,
 		n.o.Limits.For(wire.Notice, kindOtherEpoch))
 	if err != nil {
 		return
 	}
-	stop := context.AfterFunc(ctx, func() { c.NetConn().Close() })
-	defer stop()
 	c.SetDeadline(time.Now().Add(otherEpochLinger))
 	if _, err := c.Write(frame); err == nil {
 		// unread bytes of the caller would make the system discard the notice
-		io.Copy(io.Discard, io.LimitReader(c, 64<<10))
+		io.Copy(io.Discard, io.LimitReader(c, otherEpochBytes))
 	}
 }
 
@@ -185,7 +212,7 @@ func (n *Net) handleOtherEpoch(from cluster.PeerID, body wire.Body) error {
 	if err := body.Into(&m); err != nil {
 		return err
 	}
-	n.apart.answered(OtherEpochPeer{Peer: from, Epoch: m.epoch, Answered: true, Member: m.member})
+	n.apart.answered(OtherEpochPeer{Peer: from, Epoch: m.epoch, Answered: true, Member: m.member, Answer: m.answer})
 	return &epochError{n.o.Epoch, m.epoch}
 }
 

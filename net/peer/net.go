@@ -50,6 +50,8 @@ type Net struct {
 	onPacket func(cluster.PeerID, []byte)
 	greeter  Greeter
 
+	onOtherEpoch func(greeting []byte) (answer []byte)
+
 	apart   otherEpochPeers
 	paths   paths
 	tickets tickets

@@ -158,6 +158,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	s.Self.Ready, s.Self.Reason = o.Ready()
 	s.Self.Unmounted, s.Self.Resting = o.Mounted.Unmounted.Load(), o.Mounted.Driver.Resting()
 	if !s.Self.Ready {
+		s.Self.Reason = cmp.Or(o.Epochs.RecoveredWithout(), s.Self.Reason)
 		s.Self.Next, s.Self.Advice = o.Epochs.Advice(), o.Members.AddressAdvice()
 		s.Self.Meanwhile = o.meanwhile(v)
 	}

@@ -76,6 +76,8 @@ func (l later) advice() string { return l.n.epochs.Advice() }
 func (l later) heldBack() string                { return l.n.epochs.HeldBack() }
 func (l later) Verified(id cluster.PeerID) bool { return l.n.upkeep.Verified(id) }
 
+func (l later) giveUp(ids []cluster.PeerID) error { return l.n.epochs.GiveUp(ids) }
+
 func (l later) Standing(ctx context.Context, id cluster.PeerID) (member.Standing, error) {
 	return l.n.upkeep.Standing(ctx, id)
 }
@@ -87,6 +89,9 @@ func (l later) flush(ctx context.Context) error { return l.n.mounted.FlushToLeav
 func (l later) unsent(r *admin.Rejoin) {
 	u := l.n.mounted.Unsent()
 	r.UnsentChanges, r.UnsentFiles, r.UnsentUnknown = u.Ops, u.Files, u.Unknown
+	if !r.HasUnsent() {
+		r.UnsentUnknown = l.n.mounted.UnsentInMemory()
+	}
 }
 
 // The pool includes this peer's store, whose upkeep heals from the pool. It reads logged extents as the mount sees

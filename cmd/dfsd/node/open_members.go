@@ -39,7 +39,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.location, Net: n.net,
 		Holdings: holdings,
 		WaitsFor: n.ownLog.WaitsFor, Early: n.early.Changes, Redone: n.early.Redone,
-		Verifier: later{n}, HeldBack: later{n}.heldBack, Flush: later{n}.flush,
+		Verifier: later{n}, HeldBack: later{n}.heldBack, Flush: later{n}.flush, GiveUp: later{n}.giveUp,
 	})
 	if err := n.Membership.ReadMembers(); err != nil {
 		return err

@@ -84,6 +84,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		return n.ownLog.Run(ctx, n.store.Group)
 	})
 	log.Run("histories", n.epochs.Histories.Run)
+	log.Run("rejoin", n.epochs.Follow)
 	log.Run("cache", n.mounted.Driver.Run)
 	log.Run("newcomers", n.introductions.Run)
 

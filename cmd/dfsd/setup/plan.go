@@ -62,7 +62,7 @@ type planner struct {
 	unmapped       bool     // accounts of this machine have wrong numbers on the drive
 	kind           string   // of this machine; "": not yet asked
 	lost           []string // the members that the user has given up
-	rejoining      []string // the others, after a recovery
+	rejoining      []string // the others that answer, during a recovery
 	answers        map[*question]string
 }
 

@@ -9,33 +9,54 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
 
-// suspectAfter is how long setup waits for the drive before it looks for missing voters.
-const suspectAfter = 10 * time.Second
+const (
+	compareAfter = 2 * time.Second  // setup waits so long for the drive before it compares the survivors
+	suspectAfter = 10 * time.Second // and so long before it offers a recovery
+	lookEvery    = 250 * time.Millisecond
+)
 
-// askLost has no flag: only a person can tell a dead machine from an unplugged one.
-var askLost = &question{parse: func(text string) (string, error) { return text, nil }}
+// These questions have no flags: only a person can tell a dead machine from an unplugged one.
+var (
+	askLost      = &question{parse: func(text string) (string, error) { return text, nil }}
+	askLostFiles = &question{parse: parseSwitch}
+)
 
-// awaitDrive reads the status once the drive works. If only missing voters prevent that, it also sets s.recovery.
+// awaitDrive reads the status once the drive works. It returns earlier, and sets s.recovery, if a person must decide on
+// a recovery or a rejoin.
 func (s *state) awaitDrive(ctx context.Context, client *admin.Client) (err error) {
-	for end := time.Now().Add(readyWithin); ; {
-		unready := client.Wait(ctx, "ready", "", suspectAfter)
-		if s.status, err = client.Status(ctx); unready == nil {
+	follows := false // the daemon restarts, because it rejoins by itself
+	for began := time.Now(); ; {
+		unready := client.Wait(ctx, "ready", "", compareAfter)
+		s.status, err = client.Status(ctx)
+		rejoin, _ := client.Rejoin(ctx, "", false) // refused unless there is another drive
+		if rejoin.Obstacle != "" {
+			s.recovery, s.rejoin = &admin.Recovery{}, &rejoin
+			return nil
+		}
+		if unready == nil {
 			return err
 		}
-		next := s.status.Self.Next
-		if r, err := client.Recover(ctx, false); err == nil && r.Rival == "" && len(r.Different) == 0 {
-			if next = r.Next; r.Refused == "" && !r.Unread && len(s.missingVoters(r)) > 0 {
-				s.recovery = &r
-				return nil
+		follows = follows || rejoin.Recovered
+		next, overdue := s.status.Self.Next, time.Since(began) >= suspectAfter
+		switch r, err := client.Recover(ctx, false); {
+		case err != nil || follows:
+		case r.Rival != "" || len(r.Different) > 0:
+			if overdue {
+				return cli.Hint(unready, "%s", cmp.Or(next, "dfsctl status"))
 			}
-		} else if err == nil {
-			return cli.Hint(unready, "%s", cmp.Or(next, "dfsctl status"))
+		case len(s.missingVoters(r)) > 0 && (r.Newest != "" || (overdue && r.Refused == "" && !r.Unread)):
+			s.recovery = &r
+			return nil
+		default:
+			next = r.Next
 		}
-		if fault.KindOf(unready) != fault.Timeout || ctx.Err() != nil || time.Now().After(end) {
+		failed := fault.KindOf(unready) != fault.Timeout && overdue && !follows
+		if failed || time.Since(began) > readyWithin || !clock.Sleep(ctx, lookEvery) {
 			return cli.Hint(unready, "%s; run setup again when the drive works", cmp.Or(next, "dfsctl status"))
 		}
 	}
@@ -71,6 +92,10 @@ func (s *state) readAbsent(ctx context.Context, client *admin.Client) error {
 
 // planRecovery precedes all topics while the drive lacks its voters.
 func (p *planner) planRecovery() {
+	if p.rejoin != nil {
+		p.planRejoin()
+		return
+	}
 	r, missing := p.recovery, p.missingVoters(*p.recovery)
 	names := strings.Join(missing, " and ")
 	refuse := func(next string) {
@@ -78,24 +103,37 @@ func (p *planner) planRecovery() {
 			"start %s; if that is impossible, %s", names, next))
 	}
 	p.say("\nThe drive has stopped. First try to start %s, and check the network: then nothing is lost.", names)
+	for _, x := range p.others(func(x admin.PeerStatus) bool { return x.Name == r.Newest }) {
+		p.say("%s has the newest state of the drive, so a recovery must begin there. Leave this machine on.", x.Name)
+		if x.Role == "admin" {
+			refuse("run dfsd setup on " + x.Name)
+		} else {
+			refuse("run dfsctl cluster recover on " + x.Name + ", and then dfsd setup here")
+		}
+		return
+	}
 	if p.self().Role != "admin" || !slices.ContainsFunc(p.status.Peers, func(x admin.PeerStatus) bool {
 		return !x.NoStore && !slices.Contains(r.Unreachable, x.Name)
 	}) {
-		refuse("run dfsd setup on an admin's machine that stores copies, or restore the backup")
+		refuse("start a machine that stores copies and run dfsd setup on an admin's, or restore the backup")
 		return
 	}
 	since := "this machine last heard of them"
 	if r.Written != nil {
 		since = r.Written.Local().Format(time.DateTime)
 	}
-	p.say("This machine can go on alone. All changes that others have made since %s would be lost.", since)
+	if len(r.Survivors) > 0 {
+		p.say("No other machine that answers has a newer state of the drive.")
+	}
+	p.say("This machine can restart the drive. Changes that others have made since %s would be lost.", since)
 	p.sayLoss(r.LostBytes, r.Files)
 	p.sayBackupSurvives()
 	for _, x := range p.others(func(x admin.PeerStatus) bool { return !slices.Contains(missing, x.Name) }) {
 		if slices.Contains(r.Unreachable, x.Name) {
 			p.say("%s does not answer either. Start it first, because it may have newer changes.", x.Name)
+		} else {
+			p.rejoining = append(p.rejoining, x.Name)
 		}
-		p.rejoining = append(p.rejoining, x.Name)
 	}
 	p.say("If %s still runs somewhere, there will be two drives, and they can never be merged.", names)
 	for _, name := range missing {
@@ -154,15 +192,50 @@ func (p *planner) isOrphan(b admin.Backup) bool {
 	return !b.Here && len(p.others(func(x admin.PeerStatus) bool { return x.Name == b.Peer })) == 0
 }
 
-// planRemoval is the last topic, because a member can still rejoin. The command refuses if data would be lost.
+// planRemoval is the last topic, because a member can still rejoin.
 func (p *planner) planRemoval() {
+	atRisk := slices.DeleteFunc(slices.Clone(p.absent), func(r admin.Removal) bool {
+		return r.LostBytes == 0 || !slices.Contains(p.lost, r.Name)
+	})
+	if !p.givesUpSurvivors(atRisk) {
+		return
+	}
+	for _, r := range atRisk {
+		p.say("\nNo surviving machine has %s of the data that was on %s, as in:", cluster.Bytes(r.LostBytes), r.Name)
+		for _, name := range r.Files {
+			p.say("  %s", cli.Printable(name))
+		}
+		if !p.agrees(askLostFiles, no, "They can return only from the lost disks, or a backup.\nGive these files up?") {
+			p.say("%s stays a member. To give the files up later: dfsctl peer remove %s --force-lost", r.Name, r.Name)
+			return
+		}
+	}
 	for _, name := range p.lost {
 		p.say("\nOnly %s had its phone logins and links, its Samba shares, its synced folders' settings, its alert,\n"+
 			"and its backups' passwords and rules. They cannot return: set them up again on the new machine.", name)
 		p.say("If it works again after all, \"dfsd salvage\" there copies its newer files out.")
-		p.add("remove the lost machine, unless only it has some data", "dfsctl", "peer", "remove", name)
+		if len(atRisk) > 0 {
+			p.add("remove the lost machine, and give up its files", "dfsctl", "peer", "remove", name, "--force-lost")
+		} else {
+			p.add("remove the lost machine, unless only it has some data", "dfsctl", "peer", "remove", name)
+		}
 	}
-	for _, name := range p.rejoining {
-		p.say("%s can use the drive again after \"dfsctl cluster rejoin --yes\" there.", name)
+}
+
+// givesUpSurvivors reports whether the user has given up each absent machine that may have the data at risk.
+func (p *planner) givesUpSurvivors(atRisk []admin.Removal) bool {
+	for _, r := range atRisk {
+		for _, name := range r.Survivors {
+			if slices.Contains(p.lost, name) {
+				continue
+			}
+			p.say("\nSome files of %s cannot be read yet. %s may have them, but is off or has not rejoined.",
+				r.Name, name)
+			if !p.givesUp(name) {
+				p.say("Start %s, and run \"dfsd setup\" there. Then run it here again, to remove %s.", name, r.Name)
+				return false
+			}
+		}
 	}
+	return true
 }

@@ -28,7 +28,7 @@ service, joining, the disk, the vote, people and their folders, snapshots, an al
 that is always on. Without root, it sets up a drive for one person. It needs Linux.
 
 If the server is lost for good, run it on a surviving machine, and then on the new one. It gives up a machine only
-after you have typed its name.
+after you have typed its name. The other survivors rejoin by themselves, or setup there offers it.
 
 You can repeat it at any time. On an existing drive the defaults are the present values, so only your answers change
 something. Each flag answers one question. --yes takes the defaults for the others, and runs the plan.`,
@@ -95,5 +95,7 @@ func run(ctx context.Context, d *dialogue, m machine) error {
 		} else if err != nil {
 			return err
 		}
+		m.awaitSurvivors(ctx, d, p.rejoining)
+		p.rejoining = nil
 	}
 }

@@ -57,6 +57,7 @@ type state struct {
 	backups   []admin.Backup    // the schedules of the whole drive, of all peers
 	absent    []admin.Removal   // previews for the machines that should be on, and are away
 	recovery  *admin.Recovery   // not nil: the drive lacks its voters, and only the status is known
+	rejoin    *admin.Rejoin     // with recovery: another machine has recovered it, and a person must decide
 }
 
 type account struct {

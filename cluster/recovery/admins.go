@@ -1,0 +1,62 @@
+package recovery
+
+import (
+	"dfs/cluster/raft"
+	"dfs/cluster/state"
+	"dfs/net/cluster"
+)
+
+// loggedRoles has the roles in the committed entries that the state lacked at the start. A peer that is held back never
+// applies them. The state would refuse some of them, so the lower role wins wherever they disagree.
+type loggedRoles struct {
+	last     uint64                  // index of the last entry
+	tokens   map[state.TokenID]bool  // whether a token admits admins
+	admitted map[cluster.PeerID]bool // whether a member has joined as an admin
+	demoted  map[cluster.PeerID]bool
+}
+
+func (l *loggedRoles) add(index uint64, ps []raft.Proposal) {
+	if l.last == 0 {
+		l.tokens, l.admitted, l.demoted = map[state.TokenID]bool{}, map[cluster.PeerID]bool{}, map[cluster.PeerID]bool{}
+	}
+	l.last = index
+	for _, p := range ps {
+		if len(p.Body) == 0 || p.Body[0] != state.TagFacts {
+			continue
+		}
+		fact, _ := state.Decode(p.Body) // a malformed one changes nothing
+		switch f := fact.(type) {
+		case state.Genesis:
+			noteRole(l.admitted, f.First.ID, true)
+		case state.TokenCreate:
+			noteRole(l.tokens, f.Token.ID, f.Token.Role == cluster.Admin)
+		case state.Admit:
+			noteRole(l.admitted, f.Member.ID, l.tokens[f.Token])
+		case state.AdmitWithKey:
+			noteRole(l.admitted, f.Member.ID, l.tokens[f.Token])
+		case state.SetRole:
+			l.demoted[f.ID] = l.demoted[f.ID] || f.Role != cluster.Admin
+		case state.RemoveMember:
+			l.demoted[f.ID] = true
+		}
+	}
+}
+
+func noteRole[K comparable](admins map[K]bool, key K, isAdmin bool) {
+	was, known := admins[key]
+	admins[key] = isAdmin && (was || !known)
+}
+
+// knowsAsAdmin reports whether a member is an admin in this peer's own history. The roster cannot tell: while the state
+// is empty, it has the peers file, which has no roles.
+func (e *Epochs) knowsAsAdmin(id cluster.PeerID) bool {
+	replayed := e.State.Machine.Applied() >= e.roles.last
+	m, inState, _ := e.Members.Fact(id)
+	switch {
+	case replayed:
+		return inState && m.Role == cluster.Admin
+	case inState:
+		return m.Role == cluster.Admin && !e.roles.demoted[id]
+	}
+	return e.roles.admitted[id] && !e.roles.demoted[id]
+}

@@ -1,0 +1,114 @@
+package recovery
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/peer"
+	"dfs/net/wire"
+)
+
+const (
+	confirmAfter = 1500 * time.Millisecond // longer than the pause between two dials to a member
+	followEvery  = 5 * time.Second         // while something keeps this peer from rejoining
+)
+
+// Follow rejoins a recovered drive as soon as that needs no decision of a person.
+func (e *Epochs) Follow(ctx context.Context) error {
+	for clock.Await(ctx, e.outdated) {
+		if _, ok := e.mayFollow(ctx); ok && clock.Sleep(ctx, confirmAfter) {
+			if to, ok := e.mayFollow(ctx); ok {
+				err := e.again(func() error {
+					_, err := askToRejoin(e.Data.Path, e.ID.Epoch, to, true)
+					return err
+				})
+				if err == nil {
+					return nil
+				}
+				e.Log.Warn("cannot rejoin the recovered drive", "err", err)
+			}
+		}
+		clock.Sleep(ctx, followEvery)
+	}
+	return nil
+}
+
+// mayFollow returns the epoch that this peer may rejoin by itself now. It reports an obstacle as an event.
+func (e *Epochs) mayFollow(ctx context.Context) (_ cluster.Epoch, ok bool) {
+	r, to, err := e.previewRejoin(ctx, "")
+	if ctx.Err() != nil {
+		return to, false
+	}
+	if ok = err == nil && r.Recovered && r.Obstacle == ""; !ok {
+		e.announceHold()
+	}
+	return to, ok
+}
+
+// inviter returns the recovering peer among the members of later epochs, and its invitation.
+func inviter(later []peer.OtherEpochPeer) (by cluster.PeerID, i invitation, ok bool) {
+	for _, a := range later {
+		if wire.ReadKnownFields([]byte(a.Answer), i.fields) == nil {
+			return a.Peer, i, true
+		}
+	}
+	return by, invitation{}, false
+}
+
+// obstacle tells people why this peer does not make the rejoin r by itself, or returns "". The members in others have
+// just been asked in this peer's epoch.
+func (e *Epochs) obstacle(r admin.Rejoin, others []surveyedMember) string {
+	by, invited, ok := inviter(e.later())
+	switch {
+	case slices.Contains(invited.givenUp, e.ID.ID()):
+		return "it was given up as lost"
+	case e.hasUndone():
+		return "an earlier rejoin was undone here"
+	}
+	for _, o := range others {
+		if o.answers && slices.Contains(invited.givenUp, o.id) {
+			return o.name + " was given up as lost, but still runs"
+		}
+	}
+	switch {
+	case r.HasUnsent():
+		return "it may have files that it has not sent yet"
+	case r.HasOwnChanges():
+		return "it may have changes that the recovered drive lacks"
+	case !ok:
+		return "the machine that recovered the drive is off, or its dfs is older"
+	case !e.knowsAsAdmin(by):
+		return e.nameOf(by) + " has recovered the drive, but is not known here as an admin"
+	case !e.State.Group.Status().Leader.IsZero():
+		return "its old drive still works"
+	}
+	return ""
+}
+
+// historyInDoubt reports whether the recovering peer has answered, without confirming this peer's history. Terms and
+// indexes do not prove that, because a voter that was restored from a backup uses them again.
+func (e *Epochs) historyInDoubt() bool {
+	_, invited, ok := inviter(e.later())
+	tip, err := e.Histories.own.tip()
+	return ok && (err != nil || tip.First == 0 || invited.contains != tip)
+}
+
+// hasUndone reports whether this peer has returned from a later epoch, or cannot tell.
+func (e *Epochs) hasUndone() bool {
+	var note rejoinedNote
+	return readNote(e.Data.Path, rejoinedFile, &note) != nil || note.Highest > e.ID.Epoch.Number
+}
+
+// hasFollowed reports whether this peer has come to its epoch by itself, and has met no newer drive since.
+func (e *Epochs) hasFollowed() bool {
+	var note rejoinedNote
+	if readNote(e.Data.Path, rejoinedFile, &note) != nil || !note.ByItself || !note.To.Same(e.ID.Epoch) {
+		return false
+	}
+	isRival := func(a peer.OtherEpochPeer) bool { return a.Epoch.Number >= e.ID.Epoch.Number }
+	return !slices.ContainsFunc(e.apart(), isRival) && len(e.Histories.different()) == 0
+}

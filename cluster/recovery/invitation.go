@@ -1,0 +1,104 @@
+package recovery
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+const (
+	recoveredFile = "recovered.json"
+	maxGivenUp    = 1024
+)
+
+// recoveredNote is the content of recoveredFile. It describes the last recovery from this peer.
+type recoveredNote struct {
+	Schema  int              `json:"schema"`
+	Epoch   cluster.Epoch    `json:"epoch"`
+	GivenUp []cluster.PeerID `json:"given_up"`
+}
+
+// invitation is the recovering peer's answer to the greeting of a member from an earlier epoch. No other peer sends
+// one, so the connection proves who has recovered the drive.
+type invitation struct {
+	contains state.Chapter // the caller's tip, if the recovered drive has that history; otherwise zero
+	givenUp  []cluster.PeerID
+}
+
+func (i *invitation) fields(f *wire.Fields) {
+	i.contains.Fields(f)
+	wire.List(f, &i.givenUp, maxGivenUp, func(id *cluster.PeerID) { wire.Fixed(f, id[:]) })
+}
+
+// readRecovered lets this peer invite the survivors, if its epoch has begun here.
+func (e *Epochs) readRecovered() {
+	var note recoveredNote
+	if err := readNote(e.Data.Path, recoveredFile, &note); err != nil {
+		e.Log.Warn("no survivor will rejoin by itself", "err", err)
+	} else if !note.Epoch.IsZero() && note.Epoch.Same(e.ID.Epoch) {
+		e.recovered.Store(&note)
+		e.Net.OnOtherEpoch(e.invite)
+	}
+}
+
+// invite returns the encoded invitation for the sender of a greeting, or nil.
+func (e *Epochs) invite(greeted []byte) []byte {
+	var g greeting
+	if wire.ReadKnownFields(greeted, g.fields) != nil {
+		return nil
+	}
+	standing, err := e.Histories.own.compare(g)
+	if err != nil {
+		return nil
+	}
+	i := invitation{givenUp: e.recovered.Load().GivenUp}
+	if standing == contained {
+		i.contains = g.tip
+	}
+	return wire.AppendFields(nil, i.fields)
+}
+
+// GiveUp keeps further members from rejoining by themselves.
+func (e *Epochs) GiveUp(ids []cluster.PeerID) error {
+	e.givingUp.Lock()
+	defer e.givingUp.Unlock()
+	old := e.recovered.Load()
+	if old == nil {
+		return nil
+	}
+	note := *old
+	note.GivenUp = slices.Concat(old.GivenUp, ids)
+	slices.SortFunc(note.GivenUp, cluster.PeerID.Compare)
+	note.GivenUp = slices.Compact(note.GivenUp)
+	e.recovered.Store(&note)
+	return writeNote(e.Data.Path, recoveredFile, note)
+}
+
+// readNote decodes a file of the data directory. It leaves note unchanged if there is none.
+func readNote(data, name string, note any) error {
+	text, err := os.ReadFile(filepath.Join(data, name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fault.Because(name, fault.Permission, err)
+	}
+	return fault.Because(name, fault.Corrupt, json.Unmarshal(text, note))
+}
+
+func writeNote(data, name string, note any) error {
+	text, err := json.Marshal(note)
+	if err != nil {
+		return fault.Because(name, fault.Other, err)
+	}
+	return disk.Replace(data, name, append(text, '\n'))
+}

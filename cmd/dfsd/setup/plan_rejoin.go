@@ -1,0 +1,74 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// askRejoin has no flag, because the daemon makes each rejoin that needs no person.
+var askRejoin = &question{parse: parseSwitch}
+
+// planRejoin precedes all topics on a survivor that does not rejoin by itself.
+func (p *planner) planRejoin() {
+	r, by := p.rejoin, strings.Join(p.rejoin.By, " and ")
+	p.say("\nThe drive was recovered, and goes on with %s.", by)
+	p.say("This machine has not rejoined it, because %s.", r.Obstacle)
+	usual := yes
+	if r.HasOwnChanges() || r.HasUnsent() {
+		usual = no
+		if r.Since != nil {
+			p.say("Its own changes begin at %s.", r.Since.Local().Format(time.DateTime))
+		}
+		p.say("Files that only this machine has will not be on the drive. To keep them, answer no, and first run:")
+		p.say("  %s", step{args: slices.Concat([]string{"dfsd", "stop"}, p.dataFlag)})
+		p.say("  dfsd salvage %s --to DIR", cli.Quoted(p.data))
+		p.say("  %s", peerconf.StartCommand(p.data))
+	} else {
+		p.say("As far as it can tell, the recovered drive has all its changes.")
+	}
+	if p.status.Self.Ready {
+		usual = no
+		p.say("The old drive still works here. To keep that one, run \"dfsctl cluster rejoin --epoch %s\" on %s.",
+			r.Epoch, by)
+	}
+	if !p.present() || !p.agrees(askRejoin, usual, "Rejoin the drive?") {
+		p.err = cmp.Or(p.err, cli.Hint(fault.New("setup", fault.Refused, "this machine has not rejoined the drive"),
+			"run dfsd setup in a terminal, and answer yes; or dfsctl cluster rejoin --yes"))
+		return
+	}
+	p.add("use the recovered drive on this machine", "dfsctl", "cluster", "rejoin", "--yes")
+	p.lookAgain = true
+}
+
+// awaitSurvivors gives the named machines some time to rejoin after a recovery, so that their copies count.
+func (m machine) awaitSurvivors(ctx context.Context, d *dialogue, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	d.say("\nWaiting for %s to rejoin.", strings.Join(names, " and "))
+	ctx, cancel := context.WithTimeout(ctx, readyWithin)
+	defer cancel()
+	client := admin.NewClient(m.data)
+	for len(names) > 0 && clock.Sleep(ctx, lookEvery) {
+		status, _ := client.Status(ctx) // the next look reports a lasting error
+		for _, x := range status.Peers {
+			if i := slices.Index(names, x.Name); i >= 0 && x.State == cluster.Alive.String() {
+				d.say("%s has rejoined.", x.Name)
+				names = slices.Delete(names, i, i+1)
+			}
+		}
+	}
+	for _, name := range names {
+		d.say("%s has not rejoined yet. Run \"dfsd setup\" there.", name)
+	}
+}
