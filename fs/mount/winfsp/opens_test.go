@@ -87,7 +87,7 @@ func TestFlagsFromTheDriversRequest(t *testing.T) {
 	}
 	for r, want := range map[request]vfs.Mode{
 		{kind: openRequest, access: appendData}:                                    {Write: true, Append: true},
-		{kind: openRequest, access: appendData | readData}:                         {Write: true},
+		{kind: openRequest, access: appendData | readData}:                         {Read: true, Write: true},
 		{kind: openRequest, access: appendData | writeData, options: writeThrough}: {Write: true, Sync: true},
 		{kind: setInfoRequest, access: appendData, options: writeThrough}:          {Write: true},
 	} {

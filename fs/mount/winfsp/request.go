@@ -47,6 +47,7 @@ const (
 // refine adds the flags to m that WinFsp does not pass on.
 func (r request) refine(m vfs.Mode) vfs.Mode {
 	if r.kind == openRequest && m.Write {
+		m.Read = m.Read || r.access&readData != 0 // WinFsp calls an open for reading and appending write-only
 		m.Sync = r.options&writeThrough != 0
 		// A handle that can read can be mapped, and the kernel may then write other handles' pages through it.
 		m.Append = r.access&(readData|writeData|appendData|anyAccess) == appendData
