@@ -132,8 +132,13 @@ func protected(st *meta.Inode) bool {
 	return st.Type == meta.File && st.Mode&(ownerWrites|othersWrite) == 0
 }
 
-// flags returns the attributes of a file. On Windows a protected file is read-only.
+// flags returns the attributes that this mount shows for a file.
 func (t *tree) flags(st *meta.Inode) meta.Flags {
+	return t.flagsOnDrive(st) &^ t.clearedHere(st)
+}
+
+// flagsOnDrive returns the attributes of a file. On Windows a protected file is read-only.
+func (t *tree) flagsOnDrive(st *meta.Inode) meta.Flags {
 	if t.windows && protected(st) {
 		return st.Flags | meta.ReadOnly
 	}
@@ -158,8 +163,11 @@ func (t *tree) setFlags(path string, flags meta.Flags) error {
 			s.Flags &^= meta.ReadOnly // the mode says so already, and a chmod elsewhere must end it
 		}
 	}
-	if err = t.maySet(ino, s); err == nil {
+	err = t.maySet(ino, s)
+	if err == nil {
 		_, err = t.fs.Setattr(t.ctx, ino, s)
+	} else if (err == errDenied || err == errNotOwner) && t.clearHere(path, flags) {
+		return nil
 	}
 	return err
 }

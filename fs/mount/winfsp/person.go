@@ -104,3 +104,35 @@ func (t *tree) maySet(ino meta.Ino, s meta.SetAttr) error {
 	}
 	return t.may(&a.Inode, mayWrite)
 }
+
+// clearedFlags are attributes of a file that this mount does not show, as long as the file has this ctime.
+type clearedFlags struct {
+	flags meta.Flags
+	ctime meta.Time
+}
+
+// clearHere shows only the kept attributes of a file that the person may delete, and reports whether it does. The drive
+// stays as it is. Windows programs clear attributes before they delete a file, and give up if that fails.
+func (t *tree) clearHere(path string, kept meta.Flags) bool {
+	p, err := t.named(path)
+	if err != nil || p.node.Ino.InSnapshot() || t.mayName(p) != nil {
+		return false
+	}
+	all := t.flagsOnDrive(&p.node)
+	if kept&^all != 0 {
+		return false
+	}
+	t.cleared.put(p.node.Ino, clearedFlags{all &^ kept, p.node.Ctime})
+	return true
+}
+
+// clearedHere returns the attributes that clearHere has taken from a file.
+func (t *tree) clearedHere(st *meta.Inode) meta.Flags {
+	if t.person == nil {
+		return 0
+	}
+	if c := t.cleared.get(st.Ino); c.ctime == st.Ctime {
+		return c.flags
+	}
+	return 0
+}

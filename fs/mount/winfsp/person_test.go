@@ -107,6 +107,40 @@ func TestPersonInCallsThatLinuxLacks(t *testing.T) {
 	f.ok("delete under the old path", f.unlink("/own"))
 }
 
+func TestPersonClearsAttributesToDelete(t *testing.T) {
+	for name, c := range map[string]struct {
+		mode  uint32
+		flags meta.Flags
+	}{
+		"no write bits": {0o444, 0},
+		"attributes":    {0o644, meta.ReadOnly | meta.Hidden},
+		"no attributes": {0o644, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newForest(t, true)
+			f.plant("/d", meta.Dir, owned(bob, family, 0o775))
+			f.plant("/d/f", meta.File, owned(bob, family, c.mode))
+			f.ok("Bob's attributes", f.linux().setFlags("/d/f", c.flags))
+			f.person = annsMount
+			before := f.flags(f.attrs("/d/f"))
+			for _, want := range []meta.Flags{0, before, 0} {
+				f.ok("set attributes", f.setFlags("/d/f", want))
+				if st := f.attrs("/d/f"); f.flags(st) != want || st.Flags != c.flags || st.Mode != c.mode {
+					t.Errorf("shown with %v, want %v; on the drive: %+v", f.flags(st), want, st)
+				}
+			}
+			f.want("add an attribute", f.setFlags("/d/f", before|meta.System), fault.Permission)
+			_, _, err := f.open("/d/f", vfs.Mode{Write: true})
+			f.want("write", err, fault.Permission)
+
+			f.linux().chmod("/d/f", c.mode&^mayRead)
+			if got := f.flags(f.attrs("/d/f")); got != before {
+				t.Errorf("after Bob's change: %v, want %v", got, before)
+			}
+		})
+	}
+}
+
 func TestPersonLearnsNothingOfClosedDirectories(t *testing.T) {
 	f := newForest(t, true)
 	f.person = annsMount

@@ -29,6 +29,7 @@ type tree struct {
 
 	created recent[meta.Ino, *newFile]
 	written recent[meta.Ino, bool] // files that were opened for writing
+	cleared recent[meta.Ino, clearedFlags]
 	vacated recent[foldedName, vacancy]
 	twins   sync.Map // see noteTwin; at most one foldedName for each pair of files, and never forgotten
 
