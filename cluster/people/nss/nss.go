@@ -1,7 +1,7 @@
 // Package nss finds users and groups by name, also those of a directory service such as LDAP.
 //
 // In a static program, os/user reads only /etc/passwd and /etc/group. So this package falls back on getent. That starts
-// a process, which a daemon must not do while it serves a mount.
+// a process and may take seconds, so a daemon uses it only for rare requests.
 package nss
 
 import (
@@ -27,7 +27,7 @@ func Lookup(name string) (*user.User, error) {
 
 // LookupID is like user.LookupId. It asks getent first, because os/user may take the own name from the environment.
 func LookupID(uid string) (*user.User, error) {
-	if hasGetent() {
+	if getentPath() != "" {
 		return findUser(uid, user.UnknownUserError(uid))
 	}
 	return user.LookupId(uid)
@@ -82,19 +82,31 @@ func isNumber(key string) bool {
 	return digits != "" && strings.Trim(digits, "0123456789") == ""
 }
 
-func hasGetent() bool {
-	_, err := exec.LookPath("getent")
-	return err == nil && runtime.GOOS != "windows"
+// getentPath returns the program, or "". The usual place comes first, because PATH may lead into the drive, and a
+// daemon deadlocks if the start of a process needs its own mount.
+func getentPath() string {
+	if runtime.GOOS == "windows" {
+		return ""
+	}
+	for _, name := range []string{"/usr/bin/getent", "getent"} {
+		if path, err := exec.LookPath(name); err == nil {
+			return path
+		}
+	}
+	return ""
 }
 
 // getent returns the entry for a key, or "".
 func getent(database, key string) string {
-	if key == "" || key[0] == '-' || !hasGetent() {
+	program := getentPath()
+	if key == "" || key[0] == '-' || program == "" {
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), answerWithin)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, "getent", database, key).Output()
+	cmd := exec.CommandContext(ctx, program, database, key)
+	cmd.Dir = "/"
+	out, err := cmd.Output()
 	if err != nil {
 		return ""
 	}

@@ -12,6 +12,7 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cluster/people"
+	"dfs/cluster/people/nss"
 	"dfs/fs/mount"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -100,7 +101,7 @@ func (l *Logins) personHere(name string, own people.Logins) *mount.Person {
 		return nil
 	}
 	p := &mount.Person{UID: r.Number}
-	further, _ := account.GroupIds() // the first group is enough for a mount
+	further, _ := nss.GroupIDs(account) // the first group is enough for a mount
 	for _, text := range append([]string{account.Gid}, further...) {
 		if n, err := strconv.ParseUint(text, 10, 32); err == nil && n != 0 {
 			p.Groups = append(p.Groups, l.IDs.Groups.Drive(uint32(n)))

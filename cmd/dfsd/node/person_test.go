@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"os/exec"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"dfs/cluster/admin"
@@ -80,6 +83,37 @@ func TestPersonIsFoundAndRemembered(t *testing.T) {
 		a.stop()
 		if again, err := findAtStart(t, account.Username, data); fmt.Sprint(again) != fmt.Sprint(first) {
 			t.Errorf("without the admin: %v, %v", again, err)
+		}
+	})
+}
+
+// withChoir runs its arguments on a machine whose user is in a group that only libnss-extrausers knows.
+const withChoir = `mount -t tmpfs none /var/lib/extrausers && cd /var/lib/extrausers
+echo 'dora:x:41000:41000::/home/dora:/bin/sh' >users
+echo 'choir:x:70002:dora' >group
+printf 'passwd: files\ngroup: files extrausers\n' >conf
+mount --bind users /etc/passwd
+mount --bind conf /etc/nsswitch.conf
+WITH_CHOIR=1 exec "$@"`
+
+func TestPersonHasGroupsThatOnlyGetentKnows(t *testing.T) {
+	if os.Getenv("WITH_CHOIR") == "" {
+		if _, err := os.Stat("/var/lib/extrausers"); err != nil || exec.Command("unshare", "-m", "true").Run() != nil {
+			t.Skip("needs root and libnss-extrausers")
+		}
+		self, err := os.Executable()
+		must(t, err)
+		again := exec.Command("unshare", "-m", "sh", "-ec", withChoir, "sh", self, "-test.run="+t.Name())
+		if out, err := again.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return
+	}
+	onFakeClock(t, func(t *testing.T) {
+		a := up(t, filepath.Join(t.TempDir(), "a"))
+		p, err := findAtStart(t, "dora", t.TempDir(), a.token())
+		if err != nil || !slices.Contains(p.Groups, 70002) {
+			t.Errorf("%v, %v", p, err)
 		}
 	})
 }
