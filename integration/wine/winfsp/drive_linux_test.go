@@ -3,6 +3,7 @@ package winfsp
 import (
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io/fs"
 	"math/rand/v2"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cluster/admin"
 	"dfs/integration/harness"
 	"dfs/integration/wine"
 )
@@ -23,26 +25,42 @@ type desk struct {
 	standIn
 	windows *wine.Peer
 	linux   []*harness.Peer
+	person  bool // the drive is mounted as the team's owner
 }
 
-// The owner and the group of the directory Team on Linux.
-const teamOwner, teamGroup = 1000, 100
+// Users and groups on Linux.
+const (
+	teamOwner, teamGroup = 1000, 100 // of the directory Team
+	colleague            = 1001
+	family               = 2000 // a further group of both users
+)
 
 var lastYear = time.Date(2020, 2, 3, 4, 5, 6, 0, time.UTC)
 
-func TestWindowsDrive(t *testing.T) {
+func TestWindowsDrive(t *testing.T) { playAtDesk(t, false) }
+
+func TestWindowsDriveOfAPerson(t *testing.T) { playAtDesk(t, true) }
+
+func playAtDesk(t *testing.T, person bool) {
+	flags := []string{"--mount", "X:", "--cut-off-after", "5s"}
+	access := desk.access
+	if person {
+		flags = append(flags, "--mount-as", fmt.Sprintf("%d:%d,%d", teamOwner, teamGroup, family))
+		access = desk.accessOfPerson
+	}
+	wine.Program(t, "dfsd") // build before the cluster runs
 	c := harness.Start(t, 2, harness.Options{Copies: 2})
-	d := desk{windows: wine.NewPeer(t, "windows"), linux: c.Peers()}
+	d := desk{windows: wine.NewPeer(t, "windows"), linux: c.Peers(), person: person}
 	d.standIn = newStandIn(t, d.windows)
 	d.windows.Env = append(d.windows.Env, "DFS_MOUNT_USER="+aliceSID)
-	d.windows.Join(c.Peer(1).Token(), "--mount", "X:", "--cut-off-after", "5s")
+	d.windows.Join(c.Peer(1).Token(), flags...)
 	d.must(os.Mkdir(d.at("Team"), 0o755))
 	d.must(os.Chown(d.at("Team"), teamOwner, teamGroup))
 	for _, play := range []struct {
 		name string
 		run  func(desk)
 	}{
-		{"who has access", desk.access},
+		{"who has access", access},
 		{"Explorer", desk.explorer},
 		{"Explorer refreshes", desk.refreshes},
 		{"copy", desk.copies},
@@ -51,10 +69,13 @@ func TestWindowsDrive(t *testing.T) {
 		{"read-only files", desk.protects},
 		{"symbolic links", desk.links},
 		{"appending", desk.appends},
+		{"reading and appending", desk.readsAndAppends},
 		{"write-through", desk.writesThrough},
 		{"mapped pages", desk.writesPages},
 		{"rename keeps a new target", desk.keepsTarget},
 		{"open files that moved", desk.followsHandles},
+		{"a move into a shared folder", desk.movesIntoShared},
+		{"another's read-only file", desk.deletesProtected},
 		{"snapshots", desk.keepsSnapshots},
 		{"the role user", desk.squashes},
 		{"the end of the volume", desk.ends},
@@ -74,9 +95,27 @@ func TestWindowsDrive(t *testing.T) {
 // at returns a path in the first Linux mount.
 func (d desk) at(name string) string { return d.linux[0].Path(name) }
 
+// onLinux writes a file that Windows may change.
 func (d desk) onLinux(name, text string) {
 	d.t.Helper()
 	d.must(os.WriteFile(d.at(name), []byte(text), 0o644))
+	d.giveToPerson(name)
+}
+
+// giveToPerson does nothing without a person, because Windows may then change root's files, too.
+func (d desk) giveToPerson(name string) {
+	d.t.Helper()
+	if d.person {
+		d.must(os.Chown(d.at(name), teamOwner, teamGroup))
+	}
+}
+
+// byColleague writes a file of another user, with the family as its group.
+func (d desk) byColleague(name, text string, mode fs.FileMode) {
+	d.t.Helper()
+	d.must(os.WriteFile(d.at(name), []byte(text), 0o600))
+	d.must(os.Chown(d.at(name), colleague, family))
+	d.must(os.Chmod(d.at(name), mode))
 }
 
 // shows checks a file's contents on all Linux mounts.
@@ -92,10 +131,15 @@ func (d desk) shows(name, want string) {
 // has checks the mode of something that belongs to the team's owner.
 func (d desk) has(name string, mode fs.FileMode) fs.FileInfo {
 	d.t.Helper()
+	return d.belongs(name, teamOwner, teamGroup, mode)
+}
+
+func (d desk) belongs(name string, uid, gid uint32, mode fs.FileMode) fs.FileInfo {
+	d.t.Helper()
 	info, err := os.Stat(d.at(name))
 	d.must(err)
-	if st := info.Sys().(*syscall.Stat_t); info.Mode().Perm() != mode || st.Uid != teamOwner || st.Gid != teamGroup {
-		d.t.Errorf("%s: %v of %d:%d, want %v of the directory's owner", name, info.Mode(), st.Uid, st.Gid, mode)
+	if st := info.Sys().(*syscall.Stat_t); info.Mode().Perm() != mode || st.Uid != uid || st.Gid != gid {
+		d.t.Errorf("%s: %v of %d:%d, want %v of %d:%d", name, info.Mode(), st.Uid, st.Gid, mode, uid, gid)
 	}
 	return info
 }
@@ -133,6 +177,26 @@ func (d desk) access() {
 	}
 }
 
+// accessOfPerson shows that the person's rights bind an administrator, too.
+func (d desk) accessOfPerson() {
+	d.must(os.Chmod(d.at(""), 0o755))
+	d.byColleague("diary", "private", 0o600)
+	d.byColleague("letterbox", "private", 0o620)
+	d.byColleague("news", "for the family", 0o440)
+	for _, caller := range []standIn{d.as(alice), d.as(administrator)} {
+		caller.refuses(denied, "/new", "create", genericWrite)
+		caller.refuses(denied, "/diary", "open", genericRead)
+		caller.deleteFile(denied, "/diary")
+		caller.open("/letterbox", appendData).close()
+		caller.refuses(denied, "/letterbox", "open", readData|appendData)
+		caller.setAttributes(notOwner, "/news", normal)
+		if got := caller.read("/news", genericRead); got != "for the family" {
+			d.t.Errorf("the file of a further group holds %q", got)
+		}
+	}
+	d.as(bob).refuses(denied, "/news", "open", genericRead)
+}
+
 func (d desk) explorer() {
 	root := d.open("/", readData)
 	defer root.close()
@@ -163,6 +227,7 @@ func (d desk) explorer() {
 func (d desk) refreshes() {
 	const dir = "Team/My Pictures/Größe"
 	d.must(os.MkdirAll(d.at(dir), 0o755))
+	d.giveToPerson(dir)
 	d.onLinux(dir+"/Old.jpg", "old")
 	window := d.open("/"+dir, readData)
 	defer window.close()
@@ -202,9 +267,14 @@ func (d desk) copies() {
 func (d desk) saves() {
 	d.createDirectory("/Team/Shared")
 	d.must(os.Chmod(d.at("Team/Shared"), 0o775))
-	d.onLinux("Team/Shared/Report.docx", "first")
+	d.byColleague("Team/Shared/Report.docx", "first", 0o660)
 	owner := d.createFile("/Team/Shared/~$Report.docx", "overwrite", genericWrite|remove, deleteOnClose, hidden)
 	owner.write(0, "alice")
+	if d.person {
+		d.has("Team/Shared/~$Report.docx", 0o644)
+	} else {
+		d.has("Team/Shared/~$Report.docx", 0o664)
+	}
 	for _, text := range []string{"second", "third"} {
 		draft := d.createFile("/Team/Shared/~WRD0001.tmp", "create", genericRead|genericWrite, 0, normal)
 		draft.write(0, text)
@@ -221,7 +291,7 @@ func (d desk) saves() {
 	}
 	owner.close()
 	d.lists("Team/Shared", "Report.docx")
-	d.has("Team/Shared/Report.docx", 0o664)
+	d.belongs("Team/Shared/Report.docx", colleague, family, 0o660)
 }
 
 func (d desk) starts() {
@@ -274,6 +344,17 @@ func (d desk) appends() {
 	}
 	h.close()
 	d.shows("Team/log", "1LW")
+}
+
+// readsAndAppends opens a file as Go does for O_RDWR|O_APPEND.
+func (d desk) readsAndAppends() {
+	d.onLinux("Team/history", "1")
+	h := d.open("/Team/history", genericRead|appendData)
+	defer h.close()
+	h.write(-1, "2")
+	if got := h.do("read", 0)[0]; got != hex.EncodeToString([]byte("12")) {
+		d.t.Errorf("read the bytes %s", got)
+	}
 }
 
 func (d desk) writesThrough() {
@@ -343,11 +424,17 @@ func (d desk) keepsSnapshots() {
 
 func (d desk) squashes() {
 	d.must(os.WriteFile(d.at("secret"), []byte("root's"), 0o600))
+	d.must(os.WriteFile(d.at("public"), []byte("root's"), 0o644))
 	role := func(name string) {
 		if out, code := d.linux[0].Ctl("peer", "role", "windows", name); code != 0 {
 			d.t.Fatalf("dfsctl peer role: exit code %d: %s", code, out)
 		}
 		d.until("the peer has the role "+name, func() bool {
+			if d.person { // no role lets a person read the secret
+				return slices.ContainsFunc(d.windows.Status().Peers, func(p admin.PeerStatus) bool {
+					return p.Name == d.windows.Name && p.Role == name
+				})
+			}
 			h, result := d.try("/secret", "open", genericRead, 0, 0)
 			if result == 0 {
 				h.close()
@@ -357,8 +444,9 @@ func (d desk) squashes() {
 	}
 	role("user")
 	defer role("admin")
-	d.refuses(denied, "/alice.txt", "open", genericWrite)
-	d.deleteFile(denied, "/alice.txt")
+	d.refuses(denied, "/secret", "open", genericRead)
+	d.refuses(denied, "/public", "open", genericWrite)
+	d.deleteFile(denied, "/public")
 	d.copyFile("/Team/By a user.txt", "text", lastYear)
 	d.shows("Team/By a user.txt", "text")
 }

@@ -19,9 +19,11 @@ import (
 
 // Results of requests: numbers of Microsoft's C library, and those of testdata/access.c.
 const (
+	notOwner       = -1
 	notFound       = -2
 	denied         = -13
 	collision      = -17
+	notSameDevice  = -18
 	writeProtected = -30
 	notEmpty       = -41
 	unreachable    = -110
@@ -242,6 +244,14 @@ func (s standIn) deleteFile(want int, file string) {
 	h := s.open(file, remove|readAttributes)
 	defer h.close()
 	h.want(want, "delete")
+}
+
+// setAttributes is SetFileAttributes.
+func (s standIn) setAttributes(want int, file string, attributes int) {
+	s.t.Helper()
+	h := s.open(file, writeAttributes)
+	defer h.close()
+	h.want(want, "basic", attributes, 0)
 }
 
 func (s standIn) createDirectory(dir string) {
