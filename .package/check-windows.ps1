@@ -5,10 +5,15 @@
 #
 # It works in a new directory of the drive and removes it. Each line says ok or FAILED; the exit code is the number of
 # failures.
+#
+#   -Folder X:\ann      works below this folder; with --mount-as, the person may not be allowed to write at the top
+#   -Shared X:\shared   also lets Explorer move a folder into this shared folder
 param(
     [string]$Drive = 'X:',
     [string]$Programs = $PSScriptRoot,
-    [string]$Data = "$env:ProgramData\dfs"
+    [string]$Data = "$env:ProgramData\dfs",
+    [string]$Folder,
+    [string]$Shared
 )
 $ErrorActionPreference = 'Stop'
 $script:failures = 0
@@ -35,6 +40,11 @@ function Run([string]$Program, [string[]]$Arguments, [int[]]$Codes = @(0)) {
     $out = & $path @Arguments 2>&1 | Out-String
     Must ($Codes -contains $LASTEXITCODE) "exit code $LASTEXITCODE`: $($out.Trim())"
     return $out.Trim()
+}
+
+function Finish {
+    Write-Output $(if ($script:failures) { "$script:failures failed" } else { 'all is well' })
+    exit $script:failures
 }
 
 Check 'dfsd' { Run 'dfsd' @('version') }
@@ -64,13 +74,20 @@ Check 'cluster' { (Run 'dfsctl' @('status', '--data', $Data) @(0, 6)) -split "`r
 
 $root = Join-Path $Drive ''
 Check 'mount' { Must (Test-Path $root) "there is no drive $Drive" }
-if (-not (Test-Path $root)) {
-    Write-Output "$script:failures failed"
-    exit $script:failures
-}
+if (-not (Test-Path $root)) { Finish }
 
-$lab = Join-Path $root ("check-" + [guid]::NewGuid().ToString('N').Substring(0, 8))
-Check 'new folder' { New-Item -ItemType Directory $lab | Out-Null }
+if (-not $Folder) { $Folder = $root }
+$name = 'check-' + [guid]::NewGuid().ToString('N').Substring(0, 8)
+$lab = $null
+Check 'new folder' {
+    try {
+        $script:lab = (New-Item -ItemType Directory (Join-Path (Convert-Path -LiteralPath $Folder) $name)).FullName
+    } catch {
+        throw "$($_.Exception.Message) Add -Folder with a folder of the drive in which you may write."
+    }
+}
+if (-not $lab) { Finish }
+
 $file = Join-Path $lab 'New Text Document.txt'
 Check 'new file' {
     Set-Content -Path $file -Value 'hello' -Encoding Ascii -NoNewline
@@ -106,6 +123,27 @@ Check 'copy and move a folder' {
     Move-Item (Join-Path $lab 'copy') (Join-Path $lab 'moved')
     Must (@(Get-ChildItem (Join-Path $lab 'moved') -Recurse -File).Count -eq 50) 'files are missing'
 }
+if ($Shared) {
+    # The drive answers this rename with NOT_SAME_DEVICE, so Explorer has to copy.
+    Check 'move a folder into a shared one' {
+        $target = Convert-Path -LiteralPath $Shared
+        $from = Join-Path $lab "$name-moved"
+        $to = Join-Path $target "$name-moved"
+        Copy-Item (Join-Path $lab 'tree') $from -Recurse
+        try {
+            $noDialogs = 4 + 16 + 512 + 1024 # progress, questions, new folders, errors
+            (New-Object -ComObject Shell.Application).NameSpace("$target").MoveHere("$from", $noDialogs)
+            $deadline = (Get-Date).AddSeconds(60) # MoveHere has no result, and may return early
+            while (Test-Path $from) {
+                Must ((Get-Date) -lt $deadline) 'Explorer does not move it; copy such folders, and then delete them'
+                Start-Sleep -Milliseconds 100
+            }
+            1..50 | ForEach-Object { Must ("$(Get-Content (Join-Path $to "a/b/$_.txt"))" -eq $_) "$_.txt differs" }
+        } finally {
+            if (Test-Path $to) { Remove-Item $to -Recurse -Force }
+        }
+    }
+}
 Check 'times and attributes' {
     $when = Get-Date '2020-02-03T04:05:06'
     (Get-Item $script:file).LastWriteTime = $when
@@ -130,5 +168,4 @@ Check 'delete' {
     Remove-Item $lab -Recurse -Force
     Must (-not (Test-Path $lab)) 'it is still there'
 }
-Write-Output $(if ($script:failures) { "$script:failures failed" } else { 'all is well' })
-exit $script:failures
+Finish

@@ -57,13 +57,25 @@ jobs:
             "join $token --data $second --name second --mount Y: --listen 127.0.0.1:9002 " +
             '--no-beacon --http off --plane off')
           dfsctl wait ready --data $second
-          powershell -ExecutionPolicy Bypass -File .package\check-windows.ps1 -Drive X: -Programs $programs
+          New-Item -ItemType Directory X:\shared, X:\ann
+          dfsctl shared add X:\shared --group 2000
+          $check = '-ExecutionPolicy', 'Bypass', '-File', '.package\check-windows.ps1', '-Programs', $programs
+          powershell @check -Drive X: -Shared X:\shared
           Set-Content X:\hello.txt hello
           $deadline = (Get-Date).AddSeconds(30) # before WinFsp 2.2, a close does not wait for its flush
           while ("$(Get-Content Y:\hello.txt)" -ne 'hello') {
             if ((Get-Date) -gt $deadline) { throw 'the second peer does not show the bytes' }
             Start-Sleep -Milliseconds 100
           }
+
+          # The same as one person. Windows cannot give her a folder, so her own group gets one.
+          dfsctl shared add X:\ann --group 1000
+          dfsd service install --name first --mount X: --listen 127.0.0.1:9001 --no-beacon --mount-as '1000:1000,2000'
+          dfsctl wait ready
+          if (New-Item -ItemType Directory X:\forbidden -ErrorAction SilentlyContinue) {
+            throw 'the person may write at the top of the drive'
+          }
+          powershell @check -Drive X: -Folder X:\ann -Shared X:\shared
       - name: Show the logs
         if: failure()
         run: Get-Content "$env:ProgramData\dfs\service.log", "$env:RUNNER_TEMP\second.log" -ErrorAction Continue
