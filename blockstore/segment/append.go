@@ -243,7 +243,9 @@ func (s *Store) appendChunk(op string, records []record) (int, error) {
 		if r.bulk() {
 			s.rhythm.bulk = time.Now()
 		}
-		if r.header.kind != kindTombstone {
+		if r.header.kind == kindTombstone {
+			seg.tombstones += r.header.size()
+		} else {
 			s.sums.add(place{r.header.segment, r.header.offset}, slices.Clone(r.sums))
 		}
 	}

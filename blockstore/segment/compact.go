@@ -74,7 +74,7 @@ func (s *Store) tidy() error {
 	for _, seg := range s.segments {
 		needed += seg.live
 	}
-	worth := float64(needed) < mostAlive*float64(s.diskBytes) && s.diskBytes-needed >= s.segmentBytes.Load()/256
+	worth := s.worthCompacting(needed, s.diskBytes)
 	for _, seg := range s.segments {
 		seg.untidy = worth && float64(seg.live) < mostAlive*float64(seg.size)
 	}
@@ -175,8 +175,10 @@ func (s *Store) reportUnread(victim *segment) {
 	}
 }
 
-// retireActive starts a new segment when the last one is mostly dead, so that it can be compacted too.
+// retireActive starts a new segment when the last one is mostly dead or withholds room, so that it can be compacted.
 func (s *Store) retireActive() error {
+	most := s.compactableBytes()
+	left, _ := s.Left() // after an error, nothing is compactable
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
 	if err := s.usable(); err != nil {
@@ -184,11 +186,26 @@ func (s *Store) retireActive() error {
 	}
 	s.mu.Lock()
 	dead := s.active != nil && s.active.size >= s.segmentBytes.Load()/4 && s.active.live*2 < s.active.size
+	needed := s.active != nil && s.active.live < most && s.withholdsRoomLocked(left)
 	s.mu.Unlock()
-	if !dead {
+	if !dead && !needed {
 		return nil
 	}
 	return s.nextSegment()
+}
+
+// withholdsRoomLocked reports whether the last segment is worth a compaction, and the store may be full before that
+// segment is. left is the result of Left. Tombstones count as alive, because compaction may have to copy them.
+func (s *Store) withholdsRoomLocked(left int64) bool {
+	const largestExtent = blockstore.MaxBlocks * blockstore.Size
+	seg, full := s.active, s.segmentBytes.Load()
+	short := min(left, s.belowCapacityLocked()) < full-seg.size+largestExtent
+	return short && s.worthCompacting(seg.live+seg.tombstones, seg.size)
+}
+
+// worthCompacting reports whether over a tenth of size bytes is not needed, and that is more than a trifle.
+func (s *Store) worthCompacting(needed, size int64) bool {
+	return float64(needed) < mostAlive*float64(size) && size-needed >= s.segmentBytes.Load()/256
 }
 
 // chooseVictim returns the segment to compact next, with a reference, or nil. It prefers one whose compaction was

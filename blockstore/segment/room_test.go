@@ -42,3 +42,43 @@ func TestRoomCanBeFilled(t *testing.T) {
 	s.SetCapacity(8 << 20)
 	fill("with a larger capacity", 3<<20)
 }
+
+// A full store never fills its last segment, so the room of deletes there must not wait for that.
+func TestDeletesInTheLastSegmentGiveRoom(t *testing.T) {
+	const blocks, bytes = 20, 20 * blockstore.Size
+	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
+	var n uint64
+	for s.Put(ctx, storetest.Extent(n, blocks)) == nil {
+		n++
+	}
+	deleted := s.active.size / bytes / 3
+	if deleted < 2 {
+		t.Fatalf("the last segment has only %d bytes", s.active.size)
+	}
+	for i := n - uint64(deleted); i < n; i++ {
+		ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, blocks).ID, Count: blocks}))
+	}
+	_, err := s.Compact(ctx)
+	ok(t, err)
+	room, err := s.Room()
+	if ok(t, err); room < (deleted-1)*bytes {
+		t.Errorf("deleting %d bytes has left room for %d", deleted*bytes, room)
+	}
+	ok(t, s.Put(ctx, storetest.Extent(n, blocks)))
+}
+
+// Tombstones are copied while their records exist, so compacting a last segment for them would never end.
+func TestTombstonesDoNotEndTheLastSegment(t *testing.T) {
+	s := open(t, "", Options{Disk: disktest.NewMemory(), KV: mem.New(), Capacity: 4 << 20})
+	var n uint64
+	for s.Put(ctx, storetest.Extent(n, 1)) == nil {
+		n++
+	}
+	ok(t, s.endActive())
+	for i := uint64(0); i < n; i += 50 {
+		ok(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(i, 1).ID, Count: 1}))
+	}
+	if did, err := s.Compact(ctx); did || err != nil {
+		t.Errorf("compacted: %v, %v", did, err)
+	}
+}

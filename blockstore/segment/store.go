@@ -248,6 +248,8 @@ type segment struct {
 	spent  bool          // it had no live blocks when it got stuck: skip it until the store is reopened
 	hidden int64         // bytes from the first unreadable header on: the index may lack records among them
 	idle   chan struct{} // closed by the last release while the segment is being retired; otherwise nil
+
+	tombstones int64 // bytes of those that were appended since the store was opened
 }
 
 // position is a place in the stream.
