@@ -57,10 +57,15 @@ func (f *FS) needRoom(ctx context.Context, n *node, off, size int64) error {
 	return f.o.Room.AwaitRoom(ctx, w, need)
 }
 
-// trashMakesRoom is the quick path for a drive that only its trash fills. The size of the trash alone proves nothing,
-// because a snapshot may hold the files that were just removed.
+// The trash may give less room than its size, because stores keep scattered dead bytes. So no write counts on the last
+// part of that room: one in doubtedShare of the drive, and at most doubtedMax bytes.
+const doubtedShare, doubtedMax = 4, 1 << 30
+
+// trashMakesRoom is the quick path for a drive that only its trash fills. Only WithoutTrash counts the bytes in flight,
+// and only ShownSpace knows whether a snapshot holds the files that were just removed.
 func (f *FS) trashMakesRoom(ctx context.Context, w placement.Layout, bytes int64) bool {
-	return f.o.WithoutTrash(w).Writable >= bytes && f.o.Room.AwaitRoom(ctx, w, bytes) == nil
+	ample := func(s placement.Space) bool { return s.Writable-min(s.Total/doubtedShare, doubtedMax) >= bytes }
+	return ample(f.o.WithoutTrash(w)) && ample(f.o.ShownSpace(ctx, w)) && f.o.Room.AwaitRoom(ctx, w, bytes) == nil
 }
 
 // stillNoRoom reports whether n waits for room, and even the trash seems too small for its bytes.

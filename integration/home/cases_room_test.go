@@ -28,3 +28,38 @@ func TestTrashGivesWayToADiskRemoval(t *testing.T) {
 		}
 	})
 }
+
+func TestNoWriteCountsOnTrashThatGivesNoRoom(t *testing.T) {
+	const files = 24
+	for name, c := range map[string]struct {
+		kept, removed int
+		snapshot      bool
+	}{
+		"too scattered for a compaction": {kept: miB, removed: 80 * kiB},
+		"kept by a snapshot":             {removed: miB, snapshot: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			Run(t, func(h *Home) {
+				m := h.Add(Hardware{Capacity: 40 * miB, Link: server.Link}, nil)
+				for i := range files {
+					h.Must(m.Use(func(d Mount) error {
+						return cmp.Or(d.SaveFile(fmt.Sprint("/removed", i), make([]byte, c.removed)),
+							d.SaveFile(fmt.Sprint("/kept", i), make([]byte, c.kept)))
+					}))
+					time.Sleep(time.Second)
+				}
+				if c.snapshot {
+					h.Must(m.Ctl(func(ctx context.Context, n *node.Node) error {
+						_, err := n.CreateSnapshot(ctx, "/", "all", false)
+						return err
+					}))
+				}
+				time.Sleep(15 * time.Second) // no bytes count as in flight any more
+				for i := range files {
+					h.Must(m.Use(func(d Mount) error { return d.Unlink(fmt.Sprint("/removed", i)) }))
+				}
+				fillUp(m)
+			})
+		})
+	}
+}
