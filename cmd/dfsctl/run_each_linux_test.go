@@ -28,7 +28,7 @@ func TestDryRunAgreesWithGNUParallel(t *testing.T) {
 	}
 	words := func(lines string) string { return output("bash", "-c", `show() { printf '<%s>' "$@"; echo; };`+lines) }
 	inputs := []string{":::", "a.jpg", "a.jpg", "d/e f.tar.gz", "/top", "d.e/plain", "../up.", "it's $x *.ü",
-		"{#}{}.x", "two\nlines.txt", "./a.b"}
+		"{#}{}.x", "two\nlines.txt", "./a.b", "photos/album/", "a/", "a.b//c//", "/", "/top/", "a/../b"}
 	for _, command := range []string{
 		"show", "show {#}", "show {1.}", "show {} trip-{#}.jpg {.} {/} {//} {/.} {#}{#}{} {{#}} {x}",
 		"show {1.}.o {1/} {1//} {1/.} {-1.} {-1/.}",

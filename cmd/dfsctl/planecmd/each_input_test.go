@@ -16,7 +16,10 @@ func TestListsOfInputs(t *testing.T) {
 			t.Errorf("%q: %q", list, got)
 		}
 	}
-	for _, line := range []string{"::: a", "echo ::: a ::: b", "echo ::::", "echo :::: nowhere"} {
+	for _, line := range []string{
+		"::: a", "echo ::: a ::: b", "echo ::::", "echo :::: nowhere",
+		"echo ::: a :::+ b", "echo ::: a ::::+ b", "echo :::+ a",
+	} {
 		if _, inputs, err := splitInputs(strings.Fields(line), nil); err == nil {
 			t.Errorf("%s: %q", line, inputs)
 		}
@@ -45,6 +48,7 @@ func TestPlaceholders(t *testing.T) {
 		"d/a b.tar.gz": "d/a b.tar.gz|d/a b.tar.o|a b.tar.gz|d|-o=a b.tar",
 		"d.e/.rc":      "d.e/.rc|d.e/.rc.o|.rc|d.e|-o=.rc",
 		"/{.}\xff":     "/{.}\xff|/{.o|{.}\xff|/|-o={",
+		"d/album/":     "d/album/|d/album/.o||d|-o=",
 		"-r.x":         "./-r.x|./-r.o|./-r.x|.|-o=-r",
 		"-5":           "-5|-5.o|-5|.|-o=-5", // no file
 	} {

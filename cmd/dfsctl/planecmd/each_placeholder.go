@@ -75,13 +75,10 @@ const shellExample = `sh -c 'gzip <"$1" >"$2"' sh {} {.}.gz`
 
 // expand replaces the placeholders in words. No word is divided, and the name of a file does not become a flag.
 func expand(words []string, input string, number int) (expanded []string) {
-	dir, base := path.Split(input)
+	_, base := path.Split(input)
 	ext := path.Ext(strings.TrimLeft(base, "."))
-	if len(dir) > 1 {
-		dir = strings.TrimSuffix(dir, "/")
-	}
 	parts := map[string]string{"": input, ".": strings.TrimSuffix(input, ext), "/": base,
-		"//": cmp.Or(dir, "."), "/.": strings.TrimSuffix(base, ext), "#": strconv.Itoa(number)}
+		"//": dirname(input), "/.": strings.TrimSuffix(base, ext), "#": strconv.Itoa(number)}
 	for _, word := range words {
 		text := replacePlaceholders(word, func(kind string) string { return parts[kind] })
 		if strings.HasPrefix(text, "-") && !strings.HasPrefix(word, "-") {
@@ -92,6 +89,16 @@ func expand(words []string, input string, number int) (expanded []string) {
 		expanded = append(expanded, text)
 	}
 	return expanded
+}
+
+// dirname is dirname(1). Unlike path.Dir, it ignores slashes at the end, and does not resolve "..".
+func dirname(name string) string {
+	dir, _ := path.Split(strings.TrimRight(name, "/"))
+	dir = strings.TrimRight(dir, "/")
+	if path.IsAbs(name) {
+		return cmp.Or(dir, "/")
+	}
+	return cmp.Or(dir, ".")
 }
 
 var (

@@ -60,7 +60,7 @@ the input, {.} the input without its extension, {/} its last part, {//} its dire
 its last part without the extension, and {#} its number. {1.}, {1/}, {1//} and {1/.} work too.
 Without any, the input is the last argument. ${#} stays text. So do {1}, {%}, {= =} and a lone >
 or |, with a warning. Unlike in GNU parallel, blank lines are no inputs, .profile has no
-extension, and the directory of a/ is a. The output of a task appears when it has ended. At the
+extension, and there is only one list. The output of a task appears when it has ended. At the
 end, run prints a command that repeats the failed inputs with their numbers.
 
 With --json the output of the task goes to standard error. When the task has ended, its
