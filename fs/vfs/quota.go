@@ -355,7 +355,7 @@ func (s *Space) limit(quotas []meta.Quota) {
 		}
 		if room := q.MaxFiles - q.Files; q.MaxFiles != meta.NoLimit && room < files {
 			files = room
-			s.Inodes, s.FreeInodes = uint64(q.Files), uint64(max(room, 0))
+			s.Inodes, s.FreeInodes = uint64(q.Files), uint64(min(max(room, 0), freeInodes))
 		}
 	}
 }

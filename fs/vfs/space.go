@@ -23,10 +23,14 @@ type Space struct {
 	Inodes, FreeInodes uint64
 }
 
+// freeInodes is shown although only space limits the inodes. Together with the used ones it must fit into 32 bits, or
+// statfs fails in 32-bit programs without large-file support.
+const freeInodes = 1 << 30
+
 // Statfs returns the space of the drive under the layout of ino, and its number of inodes. Below a quota, it returns
 // the limits and the usage of that quota.
 func (f *FS) Statfs(ctx context.Context, ino meta.Ino) (Space, error) {
-	s := Space{Space: f.shownSpace(ctx, ino), FreeInodes: 1 << 32} // only space limits the inodes
+	s := Space{Space: f.shownSpace(ctx, ino), FreeInodes: freeInodes}
 	if f.o.CutOff() != nil {
 		s.Free, s.Writable = 0, 0
 	}
