@@ -15,6 +15,7 @@ import (
 	"dfs/blockstore/faulty"
 	"dfs/blockstore/placement"
 	"dfs/fs/meta"
+	"dfs/fs/repair"
 	"dfs/fs/rewrite"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -157,6 +158,35 @@ func TestConversionThatFails(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestRivalConversionsWasteNoRoom(t *testing.T) {
+	r := newRig(t, 3)
+	inos, want := r.tree(30)
+	r.settle()
+	o, puts, overtaken := r.Options(), r.faults[0].Calls(faulty.Put), false
+	o.View = func() (*meta.Image, error) {
+		if !overtaken && r.faults[0].Calls(faulty.Put) > puts { // the shards are written
+			overtaken = true
+			r.convert(inos[:10]...)
+		}
+		return r.newest()
+	}
+	all := rewrite.Conversion{Before: time.Now().Add(time.Minute), Rate: 1 << 40, Files: inos}
+	done, err := rewrite.New(repair.New(o)).Convert(ctx, all)
+	if err != nil || done.Err != nil || done.Stripes != 0 || done.Left == 0 {
+		t.Fatalf("%+v %v", done, err)
+	}
+	r.convert(inos...)
+	r.sameAll(want)
+	v := r.image()
+	defer v.Close()
+	for _, ino := range inos {
+		s, ok, err := v.Stripe(r.extents(ino)[0].Span.Extent)
+		if err != nil || !ok || s.Live+1 < 2*s.Blocks {
+			t.Fatalf("inode %d is in %+v: %v", ino, s, err)
+		}
 	}
 }
 

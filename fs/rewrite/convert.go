@@ -71,8 +71,7 @@ type Converted struct {
 // Partial reports whether another walk must continue at Next.
 func (c Converted) Partial() bool { return c.Next != blockstore.Span{} }
 
-// Convert walks over all extents once and converts those that are not stored as their files' layouts ask. Two
-// conversions must not run at the same time.
+// Convert walks over all extents once and converts those that are not stored as their files' layouts ask.
 func (rw *Rewriter) Convert(ctx context.Context, o Conversion) (done Converted, err error) {
 	c := converting{Rewriter: rw, o: o, shared: map[blockstore.Span][]meta.Convertible{}}
 	c.rate.Limit = o.Rate
@@ -319,6 +318,9 @@ func (rw *Rewriter) makeStripe(
 	each := striping.Shard(load.Blocks, w)
 	data := make([]byte, int64(w.Data)*int64(each)*blockstore.Size)
 	op := meta.MakeStripe{Pieces: rw.readPieces(ctx, pieces, data)}
+	if err := rw.checkRivals(pieces); err != nil {
+		return 0, err
+	}
 	if len(op.Pieces) == 0 {
 		return 0, fault.New("convert", fault.Unreachable, "none of %d pieces can be read", len(pieces))
 	}
@@ -334,11 +336,8 @@ func (rw *Rewriter) makeStripe(
 		rw.forgetStripe(&op.Stripe)
 		return 0, err
 	}
-	if _, err := rw.o.ProposeUnder(ctx, session, op); err != nil {
-		if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
-			rw.forgetStripe(&op.Stripe)
-		}
-		return 0, err // otherwise the outcome is unknown, and the sweep deletes the stripe if no map names it
+	if err := rw.commitStripe(ctx, session, op, pieces); err != nil {
+		return 0, err
 	}
 	bytes := int64(0)
 	for _, p := range op.Pieces {

@@ -23,9 +23,10 @@ import (
 	"dfs/cluster/job"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock"
 )
 
-// Rewriter does the walks. Two walks of one kind must not run at the same time.
+// Rewriter does the walks. Two walks of one kind must not run at the same time, except for conversions.
 type Rewriter struct {
 	repairer   *repair.Repairer
 	o          repair.Options
@@ -33,6 +34,7 @@ type Rewriter struct {
 	encryption job.Rate      // of Encrypt
 	courtesy   job.Courtesy  // of Defragment and Convert
 	gathering  chan struct{} // full while a window is defragmented, and during the pause after it
+	committing clock.Mutex   // see commitStripe
 }
 
 // New returns a Rewriter with the options and the session of rp.

@@ -1,0 +1,50 @@
+package rewrite
+
+import (
+	"context"
+	"errors"
+
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// The leader's walk and a requested conversion may put the same piece into two stripes. Its place in the later stripe
+// would take room for as long as that stripe lives.
+
+var errOvertaken = fault.New("convert", fault.Conflict, "another conversion has taken some of the pieces")
+
+// checkRivals fails if one of the pieces has gone into another stripe since it was found.
+func (rw *Rewriter) checkRivals(pieces []meta.Convertible) error {
+	v, err := rw.o.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	for _, u := range pieces {
+		now, err := v.Extents(u.Ino, u.Extent.Off, 1)
+		if err != nil && !errors.Is(err, fault.NotExist) {
+			return err
+		}
+		if len(now) > 0 && now[0].Location.Striped() && now[0].Span.Extent != u.Extent.Span.Extent {
+			return errOvertaken
+		}
+	}
+	return nil
+}
+
+// commitStripe proposes a stripe that has places for the pieces. It deletes the shards of a refused stripe.
+func (rw *Rewriter) commitStripe(
+	ctx context.Context, session uint64, op meta.MakeStripe, pieces []meta.Convertible,
+) error {
+	rw.committing.Lock()
+	defer rw.committing.Unlock()
+	if err := rw.checkRivals(pieces); err != nil {
+		rw.forgetStripe(&op.Stripe)
+		return err
+	}
+	_, err := rw.o.ProposeUnder(ctx, session, op)
+	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
+		rw.forgetStripe(&op.Stripe)
+	}
+	return err // after other errors the outcome is unknown, and the sweep deletes the stripe if no map names it
+}
