@@ -130,6 +130,19 @@ func TestSyncPausesBeforeMassRemovals(t *testing.T) {
 	ann.types("dfsctl trash restore $D/ann; dfsctl sync run --once", 0, "equal: 30 files")
 }
 
+func TestSyncResumesWithoutSettingFilesBack(t *testing.T) {
+	_, ann := annTravels(t)
+	const resume = "; dfsctl sync resume docs --keep; cd $D/ann/docs; grep . *"
+	ann.types(`mkdir docs; echo old | tee docs/f docs/g; dfsctl sync add docs $D/ann/docs
+		cp -a docs local; echo new | tee docs/f docs/g; dfsctl sync run --once`, 0)
+	ann.types("mv docs away; cp -r local docs"+resume, 0, "f:new", "f.conflict-1:old")
+
+	ann.types(`rm docs/*conflict*; dfsctl sync run --once; cp -a $D/ann/docs drive
+		echo newer | tee docs/f docs/g; touch -d yesterday docs/f; touch -d tomorrow docs/g; dfsctl sync run --once`, 0)
+	ann.types("rm -r $D/ann/docs; cp -a drive $D/ann/docs; echo since >$D/ann/docs/g"+resume, 0,
+		"f:newer", "f.conflict-1:new\n", "g:since", "g.conflict-1:newer")
+}
+
 func TestSyncAsksBeforeIgnoredFilesTravel(t *testing.T) {
 	_, ann := annTravels(t)
 	const add = "dfsctl sync add docs $D/ann "

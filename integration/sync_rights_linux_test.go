@@ -45,6 +45,29 @@ func TestSyncInAFolderOfAGroup(t *testing.T) {
 		0, "bobs 664 3001:4000", "diary 600", "news 600")
 }
 
+func TestSyncWarnsOfPrivateFilesThatOthersCanRead(t *testing.T) {
+	server, ann, bob := twoTravellers(t)
+	harness.Shell(t, server.Mount, fmt.Sprint("install -d -m 2775 club -g ", travellers))
+	bob.types("umask 007; echo name >$D/club/form", 0)
+	const calm = "; ! dfsctl sync list | grep warning"
+	ann.types("mkdir own; echo 1 | tee own/f $D/ann/f; chmod 600 own/f; dfsctl sync add own $D/ann"+calm, 0)
+	ann.types(`mkdir club; f=$(printf 'caf\351'); echo 1 | tee club/$f $D/club/$f; chmod 600 club/$f
+		dfsctl sync add club $D/club --private=false`, 0, "all users can read")
+	const warning = "only you can read ~/club/form, but the members of the group 4000 can read"
+	ann.types("chmod 600 club/form; dfsctl sync run --once", 0, warning, "another user owns it")
+	ann.types("echo Ann >club/form; dfsctl sync run --once >/dev/null; dfsctl sync list", 0, warning, "chmod go=")
+	ann.types("chmod go= $D/club/*"+calm, 0)
+	bob.types("cat $D/club/form", 1, "Permission denied")
+}
+
+func TestSyncMakesAFileWritableAgain(t *testing.T) {
+	_, ann, _ := twoTravellers(t)
+	const modes = "; dfsctl sync run --once; stat -c %a $D/ann/here docs/there"
+	ann.types("mkdir docs; touch docs/here docs/there; dfsctl sync add docs $D/ann", 0)
+	ann.types("chmod a-w docs/here $D/ann/there"+modes, 0, "444\n444")
+	ann.types("chmod a+w docs/here $D/ann/there"+modes, 0, "644\n644")
+}
+
 func TestWritersTellTheVersionOfTheBytes(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{})

@@ -153,15 +153,15 @@ func (s *scanner) findOrigins(side side) map[uint64][]string {
 	return origins
 }
 
-// carryAside comes before the local item gets the name of a conflict copy.
-func (j *job) carryAside(_ side, of, name string) error {
-	if j.it.now[local].Kind != Dir {
+// carryAside comes before a side of the item gets the name of a conflict copy.
+func (j *job) carryAside(s side, of, name string) error {
+	if j.it.now[s].Kind != Dir {
 		return nil
 	}
 	j.r.noting.Lock()
 	defer j.r.noting.Unlock()
 	j.r.carry(of, name, true)
-	j.r.notes.Seen = append(j.r.notes.Seen, sighting{local, j.it.now[local].Ino, []byte(name)})
+	j.r.notes.Seen = append(j.r.notes.Seen, sighting{s, j.it.now[s].Ino, []byte(name)})
 	return j.r.saveNotes(j.r.trees[local])
 }
 

@@ -284,7 +284,7 @@ func (d *disk) SetAttrs(p string, perm uint16, mtime int64) error {
 			return fs.ErrPermission
 		}
 		if n.Kind == File {
-			n.Perm, n.Mtime, n.Ctime = perm&(n.Perm|0o111), mtime, d.now()
+			n.Perm, n.Mtime, n.Ctime = perm&(n.Perm|0o311), mtime, d.now()
 		} else if n.Kind == Dir {
 			n.Perm &= perm | 0o700
 		}

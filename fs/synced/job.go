@@ -195,7 +195,7 @@ func (j *job) apply() (err error) {
 	case agree, forget:
 		return nil
 	case setAside:
-		return j.r.makeConflictCopyAfter(local, j.path, j.path, j.carryAside)
+		return j.r.makeConflictCopyAfter(j.target, j.path, j.path, j.carryAside)
 	case makeDir:
 		as, _, unknown := j.arrival()
 		if unknown != nil {

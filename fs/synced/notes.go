@@ -17,10 +17,11 @@ type notes struct {
 	Pair    string     `json:"pair"`              // Options.ID; the notes of an earlier pair do not count
 	ID      string     `json:"id,omitempty"`      // replaces Options.ID in the names of the pair's own files
 	Paused  bool       `json:"paused,omitempty"`  // removals wait for a decision
-	Uniting bool       `json:"uniting,omitempty"` // see favourNewer
 	Dropped patterns   `json:"dropped,omitempty"` // see spareUnignored
 	Carried patterns   `json:"carried,omitempty"` // see carry.go
 	Seen    []sighting `json:"seen,omitempty"`    // likewise
+
+	Precedence *precedence `json:"precedence,omitempty"` // until both sides are united again
 
 	stored string // the text of the file, or "" if that is unknown
 }
@@ -75,7 +76,9 @@ func (r *round) tidyNotes() error {
 	if !r.hinted() {
 		r.endPause()
 		r.pruneCarried()
-		r.notes.Uniting = r.notes.Uniting && r.counts.StuckCount > 0
+		if r.counts.StuckCount == 0 {
+			r.notes.Precedence = nil
+		}
 	}
 	return r.saveNotes(r.trees[local])
 }

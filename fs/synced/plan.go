@@ -12,7 +12,7 @@ const (
 	setAttrs
 	remove
 	removeDir
-	setAside // the local side becomes a conflict copy
+	setAside // the target, mostly the local side, becomes a conflict copy
 )
 
 // stage orders steps. The steps of one stage are durable before the next stage begins.

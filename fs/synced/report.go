@@ -88,7 +88,10 @@ type Report struct {
 
 	// ClosedHere has up to 1000 inner directories of the user whose mode is private here, but not on the drive.
 	ClosedHere []string `json:"closed_here,omitempty"`
-	Old        Old      `json:"old,omitzero"`
+	// PrivateFiles has up to 1000 files whose mode is private here, but lets others read on the drive.
+	PrivateFiles []string `json:"private_files,omitempty"`
+
+	Old Old `json:"old,omitzero"`
 }
 
 // Old tells of earlier versions of local files that do not stay for just seven days.
@@ -111,6 +114,7 @@ func (p *Pair) Report() Report {
 	defer p.mu.Unlock()
 	r := p.counts
 	r.Stuck, r.Conflicts = slices.Clone(r.Stuck), slices.Clone(r.Conflicts)
+	r.PrivateFiles = slices.Clone(r.PrivateFiles)
 	switch pause, paused := errors.AsType[*Pause](cmp.Or(p.failure.err, p.pause)); {
 	case paused:
 		r.State, r.Cause, r.Reason, r.Cure = Paused, pause.Cause, pause.Reason, pause.Cure

@@ -122,7 +122,8 @@ func (r *round) reunite() error {
 	if _, missing := errors.AsType[*Pause](err); err != nil && !missing {
 		return err
 	}
-	copied := err == nil && (r.base == nil || !r.roots[local].same(r.base.top.info[local]) || serial > r.base.serial+1)
+	original := r.base != nil && r.roots[local].same(r.base.top.info[local]) && serial <= r.base.serial+1
+	copied := err == nil && !original
 	if err := ensure(r.trees[local], StateDir, Info{Kind: Dir, Perm: 0o700}); err != nil {
 		return err
 	}
@@ -133,11 +134,18 @@ func (r *round) reunite() error {
 		return err
 	}
 	s := r.scanner(r.base)
-	if s.scan(nil); copied { // the scan also notes the directories that have carried patterns away
+	top := s.scan(nil) // it also notes the directories that have carried patterns away
+	r.notes.Precedence = nil
+	if original {
+		if r.notes.Precedence, err = r.findPrecedence(top, serial); err != nil {
+			return err
+		}
+	}
+	if copied {
 		r.clearAway(s.leftovers)
 		r.notes.ID = NewID()
 	}
-	r.base, r.notes.Uniting = nil, true
+	r.base = nil
 	if err := context.Cause(r.ctx); err != nil {
 		return err
 	}
@@ -145,15 +153,4 @@ func (r *round) reunite() error {
 		return err
 	}
 	return r.unite()
-}
-
-// favourNewer lets the local file keep its name after reunite, if it is the newer one. Both versions stay in any case.
-func (p *plan) favourNewer() {
-	for i, s := range p[copying] {
-		here, there := s.it.now[local], s.it.now[drive]
-		if s.conflict && s.it.base == nothing && here.Mtime > there.Mtime && !there.Foreign {
-			p[copying][i].target = drive
-			s.it.withheld |= 0o077 &^ there.Perm
-		}
-	}
 }

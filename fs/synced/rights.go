@@ -22,6 +22,12 @@ func (it *item) removedRights(s side) uint16 {
 	return removed & 0o277
 }
 
+// madeWritable reports whether a side has given a file's owner the right to write since the base.
+func (it *item) madeWritable(s side) bool {
+	now, was := it.now[s], it.base.info[s]
+	return now.Kind == File && now.Perm&^was.Perm&0o200 != 0
+}
+
 // followingExecutable returns the target's mode after it has followed a change of the other side's executable bit.
 func (it *item) followingExecutable(target side) uint16 {
 	now, was := it.now[target.other()], it.base.info[target.other()]
@@ -55,6 +61,9 @@ func (r *round) passOnModes(top *item) {
 func (r *round) passOnMode(it *item, target side) error {
 	name, want := it.path(), it.now[target]
 	want.Perm = it.followingExecutable(target)
+	if it.madeWritable(target.other()) {
+		want.Perm |= 0o200
+	}
 	if removed := it.removedRights(target.other()) & want.Perm; removed != 0 && !it.now[target.other()].Foreign {
 		if shared, err := r.inSharedFolder(name); err != nil {
 			return err
@@ -158,10 +167,31 @@ func (j *job) closeConflict() error {
 	return j.r.setMode(it, local, want)
 }
 
-// closedOnlyHere reports whether a directory of the user is private on this machine, but not on the drive.
+// closedOnlyHere reports whether a file, or a directory of the user, is private on this machine but not on the drive.
 func closedOnlyHere(info [2]Info) bool {
 	here, there := info[local], info[drive]
+	if here.Kind == File {
+		return here.private() && there.Perm&0o044 != 0
+	}
 	return here.Kind == Dir && there.Kind == Dir && here.private() && !there.private() && !there.Foreign
+}
+
+// listClosed returns the paths for Report.ClosedHere and Report.PrivateFiles.
+func (b *base) listClosed() (dirs, files []string) {
+	for _, name := range sortedKeys(b.closed) {
+		if b.find(name).kind() == Dir {
+			dirs = append(dirs, name)
+		} else if len(files) < stuckListed && !b.guardedOnDrive(name) {
+			files = append(files, name)
+		}
+	}
+	return dirs[:min(len(dirs), stuckListed)], files
+}
+
+// guardedOnDrive reports whether an inner directory above a path is private on the drive.
+func (b *base) guardedOnDrive(name string) bool {
+	dir := path.Dir(name)
+	return dir != "." && (b.find(dir).info[drive].private() || b.guardedOnDrive(dir))
 }
 
 // noteTopMode lets the base know whether the drive's folder is private.

@@ -163,3 +163,48 @@ func TestPrivateFolderThatIsMadeAnewIsPrivateAgain(t *testing.T) {
 		w.require(w.drive.root.Perm == perm, "it has the mode %o, not %o", w.drive.root.Perm, perm)
 	}
 }
+
+func TestOwnersRightToWriteTravelsBothWays(t *testing.T) {
+	for i := range 3 {
+		w := worldWith(t, "f", "1", "edited", "2", "renamed", "3")
+		p := w.places()[i]
+		for name := range p.files() {
+			w.a.chmod(name, 0o444)
+		}
+		w.converge()
+		w.modes("f", 0o444, 0o444, 0o444)
+		for name := range p.files() {
+			p.chmod(name, 0o666)
+		}
+		p.write("edited", "4")
+		p.move("renamed", "g")
+		want := []uint16{0o644, 0o644, 0o644}
+		want[i] = 0o666
+		for name := range w.converge() {
+			w.modes(name, want...)
+		}
+	}
+}
+
+func TestReportNamesPrivateFilesThatAreOpenOnTheDrive(t *testing.T) {
+	w := worldWith(t, "bobs", "1", "closed", "2")
+	w.drive.find("bobs").Foreign = true
+	for _, name := range []string{"before", "guarded/f"} {
+		w.a.write(name, name)
+		w.drive.write(name, name)
+	}
+	w.drive.chmod("guarded", 0o700)
+	for name := range w.a.files() {
+		w.a.chmod(name, 0o600)
+	}
+	names := func(want ...string) {
+		w.converge()
+		w.require(slices.Equal(w.a.pair.Report().PrivateFiles, want), "the report should name %q", want)
+	}
+	names("before", "bobs")
+	w.a.write("bobs", "filled in")
+	names("before", "bobs")
+	w.drive.chmod("before", 0o600)
+	w.a.chmod("bobs", 0o640)
+	names()
+}

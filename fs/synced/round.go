@@ -119,8 +119,8 @@ func (r *round) pass(h *hints, unsettled map[string]error) error {
 		return r.passOverOutline(plan, h)
 	}
 	if err == nil {
-		if r.notes.Uniting {
-			plan.favourNewer()
+		if r.notes.Precedence != nil {
+			r.notes.Precedence.apply(plan)
 		}
 		r.guardRemovals(plan)
 		err = r.saveNotes(r.trees[local])

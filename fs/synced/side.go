@@ -56,7 +56,8 @@ type Writer interface {
 	Create(path string, as Info, replaces string, content io.Reader) error
 	// WriteAt writes into a file that exists.
 	WriteAt(path string, data []byte, off int64) error
-	// SetAttrs sets the permissions and the mtime of a file or a directory. It adds no right to read or write.
+	// SetAttrs sets the permissions and the mtime of a file or a directory. It adds no right to read, and the right to
+	// write only for the owner of a file.
 	SetAttrs(path string, perm uint16, mtime int64) error
 	// Sync is fsync(2) of files and directories, and answers for each.
 	Sync(paths []string) []error

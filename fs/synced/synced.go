@@ -179,7 +179,7 @@ func (p *Pair) endRound(err error) {
 	}
 	if p.base != nil {
 		p.counts.Files, p.counts.Conflicts = p.base.files, sortedKeys(p.base.conflicts)
-		p.counts.ClosedHere = sortedKeys(p.base.closed)[:min(len(p.base.closed), stuckListed)]
+		p.counts.ClosedHere, p.counts.PrivateFiles = p.base.listClosed()
 	}
 	p.pause = p.pauseForRemovals()
 }

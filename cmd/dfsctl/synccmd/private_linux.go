@@ -38,8 +38,13 @@ func privacyOf(ctx context.Context, f keeper.Folder) (privacy, error) {
 	return privacy{f, m.Point, shared}, cmp.Or(unread, err)
 }
 
-func (p privacy) here(dir string) readers  { return readersOf(filepath.Join(p.Local, dir), "/") }
-func (p privacy) there(dir string) readers { return readersOf(filepath.Join(p.Drive, dir), p.mount) }
+func (p privacy) here(dir string) keeper.Readers {
+	return keeper.ReadersOf(filepath.Join(p.Local, dir), "/")
+}
+
+func (p privacy) there(dir string) keeper.Readers {
+	return keeper.ReadersOf(filepath.Join(p.Drive, dir), p.mount)
+}
 
 func (p privacy) isShared(dir string) bool {
 	return slices.ContainsFunc(p.shared, func(shared string) bool { return keeper.Within(dir, shared) })
@@ -56,11 +61,11 @@ func (p privacy) closable(dir string) bool {
 func (p privacy) exposed(inner []string) (list []keeper.Exposure) {
 	again := "dfsctl sync add " + cli.Quoted(p.Local) + " " + cli.Quoted(p.Drive)
 	for _, dir := range append([]string{"."}, inner...) {
-		if p.Open && dir == "." || p.isShared(dir) || !p.here(dir).nobody {
+		if p.Open && dir == "." || p.isShared(dir) || !p.here(dir).Nobody {
 			continue
 		}
 		there := p.there(dir)
-		if _, err := os.Lstat(filepath.Join(p.Drive, dir)); err != nil || there.nobody {
+		if _, err := os.Lstat(filepath.Join(p.Drive, dir)); err != nil || there.Nobody {
 			continue
 		}
 		cure := again + " --private closes it to all others; --private=false leaves it open"
@@ -82,12 +87,12 @@ func (c call) withExposed(f keeper.Folder, r keeper.Report) keeper.Report {
 	ctx, cancel := context.WithTimeout(c.Context(), exposedWithin)
 	defer cancel()
 	found := make(chan []keeper.Exposure, 1)
-	go func(inner []string) { // ends with the mount's answer, or with the process
+	go func(inner, files []string) { // ends with the mount's answer, or with the process
 		defer close(found)
 		if p, err := privacyOf(ctx, f); err == nil && f.CheckDaemon(ctx) == nil {
-			found <- p.exposed(inner)
+			found <- append(p.exposed(inner), f.ExposedFiles(files)...)
 		}
-	}(r.ClosedHere)
+	}(r.ClosedHere, r.PrivateFiles)
 	known := false
 	select {
 	case r.Exposed, known = <-found:
@@ -100,13 +105,21 @@ func (c call) withExposed(f keeper.Folder, r keeper.Report) keeper.Report {
 }
 
 func printExposed(w io.Writer, f keeper.Folder, list []keeper.Exposure) {
+	more := len(list) - namesShown
 	list = list[:min(len(list), namesShown)]
 	for i, e := range list {
-		fmt.Fprintf(w, "  warning: only you can enter %s, but %s can enter %s\n",
-			shown(filepath.Join(f.Local, e.Path)), e.Readers, shown(filepath.Join(f.Drive, e.Path)))
+		verb := "enter"
+		if e.File {
+			verb = "read"
+		}
+		fmt.Fprintf(w, "  warning: only you can %s %s, but %s can %s %s\n",
+			verb, shown(filepath.Join(f.Local, e.Path)), e.Readers, verb, shown(filepath.Join(f.Drive, e.Path)))
 		if i+1 == len(list) || list[i+1].Cure != e.Cure {
 			fmt.Fprintf(w, "    next: %s\n", e.Cure)
 		}
+	}
+	if more > 0 {
+		fmt.Fprintf(w, "  warning: --json lists %d more\n", more)
 	}
 }
 
@@ -134,10 +147,10 @@ func (a *addition) planAccess(f keeper.Folder, missing string, mode fs.FileMode,
 	plan, here, there := &access{privacy: p}, p.here("."), p.there(".")
 	switch gid := groupIn(filepath.Dir(missing), missing == f.Drive && p.isShared(".")); {
 	case missing == f.Local:
-		plan.mode = there.narrow(mode, gid)
-		here = here.behind(plan.mode, gid, false)
+		plan.mode = there.Narrow(mode, gid)
+		here = here.Behind(plan.mode, gid, false)
 	case missing == f.Drive:
-		if plan.mode = here.narrow(mode, gid); a.private {
+		if plan.mode = here.Narrow(mode, gid); a.private {
 			plan.mode &= 0o700
 		} else if f.Open {
 			plan.mode = mode
@@ -145,10 +158,10 @@ func (a *addition) planAccess(f keeper.Folder, missing string, mode fs.FileMode,
 		if p.isShared(".") {
 			plan.mode |= 0o070
 		}
-		there = there.behind(plan.mode, gid, false)
+		there = there.Behind(plan.mode, gid, false)
 	}
-	if a.private && !there.nobody {
-		plan.Close, there.nobody = []string{"."}, true
+	if a.private && !there.Nobody {
+		plan.Close, there.Nobody = []string{"."}, true
 	} else {
 		plan.Exposed = p.exposed(inner)
 	}

@@ -219,7 +219,7 @@ func (t *tree) SetAttrs(name string, perm uint16, mtime int64) error {
 		if info.IsDir() { // only others lose rights; the setgid and sticky bits stay
 			return f.Chmod(info.Mode()&^fs.ModePerm | info.Mode()&fs.FileMode(perm|0o700))
 		}
-		return f.Chmod(fs.FileMode(perm) & (info.Mode() | 0o111))
+		return f.Chmod(fs.FileMode(perm) & (info.Mode() | 0o311))
 	})
 	if err != nil {
 		return err

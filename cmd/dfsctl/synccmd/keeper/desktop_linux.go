@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,14 +31,16 @@ func sessionBus() string {
 	return address
 }
 
-// announce shows each pause and each new conflict on the desktop, until ctx ends. The service may start before the
-// desktop, so a notice is tried again for as long as it is true.
+// announce shows each pause, new conflict and exposed file on the desktop, until ctx ends. The service may start before
+// the desktop, so a notice is tried again for as long as it is true.
 func (k *keeper) announce(ctx context.Context, bus string, told Report) {
-	told.Cause = "" // a pause is shown again after each login
+	told.Cause = "" // a pause is shown again after each login, like exposed files
 	for delay := firstRetry; bus != "" && clock.Await(ctx, k.reported); {
 		now := *k.saved.Load()
 		if now.State == synced.Offline {
-			now.Cause = told.Cause
+			now.Cause, now.Exposed = told.Cause, told.Exposed
+		} else {
+			now.Exposed = now.ExposedFiles(now.PrivateFiles)
 		}
 		if title, text := notice(told, now); title == "" || notify(ctx, bus, title, text) == nil {
 			told, delay = now, firstRetry
@@ -65,10 +68,24 @@ func notice(told, now Report) (title, text string) {
 		text = fmt.Sprintf("Compare %s with the file beside it. dfsctl sync list shows all conflicts.",
 			cli.Printable(fresh[0]))
 	}
+	if exposed := newlyExposed(told, now); len(exposed) > 0 {
+		first := exposed[0]
+		title = fmt.Sprintf("Others can read %s of %s", cli.Count(len(exposed), "private file"), folder)
+		text = strings.TrimSpace(fmt.Sprintf("On the drive, %s can read %s. dfsctl sync list says what to do.\n%s",
+			first.Readers, cli.Printable(first.Path), text))
+	}
 	if now.State == synced.Paused && now.Cause != told.Cause {
 		title, text = folder+" is paused", strings.TrimSpace(now.Reason+"\n"+now.Cure+"\n"+text)
 	}
 	return title, text
+}
+
+func newlyExposed(told, now Report) []Exposure {
+	known := map[string]bool{}
+	for _, e := range told.Exposed {
+		known[e.Path] = true
+	}
+	return slices.DeleteFunc(slices.Clone(now.Exposed), func(e Exposure) bool { return known[e.Path] })
 }
 
 func notify(ctx context.Context, bus, title, text string) error {

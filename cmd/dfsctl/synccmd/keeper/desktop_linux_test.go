@@ -47,4 +47,9 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 	hears("/docs is paused: 30 files")
 	r.Reason, r.Conflicts = "31 files", []string{"old", "<b>"}
 	hears("/docs has 1 new conflict: Compare &lt;b&gt;")
+
+	r.Drive, r.PrivateFiles = "/etc", []string{"missing", "passwd"} // all users can reach and read it
+	hears("Others can read 1 private file of /docs: On the drive, all users can read passwd.")
+	r.Conflicts = []string{"another"}
+	hears("/docs has 1 new conflict")
 }

@@ -80,6 +80,8 @@ func (k *keeper) changed(path string) {
 func (k *keeper) rightsChanged(dir string) {
 	if dir != "." || k.saved.Load().State != synced.Equal {
 		k.changed(dir)
+	} else {
+		clock.Wake(k.reported) // others may reach private files now
 	}
 }
 
@@ -190,6 +192,9 @@ func (k *keeper) report() Report {
 	}
 	for i := range r.Conflicts {
 		r.Conflicts[i] = forJSON(r.Conflicts[i])
+	}
+	for i := range r.PrivateFiles {
+		r.PrivateFiles[i] = forJSON(r.PrivateFiles[i])
 	}
 	if !k.loaded.Load() {
 		r.Conflicts = k.saved.Load().Conflicts

@@ -23,9 +23,10 @@ type Report struct {
 	Exposed []Exposure `json:"exposed,omitempty"` // the commands of dfsctl sync fill it in
 }
 
-// Exposure is a directory that only the user can enter on this machine, but others too on the drive.
+// Exposure is a directory or file that is private on this machine, but open to others on the drive.
 type Exposure struct {
 	Path    string `json:"path"`    // within the folder
 	Readers string `json:"readers"` // for people
 	Cure    string `json:"cure"`
+	File    bool   `json:"file,omitempty"`
 }

@@ -1,4 +1,4 @@
-package synccmd
+package keeper
 
 import (
 	"io/fs"
@@ -14,20 +14,19 @@ import (
 	"dfs/cluster/people/nss"
 )
 
-// readers are the users besides this one and root who can enter a folder. The zero value means all users.
-type readers struct {
-	nobody bool
+// Readers are the users besides this one and root who can enter a folder. The zero value means all users.
+type Readers struct {
+	Nobody bool
 	groups []uint32 // they must be in each of these
 	acl    bool     // an ACL decides
 }
 
-// readersOf judges a folder by itself and its parents up to top. A directory that cannot be examined keeps nobody out.
-func readersOf(dir, top string) (r readers) {
+// ReadersOf judges a folder by itself and its parents up to top. A directory that cannot be examined keeps nobody out.
+func ReadersOf(dir, top string) (r Readers) {
 	for ; ; dir = filepath.Dir(dir) {
 		var st unix.Stat_t
 		if unix.Stat(dir, &st) == nil {
-			size, _ := unix.Getxattr(dir, "system.posix_acl_access", nil)
-			r = r.behind(fs.FileMode(st.Mode), st.Gid, size > 0)
+			r = r.Behind(fs.FileMode(st.Mode), st.Gid, hasACL(dir))
 		}
 		if dir == top || dir == "/" {
 			return r
@@ -35,12 +34,17 @@ func readersOf(dir, top string) (r readers) {
 	}
 }
 
-// behind returns those who also get through a further directory.
-func (r readers) behind(mode fs.FileMode, gid uint32, acl bool) readers {
+func hasACL(path string) bool {
+	size, _ := unix.Getxattr(path, "system.posix_acl_access", nil)
+	return size > 0
+}
+
+// Behind returns those who also get through a further directory.
+func (r Readers) Behind(mode fs.FileMode, gid uint32, acl bool) Readers {
 	switch {
 	case mode&0o001 != 0:
 	case mode&0o010 == 0, !acl && isOwnGroup(gid):
-		r.nobody = true
+		r.Nobody = true
 	case acl:
 		r.acl = true
 	case !slices.Contains(r.groups, gid):
@@ -49,10 +53,10 @@ func (r readers) behind(mode fs.FileMode, gid uint32, acl bool) readers {
 	return r
 }
 
-// narrow returns a mode with which a new folder of a group lets in nobody else.
-func (r readers) narrow(mode fs.FileMode, gid uint32) fs.FileMode {
+// Narrow returns a mode with which a new folder of a group lets in nobody else.
+func (r Readers) Narrow(mode fs.FileMode, gid uint32) fs.FileMode {
 	switch {
-	case r.nobody, r.acl, slices.ContainsFunc(r.groups, func(g uint32) bool { return g != gid }):
+	case r.Nobody, r.acl, slices.ContainsFunc(r.groups, func(g uint32) bool { return g != gid }):
 		return mode & 0o700
 	case len(r.groups) > 0:
 		return mode & 0o770
@@ -60,7 +64,7 @@ func (r readers) narrow(mode fs.FileMode, gid uint32) fs.FileMode {
 	return mode
 }
 
-func (r readers) String() string {
+func (r Readers) String() string {
 	var names []string
 	for _, gid := range r.groups {
 		name := strconv.Itoa(int(gid))
@@ -70,7 +74,7 @@ func (r readers) String() string {
 		names = append(names, name)
 	}
 	switch {
-	case r.nobody:
+	case r.Nobody:
 		return "only you"
 	case len(names) > 0:
 		return "the members of the group " + strings.Join(names, " who are also in ")
