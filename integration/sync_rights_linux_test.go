@@ -62,10 +62,12 @@ func TestSyncWarnsOfPrivateFilesThatOthersCanRead(t *testing.T) {
 
 func TestSyncMakesAFileWritableAgain(t *testing.T) {
 	_, ann, _ := twoTravellers(t)
-	const modes = "; dfsctl sync run --once; stat -c %a $D/ann/here docs/there"
+	const modes = "dfsctl sync run --once && stat -c %a $D/ann/here docs/there | xargs | grep "
 	ann.types("mkdir docs; touch docs/here docs/there; dfsctl sync add docs $D/ann", 0)
-	ann.types("chmod a-w docs/here $D/ann/there"+modes, 0, "444\n444")
-	ann.types("chmod a+w docs/here $D/ann/there"+modes, 0, "644\n644")
+	ann.types("chmod a-w docs/here $D/ann/there", 0)
+	ann.awaits(modes + "'444 444'")
+	ann.types("chmod a+w docs/here $D/ann/there", 0)
+	ann.awaits(modes + "'644 644'")
 }
 
 func TestWritersTellTheVersionOfTheBytes(t *testing.T) {
