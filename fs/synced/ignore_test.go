@@ -106,3 +106,9 @@ func TestAbsolutePathIsAlsoTakenLiterally(t *testing.T) {
 		t.Error(ps, err)
 	}
 }
+
+func TestPatternAlsoMatchesItsOwnText(t *testing.T) {
+	w := newWorld(t, 1, "Film [2020]", "d/[x]/*.o")
+	w.begin("Film [2020]/f", "1", "d/[x]/a.o", "2", "d/[x]/a.c", "3")
+	w.drive.has("d/[x]/a.c", "3")
+}

@@ -97,7 +97,7 @@ func (u rule) match(p string) bool {
 
 func matches(pattern, name string) bool {
 	is, _ := path.Match(pattern, name)
-	return is
+	return is || pattern == name // such as "Film [2020]"
 }
 
 // match looks only at the path itself, not at its parents.
