@@ -24,7 +24,7 @@ func TestPeerRemove(t *testing.T) {
 		{[]string{"host-c"}, 4, ""},
 		{[]string{"host-c", "--yes", "--dry-run"}, 0, "host-c is alive and was not removed\n"},
 		{[]string{"host-c", "--yes"}, 0, "removed host-c\n"},
-		{[]string{"host-b"}, 0, "removed host-b\n3.0 MiB that it held have other replicas"},
+		{[]string{"host-b"}, 0, "removed host-b\n3.1 MB that it held have other replicas"},
 		{[]string{"host-b"}, 3, ""},
 	} {
 		code, out, errs := b.ctl(t, append(append([]string{"peer", "remove"}, c.args...), "--data", b.data)...)
