@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 
+	"dfs/cluster/datadir"
 	"dfs/cluster/roster"
 	"dfs/fs/coherence"
 	"dfs/fs/mount/fuse"
@@ -21,10 +22,14 @@ func appear(ctx context.Context, c Config, members *roster.Roster, log *slog.Log
 	s, err := fuse.Mount(ctx, c.Mount, nil, fuse.Options{
 		Source: c.Data, AllowOther: c.AllowOther, NoExpiry: c.OldKernel, Guard: c.Guard, Echo: c.Echo,
 		Patience: patience, Log: log, IDs: c.IDs, Holder: c.Holder, Identity: c.Identity,
-		Squash: func() bool { return members.Role() != cluster.Admin },
+		MayHide: datadir.HasMounted(c.Data, c.Mount),
+		Squash:  func() bool { return members.Role() != cluster.Admin },
 	})
 	if err != nil {
 		return nil, err
+	}
+	if err := datadir.NoteMount(c.Data, c.Mount); err != nil {
+		log.Warn("cannot record the mount point; files there would prevent the next start", "err", err)
 	}
 	return s, nil
 }

@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"dfs/cluster/datadir"
 	"dfs/fs/mount"
 	"dfs/fs/mount/fuse"
 )
@@ -24,7 +25,7 @@ func CanMount(c Config) error {
 	if at != nil && at.Type == "fuse."+fuse.Subtype && at.Source == c.Data {
 		return nil
 	}
-	return mount.Check(c.Mount)
+	return mount.CheckOver(c.Mount, datadir.HasMounted(c.Data, c.Mount))
 }
 
 // coverer is a mount that may hide local files.

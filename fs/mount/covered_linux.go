@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"sync"
 
 	"golang.org/x/sys/unix"
 )
 
-// Covered is the local directory below a mount, which programs may reach for a moment. It stays open, because they
+// Covered is the local directory below a mount, which programs reach between two mounts. It stays open, because they
 // may go on writing there. A nil Covered is empty. It is safe for concurrent use.
 type Covered struct {
 	mu    sync.Mutex
@@ -23,6 +24,26 @@ func CoveredFrom(descriptor int, point string) *Covered {
 		return nil
 	}
 	return &Covered{dir: os.NewFile(uintptr(descriptor), point), point: point}
+}
+
+// reachCovered opens the directory below the mounts at point, through a copy of its parent's mount, which lacks them.
+// That needs root. It returns nil if it fails, or if the directory is empty.
+func reachCovered(point string) *Covered {
+	parent, err := unix.OpenTree(unix.AT_FDCWD, filepath.Dir(point), unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
+	if err != nil {
+		return nil
+	}
+	defer unix.Close(parent)
+	fd, err := unix.Openat(parent, filepath.Base(point), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil
+	}
+	c := CoveredFrom(fd, point)
+	if _, err := c.dir.Readdirnames(1); err != nil {
+		c.Close()
+		return nil
+	}
+	return c
 }
 
 // Descriptor returns the directory's file descriptor, or 0 if c is nil.
@@ -59,7 +80,7 @@ func (c *Covered) Problem() string {
 	if len(names) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("during a restart, programs wrote to the local disk below the mount, not to the drive: %s; "+
+	return fmt.Sprintf("the drive hides files that programs wrote to the local disk while it was not mounted: %s; "+
 		"to get the files: dfsd stop, mv %s %s, start again, and copy them from there into the drive",
 		quoteNames(names), word(c.point), word(freeName(c.point)))
 }

@@ -6,6 +6,7 @@
 package mount
 
 import (
+	"errors"
 	"path/filepath"
 
 	"dfs/cluster/mountinfo"
@@ -21,6 +22,15 @@ func Check(point string) error {
 		return err
 	}
 	return fault.Advise(err, advice)
+}
+
+// CheckOver is Check, but accepts files at point if mayHide is set.
+func CheckOver(point string, mayHide bool) error {
+	err := Check(point)
+	if mayHide && errors.Is(err, fault.NotEmpty) {
+		return nil
+	}
+	return err
 }
 
 // At returns the topmost mount at exactly this path, nil if there is none. On systems without a mount table it always

@@ -76,6 +76,9 @@ func Replace(point string, covered *Covered, o Options) (fd int, below *Covered,
 	if fd, err = replaceRoot(point, o); err != nil {
 		return fd, nil, err
 	}
+	if covered == nil {
+		return fd, reachCovered(point), nil
+	}
 	return fd, covered.clone(), nil
 }
 

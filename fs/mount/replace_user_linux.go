@@ -37,7 +37,7 @@ func replaceHelper(point string, covered *Covered, o Options) (fd int, below *Co
 }
 
 // Cover is Attach. For users other than root it also returns the directory below the mount, which Replace needs. For
-// root it does so if there are directories in it, in which programs may go on working.
+// root it does so unless it is empty: it has hidden files, or directories in which programs may go on working.
 func Cover(point string, o Options) (fd int, below *Covered, err error) {
 	if entries, _ := os.ReadDir(point); os.Geteuid() != 0 || len(entries) > 0 {
 		below = openCovered(point)

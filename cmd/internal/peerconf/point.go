@@ -38,8 +38,8 @@ func FreeMount(taken ...string) string {
 // member says that a peer already lives in data. Both paths are absolute, and point is as Resolve returns it.
 //
 // If the peer has used point before, programs may have written files there while the drive was not mounted. CheckMount
-// accepts such a directory, because the daemon later refuses it with better advice: to move the files away. That advice
-// would be wrong for any other directory.
+// accepts such a directory, because the daemon covers the files, or advises to move them away. Both would be wrong for
+// any other directory.
 func CheckMount(data, point string, member bool) error {
 	if _, letter := driveLetter(point); point == "" || letter {
 		return nil

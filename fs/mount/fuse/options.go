@@ -13,6 +13,7 @@ import (
 type Options struct {
 	Source     string   // the source in the table of mounts: the data directory; default "dfs"
 	AllowOther bool     // other users may use the mount, too; default for root
+	MayHide    bool     // files at the mount point do not prevent the mount
 	Readahead  int      // bytes that the kernel reads ahead, if this process is root; default readaheadBytes
 	Background int      // maximum asynchronous requests at once; default 64
 	NoExpiry   bool     // behave as on a kernel before 6.16

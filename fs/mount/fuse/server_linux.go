@@ -60,7 +60,7 @@ var (
 	_ coherence.Storer = (*Server)(nil)
 )
 
-// Mount mounts fs at point. The point must pass mount.Check, or have the mount of an earlier daemon, which is taken
+// Mount mounts fs at point. The point must pass mount.CheckOver, or have the mount of an earlier daemon, which is taken
 // over or replaced. Requests wait until Run is called. If fs is nil, call Use before Run.
 func Mount(ctx context.Context, point string, fs *vfs.FS, o Options) (_ *Server, err error) {
 	o.setDefaults()
@@ -91,7 +91,7 @@ func mountAnew(point string, last predecessor, fs *vfs.FS, o Options) (*Server, 
 		return nil, err
 	}
 	if !dead {
-		if err := mount.Check(point); err != nil {
+		if err := mount.CheckOver(point, o.MayHide); err != nil {
 			return nil, err
 		}
 	}

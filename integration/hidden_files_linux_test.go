@@ -1,0 +1,48 @@
+package integration
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// A job writes below the mount point while the peer is stopped.
+func TestStrayFilesAreHiddenOnlyAtTheUsualMountPoint(t *testing.T) {
+	harness.Together(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	p.Terminate()
+	must(t, os.WriteFile(p.Path("stray"), []byte("local"), 0o644))
+	p.Restart()
+	until(t, "an event names the file", func() bool {
+		out, _ := p.Ctl("events")
+		return strings.Contains(out, "files hidden") && strings.Contains(out, `"stray"`)
+	})
+	checkStatus := func() {
+		t.Helper()
+		if out, _ := p.Ctl("status"); !strings.Contains(out, `"stray"`) {
+			t.Errorf("status does not name the file: %s", out)
+		}
+	}
+	checkStatus()
+	p.Kill()
+	p.Restart()
+	checkStatus()
+	p.Terminate()
+
+	// A changed setting looks like the usual one.
+	letters := t.TempDir()
+	harness.Shell(t, p.Data, `touch "$1/letter"; sed -i "s|$0|$1|" flags.json`, p.Mount, letters)
+	if out, code := p.Dfsd("up"); code != 7 || !strings.Contains(out, `"letter"`) {
+		t.Errorf("at a new mount point: %d %s", code, out)
+	}
+	harness.Shell(t, p.Data, `sed -i "s|$1|$0|" flags.json`, p.Mount, letters)
+
+	harness.Shell(t, filepath.Dir(p.Mount), `mv "$0" saved && grep local saved/stray`, p.Mount)
+	p.Restart()
+	if reason := p.Status().Cluster.Reason; strings.Contains(reason, "stray") {
+		t.Error(reason)
+	}
+}
