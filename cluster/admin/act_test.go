@@ -14,7 +14,7 @@ var asks = []string{"status", "where", "stat", "layout", "conversion", "planlayo
 	"fsck", "locks", "sessions", "users", "events", "nearby", "peer", "audit", "unmount", "stop", "record",
 	"find", "snapshots", "findinsnapshot", "diffsnapshots", "treesettings", "writers",
 	"activity", "pin", "disks", "trash-list", "du", "watch", "quotas", "shared-list", "logins", "people",
-	"versions", "version-read",
+	"versions", "version-read", "unsent",
 	"capacity"}
 
 // Every verb of the control socket is either an administrative act or known to be none.

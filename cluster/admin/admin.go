@@ -140,6 +140,7 @@ type SelfStatus struct {
 
 	ByRoot    bool `json:"by_root,omitempty"`   // root runs this peer, so other users need sudo to administer it
 	Unmounted bool `json:"unmounted,omitempty"` // another program unmounted the drive; this peer only serves the others
+	Removed   bool `json:"removed,omitempty"`   // a recovered drive has removed this peer, which must join anew
 	Resting   bool `json:"resting,omitempty"`   // the mount is unused, and has given up its caches and its lease
 
 	ReadBytes    uint64 `json:"read_bytes"` // by programs on this peer, since the daemon started

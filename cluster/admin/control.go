@@ -85,7 +85,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 			return withSchema(n.SetLayout(ctx, string(q.Path), q.Text))
 		},
 		"du":    c.sizes,
-		"watch": c.watch, "activity": c.activity, "logins": c.logins, "writers": c.writers,
+		"watch": c.watch, "activity": c.activity, "logins": c.logins, "writers": c.writers, "unsent": c.unsent,
 		"convert": func(ctx context.Context, q question) (any, error) {
 			return withSchema(optional(n, func(s Striper) (Conversion, error) {
 				return s.ConvertLayout(ctx,

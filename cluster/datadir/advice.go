@@ -49,14 +49,17 @@ func (d *Dir) Unreadable(part string, err error) error {
 
 // StartOver is the advice to a peer that is no longer a member.
 func (d *Dir) StartOver() string {
+	if HasOldDrives(d.Path) {
+		return d.StartOverKeeping()
+	}
 	return fmt.Sprintf("rm -r %s, then dfsd join TOKEN --data %s", d.Path, d.Path)
 }
 
-// StartOverKeeping is StartOver for a peer that only suspects its removal. The others may have been restored from
-// backups that are older than this peer, which then has the newest files.
+// StartOverKeeping is StartOver for a peer that may have the newest files: it was removed before it had sent them, or
+// the others were restored from older backups.
 func (d *Dir) StartOverKeeping() string {
-	return fmt.Sprintf("mv %[1]s %[1]s.old, then dfsd join TOKEN --data %[1]s; if the drive lacks files: "+
-		"dfsd salvage %[1]s.old --to DIR", d.Path)
+	return fmt.Sprintf("%s, which keeps its files for dfsd salvage; then dfsd join TOKEN --data %s",
+		AdviceAside(d.Path), d.Path)
 }
 
 // Cause returns the text of the innermost error.

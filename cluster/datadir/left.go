@@ -26,9 +26,19 @@ func (d *Dir) HasLeft() error {
 	if err != nil {
 		return fault.Because("data directory", fault.Permission, err)
 	}
+	if d.hasJournal() {
+		return fault.Advise(fault.New("start", fault.Refused, "the peer in %s has left cluster %s, and may have "+
+			"unsent files", d.Path, strings.TrimSpace(string(name))), "%s", d.StartOverKeeping())
+	}
 	return fault.Advise(fault.New("start", fault.Refused,
 		"the peer in %s has left cluster %s; its data is with the others",
 		d.Path, strings.TrimSpace(string(name))), "%s", d.StartOver())
+}
+
+// hasJournal reports whether a mount has left anything in the journal, whose records go once they are sent.
+func (d *Dir) hasJournal() bool {
+	entries, _ := os.ReadDir(d.At("journal")) // a peer without a mount has none
+	return len(entries) > 0
 }
 
 // leavingFile holds a Departure. Unlike leftFile, it does not prevent a start.

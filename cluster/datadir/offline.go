@@ -15,9 +15,9 @@ func Left(data string) error { return offline(data).HasLeft() }
 // Farewell tells people that the peer in data has left its cluster, and what to do next. It returns "" for a member.
 func Farewell(data string) string {
 	d, left := offline(data), "the peer in "+data+" has left its cluster"
-	switch {
-	case errors.Is(d.HasLeft(), fault.Refused):
-		return left + "\nto join a cluster again: " + d.StartOver()
+	switch err := d.HasLeft(); {
+	case errors.Is(err, fault.Refused):
+		return left + "\nto join a cluster again: " + fault.NextStep(err)
 	case d.Departure() == Dismissed:
 		return left + ": it asked to, and the others now refuse it\n" +
 			"if dfsctl status on a member still lists it, correct the clocks and start it again\n" +

@@ -49,6 +49,8 @@ type Parts struct {
 	Flush  func(context.Context) error // sends all changes of the mount, or says why some must stay
 	Early  func() error                // why the mount accepts no changes yet, or nil
 	Redone func() bool                 // the mount has no journal of the last daemon left to replay
+
+	Removed func() error // why the mount accepts no changes since a recovered drive has removed this peer, or nil
 }
 
 // Membership is this peer's membership, and the ends of memberships.

@@ -61,7 +61,7 @@ func (mb *Membership) RemovedError() error {
 	mb.markLeft()
 	return fault.Advise(fault.New("membership", fault.Refused,
 		"this peer was removed from %s: its data is copied from the other peers", mb.ID.Name),
-		"%s", mb.Data.StartOver())
+		"%s", mb.Data.StartOverKeeping())
 }
 
 // Refusers returns the names of members that refuse this peer because they do not know it as a member. They may be

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -217,7 +218,7 @@ func (mb *Membership) LeavingErr() error {
 	if mb.leaving.Load() || mb.Declared.Load() {
 		return errLeaving
 	}
-	if err := mb.Early(); err != nil {
+	if err := cmp.Or(mb.Early(), mb.Removed()); err != nil {
 		return err
 	}
 	if until := mb.held.Load(); mb.Roster.Role() == cluster.Reader || until != 0 && int64(clock.Boot()) < until {

@@ -47,6 +47,7 @@ type Parts struct {
 type Epochs struct {
 	Parts
 	Histories *Histories
+	removal   removal
 
 	recovered atomic.Pointer[recoveredNote] // nil unless the epoch has begun on this peer
 	givingUp  clock.Mutex                   // orders its changes
@@ -73,6 +74,7 @@ func OpenEpochs(p Parts) (_ *Epochs, err error) {
 		return nil, err
 	}
 	e.readRecovered()
+	e.removal.load(e.Data.Path)
 	return e, nil
 }
 
@@ -261,10 +263,10 @@ func (e *Epochs) apart() []peer.OtherEpochPeer {
 }
 
 // OtherEpochProblems describes the problem of each member of another epoch or history, and the next step. A peer that
-// is held back already has a message.
+// is held back or read-only already has a message.
 func (e *Epochs) OtherEpochProblems() map[cluster.PeerID]string {
 	own, words := e.ID.Epoch, map[cluster.PeerID]string{}
-	if e.HeldBack() != "" {
+	if e.HeldBack() != "" || e.RemovedErr() != nil {
 		return nil
 	}
 	for _, id := range e.Histories.different() {

@@ -170,6 +170,7 @@ func (e *Epochs) Hold(ctx context.Context) {
 		}
 		held := len(e.held) > 0 || e.Histories.Stopped()
 		e.mu.Unlock()
+		e.watchRemoval()
 		if !held || ctx.Err() != nil {
 			return
 		}
@@ -245,11 +246,4 @@ func (e *Epochs) RecoveredWithout() string {
 	}
 	return fmt.Sprintf("the cluster was recovered without this peer, and goes on with %s: %s",
 		e.nameOf(held[0].Peer), next)
-}
-
-// hasRemoved reports whether a has removed this peer, which then cannot rejoin.
-func hasRemoved(a peer.OtherEpochPeer) bool { return a.Answered && !a.Member }
-
-func (e *Epochs) adviceRemoved() string {
-	return "dfsd stop, then " + e.Data.AdviceSalvage() + "; once you have checked those files: " + e.Data.StartOver()
 }

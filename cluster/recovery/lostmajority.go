@@ -54,6 +54,7 @@ func (a *outage) long(now time.Time, after time.Duration) bool {
 
 // Watch checks whether a majority can come back by itself, and looks for members of other epochs.
 func (e *Epochs) Watch() {
+	e.watchRemoval()
 	e.tell()
 	if len(e.later()) > 0 {
 		clock.Wake(e.outdated)
@@ -81,6 +82,9 @@ const (
 
 // Advice returns the command that makes this peer serve again, if a person must run one; otherwise "".
 func (e *Epochs) Advice() string {
+	if e.RemovedErr() != nil {
+		return e.adviceRemoved()
+	}
 	_, next := e.Histories.problem()
 	by := e.leftBehindBy()
 	e.mu.Lock()

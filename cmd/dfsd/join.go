@@ -74,7 +74,7 @@ func isMember(data, token, next string) error {
 	if left := datadir.Left(data); left != nil {
 		return cli.Coded(left, cli.Conflict)
 	}
-	return cli.Hint(ofCluster(data, token), "%s", next)
+	return orPutAside(cli.Hint(ofCluster(data, token), "%s", next), data)
 }
 
 // ofCluster says of which cluster the peer in data is a member.

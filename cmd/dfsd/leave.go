@@ -31,20 +31,34 @@ machine. The command shows the progress, and returns when the peer has stopped.
 The peer stays a member, and the drive becomes writable again, if leaving would lose data or if nothing could be copied
 for a minute. The data directory is not deleted. Delete it before you let this machine join a cluster again.
 
-If other peers reach each other only through this one, leave refuses. With --yes it cuts them off from each other.`,
+If other peers reach each other only through this one, leave refuses. With --yes it cuts them off from each other.
+
+--put-aside is for a drive that is over: its other machines are lost, or have removed this one. It needs none of them,
+and deletes nothing. It stops the peer, moves its data and settings to old-drives/ in the data directory, and names
+the files that were never sent. "dfsd salvage" copies them out. The machine can then join another drive.`,
 		Args: cobra.NoArgs,
 	}
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
-	yes := c.Flags().Bool("yes", false, "leave although other peers are connected through this one")
+	yes := c.Flags().Bool("yes", false,
+		"leave although other peers are connected through this one; confirm --put-aside")
+	aside := c.Flags().Bool("put-aside", false, "leave a drive that is over, and keep this machine's data")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		data, err := peerconf.ExistingData(c.Flags(), os.LookupEnv)
 		if err != nil {
 			return err
 		}
+		if *aside {
+			return putAside(c, data, *yes)
+		}
 		client := admin.NewClient(data)
 		st, err := client.Status(c.Context())
 		if err != nil {
-			return unlessLeft(c, data, cmp.Or(refuseUnsent(data), cli.Hint(err, "%s", startOrFind(data))))
+			unsent := orPutAside(refuseUnsent(data), data)
+			return unlessLeft(c, data, cmp.Or(unsent, cli.Hint(err, "%s", startOrFind(data))))
+		}
+		if st.Self.Removed {
+			return cli.Hint(fault.New("leave", fault.Refused, "the drive has removed this machine already"),
+				"%s", datadir.AdviceAside(data))
 		}
 		if !*yes {
 			if err := mayLeave(c.Context(), client, st); err != nil {
@@ -54,6 +68,9 @@ If other peers reach each other only through this one, leave refuses. With --yes
 		err = cli.WithProgress(c.Context(), c.ErrOrStderr(),
 			func(ctx context.Context) string { return cli.LeavingLine(ctx, client, st.Self.ID) },
 			func() error { return client.Leave(c.Context()) })
+		if !st.Self.Ready {
+			err = orPutAside(err, data)
+		}
 		if err != nil {
 			return unlessLeft(c, data, err)
 		}
@@ -69,6 +86,12 @@ If other peers reach each other only through this one, leave refuses. With --yes
 		return nil
 	}
 	return c
+}
+
+// orPutAside adds the way out of a drive that is over to the next step of err, which may be nil.
+func orPutAside(err error, data string) error {
+	return cli.Hint(err, "%s; if this machine's drive is over for good: %s",
+		cmp.Or(fault.NextStep(err), "dfsctl status"), datadir.AdviceAside(data))
 }
 
 // unlessLeft returns err, unless an earlier request has made the peer leave. Then it says so, and stops the peer.

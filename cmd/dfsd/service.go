@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
 	"dfs/cluster/suspend"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/supervisor"
@@ -100,7 +102,7 @@ peers of this machine have saved their files and handed their vote over. The pac
 // prepare stores in data the flags with which the service starts, and the token to join with. main is the process of a
 // service that already runs. undo restores what was stored before, and reports whether the peer can start with that.
 func prepare(c *cobra.Command, data, token, main string) (undo func() bool, err error) {
-	if err := peerconf.CheckData(data); err != nil {
+	if err := cmp.Or(peerconf.CheckData(data), datadir.HalfAside(data)); err != nil {
 		return nil, err
 	}
 	cfg, keep, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)

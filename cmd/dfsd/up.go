@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,7 +80,7 @@ func up(c *cobra.Command, token string) (err error) {
 	}
 	started := hook.WatchStart(c, data)
 	defer func() { started(err) }()
-	if err := peerconf.CheckData(data); err != nil {
+	if err := cmp.Or(peerconf.CheckData(data), datadir.HalfAside(data)); err != nil {
 		return err
 	}
 	cfg, keep, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
@@ -179,7 +180,7 @@ func refuseSecondJoin(data string, cfg peerconf.Config, token string) error {
 		start += mountFlag(cfg)
 	}
 	start += " to start it, or join with another --data"
-	if datadir.Alone(data) {
+	if datadir.Alone(data) && !datadir.HasOldDrives(data) {
 		start += fmt.Sprintf("; to give up that cluster and all its files: dfsd stop --data %s, rm -r %s, join again",
 			data, data)
 	}

@@ -55,6 +55,20 @@ func (d *Mount) stuckFiles() string {
 	return NameFiles(paths, len(paths))
 }
 
+// AtRisk returns the paths of the files with writes that neither the drive nor the journal has.
+func (d *Mount) AtRisk() (paths []string) {
+	if d.FS == nil {
+		return nil
+	}
+	_, inos := d.FS.Unsent()
+	for _, ino := range inos {
+		if !d.temporary(ino) {
+			paths = append(paths, d.pathOr(ino, d.Delegations.Label(ino).Name))
+		}
+	}
+	return paths
+}
+
 // NameFiles lists the first few paths for people, and counts the rest of all files.
 func NameFiles(paths []string, all int) string {
 	const most = 10

@@ -87,11 +87,7 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 		o.Progress = func(Progress) {}
 	}
 	r := &run{o: o, report: Report{Schema: 1, Missing: []Loss{}, Doubts: []string{}, Notes: []string{}}}
-	defer func() {
-		for _, p := range r.peers {
-			p.release()
-		}
-	}()
+	defer r.release()
 	if err := r.findSources(); err != nil {
 		return Report{}, err
 	}
@@ -106,6 +102,13 @@ func Run(ctx context.Context, o Options) (_ Report, err error) {
 		return r.report, r.explain(ctx, err)
 	}
 	return r.report, nil
+}
+
+// release lets the peers start again.
+func (r *run) release() {
+	for _, p := range r.peers {
+		p.release()
+	}
 }
 
 // copyAll does everything that needs the scratch directory. It returns the attributes for the target itself.

@@ -158,9 +158,13 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	s.Self.Ready, s.Self.Reason = o.Ready()
 	s.Self.Unmounted, s.Self.Resting = o.Mounted.Unmounted.Load(), o.Mounted.Driver.Resting()
 	if !s.Self.Ready {
-		s.Self.Reason = cmp.Or(o.Epochs.RecoveredWithout(), s.Self.Reason)
+		s.Self.Reason = cmp.Or(o.Epochs.Removal(), o.Epochs.RecoveredWithout(), s.Self.Reason)
 		s.Self.Next, s.Self.Advice = o.Epochs.Advice(), o.Members.AddressAdvice()
 		s.Self.Meanwhile = o.meanwhile(v)
+		s.Self.Removed = o.Epochs.CannotRejoin()
+	}
+	if s.Self.Removed { // the return of other machines would not help
+		s.Self.Advice, s.Self.Meanwhile = "", ""
 	}
 	s.Cluster.Health, s.Cluster.Reason = health(v, s, o.Epochs.OtherEpochProblems())
 	uncopied := o.Upkeep.Checkpoints.CopyProblem()
@@ -309,6 +313,9 @@ func (o *Observer) PeerInfo(ctx context.Context, who string) (i admin.PeerInfo, 
 
 // Ready reports whether this peer serves reads and writes now, and otherwise the reason.
 func (o *Observer) Ready() (bool, string) {
+	if why := o.Epochs.Removal(); why != "" {
+		return false, why
+	}
 	v, g := o.Roster.View(), o.Store.Group.Status()
 	if !o.Started.Load() {
 		if why := o.Epochs.HeldBack(); why != "" {

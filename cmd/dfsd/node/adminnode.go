@@ -59,6 +59,7 @@ var (
 	_ admin.LossAccepter    = (*Node)(nil)
 	_ admin.WriterFinder    = (*Node)(nil)
 	_ admin.FileKeeper      = (*Node)(nil)
+	_ admin.UnsentLister    = (*Node)(nil)
 	_ admin.Attender        = (*Node)(nil)
 )
 

@@ -73,6 +73,7 @@ func (l later) advice() string { return l.n.epochs.Advice() }
 
 // The membership explains why this peer does not serve. Before it ends, the data must be safe on other peers.
 
+func (l later) removed() error                  { return l.n.epochs.RemovedErr() }
 func (l later) heldBack() string                { return l.n.epochs.HeldBack() }
 func (l later) Verified(id cluster.PeerID) bool { return l.n.upkeep.Verified(id) }
 

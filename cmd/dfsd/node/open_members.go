@@ -37,7 +37,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	n.Auditor = inspect.NewAuditor(n.store, n.roster, n.cfg.IDs.Users, n.log)
 	n.Membership = member.NewMembership(member.Parts{
 		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.location, Net: n.net,
-		Holdings: holdings,
+		Holdings: holdings, Removed: later{n}.removed,
 		WaitsFor: n.ownLog.WaitsFor, Early: n.early.Changes, Redone: n.early.Redone,
 		Verifier: later{n}, HeldBack: later{n}.heldBack, Flush: later{n}.flush, GiveUp: later{n}.giveUp,
 	})

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
 	"dfs/cluster/people"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/upsocket"
@@ -110,6 +111,10 @@ func (m machine) lookAtService(ctx context.Context, s *state) error {
 
 // readDataDirectory completes the state of a peer that does not run.
 func (s *state) readDataDirectory() error {
+	if err := datadir.HalfAside(s.data); err != nil {
+		return err
+	}
+	s.removed = datadir.Farewell(s.data) != "" || datadir.RemovalOf(s.data) != nil
 	in, err := peerconf.ReadSources(s.data, new(pflag.FlagSet), os.LookupEnv)
 	if err != nil {
 		return err
@@ -154,8 +159,12 @@ func (s *state) readPeer(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*readyWithin)
 	defer cancel()
 	client := admin.NewClient(s.data)
-	if err := s.awaitDrive(ctx, client); err != nil || s.recovery != nil {
+	if err := s.awaitDrive(ctx, client); err != nil {
 		return err
+	}
+	if s.recovery != nil || s.status.Self.Removed {
+		s.readOldDrive(ctx, client)
+		return nil
 	}
 	if !s.status.Self.Unmounted {
 		s.mount = s.status.Self.Mount

@@ -64,6 +64,10 @@ type planner struct {
 	lost           []string // the members that the user has given up
 	rejoining      []string // the others that answer, during a recovery
 	answers        map[*question]string
+
+	movesOn  bool   // this run puts an old drive aside, and keeps its data directory
+	oldMount string // of that drive
+	token    string // with which this machine joins
 }
 
 func newPlanner(a answerer) *planner {
@@ -79,9 +83,7 @@ func (p *planner) done() bool { return len(p.topics) == 0 }
 // plan returns the steps of all further topics that can be decided in this state.
 func (p *planner) plan(s state) ([]step, error) {
 	p.state, p.steps, p.lookAgain = s, nil, false
-	if s.recovery != nil {
-		p.planRecovery()
-	}
+	p.planStandstill()
 	for ; !p.done() && !p.lookAgain && p.err == nil; p.topics = p.topics[1:] {
 		p.topics[0]()
 	}

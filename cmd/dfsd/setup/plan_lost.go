@@ -33,6 +33,9 @@ func (s *state) awaitDrive(ctx context.Context, client *admin.Client) (err error
 	for began := time.Now(); ; {
 		unready := client.Wait(ctx, "ready", "", compareAfter)
 		s.status, err = client.Status(ctx)
+		if s.status.Self.Removed {
+			return nil
+		}
 		rejoin, _ := client.Rejoin(ctx, "", false) // refused unless there is another drive
 		if rejoin.Obstacle != "" {
 			s.recovery, s.rejoin = &admin.Recovery{}, &rejoin
@@ -115,7 +118,10 @@ func (p *planner) planRecovery() {
 	if p.self().Role != "admin" || !slices.ContainsFunc(p.status.Peers, func(x admin.PeerStatus) bool {
 		return !x.NoStore && !slices.Contains(r.Unreachable, x.Name)
 	}) {
-		refuse("start a machine that stores copies and run dfsd setup on an admin's, or restore the backup")
+		p.say("This machine cannot recover it alone. If another one has survived, run setup there.")
+		if !p.offerAside() {
+			refuse("start a machine that stores copies and run dfsd setup on an admin's, or restore the backup")
+		}
 		return
 	}
 	since := "this machine last heard of them"
@@ -135,6 +141,7 @@ func (p *planner) planRecovery() {
 			p.rejoining = append(p.rejoining, x.Name)
 		}
 	}
+	p.say("If a new drive has replaced this one already, run \"dfsd setup --join yes\" instead.")
 	p.say("If %s still runs somewhere, there will be two drives, and they can never be merged.", names)
 	for _, name := range missing {
 		if !p.givesUp(name) {

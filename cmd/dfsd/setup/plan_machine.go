@@ -1,12 +1,12 @@
 package setup
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strings"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/identity"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
@@ -30,29 +30,34 @@ func (p *planner) planService() {
 		p.checkSameDrive()
 		return
 	}
-	p.joins = p.flag(askToken) != "" || p.agrees(askJoin, switchText(p.joining),
+	p.joins = p.movesOn || p.flag(askToken) != "" || p.agrees(askJoin, switchText(p.joining),
 		"Begin on the machine that is always on: a drive of two machines works only while the first one runs.\n"+
 			"Does the drive exist on another machine already?")
 	p.creates, p.lookAgain = !p.joins, p.joins
-	token := ""
-	if p.joins {
-		p.answers[askJoin] = yes
-		token, _ = p.ask(prompt{askToken, "\"dfsctl token create\" on the other machine prints a new token.\n" +
-			"Which token did setup print there?", "", checkToken})
+	if p.joins && !p.movesOn {
+		p.askForToken()
 	}
 	flags := p.kindFlags()
-	p.chooseDisk()
-	p.mount, _ = p.ask(prompt{askMount, "Where should the drive appear?", p.mount,
+	if !p.movesOn {
+		p.chooseDisk()
+	}
+	p.mount, _ = p.ask(prompt{askMount, "Where should the drive appear?", cmp.Or(p.oldMount, p.mount),
 		func(point string) error { return p.checkMount(p.data, point) }})
 	flags = append([]string{"--mount", p.mount}, flags...)
 	if p.joins {
-		p.installService("join with the token, and store data in "+p.data, token, append([]string{"-"}, flags...)...)
+		p.installService("join with the token, and store data in "+p.data, p.token, append([]string{"-"}, flags...)...)
 		return
 	}
 	if p.joining {
 		p.add("forget the earlier token", "rm", "-f", path.Join(p.data, peerconf.TokenFile))
 	}
 	p.installService("create the drive, and store its data in "+p.data, "", flags...)
+}
+
+func (p *planner) askForToken() {
+	p.answers[askJoin] = yes
+	p.token, _ = p.ask(prompt{askToken, "\"dfsctl token create\" on the other machine prints a new token.\n" +
+		"Which token did setup print there?", "", checkToken})
 }
 
 func (p *planner) installService(why, token string, args ...string) {
@@ -69,9 +74,8 @@ func (p *planner) installService(why, token string, args ...string) {
 // checkSameDrive lets a member repeat the flags of its first run, and refuses those that it cannot fulfil.
 func (p *planner) checkSameDrive() {
 	p.joins = p.flag(askJoin) == yes || p.flag(askToken) != "" || p.joins
-	if token, err := identity.ParseToken(p.flag(askToken)); err == nil && token.Cluster != p.cluster {
-		p.err = cli.Hint(fault.New("setup", fault.Conflict, "this machine belongs to another drive than the token"),
-			"leave the token out, or see dfsd leave --help")
+	if p.hasForeignToken() {
+		p.err = cli.Hint(errOtherDrive, "leave the token out, or see dfsd leave --help")
 	}
 	if point := p.flag(askMount); point != "" && point != p.mount {
 		p.err = cli.Hint(fault.New("setup", fault.Conflict, "it does not move an existing drive to %s", point),

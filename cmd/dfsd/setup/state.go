@@ -40,6 +40,7 @@ type state struct {
 	ntfy            string   // a new secret address for alerts
 
 	restorable
+	oldDrive
 
 	accounts []account
 	groups   map[string]uint32

@@ -1,0 +1,59 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"strings"
+)
+
+// UnsentLister is implemented by nodes that can name the files which would stay behind in an old drive.
+type UnsentLister interface {
+	// UnsentFiles needs no other peer.
+	UnsentFiles(context.Context) (UnsentFiles, error)
+}
+
+// UnsentFiles lists the files whose newest version may be on one machine only.
+type UnsentFiles struct {
+	Paths  []string `json:"paths"` // the first ones
+	Files  int      `json:"files"`
+	Unsure bool     `json:"unsure"` // there may be others
+	Open   []string `json:"open"`   // files whose last writes are only in memory, so that a stop loses them
+}
+
+// Describe returns lines for people, with at most so many of the Paths.
+func (u UnsentFiles) Describe(most int) string {
+	var lines []string
+	list := func(head string, paths []string) {
+		if len(paths) > 0 {
+			lines = append(lines, head)
+		}
+		for _, path := range paths {
+			lines = append(lines, fmt.Sprintf("  %q", path))
+		}
+	}
+	shown := min(most, len(u.Paths))
+	list("The newest version of these files may be only on this machine:", u.Paths[:shown])
+	if u.Files > shown {
+		lines = append(lines, fmt.Sprintf("  and %d more", u.Files-shown))
+	}
+	list("The last writes to these files cannot be kept. First save them elsewhere, from their programs:", u.Open)
+	if u.Unsure {
+		lines = append(lines, "This machine may have unsent files that cannot be named now.")
+	}
+	if len(lines) == 0 {
+		return "This machine has no unsent files."
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (c *control) unsent(ctx context.Context, _ question) (any, error) {
+	return optional(c.node, func(l UnsentLister) (UnsentFiles, error) { return l.UnsentFiles(ctx) })
+}
+
+// UnsentFiles asks the daemon. The result is Unsure if that does not run, is older, or cannot tell.
+func (c *Client) UnsentFiles(ctx context.Context) (u UnsentFiles) {
+	if err := c.askNewer(ctx, "unsent", question{}, &u); err != nil {
+		return UnsentFiles{Unsure: true}
+	}
+	return u
+}

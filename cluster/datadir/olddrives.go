@@ -1,0 +1,89 @@
+package datadir
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"dfs/blockstore/disk"
+	"dfs/net/fault"
+)
+
+const (
+	// OldDrives has a whole data directory for each drive that this machine has put aside.
+	OldDrives = "old-drives"
+
+	halfAside = OldDrives + "/unfinished" // no peer starts while it exists
+)
+
+// PutAside moves the contents of a stopped peer's data directory to OldDrives/name, and returns that path. The entries
+// in stay are not moved. After an interruption, another call completes the move. If an entry cannot be moved, this call
+// moves the others back.
+func PutAside(data, name string, stay []string) (string, error) {
+	const op = "put aside"
+	half, whole := filepath.Join(data, halfAside), filepath.Join(data, OldDrives, name)
+	entries, err := os.ReadDir(data)
+	if err == nil {
+		err = disk.MkdirAll(half)
+	}
+	if err != nil {
+		return "", disk.Error(op, err)
+	}
+	var parts []string
+	for _, e := range entries {
+		if e.Name() != OldDrives && !slices.Contains(stay, e.Name()) {
+			parts = append(parts, e.Name())
+		}
+	}
+	if moved, err := moveParts(parts, data, half); err != nil {
+		_, back := moveParts(parts[:moved], half, data)
+		_ = disk.Remove(half) // fails unless it is empty
+		return "", fault.Advise(disk.Error(op, errors.Join(err, back)),
+			"remove the cause and try again, or join with another --data")
+	}
+	err = cmp.Or(disk.Dir(half).Sync(), disk.Dir(data).Sync())
+	if err == nil {
+		err = cmp.Or(disk.Rename(half, whole), disk.Dir(filepath.Dir(whole)).Sync())
+	}
+	if err != nil {
+		return "", disk.Error(op, err)
+	}
+	return whole, nil
+}
+
+// moveParts returns the number of parts that it has moved. It replaces nothing: a name that is taken gets a suffix,
+// because a refused start may have written a file again.
+func moveParts(parts []string, from, to string) (int, error) {
+	for i, part := range parts {
+		target := filepath.Join(to, part)
+		for isThere(target) {
+			target += ".again"
+		}
+		if err := disk.Rename(filepath.Join(from, part), target); err != nil {
+			return i, err
+		}
+	}
+	return len(parts), nil
+}
+
+// HalfAside returns an error if PutAside was interrupted in data.
+func HalfAside(data string) error {
+	if !isThere(filepath.Join(data, halfAside)) {
+		return nil
+	}
+	return fault.Advise(fault.New("start", fault.Refused, "the old drive in %s is only partly put aside", data),
+		"%s --yes", AdviceAside(data))
+}
+
+// AdviceAside returns the command that frees data for another drive, and deletes nothing.
+func AdviceAside(data string) string { return "dfsd leave --put-aside --data " + data }
+
+// HasOldDrives reports whether deleting data would also delete drives that were put aside.
+func HasOldDrives(data string) bool { return isThere(filepath.Join(data, OldDrives)) }
+
+func isThere(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}

@@ -1,0 +1,76 @@
+package datadir
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"dfs/blockstore/disk"
+	"dfs/blockstore/disk/disktest"
+	"dfs/net/fault"
+)
+
+var oldParts = []string{"flags.json", "identity/key", "journal/journal.00000000", "left", "log/1"}
+
+func oldDrive(t *testing.T) (data string) {
+	data = t.TempDir()
+	for _, name := range append(oldParts, "up.lock") {
+		path := filepath.Join(data, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return data
+}
+
+func countParts(dir string) (n int) {
+	for _, name := range oldParts {
+		if isThere(filepath.Join(dir, name)) {
+			n++
+		}
+	}
+	return n
+}
+
+func TestPowerCutWhileADriveIsPutAside(t *testing.T) {
+	data := oldDrive(t)
+	put := func(data string) {
+		if _, err := PutAside(data, "old", []string{"up.lock"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	disktest.Attach(t, data).CutEverywhere(func() { put(data) }, func(left string, done bool) {
+		if !done && (HalfAside(left) != nil || countParts(left) == len(oldParts)) {
+			put(left)
+		}
+		here, there := countParts(left), countParts(filepath.Join(left, OldDrives, "old"))
+		if here != 0 || there != len(oldParts) || HalfAside(left) != nil || !isThere(left+"/up.lock") {
+			t.Errorf("done %v: %d parts are in place, and %d aside", done, here, there)
+		}
+	})
+}
+
+func TestDriveStaysWholeIfAPartCannotMove(t *testing.T) {
+	data := oldDrive(t)
+	disktest.Attach(t, data).Before(func(c disk.Call) error {
+		if c.Op == disk.OpRename && filepath.Base(c.Path) == "log" { // as for a mount point
+			return syscall.EBUSY
+		}
+		return nil
+	})
+	if _, err := PutAside(data, "old", nil); err == nil || countParts(data) != len(oldParts) || HalfAside(data) != nil {
+		t.Errorf("%v, with %d parts in place", err, countParts(data))
+	}
+}
+
+func TestNoAdviceDeletesUnsentFiles(t *testing.T) {
+	data := oldDrive(t)
+	for _, text := range []string{Farewell(data), fault.NextStep(Left(data))} {
+		if strings.Contains(text, "rm -r") || !strings.Contains(text, "--put-aside") {
+			t.Error(text)
+		}
+	}
+}

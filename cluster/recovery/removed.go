@@ -1,0 +1,134 @@
+package recovery
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster/datadir"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/peer"
+)
+
+// electionWithin is the time for which a removed peer without a leader still counts on its other voters.
+const electionWithin = 15 * time.Second
+
+var errRemoved = fault.New("change", fault.ReadOnly,
+	"this machine was removed from the drive, and is read-only; dfsctl status says how to go on")
+
+// removal is this peer's knowledge that a recovered drive has removed it.
+type removal struct {
+	stops atomic.Pointer[datadir.Removal] // known, while it makes this peer read-only
+
+	mu       clock.Mutex
+	known    *datadir.Removal
+	together time.Time // when this peer last served with another voter
+}
+
+func (r *removal) load(data string) {
+	r.known = datadir.RemovalOf(data)
+	r.stops.Store(r.known)
+}
+
+// RemovedErr returns fault.ReadOnly if programs must not change anything, because this peer was removed.
+func (e *Epochs) RemovedErr() error {
+	if e.removal.stops.Load() == nil {
+		return nil
+	}
+	return errRemoved
+}
+
+// Removal tells people why RemovedErr refuses changes, or returns "".
+func (e *Epochs) Removal() string {
+	e.watchRemoval() // Watch runs only once this peer has served
+	if r := e.removal.stops.Load(); r != nil {
+		return e.describeRemoval(r)
+	}
+	return ""
+}
+
+// CannotRejoin reports whether the recovered drive no longer has this peer as a member.
+func (e *Epochs) CannotRejoin() bool {
+	return e.RemovedErr() != nil || slices.ContainsFunc(e.later(), hasRemoved)
+}
+
+func (e *Epochs) describeRemoval(r *datadir.Removal) string {
+	return fmt.Sprintf("there are two drives: %s has removed this peer, which takes no more changes; "+
+		"its files stay here, and the other drive may lack the newest ones", e.nameOf(r.By))
+}
+
+// watchRemoval records a removal, and decides whether it makes this peer read-only.
+func (e *Epochs) watchRemoval() {
+	r := &e.removal
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := r.known
+	if r.known == nil {
+		r.known = e.heardRemoval()
+	} else if e.isVoid(r.known) {
+		r.known = nil
+	}
+	if r.known != before {
+		if err := e.Data.SetRemoval(r.known); err != nil {
+			e.Log.Error("cannot record whether this peer was removed", "err", err)
+		}
+	}
+	if r.known == nil {
+		r.stops.Store(nil)
+		return
+	}
+	g := e.State.Group.Status()
+	if !g.Leader.IsZero() && (g.Leader != e.ID.ID() || len(g.Voters) > 1) {
+		r.together = time.Now()
+	}
+	if time.Since(r.together) < electionWithin {
+		r.stops.Store(nil)
+	} else if r.stops.Swap(r.known) == nil && e.HeldBack() == "" { // the hold has an event of its own
+		text := e.describeRemoval(r.known) + "; " + e.adviceRemoved()
+		e.Log.Error("this peer is read-only", "why", text)
+		e.Events.Add("recovered apart", text)
+	}
+}
+
+// heardRemoval returns the removal that an admin has just reported, or nil. Other peers do not count, because any peer
+// can recover a drive of its own. Nor does the drive that this peer has left behind by a recovery.
+func (e *Epochs) heardRemoval() *datadir.Removal {
+	own := e.ID.Epoch
+	for _, a := range e.apart() {
+		if !hasRemoved(a) || a.Epoch.Number < own.Number || !e.knowsAsAdmin(a.Peer) {
+			continue
+		}
+		r := &datadir.Removal{By: a.Peer, Epoch: own, Shared: a.Epoch.Index}
+		if a.Epoch.Number != own.Number+1 { // that index is not from this peer's epoch
+			r.Shared = min(own.Index, a.Epoch.Index)
+		}
+		return r
+	}
+	return nil
+}
+
+// isVoid reports whether a person has overruled a removal: one side has rejoined, or this one has removed the other.
+func (e *Epochs) isVoid(r *datadir.Removal) bool {
+	isMember := func(id cluster.PeerID) bool {
+		_, ok := e.Roster.Member(id)
+		return ok
+	}
+	linked := slices.ContainsFunc(e.Net.Links(), func(l peer.LinkState) bool { return l.Peer == r.By && l.Up })
+	return linked || !r.Epoch.Same(e.ID.Epoch) || (isMember(e.ID.ID()) && !isMember(r.By))
+}
+
+// hasRemoved reports whether a has removed this peer, which then cannot rejoin.
+func hasRemoved(a peer.OtherEpochPeer) bool { return a.Answered && !a.Member }
+
+// adviceRemoved ends with a command to which --data can be appended.
+func (e *Epochs) adviceRemoved() string {
+	command := "dfsd setup"
+	if runtime.GOOS != "linux" {
+		command = "dfsd leave --put-aside"
+	}
+	return "to join the drive anew, and keep this machine's files for `dfsd salvage`: " + command
+}

@@ -1,0 +1,94 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/blockstore/disks"
+	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
+	"dfs/cmd/dfsd/node"
+	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
+	"dfs/fs/salvage"
+	"dfs/net/fault"
+)
+
+// putAside frees a data directory for another drive, without the other members.
+func putAside(c *cobra.Command, data string, yes bool) error {
+	if err := mayPutAside(c, data, yes); err != nil {
+		return err
+	}
+	point, ran := peerdir.UsualPoint(data), peerdir.Runs(data)
+	if err := stopPeer(data); err != nil {
+		return err
+	}
+	lock, err := lockDataDir(c, data)
+	if err != nil {
+		return err
+	}
+	defer lock.Release()
+	if s, _ := peerdir.LastStop(data); ran && s.Lost > 0 {
+		fmt.Fprintf(c.ErrOrStderr(), "warning: the last writes to %d of the files in use are lost\n", s.Lost)
+	}
+	peerdir.DetachOwn(data, point, cli.NewLog(slog.LevelWarn))
+	stay := []string{peerconf.UpLock, peerconf.ServiceLog, "lost+found"}
+	if inner, ok := strings.CutPrefix(point, data+string(filepath.Separator)); ok {
+		top, _, _ := strings.Cut(inner, string(filepath.Separator))
+		stay = append(stay, top)
+	}
+	_, name, _ := peerdir.Identity(data).Cluster() // an interrupted run may have moved it
+	old, err := datadir.PutAside(data, cmp.Or(name, "drive")+time.Now().Format("-20060102-150405"), stay)
+	if err != nil {
+		return err
+	}
+	describeOldDrive(c, old)
+	return nil
+}
+
+// mayPutAside refuses while the drive works with other members, and without yes.
+func mayPutAside(c *cobra.Command, data string, yes bool) error {
+	if err := mayControl("leave --put-aside", data); err != nil {
+		return err
+	}
+	if !peerdir.HasIdentity(data) && datadir.HalfAside(data) == nil {
+		return cli.Hint(fault.New("leave", fault.NotExist, "%s has no drive", data), findPeers)
+	}
+	client := admin.NewClient(data)
+	st, err := client.Status(c.Context())
+	if err == nil && st.Self.Ready && len(st.Peers) > 1 {
+		return cli.Hint(fault.New("leave", fault.Refused, "the drive still works, and may need this machine's data"),
+			"omit --put-aside, so that the data is handed over; if the others are gone for good, first dfsd stop")
+	}
+	if yes {
+		return nil
+	}
+	u := client.UnsentFiles(c.Context())
+	fmt.Fprintln(c.OutOrStdout(), u.Describe(len(u.Paths)))
+	return cli.Hint(fault.New("leave", fault.Refused, "nothing has changed yet; this machine's part of the drive "+
+		"would move to %s", filepath.Join(data, datadir.OldDrives)), "%s --yes", datadir.AdviceAside(data))
+}
+
+// describeOldDrive names the files that only a drive which was put aside may have, and the way to get them.
+func describeOldDrive(c *cobra.Command, old string) {
+	say := func(format string, args ...any) {
+		fmt.Fprintln(c.OutOrStdout(), cli.PrintableText(fmt.Sprintf(format, args...)))
+	}
+	say("The old drive and its settings are now in %s. Nothing was deleted.", old)
+	u, err := salvage.UnsentOfStopped(c.Context(), salvage.Options{Data: []string{old}, To: old + ".scratch",
+		Parts: node.StateParts(), Unlock: (&unlocker{c: c}).unlock})
+	say("%s", admin.UnsentFiles{Paths: u.Paths, Files: u.Files, Unsure: u.Unsure || err != nil}.Describe(len(u.Paths)))
+	say("To copy its files out: dfsd salvage %s --to DIR", cli.Quoted(old))
+	further, _ := disks.Listed(old) // salvage reports a damaged list
+	for _, d := range further {
+		say("%s belongs to it too. To use that disk for another drive, add a new folder on it.",
+			filepath.Join(d.Path, disks.Folder))
+	}
+}

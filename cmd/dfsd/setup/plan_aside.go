@@ -1,0 +1,98 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"path"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/datadir"
+	"dfs/cluster/identity"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
+	"dfs/net/fault"
+)
+
+const (
+	aside       = "aside"
+	unsentShown = 20
+)
+
+// askAside has no flag, and takes no yes: only a person can know that a drive is over.
+var askAside = &question{parse: func(text string) (string, error) {
+	switch word := human.Word(text); {
+	case word == aside:
+		return aside, nil
+	case word == keep, means(text, no):
+		return keep, nil
+	}
+	return "", invalid("write aside, or keep")
+}}
+
+// oldDrive is the state of a member whose drive may be over.
+type oldDrive struct {
+	removed bool               // it has left, or the others have removed it
+	unsent  *admin.UnsentFiles // nil: the peer does not run, or its drive works
+}
+
+// readOldDrive completes the state of a peer that runs, but does not serve.
+func (s *state) readOldDrive(ctx context.Context, client *admin.Client) {
+	unsent := client.UnsentFiles(ctx)
+	s.oldDrive = oldDrive{s.status.Self.Removed, &unsent}
+}
+
+// planStandstill precedes all topics, because they need a drive that works.
+func (p *planner) planStandstill() {
+	stopped := p.recovery != nil || (p.member && !p.running)
+	switch {
+	case p.removed:
+		p.say("\nThis machine is no longer a member of its drive. It can join anew.")
+		p.requireAside(fault.New("setup", fault.Refused, "this machine has left its drive, or was removed"))
+	case stopped && p.hasForeignToken():
+		p.say("\nThe token is of another drive. This machine's own drive does not run.")
+		p.requireAside(errOtherDrive)
+	case p.recovery != nil && p.rejoin == nil && p.flag(askJoin) == yes:
+		p.say("\nThis machine's drive has stopped. To recover it, run setup without --join.")
+		p.requireAside(fault.New("setup", fault.Refused, "this machine still belongs to a drive that has stopped"))
+	case p.recovery != nil:
+		p.planRecovery()
+	}
+}
+
+var errOtherDrive = fault.New("setup", fault.Conflict, "this machine belongs to another drive than the token")
+
+func (p *planner) hasForeignToken() bool {
+	token, err := identity.ParseToken(p.flag(askToken))
+	return err == nil && token.Cluster != p.cluster
+}
+
+// requireAside ends setup with the refusal, unless a person puts the drive aside.
+func (p *planner) requireAside(refusal error) {
+	if !p.offerAside() {
+		p.err = cmp.Or(p.err, cli.Hint(refusal,
+			"if the old drive is over, run this command in a terminal, without --yes, and type aside"))
+	}
+}
+
+// offerAside reports whether a person has chosen to join another drive. It asks for the token before the old drive is
+// touched.
+func (p *planner) offerAside() bool {
+	p.say("\nIf the old drive is over, setup can put it aside and join the new one. Nothing is deleted: this\n"+
+		"machine's data and settings move to %s.", path.Join(p.data, datadir.OldDrives))
+	if p.unsent != nil {
+		p.say("%s", p.unsent.Describe(unsentShown))
+	}
+	p.say("Setup then names the unsent files, and the command that copies them out.")
+	if !p.present() {
+		return false
+	}
+	text, _ := p.ask(prompt{askAside, "To put the old drive aside and join another one, type aside.\n" +
+		"What should happen to the old drive?", keep, nil})
+	if text != aside {
+		return false
+	}
+	p.askForToken()
+	p.add("stop the peer, and put the old drive aside", "dfsd", "leave", "--put-aside", "--yes")
+	p.oldMount, p.movesOn, p.lookAgain = cmp.Or(p.status.Self.Mount, p.mount), true, true
+	return true
+}

@@ -1,0 +1,40 @@
+package setup
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/identity"
+)
+
+func TestOnlyTheTypedWordPutsADriveAside(t *testing.T) {
+	token := identity.Token{Cluster: identity.ClusterID{7}, Addrs: []string{"127.0.0.1:9001"}}.Text()
+	stopped := func(s *state) { s.recovery = &admin.Recovery{Unreachable: []string{"server"}} }
+	for name, c := range map[string]struct {
+		change func(*state)
+		flags  map[*question]string
+	}{
+		"removed":        {func(s *state) { s.removed = true }, nil},
+		"without copies": {func(s *state) { stopped(s); s.status.Peers[1].NoStore = true }, nil},
+		"--join yes":     {stopped, map[*question]string{askJoin: yes}},
+		"another token":  {stopped, map[*question]string{askToken: token}},
+		"not running":    {func(s *state) { s.running = false }, map[*question]string{askToken: token}},
+	} {
+		for typed, moves := range map[string]bool{"--yes": false, "": false, "yes": false, "Aside," + token: true} {
+			s := settled()
+			s.unsent = &admin.UnsentFiles{Paths: []string{"/ann/letter"}, Files: 1}
+			c.change(&s)
+			var out strings.Builder
+			d := &dialogue{ctx: t.Context(), out: &out, flags: c.flags, used: map[*question]bool{}}
+			if typed != "--yes" {
+				d.tty = typing(t, strings.Split(typed, ","))
+			}
+			steps, err := newPlanner(d).plan(s)
+			planned := len(steps) == 1 && steps[0].String() == "dfsd leave --put-aside --yes"
+			if planned != moves || (err == nil) != moves || !strings.Contains(out.String(), "/ann/letter") {
+				t.Errorf("%s, %.5q: %v, %v\n%s", name, typed, steps, err, &out)
+			}
+		}
+	}
+}

@@ -1,0 +1,88 @@
+package salvage
+
+import (
+	"context"
+	"errors"
+
+	"dfs/cluster/datadir"
+	"dfs/cluster/identity"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+)
+
+// unsentMax is the number of paths in an Unsent.
+const unsentMax = 1000
+
+// Unsent lists the files whose newest bytes may be on one peer only: those in its journal, and those that it has
+// written apart from the drive that removed it.
+type Unsent struct {
+	Paths  []string // the first ones
+	Files  int
+	Unsure bool // there may be others
+}
+
+// UnsentOfStopped examines the only data directory in o.Data. It uses o.To for scratch data, and leaves nothing there.
+func UnsentOfStopped(ctx context.Context, o Options) (u Unsent, err error) {
+	o.Progress = func(Progress) {}
+	r := &run{o: o}
+	defer r.release()
+	if err := r.findSources(); err != nil {
+		return u, err
+	}
+	if err := r.loadKeys(); err != nil {
+		return u, err
+	}
+	if r.to, err = newTarget(o.To, o.Data); err != nil {
+		return u, err
+	}
+	defer func() { err = errors.Join(err, r.to.removeScratch(), r.to.close()) }()
+	m, err := r.newestMetadata(ctx)
+	if err != nil {
+		return u, err
+	}
+	defer m.close()
+	return r.unsent(ctx, m, o.Data[0])
+}
+
+// UnsentOfRunning examines the caller's own data directory, whose state is machine.
+func UnsentOfRunning(ctx context.Context, data string, id *identity.Identity, machine *state.Machine) (Unsent, error) {
+	own := &source{path: data, peer: id.ID(), keys: id}
+	return new(run).unsent(ctx, &metadata{machine: machine, sources: []*source{own}}, data)
+}
+
+func (r *run) unsent(ctx context.Context, m *metadata, data string) (u Unsent, err error) {
+	sent := m.machine.Applied()
+	if removal := datadir.RemovalOf(data); removal != nil {
+		sent = min(sent, removal.Shared)
+	}
+	d, err := r.applyJournals(ctx, m)
+	if err != nil {
+		return u, err
+	}
+	defer d.view.Close()
+	u.Unsure = len(r.report.Doubts) > 0 || m.sources[0].keys == nil
+	if d.view.Index() > sent {
+		d.beginWalk(meta.Root)
+		err = u.collect(ctx, d, meta.Root, "", sent)
+	}
+	return u, err
+}
+
+// collect adds the files below a directory that were written after the index sent.
+func (u *Unsent) collect(ctx context.Context, d *drive, dir meta.Ino, path string, sent uint64) error {
+	whole, err := d.each(ctx, dir, func(e meta.Dentry) error {
+		st := e.Inode
+		if st.Type == meta.Dir {
+			return u.collect(ctx, d, st.Ino, path+"/"+e.Name, sent)
+		}
+		if st.DataGen > sent || (st.DataGen == 0 && st.Changed > sent) || d.doubtful[st.Ino] != "" {
+			u.Files++
+			if u.Files <= unsentMax {
+				u.Paths = append(u.Paths, path+"/"+e.Name)
+			}
+		}
+		return nil
+	})
+	u.Unsure = u.Unsure || !whole
+	return err
+}

@@ -1,0 +1,133 @@
+package home
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/node"
+	"dfs/net/fault"
+	"dfs/net/testenv"
+)
+
+// goOnWithout cuts a survivor off, recovers the drive there, and removes the others, which still run.
+func (c *farCase) goOnWithout(survivor *Machine, others ...*Machine) {
+	survivor.Move(1)
+	c.members = []*Machine{survivor}
+	c.recoverFrom(c.members)
+	for _, m := range others {
+		c.expel(survivor, m)
+	}
+}
+
+func (c *farCase) expel(by, m *Machine) {
+	c.Await(by.Name+" removes "+m.Name, func() error {
+		return by.Ctl(func(ctx context.Context, n *node.Node) error {
+			_, err := n.RemovePeer(ctx, admin.RemoveAsk{Peer: m.Name})
+			return err
+		})
+	})
+}
+
+func (c *farCase) awaitReason(m *Machine, text string) {
+	c.Await(m.Name+" says "+text, func() error {
+		s, err := m.Status()
+		if err == nil && !strings.Contains(s.Cluster.Reason, text) {
+			return errors.New(s.Cluster.Reason)
+		}
+		return err
+	})
+}
+
+func (c *farCase) checkUnsentFiles(m *Machine, want ...string) {
+	c.Must(m.Ctl(func(ctx context.Context, n *node.Node) error {
+		u, err := n.UnsentFiles(ctx)
+		slices.Sort(u.Paths)
+		if err == nil && !slices.Equal(u.Paths, want) {
+			c.Failf("the unsent files are %+v, want %q", u, want)
+		}
+		return err
+	}))
+}
+
+func TestRemovedServerBecomesReadOnly(t *testing.T) {
+	runFarCase(t, 2, func(c *farCase) {
+		old, desktop := c.a, c.members[1]
+		c.save(old, "/before", 10*kiB)
+		c.goOnWithout(desktop, old)
+		c.save(old, "/apart", 10*kiB)
+		desktop.Move(0)
+		c.awaitReason(old, "has removed this peer")
+		check := func() {
+			c.Must(old.Use(func(d Mount) error {
+				for _, err := range []error{d.Mkdir("/new"), d.SaveFile("/new", nil), d.SaveFile("/apart", nil)} {
+					if !errors.Is(err, fault.ReadOnly) {
+						c.Failf("a change on the removed server: %v", err)
+					}
+				}
+				return nil
+			}))
+			if s, _ := old.Status(); s.Self.Ready || !s.Self.Removed || !strings.Contains(s.Self.Next, ": dfsd ") {
+				c.Failf("its status is %+v", s.Self)
+			}
+			c.checkSaved(old)
+			c.checkUnsentFiles(old, "/apart")
+		}
+		check()
+
+		desktop.Move(1)
+		c.CutPower(old)
+		old.Start()
+		time.Sleep(20 * time.Second)
+		check()
+
+		c.expel(old, desktop) // its owner wants two drives
+		c.Await("it serves again", old.Ready)
+		c.save(old, "/own", kiB)
+	})
+}
+
+func TestRemovedVotersServeWhileTheyAreTogether(t *testing.T) {
+	testenv.NeedAll(t, "it simulates a long scenario")
+	runFarCase(t, 3, func(c *farCase) {
+		second, third := c.members[1], c.members[2]
+		c.goOnWithout(third, c.a, second)
+		third.Move(0)
+		c.awaitReason(c.a, "has removed this peer")
+		time.Sleep(20 * time.Second)
+		c.save(c.a, "/a", kiB)
+		c.save(second, "/b", kiB)
+		second.Move(2)
+		c.awaitReason(c.a, "takes no more changes")
+		second.Move(0)
+		c.Await("it serves again", c.a.Ready)
+		c.save(c.a, "/c", kiB)
+	})
+}
+
+func TestUnsentFilesAreNamedWithoutTheOthers(t *testing.T) {
+	runFarCase(t, 1, func(c *farCase) {
+		laptop := c.join(slowLaptop)
+		c.awaitHealth()
+		c.Must(laptop.Use(func(d Mount) error {
+			c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/sent", []byte("sent"))))
+			c.checkUnsentFiles(laptop)
+			laptop.Move(1)
+			c.Must(d.Mkdir("/new/deep"))
+			c.closeFile(d, "/new/deep/letter", 20_000)
+			c.closeFile(d, "/new/note", 10)
+			return nil
+		}))
+		time.Sleep(20 * time.Second)
+		c.checkUnsentFiles(laptop, "/new/deep/letter", "/new/note")
+		laptop.Stop()
+		laptop.Start()
+		time.Sleep(20 * time.Second)
+		c.checkUnsentFiles(laptop, "/new/deep/letter", "/new/note")
+	})
+}

@@ -1,0 +1,51 @@
+package manual
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+	"dfs/net/testenv"
+)
+
+// stopWithUnsentLetter closes a file before the mount misses the network. A slow machine may need several tries.
+func (m machine) stopWithUnsentLetter() {
+	m.t.Helper()
+	m.enter = slices.Clone(m.enter)
+	m.enter[slices.Index(m.enter, "-c")+1] = `. "$0/machines.sh"
+		for dir in /srv/drive/{1..5}; do
+			on $1 sh -c "mkdir $dir; echo sent >$dir/first; sync $dir/first"
+			ip -n $1 link set eth0 down
+			on $1 sh -c "seq 999 >$dir/letter" && break
+			ip -n $1 link set eth0 up
+			on $1 dfsctl wait ready
+		done
+		on $1 systemctl stop dfsd
+		ip -n $1 link set eth0 up`
+	m.run("")
+}
+
+// Only the laptop survives, with a letter that it could not send. The new server has the old one's address.
+func TestLaptopSurvivesTheFire(t *testing.T) {
+	testenv.NeedAll(t, "boots two machines")
+	machines := boot(t, harness.Hosts(t, 1, nil)[0], "server", "laptop")
+	server, laptop := machines[0], machines[1]
+	create := func() string { return string(tokenText.Find(server.output("dfsd setup --yes"))) }
+	const script = " | dfsd setup --yes --token-file - --machine laptop --store no --mount /srv/drive"
+	laptop.run("echo " + create() + script)
+	laptop.stopWithUnsentLetter()
+	server.run("dfsd service remove; rm -r /var/lib/dfs")
+	token := create()
+	server.run("echo restored >/dfs/photo")
+
+	laptop.run("! echo "+token+script, "...", "next: ...type aside")
+	laptop.run("systemctl start --no-block dfsd; until dfsctl peer list | grep laptop; do sleep 0.1; done")
+	command, dialogue, _ := strings.Cut(find(t, pageNamed(t, "docs/recovery.md"), "old\\$ ([^`]*)"), "\n")
+	laptop.start(command).expect("/letter", "").answer(strings.Replace(dialogue, "TOKEN", token, 1)).
+		expect("Nothing was deleted", "").expect("/letter", "").answer("or a laptop? [sometimes off] laptop").
+		enterUntil("Done.").end(0)
+	laptop.run("cat /srv/drive/photo", "restored")
+	laptop.run("dfsd salvage /var/lib/dfs/old-drives/* --to /srv/saved || test $? = 6")
+	laptop.run("seq 999 | cmp - $(ls /srv/saved/*/letter | tail -1)")
+}

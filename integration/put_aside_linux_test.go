@@ -1,0 +1,73 @@
+package integration
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// A removed server boots while the desktop is off, and takes a file before it learns of its removal.
+func TestRemovedServerMovesOn(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{})
+	server, desktop := c.Peer(1), c.Peer(2)
+	leave := func(code int, text string, flags ...string) {
+		t.Helper()
+		out, got := server.Dfsd("leave", flags...)
+		if got != code || !strings.Contains(out, text) || strings.Contains(out, "/before") {
+			t.Fatalf("leave %v: %d %s; want %d and %q", flags, got, out, code, text)
+		}
+	}
+	harness.Shell(t, server.Mount, "seq 9999 >before; sync before")
+	leave(4, "next: omit --put-aside", "--put-aside", "--yes")
+	server.Kill()
+	recoverAlone(t, desktop)
+	remove(t, desktop, server.Name())
+	desktop.Terminate()
+	server.Restart()
+	harness.Shell(t, server.Mount, "seq 9999 >apart")
+	desktop.Restart()
+	until(t, "it learns of its removal", func() bool {
+		out, _ := server.Ctl("events")
+		return strings.Contains(out, "has removed this peer") && strings.Contains(out, "dfsd setup")
+	})
+	if err := os.WriteFile(server.Path("apart"), nil, 0o644); !errors.Is(err, syscall.EROFS) {
+		t.Errorf("a write: %v", err)
+	}
+	leave(4, "--put-aside")
+	leave(4, `"/apart"`, "--put-aside")
+	harness.Shell(t, server.Mount, "cmp before apart")
+	leave(0, `"/apart"`, "--put-aside", "--yes")
+	server.WaitEnd()
+	leave(3, "has no drive", "--put-aside", "--yes")
+
+	server.Join(desktop.Token())
+	harness.Shell(t, t.TempDir(), `"$0" salvage "$1"/old-drives/* --to saved && cmp saved/apart "$2"`,
+		harness.Program("dfsd"), server.Data, server.Path("before"))
+	leave(0, "--put-aside") // and not rm -r, which would take the old drive along
+	server.Forget()
+	server.WaitEnd()
+}
+
+// The server knows the other peer as a user, whose own drive says that the server is no member.
+func TestOnlyAnAdminsRemovalStopsAServer(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 2, harness.Options{})
+	server, other := c.Peer(1), c.Peer(2)
+	if out, code := server.Ctl("peer", "role", other.Name(), "user"); code != 0 {
+		t.Fatal(out)
+	}
+	server.Freeze()
+	recoverAlone(t, other)
+	remove(t, other, server.Name())
+	server.Thaw()
+	until(t, "it hears of the removal", func() bool {
+		return strings.Contains(server.Status().Cluster.Reason, "has removed this peer")
+	})
+	server.WaitReady()
+	must(t, os.WriteFile(server.Path("file"), nil, 0o644))
+}
