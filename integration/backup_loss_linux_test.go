@@ -60,6 +60,42 @@ func TestBackupLeavesOutPatterns(t *testing.T) {
 		$ctl backup run d* --to $repository --exclude ''`, "code 2", "5 files")
 }
 
+func TestBackupLeavesOutNamesWithBrackets(t *testing.T) {
+	_, run := backupShell(t)
+	run(`mkdir -p 'Film [2020]' a; touch 'Film [2020]/x' 'Film 2' 'a/b [HD].mkv' c.o
+		$ctl backup run . --to $repository --exclude 'Film [2020]' --exclude 'a/*[HD]*' --exclude '*.[ao]' \
+			--exclude typo
+		echo has $(restic ls -q latest | grep ^/) only`, "has /Film 2 /a only", "typo leaves out nothing")
+}
+
+// overSFTP begins a script. Its ssh starts OpenSSH's server, unless the file $repository.offline exists.
+func overSFTP(t *testing.T) string {
+	const server = "/usr/lib/openssh/sftp-server"
+	harness.Need(t, server, "openssh-sftp-server")
+	return `mkdir -p d $repository $repository.bin; PATH=$repository.bin:$PATH; export to=sftp:localhost:$repository
+		printf '#!/bin/sh\ntest -e %s || exec ` + server + `; echo >>%s; exit 255' \
+			$repository.offline $repository.offline >$repository.bin/ssh; chmod +x $repository.bin/ssh; `
+}
+
+func TestAFullRepositoryOverSFTP(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	_, run := backupShell(t)
+	run(overSFTP(t)+`head -c 30M /dev/urandom >d/film; unshare --mount sh -ec '
+		mount -t tmpfs -o size=24m none $repository; export RESTIC_PACK_SIZE=4
+		$ctl backup run d --to $to || echo failed with $(find $repository/data -type f | wc -l) packs'`,
+		"free again", "failed with 0 packs")
+}
+
+func TestAMissedBackupWaitsForTheNetwork(t *testing.T) {
+	p, run := backupShell(t)
+	run(overSFTP(t) + `touch d/letter; $ctl backup run d --to $to --every 40s; touch $repository.offline
+		timeout 150 sh -c 'until test -s $repository.offline; do sleep 0.2; done'; rm $repository.offline`)
+	awaitNewBackup(t, p)
+	run(`! $ctl events | grep 'backup failed'`)
+}
+
 func TestBackupAfterAnOversizedRun(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")

@@ -37,7 +37,7 @@ func TestABackupThatIsNewerThanTheRecoveredDrive(t *testing.T) {
 	onDesktop(`echo | script -qec "$ctl backup run . --to $repository" /dev/null; echo kept $(cat ann/letter)
 		cd from-backup-*; echo has $(find . ! -type d | sort | xargs cat) only; stat -c '%n %u:%g %a' ann ann/trip/1`,
 		"has 3 files, 16 B", "Restore them? [yes]", "kept old", "has newer tag photo only", "ann 1500:1600 750",
-		"ann/trip/1 1500:0 600", "6 files")
+		"keep their numbers", "ann/trip/1 1500:0 600", "6 files")
 }
 
 func TestABackupThatTheRecoveredDriveKnows(t *testing.T) {
@@ -64,6 +64,7 @@ func TestAnInterruptedRestoreOfMissingFiles(t *testing.T) {
 		printf '#!/bin/sh\ntest $1 != restore && exec %s "$@"; truncate -s 5 new/a new/b; exit 1' $(command -v restic) \
 			>$repository.bin/restic; chmod +x $repository.bin/restic
 		restore="$ctl backup restore new --from $repository --missing-from d"
-		PATH=$repository.bin:$PATH $restore || mv a d
-		$restore; echo has $(ls new) $(cat new/b)`, "is incomplete", "has b text")
+		PATH=$repository.bin:$PATH $restore || mv a d; $ctl status`, "/new is incomplete")
+	run(`$ctl $($ctl status | sed -n 's/.*go on with: dfsctl//p'); echo has $(ls new) $(cat new/b)
+		! $ctl status | grep incomplete`, "has b text")
 }

@@ -93,7 +93,8 @@ type Status struct {
 	// counts them, because everybody can read it on the status page.
 	StuckFiles []Path `json:"stuck_files,omitempty"`
 
-	Backups []BackupStatus `json:"backups,omitempty"`
+	Backups  []BackupStatus      `json:"backups,omitempty"`
+	Restores []UnfinishedRestore `json:"unfinished_restores,omitempty"` // those that this peer has begun
 }
 
 // ClusterStatus is the part of the status that all peers share.

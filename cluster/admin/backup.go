@@ -76,6 +76,12 @@ type Backups struct {
 	Backups []Backup `json:"backups"`
 }
 
+// UnfinishedRestore is a restore of a backup that runs or was interrupted. For ordinary users its fields are empty.
+type UnfinishedRestore struct {
+	Path    Path   `json:"path,omitempty"`
+	Command string `json:"command,omitempty"` // the arguments of dfsctl that resume it
+}
+
 // BackupProgress is the progress of a run. The totals grow until all files are counted.
 type BackupProgress struct {
 	FilesDone   int64 `json:"files_done"`

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"dfs/cluster/admin"
@@ -21,6 +22,15 @@ func adminCommand(st admin.Status) string {
 
 // caveatText prints a warning below the headline, because the health of the cluster says nothing about backups.
 func caveatText(w io.Writer, st admin.Status) {
+	for _, r := range st.Restores {
+		if r.Path == "" {
+			fmt.Fprintf(w, "warning: a restore is incomplete, so its folder is closed (%s status)\n", adminCommand(st))
+			continue
+		}
+		fmt.Fprintf(w, "warning: the restore of %s is incomplete, so its files may be missing or contain zeros\n",
+			cli.Printable(filepath.Join(st.Self.Mount, string(r.Path))))
+		fmt.Fprintf(w, "  unless it still runs, go on with: %s %s\n", adminCommand(st), r.Command)
+	}
 	for _, b := range st.Backups {
 		switch b.State {
 		case admin.BackupFailed:

@@ -146,6 +146,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	s.Space, s.Trash = o.spaceStatus(), o.trashStatus(v)
 	s.Rebalance = o.Balancer.Progress()
 	s.Backups = o.Registry.BackupStatus()
+	s.Restores = o.unfinishedRestores(ctx)
 	s.Encryption = o.Encrypter.Progress()
 	s.Snapshots = o.Snapshotter.SnapshotStatus()
 	s.Snapshots.Excluded = o.Snapshotter.excludedStatus(ctx)

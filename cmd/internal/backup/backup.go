@@ -27,7 +27,9 @@ import (
 const (
 	reportEvery  = 2 * time.Second // of progress
 	lockWithin   = time.Minute     // for the end of another run
-	reportWithin = time.Minute     // of the result: the daemon may be restarting
+	appearWithin = 3 * time.Minute // for the network or the disk of a repository
+	appearEvery  = 5 * time.Second
+	reportWithin = time.Minute // of the result: the daemon may be restarting
 )
 
 // Causes of failures. All users of all peers see them, so they name no file.
@@ -129,9 +131,11 @@ type run struct {
 	progress atomic.Pointer[admin.BackupProgress]
 
 	failedCheck bool // the last run has ended with causeCheck
+	patient     bool // the repository may need some time to appear
 	begins      bool // there was no schedule before this run
 	tool        *restic
-	record      record // of this run, once it is complete
+	matched     map[string]bool // the readings of patterns that have matched in the survey
+	record      record          // of this run, once it is complete
 }
 
 // ErrRunning is the error of a run while another one is in progress.
@@ -143,7 +147,7 @@ var errRemoved = fault.Advise(fault.New("backup", fault.Canceled, "it was remove
 // Run makes one backup. The cluster learns of a new backup only once its repository is open, so a mistyped command
 // leaves no failure in the status. An interrupted run is not recorded either, but a killed one is.
 func Run(ctx context.Context, j Job) (_ Result, err error) {
-	r := &run{Job: j}
+	r := &run{Job: j, matched: map[string]bool{}}
 	if r.Note == nil {
 		r.Note = func(string) {}
 	}
@@ -177,6 +181,7 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 	}
 	r.recorded.Store(known)
 	r.result.EverySeconds, r.failedCheck = own.EverySeconds, own.Failures > 0 && own.Cause == causeCheck
+	r.patient = j.IfDue && own.Cause != causeOpen && own.Cause != causeMissing
 	used := slices.ContainsFunc(all.Backups, func(b admin.Backup) bool {
 		return b.Here && Repository(b.Repository) == j.Repository
 	})
@@ -288,7 +293,7 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 		return failed(causePlace, err)
 	}
 	r.warnOfPasswordFile(ctx)
-	tool, err := r.openRepository(ctx, used)
+	tool, err := r.awaitRepository(ctx, used)
 	if err != nil {
 		return err
 	}
@@ -314,7 +319,7 @@ func (r *run) backUp(ctx context.Context, used bool) error {
 		return err
 	}
 	settings, unread := r.readSettings(ctx, snap, owners) // an error must not keep the files from being saved
-	tool.exclude = excludeFlags(snap.dir.Name(), r.result.Exclude)
+	tool.exclude = excludeFlags(snap.dir.Name(), r.chooseReadings())
 	began := time.Now()
 	sum, err := tool.backUp(ctx, snap.dir, r.status.Cluster.Name, func(p admin.BackupProgress) {
 		if r.progress.Store(&p); r.Progress != nil {
@@ -356,6 +361,20 @@ func (r *run) warnOfPasswordFile(ctx context.Context) {
 	}
 }
 
+// awaitRepository is openRepository, but a scheduled run tries for a while. A missed one begins as soon as the machine
+// starts or wakes, when its network or disk may not be there yet.
+func (r *run) awaitRepository(ctx context.Context, used bool) (*restic, error) {
+	every := time.Duration(r.result.EverySeconds * float64(time.Second))
+	end := time.Now().Add(min(appearWithin, every))
+	for {
+		tool, err := r.openRepository(ctx, used)
+		absent := causeOf(err) == causeOpen || causeOf(err) == causeMissing
+		if !r.patient || !absent || time.Until(end) < appearEvery || !clock.Sleep(ctx, appearEvery) {
+			return tool, err
+		}
+	}
+}
+
 // openRepository gets the secrets, and creates the repository if that is safe.
 func (r *run) openRepository(ctx context.Context, used bool) (*restic, error) {
 	mayCreate := r.Create || !used
@@ -380,8 +399,8 @@ func (r *run) openRepository(ctx context.Context, used bool) (*restic, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A known backup needs no separate test, unless its secrets are about to be stored.
-	if !missing && (!r.recorded.Load() || r.Every != nil || r.Create) {
+	// A known backup needs a separate test only before its secrets are stored, or to wait for the network.
+	if !missing && (!r.recorded.Load() || r.Every != nil || r.Create || (r.patient && !r.Repository.local())) {
 		err = tool.open(ctx)
 		missing = mayCreate && !r.Repository.local() && causeOf(err) == causeMissing
 	}

@@ -79,6 +79,52 @@ func writePatterns(folder, name string, patterns []string) error {
 	return disk.Replace(folder, name, raw)
 }
 
+// plainBrackets returns the reading of a pattern in which brackets stand for themselves, as in "Film [2020]".
+var plainBrackets = strings.NewReplacer(`\\`, `\\`, `\[`, `\[`, "[", "[[]").Replace
+
+// matches reports whether a pattern matches a path in the directory. With **, restic may match more.
+func matches(pattern, at string) bool {
+	if !path.IsAbs(pattern) {
+		parts := strings.Split(at, "/")
+		at = path.Join(parts[max(0, len(parts)-1-strings.Count(pattern, "/")):]...)
+	}
+	is, _ := path.Match(pattern, at) // planExclude has checked it
+	return is
+}
+
+// leavesOut reports whether a path is sure to be left out, and notes the readings that match it.
+func (r *run) leavesOut(at string) (sure bool) {
+	for _, pattern := range r.result.Exclude {
+		plain := plainBrackets(pattern)
+		if matches(plain, at) {
+			r.matched[plain] = true
+			sure = true
+		} else if plain != pattern && matches(pattern, at) {
+			r.matched[pattern] = true
+		}
+	}
+	return sure
+}
+
+// chooseReadings returns the patterns for restic, after the survey. If a name has the brackets of a pattern, they are
+// no set of characters: "Film [2020]" must not leave out "Film 2".
+func (r *run) chooseReadings() (readings []string) {
+	for _, pattern := range r.result.Exclude {
+		plain := plainBrackets(pattern)
+		readings = append(readings, plain)
+		if r.matched[plain] {
+			continue
+		}
+		if pattern != plain {
+			readings = append(readings, pattern)
+		}
+		if r.Exclude != nil && !r.matched[pattern] && !strings.Contains(pattern, "**") {
+			r.Note("--exclude " + cli.Quoted(pattern) + " leaves out nothing at present")
+		}
+	}
+	return readings
+}
+
 // excludeFlags ties patterns to the directory of a run. restic matches whole paths, so a plain ".*" would match
 // .snapshots, and leave out everything.
 func excludeFlags(dir string, patterns []string) (flags []string) {

@@ -3,11 +3,47 @@ package backup
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
+	"time"
 
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
+
+// fullMax is how long restic may try to write to a full repository. Since 0.17 it would go on for a quarter of an hour.
+// Older versions give up sooner by themselves, and so leave no partial files.
+const fullMax = 90 * time.Second
+
+// fullText matches the ways in which storage says that it has no room. OpenSSH only says that a write has failed.
+var fullText = regexp.MustCompile(`(?i)no space left on device|quota exceeded|not enough space on the disk|` +
+	`insufficient storage|\b(Write|Close)\b[^"]*"Failure" \(SSH_FX_FAILURE\)`)
+
+// fullWatch ends a restic whose repository keeps refusing writes. Only one goroutine at a time may use it.
+type fullWatch struct {
+	after time.Duration
+	end   func()
+
+	timer   *time.Timer
+	refusal string // the message that has started the timer; "": writes succeed
+}
+
+// see takes a message of restic.
+func (w *fullWatch) see(text string) {
+	switch {
+	case !strings.HasPrefix(text, "Save("):
+	case strings.Contains(text, "operation successful"):
+		w.stop()
+		w.refusal = ""
+	case w.refusal == "" && fullText.MatchString(text):
+		w.refusal = text
+		w.timer = time.AfterFunc(w.after, w.end)
+	}
+}
+
+// stop reports whether the watch has ended restic.
+func (w *fullWatch) stop() bool { return w.refusal != "" && !w.timer.Stop() }
 
 // afterFullDisk frees the space of a run that did not fit, which would otherwise fail all later runs too. It returns
 // the run's error with the outcome. The command is in the text, because `dfsctl backup list` shows only that.

@@ -119,6 +119,10 @@ func (m *mapping) unclaimed(o owner) uint32 {
 
 func (m *mapping) open(o owner) bool { return !o.fixed() && m.to[o] == 0 }
 
+func (m *mapping) changesNumbers() bool {
+	return slices.ContainsFunc(m.rows, func(row Mapped) bool { return row.From != row.To })
+}
+
 func (m *mapping) add(row Mapped) {
 	m.rows = append(m.rows, row)
 	m.to[owner{row.Kind, row.From}], m.given[owner{row.Kind, row.To}] = row.To, true

@@ -89,6 +89,7 @@ type output struct {
 	hide     *strings.Replacer
 
 	summary summary
+	full    fullWatch
 
 	mu     sync.Mutex // the callbacks run one at a time
 	words  []string
@@ -133,6 +134,7 @@ func (o *output) readError(line []byte) {
 		text = strings.ReplaceAll(m.Message, "\n", " ")
 	}
 	text = o.clean(text)
+	o.full.see(text)
 	if strings.Contains(text, retryText) {
 		o.note("restic: " + text)
 	}

@@ -51,6 +51,7 @@ type restic struct {
 	env        []string // with the secrets: only the same user can read the variables of a process
 	note       func(string)
 	stallMax   time.Duration
+	fullMax    time.Duration
 	exclude    []string // flags for backUp
 
 	input []byte    // for standard input
@@ -84,7 +85,7 @@ func newRestic(
 	env := slices.Concat([]string{"RESTIC_CACHE_DIR=" + cache}, environment(a.Env, os.Environ(), scheduled),
 		[]string{"RESTIC_REPOSITORY=" + r.withLogin(a.Env), "RESTIC_PASSWORD=" + string(a.Password),
 			"RESTIC_PROGRESS_FPS=2"})
-	return &restic{repository: r, access: a, env: env, note: note, stallMax: stallMax}, nil
+	return &restic{repository: r, access: a, env: env, note: note, stallMax: stallMax, fullMax: fullMax}, nil
 }
 
 // open checks that the repository exists, and that the secrets are right. It does not wait for all retries, because
@@ -192,7 +193,10 @@ func (t *restic) certificateFlags() (flags []string) {
 func (t *restic) call(
 	ctx context.Context, dir *os.File, progress func(admin.BackupProgress), args ...string,
 ) (*output, error) {
-	out := &output{progress: progress, note: t.note, hide: withoutSecrets(t.env)}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	out := &output{progress: progress, note: t.note, hide: withoutSecrets(t.env),
+		full: fullWatch{after: t.fullMax, end: cancel}}
 	stdout, stderr := &lines{each: out.readMessage}, &lines{each: out.readError}
 	c := exec.CommandContext(ctx, t.access.Program, append(t.certificateFlags(), args...)...)
 	c.Env, c.Stdout, c.Stderr = slices.Clone(t.env), stdout, stderr
@@ -214,10 +218,13 @@ func (t *restic) call(
 	runtime.UnlockOSThread()
 	stdout.flush()
 	stderr.flush()
+	endedAsFull := out.full.stop()
 	var exit *exec.ExitError
 	switch {
 	case err == nil, errors.Is(err, exec.ErrWaitDelay) && ctx.Err() == nil: // ssh may keep the pipes open
 		return out, nil
+	case endedAsFull:
+		return out, t.explain(1, out.full.refusal, out)
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return out, failed(causeOpen, cli.Hint(fault.New("restic", fault.Timeout, "%s does not answer", t.repository),
 			"check the address and the network"))
@@ -249,13 +256,14 @@ func (t *restic) explain(code int, words string, out *output) error {
 	because := func(cause string, kind fault.Kind, next string) error {
 		return failed(cause, cli.Hint(fault.Because("restic", kind, errors.New(words)), "%s", next))
 	}
-	full, cache := has("no space left on device", "disk quota exceeded"), valueOf(t.env, "RESTIC_CACHE_DIR")
+	full, cache := fullText.MatchString(words), valueOf(t.env, "RESTIC_CACHE_DIR")
 	unopened := has("unable to open config file", "unable to open repository", "create repository at")
 	switch {
 	case code == exitIncomplete:
 		return failed(causeIncomplete, cli.Hint(fault.Because("the backup is incomplete", fault.Other,
 			errors.New(cmp.Or(out.unreadable(), words))),
-			"try again while all peers run, as a user who may read the files; dfsctl fsck finds damaged ones"))
+			"try again while all peers run, as a user who may read the files; "+
+				"replace or remove the damaged ones, which dfsctl fsck finds"))
 	case code == exitPassword || has("wrong password"):
 		return failed(causePassword, cli.Hint(fault.New("backup", fault.Permission, "the password does not open %s",
 			t.repository), "give the password with which the repository was created"))

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"encoding/pem"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -40,6 +41,27 @@ while :; do echo '{"message_type":"status","bytes_done":1,"seconds_remaining":'$
 	}
 	tool := &restic{access: admin.BackupAccess{Program: program}, stallMax: 300 * time.Millisecond}
 	if _, err := tool.backUp(t.Context(), nil, "host", func(admin.BackupProgress) {}); causeOf(err) != causeStalled {
+		t.Error(err)
+	}
+}
+
+// As under a quota, the disk has room, so that no version of restic sees the cause.
+func TestARunEndsWhenSFTPRefusesItsWrites(t *testing.T) {
+	const server = "/usr/lib/openssh/sftp-server"
+	bin := t.TempDir()
+	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
+	access := admin.BackupAccess{Password: []byte("x")}
+	tool, err := newRestic(Repository("sftp:localhost:"+t.TempDir()), access, t.TempDir(), false, func(string) {})
+	if _, absent := os.Stat(server); err != nil || absent != nil {
+		t.Skip("restic or sftp-server is missing: install restic and openssh-sftp-server")
+	}
+	const script = "#!/bin/sh\ntrap '' XFSZ; ulimit -f 16; exec " + server
+	if err := errors.Join(os.WriteFile(bin+"/ssh", []byte(script), 0o755), tool.create(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	tool.fullMax = time.Millisecond
+	out, err := tool.call(t.Context(), nil, nil, "backup", "--json", server)
+	if causeOf(err) != causeFull || !strings.Contains(err.Error(), out.full.refusal) {
 		t.Error(err)
 	}
 }

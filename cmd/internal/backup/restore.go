@@ -159,6 +159,16 @@ func (r *restoration) checkTarget() error {
 
 func (r *restoration) target() string { return filepath.Join(r.self.Mount, r.Dir) }
 
+// command returns the arguments of dfsctl for this restore.
+func (r *restoration) command(files saved) string {
+	text := fmt.Sprintf("backup restore %s --from %s --snapshot %.8s", cli.Quoted(r.target()),
+		cli.Quoted(string(r.Repository)), files.ID)
+	if r.MissingFrom != "" {
+		text += " --missing-from " + cli.Quoted(filepath.Join(r.self.Mount, r.MissingFrom))
+	}
+	return text
+}
+
 // find opens the repository, chooses the files, and reads their settings.
 func (r *restoration) find(ctx context.Context) (tool *restic, files saved, err error) {
 	if err := r.Repository.checkPresent(); err != nil {
@@ -230,6 +240,10 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 	if err != nil {
 		return err
 	}
+	begun := backups.Restore{Mark: admin.Path(filepath.ToSlash(markOf(r.Dir, files.ID))), Command: r.command(files)}
+	if err := begun.Save(r.Client.Data()); err != nil {
+		r.Note("dfsctl status will not show this restore: " + fault.Text(err))
+	}
 	err = markIncomplete(ctx, markOf(r.target(), files.ID), func() error {
 		if err := r.putFiles(ctx, tool, files); err != nil {
 			return r.warnOfOwners(err)
@@ -246,6 +260,7 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 		return cli.Hint(fault.Wrap("the restore is incomplete, and some files may lack bytes", fault.Plain(err)),
 			"repeat the command to go on; until then %s is closed to other users", cli.Quoted(r.target()))
 	}
+	begun.Remove(r.Client.Data())
 	r.putLimits(ctx)
 	r.renameTrashes()
 	r.noteFailure(".", "the patterns of --exclude", writePatterns(folderOf(r.Client),
@@ -276,7 +291,7 @@ func (r *restoration) checkResumed(files saved) error {
 		return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s has a part of the snapshot %s",
 			cli.Printable(r.target()), r.resumed), "leave --snapshot out, or give a new or empty directory")
 	}
-	return checkRemains(markOf(r.target(), files.ID))
+	return checkRemains(markOf(r.target(), files.ID), r.self.Mount)
 }
 
 // putFiles does the part of the work that needs the mark.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"dfs/cmd/internal/cli"
+	"dfs/fs/meta"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -81,7 +82,7 @@ func markIncomplete(ctx context.Context, mark string, work func() error) error {
 
 // checkRemains returns an error unless an interrupted restore is as it was left. Going on would overwrite later work.
 // A folder that has only lost an entry counts too: its times no longer show whether it was moved here.
-func checkRemains(mark string) error {
+func checkRemains(mark, mount string) error {
 	dir := filepath.Dir(mark)
 	top, err := os.Stat(dir)
 	left, markErr := os.Lstat(mark)
@@ -95,6 +96,9 @@ func checkRemains(mark string) error {
 	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || path == dir || path == mark {
 			return fault.Because(opRestore, fault.Other, err)
+		}
+		if e.IsDir() && filepath.Dir(path) == mount && meta.IsLostFound(e.Name()) {
+			return fs.SkipDir // after a power cut, the peer itself puts restic's last bytes there
 		}
 		info, err := e.Info()
 		if err == nil && changeTime(info).After(left.ModTime()) {

@@ -12,6 +12,8 @@ func TestARestoreDoesNotResumeOverAMovedFolder(t *testing.T) {
 	for script, resumes := range map[string]bool{
 		"mv top/restored .":              true,
 		"mv mine top; mv top/mine .":     true,
+		"mv mine top/lost+found-0":       true,
+		"mv mine top/lost+found-mine":    false,
 		"mv mine top":                    false,
 		"mv mine top; rm top/mine/other": false,
 		"mv top/restored top/renamed":    false,
@@ -21,7 +23,7 @@ func TestARestoreDoesNotResumeOverAMovedFolder(t *testing.T) {
 		if out, err := exec.Command("bash", "-ec", interrupted+script, mark).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", script, err, out)
 		}
-		if err := checkRemains(mark); (err == nil) != resumes {
+		if err := checkRemains(mark, "top"); (err == nil) != resumes {
 			t.Errorf("%s: %v", script, err)
 		}
 	}

@@ -61,7 +61,10 @@ func (r *restoration) planOwners(ctx context.Context, tool *restic, files saved)
 		}
 		maps.Copy(top.Xattrs, changed)
 	}
-	if r.mapping = m; len(m.rows) > 0 {
+	r.mapping = m
+	if m.ownDrive && !m.changesNumbers() {
+		r.Note("This is the backup's own drive, so the owners keep their numbers.")
+	} else if len(m.rows) > 0 {
 		r.Note("Files return to the same names:\n" + m.text(m.rows))
 	}
 	return nil
@@ -100,8 +103,7 @@ func (r *restoration) putOwners(ctx context.Context) error {
 
 // warnOfOwners returns err. After an error it warns those who might open the incomplete result.
 func (r *restoration) warnOfOwners(err error) error {
-	moved := func(row Mapped) bool { return row.From != row.To }
-	if err != nil && r.mapping != nil && slices.ContainsFunc(r.mapping.rows, moved) {
+	if err != nil && r.mapping != nil && r.mapping.changesNumbers() {
 		r.Note("until the restore is complete, files may belong to the wrong people")
 	}
 	return err

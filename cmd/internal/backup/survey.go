@@ -3,9 +3,7 @@ package backup
 import (
 	"context"
 	"os"
-	"path"
 	"path/filepath"
-	"slices"
 
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/mounttab"
@@ -22,12 +20,7 @@ func (r *run) survey(ctx context.Context, snap snapshot, dir string, owners map[
 		return errRestoring(filepath.Join(r.status.Self.Mount, r.Dir, dir))
 	}
 	for _, e := range entries {
-		leftOut := func(pattern string) bool { // restic's patterns may match more
-			byPath, _ := path.Match(pattern, dir+e.Name())
-			byName, _ := path.Match(pattern, e.Name())
-			return byPath || byName
-		}
-		if ctx.Err() != nil || slices.ContainsFunc(r.result.Exclude, leftOut) {
+		if ctx.Err() != nil || r.leavesOut(dir+e.Name()) {
 			continue
 		} else if !e.IsDir() {
 			addOwners(at+e.Name(), owners)

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +39,8 @@ func (r *run) takeOver(ctx context.Context) error {
 	r.Note("No new backup was made. To make one without restoring, add --restore-missing=false, " +
 		"or --restore no to dfsd setup.")
 	// Without its cause, because a full drive is no full repository.
-	return cli.Hint(fault.Because("backup", fault.KindOf(err), errors.New(fault.Text(err))), "%s", fault.NextStep(err))
+	plain := fault.Because("backup", fault.KindOf(err), errors.New(fault.Text(err)))
+	return cli.Hint(plain, "%s", cmp.Or(fault.NextStep(err), "repeat the command"))
 }
 
 // onlyWarns reports whether nobody can agree to a restore.
@@ -59,7 +61,11 @@ func (r *run) offerMissing(ctx context.Context) error {
 	if !found {
 		return nil
 	}
-	back := newRestoration(RestoreJob{Client: r.Client, Dir: r.folderFor(files), MissingFrom: r.Dir,
+	folder, repeated := r.folderFor(files)
+	if repeated && r.recorded.Load() && r.RestoreMissing == nil { // an earlier offer was taken
+		return nil
+	}
+	back := newRestoration(RestoreJob{Client: r.Client, Dir: folder, MissingFrom: r.Dir,
 		Repository: r.Repository, Progress: r.Restoring, Note: r.Note, Ask: r.Ask}, r.status)
 	back.settings, back.sameRun, err = tool.settingsOf(ctx, all, files)
 	if err != nil {
@@ -81,10 +87,11 @@ func (r *run) offerMissing(ctx context.Context) error {
 	if files.tagged(incompleteTag) {
 		r.Note("The newest backup lacks the files that it could not read. An earlier one may have them.")
 	}
-	if some, err := back.planMissing(ctx, &tool, files, damaged); err != nil || !some {
-		return err
+	some, err := back.planMissing(ctx, &tool, files, damaged)
+	if some {
+		err = r.restoreIfAgreed(ctx, back, &tool, files)
 	}
-	if err := r.restoreIfAgreed(ctx, back, &tool, files); err != nil {
+	if err != nil {
 		return err
 	}
 	if len(damaged.paths) > 0 {
@@ -102,9 +109,7 @@ func (r *run) restoreIfAgreed(ctx context.Context, back *restoration, tool *rest
 		}
 	}
 	if !agreed {
-		r.Note(fmt.Sprintf("They stay in the backup. To get them: "+
-			"dfsctl backup restore %s --from %s --snapshot %.8s --missing-from %s", cli.Quoted(back.target()),
-			cli.Quoted(string(r.Repository)), files.ID, cli.Quoted(filepath.Join(r.status.Self.Mount, r.Dir))))
+		r.Note("They stay in the backup. To get them: dfsctl " + back.command(files))
 		return nil
 	}
 	if err := back.restore(ctx, tool, files); err != nil {
@@ -143,12 +148,13 @@ func failedSince(record admin.Backup, s saved) bool {
 }
 
 // folderFor returns a new folder for the missing files of a run, or the one in which their restore was interrupted.
-func (r *run) folderFor(files saved) string {
+// repeated says that the usual name is taken.
+func (r *run) folderFor(files saved) (_ string, repeated bool) {
 	first := path.Join(r.Dir, "from-backup-"+files.Time.Local().Format(time.DateOnly))
 	for dir, n := first, 2; ; dir, n = fmt.Sprint(first, "-", n), n+1 {
 		at := filepath.Join(r.status.Self.Mount, dir)
 		if _, err := os.Lstat(at); err != nil || ContentOf(at) == Unfinished {
-			return dir
+			return dir, dir != first
 		}
 	}
 }

@@ -1,0 +1,27 @@
+package inspect
+
+import (
+	"context"
+	"path"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/backups"
+	"dfs/fs/meta"
+)
+
+// unfinishedRestores returns the restores of this peer whose marks still exist.
+func (o *Observer) unfinishedRestores(ctx context.Context) (all []admin.UnfinishedRestore) {
+	v := o.Store.Image(0)
+	defer v.Close()
+	for _, note := range backups.Restores(o.Data.Path) {
+		if _, err := walk(v, string(note.Mark), func(meta.Inode) bool { return true }); err != nil {
+			continue
+		}
+		var r admin.UnfinishedRestore
+		if !admin.CallerOf(ctx).Ordinary() {
+			r.Path, r.Command = admin.Path(path.Dir(string(note.Mark))), note.Command
+		}
+		all = append(all, r)
+	}
+	return all
+}
