@@ -108,10 +108,15 @@ func (m *mapping) registered(o owner) uint32 {
 	return 0
 }
 
-// unclaimed returns the number of an owner, or 0 if it has passed to another person.
+// unclaimed returns the number of an owner, or 0 if it has passed to another person. It also returns 0 if nobody has
+// the number any more, and the owner's account has a new one.
 func (m *mapping) unclaimed(o owner) uint32 {
 	then, now := m.saved.names(o), m.here.names(o)
 	if len(then) > 0 && len(now) > 0 && !slices.Contains(then, now[0]) {
+		return 0
+	}
+	if len(then) == 1 && len(now) == 0 && m.here.numberOf(o.Kind, then[0]) != 0 &&
+		len(m.saved.numbers(o.Kind, then[0])) == 1 {
 		return 0
 	}
 	return o.Number

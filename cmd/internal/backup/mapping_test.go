@@ -56,6 +56,7 @@ func TestMapping(t *testing.T) {
 		{"own drive: translated", "pi=1000 ann=1000 bob=1001", "bob=1000 pi=1001", "", "1000=1001 1001=1000"},
 		{"own drive: two numbers", "ann=1000 ann=1001", "ann=1000", "", "1000=1000 1001=1001"},
 		{"own drive: nameless", "", "ann=1000", "ann=1000", "1000=1000"},
+		{"own drive: a new number", "fay=70003", "", "fay=70004", "70003=70004"},
 		{"own drive: passed on", "carl=1002", "dave=1002", "dave=1002", "1002=20000"},
 	} {
 		var owners []owner
