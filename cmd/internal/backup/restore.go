@@ -233,7 +233,7 @@ func (r *restoration) fill(ctx context.Context, tool *restic, files saved) error
 		return err
 	}
 	if r.resumed != "" {
-		err = r.checkResumed(files)
+		err = r.checkResumed(ctx, files)
 	} else if err = r.claim(dir); err != nil {
 		err = errors.Join(err, before.put(dir))
 	}
@@ -286,12 +286,17 @@ func (r *restoration) claim(dir *os.File) error {
 }
 
 // checkResumed returns an error unless the interrupted restore can go on with these files.
-func (r *restoration) checkResumed(files saved) error {
+func (r *restoration) checkResumed(ctx context.Context, files saved) error {
 	if !strings.HasPrefix(files.ID, r.resumed) {
 		return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s has a part of the snapshot %s",
 			cli.Printable(r.target()), r.resumed), "leave --snapshot out, or give a new or empty directory")
 	}
-	return checkRemains(markOf(r.target(), files.ID), r.self.Mount)
+	shortened := map[string]bool{}
+	listed, _ := r.Client.AcceptShortened(ctx, r.Dir, false) // without the list, these files count as changed
+	for _, file := range listed.Files {
+		shortened[filepath.Join(r.self.Mount, string(file))] = true
+	}
+	return checkRemains(markOf(r.target(), files.ID), r.self.Mount, shortened)
 }
 
 // putFiles does the part of the work that needs the mark.

@@ -82,7 +82,8 @@ func markIncomplete(ctx context.Context, mark string, work func() error) error {
 
 // checkRemains returns an error unless an interrupted restore is as it was left. Going on would overwrite later work.
 // A folder that has only lost an entry counts too: its times no longer show whether it was moved here.
-func checkRemains(mark, mount string) error {
+// shortened has the files whose ends a power cut has taken. That changes their ctime, but not their mtime.
+func checkRemains(mark, mount string, shortened map[string]bool) error {
 	dir := filepath.Dir(mark)
 	top, err := os.Stat(dir)
 	left, markErr := os.Lstat(mark)
@@ -101,6 +102,9 @@ func checkRemains(mark, mount string) error {
 			return fs.SkipDir // after a power cut, the peer itself puts restic's last bytes there
 		}
 		info, err := e.Info()
+		if err == nil && shortened[path] && !info.ModTime().After(left.ModTime()) {
+			return nil
+		}
 		if err == nil && changeTime(info).After(left.ModTime()) {
 			return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s was changed after the restore stopped",
 				cli.Printable(path)), "move it out of %s, and repeat the command", cli.Quoted(dir))

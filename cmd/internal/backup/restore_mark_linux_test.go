@@ -14,6 +14,8 @@ func TestARestoreDoesNotResumeOverAMovedFolder(t *testing.T) {
 		"mv mine top; mv top/mine .":     true,
 		"mv mine top/lost+found-0":       true,
 		"mv mine top/lost+found-mine":    false,
+		"touch -r $0 top/restored/file":  true,
+		"echo >>top/restored/file":       false,
 		"mv mine top":                    false,
 		"mv mine top; rm top/mine/other": false,
 		"mv top/restored top/renamed":    false,
@@ -23,7 +25,7 @@ func TestARestoreDoesNotResumeOverAMovedFolder(t *testing.T) {
 		if out, err := exec.Command("bash", "-ec", interrupted+script, mark).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", script, err, out)
 		}
-		if err := checkRemains(mark, "top"); (err == nil) != resumes {
+		if err := checkRemains(mark, "top", map[string]bool{"top/restored/file": true}); (err == nil) != resumes {
 			t.Errorf("%s: %v", script, err)
 		}
 	}
