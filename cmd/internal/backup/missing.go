@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"dfs/cluster/admin"
+	"dfs/fs/meta"
 )
 
 // missing is the part of a run that a directory lacks, has in another version, or cannot read.
@@ -23,11 +24,12 @@ type missing struct {
 type damage struct {
 	paths  map[string]bool
 	inodes map[uint64]bool // a check names only one path of each file
+	live   bool            // some of the files are outside of snapshots
 }
 
 // findDamage asks the peers' indexes, and so reads no file.
 func findDamage(ctx context.Context, c *admin.Client, dir string) (damage, error) {
-	d := damage{map[string]bool{}, map[uint64]bool{}}
+	d := damage{paths: map[string]bool{}, inodes: map[uint64]bool{}}
 	err := c.FsckParts(ctx, dir, true, func(part admin.FsckPart) error {
 		for _, f := range part.Damaged {
 			if f.Name != nil {
@@ -36,6 +38,7 @@ func findDamage(ctx context.Context, c *admin.Client, dir string) (damage, error
 			if !f.InTrash {
 				d.paths[asListed(path.Join("/", strings.TrimPrefix(f.Path, dir)))] = true
 				d.inodes[f.Ino] = true
+				d.live = d.live || !strings.Contains(f.Path+"/", "/"+meta.SnapshotsName+"/")
 			}
 		}
 		return nil

@@ -94,7 +94,7 @@ func (r *run) offerMissing(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(damaged.paths) > 0 {
+	if damaged.live {
 		r.Note("Backups are incomplete until you replace or remove the unreadable files. To list them: dfsctl fsck " +
 			cli.Quoted(filepath.Join(r.status.Self.Mount, r.Dir)))
 	}
