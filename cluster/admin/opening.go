@@ -29,8 +29,7 @@ func (s *Server) onceOpen(newHandler func() http.Handler) http.Handler {
 			return
 		default:
 		}
-		if _, local := r.Context().Value(http.LocalAddrContextKey).(*net.UnixAddr); local &&
-			r.URL.Path == "/v1/serving" {
+		if onControlSocket(r) && r.URL.Path == "/v1/serving" {
 			localrpc.Answer(w, SelfStatus{Reason: *s.opening.Load()}, nil)
 			return
 		}
@@ -44,4 +43,10 @@ func (s *Server) onceOpen(newHandler func() http.Handler) http.Handler {
 			panic(http.ErrAbortHandler) // closes the connection, as the end of the daemon would
 		}
 	})
+}
+
+// onControlSocket reports whether a request has come through the control socket, which on Windows is a named pipe.
+func onControlSocket(r *http.Request) bool {
+	at, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	return ok && (at.Network() == "unix" || at.Network() == "pipe")
 }
