@@ -15,6 +15,7 @@ const removalFile = "removed.json"
 type Removal struct {
 	By     cluster.PeerID `json:"by"`     // the admin that has said so
 	Epoch  cluster.Epoch  `json:"epoch"`  // of this peer at that time
+	Index  uint64         `json:"index"`  // of this peer's log at that time
 	Shared uint64         `json:"shared"` // the recovered drive may lack this peer's log entries after this index
 }
 

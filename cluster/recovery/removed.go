@@ -9,7 +9,6 @@ import (
 
 	"dfs/cluster/datadir"
 	"dfs/net/clock"
-	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/peer"
 )
@@ -102,7 +101,8 @@ func (e *Epochs) heardRemoval() *datadir.Removal {
 		if !hasRemoved(a) || a.Epoch.Number < own.Number || !e.knowsAsAdmin(a.Peer) {
 			continue
 		}
-		r := &datadir.Removal{By: a.Peer, Epoch: own, Shared: a.Epoch.Index}
+		r := &datadir.Removal{By: a.Peer, Epoch: own, Shared: a.Epoch.Index,
+			Index: max(e.State.Machine.Applied(), e.roles.last)}
 		if a.Epoch.Number != own.Number+1 { // that index is not from this peer's epoch
 			r.Shared = min(own.Index, a.Epoch.Index)
 		}
@@ -113,12 +113,10 @@ func (e *Epochs) heardRemoval() *datadir.Removal {
 
 // isVoid reports whether a person has overruled a removal: one side has rejoined, or this one has removed the other.
 func (e *Epochs) isVoid(r *datadir.Removal) bool {
-	isMember := func(id cluster.PeerID) bool {
-		_, ok := e.Roster.Member(id)
-		return ok
-	}
+	replayed := e.State.Machine.Applied() > r.Index // an earlier state may not know the admin yet
+	_, isMember, err := e.Members.Fact(r.By)
 	linked := slices.ContainsFunc(e.Net.Links(), func(l peer.LinkState) bool { return l.Peer == r.By && l.Up })
-	return linked || !r.Epoch.Same(e.ID.Epoch) || (isMember(e.ID.ID()) && !isMember(r.By))
+	return linked || !r.Epoch.Same(e.ID.Epoch) || (replayed && err == nil && !isMember)
 }
 
 // hasRemoved reports whether a has removed this peer, which then cannot rejoin.
