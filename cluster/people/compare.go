@@ -59,6 +59,14 @@ type account struct {
 	machine string
 }
 
+// who names the person, and also the account if a map gives it another name on the drive.
+func (a account) who() string {
+	if a.person == a.Name {
+		return a.Name
+	}
+	return a.person + " (with the account " + a.Name + ")"
+}
+
 func accountsOf(k Kind, m Machine) (all []account) {
 	taken := map[string]bool{}
 	for _, l := range m.Of(k) {
@@ -122,7 +130,7 @@ func (t *table) findConflicts(all []account) {
 			byNumber[a.Drive] = a
 		} else if first.person != a.person {
 			t.shared = append(t.shared, Conflict{Shared: true, Peer: a.machine, Text: fmt.Sprintf(
-				"%s %d is %s on %s and %s on %s", t.kind, a.Drive, first.Name, first.machine, a.Name, a.machine)})
+				"%s %d is %s on %s and %s on %s", t.kind, a.Drive, first.who(), first.machine, a.who(), a.machine)})
 		}
 		if first, ok := byPerson[a.person]; !ok {
 			byPerson[a.person] = a
@@ -149,7 +157,7 @@ func (t *table) remember(reg Register, all []account) {
 	for _, a := range all {
 		if was := t.person[a.Drive]; was != "" && !present[a.Drive] {
 			t.shared = append(t.shared, Conflict{Shared: true, Peer: a.machine, Former: was,
-				Text: fmt.Sprintf("%s %d was %s and is %s on %s", t.kind, a.Drive, was, a.Name, a.machine)})
+				Text: fmt.Sprintf("%s %d was %s and is %s on %s", t.kind, a.Drive, was, a.who(), a.machine)})
 		}
 		if had := t.number[a.person]; had != 0 && !present[had] {
 			t.split = append(t.split, Conflict{Peer: a.machine, Former: a.person,

@@ -110,3 +110,16 @@ func TestOtherPeersCannotWriteTheAdvice(t *testing.T) {
 		t.Error(got.Checked())
 	}
 }
+
+func TestConflictsNameThePersonOfAnAccount(t *testing.T) {
+	desk, lap := machine(t, "desk", "ann=pi:1000", "ann"), machine(t, "lap", "", "ann")
+	for want, machines := range map[string][]Machine{
+		"user 1000 is pi (with the account ann) on desk and ann on lap": {desk, lap},
+		"user 1000 was ann and is pi (with the account ann) on desk":    {desk},
+	} {
+		conflicts, _ := Register{{Kind: User, Number: 1000, Name: "ann"}}.Compare(machines)
+		if len(conflicts) != 1 || conflicts[0].Text != want {
+			t.Errorf("%+v, want %q", conflicts, want)
+		}
+	}
+}
