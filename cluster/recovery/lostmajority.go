@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"runtime"
 	"slices"
 	"time"
 
@@ -71,8 +72,17 @@ func (e *Epochs) Watch() {
 	if tell && len(e.leftBehindBy()) == 0 {
 		why := member.OutOfReach(v)
 		e.Log.Error("most voters are away", "why", why, "if they are lost for good", adviceRecover)
-		e.Events.Add("majority away", why+"; if they are lost for good: "+adviceRecover)
+		e.Events.Add("majority away", why+"; "+outageAdvice(v, runtime.GOOS))
 	}
+}
+
+// outageAdvice ends the alert of a peer without a majority. Setup recovers only on an admin's Linux machine.
+func outageAdvice(v cluster.View, system string) string {
+	const first = "check power and network; if a machine is lost for good, run "
+	if self := v.Find(v.Self); self != nil && self.Role == cluster.Admin && system == "linux" {
+		return first + "dfsd setup on " + self.Name
+	}
+	return first + adviceRecover
 }
 
 const (
