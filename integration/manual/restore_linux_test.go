@@ -53,6 +53,8 @@ func TestAllMachinesAreLost(t *testing.T) {
 	m.run("! sudo -u bob cat /dfs/ann/diary", "...Permission denied")
 	m.run("! sudo -u carl cat /dfs/dora/note", "...Permission denied")
 	m.run(find(t, page, "`(sudo useradd [^`]*)`"))
+	m.start("dfsd setup").enterUntil("Done.").end(0)
+	m.run("sudo -u dora cat /dfs/shared/list", "dear")
 	m.run("sudo -u dora cat /dfs/dora/note; userdel dora; stat -c %U:%G /dfs/bob", "mine", "bob:bob")
 	m.run("dfsctl quota list | grep -c /bob; dfsctl shared list | grep -c family", "1", "1")
 

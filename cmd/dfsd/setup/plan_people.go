@@ -19,6 +19,9 @@ const (
 	conflictsShown = 4
 )
 
+// askMember has no flag of its own: a script names the person in --people.
+var askMember = &question{parse: parseSwitch}
+
 // planNumbers translates this machine's accounts. It comes before planPeople, which needs their names on the drive,
 // and again after it, because a new group may not have got the drive's number.
 func (p *planner) planNumbers() {
@@ -32,12 +35,8 @@ func (p *planner) planNumbers() {
 	for _, c := range p.logins.Conflicts[:min(len(p.logins.Conflicts), conflictsShown)] {
 		p.say("  %s", c.Text)
 	}
-	fallback := "" // neither answer is harmless
-	if !p.joins {
-		fallback = no
-	}
 	p.say("Files that these accounts have already stored on the drive keep their numbers, and may need a chown.")
-	if p.unmapped = !p.agrees(askMap, fallback, "Translate this machine's numbers?"); p.unmapped {
+	if p.unmapped = !p.agrees(askMap, p.usualTranslation(), "Translate this machine's numbers?"); p.unmapped {
 		return
 	}
 	args, guess := []string{"dfsd", "config", "set"}, fixes[0].If
@@ -50,6 +49,20 @@ func (p *planner) planNumbers() {
 	}
 	p.add("give this machine's accounts their numbers on the drive", args...)
 	p.lookAgain = true
+}
+
+// usualTranslation returns the default of askMap. A person gets none if a number means two people, because then neither
+// answer is harmless.
+func (p *planner) usualTranslation() string {
+	switch {
+	case p.joins:
+		return ""
+	case !p.present():
+		return no
+	case slices.ContainsFunc(p.logins.Conflicts, func(c people.Conflict) bool { return c.Shared }):
+		return ""
+	}
+	return yes
 }
 
 func (p *planner) planPeople() {
@@ -122,6 +135,14 @@ func (p *planner) planGroup() {
 	if p.completes = p.completes || explicit; name == none || p.err != nil {
 		return
 	}
+	var newcomers []account
+	for _, a := range p.people {
+		isMember := exists && slices.Contains(a.groups, has)
+		if !isMember && (p.completes || p.admits(a, name)) {
+			newcomers = append(newcomers, a)
+		}
+	}
+	p.completes = p.completes || len(newcomers) > 0
 	if !exists && !p.completes {
 		p.say("This machine has no group %s. To create it: dfsd setup --group %[1]s", name)
 		return
@@ -133,15 +154,23 @@ func (p *planner) planGroup() {
 		p.add("create the group", "groupadd", "-g", fmt.Sprint(has), name)
 		p.lookAgain = len(p.status.Peers) > 1 && (p.shared == nil || has != gid)
 	}
-	for _, a := range p.people {
-		switch _, local := p.groups[name]; {
-		case !p.completes || slices.Contains(a.groups, has):
-		case exists && !local:
+	for _, a := range newcomers {
+		if _, local := p.groups[name]; exists && !local {
 			p.say("Add %s to the group %s in your directory service.", a.name, name)
-		default:
+		} else {
 			p.add("add the people to the group, from their next login on", "gpasswd", "-a", a.name, name)
 		}
 	}
+}
+
+// admits asks about a person who has a folder, but is not in the group. The account may be new, or shut out on purpose.
+func (p *planner) admits(a account, group string) bool {
+	problem := a.name + " cannot use " + p.onDrive(sharedFolder) + " on this machine."
+	if !p.present() || p.adopts() {
+		p.say("%s To change that: dfsd setup --people %s", problem, a.name)
+		return false
+	}
+	return p.agrees(askMember, yes, "%s\nAdd %s to the group %s?", problem, a.name, group)
 }
 
 func (p *planner) groupTaken(gid uint32) bool {

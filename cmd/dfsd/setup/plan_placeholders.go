@@ -54,6 +54,7 @@ func (p *planner) planPlaceholders() {
 		why := "keep the number of the " + string(x.Kind) + " " + x.Name + " from new accounts"
 		number, name := fmt.Sprint(x.Number), people.Placeholder(x.Number)
 		if x.Kind == people.User {
+			why += "; if " + x.Name + " gets an account here, run setup again"
 			p.add(why, "useradd", "-M", "-N", "-d", "/nonexistent", "-s", "/usr/sbin/nologin", "-c", x.Name,
 				"-u", number, name).optional = true
 		} else if p.ofAnotherGroup(x.Number) {

@@ -1,0 +1,48 @@
+package setup
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"dfs/cluster/people"
+)
+
+// Bob has a folder on the drive, and gets his account on this machine later.
+func TestALaterAccount(t *testing.T) {
+	renumbered := func(shared bool) func(*state) {
+		return func(s *state) {
+			s.logins.Conflicts = []people.Conflict{{Shared: shared}}
+			s.logins.Fixes = []people.Fix{{Peer: "desktop", Setting: "map-user", Value: "bob=1005"}}
+		}
+	}
+	const script, admitted = "--yes", "gpasswd -a bob home runuser -u bob -- mkdir -m 700 /dfs/.Trash/1001]"
+	for name, c := range map[string]struct {
+		change             func(*state)
+		typed, want, shown string
+	}{
+		"Enter lets him in":     {nil, "", "[" + admitted, "bob cannot use /dfs/shared"},
+		"no keeps him out":      {nil, ",,,no", "[]", "Add bob to the group home?"},
+		"a script only says it": {nil, script, "[]", "dfsd setup --people bob"},
+		"the group is missing too": {func(s *state) { delete(s.groups, "home") }, ",,,no",
+			"[groupadd -g 3000 home " + admitted, ""},
+		"Enter gives him his number":  {renumbered(false), "", "[dfsd config set map-user bob=1005]", ""},
+		"a script keeps the numbers":  {renumbered(false), script, "[]", "until the numbers agree"},
+		"he has another one's number": {renumbered(true), ",,no", "[]", "needs an answer"},
+	} {
+		s := settled()
+		s.folders["bob"] = folder{isDir: true, uid: 1001}
+		if c.change != nil {
+			c.change(&s)
+		}
+		var out strings.Builder
+		d := &dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}}
+		if c.typed != script {
+			d.tty = typing(t, strings.Split(c.typed, ","))
+		}
+		steps, err := newPlanner(d).plan(s)
+		if err != nil || fmt.Sprint(steps) != c.want || !strings.Contains(out.String(), c.shown) {
+			t.Errorf("%s: %v, %v; want %s and %q in\n%s", name, steps, err, c.want, c.shown, &out)
+		}
+	}
+}
