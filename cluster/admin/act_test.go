@@ -12,7 +12,7 @@ import (
 // asks are the verbs that change nothing, or only this machine.
 var asks = []string{"status", "where", "stat", "layout", "conversion", "planlayout", "tokens", "durable", "wait",
 	"fsck", "locks", "sessions", "users", "events", "nearby", "peer", "audit", "unmount", "stop", "record",
-	"find", "snapshots", "findinsnapshot", "diffsnapshots", "treesettings", "writers",
+	"find", "snapshots", "findinsnapshot", "diffsnapshots", "treesettings", "writers", "sent-alerts",
 	"activity", "pin", "disks", "trash-list", "du", "watch", "quotas", "shared-list", "logins", "people",
 	"versions", "version-read", "unsent",
 	"capacity"}

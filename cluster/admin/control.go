@@ -84,7 +84,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 		"setlayout": func(ctx context.Context, q question) (any, error) {
 			return withSchema(n.SetLayout(ctx, string(q.Path), q.Text))
 		},
-		"du":    c.sizes,
+		"du": c.sizes, "sent-alerts": c.sentAlerts,
 		"watch": c.watch, "activity": c.activity, "logins": c.logins, "writers": c.writers, "unsent": c.unsent,
 		"convert": func(ctx context.Context, q question) (any, error) {
 			return withSchema(optional(n, func(s Striper) (Conversion, error) {

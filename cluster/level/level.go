@@ -138,8 +138,8 @@ const (
 	OnlyCopy uint32 = 21
 
 	// NoSurprises adds rules with which programs get the results that they would get on a single machine:
-	//   - The language of a script is chosen when it is submitted. Tasks can have the runtime python3, and the option
-	//     WhyStarlark.
+	//   - A script gets its language when it is submitted. Tasks can have the runtime python3, and WhyStarlark.
+	//   - Admins tell each other which alerts they have sent: inspect.KindReceipts.
 	//   - Members record which programs they can run: the op SetAbilities of the control plane.
 	//   - Queued changes of names and sizes say when the log must refuse them: meta.Tried.
 	//   - Scheduled snapshots can leave directories out, and record them: meta.Exclude.

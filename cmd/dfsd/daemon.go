@@ -9,6 +9,7 @@ import (
 	"dfs/cluster/absence"
 	"dfs/cluster/admin"
 	"dfs/cluster/people"
+	"dfs/cmd/dfsd/hook"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/supervisor"
@@ -122,6 +123,7 @@ var newDaemon = func(ctx context.Context, cfg supervisor.DaemonConfig, log *slog
 		Version:       cfg.Version,
 		Opening:       cfg.Opening,
 		Log:           log,
+		Receipts:      hook.Receipts,
 	})
 	if err != nil {
 		return nil, err // a typed nil is no Daemon

@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // takeMail serves one connection as a provider's server does, and sends the subject and the text to got.
@@ -101,5 +102,29 @@ func TestAlertsByMailAndNtfy(t *testing.T) {
 		if arrived != step.arrives || (code == 0) != (step.failure == "") || !strings.Contains(out, step.failure) {
 			t.Errorf("%+v: %q arrived, exit code %d\n%s", step, arrived, code, out)
 		}
+	}
+}
+
+// In the morning, the desktop does not repeat the server's message of the night.
+func TestThePhoneGetsAnEventOnce(t *testing.T) {
+	testenv.NeedAll(t, "boots two machines")
+	host := harness.Hosts(t, 1, nil)[0]
+	machines := boot(t, host, "server", "desktop")
+	server, desktop := machines[0], machines[1]
+	address, got := phone(t, host)
+	setup := "echo " + address + " | dfsd setup --yes --alert-file -"
+	token := tokenText.FindString(server.start(setup).end(0))
+	desktop.run("echo " + token + " >/root/token; " + setup + " --token-file /root/token")
+	desktop.await("test -e /var/lib/dfs/hook.json")
+	desktop.run("systemctl stop dfsd")
+
+	server.run("touch /dfs/file; RESTIC_PASSWORD=x dfsctl backup run /dfs --to /srv/backup --create --every 24h")
+	const passedOn = `events=$(dfsctl events --json | tr -d ' \n') &&
+		(($(grep -oP '"told":\K\d+' /var/lib/dfs/hook.json) >= $(grep -oP 'backupdone.*?"number":\K\d+' <<<$events)))`
+	server.await(passedOn)
+	desktop.switchOn()
+	desktop.await(passedOn)
+	if n := got(" is complete, with "); n != 1 {
+		t.Errorf("%d messages for one backup", n)
 	}
 }

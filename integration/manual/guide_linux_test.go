@@ -17,19 +17,31 @@ const ctrlC = "\x03"
 
 var tokenText = regexp.MustCompile(`dfs1\S+`)
 
-// phone receives the alerts of a host's machines. It returns its address, and a function that looks for a message.
-func phone(t *testing.T, host harness.Host) (address string, got func(text string) bool) {
+// phone receives the alerts of a host's machines. It returns its address, and a function that counts a text in them.
+func phone(t *testing.T, host harness.Host) (address string, got func(text string) int) {
 	var l net.Listener
 	if err := host.Do(func() (err error) { l, err = net.Listen("tcp", switchAddress+":0"); return err }); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
-	var messages sync.Map
+	var mu sync.Mutex
+	var messages string
+	t.Cleanup(func() {
+		mu.Lock()
+		defer mu.Unlock()
+		t.Log("the phone shows:\n", messages)
+	})
 	go http.Serve(l, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		text, _ := io.ReadAll(r.Body)
-		messages.Store(string(text), true)
+		mu.Lock()
+		defer mu.Unlock()
+		messages += string(text) + "\n"
 	}))
-	return "http://" + l.Addr().String(), func(text string) bool { _, ok := messages.Load(text); return ok }
+	return "http://" + l.Addr().String(), func(text string) int {
+		mu.Lock()
+		defer mu.Unlock()
+		return strings.Count(messages, text)
+	}
 }
 
 // uninstall returns the recipe of `make uninstall`; the machines have no make.
@@ -58,7 +70,7 @@ func TestGuide(t *testing.T) {
 			strings.Contains(screen, "PASSWORD") {
 			t.Error("setup has repeated a secret")
 		}
-		if !got(name + ": this is a test of the alert") {
+		if got(name+": this is a test of the alert\n") == 0 {
 			t.Error("no alert from ", name)
 		}
 	}

@@ -18,9 +18,28 @@ func (m machine) output(line string) []byte {
 // cutPower ends all processes of the machine at once.
 func (m machine) cutPower() {
 	m.t.Helper()
+	m.outside(`kill -s KILL "$(first "$1")"; rm "/mnt/$1.pid"`)
+}
+
+// outside runs a command beside the machine, at its switch. $1 is the machine's name.
+func (m machine) outside(line string) {
+	m.t.Helper()
 	m.enter = slices.Clone(m.enter)
-	m.enter[slices.Index(m.enter, "-c")+1] = `. "$0/machines.sh"; kill -s KILL "$(first "$1")"; rm "/mnt/$1.pid"`
+	m.enter[slices.Index(m.enter, "-c")+1] = `. "$0/machines.sh"; ` + line
 	m.run("")
+}
+
+// await repeats a command until it succeeds. After two minutes it fails, and shows the status.
+func (m machine) await(line string) {
+	m.t.Helper()
+	m.run("until { " + line + "; } &>/dev/null; do ((SECONDS < 120)) || { dfsctl status; exit 1; }; sleep 0.5; done")
+}
+
+// switchOn starts the peer, and does not wait for the drive.
+func (m machine) switchOn() {
+	m.t.Helper()
+	m.run("systemctl start --no-block dfsd")
+	m.await("dfsctl peer list | grep $HOSTNAME")
 }
 
 // addLaptop joins a laptop on which an earlier attempt has failed, with another data directory.

@@ -92,7 +92,7 @@ func bootWith(t *testing.T, host harness.Host, packages []string, names ...strin
 	spaces := fmt.Sprintf("/proc/%d/ns/", cmd.Process.Pid)
 	for _, name := range names {
 		all = append(all, machine{t, []string{"--mount=" + spaces + "mnt", "--pid=" + spaces + "pid_for_children",
-			"bash", "-c", `. "$0/machines.sh"; on "$@"`, scripts, name},
+			"--net=" + spaces + "net", "bash", "-c", `. "$0/machines.sh"; on "$@"`, scripts, name},
 			func() { fmt.Fprintln(in, name); awaitBoot() }})
 	}
 	return all

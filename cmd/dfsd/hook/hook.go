@@ -51,6 +51,7 @@ type Hook struct {
 	data   string
 	log    *slog.Logger
 	events func(ctx context.Context, after uint64) (admin.Events, error)
+	sent   func(ctx context.Context) (admin.SentAlerts, error)
 	grace  time.Duration // how long a majority must be away before the hook is called
 	again  time.Duration // pause between two tries
 
@@ -67,8 +68,9 @@ type Hook struct {
 
 // New returns the hook of a peer. Without the setting on-event it does nothing.
 func New(cfg peerconf.Config, log *slog.Logger) *Hook {
+	client := admin.NewClient(cfg.Data)
 	return &Hook{target: cfg.OnEvent, name: cfg.Name, data: cfg.Data, log: log,
-		events: admin.NewClient(cfg.Data).Events, grace: cfg.RepairAfter, again: hookAgain}
+		events: client.Events, sent: client.SentAlerts, grace: cfg.RepairAfter, again: hookAgain}
 }
 
 // outage is the newest loss of the majority that this peer has reported.
@@ -83,7 +85,8 @@ type hookMark struct {
 	Schema int    `json:"schema"`
 	Told   uint64 `json:"told"` // number of the last event
 
-	Waiting []alert `json:"waiting,omitempty"`
+	Waiting  []alert  `json:"waiting,omitempty"`
+	Receipts []string `json:"receipts,omitempty"` // see tellOnce
 }
 
 // Run passes on events until ctx ends.
@@ -119,12 +122,13 @@ func (h *Hook) look(ctx context.Context) error {
 	// A peer lists its own events before the log numbers them, so they may precede others with lower numbers.
 	slices.SortStableFunc(doc.Events, func(a, b admin.Event) int { return cmp.Compare(a.Number, b.Number) })
 	next := mark
+	others := sync.OnceValue(func() []string { return h.awaitTurn(ctx) })
 	for _, e := range doc.Events {
 		if e.Number <= next.Told {
 			continue
 		}
 		if known && !slices.Contains(withinGrace, e.Kind) && h.claim(e) {
-			h.tell(ctx, e)
+			h.tellOnce(ctx, e, &next, others)
 			if ctx.Err() != nil {
 				return ctx.Err() // these events are passed on again after the next start
 			}
@@ -167,13 +171,20 @@ func (h *Hook) read() (m hookMark, known bool) {
 	if kept := h.mark.Load(); kept != nil {
 		return *kept, true
 	}
-	text, err := os.ReadFile(filepath.Join(h.data, hookFile))
-	if err != nil || json.Unmarshal(text, &m) != nil {
-		return hookMark{}, false
+	if m, known = readMark(h.data); !known {
+		return m, false
 	}
-	h.mark.Store(&hookMark{Told: m.Told})
+	h.mark.Store(&hookMark{Told: m.Told, Receipts: m.Receipts})
 	for _, a := range m.Waiting {
 		h.waiting.add(a)
+	}
+	return m, true
+}
+
+func readMark(data string) (m hookMark, known bool) {
+	text, err := os.ReadFile(filepath.Join(data, hookFile))
+	if err != nil || json.Unmarshal(text, &m) != nil {
+		return hookMark{}, false
 	}
 	return m, true
 }
@@ -206,12 +217,18 @@ func (h *Hook) tell(ctx context.Context, e admin.Event) bool {
 	return err == nil
 }
 
+// textOf returns the text of an event, with the file that only its own peer knows.
+func textOf(e admin.Event) string {
+	if file := e.With["file"]; e.Kind == admin.WritesLost && file != "" {
+		return e.Text + ": " + strconv.Quote(file)
+	}
+	return e.Text
+}
+
 // call calls the hook once. The output of a command goes to out, which may be nil.
 func (h *Hook) call(ctx context.Context, e admin.Event, out io.Writer) error {
 	e.Peer = cmp.Or(e.Peer, h.peer()) // only the log adds the name
-	if file := e.With["file"]; e.Kind == admin.WritesLost && file != "" {
-		e.Text += ": " + strconv.Quote(file)
-	}
+	e.Text = textOf(e)
 	text, err := json.Marshal(e)
 	if err != nil {
 		return err

@@ -26,6 +26,7 @@ type adminNode struct {
 	*inspect.Snapshotter
 	*inspect.Pinner
 	*inspect.Logins
+	*inspect.Alerts
 	*transfer.Keeper
 }
 
@@ -53,6 +54,7 @@ var (
 var (
 	_ admin.BackupKeeper    = (*Node)(nil)
 	_ admin.LoginComparer   = (*Node)(nil)
+	_ admin.AlertComparer   = (*Node)(nil)
 	_ admin.PeopleKeeper    = (*Node)(nil)
 	_ admin.SnapshotCounter = (*Node)(nil)
 	_ admin.FarStateDropper = (*Node)(nil)

@@ -121,6 +121,8 @@ type Config struct {
 	Log         *slog.Logger
 	// Opening gets the progress of a long step of Open. It may be nil.
 	Opening func(reason string)
+
+	Receipts func(data string) []string // of the alerts that the hook has sent; nil: none
 }
 
 // Node is one peer. Open creates it and Run runs it. The admin methods may be called after Open.

@@ -121,6 +121,7 @@ func (n *Node) serveOthers() {
 	n.net.Serve(member.KindSettle, member.KindSettle, roster.Only(may.Admin, n.Membership.ServeSettle))
 	n.net.Serve(inspect.KindDisks, inspect.KindDisks, n.ServeDisks)
 	n.net.Serve(inspect.KindLogins, inspect.KindLogins, n.ServeLogins)
+	n.net.Serve(inspect.KindReceipts, inspect.KindReceipts, roster.Only(may.Admin, n.ServeReceipts))
 	n.net.Serve(inspect.KindUsers, inspect.KindUsers, n.ServeUsers)
 	n.net.Serve(inspect.KindWriters, inspect.KindWriters, n.ServeWriters)
 	n.net.Serve(planehost.KindLocalDo, planehost.KindLocalDo, roster.Only(may.Changes, n.plane.ServeLocal))

@@ -43,6 +43,8 @@ func (n *Node) openAdmin() (err error) {
 	n.Logins = &inspect.Logins{Store: n.store, Roster: n.roster, Net: n.net, IDs: n.cfg.IDs, Events: n.events,
 		Register:  &inspect.RegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
 		Everybody: n.cfg.AllowOther || os.Geteuid() == 0}
+	n.Alerts = &inspect.Alerts{Roster: n.roster, Net: n.net, Levels: n.store.Machine, Data: n.data.Path,
+		Receipts: n.cfg.Receipts}
 	n.Keeper = transfer.New(n.mounted)
 	n.mounted.FindPerson = n.findPerson
 	n.Observer = &inspect.Observer{

@@ -13,6 +13,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/mountinfo"
+	"dfs/cmd/dfsd/hook"
 )
 
 // typing returns a terminal that gives these lines, and then Enter.
@@ -123,11 +124,23 @@ func TestOnlyBadNewsAndTestsRing(t *testing.T) {
 		{"/topic", "backup done", "info", "low"}, {"/topic", "test", "info", "default"},
 		{"/topic", "peer away", "warning", "default"}, {"/moved", "disk", "error", "high"},
 	} {
-		cmd := exec.Command("sh", "-c", postCommand(ntfy.URL+c.path))
+		cmd := exec.Command("sh", "-c", hook.PostCommand(ntfy.URL+c.path))
 		cmd.Env = append(os.Environ(), "no_proxy=*", "DFS_EVENT_KIND="+c.kind, "DFS_EVENT_SEVERITY="+c.severity)
 		out, err := cmd.CombinedOutput()
 		if (err != nil) != (c.path == "/moved") || len(got) == 0 || <-got != c.want {
 			t.Fatalf("%+v: %v %s", c, err, out)
+		}
+	}
+}
+
+func TestALaptopPromisesNoReportOfTheServer(t *testing.T) {
+	for kind, want := range map[string]string{laptop: "does not report a dead server", sometimesOff: "each reports"} {
+		var out strings.Builder
+		p := newPlanner(&dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}, tty: typing(t, nil)})
+		p.joins, p.kind = true, kind
+		p.planAlert()
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%s: %s", kind, &out)
 		}
 	}
 }

@@ -37,7 +37,10 @@ func (p *planner) planSnapshots() {
 func (p *planner) planAlert() {
 	present := peerconf.Hook(p.settings["on-event"])
 	usual, text := keep, "This machine has an alert. Another web address or command replaces it."
-	if present == "" && p.joins {
+	if present == "" && p.joins && (p.kind == laptop || p.self().Optional()) {
+		usual, text = none, "Give the same address or command as on the other machine, to hear of failures here.\n"+
+			"A laptop without copies does not report a dead server, because it may be away itself."
+	} else if present == "" && p.joins {
 		usual, text = none, "Give the same address or command as on the other machine, so that each reports the other."
 	} else if present == "" {
 		usual, text = none, "Alerts tell you of failures. For your phone, subscribe in the app ntfy to a secret "+

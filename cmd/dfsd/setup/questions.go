@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cluster/identity"
+	"dfs/cmd/dfsd/hook"
 	"dfs/cmd/internal/backup"
-	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/human"
 	"dfs/cmd/internal/peerconf"
 	"dfs/fs/meta"
@@ -191,7 +191,7 @@ func parseAlert(text string) (string, error) {
 	if err != nil || address.Host == "" {
 		return "", invalid("write the web address like https://ntfy.sh/TOPIC")
 	}
-	return postCommand(address.String()), nil
+	return hook.PostCommand(address.String()), nil
 }
 
 var plainWord = regexp.MustCompile(`^[\pL\d_@:./+-]+$`)
@@ -203,15 +203,6 @@ func checkCommand(text string) error {
 			`for mail, write a command: echo "$DFS_EVENT_TEXT" | mail -s dfs ADDRESS`)
 	}
 	return nil
-}
-
-// postCommand returns a hook that sends the plain text of an event, as ntfy expects it. Good news arrives
-// silently. The status is checked, because curl takes a redirect for a success.
-func postCommand(address string) string {
-	return `curl -fsS -o /dev/null -w '%{http_code}' -H "Priority: $(case $DFS_EVENT_KIND:$DFS_EVENT_SEVERITY in ` +
-		`(*:error) echo high;; (test:*|*:warning) echo default;; (*) echo low;; esac)" ` +
-		`--data-raw "$DFS_EVENT_TEXT" ` + cli.Quoted(address) +
-		` | grep -q '^2' || { echo 'the address has not accepted the alert' >&2; exit 1; }`
 }
 
 func parseRepository(text string) (string, error) {

@@ -1,0 +1,80 @@
+package hook
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/net/clock"
+)
+
+// This file keeps several machines from sending one event to the same phone.
+
+const (
+	turn        = 10 * time.Second // a hook waits so long for each peer ahead of it
+	turnsMax    = 3
+	receiptsMax = 1024 // as many events as the daemon lists
+)
+
+// The parts of a PostCommand. The settings of existing peers contain them.
+const (
+	beforeAddress = `curl -fsS -o /dev/null -w '%{http_code}' ` +
+		`-H "Priority: $(case $DFS_EVENT_KIND:$DFS_EVENT_SEVERITY in ` +
+		`(*:error) echo high;; (test:*|*:warning) echo default;; (*) echo low;; esac)" --data-raw "$DFS_EVENT_TEXT" `
+	afterAddress = ` | grep -q '^2' || { echo 'the address has not accepted the alert' >&2; exit 1; }`
+)
+
+var loopback = regexp.MustCompile(`(?i)(//|@)(localhost|127\.|\[::1\])`)
+
+// PostCommand returns a hook that sends the plain text of an event, as ntfy expects it. Good news arrives
+// silently. The status is checked, because curl takes a redirect for a success.
+func PostCommand(address string) string { return beforeAddress + cli.Quoted(address) + afterAddress }
+
+// sameEverywhere reports whether the hook is known to reach the same receiver from each machine.
+func (h *Hook) sameEverywhere() bool {
+	return strings.HasPrefix(h.target, beforeAddress) && strings.HasSuffix(h.target, afterAddress) &&
+		!loopback.MatchString(h.target)
+}
+
+// Receipts returns the receipts of the last events that have reached the address of a peer's hook.
+func Receipts(data string) []string {
+	mark, _ := readMark(data)
+	return mark.Receipts
+}
+
+// receipt identifies a message and its address, and shows neither.
+func (h *Hook) receipt(e admin.Event) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q", h.target, e.Time.UnixNano(), e.Kind, textOf(e)))
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+// awaitTurn gives the peers ahead of this one time to send their events, and returns the receipts of all others.
+func (h *Hook) awaitTurn(ctx context.Context) []string {
+	sent, _ := h.sent(ctx) // after an error, an event may arrive twice
+	receipts := sent.Receipts
+	end := time.Now().Add(time.Duration(min(sent.Ahead, turnsMax)) * turn)
+	for time.Now().Before(end) && clock.Sleep(ctx, hookEvery) { // a peer may send, and go off before the end
+		sent, _ = h.sent(ctx)
+		receipts = append(receipts, sent.Receipts...)
+	}
+	return receipts
+}
+
+// tellOnce is tell, unless another peer has a receipt for e. It adds the receipt to mark if e has arrived either way.
+func (h *Hook) tellOnce(ctx context.Context, e admin.Event, mark *hookMark, others func() []string) {
+	if !h.sameEverywhere() {
+		h.tell(ctx, e)
+		return
+	}
+	receipt := h.receipt(e)
+	if slices.Contains(others(), receipt) || (ctx.Err() == nil && h.tell(ctx, e)) {
+		all := append(mark.Receipts, receipt)
+		mark.Receipts = all[max(0, len(all)-receiptsMax):]
+	}
+}

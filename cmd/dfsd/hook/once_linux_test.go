@@ -1,0 +1,81 @@
+package hook
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/peerconf"
+)
+
+// countingCurl sends nothing. It notes each message, and refuses as many as $REFUSED says.
+const countingCurl = `#!/bin/sh
+echo message >>"$0.calls"
+[ "$(wc -l <"$0.calls")" -gt "$REFUSED" ] && echo arrived >>"$0.got" && echo 200
+`
+
+func TestOneAddressGetsEachEventOnce(t *testing.T) {
+	phone, local := PostCommand("https://ntfy.invalid/a"), PostCommand("http://localhost/a")
+	for name, c := range map[string]struct {
+		targets []string
+		refused string
+		want    int
+	}{
+		"one address":               {[]string{phone, phone, phone}, "0", 1},
+		"the first has no internet": {[]string{phone, phone, phone}, "3", 1},
+		"two addresses":             {[]string{PostCommand("https://ntfy.invalid/b"), phone, phone}, "0", 2},
+		"each machine's own server": {[]string{local, local}, "0", 2},
+		"a command of the user":     {[]string{"curl", "curl"}, "0", 2},
+	} {
+		curl := filepath.Join(t.TempDir(), "curl")
+		if err := os.WriteFile(curl, []byte(countingCurl), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		t.Setenv("PATH", filepath.Dir(curl)+":"+os.Getenv("PATH"))
+		t.Setenv("REFUSED", c.refused)
+		synctest.Test(t, func(t *testing.T) { passOneEvent(t, c.targets) })
+		if got, _ := os.ReadFile(curl + ".got"); strings.Count(string(got), "arrived") != c.want {
+			t.Errorf("%s: %q, want %d messages", name, got, c.want)
+		}
+	}
+}
+
+// passOneEvent shows an event to the hooks of several peers at the same moment. The first one soon goes off.
+func passOneEvent(t *testing.T, targets []string) {
+	var hooks []*Hook
+	began := time.Now()
+	for ahead, target := range targets {
+		h := New(peerconf.Config{Data: t.TempDir(), OnEvent: target}, slog.New(slog.DiscardHandler))
+		h.again = 0
+		h.mark.Store(&hookMark{})
+		h.events = func(context.Context, uint64) (admin.Events, error) {
+			return admin.Events{Events: []admin.Event{{Number: 1, Kind: "peer away"}}}, nil
+		}
+		h.sent = func(context.Context) (admin.SentAlerts, error) {
+			sent := admin.SentAlerts{Ahead: ahead}
+			for i, other := range hooks {
+				if i > 0 || time.Since(began) < turn/2 {
+					sent.Receipts = append(sent.Receipts, Receipts(other.data)...)
+				}
+			}
+			return sent, nil
+		}
+		hooks = append(hooks, h)
+	}
+	var looking sync.WaitGroup
+	for _, h := range hooks {
+		looking.Go(func() {
+			if err := h.look(t.Context()); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	looking.Wait()
+}

@@ -1,0 +1,83 @@
+package inspect
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/cluster/roster"
+	"dfs/net/cluster"
+	"dfs/net/peer"
+	"dfs/net/wire"
+)
+
+const (
+	KindReceipts   = wire.KindAdmin + 46 // asks a peer for the receipts of its hook; needs level.NoSurprises
+	receiptsWithin = 3 * time.Second     // time limit for a peer's answer
+	receiptsMax    = 64 << 10            // bytes of a message
+)
+
+// receiptsMessage is the empty question, and the answer.
+type receiptsMessage struct{ Words []byte }
+
+func (*receiptsMessage) Kind() wire.Kind          { return KindReceipts }
+func (m *receiptsMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *receiptsMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
+func (m *receiptsMessage) fields(f *wire.Fields)  { wire.OwnBytes(f, &m.Words, receiptsMax) }
+
+// Alerts carries receipts between the hooks of the admins' peers.
+type Alerts struct {
+	Roster   *roster.Roster
+	Net      *peer.Net
+	Levels   level.Source
+	Data     string
+	Receipts func(data string) []string // of this peer's hook; may be nil
+}
+
+var _ admin.AlertComparer = (*Alerts)(nil)
+
+// ServeReceipts answers KindReceipts.
+func (a *Alerts) ServeReceipts(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+	if a.Receipts == nil {
+		return &receiptsMessage{}, nil
+	}
+	return &receiptsMessage{[]byte(strings.Join(a.Receipts(a.Data), " "))}, nil
+}
+
+// SentAlerts implements admin.AlertComparer. A peer that does not answer has sent nothing.
+func (a *Alerts) SentAlerts(ctx context.Context) (sent admin.SentAlerts, _ error) {
+	if a.Levels.Level() < level.NoSurprises {
+		return sent, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.Net.Stretch(receiptsWithin))
+	defer cancel()
+	peers := byRank(a.Roster.View())
+	replies := make([]*receiptsMessage, len(peers))
+	var calls sync.WaitGroup
+	for i, p := range peers {
+		if p.ID == a.Roster.Self || p.Role != cluster.Admin || p.Seen == cluster.Dead {
+			continue
+		}
+		calls.Go(func() {
+			var reply receiptsMessage
+			if a.Net.Call(ctx, p.ID, &receiptsMessage{}, &reply) == nil {
+				replies[i] = &reply
+			}
+		})
+	}
+	calls.Wait()
+	answered := 0
+	for i, reply := range replies {
+		if peers[i].ID == a.Roster.Self {
+			sent.Ahead = answered
+		}
+		if reply != nil {
+			answered++
+			sent.Receipts = append(sent.Receipts, strings.Fields(string(reply.Words))...)
+		}
+	}
+	return sent, nil
+}
