@@ -1,0 +1,304 @@
+package manual
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+	"dfs/net/testenv"
+)
+
+// These tests lose the server of the guide's home. Its family knows only the manual, and takes each default that the
+// manual does not overrule. The expected files follow from the order of events alone; dfs is never asked for them.
+
+func TestServerLostAfterDesktopLaptopBackup(t *testing.T) { playLoss(t, "desktop laptop backup") }
+func TestServerLostAfterDesktopBackupLaptop(t *testing.T) { playLoss(t, "desktop backup laptop") }
+func TestServerLostAfterLaptopDesktopBackup(t *testing.T) { playLoss(t, "laptop desktop backup") }
+func TestServerLostAfterLaptopBackupDesktop(t *testing.T) { playLoss(t, "laptop backup desktop") }
+func TestServerLostAfterBackupDesktopLaptop(t *testing.T) { playLoss(t, "backup desktop laptop") }
+func TestServerLostAfterBackupLaptopDesktop(t *testing.T) { playLoss(t, "backup laptop desktop") }
+
+// playLoss takes the order in which the survivors were last current, each for one day longer than the one before.
+func playLoss(t *testing.T, order string) {
+	f := newFamily(t, "new")
+	lastDay := map[string]int{}
+	for day, survivor := range strings.Fields(order) {
+		f.work(f.server, day)
+		f.lastCurrent(survivor)
+		lastDay[survivor] = day
+	}
+	moveDisk(f.server, f.spare)
+	f.server.cutPower()
+
+	f.desktop.switchOn()
+	if lastDay["laptop"] > 0 { // otherwise it stays in its bag until the end
+		f.laptop.switchOn()
+	}
+	var screen string
+	if lastDay["laptop"] > lastDay["desktop"] {
+		if refusal := f.setup(f.desktop, 4, serverIsLost); !strings.Contains(refusal, "dfsd setup on laptop") {
+			t.Error("the desktop does not name the newest survivor")
+		}
+		screen = f.setup(f.laptop, 0, serverIsLost)
+	} else {
+		screen = f.setup(f.desktop, 0, serverIsLost)
+		if strings.Contains(screen, "--force-lost") {
+			t.Error("setup advises --force-lost, although the desktop has all data")
+		}
+	}
+	if before, _, _ := strings.Cut(screen, "lost for good?"); !strings.Contains(before, "backup") {
+		t.Error("setup does not mention the backup before it recovers")
+	}
+	for day := range lastDay["desktop"] + 1 {
+		if strings.Contains(screen, photo(day)) {
+			t.Errorf("setup calls %s lost, which the desktop has", photo(day))
+		}
+	}
+	var givenUp []string // the laptop knows their names, but only the server stored them
+	code := 0
+	for day := lastDay["desktop"] + 1; day <= lastDay["laptop"]; day++ {
+		givenUp = append(givenUp, "/dfs"+photo(day))
+		code = 1 // the first backup cannot read them
+	}
+	screen = f.setup(f.spare, code, f.newServer(tokenText.FindString(screen)))
+	f.laptop.switchOn()
+	checkOneDrive(f.spare, f.desktop, f.laptop)
+	f.checkSurvivingFiles(lastDay)
+
+	if len(givenUp) > 0 {
+		_, resume, _ := strings.Cut(screen, "with the same answers: ")
+		empty := find(t, pageNamed(t, "docs/recovery.md"), "`(sudo dfsctl trash empty FILE[^`]*)`")
+		for _, file := range append(givenUp, "/dfs"+budget) {
+			f.spare.run("rm " + file + "; " + strings.ReplaceAll(empty, "FILE", file))
+		}
+		f.spare.start(strings.TrimSpace(resume)).reply(backupReplies).end(0)
+		f.spare.run(`(($(find /dfs -maxdepth 1 -name 'from-backup-*' | wc -l) <= 1))`)
+	}
+	f.spare.run("dfsctl wait healthy")
+	f.spare.run("dfsctl backup list") // it fails unless the new machine's backup is good, and the only one
+}
+
+// checkSurvivingFiles requires the newest form of each file that a survivor had whole.
+func (f *family) checkSurvivingFiles(lastDay map[string]int) {
+	// The laptop stores no copies. But it has the notes, because such small files are part of the metadata.
+	stored, known := max(lastDay["desktop"], lastDay["backup"]), max(lastDay["desktop"], lastDay["laptop"])
+	for day := range len(lastDay) {
+		f.checkFile(f.spare, placeOf(day, known), note(day), day)
+	}
+	for day := range stored + 1 {
+		f.checkFile(f.spare, placeOf(day, lastDay["desktop"]), photo(day), day)
+	}
+	if stored == lastDay["desktop"] && stored < known { // the newest save is lost, and the desktop has an earlier one
+		f.checkVersion(f.spare, budget, stored)
+	} else {
+		f.checkFile(f.spare, placeOf(stored, lastDay["desktop"]), budget, stored)
+	}
+	f.checkFile(f.spare, "/dfs", shopping, known) // the backup has overwritten nothing
+	f.checkFile(f.spare, placeOf(len(lastDay)-1, known), shopping, len(lastDay)-1)
+	f.spare.run(`for dir in $(find /dfs -maxdepth 2 -name ann); do sudo -u bob test ! -x $dir; done`)
+}
+
+// placeOf returns the folder for a file of a day, if the machines had such files until another day.
+func placeOf(day, until int) string {
+	if day <= until {
+		return "/dfs"
+	}
+	return "/dfs/from-backup-*"
+}
+
+// The family gives up a server that still runs, and both sides go on writing.
+func TestServerWasOnlyUnplugged(t *testing.T) {
+	f := newFamily(t)
+	f.work(f.server, 0)
+	f.lastCurrent("laptop")
+	f.server.run("dfsctl wait durable /dfs")
+	f.server.outside(`ip link set "to-$1" down`)
+	f.work(f.server, 1)
+	token := tokenText.FindString(f.setup(f.desktop, 0, serverIsLost))
+	f.work(f.desktop, 2)
+
+	f.server.outside(`ip link set "to-$1" up`)
+	f.server.await("(touch /dfs/late 2>&1 || true) | grep Read-only")
+	f.laptop.switchOn()
+	f.setup(f.server, 4, nil)
+	f.checkDays(f.server, "/dfs", 0, 1)
+
+	f.setup(f.server, 0, append(f.newServer(token), reply{"the old drive?", "aside"}))
+	f.setup(f.laptop, 0, []reply{{"Rejoin the drive?", "yes"}})
+	checkOneDrive(f.server, f.desktop, f.laptop)
+	f.checkDays(f.server, "/dfs", 0, 2)
+	f.server.run("dfsd salvage /var/lib/dfs/old-drives/* --to /srv/saved; chmod 755 /srv/saved")
+	f.checkDays(f.server, "/srv/saved", 0, 1)
+}
+
+// family is the home of the guide.
+type family struct {
+	t                              *testing.T
+	server, desktop, laptop, spare machine
+
+	alerts string
+	sums   map[save]string
+}
+
+// save is a file as it was written on one day.
+type save struct {
+	path string
+	day  int
+}
+
+// Ann saves over these two files each day, and adds the two others.
+const budget, shopping = "/shared/budget", "/shared/shopping"
+
+func photo(day int) string { return fmt.Sprintf("/ann/album-%d/photo", day) }
+func note(day int) string  { return fmt.Sprintf("/ann/note-%d", day) }
+
+// newFamily sets up the three machines. A spare one only gets the accounts.
+func newFamily(t *testing.T, spare ...string) *family {
+	testenv.NeedAll(t, "boots a home")
+	harness.Together(t)
+	host := harness.Hosts(t, 1, nil)[0]
+	all := boot(t, host, append([]string{"server", "desktop", "laptop"}, spare...)...)
+	f := &family{t: t, server: all[0], desktop: all[1], laptop: all[2], sums: map[save]string{}}
+	if len(spare) > 0 {
+		f.spare = all[3]
+	}
+	f.alerts, _ = phone(t, host)
+	for _, m := range all {
+		m.run("useradd ann; useradd bob")
+	}
+	f.server.run("mkdir /mnt/usb; mount -t tmpfs none /mnt/usb")
+	first := f.server.start("dfsd setup").reply(slices.Concat(backupReplies,
+		[]reply{{"alerts go?", f.alerts}, {"backup go?", "/mnt/usb/backup"}})).end(0)
+	f.setup(f.desktop, 0, f.joining(tokenText.FindString(first), "sometimes off"))
+	f.setup(f.laptop, 0, f.joining(string(tokenText.Find(f.server.output("dfsctl token create"))), "laptop"))
+	return f
+}
+
+// reply is the answer to each question that contains a text.
+type reply struct{ question, answer string }
+
+var (
+	serverIsLost  = []reply{{"lost for good?", "server"}, {"Give these files up?", "yes"}}
+	backupReplies = []reply{{"or forever?", "30"}, {"of the repository:", "PASSWORD"}, {"once more:", "PASSWORD"}}
+
+	openQuestion = regexp.MustCompile(`.*(\?|\? \[.*\]|of the repository:|once more:) $`)
+	jargon       = regexp.MustCompile(`.*\b(epochs?|entry|entries|extents?)\b.*`)
+)
+
+func (f *family) joining(token, kind string) []reply {
+	return []reply{{"already?", "yes"}, {"print there?", token}, {"or a laptop?", kind}, {"alerts go?", f.alerts}}
+}
+
+func (f *family) newServer(token string) []reply {
+	return append(f.joining(token, "always on"), backupReplies...)
+}
+
+// reply answers until the command ends, and presses Enter for all other questions.
+func (s *session) reply(replies []reply) *session {
+	s.t.Helper()
+	const repeatsMax = 8
+	for s.read() == nil {
+		question := openQuestion.FindString(s.screen[s.seen:])
+		if question == "" {
+			continue
+		}
+		if strings.Count(s.screen, question) > repeatsMax {
+			s.t.Fatalf("the manual has no answer:\n%s", s.screen)
+		}
+		answer := ""
+		for _, r := range replies {
+			if strings.Contains(question, r.question) {
+				answer = r.answer
+			}
+		}
+		s.expect(question, answer+"\r")
+	}
+	return s
+}
+
+// setup runs dfsd setup, requires an exit code and plain words, and returns the screen.
+func (f *family) setup(m machine, code int, replies []reply) string {
+	f.t.Helper()
+	screen := m.start("dfsd setup").reply(replies).end(code)
+	for _, line := range jargon.FindAllString(screen, -1) {
+		f.t.Errorf("a family cannot understand %q", line)
+	}
+	return screen
+}
+
+// work writes Ann's files of a day.
+func (f *family) work(m machine, day int) {
+	f.t.Helper()
+	for _, file := range []struct {
+		path string
+		size int
+	}{{photo(day), 300_000}, {budget, 100_000}, {note(day), 100}, {shopping, 100}} {
+		sum := m.output(fmt.Sprintf(`file=/dfs%s; sudo -u ann mkdir -p $(dirname $file)
+			head -c %d /dev/urandom | sudo -u ann tee $file | sha256sum; sync $file`, file.path, file.size))
+		f.sums[save{file.path, day}] = strings.Fields(string(sum))[0]
+	}
+}
+
+// lastCurrent brings a survivor up to date for the last time.
+func (f *family) lastCurrent(survivor string) {
+	f.t.Helper()
+	const switchOff = "ls -lR /dfs; systemctl stop dfsd"
+	switch survivor {
+	case "backup":
+		f.server.run("dfsctl backup run /dfs --to /mnt/usb/backup")
+	case "desktop":
+		f.desktop.run("dfsctl wait durable /dfs; " + switchOff)
+	case "laptop":
+		f.laptop.run(switchOff)
+	}
+}
+
+// checkFile requires that Ann owns a file below dir, and reads in it the bytes of a day.
+func (f *family) checkFile(m machine, dir, path string, day int) {
+	f.t.Helper()
+	out, _ := m.command("stat -c %U " + dir + path + "; sudo -u ann sha256sum " + dir + path).CombinedOutput()
+	if !strings.HasPrefix(string(out), "ann\n"+f.sums[save{path, day}]) {
+		f.t.Errorf("%s of day %d is not in %s: %s", path, day, dir, out)
+	}
+}
+
+// checkVersion requires that the bytes of a day are among the versions of a file.
+func (f *family) checkVersion(m machine, path string, day int) {
+	f.t.Helper()
+	out, _ := m.command(`file=/dfs` + path + `; dfsctl versions $file
+		for id in $(dfsctl versions $file --json | grep -oP '"id": *"\K[^"]+'); do
+			dfsctl restore $file --id $id --to $file-$id && sha256sum $file-$id && continue
+			rm -f $file-$id
+		done`).CombinedOutput()
+	if !strings.Contains(string(out), f.sums[save{path, day}]) {
+		f.t.Errorf("%s has no version of day %d: %s", path, day, out)
+	}
+}
+
+// checkDays requires that dir has the work of these days.
+func (f *family) checkDays(m machine, dir string, days ...int) {
+	f.t.Helper()
+	for _, day := range days {
+		f.checkFile(m, dir, photo(day), day)
+		f.checkFile(m, dir, note(day), day)
+	}
+	f.checkFile(m, dir, budget, slices.Max(days))
+	f.checkFile(m, dir, shopping, slices.Max(days))
+}
+
+// checkOneDrive requires that each machine reads the writes of all others, and that the drive has no further member.
+func checkOneDrive(all ...machine) {
+	var lines []string
+	for i, m := range all {
+		lines = append(lines, fmt.Sprint(i))
+		m.await("dfsctl wait ready --timeout 5s && test -d /dfs/shared")
+		m.run("echo " + lines[i] + " | sudo -u bob tee -a /dfs/shared/present")
+	}
+	for _, m := range all {
+		m.run("cat /dfs/shared/present", lines...)
+		m.run(`dfsctl peer list --json | grep -o '"voter"' | wc -l`, fmt.Sprint(len(all)))
+	}
+}
