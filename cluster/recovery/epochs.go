@@ -59,7 +59,8 @@ type Epochs struct {
 	// Names of the peers that refused this one before it served; it serves nothing until it rejoins.
 	held []peer.OtherEpochPeer
 
-	told map[cluster.PeerID]string // last message about each member of another epoch
+	told    map[cluster.PeerID]string // last message about each member of another epoch
+	awaited awaited
 
 	away             outage
 	majorityLongAway bool // most voters have been away for long
@@ -279,8 +280,7 @@ func (e *Epochs) OtherEpochProblems() map[cluster.PeerID]string {
 			words[a.Peer] = fmt.Sprintf("%s is refused: its dfs is too old for a recovered cluster; "+
 				"update it, then `%s` there", name, adviceRejoin)
 		case a.Epoch.Number < own.Number:
-			words[a.Peer] = fmt.Sprintf("%s has not rejoined the recovered drive yet; if that lasts, run "+
-				"`dfsd setup` or `%s` there", name, adviceRejoin)
+			words[a.Peer] = name + notRejoined
 		case hasRemoved(a):
 			words[a.Peer] = fmt.Sprintf("there are two drives: %s has removed this peer; %s", name, e.adviceRemoved())
 		default:
@@ -295,6 +295,7 @@ func (e *Epochs) OtherEpochProblems() map[cluster.PeerID]string {
 func (e *Epochs) tell() {
 	words := e.OtherEpochProblems()
 	e.mu.Lock()
+	e.awaited = e.awaited.withhold(words, time.Now())
 	old := e.told
 	e.told = words
 	e.mu.Unlock()

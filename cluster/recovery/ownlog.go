@@ -181,7 +181,7 @@ func (o *OwnLog) Readmitted() error {
 		return err
 	}
 	o.Lost.Store(false)
-	o.Events.Add("log replaced", "admitted again, from a snapshot")
+	o.Events.Add("log replaced", "admitted again: this machine shows the same files as the others")
 	return nil
 }
 

@@ -1,0 +1,36 @@
+package recovery
+
+import (
+	"strings"
+	"time"
+
+	"dfs/net/cluster"
+)
+
+const (
+	notRejoined = " has not rejoined the recovered drive yet; if that lasts, run `dfsd setup` or `" +
+		adviceRejoin + "` there"
+	rejoinGrace = time.Minute // most survivors rejoin by themselves in this time, and need no alert
+)
+
+// awaited says since when each survivor is known not to have rejoined.
+type awaited map[cluster.PeerID]time.Time
+
+// withhold removes the survivors within rejoinGrace from problems, and returns all that are awaited now.
+func (before awaited) withhold(problems map[cluster.PeerID]string, now time.Time) awaited {
+	all := awaited{}
+	for id, text := range problems {
+		if !strings.HasSuffix(text, notRejoined) {
+			continue
+		}
+		since, known := before[id]
+		if !known {
+			since = now
+		}
+		all[id] = since
+		if now.Sub(since) < rejoinGrace {
+			delete(problems, id)
+		}
+	}
+	return all
+}
