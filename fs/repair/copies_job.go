@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -82,7 +81,7 @@ func (j *Jobs) reportEnd(ctx context.Context) (job.Result, error) {
 		j.reportStuck()
 	} else if n > 0 {
 		j.rp.o.Log.Info("the repair is done", "extents", n)
-		j.c.Event("repair done", fmt.Sprintf("%d extents were copied: all have their copies again", n))
+		j.c.Event("repair done", "all files have their copies again")
 		return job.Done, job.Count(ctx, nil)
 	}
 	return job.Done, nil
