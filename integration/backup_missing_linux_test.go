@@ -57,6 +57,31 @@ func TestABackupThatTheRecoveredDriveKnows(t *testing.T) {
 		"Restored 2 files", "replace or remove the unreadable files")
 }
 
+// Old snapshots keep the lost file unreadable. That is no reason to offer files that people remove later.
+func TestABackupOfASharedFolderWithLostFiles(t *testing.T) {
+	server, desktop, onServer, onDesktop := serverAndDesktop(t)
+	onServer(`mkdir -p family/films; $ctl shared add family --group 1600; chmod o= family; cd family/films
+		$ctl layout set . copies=1,policy=local-first; seq 200000 >film; touch note
+		$ctl snapshot create . old; $ctl wait durable .`)
+	const backUp = `$ctl backup run family/films --to $repository --restore-missing; `
+	onDesktop(backUp)
+	server.Kill()
+	server.Forget()
+	recoverAlone(t, desktop)
+	onDesktop(`$ctl peer remove --force-lost `+server.Name()+`; rm family/films/film; `+backUp+`
+		stat -c 'has %g %a' from-backup-*; seq 200000 | cmp - from-backup-*/film`, "Restored 1 file", "has 1600 770")
+	onDesktop(`rm -r from-backup-* family/films/note; `+backUp+`echo has $(ls) only`, "has family only")
+}
+
+func TestMissingFilesOfAFolderInAPrivateOne(t *testing.T) {
+	_, run := backupShell(t)
+	run(`mkdir -m 700 ann; mkdir -m 755 ann/d ann/d/inner; touch ann/d/diary; $ctl backup run ann/d --to $repository
+		rm ann/d/diary; restore="$ctl backup restore --from $repository --missing-from"
+		$restore . found || echo above $?; $restore ann/d/inner found || echo below $?
+		$restore ann/d found; $restore ann/d ann/near; stat -c '%n %a' found ann/near`,
+		"above 2", "below 2", "give --missing-from", "found 700", "near 755")
+}
+
 // The file that is no longer missing must not stay with its zeros.
 func TestAnInterruptedRestoreOfMissingFiles(t *testing.T) {
 	_, run := backupShell(t)

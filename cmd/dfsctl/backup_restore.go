@@ -77,7 +77,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		}
 		return x.answer(c, doc, func(w io.Writer) {
 			if compared != nil && doc.Files == 0 {
-				fmt.Fprintln(w, "nothing to restore")
+				fmt.Fprintln(w, "nothing to restore; --snapshot compares an earlier run, which restic snapshots lists")
 				return
 			} else if compared != nil {
 				fmt.Fprintln(w, backup.MissingText(doc.Files, place))

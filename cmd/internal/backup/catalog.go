@@ -39,17 +39,20 @@ func (s saved) backup() string {
 	return ""
 }
 
-// isOfDrive reports whether the source of a run is a directory of a drive. That directory is an end of the run's path.
-func (s saved) isOfDrive(drive, source string) bool {
+// isOfDrive reports whether the source of a run is a directory of a drive.
+func (s saved) isOfDrive(drive, source string) bool { return s.dirIn(drive, source) != "" }
+
+// dirIn returns the directory of a drive that is the source of a run, or "". It is an end of the run's path.
+func (s saved) dirIn(drive, source string) string {
 	dir := path.Clean("/" + idInPath.ReplaceAllString(strings.Join(s.Paths, " "), ""))
 	for sourceOf(drive, dir) != source {
 		if dir == "/" {
-			return false
+			return ""
 		}
 		_, below, _ := strings.Cut(dir[1:], "/")
 		dir = "/" + below
 	}
-	return true
+	return dir
 }
 
 func (s saved) tagged(tag string) bool { return slices.Contains(s.Tags, tag) }

@@ -25,6 +25,7 @@ type damage struct {
 	paths  map[string]bool
 	inodes map[uint64]bool // a check names only one path of each file
 	live   bool            // some of the files are outside of snapshots
+	found  bool            // there are such files, if only in the trash
 }
 
 // findDamage asks the peers' indexes, and so reads no file.
@@ -32,6 +33,7 @@ func findDamage(ctx context.Context, c *admin.Client, dir string) (damage, error
 	d := damage{paths: map[string]bool{}, inodes: map[uint64]bool{}}
 	err := c.FsckParts(ctx, dir, true, func(part admin.FsckPart) error {
 		for _, f := range part.Damaged {
+			d.found = true
 			if f.Name != nil {
 				f.Path = string(f.Name)
 			}

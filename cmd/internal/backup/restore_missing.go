@@ -13,6 +13,8 @@ import (
 
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/mounttab"
+	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -23,6 +25,9 @@ func (r *restoration) restoreMissing(ctx context.Context, tool *restic, files sa
 		return cli.Hint(fault.New(opRestore, fault.Invalid, "the missing files need a folder of their own"),
 			"give a new directory")
 	}
+	if err := r.checkCompared(files); err != nil {
+		return err
+	}
 	damaged, err := findDamage(ctx, r.Client, r.MissingFrom)
 	if err != nil {
 		return err
@@ -31,6 +36,18 @@ func (r *restoration) restoreMissing(ctx context.Context, tool *restic, files sa
 		return err
 	}
 	return r.restore(ctx, tool, files)
+}
+
+// checkCompared refuses a MissingFrom above or below the directory of the run, in which all files would seem missing.
+func (r *restoration) checkCompared(files saved) error {
+	dir := files.dirIn(r.drive, r.Source)
+	nested := within(dir, r.MissingFrom) != within(r.MissingFrom, dir)
+	if dir == "" || !nested {
+		return nil
+	}
+	top := filepath.Join(r.self.Mount, dir)
+	return cli.Hint(fault.New(opRestore, fault.Invalid, "this is a backup of %s", cli.Printable(top)),
+		"give --missing-from %s", cli.Quoted(top))
 }
 
 // planMissing limits the restore to the files that MissingFrom lacks, and names their size. It reports whether there
@@ -44,6 +61,7 @@ func (r *restoration) planMissing(ctx context.Context, tool *restic, files saved
 	}
 	// The folder is only a place from which people fetch files, so it needs no quotas or schedules.
 	r.Directories, r.Options, r.EverySeconds = nil, Options{}, 0
+	r.guardTop()
 	taken := files.Time.Local().Format(time.DateTime)
 	if r.missing.Files == 0 {
 		r.Note("The drive has all files of the backup of " + taken + ".")
@@ -58,6 +76,39 @@ func (r *restoration) planMissing(ctx context.Context, tool *restic, files saved
 		r.Note(fmt.Sprintf("  and %d more", more))
 	}
 	return true, nil
+}
+
+// guardTop closes the new folder to the users whom only the parents of MissingFrom keep out.
+func (r *restoration) guardTop() {
+	if r.Top == nil {
+		return
+	}
+	for dir := path.Dir(r.MissingFrom); !within(r.Dir, dir); dir = path.Dir(dir) {
+		parent := r.attributesAt(dir)
+		plain := parent.Xattrs[meta.AccessACL] == nil && r.Top.Xattrs[meta.AccessACL] == nil
+		switch {
+		case parent.Mode&0o001 != 0:
+		case parent.Mode&0o010 != 0 && parent.GID == r.Top.GID && plain:
+			r.Top.Mode &^= 0o007
+		default:
+			r.Top.Mode &^= 0o077
+			delete(r.Top.Xattrs, meta.AccessACL)
+		}
+	}
+}
+
+// attributesAt describes a directory of the drive. One that cannot be examined lets nobody in.
+func (r *restoration) attributesAt(dir string) attributes {
+	f, _, err := mounttab.OpenInDrive(r.self.Mount, dir, false)
+	if err != nil {
+		return attributes{}
+	}
+	defer f.Close()
+	a, err := attributesOf(f)
+	if err != nil || a == nil {
+		return attributes{}
+	}
+	return *a
 }
 
 // agreesToMissing asks whether the missing files should be restored.

@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"dfs/cluster/admin"
@@ -61,8 +62,9 @@ func (r *run) offerMissing(ctx context.Context) error {
 	if !found {
 		return nil
 	}
-	folder, repeated := r.folderFor(files)
-	if repeated && r.recorded.Load() && r.RestoreMissing == nil { // an earlier offer was taken
+	folder, repeated := r.folderFor(ctx, files)
+	// The usual name shows that an earlier offer was taken. Outside of Dir, it may be from another backup.
+	if repeated && within(folder, r.Dir) && r.recorded.Load() && r.RestoreMissing == nil {
 		return nil
 	}
 	back := newRestoration(RestoreJob{Client: r.Client, Dir: folder, MissingFrom: r.Dir,
@@ -81,7 +83,7 @@ func (r *run) offerMissing(ctx context.Context) error {
 	record, _ := Find(records, files.backup())
 	good := back.sameRun && record.LastGood != nil && record.LastGood.Equal(back.Taken)
 	newer := r.recovered() && !good && !failedSince(record, files)
-	if !newer && len(damaged.paths) == 0 && r.status.Shortened.Count == 0 && back.resumed == "" {
+	if !newer && !r.mayCure(ctx, files, damaged) && r.status.Shortened.Count == 0 && back.resumed == "" {
 		return nil
 	}
 	if files.tagged(incompleteTag) {
@@ -99,6 +101,19 @@ func (r *run) offerMissing(ctx context.Context) error {
 			cli.Quoted(filepath.Join(r.status.Self.Mount, r.Dir)))
 	}
 	return nil
+}
+
+// mayCure reports whether a run may have files that the drive cannot read. Snapshots and the trash keep such files
+// long after their removal, so for a run of this backup its own snapshot decides.
+func (r *run) mayCure(ctx context.Context, files saved, d damage) bool {
+	if !d.found {
+		return false
+	}
+	if d.live || files.backup() != r.result.ID {
+		return true
+	}
+	own, err := findDamage(ctx, r.Client, filepath.ToSlash(strings.TrimPrefix(files.Paths[0], r.status.Self.Mount)))
+	return err != nil || own.found
 }
 
 func (r *run) restoreIfAgreed(ctx context.Context, back *restoration, tool *restic, files saved) (err error) {
@@ -149,12 +164,25 @@ func failedSince(record admin.Backup, s saved) bool {
 
 // folderFor returns a new folder for the missing files of a run, or the one in which their restore was interrupted.
 // repeated says that the usual name is taken.
-func (r *run) folderFor(files saved) (_ string, repeated bool) {
-	first := path.Join(r.Dir, "from-backup-"+files.Time.Local().Format(time.DateOnly))
+func (r *run) folderFor(ctx context.Context, files saved) (_ string, repeated bool) {
+	parent := r.Dir
+	shared, _ := r.Client.SharedFolders(ctx) // after an error, the restore itself refuses a shared folder
+	for _, f := range shared.Folders {
+		if within(r.Dir, string(f.Path)) { // nothing in it can be closed to its group during a restore
+			parent = path.Dir(string(f.Path))
+		}
+	}
+	first := path.Join(parent, "from-backup-"+files.Time.Local().Format(time.DateOnly))
 	for dir, n := first, 2; ; dir, n = fmt.Sprint(first, "-", n), n+1 {
 		at := filepath.Join(r.status.Self.Mount, dir)
-		if _, err := os.Lstat(at); err != nil || ContentOf(at) == Unfinished {
+		if _, err := os.Lstat(at); err != nil || isRestoreOf(at, files) {
 			return dir, dir != first
 		}
 	}
+}
+
+// isRestoreOf reports whether a folder has an interrupted restore of a run.
+func isRestoreOf(folder string, files saved) bool {
+	_, err := os.Lstat(markOf(folder, files.ID))
+	return err == nil
 }
