@@ -75,6 +75,8 @@ type Rejoin struct {
 	UnsentFiles   uint64 `json:"unsent_files,omitempty"`   // files closed here whose bytes are only in the journal
 	UnsentUnknown bool   `json:"unsent_unknown,omitempty"` // the journal may have more than these
 
+	Open []string `json:"open,omitempty"` // files whose last writes are only in memory, so that the rejoin loses them
+
 	Recovered bool   `json:"recovered,omitempty"` // the others' epoch is the later one
 	Obstacle  string `json:"obstacle,omitempty"`  // then: why this peer does not rejoin by itself
 	Already   bool   `json:"already,omitempty"`   // it has rejoined by itself, so nothing is left to do
@@ -88,6 +90,9 @@ func (r Rejoin) HasOwnChanges() bool { return r.Entries > 0 || r.More || r.Misse
 
 // HasUnsent reports whether the mount may have changes that no log has.
 func (r Rejoin) HasUnsent() bool { return r.UnsentChanges+r.UnsentFiles > 0 || r.UnsentUnknown }
+
+// OpenWarning returns lines for people that name the Open files. There must be some.
+func (r Rejoin) OpenWarning() string { return UnsentFiles{Open: r.Open}.Describe(0) }
 
 func (c *Client) Recover(ctx context.Context, yes bool) (r Recovery, err error) {
 	return r, c.ask(ctx, "recover", question{Yes: yes}, &r)

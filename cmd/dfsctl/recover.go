@@ -292,6 +292,9 @@ func rejoinText(w io.Writer, r admin.Rejoin) {
 		fmt.Fprintf(w, "%s is a member again, and serves the drive of %s\n", r.Peer, strings.Join(r.By, " and "))
 		fmt.Fprintf(w, "its old log is in %s\n", r.Aside)
 		unsentText(w, r, r.Aside+"/journal")
+		for _, path := range r.Open {
+			fmt.Fprintf(w, "the last writes to %q are lost, unless its program can save it again\n", path)
+		}
 		fmt.Fprintln(w, "remove that directory once you miss no file, to free its space")
 		return
 	}
@@ -322,6 +325,12 @@ func rejoinText(w io.Writer, r admin.Rejoin) {
 		fmt.Fprintln(w, ": they will not be in the other drive, and are put aside")
 	}
 	unsentText(w, r, "aside/.../journal")
+	if len(r.Open) > 0 {
+		fmt.Fprintln(w, r.OpenWarning())
+	}
+	if r.HasOwnChanges() || r.HasUnsent() {
+		fmt.Fprintln(w, "to keep the files that only this peer has, first stop it, and copy them out with dfsd salvage")
+	}
 	if r.Obstacle != "" {
 		fmt.Fprintf(w, "it does not rejoin by itself, because %s\n", r.Obstacle)
 	}

@@ -219,6 +219,9 @@ func (b *bereaved) unsentBytes() {
 			b.CutPower(b.server)
 			b.recoverOn(b.laptop)
 			b.mustWait(b.desktop, "not sent yet")
+			if r := b.rejoin(b.desktop, "", false); !slices.Equal(r.Open, []string{"/open"}) {
+				b.Failf("the preview names %q", r.Open)
+			}
 			waited = true
 			return nil
 		})

@@ -58,6 +58,7 @@ func TestPlansOfSurvivors(t *testing.T) {
 		"a harmless rejoin":  {rejoin(admin.Rejoin{}), "", "$ dfsctl cluster rejoin --yes", "salvage"},
 		"own changes":        {rejoin(admin.Rejoin{Entries: 1}), "", "dfsd salvage", "$"},
 		"unsent files":       {rejoin(admin.Rejoin{UnsentFiles: 1}), "", "dfsd salvage", "$"},
+		"an open file":       {rejoin(admin.Rejoin{UnsentUnknown: true, Open: []string{"/log"}}), "", `"/log"`, "$"},
 		"which are given up": {rejoin(admin.Rejoin{UnsentFiles: 1}), yes, "$ dfsctl cluster rejoin", "cluster recover"},
 		"a survivor is off":  {removal("nas"), "", "Start nas", "peer remove"},
 		"one of two is lost": {removal("nas", "pi"), "nas", "Start pi", "peer remove"},

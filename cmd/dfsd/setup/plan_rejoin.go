@@ -29,6 +29,9 @@ func (p *planner) planRejoin() {
 		if r.Since != nil {
 			p.say("Its own changes begin at %s.", r.Since.Local().Format(time.DateTime))
 		}
+		if len(r.Open) > 0 {
+			p.say("%s", r.OpenWarning())
+		}
 		p.say("Files that only this machine has will not be on the drive. To keep them, answer no, and first run:")
 		p.say("  %s", step{args: slices.Concat([]string{"dfsd", "stop"}, p.dataFlag)})
 		p.say("  dfsd salvage %s --to DIR", cli.Quoted(p.data))
