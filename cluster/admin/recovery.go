@@ -81,6 +81,8 @@ type Rejoin struct {
 	Obstacle  string `json:"obstacle,omitempty"`  // then: why this peer does not rejoin by itself
 	Already   bool   `json:"already,omitempty"`   // it has rejoined by itself, so nothing is left to do
 
+	Followers []string `json:"followers,omitempty"` // running peers that must return to the earlier epoch, too
+
 	Aside string `json:"aside,omitempty"` // directory to which log, state and journal are moved
 	Begun bool   `json:"begun"`
 }

@@ -48,6 +48,9 @@ func (e *Epochs) previewRejoin(ctx context.Context, prefix string) (r admin.Rejo
 		return r, to, err
 	}
 	r.By, r.To, r.Recovered = by, to.String(), to.Number > e.ID.Epoch.Number
+	if to.Number < e.ID.Epoch.Number {
+		r.Followers = e.linked()
+	}
 	var others []surveyedMember
 	if r.Recovered { // first, because it may take seconds, in which programs can write
 		_, others = e.survey(ctx, e.Roster.View())
@@ -71,6 +74,17 @@ func (e *Epochs) previewRejoin(ctx context.Context, prefix string) (r admin.Rejo
 		r.Obstacle = e.obstacle(r, others)
 	}
 	return r, to, nil
+}
+
+// linked returns the names of the members that are connected to this peer, and so share its epoch.
+func (e *Epochs) linked() (names []string) {
+	for _, l := range e.Net.Links() {
+		if l.Up {
+			names = append(names, e.nameOf(l.Peer))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // driveToRejoin returns the epoch of the others, which must begin with prefix, and their names. It is this peer's own
@@ -243,6 +257,9 @@ func (e *Epochs) RecoveredWithout() string {
 	next := "`dfsd setup` or `" + adviceRejoin + "` makes it a member again"
 	if slices.ContainsFunc(held, hasRemoved) {
 		next = "it was removed, and may have files that the drive lacks"
+	} else if e.hasUndone() {
+		next = fmt.Sprintf("to keep the old drive, run `%s --epoch %s` there; otherwise %s",
+			adviceRejoin, e.ID.Epoch, next)
 	}
 	return fmt.Sprintf("the cluster was recovered without this peer, and goes on with %s: %s",
 		e.nameOf(held[0].Peer), next)

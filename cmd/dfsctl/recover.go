@@ -256,6 +256,7 @@ exists. Those of files that it has deleted or changed are freed: to keep them, r
 			return notRunning(client, err)
 		}
 		if r.Begun || (r.Already && *yes) {
+			followersText(c.ErrOrStderr(), r)
 			theirs := func(epoch string) bool { return epoch == r.To }
 			if _, err = awaitEpoch(c.Context(), client, theirs, d); err != nil {
 				return err
@@ -334,7 +335,16 @@ func rejoinText(w io.Writer, r admin.Rejoin) {
 	if r.Obstacle != "" {
 		fmt.Fprintf(w, "it does not rejoin by itself, because %s\n", r.Obstacle)
 	}
+	followersText(w, r)
 	fmt.Fprintln(w, "to serve the other drive here, and be a member again: dfsctl cluster rejoin --yes")
+}
+
+// followersText names the peers that hold this one back while they stay on the recovered drive.
+func followersText(w io.Writer, r admin.Rejoin) {
+	if len(r.Followers) > 0 {
+		fmt.Fprintf(w, "the rejoin waits for %s to return, too: run dfsctl cluster rejoin --epoch %s --yes there\n",
+			strings.Join(r.Followers, " and "), r.To)
+	}
 }
 
 // unsentText describes the changes that only the journal has. After the rejoin, the journal is in dir.

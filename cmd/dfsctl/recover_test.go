@@ -51,6 +51,7 @@ func TestRejoinListsUnsharedChanges(t *testing.T) {
 		{admin.Rejoin{UnsentUnknown: true, Open: []string{"/log"}}, "from their programs:\n  \"/log\"", false},
 		{admin.Rejoin{Begun: true, Open: []string{"/log"}}, `the last writes to "/log" are lost`, false},
 		{admin.Rejoin{UnsentFiles: 1}, "dfsd salvage", false},
+		{admin.Rejoin{To: "0", Followers: []string{"nas"}}, "dfsctl cluster rejoin --epoch 0 --yes there", true},
 		{admin.Rejoin{Entries: 5}, "only this peer has 5 changes", false},
 		{admin.Rejoin{Entries: 5, More: true}, "only this peer has at least 5 changes", false},
 		{admin.Rejoin{More: true}, "its log cannot say how many", false},

@@ -329,8 +329,13 @@ func (b *bereaved) undoneByARejoin() {
 	b.awaitFiles()
 	b.server.Move(0)
 	b.mustWait(b.server, "it was given up")
-	b.rejoin(b.desktop, "0", true)
+	if r := b.rejoin(b.desktop, "0", true); !slices.Equal(r.Followers, []string{b.laptop.Name}) {
+		b.Failf("it waits for %q", r.Followers)
+	}
 	b.mustWait(b.desktop, "undone")
+	if s, err := b.desktop.Status(); err != nil || !strings.Contains(s.Self.Reason, "--epoch 0") {
+		b.Failf("its status says %q, %v", s.Self.Reason, err)
+	}
 	b.rejoin(b.laptop, "", true)
 	b.Await("the old drive works", func() error { return readBack(b.desktop, b.saved.soFar()) })
 }
