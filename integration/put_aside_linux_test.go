@@ -51,6 +51,16 @@ func TestRemovedServerMovesOn(t *testing.T) {
 	leave(0, "--put-aside") // and not rm -r, which would take the old drive along
 	server.Forget()
 	server.WaitEnd()
+
+	// Each drive has a lock of its own.
+	harness.Shell(t, t.TempDir(), `set -e; umask 077; head -c 32 /dev/urandom >key
+		"$0" lock --unlock-file key --data "$1" 2>warning
+		grep 'dfsd lock --data .*/old-drives/' warning
+		"$0" lock --unlock-file key --data "$1"/old-drives/*
+		"$0" lock --unlock-file key --data "$1" 2>warning
+		test ! -s warning
+		"$0" salvage "$1"/old-drives/* --to saved`, harness.Program("dfsd"), server.Data)
+	leave(0, "until you run dfsd lock", "--put-aside", "--yes")
 }
 
 // The server knows the other peer as a user, whose own drive says that the server is no member.

@@ -41,7 +41,7 @@ func (u UnsentFiles) Describe(most int) string {
 		lines = append(lines, "This machine may have unsent files that cannot be named now.")
 	}
 	if len(lines) == 0 {
-		return "This machine has no unsent files."
+		return "This machine has no unsent files, but it may have the only copy of other files."
 	}
 	return strings.Join(lines, "\n")
 }

@@ -83,6 +83,15 @@ func AdviceAside(data string) string { return "dfsd leave --put-aside --data " +
 // HasOldDrives reports whether deleting data would also delete drives that were put aside.
 func HasOldDrives(data string) bool { return isThere(filepath.Join(data, OldDrives)) }
 
+// OldDrivesIn returns the data directories of the drives that were put aside in data.
+func OldDrivesIn(data string) (dirs []string) {
+	entries, _ := os.ReadDir(filepath.Join(data, OldDrives)) // most peers have none
+	for _, e := range entries {
+		dirs = append(dirs, filepath.Join(data, OldDrives, e.Name()))
+	}
+	return dirs
+}
+
 func isThere(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil

@@ -201,6 +201,9 @@ func (mb *Membership) Leave(ctx context.Context) error {
 // directory, because the others may need its vote and its copies.
 func adviceWithoutHeir(v cluster.View, data string) string {
 	if len(v.Peers) == 1 {
+		if datadir.HasOldDrives(data) {
+			return "start another peer; or " + datadir.AdviceAside(data)
+		}
 		return "start another peer; or give the data up: end dfsd, then rm -r " + data
 	}
 	for _, p := range v.Peers {

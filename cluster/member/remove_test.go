@@ -1,9 +1,11 @@
 package member
 
 import (
+	"strings"
 	"testing"
 	"time"
 
+	"dfs/cluster/datadir"
 	"dfs/net/cluster"
 )
 
@@ -78,5 +80,17 @@ func TestOnlyTheLastMemberIsToldToDeleteItsData(t *testing.T) {
 		if got := adviceWithoutHeir(cluster.NewView(self.ID, 1, peers), "d"); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
+	}
+}
+
+func TestTheLastMemberIsNotToldToDeleteOldDrives(t *testing.T) {
+	data := t.TempDir()
+	if _, err := datadir.PutAside(data, "old", nil); err != nil {
+		t.Fatal(err)
+	}
+	self := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{1}}}
+	got := adviceWithoutHeir(cluster.NewView(self.ID, 1, []cluster.Peer{self}), data)
+	if strings.Contains(got, "rm -r") {
+		t.Error(got)
 	}
 }

@@ -29,7 +29,7 @@ to other peers, and they read all their copies of it and heal bad ones. During t
 machine. The command shows the progress, and returns when the peer has stopped.
 
 The peer stays a member, and the drive becomes writable again, if leaving would lose data or if nothing could be copied
-for a minute. The data directory is not deleted. Delete it before you let this machine join a cluster again.
+for a minute. The data directory is not deleted. Delete it, or use --put-aside, before this machine joins again.
 
 If other peers reach each other only through this one, leave refuses. With --yes it cuts them off from each other.
 

@@ -86,6 +86,9 @@ func describeOldDrive(c *cobra.Command, old string) {
 		Parts: node.StateParts(), Unlock: (&unlocker{c: c}).unlock})
 	say("%s", admin.UnsentFiles{Paths: u.Paths, Files: u.Files, Unsure: u.Unsure || err != nil}.Describe(len(u.Paths)))
 	say("To copy its files out: dfsd salvage %s --to DIR", cli.Quoted(old))
+	if locked, _ := peerdir.Identity(old).Locked(); locked {
+		say("Keep its passphrase or key file. The next drive has no lock on this machine until you run dfsd lock.")
+	}
 	further, _ := disks.Listed(old) // salvage reports a damaged list
 	for _, d := range further {
 		say("%s belongs to it too. To use that disk for another drive, add a new folder on it.",

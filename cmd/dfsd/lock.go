@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/dfsd/peerdir"
@@ -232,7 +233,18 @@ func (l *locking) set(file string, only bool) (err error) {
 	}
 	fmt.Fprintf(l.c.OutOrStdout(), "%s: the private key in %s is locked with %s\nto start the peer: %s\n", did,
 		l.dir.Path, waysText(slots), peerconf.StartCommand(l.data))
+	l.warnOfOldDrives()
 	return nil
+}
+
+// warnOfOldDrives names the drives that were put aside without a lock. They often have the same files.
+func (l *locking) warnOfOldDrives() {
+	for _, old := range datadir.OldDrivesIn(l.data) {
+		if locked, _ := peerdir.Identity(old).Locked(); !locked && peerdir.HasIdentity(old) {
+			fmt.Fprintf(l.c.ErrOrStderr(), "warning: a thief could still read the files of an old drive; "+
+				"to lock that too: dfsd lock --data %s\n", cli.Quoted(old))
+		}
+	}
 }
 
 func (l *locking) remove() error {
