@@ -77,21 +77,26 @@ func (m *Core) complete(n *notify) {
 func (m *Core) Leased() { m.cacheEmpty = false }
 
 // Dropped reports that the lease was lost and the kernel's caches are empty. All applied changes are now acknowledged,
-// and later ones are acknowledged at once until the next lease.
+// and later ones are acknowledged at once until the next lease. Only notifies of the kind Moved must still be done: a
+// rename that waits for the next lease keeps the inode that it has looked up.
 func (m *Core) Dropped() {
 	m.cacheEmpty = true
-	for _, n := range m.waiting {
-		n.obsolete = true
+	for id, n := range m.waiting {
+		if n.Kind == Moved {
+			continue
+		}
+		if !n.obsolete {
+			n.op.open--
+		}
+		delete(m.waiting, id)
 	}
-	m.waiting = map[uint64]*notify{}
 	for _, d := range m.dirs {
 		*d = dir{held: d.held, gate: d.gate}
 		d.closeGate()
 	}
-	m.out = nil
+	m.out = slices.DeleteFunc(m.out, func(n Notify) bool { return n.Kind != Moved })
 	for _, i := range slices.Clone(m.order) {
 		if o := m.ops[i]; o != nil {
-			o.open = 0
 			m.settle(o)
 		}
 	}

@@ -362,3 +362,19 @@ func TestAppliedEntryReplacesThePreparedOne(t *testing.T) {
 		t.Fatalf("%+v", d)
 	}
 }
+
+func TestMoveOutlivesTheDropOfTheCaches(t *testing.T) {
+	m := leased(me, 4)
+	m.Apply(meta.Change{Index: 5, Session: other, Attrs: []meta.Ino{dirD},
+		Names: []meta.Name{{Dir: dirD, Name: "job", Child: fileF}, {Dir: dirD, Name: "taken", Child: fileF}}})
+	m.Dropped()
+	ns := m.Notifies()
+	if len(ns) != 1 || ns[0].Kind != Moved || ns[0].Ino != fileF || m.Acked().Has(5) {
+		t.Fatalf("notifies %v, acknowledged %v; want the rename to wait for its move alone", ns, m.Acked())
+	}
+	m.Begun(ns[0].ID)
+	m.Done(ns[0].ID)
+	if !m.Acked().Has(5) {
+		t.Error("the rename is not acknowledged")
+	}
+}
