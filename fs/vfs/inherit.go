@@ -101,9 +101,10 @@ func (f *FS) inherit() {
 	f.inherited.orphans = map[Handle]ledger.Entry{}
 	for r, e := range l.All(ledger.Orphan) {
 		f.inherited.orphans[Handle(e.ID)] = e
-		f.files.handles[Handle(e.ID)] = &handle{n: f.files.pin(meta.Ino(e.Ino)), record: r,
-			mode: Mode{PID: uint32(e.Count)}}
-		f.losses.Open(&f.files.handles[Handle(e.ID)].loss, r, ledger.Entry{Ino: e.Ino})
+		h := &handle{n: f.files.pin(meta.Ino(e.Ino)), record: r, mode: Mode{PID: uint32(e.Count)}}
+		h.n.opens.Add(1)
+		f.files.handles[Handle(e.ID)] = h
+		f.losses.Open(&h.loss, r, ledger.Entry{Ino: e.Ino})
 	}
 	f.inherited.locks = f.locks.recorded()
 	f.fences.inherit(l)
@@ -124,6 +125,7 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
 		return
 	}
 	h.n = f.files.pin(meta.Ino(e.Ino))
+	h.n.opens.Add(1)
 	f.losses.Open(&h.loss, r, e)
 	h.overwrites.Store(h.mode.Write)
 	if h.mode.Write {

@@ -30,6 +30,7 @@ type node struct {
 	logged atomic.Pointer[placement.Layout] // under which the last extent was logged; nil: none was
 	known  atomic.Pointer[knownAs]
 	fsyncs fsyncs
+	opens  atomic.Int32 // number of handles
 
 	retried  time.Time   // when FS.Run last repeated a failed flush; only its goroutine uses this
 	nameless atomic.Bool // it was seen without a name while the log had all locks of this mount

@@ -163,6 +163,7 @@ func (f *FS) opened(n *node, m Mode) Opened {
 	if m.Write && m.PID != 0 { // the thread may end long before the handle
 		m.PID = cmp.Or(f.origins.ProcessOf(m.PID), m.PID)
 	}
+	n.opens.Add(1)
 	n.mu.Lock()
 	h := &handle{n: n, mode: m}
 	if m.Write {
@@ -270,6 +271,7 @@ func (f *FS) Release(id Handle) {
 		return
 	}
 	defer f.files.unpin(n)
+	n.opens.Add(-1)
 	if h.sibling.Load() {
 		f.siblings.cache.forget(n.ino)
 	}

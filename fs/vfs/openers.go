@@ -33,6 +33,14 @@ func (f *FS) Openers(ino meta.Ino) (all []Opener) {
 	return all
 }
 
+// IsOpen reports whether ino is a file that is open in this mount.
+func (f *FS) IsOpen(ino meta.Ino) bool {
+	f.files.mu.Lock()
+	defer f.files.mu.Unlock()
+	n := f.files.nodes[ino]
+	return n != nil && n.opens.Load() > 0
+}
+
 // BeingWritten returns those of inos that are open for writing, and the closed ones that have uncommitted changes.
 func (f *FS) BeingWritten(inos []meta.Ino) (open, unflushed []meta.Ino) {
 	for _, ino := range inos {

@@ -365,8 +365,8 @@ func (c *client) write(at place) {
 		c.end(l, nil)
 		return
 	}
-	n.used++
-	defer func() { n.used-- }()
+	defer n.open()()
+	c.k.attr(ino) // an open checks the mode
 	var mine []*write
 	for range 1 + c.rng.IntN(2) {
 		c.orders++

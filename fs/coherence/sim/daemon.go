@@ -182,6 +182,9 @@ func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 	if p.s.o.Break != ValidTooEarly {
 		r.valid = p.leftOf(lease, until)
 	}
+	if p.mayWaitForPages(r.ino) {
+		r.valid = 0
+	}
 	// With a count of one, the kernel knows no other name of the inode.
 	if r.ino != 0 && w == renaming && asked < max(p.moved[0], p.moved[r.ino]) && p.count[r.ino] > 1 {
 		p.count[r.ino]--
@@ -190,6 +193,12 @@ func (p *peer) lookup(dir meta.Ino, name string, w purpose) (r nameReply) {
 		p.count[r.ino]++
 	}
 	return r
+}
+
+// mayWaitForPages reports whether a file is open, so that new attributes may make the kernel wait for its page.
+func (p *peer) mayWaitForPages(ino meta.Ino) bool {
+	n := p.kernel.inodes[ino]
+	return n != nil && n.opens > 0 && p.s.o.Break != NameOpenFiles
 }
 
 func (p *peer) getattr(ino meta.Ino) attrReply {
@@ -244,6 +253,13 @@ func (p *peer) readdirplus(dir meta.Ino) (r listReply) {
 	for i := range r.entries {
 		r.entries[i].valid = p.leftOf(lease, until)
 	}
+	r.entries = slices.DeleteFunc(r.entries, func(e listEntry) bool {
+		open := p.mayWaitForPages(e.ino)
+		if open {
+			p.count[e.ino]--
+		}
+		return open
+	})
 	return r
 }
 
@@ -357,7 +373,7 @@ func (p *peer) alter(c *change) (r nameReply) {
 		p.count[a.ino]++
 		v := p.s.world.at(here, p.applied)
 		r.ino, r.version = a.ino, a.did.Index
-		if v.index == a.did.Index {
+		if v.index == a.did.Index && !p.mayWaitForPages(a.ino) {
 			until = p.keep(here)
 		}
 	}

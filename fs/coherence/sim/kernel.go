@@ -48,7 +48,18 @@ type inode struct {
 	page    *page // nil if it is not cached
 	folio   lock
 	used    int // number of calls on an open file
+	opens   int // those of them that read or write
 	list    listCache
+}
+
+// open counts the file as open until release is called.
+func (n *inode) open() (release func()) {
+	n.used++
+	n.opens++
+	return func() {
+		n.used--
+		n.opens--
+	}
 }
 
 type page [blocks]version
@@ -122,10 +133,10 @@ func (k *kernel) walk(dir meta.Ino, name string, w purpose) *dentry {
 	k.travel()
 	r := k.p.lookup(dir, name, w)
 	k.travel()
-	d := &dentry{ino: r.ino, version: r.version, until: k.p.clock() + r.valid, epoch: epoch}
 	if r.ino != 0 {
 		k.get(r.ino, r.attr, asked)
 	}
+	d := &dentry{ino: r.ino, version: r.version, until: k.p.clock() + r.valid, epoch: epoch}
 	k.names[at] = d
 	delete(k.looking, at)
 	k.open(g)
@@ -275,8 +286,7 @@ func (k *kernel) read(ino meta.Ino) (page, bool) {
 	if n == nil {
 		return page{}, false
 	}
-	n.used++
-	defer func() { n.used-- }()
+	defer n.open()()
 	if !k.o.Explicit {
 		k.attr(ino) // AUTO_INVAL_DATA
 	}

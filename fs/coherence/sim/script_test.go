@@ -17,6 +17,8 @@ var scripts = []struct {
 	{NoGate, Options{}, scene.lateListing},
 	{NoGate, Options{Guard: true}, scene.lateListing},
 	{NoGate, Options{OldKernel: true}, scene.lateListing},
+	{NameOpenFiles, Options{}, scene.listingBehindPage},
+	{NameOpenFiles, Options{OldKernel: true}, scene.lookupBehindPage},
 	{NoGuard, Options{Guard: true, LongNames: true}, scene.statWhileFrozen},
 	{TrustMtime, Options{}, scene.readAfterSnapshot},
 	{DropAtOnce, Options{OldKernel: true}, scene.statAfterSnapshot},
@@ -104,6 +106,26 @@ func (c scene) lateListing() {
 	c.unlock(c.dirs[dir], false)
 	c.here.write(c.second)
 }
+
+// behindPage calls ask while a file has a new mtime and a page that stays locked until the next lease.
+func (c scene) behindPage(at place, ask func()) {
+	c.here.write(at)
+	n := c.inodes[c.names[at].ino]
+	defer n.open()()
+	c.sleep(time.Second)
+	c.lock(&n.folio, true)
+	wait := c.beside(ask)
+	c.sleep(coherence.DeliverySlack)
+	c.removeUnheard()
+	c.await(func() bool { return c.p.losses > 0 && c.p.held })
+	c.unlock(&n.folio, true)
+	wait()
+	c.here.stat(c.second)
+}
+
+func (c scene) listingBehindPage() { c.behindPage(c.first, func() { c.here.list(c.first.dir) }) }
+
+func (c scene) lookupBehindPage() { c.behindPage(c.second, func() { c.here.stat(c.second) }) }
 
 func (c scene) statWhileFrozen() {
 	c.here.stat(c.first)

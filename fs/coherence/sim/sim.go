@@ -85,6 +85,7 @@ const (
 	KeepSpoiled       Break = "a listing that was read during a change stays in the cache"
 	ClaimLate         Break = "a directory counts as open after its attributes were read"
 	NoGate            Break = "programs may use the names of a listing that has waited for a look-up"
+	NameOpenFiles     Break = "names are cached although their reply may wait for a page"
 )
 
 // Options are the options of a run. The zero value is a history without faults from seed 0.

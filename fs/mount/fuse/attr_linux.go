@@ -84,6 +84,9 @@ func (r *raw) fillEntry(to requester, out *fuse.EntryOut, e *vfs.Entry) {
 	// The kernel refuses new names in a directory that it has removed, for as long as a program is in it. With another
 	// generation it takes the restored directory for a new one.
 	out.Generation += uint64(e.Inode.Restores())
+	if r.mayWaitForPages(e.Inode.Ino) {
+		e.EntryUntil = 0
+	}
 	r.ledger.NameCached(e.EntryUntil)
 	out.SetEntryTimeout(r.remaining(e.EntryUntil))
 	if e.Inode.Ino != 0 {
@@ -91,6 +94,11 @@ func (r *raw) fillEntry(to requester, out *fuse.EntryOut, e *vfs.Entry) {
 		out.SetAttrTimeout(r.attrsLeft(to, &e.Inode, e.AttrUntil))
 	}
 }
+
+// mayWaitForPages reports whether the kernel may get stuck in a reply with the attributes of ino, which is counted
+// already. A new size or mtime makes it drop the pages of a file that it knows, and a READ or WRITE may keep one locked
+// until the next lease. Only then does the kernel enter the name, and the rest of a listing, with their full validity.
+func (r *raw) mayWaitForPages(ino meta.Ino) bool { return r.refs.count(ino) > 1 && r.fs.IsOpen(ino) }
 
 func (r *raw) fillAttrOut(to requester, out *fuse.AttrOut, a *vfs.Attr) {
 	r.fillAttr(&out.Attr, &a.Inode)

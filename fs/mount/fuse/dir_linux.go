@@ -52,8 +52,10 @@ func (r *raw) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntry
 		if x == nil {
 			return false
 		}
-		if waits, _ := r.events.Has(meta.Entry{Dir: ctx.node, Name: l.Name}); waits && l.Full {
-			r.refs.Drop(l.Inode.Ino) // a listing must not count as a look-up of that name
+		// A listing must not count as a look-up of a name that waits for an event.
+		waits, _ := r.events.Has(meta.Entry{Dir: ctx.node, Name: l.Name})
+		if l.Full && (waits || r.mayWaitForPages(l.Inode.Ino)) {
+			r.refs.Drop(l.Inode.Ino)
 		} else if l.Full { // otherwise the entry has inode 0, and the kernel looks the name up later
 			r.fillEntry(ctx.requester, x, &l.Entry)
 		}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -87,5 +88,101 @@ func TestNamesOfALateListingAreNotUsed(t *testing.T) {
 			unix.Close(fd)
 			t.Errorf("without expiry %v: the open of a removed name returned %v", old, err)
 		}
+	}
+}
+
+// slowReads is a driver whose reads of one file wait until the test lets them go on.
+type slowReads struct {
+	*coherence.Driver
+	file             meta.Ino
+	arrived, proceed chan struct{}
+}
+
+func (s slowReads) Read(ctx context.Context, o coherence.Object, fn func(meta.View) error) (time.Duration, error) {
+	if o == coherence.Bytes(s.file) {
+		clock.Wake(s.arrived)
+		<-s.proceed
+	}
+	return s.Driver.Read(ctx, o, fn)
+}
+
+// A reply with a new mtime makes the kernel wait for a page that a read has locked. The lease is lost meanwhile.
+func TestNamesBehindALockedPageAreNotUsed(t *testing.T) {
+	needsFuse(t)
+	t.Run("listing", func(t *testing.T) {
+		askBehindPage(t, Options{}, func(dir int, _ string) { _, _ = unix.Getdents(dir, make([]byte, 4096)) })
+	})
+	t.Run("look-up", func(t *testing.T) {
+		askBehindPage(t, Options{NoExpiry: true}, func(dir int, name string) {
+			_ = unix.Fstatat(dir, name, new(unix.Stat_t), 0)
+		})
+	})
+}
+
+// askBehindPage reads a file by its first name, and calls ask with its second name, which it then removes.
+func askBehindPage(t *testing.T, o Options, ask func(dir int, name string)) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	must := func(err error) {
+		if t.Helper(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	d := fstest.NewDrive(t, vfs.Options{})
+	ino := writeFile(t, d.FS, "a", "x")
+	_, err := d.FS.Link(ctx, ino, meta.Root, "b", nil)
+	must(err)
+	h, err := d.FS.Opendir(ctx, meta.Root)
+	must(err)
+	names, err := d.FS.Readdir(ctx, h, 0, 2, false, nil)
+	must(err)
+
+	rejoined := make(chan struct{}, 1)
+	driver := slowReads{coherence.NewDriver(0, coherence.Options{
+		Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
+		Acked: func(lease.Seen) {}, Rejoin: func() { clock.Wake(rejoined) }, Now: clock.Boot,
+	}), ino, make(chan struct{}, 1), make(chan struct{})}
+	s, err := Mount(ctx, t.TempDir(), vfs.New(d.Meta, d.Blocks, driver, vfs.Options{Session: d.Meta.Session()}), o)
+	must(err)
+	driver.Attach(s, s.CanExpire(), nil)
+	driver.Leased(clock.Boot() + time.Hour)
+	running.Go(func() { _ = s.Run(ctx) })
+	running.Go(func() { _ = driver.Run(ctx) })
+	dir, err := unix.Open(s.Point(), unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	must(err)
+	defer unix.Close(dir)
+	file, err := unix.Openat(dir, names[0].Name, unix.O_CLOEXEC, 0)
+	must(err)
+	defer unix.Close(file)
+	proceed := sync.OnceFunc(func() { close(driver.proceed) })
+	defer proceed()
+
+	var programs sync.WaitGroup
+	programs.Go(func() { _, _ = unix.Read(file, make([]byte, 1)) })
+	<-driver.arrived
+	_, err = d.FS.Setattr(ctx, ino, meta.SetAttr{Mask: meta.SetMtime, Mtime: 1, Time: 1})
+	must(err)
+	var answered atomic.Bool
+	programs.Go(func() {
+		ask(dir, names[1].Name)
+		answered.Store(true)
+	})
+	until(t, "the reply", func() bool {
+		var st unix.Statx_t
+		must(unix.Statx(file, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_MTIME, &st))
+		return st.Mtime.Sec == 0 || answered.Load()
+	})
+	driver.Leased(0)
+	<-rejoined
+	must(d.FS.Unlink(ctx, meta.Root, names[1].Name))
+	driver.Leased(clock.Boot() + time.Hour)
+	must(unix.Fstat(dir, new(unix.Stat_t))) // waits at the gate
+	proceed()
+	programs.Wait()
+	if fd, err := unix.Openat(dir, names[1].Name, unix.O_PATH|unix.O_CLOEXEC, 0); err != unix.ENOENT {
+		unix.Close(fd)
+		t.Errorf("the open of a removed name returned %v", err)
 	}
 }
