@@ -38,7 +38,6 @@ var breaks = []struct {
 	{IgnoreLease, Options{Rough: true}, 100, 0},
 	{NoHoldOff, Options{Rough: true}, 100, 0},
 	{ShortHoldOff, Options{Rough: true, Long: true}, 100, 0},
-	{NoQuorumRound, Options{Rough: true}, 60, 100},
 	{RestWithPages, Options{Rests: true, Explicit: true}, 100, 0},
 	{RestDespiteUse, Options{Rests: true, Guard: true}, 100, 0},
 	{ShowPrepared, Options{Prepare: true}, 20, 0},

@@ -217,12 +217,12 @@ func (l *leader) act() {
 func (l *leader) round(n uint64) {
 	s := l.p.s
 	commit := s.committed
+	if l.term != s.term {
+		commit = l.own
+	}
 	if s.o.Break == NoQuorumRound {
 		l.table.Confirmed(l.p.clock(), n, commit)
 		return
-	}
-	if l.term != s.term {
-		commit = l.own
 	}
 	yes := 1
 	for _, q := range s.peers {

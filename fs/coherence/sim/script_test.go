@@ -19,6 +19,7 @@ var scripts = []struct {
 	{NoGate, Options{OldKernel: true}, scene.lateListing},
 	{NameOpenFiles, Options{}, scene.listingBehindPage},
 	{NameOpenFiles, Options{OldKernel: true}, scene.lookupBehindPage},
+	{NoQuorumRound, Options{}, scene.statAtOldLeader},
 	{NoGuard, Options{Guard: true, LongNames: true}, scene.statWhileFrozen},
 	{TrustMtime, Options{}, scene.readAfterSnapshot},
 	{DropAtOnce, Options{OldKernel: true}, scene.statAfterSnapshot},
@@ -126,6 +127,16 @@ func (c scene) behindPage(at place, ask func()) {
 func (c scene) listingBehindPage() { c.behindPage(c.first, func() { c.here.list(c.first.dir) }) }
 
 func (c scene) lookupBehindPage() { c.behindPage(c.second, func() { c.here.stat(c.second) }) }
+
+// A leader is cut off, and does not learn of its successor.
+func (c scene) statAtOldLeader() {
+	c.elect(c.p)
+	c.sleep(time.Second)
+	c.isolate(len(c.peers), c.p.n, true, true)
+	c.other.unlink(c.first)
+	c.after(time.Second, func() { clear(c.cut) })
+	c.here.stat(c.first)
+}
 
 func (c scene) statWhileFrozen() {
 	c.here.stat(c.first)

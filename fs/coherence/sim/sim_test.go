@@ -60,7 +60,7 @@ func TestSim(t *testing.T) {
 				calls, shown, losses = calls+r.Calls, shown+r.Shown, losses+r.Losses
 				cached += r.Cached
 				if len(r.Faults) > 0 {
-					t.Errorf("seed %d: %v\n\tgo test ./fs/coherence/sim -run TestSim/%s$ -sim.seed=%d -sim.runs=1 -v",
+					t.Errorf("seed %d: %v\n\tgo test ./fs/coherence/sim -run Sim$/%s$ -sim.seed=%d -sim.runs=1 -v",
 						o.Seed, r.Faults[0], w.name, o.Seed)
 					if failed++; failed == 3 {
 						break
