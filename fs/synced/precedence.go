@@ -96,9 +96,13 @@ func (p *precedence) apply(plan *plan) {
 		}
 	}
 	stays := func(it *item) bool { return p.spares(it) || it.blocked() || closedOnlyOn(drive, it.now) != 0 }
+	exposed := func(it *item) bool { return closedOnlyOn(local, it.now) != 0 }
 	for i, s := range plan[moving] {
 		if s.op == setAside && s.it.base == nothing && !s.it.has(stays) {
 			plan[moving][i].target = drive
+			if s.it.has(exposed) {
+				s.it.withheld = 0o077 // from the whole conflict copy
+			}
 		}
 	}
 }

@@ -123,3 +123,22 @@ func TestRepositoryKeepsItsNameAsAWhole(t *testing.T) {
 			"used/.git/HEAD", "2", "used/f", "5", "used.conflict-1/.git/HEAD", "4")
 	}
 }
+
+func TestOldVersionHasNoMoreReadersThanTheLocalOne(t *testing.T) {
+	w := worldWith(t, "f", "1", "d/f", "2", "r/.git/HEAD", "3", "r/f", "4", "open", "5")
+	backup := w.drive.root.clone()
+	w.a.chmod("f", 0o600)
+	w.a.chmod("d", 0o700)
+	w.a.chmod("r/f", 0o600)
+	w.begin("f", "6", "d/f", "7", "r/.git/HEAD", "8", "open", "9")
+	w.drive.restore(backup)
+	w.a.resumes()
+	w.drive.has("f", "6", "f.conflict-1", "1", "d/f", "7", "d/f.conflict-1", "2", "open", "9", "open.conflict-1", "5",
+		"r/.git/HEAD", "8", "r/f", "4", "r.conflict-1/.git/HEAD", "3", "r.conflict-1/f", "4")
+	for name, want := range map[string]uint16{
+		"f": 0o600, "f.conflict-1": 0o600, "d/f.conflict-1": 0o600, "r.conflict-1": 0o600, "open.conflict-1": 0o644,
+	} {
+		got := w.drive.find(name).Perm
+		w.require(got == want, "%s has the mode %o, not %o", name, got, want)
+	}
+}

@@ -154,6 +154,9 @@ func closedOnlyOn(s side, info [2]Info) uint16 {
 // closeConflict comes before the local version of a synced name becomes a conflict copy. That copy travels as a new
 // name, and would show much of the drive's version to users who cannot read it.
 func (j *job) closeConflict() error {
+	if j.target == drive {
+		return j.closeOldVersion()
+	}
 	it := j.it
 	bits := closedOnlyOn(drive, it.now)
 	if bits == 0 || it.base == nothing || it.now[local].Foreign || it.now[drive].Foreign {
@@ -165,6 +168,28 @@ func (j *job) closeConflict() error {
 	want := it.now[local]
 	want.Perm &^= bits
 	return j.r.setMode(it, local, want)
+}
+
+// closeOldVersion comes before the drive's side of an item becomes a conflict copy. The drive went back, and may have
+// lost a chmod. So that copy keeps no more readers than the local version has.
+func (j *job) closeOldVersion() error {
+	it := j.it
+	want := it.now[drive]
+	if want.Kind != it.now[local].Kind || want.Kind == Symlink {
+		return nil
+	}
+	denied, err := j.r.trees[local].Denied(j.path)
+	if err != nil {
+		return on(local, err)
+	}
+	want.Perm &^= closedOnlyOn(local, it.now) | (it.shutOut(local) &^ it.shutOut(drive)) | it.withheld | denied
+	if want == it.now[drive] {
+		return nil
+	}
+	if shared, err := j.r.inSharedFolder(j.path); err != nil || shared {
+		return err
+	}
+	return j.r.setMode(it, drive, want)
 }
 
 // closedOnlyHere reports whether a file, or a directory of the user, is private on this machine but not on the drive.
