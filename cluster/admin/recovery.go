@@ -79,6 +79,7 @@ type Rejoin struct {
 
 	Recovered bool   `json:"recovered,omitempty"` // the others' epoch is the later one
 	Obstacle  string `json:"obstacle,omitempty"`  // then: why this peer does not rejoin by itself
+	Doubt     string `json:"doubt,omitempty"`     // then: why the recovered drive may be the wrong one
 	Already   bool   `json:"already,omitempty"`   // it has rejoined by itself, so nothing is left to do
 
 	Followers []string `json:"followers,omitempty"` // running peers that must return to the earlier epoch, too

@@ -59,30 +59,47 @@ func inviter(later []peer.OtherEpochPeer) (by cluster.PeerID, i invitation, ok b
 	return by, invitation{}, false
 }
 
-// obstacle tells people why this peer does not make the rejoin r by itself, or returns "". The members in others have
-// just been asked in this peer's epoch.
-func (e *Epochs) obstacle(r admin.Rejoin, others []surveyedMember) string {
-	by, invited, ok := inviter(e.later())
-	switch {
-	case slices.Contains(invited.givenUp, e.ID.ID()):
-		return "it was given up as lost"
-	case e.hasUndone():
+// signOfMistake tells people why the recovery may be a mistake, or returns "". The members in others have just been
+// asked in this peer's epoch.
+func (e *Epochs) signOfMistake(others []surveyedMember) string {
+	if e.hasUndone() {
 		return "an earlier rejoin was undone here"
 	}
+	_, invited, _ := inviter(e.later())
 	for _, o := range others {
 		if o.answers && slices.Contains(invited.givenUp, o.id) {
 			return o.name + " was given up as lost, but still runs"
 		}
 	}
+	return ""
+}
+
+// doubtOfInviter tells people why the recovering peer is not known to be an admin, or returns "".
+func (e *Epochs) doubtOfInviter() string {
+	by, _, ok := inviter(e.later())
 	switch {
-	case r.HasUnsent():
-		return "it may have files that it has not sent yet"
-	case r.HasOwnChanges():
-		return "it may have changes that the recovered drive lacks"
 	case !ok:
 		return "the machine that recovered the drive is off, or its dfs is older"
 	case !e.knowsAsAdmin(by):
 		return e.nameOf(by) + " has recovered the drive, but is not known here as an admin"
+	}
+	return ""
+}
+
+// obstacle tells people why this peer does not make the rejoin r by itself, or returns "".
+func (e *Epochs) obstacle(r admin.Rejoin, mistake string) string {
+	_, invited, _ := inviter(e.later())
+	switch {
+	case slices.Contains(invited.givenUp, e.ID.ID()):
+		return "it was given up as lost"
+	case mistake != "":
+		return mistake
+	case r.HasUnsent():
+		return "it may have files that it has not sent yet"
+	case r.HasOwnChanges():
+		return "it may have changes that the recovered drive lacks"
+	case r.Doubt != "":
+		return r.Doubt
 	case !e.State.Group.Status().Leader.IsZero():
 		return "its old drive still works"
 	}

@@ -71,7 +71,9 @@ func (e *Epochs) previewRejoin(ctx context.Context, prefix string) (r admin.Rejo
 	}
 	if r.Recovered {
 		r.More = r.More || (r.Entries == 0 && e.historyInDoubt())
-		r.Obstacle = e.obstacle(r, others)
+		mistake := e.signOfMistake(others)
+		r.Doubt = cmp.Or(mistake, e.doubtOfInviter())
+		r.Obstacle = e.obstacle(r, mistake)
 	}
 	return r, to, nil
 }

@@ -97,6 +97,14 @@ func (b *bereaved) mustWait(m *Machine, why string) {
 	}
 }
 
+// mustDoubt is mustWait for a reason that also keeps setup from proposing the rejoin.
+func (b *bereaved) mustDoubt(m *Machine, why string) {
+	b.mustWait(m, why)
+	if r := b.rejoin(m, "", false); !strings.Contains(r.Doubt, why) {
+		b.Failf("%s should doubt the recovered drive, because of %q: %+v", m, why, r)
+	}
+}
+
 func (b *bereaved) removeServer(alsoLost ...string) error {
 	return b.laptop.Ctl(func(ctx context.Context, n *node.Node) error {
 		_, err := n.RemovePeer(ctx, admin.RemoveAsk{Peer: b.server.Name, AlsoLost: alsoLost})
@@ -275,7 +283,7 @@ func (b *bereaved) recoverAsUser(m *Machine) {
 	b.CutPower(b.server)
 	b.recoverOn(m)
 	b.desktop.Start()
-	b.mustWait(b.desktop, "admin")
+	b.mustDoubt(b.desktop, "admin")
 }
 
 func (b *bereaved) givenUpByName() {
@@ -295,7 +303,7 @@ func (b *bereaved) serverIsBack() {
 	b.server.Start()
 	b.mustWait(b.server, "it was given up")
 	b.desktop.Start()
-	b.mustWait(b.desktop, "still runs")
+	b.mustDoubt(b.desktop, "still runs")
 	b.rejoin(b.server, "", true)
 	b.awaitFiles()
 }
@@ -319,7 +327,7 @@ func (b *bereaved) undoneByHand() {
 	b.desktop.Restore(disks)
 	b.desktop.RemoveAside()
 	b.desktop.Start()
-	b.mustWait(b.desktop, "undone")
+	b.mustDoubt(b.desktop, "undone")
 }
 
 func (b *bereaved) undoneByARejoin() {
@@ -332,7 +340,7 @@ func (b *bereaved) undoneByARejoin() {
 	if r := b.rejoin(b.desktop, "0", true); !slices.Equal(r.Followers, []string{b.laptop.Name}) {
 		b.Failf("it waits for %q", r.Followers)
 	}
-	b.mustWait(b.desktop, "undone")
+	b.mustDoubt(b.desktop, "undone")
 	if s, err := b.desktop.Status(); err != nil || !strings.Contains(s.Self.Reason, "--epoch 0") {
 		b.Failf("its status says %q, %v", s.Self.Reason, err)
 	}

@@ -56,6 +56,8 @@ func TestPlansOfSurvivors(t *testing.T) {
 		"another is newer":   {behind("admin"), "server", "run dfsd setup on laptop", "$"},
 		"and no admin":       {behind("user"), "server", "run dfsctl cluster recover on laptop", "$"},
 		"a harmless rejoin":  {rejoin(admin.Rejoin{}), "", "$ dfsctl cluster rejoin --yes", "salvage"},
+		"a doubtful drive":   {rejoin(admin.Rejoin{Doubt: "it was undone"}), "", "it was undone", "$"},
+		"which is chosen":    {rejoin(admin.Rejoin{Doubt: "it was undone"}), yes, "$ dfsctl cluster rejoin", "salvage"},
 		"own changes":        {rejoin(admin.Rejoin{Entries: 1}), "", "dfsd salvage", "$"},
 		"unsent files":       {rejoin(admin.Rejoin{UnsentFiles: 1}), "", "dfsd salvage", "$"},
 		"an open file":       {rejoin(admin.Rejoin{UnsentUnknown: true, Open: []string{"/log"}}), "", `"/log"`, "$"},

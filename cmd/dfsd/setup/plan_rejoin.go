@@ -24,6 +24,12 @@ func (p *planner) planRejoin() {
 	p.say("\nThe drive was recovered, and goes on with %s.", by)
 	p.say("This machine has not rejoined it, because %s.", r.Obstacle)
 	usual := yes
+	if r.Doubt != "" {
+		usual = no
+		if r.Doubt != r.Obstacle {
+			p.say("Also, %s.", r.Doubt)
+		}
+	}
 	if r.HasOwnChanges() || r.HasUnsent() {
 		usual = no
 		if r.Since != nil {
