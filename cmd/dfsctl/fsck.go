@@ -48,6 +48,8 @@ file is damaged. The progress and the time left go to standard error.`,
 			fmt.Fprintln(c.ErrOrStderr(), "the same command with --all lists every damaged file")
 		}
 		if len(doc.Damaged) > 0 {
+			fmt.Fprintln(c.ErrOrStderr(), "if you replace or remove these files, the drive stays degraded as long as "+
+				"the trash or snapshots hold them: dfsctl trash empty FILE; dfsctl snapshot list")
 			return cli.Code(cli.Degraded)
 		}
 		return nil

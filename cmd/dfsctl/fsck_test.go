@@ -41,6 +41,9 @@ func TestFsckCountsAndListsAllFiles(t *testing.T) {
 	if code != cli.Degraded || !strings.Contains(first, "12000 files cannot") || !strings.Contains(errs, "--all") {
 		t.Errorf("%d %q %q", code, first, errs)
 	}
+	if !strings.Contains(errs, "stays degraded as long as the trash or snapshots hold them") {
+		t.Errorf("no advice: %q", errs)
+	}
 	for flag, listed := range map[string]int{"--quick": 10_000, "--all": 12_000} {
 		var doc admin.Fsck
 		code, out, _ := b.ctl(t, "fsck", b.mnt, "--json", flag)
