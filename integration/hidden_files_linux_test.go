@@ -42,7 +42,26 @@ func TestStrayFilesAreHiddenOnlyAtTheUsualMountPoint(t *testing.T) {
 
 	harness.Shell(t, filepath.Dir(p.Mount), `mv "$0" saved && grep local saved/stray`, p.Mount)
 	p.Restart()
-	if reason := p.Status().Cluster.Reason; strings.Contains(reason, "stray") {
+	if reason := p.Status().Cluster.Reason; strings.Contains(reason, "hides files") {
 		t.Error(reason)
+	}
+}
+
+func TestStrayFilesAreNotNamedToOrdinaryUsers(t *testing.T) {
+	harness.Together(t)
+	programs := programsForAll(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	p.Terminate()
+	must(t, os.WriteFile(p.Path("diary"), []byte("local"), 0o644))
+	must(t, os.Chmod(p.Mount, 0o700))
+	p.Restart()
+	until(t, "an event names the file", func() bool {
+		out, _ := p.Ctl("events")
+		return strings.Contains(out, "diary")
+	})
+	bob := person{t: t, programs: programs, at: p, id: 3001}
+	bob.types("dfsctl status | grep hides", 0, "hides files")
+	for _, command := range []string{"status", "status --json", "events", "events --json"} {
+		bob.types("dfsctl "+command+" 2>&1 | grep diary", 1, "")
 	}
 }

@@ -54,12 +54,14 @@ kill -KILL $up # only then the mount is replaced
 wait $up 2>>log || true
 flock data/serve.lock true
 start "$1" >>log
-"$1/dfsctl" events --data data | grep "files hidden.*early.*mv $PWD/mnt $PWD/mnt.saved" >>log
+"$1/dfsctl" events --data data | grep "files hidden.*mv $PWD/mnt $PWD/mnt.saved.*early" >>log
 "$1/dfsd" reload --data data >>log 2>&1
 : > /proc/self/fd/7/late
 until "$1/dfsctl" status --data data >status || ! grep -q "is unavailable" status; do kill -0 $up; done
 cat status >>log
-grep -q "is degraded.*early.*late.*mv $PWD/mnt $PWD/mnt.saved" status
+grep -q "is degraded.*mv $PWD/mnt $PWD/mnt.saved" status
+grep -q '"early"' status
+grep -q '"late"' status
 "$1/dfsd" stop --data data >>log 2>&1
 wait $up
 mv mnt mnt.saved

@@ -92,6 +92,8 @@ type Status struct {
 	// StuckFiles are some of the files whose last writes the drive does not take from this mount. Cluster.Reason only
 	// counts them, because everybody can read it on the status page.
 	StuckFiles []Path `json:"stuck_files,omitempty"`
+	// HiddenFiles are some of the names in the local directory below the mount. Ordinary users get none.
+	HiddenFiles []string `json:"hidden_files,omitempty"`
 
 	Backups  []BackupStatus      `json:"backups,omitempty"`
 	Restores []UnfinishedRestore `json:"unfinished_restores,omitempty"` // those that this peer has begun

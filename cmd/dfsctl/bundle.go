@@ -204,6 +204,7 @@ func withoutPaths(text []byte) []byte {
 		return text
 	}
 	delete(doc, "stuck_files")
+	delete(doc, "hidden_files")
 	delete(doc, "unfinished_restores")
 	shortened, _ := doc["shortened"].(object)
 	delete(shortened, "files")

@@ -110,8 +110,9 @@ func TestBundleNamesNoFiles(t *testing.T) {
 	folder := keeper.Report{Folder: keeper.Folder{Local: "/diary", Drive: "/diary"},
 		Report: synced.Report{State: synced.Waiting, Reason: "diary", Stuck: []synced.Stuck{{Path: "diary"}}}}
 	for kept, doc := range map[string]any{
-		"waiting":   synccmd.Overview{Folders: []keeper.Report{folder}, Problem: "/diary"},
-		`"count":7`: admin.Status{StuckFiles: paths, Shortened: admin.Shortened{Count: 7, Files: paths}},
+		"waiting": synccmd.Overview{Folders: []keeper.Report{folder}, Problem: "/diary"},
+		`"count":7`: admin.Status{StuckFiles: paths, Shortened: admin.Shortened{Count: 7, Files: paths},
+			HiddenFiles: []string{string(paths[0])}},
 		`"count":8`: admin.Status{Snapshots: admin.SnapshotStatus{Count: 8, Excluded: paths}},
 		"schema":    admin.Status{Restores: []admin.UnfinishedRestore{{Path: "/diary"}}},
 		"c0ffee":    admin.Events{Events: []admin.Event{{}, {With: details}}},

@@ -98,6 +98,7 @@ func statusText(w io.Writer, st admin.Status) {
 	caveatText(w, st)
 	shortenedText(w, st)
 	stuckText(w, st)
+	hiddenText(w, st)
 	if st.Cluster.Note != "" {
 		fmt.Fprintf(w, "note: %s\n", st.Cluster.Note)
 	}
@@ -190,6 +191,16 @@ func stuckText(w io.Writer, st admin.Status) {
 	}
 	for _, f := range st.StuckFiles {
 		fmt.Fprintf(w, "  %s\n", drivePath{point: st.Self.Mount}.shown(f))
+	}
+}
+
+// hiddenText lists the local files below the mount, if there are any.
+func hiddenText(w io.Writer, st admin.Status) {
+	if len(st.HiddenFiles) > 0 {
+		fmt.Fprintln(w, "the files that the drive hides include:")
+	}
+	for _, name := range st.HiddenFiles {
+		fmt.Fprintf(w, "  %q\n", name)
 	}
 }
 

@@ -3,6 +3,7 @@ package drive
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync/atomic"
 
@@ -178,8 +179,8 @@ func (d *Mount) Serve(ctx context.Context) error {
 	if err := d.resume(ctx); err != nil {
 		return err
 	}
-	if problem := d.HiddenFiles(); problem != "" {
-		d.Events.Add("files hidden", problem)
+	if problem, names := d.HiddenFiles(); problem != "" {
+		d.Events.Add("files hidden", problem, "files", fmt.Sprintf("%q", names))
 	}
 	d.Redone.Store(d.Store.Applied.Index())
 	d.Early.phase.Store(serving)

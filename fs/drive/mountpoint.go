@@ -30,16 +30,16 @@ func CanMount(c Config) error {
 
 // coverer is a mount that may hide local files.
 type coverer interface {
-	HiddenFiles() string
+	HiddenFiles() (problem string, names []string)
 }
 
 var _ coverer = (*fuse.Server)(nil)
 
-// HiddenFiles names the files that programs wrote below the mount, and the way to get them, or returns "".
-func (d *Mount) HiddenFiles() string {
+// HiddenFiles is mount.Covered.Problem for the files that programs wrote below the mount.
+func (d *Mount) HiddenFiles() (problem string, names []string) {
 	c, ok := d.front().(coverer)
 	if !ok {
-		return ""
+		return "", nil
 	}
 	return c.HiddenFiles()
 }

@@ -66,23 +66,24 @@ func (c *Covered) clone() *Covered {
 	return CoveredFrom(fd, c.point)
 }
 
-// Problem names the files in the directory and the way to get them. It returns "" if there are none.
-func (c *Covered) Problem() string {
+// Problem tells everybody how to get the files in the directory, or returns "" if there are none. Their first names
+// are separate, because they may be private.
+func (c *Covered) Problem() (text string, names []string) {
 	if c == nil {
-		return ""
+		return "", nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, err := c.dir.Seek(0, io.SeekStart); err != nil {
-		return "" // it was closed with the mount
+		return "", nil // it was closed with the mount
 	}
-	names := namesWithFiles(c.dir)
+	names = namesWithFiles(c.dir)
 	if len(names) == 0 {
-		return ""
+		return "", nil
 	}
-	return fmt.Sprintf("the drive hides files that programs wrote to the local disk while it was not mounted: %s; "+
+	return fmt.Sprintf("the drive hides files that programs wrote to the local disk while it was not mounted; "+
 		"to get the files: dfsd stop, mv %s %s, start again, and copy them from there into the drive",
-		quoteNames(names), word(c.point), word(freeName(c.point)))
+		word(c.point), word(freeName(c.point))), names
 }
 
 // Close releases the directory.

@@ -196,8 +196,11 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	if s.Cluster.Unverified != "" {
 		degrade(s.Cluster.Unverified)
 	}
-	if problem := o.Mounted.HiddenFiles(); problem != "" {
+	if problem, names := o.Mounted.HiddenFiles(); problem != "" {
 		degrade(problem)
+		if !admin.CallerOf(ctx).Ordinary() {
+			s.HiddenFiles = names
+		}
 	}
 	if problem := cmp.Or(stuck.describe(nil), stuckElsewhere(v)); problem != "" {
 		degrade(problem)

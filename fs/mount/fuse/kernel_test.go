@@ -376,7 +376,7 @@ func TestDeadMount(t *testing.T) {
 	replace := func(point string, o mount.Options) (fd int, err error) {
 		fd, below, err := mount.Replace(point, nil, o)
 		defer below.Close()
-		landed = below.Problem()
+		landed, _ = below.Problem()
 		return fd, err
 	}
 	for range 100 {

@@ -210,14 +210,14 @@ func attach(
 	}
 	log.Info("replacing the mount of a dead daemon", "point", point)
 	fd, below, err = mount.Replace(point, covered, o)
-	if problem := below.Problem(); problem != "" {
-		log.Error(problem)
+	if problem, names := below.Problem(); problem != "" {
+		log.Error(problem, "files", names)
 	}
 	return fd, below, err
 }
 
 // HiddenFiles is mount.Covered.Problem for the directory below this mount.
-func (s *Server) HiddenFiles() string { return s.below.Problem() }
+func (s *Server) HiddenFiles() (problem string, names []string) { return s.below.Problem() }
 
 // beginGuard starts the mount's guard. Without a guard, the kernel caches names and attributes only for the length of a
 // lease.

@@ -29,7 +29,7 @@ func (*Server) Run(context.Context) error               { return unsupported() }
 func (*Server) Unmount() error                          { return unsupported() }
 func (*Server) Disconnect() error                       { return unsupported() }
 func (*Server) Point() string                           { return "" }
-func (*Server) HiddenFiles() string                     { return "" }
+func (*Server) HiddenFiles() (string, []string)         { return "", nil }
 func (*Server) NestedLately() bool                      { return false }
 func (*Server) CanExpire() bool                         { return false }
 func (*Server) Guard() coherence.Guard                  { return nil }
