@@ -82,25 +82,32 @@ func within(ctx context.Context, timeout time.Duration) (context.Context, contex
 	return context.WithTimeout(ctx, timeout)
 }
 
-const waitPoll = 100 * time.Millisecond
+const (
+	waitPoll    = 100 * time.Millisecond
+	reasonGrace = time.Second // after the timeout, for a busy daemon to say what it was waiting for
+)
 
 // waitFor asks the daemon to wait for a state. If no daemon answers, or it ends meanwhile, waitFor tries again until
 // the time is over.
 func waitFor(ctx context.Context, client *admin.Client, what, path string, timeout time.Duration) error {
+	patience := timeout
+	if timeout > 0 {
+		patience += reasonGrace
+	}
+	answer, giveUp := within(ctx, patience)
+	defer giveUp()
 	ctx, cancel := within(ctx, timeout)
 	defer cancel()
 	var why error
 	for {
+		_, err := client.Status(ctx)
 		left := time.Duration(0)
 		if end, ok := ctx.Deadline(); ok {
-			left = time.Until(end)
-			// End the daemon's wait a little earlier, because its answer gives the reason.
-			left = max(left-min(left/10, 100*time.Millisecond), time.Millisecond)
+			left = max(time.Until(end), time.Millisecond)
 		}
-		_, err := client.Status(ctx)
 		if err == nil {
 			asked := time.Now()
-			err = client.Wait(ctx, what, path, left)
+			err = client.Wait(answer, what, path, left)
 			restarts := fault.KindOf(err) == fault.Timeout && (left == 0 || time.Since(asked) < left)
 			if fault.KindOf(err) != fault.Unreachable && !restarts {
 				return err
