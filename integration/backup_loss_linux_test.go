@@ -101,10 +101,11 @@ func TestBackupAfterAnOversizedRun(t *testing.T) {
 		t.Skip("needs root")
 	}
 	p, run := backupShell(t)
+	// The film is far too large, because restic 0.14 can hang if only its last packs are refused.
 	run(`mkdir d $repository; echo text >d/letter; unshare --mount sh -ec '
 		mount -t tmpfs -o size=24m none $repository; export RESTIC_PACK_SIZE=4
 		run() { $ctl backup run d --to $repository || echo failed with $(du -sm $repository/data | cut -f1) MB; }
-		run; head -c 30M /dev/urandom >d/film; run
+		run; head -c 90M /dev/urandom >d/film; run
 		echo $(ls $repository/snapshots | wc -l) snapshots
 		echo other | restic backup --stdin; run; test $(du -sm $repository | cut -f1) -gt 4'`,
 		"failed with 1 MB", "2 snapshots", "other backups", "prune --max-repack-size 0")

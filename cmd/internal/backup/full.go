@@ -13,7 +13,8 @@ import (
 )
 
 // fullMax is how long restic may try to write to a full repository. Since 0.17 it would go on for a quarter of an hour.
-// Older versions give up sooner by themselves, and so leave no partial files.
+// Older versions give up sooner by themselves, and so leave no partial files. But 0.14 can hang without a message if a
+// local disk refuses only the last packs of a run. stallMax then ends it.
 const fullMax = 90 * time.Second
 
 // fullText matches the ways in which storage says that it has no room. OpenSSH only says that a write has failed.
