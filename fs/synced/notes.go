@@ -17,6 +17,7 @@ type notes struct {
 	Pair    string     `json:"pair"`              // Options.ID; the notes of an earlier pair do not count
 	ID      string     `json:"id,omitempty"`      // replaces Options.ID in the names of the pair's own files
 	Paused  bool       `json:"paused,omitempty"`  // removals wait for a decision
+	Uniting bool       `json:"uniting,omitempty"` // set by 0.6.0, and kept for it until both sides are united
 	Dropped patterns   `json:"dropped,omitempty"` // see spareUnignored
 	Carried patterns   `json:"carried,omitempty"` // see carry.go
 	Seen    []sighting `json:"seen,omitempty"`    // likewise
@@ -77,7 +78,7 @@ func (r *round) tidyNotes() error {
 		r.endPause()
 		r.pruneCarried()
 		if r.counts.StuckCount == 0 {
-			r.notes.Precedence = nil
+			r.notes.Precedence, r.notes.Uniting = nil, false
 		}
 	}
 	return r.saveNotes(r.trees[local])
