@@ -106,7 +106,8 @@ func (p *planner) planRecovery() {
 			"start %s; if that is impossible, %s", names, next))
 	}
 	p.say("\nThe drive has stopped. First try to start %s, and check the network: then nothing is lost.", names)
-	for _, x := range p.others(func(x admin.PeerStatus) bool { return x.Name == r.Newest }) {
+	if newest := p.others(func(x admin.PeerStatus) bool { return x.Name == r.Newest }); len(newest) > 0 {
+		x := newest[0]
 		p.say("%s has the newest state of the drive, so a recovery must begin there. Leave this machine on.", x.Name)
 		if x.Role == "admin" {
 			refuse("run dfsd setup on " + x.Name)
