@@ -310,7 +310,7 @@ func (b *bereaved) serverIsBack() {
 	b.awaitFiles()
 }
 
-// undoneByHand follows docs/formats.md.
+// undoneByHand follows cluster/recovery/DESIGN.md.
 func (b *bereaved) undoneByHand() {
 	b.recoverAtNight()
 	b.desktop.Start()
