@@ -183,8 +183,7 @@ func TestLinesAreShort(t *testing.T) {
 }
 
 func TestLinksWork(t *testing.T) {
-	all := pages(t)
-	for _, p := range all {
+	for _, p := range pages(t) {
 		for _, m := range link.FindAllStringSubmatch(p.prose, -1) {
 			if strings.Contains(m[1], "://") {
 				continue
@@ -198,8 +197,7 @@ func TestLinksWork(t *testing.T) {
 				t.Errorf("%s: %s: %v", p.name, m[1], err)
 				continue
 			}
-			i := slices.IndexFunc(all, func(x page) bool { return x.name == name })
-			if anchor != "" && (i < 0 || !slices.Contains(anchors(all[i]), anchor)) {
+			if anchor != "" && !slices.Contains(anchors(pageNamed(t, name)), anchor) {
 				t.Errorf("%s: %s has no heading %s", p.name, name, anchor)
 			}
 		}
