@@ -1,0 +1,146 @@
+package admin_test
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/admin/admintest"
+	"dfs/net/fault"
+)
+
+var update = flag.Bool("update", false, "write the effects in testdata/verbs.txt anew")
+
+// The users who ask. All files belong to owner.
+const root, owner, other = 0, 54321, 54322
+
+// witness is a ready and healthy Node that notes its calls and its audit records, in their order.
+type witness struct {
+	admintest.Stub
+	role    string
+	notes   []string
+	audited bool
+}
+
+func newWitness(role string) *witness {
+	w := &witness{role: role}
+	w.Stub = func(method string, doc any, args ...any) error {
+		switch doc := doc.(type) {
+		case *admin.Status:
+			doc.Self.Ready, doc.Cluster.Health = true, admin.Healthy
+		case *admin.FileStat:
+			doc.UID = owner
+		case *admin.Token:
+			doc.ID = "t1"
+		case *bool:
+			*doc = true
+		}
+		list, err := json.Marshal(append([]any{}, args...))
+		w.notes = append(w.notes, method+string(list))
+		return err
+	}
+	return w
+}
+
+func (w *witness) Rank() (string, []string) { return w.role, []string{"host-a", "host-b"} }
+
+func (w *witness) Attend(context.Context) (end func()) {
+	w.notes = append(w.notes, "Attend")
+	return func() {}
+}
+
+func (w *witness) Record(a admin.Act) {
+	w.notes = append(w.notes, fmt.Sprintf("audit %q on %q: %s", a.What, a.On, a.Result))
+	w.audited = true
+}
+
+// reply is the HTTP status of an answer, with the fields of a refusal.
+type reply struct {
+	code         int
+	Kind         fault.Kind
+	Detail, Next string
+}
+
+// ask sends a user's question, such as `stat {"path":"/d"}`, to the public socket of n.
+func ask(t *testing.T, n admin.Node, user uint32, question string) reply {
+	verb, body, _ := strings.Cut(question, " ")
+	ctx := admin.WithCaller(t.Context(), admin.Caller{UID: user})
+	_, public := admin.Handlers(n)
+	w := httptest.NewRecorder()
+	public.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/v1/"+verb, strings.NewReader(body)))
+	r := reply{code: w.Code}
+	if r.code != http.StatusOK {
+		if err := json.Unmarshal(w.Body.Bytes(), &r); err != nil {
+			t.Fatalf("%s: %d %s", question, w.Code, w.Body)
+		}
+	}
+	return r
+}
+
+// effects describes what happens when root asks an admin.
+func effects(t *testing.T, question string) string {
+	w := newWitness("admin")
+	r := ask(t, w, root, question)
+	return strings.TrimSpace(strings.Join(append(w.notes, fmt.Sprint(r.code, " ", r.Detail)), "; "))
+}
+
+// rights describes who may ask a peer of each role, and whose question is recorded.
+func rights(t *testing.T, question string) string {
+	var roles []string
+	for _, role := range []string{"admin", "user", "reader"} {
+		text := role + ":"
+		for _, user := range []uint32{root, owner, other} {
+			w := newWitness(role)
+			if ask(t, w, user, question).Kind == fault.Permission {
+				text += " no"
+			} else {
+				text += " yes"
+			}
+			if w.audited {
+				text += "*"
+			}
+		}
+		roles = append(roles, text)
+	}
+	return strings.Join(roles, ", ")
+}
+
+// Released verbs keep their arguments, their rights and their audit records.
+func TestVerbsKeepTheirRules(t *testing.T) {
+	const file = "testdata/verbs.txt"
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var table strings.Builder
+	for line := range strings.Lines(string(text)) {
+		switch line[0] {
+		case '\t':
+		case '#', '\n':
+			table.WriteString(line)
+		default:
+			row := fmt.Sprintf("%s\t%s\n\t%s\n", line, effects(t, line), rights(t, line))
+			table.WriteString(row)
+			if !*update && !strings.Contains(string(text), "\n"+row) {
+				t.Errorf("this row differs from %s:\n%s", file, row)
+			}
+		}
+	}
+	for _, verb := range admin.Verbs() {
+		if !strings.Contains(string(text), "\n"+verb+" ") {
+			t.Errorf("%s has no question for the verb %q", file, verb)
+		}
+	}
+	if *update {
+		if err := os.WriteFile(file, []byte(table.String()), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
