@@ -11,53 +11,10 @@
 // that do not connect over loopback.
 package admin
 
-import (
-	"context"
-	"time"
-)
+import "time"
 
 // Schema is the version of the JSON documents. Fields may be added under it, but never renamed.
 const Schema = 1
-
-// Node is one peer, as served by this package. Methods are called concurrently. Paths are absolute within the drive
-// ("/docs/a.txt"). A Node does not fill Schema or Self.HTTP; the server does.
-type Node interface {
-	// Status returns this peer's current knowledge. It is cheap and never waits for another peer.
-	Status(ctx context.Context) (Status, error)
-
-	// Where asks the peers' stores which blocks they really hold. It returns fault.NotExist or fault.IsDir.
-	Where(ctx context.Context, path string) (Where, error)
-	Stat(ctx context.Context, path string) (FileStat, error)
-
-	Layout(ctx context.Context, path string) (Layout, error)
-	// SetLayout changes the fields named in text ("copies=3,unit=64K") for a directory, and keeps the others. It
-	// returns fault.NotDir.
-	SetLayout(ctx context.Context, path, text string) (Layout, error)
-
-	CreateToken(ctx context.Context, ask TokenAsk) (Token, error)
-	Tokens(ctx context.Context) ([]Token, error)
-	RevokeToken(ctx context.Context, id string) error // a unique prefix of an id is enough
-
-	// Durable reports whether all committed data of the file is synced on as many peers as its layout requires. For a
-	// directory it checks everything below.
-	Durable(ctx context.Context, path string) (bool, error)
-
-	// Unmount flushes dirty data and unmounts the drive. The peer continues to serve the others. Without a mount
-	// Unmount succeeds.
-	Unmount(ctx context.Context) error
-
-	// Leave ends this peer's membership. It returns fault.Refused when that would lose data.
-	Leave(ctx context.Context) error
-
-	Membership
-	Integrity
-	Locking
-	UserLister
-	Recovering
-
-	// Metrics returns the peer's current metrics.
-	Metrics() []Metric
-}
 
 // Health of a cluster, as seen by one peer.
 const (

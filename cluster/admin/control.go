@@ -74,7 +74,7 @@ func (c *control) verbs() map[string]func(context.Context, question) (any, error
 	verbs := map[string]func(context.Context, question) (any, error){
 		"status": func(ctx context.Context, _ question) (any, error) { return c.status(ctx) },
 		"where": func(ctx context.Context, q question) (any, error) {
-			return withSchema(whereFrom(ctx, n, string(q.Path), q.From))
+			return withSchema(n.WhereFrom(ctx, string(q.Path), q.From))
 		},
 		"stat": func(ctx context.Context, q question) (any, error) { return withSchema(n.Stat(ctx, string(q.Path))) },
 		"layout": func(ctx context.Context,

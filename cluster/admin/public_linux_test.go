@@ -34,12 +34,6 @@ func dialAs(user int, path string) (c net.Conn, err error) {
 	return c, err
 }
 
-// keeper is a Node that panics if a request for the bytes of a file reaches it.
-type keeper struct {
-	admin.Node
-	admin.FileKeeper
-}
-
 // On the public socket root may do everything but transfer files. Other users may only ask for the status and for their
 // own files.
 func TestPublicSocket(t *testing.T) {
@@ -61,7 +55,7 @@ func TestPublicSocket(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx, keeper{Node: admintest.New(data, "/mnt/dfs")}) }()
+	go func() { ended <- s.Run(ctx, admintest.New(data, "/mnt/dfs")) }()
 	defer func() {
 		cancel()
 		<-ended

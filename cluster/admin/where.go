@@ -11,13 +11,6 @@ type Pager interface {
 	WhereFrom(ctx context.Context, path string, from int64) (Where, error)
 }
 
-func whereFrom(ctx context.Context, n Node, path string, from int64) (Where, error) {
-	if p, ok := n.(Pager); ok {
-		return p.WhereFrom(ctx, path, from)
-	}
-	return n.Where(ctx, path)
-}
-
 // AllOf combines the pages of a Where.
 func AllOf(page func(from int64) (Where, error)) (Where, error) {
 	all, err := page(0)

@@ -37,7 +37,7 @@ const (
 	quietBelow = time.Hour
 )
 
-// Registry implements admin.BackupKeeper. Set its fields before use.
+// Registry keeps the records of backups for admin.Node. Set its fields before use.
 type Registry struct {
 	Self    cluster.PeerID
 	Levels  level.Source
@@ -55,8 +55,6 @@ type Registry struct {
 	mu   sync.Mutex
 	news map[state.BackupID]news // of this peer's backups
 }
-
-var _ admin.BackupKeeper = (*Registry)(nil)
 
 // news is the last report of a run.
 type news struct {
@@ -136,7 +134,7 @@ func (reg *Registry) describe(b state.Backup, now time.Time) admin.Backup {
 	return doc
 }
 
-// Backups implements admin.BackupKeeper.
+// Backups implements admin.Node.
 func (reg *Registry) Backups(context.Context) (admin.Backups, error) {
 	all, err := reg.records()
 	doc := admin.Backups{Backups: []admin.Backup{}}
@@ -155,7 +153,7 @@ func (reg *Registry) BackupStatus() (list []admin.BackupStatus) {
 	return list
 }
 
-// SetBackup implements admin.BackupKeeper.
+// SetBackup implements admin.Node.
 func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc admin.Backup, err error) {
 	if _, err := reg.records(); err != nil {
 		return doc, err
@@ -197,7 +195,7 @@ func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc adm
 	return reg.describe(b, time.Now()), err
 }
 
-// BackupAccess implements admin.BackupKeeper.
+// BackupAccess implements admin.Node.
 func (reg *Registry) BackupAccess(_ context.Context, id string) (admin.BackupAccess, error) {
 	if _, err := reg.ownRecord(id); err != nil {
 		return admin.BackupAccess{}, err
@@ -205,7 +203,7 @@ func (reg *Registry) BackupAccess(_ context.Context, id string) (admin.BackupAcc
 	return reg.Secrets.load(id)
 }
 
-// ReportBackup implements admin.BackupKeeper.
+// ReportBackup implements admin.Node.
 func (reg *Registry) ReportBackup(ctx context.Context, r admin.BackupReport) error {
 	b, err := reg.ownRecord(r.ID)
 	if err != nil {
@@ -263,7 +261,7 @@ func (reg *Registry) note(id state.BackupID, r admin.BackupReport, now time.Time
 	reg.news[id] = news{at: now, progress: r.Progress, detail: admin.Plain(r.Detail)}
 }
 
-// RemoveBackup implements admin.BackupKeeper.
+// RemoveBackup implements admin.Node.
 func (reg *Registry) RemoveBackup(ctx context.Context, id string) error {
 	reg.changing.Lock()
 	defer reg.changing.Unlock()

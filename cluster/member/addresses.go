@@ -13,9 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-var _ admin.Finder = (*Membership)(nil)
-
-// FindMembers implements admin.Finder. One member is enough, because gossip brings the addresses of the others.
+// FindMembers implements admin.Node. One member is enough, because gossip brings the addresses of the others.
 func (mb *Membership) FindMembers(ctx context.Context, addrs []string) (found []admin.Found, err error) {
 	ids, errs := make([]cluster.PeerID, len(addrs)), make([]error, len(addrs))
 	var calls sync.WaitGroup

@@ -27,8 +27,6 @@ type Beacons struct {
 	problem  atomic.Pointer[string] // why there are no beacons
 }
 
-var _ admin.Neighbour = (*Beacons)(nil)
-
 // beaconsAgain is how long run waits after it could not open the port.
 const beaconsAgain = 30 * time.Second
 
@@ -102,7 +100,7 @@ func (nb *Beacons) Run(ctx context.Context) error {
 	return nil
 }
 
-// Nearby implements admin.Neighbour.
+// Nearby implements admin.Node.
 func (nb *Beacons) Nearby(context.Context) (admin.Nearby, error) {
 	c := nb.discover.Counts()
 	doc := admin.Nearby{Off: nb.off, Sent: c.Sent, Received: c.Heard + c.Own + c.Dropped}

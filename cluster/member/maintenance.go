@@ -21,9 +21,7 @@ type Maintenance struct {
 	Copying  func() *float64 // estimates the seconds that repair still needs, which empties members too
 }
 
-var _ admin.Maintainer = (*Maintenance)(nil)
-
-// MaintainPeer implements admin.Maintainer.
+// MaintainPeer implements admin.Node.
 func (c *Maintenance) MaintainPeer(ctx context.Context, ask admin.Maintenance) (admin.Maintenance, error) {
 	const op = "peer maintenance"
 	if ask.For < 0 || ask.For > admin.MaintenanceMax {
@@ -44,7 +42,7 @@ func (c *Maintenance) MaintainPeer(ctx context.Context, ask admin.Maintenance) (
 	return ask, nil
 }
 
-// DrainPeer implements admin.Maintainer.
+// DrainPeer implements admin.Node.
 func (c *Maintenance) DrainPeer(ctx context.Context, ask admin.Drain) (admin.Drain, error) {
 	const op = "peer drain"
 	if err := c.Members.State.Applied.CatchUp(ctx); err != nil {

@@ -15,12 +15,12 @@ import (
 
 var errReader = fault.New("change", fault.ReadOnly, "this peer has the role reader")
 
-// Rank implements admin.RoleSetter.
+// Rank implements admin.Node.
 func (a *Admissions) Rank() (role string, admins []string) {
 	return a.Roster.Role().String(), roster.Roles{Roster: a.Roster}.Admins()
 }
 
-// SetRole implements admin.RoleSetter.
+// SetRole implements admin.Node.
 func (a *Admissions) SetRole(ctx context.Context, ask admin.PeerRole) (admin.PeerRole, error) {
 	const op = "peer role"
 	role, err := cluster.ParseRole(ask.Role)

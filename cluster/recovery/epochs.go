@@ -66,8 +66,6 @@ type Epochs struct {
 	majorityLongAway bool // most voters have been away for long
 }
 
-var _ admin.Recovering = (*Epochs)(nil)
-
 // OpenEpochs reads this peer's history. Call it before the log and the transport run.
 func OpenEpochs(p Parts) (_ *Epochs, err error) {
 	e := &Epochs{Parts: p, outdated: make(chan struct{}, 1)}
@@ -113,7 +111,7 @@ func (e *Epochs) again(ask func() error) error {
 	return nil
 }
 
-// Recover implements admin.Recovering.
+// Recover implements admin.Node.
 func (e *Epochs) Recover(ctx context.Context, yes bool) (r admin.Recovery, err error) {
 	members := e.Roster.View()
 	self, others := e.survey(ctx, members)

@@ -23,7 +23,7 @@ const (
 	heldLook  = 10 * time.Millisecond
 )
 
-// Rejoin implements admin.Recovering.
+// Rejoin implements admin.Node.
 func (e *Epochs) Rejoin(ctx context.Context, epoch string, yes bool) (admin.Rejoin, error) {
 	if own := e.ID.Epoch.String(); strings.HasPrefix(own, epoch) && e.hasFollowed() {
 		return admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: own, To: own, By: []string{}, Already: true}, nil

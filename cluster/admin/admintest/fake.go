@@ -15,6 +15,8 @@ import (
 
 // Fake is a Node with one file, /a.txt, and a status that tests set. It is safe for concurrent use.
 type Fake struct {
+	Stub // refuses the remaining methods, as an older daemon does
+
 	mu        sync.Mutex
 	status    admin.Status
 	tokens    []admin.Token
@@ -36,6 +38,9 @@ const File = "/a.txt"
 func New(data, mount string) *Fake {
 	id := strings.Repeat("a", 32)
 	return &Fake{
+		Stub: func(string, any, ...any) error {
+			return fault.New("control", fault.Unsupported, "this dfsd cannot do that")
+		},
 		layout: admin.Layout{Copies: 2, UnitBlocks: 8192, Policy: "balanced", Data: 1,
 			Text: "copies=2,policy=balanced,unit=4M"},
 		status: admin.Status{
@@ -83,7 +88,7 @@ func (f *Fake) find(op, path string) error {
 	return nil
 }
 
-func (f *Fake) Where(_ context.Context, path string) (admin.Where, error) {
+func (f *Fake) WhereFrom(_ context.Context, path string, _ int64) (admin.Where, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return admin.Where{Path: path, Ino: 2, Size: 5, Layout: f.layout, Extents: []admin.Extent{{Blocks: 1,

@@ -320,10 +320,6 @@ func (s Stub) Watch(_ context.Context, ask admin.WatchAsk) (admin.FileEvents, er
 	return result[admin.FileEvents](s, "Watch", ask)
 }
 
-func (s Stub) Where(_ context.Context, path string) (admin.Where, error) {
-	return result[admin.Where](s, "Where", path)
-}
-
 func (s Stub) WhereFrom(_ context.Context, path string, from int64) (admin.Where, error) {
 	return result[admin.Where](s, "WhereFrom", path, from)
 }

@@ -15,9 +15,7 @@ const (
 	dayStep     = 5 * time.Minute
 )
 
-var _ admin.ActivityKeeper = (*Observer)(nil)
-
-// Activity implements admin.ActivityKeeper.
+// Activity implements admin.Node.
 func (o *Observer) Activity(_ context.Context, day bool) (admin.Activity, error) {
 	return o.activity.until(time.Now(), day), nil
 }

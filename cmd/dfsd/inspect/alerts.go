@@ -37,8 +37,6 @@ type Alerts struct {
 	Receipts func(data string) []string // of this peer's hook; may be nil
 }
 
-var _ admin.AlertComparer = (*Alerts)(nil)
-
 // ServeReceipts answers KindReceipts.
 func (a *Alerts) ServeReceipts(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
 	if a.Receipts == nil {
@@ -47,7 +45,7 @@ func (a *Alerts) ServeReceipts(context.Context, cluster.PeerID, wire.Kind, wire.
 	return &receiptsMessage{[]byte(strings.Join(a.Receipts(a.Data), " "))}, nil
 }
 
-// SentAlerts implements admin.AlertComparer. A peer that does not answer has sent nothing.
+// SentAlerts implements admin.Node. A peer that does not answer has sent nothing.
 func (a *Alerts) SentAlerts(ctx context.Context) (sent admin.SentAlerts, _ error) {
 	if a.Levels.Level() < level.NoSurprises {
 		return sent, nil

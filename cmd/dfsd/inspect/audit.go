@@ -42,9 +42,7 @@ func NewAuditor(store *drive.Store, members *roster.Roster, users *people.Map, l
 	return &Auditor{log: log, store: store, roster: members, users: users, queue: make(chan state.Notice, actsMax)}
 }
 
-var _ admin.Auditor = (*Auditor)(nil)
-
-// Record implements admin.Auditor.
+// Record implements admin.Node.
 func (a *Auditor) Record(act admin.Act) {
 	act.Peer = a.roster.NameOf(a.roster.Self)
 	on, result := forLog(act)
@@ -91,7 +89,7 @@ func (a *Auditor) share(ctx context.Context, e state.Notice) bool {
 	return err == nil
 }
 
-// Audit implements admin.Auditor.
+// Audit implements admin.Node.
 func (a *Auditor) Audit(context.Context) (doc admin.Audit, err error) {
 	var all []state.Notice
 	err = a.store.Facts(func(v state.View) (err error) {

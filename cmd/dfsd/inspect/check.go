@@ -15,8 +15,6 @@ func (in *Inspector) checks() check.Drive {
 	return check.Drive{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs, CatchUp: in.catchUp}
 }
 
-var _ admin.FsckStreamer = (*Inspector)(nil)
-
 // Fsck implements admin.Node.
 func (in *Inspector) Fsck(ctx context.Context, path string, quick bool) (doc admin.Fsck, err error) {
 	err = in.FsckParts(ctx, path, quick, func(p admin.FsckPart) error {
@@ -26,7 +24,7 @@ func (in *Inspector) Fsck(ctx context.Context, path string, quick bool) (doc adm
 	return doc, err
 }
 
-// FsckParts implements admin.FsckStreamer.
+// FsckParts implements admin.Node.
 func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, send func(admin.FsckPart) error) error {
 	var top meta.Inode
 	err := in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {

@@ -23,8 +23,6 @@ const (
 	disksMax    = 1 << 20             // maximal size of an answer
 )
 
-var _ admin.DiskKeeper = (*Observer)(nil)
-
 // disksMessage is the question, which is empty, and the answer: a list of admin.Disk in JSON.
 type disksMessage struct{ Doc []byte }
 
@@ -70,7 +68,7 @@ func (o *Observer) diskTrouble(p cluster.Peer) string {
 	return admin.Plain(o.Roster.AllHints()[p.ID].DiskTrouble)
 }
 
-// Disks implements admin.DiskKeeper.
+// Disks implements admin.Node.
 func (o *Observer) Disks(ctx context.Context, here bool) (admin.Disks, error) {
 	peers := slices.DeleteFunc(o.Roster.View().Peers, func(p cluster.Peer) bool { return here || p.ID == o.ID.ID() })
 	all := make([]admin.PeerDisks, len(peers))
@@ -114,7 +112,7 @@ func (o *Observer) disksThere(ctx context.Context, p cluster.Peer) admin.PeerDis
 	return doc
 }
 
-// AddDisk implements admin.DiskKeeper.
+// AddDisk implements admin.Node.
 func (o *Observer) AddDisk(_ context.Context, ask admin.DiskAsk) (admin.Disk, error) {
 	if o.Store.Machine.Level() < level.Safety {
 		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "all peers must be updated first: %s",
@@ -132,12 +130,12 @@ func (o *Observer) AddDisk(_ context.Context, ask admin.DiskAsk) (admin.Disk, er
 	return DiskOf(i), err
 }
 
-// RaiseCapacity implements admin.DiskKeeper.
+// RaiseCapacity implements admin.Node.
 func (o *Observer) RaiseCapacity(_ context.Context, bytes int64) error {
 	return o.Upkeep.Blocks.RaiseCapacity(bytes)
 }
 
-// RemoveDisk implements admin.DiskKeeper.
+// RemoveDisk implements admin.Node.
 func (o *Observer) RemoveDisk(ctx context.Context, ask admin.DiskAsk) (admin.Disk, error) {
 	i, err := o.Upkeep.Blocks.Find(ask.Path)
 	if err == nil {

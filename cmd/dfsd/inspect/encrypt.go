@@ -34,9 +34,7 @@ type Encrypter struct {
 	Rate   int64 // bytes a second that are rewritten; 0: no limit
 }
 
-var _ admin.Encrypter = (*Encrypter)(nil)
-
-// Encrypt implements admin.Encrypter.
+// Encrypt implements admin.Node.
 func (e *Encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption, error) {
 	const op = "cluster encrypt"
 	if e.Levels.Now.Level() < level.Encryption {

@@ -15,9 +15,7 @@ import (
 
 const opDropState = "peer drop-state"
 
-var _ admin.FarStateDropper = (*Snapshotter)(nil)
-
-// DropFarState implements admin.FarStateDropper.
+// DropFarState implements admin.Node.
 func (s *Snapshotter) DropFarState(ctx context.Context, ask admin.DropStateAsk) (doc admin.StateDropped, err error) {
 	p, err := s.Roster.Find(opDropState, ask.Peer)
 	if err != nil {

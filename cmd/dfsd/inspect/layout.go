@@ -19,11 +19,9 @@ import (
 	"dfs/net/fault"
 )
 
-var _ admin.Striper = (*Inspector)(nil)
-
 const relayouts = 64 // maximum of files whose layout changes at once
 
-// ConvertLayout implements admin.Striper.
+// ConvertLayout implements admin.Node.
 func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conversion, error) {
 	top, err := in.directory(ctx, path)
 	if err != nil {
@@ -57,7 +55,7 @@ func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 	return conversionOf(in.Rewrites.Request(path, files))
 }
 
-// Conversion implements admin.Striper.
+// Conversion implements admin.Node.
 func (in *Inspector) Conversion(_ context.Context, path string) (admin.Conversion, error) {
 	return conversionOf(in.Rewrites.Requested(path))
 }
@@ -67,7 +65,7 @@ func conversionOf(r rewrite.Request, err error) (admin.Conversion, error) {
 		Packed: r.Packed, Left: r.Left, Note: r.Note}, err
 }
 
-// PlanLayout implements admin.Striper.
+// PlanLayout implements admin.Node.
 func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.LayoutPlan, error) {
 	top, err := in.directory(ctx, path)
 	if err != nil {

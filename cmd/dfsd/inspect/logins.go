@@ -77,8 +77,6 @@ type Logins struct {
 	waited atomic.Bool // the peers that run have had time to answer
 }
 
-var _ admin.LoginComparer = (*Logins)(nil)
-
 // Run keeps the other peers informed until ctx ends.
 func (l *Logins) Run(ctx context.Context) error {
 	var taken alarm
@@ -190,7 +188,7 @@ func (l *Logins) compare(v cluster.View) admin.Logins {
 	return doc
 }
 
-// CompareLogins implements admin.LoginComparer.
+// CompareLogins implements admin.Node.
 func (l *Logins) CompareLogins(ctx context.Context) (admin.Logins, error) {
 	l.exchange(ctx, true)
 	doc := l.compare(l.Roster.View())

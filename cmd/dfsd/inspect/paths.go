@@ -312,7 +312,7 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 	return l, err
 }
 
-// Where implements admin.Node. It makes every peer read its replicas of every extent.
+// Where returns all pages of WhereFrom. It makes every peer read its replicas of every extent.
 func (in *Inspector) Where(ctx context.Context, path string) (admin.Where, error) {
 	return admin.AllOf(func(from int64) (admin.Where, error) { return in.WhereFrom(ctx, path, from) })
 }
@@ -338,7 +338,7 @@ type askedPiece struct {
 	answer *admin.Replica
 }
 
-// WhereFrom implements admin.Pager.
+// WhereFrom implements admin.Node.
 func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w admin.Where, err error) {
 	in.catchUpUnmounted(ctx)
 	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) error {

@@ -15,8 +15,6 @@ const (
 	mapWithin   = 10 * time.Minute // time to translate the accounts of a machine that has joined
 )
 
-var _ admin.PeopleKeeper = (*Logins)(nil)
-
 // remember merges records into the register. An admin also adds the new accounts of all machines. But it first waits
 // for the eldest admin, whose numbers count: a newcomer until it has a register, and others for a moment.
 func (l *Logins) remember(heard people.Register) {
@@ -63,7 +61,7 @@ func sharedNumberText(c people.Conflict) string {
 	return c.Text + ", so each can use the other's files (dfsd doctor)"
 }
 
-// People implements admin.PeopleKeeper.
+// People implements admin.Node.
 func (l *Logins) People(context.Context) (admin.People, error) {
 	own := l.own()
 	machines, _ := l.machines(l.Roster.View())
@@ -77,7 +75,7 @@ func (l *Logins) People(context.Context) (admin.People, error) {
 	return doc, nil
 }
 
-// RememberPeople implements admin.PeopleKeeper.
+// RememberPeople implements admin.Node.
 func (l *Logins) RememberPeople(ctx context.Context, all []admin.Person) error {
 	l.own()
 	defer l.exchange(ctx, false)
@@ -91,7 +89,7 @@ func (l *Logins) RememberPeople(ctx context.Context, all []admin.Person) error {
 	})
 }
 
-// ForgetPerson implements admin.PeopleKeeper.
+// ForgetPerson implements admin.Node.
 func (l *Logins) ForgetPerson(ctx context.Context, name string) error {
 	l.exchange(ctx, true)
 	defer l.exchange(ctx, false)

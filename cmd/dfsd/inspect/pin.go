@@ -25,8 +25,6 @@ type Pinner struct {
 	Pins    *pin.Set
 }
 
-var _ admin.Pinner = (*Pinner)(nil)
-
 // PinRights returns the rights of a pin's user.
 func (in *Inspector) PinRights(of pin.Pin) pin.Rights {
 	return pinRights{func() caller {
@@ -46,7 +44,7 @@ func (r pinRights) MayRead(v *meta.Image, n meta.Inode) (bool, error) {
 	return r.who().may(v, n, acl.MayRead)
 }
 
-// Pin implements admin.Pinner.
+// Pin implements admin.Node.
 func (p *Pinner) Pin(ctx context.Context, ask admin.PinAsk) (admin.Pins, error) {
 	who, at := admin.CallerOf(ctx), path.Join("/", string(ask.Path))
 	owner := !who.Ordinary()

@@ -12,9 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-var _ admin.QuotaKeeper = (*Inspector)(nil)
-
-// Quotas implements admin.QuotaKeeper.
+// Quotas implements admin.Node.
 func (in *Inspector) Quotas(ctx context.Context, path string) (d admin.DirQuotas, err error) {
 	err = in.At(ctx, path, func(v *meta.Image, i meta.Inode) (err error) {
 		if path == "" {
@@ -84,7 +82,7 @@ func fullQuotas(s *drive.Store) int {
 	return len(slices.DeleteFunc(list, func(q meta.Quota) bool { return !full(q) }))
 }
 
-// SetQuota implements admin.QuotaKeeper.
+// SetQuota implements admin.Node.
 func (in *Inspector) SetQuota(ctx context.Context, path string, l admin.QuotaLimits) (admin.DirQuotas, error) {
 	if in.Machine.Level() < level.Safety {
 		return admin.DirQuotas{}, fault.Advise(fault.New("quota", fault.Unsupported,

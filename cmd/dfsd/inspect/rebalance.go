@@ -20,9 +20,7 @@ type Balancer struct {
 	Jobs  *rewrite.Jobs
 }
 
-var _ admin.Balancer = (*Balancer)(nil)
-
-// Rebalance implements admin.Balancer.
+// Rebalance implements admin.Node.
 func (b *Balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalance, err error) {
 	switch verb {
 	case admin.RebalanceStatus, admin.RebalancePlan:

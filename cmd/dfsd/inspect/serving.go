@@ -1,10 +1,6 @@
 package inspect
 
-import "dfs/cluster/admin"
-
-var _ admin.ReadyNode = (*Observer)(nil)
-
-// ReadyAt implements admin.ReadyNode.
+// ReadyAt implements admin.Node.
 func (o *Observer) ReadyAt() (mount string, ready bool) {
 	ready, _ = o.Ready()
 	return o.Mounted.Config.Mount, ready

@@ -17,14 +17,12 @@ import (
 	"dfs/net/fault"
 )
 
-var _ admin.Sharer = (*Inspector)(nil)
-
 var stageText = map[meta.SharingStage]string{
 	meta.NotShared: admin.FolderNone, meta.SharingBegins: admin.FolderAdding,
 	meta.FullyShared: admin.FolderShared, meta.SharingEnds: admin.FolderRemoving,
 }
 
-// SharedFolders implements admin.Sharer.
+// SharedFolders implements admin.Node.
 func (in *Inspector) SharedFolders(ctx context.Context) (l admin.SharedFolders, err error) {
 	in.catchUp(ctx)
 	who := actorOf(ctx, in.IDs, in.Roster.Role())
@@ -77,7 +75,7 @@ type share struct {
 	sharing.Conversion
 }
 
-// Share implements admin.Sharer.
+// Share implements admin.Node.
 func (in *Inspector) Share(ctx context.Context, path string, ask admin.ShareAsk) (admin.Sharing, error) {
 	if in.Machine.Level() < level.Programs {
 		return admin.Sharing{}, fault.Advise(fault.New("shared", fault.Unsupported,

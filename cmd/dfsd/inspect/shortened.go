@@ -14,8 +14,6 @@ import (
 
 const shortenedNamed = 100 // files in a status
 
-var _ admin.LossAccepter = (*Observer)(nil)
-
 // shortenedStatus returns the files that have lost their ends. It is zero while the state cannot be read.
 func (o *Observer) shortenedStatus(ctx context.Context) admin.Shortened {
 	v := o.Store.Image(0)
@@ -45,7 +43,7 @@ func pathOrNumber(v *meta.Image, ino meta.Ino) string {
 	return cmp.Or(at, fmt.Sprintf("/(inode %d)", ino))
 }
 
-// AcceptShortened implements admin.LossAccepter.
+// AcceptShortened implements admin.Node.
 func (o *Observer) AcceptShortened(ctx context.Context, top string, yes bool) (doc admin.Shortened, err error) {
 	const op = "repair accept"
 	if err := o.Snapshotter.needLevel(op, level.OnlyCopy, "a loss can be accepted"); err != nil && yes {

@@ -16,15 +16,13 @@ import (
 	"dfs/net/fault"
 )
 
-var _ admin.Looker = (*Inspector)(nil)
-
 const (
 	sizesPage   = 4096    // names read at once
 	sizesBatch  = 1 << 20 // files whose inodes are read together, in the order of their numbers
 	sizesAtOnce = 2       // trees that are added up at a time; every user may ask for that
 )
 
-// Sizes implements admin.Looker. It ends no delegation.
+// Sizes implements admin.Node. It ends no delegation.
 func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes, error) {
 	note, err := in.settle(ctx)
 	if err != nil {

@@ -33,8 +33,6 @@ type Snapshotter struct {
 	Stores  member.Verifier
 }
 
-var _ admin.Snapshotter = (*Snapshotter)(nil)
-
 // supported returns an error unless all members know snapshots.
 func (s *Snapshotter) supported(op string) error {
 	return s.needLevel(op, level.Safety, "there are snapshots")
@@ -105,7 +103,7 @@ func (s *Snapshotter) checkForUser(op string, who caller, name string) error {
 	return nil
 }
 
-// CreateSnapshot implements admin.Snapshotter.
+// CreateSnapshot implements admin.Node.
 func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, replace bool) (
 	doc admin.SnapshotTaken, err error,
 ) {
@@ -170,7 +168,7 @@ func errInSnapshot(op, path string) error {
 		"the same command with the path that it has outside of %s", meta.SnapshotsName)
 }
 
-// DeleteSnapshots implements admin.Snapshotter.
+// DeleteSnapshots implements admin.Node.
 func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []string, dryRun bool) (
 	doc admin.SnapshotsDeleted, err error,
 ) {
@@ -205,7 +203,7 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 	return doc, err
 }
 
-// ScheduleSnapshots implements admin.Snapshotter.
+// ScheduleSnapshots implements admin.Node.
 func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (doc admin.SnapshotSchedule, err error) {
 	const op = "snapshot schedule"
 	plan, err := meta.ParseSchedule(text)

@@ -18,7 +18,7 @@ func (s *Snapshotter) readAsCaller(ctx context.Context, op string, fn func(*cata
 	return s.read(ctx, op, newCaller(onDrive(s.IDs, admin.CallerOf(ctx)), s.Roster.Role()), fn)
 }
 
-// Snapshots implements admin.Snapshotter.
+// Snapshots implements admin.Node.
 func (s *Snapshotter) Snapshots(ctx context.Context, at string) (doc admin.Snapshots, err error) {
 	_, err = s.readAsCaller(ctx, "snapshot list", func(c *catalog) (err error) {
 		doc, err = c.list(path.Clean("/" + at))
@@ -91,7 +91,7 @@ func (c *catalog) schedules(at string) ([]admin.SnapshotSchedule, error) {
 	return list, err
 }
 
-// FindInSnapshot implements admin.Snapshotter.
+// FindInSnapshot implements admin.Node.
 func (s *Snapshotter) FindInSnapshot(ctx context.Context, at, name string) (doc admin.Version, err error) {
 	_, err = s.readAsCaller(ctx, "snapshot restore", func(c *catalog) error {
 		f, err := c.find(path.Clean("/"+at), name)
@@ -116,7 +116,7 @@ func (s *Snapshotter) FindInSnapshot(ctx context.Context, at, name string) (doc 
 	return doc, err
 }
 
-// DiffSnapshots implements admin.Snapshotter.
+// DiffSnapshots implements admin.Node.
 func (s *Snapshotter) DiffSnapshots(ctx context.Context, at, a, b string, after *admin.Path) (
 	doc admin.SnapshotDiff, err error,
 ) {

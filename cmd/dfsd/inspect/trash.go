@@ -17,8 +17,6 @@ import (
 	"dfs/net/fault"
 )
 
-var _ admin.Trasher = (*Inspector)(nil)
-
 // inBin runs fn on the trash as the caller sees it. The state has all removals that any mount has answered.
 func (in *Inspector) inBin(ctx context.Context, fn func(*meta.Image, *trash.Bin) error) error {
 	if in.Machine.Level() < level.Safety {
@@ -56,7 +54,7 @@ func trashBytes(st meta.Inode) int64 {
 	return int64(st.Blocks) * blockstore.Size
 }
 
-// ListTrash implements admin.Trasher.
+// ListTrash implements admin.Node.
 func (in *Inspector) ListTrash(ctx context.Context, ask admin.TrashAsk) (l admin.TrashList, err error) {
 	l = admin.TrashList{Path: cleanPath(ask.Path), Entries: []admin.TrashEntry{}}
 	if ask.Limit <= 0 || ask.Limit > admin.TrashPage {
@@ -114,7 +112,7 @@ func (in *Inspector) describeDirectory(ctx context.Context, v *meta.Image, l *ad
 	return errors.Join(err, lerr)
 }
 
-// RestoreTrash implements admin.Trasher.
+// RestoreTrash implements admin.Node.
 func (in *Inspector) RestoreTrash(ctx context.Context, ask admin.TrashAsk) (r admin.Restored, err error) {
 	what := trash.Ask{Path: cleanPath(ask.Path), ID: ask.ID, All: ask.All}
 	if ask.To != "" {
@@ -240,7 +238,7 @@ func (in *Inspector) countRestored(r *admin.Restored, steps []trash.Step) error 
 	return nil
 }
 
-// EmptyTrash implements admin.Trasher.
+// EmptyTrash implements admin.Node.
 func (in *Inspector) EmptyTrash(ctx context.Context, ask admin.TrashAsk) (e admin.Emptied, err error) {
 	e.Path = cleanPath(ask.Path)
 	var drop []meta.Trashed

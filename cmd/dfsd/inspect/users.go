@@ -83,7 +83,7 @@ func (in *Inspector) usersHere(ino meta.Ino) (all []admin.User) {
 	return all
 }
 
-// Users implements admin.UserLister.
+// Users implements admin.Node.
 func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, err error) {
 	doc = admin.Users{Path: path, Open: []admin.User{}, Silent: []string{}}
 	err = in.At(ctx, path, func(_ *meta.Image, i meta.Inode) error {
@@ -126,7 +126,7 @@ func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 	return doc, nil
 }
 
-// EvictSession implements admin.UserLister.
+// EvictSession implements admin.Node.
 func (in *Inspector) EvictSession(ctx context.Context, id string, yes bool) (s admin.Session, err error) {
 	const op = "session evict"
 	all, err := in.Sessions(ctx)
@@ -154,7 +154,7 @@ func (in *Inspector) EvictSession(ctx context.Context, id string, yes bool) (s a
 	return s, err
 }
 
-// Sessions implements admin.UserLister.
+// Sessions implements admin.Node.
 func (in *Inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
 	doc.Sessions = []admin.Session{}
 	r, at := in.Machine.At(0) // all from one state

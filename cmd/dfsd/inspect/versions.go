@@ -15,8 +15,6 @@ import (
 	"dfs/net/fault"
 )
 
-var _ admin.Versioner = (*Inspector)(nil)
-
 type historyUser func(*versions.History) error
 
 // inHistory runs fn on the past of the drive as the caller sees it.
@@ -75,7 +73,7 @@ func describeVersion(v versions.Version) admin.FileVersion {
 	return doc
 }
 
-// Versions implements admin.Versioner.
+// Versions implements admin.Node.
 func (in *Inspector) Versions(ctx context.Context, ask admin.VersionAsk) (admin.FileVersions, error) {
 	doc := admin.FileVersions{Path: admin.Path(cleanPath(ask.Path)), Versions: []admin.FileVersion{}}
 	err := in.inFlushedHistory(ctx, ask, func(h *versions.History) error {
@@ -97,7 +95,7 @@ func (in *Inspector) Versions(ctx context.Context, ask admin.VersionAsk) (admin.
 	return doc, err
 }
 
-// ReadVersion implements admin.Versioner.
+// ReadVersion implements admin.Node.
 func (in *Inspector) ReadVersion(ctx context.Context, ask admin.VersionAsk) (part admin.VersionPart, err error) {
 	if in.FS == nil {
 		return part, errNoMount
@@ -121,7 +119,7 @@ func (in *Inspector) ReadVersion(ctx context.Context, ask admin.VersionAsk) (par
 	return part, err
 }
 
-// RestoreVersions implements admin.Versioner.
+// RestoreVersions implements admin.Node.
 func (in *Inspector) RestoreVersions(ctx context.Context, ask admin.VersionAsk) (none admin.VersionsRestored, _ error) {
 	plan, err := in.planRestore(ctx, ask)
 	if err != nil {

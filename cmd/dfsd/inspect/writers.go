@@ -63,7 +63,7 @@ func (in *Inspector) writtenHere(inos []meta.Ino) (open, unflushed []meta.Ino, e
 	return open, unflushed, nil
 }
 
-// Writers implements admin.WriterFinder.
+// Writers implements admin.Node.
 func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Writing, err error) {
 	ctx, end, err := in.Store.CutOff.Within(ctx)
 	if err != nil {

@@ -21,7 +21,6 @@ type adminNode struct {
 	*backups.Registry
 	*member.Beacons
 	*inspect.Auditor
-	admin.Recovering
 	*inspect.Encrypter
 	*inspect.Snapshotter
 	*inspect.Pinner
@@ -30,42 +29,9 @@ type adminNode struct {
 	*transfer.Keeper
 }
 
-var (
-	_ admin.Node        = (*Node)(nil)
-	_ admin.Locking     = (*Node)(nil)
-	_ admin.Looker      = (*Node)(nil)
-	_ admin.UserLister  = (*Node)(nil)
-	_ admin.Recovering  = (*Node)(nil)
-	_ admin.Auditor     = (*Node)(nil)
-	_ admin.RoleSetter  = (*Node)(nil)
-	_ admin.Balancer    = (*Node)(nil)
-	_ admin.Maintainer  = (*Node)(nil)
-	_ admin.Neighbour   = (*Node)(nil)
-	_ admin.Pinner      = (*Node)(nil)
-	_ admin.Pager       = (*Node)(nil)
-	_ admin.Trasher     = (*Node)(nil)
-	_ admin.Striper     = (*Node)(nil)
-	_ admin.Snapshotter = (*Node)(nil)
-	_ admin.QuotaKeeper = (*Node)(nil)
-	_ admin.Sharer      = (*Node)(nil)
-	_ admin.Encrypter   = (*Node)(nil)
-)
+var _ admin.Node = (*Node)(nil)
 
-var (
-	_ admin.BackupKeeper    = (*Node)(nil)
-	_ admin.LoginComparer   = (*Node)(nil)
-	_ admin.AlertComparer   = (*Node)(nil)
-	_ admin.PeopleKeeper    = (*Node)(nil)
-	_ admin.SnapshotCounter = (*Node)(nil)
-	_ admin.FarStateDropper = (*Node)(nil)
-	_ admin.LossAccepter    = (*Node)(nil)
-	_ admin.WriterFinder    = (*Node)(nil)
-	_ admin.FileKeeper      = (*Node)(nil)
-	_ admin.UnsentLister    = (*Node)(nil)
-	_ admin.Attender        = (*Node)(nil)
-)
-
-// Attend implements admin.Attender.
+// Attend implements admin.Node.
 func (n *Node) Attend(ctx context.Context) (end func()) {
 	if n.standby.On() {
 		defer n.presence.Refresh(ctx)
@@ -79,4 +45,14 @@ func (n *Node) Unmount(ctx context.Context) error { return n.mounted.Unmount(ctx
 // Events implements admin.Node.
 func (n *Node) Events(_ context.Context, after uint64) (admin.Events, error) {
 	return n.events.Since(after), nil
+}
+
+// Recover implements admin.Node.
+func (n *Node) Recover(ctx context.Context, yes bool) (admin.Recovery, error) {
+	return n.epochs.Recover(ctx, yes)
+}
+
+// Rejoin implements admin.Node.
+func (n *Node) Rejoin(ctx context.Context, epoch string, yes bool) (admin.Rejoin, error) {
+	return n.epochs.Rejoin(ctx, epoch, yes)
 }

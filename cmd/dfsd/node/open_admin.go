@@ -14,7 +14,6 @@ import (
 // openAdmin creates the parts that answer requests, and the host of the control plane.
 func (n *Node) openAdmin() (err error) {
 	at := roster.Addresses{Own: n.location, Roster: n.roster, Net: n.net}
-	n.Recovering = n.epochs
 	n.Beacons = member.NewBeacons(n.id, n.cfg.name(), at, n.cfg.Trackers, n.cfg.NoBeacon)
 	n.Admissions = &member.Admissions{ID: n.id, State: n.store.Client, Roster: n.roster, Members: n.Membership,
 		Levels: n.levels, Net: n.net, Addresses: at}

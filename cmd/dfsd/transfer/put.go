@@ -16,7 +16,7 @@ import (
 	"dfs/net/fault"
 )
 
-// PutFile implements admin.FileKeeper. The bytes go into a draft beside the file, which is renamed after its sync.
+// PutFile implements admin.Node. The bytes go into a draft beside the file, which is renamed after its sync.
 func (k *Keeper) PutFile(ctx context.Context, ask admin.FileAsk, from admin.Transfer) error {
 	u := upload{ask: ask, user: k.userOf(ctx)}
 	u.user.Umask = uint32(ask.Umask.Perm())

@@ -16,7 +16,7 @@ import (
 
 const listPage = 1024 // entries that are read at once
 
-// GetFile implements admin.FileKeeper.
+// GetFile implements admin.Node.
 func (k *Keeper) GetFile(ctx context.Context, name string, to admin.Transfer, found func(admin.FileEntry) error) error {
 	return k.visit(ctx, func(ctx context.Context, t tree) error {
 		defer context.AfterFunc(ctx, to.Interrupt)()
@@ -69,7 +69,7 @@ func (t tree) readPiece(ctx context.Context, ino meta.Ino, h vfs.Handle, off int
 	return nil
 }
 
-// ListFiles implements admin.FileKeeper.
+// ListFiles implements admin.Node.
 func (k *Keeper) ListFiles(ctx context.Context, name string) (entries []admin.FileEntry, err error) {
 	err = k.visit(ctx, func(ctx context.Context, t tree) error {
 		st, err := t.walk(ctx, name, nil)

@@ -23,7 +23,7 @@ const (
 	pieceBytes  = 1 << 20 // of one read or write
 )
 
-// Keeper implements admin.FileKeeper.
+// Keeper stores and reads whole files for admin.Node.
 type Keeper struct {
 	drive  *drive.Mount
 	slots  *semaphore.Weighted
@@ -31,8 +31,6 @@ type Keeper struct {
 	end    context.CancelCauseFunc
 	active sync.Map // the names of the drafts that requests use
 }
-
-var _ admin.FileKeeper = (*Keeper)(nil)
 
 // New returns the Keeper of a peer.
 func New(d *drive.Mount) *Keeper {
