@@ -55,14 +55,17 @@ func TestLostRoutesAndFieldsAreFound(t *testing.T) {
 		type doc struct { A int "json:\"a\""; part; B string "json:\"b,omitempty\"" }
 		type part struct { C []int "json:\"c\"" }
 		func f() { mux.Handle("GET /x/{id}", h); handle(mux, "y", h) }
-		func verbs() { _ = map[string]verb{"z": h} }`
+		func verbs() { _ = map[string]verb{"z": h} }
+		var v = describe(spec[doc]{name: "v", answer: h})
+		var op = describe(spec[doc]{name: "op", apply: h})`
 	read := func(text string) offer { return offerOf(t, fstest.MapFS{"p/p.go": {Data: []byte(text)}}) }
 	for _, c := range []struct {
 		old, now string
 		lost     bool
 	}{
 		{"b,omit", "bb,omit", true}, {"A int", "A string", true}, {"part;", "", true}, {"GET", "PUT", true},
-		{`"y"`, `"yy"`, true}, {`"z"`, `"zz"`, true},
+		{`"y"`, `"yy"`, true}, {`"z"`, `"zz"`, true}, {`"v"`, `"vv"`, true}, {"v = describe", "v = other", true},
+		{`"op"`, `"other"`, false},
 		{"doc", "other", false}, {"A int", "D bool; E int64", false}, {"{id}", "{key}", false},
 	} {
 		if lost := read(source).lostIn(read(strings.Replace(source, c.old, c.now, 1))); len(lost) > 0 != c.lost {
@@ -134,6 +137,9 @@ func offerOf(t *testing.T, files fs.FS) offer {
 				}
 				all[pkg+"."+name] = s
 			} else if route := routeOf(n, above); route != "" {
+				if pkg == "cluster/admin" { // releases have registered some verbs by their whole patterns
+					route = strings.TrimPrefix(route, "POST /v1/")
+				}
 				o.routes[pkg+" "+wildcard.ReplaceAllString(route, "{")] = true
 			} else if entry, ok := n.(*ast.KeyValueExpr); ok && pkg == "cmd/internal/filepage" {
 				if m := pageRoute.FindStringSubmatch(types.ExprString(entry.Key)); m != nil {
@@ -159,7 +165,8 @@ var (
 	registers = regexp.MustCompile(`^(\w+\.Handle(Func)?|handle\w*)$`)
 )
 
-// routeOf returns the text of a string that registers a handler, or that is a key in a table of verbs.
+// routeOf returns the text of a string that registers a handler, that is a key in a table of verbs, or that
+// is the name in the description of a verb.
 func routeOf(n ast.Node, above []ast.Node) string {
 	literal, ok := n.(*ast.BasicLit)
 	if !ok || literal.Kind != token.STRING {
@@ -177,12 +184,28 @@ func routeOf(n ast.Node, above []ast.Node) string {
 			return routeOf(whole, above[:len(above)-1])
 		}
 	case *ast.KeyValueExpr:
+		if types.ExprString(parent.Key) == "name" && describesVerb(above[len(above)-3]) {
+			return text
+		}
 		fn, ok := above[1].(*ast.FuncDecl)
 		if ok && parent.Key == n && strings.HasSuffix(strings.ToLower(fn.Name.Name), "verbs") {
 			return text
 		}
 	}
 	return ""
+}
+
+// describesVerb reports whether n is a call of describe with a handler. The descriptions of ops have none.
+func describesVerb(n ast.Node) bool {
+	call, ok := n.(*ast.CallExpr)
+	if !ok || types.ExprString(call.Fun) != "describe" {
+		return false
+	}
+	spec, ok := call.Args[0].(*ast.CompositeLit)
+	return ok && slices.ContainsFunc(spec.Elts, func(e ast.Expr) bool {
+		field, ok := e.(*ast.KeyValueExpr)
+		return ok && slices.Contains([]string{"answer", "serve"}, types.ExprString(field.Key))
+	})
 }
 
 // structs has types by "package.Type", or by their place if they have no name.
