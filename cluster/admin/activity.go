@@ -5,12 +5,6 @@ import (
 	"time"
 )
 
-// ActivityKeeper is implemented by nodes that remember how busy they have been.
-type ActivityKeeper interface {
-	// Activity returns the last hour, or the last day.
-	Activity(ctx context.Context, day bool) (Activity, error)
-}
-
 // Activity is the output of `dfsctl activity`: the time from From to To, in steps of equal length.
 type Activity struct {
 	Schema      int            `json:"schema"`
@@ -33,18 +27,15 @@ type ActivityStep struct {
 
 const lastDay = "day" // the text of a question for the last day
 
-func (c *control) activity(ctx context.Context, q question) (any, error) {
-	return withSchema(optional(c.node, func(k ActivityKeeper) (Activity, error) {
-		return k.Activity(ctx, q.Text == lastDay)
-	}))
-}
+var activityVerb = describe(spec[Activity]{
+	name: "activity", access: everybody,
+	answer: func(r request) (Activity, error) { return r.node.Activity(r.ctx, r.Text == lastDay) },
+})
 
-var _ ActivityKeeper = (*Client)(nil)
-
-func (c *Client) Activity(ctx context.Context, day bool) (a Activity, err error) {
+func (c *Client) Activity(ctx context.Context, day bool) (Activity, error) {
 	var q question
 	if day {
 		q.Text = lastDay
 	}
-	return a, c.ask(ctx, "activity", q, &a)
+	return activityVerb.ask(ctx, c, q)
 }

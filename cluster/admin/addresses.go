@@ -15,24 +15,19 @@ type Found struct {
 	Addr string `json:"addr"`
 }
 
-// Finder is a Node that can be told where to look for members.
-type Finder interface {
-	// FindMembers calls some addresses, and remembers which members answer there. It returns fault.Unreachable if none
-	// does.
-	FindMembers(ctx context.Context, addrs []string) ([]Found, error)
-}
-
 // findMax limits the addresses of one question. A token has three.
 const findMax = 16
 
-func (c *control) findMembers(ctx context.Context, q question) (any, error) {
-	if len(q.Addrs) == 0 || len(q.Addrs) > findMax {
-		return nil, fault.New("join", fault.Invalid, "%d addresses: give 1 to %d", len(q.Addrs), findMax)
-	}
-	return optional(c.node, func(f Finder) ([]Found, error) { return f.FindMembers(ctx, q.Addrs) })
-}
+var findMembersVerb = describe(spec[[]Found]{
+	name: "find",
+	answer: func(r request) ([]Found, error) {
+		if len(r.Addrs) == 0 || len(r.Addrs) > findMax {
+			return nil, fault.New("join", fault.Invalid, "%d addresses: give 1 to %d", len(r.Addrs), findMax)
+		}
+		return r.node.FindMembers(r.ctx, r.Addrs)
+	},
+})
 
-// FindMembers implements Finder.
-func (c *Client) FindMembers(ctx context.Context, addrs []string) (found []Found, err error) {
-	return found, c.ask(ctx, "find", question{Addrs: addrs}, &found)
+func (c *Client) FindMembers(ctx context.Context, addrs []string) ([]Found, error) {
+	return findMembersVerb.ask(ctx, c, question{Addrs: addrs})
 }

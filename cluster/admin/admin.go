@@ -6,6 +6,9 @@
 // other end and has the methods of Node. A program therefore need not know whether it speaks to a peer directly or
 // through a socket.
 //
+// Each verb has one description, beside its documents and its method of Client. The route, the rights and the audit
+// record follow from it; verb.go explains its fields.
+//
 // The HTTP server answers only GET: a page for people at /, Prometheus metrics at /metrics, and /health. It refuses
 // host names that it was not told to serve (DNS rebinding) and foreign origins. It requires a password from clients
 // that do not connect over loopback.
@@ -274,26 +277,6 @@ type FileStat struct {
 	Written uint64    `json:"written"` // log index of the last change of bytes
 	Layout  Layout    `json:"layout"`
 }
-
-// TokenAsk is a request for a token. The zero value means 24 hours and any number of uses.
-type TokenAsk struct {
-	TTL  time.Duration `json:"ttl_ns"`
-	Uses int           `json:"uses"`
-	Role string        `json:"role,omitempty"` // of the machines that join with it; "": admin
-}
-
-// Token lets machines join. Text is the secret itself. Only the answer that creates the token contains it.
-type Token struct {
-	Schema  int       `json:"schema,omitempty"`
-	ID      string    `json:"id"`
-	Text    string    `json:"token,omitempty"`
-	Expires time.Time `json:"expires"`
-	Uses    int       `json:"uses"` // remaining uses; 0: any number
-	Role    string    `json:"role"` // of the machines that join with it: admin, user or reader
-}
-
-// String keeps the secret out of logs.
-func (t Token) String() string { return "token " + t.ID }
 
 // Metric is one value for /metrics. Names begin with "dfs_", and a counter's name ends in "_total". Units are bytes
 // and seconds.

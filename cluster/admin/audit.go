@@ -29,13 +29,6 @@ type Audit struct {
 	Acts   []Act `json:"acts"`
 }
 
-// Auditor is implemented by nodes that remember who did what.
-type Auditor interface {
-	// Record remembers an act of this peer. It sets Time and Peer, and never waits.
-	Record(a Act)
-	Audit(ctx context.Context) (Audit, error)
-}
-
 // Done is the result of an act that succeeded.
 const Done = "done"
 
@@ -53,9 +46,7 @@ func ResultOf(err error) string {
 
 // record remembers an act that was asked for on the control socket.
 func (c *control) record(r *http.Request, a act, err error) {
-	if n, ok := c.node.(Auditor); ok {
-		n.Record(Act{Who: requester(r), What: a.what, On: a.on, Result: ResultOf(err)})
-	}
+	c.node.Record(Act{Who: requester(r), What: a.what, On: a.on, Result: ResultOf(err)})
 }
 
 // through is the header in which a client names the program that asks.
@@ -81,21 +72,21 @@ func UserName(uid int) string {
 	return id
 }
 
+var recordVerb = describe(spec[none]{
+	name: "record",
+	answer: func(r request) (none, error) {
+		a := r.Act
+		if a == nil {
+			return nil, fault.New("record", fault.Invalid, "which act?")
+		}
+		r.node.Record(Act{Who: Plain(a.Who), What: Plain(a.What), On: Plain(a.On), Result: Plain(a.Result)})
+		return nil, nil
+	},
+})
+
 // Record makes the peer remember an act that another program of dfs has carried out for a user, or refused.
 func (c *Client) Record(ctx context.Context, a Act) error {
-	return c.ask(ctx, "record", question{Act: &a}, nil)
-}
-
-// recordFor remembers an act of another program.
-func recordFor(n Node, act *Act) error {
-	if act == nil {
-		return fault.New("record", fault.Invalid, "which act?")
-	}
-	_, err := optional(n, func(a Auditor) (Audit, error) {
-		a.Record(Act{Who: Plain(act.Who), What: Plain(act.What), On: Plain(act.On), Result: Plain(act.Result)})
-		return Audit{}, nil
-	})
-	return err
+	return recordVerb.send(ctx, c, question{Act: &a}, nil)
 }
 
 // Through returns a client whose acts are remembered with the name of another program.
@@ -106,12 +97,25 @@ func (c *Client) Through(program string) *Client {
 	return &Client{c.data, c.rpc.WithHeader(through, program)}
 }
 
-func (c *Client) Audit(ctx context.Context) (a Audit, err error) {
-	return a, c.ask(ctx, "audit", question{}, &a)
+var auditVerb = describe(spec[Audit]{name: "audit", answer: plain(Node.Audit)})
+
+func (c *Client) Audit(ctx context.Context) (Audit, error) {
+	return auditVerb.ask(ctx, c, question{})
 }
+
+var enteredVerb = describe(spec[none]{
+	name: "entered",
+	act:  func(q question) (act, bool) { return act{what: "dashboard login", on: q.Text, own: true}, true },
+	answer: func(r request) (none, error) {
+		if !r.Yes {
+			return nil, fault.New("dashboard", fault.Permission, "wrong link or password")
+		}
+		return nil, nil
+	},
+})
 
 // Entered reports that a browser at an address was let into the dashboard, or not. Older daemons return
 // fault.Unsupported.
 func (c *Client) Entered(ctx context.Context, from string, ok bool) error {
-	return c.ask(ctx, "entered", question{Text: from, Yes: ok}, nil)
+	return enteredVerb.send(ctx, c, question{Text: from, Yes: ok}, nil)
 }

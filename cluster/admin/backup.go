@@ -8,21 +8,6 @@ import (
 	"dfs/net/fault"
 )
 
-// BackupKeeper is implemented by nodes that keep the records of backups. Other processes make the backups, and report
-// to it. All methods return fault.Unsupported while the cluster has peers that do not know backups.
-type BackupKeeper interface {
-	// Backups returns the backups of all peers.
-	Backups(ctx context.Context) (Backups, error)
-	// SetBackup adds a backup of this peer, or changes its schedule.
-	SetBackup(ctx context.Context, plan BackupPlan) (Backup, error)
-	// BackupAccess returns the secrets of a schedule of this peer.
-	BackupAccess(ctx context.Context, id string) (BackupAccess, error)
-	// ReportBackup notes the progress or the end of a run. It returns fault.NotExist if the backup was removed.
-	ReportBackup(ctx context.Context, r BackupReport) error
-	// RemoveBackup removes the record and the schedule of a backup of any peer.
-	RemoveBackup(ctx context.Context, id string) error
-}
-
 // States of a backup, the worst first.
 const (
 	BackupOverdue = "overdue" // its schedule should have made a newer complete run by now
@@ -138,32 +123,6 @@ type backupAsk struct {
 	Snapshots bool `json:"snapshots,omitempty"`
 }
 
-// SnapshotCounter is a Node that counts the snapshots in its own state.
-type SnapshotCounter interface {
-	SnapshotStatus() SnapshotStatus
-}
-
-func (c *control) backup(ctx context.Context, q question) (any, error) {
-	if q.Backup != nil && q.Backup.Snapshots {
-		return optional(c.node, func(n SnapshotCounter) (any, error) { return n.SnapshotStatus(), nil })
-	}
-	return optional(c.node, func(k BackupKeeper) (any, error) {
-		switch ask := q.Backup; {
-		case ask == nil:
-			return withSchema(k.Backups(ctx))
-		case ask.Set != nil:
-			return k.SetBackup(ctx, *ask.Set)
-		case ask.Access != "":
-			return k.BackupAccess(ctx, ask.Access)
-		case ask.Report != nil:
-			return nil, k.ReportBackup(ctx, *ask.Report)
-		case ask.Remove != "":
-			return nil, k.RemoveBackup(ctx, ask.Remove)
-		}
-		return nil, fault.New("backup", fault.Invalid, "which backup?")
-	})
-}
-
 // act returns the administrative act in a question about backups, if there is one.
 func (ask *backupAsk) act() (act, bool) {
 	switch {
@@ -174,11 +133,11 @@ func (ask *backupAsk) act() (act, bool) {
 		if keep := ask.Set.Rules.Keep; keep > 0 {
 			what += fmt.Sprint(" --keep ", keep)
 		}
-		return act{what: what, on: Plain(string(ask.Set.Path))}, true
+		return act{what: what, on: string(ask.Set.Path)}, true
 	case ask.Set != nil:
-		return act{what: "backup run", on: Plain(string(ask.Set.Path))}, true
+		return act{what: "backup run", on: string(ask.Set.Path)}, true
 	}
-	return act{what: "backup remove", on: Plain(ask.Remove)}, ask.Remove != ""
+	return act{what: "backup remove", on: ask.Remove}, ask.Remove != ""
 }
 
 func backupMetrics(all []BackupStatus) (ms []Metric) {
@@ -200,29 +159,52 @@ func backupMetrics(all []BackupStatus) (ms []Metric) {
 		Value: troubled})
 }
 
-var _ BackupKeeper = (*Client)(nil)
+// The type of the answer depends on the question.
+var backupVerb = describe(spec[any]{
+	name: "backup", passive: always,
+	act: func(q question) (act, bool) { return q.Backup.act() },
+	answer: func(r request) (any, error) {
+		switch ask := r.Backup; {
+		case ask == nil:
+			all, err := r.node.Backups(r.ctx)
+			complete(&all)
+			return all, err
+		case ask.Snapshots:
+			return r.node.SnapshotStatus(), nil
+		case ask.Set != nil:
+			return r.node.SetBackup(r.ctx, *ask.Set)
+		case ask.Access != "":
+			return r.node.BackupAccess(r.ctx, ask.Access)
+		case ask.Report != nil:
+			return nil, r.node.ReportBackup(r.ctx, *ask.Report)
+		case ask.Remove != "":
+			return nil, r.node.RemoveBackup(r.ctx, ask.Remove)
+		}
+		return nil, fault.New("backup", fault.Invalid, "which backup?")
+	},
+})
 
 func (c *Client) Backups(ctx context.Context) (b Backups, err error) {
-	return b, c.askNewer(ctx, "backup", question{}, &b)
+	return b, adviseUpdate(backupVerb.send(ctx, c, question{}, &b))
 }
 
 // SnapshotStatus returns Status.Snapshots. Unlike Status it disturbs no peer's standby, so the result may be old.
 func (c *Client) SnapshotStatus(ctx context.Context) (s SnapshotStatus, err error) {
-	return s, c.ask(ctx, "backup", question{Backup: &backupAsk{Snapshots: true}}, &s)
+	return s, backupVerb.send(ctx, c, question{Backup: &backupAsk{Snapshots: true}}, &s)
 }
 
 func (c *Client) SetBackup(ctx context.Context, plan BackupPlan) (b Backup, err error) {
-	return b, c.ask(ctx, "backup", question{Backup: &backupAsk{Set: &plan}}, &b)
+	return b, backupVerb.send(ctx, c, question{Backup: &backupAsk{Set: &plan}}, &b)
 }
 
 func (c *Client) BackupAccess(ctx context.Context, id string) (a BackupAccess, err error) {
-	return a, c.ask(ctx, "backup", question{Backup: &backupAsk{Access: id}}, &a)
+	return a, backupVerb.send(ctx, c, question{Backup: &backupAsk{Access: id}}, &a)
 }
 
 func (c *Client) ReportBackup(ctx context.Context, r BackupReport) error {
-	return c.ask(ctx, "backup", question{Backup: &backupAsk{Report: &r}}, nil)
+	return backupVerb.send(ctx, c, question{Backup: &backupAsk{Report: &r}}, nil)
 }
 
 func (c *Client) RemoveBackup(ctx context.Context, id string) error {
-	return c.ask(ctx, "backup", question{Backup: &backupAsk{Remove: id}}, nil)
+	return backupVerb.send(ctx, c, question{Backup: &backupAsk{Remove: id}}, nil)
 }

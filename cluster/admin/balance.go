@@ -5,12 +5,6 @@ import (
 	"time"
 )
 
-// Balancer is implemented by nodes that even out how full the peers are.
-type Balancer interface {
-	// Rebalance carries out a verb and returns how things are then. Start and stop return at once.
-	Rebalance(ctx context.Context, verb string) (Rebalance, error)
-}
-
 // Verbs for Rebalance.
 const (
 	RebalancePlan   = "plan"   // decide what would move now, and move nothing
@@ -67,6 +61,14 @@ type RebalanceMove struct {
 	Bytes   int64  `json:"bytes"`
 }
 
-func (c *Client) Rebalance(ctx context.Context, verb string) (r Rebalance, err error) {
-	return r, c.ask(ctx, "rebalance", question{Text: verb}, &r)
+var rebalanceVerb = describe(spec[Rebalance]{
+	name: "rebalance",
+	act: func(q question) (act, bool) {
+		return act{what: "rebalance " + q.Text}, q.Text == RebalanceStart || q.Text == RebalanceStop
+	},
+	answer: func(r request) (Rebalance, error) { return r.node.Rebalance(r.ctx, r.Text) },
+})
+
+func (c *Client) Rebalance(ctx context.Context, verb string) (Rebalance, error) {
+	return rebalanceVerb.ask(ctx, c, question{Text: verb})
 }

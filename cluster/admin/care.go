@@ -5,19 +5,11 @@ import (
 	"time"
 
 	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 // MaintenanceMax is the longest maintenance: a member that is away for longer should be removed.
 const MaintenanceMax = 30 * 24 * time.Hour
-
-// Maintainer is implemented by nodes that repair and move data by themselves.
-type Maintainer interface {
-	// MaintainPeer has the copies of a member not be made elsewhere for so long, however long it is away.
-	MaintainPeer(ctx context.Context, ask Maintenance) (Maintenance, error)
-
-	// DrainPeer has all that a member holds moved to others, and gives it nothing new. It returns at once.
-	DrainPeer(ctx context.Context, ask Drain) (Drain, error)
-}
 
 // Drain is which member is to be emptied, and how far that is.
 type Drain struct {
@@ -45,10 +37,45 @@ type Maintenance struct {
 	Late   bool          `json:"late,omitempty"`  // of the answer: its copies are already being made elsewhere
 }
 
-func (c *Client) MaintainPeer(ctx context.Context, ask Maintenance) (m Maintenance, err error) {
-	return m, c.ask(ctx, "maintenance", question{Care: &ask}, &m)
+var maintenanceVerb = describe(spec[Maintenance]{
+	name: "maintenance",
+	act: func(q question) (act, bool) {
+		if q.Care == nil {
+			return act{}, false
+		}
+		return act{what: "peer maintenance --for " + q.Care.For.String(), on: q.Care.Peer}, true
+	},
+	answer: func(r request) (Maintenance, error) {
+		if r.Care == nil {
+			return Maintenance{}, fault.New("peer maintenance", fault.Invalid, "which peer?")
+		}
+		return r.node.MaintainPeer(r.ctx, *r.Care)
+	},
+})
+
+func (c *Client) MaintainPeer(ctx context.Context, ask Maintenance) (Maintenance, error) {
+	return maintenanceVerb.ask(ctx, c, question{Care: &ask})
 }
 
-func (c *Client) DrainPeer(ctx context.Context, ask Drain) (d Drain, err error) {
-	return d, c.ask(ctx, "drain", question{Drain: &ask}, &d)
+var drainVerb = describe(spec[Drain]{
+	name: "drain",
+	act: func(q question) (act, bool) {
+		switch {
+		case q.Drain == nil || q.Drain.Look:
+			return act{}, false
+		case q.Drain.Undo:
+			return act{what: "peer undrain", on: q.Drain.Peer}, true
+		}
+		return act{what: "peer drain", on: q.Drain.Peer}, true
+	},
+	answer: func(r request) (Drain, error) {
+		if r.Drain == nil {
+			return Drain{}, fault.New("peer drain", fault.Invalid, "which peer?")
+		}
+		return r.node.DrainPeer(r.ctx, *r.Drain)
+	},
+})
+
+func (c *Client) DrainPeer(ctx context.Context, ask Drain) (Drain, error) {
+	return drainVerb.ask(ctx, c, question{Drain: &ask})
 }

@@ -2,13 +2,6 @@ package admin
 
 import "context"
 
-// SettingsLister is implemented by nodes that can list the settings of directories.
-type SettingsLister interface {
-	// TreeSettings returns the settings of a directory and, without onlyTop, of those below it. fault.NotDir.
-	// First it lets all entries follow the new layouts of their directories, which otherwise takes minutes.
-	TreeSettings(ctx context.Context, path string, onlyTop bool) (TreeSettings, error)
-}
-
 // TreeSettings lists the top of a tree with the layout and the trash time that apply there. Then follow the directories
 // that have their own settings, each after those above it.
 type TreeSettings struct {
@@ -26,13 +19,11 @@ type DirSettings struct {
 	SharedBy *uint32     `json:"shared_by,omitempty"` // the group of a shared folder, as files show it here
 }
 
-func (c *control) treeSettings(ctx context.Context, q question) (any, error) {
-	return optional(c.node, func(l SettingsLister) (TreeSettings, error) {
-		return l.TreeSettings(ctx, string(q.Path), q.Quick)
-	})
-}
+var treeSettingsVerb = describe(spec[TreeSettings]{
+	name: "treesettings", newer: true,
+	answer: func(r request) (TreeSettings, error) { return r.node.TreeSettings(r.ctx, r.path(), r.Quick) },
+})
 
-// TreeSettings is SettingsLister.TreeSettings.
-func (c *Client) TreeSettings(ctx context.Context, path string, onlyTop bool) (s TreeSettings, err error) {
-	return s, c.askNewer(ctx, "treesettings", question{Path: Path(path), Quick: onlyTop}, &s)
+func (c *Client) TreeSettings(ctx context.Context, path string, onlyTop bool) (TreeSettings, error) {
+	return treeSettingsVerb.ask(ctx, c, question{Path: Path(path), Quick: onlyTop})
 }

@@ -8,18 +8,6 @@ import (
 	"dfs/net/fault"
 )
 
-// DiskKeeper is implemented by nodes that can have several disks.
-type DiskKeeper interface {
-	// Disks asks all members for their disks, or only this one.
-	Disks(ctx context.Context, here bool) (Disks, error)
-	// AddDisk gives this peer a further disk, or changes the size of one.
-	AddDisk(ctx context.Context, ask DiskAsk) (Disk, error)
-	// RemoveDisk begins to empty and remove a disk of this peer. It returns fault.NoSpace if the others lack the room.
-	RemoveDisk(ctx context.Context, ask DiskAsk) (Disk, error)
-	// RaiseCapacity puts a larger value of the setting capacity into effect, without storing it.
-	RaiseCapacity(ctx context.Context, bytes int64) error
-}
-
 // DiskAsk names a disk of this peer.
 type DiskAsk struct {
 	Path      string `json:"path"`            // absolute; to remove a disk, also the beginning of its id
@@ -93,42 +81,52 @@ func (d Disk) Advice() string {
 	return "check it and mount it again, or give it up: dfsctl disk remove " + d.Path
 }
 
-func (c *control) disks(ctx context.Context, q question) (any, error) {
-	return withSchema(optional(c.node, func(k DiskKeeper) (Disks, error) { return k.Disks(ctx, q.Quick) }))
+var disksVerb = describe(spec[Disks]{
+	name: "disks", access: everybody,
+	answer: func(r request) (Disks, error) { return r.node.Disks(r.ctx, r.Quick) },
+})
+
+func (c *Client) Disks(ctx context.Context, here bool) (Disks, error) {
+	return disksVerb.ask(ctx, c, question{Quick: here})
 }
 
-func (c *control) raiseCapacity(ctx context.Context, q question) (any, error) {
-	return optional(c.node, func(k DiskKeeper) (any, error) { return nil, k.RaiseCapacity(ctx, q.Disk.Bytes) })
-}
-
-// diskVerb returns the handler of a verb that changes a disk.
-func diskVerb(
-	n Node, do func(DiskKeeper, context.Context, DiskAsk) (Disk, error),
-) func(context.Context, question) (any, error) {
-	return func(ctx context.Context, q question) (any, error) {
-		if q.Disk.Path == "" || q.Disk.Bytes < 0 {
-			return nil, fault.New("disk", fault.Invalid, "a path is needed, and a size is not negative")
+// withDiskAsk returns an answer that checks the DiskAsk, and passes it to a method.
+func withDiskAsk(method func(Node, context.Context, DiskAsk) (Disk, error)) func(request) (Disk, error) {
+	return func(r request) (doc Disk, err error) {
+		if r.Disk.Path == "" || r.Disk.Bytes < 0 {
+			return doc, fault.New("disk", fault.Invalid, "a path is needed, and a size is not negative")
 		}
-		return withSchema(optional(n, func(k DiskKeeper) (Disk, error) { return do(k, ctx, q.Disk) }))
+		return method(r.node, r.ctx, r.Disk)
 	}
 }
 
-// Disks is DiskKeeper.Disks.
-func (c *Client) Disks(ctx context.Context, here bool) (d Disks, err error) {
-	return d, c.ask(ctx, "disks", question{Quick: here}, &d)
+var addDiskVerb = describe(spec[Disk]{
+	name:   "disk-add",
+	act:    func(q question) (act, bool) { return act{what: "disk add", on: q.Disk.Path, own: true}, true },
+	answer: withDiskAsk(Node.AddDisk),
+})
+
+func (c *Client) AddDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
+	return addDiskVerb.ask(ctx, c, question{Disk: ask})
 }
 
-// AddDisk is DiskKeeper.AddDisk.
-func (c *Client) AddDisk(ctx context.Context, ask DiskAsk) (d Disk, err error) {
-	return d, c.ask(ctx, "disk-add", question{Disk: ask}, &d)
+var removeDiskVerb = describe(spec[Disk]{
+	name: "disk-remove",
+	act: func(q question) (act, bool) {
+		return act{what: "disk remove" + flagIf(q.Disk.ForceLost, "--force-lost"), on: q.Disk.Path, own: true}, true
+	},
+	answer: withDiskAsk(Node.RemoveDisk),
+})
+
+func (c *Client) RemoveDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
+	return removeDiskVerb.ask(ctx, c, question{Disk: ask})
 }
 
-// RemoveDisk is DiskKeeper.RemoveDisk.
-func (c *Client) RemoveDisk(ctx context.Context, ask DiskAsk) (d Disk, err error) {
-	return d, c.ask(ctx, "disk-remove", question{Disk: ask}, &d)
-}
+var capacityVerb = describe(spec[none]{
+	name:   "capacity",
+	answer: func(r request) (none, error) { return nil, r.node.RaiseCapacity(r.ctx, r.Disk.Bytes) },
+})
 
-// RaiseCapacity is DiskKeeper.RaiseCapacity.
 func (c *Client) RaiseCapacity(ctx context.Context, bytes int64) error {
-	return c.ask(ctx, "capacity", question{Disk: DiskAsk{Bytes: bytes}}, nil)
+	return capacityVerb.send(ctx, c, question{Disk: DiskAsk{Bytes: bytes}}, nil)
 }

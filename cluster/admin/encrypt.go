@@ -5,13 +5,6 @@ import (
 	"time"
 )
 
-// Encrypter is implemented by nodes that can encrypt the data of their cluster.
-type Encrypter interface {
-	// Encrypt begins to encrypt everything that is plain, and returns at once. With rotate, it adds another key for
-	// data that is written from now on, and wraps the older keys anew.
-	Encrypt(ctx context.Context, rotate bool) (Encryption, error)
-}
-
 // Encryption is the progress of the encryption of data that was stored before the cluster had a key.
 type Encryption struct {
 	Schema    int    `json:"schema,omitempty"`
@@ -32,6 +25,12 @@ type Encryption struct {
 	Restart []string `json:"restart,omitempty"`
 }
 
-func (c *Client) Encrypt(ctx context.Context, rotate bool) (e Encryption, err error) {
-	return e, c.ask(ctx, "encrypt", question{Yes: rotate}, &e)
+var encryptVerb = describe(spec[Encryption]{
+	name:   "encrypt",
+	act:    func(q question) (act, bool) { return act{what: "cluster encrypt" + flagIf(q.Yes, "--rotate")}, true },
+	answer: func(r request) (Encryption, error) { return r.node.Encrypt(r.ctx, r.Yes) },
+})
+
+func (c *Client) Encrypt(ctx context.Context, rotate bool) (Encryption, error) {
+	return encryptVerb.ask(ctx, c, question{Yes: rotate})
 }

@@ -1,16 +1,17 @@
 package admin
 
-import (
-	"maps"
-	"net/http"
-	"slices"
-)
+import "net/http"
 
 // Handlers returns the handlers of the control socket and of the public socket.
 func Handlers(n Node) (private, public http.Handler) {
-	h := (&control{node: n, status: n.Status, stop: func() {}}).handler()
-	return withFiles(h, n), publicHandler(h, n)
+	c := &control{node: n, status: (&Server{node: n}).status, stop: func() {}}
+	return c.privateHandler(), c.publicHandler()
 }
 
 // Verbs returns the names of the verbs.
-func Verbs() []string { return slices.Sorted(maps.Keys((&control{}).verbs())) }
+func Verbs() (names []string) {
+	for _, v := range routes {
+		names = append(names, v.name)
+	}
+	return names
+}

@@ -5,13 +5,6 @@ import (
 	"time"
 )
 
-// FarStateDropper is implemented by nodes whose far peers keep an earlier state of the drive.
-type FarStateDropper interface {
-	// DropFarState gives up the states that a far peer has, and asks for a new one. It returns fault.Refused without
-	// Yes, and without Force while the near peers may lack data.
-	DropFarState(context.Context, DropStateAsk) (StateDropped, error)
-}
-
 // DropStateAsk has the arguments of `dfsctl peer drop-state`.
 type DropStateAsk struct {
 	Peer  string `json:"peer"`
@@ -26,22 +19,15 @@ type StateDropped struct {
 	Peers  []string  `json:"peers"` // names of the far peers that had one, and have none now
 }
 
-func (a DropStateAsk) act() (act, bool) {
-	what := "peer drop-state"
-	if a.Force {
-		what += " --force"
-	}
-	return act{what: what, on: Plain(a.Peer)}, a.Yes
-}
+var dropStateVerb = describe(spec[StateDropped]{
+	name: "drop-state", newer: true,
+	act: func(q question) (act, bool) {
+		ask := q.DropState
+		return act{what: "peer drop-state" + flagIf(ask.Force, "--force"), on: ask.Peer}, ask.Yes
+	},
+	answer: func(r request) (StateDropped, error) { return r.node.DropFarState(r.ctx, r.DropState) },
+})
 
-func (c *control) dropFarState(ctx context.Context, q question) (any, error) {
-	return withSchema(optional(c.node, func(d FarStateDropper) (StateDropped, error) {
-		return d.DropFarState(ctx, q.DropState)
-	}))
-}
-
-var _ FarStateDropper = (*Client)(nil)
-
-func (c *Client) DropFarState(ctx context.Context, ask DropStateAsk) (d StateDropped, err error) {
-	return d, c.askNewer(ctx, "drop-state", question{DropState: ask}, &d)
+func (c *Client) DropFarState(ctx context.Context, ask DropStateAsk) (StateDropped, error) {
+	return dropStateVerb.ask(ctx, c, question{DropState: ask})
 }

@@ -9,13 +9,6 @@ import (
 	"dfs/net/localrpc"
 )
 
-// FsckStreamer is implemented by nodes that report a check while it runs, because it may take a day and find millions
-// of files.
-type FsckStreamer interface {
-	// FsckParts is Fsck in parts. It calls send about once a second, one call at a time, and ends if send fails.
-	FsckParts(ctx context.Context, path string, quick bool, send func(FsckPart) error) error
-}
-
 // FsckPart has the counts of a check so far, and the damage found since the previous part.
 type FsckPart struct {
 	Fsck
@@ -55,17 +48,15 @@ func (c *control) fsckParts(w http.ResponseWriter, r *http.Request) {
 		localrpc.Refuse(w, err)
 		return
 	}
-	defer c.attend(r.Context(), "fsck", q)()
+	defer c.node.Attend(r.Context())()
 	lines, begun := json.NewEncoder(w), false
-	_, err = optional(c.node, func(s FsckStreamer) (any, error) {
-		return nil, s.FsckParts(r.Context(), string(q.Path), q.Quick, func(p FsckPart) error {
-			doc, _ := withSchema(p.Fsck, nil)
-			p.Fsck, begun = doc.(Fsck), true
-			if err := lines.Encode(fsckLine{Part: &p}); err != nil {
-				return err
-			}
-			return http.NewResponseController(w).Flush()
-		})
+	err = c.node.FsckParts(r.Context(), q.path(), q.Quick, func(p FsckPart) error {
+		complete(&p.Fsck)
+		begun = true
+		if err := lines.Encode(fsckLine{Part: &p}); err != nil {
+			return err
+		}
+		return http.NewResponseController(w).Flush()
 	})
 	switch { // an error of Encode means that the client has gone
 	case err == nil:
@@ -77,10 +68,12 @@ func (c *control) fsckParts(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// FsckParts implements FsckStreamer. An older daemon answers with one part, which has at most DamagedMax files.
+var fsckPartsVerb = describe(spec[fsckLine]{name: "fsck-parts", serve: (*control).fsckParts})
+
+// FsckParts is Node.FsckParts. An older daemon answers with one part, which has at most DamagedMax files.
 func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send func(FsckPart) error) error {
 	body, _ := json.Marshal(question{Path: Path(path), Quick: quick}) // every path has an encoding
-	resp, err := c.rpc.Send(ctx, "fsck", http.MethodPost, "/v1/fsck-parts", body)
+	resp, err := c.rpc.Send(ctx, "fsck", http.MethodPost, routePrefix+fsckPartsVerb.name, body)
 	if err != nil {
 		return err
 	}

@@ -5,19 +5,6 @@ import (
 	"time"
 )
 
-// Integrity is the part of Node that concerns damaged and lost data.
-type Integrity interface {
-	// Scrub sends verb ("start", "pause" or "status") to every reachable member, and returns the progress of each.
-	Scrub(ctx context.Context, verb string) (Scrub, error)
-
-	// Fsck asks the stores for every block of every file below path. It lists the blocks that no store has. With
-	// quick the stores do not read the blocks. Fsck returns fault.NotExist.
-	Fsck(ctx context.Context, path string, quick bool) (Fsck, error)
-
-	// Events returns this peer's events after a number, oldest first. The peer keeps the newest thousand.
-	Events(ctx context.Context, after uint64) (Events, error)
-}
-
 // Verbs for a scrub.
 const (
 	ScrubStart  = "start"
@@ -76,7 +63,7 @@ type Fsck struct {
 	DamagedFiles uint64 `json:"damaged_files,omitempty"` // listed or not; an older daemon leaves it out
 }
 
-// DamagedMax is the largest number of files that Integrity.Fsck lists.
+// DamagedMax is the largest number of files that Node.Fsck lists.
 const DamagedMax = 10_000
 
 // DamagedFile is a file with unreadable blocks.
@@ -118,16 +105,34 @@ type Event struct {
 	Number uint64 `json:"number,omitempty"` // the same on all peers; 0 until they know of it
 }
 
-func (c *Client) Scrub(ctx context.Context, verb string) (s Scrub, err error) {
-	return s, c.ask(ctx, "scrub", question{Text: verb}, &s)
+var scrubVerb = describe(spec[Scrub]{
+	name: "scrub",
+	act: func(q question) (act, bool) {
+		return act{what: "scrub " + q.Text}, q.Text == ScrubStart || q.Text == ScrubPause
+	},
+	answer: func(r request) (Scrub, error) { return r.node.Scrub(r.ctx, r.Text) },
+})
+
+func (c *Client) Scrub(ctx context.Context, verb string) (Scrub, error) {
+	return scrubVerb.ask(ctx, c, question{Text: verb})
 }
 
-func (c *Client) Fsck(ctx context.Context, path string, quick bool) (f Fsck, err error) {
-	return f, c.ask(ctx, "fsck", question{Path: Path(path), Quick: quick}, &f)
+var fsckVerb = describe(spec[Fsck]{
+	name:   "fsck",
+	answer: func(r request) (Fsck, error) { return r.node.Fsck(r.ctx, r.path(), r.Quick) },
+})
+
+func (c *Client) Fsck(ctx context.Context, path string, quick bool) (Fsck, error) {
+	return fsckVerb.ask(ctx, c, question{Path: Path(path), Quick: quick})
 }
 
-func (c *Client) Events(ctx context.Context, after uint64) (e Events, err error) {
-	err = c.ask(ctx, "events", question{After: after}, &e)
+var eventsVerb = describe(spec[Events]{
+	name: "events", passive: always,
+	answer: func(r request) (Events, error) { return r.node.Events(r.ctx, r.After) },
+})
+
+func (c *Client) Events(ctx context.Context, after uint64) (Events, error) {
+	e, err := eventsVerb.ask(ctx, c, question{After: after})
 	for i, ev := range e.Events {
 		if ev.Severity == "" { // the daemon is older
 			e.Events[i].Severity = SeverityOf(ev.Kind, ev.Text)

@@ -5,13 +5,6 @@ import "context"
 // LockedMax is the largest number of files in a Locks.
 const LockedMax = 10_000
 
-// Locking is the part of Node that concerns file locks.
-type Locking interface {
-	// Locks returns the locks held on the file and the requests that wait for one; "" selects every file. It returns
-	// fault.NotExist or fault.IsDir.
-	Locks(ctx context.Context, path string) (Locks, error)
-}
-
 // Locks is the output of `dfsctl lock list`.
 type Locks struct {
 	Schema int          `json:"schema"`
@@ -45,4 +38,10 @@ type Lock struct {
 	Peer    string `json:"peer"`   // the mount's peer; empty if the session has ended
 	PID     uint32 `json:"pid"`    // on that peer
 	Session string `json:"session"`
+}
+
+var locksVerb = describe(spec[Locks]{name: "locks", access: fileOwner, answer: withPath(Node.Locks)})
+
+func (c *Client) Locks(ctx context.Context, path string) (Locks, error) {
+	return locksVerb.ask(ctx, c, question{Path: Path(path)})
 }

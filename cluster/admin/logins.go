@@ -6,12 +6,6 @@ import (
 	"dfs/cluster/people"
 )
 
-// LoginComparer is a Node that knows the logins of all peers.
-type LoginComparer interface {
-	// CompareLogins asks the peers anew. For a silent peer it uses the last answer.
-	CompareLogins(ctx context.Context) (Logins, error)
-}
-
 // Logins says whether the numbers of users and groups mean the same on all peers.
 type Logins struct {
 	Schema    int               `json:"schema"`
@@ -24,12 +18,8 @@ type Logins struct {
 	Groups map[uint32]string `json:"groups,omitempty"` // the names of the drive's numbers
 }
 
-func (c *control) logins(ctx context.Context, _ question) (any, error) {
-	return withSchema(optional(c.node, func(n LoginComparer) (Logins, error) { return n.CompareLogins(ctx) }))
-}
+var loginsVerb = describe(spec[Logins]{name: "logins", access: everybody, answer: plain(Node.CompareLogins)})
 
-var _ LoginComparer = (*Client)(nil)
-
-func (c *Client) CompareLogins(ctx context.Context) (l Logins, err error) {
-	return l, c.ask(ctx, "logins", question{}, &l)
+func (c *Client) CompareLogins(ctx context.Context) (Logins, error) {
+	return loginsVerb.ask(ctx, c, question{})
 }

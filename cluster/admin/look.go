@@ -7,14 +7,6 @@ import (
 	"dfs/net/fault"
 )
 
-// Looker is implemented by nodes that can add up and watch trees. Both methods show only what the Caller may list.
-type Looker interface {
-	// Sizes adds up path, and returns its top largest entries. It returns fault.NotExist or fault.Permission.
-	Sizes(ctx context.Context, path string, top int) (Sizes, error)
-	// Watch returns the next events below a path. It returns fault.Unsupported until all peers are updated.
-	Watch(ctx context.Context, ask WatchAsk) (FileEvents, error)
-}
-
 // SizesMax is the largest number of entries in Sizes.
 const SizesMax = 10_000
 
@@ -79,33 +71,26 @@ type FileEvent struct {
 	Ino      uint64    `json:"ino,omitempty"`
 }
 
-func (c *Client) Sizes(ctx context.Context, path string, top int) (s Sizes, err error) {
-	return s, c.askNewer(ctx, "du", question{Path: Path(path), Top: top}, &s)
+var sizesVerb = describe(spec[Sizes]{
+	name: "du", access: checkedByNode, newer: true,
+	answer: func(r request) (Sizes, error) { return r.node.Sizes(r.ctx, r.path(), min(max(r.Top, 0), SizesMax)) },
+})
+
+func (c *Client) Sizes(ctx context.Context, path string, top int) (Sizes, error) {
+	return sizesVerb.ask(ctx, c, question{Path: Path(path), Top: top})
 }
 
-func (c *Client) Watch(ctx context.Context, ask WatchAsk) (e FileEvents, err error) {
-	return e, c.askNewer(ctx, "watch", question{Watch: &ask}, &e)
-}
+var watchVerb = describe(spec[FileEvents]{
+	name: "watch", access: checkedByNode, newer: true,
+	passive: func(q question) bool { return q.Watch != nil && q.Watch.Passive },
+	answer: func(r request) (FileEvents, error) {
+		if r.Watch == nil {
+			return FileEvents{}, fault.New("watch", fault.Invalid, "which path?")
+		}
+		return r.node.Watch(r.ctx, *r.Watch)
+	},
+})
 
-func (c *control) sizes(ctx context.Context, q question) (any, error) {
-	s, err := optional(c.node, func(l Looker) (Sizes, error) {
-		return l.Sizes(ctx, string(q.Path), min(max(q.Top, 0), SizesMax))
-	})
-	s.Schema, s.Name = Schema, nonUTF8(s.Path)
-	for i, e := range s.Entries {
-		s.Entries[i].Name = nonUTF8(e.Path)
-	}
-	return s, err
-}
-
-func (c *control) watch(ctx context.Context, q question) (any, error) {
-	if q.Watch == nil {
-		return nil, fault.New("watch", fault.Invalid, "which path?")
-	}
-	doc, err := optional(c.node, func(l Looker) (FileEvents, error) { return l.Watch(ctx, *q.Watch) })
-	for i := range doc.Events {
-		e := &doc.Events[i]
-		e.Schema, e.Name, e.FromName = Schema, nonUTF8(e.Path), nonUTF8(e.From)
-	}
-	return doc, err
+func (c *Client) Watch(ctx context.Context, ask WatchAsk) (FileEvents, error) {
+	return watchVerb.ask(ctx, c, question{Watch: &ask})
 }

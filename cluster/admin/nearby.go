@@ -1,10 +1,6 @@
 package admin
 
-import (
-	"context"
-
-	"dfs/net/fault"
-)
+import "context"
 
 // Nearby lists the peers whose beacons arrive here.
 type Nearby struct {
@@ -27,25 +23,8 @@ type NearbyPeer struct {
 	Proven    bool     `json:"proven"` // a member of this cluster
 }
 
-// Neighbour is a Node that listens for beacons.
-type Neighbour interface {
-	Nearby(ctx context.Context) (Nearby, error)
-}
+var nearbyVerb = describe(spec[Nearby]{name: "nearby", access: everybody, answer: plain(Node.Nearby)})
 
-func nearby(ctx context.Context, n Node) (doc Nearby, err error) {
-	who, can := n.(Neighbour)
-	if !can {
-		return doc, fault.New("nearby", fault.Unsupported, "this peer does not listen for others")
-	}
-	doc, err = who.Nearby(ctx)
-	doc.Schema = Schema
-	if doc.Peers == nil {
-		doc.Peers = []NearbyPeer{}
-	}
-	return doc, err
-}
-
-// Nearby implements Neighbour.
-func (c *Client) Nearby(ctx context.Context) (n Nearby, err error) {
-	return n, c.ask(ctx, "nearby", question{}, &n)
+func (c *Client) Nearby(ctx context.Context) (Nearby, error) {
+	return nearbyVerb.ask(ctx, c, question{})
 }

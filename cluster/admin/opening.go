@@ -29,7 +29,7 @@ func (s *Server) onceOpen(newHandler func() http.Handler) http.Handler {
 			return
 		default:
 		}
-		if onControlSocket(r) && r.URL.Path == "/v1/serving" {
+		if onControlSocket(r) && r.URL.Path == routePrefix+servingVerb.name {
 			localrpc.Answer(w, SelfStatus{Reason: *s.opening.Load()}, nil)
 			return
 		}

@@ -1,18 +1,10 @@
 package admin
 
-import "context"
+import (
+	"context"
 
-// Membership is the part of Node that concerns other members.
-type Membership interface {
-	// RemovePeer ends another member's membership. A dead member is removed immediately. Any other member is removed
-	// after all its data is copied and its vote given to another. RemovePeer returns fault.Refused when data would be
-	// lost or the member is present.
-	RemovePeer(ctx context.Context, ask RemoveAsk) (Removal, error)
-
-	// PeerInfo describes a member. The argument is its name, its id or the beginning of its id. It returns
-	// fault.NotExist.
-	PeerInfo(ctx context.Context, peer string) (PeerInfo, error)
-}
+	"dfs/net/fault"
+)
 
 // RemoveAsk is a request to remove a member, with the permitted consequences.
 type RemoveAsk struct {
@@ -62,3 +54,41 @@ type PeerInfo struct {
 	OnlyBytes   int64  `json:"only_bytes"`
 	Batched     bool   `json:"log_batched,omitempty"` // on the leader: it rests, and gets the log in batches
 }
+
+var peerInfoVerb = describe(spec[PeerInfo]{
+	name: "peer", access: everybody,
+	answer: func(r request) (PeerInfo, error) { return r.node.PeerInfo(r.ctx, r.Text) },
+})
+
+func (c *Client) PeerInfo(ctx context.Context, peer string) (PeerInfo, error) {
+	return peerInfoVerb.ask(ctx, c, question{Text: peer})
+}
+
+var removePeerVerb = describe(spec[Removal]{
+	name: "remove",
+	act: func(q question) (act, bool) {
+		if q.Remove == nil || q.Remove.DryRun {
+			return act{}, false
+		}
+		flags := flagIf(q.Remove.ForceLost, "--force-lost") + flagIf(q.Remove.Cancel, "--cancel")
+		return act{what: "peer remove" + flags, on: q.Remove.Peer}, true
+	},
+	answer: func(r request) (Removal, error) {
+		if r.Remove == nil || r.Remove.Peer == "" {
+			return Removal{}, fault.New("peer remove", fault.Invalid, "which peer?")
+		}
+		return r.node.RemovePeer(r.ctx, *r.Remove)
+	},
+})
+
+func (c *Client) RemovePeer(ctx context.Context, ask RemoveAsk) (Removal, error) {
+	return removePeerVerb.ask(ctx, c, question{Remove: &ask})
+}
+
+var leaveVerb = describe(spec[none]{
+	name:   "leave",
+	act:    func(question) (act, bool) { return act{what: "leave", own: true, last: true}, true },
+	answer: func(r request) (none, error) { return nil, r.node.Leave(r.ctx) },
+})
+
+func (c *Client) Leave(ctx context.Context) error { return leaveVerb.send(ctx, c, question{}, nil) }

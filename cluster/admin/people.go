@@ -7,17 +7,6 @@ import (
 	"dfs/cluster/people"
 )
 
-// PeopleKeeper is a Node that remembers the people and groups of the drive, also former ones.
-type PeopleKeeper interface {
-	// People asks no other peer. A number has one name, but a name may have several numbers.
-	People(ctx context.Context) (People, error)
-	// RememberPeople adds people by Kind, Name and Number. It skips root, nobody, and names that a shell would change.
-	// It returns fault.Conflict if a number has another name.
-	RememberPeople(ctx context.Context, all []Person) error
-	// ForgetPerson frees the numbers of a former user and group. It changes no file.
-	ForgetPerson(ctx context.Context, name string) error
-}
-
 // Person is a user or a group.
 type Person struct {
 	Kind    people.Kind `json:"kind"`
@@ -35,33 +24,33 @@ type People struct {
 
 const peoplePerAsk = 250 // they fit into askMax
 
-func (c *control) people(ctx context.Context, _ question) (any, error) {
-	return withSchema(optional(c.node, func(k PeopleKeeper) (People, error) { return k.People(ctx) }))
+var peopleVerb = describe(spec[People]{name: "people", access: everybody, newer: true, answer: plain(Node.People)})
+
+func (c *Client) People(ctx context.Context) (People, error) {
+	return peopleVerb.ask(ctx, c, question{})
 }
 
-func (c *control) rememberPeople(ctx context.Context, q question) (any, error) {
-	return optional(c.node, func(k PeopleKeeper) (any, error) { return nil, k.RememberPeople(ctx, q.People) })
-}
-
-func (c *control) forgetPerson(ctx context.Context, q question) (any, error) {
-	return optional(c.node, func(k PeopleKeeper) (any, error) { return nil, k.ForgetPerson(ctx, q.Text) })
-}
-
-var _ PeopleKeeper = (*Client)(nil)
-
-func (c *Client) People(ctx context.Context) (p People, err error) {
-	return p, c.askNewer(ctx, "people", question{}, &p)
-}
+var rememberPeopleVerb = describe(spec[none]{
+	name: "people-remember", newer: true,
+	act:    func(question) (act, bool) { return act{what: "people remember"}, true },
+	answer: func(r request) (none, error) { return nil, r.node.RememberPeople(r.ctx, r.People) },
+})
 
 func (c *Client) RememberPeople(ctx context.Context, all []Person) error {
 	for some := range slices.Chunk(all, peoplePerAsk) {
-		if err := c.askNewer(ctx, "people-remember", question{People: some}, nil); err != nil {
+		if err := rememberPeopleVerb.send(ctx, c, question{People: some}, nil); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+var forgetPersonVerb = describe(spec[none]{
+	name: "people-forget", newer: true,
+	act:    func(q question) (act, bool) { return act{what: "people forget", on: q.Text}, true },
+	answer: func(r request) (none, error) { return nil, r.node.ForgetPerson(r.ctx, r.Text) },
+})
+
 func (c *Client) ForgetPerson(ctx context.Context, name string) error {
-	return c.askNewer(ctx, "people-forget", question{Text: name}, nil)
+	return forgetPersonVerb.send(ctx, c, question{Text: name}, nil)
 }

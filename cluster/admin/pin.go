@@ -6,13 +6,6 @@ import (
 	"dfs/net/fault"
 )
 
-// Pinner is implemented by nodes that keep trees in a cache on their own disk. It checks the rights of the Caller.
-type Pinner interface {
-	// Pin carries a request out, and returns the caller's pins of the path, or all of them if there is no path. Root
-	// and the daemon's user get those of all users. Errors: fault.NotExist, Permission; Refused without a cache.
-	Pin(ctx context.Context, ask PinAsk) (Pins, error)
-}
-
 // Requests about pins.
 const (
 	PinList   = "list"
@@ -69,14 +62,16 @@ type Pin struct {
 	Unreadable int64  `json:"unreadable"` // files and directories that are left out for lack of rights
 }
 
-func (c *control) pin(ctx context.Context, q question) (any, error) {
-	if q.Pin == nil {
-		return nil, fault.New("pin", fault.Invalid, "list, add or remove?")
-	}
-	return withSchema(optional(c.node, func(p Pinner) (Pins, error) { return p.Pin(ctx, *q.Pin) }))
-}
+var pinVerb = describe(spec[Pins]{
+	name: "pin", access: checkedByNode,
+	answer: func(r request) (Pins, error) {
+		if r.Pin == nil {
+			return Pins{}, fault.New("pin", fault.Invalid, "list, add or remove?")
+		}
+		return r.node.Pin(r.ctx, *r.Pin)
+	},
+})
 
-// Pin is Pinner.Pin.
-func (c *Client) Pin(ctx context.Context, ask PinAsk) (p Pins, err error) {
-	return p, c.ask(ctx, "pin", question{Pin: &ask}, &p)
+func (c *Client) Pin(ctx context.Context, ask PinAsk) (Pins, error) {
+	return pinVerb.ask(ctx, c, question{Pin: &ask})
 }

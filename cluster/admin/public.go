@@ -10,8 +10,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -35,17 +33,6 @@ func PublicSocket(data string) string {
 	sum := sha256.Sum256([]byte(data))
 	return filepath.Join(filepath.Dir(MachineSocket), hex.EncodeToString(sum[:8])+".sock")
 }
-
-// What every user may ask on a public socket.
-var (
-	openVerbs = []string{"status", "peer", "disks", "nearby", "wait", "activity", "logins", "people"}
-	// for files that belong to the user
-	fileVerbs = []string{"where", "stat", "layout", "quotas", "locks", "users", "durable", "wait", "planlayout"}
-	// the node checks the rights of the Caller itself
-	checkedVerbs = []string{"snapshots", "findinsnapshot", "diffsnapshots", "du", "watch", "writers", "shared-list",
-		"pin", "trash-list", "trash-restore", "trash-empty", "createsnapshot", "deletesnapshots", "setlayout",
-		"versions", "version-read", "version-restore"}
-)
 
 // staleAfter is the age from which a public socket that nobody serves is removed. Killed daemons leave them.
 const staleAfter = time.Minute
@@ -97,13 +84,14 @@ func withUser(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(context.WithValue(ctx, userKey{}, user), groupsKey{}, groups)
 }
 
-// publicHandler passes all requests of root and of this daemon's user to h. Other users may ask for the state of the
-// cluster, and for their own files, and may take snapshots and set layouts of their own directories.
-func publicHandler(h http.Handler, node Node) http.Handler {
+// publicHandler serves the public socket. It passes all requests of root and of this daemon's user. For other users,
+// the access of the verb decides.
+func (c *control) publicHandler() http.Handler {
+	h := c.mux(func(v route) bool { return v.access != privateSocket })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user, ok := r.Context().Value(userKey{}).(int)
-		if !ok || user != 0 && user != os.Geteuid() {
-			if err := permit(w, r, node, user); err != nil {
+		if !ok || (user != 0 && user != os.Geteuid()) {
+			if err := permit(w, r, c.node, user); err != nil {
 				localrpc.Refuse(w, err)
 				return
 			}
@@ -114,12 +102,11 @@ func publicHandler(h http.Handler, node Node) http.Handler {
 
 // permit returns an error unless a user may send the request. It leaves the request's body unread.
 func permit(w http.ResponseWriter, r *http.Request, node Node, user int) error {
-	verb, ok := strings.CutPrefix(r.URL.Path, "/v1/")
-	open, file := slices.Contains(openVerbs, verb), slices.Contains(fileVerbs, verb)
-	if slices.Contains(checkedVerbs, verb) && user >= 0 {
+	v := routes[r.URL.Path] // an unknown route is left to the peer's owner
+	if v.access == checkedByNode && user >= 0 {
 		return nil
 	}
-	if !ok || !open && !file {
+	if v.access != everybody && v.access != fileOwner {
 		return fault.Advise(fault.New("control", fault.Permission, "the peer of this machine belongs to another user"),
 			"the same command with sudo")
 	}
@@ -130,13 +117,13 @@ func permit(w http.ResponseWriter, r *http.Request, node Node, user int) error {
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	q, err := readQuestion(w, r)
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	if err != nil || open && q.Path == "" {
+	if err != nil || (v.access == everybody && q.Path == "") {
 		return err
 	}
 	// A file of others and one that does not exist get the same answer.
-	if s, err := node.Stat(r.Context(), string(q.Path)); err != nil || q.Path == "" || int(s.UID) != user {
-		return fault.Advise(fault.New(verb, fault.Permission, "you may only ask about your own files, with their path"),
-			"the same command with sudo")
+	if s, err := node.Stat(r.Context(), q.path()); err != nil || q.Path == "" || int(s.UID) != user {
+		refusal := fault.New(v.name, fault.Permission, "you may only ask about your own files, with their path")
+		return fault.Advise(refusal, "the same command with sudo")
 	}
 	return nil
 }

@@ -7,15 +7,6 @@ import (
 	"strings"
 )
 
-// QuotaKeeper is implemented by nodes that have quotas on directories.
-type QuotaKeeper interface {
-	// Quotas returns the quotas that limit a path, the innermost first; for "" it returns all, sorted by their paths.
-	Quotas(ctx context.Context, path string) (DirQuotas, error)
-	// SetQuota changes the limits of a directory, and returns the quotas that limit it. Errors: fault.NotDir;
-	// NotExist, also if a quota that does not exist is removed; Unsupported while some peers run an older version.
-	SetQuota(ctx context.Context, path string, l QuotaLimits) (DirQuotas, error)
-}
-
 // NoLimit removes a limit in QuotaLimits.
 const NoLimit = -1
 
@@ -71,22 +62,18 @@ func FullQuotasText(n int) string {
 	return fmt.Sprintf("the quotas of %d directories are full or nearly full (dfsctl quota list)", n)
 }
 
-func (c *control) quotas(ctx context.Context, q question) (any, error) {
-	return withSchema(optional(c.node, func(k QuotaKeeper) (DirQuotas, error) { return k.Quotas(ctx, string(q.Path)) }))
+var quotasVerb = describe(spec[DirQuotas]{name: "quotas", access: fileOwner, answer: withPath(Node.Quotas)})
+
+func (c *Client) Quotas(ctx context.Context, path string) (DirQuotas, error) {
+	return quotasVerb.ask(ctx, c, question{Path: Path(path)})
 }
 
-func (c *control) setQuota(ctx context.Context, q question) (any, error) {
-	return withSchema(optional(c.node, func(k QuotaKeeper) (DirQuotas, error) {
-		return k.SetQuota(ctx, string(q.Path), q.Quota)
-	}))
-}
+var setQuotaVerb = describe(spec[DirQuotas]{
+	name:   "setquota",
+	act:    func(q question) (act, bool) { return act{what: "quota set " + q.Quota.String(), on: q.path()}, true },
+	answer: func(r request) (DirQuotas, error) { return r.node.SetQuota(r.ctx, r.path(), r.Quota) },
+})
 
-// Quotas is QuotaKeeper.Quotas.
-func (c *Client) Quotas(ctx context.Context, path string) (d DirQuotas, err error) {
-	return d, c.ask(ctx, "quotas", question{Path: Path(path)}, &d)
-}
-
-// SetQuota is QuotaKeeper.SetQuota.
-func (c *Client) SetQuota(ctx context.Context, path string, l QuotaLimits) (d DirQuotas, err error) {
-	return d, c.ask(ctx, "setquota", question{Path: Path(path), Quota: l}, &d)
+func (c *Client) SetQuota(ctx context.Context, path string, l QuotaLimits) (DirQuotas, error) {
+	return setQuotaVerb.ask(ctx, c, question{Path: Path(path), Quota: l})
 }

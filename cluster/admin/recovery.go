@@ -5,18 +5,6 @@ import (
 	"time"
 )
 
-// Recovering is the part of Node for a person whose cluster has lost the majority of its voters for good.
-type Recovering interface {
-	// Recover describes this peer's data. With yes it makes the daemon restart the cluster from this peer. If that is
-	// refused, the document gives the reason. Otherwise the daemon ends, and must be started again.
-	Recover(ctx context.Context, yes bool) (Recovery, error)
-
-	// Rejoin describes data that only this peer has, because the other members were recovered without it. With yes it
-	// makes the daemon move that data aside and join their cluster again. The argument epoch selects one of several
-	// clusters; "" selects the only one.
-	Rejoin(ctx context.Context, epoch string, yes bool) (Rejoin, error)
-}
-
 // Recovery describes a peer that may be the best survivor of its cluster.
 type Recovery struct {
 	Schema      int        `json:"schema"`
@@ -97,10 +85,26 @@ func (r Rejoin) HasUnsent() bool { return r.UnsentChanges+r.UnsentFiles > 0 || r
 // OpenWarning returns lines for people that name the Open files. There must be some.
 func (r Rejoin) OpenWarning() string { return UnsentFiles{Open: r.Open}.Describe(0) }
 
-func (c *Client) Recover(ctx context.Context, yes bool) (r Recovery, err error) {
-	return r, c.ask(ctx, "recover", question{Yes: yes}, &r)
+var recoverVerb = describe(spec[Recovery]{
+	name: "recover",
+	act: func(q question) (act, bool) {
+		return act{what: "cluster recover", own: true, last: true}, q.Yes // all admins may be lost
+	},
+	answer: func(r request) (Recovery, error) { return r.node.Recover(r.ctx, r.Yes) },
+})
+
+func (c *Client) Recover(ctx context.Context, yes bool) (Recovery, error) {
+	return recoverVerb.ask(ctx, c, question{Yes: yes})
 }
 
-func (c *Client) Rejoin(ctx context.Context, epoch string, yes bool) (r Rejoin, err error) {
-	return r, c.ask(ctx, "rejoin", question{Text: epoch, Yes: yes}, &r)
+var rejoinVerb = describe(spec[Rejoin]{
+	name: "rejoin",
+	act: func(q question) (act, bool) {
+		return act{what: "cluster rejoin", on: q.Text, own: true, last: true}, q.Yes
+	},
+	answer: func(r request) (Rejoin, error) { return r.node.Rejoin(r.ctx, r.Text, r.Yes) },
+})
+
+func (c *Client) Rejoin(ctx context.Context, epoch string, yes bool) (Rejoin, error) {
+	return rejoinVerb.ask(ctx, c, question{Text: epoch, Yes: yes})
 }

@@ -1,16 +1,10 @@
 package admin
 
-import "context"
+import (
+	"context"
 
-// RoleSetter is implemented by nodes whose members have roles.
-type RoleSetter interface {
-	// Rank returns this peer's role, and the names of the members with the role admin, the present ones first.
-	Rank() (role string, admins []string)
-
-	// SetRole gives a member another role. It returns fault.NotExist, fault.Invalid, and fault.Refused for the last
-	// admin.
-	SetRole(ctx context.Context, ask PeerRole) (PeerRole, error)
-}
+	"dfs/net/fault"
+)
 
 // PeerRole is a member and its role: admin, user or reader.
 type PeerRole struct {
@@ -19,6 +13,22 @@ type PeerRole struct {
 	Role   string `json:"role"`
 }
 
-func (c *Client) SetRole(ctx context.Context, ask PeerRole) (r PeerRole, err error) {
-	return r, c.ask(ctx, "role", question{Role: &ask}, &r)
+var setRoleVerb = describe(spec[PeerRole]{
+	name: "role",
+	act: func(q question) (act, bool) {
+		if q.Role == nil {
+			return act{}, false
+		}
+		return act{what: "peer role " + q.Role.Role, on: q.Role.Peer}, true
+	},
+	answer: func(r request) (PeerRole, error) {
+		if r.Role == nil || r.Role.Peer == "" {
+			return PeerRole{}, fault.New("peer role", fault.Invalid, "which peer?")
+		}
+		return r.node.SetRole(r.ctx, *r.Role)
+	},
+})
+
+func (c *Client) SetRole(ctx context.Context, ask PeerRole) (PeerRole, error) {
+	return setRoleVerb.ask(ctx, c, question{Role: &ask})
 }

@@ -105,14 +105,12 @@ func (s *Server) serve() {
 	ctx, end := context.WithCancel(context.Background())
 	s.end = end
 	base := func(net.Listener) context.Context { return ctx }
-	own := sync.OnceValue(func() http.Handler {
-		return (&control{node: s.node, status: s.status, stop: s.o.Stop}).handler()
-	})
-	owners := func() http.Handler { return withFiles(own(), s.node) }
-	public := func() http.Handler { return publicHandler(own(), s.node) }
+	newControl := func() *control { return &control{node: s.node, status: s.status, stop: s.o.Stop} }
+	private := func() http.Handler { return newControl().privateHandler() }
+	public := func() http.Handler { return newControl().publicHandler() }
 	errs := slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug)
 	servers := []*http.Server{{
-		Handler: s.onceOpen(owners), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
+		Handler: s.onceOpen(private), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
 	}}
 	listeners := []net.Listener{s.socket}
 	if s.public != nil {

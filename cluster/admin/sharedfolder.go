@@ -5,16 +5,6 @@ import (
 	"fmt"
 )
 
-// Sharer is implemented by nodes that have shared folders. Groups have the numbers of this machine.
-type Sharer interface {
-	// SharedFolders returns the folders that the caller can reach, sorted by their paths.
-	SharedFolders(ctx context.Context) (SharedFolders, error)
-	// Share declares a folder as shared, or ends that, and returns when all its files are converted. It can be
-	// repeated. Errors: fault.NotDir; NotExist, also for ending what is not shared; Refused for the root and for nested
-	// folders; Conflict; Unsupported while some peers run an older version.
-	Share(ctx context.Context, path string, ask ShareAsk) (Sharing, error)
-}
-
 // ShareAsk says what Share does.
 type ShareAsk struct {
 	GID    uint32 `json:"gid"`
@@ -73,22 +63,21 @@ func (a ShareAsk) command() string {
 	return fmt.Sprint("shared add --group ", a.GID)
 }
 
-func (c *control) sharedFolders(ctx context.Context, _ question) (any, error) {
-	return withSchema(optional(c.node, func(s Sharer) (SharedFolders, error) { return s.SharedFolders(ctx) }))
+var sharedFoldersVerb = describe(spec[SharedFolders]{
+	name: "shared-list", access: checkedByNode, newer: true,
+	answer: plain(Node.SharedFolders),
+})
+
+func (c *Client) SharedFolders(ctx context.Context) (SharedFolders, error) {
+	return sharedFoldersVerb.ask(ctx, c, question{})
 }
 
-func (c *control) share(ctx context.Context, q question) (any, error) {
-	return withSchema(optional(c.node, func(s Sharer) (Sharing, error) {
-		return s.Share(ctx, string(q.Path), q.Share)
-	}))
-}
+var shareVerb = describe(spec[Sharing]{
+	name: "share", newer: true,
+	act:    func(q question) (act, bool) { return act{what: q.Share.command(), on: q.path()}, !q.Share.DryRun },
+	answer: func(r request) (Sharing, error) { return r.node.Share(r.ctx, r.path(), r.Share) },
+})
 
-// SharedFolders is Sharer.SharedFolders.
-func (c *Client) SharedFolders(ctx context.Context) (l SharedFolders, err error) {
-	return l, c.askNewer(ctx, "shared-list", question{}, &l)
-}
-
-// Share is Sharer.Share.
-func (c *Client) Share(ctx context.Context, path string, ask ShareAsk) (s Sharing, err error) {
-	return s, c.askNewer(ctx, "share", question{Path: Path(path), Share: ask}, &s)
+func (c *Client) Share(ctx context.Context, path string, ask ShareAsk) (Sharing, error) {
+	return shareVerb.ask(ctx, c, question{Path: Path(path), Share: ask})
 }

@@ -2,27 +2,20 @@ package admin
 
 import "context"
 
-// LossAccepter is implemented by nodes that know the files whose ends a power cut has taken.
-type LossAccepter interface {
-	// AcceptShortened returns those at and below a path. With yes, the status no longer names them.
-	AcceptShortened(ctx context.Context, path string, yes bool) (Shortened, error)
-}
-
-// Shortened lists such files. It is a part of the status, and the output of `dfsctl repair accept`.
+// Shortened lists the files whose ends a power cut has taken. It is a part of the status, and the output of
+// `dfsctl repair accept`.
 type Shortened struct {
 	Schema int    `json:"schema,omitempty"`
 	Count  int    `json:"count"`
 	Files  []Path `json:"files"` // in the status: the first ones that the Caller may see
 }
 
-func (c *control) acceptShortened(ctx context.Context, q question) (any, error) {
-	return withSchema(optional(c.node, func(a LossAccepter) (Shortened, error) {
-		return a.AcceptShortened(ctx, string(q.Path), q.Yes)
-	}))
-}
+var acceptVerb = describe(spec[Shortened]{
+	name: "accept", newer: true,
+	act:    func(q question) (act, bool) { return act{what: "repair accept", on: q.path()}, q.Yes },
+	answer: func(r request) (Shortened, error) { return r.node.AcceptShortened(r.ctx, r.path(), r.Yes) },
+})
 
-var _ LossAccepter = (*Client)(nil)
-
-func (c *Client) AcceptShortened(ctx context.Context, path string, yes bool) (s Shortened, err error) {
-	return s, c.askNewer(ctx, "accept", question{Path: Path(path), Yes: yes}, &s)
+func (c *Client) AcceptShortened(ctx context.Context, path string, yes bool) (Shortened, error) {
+	return acceptVerb.ask(ctx, c, question{Path: Path(path), Yes: yes})
 }

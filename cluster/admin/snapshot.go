@@ -4,33 +4,7 @@ import (
 	"context"
 	"strings"
 	"time"
-
-	"dfs/net/fault"
 )
-
-// Snapshotter is implemented by nodes whose drive has snapshots. All methods return fault.Unsupported while the cluster
-// has peers that do not know snapshots. Where they ask for a name, the ID of a snapshot does too. Those that change
-// nothing show only what the Caller may see. An ordinary Caller takes snapshots of own directories, and deletes or
-// replaces only those.
-type Snapshotter interface {
-	// CreateSnapshot flushes all mounts, takes a snapshot of a directory, and syncs its bytes. The name "" stands for
-	// the present time. It returns fault.Exist unless the name is new, or replace is set.
-	CreateSnapshot(ctx context.Context, dir, name string, replace bool) (SnapshotTaken, error)
-	// DeleteSnapshots deletes snapshots of a directory, which may be gone. If a name is wrong, it deletes none.
-	DeleteSnapshots(ctx context.Context, dir string, names []string, dryRun bool) (SnapshotsDeleted, error)
-	// ScheduleSnapshots replaces the schedule of a directory by keep, such as "hourly=24,daily=7" or "off".
-	ScheduleSnapshots(ctx context.Context, dir, keep string) (SnapshotSchedule, error)
-	// ExcludeFromSchedules leaves a directory out of the later snapshots of all schedules above it, or undoes that.
-	ExcludeFromSchedules(ctx context.Context, dir string, undo bool) (SnapshotExclusion, error)
-
-	// Snapshots lists the snapshots that have a path, and those of directories below it.
-	Snapshots(ctx context.Context, path string) (Snapshots, error)
-	// FindInSnapshot returns the version that a path has in a snapshot.
-	FindInSnapshot(ctx context.Context, path, name string) (Version, error)
-	// DiffSnapshots compares a path in two snapshots. If b is "", it compares with the present. It returns one page,
-	// which begins after the given path unless that is nil.
-	DiffSnapshots(ctx context.Context, path, a, b string, after *Path) (SnapshotDiff, error)
-}
 
 // Snapshot is a directory as it was at one moment.
 type Snapshot struct {
@@ -158,108 +132,102 @@ func (a snapshotAsk) name(i int) string {
 	return ""
 }
 
-// snapshotVerb returns the handler of a verb of the Snapshotter.
-func snapshotVerb[T any](n Node, fn func(context.Context, Snapshotter, string, question) (T, error)) func(
-	context.Context, question) (any, error) {
-	return func(ctx context.Context, q question) (any, error) {
-		return withSchema(optional(n, func(s Snapshotter) (T, error) { return fn(ctx, s, string(q.Path), q) }))
-	}
+// snapshotAct returns the act of a subcommand of `dfsctl snapshot`.
+func snapshotAct(q question, command string, args ...string) act {
+	what := strings.Join(append([]string{"snapshot", command}, args...), " ")
+	what += flagIf(q.Snapshot.Replace, "--replace") + flagIf(q.Snapshot.DryRun, "--dry-run")
+	return act{what: strings.TrimSpace(what), on: q.path(), routine: true}
 }
 
-// snapshotVerbs returns the handlers of the verbs that concern snapshots.
-func snapshotVerbs(n Node) map[string]func(context.Context, question) (any, error) {
-	type ctx = context.Context
-	return map[string]func(ctx, question) (any, error){
-		"createsnapshot": snapshotVerb(n, func(c ctx, s Snapshotter, path string, q question) (SnapshotTaken, error) {
-			return s.CreateSnapshot(c, path, q.Snapshot.name(0), q.Snapshot.Replace)
-		}),
-		"deletesnapshots": snapshotVerb(n, func(c ctx, s Snapshotter, p string, q question) (SnapshotsDeleted, error) {
-			return s.DeleteSnapshots(c, p, q.Snapshot.Names, q.Snapshot.DryRun)
-		}),
-		"schedule": snapshotVerb(n, func(c ctx, s Snapshotter, path string, q question) (SnapshotSchedule, error) {
-			return s.ScheduleSnapshots(c, path, q.Text)
-		}),
-		"exclude": snapshotVerb(n, func(c ctx, s Snapshotter, path string, _ question) (SnapshotExclusion, error) {
-			return s.ExcludeFromSchedules(c, path, false)
-		}),
-		"include": snapshotVerb(n, func(c ctx, s Snapshotter, path string, _ question) (SnapshotExclusion, error) {
-			return s.ExcludeFromSchedules(c, path, true)
-		}),
-		"snapshots": snapshotVerb(n, func(c ctx, s Snapshotter, path string, _ question) (Snapshots, error) {
-			return s.Snapshots(c, path)
-		}),
-		"findinsnapshot": snapshotVerb(n, func(c ctx, s Snapshotter, path string, q question) (Version, error) {
-			return s.FindInSnapshot(c, path, q.Snapshot.name(0))
-		}),
-		"diffsnapshots": snapshotVerb(n, func(c ctx, s Snapshotter, path string, q question) (SnapshotDiff, error) {
-			return s.DiffSnapshots(c, path, q.Snapshot.name(0), q.Snapshot.name(1), q.Snapshot.After)
-		}),
-	}
+var createSnapshotVerb = describe(spec[SnapshotTaken]{
+	name: "createsnapshot", access: checkedByNode, newer: true,
+	act: func(q question) (act, bool) { return snapshotAct(q, "create", q.Snapshot.Names...), true },
+	answer: func(r request) (SnapshotTaken, error) {
+		return r.node.CreateSnapshot(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.Replace)
+	},
+})
+
+func (c *Client) CreateSnapshot(ctx context.Context, dir, name string, replace bool) (SnapshotTaken, error) {
+	ask := snapshotAsk{Names: []string{name}, Replace: replace}
+	return createSnapshotVerb.ask(ctx, c, question{Path: Path(dir), Snapshot: ask})
 }
 
-// snapshotAct returns the act of a verb that changes snapshots.
-func snapshotAct(verb string, q question) act {
-	words := map[string][]string{
-		"createsnapshot":  append([]string{"snapshot create"}, q.Snapshot.Names...),
-		"deletesnapshots": append([]string{"snapshot delete"}, q.Snapshot.Names...),
-		"schedule":        {"snapshot schedule", q.Text},
-		"exclude":         {"snapshot exclude"},
-		"include":         {"snapshot include"},
-	}[verb]
-	if q.Snapshot.Replace {
-		words = append(words, "--replace")
-	}
-	if q.Snapshot.DryRun {
-		words = append(words, "--dry-run")
-	}
-	return act{what: strings.TrimSpace(strings.Join(words, " ")), on: string(q.Path), routine: true}
+var deleteSnapshotsVerb = describe(spec[SnapshotsDeleted]{
+	name: "deletesnapshots", access: checkedByNode, newer: true,
+	act: func(q question) (act, bool) { return snapshotAct(q, "delete", q.Snapshot.Names...), true },
+	answer: func(r request) (SnapshotsDeleted, error) {
+		return r.node.DeleteSnapshots(r.ctx, r.path(), r.Snapshot.Names, r.Snapshot.DryRun)
+	},
+})
+
+func (c *Client) DeleteSnapshots(
+	ctx context.Context, dir string, names []string, dryRun bool,
+) (SnapshotsDeleted, error) {
+	ask := snapshotAsk{Names: names, DryRun: dryRun}
+	return deleteSnapshotsVerb.ask(ctx, c, question{Path: Path(dir), Snapshot: ask})
 }
 
-var _ Snapshotter = (*Client)(nil)
+var scheduleVerb = describe(spec[SnapshotSchedule]{
+	name: "schedule", newer: true,
+	act:    func(q question) (act, bool) { return snapshotAct(q, "schedule", q.Text), true },
+	answer: func(r request) (SnapshotSchedule, error) { return r.node.ScheduleSnapshots(r.ctx, r.path(), r.Text) },
+})
 
-func (c *Client) askSnapshots(ctx context.Context, verb, path string, a snapshotAsk, doc any) error {
-	return c.askNewer(ctx, verb, question{Path: Path(path), Snapshot: a}, doc)
+func (c *Client) ScheduleSnapshots(ctx context.Context, dir, keep string) (SnapshotSchedule, error) {
+	return scheduleVerb.ask(ctx, c, question{Path: Path(dir), Text: keep})
 }
 
-// askNewer is ask for a verb that an older daemon does not know.
-func (c *Client) askNewer(ctx context.Context, verb string, q question, doc any) error {
-	err := c.ask(ctx, verb, q, doc)
-	if fault.KindOf(err) == fault.Unsupported && fault.NextStep(err) == "" {
-		return fault.Advise(err, "install the newest dfs on every machine, then try again")
-	}
-	return err
-}
+var excludeVerb = describe(spec[SnapshotExclusion]{
+	name: "exclude", newer: true,
+	act: func(q question) (act, bool) { return snapshotAct(q, "exclude"), true },
+	answer: func(r request) (SnapshotExclusion, error) {
+		return r.node.ExcludeFromSchedules(r.ctx, r.path(), false)
+	},
+})
 
-func (c *Client) CreateSnapshot(ctx context.Context, dir, name string, replace bool) (t SnapshotTaken, err error) {
-	return t, c.askSnapshots(ctx, "createsnapshot", dir, snapshotAsk{Names: []string{name}, Replace: replace}, &t)
-}
+var includeVerb = describe(spec[SnapshotExclusion]{
+	name: "include", newer: true,
+	act: func(q question) (act, bool) { return snapshotAct(q, "include"), true },
+	answer: func(r request) (SnapshotExclusion, error) {
+		return r.node.ExcludeFromSchedules(r.ctx, r.path(), true)
+	},
+})
 
-func (c *Client) DeleteSnapshots(ctx context.Context, dir string, names []string, dryRun bool) (
-	d SnapshotsDeleted, err error,
-) {
-	return d, c.askSnapshots(ctx, "deletesnapshots", dir, snapshotAsk{Names: names, DryRun: dryRun}, &d)
-}
-
-func (c *Client) ScheduleSnapshots(ctx context.Context, dir, keep string) (s SnapshotSchedule, err error) {
-	return s, c.askNewer(ctx, "schedule", question{Path: Path(dir), Text: keep}, &s)
-}
-
-func (c *Client) ExcludeFromSchedules(ctx context.Context, dir string, undo bool) (e SnapshotExclusion, err error) {
-	verb := "exclude"
+func (c *Client) ExcludeFromSchedules(ctx context.Context, dir string, undo bool) (SnapshotExclusion, error) {
+	verb := excludeVerb
 	if undo {
-		verb = "include"
+		verb = includeVerb
 	}
-	return e, c.askNewer(ctx, verb, question{Path: Path(dir)}, &e)
+	return verb.ask(ctx, c, question{Path: Path(dir)})
 }
 
-func (c *Client) Snapshots(ctx context.Context, path string) (s Snapshots, err error) {
-	return s, c.askSnapshots(ctx, "snapshots", path, snapshotAsk{}, &s)
+var snapshotsVerb = describe(spec[Snapshots]{
+	name: "snapshots", access: checkedByNode, newer: true,
+	answer: withPath(Node.Snapshots),
+})
+
+func (c *Client) Snapshots(ctx context.Context, path string) (Snapshots, error) {
+	return snapshotsVerb.ask(ctx, c, question{Path: Path(path)})
 }
 
-func (c *Client) FindInSnapshot(ctx context.Context, path, name string) (v Version, err error) {
-	return v, c.askSnapshots(ctx, "findinsnapshot", path, snapshotAsk{Names: []string{name}}, &v)
+var findInSnapshotVerb = describe(spec[Version]{
+	name: "findinsnapshot", access: checkedByNode, newer: true,
+	answer: func(r request) (Version, error) { return r.node.FindInSnapshot(r.ctx, r.path(), r.Snapshot.name(0)) },
+})
+
+func (c *Client) FindInSnapshot(ctx context.Context, path, name string) (Version, error) {
+	ask := snapshotAsk{Names: []string{name}}
+	return findInSnapshotVerb.ask(ctx, c, question{Path: Path(path), Snapshot: ask})
 }
 
-func (c *Client) DiffSnapshots(ctx context.Context, path, a, b string, after *Path) (d SnapshotDiff, err error) {
-	return d, c.askSnapshots(ctx, "diffsnapshots", path, snapshotAsk{Names: []string{a, b}, After: after}, &d)
+var diffSnapshotsVerb = describe(spec[SnapshotDiff]{
+	name: "diffsnapshots", access: checkedByNode, newer: true,
+	answer: func(r request) (SnapshotDiff, error) {
+		return r.node.DiffSnapshots(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.name(1), r.Snapshot.After)
+	},
+})
+
+func (c *Client) DiffSnapshots(ctx context.Context, path, a, b string, after *Path) (SnapshotDiff, error) {
+	ask := snapshotAsk{Names: []string{a, b}, After: after}
+	return diffSnapshotsVerb.ask(ctx, c, question{Path: Path(path), Snapshot: ask})
 }

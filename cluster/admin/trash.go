@@ -7,18 +7,6 @@ import (
 	"dfs/net/fault"
 )
 
-// Trasher is implemented by nodes that have a trash. Each method acts with the rights of the Caller, and returns
-// fault.Unsupported while the cluster has older peers.
-type Trasher interface {
-	// ListTrash returns the entries at Path and below it, the newest first. It uses Limit, Before, Shallow and Brief.
-	ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error)
-	// RestoreTrash brings back the entry at Path with its tree. If Path is a directory that exists, it undoes the last
-	// removal below it. It uses ID, To, Within and All, and returns fault.NotExist, Exist or Permission.
-	RestoreTrash(ctx context.Context, ask TrashAsk) (Restored, error)
-	// EmptyTrash drops the entries at Path and below it. Without Yes it only counts them.
-	EmptyTrash(ctx context.Context, ask TrashAsk) (Emptied, error)
-}
-
 // TrashAsk is a request about the trash.
 type TrashAsk struct {
 	Path Path `json:"path"`
@@ -134,39 +122,23 @@ type TrashStatus struct {
 	GaveWay   *time.Time `json:"gave_way,omitempty"`   // when entries last went early because space was short
 }
 
-// trashVerb returns the handler of a request about the trash.
-func trashVerb[T any](
-	n Node, method func(Trasher, context.Context, TrashAsk) (T, error),
-) func(context.Context, question) (any, error) {
-	return func(ctx context.Context, q question) (any, error) {
-		if q.Trash == nil || q.Trash.Path == "" {
-			return nil, fault.New("trash", fault.Invalid, "which path?")
+// withTrashAsk returns an answer that checks the TrashAsk, and passes it to a method.
+func withTrashAsk[D any](method func(Node, context.Context, TrashAsk) (D, error)) func(request) (D, error) {
+	return func(r request) (doc D, err error) {
+		if r.Trash == nil || r.Trash.Path == "" {
+			return doc, fault.New("trash", fault.Invalid, "which path?")
 		}
-		doc, err := optional(n, func(t Trasher) (T, error) { return method(t, ctx, *q.Trash) })
-		switch d := any(&doc).(type) {
-		case *TrashList:
-			for i := range d.Entries {
-				d.Entries[i].Name = nonUTF8(d.Entries[i].Path)
-			}
-		case *Restored:
-			d.Name = nonUTF8(d.Path)
-		}
-		return withSchema(doc, err)
+		return method(r.node, r.ctx, *r.Trash)
 	}
 }
 
-// trashAct returns the act of such a request. The node checks the rights.
-func trashAct(verb string, ask *TrashAsk) (a act, ok bool) {
-	if ask == nil || verb == "trash-empty" && !ask.Yes {
-		return act{}, false
-	}
-	return act{what: "trash " + verb[len("trash-"):], on: Plain(string(ask.Path)), own: true}, true
-}
+var listTrashVerb = describe(spec[TrashList]{
+	name: "trash-list", access: checkedByNode,
+	answer: withTrashAsk(Node.ListTrash),
+})
 
-var _ Trasher = (*Client)(nil)
-
-func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (l TrashList, err error) {
-	err = c.ask(ctx, "trash-list", question{Trash: &ask}, &l)
+func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error) {
+	l, err := listTrashVerb.ask(ctx, c, question{Trash: &ask})
 	if ask.Brief && fault.KindOf(err) == fault.Invalid { // an older daemon refuses the field
 		ask.Brief = false
 		return c.ListTrash(ctx, ask)
@@ -174,10 +146,32 @@ func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (l TrashList, err 
 	return l, err
 }
 
-func (c *Client) RestoreTrash(ctx context.Context, ask TrashAsk) (r Restored, err error) {
-	return r, c.ask(ctx, "trash-restore", question{Trash: &ask}, &r)
+var restoreTrashVerb = describe(spec[Restored]{
+	name: "trash-restore", access: checkedByNode,
+	act: func(q question) (act, bool) {
+		if q.Trash == nil {
+			return act{}, false
+		}
+		return act{what: "trash restore", on: string(q.Trash.Path), own: true}, true
+	},
+	answer: withTrashAsk(Node.RestoreTrash),
+})
+
+func (c *Client) RestoreTrash(ctx context.Context, ask TrashAsk) (Restored, error) {
+	return restoreTrashVerb.ask(ctx, c, question{Trash: &ask})
 }
 
-func (c *Client) EmptyTrash(ctx context.Context, ask TrashAsk) (e Emptied, err error) {
-	return e, c.ask(ctx, "trash-empty", question{Trash: &ask}, &e)
+var emptyTrashVerb = describe(spec[Emptied]{
+	name: "trash-empty", access: checkedByNode,
+	act: func(q question) (act, bool) {
+		if q.Trash == nil {
+			return act{}, false
+		}
+		return act{what: "trash empty", on: string(q.Trash.Path), own: true}, q.Trash.Yes
+	},
+	answer: withTrashAsk(Node.EmptyTrash),
+})
+
+func (c *Client) EmptyTrash(ctx context.Context, ask TrashAsk) (Emptied, error) {
+	return emptyTrashVerb.ask(ctx, c, question{Trash: &ask})
 }

@@ -6,12 +6,6 @@ import (
 	"strings"
 )
 
-// UnsentLister is implemented by nodes that can name the files which would stay behind in an old drive.
-type UnsentLister interface {
-	// UnsentFiles needs no other peer.
-	UnsentFiles(context.Context) (UnsentFiles, error)
-}
-
 // UnsentFiles lists the files whose newest version may be on one machine only.
 type UnsentFiles struct {
 	Paths  []string `json:"paths"` // the first ones
@@ -46,13 +40,12 @@ func (u UnsentFiles) Describe(most int) string {
 	return strings.Join(lines, "\n")
 }
 
-func (c *control) unsent(ctx context.Context, _ question) (any, error) {
-	return optional(c.node, func(l UnsentLister) (UnsentFiles, error) { return l.UnsentFiles(ctx) })
-}
+var unsentVerb = describe(spec[UnsentFiles]{name: "unsent", answer: plain(Node.UnsentFiles)})
 
 // UnsentFiles asks the daemon. The result is Unsure if that does not run, is older, or cannot tell.
-func (c *Client) UnsentFiles(ctx context.Context) (u UnsentFiles) {
-	if err := c.askNewer(ctx, "unsent", question{}, &u); err != nil {
+func (c *Client) UnsentFiles(ctx context.Context) UnsentFiles {
+	u, err := unsentVerb.ask(ctx, c, question{})
+	if err != nil {
 		return UnsentFiles{Unsure: true}
 	}
 	return u

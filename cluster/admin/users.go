@@ -5,18 +5,6 @@ import (
 	"time"
 )
 
-// UserLister is the part of Node that concerns the users of the drive.
-type UserLister interface {
-	// Sessions returns the open sessions of all mounts.
-	Sessions(ctx context.Context) (Sessions, error)
-	// EvictSession ends the session whose id begins with id. It releases the session's locks and delegations. If the
-	// session's peer is alive, EvictSession returns fault.Refused unless yes is true; that peer's daemon then begins a
-	// new session. EvictSession returns fault.NotExist if no session matches, and fault.Invalid if several do.
-	EvictSession(ctx context.Context, id string, yes bool) (Session, error)
-	// Users asks every peer which programs have the file or directory open. It returns fault.NotExist.
-	Users(ctx context.Context, path string) (Users, error)
-}
-
 // Sessions is the output of `dfsctl session list`.
 type Sessions struct {
 	Schema   int       `json:"schema"`
@@ -50,4 +38,26 @@ type User struct {
 	PID     uint32 `json:"pid"`     // on that peer; 0: unknown
 	Program string `json:"program"` // empty if it has ended
 	Mode    string `json:"mode"`    // r, w or rw
+}
+
+var sessionsVerb = describe(spec[Sessions]{name: "sessions", answer: plain(Node.Sessions)})
+
+func (c *Client) Sessions(ctx context.Context) (Sessions, error) {
+	return sessionsVerb.ask(ctx, c, question{})
+}
+
+var evictVerb = describe(spec[Session]{
+	name:   "evict",
+	act:    func(q question) (act, bool) { return act{what: "session evict", on: q.Text}, true },
+	answer: func(r request) (Session, error) { return r.node.EvictSession(r.ctx, r.Text, r.Yes) },
+})
+
+func (c *Client) EvictSession(ctx context.Context, id string, yes bool) (Session, error) {
+	return evictVerb.ask(ctx, c, question{Text: id, Yes: yes})
+}
+
+var usersVerb = describe(spec[Users]{name: "users", access: fileOwner, answer: withPath(Node.Users)})
+
+func (c *Client) Users(ctx context.Context, path string) (Users, error) {
+	return usersVerb.ask(ctx, c, question{Path: Path(path)})
 }

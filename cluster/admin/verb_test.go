@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,9 +25,9 @@ const root, owner, other = 0, 54321, 54322
 // witness is a ready and healthy Node that notes its calls and its audit records, in their order.
 type witness struct {
 	admintest.Stub
-	role    string
-	notes   []string
-	audited bool
+	role  string
+	notes []string
+	acts  []admin.Act
 }
 
 func newWitness(role string) *witness {
@@ -58,7 +59,7 @@ func (w *witness) Attend(context.Context) (end func()) {
 
 func (w *witness) Record(a admin.Act) {
 	w.notes = append(w.notes, fmt.Sprintf("audit %q on %q: %s", a.What, a.On, a.Result))
-	w.audited = true
+	w.acts = append(w.acts, a)
 }
 
 // reply is the HTTP status of an answer, with the fields of a refusal.
@@ -103,7 +104,7 @@ func rights(t *testing.T, question string) string {
 			} else {
 				text += " yes"
 			}
-			if w.audited {
+			if len(w.acts) > 0 {
 				text += "*"
 			}
 		}
@@ -142,5 +143,28 @@ func TestVerbsKeepTheirRules(t *testing.T) {
 		if err := os.WriteFile(file, []byte(table.String()), 0o644); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestRefusedActsNameTheAdmins(t *testing.T) {
+	const admins = "the same command on host-a, or on host-b"
+	const setfattr = "for your own directory: setfattr -n user.dfs.layout -v copies=2 DIRECTORY, without sudo"
+	for _, c := range []struct{ role, question, next string }{
+		{"user", `token {"token":{}}`, admins},
+		{"reader", `setlayout {"path":"/d"}`, admins},
+		{"user", `setlayout {"path":"/d"}`, setfattr + "; for others " + admins},
+	} {
+		if r := ask(t, newWitness(c.role), root, c.question); r.Kind != fault.Permission || r.Next != c.next {
+			t.Errorf("%s on a peer with the role %s: %+v", c.question, c.role, r)
+		}
+	}
+}
+
+func TestRecordForOtherPrograms(t *testing.T) {
+	w := newWitness("admin")
+	ask(t, w, root, `record {"act":{"who":"ann (7)","what":"quota\nset","on":"user:bob","result":"done"}}`)
+	want := []admin.Act{{Who: "ann (7)", What: "quota\ufffdset", On: "user:bob", Result: admin.Done}}
+	if !slices.Equal(w.acts, want) {
+		t.Errorf("%+v", w.acts)
 	}
 }

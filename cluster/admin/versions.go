@@ -8,17 +8,6 @@ import (
 	"dfs/net/fault"
 )
 
-// Versioner is implemented by nodes that know the earlier contents of files. Each method acts with the rights of the
-// Caller, and follows no symbolic link. An ID is valid only with the path for which it was listed.
-type Versioner interface {
-	// Versions lists the earlier contents of the file at Path, which may be gone. It returns fault.NotExist or IsDir.
-	Versions(ctx context.Context, ask VersionAsk) (FileVersions, error)
-	// ReadVersion returns up to Length bytes of the version ID of Path, from Offset on.
-	ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, error)
-	// RestoreVersions brings back a file, or the changed files of a directory. It uses At or ID, To and DryRun.
-	RestoreVersions(ctx context.Context, ask VersionAsk) (VersionsRestored, error)
-}
-
 // VersionAsk is a request about earlier contents.
 type VersionAsk struct {
 	Path Path   `json:"path"`
@@ -105,39 +94,53 @@ type SkippedFile struct {
 	Reason string `json:"reason"` // for people
 }
 
-// versionVerb returns the handler of a verb of the Versioner.
-func versionVerb[T any](
-	n Node, method func(Versioner, context.Context, VersionAsk) (T, error),
-) func(context.Context, question) (any, error) {
-	return func(ctx context.Context, q question) (any, error) {
-		if q.Version.Path == "" {
-			return nil, fault.New("versions", fault.Invalid, "which path?")
+// withVersionAsk returns an answer that checks the VersionAsk, and passes it to a method.
+func withVersionAsk[D any](method func(Node, context.Context, VersionAsk) (D, error)) func(request) (D, error) {
+	return func(r request) (doc D, err error) {
+		if r.Version.Path == "" {
+			return doc, fault.New("versions", fault.Invalid, "which path?")
 		}
-		return withSchema(optional(n, func(v Versioner) (T, error) { return method(v, ctx, q.Version) }))
+		return method(r.node, r.ctx, r.Version)
 	}
 }
 
-// act returns the act of a restore. The node checks the rights.
-func (a VersionAsk) act() (act, bool) {
-	return act{what: "restore", on: Plain(string(a.Path)), own: true, routine: true}, !a.DryRun
+var versionsVerb = describe(spec[FileVersions]{
+	name: "versions", access: checkedByNode, newer: true,
+	answer: withVersionAsk(Node.Versions),
+})
+
+func (c *Client) Versions(ctx context.Context, ask VersionAsk) (FileVersions, error) {
+	return versionsVerb.ask(ctx, c, question{Version: ask})
 }
 
-var _ Versioner = (*Client)(nil)
+var readVersionVerb = describe(spec[VersionPart]{
+	name: "version-read", access: checkedByNode, newer: true,
+	answer: withVersionAsk(Node.ReadVersion),
+})
 
-func (c *Client) Versions(ctx context.Context, ask VersionAsk) (l FileVersions, err error) {
-	return l, c.askNewer(ctx, "versions", question{Version: ask}, &l)
+func (c *Client) ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, error) {
+	return readVersionVerb.ask(ctx, c, question{Version: ask})
 }
 
-func (c *Client) ReadVersion(ctx context.Context, ask VersionAsk) (p VersionPart, err error) {
-	return p, c.askNewer(ctx, "version-read", question{Version: ask}, &p)
+var restoreVersionsVerb = describe(spec[VersionsRestored]{
+	name: "version-restore", access: checkedByNode, newer: true,
+	act: func(q question) (act, bool) {
+		return act{what: "restore", on: string(q.Version.Path), own: true, routine: true}, !q.Version.DryRun
+	},
+	answer: withVersionAsk(Node.RestoreVersions),
+})
+
+func (c *Client) RestoreVersions(ctx context.Context, ask VersionAsk) (VersionsRestored, error) {
+	return restoreVersionsVerb.ask(ctx, c, question{Version: ask})
 }
 
-func (c *Client) RestoreVersions(ctx context.Context, ask VersionAsk) (r VersionsRestored, err error) {
-	return r, c.askNewer(ctx, "version-restore", question{Version: ask}, &r)
+// VersionSource is a Client or a Node.
+type VersionSource interface {
+	ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, error)
 }
 
 // OpenVersion returns a reader of a version. It is not safe for concurrent use, and need not be closed.
-func OpenVersion(ctx context.Context, from Versioner, ask VersionAsk) (*io.SectionReader, FileVersion, error) {
+func OpenVersion(ctx context.Context, from VersionSource, ask VersionAsk) (*io.SectionReader, FileVersion, error) {
 	r := &versionReader{ctx: ctx, from: from, ask: ask}
 	part, err := from.ReadVersion(ctx, r.ask)
 	return io.NewSectionReader(r, 0, part.Size), part.FileVersion, err
@@ -146,7 +149,7 @@ func OpenVersion(ctx context.Context, from Versioner, ask VersionAsk) (*io.Secti
 // versionReader keeps the last part that it has read.
 type versionReader struct {
 	ctx  context.Context
-	from Versioner
+	from VersionSource
 	ask  VersionAsk
 	part []byte // at ask.Offset
 }

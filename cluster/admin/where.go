@@ -5,12 +5,6 @@ import (
 	"context"
 )
 
-// Pager is implemented by nodes that answer Where in pages, because a file may have a million extents.
-type Pager interface {
-	// WhereFrom is Where beginning at an offset. Next in the answer is the offset at which the list continues.
-	WhereFrom(ctx context.Context, path string, from int64) (Where, error)
-}
-
 // AllOf combines the pages of a Where.
 func AllOf(page func(from int64) (Where, error)) (Where, error) {
 	all, err := page(0)
@@ -31,4 +25,21 @@ func AllOf(page func(from int64) (Where, error)) (Where, error) {
 	}
 	all.Next = 0
 	return all, nil
+}
+
+var whereVerb = describe(spec[Where]{
+	name: "where", access: fileOwner,
+	answer: func(r request) (Where, error) { return r.node.WhereFrom(r.ctx, r.path(), r.From) },
+})
+
+func (c *Client) Where(ctx context.Context, path string) (Where, error) {
+	return AllOf(func(from int64) (Where, error) {
+		return whereVerb.ask(ctx, c, question{Path: Path(path), From: from})
+	})
+}
+
+var statVerb = describe(spec[FileStat]{name: "stat", access: fileOwner, answer: withPath(Node.Stat)})
+
+func (c *Client) Stat(ctx context.Context, path string) (FileStat, error) {
+	return statVerb.ask(ctx, c, question{Path: Path(path)})
 }

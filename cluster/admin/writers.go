@@ -2,13 +2,6 @@ package admin
 
 import "context"
 
-// WriterFinder is implemented by nodes that can tell whether files are being written.
-type WriterFinder interface {
-	// Writers asks all mounts about files that the Caller may read, and returns one answer for each path. After
-	// WriterNone, this peer's mount shows all writes through descriptors that were opened before the call.
-	Writers(ctx context.Context, paths []string) ([]Writing, error)
-}
-
 // Writing says whether a file has a writer. It names neither the program nor its user.
 type Writing struct {
 	State  string `json:"state"`
@@ -27,15 +20,27 @@ const (
 	WriterFailed  = "failed"
 )
 
+var writersVerb = describe(spec[[]Writing]{
+	name: "writers", access: checkedByNode, newer: true,
+	answer: func(r request) ([]Writing, error) {
+		paths := make([]string, len(r.Paths))
+		for i, p := range r.Paths {
+			paths[i] = string(p)
+		}
+		return r.node.Writers(r.ctx, paths)
+	},
+})
+
 // Writers divides the paths among as many questions as they need.
 func (c *Client) Writers(ctx context.Context, paths []string) (all []Writing, err error) {
 	for {
-		var answers []Writing
 		asked := fittingPaths(paths)
-		if err := c.askNewer(ctx, "writers", question{Paths: asked}, &answers); err != nil {
+		answers, err := writersVerb.ask(ctx, c, question{Paths: asked})
+		if err != nil {
 			return nil, err
 		}
-		if all, paths = append(all, answers...), paths[len(asked):]; len(paths) == 0 {
+		all, paths = append(all, answers...), paths[len(asked):]
+		if len(paths) == 0 {
 			return all, nil
 		}
 	}
@@ -52,12 +57,4 @@ func fittingPaths(paths []string) (first []Path) {
 		first = append(first, Path(p))
 	}
 	return first
-}
-
-func (c *control) writers(ctx context.Context, q question) (any, error) {
-	paths := make([]string, len(q.Paths))
-	for i, p := range q.Paths {
-		paths[i] = string(p)
-	}
-	return optional(c.node, func(f WriterFinder) ([]Writing, error) { return f.Writers(ctx, paths) })
 }

@@ -1,0 +1,85 @@
+package admin
+
+import "context"
+
+// Conversion is the progress of ConvertLayout.
+type Conversion struct {
+	Schema  int    `json:"schema"`
+	Path    string `json:"path"`
+	Running bool   `json:"running"`
+	Files   int    `json:"files"`
+	Bytes   int64  `json:"bytes"`   // moved to stripes, or from stripes to copies
+	Stripes int    `json:"stripes"` // created
+	Packed  int    `json:"packed"`  // pieces of small files that were moved into shared extents
+	Left    int    `json:"left"`    // pieces of files that could not be converted
+	Note    string `json:"note,omitempty"`
+}
+
+// LayoutPlan describes the effect of a layout.
+type LayoutPlan struct {
+	Schema   int     `json:"schema"`
+	Path     string  `json:"path"`
+	Layout   Layout  `json:"layout"`
+	Files    int     `json:"files"`
+	Bytes    int64   `json:"bytes"`    // of the files below the directory
+	Now      int64   `json:"now"`      // bytes that their replicas and shards take now
+	Then     int64   `json:"then"`     // bytes that they would take
+	Space    float64 `json:"space"`    // bytes stored for each byte
+	Failures int     `json:"failures"` // number of present peers that may fail at once without loss of data
+	Repair   float64 `json:"repair"`   // bytes read to restore one lost byte
+}
+
+func convertAct(q question) (act, bool) {
+	return act{what: "layout convert", on: q.path(), own: true}, true
+}
+
+var convertVerb = describe(spec[Conversion]{name: "convert", act: convertAct, answer: withPath(Node.ConvertLayout)})
+
+func (c *Client) ConvertLayout(ctx context.Context, path string) (Conversion, error) {
+	return convertVerb.ask(ctx, c, question{Path: Path(path)})
+}
+
+var applyLayoutsVerb = describe(spec[Conversion]{
+	name: "apply-layouts", act: convertAct,
+	answer: withPath(Node.ApplyLayouts),
+})
+
+func (c *Client) ApplyLayouts(ctx context.Context, path string) (Conversion, error) {
+	return applyLayoutsVerb.ask(ctx, c, question{Path: Path(path)})
+}
+
+var conversionVerb = describe(spec[Conversion]{name: "conversion", answer: withPath(Node.Conversion)})
+
+func (c *Client) Conversion(ctx context.Context, path string) (Conversion, error) {
+	return conversionVerb.ask(ctx, c, question{Path: Path(path)})
+}
+
+var planLayoutVerb = describe(spec[LayoutPlan]{
+	name: "planlayout", access: fileOwner,
+	answer: func(r request) (LayoutPlan, error) { return r.node.PlanLayout(r.ctx, r.path(), r.Text) },
+})
+
+func (c *Client) PlanLayout(ctx context.Context, path, text string) (LayoutPlan, error) {
+	return planLayoutVerb.ask(ctx, c, question{Path: Path(path), Text: text})
+}
+
+var layoutVerb = describe(spec[Layout]{name: "layout", access: fileOwner, answer: withPath(Node.Layout)})
+
+func (c *Client) Layout(ctx context.Context, path string) (Layout, error) {
+	return layoutVerb.ask(ctx, c, question{Path: Path(path)})
+}
+
+var setLayoutVerb = describe(spec[Layout]{
+	name: "setlayout", access: checkedByNode,
+	act: func(q question) (act, bool) {
+		return act{what: "layout set " + q.Text, on: q.path(), own: true, routine: true, instead: ownLayout}, true
+	},
+	answer: func(r request) (Layout, error) { return r.node.SetLayout(r.ctx, r.path(), r.Text) },
+})
+
+func (c *Client) SetLayout(ctx context.Context, path, text string) (Layout, error) {
+	return setLayoutVerb.ask(ctx, c, question{Path: Path(path), Text: text})
+}
+
+// ownLayout is how a user sets the layout of a directory without the daemon's control socket.
+const ownLayout = "for your own directory: setfattr -n user.dfs.layout -v copies=2 DIRECTORY"

@@ -1,0 +1,65 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"dfs/net/fault"
+)
+
+// TokenAsk is a request for a token. The zero value means 24 hours and any number of uses.
+type TokenAsk struct {
+	TTL  time.Duration `json:"ttl_ns"`
+	Uses int           `json:"uses"`
+	Role string        `json:"role,omitempty"` // of the machines that join with it; "": admin
+}
+
+// Token lets machines join. Text is the secret itself. Only the answer that creates the token contains it.
+type Token struct {
+	Schema  int       `json:"schema,omitempty"`
+	ID      string    `json:"id"`
+	Text    string    `json:"token,omitempty"`
+	Expires time.Time `json:"expires"`
+	Uses    int       `json:"uses"` // remaining uses; 0: any number
+	Role    string    `json:"role"` // of the machines that join with it: admin, user or reader
+}
+
+// String keeps the secret out of logs.
+func (t Token) String() string { return "token " + t.ID }
+
+var createTokenVerb = describe(spec[Token]{
+	name:    "token",
+	created: func(t Token) string { return t.ID },
+	act: func(q question) (act, bool) {
+		if q.Token != nil && q.Token.Role != "" {
+			return act{what: "token create --role " + q.Token.Role}, true
+		}
+		return act{what: "token create"}, true
+	},
+	answer: func(r request) (Token, error) {
+		if r.Token == nil || r.Token.TTL < 0 || r.Token.Uses < 0 {
+			return Token{}, fault.New("token create", fault.Invalid, "ttl and uses are not negative")
+		}
+		return r.node.CreateToken(r.ctx, *r.Token)
+	},
+})
+
+func (c *Client) CreateToken(ctx context.Context, a TokenAsk) (Token, error) {
+	return createTokenVerb.ask(ctx, c, question{Token: &a})
+}
+
+var tokensVerb = describe(spec[[]Token]{name: "tokens", answer: plain(Node.Tokens)})
+
+func (c *Client) Tokens(ctx context.Context) ([]Token, error) {
+	return tokensVerb.ask(ctx, c, question{})
+}
+
+var revokeTokenVerb = describe(spec[none]{
+	name:   "revoke",
+	act:    func(q question) (act, bool) { return act{what: "token revoke", on: q.Text}, true },
+	answer: func(r request) (none, error) { return nil, r.node.RevokeToken(r.ctx, r.Text) },
+})
+
+func (c *Client) RevokeToken(ctx context.Context, id string) error {
+	return revokeTokenVerb.send(ctx, c, question{Text: id}, nil)
+}

@@ -1,0 +1,156 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+
+	"dfs/net/fault"
+	"dfs/net/localrpc"
+)
+
+// spec describes a verb of the control socket whose answer has the type D. Server and client both follow it.
+type spec[D any] struct {
+	name   string // its route is POST /v1/NAME
+	access access
+	newer  bool // if the daemon or its cluster is too old for the verb, the client advises an update
+
+	// passive selects the questions that do not wake a resting peer. They are asked all the time, or must also work
+	// without the cluster. Before the others, the peer brings its state up to date.
+	passive func(question) bool
+	// act returns the administrative act of a question, or false if the question only looks. An act needs the right
+	// role, and goes into the audit. A verb that changes nothing, or only this machine, needs none.
+	act func(question) (act, bool)
+	// created returns act.on if only the answer has it.
+	created func(D) string
+	// answer checks a question, and passes it to the node.
+	answer func(request) (D, error)
+
+	// serve replaces the four functions above for a verb that needs the HTTP request itself, such as a stream.
+	serve handler
+}
+
+// access says which users of this machine may send a verb. Root and the daemon's user may send all verbs.
+type access uint8
+
+const (
+	peerOwner     access = iota // no other user
+	privateSocket               // likewise, and the public socket does not have the verb
+	fileOwner                   // the owner of the file in the question
+	everybody                   // all users; but if the question names a file, only its owner
+	checkedByNode               // all users, because the node checks the rights of the Caller
+)
+
+// request is a question with all that its answer needs.
+type request struct {
+	question
+	*control
+	ctx context.Context
+}
+
+// plain returns an answer that calls a method without arguments.
+func plain[D any](method func(Node, context.Context) (D, error)) func(request) (D, error) {
+	return func(r request) (D, error) { return method(r.node, r.ctx) }
+}
+
+// withPath returns an answer that passes the path of the question to a method.
+func withPath[D any](method func(Node, context.Context, string) (D, error)) func(request) (D, error) {
+	return func(r request) (D, error) { return method(r.node, r.ctx, r.path()) }
+}
+
+// none is the answer of a verb that has no document. It is sent as null.
+type none *struct{}
+
+func always(question) bool { return true }
+
+type handler func(*control, http.ResponseWriter, *http.Request)
+
+// route is a spec without its type.
+type route struct {
+	name   string
+	access access
+	serve  handler
+}
+
+const routePrefix = "/v1/"
+
+// routes has the verbs by the paths of their URLs.
+var routes = map[string]route{}
+
+// describe registers a verb.
+func describe[D any](s spec[D]) *spec[D] {
+	path := routePrefix + s.name
+	if _, taken := routes[path]; taken {
+		panic("admin: two verbs have the name " + s.name)
+	}
+	if s.serve == nil {
+		s.serve = s.serveQuestion
+	}
+	routes[path] = route{s.name, s.access, s.serve}
+	return &s
+}
+
+// serveQuestion reads one question, and writes one answer.
+func (s *spec[D]) serveQuestion(c *control, w http.ResponseWriter, r *http.Request) {
+	q, err := readQuestion(w, r)
+	if err != nil {
+		localrpc.Refuse(w, err)
+		return
+	}
+	if s.passive == nil || !s.passive(q) {
+		defer c.node.Attend(r.Context())()
+	}
+	doc, err := s.carry(c, r, q)
+	complete(&doc)
+	localrpc.Answer(w, doc, err)
+}
+
+// carry answers a question. An administrative act needs the right role, and is remembered.
+func (s *spec[D]) carry(c *control, r *http.Request, q question) (doc D, err error) {
+	ctx := r.Context()
+	a, acts := act{}, false
+	if s.act != nil {
+		a, acts = s.act(q)
+	}
+	if !acts {
+		return s.answer(request{q, c, ctx})
+	}
+	a.what, a.on = Plain(a.what), Plain(a.on)
+	if a.last {
+		c.record(r, a, nil) // afterwards nothing can be recorded here
+	}
+	if err = c.permits(ctx, a, q); err == nil {
+		doc, err = s.answer(request{q, c, ctx})
+	}
+	if s.created != nil {
+		a.on = s.created(doc)
+	}
+	recorded := a.last && err == nil
+	exempt := a.routine && CallerOf(ctx).Ordinary()
+	if !recorded && !exempt {
+		c.record(r, a, err)
+	}
+	return doc, err
+}
+
+// ask sends q to the daemon, and returns its answer. Errors keep the kind that they had in the daemon.
+func (s *spec[D]) ask(ctx context.Context, c *Client, q question) (doc D, err error) {
+	err = s.send(ctx, c, q, &doc)
+	return doc, err
+}
+
+// send is like ask, but decodes the answer into doc, unless doc is nil.
+func (s *spec[D]) send(ctx context.Context, c *Client, q question, doc any) error {
+	err := c.rpc.Ask(ctx, s.name, q, doc)
+	if s.newer {
+		return adviseUpdate(err)
+	}
+	return err
+}
+
+// adviseUpdate adds the next step to the refusal of an older daemon.
+func adviseUpdate(err error) error {
+	if fault.KindOf(err) == fault.Unsupported && fault.NextStep(err) == "" {
+		return fault.Advise(err, "install the newest dfs on every machine, then try again")
+	}
+	return err
+}

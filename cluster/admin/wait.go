@@ -1,0 +1,98 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"dfs/net/clock"
+	"dfs/net/fault"
+)
+
+// Conditions for Wait.
+const (
+	WaitReady   = "ready"
+	WaitHealthy = "healthy"
+	WaitDurable = "durable"
+)
+
+const waitPoll = 100 * time.Millisecond
+
+var durableVerb = describe(spec[bool]{name: "durable", access: fileOwner, answer: withPath(Node.Durable)})
+
+func (c *Client) Durable(ctx context.Context, path string) (bool, error) {
+	return durableVerb.ask(ctx, c, question{Path: Path(path)})
+}
+
+var waitVerb = describe(spec[none]{
+	name: "wait", access: everybody,
+	answer: func(r request) (none, error) { return nil, r.wait(r.ctx, r.question) },
+})
+
+// Wait returns once the daemon is ready, the cluster is healthy, or path is durable. It returns fault.Timeout after
+// timeout; 0 waits for ever.
+func (c *Client) Wait(ctx context.Context, what, path string, timeout time.Duration) error {
+	return waitVerb.send(ctx, c, question{Text: what, Path: Path(path), Timeout: timeout}, nil)
+}
+
+// wait returns when the condition in q is true. It checks every waitPoll. The conditions depend on many sources, and
+// a delay of a tenth of a second is short enough for people and scripts.
+func (c *control) wait(ctx context.Context, q question) error {
+	if q.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, q.Timeout)
+		defer cancel()
+	}
+	tick := time.NewTicker(waitPoll)
+	defer tick.Stop()
+	for why, next := "", ""; ; {
+		ok, reason, advice, err := c.holds(ctx, q)
+		if why == "" || ctx.Err() == nil { // an interrupted try does not know the reason
+			why, next = reason, advice
+		}
+		if ok {
+			return nil
+		}
+		if err != nil && ctx.Err() == nil {
+			return err
+		}
+		if !clock.Await(ctx, tick.C) {
+			err := error(fault.New("wait "+q.Text, fault.Timeout, "%s", why))
+			if next != "" {
+				err = fault.Advise(err, "%s", next)
+			}
+			return err
+		}
+	}
+}
+
+// holds reports whether the condition in q is true. If not, why gives the reason. The result next is the command to
+// run if the condition will not become true by itself.
+func (c *control) holds(ctx context.Context, q question) (ok bool, why, next string, err error) {
+	if q.Text == WaitDurable {
+		if ok, err = c.node.Durable(ctx, string(q.Path)); errors.Is(err, fault.Busy) { // as just after a join
+			return false, fault.Text(err), fault.NextStep(err), nil
+		}
+		why = string(q.Path) + " is not yet synced on the peers, machines and zones that its layout asks for"
+		return ok, why, "dfsctl status; a peer or disk that is away must come back, or be removed; " +
+			"one that is behind needs time (--timeout 0)", err
+	}
+	s, err := c.status(ctx)
+	switch {
+	case err != nil:
+		return false, err.Error(), "", err
+	case q.Text == WaitReady:
+		return s.Self.Ready, joined("the mount does not serve yet", s.Self.Reason), s.Self.Next, nil
+	case q.Text == WaitHealthy:
+		return s.Cluster.Health == Healthy, joined("the cluster is "+s.Cluster.Health, s.Cluster.Reason), s.Self.Next,
+			nil
+	}
+	return false, "", "", fault.New("wait", fault.Invalid, "%q: wait for ready, healthy or durable PATH", q.Text)
+}
+
+func joined(a, b string) string {
+	if a == "" {
+		return b
+	}
+	return a + ": " + b
+}
