@@ -38,6 +38,13 @@ func TestRemovedServerMovesOn(t *testing.T) {
 	if err := os.WriteFile(server.Path("apart"), nil, 0o644); !errors.Is(err, syscall.EROFS) {
 		t.Errorf("a write: %v", err)
 	}
+	for _, command := range [][]string{
+		{"snapshot", "create", server.Mount}, {"token", "create"}, {"trash", "empty", server.Mount, "--yes"},
+	} {
+		if out, code := server.Ctl(command...); code == 0 || !strings.Contains(out, "was removed from the drive") {
+			t.Errorf("%v: %d %s", command, code, out)
+		}
+	}
 	leave(4, "--put-aside")
 	leave(4, `"/apart"`, "--put-aside")
 	harness.Shell(t, server.Mount, "cmp before apart")

@@ -104,8 +104,8 @@ func (c *Client) Audit(ctx context.Context) (Audit, error) {
 }
 
 var enteredVerb = describe(spec[none]{
-	name: "entered",
-	act:  func(q question) (act, bool) { return act{what: "dashboard login", on: q.Text, own: true}, true },
+	name: "entered", whenRemoved: true,
+	act: func(q question) (act, bool) { return act{what: "dashboard login", on: q.Text, own: true}, true },
 	answer: func(r request) (none, error) {
 		if !r.Yes {
 			return nil, fault.New("dashboard", fault.Permission, "wrong link or password")

@@ -69,6 +69,8 @@ type Node interface {
 	// makes the daemon move that data aside and join their cluster again. The argument epoch selects one of several
 	// clusters; "" selects the only one.
 	Rejoin(ctx context.Context, epoch string, yes bool) (Rejoin, error)
+	// RemovedErr returns fault.ReadOnly while this peer takes no changes, because a recovered drive has removed it.
+	RemovedErr() error
 	// UnsentFiles names the files that would stay behind in an old drive. It needs no other peer.
 	UnsentFiles(ctx context.Context) (UnsentFiles, error)
 

@@ -14,6 +14,10 @@ type spec[D any] struct {
 	access access
 	newer  bool // if the daemon or its cluster is too old for the verb, the client advises an update
 
+	// A peer that was removed from the drive refuses all acts, unless their verbs set whenRemoved. Such a verb concerns
+	// only that machine, or can end the removal.
+	whenRemoved bool
+
 	// passive selects the questions that do not wake a resting peer. They are asked all the time, or must also work
 	// without the cluster. Before the others, the peer brings its state up to date.
 	passive func(question) bool
@@ -118,7 +122,11 @@ func (s *spec[D]) carry(c *control, r *http.Request, q question) (doc D, err err
 	if a.last {
 		c.record(r, a, nil) // afterwards nothing can be recorded here
 	}
-	if err = c.permits(ctx, a, q); err == nil {
+	err = c.permits(ctx, a, q)
+	if err == nil && !s.whenRemoved {
+		err = c.node.RemovedErr()
+	}
+	if err == nil {
 		doc, err = s.answer(request{q, c, ctx})
 	}
 	if s.created != nil {

@@ -168,3 +168,25 @@ func TestRecordForOtherPrograms(t *testing.T) {
 		t.Errorf("%+v", w.acts)
 	}
 }
+
+type removedPeer struct{ *witness }
+
+func (removedPeer) RemovedErr() error { return fault.New("change", fault.ReadOnly, "removed") }
+
+func TestRemovedPeerKeepsItsWaysOut(t *testing.T) {
+	for question, refused := range map[string]bool{
+		`createsnapshot {"path":"/d"}`:                   true,
+		`trash-empty {"trash":{"path":"/d","yes":true}}`: true,
+		`trash-empty {"trash":{"path":"/d"}}`:            false,
+		`remove {"remove":{"peer":"b"}}`:                 false,
+		`disk-add {"disk":{"path":"/mnt/b"}}`:            false,
+		`recover {"yes":true}`:                           false,
+		`rejoin {"yes":true}`:                            false,
+		`leave {}`:                                       false,
+	} {
+		r := ask(t, removedPeer{newWitness("admin")}, root, question)
+		if (r.Kind == fault.ReadOnly) != refused {
+			t.Errorf("%s: %+v", question, r)
+		}
+	}
+}

@@ -17,13 +17,14 @@ func result[D any](s Stub, method string, args ...any) (doc D, err error) {
 	return doc, err
 }
 
-// Methods that cannot fail do not call the function.
+// These methods have fixed results, and do not call the function.
 
 func (Stub) Attend(context.Context) (end func())  { return func() {} }
 func (Stub) Metrics() []admin.Metric              { return nil }
 func (Stub) Rank() (role string, admins []string) { return "admin", nil }
 func (Stub) ReadyAt() (mount string, ready bool)  { return "", false }
 func (Stub) Record(admin.Act)                     {}
+func (Stub) RemovedErr() error                    { return nil }
 func (Stub) SnapshotStatus() admin.SnapshotStatus { return admin.SnapshotStatus{} }
 
 func (s Stub) AcceptShortened(_ context.Context, path string, yes bool) (admin.Shortened, error) {

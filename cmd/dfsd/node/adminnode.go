@@ -56,3 +56,6 @@ func (n *Node) Recover(ctx context.Context, yes bool) (admin.Recovery, error) {
 func (n *Node) Rejoin(ctx context.Context, epoch string, yes bool) (admin.Rejoin, error) {
 	return n.epochs.Rejoin(ctx, epoch, yes)
 }
+
+// RemovedErr implements admin.Node.
+func (n *Node) RemovedErr() error { return n.epochs.RemovedErr() }
