@@ -70,6 +70,21 @@ func (d *Drive) Remount(s meta.Store, b vfs.Blocks, c vfs.Coherence, o vfs.Optio
 	return d.FS
 }
 
+// Bare returns a further file system on Meta and Blocks. Like that of a visit, it has no delegated directories and no
+// journal, so it queues no ops. By default it shares the session of FS, and therefore recalls nothing from it.
+func (d *Drive) Bare(o vfs.Options) *vfs.FS {
+	return d.BareOn(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o)
+}
+
+// BareOn is like Bare, but runs on a test's stand-ins, which see every op.
+func (d *Drive) BareOn(s meta.Store, b vfs.Blocks, c vfs.Coherence, o vfs.Options) *vfs.FS {
+	o.Session = cmp.Or(o.Session, d.Meta.Session())
+	if o.Recall == nil {
+		o.Recall = d.mounts.recall
+	}
+	return NewFS(d.Meta.Machine(), s, b, c, o)
+}
+
 func (d *Drive) must(err error) {
 	d.t.Helper()
 	if err != nil {

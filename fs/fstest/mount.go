@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
@@ -31,7 +30,10 @@ type mounted struct {
 // mount wires a file system as drive.OpenMount does. Parts that o names take the place of the real ones.
 func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) *vfs.FS {
 	d.t.Helper()
-	o.Session, l.proposer = l.local.Session(), o.Proposer
+	o.Session, l.Proposer = l.local.Session(), o.Proposer
+	if l.Proposer == nil {
+		l.Proposer = waitingProposer{l.Store}
+	}
 	d.setDefaults(&o)
 	m := &mounted{}
 	m.delegations = delegate.New(l, leased{c}, delegate.Options{
@@ -46,10 +48,11 @@ func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) 
 			m.fs.Overtaken(ctx, file, cs, wait, done)
 		},
 	})
-	if o.Proposer, o.Labels = m.delegations, m.delegations; o.Delegations == nil {
+	o.Proposer, o.Labels = m.delegations, m.delegations
+	if o.Delegations == nil {
 		o.Delegations = m.delegations
 	}
-	m.fs = vfs.New(m.delegations, b, m.delegations, o)
+	m.fs = NewFS(d.Meta.Machine(), m.delegations, b, m.delegations, o)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
 	go func() { ended <- m.delegations.Run(ctx) }()
@@ -68,11 +71,8 @@ func (d *Drive) mount(l localLog, b vfs.Blocks, c vfs.Coherence, o vfs.Options) 
 }
 
 func (d *Drive) setDefaults(o *vfs.Options) {
-	always := func() bool { return true }
-	o.Origins, o.Applied = always, d.Meta.Machine().Applied
-	o.Versions = func() bool { return d.Meta.Machine().Level() >= level.NoSurprises }
 	if o.MayReserve == nil {
-		o.MayReserve = always
+		o.MayReserve = func() bool { return true }
 	}
 	if o.Recall == nil {
 		o.Recall = d.mounts.recall
@@ -116,32 +116,11 @@ func (all *mounts) recall(ctx context.Context, session uint64, ino meta.Ino) err
 // localLog is the log below the delegations. Batches go straight to local, and all else through a test's stand-ins.
 type localLog struct {
 	meta.Store
-	local    *metatest.Local
-	proposer vfs.Proposer // nil: each op is released at once
+	vfs.Proposer
+	local *metatest.Local
 }
 
 var _ delegate.Metadata = localLog{}
-
-func (l localLog) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
-	if l.proposer == nil {
-		return l.Apply(ctx, op)
-	}
-	return l.proposer.ApplyUnreleased(ctx, op)
-}
-
-func (l localLog) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
-	if l.proposer == nil {
-		return l.Apply(ctx, op)
-	}
-	return l.proposer.ApplyUnder(ctx, session, op)
-}
-
-func (l localLog) Released(ctx context.Context, index uint64) error {
-	if l.proposer == nil {
-		return nil
-	}
-	return l.proposer.Released(ctx, index)
-}
 
 func (l localLog) ApplyBatch(_ context.Context, b meta.Batch) ([]meta.Failure, error) {
 	return l.local.ApplyBatch(b)

@@ -63,6 +63,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/cluster/level"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/extent"
@@ -76,6 +77,12 @@ import (
 	"dfs/net/fault"
 	"dfs/net/latency"
 )
+
+// Store is the metadata. Its level says which ops and fields the cluster understands.
+type Store interface {
+	meta.Store
+	level.Source
+}
 
 // Blocks stores extents at peers and reads them.
 type Blocks interface {
