@@ -6,7 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -17,7 +16,7 @@ import (
 func TestReadsMarkAccess(t *testing.T) {
 	bg := context.Background()
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	other := d.Bare(vfs.Options{})
 	_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.Mode{Read: true, Write: true}, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -36,7 +36,7 @@ func TestUnheardCommitDoesNotReplaceNewerBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &losing{Local: d.Meta}
 	a := d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
-	b := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+	b := d.Join(vfs.Options{})
 	ino, h := create(t, a, "f")
 	put(t, a, h, 0, strings.Repeat("0", 1024))
 	a.FlushAll(bg)

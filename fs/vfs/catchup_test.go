@@ -49,7 +49,7 @@ func TestAReadFindsAReplicaThatWasJustAdded(t *testing.T) {
 			_, err := m.Apply(ctx, meta.Replace{Ino: ino, Old: old, New: []extent.Extent{next}})
 			return err
 		}
-		fs := vfs.New(m, blocks, coherencetest.SingleMount{Store: m},
+		fs := fstest.NewFS(m.Machine(), m, blocks, coherencetest.SingleMount{Store: m},
 			vfs.Options{Session: m.Session(), CatchUp: catchUp})
 		ino, h := create(t, fs, "f")
 		_, err = fs.Write(bg, h, 0, make([]byte, 4096), false)
@@ -82,7 +82,7 @@ func TestAReadFindsAReplicaThatWasJustHealed(t *testing.T) {
 		must(t, err)
 		blocks := &healing{Blocks: fstest.NewBlocks()}
 		blocks.Peer = m.Peers()[0]
-		fs := vfs.New(m, blocks, coherencetest.SingleMount{Store: m},
+		fs := fstest.NewFS(m.Machine(), m, blocks, coherencetest.SingleMount{Store: m},
 			vfs.Options{Session: m.Session(), CatchUp: func(context.Context) error { return nil }})
 		_, h := create(t, fs, "f")
 		_, err = fs.Write(bg, h, 0, make([]byte, 4096), false)

@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -13,8 +12,7 @@ import (
 // ETags and backup programs rely on this. The first rounds change a delegated file, and the others a closed one.
 func TestCtimeRevealsAWriteByAClockThatIsBehind(t *testing.T) {
 	d, now := fstest.NewDrive(t, vfs.Options{}), time.Now()
-	fs := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-		vfs.Options{Session: d.Meta.Session(), Now: func() time.Time { return now }})
+	fs := d.Bare(vfs.Options{Now: func() time.Time { return now }})
 	ino, h := create(t, fs, "f")
 	back := meta.SetAttr{Mask: meta.SetMtime, Mtime: 5, Time: meta.Time(now.Add(time.Second).UnixNano())}
 	before, err := fs.Setattr(bg, ino, back)

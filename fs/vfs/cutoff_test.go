@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -95,7 +94,7 @@ func TestCutOffShowsFilesOfOthers(t *testing.T) {
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "kept here")
 	asked := 0
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{
+	other := d.Bare(vfs.Options{
 		Session: d.Meta.Session() + 1,
 		CutOff:  func() error { return cut },
 		Recall: func(context.Context, uint64, meta.Ino) error {

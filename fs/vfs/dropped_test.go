@@ -10,7 +10,6 @@ import (
 
 	"dfs/cluster/level"
 	"dfs/cluster/state"
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/fstest"
 	"dfs/fs/lock"
@@ -172,8 +171,7 @@ func TestDroppedBytesFailAnFsyncAfterARestart(t *testing.T) {
 			start := func() *vfs.FS {
 				j, _, err := journal.Open(dir, d.Meta.Session(), journal.Options{})
 				must(t, err)
-				return vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-					vfs.Options{Session: d.Meta.Session(), Journal: j})
+				return d.Bare(vfs.Options{Journal: j})
 			}
 			fs := start()
 			ino, h := create(t, fs, "f")

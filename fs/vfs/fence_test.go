@@ -11,6 +11,7 @@ import (
 	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
@@ -86,9 +87,9 @@ func newFenced(t *testing.T, exclusive bool) *fenced {
 
 func (m *fenced) reload() {
 	m.memory = slices.Clone(m.memory)
-	m.a = vfs.New(m.am, m.blocks, coherencetest.SingleMount{Store: m.am}, vfs.Options{Session: m.am.Session(),
-		Ledger: ledger.Open(m.memory), Applied: m.am.Machine().Applied, Processes: m, Proposer: m, Past: m,
-		FenceRefused: func(p origin.Process, _ meta.Ino) { m.named = append(m.named, p) }})
+	m.a = fstest.NewFS(m.am.Machine(), m.am, m.blocks, coherencetest.SingleMount{Store: m.am},
+		vfs.Options{Session: m.am.Session(), Ledger: ledger.Open(m.memory), Processes: m, Proposer: m, Past: m,
+			FenceRefused: func(p origin.Process, _ meta.Ino) { m.named = append(m.named, p) }})
 	m.a.OpenPagesDropped()
 	m.a.InheritLocks(m.logged)
 }

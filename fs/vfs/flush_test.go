@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -88,7 +87,7 @@ func TestErrorsStick(t *testing.T) {
 // nothing.
 func TestConflict(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	other := d.Bare(vfs.Options{})
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "aaaaaaaa")
 	must(t, d.FS.Flush(bg, h))
@@ -115,8 +114,7 @@ func TestAppendsOfTwoMounts(t *testing.T) {
 	for _, n := range []int{1, 128} {
 		one, two := strings.Repeat("one ", n), strings.Repeat("two ", n)
 		d := fstest.NewDrive(t, vfs.Options{})
-		other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-			vfs.Options{Session: d.Meta.Session()})
+		other := d.Bare(vfs.Options{})
 		ino, h := create(t, d.FS, "log")
 		must(t, d.FS.Flush(bg, h))
 		d.FS.FlushAll(bg)
@@ -146,7 +144,7 @@ func TestAppendsOfTwoMounts(t *testing.T) {
 func TestDelegationRecalled(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	recalls := 0
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{
+	other := d.Bare(vfs.Options{
 		Session: 99,
 		Recall: func(ctx context.Context, session uint64, ino meta.Ino) error {
 			recalls++
@@ -293,7 +291,7 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 		}
 		return d.FS.AnswerRecall(ctx, ino)
 	}}
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o)
+	other := d.Bare(o)
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "bytes")
 	e, err := other.Lookup(bg, meta.Root, "f", refs)
@@ -303,14 +301,14 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 	ino, _ = create(t, d.FS, "g")
 	tries = -1 << 30
 	o.RecallWait = time.Nanosecond
-	other = vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o)
+	other = d.Bare(o)
 	if a, err := other.Getattr(bg, ino); !errors.Is(err, fault.CutOff) {
 		t.Fatalf("%+v, %v", a, err)
 	}
 	ctx, cancel := context.WithCancel(bg)
 	cancel()
 	o.RecallWait = time.Hour
-	other = vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o)
+	other = d.Bare(o)
 	if a, err := other.Getattr(ctx, ino); !errors.Is(err, fault.Timeout) {
 		t.Fatalf("%+v, %v", a, err)
 	}

@@ -16,7 +16,7 @@ import (
 func TestAFollowedLogHasNoZeros(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	store := newSlow(d.Meta)
-	writer := vfs.New(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	writer := d.BareOn(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 	text := make([]byte, 9<<20)
 	rand.NewChaCha8([32]byte{1}).Read(text)
 	ino, h := create(t, writer, "log")

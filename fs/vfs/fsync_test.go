@@ -67,7 +67,7 @@ func (b *downPeers) Sync(
 func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	store, blocks := mapReads{d.Meta, new(atomic.Int64)}, &downPeers{Blocks: d.Blocks}
-	fs := vfs.New(store, blocks, coherencetest.SingleMount{Store: store}, vfs.Options{Session: d.Meta.Session()})
+	fs := d.BareOn(store, blocks, coherencetest.SingleMount{Store: store}, vfs.Options{})
 	ino, h := create(t, fs, "f")
 	put(t, fs, h, 0, "bytes")
 	must(t, fs.Flush(bg, h))

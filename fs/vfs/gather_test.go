@@ -7,7 +7,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -77,7 +76,7 @@ func TestScatteredWritesAreGathered(t *testing.T) {
 // remains of which the map uses only some blocks.
 func TestAConflictPlacesTheGatheredAgain(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	other := d.Bare(vfs.Options{})
 	ino, h := create(t, d.FS, "f")
 	_, err := d.FS.Write(bg, h, 0, make([]byte, 1<<20), false)
 	must(t, err)
@@ -180,7 +179,7 @@ func TestNeighboursAreCompletedTogether(t *testing.T) {
 // If another mount has changed one of many partly written blocks, only that one is read again.
 func TestAConflictReadsOneBlockAgain(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	other := d.Bare(vfs.Options{})
 	ino, h := create(t, d.FS, "f")
 	_, err := d.FS.Write(bg, h, 0, make([]byte, 1<<20), false)
 	must(t, err)

@@ -127,7 +127,7 @@ func (p *past) Read(_ context.Context, _ coherence.Object, fn func(meta.View) er
 // was before both, and never zeros in place of the other mount's bytes.
 func TestAnAppendBehindOneThatIsBeingTakenIn(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	other := d.Bare(vfs.Options{})
 	store, c := newSlow(d.Meta), &past{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := d.Remount(store, d.Blocks, c, vfs.Options{Proposer: store})
 	ino, h := create(t, other, "log")

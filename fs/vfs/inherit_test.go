@@ -6,7 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
@@ -37,8 +36,7 @@ func (d *heirs) logged(t *testing.T) map[meta.Ino][]lock.Lock {
 // crash reports whether the locks were lost.
 func (d *heirs) crash(t *testing.T) bool {
 	d.memory = slices.Clone(d.memory)
-	d.FS = vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-		vfs.Options{Session: d.Meta.Session(), Ledger: ledger.Open(d.memory)})
+	d.FS = d.Bare(vfs.Options{Ledger: ledger.Open(d.memory)})
 	d.FS.OpenPagesDropped()
 	return d.FS.LacksLocks(d.logged(t)) || d.FS.InheritLocks(d.logged(t))
 }

@@ -26,10 +26,7 @@ func newRivals(t *testing.T) rivals {
 	r := rivals{mates: newMates(t), t: t}
 	_, err := r.am.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
 	must(t, err)
-	r.b = vfs.New(struct {
-		meta.Store
-		level.Source
-	}{mate{r.bm, r.mates}, r.am.Machine()}, r.blocks, coherencetest.SingleMount{Store: r.bm},
+	r.b = fstest.NewFS(r.am.Machine(), mate{r.bm, r.mates}, r.blocks, coherencetest.SingleMount{Store: r.bm},
 		vfs.Options{Session: mateSession})
 	r.ino, r.ha = create(t, r.a, "f")
 	r.save(0, "....")

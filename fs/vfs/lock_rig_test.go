@@ -52,14 +52,14 @@ func newMatesWith(t *testing.T, alone func(*mates) vfs.Delegations) *mates {
 	recall := func(fs **vfs.FS) func(context.Context, uint64, meta.Ino) error {
 		return func(ctx context.Context, _ uint64, ino meta.Ino) error { return (*fs).AnswerRecall(ctx, ino) }
 	}
-	m.a = vfs.New(am, blocks, coherencetest.SingleMount{Store: am},
+	m.a = fstest.NewFS(am.Machine(), am, blocks, coherencetest.SingleMount{Store: am},
 		vfs.Options{Session: am.Session(), Recall: recall(&m.b), MayReserve: m.tying.Load,
 			Now: func() time.Time { return time.Now().Add(time.Duration(m.skipped.Load())) }})
 	o := vfs.Options{Session: mateSession, Recall: recall(&m.a), MayReserve: m.tying.Load}
 	if alone != nil {
 		o.Delegations = alone(m)
 	}
-	m.b = vfs.New(mate{m.bm, m}, blocks, coherencetest.SingleMount{Store: m.bm}, o)
+	m.b = fstest.NewFS(m.bm.Machine(), mate{m.bm, m}, blocks, coherencetest.SingleMount{Store: m.bm}, o)
 	return m
 }
 

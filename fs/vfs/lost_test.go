@@ -73,10 +73,7 @@ func (w watched) Done() <-chan struct{} {
 // If a mount appends to a delegated file while another one recalls it, its bytes replace none that the other appends.
 func TestAppendWhileTheFileIsRecalled(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{
-		Session: 99,
-		Recall:  func(ctx context.Context, _ uint64, ino meta.Ino) error { return d.FS.AnswerRecall(ctx, ino) },
-	})
+	other := d.Join(vfs.Options{})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	put(t, d.FS, o.Handle, 0, "one ")
@@ -128,9 +125,8 @@ func TestRoomTakenByAnother(t *testing.T) {
 	o := vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10}
 	d := fstest.NewDrive(t, o)
 	s := &refilled{slow: newSlow(d.Meta)}
-	o.Session = d.Meta.Session()
 	o.Proposer = s
-	fs := vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o)
+	fs := d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, o)
 	part := strings.Repeat("x", 7<<10)
 	var hs []vfs.Handle
 	for _, name := range []string{"a", "b", "c", "d"} {
@@ -197,7 +193,7 @@ func TestModeSetAfterAWrite(t *testing.T) {
 // It does not undo a chmod on another mount either.
 func TestModeSetByAnotherAfterAWrite(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+	other := d.Join(vfs.Options{})
 	ino, h := create(t, d.FS, "tool")
 	must(t, d.FS.Flush(bg, h))
 	for _, set := range []struct{ mode, want uint32 }{{0o6755, 0o755}, {0o600, 0o600}} {
@@ -363,7 +359,7 @@ func TestAppendUnderWayWhenTheLeaseIsLost(t *testing.T) {
 			_, err := d.FS.Setattr(bg, meta.Root,
 				meta.SetAttr{Mask: meta.SetLayout, Layout: placement.Layout{Copies: 1, UnitBlocks: of.unit}})
 			must(t, err)
-			other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+			other := d.Join(vfs.Options{})
 			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 			must(t, err)
 			var lost atomic.Bool
@@ -398,7 +394,7 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			running(t, d.FS)
 			synctest.Wait()
-			other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+			other := d.Join(vfs.Options{})
 			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 			must(t, err)
 			lose := func() {
@@ -439,7 +435,7 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 // meanwhile.
 func TestAppendWhenTheLeaseIsLost(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+	other := d.Join(vfs.Options{})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	put(t, d.FS, o.Handle, 0, "one ")
@@ -482,7 +478,7 @@ func TestAppendWithUnknownOutcome(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			s := &cutOffStore{Local: d.Meta, happens: happens}
 			d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
-			other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+			other := d.Join(vfs.Options{})
 			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 			must(t, err)
 			if !own {
@@ -580,7 +576,7 @@ func TestBytesWithoutRoomDoNotReplaceNewerOnes(t *testing.T) {
 // lost.
 func TestAppendAndHeadWhenTheLeaseIsLost(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+	other := d.Join(vfs.Options{})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	put(t, d.FS, o.Handle, 0, "one ")

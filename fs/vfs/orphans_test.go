@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -20,9 +19,9 @@ import (
 // deleted.
 func TestAnAppendThatWasOvertakenLeavesNothingBehind(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+	other := d.Join(vfs.Options{})
 	ino, h := create(t, d.FS, "log")
-	d.FS.FlushAll(bg)
+	must(t, d.FS.AnswerRecall(bg, ino))
 	line := strings.Repeat("a", blockstore.Size)
 	first := true
 	d.Blocks.OnWrite = func([]byte) error {

@@ -43,7 +43,6 @@ func TestSharingBlocksWithOSyncSecuresTheLog(t *testing.T) {
 	const size = 1 << 20
 	var secured atomic.Bool
 	d := fstest.NewDrive(t, vfs.Options{
-		Applied:     func() uint64 { return 1 },
 		SecureNames: func(context.Context, uint64, placement.Layout) error { secured.Store(true); return nil },
 	})
 	ino, h := create(t, d.FS, "f")

@@ -116,11 +116,10 @@ func two(t *testing.T, o vfs.Options) (fs, other *vfs.FS, s *slow, c *pinned) {
 	d := fstest.NewDrive(t, o)
 	s = newSlow(d.Meta)
 	c = &pinned{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-	o.Session = d.Meta.Session()
-	other = vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: o.Session})
+	other = d.Bare(vfs.Options{})
 	o.CloneMin = 64 << 10
 	o.Proposer = s
-	return vfs.New(s, d.Blocks, c, o), other, s, c
+	return d.BareOn(s, d.Blocks, c, o), other, s, c
 }
 
 // begin runs fn in a goroutine and returns a channel with its result.
@@ -338,8 +337,8 @@ func TestAWriteDoesNotWaitForTheReleaseOfATruncation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &slowly{Local: d.Meta, free: make(chan struct{})}
-		fs := vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-			vfs.Options{Session: d.Meta.Session(), Proposer: s, DirtyBytes: 1 << 20, FileBytes: 1 << 20})
+		fs := d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+			vfs.Options{Proposer: s, DirtyBytes: 1 << 20, FileBytes: 1 << 20})
 		ino, y := create(t, fs, "y")
 		put(t, fs, y, 0, strings.Repeat("y", 1000))
 		must(t, fs.Fsync(bg, y))

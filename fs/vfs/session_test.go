@@ -29,7 +29,7 @@ func TestLoseDelegations(t *testing.T) {
 	run.Go(func() { _ = d.FS.Run(ctx) })
 	defer run.Wait()
 	defer cancel()
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: 99})
+	other := d.Join(vfs.Options{})
 	ino, _ := create(t, d.FS, "f")
 	chmod := func(mode uint32) {
 		t.Helper()
@@ -214,7 +214,7 @@ func TestExtentsOfAnEndedSessionAreNotCommitted(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &turning{Store: d.Meta, ended: d.Meta.Session(), next: 4711}
 	b := &signed{Blocks: d.Blocks, by: map[blockstore.ID]uint64{}}
-	s.fs = vfs.New(s, b, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: s.ended, Proposer: s})
+	s.fs = d.BareOn(s, b, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: s.ended, Proposer: s})
 	ino, h := create(t, s.fs, "f")
 	put(t, s.fs, h, 0, "bytes")
 	must(t, s.fs.Fsync(bg, h))
@@ -239,8 +239,7 @@ func TestTruncationWhenTheSessionEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &turning{Store: d.Meta, next: 4711}
-		s.fs = vfs.New(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-			vfs.Options{Session: d.Meta.Session(), Proposer: s})
+		s.fs = d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
 		running(t, s.fs)
 		synctest.Wait() // Run has begun
 		e, o, err := s.fs.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)

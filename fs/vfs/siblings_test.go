@@ -49,7 +49,7 @@ func withArchive(t *testing.T, o vfs.Options, test func(*testing.T, *archive)) {
 			return nil
 		}
 		o.Session = a.Meta.Session() + 1
-		a.reader = vfs.New(countedViews{a.Meta, &a.views}, a.Blocks, coherencetest.SingleMount{Store: a.Meta}, o)
+		a.reader = a.BareOn(countedViews{a.Meta, &a.views}, a.Blocks, coherencetest.SingleMount{Store: a.Meta}, o)
 		running(t, a.reader)
 		synctest.Wait()
 		test(t, a)

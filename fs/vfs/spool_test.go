@@ -44,8 +44,7 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 		d, memory, never := fstest.NewDrive(t, vfs.Options{}), make([]byte, 2<<20), func() bool { return false }
 		store, l := &mortal{d.Meta, never}, ledger.New(memory, ledger.Terms{})
 		start := func() {
-			d.FS = vfs.New(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-				vfs.Options{Session: d.Meta.Session(), Ledger: l})
+			d.FS = d.BareOn(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Ledger: l})
 			must(t, d.FS.Resume(bg))
 		}
 		start()
@@ -94,33 +93,41 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 
 // An append has its offset when the daemon dies. Another mount appends there while the next daemon repeats the write.
 func TestRepeatedWriteSparesAnAppendOfAnotherMount(t *testing.T) {
-	for _, size := range []int{5, 4096} {
-		d, memory, theirs := fstest.NewDrive(t, vfs.Options{}), make([]byte, 2<<20), strings.Repeat("t", size)
-		ino, h := create(t, d.FS, "log")
-		must(t, d.FS.AnswerRecall(bg, ino))
-		start := func(l *ledger.Ledger, dies func() bool) *vfs.FS {
-			fs := vfs.New(&mortal{d.Meta, dies}, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-				vfs.Options{Session: 99, Ledger: l})
-			must(t, fs.Resume(bg))
-			return fs
+	for _, format := range []uint32{level.Homes, level.Programs, level.Newest} {
+		for _, size := range []int{5, 4096} {
+			repeatBesideAnAppend(t, format, size)
 		}
-		first := start(ledger.New(memory, ledger.Terms{}), func() bool { return true })
-		o, err := first.Open(bg, ino, vfs.Mode{Write: true, Append: true})
-		must(t, err)
-		put(t, first, o.Handle, vfs.AtEnd, strings.Repeat("m", size))
-		var dying sync.WaitGroup
-		dying.Go(func() { _ = first.Fsync(bg, o.Handle) })
-		dying.Wait()
+	}
+}
 
-		l := ledger.Open(slices.Clone(memory))
-		start(l, sync.OnceValue(func() bool {
-			put(t, d.FS, h, vfs.AtEnd, theirs)
-			must(t, d.FS.Fsync(bg, h))
-			return false
-		}))
-		if got := string(whole(t, d.FS, ino, 2*size)); got != theirs || l.Valid() {
-			t.Errorf("%d bytes: the file begins with %.5q; the mount goes on: %v", size, got, l.Valid())
-		}
+func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
+	m, memory, theirs := newMates(t), make([]byte, 2<<20), strings.Repeat("t", size)
+	_, err := m.am.Propose(state.Encode(state.SetLevel{Level: format}))
+	must(t, err)
+	ino, h := create(t, m.a, "log")
+	must(t, m.a.AnswerRecall(bg, ino))
+	start := func(l *ledger.Ledger, dies func() bool) *vfs.FS {
+		fs := fstest.NewFS(m.bm.Machine(), &mortal{m.bm, dies}, m.blocks, coherencetest.SingleMount{Store: m.bm},
+			vfs.Options{Session: mateSession, Ledger: l})
+		must(t, fs.Resume(bg))
+		return fs
+	}
+	first := start(ledger.New(memory, ledger.Terms{}), func() bool { return true })
+	o, err := first.Open(bg, ino, vfs.Mode{Write: true, Append: true})
+	must(t, err)
+	put(t, first, o.Handle, vfs.AtEnd, strings.Repeat("m", size))
+	var dying sync.WaitGroup
+	dying.Go(func() { _ = first.Fsync(bg, o.Handle) })
+	dying.Wait()
+
+	l := ledger.Open(slices.Clone(memory))
+	start(l, sync.OnceValue(func() bool {
+		put(t, m.a, h, vfs.AtEnd, theirs)
+		must(t, m.a.Fsync(bg, h))
+		return false
+	}))
+	if got := string(whole(t, m.a, ino, 2*size)); got != theirs || l.Valid() {
+		t.Errorf("level %d, %d bytes: the file begins with %.5q; the mount goes on: %v", format, size, got, l.Valid())
 	}
 }
 
@@ -134,12 +141,9 @@ func TestRepeatedWriteSparesAnOverwriteOfAnotherMount(t *testing.T) {
 	put(t, m.a, h, 0, strings.Repeat("o", size))
 	must(t, m.a.AnswerRecall(bg, ino))
 	start := func(l *ledger.Ledger, atCommit func()) *vfs.FS {
-		store := struct {
-			meta.Store
-			level.Source
-		}{&mortal{m.bm, func() bool { atCommit(); return false }}, m.am.Machine()}
-		fs := vfs.New(store, m.blocks, coherencetest.SingleMount{Store: m.bm},
-			vfs.Options{Session: mateSession, Ledger: l, Applied: m.am.Machine().Applied})
+		store := &mortal{m.bm, func() bool { atCommit(); return false }}
+		fs := fstest.NewFS(m.bm.Machine(), store, m.blocks, coherencetest.SingleMount{Store: m.bm},
+			vfs.Options{Session: mateSession, Ledger: l})
 		must(t, fs.Resume(bg))
 		return fs
 	}
