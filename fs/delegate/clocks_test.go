@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"dfs/cluster/level"
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -46,8 +45,8 @@ func lateChmods(t *testing.T, skew time.Duration, crash bool) {
 	must(t, err)
 	two, err := r.log.Local.Join(77, 1)
 	must(t, err)
-	other := below{fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two},
-		vfs.Options{Session: 77, Now: func() time.Time { return time.Now().Add(skew) }})), "own"}
+	other := below{fstest.Paths(bare(two, r.blocks,
+		vfs.Options{Now: func() time.Time { return time.Now().Add(skew) }})), "own"}
 	for name, mode := range map[string]uint32{"secret": 0o600, "written": 0o600, "dir": 0o700} {
 		_, err := two.Apply(ctx, meta.SetAttr{Ino: inoOf(t, other, name), Mask: meta.SetMode, Mode: mode,
 			Time: meta.Time(time.Now().Add(skew).UnixNano())})
@@ -110,7 +109,7 @@ func TestCrashAfterTheCommitOfARecord(t *testing.T) {
 		dir, ctx := t.TempDir(), t.Context()
 		r := newRigAt(t, dir, format)
 		r.begun(t)
-		fs := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j)) // without flushes in the background
+		fs := r.newFS() // without flushes in the background
 		tree, later := below{fstest.Paths(fs), "own"}, strings.Repeat("later", 200)
 		write(t, tree, "f", "closed")
 		ino := inoOf(t, tree, "f")

@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -31,7 +30,7 @@ func eachSleeper(t *testing.T, name string, test func(*testing.T, sleeper)) {
 				r := newRig(t, dir)
 				synctest.Wait() // until its goroutines run
 				r.begun(t)
-				fs := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j))
+				fs := r.newFS()
 				test(t, sleeper{r, below{fstest.Paths(fs), "own"}, fs, dir, crash})
 			})
 		})
@@ -45,7 +44,7 @@ func (s sleeper) sleep(t *testing.T, meanwhile func(other fstest.Tree, log meta.
 	must(t, err)
 	two, err := s.log.Local.Join(77, 1)
 	must(t, err)
-	fs := vfs.New(two, s.blocks, coherencetest.SingleMount{Store: two}, vfs.Options{Session: 77})
+	fs := bare(two, s.blocks, vfs.Options{})
 	other := below{fstest.Paths(fs), "own"}
 	meanwhile(other, two)
 	if s.crash {

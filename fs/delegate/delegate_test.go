@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -54,7 +53,7 @@ func TestDelegatedOpsTravelInBatches(t *testing.T) {
 	if n := r.log.batches - batches; n > 20 {
 		t.Errorf("%d ops went in %d batches", r.log.ops, n)
 	}
-	if there := snap(t, fstest.Paths(vfs.New(r.log, r.blocks, coherencetest.SingleMount{Store: r.log}, vfs.Options{})),
+	if there := snap(t, fstest.Paths(bare(r.log.Local, r.blocks, vfs.Options{})),
 		"own/a"); len(there) != len(here) {
 		t.Errorf("the log has %d of %d files", len(there), len(here))
 	} else {

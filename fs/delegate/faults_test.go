@@ -67,7 +67,10 @@ func overwrite(t *testing.T, tree fstest.Tree, p, text string, off int64) {
 
 // other returns the directory as another mount sees it, from the log.
 func (r *rig) other() fstest.Tree {
-	return below{fstest.Paths(vfs.New(r.log, r.blocks, coherencetest.SingleMount{Store: r.log}, vfs.Options{})), "own"}
+	if r.heir != nil { // the session of r has ended
+		return r.heir.other()
+	}
+	return below{fstest.Paths(bare(r.log.Local, r.blocks, vfs.Options{})), "own"}
 }
 
 func (r *rig) begun(t *testing.T) fstest.Tree {
@@ -440,8 +443,7 @@ func TestEachRefusalIsReported(t *testing.T) {
 	if _, err := l.Local.Apply(t.Context(), meta.EndDelegation{Session: l.Session()}); err != nil {
 		t.Fatal(err)
 	}
-	other := below{fstest.Paths(vfs.New(l, fstest.NewBlocks(), coherencetest.SingleMount{Store: l}, vfs.Options{})),
-		"own"}
+	other := below{fstest.Paths(bare(l.Local, fstest.NewBlocks(), vfs.Options{})), "own"}
 	write(t, other, "x", "")
 	write(t, other, "y", "")
 	l.hold(false)

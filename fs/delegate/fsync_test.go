@@ -5,7 +5,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"
 )
@@ -24,7 +23,7 @@ func fsyncKeepsTheOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	there := fstest.Paths(vfs.New(r.log, r.blocks, coherencetest.SingleMount{Store: r.log}, vfs.Options{}))
+	there := fstest.Paths(bare(r.log.Local, r.blocks, vfs.Options{}))
 	sync := func(text string) (throughLog, batches int) {
 		t.Helper()
 		r.log.mu.Lock()

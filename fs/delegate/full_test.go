@@ -10,7 +10,6 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
-	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
 
@@ -35,7 +34,7 @@ func TestClosedFileIsKeptAsOneCopy(t *testing.T) {
 	r := newRig(t, t.TempDir())
 	r.begun(t)
 	b := &oneCopy{Blocks: r.blocks}
-	fs := vfs.New(r.m, b, r.m, options(r.m, r.log.Session(), r.j))
+	fs := fstest.NewFS(r.log.Machine(), r.m, b, r.m, options(r.m, r.log.Session(), r.j))
 	tree := below{fstest.Paths(fs), "own"}
 	write(t, tree, "closed", "kept")
 	if b.stored.Load() != 0 {

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 )
@@ -24,7 +25,7 @@ func TestInterruptedCloseOfATinyFileKeepsItsBytes(t *testing.T) {
 		r.begun(t)
 		o := options(r.m, r.log.Session(), r.j)
 		o.Inline = func() bool { return true }
-		fs := vfs.New(r.m, r.blocks, r.m, o)
+		fs := fstest.NewFS(r.log.Machine(), r.m, r.blocks, r.m, o)
 		go func() { _ = fs.Run(t.Context()) }()
 		dir, err := fs.Lookup(t.Context(), meta.Root, "own", nil)
 		check(err)

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -77,8 +76,7 @@ func TestLateBatchUndoesNoChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := below{fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two},
-		vfs.Options{Session: 77})), "own"}
+	other := below{fstest.Paths(bare(two, r.blocks, vfs.Options{})), "own"}
 	overwrite(t, other, "removed", "new", 0)
 	overwrite(t, other, "replaced", "new", 0)
 	if err := other.Chmod("secret", 0o600); err != nil {
@@ -130,8 +128,7 @@ func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 	must(t, err)
 	two, err := r.log.Local.Join(77, 1)
 	must(t, err)
-	other := below{fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two},
-		vfs.Options{Session: 77})), "own"}
+	other := below{fstest.Paths(bare(two, r.blocks, vfs.Options{})), "own"}
 	write(t, other, "a/target", "theirs")
 	must(t, other.Remove("b/swapped"))
 	write(t, other, "b/swapped", "theirs")

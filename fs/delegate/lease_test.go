@@ -46,7 +46,7 @@ func built(
 	o.Session, o.Journal = l.Session(), j
 	m := delegate.New(l, c(leased{coherencetest.SingleMount{Store: l}}), o)
 	l.Machine().Subscribe(follow{m})
-	fs := vfs.New(m, b, m, options(m, l.Session(), j))
+	fs := fstest.NewFS(l.Machine(), m, b, m, options(m, l.Session(), j))
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{}, 2)
 	go func() { m.Run(ctx); done <- struct{}{} }()
@@ -262,7 +262,7 @@ func TestCloseWhileTheDelegationEnds(t *testing.T) {
 	if hook.Load() != nil {
 		t.Fatal("the delegation of the quiet file did not end, too")
 	}
-	plain := below{fstest.Paths(vfs.New(l, fs2blocks(fs), coherencetest.SingleMount{Store: l}, vfs.Options{})), "own"}
+	plain := below{fstest.Paths(bare(l.Local, fs2blocks(fs), vfs.Options{})), "own"}
 	st, err := plain.Stat("f")
 	if err != nil || st.Size != 6 {
 		t.Errorf("another mount sees %d bytes of a closed file, %v", st.Size, err)

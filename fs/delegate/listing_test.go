@@ -14,7 +14,6 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
-	"dfs/fs/vfs"
 )
 
 // both passes on the changes of the log to the delegations of a mount and to its driver.
@@ -57,7 +56,7 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 	driver.Leased(2 * time.Hour)
 	m := delegate.New(l, driver, delegate.Options{Session: l.Session()})
 	l.Machine().Subscribe(both{follow{m}, driver})
-	fs := vfs.New(m, fstest.NewBlocks(), m, options(m, l.Session(), nil))
+	fs := fstest.NewFS(l.Machine(), m, fstest.NewBlocks(), m, options(m, l.Session(), nil))
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(ctx) }()

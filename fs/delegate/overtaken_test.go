@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -36,7 +35,7 @@ func copyDespite(t *testing.T, event string) {
 		return nil
 	}
 	r.begun(t)
-	files := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j)) // without flushes in the background
+	files := r.newFS() // without flushes in the background
 	tree := below{fstest.Paths(files), "own"}
 	write(t, tree, "f", "")
 	files.FlushAll(ctx)
@@ -51,7 +50,7 @@ func copyDespite(t *testing.T, event string) {
 	must(t, err)
 	two, err := r.log.Local.Join(77, 1)
 	must(t, err)
-	fs := vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two}, vfs.Options{Session: 77})
+	fs := bare(two, r.blocks, vfs.Options{})
 	other := below{fstest.Paths(fs), "own"}
 	write(t, other, "f", "newer")
 	away.Store(true)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"dfs/cluster/level"
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -239,7 +238,7 @@ func TestPartialCommitKeepsJournaledBytes(t *testing.T) {
 	r := newRig(t, dir)
 	r.begun(t)
 	// This file system does not flush in the background.
-	alone := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j))
+	alone := r.newFS()
 	tree := below{fstest.Paths(alone), "own"}
 	write(t, tree, "f", "kept")
 	f, err := tree.Open("f", fstest.Flags{Write: true})
@@ -352,8 +351,7 @@ func TestRedoResetsNoAttributes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := below{fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two},
-		vfs.Options{Session: 77})), "own"}
+	other := below{fstest.Paths(bare(two, r.blocks, vfs.Options{})), "own"}
 	if err := other.Chmod("secret", 0o600); err != nil {
 		t.Fatal(err)
 	}

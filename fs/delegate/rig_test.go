@@ -204,6 +204,7 @@ type rig struct {
 	undone []journal.Leftover // records that were in the journal's directory before
 	stop   func()
 	events *events // also of its successors
+	heir   *rig    // see successor
 }
 
 // events has the paths of undone changes, and the word "rescued" for each rescued inode.
@@ -256,6 +257,22 @@ func options(m *delegate.Manager, session uint64, j *journal.Journal) vfs.Option
 	return vfs.Options{Session: session, Journal: j, Proposer: m, Delegations: m, Labels: m, Pusher: m}
 }
 
+// newFS returns a file system on the rig's delegations and journal. It does not run yet.
+func (r *rig) newFS() *vfs.FS {
+	return fstest.NewFS(r.log.Machine(), r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j))
+}
+
+// bare returns a file system without delegated directories, in the session of l. It shows only what the log has: its
+// recalls end a delegation without a flush, as the leader does for a silent mount.
+func bare(l *metatest.Local, b vfs.Blocks, o vfs.Options) *vfs.FS {
+	o.Session = l.Session()
+	o.Recall = func(ctx context.Context, session uint64, ino meta.Ino) error {
+		_, err := l.Apply(ctx, meta.EndDelegation{Session: session, Inos: []meta.Ino{ino}})
+		return err
+	}
+	return fstest.NewFS(l.Machine(), l, b, coherencetest.SingleMount{Store: l}, o)
+}
+
 func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 	t.Helper()
 	r := &rig{t: t, log: l, blocks: b, events: &events{}}
@@ -277,9 +294,7 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 			Rescued:  func(meta.Ino, bool) { r.events.add("rescued") },
 			Now:      l.now})
 	l.Machine().Subscribe(follow{r.m})
-	o := options(r.m, l.Session(), r.j)
-	o.Applied = l.Machine().Applied
-	r.fs = vfs.New(r.m, b, r.m, o)
+	r.fs = r.newFS()
 	flushClosed = r.fs.FlushClosed
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -433,6 +448,7 @@ func (r *rig) successor(dir string) *rig {
 	}
 	heir := newRigOn(r.t, &log{Local: next, failCommit: r.log.failCommit}, r.blocks, dir)
 	heir.events = r.events
+	r.heir = heir
 	return heir
 }
 

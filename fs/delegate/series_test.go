@@ -35,7 +35,7 @@ func TestCrashInASeriesOfCommits(t *testing.T) {
 			dir, ctx := t.TempDir(), t.Context()
 			r := newRigAt(t, dir, c.format)
 			r.begun(t)
-			fs := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j)) // without flushes in the background
+			fs := r.newFS() // without flushes in the background
 			own, err := fs.Lookup(ctx, meta.Root, "own", nil)
 			must(t, err)
 			r.log.freeze()

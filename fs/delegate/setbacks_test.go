@@ -7,7 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -19,7 +18,7 @@ func (r *rig) rival(t *testing.T) (fstest.Tree, meta.Store) {
 	must(t, err)
 	two, err := r.log.Local.Join(77, 1)
 	must(t, err)
-	return fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two}, vfs.Options{Session: 77})), two
+	return fstest.Paths(bare(two, r.blocks, vfs.Options{})), two
 }
 
 // The daemon dies after each of the entries that it proposes, from a late batch to the end of the rescue.
@@ -39,7 +38,7 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 	r := newRig(t, dir)
 	synctest.Wait()
 	r.begun(t)
-	files := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j)) // without flushes in the background
+	files := r.newFS() // without flushes in the background
 	tree := below{fstest.Paths(files), "own"}
 	if deed == "name taken" {
 		r.log.freeze()
@@ -111,7 +110,7 @@ func TestReplayedConflictOutlastsASecondCrash(t *testing.T) {
 		r := newRig(t, dir)
 		synctest.Wait()
 		r.begun(t)
-		files := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j)) // without flushes in the background
+		files := r.newFS() // without flushes in the background
 		write(t, fstest.Paths(files), "own/f", "")
 		files.FlushAll(ctx)
 		r.log.freeze()

@@ -17,7 +17,6 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
-	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
 
@@ -212,7 +211,7 @@ func newTown(t *testing.T, seed uint64, mounts int) *town {
 			o.Now = func() time.Time { return time.Now().Add(skew) }
 		}
 		o.Boot, o.Recall = w.now, w.recall
-		fs := vfs.New(p.m, blocks, p.m, o)
+		fs := fstest.NewFS(l.Machine(), p.m, blocks, p.m, o)
 		p.kernel = newKernel(w, fs)
 		switch seed % 4 {
 		case 0: // an old kernel

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"testing"
 
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -17,7 +16,7 @@ func TestDelayedFlushKeepsNewerWrites(t *testing.T) {
 		t.Run(when, func(t *testing.T) {
 			r, ctx := newRig(t, t.TempDir()), t.Context()
 			r.begun(t)
-			fs := vfs.New(r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j)) // without flushes in the background
+			fs := r.newFS() // without flushes in the background
 			tree, want := below{fstest.Paths(fs), "own"}, strings.Repeat("older", 400)
 			write(t, tree, "f", want)
 			ino := inoOf(t, tree, "f")
@@ -29,8 +28,7 @@ func TestDelayedFlushKeepsNewerWrites(t *testing.T) {
 			must(t, err)
 			two, err := r.log.Local.Join(77, 1)
 			must(t, err)
-			other := below{fstest.Paths(vfs.New(two, r.blocks, coherencetest.SingleMount{Store: two},
-				vfs.Options{Session: 77})), "own"}
+			other := below{fstest.Paths(bare(two, r.blocks, vfs.Options{})), "own"}
 			overwrite := sync.OnceFunc(func() { write(t, other, "f", "newer") })
 			if when != "never" {
 				want = "newer"
