@@ -25,6 +25,7 @@ import (
 	"dfs/cluster/state"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/extent"
+	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/fs/rewrite"
@@ -122,7 +123,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		ProposeUnder: func(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) { return s.Apply(ctx, op) },
 		Recall:       func(ctx context.Context, _ uint64, ino meta.Ino) error { return s.fs.AnswerRecall(ctx, ino) },
 	})
-	s.fs = vfs.New(s, data{p}, coherencetest.SingleMount{Store: s},
+	s.fs = fstest.NewFS(s.machine, s, data{p}, coherencetest.SingleMount{Store: s},
 		vfs.Options{Session: s.session, Self: s.self.ID, Idle: 50 * time.Millisecond, Carrier: data{p}, Log: log})
 	runs := []func(context.Context) error{port.Run, s.group.Run, p.Run, s.fs.Run}
 	for _, h := range s.peers {

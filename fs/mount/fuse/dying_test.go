@@ -50,7 +50,8 @@ func dyingDaemon(point string) error {
 		return err
 	}
 	store := deaf{m, make(chan struct{})}
-	fs := vfs.New(store, fstest.NewBlocks(), coherencetest.SingleMount{Store: m}, vfs.Options{Session: m.Session()})
+	fs := fstest.NewFS(m.Machine(), store, fstest.NewBlocks(), coherencetest.SingleMount{Store: m},
+		vfs.Options{Session: m.Session()})
 	s, err := Mount(context.Background(), point, fs,
 		Options{Guard: []string{"/proc/self/exe", guardArg}, NoExpiry: os.Getenv(oldVar) == "true"})
 	if err != nil {

@@ -19,7 +19,6 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/mount"
 	"dfs/fs/mount/echo"
 	"dfs/fs/mount/holder"
@@ -119,8 +118,7 @@ func (l echoLife) live(r *echoRig) {
 		r.t.Fatal("the mount has ended")
 	}
 	d := r.drive
-	d.FS = vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-		vfs.Options{Session: d.Meta.Session(), Ledger: r.Ledger()})
+	d.FS = d.Bare(vfs.Options{Ledger: r.Ledger()})
 	r.Use(d.FS)
 	r.setHook(func(x *exchange) []byte {
 		if h := as[fuse.InHeader](x); h.Pid == l.Orphan && h.Pid != 0 {

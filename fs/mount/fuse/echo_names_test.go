@@ -146,8 +146,7 @@ func TestEchoThatWaitsBlocksNoReload(t *testing.T) {
 	needsFuse(t)
 	r, cut := newEchoRig(t), new(atomic.Bool)
 	d := r.drive
-	d.FS = vfs.New(d.Meta, d.Blocks, cutOff{coherencetest.SingleMount{Store: d.Meta}, cut},
-		vfs.Options{Session: d.Meta.Session()})
+	d.FS = d.BareOn(d.Meta, d.Blocks, cutOff{coherencetest.SingleMount{Store: d.Meta}, cut}, vfs.Options{})
 	r.mount(t.TempDir(), Options{})
 	defer r.serve()()
 	defer cut.Store(false)

@@ -41,8 +41,8 @@ type echoRig struct {
 func echoing(t *testing.T, o Options) *echoRig {
 	needsFuse(t)
 	r := newEchoRig(t)
-	r.drive.FS = vfs.New(r.drive.Meta, r.drive.Blocks, keeps{coherencetest.SingleMount{Store: r.drive.Meta}},
-		vfs.Options{Session: r.drive.Meta.Session()})
+	r.drive.FS = r.drive.BareOn(r.drive.Meta, r.drive.Blocks, keeps{coherencetest.SingleMount{Store: r.drive.Meta}},
+		vfs.Options{})
 	r.mount(t.TempDir(), o)
 	r.openQueue()
 	t.Cleanup(r.serve())
@@ -54,7 +54,7 @@ func echoing(t *testing.T, o Options) *echoRig {
 func newEchoRig(t *testing.T) *echoRig {
 	d := fstest.NewDrive(t, vfs.Options{})
 	// Without delegations, each remote change is in the log when its call returns.
-	d.FS = vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	d.FS = d.Bare(vfs.Options{})
 	r := &echoRig{t: t, drive: d, other: d.FS, remote: fstest.Paths(d.FS)}
 	r.must(r.remote.Mkdir("d"), r.remote.Mkdir("d/dir"), r.remote.Mkdir("e"))
 	writeFile(t, r.other, "d/file", "whole")

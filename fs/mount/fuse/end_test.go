@@ -92,8 +92,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := fstest.NewDrive(t, vfs.Options{})
-	d.FS = vfs.New(d.Meta, d.Blocks, keeps{coherencetest.SingleMount{Store: d.Meta}},
-		vfs.Options{Session: d.Meta.Session()})
+	d.FS = d.BareOn(d.Meta, d.Blocks, keeps{coherencetest.SingleMount{Store: d.Meta}}, vfs.Options{})
 	writeFile(t, d.FS, "f", "x")
 	var s *Server
 	answer := func() (entry, attr time.Duration) {

@@ -24,10 +24,9 @@ func TestNoZerosBeyondTheNewEnd(t *testing.T) {
 			st := &stalls{obj: make(chan coherence.Object, 1), read: make(chan struct{}), pass: make(chan struct{})}
 			s, d := mountedWith(t, Options{}, func(d *fstest.Drive) {
 				st.keeps = keeps{coherencetest.SingleMount{Store: d.Meta}}
-				d.FS = vfs.New(d.Meta, d.Blocks, st, vfs.Options{Session: d.Meta.Session()})
+				d.FS = d.BareOn(d.Meta, d.Blocks, st, vfs.Options{})
 			})
-			other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-				vfs.Options{Session: d.Meta.Session()})
+			other := d.Bare(vfs.Options{})
 			ino := writeFile(t, other, "f", strings.Repeat("old", 1000))
 			f, err := os.Open(filepath.Join(s.Point(), "f"))
 			if err != nil {

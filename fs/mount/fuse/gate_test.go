@@ -62,7 +62,7 @@ func TestNamesOfALateListingAreNotUsed(t *testing.T) {
 		}), make(chan struct{}, 1), make(chan struct{})}
 		proceed := sync.OnceFunc(func() { close(driver.proceed) })
 		defer proceed()
-		fs := vfs.New(d.Meta, d.Blocks, driver, vfs.Options{Session: d.Meta.Session()})
+		fs := d.BareOn(d.Meta, d.Blocks, driver, vfs.Options{})
 		s, err := Mount(ctx, t.TempDir(), fs, Options{NoExpiry: old})
 		must(err)
 		driver.Attach(s, s.CanExpire(), nil)
@@ -144,7 +144,7 @@ func askBehindPage(t *testing.T, o Options, ask func(dir int, name string)) {
 		Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
 		Acked: func(lease.Seen) {}, Rejoin: func() { clock.Wake(rejoined) }, Now: clock.Boot,
 	}), ino, make(chan struct{}, 1), make(chan struct{})}
-	s, err := Mount(ctx, t.TempDir(), vfs.New(d.Meta, d.Blocks, driver, vfs.Options{Session: d.Meta.Session()}), o)
+	s, err := Mount(ctx, t.TempDir(), d.BareOn(d.Meta, d.Blocks, driver, vfs.Options{}), o)
 	must(err)
 	driver.Attach(s, s.CanExpire(), nil)
 	driver.Leased(clock.Boot() + time.Hour)

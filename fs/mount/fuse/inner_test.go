@@ -37,7 +37,7 @@ func TestInnerMountOutlivesALateNotifyAndAFailedLookup(t *testing.T) {
 	needsFuse(t)
 	d := fstest.NewDrive(t, vfs.Options{})
 	coh := &cutAtName{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-	s, err := Mount(t.Context(), t.TempDir(), vfs.New(d.Meta, d.Blocks, coh, vfs.Options{}), Options{})
+	s, err := Mount(t.Context(), t.TempDir(), d.BareOn(d.Meta, d.Blocks, coh, vfs.Options{}), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

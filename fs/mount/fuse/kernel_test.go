@@ -68,11 +68,9 @@ func cached(t *testing.T, o Options) (*Server, *vfs.FS) { return cachedAt(t, o, 
 // cachedAt is cached with another clock for the daemon.
 func cachedAt(t *testing.T, o Options, boot func() time.Duration) (*Server, *vfs.FS) {
 	s, d := mountedWith(t, o, func(d *fstest.Drive) {
-		d.FS = vfs.New(d.Meta, d.Blocks, keeps{coherencetest.SingleMount{Store: d.Meta}},
-			vfs.Options{Session: d.Meta.Session(), Boot: boot})
+		d.FS = d.BareOn(d.Meta, d.Blocks, keeps{coherencetest.SingleMount{Store: d.Meta}}, vfs.Options{Boot: boot})
 	})
-	return s, vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
-		vfs.Options{Session: d.Meta.Session()})
+	return s, d.Bare(vfs.Options{})
 }
 
 // writeFile creates a file that the kernel does not know of.
@@ -183,9 +181,9 @@ func TestInvalidateReplyInFlight(t *testing.T) {
 	st := &stalls{obj: make(chan coherence.Object, 1), read: make(chan struct{}), pass: make(chan struct{})}
 	s, d := mountedWith(t, Options{}, func(d *fstest.Drive) {
 		st.keeps = keeps{coherencetest.SingleMount{Store: d.Meta}}
-		d.FS = vfs.New(d.Meta, d.Blocks, st, vfs.Options{Session: d.Meta.Session()})
+		d.FS = d.BareOn(d.Meta, d.Blocks, st, vfs.Options{})
 	})
-	other := vfs.New(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: d.Meta.Session()})
+	other := d.Bare(vfs.Options{})
 	ino := writeFile(t, other, "f", "old")
 	path := filepath.Join(s.Point(), "f")
 	st.obj <- coherence.Attr(ino)

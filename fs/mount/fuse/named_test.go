@@ -55,7 +55,7 @@ func TestNamesChangedByAKilledProgram(t *testing.T) {
 		t.Fatal(err)
 	}
 	store := unreleased{m, make(chan meta.Op, 1)}
-	fs := vfs.New(store, fstest.NewBlocks(), keeping{coherencetest.SingleMount{Store: m}},
+	fs := fstest.NewFS(m.Machine(), store, fstest.NewBlocks(), keeping{coherencetest.SingleMount{Store: m}},
 		vfs.Options{Session: m.Session()})
 	point := t.TempDir()
 	s, err := Mount(context.Background(), point, fs, Options{})

@@ -47,7 +47,7 @@ func TestEndWaitsSparesPageFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	blocks := awayBlocks{fstest.NewBlocks(), make(chan struct{})}
-	fs := vfs.New(m, blocks, coherencetest.SingleMount{Store: m}, vfs.Options{Session: m.Session()})
+	fs := fstest.NewFS(m.Machine(), m, blocks, coherencetest.SingleMount{Store: m}, vfs.Options{Session: m.Session()})
 	s, err := Mount(context.Background(), t.TempDir(), fs, Options{})
 	if err != nil {
 		t.Fatal(err)
